@@ -22,6 +22,9 @@ TOOLS   := qm qmrestore pct vzdump pvesh pvenode pvesm pveam pveum ha-manager pv
 help:
 	@sed -n 's/^## \([a-z]*\): /  make \1\t/p' $(firstword $(MAKEFILE_LIST)) | expand -t 19
 
+# Programs, tests and what tests build share what is compiled, in any checkout.
+export GOFLAGS += -trimpath
+
 # The compiler notes the commit in what it builds, whoever owns the checkout.
 export GIT_CONFIG_COUNT = 1
 export GIT_CONFIG_KEY_0 = safe.directory
@@ -39,8 +42,8 @@ go:
 ## build: executables into bin/
 build: go
 	$(GO) run ./agents/web/bundle
-	$(GO) build -buildvcs=auto -trimpath $(STAMP) -o bin/ ./cfs/pmxcfs ./agents/pveagent ./plugins/realm/pam/pvepam
-	@if pkg-config --exists lxc 2>/dev/null; then set -x; $(GO) build -buildvcs=auto -trimpath $(STAMP) -o bin/ ./agents/lxc/pvecontainer; \
+	$(GO) build -buildvcs=auto $(STAMP) -o bin/ ./cfs/pmxcfs ./agents/pveagent ./plugins/realm/pam/pvepam
+	@if pkg-config --exists lxc 2>/dev/null; then set -x; $(GO) build -buildvcs=auto $(STAMP) -o bin/ ./agents/lxc/pvecontainer; \
 	else echo "without containers: pkg-config and lxc-dev are not installed"; fi
 	ln -sf pmxcfs bin/pvecm
 	for tool in $(TOOLS); do ln -sf pveagent bin/$$tool; done
