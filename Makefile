@@ -23,7 +23,7 @@ help:
 	@sed -n 's/^## \([a-z]*\): /  make \1\t/p' $(firstword $(MAKEFILE_LIST)) | expand -t 19
 
 # Programs, tests and what tests build share what is compiled, in any checkout.
-export GOFLAGS += -trimpath
+export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
 # The compiler notes the commit in what it builds, whoever owns the checkout.
 export GIT_CONFIG_COUNT = 1
