@@ -39,6 +39,21 @@ func (p Plugin) DeleteSnapshot(ctx context.Context, c *storage.Config, v storage
 	return p.btrfs(ctx, "subvolume", "delete", path)
 }
 
+// RollbackPossible refuses a state that does not exist. Newer states are never in the way.
+func (p Plugin) RollbackPossible(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
+	if !ours(v) {
+		return p.Plugin.RollbackPossible(ctx, c, v, name)
+	}
+	path, err := p.subvolume(c, v, name)
+	if err != nil {
+		return err
+	}
+	if _, err := os.Lstat(path); err != nil {
+		return fmt.Errorf("can't rollback, snapshot '%s' does not exist on '%s'", name, v.Name)
+	}
+	return nil
+}
+
 // Rollback puts a copy of a state in the place of the volume, in one step.
 func (p Plugin) Rollback(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
 	if !ours(v) {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
@@ -63,6 +64,11 @@ func (p Plugin) Export(ctx context.Context, c *storage.Config, v storage.Volume,
 		return err
 	}
 	if s.Snapshot == "" {
+		if _, err := os.Lstat(path + "@" + travel); err == nil { // left by an agent that was killed
+			if err := p.DeleteSnapshot(ctx, c, v, travel); err != nil {
+				return err
+			}
+		}
 		if err := p.Snapshot(ctx, c, v, travel); err != nil {
 			return err
 		}
@@ -141,7 +147,14 @@ func (p Plugin) receive(ctx context.Context, path string, s storage.Stream, from
 	}
 	came := filepath.Join(dir, name)
 	if _, err := os.Lstat(came); err == nil {
-		return fmt.Errorf("'%s' already exists", came)
+		volume, _, _ := strings.Cut(name, "@")
+		if _, err := os.Lstat(filepath.Join(dir, volume)); err == nil {
+			return fmt.Errorf("'%s' already exists", came)
+		}
+		// A state without its volume is what a killed transfer has left.
+		if err := p.btrfs(ctx, "subvolume", "delete", came); err != nil {
+			return err
+		}
 	}
 	_, err = p.Run.Run(ctx, host.Command{Argv: []string{"btrfs", "-q", "receive", "-e", dir}, Input: buffered})
 	kept := false

@@ -175,7 +175,7 @@ func (p Plugin) unpack(ctx context.Context, archive io.Reader, path string) erro
 
 // Unpack fills a directory from an archive.
 func (p Plugin) Unpack(ctx context.Context, archive io.Reader, path string) error {
-	argv := []string{"tar", "--numeric-owner", "--acls", "--xattrs", "--sparse", "-C", path, "-xpf", "-"}
+	argv := []string{"tar", "--numeric-owner", "--acls", "--xattrs", "--xattrs-include=user.*", "--xattrs-include=security.capability", "--sparse", "-C", path, "-xpf", "-"}
 	_, err := p.Run.Run(ctx, host.Command{Argv: argv, Input: archive})
 	return err
 }
