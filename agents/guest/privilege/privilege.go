@@ -59,8 +59,11 @@ func (j Judge) use(path, privilege string) error {
 	return j.May(method.Need{Path: path, Privileges: []string{privilege}})
 }
 
-// Create judges the settings of a new VM. Its disks need no more than space.
+// Create judges the settings of a new guest. Its disks need no more than space.
 func (j Judge) Create(wanted map[string]string, working string) error {
+	if err := j.isolation(nil, wanted, nil); err != nil {
+		return err
+	}
 	for _, key := range slices.Sorted(maps.Keys(wanted)) {
 		if err := j.setting(key); err != nil {
 			return err
@@ -72,9 +75,26 @@ func (j Judge) Create(wanted map[string]string, working string) error {
 	return j.volumes(wanted, working)
 }
 
+// Section judges a new guest by a whole configuration, as a backup or another cluster has it.
+func (j Judge) Section(s *guest.Section) error {
+	for _, raw := range s.Raw {
+		if err := j.raw(raw.Key); err != nil {
+			return err
+		}
+	}
+	wanted := map[string]string{}
+	for _, key := range s.Keys() {
+		wanted[key] = s.Get(key)
+	}
+	return j.Create(wanted, "")
+}
+
 // Change judges new settings, and the removal of others. What is there has to be the
 // caller's to change as well.
 func (j Judge) Change(old *guest.Section, wanted map[string]string, removed []string, working string) error {
+	if err := j.isolation(old, wanted, removed); err != nil {
+		return err
+	}
 	keys := slices.AppendSeq(slices.Clone(removed), maps.Keys(wanted))
 	slices.Sort(keys)
 	for _, key := range keys {
@@ -160,6 +180,8 @@ func (j Judge) setting(key string) error {
 	switch {
 	case guest.IsVolume(j.Kind, key), numbered && series == "unused":
 		return nil // the value decides
+	case j.Kind == layout.LXC && key != "startup":
+		return j.containerSetting(key)
 	case numbered && slices.Contains([]string{"serial", "usb", "hostpci"}, series):
 		return j.Has(false, "VM.Config.HWType")
 	case slices.Contains(cloudInit, key), numbered && series == "ipconfig":
@@ -176,6 +198,11 @@ func (j Judge) setting(key string) error {
 			return j.Has(false, privilege)
 		}
 	}
+	return j.rootOnly(key)
+}
+
+// rootOnly refuses a key to everybody but root.
+func (j Judge) rootOnly(key string) error {
 	if j.Root() {
 		return nil
 	}

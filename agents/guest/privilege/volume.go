@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // drive judges who may change a drive, by what is in it.
@@ -25,12 +26,19 @@ func (j Judge) drive(key, value string) error {
 	switch {
 	case err != nil:
 		return err
+	case j.Kind == layout.LXC:
+		return j.Disk(w.Volume)
 	case w.IsCloudInit():
 		return j.Has(false, "VM.Config.Cloudinit", "VM.Config.CDROM")
 	case w.IsCDROM():
 		return j.Has(false, "VM.Config.CDROM")
 	}
 	return j.Has(false, "VM.Config.Disk")
+}
+
+// Disk judges a disk or mount point whose volume is the guest's own.
+func (j Judge) Disk(v guest.Volume) error {
+	return cmp.Or(j.mountPoint(v), j.Has(false, "VM.Config.Disk"))
 }
 
 // Space refuses a caller who may not put volumes on a storage.
@@ -82,6 +90,10 @@ func (j Judge) volume(key, value, working string) error {
 	}
 	id, _, isNew := guest.NewVolume(w.Volume.Volume)
 	switch {
+	case j.Kind == layout.LXC && isNew:
+		err = cmp.Or(j.mountPoint(w.Volume), j.Space(id))
+	case j.Kind == layout.LXC:
+		err = cmp.Or(j.mountPoint(w.Volume), j.Volume(w.Volume.Volume, storage.Rootdir))
 	case w.Volume.Volume == "none", w.Volume.Volume == "cloudinit", strings.HasSuffix(w.Volume.Volume, ":cloudinit"):
 	case w.IsCDROM() && w.Volume.Volume == "cdrom":
 		err = j.use("/", "Sys.Console")

@@ -1,0 +1,69 @@
+package privilege
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// tenant has all privileges on container 101 and on storage "local", and no other.
+type tenant struct{}
+
+func (tenant) Check(_ method.Caller, path string, privileges ...string) error {
+	if path == "/vms/101" || path == "/storage/local" {
+		return nil
+	}
+	return fmt.Errorf("no %s on %s", privileges, path)
+}
+
+func (t tenant) CheckAny(c method.Caller, path string, privileges ...string) error {
+	return t.Check(c, path, privileges...)
+}
+
+func TestWhatUsersMaySetOfAContainer(t *testing.T) {
+	j := Judge{Call: &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: tenant{}}, Tree: t.TempDir(), Kind: layout.LXC, VMID: 101}
+	section := func(text string) *guest.Section {
+		c, _ := guest.Parse(layout.LXC, 101, text+"\n")
+		return c.Main
+	}
+	const safe, fine = "unprivileged: 1\n", "<nil>"
+	for text, want := range map[string]string{
+		safe + "hostname: a\nswap: 1\ntty: 1\nrootfs: local:1\nfeatures: nesting=1,fuse=0\nlxc.init.cwd: /": fine,
+
+		"memory: 64":                                  "Sys.Modify",
+		safe + "features: keyctl=1":                   "except nesting",
+		safe + "dev0: /dev/fuse":                      "only root",
+		safe + "hookscript: local:snippets/a":         "only root",
+		safe + "lxc.cap.drop: mknod":                  "only root",
+		safe + "mp0: /srv,mp=/a":                      "only root",
+		safe + "mp0: local:1,mp=/a,idmap=passthrough": "only root",
+		safe + "mp0: other:1,mp=/a":                   "Datastore.AllocateSpace",
+		safe + "net0: name=a,bridge=vmbr0":            "SDN.Use",
+	} {
+		if err := j.Section(section(text)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("new %q: %v, want %s", text, err, want)
+		}
+	}
+	for _, c := range []struct{ old, key, value, want string }{
+		{"", "hostname", "b", fine},
+		{safe + "features: fuse=1", "features", "fuse=1,nesting=1", fine},
+		{safe + "features: fuse=1", "features", "", "except nesting"},
+		{"", "features", "nesting=1", "privileged container"},
+		{safe, "unprivileged", "", "only root"},
+		{safe, "unprivileged", "0", "only root"},
+		{"", "unprivileged", "0", "only root"}, // in the section of pending changes
+		{"mp0: /srv,mp=/a", "mp0", "", "only root"},
+	} {
+		wanted, removed := map[string]string{c.key: c.value}, []string{}
+		if c.value == "" {
+			wanted, removed = nil, []string{c.key}
+		}
+		if err := j.Change(section(c.old), wanted, removed, ""); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
