@@ -28,7 +28,7 @@ type Desired struct {
 
 	Problems []string // lines of the file that cannot be used
 	Mark     string   // changes with every write to either file
-	SkipLock bool     // the node goes down: no lock keeps it from stopping
+	SkipLock bool     // the node goes down, or a task overrides the lock
 }
 
 func vmidOf(key string) (uint32, error) {
@@ -66,7 +66,8 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 		return d, err
 	}
 	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.LXC}, d.Text)
-	d.SkipLock = a.Boot.Leaves(vmid)
+	skipFor, err := os.ReadFile(a.records().File(vmid, record.SkipLock))
+	d.SkipLock = a.Boot.Leaves(vmid) || err == nil && power.State(skipFor) == d.Power
 	return d, nil
 }
 

@@ -37,12 +37,14 @@ func (m *Move) describe(ctx context.Context, ask string, c Cargo) (Request, erro
 	return q, err
 }
 
-// copy sends a volume that nobody writes to.
-func (m *Move) copy(ctx context.Context, c Cargo) error {
+// copy sends a snapshot of a volume or, for the state "", a volume that nobody writes to. If the
+// other node has an earlier snapshot, only the changes travel.
+func (m *Move) copy(ctx context.Context, c Cargo, state string) error {
 	q, err := m.describe(ctx, askVolume, c)
 	if err != nil {
 		return err
 	}
+	q.State, q.Base, q.Onto = state, m.bases[c.Volume], m.moved[c.Volume]
 	if err := m.Catalog.ActivateVolumes(ctx, "", c.Volume); err != nil {
 		return err
 	}
@@ -57,18 +59,18 @@ func (m *Move) copy(ctx context.Context, c Cargo) error {
 	}
 	m.Log.Printf("copying '%s' to storage '%s' on node '%s' (%s)", c.Volume, c.storage, m.Target, chosen.Stream)
 	began := time.Now()
-	sent, made, err := m.pour(ctx, conn, c, chosen.Stream, q.Bytes)
+	sent, made, err := m.pour(ctx, conn, c, q.stream(chosen.Stream), q.Bytes)
 	if err != nil {
 		return err
 	}
 	m.Log.Printf("%d bytes sent in %s: '%s'", sent, time.Since(began).Round(time.Millisecond), made)
-	m.moved[c.Volume] = made
+	m.moved[c.Volume], m.bases[c.Volume] = made, state
 	return nil
 }
 
 // pour sends the content of a volume of so many bytes. The other node may refuse it midway: then
 // no more is sent.
-func (m *Move) pour(ctx context.Context, conn *tunnel.Conn, c Cargo, form string, bytes int64) (int64, string, error) {
+func (m *Move) pour(ctx context.Context, conn *tunnel.Conn, c Cargo, stream storage.Stream, bytes int64) (int64, string, error) {
 	sending, stop := context.WithCancel(ctx)
 	defer stop()
 	type result struct {
@@ -82,7 +84,7 @@ func (m *Move) pour(ctx context.Context, conn *tunnel.Conn, c Cargo, form string
 		heard <- result{a, err}
 	}()
 	to := conn.Stream(sending, m.Limit)
-	err := m.Catalog.Export(sending, c.Volume, storage.Stream{Format: form, Snapshots: c.Snapshots}, m.Log.Meter("").Writer(to, bytes))
+	err := m.Catalog.Export(sending, c.Volume, stream, m.Log.Meter("").Writer(to, bytes))
 	if err == nil {
 		err = to.Close()
 	} else {

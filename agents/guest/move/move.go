@@ -32,6 +32,7 @@ import (
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // Guests are those of one kind, as far as their moves differ.
@@ -44,6 +45,27 @@ type Guests interface {
 	Stay(ctx context.Context, j job.Job, ran bool) error
 	// Discard ends what waits here for a guest, or still runs of one that is gone.
 	Discard(ctx context.Context, vmid uint32) error
+}
+
+// A Restarter is a driver whose running guests move by a shutdown here and a start there.
+type Restarter interface {
+	// ShutdownForMove shuts down a guest that the task has locked, and returns when this node has
+	// released all of it.
+	ShutdownForMove(ctx context.Context, j job.Job) error
+}
+
+// Restarts reports whether a task may shut its guest down to move it.
+func Restarts(j job.Job) bool {
+	_, can := j.Guest.(Restarter)
+	return can && j.Truth("restart")
+}
+
+// Content is the content type that a storage needs for the volumes of a kind of guest.
+func Content(kind layout.Kind) string {
+	if kind == layout.LXC {
+		return storage.Rootdir
+	}
+	return storage.Images
 }
 
 // A Live is a guest that moves as it runs.

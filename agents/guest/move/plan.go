@@ -26,6 +26,7 @@ type Plan struct {
 	Limit  int64 // bytes per second; 0 for none
 
 	live    Live   // nil for a guest that is off
+	restart bool   // the guest runs, and is shut down for the move
 	network string // CIDR, "" for the cluster's
 }
 
@@ -63,6 +64,8 @@ func (j transfer) plan(ctx context.Context) (*Plan, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case running && Restarts(j.Job):
+		p.restart, running = true, false
 	case running && !j.Truth("online"):
 		return nil, errors.New("can't migrate running " + guest.Noun(j.Kind) + " without --online")
 	case !running && j.Truth("online"):
@@ -169,7 +172,7 @@ func (j transfer) carries(ctx context.Context, p *Plan, u use, to string) (*Carg
 	}
 	s, _, err := there.Find(to)
 	if err == nil {
-		err = s.Keeps(storage.Images)
+		err = s.Keeps(Content(j.Kind))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("storage for '%s': %w", u.Volume.Volume, err)

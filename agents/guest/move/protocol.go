@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/storage"
 )
 
 // What the node that sends a guest asks of the one that takes it. Each is a
@@ -35,10 +36,23 @@ type Request struct {
 	Bytes     int64    `json:",omitempty"` // its size as the guest sees it
 	Streams   []string `json:",omitempty"` // the forms it can be sent in, the best first
 	Snapshots int      `json:",omitempty"` // how many states travel along
+	State     string   `json:",omitempty"` // the snapshot that the stream holds; "" for the present state
+	Base      string   `json:",omitempty"` // the snapshot since which it holds the changes
+	Onto      string   `json:",omitempty"` // the copy that has Base
 
 	// Of what is to wait for a guest that runs.
 	Arrival json.RawMessage `json:",omitempty"` // by its kind
 	Disks   []string        `json:",omitempty"` // keys of the drives that are filled
+}
+
+// offer is the volume of a request, as a storage is asked to take it.
+func (q Request) offer() storage.Offer {
+	return storage.Offer{File: q.File, Format: q.Format, Streams: q.Streams, Snapshots: q.Snapshots > 0}
+}
+
+// stream describes the stream that follows a request, in one of its forms.
+func (q Request) stream(form string) storage.Stream {
+	return storage.Stream{Format: form, Snapshot: q.State, Base: q.Base, Snapshots: q.Snapshots > 0}
 }
 
 // An answer is the reply to a request.

@@ -21,6 +21,7 @@ const (
 	keySession = "session" // the parameter by which the other node's task is found
 	keyMoved   = "moved"   // pairs OLD NEW of volumes
 	keyRewrite = "rewrite" // digest of the configuration with the new ones
+	keyAhead   = "ahead"   // volumes that may have the snapshot aheadState
 	keyRan     = "ran"     // the guest ran before
 )
 
@@ -39,6 +40,7 @@ type Move struct {
 	remote remote
 	ended  chan error // of the other node's task
 	moved  map[string]string
+	bases  map[string]string // by volume, the last snapshot that the other node has
 }
 
 // migrate sends the guest to another node.
@@ -74,7 +76,7 @@ func (j transfer) migrate(ctx context.Context) error {
 
 // send does what can fail, and undoes it.
 func (j transfer) send(ctx context.Context, p *Plan) error {
-	m := &Move{transfer: j, Plan: p, moved: map[string]string{}}
+	m := &Move{transfer: j, Plan: p, moved: map[string]string{}, bases: map[string]string{}}
 	work, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	asked, withdraw := context.WithCancel(context.WithoutCancel(ctx))
@@ -95,6 +97,7 @@ func (j transfer) send(ctx context.Context, p *Plan) error {
 	}
 	cancel(nil)
 	m.await(ctx, abortWait)
+	m.awaitStart(ctx)
 	return nil
 }
 
@@ -146,11 +149,17 @@ func (m *Move) findAddress(ctx context.Context, session string) (string, error) 
 
 // carry brings over whatever the configuration needs there.
 func (m *Move) carry(ctx context.Context) error {
+	if err := m.sendAhead(ctx); err != nil {
+		return err
+	}
+	if err := m.shutdown(ctx); err != nil {
+		return err
+	}
 	for _, c := range m.Cargo {
 		if c.Open {
 			continue
 		}
-		if err := m.copy(ctx, c); err != nil {
+		if err := m.copy(ctx, c, ""); err != nil {
 			return fmt.Errorf("volume '%s': %w", c.Volume, err)
 		}
 	}
@@ -197,7 +206,7 @@ func (m *Move) commit(ctx context.Context) error {
 // freshPower writes the power file of a guest that runs as it is: a node that was
 // booted after its last write would not heed it.
 func (m *Move) freshPower(ctx context.Context) error {
-	if m.live == nil {
+	if m.live == nil && !m.restart {
 		return nil
 	}
 	then := power.Paused

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"time"
 
@@ -14,7 +15,10 @@ import (
 
 // volume makes a volume out of the stream that follows.
 func (s *session) volume(ctx context.Context, c *tunnel.Conn, q Request) (answer, error) {
-	id, form, err := s.Catalog.Receivable(q.Storage, s.VMID, storage.Offer{File: q.File, Format: q.Format, Streams: q.Streams, Snapshots: q.Snapshots > 0})
+	id, form, err := s.Catalog.Receivable(q.Storage, s.VMID, q.offer())
+	if err == nil && q.Base != "" {
+		id, err = q.Onto, s.owns(q.Onto)
+	}
 	if err != nil {
 		return answer{}, err
 	}
@@ -24,12 +28,15 @@ func (s *session) volume(ctx context.Context, c *tunnel.Conn, q Request) (answer
 	from := c.Reader(roomFor(q, form))
 	// Only the names of disks are numbers; others say what the volume is for.
 	renamed := strings.Contains(q.File, "-disk-")
-	made, err := s.Catalog.Import(ctx, id, storage.Stream{Format: form, Snapshots: q.Snapshots > 0}, renamed, s.claim, from)
+	made, err := s.Catalog.Import(ctx, id, q.stream(form), renamed, s.claim, from)
 	if err == nil {
 		_, err = io.Copy(io.Discard, from) // its end tells whether all of it came
 		if err != nil {
 			err = errors.Join(err, s.Catalog.Free(context.WithoutCancel(ctx), made.String()))
 		}
+	}
+	if err == nil && q.Base == aheadState {
+		err = s.Catalog.DeleteSnapshot(ctx, id, aheadState)
 	}
 	if err != nil {
 		return answer{}, err
@@ -38,12 +45,24 @@ func (s *session) volume(ctx context.Context, c *tunnel.Conn, q Request) (answer
 	return answer{Volume: made.String()}, nil
 }
 
+// owns refuses a volume that this task has not made.
+func (s *session) owns(volume string) error {
+	claims, err := s.Log.Claims()
+	if err == nil && claims[volume] != made {
+		err = fmt.Errorf("volume '%s' was not made by this migration", volume)
+	}
+	return err
+}
+
 // roomFor is the most that a stream of a volume may be, in bytes: its size is
 // told by the other node, and is what the storage has to have room for.
 func roomFor(q Request, form string) int64 {
 	const head = 8 // the size before the content
 	if form == "raw+size" {
 		return q.Bytes + head
+	}
+	if q.Format == "subvol" { // a directory has no size, or one that counts compressed bytes
+		return math.MaxInt64
 	}
 	const more = int64(1) << 30 // for what an image keeps beside its content
 	return (q.Bytes*2)*int64(q.Snapshots+1) + more

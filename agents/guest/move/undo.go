@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/power"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -52,7 +53,14 @@ func (j transfer) stay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if ran := j.Text(keyRan); running && ran != "" {
+	for _, volume := range j.words(keyAhead) {
+		j.dropAhead(ctx, volume)
+	}
+	if Restarts(j.Job) && j.Text(keyRan) != "" {
+		if err := power.Write(j.Tree, j.VMID, power.Running); err != nil {
+			return err
+		}
+	} else if ran := j.Text(keyRan); running && ran != "" {
 		if err := j.guests.Stay(ctx, j.Job, ran == "1"); err != nil {
 			return err
 		}

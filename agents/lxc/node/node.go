@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
+	"etcpve/agents/guest/move"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
@@ -40,8 +41,9 @@ type Node struct {
 }
 
 var (
-	_ job.Driver   = Node{}
-	_ kinds.Runner = Node{}
+	_ job.Driver     = Node{}
+	_ kinds.Runner   = Node{}
+	_ move.Restarter = Node{}
 )
 
 // Job is a task about one of the containers.
@@ -93,12 +95,47 @@ func (n Node) Become(ctx context.Context, vmid uint32, s power.State, limit time
 	return n.await(ctx, vmid, since, limit, wanted)
 }
 
+// SkipLock lets the agent bring a locked container into one state, until done is called.
+func (n Node) SkipLock(vmid uint32, s power.State) (done func(), err error) {
+	file := n.records().File(vmid, record.SkipLock)
+	return func() { _ = os.Remove(file) }, record.Replace(file, []byte(s)) // the agent may have removed it
+}
+
+// moveWait is how long a container may take to switch off for a move, unless told.
+const moveWait = 3 * time.Minute
+
+// ShutdownForMove shuts a locked container down and waits until the agent has cleaned up, so that
+// its post-stop hook has run before it starts elsewhere.
+func (n Node) ShutdownForMove(ctx context.Context, j job.Job) error {
+	done, err := n.SkipLock(j.VMID, power.Stopped)
+	if err != nil {
+		return err
+	}
+	defer done()
+	j.Log.Printf("shutdown %s", j.Name())
+	if err := n.Become(ctx, j.VMID, power.Stopped, j.Seconds("timeout", moveWait), "stopped"); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	defer cancel()
+	for {
+		if _, known, err := n.records().Load(j.VMID); err != nil || !known {
+			return err
+		}
+		select {
+		case <-time.After(statusPoll):
+		case <-ctx.Done():
+			return fmt.Errorf("the agent has not cleaned up after %s: %w", j.Name(), ctx.Err())
+		}
+	}
+}
+
 func (n Node) power(ctx context.Context, vmid uint32, s power.State) error {
 	return n.Patiently(ctx, func() error { return power.Write(n.Tree, vmid, s) })
 }
 
 // statusPoll is how often a container that is waited for is looked at.
-const statusPoll = 50 * time.Millisecond
+const statusPoll = 10 * time.Millisecond
 
 // await polls until a container is as wanted. It ends early with what the agent has said
 // since then stands in the way.

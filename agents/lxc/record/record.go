@@ -83,6 +83,9 @@ func Printed(dir string, vmid uint32) string {
 	return filepath.Join(dir, strconv.FormatUint(uint64(vmid), 10)+".log")
 }
 
+// SkipLock is the ending of a file that names the power state which a task wants in spite of a lock.
+const SkipLock = "skiplock"
+
 // ext is the ending of records.
 const ext = "json"
 

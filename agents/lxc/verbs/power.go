@@ -22,7 +22,7 @@ type power struct {
 
 func (j power) start(ctx context.Context) error {
 	c, err := j.Load(ctx, j.VMID)
-	if err == nil && c.Main.Get("lock") != guest.LockMounted { // whose files are only looked at
+	if err == nil && !j.Truth("skiplock") && c.Main.Get("lock") != guest.LockMounted { // whose files are only looked at
 		err = guest.CheckLock(c)
 	}
 	if err != nil {
@@ -36,6 +36,13 @@ func (j power) start(ctx context.Context) error {
 	}
 	if c.Main.Bool(layout.LXC, "template") {
 		return job.Wording("you can't start a CT if it's a template")
+	}
+	if j.Truth("skiplock") {
+		done, err := j.at.SkipLock(j.VMID, want.Running)
+		if err != nil {
+			return err
+		}
+		defer done()
 	}
 	return j.at.Start(ctx, j.VMID)
 }

@@ -64,8 +64,6 @@ func Tasks(at node.Node) kinds.Tasks {
 	maps.Copy(tasks.Handlers, moves.Handlers())
 	maps.Copy(tasks.Repairs, moves.Repairs())
 	tasks.Handlers[is("destroy")] = forgetting(at, tasks.Handlers[is("destroy")])
-	tasks.Handlers[is("migrate")] = restarting(at, tasks.Handlers[is("migrate")])
-	tasks.Repairs[is("migrate")] = restarted(at, tasks.Repairs[is("migrate")])
 	return tasks
 }
 
@@ -217,7 +215,7 @@ func (still) Local(c *config.Config) []string { return Local(c) }
 
 // Live refuses: nothing carries the processes of a container.
 func (still) Live(context.Context, job.Job) (move.Live, error) {
-	return nil, errors.New("a container moves while it is off: shut it down first")
+	return nil, errors.New("a container moves while it is off: use --restart, or shut it down first")
 }
 
 // Stay has nothing to let go on.

@@ -1,0 +1,49 @@
+package move
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"etcpve/agents/kit/reconcile"
+)
+
+// startWait is how long a move waits for the other node to report the start of its guest.
+const startWait = 30 * time.Second
+
+// shutdown shuts down a guest that moves by a restart. Its downtime begins here.
+func (m *Move) shutdown(ctx context.Context) error {
+	if !m.restart {
+		return nil
+	}
+	if err := m.Ran(true); err != nil {
+		return err
+	}
+	return m.Guest.(Restarter).ShutdownForMove(ctx, m.Job)
+}
+
+// awaitStart waits until a restarted guest runs on the other node, or warns why it does not. The
+// guest has moved in either case.
+func (m *Move) awaitStart(ctx context.Context) {
+	if !m.restart {
+		return
+	}
+	m.Log.Printf("start %s on node '%s'", m.name(), m.Target)
+	ctx, cancel := context.WithTimeout(ctx, startWait)
+	defer cancel()
+	for {
+		switch said := m.on(m.Target).Said(m.VMID); {
+		case said.Value("guest") == "running":
+			return
+		case said.State == reconcile.Failed:
+			m.Log.Warnf("%s does not start: %s", m.name(), strings.Join(said.Errors, "; "))
+			return
+		}
+		select {
+		case <-time.After(lookPoll):
+		case <-ctx.Done():
+			m.Log.Warnf("node '%s' has not reported that %s runs", m.Target, m.name())
+			return
+		}
+	}
+}
