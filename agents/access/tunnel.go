@@ -1,5 +1,9 @@
 package access
 
+import (
+	"etcpve/agents/kit/method"
+)
+
 // TunnelTicket lets a caller from another cluster connect to a socket of a migration.
 func (a *Authenticator) TunnelTicket(caller, socket string) (string, error) {
 	b, err := tunnelTo(caller, socket)
@@ -23,15 +27,12 @@ func tunnelTo(caller, socket string) (Binding, error) {
 	return Binding{Purpose: Tunnel, Caller: who, Path: "/socket/" + socket}, err
 }
 
-// MayOne returns why a caller has none of some privileges on a path.
-func (a *Authenticator) MayOne(caller, path string, privileges ...string) error {
+// As returns a call with the name and the present rights of a caller.
+func (a *Authenticator) As(caller string) (*method.Call, error) {
 	who, err := ParseCaller(caller)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	rules, err := a.Rules()
-	if err != nil {
-		return err
-	}
-	return rules.CheckAny(who, path, privileges...)
+	return &method.Call{Caller: who, Rights: rules}, err
 }

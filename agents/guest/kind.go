@@ -21,3 +21,11 @@ func TaskType(kind layout.Kind, what string) string {
 	}
 	return "qm" + what
 }
+
+// Tool is the name of the command line tool for a kind of guest.
+func Tool(kind layout.Kind) string {
+	if kind == layout.LXC {
+		return "pct"
+	}
+	return "qm"
+}

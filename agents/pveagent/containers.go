@@ -5,9 +5,11 @@ import (
 	"path/filepath"
 	"time"
 
+	"etcpve/agents/access"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
+	"etcpve/agents/guest/remote"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/lxc"
 	ctmethods "etcpve/agents/lxc/methods"
@@ -64,8 +66,13 @@ func (c containers) Agent() (kinds.Agent, error) {
 	})
 }
 
-func (c containers) Tasks() (kinds.Tasks, error) { return ctverbs.Tasks(c.node()), nil }
+func (c containers) Tasks() (kinds.Tasks, error) {
+	at, keys := c.node(), access.NewAuthenticator(c.Tree)
+	own := ctverbs.Tasks(at)
+	away := remote.Verbs{Kind: layout.LXC, Job: at.Job, RunDir: at.RunDir, Local: ctverbs.Local, Ticket: keys.TunnelTicket, As: keys.As}
+	return kinds.Tasks{Handlers: away.Handlers(own.Handlers), Repairs: away.Repairs(own.Repairs)}, nil
+}
 
 func (c containers) Methods() []method.Method {
-	return ctmethods.Table(c.guestMethods(c.log), c.containerRun())
+	return append(ctmethods.Table(c.guestMethods(c.log), c.containerRun()), c.door(layout.LXC, c.containerRun(), c.log)...)
 }

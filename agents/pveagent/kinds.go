@@ -11,13 +11,13 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/remote"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/qemu"
 	vmmethods "etcpve/agents/qemu/methods"
 	"etcpve/agents/qemu/migrate"
 	vmnode "etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/prepare/storages"
-	"etcpve/agents/qemu/remote"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/layout"
 )
@@ -43,6 +43,11 @@ func (p place) boot(kind layout.Kind, log *slog.Logger) *power.Boot {
 		Tree: p.Tree, Node: p.Node, Kind: kind, Kinds: p.kinds(log).Names(), File: filepath.Join(p.guestRun(), "boot-id"),
 		Began: time.Now().Truncate(time.Second), Log: log,
 	}
+}
+
+// door has the methods by which guests of a kind come from other clusters.
+func (p place) door(kind layout.Kind, run string, log *slog.Logger) []method.Method {
+	return remote.Door{Tree: p.Tree, Node: p.Node, Kind: kind, Keys: access.NewAuthenticator(p.Tree), Guests: run, Storages: p.catalog(), Log: log}.Methods()
 }
 
 // vms are the guests of QEMU.
@@ -75,8 +80,7 @@ func (v vms) agent() (*qemu.Agent, error) {
 
 // Methods are those about VMs, and those by which VMs of other clusters come.
 func (v vms) Methods() []method.Method {
-	door := remote.Door{Tree: v.Tree, Node: v.Node, Keys: access.NewAuthenticator(v.Tree), Guests: v.guestRun(), Storages: v.catalog(), Log: v.log}
-	return append(vmmethods.Table(v.guestMethods(v.log), v.guestRun()), door.Methods()...)
+	return append(vmmethods.Table(v.guestMethods(v.log), v.guestRun()), v.door(layout.QEMU, v.guestRun(), v.log)...)
 }
 
 // Tasks are those of VMs, and their moves within the cluster and to another one.
@@ -87,7 +91,7 @@ func (v vms) Tasks() (tasks kinds.Tasks, err error) {
 	}
 	at, keys := v.node(), access.NewAuthenticator(v.Tree)
 	own, moves := verbs.Verbs{Node: at}, migrate.Verbs(at, arrivals)
-	away := remote.Verbs{Node: at, Arrivals: arrivals, Ticket: keys.TunnelTicket, May: keys.MayOne}
+	away := remote.Verbs{Kind: layout.QEMU, Job: at.Job, RunDir: at.RunDir, Live: migrate.Remote{Arrivals: arrivals}, Local: migrate.LocalDevices, Ticket: keys.TunnelTicket, As: keys.As}
 	tasks = kinds.Tasks{Handlers: own.Handlers(), Repairs: own.Repairs()}
 	maps.Copy(tasks.Handlers, away.Handlers(moves.Handlers()))
 	maps.Copy(tasks.Repairs, away.Repairs(moves.Repairs()))

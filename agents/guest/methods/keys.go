@@ -43,6 +43,9 @@ func Digest() *schema.Property {
 // Bandwidth is the rule of how fast volumes are copied.
 func Bandwidth() *schema.Property { return schema.Integer().Min(0).Says("Limit in KiB/s.") }
 
+// ContainerBandwidth is Bandwidth for the methods of containers, which take a fraction.
+func ContainerBandwidth() *schema.Property { return schema.Number().Min(0).Says("Limit in KiB/s.") }
+
 // Pool is the rule of the pool of a new guest.
 func Pool() *schema.Property {
 	return schema.Named("pve-poolid").Says("Make it a member of this pool.")

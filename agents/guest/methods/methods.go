@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
@@ -65,16 +66,13 @@ type Extra struct {
 // one is where a guest is in the API. The kind and its tool are filled in by Table.
 const one = " /nodes/{node}/{kind}/{vmid}"
 
-// tools are what the tools of the kinds are called.
-var tools = map[layout.Kind]string{layout.QEMU: "qm", layout.LXC: "pct"}
-
 // Table returns the methods that all kinds of guest have.
 func Table(d Domain) []method.Method {
 	all := slices.Concat(d.reading(), d.power(), d.settings(), d.provisioning(), d.snapshots(), d.moves())
 	for i := range all {
 		m := &all[i]
 		m.At = strings.Replace(m.At, "{kind}", string(d.Kind), 1)
-		m.Tool = strings.Replace(m.Tool, "{tool}", tools[d.Kind], 1)
+		m.Tool = strings.Replace(m.Tool, "{tool}", guest.Tool(d.Kind), 1)
 	}
 	return method.Table(Names(), all...)
 }
@@ -118,6 +116,13 @@ func (d Domain) reading() []method.Method {
 // Settings are those of a section, as answers have them.
 func (d Domain) Settings(s *config.Section) method.Record {
 	all := method.Record{}
+	if s = s.Folded(); len(s.Raw) > 0 {
+		pairs := make([][]string, len(s.Raw))
+		for i, raw := range s.Raw {
+			pairs[i] = []string{raw.Key, raw.Value}
+		}
+		all["lxc"] = pairs
+	}
 	for _, key := range view.Keys(s) {
 		all[key] = d.typed(key, view.Value(s, key))
 	}

@@ -157,11 +157,15 @@ func conditions(ctx context.Context, a *Asked) (any, error) {
 			allowed = append(allowed, node)
 		}
 	}
-	return method.Record{
+	answer := method.Record{
 		"running": method.Flag(a.Runs(ctx)), "allowed_nodes": allowed, "not_allowed_nodes": refused,
 		"local_disks": a.localDisks(), "local_resources": append([]string{}, a.Domain.Driver.Devices(a.Guest.Config)...),
 		"mapped-resources": []string{}, "mapped-resource-info": method.Record{}, "has-dbus-vmstate": 0,
-	}, nil
+	}
+	if a.Domain.Kind == layout.LXC { // whose method is published with other names
+		answer["allowed-nodes"], answer["not-allowed-nodes"] = allowed, refused
+	}
+	return answer, nil
 }
 
 // localDisks are the volumes that only the node of a guest has.

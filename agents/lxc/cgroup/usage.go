@@ -54,3 +54,22 @@ func (n Node) Disks(v Versions, vmid uint32) (read, written uint64) {
 
 // Pressure is the directory with what the kernel says of waiting in a container.
 func (n Node) Pressure(vmid uint32) string { return n.dir(nil, "", vmid) }
+
+// Allowed are the CPUs that a running container may use.
+func (n Node) Allowed(v Versions, vmid uint32) []int {
+	if v["cpuset"] == 1 {
+		return CPUs(n.Read(v, vmid, "cpuset", "cpuset.effective_cpus"))
+	}
+	return CPUs(n.Read(v, vmid, "cpuset", "cpuset.cpus.effective"))
+}
+
+// Swap is the swap space that a running container takes, in bytes.
+func (n Node) Swap(v Versions, vmid uint32) int64 {
+	text := n.Read(v, vmid, "memory", "memory.swap.current")
+	if v["memory"] == 1 {
+		_, text, _ = strings.Cut(n.Read(v, vmid, "memory", "memory.stat"), "\ntotal_swap ")
+		text, _, _ = strings.Cut(text, "\n")
+	}
+	bytes, _ := strconv.ParseInt(text, 10, 64) // none where the kernel does not count it
+	return bytes
+}

@@ -181,7 +181,11 @@ func (w work) fill(ctx context.Context, c *config.Config, from origin) (err erro
 		}
 	}()
 	w.Log.Printf("extracting archive '%s'", from)
-	image, err := from.fill(ctx, &template.Target{Root: root, Maps: maps, Init: c.Main.Get("entrypoint"), Devices: w.restores()})
+	to := &template.Target{Root: root, Maps: maps, Init: c.Main.Get("entrypoint"), Devices: w.restores(), Limit: w.Limit(ctx, "restore", c.Main.Get("rootfs")) << 10}
+	if w.Truth("ignore-unpack-errors") {
+		to.Skipped = func(err error) { w.Log.Warnf("%s", err) }
+	}
+	image, err := from.fill(ctx, to)
 	if err != nil {
 		return err
 	}

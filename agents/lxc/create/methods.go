@@ -1,15 +1,21 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 
 	"etcpve/agents/guest/edit"
 	guests "etcpve/agents/guest/methods"
+	"etcpve/agents/guest/verbs"
+	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/lxc/template"
+	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -17,41 +23,84 @@ import (
 // Methods are how containers are asked for. Logs is where this node's tasks have theirs.
 func (m Maker) Methods(logs string) []method.Method {
 	return method.Table(nil, method.Method{
-		At: "POST /nodes/{node}/lxc", Tool: "pct create <vmid> <ostemplate>", OnNode: true, Judge: rootAlone,
+		At: "POST /nodes/{node}/lxc", Tool: "pct create <vmid> <ostemplate>", OnNode: true,
 		Text: "Create a container from a template, an image or a backup. A volume is made where a setting asks for STORAGE:SIZE in GiB.",
 		Do:   func(ctx context.Context, c *method.Call) (any, error) { return m.ask(ctx, c, logs) },
 		Keys: guests.Settable(layout.LXC).With(schema.Keys{
-			"vmid":            method.VMID().Must(),
-			"ostemplate":      schema.Text().Long(255).Must().Says("The template, the image or the backup: a volume, a path, or docker://HOST/NAME:TAG."),
-			"restore":         schema.Truth().Says("It is a backup: take its settings over."),
-			"force":           schema.Truth().Says("With restore: replace a stopped container that exists, once the other is complete."),
-			"unique":          schema.Truth().Needs("restore").Says("Give it addresses of its own."),
-			"storage":         guests.StorageID("Storage of volumes that do not name one.").Else("local"),
-			"password":        schema.Text().Short(5).Says("Password of the container's root, or its hash."),
-			"ssh-public-keys": schema.Text().Says("SSH keys that may log in as root, a line each."),
-			"pool":            guests.Pool(),
-			"start":           schema.Truth().Else(0).Says("Start it too."),
-			"ha-managed":      schema.Truth().Else(0).Says("Have HA look after it."),
+			"vmid":                 method.VMID().Must(),
+			"ostemplate":           schema.Text().Long(255).Must().Says("The template, the image or the backup: a volume, a path, or docker://HOST/NAME:TAG."),
+			"restore":              schema.Truth().Says("It is a backup: take its settings over."),
+			"force":                schema.Truth().Says("With restore: replace a stopped container that exists, once the other is complete."),
+			"unique":               schema.Truth().Needs("restore").Says("Give it addresses of its own."),
+			"storage":              guests.StorageID("Storage of volumes that do not name one.").Else("local"),
+			"password":             schema.Text().Short(5).Says("Password of the container's root, or its hash."),
+			"ssh-public-keys":      schema.Text().Says("SSH keys that may log in as root, a line each."),
+			"bwlimit":              guests.ContainerBandwidth(),
+			"ignore-unpack-errors": schema.Truth().Says("Leave out files that cannot be unpacked, with a warning."),
+			"pool":                 guests.Pool(),
+			"start":                schema.Truth().Else(0).Says("Start it too."),
+			"ha-managed":           schema.Truth().Else(0).Says("Have HA look after it."),
 		}),
 	})
 }
 
-// rootAlone is who may make containers: a template is unpacked as the node's root.
-func rootAlone(c *method.Call) error {
-	if c.Root() || c.Shell() {
-		return nil
+// judge refuses a container that the caller may not have: for its template, for the settings that
+// are asked for, or for those in its backup.
+func (m Maker) judge(ctx context.Context, c *method.Call, vmid uint32) error {
+	d := guests.Domain{Tree: m.At.Tree, Node: m.At.Node, Kind: layout.LXC, Storages: m.At.Catalog}
+	a := d.For(c, view.Guest{Config: config.New(layout.LXC, vmid)})
+	j, err := a.MayCreate(ctx, c.Truth("restore"))
+	if err != nil || c.Root() {
+		return err
 	}
-	return method.Forbid(errors.New("only root may create containers"))
+	if name := c.Values["ostemplate"]; strings.HasPrefix(name, template.Scheme) {
+		err = c.May(method.Need{Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}})
+	} else {
+		stranger := j
+		stranger.VMID = 0 // a backup does not belong to whoever takes its VMID
+		err = stranger.Volume(name, "")
+	}
+	if err != nil {
+		return err
+	}
+	w := work{Work: verbs.Work{Job: m.At.Job(vmid, a.Params, &task.Log{})}}
+	var from origin
+	if w.restores() {
+		if from, err = w.source(ctx); err != nil {
+			return err
+		}
+		defer from.Close()
+	}
+	wanted, err := w.wanted(ctx, from)
+	if err != nil {
+		return err
+	}
+	return j.Section(wanted.Main)
+}
+
+// placeVolumes puts the volumes that are asked for by a size alone on the default storage.
+func placeVolumes(values schema.Values) {
+	for key, value := range values {
+		size, _, _ := strings.Cut(value, ",")
+		id := cmp.Or(values["storage"], "local")
+		if _, _, isNew := config.NewVolume(id + ":" + size); isNew && config.IsVolume(layout.LXC, key) {
+			values[key] = id + ":" + value
+		}
+	}
 }
 
 // ask has a container made, if what is wanted can be meant.
 func (m Maker) ask(ctx context.Context, c *method.Call, logs string) (any, error) {
 	vmid := guests.VMIDOf(c, "vmid")
+	placeVolumes(c.Values)
 	params := maps.Clone(c.Values)
 	delete(params, "node")
 	delete(params, "vmid")
 	if _, err := edit.Read(edit.Rules{Kind: layout.LXC}, params); err != nil {
 		return nil, guests.Unfit(err)
+	}
+	if err := m.judge(ctx, c, vmid); err != nil {
+		return nil, err
 	}
 	if g, there, err := m.At.Find(ctx, vmid); err != nil || there && !(c.Truth("restore") && c.Truth("force")) {
 		return nil, errors.Join(err, fmt.Errorf("unable to create CT %d: it already exists on node '%s'", vmid, g.Node))

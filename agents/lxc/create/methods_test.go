@@ -11,9 +11,7 @@ import (
 func TestGoldenMethods(t *testing.T) {
 	const at = "POST /nodes/{node}/lxc: "
 	methodtest.Check(t, Maker{}.Methods(""), map[string]string{
-		at + "bwlimit":              "an archive is read as fast as it can be",
-		at + "ignore-unpack-errors": "a root that lacks files is none",
-		at + "restart":              "a key of our own",
+		at + "restart": "a key of our own",
 	})
 }
 
@@ -26,7 +24,7 @@ func TestIsAskedFor(t *testing.T) {
 		_, err := create.Do(t.Context(), c)
 		return err
 	}
-	wanted := schema.Values{"node": "n1", "vmid": "104", "ostemplate": s.template, "rootfs": "local:0", "password": "secret"}
+	wanted := schema.Values{"node": "n1", "vmid": "104", "ostemplate": s.template, "rootfs": "0", "password": "secret"}
 	if err := ask(wanted); err != nil {
 		t.Fatal(err)
 	}

@@ -42,6 +42,10 @@ func (w work) takeOver(text string, s *config.Section) error {
 			s.Set(key, old.Main.Get(key))
 		}
 	}
+	s.Raw = old.Main.Raw
+	if !s.Has("unprivileged") { // a backup that does not say is of a privileged container
+		s.Set("unprivileged", "0")
+	}
 	if d := old.Main.Get("description"); d != "" && !s.Has("description") {
 		s.Set("description", d)
 	}
@@ -72,9 +76,10 @@ func takeImage(root *inside.Root, image *template.Image, s *config.Section) erro
 			s.Raw = append(s.Raw, config.Raw{Key: key, Value: value})
 		}
 	}
-	for _, v := range image.Config.Env {
+	for _, v := range append(image.Config.Env, strings.Split(s.Get("env"), "\x00")...) { // the last one counts
 		raw("lxc.environment.runtime", v)
 	}
+	s.Delete("env")
 	raw("lxc.init.cwd", image.Config.WorkingDir)
 	signal := image.Config.StopSignal
 	if signal == "" {

@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/guest/edit"
 	guests "etcpve/agents/guest/methods"
+	"etcpve/agents/guest/remote"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
@@ -42,28 +43,31 @@ func Table(d guests.Domain, run string) []method.Method {
 		"start":   {Root: "skiplock", Keys: schema.Keys{"debug": schema.Truth().Else(0).Says("Accepted: the log of each start is kept.")}},
 		"stop":    {Root: "skiplock"},
 		"destroy": {Keys: schema.Keys{"force": schema.Truth().Else(0).Says("End it first if it runs.")}},
-		"clone":   {Keys: schema.Keys{"hostname": schema.Named("dns-name").Long(255).Says("Host name of the clone.")}},
+		"clone":   {Keys: schema.Keys{"bwlimit": guests.ContainerBandwidth(), "hostname": schema.Named("dns-name").Says("Host name of the clone.")}},
 	}
-	d.Extras["migrate"] = guests.Extra{Keys: schema.Keys{
+	restart := schema.Keys{
+		"bwlimit": guests.ContainerBandwidth(),
 		"restart": schema.Truth().Says("Shut it down if it runs, and start it there."),
-		"timeout": schema.Integer().Min(0).Else(180).Says("Seconds that it may take to switch off."),
-
+		"timeout": schema.Integer().Else(180).Says("Seconds that it may take to switch off."),
+	}
+	d.Extras["migrate"] = guests.Extra{Keys: restart.With(schema.Keys{
 		"target-storage": schema.Named("storage-pair-list").Says("Storages for the volumes: FROM:TO pairs, a single one for all others, or 1 for the same."),
-	}}
+	})}
 	volumes := guests.Drives(layout.LXC, "unused")
 	needs := method.On("/vms/{vmid}", "VM.PowerMgmt")
 	own := []method.Method{
+		remote.Method(d, restart),
 		{At: "POST" + one + "/status/suspend", Tool: "pct suspend <vmid>", Text: "Stop all processes of a container where they are.", Needs: needs, Do: d.Task("suspend", guests.Unlocked, guests.Running)},
 		{At: "POST" + one + "/status/resume", Tool: "pct resume <vmid>", Text: "Let a suspended container run on.", Needs: needs, Do: d.Task("resume", guests.Unlocked, guests.Running)},
 	}
 	own = append(own, method.Method{
-		At: "POST" + one + "/move_volume", Tool: "pct move-volume <vmid> <volume> <storage>", Text: "Move a volume of a stopped container to another storage, or to another container.",
+		At: "POST" + one + "/move_volume", Tool: "pct move-volume <vmid> <volume> <storage> <target-vmid> <target-volume>", Text: "Move a volume of a stopped container to another storage, or to another container.",
 		Needs: method.On("/vms/{vmid}", "VM.Config.Disk"), Do: d.Task("move_volume", guests.Unlocked, moveVolume), Keys: schema.Keys{
 			"volume":        schema.Choice(volumes...).Must().Says("Key of the volume."),
 			"storage":       guests.StorageID("Name of the storage."),
 			"delete":        schema.Truth().Else(0).Says("Remove the old volume; else it becomes unused."),
 			"digest":        guests.Digest(),
-			"bwlimit":       guests.Bandwidth(),
+			"bwlimit":       guests.ContainerBandwidth(),
 			"target-vmid":   guests.Other("The other container."),
 			"target-volume": schema.Choice(volumes...).Says("Key of the volume there."),
 			"target-digest": guests.Digest().Says("Refuse if the file of the other container has another digest by now."),
@@ -136,7 +140,7 @@ func (d driver) Figures(ctx context.Context, node string, g view.Guest, sample v
 		return f
 	}
 	v := cgroup.Here.Versions()
-	f["pid"], f["mem"] = r.Init.PID, cgroup.Here.Memory(v, g.VMID)
+	f["pid"], f["mem"], f["swap"] = r.Init.PID, cgroup.Here.Memory(v, g.VMID), cgroup.Here.Swap(v, g.VMID)
 	if usage, err := host.Proc.Usage(r.Init); err == nil {
 		f["uptime"] = int64(usage.Age.Seconds())
 	}

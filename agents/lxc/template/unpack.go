@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/storage/datastore/pxar"
 	"etcpve/cfs/format/guest"
@@ -31,6 +32,8 @@ type Target struct {
 	Maps    []guest.IDMap // none for a privileged container
 	Devices bool          // are made where the container could have made them
 	Init    string        // the program that it begins with, if that is known; else it has to be a system
+	Limit   int64         // bytes of content per second; 0 for none
+	Skipped func(error)   // if set, learns of members that cannot be made, and the others are unpacked
 
 	dirs []directory // whose times are set when nothing comes into them any more
 }
@@ -92,6 +95,10 @@ func (t tarred) Next() (*tar.Header, error) {
 
 // each reads an archive to its end.
 func (t *Target) each(ctx context.Context, archive Files, do func(m member, data io.Reader) error) error {
+	var data io.Reader = archive
+	if t.Limit > 0 {
+		data = io.TeeReader(archive, tunnel.Paced(ctx, io.Discard, t.Limit))
+	}
 	for {
 		h, err := archive.Next()
 		switch {
@@ -112,11 +119,16 @@ func (t *Target) each(ctx context.Context, archive Files, do func(m member, data
 			m.gid, err = t.owner("g", h.Gid)
 		}
 		if err == nil {
-			err = do(m, archive)
+			err = do(m, data)
 		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", h.Name, err)
+		if err == nil {
+			continue
 		}
+		err = fmt.Errorf("%s: %w", h.Name, err)
+		if t.Skipped == nil || errors.Is(err, unix.ENOSPC) {
+			return err
+		}
+		t.Skipped(err)
 	}
 }
 

@@ -57,7 +57,11 @@ func (d domain) create(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, guests.Unfit(err)
 	}
-	if err := d.mayCreate(a, wanted); err != nil {
+	judge, err := a.MayCreate(ctx, c.Values["archive"] != "")
+	if err != nil {
+		return nil, err
+	}
+	if err := judge.Create(wanted, c.Values["import-working-storage"]); err != nil {
 		return nil, err
 	}
 	if c.Values["archive"] != "" {
@@ -71,41 +75,6 @@ func (d domain) create(ctx context.Context, c *method.Call) (any, error) {
 		}
 	}
 	return a.Hand(ctx)
-}
-
-// mayCreate judges what is wanted of a new VM.
-func (d domain) mayCreate(a *guests.Asked, wanted map[string]string) error {
-	if err := a.HasPool(); err != nil {
-		return err
-	}
-	j := a.Judge()
-	j.Pool = a.Values["pool"]
-	if id := a.Values["storage"]; id != "" {
-		if err := j.Space(id); err != nil {
-			return err
-		}
-	}
-	if a.Truth("ha-managed") {
-		if err := a.May(method.Need{Path: "/", Privileges: []string{"Sys.Console"}}); err != nil {
-			return err
-		}
-	}
-	if a.Truth("start") {
-		if err := j.Has(false, "VM.PowerMgmt"); err != nil {
-			return err
-		}
-	}
-	if err := j.Has(false, "VM.Allocate"); err != nil && !mayReplace(a) {
-		return err
-	}
-	return j.Create(wanted, a.Values["import-working-storage"])
-}
-
-// mayReplace reports whether a backup may take the place of the VM: who makes backups
-// of it may have them back.
-func mayReplace(a *guests.Asked) bool {
-	_, err := a.Files().Load(context.Background(), a.Guest.VMID)
-	return err == nil && a.Values["archive"] != "" && a.Truth("force") && a.Judge().Has(false, "VM.Backup") == nil
 }
 
 // mayRestore judges an archive: the caller uses what the VM in it uses.

@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/guest/edit"
 	guests "etcpve/agents/guest/methods"
+	"etcpve/agents/guest/remote"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/qemu/live/agentchannel"
@@ -37,7 +38,7 @@ func newDomain(d guests.Domain, run string) domain {
 // in; run is where the node's VMs have their sockets.
 func Table(of guests.Domain, run string) []method.Method {
 	d := newDomain(of, run)
-	own := slices.Concat(d.power(), d.settings(), d.creation(), d.moves(), d.cloudInit(), d.monitors(), d.agents())
+	own := slices.Concat(d.power(), d.settings(), d.creation(), []method.Method{remote.Method(d.Domain, nil)}, d.cloudInit(), d.monitors(), d.agents())
 	return append(guests.Table(d.Domain), method.Table(guests.Names(), own...)...)
 }
 

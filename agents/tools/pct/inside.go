@@ -1,6 +1,7 @@
 package pct
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,13 +32,14 @@ func vmid(more ...cli.Param) []cli.Param {
 func (p Node) own() []cli.Command {
 	keep := schema.Keys{"keep-env": schema.Truth().Else(1).Says("Keep the environment of the caller.")}
 	file := schema.Keys{
-		"user":  schema.Text().Says("Owner: a number, or a name that the container knows."),
+		"user":  schema.Text().Says("Owner: a number, or a name that is known where the file goes."),
 		"group": schema.Text().Says("Group, likewise."),
 		"perms": schema.Text().Says("Permissions, octal."),
 	}
 	return []cli.Command{
 		{Words: "status", Summary: "Show whether a container runs.", Run: p.status, Args: vmid(),
 			Options: schema.Keys{"verbose": schema.Truth().Says("Show what it takes and gives too.")}},
+		{Words: "cpusets", Summary: "Show which CPUs the running containers of this node may use.", Run: p.cpusets},
 		{Words: "enter", Summary: "Open a shell in a container.", Run: p.enter, Args: vmid(), Options: keep},
 		{Words: "exec", Summary: "Run a program in a container, and end as it does.", Run: p.exec, Options: keep,
 			Args: vmid(cli.Param{Name: "extra-args", Rule: schema.Text().Says("The program and its arguments."), Rest: true})},
@@ -157,12 +159,49 @@ func (p Node) exec(ctx context.Context, c *cli.Call) error {
 	return p.run(ctx, c, c.In, c.Out, "lxc-attach", append([]string{environment(c), "--"}, c.Rest...)...)
 }
 
+// console connects as the container's cmode says.
 func (p Node) console(ctx context.Context, c *cli.Call) error {
-	escape := c.Value("escape")
-	if escape == "" {
-		escape = "^a"
+	_, file, _, err := p.load(ctx, c)
+	if err != nil {
+		return err
 	}
-	return p.run(ctx, c, c.In, c.Out, "lxc-console", "--escape", escape)
+	args := []string{"--escape", cmp.Or(c.Value("escape"), "^a")}
+	switch file.Main.Get("cmode") {
+	case "shell":
+		return p.run(ctx, c, c.In, c.Out, "lxc-attach", "--clear-env")
+	case "console":
+		args = append(args, "--tty", "0")
+	}
+	return p.run(ctx, c, c.In, c.Out, "lxc-console", args...)
+}
+
+// cpusets prints a line for each container, with a column for each CPU.
+func (p Node) cpusets(_ context.Context, c *cli.Call) error {
+	vmids, err := record.Dir(p.RunDir).VMIDs()
+	slices.Sort(vmids)
+	var lines []string
+	width, versions := 0, cgroup.Here.Versions()
+	for _, vmid := range vmids {
+		cpus := cgroup.Here.Allowed(versions, vmid)
+		if len(cpus) == 0 {
+			continue // it has ended
+		}
+		line := fmt.Sprintf("%*d:", len(fmt.Sprint(slices.Max(vmids))), vmid)
+		for cpu := range slices.Max(cpus) + 1 {
+			cell := strconv.Itoa(cpu)
+			if !slices.Contains(cpus, cpu) {
+				cell = strings.Repeat(" ", len(cell))
+			}
+			line += " " + cell
+		}
+		lines, width = append(lines, line), max(width, len(line))
+	}
+	if lines == nil {
+		fmt.Fprintln(c.Out, "no running containers")
+		return err
+	}
+	fmt.Fprintf(c.Out, "%s\n%s\n%[1]s\n", strings.Repeat("-", width), strings.Join(lines, "\n"))
+	return err
 }
 
 // log shows a file, which it has looked for before: the container may have printed nothing.
@@ -185,51 +224,4 @@ func (p Node) log(ctx context.Context, c *cli.Call) error {
 		return fmt.Errorf("tail: %w", err)
 	}
 	return nil
-}
-
-// push writes the file with a program of the container, so that no link there leads out of it.
-func (p Node) push(ctx context.Context, c *cli.Call) error {
-	from, err := os.Open(c.Value("file"))
-	if err != nil {
-		return err
-	}
-	defer from.Close()
-	to := c.Value("destination")
-	if err := p.run(ctx, c, from, io.Discard, "lxc-attach", "--clear-env", "--", "sh", "-c", `cat >"$0"`, to); err != nil {
-		return err
-	}
-	if perms := c.Value("perms"); perms != "" {
-		if _, err := strconv.ParseUint(perms, 8, 12); err != nil {
-			return fmt.Errorf("perms: '%s' is not octal", perms)
-		}
-		if err := p.run(ctx, c, nil, c.Out, "lxc-attach", "--clear-env", "--", "chmod", perms, "--", to); err != nil {
-			return err
-		}
-	}
-	if owner := c.Value("user") + ":" + c.Value("group"); owner != ":" {
-		return p.run(ctx, c, nil, c.Out, "lxc-attach", "--clear-env", "--", "chown", strings.TrimSuffix(owner, ":"), "--", to)
-	}
-	return nil
-}
-
-func (p Node) pull(ctx context.Context, c *cli.Call) error {
-	mode := uint64(0o644)
-	if perms := c.Value("perms"); perms != "" {
-		var err error
-		if mode, err = strconv.ParseUint(perms, 8, 12); err != nil {
-			return fmt.Errorf("perms: '%s' is not octal", perms)
-		}
-	}
-	if c.Has("user") || c.Has("group") {
-		return errors.New("user, group: use chown on the file afterwards")
-	}
-	if err := p.ready(c); err != nil {
-		return err
-	}
-	to, err := os.OpenFile(c.Value("destination"), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, os.FileMode(mode))
-	if err != nil {
-		return err
-	}
-	err = p.run(ctx, c, nil, to, "lxc-attach", "--clear-env", "--", "cat", "--", c.Value("path"))
-	return errors.Join(err, to.Close())
 }

@@ -56,7 +56,7 @@ func New(p Node) *cli.Tool {
 		Ways: map[string]tools.Way{
 			"restore":      {Of: "create", Text: "Make a container from a backup. The options are those of create.", Set: schema.Values{"restore": "1"}},
 			"list":         {Text: "List the containers of this node.", Print: printList},
-			"config":       {Print: tools.PrintConfig},
+			"config":       {Print: printConfig},
 			"pending":      {Print: tools.PrintPending},
 			"listsnapshot": {Print: tools.PrintSnapshots},
 			"set":          {Text: "Change the configuration of a container. The options are the settings of pct.conf."},
@@ -80,6 +80,23 @@ func (p Node) home(m *method.Method, v schema.Values) (string, error) {
 		}
 	}
 	return p.Node, nil // whose method says that there is none
+}
+
+// printConfig prints the settings in order, then the environment and the raw settings as the file has them.
+func printConfig(c *cli.Call, answer any) error {
+	settings := answer.(method.Record)
+	raw, _ := settings["lxc"].([][]string)
+	env, _ := settings["env"].(string)
+	delete(settings, "lxc")
+	delete(settings, "env")
+	err := tools.PrintConfig(c, settings)
+	for variable := range strings.FieldsFuncSeq(env, func(r rune) bool { return r == 0 }) {
+		fmt.Fprintln(c.Out, "lxc.environment.runtime:", variable)
+	}
+	for _, pair := range raw {
+		fmt.Fprintln(c.Out, strings.Join(pair, ": "))
+	}
+	return err
 }
 
 func printList(c *cli.Call, answer any) error {

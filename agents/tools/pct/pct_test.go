@@ -11,6 +11,17 @@ import (
 
 func TestPageAndCompletionAreOfTheTable(t *testing.T) { clitest.Generated(t, New(Node{})) }
 
+// TestGoldenCommands compares the whole table with that of Proxmox VE.
+func TestGoldenCommands(t *testing.T) {
+	clitest.Check(t, New(Node{}), map[string]string{
+		"log": "what single programs print",
+		"create: --restart is no option of Proxmox VE":                         "a key of our own",
+		"restore: --restart is no option of Proxmox VE":                        "likewise",
+		"set: --restart is no option of Proxmox VE":                            "likewise",
+		"remote-migrate: --bwlimit accepts number from 0; want integer from 0": "as its method does",
+	})
+}
+
 func run(t *testing.T, p Node, line string) string {
 	t.Helper()
 	var out strings.Builder
@@ -22,7 +33,7 @@ func newNode(t *testing.T) Node {
 	t.Helper()
 	p := Node{Tree: t.TempDir(), Node: "n1", RunDir: t.TempDir()}
 	for node, text := range map[string]string{
-		"n1/lxc/101.conf": "hostname: web\nlock: backup\nmemory: 64\nostype: debian\nrootfs: /nowhere\nlxc.tty.max: 1\n",
+		"n1/lxc/101.conf": "hostname: web\nlock: backup\nmemory: 64\nostype: debian\nrootfs: /nowhere\nlxc.tty.max: 1\nlxc.environment.runtime: A=b\n",
 		"n2/lxc/102.conf": "memory: 64\n",
 	} {
 		path := filepath.Join(p.Tree, "nodes", node)
@@ -44,7 +55,8 @@ func TestContainersAreShownAsUsersKnow(t *testing.T) {
 		"exec 101 -- true": "container '101' not running!\n",
 		"exec 102 -- true": "container 102 is on node 'n2': this works only there\n",
 		"status 103":       "Configuration file 'nodes/n1/lxc/103.conf' does not exist\n",
-		"config 101":       "hostname: web\nlock: backup\nmemory: 64\nostype: debian\nrootfs: /nowhere\n",
+		"config 101":       "hostname: web\nlock: backup\nmemory: 64\nostype: debian\nrootfs: /nowhere\nlxc.environment.runtime: A=b\nlxc.tty.max: 1\n",
+		"cpusets":          "no running containers\n",
 	} {
 		if got := run(t, p, line); got != want {
 			t.Errorf("pct %s\n got %q\nwant %q", line, got, want)

@@ -241,6 +241,22 @@ func (s *Section) Values(kind layout.Kind, key string) (schema.Values, error) {
 // runtime is the raw setting that holds one variable of a container's environment.
 const runtime = "lxc.environment.runtime"
 
+// Folded is the inverse of Unfolded: the section as the API shows it.
+func (s *Section) Folded() *Section {
+	out := s.Clone()
+	var variables []string
+	out.Raw = slices.DeleteFunc(out.Raw, func(r Raw) bool {
+		if r.Key == runtime {
+			variables = append(variables, r.Value)
+		}
+		return r.Key == runtime
+	})
+	if variables != nil && !out.Has("env") {
+		out.Set("env", strings.Join(variables, "\x00"))
+	}
+	return out
+}
+
 // Unfolded returns the section with the variables of "env" as the raw settings that files
 // have instead: a NUL between them fits no line.
 func (s *Section) Unfolded() *Section {

@@ -9,13 +9,10 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/tunnel"
-	"etcpve/agents/qemu/live/livecopy"
-	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -107,7 +104,7 @@ func (s *sending) blank(ctx context.Context, c cargo) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	v, err := config.ParseVolume(layout.QEMU, c.key, s.p.config.Main.Get(c.key))
+	v, err := config.ParseVolume(s.Kind, c.key, s.p.config.Main.Get(c.key))
 	if err != nil {
 		return "", err
 	}
@@ -123,7 +120,7 @@ func (s *sending) blank(ctx context.Context, c cargo) (string, error) {
 	return r.Volume, err
 }
 
-// firewall is the VM's file of rules, "" if it has none.
+// firewall is the guest's file of rules, "" if it has none.
 func (s *sending) firewall(ctx context.Context) (string, error) {
 	text, err := s.Read(ctx, verbs.FirewallPath(s.VMID))
 	if errors.Is(err, os.ErrNotExist) {
@@ -132,48 +129,34 @@ func (s *sending) firewall(ctx context.Context) (string, error) {
 	return string(text), err
 }
 
-// live hands a running VM over. When it returns, the guest stands still here and
+// live hands a running guest over. When it returns, the guest stands still here and
 // waits there, the same in memory and on disk.
 func (s *sending) live(ctx context.Context) error {
-	status, err := node.Of(s.Job).Status(ctx, s.VMID)
-	if err == nil && status != "running" && status != "paused" {
-		err = fmt.Errorf("VM is %s", status)
-	}
+	paused, err := s.verbs.Live.Paused(ctx, s.Job)
 	if err == nil {
-		err = s.Keep(keyRan, map[bool]string{true: "1", false: "0"}[status == "running"])
+		err = s.Keep(keyRan, map[bool]string{true: "0", false: "1"}[paused])
 	}
 	if err != nil {
 		return err
 	}
-	sockets, err := s.wake(ctx)
+	there, err := s.wake(ctx)
 	if err != nil {
 		return err
 	}
-	relays, end := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer end()
-	qemu := machine(s.Job)
-	for channel, socket := range sockets {
-		if err := qemu.Relay(relays, &running, channel, s.joiner(socket)); err != nil {
-			return err
-		}
-	}
-	if err := qemu.Mirror(ctx, slices.Sorted(maps.Keys(s.fills)), s.limit); err != nil {
-		return err
-	}
-	if err := qemu.Send(ctx, s.p.config, s.p.accel, s.limit); err != nil {
-		return err
-	}
+	t := Transfer{Config: s.p.config, Drives: slices.Sorted(maps.Keys(s.fills)), Limit: s.limit, Memory: s.joiner(there.Address)}
 	if len(s.fills) > 0 {
-		_, err = s.line.ask(ctx, command{Cmd: cmdCloseDisk})
+		t.Disks = s.joiner(there.Sockets[0])
 	}
+	if err := s.verbs.Live.Send(ctx, s.Job, t); err != nil || len(s.fills) == 0 {
+		return err
+	}
+	_, err = s.line.ask(ctx, command{Cmd: cmdCloseDisk})
 	return err
 }
 
 // wake has a QEMU started there that has the hardware of this one, and returns where
 // it listens.
-func (s *sending) wake(ctx context.Context) (map[livecopy.Channel]string, error) {
+func (s *sending) wake(ctx context.Context) (*listening, error) {
 	on := s.p.hardware
 	r, err := s.line.ask(ctx, command{Cmd: cmdStart,
 		Start:   &startParams{StateFile: "unix", SkipLock: 1, Machine: on.Machine, CPU: on.CPU, HostMTU: on.HostMTU},
@@ -185,11 +168,7 @@ func (s *sending) wake(ctx context.Context) (map[livecopy.Channel]string, error)
 	if r.Migrate == nil || r.Migrate.Proto != "unix" || len(s.fills) > 0 && len(r.Migrate.Sockets) == 0 {
 		return nil, errors.New("only UNIX sockets are supported for remote migration")
 	}
-	sockets := map[livecopy.Channel]string{livecopy.Memory: r.Migrate.Address}
-	if len(s.fills) > 0 {
-		sockets[livecopy.Disks] = r.Migrate.Sockets[0]
-	}
-	return sockets, nil
+	return r.Migrate, nil
 }
 
 // joiner connects QEMU with a socket there.
@@ -204,14 +183,16 @@ func (s *sending) joiner(socket string) func(context.Context, net.Conn) error {
 	}
 }
 
-// finish makes the VM the other cluster's: that of a guest that ran by letting it go
+// finish makes the guest the other cluster's: that of a guest that ran by letting it go
 // on there. What fails afterwards is the other cluster's to complete.
 func (s *sending) finish(ctx context.Context) error {
 	if err := s.Keep(keyPhase, handed); err != nil {
 		return errors.Join(err, s.Keep(keyPhase, leaving)) // nobody was told anything
 	}
 	rest := []string{cmdResume, cmdUnlock, cmdQuit}
-	if s.Text(keyRan) != "1" {
+	if s.p.restart {
+		rest = []string{cmdUnlock, cmdStart, cmdQuit}
+	} else if s.Text(keyRan) != "1" {
 		rest = rest[1:]
 	}
 	if _, err := s.line.ask(ctx, command{Cmd: rest[0]}); err != nil {

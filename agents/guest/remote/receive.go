@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -13,17 +14,13 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
-	"etcpve/agents/qemu/live/livecopy"
-	"etcpve/agents/qemu/machine/cmdline"
-	"etcpve/agents/qemu/node"
 	config "etcpve/cfs/format/guest"
-	"etcpve/cfs/layout"
 )
 
 // What the task notes in its file.
 const (
 	keyStarted = "started" // a QEMU waits here
-	keyArrived = "arrived" // the VM is this cluster's; says what it shall do
+	keyArrived = "arrived" // the guest is this cluster's; says what it shall do
 	keyRules   = "rules"   // it has a firewall here
 )
 
@@ -37,7 +34,7 @@ const (
 // node's disk and may hold what the other cluster has sent.
 const maxRefused = 100
 
-// A session is one VM that comes from another cluster.
+// A session is one guest that comes from another cluster.
 type session struct {
 	job.Job
 	verbs   Verbs
@@ -52,10 +49,10 @@ type session struct {
 	ended   bool             // nothing is taken any more
 }
 
-// receive takes a VM from another cluster.
+// receive takes a guest from another cluster.
 func (v Verbs) receive(ctx context.Context, j job.Job) error {
 	s := &session{Job: j, verbs: v, caller: j.Text(KeyCaller), made: map[string]bool{}, fills: map[string]drive{}, sockets: map[string]bool{}, run: power.Stopped}
-	empty := config.New(layout.QEMU, j.VMID)
+	empty := config.New(j.Kind, j.VMID)
 	empty.Main.Set("lock", guest.LockCreate)
 	if err := j.Create(ctx, empty); err != nil {
 		return err
@@ -72,12 +69,12 @@ func (v Verbs) receive(ctx context.Context, j job.Job) error {
 	if j.Text(keyArrived) != "" {
 		return nil // whatever has become of the connection
 	}
-	return errors.Join(errors.New("the VM did not come"), err)
+	return errors.Join(fmt.Errorf("the %s did not come", guest.Noun(j.Kind)), err)
 }
 
 // socket is where this task listens for the API to connect the other cluster.
 func (s *session) socket(ending string) string {
-	return cmdline.RunFile(node.Of(s.Job).RunDir, s.VMID, ending)
+	return filepath.Join(s.verbs.RunDir, fmt.Sprintf("%d.%s", s.VMID, ending))
 }
 
 // listen waits for one connection at a time; a ticket is to be had for the socket.
@@ -113,7 +110,7 @@ func (s *session) talk(ctx context.Context) error {
 	if err := s.Keep(KeySocket, path); err != nil {
 		return err
 	}
-	s.Log.Printf("waiting for VM %d from another cluster", s.VMID)
+	s.Log.Printf("waiting for %s from another cluster", s.Name())
 	conn, err := accept(ctx, l, connectWait)
 	if err != nil {
 		return err
@@ -159,8 +156,12 @@ func (s *session) answer(ctx context.Context, c command) (reply, error) {
 		return reply{}, errors.New("the tunnel is closed")
 	case s.intake != nil && !slices.Contains([]string{cmdTicket, cmdImported, cmdQuit}, c.Cmd):
 		return reply{}, errors.New("a volume is on its way")
+	case s.verbs.Live == nil && s.arrived && c.Cmd == cmdStart:
+		return reply{}, s.Guest.Start(ctx, s.VMID)
+	case s.verbs.Live == nil && slices.Contains([]string{cmdDisk, cmdStart, cmdCloseDisk, cmdResume, cmdTrim}, c.Cmd):
+		return reply{}, fmt.Errorf("a %s does not move as it runs", guest.Noun(s.Kind))
 	case s.arrived && !slices.Contains([]string{cmdVersion, cmdTrim, cmdStop, cmdUnlock, cmdQuit}, c.Cmd):
-		return reply{}, errors.New("the VM is here already")
+		return reply{}, fmt.Errorf("the %s is here already", guest.Noun(s.Kind))
 	}
 	switch c.Cmd {
 	case cmdVersion:
@@ -180,11 +181,11 @@ func (s *session) answer(ctx context.Context, c command) (reply, error) {
 	case cmdStart:
 		return s.start(ctx, c)
 	case cmdCloseDisk:
-		return reply{}, s.machine().Loaded(ctx)
+		return reply{}, s.verbs.Live.Loaded(ctx, s.Job)
 	case cmdResume:
 		return reply{}, s.resume(ctx)
 	case cmdTrim:
-		s.trim(ctx)
+		s.verbs.Live.Trim(ctx, s.Job)
 		return reply{}, nil
 	case cmdStop:
 		return reply{}, s.discard(ctx)
@@ -199,11 +200,6 @@ func (s *session) answer(ctx context.Context, c command) (reply, error) {
 		return reply{}, settle(ctx, s.verbs, s.Job)
 	}
 	return reply{}, fmt.Errorf("unknown command '%s' given", c.Cmd)
-}
-
-// machine is the QEMU that waits here.
-func (s *session) machine() livecopy.End {
-	return livecopy.End{Node: node.Of(s.Job), VMID: s.VMID, Log: s.Log}
 }
 
 // limit tells how fast the storages here may be filled.
@@ -233,10 +229,10 @@ func (s *session) may(parameter, name string) error {
 }
 
 // errUnsure ends the connection without an answer.
-var errUnsure = errors.New("it is not known whether the VM is noted as this cluster's")
+var errUnsure = errors.New("it is not known whether the guest is noted as this cluster's")
 
-// own notes that the VM is this cluster's. What could not be noted may be noted all the
-// same, and then the VM goes on here: so the other cluster must not hear a no, after
+// own notes that the guest is this cluster's. What could not be noted may be noted all the
+// same, and then the guest goes on here: so the other cluster must not hear a no, after
 // which it would go on there too.
 func (s *session) own(run power.State) error {
 	s.run, s.arrived = run, true
@@ -246,7 +242,7 @@ func (s *session) own(run power.State) error {
 	return nil
 }
 
-// arrive makes the VM this cluster's. It shall do here what it did there.
+// arrive makes the guest this cluster's. It shall do here what it did there.
 func (s *session) arrive(ctx context.Context) error {
 	if s.config == nil {
 		return errors.New("it has no configuration yet")
@@ -264,14 +260,13 @@ func (s *session) arrive(ctx context.Context) error {
 	return nil
 }
 
-// settle brings this cluster to what became of the VM: it is here and unlocked, or
+// settle brings this cluster to what became of the guest: it is here and unlocked, or
 // nothing of it is left. It may be repeated.
 func settle(ctx context.Context, v Verbs, j job.Job) error {
 	arrived := j.Text(keyArrived)
 	if arrived == "" {
 		if j.Text(keyStarted) == "1" {
-			err := livecopy.End{Node: node.Of(j), VMID: j.VMID, Log: j.Log}.CloseDisks(ctx)
-			if err = errors.Join(err, v.Arrivals.Discard(ctx, j.VMID)); err != nil {
+			if err := v.Live.Discard(ctx, j); err != nil {
 				return err
 			}
 		}
@@ -284,7 +279,7 @@ func settle(ctx context.Context, v Verbs, j job.Job) error {
 	if err != nil || c.Main.Get("lock") != guest.LockCreate {
 		return job.Gone(err)
 	}
-	if err := node.Of(j).Power(ctx, j.VMID, power.State(arrived)); err != nil {
+	if err := j.Patiently(ctx, func() error { return power.Write(j.Tree, j.VMID, power.State(arrived)) }); err != nil {
 		return err
 	}
 	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
@@ -293,7 +288,7 @@ func settle(ctx context.Context, v Verbs, j job.Job) error {
 	})
 }
 
-// forgetRules removes the firewall that came with a VM, while the VM is there to say
+// forgetRules removes the firewall that came with a guest, while the guest is there to say
 // whose it is: the next one of that VMID would have it.
 func forgetRules(ctx context.Context, j job.Job) error {
 	c, err := j.Load(ctx, j.VMID)

@@ -14,11 +14,10 @@ import (
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
+	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/websocket"
-	"etcpve/agents/qemu/live/livecopy"
-	"etcpve/agents/qemu/node"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -28,7 +27,7 @@ const (
 	keyRan   = "ran"
 )
 
-// Phases of a VM that goes. What a repair does depends on them.
+// Phases of a guest that goes. What a repair does depends on them.
 const (
 	leaving = "leaving" // all can be undone
 	handed  = "handed"  // it may be there, or not
@@ -41,9 +40,10 @@ const defaultPort = "8006"
 // abortWait is how long the other cluster may take to undo what it made.
 const abortWait = time.Minute
 
-// A sending is one VM on its way to another cluster.
+// A sending is one guest on its way to another cluster.
 type sending struct {
 	job.Job
+	verbs   Verbs
 	p       plan
 	client  *endpoint.Client
 	node    string // there
@@ -54,10 +54,10 @@ type sending struct {
 	fills   map[string]drive  // drives that QEMU fills there
 }
 
-// send moves the VM to another cluster.
+// send moves the guest to another cluster.
 func (v Verbs) send(ctx context.Context, j job.Job) error {
 	began := time.Now()
-	s := &sending{Job: j, renamed: map[string]string{}, fills: map[string]drive{}}
+	s := &sending{Job: j, verbs: v, renamed: map[string]string{}, fills: map[string]drive{}}
 	if err := s.plan(ctx); err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (s *sending) connect(ctx context.Context) error {
 		return err
 	}
 	vmid := cmp.Or(s.Text("target-vmid"), strconv.FormatUint(uint64(s.VMID), 10))
-	path := "nodes/" + s.node + "/qemu/" + vmid + "/mtunnel"
+	path := "nodes/" + s.node + "/" + string(s.Kind) + "/" + vmid + "/mtunnel"
 	s.tunnel = path + "websocket"
 	var opened struct{ UPID, Socket, Ticket string }
 	err = s.client.Ask(ctx, http.MethodPost, path, url.Values{
@@ -177,7 +177,7 @@ func (s *sending) dial(ctx context.Context, socket string) (*websocket.Conn, err
 	return s.open(ctx, socket, r.Ticket)
 }
 
-// lock keeps everybody else from the VM, if nobody has changed it since.
+// lock keeps everybody else from the guest, if nobody has changed it since.
 func (s *sending) lock(ctx context.Context) error {
 	return s.Edit(ctx, s.VMID, func(c *config.Config) error {
 		if c.Digest != s.p.digest {
@@ -192,8 +192,16 @@ func (s *sending) lock(ctx context.Context) error {
 	})
 }
 
-// carry brings everything there, and at last the VM.
+// carry brings everything there, and at last the guest.
 func (s *sending) carry(ctx context.Context) error {
+	if s.p.restart {
+		if err := s.Keep(keyRan, "1"); err != nil {
+			return err
+		}
+		if err := s.Guest.(move.Restarter).ShutdownForMove(ctx, s.Job); err != nil {
+			return err
+		}
+	}
 	for _, c := range s.p.cargo {
 		fill := s.copy
 		if c.open {
@@ -222,7 +230,7 @@ func (s *sending) carry(ctx context.Context) error {
 	return s.finish(ctx)
 }
 
-// abort has the other cluster undo what it made, unless the VM may be there.
+// abort has the other cluster undo what it made, unless the guest may be there.
 func (s *sending) abort(ctx context.Context) {
 	if phase := s.Text(keyPhase); phase == handed || phase == there {
 		return
@@ -235,12 +243,7 @@ func (s *sending) abort(ctx context.Context) {
 	}
 }
 
-// machine is the QEMU that runs here.
-func machine(j job.Job) livecopy.End {
-	return livecopy.End{Node: node.Of(j), VMID: j.VMID, Log: j.Log}
-}
-
-// repairSend brings the VM here to where it is with the other cluster. It may be
+// repairSend brings the guest here to where it is with the other cluster. It may be
 // repeated.
 func (v Verbs) repairSend(ctx context.Context, j job.Job) error {
 	c, err := j.Load(ctx, j.VMID)
@@ -249,16 +252,16 @@ func (v Verbs) repairSend(ctx context.Context, j job.Job) error {
 	}
 	switch j.Text(keyPhase) {
 	case leaving:
-		return stay(ctx, j)
+		return v.stay(ctx, j)
 	case handed:
-		j.Log.Warnf("it is not known whether VM %d is in the other cluster now: look there. Here it is stopped and locked; 'qm unlock %d' frees it", j.VMID, j.VMID)
-		return node.Of(j).Stop(ctx, j.VMID, j.Log.Printf)
+		j.Log.Warnf("it is not known whether %s is in the other cluster now: look there. Here it is stopped and locked; '%s unlock %d' frees it", j.Name(), guest.Tool(j.Kind), j.VMID)
+		return j.Guest.Stop(ctx, j.VMID, j.Log.Printf)
 	case there:
-		if err := node.Of(j).Stop(ctx, j.VMID, j.Log.Printf); err != nil {
+		if err := j.Guest.Stop(ctx, j.VMID, j.Log.Printf); err != nil {
 			return err
 		}
 		if !j.Truth("delete") {
-			j.Log.Printf("VM %d is kept here, stopped and locked; 'qm unlock %d' frees it", j.VMID, j.VMID)
+			j.Log.Printf("%s is kept here, stopped and locked; '%s unlock %d' frees it", j.Name(), guest.Tool(j.Kind), j.VMID)
 			return nil
 		}
 		j.Params["skiplock"] = "1"
@@ -267,14 +270,18 @@ func (v Verbs) repairSend(ctx context.Context, j job.Job) error {
 	return nil
 }
 
-// stay lets the VM go on here as before.
-func stay(ctx context.Context, j job.Job) error {
+// stay lets the guest go on here as before.
+func (v Verbs) stay(ctx context.Context, j job.Job) error {
 	running, err := j.Running(ctx, j.VMID)
 	if err != nil {
 		return err
 	}
-	if ran := j.Text(keyRan); running && ran != "" {
-		if err := machine(j).Keep(ctx, ran == "1"); err != nil {
+	if move.Restarts(j) && j.Text(keyRan) != "" {
+		if err := power.Write(j.Tree, j.VMID, power.Running); err != nil {
+			return err
+		}
+	} else if ran := j.Text(keyRan); running && ran != "" {
+		if err := v.Live.Stay(ctx, j, ran == "1"); err != nil {
 			return err
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
-	"os"
 	"slices"
 	"time"
 
@@ -14,11 +12,6 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
-	"etcpve/agents/qemu"
-	"etcpve/agents/qemu/live/agentchannel"
-	"etcpve/agents/qemu/live/livecopy"
-	"etcpve/agents/qemu/machine/cmdline"
-	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -43,7 +36,7 @@ func (s *session) importVolume(ctx context.Context, c command) (reply, error) {
 	}
 	snapshots := c.WithSnapshots != 0
 	id, form, err := s.Catalog.Receivable(c.Storage, s.VMID, storage.Offer{
-		File: c.VolumeName, Format: c.Format, Streams: plain(schema.SplitList(c.ExportFormats)), Snapshots: snapshots,
+		File: c.VolumeName, Format: c.Format, Streams: plain(s.Kind, schema.SplitList(c.ExportFormats)), Snapshots: snapshots,
 	})
 	if err != nil {
 		return reply{}, err
@@ -73,8 +66,9 @@ func (s *session) importVolume(ctx context.Context, c command) (reply, error) {
 
 // plain leaves those forms of a stream that hold the content of a disk and nothing
 // else. Others say where file systems are mounted, or in which files an image lies.
-func plain(forms []string) []string {
-	return slices.DeleteFunc(forms, func(form string) bool { return form != "raw+size" && form != "qcow2+size" })
+func plain(kind layout.Kind, forms []string) []string {
+	other := map[layout.Kind]string{layout.QEMU: "qcow2+size", layout.LXC: "tar+size"}[kind]
+	return slices.DeleteFunc(forms, func(form string) bool { return form != "raw+size" && form != other })
 }
 
 // imported tells whether the volume has come.
@@ -162,12 +156,12 @@ func readDrive(options map[string]any) (v config.Volume, bytes int64, err error)
 	return v, bytes, err
 }
 
-// configure writes the configuration. The VM stays locked.
+// configure writes the configuration. The guest stays locked.
 func (s *session) configure(ctx context.Context, c command) error {
 	if s.Text(keyStarted) == "1" {
 		return errors.New("it runs already")
 	}
-	told, problems := config.Parse(layout.QEMU, s.VMID, c.Conf)
+	told, problems := config.Parse(s.Kind, s.VMID, c.Conf)
 	for _, problem := range problems {
 		if !problem.Unknown {
 			return problem
@@ -191,7 +185,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 	told.Main.Set("lock", guest.LockCreate)
 	err := s.Edit(ctx, s.VMID, func(now *config.Config) error {
 		if now.Main.Get("lock") != guest.LockCreate {
-			return errors.New("somebody else has taken the VM")
+			return errors.New("somebody else has taken the guest")
 		}
 		now.Main, now.Special = told.Main, told.Special
 		return nil
@@ -202,14 +196,14 @@ func (s *session) configure(ctx context.Context, c command) error {
 	return err
 }
 
-// strip leaves what a VM is made of. All else was true of it there: states, volumes
+// strip leaves what a guest is made of. All else was true of it there: states, volumes
 // of backups, and the formats of images.
 func strip(c *config.Config) {
-	c.Main.Delete("lock", "parent", "snaptime", "vmstate", "runningmachine", "runningcpu", cmdline.RunningMTU)
+	c.Main.Delete("lock", "parent", "snaptime", "vmstate", "runningmachine", "runningcpu", runningMTU)
 	c.Pending = config.NewSection()
 	clear(c.Snapshots)
 	maps.DeleteFunc(c.Special, func(name string, _ *config.Section) bool { return name != "cloudinit" })
-	for _, v := range config.Volumes(layout.QEMU, c.Main) {
+	for _, v := range config.Volumes(c.Kind, c.Main) {
 		if _, there := v.Options["format"]; there {
 			delete(v.Options, "format")
 			c.Main.Set(v.Key, v.String())
@@ -217,7 +211,7 @@ func strip(c *config.Config) {
 	}
 }
 
-// start starts a QEMU that waits for the state of the VM.
+// start starts a QEMU that waits for the state of the guest.
 func (s *session) start(ctx context.Context, c command) (reply, error) {
 	if s.config == nil || c.Start == nil {
 		return reply{}, errors.New("it has no configuration yet")
@@ -228,19 +222,12 @@ func (s *session) start(ctx context.Context, c command) (reply, error) {
 	if err := s.Keep(keyStarted, "1"); err != nil {
 		return reply{}, err
 	}
-	settings := qemu.Settings(s.config)
-	delete(settings, "lock")
-	err := s.verbs.Arrivals.Receive(ctx, qemu.Arrival{VMID: s.VMID, Config: settings, On: guest.Hardware{
-		Machine: c.Start.Machine, CPU: c.Start.CPU, HostMTU: c.Start.HostMTU,
-	}})
+	keys := slices.Sorted(maps.Keys(s.fills))
+	at, err := s.verbs.Live.Start(ctx, s.Job, s.config, guest.Hardware{Machine: c.Start.Machine, CPU: c.Start.CPU, HostMTU: c.Start.HostMTU}, keys)
 	if err != nil {
 		return reply{}, err
 	}
-	keys := slices.Sorted(maps.Keys(s.fills))
-	if err := s.machine().Open(ctx, settings, keys); err != nil {
-		return reply{}, err
-	}
-	memory, disks := s.machine().Socket(livecopy.Memory), s.machine().Socket(livecopy.Disks)
+	memory, disks := at.Memory, at.Disks
 	s.sockets[memory] = true
 	r := reply{Migrate: &listening{Proto: "unix", Address: memory}, Drives: map[string]drive{}}
 	if len(keys) > 0 {
@@ -248,20 +235,20 @@ func (s *session) start(ctx context.Context, c command) (reply, error) {
 		r.Migrate.Sockets = []string{disks}
 	}
 	for _, key := range keys {
-		r.Drives[key] = drive{Text: s.fills[key].Text, URI: fmt.Sprintf("nbd:unix:%s:exportname=%s", disks, livecopy.Export(key))}
+		r.Drives[key] = drive{Text: s.fills[key].Text, URI: fmt.Sprintf("nbd:unix:%s:exportname=%s", disks, at.Exports[key])}
 	}
 	return r, nil
 }
 
-// resume lets the guest go on here. From then on the VM is this cluster's.
+// resume lets the guest go on here. From then on the guest is this cluster's.
 func (s *session) resume(ctx context.Context) error {
-	if err := s.machine().Loaded(ctx); err != nil {
+	if err := s.verbs.Live.Loaded(ctx, s.Job); err != nil {
 		return err
 	}
 	if err := s.own(power.Running); err != nil {
 		return err
 	}
-	if err := node.Of(s.Job).Command(ctx, s.VMID, "cont", nil, nil); err != nil {
+	if err := s.verbs.Live.Resume(ctx, s.Job); err != nil {
 		s.Log.Warnf("%s", err) // the agent will do it
 	}
 	return nil
@@ -272,19 +259,8 @@ func (s *session) discard(ctx context.Context) error {
 	if s.Text(keyStarted) != "1" || s.Text(keyArrived) != "" {
 		return nil
 	}
-	if err := errors.Join(s.machine().CloseDisks(ctx), s.verbs.Arrivals.Discard(ctx, s.VMID)); err != nil {
+	if err := s.verbs.Live.Discard(ctx, s.Job); err != nil {
 		return err
 	}
 	return s.Keep(keyStarted, "0")
-}
-
-// trim asks the guest to tell which blocks it does not use: a copy has them all.
-func (s *session) trim(ctx context.Context) {
-	c, err := agentchannel.Dial(ctx, cmdline.RunFile(node.Of(s.Job).RunDir, s.VMID, "qga"))
-	if err == nil {
-		err = errors.Join(c.Run(ctx, "guest-fstrim", nil, nil), c.Close())
-	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, net.ErrClosed) {
-		s.Log.Warnf("fstrim failed: %s", err)
-	}
 }

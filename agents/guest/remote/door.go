@@ -9,13 +9,16 @@ import (
 	"path/filepath"
 	"strings"
 
+	"etcpve/agents/guest"
 	"etcpve/agents/guest/methods"
+	"etcpve/agents/guest/move"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/kit/websocket"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
 )
 
 // Keys say who comes to a door, and let callers through.
@@ -26,34 +29,35 @@ type Keys interface {
 	VerifyTunnelTicket(ticket, caller, socket string) error
 }
 
-// A Door is where VMs of other clusters come in: it has the methods by which another
+// A Door is where guests of other clusters come in: it has the methods by which another
 // cluster begins a task of this package, and is connected with it.
 type Door struct {
 	Tree     string // the cluster file system
 	Node     string // the local node
-	Guests   string // run directory of VMs, where migrations listen
+	Kind     layout.Kind
+	Guests   string // run directory of guests, where migrations listen
 	Keys     Keys
 	Storages storage.Catalog // what the node knows of its storages
 	Log      *slog.Logger
 }
 
-// Methods let another cluster send a VM.
+// Methods let another cluster send a guest.
 func (p Door) Methods() []method.Method {
-	const one = " /nodes/{node}/qemu/{vmid}"
+	one := pathOf(p.Kind)
 	return method.Table(methods.Names(), []method.Method{
-		{At: "POST" + one + "/mtunnel", Text: "Begin to take a VM from another cluster.", Do: p.openTunnel, LocalOnly: true,
+		{At: "POST" + one + "/mtunnel", Text: "Begin to take a guest from another cluster.", Do: p.openTunnel, LocalOnly: true,
 			Needs: append(method.On("/vms/{vmid}", "VM.Allocate"), method.On("/", "Sys.Incoming")...), Keys: schema.Keys{
-				"storages": schema.Named("pve-storage-id-list").Says("Storages that the VM may use."),
-				"bridges":  schema.Named("pve-bridge-id-list").Says("Bridges that the VM may use."),
+				"storages": schema.Named("pve-storage-id-list").Says("Storages that the guest may use."),
+				"bridges":  schema.Named("pve-bridge-id-list").Says("Bridges that the guest may use."),
 			}},
-		{At: "GET" + one + "/mtunnelwebsocket", Text: "Connect to a VM that is being taken.", Upgrade: p.joinTunnel, LocalOnly: true, Keys: schema.Keys{
+		{At: "GET" + one + "/mtunnelwebsocket", Text: "Connect to a guest that is being taken.", Upgrade: p.joinTunnel, LocalOnly: true, Keys: schema.Keys{
 			"socket": schema.Text().Must().Says("The socket."),
 			"ticket": schema.Text().Must().Says("The ticket for it."),
 		}},
 	}...)
 }
 
-// openTunnel begins the task that takes a VM from another cluster. It may use the
+// openTunnel begins the task that takes a guest from another cluster. It may use the
 // storages that are named here, and no other.
 func (p Door) openTunnel(ctx context.Context, c *method.Call) (any, error) {
 	for _, id := range schema.SplitList(c.Values["storages"]) {
@@ -62,7 +66,7 @@ func (p Door) openTunnel(ctx context.Context, c *method.Call) (any, error) {
 		}
 		s, _, err := p.Storages.Find(id)
 		if err == nil {
-			err = s.Keeps(storage.Images)
+			err = s.Keeps(move.Content(p.Kind))
 		}
 		if err != nil {
 			return nil, err
@@ -77,7 +81,7 @@ func (p Door) openTunnel(ctx context.Context, c *method.Call) (any, error) {
 		}
 	}
 	f, err := task.Asking{Tree: p.Tree, Node: p.Node}.Begin(ctx, task.Request{
-		Type: Receive, ID: c.Values["vmid"], User: c.Caller.String(),
+		Type: guest.TaskType(p.Kind, "tunnel"), ID: c.Values["vmid"], User: c.Caller.String(),
 		Params: map[string]string{KeyCaller: c.Caller.String(), KeyStorages: c.Values["storages"], KeyBridges: c.Values["bridges"]},
 	}, KeySocket)
 	if err != nil {
@@ -101,7 +105,7 @@ func (p Door) joinTunnel(w http.ResponseWriter, r *http.Request, c *method.Call)
 	vmid := c.Values["vmid"]
 	name := filepath.Base(socket)
 	if filepath.Dir(socket) != filepath.Clean(p.Guests) || !strings.HasPrefix(name, vmid+".") && !strings.HasPrefix(name, vmid+"_") {
-		return &method.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("'%s' is no socket of VM %s", socket, vmid)}
+		return &method.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("'%s' is no socket of %s %s", socket, guest.Noun(p.Kind), vmid)}
 	}
 	local, err := (&net.Dialer{}).DialContext(r.Context(), "unix", socket)
 	if err != nil {

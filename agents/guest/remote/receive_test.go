@@ -13,10 +13,13 @@ import (
 	"testing"
 
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/node"
+	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/plugins/storage/dir"
 )
 
 // newSession is VM 500 on its way to a node whose tree is a plain directory. The caller
@@ -28,16 +31,33 @@ func newSession(t *testing.T) *session {
 		must(t, os.MkdirAll(filepath.Join(tree, dir), 0o755))
 	}
 	at := node.Node{Files: conf.Files{Tree: tree, Node: "n1", Kind: layout.QEMU, Locks: t.TempDir()}, RunDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
-	may := func(_, path string, privileges ...string) error {
-		if path == "/vms/500" {
-			return nil
-		}
-		return fmt.Errorf("no %s on %s", privileges, path)
+	at.Catalog = storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"dir": dir.Plugin{}}}
+	as := func(caller string) (*method.Call, error) {
+		return &method.Call{Caller: method.Caller{User: caller}, Rights: sender{}}, nil
 	}
-	s := &session{verbs: Verbs{Node: at, May: may}, caller: "ann@pve", made: map[string]bool{"store:500/vm-500-disk-0.raw": true}, fills: map[string]drive{}, sockets: map[string]bool{}, run: "stopped"}
+	v := Verbs{Kind: layout.QEMU, Job: at.Job, RunDir: at.RunDir, Live: noQEMU{}, Local: func(*config.Config) []string { return nil }, As: as}
+	s := &session{verbs: v, caller: "ann@pve", made: map[string]bool{"store:500/vm-500-disk-0.raw": true}, fills: map[string]drive{}, sockets: map[string]bool{}, run: "stopped"}
 	s.Job = at.Job(500, map[string]string{KeyBridges: "vmbr0"}, &task.Log{})
 	s.write(t, "nodes/n1/qemu-server/500.conf", "lock: create\n")
+	s.write(t, "storage.cfg", "dir: store\n\tpath "+t.TempDir()+"\n\tcontent images,snippets\n")
 	return s
+}
+
+// noQEMU is for sessions that must not get as far as QEMU.
+type noQEMU struct{ Live }
+
+// sender has all privileges on guest 500 and on the untagged bridge vmbr0.
+type sender struct{}
+
+func (sender) Check(_ method.Caller, path string, privileges ...string) error {
+	if path == "/vms/500" || path == "/sdn/zones/localnet/vmbr0" {
+		return nil
+	}
+	return fmt.Errorf("no %s on %s", privileges, path)
+}
+
+func (s sender) CheckAny(c method.Caller, path string, privileges ...string) error {
+	return s.Check(c, path, privileges...)
 }
 
 func must(t *testing.T, err error) {
@@ -69,17 +89,17 @@ func TestStrangersGetNothingElse(t *testing.T) {
 		"serial0: /dev/ttyS0":                    "only root can set 'serial0' config",
 		"hugepages: 1024":                        "only root can set 'hugepages' config",
 		"affinity: 0":                            "only root can set 'affinity' config",
-		"startup: order=1":                       "startup: no [Sys.Modify] on /",
-		"rng0: source=/dev/hwrng":                "rng0: no [Mapping.Use] on /mapping/hwrng",
-		"cicustom: user=store:snippets/secret":   "cicustom: no [Datastore.Allocate] on /storage/store",
-		"vmstatestorage: store":                  "vmstatestorage: no [Datastore.AllocateSpace] on /storage/store",
+		"startup: order=1":                       "no [Sys.Modify] on /",
+		"rng0: source=/dev/hwrng":                "no [Mapping.Use] on /mapping/hwrng",
+		"cicustom: user=store:snippets/secret":   "missing privileges to access store:snippets/secret",
+		"vmstatestorage: store":                  "no [Datastore.AllocateSpace] on /storage/store",
 		"scsi0: store:100/vm-100-disk-0.raw":     "scsi0: 'store:100/vm-100-disk-0.raw' did not come with this VM",
 		"scsi0: /dev/sda":                        "scsi0: '/dev/sda' did not come with this VM",
 		"ide2: store:iso/secret.iso,media=cdrom": "ide2: 'store:iso/secret.iso' did not come with this VM",
 		"unused0: store:100/vm-100-disk-1.raw":   "unused0: 'store:100/vm-100-disk-1.raw' did not come with this VM",
 		"net0: virtio,bridge=vmbr1":              "net0: 'vmbr1' is not one of the bridges",
-		"net0: virtio,bridge=vmbr0,tag=7":        "net0: no [SDN.Use] on /sdn/zones/localnet/vmbr0/7",
-		"net0: virtio,bridge=vmbr0,trunks=2-9":   "net0: no [SDN.Use] on /sdn/zones/localnet/vmbr0/2-9",
+		"net0: virtio,bridge=vmbr0,tag=7":        "no [SDN.Use] on /sdn/zones/localnet/vmbr0/7",
+		"net0: virtio,bridge=vmbr0,trunks=2;9":   "no [SDN.Use] on /sdn/zones/localnet/vmbr0/2",
 	} {
 		s := newSession(t)
 		r, err := s.answer(t.Context(), command{Cmd: cmdConfig, Conf: line + "\n"})
@@ -194,7 +214,7 @@ func TestNeverTwoOfOneVM(t *testing.T) {
 	s.config = config.New(layout.QEMU, 500)
 	looked := errors.New("looked")
 	agent, err := task.New(task.Options{Tree: s.Tree, Node: "n1", LogDir: t.TempDir(), Log: node.Of(s.Job).Log, Handlers: map[string]task.Handler{
-		Receive: func(ctx context.Context, _ task.Request, log *task.Log) error {
+		"qmtunnel": func(ctx context.Context, _ task.Request, log *task.Log) error {
 			s.Log = log
 			files, err := filepath.Glob(filepath.Join(s.Tree, "nodes/n1/tasks/UPID*"))
 			if err != nil || len(files) != 1 {
@@ -227,7 +247,7 @@ func TestNeverTwoOfOneVM(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- agent.Run(ctx) }()
-	if err := task.Ask(ctx, s.Tree, "n1", task.Request{Type: Receive, ID: "500"}); err == nil {
+	if err := task.Ask(ctx, s.Tree, "n1", task.Request{Type: "qmtunnel", ID: "500"}); err == nil {
 		t.Error("nothing was done")
 	}
 	cancel()
@@ -275,7 +295,7 @@ func TestProtectedVMsStay(t *testing.T) {
 		s := newSession(t)
 		c, _ := config.Parse(layout.QEMU, 500, "protection: 1\n")
 		s.Params["delete"] = remove
-		if err := (&sending{Job: s.Job, p: plan{config: c}}).fit(t.Context()); fmt.Sprint(err) != want {
+		if err := (&sending{Job: s.Job, verbs: s.verbs, p: plan{config: c}}).fit(t.Context()); fmt.Sprint(err) != want {
 			t.Errorf("delete=%s: %v", remove, err)
 		}
 	}
@@ -285,7 +305,7 @@ func TestProtectedVMsStay(t *testing.T) {
 func TestArrivalsLeaveRoom(t *testing.T) {
 	s := newSession(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	receive := s.verbs.Handlers(map[string]task.Handler{})[Receive]
+	receive := s.verbs.Handlers(map[string]task.Handler{})["qmtunnel"]
 	ended := make(chan error)
 	const more = 3
 	for n := range maxArrivals + more {

@@ -14,20 +14,18 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/guest/verbs"
-	"etcpve/agents/qemu/migrate"
-	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
-// A plan is what one VM needs to go, all checks of this side made.
+// A plan is what one guest needs to go, all checks of this side made.
 type plan struct {
 	config   *config.Config // with the bridges that it has there, and without CDs
 	digest   string         // of the file as it is
 	online   bool           // it runs, and its memory goes too
-	accel    string         // of a VM that runs: kvm or tcg
+	restart  bool           // it runs, is shut down here and started there
 	hardware guest.Hardware // what its state needs
 	cargo    []cargo
 	storages []string // there
@@ -41,7 +39,7 @@ type cargo struct {
 	open        bool   // QEMU has it open and makes the copy
 }
 
-// plan checks whether the VM can go, and what has to go with it. It changes nothing.
+// plan checks whether the guest can go, and what has to go with it. It changes nothing.
 func (s *sending) plan(ctx context.Context) (err error) {
 	p := &s.p
 	if p.config, err = s.Unlocked(ctx); err != nil {
@@ -55,10 +53,14 @@ func (s *sending) plan(ctx context.Context) (err error) {
 		return err
 	}
 	switch {
+	case p.online && move.Restarts(s.Job):
+		p.online, p.restart = false, true
+	case p.online && s.verbs.Live == nil:
+		return fmt.Errorf("can't migrate running %s without --restart", guest.Noun(s.Kind))
 	case p.online && !s.Truth("online"):
 		return errors.New("can't migrate running VM without --online")
 	case !p.online && s.Truth("online"):
-		s.Log.Printf("VM isn't running. Doing offline migration instead.")
+		s.Log.Printf("%s isn't running. Doing offline migration instead.", guest.Noun(s.Kind))
 	}
 	if p.online {
 		if err := s.inEffect(ctx); err != nil {
@@ -71,42 +73,36 @@ func (s *sending) plan(ctx context.Context) (err error) {
 	return s.nets()
 }
 
-// fit refuses a VM that something holds here.
+// fit refuses a guest that something holds here.
 func (s *sending) fit(ctx context.Context) error {
 	managed, err := verbs.Work{Job: s.Job}.HighlyAvailable(ctx, s.VMID)
 	switch {
 	case err != nil:
 		return err
 	case managed:
-		return errors.New("cannot remote-migrate VM that is configured for HA")
-	case s.Truth("delete") && s.p.config.Main.Bool(layout.QEMU, "protection"):
-		return fmt.Errorf("can't remove VM %d - protection mode enabled", s.VMID) // and so it would be in both clusters
+		return managedByHA(s.Kind)
+	case s.Truth("delete") && s.p.config.Main.Bool(s.Kind, "protection"):
+		return fmt.Errorf("can't remove %s - protection mode enabled", s.Name()) // and so it would be in both clusters
 	case len(s.p.config.Snapshots) > 0:
-		return errors.New("cannot remote-migrate VM with snapshots")
+		return fmt.Errorf("cannot remote-migrate %s with snapshots", guest.Noun(s.Kind))
 	}
-	if local := migrate.LocalDevices(s.p.config); local != nil {
-		return fmt.Errorf("can't migrate VM which uses local devices: %s", strings.Join(local, ", "))
+	if local := s.verbs.Local(s.p.config); local != nil {
+		return fmt.Errorf("can't migrate %s which uses local devices: %s", guest.Noun(s.Kind), strings.Join(local, ", "))
 	}
 	return verbs.Work{Job: s.Job}.Replicated(ctx)
 }
 
-// inEffect learns what the QEMU of a running VM is. The other one is started with what
+func managedByHA(kind layout.Kind) error {
+	return fmt.Errorf("cannot remote-migrate %s that is configured for HA", guest.Noun(kind))
+}
+
+// inEffect learns the hardware of a running guest. The other process is started with what
 // the configuration says, so there must be no difference.
-func (s *sending) inEffect(ctx context.Context) error {
+func (s *sending) inEffect(ctx context.Context) (err error) {
 	if waiting := s.Said(s.VMID).Pending; len(waiting) > 0 {
 		return fmt.Errorf("can't migrate running VM to another cluster while a change waits: %s: %s", waiting[0].Key, waiting[0].Reason)
 	}
-	r, ok, err := node.Of(s.Job).Record(s.VMID)
-	if err == nil && !ok {
-		err = errors.New("nothing is known of how it was started")
-	}
-	if err != nil {
-		return err
-	}
-	if s.p.accel, _, _ = strings.Cut(r.Accel, " "); s.p.accel == "tcg" {
-		s.p.config.Main.Set("kvm", "0") // a state of the one is nothing for the other
-	}
-	s.p.hardware, err = node.Of(s.Job).Hardware(ctx, s.VMID)
+	s.p.hardware, err = s.verbs.Live.Hardware(ctx, s.Job, s.p.config)
 	return err
 }
 
@@ -119,7 +115,7 @@ func (s *sending) volumes() error {
 	if err != nil {
 		return err
 	}
-	for _, v := range append(config.Volumes(layout.QEMU, s.p.config.Main), unused(s.p.config)...) {
+	for _, v := range append(config.Volumes(s.Kind, s.p.config.Main), unused(s.p.config)...) {
 		id, _, onStorage := v.Storage()
 		switch {
 		case v.Volume == "none":
@@ -151,7 +147,7 @@ func (s *sending) volumes() error {
 }
 
 func unused(c *config.Config) (all []config.Volume) {
-	for _, v := range job.Owned(layout.QEMU, c.Main) {
+	for _, v := range job.Owned(c.Kind, c.Main) {
 		if v.Bus == "unused" {
 			all = append(all, v)
 		}
@@ -172,7 +168,7 @@ func (s *sending) nets() error {
 	if err != nil {
 		return err
 	}
-	for _, n := range config.Nets(layout.QEMU, s.p.config.Main) {
+	for _, n := range config.Nets(s.Kind, s.p.config.Main) {
 		if n.Bridge == "" {
 			continue
 		}
@@ -208,14 +204,14 @@ func (s *sending) endpoint(ctx context.Context) (schema.Values, error) {
 	return values, nil
 }
 
-// entrusted begins the names of the files that Entrust writes.
+// entrusted begins the names of the files that entrust writes.
 const entrusted = "priv/remote-"
 
-// Entrust writes down where the other cluster is, for one Send of this node, which
+// entrust writes down where the other cluster is, for one task of this node, which
 // removes the file when it has read it. The name is the value of KeyEndpoint. It is a
 // temporary one, so that the file stays on this node: no log and no history has the
 // token.
-func Entrust(tree, endpoint string) (name string, err error) {
+func entrust(tree, endpoint string) (name string, err error) {
 	name = fmt.Sprintf("%s%s.tmp.%d", entrusted, rand.Text(), os.Getpid())
 	return name, os.WriteFile(filepath.Join(tree, name), []byte(endpoint+"\n"), 0o600)
 }

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/qemu/machine/cmdline"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -30,7 +29,7 @@ const (
 	cmdImported  = "query-disk-import" // has it come?
 	cmdDisk      = "disk"              // a volume that QEMU will fill
 	cmdConfig    = "config"            // the configuration, with the volumes that were made
-	cmdStart     = "start"             // a QEMU that waits
+	cmdStart     = "start"             // a QEMU that waits, or a container that has come
 	cmdCloseDisk = "nbdstop"           // all disks are filled
 	cmdResume    = "resume"            // the guest goes on
 	cmdTrim      = "fstrim"
@@ -79,10 +78,13 @@ type startParams struct {
 	SkipLock  number `json:"skiplock"`
 }
 
+// runningMTU is the key that has the MTUs of a saved state.
+const runningMTU = "running-nets-host-mtu"
+
 // check refuses what is none of what it should be: it becomes part of the command line
 // of QEMU, where the options of a machine can name any file.
 func (p *startParams) check() error {
-	for key, value := range map[string]string{"runningmachine": p.Machine, "runningcpu": p.CPU, cmdline.RunningMTU: p.HostMTU} {
+	for key, value := range map[string]string{"runningmachine": p.Machine, "runningcpu": p.CPU, runningMTU: p.HostMTU} {
 		if value == "" {
 			continue
 		}

@@ -1,0 +1,45 @@
+package remote
+
+import (
+	"fmt"
+
+	"etcpve/agents/guest"
+	"etcpve/agents/guest/privilege"
+	config "etcpve/cfs/format/guest"
+)
+
+// allowed refuses a configuration that uses more than was made for it, or than the
+// caller may give a guest.
+func (s *session) allowed(c *config.Config) error {
+	for _, key := range s.verbs.Local(c) {
+		return fmt.Errorf("only root can set '%s' config", key)
+	}
+	call, err := s.verbs.As(s.caller)
+	if err != nil {
+		return err
+	}
+	judge := privilege.Judge{Call: call, Tree: s.Tree, Storages: s.Catalog, Kind: s.Kind, VMID: s.VMID}
+	rest := c.Main.Clone()
+	rest.Delete("meta", "vmgenid") // which only say what guest it is
+	for _, v := range append(config.Volumes(s.Kind, c.Main), unused(c)...) {
+		if v.Volume != "none" && !s.made[v.Volume] {
+			return fmt.Errorf("%s: '%s' did not come with this %s", v.Key, v.Volume, guest.Noun(s.Kind))
+		}
+		if err := judge.Disk(v); err != nil {
+			return err
+		}
+		rest.Delete(v.Key)
+	}
+	for _, nic := range config.Nets(s.Kind, c.Main) {
+		if nic.Bridge == "" {
+			continue
+		}
+		if err := s.may(KeyBridges, nic.Bridge); err != nil {
+			return fmt.Errorf("%s: %w", nic.Key, err)
+		}
+	}
+	if call.Root() {
+		return nil
+	}
+	return judge.Section(rest)
+}

@@ -1,0 +1,65 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"etcpve/agents/guest"
+	guests "etcpve/agents/guest/methods"
+	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
+)
+
+// pathOf is where a guest of a kind is in the API.
+func pathOf(kind layout.Kind) string { return " /nodes/{node}/" + string(kind) + "/{vmid}" }
+
+// Method is the method that moves a guest to another cluster, with the parameters that its kind adds.
+func Method(d guests.Domain, own schema.Keys) method.Method {
+	return method.Method{
+		At: "POST" + pathOf(d.Kind) + "/remote_migrate", Tool: guest.Tool(d.Kind) + " remote-migrate <vmid> <target-vmid> <target-endpoint>",
+		Text:   "Move a " + guest.Noun(d.Kind) + " to another cluster through its API. Unless it is to be deleted, it stays here, stopped and locked.",
+		OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Migrate"), Do: d.About(sendAway), Keys: schema.Keys{
+			"target-vmid":     guests.Other("VMID there."),
+			"target-endpoint": schema.Named("proxmox-remote").Must().Says("The other cluster: host=, apitoken=, fingerprint=, port=."),
+			"target-bridge":   schema.Named("bridge-pair-list").Must().Says("Bridges there: FROM:TO pairs, a single one for all others, or 1 for the same."),
+			"target-storage":  schema.Named("storage-pair-list").Must().Says("Storages there, likewise."),
+			"online":          schema.Truth().Says("Move it while it runs."),
+			"delete":          schema.Truth().Else(0).Says("Remove it here afterwards."),
+			"bwlimit":         guests.Bandwidth(),
+		}.With(own),
+	}
+}
+
+// sendAway moves a guest to another cluster. The task reads where that is from a file of
+// root's, and removes it.
+func sendAway(ctx context.Context, a *guests.Asked) (answer any, failure error) {
+	if err := guests.Unlocked(ctx, a); err != nil {
+		return nil, err
+	}
+	managed, err := a.Managed()
+	switch {
+	case err != nil:
+		return nil, err
+	case managed:
+		return nil, method.Unfit(map[string]string{"vmid": managedByHA(a.Domain.Kind).Error()})
+	}
+	if err := guests.Offline(ctx, a); err != nil {
+		return nil, err
+	}
+	name, err := entrust(a.Domain.Tree, a.Params["target-endpoint"])
+	if err != nil {
+		return nil, err
+	}
+	delete(a.Params, "target-endpoint")
+	a.Task, a.Params[KeyEndpoint] = guest.TaskType(a.Domain.Kind, "migrate"), name
+	if answer, err = a.Hand(ctx); err != nil { // the task may have read the file
+		if e := os.Remove(filepath.Join(a.Domain.Tree, name)); !errors.Is(e, fs.ErrNotExist) {
+			err = errors.Join(err, e)
+		}
+	}
+	return answer, err
+}

@@ -1,0 +1,130 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"sync"
+
+	"etcpve/agents/guest"
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/remote"
+	"etcpve/agents/qemu"
+	"etcpve/agents/qemu/live/agentchannel"
+	"etcpve/agents/qemu/live/livecopy"
+	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/node"
+	config "etcpve/cfs/format/guest"
+)
+
+// Remote is QEMU's part in the move of a running VM between clusters.
+type Remote struct{ Arrivals Receiver }
+
+var _ remote.Live = Remote{}
+
+// accel returns the accelerator of a running VM: kvm or tcg.
+func (Remote) accel(j job.Job) (string, error) {
+	r, ok, err := node.Of(j).Record(j.VMID)
+	if err != nil {
+		return "", err
+	}
+	if !ok {
+		return "", errors.New("nothing is known of how it was started")
+	}
+	accel, _, _ := strings.Cut(r.Accel, " ")
+	return accel, nil
+}
+
+// Hardware returns the machine and CPU of a running VM. An emulated VM stays emulated: KVM
+// cannot load its state.
+func (r Remote) Hardware(ctx context.Context, j job.Job, c *config.Config) (guest.Hardware, error) {
+	accel, err := r.accel(j)
+	if err != nil {
+		return guest.Hardware{}, err
+	}
+	if accel == "tcg" {
+		c.Main.Set("kvm", "0")
+	}
+	return node.Of(j).Hardware(ctx, j.VMID)
+}
+
+// Paused refuses a VM that neither runs nor is paused.
+func (Remote) Paused(ctx context.Context, j job.Job) (bool, error) {
+	status, err := node.Of(j).Status(ctx, j.VMID)
+	if err == nil && status != "running" && status != "paused" {
+		err = fmt.Errorf("VM is %s", status)
+	}
+	return status == "paused", err
+}
+
+// Send mirrors the drives, then sends the memory.
+func (r Remote) Send(ctx context.Context, j job.Job, t remote.Transfer) error {
+	accel, err := r.accel(j)
+	if err != nil {
+		return err
+	}
+	relays, end := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer end()
+	vm := machine(j)
+	if err := vm.Relay(relays, &running, livecopy.Memory, t.Memory); err != nil {
+		return err
+	}
+	if t.Disks != nil {
+		if err := vm.Relay(relays, &running, livecopy.Disks, t.Disks); err != nil {
+			return err
+		}
+	}
+	if err := vm.Mirror(ctx, t.Drives, t.Limit); err != nil {
+		return err
+	}
+	return vm.Send(ctx, t.Config, accel, t.Limit)
+}
+
+// Stay cancels the migration and lets the VM go on as before.
+func (r Remote) Stay(ctx context.Context, j job.Job, ran bool) error {
+	return machine(j).Keep(ctx, ran)
+}
+
+// Start starts a QEMU that waits for the state of the VM, and exports its drives.
+func (r Remote) Start(ctx context.Context, j job.Job, c *config.Config, on guest.Hardware, drives []string) (remote.Sockets, error) {
+	settings := qemu.Settings(c)
+	delete(settings, "lock")
+	if err := r.Arrivals.Receive(ctx, qemu.Arrival{VMID: j.VMID, Config: settings, On: on}); err != nil {
+		return remote.Sockets{}, err
+	}
+	vm := machine(j)
+	at := remote.Sockets{Memory: vm.Socket(livecopy.Memory), Disks: vm.Socket(livecopy.Disks), Exports: map[string]string{}}
+	for _, key := range drives {
+		at.Exports[key] = livecopy.Export(key)
+	}
+	return at, vm.Open(ctx, settings, drives)
+}
+
+// Loaded fails unless QEMU has the state.
+func (r Remote) Loaded(ctx context.Context, j job.Job) error { return machine(j).Loaded(ctx) }
+
+// Resume lets the VM run.
+func (Remote) Resume(ctx context.Context, j job.Job) error {
+	return node.Of(j).Command(ctx, j.VMID, "cont", nil, nil)
+}
+
+// Trim asks the guest agent to discard unused blocks: a mirror has them all.
+func (Remote) Trim(ctx context.Context, j job.Job) {
+	c, err := agentchannel.Dial(ctx, cmdline.RunFile(node.Of(j).RunDir, j.VMID, "qga"))
+	if err == nil {
+		err = errors.Join(c.Run(ctx, "guest-fstrim", nil, nil), c.Close())
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, net.ErrClosed) {
+		j.Log.Warnf("fstrim failed: %s", err)
+	}
+}
+
+// Discard ends the QEMU that waits.
+func (r Remote) Discard(ctx context.Context, j job.Job) error {
+	return errors.Join(machine(j).CloseDisks(ctx), r.Arrivals.Discard(ctx, j.VMID))
+}
