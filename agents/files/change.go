@@ -142,7 +142,11 @@ func (d domain) mayChange(c *method.Call, g layout.Guest, before *string, after 
 			if err := j.Has(false, "VM.Snapshot"); err != nil {
 				return err
 			}
-			if err := changed(j, was, is); err != nil {
+			err := changed(j, was, is)
+			if g.Kind == layout.LXC && pair[0][name] == nil { // a rollback makes it the container, privileged unless it says otherwise
+				err = j.Section(is)
+			}
+			if err != nil {
 				return err
 			}
 		}
