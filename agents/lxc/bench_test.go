@@ -2,10 +2,13 @@ package lxc
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,17 +31,18 @@ func BenchmarkCrowd(b *testing.B) {
 	if c, err := strconv.Atoi(os.Getenv("CROWD")); err == nil {
 		count = c
 	}
+	bridge, boot := n.bridge(), n.stopwatch(root)
+	hideMapHelpers(b)
 	var ours, plain times
 	var memory, plainMemory int
 	first := n.vmid
 	for i := range count {
 		n.vmid = first + 8*uint32(i)
-		n.conf("memory: 64\nostype: unmanaged\nrootfs: " + root + "\nunprivileged: 1\n")
-		began := time.Now()
-		n.power(power.Running)
-		n.until("it runs", func() bool { return n.record().Begun })
-		ours = append(ours, time.Since(began))
-		plain = append(plain, n.plainly(root))
+		n.conf(fmt.Sprintf("memory: 64\nostype: unmanaged\nrootfs: %s\nunprivileged: 1\nnet0: name=eth0,bridge=%s,hwaddr=BC:24:11:00:%02X:%02X\n", root, bridge, i>>8, i&255))
+		n.await("guest: stopped")
+		ours = append(ours, boot(func() { n.power(power.Running) }))
+		n.await("guest: running")
+		plain = append(plain, boot(n.plainly(root, bridge)))
 	}
 	for i := range count {
 		n.vmid = first + 8*uint32(i)
@@ -48,11 +52,12 @@ func BenchmarkCrowd(b *testing.B) {
 		plainMemory += pss(b, holder) + pss(b, childOf(b, holder))
 	}
 	before := cpu(b)
-	const rest = 10 * time.Second
+	const rest = 60 * time.Second // in which the agent looks at each container once
 	time.Sleep(rest)
 	b.ReportMetric(float64((cpu(b)-before).Microseconds())/rest.Seconds(), "µs-at-rest/s")
 	b.ReportMetric(ours.at(50), "ms/start")
 	b.ReportMetric(plain.at(50), "plain-ms/start")
+	b.ReportMetric(ours.at(50)/plain.at(50), "start/plain")
 	b.ReportMetric(float64(memory)/float64(count), "KiB")
 	b.ReportMetric(float64(plainMemory)/float64(count), "plain-KiB")
 	changes := n.changes(root)
@@ -69,8 +74,46 @@ func (t times) at(percent int) float64 {
 	return float64(t[(len(t)-1)*percent/100].Microseconds()) / 1000
 }
 
-// plainly starts a container like the node's own, without anything of the agent's.
-func (n *node) plainly(root string) time.Duration {
+// stopwatch returns a function that measures a start until the container's init has run its first
+// command, which writes to a pipe in the root.
+func (n *node) stopwatch(root string) func(start func()) time.Duration {
+	name := filepath.Join(root, "booted")
+	n.must(errors.Join(syscall.Mkfifo(name, 0), os.Chmod(name, 0o666), os.WriteFile(filepath.Join(root, "etc/inittab"), []byte("::sysinit:/bin/sh -c 'echo >/booted'\n"), 0o644)))
+	pipe, err := os.OpenFile(name, os.O_RDWR, 0)
+	n.must(err)
+	n.Cleanup(func() { pipe.Close() })
+	return func(start func()) time.Duration {
+		// The kernel makes the first move between control groups after a pause wait for a grace period.
+		// Both kinds get the same pause, which does not keep step with the kernel's ticks.
+		time.Sleep(100*time.Millisecond + rand.N(10*time.Millisecond))
+		n.must(pipe.SetReadDeadline(time.Now().Add(time.Minute)))
+		began := time.Now()
+		start()
+		_, err := pipe.Read(make([]byte, 1))
+		n.must(err)
+		return time.Since(began)
+	}
+}
+
+// hideMapHelpers lets the programs of the calling goroutine map users without /etc/subuid, as holders do.
+func hideMapHelpers(b *testing.B) {
+	runtime.LockOSThread()
+	err := syscall.Unshare(syscall.CLONE_NEWNS)
+	if err == nil {
+		err = syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_SLAVE, "")
+	}
+	for _, path := range []string{"/usr/bin/newuidmap", "/usr/bin/newgidmap"} {
+		if err == nil && isThere(path) {
+			err = syscall.Mount("/dev/null", path, "", syscall.MS_BIND, "")
+		}
+	}
+	if err != nil {
+		b.Fatal(err)
+	}
+}
+
+// plainly returns the start of a container like the node's own, without anything of the agent's.
+func (n *node) plainly(root, bridge string) (start func()) {
 	n.Helper()
 	path := filepath.Join(n.run, "lxc")
 	text, err := os.ReadFile(filepath.Join(path, fmt.Sprint(n.vmid), "config"))
@@ -81,23 +124,24 @@ func (n *node) plainly(root string) time.Duration {
 		case strings.HasPrefix(line, "lxc.hook."):
 		case strings.HasPrefix(line, "lxc.rootfs.path"):
 			fmt.Fprintf(&config, "lxc.rootfs.path = dir:%s\n", root)
+		case strings.HasPrefix(line, "lxc.net.0.type"):
+			fmt.Fprintf(&config, "lxc.net.0.type = veth\nlxc.net.0.link = %s\n", bridge)
 		default:
 			config.WriteString(strings.ReplaceAll(line, fmt.Sprintf("/%d\n", n.vmid), fmt.Sprintf("/p%d\n", n.vmid)))
 		}
 	}
 	file := filepath.Join(path, fmt.Sprintf("p%d.config", n.vmid))
 	n.must(os.WriteFile(file, []byte(config.String()), 0o600))
-	name, began := fmt.Sprintf("p%d", n.vmid), time.Now()
-	start := exec.Command("unshare", "--mount", "sh", "-c", `mount --bind /dev/null /usr/bin/newuidmap; mount --bind /dev/null /usr/bin/newgidmap; exec lxc-start "$@"`,
-		"sh", "--lxcpath", path, "--name", name, "--rcfile", file, "--pidfile", filepath.Join(n.run, name+".pid"))
-	if out, err := start.CombinedOutput(); err != nil {
-		n.Fatalf("lxc-start: %v: %s", err, out)
-	}
-	took := time.Since(began)
+	name := fmt.Sprintf("p%d", n.vmid)
 	n.Cleanup(func() {
 		_ = exec.Command("lxc-stop", "--kill", "--lxcpath", path, "--name", name).Run() // with all that it has
 	})
-	return took
+	return func() {
+		cmd := exec.Command("lxc-start", "--lxcpath", path, "--name", name, "--rcfile", file, "--pidfile", filepath.Join(n.run, name+".pid"))
+		if out, err := cmd.CombinedOutput(); err != nil {
+			n.Fatalf("lxc-start: %v: %s", err, out)
+		}
+	}
 }
 
 // plainHolder is the process behind such a container.

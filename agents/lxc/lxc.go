@@ -51,9 +51,10 @@ type Options struct {
 // An Agent runs the containers of one node.
 type Agent struct {
 	Options
-	system host.System
-	events chan string
-	groups cgroup.Node
+	system  host.System
+	events  chan string
+	groups  cgroup.Node
+	starter *hold.Starter
 
 	mu      sync.Mutex // guards the fields below
 	watched map[uint32]host.Process
@@ -101,7 +102,7 @@ func New(o Options) (*Agent, error) {
 	}
 	o.Boot.ID = id
 	return &Agent{
-		Options: o, events: make(chan string), groups: cgroup.Here, watched: map[uint32]host.Process{}, busy: map[string]bool{}, lessees: map[string]*lessee{}, ended: context.Background(),
+		Options: o, events: make(chan string), groups: cgroup.Here, starter: &hold.Starter{Program: o.Program}, watched: map[uint32]host.Process{}, busy: map[string]bool{}, lessees: map[string]*lessee{}, ended: context.Background(),
 	}, nil
 }
 
@@ -114,6 +115,7 @@ func isThere(path string) bool {
 func (a *Agent) Loop() *reconcile.Loop {
 	return reconcile.New(a, reconcile.Options{
 		Name: "lxc", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log,
+		Settle: time.Nanosecond, // a save is one event, and a look at a container is cheap
 		Watches: []reconcile.Watch{
 			{Dir: a.confDir(), Key: func(name string) (string, bool) {
 				g, ok := layout.GuestOf(a.confDir() + "/" + name)
@@ -141,6 +143,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	cancel()
 	aside.Wait()
 	a.wg.Wait()
+	a.starter.Close()
 	return err
 }
 

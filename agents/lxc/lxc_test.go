@@ -194,6 +194,16 @@ if [ "$1" = true ]; then chown -hR 100000:100000 .; fi`
 	return root
 }
 
+// bridge makes a bridge without an uplink.
+func (n *node) bridge() string {
+	bridge := fmt.Sprintf("br%d", n.vmid)
+	if out, err := exec.Command("ip", "link", "add", bridge, "type", "bridge").CombinedOutput(); err != nil {
+		n.Skipf("no bridge: %v: %s", err, out)
+	}
+	n.Cleanup(func() { _ = exec.Command("ip", "link", "del", bridge).Run() })
+	return bridge
+}
+
 func (n *node) conf(text string) { n.write(fmt.Sprintf("nodes/n1/lxc/%d.conf", n.vmid), text) }
 
 func (n *node) power(s power.State) {
@@ -356,11 +366,7 @@ func TestAFileChangesARunningContainer(t *testing.T) {
 	if out, err := exec.Command("mkfs.ext4", "-q", "-d", root, "-E", "root_owner=100000:100000", image, "32M").CombinedOutput(); err != nil {
 		t.Skipf("no file system: %v: %s", err, out)
 	}
-	bridge := fmt.Sprintf("br%d", n.vmid)
-	if out, err := exec.Command("ip", "link", "add", bridge, "type", "bridge").CombinedOutput(); err != nil {
-		t.Skipf("no bridge: %v: %s", err, out)
-	}
-	t.Cleanup(func() { _ = exec.Command("ip", "link", "del", bridge).Run() })
+	bridge := n.bridge()
 	conf := "ostype: unmanaged\nrootfs: " + image + "\nunprivileged: 1\n"
 	card := "net0: name=eth0,bridge=" + bridge + ",hwaddr=BC:24:11:00:00:01,ip=10.9.0.1/24,host-managed=1\n"
 	data := filepath.Join(n.images, "data")

@@ -37,7 +37,7 @@ func (a *Agent) Observe(_ context.Context, key string) (s State, err error) {
 		return s, a.watch(vmid, s.Record.Holder)
 	}
 	how, err := os.ReadFile(a.records().File(vmid, hold.End))
-	if errors.Is(err, os.ErrNotExist) {
+	if errors.Is(err, os.ErrNotExist) || !s.Record.Begun { // a start that was cut short is no end
 		return s, nil
 	}
 	s.Ended, s.Failed, _ = strings.Cut(string(how), "\n")
@@ -49,8 +49,8 @@ func (a *Agent) adopt(vmid uint32, r *record.Record) error {
 	order := a.records().File(vmid, hold.Orders)
 	holder, ok := host.Proc.Behind(a.records().File(vmid, hold.Holder), strings.TrimSuffix(order, "."+hold.Orders))
 	if !ok {
-		_, err := os.Stat(a.records().File(vmid, hold.End))
-		r.Begun = err == nil // and has ended before anybody looked
+		// It may have begun and ended before anybody looked.
+		r.Begun = isThere(a.records().File(vmid, hold.Began)) && isThere(a.records().File(vmid, hold.End))
 		return nil
 	}
 	text, err := os.ReadFile(a.records().File(vmid, hold.Began))

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/identity"
@@ -26,9 +25,6 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// beginWait is how long a container may take until its first program runs.
-const beginWait = time.Minute
-
 // start brings a container up.
 func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	d := action.Desired
@@ -38,6 +34,7 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if nameless(d.Main) {
 		return a.address(ctx, vmid) // which has the container looked at again
 	}
+	a.wg.Go(a.groups.Prime)
 	order, out, err := a.describe(ctx, vmid, d)
 	if err != nil {
 		return err
@@ -60,9 +57,9 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err := errors.Join(a.write(vmid, order, out), a.records().Save(vmid, rec)); err != nil {
 		return err
 	}
-	begin, cancel := context.WithTimeout(ctx, beginWait)
-	defer cancel()
-	if err := a.run(begin, vmid, "hold", nil); err != nil {
+	if err := a.starter.Start(ctx, order.File(hold.Orders)); ctx.Err() != nil {
+		return ctx.Err() // the start goes on, and the next agent finds what came of it
+	} else if err != nil {
 		return errors.Join(fmt.Errorf("start: %w", err), a.clean(ctx, vmid))
 	}
 	if err := a.adopt(vmid, &rec); err != nil {
@@ -116,6 +113,7 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	}
 	o = hold.Order{
 		Path: a.Path, Name: id, Traces: strings.TrimSuffix(a.records().File(vmid, ""), "."), Init: settings.Init(d.Main), Traced: settings.Single(d.Main) || d.Main.Has("restart"),
+		Debug: d.Main.Bool(layout.LXC, "debug") || isThere(a.records().File(vmid, record.Debug)),
 		Owner: hold.Owner{UID: int(guest.HostID(maps, "u")), GID: int(guest.HostID(maps, "g"))},
 	}
 	if !d.Main.Has("rootfs") {

@@ -93,6 +93,18 @@ func (n Node) Frozen(v Versions, vmid uint32) bool {
 	return n.Read(v, vmid, "freezer", "cgroup.freeze") == "1"
 }
 
+// Prime moves this process into the group that it is in. The first move after a pause waits for
+// a grace period of RCU, 10 ms and more, and those that follow closely do not. So the wait passes
+// while a start is prepared, instead of inside liblxc.
+func (n Node) Prime() {
+	text, _ := os.ReadFile("/proc/self/cgroup") // without it liblxc waits
+	for line := range strings.Lines(string(text)) {
+		if own, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
+			_ = os.WriteFile(filepath.Join(n.unified(), own, "cgroup.procs"), []byte(strconv.Itoa(os.Getpid())), 0) // likewise
+		}
+	}
+}
+
 // removeWait is how long the kernel may take to end the processes of a killed container.
 const removeWait = 5 * time.Second
 

@@ -32,6 +32,7 @@ type Order struct {
 	NICs    []nic.NIC
 	Init    string // the program it begins with
 	Traced  bool   // how that ends is to be known
+	Debug   bool   // liblxc logs all that it does
 	Owner   Owner  // the container's root, as the node knows it
 	Setup   *setup.Settings
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // startPoll is how often a container that starts is looked at.
-const startPoll = 3 * time.Millisecond
+const startPoll = time.Millisecond
 
 // Start starts the process that holds the container: liblxc's own, in a mount namespace
 // where the container's root is mounted. It returns when the container has begun, or with
@@ -54,32 +54,118 @@ func (o Order) Start(ctx context.Context) error {
 	}
 	defer log.Close()
 	o.setUp(root, log)
-	priority := "WARN"
-	if o.Traced {
-		priority = "INFO" // which has the status of the first program
+	return o.launch(ctx, command, log)
+}
+
+// launch starts liblxc's program, and takes part in the start by the socket that is its standard
+// input: see the hook start-host in package settings.
+func (o Order) launch(ctx context.Context, command []string, log *os.File) error {
+	ours, theirs, err := socketPair()
+	if err != nil {
+		return err
 	}
-	holder := exec.Command("lxc-start", "--foreground", "--lxcpath", o.Path, "--name", o.Name, "--close-all-fds", "--logfile", o.File(Log), "--logpriority", priority)
+	defer ours.Close()
+	holder := exec.Command("lxc-start", "--foreground", "--lxcpath", o.Path, "--name", o.Name, "--close-all-fds", "--logfile", o.File(Log), "--logpriority", o.priority())
 	if len(command) > 1 { // of its settings, liblxc takes quotes for text
 		holder.Args = append(append(holder.Args, "--"), command...)
 	}
-	holder.Stdout, holder.Stderr = log, log
+	holder.Stdin, holder.Stdout, holder.Stderr = theirs, log, log
 	holder.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	holder.Dir = "/"
-	if err := holder.Start(); err != nil {
+	if err := errors.Join(holder.Start(), theirs.Close()); err != nil {
 		return fmt.Errorf("%w: install the package lxc", err)
 	}
-	if err := os.WriteFile(o.File(Holder), []byte(strconv.Itoa(holder.Process.Pid)), 0o600); err != nil {
-		return errors.Join(err, holder.Process.Kill())
+	ended := make(chan struct{})
+	go func() { // until the holder or this process ends
+		_ = holder.Wait() // its log says more than its status
+		close(ended)
+	}()
+	defer context.AfterFunc(ctx, func() { ours.Close() })()
+	first, err := o.begin(ctx, holder.Process.Pid, ours)
+	if err == nil {
+		err = o.await(ctx, holder.Path, first, ended)
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- holder.Wait() }()
-	return o.await(ctx, holder.Process.Pid, ended)
+	if err == nil {
+		return nil
+	}
+	ours.Close() // which makes liblxc give up
+	select {
+	case <-ended:
+	case <-ctx.Done():
+		return errors.Join(fmt.Errorf("it does not begin: %w", ctx.Err()), holder.Process.Kill())
+	}
+	if errors.Is(err, errEnded) {
+		return errors.New(o.Said())
+	}
+	return err
 }
 
-// await returns when the container's first program runs.
-func (o Order) await(ctx context.Context, holder int, ended <-chan error) error {
-	program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", holder))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+// errEnded says that liblxc has given up. Its log has the reason.
+var errEnded = errors.New("liblxc has ended")
+
+// socketPair returns an end whose reads can be interrupted, and one for another program.
+func socketPair() (ours, theirs *os.File, err error) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	err = unix.SetNonblock(fds[0], true)
+	return os.NewFile(uintptr(fds[0]), "handshake"), os.NewFile(uintptr(fds[1]), "handshake"), err
+}
+
+func (o Order) priority() string {
+	switch {
+	case o.Debug:
+		return "DEBUG"
+	case o.Traced:
+		return "INFO" // which has the status of the first program
+	}
+	return "WARN"
+}
+
+// begin waits until everything of a container is there but its first program, gives it what it
+// has from the node, and lets liblxc go on. It returns the container's first process.
+func (o Order) begin(ctx context.Context, holder int, hook io.ReadWriter) (first int, err error) {
+	if err := os.WriteFile(o.File(Holder), []byte(strconv.Itoa(holder)), 0o600); err != nil {
+		return 0, err
+	}
+	if _, err := fmt.Fscanln(hook, &first); err != nil {
+		return 0, errEnded
+	}
+	if err := o.equip(ctx, holder, first); err != nil {
+		return 0, err
+	}
+	if err := os.WriteFile(o.File(Began), []byte(strconv.Itoa(first)), 0o600); err != nil {
+		return 0, err
+	}
+	_, err = fmt.Fprintln(hook)
+	return first, err
+}
+
+// equip gives a container its NICs, mount points and devices.
+func (o Order) equip(ctx context.Context, holder, first int) error {
+	for _, n := range o.NICs {
+		if err := n.Add(ctx, first, false); err != nil {
+			return fmt.Errorf("%s: %w", n.Port.Key, err)
+		}
+	}
+	if len(o.Mounts)+len(o.Devices) == 0 {
+		return nil
+	}
+	place, err := o.Enter(holder, first)
+	if err != nil {
+		return err
+	}
+	defer place.Close()
+	// Files of the node are found from the holder's mounts alone.
+	return errors.Join(place.furnish(ctx), enter(place.holder))
+}
+
+// await returns when the container's first program runs. Until that is loaded, the first process
+// is a copy of liblxc's program.
+func (o Order) await(ctx context.Context, program string, first int, ended <-chan struct{}) error {
+	liblxc, err := os.Stat(program)
+	if err != nil {
 		return err
 	}
 	poll := time.NewTicker(startPoll)
@@ -88,18 +174,15 @@ func (o Order) await(ctx context.Context, holder int, ended <-chan error) error 
 		select {
 		case <-poll.C:
 		case <-ended:
-			if _, err := os.Stat(o.File(Began)); err == nil && o.Errors() == "" {
+			if o.Errors() == "" {
 				return nil // it had little to do
 			}
-			return errors.New(o.Said())
+			return errEnded
 		case <-ctx.Done():
-			return fmt.Errorf("it does not begin: %w", ctx.Err())
+			return ctx.Err()
 		}
-		// Until its program is loaded, the first process is still a copy of liblxc's.
-		if pid, err := os.ReadFile(o.File(Began)); err == nil {
-			if now, err := os.Readlink("/proc/" + string(pid) + "/exe"); err == nil && now != program {
-				return nil
-			}
+		if now, err := os.Stat(fmt.Sprintf("/proc/%d/exe", first)); err == nil && !os.SameFile(now, liblxc) {
+			return nil
 		}
 	}
 }
@@ -112,7 +195,7 @@ func (o Order) Said() string {
 	return "liblxc has ended without a reason"
 }
 
-// Errors are those that liblxc has written about a container, or the cause of them; "" if
+// Errors are those that liblxc has written about a container; "" if
 // there are none.
 func (o Order) Errors() string {
 	content, err := os.ReadFile(o.File(Log))
@@ -122,9 +205,6 @@ func (o Order) Errors() string {
 	var said []string
 	for line := range strings.Lines(string(content)) {
 		line = strings.TrimSpace(line)
-		if text, ours := strings.CutPrefix(line, mine); ours {
-			return text
-		}
 		// "lxc-start 101 TIME ERROR    start - ../src/lxc/start.c:function:12 - what is wrong"
 		if _, text, found := strings.Cut(line, " ERROR "); found {
 			if parts := strings.SplitN(text, " - ", 3); len(parts) == 3 {
@@ -134,9 +214,6 @@ func (o Order) Errors() string {
 	}
 	return strings.Join(said[:min(len(said), 3)], "; ")
 }
-
-// mine begins what the hooks write between liblxc's lines.
-const mine = "pvecontainer: "
 
 // writeMaps has liblxc write the maps of users by itself, as root may. The programs that
 // it would ask instead allow only what is in /etc/subuid, which is about what other users
@@ -200,32 +277,6 @@ func checkInit(root, program string) error {
 	return nil
 }
 
-// Begin is run by liblxc when everything of a container is there but its first program:
-// now it gets what it has from the node.
-func (o Order) Begin(ctx context.Context) error {
-	pid, err := strconv.Atoi(os.Getenv("LXC_PID"))
-	if err != nil {
-		return errors.New("liblxc does not say which process is the container's")
-	}
-	for _, n := range o.NICs {
-		if err := n.Add(ctx, pid, false); err != nil {
-			return fmt.Errorf("%s: %w", n.Port.Key, err)
-		}
-	}
-	if len(o.Mounts)+len(o.Devices) > 0 {
-		place, err := o.Enter(os.Getpid(), pid)
-		if err != nil {
-			return err
-		}
-		defer place.Close()
-		// Files of the node are found from the holder's mounts alone.
-		if err := errors.Join(place.furnish(ctx), enter(place.holder)); err != nil {
-			return err
-		}
-	}
-	return os.WriteFile(o.File(Began), []byte(strconv.Itoa(pid)), 0o600)
-}
-
 // Finish is run by liblxc when a container has ended. Its error keeps liblxc from starting
 // one again that boots: the agent does, with what waited for that.
 func (o Order) Finish() error {
@@ -244,7 +295,7 @@ func (o Order) Finish() error {
 }
 
 // outcome is what liblxc says of a first program that did not end with status 0.
-var outcome = regexp.MustCompile(`Child <\d+> ended on (error|signal) \((\d+)\)`)
+var outcome = regexp.MustCompile(`Child <\d+> ended on (error|signal) [^(\n]*\((\d+)\)`)
 
 // failure is how the first program failed, "" if it did not. To the processes outside, a
 // container that switches itself off looks as if SIGINT had ended it.
@@ -266,16 +317,4 @@ func (o Order) failure() string {
 		return ""
 	}
 	return "its first program was ended by signal " + number
-}
-
-// Complain notes the error of a hook where Said finds it: liblxc keeps only that there was
-// one.
-func (o Order) Complain(err error) error {
-	log, e := os.OpenFile(o.File(Log), os.O_WRONLY|os.O_APPEND, 0)
-	if e != nil {
-		return e
-	}
-	defer log.Close()
-	_, e = fmt.Fprintf(log, "%s%s\n", mine, strings.ReplaceAll(err.Error(), "\n", "; "))
-	return e
 }

@@ -43,6 +43,8 @@ func main() {
 
 func begin(ctx context.Context, what, file string) error {
 	switch what {
+	case hold.Starts:
+		return hold.Serve(ctx, os.Stdin, os.Stdout)
 	case hold.Plays:
 		return hold.Play(ctx, os.Stdin)
 	case hold.Packs, hold.Parts:
@@ -57,14 +59,6 @@ func begin(ctx context.Context, what, file string) error {
 
 func run(ctx context.Context, o hold.Order, what string) error {
 	switch what {
-	case "hold":
-		return o.Start(ctx)
-	case settings.Begins:
-		err := o.Begin(ctx)
-		if err != nil {
-			return errors.Join(err, o.Complain(err))
-		}
-		return nil
 	case settings.Ended:
 		return o.Finish()
 	case "freeze", "thaw":

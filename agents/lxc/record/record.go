@@ -86,6 +86,9 @@ func Printed(dir string, vmid uint32) string {
 // SkipLock is the ending of a file that names the power state which a task wants in spite of a lock.
 const SkipLock = "skiplock"
 
+// Debug is the ending of a file that asks for a verbose log of the next start.
+const Debug = "debug"
+
 // ext is the ending of records.
 const ext = "json"
 
@@ -152,11 +155,21 @@ func (d Dir) Update(vmid uint32, change func(*Record)) error {
 // Forget removes all traces of a container that does not run, its log excepted; the
 // record goes last.
 func (d Dir) Forget(vmid uint32) error {
-	traces, err := filepath.Glob(d.File(vmid, "*")) // neither part has a special character
+	dir, err := os.Open(string(d))
 	if err != nil {
 		return err
 	}
-	for _, name := range traces {
+	defer dir.Close()
+	names, err := dir.Readdirnames(0) // unsorted: there are thousands on a full node
+	if err != nil {
+		return err
+	}
+	prefix := filepath.Base(d.File(vmid, ""))
+	for _, name := range names {
+		if !strings.HasPrefix(name, prefix) {
+			continue
+		}
+		name = filepath.Join(string(d), name)
 		if strings.HasSuffix(name, ".log") || name == d.File(vmid, ext) {
 			continue
 		}

@@ -67,11 +67,13 @@ type Node struct {
 	Hook     func(moment string) string
 }
 
-// Hooks of a container, as Node.Hook is asked for them.
-const (
-	Begins = "start-host" // everything but the first process is there
-	Ended  = "post-stop"
-)
+// Ended is the hook that Node.Hook is asked for: the container has ended.
+const Ended = "post-stop"
+
+// handshake is the hook for the moment when everything but the first program is there. It names
+// the first process on liblxc's standard input, a socket, and waits for a line. Without one, as
+// when the starter was killed, the start fails.
+const handshake = `/bin/sh -c 'echo "$LXC_PID" >&0 && read -r _'`
 
 // An Out is what liblxc is given.
 type Out struct {
@@ -179,9 +181,8 @@ func Build(c Container, n Node) (o Out, err error) {
 		o.add("lxc.init.cmd", Init(s))
 	}
 	o.add("lxc.net.0.type", "empty") // a network of its own, which NICs are put into
-	for _, moment := range []string{Begins, Ended} {
-		o.add("lxc.hook."+moment, n.Hook(moment))
-	}
+	o.add("lxc.hook.start-host", handshake)
+	o.add("lxc.hook."+Ended, n.Hook(Ended))
 	o.raw(s, n)
 	return o, nil
 }

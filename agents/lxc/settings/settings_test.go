@@ -57,7 +57,7 @@ lxc.cgroup2.memory.high = 1065353216
 lxc.cgroup2.memory.swap.max = 0
 lxc.rootfs.path = dir:/var/lib/lxc/101/rootfs
 lxc.net.0.type = empty
-lxc.hook.start-host = /do start-host
+lxc.hook.start-host = /bin/sh -c 'echo "$LXC_PID" >&0 && read -r _'
 lxc.hook.post-stop = /do post-stop
 !lxc.idmap !lxc.seccomp.profile !lxc.init.cmd !lxc.cgroup2.cpu.max !lxc.cgroup2.cpu.weight`},
 		"unprivileged": {"ostype: alpine\nunprivileged: 1\nhostname: box\n", v2, `

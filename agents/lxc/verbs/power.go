@@ -11,6 +11,7 @@ import (
 	want "etcpve/agents/guest/power"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/node"
+	"etcpve/agents/lxc/record"
 	"etcpve/cfs/layout"
 )
 
@@ -36,6 +37,11 @@ func (j power) start(ctx context.Context) error {
 	}
 	if c.Main.Bool(layout.LXC, "template") {
 		return job.Wording("you can't start a CT if it's a template")
+	}
+	if j.Truth("debug") {
+		if err := record.Replace(record.Dir(j.at.RunDir).File(j.VMID, record.Debug), nil); err != nil {
+			return err
+		}
 	}
 	if j.Truth("skiplock") {
 		done, err := j.at.SkipLock(j.VMID, want.Running)
