@@ -38,7 +38,7 @@ func (a *Agent) Handler() http.Handler {
 			m.Do = func(context.Context, *method.Call) (any, error) { return names, nil }
 		}
 		forms := []string{plainForm, pageForm}
-		if strings.HasSuffix(m.Path(), "/spiceproxy") {
+		if strings.HasSuffix(m.Path(), "/spiceproxy") || strings.HasSuffix(m.Path(), "/spiceshell") {
 			forms = append(forms, viewerForm)
 		}
 		for _, form := range forms {

@@ -3,10 +3,11 @@
 //
 // It owns the numbers by which consoles are known, who may connect to one, and the protocol
 // of terminals. A console is a task, which ends with its connection. It never has more than
-// one connection to a console, and never keeps what was typed.
+// one client at a console, and never keeps what was typed.
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,73 +48,89 @@ const (
 	lastPort  = 5999
 )
 
+// Limits of a picture of a terminal, in pixels.
+const maxWidth, maxHeight = 4096, 2160
+
 // connectWait is how long a console waits for somebody.
 const connectWait = 40 * time.Second
 
 // Parameters of the tasks.
 const (
 	keyPort     = "port"     // which the task notes when it listens
-	keyPassword = "password" // for the VNC server of a VM
-	keySerial   = "serial"   // of a VM
-	keyMode     = "mode"     // how one gets into a container
-	keyCommand  = "command"  // of a node
-	keyPath     = "path"     // what the console is of, as in access control lists
+	keyPassword = "password" // that a client of VNC shows
+	keyHash     = "hash"     // of the password that a client of SPICE shows: others read the file of a task
+	keyWidth    = "width"    // of a terminal that is shown as a picture, in pixels
+	keyHeight   = "height"
+	keySerial   = "serial"  // of a VM
+	keyMode     = "mode"    // how one gets into a container
+	keyCommand  = "command" // of a node
+	keyPath     = "path"    // what the console is of, as in access control lists
 )
 
 // Tasks are the handlers of consoles.
 func (o Options) Tasks() map[string]task.Handler {
-	return map[string]task.Handler{"vncproxy": o.screen, "termproxy": o.line, "vncshell": o.shell}
+	return map[string]task.Handler{"vncproxy": o.screen, "termproxy": o.line, "spiceproxy": o.line, "vncshell": o.shell, "spiceshell": o.shell}
 }
 
-func (o Options) socket(port int) string {
-	return filepath.Join(o.Run, "console-"+strconv.Itoa(port))
+// socket is where a console waits. Each owner has numbers of their own: a ticket outlives
+// its console, and must not open the next one of that number if it is somebody else's.
+func (o Options) socket(owner string, port int) string {
+	return filepath.Join(o.Run, fmt.Sprintf("%d-%.24s", port, hashOf(owner)))
 }
 
-// listen finds a free number. A socket that nobody listens on is what a killed agent left.
-func (o Options) listen() (net.Listener, int, error) {
+// webOwner owns the consoles that a caller has opened at a path, for a websocket.
+func webOwner(caller, path string) string { return caller + " " + path }
+
+// spiceOwner owns the consoles of a container, or with "" of the node, for the proxy.
+func spiceOwner(vmid string) string { return cmp.Or(vmid, "0") }
+
+// listen finds a free number, notes it in the task, and listens for connectWait.
+func (o Options) listen(owner string, log *task.Log) (net.Listener, int, error) {
 	if err := os.MkdirAll(o.Run, 0o700); err != nil {
 		return nil, 0, err
 	}
 	for port := firstPort; port <= lastPort; port++ {
-		l, err := net.Listen("unix", o.socket(port))
-		if errors.Is(err, unix.EADDRINUSE) {
-			c, e := net.Dial("unix", o.socket(port))
-			if e == nil {
-				c.Close()
-				continue
-			}
-			if err = os.Remove(o.socket(port)); err == nil || errors.Is(err, os.ErrNotExist) {
-				l, err = net.Listen("unix", o.socket(port))
-			}
+		name := o.socket(owner, port)
+		// What a killed agent left is known by its age: a trial connection would use a console up.
+		if info, err := os.Stat(name); err == nil && time.Since(info.ModTime()) > 2*connectWait {
+			_ = os.Remove(name) // else the next number is taken
 		}
-		return l, port, err
+		l, err := net.ListenUnix("unix", &net.UnixAddr{Name: name})
+		if errors.Is(err, unix.EADDRINUSE) {
+			continue
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		if err := errors.Join(l.SetDeadline(time.Now().Add(connectWait)), log.Keep(keyPort, strconv.Itoa(port))); err != nil {
+			return nil, 0, errors.Join(err, l.Close())
+		}
+		return l, port, nil
 	}
 	return nil, 0, errors.New("unable to find free port (5900-5999)")
 }
 
 // wait listens until somebody comes, and no longer: a console is for one.
-func (o Options) wait(ctx context.Context, log *task.Log) (net.Conn, int, error) {
-	l, port, err := o.listen()
+func (o Options) wait(ctx context.Context, r task.Request, log *task.Log) (net.Conn, int, error) {
+	l, port, err := o.listen(webOwner(r.User, r.Params[keyPath]), log)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer l.Close()
-	if err := log.Keep(keyPort, strconv.Itoa(port)); err != nil {
-		return nil, 0, err
-	}
-	waiting, cancel := context.WithTimeout(ctx, connectWait)
-	defer cancel()
-	defer context.AfterFunc(waiting, func() { l.Close() })()
+	defer context.AfterFunc(ctx, func() { l.Close() })()
 	c, err := l.Accept()
-	if err != nil && waiting.Err() != nil {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = errors.New("connection timed out")
 	}
 	return c, port, err
 }
 
 // screen connects somebody with the VNC server of a VM, which asks for a password that is
-// good for this once.
+// good for this once. A guest without a display shows a terminal.
 func (o Options) screen(ctx context.Context, r task.Request, log *task.Log) error {
+	if r.Params[keyMode] != "" || r.Params[keySerial] != "" {
+		return o.line(ctx, r, log)
+	}
 	vmid, ok := layout.ParseVMID(r.ID)
 	if !ok {
 		return fmt.Errorf("'%s' is no VMID", r.ID)
@@ -121,12 +138,12 @@ func (o Options) screen(ctx context.Context, r task.Request, log *task.Log) erro
 	if err := allow(ctx, cmdline.RunFile(o.Guests, vmid, "qmp"), "vnc", r.Params[keyPassword], "+"+strconv.Itoa(int(connectWait/time.Second))); err != nil {
 		return err
 	}
-	return o.join(ctx, log, cmdline.RunFile(o.Guests, vmid, "vnc"))
+	return o.join(ctx, r, log, cmdline.RunFile(o.Guests, vmid, "vnc"))
 }
 
 // join connects whoever comes with a socket.
-func (o Options) join(ctx context.Context, log *task.Log, socket string) error {
-	c, _, err := o.wait(ctx, log)
+func (o Options) join(ctx context.Context, r task.Request, log *task.Log, socket string) error {
+	c, _, err := o.wait(ctx, r, log)
 	if err != nil {
 		return err
 	}

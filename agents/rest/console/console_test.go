@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/method/methodtest"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/websocket"
@@ -57,16 +58,32 @@ func newRig(t *testing.T) *rig {
 	return &rig{tree, tree.Serve(o.Table()), o}
 }
 
-// open asks for a console and connects with it, as a page does.
-func (r *rig) open(path, form, headers string) (*websocket.Conn, map[string]string) {
+// ask asks for a console.
+func (r *rig) ask(path, form, headers string) map[string]string {
 	r.Helper()
 	values, err := url.ParseQuery(form)
 	r.Must(err)
 	status, body := r.Ask("POST", "/api2/json"+path, headers+"\nContent-Type: application/x-www-form-urlencoded", values)
-	var answer struct{ Data map[string]string }
+	var answer struct{ Data map[string]any }
 	if err := json.Unmarshal([]byte(body), &answer); err != nil || status != 200 {
 		r.Fatalf("%s: %d %s", path, status, body)
 	}
+	data := map[string]string{}
+	for key, value := range answer.Data {
+		data[key] = fmt.Sprint(value)
+	}
+	return data
+}
+
+// open asks for a console and connects with it, as a page does.
+func (r *rig) open(path, form, headers string) (*websocket.Conn, map[string]string) {
+	r.Helper()
+	data := r.ask(path, form, headers)
+	return r.connect(path, headers, data), data
+}
+
+func (r *rig) connect(path, headers string, data map[string]string) *websocket.Conn {
+	r.Helper()
 	fingerprint, err := endpoint.NodeFingerprint(r.Tree.Dir, "n1")
 	r.Must(err)
 	host, port, _ := strings.Cut(r.Address, ":")
@@ -74,11 +91,11 @@ func (r *rig) open(path, form, headers string) (*websocket.Conn, map[string]stri
 	name, value, _ := strings.Cut(headers, ": ")
 	c.Header.Set(name, value)
 	at := path[1:strings.LastIndexByte(path, '/')] + "/vncwebsocket"
-	conn, err := c.Connect(r.Context(), at, url.Values{"port": {answer.Data["port"]}, "vncticket": {answer.Data["ticket"]}})
+	conn, err := c.Connect(r.Context(), at, url.Values{"port": {data["port"]}, "vncticket": {data["ticket"]}})
 	r.Must(err)
 	r.Cleanup(func() { conn.Close() })
 	r.Must(conn.SetDeadline(time.Now().Add(2 * time.Minute)))
-	return conn, answer.Data
+	return conn
 }
 
 // TestAShellIsTypedInto by a terminal that says who it is, how large, and what is typed.
@@ -115,19 +132,23 @@ func TestAShellIsTypedInto(t *testing.T) {
 // TestConsolesAreTheirOwners: the ticket of one caller is nobody else's.
 func TestConsolesAreTheirOwners(t *testing.T) {
 	r := newRig(t)
-	status, body := r.Ask("POST", "/api2/json/nodes/n1/termproxy", resttest.Root, nil)
-	var answer struct{ Data map[string]string }
-	r.Must(json.Unmarshal([]byte(body), &answer))
-	at := "/api2/json/nodes/n1/vncwebsocket?" + url.Values{"port": {answer.Data["port"]}, "vncticket": {"x" + answer.Data["ticket"]}}.Encode()
+	data := r.ask("/nodes/n1/vncshell", "", resttest.Root)
+	at := "/api2/json/nodes/n1/vncwebsocket?" + url.Values{"port": {data["port"]}, "vncticket": {"x" + data["ticket"]}}.Encode()
 	if status, body := r.Ask("GET", at, resttest.Root, nil); status != http.StatusUnauthorized {
 		t.Errorf("%d %s", status, body)
 	}
 	if status, _ := r.Ask("GET", at, resttest.Ann, nil); status != http.StatusForbidden {
 		t.Errorf("somebody else: %d", status)
 	}
-	if status != 200 {
-		t.Errorf("%d %s", status, body)
+	// A ticket for her own console of that number, which has ended.
+	earlier, err := r.Tree.Who.BoundTicket(binding(method.Caller{User: "ann@pve", Token: "ci"}, "/vms/100", data["port"]))
+	r.Must(err)
+	at = "/api2/json/nodes/n1/qemu/100/vncwebsocket?" + url.Values{"port": {data["port"]}, "vncticket": {earlier}}.Encode()
+	if status, body := r.Ask("GET", at, resttest.Ann, nil); !strings.Contains(body, "has ended") {
+		t.Errorf("an earlier ticket: %d %s", status, body)
 	}
+	r.ask("/nodes/n1/vncshell", "", resttest.Root) // a second console leaves the first one waiting
+	greet(t, r.connect("/nodes/n1/vncshell", resttest.Root, data), data["ticket"])
 }
 
 // boot begins VM 100 with a screen, until the end of the test.
@@ -154,6 +175,7 @@ func (r *rig) boot(screen ...string) {
 // TestAScreenIsSeen by a client of VNC, which shows the password that it was given.
 func TestAScreenIsSeen(t *testing.T) {
 	r := newRig(t)
+	r.Put("nodes/n1/qemu-server/100.conf", "name: web\n")
 	r.boot("-vga", "std", "-vnc", "unix:"+filepath.Join(r.Guests, "100.vnc")+",password=on")
 	for _, form := range []string{"websocket=1", "websocket=1&generate-password=1"} {
 		c, data := r.open("/nodes/n1/qemu/100/vncproxy", form, resttest.Ann)

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -35,10 +36,13 @@ func (o Options) Table() []method.Method {
 		"cmd":      schema.Choice("ceph_install", "login", "upgrade").Else("login").Says("What to run there."),
 		"cmd-opts": schema.Text().Else("").Needs("cmd").Says("Accepted."),
 	}
-	size := func(most float64) *schema.Property {
-		return schema.Integer().Min(16).Max(most).Says("Accepted; the terminal says how large it is.")
-	}
 	websocket := schema.Truth().Says("Accepted; consoles are connected with by websocket always.")
+	vnc := schema.Keys{
+		"width":     schema.Integer().Min(16).Max(maxWidth).Says("Width of the screen in pixels."),
+		"height":    schema.Integer().Min(16).Max(maxHeight).Says("Height of the screen in pixels."),
+		"websocket": websocket,
+	}
+	spice := schema.Keys{"proxy": schema.Named("address").Says("The host by which the client reaches a node; any will do.")}
 	return method.Table(schema.Keys{"vmid": method.VMID().Must()}, []method.Method{
 		{At: "POST" + vm + "/vncproxy", Text: "Open the screen of a VM, for a VNC client in a browser.", Needs: guest, OnNode: true, Do: o.openScreen, Keys: schema.Keys{
 			"websocket":         websocket,
@@ -47,23 +51,34 @@ func (o Options) Table() []method.Method {
 		{At: "POST" + vm + "/termproxy", Text: "Open a serial port of a VM, for a terminal in a browser.", Needs: guest, OnNode: true, Do: o.openLine, Keys: schema.Keys{
 			"serial": schema.Choice("serial0", "serial1", "serial2", "serial3").Says("Which one, if the VM's screen is none."),
 		}},
-		{At: "POST" + vm + "/spiceproxy", Text: "Open the screen of a VM, for a SPICE client such as remote-viewer.", Needs: guest, OnNode: true, Do: o.openSPICE, Keys: schema.Keys{
-			"proxy": schema.Named("address").Says("The host by which the client reaches a node; any will do."),
-		}},
-		{At: "GET" + vm + "/vncwebsocket", Text: "Connect with a console of a VM.", Needs: guest, OnNode: true, Upgrade: o.enter("/vms/{vmid}"), Keys: joining},
-		{At: "POST" + container + "/termproxy", Text: "Open a terminal of a container, for a terminal in a browser.", Needs: guest, OnNode: true, Do: o.openContainer},
-		{At: "GET" + container + "/vncwebsocket", Text: "Connect with a console of a container.", Needs: guest, OnNode: true, Upgrade: o.enter("/vms/{vmid}"), Keys: joining},
-		{At: "POST" + node + "/termproxy", Text: "Open a shell of a node, for a terminal in a browser.", Needs: host, OnNode: true, Do: o.openShell("termproxy"), Keys: shell},
-		{At: "POST" + node + "/vncshell", Text: "Open a shell of a node, for a terminal in a browser.", Needs: host, OnNode: true, Do: o.openShell("vncshell"),
-			Keys: shell.With(schema.Keys{"width": size(4096), "height": size(2160), "websocket": websocket})},
-		{At: "GET" + node + "/vncwebsocket", Text: "Connect with a console of a node.", Needs: host, OnNode: true, Upgrade: o.enter("/nodes/{node}"), Keys: joining},
+		{At: "POST" + vm + "/spiceproxy", Text: "Open the screen of a VM, for a SPICE client such as remote-viewer.", Needs: guest, OnNode: true, Do: o.openSPICE, Keys: spice},
+		{At: "GET" + vm + "/vncwebsocket", Text: "Connect with a console of a VM.", Needs: guest, OnNode: true, Upgrade: o.enter, Keys: joining},
+		{At: "POST" + container + "/termproxy", Text: "Open a terminal of a container, for a terminal in a browser.", Needs: guest, OnNode: true, Do: o.openContainer("termproxy", o.open)},
+		{At: "POST" + container + "/vncproxy", Text: "Open a terminal of a container, for a VNC client in a browser.", Needs: guest, OnNode: true, Do: o.openContainer("vncproxy", o.openVNC), Keys: vnc},
+		{At: "POST" + container + "/spiceproxy", Text: "Open a terminal of a container, for a SPICE client.", Needs: guest, OnNode: true, Do: o.openContainer("spiceproxy", o.openSPICETerminal), Keys: spice},
+		{At: "GET" + container + "/vncwebsocket", Text: "Connect with a console of a container.", Needs: guest, OnNode: true, Upgrade: o.enter, Keys: joining},
+		{At: "POST" + node + "/termproxy", Text: "Open a shell of a node, for a terminal in a browser.", Needs: host, OnNode: true, Do: o.openShell("termproxy", o.open), Keys: shell},
+		{At: "POST" + node + "/vncshell", Text: "Open a shell of a node, for a VNC client in a browser.", Needs: host, OnNode: true, Do: o.openShell("vncshell", o.openVNC), Keys: shell.With(vnc)},
+		{At: "POST" + node + "/spiceshell", Text: "Open a shell of a node, for a SPICE client.", Needs: host, OnNode: true, Do: o.openShell("spiceshell", o.openSPICETerminal), Keys: shell.With(spice)},
+		{At: "GET" + node + "/vncwebsocket", Text: "Connect with a console of a node.", Needs: host, OnNode: true, Upgrade: o.enter, Keys: joining},
 	}...)
 }
 
-// open begins a console, and returns what connecting with it takes.
-func (o Options) open(ctx context.Context, c *method.Call, r task.Request, path string) (method.Record, error) {
-	r.User = c.Caller.String()
-	r.Params[keyPath] = path
+// An opener begins the task of a console, and returns what its kind of client needs to connect.
+type opener func(context.Context, *method.Call, task.Request) (method.Record, error)
+
+// pathOf is the guest or node that a call is about, as in access control lists.
+func (o Options) pathOf(c *method.Call) string {
+	if c.Has("vmid") {
+		return "/vms/" + c.Values["vmid"]
+	}
+	return "/nodes/" + o.Node
+}
+
+// open is the opener for clients with a websocket.
+func (o Options) open(ctx context.Context, c *method.Call, r task.Request) (method.Record, error) {
+	path := o.pathOf(c)
+	r.ID, r.User, r.Params[keyPath] = c.Values["vmid"], c.Caller.String(), path
 	f, err := task.Asking{Tree: o.Tree, Node: o.Node}.Begin(ctx, r, keyPort)
 	if err != nil {
 		return nil, err
@@ -73,15 +88,32 @@ func (o Options) open(ctx context.Context, c *method.Call, r task.Request, path 
 	if err != nil {
 		return nil, err
 	}
-	return method.Record{"user": r.User, "ticket": ticket, "port": port, "upid": f.Name}, nil
+	number, err := strconv.Atoi(port)
+	return method.Record{"user": r.User, "ticket": ticket, "port": number, "upid": f.Name}, err
 }
 
 // password is what VNC can compare: eight characters.
 const password = 8
 
 func (o Options) openScreen(ctx context.Context, c *method.Call) (any, error) {
-	vmid := c.Values["vmid"]
-	r := task.Request{Type: "vncproxy", ID: vmid, Params: map[string]string{}}
+	vm, err := o.guest(c, layout.QEMU)
+	if err != nil {
+		return nil, err
+	}
+	return o.openVNC(ctx, c, task.Request{Type: "vncproxy", Params: map[string]string{keySerial: serialDisplay(vm)}})
+}
+
+// serialDisplay is the serial port that a VM has instead of a display, "" if none.
+func serialDisplay(vm *config.Section) string {
+	if kind, _, _ := strings.Cut(strings.TrimPrefix(vm.Get("vga"), "type="), ","); strings.HasPrefix(kind, "serial") {
+		return kind
+	}
+	return ""
+}
+
+// openVNC is the opener for clients of VNC.
+func (o Options) openVNC(ctx context.Context, c *method.Call, r task.Request) (method.Record, error) {
+	r.Params[keyWidth], r.Params[keyHeight] = c.Values["width"], c.Values["height"]
 	// Clients that are given no password take the ticket, which begins the same always: who
 	// may connect was judged before that.
 	r.Params[keyPassword] = fmt.Sprintf("%s:%08X", access.Console, time.Now().Unix())[:password]
@@ -90,7 +122,7 @@ func (o Options) openScreen(ctx context.Context, c *method.Call) (any, error) {
 		own = rand.Text()[:password]
 		r.Params[keyPassword] = own
 	}
-	answer, err := o.open(ctx, c, r, "/vms/"+vmid)
+	answer, err := o.open(ctx, c, r)
 	if err != nil {
 		return nil, err
 	}
@@ -108,35 +140,21 @@ func (o Options) openLine(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	serial := c.Values["serial"]
-	if serial == "" {
-		screen, _, _ := strings.Cut(strings.TrimPrefix(vm.Get("vga"), "type="), ",")
-		if serial = screen; !strings.HasPrefix(screen, "serial") {
-			serial = "serial0"
-		}
-	}
+	serial := cmp.Or(c.Values["serial"], serialDisplay(vm), "serial0")
 	if vm.Get(serial) != "socket" {
 		return nil, fmt.Errorf("%s is no socket in the settings of VM %s: a terminal needs one", serial, c.Values["vmid"])
 	}
-	return o.openTerminal(ctx, c, keySerial, serial)
+	return o.open(ctx, c, task.Request{Type: "termproxy", Params: map[string]string{keySerial: serial}})
 }
 
-func (o Options) openContainer(ctx context.Context, c *method.Call) (any, error) {
-	container, err := o.guest(c, layout.LXC)
-	if err != nil {
-		return nil, err
+func (o Options) openContainer(kind string, open opener) func(context.Context, *method.Call) (any, error) {
+	return func(ctx context.Context, c *method.Call) (any, error) {
+		container, err := o.guest(c, layout.LXC)
+		if err != nil {
+			return nil, err
+		}
+		return open(ctx, c, task.Request{Type: kind, Params: map[string]string{keyMode: cmp.Or(container.Get("cmode"), "tty")}})
 	}
-	mode := container.Get("cmode")
-	if mode == "" {
-		mode = "tty"
-	}
-	return o.openTerminal(ctx, c, keyMode, mode)
-}
-
-// openTerminal begins a terminal of a guest, of which one parameter says what kind it is.
-func (o Options) openTerminal(ctx context.Context, c *method.Call, key, value string) (any, error) {
-	vmid := c.Values["vmid"]
-	return o.open(ctx, c, task.Request{Type: "termproxy", ID: vmid, Params: map[string]string{key: value}}, "/vms/"+vmid)
 }
 
 // guest reads the settings of a guest of this node.
@@ -157,7 +175,7 @@ func (o Options) guest(c *method.Call, kind layout.Kind) (*config.Section, error
 	return settings.Main, nil
 }
 
-func (o Options) openShell(kind string) func(context.Context, *method.Call) (any, error) {
+func (o Options) openShell(kind string, open opener) func(context.Context, *method.Call) (any, error) {
 	return func(ctx context.Context, c *method.Call) (any, error) {
 		command := c.Values["cmd"]
 		if command == "ceph_install" {
@@ -166,36 +184,34 @@ func (o Options) openShell(kind string) func(context.Context, *method.Call) (any
 		if command == "upgrade" && !c.Root() {
 			return nil, &method.Refusal{Status: http.StatusForbidden, Text: "Permission check failed (user != root@pam)"}
 		}
-		return o.open(ctx, c, task.Request{Type: kind, Params: map[string]string{keyCommand: command}}, "/nodes/"+o.Node)
+		return open(ctx, c, task.Request{Type: kind, Params: map[string]string{keyCommand: command}})
 	}
 }
 
 // enter connects a caller who has the ticket for a console with it.
-func (o Options) enter(path string) func(http.ResponseWriter, *http.Request, *method.Call) error {
-	return func(w http.ResponseWriter, r *http.Request, c *method.Call) error {
-		of := strings.NewReplacer("{vmid}", c.Values["vmid"], "{node}", c.Values["node"]).Replace(path)
-		if err := o.Who.VerifyBoundTicket(c.Values["vncticket"], binding(c.Caller, of, c.Values["port"])); err != nil {
-			return &method.Refusal{Status: http.StatusUnauthorized, Text: "permission denied - invalid PVEVNC ticket"}
-		}
-		port, err := strconv.Atoi(c.Values["port"])
-		if err != nil {
-			return err
-		}
-		local, err := (&net.Dialer{}).DialContext(r.Context(), "unix", o.socket(port))
-		if err != nil {
-			return fmt.Errorf("the console on port %d has ended", port)
-		}
-		defer local.Close()
-		conn, err := websocket.Accept(r.Context(), w, r)
-		if err != nil {
-			o.Log.Info("console refused", "from", r.RemoteAddr, "err", err)
-			return nil // it was told
-		}
-		defer conn.Close()
-		defer context.AfterFunc(r.Context(), func() { local.Close() })()
-		if err := tunnel.Join(conn, local); err != nil {
-			o.Log.Debug("console ended", "from", r.RemoteAddr, "err", err)
-		}
-		return nil
+func (o Options) enter(w http.ResponseWriter, r *http.Request, c *method.Call) error {
+	of := o.pathOf(c)
+	if err := o.Who.VerifyBoundTicket(c.Values["vncticket"], binding(c.Caller, of, c.Values["port"])); err != nil {
+		return &method.Refusal{Status: http.StatusUnauthorized, Text: "permission denied - invalid PVEVNC ticket"}
 	}
+	port, err := strconv.Atoi(c.Values["port"])
+	if err != nil {
+		return err
+	}
+	local, err := (&net.Dialer{}).DialContext(r.Context(), "unix", o.socket(webOwner(c.Caller.String(), of), port))
+	if err != nil {
+		return fmt.Errorf("the console on port %d has ended", port)
+	}
+	defer local.Close()
+	conn, err := websocket.Accept(r.Context(), w, r)
+	if err != nil {
+		o.Log.Info("console refused", "from", r.RemoteAddr, "err", err)
+		return nil // it was told
+	}
+	defer conn.Close()
+	defer context.AfterFunc(r.Context(), func() { local.Close() })()
+	if err := tunnel.Join(conn, local); err != nil {
+		o.Log.Debug("console ended", "from", r.RemoteAddr, "err", err)
+	}
+	return nil
 }

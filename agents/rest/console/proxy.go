@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -30,7 +29,7 @@ const (
 	retryWait  = 10 * time.Second // for a port that somebody else has
 )
 
-// A Proxy leads clients of SPICE that have a ticket to VMs of all nodes. It is asked as
+// A Proxy leads clients of SPICE that have a ticket to consoles of all nodes. It is asked as
 // proxies of the web are, "CONNECT TICKET:PORT", and leads nowhere else.
 type Proxy struct {
 	Options
@@ -108,18 +107,18 @@ func (p Proxy) lead(ctx context.Context, c net.Conn) error {
 		return errors.New("expected CONNECT TICKET:PORT")
 	}
 	ticket := words[1][:max(0, strings.LastIndexByte(words[1], ':'))]
-	id, node, err := p.Who.VerifySpiceTicket(ticket)
+	server, err := p.Who.VerifySpiceTicket(ticket)
 	if err != nil {
 		return err
 	}
-	vmid, ok := layout.ParseVMID(id)
-	if !ok {
-		return fmt.Errorf("'%s' is no VMID", id)
+	if server.Node != strings.ToLower(p.Node) {
+		return p.pass(ctx, c, server.Node, line)
 	}
-	if node != strings.ToLower(p.Node) {
-		return p.pass(ctx, c, node, line)
+	socket := p.socket(spiceOwner(server.VMID), server.Port)
+	if vmid, ok := layout.ParseVMID(server.VMID); ok && server.Port == 0 {
+		socket = cmdline.RunFile(p.Guests, vmid, "spice")
 	}
-	to, err := (&net.Dialer{}).DialContext(ctx, "unix", cmdline.RunFile(p.Guests, vmid, "spice"))
+	to, err := (&net.Dialer{}).DialContext(ctx, "unix", socket)
 	if err != nil {
 		return err
 	}

@@ -75,9 +75,7 @@ func (o Options) program(ctx context.Context, r task.Request, log *task.Log, arg
 	if err = errors.Join(err, slave.Close()); err != nil {
 		return fmt.Errorf("%s: %w", strings.Join(argv, " "), err)
 	}
-	err = o.terminal(ctx, r, log, master, func(columns, rows int) error {
-		return unix.IoctlSetWinsize(int(master.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Col: uint16(columns), Row: uint16(rows)})
-	})
+	err = o.terminal(ctx, r, log, master, func(columns, rows int) error { return setSize(master, columns, rows) })
 	master.Close() // the terminal is gone, whoever reads from it
 	if e := cmd.Process.Signal(syscall.SIGHUP); e != nil && !errors.Is(e, os.ErrProcessDone) {
 		err = errors.Join(err, e)
@@ -109,4 +107,16 @@ func pseudoterminal() (*os.File, string, error) {
 		return nil, "", errors.Join(err, f.Close())
 	}
 	return f, fmt.Sprintf("/dev/pts/%d", number), nil
+}
+
+// setSize resizes a pseudoterminal. File.Fd would make its reads block beyond Close.
+func setSize(master *os.File, columns, rows int) (failure error) {
+	raw, err := master.SyscallConn()
+	if err != nil {
+		return err
+	}
+	err = raw.Control(func(fd uintptr) {
+		failure = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Col: uint16(columns), Row: uint16(rows)})
+	})
+	return errors.Join(err, failure)
 }

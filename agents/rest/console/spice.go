@@ -1,10 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/x509"
-	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -14,7 +14,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"etcpve/agents/access"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout"
@@ -38,13 +40,31 @@ func (o Options) openSPICE(ctx context.Context, c *method.Call) (any, error) {
 	if _, err := os.Stat(cmdline.RunFile(o.Guests, vmid, "spice")); err != nil {
 		return nil, fmt.Errorf("VM %d has no SPICE server: that comes with a screen of the kind qxl, when the VM starts", vmid)
 	}
-	secret := make([]byte, 20)
-	_, _ = rand.Read(secret) // never fails
-	password := hex.EncodeToString(secret)
+	password := rand.Text()
 	if err := allow(ctx, cmdline.RunFile(o.Guests, vmid, "qmp"), "spice", password, spiceWait); err != nil {
 		return nil, err
 	}
-	ticket, err := o.Who.SpiceTicket(c.Values["vmid"], o.Node)
+	title := fmt.Sprintf("VM %d - %s", vmid, cmp.Or(vm.Get("name"), "VM "+c.Values["vmid"]))
+	return o.viewerFile(c, title, password, 0)
+}
+
+// openSPICETerminal is the opener for clients of SPICE.
+func (o Options) openSPICETerminal(ctx context.Context, c *method.Call, r task.Request) (method.Record, error) {
+	password, title := rand.Text(), "Shell on '"+o.Node+"'"
+	if c.Has("vmid") {
+		title = "CT " + c.Values["vmid"]
+	}
+	r.Params[keyHash] = hashOf(password)
+	begun, err := o.open(ctx, c, r)
+	if err != nil {
+		return nil, err
+	}
+	return o.viewerFile(c, title, password, begun["port"].(int))
+}
+
+// viewerFile is what a client needs to reach the terminal of a number, or with 0 a VM.
+func (o Options) viewerFile(c *method.Call, title, password string, port int) (method.Record, error) {
+	ticket, err := o.Who.SpiceTicket(access.SpiceServer{VMID: spiceOwner(c.Values["vmid"]), Node: o.Node, Port: port})
 	if err != nil {
 		return nil, err
 	}
@@ -56,12 +76,8 @@ func (o Options) openSPICE(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := vm.Get("name")
-	if name == "" {
-		name = "VM " + c.Values["vmid"]
-	}
 	return method.Record{
-		"type": "spice", "title": fmt.Sprintf("VM %d - %s", vmid, name), "host": ticket, "tls-port": spicePort, "password": password,
+		"type": "spice", "title": title, "host": ticket, "tls-port": spicePort, "password": password,
 		"proxy": "http://" + net.JoinHostPort(proxyHost(c, o.Node), spiceProxyPort), "host-subject": subject, "ca": strings.ReplaceAll(string(authority), "\n", `\n`),
 		"delete-this-file": 1, "secure-attention": "Ctrl+Alt+Ins", "toggle-fullscreen": "Shift+F11", "release-cursor": "Ctrl+Alt+R",
 	}, nil

@@ -59,15 +59,15 @@ type channel struct {
 
 const display = 2
 
-// screen is one that nobody sees, for programs that need one.
-func screen(t *testing.T) (name string) {
+// desktop is an X server that nobody sees. Its picture is a file in a directory.
+func desktop(t *testing.T, dir string) (name string) {
 	t.Helper()
 	said, tell, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer said.Close()
-	x := exec.Command("Xvfb", "-displayfd", "3", "-nolisten", "tcp", "-screen", "0", "800x600x24")
+	x := exec.Command("Xvfb", "-displayfd", "3", "-fbdir", dir, "-nolisten", "tcp", "-screen", "0", "800x600x24")
 	x.ExtraFiles = []*os.File{tell}
 	err = x.Start()
 	tell.Close()
@@ -111,7 +111,7 @@ func TestAScreenIsSeenBySPICE(t *testing.T) {
 	address, file := r.proxy(), filepath.Join(t.TempDir(), "console.vv")
 	r.Must(os.WriteFile(file, []byte(strings.Replace(body, "127.0.0.1:3128", address, 1)), 0o600))
 	viewer := exec.CommandContext(t.Context(), "remote-viewer", "--spice-debug", file)
-	viewer.Env = append(os.Environ(), "DISPLAY="+screen(t), "HOME="+t.TempDir(), "GDK_BACKEND=x11", "NO_AT_BRIDGE=1")
+	viewer.Env = append(os.Environ(), "DISPLAY="+desktop(t, t.TempDir()), "HOME="+t.TempDir(), "GDK_BACKEND=x11", "NO_AT_BRIDGE=1")
 	said := &bytes.Buffer{}
 	viewer.Stdout, viewer.Stderr = said, said
 	r.Must(viewer.Start())

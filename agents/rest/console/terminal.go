@@ -20,7 +20,10 @@ const maxLine = 4096
 // terminal lets somebody type into something. They say first who they are, as the ticket
 // for the console has it: "USER:TICKET".
 func (o Options) terminal(ctx context.Context, r task.Request, log *task.Log, to io.ReadWriteCloser, resize func(columns, rows int) error) error {
-	c, port, err := o.wait(ctx, log)
+	if r.Type != "termproxy" {
+		return o.picture(ctx, r, log, to, resize)
+	}
+	c, port, err := o.wait(ctx, r, log)
 	if err != nil {
 		return err
 	}
