@@ -15,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"etcpve/agents/access"
 	accessmethods "etcpve/agents/access/methods"
@@ -33,6 +32,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/node/acme"
 	"etcpve/agents/qemu/archive/inside"
+	qemumethods "etcpve/agents/qemu/methods"
 	"etcpve/agents/rest"
 	"etcpve/agents/rest/console"
 	"etcpve/agents/statistics"
@@ -231,6 +231,7 @@ func (p place) methods(who *access.Authenticator, log *slog.Logger) []method.Met
 		p.creationMethods(),
 		firewallmethods.Table(firewallmethods.Options{Tree: p.Tree, Log: firewall.LogFile(p.firewallRun())}),
 		storagemethods.Table(p.catalog(), inside.New(inside.Default)),
+		qemumethods.Imports(p.catalog()),
 		p.accessMethods(log),
 		p.aboutGuests(log),
 		p.backupMethods(),
@@ -256,9 +257,7 @@ func (p place) aboutGuests(log *slog.Logger) (all []method.Method) {
 func (p place) guestMethods(log *slog.Logger) guestmethods.Domain {
 	samples := p.roundRobin()
 	return guestmethods.Domain{Tree: p.Tree, Node: p.Node, Storages: p.catalog(), Logs: p.taskLogs(), Log: log, Care: hamethods.Care(p.Tree),
-		History: func(ctx context.Context, key, frame, how string) (any, error) {
-			return samples.Fetch(ctx, key, frame, how, time.Now())
-		}}
+		History: samples.History}
 }
 
 // newREST makes the server of the API.

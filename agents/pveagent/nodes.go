@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -50,9 +51,7 @@ func (p place) use(who *access.Authenticator, log *slog.Logger) func(context.Con
 func (p place) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemethods.Options {
 	samples := p.roundRobin()
 	return nodemethods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log),
-		History: func(ctx context.Context, key, frame, how string) (any, error) {
-			return samples.Fetch(ctx, key, frame, how, time.Now())
-		},
+		History: samples.History, Cache: cmp.Or(p.Run, "/run/etcpve"),
 		Tell: func(ctx context.Context, kind, title, text string) error {
 			return p.notify().Tell(ctx, notify.Event{Severity: "info", Time: time.Now(), Title: title, Text: text, Fields: map[string]string{"type": kind, "hostname": p.Node}})
 		}}

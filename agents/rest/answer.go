@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,7 +28,13 @@ const (
 
 	// A file for remote-viewer(1): only what it can open is answered so.
 	viewerForm = "/api2/spiceconfig"
+
+	// The picture of a graph.
+	pictureForm = "/api2/png"
 )
+
+// fileForms are the forms that only some methods have, by the end of their path.
+var fileForms = map[string]string{"spiceproxy": viewerForm, "spiceshell": viewerForm, "rrd": pictureForm}
 
 // Handler answers all requests.
 func (a *Agent) Handler() http.Handler {
@@ -38,8 +45,8 @@ func (a *Agent) Handler() http.Handler {
 			m.Do = func(context.Context, *method.Call) (any, error) { return names, nil }
 		}
 		forms := []string{plainForm, pageForm}
-		if strings.HasSuffix(m.Path(), "/spiceproxy") || strings.HasSuffix(m.Path(), "/spiceshell") {
-			forms = append(forms, viewerForm)
+		if form := fileForms[filepath.Base(m.Path())]; form != "" {
+			forms = append(forms, form)
 		}
 		for _, form := range forms {
 			answer := a.answerer
@@ -204,8 +211,7 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 		}
 		body.Success, status = &success, http.StatusOK
 	}
-	if view, ok := data.(method.Record); ok && err == nil && strings.HasPrefix(r.URL.Path, viewerForm) {
-		a.view(w, view)
+	if err == nil && a.file(w, r, data) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json;charset=UTF-8")
@@ -230,17 +236,32 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 	}
 }
 
-// view answers with a file for remote-viewer(1).
-func (a *Agent) view(w http.ResponseWriter, data method.Record) {
-	w.Header().Set("Content-Type", "application/x-virt-viewer;charset=UTF-8")
-	w.Header().Set("Cache-Control", "no-store")
-	text := "[virt-viewer]\n"
-	for _, key := range slices.Sorted(maps.Keys(data)) {
-		text += fmt.Sprintf("%s=%v\n", key, data[key])
+// file sends an answer that is no JSON, and reports whether this is one.
+func (a *Agent) file(w http.ResponseWriter, r *http.Request, data any) bool {
+	var kind string
+	var content []byte
+	record, _ := data.(method.Record)
+	switch download, ok := data.(method.Download); {
+	case ok:
+		kind, content = "text/plain;charset=UTF-8", []byte(download.Text)
+		w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", download.Name))
+	case strings.HasPrefix(r.URL.Path, pictureForm):
+		kind = "image/png"
+		content, _ = record["image"].(method.PNG)
+	case strings.HasPrefix(r.URL.Path, viewerForm):
+		kind, content = "application/x-virt-viewer;charset=UTF-8", []byte("[virt-viewer]\n")
+		for _, key := range slices.Sorted(maps.Keys(record)) {
+			content = fmt.Appendf(content, "%s=%v\n", key, record[key])
+		}
+	default:
+		return false
 	}
-	if _, err := io.WriteString(w, text); err != nil {
+	w.Header().Set("Content-Type", kind)
+	w.Header().Set("Cache-Control", "no-store")
+	if err := send(w, r, http.StatusOK, content); err != nil {
 		a.Log.Debug("answer not sent", "err", err)
 	}
+	return true
 }
 
 // worthPacking is how long an answer is that gets shorter by more than the work costs. Lists

@@ -3,6 +3,8 @@ package storage
 import (
 	"errors"
 	"fmt"
+
+	"etcpve/agents/kit/method"
 )
 
 // CheckUse refuses the use of a volume or path that a user asked for, for guest
@@ -51,4 +53,11 @@ func accessible(id ID, v Volume, vmid uint32, can Can) bool {
 		return can(storage, "Datastore.Audit") && can(owner, "VM.Config.Disk")
 	}
 	return false
+}
+
+// Usable refuses callers who may not use a volume.
+func (at Located) Usable(c *method.Call) error {
+	parse := func(string) (Volume, error) { return at.Volume, nil }
+	can := func(path, privilege string) bool { return c.Can(path, privilege) }
+	return method.Forbid(CheckUse(at.ID.String(), parse, "", 0, c.Root(), can))
 }

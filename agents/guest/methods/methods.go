@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -34,7 +35,7 @@ type Domain struct {
 	Log      *slog.Logger
 
 	// History is what guests took, by the key of their samples.
-	History func(ctx context.Context, key, frame, how string) (any, error)
+	History sample.History
 	// Care is what HA does for a service.
 	Care func(sid string) method.Record
 }
@@ -101,10 +102,8 @@ func (d Domain) reading() []method.Method {
 		{At: "GET" + one, Text: "List what there is to ask about a guest.", Below: "subdir"},
 		{At: "GET" + one + "/status", Text: "List what there is to ask about the run state.", Below: "subdir"},
 		{At: "GET" + one + "/status/current", Text: "Show what a guest does, takes and gives.", Needs: audit(), Do: d.About(current)},
-		{At: "GET" + one + "/rrddata", Text: "Show what a guest took.", Needs: audit(), Do: d.About(history), Keys: schema.Keys{
-			"timeframe": schema.Choice("hour", "day", "week", "month", "year").Must().Says("How far back."),
-			"cf":        schema.Choice("AVERAGE", "MAX").Says("What stands for many samples."),
-		}},
+		{At: "GET" + one + "/rrddata", Text: "Show what a guest took.", Needs: audit(), Do: d.About(history), Keys: sample.RowKeys()},
+		{At: "GET" + one + "/rrd", Text: "Draw a graph of what a guest took.", Needs: audit(), Do: d.About(history), Keys: sample.GraphKeys()},
 		{At: "GET" + one + "/config", Tool: "{tool} config <vmid>", Text: "Show the configuration of a guest, with pending changes in effect.", Needs: audit(), Do: d.About(shown), Keys: schema.Keys{
 			"current":  schema.Truth().Says("Leave pending changes out."),
 			"snapshot": snapshotName().Says("Show the configuration of a snapshot."),

@@ -44,7 +44,7 @@ func current(ctx context.Context, a *Asked) (any, error) {
 
 // history is what a guest took; every node has it.
 func history(ctx context.Context, a *Asked) (any, error) {
-	return a.Domain.History(ctx, fmt.Sprintf("%s/%d", sample.GuestForm, a.Guest.VMID), a.Values["timeframe"], a.Values["cf"])
+	return a.Domain.History(ctx, fmt.Sprintf("%s/%d", sample.GuestForm, a.Guest.VMID), a.Values)
 }
 
 // shown are the settings of a guest, or those of a snapshot.

@@ -3,6 +3,7 @@ package method
 import (
 	"context"
 	"encoding/json"
+	"unicode/utf8"
 
 	"etcpve/cfs/format/schema"
 )
@@ -28,6 +29,23 @@ type Part struct {
 type Staged struct {
 	Data    any
 	Changes string
+}
+
+// A Download is an answer that the API sends as a file.
+type Download struct{ Name, Text string }
+
+// MarshalText is the answer for those who do not ask by HTTP.
+func (d Download) MarshalText() ([]byte, error) { return []byte(d.Text), nil }
+
+// A PNG is a picture in an answer.
+type PNG []byte
+
+// MarshalText writes a character for each byte, as Proxmox VE does.
+func (p PNG) MarshalText() (text []byte, _ error) {
+	for _, b := range p {
+		text = utf8.AppendRune(text, rune(b))
+	}
+	return text, nil
 }
 
 // Typed is a setting as answers say it: truths as 1 and 0, numbers as numbers.

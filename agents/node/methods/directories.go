@@ -30,15 +30,10 @@ func (d domain) directories() []method.Method {
 		{At: "GET" + at, Text: "List the disks that are mounted for storages.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Columns: "path device type options", Do: func(context.Context, *method.Call) (any, error) {
 			return d.mountUnits()
 		}},
-		{At: "POST" + at, Text: "Give an empty disk a file system, and mount it.", OnNode: true, Needs: modify, Do: d.makeDirectory, Keys: name.With(schema.Keys{
-			"device":      schema.Text().Must().Says("The disk."),
-			"filesystem":  schema.Choice("ext4", "xfs").Else("ext4").Says("Its file system."),
-			"add_storage": schema.Truth().Else(0).Says("Define a storage in it."),
+		{At: "POST" + at, Text: "Give an empty disk a file system, and mount it.", OnNode: true, Needs: modify, Do: d.makeDirectory, Keys: name.With(occupyKeys()).With(schema.Keys{
+			"filesystem": schema.Choice("ext4", "xfs").Else("ext4").Says("Its file system."),
 		})},
-		{At: "DELETE" + at + "/{name}", Text: "Do not mount a disk any more.", OnNode: true, Needs: modify, Keys: name.With(schema.Keys{
-			"cleanup-config": schema.Truth().Else(0).Says("Remove its storages from this node."),
-			"cleanup-disks":  schema.Truth().Else(0).Says("Wipe the disk too."),
-		}), Do: func(ctx context.Context, c *method.Call) (any, error) { return d.remove(ctx, c, unmountTask) }},
+		{At: "DELETE" + at + "/{name}", Text: "Do not mount a disk any more.", OnNode: true, Needs: modify, Do: d.vacate(unmountTask), Keys: name.With(vacateKeys())},
 	}
 }
 
@@ -81,7 +76,7 @@ func (d domain) makeDirectory(ctx context.Context, c *method.Call) (any, error) 
 	if _, err := os.Stat(d.unit(c.Values["name"])); err == nil {
 		return nil, method.Unfit(map[string]string{"name": "a disk is mounted under this name already"})
 	}
-	return d.occupy(ctx, c, mountTask)
+	return d.occupy(mountTask)(ctx, c)
 }
 
 // mount formats a disk and has systemd mount it, now and at each start.
@@ -112,11 +107,10 @@ func (d domain) mount(ctx context.Context, r task.Request, log *task.Log) error 
 	if _, err = d.systemctl(ctx, "daemon-reload"); err == nil {
 		_, err = d.systemctl(ctx, "enable", "--now", filepath.Base(unit))
 	}
-	if err != nil || r.Params["add_storage"] != "1" {
+	if err != nil {
 		return err
 	}
-	_, err = d.storage(ctx, "POST", "", schema.Values{"storage": r.ID, "type": "dir", "path": at, "is_mountpoint": "1", "content": "images,rootdir,vztmpl,iso,backup,snippets", "nodes": d.Node})
-	return err
+	return d.define(ctx, r, schema.Values{"type": "dir", "path": at, "is_mountpoint": "1", "content": "images,rootdir,vztmpl,iso,backup,snippets"})
 }
 
 // unmount takes back what mount has done.
@@ -135,8 +129,8 @@ func (d domain) unmount(ctx context.Context, r task.Request, log *task.Log) erro
 	if err == nil {
 		_, err = d.systemctl(ctx, "daemon-reload")
 	}
-	if err == nil && r.Params["cleanup-config"] == "1" {
-		err = d.forget(ctx, "dir", at, log)
+	if err == nil {
+		err = d.forget(ctx, r, "dir", at, log)
 	}
 	if err != nil || r.Params["cleanup-disks"] != "1" {
 		return err

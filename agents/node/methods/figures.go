@@ -11,31 +11,28 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
-	"etcpve/cfs/format/schema"
 )
 
 // figures are the methods about what was measured on a node, and how it is set up.
 func (d domain) figures() []method.Method {
 	audit := method.On("/nodes/{node}", "Sys.Audit")
+	see := method.OneOn("/storage/{storage}", "Datastore.Audit", "Datastore.AllocateSpace")
 	return []method.Method{
-		{At: "GET /nodes/{node}/rrddata", Text: "Show what a node did in the last hour, day, week, month or year.", OnNode: true, Do: d.rrd, Needs: audit, Keys: schema.Keys{
-			"cf":        schema.Choice("AVERAGE", "MAX").Says("Means, or the largest values."),
-			"timeframe": schema.Choice("hour", "day", "week", "month", "year", "decade").Must().Says("How far back."),
-		}},
-		{At: "GET /nodes/{node}/storage/{storage}/rrddata", Text: "Show how full a storage was.", OnNode: true, Needs: method.OneOn("/storage/{storage}", "Datastore.Audit", "Datastore.AllocateSpace"),
-			Do: func(ctx context.Context, c *method.Call) (any, error) {
-				return d.History(ctx, sample.StorageForm+"/"+d.Node+"/"+c.Values["storage"], c.Values["timeframe"], c.Values["cf"])
-			}, Keys: schema.Keys{
-				"cf":        schema.Choice("AVERAGE", "MAX").Says("Means, or the largest values."),
-				"timeframe": schema.Choice("hour", "day", "week", "month", "year").Must().Says("How far back."),
-			}},
+		{At: "GET /nodes/{node}/rrddata", Text: "Show what a node did in the last hour, day, week, month or year.", OnNode: true, Do: d.rrd, Needs: audit, Keys: sample.RowKeys("decade")},
+		{At: "GET /nodes/{node}/rrd", Text: "Draw a graph of what a node did.", OnNode: true, Do: d.rrd, Needs: audit, Keys: sample.GraphKeys("decade")},
+		{At: "GET /nodes/{node}/storage/{storage}/rrddata", Text: "Show how full a storage was.", OnNode: true, Do: d.storageRRD, Needs: see, Keys: sample.RowKeys()},
+		{At: "GET /nodes/{node}/storage/{storage}/rrd", Text: "Draw a graph of how full a storage was.", OnNode: true, Do: d.storageRRD, Needs: see, Keys: sample.GraphKeys()},
 		{At: "GET /nodes/{node}/netstat", Text: "Show what the NICs of a node's guests have sent and received.", OnNode: true, Do: d.netstat, Needs: audit},
 		{At: "GET /nodes/{node}/report", Text: "Show how a node is set up, as text for others who help.", OnNode: true, Do: d.report, Needs: audit},
 	}
 }
 
 func (d domain) rrd(ctx context.Context, c *method.Call) (any, error) {
-	return d.History(ctx, sample.NodeForm+"/"+d.Node, c.Values["timeframe"], c.Values["cf"])
+	return d.History(ctx, sample.NodeForm+"/"+d.Node, c.Values)
+}
+
+func (d domain) storageRRD(ctx context.Context, c *method.Call) (any, error) {
+	return d.History(ctx, sample.StorageForm+"/"+d.Node+"/"+c.Values["storage"], c.Values)
 }
 
 // port is the name of the host's end of a guest's NIC.

@@ -3,10 +3,11 @@ package methods
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strconv"
-	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
@@ -27,14 +28,8 @@ func (d domain) groups() []method.Method {
 	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("The volume group, and the storage on it.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List volume groups with their disks.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listGroups},
-		{At: "POST" + at, Text: "Make a volume group of an empty disk.", OnNode: true, Needs: modify, Do: func(ctx context.Context, c *method.Call) (any, error) { return d.occupy(ctx, c, groupTask) }, Keys: name.With(schema.Keys{
-			"device":      schema.Text().Must().Says("The disk."),
-			"add_storage": schema.Truth().Else(0).Says("Define a storage on it."),
-		})},
-		{At: "DELETE" + at + "/{name}", Text: "Remove a volume group that has no volumes.", OnNode: true, Needs: modify, Keys: name.With(schema.Keys{
-			"cleanup-config": schema.Truth().Else(0).Says("Remove its storages from this node."),
-			"cleanup-disks":  schema.Truth().Else(0).Says("Wipe its disks too."),
-		}), Do: func(ctx context.Context, c *method.Call) (any, error) { return d.remove(ctx, c, ungroupTask) }},
+		{At: "POST" + at, Text: "Make a volume group of an empty disk.", OnNode: true, Needs: modify, Do: d.occupy(groupTask), Keys: name.With(occupyKeys())},
+		{At: "DELETE" + at + "/{name}", Text: "Remove a volume group that has no volumes.", OnNode: true, Needs: modify, Do: d.vacate(ungroupTask), Keys: name.With(vacateKeys())},
 	}
 }
 
@@ -51,15 +46,24 @@ type member struct {
 
 // members are the disks of all volume groups.
 func (d domain) members(ctx context.Context) ([]member, error) {
-	out, err := d.Run.Run(ctx, host.Command{Argv: []string{"pvs", "--reportformat", "json", "--units", "b", "--nosuffix", "--options", "vg_name,vg_size,vg_free,lv_count,pv_name,pv_size,pv_free"}})
+	all, err := lvmReport[member](ctx, d.Run, "pv", "vg_name,vg_size,vg_free,lv_count,pv_name,pv_size,pv_free")
+	return slices.DeleteFunc(all, func(p member) bool { return p.Group == "" }), err
+}
+
+// lvmReport returns the rows of pvs(8) or lvs(8), for "pv" or "lv". A node without LVM has none.
+func lvmReport[Row any](ctx context.Context, run Runner, of string, options ...string) ([]Row, error) {
+	out, err := run.Run(ctx, host.Command{Argv: append([]string{of + "s", "--reportformat", "json", "--units", "b", "--nosuffix", "--options"}, options...)})
+	if errors.Is(err, exec.ErrNotFound) {
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}
-	var said struct{ Report []struct{ PV []member } }
-	if err := json.Unmarshal(out, &said); err != nil || len(said.Report) == 0 {
-		return nil, fmt.Errorf("pvs: no report: %w", err)
+	var said struct{ Report [1]map[string][]Row }
+	if err := json.Unmarshal(out, &said); err != nil {
+		return nil, fmt.Errorf("%ss: %w", of, err)
 	}
-	return slices.DeleteFunc(said.Report[0].PV, func(p member) bool { return p.Group == "" }), nil
+	return said.Report[0][of], nil
 }
 
 func (d domain) listGroups(ctx context.Context, _ *method.Call) (any, error) {
@@ -87,60 +91,19 @@ func (d domain) listGroups(ctx context.Context, _ *method.Call) (any, error) {
 	return method.Record{"leaf": 0, "children": groups}, nil
 }
 
-// owner refuses who may not define storages, where that is asked for.
-func owner(c *method.Call, asked string) error {
-	if !c.Truth(asked) {
-		return nil
-	}
-	return c.May(method.On("/storage", "Datastore.Allocate")[0])
-}
-
-// occupy begins a task that uses an empty disk for a storage.
-func (d domain) occupy(ctx context.Context, c *method.Call, kind string) (any, error) {
-	if err := owner(c, "add_storage"); err != nil {
-		return nil, err
-	}
-	b, err := d.device(ctx, c.Values["device"])
-	if err == nil {
-		err = b.free(true)
-	}
+func (d domain) createGroup(ctx context.Context, r task.Request, log *task.Log) error {
+	disks, err := d.emptyDisks(ctx, r.Params)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if _, err := d.storage(ctx, "GET", c.Values["name"], nil); err == nil && c.Truth("add_storage") {
-		return nil, method.Unfit(map[string]string{"name": fmt.Sprintf("storage ID '%s' already defined", c.Values["name"])})
-	}
-	return d.hand(ctx, c, task.Request{Type: kind, ID: c.Values["name"], Params: map[string]string{"device": b.Path, "filesystem": c.Values["filesystem"], "add_storage": c.Values["add_storage"]}})
-}
-
-// remove begins a task that gives the disk back.
-func (d domain) remove(ctx context.Context, c *method.Call, kind string) (any, error) {
-	if err := owner(c, "cleanup-config"); err != nil {
-		return nil, err
-	}
-	return d.hand(ctx, c, task.Request{Type: kind, ID: c.Values["name"], Params: map[string]string{"cleanup-config": c.Values["cleanup-config"], "cleanup-disks": c.Values["cleanup-disks"]}})
-}
-
-// storage does something with the definition of a storage, or "" for all. Who asked for it
-// was judged before.
-func (d domain) storage(ctx context.Context, verb, id string, values schema.Values) (any, error) {
-	path := strings.TrimSuffix("/storage/"+id, "/")
-	return d.Use(ctx, verb, path, &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: values})
+	return d.told(ctx, log, host.Command{Argv: append([]string{"vgcreate", r.ID}, disks...)})
 }
 
 func (d domain) group(ctx context.Context, r task.Request, log *task.Log) error {
-	b, err := d.device(ctx, r.Params["device"])
-	if err == nil {
-		err = b.free(true)
-	}
-	if err == nil {
-		err = d.told(ctx, log, host.Command{Argv: []string{"vgcreate", r.ID, b.Path}})
-	}
-	if err != nil || r.Params["add_storage"] != "1" {
+	if err := d.createGroup(ctx, r, log); err != nil {
 		return err
 	}
-	_, err = d.storage(ctx, "POST", "", schema.Values{"storage": r.ID, "type": "lvm", "vgname": r.ID, "content": "rootdir,images", "shared": "0", "nodes": d.Node})
-	return err
+	return d.define(ctx, r, schema.Values{"type": "lvm", "vgname": r.ID, "content": "rootdir,images", "shared": "0"})
 }
 
 // ungroup removes a volume group. One with volumes is left alone: they may be disks of
@@ -160,51 +123,12 @@ func (d domain) ungroup(ctx context.Context, r task.Request, log *task.Log) erro
 	if err := d.told(ctx, log, host.Command{Argv: []string{"vgremove", r.ID}}); err != nil {
 		return err
 	}
-	if r.Params["cleanup-config"] == "1" {
-		if err := d.forget(ctx, "lvm", r.ID, log); err != nil {
-			return err
-		}
-	}
-	if r.Params["cleanup-disks"] != "1" {
-		return nil
+	if err := d.forget(ctx, r, "lvm", r.ID, log); err != nil || r.Params["cleanup-disks"] != "1" {
+		return err
 	}
 	argv := []string{"pvremove"}
 	for _, p := range all {
 		argv = append(argv, p.Disk)
 	}
 	return d.told(ctx, log, host.Command{Argv: argv})
-}
-
-// forget takes this node out of the storages of a type that are on a volume group, or in a
-// directory.
-func (d domain) forget(ctx context.Context, kind, on string, log *task.Log) error {
-	said, err := d.storage(ctx, "GET", "", schema.Values{"type": kind})
-	if err != nil {
-		return err
-	}
-	text, err := json.Marshal(said)
-	if err != nil {
-		return err
-	}
-	var all []struct{ Storage, VGName, Path, Nodes string }
-	if err := json.Unmarshal(text, &all); err != nil {
-		return err
-	}
-	for _, s := range all {
-		nodes := schema.SplitList(s.Nodes)
-		others := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return node == d.Node })
-		switch {
-		case s.VGName != on && s.Path != on:
-		case len(nodes) == 0: // which may have one of this name each
-			log.Printf("storage '%s' is one of all nodes, and stays", s.Storage)
-		case len(others) == 0:
-			_, err = d.storage(ctx, "DELETE", s.Storage, nil)
-		case len(others) < len(nodes):
-			_, err = d.storage(ctx, "PUT", s.Storage, schema.Values{"nodes": strings.Join(others, ",")})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/sample"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
@@ -26,7 +27,7 @@ type Options struct {
 	Logs string // of tasks
 
 	// History is what was measured, by the key of samples.
-	History func(ctx context.Context, key, frame, how string) (any, error)
+	History sample.History
 
 	// Use does what a verb and a path mean.
 	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)
@@ -35,6 +36,7 @@ type Options struct {
 	Tell func(ctx context.Context, kind, title, text string) error
 
 	Run    Runner
+	Cache  string // a directory for answers that are slow to compute; "" keeps none
 	Etc    string // default /etc
 	Booted string // what systemd makes where it runs the machine; default /run/systemd/system
 }
@@ -53,6 +55,8 @@ func Tasks(o Options) map[string]task.Handler {
 	all[updateTask], all[wipeTask], all[initTask] = domain{o}.update, domain{o}.wipe, domain{o}.initialize
 	all[groupTask], all[ungroupTask] = domain{o}.group, domain{o}.ungroup
 	all[mountTask], all[unmountTask] = domain{o}.mount, domain{o}.unmount
+	all[thinCreateTask], all[thinRemoveTask] = domain{o}.createThinPool, domain{o}.removeThinPool
+	all[zpoolCreateTask], all[zpoolRemoveTask] = domain{o}.createZpool, domain{o}.removeZpool
 	return all
 }
 
@@ -65,7 +69,7 @@ func Table(o Options) []method.Method {
 	audit := method.On("/nodes/{node}", "Sys.Audit")
 	names := schema.Keys{"storage": schema.Named("pve-storage-id").Must().Says("The storage."), "upid": schema.Text().Must().Says("The task's UPID."), "service": service(),
 		"pci-id-or-mapping": schema.Matching(`(?:[0-9a-fA-F]{4,}:)?[0-9a-fA-F]{2}:[0-9a-fA-F]{2}\.[0-9a-fA-F]|[a-zA-Z][a-zA-Z0-9_-]+`).Must().Says("A device, or the name of a PCI mapping.")}
-	return method.Table(names, append(slices.Concat(d.settings(), d.journals(), d.services(), d.figures(), d.machines(), d.batch(), d.custom(), d.packages(), d.repositories(), d.disks(), d.groups(), d.directories(), d.hardware(), d.capabilities()), []method.Method{
+	return method.Table(names, append(slices.Concat(d.settings(), d.journals(), d.services(), d.figures(), d.machines(), d.batch(), d.custom(), d.packages(), d.repositories(), d.disks(), d.groups(), d.thinPools(), d.zpools(), d.directories(), d.hardware(), d.capabilities()), []method.Method{
 		{At: "GET /version", Text: "Show the version of the API.", Do: version},
 		{At: "GET /nodes", Text: "List the nodes.", Do: d.list, Below: "node", Columns: "node status cpu level maxcpu maxmem mem ssl_fingerprint uptime"},
 		{At: "GET /nodes/{node}", Text: "List what there is to ask about a node.", Below: "name"},
@@ -92,7 +96,7 @@ func Table(o Options) []method.Method {
 		{At: "DELETE /nodes/{node}/tasks/{upid}", Text: "Stop a task.", Do: d.stop},
 		{At: "GET /nodes/{node}/tasks/{upid}/status", Tool: "pvenode task status <upid>", Columns: "upid type id user status exitstatus", Text: "Show whether a task runs, or how it ended.", Do: d.outcome},
 		{At: "GET /nodes/{node}/tasks/{upid}/log", Tool: "pvenode task log <upid>", Text: "Show lines of a task's log.", Do: d.log, Keys: schema.Keys{
-			"download": schema.Truth().Says("Accepted."),
+			"download": schema.Truth().Says("Answer with the whole log as a text file."),
 			"limit":    schema.Integer().Min(0).Else(50).Says("How many lines; 0 is all."),
 			"start":    schema.Integer().Min(0).Else(0).Says("How many lines to pass over."),
 		}},

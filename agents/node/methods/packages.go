@@ -2,7 +2,10 @@ package methods
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -64,7 +67,46 @@ func (d domain) update(ctx context.Context, r task.Request, log *task.Log) error
 // install is a line of what apt-get would do: "Inst NAME [OLD] (NEW ORIGIN [ARCH])".
 var install = regexp.MustCompile(`^Inst (\S+)(?: \[([^]]+)\])? \((\S+) (.*?) \[([^]]+)\]\)`)
 
+// aptStamp changes with every file from which apt computes an upgrade.
+func (d domain) aptStamp() string {
+	var stamp strings.Builder
+	for _, pattern := range []string{"apt/*", "apt/*/*", "../var/lib/apt/*", "../var/lib/apt/lists/*", "../var/lib/dpkg/status"} {
+		names, _ := filepath.Glob(d.etc(pattern)) // the patterns are right
+		for _, name := range names {
+			if info, err := os.Stat(name); err == nil {
+				fmt.Fprintln(&stamp, name, info.Size(), info.ModTime().UnixNano())
+			}
+		}
+	}
+	return stamp.String()
+}
+
+// newer lists the upgrades. Apt takes seconds to find them, so they are kept until one of
+// its files changes.
 func (d domain) newer(ctx context.Context, _ *method.Call) (any, error) {
+	if d.Cache == "" {
+		return d.upgrades(ctx)
+	}
+	var kept struct {
+		Stamp    string
+		Packages []method.Record
+	}
+	file, stamp := filepath.Join(d.Cache, "upgrades.json"), d.aptStamp()
+	text, err := os.ReadFile(file)
+	if err == nil && json.Unmarshal(text, &kept) == nil && kept.Stamp == stamp {
+		return kept.Packages, nil
+	}
+	if kept.Packages, err = d.upgrades(ctx); err != nil {
+		return nil, err
+	}
+	kept.Stamp = stamp
+	if text, err = json.Marshal(kept); err == nil {
+		_ = os.WriteFile(file, text, 0o600) // without the whole file, apt is asked again
+	}
+	return kept.Packages, nil
+}
+
+func (d domain) upgrades(ctx context.Context) ([]method.Record, error) {
 	out, err := d.Run.Run(ctx, host.Command{Argv: []string{"apt-get", "--simulate", "--quiet", "dist-upgrade"}})
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"strconv"
@@ -222,6 +223,9 @@ func (d domain) log(_ context.Context, c *method.Call) (any, error) {
 	}
 	if len(lines) == 0 || len(lines) == 1 && lines[0] == "" {
 		lines = []string{"no content"}
+	}
+	if c.Truth("download") {
+		return method.Download{Name: fmt.Sprintf("task-%s-%s.log", f.UPID.Node, f.UPID.Type), Text: strings.Join(lines, "\n") + "\n"}, nil
 	}
 	type line struct {
 		Number int    `json:"n"`

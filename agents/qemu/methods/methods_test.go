@@ -82,9 +82,7 @@ func newNode(t *testing.T) *scene {
 	})
 	samples := roundrobin.Files{Dir: t.TempDir()}
 	n.Server = n.Serve(Table(guests.Domain{Tree: n.Dir, Node: "n1", Storages: catalog, Log: log, Care: hamethods.Care(n.Dir),
-		History: func(ctx context.Context, key, frame, how string) (any, error) {
-			return samples.Fetch(ctx, key, frame, how, time.Now())
-		}}, run))
+		History: samples.History}, run))
 	ticket, err := n.Who.Ticket("root@pam")
 	n.Must(err)
 	token, err := n.Who.CSRFToken("root@pam")

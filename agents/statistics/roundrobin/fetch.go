@@ -19,18 +19,26 @@ type span struct{ seconds, rows int64 }
 
 // spans by name, as in Proxmox VE.
 var spans = map[string]span{
-	"hour": {60, 60}, "day": {60, 1440}, "week": {1800, 336}, "month": {1800, 1440}, "year": {21600, 1440},
+	"hour": {60, 60}, "day": {60, 1440}, "week": {1800, 336}, "month": {1800, 1440}, "year": {21600, 1440}, "decade": {604800, 570},
 }
 
-// Fetch reads the last hour, day, week, month or year of a file: means, or with "MAX"
+// locate returns the file of a key and the span of a time frame.
+func (f *Files) locate(key, frame string) (string, span, error) {
+	s, ok := spans[frame]
+	if !ok || !keyForm.MatchString(key) {
+		return "", s, fmt.Errorf("round-robin files: no %s of '%s'", frame, key)
+	}
+	return filepath.Join(f.dir(), key), s, nil
+}
+
+// Fetch reads the last hour, day, week, month, year or decade of a file: means, or with "MAX"
 // the largest values. Each row has its time; what is not known is left out. A file that
 // is not there has no rows.
 func (f *Files) Fetch(ctx context.Context, key, frame, how string, now time.Time) ([]map[string]any, error) {
-	s, ok := spans[frame]
-	if !ok || !keyForm.MatchString(key) {
-		return nil, fmt.Errorf("round-robin files: no %s of '%s'", frame, key)
+	name, s, err := f.locate(key, frame)
+	if err != nil {
+		return nil, err
 	}
-	name := filepath.Join(f.dir(), key)
 	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		return []map[string]any{}, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 )
 
@@ -29,7 +30,8 @@ func SplitArchive(path string) (archive, member string, ok bool) {
 }
 
 // Find returns the part of an archive that is a file. The archive is not
-// compressed, so that the file can be read where it lies.
+// compressed, so that the file can be read where it lies. The member *.EXT is the
+// first one with that ending.
 func Find(archive, member string) (Part, error) {
 	f, err := os.Open(archive)
 	if err != nil {
@@ -45,7 +47,7 @@ func Find(archive, member string) (Part, error) {
 		if err != nil {
 			return Part{}, fmt.Errorf("%s: %w", archive, err)
 		}
-		if head.Name != member || head.Typeflag != tar.TypeReg {
+		if head.Name != member && "*"+filepath.Ext(head.Name) != member || head.Typeflag != tar.TypeReg {
 			continue
 		}
 		// The reader takes no more than the header before it is asked for content.
@@ -53,6 +55,22 @@ func Find(archive, member string) (Part, error) {
 		return Part{Archive: archive, Offset: at, Size: head.Size}, err
 	}
 	return Part{}, fmt.Errorf("%s: '%s': %w", archive, member, fs.ErrNotExist)
+}
+
+// Manifest returns an OVF file, or that of an OVA, unless it has more than limit bytes.
+func Manifest(path string, limit int64) ([]byte, error) {
+	if strings.HasSuffix(path, ".ova") {
+		path += "/*.ovf"
+	}
+	f, err := open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if f.size > limit {
+		return nil, fmt.Errorf("%s: a manifest of %d bytes is too large", path, f.size)
+	}
+	return io.ReadAll(io.NewSectionReader(f, 0, f.size))
 }
 
 // open opens an image, which may lie in an archive.

@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/transfer"
 	"etcpve/cfs/format/schema"
 )
 
@@ -99,7 +100,7 @@ func write(from io.Reader, path, algorithm string) (name, sum string, err error)
 
 // Types of tasks, as Proxmox VE calls them, and their parameters.
 const (
-	takeTask, downloadTask = "imgcopy", "download"
+	copyTask, downloadTask = "imgcopy", "download"
 	keyFrom, keyURL        = "from", "url"
 	keySum, keyWanted      = "sum", "checksum"
 	keyHow, keyPacked      = "checksum-algorithm", "compression"
@@ -116,7 +117,7 @@ func (d domain) upload(ctx context.Context, c *method.Call, file io.Reader) (any
 	if err != nil {
 		return nil, err
 	}
-	upid, err := d.hand(ctx, c, takeTask, map[string]string{storage.KeyVolume: id, keyFrom: name, keySum: sum})
+	upid, err := d.hand(ctx, c, copyTask, map[string]string{storage.KeyVolume: id, keyFrom: name, keySum: sum})
 	if err != nil {
 		err = errors.Join(err, os.Remove(name))
 	}
@@ -131,7 +132,7 @@ func (d domain) hand(ctx context.Context, c *method.Call, kind string, params ma
 // Tasks are the handlers of tasks by which files come to storages.
 func Tasks(c storage.Catalog) map[string]task.Handler {
 	d := domain{Catalog: c}
-	return map[string]task.Handler{takeTask: d.take, downloadTask: d.fetch, pruneTask: d.runPrune, pullTask: d.runPull, storage.CollectTask: d.runCollect, verifyTask: d.runVerify}
+	return map[string]task.Handler{transfer.Task: transfer.Receiver(c), copyTask: d.runCopy, downloadTask: d.fetch, pruneTask: d.runPrune, pullTask: d.runPull, storage.CollectTask: d.runCollect, verifyTask: d.runVerify}
 }
 
 // take gives a file that has come its name.

@@ -47,7 +47,7 @@ func (d domain) backed(c *method.Call) (a filerestore.Backup, file string, err e
 	}
 	at, err := d.Locate(id)
 	if err == nil {
-		err = sees(c, at)
+		err = at.Usable(c)
 	}
 	if err != nil {
 		return a, "", err

@@ -98,6 +98,10 @@ func (d domain) volumes() []method.Method {
 				"format":   schema.Choice("raw", "qcow2", "subvol", "vmdk").Needs("size").Says("Format of the image."),
 			}},
 		{At: "GET" + one + "/content/{volume...}", Text: "Show a volume.", OnNode: true, Do: d.volume, Keys: named},
+		{At: "POST" + one + "/content/{volume...}", Text: "Copy a disk image that no guest writes to.", OnNode: true, For: method.Root, Do: d.copy, Keys: named.With(schema.Keys{
+			keyTarget:     schema.Text().Must().Says("Volume ID of the copy, which must not exist."),
+			keyTargetNode: method.Node().Says("The node that gets the copy; the default is this one."),
+		})},
 		{At: "PUT" + one + "/content/{volume...}", Text: "Change what is kept beside a backup.", OnNode: true, Do: d.annotate, Keys: named.With(schema.Keys{
 			"notes":     schema.Text().Says("Notes, of any number of lines."),
 			"protected": schema.Truth().Says("Refuse to remove it."),

@@ -28,13 +28,6 @@ func name(c *method.Call) (string, error) {
 	return volume, nil
 }
 
-// sees refuses callers who may not use a volume.
-func sees(c *method.Call, at storage.Located) error {
-	parse := func(string) (storage.Volume, error) { return at.Volume, nil }
-	can := func(path, privilege string) bool { return c.Can(path, privilege) }
-	return method.Forbid(storage.CheckUse(at.ID.String(), parse, "", 0, c.Root(), can))
-}
-
 // contents is a volume as it is listed.
 func contents(id string, i storage.Info) method.Record {
 	r := method.Record{"volid": id + ":" + i.Name, "content": i.Content, "format": i.Format, "size": i.Size}
@@ -73,7 +66,7 @@ func (d domain) content(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	for _, i := range found {
-		if at, err := d.Locate(id + ":" + i.Name); c.Shell() || err == nil && sees(c, at) == nil {
+		if at, err := d.Locate(id + ":" + i.Name); c.Shell() || err == nil && at.Usable(c) == nil {
 			all = append(all, contents(id, i))
 		}
 	}
@@ -88,7 +81,7 @@ func (d domain) volume(ctx context.Context, c *method.Call) (any, error) {
 	}
 	at, err := d.Locate(id)
 	if err == nil {
-		err = sees(c, at)
+		err = at.Usable(c)
 	}
 	if err != nil {
 		return nil, err
@@ -125,7 +118,7 @@ func (d domain) annotate(ctx context.Context, c *method.Call) (any, error) {
 	}
 	a, at, err := d.Annotator(id)
 	if err == nil {
-		err = sees(c, at)
+		err = at.Usable(c)
 	}
 	if notes, given := c.Values["notes"]; given && err == nil {
 		err = a.SetNotes(ctx, at.Config, at.Volume, notes)

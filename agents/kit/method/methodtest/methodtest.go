@@ -2,7 +2,8 @@
 // Proxmox VE.
 //
 // It owns what has to agree: paths and verbs, parameters and what each of them accepts,
-// who may use a method, and what is below it. It never uses a method.
+// who may use a method, what is below it, and the types in its answer. It never
+// uses a method.
 package methodtest
 
 import (
@@ -160,8 +161,14 @@ func Differences(t testing.TB, methods []method.Method) (lines []string) {
 // the words that it begins with.
 func Check(t *testing.T, methods []method.Method, known map[string]string) {
 	t.Helper()
+	Expect(t, Differences(t, methods), known)
+}
+
+// Expect is Check for differences that were found in another way.
+func Expect(t *testing.T, differences []string, known map[string]string) {
+	t.Helper()
 	met := map[string]bool{}
-	for _, line := range Differences(t, methods) {
+	for _, line := range differences {
 		found := false
 		for name := range known {
 			if rest, ok := strings.CutPrefix(line, name); ok && (rest == "" || rest[0] == ':' || rest[0] == ' ') {

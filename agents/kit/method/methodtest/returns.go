@@ -1,0 +1,97 @@
+package methodtest
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/schema/schematest"
+)
+
+// A Shape is what a method is published to return, or a part of that.
+type Shape struct {
+	Type       string
+	Optional   schema.Flag
+	Items      *Shape
+	Properties map[string]*Shape
+	Types      []string `json:"instance-types"` // only things of these types have it
+}
+
+// Published returns all methods of Proxmox VE with their parameters, and the shapes of their
+// answers by Method.At.
+func Published(t testing.TB) (all []method.Method, returns map[string]*Shape) {
+	t.Helper()
+	var facts []struct {
+		Method, Path string
+		Parameters   schematest.Keys
+		Rest         bool `json:"rest_of_path"`
+		Returns      *Shape
+	}
+	read(t, "api", "methods.json", &facts)
+	returns = map[string]*Shape{}
+	for _, f := range facts {
+		at := f.Method + " " + f.Path
+		if f.Rest && strings.HasSuffix(at, "}") {
+			at = strings.TrimSuffix(at, "}") + "...}"
+		}
+		all, returns[at] = append(all, method.Method{At: at, Keys: schema.Keys(f.Parameters)}), f.Returns
+	}
+	return all, returns
+}
+
+// Differences says where a value, decoded with json.Number, has another type or lacks a field.
+// Each line begins with at.
+func (s *Shape) Differences(at string, value any) (lines []string) {
+	if s == nil {
+		return nil
+	}
+	if is := typesOf(value); s.Type != "" && s.Type != "any" && !slices.Contains(is, s.Type) && (value != nil || !bool(s.Optional)) {
+		return []string{fmt.Sprintf("%s is %s, want %s", at, is[0], s.Type)}
+	}
+	switch v := value.(type) {
+	case []any:
+		for _, item := range v {
+			lines = append(lines, s.Items.Differences(at, item)...)
+		}
+	case map[string]any:
+		for name, want := range s.Properties {
+			switch field, there := v[name]; {
+			case there && field == nil:
+				lines = append(lines, at+" "+name+" is null")
+			case there:
+				lines = append(lines, want.Differences(at+" "+name, field)...)
+			case !bool(want.Optional) && want.Types == nil:
+				lines = append(lines, at+" "+name+" is missing")
+			}
+		}
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines)
+}
+
+// typesOf are the types that a value can pass for. The API writes truths as 0 and 1.
+func typesOf(value any) []string {
+	switch v := value.(type) {
+	case string:
+		return []string{"string"}
+	case []any:
+		return []string{"array"}
+	case map[string]any:
+		return []string{"object"}
+	case bool:
+		return []string{"true or false"}
+	case json.Number:
+		if v == "0" || v == "1" {
+			return []string{"integer", "number", "boolean"}
+		}
+		if strings.ContainsAny(string(v), ".e") {
+			return []string{"number"}
+		}
+		return []string{"integer", "number"}
+	}
+	return []string{"null"}
+}

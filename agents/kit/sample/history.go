@@ -1,0 +1,24 @@
+package sample
+
+import (
+	"context"
+
+	"etcpve/cfs/format/schema"
+)
+
+// A History answers a method about the past samples of a key: with rows, or with a graph if
+// "ds" names columns.
+type History func(ctx context.Context, key string, asked schema.Values) (any, error)
+
+// RowKeys are the parameters that ask for rows, with further time frames than a year.
+func RowKeys(frames ...string) schema.Keys {
+	return schema.Keys{
+		"timeframe": schema.Choice(append([]string{"hour", "day", "week", "month", "year"}, frames...)...).Must().Says("How far back."),
+		"cf":        schema.Choice("AVERAGE", "MAX").Says("Means, or the largest values."),
+	}
+}
+
+// GraphKeys are the parameters that ask for a graph.
+func GraphKeys(frames ...string) schema.Keys {
+	return RowKeys(frames...).With(schema.Keys{"ds": schema.Named("pve-configid-list").Must().Says("The columns to draw, as rrddata names them.")})
+}

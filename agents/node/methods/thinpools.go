@@ -1,0 +1,102 @@
+package methods
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/schema"
+)
+
+// Tasks about thin pools of LVM, as Proxmox VE calls them.
+const (
+	thinCreateTask = "lvmthincreate"
+	thinRemoveTask = "lvmthinremove"
+)
+
+// thinPools are the methods about thin pools of LVM.
+func (d domain) thinPools() []method.Method {
+	const at = " /nodes/{node}/disks/lvmthin"
+	modify := method.On("/", "Sys.Modify")
+	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("The thin pool, and the storage on it.")}
+	return []method.Method{
+		{At: "GET" + at, Text: "List thin pools.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listThinPools, Columns: "lv vg lv_size used metadata_size metadata_used"},
+		{At: "POST" + at, Text: "Make a thin pool of an empty disk, in a volume group of the same name.", OnNode: true, Needs: modify, Do: d.occupy(thinCreateTask), Keys: name.With(occupyKeys())},
+		{At: "DELETE" + at + "/{name}", Text: "Remove a thin pool that has no volumes.", OnNode: true, Needs: modify, Do: d.vacate(thinRemoveTask),
+			Keys: name.With(vacateKeys()).With(schema.Keys{"volume-group": schema.Named("pve-storage-id").Must().Says("Its volume group.")})},
+	}
+}
+
+// A thinPool is one as lvs(8) says it. One that is not active has no percentages.
+type thinPool struct {
+	Name            string `json:"lv_name"`
+	Group           string `json:"vg_name"`
+	Size            int64  `json:"lv_size,string"`
+	MetadataSize    int64  `json:"lv_metadata_size,string"`
+	Percent         string `json:"data_percent"`
+	MetadataPercent string `json:"metadata_percent"`
+	Volumes         string `json:"thin_count"`
+}
+
+func (d domain) readThinPools(ctx context.Context) ([]thinPool, error) {
+	return lvmReport[thinPool](ctx, d.Run, "lv", "lv_name,vg_name,lv_size,lv_metadata_size,data_percent,metadata_percent,thin_count", "--select", "segtype=thin-pool")
+}
+
+func (d domain) listThinPools(ctx context.Context, _ *method.Call) (any, error) {
+	used := func(size int64, percent string) int64 {
+		share, _ := strconv.ParseFloat(percent, 64)
+		return int64(float64(size) * share / 100)
+	}
+	pools, err := d.readThinPools(ctx)
+	all := []method.Record{}
+	for _, p := range pools {
+		all = append(all, method.Record{"lv": p.Name, "vg": p.Group, "lv_size": p.Size, "used": used(p.Size, p.Percent),
+			"metadata_size": p.MetadataSize, "metadata_used": used(p.MetadataSize, p.MetadataPercent)})
+	}
+	return all, err
+}
+
+// createThinPool leaves the disk empty if it fails. A hundredth of the group stays free, so
+// that the pool's metadata can be grown.
+func (d domain) createThinPool(ctx context.Context, r task.Request, log *task.Log) error {
+	if err := d.createGroup(ctx, r, log); err != nil {
+		return err
+	}
+	if err := d.told(ctx, log, host.Command{Argv: []string{"lvcreate", "--yes", "--type", "thin-pool", "--extents", "99%FREE", "--name", r.ID, r.ID}}); err != nil {
+		return errors.Join(err, d.dissolve(context.WithoutCancel(ctx), r.ID, log))
+	}
+	return d.define(ctx, r, schema.Values{"type": "lvmthin", "vgname": r.ID, "thinpool": r.ID, "content": "rootdir,images"})
+}
+
+// dissolve removes a volume group that has no volumes, and wipes its disks.
+func (d domain) dissolve(ctx context.Context, group string, log *task.Log) error {
+	return d.ungroup(ctx, task.Request{ID: group, Params: map[string]string{"cleanup-disks": "1"}}, log)
+}
+
+// removeThinPool leaves a pool with volumes alone: they may be disks of guests.
+func (d domain) removeThinPool(ctx context.Context, r task.Request, log *task.Log) error {
+	pools, err := d.readThinPools(ctx)
+	if err != nil {
+		return err
+	}
+	group := r.Params["volume-group"]
+	name := group + "/" + r.ID
+	switch i := slices.IndexFunc(pools, func(p thinPool) bool { return p.Name == r.ID && p.Group == group }); {
+	case i < 0:
+		return fmt.Errorf("there is no thin pool '%s'", name)
+	case pools[i].Volumes != "0":
+		return fmt.Errorf("thin pool '%s' has %s volumes", name, pools[i].Volumes)
+	}
+	if err := d.told(ctx, log, host.Command{Argv: []string{"lvremove", "--yes", name}}); err != nil {
+		return err
+	}
+	if err := d.forget(ctx, r, "lvmthin", name, log); err != nil || r.Params["cleanup-disks"] != "1" {
+		return err
+	}
+	return d.dissolve(ctx, group, log)
+}
