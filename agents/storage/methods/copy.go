@@ -44,12 +44,7 @@ func (d domain) runCopy(ctx context.Context, r task.Request, log *task.Log) erro
 	}
 	log.Printf("copying '%s' to '%s' on node '%s'", source, target, cmp.Or(node, d.Node))
 	if node != "" && node != d.Node && node != "localhost" {
-		s, err := transfer.Open(ctx, d.Catalog, node, "migration")
-		if err != nil {
-			return err
-		}
-		defer s.Close()
-		return s.Send(ctx, source, target, storage.Stream{}, 0)
+		return transfer.Send(ctx, d.Catalog, source, node, target)
 	}
 	to, err := d.Locate(target)
 	if err != nil {

@@ -1,8 +1,8 @@
-// Package transfer sends volumes to the storages of another node.
+// Package transfer copies a volume to a storage of another node.
 //
-// It owns the session between a sender and the task that receives for it. It never touches
-// the configuration of a guest, and replaces a volume only by a stream that continues one
-// of its snapshots.
+// It owns what the sender and the task that receives say to each other: an offer, the format
+// that was chosen, the stream, and a verdict. It never touches the configuration of a guest,
+// and never replaces a volume.
 package transfer
 
 import (
@@ -20,16 +20,50 @@ import (
 	"etcpve/cfs/format/datacenter"
 )
 
-// A Session is a connection with the storages of another node, for one request at a time.
-type Session struct {
-	from storage.Catalog
-	node string
-	conn *tunnel.Conn
+// An offer is the first message of the sender.
+type offer struct {
+	Target  string   // volume ID
+	Formats []string // in which the stream can come, the best first
 }
 
-// Open begins a session, which ends with ctx at the latest. Purpose is the key of
-// datacenter.cfg that names the network; without one, that for migrations counts.
-func Open(ctx context.Context, from storage.Catalog, node, purpose string) (*Session, error) {
+// An answer is the reply to an offer, and to a stream.
+type answer struct{ Error, Format string }
+
+// Send makes the volume target on a node, in the best format that both storages know.
+func Send(ctx context.Context, from storage.Catalog, volume, node, target string) error {
+	formats, err := from.Streams(volume, storage.Stream{})
+	if err != nil {
+		return err
+	}
+	conn, err := connect(ctx, from, node)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	conn.Bind(ctx)
+	if err := conn.Send(offer{target, formats}); err != nil {
+		return err
+	}
+	format, err := hear(conn, node)
+	if err != nil {
+		return err
+	}
+	verdict := make(chan error, 1)
+	go func() { // the other node may refuse midway
+		_, err := hear(conn, node)
+		verdict <- err
+	}()
+	to := conn.Stream(ctx, 0)
+	if err := from.Export(ctx, volume, storage.Stream{Format: format}, to); err != nil {
+		_ = to.Abandon() // the connection may be what failed
+		return errors.Join(<-verdict, err)
+	}
+	err = to.Close()
+	return cmp.Or(<-verdict, err)
+}
+
+// connect has a node listen on the network for migrations.
+func connect(ctx context.Context, from storage.Catalog, node string) (*tunnel.Conn, error) {
 	members, err := tunnel.ReadMembers(from.Tree)
 	if err != nil {
 		return nil, err
@@ -41,63 +75,22 @@ func Open(ctx context.Context, from storage.Catalog, node, purpose string) (*Ses
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	cluster := datacenter.Parse(string(text))
 	f, err := task.Asking{Tree: from.Tree, Node: node}.Begin(ctx, task.Request{Type: Task, Params: map[string]string{
-		keySource: from.Node, keyNetwork: cmp.Or(cluster.Values(purpose)["network"], cluster.Values("migration")["network"]),
+		keySource: from.Node, keyNetwork: datacenter.Parse(string(text)).Values("migration")["network"],
 	}}, keyAddress)
 	if err != nil {
 		return nil, fmt.Errorf("node '%s': %w", node, err)
 	}
-	conn, err := tunnel.Node{Tree: from.Tree, Name: from.Node}.Dial(ctx, node, f.Request.Params[keyAddress])
-	if err != nil {
-		return nil, err
-	}
-	conn.Bind(ctx)
-	return &Session{from, node, conn}, nil
+	return tunnel.Node{Tree: from.Tree, Name: from.Node}.Dial(ctx, node, f.Request.Params[keyAddress])
 }
 
-// Close ends the session and the task of the other node.
-func (s *Session) Close() error { return s.conn.Close() }
-
-func (s *Session) ask(q request) (answer, error) {
-	if err := s.conn.Send(q); err != nil {
-		return answer{}, fmt.Errorf("node '%s': %w", s.node, err)
-	}
-	return s.hear()
-}
-
-func (s *Session) hear() (a answer, err error) {
-	if err := s.conn.Receive(&a); err != nil {
+func hear(conn *tunnel.Conn, node string) (format string, err error) {
+	var a answer
+	if err := conn.Receive(&a); err != nil {
 		a.Error = err.Error()
 	}
 	if a.Error != "" {
-		return a, fmt.Errorf("node '%s': %s", s.node, a.Error)
+		return "", fmt.Errorf("node '%s': %s", node, a.Error)
 	}
-	return a, nil
-}
-
-// Send makes or continues the volume target over there, in the best format that both
-// storages know. Limit is in bytes a second, 0 for none. A failure ends the session.
-func (s *Session) Send(ctx context.Context, volume, target string, stream storage.Stream, limit int64) error {
-	formats, err := s.from.Streams(volume, stream)
-	if err != nil {
-		return err
-	}
-	chosen, err := s.ask(request{Ask: askImport, Volume: target, Stream: stream, Formats: formats})
-	if err != nil {
-		return err
-	}
-	stream.Format = chosen.Format
-	verdict := make(chan error, 1)
-	go func() { // the other node may refuse midway
-		_, err := s.hear()
-		verdict <- err
-	}()
-	to := s.conn.Stream(ctx, limit)
-	if err := s.from.Export(ctx, volume, stream, to); err != nil {
-		_ = to.Abandon() // the connection may be what failed
-		return errors.Join(<-verdict, err)
-	}
-	err = to.Close()
-	return cmp.Or(<-verdict, err)
+	return a.Format, nil
 }
