@@ -163,7 +163,7 @@ func (f Face) run(ctx context.Context, c *cli.Call, m *method.Method, way Way, v
 // Ask uses a method as root, who has a shell and is asked for no privileges. A task is
 // not waited for.
 func Ask(ctx context.Context, m *method.Method, values schema.Values, c *cli.Call) (any, error) {
-	return ask(ctx, m, values, nil, c, nil)
+	return ask(ctx, m, values, c.Lists, c, nil)
 }
 
 func ask(ctx context.Context, m *method.Method, values schema.Values, lists map[string][]string, c *cli.Call, line func(string)) (any, error) {

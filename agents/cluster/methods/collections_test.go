@@ -9,6 +9,8 @@ import (
 
 func TestThingsWithASectionEach(t *testing.T) {
 	tree, s := serve(t)
+	tree.Put(".members", `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1}}}`)
+	tree.Put("nodes/n1/qemu-server/100.conf", "name: web\n")
 	s.Want([][3]string{
 		{"POST /cluster/mapping/dir id=share&map=node%3Dn1%2Cpath%3D%2Fsrv&map=node%3Dn2%2Cpath%3D%2Fdata&description=x", `null}`, `null,"message":"Permission check failed (/mapping/dir, Mapping.Modify)"`},
 		{"POST /cluster/mapping/dir id=share&map=node%3Dn1%2Cpath%3D%2Fsrv", `null,"message":"directory mapping 'share' already exists"`, ""},

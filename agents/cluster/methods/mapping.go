@@ -88,10 +88,15 @@ func placeOf(entry string) map[string]string {
 
 func (d domain) listMappings(k collection.Collection) func(context.Context, *method.Call) (any, error) {
 	list := k.List(func(c *method.Call, id string) bool { return c.Can("/mapping/"+k.Kind+"/"+id, mappers...) })
+	list = method.Completed(list, func(r method.Record) { r.Preset("description", "") })
 	return func(ctx context.Context, c *method.Call) (any, error) {
 		node := c.Values["check-node"]
+		if node == "localhost" {
+			node = d.Node
+		}
 		if node != "" && node != d.Node {
-			return nil, &method.Refusal{Status: 400, Text: fmt.Sprintf("ask node '%s' itself for this", node)}
+			c.Values["node"] = node
+			return nil, method.ErrElsewhere
 		}
 		answer, err := list(ctx, c)
 		if err != nil || node == "" {

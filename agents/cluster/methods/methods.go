@@ -8,6 +8,7 @@ package methods
 
 import (
 	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reading"
+	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/schema"
@@ -41,12 +43,13 @@ type Runner interface {
 // A domain is the functions of the methods.
 type domain struct {
 	Options
-	shown *reading.Files[vmlist.Labels] // of guests, in lists
+	shown    *reading.Files[vmlist.Labels] // of guests, in lists
+	surveyor *surveyor
 }
 
 // Table returns all methods.
 func Table(o Options) []method.Method {
-	d := domain{o, &reading.Files[vmlist.Labels]{Parse: labelsOf}}
+	d := domain{o, &reading.Files[vmlist.Labels]{Parse: labelsOf}, &surveyor{configs: reading.Files[sample.Guest]{Parse: configured}}}
 	return method.Table(nil, append(slices.Concat(d.mappings(), d.servers(), d.replications(), d.jobs(), d.models(), d.definition(), d.membership()), []method.Method{
 		{At: "GET /", Text: "List what there is to ask.", Below: "subdir"},
 		{At: "GET /cluster", Text: "List what there is to ask about the cluster.", Below: "name"},
@@ -69,7 +72,7 @@ type member struct {
 	Nodes   int     `json:"nodes,omitempty"`
 	Version uint64  `json:"version,omitempty"`
 	Quorate *int    `json:"quorate,omitempty"`
-	NodeID  uint32  `json:"nodeid,omitempty"`
+	NodeID  *uint32 `json:"nodeid,omitempty"`
 	IP      string  `json:"ip,omitempty"`
 	Online  *int    `json:"online,omitempty"`
 	Local   *int    `json:"local,omitempty"`
@@ -96,7 +99,7 @@ func (d domain) status(context.Context, *method.Call) (any, error) {
 		return nil, err
 	}
 	if !m.Cluster {
-		return []member{{Type: "node", ID: "node/" + d.Node, Name: d.Node, Online: flag(true), Local: flag(true), Level: new(string)}}, nil
+		return []member{{Type: "node", ID: "node/" + d.Node, Name: d.Node, NodeID: new(uint32), IP: ownAddress(), Online: flag(true), Local: flag(true), Level: new(string)}}, nil
 	}
 	text, err = os.ReadFile(filepath.Join(d.Tree, corosync.File))
 	if err != nil {
@@ -117,8 +120,19 @@ func (d domain) status(context.Context, *method.Call) (any, error) {
 		}
 		all[0].Nodes++
 		at := m.Nodes[n.Name]
-		all = append(all, member{Type: "node", ID: "node/" + n.Name, Name: n.Name, NodeID: n.ID, IP: at.IP,
+		all = append(all, member{Type: "node", ID: "node/" + n.Name, Name: n.Name, NodeID: &n.ID, IP: at.IP,
 			Online: flag(at.Online), Local: flag(n.Name == d.Node), Level: new(string)})
 	}
 	return all, nil
+}
+
+// ownAddress is the first address by which others can reach a node that is in no cluster.
+func ownAddress() string {
+	all, _ := net.InterfaceAddrs() // then it has none
+	for _, a := range all {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			return n.IP.String()
+		}
+	}
+	return "127.0.0.1"
 }

@@ -47,7 +47,7 @@ func TestResourcesAreThoseTheCallerSees(t *testing.T) {
 	vm := `{"cpu":0.5,"disk":0,"diskread":0,"diskwrite":0,"hastate":"started","id":"qemu/100","lock":"backup","maxcpu":1,"maxdisk":0,"maxmem":0,` +
 		`"mem":0,"memhost":0,"name":"web","netin":0,"netout":0,"node":"n1","status":"running","tags":"b;a","template":0,"type":"qemu","uptime":5,"vmid":100}`
 	measured(t).Want([][3]string{
-		{"GET /cluster/resources?type=vm", "[" + vm + `,{"id":"lxc/101","node":"n2","status":"unknown","tags":"c","type":"lxc","vmid":101}]}`, "[" + vm + "]}"},
+		{"GET /cluster/resources?type=vm", "[" + vm + `,{"id":"lxc/101","node":"n2","status":"unknown","tags":"c","template":0,"type":"lxc","vmid":101}]}`, "[" + vm + "]}"},
 		{"GET /cluster/resources?type=node", `[{"cpu":0,"disk":0,"id":"node/n1","level":"","maxcpu":2,"maxdisk":0,"maxmem":64,"mem":0,"node":"n1","status":"online","type":"node","uptime":0},` +
 			`{"id":"node/n2","node":"n2","status":"offline","type":"node"}]}`, `[{"id":"node/n1","level":"","node":"n1","status":"online","type":"node"},`},
 		{"GET /cluster/resources?type=storage", `[{"content":"backup,images,import,iso,rootdir,snippets,vztmpl","id":"storage/n1/local","node":"n1","plugintype":"dir","shared":0,` +
@@ -82,7 +82,7 @@ func TestWhoIsThere(t *testing.T) {
 			t.Errorf("%s: %d %s", path, status, body)
 		}
 	}
-	ask("/cluster/status", `{"data":[{"type":"node","id":"node/n1","name":"n1","online":1,"local":1,"level":""}]}`)
+	ask("/cluster/status", `{"data":[{"type":"node","id":"node/n1","name":"n1","nodeid":0,"ip":"`+ownAddress()+`","online":1,"local":1,"level":""}]}`)
 	tree.Put(".members", `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1,"ip":"10.0.0.1"},"n2":{"online":0}}}`)
 	tree.Put("corosync.conf", "totem {\n  cluster_name: lab\n  config_version: 3\n  version: 2\n}\nnodelist {\n"+
 		"  node {\n    name: n1\n    nodeid: 1\n    quorum_votes: 1\n    ring0_addr: 10.0.0.1\n  }\n"+

@@ -21,12 +21,8 @@ import (
 )
 
 // resources lists what there is in the cluster and the caller may see.
-func (d domain) resources(_ context.Context, c *method.Call) (any, error) {
-	have, err := inventory.Look(d.Tree)
-	if err != nil {
-		return nil, err
-	}
-	care, err := d.care()
+func (d domain) resources(ctx context.Context, c *method.Call) (any, error) {
+	s, err := d.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -34,18 +30,21 @@ func (d domain) resources(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	only := c.Values["type"]
-	all := []method.Record{}
-	if only == "" {
-		all = append(all, pools(have, rules, c)...)
+	only, have := c.Values["type"], s.have
+	var listed method.Encoded
+	if only == "" && len(rules.Pools) > 0 {
+		if listed, err = listed.With(pools(have, rules, c)); err != nil {
+			return nil, err
+		}
 	}
 	if only == "" || only == "vm" {
-		all = append(all, d.guests(have, rules, care, c)...)
+		listed = s.visible(listed, c)
 	}
+	var all []method.Record
 	if only == "" || only == "node" {
 		for _, node := range have.Nodes {
 			r := have.Node(node, c.Can("/nodes/"+node, "Sys.Audit"))
-			r.Put("hastate", care["node:"+node])
+			r.Put("hastate", s.care["node:"+node])
 			all = append(all, r)
 		}
 	}
@@ -58,7 +57,7 @@ func (d domain) resources(_ context.Context, c *method.Call) (any, error) {
 				"network": "localnetwork", "node": node, "status": "ok"})
 		}
 	}
-	return all, nil
+	return listed.With(all)
 }
 
 // care is the state of each service and node under high availability.
@@ -121,8 +120,14 @@ func pools(have inventory.Inventory, rules access.Rules, c *method.Call) (all []
 // services are the names of guests under high availability, by their kind.
 var services = map[layout.Kind]string{layout.QEMU: "vm", layout.LXC: "ct"}
 
-func labelsOf(path string, content []byte) vmlist.Labels {
+// guestAt is the guest whose configuration has a path.
+func guestAt(path string) layout.Guest {
 	g, _ := layout.GuestOf(strings.Join(strings.Split(path, "/")[max(0, strings.Count(path, "/")-3):], "/"))
+	return g
+}
+
+func labelsOf(path string, content []byte) vmlist.Labels {
+	g := guestAt(path)
 	vmid := strconv.FormatUint(uint64(g.VMID), 10)
 	return vmlist.ParseLabels(vmid + " " + strings.Join(guest.Labels(g, content), "\n"+vmid+" "))[g.VMID]
 }
@@ -138,27 +143,6 @@ func (d domain) labels() func(layout.Guest) vmlist.Labels {
 		l, _ := d.shown.Read(filepath.Join(d.Tree, g.Path())) // which has no file for a moment when it moves or goes
 		return l
 	}
-}
-
-func (d domain) guests(have inventory.Inventory, rules access.Rules, care map[string]string, c *method.Call) (all []method.Record) {
-	labels := d.labels()
-	for _, g := range have.Guests {
-		r := have.Guest(g)
-		id := r["id"].(string)[len(g.Kind)+1:]
-		if !c.Can("/vms/"+id, "VM.Audit") {
-			continue
-		}
-		if pool := rules.VMs[int(g.VMID)]; pool != "" && c.Can("/pool/"+pool, "Pool.Audit") {
-			r["pool"] = pool
-		}
-		l := labels(g)
-		r.Put("lock", l.Lock)
-		r.Put("tags", l.Tags)
-		r.Put("hastate", care[services[g.Kind]+":"+id])
-		all = append(all, r)
-	}
-	d.shown.Sweep()
-	return all
 }
 
 func storages(have inventory.Inventory, c *method.Call) (all []method.Record) {

@@ -19,6 +19,13 @@ func (r Record) Put(name, text string) {
 	}
 }
 
+// Preset sets a value, unless there is one.
+func (r Record) Preset(name string, value any) {
+	if r[name] == nil {
+		r[name] = value
+	}
+}
+
 // A Part is an answer of which there may be more.
 type Part struct {
 	Data  any
@@ -80,6 +87,9 @@ func Silent(do func(context.Context, *Call) error) func(context.Context, *Call) 
 func Completed(do func(context.Context, *Call) (any, error), complete func(Record)) func(context.Context, *Call) (any, error) {
 	return func(ctx context.Context, c *Call) (any, error) {
 		answer, err := do(ctx, c)
+		if err != nil {
+			return nil, err
+		}
 		switch a := answer.(type) {
 		case Record:
 			complete(a)
@@ -88,6 +98,6 @@ func Completed(do func(context.Context, *Call) (any, error), complete func(Recor
 				complete(r)
 			}
 		}
-		return answer, err
+		return answer, nil
 	}
 }

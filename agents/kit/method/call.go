@@ -223,7 +223,7 @@ func (r *Refusal) Error() string { return r.Text }
 var Unknown = &Refusal{Status: http.StatusUnauthorized, Text: "authentication failure"}
 
 // ErrElsewhere is returned by methods for what only the node that {node} names can say:
-// it has to be asked.
+// it has to be asked. A method without that parameter sets it.
 var ErrElsewhere = errors.New("only the node itself can answer")
 
 // Unfit refuses parameters, each with its reason.

@@ -11,6 +11,36 @@ import (
 // A Writer is a value that writes itself as JSON, compact and without fail.
 type Writer interface{ AppendJSON(to []byte) []byte }
 
+// Encoded is a list whose items are JSON already.
+type Encoded [][]byte
+
+// With appends records.
+func (e Encoded) With(records []Record) (Encoded, error) {
+	for _, r := range records {
+		text, err := AppendJSON(nil, r)
+		if err != nil {
+			return nil, err
+		}
+		e = append(e, text)
+	}
+	return e, nil
+}
+
+// AppendJSON appends the list.
+func (e Encoded) AppendJSON(to []byte) []byte {
+	to = append(to, '[')
+	for i, item := range e {
+		if i > 0 {
+			to = append(to, ',')
+		}
+		to = append(to, item...)
+	}
+	return append(to, ']')
+}
+
+// MarshalJSON writes the list.
+func (e Encoded) MarshalJSON() ([]byte, error) { return e.AppendJSON(nil), nil }
+
 // AppendJSON appends a value as encoding/json writes it, with <, > and & as they are.
 // Lists of records, which may be of thousands of guests, take a quarter of the time.
 func AppendJSON(to []byte, value any) ([]byte, error) {

@@ -25,6 +25,7 @@ func (d domain) capabilities() []method.Method {
 		{At: at + "/qemu", Text: "List what VMs of a node can choose from.", OnNode: true, Below: "name"},
 		{At: at + "/qemu/cpu", Text: "List the CPU models.", OnNode: true, Below: "name", Columns: "name vendor custom", Do: d.cpus, Keys: arch},
 		{At: at + "/qemu/cpu-flags", Text: "List flags that CPU models can have.", Do: func(ctx context.Context, c *method.Call) (any, error) {
+			delete(c.Values, "node")
 			return d.Use(ctx, "GET", "/cluster/qemu/cpu-flags", &method.Call{Caller: c.Caller, Rights: method.All{}, Values: c.Values})
 		}, Keys: arch.With(schema.Keys{"accel": schema.Choice("kvm", "tcg").Else("kvm").Says("Accepted.")})},
 		{At: at + "/qemu/machines", Text: "List the types of machines.", OnNode: true, Columns: "id type version", Do: d.machineTypes, Keys: arch},

@@ -13,12 +13,11 @@ import (
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/cli"
-	"etcpve/cfs/format/schema"
 )
 
 // elsewhere asks another node, as root.
-func (p Node) elsewhere(ctx context.Context, node string, m *method.Method, path string, values schema.Values) (answer any, err error) {
-	peer, _, err := endpoint.Node(p.Tree, node)
+func (p Node) elsewhere(ctx context.Context, m *method.Method, path string, c *method.Call) (answer any, err error) {
+	peer, _, err := endpoint.Node(p.Tree, c.Values["node"])
 	if err != nil {
 		return nil, err
 	}
@@ -34,9 +33,9 @@ func (p Node) elsewhere(ctx context.Context, node string, m *method.Method, path
 	peer.Header.Set("Cookie", "PVEAuthCookie="+url.QueryEscape(ticket))
 	peer.Header.Set("CSRFPreventionToken", token)
 	form := url.Values{}
-	for name, value := range values {
-		if !slices.Contains(method.Names(m.Path()), name) {
-			form.Set(name, value)
+	for name := range c.Values {
+		if m.Keys[name] != nil && !slices.Contains(method.Names(m.Path()), name) {
+			form[name] = c.Parts(name)
 		}
 	}
 	path = strings.Trim((&url.URL{Path: path}).EscapedPath(), "/")

@@ -89,6 +89,8 @@ func (p Node) ask(ctx context.Context, c *cli.Call, verb, path string) (*method.
 		return nil, nil, fmt.Errorf("no '%s' handler for '%s'", commandOf(verb), path)
 	case m.Upgrade != nil:
 		return nil, nil, fmt.Errorf("'%s' is a connection, which a shell cannot have", path)
+	case m.Take != nil:
+		return nil, nil, fmt.Errorf("'%s' takes a file by HTTP: in a shell, copy it to the storage", path)
 	case m.Do == nil:
 		return m, method.Index(p.Methods, m), nil
 	}
@@ -97,21 +99,22 @@ func (p Node) ask(ctx context.Context, c *cli.Call, verb, path string) (*method.
 			values[name] = value
 		}
 	}
-	if wrong := m.Keys.Refusals(values); len(wrong) > 0 {
-		name := slices.Min(slices.Collect(maps.Keys(wrong)))
-		return nil, nil, cli.Refused(name, wrong[name])
+	var unfit *method.Refusal
+	if errors.As(m.Accept(&method.Call{Values: values, Lists: c.Lists}), &unfit) {
+		name := slices.Min(slices.Collect(maps.Keys(unfit.Errors)))
+		return nil, nil, cli.Refused(name, unfit.Errors[name])
 	}
 	if values["node"] == "localhost" {
 		values["node"] = p.Node
 	}
-	node, away := values["node"], !c.Bool("noproxy") && strings.Contains(m.At, "{node}") && values["node"] != p.Node
-	if !away || !m.OnNode {
+	away := func() bool { return !c.Bool("noproxy") && values["node"] != p.Node }
+	if !m.OnNode || !away() {
 		answer, err := tools.Ask(ctx, m, values, c)
-		if !away || !errors.Is(err, method.ErrElsewhere) {
+		if !errors.Is(err, method.ErrElsewhere) || !away() {
 			return m, answer, err
 		}
 	}
-	answer, err := p.elsewhere(ctx, node, m, path, values)
+	answer, err := p.elsewhere(ctx, m, path, &method.Call{Values: values, Lists: c.Lists})
 	return m, answer, err
 }
 

@@ -1,0 +1,136 @@
+package methods
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync/atomic"
+
+	"golang.org/x/sync/singleflight"
+
+	"etcpve/agents/cluster/inventory"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/reading"
+	"etcpve/agents/kit/sample"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/vmlist"
+	"etcpve/cfs/layout"
+)
+
+// A survey is one reading of the cluster, the same for all callers. Nobody changes it.
+type survey struct {
+	number uint64
+	have   inventory.Inventory
+	care   map[string]string
+	guests []*row
+}
+
+// A row is a guest in the list of resources, as JSON.
+type row struct {
+	facts
+	path          string // in access control lists
+	plain, pooled []byte // for those who may not see its pool, and for those who may
+}
+
+// facts are all that a row is made of.
+type facts struct {
+	guest         layout.Guest
+	sample        sample.Guest
+	labels        vmlist.Labels
+	pool, hastate string
+}
+
+// A surveyor lets requests that come at the same time share one reading.
+type surveyor struct {
+	flight singleflight.Group
+	begun  atomic.Uint64
+
+	rows    map[uint32]*row             // of the last survey; used within the flight
+	configs reading.Files[sample.Guest] // name and template of guests without a sample
+}
+
+// survey returns one that began after the call, so callers always see their own changes.
+func (d domain) survey(ctx context.Context) (*survey, error) {
+	for before := d.surveyor.begun.Load(); ctx.Err() == nil; {
+		shared, err, _ := d.surveyor.flight.Do("", func() (any, error) { return d.takeSurvey() })
+		if s := shared.(*survey); err != nil || s.number > before {
+			return s, err
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// takeSurvey reads the tree. Rows whose facts are the same as before are not written again.
+func (d domain) takeSurvey() (s *survey, err error) {
+	s = &survey{number: d.surveyor.begun.Add(1)}
+	if s.have, err = inventory.Look(d.Tree); err != nil {
+		return nil, err
+	}
+	if s.care, err = d.care(); err != nil {
+		return nil, err
+	}
+	rules, err := d.Who.Rules()
+	if err != nil {
+		return nil, err
+	}
+	labels, rows := d.labels(), make(map[uint32]*row, len(s.have.Guests))
+	for _, g := range s.have.Guests {
+		f := facts{g, s.have.Sample(g), labels(g), rules.VMs[int(g.VMID)], s.care[services[g.Kind]+":"+strconv.Itoa(int(g.VMID))]}
+		if f.sample.VMID == 0 { // clients look for a guest by its name right after they made it
+			f.sample, _ = d.surveyor.configs.Read(filepath.Join(d.Tree, g.Path())) // it may have moved or gone
+		}
+		r := d.surveyor.rows[g.VMID]
+		if r == nil || r.facts != f {
+			if r, err = f.row(s.have.Guest(g)); err != nil {
+				return nil, err
+			}
+		}
+		rows[g.VMID], s.guests = r, append(s.guests, r)
+	}
+	d.surveyor.rows = rows
+	d.surveyor.configs.Sweep()
+	d.shown.Sweep()
+	return s, nil
+}
+
+// configured is what a guest's configuration tells of its first sample.
+func configured(path string, content []byte) sample.Guest {
+	g := guestAt(path)
+	c, _ := guest.Parse(g.Kind, g.VMID, string(content)) // what can be read counts
+	return sample.Guest{Name: cmp.Or(c.Main.Get("name"), c.Main.Get("hostname")), Template: schema.IsTrue(c.Main.Get("template"), false)}
+}
+
+func (f facts) row(record method.Record) (r *row, err error) {
+	r = &row{facts: f, path: fmt.Sprint("/vms/", f.guest.VMID)}
+	record["template"] = method.Flag(f.sample.Template)
+	record.Put("name", f.sample.Name)
+	record.Put("lock", f.labels.Lock)
+	record.Put("tags", f.labels.Tags)
+	record.Put("hastate", f.hastate)
+	if r.plain, err = method.AppendJSON(nil, record); err != nil || f.pool == "" {
+		return r, err
+	}
+	record["pool"] = f.pool
+	r.pooled, err = method.AppendJSON(nil, record)
+	return r, err
+}
+
+// visible appends the guests that a caller may see.
+func (s *survey) visible(all method.Encoded, c *method.Call) method.Encoded {
+	all = slices.Grow(all, len(s.guests))
+	audit := []string{"VM.Audit"}
+	for _, r := range s.guests {
+		switch {
+		case !c.Can(r.path, audit...):
+		case r.pool != "" && c.Can("/pool/"+r.pool, "Pool.Audit"):
+			all = append(all, r.pooled)
+		default:
+			all = append(all, r.plain)
+		}
+	}
+	return all
+}
