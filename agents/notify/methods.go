@@ -1,9 +1,13 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"net/http"
 	"slices"
+	"strings"
 
 	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/method"
@@ -47,7 +51,7 @@ func Table(s Service) []method.Method {
 func (s Service) kind(kind string) []method.Method {
 	modify, see := method.On(where, "Mapping.Modify"), one("Mapping.Modify", "Mapping.Audit")
 	network := method.Need{Or: []method.Need{{Path: "/", Privileges: []string{"Sys.Audit", "Sys.Modify"}}, {Path: "/", Privileges: []string{"Sys.AccessNetwork"}}}}
-	k := collection.Collection{Tree: s.Tree, File: file, Of: definitions.Notifications, Kind: kind, ID: "name", Noun: kind + " target"}
+	k := collection.Collection{Tree: s.Tree, File: file, Of: definitions.Notifications, Kind: kind, ID: "name", Noun: kind + " target", Builtin: builtin(), Absent: http.StatusNotFound, Check: s.knownTargets}
 	at, change, list := " /cluster/notifications/endpoints/"+kind, append(slices.Clone(modify), network), see
 	switch kind {
 	case "matcher":
@@ -77,17 +81,62 @@ func (s Service) kind(kind string) []method.Method {
 		return keys
 	}
 	return []method.Method{
-		{At: "GET" + at, Text: "List them.", Do: k.List(nil), Needs: list, Below: "name", Columns: "name comment disable"},
+		{At: "GET" + at, Text: "List the " + k.Noun + "s.", Do: method.Completed(k.List(nil), s.complete), Needs: list, Below: "name", Columns: "name comment disable"},
 		{At: "POST" + at, Text: "Add a " + k.Noun + ".", Do: method.Silent(s.keep(k, k.Add)), Needs: change, Keys: k.Named(keys(false))},
-		{At: "GET" + at + "/{name}", Text: "Show a " + k.Noun + ".", Do: k.Show, Needs: see},
+		{At: "GET" + at + "/{name}", Text: "Show a " + k.Noun + ".", Do: method.Completed(k.Show, s.complete), Needs: see},
 		{At: "PUT" + at + "/{name}", Text: "Change a " + k.Noun + ".", Do: method.Silent(s.keep(k, k.Set)), Needs: change, Keys: keys(true)},
 		{At: "DELETE" + at + "/{name}", Text: "Remove a " + k.Noun + ".", Do: method.Silent(s.drop(k)), Needs: modify},
 	}
 }
 
+// knownTargets refuses a matcher that names a target which does not exist.
+func (s Service) knownTargets(matcher section.Section) error {
+	targets, _, err := s.config()
+	for _, id := range matcher.All("target") {
+		if err == nil && !slices.ContainsFunc(targets, func(t target) bool { return t.id == id }) {
+			return method.Unfit(map[string]string{"target": fmt.Sprintf("endpoint '%s' does not exist", id)})
+		}
+	}
+	return err
+}
+
+// secretsOf returns the entries "name=NAME,value=BASE64" of a web hook, by their names.
+func (s Service) secretsOf(id string) map[string]string {
+	hook, _ := s.hiding(collection.Collection{Tree: s.Tree, ID: "name"}).Find(id) // it may have none
+	entries, _ := hook["secret"].([]string)
+	all := map[string]string{}
+	for _, entry := range entries {
+		if name, _, err := pair(entry); err == nil {
+			all[name] = entry
+		}
+	}
+	return all
+}
+
+// keptSecrets gives entries without a value the one that they had: clients send back the
+// names that they were shown.
+func keptSecrets(entries []string, before map[string]string) (all []string) {
+	for _, entry := range entries {
+		all = append(all, cmp.Or(before[strings.TrimPrefix(entry, "name=")], entry))
+	}
+	return all
+}
+
+// complete adds its origin to a thing in an answer, and the names of its secrets.
+func (s Service) complete(r method.Record) {
+	r.Preset("origin", "user-created")
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(s.secretsOf(r["name"].(string)))) {
+		names = append(names, "name="+name)
+	}
+	if names != nil {
+		r["secret"] = names
+	}
+}
+
 // hiding is the collection of what root alone may read of the same things.
 func (s Service) hiding(k collection.Collection) collection.Collection {
-	k.File, k.Of, k.Check = secrets, definitions.NotificationSecrets, nil
+	k.File, k.Of, k.Check, k.Builtin = secrets, definitions.NotificationSecrets, nil, nil
 	return k
 }
 
@@ -105,14 +154,19 @@ func (s Service) keep(k collection.Collection, do func(context.Context, *method.
 				shown.Values[key] = value
 			}
 		}
-		var gone []string
+		delete(shown.Values, "delete")
 		for _, key := range schema.SplitList(c.Values["delete"]) {
 			if kind != nil && definitions.NotificationSecrets.Base[key] != nil {
-				gone = append(gone, key)
+				own.Values["delete"] += " " + key
+			} else {
+				shown.Values["delete"] += " " + key
 			}
 		}
-		if len(gone) > 0 {
-			return fmt.Errorf("unable to delete %v: give it another value", gone)
+		if isBuiltin(id) {
+			shown.Values["origin"] = "modified-builtin"
+		}
+		if own.Has("secret") {
+			own.Lists = map[string][]string{"secret": keptSecrets(c.Parts("secret"), s.secretsOf(id))}
 		}
 		if err := do(ctx, shown); err != nil {
 			return err
@@ -137,7 +191,7 @@ func (s Service) drop(k collection.Collection) func(context.Context, *method.Cal
 			return err
 		}
 		i := slices.IndexFunc(matchers, func(m section.Parsed) bool { return slices.Contains(m.Values["target"], id) && k.Kind != "matcher" })
-		if i >= 0 {
+		if i >= 0 && !isBuiltin(id) { // which is only reset
 			return fmt.Errorf("cannot delete '%s', referenced by: %s", id, matchers[i].ID)
 		}
 		if err := k.Remove(ctx, c); err != nil {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
@@ -81,6 +82,10 @@ func builtin() []section.Parsed {
 	}
 }
 
+func isBuiltin(id string) bool {
+	return slices.ContainsFunc(builtin(), func(p section.Parsed) bool { return p.ID == id })
+}
+
 // config returns the targets and the matchers.
 func (s Service) config() (targets []target, matchers []section.Parsed, err error) {
 	all, err := read(s.Tree, file, definitions.Notifications)
@@ -91,12 +96,7 @@ func (s Service) config() (targets []target, matchers []section.Parsed, err erro
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, own := range builtin() {
-		if !slices.ContainsFunc(all, func(p section.Parsed) bool { return p.ID == own.ID }) {
-			all = append(all, own)
-		}
-	}
-	for _, p := range all {
+	for _, p := range collection.WithBuiltin(all, builtin()) {
 		if p.Type == "matcher" {
 			matchers = append(matchers, p)
 			continue
@@ -184,7 +184,7 @@ func (s Service) send(ctx context.Context, t target, e Event) error {
 	if how == nil {
 		return fmt.Errorf("notification target '%s': type '%s' is not known here", t.id, t.kind)
 	}
-	if err := how(ctx, t, e); err != nil {
+	if err := how(ctx, t, s.worded(e)); err != nil {
 		return fmt.Errorf("could not notify via target `%s`: %w", t.id, err)
 	}
 	return nil

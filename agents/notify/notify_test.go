@@ -143,3 +143,41 @@ func TestMatchersChoose(t *testing.T) {
 		t.Error("a calendar that means nothing is taken")
 	}
 }
+
+// TestTheBuiltinMatcherIsChanged to a web hook, which keeps its secret and gets the cluster's
+// own wording.
+func TestTheBuiltinMatcherIsChanged(t *testing.T) {
+	told := make(chan string, 1)
+	sink := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { told <- r.URL.Path }))
+	defer sink.Close()
+	tree := resttest.NewTree(t)
+	tree.Put(templates+"/fencing-subject.txt.hbs", "{{ hostname }}: {{title}}\n")
+	tree.Put(templates+"/fencing-body.txt.hbs", "{{#each nodes}}{{/each}}")
+	service := Service{Tree: tree.Dir, Node: "n1"}
+	const hooks, matcher = " /cluster/notifications/endpoints/webhook", " /cluster/notifications/matchers/default-matcher"
+	s := tree.Serve(Table(service))
+	s.Want([][3]string{
+		{"PUT" + matcher + " target=hook", `null,"message":"Parameter verification failed.`},
+		{"POST" + hooks + " name=hook&method=post&secret=name=key,value=YWJj&url=" + sink.URL + "/{{secrets.key}}/{{title}}/{{message}}", "null}"},
+		{"PUT" + hooks + "/hook secret=name=key", "null}"},
+		{"PUT" + matcher + " target=hook", "null}"},
+	})
+	event := Event{Severity: "error", Title: "FENCE", Text: "n2", Fields: map[string]string{"type": "fencing", "hostname": "n1"}}
+	tree.Must(service.Tell(t.Context(), event))
+	if got := <-told; got != "/abc/n1: FENCE/n2" {
+		t.Error(got)
+	}
+	sink.Close()
+	if err := service.Tell(t.Context(), event); err == nil || strings.Contains(err.Error(), "abc") {
+		t.Errorf("a failure must be told, without the secret: %v", err)
+	}
+	for path, want := range map[string]string{hooks: `"secret":["name=key"]`, matcher: `"origin":"modified-builtin"`, hooks + "/none": "404"} {
+		if got := fmt.Sprint(s.Ask("GET", "/api2/json"+path[1:], resttest.Root, nil)); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", path, got)
+		}
+	}
+	s.Want([][3]string{{"PUT" + hooks + "/hook delete=secret", "null}"}, {"DELETE" + matcher, "null}"}, {"GET" + matcher, `{"comment":"Route all`}})
+	if text := tree.Read(secrets); strings.Contains(text, "YWJj") {
+		t.Error(text)
+	}
+}

@@ -5,12 +5,11 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
-	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/proxy"
@@ -36,6 +35,9 @@ func (s Service) gotify(ctx context.Context, t target, e Event) error {
 // post sends a request, and returns why it was refused.
 func (s Service) post(r *http.Request) error {
 	answer, err := proxy.Client(s.Tree).Do(r)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return failed.Err // the URL may have secrets in it
+	}
 	if err != nil {
 		return err
 	}
@@ -90,47 +92,4 @@ func pair(entry string) (name, value string, err error) {
 		}
 	}
 	return name, value, nil
-}
-
-// place is where a template names something, perhaps in another form.
-var place = regexp.MustCompile(`\{\{\s*(?:(url-encode|escape|json)\s+)?([\w.-]+)\s*\}\}`)
-
-// fill puts an event into a template. What is not known stays empty.
-func fill(template string, e Event, hidden map[string]string) string {
-	return place.ReplaceAllStringFunc(template, func(text string) string {
-		m := place.FindStringSubmatch(text)
-		var value any
-		switch name := m[2]; {
-		case name == "title":
-			value = e.Title
-		case name == "message":
-			value = e.Text
-		case name == "severity":
-			value = e.Severity
-		case name == "timestamp":
-			value = strconv.FormatInt(e.Time.Unix(), 10)
-		case name == "fields":
-			value = e.Fields
-		case strings.HasPrefix(name, "fields."):
-			value = e.Fields[strings.TrimPrefix(name, "fields.")]
-		case strings.HasPrefix(name, "secrets."):
-			value = hidden[strings.TrimPrefix(name, "secrets.")]
-		default:
-			value = ""
-		}
-		quoted, err := json.Marshal(value)
-		if err != nil {
-			return ""
-		}
-		plain, isText := value.(string)
-		switch {
-		case m[1] == "json" || !isText:
-			return string(quoted)
-		case m[1] == "escape":
-			return string(quoted[1 : len(quoted)-1])
-		case m[1] == "url-encode":
-			return url.QueryEscape(plain)
-		}
-		return plain
-	})
 }

@@ -81,6 +81,11 @@ func (p place) notify() notify.Service {
 	return notify.Service{Tree: p.Tree, Node: p.Node, Run: host.System{}}
 }
 
+// tellOfFencing sends a notification, also while the agents end.
+func (p place) tellOfFencing(text string) error {
+	return p.notify().Tell(context.Background(), notify.Event{Severity: "error", Time: time.Now(), Title: text, Text: text, Fields: map[string]string{"type": "fencing", "hostname": p.Node}})
+}
+
 // consoles are those of this node and its guests.
 func (p place) consoles(who *access.Authenticator, log *slog.Logger) console.Options {
 	run := "/run/pve-console"

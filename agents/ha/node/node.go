@@ -61,6 +61,9 @@ type Options struct {
 	Guests map[layout.Kind]kinds.Runner
 	Keeper fence.Keeper // of a watchdog that cannot be switched off
 	Log    *slog.Logger
+
+	// Notify tells the operators of fencing, within a time limit of its own. It may be nil.
+	Notify func(text string) error
 }
 
 // An Agent runs the CRM and the LRM of one node.
@@ -69,6 +72,7 @@ type Agent struct {
 	clock
 	lrm, crm  turn
 	publisher reconcile.Publisher
+	notifying sync.WaitGroup // no manager waits for a mail server
 }
 
 // turn is how one manager is asked to end, and when it has.
@@ -111,6 +115,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		guests = guests{ctx: ctx, files: at.files, node: a.Node, runners: a.Guests, log: a.logger("lrm")}
 		all    sync.WaitGroup
 	)
+	defer a.notifying.Wait()
 	defer all.Wait()
 	defer cancel()
 	dog, bitten, err := a.watchdog(func() { guests.killAll(store.services()) })
@@ -243,5 +248,15 @@ func (a *Agent) Leave(ctx context.Context) error {
 func (a *Agent) logger(daemon string) ha.Log {
 	log := a.Log.With("agent", "pve-ha-"+daemon)
 	levels := map[ha.Level]slog.Level{ha.Warn: slog.LevelWarn, ha.Err: slog.LevelError, ha.Email: slog.LevelWarn}
-	return func(level ha.Level, text string) { log.Log(context.Background(), levels[level], text) }
+	return func(level ha.Level, text string) {
+		log.Log(context.Background(), levels[level], text)
+		if level != ha.Email || a.Notify == nil {
+			return
+		}
+		a.notifying.Go(func() {
+			if err := a.Notify(text); err != nil {
+				log.Warn("notification not sent", "err", err)
+			}
+		})
+	}
 }

@@ -6,10 +6,12 @@
 package collection
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -28,6 +30,11 @@ type Collection struct {
 	Kind       string // of the sections that are meant; "" for all
 	ID         string // what names a thing, in parameters and answers
 	Noun       string // what a thing is called
+
+	Absent int // the status for a thing that does not exist; default 500
+
+	// Builtin are the things that exist without a section. They get one when they are changed.
+	Builtin []section.Parsed
 
 	// Check refuses what a section says, beyond the rules of the file.
 	Check func(s section.Section) error
@@ -66,9 +73,33 @@ func (k Collection) Read() ([]section.Parsed, string, error) {
 		return nil, "", err
 	}
 	c := section.Parse(k.Of, k.File, string(text), true)
-	all := slices.DeleteFunc(c.Sections, func(s section.Parsed) bool { return k.Kind != "" && s.Type != k.Kind })
+	all := slices.DeleteFunc(WithBuiltin(c.Sections, k.Builtin), func(s section.Parsed) bool { return k.Kind != "" && s.Type != k.Kind })
 	slices.SortFunc(all, func(a, b section.Parsed) int { return a.Order - b.Order })
 	return all, c.Digest, nil
+}
+
+// WithBuiltin adds those built-in things to the sections of a file that have none there.
+func WithBuiltin(sections, builtin []section.Parsed) []section.Parsed {
+	for _, own := range builtin {
+		if !slices.ContainsFunc(sections, func(s section.Parsed) bool { return s.ID == own.ID }) {
+			sections = append(sections, own)
+		}
+	}
+	return sections
+}
+
+// spell gives a built-in thing its section, if it has none.
+func (k Collection) spell(file *section.Document, id string) error {
+	i := slices.IndexFunc(k.Builtin, func(s section.Parsed) bool { return s.ID == id })
+	if _, there := file.Section(id); there || i < 0 {
+		return nil
+	}
+	own := k.Builtin[i]
+	err := file.Add(own.Type, id)
+	for _, key := range slices.Sorted(maps.Keys(own.Values)) {
+		err = errors.Join(err, file.Set(id, key, own.Values[key]...))
+	}
+	return err
 }
 
 // record is a thing as answers have it.
@@ -119,7 +150,7 @@ func (k Collection) Find(id string) (method.Record, error) {
 }
 
 func (k Collection) missing(id string) error {
-	return &method.Refusal{Status: http.StatusInternalServerError, Text: fmt.Sprintf("%s '%s' does not exist", k.Noun, id)}
+	return &method.Refusal{Status: cmp.Or(k.Absent, http.StatusInternalServerError), Text: fmt.Sprintf("%s '%s' does not exist", k.Noun, id)}
 }
 
 // Show is the function of the method that shows one thing.
@@ -165,6 +196,9 @@ func (k Collection) Add(ctx context.Context, c *method.Call) error {
 func (k Collection) Set(ctx context.Context, c *method.Call) error {
 	id := c.Values[k.ID]
 	return k.edit(ctx, c, func(file *section.Document) error {
+		if err := k.spell(file, id); err != nil {
+			return err
+		}
 		s, there := file.Section(id)
 		if !there || k.Kind != "" && s.Type != k.Kind {
 			return k.missing(id)
