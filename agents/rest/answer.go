@@ -11,8 +11,11 @@ import (
 	"net/http"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"etcpve/agents/kit/method"
@@ -60,8 +63,10 @@ func (a *Agent) Handler() http.Handler {
 		path := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, plainForm), pageForm)
 		a.answer(w, r, false, nil, &method.Refusal{Status: http.StatusNotImplemented, Text: fmt.Sprintf("Method '%s %s' not implemented", r.Method, path)})
 	})
-	mux.HandleFunc("GET /api2", a.welcome)
-	pages := web.Handler(http.HandlerFunc(a.welcome))
+	welcome := a.document("text/html", a.welcome)
+	mux.Handle("GET /api2", welcome)
+	mux.Handle("GET /api2/apidoc.json", a.document("application/json", a.apidoc))
+	pages := web.Handler(welcome)
 	mux.Handle("GET /{$}", pages)
 	mux.Handle("GET "+web.Below, pages)
 	for _, verb := range []string{http.MethodGet, http.MethodPost, http.MethodDelete} {
@@ -149,6 +154,12 @@ func (a *Agent) do(r *http.Request, m *method.Method, c *method.Call) (data any,
 		who = ""
 	}
 	err = draft.For(a.Tree, who, func() (err error) {
+		defer func() { // net/http would drop the connection, and log it as a caller's doing
+			if fault := recover(); fault != nil {
+				a.Log.Error("method failed", "path", r.URL.Path, "err", fault, "stack", string(debug.Stack()))
+				err = fmt.Errorf("internal error: %v", fault)
+			}
+		}()
 		data, err = m.Do(r.Context(), c)
 		return err
 	})
@@ -219,7 +230,9 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 	if r, ok := data.(method.Record); ok && r["digest"] != nil {
 		w.Header().Set("ETag", fmt.Sprintf("%q", r["digest"]))
 	}
-	text, err := method.AppendJSON([]byte(`{"data":`), content)
+	buffer := buffers.Get().(*[]byte)
+	text, err := method.AppendJSON(append((*buffer)[:0], `{"data":`...), content)
+	defer func() { *buffer = text; buffers.Put(buffer) }()
 	if err == nil {
 		text = append(text, ',')
 		at := len(text)
@@ -268,19 +281,28 @@ func (a *Agent) file(w http.ResponseWriter, r *http.Request, data any) bool {
 // of guests say much again and again.
 const worthPacking = 4 << 10
 
+// Memory that answers use in turn: a packer takes a megabyte, and so may a list of guests.
+var (
+	buffers = sync.Pool{New: func() any { return new([]byte) }}
+	packers = sync.Pool{New: func() any {
+		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+		return w
+	}}
+)
+
 // send sends an answer, packed if it is long and whoever asks can unpack it.
 func send(w http.ResponseWriter, r *http.Request, status int, text []byte) error {
 	if len(text) < worthPacking || !strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+		w.Header().Set("Content-Length", strconv.Itoa(len(text)))
 		w.WriteHeader(status)
 		_, err := w.Write(text)
 		return err
 	}
 	w.Header().Set("Content-Encoding", "gzip")
 	w.WriteHeader(status)
-	packed, err := gzip.NewWriterLevel(w, gzip.BestSpeed)
-	if err != nil {
-		return err
-	}
-	_, err = packed.Write(text)
+	packed := packers.Get().(*gzip.Writer)
+	defer packers.Put(packed)
+	packed.Reset(w)
+	_, err := packed.Write(text)
 	return errors.Join(err, packed.Close())
 }

@@ -32,8 +32,8 @@ func (a *Agent) forward(w http.ResponseWriter, r *http.Request, node string, pag
 		fail(http.StatusNotImplemented, fmt.Errorf("this is node '%s', and not '%s'", a.Node, node))
 		return
 	}
-	if _, err := a.identify(r); err != nil {
-		fail(method.Unknown.Status, method.Unknown)
+	if _, err := a.who(r); err != nil { // an upload has no token against forgery
+		fail(method.Unknown.Status, refused(err))
 		return
 	}
 	peer, host, err := endpoint.Node(a.Tree, node)

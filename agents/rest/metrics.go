@@ -4,15 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 
 	"etcpve/agents/cluster/inventory"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/layout"
@@ -104,7 +108,7 @@ func (a *Agent) exposition() (string, error) {
 	for _, f := range samples.Figures(kinds) {
 		add(known[f.Name], f.Value, label("id", f.ID))
 	}
-	if err := a.cluster(add); err != nil {
+	if err := errors.Join(a.cluster(add), a.fileSystem(add), a.agents(add)); err != nil {
 		return "", err
 	}
 	var b strings.Builder
@@ -125,12 +129,50 @@ func (a *Agent) cluster(add func(s series, value any, labels ...string)) error {
 		return err
 	}
 	add(series{"pve_cluster_info", "gauge", "The cluster, as this node sees it."}, 1, label("id", "cluster/"+m.Name), label("nodes", fmt.Sprint(len(m.Nodes))), label("quorate", fmt.Sprint(method.Flag(m.Quorate || !m.Cluster))))
+	add(series{"etcpve_quorate", "gauge", "Whether this node can save files."}, method.Flag(m.Quorate || !m.Cluster))
 	refused, err := os.ReadFile(filepath.Join(a.Tree, ".rejected"))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	add(series{"etcpve_rejected_saves", "gauge", "Refused saves that this node remembers."}, strings.Count(string(refused), "\n"))
 	return err
+}
+
+// fileSystem tells how full the cluster file system is.
+func (a *Agent) fileSystem(add func(s series, value any, labels ...string)) error {
+	var s syscall.Statfs_t
+	if err := syscall.Statfs(a.Tree, &s); err != nil {
+		return err
+	}
+	add(series{"etcpve_cfs_size_bytes", "gauge", "What the cluster file system can hold."}, s.Blocks*uint64(s.Bsize))
+	add(series{"etcpve_cfs_usage_bytes", "gauge", "What the cluster file system holds."}, (s.Blocks-s.Bfree)*uint64(s.Bsize))
+	add(series{"etcpve_cfs_files", "gauge", "Files and directories of the cluster file system."}, s.Files-s.Ffree)
+	return nil
+}
+
+// agents tells what came of the files that concern this node, and what the agents take.
+func (a *Agent) agents(add func(s series, value any, labels ...string)) error {
+	counts := map[reconcile.State]int{}
+	for _, pattern := range []string{"*.cfg", "*/*.cfg", "firewall/*", "nodes/" + a.Node + "/*", "nodes/" + a.Node + "/*/*.conf"} {
+		paths, err := fs.Glob(os.DirFS(filepath.Join(a.Tree, ".status")), pattern)
+		if err != nil {
+			return err
+		}
+		for _, path := range paths {
+			state := reconcile.Read(a.Tree, path).State
+			if counts[state]++; state == reconcile.Failed {
+				add(series{"etcpve_agent_failure", "gauge", "A file that its agent could not apply."}, 1, label("path", path))
+			}
+		}
+	}
+	for _, state := range []reconcile.State{reconcile.Applied, reconcile.Deferred, reconcile.Failed} {
+		add(series{"etcpve_agent_files", "gauge", "Files of this node and of the cluster, by what came of them."}, counts[state], label("state", string(state)))
+	}
+	var memory runtime.MemStats
+	runtime.ReadMemStats(&memory)
+	add(series{"etcpve_agent_memory_bytes", "gauge", "Memory that the process of the agents holds."}, memory.Sys-memory.HeapReleased)
+	add(series{"etcpve_agent_goroutines", "gauge", "Goroutines of the process of the agents."}, runtime.NumGoroutine())
+	return nil
 }
 
 var quote = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)

@@ -40,7 +40,7 @@ func (t *Tool) synopsis(c *Command) string {
 	}
 	for _, o := range c.shown() {
 		if !bool(o.rule.Optional) {
-			words = append(words, "--"+o.name+" "+kindOf(o.rule))
+			words = append(words, "--"+o.name+" "+KindOf(o.rule))
 		}
 	}
 	if len(c.Options) > 0 {
@@ -64,11 +64,11 @@ func (t *Tool) manual(c *Command) string {
 	fmt.Fprintf(&b, "USAGE: %s\n\n  %s\n", t.synopsis(c), c.Summary)
 	for _, p := range c.Args {
 		if p.Rule != nil {
-			fmt.Fprintf(&b, "\n  <%s>  %s\n", p.Name, kindOf(p.Rule))
+			fmt.Fprintf(&b, "\n  <%s>  %s\n", p.Name, KindOf(p.Rule))
 		}
 	}
 	for _, o := range c.shown() {
-		fmt.Fprintf(&b, "\n  -%s  %s\n", o.name, kindOf(o.rule))
+		fmt.Fprintf(&b, "\n  -%s  %s\n", o.name, KindOf(o.rule))
 		if o.rule.Description != "" {
 			fmt.Fprintf(&b, "      %s\n", o.rule.Description)
 		}
@@ -76,8 +76,8 @@ func (t *Tool) manual(c *Command) string {
 	return b.String()
 }
 
-// kindOf shows what a value looks like.
-func kindOf(p *schema.Property) string {
+// KindOf shows what a value looks like.
+func KindOf(p *schema.Property) string {
 	switch {
 	case p.TypeText != "":
 		return p.TypeText

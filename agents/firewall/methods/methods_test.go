@@ -32,7 +32,7 @@ func TestRulesHavePositions(t *testing.T) {
 		{"PUT " + rules + "/1 moveto=1", "null}", "[RULES]\nIN SSH(ACCEPT) # from home\nOUT DROP\nIN REJECT\n"},
 		{"DELETE " + rules + "/1", "null}", "[RULES]\nIN SSH(ACCEPT) # from home\nIN REJECT\n"},
 		{"DELETE " + rules + "/1?digest=00", `null,"message":"detected modified configuration`, "[RULES]\nIN SSH(ACCEPT) # from home\nIN REJECT\n"},
-		{"DELETE " + rules + "/7", `null,"message":"Parameter verification failed.\n","errors":{"pos":"no rule at position 7"}}`, "[RULES]\nIN SSH(ACCEPT) # from home\nIN REJECT\n"},
+		{"DELETE " + rules + "/7", `null,"message":"no rule at position 7"}`, "[RULES]\nIN SSH(ACCEPT) # from home\nIN REJECT\n"},
 		{"POST " + rules + " type=in&action=ACCEPT&enable=1&source=%2Bguest/nowhere", `null,"message":"`, "[RULES]\nIN SSH(ACCEPT) # from home\nIN REJECT\n"},
 		{"POST " + rules + " type=in&action=ACCEPT&source=192.0.2.1%20-p%20udp", `null,"message":"Parameter verification failed.\n","errors":{"source":"`, "[RULES]\nIN SSH(ACCEPT) # from home\nIN REJECT\n"},
 		{"POST " + rules + " type=in&action=ACCEPT&source=192.0.2.1%0AOUT%20DROP", `null,"message":"Parameter verification failed.\n","errors":{"source":"`, "[RULES]\nIN SSH(ACCEPT) # from home\nIN REJECT\n"},

@@ -59,7 +59,7 @@ func find(d *firewall.Document, c *method.Call) (firewall.Rule, []firewall.Rule,
 	}
 	pos, err := strconv.Atoi(c.Values["pos"])
 	if err != nil || pos >= len(all) {
-		return firewall.Rule{}, nil, method.Unfit(map[string]string{"pos": fmt.Sprintf("no rule at position %s", c.Values["pos"])})
+		return firewall.Rule{}, nil, fmt.Errorf("no rule at position %s", c.Values["pos"])
 	}
 	return all[pos], all, nil
 }
@@ -97,7 +97,9 @@ func (s scope) oneRule(_ context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	pos, _ := strconv.Atoi(c.Values["pos"]) // it was found
-	return shown(pos, u, digest), nil
+	r := shown(pos, u, digest)
+	r["pos"] = strconv.Itoa(pos) // Proxmox VE sends a string here, and the Terraform provider of bpg reads nothing else
+	return r, nil
 }
 
 // fill writes the settings of a call into a rule.

@@ -64,12 +64,20 @@ func (d domain) remove(ctx context.Context, c *method.Call) error {
 		if s, found := file.Section(id); found {
 			kind = s.Type
 		}
-		return file.Remove(id)
+		return drop(file, id, "resource")
 	})
 	if err != nil || c.Values["purge"] != "" && !c.Truth("purge") {
 		return err
 	}
 	return d.edit(ctx, files.Rules, func(file *section.Document) error { return purge(file, kind+":"+id) })
+}
+
+// drop removes a section. Clients know one that is gone already by these words.
+func drop(file *section.Document, id, noun string) error {
+	if _, found := file.Section(id); !found {
+		return fmt.Errorf("no such %s '%s'", noun, id)
+	}
+	return file.Remove(id)
 }
 
 // purge takes a service out of all rules. Rules without any service are gone.
@@ -121,7 +129,7 @@ func (d domain) removeGroup(ctx context.Context, c *method.Call) error {
 			return fmt.Errorf("group '%s' is used by service '%s'", id, sid)
 		}
 	}
-	return d.edit(ctx, files.Groups, func(file *section.Document) error { return file.Remove(id) })
+	return d.edit(ctx, files.Groups, func(file *section.Document) error { return drop(file, id, "ha group") })
 }
 
 // A judge says what is wrong with a file.
@@ -222,7 +230,7 @@ func (d domain) setRule(ctx context.Context, c *method.Call) error {
 }
 
 func (d domain) removeRule(ctx context.Context, c *method.Call) error {
-	return d.editRules(ctx, func(file *section.Document) error { return file.Remove(c.Values["rule"]) })
+	return d.editRules(ctx, func(file *section.Document) error { return drop(file, c.Values["rule"], "ha rule") })
 }
 
 // editRules edits the rules and refuses what makes them contradict each other.

@@ -175,7 +175,7 @@ func (d domain) listRules(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	wrong := faults(text, len(nodes))
+	wrong, digest := faults(text, len(nodes)), section.Digest(text)
 	kind, sid := c.Values["type"], c.Values["resource"]
 	all := []method.Record{}
 	for _, s := range section.ParseDocument(text, "").Sections {
@@ -183,7 +183,7 @@ func (d domain) listRules(_ context.Context, c *method.Call) (any, error) {
 		if kind != "" && s.Type != kind || sid != "" && !slices.Contains(schema.SplitList(fmt.Sprint(r["resources"])), sid) {
 			continue
 		}
-		r["state"] = "in use"
+		r["state"], r["digest"] = "in use", digest
 		switch reasons := wrong[s.ID]; {
 		case r["enabled"] == 0:
 			r["state"] = "disabled"

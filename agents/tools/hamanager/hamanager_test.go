@@ -83,7 +83,7 @@ func TestCommandsRefuse(t *testing.T) {
 		"add ct:102 --type vm":                     "255: service 'ct:102' is not of type 'vm'",
 		"add 100":                                  "255: ha/resources.cfg: service 'vm:100' is a resource already",
 		"add vm:999":                               "255: service 'vm:999': no such guest",
-		"remove 102":                               "255: ha/resources.cfg: section: no section '102'",
+		"remove 102":                               "255: ha/resources.cfg: no such resource '102'",
 		"crm-command migrate 999 n1":               "255: service '999': no such guest",
 		"rules add resource-affinity pair --resources vm:100,vm:101 --affinity positive": "255: ha/rules.cfg: rule 'apart': rule shares two or more resources with a positive resource affinity rule",
 		"rules add resource-affinity one --resources vm:100 --affinity positive":         "255: ha/rules.cfg: rule 'one': rule is ineffective as there are less than two resources",
@@ -172,7 +172,7 @@ func TestRulesAreShownWithWhatIsWrong(t *testing.T) {
 			"1       ignored  lone resource-affinity vm:101\n" +
 			"0       disabled off  node-affinity     vm:100\n",
 		"rules list --noheader 1 --noborder 1 --type node-affinity": "home\noff\n",
-		"rules list --output-format json --resource vm:101": `[{"affinity":"positive","enabled":1,"errors":["rule is ineffective as there are less than two resources"],` +
+		"rules list --output-format json --resource vm:101": `[{"affinity":"positive","digest":"d856c888585ff02cee43283d218f8eb5d725d826","enabled":1,"errors":["rule is ineffective as there are less than two resources"],` +
 			`"resources":"vm:101","rule":"lone","state":"ignored","type":"resource-affinity"}]` + "\n",
 	} {
 		if got := call(t, tr, line); got != want {
