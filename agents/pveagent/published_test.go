@@ -68,7 +68,6 @@ func awaited(path string) string {
 		`/ceph\b`:                             "Ceph",
 		`/replication/.*/(log|schedule_now)$`: "runs of replication jobs",
 		`/dbus-vmstate$`:                      "migration of tracked connections",
-		`/lxc/.*/(mtunnel|remote_migrate)`:    "remote migration of containers",
 	} {
 		if regexp.MustCompile(pattern).MatchString(path) {
 			return system

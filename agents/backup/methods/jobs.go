@@ -24,7 +24,7 @@ import (
 
 // collection are the backup jobs of jobs.cfg.
 func (d domain) collection() collection.Collection {
-	return collection.Collection{Tree: d.Tree, File: "jobs.cfg", Of: definitions.Jobs, Kind: "vzdump", ID: "id", Noun: "backup job", Check: func(s section.Section) error {
+	return collection.Collection{Tree: d.Tree, File: "jobs.cfg", Of: definitions.Jobs, Kind: "vzdump", ID: "id", Noun: "backup job", Objects: []string{"fleecing", "performance", "prune-backups"}, Check: func(s section.Section) error {
 		job := map[string]string{}
 		for _, key := range []string{"vmid", "all", "exclude", "pool"} {
 			job[key], _ = s.Get(key)

@@ -76,11 +76,9 @@ func (d domain) options(_ context.Context, c *method.Call) (any, error) {
 }
 
 func object(keys schema.Keys, values schema.Values) method.Record {
-	r := method.Record{}
-	for key, value := range values {
-		if r[key] = method.Typed(keys[key], value); key == "user-allow-list" {
-			r[key] = strings.Split(value, ";")
-		}
+	r := method.Object(keys, values)
+	if list, ok := values["user-allow-list"]; ok {
+		r["user-allow-list"] = strings.Split(list, ";")
 	}
 	return r
 }

@@ -33,6 +33,9 @@ type Collection struct {
 
 	Absent int // the status for a thing that does not exist; default 500
 
+	// Objects are the property strings that answers hold taken apart.
+	Objects []string
+
 	// Builtin are the things that exist without a section. They get one when they are changed.
 	Builtin []section.Parsed
 
@@ -110,11 +113,20 @@ func (k Collection) record(s section.Parsed) method.Record {
 		if rule != nil && rule.Type == "array" {
 			r[key] = values
 		} else if len(values) > 0 {
-			r[key] = method.Typed(rule, values[0])
+			r[key] = k.typed(key, rule, values[0])
 		}
 	}
 	r[k.ID], r["type"] = s.ID, s.Type
 	return r
+}
+
+func (k Collection) typed(key string, rule *schema.Property, value string) any {
+	if rule != nil && slices.Contains(k.Objects, key) {
+		if parts, err := rule.Format.Keys.Parse(value); err == nil {
+			return method.Object(rule.Format.Keys, parts)
+		}
+	}
+	return method.Typed(rule, value)
 }
 
 // List makes the function of the method that lists those things that see lets the caller

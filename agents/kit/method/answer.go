@@ -70,6 +70,15 @@ func Typed(rule *schema.Property, value string) any {
 	return value
 }
 
+// Object is a property string as answers say it, with each of its values typed.
+func Object(keys schema.Keys, values schema.Values) Record {
+	r := Record{}
+	for key, value := range values {
+		r[key] = Typed(keys[key], value)
+	}
+	return r
+}
+
 // Flag is a truth in an answer.
 func Flag(truth bool) int {
 	if truth {

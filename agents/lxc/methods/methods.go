@@ -115,7 +115,7 @@ func (d driver) Observe(_ context.Context, node string, vmid uint32) (status str
 func (d driver) Figures(ctx context.Context, node string, g view.Guest, sample view.Figures, _ bool) view.Figures {
 	swap, _ := strconv.ParseInt(g.Main.Get("swap"), 10, 64) // none unless it is set
 	f := view.Figures{
-		"cpus": cmp.Or(g.CPUs(), runtime.NumCPU()), "disk": 0, "diskread": 0, "diskwrite": 0, "maxdisk": g.BootDisk(), "maxmem": int64(g.Memory()) << 20,
+		"cpu": 0, "cpus": cmp.Or(g.CPUs(), runtime.NumCPU()), "disk": 0, "diskread": 0, "diskwrite": 0, "maxdisk": g.BootDisk(), "maxmem": int64(g.Memory()) << 20,
 		"maxswap": swap << 20, "mem": 0, "name": g.Title(), "netin": 0, "netout": 0, "status": "stopped", "swap": 0, "type": "lxc", "uptime": 0, "vmid": g.VMID,
 	}
 	for _, key := range []string{"tags", "lock"} {

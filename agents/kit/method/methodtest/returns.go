@@ -50,7 +50,7 @@ func (s *Shape) Differences(at string, value any) (lines []string) {
 		return nil
 	}
 	if is := typesOf(value); s.Type != "" && s.Type != "any" && !slices.Contains(is, s.Type) && (value != nil || !bool(s.Optional)) {
-		return []string{fmt.Sprintf("%s is %s, want %s", at, is[0], s.Type)}
+		return []string{fmt.Sprintf("%s is %s instead of %s", at, is[0], s.Type)}
 	}
 	switch v := value.(type) {
 	case []any:
