@@ -1,11 +1,9 @@
 package database
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -139,55 +137,6 @@ func TestHistoryKeepsEveryVersion(t *testing.T) {
 			t.Errorf("names %v and %v", root, inside)
 		}
 		b.reopen()
-	}
-}
-
-func TestTrimmingKeepsTheTreeAndItsNextVersion(t *testing.T) {
-	b := newBench(t, Options{})
-	big := strings.Repeat(fmt.Sprint(rand.Uint64()), 3000)
-	b.save("big", big)
-	b.save("small", "old")
-	for i := range 30 {
-		b.save("busy", fmt.Sprint("version ", i))
-	}
-	b.now = b.now.Add(100 * 24 * time.Hour)
-	kept := b.save("busy", "recent")
-	b.check(b.d.trim())
-	if r := b.d.Recovered(); r.Base != kept-1 {
-		t.Errorf("the log begins after %d, want %d", r.Base, kept-1)
-	}
-	next := b.save("big", "overwritten after its row was trimmed")
-	for range 2 {
-		if e, _ := b.tree.Lookup("small"); string(e.Data) != "old" {
-			t.Errorf("small is %q", e.Data)
-		}
-		if got := b.content("big", 0); got != big {
-			t.Errorf("the version before %d has %d bytes, want %d", next, len(got), len(big))
-		}
-		list, err := b.d.Revisions(t.Context(), "busy")
-		if err != nil || len(list) != 1 || list[0].Index != kept {
-			t.Errorf("revisions %+v, %v", list, err)
-		}
-		b.reopen()
-	}
-}
-
-func TestTheHistoryStaysWithinItsBudget(t *testing.T) {
-	b := newBench(t, Options{HistoryBytes: 100_000})
-	noise := make([]byte, 5000)
-	for i := range 60 {
-		for k := range noise {
-			noise[k] = byte(rand.Uint32())
-		}
-		b.save(fmt.Sprint("f", i%3), string(noise))
-	}
-	b.check(b.d.trim())
-	if n := b.d.logged.bytes; n > 100_000 || n < 80_000 {
-		t.Errorf("%d bytes are left", n)
-	}
-	b.reopen()
-	if e, _ := b.tree.Lookup("f2"); !bytes.Equal(e.Data, noise) {
-		t.Error("the newest content is damaged")
 	}
 }
 

@@ -17,6 +17,9 @@ import (
 // to the log until the database is closed.
 const inlineUpTo = 4096
 
+// rowBytes is about what a row without content adds to the write-ahead log.
+const rowBytes = 120
+
 // batch is one consistent state of everything that must be written.
 type batch struct {
 	dirty
@@ -67,7 +70,7 @@ func (d *Database) writeBatch(b batch) error {
 	if err := d.w.transaction(func() error { return d.write(b) }); err != nil {
 		return d.fail("write the tree", err)
 	}
-	d.wrote(b.bytes + 120*(len(b.rows)+len(b.history)+len(b.recent)))
+	d.wrote(b.bytes + rowBytes*(len(b.rows)+len(b.history)+len(b.recent)))
 	return nil
 }
 

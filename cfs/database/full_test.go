@@ -1,10 +1,12 @@
 package database
 
 import (
+	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -12,25 +14,50 @@ import (
 	"etcpve/cfs/tree"
 )
 
-// TestAFullDiskIsNoEnd fills the disk below a database that has something to write, and
-// makes room again.
-func TestAFullDiskIsNoEnd(t *testing.T) {
+// onSmallDisk returns a database on a disk of its own.
+func onSmallDisk(t *testing.T, size string) *bench {
 	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=40m"); err != nil {
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
 		t.Skip("cannot mount a tmpfs: ", err)
 	}
 	t.Cleanup(func() { unix.Unmount(dir, unix.MNT_DETACH) })
-	b := &bench{t: t, path: filepath.Join(dir, "config.db")}
+	b := &bench{t: t, path: filepath.Join(dir, "config.db"), now: time.Now()}
 	b.opt.Mark = filepath.Join(dir, "durable")
 	b.open()
 	t.Cleanup(func() { b.d.Abandon() })
 	b.check(b.d.Bootstrap(nil))
+	return b
+}
+
+// TestTheHistoryDoesNotFillItsDisk saves more than the disk holds, and less than the budget.
+func TestTheHistoryDoesNotFillItsDisk(t *testing.T) {
+	b := onSmallDisk(t, "80m")
+	content := make([]byte, 500_000)
+	var kept []uint64
+	for range 200 {
+		rand.Read(content)
+		b.check(b.d.Room())
+		kept = append(kept, b.save("f", string(content)))
+		b.check(errors.Join(b.d.Flush(t.Context()), b.d.trimIfDue(), b.d.checkpointIfDue()))
+	}
+	if free, err := b.d.free(); err != nil || free < sizeOf(b.path) {
+		t.Errorf("%d bytes are free beside a file of %d: no room for a copy (%v)", free, sizeOf(b.path), err)
+	}
+	if got := b.content("f", kept[len(kept)-15]); len(got) != len(content) {
+		t.Errorf("a recent version has %d bytes", len(got))
+	}
+}
+
+// TestAFullDiskIsNoEnd fills the disk below a database that has something to write, and
+// makes room again.
+func TestAFullDiskIsNoEnd(t *testing.T) {
+	b := onSmallDisk(t, "40m")
 	b.check(b.d.Room())
 	for i := range 200 {
 		b.save(string(rune('a'+i%20)), string(make([]byte, 4000)))
 	}
 	b.save("last", "before")
-	filler := filepath.Join(dir, "filler")
+	filler := filepath.Join(filepath.Dir(b.path), "filler")
 	if err := os.WriteFile(filler, make([]byte, 64<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
 		t.Fatalf("the disk is not full: %v", err)
 	}

@@ -164,16 +164,15 @@ func (d *Database) Room() error {
 const plenty = 8 << 30
 
 // space refuses to go on with less than some bytes.
-func (d *Database) space(least uint64) error {
+func (d *Database) space(least int64) error {
 	now := d.opt.Now().UnixNano()
 	if since := now - d.roomy.Load(); 0 <= since && since < int64(roomEvery) {
 		return nil
 	}
-	var s syscall.Statfs_t
-	if err := syscall.Statfs(d.path, &s); err != nil {
-		return fmt.Errorf("database %s: %w", d.path, err)
+	free, err := d.free()
+	if err != nil {
+		return err
 	}
-	free := s.Bavail * uint64(s.Bsize)
 	if free >= plenty {
 		d.roomy.Store(now)
 	}
@@ -181,4 +180,13 @@ func (d *Database) space(least uint64) error {
 		return fmt.Errorf("database %s: %w: %.1f MiB are free, and %d MiB must be", d.path, tree.ErrNoSpace, float64(free)/(1<<20), least>>20)
 	}
 	return nil
+}
+
+// free returns the room on the database's disk, in bytes.
+func (d *Database) free() (int64, error) {
+	var s syscall.Statfs_t
+	if err := syscall.Statfs(d.path, &s); err != nil {
+		return 0, fmt.Errorf("database %s: %w", d.path, err)
+	}
+	return int64(s.Bavail) * int64(s.Bsize), nil
 }

@@ -223,10 +223,7 @@ func (d *Database) loadTree() (s tree.State, err error) {
 			}
 		}
 	}
-	if err := d.w.each("SELECT coalesce(max(id), 0) FROM base", nil, func(v []driver.Value) error {
-		d.nextBase = int64(number(v[0]))
-		return nil
-	}); err != nil {
+	if d.nextBase, err = d.w.value("SELECT coalesce(max(id), 0) FROM base"); err != nil {
 		return s, err
 	}
 	err = d.w.each("SELECT slot, id, idx, inode, code FROM recent ORDER BY slot", nil, func(v []driver.Value) error {

@@ -35,11 +35,8 @@ const pageSize = 512
 // paged sets the size of pages, which for a database that was written by another
 // daemon means to rewrite it, and turns the write-ahead log on.
 func (c *conn) paged() error {
-	size := int64(0)
-	if err := c.each("PRAGMA page_size", nil, func(v []driver.Value) error {
-		size = v[0].(int64)
-		return nil
-	}); err != nil {
+	size, err := c.value("PRAGMA page_size")
+	if err != nil {
 		return err
 	}
 	if size != pageSize {
@@ -107,6 +104,15 @@ func (c *conn) each(query string, args []driver.Value, row func(v []driver.Value
 			return err
 		}
 	}
+}
+
+// value returns the one number that a query asks for.
+func (c *conn) value(query string, args ...driver.Value) (n int64, err error) {
+	err = c.each(query, args, func(v []driver.Value) error {
+		n, _ = v[0].(int64)
+		return nil
+	})
+	return n, err
 }
 
 // transaction runs do in one transaction, which is on disk when it returns nil.

@@ -3,23 +3,58 @@ package database
 import (
 	"context"
 	"database/sql/driver"
+	"errors"
 	"time"
+
+	"etcpve/cfs/command"
 )
 
 // trimEvery is how often the history is compared with its budget.
 const trimEvery = time.Hour
 
-// trimStep is how many rows of the log are deleted in one transaction, which
-// holds up saves.
-const trimStep = 256
+// A step of trimming holds up saves, so it is bounded: by rows, and by their bytes.
+const (
+	trimStep      = 1024
+	trimStepBytes = 2 << 20
+)
+
+// On a disk that is short of room the file stops growing: the oldest history gives way
+// until spareBytes are unused inside it, but leastHistory bytes of the log always stay.
+const (
+	spareBytes   = 8 << 20
+	leastHistory = 8 << 20
+)
+
+// A stretch is the rows of the log that one step deletes.
+type stretch struct {
+	index, term uint64 // of the last one
+	bytes       int64
+}
+
+// excess returns by how many bytes the log is over its budget, and whether that cannot wait
+// for the next hour.
+func (d *Database) excess() (over int64, urgent bool, err error) {
+	free, err := d.free()
+	if err != nil {
+		return 0, false, err
+	}
+	d.writing.Lock()
+	defer d.writing.Unlock()
+	over = d.logged.bytes - d.opt.HistoryBytes
+	urgent = over > d.opt.HistoryBytes/8
+	// Recovery and local mode need room for one more copy of the file.
+	if free >= sizeOf(d.path)+2*reserve {
+		return over, urgent, nil
+	}
+	unused, err := d.w.value("PRAGMA freelist_count")
+	lacking := min(spareBytes-unused*pageSize, d.logged.bytes-leastHistory)
+	return max(over, lacking), urgent || lacking > spareBytes/4, err
+}
 
 // trimIfDue trims early when much has been saved.
 func (d *Database) trimIfDue() error {
-	d.writing.Lock()
-	due := d.logged.bytes > d.opt.HistoryBytes+d.opt.HistoryBytes/8
-	d.writing.Unlock()
-	if !due {
-		return nil
+	if _, urgent, err := d.excess(); err != nil || !urgent {
+		return nil // whoever saves is told what is wrong with the disk
 	}
 	return d.trim()
 }
@@ -33,95 +68,143 @@ func (d *Database) trim() error {
 	}
 	d.flushing.Lock()
 	defer d.flushing.Unlock()
-	d.writing.Lock()
-	cut, err := d.excess()
-	base := d.logged.base
-	d.writing.Unlock()
+	steps, err := d.outdated()
 	if err != nil {
 		return d.fail("measure the history", err)
 	}
-	if cut <= base {
+	if len(steps) == 0 {
 		return nil
 	}
-	if err := d.inline(func(source int64) bool { return source <= int64(cut) }); err != nil {
+	cut := int64(steps[len(steps)-1].index)
+	if err := d.inline(func(source int64) bool { return source <= cut }); err != nil {
 		return err
 	}
-	for base < cut {
-		base = min(base+trimStep, cut)
-		if err := d.trimTo(base); err != nil {
-			return d.fail("trim the history", err)
+	if err := d.disuse(cut); err != nil {
+		return err
+	}
+	for _, s := range steps {
+		if err := d.step(func() error { return d.deleteRows(s) }); err != nil {
+			return err
 		}
 	}
 	d.opt.Log.Info("history trimmed", "index", cut)
 	return nil
 }
 
-// excess returns the index up to which the log is over its budget, but never what
-// is not yet in the tree's rows.
-func (d *Database) excess() (cut uint64, err error) {
-	over := d.logged.bytes - d.opt.HistoryBytes
+// outdated returns the beginning of the log that is too much or too old, but never what is
+// not yet in the tree's rows. It ends at the first change that is young enough: an old date
+// further on, by a wrong clock or by touch(1), says nothing of what came before it.
+func (d *Database) outdated() (steps []stretch, err error) {
+	over, _, err := d.excess()
 	oldest := d.opt.Now().Add(-d.opt.HistoryAge).Unix()
-	err = d.w.each("SELECT coalesce(max(idx), 0) FROM history WHERE time < ?", []driver.Value{oldest}, func(v []driver.Value) error {
-		cut = number(v[0])
-		return nil
-	})
-	if err != nil {
-		return 0, err
-	}
-	if over > 0 {
-		err = d.w.each("SELECT idx FROM (SELECT idx, sum(length(data)) OVER (ORDER BY idx) AS total FROM log) WHERE total >= ? LIMIT 1", []driver.Value{over}, func(v []driver.Value) error {
-			cut = max(cut, number(v[0]))
+	enough := errors.New("enough")
+	const query = "SELECT idx, term, kind, data FROM log WHERE idx > ? AND idx <= (SELECT value FROM meta WHERE key = ?) ORDER BY idx LIMIT ?"
+	for after, changes := uint64(0), false; err == nil; {
+		var s stretch
+		d.reading.Lock()
+		err = d.r.each(query, []driver.Value{int64(after), metaApplied, int64(trimStep)}, func(v []driver.Value) error {
+			data, _ := v[3].([]byte)
+			when, dated := timeOf(number(v[2]), data)
+			if s.bytes >= trimStepBytes || over <= 0 && dated && when >= oldest {
+				return enough
+			}
+			changes = changes || dated
+			over -= int64(len(data))
+			s = stretch{number(v[0]), number(v[1]), s.bytes + int64(len(data))}
 			return nil
 		})
-		if err != nil {
-			return 0, err
+		d.reading.Unlock()
+		if errors.Is(err, enough) {
+			err = nil
+		}
+		switch {
+		case s.index != 0:
+			steps, after = append(steps, s), s.index
+		case changes:
+			return steps, err
+		default: // elections alone are not worth it
+			return nil, err
 		}
 	}
-	err = d.w.each("SELECT value FROM meta WHERE key = ?", []driver.Value{metaApplied}, func(v []driver.Value) error {
-		cut = min(cut, number(v[0]))
-		return nil
-	})
-	return cut, err
+	return nil, err
 }
 
-// trimTo deletes everything up to and including the entry at index.
-func (d *Database) trimTo(index uint64) error {
-	term, err := d.Term(index)
-	if err != nil {
-		return err
+// timeOf returns the date of a row of the log, if it is a change of the tree.
+func timeOf(kind uint64, data []byte) (when int64, ok bool) {
+	if kind != uint64(command.Change) {
+		return 0, false
 	}
+	c, err := command.Unmarshal(data)
+	if err != nil {
+		return 0, false
+	}
+	return c.Time, true
+}
+
+// step does a part of the trimming in one transaction, between saves.
+func (d *Database) step(do func() error) error {
 	d.writing.Lock()
-	defer d.writing.Unlock()
-	bytes, bases, err := d.weigh(index)
+	before := d.logged
+	err := d.w.transaction(do)
 	if err != nil {
+		d.logged = before
+	}
+	d.wrote(trimStep * rowBytes)
+	d.writing.Unlock()
+	if err != nil {
+		return d.fail("trim the history", err)
+	}
+	return d.checkpointIfDue()
+}
+
+// disuse deletes all that refers to the log up to cut, and the bases of that time.
+func (d *Database) disuse(cut int64) error {
+	var bases int64
+	if err := d.step(func() (err error) {
+		if bases, err = d.w.value("SELECT coalesce(max(id), 0) FROM base WHERE idx <= ?", cut); err != nil {
+			return err
+		}
+		return d.w.exec("DELETE FROM content WHERE source BETWEEN ? AND ?", -bases, cut)
+	}); err != nil {
 		return err
 	}
-	err = d.w.transaction(func() error {
-		if err := d.setBase(index, term); err != nil {
-			return err
-		}
-		if err := d.setMeta(metaLogBytes, uint64(d.logged.bytes-bytes)); err != nil {
-			return err
-		}
-		for _, q := range []string{
-			"DELETE FROM history WHERE source > 0 AND source <= ?1 OR source = 0 AND idx <= ?1 OR source < 0 AND source >= -?2",
-			"DELETE FROM content WHERE source > 0 AND source <= ?1 OR source < 0 AND source >= -?2",
-			"DELETE FROM base WHERE ?1 >= 0 AND id <= ?2",
-			"DELETE FROM log WHERE idx <= ?1 AND ?2 >= 0",
-		} {
-			if err := d.w.exec(q, int64(index), bases); err != nil {
+	d.forget(cut, bases)
+	// The history is ordered by path, so all of it is gone through, once.
+	const (
+		next  = "SELECT path, idx FROM (SELECT path, idx FROM history WHERE (path, idx) > (?, ?) ORDER BY path, idx LIMIT ?) ORDER BY path DESC, idx DESC LIMIT 1"
+		purge = "DELETE FROM history WHERE (path, idx) > (?1, ?2) AND (path, idx) <= (?3, ?4) AND iif(source = 0, idx, source) BETWEEN ?5 AND ?6"
+	)
+	for from := []driver.Value{"", int64(-1)}; from != nil; {
+		var to []driver.Value
+		if err := d.step(func() error {
+			if err := d.w.each(next, append(from, int64(trimStep)), func(v []driver.Value) error {
+				to = []driver.Value{text(v[0]), v[1]}
+				return nil
+			}); err != nil || to == nil {
 				return err
 			}
+			return d.w.exec(purge, from[0], from[1], to[0], to[1], -bases, cut)
+		}); err != nil {
+			return err
 		}
-		return nil
-	})
-	if err != nil {
+		from = to
+	}
+	return d.step(func() error { return d.w.exec("DELETE FROM base WHERE id <= ?", bases) })
+}
+
+// deleteRows deletes the first rows of the log. After a snapshot these lie before its base.
+func (d *Database) deleteRows(s stretch) error {
+	if s.index > d.logged.base {
+		d.logged.base, d.logged.baseTerm = s.index, s.term
+		if err := d.setBase(s.index, s.term); err != nil {
+			return err
+		}
+	}
+	d.logged.bytes -= s.bytes
+	if err := d.setMeta(metaLogBytes, uint64(d.logged.bytes)); err != nil {
 		return err
 	}
-	d.logged.base, d.logged.baseTerm = index, term
-	d.logged.bytes -= bytes
-	d.forget(int64(index), bases)
-	return nil
+	return d.w.exec("DELETE FROM log WHERE idx <= ?", int64(s.index))
 }
 
 func (d *Database) setBase(index, term uint64) error {
@@ -129,16 +212,6 @@ func (d *Database) setBase(index, term uint64) error {
 		return err
 	}
 	return d.setMeta(metaBaseTerm, term)
-}
-
-// weigh returns the bytes of the log up to index, and the last base of that time.
-func (d *Database) weigh(index uint64) (bytes, bases int64, err error) {
-	const query = "SELECT (SELECT coalesce(sum(length(data)), 0) FROM log WHERE idx <= ?1), (SELECT coalesce(max(id), 0) FROM base WHERE idx <= ?1)"
-	err = d.w.each(query, []driver.Value{int64(index)}, func(v []driver.Value) error {
-		bytes, bases = v[0].(int64), v[1].(int64)
-		return nil
-	})
-	return bytes, bases, err
 }
 
 // forget drops references to rows that are gone.

@@ -1,0 +1,99 @@
+package database
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"etcpve/cfs/command"
+)
+
+func TestTrimmingKeepsTheTreeAndItsNextVersion(t *testing.T) {
+	b := newBench(t, Options{})
+	big := strings.Repeat(fmt.Sprint(rand.Uint64()), 3000)
+	b.save("big", big)
+	b.save("small", "old")
+	for i := range 30 {
+		b.save("busy", fmt.Sprint("version ", i))
+	}
+	b.now = b.now.Add(100 * 24 * time.Hour)
+	kept := b.save("busy", "recent")
+	b.check(b.d.trim())
+	if r := b.d.Recovered(); r.Base != kept-1 {
+		t.Errorf("the log begins after %d, want %d", r.Base, kept-1)
+	}
+	next := b.save("big", "overwritten after its row was trimmed")
+	for range 2 {
+		if e, _ := b.tree.Lookup("small"); string(e.Data) != "old" {
+			t.Errorf("small is %q", e.Data)
+		}
+		if got := b.content("big", 0); got != big {
+			t.Errorf("the version before %d has %d bytes, want %d", next, len(got), len(big))
+		}
+		list, err := b.d.Revisions(t.Context(), "busy")
+		if err != nil || len(list) != 1 || list[0].Index != kept {
+			t.Errorf("revisions %+v, %v", list, err)
+		}
+		b.reopen()
+	}
+}
+
+func TestTheHistoryStaysWithinItsBudget(t *testing.T) {
+	b := newBench(t, Options{HistoryBytes: 100_000})
+	noise := make([]byte, 5000)
+	for i := range 60 {
+		for k := range noise {
+			noise[k] = byte(rand.Uint32())
+		}
+		b.save(fmt.Sprint("f", i%3), string(noise))
+	}
+	b.check(b.d.trim())
+	if n := b.d.logged.bytes; n > 100_000 || n < 80_000 {
+		t.Errorf("%d bytes are left", n)
+	}
+	b.reopen()
+	if e, _ := b.tree.Lookup("f2"); !bytes.Equal(e.Data, noise) {
+		t.Error("the newest content is damaged")
+	}
+}
+
+func TestAnOldDateTrimsNothingBeforeIt(t *testing.T) {
+	b := newBench(t, Options{})
+	b.now = b.now.AddDate(5, 0, 0)
+	first := b.save("a", "today")
+	b.run(command.Command{Op: command.Write, Path: "b", Data: []byte("restored"), Time: b.now.AddDate(-1, 0, 0).Unix()})
+	b.check(b.d.trim())
+	if got := b.content("a", first); got != "today" {
+		t.Errorf("the version of today is %q", got)
+	}
+}
+
+// TestHistoryFromBeforeASnapshotIsTrimmed has more rows than one step takes, all of them
+// before the place where the log begins.
+func TestHistoryFromBeforeASnapshotIsTrimmed(t *testing.T) {
+	b := newBench(t, Options{})
+	var many []command.Command
+	for i := range 3 * trimStep {
+		many = append(many, command.Command{Op: command.Write, Path: fmt.Sprint("f", i%7), Data: fmt.Append(nil, i)})
+	}
+	b.run(many...)
+	b.now = b.now.AddDate(1, 0, 0)
+	last := b.run(many[:trimStep+1]...)
+	s, err := b.d.Snapshot()
+	b.check(err)
+	_, err = b.d.Install(s)
+	b.check(err)
+	b.check(b.d.trim())
+	b.reopen()
+	for _, table := range []string{"log", "history"} {
+		if rows, err := b.d.w.value("SELECT count(*) FROM " + table); err != nil || rows != trimStep+1 {
+			t.Errorf("%s has %d rows, want %d (%v)", table, rows, trimStep+1, err)
+		}
+	}
+	if base := b.d.Recovered().Base; base != last {
+		t.Errorf("the log begins after %d, want %d", base, last)
+	}
+}
