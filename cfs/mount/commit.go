@@ -102,9 +102,6 @@ func (m *Mount) prepare(h *handle, caller *fuse.InHeader) (*command.Command, err
 	}
 	c := m.command(caller, command.Write, path)
 	c.UID = h.uid
-	if h.time != 0 {
-		c.Time = h.time
-	}
 	if h.appends && h.inode != 0 && h.added != nil {
 		if err := m.rebase(h); err != nil {
 			return nil, err

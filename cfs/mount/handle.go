@@ -34,7 +34,6 @@ type handle struct {
 	data    []byte
 	shared  bool   // others hold data too: copy before writing
 	version uint64 // of the entry whose content data began with
-	time    int64  // modification time that was asked for; 0 = when it is saved
 	added   []byte // appended since then
 	saved   saved
 	failed  error         // a refused write: nothing of this handle may be saved

@@ -5,6 +5,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"errors"
+	"time"
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/layout"
@@ -15,12 +16,19 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
+// justNow is by how many seconds the date of a save may lie in the past. Any other date of a
+// temporary, as rsync -a gives it, is set afterwards: the history says when a file was saved.
+const justNow = 5
+
 // install saves a temporary under its real name: one command for the content
 // and the name. Of somebody who is judged it counts over what it was judged by.
 func (m *Mount) install(cancel <-chan struct{}, caller *fuse.InHeader, f *local.File, mv move, isJudged bool) error {
 	data, mtime := m.locals.Snapshot(f)
 	c := m.command(caller, command.Write, mv.newPath)
-	c.Data, c.Time, c.Replace = data, mtime, true
+	c.Data, c.Replace = data, true
+	if age := c.Time - mtime; 0 <= age && age <= justNow {
+		c.Time = mtime
+	}
 	digest, bound := layout.Over(mv.from.Name)
 	if bound {
 		if err := m.bind(c, digest, mv, caller.Pid, isJudged); err != nil {
@@ -63,6 +71,9 @@ func (m *Mount) install(cancel <-chan struct{}, caller *fuse.InHeader, f *local.
 	}
 	m.locals.Arrive(mv.to)
 	m.locals.Become(f, r.Inode, true) // the kernel has given up the file that was there
+	if c.Time != mtime {              // the content is saved, whatever becomes of this
+		m.touch(cancel, caller, mv.newPath, time.Unix(mtime, 0))
+	}
 	if e, ok := m.cfg.Tree.Get(r.Inode); ok {
 		m.makers.add(e, caller.Pid)
 	}

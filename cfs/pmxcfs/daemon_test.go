@@ -304,3 +304,19 @@ func TestUpdatecertsTwice(t *testing.T) {
 		t.Errorf("a second run did something: %s", out)
 	}
 }
+
+// TestTheHistoryCannotBeBackdated saves as rsync -a does.
+func TestTheHistoryCannotBeBackdated(t *testing.T) {
+	n := newNode(t)
+	n.start()
+	old, temporary := time.Date(2001, 6, 1, 0, 0, 0, 0, time.UTC), n.path(".note.txt.H60VLv")
+	if err := errors.Join(os.WriteFile(temporary, []byte("text"), 0o640), os.Chtimes(temporary, old, old), os.Rename(temporary, n.path("note.txt"))); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(n.path("note.txt")); err != nil || !info.ModTime().Equal(old) {
+		t.Errorf("the file has not kept its date: %v, %v", info, err)
+	}
+	if log, err := os.ReadFile(n.path(".history/note.txt/log")); err != nil || strings.Contains(string(log), "2001-") {
+		t.Errorf("the history says %q, %v", log, err)
+	}
+}
