@@ -142,7 +142,7 @@ func Open(path string, t *tree.Tree, opt Options) (*Database, error) {
 
 func (d *Database) open() (err error) {
 	// The checkpointer is ours: SQLite's own would run inside a save.
-	options := "_synchronous=FULL&_busy_timeout=5000" + gathering()
+	options := "_synchronous=FULL&_busy_timeout=5000&_mutex=no" + gathering()
 	f, err := d.look()
 	if err != nil {
 		return err

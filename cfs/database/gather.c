@@ -5,7 +5,13 @@
 // kept until the log is synced, which every transaction ends with, or read, or anything
 // else is done to it. Then one call writes them all. What was not synced was promised to
 // nobody, so a crash loses nothing more. Other files are left to SQLite.
+//
+// A sync that makes a file longer also writes its inode, and on most file systems a journal.
+// So the log grows in steps, by zeros, which are no frame to SQLite, and is synced without
+// its times: most saves then cost the disk one write.
 
+#include <fcntl.h>
+#include <unistd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <pthread.h>
@@ -36,7 +42,7 @@ typedef struct sqlite3_vfs {
 	int (*open)(struct sqlite3_vfs *, const char *, sqlite3_file *, int, int *);
 	void *others[15]; // of version 3
 } sqlite3_vfs;
-enum { ok = 0, no_memory = 7, is_log = 0x00080000 };
+enum { ok = 0, no_memory = 7, not_synced = 10 | 4 << 8, is_log = 0x00080000 };
 
 // Both are in the same program, but not in the part of it that is linked to try this one.
 extern sqlite3_vfs *sqlite3_vfs_find(const char *) __attribute__((weak));
@@ -50,11 +56,23 @@ typedef struct gathering {
 	char *waiting;
 	int length;
 	offset_t at;
+	offset_t end; // up to which the file is known to reach
+	int fd;       // for syncs; SQLite holds no lock on a log that closing it would end
+	int synced;   // by SQLite once, which covers the directory
 } gathering;
 
 static sqlite3_vfs layer, *below;
 
 static sqlite3_file *own(sqlite3_file *f) { return (sqlite3_file *)((gathering *)f + 1); }
+
+// grow lets the file reach beyond a place that was written. Only the writer calls it, and a
+// disk without room for it is no error.
+static void grow(sqlite3_file *f, offset_t beyond) {
+	static const char zeros[room];
+	gathering *g = (gathering *)f;
+	if (beyond < g->end || own(f)->methods->size(own(f), &g->end) || beyond < g->end) return;
+	if (!own(f)->methods->write(own(f), zeros, room, g->end)) g->end += room;
+}
 
 // flush writes what waits. If that fails, the transaction does.
 static int flush(sqlite3_file *f) {
@@ -80,8 +98,6 @@ static int log_write(sqlite3_file *f, const void *data, int length, offset_t at)
 #define AFTER_FLUSH(call) do { int result = flush(f); return result ? result : own(f)->methods->call; } while (0)
 
 static int log_read(sqlite3_file *f, void *to, int length, offset_t at) { AFTER_FLUSH(read(own(f), to, length, at)); }
-static int log_truncate(sqlite3_file *f, offset_t size) { AFTER_FLUSH(truncate(own(f), size)); }
-static int log_sync(sqlite3_file *f, int flags) { AFTER_FLUSH(sync(own(f), flags)); }
 static int log_size(sqlite3_file *f, offset_t *size) { AFTER_FLUSH(size(own(f), size)); }
 static int log_lock(sqlite3_file *f, int kind) { AFTER_FLUSH(lock(own(f), kind)); }
 static int log_unlock(sqlite3_file *f, int kind) { AFTER_FLUSH(unlock(own(f), kind)); }
@@ -90,9 +106,29 @@ static int log_control(sqlite3_file *f, int op, void *arg) { AFTER_FLUSH(control
 static int log_sector(sqlite3_file *f) { return own(f)->methods->sector(own(f)); }
 static int log_device(sqlite3_file *f) { return own(f)->methods->device(own(f)); }
 
+static int log_truncate(sqlite3_file *f, offset_t size) {
+	((gathering *)f)->end = 0;
+	AFTER_FLUSH(truncate(own(f), size));
+}
+
+static int log_sync(sqlite3_file *f, int flags) {
+	gathering *g = (gathering *)f;
+	int length = g->length, result = flush(f);
+	if (result) return result;
+	if (g->synced && g->fd >= 0) {
+		if (length && length < room / 8) grow(f, g->at + length);
+		return fdatasync(g->fd) ? not_synced : ok;
+	}
+	result = own(f)->methods->sync(own(f), flags);
+	g->synced = !result;
+	return result;
+}
+
 static int log_close(sqlite3_file *f) {
 	int flushed = flush(f), closed = own(f)->methods->close(own(f));
-	free(((gathering *)f)->waiting);
+	gathering *g = (gathering *)f;
+	if (g->fd >= 0) close(g->fd);
+	free(g->waiting);
 	return flushed ? flushed : closed;
 }
 
@@ -111,6 +147,7 @@ static int layer_open(sqlite3_vfs *v, const char *name, sqlite3_file *f, int fla
 		free(g->waiting);
 		return result;
 	}
+	g->fd = open(name, O_RDONLY | O_CLOEXEC);
 	f->methods = &log_methods;
 	return ok;
 }

@@ -39,7 +39,13 @@ func (d *Database) Append(hard command.HardState, entries []command.Entry) error
 	vote := hard.Term != d.hard.Term || hard.Vote != d.hard.Vote
 	if vote || len(entries) > 0 {
 		before := d.logged
-		if err := d.w.transaction(func() error { return d.append(hard, vote, entries) }); err != nil {
+		var err error
+		if !vote && len(entries) == 1 && entries[0].Index > d.logged.last {
+			err = d.append(hard, vote, entries) // one statement is a transaction by itself
+		} else {
+			err = d.w.transaction(func() error { return d.append(hard, vote, entries) })
+		}
+		if err != nil {
 			d.logged = before
 			return d.fail("append to the log", err)
 		}
