@@ -71,6 +71,7 @@ func (n *Node) drive() error {
 			return nil
 		case p := <-n.proposals:
 			n.accept(p)
+			runtime.Gosched() // for those who are about to propose, too
 			n.takeRest()
 		case m := <-n.messages:
 			n.step(m)
@@ -96,9 +97,7 @@ func (n *Node) takeRest() {
 			size += len(p.data)
 			n.accept(p)
 		case m := <-n.messages:
-			for _, e := range m.GetEntries() {
-				size += len(e.GetData())
-			}
+			size += bytesOf(m)
 			n.step(m)
 		default:
 			return
@@ -380,7 +379,7 @@ func (n *Node) notice(rd raft.Ready) {
 
 func (n *Node) send(messages []*raftpb.Message) {
 	spared := n.spared(messages)
-	for _, m := range messages {
+	for _, m := range merged(messages) {
 		silent := n.opt.Transport == nil || n.split > 0 || asksForVotes(m) && !n.mayAsk()
 		if silent || m.GetTo() == n.opt.ID || m.GetType() == raftpb.MsgApp && spared[m.GetTo()] || n.isEcho(m) {
 			continue
