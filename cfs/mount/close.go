@@ -24,8 +24,11 @@ func (m *Mount) Done() <-chan struct{} { return m.done }
 // for ever, so nothing here can be relied on any more.
 func (m *Mount) Failed() <-chan error { return m.broken }
 
-// OnUnmount is called by the server after the last request.
-func (m *Mount) OnUnmount() {
+// serve answers the kernel until the connection has ended.
+func (m *Mount) serve() {
+	if err := m.device.Serve(); err != nil {
+		m.cfg.Log.Error("the kernel's requests cannot be read", "path", m.cfg.Dir, "err", err)
+	}
 	m.events.Close()
 	close(m.served)
 	m.left()

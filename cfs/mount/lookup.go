@@ -44,7 +44,8 @@ func (m *Mount) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *f
 	changing := !ok || isBell || !m.queue.bell.IsRunning() || m.locals.IsUnsettled(at) || m.queue.isHot(at) || layout.IsTemporary(name)
 	e, ok := m.cfg.Tree.Child(parent.Inode, name)
 	if !ok || m.isAway(at, in.Pid) {
-		if changing {
+		// Where names have just come or gone the next is near, and shall not wait for the bell.
+		if age := m.cfg.Now().Unix() - parent.Mtime; changing || -1 <= age && age <= 1 {
 			return fuse.ENOENT
 		}
 		out.SetEntryTimeout(validity) // a name that is not there is remembered too

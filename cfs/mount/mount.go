@@ -30,6 +30,7 @@ import (
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/bell"
+	"etcpve/cfs/mount/device"
 	"etcpve/cfs/mount/holder"
 	"etcpve/cfs/mount/known"
 	"etcpve/cfs/mount/listing"
@@ -102,7 +103,7 @@ type Mount struct {
 	fuse.RawFileSystem // answers ENOSYS to what is not implemented
 
 	cfg    Config
-	server *fuse.Server
+	device *device.Device
 	place  bell.Mount
 	start  time.Time
 	ctx    context.Context // ends with Close
@@ -165,7 +166,7 @@ func New(cfg Config) (*Mount, error) {
 		m.cancel()
 		return nil, fmt.Errorf("mount %s: %w", cfg.Dir, err)
 	}
-	m.spawn("server", m.server.Serve)
+	m.spawn("server", m.serve)
 	m.spawn("queue", m.queue.run)
 	m.spawn("removals", m.removals)
 	m.spawn("watchers", m.findWatchers)
@@ -191,10 +192,9 @@ func (m *Mount) attach() error {
 		unix.Close(fd)
 		return err
 	}
-	m.server, err = fuse.NewServer(m, fmt.Sprintf("/dev/fd/%d", fd), opt)
+	m.device, err = device.New(fd, m, opt)
 	if err != nil {
 		unix.Unmount(m.cfg.Dir, unix.MNT_DETACH)
-		unix.Close(fd)
 		return err
 	}
 	m.place, err = bell.Find(m.cfg.Dir)

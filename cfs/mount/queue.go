@@ -222,7 +222,7 @@ func (q *queue) tell(n news) {
 			q.bell.Later(r)
 		}
 	case n.all:
-		q.m.server.InodeNotify(q.m.number(n.inode), -1, 0)
+		q.m.device.Invalidate(q.m.number(n.inode))
 	default:
 		q.tellChange(n.change, n.own)
 		q.mu.Lock()
@@ -244,11 +244,11 @@ func (q *queue) tellChange(c tree.Change, own origin.Origin) {
 		q.bell.Flush()
 	}
 	if !(own == origin.Written && c.Kind == tree.Modified || own == origin.Made && c.Kind == tree.Created) {
-		q.m.server.InodeNotify(q.m.number(c.Inode), -1, 0)
+		q.m.device.Invalidate(q.m.number(c.Inode))
 	}
 	if structural {
 		for _, at := range names {
-			q.m.server.InodeNotify(nodeID(at.Parent), -1, 0)
+			q.m.device.Invalidate(nodeID(at.Parent))
 		}
 	}
 	if c.Kind == tree.Removed && c.Dir {

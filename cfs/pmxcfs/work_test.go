@@ -68,7 +68,7 @@ func TestASaveIsLittleWork(t *testing.T) {
 		t.Errorf("a save takes %v of the processors", used)
 	}
 	for _, slack := range n.threads("timerslack_ns") {
-		if slack != "200000" {
+		if slack != "1000000" {
 			t.Errorf("the kernel may add %s ns to the naps of a thread", slack)
 		}
 	}

@@ -10,30 +10,24 @@ import (
 
 // Limits of what is kept open of processes that were asked about.
 const (
-	keptProcesses    = 4
-	keptDescriptions = 64 // of each
+	keptProcesses    = 16
+	keptDescriptions = 32 // of each
 )
 
 // Recent answers as File.HeldBy does, and keeps the descriptions of the processes that it
 // was asked about last open: who has saved a file often saves another one, and to read a
 // description again takes a third of the calls. What is read is always the present.
 type Recent struct {
-	mu   sync.Mutex // guards list and what is in it
+	mu   sync.Mutex // guards list
 	list []*process // the newest last
 }
 
 // Holds reports whether the process of a thread has the file open for writing.
 func (r *Recent) Holds(thread uint32, f File) bool {
-	if !r.mu.TryLock() {
-		return f.HeldBy(thread)
-	}
-	defer r.mu.Unlock()
 	path := "/proc/" + id(thread)
-	if i := slices.IndexFunc(r.list, func(p *process) bool { return p.path == path }); i >= 0 {
-		p := r.list[i]
-		r.list = slices.Delete(r.list, i, i+1)
+	if p := r.take(path); p != nil {
 		if held, ok := p.has(f, 0); ok {
-			r.list = append(r.list, p)
+			r.keep(p)
 			return held
 		}
 		p.close() // it has ended, and its number may be another's
@@ -42,14 +36,31 @@ func (r *Recent) Holds(thread uint32, f File) bool {
 	if err != nil {
 		return false
 	}
+	p.isOwn = IsOf(thread, uint32(os.Getpid()))
+	held, _ := p.has(f, 0)
+	r.keep(p)
+	return held
+}
+
+// take removes a process from the list, for the caller alone to use.
+func (r *Recent) take(path string) (p *process) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.IndexFunc(r.list, func(p *process) bool { return p.path == path }); i >= 0 {
+		p = r.list[i]
+		r.list = slices.Delete(r.list, i, i+1)
+	}
+	return p
+}
+
+func (r *Recent) keep(p *process) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if len(r.list) == keptProcesses {
 		r.list[0].close()
 		r.list = slices.Delete(r.list, 0, 1)
 	}
-	p.isOwn = IsOf(thread, uint32(os.Getpid()))
 	r.list = append(r.list, p)
-	held, _ := p.has(f, 0)
-	return held
 }
 
 // Close forgets all processes.
