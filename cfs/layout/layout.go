@@ -212,9 +212,10 @@ func Skeleton(node string) []string {
 	}
 }
 
-// temporary matches the names through which editors and tools save: the
-// content counts only when it is renamed to its real name.
-var temporary = regexp.MustCompile(strings.Join([]string{
+// temporaries match the names through which editors and tools save: the
+// content counts only when it is renamed to its real name. Each look-up asks, so a
+// pattern is tried only on names that have its plain beginning.
+var temporaries = expressions(
 	`\.tmp\.[0-9A-Za-z]+$`,        // PVE's own writers
 	`^sed[A-Za-z0-9]{6}$`,         // sed -i
 	`^\..*\.sw[a-z]x?$`, `^4913$`, // vim: swap files and its two probes
@@ -224,7 +225,22 @@ var temporary = regexp.MustCompile(strings.Join([]string{
 	`^\.ansible_tmp[0-9a-z_]{8}`, `^tmp\.[0-9A-Za-z]{10}$`, // Ansible, mktemp
 	`^\.goutputstream-`, `^\.~lock\.`, // GLib, LibreOffice
 	`\.dpkg-(new|tmp)$`, `\.partial$`, // packaging, downloads
-}, "|"))
+	over.String(),
+)
+
+// An expression is a pattern with a piece of text that all its matches have.
+type expression struct {
+	text    string
+	pattern *regexp.Regexp
+}
+
+func expressions(patterns ...string) (list []expression) {
+	for _, p := range patterns {
+		text, _ := regexp.MustCompile(strings.TrimPrefix(p, "^")).LiteralPrefix()
+		list = append(list, expression{text, regexp.MustCompile(p)})
+	}
+	return list
+}
 
 // received matches the names through which rsync saves NAME: .NAME.XXXXXX.
 var received = regexp.MustCompile(`^\.(.+)\.([0-9A-Za-z]{6})$`)
@@ -260,7 +276,12 @@ func Over(name string) (digest string, ok bool) {
 // editors and tools save through. Such files live on the writer's node only
 // until they are renamed.
 func IsTemporary(name string) bool {
-	return temporary.MatchString(name) || over.MatchString(name) || isReceived(name)
+	for _, e := range temporaries {
+		if strings.Contains(name, e.text) && e.pattern.MatchString(name) {
+			return true
+		}
+	}
+	return strings.HasPrefix(name, ".") && isReceived(name)
 }
 
 // unnamed matches the temporary names that do not say what is saved through them.

@@ -44,10 +44,15 @@ func newLink(p *Peers, to string, cancel context.CancelFunc) *link {
 func (l *link) send(ctx context.Context) {
 	l.redial(ctx, true, func(ctx context.Context, conn *tls.Conn) error {
 		w := bufio.NewWriterSize(conn, 64<<10)
+		tick := time.NewTicker(aliveEvery)
+		defer tick.Stop()
 		for {
-			f, err := next(ctx, l.messages)
-			if err != nil {
-				return err
+			f := frame{role: keepalive}
+			select {
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-tick.C:
+			case f = <-l.messages:
 			}
 			for more := true; more; {
 				if err := put(conn, w, f); err != nil {
@@ -296,20 +301,6 @@ func (s *server) reply(f frame) error {
 		return fmt.Errorf("peer %s: answer: %w", s.from, err)
 	}
 	return s.out.Flush()
-}
-
-// next returns the next queued message, or a sign of life when there is none.
-func next(ctx context.Context, queue <-chan frame) (frame, error) {
-	timer := time.NewTimer(aliveEvery)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return frame{}, ctx.Err()
-	case f := <-queue:
-		return f, nil
-	case <-timer.C:
-		return frame{role: keepalive}, nil
-	}
 }
 
 // put writes a frame into w; a peer that takes no bytes for writeTimeout is

@@ -78,9 +78,9 @@ var observed = []string{
 
 // observedAlso are files that agents and the API watch and that have no counter
 // in the field's daemon. They are listed once they have changed.
-var observedAlso = regexp.MustCompile(`^(firewall|sdn/firewall)/[^/]+\.fw$` +
-	`|^nodes/[^/]+/(host\.fw|config|lrm_status|pve-ssl\.pem|pveproxy-ssl\.pem)$` +
-	`|^mapping/[^/]+\.cfg$`)
+var observedAlso = regexp.MustCompile(`^(?:(firewall|sdn/firewall)/[^/]+\.fw` +
+	`|nodes/[^/]+/(host\.fw|config|lrm_status|pve-ssl\.pem|pveproxy-ssl\.pem)` +
+	`|mapping/[^/]+\.cfg)$`)
 
 // isObserved tells the observed files by their paths.
 var isObserved = func() map[string]bool {
