@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -76,18 +77,24 @@ var (
 	})
 )
 
+// scratch has buffers to compress into, so that a container takes no more memory than its length.
+var scratch = sync.Pool{New: func() any { return new([]byte) }}
+
 // Encode puts content into a container, which nobody reads without the key unless
 // that is nil.
 func (k *Key) Encode(content []byte) []byte {
+	buffer := scratch.Get().(*[]byte)
+	defer scratch.Put(buffer)
 	header, kind := plainHeader, [2]magic{plain, compressed}
 	if k != nil {
 		header, kind = sealedHeader, [2]magic{sealed, compressedSealed}
 	}
-	out := encoder().EncodeAll(content, make([]byte, header, header+len(content)+tagSize))
-	m := kind[1]
-	if len(out)-header >= len(content) {
-		out, m = append(out[:header], content...), kind[0]
+	*buffer = encoder().EncodeAll(content, slices.Grow((*buffer)[:0], encoder().MaxEncodedSize(len(content))))
+	body, m := *buffer, kind[1]
+	if len(body) >= len(content) {
+		body, m = content, kind[0]
 	}
+	out := append(make([]byte, header, header+len(body)+tagSize), body...)
 	copy(out, m[:])
 	if k != nil {
 		k.seal(out)
@@ -113,7 +120,7 @@ func (k *Key) Decode(encoded []byte) ([]byte, error) {
 	if m == plain || m == sealed {
 		return bytes.Clone(body), nil
 	}
-	content, err := decoder().DecodeAll(body, make([]byte, 0, min(8*len(body), 4<<20)))
+	content, err := decoder().DecodeAll(body, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}

@@ -93,21 +93,36 @@ func (k *Key) unseal(encoded []byte) ([]byte, error) {
 
 // A keyFile is how keys are kept and handed on.
 type keyFile struct {
-	KDF         json.RawMessage `json:"kdf"` // how a passphrase protects it
-	Created     time.Time       `json:"created"`
-	Modified    time.Time       `json:"modified"`
-	Data        []byte          `json:"data"`
-	Fingerprint string          `json:"fingerprint,omitempty"`
+	KDF         *kdf      `json:"kdf"` // how a passphrase protects it
+	Created     time.Time `json:"created"`
+	Modified    time.Time `json:"modified"`
+	Data        []byte    `json:"data"`
+	Fingerprint string    `json:"fingerprint,omitempty"`
+	Hint        string    `json:"hint,omitempty"` // at the passphrase
 }
 
-// ParseKey reads a key file.
+// ParseKey reads a key file without a passphrase.
 func ParseKey(text []byte) (*Key, error) {
+	return UnlockKey(text, func(string) (string, error) { return "", ErrPassphrase })
+}
+
+// ErrPassphrase says that a key file is protected.
+var ErrPassphrase = errors.New("it has a passphrase, which 'pvesm set STORAGE --encryption-key FILE' asks for")
+
+// UnlockKey reads a key file, and asks for its passphrase if it has one.
+func UnlockKey(text []byte, ask func(hint string) (string, error)) (*Key, error) {
 	var f keyFile
 	if err := json.Unmarshal(text, &f); err != nil {
 		return nil, fmt.Errorf("key file: %w", err)
 	}
-	if len(f.KDF) > 0 && string(f.KDF) != "null" {
-		return nil, errors.New("key file: it has a passphrase, and there is nobody to ask: use one without (kdf none)")
+	if f.KDF != nil {
+		passphrase, err := ask(f.Hint)
+		if err == nil {
+			f.Data, err = f.KDF.unwrap(f.Data, passphrase)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("key file: %w", err)
+		}
 	}
 	if len(f.Data) != 32 {
 		return nil, fmt.Errorf("key file: the key has %d bytes, not 32", len(f.Data))
@@ -127,18 +142,20 @@ func GenerateKey() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return k.file()
+	return k.File()
 }
 
-// file is the key as ParseKey reads it.
-func (k *Key) file() ([]byte, error) {
+// File returns the key as ParseKey reads it.
+func (k *Key) File() ([]byte, error) { return k.file(nil, k.secret[:], "") }
+
+func (k *Key) file(kdf *kdf, data []byte, hint string) ([]byte, error) {
 	now := time.Now().UTC().Truncate(time.Second)
-	return json.Marshal(keyFile{json.RawMessage("null"), now, now, k.secret[:], k.Fingerprint()})
+	return json.Marshal(keyFile{kdf, now, now, data, k.Fingerprint(), hint})
 }
 
 // SealFor returns the file of the key so that only the owner of a master key can read it.
 func (k *Key) SealFor(master *rsa.PublicKey) ([]byte, error) {
-	text, err := k.file()
+	text, err := k.File()
 	if err != nil {
 		return nil, err
 	}
@@ -148,4 +165,14 @@ func (k *Key) SealFor(master *rsa.PublicKey) ([]byte, error) {
 		return nil, fmt.Errorf("master key: %w", err)
 	}
 	return sealed, nil
+}
+
+// RecoverKey reads what SealFor returns.
+func RecoverKey(sealed []byte, master *rsa.PrivateKey) (*Key, error) {
+	//lint:ignore SA1019 the form has no other padding
+	text, err := rsa.DecryptPKCS1v15(nil, master, sealed)
+	if err != nil {
+		return nil, fmt.Errorf("the backup was made for another master key: %w", err)
+	}
+	return ParseKey(text)
 }
