@@ -31,6 +31,7 @@ func Commands(of guests.Domain, run string) []method.Method {
 			"ha-managed":   schema.Truth().Else(0).Says("Have HA look after it."),
 			"live-restore": schema.Truth().Says("Start it at once; its disks are restored meanwhile."),
 			"pool":         guests.Pool(),
+			"salvage":      schema.Truth().Says("Restore zeros for damaged chunks of a datastore, with a warning for each."),
 			"start":        schema.Truth().Else(0).Says("Start it too."),
 			"storage":      guests.StorageID("Storage of the disks; default their own."),
 			"unique":       schema.Truth().Says("Give it addresses of its own."),

@@ -3,7 +3,6 @@ package datastore
 import (
 	"context"
 	"fmt"
-	"runtime"
 
 	"etcpve/agents/storage/datastore/chunker"
 	"etcpve/agents/storage/datastore/index"
@@ -77,7 +76,7 @@ func (a *Archive) Write(p []byte) (int, error) {
 
 // send has a chunk packed while the next is gathered. Chunks are listed in their order.
 func (a *Archive) send(content []byte) error {
-	if len(a.queue) > runtime.GOMAXPROCS(0) {
+	if len(a.queue) >= Workers() {
 		if err := a.list(); err != nil {
 			return err
 		}

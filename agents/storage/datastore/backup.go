@@ -6,6 +6,7 @@ import (
 	"crypto/rsa"
 	"crypto/sha256"
 	"fmt"
+	"runtime"
 	"sync"
 
 	"etcpve/agents/storage/datastore/blob"
@@ -40,6 +41,10 @@ type Count struct {
 // maxKnown bounds the memory for chunks that need not be sent again: those beyond are
 // sent, and kept once all the same.
 const maxKnown = 1 << 20
+
+// Workers returns how many chunks to have in hand at once: enough for the processors, and so few
+// that memory does not grow with a large node.
+func Workers() int { return min(runtime.GOMAXPROCS(0)+1, 6) }
 
 // Create begins a snapshot, encrypted if there is a key. Whoever calls it ends with
 // Finish or Abort.
@@ -129,6 +134,9 @@ func (b *Backup) Blob(ctx context.Context, name string, content []byte) error {
 	return b.blob(ctx, name, b.key.Encode(content), b.mode())
 }
 
+// sealedKey is the file with the key of a backup for the owner of a master key.
+const sealedKey = "rsa-encrypted.key"
+
 // KeyFor adds the key itself, if there is one, for the owner of a master key: with that, the
 // backup can be read when the key is lost.
 func (b *Backup) KeyFor(ctx context.Context, master *rsa.PublicKey) error {
@@ -140,7 +148,7 @@ func (b *Backup) KeyFor(ctx context.Context, master *rsa.PublicKey) error {
 		return err
 	}
 	var everybody *blob.Key
-	return b.blob(ctx, "rsa-encrypted.key", everybody.Encode(sealed), manifest.None)
+	return b.blob(ctx, sealedKey, everybody.Encode(sealed), manifest.None)
 }
 
 func (b *Backup) blob(ctx context.Context, name string, encoded []byte, mode string) error {

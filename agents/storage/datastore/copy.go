@@ -2,14 +2,14 @@ package datastore
 
 import (
 	"context"
-	"runtime"
 
 	"etcpve/agents/storage/datastore/index"
 )
 
 // Copy gives the whole file to put, in order and a chunk at a time, while the next are read
-// and unpacked. Content is nil for zeros, and not to be changed.
-func (f *File) Copy(ctx context.Context, put func(offset int64, content []byte, size int) error) error {
+// and unpacked. Content is nil for zeros, and not to be changed. Lost gets the error of each chunk
+// that is Lost: if it returns nil, zeros stand in for the chunk.
+func (f *File) Copy(ctx context.Context, put func(offset int64, content []byte, size int) error, lost func(error) error) error {
 	type loaded struct {
 		chunk   index.Chunk
 		content []byte
@@ -17,7 +17,7 @@ func (f *File) Copy(ctx context.Context, put func(offset int64, content []byte, 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ahead := make(chan chan loaded, runtime.GOMAXPROCS(0)+1)
+	ahead := make(chan chan loaded, Workers())
 	go func() {
 		defer close(ahead)
 		for n := range f.index.Len() {
@@ -39,6 +39,9 @@ func (f *File) Copy(ctx context.Context, put func(offset int64, content []byte, 
 	}()
 	for one := range ahead {
 		l := <-one
+		if Lost(l.err) {
+			l.err = lost(l.err)
+		}
 		if l.err == nil {
 			l.err = put(l.chunk.Start, l.content, l.chunk.Size())
 		}

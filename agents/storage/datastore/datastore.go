@@ -39,8 +39,9 @@ var ErrBusy = errors.New("in use")
 
 // A Store keeps snapshots.
 type Store interface {
-	// Snapshots returns those of a namespace that are finished.
-	Snapshots(ctx context.Context, namespace string) ([]Info, error)
+	// Snapshots returns those of a namespace that are finished: of the groups with an ID, or of
+	// all for "".
+	Snapshots(ctx context.Context, namespace, id string) ([]Info, error)
 
 	// Begin makes a new snapshot, the newest of its group. Nobody else makes one
 	// of that group until the session ends: ErrBusy.

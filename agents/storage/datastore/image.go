@@ -73,6 +73,11 @@ func (i *Image) Write(ctx context.Context, n int, content []byte) error {
 	return nil
 }
 
+// Hole stores zeros as the nth chunk.
+func (i *Image) Hole(ctx context.Context, n int) error {
+	return i.Write(ctx, n, zeros[:i.index.Chunk(n).Size()])
+}
+
 // Copy writes chunks of a disk, read and packed by several goroutines.
 func (i *Image) Copy(ctx context.Context, from io.ReaderAt, chunks iter.Seq[int], workers int) error {
 	group, ctx := errgroup.WithContext(ctx)

@@ -2,6 +2,7 @@ package datastore
 
 import (
 	"context"
+	"crypto/rsa"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -9,8 +10,8 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
-	"sync"
 
+	"etcpve/agents/kit/lru"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
@@ -21,7 +22,7 @@ type Reader struct {
 	*manifest.Manifest
 	source Source
 	key    *blob.Key
-	cache  cache
+	cache  lru.Cache[Digest]
 }
 
 // Read opens a snapshot. The key is needed if it is encrypted. Whoever calls it ends with
@@ -88,6 +89,21 @@ func (r *Reader) Blob(ctx context.Context, name string) ([]byte, error) {
 	return content, nil
 }
 
+// RecoverKey returns the key of a snapshot that was opened without it.
+func (r *Reader) RecoverKey(ctx context.Context, master *rsa.PrivateKey) (*blob.Key, error) {
+	if _, listed := r.File(sealedKey + ".blob"); !listed {
+		return nil, errors.New("the backup was made without a master key")
+	}
+	data, err := r.source.File(ctx, sealedKey+".blob")
+	if err == nil {
+		data, err = r.key.Decode(data)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", sealedKey, err)
+	}
+	return blob.RecoverKey(data, master)
+}
+
 // A File is a large one: a disk, or a stream. It may be read at many places at a time.
 type File struct {
 	reader *Reader
@@ -144,7 +160,7 @@ func (f *File) chunk(c index.Chunk) ([]byte, error) {
 	if c.Digest == f.zero && c.Size() == len(zeros) {
 		return zeros[:], nil
 	}
-	return f.reader.cache.get(c.Digest, func() ([]byte, error) { return f.load(c) })
+	return f.reader.cache.Get(c.Digest, func() ([]byte, error) { return f.load(c) })
 }
 
 // load reads and proves a chunk.
@@ -162,45 +178,11 @@ func (f *File) load(c index.Chunk) ([]byte, error) {
 		err = fmt.Errorf("%w: its content is another one's", blob.ErrDamaged)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %d bytes at %d: chunk %s: %w", f.name, c.Size(), c.Start, c.Digest, err)
+		return nil, fmt.Errorf("%s/%s: %s: %d bytes at %d: chunk %s: %w", f.reader.Type, f.reader.ID, f.name, c.Size(), c.Start, c.Digest, err)
 	}
 	return content, nil
 }
 
-// kept is how many chunks a Reader remembers.
-const kept = 8
-
-// A cache has the chunks that were read last. Whoever wants one that is on its way waits
-// for it.
-type cache struct {
-	mu     sync.Mutex // guards chunks
-	chunks []*cached  // the one used last is at the end
-}
-
-type cached struct {
-	digest  Digest
-	load    sync.Once
-	content []byte
-	err     error
-}
-
-func (c *cache) get(d Digest, load func() ([]byte, error)) ([]byte, error) {
-	c.mu.Lock()
-	at := slices.IndexFunc(c.chunks, func(k *cached) bool { return k.digest == d })
-	found := &cached{digest: d}
-	if at >= 0 {
-		found = c.chunks[at]
-		c.chunks = slices.Delete(c.chunks, at, at+1)
-	} else if len(c.chunks) == kept {
-		c.chunks = slices.Delete(c.chunks, 0, 1)
-	}
-	c.chunks = append(c.chunks, found)
-	c.mu.Unlock()
-	found.load.Do(func() { found.content, found.err = load() })
-	if found.err != nil { // the next one tries again
-		c.mu.Lock()
-		c.chunks = slices.DeleteFunc(c.chunks, func(k *cached) bool { return k == found })
-		c.mu.Unlock()
-	}
-	return found.content, found.err
-}
+// Lost reports whether an error of reading a File is that of a chunk which is damaged or missing,
+// and not that of a server which is away.
+func Lost(err error) bool { return errors.Is(err, blob.ErrDamaged) || errors.Is(err, fs.ErrNotExist) }

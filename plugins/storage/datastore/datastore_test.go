@@ -13,7 +13,7 @@ import (
 )
 
 // node returns the catalog of a node whose only storage is an encrypted datastore.
-func node(t *testing.T) storage.Catalog {
+func node(t testing.TB) storage.Catalog {
 	t.Helper()
 	tree := t.TempDir()
 	key, err := blob.GenerateKey()

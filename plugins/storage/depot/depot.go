@@ -80,7 +80,11 @@ func (d Depot) List(ctx context.Context, c *storage.Config, q storage.Query) (in
 	if err != nil {
 		return nil, err
 	}
-	all, err := store.Snapshots(ctx, c.Value("namespace"))
+	id := ""
+	if q.VMID != 0 {
+		id = fmt.Sprint(q.VMID)
+	}
+	all, err := store.Snapshots(ctx, c.Value("namespace"), id)
 	if err != nil {
 		return nil, err
 	}

@@ -60,7 +60,7 @@ func (j Work) openSnapshot(ctx context.Context) (*archive, error) {
 					return err
 				}
 				return put(d, offset, content, size)
-			})
+			}, j.lost)
 			if err != nil {
 				return err
 			}
@@ -68,4 +68,13 @@ func (j Work) openSnapshot(ctx context.Context) (*archive, error) {
 		return nil
 	}
 	return a, nil
+}
+
+// lost decides whether a restore goes on without a chunk. A VM with holes replaces no other.
+func (j Work) lost(err error) error {
+	if !j.Truth("salvage") || j.Replaces() {
+		return fmt.Errorf("%w: 'qmrestore --salvage' restores the rest, under a VMID that is free", err)
+	}
+	j.Log.Warnf("%s: restored as zeros", err)
+	return nil
 }

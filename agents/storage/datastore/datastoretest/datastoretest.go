@@ -147,7 +147,7 @@ func (c content) compare(t *testing.T, store datastore.Store, s datastore.Snapsh
 }
 
 func lists(t *testing.T, store datastore.Store, first, second datastore.Snapshot, key *blob.Key) {
-	all, err := store.Snapshots(t.Context(), "")
+	all, err := store.Snapshots(t.Context(), "", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +182,7 @@ func annotations(t *testing.T, store datastore.Store, s datastore.Snapshot, key 
 
 // info returns what is listed of a snapshot.
 func info(ctx context.Context, store datastore.Store, s datastore.Snapshot) datastore.Info {
-	all, _ := store.Snapshots(ctx, s.Namespace) // an error lists nothing
+	all, _ := store.Snapshots(ctx, s.Namespace, "") // an error lists nothing
 	for _, i := range all {
 		if i.String() == s.String() {
 			return i

@@ -104,7 +104,7 @@ func TestDamageIsHealed(t *testing.T) {
 	if sound, said := prove(snapshot); sound || said == "" {
 		t.Error("a damaged chunk is not found")
 	}
-	all, err := s.Snapshots(t.Context(), "")
+	all, err := s.Snapshots(t.Context(), "", "")
 	if err != nil || len(all) != 1 || all[0].Verified != datastore.Failed {
 		t.Errorf("%+v, %v", all, err)
 	}

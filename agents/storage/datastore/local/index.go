@@ -1,6 +1,7 @@
 package local
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -96,8 +97,8 @@ func (i *indexing) Close(_ context.Context, size int64, checksum datastore.Diges
 // it is replaced.
 func (s Store) insert(digest datastore.Digest, encoded []byte) error {
 	path := s.chunk(digest)
-	found, err := os.Lstat(path)
-	if err == nil && (found.Size() == int64(len(encoded)) || s.sound(digest)) {
+	found, err := os.ReadFile(path) // after a power cut, a file may have its size and not its content
+	if err == nil && (bytes.Equal(found, encoded) || blob.Check(found, digest, 0) == nil) {
 		if err = touch(path); err == nil {
 			return nil
 		}
@@ -105,12 +106,18 @@ func (s Store) insert(digest datastore.Digest, encoded []byte) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err = write(path, encoded); errors.Is(err, fs.ErrNotExist) {
+	if err = write(path, encoded, startWriteback); errors.Is(err, fs.ErrNotExist) {
 		if err = makeDir(filepath.Dir(path)); err == nil {
-			err = write(path, encoded)
+			err = write(path, encoded, startWriteback)
 		}
 	}
 	return err
+}
+
+// startWriteback has the disk begin with a file at once, which leaves little for the final sync.
+func startWriteback(f *os.File) error {
+	_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // a hint
+	return nil
 }
 
 // Has reports whether a chunk is there and sound, and marks it as used.

@@ -104,7 +104,7 @@ func TestAfterACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.(*session).release() // as the end of a process does
-	if all, err := s.Snapshots(t.Context(), ""); err != nil || len(all) != 0 {
+	if all, err := s.Snapshots(t.Context(), "", ""); err != nil || len(all) != 0 {
 		t.Errorf("%v, %v", all, err)
 	}
 	next := snapshot

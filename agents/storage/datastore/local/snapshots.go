@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,12 +25,15 @@ const (
 )
 
 // Snapshots returns the finished ones of a namespace.
-func (s Store) Snapshots(ctx context.Context, namespace string) (all []datastore.Info, err error) {
+func (s Store) Snapshots(ctx context.Context, namespace, id string) (all []datastore.Info, err error) {
 	dir, err := s.namespace(namespace)
 	if err != nil {
 		return nil, err
 	}
-	found, err := filepath.Glob(filepath.Join(quote(dir), "[^.]*", "*", "*T*Z", manifest.Name))
+	if id != "" && !datastore.ValidID(id) {
+		return nil, fmt.Errorf("%q is no ID of a group", id)
+	}
+	found, err := filepath.Glob(filepath.Join(quote(dir), "[^.]*", cmp.Or(id, "*"), "*T*Z"))
 	if err != nil {
 		return nil, err
 	}
@@ -38,8 +42,8 @@ func (s Store) Snapshots(ctx context.Context, namespace string) (all []datastore
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		group := filepath.Dir(filepath.Dir(path))
-		n, err := datastore.ParseSnapshot(filepath.Base(filepath.Dir(group)) + "/" + filepath.Base(group) + "/" + filepath.Base(filepath.Dir(path)))
+		group := filepath.Dir(path)
+		n, err := datastore.ParseSnapshot(filepath.Base(filepath.Dir(group)) + "/" + filepath.Base(group) + "/" + filepath.Base(path))
 		if err != nil {
 			continue // somebody else's files
 		}
@@ -48,7 +52,7 @@ func (s Store) Snapshots(ctx context.Context, namespace string) (all []datastore
 		}
 		n.Namespace = namespace
 		info := datastore.Info{Snapshot: n, Owner: owners[group]}
-		if describe(filepath.Dir(path), &info) {
+		if describe(path, &info) {
 			all = append(all, info)
 		}
 	}
@@ -61,14 +65,14 @@ func quote(path string) string {
 }
 
 // describe fills in what a snapshot says of itself. One whose manifest is damaged is listed
-// all the same, as somebody has to remove it; one that is gone meanwhile is not.
+// all the same, as somebody has to remove it; one without a manifest is not.
 func describe(dir string, info *datastore.Info) bool {
 	_, err := os.Lstat(filepath.Join(dir, protection))
 	info.Protected = err == nil
 	text, err := readManifest(dir)
 	if err != nil {
 		info.Verified = datastore.Failed
-		return !errors.Is(err, fs.ErrNotExist)
+		return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENOTDIR)
 	}
 	m, err := manifest.Parse(text, nil)
 	if err != nil {
@@ -176,7 +180,7 @@ func (s Store) amend(ctx context.Context, n datastore.Snapshot, key string, valu
 		return fmt.Errorf("snapshot %s: %w", n, err)
 	}
 	var everybody *blob.Key
-	return write(filepath.Join(dir, manifest.Name), everybody.Encode(text))
+	return write(filepath.Join(dir, manifest.Name), everybody.Encode(text), (*os.File).Sync)
 }
 
 // Log adds the log of a snapshot, once.

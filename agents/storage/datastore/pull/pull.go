@@ -41,11 +41,11 @@ type Count struct {
 // Run copies the snapshots that are newer than the last one of their group at the target. One
 // that fails keeps only later ones of its group from being copied.
 func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count, err error) {
-	there, err := from.Snapshots(ctx, o.From)
+	there, err := from.Snapshots(ctx, o.From, "")
 	if err != nil {
 		return total, fmt.Errorf("source: %w", err)
 	}
-	here, err := to.Snapshots(ctx, o.To)
+	here, err := to.Snapshots(ctx, o.To, "")
 	if err != nil {
 		return total, fmt.Errorf("target: %w", err)
 	}

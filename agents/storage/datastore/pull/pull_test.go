@@ -100,7 +100,7 @@ func TestCopies(t *testing.T) {
 	if _, err := pull.Run(t.Context(), broken, here, o); err == nil || !strings.Contains(err.Error(), "the line is cut") {
 		t.Fatal(err)
 	}
-	if all, err := here.Snapshots(t.Context(), ""); err != nil || len(all) != 0 {
+	if all, err := here.Snapshots(t.Context(), "", ""); err != nil || len(all) != 0 {
 		t.Errorf("%v, %v", all, err)
 	}
 	count, err := pull.Run(t.Context(), there, here, o)

@@ -88,34 +88,47 @@ func (a Archive) At(name string) (*Reader, error) {
 	}
 }
 
-// find returns where a name of a directory is, by the index before the directory's end, and
-// where what it names has its own.
-func (a Archive) find(end int64, name string) (at, itsEnd int64, err error) {
+// children returns the entries of the index before a directory's end, and where that index begins.
+func (a Archive) children(end int64) (all []child, index int64, err error) {
 	last, err := readChild(io.NewSectionReader(a.from, end-tableSize, tableSize))
 	if err != nil {
-		return 0, 0, whole(err)
+		return nil, 0, whole(err)
 	}
 	if last.hash != tail || last.size < headSize+tableSize || last.size > uint64(end) {
-		return 0, 0, fs.ErrNotExist // it is no directory
+		return nil, 0, fs.ErrNotExist // it is no directory
 	}
-	index := end - int64(last.size)
-	want := hashOf(name)
+	index = end - int64(last.size)
 	table := bufio.NewReader(io.NewSectionReader(a.from, index+headSize, int64(last.size)-headSize-tableSize))
 	for {
 		c, err := readChild(table)
-		if errors.Is(err, io.EOF) {
-			return 0, 0, fs.ErrNotExist
+		switch {
+		case errors.Is(err, io.EOF):
+			return all, index, nil
+		case err != nil:
+			return nil, 0, whole(err)
+		case c.at == 0 || c.at > uint64(index) || len(all) == maxChildren:
+			return nil, 0, damage("its index leads out of it")
 		}
-		if err != nil {
-			return 0, 0, whole(err)
-		}
+		all = append(all, c)
+	}
+}
+
+// maxChildren bounds the memory for the index of a directory.
+const maxChildren = 1 << 24
+
+// find returns where a name of a directory is, by the directory's end, and where what it names
+// has its own.
+func (a Archive) find(end int64, name string) (at, itsEnd int64, err error) {
+	all, index, err := a.children(end)
+	if err != nil {
+		return 0, 0, err
+	}
+	want := hashOf(name)
+	for _, c := range all {
 		if c.hash != want {
 			continue
 		}
 		at = index - int64(c.at)
-		if at < 0 || at >= index {
-			return 0, 0, damage("its index leads out of it")
-		}
 		r := NewReader(a.section(at), nil)
 		_, size, err := r.head(itemName)
 		if err != nil {
@@ -125,6 +138,7 @@ func (a Archive) find(end int64, name string) (at, itsEnd int64, err error) {
 			return at, at + int64(c.size), err
 		}
 	}
+	return 0, 0, fs.ErrNotExist
 }
 
 // readChild reads one entry of an index.

@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,6 +22,7 @@ import (
 
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/manifest"
 )
 
 // Port is that of a backup server where nobody says another one.
@@ -178,19 +180,26 @@ func (l listed) info(namespace string) datastore.Info {
 	i := datastore.Info{Snapshot: datastore.Snapshot{Namespace: namespace, Type: l.Type, ID: l.ID, Time: time.Unix(l.Time, 0).UTC()},
 		Size: l.Size, Owner: l.Owner, Notes: l.Comment, Verified: l.Verification.State, Fingerprint: l.Fingerprint, Protected: l.Protected}
 	for _, f := range l.Files {
-		i.Files = append(i.Files, f.Filename)
+		if f.Filename != manifest.Name {
+			i.Files = append(i.Files, f.Filename)
+		}
 	}
 	return i
 }
 
 // Snapshots returns the finished ones. Of their notes, the server says the first line.
-func (s *Store) Snapshots(ctx context.Context, namespace string) (all []datastore.Info, err error) {
+func (s *Store) Snapshots(ctx context.Context, namespace, id string) (all []datastore.Info, err error) {
+	query := in(namespace)
+	if id != "" {
+		query.Set("backup-id", id)
+	}
 	var said []listed
-	if err := s.ask(ctx, http.MethodGet, "snapshots", in(namespace), &said); err != nil {
+	if err := s.ask(ctx, http.MethodGet, "snapshots", query, &said); err != nil {
 		return nil, err
 	}
 	for _, l := range said {
-		if len(l.Files) > 0 { // else it is being written
+		// One that is being written is listed with the files it has so far, and without a size.
+		if l.Size > 0 || slices.Contains(l.Files, struct{ Filename string }{manifest.Name}) {
 			all = append(all, l.info(namespace))
 		}
 	}

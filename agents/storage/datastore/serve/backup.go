@@ -26,12 +26,12 @@ const (
 // proves nothing.
 type writer struct {
 	session datastore.Session
+	known   knownChunks
 
 	busy  sync.RWMutex // held by all calls; the last one and the end have it alone
 	ended bool
 
 	mu      sync.Mutex // guards what follows
-	sizes   map[blob.Digest]uint32
 	indexes map[int64]*writing
 	last    int64 // number of an index
 	files   int
@@ -51,7 +51,7 @@ type writing struct {
 }
 
 func newWriter(s datastore.Session) *writer {
-	return &writer{session: s, sizes: map[blob.Digest]uint32{}, indexes: map[int64]*writing{}}
+	return &writer{session: s, indexes: map[int64]*writing{}}
 }
 
 // finish is the call that ends a backup.
@@ -116,22 +116,7 @@ func (w *writer) previousTime(r *http.Request, _ url.Values) (any, error) {
 
 // previous sends a file of the last backup. Chunks of an index are known from then on.
 func (w *writer) previous(r *http.Request, values url.Values) (any, error) {
-	name := values.Get("archive-name")
-	data, err := w.session.Previous(r.Context(), name)
-	if err != nil || !datastore.ValidFile(name, ".fidx", ".didx") {
-		return raw(data), err
-	}
-	i, err := index.Parse(data)
-	if err != nil {
-		return nil, err
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for n := range i.Len() {
-		c := i.Chunk(n)
-		w.sizes[c.Digest] = uint32(c.Size())
-	}
-	return raw(data), nil
+	return w.known.send(r.Context(), values.Get("archive-name"), w.session.Previous)
 }
 
 func (w *writer) blob(r *http.Request, values url.Values) (any, error) {
@@ -236,9 +221,7 @@ func (w *writer) chunk(r *http.Request, values url.Values) (any, error) {
 	i.mu.Lock()
 	i.short = i.short || size < index.ChunkSize
 	i.mu.Unlock()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.sizes[sum] = uint32(size)
+	w.known.add(sum, int(size))
 	return sum.String(), nil
 }
 
@@ -277,13 +260,11 @@ func (w *writer) add(r *http.Request, values url.Values) (any, error) {
 		if err != nil {
 			return nil, bad("%w", err)
 		}
-		w.mu.Lock()
-		size, known := w.sizes[sum]
-		w.mu.Unlock()
+		size, known := w.known.size(sum)
 		if !known {
 			return nil, bad("%s: no such chunk: %s was neither sent nor read before", i.name, text)
 		}
-		entries[n] = datastore.Entry{Offset: offsets[n], Size: int(size), Digest: sum}
+		entries[n] = datastore.Entry{Offset: offsets[n], Size: size, Digest: sum}
 	}
 	i.mu.Lock() // entries of a stream have an order
 	defer i.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 
 	"etcpve/agents/storage/datastore"
@@ -143,9 +144,9 @@ func (p *place) status() (any, error) {
 
 // list returns what the caller may see of a namespace, of one type or group if that is said.
 func (p *place) list() (found []datastore.Info, err error) {
-	all, err := p.store.Snapshots(p.Context(), p.values.Get("ns"))
+	all, err := p.store.Snapshots(p.Context(), p.values.Get("ns"), p.values.Get("backup-id"))
 	for _, i := range p.visible(p.name, all) {
-		if kind, id := p.values.Get("backup-type"), p.values.Get("backup-id"); (kind == "" || kind == i.Type) && (id == "" || id == i.ID) {
+		if kind := p.values.Get("backup-type"); kind == "" || kind == i.Type {
 			found = append(found, i)
 		}
 	}
@@ -178,7 +179,7 @@ func show(i datastore.Info) shown {
 	if i.Verified != "" {
 		s.Verification = map[string]string{"state": i.Verified, "upid": ""}
 	}
-	for _, name := range i.Files {
+	for _, name := range slices.Concat(i.Files, []string{manifest.Name}) {
 		s.Files = append(s.Files, shownFile{Name: name})
 	}
 	return s
@@ -304,7 +305,7 @@ func (p *place) forget() (any, error) {
 
 // protected and owner look at what is listed.
 func (p *place) info(n datastore.Snapshot) (datastore.Info, error) {
-	all, err := p.store.Snapshots(p.Context(), n.Namespace)
+	all, err := p.store.Snapshots(p.Context(), n.Namespace, n.ID)
 	if err != nil {
 		return datastore.Info{}, err
 	}

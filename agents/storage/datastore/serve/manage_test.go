@@ -117,7 +117,7 @@ func TestPruning(t *testing.T) {
 			t.Errorf("%s, %v", kept, err)
 		}
 	}
-	if left, err := store.Snapshots(t.Context(), ""); err != nil || len(left) != 3 {
+	if left, err := store.Snapshots(t.Context(), "", ""); err != nil || len(left) != 3 {
 		t.Errorf("%v, %v", left, err)
 	}
 	if _, err := store.Prune(t.Context(), datastore.Snapshot{Type: "vm"}, nil, false); err == nil {

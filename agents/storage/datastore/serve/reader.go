@@ -3,20 +3,15 @@ package serve
 import (
 	"net/http"
 	"net/url"
-	"sync"
 
 	"etcpve/agents/storage/datastore"
-	"etcpve/agents/storage/datastore/blob"
-	"etcpve/agents/storage/datastore/index"
 )
 
 // A reader is the session of somebody who reads a backup: its files, and the chunks of those
 // indexes that were read.
 type reader struct {
 	source datastore.Source
-
-	mu    sync.RWMutex // guards known
-	known map[blob.Digest]struct{}
+	known  knownChunks
 }
 
 func (s *reader) handler() http.Handler {
@@ -25,21 +20,7 @@ func (s *reader) handler() http.Handler {
 }
 
 func (s *reader) download(r *http.Request, values url.Values) (any, error) {
-	name := values.Get("file-name")
-	data, err := s.source.File(r.Context(), name)
-	if err != nil || !datastore.ValidFile(name, ".fidx", ".didx") {
-		return raw(data), err
-	}
-	i, err := index.Parse(data)
-	if err != nil {
-		return nil, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for n := range i.Len() {
-		s.known[i.Chunk(n).Digest] = struct{}{}
-	}
-	return raw(data), nil
+	return s.known.send(r.Context(), values.Get("file-name"), s.source.File)
 }
 
 func (s *reader) chunk(r *http.Request, values url.Values) (any, error) {
@@ -47,10 +28,7 @@ func (s *reader) chunk(r *http.Request, values url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.mu.RLock()
-	_, known := s.known[sum]
-	s.mu.RUnlock()
-	if !known {
+	if _, known := s.known.size(sum); !known {
 		return nil, &refusal{http.StatusUnauthorized, bad("chunk %s is in no index that was read before", sum)}
 	}
 	data, err := s.source.Chunk(r.Context(), sum)

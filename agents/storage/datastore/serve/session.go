@@ -110,7 +110,7 @@ func (p *place) read() (http.Handler, func(context.Context) error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	r := &reader{source: s, known: map[blob.Digest]struct{}{}}
+	r := &reader{source: s}
 	return r.handler(), func(context.Context) error { return s.Close() }, nil
 }
 

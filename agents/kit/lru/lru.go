@@ -1,0 +1,47 @@
+// Package lru caches the few blocks that were used last.
+//
+// It owns which of them stay, and that concurrent readers of one block share one load. It
+// never caches an error.
+package lru
+
+import (
+	"slices"
+	"sync"
+)
+
+// capacity is how many blocks a cache holds.
+const capacity = 8
+
+// A Cache holds blocks by a key. The zero value is empty and ready for use.
+type Cache[K comparable] struct {
+	mu     sync.Mutex  // guards blocks
+	blocks []*block[K] // the one used last is at the end
+}
+
+type block[K comparable] struct {
+	key  K
+	load func() ([]byte, error)
+}
+
+// Get returns a block, which the caller must not change. It calls load if the block is not cached.
+func (c *Cache[K]) Get(key K, load func() ([]byte, error)) ([]byte, error) {
+	c.mu.Lock()
+	var found *block[K]
+	if at := slices.IndexFunc(c.blocks, func(b *block[K]) bool { return b.key == key }); at >= 0 {
+		found = c.blocks[at]
+		c.blocks = slices.Delete(c.blocks, at, at+1)
+	} else {
+		found = &block[K]{key, sync.OnceValues(load)}
+		c.blocks = slices.Delete(c.blocks, 0, max(len(c.blocks)+1-capacity, 0))
+	}
+	c.blocks = append(c.blocks, found)
+	c.mu.Unlock()
+
+	content, err := found.load()
+	if err != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.blocks = slices.DeleteFunc(c.blocks, func(b *block[K]) bool { return b == found })
+	}
+	return content, err
+}
