@@ -32,10 +32,26 @@ type Guest struct {
 	dir  string
 	turn chan struct{} // held by whoever starts, asks or ends it
 	now  *session      // nil while there is none
+
+	open context.Context // ends with Close
+	shut func()
 }
 
 // New returns the guest whose kernel and initrd are in a directory.
-func New(dir string) *Guest { return &Guest{dir: dir, turn: make(chan struct{}, 1)} }
+func New(dir string) *Guest {
+	open, shut := context.WithCancel(context.Background())
+	return &Guest{dir: dir, turn: make(chan struct{}, 1), open: open, shut: shut}
+}
+
+// Close ends the guest for good, also in the middle of an answer.
+func (g *Guest) Close() {
+	g.shut()
+	g.turn <- struct{}{}
+	if g.now != nil {
+		g.end()
+	}
+	<-g.turn
+}
 
 // A session is a guest that runs.
 type session struct {
@@ -60,7 +76,7 @@ func (g *Guest) Ask(ctx context.Context, backup string, open filerestore.Opener,
 	}
 	forget := func() bool { return true }
 	if g.now == nil {
-		own, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		own, cancel := context.WithCancel(g.open)
 		forget = context.AfterFunc(ctx, cancel)
 		if g.now, err = g.start(own, cancel, open); err != nil {
 			cancel()

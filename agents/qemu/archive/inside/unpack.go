@@ -14,7 +14,7 @@ import (
 // scratch is where the disks of a compressed backup are while they are read.
 const scratch = "/var/tmp"
 
-// Unpack finds the disks in an archive: where they are, or if it is compressed, in files
+// Unpack finds the disks in an archive: where they are, or if it has no seek table, in files
 // without a name, which go with this process.
 func (g *Guest) Unpack(ctx context.Context, file string, plain []string) (disks []filerestore.Disk, done func(), err error) {
 	f, err := os.Open(file)
@@ -27,9 +27,7 @@ func (g *Guest) Unpack(ctx context.Context, file string, plain []string) (disks 
 			f.Close()
 		}
 	}
-	if plain == nil {
-		disks, err = inPlace(f)
-	} else {
+	if disks, err = inPlace(f); errors.Is(err, vma.ErrSequential) && plain != nil {
 		read, stop := host.Pipe(ctx, host.System{}, host.Command{Argv: plain, Input: f})
 		defer stop()
 		var archive *vma.Archive

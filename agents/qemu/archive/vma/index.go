@@ -1,10 +1,13 @@
 package vma
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"math/bits"
+
+	"etcpve/agents/storage/seekable"
 )
 
 // A Disk of an archive can be read at any place, by several goroutines at a time.
@@ -20,9 +23,38 @@ type Disk struct {
 // those that are there: 8 bytes for 64 KiB of a disk.
 type stored uint64
 
-// Index finds the disks of an archive that is not compressed. It reads the heads of the
-// extents, one for every 3.7 MiB at most, and none of the content.
+// ErrSequential says that an archive has to be decompressed as a whole.
+var ErrSequential = errors.New("it is compressed without a seek table, and can be read from its beginning only")
+
+// Index finds the disks of an archive that is plain or in the seekable format of zstd. It reads
+// the heads of the extents, one for every 3.7 MiB at most, and none of the content.
 func Index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
+	head := make([]byte, len(magic))
+	if _, err := file.ReadAt(head, 0); err != nil || Decompressor(head) == nil {
+		return index(file, size) // which says what is wrong
+	}
+	plain, err := seekable.NewReader(file, size)
+	if errors.Is(err, seekable.ErrNoTable) {
+		err = ErrSequential
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return index(plain, plain.Size())
+}
+
+// Decompressor returns the command that undoes the compression of an archive which begins with
+// these four bytes, nil if it has none. Each program has the name of its Debian package.
+func Decompressor(head []byte) []string {
+	for mark, program := range map[string]string{"\x28\xb5\x2f\xfd": "zstd", "\x1f\x8b": "gzip", "\x89LZO": "lzop", "BZh": "bzip2"} {
+		if bytes.HasPrefix(head, []byte(mark)) {
+			return []string{program, "-d", "-c"}
+		}
+	}
+	return nil
+}
+
+func index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
 	from := io.NewSectionReader(file, 0, size)
 	a, err := Open(from)
 	if err != nil {

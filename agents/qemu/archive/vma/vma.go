@@ -7,7 +7,7 @@
 // reader needs no seeking, holds one cluster at a time, and believes nothing: sums,
 // lengths and places are checked, and that every cluster came once. An archive that
 // is a file can be read at any place, once Index has gone through its extents' heads.
-// It never decompresses, never writes to a volume, and knows no VMID.
+// It runs no program, never writes to a volume, and knows no VMID.
 package vma
 
 import (
@@ -64,9 +64,10 @@ type Archive struct {
 	Configs map[string]string // qemu-server.conf and others
 	Devices []*Device
 
-	from io.Reader
-	uuid []byte
-	byID map[byte]*Device
+	from  io.Reader
+	uuid  []byte
+	byID  map[byte]*Device
+	piece [ClusterSize]byte // of the cluster that is being read
 }
 
 // Open reads the header of an archive.
@@ -169,7 +170,7 @@ func (b blob) at(offset uint32) (string, error) {
 }
 
 // Extract reads the rest of an archive and passes on what is in it. A piece of
-// zeros comes as nil, with its length.
+// zeros comes as nil, with its length. Data is used again afterwards.
 func (a *Archive) Extract(write func(d *Device, offset int64, data []byte, length int) error) error {
 	head := make([]byte, extentSize)
 	for {
@@ -251,7 +252,6 @@ func (d *Device) take(number uint32) error {
 
 // cluster passes one on and returns how many blocks it has.
 func (a *Archive) cluster(d *Device, number uint32, mask uint16, write func(*Device, int64, []byte, int) error) (n int, err error) {
-	piece := make([]byte, ClusterSize)
 	for i, end := 0, 0; i < ClusterSize/blockSize; i = end {
 		there := mask&(1<<i) != 0
 		for end = i + 1; end < ClusterSize/blockSize && mask&(1<<end) != 0 == there; {
@@ -259,7 +259,7 @@ func (a *Archive) cluster(d *Device, number uint32, mask uint16, write func(*Dev
 		}
 		data := []byte(nil)
 		if there {
-			data = piece[:(end-i)*blockSize]
+			data = a.piece[:(end-i)*blockSize]
 			if _, err := io.ReadFull(a.from, data); err != nil {
 				return n, fmt.Errorf("'%s': cluster %d: %w", d.Name, number, noEnd(err))
 			}

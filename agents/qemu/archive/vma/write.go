@@ -184,7 +184,8 @@ func (w *Writer) begin() {
 	copy(w.head[8:], w.uuid[:])
 }
 
-// flush writes the extent.
+// flush writes the extent. Its head is a write of its own, and so a frame of its own in the
+// seekable format: Index decompresses no content.
 func (w *Writer) flush() error {
 	if w.count == 0 {
 		return nil

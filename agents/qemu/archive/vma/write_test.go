@@ -2,8 +2,14 @@ package vma
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -97,5 +103,45 @@ func TestWriterRefusesWhatNobodyCouldRead(t *testing.T) {
 	}
 	if err := w.WriteAt(0, content, 0); err == nil {
 		t.Error("it takes a cluster twice")
+	}
+}
+
+// TestAnotherDecoderAgrees on disks of random sizes and contents.
+func TestAnotherDecoderAgrees(t *testing.T) {
+	source := rand.NewChaCha8([32]byte{})
+	random := rand.New(source)
+	want := map[string][]byte{"qemu-server.conf": []byte("memory: 512\n")}
+	var devices []Device
+	for i := range 20 {
+		d := Device{Name: fmt.Sprint("drive-scsi", i), Size: 512 * (1 + random.Int64N(3000))}
+		content := make([]byte, d.Size)
+		for run := range slices.Chunk(content, 1+random.IntN(100_000)) {
+			if random.IntN(3) > 0 {
+				_, _ = source.Read(run) // never fails
+			}
+		}
+		devices, want[d.Name] = append(devices, d), content
+	}
+	var archive bytes.Buffer
+	w, err := Create(&archive, [16]byte{9}, time.Now(), map[string]string{"qemu-server.conf": "memory: 512\n"}, devices)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, i := range random.Perm(len(devices)) {
+		err = errors.Join(err, w.WriteAt(i, want[devices[i].Name], 0))
+	}
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	decoder := exec.Command("python3", "testdata/unvma.py", dir)
+	decoder.Stdin = &archive
+	if out, err := decoder.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for name, content := range want {
+		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !bytes.Equal(got, content) {
+			t.Errorf("%s is not what it was: %v", name, err)
+		}
 	}
 }

@@ -2,7 +2,6 @@ package provision
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -25,17 +24,6 @@ type archive struct {
 	close   func() error
 
 	anywhere map[*vma.Device]io.ReaderAt // the same disks, where they can be read so
-}
-
-// unpackers are the programs for archives that are compressed, by their mark. Each
-// has the name of its Debian package.
-var unpackers = []struct {
-	mark string
-	argv []string
-}{
-	{"\x28\xb5\x2f\xfd", []string{"zstd", "-q", "-d", "-c"}},
-	{"\x1f\x8b", []string{"gzip", "-d", "-c"}},
-	{"\x89LZO", []string{"lzop", "-d", "-c"}},
 }
 
 // openArchive opens the archive a task is about: a volume or a path.
@@ -106,8 +94,8 @@ func unpack(ctx context.Context, from io.Reader) (out io.Reader, wait func() err
 	if err != nil {
 		return nil, wait, err
 	}
-	argv, packed := unpacker(mark)
-	if !packed {
+	argv := vma.Decompressor(mark)
+	if argv == nil {
 		return head, wait, nil
 	}
 	program := argv[0]
@@ -116,16 +104,6 @@ func unpack(ctx context.Context, from io.Reader) (out io.Reader, wait func() err
 	}
 	out, stop := host.Pipe(ctx, host.System{}, host.Command{Argv: argv, Input: head})
 	return out, func() error { stop(); return nil }, nil
-}
-
-// unpacker returns the command for an archive that begins with a mark, if it is compressed.
-func unpacker(mark []byte) (argv []string, packed bool) {
-	for _, u := range unpackers {
-		if bytes.HasPrefix(mark, []byte(u.mark)) {
-			return u.argv, true
-		}
-	}
-	return nil, false
 }
 
 // A throttled reader keeps to a number of bytes a second, 0 for any number.

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/qemu/archive/blockserver"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/seekable"
 )
 
 // A source is a backup whose disks can be read at any place.
@@ -70,7 +71,7 @@ type patient struct {
 func (p patient) ReadAt(data []byte, offset int64) (n int, err error) {
 	for began := time.Now(); ; {
 		n, err = p.ReaderAt.ReadAt(data, offset)
-		hopeless := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, blob.ErrDamaged)
+		hopeless := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, blob.ErrDamaged) || errors.Is(err, seekable.ErrDamaged)
 		if n == len(data) || hopeless || p.ctx.Err() != nil || time.Since(began) > lostWait {
 			return n, err
 		}
@@ -100,14 +101,11 @@ func (f *named) index() (*vma.Archive, []*vma.Disk, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	head := make([]byte, 4)
-	if _, err := file.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
-		return nil, nil, err
+	a, disks, err := vma.Index(f, info.Size())
+	if errors.Is(err, vma.ErrSequential) {
+		err = fmt.Errorf("live-restore: %w: restore it without, or make backups with compress=zstd, or in a datastore", err)
 	}
-	if _, packed := unpacker(head); packed {
-		return nil, nil, errors.New("live-restore: it is compressed, and can be read from its beginning only: restore it without, or make backups with compress=0, or in a datastore")
-	}
-	return vma.Index(f, info.Size())
+	return a, disks, err
 }
 
 func (f *named) open() (*os.File, error) {

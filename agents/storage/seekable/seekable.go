@@ -1,0 +1,116 @@
+// Package seekable writes and reads the seekable format of zstd: independent frames, followed
+// by a table of their sizes in a skippable frame. Every zstd decompresses such a file; with the
+// table, any part of it can be read without what comes before.
+//
+// It owns the table and the concurrent compression of frames. It never knows what is in them.
+package seekable
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"sort"
+
+	"github.com/klauspost/compress/zstd"
+
+	"etcpve/agents/kit/lru"
+)
+
+const (
+	tableMagic  = 0x184d2a5e
+	footerMagic = 0x8f92eab1
+	headerSize  = 8 // of the table: magic and length
+	entrySize   = 8 // compressed and plain size of a frame
+	footerSize  = 9 // number of frames, flags, magic
+
+	maxFrame = 4 << 20 // plain bytes
+)
+
+// ErrNoTable says that a file is not in the form that a Writer gives it.
+var ErrNoTable = errors.New("no seek table")
+
+// ErrDamaged says that a frame cannot be decompressed.
+var ErrDamaged = errors.New("damaged")
+
+// A Reader reads the plain content of a file, from several goroutines at a time.
+type Reader struct {
+	file    io.ReaderAt
+	starts  []position // of each frame, and of the end
+	decoder *zstd.Decoder
+	cache   lru.Cache[int]
+}
+
+type position struct{ compressed, plain int64 }
+
+// NewReader reads the table of a file of a size.
+func NewReader(file io.ReaderAt, size int64) (*Reader, error) {
+	var footer [footerSize]byte
+	if size < headerSize+footerSize {
+		return nil, ErrNoTable
+	}
+	if n, err := file.ReadAt(footer[:], size-footerSize); n < footerSize {
+		return nil, err
+	}
+	frames := int64(binary.LittleEndian.Uint32(footer[:]))
+	table := size - footerSize - frames*entrySize
+	if binary.LittleEndian.Uint32(footer[5:]) != footerMagic || footer[4] != 0 || table < headerSize {
+		return nil, ErrNoTable
+	}
+	entries := bufio.NewReader(io.NewSectionReader(file, table, frames*entrySize))
+	var end position
+	var entry [entrySize]byte
+	starts := []position{end}
+	for range frames {
+		if _, err := io.ReadFull(entries, entry[:]); err != nil {
+			return nil, err
+		}
+		compressed, plain := int64(binary.LittleEndian.Uint32(entry[:])), int64(binary.LittleEndian.Uint32(entry[4:]))
+		if plain == 0 || plain > maxFrame || compressed > 2*maxFrame {
+			return nil, ErrNoTable
+		}
+		end = position{end.compressed + compressed, end.plain + plain}
+		starts = append(starts, end)
+	}
+	if end.compressed != table-headerSize {
+		return nil, ErrNoTable
+	}
+	decoder, err := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(2*maxFrame))
+	return &Reader{file: file, starts: starts, decoder: decoder}, err
+}
+
+// Size returns the length of the plain content.
+func (r *Reader) Size() int64 { return r.starts[len(r.starts)-1].plain }
+
+// ReadAt reads a part of the plain content.
+func (r *Reader) ReadAt(p []byte, offset int64) (n int, err error) {
+	for n < len(p) {
+		at := offset + int64(n)
+		if at < 0 || at >= r.Size() {
+			return n, io.EOF
+		}
+		i := sort.Search(len(r.starts), func(i int) bool { return r.starts[i].plain > at }) - 1
+		content, err := r.cache.Get(i, func() ([]byte, error) { return r.frame(r.starts[i], r.starts[i+1]) })
+		if err != nil {
+			return n, fmt.Errorf("zstd frame at %d: %w", r.starts[i].compressed, err)
+		}
+		n += copy(p[n:], content[at-r.starts[i].plain:])
+	}
+	return n, nil
+}
+
+func (r *Reader) frame(start, end position) ([]byte, error) {
+	compressed := make([]byte, end.compressed-start.compressed)
+	if n, err := r.file.ReadAt(compressed, start.compressed); n < len(compressed) {
+		return nil, err
+	}
+	content, err := r.decoder.DecodeAll(compressed, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	if size := end.plain - start.plain; int64(len(content)) != size {
+		return nil, fmt.Errorf("%w: it has %d bytes, not %d", ErrDamaged, len(content), size)
+	}
+	return content, nil
+}

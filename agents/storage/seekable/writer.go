@@ -1,0 +1,88 @@
+package seekable
+
+import (
+	"encoding/binary"
+	"io"
+	"runtime"
+	"slices"
+	"sync"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+// A Writer compresses a stream. Each Write begins a new frame, so the caller decides which parts
+// can be read cheaply by themselves. It is for one goroutine, which ends with Close.
+type Writer struct {
+	to      io.Writer
+	encoder *zstd.Encoder
+	ring    []frame // being compressed; the oldest is at next
+	next    int
+	table   []byte
+	err     error
+}
+
+// A frame has buffers that are used again.
+type frame struct {
+	plain, compressed []byte
+	busy              sync.WaitGroup
+}
+
+// NewWriter returns a Writer that compresses on a number of threads.
+func NewWriter(to io.Writer, threads int) (*Writer, error) {
+	threads = min(threads, runtime.GOMAXPROCS(0))
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(threads), zstd.WithWindowSize(maxFrame))
+	if err != nil {
+		return nil, err
+	}
+	// Twice as many frames as it takes to keep the threads busy: every other one may be a small header.
+	return &Writer{to: to, encoder: encoder, ring: make([]frame, 2*(threads+1))}, nil
+}
+
+// Write adds frames. An error of the target may be returned by a later call.
+func (w *Writer) Write(p []byte) (int, error) {
+	for part := range slices.Chunk(p, maxFrame) {
+		f := w.retire()
+		if w.err != nil {
+			return 0, w.err
+		}
+		f.plain = append(f.plain, part...)
+		f.busy.Go(func() {
+			f.compressed = w.encoder.EncodeAll(f.plain, slices.Grow(f.compressed[:0], w.encoder.MaxEncodedSize(len(f.plain))))
+		})
+	}
+	return len(p), nil
+}
+
+// retire writes the oldest frame, and returns it empty.
+func (w *Writer) retire() *frame {
+	f := &w.ring[w.next]
+	w.next = (w.next + 1) % len(w.ring)
+	f.busy.Wait()
+	if len(f.plain) > 0 && w.err == nil {
+		_, w.err = w.to.Write(f.compressed)
+		w.table = appendWords(w.table, uint32(len(f.compressed)), uint32(len(f.plain)))
+	}
+	f.plain = f.plain[:0]
+	return f
+}
+
+// Close writes the last frames and the table. It does not close the target.
+func (w *Writer) Close() error {
+	for range len(w.ring) {
+		w.retire()
+	}
+	if w.err != nil {
+		return w.err
+	}
+	header := appendWords(nil, tableMagic, uint32(len(w.table)+footerSize))
+	footer := appendWords(append(appendWords(nil, uint32(len(w.table)/entrySize)), 0), footerMagic)
+	_, err := w.to.Write(slices.Concat(header, w.table, footer))
+	return err
+}
+
+func appendWords(to []byte, words ...uint32) []byte {
+	for _, word := range words {
+		to = binary.LittleEndian.AppendUint32(to, word)
+	}
+	return to
+}
