@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -76,12 +77,19 @@ func Jobs(tree, node string, tried Tried) jobs.Kind {
 			job["job-id"] = j.ID
 			return Request(tree, node, user.Root, job)
 		},
-		Remarks: func(all []jobs.Job) ([]reconcile.Line, error) { return remarks(tree, node, all, tried) },
+		Remarks: func(all []jobs.Job) ([]reconcile.Line, error) { return remarks(tree, all) },
+		Local: func() []reconcile.Line {
+			all, _ := guest.All(tree) // Remarks tells of the error
+			return tried.lines(node, all)
+		},
 	}
 }
 
-// remarks name the guests of a node that no job backs up, and say how trials went.
-func remarks(tree, node string, all []jobs.Job, tried Tried) ([]reconcile.Line, error) {
+// mostNamed is how many guests a status names: a document has 32 KiB.
+const mostNamed = 500
+
+// remarks name the guests of the cluster that no job backs up.
+func remarks(tree string, all []jobs.Job) ([]reconcile.Line, error) {
 	c, err := Look(tree)
 	if err != nil {
 		return nil, err
@@ -91,17 +99,18 @@ func remarks(tree, node string, all []jobs.Job, tried Tried) ([]reconcile.Line, 
 		sections = append(sections, choice.Settings(j.Values))
 	}
 	left, err := c.Uncovered(sections)
+	if len(left) == 0 {
+		return nil, err
+	}
+	slices.SortFunc(left, func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) })
 	var vmids []string
-	for _, g := range left {
-		if g.Node == node {
-			vmids = append(vmids, fmt.Sprint(g.VMID))
-		}
+	for _, g := range left[:min(len(left), mostNamed)] {
+		vmids = append(vmids, fmt.Sprint(g.VMID))
 	}
-	lines := tried.lines(node, c.Guests)
-	if len(vmids) > 0 {
-		lines = append(lines, reconcile.Line{Key: "not backed up", Value: strings.Join(vmids, " ")})
+	if len(left) > mostNamed {
+		vmids = append(vmids, fmt.Sprintf("and %d more", len(left)-mostNamed))
 	}
-	return lines, err
+	return []reconcile.Line{{Key: "not backed up", Value: strings.Join(vmids, " ")}}, err
 }
 
 // notForRuns are settings of jobs that are about when, where and of whom, which a run

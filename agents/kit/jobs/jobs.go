@@ -60,6 +60,9 @@ type Kind struct {
 
 	// Remarks are what is to be said of all jobs of the type. It may be nil.
 	Remarks func([]Job) ([]reconcile.Line, error)
+
+	// Local are remarks that only this node can make. It may be nil.
+	Local func() []reconcile.Line
 }
 
 // Options say where an agent works. All are required.
@@ -226,17 +229,14 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	return nil
 }
 
-// Report says when each job is due, and what its last run was.
-func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
+// Report says when each job is due, and what its last run was on each node.
+func (a *Agent) Report(_ string, w Wanted, s Seen, failure error) reconcile.Report {
 	r := reconcile.Report{Path: File, Content: w.Content}
 	line := func(key, value string) { r.Lines = append(r.Lines, reconcile.Line{Key: key, Value: value}) }
 	byType := map[string][]Job{}
 	for _, j := range w.Jobs {
 		byType[j.Type] = append(byType[j.Type], j)
 		n := s.Notes[j.name()]
-		if n.UPID != "" {
-			line("last "+j.ID, n.UPID)
-		}
 		next, ok := a.next(j, n)
 		if !ok {
 			line("next "+j.ID, "never")
@@ -256,6 +256,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 			r.Lines = append(r.Lines, lines...)
 		}
 	}
+	r.Lines = append(r.Lines, a.gather(a.local(w, s, failure))...)
 	for _, warning := range w.Warnings {
 		line("warning", warning)
 	}
