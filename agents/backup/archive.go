@@ -20,7 +20,9 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/seekable"
 	"etcpve/cfs/format/corosync"
+	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
 )
 
@@ -73,16 +75,13 @@ func (b Backups) path(o options, name string) (string, error) {
 
 // stream writes a backup to whoever reads a pipe, and keeps nothing of it.
 func (b Backups) stream(ctx context.Context, o options, j job.Job, kind Kind) error {
-	return locked(ctx, j, func() error {
-		if err := j.Log.Keep(guestKey, fmt.Sprintf("%s %d", j.Kind, j.VMID)); err != nil {
-			return err
-		}
+	return o.phases(ctx, j, func(o options) error {
 		pipe, err := os.OpenFile(o.pipe, os.O_WRONLY, 0)
 		if err != nil {
 			return err
 		}
 		return errors.Join(o.packed(ctx, pipe, func(to io.Writer) error { return kind.Write(ctx, j, o.Backup, to) }), pipe.Close())
-	})
+	}, func() error { return nil }, "TARGET=-")
 }
 
 // archive makes the backup of one guest.
@@ -106,36 +105,19 @@ func (b Backups) archive(ctx context.Context, o options, j job.Job, kind Kind, b
 	}
 	defer own.Close()
 	j.Log = j.Log.Beside("", func(line string) { fmt.Fprintf(own, "%s %s\n", time.Now().Format(time.DateTime), line) })
-	about := []string{o.Mode, fmt.Sprint(j.VMID), "VMTYPE=" + word, "TARGET=" + path, "LOGFILE=" + own.Name()}
-	err = locked(ctx, j, func() error {
-		if err := j.Log.Keep(guestKey, fmt.Sprintf("%s %d", j.Kind, j.VMID)); err != nil {
-			return err
-		}
+	write := func(o options) error {
 		if err := j.Log.Keep(archiveKey, path+unfinished); err != nil {
-			return err
-		}
-		if err := o.hook(ctx, j.Log, "backup-start", about...); err != nil {
 			return err
 		}
 		j.Log.Printf("creating vzdump archive '%s'", path)
 		return o.write(ctx, path, func(to io.Writer) error { return kind.Write(ctx, j, o.Backup, to) })
-	})
-	if err == nil {
-		err = b.annotate(ctx, o, j, path, name)
 	}
-	if err == nil {
-		err = b.prove(ctx, o, j, path)
-	}
-	if err == nil {
-		err = o.hook(ctx, j.Log, "backup-end", about...)
-	}
-	if err != nil {
-		if e := o.hook(context.WithoutCancel(ctx), j.Log, "backup-abort", about...); e != nil {
-			j.Log.Warnf("%s", e)
+	return o.phases(ctx, j, write, func() error {
+		if err := b.annotate(ctx, o, j, path, name); err != nil {
+			return err
 		}
-		return err
-	}
-	return j.Log.Keep(guestKey, "")
+		return b.prove(ctx, o, j, path)
+	}, "TARGET="+path, "LOGFILE="+own.Name())
 }
 
 // write has a file written whole, compressed, and on disk under its name; or nothing of
@@ -155,13 +137,32 @@ func (o options) write(ctx context.Context, path string, fill func(io.Writer) er
 	if err = errors.Join(err, f.Close()); err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	return os.Rename(f.Name(), path)
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	// Older backups go next: this one's name has to survive a power cut before.
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := dir.Sync(); !errors.Is(err, unix.EINVAL) { // some network file systems sync no directory
+		return err
+	}
+	return nil
 }
 
 // packed lets the content of a file go through the program that compresses it.
 func (o options) packed(ctx context.Context, f *os.File, fill func(io.Writer) error) error {
+	if o.frames > 0 {
+		out, err := seekable.NewWriter(&writeBehind{file: f}, o.frames)
+		if err != nil {
+			return err
+		}
+		return cmp.Or(fill(out), out.Close())
+	}
 	if o.packer == nil {
-		out := bufio.NewWriterSize(f, 4<<20)
+		out := bufio.NewWriterSize(&writeBehind{file: f}, 4<<20)
 		return errors.Join(fill(out), out.Flush())
 	}
 	read, write := io.Pipe()
@@ -181,6 +182,21 @@ func (o options) packed(ctx context.Context, f *os.File, fill func(io.Writer) er
 		err = e
 	}
 	return err
+}
+
+// A writeBehind has the disk begin with what is written at once, which leaves little for the final sync.
+type writeBehind struct {
+	file             *os.File
+	written, started int64
+}
+
+func (w *writeBehind) Write(p []byte) (int, error) {
+	n, err := w.file.Write(p)
+	if w.written += int64(n); w.written-w.started >= 16<<20 {
+		_ = unix.SyncFileRange(int(w.file.Fd()), w.started, w.written-w.started, unix.SYNC_FILE_RANGE_WRITE) // a hint, which pipes refuse
+		w.started = w.written
+	}
+	return n, err
 }
 
 // annotate gives a backup its notes and its protection.
@@ -214,8 +230,13 @@ func (b Backups) annotate(ctx context.Context, o options, j job.Job, path, name 
 	return nil
 }
 
-// room refuses one backup more than there may be of a guest, where none is removed.
+// room refuses one backup more than there may be of a guest: of protected ones, or where none is removed.
 func (b Backups) room(ctx context.Context, o options, j job.Job) error {
+	if o.protected && o.storage != "" {
+		if err := b.Catalog.MayProtect(ctx, o.storage, j.VMID, "", o.privileged); err != nil {
+			return err
+		}
+	}
 	if o.most == 0 || o.storage == "" {
 		return nil
 	}
@@ -254,10 +275,6 @@ func (b Backups) notes(ctx context.Context, template string, j job.Job) (string,
 	if err != nil {
 		return "", err
 	}
-	name := c.Main.Get("name") + c.Main.Get("hostname")
-	if name == "" {
-		name = fmt.Sprintf("%s %d", guest.Noun(j.Kind), j.VMID)
-	}
 	cluster := "standalone node"
 	if text, err := os.ReadFile(filepath.Join(b.Tree, "corosync.conf")); err == nil {
 		if root, err := corosync.Parse(string(text)); err == nil {
@@ -265,7 +282,7 @@ func (b Backups) notes(ctx context.Context, template string, j job.Job) (string,
 			cluster = cmp.Or(d.Cluster, cluster)
 		}
 	}
-	values := map[string]string{"cluster": cluster, "guestname": name, "node": b.Node, "vmid": fmt.Sprint(j.VMID)}
+	values := map[string]string{"cluster": cluster, "guestname": guestName(j, c), "node": b.Node, "vmid": fmt.Sprint(j.VMID)}
 	var out strings.Builder
 	for rest := template; rest != ""; {
 		switch {
@@ -300,4 +317,8 @@ func size(bytes int64) string {
 		decimals = 2
 	}
 	return strings.NewReplacer(" ", "", "i", "").Replace(render.Bytes(float64(bytes), decimals))
+}
+
+func guestName(j job.Job, c *config.Config) string {
+	return cmp.Or(c.Main.Get("name"), c.Main.Get("hostname"), fmt.Sprintf("%s %d", guest.Noun(j.Kind), j.VMID))
 }

@@ -28,11 +28,16 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
 
 // Task is the type of a run, as Proxmox VE calls it.
 const Task = "vzdump"
+
+// PrivilegedKey is the parameter of a task whose user may change its storage's settings.
+const PrivilegedKey = "privileged"
 
 // A Kind of guest can be backed up.
 type Kind struct {
@@ -84,39 +89,10 @@ func (b Backups) run(ctx context.Context, r task.Request, log *task.Log) error {
 	log = log.Beside("INFO: ", nil)
 	log.Printf("starting new backup job: vzdump %s", o.command(r.Params))
 	o.remark(log)
-	wait, cancel := context.WithTimeout(ctx, o.lockWait)
-	unlock, err := host.Flock(wait, b.Lock)
-	cancel()
-	if err != nil {
-		return fmt.Errorf("another backup runs on this node: %w", err)
-	}
-	defer unlock()
-	if err := o.hook(ctx, log, "job-init"); err != nil {
-		return err
-	}
-	if o.pipe == "" {
-		if err := b.target(ctx, o); err != nil {
-			return err
-		}
-		if o.depot, err = b.depot(ctx, o); err != nil {
-			return err
-		}
-	}
-	if o.fleece, err = b.aside(ctx, o, log); err != nil {
-		return err
-	}
 	said := newReport(b.Node)
 	o.booted, log = said.booted, log.Beside("", said.line)
-	err = o.hook(ctx, log, "job-start")
-	if err == nil {
-		b.each(ctx, o, guests, r.Params, said, log)
-	}
-	if err = errors.Join(err, ctx.Err()); err == nil {
-		err = o.hook(ctx, log, "job-end")
-	}
-	if err != nil {
-		_ = o.hook(context.WithoutCancel(ctx), log, "job-abort") // there is an error already
-	}
+	o.privileged = r.User == user.Root || r.Params[PrivilegedKey] == "1"
+	err = b.alone(ctx, &o, log, func() { b.each(ctx, o, guests, r.Params, said, log) })
 	b.tell(context.WithoutCancel(ctx), o, said, err, log)
 	switch {
 	case err != nil:
@@ -129,20 +105,70 @@ func (b Backups) run(ctx context.Context, r task.Request, log *task.Log) error {
 	return nil
 }
 
+// alone makes the target ready and calls work, between the hooks of a job, while no other run does.
+func (b Backups) alone(ctx context.Context, o *options, log *task.Log, work func()) (err error) {
+	wait, cancel := context.WithTimeout(ctx, o.lockWait)
+	unlock, err := host.Flock(wait, b.Lock)
+	cancel()
+	if err != nil {
+		return fmt.Errorf("another backup runs on this node: %w", err)
+	}
+	defer unlock()
+	defer func() {
+		if err != nil {
+			_ = o.hook(context.WithoutCancel(ctx), log, "job-abort") // there is an error already
+		}
+	}()
+	if err := o.hook(ctx, log, "job-init"); err != nil {
+		return err
+	}
+	if err := b.activate(ctx, o); err != nil {
+		return err
+	}
+	if o.fleece, err = b.aside(ctx, *o, log); err != nil {
+		return err
+	}
+	if err := o.hook(ctx, log, "job-start"); err != nil {
+		return err
+	}
+	if work(); ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return o.hook(ctx, log, "job-end")
+}
+
+// activate finds the datastore or the directory that backups go to.
+func (b Backups) activate(ctx context.Context, o *options) (err error) {
+	if o.pipe != "" {
+		return nil
+	}
+	if err := b.target(ctx, *o); err != nil {
+		return err
+	}
+	if o.depot, err = b.depot(ctx, *o); err != nil || o.depot != nil {
+		return err
+	}
+	sample, err := b.path(*o, "vzdump-qemu-100-2000_01_01-00_00_00.vma") // storages know the paths of volumes only
+	o.dumpDir = filepath.Dir(sample)
+	return err
+}
+
 // each backs up guests, one after the other.
 func (b Backups) each(ctx context.Context, o options, guests []layout.Guest, params map[string]string, said *report, log *task.Log) {
-	var last time.Time
+	// Backups are named by the second. The lock file has the time of the last one, which may have
+	// been of the same guest.
+	if last, err := os.Stat(b.Lock); err == nil {
+		select {
+		case <-time.After(min(time.Until(last.ModTime().Truncate(time.Second).Add(time.Second)), time.Second)):
+		case <-ctx.Done():
+		}
+	}
 	for _, g := range guests {
 		if ctx.Err() != nil {
 			return
 		}
-		last = time.Now()
 		said.began(g)
 		said.ended(b.one(ctx, o, g, params, log))
-	}
-	select { // backups are named by the second, and the next run may be for the same guest
-	case <-time.After(time.Until(last.Truncate(time.Second).Add(time.Second))):
-	case <-ctx.Done():
 	}
 }
 
@@ -176,9 +202,12 @@ const (
 // one backs up a guest, and says in the log what became of it.
 func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[string]string, log *task.Log) (err error) {
 	began := time.Now()
-	noun := guest.Noun(g.Kind)
+	_ = os.Chtimes(b.Lock, began, began) // the run holds that file
+	const noun = "VM"                    // of containers too: programs that watch backups look for these lines
 	if g.Kind == layout.QEMU {
 		o.Scratch = o.fleece
+	} else {
+		o.frames = 0 // a tar has no index to seek by
 	}
 	log.Printf("Starting Backup of %s %d (%s)", noun, g.VMID, string(g.Kind))
 	log.Printf("Backup started at %s", began.Format(time.DateTime))
@@ -200,6 +229,9 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 
 // backUp makes the backup where the run has its backups go.
 func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, began time.Time) error {
+	if err := b.mayStop(ctx, o, j); err != nil {
+		return err
+	}
 	j.LockWait = power.StartTimeout // the guest's agent has the lock while it starts it
 	switch {
 	case o.pipe != "":
@@ -210,6 +242,54 @@ func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, be
 	return b.archive(ctx, o, j, kind, began)
 }
 
+// mayStop refuses mode stop for a running guest that HA would start again under the backup.
+func (b Backups) mayStop(ctx context.Context, o options, j job.Job) error {
+	text, _ := os.ReadFile(filepath.Join(b.Tree, resources.File)) // none without HA
+	if o.Mode != "stop" || !resources.Parse(string(text)).Managed(resources.ID(j.Kind, j.VMID)) {
+		return nil
+	}
+	if running, err := j.Running(ctx, j.VMID); err != nil || !running {
+		return err
+	}
+	return errors.New("cannot execute a backup with stop mode on a HA managed and enabled service: use snapshot mode or disable the service")
+}
+
+// phases has a backup written under the guest's lock and then finished, between the hooks of a
+// guest. Env are further variables of the script.
+func (o options) phases(ctx context.Context, j job.Job, write func(options) error, finish func() error, env ...string) (err error) {
+	about := append([]string{o.Mode, fmt.Sprint(j.VMID), "VMTYPE=" + string(j.Kind)}, env...)
+	o.Hook = func(ctx context.Context, phase string) error { return o.hook(ctx, j.Log, phase, about...) }
+	last := func(phase string) {
+		if err := o.Hook(context.WithoutCancel(ctx), phase); err != nil {
+			j.Log.Warnf("%s", err)
+		}
+	}
+	defer func() {
+		if err != nil {
+			last("backup-abort")
+		}
+		last("log-end")
+	}()
+	c, err := j.Load(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	about = append(about, "HOSTNAME="+guestName(j, c))
+	err = locked(ctx, j, func() error {
+		if err := o.Hook(ctx, "backup-start"); err != nil {
+			return err
+		}
+		return write(o)
+	})
+	if err != nil {
+		return err
+	}
+	if err := finish(); err != nil {
+		return err
+	}
+	return errors.Join(o.Hook(ctx, "backup-end"), j.Log.Keep(guestKey, ""))
+}
+
 // locked does something while the guest has its lock "backup".
 func locked(ctx context.Context, j job.Job, do func() error) (err error) {
 	err = j.Edit(ctx, j.VMID, func(c *config.Config) error {
@@ -217,7 +297,7 @@ func locked(ctx context.Context, j job.Job, do func() error) (err error) {
 			return err
 		}
 		c.Main.Set("lock", guest.LockBackup)
-		return nil
+		return j.Log.Keep(guestKey, fmt.Sprintf("%s %d", j.Kind, j.VMID)) // first, or a crash would leave a lock that nobody repairs
 	})
 	if err != nil {
 		return err

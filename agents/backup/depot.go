@@ -72,33 +72,18 @@ func (b Backups) store(ctx context.Context, o options, j job.Job, kind Kind, beg
 	s := datastore.Snapshot{Namespace: o.depot.namespace, Type: groups[j.Kind], ID: fmt.Sprint(j.VMID), Time: began.Truncate(time.Second)}
 	own := new(journal)
 	j.Log = j.Log.Beside("", own.line)
-	about := []string{o.Mode, s.ID, "VMTYPE=" + string(j.Kind), "TARGET=" + s.String()}
-	err := locked(ctx, j, func() error {
-		if err := j.Log.Keep(guestKey, fmt.Sprintf("%s %d", j.Kind, j.VMID)); err != nil {
-			return err
-		}
-		if err := o.hook(ctx, j.Log, "backup-start", about...); err != nil {
-			return err
-		}
+	write := func(o options) error {
 		j.Log.Printf("creating Proxmox Backup Server archive '%s'", s)
 		return b.transfer(ctx, o, j, kind, s)
-	})
-	if err == nil {
-		err = b.kept(ctx, o, j, o.storage+":backup/"+s.String())
 	}
-	if err == nil {
-		err = o.hook(ctx, j.Log, "backup-end", about...)
-	}
-	if err != nil {
-		if e := o.hook(context.WithoutCancel(ctx), j.Log, "backup-abort", about...); e != nil {
-			j.Log.Warnf("%s", e)
-		}
+	finish := func() error { return b.kept(ctx, o, j, o.storage+":backup/"+s.String()) }
+	if err := o.phases(ctx, j, write, finish, "TARGET="+s.String()); err != nil {
 		return err
 	}
 	if err := o.depot.Log(ctx, s, o.depot.key.Encode([]byte(own.text.String()))); err != nil {
 		j.Log.Warnf("the log is not kept with the backup: %s", err)
 	}
-	return j.Log.Keep(guestKey, "")
+	return nil
 }
 
 // transfer writes a snapshot, or nothing stays of it.

@@ -29,11 +29,12 @@ import (
 // options are those of one run.
 type options struct {
 	job.Backup
-	storage   string // "" where dumpDir is meant
-	depot     *depot // that it has, nil if backups are files
-	dumpDir   string
+	storage   string   // "" where dumpDir is meant
+	depot     *depot   // that it has, nil if backups are files
+	dumpDir   string   // of the storage too, once that is active
 	packer    []string // the program that compresses, nil for none
 	ending    string   // that it adds to a name
+	frames    int      // threads that write seekable zstd in its place, 0 for none
 	lockWait  time.Duration
 	keep      storage.Retention
 	remove    bool   // what keep does not keep
@@ -49,6 +50,7 @@ type options struct {
 	mailTo      []string // whom to tell, instead of whoever notifications.cfg names
 	onlyFailure bool     // is mailed
 	jobID       string
+	privileged  bool // may protect any number of backups
 
 	pipe   string        // that the only archive goes into, instead of a file
 	verify *trial.Limits // nil: a backup is not tried
@@ -100,9 +102,10 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	if o.fleecing, o.vain, err = effects(all.Values, err); err != nil {
 		return o, err
 	}
+	o.Workers = workers(get("performance"))
 	o.detect(get("pbs-change-detection-mode"), deduplicated)
 	o.Exclude = excluded(defaults["exclude-path"], params["exclude-path"], schema.IsTrue(get("stdexcludes"), true))
-	o.protected, o.notes, o.script = schema.IsTrue(params["protected"], false), params["notes-template"], get("script")
+	o.protected, o.notes, o.script = schema.IsTrue(get("protected"), false), get("notes-template"), get("script")
 	if pipe := params["stdout"]; filepath.IsAbs(pipe) { // else it is a truth: not asked for
 		if len(schema.SplitList(params["vmid"])) != 1 {
 			return o, errors.New("stdout: name one guest")
@@ -114,6 +117,10 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 		o.mailTo = all.MailTo
 	}
 	threads, others := number("zstd", 1), number("pigz", 0)
+	threads = cmp.Or(threads, halfTheCores())
+	if get("compress") == "zstd" {
+		o.frames = threads
+	}
 	o.packer, o.ending, err = packer(get("compress"), threads, others, err)
 	return o, err
 }
@@ -157,10 +164,17 @@ func effects(values map[string]string, err error) (fleecing string, vain []strin
 	if !on && values["fleecing"] != "" {
 		fleecing, vain = "", append(vain, "fleecing: cannot be switched off: a slow target would hold VMs up")
 	}
-	if values["performance"] != "" {
-		vain = append(vain, "performance: has no effect: QEMU chooses how much it reads at once")
+	if strings.Contains(values["performance"], "pbs-entries-max") {
+		vain = append(vain, "performance: pbs-entries-max has no effect: directories may have any number of entries")
 	}
 	return fleecing, vain, errors.Join(err, e)
+}
+
+// workers returns max-workers of the setting performance.
+func workers(performance string) int {
+	values, _ := definitions.Jobs.Base["performance"].Format.Keys.Parse(performance) // checked where it was set
+	n, _ := strconv.Atoi(values["max-workers"])
+	return cmp.Or(max(n, 0), 16)
 }
 
 // detect chooses how unchanged files are found, which is of use in datastores alone.
@@ -218,9 +232,10 @@ func Defaults(path string) (values map[string]string, passed []error, err error)
 	return values, passed, err
 }
 
+func halfTheCores() int { return max(runtime.NumCPU()/2, 1) }
+
 // packer returns the program that compresses, and the ending of what it writes.
 func packer(compress string, zstd, pigz int, err error) ([]string, string, error) {
-	half := max(runtime.NumCPU()/2, 1)
 	var argv []string
 	ending := ""
 	switch compress {
@@ -232,14 +247,11 @@ func packer(compress string, zstd, pigz int, err error) ([]string, string, error
 		argv, ending = []string{"gzip", "--rsyncable", "-c"}, ".gz"
 		if pigz > 0 {
 			if pigz == 1 {
-				pigz = half
+				pigz = halfTheCores()
 			}
 			argv = []string{"pigz", "--rsyncable", "-c", "-p", strconv.Itoa(pigz)}
 		}
 	case "zstd":
-		if zstd == 0 {
-			zstd = half
-		}
 		argv, ending = []string{"zstd", "-q", "-c", "--rsyncable", "--threads=" + strconv.Itoa(zstd)}, ".zst"
 	default:
 		return nil, "", errors.Join(err, fmt.Errorf("compress: '%s' is none of 0, 1, gzip, lzo, zstd", compress))
@@ -265,7 +277,7 @@ func (o options) command(params map[string]string) string {
 const hookTime = 30 * time.Minute
 
 // hook runs the script of a run, as the file that it is, with a phase and what belongs
-// to it. Env are its variables: it gets no others but PATH.
+// to it. Words with "=" are variables of its environment.
 func (o options) hook(ctx context.Context, log *task.Log, phase string, more ...string) error {
 	if o.script == "" {
 		return nil

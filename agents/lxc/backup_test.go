@@ -45,7 +45,8 @@ func TestBackupsKeepWhatFilesAre(t *testing.T) {
 	root := n.busybox("images/1/subvol-1-disk-0.subvol", true)
 	script := `cd "$0"; mkdir srv; echo hello >srv/a; ln srv/a srv/b; chown 100007:100008 srv/a; chmod 4750 srv/a
 setfattr -n user.note -v hi srv/a; setfacl -m u:100009:r srv/a; cp bin/busybox srv/cap; chown 100000:100000 srv srv/cap; setcap cap_net_raw+ep srv/cap
-truncate -s 100M srv/hole; ln -s /etc/passwd srv/link; echo junk >tmp/junk`
+truncate -s 100M srv/hole; ln -s /etc/passwd srv/link; echo junk >tmp/junk
+mknod whiteout c 0 0; mknod null c 1 3; chown 100000:100000 whiteout null`
 	if out, err := exec.Command("sh", "-ec", script, root).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -171,6 +172,9 @@ func checkFiles(t *testing.T, mode string, archive template.Files) {
 	}
 	if len(all) < 9 || all["tmp"] == nil || all["tmp/junk"] != nil {
 		t.Fatalf("%s: %d files", mode, len(all))
+	}
+	if h := all["whiteout"]; h == nil || h.Typeflag != tar.TypeChar {
+		t.Errorf("%s: the whiteout of an overlay is %+v", mode, h)
 	}
 	file, other := all["srv/a"], all["srv/b"]
 	if file.Typeflag == tar.TypeLink {

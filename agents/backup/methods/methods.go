@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 
@@ -81,7 +82,7 @@ var says = map[string]string{
 	"lockwait":       "Minutes to wait for another run of this node.",
 	"mode":           "The guest goes on, stands still for a moment, or is switched off before.",
 	"notes-template": "Notes; {{cluster}}, {{guestname}}, {{node}} and {{vmid}} are filled in.",
-	"performance":    "Accepted, without effect.",
+	"performance":    "How many reads of a VM's disk are under way at once: max-workers, 16.",
 	"pool":           "The guests of this pool.",
 	"protected":      "Refuse to remove the backup.",
 	"prune-backups":  "Which backups of a guest to keep.",
@@ -187,6 +188,9 @@ func (d domain) start(ctx context.Context, c *method.Call) (any, error) {
 	if r == nil { // as where a job is for guests of other nodes
 		c.Warnf("none of these guests is on node '%s'", c.Values["node"])
 		return "OK", nil
+	}
+	if !c.Shell() && c.Can(path.Join("/storage", job["storage"]), "Datastore.Allocate") {
+		r.Params[backup.PrivilegedKey] = "1"
 	}
 	asking := task.Asking{Tree: d.Tree, Node: c.Values["node"], Line: c.Line}
 	if c.Truth("quiet") && c.Line != nil {

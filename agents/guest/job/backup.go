@@ -1,6 +1,10 @@
 package job
 
-import "time"
+import (
+	"context"
+	"errors"
+	"time"
+)
 
 // A Backup says how a guest is backed up. What a kind of guest has no use for, it passes over.
 type Backup struct {
@@ -11,4 +15,26 @@ type Backup struct {
 	Exclude  []string      // patterns of files that a container's backup does not have
 	Detect   string        // how files of a container are found that have not changed: legacy, data or metadata
 	Gently   []string      // begins the command lines of programs that let others go first to the disks
+	Workers  int           // reads of a disk that may be under way at once
+
+	// Hook runs the script of the backup for a phase. It may be nil.
+	Hook func(ctx context.Context, phase string) error
+}
+
+// Interrupt halts a guest, does something, and lets the guest go on, with the phases of the hook
+// script in between. Once halt was tried, resume is called whatever fails.
+func (b Backup) Interrupt(ctx context.Context, halt, do, resume func(context.Context) error) error {
+	hook := b.Hook
+	if hook == nil {
+		hook = func(context.Context, string) error { return nil }
+	}
+	if err := hook(ctx, "pre-stop"); err != nil {
+		return err
+	}
+	err := halt(ctx)
+	if err == nil {
+		err = do(ctx)
+	}
+	ctx = context.WithoutCancel(ctx)
+	return errors.Join(err, hook(ctx, "pre-restart"), resume(ctx), hook(ctx, "post-restart"))
 }

@@ -195,17 +195,19 @@ func (w *work) files(ctx context.Context, mounts []hold.Mount) error {
 }
 
 // fromStopped switches the container off for as long as it is read.
-func (w *work) fromStopped(ctx context.Context) (err error) {
+func (w *work) fromStopped(ctx context.Context) error {
+	return w.how.Interrupt(ctx, w.stop, func(ctx context.Context) error { return w.pack(ctx, "") }, w.restart)
+}
+
+func (w *work) stop(ctx context.Context) error {
 	if err := w.Keep(stoppedKey, "1"); err != nil {
 		return err
 	}
 	w.Log.Printf("stopping guest")
-	err = w.unlocked(ctx, func() error { return w.at.Become(ctx, w.VMID, power.Stopped, w.how.StopWait, "stopped") })
-	if err != nil {
-		return errors.Join(fmt.Errorf("container did not stop: %w", err), w.restart(context.WithoutCancel(ctx)))
+	if err := w.unlocked(ctx, func() error { return w.at.Become(ctx, w.VMID, power.Stopped, w.how.StopWait, "stopped") }); err != nil {
+		return fmt.Errorf("container did not stop: %w", err)
 	}
-	defer func() { err = errors.Join(err, w.restart(context.WithoutCancel(ctx))) }()
-	return w.pack(ctx, "")
+	return nil
 }
 
 func (w *work) restart(ctx context.Context) error {

@@ -44,27 +44,33 @@ func (w *work) unable() string {
 }
 
 // still does something while nothing of the container runs.
-func (w *work) still(ctx context.Context, do func() error) (err error) {
-	status, err := w.at.Status(ctx, w.VMID)
-	if err != nil || status != "running" { // somebody has paused it
-		return errors.Join(err, do())
-	}
-	if err := w.Keep(frozenKey, "1"); err != nil {
-		return err
-	}
-	w.Log.Printf("suspending guest")
-	began := time.Now()
-	defer func() {
-		e := w.at.Freeze(context.WithoutCancel(ctx), w.VMID, true)
-		w.Log.Printf("guest is online again after %.1f seconds", time.Since(began).Seconds())
-		err = errors.Join(err, e, w.Keep(frozenKey, ""))
-	}()
-	if err := w.at.Freeze(ctx, w.VMID, false); err != nil {
-		if running, e := w.runs(ctx); e != nil || running { // else it has ended meanwhile
-			return errors.Join(err, e)
+func (w *work) still(ctx context.Context, do func() error) error {
+	var began time.Time
+	freeze := func(ctx context.Context) error {
+		if status, err := w.at.Status(ctx, w.VMID); err != nil || status != "running" { // somebody has paused it
+			return err
 		}
+		if err := w.Keep(frozenKey, "1"); err != nil {
+			return err
+		}
+		w.Log.Printf("suspending guest")
+		began = time.Now()
+		if err := w.at.Freeze(ctx, w.VMID, false); err != nil {
+			if running, e := w.runs(ctx); e != nil || running { // else it has ended meanwhile
+				return errors.Join(err, e)
+			}
+		}
+		return nil
 	}
-	return do()
+	thaw := func(ctx context.Context) error {
+		if began.IsZero() {
+			return nil
+		}
+		err := w.at.Freeze(ctx, w.VMID, true)
+		w.Log.Printf("guest is online again after %.1f seconds", time.Since(began).Seconds())
+		return errors.Join(err, w.Keep(frozenKey, ""))
+	}
+	return w.how.Interrupt(ctx, freeze, func(context.Context) error { return do() }, thaw)
 }
 
 // fromSnapshots has the storages keep the moment.
@@ -104,7 +110,7 @@ func (w *work) fromCopy(ctx context.Context) error {
 		return err
 	}
 	stage := hold.Stage{Dir: filepath.Join(w.dir, "root"), Beside: dir, Process: r.Init.PID, Maps: w.maps, Gently: w.how.Gently, Argv: []string{
-		"rsync", "--archive", "--no-devices", "--hard-links", "--acls", "--xattrs", "--numeric-ids", "--sparse", "--delete", "--no-whole-file"}}
+		"rsync", "--archive", "--hard-links", "--acls", "--xattrs", "--numeric-ids", "--sparse", "--delete", "--no-whole-file"}}
 	for _, pattern := range w.how.Exclude { // which begins with a slash where it is for the root, as tar's do here
 		stage.Argv = append(stage.Argv, "--exclude="+pattern)
 	}
@@ -117,13 +123,13 @@ func (w *work) fromCopy(ctx context.Context) error {
 	// the container waits for it.
 	first := stage
 	first.Argv = slices.Insert(slices.Clone(stage.Argv), 1, fmt.Sprintf("--bwlimit=%d", w.how.Limit))
-	if err := first.Play(ctx, w.program, io.Discard); err != nil {
+	if err := w.sync(ctx, first); err != nil {
 		w.Log.Printf("first sync: %s", err)
 	}
 	err = w.still(ctx, func() error {
 		w.Log.Printf("starting final sync")
 		stage.Gently = nil
-		return stage.Play(ctx, w.program, io.Discard)
+		return w.sync(ctx, stage)
 	})
 	if running, e := w.runs(ctx); err != nil && e == nil && !running {
 		w.Log.Printf("the container has ended meanwhile: its volumes are read")
@@ -133,6 +139,18 @@ func (w *work) fromCopy(ctx context.Context) error {
 		return fmt.Errorf("copy to %s: %w: name a tmpdir with more room, or use mode stop", w.how.Scratch, err)
 	}
 	return w.files(ctx, []hold.Mount{{Key: "copy", Source: dir, Directory: true, Options: []string{"ro"}}})
+}
+
+// sync runs rsync. The root of an unprivileged container can make no device but the whiteout of
+// overlayfs, and could use no other: those are left out.
+func (w *work) sync(ctx context.Context, s hold.Stage) error {
+	err := s.Play(ctx, w.program, io.Discard)
+	if err == nil || len(w.maps) == 0 || !strings.Contains(err.Error(), "] mknod ") {
+		return err
+	}
+	// The whiteouts are there now. A pass without devices tells whether anything else has failed.
+	s.Argv = slices.Insert(slices.Clone(s.Argv), len(s.Argv)-2, "--no-devices")
+	return s.Play(ctx, w.program, io.Discard)
 }
 
 // end takes back what a backup has needed, also one whose agent has died: the task's notes

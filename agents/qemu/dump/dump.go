@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/qemu/archive/blockserver"
 	"etcpve/agents/qemu/archive/vma"
+	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -43,7 +44,7 @@ type work struct {
 func start(j job.Job, o job.Backup) *work {
 	vm := node.Of(j)
 	return &work{Job: j, how: o, vm: vm,
-		moment: fleece.Moment{Dir: o.Scratch, Talk: func(ctx context.Context, command string, args map[string]any, result any) error {
+		moment: fleece.Moment{Dir: o.Scratch, Workers: o.Workers, Talk: func(ctx context.Context, command string, args map[string]any, result any) error {
 			return vm.Command(ctx, j.VMID, command, args, result)
 		}},
 		other: storagedaemon.Daemon{Control: cmdline.RunFile(vm.RunDir, j.VMID, "backup")},
@@ -109,8 +110,21 @@ func (w *work) end(ctx context.Context) (err error) {
 	return err
 }
 
-// Repair lets a VM go on without the moment that a dead agent has kept.
-func Repair(ctx context.Context, j job.Job) error { return start(j, job.Backup{}).end(ctx) }
+// haltedKey is where a task notes how it has halted the guest, for whoever has to repair it.
+const haltedKey = "halted"
+
+// The ways to halt a guest.
+const (
+	frozen  = "frozen"
+	paused  = "paused"
+	stopped = "stopped"
+)
+
+// Repair lets a VM go on that a dead agent has halted, without the moment that it has kept.
+func Repair(ctx context.Context, j job.Job) error {
+	w := start(j, job.Backup{})
+	return errors.Join(w.end(ctx), w.resume(ctx))
+}
 
 // keep makes the disks readable as they are at one moment.
 func (w *work) keep(ctx context.Context, c *config.Config) error {
@@ -127,79 +141,105 @@ func (w *work) keep(ctx context.Context, c *config.Config) error {
 	if !running {
 		return w.open(ctx, w.disks)
 	}
+	halt := func(ctx context.Context) error { return w.freeze(ctx, c) }
+	switch mode {
+	case "stop":
+		halt = w.restart
+	case "suspend":
+		halt = w.pause
+	}
 	if err := w.open(ctx, w.unseen()); err != nil {
 		return err
 	}
-	switch mode {
-	case "stop":
-		return w.restart(ctx)
-	case "suspend":
-		return w.still(ctx)
+	var disks []*fleece.Disk
+	prepare := func(ctx context.Context) (err error) { disks, err = w.prepare(ctx); return err }
+	// Fleecing images are made while the guest still runs, unless it gets another QEMU.
+	first, second := prepare, halt
+	if mode == "stop" {
+		first, second = halt, prepare
 	}
-	return w.frozen(ctx, c)
+	return w.how.Interrupt(ctx, func(ctx context.Context) error {
+		if err := first(ctx); err != nil {
+			return err
+		}
+		return second(ctx)
+	}, func(ctx context.Context) error { return w.moment.Begin(ctx, disks) }, w.resume)
 }
 
-// frozen keeps the moment while the guest's own agent has its file systems at rest.
-func (w *work) frozen(ctx context.Context, c *config.Config) error {
-	if c.Main.Get("agent") != "" {
-		w.Log.Printf("issuing guest-agent 'fs-freeze' command")
+// freeze has the guest's own agent bring its file systems to rest.
+func (w *work) freeze(ctx context.Context, c *config.Config) error {
+	if !agentchannel.Freezes(c.Main.Get("agent")) {
+		return nil
 	}
+	if err := w.Keep(haltedKey, frozen); err != nil {
+		return err
+	}
+	w.Log.Printf("issuing guest-agent 'fs-freeze' command")
 	if err := w.vm.Freeze(ctx, w.VMID, false); err != nil {
 		w.Log.Warnf("the guest's file systems are not frozen: %s", err)
 	}
-	err := w.begin(ctx)
-	if c.Main.Get("agent") != "" {
-		w.Log.Printf("issuing guest-agent 'fs-thaw' command")
-	}
-	if e := w.vm.Freeze(context.WithoutCancel(ctx), w.VMID, true); e != nil {
-		w.Log.Warnf("thaw the guest's file systems: %s", e)
-	}
-	return err
+	return nil
 }
 
-// still keeps the moment while the guest stands still.
-func (w *work) still(ctx context.Context) error {
-	status, err := w.vm.Status(ctx, w.VMID)
-	if err != nil {
+// pause stops the guest's processors.
+func (w *work) pause(ctx context.Context) error {
+	if status, err := w.vm.Status(ctx, w.VMID); err != nil || status != "running" {
 		return err
 	}
-	if status == "running" {
-		w.Log.Printf("suspending guest")
-		if err := w.moment.Talk(ctx, "stop", nil, nil); err != nil {
-			return err
-		}
-		defer func() {
-			w.Log.Printf("resuming guest")
-			if err := w.moment.Talk(context.WithoutCancel(ctx), "cont", nil, nil); err != nil {
-				w.Log.Warnf("%s", err) // the agent will do it
-			}
-		}()
+	if err := w.Keep(haltedKey, paused); err != nil {
+		return err
 	}
-	return w.begin(ctx)
+	w.Log.Printf("suspending guest")
+	return w.moment.Talk(ctx, "stop", nil, nil)
 }
 
-// restart switches the guest off and on, and keeps the moment while nothing but its
-// firmware has run: what is kept is a clean end.
+// restart shuts the guest down and starts its QEMU paused, so the disks are those of a clean end.
 func (w *work) restart(ctx context.Context) error {
-	j := w.Job
-	j.Params = map[string]string{"skiplock": "1", "timeout": fmt.Sprint(int(w.how.StopWait.Seconds()))}
-	vm := power.Of(j)
+	if err := w.Keep(haltedKey, stopped); err != nil {
+		return err
+	}
 	w.Log.Printf("stopping guest")
-	if err := vm.Shutdown(ctx); err != nil {
+	if err := w.power().Shutdown(ctx); err != nil {
 		return err
 	}
 	w.Log.Printf("starting guest")
-	if err := vm.Become(context.WithoutCancel(ctx), state.Running, state.StartTimeout, "running"); err != nil {
-		return err
-	}
-	return w.still(ctx)
+	return w.power().Become(ctx, state.Paused, state.StartTimeout, "prelaunch")
 }
 
-// begin lets QEMU keep the moment.
-func (w *work) begin(ctx context.Context) error {
+// power switches the VM in spite of the backup's lock.
+func (w *work) power() power.Work {
+	j := w.Job
+	j.Params = map[string]string{"skiplock": "1", "timeout": fmt.Sprint(int(w.how.StopWait.Seconds()))}
+	return power.Of(j)
+}
+
+// resume undoes what has halted the guest.
+func (w *work) resume(ctx context.Context) (err error) {
+	switch w.Text(haltedKey) {
+	case frozen:
+		w.Log.Printf("issuing guest-agent 'fs-thaw' command")
+		if err := w.vm.Freeze(ctx, w.VMID, true); err != nil {
+			w.Log.Warnf("thaw the guest's file systems: %s", err)
+		}
+	case paused:
+		w.Log.Printf("resuming guest")
+		if err := w.moment.Talk(ctx, "cont", nil, nil); err != nil {
+			w.Log.Warnf("%s", err) // the agent will do it
+		}
+	case stopped:
+		w.Log.Printf("resuming guest")
+		err = w.power().Become(ctx, state.Running, state.StartTimeout, "running")
+	default:
+		return nil
+	}
+	return errors.Join(err, w.Keep(haltedKey, ""))
+}
+
+// prepare returns the disks that the VM's QEMU has open, ready for their moment.
+func (w *work) prepare(ctx context.Context) ([]*fleece.Disk, error) {
 	sizes, err := fleece.Sizes(ctx, w.moment.Talk)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var seen []*fleece.Disk
 	for i := range w.disks {
@@ -211,10 +251,7 @@ func (w *work) begin(ctx context.Context) error {
 			seen = append(seen, &d.Disk)
 		}
 	}
-	if len(seen) == 0 {
-		return nil
-	}
-	return w.moment.Begin(ctx, seen)
+	return seen, w.moment.Prepare(ctx, seen)
 }
 
 // create begins the archive.

@@ -5,9 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"os"
-	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -112,17 +111,18 @@ func (w *work) image(ctx context.Context, to *datastore.Backup, d disk, socket s
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	workers := runtime.GOMAXPROCS(0) + 1
+	workers := min(datastore.Workers(), max(w.how.Workers, 1))
 	source, err := blockreader.Open(ctx, socket, d.Key, workers)
 	if err != nil {
 		return err
 	}
 	defer source.Close()
-	chunks, err := w.chunks(source, image, d)
+	from := &meter{from: source, size: d.Size, pace: tunnel.Paced(ctx, io.Discard, w.how.Limit<<10), tell: p.tell(d.Size)}
+	chunks, err := w.chunks(ctx, source, image, d)
 	if err != nil {
 		return err
 	}
-	from := &meter{from: source, size: d.Size, pace: tunnel.Paced(ctx, io.Discard, w.how.Limit<<10), tell: p.tell(d.Size)}
+	from.read = max(d.Size-int64(len(chunks))*index.ChunkSize, 0) // the others are done
 	watching := make(chan struct{})
 	go func() {
 		defer close(watching)
@@ -130,7 +130,7 @@ func (w *work) image(ctx context.Context, to *datastore.Backup, d disk, socket s
 			w.guard(ctx, stop)
 		}
 	}()
-	err = image.Copy(ctx, from, chunks, workers)
+	err = image.Copy(ctx, from, slices.Values(chunks), workers)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		err = cause
 	}
@@ -168,35 +168,39 @@ func (w *work) guard(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
-// chunks returns those that are to be read.
-func (w *work) chunks(source *blockreader.Disk, image *datastore.Image, d disk) (iter.Seq[int], error) {
-	dirty := make([]bool, image.Len())
-	changed := int64(0)
+// chunks returns those that are to be read: the dirty ones, or else all that are no holes.
+func (w *work) chunks(ctx context.Context, source *blockreader.Disk, image *datastore.Image, d disk) (chunks []int, err error) {
+	const dirty, zero = 1, 2 // flags of NBD, each in its context
+	about, wanted := "base:allocation", func(flags uint32) bool { return flags&zero == 0 }
 	if image.Based() {
-		err := source.Areas(fleece.Changed, func(offset, size int64, flags uint32) {
-			for n := offset / index.ChunkSize; flags&1 != 0 && n*index.ChunkSize < offset+size; n++ {
-				dirty[n] = true
-			}
-		})
-		if err != nil {
-			return nil, err
+		about, wanted = fleece.Changed, func(flags uint32) bool { return flags&dirty != 0 }
+	}
+	read := make([]bool, image.Len())
+	err = source.Areas(about, func(offset, size int64, flags uint32) {
+		for n := offset / index.ChunkSize; wanted(flags) && n*index.ChunkSize < offset+size; n++ {
+			read[n] = true
 		}
-		for n := range dirty {
-			if dirty[n] {
-				changed += min(index.ChunkSize, d.Size-int64(n)*index.ChunkSize)
+	})
+	if err != nil {
+		return nil, err
+	}
+	changed := int64(0)
+	for n := range read {
+		if read[n] {
+			chunks = append(chunks, n)
+			changed += min(index.ChunkSize, d.Size-int64(n)*index.ChunkSize)
+		} else if !image.Based() {
+			if err := image.Hole(ctx, n); err != nil {
+				return nil, err
 			}
 		}
+	}
+	if image.Based() {
 		w.Log.Printf("%s: dirty-bitmap status: OK (%s of %s dirty)", d.Key, render.Bytes(float64(changed), 1), render.Bytes(float64(d.Size), 1))
 	} else if !d.own {
 		w.Log.Printf("%s: dirty-bitmap status: created new", d.Key)
 	}
-	return func(yield func(int) bool) {
-		for n := range dirty {
-			if (dirty[n] || !image.Based()) && !yield(n) {
-				return
-			}
-		}
-	}, nil
+	return chunks, nil
 }
 
 // A meter counts what is read, and keeps to a limit.

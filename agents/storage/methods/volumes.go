@@ -120,6 +120,9 @@ func (d domain) annotate(ctx context.Context, c *method.Call) (any, error) {
 	if err == nil {
 		err = at.Usable(c)
 	}
+	if c.Truth("protected") && err == nil {
+		err = d.MayProtect(ctx, at.ID.Storage, at.Volume.VMID, at.Volume.Name, c.Shell() || c.Can("/storage/"+at.ID.Storage, "Datastore.Allocate"))
+	}
 	if notes, given := c.Values["notes"]; given && err == nil {
 		err = a.SetNotes(ctx, at.Config, at.Volume, notes)
 	}

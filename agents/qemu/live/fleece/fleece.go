@@ -37,6 +37,8 @@ type Disk struct {
 type Moment struct {
 	Talk func(ctx context.Context, command string, args map[string]any, result any) error // one QMP command
 	Dir  string                                                                           // for what the guest overwrites
+
+	Workers int // MiB that a copy has under way at once, 0 for the default of QEMU
 }
 
 // prefix begins the names of nodes and jobs: k-KEY keeps what is overwritten, s-KEY
@@ -63,18 +65,26 @@ func Sizes(ctx context.Context, talk func(context.Context, string, map[string]an
 	return sizes, nil
 }
 
-// Begin keeps the disks as they are when it returns, all of the same moment.
-func (m Moment) Begin(ctx context.Context, disks []*Disk) error {
-	var actions []map[string]any
+// Prepare makes the fleecing images of disks, which takes longer than a guest should stand still.
+func (m Moment) Prepare(ctx context.Context, disks []*Disk) error {
 	for _, d := range disks {
 		kept := prefix + "k-" + d.Key
-		if err := m.layer(ctx, kept, d.Node, d.Size); err != nil {
+		if err := m.Layer(ctx, kept, d.Node, d.Size); err != nil {
 			return fmt.Errorf("%s: %w", d.Key, err)
 		}
 		// A job has the layer below for itself.
-		if err := m.layer(ctx, prefix+"s-"+d.Key, kept, d.Size); err != nil {
+		if err := m.Layer(ctx, prefix+"s-"+d.Key, kept, d.Size); err != nil {
 			return fmt.Errorf("%s: %w", d.Key, err)
 		}
+	}
+	return nil
+}
+
+// Begin keeps prepared disks as they are when it returns, all of the same moment.
+func (m Moment) Begin(ctx context.Context, disks []*Disk) error {
+	actions := []map[string]any{}
+	for _, d := range disks {
+		kept := prefix + "k-" + d.Key
 		actions = append(actions, map[string]any{"type": "blockdev-backup", "data": map[string]any{
 			"job-id": kept, "device": d.Node, "target": kept, "sync": "none", "auto-dismiss": false,
 		}})
@@ -89,8 +99,8 @@ func (m Moment) Begin(ctx context.Context, disks []*Disk) error {
 	return m.Talk(ctx, "transaction", map[string]any{"actions": actions}, nil)
 }
 
-// layer puts an empty image on top of a node.
-func (m Moment) layer(ctx context.Context, name, below string, size int64) error {
+// Layer puts an empty image on top of a node.
+func (m Moment) Layer(ctx context.Context, name, below string, size int64) error {
 	f, err := os.CreateTemp(m.Dir, "vzdump-fleece-*.qcow2")
 	if err != nil {
 		return err
@@ -138,7 +148,7 @@ func (m Moment) Copy(ctx context.Context, d Disk, from, socket string, limit int
 		return err
 	}
 	err = m.Talk(ctx, "blockdev-mirror", map[string]any{
-		"job-id": name, "device": from, "target": name, "sync": "full", "speed": limit, "granularity": 64 << 10, "auto-dismiss": false,
+		"job-id": name, "device": from, "target": name, "sync": "full", "speed": limit, "granularity": 64 << 10, "buf-size": m.Workers << 20, "auto-dismiss": false,
 	}, nil)
 	if err != nil {
 		return err
