@@ -259,3 +259,15 @@ func TestADiskOfASnapshotCanBeTakenAwayNotRemoved(t *testing.T) {
 	n.do(Configure, 100, "delete", "unused0")
 	n.volumes("local", 100)
 }
+
+func TestADiskWithAnIOThreadMoves(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsihw", "virtio-scsi-single", "scsi0", "local:0.01,format=qcow2,iothread=1,discard=on")...)
+	n.do(Start, 100)
+	for _, target := range []string{"other", "local"} {
+		n.do(Move, 100, "disk", "scsi0", "storage", target, "format", "raw", "delete", "1")
+		n.status(100, "running")
+		n.must(n.Command(n.Context(), 100, "human-monitor-command", map[string]any{"command-line": fmt.Sprintf(`qemu-io -d scsi0 "write -P %d 0 512"`, target[0])}, nil))
+		n.reads(target+":100/vm-100-disk-0.raw", target)
+	}
+}

@@ -155,8 +155,20 @@ func (j Disks) Pivot(ctx context.Context, key string) error {
 	if err := j.VM.Hold(j.VMID, key); err != nil {
 		return err
 	}
+	drive, deadlocks, err := j.deadlocks(ctx, key)
+	if err != nil {
+		return err
+	}
 	name := j.JobName(cmdline.NodeName(key))
-	if err := j.VM.Command(ctx, j.VMID, "job-complete", map[string]any{"id": name}, nil); err != nil {
+	if deadlocks {
+		return j.reopen(ctx, drive, name)
+	}
+	return j.conclude(ctx, name, "job-complete", "id")
+}
+
+// conclude ends a mirror by a command that has the job's name in an argument.
+func (j Disks) conclude(ctx context.Context, name, command, argument string) error {
+	if err := j.VM.Command(ctx, j.VMID, command, map[string]any{argument: name}, nil); err != nil {
 		return err
 	}
 	if err := j.AwaitJobs(ctx, j.VMID, "concluded", nil); err != nil {
