@@ -2,13 +2,19 @@ package verbs
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"etcpve/agents/backup"
+	"etcpve/agents/storage/datastore/datastoretest"
 )
 
 // TestAVMRunsWhileItIsRestored has a guest read and write while its disks come, slowly, and
@@ -20,12 +26,14 @@ func TestAVMRunsWhileItIsRestored(t *testing.T) {
 	n := newNode(t)
 	n.end()
 	kill := n.spawn()
-	disk := n.disk(100, "raw")
+	disk := n.disk(100, "qcow2")
 	path, err := n.Catalog.Path(disk)
 	n.must(err)
 	content := bytes.Repeat([]byte("0123456789abcde\n"), 4<<20)
-	n.must(os.WriteFile(path, content, 0o600))
-	n.linux(100, "scsi0: "+disk+",size=64M")
+	plain := filepath.Join(t.TempDir(), "disk")
+	n.must(os.WriteFile(plain, content, 0o600))
+	n.must(exec.Command("qemu-img", "convert", "-O", "qcow2", plain, path).Run())
+	n.linux(100, "scsihw: virtio-scsi-single", "scsi0: "+disk+",iothread=1,size=64M")
 	n.do(backup.Task, 100, "vmid", "100", "storage", "local")
 	archive := "local:backup/" + n.archives()[0]
 
@@ -50,9 +58,63 @@ func TestAVMRunsWhileItIsRestored(t *testing.T) {
 	copy(content[61<<20:], "written")
 	path, err = n.Catalog.Path("other:101/vm-101-disk-0.qcow2")
 	n.must(err)
-	plain := filepath.Join(t.TempDir(), "disk")
 	n.must(exec.Command("qemu-img", "convert", "-O", "raw", path, plain).Run())
 	if got, err := os.ReadFile(plain); err != nil || !bytes.Equal(got, content) {
 		t.Errorf("%v, or the disk is not what it was", err)
+	}
+}
+
+// TestLiveRestoreOntoARawVolume keeps what the guest writes, whether it runs to the end or loses its
+// QEMU along with the agents.
+func TestLiveRestoreOntoARawVolume(t *testing.T) {
+	n := newNode(t)
+	n.end()
+	kill := n.spawn()
+	n.do(Create, 100, blank("scsi0", "local:0.0625,iothread=1", "scsihw", "virtio-scsi-single")...)
+	content := append(datastoretest.Random(4, 24<<20), make([]byte, 40<<20)...)
+	n.must(os.WriteFile(filepath.Join(n.images, "a/images/100/vm-100-disk-0.raw"), content, 0o600))
+	n.do(backup.Task, 100, "vmid", "100", "compress", "zstd")
+	copy(content[20<<20:], bytes.Repeat([]byte{0x5a}, 4096))
+	clear(content[:1<<20])
+	for i, status := range []string{"running", "stopped"} {
+		vmid := uint32(101 + i)
+		n.drop(Restore, vmid, "archive", "local:backup/"+n.archives()[0], "live-restore", "1", "bwlimit", "64")
+		var jobs []struct{ Device string }
+		mirrors := func() bool {
+			return n.Command(n.Context(), vmid, "query-block-jobs", nil, &jobs) == nil && len(jobs) > 0
+		}
+		n.until("the mirror", mirrors)
+		_, overlay, _ := strings.Cut(n.conf(vmid), "scsi0: ")
+		overlay, _, _ = strings.Cut(overlay, ",")
+		for _, write := range []string{"write -P 0x5a 20M 4k", "write -P 0 0 1M", "flush"} {
+			n.must(n.Command(n.Context(), vmid, "human-monitor-command", map[string]any{"command-line": `qemu-io -d scsi0 "` + write + `"`}, nil))
+		}
+		if kill(); status == "stopped" {
+			n.killGuests()
+		}
+		kill = n.spawn()
+		n.until("the end", func() bool {
+			if time.Sleep(50 * time.Millisecond); mirrors() {
+				_ = n.Command(n.Context(), vmid, "block-job-set-speed", map[string]any{"device": jobs[0].Device, "speed": 0}, nil) // it may have ended
+			}
+			return !strings.Contains(n.conf(vmid), "lock:")
+		})
+		name := fmt.Sprintf("%d/vm-%[1]d-disk-0.raw", vmid)
+		n.has(vmid, "scsi0: local:"+name, "!unused")
+		var info syscall.Stat_t
+		path := filepath.Join(n.images, "a/images", name)
+		if got, err := os.ReadFile(path); errors.Join(err, syscall.Stat(path, &info)) != nil || !bytes.Equal(got, content) || info.Blocks*512 > 32<<20 {
+			t.Fatalf("%s: %v, or the disk of %d blocks is not what it was:\n%s", status, err, info.Blocks, n.logged(Restore))
+		}
+		if _, err := os.Stat(overlay); !filepath.IsAbs(overlay) || err == nil {
+			t.Fatalf("%s: the overlay %s is left:\n%s", status, overlay, n.logged(Restore))
+		}
+		if status == "running" {
+			n.status(vmid, status)
+			var nodes json.RawMessage
+			if err := n.Command(n.Context(), vmid, "query-named-block-nodes", nil, &nodes); err != nil || bytes.Contains(nodes, []byte(overlay)) {
+				t.Errorf("%v, or QEMU still has the overlay", err)
+			}
+		}
 	}
 }

@@ -11,4 +11,6 @@ func TestGoldenCommands(t *testing.T) {
 	clitest.Check(t, New(Node{}), nil)
 }
 
-func TestGoldenRestore(t *testing.T) { clitest.Check(t, NewRestore(Node{}), map[string]string{}) }
+func TestGoldenRestore(t *testing.T) {
+	clitest.Check(t, NewRestore(Node{}), map[string]string{": --salvage is no option of Proxmox VE": "a damaged backup can be restored in part"})
+}

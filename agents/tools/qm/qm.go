@@ -100,7 +100,12 @@ func readyToCreate(ctx context.Context, c *cli.Call, v schema.Values) error {
 // readyToRestore says where an archive is: it is the agent who needs to find it.
 func readyToRestore(ctx context.Context, c *cli.Call, v schema.Values) error {
 	if v["archive"] == "-" {
-		return wording("archive: a task has no standard input; save the archive to a file first")
+		in, ok := c.In.(*os.File)
+		if !ok {
+			return wording("archive: there is no standard input")
+		}
+		v["archive"] = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), in.Fd())
+		return nil
 	}
 	return absolute("archive")(ctx, c, v)
 }

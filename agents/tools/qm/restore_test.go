@@ -1,6 +1,7 @@
 package qm
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,14 +29,22 @@ func TestRestore(t *testing.T) {
 	if got := p.qm(t, "create 301 --archive vzdump-qemu-100-2026_11_20-03_00_00.vma --name new"); !strings.HasSuffix(got, "\n0") {
 		t.Error(got)
 	}
-	for vmid, name := range map[string]string{"300": "name: old\n", "301": "name: new\n"} {
+	in, feed, err := os.Pipe()
+	must(t, err)
+	defer in.Close()
+	_, err = feed.Write(archive) // which fits into the pipe
+	must(t, errors.Join(err, feed.Close()))
+	if code := NewRestore(p).Run(t.Context(), []string{"-", "303"}, in, t.Output(), t.Output()); code != 0 {
+		t.Errorf("from standard input: exit status %d", code)
+	}
+	for vmid, name := range map[string]string{"303": "name: old\n", "300": "name: old\n", "301": "name: new\n"} {
 		text, err := os.ReadFile(filepath.Join(p.Tree, "nodes/n1/qemu-server", vmid+".conf"))
 		if err != nil || !strings.Contains(string(text), name) || !strings.Contains(string(text), "scsi0: local:"+vmid+"/vm-"+vmid+"-disk-0.raw") {
 			t.Errorf("%s: %v\n%s", vmid, err, text)
 		}
 	}
 	for line, want := range map[string]string{
-		"- 302": "a task has no standard input",
+		"- 302": "there is no standard input",
 		"vzdump-qemu-100-2026_11_20-03_00_00.vma 100": "VM 100 already exists on node 'n1'",
 		"no.vma 302": "no.vma",
 	} {

@@ -23,10 +23,12 @@ import (
 type Jobs struct {
 	job.Job
 	VM node.Node
+
+	DetectZeroes bool // zeros that are written to a copy become holes
 }
 
 // Of returns the block jobs of a task.
-func Of(j job.Job) Jobs { return Jobs{j, node.Of(j)} }
+func Of(j job.Job) Jobs { return Jobs{Job: j, VM: node.Of(j)} }
 
 // A Backup is a copy that a running QEMU makes of a disk as it is when all
 // copies of one task begin.
@@ -66,6 +68,9 @@ func (j Jobs) OpenNode(ctx context.Context, m *monitor.Monitor, name, volume str
 		file[key] = value
 	}
 	node := map[string]any{"node-name": name, "driver": b.Format, "file": file, "cache": cache, "discard": "unmap"}
+	if j.DetectZeroes {
+		node["detect-zeroes"] = "unmap"
+	}
 	if size > 0 && b.Format == "raw" {
 		node["size"] = size
 	}

@@ -43,11 +43,14 @@ func (j Work) restoreLive(ctx context.Context) error {
 		return err
 	}
 	defer s.close()
-	if err = j.Claim(ctx); err == nil {
-		err = j.standOn(ctx, s)
+	if c, _ := config.Parse(j.Kind, j.VMID, s.configs[archivedConfig]); c.Main.Bool(j.Kind, "template") {
+		return errors.New("live-restore: the backup is of a template, which cannot run")
 	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("unable to restore VM %d - %w", j.VMID, err), j.UndoReplace(context.WithoutCancel(ctx)))
+	if err := j.Claim(ctx); err != nil {
+		return err
+	}
+	if err := j.standOn(ctx, s); err != nil {
+		return errors.Join(fmt.Errorf("unable to restore VM %d - %w", j.VMID, err), j.UndoReplace(context.WithoutCancel(ctx)), j.removeOverlays())
 	}
 	return j.catchUp(ctx, s, true)
 }
@@ -65,16 +68,13 @@ func (j Work) standOn(ctx context.Context, s *source) error {
 			return fmt.Errorf("%s: the archive has no device '%s'", d.Key, d.Device)
 		}
 		small := d.Key == "efidisk0" || d.Key == "tpmstate0" // which is read before QEMU runs
-		if !small {
-			d.Format = "qcow2"
-		}
 		volume, err := j.restoreVolume(ctx, d, disk.Size)
 		if err == nil {
 			volumes[d.Key] = volume
 			if small {
 				err = j.copyWhole(ctx, volume, disk)
 			} else {
-				err = j.standOnDisk(ctx, volume, d.Device, disk.Size)
+				volumes[d.Key], err = j.standOnDisk(ctx, volume, d)
 			}
 		}
 		if err != nil {
@@ -107,20 +107,28 @@ func (j Work) copyWhole(ctx context.Context, volume string, disk blockserver.Dis
 func (j Work) socket() string { return filepath.Join(j.VM.RunDir, fmt.Sprintf("restore-%d", j.VMID)) }
 
 // standOnDisk makes an image anew that shows a disk of the backup until it is written to.
-func (j Work) standOnDisk(ctx context.Context, volume, device string, size int64) error {
+// It returns what the VM starts on: the volume, or its overlay.
+func (j Work) standOnDisk(ctx context.Context, volume string, d config.BackupDrive) (string, error) {
 	b, err := j.Catalog.Blockdev(volume, "")
 	if err != nil {
-		return err
+		return "", err
+	}
+	size, err := j.Catalog.Size(ctx, volume) // which its storage may have rounded up
+	if err != nil {
+		return "", err
 	}
 	if b.Format != "qcow2" || b.Path == "" || b.Device() {
-		return fmt.Errorf("live-restore: '%s' is no file in the format qcow2: restore it without, or name a storage of files", volume)
+		if volume, err = j.newOverlay(d.Key, volume); err != nil {
+			return "", err
+		}
+		b.Path = volume
 	}
 	below := "json:" + qdev.JSON(map[string]any{"driver": "raw", "file": map[string]any{
-		"driver": "nbd", "export": device, "reconnect-delay": away, "server": map[string]any{"type": "unix", "path": j.socket()},
+		"driver": "nbd", "export": d.Device, "reconnect-delay": away, "server": map[string]any{"type": "unix", "path": j.socket()},
 	}})
 	argv := []string{"qemu-img", "create", "-q", "-u", "-f", "qcow2", "-F", "raw", "-b", below, b.Path, fmt.Sprint((size + 511) &^ 511)}
 	_, err = host.System{}.Run(ctx, host.Command{Argv: argv})
-	return err
+	return volume, err
 }
 
 // catchUp lets the VM run, if it is to begin, and copies what is in the backup only. That
@@ -150,10 +158,13 @@ func (j Work) catchUp(ctx context.Context, s *source, begins bool) (err error) {
 	case ctx.Err() != nil:
 		return fmt.Errorf("the VM goes on, and so will the copying of its disks: %w: %w", task.ErrUnfinished, ctx.Err())
 	case err != nil:
-		err = errors.Join(server.Err(), err, j.VM.Stop(ctx, j.VMID, j.Log.Printf), j.unlockRestored(ctx))
+		err = errors.Join(server.Err(), err, j.VM.Stop(ctx, j.VMID, j.Log.Printf), j.leaveOverlays(ctx), j.unlockRestored(ctx))
+		for _, o := range j.overlays() {
+			j.Log.Warnf("%s: what the guest has written meanwhile is left in %s", o.key, o.path)
+		}
 		return fmt.Errorf("VM %d is off, and its disks lack what was not copied: restore it again, with force: %w", j.VMID, err)
 	}
-	return errors.Join(j.unlockRestored(ctx), j.RepairDoomed(ctx))
+	return errors.Join(j.removeOverlays(), j.unlockRestored(ctx), j.RepairDoomed(ctx))
 }
 
 // startLocked lets the VM run, which nobody else may touch yet.
@@ -173,7 +184,7 @@ func (j Work) startLocked(ctx context.Context) error {
 // undoLive takes back a VM that could not be started. Of one that was there before, the
 // disks are left.
 func (j Work) undoLive(ctx context.Context) error {
-	if err := errors.Join(j.VM.Stop(ctx, j.VMID, j.Log.Printf), j.Keep(liveKey, "")); err != nil {
+	if err := errors.Join(j.VM.Stop(ctx, j.VMID, j.Log.Printf), j.leaveOverlays(ctx), j.removeOverlays(), j.Keep(liveKey, "")); err != nil {
 		return err
 	}
 	if j.Replaces() {
@@ -206,6 +217,12 @@ func (j Work) copyBelow(ctx context.Context) error {
 	for _, v := range config.Volumes(c.Kind, c.Main) {
 		if slices.Contains(made, v.Volume) && !v.IsCDROM() && v.Key != "efidisk0" && v.Key != "tpmstate0" {
 			volumes[v.Key] = v.Volume
+		}
+	}
+	for _, o := range j.overlays() {
+		delete(volumes, o.key)
+		if err := j.merge(ctx, o); err != nil {
+			return fmt.Errorf("%s: %w", o.key, err)
 		}
 	}
 	running, err := j.Running(ctx, j.VMID)
@@ -276,7 +293,7 @@ func (j Work) RepairRestore(ctx context.Context) error {
 	if done, err := j.repairLive(ctx); done || err != nil {
 		return err
 	}
-	return j.RepairReplace(ctx)
+	return errors.Join(j.removeOverlays(), j.RepairReplace(ctx))
 }
 
 // repairLive brings a live restore to its end whose agent has died, if it had come to that.
@@ -290,7 +307,8 @@ func (j Work) repairLive(ctx context.Context) (done bool, err error) {
 	}
 	made, err := j.Made()
 	inEffect := job.VolumesOf(c)
-	if err != nil || !slices.ContainsFunc(made, func(volume string) bool { return inEffect[volume] }) {
+	onOverlay := slices.ContainsFunc(j.overlays(), func(o overlay) bool { _, inUse := o.drive(c); return inUse })
+	if err != nil || !onOverlay && !slices.ContainsFunc(made, func(volume string) bool { return inEffect[volume] }) {
 		return false, err
 	}
 	if c.Main.Get("lock") != guest.LockCreate {

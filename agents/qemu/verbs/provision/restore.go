@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,6 +50,9 @@ func (j Work) Restore(ctx context.Context) error {
 		}
 	}
 	if err = errors.Join(err, a.close()); err != nil {
+		return err
+	}
+	if err := j.RepairTemplate(ctx); err != nil { // a template gets base volumes again
 		return err
 	}
 	return j.JoinAndStart(ctx)
@@ -152,10 +156,7 @@ func (j Work) restoreVolumes(ctx context.Context, a *archive, text string) (volu
 
 // restoreVolume makes the volume of one drive.
 func (j Work) restoreVolume(ctx context.Context, d config.BackupDrive, bytes int64) (string, error) {
-	id := j.Text("storage")
-	if id == "" {
-		id = d.Storage
-	}
+	id := cmp.Or(j.Text("storage"), d.Storage, "local")
 	s, plugin, err := j.Catalog.Find(id)
 	if err == nil {
 		err = s.Keeps(storage.Images)
