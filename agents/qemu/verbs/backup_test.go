@@ -2,6 +2,8 @@ package verbs
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -134,8 +136,8 @@ func TestBackupInEveryMode(t *testing.T) {
 	if log := n.logged(backup.Task); !strings.Contains(log, "remove=0 lets none go") || !slices.Equal(n.archives(), all) {
 		t.Errorf("%q, log\n%s", n.archives(), log)
 	}
-	log := n.do(backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=3", "remove", "0", "ionice", "8", "performance", "max-workers=4", "fleecing", "enabled=1,storage=other", "compress", "zstd")
-	if !strings.Contains(log, "performance: has no effect") || len(n.archives()) != 3 {
+	log := n.do(backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=3", "remove", "0", "ionice", "8", "performance", "max-workers=4,pbs-entries-max=9", "fleecing", "enabled=1,storage=other", "compress", "zstd")
+	if !strings.Contains(log, "pbs-entries-max has no effect") || len(n.archives()) != 3 {
 		t.Errorf("%q, log\n%s", n.archives(), log)
 	}
 	n.refuse("fleecing: storage 'gone' does not exist", backup.Task, 100, "vmid", "100", "fleecing", "enabled=1,storage=gone")
@@ -199,4 +201,63 @@ func TestFullScratchEndsTheBackupAlone(t *testing.T) {
 	n.status(100, "running")
 	n.shell(100, "head -c 4 /dev/sda; echo", "xxxx")
 	n.letGo(100)
+}
+
+// TestHookScriptSeesEveryPhase, and one that fails leaves the guest running.
+func TestHookScriptSeesEveryPhase(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("name", "web", "scsi0", "local:0.01")...)
+	n.do(Start, 100)
+	script := filepath.Join(t.TempDir(), "hook")
+	n.must(os.WriteFile(script, []byte(`#!/bin/sh
+printf '%s ' "$1" >>"$0.$STOREID"
+[ "$1" != backup-end ] || echo "hook: $2 $3 $VMTYPE $HOSTNAME ${DUMPDIR##*/} $(ls "$TARGET" "$LOGFILE" | wc -l)"
+[ "$1 $2" != "pre-restart suspend" ]
+`), 0o700))
+	saw := func(storage, want string) {
+		t.Helper()
+		got, err := os.ReadFile(script + "." + storage)
+		if n.must(errors.Join(err, os.Remove(script+"."+storage))); string(got) != want {
+			t.Errorf("phases %q, want %q", got, want)
+		}
+	}
+	if log := n.do(backup.Task, 100, "vmid", "100", "script", script); !strings.Contains(log, "hook: snapshot 100 qemu web dump 2") {
+		t.Error(log)
+	}
+	saw("local", "job-init job-start backup-start pre-stop pre-restart post-restart backup-end log-end job-end ")
+	n.refuse("job errors", backup.Task, 100, "vmid", "100", "script", script, "mode", "suspend")
+	saw("local", "job-init job-start backup-start pre-stop pre-restart post-restart backup-abort log-end job-end ")
+	n.status(100, "running")
+	n.letGo(100)
+	if _, err := n.task(backup.Task, 100, "vmid", "100", "script", script, "storage", "other"); err == nil {
+		t.Error("a storage of disks takes backups")
+	}
+	saw("other", "job-init job-abort ")
+
+	n.must(errors.Join(os.MkdirAll(filepath.Join(n.Tree, "ha"), 0o755), n.Write(n.Context(), "ha/resources.cfg", "vm: 100\n")))
+	if log, _ := n.task(backup.Task, 100, "vmid", "100", "mode", "stop"); !strings.Contains(log, "HA managed") {
+		t.Error(log)
+	}
+}
+
+// TestFirmwareStateAndTemplatesComeBack from the backup of a VM that runs, and of its template.
+func TestFirmwareStateAndTemplatesComeBack(t *testing.T) {
+	n := newNode(t)
+	n.vault()
+	n.do(Create, 100, blank("memory", "128", "bios", "ovmf", "efidisk0", "local:1,efitype=4m", "tpmstate0", "local:1,version=v2.0", "scsi0", "local:0.01")...)
+	n.do(Start, 100)
+	n.do(Suspend, 100) // its firmware would write
+	for i, target := range []string{"local", "vault"} {
+		n.do(backup.Task, 100, "vmid", "100", "storage", target)
+		all, err := n.Catalog.List(n.Context(), target, "backup", 100)
+		n.must(err)
+		n.do(Restore, uint32(101+i), "archive", target+":"+all[0].Name)
+		race{scene: n}.sh(fmt.Sprintf(`sums() { md5sum a/images/$1/* | cut -c-32 | sort; }; ls -l a/images/*; [ "$(sums 100)" = "$(sums %d)" ]`, 101+i))
+	}
+	n.do(Template, 101)
+	n.do(backup.Task, 101, "vmid", "101", "storage", "vault")
+	n.do(Restore, 103, "archive", n.snapshots()[1])
+	n.has(103, "template: 1", "scsi0: local:103/base-103-")
+	n.do(Destroy, 101) // base volumes are immutable
+	n.do(Destroy, 103)
 }

@@ -1,6 +1,9 @@
 package verbs
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -146,4 +149,35 @@ func TestAFullDatastoreEndsTheBackupAlone(t *testing.T) {
 	n.has(100, "!lock:")
 	n.status(100, "running")
 	n.letGo(100)
+}
+
+// TestADamagedChunkCostsOnlyItself: it is named, and replaces no VM.
+func TestADamagedChunkCostsOnlyItself(t *testing.T) {
+	n := newNode(t)
+	n.vault()
+	n.do(Create, 100, blank("scsi0", "local:0.015625")...)
+	disk := datastoretest.Random(5, 16<<20)
+	n.must(os.WriteFile(filepath.Join(n.images, "a/images/100/vm-100-disk-0.raw"), disk, 0o600))
+	n.do(backup.Task, 100, "vmid", "100", "storage", "vault")
+	c, _, err := n.Catalog.Find("vault")
+	n.must(err)
+	chunk := func(at int) string {
+		sum := sha256.Sum256(disk[at : at+4<<20])
+		clear(disk[at : at+4<<20])
+		return fmt.Sprintf("%s/.chunks/%x/%x", c.Path(), sum[:2], sum)
+	}
+	n.must(errors.Join(os.Truncate(chunk(4<<20), 1000), os.Remove(chunk(8<<20))))
+	const place = "vm/100: drive-scsi0.img.fidx: 4194304 bytes at 4194304"
+	for vmid, salvage := range map[uint32]string{100: "1", 101: "0"} {
+		if _, err := n.task(Restore, vmid, "archive", n.snapshots()[0], "force", "1", "salvage", salvage); err == nil || !strings.Contains(err.Error(), place) {
+			t.Errorf("VM %d: %v", vmid, err)
+		}
+	}
+	n.volumes("local", 100, "100/vm-100-disk-0.raw")
+	if log := n.do(Restore, 101, "archive", n.snapshots()[0], "salvage", "1"); !strings.Contains(log, place) || strings.Count(log, "restored as zeros") != 2 {
+		t.Error(log)
+	}
+	if got, err := os.ReadFile(filepath.Join(n.images, "a/images/101/vm-101-disk-0.raw")); err != nil || !bytes.Equal(got, disk) {
+		t.Errorf("%v, or more is lost than the two chunks", err)
+	}
 }

@@ -62,8 +62,9 @@ func (n *scene) spawn() (kill func()) {
 	n.Helper()
 	agents := exec.Command(os.Args[0], "-test.run=^$")
 	agents.Env = append(os.Environ(), agentEnv+"="+n.Tree+":"+n.RunDir)
-	agents.Stderr = testWriter{n.T}
+	agents.Stderr = testWriter{n.TB}
 	n.must(agents.Start())
+	n.agents = agents.Process.Pid
 	n.end = func() {
 		_ = agents.Process.Signal(syscall.SIGTERM) // it may have been killed
 		_ = agents.Wait()
@@ -81,7 +82,7 @@ func (n *scene) spawnMortal() (died <-chan struct{}) {
 	n.Helper()
 	agents := exec.Command(os.Args[0], "-test.run=^$")
 	agents.Env = append(os.Environ(), agentEnv+"="+n.Tree+":"+n.RunDir)
-	agents.Stderr = testWriter{n.T}
+	agents.Stderr = testWriter{n.TB}
 	n.must(agents.Start())
 	done := make(chan struct{})
 	go func() {

@@ -32,13 +32,14 @@ import (
 // A scene is a directory laid out like the cluster file system, with the agents
 // of VMs and tasks working on it. Its VMs are real and run under TCG.
 type scene struct {
-	*testing.T
+	testing.TB
 	node.Node
+	agents        int // the process that spawn has started
 	images, guest string
 	end           func()
 }
 
-func newNode(t *testing.T) *scene {
+func newNode(t testing.TB) *scene {
 	t.Helper()
 	for _, program := range []string{"qemu-system-x86_64", "qemu-img"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -50,7 +51,7 @@ func newNode(t *testing.T) *scene {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &scene{T: t, images: t.TempDir()}
+	n := &scene{TB: t, images: t.TempDir()}
 	n.Node = placeOf(t.TempDir(), run, slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelInfo})))
 	for _, path := range []string{"nodes/n1/qemu-server", "nodes/n1/tasks", "power", ".status", "firewall"} {
 		n.must(os.MkdirAll(filepath.Join(n.Tree, path), 0o755))
@@ -67,10 +68,12 @@ func newNode(t *testing.T) *scene {
 	return n
 }
 
-type testWriter struct{ t *testing.T }
+type testWriter struct{ t testing.TB }
 
 func (w testWriter) Write(p []byte) (int, error) {
-	w.t.Log(strings.TrimSpace(string(p)))
+	if _, benchmark := w.t.(*testing.B); !benchmark { // which prints all that is logged
+		w.t.Log(strings.TrimSpace(string(p)))
+	}
 	return len(p), nil
 }
 
@@ -137,7 +140,7 @@ func (n *scene) task(kind string, vmid uint32, params ...string) (log string, er
 	for i := 0; i+1 < len(params); i += 2 {
 		r.Params[params[i]] = params[i+1]
 	}
-	ctx, cancel := context.WithTimeout(n.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(n.Context(), 10*time.Minute)
 	defer cancel()
 	var lines strings.Builder
 	err = task.Asking{
