@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/storage/datastore"
+
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 )
@@ -21,6 +23,20 @@ type archive struct {
 	*Index
 	path  string
 	plain []string // the command that undoes its compression, nil for none
+}
+
+// Volume opens a backup by its volume ID, or an archive by its absolute path.
+func (x *Index) Volume(c storage.Catalog, id string) (Backup, error) {
+	if at, err := c.Locate(id); err == nil {
+		if _, deduplicated := at.Plugin.(storage.Depot); deduplicated {
+			return x.Snapshot(id, func(ctx context.Context) (*datastore.Reader, error) { return c.ReadBackup(ctx, id) }), nil
+		}
+	}
+	file, err := c.Path(id)
+	if err != nil {
+		return nil, err
+	}
+	return x.Open(file)
 }
 
 // Open opens a backup that is a file, whose name says what it is.
@@ -58,7 +74,9 @@ func (a archive) List(ctx context.Context, dir string) ([]Entry, error) {
 		defer a.tars.Unlock()
 		all := directories{}
 		return all, a.Each(ctx, nil, func(name string, h *tar.Header, _ io.Reader) error {
-			all.add(entry(name, h))
+			e := entry(name, h)
+			e.link = h.Linkname // or each link would cost another pass
+			all.add(e)
 			return nil
 		})
 	})

@@ -37,6 +37,23 @@ type Entry struct {
 	Kind     byte   // as in the catalogs of Proxmox Backup Server: d, f, l, h, b, c, p or s
 	Size     int64  // of a file
 	Modified int64  // seconds since 1970
+	link     string // the target of a link, where the listing has it
+}
+
+// Target returns where a link leads: the text of a symbolic one, or the path in the backup of a
+// hard one.
+func (e Entry) Target(ctx context.Context, in Backup) (target string, err error) {
+	if e.link != "" {
+		return e.link, nil
+	}
+	err = in.Each(ctx, []string{e.Path}, func(name string, h *tar.Header, _ io.Reader) error {
+		if name != e.Path {
+			return nil
+		}
+		target = h.Linkname
+		return errEnough
+	})
+	return target, err
 }
 
 var kinds = map[byte]byte{tar.TypeDir: 'd', tar.TypeReg: 'f', tar.TypeSymlink: 'l', tar.TypeLink: 'h', tar.TypeBlock: 'b', tar.TypeChar: 'c', tar.TypeFifo: 'p', pxar.Socket: 's'}

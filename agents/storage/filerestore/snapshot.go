@@ -122,7 +122,7 @@ func cataloged(ctx context.Context, r *datastore.Reader, dir string) (directorie
 	entries, err := pxar.List(catalog, catalog.Size(), dir)
 	all := directories{dir: {}}
 	for _, e := range entries {
-		all[dir] = append(all[dir], Entry{path.Join(dir, e.Name), e.Kind, e.Size, e.Modified})
+		all[dir] = append(all[dir], Entry{path.Join(dir, e.Name), e.Kind, e.Size, e.Modified, ""})
 	}
 	return all, err
 }

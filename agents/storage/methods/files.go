@@ -13,7 +13,6 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/filerestore"
 	"etcpve/cfs/format/schema"
 )
@@ -55,15 +54,7 @@ func (d domain) backed(c *method.Call) (a filerestore.Backup, file string, err e
 	if at.Volume.Content != storage.Backup {
 		return a, "", method.Unfit(map[string]string{"volume": fmt.Sprintf("'%s' is no backup", id)})
 	}
-	open := func(ctx context.Context) (*datastore.Reader, error) { return d.ReadBackup(ctx, id) }
-	if _, deduplicated := at.Plugin.(storage.Depot); deduplicated {
-		return d.index.Snapshot(id, open), file, nil
-	}
-	place, err := d.Path(id)
-	if err != nil {
-		return a, "", err
-	}
-	a, err = d.index.Open(place)
+	a, err = d.index.Volume(d.Catalog, id)
 	return a, file, err
 }
 

@@ -32,7 +32,7 @@ func secrets() []secret {
 		{key: "password", types: []string{"cifs"}, dir: "priv/storage", end: ".pw", form: credentials},
 		{key: "password", types: []string{"pbs", "esxi"}, dir: "priv/storage", end: ".pw", form: line},
 		{key: "encryption-key", types: []string{"datastore", "pbs"}, dir: "priv/storage", end: ".enc", form: encryptionKey},
-		{key: "master-pubkey", types: []string{"pbs"}, dir: "priv/storage", end: ".master.pem", form: publicKey},
+		{key: "master-pubkey", types: []string{"datastore", "pbs"}, dir: "priv/storage", end: ".master.pem", form: publicKey},
 		{key: "keyring", types: []string{"rbd"}, dir: "priv/ceph", end: ".keyring", form: keyring},
 		{key: "keyring", types: []string{"cephfs"}, dir: "priv/ceph", end: ".secret", form: cephKey},
 	}
@@ -65,7 +65,27 @@ func (d domain) keep(ctx context.Context, s secret, id, value string) (shown str
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}
+	if err := s.retire(path); err != nil {
+		return "", err
+	}
 	return shown, os.WriteFile(path, content, 0o600)
+}
+
+// retire keeps a copy of an encryption key that is about to go, named by its fingerprint: the
+// backups that were made with it outlive the setting.
+func (s secret) retire(path string) error {
+	text, err := os.ReadFile(path)
+	if s.key != "encryption-key" || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	name := "old"
+	if key, err := blob.ParseKey(text); err == nil {
+		name = strings.ReplaceAll(key.Fingerprint(), ":", "")[:16]
+	}
+	return os.WriteFile(path+"."+name, text, 0o600)
 }
 
 // forget removes the file of a secret, of all secrets if key is "".
@@ -74,7 +94,11 @@ func (d domain) forget(kind, id, key string) error {
 		if !slices.Contains(s.types, kind) || key != "" && key != s.key {
 			continue
 		}
-		if err := os.Remove(filepath.Join(d.Tree, s.place(id))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		path := filepath.Join(d.Tree, s.place(id))
+		if err := s.retire(path); err != nil {
+			return err
+		}
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -71,7 +71,7 @@ func (p Node) own() []cli.Command {
 	arriving := slices.Clone(stream)
 	arriving[2].Rule = schema.Text().Must().Says("File of the stream, - for standard input; or tcp://ADDRESS, tcp://NETWORK or unix://PATH " +
 		"for what the first to connect sends. Where to connect is printed first.")
-	return []cli.Command{
+	return slices.Concat(p.keys(id, volume), p.files(volume), []cli.Command{
 		{Words: "apiinfo", Summary: "Show the version of the contract between agents and plugins.", Run: apiinfo},
 		{Words: "path", Summary: "Show the file or device of a volume.", Run: p.path, Args: []cli.Param{located}},
 		{Words: "prune-backups", Summary: "Remove backups that the rules do not keep.", Run: p.prune, Args: []cli.Param{id}, Options: pruning()},
@@ -89,7 +89,7 @@ func (p Node) own() []cli.Command {
 			"snapshot":        snapshot().Says("State that the stream ends with."),
 			"with-snapshots":  schema.Truth().Else(0).Says("Take snapshots too, as qcow2+size always does."),
 		}},
-	}
+	})
 }
 
 // extract shows the configuration in a backup.
@@ -122,6 +122,9 @@ func secrets(what string) func(context.Context, *cli.Call, schema.Values) error 
 		for _, key := range []string{"encryption-key", "keyring", "master-pubkey"} {
 			if path := v[key]; path != "" && !(key == "encryption-key" && path == "autogen") {
 				text, err := os.ReadFile(path)
+				if err == nil && key == "encryption-key" {
+					text, err = unlocked(c, text)
+				}
 				if err != nil {
 					return fmt.Errorf("%s storage failed: %w", what, err)
 				}

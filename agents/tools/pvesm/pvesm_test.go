@@ -369,9 +369,14 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 	clitest.Check(t, New(newPlace(t, "")), map[string]string{
 		"add: --serve is no option of Proxmox VE": "datastores are served",
 		"set: --serve is no option of Proxmox VE": "datastores are served",
-		"pull":    "datastores are copied",
-		"collect": "datastores have no server that does it",
-		"check":   "datastores have no server that does it",
+		"key export":           "the backup client has it there",
+		"key recover":          "the backup client has it there",
+		"file-restore list":    "the backup client has it there",
+		"file-restore extract": "the backup client has it there",
+		"file-restore mount":   "the backup client has it there",
+		"pull":                 "datastores are copied",
+		"collect":              "datastores have no server that does it",
+		"check":                "datastores have no server that does it",
 		`add: <type> accepts string ["btrfs" "cephfs" "cifs" "datastore" "dir" "esxi" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "zfs" "zfspool"]; ` +
 			`want string ["btrfs" "cephfs" "cifs" "dir" "esxi" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "zfs" "zfspool"]`: "datastore is a type of our own",
 	})

@@ -79,7 +79,7 @@ var Storage = &section.Definition{
 		"cifs": storage("backup images import iso rootdir snippets vztmpl",
 			"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? domain? format? max-protected-backups? mkdir? nodes? options? password? path! preallocation? prune-backups? server! share! smbversion? snapshot-as-volume-chain?! subdir? username?"),
 		"datastore": storage("backup none",
-			"content? create-base-path? disable? encryption-key? is_mountpoint? max-protected-backups? namespace? nodes? path! prune-backups? serve? shared?"),
+			"content? create-base-path? disable? encryption-key? is_mountpoint? master-pubkey? max-protected-backups? namespace? nodes? path! prune-backups? serve? shared?"),
 		"dir": storage("backup images import iso none rootdir snippets vztmpl",
 			"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? format? is_mountpoint? max-protected-backups? mkdir? nodes? path! preallocation? prune-backups? shared? snapshot-as-volume-chain?!"),
 		"esxi": storage("import",

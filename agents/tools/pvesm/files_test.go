@@ -1,0 +1,108 @@
+package pvesm
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/pxar"
+	plugin "etcpve/plugins/storage/datastore"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func shell(t *testing.T, script string) {
+	t.Helper()
+	if out, err := exec.Command("sh", "-exc", script).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+}
+
+const (
+	snapshot = "ct/100/2026-01-02T03:04:05Z"
+	tarball  = "vzdump-lxc-100-2026_01_02-03_04_05.tar.gz"
+)
+
+// backedUp enters a directory whose "root" is in an archive, and in a namespace of an encrypted datastore.
+func backedUp(t *testing.T) Node {
+	p, dir, ctx := newPlace(t, ""), t.TempDir(), t.Context()
+	t.Chdir(dir)
+	shell(t, `mkdir -p root/etc mnt; echo web >root/etc/hostname; ln root/etc/hostname root/hard; ln -s etc/hostname root/soft; seq 100000 >root/large
+openssl genrsa -out master 2048; openssl pkey -in master -pubout -out public; tar -C root -czf `+tarball+` .`)
+	p.Plugins["datastore"] = plugin.New(p.Tree)
+	p.play(t, [][2]string{{"add datastore vault --namespace site/a --encryption-key autogen --master-pubkey public --path " + dir + "/vault", "0"}})
+	store, key, err := p.Depot(ctx, "vault", "root@pam")
+	must(t, err)
+	at, err := p.Locate("vault:backup/" + snapshot)
+	must(t, err)
+	s, err := at.Config.Snapshot(at.Volume)
+	must(t, err)
+	master, err := at.Config.MasterKey(p.Tree)
+	must(t, err)
+	b, err := datastore.Create(ctx, store, s, key)
+	must(t, err)
+	archive, err := b.Archive(ctx, pxar.Root)
+	must(t, err)
+	root, err := os.Open("root")
+	must(t, err)
+	defer root.Close()
+	must(t, errors.Join(pxar.Pack(ctx, root, nil, archive), archive.Close(), b.KeyFor(ctx, master), b.Finish(ctx, "")))
+	return p
+}
+
+func TestBackupsAreADirectoryTree(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("only root mounts")
+	}
+	p := backedUp(t)
+	if got := p.pvesm(t, "file-restore", "list", "vault:backup/"+snapshot, "root.pxar.didx/etc"); !regexp.MustCompile(`^f +4 .* hostname\n0$`).MatchString(got) {
+		t.Error(got)
+	}
+	archive, err := filepath.Abs(tarball)
+	must(t, err)
+	for source, root := range map[string]string{"vault": snapshot + "/root.pxar.didx", archive: "."} {
+		ended := make(chan string, 1)
+		go func() { ended <- p.pvesm(t, "file-restore", "mount", source, "mnt") }()
+		shell(t, `timeout 60 sh -c 'until mountpoint -q mnt; do sleep 0.05; done'; trap 'umount -l mnt' EXIT
+diff -r --no-dereference root mnt/`+root+`; touch mnt/new 2>&1 | grep Read-only; test ! -e mnt/`+root+`/none`)
+		if got := <-ended; got != "0" {
+			t.Errorf("%s: %s", source, got)
+		}
+	}
+}
+
+// TestALostKeyComesBack from its export, by the master key, and from the copy that its removal leaves.
+func TestALostKeyComesBack(t *testing.T) {
+	p := backedUp(t)
+	typed := func(input, line string) (out string, code int) {
+		var printed strings.Builder
+		code = New(p).Run(t.Context(), strings.Fields(line), strings.NewReader(input), &printed, t.Output())
+		return printed.String(), code
+	}
+	exported, _ := typed("open sesame\nopen sesame\n", "key export vault --hint cave")
+	p.play(t, [][2]string{{"set vault --delete encryption-key", "0"}})
+	recovered, _ := typed("", "key recover vault:backup/"+snapshot+" master")
+	must(t, errors.Join(os.WriteFile("exported", []byte(exported), 0o600), os.WriteFile("recovered", []byte(recovered), 0o600)))
+	shell(t, "cp "+p.Tree+"/priv/storage/vault.enc.* retired")
+	if _, code := typed("wrong\n", "set vault --encryption-key exported"); code == 0 {
+		t.Error("any passphrase opens the key")
+	}
+	const extract = "file-restore extract vault:backup/" + snapshot + " root.pxar.didx/etc/hostname"
+	for _, file := range []string{"exported", "recovered", "retired"} {
+		if _, code := typed("", extract); code == 0 {
+			t.Error("the backup is read without its key")
+		}
+		typed("open sesame\n", "set vault --encryption-key "+file)
+		p.play(t, [][2]string{{extract, "web\n0"}, {"set vault --encryption-key autogen", "0"}})
+	}
+}

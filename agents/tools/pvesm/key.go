@@ -1,0 +1,121 @@
+package pvesm
+
+import (
+	"cmp"
+	"context"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+
+	"etcpve/agents/storage"
+	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/blob"
+	"etcpve/cfs/cli"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/user"
+)
+
+// keys are the commands about the encryption keys of backups.
+func (p Node) keys(id, volume cli.Param) []cli.Command {
+	master := cli.Param{Name: "master-key", Rule: schema.Text().Must().Says("File with the private master key, in PEM form without a passphrase.")}
+	return []cli.Command{
+		{Words: "key export", Summary: "Print the encryption key of a storage under a passphrase, to be kept elsewhere.", Run: p.exportKey, Args: []cli.Param{id},
+			Options: schema.Keys{"hint": schema.Text().Long(64).Says("A reminder of the passphrase, which is not secret.")}},
+		{Words: "key recover", Summary: "Print the encryption key of a backup, by the master key.", Run: p.recoverKey, Args: []cli.Param{volume, master}},
+	}
+}
+
+// unlocked returns a key file without its passphrase, which it asks for: jobs have nobody to ask.
+func unlocked(c *cli.Call, text []byte) ([]byte, error) {
+	if _, err := blob.ParseKey(text); !errors.Is(err, blob.ErrPassphrase) {
+		return text, nil // the method judges it
+	}
+	key, err := blob.UnlockKey(text, func(hint string) (string, error) {
+		if hint != "" {
+			fmt.Fprintf(c.Err, "Hint: %q\n", hint)
+		}
+		return c.Secret("passphrase", "Passphrase of the key")
+	})
+	if err != nil {
+		return nil, err
+	}
+	return key.File()
+}
+
+func (p Node) exportKey(_ context.Context, c *cli.Call) error {
+	s, _, err := p.Find(c.Value("storage"))
+	if err != nil {
+		return err
+	}
+	key, err := s.Key(p.Tree)
+	if key == nil {
+		return cmp.Or(err, fmt.Errorf("storage '%s' has no encryption-key", s.ID))
+	}
+	passphrase, err := c.Secret("passphrase", "New passphrase")
+	if err != nil {
+		return err
+	}
+	if again, err := c.Secret("passphrase", "Once more"); again != passphrase {
+		return cmp.Or(err, errors.New("the passphrases differ"))
+	}
+	text, err := key.ProtectedFile(passphrase, c.Value("hint"))
+	if err != nil {
+		return err
+	}
+	return said("%s\n")(c, text)
+}
+
+// recoverKey never looks at the storage's own key, which is the one that was lost.
+func (p Node) recoverKey(ctx context.Context, c *cli.Call) error {
+	master, err := privateKey(c.Value("master-key"))
+	if err != nil {
+		return err
+	}
+	at, err := p.Locate(c.Value("volume"))
+	if err != nil {
+		return err
+	}
+	depot, ok := at.Plugin.(storage.Depot)
+	snapshot, err := at.Config.Snapshot(at.Volume)
+	if !ok || err != nil {
+		return fmt.Errorf("'%s' is no backup in a datastore", at.ID)
+	}
+	store, err := depot.Store(at.Config, user.Root)
+	if err != nil {
+		return err
+	}
+	r, err := datastore.Read(ctx, store, snapshot, nil)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	key, err := r.RecoverKey(ctx, master)
+	if err != nil {
+		return err
+	}
+	text, err := key.File()
+	if err != nil {
+		return err
+	}
+	return said("%s\n")(c, text)
+}
+
+func privateKey(path string) (*rsa.PrivateKey, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if block, _ := pem.Decode(text); block != nil {
+		parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+		if err != nil {
+			parsed, err = x509.ParsePKCS1PrivateKey(block.Bytes)
+		}
+		if key, ok := parsed.(*rsa.PrivateKey); ok && err == nil {
+			return key, nil
+		}
+	}
+	return nil, fmt.Errorf("%s: no private key of RSA in PEM form; 'openssl pkey' removes a passphrase", path)
+}
