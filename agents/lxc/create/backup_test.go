@@ -1,6 +1,9 @@
 package create
 
 import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -64,6 +67,10 @@ cp bin/busybox srv/ping; chown -h 100000:100000 srv srv/*; chown 100007:100008 s
 		t.Fatalf("%v: %s", err, out)
 	}
 	want := surveyed(t, root)
+	const rules = "[RULES]\nIN DROP\n"
+	if err := s.At.Write(t.Context(), "firewall/101.fw", rules); err != nil {
+		t.Fatal(err)
+	}
 	b := backup.Backups{Tree: s.At.Tree, Node: "n1", Catalog: s.At.Catalog, Lock: filepath.Join(s.At.RunDir, "vzdump.lock"),
 		Kinds: map[layout.Kind]backup.Kind{layout.LXC: {Job: s.At.Job, Form: "tar", Write: dump.Write, Repair: dump.Repair, Store: dump.Store}}}
 	for i, way := range []string{"legacy", "metadata", "metadata"} {
@@ -86,5 +93,49 @@ cp bin/busybox srv/ping; chown -h 100000:100000 srv srv/*; chown 100007:100008 s
 		if changed := udiff.Unified("was", "is", want, surveyed(t, filepath.Join(s.store, "images", vmid, "subvol-"+vmid+"-disk-0.subvol"))); changed != "" {
 			t.Errorf("%s: %s", way, changed)
 		}
+	}
+	s.restoresArchive(t, b, "105")
+	s.salvages(t, store, "106")
+	for _, vmid := range []string{"104", "105"} {
+		if got, err := s.At.Read(t.Context(), "firewall/"+vmid+".fw"); string(got) != rules {
+			t.Errorf("the firewall of %s is %q, %v", vmid, got, err)
+		}
+	}
+}
+
+// restoresArchive makes a container of a tar archive of 101.
+func (s scene) restoresArchive(t *testing.T, b backup.Backups, vmid string) {
+	dir := t.TempDir()
+	err := b.Handlers()[backup.Task](t.Context(), task.Request{Params: map[string]string{"vmid": "101", "dumpdir": dir, "compress": "zstd"}}, new(task.Log))
+	found, _ := filepath.Glob(dir + "/*.tar.zst")
+	if err != nil || len(found) != 1 {
+		t.Fatal(found, err)
+	}
+	if err := s.ask(vmid, map[string]string{"ostemplate": found[0], "restore": "1"}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// salvages makes a container of the backup of 101 although a chunk of its largest file is damaged.
+func (s scene) salvages(t *testing.T, store, vmid string) {
+	zeros := sha256.Sum256(make([]byte, 16<<20))
+	all, err := s.At.Catalog.List(t.Context(), "depot", "backup", 101)
+	if err := errors.Join(err, os.Truncate(fmt.Sprintf("%s/.chunks/%x/%x", store, zeros[:2], zeros), 20)); err != nil {
+		t.Fatal(err)
+	}
+	restore := func(ignore string) error {
+		return s.ask(vmid, map[string]string{"ostemplate": "depot:" + all[0].Name, "restore": "1", "ignore-unpack-errors": ignore})
+	}
+	if err := restore("0"); err == nil || !strings.Contains(err.Error(), "srv/hole") || !strings.Contains(err.Error(), "ct/101: ") {
+		t.Errorf("the damage is not named: %v", err)
+	}
+	if err := restore("1"); err != nil {
+		t.Fatal(err)
+	}
+	root := func(vmid string) string {
+		return filepath.Join(s.store, "images", vmid, "subvol-"+vmid+"-disk-0.subvol")
+	}
+	if changed := udiff.Unified("was", "is", surveyed(t, root("101")), surveyed(t, root(vmid))); changed != "" {
+		t.Error(changed)
 	}
 }

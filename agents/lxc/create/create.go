@@ -87,9 +87,15 @@ func (w work) create(ctx context.Context) error {
 	if err := claim(ctx); err != nil {
 		return err
 	}
-	err = w.fill(ctx, c, from)
+	rules := ""
+	if err = w.fill(ctx, c, from); err == nil && w.restores() {
+		rules, err = from.firewall(ctx)
+	}
 	if err == nil {
 		err = job.CheckText(c)
+	}
+	if err == nil && rules != "" {
+		err = w.Write(ctx, verbs.FirewallPath(w.VMID), rules)
 	}
 	if err == nil {
 		err = w.complete(ctx, c)

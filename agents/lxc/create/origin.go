@@ -23,6 +23,8 @@ type origin interface {
 
 	// settings are those of the container that it is a backup of.
 	settings(context.Context) (string, error)
+	// firewall returns the rules of that container, "" if it had none.
+	firewall(context.Context) (string, error)
 
 	// fill makes the files. It returns how a container of an image begins, nil for others.
 	fill(context.Context, *template.Target) (*template.Image, error)
@@ -85,13 +87,17 @@ func openFile(path string) (origin, error) {
 
 func (f file) String() string { return f.name }
 
-func (f file) settings(context.Context) (string, error) {
+func (f file) settings(context.Context) (string, error) { return f.read(template.Settings) }
+
+func (f file) firewall(context.Context) (string, error) { return f.read(template.Firewall) }
+
+func (f file) read(member func(io.Reader) (string, error)) (string, error) {
 	from, err := os.Open(f.path)
 	if err != nil {
 		return "", err
 	}
 	defer from.Close()
-	return template.Settings(from)
+	return member(from)
 }
 
 func (f file) fill(ctx context.Context, to *template.Target) (*template.Image, error) {
@@ -111,13 +117,38 @@ func (s snapshot) settings(ctx context.Context) (string, error) {
 	return string(text), err
 }
 
+func (s snapshot) firewall(ctx context.Context) (string, error) {
+	if _, listed := s.File("fw.conf.blob"); !listed {
+		return "", nil
+	}
+	text, err := s.Blob(ctx, "fw.conf")
+	return string(text), err
+}
+
+// salvage goes on behind chunks that are lost, and tells once of each file that they were in.
+func salvage(files pxar.Archive, skipped func(error)) template.Files {
+	last := ""
+	return files.Salvage(func(err error) error {
+		if !datastore.Lost(err) {
+			return err
+		}
+		if err.Error() != last {
+			skipped(err)
+		}
+		last = err.Error()
+		return nil
+	})
+}
+
 func (s snapshot) fill(ctx context.Context, to *template.Target) (*template.Image, error) {
 	files, err := pxar.Find(pxar.Root, func(name string) (pxar.File, error) { return s.Open(ctx, name) })
 	if err != nil {
 		return nil, err
 	}
-	from, err := files.At("/")
-	if err != nil {
+	var from template.Files
+	if to.Skipped != nil {
+		from = salvage(files, to.Skipped)
+	} else if from, err = files.At("/"); err != nil {
 		return nil, err
 	}
 	if err := to.FillFrom(ctx, from); err != nil {

@@ -131,7 +131,7 @@ func (t *Target) check(image *Image) error {
 }
 
 // BesideFiles are those of a backup that are no files of the container.
-var BesideFiles = []string{settingsMember, "etc/vzdump/pct.fw", pxar.GivenFile}
+var BesideFiles = []string{settingsMember, firewallMember, pxar.GivenFile}
 
 // settingsMember is where a backup has the container's configuration.
 const settingsMember = "etc/vzdump/pct.conf"
@@ -159,4 +159,24 @@ func Settings(backup io.Reader) (string, error) {
 			return string(text), err
 		}
 	}
+}
+
+// firewallMember is where a backup has the container's firewall rules.
+const firewallMember = "etc/vzdump/pct.fw"
+
+// Firewall returns the rules in a backup, "" if it has none. Only the second member counts: a later
+// one of that name is a file of the container, which does not choose its own rules.
+func Firewall(backup io.Reader) (string, error) {
+	from, err := plain(backup)
+	if err != nil {
+		return "", err
+	}
+	archive := tar.NewReader(from)
+	for _, want := range []string{settingsMember, firewallMember} {
+		if h, err := archive.Next(); err != nil || clean(h.Name) != want {
+			return "", err
+		}
+	}
+	text, err := io.ReadAll(io.LimitReader(archive, largestText))
+	return string(text), err
 }
