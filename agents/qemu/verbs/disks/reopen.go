@@ -40,11 +40,6 @@ func (j Disks) reopen(ctx context.Context, drive blockdev.Drive, copied string) 
 	if err != nil {
 		return err
 	}
-	// An empty image on top keeps the old node open until blockdev-del, which closes it safely.
-	holder := copied + "-old"
-	if err := (fleece.Moment{Talk: talk, Dir: j.VM.RunDir}).Layer(ctx, holder, old, 512); err != nil {
-		return err
-	}
 	status, err := j.VM.Status(ctx, j.VMID)
 	if err != nil {
 		return err
@@ -56,6 +51,12 @@ func (j Disks) reopen(ctx context.Context, drive blockdev.Drive, copied string) 
 		defer func() { err = errors.Join(err, talk(context.WithoutCancel(ctx), "cont", nil, nil)) }()
 	}
 	if err := j.conclude(ctx, copied, "block-job-cancel", "device"); err != nil {
+		return err
+	}
+	// An empty image on top keeps the old node open until blockdev-del, which closes it safely.
+	// QEMU may abort if it is added while the mirror runs.
+	holder := copied + "-old"
+	if err := (fleece.Moment{Talk: talk, Dir: j.VM.RunDir}).Layer(ctx, holder, old, 512); err != nil {
 		return err
 	}
 	throttle := blockdev.Stack(drive, blockdev.Volume{})
