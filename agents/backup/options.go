@@ -91,7 +91,7 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	if !slices.Contains([]string{"snapshot", "suspend", "stop"}, o.Mode) {
 		return o, fmt.Errorf("mode: '%s' is none of snapshot, suspend, stop", o.Mode)
 	}
-	o.Limit = int64(number("bwlimit", 0))
+	o.Limit, o.Workers = int64(number("bwlimit", 0)), workers(get("performance"))
 	o.StopWait = time.Duration(number("stopwait", 10)) * time.Minute
 	o.lockWait = time.Duration(number("lockwait", 180)) * time.Minute
 	o.Scratch = cmp.Or(get("tmpdir"), defaultScratch)
@@ -102,7 +102,6 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	if o.fleecing, o.vain, err = effects(all.Values, err); err != nil {
 		return o, err
 	}
-	o.Workers = workers(get("performance"))
 	o.detect(get("pbs-change-detection-mode"), deduplicated)
 	o.Exclude = excluded(defaults["exclude-path"], params["exclude-path"], schema.IsTrue(get("stdexcludes"), true))
 	o.protected, o.notes, o.script = schema.IsTrue(get("protected"), false), get("notes-template"), get("script")
@@ -117,12 +116,17 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 		o.mailTo = all.MailTo
 	}
 	threads, others := number("zstd", 1), number("pigz", 0)
-	threads = cmp.Or(threads, halfTheCores())
-	if get("compress") == "zstd" {
-		o.frames = threads
-	}
-	o.packer, o.ending, err = packer(get("compress"), threads, others, err)
+	err = o.compress(get("compress"), threads, others, err)
 	return o, err
+}
+
+// compress chooses what compresses archives.
+func (o *options) compress(how string, zstd, pigz int, err error) error {
+	if zstd = cmp.Or(zstd, halfTheCores()); how == "zstd" {
+		o.frames = zstd
+	}
+	o.packer, o.ending, err = packer(how, zstd, pigz, err)
+	return err
 }
 
 // defaultScratch is the directory for what is in the way meanwhile.
