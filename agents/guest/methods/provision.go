@@ -98,7 +98,7 @@ func (a *Asked) MayCreate(ctx context.Context, restores bool) (privilege.Judge, 
 	if a.Truth("ha-managed") {
 		err = cmp.Or(err, a.May(method.Need{Path: "/", Privileges: []string{"Sys.Console"}}))
 	}
-	if a.Truth("start") {
+	if a.Truth("start") || a.Truth("live-restore") {
 		err = cmp.Or(err, j.Has(false, "VM.PowerMgmt"))
 	}
 	if _, absent := a.Files().Load(ctx, j.VMID); absent == nil && restores && a.Truth("force") {
