@@ -21,6 +21,7 @@ type disk struct {
 	device  string // its name in the archive
 	shown   string // the node that has it as it is to be
 	own     bool   // no QEMU of the VM has it open
+	pushed  bool   // QEMU writes it to the agent, and exports nothing
 }
 
 // choose returns the disks that are backed up.

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"time"
 
 	"etcpve/agents/guest/job"
@@ -241,10 +242,16 @@ func (w *work) prepare(ctx context.Context) ([]*fleece.Disk, error) {
 	if err != nil {
 		return nil, err
 	}
+	running, _, err := w.vm.Record(w.VMID)
+	if err != nil {
+		return nil, err
+	}
 	var seen []*fleece.Disk
 	for i := range w.disks {
 		d := &w.disks[i]
 		if !d.own {
+			options, _ := running.Config.Options(d.Key, "file") // which QEMU was started with
+			d.pushed = options.Bool("iothread", false)
 			d.Node = cmdline.NodeName(d.Key)
 			d.Size = sizes[d.Node]
 			d.shown = fleece.Shown(d.Key)
@@ -295,21 +302,12 @@ func (w *work) copy(ctx context.Context, archive *vma.Writer) error {
 		server.Disks[cmdline.NodeName(d.Key)] = blockserver.Disk{Size: d.Size, Write: func(data []byte, offset int64) error { return archive.WriteAt(i, data, offset) }}
 		total += d.Size
 	}
-	socket := cmdline.RunFile(w.vm.RunDir, w.VMID, "dump")
-	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	ready, ended := make(chan struct{}), make(chan error, 1)
-	serving, stop := context.WithCancel(ctx)
-	go func() { ended <- server.Serve(serving, socket, func() { close(ready) }) }()
-	select {
-	case <-ready:
-	case err := <-ended:
-		stop()
+	socket, stop, err := w.listen(ctx, server, "dump")
+	if err != nil {
 		return err
 	}
 	p := newProgress(w.Log, total, archive.Size)
-	err := func() error {
+	err = func() error {
 		for _, d := range w.disks {
 			from := w.moment
 			if d.own {
@@ -323,11 +321,27 @@ func (w *work) copy(ctx context.Context, archive *vma.Writer) error {
 		return nil
 	}()
 	if err != nil { // a copy that waits for an answer would hold up the end of its QEMU's job
-		stop()
+		_ = stop() // its error comes again below
 	}
-	err = errors.Join(err, w.end(context.WithoutCancel(ctx)))
-	stop()
-	return errors.Join(err, <-ended)
+	return errors.Join(err, w.end(context.WithoutCancel(ctx)), stop())
+}
+
+// listen runs a server of disks on a socket among the VM's files, until stop is first called.
+func (w *work) listen(ctx context.Context, server *blockserver.Server, name string) (socket string, stop func() error, err error) {
+	socket = cmdline.RunFile(w.vm.RunDir, w.VMID, name)
+	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return "", nil, err
+	}
+	ready, ended := make(chan struct{}), make(chan error, 1)
+	serving, cancel := context.WithCancel(ctx)
+	go func() { ended <- server.Serve(serving, socket, func() { close(ready) }) }()
+	select {
+	case <-ready:
+		return socket, sync.OnceValue(func() error { cancel(); return <-ended }), nil
+	case err := <-ended:
+		cancel()
+		return "", nil, err
+	}
 }
 
 // watch ends a copy for which the guest has to wait: QEMU stops a guest whose write has no

@@ -78,7 +78,7 @@ func (w *work) serve(ctx context.Context) (sockets map[bool]string, err error) {
 	for own, socket := range sockets {
 		shown := map[string]fleece.Disk{}
 		for _, d := range w.disks {
-			if d.own == own {
+			if d.own == own && !d.pushed {
 				shown[d.shown] = d.Disk
 			}
 		}
@@ -109,9 +109,33 @@ func (w *work) image(ctx context.Context, to *datastore.Backup, d disk, socket s
 	if err != nil {
 		return err
 	}
+	workers := min(datastore.Workers(), max(w.how.Workers, 1))
+	if d.pushed {
+		err = w.push(ctx, image, d, workers, p)
+	} else {
+		err = w.pull(ctx, image, d, socket, workers, p)
+	}
+	if err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx)
+	sum, err := image.Close(ctx)
+	if err != nil || d.own {
+		return err
+	}
+	if err := w.moment.Whole(ctx); err != nil {
+		return err
+	}
+	if err := w.moment.Remember(ctx, d.Disk, sum.String()); err != nil {
+		w.Log.Warnf("%s: the next backup reads all of it: %s", d.Key, err)
+	}
+	return nil
+}
+
+// pull reads a disk from its export.
+func (w *work) pull(ctx context.Context, image *datastore.Image, d disk, socket string, workers int, p *progress) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	workers := min(datastore.Workers(), max(w.how.Workers, 1))
 	source, err := blockreader.Open(ctx, socket, d.Key, workers)
 	if err != nil {
 		return err
@@ -136,21 +160,7 @@ func (w *work) image(ctx context.Context, to *datastore.Backup, d disk, socket s
 	}
 	stop(nil)
 	<-watching
-	if err != nil {
-		return err
-	}
-	ctx = context.WithoutCancel(ctx)
-	sum, err := image.Close(ctx)
-	if err != nil || d.own {
-		return err
-	}
-	if err := w.moment.Whole(ctx); err != nil {
-		return err
-	}
-	if err := w.moment.Remember(ctx, d.Disk, sum.String()); err != nil {
-		w.Log.Warnf("%s: the next backup reads all of it: %s", d.Key, err)
-	}
-	return nil
+	return err
 }
 
 // guard ends a copy for which the guest has to wait, or that is wrong already.
@@ -195,12 +205,16 @@ func (w *work) chunks(ctx context.Context, source *blockreader.Disk, image *data
 			}
 		}
 	}
+	w.sayDirty(image, d, changed)
+	return chunks, nil
+}
+
+func (w *work) sayDirty(image *datastore.Image, d disk, changed int64) {
 	if image.Based() {
 		w.Log.Printf("%s: dirty-bitmap status: OK (%s of %s dirty)", d.Key, render.Bytes(float64(changed), 1), render.Bytes(float64(d.Size), 1))
 	} else if !d.own {
 		w.Log.Printf("%s: dirty-bitmap status: created new", d.Key)
 	}
-	return chunks, nil
 }
 
 // A meter counts what is read, and keeps to a limit.

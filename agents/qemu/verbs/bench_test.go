@@ -197,6 +197,11 @@ func BenchmarkWritingGuest(b *testing.B) {
 	r.linux(100, "virtio0: "+r.disk(100, "raw")+",iothread=1", "virtio1: "+r.disk(100, "raw"))
 	r.sh("for disk in a/images/100/*; do mkfs.ext4 -q $disk; done")
 	r.do(Start, 100)
+	defer func() {
+		if said, _ := os.ReadFile(r.RunDir + "/100.log"); b.Failed() {
+			b.Logf("QEMU: %s", said)
+		}
+	}()
 	last := 0
 	for _, mode := range []string{"snapshot", "suspend", "stop"} {
 		var gap time.Duration

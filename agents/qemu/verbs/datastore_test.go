@@ -181,3 +181,21 @@ func TestADamagedChunkCostsOnlyItself(t *testing.T) {
 		t.Errorf("%v, or more is lost than the two chunks", err)
 	}
 }
+
+// TestADiskWithAnIOThreadIsStored again and again, and its QEMU survives.
+func TestADiskWithAnIOThreadIsStored(t *testing.T) {
+	n := newNode(t)
+	n.vault()
+	n.do(Create, 100, blank("scsi0", "local:0.03,iothread=1", "scsihw", "virtio-scsi-single")...)
+	n.do(Start, 100)
+	for i := range 4 {
+		n.must(n.Command(n.Context(), 100, "human-monitor-command", map[string]any{"command-line": fmt.Sprintf(`qemu-io -d scsi0 "write -P %d %dM 1M"`, i+1, 9*i+2)}, nil))
+		if log, err := n.task(backup.Task, 100, "vmid", "100", "storage", "vault"); err != nil || i > 0 && !strings.Contains(log, "dirty-bitmap status: OK (") {
+			said, _ := os.ReadFile(n.RunDir + "/100.log")
+			t.Fatalf("%s\nQEMU: %s", log, said)
+		}
+	}
+	n.letGo(100)
+	n.do(Restore, 101, "archive", n.snapshots()[3])
+	race{scene: n}.sh("cmp a/images/100/* a/images/101/*")
+}

@@ -2,7 +2,7 @@
 //
 // It owns the server's side of the NBD protocol, as far as QEMU needs it: exports by
 // name, no structured answers. A disk is for writing or for reading. Of one that is
-// written, zeros are not passed on: what was not written is zeros. It keeps nothing.
+// written, zeros are passed on only where asked for. It keeps nothing.
 package blockserver
 
 import (
@@ -62,6 +62,7 @@ const (
 type Disk struct {
 	Size  int64
 	Write func(data []byte, offset int64) error // data is used again afterwards
+	Zero  func(offset int64, size int) error    // hears of zeros that are written; may be nil
 
 	// Content makes it a disk that is read, by several goroutines at a time.
 	Content io.ReaderAt
@@ -262,6 +263,11 @@ func (c *client) transmit(d Disk) error {
 				return err
 			}
 			code = c.write(d, data[:r.size], r.offset)
+		case r.command == cmdZeroes && d.Zero != nil:
+			if err := d.Zero(r.offset, r.size); err != nil {
+				c.fail(err)
+				code = errIO
+			}
 		case r.command == cmdFlush, d.Write != nil && (r.command == cmdTrim || r.command == cmdZeroes):
 		default:
 			code = errInvalid

@@ -69,11 +69,11 @@ func Sizes(ctx context.Context, talk func(context.Context, string, map[string]an
 func (m Moment) Prepare(ctx context.Context, disks []*Disk) error {
 	for _, d := range disks {
 		kept := prefix + "k-" + d.Key
-		if err := m.Layer(ctx, kept, d.Node, d.Size); err != nil {
+		if err := m.Layer(ctx, kept, d.Node, d.Size, false); err != nil {
 			return fmt.Errorf("%s: %w", d.Key, err)
 		}
 		// A job has the layer below for itself.
-		if err := m.Layer(ctx, prefix+"s-"+d.Key, kept, d.Size); err != nil {
+		if err := m.Layer(ctx, prefix+"s-"+d.Key, kept, d.Size, true); err != nil {
 			return fmt.Errorf("%s: %w", d.Key, err)
 		}
 	}
@@ -99,8 +99,9 @@ func (m Moment) Begin(ctx context.Context, disks []*Disk) error {
 	return m.Talk(ctx, "transaction", map[string]any{"actions": actions}, nil)
 }
 
-// Layer puts an empty image on top of a node.
-func (m Moment) Layer(ctx context.Context, name, below string, size int64) error {
+// Layer puts an empty image on top of a node. A view is read-only, and lets the node below be
+// written whatever job reads it.
+func (m Moment) Layer(ctx context.Context, name, below string, size int64, view bool) error {
 	f, err := os.CreateTemp(m.Dir, "vzdump-fleece-*.qcow2")
 	if err != nil {
 		return err
@@ -117,7 +118,7 @@ func (m Moment) Layer(ctx context.Context, name, below string, size int64) error
 		return err
 	}
 	return m.Talk(ctx, "blockdev-add", map[string]any{
-		"driver": "qcow2", "node-name": name, "backing": below, "discard": "unmap",
+		"driver": "qcow2", "node-name": name, "backing": below, "discard": "unmap", "read-only": view, "force-share": view,
 		"file": map[string]any{"driver": "file", "filename": path, "discard": "unmap"},
 	}, nil)
 }
@@ -140,6 +141,31 @@ const poll = 100 * time.Millisecond
 // Copy has a disk written to a server of disks, under the name "drive-KEY", at most
 // limit bytes a second, 0 for any number. Tell gets how many bytes are done.
 func (m Moment) Copy(ctx context.Context, d Disk, from, socket string, limit int64, tell func(done int64) error) error {
+	return m.copy(ctx, d, socket, "blockdev-mirror", map[string]any{
+		"device": from, "sync": "full", "speed": limit, "granularity": 64 << 10, "buf-size": m.Workers << 20,
+	}, tell)
+}
+
+// Push is Copy for a server that needs each byte exactly once, zeros too. With dirty, only the
+// chunks are written that have changed since the backup that the disk is based on.
+func (m Moment) Push(ctx context.Context, d Disk, dirty bool, socket string, limit int64, tell func(done int64) error) error {
+	from := Shown(d.Key)
+	args := map[string]any{"device": from, "sync": "full", "speed": limit}
+	if dirty {
+		if err := m.Talk(ctx, addBitmap, map[string]any{"node": from, "name": changed, "granularity": markSize}, nil); err != nil {
+			return err
+		}
+		merge := map[string]any{"node": from, "target": changed, "bitmaps": []any{map[string]any{"node": d.Node, "name": changed}}}
+		if err := m.Talk(ctx, "block-dirty-bitmap-merge", merge, nil); err != nil {
+			return err
+		}
+		args["sync"], args["bitmap"], args["bitmap-mode"] = "bitmap", changed, "never"
+	}
+	return m.copy(ctx, d, socket, "blockdev-backup", args, tell)
+}
+
+// copy runs a block job whose target is the server of disks.
+func (m Moment) copy(ctx context.Context, d Disk, socket, command string, args map[string]any, tell func(done int64) error) error {
 	name := prefix + "o-" + d.Key
 	err := m.Talk(ctx, "blockdev-add", map[string]any{
 		"driver": "nbd", "node-name": name, "export": "drive-" + d.Key, "server": map[string]any{"type": "unix", "path": socket},
@@ -147,10 +173,8 @@ func (m Moment) Copy(ctx context.Context, d Disk, from, socket string, limit int
 	if err != nil {
 		return err
 	}
-	err = m.Talk(ctx, "blockdev-mirror", map[string]any{
-		"job-id": name, "device": from, "target": name, "sync": "full", "speed": limit, "granularity": 64 << 10, "buf-size": m.Workers << 20, "auto-dismiss": false,
-	}, nil)
-	if err != nil {
+	args["job-id"], args["target"], args["auto-dismiss"] = name, name, false
+	if err := m.Talk(ctx, command, args, nil); err != nil {
 		return err
 	}
 	for {
@@ -158,7 +182,7 @@ func (m Moment) Copy(ctx context.Context, d Disk, from, socket string, limit int
 		if err != nil {
 			return err
 		}
-		ready := false
+		status := ""
 		for _, p := range all {
 			switch {
 			case p.Error != "" && p.ID == name:
@@ -166,14 +190,17 @@ func (m Moment) Copy(ctx context.Context, d Disk, from, socket string, limit int
 			case p.Error != "":
 				return m.Whole(ctx)
 			case p.ID == name:
-				ready = p.Status == "ready"
+				status = p.Status
 				if err := tell(min(p.Current, d.Size)); err != nil {
 					return err
 				}
 			}
 		}
-		if ready {
+		switch status {
+		case "ready":
 			return m.end(ctx, name)
+		case "concluded":
+			return m.Talk(ctx, "job-dismiss", map[string]any{"id": name}, nil)
 		}
 		select {
 		case <-time.After(poll):
