@@ -57,11 +57,14 @@ func (c *Command) parseOptions(call *Call, args []string) (words []string, err e
 		}
 		given, value, attached := strings.Cut(strings.TrimPrefix(arg[1:], "-"), "=")
 		name, problem := c.option(given)
+		rule := c.Options[name]
+		if p := c.optionalArg(given); p != nil && problem != "" {
+			name, rule, problem = given, p, ""
+		}
 		if problem != "" {
 			unknown = append(unknown, problem)
 			continue
 		}
-		rule := c.Options[name]
 		bare := rule.Type == "boolean" || slices.Contains(c.Prompt, name)
 		if next := i+1 < len(args); !attached && next && (!bare || !strings.HasPrefix(args[i+1], "-")) {
 			i++
@@ -84,6 +87,16 @@ func (c *Command) parseOptions(call *Call, args []string) (words []string, err e
 		return nil, &usageError{before: strings.Join(unknown, "\n") + "\n", message: "unable to parse option"}
 	}
 	return words, nil
+}
+
+// optionalArg returns the rule of an argument that may be left out, and so may be given by name too.
+func (c *Command) optionalArg(name string) *schema.Property {
+	for _, p := range c.Args {
+		if p.Name == name && p.Optional && !p.Rest {
+			return p.Rule
+		}
+	}
+	return nil
 }
 
 // content reads the file an option names.
