@@ -27,7 +27,7 @@ func (p Plugin) Snapshot(ctx context.Context, c *storage.Config, v storage.Volum
 	return p.btrfs(ctx, "subvolume", "snapshot", "-r", path, path+"@"+name)
 }
 
-// DeleteSnapshot removes a state.
+// DeleteSnapshot removes a state, if it exists.
 func (p Plugin) DeleteSnapshot(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
 	if !ours(v) {
 		return p.Plugin.DeleteSnapshot(ctx, c, v, name)
@@ -35,6 +35,9 @@ func (p Plugin) DeleteSnapshot(ctx context.Context, c *storage.Config, v storage
 	path, err := p.subvolume(c, v, name)
 	if err != nil {
 		return err
+	}
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
 	return p.btrfs(ctx, "subvolume", "delete", path)
 }

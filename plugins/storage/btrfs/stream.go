@@ -64,10 +64,8 @@ func (p Plugin) Export(ctx context.Context, c *storage.Config, v storage.Volume,
 		return err
 	}
 	if s.Snapshot == "" {
-		if _, err := os.Lstat(path + "@" + travel); err == nil { // left by an agent that was killed
-			if err := p.DeleteSnapshot(ctx, c, v, travel); err != nil {
-				return err
-			}
+		if err := p.DeleteSnapshot(ctx, c, v, travel); err != nil { // left by an agent that was killed
+			return err
 		}
 		if err := p.Snapshot(ctx, c, v, travel); err != nil {
 			return err
