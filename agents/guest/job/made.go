@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout"
 )
 
 // What a task claims volumes for, in its file: those that it makes, the one that it
@@ -145,3 +146,11 @@ func (j Job) FreeOwn(ctx context.Context, volume string) error {
 
 // Notes reports whether a parameter was not asked for, but is a note of the task.
 func Notes(key string) bool { return key == BegunKey || task.IsClaim(key) }
+
+// Content is the content type under which storages keep and list the volumes of a kind of guest.
+func Content(kind layout.Kind) string {
+	if kind == layout.LXC {
+		return storage.Rootdir
+	}
+	return storage.Images
+}

@@ -32,7 +32,6 @@ import (
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
-	"etcpve/cfs/layout"
 )
 
 // Guests are those of one kind, as far as their moves differ.
@@ -58,14 +57,6 @@ type Restarter interface {
 func Restarts(j job.Job) bool {
 	_, can := j.Guest.(Restarter)
 	return can && j.Truth("restart")
-}
-
-// Content is the content type that a storage needs for the volumes of a kind of guest.
-func Content(kind layout.Kind) string {
-	if kind == layout.LXC {
-		return storage.Rootdir
-	}
-	return storage.Images
 }
 
 // A Live is a guest that moves as it runs.

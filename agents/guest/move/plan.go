@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/datacenter"
@@ -172,7 +173,7 @@ func (j transfer) carries(ctx context.Context, p *Plan, u use, to string) (*Carg
 	}
 	s, _, err := there.Find(to)
 	if err == nil {
-		err = s.Keeps(Content(j.Kind))
+		err = s.Keeps(job.Content(j.Kind))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("storage for '%s': %w", u.Volume.Volume, err)
@@ -192,7 +193,7 @@ func (j transfer) carries(ctx context.Context, p *Plan, u use, to string) (*Carg
 
 // baseFree refuses a base that linked clones stand on: they would lose it.
 func (j transfer) baseFree(ctx context.Context, at storage.Located) error {
-	all, err := j.Catalog.List(ctx, at.ID.Storage, storage.Images, 0)
+	all, err := j.Catalog.List(ctx, at.ID.Storage, job.Content(j.Kind), 0)
 	if err != nil {
 		return err
 	}

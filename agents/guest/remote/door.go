@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/methods"
-	"etcpve/agents/guest/move"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
@@ -66,7 +66,7 @@ func (p Door) openTunnel(ctx context.Context, c *method.Call) (any, error) {
 		}
 		s, _, err := p.Storages.Find(id)
 		if err == nil {
-			err = s.Keeps(move.Content(p.Kind))
+			err = s.Keeps(job.Content(p.Kind))
 		}
 		if err != nil {
 			return nil, err

@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -94,7 +93,7 @@ func (j Work) basesFree(ctx context.Context, c *config.Config) error {
 		if err != nil || !at.Volume.IsBase {
 			continue
 		}
-		all, err := j.Catalog.List(ctx, at.ID.Storage, storage.Images, 0)
+		all, err := j.Catalog.List(ctx, at.ID.Storage, job.Content(j.Kind), 0)
 		if err != nil {
 			return err
 		}
@@ -114,10 +113,10 @@ func (j Work) freeUnreferenced(ctx context.Context) error {
 		return err
 	}
 	for _, s := range storages {
-		if s.Keeps(storage.Images) != nil {
+		if s.Keeps(job.Content(j.Kind)) != nil {
 			continue
 		}
-		all, err := j.Catalog.List(ctx, s.ID, storage.Images, j.VMID)
+		all, err := j.Catalog.List(ctx, s.ID, job.Content(j.Kind), j.VMID)
 		if err != nil {
 			j.Log.Warnf("storage '%s': %s", s.ID, err)
 			continue

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // reassign gives a disk to another guest.
@@ -56,6 +57,10 @@ func (j Work) reassign(ctx context.Context) error {
 		return err
 	case c.Main.Bool(j.Kind, "template") || to.Main.Bool(j.Kind, "template"):
 		return errors.New("can't move disks from or to template VMs")
+	case v.Key == "rootfs":
+		return errors.New("cannot move the root of a container to another one")
+	case j.Kind == layout.LXC && v.Bus == "unused" && !strings.HasPrefix(key, "unused"):
+		return errors.New("an unused volume has no path to be mounted at: move it to an unused key")
 	case open:
 		return fmt.Errorf("cannot move disk to another %s while the source %[1]s is running - detach first", noun)
 	case to.Main.Has(key):

@@ -7,7 +7,6 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -58,10 +57,10 @@ func (j Work) unnamed(ctx context.Context) (all []string, err error) {
 		return nil, err
 	}
 	for _, s := range storages {
-		if s.Keeps(storage.Images) != nil {
+		if s.Keeps(job.Content(j.Kind)) != nil {
 			continue
 		}
-		listed, err := j.Catalog.List(ctx, s.ID, storage.Images, j.VMID)
+		listed, err := j.Catalog.List(ctx, s.ID, job.Content(j.Kind), j.VMID)
 		if err != nil {
 			j.Log.Warnf("storage '%s': %s", s.ID, err)
 			continue
