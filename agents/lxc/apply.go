@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/mounted"
 	"etcpve/agents/lxc/nic"
+	ctnode "etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
 )
 
@@ -39,8 +40,8 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	defer unlock()
 	steps := map[Step]func(context.Context, uint32, Action) error{
 		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, WriteOff: a.writeOff, Reap: a.reap, Blame: a.blame, Return: a.comeBack, Change: a.change,
-		Freeze: func(ctx context.Context, vmid uint32, _ Action) error { return a.run(ctx, vmid, "freeze", nil) },
-		Thaw:   func(ctx context.Context, vmid uint32, _ Action) error { return a.run(ctx, vmid, "thaw", nil) },
+		Freeze: func(ctx context.Context, vmid uint32, _ Action) error { return a.container(vmid).Freeze(ctx) },
+		Thaw:   func(ctx context.Context, vmid uint32, _ Action) error { return a.container(vmid).Thaw(ctx) },
 	}
 	if err := steps[action.Step](ctx, vmid, action); err != nil {
 		err = a.at(action.Desired, err)
@@ -52,9 +53,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	return nil
 }
 
-func (a *Agent) hooks() book.Hooks {
-	return book.Hooks{Run: a.system.Run, Log: a.Log, Path: func(_ context.Context, volume string) (string, error) { return a.Storages.Path(volume) }}
-}
+func (a *Agent) hooks() book.Hooks { return ctnode.Hooks(a.Storages, a.Log) }
 
 // stopping notes that a container was asked to switch off, and tells its hookscript.
 func (a *Agent) stopping(ctx context.Context, vmid uint32) (record.Record, error) {
@@ -98,6 +97,7 @@ func (a *Agent) kill(ctx context.Context, vmid uint32, _ Action) error {
 		if err := host.Proc.Signal(p, syscall.SIGKILL); err != nil && !errors.Is(err, host.ErrGone) {
 			return err
 		}
+		a.groups.LetDie(vmid)
 		wait, cancel := context.WithTimeout(ctx, killWait)
 		err = host.Proc.WaitExit(wait, r.Holder)
 		cancel()
@@ -135,6 +135,7 @@ func (a *Agent) clean(ctx context.Context, vmid uint32) error {
 	if r.Holder.PID != 0 && host.Proc.Alive(r.Holder) {
 		return fmt.Errorf("its holder (process %d) still runs", r.Holder.PID)
 	}
+	a.groups.LetDie(vmid)
 	for end := time.Now().Add(killWait); r.Begun && mounted.Held(a.Storages, r.Section()); time.Sleep(heldPoll) {
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -2,7 +2,6 @@ package lxc
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +13,7 @@ import (
 	"etcpve/agents/lxc/nic"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/settings"
+	"etcpve/agents/lxc/setup"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -37,7 +37,24 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 		a.holdOn(vmid, c.Key)
 		return nil
 	}
+	if series, _, _ := guest.Series(c.Key); series == "net" || c.Do == live.Hostname {
+		if err := a.rewrite(ctx, vmid, r.Holder.PID, record.Record{Config: want}.Section()); err != nil {
+			return &settings.KeyError{Key: c.Key, Err: err}
+		}
+	}
 	return a.records().Update(vmid, func(r *record.Record) { r.Config = want })
+}
+
+// rewrite brings the files of a running container's distribution up to date.
+func (a *Agent) rewrite(ctx context.Context, vmid uint32, holder int, s *guest.Section) error {
+	if settings.Single(s) || s.Get("ostype") == setup.Unmanaged {
+		return nil
+	}
+	inner, err := setup.Read(s, setup.ThisNode())
+	if err != nil {
+		return err
+	}
+	return a.inside(ctx, vmid, hold.Change{Holder: holder, Setup: &inner})
 }
 
 // changeOn does it; busy says that the container does not let go.
@@ -57,6 +74,8 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, r record.Record, c li
 		if settings.RawCPUs(want) {
 			return false, nil
 		}
+		a.cpusets.Lock()
+		defer a.cpusets.Unlock()
 		return false, a.groups.SetCPUs(v, vmid, a.choose(want))
 	case live.Hostname:
 		name := c.Value
@@ -74,13 +93,14 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, r record.Record, c li
 	return a.device(ctx, vmid, r, c, want)
 }
 
+func (a *Agent) container(vmid uint32) hold.Container {
+	return hold.Container{Program: a.Program, Order: a.records().File(vmid, hold.Orders)}
+}
+
 // inside has a change made in the namespaces of a container.
 func (a *Agent) inside(ctx context.Context, vmid uint32, c hold.Change) error {
-	text, err := json.Marshal(c)
-	if err != nil {
-		return err
-	}
-	return a.run(ctx, vmid, "change", text)
+	_, err := a.container(vmid).Do(ctx, c)
+	return err
 }
 
 // let is inside for what the container may not let go.
@@ -113,7 +133,10 @@ func (a *Agent) card(ctx context.Context, vmid uint32, r record.Record, c live.C
 	case err != nil:
 		return err
 	case c.Do == live.Plug:
-		return n.Add(ctx, r.Init.PID, true)
+		if err := n.Add(ctx, r.Init.PID); err != nil {
+			return err
+		}
+		return a.inside(ctx, vmid, hold.Change{First: r.Init.PID, NIC: &n})
 	}
 	if before.DHCP && !n.DHCP {
 		if had, err := os.ReadFile(a.leaseFile(vmid, c.Key)); err == nil {
@@ -123,7 +146,7 @@ func (a *Agent) card(ctx context.Context, vmid uint32, r record.Record, c live.C
 	if err := n.Connect(ctx); err != nil {
 		return errors.Join(err, before.Connect(ctx)) // as it was
 	}
-	return n.Address(r.Init.PID, before.Routes)
+	return a.inside(ctx, vmid, hold.Change{First: r.Init.PID, NIC: &n, Before: before.Routes})
 }
 
 // point mounts or unmounts a mount point.

@@ -28,6 +28,7 @@ import (
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/live"
+	"etcpve/agents/lxc/mknod"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
@@ -55,6 +56,8 @@ type Agent struct {
 	events  chan string
 	groups  cgroup.Node
 	starter *hold.Starter
+
+	cpusets sync.Mutex // guards the cpusets of running containers
 
 	mu      sync.Mutex // guards the fields below
 	watched map[uint32]host.Process
@@ -136,6 +139,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.ended = ctx
 	a.mu.Unlock()
 	var aside sync.WaitGroup
+	if l, err := mknod.Listen(a.proxy()); err != nil {
+		a.Log.Warn("containers cannot make device nodes", "err", err)
+	} else {
+		aside.Go(func() { mknod.Serve(ctx, l) })
+	}
 	aside.Go(func() { a.Boot.Run(ctx, func(vmid uint32) error { return a.wake(ctx, vmid) }) })
 	aside.Go(func() { a.Boot.Follow(ctx, func(vmid uint32) error { return a.wake(ctx, vmid) }) })
 	aside.Go(func() { a.measure(ctx) })
@@ -156,6 +164,9 @@ func (a *Agent) wake(ctx context.Context, vmid uint32) error {
 		return ctx.Err()
 	}
 }
+
+// proxy is the socket to which liblxc forwards mknod(2).
+func (a *Agent) proxy() string { return filepath.Join(a.RunDir, "mknod.sock") }
 
 func (a *Agent) confDir() string { return "nodes/" + a.Node + "/" + layout.LXC.Dir() }
 

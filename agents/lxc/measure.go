@@ -4,18 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"runtime"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/lxc/cgroup"
+	"etcpve/agents/lxc/hold"
 	"etcpve/cfs/layout"
 )
 
@@ -29,17 +27,20 @@ type spent struct {
 	at    time.Time
 }
 
-// measure publishes a sample of each container of the node until ctx ends.
+// measure publishes a sample of each container of the node, and balances their CPUs, until ctx ends.
 func (a *Agent) measure(ctx context.Context) {
 	tick := time.NewTicker(measureEvery)
 	defer tick.Stop()
 	before, failed := map[uint32]spent{}, false
 	for {
-		err := a.sample(before, time.Now())
+		err := a.sample(ctx, before, time.Now())
 		if err != nil && !failed && !errors.Is(err, os.ErrNotExist) { // without a tree there is nobody to tell
 			a.Log.Log(ctx, slog.LevelWarn, "statistics of containers are incomplete", "err", err)
 		}
 		failed = err != nil
+		if err := a.balance(); err != nil {
+			a.Log.Debug("CPUs of containers are not balanced", "err", err) // one may have ended meanwhile
+		}
 		select {
 		case <-ctx.Done():
 			return
@@ -49,7 +50,7 @@ func (a *Agent) measure(ctx context.Context) {
 }
 
 // sample measures all containers once; before has what they had used at the last look.
-func (a *Agent) sample(before map[uint32]spent, now time.Time) error {
+func (a *Agent) sample(ctx context.Context, before map[uint32]spent, now time.Time) error {
 	node := view.Node{Tree: a.Tree, Name: a.Node, Kind: layout.LXC}
 	vmids, failures := node.VMIDs()
 	var lines []string
@@ -65,7 +66,7 @@ func (a *Agent) sample(before map[uint32]spent, now time.Time) error {
 			CPUs: sample.Count(cmp.Or(g.CPUs(), runtime.NumCPU())), Memory: sample.Count(int64(g.Memory()) << 20), Disk: sample.Count(g.BootDisk()), DiskUsed: sample.Count(0),
 		}
 		if r, _, err := a.records().Load(vmid); err == nil && r.Holder.PID != 0 && host.Proc.Alive(r.Holder) {
-			a.takes(v, &s, r.Init, before, cmp.Or(g.CPUs(), runtime.NumCPU()))
+			a.takes(ctx, v, &s, r.Init, before, cmp.Or(g.CPUs(), runtime.NumCPU()))
 		} else {
 			delete(before, vmid)
 		}
@@ -75,7 +76,7 @@ func (a *Agent) sample(before map[uint32]spent, now time.Time) error {
 }
 
 // takes adds what a running container takes.
-func (a *Agent) takes(v cgroup.Versions, s *sample.Guest, first host.Process, before map[uint32]spent, cpus int) {
+func (a *Agent) takes(ctx context.Context, v cgroup.Versions, s *sample.Guest, first host.Process, before map[uint32]spent, cpus int) {
 	usage, err := host.Proc.Usage(first)
 	if err != nil {
 		return // it has just ended
@@ -93,9 +94,17 @@ func (a *Agent) takes(v cgroup.Versions, s *sample.Guest, first host.Process, be
 	f := view.Figures{}
 	f.Network("/sys", layout.LXC, s.VMID)
 	s.NetIn, s.NetOut = sample.Count(f["netin"].(uint64)), sample.Count(f["netout"].(uint64))
-	var fs unix.Statfs_t
-	if unix.Statfs(fmt.Sprintf("/proc/%d/root", first.PID), &fs) == nil {
-		s.Disk, s.DiskUsed = sample.Count(fs.Blocks*uint64(fs.Bsize)), sample.Count((fs.Blocks-fs.Bfree)*uint64(fs.Bsize))
+	if space, err := a.space(ctx, s.VMID, first.PID); err == nil {
+		s.Disk, s.DiskUsed = sample.Count(space.Size), sample.Count(space.Used)
 	}
 	s.Pressure = sample.PressureAt(a.groups.Pressure(s.VMID), ".pressure")
+}
+
+// space measures the root of a container. A confined agent may not look into a privileged one.
+func (a *Agent) space(ctx context.Context, vmid uint32, first int) (hold.Space, error) {
+	if space, err := hold.SpaceOf(first); !errors.Is(err, os.ErrPermission) {
+		return space, err
+	}
+	answer, err := a.container(vmid).Do(ctx, hold.Change{First: first, Measure: true})
+	return answer.Space, err
 }

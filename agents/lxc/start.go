@@ -14,7 +14,6 @@ import (
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/mounted"
 	"etcpve/agents/lxc/nic"
@@ -166,17 +165,6 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	return o, out, err
 }
 
-// choose picks the CPUs for a container, those that the fewest others have.
-func (a *Agent) choose(s *guest.Section) string {
-	text, err := os.ReadFile("/sys/devices/system/cpu/online")
-	cores, err2 := strconv.Atoi(s.Get("cores"))
-	if err != nil || err2 != nil {
-		return ""
-	}
-	cpus := cgroup.CPUs(string(text))
-	return cgroup.Choose(cores, cpus, a.groups.Taken(a.groups.Versions(), len(cpus)))
-}
-
 // shared is where liblxc's package has its settings.
 const shared = "/usr/share/lxc/config"
 
@@ -190,7 +178,7 @@ func (a *Agent) node(ctx context.Context, vmid uint32) (n settings.Node, err err
 		return n, err
 	}
 	n = settings.Node{
-		Version: version, Shared: shared, Has: isThere, Groups: a.groups.Versions(),
+		Version: version, Shared: shared, Proxy: a.proxy(), Has: isThere, Groups: a.groups.Versions(),
 		Confines: func(feature string) bool {
 			return isThere(filepath.Join("/sys/kernel/security/apparmor/features", feature))
 		},
@@ -254,9 +242,4 @@ func (a *Agent) write(vmid uint32, o hold.Order, out settings.Out) error {
 		record.Replace(filepath.Join(dir, "config"), []byte(out.Text())),
 		record.Replace(filepath.Join(dir, "rules.seccomp"), []byte(out.Seccomp)),
 	)
-}
-
-// run has pvecontainer do something with a container.
-func (a *Agent) run(ctx context.Context, vmid uint32, what string, input []byte) error {
-	return hold.Ask(ctx, a.Program, a.records().File(vmid, hold.Orders), what, input)
 }

@@ -9,6 +9,7 @@ package cgroup
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -109,13 +110,46 @@ func Choose(cores int, cpus []int, taken map[int]int) string {
 	}
 	cpus = slices.Clone(cpus)
 	slices.SortStableFunc(cpus, func(a, b int) int { return taken[a] - taken[b] })
-	chosen := cpus[:cores]
-	slices.Sort(chosen)
+	return list(cpus[:cores])
+}
+
+// list writes CPUs as the kernel reads them.
+func list(cpus []int) string {
+	chosen := slices.Sorted(slices.Values(cpus))
 	words := make([]string, len(chosen))
 	for i, cpu := range chosen {
 		words[i] = strconv.Itoa(cpu)
 	}
 	return strings.Join(words, ",")
+}
+
+// Balance returns the containers that are to get other CPUs, with those. A container leaves a CPU
+// for one that at least two fewer use. Fixed containers count as load, and stay.
+func Balance(cpus []int, sets map[uint32][]int, fixed map[uint32]bool) map[uint32]string {
+	taken := map[int]int{}
+	for _, set := range sets {
+		for _, cpu := range set {
+			taken[cpu]++
+		}
+	}
+	moves := map[uint32]string{}
+	for _, vmid := range slices.Sorted(maps.Keys(sets)) {
+		if fixed[vmid] {
+			continue
+		}
+		set := slices.Clone(sets[vmid])
+		for i := range set {
+			for _, other := range cpus {
+				if taken[other]+2 <= taken[set[i]] && !slices.Contains(set, other) {
+					taken[set[i]]--
+					taken[other]++
+					set[i] = other
+					moves[vmid] = list(set)
+				}
+			}
+		}
+	}
+	return moves
 }
 
 // CPUs reads a list such as 0-3,8.

@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -54,5 +55,15 @@ func TestVersionsOfANode(t *testing.T) {
 		if len(got) != len(c.want) {
 			t.Errorf("%s: %v", name, got)
 		}
+	}
+}
+
+func TestCrowdedCPUsAreLeft(t *testing.T) {
+	cpus := []int{0, 1, 2}
+	if got := Balance(cpus, map[uint32][]int{100: {0}, 101: {0}, 102: {0, 1}}, map[uint32]bool{100: true}); !maps.Equal(got, map[uint32]string{101: "2"}) {
+		t.Errorf("crowded: %v", got)
+	}
+	if got := Balance(cpus, map[uint32][]int{100: {0}, 101: {0, 1}, 102: {2}}, nil); len(got) > 0 {
+		t.Errorf("balanced: %v", got)
 	}
 }

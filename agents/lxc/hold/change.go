@@ -5,23 +5,58 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/lxc/nic"
+	"etcpve/agents/lxc/setup"
 )
 
 // A Change is one of a container that runs.
 type Change struct {
-	Holder, First int     // the processes that hold it and that it began with
-	Mount         *Mount  `json:",omitempty"` // to be put into it
-	Device        *Device `json:",omitempty"` // likewise
-	Unmount       string  `json:",omitempty"` // path of what is to be taken from it
-	Rule          string  `json:",omitempty"` // a device that it may use from now on
-	Hostname      string  `json:",omitempty"`
+	Holder, First int             // the processes that hold it and that it began with
+	Mount         *Mount          `json:",omitempty"` // to be put into it
+	Device        *Device         `json:",omitempty"` // likewise
+	Unmount       string          `json:",omitempty"` // path of what is to be taken from it
+	Rule          string          `json:",omitempty"` // a device that it may use from now on
+	Hostname      string          `json:",omitempty"`
+	Setup         *setup.Settings `json:",omitempty"` // what the files of its distribution are to say
+	NIC           *nic.NIC        `json:",omitempty"` // to be turned on, with its addresses
+	Before        []nic.Route     `json:",omitempty"` // which that had
+	DHCP          *nic.Request    `json:",omitempty"`
+	Grow          *Growth         `json:",omitempty"`
+	Measure       bool            `json:",omitempty"` // its root
+}
+
+// An Answer has the result of DHCP or of Measure.
+type Answer struct {
+	Lease *nic.Lease
+	Space Space
 }
 
 // Change carries a change out.
-func (o Order) Change(ctx context.Context, c Change) error {
-	if c.Hostname != "" {
-		return rename(c.First, c.Hostname)
+func (o Order) Change(ctx context.Context, c Change) (a Answer, err error) {
+	switch {
+	case c.Setup != nil:
+		err = o.follow(c.Holder, c.Setup)
+	case c.Hostname != "":
+		err = rename(c.First, c.Hostname)
+	case c.NIC != nil:
+		err = c.NIC.Address(c.First, c.Before)
+	case c.DHCP != nil:
+		a.Lease, err = c.DHCP.Send(ctx, c.First)
+	case c.Grow != nil && c.Grow.Bytes == 0:
+		err = mayGrow()
+	case c.Grow != nil:
+		err = enlarge(c.First, c.Grow.Path, c.Grow.Bytes)
+	case c.Measure:
+		a.Space, err = SpaceOf(c.First)
+	default:
+		err = o.changeMounts(ctx, c)
 	}
+	return a, err
+}
+
+// changeMounts puts a mount point or a device in, or takes one out.
+func (o Order) changeMounts(ctx context.Context, c Change) error {
 	place, err := o.Enter(c.Holder, c.First)
 	if err != nil {
 		return err

@@ -8,7 +8,6 @@
 package hold
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"os"
@@ -90,12 +89,6 @@ func Program() string {
 }
 
 const program = "pvecontainer"
-
-// Ask has the program do something with the container of an order.
-func Ask(ctx context.Context, program, order, what string, input []byte) error {
-	_, err := host.System{}.Run(ctx, host.Command{Argv: []string{program, what, order}, Stdin: input})
-	return said(err)
-}
 
 // said is the program's own error, if it has said one.
 func said(err error) error {

@@ -87,12 +87,23 @@ func (p Place) mount(ctx context.Context, m Mount) error {
 	if err := enter(p.holder); err != nil {
 		return err
 	}
+	_ = unix.Unmount(p.aside(m.Key), unix.MNT_DETACH) // only a change that was killed leaves it mounted
 	tree, err := m.take(ctx, p.aside(m.Key), covered)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(tree)
+	if isMounted(tree, onto) { // by an agent that was killed before it noted that
+		return nil
+	}
 	return p.put(tree, onto, m.Target)
+}
+
+// isMounted reports whether a place is a mount of the same directory as a tree.
+func isMounted(tree, place int) bool {
+	var a, b unix.Statx_t
+	err := errors.Join(unix.Statx(tree, "", unix.AT_EMPTY_PATH, unix.STATX_INO, &a), unix.Statx(place, "", unix.AT_EMPTY_PATH, unix.STATX_INO, &b))
+	return err == nil && b.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 && a.Ino == b.Ino && a.Dev_major == b.Dev_major && a.Dev_minor == b.Dev_minor
 }
 
 func (p Place) put(tree, onto int, target string) error {

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/lxc/inside"
+	"etcpve/agents/lxc/setup"
 )
 
 // startPoll is how often a container that starts is looked at.
@@ -53,7 +54,7 @@ func (o Order) Start(ctx context.Context) error {
 		return err
 	}
 	defer log.Close()
-	o.setUp(root, log)
+	o.setUp(root, log, (*setup.Container).Start)
 	return o.launch(ctx, command, log)
 }
 
@@ -145,7 +146,11 @@ func (o Order) begin(ctx context.Context, holder int, hook io.ReadWriter) (first
 // equip gives a container its NICs, mount points and devices.
 func (o Order) equip(ctx context.Context, holder, first int) error {
 	for _, n := range o.NICs {
-		if err := n.Add(ctx, first, false); err != nil {
+		err := n.Add(ctx, first)
+		if err == nil && n.Managed {
+			err = n.Address(first, nil)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", n.Port.Key, err)
 		}
 	}

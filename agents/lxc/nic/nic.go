@@ -89,8 +89,8 @@ func (n NIC) Check() error {
 	return err
 }
 
-// Add gives a NIC to the container of a process. One that is there is replaced.
-func (n NIC) Add(ctx context.Context, pid int, running bool) error {
+// Add gives a NIC to the container of a process. One that is there is replaced. It has no addresses yet.
+func (n NIC) Add(ctx context.Context, pid int) error {
 	mtu, err := n.mtu()
 	if err != nil {
 		return err
@@ -113,9 +113,6 @@ func (n NIC) Add(ctx context.Context, pid int, running bool) error {
 	_ = os.WriteFile(filepath.Join("/proc/sys/net/ipv6/conf", n.Port.Name, "disable_ipv6"), []byte("1"), 0) // a kernel may have no IPv6
 	if err := n.Connect(ctx); err != nil {
 		return errors.Join(err, Remove(ctx, n.Port.Name))
-	}
-	if n.Managed || running {
-		return n.Address(pid, nil)
 	}
 	return nil
 }

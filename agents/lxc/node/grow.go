@@ -3,15 +3,12 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"strings"
-	"unsafe"
-
-	"golang.org/x/sys/unix"
 
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/lxc/hold"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -40,7 +37,7 @@ func (d Disks) Grow(ctx context.Context, key, volume string, bytes int64) error 
 	}
 	info, err := os.Stat(path)
 	if err == nil && !info.IsDir() {
-		err = mayGrow()
+		_, err = d.container(d.VMID).Do(ctx, hold.Change{Grow: &hold.Growth{}})
 	}
 	if err == nil {
 		err = d.Catalog.Resize(ctx, volume, bytes)
@@ -58,47 +55,8 @@ func (d Disks) Grow(ctx context.Context, key, volume string, bytes int64) error 
 			return err
 		}
 	}
-	return enlarge(r.Init.PID, v.Options["mp"], bytes)
-}
-
-// mayGrow refuses where the kernel would let no mounted file system grow, before the volume
-// is larger than what is on it.
-func mayGrow() error {
-	head := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	var has [2]unix.CapUserData
-	if err := unix.Capget(&head, &has[0]); err != nil {
-		return err
-	}
-	if has[0].Effective&(1<<unix.CAP_SYS_RESOURCE) == 0 {
-		return errors.New("this node's agents lack CAP_SYS_RESOURCE, without which no file system grows while it is in use: shut the container down first")
-	}
-	return nil
-}
-
-// resizeFS is EXT4_IOC_RESIZE_FS of the kernel, which takes the number of blocks.
-const resizeFS = 0x40086610
-
-// enlarge grows the file system that a process has at a path.
-func enlarge(pid int, path string, bytes int64) error {
-	root, err := unix.Open(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(root)
-	dir, err := unix.Openat2(root, "./"+path, &unix.OpenHow{Flags: unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_SYMLINKS})
-	if err != nil {
-		return fmt.Errorf("/%s in the container: %w", strings.TrimPrefix(path, "/"), err)
-	}
-	defer unix.Close(dir)
-	var fs unix.Statfs_t
-	if err := unix.Fstatfs(dir, &fs); err != nil {
-		return err
-	}
-	blocks := uint64(bytes / fs.Bsize)
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(dir), resizeFS, uintptr(unsafe.Pointer(&blocks))); errno != 0 {
-		return fmt.Errorf("grow the file system: %w", errno)
-	}
-	return nil
+	_, err = d.container(d.VMID).Do(ctx, hold.Change{First: r.Init.PID, Grow: &hold.Growth{Path: v.Options["mp"], Bytes: bytes}})
+	return err
 }
 
 // Release tells the file system of a volume that nobody has it mounted. In a state of one that

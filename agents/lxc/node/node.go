@@ -9,11 +9,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"syscall"
 	"time"
 
+	book "etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
@@ -167,6 +169,11 @@ func (n Node) over(vmid uint32) bool {
 	return n.Returns(vmid) || err == nil && format.PowerState(string(text)) == string(power.Stopped)
 }
 
+// Hooks runs the hookscripts on a node's storages.
+func Hooks(c storage.Catalog, log *slog.Logger) book.Hooks {
+	return book.Hooks{Run: host.System{}.Run, Log: log, Path: func(_ context.Context, volume string) (string, error) { return c.Path(volume) }}
+}
+
 // endWait is how long a killed container may take to be gone.
 const endWait = 10 * time.Second
 
@@ -178,6 +185,11 @@ func (n Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 		return err
 	}
 	alive := r.Holder.PID != 0 && host.Proc.Alive(r.Holder)
+	if alive && r.Stopping.IsZero() {
+		if err := Hooks(n.Catalog, slog.New(slog.DiscardHandler)).Ask(ctx, vmid, r.Config["hookscript"], book.PreStop); err != nil {
+			say("hookscript: %s", err)
+		}
+	}
 	if alive {
 		if unlock, err := n.Lock(ctx, vmid); err == nil { // an agent that holds it for too long keeps nothing alive
 			err = n.records().Update(vmid, func(r *record.Record) { r.Stopping = time.Now().Truncate(time.Second) })
@@ -195,6 +207,7 @@ func (n Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 		if err := host.Proc.Signal(p, syscall.SIGKILL); err != nil && !errors.Is(err, host.ErrGone) {
 			return err
 		}
+		cgroup.Here.LetDie(vmid)
 		wait, cancel := context.WithTimeout(ctx, endWait)
 		if err = host.Proc.WaitExit(wait, r.Holder); err == nil {
 			err = n.await(wait, vmid, time.Now(), endWait, "stopped")
@@ -212,11 +225,14 @@ func (n Node) Freeze(ctx context.Context, vmid uint32, thaw bool) error {
 	if running, err := n.Running(ctx, vmid); err != nil || !running {
 		return err
 	}
-	what := "freeze"
 	if thaw {
-		what = "thaw"
+		return n.container(vmid).Thaw(ctx)
 	}
-	return hold.Ask(ctx, hold.Program(), n.records().File(vmid, hold.Orders), what, nil)
+	return n.container(vmid).Freeze(ctx)
+}
+
+func (n Node) container(vmid uint32) hold.Container {
+	return hold.Container{Program: hold.Program(), Order: n.records().File(vmid, hold.Orders)}
 }
 
 // Devices are the volumes that a running container has, by their keys.

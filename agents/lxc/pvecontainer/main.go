@@ -106,7 +106,11 @@ func change(ctx context.Context, o hold.Order) error {
 			return err
 		}
 	}
-	return o.Change(ctx, c)
+	answer, err := o.Change(ctx, c)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(os.Stdout).Encode(answer)
 }
 
 // allow lets a container use a device.

@@ -8,9 +8,6 @@ import (
 	"etcpve/cfs/format/schema"
 )
 
-// proxy answers for a container that makes device nodes.
-const proxy = "/run/pve-lxc-syscalld/socket"
-
 // confine says what a container's processes may not do.
 func (o *Out) confine(c Container, n Node, features schema.Values) {
 	s := c.Main
@@ -58,11 +55,11 @@ func (o *Out) rules(c Container, n Node, features schema.Values) string {
 	}
 	rules = append(rules, "ioctl errno 1 [1,0x9400,SCMP_CMP_MASKED_EQ,0xff00]", "socket errno 97 [0,38,SCMP_CMP_EQ]")
 	if truth(features, "mknod") {
-		if !n.Has(proxy) {
-			o.Warnings = append(o.Warnings, "features: mknod: nothing on this node makes device nodes for containers, "+proxy+" is missing")
+		if !n.Has(n.Proxy) {
+			o.Warnings = append(o.Warnings, "features: mknod: nothing on this node makes device nodes for containers, "+n.Proxy+" is missing")
 			return strings.Join(rules, "\n") + "\n"
 		}
-		o.add("lxc.seccomp.notify.proxy", "unix:"+proxy)
+		o.add("lxc.seccomp.notify.proxy", "unix:"+n.Proxy)
 		o.add("lxc.seccomp.notify.cookie", strconv.FormatUint(uint64(c.VMID), 10))
 		for _, kind := range []string{"8192", "24576"} {
 			rules = append(rules, "mknod notify [1,"+kind+",SCMP_CMP_MASKED_EQ,61440]", "mknodat notify [2,"+kind+",SCMP_CMP_MASKED_EQ,61440]")

@@ -64,6 +64,7 @@ type Node struct {
 	Version  int                       // liblxc's first number
 	Confines func(feature string) bool // whether the kernel's AppArmor knows it
 	Seccomp  string                    // the rules that all containers have
+	Proxy    string                    // the socket that answers mknod(2)
 	Hook     func(moment string) string
 }
 

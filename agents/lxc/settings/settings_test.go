@@ -24,8 +24,8 @@ func build(t *testing.T, conf string, groups cgroup.Versions, c Container) (Out,
 	}
 	c.VMID, c.Main, c.Dir = 101, file.Main, "/var/lib/lxc/101"
 	return Build(c, Node{
-		Shared: "/shared", Groups: groups, Version: 5, Seccomp: "2\ndenylist\n[all]\nkexec_load errno 1\n",
-		Has:      func(file string) bool { return strings.HasPrefix(file, "/shared/debian.") || file == proxy },
+		Shared: "/shared", Proxy: "/mknod.sock", Groups: groups, Version: 5, Seccomp: "2\ndenylist\n[all]\nkexec_load errno 1\n",
+		Has:      func(file string) bool { return strings.HasPrefix(file, "/shared/debian.") || file == "/mknod.sock" },
 		Confines: func(feature string) bool { return feature != "ipc/posix_mqueue" },
 		Hook:     func(moment string) string { return "/do " + moment },
 	})

@@ -124,6 +124,17 @@ func (c *Container) Start() {
 	}
 }
 
+// Change brings the addresses and the host name in the files of a running system up to date, so
+// that it does not return to the old ones when it restarts its network.
+func (c *Container) Change() {
+	if c.Distribution == Unmanaged {
+		return
+	}
+	if err := c.each(c.family.network, c.family.hostname); err != nil {
+		c.warn("%v", err)
+	}
+}
+
 // settings are the steps of every start.
 func (c *Container) settings() error {
 	return c.each(c.family.login, c.family.network, c.family.hostname, (*Container).resolver, (*Container).timezone)

@@ -99,10 +99,24 @@ func (j power) shutdown(ctx context.Context) error {
 }
 
 func (j power) reboot(ctx context.Context) error {
+	if err := j.lives(ctx); err != nil {
+		return err
+	}
+	if err := j.Keep(job.BegunKey, "1"); err != nil {
+		return err
+	}
 	if err := j.shutdown(ctx); err != nil {
 		return err
 	}
 	return j.at.Start(ctx, j.VMID)
+}
+
+// repairReboot does not leave a container off that was to come back.
+func (j power) repairReboot(context.Context) error {
+	if !j.Truth(job.BegunKey) {
+		return nil
+	}
+	return want.Write(j.Tree, j.VMID, want.Running)
 }
 
 func (j power) suspend(ctx context.Context) error {

@@ -35,7 +35,10 @@ import (
 // of is the work of all guests on a container.
 func of(j job.Job) verbs.Work {
 	at := node.Disks{Node: j.Guest.(node.Node), VMID: j.VMID}
-	return verbs.Work{Job: j, Live: at, Cloner: cloner{j}}
+	return verbs.Work{Job: j, Live: at, Cloner: cloner{j}, Take: func(c *config.Config, key string) error {
+		c.Main.Delete(key)
+		return nil
+	}}
 }
 
 // Types of tasks that are not called as those of other guests.
@@ -57,6 +60,7 @@ func Tasks(at node.Node) kinds.Tasks {
 			Move: func(ctx context.Context, j job.Job) error { return of(j).Move(ctx) }, Rescan: func(ctx context.Context, j job.Job) error { return of(j).Rescan(ctx) },
 		},
 		map[string]kinds.Verb{
+			is("reboot"): run(power.repairReboot), "resize": repairResize,
 			is("config"): func(ctx context.Context, j job.Job) error { return of(j).RepairConfigure(ctx) },
 			Move:         func(ctx context.Context, j job.Job) error { return of(j).RepairMove(ctx) },
 		})
@@ -141,13 +145,32 @@ func configure(ctx context.Context, j job.Job) error {
 
 // resize grows a volume and the file system on it.
 func resize(ctx context.Context, j job.Job) error {
-	running, err := j.Running(ctx, j.VMID)
-	if err != nil {
+	if _, err := j.Unlocked(ctx); err != nil {
 		return err
 	}
-	if err := of(j).Resize(ctx); err != nil || running {
+	if err := j.Keep(job.BegunKey, "1"); err != nil {
 		return err
 	}
+	if err := of(j).Resize(ctx); err != nil {
+		return err
+	}
+	return fit(ctx, j, false)
+}
+
+// repairResize grows the file system too. What stands in the way of that is for a person to look at.
+func repairResize(ctx context.Context, j job.Job) error {
+	if err := of(j).RepairResize(ctx); err != nil || !j.Truth(job.BegunKey) {
+		return err
+	}
+	if err := fit(ctx, j, true); err != nil {
+		j.Log.Warnf("the file system has not grown: %s", err)
+	}
+	return nil
+}
+
+// fit grows the file system on the task's volume, unless the container has it mounted. A check
+// that was killed leaves its mark in the volume, which would refuse every mount.
+func fit(ctx context.Context, j job.Job, killed bool) error {
 	c, err := j.Load(ctx, j.VMID)
 	if err != nil {
 		return err
@@ -156,7 +179,18 @@ func resize(ctx context.Context, j job.Job) error {
 	if err != nil {
 		return err
 	}
-	return node.Disks{Node: j.Guest.(node.Node), VMID: j.VMID}.Fit(ctx, v.Volume)
+	disks := node.Disks{Node: j.Guest.(node.Node), VMID: j.VMID}
+	return j.Alone(ctx, j.VMID, func(conf.Files) error { // the agent does not start it meanwhile
+		if _, open, err := j.Open(ctx, v.Volume); err != nil || open {
+			return err
+		}
+		if killed {
+			if err := disks.Release(ctx, v.Volume); err != nil {
+				return err
+			}
+		}
+		return disks.Fit(ctx, v.Volume)
+	})
 }
 
 // A cloner makes copies of containers that are off.
