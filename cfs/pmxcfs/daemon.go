@@ -174,6 +174,7 @@ func (d *daemon) startMount(ctx context.Context, writer uint32, level *slog.Leve
 	}
 	d.feed.subscribe(d.mount)
 	d.work.Go(func() { d.watchQuorum(ctx) })
+	d.work.Go(func() { d.keepStatus(ctx) })
 	return nil
 }
 
@@ -280,5 +281,22 @@ func (d *daemon) watchQuorum(ctx context.Context) {
 			d.log.Info("quorum changed", "quorate", now)
 			d.mount.Reset()
 		}
+	}
+}
+
+// keepStatus has what agents said of files last as long as those, until ctx ends.
+func (d *daemon) keepStatus(ctx context.Context) {
+	tick := time.NewTicker(status.RenewEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		d.status.Renew(func(path string) bool {
+			_, exists := d.tree.Lookup(path)
+			return exists
+		})
 	}
 }

@@ -137,3 +137,30 @@ func TestLogJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestADocumentLastsAsLongAsItsFile(t *testing.T) {
+	c := newClock()
+	a, b := New("a", c.now), New("b", c.now)
+	a.OnSet(func(v Value) { b.Merge([]Value{v}) })
+	said, _ := a.Set(Document, "kept", []byte("state: applied"))
+	a.Set(Document, "gone", []byte("state: applied"))
+	for range 100 {
+		c.t = c.t.Add(RenewEvery)
+		a.Renew(func(path string) bool { return path == "kept" })
+	}
+	if list := b.List(Document); len(list) != 1 || list[0].Key != "kept" || list[0].Time != said.Time {
+		t.Errorf("after days another node has %v", list)
+	}
+}
+
+func TestTenThousandGuestsHaveRoom(t *testing.T) {
+	s := New("a", newClock().now)
+	for i := range 10_000 {
+		_, e1 := s.Set(Document, fmt.Sprint(i, ".conf"), []byte("x"))
+		_, e2 := s.Set(Document, fmt.Sprint(i, ".fw"), []byte("x"))
+		_, e3 := s.Set(RRD, fmt.Sprint(i), []byte("x"))
+		if err := errors.Join(e1, e2, e3); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

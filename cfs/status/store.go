@@ -24,8 +24,8 @@ import (
 const MaxValue = 32 << 10
 
 // maxValues bounds how many values one node may hold, so that a node that
-// misbehaves cannot fill the memory of all others.
-const maxValues = 16 << 10
+// misbehaves cannot fill the memory of all others. A guest has up to three.
+const maxValues = 64 << 10
 
 // Kind says what a value is and by which rules it is shown.
 type Kind uint8
@@ -44,6 +44,9 @@ const (
 	KVLifetime       = 24 * time.Hour
 	DocumentLifetime = 24 * time.Hour
 )
+
+// RenewEvery is how often Renew is to be called.
+const RenewEvery = time.Hour
 
 // A Value is what one node says under one key.
 type Value struct {
@@ -84,17 +87,17 @@ type Store struct {
 	now  func() time.Time
 	tell func(Value)
 
-	mu      sync.Mutex                 // guards what follows
-	values  map[topic]map[string]Value // by node
-	held    map[string]int             // how many values each node has
-	counter uint64                     // the highest ever given out here
-	changes map[Kind]uint64            // how many there were
-	bytes   map[Kind]int               // see Bytes
+	mu      sync.Mutex        // guards what follows
+	values  map[topic][]Value // one of each node that has any: mostly one
+	held    map[string]int    // how many values each node has
+	counter uint64            // the highest ever given out here
+	changes map[Kind]uint64   // how many there were
+	bytes   map[Kind]int      // see Bytes
 }
 
 // New returns an empty store of the given node.
 func New(node string, now func() time.Time) *Store {
-	return &Store{node: node, now: now, values: map[topic]map[string]Value{}, held: map[string]int{}, changes: map[Kind]uint64{}, bytes: map[Kind]int{}}
+	return &Store{node: node, now: now, values: map[topic][]Value{}, held: map[string]int{}, changes: map[Kind]uint64{}, bytes: map[Kind]int{}}
 }
 
 // OnSet has do told every value that this node sets from then on, so that it
@@ -124,7 +127,7 @@ func (s *Store) set(kind Kind, key string, data []byte) (Value, error) {
 	} else if v.Data == nil {
 		v.Data = []byte{}
 	}
-	old, known := s.values[v.topic()][s.node]
+	old, known := s.get(v.topic(), s.node)
 	if !known && s.held[s.node] >= maxValues {
 		return Value{}, fmt.Errorf("status: %s: %w", key, ErrFull)
 	}
@@ -139,6 +142,29 @@ func (s *Store) set(kind Kind, key string, data []byte) (Value, error) {
 // Remove takes back what this node said under key.
 func (s *Store) Remove(kind Kind, key string) (Value, error) { return s.Set(kind, key, nil) }
 
+// Renew prolongs this node's documents about files that still exist, when half of their time
+// is over. Agents say a thing once, and it must not vanish a day later.
+func (s *Store) Renew(exists func(path string) bool) {
+	now := s.now()
+	for _, v := range s.List(Document) {
+		if v.Node != s.node || v.Expires > now.Add(DocumentLifetime/2).Unix() || !exists(v.Key) {
+			continue
+		}
+		s.mu.Lock()
+		present, _ := s.get(v.topic(), s.node)
+		unchanged := present.Counter == v.Counter
+		if unchanged {
+			s.counter++
+			v.Counter, v.Expires = s.counter, now.Add(DocumentLifetime).Unix()
+			s.put(v)
+		}
+		s.mu.Unlock()
+		if unchanged && s.tell != nil {
+			s.tell(v)
+		}
+	}
+}
+
 func lifetime(kind Kind) time.Duration {
 	switch kind {
 	case RRD:
@@ -149,31 +175,35 @@ func lifetime(kind Kind) time.Duration {
 	return KVLifetime
 }
 
+// get returns the value that a node has on a topic.
+func (s *Store) get(t topic, node string) (Value, bool) {
+	for _, v := range s.values[t] {
+		if v.Node == node {
+			return v, true
+		}
+	}
+	return Value{}, false
+}
+
 // put replaces the value that its node has on its topic.
 func (s *Store) put(v Value) {
-	of := s.values[v.topic()]
-	if of == nil {
-		of = map[string]Value{}
-		s.values[v.topic()] = of
-	}
-	old, known := of[v.Node]
-	if !known {
-		s.held[v.Node]++
-	}
-	s.bytes[v.Kind] += v.line() - old.line()
-	of[v.Node] = v
+	s.drop(v.topic(), v.Node)
+	s.values[v.topic()] = append(s.values[v.topic()], v)
+	s.held[v.Node]++
+	s.bytes[v.Kind] += v.line()
 	s.changes[v.Kind]++
 }
 
 // drop forgets the value that a node has on a topic.
 func (s *Store) drop(t topic, node string) {
-	old, known := s.values[t][node]
+	old, known := s.get(t, node)
 	if !known {
 		return
 	}
 	s.bytes[t.kind] -= old.line()
 	s.changes[t.kind]++
-	if delete(s.values[t], node); len(s.values[t]) == 0 {
+	s.values[t] = slices.DeleteFunc(s.values[t], func(v Value) bool { return v.Node == node })
+	if len(s.values[t]) == 0 {
 		delete(s.values, t)
 	}
 	if s.held[node]--; s.held[node] == 0 {
@@ -187,7 +217,7 @@ func (s *Store) Merge(values []Value) (news []Value) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range values {
-		old, known := s.values[v.topic()][v.Node]
+		old, known := s.get(v.topic(), v.Node)
 		full := !known && s.held[v.Node] >= maxValues
 		if v.Counter <= old.Counter || v.Expires < now || len(v.Data) > MaxValue || full {
 			continue
@@ -245,21 +275,30 @@ func (s *Store) Latest(kind Kind, key string) (latest Value, ok bool) {
 	return latest, ok
 }
 
-// collect drops what has expired and returns the values that wanted accepts.
-func (s *Store) collect(wanted func(Value) bool) []Value {
+// Each drops what has expired and calls do with the other values, taken-back ones included,
+// in no order. do must not use the store.
+func (s *Store) Each(do func(Value)) {
 	now := s.now().Unix()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var list []Value
 	for t, of := range s.values {
-		for node, v := range of {
+		for _, v := range slices.Backward(of) {
 			if v.Expires < now {
-				s.drop(t, node)
-			} else if wanted(v) {
-				list = append(list, v)
+				s.drop(t, v.Node)
+			} else {
+				do(v)
 			}
 		}
 	}
+}
+
+// collect returns the values that wanted accepts, in order.
+func (s *Store) collect(wanted func(Value) bool) (list []Value) {
+	s.Each(func(v Value) {
+		if wanted(v) {
+			list = append(list, v)
+		}
+	})
 	slices.SortFunc(list, func(a, b Value) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Key, b.Key), strings.Compare(a.Node, b.Node))
 	})

@@ -155,13 +155,14 @@ func (s *Spreader) Merge(state []byte) {
 // that know the same have the same sums, in whatever order they learnt it.
 func (s *Spreader) digests() map[string]uint64 {
 	sums := map[string]uint64{}
-	for _, v := range s.store.Snapshot() {
-		w := writer{}
+	var w writer
+	s.store.Each(func(v status.Value) {
+		w.b = w.b[:0]
 		w.number(uint64(v.Kind))
 		w.text(v.Key)
 		w.number(v.Counter)
 		sums[v.Node] ^= hash(w.b)
-	}
+	})
 	for _, e := range s.log.Entries() {
 		w := writer{}
 		w.text(e.Node)
@@ -237,7 +238,7 @@ func (s *Spreader) take(values []status.Value) (news []status.Value) {
 func (s *Spreader) Came(node string) { s.want(lack{peer: node, node: node}) }
 
 // maxAnswer keeps an answer within what one message may carry.
-const maxAnswer = 3 << 20
+const maxAnswer = 4<<20 - 64<<10
 
 // Answer replies to another node's request with the values of the node it names,
 // newest first as far as they fit, or with the log.
