@@ -113,6 +113,11 @@ func TestHistoryKeepsEveryVersion(t *testing.T) {
 	onto := b.run(command.Command{Op: command.Rename, Path: "c", To: "d/b"})
 	gone := b.run(command.Command{Op: command.Remove, Path: "d/b"})
 	for range 2 { // as it happened, and after a crash
+		for upTo, want := range map[uint64]uint64{over: over, over + 1: over, 1 << 63: gone, first: 0} {
+			if r, ok, err := b.d.Last("d/b", upTo); err != nil || ok != (want > 0) || r.Index != want || r.Removed != (want == gone) {
+				t.Errorf("the last revision up to %d is %+v, want %d (%v)", upTo, r, want, err)
+			}
+		}
 		if got := b.content("d/a", first) + b.content("d/a", second) + b.content("d/b", moved) + b.content("d/b", over) + b.content("d/b", onto); got != "onetwotwothreetaken over" {
 			t.Errorf("contents %q", got)
 		}

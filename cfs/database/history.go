@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -32,13 +33,38 @@ type Name struct {
 	Dir  bool
 }
 
+// revisions selects what revisionOf reads.
+const revisions = "SELECT idx, time, node, uid, bytes, source FROM history WHERE path = ? "
+
+func revisionOf(v []driver.Value) Revision {
+	return Revision{Index: number(v[0]), Time: int64(number(v[1])), Node: text(v[2]), UID: uint32(number(v[3])), Bytes: int(number(v[4])), Removed: number(v[5]) == 0}
+}
+
 // Revisions returns what happened to the file at path, oldest first.
 func (d *Database) Revisions(ctx context.Context, path string) (list []Revision, err error) {
-	err = d.recall(ctx, "SELECT idx, time, node, uid, bytes, source FROM history WHERE path = ? ORDER BY idx", []driver.Value{path}, func(v []driver.Value) error {
-		list = append(list, Revision{Index: number(v[0]), Time: int64(number(v[1])), Node: text(v[2]), UID: uint32(number(v[3])), Bytes: int(number(v[4])), Removed: number(v[5]) == 0})
+	err = d.recall(ctx, revisions+"ORDER BY idx", []driver.Value{path}, func(v []driver.Value) error {
+		list = append(list, revisionOf(v))
 		return nil
 	})
 	return list, err
+}
+
+// Last returns the last revision of the file at path up to an index. Agents' statuses ask
+// after most saves, so it flushes nothing.
+func (d *Database) Last(path string, upTo uint64) (last Revision, ok bool, err error) {
+	d.mu.Lock()
+	for _, r := range slices.Backward(d.dirty.history) {
+		if r.path == path && r.index <= upTo && (r.index > 0 || upTo == 0) {
+			d.mu.Unlock()
+			return Revision{Index: r.index, Time: r.time, Node: r.node, UID: r.uid, Bytes: r.bytes, Removed: r.source == 0}, true, nil
+		}
+	}
+	d.mu.Unlock()
+	err = d.written(revisions+"AND idx <= ? ORDER BY idx DESC LIMIT 1", []driver.Value{path, int64(min(upTo, math.MaxInt64))}, func(v []driver.Value) error {
+		last, ok = revisionOf(v), true
+		return nil
+	})
+	return last, ok, err
 }
 
 // Content returns the content that the file at path got at index.
@@ -97,7 +123,11 @@ func (d *Database) recall(ctx context.Context, query string, args []driver.Value
 			return err
 		}
 	}
-	// A batch that is being written at this moment is part of the past, too.
+	return d.written(query, args, row)
+}
+
+// written asks the history on disk, including a batch that is being written at this moment.
+func (d *Database) written(query string, args []driver.Value, row func([]driver.Value) error) error {
 	d.flushing.Lock()
 	defer d.flushing.Unlock()
 	d.reading.Lock()

@@ -61,9 +61,19 @@ func (p past) Versions(path string) ([]virtual.Version, error) {
 	revisions, err := p.db.Revisions(context.Background(), path)
 	versions := make([]virtual.Version, len(revisions))
 	for i, r := range revisions {
-		versions[i] = virtual.Version{Index: r.Index, Time: r.Time, Node: r.Node, UID: r.UID, Size: r.Bytes, Removed: r.Removed}
+		versions[i] = versionOf(r)
 	}
 	return versions, err
+}
+
+// Last returns the last version up to an index.
+func (p past) Last(path string, upTo uint64) (virtual.Version, bool, error) {
+	r, ok, err := p.db.Last(path, upTo)
+	return versionOf(r), ok, err
+}
+
+func versionOf(r database.Revision) virtual.Version {
+	return virtual.Version{Index: r.Index, Time: r.Time, Node: r.Node, UID: r.UID, Size: r.Bytes, Removed: r.Removed}
 }
 
 // Content returns one version.

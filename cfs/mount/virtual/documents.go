@@ -5,6 +5,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"fmt"
+	"math"
 	"strings"
 
 	"etcpve/cfs/layout"
@@ -114,8 +115,8 @@ func (d Documents) withVersion(path string, document []byte) []byte {
 	if sum := sha1.Sum(e.Data); hex.EncodeToString(sum[:]) != strings.ToLower(digest) || d.History == nil {
 		return document
 	}
-	kept, err := d.History.Versions(path)
-	if err != nil || len(kept) == 0 || kept[len(kept)-1].Removed {
+	last, ok, err := d.History.Last(path, math.MaxUint64)
+	if err != nil || !ok || last.Removed {
 		return document
 	}
 	var b bytes.Buffer
@@ -128,7 +129,7 @@ func (d Documents) withVersion(path string, document []byte) []byte {
 			if line[len(line)-1] != '\n' {
 				b.WriteByte('\n')
 			}
-			fmt.Fprintf(&b, "version: %d\n", kept[len(kept)-1].Index)
+			fmt.Fprintf(&b, "version: %d\n", last.Index)
 		}
 	}
 	return b.Bytes()

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"os/user"
 	"strconv"
 	"strings"
@@ -28,6 +29,8 @@ type Version struct {
 type History interface {
 	// Versions returns what is kept of path, oldest first; nothing is no error.
 	Versions(path string) ([]Version, error)
+	// Last returns the last of them up to an index, however many there are.
+	Last(path string, upTo uint64) (v Version, ok bool, err error)
 	Content(path string, index uint64) ([]byte, error)
 	// Names returns what is kept in a directory: files, and directories that
 	// hold some, whether or not they still exist.
@@ -52,12 +55,8 @@ func (p Past) Stat(path string) (Info, error) {
 	if e, ok := p.Tree.Lookup(path); ok && e.Dir {
 		return mirror(path, e.Mtime), nil
 	}
-	versions, err := p.History.Versions(path)
-	if err != nil {
-		return Info{}, err
-	}
-	if n := len(versions); n > 0 {
-		return mirror(path, versions[n-1].Time), nil
+	if last, ok, err := p.History.Last(path, math.MaxUint64); ok || err != nil {
+		return mirror(path, last.Time), err
 	}
 	if info, err := p.statEntry(path); !errors.Is(err, ErrNotExist) {
 		return info, err
@@ -72,20 +71,20 @@ func (p Past) Stat(path string) (Info, error) {
 
 func (p Past) statEntry(path string) (Info, error) {
 	file, name := layout.Split(path)
-	versions, err := p.History.Versions(file)
-	if err != nil || len(versions) == 0 {
-		return Info{}, errors.Join(err, ErrNotExist)
-	}
 	mode := layout.Mode(file, false) &^ 0o222
 	if name == logName {
+		versions, err := p.History.Versions(file)
+		if err != nil || len(versions) == 0 {
+			return Info{}, errors.Join(err, ErrNotExist)
+		}
 		return Info{Mode: mode, Size: len(render(versions)), Time: versions[len(versions)-1].Time}, nil
 	}
-	for _, v := range versions {
-		if name == strconv.FormatUint(v.Index, 10) && !v.Removed {
-			return Info{Mode: mode, Size: v.Size, Time: v.Time}, nil
-		}
+	index, _ := strconv.ParseUint(name, 10, 64) // what is no number is no version's name
+	v, ok, err := p.History.Last(file, index)
+	if !ok || v.Removed || name != strconv.FormatUint(v.Index, 10) {
+		return Info{}, errors.Join(err, ErrNotExist)
 	}
-	return Info{}, ErrNotExist
+	return Info{Mode: mode, Size: v.Size, Time: v.Time}, nil
 }
 
 // List returns what is below path: versions, or files and directories.

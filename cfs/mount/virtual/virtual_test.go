@@ -52,6 +52,15 @@ func TestVersionListsTheKeysOfAllNodes(t *testing.T) {
 // kept is a history in memory.
 type kept map[string][]Version
 
+func (k kept) Last(path string, upTo uint64) (last Version, ok bool, err error) {
+	for _, v := range k[path] {
+		if v.Index <= upTo {
+			last, ok = v, true
+		}
+	}
+	return last, ok, nil
+}
+
 func (k kept) Versions(path string) ([]Version, error) { return k[path], nil }
 
 func (k kept) Content(path string, index uint64) ([]byte, error) {
