@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
@@ -15,7 +16,7 @@ import (
 // at one moment. Who looks into the directories of the nodes one after the other may
 // see a guest that moves meanwhile nowhere, and would take it for deleted.
 func All(tree string) ([]layout.Guest, error) {
-	text, err := os.ReadFile(filepath.Join(tree, ".vmlist"))
+	text, err := os.ReadFile(filepath.Join(tree, vmlist.File))
 	if errors.Is(err, fs.ErrNotExist) {
 		return scanned(tree)
 	}
@@ -59,4 +60,19 @@ func scan(tree string) (all []layout.Guest, err error) {
 		}
 	}
 	return all, nil
+}
+
+// Filed returns the VMIDs for which a directory has a file with an ending; none if it is missing.
+func Filed(dir, ending string) (vmids []uint32, err error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		stem, ends := strings.CutSuffix(e.Name(), ending)
+		if vmid, ok := layout.ParseVMID(stem); ends && ok {
+			vmids = append(vmids, vmid)
+		}
+	}
+	return vmids, err
 }

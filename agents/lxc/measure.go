@@ -32,8 +32,9 @@ func (a *Agent) measure(ctx context.Context) {
 	tick := time.NewTicker(measureEvery)
 	defer tick.Stop()
 	before, failed := map[uint32]spent{}, false
+	rota := &sample.Rota{Tree: a.Tree, Node: a.Node, Kind: layout.LXC, Started: a.records().VMIDs}
 	for {
-		err := a.sample(ctx, before, time.Now())
+		err := a.sample(ctx, rota, before, time.Now())
 		if err != nil && !failed && !errors.Is(err, os.ErrNotExist) { // without a tree there is nobody to tell
 			a.Log.Log(ctx, slog.LevelWarn, "statistics of containers are incomplete", "err", err)
 		}
@@ -49,10 +50,13 @@ func (a *Agent) measure(ctx context.Context) {
 	}
 }
 
-// sample measures all containers once; before has what they had used at the last look.
-func (a *Agent) sample(ctx context.Context, before map[uint32]spent, now time.Time) error {
+// sample measures the containers of one round; before has what they had used at the last look.
+func (a *Agent) sample(ctx context.Context, rota *sample.Rota, before map[uint32]spent, now time.Time) (failures error) {
 	node := view.Node{Tree: a.Tree, Name: a.Node, Kind: layout.LXC}
-	vmids, failures := node.VMIDs()
+	vmids, all := rota.Next()
+	if all {
+		vmids, failures = node.VMIDs()
+	}
 	var lines []string
 	v := a.groups.Versions()
 	for _, vmid := range vmids {

@@ -4,8 +4,10 @@ import (
 	"context"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/sample"
 	"etcpve/agents/qemu/live/meter"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/layout"
 )
 
 // metered is an agent as the meter of its VMs sees it.
@@ -14,7 +16,8 @@ type metered struct{ *Agent }
 var _ meter.VMs = metered{}
 
 func (a *Agent) meter() *meter.Meter {
-	return &meter.Meter{VMs: metered{a}, Tree: a.Tree, Dir: a.confDir(), Node: a.Node, Log: a.Log}
+	return &meter.Meter{VMs: metered{a}, Tree: a.Tree, Dir: a.confDir(), Node: a.Node, Log: a.Log,
+		Rota: sample.Rota{Tree: a.Tree, Node: a.Node, Kind: layout.QEMU, Started: a.recorded}}
 }
 
 func (metered) Parse(vmid uint32, content string) cmdline.Config {

@@ -23,10 +23,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
+	book "etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/power"
@@ -222,15 +222,15 @@ func (a *Agent) concerns(vmid uint32) bool {
 
 // running names the VMs that have a record here, configured or not.
 func (a *Agent) running(context.Context) (keys []string, err error) {
-	entries, err := os.ReadDir(a.RunDir)
-	for _, e := range entries {
-		name, ok := strings.CutSuffix(e.Name(), record.Ext)
-		if _, valid := layout.ParseVMID(name); ok && valid {
-			keys = append(keys, name)
-		}
+	vmids, err := a.recorded()
+	for _, vmid := range vmids {
+		keys = append(keys, fmt.Sprint(vmid))
 	}
 	return keys, err
 }
+
+// recorded returns the VMs that have a record.
+func (a *Agent) recorded() ([]uint32, error) { return book.Filed(a.RunDir, record.Ext) }
 
 // vmidOf reads a key, which is a VMID.
 func vmidOf(key string) (uint32, error) {

@@ -85,7 +85,7 @@ func (a *Agent) Round(ctx context.Context, now time.Time) {
 	a.askStorages(ctx, now)
 	content, err := os.ReadFile(filepath.Join(a.Tree, sample.File))
 	a.tell("samples", err)
-	a.Files.Add(sample.Rows(content), now)
+	a.Files.Add(sample.Rows(sample.Lasting(content)), now)
 	a.push(ctx, content)
 	if a.rounds++; a.rounds%flushEvery == 0 {
 		a.tell("round-robin files", a.Files.Flush(ctx))

@@ -31,6 +31,9 @@ type Reader struct {
 	Node string // the local node
 	Keep string // directory for last good versions that outlive the process; "" keeps none
 
+	// Ruled leaves out the guests that have no rule file: they add no rules.
+	Ruled bool
+
 	// Addresses returns the machine's own addresses with their networks; nil
 	// asks the kernel.
 	Addresses func() ([]netip.Prefix, error)
@@ -39,13 +42,16 @@ type Reader struct {
 	files  map[string]File         // as they were read last, by path; also those that are not there
 	guests reading.Files[firewall.Guest]
 	listed []firewall.Guest       // what guests come to; nil if one may have changed
+	ruled  map[uint32]bool        // the guests of the cluster that had a rule file then
 	names  map[[2]string]resolved // addresses of machines by name and ip_version
 }
 
 // Changed makes the next Again look at a file.
 func (r *Reader) Changed(path string) {
+	known := r.files[path].Document != nil
 	delete(r.files, path)
-	if _, conf := layout.GuestOf(path); conf {
+	g, conf := layout.GuestOf(path)
+	if conf && (!r.Ruled || r.ruled[g.VMID]) || !conf && r.Ruled && !known {
 		r.listed = nil
 	}
 }

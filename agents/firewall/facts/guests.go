@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"etcpve/agents/firewall"
+	book "etcpve/agents/guest"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/layout"
@@ -29,7 +30,16 @@ func (r *Reader) guestsOf() (list []firewall.Guest, err error) {
 			return guestOf(g, string(content))
 		}
 	}
+	list = []firewall.Guest{} // none are known, too
+	ruled, err := book.Filed(filepath.Join(r.Tree, "firewall"), ".fw")
+	r.ruled = map[uint32]bool{}
+	for _, vmid := range ruled {
+		r.ruled[vmid] = true
+	}
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
+		if r.Ruled && len(r.ruled) == 0 {
+			break
+		}
 		dir := "nodes/" + r.Node + "/" + kind.Dir()
 		entries, e := os.ReadDir(filepath.Join(r.Tree, dir))
 		if e != nil && !errors.Is(e, fs.ErrNotExist) {
@@ -37,7 +47,7 @@ func (r *Reader) guestsOf() (list []firewall.Guest, err error) {
 		}
 		for _, entry := range entries {
 			path := dir + "/" + entry.Name()
-			if _, ok := layout.GuestOf(path); !ok {
+			if g, ok := layout.GuestOf(path); !ok || r.Ruled && !r.ruled[g.VMID] {
 				continue
 			}
 			g, e := r.guests.Read(filepath.Join(r.Tree, path))

@@ -115,6 +115,9 @@ func New(o Options) *Agent {
 
 // Loop returns the loop that runs the agent.
 func (a *Agent) Loop() *reconcile.Loop {
+	a.mu.Lock()
+	a.reader.Ruled = true // only who traces a packet needs the others
+	a.mu.Unlock()
 	own := "nodes/" + a.Node
 	var watches []reconcile.Watch
 	for _, w := range [][2]string{

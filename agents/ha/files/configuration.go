@@ -40,6 +40,9 @@ func (t Tree) Configured() (map[string]ha.Resource, error) {
 	if err != nil {
 		return nil, err
 	}
+	if text == "" { // without HA the list of all guests is not worth reading
+		return map[string]ha.Resource{}, nil
+	}
 	homes, err := t.Homes()
 	if err != nil {
 		return nil, err

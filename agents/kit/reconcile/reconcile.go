@@ -111,7 +111,7 @@ type Loop struct {
 }
 
 // inTurn is how many keys that only files name one resync looks at.
-const inTurn = 256
+const inTurn = 64
 
 // New prepares the loop of an agent.
 func New[D, O any, A fmt.Stringer](agent Agent[D, O, A], o Options) *Loop {

@@ -474,7 +474,7 @@ func TestEachKeyHasItsTurn(t *testing.T) {
 		keys = append(keys, fmt.Sprint(100+i))
 	}
 	seen := map[string]bool{}
-	for range 4 {
+	for range 1000/inTurn + 1 {
 		turn := l.turn(keys)
 		if len(turn) != inTurn {
 			t.Fatalf("%d keys in turn", len(turn))
@@ -493,5 +493,13 @@ func TestEachKeyHasItsTurn(t *testing.T) {
 	}
 	if few := keys[:10]; len(l.turn(few)) != 10 {
 		t.Error("few keys are not all in turn")
+	}
+}
+
+func TestALongStatusIsCutAndKeepsItsErrors(t *testing.T) {
+	lines := slices.Repeat([]Line{{"guests", strings.Repeat("100 ", 10_000)}}, 100)
+	text := Publisher{}.document(Report{Lines: lines}, errors.New("the cause"), time.Now())
+	if len(text) > 32<<10-100 || !strings.Contains(text, "\nerror: the cause\n") || !strings.Contains(text, "\nomitted: ") {
+		t.Errorf("%d bytes, ending in %q", len(text), text[len(text)-100:])
 	}
 }

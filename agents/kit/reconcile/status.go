@@ -25,6 +25,12 @@ const (
 // timeForm is RFC 3339 with milliseconds.
 const timeForm = "2006-01-02T15:04:05.000Z07:00"
 
+// The file system takes 32 KiB of a document. A longer one is cut, errors last.
+const (
+	maxDocument = 31 << 10
+	maxLine     = 4 << 10
+)
+
 // A Publisher writes status documents. It writes nothing when the tree has no
 // place for them, as a plain directory has not.
 type Publisher struct{ Tree, Node string }
@@ -61,7 +67,19 @@ func (p Publisher) Publish(r Report, err error) error {
 
 func (p Publisher) document(r Report, err error, now time.Time) string {
 	var b strings.Builder
+	omitted := 0
 	line := func(key, value string) {
+		if len(value) > maxLine {
+			value = strings.ToValidUTF8(value[:maxLine], "") + "…"
+		}
+		room := maxDocument
+		if key != "error" {
+			room -= 2 * maxLine
+		}
+		if b.Len()+len(key)+len(value) > room {
+			omitted++
+			return
+		}
 		fmt.Fprintf(&b, "%s: %s\n", key, strings.ReplaceAll(value, "\n", " "))
 	}
 	line("state", string(stateOf(r, err)))
@@ -79,6 +97,9 @@ func (p Publisher) document(r Report, err error, now time.Time) string {
 		for text := range strings.SplitSeq(err.Error(), "\n") {
 			line("error", text)
 		}
+	}
+	if omitted > 0 {
+		fmt.Fprintf(&b, "omitted: %d lines\n", omitted)
 	}
 	return b.String()
 }

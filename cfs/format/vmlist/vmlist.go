@@ -16,24 +16,39 @@ import (
 	"etcpve/cfs/layout"
 )
 
+// File is where the list is, below the mount.
+const File = ".vmlist"
+
 // Parse reads the content of the file: the guests in the order of their VMIDs.
 func Parse(content []byte) (all []layout.Guest, err error) {
+	err = each(content, func(g layout.Guest, _ uint64) { all = append(all, g) })
+	slices.SortFunc(all, func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) })
+	return all, err
+}
+
+// Versions returns the guests, each with a number that changes with its configuration.
+func Versions(content []byte) (map[layout.Guest]uint64, error) {
+	all := map[layout.Guest]uint64{}
+	return all, each(content, func(g layout.Guest, version uint64) { all[g] = version })
+}
+
+func each(content []byte, do func(g layout.Guest, version uint64)) error {
 	var file struct {
 		IDs map[string]struct {
-			Node string      `json:"node"`
-			Type layout.Kind `json:"type"`
+			Node    string      `json:"node"`
+			Type    layout.Kind `json:"type"`
+			Version uint64      `json:"version"`
 		} `json:"ids"`
 	}
 	if err := json.Unmarshal(content, &file); err != nil {
-		return nil, fmt.Errorf(".vmlist: %w", err)
+		return fmt.Errorf("%s: %w", File, err)
 	}
 	for id, g := range file.IDs {
 		if vmid, ok := layout.ParseVMID(id); ok {
-			all = append(all, layout.Guest{VMID: vmid, Node: g.Node, Kind: g.Type})
+			do(layout.Guest{VMID: vmid, Node: g.Node, Kind: g.Type}, g.Version)
 		}
 	}
-	slices.SortFunc(all, func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) })
-	return all, nil
+	return nil
 }
 
 // LabelsFile is where the labels of all guests are, below the mount.

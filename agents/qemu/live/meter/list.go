@@ -1,23 +1,22 @@
 package meter
 
 import (
-	"errors"
+	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"strings"
 
+	"etcpve/agents/guest"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout"
 )
 
-// list returns the VMs that are configured on the node. Where one runs, its
+// list returns the VMs of this round as they are configured. Where one runs, its
 // CPUs and memory are those in effect.
 func (m *Meter) list() (vms []VM, err error) {
-	dir := filepath.Join(m.Tree, m.Dir)
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil // no VM was ever made here
+	vmids, all := m.Rota.Next()
+	if all {
+		vmids, err = guest.Filed(filepath.Join(m.Tree, m.Dir), ".conf")
 	}
 	if m.configs.Parse == nil {
 		m.configs.Parse = func(path string, content []byte) cmdline.Config {
@@ -25,13 +24,8 @@ func (m *Meter) list() (vms []VM, err error) {
 			return m.Parse(vmid, string(content))
 		}
 	}
-	for _, e := range entries {
-		stem, conf := strings.CutSuffix(e.Name(), ".conf")
-		vmid, ok := layout.ParseVMID(stem)
-		if !conf || !ok {
-			continue
-		}
-		config, err := m.configs.Read(filepath.Join(dir, e.Name()))
+	for _, vmid := range vmids {
+		config, err := m.configs.Read(filepath.Join(m.Tree, m.Dir, fmt.Sprint(vmid, ".conf")))
 		if err != nil {
 			continue // it may have gone meanwhile
 		}
@@ -41,7 +35,9 @@ func (m *Meter) list() (vms []VM, err error) {
 		}
 		vms = append(vms, vm)
 	}
-	m.configs.Sweep()
+	if m.Rota.IsThrough() {
+		m.configs.Sweep()
+	}
 	return vms, err
 }
 

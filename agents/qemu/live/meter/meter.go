@@ -60,6 +60,7 @@ type Meter struct {
 	VMs
 	Tree, Dir string // where the configurations are: Dir below Tree
 	Node      string
+	Rota      sample.Rota
 	Log       *slog.Logger
 	Sys       string                      // default /sys
 	Memory    func() (host.Memory, error) // of the node; default /proc's
