@@ -162,6 +162,9 @@ func (t Tried) note(vmid uint32, o Outcome) error {
 
 // lines say of each guest of a node how its last trial went.
 func (t Tried) lines(node string, all []layout.Guest) (lines []reconcile.Line) {
+	if _, err := os.Stat(filepath.Dir(t.file(0))); err != nil {
+		return nil // none was ever tried
+	}
 	for _, g := range all {
 		var o Outcome
 		text, err := os.ReadFile(t.file(g.VMID))

@@ -124,7 +124,7 @@ func (a *Agent) Loop() *reconcile.Loop {
 		{"firewall", ".fw"}, {"sdn/firewall", ".fw"}, {own, "host.fw"}, {"", "corosync.conf"},
 		{own + "/" + layout.QEMU.Dir(), ".conf"}, {own + "/" + layout.LXC.Dir(), ".conf"},
 	} {
-		watches = append(watches, reconcile.Watch{Dir: w[0], Key: a.changes.in(w[0], w[1])})
+		watches = append(watches, reconcile.Watch{Dir: w[0], Key: a.changes.in(w[0], w[1]), Unlisted: true})
 	}
 	return reconcile.New(a, reconcile.Options{
 		Name: "firewall", Tree: a.Tree, Node: a.Node, Log: a.Log, Resync: resync,

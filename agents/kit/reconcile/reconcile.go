@@ -75,6 +75,9 @@ type Watch struct {
 	// Key returns the key that the entry called name concerns. An empty key
 	// concerns all of them.
 	Key func(name string) (key string, ok bool)
+
+	// Unlisted says that Options.Keys has all those keys: the directory is only watched.
+	Unlisted bool
 }
 
 // Options say where and how a loop runs. Name, Tree, Node and Log are required.
@@ -245,6 +248,9 @@ func (l *Loop) ownKeys(ctx context.Context) ([]string, error) {
 // name none.
 func (l *Loop) namedKeys() (keys []string, err error) {
 	for _, w := range l.Watches {
+		if w.Unlisted {
+			continue
+		}
 		entries, e := os.ReadDir(filepath.Join(l.Tree, w.Dir))
 		if e != nil && !os.IsNotExist(e) {
 			err = e

@@ -3,6 +3,8 @@ package virtual
 import (
 	"bytes"
 	"regexp"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 	"unicode"
@@ -50,11 +52,27 @@ func (s *Samples) Read(path string, _ uint32) ([]byte, error) {
 	if s.text != nil && s.changes == changes && now.Sub(s.made) < samplesLast {
 		return s.text, nil
 	}
+	type line struct {
+		sampleLine
+		node string
+	}
+	lines := make([]line, 0, bytes.Count(s.text, []byte("\n")))
+	s.Store.Each(func(v status.Value) {
+		if v.Kind == status.RRD && v.Data != nil {
+			lines = append(lines, line{sampleLine{v.Key, v.Data}, v.Node})
+		}
+	})
+	slices.SortFunc(lines, func(a, b line) int {
+		if order := strings.Compare(a.key, b.key); order != 0 {
+			return order
+		}
+		return strings.Compare(a.node, b.node)
+	})
 	b := bytes.NewBuffer(make([]byte, 0, len(s.text)+1<<10))
-	for _, v := range s.Store.List(status.RRD) {
-		b.WriteString(v.Key)
+	for _, l := range lines {
+		b.WriteString(l.key)
 		b.WriteByte(':')
-		b.Write(bytes.TrimRight(v.Data, "\x00\n"))
+		b.Write(bytes.TrimRight(l.data, "\x00\n"))
 		b.WriteByte('\n')
 	}
 	s.text, s.changes, s.made = b.Bytes(), changes, now
