@@ -7,6 +7,7 @@ package inventory
 
 import (
 	"errors"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -15,9 +16,11 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
 )
 
@@ -32,7 +35,16 @@ type Inventory struct {
 }
 
 // Look reads the inventory of a tree.
-func Look(tree string) (i Inventory, err error) {
+func Look(tree string) (Inventory, error) { return new(Reader).Look(tree) }
+
+// A Reader looks again and again, from one goroutine at a time.
+type Reader struct {
+	guests  reading.Virtual[[]layout.Guest]
+	samples reading.Virtual[sample.Samples]
+}
+
+// Look reads the inventory of a tree, which shares what is unchanged with the one before.
+func (r *Reader) Look(tree string) (i Inventory, err error) {
 	text, err := os.ReadFile(filepath.Join(tree, ".members"))
 	if err != nil {
 		return i, err
@@ -45,9 +57,14 @@ func Look(tree string) (i Inventory, err error) {
 		i.Nodes = []string{i.members.Self}
 	}
 	var e1, e2, e3 error
-	i.Guests, e1 = guest.All(tree)
+	if i.Guests, e1 = r.guests.Read(filepath.Join(tree, ".vmlist"), vmlist.Parse); errors.Is(e1, fs.ErrNotExist) {
+		i.Guests, e1 = guest.All(tree) // a plain directory
+	}
 	i.Storages, _, e2 = storage.ReadConfigs(tree)
-	i.samples, e3 = sample.Read(tree)
+	i.samples, e3 = r.samples.Read(filepath.Join(tree, sample.File), func(text []byte) (sample.Samples, error) { return sample.Parse(string(text)), nil })
+	if errors.Is(e3, fs.ErrNotExist) {
+		e3 = nil
+	}
 	return i, errors.Join(e1, e2, e3)
 }
 

@@ -1,7 +1,9 @@
 package methods
 
 import (
+	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -96,4 +98,26 @@ func TestWhoIsThere(t *testing.T) {
 	ask("/cluster/config/qdevice", `{"data":{}}`)
 	tree.Put("nodes/n2/pve-ssl.pem", tree.Read("nodes/n1/pve-ssl.pem"))
 	ask("/cluster/config/join", `{"data":{"config_digest":"`)
+}
+
+// TestResourcesAreNeverStale changes a guest while others keep asking: the next answer has it.
+func TestResourcesAreNeverStale(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put(".vmlist", `{"ids":{"100":{"node":"n1","type":"qemu"}}}`)
+	ask := func() string { return fmt.Sprint(s.Ask("GET", "/api2/json/cluster/resources", resttest.Root, nil)) }
+	var others sync.WaitGroup
+	defer others.Wait()
+	for range 4 {
+		others.Go(func() {
+			for range 100 {
+				ask()
+			}
+		})
+	}
+	for i := range 100 {
+		tree.Put(".vmlabels", fmt.Sprintf("100 tags t%d\n", i))
+		if got := ask(); !strings.Contains(got, fmt.Sprintf(`"tags":"t%d"`, i)) {
+			t.Fatalf("change %d: %s", i, got)
+		}
+	}
 }

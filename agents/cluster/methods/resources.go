@@ -3,7 +3,6 @@ package methods
 import (
 	"context"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -135,8 +134,8 @@ func labelsOf(path string, content []byte) vmlist.Labels {
 // labels returns how to find what a list shows of a guest's configuration. The file system
 // has it for all guests in one file; a tree that has none is looked through.
 func (d domain) labels() func(layout.Guest) vmlist.Labels {
-	if text, err := os.ReadFile(filepath.Join(d.Tree, vmlist.LabelsFile)); err == nil {
-		all := vmlist.ParseLabels(string(text))
+	parse := func(text []byte) (map[uint32]vmlist.Labels, error) { return vmlist.ParseLabels(string(text)), nil }
+	if all, err := d.surveyor.labels.Read(filepath.Join(d.Tree, vmlist.LabelsFile), parse); err == nil {
 		return func(g layout.Guest) vmlist.Labels { return all[g.VMID] }
 	}
 	return func(g layout.Guest) vmlist.Labels {

@@ -49,8 +49,11 @@ type surveyor struct {
 	flight singleflight.Group
 	begun  atomic.Uint64
 
-	rows    map[uint32]*row             // of the last survey; used within the flight
-	configs reading.Files[sample.Guest] // name and template of guests without a sample
+	// What follows is used within the flight.
+	inventory inventory.Reader
+	labels    reading.Virtual[map[uint32]vmlist.Labels]
+	rows      map[uint32]*row             // of the last survey
+	configs   reading.Files[sample.Guest] // name and template of guests without a sample
 }
 
 // survey returns one that began after the call, so callers always see their own changes.
@@ -67,7 +70,7 @@ func (d domain) survey(ctx context.Context) (*survey, error) {
 // takeSurvey reads the tree. Rows whose facts are the same as before are not written again.
 func (d domain) takeSurvey() (s *survey, err error) {
 	s = &survey{number: d.surveyor.begun.Add(1)}
-	if s.have, err = inventory.Look(d.Tree); err != nil {
+	if s.have, err = d.surveyor.inventory.Look(d.Tree); err != nil {
 		return nil, err
 	}
 	if s.care, err = d.care(); err != nil {

@@ -7,6 +7,7 @@
 package reading
 
 import (
+	"bytes"
 	"os"
 	"sync"
 	"syscall"
@@ -85,4 +86,33 @@ func (f *Files[T]) Sweep() {
 		}
 	}
 	f.round++
+}
+
+// A Virtual file is one that the file system computes, such as .vmlist. It has no stamp, so it
+// is read each time, and parsed only when it differs. It is for one goroutine at a time.
+type Virtual[T any] struct {
+	buffer  bytes.Buffer
+	content []byte
+	value   T
+}
+
+// Read returns what the file comes to. The value is shared: nobody may change it.
+func (v *Virtual[T]) Read(path string, parse func([]byte) (T, error)) (value T, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return value, err
+	}
+	defer f.Close()
+	v.buffer.Reset()
+	if _, err := v.buffer.ReadFrom(f); err != nil {
+		return value, err
+	}
+	if v.content != nil && bytes.Equal(v.content, v.buffer.Bytes()) {
+		return v.value, nil
+	}
+	content := bytes.Clone(v.buffer.Bytes())
+	if value, err = parse(content); err == nil {
+		v.content, v.value = content, value
+	}
+	return value, err
 }
