@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/user"
 )
 
@@ -67,7 +68,8 @@ func (s Service) mail(ctx context.Context, t target, e Event) error {
 	if err != nil {
 		return err
 	}
-	from := cmp.Or(t.get("from-address"), "root")
+	options, _ := os.ReadFile(filepath.Join(s.Tree, datacenter.File)) // without it, nothing is set
+	from := cmp.Or(t.get("from-address"), datacenter.Parse(string(options)).Get("email_from"), "root")
 	text, err := letter(t, e, from, to)
 	if err != nil {
 		return err

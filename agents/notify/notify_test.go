@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/kit/method/methodtest"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/section"
@@ -180,4 +181,11 @@ func TestTheBuiltinMatcherIsChanged(t *testing.T) {
 	if text := tree.Read(secrets); strings.Contains(text, "YWJj") {
 		t.Error(text)
 	}
+}
+
+func TestMailHasTheSenderOfTheCluster(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put("datacenter.cfg", "email_from: cluster@example.org\n")
+	s := Service{Tree: tree.Dir, Run: hosttest.New(t, "$ sendmail -B 8BITMIME -f cluster@example.org -- ops@example.org")}
+	tree.Must(s.Mail(t.Context(), []string{"ops@example.org"}, Event{}))
 }

@@ -3,9 +3,9 @@ package statistics
 import (
 	"bytes"
 	"cmp"
+	"compress/gzip"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -31,8 +31,16 @@ const ServersFile = "status.cfg"
 // TokenFile is where the token for a server is kept.
 func TokenFile(id string) string { return "priv/metricserver/" + id + ".pw" }
 
-// serverWait is how long a server may take.
-const serverWait = 5 * time.Second
+// serverWait is how many seconds a server may take, unless its settings say.
+const serverWait = 5
+
+// positive reads a setting that is a number above 0.
+func positive(setting string, preset int) int {
+	if n, err := strconv.Atoi(setting); err == nil && n > 0 {
+		return n
+	}
+	return preset
+}
 
 // push sends what was measured to all servers that are not busy still.
 func (a *Agent) push(ctx context.Context, content []byte) {
@@ -61,7 +69,7 @@ func (a *Agent) push(ctx context.Context, content []byte) {
 		}
 		a.wg.Go(func() {
 			defer a.end("server " + s.ID)
-			ctx, cancel := context.WithTimeout(ctx, serverWait)
+			ctx, cancel := context.WithTimeout(ctx, time.Duration(positive(cmp.Or(get("otel-timeout"), get("timeout")), serverWait))*time.Second)
 			defer cancel()
 			if err := a.send(ctx, s, get, points); err != nil {
 				a.Log.Warn("metric server not reached", "server", s.ID, "err", err)
@@ -77,12 +85,7 @@ func (a *Agent) send(ctx context.Context, s section.Parsed, get func(string) str
 		at = net.JoinHostPort(get("server"), cmp.Or(get("port"), "2003"))
 		return packets(ctx, cmp.Or(get("proto"), "udp"), at, get("mtu"), graphite(cmp.Or(get("path"), "proxmox"), points))
 	case s.Type == "opentelemetry":
-		body, err := telemetry(points)
-		if err != nil {
-			return err
-		}
-		to := url.URL{Scheme: cmp.Or(get("otel-protocol"), "https"), Host: at, Path: cmp.Or(get("otel-path"), "/v1/metrics")}
-		return post(ctx, to, get("otel-verify-ssl") != "0", http.Header{"Content-Type": {"application/json"}}, body)
+		return sendTelemetry(ctx, at, get, points)
 	case cmp.Or(get("influxdbproto"), "udp") == "udp":
 		return packets(ctx, "udp", at, get("mtu"), influx(points))
 	}
@@ -96,16 +99,13 @@ func (a *Agent) send(ctx context.Context, s section.Parsed, get func(string) str
 	if secret := cmp.Or(strings.TrimSpace(string(token)), get("token")); secret != "" {
 		header.Set("Authorization", "Token "+secret)
 	}
-	return post(ctx, to, get("verify-certificate") != "0", header, []byte(strings.Join(influx(points), "")))
+	return sink{to, get("verify-certificate") != "0", header, positive(get("max-body-size"), 25e6)}.
+		write(ctx, points, func(some []point) ([]byte, error) { return []byte(strings.Join(influx(some), "")), nil })
 }
 
 // packets sends lines, as many at once as fit.
 func packets(ctx context.Context, network, to, mtu string, lines []string) error {
-	size, err := strconv.Atoi(mtu)
-	if err != nil {
-		size = 1500
-	}
-	size -= 48 // headers
+	size := positive(mtu, 1500) - 48 // headers
 	c, err := (&net.Dialer{}).DialContext(ctx, network, to)
 	if err != nil {
 		return err
@@ -129,13 +129,44 @@ func packets(ctx context.Context, network, to, mtu string, lines []string) error
 	return nil
 }
 
-func post(ctx context.Context, to url.URL, trust bool, header http.Header, body []byte) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to.String(), bytes.NewReader(body))
+// A sink is a server that takes points by HTTP.
+type sink struct {
+	to      url.URL
+	verify  bool // its certificate
+	header  http.Header
+	maxBody int // bytes, before compression
+}
+
+// write sends points in as many requests as their size takes.
+func (s sink) write(ctx context.Context, points []point, encode func([]point) ([]byte, error)) error {
+	body, err := encode(points)
 	if err != nil {
 		return err
 	}
-	r.Header = header
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: !trust}, DisableKeepAlives: true}}
+	half := len(points) / 2
+	if len(body) <= s.maxBody || half == 0 {
+		return s.post(ctx, body)
+	}
+	if err := s.write(ctx, points[:half], encode); err != nil {
+		return err
+	}
+	return s.write(ctx, points[half:], encode)
+}
+
+func (s sink) post(ctx context.Context, body []byte) error {
+	if s.header.Get("Content-Encoding") == "gzip" {
+		var packed bytes.Buffer
+		w := gzip.NewWriter(&packed)
+		_, _ = w.Write(body) // a buffer takes everything
+		_ = w.Close()
+		body = packed.Bytes()
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, s.to.String(), bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	r.Header = s.header
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: !s.verify}, DisableKeepAlives: true}}
 	answer, err := client.Do(r)
 	if err != nil {
 		return err
@@ -181,23 +212,4 @@ func graphite(root string, points []point) (lines []string) {
 		}
 	}
 	return lines
-}
-
-// telemetry writes points as OTLP has them in JSON.
-func telemetry(points []point) ([]byte, error) {
-	type object = map[string]any
-	text := func(key, value string) object { return object{"key": key, "value": object{"stringValue": value}} }
-	metrics := []object{}
-	for _, p := range points {
-		attributes := []object{text("object", p.object)}
-		for _, t := range p.tags {
-			attributes = append(attributes, text(t[0], t[1]))
-		}
-		for _, v := range p.values {
-			metrics = append(metrics, object{"name": "proxmox_" + cmp.Or(p.group, p.object) + "_" + v.name, "gauge": object{"dataPoints": []object{{
-				"asDouble": v.value.Number(), "timeUnixNano": strconv.FormatInt(p.time*int64(time.Second), 10), "attributes": attributes}}}})
-		}
-	}
-	return json.Marshal(object{"resourceMetrics": []object{{"resource": object{"attributes": []object{text("service.name", "proxmox-ve")}},
-		"scopeMetrics": []object{{"scope": object{"name": "proxmox-ve"}, "metrics": metrics}}}}})
 }

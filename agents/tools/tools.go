@@ -170,18 +170,12 @@ func ask(ctx context.Context, m *method.Method, values schema.Values, lists map[
 	given := slices.DeleteFunc(slices.Clone(c.Given), func(name string) bool { _, taken := values[name]; return !taken })
 	answer, err := m.Do(ctx, &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: values, Lists: lists, Given: given,
 		Warn: func(text string) { fmt.Fprintln(c.Err, text) }, Line: line})
-	switch a := answer.(type) {
-	case method.Part:
-		answer = a.Data
-	case method.Staged:
-		answer = a.Data
-	}
 	var refusal *method.Refusal
 	if errors.As(err, &refusal) && len(refusal.Errors) > 0 {
 		name := slices.Min(slices.Collect(maps.Keys(refusal.Errors)))
 		return nil, cli.Refused(name, refusal.Errors[name])
 	}
-	return answer, err
+	return method.Data(answer), err
 }
 
 // outputFormat is the option that asks for another form than a text for people.

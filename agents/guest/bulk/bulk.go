@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/datacenter"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -72,15 +73,11 @@ func (o Options) run(ctx context.Context, a action, r task.Request, log *task.Lo
 	if err != nil {
 		return err
 	}
-	workers, err := strconv.Atoi(r.Params["max-workers"])
-	if err != nil || workers < 1 {
-		workers = a.workers
-	}
 	var (
 		all    sync.WaitGroup
 		mu     sync.Mutex // guards failed, and lines of the log
 		failed int
-		free   = make(chan struct{}, workers)
+		free   = make(chan struct{}, o.workers(a, r))
 	)
 	say := func(format string, args ...any) {
 		mu.Lock()
@@ -88,7 +85,7 @@ func (o Options) run(ctx context.Context, a action, r task.Request, log *task.Lo
 		log.Printf(format, args...)
 	}
 	for i, s := range steps {
-		if i > 0 && workers > 1 && order(steps[i-1]) != order(s) {
+		if i > 0 && cap(free) > 1 && order(steps[i-1]) != order(s) {
 			all.Wait() // those of one order are done before the next
 		}
 		select {
@@ -121,6 +118,15 @@ func (o Options) run(ctx context.Context, a action, r task.Request, log *task.Lo
 		return fmt.Errorf("%d of %d guests: see above", failed, len(steps))
 	}
 	return ctx.Err()
+}
+
+// workers is how many guests are worked on at once: as asked, as the cluster says, or as suits the action.
+func (o Options) workers(a action, r task.Request) int {
+	options, _ := os.ReadFile(filepath.Join(o.Tree, datacenter.File)) // without it, nothing is set
+	if n, err := strconv.Atoi(cmp.Or(r.Params["max-workers"], datacenter.Parse(string(options)).Get("max_workers"))); err == nil && n > 0 {
+		return n
+	}
+	return a.workers
 }
 
 func order(s power.Step) string { return fmt.Sprint(s.Startup.Ordered, s.Startup.Order) }

@@ -68,3 +68,13 @@ func TestManyGuestsInTheirOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitsOfTheClusterHold(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put("datacenter.cfg", "max_workers: 7\n")
+	o := Options{Tree: tree.Dir, Node: "n1"}
+	if n := o.workers(action{workers: 1}, task.Request{}); n != 7 {
+		t.Errorf("%d workers", n)
+	}
+	tree.Serve(Table(o)).Want([][3]string{{"POST /cluster/bulk-action/guest/suspend vms=100&to-disk=1&statestorage=local", "", `null,"message":"Permission check failed (/storage/local`}})
+}

@@ -59,6 +59,11 @@ func request(name string, c *method.Call) (task.Request, error) {
 		}
 	}
 	r.Params["max-workers"] = cmp.Or(c.Values["max-workers"], c.Values["maxworkers"])
+	if c.Has("statestorage") { // the task does not judge again
+		if err := c.May(method.On("/storage/{statestorage}", "Datastore.AllocateSpace")[0]); err != nil {
+			return r, err
+		}
+	}
 	if c.Can("/", a.privilege) {
 		return r, nil
 	}

@@ -19,6 +19,7 @@ import (
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/settings"
 	"etcpve/cfs/layout"
 )
 
@@ -130,6 +131,11 @@ func (b *Boot) bootDone() bool {
 }
 
 func (b *Boot) writePowers(ctx context.Context) error {
+	select {
+	case <-time.After(b.delay()):
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	starters, err := b.starters()
 	if err != nil || b.restorePower() {
 		return err
@@ -163,6 +169,17 @@ func (b *Boot) writePowers(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// delay is what is left of the node's startall-onboot-delay.
+func (b *Boot) delay() time.Duration {
+	content, _ := os.ReadFile(filepath.Join(b.Tree, "nodes", b.Node, "config")) // without it, nothing is set
+	value, _ := settings.Parse(string(content)).Get("startall-onboot-delay")
+	seconds, err := strconv.Atoi(value)
+	if err != nil {
+		return 0
+	}
+	return time.Until(b.Began.Add(time.Duration(seconds) * time.Second))
 }
 
 // starters are the guests of this node in the order of start-up. Those that the HA

@@ -1,9 +1,12 @@
 package power
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"etcpve/cfs/layout"
 )
@@ -33,4 +36,15 @@ func TestAGuestThatHAIgnoresStartsWithItsNode(t *testing.T) {
 	if !b.restorePower() {
 		t.Error("restore-power was not read")
 	}
+}
+
+func TestBootWaitsForTheDelayOfTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &Boot{Tree: t.TempDir(), Node: "n1", Began: time.Now()}
+		node := filepath.Join(b.Tree, "nodes/n1")
+		err := errors.Join(os.MkdirAll(node, 0o755), os.WriteFile(node+"/config", []byte("startall-onboot-delay: 30\n"), 0o600), b.writePowers(t.Context()))
+		if waited := time.Since(b.Began); err != nil || waited != 30*time.Second {
+			t.Errorf("waited %s, %v", waited, err)
+		}
+	})
 }

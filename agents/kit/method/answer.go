@@ -38,6 +38,17 @@ type Staged struct {
 	Changes string
 }
 
+// Data is an answer without the total or the changes that stand beside it.
+func Data(answer any) any {
+	switch a := answer.(type) {
+	case Part:
+		return a.Data
+	case Staged:
+		return a.Data
+	}
+	return answer
+}
+
 // A Download is an answer that the API sends as a file.
 type Download struct{ Name, Text string }
 

@@ -27,7 +27,9 @@ func (d domain) batch() []method.Method {
 // execute goes on after a failure, and says of each how it went.
 func (d domain) execute(ctx context.Context, c *method.Call) (any, error) {
 	var commands []command
-	if err := json.Unmarshal([]byte(c.Values["commands"]), &commands); err != nil {
+	decoder := json.NewDecoder(strings.NewReader(c.Values["commands"]))
+	decoder.UseNumber() // a float would print VMID 1000000 as 1e+06
+	if err := decoder.Decode(&commands); err != nil {
 		return nil, method.Unfit(map[string]string{"commands": err.Error()})
 	}
 	answers := []method.Record{}
@@ -41,7 +43,7 @@ func (d domain) execute(ctx context.Context, c *method.Call) (any, error) {
 			values[key] = fmt.Sprint(value)
 		}
 		data, err := d.Use(ctx, strings.ToUpper(one.Method), path, &method.Call{Caller: c.Caller, Rights: c.Rights, Values: values})
-		r := method.Record{"status": http.StatusOK, "data": data}
+		r := method.Record{"status": http.StatusOK, "data": method.Data(data)}
 		if err != nil {
 			r = method.Record{"status": http.StatusInternalServerError, "message": err.Error()}
 			var refusal *method.Refusal

@@ -2,7 +2,6 @@ package console
 
 import (
 	"bufio"
-	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -84,11 +83,6 @@ func desktop(t *testing.T, dir string) (name string) {
 
 // TestAScreenIsSeenBySPICE lets remote-viewer open what the API answers.
 func TestAScreenIsSeenBySPICE(t *testing.T) {
-	for _, program := range []string{"remote-viewer", "Xvfb"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip("needs a SPICE client: ", err)
-		}
-	}
 	r := newRig(t)
 	r.Put("nodes/n1/qemu-server/100.conf", "name: web\nvga: qxl\n")
 	if status, body := r.Ask("POST", "/api2/json/nodes/n1/qemu/100/spiceproxy", resttest.Ann, nil); status != 500 || !strings.Contains(body, "has no SPICE server") {
@@ -108,17 +102,12 @@ func TestAScreenIsSeenBySPICE(t *testing.T) {
 		t.Errorf("the proxy is %s", set["proxy"])
 	}
 	// The port of the proxy is not free everywhere, all else is as it came.
-	address, file := r.proxy(), filepath.Join(t.TempDir(), "console.vv")
-	r.Must(os.WriteFile(file, []byte(strings.Replace(body, "127.0.0.1:3128", address, 1)), 0o600))
-	viewer := exec.CommandContext(t.Context(), "remote-viewer", "--spice-debug", file)
-	viewer.Env = append(os.Environ(), "DISPLAY="+desktop(t, t.TempDir()), "HOME="+t.TempDir(), "GDK_BACKEND=x11", "NO_AT_BRIDGE=1")
-	said := &bytes.Buffer{}
-	viewer.Stdout, viewer.Stderr = said, said
-	r.Must(viewer.Start())
+	address := r.proxy()
+	r.look(t, strings.Replace(body, "127.0.0.1:3128", address, 1))
 	m, err := monitor.Dial(t.Context(), filepath.Join(r.Guests, "100.qmp"))
 	r.Must(err)
 	defer m.Close()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+	r.await("the channel of the display", func() bool {
 		var server struct {
 			Auth     string
 			Channels []channel
@@ -127,18 +116,9 @@ func TestAScreenIsSeenBySPICE(t *testing.T) {
 		if server.Auth != "spice" {
 			t.Fatalf("the VM is open to everybody: %+v", server)
 		}
-		if slices.Contains(server.Channels, channel{display}) {
-			break
-		}
-		if time.Now().After(end) {
-			_ = viewer.Process.Kill()
-			_ = viewer.Wait()
-			t.Fatalf("nobody looks at the screen: %+v\n%s", server, said)
-		}
-	}
-	r.Must(viewer.Process.Kill())
-	_ = viewer.Wait() // it was killed
-	for _, line := range []string{"CONNECT 127.0.0.1:22 HTTP/1.1", "GET http://127.0.0.1/ HTTP/1.1", "CONNECT x" + set["host"] + ":61000 HTTP/1.1"} {
+		return slices.Contains(server.Channels, channel{display})
+	})
+	for _, line := range []string{"CONNECT " + r.Address + " HTTP/1.1", "GET http://" + r.Address + "/ HTTP/1.1", "CONNECT x" + set["host"] + ":61000 HTTP/1.1"} {
 		c, err := net.Dial("tcp", address)
 		r.Must(err)
 		fmt.Fprintf(c, "%s\r\n\r\n", line)
