@@ -50,6 +50,7 @@ func (a *Agent) forward(w http.ResponseWriter, r *http.Request, node string, pag
 		Transport: peer.HTTP().Transport,
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetURL(&url.URL{Scheme: "https", Host: host})
+			p.Out.Host = p.In.Host // consoles and uploads compare it with the origin of the page
 			p.Out.Header.Set(forwarded, "1")
 		},
 		ModifyResponse: func(answer *http.Response) error {

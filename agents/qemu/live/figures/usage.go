@@ -23,7 +23,7 @@ func rest(v view.Guest) view.Figures {
 			f[key] = v.Main.Get(key)
 		}
 	}
-	if v.Main.Has("shares") {
+	if v.Main.Has("shares") || v.Main.Int(layout.QEMU, "balloon") > 0 {
 		f["shares"] = v.Main.Int(layout.QEMU, "shares")
 	}
 	if v.Main.Bool(layout.QEMU, "template") {
