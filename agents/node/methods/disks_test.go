@@ -133,6 +133,6 @@ func TestDisksSayHowTheyAre(t *testing.T) {
 	s.Want([][3]string{
 		{"GET /nodes/n1/disks/smart?disk=/dev/sda", `{"attributes":[{"fail":"-","flags":"PO--CK","id":"  5","name":"Reallocated_Sector_Ct","normalized":100,"raw":"3","threshold":10,"value":100,"worst":99}],"health":"PASSED","type":"ata"}}`, ""},
 		{"GET /nodes/n1/disks/smart?disk=/dev/sda", `{"health":"FAILED!","text":"one\ntwo","type":"text"}}`, ""},
-		{"GET /nodes/n1/disks/list", `[{"devpath":"/dev/sda","gpt":0,"health":"FAILED!","model":"Disk","mounted":0,"osdid":-1,"osdid-list":null,"serial":"unknown","size":512,"type":"hdd","used":"ext4","vendor":"unknown","wearout":93,"wwn":"unknown"}]}`, ""},
+		{"GET /nodes/n1/disks/list", `[{"devpath":"/dev/sda","gpt":0,"health":"FAILED!","model":"Disk","mounted":0,"osdid":-1,"osdid-list":[],"serial":"unknown","size":512,"type":"hdd","used":"ext4","vendor":"unknown","wearout":93,"wwn":"unknown"}]}`, ""},
 	})
 }
