@@ -3,6 +3,7 @@ package inside
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -11,6 +12,8 @@ import (
 
 	"etcpve/agents/qemu/archive/vma/vmatest"
 	"etcpve/agents/storage/filerestore"
+	"etcpve/agents/storage/filerestore/backupfs"
+	"etcpve/agents/storage/seekable"
 )
 
 // A hardware has disks beside those of an archive: they are mostly holes.
@@ -19,8 +22,8 @@ type hardware struct {
 	more []filerestore.Disk
 }
 
-func (h hardware) Unpack(ctx context.Context, file string, plain []string) (disks []filerestore.Disk, done func(), err error) {
-	disks, done, err = h.Guest.Unpack(ctx, file, plain)
+func (h hardware) Unpack(ctx context.Context, file string, _ []string) (disks []filerestore.Disk, done func(), err error) {
+	disks, done, err = h.Guest.Unpack(ctx, file, []string{"false"}) // nothing has to be unpacked
 	return append(disks, h.more...), done, err
 }
 
@@ -37,7 +40,7 @@ func TestFilesOnDisksAreRead(t *testing.T) {
 	if out, err := exec.Command("../../../../contrib/guest/make-initrd", dir).CombinedOutput(); err != nil {
 		t.Skipf("%v: %s", err, out)
 	}
-	cmd := exec.Command("sh", "-ec", `mkdir -p r/etc; echo web >r/etc/hostname; truncate -s 8M raw; mkfs.ext4 -q -d r raw
+	cmd := exec.Command("sh", "-ec", `mkdir -p r/etc; echo web >r/etc/hostname; ln -s /nowhere r/link; truncate -s 8M raw; mkfs.ext4 -q -d r raw
 truncate -s 30M disk; printf 'label: dos\nsize=8M, type=83\nsize=16M, type=c\n' | sfdisk -q disk; dd if=raw of=disk bs=1M seek=1 conv=notrunc status=none; mkfs.vfat --offset 18432 disk 16384
 truncate -s 320M xfs; mkfs.xfs -q xfs; truncate -s 128M btrfs; mkfs.btrfs -q -r r btrfs
 truncate -s 32M lvm; loop=$(losetup --show -f lvm); trap 'losetup -d $loop' EXIT; group=test$$
@@ -55,8 +58,14 @@ dd if=raw of=lvm bs=1M seek=1 conv=notrunc status=none`)
 		}
 		disks = append(disks, vmatest.Disk{Name: name, Content: content})
 	}
-	path := filepath.Join(dir, "vzdump-qemu-100-2026_01_02-03_04_05.vma")
-	if err := os.WriteFile(path, vmatest.Make(map[string]string{"qemu-server.conf": ""}, disks...), 0o600); err != nil {
+	path := filepath.Join(dir, "vzdump-qemu-100-2026_01_02-03_04_05.vma.zst")
+	var packed bytes.Buffer
+	w, err := seekable.NewWriter(&packed, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = w.Write(vmatest.Make(map[string]string{"qemu-server.conf": ""}, disks...))
+	if err := errors.Join(err, w.Close(), os.WriteFile(path, packed.Bytes(), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	h := hardware{Guest: New(dir)}
@@ -97,11 +106,27 @@ dd if=raw of=lvm bs=1M seek=1 conv=notrunc status=none`)
 			t.Errorf("%s: %q, %v", name, out.String(), err)
 		}
 	}
+	mounted(t, a, filepath.Join(dir, "r/etc"), "drive-scsi0/part/1/etc")
 	if h.now != running {
 		t.Error("another guest was started")
 	}
 	h.tire(running, running.asked)
 	if h.now != nil {
 		t.Error("the guest goes on")
+	}
+}
+
+// mounted compares a directory with one of a backup's tree.
+func mounted(t *testing.T, backup filerestore.Backup, want, name string) {
+	ctx, unmount := context.WithCancel(t.Context())
+	dir, ended := t.TempDir(), make(chan error, 1)
+	go func() {
+		ended <- backupfs.Serve(ctx, dir, map[string]filerestore.Backup{"": backup}, func(err error) { t.Error(err) })
+	}()
+	const script = `until mountpoint -q "$0"; do sleep 0.05; done; diff -r "$1" "$0/$2"; [ "$(readlink "$0/$2/../link")" = /nowhere ]`
+	out, err := exec.Command("timeout", "180", "sh", "-ec", script, dir, want, name).CombinedOutput()
+	unmount()
+	if err := errors.Join(err, <-ended); err != nil {
+		t.Errorf("%v: %s", err, out)
 	}
 }
