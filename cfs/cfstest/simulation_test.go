@@ -281,12 +281,10 @@ func TestSeedsThatFoundFaults(t *testing.T) {
 		seed  uint64
 		fault string
 	}{
-		{26, "an entry was applied while the disk held the one that it replaces"},
-		{63, "an entry was applied while the disk held the one that it replaces"},
-		{592, "a leader without quorum did not notice that it had it again"},
-		{1554, "a leader without quorum did not notice that it had it again"},
-		{214, "a lost snapshot was never sent again"},
-		{351, "a lost snapshot was never sent again"},
+		{29, "an entry was applied while the disk held the one that it replaces"},
+		{40, "an entry was applied while the disk held the one that it replaces"},
+		{275, "a lost snapshot was never sent again"},
+		{291, "a lost snapshot was never sent again"},
 	} {
 		t.Run(fmt.Sprint(found.seed), func(t *testing.T) { report(t, found.seed) })
 	}

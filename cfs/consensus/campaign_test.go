@@ -35,3 +35,21 @@ func (g *group) succeeded(lost *machine) bool {
 	}
 	return false
 }
+
+// A leader that had lost sight of its majority has nothing to apply that would show its return.
+func TestALeaderNoticesItsQuorumAgain(t *testing.T) {
+	inGroup(t, 3, func(g *group) {
+		time.Sleep(time.Second) // virtual: all is applied
+		l := g.leader()
+		if err := l.inLoop(g.within(time.Second), func() error {
+			l.silent = quorumTicks
+			l.publishStatus(l.Status().Applied)
+			return nil
+		}); err != nil {
+			g.t.Fatal(err)
+		}
+		if time.Sleep(3 * TickEvery); !l.Quorate() {
+			g.t.Error("the leader hears all and has no quorum")
+		}
+	})
+}
