@@ -57,6 +57,9 @@ func New(p Node) *cli.Tool {
 			Further: func(args []string) schema.Keys { return p.further(v.verb, args) },
 			Run: func(ctx context.Context, c *cli.Call) error {
 				m, answer, err := p.ask(ctx, c, v.verb, c.Value("api_path"))
+				if err == nil {
+					err = p.await(ctx, c, m, answer)
+				}
 				if err != nil {
 					return err
 				}
