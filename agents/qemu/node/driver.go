@@ -34,7 +34,13 @@ func (p Node) Become(ctx context.Context, vmid uint32, s power.State, limit time
 	if err != nil {
 		return err
 	}
-	return p.Await(ctx, vmid, since, limit, func(status string) bool { return status == wanted })
+	return p.Await(ctx, vmid, since, limit, func(status string) bool {
+		if status == "prelaunch" && wanted == "running" { // with "freeze: 1" that is all a start does
+			r, _, err := p.Record(vmid)
+			return err == nil && r.Config.Bool("freeze", false)
+		}
+		return status == wanted
+	})
 }
 
 // Freeze stops writing in a guest that has an agent, or lets it go on.

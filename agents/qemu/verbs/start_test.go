@@ -202,3 +202,12 @@ func TestStartFromAState(t *testing.T) {
 		t.Errorf("the next start begins there too: %q", argv)
 	}
 }
+
+func TestAFrozenVMStartsAndWaitsForResume(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("freeze", "1")...)
+	n.do(Start, 100)
+	n.status(100, "prelaunch")
+	n.do(Resume, 100)
+	n.status(100, "running")
+}

@@ -191,7 +191,7 @@ func (j Work) Resume(ctx context.Context) error {
 	if _, err := j.Live(ctx); err != nil {
 		return err
 	}
-	if status, err := j.VM.Status(ctx, j.VMID); err != nil || status == ioError {
+	if status, err := j.VM.Status(ctx, j.VMID); err != nil || status == ioError || status == "prelaunch" && !c.Main.Has("lock") {
 		return errors.Join(err, j.retry(ctx))
 	}
 	return j.Become(ctx, power.Running, power.StartTimeout, "running")
