@@ -25,6 +25,7 @@ const past = ".history"
 
 // A version is a line of a file's log.
 type version struct {
+	file       string // a guest's is another after each migration
 	number     string
 	time       int64
 	node, user string
@@ -48,7 +49,7 @@ func (d domain) log(name string) (all []version, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s/%s/log: %w", past, name, err)
 		}
-		all = append(all, version{number: f[0], time: at.Unix(), node: f[2], user: f[3], size: f[4]})
+		all = append(all, version{file: name, number: f[0], time: at.Unix(), node: f[2], user: f[3], size: f[4]})
 	}
 	return all, err
 }
@@ -66,11 +67,11 @@ func (v version) record() method.Record {
 }
 
 // content is what a file said in a version.
-func (d domain) content(name string, v version) (string, error) {
+func (d domain) content(v version) (string, error) {
 	if v.removed() {
 		return "", nil
 	}
-	text, err := os.ReadFile(filepath.Join(d.Tree, past, name, v.number))
+	text, err := os.ReadFile(filepath.Join(d.Tree, past, v.file, v.number))
 	return string(text), err
 }
 
@@ -92,7 +93,7 @@ func (d domain) history(_ context.Context, c *method.Call) (any, error) {
 		r["path"], r["text"] = name, guest.Hide(name, text)
 		return r, nil
 	}
-	all, err := d.log(name)
+	all, err := d.timeline(name)
 	if err != nil {
 		return nil, err
 	}
@@ -103,12 +104,12 @@ func (d domain) history(_ context.Context, c *method.Call) (any, error) {
 	before, records := "", []method.Record{}
 	first := max(0, len(all)-limit)
 	if first > 0 {
-		if before, err = d.content(name, all[first-1]); err != nil {
+		if before, err = d.content(all[first-1]); err != nil {
 			return nil, err
 		}
 	}
 	for i, v := range all[first:] {
-		after, err := d.content(name, v)
+		after, err := d.content(v)
 		if errors.Is(err, fs.ErrNotExist) { // forgotten since
 			continue
 		}
@@ -167,7 +168,7 @@ func (d domain) sees(c *method.Call, name string) error {
 	}
 	for _, v := range slices.Backward(all) {
 		if !v.removed() {
-			text, err := d.content(name, v)
+			text, err := d.content(v)
 			return errors.Join(err, d.mayRead(c, name, text))
 		}
 	}
@@ -176,7 +177,7 @@ func (d domain) sees(c *method.Call, name string) error {
 
 // version returns the version that a call names, if the caller may read it.
 func (d domain) version(c *method.Call, name string) (v version, text string, err error) {
-	all, err := d.log(name)
+	all, err := d.timeline(name)
 	if err != nil {
 		return v, "", err
 	}
@@ -185,7 +186,7 @@ func (d domain) version(c *method.Call, name string) (v version, text string, er
 	if i < 0 || all[i].removed() {
 		return v, "", method.Unfit(map[string]string{"version": fmt.Sprintf("'%s' has no text of this number", name)})
 	}
-	if text, err = d.content(name, all[i]); err == nil {
+	if text, err = d.content(all[i]); err == nil {
 		err = d.mayRead(c, name, text)
 	}
 	return all[i], text, err
