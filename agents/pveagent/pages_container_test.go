@@ -2,131 +2,59 @@ package main
 
 import (
 	"fmt"
-	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"testing"
 
-	"github.com/chromedp/cdproto/input"
 	browser "github.com/chromedp/chromedp"
-	"github.com/chromedp/chromedp/kb"
-
-	"etcpve/agents/access"
 )
 
-// choose takes something from the list with a label.
-func (v *visitor) choose(label, part string) {
-	v.Helper()
-	v.until(`(() => {
-		const top = [...document.querySelectorAll("dialog")].at(-1) ?? document;
-		const list = [...top.querySelectorAll("label")].find((l) => l.textContent.startsWith(%q))?.querySelector("select");
-		const found = [...(list?.options ?? [])].find((o) => o.value.includes(%q));
-		if (!found) return false;
-		list.value = found.value;
-		list.dispatchEvent(new Event("change", { bubbles: true }));
-		return true;
-	})()`, label, part)
-}
-
-// types presses keys as a keyboard does: no character follows one that the page has taken.
-func (v *visitor) types(text string) {
-	v.Helper()
-	v.do(browser.KeyEvent(text, func(key *input.DispatchKeyEventParams) {
-		if key.Type == kb.KeyDown {
-			key.Type = kb.KeyRawDown
-		}
-	}))
-}
-
-// enterAsRoot goes on with a session that root@pam has, whose password would be the machine's.
-func (v *visitor) enterAsRoot() {
-	v.Helper()
-	ticket, err := access.NewAuthenticator(v.tree).Ticket("root@pam")
-	v.must(err)
-	v.do(browser.Evaluate[browser.Void](fmt.Sprintf("document.cookie = 'PVEAuthCookie=%s; path=/; secure'", url.QueryEscape(ticket))), browser.Reload())
-	v.says("Create container")
-}
-
-// TestLifeOfAContainerInTheBrowser: from the upload of its template to a shell in it.
+// TestLifeOfAContainerInTheBrowser follows a real container from the upload of its template
+// to its removal, on a phone.
 func TestLifeOfAContainerInTheBrowser(t *testing.T) {
-	if _, err := exec.LookPath("lxc-start"); err != nil {
-		t.Skip(err)
-	}
-	v := newVisitor(t, "lxc")
-	v.must(exec.Command("go", "build", "-o", v.dir+"/pvecontainer", "../lxc/pvecontainer").Run())
-	for _, dir := range []string{v.run, v.dir, filepath.Dir(v.dir)} {
-		v.must(os.Chmod(dir, 0o755)) // a container's root looks up its own files
-	}
-	v.write("storage.cfg", fmt.Sprintf("dir: local\n\tpath %s/images\n\tcontent rootdir,vztmpl\n\ndatastore: depot\n\tpath %s/depot\n\tcontent backup\n", v.dir, v.dir))
-	template := filepath.Join(t.TempDir(), "busybox-1_amd64.tar.gz")
-	v.must(exec.Command("../../contrib/guest/make-template", template).Run())
-	v.enterAsRoot() // nobody else may make containers
-
-	v.do(browser.Evaluate[browser.Void](`location.hash = "#/storage/n1/local"`))
-	v.do(browser.SetUploadFiles(browser.CSS("input[type=file]"), []string{template}))
-	v.says("vztmpl/busybox-1_amd64.tar.gz")
+	v := newVisitor(t, "lxc-start", "mkfs.btrfs")
+	v.run("go", "build", "-o", v.dir+"/", "../lxc/pvecontainer")
+	v.run("chmod", "755", v.dir, filepath.Dir(v.dir)) // a container's root looks up its own files
+	// Snapshots of raw images need reflinks.
+	v.run("sh", "-ec", `cd "$0"; truncate -s 1G disk; mkfs.btrfs disk; mkdir shared; mount -o loop disk shared`, v.dir)
+	t.Cleanup(func() { v.run("umount", "--lazy", v.dir+"/shared") })
+	v.run("../../contrib/guest/make-template", v.dir+"/busybox-1_amd64.tar.gz")
+	v.visitLab(2)
+	v.write("storage.cfg", v.read("storage.cfg")+"\ndatastore: depot\n\tpath "+v.dir+"/depot\n\tcontent backup\n")
+	v.do(browser.EmulateViewport(360, 740))
+	v.enter(visitorName)
+	v.uploads(v.dir + "/busybox-1_amd64.tar.gz")
 
 	// Control groups are the machine's, whatever else runs on it.
 	vmid := fmt.Sprint(100000 + os.Getpid()*8%800000)
-	v.Cleanup(func() {
-		v.halt(syscall.SIGTERM)
-		_ = exec.Command("lxc-stop", "--lxcpath", v.place().containerPath(), "--name", vmid, "--kill").Run() // it is gone if all went well
-	})
-	v.press("Guests")
-	v.press("Create container")
-	v.until(`document.querySelector("dialog [name=vmid]")?.value === "100"`)
-	v.fill("vmid", vmid)
-	v.fill("hostname", "box")
-	v.fill("memory", "64")
-	v.fill("bridge", "") // a bridge would be the whole machine's
-	v.choose("Template", "busybox")
-	v.press("Create")
-	v.until(`!document.querySelector("dialog")`)
-	file := filepath.Join(v.tree, "nodes/n1/lxc", vmid+".conf")
-	text := func() string { text, _ := os.ReadFile(file); return string(text) } // "" while there is none
-	v.await("the container", func() bool { return strings.Contains(text(), "rootfs:") && !strings.Contains(text(), "lock:") })
-	v.must(os.WriteFile(file, []byte(text()+"cmode: shell\n"), 0o640))
+	v.does("#/guests", "Create", "Create container", "vmid="+vmid, "hostname=box", "memory=64", "diskSize=0.05", "medium=local:vztmpl/busybox-1_amd64.tar.gz", "Create", ".")
+	v.does("Resource tree", vmid+" box", "Options", "@Console mode", "cmode=shell", "Save", ".", "Console", "Start")
+	v.shell(`printf '\033[38;2;1;2;3mis %d\n' $((6*7)); hostname | tee /mark`, `is\s42\s+box`)
+	v.until(`all(".xterm-rows span").some((s) => s.style.color === "rgb(1, 2, 3)")`)
+	v.does("More", "Migrate", "target=n2", "Migrate", ".")
+	v.until(`all(".heading a")[0].textContent === "n2"`)
+	v.shell("echo was $(cat /mark)", `was\sbox`)
 
-	v.do(browser.Evaluate[browser.Void](fmt.Sprintf("location.hash = '#/guest/%s/console'", vmid)))
-	v.press("Start")
-	v.until(`document.querySelector(".xterm-rows")?.innerText.includes("#")`)
-	v.types("printf '\\033[38;2;1;2;3mis %d\\n' $((6*7)); hostname\r")
-	v.until(`/is\s42\s+box/.test(document.querySelector(".xterm-rows").innerText)`)
-	v.until(`[...document.querySelectorAll(".xterm-rows span")].some((s) => s.style.color === "rgb(1, 2, 3)")`)
+	file := "nodes/n2/lxc/" + vmid + ".conf"
+	v.does("Hardware", "@Memory", "memory=96", "Save", ".", "File", "?+memory: 96", "Restore this version")
+	v.saved(file, "memory: 64\n")
+	v.does("Stop", "Stop", ".", "More", "Take snapshot", "snapname=before", "Take snapshot", ".")
+	v.does("Network", "Add", "Network device (net0)", "net0.bridge=vmbr0", "Save", ".", "?name=eth0")
+	v.does("Snapshots", "before: More", "Roll back", "Roll back", ".", "Network", "?Host name", "!name=eth0")
+	v.does("More", "Clone", "newid=100", "hostname=other", "Clone", ".")
+	v.saved("nodes/n2/lxc/100.conf", "hostname: other\n")
 
-	v.press("Stop")
-	v.press("Stop")
-	v.looksIntoABackup(vmid)
-	v.removes()
-	v.says("Nothing here yet.")
+	v.does("Backups", "Backups: Back up now", "storage=depot", "Back up now", ".", "*: More", "Files", "@root.pxar.didx", "@etc")
+	v.until(`all("tbody tr").some((row) => row.innerText.startsWith("hostname") && fetch(row.querySelector("a").href).then(async (answer) => { window.taken = await answer.text(); }))`)
+	v.until(`window.taken === "box\n"`)
+	v.press("Close")
+	v.removes(vmid, file)
 }
 
-// looksIntoABackup takes one file out of it.
-func (v *visitor) looksIntoABackup(vmid string) {
+// shell types a line into the terminal, and waits for output that matches a pattern.
+func (v *visitor) shell(line, pattern string) {
 	v.Helper()
-	v.do(browser.Evaluate[browser.Void](fmt.Sprintf("location.hash = '#/guest/%s/backups'", vmid)))
-	v.press("Back up now")
-	v.until(`document.querySelector("dialog [name=mode]")`)
-	v.press("Back up now")
-	v.until(`!document.querySelector("dialog")`)
-	v.press("Files")
-	for _, name := range []string{"root.pxar.didx", "etc"} {
-		v.until(`(() => {
-			const found = [...document.querySelectorAll("dialog tbody tr")].find((row) => row.innerText.split(/\s/)[0] === %q);
-			found?.click();
-			return found;
-		})()`, name)
-	}
-	v.until(`(() => {
-		const row = [...document.querySelectorAll("dialog tbody tr")].find((row) => row.innerText.startsWith("hostname"));
-		const link = row?.querySelector("a")?.href;
-		if (link) fetch(link).then((answer) => answer.text()).then((text) => { window.taken = text; });
-		return link;
-	})()`)
-	v.until(`window.taken === "box\n"`)
-	v.press("✕")
-	v.do(browser.Evaluate[browser.Void](fmt.Sprintf("location.hash = '#/guest/%s'", vmid)))
+	v.until(`all(".screen:not(.lost) .xterm-rows")[0]?.innerText.includes("#") && !all(".xterm textarea")[0].focus()`)
+	v.types(line + "\r")
+	v.until(`/%s/.test(all(".xterm-rows")[0].innerText)`, pattern)
 }

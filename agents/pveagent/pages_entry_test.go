@@ -2,6 +2,9 @@ package main
 
 import (
 	"fmt"
+	"log/slog"
+	"net"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -14,37 +17,58 @@ import (
 // TestWaysIntoThePages: a key, a code and recovery keys besides the password, all enrolled in
 // the pages, and a provider in its place.
 func TestWaysIntoThePages(t *testing.T) {
-	v := newVisitor(t, "qemu")
+	v := visitLoopback(t)
 	v.do(browser.Navigate(strings.Replace(v.url, "127.0.0.1", "localhost", 1))) // keys know names, no addresses
 	v.write("datacenter.cfg", "webauthn: rp=test,id=localhost\n")
 	v.plugIn()
-	v.enter()
+	v.enter(visitorName)
+	v.until(`document.cookie === ""`) // no script can take the ticket away
+	v.do(browser.Reload())
 	v.press(visitorName)
 	v.press("My account")
-	v.enroll("Security key or passkey", "description stick")
-	v.pressLabelled("Add: Code of the app")
+	v.enroll("Security key or passkey", "description=stick")
+	v.press("Second factor: + Code of the app")
 	v.until(`document.querySelector("dialog svg path")`)
 	secret, err := browser.Run(v.at, browser.Evaluate[string](`document.querySelector("dialog code").textContent`))
 	v.must(err)
-	v.confirms("description phone", "value "+v.code(secret))
+	v.confirms("description=phone", "value="+v.code(secret, "now"))
 	v.enroll("Recovery key")
 	v.until(`document.querySelector("dialog pre")`)
 	keys, err := browser.Run(v.at, browser.Evaluate[string](`document.querySelector("dialog pre").textContent`))
 	v.must(err)
-	v.pressLabelled("Close")
-	for kind, code := range map[string]string{"webauthn": "", "recovery": strings.Fields(keys)[3]} {
+	v.press("Close")
+	for kind, code := range map[string]string{"webauthn": "", "totp": v.code(secret, "30 seconds"), "recovery": strings.Fields(keys)[3]} {
 		v.press(visitorName)
 		v.press("Log out")
-		v.signIn()
+		v.signIn(visitorName)
 		v.says("Second factor")
-		v.choose("Kind", kind)
+		v.set("kind", kind)
 		if code != "" {
-			v.fill("code", code)
+			v.set("code", code)
 		}
 		v.press("Log in")
-		v.until(`document.querySelector("header.top summary")`)
+		v.until(`document.querySelector(".top > .drops")`)
 	}
 	v.comesByProvider()
+}
+
+// visitLoopback opens the pages of a node outside any lab, which reaches a provider on this machine's loopback.
+func visitLoopback(t *testing.T) *visitor {
+	t.Helper()
+	v := newVisitor(t)
+	n := &node{T: t, dir: v.dir, tree: v.dir + "/pve", run: t.TempDir()}
+	n.mounted()
+	v.must(os.Symlink("pmxcfs", v.dir+"/pvecm"))
+	v.must(exec.Command(v.dir+"/pvecm", "updatecerts", "--silent", "--mount", n.tree, "--node", "n1").Run())
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	v.must(err)
+	done := make(chan error, 1)
+	go func() { done <- n.place().newREST(slog.New(slog.DiscardHandler)).Serve(t.Context(), l) }()
+	t.Cleanup(func() { v.must(<-done) })
+	v.tree = n.tree
+	v.addUser(visitorName, "/", "Administrator")
+	v.open(l.Addr().String())
+	return v
 }
 
 // plugIn gives the browser a key that says yes to everything.
@@ -60,24 +84,21 @@ func (v *visitor) plugIn() {
 // enroll adds a second factor.
 func (v *visitor) enroll(kind string, fields ...string) {
 	v.Helper()
-	v.pressLabelled("Add: " + kind)
+	v.press("Second factor: + " + kind)
 	v.confirms(fields...)
 }
 
 // confirms ends a dialog that asks for the password too.
 func (v *visitor) confirms(fields ...string) {
 	v.Helper()
-	for _, field := range append(fields, "password "+visitorPassword) {
-		v.set(field)
-	}
-	v.press("Save")
+	v.does(append(fields, "password="+visitorPassword, "Save")...)
 	v.until(`!document.querySelector("dialog [name=password]")`)
 }
 
-// code is what an app shows for a secret at this moment.
-func (v *visitor) code(secret string) string {
+// code is what an app shows for a secret at a moment. A code is good once.
+func (v *visitor) code(secret, moment string) string {
 	v.Helper()
-	code, err := exec.Command("oathtool", "--totp", "--base32", secret).Output()
+	code, err := exec.Command("oathtool", "--totp", "--now", moment, "--base32", secret).Output()
 	v.must(err)
 	return strings.TrimSpace(string(code))
 }
@@ -93,8 +114,16 @@ func (v *visitor) comesByProvider() {
 	provider.QueueUser(&mockoidc.MockUser{Subject: "1", PreferredUsername: "bea"})
 	v.press(visitorName)
 	v.press("Log out")
-	v.do(browser.Evaluate[browser.Void](`location.hash = "#/nodes"`), browser.Reload())
-	v.choose("Realm", "sso")
+	v.does("?Log in", "#/nodes")
+	v.set("realm", "sso")
 	v.press("Log in by sso")
-	v.until(`document.querySelector("header.top summary")?.textContent === "bea@sso" && location.hash === "#/nodes" && location.search === ""`)
+	v.until(`document.querySelector(".top > .drops")?.textContent === "bea@sso" && location.hash === "#/nodes" && location.search === ""`)
+
+	// A session that ends is renewed in another window, and this page stays.
+	provider.QueueUser(&mockoidc.MockUser{Subject: "1", PreferredUsername: "bea"})
+	v.does("#/account", "API tokens: Add", "tokenid=kept")
+	v.endSession()
+	v.says("Log in by sso")
+	v.do(browser.Click(browser.CSS("dialog.login .main")))
+	v.until(`!document.querySelector("dialog.login") && document.querySelector("[name=tokenid]").value === "kept"`)
 }

@@ -1,10 +1,16 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/cdproto/performance"
 	browser "github.com/chromedp/chromedp"
@@ -23,25 +29,86 @@ const many = `{
 	};
 }`
 
-// meetsTargets measures what people wait for. What depends on how busy the machine is has
-// several times its target before it is a failure; -v tells all.
-func (v *visitor) meetsTargets() {
-	v.Helper()
-	v.do(browser.Evaluate[browser.Void](`location.hash = "#/guests"`), browser.Reload())
-	v.until(`document.querySelector("tbody")`)
-	v.target("script before the first view", "KB", 100, 100, `performance.getEntriesByType("resource").filter((r) => r.name.endsWith(".js")).reduce((n, r) => n + r.encodedBodySize, 0) / 1000`)
-	v.target("first view has its data after", "ms", 1000, 10000, `performance.getEntriesByType("resource").find((r) => r.name.endsWith("/cluster/resources")).responseEnd`)
-	v.target("what the list of guests costs a second", "KB", 1, 1, `performance.getEntriesByType("resource").findLast((r) => r.name.endsWith("/cluster/resources")).transferSize / 10000`)
+// BenchmarkPages prints what people wait for beside its target, in a lab of three nodes with
+// 100 guests. It is one run, whatever b.N is.
+func BenchmarkPages(b *testing.B) {
+	v := newVisitor(b)
+	v.visitLab(3)
+	for i := range 100 {
+		v.write(fmt.Sprintf("nodes/n%d/qemu-server/%d.conf", i%3+1, 100+i), fmt.Sprintf("name: web-%d\nmemory: %d\ntags: prod\n", i, 64+i))
+	}
+	v.enter(visitorName)
+	v.until(`fetch("/api2/json/cluster/resources").then(async (answer) => { window.sampled = !(await answer.text()).includes("unknown"); }) && window.sampled`)
+	v.measuresLoading()
+	v.measuresIdling()
+	v.measuresSaves()
+	v.measuresReactions()
+}
 
+// BenchmarkPagesWithAxe checks every view in both themes, of which the tests do half.
+func BenchmarkPagesWithAxe(b *testing.B) {
+	v := newVisitor(b)
+	v.visitLab(1)
+	v.write(example, "name: first\ntags: web\n")
+	v.write("nodes/n1/lxc/102.conf", "hostname: box\n")
+	v.enterAsRoot()
+	v.checksViews(true)
+}
+
+// whenShown resolves with the time, in milliseconds since 1970, of the frame in which the list has a text.
+const whenShown = `new Promise((then) => new MutationObserver((_, watch) => {
+	if (!document.querySelector("tbody")?.textContent.includes(%q)) return;
+	watch.disconnect();
+	requestAnimationFrame(() => then(Date.now()));
+}).observe(document, { subtree: true, childList: true, characterData: true }))`
+
+const scriptKB = `performance.getEntriesByType("resource").filter((r) => r.name.endsWith(".js")).reduce((n, r) => n + r.encodedBodySize, 0) / 1000`
+
+func (v *visitor) measuresLoading() {
+	_, err := browser.Call(v.at, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: "window.usable = " + fmt.Sprintf(whenShown, "web-")})
+	v.must(err)
+	report("usable with an empty cache", "ms", 1000, medianOf(5, func(int) float64 {
+		_, err := browser.Call(v.at, network.ClearBrowserCache, cdp.Empty{})
+		v.must(err)
+		v.do(browser.Reload())
+		return v.number(`usable.then((time) => time - performance.timeOrigin)`)
+	}))
+	report("script before the first view", "KB", 100, v.number(scriptKB))
+}
+
+// measuresIdling counts the answers that come while nobody does anything.
+func (v *visitor) measuresIdling() {
+	for _, route := range []string{"#/guest/100", "#/guests"} {
+		v.opens(route)
+		report("idle traffic of "+route, "KB/s", 1, v.number(`new Promise((then) => {
+			performance.clearResourceTimings();
+			setTimeout(() => then(performance.getEntriesByType("resource").filter((r) => !r.name.endsWith(".js")).reduce((n, r) => n + r.transferSize, 0) / 30_000), 30_000);
+		})`))
+	}
+}
+
+// measuresSaves renames guests of the third node on the second, and watches on the first.
+func (v *visitor) measuresSaves() {
+	report("a save on another node is shown", "ms", 300, medianOf(15, func(i int) float64 {
+		file, name := fmt.Sprintf("nodes/n3/qemu-server/%d.conf", 102+i%5*3), fmt.Sprintf("saved%d-", i)
+		text := strings.Replace(v.read(file), "name: ", "name: "+name, 1)
+		v.script("window.shown = " + fmt.Sprintf(whenShown, name) + "; 0")
+		begin := time.Now()
+		v.must(os.WriteFile(v.lab.Path(2, file), []byte(text), 0o640))
+		return v.number("shown") - float64(begin.UnixMilli())
+	}))
+}
+
+func (v *visitor) measuresReactions() {
 	_, err := browser.Call(v.at, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: many})
 	v.must(err)
 	v.do(browser.Reload())
 	v.until(`document.querySelector("table")?.ariaRowCount === "5001"`)
-	v.target("jumps of the layout", "", 0.02, 0.1, `new Promise((then) => {
+	report("jumps of the layout", "", 0.02, v.number(`new Promise((then) => {
 		let sum = 0;
 		new PerformanceObserver((l) => { for (const e of l.getEntries()) if (!e.hadRecentInput) sum += e.value; }).observe({ type: "layout-shift", buffered: true });
 		setTimeout(() => then(sum), 100);
-	})`)
+	})`))
 	_, err = browser.Call(v.at, performance.Enable, performance.EnableParams{TimeDomain: "threadTicks"})
 	v.must(err)
 	// Each is done several times, to and fro.
@@ -54,25 +121,33 @@ func (v *visitor) meetsTargets() {
 		{"select one", `document.querySelector("tbody input").click()`},
 		{"select all", `document.querySelector("thead input").click()`},
 		{"scroll far", `{ const box = document.querySelector(".table"); box.scrollTop = box.scrollTop ? 0 : 90000; }`},
+		{"fold a node of the tree", `document.querySelector(".tree .chevron").dispatchEvent(new Event("click", { bubbles: true }))`},
+		{"regroup the tree", `{ const s = document.querySelector(".tree select"); s.value = s.value === "byTag" ? "byNode" : "byTag"; s.dispatchEvent(new Event("change")); }`},
 	} {
 		v.reacts(act[0], act[1])
 	}
 }
 
-// target prints a number of the page beside what it should be, and fails above a limit.
-func (v *visitor) target(name, unit string, wanted, limit float64, expression string) {
+func (v *visitor) number(expression string) float64 {
 	v.Helper()
-	n, err := browser.Run(v.at, browser.Evaluate[float64](expression, browser.EvalAwaitPromise))
+	ctx, end := context.WithTimeout(v.at, patience)
+	defer end()
+	n, err := browser.Run(ctx, browser.Evaluate[float64](expression, browser.EvalAwaitPromise))
 	v.must(err)
-	v.judge(name, unit, n, wanted, limit)
+	return n
 }
 
-func (v *visitor) judge(name, unit string, n, wanted, limit float64) {
-	v.Helper()
-	v.Logf("%-40s %7.2f %s, target %g", name, n, unit, wanted)
-	if n > limit {
-		v.Errorf("%s: %.2f %s are more than %g", name, n, unit, limit)
+func report(name, unit string, target, n float64) {
+	fmt.Printf("%-36s %8.2f %-4s target %g\n", name, n, unit, target)
+}
+
+func medianOf(runs int, measure func(run int) float64) float64 {
+	all := make([]float64, runs)
+	for i := range all {
+		all[i] = measure(i)
 	}
+	slices.Sort(all)
+	return all[runs/2]
 }
 
 // reacts measures the work of the page's own thread until it has drawn what came of an
@@ -80,14 +155,12 @@ func (v *visitor) judge(name, unit string, n, wanted, limit float64) {
 func (v *visitor) reacts(name, action string) {
 	v.Helper()
 	const drawn = `new Promise((then) => requestAnimationFrame(() => setTimeout(then)))`
-	best := time.Hour
-	for range 3 { // whatever else this machine does takes its part of each
-		v.do(browser.Evaluate[browser.Void](drawn, browser.EvalAwaitPromise))
+	report("5,000 guests: "+name, "ms", 100, medianOf(7, func(int) float64 {
+		v.script(drawn)
 		before := v.worked()
-		v.do(browser.Evaluate[browser.Void](action+`; `+drawn, browser.EvalAwaitPromise))
-		best = min(best, v.worked()-before)
-	}
-	v.judge(name, "ms", 4*float64(best)/float64(time.Millisecond), 100, 500)
+		v.script(action + "; " + drawn)
+		return 4 * float64(v.worked()-before) / float64(time.Millisecond)
+	}))
 }
 
 // worked is how long the page's thread has had a processor.

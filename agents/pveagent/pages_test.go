@@ -3,25 +3,32 @@ package main
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"net"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/input"
 	browser "github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
+	"etcpve/agents/access"
 	"etcpve/agents/web"
+	"etcpve/fixtures/lab"
 )
 
 // A visitor sits at a browser that shows the pages of a node.
 type visitor struct {
-	*node
-	at  context.Context // the browser's
-	url string
+	testing.TB
+	dir  string // has the executables, and the storage that all nodes share
+	tree string // the mount of the node
+	lab  *lab.Lab
+	at   context.Context // the browser's
+	url  string
 }
 
 const (
@@ -29,76 +36,127 @@ const (
 	visitorPassword = "open-sesame"
 )
 
-// newVisitor serves the pages of a real node, and opens them in Chromium.
-func newVisitor(t *testing.T, kinds string) *visitor {
+// newVisitor skips the test unless Chromium and some other programs are there.
+func newVisitor(t testing.TB, programs ...string) *visitor {
 	t.Helper()
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Skip(err)
+	if os.Getuid() != 0 {
+		t.Skip("mounts need root")
+	}
+	for _, program := range append(programs, "chromium") {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
 	}
 	if !web.Built() {
 		t.Fatal("the pages are not in this program: use make build first")
 	}
-	v := &visitor{node: newNode(t)}
-	v.kinds = kinds
-	v.mounted()
+	return &visitor{TB: t, dir: t.TempDir()}
+}
+
+// visitLab opens the pages of the first node of a new lab, in which all agents run.
+func (v *visitor) visitLab(nodes int) {
+	v.Helper()
+	v.run("go", "build", "-o", v.dir+"/", ".", "../../cfs/pmxcfs")
 	v.must(os.Symlink("pmxcfs", v.dir+"/pvecm"))
-	v.must(exec.Command(v.dir+"/pvecm", "updatecerts", "--silent", "--mount", v.tree, "--node", "n1").Run())
-	v.write("storage.cfg", fmt.Sprintf("dir: local\n\tpath %s/images\n\tcontent images,iso,rootdir,vztmpl,backup\n", v.dir))
-	for _, line := range []string{"user add " + visitorName + " --password " + visitorPassword, "acl modify / --users " + visitorName + " --roles Administrator"} {
+	v.must(os.MkdirAll(v.dir+"/shared", 0o755))
+	v.lab = lab.Up(v.TB, nodes, "AGENTS=yes", "BIN="+v.dir)
+	v.tree = v.lab.Path(1, "")
+	v.write("storage.cfg", "dir: local\n\tpath "+v.dir+"/shared\n\tcontent images,iso,rootdir,vztmpl,backup\n\tshared 1\n")
+	v.addUser(visitorName, "/", "Administrator")
+	v.open(v.lab.Forward(1, 8006))
+}
+
+func (v *visitor) addUser(name, path, role string) {
+	v.Helper()
+	for _, line := range []string{"user add " + name + " --password " + visitorPassword, "acl modify " + path + " --users " + name + " --roles " + role} {
 		var said strings.Builder
-		if code := tools["pveum"](v.place()).Run(t.Context(), strings.Fields(line), strings.NewReader(""), &said, &said); code != 0 {
-			t.Fatalf("pveum %s: %s", line, &said)
+		if code := tools["pveum"](place{Tree: v.tree, Node: "n1", Run: v.dir}).Run(v.Context(), strings.Fields(line), strings.NewReader(""), &said, &said); code != 0 {
+			v.Fatalf("pveum %s: %s", line, &said)
 		}
 	}
-	v.begin()
-	v.serve()
-	v.open(chromium)
-	return v
 }
 
-// serve answers on a port of its own until the test ends.
-func (v *visitor) serve() {
+// open starts the browser, which resolves no name but localhost.
+func (v *visitor) open(address string) {
 	v.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	v.must(err)
-	ctx, end := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- v.place().newREST(slog.New(slog.DiscardHandler)).Serve(ctx, l) }()
-	v.Cleanup(func() {
-		end()
-		v.must(<-done)
-	})
-	v.url = "https://" + l.Addr().String() + "/"
-}
-
-// open starts the browser. What it complains about fails the test.
-func (v *visitor) open(chromium string) {
-	v.Helper()
-	flags := append(browser.DefaultExecAllocatorOptions[:], browser.ExecPath(chromium), browser.UserDataDir(v.TempDir()), browser.IgnoreCertErrors,
-		browser.Flag("disable-quic", true), browser.Flag("disable-component-update", true))
-	if os.Getuid() == 0 {
-		flags = append(flags, browser.NoSandbox) // with which Chromium does not run as root
-	}
+	flags := append(browser.DefaultExecAllocatorOptions[:], browser.ExecPath("chromium"), browser.UserDataDir(v.TempDir()), browser.IgnoreCertErrors,
+		browser.NoSandbox, // with which Chromium does not run as root
+		browser.DisableGPU, browser.WindowSize(1440, 900), browser.Flag("disable-quic", true), browser.Flag("disable-component-update", true),
+		browser.Flag("no-proxy-server", true), browser.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1"))
 	ctx, end := browser.NewExecAllocator(v.Context(), flags...)
 	v.Cleanup(end)
 	v.at, end = browser.NewContext(ctx)
 	v.Cleanup(end)
-	complaints := browser.Console(v.at)
+	t, complaints := v.TB, browser.Console(v.at)
 	go func() {
 		for m, err := range complaints {
 			if err != nil {
 				return
 			}
-			if strings.Contains(m.Text, "the server responded with a status of") {
-				continue // what was asked about, or the session, has just ended
-			}
-			if m.Type == "error" || m.Type == browser.ConsoleException {
-				v.Errorf("the browser: %s", m.Text)
+			// Refused requests and lost connections are part of the tests.
+			if m.Type == browser.ConsoleException || m.Type == "error" && !expectedComplaint.MatchString(m.Text) {
+				t.Errorf("the browser: %s", m.Text)
 			}
 		}
 	}()
+	v.url = "https://" + address + "/"
 	v.do(browser.Navigate(v.url))
+}
+
+var expectedComplaint = regexp.MustCompile(`^Failed to load resource|^WebSocket connection to|^Failed (when|while) connect`)
+
+// part runs a subtest at the same browser. One that fails leaves no dialog to the next.
+func (v *visitor) part(name string, test func(*visitor)) {
+	if !v.TB.(*testing.T).Run(name, func(t *testing.T) {
+		own := *v
+		own.TB = t
+		test(&own)
+	}) {
+		v.script(`document.querySelectorAll("dialog").forEach((d) => d.close())`)
+	}
+}
+
+func (v *visitor) must(err error) {
+	v.Helper()
+	if err != nil {
+		v.Fatal(err)
+	}
+}
+
+func (v *visitor) run(program string, args ...string) {
+	v.Helper()
+	if out, err := exec.Command(program, args...).CombinedOutput(); err != nil {
+		v.Fatalf("%s: %v\n%s", program, err, out)
+	}
+}
+
+func (v *visitor) write(name, text string) {
+	v.Helper()
+	v.must(os.WriteFile(filepath.Join(v.tree, name), []byte(text), 0o640))
+}
+
+// read returns a file of the tree, or "" while there is none.
+func (v *visitor) read(name string) string {
+	text, _ := os.ReadFile(filepath.Join(v.tree, name))
+	return string(text)
+}
+
+func (v *visitor) await(what string, ok func() bool) {
+	v.Helper()
+	for deadline := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			v.Fatalf("still waiting for %s; the page says:\n%s", what, v.text())
+		}
+	}
+}
+
+// saved waits until a file has a text, and no lock.
+func (v *visitor) saved(name, text string) {
+	v.Helper()
+	v.await(fmt.Sprintf("%q in %s", text, name), func() bool {
+		now := v.read(name)
+		return strings.Contains(now, text) && !strings.Contains(now, "lock:")
+	})
 }
 
 func (v *visitor) do(steps ...browser.Action[browser.Void]) {
@@ -110,46 +168,87 @@ func (v *visitor) do(steps ...browser.Action[browser.Void]) {
 	}
 }
 
+// script runs in the page, to the end of its promise if it is one.
+func (v *visitor) script(source string) {
+	v.Helper()
+	v.do(browser.Evaluate[browser.Void](source, browser.EvalAwaitPromise))
+}
+
 func (v *visitor) text() string {
 	text, err := browser.Run(v.at, browser.Evaluate[string]("document.body.innerText"))
 	if err != nil {
 		return err.Error()
 	}
-	return text
+	return strings.Join(strings.Fields(text), " ")
 }
 
-// until waits for something to be true in the page.
+// until waits for an expression to be true in the page. In it, all(selector) finds elements:
+// those of the dialog on top, if there is one.
 func (v *visitor) until(expression string, values ...any) {
 	v.Helper()
+	const all = `(selector) => [...(document.querySelector("dialog.login") ?? [...document.querySelectorAll("dialog")].at(-1) ?? document).querySelectorAll(selector)]`
 	expression = fmt.Sprintf(expression, values...)
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		ok, err := browser.Run(v.at, browser.Evaluate[bool]("!!("+expression+")"))
-		v.must(err)
-		if ok {
-			return
-		}
-		if time.Now().After(deadline) {
-			v.Fatalf("still waiting for %s; the page says:\n%s", expression, v.text())
+	v.await(strings.Join(strings.Fields(expression), " "), func() bool {
+		ok, err := browser.Run(v.at, browser.Evaluate[bool]("((all) => !!("+expression+"))("+all+")"))
+		return err == nil && ok // the page may be loading
+	})
+}
+
+// does takes steps: "#/ROUTE" goes there, "?TEXT" waits for a text and "!TEXT" for its end,
+// "@TEXT" opens the row that has it, "NAME=VALUE" fills in a field, "." waits until no dialog
+// is open and no task runs, and anything else is pressed.
+func (v *visitor) does(steps ...string) {
+	v.Helper()
+	for _, step := range steps {
+		switch name, value, field := strings.Cut(step, "="); {
+		case step[0] == '#':
+			v.script(fmt.Sprintf(`location.hash === %q || new Promise((then) => { onhashchange = () => setTimeout(then); location.hash = %[1]q; })`, step))
+		case step[0] == '?':
+			v.says(step[1:])
+		case step[0] == '!':
+			v.until("!document.body.innerText.includes(%q)", step[1:])
+		case step[0] == '@':
+			v.until(`all("tr.opens").some((row) => row.innerText.includes(%q) && !row.click())`, step[1:])
+		case step == ".":
+			v.until(`!document.querySelector("dialog, .note:not(.good)")`)
+		case field:
+			v.set(name, value)
+		default:
+			v.press(step)
 		}
 	}
 }
 
-// press uses what is called so, in the dialog that is on top if there is one.
+// press uses the control that a screen reader calls so; "*NAME" is one whose name ends so.
 func (v *visitor) press(name string) {
 	v.Helper()
-	v.until(`(() => {
-		const top = [...document.querySelectorAll("dialog")].at(-1) ?? document;
-		const found = [...top.querySelectorAll("button, a, summary")].find((b) => b.textContent.trim() === %q && !b.disabled && b.checkVisibility());
-		found?.click();
-		return found;
-	})()`, name)
+	end, loose := strings.CutPrefix(name, "*")
+	v.until(`all("button, a, summary, [type=checkbox], [role=treeitem]").some((b) => {
+		const [name, wanted] = [b.ariaLabel ?? b.textContent.trim(), %q];
+		return (%t ? name.endsWith(wanted) : name === wanted) && !b.disabled && b.checkVisibility() && !b.click();
+	})`, end, loose)
 }
 
-// fill types into a field of the dialog that is on top.
-func (v *visitor) fill(name, value string) {
+// set fills in a field, ticks it, or chooses from its list.
+func (v *visitor) set(name, value string) {
 	v.Helper()
-	field := browser.CSS(fmt.Sprintf(`[name=%q]`, name))
-	v.do(browser.WaitVisible(field), browser.Clear(field), browser.SendKeys(field, value))
+	v.until(`all('[name=%q]').slice(0, 1).some((field) => {
+		const value = %q;
+		if (field.options && ![...field.options].some((o) => o.value === value)) return false;
+		if (field.type === "checkbox") return field.checked === (value === "1") || !field.click();
+		field.value = value;
+		return ["input", "change"].map((type) => field.dispatchEvent(new Event(type, { bubbles: true })));
+	})`, name, value)
+}
+
+// types presses keys as a keyboard does: no character follows one that the page has taken.
+func (v *visitor) types(text string) {
+	v.Helper()
+	v.do(browser.KeyEvent(text, func(key *input.DispatchKeyEventParams) {
+		if key.Type == kb.KeyDown {
+			key.Type = kb.KeyRawDown
+		}
+	}))
 }
 
 // says waits for a text in the page.
@@ -158,187 +257,40 @@ func (v *visitor) says(text string) {
 	v.until("document.body.innerText.includes(%q)", text)
 }
 
-// signIn gives name and password.
-func (v *visitor) signIn() {
+// uploads puts a file on the shared storage, by way of another node.
+func (v *visitor) uploads(file string) {
 	v.Helper()
-	name, _, _ := strings.Cut(visitorName, "@")
-	v.fill("username", name)
-	v.until(`document.querySelector("option[value=pve]")`)
-	v.do(browser.SendKeys(browser.CSS("[name=realm]"), "Proxmox"))
-	v.fill("password", visitorPassword)
-	v.press("Log in")
+	v.does("#/storage/n2/local", "?Upload")
+	v.do(browser.SetUploadFiles(browser.CSS("input[type=file]"), []string{file}))
+	v.says("/" + filepath.Base(file))
 }
 
-func (v *visitor) enter() {
+func (v *visitor) signIn(user string) {
 	v.Helper()
-	v.signIn()
-	v.says("Create VM")
-	v.until(`document.cookie === ""`) // no script can take the ticket away
+	name, realm, _ := strings.Cut(user, "@")
+	v.does("realm="+realm, "username="+name, "password="+visitorPassword, "Log in")
+}
+
+func (v *visitor) enter(user string) {
+	v.Helper()
+	v.signIn(user)
+	v.until(`all("[role=treeitem]").length > 1`)
+}
+
+// enterAsRoot goes on with a session that root@pam has, whose password would be the machine's.
+func (v *visitor) enterAsRoot() {
+	v.Helper()
+	ticket, err := access.NewAuthenticator(v.tree).Ticket("root@pam")
+	v.must(err)
+	v.script(fmt.Sprintf("document.cookie = 'PVEAuthCookie=%s; path=/; secure'", url.QueryEscape(ticket)))
 	v.do(browser.Reload())
-	v.says("Create VM")
+	v.until(`all("[role=treeitem]").length > 1`)
 }
 
-// TestLifeOfAVMInTheBrowser: what people do on a day, with a real guest.
-func TestLifeOfAVMInTheBrowser(t *testing.T) {
-	v := newVisitor(t, "qemu")
-	v.enter()
-	v.press("Create VM")
-	v.until(`document.querySelector("dialog [name=vmid]")?.value === "100"`)
-	v.fill("name", "first")
-	v.fill("memory", "128")
-	v.fill("bridge", "") // a bridge would be the whole machine's
-	v.press("Create")
-	v.until(`!document.querySelector("dialog")`)
-	v.until(`[...document.querySelectorAll("tbody b")].some((b) => b.textContent === "first")`)
-	v.do(browser.Click(browser.CSS("tbody b")))
-	v.press("Start")
-	v.until(`document.querySelector("header .state.good")`)
-
-	v.press("Console")
-	v.until(`document.querySelector(".screen canvas")?.width >= 640`) // as the firmware draws
-
-	v.press("Snapshots")
-	v.press("Take snapshot")
-	v.fill("snapname", "before")
-	v.press("Take snapshot")
-	v.says("Roll back")
-
-	// What somebody saves in an editor is there at once.
-	v.await("the end of the snapshot", func() bool { return !strings.Contains(v.file(), "lock:") })
-	begin := time.Now()
-	v.write(example, strings.Replace(v.file(), "name: first", "name: second", 1))
-	v.until(`document.querySelector("h1").textContent === "100 second"`)
-	t.Logf("a save was on the screen after %d ms", time.Since(begin).Milliseconds())
-
-	v.edits()
-	v.fits()
-
-	v.do(browser.Evaluate[browser.Void](`location.hash = "#/guest/100"`))
-	v.press("Stop")
-	v.press("Stop")
-	v.until(`document.querySelector("main header .state")?.innerText.includes("stopped")`)
-	v.multiplies()
-	v.removes()
-	v.says("Nothing here yet.")
-	v.leaves()
-}
-
-// removes takes the guest away that is on the screen.
-func (v *visitor) removes() {
+// endSession takes the ticket away behind the page's back, and sends the open form without it.
+func (v *visitor) endSession() {
 	v.Helper()
-	v.press("More")
-	v.press("Remove")
-	v.press("Remove")
-	v.until(`location.hash === "#/guests"`)
-}
-
-// multiplies takes the guest back to its snapshot, and makes another of it.
-func (v *visitor) multiplies() {
-	v.Helper()
-	v.press("Snapshots")
-	v.press("Roll back")
-	v.press("Roll back")
-	v.await("the rollback", func() bool {
-		return strings.Contains(v.file(), "name: first\n") && !strings.Contains(v.file(), "lock:")
-	})
-	v.press("More")
-	v.press("Migrate")
-	v.until(`document.querySelector("dialog [name=target]")`)
-	v.press("Cancel")
-	v.press("More")
-	v.press("Clone")
-	v.fill("newid", "101")
-	v.fill("name", "other")
-	v.press("Clone")
-	v.await("the clone", func() bool {
-		text, err := os.ReadFile(filepath.Join(v.tree, "nodes/n1/qemu-server/101.conf"))
-		return err == nil && strings.Contains(string(text), "name: other\n") && !strings.Contains(string(text), "lock:")
-	})
-	v.do(browser.Evaluate[browser.Void](`location.hash = "#/guest/101"`))
-	v.removes()
-	v.do(browser.Evaluate[browser.Void](`location.hash = "#/guest/100"`))
-}
-
-// leaves ends the session, and comes back with a second factor.
-func (v *visitor) leaves() {
-	v.Helper()
-	const secret = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
-	v.write("priv/tfa.cfg", `{"users":{"`+visitorName+`":{"totp":[{"id":"one","description":"","created":1,`+
-		`"entry":"otpauth://totp/one?secret=`+secret+`&algorithm=SHA1&digits=6&period=30"}]}}}`)
-	v.press(visitorName)
-	v.press("Log out")
-	v.signIn()
-	v.says("Second factor")
-	v.until(`document.querySelectorAll("select option").length === 1`) // she has no other
-	v.fill("code", v.code(secret))
-	v.press("Log in")
-	v.says("Create VM")
-}
-
-// file is the guest's configuration.
-func (v *visitor) file() string {
-	v.Helper()
-	text, err := os.ReadFile(filepath.Join(v.tree, example))
-	v.must(err)
-	return string(text)
-}
-
-// edits changes the guest's file as a text, and takes that back.
-func (v *visitor) edits() {
-	v.Helper()
-	says := func(line string) func() bool {
-		return func() bool { return strings.Contains(v.file(), line+"\n") }
-	}
-	v.press("File")
-	v.until(`document.querySelector("textarea")?.value.includes("name: second")`)
-	v.do(browser.Evaluate[browser.Void](`(() => {
-		const file = document.querySelector("textarea");
-		file.value = file.value.replace("name: second", "name: third");
-		file.dispatchEvent(new Event("input", { bubbles: true }));
-	})()`))
-	v.press("Save lines: 1")
-	v.await("the save", says("name: third"))
-	v.until(`document.querySelector(".history li")?.innerText.includes(%q)`, visitorName)
-	v.press("As it was then")
-	v.await("the undo", says("name: second"))
-	// The form beside the text changes its line.
-	v.until(`(() => {
-		const field = document.querySelector(".form [name=name]");
-		if (field?.value !== "second") return false;
-		field.value = "fourth";
-		return field.dispatchEvent(new Event("input", { bubbles: true }));
-	})()`)
-	v.until(`document.querySelector("textarea").value.includes("\nname: fourth\n")`)
-	v.press("Cancel")
-}
-
-// fits looks at all views but that of updates, for which apt takes its time, on a phone in
-// the dark and a desk by day: nothing is wider than the screen, and nothing is in the way of
-// people who see or move otherwise.
-func (v *visitor) fits() {
-	v.Helper()
-	rules, err := os.ReadFile("../web/vendor/axe-core/axe.min.js")
-	v.must(err)
-	v.do(browser.Evaluate[browser.Void](string(rules)))
-	const check = `axe.run(document, { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"] })
-		.then((r) => r.violations.flatMap((v) => v.nodes.map((n) => v.id + ": " + n.html)).join("\n"))`
-	routes := []string{"guests", "nodes", "storages", "tasks", "cluster", "backupJobs", "highAvailability", "firewall", "permissions", "settings", "past", "account", "file/storage.cfg",
-		"node/n1", "node/n1/services", "node/n1/journal", "node/n1/tasks", "storage/n1/local", "storage/n1/local/summary",
-		"guest/100", "guest/100/hardware", "guest/100/options", "guest/100/snapshots", "guest/100/firewall", "guest/100/file", "guest/100/tasks"}
-	for width, theme := range map[int64]string{360: "dark", 1280: "light"} {
-		v.do(browser.EmulateViewport(width, 740), browser.Evaluate[browser.Void](fmt.Sprintf("document.documentElement.style.colorScheme = %q", theme)))
-		for i, route := range routes {
-			v.do(browser.Evaluate[browser.Void](fmt.Sprintf("location.hash = %q", "#/"+route)))
-			v.until(`document.querySelector("main h1") && !document.querySelector("main").innerText.includes("Loading")`)
-			v.until("document.documentElement.scrollWidth <= innerWidth && document.querySelector('main').scrollWidth <= document.querySelector('main').clientWidth")
-			if (i%2 == 0) != (theme == "dark") {
-				continue // looking is slow: each view has its turn in one theme
-			}
-			v.until("document.getAnimations().length === 0") // a colour on its way to another can be hard to read
-			found, err := browser.Run(v.at, browser.Evaluate[string](check, browser.EvalAwaitPromise))
-			if v.must(err); found != "" {
-				v.Errorf("%s, %d wide, %s:\n%s", route, width, theme, found)
-			}
-		}
-	}
+	v.script(`fetch("/session", { method: "DELETE" })`)
+	v.script(`document.querySelector("dialog:not(.login) form").requestSubmit()`)
+	v.says("Your session has ended")
 }

@@ -32,6 +32,7 @@ func bundle() error {
 		EntryNames:  "[name]-[hash]", ChunkNames: "[name]-[hash]",
 		Bundle: true, Splitting: true, Format: api.FormatESModule, Target: api.ES2022,
 		MinifyWhitespace: true, MinifyIdentifiers: true, MinifySyntax: true,
+		Charset:       api.CharsetUTF8,
 		LegalComments: api.LegalCommentsEndOfFile,
 		Tsconfig:      room + "/tsconfig.json",
 		LogLevel:      api.LogLevelWarning,

@@ -1,6 +1,16 @@
 // The one door to the API: every question and every change goes through ask.
 
-export type Values = Record<string, string | number | boolean | undefined>;
+import { textOf } from "./parts/codec";
+import { type Text, t } from "./texts";
+
+export type Values = Record<string, string | number | boolean | string[] | undefined>;
+
+/** The values of the names in a path, such as node and vmid. */
+export type Names = Record<string, unknown>;
+
+/** The pairs of a request; an array repeats its name. */
+export const pairs = (values: Values) =>
+	Object.entries(values).flatMap(([name, value]) => [value ?? []].flat().map((one): [string, string] => [name, textOf(one)]));
 
 /** Why the API refused, with a reason for each parameter that it named. */
 export class Refusal extends Error {
@@ -11,6 +21,18 @@ export class Refusal extends Error {
 	) {
 		super(message);
 	}
+}
+
+export const refusal = (e: unknown) => (e instanceof Refusal ? e : new Refusal(0, String(e)));
+
+/** What a status means, where the API's message alone does not say what to do. */
+const advice: Record<number, Text> = { 401: "sessionEnded", 403: "forbidden", 595: "nodeSilent" };
+
+/** A failure in words. */
+export function explain(e: unknown): string {
+	const { status, message } = refusal(e);
+	const text = advice[status];
+	return text ? `${t(text)} (${message})` : message || t("noAnswer");
 }
 
 export type Session = {
@@ -31,32 +53,32 @@ export function whenLost(then: () => void) {
 }
 
 /** Sends a request and returns the data of its answer, or what stands beside that. */
-async function send<T>(verb: string, url: string, values: Values, part = "data"): Promise<T> {
-	const form = new URLSearchParams();
-	for (const [name, value] of Object.entries(values)) {
-		if (value !== undefined) form.set(name, value === true ? "1" : value === false ? "0" : String(value));
-	}
+async function send<T>(verb: string, url: string, values: Values, part = "data", signal?: AbortSignal): Promise<T> {
+	const form = new URLSearchParams(pairs(values));
 	const inPath = verb === "GET" || verb === "DELETE";
 	const query = inPath && form.size > 0 ? `?${form}` : "";
 	let answer: Response;
 	try {
 		answer = await fetch(url + query, {
 			method: verb,
+			signal,
 			body: inPath ? undefined : form,
 			headers: verb === "GET" ? {} : { CSRFPreventionToken: token },
 		});
 	} catch {
 		throw new Refusal(0, "");
 	}
-	const body = await answer.json().catch(() => ({ message: answer.statusText }));
+	const body = await answer.json().catch(() => {
+		throw new Refusal(0, answer.ok ? "" : answer.statusText);
+	});
 	if (answer.ok) return body[part];
 	if (answer.status === 401 && !url.startsWith("/session")) lost();
 	throw new Refusal(answer.status, String(body.message ?? answer.statusText).trim(), body.errors);
 }
 
 /** Uses a method of the API: ask("GET", "/cluster/resources"). */
-export function ask<T = unknown>(verb: "GET" | "POST" | "PUT" | "DELETE", path: string, values: Values = {}): Promise<T> {
-	return send(verb, `/api2/json${path}`, values);
+export function ask<T = unknown>(verb: "GET" | "POST" | "PUT" | "DELETE", path: string, values: Values = {}, signal?: AbortSignal): Promise<T> {
+	return send(verb, `/api2/json${path}`, values, "data", signal);
 }
 
 /** What a list says beside its rows. */
@@ -66,6 +88,9 @@ export const beside = (path: string, part: string) => send<string | undefined>("
 export function at(parts: TemplateStringsArray, ...names: (string | number)[]): string {
 	return parts.reduce((path, part, i) => path + encodeURIComponent(names[i - 1] ?? "") + part);
 }
+
+/** Puts names into a path of the table of methods: fill("/nodes/{node}", guest). */
+export const fill = (path: string, names: Names = {}) => path.replace(/\{([\w-]+)\.*\}/g, (_, name) => encodeURIComponent(textOf(names[name])));
 
 function keep(session: Session): Session {
 	token = session.CSRFPreventionToken;
@@ -96,6 +121,7 @@ export type Property = {
 	default?: unknown;
 	optional?: number;
 	format?: string | Properties;
+	items?: Property;
 	default_key?: number;
 	alias?: string;
 	keyAlias?: string;

@@ -1,7 +1,7 @@
 // The words of the search: each has to be somewhere in an object, "-word" nowhere, and
 // "node:n1" in that field.
 
-import type { Resource } from "./store";
+import { nameOf, type Resource } from "./store";
 
 const fields = ["name", "vmid", "node", "status", "tags", "pool", "type", "storage"] as const;
 
@@ -20,7 +20,9 @@ function text(r: Resource): string {
 	return known;
 }
 
-export function matches(words: string): (r: Resource) => boolean {
+const aliases: Record<string, string> = { tag: "tags", id: "vmid", state: "status" };
+
+function matches(words: string): (r: Resource) => boolean {
 	const tests = words
 		.toLowerCase()
 		.split(/\s+/)
@@ -29,9 +31,21 @@ export function matches(words: string): (r: Resource) => boolean {
 			const not = word.startsWith("-");
 			const whole = not ? word.slice(1) : word;
 			const [field, wanted = ""] = whole.split(":", 2) as [string, string?];
-			const line = whole.includes(":") ? fields.map(String).indexOf(field) : -1;
+			const line = whole.includes(":") ? fields.map(String).indexOf(aliases[field] ?? field) : -1;
 			const has = (r: Resource) => (line < 0 ? text(r).includes(whole) : text(r).split("\n")[line]?.includes(wanted));
 			return (r: Resource) => Boolean(has(r)) !== not;
 		});
 	return (r) => tests.every((test) => test(r));
+}
+
+/** The objects that match, the best first: those whose name or ID is the text, then those whose name or ID begins with it. */
+export function search(all: Resource[], words: string): Resource[] {
+	const wanted = words.trim().toLowerCase();
+	if (!wanted) return all;
+	const ranks: Resource[][] = [[], [], []];
+	for (const r of all.filter(matches(wanted))) {
+		const [name, id] = [(r.name ?? nameOf(r)).toLowerCase(), String(r.vmid ?? "")];
+		ranks[name === wanted || id === wanted ? 0 : name.startsWith(wanted) || id.startsWith(wanted) ? 1 : 2]?.push(r);
+	}
+	return ranks.flat();
 }

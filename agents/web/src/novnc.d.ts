@@ -5,6 +5,8 @@ declare module "@novnc/novnc" {
 		constructor(place: HTMLElement, url: string, options: { credentials: { password: string }; wsProtocols: string[] });
 		scaleViewport: boolean;
 		disconnect(): void;
+		focus(): void;
+		sendKey(keysym: number, code: string | null, down?: boolean): void;
 		sendCtrlAltDel(): void;
 	}
 }

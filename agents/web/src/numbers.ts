@@ -4,14 +4,22 @@ import { language } from "./texts";
 
 const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 
+// Making a format takes far longer than using one.
+const whole = new Intl.NumberFormat(language, { maximumFractionDigits: 0 });
+const tenths = new Intl.NumberFormat(language, { maximumFractionDigits: 1 });
+const dates = new Intl.DateTimeFormat(language, { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" });
+export const collator = new Intl.Collator(language, { numeric: true });
+
+const rounded = (n: number) => (n < 10 ? tenths : whole).format(n);
+
 export function bytes(n?: number): string {
 	if (n === undefined) return "–";
 	const power = n < 1 ? 0 : Math.min(Math.floor(Math.log2(n) / 10), units.length - 1);
 	const value = n / 1024 ** power;
-	return `${value.toLocaleString(language, { maximumFractionDigits: value < 10 ? 1 : 0 })} ${units[power]}`;
+	return `${rounded(value)} ${units[power]}`;
 }
 
-export const percent = (part = 0) => part.toLocaleString(language, { style: "percent", maximumFractionDigits: part < 0.1 ? 1 : 0 });
+export const percent = (part = 0) => `${rounded(part * 100)}%`;
 
 /** A span of seconds by its two largest units. */
 export function span(seconds = 0): string {
@@ -31,4 +39,4 @@ export function span(seconds = 0): string {
 	return parts.join(" ");
 }
 
-export const moment = (unix?: number) => (unix ? new Date(unix * 1000).toLocaleString(language, { dateStyle: "medium", timeStyle: "short" }) : "–");
+export const moment = (unix?: number) => (unix ? dates.format(unix * 1000) : "–");

@@ -1,13 +1,15 @@
 // Where the user is: the part of the address behind "#", such as #/guest/100/hardware. It
 // can be kept as a bookmark and sent to others.
 
-import { useEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { unescaped } from "./parts/codec";
+import { isGuest, nameOf, type Resource } from "./store";
 
-const here = () => location.hash.replace(/^#\/?/, "").split("/").map(decodeURIComponent);
+const here = () => location.hash.replace(/^#\/?/, "").split("/").map(unescaped);
 
 export function useRoute(): string[] {
 	const [route, set] = useState(here);
-	useEffect(() => {
+	useLayoutEffect(() => {
 		const look = () => set(here());
 		addEventListener("hashchange", look);
 		return () => removeEventListener("hashchange", look);
@@ -20,3 +22,9 @@ export function go(...parts: (string | number)[]) {
 }
 
 export const link = (...parts: (string | number)[]) => `#/${parts.map(encodeURIComponent).join("/")}`;
+
+/** The parts of the address of an object. */
+export function routeOf(r: Resource): string[] {
+	if (isGuest(r)) return ["guest", String(r.vmid)];
+	return r.type === "storage" ? ["storage", r.node, nameOf(r)] : [r.type, nameOf(r)];
+}

@@ -1,13 +1,13 @@
 // What the pages know of the cluster. One answer of the API feeds every table, the search
 // and the frames of guests, nodes and storages; whoever shows a part of it subscribes.
 
-import { useEffect, useState } from "preact/hooks";
-import { ask, Refusal, type Session } from "./api";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { fill, type Refusal, type Session } from "./api";
 
 /** An object of the cluster: a guest, a node, a storage or a pool. */
 export type Resource = {
 	id: string;
-	type: "qemu" | "lxc" | "node" | "storage" | "pool" | "sdn";
+	type: "qemu" | "lxc" | "node" | "storage" | "pool" | "network";
 	node: string;
 	name?: string;
 	vmid?: number;
@@ -22,31 +22,45 @@ export type Resource = {
 	maxcpu?: number;
 	mem?: number;
 	maxmem?: number;
+	memhost?: number;
 	disk?: number;
 	maxdisk?: number;
 	storage?: string;
 	plugintype?: string;
 	content?: string;
 	shared?: number;
+	/** Its node is offline. */
+	unreachable?: boolean;
+	/** The user's privileges on it, known once it is open. */
+	privileges?: string[];
 };
 
 type State = {
 	session?: Session;
+	/** The session has ended; the page waits below a new login. */
+	expired?: boolean;
 	/** Undefined until the first answer. */
 	resources?: Resource[];
 	/** Why the last answer did not come. */
 	failure?: Refusal;
+	/** When the last answer came, in milliseconds. */
+	answered?: number;
+	/** The tree is open, on a screen that has no room for it. */
+	drawer?: boolean;
+	theme?: string;
 	notes: Note[];
 	/** What is searched for. */
 	words: string;
 	/** Counts the changes that were seen, for views that show a file's contents. */
 	changes: number;
+	/** Counts the user's actions that have ended. */
+	actions: number;
 };
 
 /** Something to tell the user: a task that runs, or a failure. */
 export type Note = { id: number; text: string; upid?: string; node?: string; bad?: boolean };
 
-let state: State = { notes: [], words: "", changes: 0 };
+let state: State = { notes: [], words: "", changes: 0, actions: 0 };
 const subscribers = new Set<() => void>();
 
 export function put(change: Partial<State>) {
@@ -54,76 +68,42 @@ export function put(change: Partial<State>) {
 	for (const tell of subscribers) tell();
 }
 
+export const snapshot = () => state;
+
+/** Whether somebody is logged in and looks at the page. */
+export const isActive = () => !!state.session && !state.expired && !document.hidden;
+
+/** Calls back when a part of the state changes, until the returned function is called. */
+export function subscribe(part: (s: State) => unknown, changed: () => void): () => void {
+	let seen = part(state);
+	const look = () => {
+		if (part(state) === seen) return;
+		seen = part(state);
+		changed();
+	};
+	subscribers.add(look);
+	return () => void subscribers.delete(look);
+}
+
 /** A part of the state; the component is drawn anew when that part changes. */
 export function useStore<T>(part: (s: State) => T): T {
-	const [value, set] = useState(() => part(state));
-	useEffect(() => {
-		const look = () => set(() => part(state));
-		subscribers.add(look);
-		look();
-		return () => void subscribers.delete(look);
-	}, [part]);
-	return value;
+	const [, redraw] = useState({});
+	useLayoutEffect(() => subscribe(part, () => redraw({})), [part]);
+	return part(state);
 }
 
 export const isGuest = (r: Resource) => r.type === "qemu" || r.type === "lxc";
+export const nameOf = (r: Resource) => (isGuest(r) ? `${r.vmid} ${r.name ?? ""}`.trim() : (r.storage ?? r.pool ?? r.node));
+export const tagsOf = (r: Resource) => r.tags?.split(/[;, ]+/).filter(Boolean) ?? [];
+export const onlineNodes = () => state.resources?.filter((r) => r.type === "node" && r.status === "online").map((r) => r.node) ?? [];
 
-/** How long the page waits after an answer before it asks anew, in milliseconds. Nodes measure as often. */
-const pause = 10_000;
+/** A guest's path in the API, the same as the table of methods has it, and its name under high availability. */
+export const guestPath = (g: Resource) => fill(guestMethod(g), g);
+export const guestMethod = (g: Resource) => `/nodes/{node}/${g.type}/{vmid}`;
+export const serviceID = (g: Resource) => `${g.type === "lxc" ? "ct" : "vm"}:${g.vmid}`;
 
-let timer: ReturnType<typeof setTimeout> | undefined;
-let asking = false;
-let again = false;
-
-/** Asks for all there is, now. */
-export async function refresh() {
-	if (asking) {
-		again = true;
-		return;
-	}
-	asking = true;
-	clearTimeout(timer);
-	try {
-		put({ resources: await ask<Resource[]>("GET", "/cluster/resources"), failure: undefined });
-	} catch (e) {
-		if (e instanceof Refusal && e.status !== 401) put({ failure: e });
-	}
-	asking = false;
-	if (again) {
-		again = false;
-		void refresh();
-	} else if (!document.hidden && state.session) {
-		timer = setTimeout(refresh, pause);
-	}
-}
-
-let events: EventSource | undefined;
-let soon: ReturnType<typeof setTimeout> | undefined;
-
-/** Follows the cluster: a save anywhere is shown at once, counters every few seconds. */
-export function follow() {
-	void refresh();
-	events?.close();
-	events = new EventSource("/events");
-	events.onmessage = () => {
-		if (soon) return;
-		soon = setTimeout(() => {
-			soon = undefined;
-			put({ changes: state.changes + 1 });
-			void refresh();
-		}, 100);
-	};
-}
-
-export function leave() {
-	events?.close();
-	clearTimeout(timer);
-	put({ session: undefined, resources: undefined, notes: [] });
-}
-
-document.addEventListener("visibilitychange", () => {
-	if (!document.hidden && state.session) void refresh();
-});
+/** The kind of content that the disks of a kind of guest are. */
+export const diskContent = (kind: string) => (kind === "lxc" ? "rootdir" : "images");
 
 let last = 0;
 

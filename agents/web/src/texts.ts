@@ -1,304 +1,50 @@
-// Every text of the pages, in every language: English, German, Simplified Chinese. A text
-// that lacks one of them does not compile.
+// Translations. Each language is one file in languages, and only the user's is fetched beside English.
+
+import english from "./languages/en.json";
 
 export const languages = { en: "English", de: "Deutsch", zh: "简体中文" };
-export type Language = keyof typeof languages;
 
-const order: Language[] = ["en", "de", "zh"];
+export type Text = keyof typeof english.page;
 
-const texts = {
-	// Words for things.
-	guests: ["Guests", "Gäste", "虚拟机与容器"],
-	guest: ["Guest", "Gast", "客户机"],
-	nodes: ["Nodes", "Knoten", "节点"],
-	node: ["Node", "Knoten", "节点"],
-	storages: ["Storage", "Speicher", "存储"],
-	storage: ["Storage", "Speicher", "存储"],
-	tasks: ["Tasks", "Aufgaben", "任务"],
-	cluster: ["Cluster", "Cluster", "集群"],
-	vm: ["VM", "VM", "虚拟机"],
-	container: ["Container", "Container", "容器"],
-	name: ["Name", "Name", "名称"],
-	files: ["Files", "Dateien", "文件"],
-	state: ["State", "Zustand", "状态"],
-	kind: ["Kind", "Art", "类型"],
-	cpu: ["CPU", "CPU", "CPU"],
-	memory: ["Memory", "Arbeitsspeicher", "内存"],
-	disk: ["Disk", "Platte", "磁盘"],
-	uptime: ["Uptime", "Laufzeit", "运行时间"],
-	tags: ["Tags", "Tags", "标签"],
-	pool: ["Pool", "Pool", "资源池"],
-	network: ["Network", "Netzwerk", "网络"],
-	cores: ["Cores", "Kerne", "核心"],
-	size: ["Size", "Größe", "大小"],
-	sizeGiB: ["Disk size (GiB)", "Plattengröße (GiB)", "磁盘大小 (GiB)"],
-	memoryMiB: ["Memory (MiB)", "Arbeitsspeicher (MiB)", "内存 (MiB)"],
-	version: ["Version", "Version", "版本"],
-	kernel: ["Kernel", "Kernel", "内核"],
-	load: ["Load", "Last", "负载"],
-	created: ["Created", "Erstellt", "创建时间"],
-	content: ["Content", "Inhalt", "内容"],
-	notes: ["Notes", "Notizen", "备注"],
-	description: ["Description", "Beschreibung", "说明"],
-	setting: ["Setting", "Einstellung", "设置"],
-	value: ["Value", "Wert", "值"],
-	user: ["User", "Benutzer", "用户"],
-	begin: ["Begin", "Beginn", "开始"],
-	end: ["End", "Ende", "结束"],
-	result: ["Result", "Ergebnis", "结果"],
-	task: ["Task", "Aufgabe", "任务"],
-	quorum: ["Quorum", "Quorum", "法定票数"],
-	address: ["Address", "Adresse", "地址"],
-	bridge: ["Bridge", "Bridge", "网桥"],
-	iso: ["Installation medium (ISO)", "Installationsmedium (ISO)", "安装介质 (ISO)"],
-	template: ["Template", "Vorlage", "模板"],
-	sshKeys: ["SSH keys of root", "SSH-Schlüssel von root", "root 的 SSH 密钥"],
-	system: ["Operating system", "Betriebssystem", "操作系统"],
-	hostname: ["Host name", "Rechnername", "主机名"],
-	number: ["ID", "ID", "ID"],
-	parent: ["Follows", "Folgt auf", "上级快照"],
-	vmstate: ["With memory", "Mit Arbeitsspeicher", "包含内存"],
-	format: ["Format", "Format", "格式"],
-	log: ["Log", "Protokoll", "日志"],
-	target: ["Target node", "Zielknoten", "目标节点"],
-	used: ["Used", "Belegt", "已用"],
-	free: ["Free", "Frei", "可用"],
-	highAvailability: ["High availability", "Hochverfügbarkeit", "高可用性"],
-	schedule: ["Schedule", "Zeitplan", "计划"],
-	enabled: ["Enabled", "Aktiv", "已启用"],
-	groups: ["Groups", "Gruppen", "用户组"],
-	users: ["Users", "Benutzer", "用户"],
-	roles: ["Roles", "Rollen", "角色"],
-	pools: ["Pools", "Pools", "资源池"],
-	replication: ["Replication", "Replikation", "复制"],
-	metricServers: ["Metric servers", "Metrik-Server", "指标服务器"],
-	mailServers: ["Mail servers", "Mailserver", "邮件服务器"],
-	notifications: ["Notifications", "Benachrichtigungen", "通知"],
-	services: ["Services", "Dienste", "服务"],
-	updates: ["Updates", "Aktualisierungen", "更新"],
-	journal: ["Journal", "Journal", "日志"],
-	to: ["To", "An", "接收方"],
-	hour: ["Hour", "Stunde", "小时"],
-	day: ["Day", "Tag", "天"],
-	week: ["Week", "Woche", "周"],
-	month: ["Month", "Monat", "月"],
-	year: ["Year", "Jahr", "年"],
-	interfaces: ["Interfaces", "Schnittstellen", "接口"],
-	ports: ["Ports", "Ports", "端口"],
-	gateway: ["Gateway", "Gateway", "网关"],
-	apply: ["Apply", "Anwenden", "应用"],
-	discard: ["Discard", "Verwerfen", "放弃"],
-	staged: ["These changes wait until they are applied.", "Diese Änderungen warten, bis sie angewendet werden.", "这些更改尚未应用。"],
-	whyThere: ["Why they are where they are", "Warum sie dort sind, wo sie sind", "为何在此节点"],
-	message: ["Message", "Meldung", "消息"],
-	newDisk: [
-		"STORAGE:SIZE makes a new disk of that many GiB.",
-		"SPEICHER:GRÖSSE macht eine neue Platte von so vielen GiB.",
-		"“存储:大小”将创建该容量 (GiB) 的新磁盘。",
-	],
-	realms: ["Realms", "Realms", "认证域"],
-	preset: ["Preset", "Vorgabe", "默认"],
-	definitions: ["Definitions", "Definitionen", "定义"],
-	off: ["Off", "Aus", "已禁用"],
-	duration: ["Duration", "Dauer", "时长"],
-	settings: ["Settings", "Einstellungen", "设置"],
-	past: ["Files and their past", "Dateien und ihr Verlauf", "文件与历史"],
-	asOf: ["Changed since", "Geändert seit", "此后的更改"],
-	hourAgo: ["An hour ago", "Vor einer Stunde", "一小时前"],
-	dayAgo: ["Yesterday", "Gestern", "昨天"],
-	weekAgo: ["A week ago", "Vor einer Woche", "一周前"],
-	changed: ["Changed", "Geändert", "更改时间"],
-	before: ["Then", "Damals", "当时"],
-	absent: ["not there", "nicht da", "不存在"],
-	unchanged: ["Nothing has changed since.", "Seitdem hat sich nichts geändert.", "此后没有更改。"],
-	tokens: ["Tokens", "Token", "令牌"],
-	privileges: ["Privileges", "Rechte", "权限"],
-	email: ["E-mail", "E-Mail", "电子邮件"],
-	path: ["Path", "Pfad", "路径"],
-	below: ["And below it", "Und darunter", "包含下级"],
-	restarts: ["Restarts", "Neustarts", "重启次数"],
-	moves: ["Moves", "Umzüge", "迁移次数"],
-	rules: ["Rules", "Regeln", "规则"],
-	action: ["Action", "Aktion", "动作"],
-	direction: ["Direction", "Richtung", "方向"],
-	source: ["Source", "Quelle", "来源"],
-	destination: ["Destination", "Ziel", "目标"],
-	port: ["Port", "Port", "端口"],
-	notBackedUp: ["No job backs these up", "Diese sichert kein Auftrag", "没有任务备份这些"],
+type Catalog = {
+	page: Record<Text, string>;
+	/** Labels by the name of a parameter or setting; "net#" stands for net0, net1 and so on. */
+	parameters: Record<string, string>;
+	/** Names of tasks by their type. */
+	tasks: Record<string, string>;
+	/** The API's descriptions of parameters, by their English text. */
+	help?: Record<string, string>;
+};
 
-	// Views.
-	summary: ["Summary", "Übersicht", "概要"],
-	hardware: ["Hardware", "Hardware", "硬件"],
-	options: ["Options", "Optionen", "选项"],
-	snapshots: ["Snapshots", "Schnappschüsse", "快照"],
+const others: Record<string, () => Promise<{ default: Catalog }>> = {
+	de: () => import("./languages/de.json"),
+	zh: () => import("./languages/zh.json"),
+};
 
-	file: ["File", "Datei", "文件"],
-	console: ["Console", "Konsole", "控制台"],
-	backupJobs: ["Backup jobs", "Sicherungsaufträge", "备份任务"],
-	firewall: ["Firewall", "Firewall", "防火墙"],
-	permissions: ["Permissions", "Berechtigungen", "权限管理"],
-	backups: ["Backups", "Sicherungen", "备份"],
-	history: ["History", "Verlauf", "历史"],
+const wanted = localStorage.getItem("language") ?? navigator.language.slice(0, 2);
+const fetched = await others[wanted]?.().catch(() => undefined);
+const catalog: Catalog = fetched?.default ?? english;
 
-	// States.
-	applied: ["applied", "umgesetzt", "已应用"],
-	pending: ["pending", "ausstehend", "待处理"],
-	failed: ["failed", "gescheitert", "失败"],
-	running: ["running", "läuft", "运行中"],
-	stopped: ["stopped", "gestoppt", "已停止"],
-	paused: ["paused", "pausiert", "已暂停"],
-	online: ["online", "online", "在线"],
-	offline: ["offline", "offline", "离线"],
-	available: ["available", "verfügbar", "可用"],
-	unknown: ["unknown", "unbekannt", "未知"],
-	locked: ["locked", "gesperrt", "已锁定"],
-	waiting: ["waits for a restart", "wartet auf einen Neustart", "等待重启"],
-	shared: ["shared", "gemeinsam", "共享"],
-	yes: ["yes", "ja", "是"],
-	no: ["no", "nein", "否"],
-	now: ["now", "jetzt", "当前"],
-
-	// What can be done.
-	start: ["Start", "Starten", "启动"],
-	shutdown: ["Shut down", "Herunterfahren", "关机"],
-	reboot: ["Reboot", "Neu starten", "重启"],
-	stop: ["Stop", "Stoppen", "停止"],
-	suspend: ["Pause", "Pausieren", "暂停"],
-	resume: ["Resume", "Fortsetzen", "恢复"],
-	clone: ["Clone", "Klonen", "克隆"],
-	migrate: ["Migrate", "Migrieren", "迁移"],
-	remove: ["Remove", "Entfernen", "删除"],
-	edit: ["Edit", "Bearbeiten", "编辑"],
-	add: ["Add", "Hinzufügen", "添加"],
-	create: ["Create", "Erstellen", "创建"],
-	createVM: ["Create VM", "VM erstellen", "创建虚拟机"],
-	createCT: ["Create container", "Container erstellen", "创建容器"],
-	save: ["Save", "Speichern", "保存"],
-	saveLines: ["Save lines: {0}", "Zeilen speichern: {0}", "保存行数：{0}"],
-	plan: ["What would happen?", "Was geschähe?", "会发生什么？"],
-	asThen: ["As it was then", "Wie damals", "恢复到此版本"],
-	cancel: ["Cancel", "Abbrechen", "取消"],
-	close: ["Close", "Schließen", "关闭"],
-	take: ["Take snapshot", "Schnappschuss erstellen", "创建快照"],
-	rollback: ["Roll back", "Zurücksetzen", "回滚"],
-	command: ["As a command", "Als Befehl", "对应命令"],
-	restart: ["Restart", "Neu starten", "重新启动"],
-	look: ["Look for updates", "Nach Aktualisierungen suchen", "检查更新"],
-	download: ["Download", "Herunterladen", "下载"],
-	resize: ["Resize", "Vergrößern", "调整大小"],
-	moveDisk: ["Move", "Verschieben", "移动"],
-	toTemplate: ["Make it a template", "Zur Vorlage machen", "转换为模板"],
-	sureTemplate: [
-		"{0} can only be cloned from then on, and not be started.",
-		"{0} lässt sich dann nur noch klonen, nicht mehr starten.",
-		"此后 {0} 只能克隆，不能启动。",
-	],
-	copy: ["Copy", "Kopieren", "复制"],
-	more: ["More", "Mehr", "更多"],
-	allSettings: ["All settings", "Alle Einstellungen", "所有设置"],
-	upload: ["Upload", "Hochladen", "上传"],
-	logout: ["Log out", "Abmelden", "退出"],
-	login: ["Log in", "Anmelden", "登录"],
-	revert: ["Revert", "Zurücknehmen", "还原"],
-	select: ["Select", "Auswählen", "选择"],
-	fullScreen: ["Full screen", "Vollbild", "全屏"],
-	backUp: ["Back up now", "Jetzt sichern", "立即备份"],
-	restore: ["Restore", "Wiederherstellen", "还原"],
-	selectAll: ["Select all", "Alle auswählen", "全选"],
-
-	// The frame.
-	search: ["Search", "Suchen", "搜索"],
-	searchHint: ["name, ID, node, tag; -word leaves out", "Name, ID, Knoten, Tag; -Wort schließt aus", "名称、ID、节点、标签；-词 表示排除"],
-	language: ["Language", "Sprache", "语言"],
-	theme: ["Theme", "Farben", "主题"],
-	auto: ["as the system", "wie das System", "跟随系统"],
-	light: ["light", "hell", "浅色"],
-	dark: ["dark", "dunkel", "深色"],
-	toContent: ["To the content", "Zum Inhalt", "跳到内容"],
-	menu: ["Menu", "Menü", "菜单"],
-
-	// Login.
-	username: ["User name", "Benutzername", "用户名"],
-	password: ["Password", "Passwort", "密码"],
-	realm: ["Realm", "Realm", "认证域"],
-	secondFactor: ["Second factor", "Zweiter Faktor", "双重验证"],
-	code: ["Code", "Code", "验证码"],
-	webauthn: ["Security key or passkey", "Sicherheitsschlüssel oder Passkey", "安全密钥或通行密钥"],
-	totp: ["Code of the app", "Code der App", "应用验证码"],
-	recovery: ["Recovery key", "Wiederherstellungsschlüssel", "恢复密钥"],
-	yubico: ["Yubico key", "Yubico-Schlüssel", "Yubico 密钥"],
-	loginBy: ["Log in by {0}", "Anmelden über {0}", "通过 {0} 登录"],
-	notLetIn: [
-		"The provider knows you, but this cluster does not let you in.",
-		"Der Anbieter kennt Sie, aber dieser Cluster lässt Sie nicht ein.",
-		"身份提供方认识您，但本集群不允许您登录。",
-	],
-	wrongCode: ["That is not the right answer.", "Das ist nicht die richtige Antwort.", "验证失败。"],
-	account: ["My account", "Mein Konto", "我的账户"],
-	newPassword: ["New password", "Neues Passwort", "新密码"],
-	oldPassword: ["Your password so far", "Ihr bisheriges Passwort", "当前密码"],
-	changePassword: ["Change password", "Passwort ändern", "更改密码"],
-	scan: [
-		"Scan this with the app on your phone, or type the key:",
-		"Mit der App auf dem Telefon scannen oder den Schlüssel eintippen:",
-		"用手机应用扫描此码，或输入密钥：",
-	],
-	keepKeys: [
-		"Each of these lets you in once. They are shown only now.",
-		"Jeder davon lässt Sie einmal ein. Sie werden nur jetzt gezeigt.",
-		"每个密钥可登录一次，仅此刻显示。",
-	],
-	wrong: ["The name or the password is wrong.", "Name oder Passwort stimmt nicht.", "用户名或密码错误。"],
-
-	// Sentences. {0}, {1} stand for what is inserted.
-	empty: ["Nothing here yet.", "Noch nichts hier.", "暂无内容。"],
-	noMedium: [
-		"There is none yet: a storage takes uploads and downloads.",
-		"Noch keines da: Ein Speicher nimmt Hochgeladenes und Heruntergeladenes.",
-		"暂无。可在存储中上传或下载。",
-	],
-	noStorage: ["No storage takes disks yet.", "Noch kein Speicher nimmt Platten.", "暂无可存放磁盘的存储。"],
-	noMatch: ["Nothing matches.", "Nichts passt dazu.", "没有匹配项。"],
-	loading: ["Loading…", "Lädt …", "加载中…"],
-	gone: ["There is no such object, or you may not see it.", "Das gibt es nicht, oder Sie dürfen es nicht sehen.", "对象不存在，或您无权查看。"],
-	nodeLost: [
-		"This node does not answer. What you see is as of the last answer.",
-		"Dieser Knoten antwortet nicht. Zu sehen ist der letzte bekannte Stand.",
-		"该节点无响应。当前显示的是最后一次获取的状态。",
-	],
-	noQuorum: ["The cluster has no quorum: nothing can be changed.", "Der Cluster hat kein Quorum: nichts lässt sich ändern.", "集群没有法定票数：无法更改。"],
-	sure: ["{0}: {1}?", "{0}: {1}?", "{0}：{1}？"],
-	sureRemove: ["{0} and its disks are removed for good.", "{0} und seine Platten werden endgültig entfernt.", "{0} 及其磁盘将被永久删除。"],
-	sureStop: ["{0} loses what it has not saved.", "{0} verliert, was nicht gespeichert ist.", "{0} 未保存的数据将丢失。"],
-	sureRollback: [
-		"{0} becomes as it was at {1}. What came after is lost.",
-		"{0} wird, wie es bei {1} war. Alles Spätere geht verloren.",
-		"{0} 将恢复到 {1} 时的状态。之后的更改将丢失。",
-	],
-	selected: ["{0} selected", "{0} ausgewählt", "已选择 {0} 项"],
-	ofGuests: ["{0} of {1}", "{0} von {1}", "{0} / {1}"],
-	nothingToDo: ["nothing to do", "nichts zu tun", "无需操作"],
-	notRunning: ["There is a screen while it runs.", "Einen Bildschirm gibt es, solange er läuft.", "运行时才有屏幕。"],
-	again: ["The connection is lost and comes back by itself.", "Die Verbindung ist weg und kommt von selbst wieder.", "连接已断开，将自动恢复。"],
-	waits: ["waits", "wartet", "等待中"],
-	isRunning: ["is under way", "läuft", "进行中"],
-	isDone: ["done", "fertig", "完成"],
-} satisfies Record<string, [string, string, string]>;
-
-export type Text = keyof typeof texts;
-
-const kept = localStorage.getItem("language") ?? navigator.language.slice(0, 2);
-export const language: Language = order.find((l) => l === kept) ?? "en";
+export const language = fetched ? wanted : "en";
 document.documentElement.lang = language;
 
-/** A text in the user's language. */
-export function t(text: Text, ...inserted: (string | number)[]): string {
-	const own = texts[text][order.indexOf(language)] ?? texts[text][0];
-	return own.replace(/\{(\d)\}/g, (_, i) => String(inserted[i] ?? ""));
-}
+/** Looks up a key that users may have chosen, such as "constructor". */
+const lookUp = (texts: Record<string, string>, key: string) => (Object.hasOwn(texts, key) ? texts[key] : undefined);
+
+/** A text in the user's language; {0} and {1} stand for what is inserted. */
+export const t = (text: Text, ...inserted: (string | number)[]) => catalog.page[text].replace(/\{(\d)\}/g, (_, i) => String(inserted[i] ?? ""));
 
 /** A word of the API in the user's language, if it is known. */
-export const word = (name = "unknown"): string => (name in texts ? t(name as Text) : name);
+export const word = (name = "unknown") => lookUp(catalog.page, name) ?? name;
+
+/** The label of a parameter or setting. Rare ones go by their name in the file. */
+export const labelOf = (key: string) => lookUp(catalog.parameters, key) ?? lookUp(catalog.parameters, key.replace(/\d+$/, "#")) ?? word(key);
+
+/** The name of a type of task. Those of VMs and containers differ by a prefix only. */
+export const taskName = (type: string) => lookUp(catalog.tasks, type) ?? lookUp(catalog.tasks, type.replace(/^(qm|vz|ha|srv)/, "")) ?? type;
+
+/** The API's description of a parameter, unless it only refers to a manual page. */
+export const helpOf = (description = "") => (/^See \S+\.$/.test(description) ? "" : (lookUp(catalog.help ?? {}, description) ?? description));
 
 export function speak(chosen: string) {
 	localStorage.setItem("language", chosen);

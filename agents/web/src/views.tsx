@@ -2,45 +2,59 @@
 // new view is a file in views and a row here.
 
 import type { JSX } from "preact";
-import { guestPath } from "./guest";
-import { isGuest, type Resource } from "./store";
+import { Heading } from "./parts/state";
+import type { Resource } from "./store";
 import type { Text } from "./texts";
 import { Account } from "./views/account";
 import { BackupJobs } from "./views/backup-jobs";
+import { ACME, Certificates } from "./views/certificates";
 import { Cluster } from "./views/cluster";
-import { GuestConsole, NodeConsole } from "./views/console";
+import { GuestConsole, Monitor, NodeConsole } from "./views/console";
 import { AnyFile, GuestFile } from "./views/file";
 import { ClusterFirewall, GuestFirewall, NodeFirewall } from "./views/firewall";
-import { GuestHead } from "./views/guest";
 import { GuestBackups } from "./views/guest-backups";
-import { GuestHardware, GuestOptions } from "./views/guest-settings";
+import { GuestCloudInit, GuestHardware, GuestNetwork, GuestOptions } from "./views/guest-settings";
 import { GuestSnapshots } from "./views/guest-snapshots";
-import { GuestSummary } from "./views/guest-summary";
-import { Guests } from "./views/guests";
+import { GuestHead, GuestSummary } from "./views/guest-summary";
+import { Guests, GuestsOf } from "./views/guests";
 import { HA } from "./views/ha";
+import { Mappings } from "./views/mappings";
+import { NodeDisks } from "./views/node-disks";
 import { NodeNetwork } from "./views/node-network";
-import { NodeJournal, NodeServices, NodeUpdates } from "./views/node-system";
+import { NodeJournal, NodeServices, NodeSettings, NodeUpdates } from "./views/node-system";
 import { NodeHead, NodeSummary, Nodes } from "./views/nodes";
+import { Notifications } from "./views/notifications";
 import { Past } from "./views/past";
-import { Permissions } from "./views/permissions";
+import { Grants, Permissions } from "./views/permissions";
+import { PoolMembers, Pools } from "./views/pools";
+import { Replication, ReplicationJobs } from "./views/replication";
 import { Settings } from "./views/settings";
-import { StorageContent, StorageHead, StorageSummary, Storages } from "./views/storages";
-import { ClusterTasks, GuestTasks, NodeTasks } from "./views/tasks";
+import { StorageContent } from "./views/storage-content";
+import { StorageSummary, Storages } from "./views/storages";
+import { ClusterTasks, TasksOf } from "./views/tasks";
 
-type Place = { name: Text; show: () => JSX.Element };
+/** A view, and the privileges of which a user needs one to be offered it. */
+type Place = { name: Text; show: () => JSX.Element; needs?: string };
+
+export const home: Place = { name: "guests", show: Guests };
 
 /** Views of the whole cluster: #/guests. */
 export const places: Place[] = [
-	{ name: "guests", show: Guests },
-	{ name: "nodes", show: Nodes },
-	{ name: "storages", show: Storages },
+	{ name: "cluster", show: Cluster, needs: "Sys.Audit" },
+	home,
+	{ name: "nodes", show: Nodes, needs: "Sys.Audit" },
+	{ name: "storages", show: Storages, needs: "Datastore" },
 	{ name: "tasks", show: ClusterTasks },
-	{ name: "cluster", show: Cluster },
-	{ name: "backupJobs", show: BackupJobs },
-	{ name: "highAvailability", show: HA },
-	{ name: "firewall", show: ClusterFirewall },
-	{ name: "permissions", show: Permissions },
-	{ name: "settings", show: Settings },
+	{ name: "backupJobs", show: BackupJobs, needs: "Sys.Audit" },
+	{ name: "replication", show: ReplicationJobs, needs: "Sys.Audit" },
+	{ name: "highAvailability", show: HA, needs: "Sys.Audit" },
+	{ name: "firewall", show: ClusterFirewall, needs: "Sys.Audit" },
+	{ name: "permissions", show: Permissions, needs: "Sys.Audit User Group Permissions" },
+	{ name: "pools", show: Pools, needs: "Sys.Audit" },
+	{ name: "mappings", show: Mappings, needs: "Mapping" },
+	{ name: "acme", show: ACME, needs: "Sys.Modify" },
+	{ name: "notifications", show: Notifications, needs: "Mapping.Audit Mapping.Modify" },
+	{ name: "settings", show: Settings, needs: "Sys.Audit" },
 	{ name: "past", show: Past },
 ];
 
@@ -52,63 +66,57 @@ export const hidden: Place[] = [
 
 type Of = (props: { of: Resource }) => JSX.Element;
 
-/** A kind of object, with the place that lists it: #/guest/100/hardware. */
+/** A kind of object: #/guest/100/hardware. */
 export type Kind = {
-	place: Text;
-	/** The object that the address means, whose parts are those behind the kind's name. */
-	find: (all: Resource[], names: string[]) => Resource | undefined;
-	/** What tells how it is at this moment; the lists are some seconds behind. */
-	now?: (r: Resource) => string;
 	/** How many parts of the address name it. */
 	names: number;
 	head: Of;
-	/** Those that fit only some have a test for it. */
-	views: { name: Text; show: Of; fits?: (r: Resource) => boolean }[];
+	/** Some views are only for one type of guest, and some work anywhere: while the object's node is offline, too. */
+	views: { name: Text; show: Of; needs?: string; only?: "qemu" | "lxc"; anywhere?: boolean }[];
 };
+
+const grants = { name: "permissions", show: Grants, needs: "Permissions.Modify", anywhere: true } as const;
 
 export const kinds: Record<string, Kind> = {
 	guest: {
-		place: "guests",
-		find: (all, [vmid]) => all.find((r) => isGuest(r) && String(r.vmid) === vmid),
 		names: 1,
-		now: (g) => `${guestPath(g)}/status/current`,
 		head: GuestHead,
 		views: [
 			{ name: "summary", show: GuestSummary },
-			{ name: "console", show: GuestConsole },
+			{ name: "console", show: GuestConsole, needs: "VM.Console" },
 			{ name: "hardware", show: GuestHardware },
+			{ name: "network", show: GuestNetwork, only: "lxc" },
+			{ name: "cloudInit", show: GuestCloudInit, only: "qemu" },
 			{ name: "options", show: GuestOptions },
 			{ name: "snapshots", show: GuestSnapshots },
-			{ name: "backups", show: GuestBackups },
+			{ name: "backups", show: GuestBackups, needs: "VM.Backup" },
+			{ name: "replication", show: Replication, needs: "VM.Replicate" },
 			{ name: "firewall", show: GuestFirewall },
-			{ name: "file", show: GuestFile },
-			{ name: "tasks", show: GuestTasks },
+			{ name: "monitor", show: Monitor, needs: "Sys.Audit Sys.Modify", only: "qemu" },
+			grants,
+			{ name: "file", show: GuestFile, anywhere: true },
+			{ name: "tasks", show: TasksOf },
 		],
 	},
 	node: {
-		place: "nodes",
-		find: (all, [node]) => all.find((r) => r.type === "node" && r.node === node),
 		names: 1,
 		head: NodeHead,
 		views: [
-			{ name: "summary", show: NodeSummary },
-			{ name: "console", show: NodeConsole },
-			{ name: "firewall", show: NodeFirewall },
-			{ name: "network", show: NodeNetwork },
-			{ name: "services", show: NodeServices },
-			{ name: "updates", show: NodeUpdates },
-			{ name: "journal", show: NodeJournal },
-			{ name: "tasks", show: NodeTasks },
+			{ name: "summary", show: NodeSummary, needs: "Sys.Audit" },
+			{ name: "guests", show: GuestsOf, anywhere: true },
+			{ name: "console", show: NodeConsole, needs: "Sys.Console" },
+			{ name: "network", show: NodeNetwork, needs: "Sys.Audit" },
+			{ name: "disks", show: NodeDisks, needs: "Sys.Audit" },
+			{ name: "settings", show: NodeSettings, needs: "Sys.Audit" },
+			{ name: "certificates", show: Certificates, needs: "Sys.Audit" },
+			{ name: "services", show: NodeServices, needs: "Sys.Audit" },
+			{ name: "updates", show: NodeUpdates, needs: "Sys.Modify" },
+			{ name: "firewall", show: NodeFirewall, needs: "Sys.Audit" },
+			{ name: "replication", show: Replication, needs: "Sys.Audit" },
+			{ name: "journal", show: NodeJournal, needs: "Sys.Syslog" },
+			{ name: "tasks", show: TasksOf },
 		],
 	},
-	storage: {
-		place: "storages",
-		find: (all, [node, storage]) => all.find((r) => r.type === "storage" && r.node === node && r.storage === storage),
-		names: 2,
-		head: StorageHead,
-		views: [
-			{ name: "content", show: StorageContent },
-			{ name: "summary", show: StorageSummary },
-		],
-	},
+	storage: { names: 2, head: Heading, views: [{ name: "content", show: StorageContent }, { name: "summary", show: StorageSummary }, grants] },
+	pool: { names: 1, head: Heading, views: [{ name: "guests", show: GuestsOf }, { name: "members", show: PoolMembers }, grants] },
 };

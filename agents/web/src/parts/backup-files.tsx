@@ -1,7 +1,7 @@
 // The files in a backup: looked through, and downloaded one by one or as folders.
 
 import { useEffect, useState } from "preact/hooks";
-import { ask, at, Refusal } from "../api";
+import { ask, at, explain, Refusal } from "../api";
 import { bytes, moment } from "../numbers";
 import { t } from "../texts";
 import { Dialog } from "./dialog";
@@ -27,7 +27,7 @@ export function BackupFiles({ node, volume, close }: { node: string; volume: str
 			} catch (e) {
 				if (gone) return;
 				if (e instanceof Refusal && e.status === busy) void look();
-				else fail(e instanceof Refusal ? e.message : String(e));
+				else fail(explain(e));
 			}
 		};
 		set(undefined);
@@ -38,11 +38,11 @@ export function BackupFiles({ node, volume, close }: { node: string; volume: str
 		};
 	}, [here]);
 	const columns: Column<Entry>[] = [
-		{ head: "name", cell: (e) => e.text, sort: (e) => `${e.leaf}${e.text}` },
-		{ head: "size", cell: (e) => e.size !== undefined && bytes(e.size), sort: (e) => e.size, number: true, room: 1 },
-		{ head: "changed", cell: (e) => !!e.mtime && moment(e.mtime), sort: (e) => e.mtime, room: 2 },
+		{ head: t("name"), cell: (e) => e.text, sort: (e) => `${e.leaf}${e.text}` },
+		{ head: t("size"), cell: (e) => e.size !== undefined && bytes(e.size), sort: (e) => e.size, number: true, room: 1 },
+		{ head: t("changed"), cell: (e) => !!e.mtime && moment(e.mtime), sort: (e) => e.mtime, room: 2 },
 		{
-			head: "download",
+			head: t("download"),
 			cell: (e) =>
 				(e.type === "d" || e.type === "f" || e.type === "h") && (
 					<a href={`/api2/json${path}/download?${new URLSearchParams({ volume, filepath: e.filepath })}`} onClick={(click) => click.stopPropagation()} download>

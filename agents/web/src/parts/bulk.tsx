@@ -1,8 +1,8 @@
 // The same done to many: some at a time, with what became of each.
 
 import { useEffect, useState } from "preact/hooks";
-import { Refusal } from "../api";
-import { refresh } from "../store";
+import { explain } from "../api";
+import { reload } from "../live";
 import { type Text, t } from "../texts";
 import { Dialog, show } from "./dialog";
 import { type Column, Table } from "./table";
@@ -18,9 +18,9 @@ const workers = 4;
 const colours: Partial<Record<Text, string>> = { isRunning: "warn", isDone: "good", failed: "bad" };
 
 const columns: Column<Row>[] = [
-	{ head: "name", cell: (r) => <b>{r.name}</b>, sort: (r) => r.name },
+	{ head: t("name"), cell: (r) => <b>{r.name}</b>, sort: (r) => r.name },
 	{
-		head: "result",
+		head: t("result"),
 		cell: (r) => <span class={`state ${colours[r.result] ?? ""}`}>{[t(r.result), r.why].filter(Boolean).join(": ")}</span>,
 		sort: (r) => r.result,
 	},
@@ -40,12 +40,17 @@ function Many({ title, items, close }: { title: string; items: Item[]; close: ()
 					const why = await ended(await items[i]?.act());
 					put(i, why ? { result: "failed", why } : { result: "isDone" });
 				} catch (e) {
-					put(i, { result: "failed", why: e instanceof Refusal ? e.message || t("nodeLost") : String(e) });
+					put(i, { result: "failed", why: explain(e) });
 				}
 			}
 		};
-		// Closing the dialog stops nothing: who asked for all gets all.
-		void Promise.all(Array.from({ length: workers }, work)).then(refresh);
+		// Closing the dialog stops nothing: who asked for all gets all. Closing the page would.
+		const warn = (e: Event) => e.preventDefault();
+		addEventListener("beforeunload", warn);
+		void Promise.all(Array.from({ length: workers }, work)).then(() => {
+			removeEventListener("beforeunload", warn);
+			reload();
+		});
 	}, []);
 	const count = (result: Text) => rows.filter((r) => r.result === result).length;
 	return (

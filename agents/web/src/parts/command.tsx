@@ -1,7 +1,8 @@
 // The command that does what a dialog does, to copy into a shell or a script.
 
-import type { Values } from "../api";
+import { pairs, type Values } from "../api";
 import { t } from "../texts";
+import { isSecret } from "./field";
 
 const verbs = { GET: "get", POST: "create", PUT: "set", DELETE: "delete" };
 export type Verb = keyof typeof verbs;
@@ -11,11 +12,8 @@ const quoted = (word: string) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${wor
 
 export function command(verb: Verb, path: string, values: Values): string {
 	const words = ["pvesh", verbs[verb], decodeURIComponent(path)];
-	for (const [name, value] of Object.entries(values)) {
-		if (value === undefined || value === "") continue;
-		// Whoever copies a command shows it around.
-		words.push(`--${name}`, /password|secret|client-key|^key$/.test(name) ? "…" : value === true ? "1" : value === false ? "0" : String(value));
-	}
+	// Commands get passed around, so secrets are left out.
+	for (const [name, value] of pairs(values)) words.push(`--${name}`, isSecret(name) ? "…" : value);
 	return words.map(quoted).join(" ");
 }
 

@@ -3,17 +3,18 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Refusal } from "../api";
+import { refusal } from "../api";
+import { isActive } from "../store";
 import { t } from "../texts";
 
 /** Connects something with a place in the page, tells how that goes, and answers what ends it. */
 export type Connect = (place: HTMLElement, on: { open: () => void; lost: () => void }) => Promise<() => void>;
 
 /** How long a lost one waits before it is asked for anew, in milliseconds. */
-const pause = 2000;
+const pause = 1000;
 
-/** Shows what connect leads to, which is to be the same function as long as that is the same. */
-export function Console({ connect, children }: { connect: Connect; children?: ComponentChildren }) {
+/** Shows what connect leads to, which is to be the same function as long as that is the same. A single connection is not made again. */
+export function Console({ connect, single, children }: { connect: Connect; single?: boolean; children?: ComponentChildren }) {
 	const place = useRef<HTMLDivElement>(null);
 	const [state, setState] = useState(t("loading"));
 	useEffect(() => {
@@ -30,14 +31,16 @@ export function Console({ connect, children }: { connect: Connect; children?: Co
 			end();
 			end = () => {};
 			if (!place.current) return;
+			if (!isActive()) return later(t("again"));
 			try {
-				const ended = await connect(place.current, { open: () => setState(""), lost: () => later(t("again")) });
+				const ended = await connect(place.current, { open: () => setState(""), lost: () => (single ? setState(t("isDone")) : later(t("again"))) });
 				if (gone) ended();
 				else end = ended;
 			} catch (e) {
-				later(e instanceof Refusal && e.message ? e.message : t("again"));
+				later(`${t("again")} ${refusal(e).message}`);
 			}
 		};
+		setState(t("loading"));
 		void begin();
 		return () => {
 			gone = true;
@@ -52,11 +55,20 @@ export function Console({ connect, children }: { connect: Connect; children?: Co
 				<button type="button" onClick={() => place.current?.requestFullscreen()}>
 					{t("fullScreen")}
 				</button>
-				<span class="quiet" role="status">
-					{state}
+				<span class={`state ${state ? "warn" : "good"}`} role="status">
+					{state || t("connected")}
 				</span>
+				<small class="room1">{t("leaveConsole")}</small>
 			</div>
-			<div class="screen" ref={place} />
+			<div class={state ? "screen lost" : "screen"} ref={place} onKeyDownCapture={release} />
 		</section>
 	);
+}
+
+/** Gives the keyboard back to the page on Shift+Escape: a console takes every other key, Tab too. */
+function release(e: KeyboardEvent) {
+	if (e.key !== "Escape" || !e.shiftKey) return;
+	e.preventDefault();
+	e.stopPropagation();
+	document.getElementById("content")?.focus();
 }

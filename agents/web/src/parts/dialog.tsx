@@ -1,15 +1,15 @@
 // Dialogs: the browser's own, which keeps the focus inside and closes by Escape.
 
 import { type ComponentChildren, render } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import { Refusal } from "../api";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { explain, type Refusal, refusal } from "../api";
 import { t } from "../texts";
 
 type Props = { title: string; children: ComponentChildren; close: () => void; wide?: boolean };
 
 export function Dialog({ title, children, close, wide }: Props) {
 	const own = useRef<HTMLDialogElement>(null);
-	useEffect(() => {
+	useLayoutEffect(() => {
 		own.current?.showModal();
 		own.current?.querySelector<HTMLElement>("form input, form select, form textarea, footer .main")?.focus();
 	}, []);
@@ -37,6 +37,14 @@ export function show(dialog: (close: () => void) => ComponentChildren) {
 	};
 	render(dialog(close), place);
 }
+
+/** Shows a part of a view in a dialog. */
+export const showPanel = (title: string, content: ComponentChildren) =>
+	show((close) => (
+		<Dialog title={title} close={close} wide>
+			<div class="stack">{content}</div>
+		</Dialog>
+	));
 
 type Asked = { title: string; text: string; verb: string; act: () => Promise<unknown>; more?: ComponentChildren };
 
@@ -72,8 +80,11 @@ type FormProps = {
 
 /** What a dialog asks, above why it was refused and the buttons. */
 export function DialogForm({ verb, bad, off, busy, failure, fields, send, close, children }: FormProps) {
+	const own = useRef<HTMLFormElement>(null);
+	useEffect(() => own.current?.querySelector(".wrong, .failure")?.scrollIntoView({ block: "center" }), [failure]);
 	return (
 		<form
+			ref={own}
 			onSubmit={(e) => {
 				e.preventDefault();
 				send();
@@ -104,7 +115,7 @@ export function useAttempt(done?: () => void) {
 			await what();
 			done?.();
 		} catch (e) {
-			setFailure(e instanceof Refusal ? e : new Refusal(0, String(e)));
+			setFailure(refusal(e));
 		}
 		setBusy(false);
 	};
@@ -117,7 +128,7 @@ export function Failure({ of, fields = [] }: { of?: Refusal; fields?: string[] }
 	const others = Object.entries(of.errors).filter(([name]) => !fields.includes(name));
 	return (
 		<div class="failure" role="alert">
-			{of.status === 0 && !of.message ? t("nodeLost") : of.message}
+			{Object.keys(of.errors).length > 0 ? t("refused") : explain(of)}
 			{others.map(([name, reason]) => (
 				<div key={name}>
 					{name}: {reason}

@@ -46,7 +46,7 @@ function common(a: string[], b: string[]): [number, number][] {
 
 /** Lines with their signs, as the history has them too. */
 export const Diff = ({ lines }: { lines: string[] }) => (
-	<pre class="log">
+	<pre class="diff">
 		{lines.map((line, i) => (
 			<div key={`${i}${line}`} class={line.startsWith("+") ? "come" : "gone"}>
 				{line}

@@ -1,247 +1,145 @@
-// Forms. A field is made from what the API's schema says of a parameter, so no setting is
-// missing here that the API has.
+// Dialogs that call one method. Their fields come from its schema, so no parameter of the API is missing.
 
 import type { ComponentChildren } from "preact";
-import { useEffect, useId, useState } from "preact/hooks";
-import { ask, type Properties, type Property, schema, type Values } from "../api";
+import { useEffect, useState } from "preact/hooks";
+import { ask, explain, fill, type Names, type Properties, schema, type Values } from "../api";
 import { tell } from "../store";
 import { t } from "../texts";
-import { isList, One, Several, useChoices } from "./choices";
+import { type Choice, FormSubject } from "./choices";
+import { textOf } from "./codec";
 import { Command, command, type Verb } from "./command";
-import { Dialog, DialogForm, useAttempt } from "./dialog";
-import { join, split } from "./propertystring";
+import { Dialog, DialogForm, show, useAttempt } from "./dialog";
+import { Diff } from "./diff";
+import { Field, isSecret, Others } from "./field";
+import { begun } from "./task";
 
-/** The parameters of a method, undefined until they are known. */
-export function useRules(method: string): Properties | undefined {
-	const [rules, setRules] = useState<Properties>();
-	useEffect(() => {
-		schema(method).then(setRules, (e: Error) => tell({ text: e.message || t("nodeLost"), bad: true }));
-	}, [method]);
-	return rules;
-}
+export type Typed = Record<string, string>;
 
-type FieldProps = {
-	name: string;
-	label?: string;
-	rule: Property;
-	value: string;
-	set: (value: string) => void;
-	error?: string;
+export type Form = {
+	title: string;
+	/** The method as its table names it: "POST /nodes/{node}/vzdump". */
+	method: string;
+	/** The names in the method's path. Those that are missing come from fields. */
+	of?: Names;
+	/** The fields that show at once. The others can be unfolded, unless brief is set. */
+	fields: string[];
+	brief?: boolean;
+	/** The fields that extra shows. */
+	placed?: string[];
+	labels?: Typed;
+	/** Changes to the rules of parameters, and rules of fields that prepare turns into parameters. */
+	rules?: Properties;
+	choices?: Record<string, Choice[] | undefined>;
+	/** The kind of content that offered storages must take. */
+	content?: string;
+	/** The present settings of what is edited. Only changes are sent, unless whole is set. */
+	values?: Record<string, unknown>;
+	whole?: boolean;
+	/** What is typed already. */
+	begin?: Typed;
+	/** Parameters that are sent without a field. */
+	fixed?: Values;
+	prepare?: (values: Values) => Values;
+	/** A sentence above the fields, and more below them, which may depend on their values. */
+	text?: string;
+	extra?: (values: Typed, set: (change: Typed) => void) => ComponentChildren;
+	/** The label of the button, and whether something is lost by it. */
+	verb?: string;
+	bad?: boolean;
+	done?: (answer: unknown) => void;
 };
 
-export function Field({ name, label = name, rule, value, set, error }: FieldProps) {
-	const id = useId();
-	const help = error ?? rule.description?.replace(/^See .*\.$/, ""); // which says nothing here
-	if (typeof rule.format === "object") {
-		const only = Object.values(rule.format);
-		if (only.length === 1 && only[0]) rule = { ...only[0], description: rule.description, optional: rule.optional };
-		else return <Group name={name} label={label} keys={rule.format} optional={!!rule.optional} value={value} set={set} error={error} help={rule.description} />;
-	}
-	return (
-		<div class={error ? "field wrong" : "field"}>
-			<label for={id}>
-				{label}
-				{!rule.optional && <span aria-hidden="true"> *</span>}
-			</label>
-			<Input id={id} name={name} rule={rule} value={value} set={set} help={help ? `${id}-help` : undefined} />
-			{help && <small id={`${id}-help`}>{help}</small>}
-		</div>
-	);
+/** Opens a form once its schema is there, so that it comes whole and its first field has the focus. */
+export async function openForm(form: Form) {
+	const rules = { ...(await schema(form.method)) };
+	for (const [name, change] of Object.entries(form.rules ?? {})) rules[name] = { ...rules[name], ...change };
+	show((close) => <FormDialog form={form} rules={rules} close={close} />);
 }
 
-/** The control that fits a rule. */
-function Input({ id, name, rule, value, set, help }: { id: string; name: string; rule: Property; value: string; set: (v: string) => void; help?: string }) {
-	const choices = useChoices(name, rule);
-	const common = { id, name, required: !rule.optional, "aria-describedby": help };
-	const written = (e: { currentTarget: { value: string } }) => set(e.currentTarget.value);
-	const usual = rule.default === undefined ? "" : String(rule.default);
-	if (rule.type === "boolean" || name === "enable") {
-		const on = (value || usual) === "1" || value === "on";
-		return <input type="checkbox" {...common} required={false} checked={on} onChange={(e) => set(e.currentTarget.checked ? "1" : "0")} />;
+/** The request of a form. A field that was emptied removes its setting. */
+function request(form: Form, rules: Properties, before: Typed, typed: Typed): [Verb, string, Values] {
+	const values: Values = { ...form.fixed };
+	const cleared: string[] = [];
+	for (const [name, rule] of Object.entries(rules)) {
+		// Parameters that require another are older ways to say the same.
+		const repeated = !rule.optional || (form.whole && !rule.requires);
+		const value = typed[name] ?? (repeated ? before[name] : undefined);
+		if (value) values[name] = rule.type === "array" ? value.split("\n").filter(Boolean) : value;
+		else if (value === "" && before[name]) cleared.push(name);
 	}
-	if (choices)
-		return isList(rule) ? (
-			<Several common={common} from={choices} value={value} set={set} />
-		) : (
-			<One common={common} from={choices} value={value} set={set} usual={usual} />
-		);
-	if (name === "description" || name === "ssh-public-keys" || (name !== "comment" && (rule.maxLength ?? 0) > 1000))
-		return <textarea {...common} rows={5} value={value} onInput={written} />;
-	const text = { ...common, placeholder: usual, value, onInput: written };
-	if (rule.type === "integer" || rule.type === "number") {
-		return <input type="number" {...text} step={rule.type === "number" ? "any" : undefined} min={rule.minimum} max={rule.maximum} />;
-	}
-	if (name === "password") return <input type="password" {...text} autocomplete="new-password" />;
-	return <input type="text" {...text} maxLength={rule.maxLength} autocomplete="off" />;
+	if (!rules.delete || rules.delete.type === "boolean") {
+		if (!form.whole) for (const name of cleared) values[name] = "";
+	} else if (cleared.length > 0) values.delete = rules.delete.type === "array" ? cleared : cleared.join(",");
+	if (rules.digest && before.digest) values.digest = before.digest;
+	const [verb, path] = form.method.split(" ") as [Verb, string];
+	const sent = Object.entries(form.prepare?.(values) ?? values).filter(([name]) => !inPath(path, name));
+	return [verb, fill(path, { ...values, ...form.of }), Object.fromEntries(sent)];
 }
 
-/** The keys of a property string, such as those of a disk, as fields of their own. */
-function Group({
-	name: parent,
-	label,
-	keys,
-	optional,
-	value,
-	set,
-	error,
-	help,
-}: {
-	name: string;
-	label: string;
-	keys: Properties;
-	optional: boolean;
-	value: string;
-	set: (v: string) => void;
-	error?: string;
-	help?: string;
-}) {
-	const values = split(keys, value);
-	const names = Object.keys(keys).filter((name) => !keys[name]?.alias && !keys[name]?.keyAlias);
-	names.sort((a, b) => Number(keys[a]?.optional ?? 0) - Number(keys[b]?.optional ?? 0) || a.localeCompare(b));
+const inPath = (path: string, name: string) => path.includes(`{${name}}`) || path.includes(`{${name}...}`);
+
+/** The settings that a save changes, as lines of a diff. */
+function changes(before: Typed, typed: Typed): string[] {
+	const line = (sign: string, name: string, value?: string) => (value ? [`${sign}${name}: ${isSecret(name) ? "…" : value}`] : []);
+	return Object.entries(typed).flatMap(([name, value]) => (value === before[name] ? [] : [...line("-", name, before[name]), ...line("+", name, value)]));
+}
+
+function FormDialog({ form, rules: all, close }: { form: Form; rules: Properties; close: () => void }) {
+	const [typed, setTyped] = useState(form.begin ?? {});
+	const { busy, failure, attempt } = useAttempt(close);
+	const set = (change: Typed) => setTyped((old) => ({ ...old, ...change }));
+	const before = Object.fromEntries(Object.entries(form.values ?? {}).map(([name, value]) => [name, textOf(value, all[name]?.type === "array" ? "\n" : ",")]));
+	const values = { ...before, ...typed };
+	// Things of several types take different settings.
+	const type = values.type ?? "";
+	const rules = Object.fromEntries(Object.entries(all).filter(([, rule]) => !rule.types || type in rule.types));
+	const given = (name: string) =>
+		name in (form.fixed ?? {}) ||
+		form.placed?.includes(name) ||
+		(inPath(form.method, name) && name in (form.of ?? {})) ||
+		name === "digest" ||
+		(name === "delete" && !!form.values);
+	const names = Object.keys(rules).filter((name) => !given(name));
+	const needed = names.filter((name) => rules[name]?.types?.[type]);
+	const first = [...new Set([...form.fields.filter((name) => names.includes(name)), ...needed])];
+	const call = request(form, rules, before, typed);
+	const diff = form.values ? changes(before, typed) : [];
+	const send = async () => {
+		const answer = await ask(...call);
+		begun(form.title, answer);
+		form.done?.(answer);
+	};
 	const field = (name: string) => (
 		<Field
 			key={name}
-			name={`${parent}.${name}`}
-			label={name}
-			rule={optional && value === "" ? { ...keys[name], optional: 1 } : (keys[name] ?? {})}
+			name={name}
+			label={form.labels?.[name]}
+			rule={needed.includes(name) ? { ...rules[name], optional: 0 } : (rules[name] ?? {})}
 			value={values[name] ?? ""}
-			set={(one) => set(join(keys, { ...values, [name]: one }))}
+			set={(value) => set({ [name]: value })}
+			error={failure?.errors[name]}
+			choices={form.choices}
 		/>
 	);
-	const given = names.filter((name) => !keys[name]?.optional || values[name]);
-	const [first] = useState(given);
 	return (
-		<fieldset class={error ? "wrong" : undefined}>
-			<legend>{label}</legend>
-			{(error ?? help) && <small>{error ?? help}</small>}
-			{first.map(field)}
-			<details>
-				<summary>{t("more")}</summary>
-				{names.filter((name) => !first.includes(name)).map(field)}
-			</details>
-		</fieldset>
-	);
-}
-
-type FormProps = {
-	title: string;
-	/** The method as its table names it, and the same with names filled in. */
-	method: string;
-	path: string;
-	/** Fields that are shown at once, with their labels; all others can be unfolded. */
-	fields: Record<string, string>;
-	/** The parameter that names what is new, whatever there is by such names. */
-	fresh?: string;
-	/** All values are sent, changed or not; those that need another are older ways to say the same. */
-	whole?: boolean;
-	/** What is typed already. */
-	begin?: Record<string, string>;
-	/** Without it, nothing but the fields is offered. */
-	all?: boolean;
-	values?: Record<string, string>;
-	/** Sent along, whatever is typed. */
-	fixed?: Values;
-	verb?: string;
-	then?: (answer: unknown) => void;
-	close: () => void;
-	children?: ComponentChildren;
-};
-
-/** A dialog that uses a method with what is typed into the fields of its parameters. */
-export function FormDialog({
-	title,
-	method,
-	path,
-	fields,
-	fresh,
-	whole,
-	begin = {},
-	all,
-	values = {},
-	fixed = {},
-	verb: name = t("save"),
-	then,
-	close,
-	children,
-}: FormProps) {
-	const rules = useRules(method);
-	const [typed, setTyped] = useState(begin);
-	const { busy, failure, attempt } = useAttempt(close);
-	const [verb] = method.split(" ") as [Verb];
-	const written = () => {
-		const form: Values = { ...fixed };
-		const cleared: string[] = [];
-		for (const [name, rule] of Object.entries(rules ?? {})) {
-			if (((whole && !rule.requires) || !rule.optional) && values[name] && !method.includes(`{${name}}`)) form[name] = values[name];
-		}
-		for (const [name, value] of Object.entries(typed)) {
-			if (!fits(name)) continue;
-			if (value !== "") form[name] = value;
-			else if (values[name]) {
-				delete form[name];
-				cleared.push(name);
-			}
-		}
-		if (cleared.length > 0 && rules?.delete) form.delete = cleared.join(",");
-		return form;
-	};
-	// Some things are added at the place that their name gives them.
-	const own = (form: Values) => path.replace("{id}", encodeURIComponent(String(form.id ?? "")));
-	const send = async () => {
-		const form = written();
-		const answer = await ask(verb, own(form), form);
-		then?.(answer);
-	};
-	// Things of several types take different settings.
-	const type = typed.type ?? values.type ?? "";
-	const fits = (name: string) => !rules?.[name]?.types || type in rules[name].types;
-	const needed = Object.keys(rules ?? {}).filter((name) => rules?.[name]?.types?.[type] && !(name in fields));
-	const field = (name: string, label?: string) =>
-		rules?.[name] &&
-		fits(name) && (
-			<Field
-				key={name}
-				name={name}
-				label={label}
-				rule={name === fresh ? { ...rules[name], format: undefined } : { ...rules[name], optional: rules[name].types?.[type] ? 0 : rules[name].optional }}
-				value={typed[name] ?? values[name] ?? ""}
-				set={(value) => setTyped((old) => ({ ...old, [name]: value }))}
-				error={failure?.errors[name]}
-			/>
-		);
-	if (!rules) return null; // so that the first field has the focus
-	return (
-		<Dialog title={title} close={close} wide={all}>
-			<DialogForm verb={name} busy={busy} failure={failure} fields={Object.keys(rules)} send={() => attempt(send)} close={close}>
-				{children}
-				{Object.entries(fields).map(([name, label]) => field(name, label))}
-				{needed.map((name) => field(name))}
-				{all && (
-					<Others
-						names={Object.keys(rules).filter((n) => !(n in fields) && !(n in fixed) && !needed.includes(n) && fits(n) && !method.includes(`{${n}}`))}
-						field={field}
-					/>
-				)}
-				<Command of={command(verb, own(written()), written())} />
+		<Dialog title={form.title} close={close} wide={!form.brief || first.length > 3 || first.some((name) => typeof rules[name]?.format === "object")}>
+			<DialogForm verb={form.verb ?? t("save")} bad={form.bad} busy={busy} failure={failure} fields={first} send={() => attempt(send)} close={close}>
+				<FormSubject.Provider value={{ node: textOf(form.of?.node ?? values.node) || undefined, content: form.content, values }}>
+					{form.text && <p>{form.text}</p>}
+					<div class="fields">{first.map(field)}</div>
+					{form.extra?.(values, set)}
+					{!form.brief && <Others unfolded={first.length === 0} title={t("allSettings")} names={names.filter((name) => !first.includes(name))} field={field} />}
+				</FormSubject.Provider>
+				{diff.length > 0 && <Diff lines={diff} />}
+				<Command of={command(...call)} />
 			</DialogForm>
 		</Dialog>
 	);
 }
 
-/** All other settings, found by a word. */
-export function Others({ names, field }: { names: string[]; field: (name: string) => ComponentChildren }) {
-	const [open, setOpen] = useState(false);
-	const [text, setText] = useState("");
-	const found = names.filter((name) => name.includes(text)).sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
-	return (
-		<details onToggle={(e) => setOpen(e.currentTarget.open)}>
-			<summary>{t("allSettings")}</summary>
-			{open && (
-				<>
-					<input type="search" aria-label={t("search")} placeholder={t("search")} value={text} onInput={(e) => setText(e.currentTarget.value)} />
-					{found.slice(0, 40).map((name) => field(name))}
-				</>
-			)}
-		</details>
-	);
+/** The parameters of a method, undefined until they are known. */
+export function useRules(method: string): Properties | undefined {
+	const [rules, setRules] = useState<Properties>();
+	useEffect(() => void schema(method).then(setRules, (e) => tell({ text: explain(e), bad: true })), [method]);
+	return rules;
 }

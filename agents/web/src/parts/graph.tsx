@@ -3,40 +3,50 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { AlignedData, Options } from "uplot";
-import { bytes, percent } from "../numbers";
-import { type Text, t, word } from "../texts";
+import { explain } from "../api";
+import { bytes, moment, percent } from "../numbers";
+import { useStore } from "../store";
+import { language, type Text, t, word } from "../texts";
 import { useLoad } from "./load";
 
 type Sample = { time: number } & Record<string, number | undefined>;
-type Graph = { title: Text; lines: Record<string, Text | string>; unit: (n: number) => string };
+type Graph = { title: Text; lines: Record<string, Text>; unit: (n: number) => string };
 
 const graphs: Graph[] = [
-	{ title: "cpu", lines: { cpu: "cpu", iowait: "IO" }, unit: percent },
-	{ title: "memory", lines: { mem: "memory", memused: "memory" }, unit: bytes },
-	{ title: "network", lines: { netin: "↓", netout: "↑" }, unit: (n) => `${bytes(n)}/s` },
-	{ title: "disk", lines: { diskread: "↓", diskwrite: "↑" }, unit: (n) => `${bytes(n)}/s` },
+	{ title: "cpu", lines: { cpu: "cpu", iowait: "ioWait" }, unit: percent },
+	{ title: "memory", lines: { mem: "used", memused: "used", maxmem: "size", memtotal: "size" }, unit: bytes },
+	{ title: "network", lines: { netin: "received", netout: "sent" }, unit: (n) => `${bytes(n)}/s` },
+	{ title: "disk", lines: { diskread: "read", diskwrite: "written" }, unit: (n) => `${bytes(n)}/s` },
 	{ title: "used", lines: { used: "used", total: "size" }, unit: bytes },
 ];
+
+/** The steps of an axis of bytes. */
+const powersOfTwo = Array.from({ length: 60 }, (_, i) => 2 ** i);
 
 const frames: Text[] = ["hour", "day", "week", "month", "year"];
 
 export function Graphs({ path }: { path: string }) {
 	const [frame, setFrame] = useState<string>("hour");
-	const { data, failure } = useLoad<Sample[]>(path, { timeframe: frame, cf: "AVERAGE" }, 30);
+	const [cf, setCF] = useState("AVERAGE");
+	const { data, failure } = useLoad<Sample[]>(path, { timeframe: frame, cf }, 60);
 	const known = graphs.filter((g) => data?.some((s) => Object.keys(g.lines).some((line) => s[line] !== undefined)));
 	return (
 		<section class="card graphs">
 			<header class="bar">
 				<h2>{t("load")}</h2>
-				<select aria-label={t("begin")} value={frame} onChange={(e) => setFrame(e.currentTarget.value)}>
+				<select name="timeframe" aria-label={t("period")} value={frame} onChange={(e) => setFrame(e.currentTarget.value)}>
 					{frames.map((f) => (
 						<option key={f} value={f}>
 							{t(f)}
 						</option>
 					))}
 				</select>
+				<select aria-label={t("value")} value={cf} onChange={(e) => setCF(e.currentTarget.value)}>
+					<option value="AVERAGE">{t("average")}</option>
+					<option value="MAX">{t("maximum")}</option>
+				</select>
 			</header>
-			{known.length === 0 && <p class="quiet">{failure && !data ? failure.message : t(data ? "empty" : "loading")}</p>}
+			{known.length === 0 && <p class="quiet">{failure && !data ? explain(failure) : t(data ? "noSamples" : "loading")}</p>}
 			{data && known.map((g) => <Lines key={g.title} graph={g} samples={data} />)}
 		</section>
 	);
@@ -50,7 +60,12 @@ function colour(at: HTMLElement, name: string): string {
 	return found;
 }
 
+/** The label of a moment on an axis whose labels are step seconds apart. */
+const tick = (time: number, step: number) =>
+	new Date(time * 1000).toLocaleString(language, step < 86400 ? { timeStyle: "short", hourCycle: "h23" } : { month: "short", day: "numeric" });
+
 function Lines({ graph, samples }: { graph: Graph; samples: Sample[] }) {
+	const scheme = useStore((s) => s.theme);
 	const place = useRef<HTMLDivElement>(null);
 	useEffect(() => {
 		let end = () => {};
@@ -63,11 +78,22 @@ function Lines({ graph, samples }: { graph: Graph; samples: Sample[] }) {
 			const options: Options = {
 				width: at.clientWidth,
 				height: 160,
-				legend: { show: keys.length > 1, live: false },
 				cursor: { y: false },
-				scales: { y: { range: (_, __, max) => [0, max || 1] } },
-				axes: [axis, { ...axis, size: 70, values: (_, all) => all.map(graph.unit) }],
-				series: [{}, ...keys.map((line, i) => ({ label: word(graph.lines[line] ?? line), stroke: colour(at, i === 0 ? "--accent" : "--second"), width: 2 }))],
+				scales: { y: { range: (_, __, max) => [0, 1.05 * max || 1] } },
+				axes: [
+					{ ...axis, size: 30, space: 70, values: (_, all, __, ___, step) => all.map((time) => tick(time, step)) },
+					{ ...axis, size: 76, ...(graph.unit !== percent && { incrs: powersOfTwo }), values: (_, all) => all.map(graph.unit) },
+				],
+				series: [
+					{ label: t("time"), value: (_, time) => moment(time) },
+					...keys.map((line, i) => ({
+						label: word(graph.lines[line]),
+						value: (_: unknown, n: number | null) => (n === null ? "–" : graph.unit(n)),
+						stroke: colour(at, i === 0 ? "--accent" : "--second"),
+						fill: i === 0 ? colour(at, "--area") : undefined,
+						width: 1.5,
+					})),
+				],
 			};
 			const rows = [samples.map((s) => s.time), ...keys.map((line) => samples.map((s) => s[line] ?? null))] as AlignedData;
 			const plot = new Plot(options, rows, at);
@@ -82,7 +108,7 @@ function Lines({ graph, samples }: { graph: Graph; samples: Sample[] }) {
 			gone = true;
 			end();
 		};
-	}, [samples]);
+	}, [samples, scheme]);
 	return (
 		<figure>
 			<figcaption>{t(graph.title)}</figcaption>

@@ -1,37 +1,45 @@
-// Data that only one view needs: asked for when it opens, and again when the cluster changes.
+// Data that only one view needs: read when it opens, and again when the cluster changes.
 
-import { useEffect, useState } from "preact/hooks";
-import { ask, Refusal, type Values } from "../api";
-import { useStore } from "../store";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { ask, type Refusal, refusal, type Values } from "../api";
+import { coalesce } from "../coalesce";
+import { isActive, subscribe } from "../store";
 
 export type Loaded<T> = { data?: T; failure?: Refusal; again: () => void };
 
-/** In place of seconds: for what costs the node much to find out. */
+/** In place of seconds: for what costs the node much to find out. It is read again only when one of the user's actions has ended. */
 export const once = -1;
 
-/** Asks for something now, after each change of the cluster and, if told, every few seconds. "" is not asked for. */
+/** Reads a path now, after each change of the cluster and, if told, every few seconds. "" is not read. */
 export function useLoad<T>(path: string, values: Values = {}, seconds = 0): Loaded<T> {
-	const changes = useStore((s) => (seconds === once ? 0 : s.changes));
-	const [loaded, set] = useState<{ data?: T; failure?: Refusal; path?: string }>({});
-	const [turn, next] = useState(0);
-	const query = JSON.stringify(values);
-	useEffect(() => {
-		let gone = false;
+	const key = path + JSON.stringify(values);
+	const [loaded, set] = useState<{ data?: T; failure?: Refusal; key?: string }>({});
+	const again = useRef(() => {});
+	useLayoutEffect(() => {
+		if (!path) return;
+		const closed = new AbortController();
 		let timer: ReturnType<typeof setTimeout>;
-		const look = async () => {
-			try {
-				const data = await ask<T>("GET", path, JSON.parse(query));
-				if (!gone) set({ data, path });
-			} catch (e) {
-				if (!gone) set((old) => ({ ...old, failure: e instanceof Refusal ? e : new Refusal(0, String(e)) }));
-			}
-			if (seconds > 0 && !gone) timer = setTimeout(look, document.hidden ? 60_000 : seconds * 1000);
-		};
-		if (path) void look();
-		return () => {
-			gone = true;
+		let answered = false;
+		const look = coalesce(async () => {
 			clearTimeout(timer);
+			if (closed.signal.aborted || (answered && !isActive())) return;
+			const now = await ask<T>("GET", path, values, closed.signal).then(
+				(data) => ({ data, failure: undefined }),
+				(e) => ({ failure: refusal(e) }),
+			);
+			if (closed.signal.aborted) return;
+			answered = true;
+			set((old) => ({ ...(old.key === key ? old : {}), ...now, key }));
+			if (seconds > 0) timer = setTimeout(look, seconds * 1000);
+		});
+		again.current = look;
+		look();
+		const unsubscribe = subscribe((s) => (seconds === once ? s.actions : s.changes), look);
+		return () => {
+			closed.abort();
+			clearTimeout(timer);
+			unsubscribe();
 		};
-	}, [path, query, changes, turn, seconds]);
-	return { data: loaded.path === path ? loaded.data : undefined, failure: loaded.failure, again: () => next((n) => n + 1) };
+	}, [key, seconds]);
+	return { ...(loaded.key === key ? loaded : {}), again: () => again.current() };
 }

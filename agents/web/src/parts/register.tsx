@@ -1,13 +1,19 @@
-// A register: things of one kind which the API lists, adds, changes and removes. All forms
-// come from its methods.
+// Registers: things of one kind which the API lists, adds, changes and removes. All forms come from its methods.
 
-import type { Values } from "../api";
+import type { ComponentChildren } from "preact";
+import { ask, fill, type Names, type Property, type Values } from "../api";
+import { bytes, moment } from "../numbers";
+import { may } from "../rights";
 import { link } from "../router";
-import { type Text, t } from "../texts";
-import { show } from "./dialog";
-import { FormDialog } from "./form";
+import type { Resource } from "../store";
+import { labelOf, type Text, t } from "../texts";
+import { actionColumn, Buttons, type Offer, type Offers, perform } from "./actions";
+import { codecOf, textOf } from "./codec";
+import { Failure } from "./dialog";
+import { Facts } from "./facts";
+import { isOn } from "./field";
+import { type Form, openForm, useRules } from "./form";
 import { useLoad } from "./load";
-import { Remove } from "./remove";
 import { type Column, Table } from "./table";
 import { sure } from "./task";
 
@@ -15,105 +21,150 @@ export type Row = Record<string, unknown>;
 
 type Props = {
 	name: Text;
-	/** Where the list is, and the same as the table of methods names it. */
-	path: string;
-	at?: string;
+	/** The path of the list as the table of methods has it, the names in it, and the query. */
+	at: string;
+	of?: Names;
+	query?: Values;
+	seconds?: number;
+	/** Makes rows of an answer that is no plain list. */
+	rows?: (answer: never) => Row[];
 	/** The file that they are kept in, which knows who has changed them. */
 	file?: string;
-	/** Where a new one is added, if that is not the list itself. */
-	place?: string;
 	/** The parameter that tells one from the others. */
 	id: string;
-	/** What is shown of each, under which name. */
-	columns: Record<string, Text>;
-	/** What most people fill in; all the rest can be unfolded. */
-	fields: string[];
-	/** What is filled in already for a new one. */
-	begin?: Record<string, string>;
-	/** A new one has a name that nothing has yet. */
-	fresh?: boolean;
-	/** What is not said again is lost by a change. */
-	whole?: boolean;
-	/** Who else wants to know of a change. */
-	then?: () => void;
+	/** The keys that are shown, and how those are shown that are no plain text. */
+	columns: string[];
+	cells?: Record<string, (row: Row) => ComponentChildren>;
+	/** The fields that most people fill in. Without them nothing is added, edited or removed. */
+	fields?: string[];
+	/** What is special about both forms, about adding, and about editing; false if there is no such thing. */
+	form?: Partial<Form>;
+	add?: Partial<Form>;
+	edit?: Partial<Form> | false;
+	/** The list has only some settings, so the thing itself is read before it is edited. */
+	detail?: boolean;
+	/** The privilege that changes take. */
+	needs?: string;
 	/** Those that come with the product cannot be removed. */
-	fixed?: (row: Row) => boolean;
+	builtIn?: (row: Row) => boolean;
+	remove?: (row: Row) => unknown;
+	actions?: (row: Row) => Offers;
+	buttons?: Offers;
 };
 
-/** Switches, as they are called in the files. Most are on unless they are switched off. */
-const switches = ["enable", "enabled", "disable", "default"];
+/** A value as its key suggests: a switch, a size, a moment or a text. */
+export function display(key: string, value: unknown): string {
+	if (value === undefined) return "";
+	if (/^(enabled?|disable|default|active|autostart|privsep|propagate|nomatch|gpt|shared)$/.test(key)) return t(isOn(value) ? "yes" : "no");
+	if (/^(size|free|alloc|lv_size)$/.test(key)) return bytes(Number(value));
+	if (/^(time|created|expire|notafter|notbefore|(next|last)[-_](run|sync))$/.test(key)) return moment(Number(value));
+	return textOf(value, ", ");
+}
 
-const shown = (key: string, value: unknown) => (switches.includes(key) && value !== undefined ? t(Number(value) ? "yes" : "no") : text(value));
+export const RowFacts = ({ of }: { of: Row }) => (
+	<Facts of={Object.fromEntries(Object.entries(of).map(([key, value]) => [labelOf(key), display(key, value)]))} />
+);
 
-const text = (value: unknown) => (Array.isArray(value) ? value.join(",") : value === undefined || value === null ? "" : String(value));
-
-export function Register({ name, path, file, at = path, place = "", id, columns, fields, begin, fresh, fixed, whole, then }: Props) {
-	const { data, failure, again: look } = useLoad<Row[]>(path);
-	const again = () => {
-		look();
-		then?.();
-	};
-	const own = (row: Row) => `${path}/${encodeURIComponent(text(row[id]))}`;
-	const labels = Object.fromEntries(fields.map((f) => [f, columns[f] ? t(columns[f]) : f]));
-	const add = () =>
-		show((close) => (
-			<FormDialog
-				title={`${t(name)}: ${t("add")}`}
-				method={`POST ${at}${place}`}
-				path={path + place}
-				fields={labels}
-				begin={begin}
-				fresh={fresh ? id : undefined}
-				all
-				verb={t("add")}
-				then={again}
-				close={close}
-			/>
-		));
-	const edit = (row: Row) =>
-		show((close) => (
-			<FormDialog
-				title={`${t(name)}: ${text(row[id])}`}
-				method={`PUT ${at}/{${id}}`}
-				path={own(row)}
-				fields={Object.fromEntries(Object.entries(labels).filter(([field]) => field !== id))}
-				values={Object.fromEntries(Object.entries(row).map(([key, value]) => [key, text(value)]))}
-				fixed={keep(row)}
-				whole={whole}
-				all
-				then={again}
-				close={close}
-			/>
-		));
-	const remove = (row: Row) => sure({ to: `${t(name)}: ${text(row[id])}`, name: t("remove"), call: ["DELETE", own(row), keep(row)], done: again });
-	const table: Column<Row>[] = Object.entries(columns).map(([key, head], i) => ({
-		head,
-		cell: (row) => (i === 0 ? <b>{text(row[key])}</b> : shown(key, row[key])),
-		sort: (row) => (typeof row[key] === "number" ? row[key] : text(row[key])),
-		room: i < 2 ? undefined : i < 4 ? 1 : 2,
-	}));
-	table.push({
-		head: "remove",
-		cell: (row) => <Remove of={text(row[id])} off={fixed?.(row)} act={() => remove(row)} />,
-	});
+/** A titled part of a view, with its actions and a link to its file. */
+export function Section({ name, file, offers = [], children }: { name: Text; file?: string; offers?: Offers; children: ComponentChildren }) {
 	return (
 		<section class="register">
 			<header class="bar">
 				<h2>{t(name)}</h2>
-				<button type="button" aria-label={`${t(name)}: ${t("add")}`} onClick={add}>
-					{t("add")}
-				</button>
-				{file && (
-					<a href={link("file", ...file.split("/"))} aria-label={`${t(name)}: ${t("history")}`}>
-						{t("history")}
-					</a>
-				)}
+				<span class="buttons">
+					{file && (
+						<a href={link("file", ...file.split("/"))} aria-label={`${t(name)}: ${t("history")}`}>
+							{t("history")}
+						</a>
+					)}
+					<Buttons of={offers} about={t(name)} />
+				</span>
 			</header>
-			{failure && <p class="failure">{failure.message}</p>}
-			<Table label={t(name)} rows={data} columns={table} id={(row) => text(row[id])} open={edit} />
+			{children}
 		</section>
 	);
 }
 
-/** What guards a list in which things have no names but their places: that it is still the same. */
-const keep = (row: Row): Values => (row.digest && row.pos !== undefined ? { digest: text(row.digest) } : {});
+export function Register(props: Props) {
+	const { name, at: list, of, id, fields = [] } = props;
+	const { data, failure } = useLoad<never>(fill(list, of), props.query, props.seconds);
+	const rows: Row[] | undefined = data && props.rows ? props.rows(data) : data;
+	const changes = fields.length > 0 && may(props.needs, of as Resource);
+	const item = `${list}/{${id}}`;
+	const key = (row: Row) => textOf(row[id]);
+	const names = (row: Row) => ({ ...of, [id]: key(row) });
+	const add = () => openForm({ title: `${t(name)}: ${t("add")}`, method: `POST ${list}`, of, fields, verb: t("add"), ...props.form, ...props.add });
+	const edit = (row: Row): Offer => ({
+		name: t("edit"),
+		act: async () => {
+			const values = { ...row, ...(props.detail && (await ask<Row>("GET", fill(item, names(row))))) };
+			await openForm({ title: `${t(name)}: ${key(row)}`, method: `PUT ${item}`, of: names(row), fields, values, ...props.form, ...props.edit });
+		},
+	});
+	// Where things go by their position, the digest guards against a list that has changed.
+	const remove = (row: Row) =>
+		sure({
+			to: `${t(name)}: ${key(row)}`,
+			name: t("remove"),
+			call: ["DELETE", fill(item, names(row)), id === "pos" ? { digest: textOf(row.digest) || undefined } : {}],
+		});
+	const editable = changes && props.edit !== false;
+	const offers = (row: Row) => [
+		...(props.actions?.(row) ?? []),
+		editable && edit(row),
+		changes && { name: t("remove"), off: props.builtIn?.(row), act: () => (props.remove ?? remove)(row) },
+	];
+	const columns = props.columns.map(
+		(column, i): Column<Row> => ({
+			head: props.form?.labels?.[column] ?? labelOf(column),
+			cell: props.cells?.[column] ?? ((row) => (i === 0 ? <b>{display(column, row[column])}</b> : display(column, row[column]))),
+			sort: (row) => (typeof row[column] === "number" ? row[column] : textOf(row[column])),
+			room: i < 2 ? undefined : i < 4 ? 1 : 2,
+		}),
+	);
+	if (changes || props.actions) columns.push(actionColumn(key, offers));
+	return (
+		<Section name={name} file={props.file} offers={[...(props.buttons ?? []), changes && { name: t("add"), act: add }]}>
+			<Table
+				label={t(name)}
+				rows={rows}
+				failure={failure}
+				columns={columns}
+				id={key}
+				ordered={fields.length === 0}
+				open={editable ? (row) => perform(edit(row)) : undefined}
+			/>
+		</Section>
+	);
+}
+
+type SheetProps = Pick<Props, "name" | "at" | "of" | "file" | "form" | "needs" | "buttons"> & { fields: string[] };
+
+/** Settings that are read and saved at one path. Fields always show, and others once they are set, unless the form is brief. */
+export function Sheet({ name, at: path, of, file, fields, form, needs, buttons = [] }: SheetProps) {
+	const { data, failure } = useLoad<Row>(fill(path, of));
+	const method = form?.method ?? `PUT ${path}`;
+	const rules = useRules(method);
+	const others = form?.brief ? [] : Object.keys(data ?? {}).filter((key) => key !== "digest" && key !== "description" && textOf(data?.[key]));
+	const keys = [...new Set([...fields, ...others])].filter((key) => rules?.[key]);
+	const edit = () => openForm({ title: t(name), method, of, fields: keys, values: data, ...form });
+	return (
+		<Section name={name} file={file} offers={[...buttons, may(needs, of as Resource) && { name: t("edit"), off: !data || !rules, act: edit }]}>
+			<Failure of={failure} />
+			{data && (
+				<Facts
+					of={Object.fromEntries(
+						keys.map((key) => [form?.labels?.[key] ?? labelOf(key), <SettingValue key={key} name={key} rule={rules?.[key]} value={data[key]} />]),
+					)}
+				/>
+			)}
+		</Section>
+	);
+}
+
+/** The value of a setting, or else its default. */
+export function SettingValue({ name, rule = {}, value }: { name: string; rule?: Property; value: unknown }) {
+	const shown = (one: unknown) => (rule.type === "boolean" ? t(isOn(one) ? "yes" : "no") : codecOf(name, rule).read(display(name, one)));
+	if (textOf(value) !== "") return <>{shown(value)}</>;
+	return <span class="quiet">{rule.default === undefined ? t("preset") : `${t("preset")} (${shown(rule.default)})`}</span>;
+}

@@ -1,24 +1,30 @@
 // Small signs that stand in many views.
 
+import type { ComponentChildren } from "preact";
 import { bytes, percent } from "../numbers";
+import { link } from "../router";
+import { nameOf, type Resource, tagsOf } from "../store";
 import { t, word } from "../texts";
+import { Icon } from "./icon";
 
-const colours: Record<string, string> = {
+export const stateColours: Record<string, string> = {
 	running: "good",
 	online: "good",
 	available: "good",
 	applied: "good",
 	pending: "warn",
 	failed: "bad",
+	error: "bad",
+	locked: "warn",
 	paused: "warn",
 	offline: "bad",
-	unknown: "bad",
+	unknown: "warn",
 };
 
 /** A state, by its word and a dot of its colour. */
 export function State({ of = "unknown", lock }: { of?: string; lock?: string }) {
 	return (
-		<span class={`state ${colours[of] ?? ""}`}>
+		<span class={`state ${stateColours[of] ?? ""}`}>
 			{word(of)}
 			{lock && ` · ${t("locked")} (${lock})`}
 		</span>
@@ -36,3 +42,37 @@ export function Meter({ label, part, whole, share }: { label: string; part?: num
 		</div>
 	);
 }
+
+/** A tag's hue follows from its name, so that it is the same everywhere. */
+const hue = (tag: string) => [...tag].reduce((sum, c) => (sum * 31 + c.charCodeAt(0)) % 360, 0);
+
+export const Tags = ({ of }: { of: Resource }) => (
+	<>
+		{tagsOf(of).map((tag) => (
+			<span class="tag" key={tag} style={{ "--hue": String(hue(tag)) }}>
+				{tag}
+			</span>
+		))}
+	</>
+);
+
+/** A figure in a table, above a bar of its share. */
+export const Gauge = ({ text, part = 0, whole = 1 }: { text: string; part?: number; whole?: number }) => (
+	<span class={part > 0.85 * whole ? "gauge full" : "gauge"} style={{ "--share": `${Math.round((100 * part) / (whole || 1))}%` }}>
+		{text}
+	</span>
+);
+
+/** The heading of an object, with its actions. */
+export const Heading = ({ of: r, children }: { of: Resource; children?: ComponentChildren }) => (
+	<header class="bar heading">
+		<Icon name={r.type} />
+		<h1>{nameOf(r)}</h1>
+		{r.status && <State of={r.template ? "template" : r.status} lock={r.lock} />}
+		{r.node && r.type !== "node" && <a href={link("node", r.node)}>{r.node}</a>}
+		<span>
+			<Tags of={r} />
+		</span>
+		<span class="buttons">{children}</span>
+	</header>
+);

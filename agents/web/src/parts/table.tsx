@@ -1,12 +1,17 @@
 // The table: thousands of rows, of which only those in sight are in the page. Columns sort,
 // rows open by a click or Enter, and arrow keys go from row to row.
 
-import type { ComponentChildren, JSX } from "preact";
-import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { language, type Text, t } from "../texts";
+import type { ComponentChildren } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import type { Refusal } from "../api";
+import { collator } from "../numbers";
+import { t } from "../texts";
+import { contextMenu, type Offers } from "./actions";
+import { Failure } from "./dialog";
+import { useWindow } from "./window";
 
 export type Column<Row> = {
-	head: Text;
+	head: string;
 	/** What is shown, and what is sorted by if there is no sort. */
 	cell: (row: Row) => ComponentChildren;
 	sort?: (row: Row) => string | number | undefined;
@@ -14,6 +19,8 @@ export type Column<Row> = {
 	number?: boolean;
 	/** Shown only where there is room: 1 from a tablet on, 2 on a desktop. */
 	room?: 1 | 2;
+	/** The column of buttons, which does not sort. */
+	actions?: boolean;
 };
 
 type Props<Row> = {
@@ -27,144 +34,122 @@ type Props<Row> = {
 	choose?: (ids: Set<string>) => void;
 	/** What is said when there is no row. */
 	none?: string;
+	failure?: Refusal;
+	/** The rows keep their order until a column is chosen. */
+	ordered?: boolean;
+	/** The context menu of a row. */
+	menu?: (row: Row) => Offers;
 };
 
-const height = 37; // of a row, in pixels, as in the style sheet
-const beyond = 5; // rows above and below those in sight
+const height = 36; // of a row, in pixels, as in the style sheet
 
-const collator = new Intl.Collator(language, { numeric: true });
+type Order = { head?: string; down?: boolean };
 
-type Key = string | number | undefined;
-
-/** Puts rows in the order of their keys, numbers in texts by their value. */
-function order<Row>(rows: Row[], key: (row: Row) => Key): Row[] {
-	const list = rows.map((row) => ({ row, key: key(row) ?? "" }));
+/** Puts rows in the order of a column, numbers in texts by their value. */
+function order<Row>(rows: Row[], column: Column<Row>): Row[] {
+	const list = rows.map((row) => ({ row, key: (column.sort ? column.sort(row) : String(column.cell(row) ?? "")) ?? "" }));
 	// A language's own order takes some ten times as long, which is seen with thousands.
-	const plain = list.every((one) => typeof one.key === "number" || /^[\x20-\x7e]*$/.test(one.key));
-	if (plain) {
-		for (const one of list) {
-			if (typeof one.key === "string") one.key = one.key.toLowerCase().replace(/\d+/g, (digits) => digits.padStart(12, "0"));
-		}
+	if (list.some(({ key }) => typeof key === "string" && /[^ -~]/.test(key))) {
+		list.sort((a, b) => collator.compare(String(a.key), String(b.key)));
+	} else {
+		for (const one of list)
+			if (typeof one.key === "string") one.key = one.key.toLowerCase().replace(/\d+/g, (digits) => String.fromCharCode(digits.length) + digits);
+		list.sort((a, b) => (a.key < b.key ? -1 : a.key === b.key ? 0 : 1));
 	}
-	const compare = (a: string | number, b: string | number) => {
-		if (typeof a === "number" && typeof b === "number") return a - b;
-		return plain ? Number(a > b) - Number(a < b) : collator.compare(String(a), String(b));
-	};
-	return list.sort((a, b) => compare(a.key, b.key)).map((one) => one.row);
+	return list.map((one) => one.row);
 }
 
-export function Table<Row>({ label, rows, columns, id, open, chosen, choose, none }: Props<Row>) {
-	const [by, setBy] = useState({ column: 0, down: false });
-	const [span, setSpan] = useState({ from: 0, to: 50 });
-	const box = useRef<HTMLDivElement>(null);
-	const wanted = useRef<number | undefined>(undefined);
-
+export function Table<Row>(props: Props<Row>) {
+	const { label, rows, columns, id, open, chosen, choose, none, failure, ordered, menu } = props;
+	const [by, setBy] = useState<Order>({ head: ordered ? undefined : columns[0]?.head });
 	const sorted = useMemo(() => {
-		const column = columns[by.column];
-		const list = order(rows ?? [], column?.sort ?? ((row: Row) => column?.cell(row) as string));
-		return by.down ? list.reverse() : list;
+		const column = columns.find((c) => c.head === by.head);
+		if (!rows || !column) return rows ?? [];
+		return by.down ? order(rows, column).reverse() : order(rows, column);
 	}, [rows, by]);
-
-	const look = () => {
-		const at = box.current;
-		if (!at) return;
-		const from = Math.max(0, Math.floor(at.scrollTop / height) - beyond);
-		const to = from + Math.ceil(at.clientHeight / height) + 2 * beyond;
-		setSpan((old) => (old.from === from && old.to === to ? old : { from, to }));
-	};
-	useLayoutEffect(look, [sorted.length]);
-	useEffect(() => {
-		addEventListener("resize", look);
-		return () => removeEventListener("resize", look);
-	}, []);
-	useEffect(() => {
-		if (wanted.current === undefined) return;
-		box.current?.querySelector<HTMLElement>(`[aria-rowindex="${wanted.current + 2}"]`)?.focus();
-		wanted.current = undefined;
-	});
-
-	const press = (e: KeyboardEvent, row: Row, i: number) => {
-		if (e.target !== e.currentTarget) return;
-		const steps: Record<string, number> = { ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10, Home: -i, End: sorted.length };
-		const step = steps[e.key];
-		if (e.key === "Enter") open?.(row);
-		else if (e.key === " " && choose) toggle(id(row));
-		else if (step !== undefined) {
-			wanted.current = Math.min(Math.max(i + step, 0), sorted.length - 1);
-			const top = wanted.current * height;
-			const at = box.current;
-			if (at && (top < at.scrollTop || top > at.scrollTop + at.clientHeight - 2 * height)) at.scrollTop = top - at.clientHeight / 2;
-			look();
-			setSpan((old) => ({ ...old }));
-		} else return;
-		e.preventDefault();
-	};
-	const toggle = (one: string) => {
+	const view = useWindow(sorted.length, height);
+	const toggle = (row: Row) => {
 		const next = new Set(chosen);
-		if (!next.delete(one)) next.add(one);
+		if (!next.delete(id(row))) next.add(id(row));
 		choose?.(next);
 	};
-
-	if (!rows) return <p class="quiet">{t("loading")}</p>;
-	if (rows.length === 0) return <p class="quiet">{none ?? t("empty")}</p>;
-	const shown = sorted.slice(span.from, span.to);
+	const press = (e: KeyboardEvent, row: Row, i: number) => {
+		if (e.target !== e.currentTarget) return;
+		if (e.key !== "Enter" && e.key !== " ") return view.move(e, i);
+		e.preventDefault();
+		(e.key === "Enter" ? open : toggle)?.(row);
+	};
+	const line = (row: Row, i: number) => (
+		<tr
+			key={id(row)}
+			data-row={i}
+			aria-rowindex={i + 2}
+			tabIndex={i === view.tabStop ? 0 : -1}
+			class={open && "opens"}
+			onClick={(e) => !(e.target as Element).closest("button, a, .tick") && open?.(row)}
+			onKeyDown={(e) => press(e, row, i)}
+			onContextMenu={menu && ((e) => contextMenu(e, id(row), menu(row)))}
+		>
+			{choose && (
+				<td class="tick">
+					<input type="checkbox" tabIndex={-1} aria-label={`${t("select")} ${id(row)}`} checked={chosen?.has(id(row))} onChange={() => toggle(row)} />
+				</td>
+			)}
+			{columns.map((c) => (
+				<td key={c.head} class={classOf(c)}>
+					{c.cell(row)}
+				</td>
+			))}
+		</tr>
+	);
+	if (sorted.length === 0) return failure ? <Failure of={failure} /> : <p class="nothing">{rows ? (none ?? t("empty")) : t("loading")}</p>;
 	return (
-		<div class="table" ref={box} onScroll={look}>
-			<table aria-label={label} aria-rowcount={sorted.length + 1}>
-				<thead>
-					<tr aria-rowindex={1}>
-						{choose && (
-							<th class="tick">
-								<input
-									type="checkbox"
-									aria-label={t("selectAll")}
-									checked={chosen?.size === sorted.length}
-									onChange={() => choose(new Set(chosen?.size === sorted.length ? [] : sorted.map(id)))}
-								/>
-							</th>
-						)}
-						{columns.map((c, i) => (
-							<th key={c.head} class={kind(c)} aria-sort={by.column !== i ? undefined : by.down ? "descending" : "ascending"}>
-								<button type="button" onClick={() => setBy({ column: i, down: by.column === i && !by.down })}>
-									{t(c.head)}
-								</button>
-							</th>
-						))}
-					</tr>
-				</thead>
-				<tbody>
-					<Gap rows={span.from} />
-					{shown.map((row, k) => (
-						<tr
-							key={id(row)}
-							aria-rowindex={span.from + k + 2}
-							tabIndex={k + span.from === 0 || open ? 0 : -1}
-							class={open && "opens"}
-							onClick={(e) => !(e.target as Element).closest("button, a, input") && open?.(row)}
-							onKeyDown={(e) => press(e, row, span.from + k)}
-						>
-							{choose && (
-								<td class="tick">
-									<input type="checkbox" aria-label={`${t("select")} ${id(row)}`} checked={chosen?.has(id(row))} onChange={() => toggle(id(row))} />
-								</td>
-							)}
-							{columns.map((c) => (
-								<td key={c.head} class={kind(c)}>
-									{c.cell(row)}
-								</td>
-							))}
-						</tr>
-					))}
-					<Gap rows={sorted.length - span.from - shown.length} />
-				</tbody>
-			</table>
-		</div>
+		<>
+			<Failure of={failure} />
+			<div class="table" ref={view.box} onScroll={view.onScroll} onPointerMove={revealCut}>
+				<table class={view.above + view.below === 0 ? "short" : undefined} aria-label={label} aria-rowcount={sorted.length + 1}>
+					<Head {...props} by={by} setBy={setBy} />
+					<tbody>
+						{view.above > 0 && <tr style={{ height: `${view.above}px` }} />}
+						{sorted.slice(view.from, view.to).map((row, i) => line(row, view.from + i))}
+						{view.below > 0 && <tr style={{ height: `${view.below}px` }} />}
+					</tbody>
+				</table>
+			</div>
+		</>
 	);
 }
 
-const kind = <Row,>(c: Column<Row>) => `${c.number ? "number" : ""} ${c.room ? `room${c.room}` : ""}`.trim() || undefined;
+function Head<Row>({ rows = [], columns, id, chosen, choose, by, setBy }: Props<Row> & { by: Order; setBy: (by: Order) => void }) {
+	const all = rows.every((row) => chosen?.has(id(row)));
+	return (
+		<thead>
+			<tr aria-rowindex={1}>
+				{choose && (
+					<th class="tick">
+						<input type="checkbox" aria-label={t("selectAll")} checked={all} onChange={() => choose(new Set(all ? [] : rows.map(id)))} />
+					</th>
+				)}
+				{columns.map((c) => (
+					<th key={c.head} class={classOf(c)} aria-sort={by.head !== c.head ? undefined : by.down ? "descending" : "ascending"}>
+						{c.actions ? (
+							<span class="spoken">{c.head}</span>
+						) : (
+							<button type="button" onClick={() => setBy({ head: c.head, down: by.head === c.head && !by.down })}>
+								{c.head}
+							</button>
+						)}
+					</th>
+				))}
+			</tr>
+		</thead>
+	);
+}
 
-/** The place of rows that are out of sight. */
-function Gap({ rows }: { rows: number }): JSX.Element | null {
-	return rows > 0 ? <tr style={{ height: `${rows * height}px` }} /> : null;
+const classOf = <Row,>(c: Column<Row>) => `${c.actions ? "actions" : c.number ? "number" : ""} ${c.room ? `room${c.room}` : ""}`.trim() || undefined;
+
+/** Gives the cell below the pointer a tooltip if its text is cut off. */
+function revealCut(e: PointerEvent) {
+	const cell = (e.target as Element).closest("td");
+	if (cell) cell.title = cell.scrollWidth > cell.clientWidth ? cell.textContent : "";
 }

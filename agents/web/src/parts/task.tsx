@@ -1,11 +1,17 @@
 // Tasks: what takes long answers the name of one. It is followed until it ends.
 
-import { useEffect, useRef, useState } from "preact/hooks";
-import { ask, at, Refusal, type Values } from "../api";
-import { forget, type Note, refresh, tell, useStore } from "../store";
+import { useEffect, useMemo, useState } from "preact/hooks";
+import { ask, at, explain, type Refusal, refusal, type Values } from "../api";
+import { coalesce } from "../coalesce";
+import { reload } from "../live";
+import { moment } from "../numbers";
+import { forget, isActive, type Note, put, snapshot, tell, useStore } from "../store";
 import { t, word } from "../texts";
+import { Buttons } from "./actions";
 import { Command, command, type Verb } from "./command";
-import { confirm, Dialog, show } from "./dialog";
+import { confirm, Failure, showPanel } from "./dialog";
+import { saveFile } from "./download";
+import { Output } from "./log";
 
 export type Status = {
 	upid: string;
@@ -24,7 +30,13 @@ const isTask = (answer: unknown): answer is string => typeof answer === "string"
 /** Says what was begun, if an answer names a task; what is done already is shown anew. */
 export function begun(text: string, answer: unknown) {
 	if (isTask(answer)) tell({ text, upid: answer, node: answer.split(":")[1] });
-	void refresh();
+	settle();
+}
+
+/** Has all views read their data again, the costly ones too. */
+function settle() {
+	put({ actions: snapshot().actions + 1 });
+	reload();
 }
 
 /** Uses a method and follows its task. A refusal is told, not thrown. */
@@ -32,7 +44,7 @@ export async function run(text: string, verb: "POST" | "PUT" | "DELETE", path: s
 	try {
 		begun(text, await ask(verb, path, values));
 	} catch (e) {
-		tell({ text: `${text}: ${e instanceof Refusal ? e.message || t("nodeLost") : e}`, bad: true });
+		tell({ text: `${text}: ${explain(e)}`, bad: true });
 	}
 }
 
@@ -75,10 +87,10 @@ function useTask(node = "", upid = "") {
 		let timer: ReturnType<typeof setTimeout>;
 		let gone = false;
 		const look = async () => {
-			const now = await ask<Status>("GET", at`/nodes/${node}/tasks/${upid}/status`).catch(() => undefined);
+			const now = isActive() ? await ask<Status>("GET", at`/nodes/${node}/tasks/${upid}/status`).catch(() => undefined) : undefined;
 			if (gone) return;
 			if (now) set(now);
-			if (now?.status === "stopped") void refresh();
+			if (now?.status === "stopped") settle();
 			else timer = setTimeout(look, 1000);
 		};
 		if (upid) void look();
@@ -129,35 +141,46 @@ function One({ note }: { note: Note }) {
 	);
 }
 
-export function showLog(node: string, upid: string, title: string) {
-	show((close) => <Log node={node} upid={upid} title={title} close={close} />);
-}
+export const showLog = (node: string, upid: string, title: string) => showPanel(title, <Log node={node} upid={upid} title={title} />);
 
-type Line = { n: number; t: string };
+/** How many lines of a log are asked for at a time. */
+const chunk = 5000;
 
-function Log({ node, upid, title, close }: { node: string; upid: string; title: string; close: () => void }) {
+function Log({ node, upid, title }: { node: string; upid: string; title: string }) {
+	const path = at`/nodes/${node}/tasks/${upid}`;
 	const status = useTask(node, upid);
 	const [lines, setLines] = useState<string[]>([]);
-	const end = useRef<HTMLDivElement>(null);
-	useEffect(() => {
-		const path = at`/nodes/${node}/tasks/${upid}/log`;
-		void ask<Line[]>("GET", path, { start: 0, limit: 5000 }).then((all) => setLines(all.map((l) => l.t)));
-	}, [status]);
-	useEffect(() => end.current?.scrollIntoView({ block: "end" }), [lines.length]);
+	const [failure, setFailure] = useState<Refusal>();
+	const read = useMemo(() => {
+		let known: string[] = [];
+		const more: () => void = coalesce(async () => {
+			const start = Math.max(0, known.length - 1); // the last line may have grown
+			try {
+				const found = await ask<{ t: string }[]>("GET", `${path}/log`, { start, limit: chunk });
+				known = [...known.slice(0, start), ...found.map((line) => line.t)];
+				setLines(known);
+				setFailure(undefined);
+				if (found.length === chunk) more();
+			} catch (e) {
+				setFailure(refusal(e));
+			}
+		});
+		return more;
+	}, [path]);
+	useEffect(() => void read(), [status]);
 	return (
-		<Dialog title={title} close={close} wide>
-			<p>{status && `${status.user} · ${status.status === "stopped" ? status.exitstatus : word(status.status)}`}</p>
-			<pre class="log">
-				{lines.join("\n")}
-				<div ref={end} />
-			</pre>
-			{status && status.status !== "stopped" && (
-				<footer>
-					<button type="button" class="bad" onClick={() => run(`${title}: ${t("stop")}`, "DELETE", at`/nodes/${node}/tasks/${upid}`)}>
-						{t("stop")}
-					</button>
-				</footer>
-			)}
-		</Dialog>
+		<>
+			<p>{status && [moment(status.starttime), node, status.user, status.exitstatus ?? word(status.status)].join(" · ")}</p>
+			<Failure of={failure} />
+			<Output text={lines.join("\n")} tail />
+			<footer>
+				<Buttons
+					of={[
+						{ name: t("download"), act: () => saveFile(`${upid}.log`, `${lines.join("\n")}\n`) },
+						status?.status === "running" && { name: t("stop"), act: () => run(`${title}: ${t("stop")}`, "DELETE", path) },
+					]}
+				/>
+			</footer>
+		</>
 	);
 }

@@ -1,6 +1,6 @@
 // A terminal in the page, connected with a shell by the API.
 
-import { ask } from "../api";
+import { ask, type Values } from "../api";
 import type { Connect } from "./console";
 
 type Door = { port: string; ticket: string; user: string };
@@ -10,10 +10,10 @@ const beat = 30_000;
 
 /** Connects with the terminal of a node or guest, whose path it gets. */
 export const terminal =
-	(path: string): Connect =>
+	(path: string, values: Values = {}): Connect =>
 	async (place, on) => {
 		const { Terminal, FitAddon } = await import("./xterm");
-		const door = await ask<Door>("POST", `${path}/termproxy`);
+		const door = await ask<Door>("POST", `${path}/termproxy`, values);
 		const shown = new Terminal({ fontFamily: "monospace", fontSize: 14, scrollback: 10_000 });
 		const fit = new FitAddon();
 		shown.loadAddon(fit);

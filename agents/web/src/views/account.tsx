@@ -3,14 +3,17 @@
 import { useState } from "preact/hooks";
 import { ask, at, type Values } from "../api";
 import { moment } from "../numbers";
+import { actionColumn, Buttons } from "../parts/actions";
 import { Dialog, DialogForm, show, useAttempt } from "../parts/dialog";
 import { useLoad } from "../parts/load";
+import { showText } from "../parts/log";
 import { QR } from "../parts/qr";
-import { Remove } from "../parts/remove";
+import { Section } from "../parts/register";
 import { type Column, Table } from "../parts/table";
 import { useStore } from "../store";
 import { type Text, t, word } from "../texts";
 import { introduce } from "../webauthn";
+import { Tokens } from "./permissions";
 
 type Factor = { id: string; type: string; description: string; created: number };
 type Added = { id?: string; challenge?: string; recovery?: string[] };
@@ -31,18 +34,18 @@ export function Account() {
 			/>
 		));
 	const columns: Column<Factor>[] = [
-		{ head: "kind", cell: (f) => <b>{word(f.type)}</b>, sort: (f) => f.type },
-		{ head: "description", cell: (f) => f.description },
-		{ head: "created", cell: (f) => moment(f.created), sort: (f) => f.created, room: 1 },
-		{
-			head: "remove",
-			cell: (f) => (
-				<Remove
-					of={f.description || word(f.type)}
-					act={() => open(`${t("remove")}: ${f.description || word(f.type)}`, [confirmation], (typed) => ask("DELETE", path + at`/${f.id}`, typed))}
-				/>
-			),
-		},
+		{ head: t("kind"), cell: (f) => <b>{word(f.type)}</b>, sort: (f) => f.type },
+		{ head: t("description"), cell: (f) => f.description },
+		{ head: t("created"), cell: (f) => moment(f.created), sort: (f) => f.created, room: 1 },
+		actionColumn(
+			(f) => f.description || word(f.type),
+			(f) => [
+				{
+					name: t("remove"),
+					act: () => open(`${t("remove")}: ${f.description || word(f.type)}`, [confirmation], (typed) => ask("DELETE", path + at`/${f.id}`, typed)),
+				},
+			],
+		),
 	];
 	const codes = () => {
 		const totp = newKey(me);
@@ -57,34 +60,32 @@ export function Account() {
 	const recovery = () =>
 		open(t("recovery"), [confirmation], async (typed) => {
 			const { recovery = [] } = await ask<Added>("POST", path, { ...typed, type: "recovery" });
-			show((close) => <Keys of={recovery} close={close} />);
+			showText(t("recovery"), recovery.join("\n"), t("keepKeys"));
 		});
 	const password = () =>
 		open(t("changePassword"), [{ name: "new", label: "newPassword", secret: true }, confirmation], (typed) =>
 			ask("PUT", "/access/password", { userid: me, password: typed.new, "confirmation-password": typed.password }),
 		);
 	return (
-		<section class="whole">
+		<>
 			<header class="bar">
-				<h1>{me}</h1>
-				<button type="button" onClick={password}>
-					{t("changePassword")}
-				</button>
+				<h2>{me}</h2>
+				<span class="buttons">
+					<Buttons of={[{ name: t("changePassword"), act: password }]} />
+				</span>
 			</header>
-			<header class="bar">
-				<h2>{t("secondFactor")}</h2>
-				{[
-					{ name: "webauthn" as const, add: key },
-					{ name: "totp" as const, add: codes },
-					{ name: "recovery" as const, add: recovery },
-				].map((one) => (
-					<button type="button" key={one.name} aria-label={`${t("add")}: ${t(one.name)}`} onClick={one.add}>
-						+ {t(one.name)}
-					</button>
-				))}
-			</header>
-			<Table label={t("secondFactor")} rows={data} columns={columns} id={(f) => f.id} />
-		</section>
+			<Section
+				name="secondFactor"
+				offers={[
+					{ name: `+ ${t("webauthn")}`, act: key },
+					{ name: `+ ${t("totp")}`, act: codes },
+					{ name: `+ ${t("recovery")}`, act: recovery },
+				]}
+			>
+				<Table label={t("secondFactor")} rows={data} columns={columns} id={(f) => f.id} />
+			</Section>
+			<Tokens userid={me} />
+		</>
 	);
 }
 
@@ -131,15 +132,6 @@ function Own({ title, fields, send, code, then, close }: Props) {
 					</label>
 				))}
 			</DialogForm>
-		</Dialog>
-	);
-}
-
-function Keys({ of, close }: { of: string[]; close: () => void }) {
-	return (
-		<Dialog title={t("recovery")} close={close}>
-			<p>{t("keepKeys")}</p>
-			<pre class="log">{of.join("\n")}</pre>
 		</Dialog>
 	);
 }

@@ -1,176 +1,122 @@
-// Dialogs that make a guest. The few things that everybody chooses come first, and all
-// other settings of the API below.
+// The dialog that makes a guest: one page with what everybody chooses, and all other settings of the API folded below.
 
-import { useEffect, useId, useMemo, useState } from "preact/hooks";
-import { ask, at, type Properties, type Values } from "../api";
-import { Command, command } from "../parts/command";
-import { Dialog, DialogForm, show, useAttempt } from "../parts/dialog";
-import { Field, Others, useRules } from "../parts/form";
+import { useLayoutEffect } from "preact/hooks";
+import { ask, at, type Properties, type Property, pairs, schema, type Values } from "../api";
+import type { Offers } from "../parts/actions";
+import { choice, storagesFor } from "../parts/choices";
+import { Field } from "../parts/field";
+import { openForm, type Typed } from "../parts/form";
 import { once, useLoad } from "../parts/load";
-import { begun } from "../parts/task";
-import { useVolumes } from "../parts/volumes";
-import { useStore } from "../store";
-import { type Text, t } from "../texts";
+import { newDisk, useVolumes } from "../parts/volumes";
+import { may } from "../rights";
+import { diskContent, onlineNodes, useStore } from "../store";
+import { labelOf, t } from "../texts";
 
-type Kind = "qemu" | "lxc";
+type GuestType = "qemu" | "lxc";
 
-export const create = (kind: Kind) => show((close) => <Create kind={kind} close={close} />);
+export const creations = (node?: string): Offers =>
+	may("VM.Allocate")
+		? [
+				{ name: t("createVM"), icon: "qemu", act: () => create("qemu", node) },
+				{ name: t("createCT"), icon: "lxc", act: () => create("lxc", node) },
+			]
+		: [];
 
-/** Storages that keep disks as files, of which only some formats have snapshots. */
-const files = ["dir", "nfs", "cifs"];
+const presets: Record<GuestType, Typed> = {
+	qemu: { cores: "2", memory: "2048", ostype: "l26", diskSize: "32" },
+	lxc: { cores: "1", memory: "512", unprivileged: "1", diskSize: "8", ip: "dhcp" },
+};
 
-/** What is typed into the fields that have no parameter of their own. */
-type Own = { node: string; storage: string; format: string; size: string; medium: string; bridge: string };
+const fields = {
+	qemu: ["node", "vmid", "name", "pool", "ostype", "bios", "cores", "memory"],
+	lxc: ["node", "vmid", "hostname", "pool", "cores", "memory", "password", "unprivileged", "ssh-public-keys"],
+};
 
-function parameters(kind: Kind, own: Own): Values {
-	const { storage, format, size, medium, bridge } = own;
-	if (kind === "lxc") {
-		return {
-			ostemplate: medium,
-			rootfs: storage && `${storage}:${size}`,
-			net0: bridge ? `name=eth0,bridge=${bridge},ip=dhcp` : undefined,
-			unprivileged: 1,
-		};
-	}
+/** Fields that are no parameters, but from which those of the first devices are made. */
+const own: Properties = { medium: {}, diskStorage: {}, diskSize: {}, bridge: {}, tag: {}, ip: {}, gw: {} };
+
+const systems = {
+	l26: "Linux",
+	win11: "Windows 11/2022/2025",
+	win10: "Windows 10/2016/2019",
+	win8: "Windows 8/2012",
+	win7: "Windows 7/2008 R2",
+	solaris: "Solaris",
+	other: t("other"),
+};
+
+export async function create(kind: GuestType, node = onlineNodes()[0] ?? "") {
+	const method = `POST /nodes/{node}/${kind}`;
+	const [vmid] = await Promise.all([ask("GET", "/cluster/nextid"), schema(method)]);
+	await openForm({
+		title: t(kind === "lxc" ? "createCT" : "createVM"),
+		method,
+		fields: fields[kind],
+		rules: own,
+		placed: [...Object.keys(own), "ostemplate", "start"],
+		choices: {
+			node: onlineNodes().map((n) => choice(n)),
+			ostype: kind === "qemu" ? Object.entries(systems).map(([value, text]) => ({ value, text })) : undefined,
+		},
+		begin: { ...presets[kind], node, vmid: String(vmid) },
+		extra: (values, set) => <Devices key={values.node} kind={kind} values={values} set={set} />,
+		prepare: (values) => parameters(kind, values as Typed),
+		verb: t("create"),
+	});
+}
+
+/** The parameters of a new guest. One that the user has set counts more than one that is derived. */
+function parameters(kind: GuestType, { medium, diskStorage, diskSize = "", bridge, tag, ip, gw, ...rest }: Typed): Values {
+	const disk = diskStorage && newDisk(kind, diskStorage, diskSize);
+	const card = (first: string) => bridge && [first, ...pairs({ bridge, tag, ip, gw }).map((pair) => pair.join("="))].join(",");
+	if (kind === "lxc") return { ostemplate: medium, rootfs: disk, net0: card("name=eth0"), ...rest };
+	// The installer of Windows has no virtio drivers, and from version 11 on it insists on UEFI and a TPM.
+	const [slot, model] = rest.ostype?.startsWith("win") ? ["sata0", "e1000"] : ["scsi0", "virtio"];
+	const firmware: Values = rest.ostype === "win11" ? { bios: "ovmf", machine: "q35", tpmstate0: diskStorage && `${diskStorage}:1,version=v2.0` } : {};
+	if (diskStorage && (rest.bios ?? firmware.bios) === "ovmf") firmware.efidisk0 = `${newDisk(kind, diskStorage, "1")},efitype=4m`;
+	const order = [disk && slot, "ide2", bridge && "net0"].filter(Boolean).join(";");
 	return {
+		cpu: "x86-64-v2-AES",
 		scsihw: "virtio-scsi-single",
-		scsi0: storage ? `${storage}:${size}${format}` : undefined,
-		ide2: medium ? `${medium},media=cdrom` : undefined,
-		net0: bridge ? `virtio,bridge=${bridge}` : undefined,
-		boot: `order=${[storage && "scsi0", medium && "ide2", bridge && "net0"].filter(Boolean).join(";")}`,
+		[slot]: disk,
+		ide2: `${medium ?? "none"},media=cdrom`,
+		net0: card(model),
+		boot: `order=${order}`,
+		...firmware,
+		...rest,
 	};
 }
 
-/** The parameters that come first, and what people call them. */
-const labels: Record<string, Text> = {
-	vmid: "number",
-	name: "name",
-	hostname: "hostname",
-	password: "password",
-	"ssh-public-keys": "sshKeys",
-	ostype: "system",
-	cores: "cores",
-	memory: "memoryMiB",
-};
-const shown = {
-	qemu: ["vmid", "name", "ostype", "cores", "memory"],
-	lxc: ["vmid", "hostname", "password", "ssh-public-keys", "cores", "memory"],
-};
-
-/** Waits for what the dialog is made of, so that all of it comes at once. */
-function Create({ kind, close }: { kind: Kind; close: () => void }) {
-	const resources = useStore((s) => s.resources);
-	const rules = useRules(`POST /nodes/{node}/${kind}`);
-	const nodes = resources?.filter((r) => r.type === "node" && r.status === "online").map((r) => r.node) ?? [];
-	return rules && nodes.length > 0 ? <Choices kind={kind} nodes={nodes} rules={rules} close={close} /> : null;
-}
-
-function Choices({ kind, nodes, rules, close }: { kind: Kind; nodes: string[]; rules: Properties; close: () => void }) {
-	const [own, setOwn] = useState<Own>({ node: nodes[0] ?? "", storage: "", format: "", size: kind === "lxc" ? "8" : "32", medium: "", bridge: "" });
-	const [typed, setTyped] = useState<Record<string, string>>(kind === "lxc" ? { cores: "1", memory: "512" } : { cores: "2", memory: "2048", ostype: "l26" });
-	const { busy, failure, attempt } = useAttempt(close);
-	useEffect(() => {
-		void ask<string>("GET", "/cluster/nextid").then((vmid) => setTyped((old) => ({ vmid: String(vmid), ...old })));
-	}, []);
-	const path = at`/nodes/${own.node}/${kind}`;
-	const written = { ...parameters(kind, own), ...Object.fromEntries(Object.entries(typed).filter(([, value]) => value !== "")) };
-	const send = async () => {
-		const answer = await ask("POST", path, written);
-		begun(`${typed.vmid}: ${t("create")}`, answer);
-	};
-	const field = (name: string) =>
-		rules[name] && (
-			<Field
-				key={name}
-				name={name}
-				label={labels[name] && t(labels[name])}
-				rule={rules[name]}
-				value={typed[name] ?? ""}
-				set={(value) => setTyped((old) => ({ ...old, [name]: value }))}
-				error={failure?.errors[name]}
-			/>
-		);
-	const set = (change: Partial<Own>) => setOwn((old) => ({ ...old, ...change }));
-	return (
-		<Dialog title={t(kind === "lxc" ? "createCT" : "createVM")} close={close} wide>
-			<DialogForm
-				verb={t("create")}
-				busy={busy}
-				failure={failure}
-				fields={Object.keys(rules).filter((n) => shown[kind].includes(n))}
-				send={() => attempt(send)}
-				close={close}
-			>
-				<Choice label={t("node")} value={own.node} from={nodes} set={(node) => set({ node })} />
-				{shown[kind].map(field)}
-				<Disks kind={kind} own={own} set={set} />
-				<Bridge key={own.node} own={own} set={set} />
-				<Others names={Object.keys(rules).filter((n) => !shown[kind].includes(n) && n !== "node")} field={field} />
-				<Command of={command("POST", path, written)} />
-			</DialogForm>
-		</Dialog>
-	);
-}
-
-/** Where the first disk goes, and what the guest is made from. */
-function Disks({ kind, own, set }: { kind: Kind; own: Own; set: (change: Partial<Own>) => void }) {
+/** The medium, the first disk and the first network card, from what the chosen node has. */
+function Devices({ kind, values, set }: { kind: GuestType; values: Typed; set: (change: Typed) => void }) {
+	const { node = "" } = values;
 	const container = kind === "lxc";
-	const { data } = useLoad<{ storage: string; type: string }[]>(at`/nodes/${own.node}/storage`, { content: container ? "rootdir" : "images" });
-	const places = useMemo(() => (data ?? []).map((s) => s.storage), [data]);
-	const choose = (storage = "") => {
-		const kind = data?.find((s) => s.storage === storage)?.type ?? "";
-		set({ storage, format: files.includes(kind) ? ",format=qcow2" : "" });
-	};
-	const media = useVolumes(own.node, container ? "vztmpl" : "iso").volumes?.map((v) => v.volid) ?? [];
-	useEffect(() => {
-		if (!places.includes(own.storage)) choose(places[0]);
-	}, [places]);
-	return (
-		<>
-			<Choice label={t(container ? "template" : "iso")} value={own.medium} from={media} set={(medium) => set({ medium })} none={!container} hint="noMedium" />
-			<Choice label={t("storage")} value={own.storage} from={places} set={choose} none={!container} hint="noStorage" />
-			<label class="field">
-				{t("sizeGiB")}
-				<input type="number" min={1} value={own.size} onInput={(e) => set({ size: e.currentTarget.value })} />
-			</label>
-		</>
+	const storages = storagesFor(useStore((s) => s.resources) ?? [], { node, content: diskContent(kind) });
+	const media = useVolumes(node, container ? "vztmpl" : "iso").volumes?.map((v) => choice(v.volid));
+	const bridges = useLoad<{ iface: string }[]>(at`/nodes/${node}/network`, { type: "any_bridge" }, once).data;
+	useLayoutEffect(() => set({ diskStorage: storages[0]?.value ?? "", medium: "" }), []);
+	useLayoutEffect(() => bridges && set({ bridge: values.bridge ?? bridges[0]?.iface ?? "" }), [bridges]);
+	const field = (name: string, rule: Property = {}, label = labelOf(name)) => (
+		<Field
+			name={name}
+			label={label}
+			rule={{ optional: 1, ...rule }}
+			value={values[name] ?? ""}
+			set={(value) => set({ [name]: value })}
+			choices={{ medium: media ?? [], diskStorage: storages }}
+		/>
 	);
-}
-
-/** What the first network card is plugged into: a bridge that the node has, or any that is typed. */
-function Bridge({ own, set }: { own: Own; set: (change: Partial<Own>) => void }) {
-	const { data, failure } = useLoad<{ iface: string }[]>(at`/nodes/${own.node}/network`, { type: "any_bridge" }, once);
-	const id = useId();
-	useEffect(() => {
-		if (data) set({ bridge: data[0]?.iface ?? "" });
-	}, [data]);
-	if (!data && !failure) return null;
+	const optional = Number(!container);
 	return (
-		<label class="field">
-			{t("bridge")}
-			<input name="bridge" list={id} value={own.bridge} onInput={(e) => set({ bridge: e.currentTarget.value })} />
-			<datalist id={id}>
-				{data?.map((b) => (
-					<option key={b.iface} value={b.iface} />
-				))}
-			</datalist>
-		</label>
-	);
-}
-
-type ChoiceProps = { label: string; value: string; from: string[]; set: (v: string) => void; none?: boolean; hint?: Text };
-
-export function Choice({ label, value, from, set, none, hint }: ChoiceProps) {
-	return (
-		<label class="field">
-			{label}
-			<select value={value} required={!none} onChange={(e) => set(e.currentTarget.value)}>
-				{(none || !from.includes(value)) && <option value="">–</option>}
-				{from.map((one) => (
-					<option key={one}>{one}</option>
-				))}
-			</select>
-			{from.length === 0 && hint && <small>{t(hint)}</small>}
-		</label>
+		<div class="fields">
+			{field("medium", { optional, description: media?.length === 0 ? t("noMedium") : "" }, t(container ? "template" : "iso"))}
+			{field("start", { type: "boolean" })}
+			{field("diskStorage", { optional, description: storages.length === 0 ? t("noStorage") : "" })}
+			{field("diskSize", { type: "number", minimum: 0, optional: 0 })}
+			{field("bridge")}
+			{field("tag", { type: "integer", minimum: 1, maximum: 4094 })}
+			{container && field("ip")}
+			{container && field("gw")}
+		</div>
 	);
 }

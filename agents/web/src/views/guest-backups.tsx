@@ -1,81 +1,85 @@
-// The backups of a guest, on all storages: made now, brought back, removed.
+// The backups of a guest on all storages, and the actions on a backup wherever it is listed.
 
-import { at } from "../api";
-import { guestName } from "../guest";
+import { ask, at, fill } from "../api";
+import { backUp, isUp } from "../guest";
 import { bytes, moment } from "../numbers";
+import { actionColumn, type Offers } from "../parts/actions";
 import { BackupFiles } from "../parts/backup-files";
 import { show } from "../parts/dialog";
-import { FormDialog } from "../parts/form";
-import { Remove } from "../parts/remove";
+import { openForm } from "../parts/form";
+import { showText } from "../parts/log";
+import { Section } from "../parts/register";
 import { type Column, Table } from "../parts/table";
-import { begun, sure } from "../parts/task";
+import { sure } from "../parts/task";
 import { useVolumes, type Volume } from "../parts/volumes";
-import type { Resource } from "../store";
-import { t } from "../texts";
+import { may } from "../rights";
+import { diskContent, nameOf, type Resource } from "../store";
+import { labelOf, t } from "../texts";
+
+/** Restores a backup over a guest, or as a new one. */
+async function restore(node: string, b: Volume, over?: Resource) {
+	const kind = b.subtype ?? (/vzdump-lxc-|backup\/ct\//.test(b.volid) ? "lxc" : "qemu");
+	const source = kind === "lxc" ? { ostemplate: b.volid, restore: 1 } : { archive: b.volid };
+	await openForm({
+		title: `${over ? nameOf(over) : b.volid}: ${t("restore")}`,
+		method: `POST /nodes/{node}/${kind}`,
+		of: { node },
+		content: diskContent(kind),
+		text: over && t("sureRollback", nameOf(over), moment(b.ctime)),
+		fields: ["vmid", "storage", "unique", "start", "live-restore"],
+		fixed: over ? { ...source, vmid: over.vmid, force: 1 } : source,
+		begin: over ? {} : { vmid: String(await ask("GET", "/cluster/nextid")), unique: "1" },
+		verb: t("restore"),
+		bad: !!over,
+	});
+}
+
+/** The actions on a volume; a backup has more than others. */
+export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers {
+	const path = "/nodes/{node}/storage/{storage}/content/{volume...}";
+	const of = { node, storage: v.volid.split(":")[0], volume: v.volid };
+	const remove = {
+		name: t("remove"),
+		off: !!v.protected,
+		act: () => sure({ to: v.volid, name: t("remove"), text: t("sureErase", v.volid), call: ["DELETE", fill(path, of)] }),
+	};
+	if (v.content !== "backup") return [remove];
+	return [
+		guest && { name: t("restore"), off: isUp(guest), act: () => restore(node, v, guest) },
+		may("VM.Allocate") && { name: t(guest ? "restoreAsNew" : "restore"), act: () => restore(node, v) },
+		{ name: t("files"), act: () => show((close) => <BackupFiles node={node} volume={v.volid} close={close} />) },
+		{ name: t("configuration"), act: async () => showText(v.volid, await ask("GET", at`/nodes/${node}/vzdump/extractconfig`, { volume: v.volid })) },
+		{
+			name: t("notesAndProtection"),
+			act: () => openForm({ title: v.volid, method: `PUT ${path}`, of, fields: ["notes", "protected"], values: v, brief: true }),
+		},
+		remove,
+	];
+}
 
 export function GuestBackups({ of: g }: { of: Resource }) {
-	const guest = guestName(g);
-	const { places, volumes, again } = useVolumes(g.node, "backup", g.vmid);
-	const make = () =>
-		show((close) => (
-			<FormDialog
-				title={`${guest}: ${t("backUp")}`}
-				method="POST /nodes/{node}/vzdump"
-				path={at`/nodes/${g.node}/vzdump`}
-				fields={{ storage: t("storage"), mode: t("kind"), "notes-template": t("notes") }}
-				values={{ storage: places?.[0]?.storage ?? "" }}
-				fixed={{ vmid: g.vmid, storage: places?.[0]?.storage, compress: "zstd" }}
-				verb={t("backUp")}
-				then={(answer) => begun(`${guest}: ${t("backUp")}`, answer)}
-				close={close}
-			/>
-		));
-	const restore = (b: Volume) =>
-		sure({
-			to: guest,
-			name: t("restore"),
-			text: t("sureRollback", guest, moment(b.ctime)),
-			call: [
-				"POST",
-				at`/nodes/${g.node}/${g.type}`,
-				{ vmid: g.vmid, force: 1, ...(g.type === "lxc" ? { ostemplate: b.volid, restore: 1 } : { archive: b.volid }) },
-			],
-		});
-	const remove = (b: Volume) =>
-		sure({
-			to: b.volid,
-			name: t("remove"),
-			call: ["DELETE", at`/nodes/${g.node}/storage/${b.volid.split(":")[0] ?? ""}/content/${b.volid}`],
-			done: again,
-		});
+	const { places, volumes, failure } = useVolumes(g.node, "backup", g.vmid);
 	const columns: Column<Volume>[] = [
-		{ head: "created", cell: (b) => moment(b.ctime), sort: (b) => -(b.ctime ?? 0) },
-		{ head: "storage", cell: (b) => b.volid.split(":")[0], room: 1 },
-		{ head: "size", cell: (b) => bytes(b.size), sort: (b) => b.size, number: true, room: 1 },
-		{ head: "notes", cell: (b) => b.notes, room: 2 },
-		{
-			head: "edit",
-			cell: (b) => (
-				<span class="buttons">
-					<button type="button" onClick={() => show((close) => <BackupFiles node={g.node ?? ""} volume={b.volid} close={close} />)}>
-						{t("files")}
-					</button>
-					<button type="button" disabled={g.status !== "stopped"} onClick={() => restore(b)}>
-						{t("restore")}
-					</button>
-					<Remove of={b.volid} off={!!b.protected} act={() => remove(b)} />
-				</span>
-			),
-		},
+		{ head: t("created"), cell: (b) => moment(b.ctime), sort: (b) => -(b.ctime ?? 0) },
+		{ head: t("storage"), cell: (b) => b.volid.split(":")[0], room: 1 },
+		{ head: t("size"), cell: (b) => bytes(b.size), sort: (b) => b.size, number: true, room: 1 },
+		{ head: labelOf("protected"), cell: (b) => t(b.protected ? "yes" : "no"), room: 2 },
+		{ head: t("notes"), cell: (b) => b.notes, room: 2 },
+		actionColumn(
+			(b) => b.volid,
+			(b) => volumeOffers(g.node, b, g),
+		),
 	];
 	return (
-		<section class="whole">
-			<div class="bar">
-				<button type="button" class="main" disabled={!places?.length} onClick={make}>
-					{t("backUp")}
-				</button>
-			</div>
-			<Table label={t("backups")} rows={volumes} columns={columns} id={(b) => b.volid} />
-		</section>
+		<Section name="backups" offers={[{ name: t("backUp"), main: true, off: !places?.length, act: () => backUp(g) }]}>
+			<Table
+				label={t("backups")}
+				rows={volumes}
+				failure={failure}
+				columns={columns}
+				id={(b) => b.volid}
+				none={places?.length ? undefined : t("noBackupStorage")}
+			/>
+		</Section>
 	);
 }

@@ -1,211 +1,161 @@
-// The settings of a guest, in two views: what it is made of, and how it behaves. Each is
-// shown with what waits for a restart, and changed by a form from the API's schema.
+// The settings of a guest, in four views. Each setting is shown as it is asked for and as it is in effect.
 
-import { at, type Values } from "../api";
-import { guestMethod, guestName, guestPath } from "../guest";
-import { show } from "../parts/dialog";
-import { FormDialog } from "../parts/form";
-import { once, useLoad } from "../parts/load";
-import { Remove } from "../parts/remove";
+import type { Property } from "../api";
+import { guestForm } from "../guest";
+import { collator } from "../numbers";
+import { actionColumn, Buttons, MenuButton, type Offer, type Offers, perform } from "../parts/actions";
+import { useRules } from "../parts/form";
+import { useLoad } from "../parts/load";
+import { type Row, SettingValue } from "../parts/register";
+import { State } from "../parts/state";
 import { type Column, Table } from "../parts/table";
-import { begun, run, sure } from "../parts/task";
-import type { Resource } from "../store";
-import { type Text, t } from "../texts";
+import { run, sure } from "../parts/task";
+import { may } from "../rights";
+import { guestMethod, guestPath, nameOf, type Resource } from "../store";
+import { labelOf, t } from "../texts";
+import { Complaints, configFile, type FileStatus } from "./file";
+import { additions, editSetting, freeKey } from "./guest-devices";
 
-type Setting = { key: string; value?: string | number; pending?: string | number; delete?: number };
+type Entry = { key: string; value?: string | number; pending?: string | number; delete?: number };
+type Part = "hardware" | "network" | "cloudInit" | "options";
 
-/** Settings that are devices or their amount; all others are options. */
-const hardware =
-	/^(memory|balloon|cores|sockets|vcpus|cpu|cpulimit|cpuunits|numa|bios|machine|vga|scsihw|swap|rootfs|(scsi|ide|sata|virtio|net|usb|hostpci|serial|parallel|mp|dev|unused|efidisk|tpmstate|audio|rng|virtiofs|ipconfig)\d+|rng0)$/;
-/** Those that are disks, which grow and move. */
-const volume = /^(scsi|ide|sata|virtio|mp)\d+$|^rootfs$/;
-const hidden = ["digest", "description", "vmgenid", "meta", "lock", "parent", "snaptime"];
-
-/** What can be added, by the kind of guest. */
-const devices = {
-	qemu: ["scsi", "virtio", "sata", "ide", "net", "usb", "hostpci", "serial", "efidisk", "tpmstate"],
-	lxc: ["mp", "net", "dev"],
+/** The settings that each view shows, set or not, as far as the kind of guest has them. */
+const usual: Record<Part, string[]> = {
+	hardware: ["memory", "swap", "cores", "sockets", "cpu", "bios", "machine", "vga", "scsihw"],
+	network: ["hostname", "nameserver", "searchdomain"],
+	cloudInit: ["ciuser", "cipassword", "sshkeys", "ipconfig0", "nameserver", "searchdomain", "ciupgrade"],
+	options: [
+		"name",
+		"onboot",
+		"startup",
+		"ostype",
+		"boot",
+		"agent",
+		"protection",
+		"hotplug",
+		"tablet",
+		"kvm",
+		"localtime",
+		"unprivileged",
+		"features",
+		"cmode",
+		"tags",
+	],
 };
 
-export const GuestHardware = ({ of }: { of: Resource }) => <Settings of={of} part={(key) => hardware.test(key)} add />;
-export const GuestOptions = ({ of }: { of: Resource }) => <Settings of={of} part={(key) => !hardware.test(key)} />;
+const internal = /^(digest|description|vmgenid|meta|lock|parent|snaptime)$/;
+const hardware = /^(balloon|shares|vcpus|cpulimit|cpuunits|numa|rootfs|(?!smbios)[a-z]+\d+)$/;
+const disk = /^(scsi|ide|sata|virtio|mp)\d+$|^rootfs$/;
 
-/** How a new device begins: as most people want it, with what the node has. */
-function draft(kind: string, device: string, storage = "", bridge = ""): string {
-	const disk = (size: number, more = "") => storage && `${storage}:${size}${more}`;
-	switch (device) {
-		case "net":
-			return [kind === "lxc" ? "name=eth1,ip=dhcp" : "virtio", bridge && `bridge=${bridge}`].filter(Boolean).join(",");
-		case "mp":
-			return disk(8, ",mp=/mnt/data");
-		case "efidisk":
-			return disk(1, ",efitype=4m");
-		case "tpmstate":
-			return disk(1, ",version=v2.0");
-		case "serial":
-			return "socket";
-		case "usb":
-			return "spice";
-		case "hostpci":
-		case "dev":
-			return "";
-		default:
-			return disk(32);
-	}
+function partOf(g: Resource, key: string): Part {
+	if (g.type === "lxc" && (usual.network.includes(key) || /^net\d/.test(key))) return "network";
+	if (usual.cloudInit.includes(key) || /^(ci|ipconfig)/.test(key)) return "cloudInit";
+	return usual.hardware.includes(key) || hardware.test(key) ? "hardware" : "options";
 }
 
-function Settings({ of: g, part, add }: { of: Resource; part: (key: string) => boolean; add?: boolean }) {
-	const path = guestPath(g);
-	const { data, again } = useLoad<Setting[]>(`${path}/pending`);
-	const rows = data?.filter((s) => part(s.key) && !hidden.includes(s.key));
-	const places = useLoad<{ storage: string }[]>(add ? at`/nodes/${g.node}/storage` : "", { content: g.type === "lxc" ? "rootdir" : "images" }, once).data;
-	const bridges = useLoad<{ iface: string }[]>(add ? at`/nodes/${g.node}/network` : "", { type: "any_bridge" }, once).data;
-	const change = (key: string, value = "", begin?: string) =>
-		show((close) => (
-			<FormDialog
-				title={`${guestName(g)}: ${key}`}
-				method={`${g.type === "lxc" ? "PUT" : "POST"} ${guestMethod(g)}/config`}
-				path={`${path}/config`}
-				fields={{ [key]: key }}
-				values={{ [key]: value }}
-				begin={begin ? { [key]: begin } : undefined}
-				then={(answer) => {
-					begun(`${guestName(g)}: ${key}`, answer);
-					again();
-				}}
-				close={close}
-			>
-				{begin && volume.test(key) && <p>{t("newDisk")}</p>}
-			</FormDialog>
-		));
-	const put = async (key: string, values: Values) => {
-		await run(`${guestName(g)}: ${key}`, "PUT", `${path}/config`, values);
-		again();
-	};
-	const disk = (s: Setting, name: Text, method: string, fields: Record<string, string>, fixed: Values) => (
-		<button
-			type="button"
-			aria-label={`${t(name)} ${s.key}`}
-			onClick={() =>
-				show((close) => (
-					<FormDialog
-						title={`${guestName(g)}: ${t(name)} ${s.key}`}
-						method={method.replace(" ", ` ${guestMethod(g)}/`)}
-						path={`${path}/${method.split(" ")[1]}`}
-						fields={fields}
-						fixed={fixed}
-						all
-						verb={t(name)}
-						then={(answer) => {
-							begun(`${guestName(g)}: ${t(name)} ${s.key}`, answer);
-							again();
-						}}
-						close={close}
-					/>
-				))
-			}
-		>
-			{t(name)}
-		</button>
-	);
-	const columns: Column<Setting>[] = [
-		{ head: "setting", cell: (s) => <b>{s.key}</b>, sort: (s) => s.key },
-		{ head: "value", cell: (s) => <Value of={s} />, sort: (s) => String(s.value ?? "") },
+export const GuestHardware = ({ of }: { of: Resource }) => <Entries of={of} part="hardware" />;
+export const GuestNetwork = ({ of }: { of: Resource }) => <Entries of={of} part="network" />;
+export const GuestCloudInit = ({ of }: { of: Resource }) => <Entries of={of} part="cloudInit" />;
+export const GuestOptions = ({ of }: { of: Resource }) => <Entries of={of} part="options" />;
+
+const isCD = (s: Entry) => /media=cdrom/.test(String(s.pending ?? s.value));
+const waits = (s: Entry) => s.pending !== undefined || !!s.delete;
+
+function Entries({ of: g, part }: { of: Resource; part: Part }) {
+	const { data, failure } = useLoad<Entry[]>(`${guestPath(g)}/pending`);
+	const status = useLoad<FileStatus>("/etcpve/status", { path: configFile(g) }, 5).data;
+	const rules = useRules(`PUT ${guestMethod(g)}/config`);
+	const values = Object.fromEntries((data ?? []).map((s) => [s.key, s.pending ?? s.value]));
+	const keys = new Set([
+		...usual[part].filter((key) => rules?.[key]),
+		...Object.keys(values)
+			.filter((key) => !internal.test(key) && partOf(g, key) === part)
+			.sort(collator.compare),
+	]);
+	const rows = data && rules && [...keys].map((key) => data.find((s) => s.key === key) ?? { key });
+	const changes = may("VM.Config", g);
+	const edit = (s: Entry): Offer => ({ name: t("edit"), act: () => editSetting(g, values, s.key) });
+	const columns: Column<Entry>[] = [
 		{
-			head: "edit",
-			sort: (s) => Number(s.pending !== undefined),
+			head: t("setting"),
 			cell: (s) => (
-				<span class="buttons">
-					{volume.test(s.key) && !/media=cdrom|^none/.test(String(s.value)) && (
-						<>
-							{disk(s, "resize", "PUT resize", { size: t("size") }, { disk: s.key })}
-							{g.type === "lxc"
-								? disk(s, "moveDisk", "POST move_volume", { storage: t("storage"), delete: "delete" }, { volume: s.key })
-								: disk(s, "moveDisk", "POST move_disk", { storage: t("storage"), delete: "delete" }, { disk: s.key })}
-						</>
-					)}
-					{s.pending !== undefined || s.delete ? (
-						<button type="button" onClick={() => put(s.key, { revert: s.key })}>
-							{t("revert")}
-						</button>
-					) : (
-						<Remove
-							of={s.key}
-							act={() => sure({ to: `${guestName(g)}: ${s.key}`, name: t("remove"), call: ["PUT", `${path}/config`, { delete: s.key }], done: again })}
-						/>
-					)}
-				</span>
+				<>
+					<b>{isCD(s) ? t("cdDrive") : labelOf(s.key)}</b> <code>{s.key}</code>
+				</>
 			),
+			sort: (s) => s.key,
 		},
+		{ head: t("value"), cell: (s) => <Value of={s} rule={rules?.[s.key]} status={status} />, sort: (s) => String(s.value ?? "") },
 	];
-	const next = (device: string) => {
-		const used = new Set(data?.map((s) => s.key));
-		let n = 0;
-		while (used.has(`${device}${n}`)) n++;
-		return `${device}${n}`;
-	};
+	if (changes)
+		columns.push(
+			actionColumn(
+				(s) => s.key,
+				(s) => [edit(s), ...offersFor(g, s, values)],
+			),
+		);
+	const everything = () => guestForm(g, "allSettings", "PUT /config", { fields: [], values, verb: t("save") });
+	const regenerate = () => run(`${nameOf(g)}: ${t("regenerate")}`, "PUT", `${guestPath(g)}/cloudinit`);
 	return (
 		<section class="whole">
-			<div class="bar">
-				{add ? (
-					<select
-						aria-label={t("add")}
-						value=""
-						onChange={(e) => {
-							const device = e.currentTarget.value;
-							e.currentTarget.value = "";
-							change(next(device), "", draft(g.type, device, places?.[0]?.storage, bridges?.[0]?.iface));
-						}}
-					>
-						<option value="">{t("add")} …</option>
-						{devices[g.type === "lxc" ? "lxc" : "qemu"].map((d) => (
-							<option key={d}>{d}</option>
-						))}
-					</select>
-				) : (
-					<button
-						type="button"
-						onClick={() =>
-							show((close) => (
-								<FormDialog
-									title={`${guestName(g)}: ${t("options")}`}
-									method={`PUT ${guestMethod(g)}/config`}
-									path={`${path}/config`}
-									fields={{}}
-									values={Object.fromEntries((data ?? []).map((s) => [s.key, String(s.value ?? "")]))}
-									all
-									then={again}
-									close={close}
-								/>
-							))
-						}
-					>
-						{t("allSettings")}
-					</button>
-				)}
-			</div>
-			<Table
-				label={t(add ? "hardware" : "options")}
-				rows={rows}
-				columns={columns}
-				id={(s) => s.key}
-				open={(s) => change(s.key, String(s.pending ?? s.value ?? ""))}
-			/>
+			{changes && (
+				<div class="bar">
+					<MenuButton name={t("add")} of={rows ? additions(g, values, (key) => !!rules?.[key] && partOf(g, key) === part) : []} />
+					<Buttons of={[{ name: t("allSettings"), off: !data, act: everything }, part === "cloudInit" && { name: t("regenerate"), act: regenerate }]} />
+				</div>
+			)}
+			<Complaints of={status?.errors ?? []} />
+			<Table label={t(part)} rows={rows} failure={failure} columns={columns} id={(s) => s.key} open={changes ? (s) => perform(edit(s)) : undefined} ordered />
 		</section>
 	);
 }
 
-/** A value, and what comes in its place at the next start. */
-function Value({ of: s }: { of: Setting }) {
-	const waits = s.pending !== undefined || s.delete;
+/** The actions on a setting besides editing it. */
+function offersFor(g: Resource, s: Entry, values: Row): Offers {
+	const config = `${guestPath(g)}/config`;
+	const to = `${nameOf(g)}: ${s.key}`;
+	const isDisk = disk.test(s.key) && !isCD(s);
+	const unused = s.key.startsWith("unused");
+	const what = g.type === "lxc" ? "volume" : "disk";
+	const name = t(isDisk ? "detach" : "remove");
+	return [
+		isDisk && {
+			name: t("resize"),
+			act: () => guestForm(g, "resize", "PUT /resize", { fields: ["size"], begin: { size: "+1G" }, fixed: { disk: s.key }, brief: true }),
+		},
+		isDisk && {
+			name: t("moveDisk"),
+			act: () => guestForm(g, "moveDisk", `POST /move_${what}`, { fields: ["storage", "format", "delete"], fixed: { [what]: s.key } }),
+		},
+		unused && { name: t("attach"), act: () => editSetting(g, values, freeKey(values, g.type === "lxc" ? "mp" : "scsi"), String(s.value)) },
+		waits(s) && { name: t("revert"), act: () => run(to, "PUT", config, { revert: s.key }) },
+		s.value !== undefined &&
+			!s.delete &&
+			s.key !== "rootfs" && {
+				name,
+				act: () => sure({ to, name, text: unused ? t("sureErase", String(s.value)) : undefined, call: ["PUT", config, { delete: s.key }] }),
+			},
+	];
+}
+
+/** A value, what comes in its place, and why that is not in effect. */
+function Value({ of: s, rule, status }: { of: Entry; rule?: Property; status?: FileStatus }) {
+	const value = (one: unknown) => <SettingValue name={s.key} rule={rule} value={one} />;
+	const error = status?.errors?.find((c) => c.key === s.key);
+	const reason = status?.pending?.find((c) => c.key === s.key)?.reason;
 	return (
 		<>
-			{waits && s.value !== undefined ? <del>{s.value}</del> : s.value}
-			{waits && (
+			{(error || reason || waits(s)) && (
+				<span class="tag" title={error?.reason ?? reason}>
+					<State of={error ? "failed" : "pending"} />
+				</span>
+			)}{" "}
+			{waits(s) ? (
 				<>
-					{" "}
-					<ins>{s.pending}</ins> <span class="state warn">{t("waiting")}</span>
+					<del>{value(s.value)}</del> → <ins>{value(s.pending)}</ins>
 				</>
+			) : (
+				value(s.value)
 			)}
 		</>
 	);

@@ -1,64 +1,56 @@
-// The snapshots of a guest: taken, gone back to, and removed.
+// The snapshots of a guest: taken, gone back to, described and removed.
 
 import { at } from "../api";
-import { guestMethod, guestName, guestPath } from "../guest";
+import { guestForm, takeSnapshot } from "../guest";
 import { moment } from "../numbers";
-import { show } from "../parts/dialog";
-import { FormDialog } from "../parts/form";
+import { actionColumn, type Offers } from "../parts/actions";
 import { useLoad } from "../parts/load";
-import { Remove } from "../parts/remove";
+import { Section } from "../parts/register";
 import { type Column, Table } from "../parts/table";
-import { begun, sure } from "../parts/task";
-import type { Resource } from "../store";
+import { sure } from "../parts/task";
+import { may } from "../rights";
+import { guestPath, nameOf, type Resource } from "../store";
 import { t } from "../texts";
 
 type Snapshot = { name: string; description?: string; snaptime?: number; parent?: string; vmstate?: number };
 
 export function GuestSnapshots({ of: g }: { of: Resource }) {
 	const path = `${guestPath(g)}/snapshot`;
-	const { data } = useLoad<Snapshot[]>(path);
-	const guest = guestName(g);
-	const columns: Column<Snapshot>[] = [
-		{ head: "created", cell: (s) => moment(s.snaptime), sort: (s) => s.snaptime },
-		{ head: "name", cell: (s) => <b>{s.name}</b>, sort: (s) => s.name },
-		{ head: "parent", cell: (s) => s.parent, room: 1 },
-		{ head: "vmstate", cell: (s) => t(s.vmstate ? "yes" : "no"), room: 1 },
-		{ head: "description", cell: (s) => s.description, room: 2 },
+	const { data, failure } = useLoad<Snapshot[]>(path);
+	const guest = nameOf(g);
+	const current = data?.find((s) => s.name === "current");
+	const offers = (s: Snapshot): Offers => [
 		{
-			head: "edit",
-			cell: (s) => (
-				<span class="buttons">
-					<button
-						type="button"
-						onClick={() => sure({ to: guest, name: t("rollback"), text: t("sureRollback", guest, s.name), call: ["POST", path + at`/${s.name}/rollback`] })}
-					>
-						{t("rollback")}
-					</button>
-					<Remove of={s.name} act={() => sure({ to: `${guest}: ${s.name}`, name: t("remove"), call: ["DELETE", path + at`/${s.name}`] })} />
-				</span>
-			),
+			name: t("rollback"),
+			off: !!g.lock,
+			act: () => sure({ to: guest, name: t("rollback"), text: t("sureRollback", guest, s.name), call: ["POST", path + at`/${s.name}/rollback`] }),
 		},
+		{
+			name: t("edit"),
+			act: () =>
+				guestForm(g, "edit", "PUT /snapshot/{snapname}/config", { of: { ...g, snapname: s.name }, fields: ["description"], values: s, verb: t("save") }),
+		},
+		{ name: t("remove"), off: !!g.lock, act: () => sure({ to: `${guest}: ${s.name}`, name: t("remove"), call: ["DELETE", path + at`/${s.name}`] }) },
 	];
-	const take = () =>
-		show((close) => (
-			<FormDialog
-				title={`${guest}: ${t("take")}`}
-				method={`POST ${guestMethod(g)}/snapshot`}
-				path={path}
-				fields={{ snapname: t("name"), description: t("description"), vmstate: t("vmstate") }}
-				verb={t("take")}
-				then={(answer) => begun(`${guest}: ${t("take")}`, answer)}
-				close={close}
-			/>
-		));
+	const columns: Column<Snapshot>[] = [
+		{ head: t("created"), cell: (s) => moment(s.snaptime), sort: (s) => s.snaptime, room: 1 },
+		{
+			head: t("name"),
+			cell: (s) => (
+				<>
+					<b>{s.name}</b> {current?.parent === s.name && <span class="tag">{t("youAreHere")}</span>}
+				</>
+			),
+			sort: (s) => s.name,
+		},
+		{ head: t("parent"), cell: (s) => s.parent, room: 2 },
+		{ head: t("vmstate"), cell: (s) => t(s.vmstate ? "yes" : "no"), room: 2 },
+		{ head: t("description"), cell: (s) => s.description, room: 1 },
+	];
+	if (may("VM.Snapshot", g)) columns.push(actionColumn((s) => s.name, offers));
 	return (
-		<section class="whole">
-			<div class="bar">
-				<button type="button" class="main" onClick={take}>
-					{t("take")}
-				</button>
-			</div>
-			<Table label={t("snapshots")} rows={data?.filter((s) => s.name !== "current")} columns={columns} id={(s) => s.name} />
-		</section>
+		<Section name="snapshots" offers={[may("VM.Snapshot", g) && { name: t("take"), main: true, act: () => takeSnapshot(g) }]}>
+			<Table label={t("snapshots")} rows={data?.filter((s) => s !== current)} failure={failure} columns={columns} id={(s) => s.name} />
+		</Section>
 	);
 }

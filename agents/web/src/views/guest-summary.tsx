@@ -1,60 +1,59 @@
-// What a guest takes of its node, now and lately, and what people wrote about it.
+// The heading and the summary of a guest: what it takes of its node, its addresses, its notes.
 
-import { guestMethod, guestPath } from "../guest";
+import { isUp, otherOffers, powerOffers } from "../guest";
 import { bytes, span } from "../numbers";
-import { show } from "../parts/dialog";
+import { Buttons, MenuButton } from "../parts/actions";
+import { Description } from "../parts/description";
 import { Facts } from "../parts/facts";
-import { FormDialog } from "../parts/form";
 import { Graphs } from "../parts/graph";
 import { useLoad } from "../parts/load";
-import { Markdown } from "../parts/markdown";
-import { Meter } from "../parts/state";
-import type { Resource } from "../store";
-import { t } from "../texts";
+import { Heading, Meter } from "../parts/state";
+import { may } from "../rights";
+import { guestMethod, guestPath, type Resource, serviceID } from "../store";
+import { t, word } from "../texts";
+import { usePlacement } from "./ha";
 
-type Config = { description?: string; digest?: string };
+export const GuestHead = ({ of: g }: { of: Resource }) => (
+	<Heading of={g}>
+		<Buttons of={powerOffers([g], true)} />
+		<MenuButton name={t("more")} of={otherOffers(g)} />
+	</Heading>
+);
+
+type Interface = { inet?: string; inet6?: string; "ip-addresses"?: { "ip-address": string }[] };
+
+/** The addresses that a container has, or that the agent in a VM reports. */
+function useAddresses(g: Resource): string {
+	const config = useLoad<{ agent?: string }>(g.type === "qemu" ? `${guestPath(g)}/config` : "").data;
+	const source = g.type === "lxc" ? "interfaces" : /(^|,|enabled=)1/.test(String(config?.agent)) && "agent/network-get-interfaces";
+	const { data } = useLoad<Interface[] | { result: Interface[] }>(g.status === "running" && source ? `${guestPath(g)}/${source}` : "", {}, 30);
+	const all = (Array.isArray(data) ? data : (data?.result ?? [])).flatMap((i) => i["ip-addresses"]?.map((a) => a["ip-address"]) ?? [i.inet, i.inet6]);
+	return all.filter((address) => address && !/^(127\.|::1|fe80:)/.test(address)).join(", ");
+}
 
 export function GuestSummary({ of: g }: { of: Resource }) {
-	const config = useLoad<Config>(`${guestPath(g)}/config`);
-	const edit = () =>
-		show((close) => (
-			<FormDialog
-				title={t("notes")}
-				method={`PUT ${guestMethod(g)}/config`}
-				path={`${guestPath(g)}/config`}
-				fields={{ description: t("notes") }}
-				values={{ description: config.data?.description ?? "" }}
-				fixed={{ digest: config.data?.digest }}
-				then={config.again}
-				close={close}
-			/>
-		));
+	const addresses = useAddresses(g);
+	const reasons = usePlacement(!!g.hastate && may("Sys.Audit"));
 	return (
 		<div class="cards">
 			<section class="card">
 				<h2>{t("state")}</h2>
-				<Meter label={t("cpu")} part={g.cpu} whole={1} share />
-				<Meter label={t("memory")} part={g.mem} whole={g.maxmem} />
+				<Meter label={t("cpu")} part={isUp(g) ? g.cpu : 0} whole={1} share />
+				<Meter label={t("memory")} part={isUp(g) ? g.mem : 0} whole={g.maxmem} />
 				<Facts
 					of={{
 						[t("uptime")]: span(g.uptime),
-						[t("cores")]: g.maxcpu,
+						[t("cores")]: g.maxcpu ?? "–",
 						[t("disk")]: bytes(g.maxdisk),
+						[t("hostMemory")]: g.memhost && isUp(g) ? bytes(g.memhost) : "",
+						[t("address")]: addresses || "–",
 						[t("pool")]: g.pool,
-						[t("tags")]: g.tags,
-						[t("highAvailability")]: g.hastate,
+						[t("highAvailability")]: g.hastate && word(g.hastate),
+						[t("whyThere")]: reasons[serviceID(g)],
 					}}
 				/>
 			</section>
-			<section class="card about">
-				<header class="bar">
-					<h2>{t("notes")}</h2>
-					<button type="button" aria-label={`${t("notes")}: ${t("edit")}`} onClick={edit}>
-						{t("edit")}
-					</button>
-				</header>
-				{config.data?.description ? <Markdown of={config.data.description} /> : <p class="quiet">–</p>}
-			</section>
+			<Description at={`${guestMethod(g)}/config`} of={g} needs="VM.Config.Options" />
 			<Graphs path={`${guestPath(g)}/rrddata`} />
 		</div>
 	);

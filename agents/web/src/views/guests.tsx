@@ -1,80 +1,119 @@
-// All guests of the cluster, found by words, and what can be done with many at once.
+// Lists of guests: all of them, found by words, or those of a node or pool; and the actions on many at once.
 
 import { useMemo, useState } from "preact/hooks";
-import { matches } from "../filter";
-import { act, actions, migrate } from "../guest";
+import { search } from "../filter";
+import { bulkOffers, guestMenu, isUp, powerOffers } from "../guest";
 import { bytes, percent, span } from "../numbers";
-import { State } from "../parts/state";
+import { Buttons, MenuButton } from "../parts/actions";
+import { csv, saveFile } from "../parts/download";
+import { Icon } from "../parts/icon";
+import { useKept } from "../parts/kept";
+import { Gauge, State, Tags } from "../parts/state";
 import { type Column, Table } from "../parts/table";
-import { go } from "../router";
+import { go, link, routeOf } from "../router";
 import { isGuest, type Resource, useStore } from "../store";
 import { t } from "../texts";
-import { create } from "./create";
+import { creations } from "./create";
 
-const columns: Column<Resource>[] = [
-	{ head: "number", cell: (g) => g.vmid, sort: (g) => g.vmid, number: true },
-	{ head: "name", cell: (g) => <b>{g.name}</b>, sort: (g) => g.name },
-	{ head: "state", cell: (g) => <State of={g.template ? "template" : g.status} lock={g.lock} />, sort: (g) => g.status },
-	{ head: "node", cell: (g) => g.node, room: 1 },
-	{ head: "kind", cell: (g) => t(g.type === "qemu" ? "vm" : "container"), room: 2 },
-	{ head: "cpu", cell: (g) => (g.status === "running" ? percent(g.cpu) : ""), sort: (g) => g.cpu ?? 0, number: true, room: 1 },
-	{ head: "memory", cell: (g) => (g.status === "running" ? bytes(g.mem) : ""), sort: (g) => g.mem ?? 0, number: true, room: 1 },
-	{ head: "uptime", cell: (g) => (g.uptime ? span(g.uptime) : ""), sort: (g) => g.uptime ?? 0, number: true, room: 2 },
-	{
-		head: "tags",
-		cell: (g) =>
-			g.tags?.split(/[;, ]/).map((tag) => (
-				<span class="tag" key={tag}>
-					{tag}
-				</span>
-			)),
-		sort: (g) => g.tags,
-		room: 2,
+/** The columns by the field that they show, which is what the CSV file has. */
+const columns: Partial<Record<keyof Resource, Column<Resource>>> = {
+	vmid: {
+		head: t("number"),
+		cell: (g) => (
+			<>
+				<Icon name={g.template ? "template" : g.type} /> {g.vmid}
+			</>
+		),
 	},
-];
+	name: { head: t("name"), cell: (g) => <b>{g.name}</b> },
+	status: { head: t("state"), cell: (g) => <State of={g.template ? "template" : g.status} lock={g.lock} /> },
+	node: { head: t("node"), cell: (g) => g.node, room: 1 },
+	type: { head: t("kind"), cell: (g) => t(g.type === "qemu" ? "vm" : "container"), room: 1 },
+	cpu: { head: t("cpu"), cell: (g) => isUp(g) && <Gauge text={percent(g.cpu)} part={g.cpu} />, number: true, room: 1 },
+	maxcpu: { head: t("cores"), cell: (g) => g.maxcpu, number: true, room: 1 },
+	mem: { head: t("memory"), cell: (g) => isUp(g) && <Gauge text={bytes(g.mem)} part={g.mem} whole={g.maxmem} />, number: true, room: 1 },
+	maxdisk: { head: t("disk"), cell: (g) => bytes(g.maxdisk), number: true, room: 1 },
+	uptime: { head: t("uptime"), cell: (g) => !!g.uptime && span(g.uptime), number: true, room: 2 },
+	pool: { head: t("pool"), cell: (g) => g.pool, room: 1 },
+	hastate: { head: t("highAvailability"), cell: (g) => g.hastate, room: 1 },
+	tags: { head: t("tags"), cell: (g) => <Tags of={g} />, room: 2 },
+};
 
 export function Guests() {
 	const resources = useStore((s) => s.resources);
 	const words = useStore((s) => s.words);
+	const found = useMemo(() => resources && search(resources, words), [resources, words]);
+	const guests = useMemo(() => found?.filter(isGuest), [found]);
+	const others = (words && found?.filter((r) => !isGuest(r) && r.type !== "network").slice(0, 12)) || [];
+	return (
+		<>
+			{others.length > 0 && (
+				<div class="bar">
+					{others.map((r) => (
+						<a class="button" key={r.id} href={link(...routeOf(r))}>
+							<Icon name={r.type} />
+							{routeOf(r).slice(1).join(" / ")}
+						</a>
+					))}
+				</div>
+			)}
+			<List guests={guests} none={words ? t("noMatch") : undefined} />
+		</>
+	);
+}
+
+export function GuestsOf({ of }: { of: Resource }) {
+	const resources = useStore((s) => s.resources);
+	return <List guests={resources?.filter((r) => isGuest(r) && (of.type === "pool" ? r.pool === of.pool : r.node === of.node))} />;
+}
+
+function List({ guests, none }: { guests?: Resource[]; none?: string }) {
 	const [chosen, choose] = useState(new Set<string>());
-	const guests = useMemo(() => resources?.filter(isGuest).filter(matches(words)), [resources, words]);
-	const picked = guests?.filter((g) => chosen.has(g.id)) ?? [];
+	const [kept, keep] = useKept("columns", "vmid name status node cpu mem uptime tags");
+	const all = Object.entries(columns) as [keyof Resource, Column<Resource>][];
+	const shown = all.filter(([key]) => kept.split(" ").includes(key));
+	const keys = shown.map(([key]) => key);
+	const picked = (chosen.size > 0 && guests?.filter((g) => chosen.has(g.id))) || [];
+	const switches = all.slice(1).map(([key, c]) => ({
+		name: `${c.head}${keys.includes(key) ? " ✓" : ""}`,
+		act: () => keep((keys.includes(key) ? keys.filter((k) => k !== key) : [...keys, key]).join(" ")),
+	}));
+	const save = () => saveFile("guests.csv", csv([keys, ...(guests ?? []).map((g) => keys.map((key) => g[key]))]), "text/csv");
 	return (
 		<section class="whole">
 			<header class="bar">
-				<h1>{t("guests")}</h1>
+				<h2>{t("guests")}</h2>
+				<span class="quiet" role="status">
+					{picked.length > 0 ? t("selected", picked.length) : guests?.length}
+				</span>
 				{picked.length > 0 ? (
-					<>
-						<span>{t("selected", picked.length)}</span>
-						{actions.map((a) => (
-							<button type="button" key={a.name} disabled={!picked.some(a.fits)} onClick={() => act(a, picked)}>
-								{t(a.name)}
-							</button>
-						))}
-						<button type="button" onClick={() => migrate(picked)}>
-							{t("migrate")}
-						</button>
-					</>
+					<span class="buttons">
+						<Buttons of={powerOffers(picked, true)} />
+						<MenuButton name={t("more")} of={bulkOffers(picked)} />
+					</span>
 				) : (
 					<>
-						<button type="button" class="main" onClick={() => create("qemu")}>
-							{t("createVM")}
-						</button>
-						<button type="button" onClick={() => create("lxc")}>
-							{t("createCT")}
-						</button>
+						<span class="buttons phone">
+							<MenuButton name={t("create")} of={creations()} />
+						</span>
+						<span class="buttons room1">
+							<MenuButton name={t("columns")} of={switches} />
+							<Buttons of={[{ name: "CSV", act: save }]} />
+						</span>
 					</>
 				)}
 			</header>
 			<Table
 				label={t("guests")}
 				rows={guests}
-				columns={columns}
+				columns={shown.map(([key, c]) => ({ ...c, sort: (g: Resource) => (g[key] as string | number) ?? (c.number ? 0 : "") }))}
 				id={(g) => g.id}
-				open={(g) => go("guest", g.vmid ?? 0)}
+				open={(g) => go(...routeOf(g))}
+				menu={guestMenu}
 				chosen={chosen}
 				choose={choose}
-				none={words ? t("noMatch") : undefined}
+				none={none}
+				ordered
 			/>
 		</section>
 	);

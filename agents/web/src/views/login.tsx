@@ -1,11 +1,13 @@
 // The way in: by name and password, or by the provider of a realm, and then by a second
 // factor if the user has one.
 
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ask, Refusal, type Session, session } from "../api";
+import { Options } from "../parts/choices";
 import { Failure, useAttempt } from "../parts/dialog";
-import { put } from "../store";
-import { type Text, t } from "../texts";
+import { Icon } from "../parts/icon";
+import { put, snapshot } from "../store";
+import { language, languages, speak, type Text, t } from "../texts";
 import { answer, type Question } from "../webauthn";
 
 type Realm = { realm: string; comment?: string; default?: number; type: string };
@@ -13,10 +15,46 @@ type Realm = { realm: string; comment?: string; default?: number; type: string }
 /** Where the user wanted to go, while a provider has them. */
 const wanted = "wanted";
 
+/** Lets a user in. What another user has left in the page goes. */
+function admit(user: Session) {
+	const before = snapshot().session;
+	if (before && before.username !== user.username) location.reload();
+	else put({ session: user, expired: false, actions: snapshot().actions + 1 });
+}
+
+/** The login above a page whose session has ended. The page and all that was typed into it stay. */
+export function LoginAgain() {
+	const own = useRef<HTMLDialogElement>(null);
+	const open = () => own.current?.showModal();
+	useLayoutEffect(open, []);
+	return (
+		<dialog ref={own} class="login" aria-label={t("login")} onClose={open}>
+			<Login />
+		</dialog>
+	);
+}
+
+export const Brand = () => (
+	<>
+		<Icon name="lxc" />
+		etcpve
+	</>
+);
+
+export const LanguageField = () => (
+	<label class="field">
+		{t("language")}
+		<select name="language" value={language} onChange={(e) => speak(e.currentTarget.value)}>
+			<Options of={Object.entries(languages).map(([value, text]) => ({ value, text }))} />
+		</select>
+	</label>
+);
+
 export function Login() {
+	const [, known = "", knownRealm] = /(.*)@(.*)/.exec(snapshot().session?.username ?? "") ?? [];
 	const [realms, setRealms] = useState<Realm[]>([]);
-	const [realm, setRealm] = useState(localStorage.getItem("realm") ?? "pam");
-	const [name, setName] = useState("");
+	const [realm, setRealm] = useState(knownRealm ?? localStorage.getItem("realm") ?? "pam");
+	const [name, setName] = useState(known);
 	const [password, setPassword] = useState("");
 	const [half, setHalf] = useState<Session>();
 	const [returns] = useState(() => /[?&](state|error)=/.test(location.search));
@@ -31,57 +69,59 @@ export function Login() {
 	const away = realms.find((r) => r.realm === realm)?.type === "openid";
 	const enter = async () => {
 		localStorage.setItem("realm", realm);
-		if (away) return leave(realm);
+		if (away) return known ? loginAside(realm) : leave(realm);
 		const s = await session.begin({ username: name, password, realm });
 		if (s.NeedTFA) setHalf(s);
-		else put({ session: s });
+		else admit(s);
 	};
 	if (half) return <SecondFactor half={half} back={() => setHalf(undefined)} />;
 	return (
-		<main class="login">
-			<form
-				class="card"
-				onSubmit={(e) => {
-					e.preventDefault();
-					void attempt(enter);
-				}}
-			>
-				<h1>etcpve</h1>
-				{!away && (
-					<>
-						<label class="field">
-							{t("username")}
-							<input name="username" autocomplete="username" autofocus required value={name} onInput={(e) => setName(e.currentTarget.value)} />
-						</label>
-						<label class="field">
-							{t("password")}
-							<input
-								name="password"
-								type="password"
-								autocomplete="current-password"
-								required
-								value={password}
-								onInput={(e) => setPassword(e.currentTarget.value)}
-							/>
-						</label>
-					</>
-				)}
-				<label class="field">
-					{t("realm")}
-					<select name="realm" value={realm} onChange={(e) => setRealm(e.currentTarget.value)}>
-						{realms.map((r) => (
-							<option key={r.realm} value={r.realm}>
-								{r.comment || r.realm}
-							</option>
-						))}
-					</select>
-				</label>
-				<Refused of={failure} why={returns && away ? "notLetIn" : "wrong"} />
-				<button type="submit" class="main" disabled={busy}>
-					{away ? t("loginBy", realm) : t("login")}
-				</button>
-			</form>
-		</main>
+		<form
+			class="card"
+			onSubmit={(e) => {
+				e.preventDefault();
+				void attempt(enter);
+			}}
+		>
+			<h1 class="brand">
+				<Brand />
+			</h1>
+			{known && <p class="alert warn">{t("sessionEnded")}</p>}
+			{!away && (
+				<>
+					<label class="field">
+						{t("username")}
+						<input name="username" autocomplete="username" autofocus required value={name} onInput={(e) => setName(e.currentTarget.value)} />
+					</label>
+					<label class="field">
+						{t("password")}
+						<input
+							name="password"
+							type="password"
+							autocomplete="current-password"
+							required
+							value={password}
+							onInput={(e) => setPassword(e.currentTarget.value)}
+						/>
+					</label>
+				</>
+			)}
+			<label class="field">
+				{t("realm")}
+				<select name="realm" value={realm} onChange={(e) => setRealm(e.currentTarget.value)}>
+					{realms.map((r) => (
+						<option key={r.realm} value={r.realm}>
+							{r.comment || r.realm}
+						</option>
+					))}
+				</select>
+			</label>
+			{!known && <LanguageField />}
+			<Refused of={failure} why={returns && away ? "notLetIn" : "wrong"} />
+			<button type="submit" class="main" disabled={busy}>
+				{away ? t("loginBy", realm) : t("login")}
+			</button>
+		</form>
 	);
 }
 
@@ -97,10 +137,24 @@ const Refused = ({ of, why }: { of: Parameters<typeof Failure>[0]["of"]; why: Te
 /** Goes to the provider of a realm, which sends the user back here. */
 async function leave(realm: string) {
 	sessionStorage.setItem(wanted, location.hash);
-	location.href = await ask<string>("POST", "/access/openid/auth-url", { realm, "redirect-url": location.origin });
+	location.href = await providerURL(realm);
 }
 
-/** Comes back from there. What the address says is good once, so it does not stay. */
+/** Logs in at the provider in a window of its own, so that this page stays. The session that begins there is this page's too. */
+async function loginAside(realm: string) {
+	const aside = window.open(await providerURL(realm), "_blank", "popup");
+	if (!aside) throw new Refusal(0, t("allowPopup"));
+	aside.opener = null;
+	for (const end = Date.now() + 5 * 60_000; Date.now() < end && snapshot().expired; ) {
+		await new Promise((done) => setTimeout(done, 1000));
+		const user = await session.resume().catch(() => undefined);
+		if (user) admit(user);
+	}
+}
+
+const providerURL = (realm: string) => ask<string>("POST", "/access/openid/auth-url", { realm, "redirect-url": location.origin });
+
+/** Comes back from the provider. What the address says is good once, so it does not stay. */
 async function arrive() {
 	const said = new URLSearchParams(location.search);
 	history.replaceState(null, "", `/${sessionStorage.getItem(wanted) ?? ""}`);
@@ -131,42 +185,40 @@ function SecondFactor({ half, back }: { half: Session; back: () => void }) {
 	const byKey = kind === "webauthn";
 	const enter = async () => {
 		const said = byKey ? await answer(challenge.webauthn) : code.trim();
-		put({ session: await session.begin({ username: half.username, "tfa-challenge": half.ticket, password: `${kind}:${said}` }) });
+		admit(await session.begin({ username: half.username, "tfa-challenge": half.ticket, password: `${kind}:${said}` }));
 	};
 	return (
-		<main class="login">
-			<form
-				class="card"
-				onSubmit={(e) => {
-					e.preventDefault();
-					void attempt(enter);
-				}}
-			>
-				<h1>{t("secondFactor")}</h1>
+		<form
+			class="card"
+			onSubmit={(e) => {
+				e.preventDefault();
+				void attempt(enter);
+			}}
+		>
+			<h1>{t("secondFactor")}</h1>
+			<label class="field">
+				{t("kind")}
+				<select name="kind" value={kind} onChange={(e) => setKind(e.currentTarget.value as Text)}>
+					{some.map((k) => (
+						<option key={k} value={k}>
+							{t(k)}
+						</option>
+					))}
+				</select>
+			</label>
+			{!byKey && (
 				<label class="field">
-					{t("kind")}
-					<select value={kind} onChange={(e) => setKind(e.currentTarget.value as Text)}>
-						{some.map((k) => (
-							<option key={k} value={k}>
-								{t(k)}
-							</option>
-						))}
-					</select>
+					{t("code")}
+					<input name="code" autocomplete="one-time-code" autofocus required value={code} onInput={(e) => setCode(e.currentTarget.value)} />
 				</label>
-				{!byKey && (
-					<label class="field">
-						{t("code")}
-						<input name="code" autocomplete="one-time-code" autofocus required value={code} onInput={(e) => setCode(e.currentTarget.value)} />
-					</label>
-				)}
-				<Refused of={failure} why="wrongCode" />
-				<button type="submit" class="main" disabled={busy}>
-					{t("login")}
-				</button>
-				<button type="button" onClick={back}>
-					{t("cancel")}
-				</button>
-			</form>
-		</main>
+			)}
+			<Refused of={failure} why="wrongCode" />
+			<button type="submit" class="main" disabled={busy}>
+				{t("login")}
+			</button>
+			<button type="button" onClick={back}>
+				{t("cancel")}
+			</button>
+		</form>
 	);
 }

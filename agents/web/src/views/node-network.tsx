@@ -3,23 +3,19 @@
 import { useEffect, useState } from "preact/hooks";
 import { at, beside } from "../api";
 import { Diff } from "../parts/diff";
-import { useLoad } from "../parts/load";
 import { Register } from "../parts/register";
-import { run } from "../parts/task";
-import type { Resource } from "../store";
+import { sure } from "../parts/task";
+import { type Resource, useStore } from "../store";
 import { t } from "../texts";
 
 export function NodeNetwork({ of: n }: { of: Resource }) {
 	const path = at`/nodes/${n.node}/network`;
-	const { data, again } = useLoad(path, {}, 5);
+	const turn = useStore((s) => s.changes);
 	const [changes, set] = useState<string>();
-	useEffect(() => void beside(path, "changes").then(set, () => set(undefined)), [data]);
-	const act = async (name: string, verb: "PUT" | "DELETE") => {
-		await run(`${n.node}: ${name}`, verb, path);
-		again();
-	};
+	useEffect(() => void beside(path, "changes").then(set, () => set(undefined)), [turn]);
+	const act = (name: string, verb: "PUT" | "DELETE") => sure({ to: `${n.node}: ${t("network")}`, name, call: [verb, path] });
 	return (
-		<section class="whole">
+		<section class="stack">
 			{changes && (
 				<section class="card">
 					<p>{t("staged")}</p>
@@ -35,16 +31,15 @@ export function NodeNetwork({ of: n }: { of: Resource }) {
 				</section>
 			)}
 			<Register
-				key={changes}
 				name="interfaces"
-				path={path}
 				at="/nodes/{node}/network"
+				of={n}
 				id="iface"
-				columns={{ iface: "name", type: "kind", cidr: "address", gateway: "gateway", bridge_ports: "ports", comments: "notes" }}
-				fields={["iface", "type", "cidr", "gateway", "bridge_ports", "comments"]}
-				begin={{ type: "bridge", autostart: "1" }}
-				whole
-				then={again}
+				needs="Sys.Modify"
+				columns={["iface", "type", "cidr", "bridge_ports", "active", "gateway", "comments"]}
+				fields={["iface", "type", "cidr", "gateway", "cidr6", "gateway6", "bridge_ports", "slaves", "autostart", "bridge_vlan_aware", "comments"]}
+				add={{ begin: { type: "bridge", autostart: "1" } }}
+				edit={{ whole: true }}
 			/>
 		</section>
 	);

@@ -1,89 +1,119 @@
-// The system below a node: its services, what waits to be upgraded, and its journal.
+// The system below a node: its settings, services, packages and journal.
 
-import { useState } from "preact/hooks";
-import { at } from "../api";
-import { once, useLoad } from "../parts/load";
-import { type Column, Table } from "../parts/table";
-import { run } from "../parts/task";
-import type { Resource } from "../store";
+import { ask, at } from "../api";
+import type { Offer } from "../parts/actions";
+import { choice } from "../parts/choices";
+import { textOf } from "../parts/codec";
+import { showPanel } from "../parts/dialog";
+import { isOn } from "../parts/field";
+import { openForm } from "../parts/form";
+import { once } from "../parts/load";
+import { LogView, showText } from "../parts/log";
+import { Register, type Row, Sheet } from "../parts/register";
+import { State } from "../parts/state";
+import { run, sure } from "../parts/task";
+import { may } from "../rights";
+import { type Resource, snapshot } from "../store";
 import { type Text, t } from "../texts";
+import { Shell } from "./console";
 
-type Service = { service: string; desc: string; state: string; "unit-state"?: string };
-
-const orders: Text[] = ["start", "stop", "restart"];
+export const NodeSettings = ({ of: n }: { of: Resource }) => (
+	<>
+		<Sheet
+			name="options"
+			at="/nodes/{node}/config"
+			of={n}
+			file={`nodes/${n.node}/config`}
+			needs="Sys.Modify"
+			fields={["startall-onboot-delay", "ballooning-target", "wakeonlan"]}
+		/>
+		<Sheet name="dns" at="/nodes/{node}/dns" of={n} needs="Sys.Modify" fields={["search", "dns1", "dns2", "dns3"]} form={{ whole: true }} />
+		<Sheet name="time" at="/nodes/{node}/time" of={n} needs="Sys.Modify" fields={["timezone"]} />
+		<Sheet
+			name="hosts"
+			at="/nodes/{node}/hosts"
+			of={n}
+			needs="Sys.Modify"
+			fields={["data"]}
+			form={{ method: "POST /nodes/{node}/hosts", labels: { data: "/etc/hosts" } }}
+		/>
+	</>
+);
 
 export function NodeServices({ of: n }: { of: Resource }) {
-	const path = at`/nodes/${n.node}/services`;
-	const { data, failure, again } = useLoad<Service[]>(path, {}, 10);
-	const order = async (s: Service, verb: string, name: string) => {
-		await run(`${s.service}: ${name}`, "POST", path + at`/${s.service}/${verb}`);
-		again();
-	};
-	const columns: Column<Service>[] = [
-		{ head: "name", cell: (s) => <b>{s.service}</b>, sort: (s) => s.service },
-		{ head: "state", cell: (s) => <span class={`state ${s.state === "running" ? "good" : ""}`}>{s.state}</span>, sort: (s) => s.state },
-		{ head: "description", cell: (s) => s.desc, room: 2 },
-		{
-			head: "action",
-			cell: (s) => (
-				<span class="buttons">
-					{orders
-						.filter((o) => (s.state === "running") !== (o === "start"))
-						.map((o) => (
-							<button type="button" key={o} aria-label={`${t(o)} ${s.service}`} onClick={() => order(s, o, t(o))}>
-								{t(o)}
-							</button>
-						))}
-				</span>
-			),
-		},
-	];
+	const order = ({ service }: Row, verb: Text): Offer => ({
+		name: t(verb),
+		act: () => sure({ to: `${n.node}: ${service}`, name: t(verb), call: ["POST", at`/nodes/${n.node}/services/${textOf(service)}/${verb}`] }),
+	});
 	return (
-		<section class="whole">
-			{failure && <p class="failure">{failure.message}</p>}
-			<Table label={t("services")} rows={data?.filter((s) => s["unit-state"] !== "not-found")} columns={columns} id={(s) => s.service} />
-		</section>
+		<Register
+			name="services"
+			at="/nodes/{node}/services"
+			of={n}
+			seconds={10}
+			id="service"
+			rows={(all: Row[]) => all.filter((s) => s["unit-state"] !== "not-found")}
+			columns={["service", "state", "desc"]}
+			cells={{ state: (s) => <State of={textOf(s.state)} /> }}
+			actions={may("Sys.Modify", n) ? (s) => (s.state === "running" ? [order(s, "restart"), order(s, "stop")] : [order(s, "start")]) : undefined}
+		/>
 	);
 }
 
-type Update = { Package: string; OldVersion?: string; Version: string; Title: string };
+type Sources = { digest: string; files: { path: string; repositories: Row[] }[]; "standard-repos": { handle: string; name: string }[] };
 
-const updates: Column<Update>[] = [
-	{ head: "name", cell: (u) => <b>{u.Package}</b>, sort: (u) => u.Package },
-	{ head: "version", cell: (u) => `${u.OldVersion ?? "–"} → ${u.Version}`, sort: (u) => u.Version },
-	{ head: "description", cell: (u) => u.Title, room: 2 },
-];
+const repositories = ({ files, digest }: Sources) =>
+	files.flatMap(({ path, repositories }) => repositories.map((r, index) => ({ ...r, enabled: r.Enabled, path, index, digest, id: `${path}:${index + 1}` })));
 
 export function NodeUpdates({ of: n }: { of: Resource }) {
-	const path = at`/nodes/${n.node}/apt/update`;
-	const { data, failure } = useLoad<Update[]>(path, {}, once);
+	const node = at`/nodes/${n.node}`;
+	const sources = `${node}/apt/repositories`;
+	const changelog = async (u: Row) =>
+		showText(textOf(u.Package), await ask("GET", `${node}/apt/changelog`, { name: textOf(u.Package), version: textOf(u.Version) }));
+	const toggle = (r: Row) =>
+		run(textOf(r.id), "POST", sources, { path: textOf(r.path), index: Number(r.index), digest: textOf(r.digest), enabled: !isOn(r.enabled) });
+	const add = async () => {
+		const handle = (await ask<Sources>("GET", sources))["standard-repos"].map((r) => choice(r.handle, r.name));
+		await openForm({
+			title: t("repositories"),
+			method: "PUT /nodes/{node}/apt/repositories",
+			of: n,
+			fields: ["handle"],
+			choices: { handle },
+			verb: t("add"),
+			brief: true,
+		});
+	};
 	return (
-		<section class="whole">
-			<div class="bar">
-				<button type="button" onClick={() => run(`${n.node}: ${t("look")}`, "POST", path)}>
-					{t("look")}
-				</button>
-			</div>
-			{failure && <p class="failure">{failure.message}</p>}
-			<Table label={t("updates")} rows={data} columns={updates} id={(u) => u.Package} />
-		</section>
+		<>
+			<Register
+				name="updates"
+				at={`${node}/apt/update`}
+				seconds={once}
+				id="Package"
+				columns={["Package", "version", "Title"]}
+				cells={{ version: (u) => `${u.OldVersion ?? "–"} → ${u.Version}` }}
+				actions={(u) => [{ name: t("changelog"), act: () => changelog(u) }]}
+				buttons={[
+					{ name: t("look"), act: () => run(`${n.node}: ${t("look")}`, "POST", `${node}/apt/update`) },
+					snapshot().session?.username === "root@pam" && {
+						name: t("upgrade"),
+						act: () => showPanel(`${n.node}: ${t("upgrade")}`, <Shell path={node} values={{ cmd: "upgrade" }} />),
+					},
+				]}
+			/>
+			<Register
+				name="repositories"
+				at={sources}
+				seconds={once}
+				id="id"
+				rows={repositories}
+				columns={["Suites", "enabled", "URIs", "Components"]}
+				buttons={[{ name: t("add"), act: add }]}
+				actions={(r) => [{ name: t(isOn(r.enabled) ? "switchOff" : "switchOn"), act: () => toggle(r) }]}
+			/>
+		</>
 	);
 }
 
-export function NodeJournal({ of: n }: { of: Resource }) {
-	const [words, set] = useState("");
-	const { data, failure } = useLoad<string[]>(at`/nodes/${n.node}/journal`, { lastentries: 1000 }, 5);
-	const lines = data?.filter((line) => line.toLowerCase().includes(words.toLowerCase()));
-	return (
-		<section class="whole">
-			<div class="bar">
-				<input type="search" aria-label={t("search")} placeholder={t("search")} value={words} onInput={(e) => set(e.currentTarget.value)} />
-			</div>
-			{failure && <p class="failure">{failure.message}</p>}
-			{/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and has to by the keyboard too */}
-			<pre class="log journal" tabIndex={0}>
-				{lines?.length ? lines.join("\n") : t(data ? "empty" : "loading")}
-			</pre>
-		</section>
-	);
-}
+export const NodeJournal = ({ of: n }: { of: Resource }) => <LogView path={at`/nodes/${n.node}/journal`} query={{ lastentries: 1000 }} />;

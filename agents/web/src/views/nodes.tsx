@@ -1,53 +1,117 @@
 // The nodes of the cluster, and the frame and summary of one.
 
-import { at } from "../api";
+import { ask, at } from "../api";
 import { bytes, percent, span } from "../numbers";
+import { Buttons, MenuButton, type Offer } from "../parts/actions";
+import { Description } from "../parts/description";
+import { showPanel } from "../parts/dialog";
 import { Facts } from "../parts/facts";
+import { openForm } from "../parts/form";
 import { Graphs } from "../parts/graph";
-import { useLoad } from "../parts/load";
-import { Meter, State } from "../parts/state";
+import { once, useLoad } from "../parts/load";
+import { showText } from "../parts/log";
+import { Register, type Row, RowFacts, Section } from "../parts/register";
+import { Gauge, Heading, Meter, State } from "../parts/state";
 import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
+import { may } from "../rights";
 import { go } from "../router";
-import { type Resource, useStore } from "../store";
+import { type Resource, tell, useStore } from "../store";
 import { type Text, t } from "../texts";
+import { creations } from "./create";
 
 const columns: Column<Resource>[] = [
-	{ head: "name", cell: (n) => <b>{n.node}</b>, sort: (n) => n.node },
-	{ head: "state", cell: (n) => <State of={n.status} />, sort: (n) => n.status },
-	{ head: "cpu", cell: (n) => percent(n.cpu), sort: (n) => n.cpu, number: true },
-	{ head: "memory", cell: (n) => `${bytes(n.mem)} / ${bytes(n.maxmem)}`, sort: (n) => n.mem, number: true, room: 1 },
-	{ head: "disk", cell: (n) => `${bytes(n.disk)} / ${bytes(n.maxdisk)}`, sort: (n) => n.disk, number: true, room: 2 },
-	{ head: "uptime", cell: (n) => span(n.uptime), sort: (n) => n.uptime, number: true, room: 2 },
+	{ head: t("name"), cell: (n) => <b>{n.node}</b>, sort: (n) => n.node },
+	{ head: t("state"), cell: (n) => <State of={n.status} />, sort: (n) => n.status },
+	{ head: t("cpu"), cell: (n) => <Gauge text={percent(n.cpu)} part={n.cpu} />, sort: (n) => n.cpu, number: true },
+	{
+		head: t("memory"),
+		cell: (n) => <Gauge text={`${bytes(n.mem)} / ${bytes(n.maxmem)}`} part={n.mem} whole={n.maxmem} />,
+		sort: (n) => n.mem,
+		number: true,
+		room: 1,
+	},
+	{
+		head: t("disk"),
+		cell: (n) => <Gauge text={`${bytes(n.disk)} / ${bytes(n.maxdisk)}`} part={n.disk} whole={n.maxdisk} />,
+		sort: (n) => n.disk,
+		number: true,
+		room: 2,
+	},
+	{ head: t("uptime"), cell: (n) => span(n.uptime), sort: (n) => n.uptime, number: true, room: 2 },
 ];
 
-export function Nodes() {
+export function NodeTable() {
 	const resources = useStore((s) => s.resources);
+	return <Table label={t("nodes")} rows={resources?.filter((r) => r.type === "node")} columns={columns} id={(n) => n.id} open={(n) => go("node", n.node)} />;
+}
+
+async function joinInformation() {
+	const { nodelist, preferred_node } = await ask<{ nodelist: Row[]; preferred_node: string }>("GET", "/cluster/config/join");
+	const node = nodelist.find((n) => n.name === preferred_node);
+	showPanel(
+		t("joinInformation"),
+		<>
+			<p>{t("joinAdvice")}</p>
+			<RowFacts of={{ hostname: node?.pve_addr, fingerprint: node?.pve_fp }} />
+		</>,
+	);
+}
+
+export function Nodes() {
+	const clustered = useLoad<Row[]>("/cluster/status").data?.some((part) => part.type === "cluster");
+	const alone = clustered === false && may("Sys.Modify");
+	const offers = [
+		clustered && { name: t("joinInformation"), act: joinInformation },
+		alone && {
+			name: t("createCluster"),
+			act: () => openForm({ title: t("createCluster"), method: "POST /cluster/config", fields: ["clustername", "link0"], verb: t("create") }),
+		},
+		alone && {
+			name: t("joinCluster"),
+			act: () =>
+				openForm({
+					title: t("joinCluster"),
+					method: "POST /cluster/config/join",
+					text: t("sureJoin"),
+					fields: ["hostname", "password", "fingerprint"],
+					verb: t("joinCluster"),
+					bad: true,
+				}),
+		},
+	];
 	return (
-		<section class="whole">
-			<header class="bar">
-				<h1>{t("nodes")}</h1>
-			</header>
-			<Table label={t("nodes")} rows={resources?.filter((r) => r.type === "node")} columns={columns} id={(n) => n.id} open={(n) => go("node", n.node)} />
-		</section>
+		<>
+			<Section name="nodes" offers={offers}>
+				<NodeTable />
+			</Section>
+			{clustered && <Register name="members" at="/cluster/config/nodes" id="name" columns={["name", "ring0_addr", "ring1_addr", "nodeid", "quorum_votes"]} />}
+		</>
 	);
 }
 
 export function NodeHead({ of: n }: { of: Resource }) {
-	const ask = (name: Text, command: string) => sure({ to: n.node, name: t(name), call: ["POST", at`/nodes/${n.node}/status`, { command }] });
+	const path = at`/nodes/${n.node}`;
+	const power = (name: Text): Offer => ({
+		name: t(name),
+		icon: name,
+		act: () => sure({ to: n.node, name: t(name), call: ["POST", `${path}/status`, { command: name }] }),
+	});
+	const wake = { name: t("wake"), act: async () => tell({ text: `${t("wake")}: ${await ask("POST", `${path}/wakeonlan`)}` }) };
+	const versions = () =>
+		showPanel(n.node, <Register name="packages" at={`${path}/apt/versions`} seconds={once} id="Package" columns={["Package", "OldVersion", "Title"]} />);
+	const report = async () => showText(`${n.node}: ${t("report")}`, await ask("GET", `${path}/report`));
+	const audits = may("Sys.Audit", n);
 	return (
-		<header class="bar">
-			<h1>{n.node}</h1>
-			<State of={n.status} />
-			<span class="buttons">
-				<button type="button" onClick={() => ask("reboot", "reboot")}>
-					{t("reboot")}
-				</button>
-				<button type="button" onClick={() => ask("shutdown", "shutdown")}>
-					{t("shutdown")}
-				</button>
-			</span>
-		</header>
+		<Heading of={n}>
+			{may("Sys.PowerMgmt", n) && <Buttons of={n.unreachable ? [wake] : [power("reboot"), power("shutdown")]} />}
+			{!n.unreachable && (
+				<MenuButton
+					name={t("more")}
+					of={[...creations(n.node), audits && { name: t("packages"), act: versions }, audits && { name: t("report"), act: report }]}
+				/>
+			)}
+		</Heading>
 	);
 }
 
@@ -71,7 +135,7 @@ export function NodeSummary({ of: n }: { of: Resource }) {
 				<h2>{t("state")}</h2>
 				<Meter label={t("cpu")} part={data?.cpu ?? n.cpu} whole={1} share />
 				<Meter label={t("memory")} part={data?.memory?.used ?? n.mem} whole={data?.memory?.total ?? n.maxmem} />
-				<Meter label="Swap" part={data?.swap?.used} whole={data?.swap?.total} />
+				<Meter label={t("swap")} part={data?.swap?.used} whole={data?.swap?.total} />
 				<Meter label={t("disk")} part={data?.rootfs?.used ?? n.disk} whole={data?.rootfs?.total ?? n.maxdisk} />
 			</section>
 			<section class="card">
@@ -81,12 +145,13 @@ export function NodeSummary({ of: n }: { of: Resource }) {
 						[t("uptime")]: span(data?.uptime ?? n.uptime),
 						[t("load")]: data?.loadavg?.join("  "),
 						[t("cpu")]: data?.cpuinfo && `${data.cpuinfo.cpus} × ${data.cpuinfo.model}`,
-						[t("kernel")]: data?.kversion,
+						[t("kernel")]: data?.kversion?.split(" #")[0],
 						[t("version")]: data?.pveversion,
 					}}
 				/>
 			</section>
 			<Graphs path={at`/nodes/${n.node}/rrddata`} />
+			<Description at="/nodes/{node}/config" of={n} needs="Sys.Modify" />
 		</div>
 	);
 }

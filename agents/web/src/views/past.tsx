@@ -4,18 +4,24 @@
 import { useState } from "preact/hooks";
 import { ask } from "../api";
 import { moment } from "../numbers";
-import { Dialog, DialogForm, show, useAttempt } from "../parts/dialog";
+import { Buttons } from "../parts/actions";
+import { Command, command } from "../parts/command";
+import { Dialog, DialogForm, Failure, show, showPanel, useAttempt } from "../parts/dialog";
 import { Diff, difference } from "../parts/diff";
+import { Field } from "../parts/field";
 import { useLoad } from "../parts/load";
+import { Output } from "../parts/log";
+import type { Row } from "../parts/register";
 import { type Column, Table } from "../parts/table";
 import { go } from "../router";
+import { onlineNodes } from "../store";
 import { t } from "../texts";
 
 type Version = { version?: number; time?: number; user?: string };
 type File = Version & { path: string; changed: number; now: Version & { gone?: number } };
 
 /** A moment as the browser's field has it, which knows no time zones. */
-const written = (at: Date) => new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+const written = (at: Date) => new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 
 const hour = 3600_000;
 
@@ -26,17 +32,16 @@ export function Past() {
 	const { data, failure, again } = useLoad<File[]>("/etcpve/tree", { time: at ? time : time - (time % 86400) });
 	const files = at ? data?.filter((f) => f.changed) : data?.filter((f) => !f.now.gone);
 	const columns: Column<File>[] = [
-		{ head: "file", cell: (f) => <b>{f.path}</b>, sort: (f) => f.path },
-		{ head: "changed", cell: (f) => moment(f.now.time), sort: (f) => -(f.now.time ?? 0) },
-		{ head: "user", cell: (f) => f.now.user, sort: (f) => f.now.user, room: 1 },
-		{ head: "before", cell: (f) => (at ? (f.version === undefined ? t("absent") : moment(f.time)) : ""), sort: (f) => f.time, room: 2 },
+		{ head: t("file"), cell: (f) => <b>{f.path}</b>, sort: (f) => f.path },
+		{ head: t("changed"), cell: (f) => moment(f.now.time), sort: (f) => -(f.now.time ?? 0) },
+		{ head: t("user"), cell: (f) => f.now.user, sort: (f) => f.now.user, room: 1 },
+		{ head: t("before"), cell: (f) => (at ? (f.version === undefined ? t("absent") : moment(f.time)) : ""), sort: (f) => f.time, room: 2 },
 	];
 	return (
 		<section class="whole">
 			<header class="bar">
-				<h1>{t("past")}</h1>
 				<label>
-					{t("asOf")} <input type="datetime-local" max={written(new Date())} value={at} onChange={(e) => setAt(e.currentTarget.value)} />
+					{t("asOf")} <input type="datetime-local" name="moment" step={1} value={at} onChange={(e) => setAt(e.currentTarget.value)} />
 				</label>
 				{(
 					[
@@ -54,12 +59,15 @@ export function Past() {
 						{t("now")}
 					</button>
 				)}
+				<span class="buttons">
+					<Buttons of={[{ name: t("refusedSaves"), act: () => showPanel(t("refusedSaves"), <Refused />) }]} />
+				</span>
 			</header>
-			{failure && <p class="failure">{failure.message}</p>}
 			<Table
 				label={t("past")}
 				rows={files}
-				columns={columns}
+				failure={failure}
+				columns={at ? columns : columns.slice(0, -1)}
 				id={(f) => f.path}
 				open={(f) => (at ? show((close) => <Since file={f} then={again} close={close} />) : go("file", ...f.path.split("/")))}
 				none={at ? t("unchanged") : undefined}
@@ -86,7 +94,28 @@ function Since({ file: f, then, close }: { file: File; then: () => void; close: 
 				close={close}
 			>
 				<Diff lines={lines.map((line) => line.sign + line.text)} />
+				{past.data && (
+					<details>
+						<summary>{`${t("before")}: ${moment(f.time)} · ${f.user}`}</summary>
+						<Output text={past.data.text} />
+					</details>
+				)}
+				<Command of={command("POST", "/etcpve/undo", { path: f.path, version: f.version })} />
 			</DialogForm>
 		</Dialog>
+	);
+}
+
+/** The saves that a node has refused, from an editor too. */
+function Refused() {
+	const [node, set] = useState(onlineNodes()[0] ?? "");
+	const { data, failure } = useLoad<Row[]>("/etcpve/rejected", { node }, 10);
+	const lines = data?.map((r) => `${moment(Number(r.time))} ${r.user}\n  ${[r.file, r.line, r.key, r.reason].filter(Boolean).join(": ")}`);
+	return (
+		<>
+			<Field name="node" rule={{ format: "pve-node" }} value={node} set={set} />
+			<Failure of={failure} />
+			<Output text={lines?.join("\n") || t("empty")} />
+		</>
 	);
 }

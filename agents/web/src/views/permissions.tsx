@@ -1,99 +1,153 @@
-// Who there is, and who may do what.
+// Users, their tokens, groups, roles and realms, and who may do what.
 
-import { show } from "../parts/dialog";
-import { FormDialog } from "../parts/form";
-import { useLoad } from "../parts/load";
-import { Register } from "../parts/register";
-import { Remove } from "../parts/remove";
-import { type Column, Table } from "../parts/table";
+import { ask, at } from "../api";
+import type { Offers } from "../parts/actions";
+import { textOf } from "../parts/codec";
+import { showPanel } from "../parts/dialog";
+import { openForm } from "../parts/form";
+import { showText } from "../parts/log";
+import { Register, type Row } from "../parts/register";
 import { sure } from "../parts/task";
+import { aclPath } from "../rights";
+import type { Resource } from "../store";
 import { t } from "../texts";
 
+function userOffers(user: Row): Offers {
+	const userid = textOf(user.userid);
+	const privileges = async () => {
+		const paths = Object.entries(await ask<Record<string, object>>("GET", "/access/permissions", { userid }));
+		showText(`${userid}: ${t("privileges")}`, paths.map(([path, held]) => `${path}\n  ${Object.keys(held).join(" ")}`).join("\n"));
+	};
+	return [
+		{ name: t("tokens"), act: () => showPanel(userid, <Tokens userid={userid} />) },
+		{ name: t("privileges"), act: privileges },
+		{
+			name: t("changePassword"),
+			act: () =>
+				openForm({
+					title: `${userid}: ${t("changePassword")}`,
+					method: "PUT /access/password",
+					fields: ["password", "confirmation-password"],
+					fixed: { userid },
+					brief: true,
+				}),
+		},
+		{ name: t("secondFactor"), act: () => showPanel(userid, <Factors userid={userid} />) },
+	];
+}
+
+/** The second factors of another user, who may have lost one or be locked out. */
+function Factors({ userid }: { userid: string }) {
+	const remove = ({ id }: Row) =>
+		openForm({
+			title: `${userid}: ${t("remove")}`,
+			method: "DELETE /access/tfa/{userid}/{id}",
+			of: { userid, id },
+			fields: ["password"],
+			labels: { password: t("oldPassword") },
+			verb: t("remove"),
+			bad: true,
+		});
+	return (
+		<Register
+			name="secondFactor"
+			at="/access/tfa/{userid}"
+			of={{ userid }}
+			id="id"
+			columns={["type", "description", "created"]}
+			actions={(row) => [{ name: t("remove"), act: () => remove(row) }]}
+			buttons={[{ name: t("unlock"), act: () => sure({ to: userid, name: t("unlock"), call: ["PUT", at`/access/users/${userid}/unlock-tfa`] }) }]}
+		/>
+	);
+}
+
+export function Tokens({ userid }: { userid: string }) {
+	const list = "/access/users/{userid}/token";
+	const reveal = (made: unknown) => showText(t("tokens"), `${(made as Row)["full-tokenid"]}=${(made as Row).value}`, t("keepSecret"));
+	const keys = ["tokenid", "comment", "expire", "privsep"];
+	return (
+		<Register name="tokens" at={list} of={{ userid }} id="tokenid" columns={keys} fields={keys} add={{ method: `POST ${list}/{tokenid}`, done: reveal }} />
+	);
+}
+
+const synchronise = (realm: Row) =>
+	openForm({
+		title: `${realm.realm}: ${t("sync")}`,
+		method: "POST /access/domains/{realm}/sync",
+		of: realm,
+		fields: ["scope", "remove-vanished", "enable-new", "dry-run"],
+		verb: t("sync"),
+	});
+
 export const Permissions = () => (
-	<section class="whole">
-		<h1>{t("permissions")}</h1>
+	<>
 		<Grants />
 		<Register
 			name="users"
-			path="/access/users"
+			at="/access/users"
+			query={{ full: 1 }}
 			file="user.cfg"
 			id="userid"
-			columns={{ userid: "user", comment: "notes", groups: "groups", email: "email", enable: "enabled" }}
-			fields={["userid", "password", "groups", "email", "enable", "comment"]}
-			fixed={(u) => u.userid === "root@pam"}
+			needs="User.Modify"
+			columns={["userid", "enable", "groups", "email", "expire", "comment"]}
+			fields={["userid", "password", "firstname", "lastname", "groups", "email", "expire", "enable", "comment"]}
+			builtIn={(u) => u.userid === "root@pam"}
+			actions={userOffers}
+		/>
+		<Register name="groups" at="/access/groups" id="groupid" needs="Group.Allocate" columns={["groupid", "comment", "users"]} fields={["groupid", "comment"]} />
+		<Register
+			name="realms"
+			at="/access/domains"
+			file="domains.cfg"
+			id="realm"
+			detail
+			columns={["realm", "type", "comment"]}
+			fields={["realm", "type", "comment", "default"]}
+			builtIn={(r) => r.type === "pam" || r.type === "pve"}
+			actions={(r) => [(r.type === "ldap" || r.type === "ad") && { name: t("sync"), act: () => synchronise(r) }]}
 		/>
 		<Register
-			name="groups"
-			path="/access/groups"
-			file="user.cfg"
-			id="groupid"
-			columns={{ groupid: "name", comment: "notes", users: "users" }}
-			fields={["groupid", "comment"]}
+			name="syncJobs"
+			at="/cluster/jobs/realm-sync"
+			id="id"
+			needs="User.Modify"
+			columns={["id", "realm", "schedule", "next-run", "comment"]}
+			fields={["id", "realm", "schedule", "scope", "enabled", "comment"]}
+			add={{ method: "POST /cluster/jobs/realm-sync/{id}" }}
 		/>
 		<Register
 			name="roles"
-			path="/access/roles"
-			file="user.cfg"
+			at="/access/roles"
 			id="roleid"
-			columns={{ roleid: "name", privs: "privileges" }}
+			needs="Sys.Modify"
+			columns={["roleid", "privs"]}
 			fields={["roleid", "privs"]}
-			fixed={(r) => Boolean(r.special)}
+			builtIn={(r) => Boolean(r.special)}
 		/>
-		<Register
-			name="realms"
-			path="/access/domains"
-			file="domains.cfg"
-			id="realm"
-			columns={{ realm: "name", type: "kind", comment: "notes", default: "preset" }}
-			fields={["realm", "type", "comment", "default"]}
-			fixed={(r) => r.type === "pam" || r.type === "pve"}
-		/>
-	</section>
+	</>
 );
 
-type Grant = { path: string; type: "user" | "group" | "token"; ugid: string; roleid: string; propagate: number };
-
-/** Roles on paths. They have no names: one is taken away by saying it again. */
-function Grants() {
-	const { data, again } = useLoad<Grant[]>("/access/acl");
-	const add = () =>
-		show((close) => (
-			<FormDialog
-				title={t("permissions")}
-				method="PUT /access/acl"
-				path="/access/acl"
-				fields={{ path: t("path"), users: t("users"), groups: t("groups"), tokens: t("tokens"), roles: t("roles"), propagate: t("below") }}
-				verb={t("add")}
-				then={again}
-				close={close}
-			/>
-		));
-	const remove = (g: Grant) =>
+/** Roles on paths: all of them, or those on one object. They have no names: one is taken away by saying it again. */
+export function Grants({ of }: { of?: Resource }) {
+	const path = of && aclPath(of);
+	const remove = (g: Row) =>
 		sure({
-			to: `${g.path} ${g.ugid} ${g.roleid}`,
+			to: textOf(g.id),
 			name: t("remove"),
-			call: ["PUT", "/access/acl", { path: g.path, roles: g.roleid, [`${g.type}s`]: g.ugid, delete: 1 }],
-			done: again,
+			call: ["PUT", "/access/acl", { path: textOf(g.path), roles: textOf(g.roleid), [`${g.type}s`]: textOf(g.ugid), delete: 1 }],
 		});
-	const columns: Column<Grant>[] = [
-		{ head: "path", cell: (g) => <b>{g.path}</b>, sort: (g) => g.path },
-		{ head: "user", cell: (g) => (g.type === "group" ? `@${g.ugid}` : g.ugid), sort: (g) => g.ugid },
-		{ head: "roles", cell: (g) => g.roleid, sort: (g) => g.roleid, room: 1 },
-		{ head: "below", cell: (g) => t(g.propagate ? "yes" : "no"), room: 2 },
-		{
-			head: "edit",
-			cell: (g) => <Remove of={`${g.path} ${g.ugid} ${g.roleid}`} act={() => remove(g)} />,
-		},
-	];
 	return (
-		<section class="register">
-			<header class="bar">
-				<h2>{t("permissions")}</h2>
-				<button type="button" aria-label={`${t("permissions")}: ${t("add")}`} onClick={add}>
-					{t("add")}
-				</button>
-			</header>
-			<Table label={t("permissions")} rows={data} columns={columns} id={(g) => `${g.path} ${g.type} ${g.ugid} ${g.roleid}`} />
-		</section>
+		<Register
+			name="permissions"
+			at="/access/acl"
+			id="id"
+			columns={["path", "ugid", "roleid", "propagate"]}
+			cells={{ ugid: (g) => `${g.type === "group" ? "@" : ""}${g.ugid}` }}
+			rows={(all: Row[]) => all.filter((g) => !path || g.path === path).map((g) => ({ ...g, id: `${g.path} ${g.ugid} ${g.roleid}` }))}
+			fields={["path", "roles", "users", "groups", "tokens", "propagate"]}
+			add={{ method: "PUT /access/acl", brief: true, fixed: path ? { path } : {} }}
+			edit={false}
+			remove={remove}
+		/>
 	);
 }

@@ -1,23 +1,35 @@
 // What was done: in the cluster, on a node or to a guest. A row opens the task's log.
 
-import { at } from "../api";
+import { useState } from "preact/hooks";
+import { at, type Values } from "../api";
 import { moment, span } from "../numbers";
+import { Filter } from "../parts/field";
+import { Icon } from "../parts/icon";
+import { useKept } from "../parts/kept";
 import { useLoad } from "../parts/load";
 import { type Column, Table } from "../parts/table";
 import { good, type Status, showLog } from "../parts/task";
 import type { Resource } from "../store";
-import { t } from "../texts";
+import { t, taskName } from "../texts";
 
 /** Tasks that run have no end, and no result yet. */
 const result = (s: Status) => (s.endtime ? (s.exitstatus ?? s.status) : undefined);
 
+const titleOf = (s: Status) => `${taskName(s.type)} ${s.id ?? ""}`;
+
 const columns: Column<Status>[] = [
-	{ head: "begin", cell: (s) => moment(s.starttime), sort: (s) => -s.starttime },
-	{ head: "task", cell: (s) => <b>{`${s.type} ${s.id ?? ""}`}</b>, sort: (s) => `${s.type} ${s.id}` },
-	{ head: "result", cell: (s) => <Result of={s} />, sort: (s) => result(s) ?? "" },
-	{ head: "node", cell: (s) => s.node, room: 1 },
-	{ head: "user", cell: (s) => s.user, room: 1 },
-	{ head: "duration", cell: (s) => span((s.endtime ?? Date.now() / 1000) - s.starttime), sort: (s) => (s.endtime ?? 0) - s.starttime, number: true, room: 2 },
+	{ head: t("begin"), cell: (s) => moment(s.starttime), sort: (s) => -s.starttime, room: 1 },
+	{ head: t("task"), cell: (s) => <b>{titleOf(s)}</b>, sort: titleOf },
+	{ head: t("result"), cell: (s) => <Result of={s} />, sort: (s) => result(s) ?? "" },
+	{ head: t("node"), cell: (s) => s.node, room: 1 },
+	{ head: t("user"), cell: (s) => s.user, room: 2 },
+	{
+		head: t("duration"),
+		cell: (s) => span((s.endtime ?? Date.now() / 1000) - s.starttime),
+		sort: (s) => (s.endtime ?? 0) - s.starttime,
+		number: true,
+		room: 2,
+	},
 ];
 
 function Result({ of: s }: { of: Status }) {
@@ -27,43 +39,80 @@ function Result({ of: s }: { of: Status }) {
 
 export const ClusterTasks = () => (
 	<>
-		<Tasks path="/cluster/tasks" head />
-		<ClusterLog />
+		<Tasks path="/cluster/tasks" />
+		<section class="whole">
+			<h2>{t("clusterLog")}</h2>
+			<ClusterLog />
+		</section>
 	</>
 );
-export const NodeTasks = ({ of }: { of: Resource }) => <Tasks path={at`/nodes/${of.node}/tasks`} />;
-export const GuestTasks = ({ of }: { of: Resource }) => <Tasks path={at`/nodes/${of.node}/tasks`} vmid={of.vmid} />;
 
-function Tasks({ path, vmid, head }: { path: string; vmid?: number; head?: boolean }) {
-	const { data } = useLoad<Status[]>(path, vmid ? { vmid } : {}, 5);
+export const TasksOf = ({ of }: { of: Resource }) => <Tasks path={at`/nodes/${of.node}/tasks`} query={{ vmid: of.vmid, source: "all", limit: 1000 }} />;
+
+function Tasks({ path, query }: { path: string; query?: Values }) {
+	const [words, setWords] = useState("");
+	const [failed, setFailed] = useState(false);
+	const fits = (s: Status) => (!failed || !good(result(s) ?? "OK")) && `${titleOf(s)} ${s.upid} ${s.status}`.toLowerCase().includes(words.toLowerCase());
 	return (
 		<section class="whole">
-			{head && (
-				<header class="bar">
-					<h1>{t("tasks")}</h1>
-				</header>
-			)}
-			<Table label={t("tasks")} rows={data} columns={columns} id={(s) => s.upid} open={(s) => showLog(s.node, s.upid, `${s.type} ${s.id ?? ""}`)} />
+			<header class="bar">
+				<h2>{t("tasks")}</h2>
+				<span class="buttons">
+					<Filter value={words} set={setWords} />
+					<button type="button" aria-pressed={failed} onClick={() => setFailed(!failed)}>
+						{t("onlyFailed")}
+					</button>
+				</span>
+			</header>
+			<TaskTable path={path} query={query} fits={fits} />
 		</section>
+	);
+}
+
+function TaskTable({ path, query, fits = () => true }: { path: string; query?: Values; fits?: (s: Status) => boolean }) {
+	const { data, failure } = useLoad<Status[]>(path, query, 30);
+	return (
+		<Table
+			label={t("tasks")}
+			rows={data?.filter(fits)}
+			failure={failure}
+			columns={columns}
+			id={(s) => s.upid}
+			open={(s) => showLog(s.node, s.upid, titleOf(s))}
+		/>
+	);
+}
+
+/** The tasks or the log of the cluster, below every view. */
+export function TaskPanel() {
+	const [open, set] = useKept("panel", "");
+	return (
+		<aside class={open ? "panel open room1" : "panel room1"} aria-label={t("recentTasks")}>
+			<div class="bar">
+				{(["recentTasks", "clusterLog"] as const).map((name) => (
+					<button type="button" class="plain" key={name} aria-expanded={open === name} onClick={() => set(open === name ? "" : name)}>
+						<Icon name="chevron" />
+						{t(name)}
+					</button>
+				))}
+			</div>
+			{open === "recentTasks" && <TaskTable path="/cluster/tasks" />}
+			{open === "clusterLog" && <ClusterLog />}
+		</aside>
 	);
 }
 
 type Event = { id: string; time: number; node: string; user: string; tag: string; msg: string };
 
 const events: Column<Event>[] = [
-	{ head: "begin", cell: (e) => moment(e.time), sort: (e) => -e.time },
-	{ head: "message", cell: (e) => e.msg, sort: (e) => e.msg },
-	{ head: "node", cell: (e) => e.node, room: 1 },
-	{ head: "user", cell: (e) => e.user, room: 1 },
+	{ head: t("time"), cell: (e) => moment(e.time), sort: (e) => -e.time },
+	{ head: t("message"), cell: (e) => e.msg, sort: (e) => e.msg },
+	{ head: t("node"), cell: (e) => e.node, room: 1 },
+	{ head: t("user"), cell: (e) => e.user, room: 1 },
 ];
 
 /** What the nodes tell everybody: who has logged in, what was changed, what went wrong. */
 function ClusterLog() {
-	const { data } = useLoad<Event[]>("/cluster/log", { max: 500 }, 10);
-	return (
-		<section class="whole">
-			<h2>{t("log")}</h2>
-			<Table label={t("log")} rows={data} columns={events} id={(e) => `${e.id} ${e.time} ${e.msg}`} />
-		</section>
-	);
+	const { data, failure } = useLoad<Event[]>("/cluster/log", { max: 200 }, 30);
+	return <Table label={t("clusterLog")} rows={data} failure={failure} columns={events} id={(e) => `${e.id} ${e.time} ${e.msg}`} />;
 }

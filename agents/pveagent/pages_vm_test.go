@@ -1,0 +1,136 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	browser "github.com/chromedp/chromedp"
+)
+
+// painter is a boot image that fills the screen with blue, and then with the colour whose
+// number is typed.
+var painter = []byte{
+	0xb8, 0x13, 0x00, 0xcd, 0x10, // mov ax, 0x13; int 0x10
+	0x68, 0x00, 0xa0, 0x07, // push 0xa000; pop es
+	0xb0, 0x01, // mov al, 1
+	0x31, 0xff, // fill: xor di, di
+	0xb9, 0x00, 0xfa, // mov cx, 64000
+	0xf3, 0xaa, // rep stosb
+	0x30, 0xe4, 0xcd, 0x16, // xor ah, ah; int 0x16
+	0x24, 0x0f, // and al, 15
+	0xeb, 0xf1, // jmp fill
+}
+
+// Colours of the screen, by which of red, green and blue are on.
+const red, green, blue = "100", "010", "001"
+
+// TestLifeOfAVMInTheBrowser follows a real VM from its ISO image through a cluster to its
+// removal, and then lets the cluster fail.
+func TestLifeOfAVMInTheBrowser(t *testing.T) {
+	v := newVisitor(t, "qemu-system-x86_64", "genisoimage")
+	v.visitLab(3)
+	v.enter(visitorName)
+	v.part("from an ISO", (*visitor).installs)
+	if t.Failed() {
+		return
+	}
+	v.part("file and undo", (*visitor).edits)
+	v.part("console", (*visitor).keepsTheConsole)
+	v.part("snapshot and clone", (*visitor).multiplies)
+	v.part("failures", (*visitor).outlastsFailures)
+}
+
+func (v *visitor) installs() {
+	v.must(os.WriteFile(v.dir+"/painter", append(painter, make([]byte, 2048-len(painter))...), 0o644))
+	v.run("genisoimage", "-o", v.dir+"/painter.iso", "-b", "painter", "-no-emul-boot", v.dir+"/painter")
+	v.uploads(v.dir + "/painter.iso")
+	v.does("Create VM", "name=no name", "memory=32", "cores=1", "diskSize=1", "medium=local:iso/painter.iso", "Create")
+	v.until(`all("[name=name][aria-invalid=true]").length`)
+	v.does("name=first", "As a command", "?pvesh create /nodes/n1/qemu --", "Create", ".", "100 first", "Console", "Start")
+	v.sees(blue)
+}
+
+// sees waits for a connected console of a colour.
+func (v *visitor) sees(colour string) {
+	v.Helper()
+	v.until(`all(".screen:not(.lost) canvas")[0]?.getContext("2d").getImageData(100, 100, 1, 1).data.slice(0, 3).map((n) => n > 99).join("") === %q`, colour)
+}
+
+// edits changes the guest's file in an editor on another node, as a form and as a text, and takes that back.
+func (v *visitor) edits() {
+	v.does("#/guests")
+	v.must(os.WriteFile(v.lab.Path(2, example), []byte(strings.Replace(v.read(example), "name: first", "name: second", 1)), 0o640))
+	v.does("@second", "File", "name=no name", "Save lines: 1")
+	v.until(`all("[name=name][aria-invalid=true]").length && all("textarea")[0].value.includes("name: no name\n")`)
+	v.does("text="+strings.Replace(v.read(example), "name: second", "name: third", 1), "Tasks", "?Only failed", "File", "?+name: third", "Save lines: 1")
+	v.saved(example, "name: third\n")
+	v.until(`/%s[^]*\+name: third/.test(all(".history li")[0].innerText)`, visitorName)
+	v.press("Restore this version")
+	v.saved(example, "name: second\n")
+	v.does("Hardware", "cores: Edit", "cores=2", "?+cores: 2", "Save", ".", "?pending 1 → 2", "cores: More", "Revert", "!pending")
+}
+
+// keepsTheConsole watches the screen beside a second viewer, through a migration and a restart.
+func (v *visitor) keepsTheConsole() {
+	v.does("#/guest/100/console")
+	v.sees(blue)
+	other := *v
+	other.open(v.lab.Forward(3, 8006))
+	v.addUser("viewer@pve", "/vms/100", "PVEVMUser")
+	other.enter("viewer@pve")
+	v.script(`window.first = document.querySelector(".screen canvas"); 0`)
+	other.does("@second", "Console")
+	other.sees(blue)
+	other.press("Keyboard to guest")
+	other.types("2")
+	v.sees(green)
+	v.until(`first.isConnected`)
+
+	v.does("More", "Migrate", "target=n2", "Migrate", ".")
+	v.until(`all(".heading a")[0].textContent === "n2" && !first.isConnected`)
+	v.sees(green) // so it has not booted again
+	v.press("Keyboard to guest")
+	v.types("4")
+	other.sees(red)
+	other.do(browser.Navigate("about:blank"))
+	v.does("Stop", "Stop", ".", "?not running", "Start")
+	v.sees(blue)
+}
+
+// multiplies takes the guest back to a snapshot, clones it, and removes it.
+func (v *visitor) multiplies() {
+	const file = "nodes/n2/qemu-server/100.conf"
+	v.does("File", "?+name: third") // from before the migration
+	v.does("Snapshots", "Snapshots: Take snapshot", "snapname=before", "Take snapshot", ".", "?you are here")
+	v.does("Options", "name: Edit", "name=mistake", "Save", ".", "?100 mistake")
+	v.does("Snapshots", "before: Roll back", "Roll back", ".", "?100 second")
+	v.does("More", "Clone", "name=other", "target=n3", "Clone", ".")
+	v.saved("nodes/n3/qemu-server/101.conf", "name: other\n")
+	v.does("#/guests", "?101 other", "Select all", "More", "Take snapshot", "snapname=before", "Take snapshot", "?1 of 2 · failed: 1", "Close")
+	v.does("Recent tasks", "@Migrate 100", "?n1 · "+visitorName+" · OK", "Close", "Recent tasks")
+	v.removes("100", file)
+}
+
+func (v *visitor) removes(vmid, file string) {
+	v.Helper()
+	v.does("#/guest/"+vmid, "More", "Remove", "?removed for good", "Remove", ".")
+	v.await("the end of "+file, func() bool { return v.read(file) == "" })
+}
+
+// outlastsFailures loses the session, a node, the quorum and the connection.
+func (v *visitor) outlastsFailures() {
+	v.does("#/guest/101", "Notes: Edit", "description=typed before")
+	v.endSession()
+	v.does("password="+visitorPassword, "Log in", "Save", ".")
+	v.saved("nodes/n3/qemu-server/101.conf", "#typed before\n")
+
+	v.lab.Do("kill", "3")
+	v.does("?Offline: n3.", "?Node n3 is offline", "!no quorum", "File", "?+#typed before")
+	v.lab.Do("kill", "2")
+	v.says("This node has no quorum.")
+	v.lab.Do("kill", "1")
+	v.does("?No connection to 127.0.0.1.", "?101")
+	v.lab.StartAll(1, 2, 3)
+	v.until(`all(".alerts")[0].innerText === ""`)
+}

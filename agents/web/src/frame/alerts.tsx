@@ -1,0 +1,30 @@
+// Failures that concern every view: the connection, the quorum and nodes that are offline.
+
+import { moment } from "../numbers";
+import { useLoad } from "../parts/load";
+import { may } from "../rights";
+import { snapshot, useStore } from "../store";
+import { t } from "../texts";
+
+export function Alerts() {
+	const failure = useStore((s) => s.failure);
+	const nodes = useStore((s) => s.resources)?.filter((r) => r.type === "node") ?? [];
+	const offline = nodes
+		.filter((n) => n.unreachable)
+		.map((n) => n.node)
+		.join(", ");
+	const status = useLoad<{ quorate?: number }[]>(offline && may("Sys.Audit") ? "/cluster/status" : "", {}, 5).data;
+	const alert = (level: string, title: string, advice: string) => (
+		<p class={`alert ${level}`}>
+			<b>{title}</b> {advice}
+		</p>
+	);
+	const since = moment((snapshot().answered ?? 0) / 1000);
+	return (
+		<div class="alerts" role="alert">
+			{failure && alert("bad", failure.message || t("connectionLost", location.hostname), t("connectionAdvice", since))}
+			{!failure && status?.some((part) => part.quorate === 0) && alert("bad", t("noQuorum"), t("quorumAdvice"))}
+			{!failure && offline && alert("warn", t("nodesOffline", offline), t("offlineAdvice"))}
+		</div>
+	);
+}

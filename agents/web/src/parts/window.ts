@@ -1,0 +1,43 @@
+// Long lists: only the rows in sight are in the page, and the arrow keys go from row to row.
+
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+
+const beyond = 3; // rows above and below those in sight
+
+/** The visible part of count rows of one height, in pixels. Rows carry their number as data-row. */
+export function useWindow(count: number, height: number) {
+	const box = useRef<HTMLDivElement>(null);
+	const [first, setFirst] = useState(0);
+	const [room, setRoom] = useState(innerHeight);
+	const [cursor, setCursor] = useState({ row: 0, focus: false });
+	const onScroll = () => setFirst(Math.floor((box.current?.scrollTop ?? 0) / height));
+	useEffect(() => {
+		const measure = () => setRoom(innerHeight);
+		addEventListener("resize", measure);
+		return () => removeEventListener("resize", measure);
+	}, []);
+	useLayoutEffect(() => setFirst(0), [count === 0]); // an empty list has no box to scroll
+	useLayoutEffect(() => {
+		if (cursor.focus) box.current?.querySelector<HTMLElement>(`[data-row="${cursor.row}"]`)?.focus();
+	}, [cursor]);
+	const length = Math.ceil(room / height) + beyond;
+	const from = Math.max(0, Math.min(first - beyond, count - length));
+	const to = Math.min(count, from + length);
+
+	/** Scrolls to a row, and makes it the one that Tab leads to. */
+	const reveal = (row: number, focus = true) => {
+		const list = box.current;
+		const top = row * height;
+		if (list && (top < list.scrollTop || top > list.scrollTop + list.clientHeight - 2 * height)) list.scrollTop = top - list.clientHeight / 2;
+		onScroll();
+		setCursor({ row, focus });
+	};
+	const move = (e: KeyboardEvent, row: number) => {
+		const step = { ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10, Home: -count, End: count }[e.key];
+		if (step === undefined) return;
+		e.preventDefault();
+		reveal(Math.min(Math.max(row + step, 0), count - 1));
+	};
+	const tabStop = cursor.row >= from && cursor.row < to ? cursor.row : from;
+	return { box, onScroll, from, to, above: from * height, below: (count - to) * height, reveal, move, tabStop };
+}

@@ -1,0 +1,55 @@
+// Notifications: which are sent where, and the targets of each type.
+
+import { ask, at, type Properties, type Property } from "../api";
+import { choice } from "../parts/choices";
+import { textOf } from "../parts/codec";
+import { useLoad } from "../parts/load";
+import { Register, type Row } from "../parts/register";
+import { tell } from "../store";
+import { type Text, t } from "../texts";
+
+/** Headers and secrets of webhooks are pairs of a name and a value. */
+const pair: Property = { items: { format: { name: {}, value: { optional: 1 } } } };
+
+const targets: { name: Text; type: string; fields: string[]; rules?: Properties }[] = [
+	{ name: "sendmail", type: "sendmail", fields: ["mailto", "mailto-user"] },
+	{ name: "mailServers", type: "smtp", fields: ["server", "mailto", "from-address", "mode", "port", "username", "password"] },
+	{ name: "gotify", type: "gotify", fields: ["server", "token"] },
+	{ name: "webhooks", type: "webhook", fields: ["url", "method", "body", "header", "secret"], rules: { header: pair, secret: pair } },
+];
+
+async function test({ name }: Row) {
+	await ask("POST", at`/cluster/notifications/targets/${textOf(name)}/test`);
+	tell({ text: `${name}: ${t("testSent")}` });
+}
+
+export function Notifications() {
+	const target = useLoad<{ name: string; type: string }[]>("/cluster/notifications/targets").data?.map((one) => choice(one.name, one.type));
+	return (
+		<>
+			<Register
+				name="matchers"
+				at="/cluster/notifications/matchers"
+				file="notifications.cfg"
+				id="name"
+				needs="Mapping.Modify"
+				columns={["name", "target", "match-severity", "disable", "comment"]}
+				fields={["name", "target", "match-severity", "match-field", "match-calendar", "disable", "comment"]}
+				form={{ labels: { target: t("to") }, choices: { target } }}
+			/>
+			{targets.map(({ name, type, fields, rules }) => (
+				<Register
+					key={type}
+					name={name}
+					at={`/cluster/notifications/endpoints/${type}`}
+					id="name"
+					needs="Mapping.Modify"
+					columns={["name", ...fields.slice(0, 1), "disable", "comment"]}
+					fields={["name", "comment", ...fields]}
+					form={{ rules }}
+					actions={(row) => [{ name: t("test"), act: () => test(row) }]}
+				/>
+			))}
+		</>
+	);
+}

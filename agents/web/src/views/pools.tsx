@@ -1,0 +1,50 @@
+// Pools and their members. A pool is named by a parameter, as the name of a nested one has slashes.
+
+import { textOf } from "../parts/codec";
+import { Register, type Row } from "../parts/register";
+import { sure } from "../parts/task";
+import { go } from "../router";
+import type { Resource } from "../store";
+import { t } from "../texts";
+
+export const Pools = () => (
+	<Register
+		name="pools"
+		at="/pools"
+		file="user.cfg"
+		id="poolid"
+		columns={["poolid", "comment"]}
+		fields={["poolid", "comment"]}
+		add={{ rules: { poolid: { format: undefined } } }}
+		edit={{ method: "PUT /pools", fields: ["comment"], brief: true }}
+		remove={({ poolid }) => sure({ to: textOf(poolid), name: t("remove"), call: ["DELETE", "/pools", { poolid: textOf(poolid) }] })}
+		actions={({ poolid }) => [{ name: t("members"), act: () => go("pool", textOf(poolid), "members") }]}
+	/>
+);
+
+export function PoolMembers({ of }: { of: Resource }) {
+	const poolid = of.pool;
+	const remove = ({ id, vmid, storage }: Row) =>
+		sure({
+			to: `${poolid}: ${id}`,
+			name: t("remove"),
+			text: t("leavesPool"),
+			call: ["PUT", "/pools", { poolid, delete: 1, [vmid ? "vms" : "storage"]: textOf(vmid ?? storage) }],
+		});
+	return (
+		<Register
+			name="members"
+			at="/pools"
+			of={of}
+			query={{ poolid }}
+			rows={([pool]: { members?: Row[] }[]) => pool?.members ?? []}
+			id="id"
+			needs="Pool.Allocate"
+			columns={["id", "name", "node"]}
+			fields={["vms", "storage", "allow-move"]}
+			add={{ method: "PUT /pools", fixed: { poolid }, brief: true }}
+			edit={false}
+			remove={remove}
+		/>
+	);
+}
