@@ -114,8 +114,8 @@ func (v *visitor) measuresReactions() {
 	// Each is done several times, to and fro.
 	const typed = `{ const s = document.querySelector("[type=search]"); s.value = s.value === %q ? %q : %[1]q; s.dispatchEvent(new Event("input", { bubbles: true })); }`
 	for _, act := range [][2]string{
-		{"sort by name", `document.querySelectorAll("th button")[1].click()`},
-		{"sort by memory", `document.querySelectorAll("th button")[5].click()`},
+		{"sort by another column", `document.querySelectorAll("th button")[(window.turn = !window.turn) ? 1 : 5].click()`},
+		{"reverse the order", `document.querySelectorAll("th button")[5].click()`},
 		{"search, first letter", fmt.Sprintf(typed, "w", "")},
 		{"search, another letter", fmt.Sprintf(typed, "web-9", "web-")},
 		{"select one", `document.querySelector("tbody input").click()`},
@@ -138,7 +138,7 @@ func (v *visitor) number(expression string) float64 {
 }
 
 func report(name, unit string, target, n float64) {
-	fmt.Printf("%-36s %8.2f %-4s target %g\n", name, n, unit, target)
+	fmt.Printf("%-38s %8.2f %-4s target %g\n", name, n, unit, target)
 }
 
 func medianOf(runs int, measure func(run int) float64) float64 {
@@ -155,7 +155,7 @@ func medianOf(runs int, measure func(run int) float64) float64 {
 func (v *visitor) reacts(name, action string) {
 	v.Helper()
 	const drawn = `new Promise((then) => requestAnimationFrame(() => setTimeout(then)))`
-	report("5,000 guests: "+name, "ms", 100, medianOf(7, func(int) float64 {
+	report("5,000 guests: "+name, "ms", 100, medianOf(8, func(int) float64 {
 		v.script(drawn)
 		before := v.worked()
 		v.script(action + "; " + drawn)

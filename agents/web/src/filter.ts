@@ -42,10 +42,12 @@ function matches(words: string): (r: Resource) => boolean {
 export function search(all: Resource[], words: string): Resource[] {
 	const wanted = words.trim().toLowerCase();
 	if (!wanted) return all;
+	const numeric = /^\d+$/.test(wanted);
 	const ranks: Resource[][] = [[], [], []];
 	for (const r of all.filter(matches(wanted))) {
-		const [name, id] = [(r.name ?? nameOf(r)).toLowerCase(), String(r.vmid ?? "")];
+		const name = (r.name ?? nameOf(r)).toLowerCase();
+		const id = numeric ? String(r.vmid) : "";
 		ranks[name === wanted || id === wanted ? 0 : name.startsWith(wanted) || id.startsWith(wanted) ? 1 : 2]?.push(r);
 	}
-	return ranks.flat();
+	return ranks.reduce((best, next) => best.concat(next));
 }

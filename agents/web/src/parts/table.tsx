@@ -19,6 +19,8 @@ export type Column<Row> = {
 	number?: boolean;
 	/** Shown only where there is room: 1 from a tablet on, 2 on a desktop. */
 	room?: 1 | 2;
+	/** Its width in rem, which keeps a long list from jumping as it scrolls. */
+	width?: number;
 	/** The column of buttons, which does not sort. */
 	actions?: boolean;
 };
@@ -62,12 +64,14 @@ function order<Row>(rows: Row[], column: Column<Row>): Row[] {
 export function Table<Row>(props: Props<Row>) {
 	const { label, rows, columns, id, open, chosen, choose, none, failure, ordered, menu } = props;
 	const [by, setBy] = useState<Order>({ head: ordered ? undefined : columns[0]?.head });
-	const sorted = useMemo(() => {
+	const rising = useMemo(() => {
 		const column = columns.find((c) => c.head === by.head);
-		if (!rows || !column) return rows ?? [];
-		return by.down ? order(rows, column).reverse() : order(rows, column);
-	}, [rows, by]);
+		return rows && column ? order(rows, column) : (rows ?? []);
+	}, [rows, by.head]);
+	const sorted = by.down ? rising.toReversed() : rising;
 	const view = useWindow(sorted.length, height);
+	// A long list fills the rows that it has with other texts, which is quicker than making new ones.
+	const long = view.above + view.below > 0;
 	const toggle = (row: Row) => {
 		const next = new Set(chosen);
 		if (!next.delete(id(row))) next.add(id(row));
@@ -81,7 +85,7 @@ export function Table<Row>(props: Props<Row>) {
 	};
 	const line = (row: Row, i: number) => (
 		<tr
-			key={id(row)}
+			key={long ? i - view.from : id(row)}
 			data-row={i}
 			aria-rowindex={i + 2}
 			tabIndex={i === view.tabStop ? 0 : -1}
@@ -107,7 +111,7 @@ export function Table<Row>(props: Props<Row>) {
 		<>
 			<Failure of={failure} />
 			<div class="table" ref={view.box} onScroll={view.onScroll} onPointerMove={revealCut}>
-				<table class={view.above + view.below === 0 ? "short" : undefined} aria-label={label} aria-rowcount={sorted.length + 1}>
+				<table class={`${long ? "" : "short"} ${columns.some((c) => c.width) ? "fixed" : ""}`} aria-label={label} aria-rowcount={sorted.length + 1}>
 					<Head {...props} by={by} setBy={setBy} />
 					<tbody>
 						{view.above > 0 && <tr style={{ height: `${view.above}px` }} />}
@@ -131,7 +135,12 @@ function Head<Row>({ rows = [], columns, id, chosen, choose, by, setBy }: Props<
 					</th>
 				)}
 				{columns.map((c) => (
-					<th key={c.head} class={classOf(c)} aria-sort={by.head !== c.head ? undefined : by.down ? "descending" : "ascending"}>
+					<th
+						style={c.width ? { width: `${c.width}rem` } : undefined}
+						key={c.head}
+						class={classOf(c)}
+						aria-sort={by.head !== c.head ? undefined : by.down ? "descending" : "ascending"}
+					>
 						{c.actions ? (
 							<span class="spoken">{c.head}</span>
 						) : (

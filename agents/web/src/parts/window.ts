@@ -2,7 +2,8 @@
 
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-const beyond = 3; // rows above and below those in sight
+const beyond = 1; // rows above those in sight
+const header = 90; // pixels of the window that no list reaches
 
 /** The visible part of count rows of one height, in pixels. Rows carry their number as data-row. */
 export function useWindow(count: number, height: number) {
@@ -20,7 +21,7 @@ export function useWindow(count: number, height: number) {
 	useLayoutEffect(() => {
 		if (cursor.focus) box.current?.querySelector<HTMLElement>(`[data-row="${cursor.row}"]`)?.focus();
 	}, [cursor]);
-	const length = Math.ceil(room / height) + beyond;
+	const length = Math.ceil((room - header) / height) + beyond + 1;
 	const from = Math.max(0, Math.min(first - beyond, count - length));
 	const to = Math.min(count, from + length);
 

@@ -19,24 +19,25 @@ import { creations } from "./create";
 const columns: Partial<Record<keyof Resource, Column<Resource>>> = {
 	vmid: {
 		head: t("number"),
+		width: 7,
 		cell: (g) => (
 			<>
 				<Icon name={g.template ? "template" : g.type} /> {g.vmid}
 			</>
 		),
 	},
-	name: { head: t("name"), cell: (g) => <b>{g.name}</b> },
-	status: { head: t("state"), cell: (g) => <State of={g.template ? "template" : g.status} lock={g.lock} /> },
-	node: { head: t("node"), cell: (g) => g.node, room: 1 },
-	type: { head: t("kind"), cell: (g) => t(g.type === "qemu" ? "vm" : "container"), room: 1 },
-	cpu: { head: t("cpu"), cell: (g) => isUp(g) && <Gauge text={percent(g.cpu)} part={g.cpu} />, number: true, room: 1 },
-	maxcpu: { head: t("cores"), cell: (g) => g.maxcpu, number: true, room: 1 },
-	mem: { head: t("memory"), cell: (g) => isUp(g) && <Gauge text={bytes(g.mem)} part={g.mem} whole={g.maxmem} />, number: true, room: 1 },
-	maxdisk: { head: t("disk"), cell: (g) => bytes(g.maxdisk), number: true, room: 1 },
-	uptime: { head: t("uptime"), cell: (g) => !!g.uptime && span(g.uptime), number: true, room: 2 },
-	pool: { head: t("pool"), cell: (g) => g.pool, room: 1 },
-	hastate: { head: t("highAvailability"), cell: (g) => g.hastate, room: 1 },
-	tags: { head: t("tags"), cell: (g) => <Tags of={g} />, room: 2 },
+	name: { head: t("name"), width: 12, cell: (g) => <b>{g.name}</b> },
+	status: { head: t("state"), width: 8, cell: (g) => <State of={g.template ? "template" : g.status} lock={g.lock} /> },
+	node: { head: t("node"), width: 6, cell: (g) => g.node, room: 1 },
+	type: { head: t("kind"), width: 7, cell: (g) => t(g.type === "qemu" ? "vm" : "container"), room: 1 },
+	cpu: { head: t("cpu"), width: 6, cell: (g) => isUp(g) && <Gauge text={percent(g.cpu)} part={g.cpu} />, number: true, room: 1 },
+	maxcpu: { head: t("cores"), width: 5, cell: (g) => g.maxcpu, number: true, room: 1 },
+	mem: { head: t("memory"), width: 9, cell: (g) => isUp(g) && <Gauge text={bytes(g.mem)} part={g.mem} whole={g.maxmem} />, number: true, room: 1 },
+	maxdisk: { head: t("disk"), width: 6, cell: (g) => bytes(g.maxdisk), number: true, room: 1 },
+	uptime: { head: t("uptime"), width: 8, cell: (g) => !!g.uptime && span(g.uptime), number: true, room: 2 },
+	pool: { head: t("pool"), width: 7, cell: (g) => g.pool, room: 1 },
+	hastate: { head: t("highAvailability"), width: 10, cell: (g) => g.hastate, room: 1 },
+	tags: { head: t("tags"), width: 10, cell: (g) => <Tags of={g} />, room: 2 },
 };
 
 export function Guests() {
