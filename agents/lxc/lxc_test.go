@@ -52,13 +52,16 @@ func (l *lines) String() string {
 	return l.text.String()
 }
 
-// built is the program that enters containers, made once for all tests.
+// built is the program that enters containers, made once for all tests unless the directory BIN has it.
 var built = sync.OnceValues(func() (string, error) {
 	dir, err := os.MkdirTemp("", "lxc-test")
 	if err != nil {
 		return "", err
 	}
 	program := filepath.Join(dir, "pvecontainer")
+	if bin := os.Getenv("BIN"); bin != "" {
+		return program, os.Symlink(filepath.Join(bin, "pvecontainer"), program)
+	}
 	if out, err := exec.Command("go", "build", "-o", program, "./pvecontainer").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)
 	}
