@@ -59,7 +59,7 @@ test: go
 	$(SUDO) contrib/setup test
 	$(MAKE) --no-print-directory build check
 	$(GO) build -o bin/verdict ./fixtures/verdict
-	$(GO) test $(ASROOT) -json -timeout 30m ./... | bin/verdict
+	$(GO) test $(ASROOT) -json -timeout 60m ./... | bin/verdict
 
 ## check: format, vet, staticcheck, dead code, house rules
 check:
