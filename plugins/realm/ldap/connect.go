@@ -177,7 +177,8 @@ func explain(err error) error {
 		return fmt.Errorf("its certificate is not valid now, or this node's clock is wrong: %w", invalid)
 	case errors.As(err, &record):
 		return errors.New("it speaks no TLS on this port: see 'mode' and 'port'")
-	case errors.As(err, &network) && network.Timeout(), strings.Contains(err.Error(), os.ErrDeadlineExceeded.Error()):
+	case errors.As(err, &network) && network.Timeout(), strings.Contains(err.Error(), os.ErrDeadlineExceeded.Error()),
+		strings.Contains(err.Error(), "ldap: connection timed out"): // the library's own limit has no type
 		return errors.New("it does not answer")
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultStrongAuthRequired), ldap.IsErrorWithCode(err, ldap.LDAPResultConfidentialityRequired):
 		return errors.New("it takes no password without TLS: set 'mode' to ldaps or ldap+starttls")
