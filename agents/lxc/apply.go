@@ -62,7 +62,7 @@ func (a *Agent) stopping(ctx context.Context, vmid uint32) (record.Record, error
 		return r, err
 	}
 	a.hooks().Tell(ctx, vmid, r.Config["hookscript"], book.PreStop)
-	r.Stopping = time.Now().Truncate(time.Second)
+	r.Stopping, r.Unsent = time.Now().Truncate(time.Second), true
 	return r, a.records().Save(vmid, r)
 }
 
@@ -84,7 +84,7 @@ func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {
 	if err := host.Proc.Signal(r.Init, signal); err != nil && !errors.Is(err, host.ErrGone) {
 		return err
 	}
-	return nil
+	return a.records().Update(vmid, func(r *record.Record) { r.Unsent = false })
 }
 
 // kill ends a container with its first process; what holds it cleans up, or is ended too.

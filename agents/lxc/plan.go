@@ -210,7 +210,7 @@ func planStop(d Desired, s State, step func(Step, string)) {
 	limit := power.DownTime(d.Config["startup"])
 	switch asked := s.Record.Stopping; {
 	case d.lock() != "":
-	case asked.IsZero():
+	case asked.IsZero(), s.Record.Unsent && s.Now.Before(asked.Add(limit)):
 		if s.Frozen {
 			step(Thaw, "to switch off")
 		}

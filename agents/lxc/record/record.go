@@ -27,6 +27,7 @@ type Record struct {
 	Config   map[string]string `json:"config"`             // in effect: as started, and what was changed since
 	Begun    bool              `json:"begun,omitempty"`    // it came up
 	Stopping time.Time         `json:"stopping,omitzero"`  // when it was asked to switch off
+	Unsent   bool              `json:"unsent,omitempty"`   // the signal for that is still to be sent
 	Crash    string            `json:"crash,omitempty"`    // why it is gone
 	Mark     string            `json:"mark,omitempty"`     // of the files when that was seen
 	Again    time.Time         `json:"again,omitzero"`     // when it is started again, after it ended by itself
