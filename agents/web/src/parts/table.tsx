@@ -47,17 +47,31 @@ const height = 36; // of a row, in pixels, as in the style sheet
 
 type Order = { head?: string; down?: boolean };
 
+/** Sort keys by their text: a list is sorted again with each letter of a search, and with each refresh. */
+const sortKeys = new Map<string, string | undefined>();
+const mostSortKeys = 50_000;
+
+/** What a text is compared by, with the length of each number before it; nothing if it is not ASCII. */
+function sortKey(text: string) {
+	if (!sortKeys.has(text)) {
+		if (sortKeys.size >= mostSortKeys) sortKeys.clear();
+		sortKeys.set(text, /[^ -~]/.test(text) ? undefined : text.toLowerCase().replace(/\d+/g, (digits) => String.fromCharCode(digits.length) + digits));
+	}
+	return sortKeys.get(text);
+}
+
 /** Puts rows in the order of a column, numbers in texts by their value. */
 function order<Row>(rows: Row[], column: Column<Row>): Row[] {
-	const list = rows.map((row) => ({ row, key: (column.sort ? column.sort(row) : String(column.cell(row) ?? "")) ?? "" }));
+	let plain = true;
+	const list = rows.map((row) => {
+		const value = (column.sort ? column.sort(row) : String(column.cell(row) ?? "")) ?? "";
+		const key = typeof value === "string" ? sortKey(value) : value;
+		plain &&= key !== undefined;
+		return { row, value, key: key ?? "" };
+	});
 	// A language's own order takes some ten times as long, which is seen with thousands.
-	if (list.some(({ key }) => typeof key === "string" && /[^ -~]/.test(key))) {
-		list.sort((a, b) => collator.compare(String(a.key), String(b.key)));
-	} else {
-		for (const one of list)
-			if (typeof one.key === "string") one.key = one.key.toLowerCase().replace(/\d+/g, (digits) => String.fromCharCode(digits.length) + digits);
-		list.sort((a, b) => (a.key < b.key ? -1 : a.key === b.key ? 0 : 1));
-	}
+	if (plain) list.sort((a, b) => (a.key < b.key ? -1 : a.key === b.key ? 0 : 1));
+	else list.sort((a, b) => collator.compare(String(a.value), String(b.value)));
 	return list.map((one) => one.row);
 }
 
