@@ -86,6 +86,9 @@ func (a *Agent) takes(ctx context.Context, v cgroup.Versions, s *sample.Guest, f
 		return // it has just ended
 	}
 	s.Status, s.Uptime = "running", sample.Count(int64(usage.Age.Seconds()))
+	if a.groups.Frozen(v, s.VMID) {
+		s.Status = "paused"
+	}
 	memory := a.groups.Memory(v, s.VMID)
 	s.MemoryUsed, s.MemoryHost = sample.Count(memory), sample.Count(memory)
 	now := spent{first, a.groups.CPU(v, s.VMID), s.Time}

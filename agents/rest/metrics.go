@@ -99,7 +99,7 @@ func (a *Agent) exposition() (string, error) {
 	}
 	for _, g := range have.Guests {
 		s, id := have.Sample(g), fmt.Sprintf("%s/%d", g.Kind, g.VMID)
-		add(up, method.Flag(s.Status == "running"), label("id", id))
+		add(up, method.Flag(s.Up()), label("id", id))
 		add(series{"pve_guest_info", "gauge", "A guest."}, 1, label("id", id), label("node", g.Node), label("name", s.Name), label("type", string(g.Kind)), label("template", fmt.Sprint(method.Flag(s.Template))))
 	}
 	for _, name := range slices.Sorted(maps.Keys(samples.Storages)) {

@@ -18,7 +18,7 @@ func (n Node) Samples() map[uint32]Figures {
 		return all // nobody measures
 	}
 	for vmid, g := range last.Guests {
-		if g.Status != "running" || time.Since(g.Time) > freshness {
+		if !g.Up() || time.Since(g.Time) > freshness {
 			continue
 		}
 		f := Figures{}

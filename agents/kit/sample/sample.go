@@ -86,7 +86,7 @@ func (n *Node) places() []any {
 // A Guest is a sample of a guest. Sizes are in bytes.
 type Guest struct {
 	VMID                uint32
-	Name, Status        string // running, stopped
+	Name, Status        string // running, paused, stopped
 	Template            bool
 	Time                time.Time
 	Uptime              Value
@@ -103,6 +103,9 @@ type Guest struct {
 func (g Guest) Line() string {
 	return line(GuestForm+"/"+strconv.FormatUint(uint64(g.VMID), 10), g.places())
 }
+
+// Up reports whether the guest has a process, paused or not.
+func (g Guest) Up() bool { return g.Status == "running" || g.Status == "paused" }
 
 func (g *Guest) places() []any {
 	return []any{&g.Uptime, &g.Name, &g.Status, &g.Template, &g.Time,

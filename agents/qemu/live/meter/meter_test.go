@@ -146,6 +146,20 @@ func TestRunningVMsAreAsked(t *testing.T) {
 	}
 }
 
+func TestPausedVMsAreToldApart(t *testing.T) {
+	r, m := newRack(t)
+	r.write("vms/100.conf", "name: web\n")
+	r.running[100] = cmdline.Config{"name": "web", "balloon": "0"}
+	r.answers["100 query-blockstats"] = "[]"
+	for status, want := range map[string]string{"running": "running", "paused": "paused", "prelaunch": "paused", "finish-migrate": "running"} {
+		r.answers["100 query-status"] = fmt.Sprintf(`{"status": %q}`, status)
+		m.Round(t.Context(), time.Now())
+		if got := r.samples(); !strings.Contains(got, ":web:"+want+":") {
+			t.Errorf("%s: %s", status, got)
+		}
+	}
+}
+
 func TestSilentVMsKeepNobodyFromBeingMeasured(t *testing.T) {
 	r, m := newRack(t)
 	for vmid := uint32(100); vmid < 130; vmid++ {

@@ -20,7 +20,8 @@ import (
 // know.
 type Reading struct {
 	sample.Guest
-	guest balloon
+	guest  balloon
+	paused bool
 }
 
 // atRest is what a VM's configuration tells by itself.
@@ -78,7 +79,7 @@ func bootDisk(c cmdline.Config) sample.Value {
 // ask lets a VM's QEMU tell. The first command that fails is the last: a QEMU
 // that does not answer one answers no other.
 func (m *Meter) ask(ctx context.Context, vm VM, r *Reading) {
-	for _, question := range []func(context.Context, VM, *Reading) error{m.askBalloon, m.askDisks} {
+	for _, question := range []func(context.Context, VM, *Reading) error{m.askBalloon, m.askDisks, m.askStatus} {
 		ctx, cancel := context.WithTimeout(ctx, deadline)
 		err := question(ctx, vm, r)
 		cancel()
@@ -149,6 +150,14 @@ func (m *Meter) askDisks(ctx context.Context, vm VM, r *Reading) error {
 	return nil
 }
 
+// askStatus marks a VM whose processors were stopped, or which sleeps, as paused.
+func (m *Meter) askStatus(ctx context.Context, vm VM, r *Reading) error {
+	var state struct{ Status string }
+	err := m.Ask(ctx, vm.VMID, "query-status", nil, &state)
+	r.paused = state.Status == "paused" || state.Status == "prelaunch" || state.Status == "suspended"
+	return err
+}
+
 // process reads what a VM takes of the node, and keeps it for the next look.
 func (m *Meter) process(vm VM, r *Reading, now time.Time, taps []string, used map[uint32]spent) {
 	usage, err := host.Proc.Usage(vm.Process)
@@ -156,6 +165,9 @@ func (m *Meter) process(vm VM, r *Reading, now time.Time, taps []string, used ma
 		return // it ended meanwhile
 	}
 	r.Status = "running"
+	if r.paused {
+		r.Status = "paused"
+	}
 	r.Uptime = sample.Count(int64(usage.Age.Seconds()))
 	r.MemoryHost = sample.Count(usage.RSS)
 	if r.MemoryUsed.String() == sample.Unknown {
