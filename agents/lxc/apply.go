@@ -31,13 +31,14 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	if err != nil {
 		return err
 	}
-	files := a.files()
-	files.Locks = a.Locks
-	unlock, err := files.Lock(ctx, vmid)
+	unlock, err := a.locking().Lock(ctx, vmid)
 	if err != nil {
 		return reconcile.Abandon(fmt.Errorf("ct %d: %w", vmid, err))
 	}
 	defer unlock()
+	if action.Step == Start && !a.locking().MayStart(vmid, action.Desired.Text) {
+		return nil // the next round plans anew
+	}
 	steps := map[Step]func(context.Context, uint32, Action) error{
 		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, WriteOff: a.writeOff, Reap: a.reap, Blame: a.blame, Return: a.comeBack, Change: a.change,
 		Freeze: func(ctx context.Context, vmid uint32, _ Action) error { return a.container(vmid).Freeze(ctx) },

@@ -28,6 +28,7 @@ type Desired struct {
 
 	Problems []string // lines of the file that cannot be used
 	Mark     string   // changes with every write to either file
+	Deferred bool     // a task defers its start
 	SkipLock bool     // the node goes down, or a task overrides the lock
 }
 
@@ -65,6 +66,7 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 	if d.Power, err = a.Boot.Asks(vmid); err != nil {
 		return d, err
 	}
+	d.Deferred = wanted(d.Power) && a.locking().StartDeferred(vmid)
 	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.LXC}, d.Text)
 	skipFor, err := os.ReadFile(a.records().File(vmid, record.SkipLock))
 	d.SkipLock = a.Boot.Leaves(vmid) || err == nil && power.State(skipFor) == d.Power

@@ -178,6 +178,13 @@ func (a *Agent) files() conf.Files {
 	return conf.Files{Tree: a.Tree, Node: a.Node, Kind: layout.LXC, Patience: conf.Impatient}
 }
 
+// locking is files with the node's locks of guests, for callers that hold none.
+func (a *Agent) locking() conf.Files {
+	files := a.files()
+	files.Locks = a.Locks
+	return files
+}
+
 // concerns reports whether a VMID belongs to a container that is configured, or runs, here.
 func (a *Agent) concerns(vmid uint32) bool {
 	_, known, _ := a.records().Load(vmid)
@@ -230,6 +237,9 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	}
 	if !o.Record.Again.IsZero() && !o.Alive {
 		r.Again = max(time.Until(o.Record.Again), time.Millisecond)
+	}
+	if d.Deferred && !o.Alive {
+		r.Again = conf.DeferredPoll
 	}
 	if !o.Record.Stopping.IsZero() && o.Alive {
 		r.Again = max(time.Until(o.Record.Stopping.Add(power.DownTime(d.Config["startup"]))), time.Second)

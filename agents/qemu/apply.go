@@ -31,11 +31,14 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	if err != nil {
 		return err
 	}
-	unlock, err := a.lock(ctx, vmid)
+	unlock, err := a.locking().Lock(ctx, vmid)
 	if err != nil {
 		return reconcile.Abandon(fmt.Errorf("vm %d: %w", vmid, err))
 	}
 	defer unlock()
+	if action.Step == Start && !a.locking().MayStart(vmid, action.Desired.Text) {
+		return nil // the next round plans anew
+	}
 	steps := map[Step]func(context.Context, uint32, Action) error{
 		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, Pause: a.pause, Resume: a.resume,
 		WriteOff: a.writeOff, Reap: a.reap, Blame: a.blame, Change: a.change, Halt: a.halt, Retry: a.retry,
@@ -48,13 +51,6 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		return err
 	}
 	return nil
-}
-
-// lock takes the node's lock of a guest.
-func (a *Agent) lock(ctx context.Context, vmid uint32) (unlock func(), err error) {
-	files := a.files()
-	files.Locks = a.Locks
-	return files.Lock(ctx, vmid)
 }
 
 // command runs one QMP command against a VM.

@@ -29,7 +29,7 @@ func (a *Agent) CloudInitOf(ctx context.Context, vmid uint32) (cloudinit.Data, e
 // medium. That QEMU is spoken to by talk, for the agent that runs it has a
 // connection of its own.
 func (a *Agent) UpdateCloudInit(ctx context.Context, vmid uint32, talk func(ctx context.Context, command string, args, result any) error) error {
-	unlock, err := a.lock(ctx, vmid)
+	unlock, err := a.locking().Lock(ctx, vmid)
 	if err != nil {
 		return fmt.Errorf("vm %d: %w", vmid, err)
 	}

@@ -209,6 +209,13 @@ func (a *Agent) files() conf.Files {
 	return conf.Files{Tree: a.Tree, Node: a.Node, Kind: layout.QEMU, Patience: conf.Impatient}
 }
 
+// locking is files with the node's locks of guests, for callers that hold none.
+func (a *Agent) locking() conf.Files {
+	files := a.files()
+	files.Locks = a.Locks
+	return files
+}
+
 func (a *Agent) confPath(vmid uint32) string { return a.files().Path(vmid) }
 
 // concerns reports whether a VMID belongs to a VM that is configured, or runs, here.
@@ -274,6 +281,9 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 		}
 	}
 	r.Again = o.stopDeadline(d)
+	if d.Deferred && !o.alive() {
+		r.Again = conf.DeferredPoll
+	}
 	if o.Silent != "" {
 		r.Again = time.Second
 	}

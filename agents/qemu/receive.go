@@ -26,7 +26,7 @@ type Arrival struct {
 // configuration here yet; when it has, and is not locked, the agent takes it on:
 // until then it leaves alone what it does not find configured.
 func (a *Agent) Receive(ctx context.Context, v Arrival) error {
-	unlock, err := a.lock(ctx, v.VMID)
+	unlock, err := a.locking().Lock(ctx, v.VMID)
 	if err != nil {
 		return fmt.Errorf("vm %d: %w", v.VMID, err)
 	}
@@ -61,7 +61,7 @@ func (a *Agent) Receive(ctx context.Context, v Arrival) error {
 
 // Discard ends a QEMU that waited for a state which does not come.
 func (a *Agent) Discard(ctx context.Context, vmid uint32) error {
-	unlock, err := a.lock(ctx, vmid)
+	unlock, err := a.locking().Lock(ctx, vmid)
 	if err != nil {
 		return fmt.Errorf("vm %d: %w", vmid, err)
 	}

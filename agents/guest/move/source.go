@@ -45,6 +45,11 @@ type Move struct {
 
 // migrate sends the guest to another node.
 func (j transfer) migrate(ctx context.Context) error {
+	allow, err := j.DeferStart(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	defer allow()
 	began := time.Now()
 	p, err := j.plan(ctx)
 	if err != nil {

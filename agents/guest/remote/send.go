@@ -56,6 +56,11 @@ type sending struct {
 
 // send moves the guest to another cluster.
 func (v Verbs) send(ctx context.Context, j job.Job) error {
+	allow, err := j.DeferStart(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	defer allow()
 	began := time.Now()
 	s := &sending{Job: j, verbs: v, renamed: map[string]string{}, fills: map[string]drive{}}
 	if err := s.plan(ctx); err != nil {
@@ -72,7 +77,7 @@ func (v Verbs) send(ctx context.Context, j job.Job) error {
 		<-s.line.gone
 		cancel(errors.New("the other cluster has hung up"))
 	}()
-	err := s.lock(ctx)
+	err = s.lock(ctx)
 	if err == nil {
 		err = s.carry(work)
 	}

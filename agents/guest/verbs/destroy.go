@@ -14,6 +14,11 @@ import (
 
 // Destroy removes a stopped guest with all its volumes.
 func (j Work) Destroy(ctx context.Context) error {
+	allow, err := j.DeferStart(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	defer allow()
 	c, err := j.Unlocked(ctx)
 	if err != nil {
 		return err
@@ -132,6 +137,11 @@ func (j Work) freeUnreferenced(ctx context.Context) error {
 
 // RepairDestroy goes on with a removal that had passed its checks.
 func (j Work) RepairDestroy(ctx context.Context) error {
+	allow, err := j.DeferStart(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	defer allow()
 	c, err := j.Load(ctx, j.VMID)
 	if err != nil || !j.Truth(job.BegunKey) {
 		return job.Gone(err)

@@ -23,6 +23,11 @@ func (j Work) Replaces() bool { return j.Params[replacesKey] != "" }
 // configuration if there is none. One that is to be replaced stays as it is until the other is
 // complete.
 func (j Work) Claim(ctx context.Context) error {
+	allow, err := j.DeferStart(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	defer allow()
 	emsg := fmt.Sprintf("unable to restore %s -", j.Name())
 	g, exists, err := j.Find(ctx, j.VMID)
 	switch {

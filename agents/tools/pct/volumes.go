@@ -29,17 +29,17 @@ import (
 // volumes are the commands about the file systems of a container.
 func (p Node) volumes() []cli.Command {
 	return []cli.Command{
-		{Words: "mount", Summary: "Mount the volumes of a stopped container on the node, and lock it.", Run: p.mount, Args: vmid()},
+		{Words: "mount", Summary: "Mount the volumes of a stopped container on the node, and lock it.", Run: p.deferring(p.mount), Args: vmid()},
 		{Words: "unmount", Summary: "Unmount what mount has mounted, and unlock the container.", Run: p.unmount, Args: vmid()},
 		{Words: "unlock", Summary: "Take the lock off a container that a dead task has left.", Run: p.unlock, Args: vmid()},
 		{Words: "rescan", Summary: "Note the sizes of volumes, and list as unused what belongs to containers and is named nowhere.", Run: p.rescan, Options: schema.Keys{
 			"vmid":   method.VMID().Says("This container only."),
 			"dryrun": schema.Truth().Else(0).Says("Show what would be done."),
 		}},
-		{Words: "df", Summary: "Show how full the volumes of a container are.", Run: p.df, Args: vmid()},
-		{Words: "fstrim", Summary: "Tell the storages of a container what is free in its file systems.", Run: p.fstrim, Args: vmid(),
+		{Words: "df", Summary: "Show how full the volumes of a container are.", Run: p.deferring(p.df), Args: vmid()},
+		{Words: "fstrim", Summary: "Tell the storages of a container what is free in its file systems.", Run: p.deferring(p.fstrim), Args: vmid(),
 			Options: schema.Keys{"ignore-mountpoints": schema.Truth().Says("Its root only.")}},
-		{Words: "fsck", Summary: "Check the file system of a volume of a stopped container.", Run: p.fsck, Args: vmid(), Options: schema.Keys{
+		{Words: "fsck", Summary: "Check the file system of a volume of a stopped container.", Run: p.deferring(p.fsck), Args: vmid(), Options: schema.Keys{
 			"device": schema.Choice(guests.Drives(layout.LXC)...).Else("rootfs").Says("Key of the volume."),
 			"force":  schema.Truth().Else(0).Says("Check it even if it seems clean."),
 		}},
@@ -55,6 +55,19 @@ func (p Node) load(ctx context.Context, c *cli.Call) (uint32, *config.Config, bo
 	}
 	file, err := p.node().Load(ctx, n)
 	return n, file, runs, err
+}
+
+// deferring keeps the container from being started during a command.
+func (p Node) deferring(run func(context.Context, *cli.Call) error) func(context.Context, *cli.Call) error {
+	return func(ctx context.Context, c *cli.Call) error {
+		n, _ := layout.ParseVMID(id(c))
+		allow, err := p.node().DeferStart(ctx, n)
+		if err != nil {
+			return err
+		}
+		defer allow()
+		return run(ctx, c)
+	}
 }
 
 // tree is where a container is mounted for people, and by liblxc.

@@ -1,0 +1,67 @@
+package conf
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// DeferredReason is what the status says of a start that is deferred.
+	DeferredReason = "waits for a task that works on the guest's volumes"
+	// DeferredPoll is how often an agent looks whether a start is still deferred.
+	DeferredPoll = 250 * time.Millisecond
+)
+
+// DeferStart waits for a start of the guest that is under way, and keeps its agent from beginning
+// one until allow is called or the process ends. Without it, a guest that was found stopped may run
+// a moment later. Several callers may defer a start at once.
+func (f Files) DeferStart(ctx context.Context, vmid uint32) (allow func(), err error) {
+	if f.Locks == "" {
+		return func() {}, nil
+	}
+	err = f.Alone(ctx, vmid, func(Files) error {
+		file, err := os.Open(f.lockFile(vmid))
+		if err != nil {
+			return err
+		}
+		// A record lock is independent of the file's flock, and can be tested without being taken.
+		if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK}); err != nil {
+			file.Close()
+			return fmt.Errorf("lock %s: %w", file.Name(), err)
+		}
+		allow = func() { file.Close() }
+		return nil
+	})
+	return allow, err
+}
+
+// StartDeferred reports whether somebody defers the start of a guest.
+func (f Files) StartDeferred(vmid uint32) bool {
+	file, err := os.Open(f.lockFile(vmid))
+	if err != nil {
+		return false // nobody has locked the guest yet
+	}
+	defer file.Close()
+	lock := unix.Flock_t{Type: unix.F_WRLCK}
+	return unix.FcntlFlock(file.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+}
+
+// MayStart reports whether a start still holds that was planned for a text of the configuration.
+// The agent asks with the node's lock of the guest, which a task may have had since the plan.
+func (f Files) MayStart(vmid uint32, planned []byte) bool {
+	if f.StartDeferred(vmid) { // first: a task changes the file before it allows the start
+		return false
+	}
+	now, err := os.ReadFile(filepath.Join(f.Tree, f.Path(vmid)))
+	return err == nil && bytes.Equal(now, planned)
+}
+
+func (f Files) lockFile(vmid uint32) string {
+	return filepath.Join(f.Locks, fmt.Sprintf("lock-%d.conf", vmid))
+}
