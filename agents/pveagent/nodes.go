@@ -18,6 +18,7 @@ import (
 	network "etcpve/agents/network/methods"
 	"etcpve/agents/node/acme"
 	nodemethods "etcpve/agents/node/methods"
+	"etcpve/agents/node/systemd"
 	"etcpve/agents/notify"
 	"etcpve/agents/rest/console"
 	storagemethods "etcpve/agents/storage/methods"
@@ -51,7 +52,7 @@ func (p place) use(who *access.Authenticator, log *slog.Logger) func(context.Con
 func (p place) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemethods.Options {
 	samples := p.roundRobin()
 	return nodemethods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log),
-		History: samples.History, Cache: cmp.Or(p.Run, "/run/etcpve"),
+		Systemd: systemd.Manager{}, History: samples.History, Cache: cmp.Or(p.Run, "/run/etcpve"),
 		Tell: func(ctx context.Context, kind, title, text string) error {
 			return p.notify().Tell(ctx, notify.Event{Severity: "info", Time: time.Now(), Title: title, Text: text, Fields: map[string]string{"type": kind, "hostname": p.Node}})
 		}}

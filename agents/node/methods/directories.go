@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/node/systemd"
 	"etcpve/cfs/format/schema"
 )
 
@@ -70,7 +71,7 @@ func (d domain) mountUnits() ([]method.Record, error) {
 }
 
 func (d domain) makeDirectory(ctx context.Context, c *method.Call) (any, error) {
-	if err := d.booted(); err != nil {
+	if err := d.Systemd.Booted(); err != nil {
 		return nil, err
 	}
 	if _, err := os.Stat(d.unit(c.Values["name"])); err == nil {
@@ -82,7 +83,7 @@ func (d domain) makeDirectory(ctx context.Context, c *method.Call) (any, error) 
 // mount formats a disk and has systemd mount it, now and at each start.
 func (d domain) mount(ctx context.Context, r task.Request, log *task.Log) error {
 	b, err := d.device(ctx, r.Params["device"])
-	if err = errors.Join(d.booted(), err); err == nil {
+	if err = errors.Join(d.Systemd.Booted(), err); err == nil {
 		err = b.free(true)
 	}
 	if err != nil {
@@ -104,10 +105,10 @@ func (d domain) mount(ctx context.Context, r task.Request, log *task.Log) error 
 	if err := os.WriteFile(unit, []byte(text), 0o644); err != nil {
 		return err
 	}
-	if _, err = d.systemctl(ctx, "daemon-reload"); err == nil {
-		_, err = d.systemctl(ctx, "enable", "--now", filepath.Base(unit))
+	if err := errors.Join(d.Systemd.Enable(ctx, filepath.Base(unit), true), d.Systemd.Reload(ctx)); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := d.Systemd.Run(ctx, systemd.Job{Verb: "start", Unit: filepath.Base(unit)}); err != nil {
 		return err
 	}
 	return d.define(ctx, r, schema.Values{"type": "dir", "path": at, "is_mountpoint": "1", "content": "images,rootdir,vztmpl,iso,backup,snippets"})
@@ -121,13 +122,16 @@ func (d domain) unmount(ctx context.Context, r task.Request, log *task.Log) erro
 		err = fmt.Errorf("no disk is mounted as '%s'", r.ID)
 	}
 	if err == nil {
-		_, err = d.systemctl(ctx, "disable", "--now", filepath.Base(unit))
+		err = d.Systemd.Run(ctx, systemd.Job{Verb: "stop", Unit: filepath.Base(unit)})
+	}
+	if err == nil {
+		err = d.Systemd.Enable(ctx, filepath.Base(unit), false)
 	}
 	if err == nil {
 		err = os.Remove(unit)
 	}
 	if err == nil {
-		_, err = d.systemctl(ctx, "daemon-reload")
+		err = d.Systemd.Reload(ctx)
 	}
 	if err == nil {
 		err = d.forget(ctx, r, "dir", at, log)

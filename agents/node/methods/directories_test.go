@@ -10,19 +10,9 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/node/systemd"
 	"etcpve/agents/rest/resttest"
 )
-
-// A manager has the machine's programs, and writes down what it would tell systemd.
-type manager struct{ told []string }
-
-func (m *manager) Run(ctx context.Context, c host.Command) ([]byte, error) {
-	if c.Argv[0] == "systemctl" {
-		m.told = append(m.told, strings.Join(c.Argv[1:], " "))
-		return nil, nil
-	}
-	return host.System{}.Run(ctx, c)
-}
 
 // TestDisksAreMountedForStorages: the unit names the file system that is on the disk then.
 func TestDisksAreMountedForStorages(t *testing.T) {
@@ -30,10 +20,9 @@ func TestDisksAreMountedForStorages(t *testing.T) {
 		t.Skip(err)
 	}
 	tree := resttest.NewTree(t)
-	loop, systemd, asked := newLoop(t), &manager{}, ""
-	tree.Put("booted/x", "")
+	loop, m, asked := newLoop(t), &manager{}, ""
 	tree.Put("etc/systemd/system/other.mount", "[Mount]\nWhat=x\n")
-	o := Options{Tree: tree.Dir, Node: "n1", Run: systemd, Etc: filepath.Join(tree.Dir, "etc"), Booted: filepath.Join(tree.Dir, "booted"),
+	o := Options{Tree: tree.Dir, Node: "n1", Run: host.System{}, Etc: filepath.Join(tree.Dir, "etc"), Systemd: m,
 		Use: func(_ context.Context, verb, path string, c *method.Call) (any, error) {
 			asked += verb + " " + path + " " + c.Values["path"] + "\n"
 			return []method.Record{{"storage": "a-b", "path": "/mnt/pve/a-b", "nodes": "n1,n2"}, {"storage": "other", "path": "/x", "nodes": "n1"}}, nil
@@ -54,7 +43,7 @@ func TestDisksAreMountedForStorages(t *testing.T) {
 		t.Errorf("twice: %v", err)
 	}
 	const unit = `mnt-pve-a\x2db.mount`
-	if got := strings.Join(systemd.told, "\n"); got != "daemon-reload\nenable --now "+unit+"\ndisable --now "+unit+"\ndaemon-reload" {
+	if got := strings.Join(m.told, "\n"); got != "enable "+unit+" true\ndaemon-reload\nstart "+unit+"\nstop "+unit+"\nenable "+unit+" false\ndaemon-reload" {
 		t.Errorf("systemd was told:\n%s", got)
 	}
 	if asked != "POST /storage /mnt/pve/a-b\nGET /storage \nPUT /storage/a-b \n" {
@@ -63,7 +52,7 @@ func TestDisksAreMountedForStorages(t *testing.T) {
 	if out, err := exec.Command("blkid", "--probe", loop).Output(); err == nil {
 		t.Errorf("left on the disk: %s", out)
 	}
-	o.Booted = filepath.Join(tree.Dir, "none")
+	m.err = systemd.ErrNotBooted
 	if err := Tasks(o)[mountTask](t.Context(), task.Request{ID: "x", Params: map[string]string{"device": loop}}, &task.Log{}); err == nil || !strings.Contains(err.Error(), "systemd") {
 		t.Errorf("without systemd: %v", err)
 	}

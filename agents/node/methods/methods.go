@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/node/systemd"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
 )
@@ -35,10 +36,19 @@ type Options struct {
 	// Tell tells people what has happened; kind is what they choose by.
 	Tell func(ctx context.Context, kind, title, text string) error
 
-	Run    Runner
-	Cache  string // a directory for answers that are slow to compute; "" keeps none
-	Etc    string // default /etc
-	Booted string // what systemd makes where it runs the machine; default /run/systemd/system
+	Run     Runner
+	Cache   string // a directory for answers that are slow to compute; "" keeps none
+	Etc     string // default /etc
+	Systemd ServiceManager
+}
+
+// A ServiceManager runs units, as systemd.Manager does.
+type ServiceManager interface {
+	Booted() error
+	States(ctx context.Context, units ...string) (map[string]systemd.State, error)
+	Run(ctx context.Context, j systemd.Job) error
+	Enable(ctx context.Context, unit string, on bool) error
+	Reload(ctx context.Context) error
 }
 
 // A Runner runs programs, as host.System does.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"etcpve/agents/kit/method"
+	"etcpve/agents/node/systemd"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/settings"
@@ -38,8 +39,8 @@ func subscription(context.Context, *method.Call) (any, error) {
 }
 
 func (d domain) leave(ctx context.Context, c *method.Call) error {
-	_, err := d.systemctl(ctx, "--no-block", map[string]string{"reboot": "reboot", "shutdown": "poweroff"}[c.Values["command"]])
-	return err
+	target := map[string]string{"reboot": "reboot.target", "shutdown": "poweroff.target"}[c.Values["command"]]
+	return d.Systemd.Run(ctx, systemd.Job{Verb: "start", Unit: target, NoBlock: true, Final: true})
 }
 
 // wake sends the packet by which a NIC knows that it is meant: six bytes of ones, and its

@@ -5,14 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
+	"maps"
 	"slices"
 	"strings"
 
-	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/node/systemd"
 	"etcpve/cfs/format/schema"
 )
 
@@ -32,17 +31,7 @@ const agents = "pveagent.service"
 var verbs = map[string]string{"start": "srvstart", "stop": "srvstop", "restart": "srvrestart", "reload": "srvreload"}
 
 func service() *schema.Property {
-	return schema.Choice(slices.Sorted(names(units))...).Must().Says("Name of the service.")
-}
-
-func names(of map[string]string) func(func(string) bool) {
-	return func(yield func(string) bool) {
-		for name := range of {
-			if !yield(name) {
-				return
-			}
-		}
-	}
+	return schema.Choice(slices.Sorted(maps.Keys(units))...).Must().Says("Name of the service.")
 }
 
 // services are the methods about what systemd runs.
@@ -53,9 +42,12 @@ func (d domain) services() []method.Method {
 		{At: "GET /nodes/{node}/services/{service}", Text: "List what there is to ask about a service.", Needs: audit, Below: "subdir"},
 		{At: "GET /nodes/{node}/services/{service}/state", Text: "Show whether a service runs.", OnNode: true, Needs: audit, Do: d.oneService},
 	}
-	for _, verb := range slices.Sorted(names(verbs)) {
+	for _, verb := range slices.Sorted(maps.Keys(verbs)) {
 		all = append(all, method.Method{At: "POST /nodes/{node}/services/{service}/" + verb, Text: strings.ToUpper(verb[:1]) + verb[1:] + " a service.", OnNode: true,
 			Needs: method.On("/nodes/{node}", "Sys.Modify"), Do: func(ctx context.Context, c *method.Call) (any, error) {
+				if err := d.Systemd.Booted(); err != nil {
+					return nil, err
+				}
 				return d.hand(ctx, c, task.Request{Type: verbs[verb], ID: c.Values["service"]})
 			}})
 	}
@@ -68,65 +60,29 @@ func (d domain) hand(ctx context.Context, c *method.Call, r task.Request) (any, 
 	return task.Asking{Tree: d.Tree, Node: d.Node, LogDir: d.Logs, Line: c.Line}.Answer(ctx, r)
 }
 
-// running is there where systemd runs the machine.
-const running = "/run/systemd/system"
-
-var errNoSystemd = errors.New("services and mounts are systemd's, which does not run this machine")
-
-// booted refuses what systemd has to do where it does not run.
-func (d domain) booted() error {
-	if _, err := os.Stat(cmp.Or(d.Booted, running)); errors.Is(err, fs.ErrNotExist) {
-		return errNoSystemd
-	}
-	return nil
-}
-
-// systemctl passes one order on.
-func (d domain) systemctl(ctx context.Context, arguments ...string) (string, error) {
-	if err := d.booted(); err != nil {
-		return "", err
-	}
-	out, err := d.Run.Run(ctx, host.Command{Argv: append([]string{"systemctl"}, arguments...)})
-	return string(out), err
-}
-
-// states asks for the state of services.
+// states asks for the state of services. Without systemd, their descriptions say why it is unknown.
 func (d domain) states(ctx context.Context, services ...string) ([]method.Record, error) {
-	arguments := []string{"show", "--property=Id,Names,Description,ActiveState,SubState,UnitFileState,LoadState"}
+	var asked []string
 	for _, name := range services {
-		arguments = append(arguments, cmp.Or(units[name], name+".service"))
+		asked = append(asked, cmp.Or(units[name], name+".service"))
 	}
-	text, err := d.systemctl(ctx, arguments...)
-	if err != nil && !errors.Is(err, errNoSystemd) {
+	states, err := d.Systemd.States(ctx, asked...)
+	if err != nil && !errors.Is(err, systemd.ErrNotBooted) {
 		return nil, err
 	}
-	blocks := strings.Split(strings.TrimSpace(text), "\n\n") // in the order of the question
 	all := []method.Record{}
 	for i, name := range services {
-		r := method.Record{"service": name, "name": name, "desc": name, "state": "unknown", "active-state": "unknown", "unit-state": "not-found"}
-		all = append(all, r)
-		if i >= len(blocks) {
-			continue
+		s := states[asked[i]]
+		if err != nil {
+			s = systemd.State{Description: err.Error(), Active: "unknown", Sub: "unknown"}
 		}
-		for line := range strings.SplitSeq(blocks[i], "\n") {
-			key, value, _ := strings.Cut(line, "=")
-			switch key {
-			case "Description":
-				r.Put("desc", value)
-			case "ActiveState":
-				r.Put("active-state", value)
-			case "SubState":
-				r.Put("state", value)
-			case "UnitFileState":
-				r.Put("unit-state", value)
-			}
-		}
+		all = append(all, method.Record{"service": name, "name": name, "desc": s.Description, "state": s.Sub, "active-state": s.Active, "unit-state": cmp.Or(s.File, "not-found")})
 	}
 	return all, nil
 }
 
 func (d domain) listServices(ctx context.Context, _ *method.Call) (any, error) {
-	return d.states(ctx, slices.Sorted(names(units))...)
+	return d.states(ctx, slices.Sorted(maps.Keys(units))...)
 }
 
 func (d domain) oneService(ctx context.Context, c *method.Call) (any, error) {
@@ -141,18 +97,14 @@ func (d domain) oneService(ctx context.Context, c *method.Call) (any, error) {
 func (d domain) serve(verb string) task.Handler {
 	return func(ctx context.Context, r task.Request, log *task.Log) error {
 		unit := units[r.ID]
+		essential := unit == agents || unit == units["pve-cluster"] // this task ends with either
 		switch {
 		case unit == "":
 			return fmt.Errorf("there is no service '%s' here", r.ID)
-		case unit == agents && verb == "stop":
-			return errors.New("the agents would end themselves: use 'systemctl stop pveagent' on the node")
-		case unit == agents && verb != "start": // this task is one of theirs
-			log.Printf("%s follows this task", verb)
-			_, err := d.systemctl(ctx, "--no-block", verb, unit)
-			return err
+		case essential && verb == "stop":
+			return fmt.Errorf("'%s' is essential for the API: use 'systemctl stop %s' on the node", r.ID, unit)
 		}
 		log.Printf("%s %s", verb, unit)
-		_, err := d.systemctl(ctx, verb, unit)
-		return err
+		return d.Systemd.Run(ctx, systemd.Job{Verb: verb, Unit: unit, NoBlock: essential})
 	}
 }

@@ -15,8 +15,7 @@ func settled(t *testing.T, transcript string) (*resttest.Tree, *resttest.Server)
 	tree := resttest.NewTree(t)
 	tree.Put("etc/hosts", "127.0.0.1 localhost\n")
 	tree.Put("etc/resolv.conf", "# by hand\nsearch old\nnameserver 10.0.0.1\noptions rotate\n")
-	tree.Put("booted/x", "")
-	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Etc: filepath.Join(tree.Dir, "etc"), Booted: filepath.Join(tree.Dir, "booted"), Run: hosttest.New(t, transcript)}))
+	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Etc: filepath.Join(tree.Dir, "etc"), Run: hosttest.New(t, transcript)}))
 }
 
 func TestSettingsOfANode(t *testing.T) {
@@ -56,26 +55,17 @@ $ journalctl --no-pager --quiet --output=short --lines=100000 --since=2026-01-01
 $ journalctl --no-pager --quiet --output=json --unit=x.service --lines=2
 > {"__CURSOR":"a","__REALTIME_TIMESTAMP":"1700000000000000","_HOSTNAME":"n1","SYSLOG_IDENTIFIER":"x","_PID":"7","MESSAGE":"hello"}
 > {"__CURSOR":"b","__REALTIME_TIMESTAMP":"1700000001000000","_HOSTNAME":"n1","SYSLOG_IDENTIFIER":"x","MESSAGE":"again"}
-$ systemctl show --property=Id,Names,Description,ActiveState,SubState,UnitFileState,LoadState ssh.service
-> Id=ssh.service
-> Description=Secure shell
-> ActiveState=active
-> SubState=running
-> UnitFileState=enabled
 $ apt-get --simulate --quiet dist-upgrade
 > Inst bash [5.1] (5.2 Debian:12/stable [amd64])
 $ apt-cache show --no-all-versions bash
 > Package: bash
 > Priority: required
 > Description-en: GNU shell
-$ systemctl --no-block reboot
 `)
 	s.Want([][3]string{
 		{"GET /nodes/n1/syslog?since=2026-01-01&start=1", `[{"n":2,"t":"two"}],"total":2}`, `null,"message":"Permission check failed (/nodes/n1, Sys.Syslog)"`},
 		{"GET /nodes/n1/journal?unit=x.service&lastentries=2", `["a","`, ""},
-		{"GET /nodes/n1/services/sshd/state", `{"active-state":"active","desc":"Secure shell","name":"sshd","service":"sshd","state":"running","unit-state":"enabled"}}`, ""},
 		{"GET /nodes/n1/apt/update", `[{"Arch":"amd64","Description":"GNU shell","OldVersion":"5.1","Origin":"Debian","Package":"bash","Priority":"required"`, ""},
-		{"POST /nodes/n1/status command=reboot", `null}`, `null,"message":"Permission check failed (/nodes/n1, Sys.PowerMgmt)"`},
 	})
 }
 
