@@ -203,6 +203,7 @@ func (w *writeBehind) Write(p []byte) (int, error) {
 func (b Backups) annotate(ctx context.Context, o options, j job.Job, path, name string) error {
 	if info, err := os.Stat(path); err == nil {
 		j.Log.Printf("archive file size: %s", size(info.Size()))
+		o.report.wrote(path, info.Size())
 	}
 	if o.storage == "" {
 		return nil

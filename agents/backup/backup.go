@@ -90,7 +90,7 @@ func (b Backups) run(ctx context.Context, r task.Request, log *task.Log) error {
 	log.Printf("starting new backup job: vzdump %s", o.command(r.Params))
 	o.remark(log)
 	said := newReport(b.Node)
-	o.booted, log = said.booted, log.Beside("", said.line)
+	o.report, log = said, log.Beside("", said.line)
 	o.privileged = r.User == user.Root || r.Params[PrivilegedKey] == "1"
 	err = b.alone(ctx, &o, log, func() { b.each(ctx, o, guests, r.Params, said, log) })
 	b.tell(context.WithoutCancel(ctx), o, said, err, log)
@@ -229,6 +229,9 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 
 // backUp makes the backup where the run has its backups go.
 func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, began time.Time) error {
+	if c, err := j.Load(ctx, j.VMID); err == nil { // else the backup fails, and says why
+		o.report.row()["name"] = guestName(j, c)
+	}
 	if err := b.mayStop(ctx, o, j); err != nil {
 		return err
 	}

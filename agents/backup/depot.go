@@ -110,6 +110,7 @@ func (b Backups) transfer(ctx context.Context, o options, j job.Job, kind Kind, 
 		return errors.Join(err, to.Abort(context.WithoutCancel(ctx)))
 	}
 	c := to.Count()
+	o.report.wrote(s.String(), c.Read)
 	j.Log.Printf("read %s, of which %s were there already; sent %s", render.Bytes(float64(c.Read), 2), render.Bytes(float64(c.Reused), 2), render.Bytes(float64(c.Sent), 2))
 	return nil
 }

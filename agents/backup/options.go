@@ -54,7 +54,7 @@ type options struct {
 
 	pipe   string        // that the only archive goes into, instead of a file
 	verify *trial.Limits // nil: a backup is not tried
-	booted func(sign string)
+	report *report
 }
 
 // options reads the parameters of a task, and the node's own settings for what they do

@@ -3,12 +3,13 @@ package backup
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	"etcpve/agents/guest"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/notify"
+	"etcpve/agents/notify/handlebars"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/layout"
 )
@@ -20,7 +21,8 @@ const longest = 1 << 20
 type News struct {
 	Failed      bool // whole or in part
 	Title, Text string
-	JobID       string // "" for a run that no job has asked for
+	JobID       string         // "" for a run that no job has asked for
+	Data        map[string]any // the variables of notification templates
 }
 
 // A report is what is told of a run.
@@ -33,6 +35,8 @@ type report struct {
 	since  time.Time // the guest's backup
 	sign   string    // by which it has booted in a trial, "" if there was none
 	failed int
+	rows   []map[string]any // of guest-table; the last is the present guest's
+	bytes  int64
 }
 
 func newReport(node string) *report { return &report{node: node, begin: time.Now()} }
@@ -43,17 +47,29 @@ func (r *report) line(text string) {
 	}
 }
 
-func (r *report) began(g layout.Guest) { r.guest, r.since, r.sign = g, time.Now(), "" }
+func (r *report) began(g layout.Guest) {
+	r.guest, r.since, r.sign = g, time.Now(), ""
+	r.rows = append(r.rows, map[string]any{"vmid": g.VMID, "status": "ok"})
+}
+
+func (r *report) row() map[string]any { return r.rows[len(r.rows)-1] }
+
+func (r *report) wrote(filename string, bytes int64) {
+	r.row()["filename"], r.row()["size"] = filename, bytes
+	r.bytes += bytes
+}
 
 func (r *report) booted(sign string) { r.sign = sign }
 
 func (r *report) ended(err error) {
+	r.row()["time"] = int(time.Since(r.since).Seconds())
 	status := "ok"
 	if r.sign != "" {
 		status += ", has booted in a trial: " + r.sign
 	}
 	if err != nil {
 		r.failed++
+		r.row()["status"] = "err"
 		status = "failed: " + err.Error()
 	}
 	fmt.Fprintf(&r.table, "%s %d: %s, after %s\n", guest.Noun(r.guest.Kind), r.guest.VMID, status, render.Duration(time.Since(r.since).Seconds()))
@@ -61,23 +77,25 @@ func (r *report) ended(err error) {
 
 // news are the report in the words by which people sort their mail.
 func (r *report) news(jobID string, err error) News {
-	name := r.node
-	if host, e := os.Hostname(); e == nil && strings.HasPrefix(host, r.node+".") {
-		name = host
-	}
 	n := News{JobID: jobID, Failed: err != nil || r.failed > 0}
-	n.Title = "vzdump backup status (" + name + "): backup " + map[bool]string{true: "failed", false: "successful"}[n.Failed]
+	status, reason := "backup "+map[bool]string{true: "failed", false: "successful"}[n.Failed], ""
 	if err != nil {
-		n.Title += ": " + err.Error()
+		reason = err.Error()
+		status += ": " + reason
 	}
-	n.Text = r.table.String() + "\nTotal running time: " + render.Duration(time.Since(r.begin).Seconds()) + "\n"
-	if r.log.Len() <= longest {
-		n.Text += "\n" + r.log.String()
-	} else {
-		n.Text += "\nThe log is too long for this message: it is with the task.\n"
+	took, logs := time.Since(r.begin).Seconds(), r.log.String()
+	if len(logs) > longest {
+		logs = "The log is too long for this message: it is with the task.\n"
 	}
+	n.Title = "vzdump backup status (" + notify.FQDN(r.node) + "): " + status
+	n.Text = r.table.String() + "\nTotal running time: " + render.Duration(took) + "\n\n" + logs
+	n.Data = map[string]any{"status-text": status, "error": reason, "logs": logs, "total-time": int(took), "total-size": r.bytes,
+		"guest-table": handlebars.NewTable(r.rows, guestColumns...)}
 	return n
 }
+
+var guestColumns = []handlebars.Column{{Label: "VMID", ID: "vmid"}, {Label: "Name", ID: "name"}, {Label: "Status", ID: "status"},
+	{Label: "Time", ID: "time", Renderer: "duration"}, {Label: "Size", ID: "size", Renderer: "human-bytes"}, {Label: "Filename", ID: "filename"}}
 
 // tell tells people of a run. That nobody could be told does not spoil the backups.
 func (b Backups) tell(ctx context.Context, o options, r *report, err error, log *task.Log) {

@@ -48,7 +48,7 @@ func (b Backups) prove(ctx context.Context, o options, j job.Job, archive string
 		if err != nil {
 			return err
 		}
-		o.booted(sign)
+		o.report.booted(sign)
 	}
 	if o.storage == "" || !o.remove {
 		return nil

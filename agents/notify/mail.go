@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -56,10 +57,26 @@ func header(value string) string {
 func letter(t target, e Event, from string, to []string) ([]byte, error) {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "From: %s <%s>\r\nTo: %s\r\nSubject: %s\r\nDate: %s\r\n", header(cmp.Or(t.get("author"), "etcpve")), from, strings.Join(to, ", "), header(e.Title), e.Time.Format(time.RFC1123Z))
-	b.WriteString("MIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: quoted-printable\r\nAuto-Submitted: auto-generated\r\n\r\n")
-	w := quotedprintable.NewWriter(&b)
-	_, err := w.Write([]byte(strings.ReplaceAll(e.Text, "\n", "\r\n")))
-	return b.Bytes(), errors.Join(err, w.Close())
+	b.WriteString("MIME-Version: 1.0\r\nAuto-Submitted: auto-generated\r\n")
+	if e.html == "" {
+		err := writePart(&b, "plain", e.Text)
+		return b.Bytes(), err
+	}
+	boundary := rand.Text()
+	fmt.Fprintf(&b, "Content-Type: multipart/alternative; boundary=%s\r\n\r\n--%[1]s\r\n", boundary)
+	err := writePart(&b, "plain", e.Text)
+	fmt.Fprintf(&b, "\r\n--%s\r\n", boundary)
+	err = errors.Join(err, writePart(&b, "html", e.html))
+	fmt.Fprintf(&b, "\r\n--%s--\r\n", boundary)
+	return b.Bytes(), err
+}
+
+// writePart writes a text with the headers that describe it.
+func writePart(b *bytes.Buffer, subtype, text string) error {
+	fmt.Fprintf(b, "Content-Type: text/%s; charset=utf-8\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n", subtype)
+	w := quotedprintable.NewWriter(b)
+	_, err := w.Write([]byte(text))
+	return errors.Join(err, w.Close())
 }
 
 // mail leaves a letter to the machine's own mail system.

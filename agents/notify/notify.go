@@ -34,6 +34,9 @@ type Event struct {
 	Time     time.Time
 	Title    string
 	Text     string
+	Data     map[string]any // further variables of templates
+
+	html string // the body of a mail beside Text, if a template gives one
 }
 
 // A Service sends what has happened where it is wanted.
@@ -171,7 +174,7 @@ func (s Service) Test(ctx context.Context, id string) error {
 		return fmt.Errorf("endpoint '%s' does not exist", id)
 	}
 	return s.send(ctx, targets[i], Event{Severity: "info", Time: time.Now(), Title: "Test notification", Fields: map[string]string{"type": "test", "hostname": s.Node},
-		Text: "This is a test of the notification target '" + id + "'.\n\nIf you received it, the target works."})
+		Data: map[string]any{"target": id}, Text: "This is a test of the notification target '" + id + "'.\n\nIf you received it, the target works."})
 }
 
 // patience is how long a target may take.

@@ -1,13 +1,17 @@
 package notify
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
+	"mime"
+	"mime/multipart"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/mail"
 	"net/textproto"
 	"strings"
 	"testing"
@@ -53,7 +57,7 @@ func TestTargetsAreDefinedAndTold(t *testing.T) {
 		{"POST " + at + "/targets/none/test", `null,"message":"endpoint 'none' does not exist"`, ""},
 		{"DELETE " + at + "/endpoints/gotify/phone", `null,"message":"cannot delete 'phone', referenced by: bad"`, ""},
 	})
-	for _, want := range []string{`POST /message hidden {"message":"This is a test`, `PUT /Test+notification s3 info {"hostname":"n1","type":"test"}`} {
+	for _, want := range []string{`POST /message hidden {"message":"This is a test`, `PUT /Test%20notification s3 info {"hostname":"n1","type":"test"}`} {
 		if got := <-asked; !strings.HasPrefix(got, want) {
 			t.Errorf("%s, want %s", got, want)
 		}
@@ -153,7 +157,7 @@ func TestTheBuiltinMatcherIsChanged(t *testing.T) {
 	defer sink.Close()
 	tree := resttest.NewTree(t)
 	tree.Put(templates+"/fencing-subject.txt.hbs", "{{ hostname }}: {{title}}\n")
-	tree.Put(templates+"/fencing-body.txt.hbs", "{{#each nodes}}{{/each}}")
+	tree.Put(templates+"/fencing-body.txt.hbs", "{{#if message}}{{message}}{{/if}}")
 	service := Service{Tree: tree.Dir, Node: "n1"}
 	const hooks, matcher = " /cluster/notifications/endpoints/webhook", " /cluster/notifications/matchers/default-matcher"
 	s := tree.Serve(Table(service))
@@ -188,4 +192,37 @@ func TestMailHasTheSenderOfTheCluster(t *testing.T) {
 	tree.Put("datacenter.cfg", "email_from: cluster@example.org\n")
 	s := Service{Tree: tree.Dir, Run: hosttest.New(t, "$ sendmail -B 8BITMIME -f cluster@example.org -- ops@example.org")}
 	tree.Must(s.Mail(t.Context(), []string{"ops@example.org"}, Event{}))
+}
+
+func TestMailKeepsItsLastLine(t *testing.T) {
+	if text, err := letter(target{}, Event{Text: "one\ntwo"}, "root", nil); err != nil || !bytes.HasSuffix(text, []byte("\r\n\r\none\r\ntwo")) {
+		t.Errorf("%q, %v", text, err)
+	}
+}
+
+func TestMailWithAnHTMLTemplateAndABrokenOne(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put(templates+"/test-body.html.hbs", "<b>{{ message }}</b>")
+	tree.Put(templates+"/test-body.txt.hbs", "{{ shout message }}")
+	text, err := letter(target{}, Service{Tree: tree.Dir}.worded(Event{Text: "1 < 2", Fields: map[string]string{"type": "test"}}), "root", nil)
+	tree.Must(err)
+	m, err := mail.ReadMessage(bytes.NewReader(text))
+	tree.Must(err)
+	_, params, err := mime.ParseMediaType(m.Header.Get("Content-Type"))
+	tree.Must(err)
+	parts := multipart.NewReader(m.Body, params["boundary"])
+	for _, want := range []string{"1 < 2\r\n\r\n" + templates + "/test-body.txt.hbs was not used: template: line 1: unknown helper 'shout'", "<b>1 &lt; 2</b>"} {
+		part, err := parts.NextPart()
+		tree.Must(err)
+		if got, err := io.ReadAll(part); string(got) != want {
+			t.Errorf("%q, %v; want %q", got, err, want)
+		}
+	}
+}
+
+func TestABadURLShowsNoSecret(t *testing.T) {
+	hook := target{values: map[string][]string{"url": {"http://127.0.0.1:{{ secrets.key }}"}}, secrets: map[string][]string{"secret": {"name=key,value=YWJj"}}}
+	if err := (Service{Tree: t.TempDir()}).webhook(t.Context(), hook, Event{}); err == nil || strings.Contains(err.Error(), "abc") {
+		t.Error(err)
+	}
 }

@@ -1,70 +1,64 @@
 package notify
 
 import (
-	"bytes"
-	"encoding/json"
-	"net/url"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
+
+	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/notify/handlebars"
 )
 
 // templates is the directory of the cluster's own wordings, as in Proxmox VE.
 const templates = "notification-templates/default"
 
-// worded is an event with the subject and the body that templates give its type.
+// worded is an event with the subject and the bodies that templates give its type. A broken
+// template must not lose an alarm: the built-in text is sent, with the mistake below it.
 func (s Service) worded(e Event) Event {
-	word := func(part, builtin string) string {
-		text, err := os.ReadFile(filepath.Join(s.Tree, templates, e.Fields["type"]+"-"+part+".txt.hbs"))
-		if err != nil || bytes.Contains(place.ReplaceAll(text, nil), []byte("{{")) {
-			return builtin // a template with blocks or other helpers must not garble an alarm
+	data, mistakes := s.variables(e), ""
+	word := func(part string, format handlebars.Format, builtin string) string {
+		name := filepath.Join(templates, e.Fields["type"]+"-"+part+".hbs")
+		source, err := os.ReadFile(filepath.Join(s.Tree, name))
+		if err == nil {
+			var text string
+			if text, err = format.Render(string(source), data); err == nil {
+				return text
+			}
 		}
-		return fill(string(text), e, nil)
+		if !errors.Is(err, fs.ErrNotExist) {
+			mistakes += fmt.Sprintf("\n\n%s was not used: %s", name, err)
+		}
+		return builtin
 	}
-	subject, body := word("subject", e.Title), word("body", e.Text)
-	e.Title, e.Text = strings.Join(strings.Fields(subject), " "), body
+	e.Title = strings.Join(strings.Fields(word("subject.txt", handlebars.Plain, e.Title)), " ")
+	e.html = word("body.html", handlebars.HTML, "")
+	e.Text = word("body.txt", handlebars.Plain, e.Text)
+	e.Text += mistakes
 	return e
 }
 
-// place is where a template names something, perhaps in another form.
-var place = regexp.MustCompile(`\{\{\s*(?:(url-encode|escape|json)\s+)?([\w.-]+)\s*\}\}`)
+// variables are what a template can name of an event.
+func (s Service) variables(e Event) map[string]any {
+	data := map[string]any{"title": e.Title, "message": e.Text, "severity": e.Severity, "timestamp": e.Time.Unix(), "fields": e.Fields}
+	for name, value := range e.Fields {
+		data[name] = value
+	}
+	data["hostname"], data["fqdn"] = s.Node, FQDN(s.Node)
+	if members, err := tunnel.ReadMembers(s.Tree); err == nil {
+		data["cluster-name"] = members.Name
+	}
+	maps.Copy(data, e.Data)
+	return data
+}
 
-// fill puts an event into a template. What is not known stays empty.
-func fill(template string, e Event, hidden map[string]string) string {
-	return place.ReplaceAllStringFunc(template, func(text string) string {
-		m := place.FindStringSubmatch(text)
-		var value any
-		switch name := m[2]; {
-		case name == "title":
-			value = e.Title
-		case name == "message":
-			value = e.Text
-		case name == "severity":
-			value = e.Severity
-		case name == "timestamp":
-			value = strconv.FormatInt(e.Time.Unix(), 10)
-		case name == "fields":
-			value = e.Fields
-		case strings.HasPrefix(name, "secrets."):
-			value = hidden[strings.TrimPrefix(name, "secrets.")]
-		default:
-			value = e.Fields[strings.TrimPrefix(name, "fields.")]
-		}
-		quoted, err := json.Marshal(value)
-		if err != nil {
-			return ""
-		}
-		plain, isText := value.(string)
-		switch {
-		case m[1] == "json" || !isText:
-			return string(quoted)
-		case m[1] == "escape":
-			return string(quoted[1 : len(quoted)-1])
-		case m[1] == "url-encode":
-			return url.QueryEscape(plain)
-		}
-		return plain
-	})
+// FQDN is the name of the local node with its domain, if the machine's host name has one.
+func FQDN(node string) string {
+	if host, err := os.Hostname(); err == nil && strings.HasPrefix(host, node+".") {
+		return host
+	}
+	return node
 }

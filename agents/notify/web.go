@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/proxy"
+	"etcpve/agents/notify/handlebars"
 )
 
 // priorities are Gotify's.
@@ -63,16 +64,29 @@ func (s Service) webhook(ctx context.Context, t target, e Event) error {
 	if err != nil {
 		return fmt.Errorf("body: %w", err)
 	}
-	r, err := http.NewRequestWithContext(ctx, strings.ToUpper(t.get("method")), fill(t.get("url"), e, hidden), strings.NewReader(fill(string(body), e, hidden)))
+	data := s.variables(e)
+	data["secrets"] = hidden
+	address, err := handlebars.Plain.Render(t.get("url"), data)
 	if err != nil {
-		return err
+		return fmt.Errorf("url: %w", err)
+	}
+	content, err := handlebars.Plain.Render(string(body), data)
+	if err != nil {
+		return fmt.Errorf("body: %w", err)
+	}
+	r, err := http.NewRequestWithContext(ctx, strings.ToUpper(t.get("method")), address, strings.NewReader(content))
+	if err != nil { // whose text would show the secrets
+		return fmt.Errorf("url: '%s' gives no valid URL: values may need url-encode", t.get("url"))
 	}
 	for _, entry := range t.values["header"] {
 		name, value, err := pair(entry)
 		if err != nil {
 			return err
 		}
-		r.Header.Set(name, fill(value, e, hidden))
+		if value, err = handlebars.Plain.Render(value, data); err != nil {
+			return fmt.Errorf("header %s: %w", name, err)
+		}
+		r.Header.Set(name, value)
 	}
 	return s.post(r)
 }

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"etcpve/agents/access"
 	"etcpve/agents/guest/bulk"
@@ -53,9 +52,7 @@ func (p place) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemeth
 	samples := p.roundRobin()
 	return nodemethods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log),
 		Systemd: systemd.Manager{}, History: samples.History, Cache: cmp.Or(p.Run, "/run/etcpve"),
-		Tell: func(ctx context.Context, kind, title, text string) error {
-			return p.notify().Tell(ctx, notify.Event{Severity: "info", Time: time.Now(), Title: title, Text: text, Fields: map[string]string{"type": kind, "hostname": p.Node}})
-		}}
+		Tell: p.notify().Tell}
 }
 
 // authorities are where certificates come from.
@@ -80,11 +77,6 @@ func (p place) bulk(who *access.Authenticator, log *slog.Logger) bulk.Options {
 // notify tells people what has happened.
 func (p place) notify() notify.Service {
 	return notify.Service{Tree: p.Tree, Node: p.Node, Run: host.System{}}
-}
-
-// tellOfFencing sends a notification, also while the agents end.
-func (p place) tellOfFencing(text string) error {
-	return p.notify().Tell(context.Background(), notify.Event{Severity: "error", Time: time.Now(), Title: text, Text: text, Fields: map[string]string{"type": "fencing", "hostname": p.Node}})
 }
 
 // consoles are those of this node and its guests.

@@ -30,6 +30,7 @@ import (
 	"etcpve/agents/ha/lrm"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/notify"
 	"etcpve/cfs/layout"
 )
 
@@ -63,7 +64,7 @@ type Options struct {
 	Log    *slog.Logger
 
 	// Notify tells the operators of fencing, within a time limit of its own. It may be nil.
-	Notify func(text string) error
+	Notify func(context.Context, notify.Event) error
 }
 
 // An Agent runs the CRM and the LRM of one node.
@@ -253,8 +254,9 @@ func (a *Agent) logger(daemon string) ha.Log {
 		if level != ha.Email || a.Notify == nil {
 			return
 		}
+		status, _ := files.Tree{Root: a.Tree}.Status() // the alarm goes out without it, too
 		a.notifying.Go(func() {
-			if err := a.Notify(text); err != nil {
+			if err := a.Notify(context.Background(), fencing(text, status)); err != nil { // also while the agents end
 				log.Warn("notification not sent", "err", err)
 			}
 		})

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/node/systemd"
+	"etcpve/agents/notify"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
 )
@@ -33,8 +34,8 @@ type Options struct {
 	// Use does what a verb and a path mean.
 	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)
 
-	// Tell tells people what has happened; kind is what they choose by.
-	Tell func(ctx context.Context, kind, title, text string) error
+	// Tell tells people what has happened.
+	Tell func(context.Context, notify.Event) error
 
 	Run     Runner
 	Cache   string // a directory for answers that are slow to compute; "" keeps none

@@ -8,11 +8,14 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/notify"
+	"etcpve/agents/notify/handlebars"
 	"etcpve/cfs/format/schema"
 )
 
@@ -55,13 +58,18 @@ func (d domain) update(ctx context.Context, r task.Request, log *task.Log) error
 		return err
 	}
 	var lines []string
+	var rows []map[string]any
 	for _, p := range newer.([]method.Record) {
+		rows = append(rows, map[string]any{"package-name": p["Package"], "installed-version": p["OldVersion"], "available-version": p["Version"]})
 		lines = append(lines, fmt.Sprintf("%v: %v -> %v", p["Package"], p["OldVersion"], p["Version"]))
 	}
 	if len(lines) == 0 {
 		return nil
 	}
-	return d.Tell(ctx, "package-updates", "New software packages available ("+d.Node+")", strings.Join(lines, "\n"))
+	table := handlebars.NewTable(rows, []handlebars.Column{
+		{Label: "Package Name", ID: "package-name"}, {Label: "Installed Version", ID: "installed-version"}, {Label: "Available Version", ID: "available-version"}}...)
+	return d.Tell(ctx, notify.Event{Severity: "info", Time: time.Now(), Title: "New software packages available (" + d.Node + ")", Text: strings.Join(lines, "\n"),
+		Fields: map[string]string{"type": "package-updates", "hostname": d.Node}, Data: map[string]any{"available-updates": table}})
 }
 
 // install is a line of what apt-get would do: "Inst NAME [OLD] (NEW ORIGIN [ARCH])".
