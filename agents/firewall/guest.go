@@ -47,11 +47,17 @@ func (g Guest) pass() Target {
 	return Target{Name: "NFQUEUE", Options: "--queue-" + kind + " " + queues + " --queue-bypass"}
 }
 
+// claim marks a new connection with the VMID, by which a migration finds it.
+func (g Guest) claim() Target {
+	return Target{Name: "CONNMARK", Options: fmt.Sprintf("--set-mark %d", g.VMID)}
+}
+
 // entering builds the chain of packets to a NIC.
 func (b *builder) entering(g Guest, n NIC) {
 	p := b.guestPassage(g, n, "in")
 	p.accept, p.marked = g.pass(), g.pass()
 	var c Chain
+	c.add(g.claim())
 	b.dhcp(&c, g, accept, 0, 1)
 	b.neighbours(&c, p.accept, option(g.Rules, "ndp", "1"), neighbourTypes)
 	b.rules(&c, p, g.Rules, g.Rules.Rules)
@@ -65,6 +71,7 @@ func (b *builder) leaving(g Guest, n NIC) {
 	p := b.guestPassage(g, n, "out")
 	p.accept, p.marked = follow(chainSetMark), giveWay
 	var c Chain
+	c.add(g.claim())
 	b.dhcp(&c, g, p.accept, 1, 0)
 	if option(g.Rules, "macfilter", "1") != "0" && n.MAC != "" {
 		c.add(drop, foreignMAC(n.MAC))

@@ -120,7 +120,7 @@ type Condition interface {
 // A Target says what happens to a packet that a rule is for.
 type Target struct {
 	Goto    bool   // do not come back to the rule after this one
-	Name    string // ACCEPT, DROP, REJECT, RETURN, MARK, NFLOG, CT or a chain
+	Name    string // ACCEPT, DROP, REJECT, RETURN, MARK, CONNMARK, NFLOG, CT or a chain
 	Options string // of the kernel's targets
 }
 

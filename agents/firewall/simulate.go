@@ -104,7 +104,7 @@ func (w *walk) apply(t Target) (v Verdict, leave bool) {
 	case "MARK":
 		w.packet.marked = t == setMark
 		return undecided, false
-	case "NFLOG", "CT", "":
+	case "NFLOG", "CONNMARK", "CT", "":
 		return undecided, false
 	}
 	return w.chain(t.Name), t.Goto

@@ -67,7 +67,6 @@ func awaited(path string) string {
 		`/sdn\b`:                              "SDN",
 		`/ceph\b`:                             "Ceph",
 		`/replication/.*/(log|schedule_now)$`: "runs of replication jobs",
-		`/dbus-vmstate$`:                      "migration of tracked connections",
 	} {
 		if regexp.MustCompile(pattern).MatchString(path) {
 			return system

@@ -160,7 +160,7 @@ func conditions(ctx context.Context, a *Asked) (any, error) {
 	answer := method.Record{
 		"running": method.Flag(a.Runs(ctx)), "allowed_nodes": allowed, "not_allowed_nodes": refused,
 		"local_disks": a.localDisks(), "local_resources": append([]string{}, a.Domain.Driver.Devices(a.Guest.Config)...),
-		"mapped-resources": []string{}, "mapped-resource-info": method.Record{}, "has-dbus-vmstate": 0,
+		"mapped-resources": []string{}, "mapped-resource-info": method.Record{}, "has-dbus-vmstate": method.Flag(a.Domain.Kind == layout.QEMU),
 	}
 	if a.Domain.Kind == layout.LXC { // whose method is published with other names
 		answer["allowed-nodes"], answer["not-allowed-nodes"] = allowed, refused

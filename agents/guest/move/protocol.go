@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"etcpve/agents/firewall/conntrack"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 )
@@ -23,6 +24,8 @@ const (
 	askCommit = "commit" // the configuration is about to come
 	askFinish = "finish" // it has come
 	askAbort  = "abort"  // it does not come
+
+	askConnections = "connections" // those that the firewall tracks for the guest
 )
 
 // A Request is the first message of a connection.
@@ -43,6 +46,8 @@ type Request struct {
 	// Of what is to wait for a guest that runs.
 	Arrival json.RawMessage `json:",omitempty"` // by its kind
 	Disks   []string        `json:",omitempty"` // keys of the drives that are filled
+
+	Connections []conntrack.Entry `json:",omitempty"`
 }
 
 // offer is the volume of a request, as a storage is asked to take it.

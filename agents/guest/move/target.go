@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"etcpve/agents/firewall/conntrack"
 	"etcpve/agents/guest"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/cfs/layout"
@@ -179,6 +180,8 @@ func (s *session) work(ctx context.Context, c *tunnel.Conn, q Request) (answer, 
 		return answer{}, s.start(ctx, q)
 	case AskReady:
 		return answer{}, s.arrivals.Loaded(ctx, s.Job)
+	case askConnections:
+		return answer{}, conntrack.Restore(q.Connections)
 	case askCommit:
 		return answer{}, s.Keep(keyCommit, "1")
 	case askFinish:

@@ -33,7 +33,7 @@ func extras() map[string]guests.Extra {
 			"force":                schema.Truth().Says("Move a stopped VM that uses devices of the node."),
 			"migration_network":    schema.Named("CIDR").Says("The network to use, by default that of datacenter.cfg or of the cluster."),
 			"migration_type":       schema.Choice("secure", "insecure").Says("Accepted; everything is encrypted always."),
-			"with-conntrack-state": schema.Truth().Else(0).Says("Accepted; connections that the firewall tracks are not moved."),
+			"with-conntrack-state": schema.Truth().Else(0).Says("Take along the connections that the firewall tracks for a running VM."),
 		}},
 	}
 }

@@ -22,6 +22,8 @@ func (d domain) monitors() []method.Method {
 			Keys: schema.Keys{"command": schema.Text().Must().Says("The line.")}},
 		{At: "PUT" + one + "/sendkey", Tool: "qm sendkey <vmid> <key>", Text: "Press keys in a VM, such as ctrl-alt-delete.", Needs: method.On("/vms/{vmid}", "VM.Console"), OnNode: true, Do: d.About(d.sendKey),
 			Keys: schema.Keys{"key": schema.Text().Must().Says("The keys, in QEMU's names."), "skiplock": guests.SkipLock()}},
+		{At: "POST" + one + "/dbus-vmstate", Text: "Have the next live migration of a running VM take its tracked connections along.", Needs: method.On("/vms/{vmid}", "VM.Migrate"), OnNode: true, Do: d.About(d.conntrack),
+			Keys: schema.Keys{"action": schema.Choice("start", "stop").Must().Says("Whether the connections move with the VM.")}},
 	}
 }
 
@@ -80,4 +82,13 @@ func (d domain) sendKey(ctx context.Context, a *guests.Asked) (any, error) {
 		return nil, err
 	}
 	return nil, d.talk(ctx, a, func(m *monitor.Monitor) error { return m.Press(ctx, a.Values["key"]) })
+}
+
+// conntrack has the effect of the helper that Proxmox VE attaches to QEMU by D-Bus. Here the
+// migration's own tunnel carries the connections, so there is no process to start.
+func (d domain) conntrack(ctx context.Context, a *guests.Asked) (any, error) {
+	if err := guests.Running(ctx, a); err != nil {
+		return nil, err
+	}
+	return nil, node.Node{Files: a.Files(), RunDir: d.run, Log: d.Log}.SetConntrack(ctx, a.Guest.VMID, a.Values["action"] == "start")
 }

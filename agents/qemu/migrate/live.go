@@ -23,6 +23,8 @@ type live struct {
 	effect   cmdline.Config // what its QEMU has
 	hardware guest.Hardware // what its state needs
 	accel    string
+
+	conntrack bool // its tracked connections move too
 }
 
 // Opens reports whether QEMU has a volume as a drive.
@@ -97,6 +99,9 @@ func (l live) Send(ctx context.Context, m *move.Move) error {
 	}
 	if err := machine(m.Job).Send(ctx, m.Config, l.accel, m.Limit); err != nil {
 		return err
+	}
+	if l.conntrack {
+		m.SendConnections(ctx)
 	}
 	return m.Ask(ctx, move.Request{Ask: move.AskReady})
 }

@@ -65,7 +65,7 @@ func (vms) Live(ctx context.Context, j job.Job) (move.Live, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := live{effect: r.Config}
+	l := live{effect: r.Config, conntrack: r.Conntrack || j.Truth("with-conntrack-state")}
 	l.accel, _, _ = strings.Cut(r.Accel, " ")
 	l.hardware, err = at.Hardware(ctx, j.VMID)
 	return l, err

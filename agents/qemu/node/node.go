@@ -78,12 +78,21 @@ func (p Node) Hold(vmid uint32, key string) error {
 
 // Release takes a Hold back.
 func (p Node) Release(ctx context.Context, vmid uint32, key string) error {
+	return p.lockAndNote(ctx, vmid, func(r *record.Record) { r.Moving = without(r.Moving, key) })
+}
+
+// SetConntrack sets whether the live migration of a running VM takes its tracked connections along.
+func (p Node) SetConntrack(ctx context.Context, vmid uint32, on bool) error {
+	return p.lockAndNote(ctx, vmid, func(r *record.Record) { r.Conntrack = on })
+}
+
+func (p Node) lockAndNote(ctx context.Context, vmid uint32, change func(*record.Record)) error {
 	unlock, err := p.Lock(ctx, vmid)
 	if err != nil {
 		return fmt.Errorf("vm %d: %w", vmid, err)
 	}
 	defer unlock()
-	return p.note(vmid, func(r *record.Record) { r.Moving = without(r.Moving, key) })
+	return p.note(vmid, change)
 }
 
 func without(keys []string, key string) []string {

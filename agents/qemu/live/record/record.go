@@ -39,6 +39,8 @@ type Record struct {
 	Spent    string         `json:"spent,omitempty"`    // volume of the state it was resumed from, to be removed
 	Moving   []string       `json:"moving,omitempty"`   // keys of disks whose volume a task exchanges
 	Warnings []string       `json:"warnings,omitempty"` // what this QEMU could not do as configured
+
+	Conntrack bool `json:"conntrack,omitempty"` // a live migration takes its tracked connections along
 }
 
 // A Dir is the run directory of a node's VMs.
