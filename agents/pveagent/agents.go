@@ -30,6 +30,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/sample"
 	"etcpve/agents/node/acme"
 	"etcpve/agents/qemu/archive/inside"
 	qemumethods "etcpve/agents/qemu/methods"
@@ -125,6 +126,11 @@ func (p place) roundRobin() (f roundrobin.Files) {
 	return f
 }
 
+// recentSamples is where the last rounds of samples are kept.
+func (p place) recentSamples() sample.Recent {
+	return sample.Recent(filepath.Join(cmp.Or(p.Run, "/run/etcpve"), "samples"))
+}
+
 // catalog is what the node knows of its storages.
 func (p place) catalog() storage.Catalog {
 	c := storage.Catalog{Tree: p.Tree, Node: p.Node, Run: host.System{}, Plugins: plugins.Storage(host.System{}, p.Tree)}
@@ -170,7 +176,7 @@ var others = map[string]newAgent{
 	},
 	"storage": func(p place, log *slog.Logger) (agent, error) { return p.newStorage(log), nil },
 	"statistics": func(p place, log *slog.Logger) (agent, error) {
-		return statistics.New(statistics.Options{Tree: p.Tree, Node: p.Node, Storages: p.catalog(), Files: p.roundRobin(), Log: log}), nil
+		return statistics.New(statistics.Options{Tree: p.Tree, Node: p.Node, Storages: p.catalog(), Files: p.roundRobin(), Recent: p.recentSamples(), Log: log}), nil
 	},
 	"task": newTasks,
 	"users": func(p place, log *slog.Logger) (agent, error) {
@@ -241,7 +247,8 @@ func (p place) methods(who *access.Authenticator, log *slog.Logger) []method.Met
 
 // clusterMethods are where methods about the cluster find what they need.
 func (p place) clusterMethods(who *access.Authenticator) clustermethods.Options {
-	return clustermethods.Options{Tree: p.Tree, Node: p.Node, Who: who, Run: host.System{}, Logs: p.taskLogs(), Secrets: filepath.Join(cmp.Or(p.Run, "/run/etcpve"), "secrets")}
+	return clustermethods.Options{Tree: p.Tree, Node: p.Node, Who: who, Run: host.System{}, Logs: p.taskLogs(), Recent: p.recentSamples(),
+		Secrets: filepath.Join(cmp.Or(p.Run, "/run/etcpve"), "secrets")}
 }
 
 // aboutGuests are the methods of all kinds of guest.

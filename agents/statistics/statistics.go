@@ -39,6 +39,7 @@ type Options struct {
 	Storages storage.Catalog
 	Machine  Machine
 	Files    roundrobin.Files
+	Recent   sample.Recent
 	Log      *slog.Logger
 }
 
@@ -85,7 +86,9 @@ func (a *Agent) Round(ctx context.Context, now time.Time) {
 	a.askStorages(ctx, now)
 	content, err := os.ReadFile(filepath.Join(a.Tree, sample.File))
 	a.tell("samples", err)
-	a.Files.Add(sample.Rows(sample.Lasting(content)), now)
+	lasting := sample.Lasting(content)
+	a.Files.Add(sample.Rows(lasting), now)
+	a.tell("recent samples", a.Recent.Add(lasting, now))
 	a.push(ctx, content)
 	if a.rounds++; a.rounds%flushEvery == 0 {
 		a.tell("round-robin files", a.Files.Flush(ctx))

@@ -31,6 +31,7 @@ type Options struct {
 	Who  *access.Authenticator
 
 	Run     Runner
+	Recent  sample.Recent
 	Logs    string // of tasks
 	Secrets string // a directory for what tasks are told and nobody may read
 }

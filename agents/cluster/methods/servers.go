@@ -29,10 +29,10 @@ func (d domain) servers() []method.Method {
 	return method.Table(schema.Keys{"id": name()}, []method.Method{
 		{At: "GET /cluster/metrics", Text: "List what there is to ask about what is measured.", Below: "name"},
 		{At: "GET /cluster/metrics/export", Text: "Show what was measured last, one figure each.", Do: d.export, Needs: audit, Keys: schema.Keys{
-			"history":    schema.Truth().Else(0).Says("Accepted; older figures are in rrddata."),
+			"history":    schema.Truth().Else(0).Says("Also the figures of up to 30 minutes before."),
 			"local-only": schema.Truth().Else(0).Says("Only this node's."),
 			"node-list":  schema.Text().Says("Only those of these nodes."),
-			"start-time": schema.Integer().Else(0).Says("Only figures from this second on, since 1970."),
+			"start-time": schema.Integer().Else(0).Says("Only figures after this second, since 1970."),
 		}},
 		{At: "GET" + at, Text: "List the metric servers.", Do: method.Completed(k.List(nil), func(r method.Record) { r.Preset("disable", 0) }), Needs: audit, Below: "id", Columns: "id type server port disable"},
 		{At: "GET" + at + "/{id}", Text: "Show a metric server.", Do: k.Show, Needs: audit},
@@ -100,16 +100,34 @@ func (d domain) export(_ context.Context, c *method.Call) (any, error) {
 	for _, g := range guests {
 		kinds[g.VMID] = g
 	}
-	all := []method.Record{}
-	for _, f := range samples.Figures(kinds) {
-		if f.Time < since || len(only) > 0 && !slices.Contains(only, f.Tags["node"]) {
-			continue
+	var rounds []sample.Samples
+	if c.Truth("history") {
+		if rounds, err = d.Recent.After(since); err != nil {
+			return nil, err
 		}
-		kind := "gauge"
-		if f.Count {
-			kind = "derive"
+	}
+	all, last := []point{}, map[[2]string]int64{} // a sample stays for several rounds if it is not renewed
+	for _, round := range append(rounds, samples) {
+		for _, f := range round.Figures(kinds) {
+			series := [2]string{f.ID, f.Name}
+			if f.Time <= max(since, last[series]) || len(only) > 0 && !slices.Contains(only, f.Tags["node"]) {
+				continue
+			}
+			kind := "gauge"
+			if f.Count {
+				kind = "derive"
+			}
+			all, last[series] = append(all, point{f.ID, f.Name, f.Time, kind, f.Value}), f.Time
 		}
-		all = append(all, method.Record{"id": f.ID, "metric": f.Name, "timestamp": f.Time, "type": kind, "value": f.Value})
 	}
 	return method.Record{"data": all}, nil
+}
+
+// A point is a figure as it is exported.
+type point struct {
+	ID     string       `json:"id"`
+	Metric string       `json:"metric"`
+	Time   int64        `json:"timestamp"`
+	Type   string       `json:"type"`
+	Value  sample.Value `json:"value"`
 }
