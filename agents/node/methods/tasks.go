@@ -217,7 +217,10 @@ func (d domain) log(_ context.Context, c *method.Call) (any, error) {
 		lines = strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	} else {
 		whole := false
-		if lines, whole = task.ShownLog(d.Tree, f.UPID); !whole {
+		lines, whole = task.ShownLog(d.Tree, f.UPID)
+		// The news of a task's end travels faster than its last lines.
+		closed := slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "TASK ") })
+		if !whole || f.Status != "" && !closed {
 			return nil, method.ErrElsewhere
 		}
 	}
