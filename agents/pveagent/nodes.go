@@ -57,7 +57,7 @@ func (p place) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemeth
 
 // authorities are where certificates come from.
 func (p place) authorities(who *access.Authenticator, log *slog.Logger) acme.Options {
-	return acme.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log)}
+	return acme.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log), Tell: p.notify().Tell}
 }
 
 // network is the node's own.

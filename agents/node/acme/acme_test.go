@@ -31,6 +31,7 @@ import (
 	"etcpve/agents/kit/method/methodtest"
 	"etcpve/agents/kit/task"
 	nodemethods "etcpve/agents/node/methods"
+	"etcpve/agents/notify"
 	"etcpve/agents/rest/resttest"
 )
 
@@ -244,7 +245,7 @@ func TestANodeGetsItsCertificate(t *testing.T) {
 
 	r.Put("nodes/n1/config", "acme: account=nobody,domains=n1.example.test\n")
 	told := ""
-	a.Tell = func(_ context.Context, text string) error { told = text; return nil }
+	a.Tell = func(_ context.Context, e notify.Event) error { told = e.Text; return nil }
 	a.tried = time.Time{}
 	if plan := r.plan(a); len(plan) != 1 || a.Apply(t.Context(), "config", plan[0]) == nil || !strings.Contains(told, "'nobody' does not exist") {
 		t.Errorf("%v, a renewal that fails is told as %q", plan, told)

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/notify"
 	"etcpve/cfs/cli"
 )
 
@@ -115,7 +116,8 @@ func (a *Agent) Apply(ctx context.Context, _ string, _ Renewal) error {
 	a.failed = task.Ask(ctx, a.Tree, a.Node, task.Request{Type: renewTask})
 	if a.failed != nil && ctx.Err() == nil {
 		text := fmt.Sprintf("The certificate of node %s was not renewed: %s\nThis is tried again every %d hours.", a.Node, cli.InWords(a.failed), again/time.Hour)
-		return errors.Join(a.failed, a.Tell(ctx, text))
+		return errors.Join(a.failed, a.Tell(ctx, notify.Event{Severity: "error", Time: a.tried, Title: "Certificate renewal failed (" + a.Node + ")", Text: text,
+			Fields: map[string]string{"type": "acme", "hostname": a.Node}}))
 	}
 	return a.failed
 }
