@@ -75,8 +75,8 @@ func (d domain) tasks(_ context.Context, c *method.Call) (any, error) {
 		if ended, err = task.History(d.Logs); err != nil {
 			return nil, err
 		}
-	} else if m, err := (files.Tree{Root: d.Tree}).Members(); err != nil || m.Online[node] {
-		return nil, errors.Join(err, method.ErrElsewhere)
+	} else if d.isOnline(node) {
+		return nil, method.ErrElsewhere
 	}
 	running = slices.DeleteFunc(running, func(f task.File) bool { return f.Status != "" })
 	ended = slices.DeleteFunc(ended, func(f task.File) bool { return f.Status == "" })
@@ -98,6 +98,12 @@ func (d domain) tasks(_ context.Context, c *method.Call) (any, error) {
 		all = append(all, r)
 	}
 	return method.Part{Data: all, Total: len(found)}, nil
+}
+
+// isOnline reports whether a node is worth asking: it is, unless the tree says otherwise.
+func (d domain) isOnline(node string) bool {
+	m, err := files.Tree{Root: d.Tree}.Members()
+	return err != nil || m.Online[node]
 }
 
 // part is what of a list is asked for by start and limit.
@@ -220,7 +226,7 @@ func (d domain) log(_ context.Context, c *method.Call) (any, error) {
 		lines, whole = task.ShownLog(d.Tree, f.UPID)
 		// The news of a task's end travels faster than its last lines.
 		closed := slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "TASK ") })
-		if !whole || f.Status != "" && !closed {
+		if !whole || f.Status != "" && !closed && d.isOnline(f.UPID.Node) {
 			return nil, method.ErrElsewhere
 		}
 	}

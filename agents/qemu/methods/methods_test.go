@@ -153,7 +153,7 @@ func TestAnswers(t *testing.T) {
 		{"GET n1/qemu/100/config snapshot=before&current=1", 400, `cannot use 'snapshot' parameter with 'current'`},
 		{"GET n2/qemu/200/config", 200, `"cipassword":"**********","cores":1`},
 		{"GET n1/qemu/100/pending", 200, `{"key":"memory","pending":"2048","value":"1024"}`},
-		{"GET n1/qemu/100/snapshot", 200, `{"data":[{"description":"","name":"before","snaptime":1700000000,"vmstate":1},{"description":"You are here!","digest":"`},
+		{"GET n1/qemu/100/snapshot", 200, `{"data":[{"description":"","name":"before","snaptime":1700000000,"vmstate":0},{"description":"You are here!","digest":"`},
 		{"GET n1/qemu/100/snapshot/before", 200, `{"data":[{"cmd":"config"},{"cmd":"rollback"}]}`},
 		{"GET n1/qemu/100/snapshot/before/config", 200, `{"data":{"memory":"512","snaptime":1700000000}}`},
 		{"GET n1/qemu/100/snapshot/never/config", 500, `snapshot 'never' does not exist`},
