@@ -7,9 +7,8 @@ import (
 	"time"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/notify"
-	"etcpve/agents/notify/handlebars"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/layout"
 )
@@ -87,14 +86,14 @@ func (r *report) news(jobID string, err error) News {
 	if len(logs) > longest {
 		logs = "The log is too long for this message: it is with the task.\n"
 	}
-	n.Title = "vzdump backup status (" + notify.FQDN(r.node) + "): " + status
+	n.Title = "vzdump backup status (" + notification.FQDN(r.node) + "): " + status
 	n.Text = r.table.String() + "\nTotal running time: " + render.Duration(took) + "\n\n" + logs
 	n.Data = map[string]any{"status-text": status, "error": reason, "logs": logs, "total-time": int(took), "total-size": r.bytes,
-		"guest-table": handlebars.NewTable(r.rows, guestColumns...)}
+		"guest-table": notification.NewTable(r.rows, guestColumns...)}
 	return n
 }
 
-var guestColumns = []handlebars.Column{{Label: "VMID", ID: "vmid"}, {Label: "Name", ID: "name"}, {Label: "Status", ID: "status"},
+var guestColumns = []notification.Column{{Label: "VMID", ID: "vmid"}, {Label: "Name", ID: "name"}, {Label: "Status", ID: "status"},
 	{Label: "Time", ID: "time", Renderer: "duration"}, {Label: "Size", ID: "size", Renderer: "human-bytes"}, {Label: "Filename", ID: "filename"}}
 
 // tell tells people of a run. That nobody could be told does not spoil the backups.

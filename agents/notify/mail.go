@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/notification"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/user"
 )
@@ -54,11 +55,11 @@ func header(value string) string {
 	}, value))
 }
 
-func letter(t target, e Event, from string, to []string) ([]byte, error) {
+func letter(t target, e notification.Event, from string, to []string) ([]byte, error) {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "From: %s <%s>\r\nTo: %s\r\nSubject: %s\r\nDate: %s\r\n", header(cmp.Or(t.get("author"), "etcpve")), from, strings.Join(to, ", "), header(e.Title), e.Time.Format(time.RFC1123Z))
 	b.WriteString("MIME-Version: 1.0\r\nAuto-Submitted: auto-generated\r\n")
-	if e.html == "" {
+	if e.HTML == "" {
 		err := writePart(&b, "plain", e.Text)
 		return b.Bytes(), err
 	}
@@ -66,7 +67,7 @@ func letter(t target, e Event, from string, to []string) ([]byte, error) {
 	fmt.Fprintf(&b, "Content-Type: multipart/alternative; boundary=%s\r\n\r\n--%[1]s\r\n", boundary)
 	err := writePart(&b, "plain", e.Text)
 	fmt.Fprintf(&b, "\r\n--%s\r\n", boundary)
-	err = errors.Join(err, writePart(&b, "html", e.html))
+	err = errors.Join(err, writePart(&b, "html", e.HTML))
 	fmt.Fprintf(&b, "\r\n--%s--\r\n", boundary)
 	return b.Bytes(), err
 }
@@ -80,7 +81,7 @@ func writePart(b *bytes.Buffer, subtype, text string) error {
 }
 
 // mail leaves a letter to the machine's own mail system.
-func (s Service) mail(ctx context.Context, t target, e Event) error {
+func (s Service) mail(ctx context.Context, t target, e notification.Event) error {
 	to, err := s.receivers(t)
 	if err != nil {
 		return err
@@ -96,7 +97,7 @@ func (s Service) mail(ctx context.Context, t target, e Event) error {
 }
 
 // smtp gives a letter to a server.
-func (s Service) smtp(ctx context.Context, t target, e Event) error {
+func (s Service) smtp(ctx context.Context, t target, e notification.Event) error {
 	to, err := s.receivers(t)
 	if err != nil {
 		return err
@@ -139,7 +140,7 @@ func (s Service) smtp(ctx context.Context, t target, e Event) error {
 	return deliver(c, t, e, to)
 }
 
-func deliver(c *smtp.Client, t target, e Event, to []string) error {
+func deliver(c *smtp.Client, t target, e notification.Event, to []string) error {
 	from := t.get("from-address")
 	if err := c.Mail(from); err != nil {
 		return err

@@ -8,12 +8,13 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/notification"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 )
 
 // matches reports whether a matcher wants an event: all that it asks for holds, or any.
-func matches(m section.Parsed, e Event) (bool, error) {
+func matches(m section.Parsed, e notification.Event) (bool, error) {
 	get := func(key string) string {
 		if list := m.Values[key]; len(list) > 0 {
 			return list[0]
@@ -49,7 +50,7 @@ func matches(m section.Parsed, e Event) (bool, error) {
 }
 
 // field judges "exact:NAME=VALUE[,VALUE]" or "regex:NAME=PATTERN".
-func field(rule string, e Event) (bool, error) {
+func field(rule string, e notification.Event) (bool, error) {
 	how, rest, _ := strings.Cut(rule, ":")
 	name, want, ok := strings.Cut(rest, "=")
 	value, has := e.Fields[name]

@@ -16,6 +16,7 @@ import (
 
 	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/notification"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
@@ -26,18 +27,6 @@ const (
 	file    = "notifications.cfg"
 	secrets = "priv/notifications.cfg"
 )
-
-// An Event is what has happened.
-type Event struct {
-	Severity string            // info, notice, warning, error, unknown
-	Fields   map[string]string // by which people choose: type, hostname, job-id
-	Time     time.Time
-	Title    string
-	Text     string
-	Data     map[string]any // further variables of templates
-
-	html string // the body of a mail beside Text, if a template gives one
-}
 
 // A Service sends what has happened where it is wanted.
 type Service struct {
@@ -117,7 +106,7 @@ func (s Service) config() (targets []target, matchers []section.Parsed, err erro
 
 // Tell sends an event to all who want to know of it. One that cannot be reached keeps it
 // from nobody else.
-func (s Service) Tell(ctx context.Context, e Event) error {
+func (s Service) Tell(ctx context.Context, e notification.Event) error {
 	targets, matchers, err := s.config()
 	if err != nil {
 		return err
@@ -140,7 +129,7 @@ func (s Service) Tell(ctx context.Context, e Event) error {
 
 // Mail sends an event to addresses and users that somebody has named, whoever else wants
 // to know of it. The machine's own mail system takes it.
-func (s Service) Mail(ctx context.Context, to []string, e Event) error {
+func (s Service) Mail(ctx context.Context, to []string, e notification.Event) error {
 	t := target{kind: "sendmail", id: "mailto", values: map[string][]string{}}
 	for _, one := range to {
 		key := "mailto"
@@ -173,17 +162,17 @@ func (s Service) Test(ctx context.Context, id string) error {
 	if i < 0 {
 		return fmt.Errorf("endpoint '%s' does not exist", id)
 	}
-	return s.send(ctx, targets[i], Event{Severity: "info", Time: time.Now(), Title: "Test notification", Fields: map[string]string{"type": "test", "hostname": s.Node},
+	return s.send(ctx, targets[i], notification.Event{Severity: "info", Time: time.Now(), Title: "Test notification", Fields: map[string]string{"type": "test", "hostname": s.Node},
 		Data: map[string]any{"target": id}, Text: "This is a test of the notification target '" + id + "'.\n\nIf you received it, the target works."})
 }
 
 // patience is how long a target may take.
 const patience = 30 * time.Second
 
-func (s Service) send(ctx context.Context, t target, e Event) error {
+func (s Service) send(ctx context.Context, t target, e notification.Event) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	how := map[string]func(context.Context, target, Event) error{"sendmail": s.mail, "smtp": s.smtp, "gotify": s.gotify, "webhook": s.webhook}[t.kind]
+	how := map[string]func(context.Context, target, notification.Event) error{"sendmail": s.mail, "smtp": s.smtp, "gotify": s.gotify, "webhook": s.webhook}[t.kind]
 	if how == nil {
 		return fmt.Errorf("notification target '%s': type '%s' is not known here", t.id, t.kind)
 	}

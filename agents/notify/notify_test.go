@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/kit/method/methodtest"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/section"
 )
@@ -65,7 +66,7 @@ func TestTargetsAreDefinedAndTold(t *testing.T) {
 	if text := tree.Read("notifications.cfg"); strings.Contains(text, "hidden") {
 		t.Errorf("everybody can read %s", text)
 	}
-	if err := service.Tell(t.Context(), Event{Severity: "error", Title: "Grüße", Text: "it broke", Time: time.Now()}); err != nil {
+	if err := service.Tell(t.Context(), notification.Event{Severity: "error", Title: "Grüße", Text: "it broke", Time: time.Now()}); err != nil {
 		t.Error(err)
 	}
 	if len(letters.letters) != 1 || !strings.Contains(letters.letters[0], "Subject: =?utf-8?q?Gr=C3=BC=C3=9Fe?=") {
@@ -124,7 +125,7 @@ func TestLettersGoToAServer(t *testing.T) {
 }
 
 func TestMatchersChoose(t *testing.T) {
-	e := Event{Severity: "warning", Fields: map[string]string{"type": "vzdump"}, Time: time.Date(2026, 12, 21, 9, 30, 0, 0, time.UTC)} // a Monday
+	e := notification.Event{Severity: "warning", Fields: map[string]string{"type": "vzdump"}, Time: time.Date(2026, 12, 21, 9, 30, 0, 0, time.UTC)} // a Monday
 	for _, c := range []struct {
 		values map[string][]string
 		want   bool
@@ -167,7 +168,7 @@ func TestTheBuiltinMatcherIsChanged(t *testing.T) {
 		{"PUT" + hooks + "/hook secret=name=key", "null}"},
 		{"PUT" + matcher + " target=hook", "null}"},
 	})
-	event := Event{Severity: "error", Title: "FENCE", Text: "n2", Fields: map[string]string{"type": "fencing", "hostname": "n1"}}
+	event := notification.Event{Severity: "error", Title: "FENCE", Text: "n2", Fields: map[string]string{"type": "fencing", "hostname": "n1"}}
 	tree.Must(service.Tell(t.Context(), event))
 	if got := <-told; got != "/abc/n1: FENCE/n2" {
 		t.Error(got)
@@ -191,11 +192,11 @@ func TestMailHasTheSenderOfTheCluster(t *testing.T) {
 	tree := resttest.NewTree(t)
 	tree.Put("datacenter.cfg", "email_from: cluster@example.org\n")
 	s := Service{Tree: tree.Dir, Run: hosttest.New(t, "$ sendmail -B 8BITMIME -f cluster@example.org -- ops@example.org")}
-	tree.Must(s.Mail(t.Context(), []string{"ops@example.org"}, Event{}))
+	tree.Must(s.Mail(t.Context(), []string{"ops@example.org"}, notification.Event{}))
 }
 
 func TestMailKeepsItsLastLine(t *testing.T) {
-	if text, err := letter(target{}, Event{Text: "one\ntwo"}, "root", nil); err != nil || !bytes.HasSuffix(text, []byte("\r\n\r\none\r\ntwo")) {
+	if text, err := letter(target{}, notification.Event{Text: "one\ntwo"}, "root", nil); err != nil || !bytes.HasSuffix(text, []byte("\r\n\r\none\r\ntwo")) {
 		t.Errorf("%q, %v", text, err)
 	}
 }
@@ -204,7 +205,7 @@ func TestMailWithAnHTMLTemplateAndABrokenOne(t *testing.T) {
 	tree := resttest.NewTree(t)
 	tree.Put(templates+"/test-body.html.hbs", "<b>{{ message }}</b>")
 	tree.Put(templates+"/test-body.txt.hbs", "{{ shout message }}")
-	text, err := letter(target{}, Service{Tree: tree.Dir}.worded(Event{Text: "1 < 2", Fields: map[string]string{"type": "test"}}), "root", nil)
+	text, err := letter(target{}, Service{Tree: tree.Dir}.worded(notification.Event{Text: "1 < 2", Fields: map[string]string{"type": "test"}}), "root", nil)
 	tree.Must(err)
 	m, err := mail.ReadMessage(bytes.NewReader(text))
 	tree.Must(err)
@@ -222,7 +223,7 @@ func TestMailWithAnHTMLTemplateAndABrokenOne(t *testing.T) {
 
 func TestABadURLShowsNoSecret(t *testing.T) {
 	hook := target{values: map[string][]string{"url": {"http://127.0.0.1:{{ secrets.key }}"}}, secrets: map[string][]string{"secret": {"name=key,value=YWJj"}}}
-	if err := (Service{Tree: t.TempDir()}).webhook(t.Context(), hook, Event{}); err == nil || strings.Contains(err.Error(), "abc") {
+	if err := (Service{Tree: t.TempDir()}).webhook(t.Context(), hook, notification.Event{}); err == nil || strings.Contains(err.Error(), "abc") {
 		t.Error(err)
 	}
 }

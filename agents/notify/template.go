@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/notify/handlebars"
 )
@@ -18,7 +19,7 @@ const templates = "notification-templates/default"
 
 // worded is an event with the subject and the bodies that templates give its type. A broken
 // template must not lose an alarm: the built-in text is sent, with the mistake below it.
-func (s Service) worded(e Event) Event {
+func (s Service) worded(e notification.Event) notification.Event {
 	data, mistakes := s.variables(e), ""
 	word := func(part string, format handlebars.Format, builtin string) string {
 		name := filepath.Join(templates, e.Fields["type"]+"-"+part+".hbs")
@@ -35,30 +36,22 @@ func (s Service) worded(e Event) Event {
 		return builtin
 	}
 	e.Title = strings.Join(strings.Fields(word("subject.txt", handlebars.Plain, e.Title)), " ")
-	e.html = word("body.html", handlebars.HTML, "")
+	e.HTML = word("body.html", handlebars.HTML, "")
 	e.Text = word("body.txt", handlebars.Plain, e.Text)
 	e.Text += mistakes
 	return e
 }
 
 // variables are what a template can name of an event.
-func (s Service) variables(e Event) map[string]any {
+func (s Service) variables(e notification.Event) map[string]any {
 	data := map[string]any{"title": e.Title, "message": e.Text, "severity": e.Severity, "timestamp": e.Time.Unix(), "fields": e.Fields}
 	for name, value := range e.Fields {
 		data[name] = value
 	}
-	data["hostname"], data["fqdn"] = s.Node, FQDN(s.Node)
+	data["hostname"], data["fqdn"] = s.Node, notification.FQDN(s.Node)
 	if members, err := tunnel.ReadMembers(s.Tree); err == nil {
 		data["cluster-name"] = members.Name
 	}
 	maps.Copy(data, e.Data)
 	return data
-}
-
-// FQDN is the name of the local node with its domain, if the machine's host name has one.
-func FQDN(node string) string {
-	if host, err := os.Hostname(); err == nil && strings.HasPrefix(host, node+".") {
-		return host
-	}
-	return node
 }

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strings"
 
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/notify/handlebars"
 )
@@ -19,7 +20,7 @@ import (
 // priorities are Gotify's.
 var priorities = map[string]int{"info": 1, "notice": 3, "warning": 5, "error": 9, "unknown": 3}
 
-func (s Service) gotify(ctx context.Context, t target, e Event) error {
+func (s Service) gotify(ctx context.Context, t target, e notification.Event) error {
 	body, err := json.Marshal(map[string]any{"title": e.Title, "message": e.Text, "priority": priorities[e.Severity]})
 	if err != nil {
 		return err
@@ -51,7 +52,7 @@ func (s Service) post(r *http.Request) error {
 }
 
 // webhook fills in the templates of a request and sends it.
-func (s Service) webhook(ctx context.Context, t target, e Event) error {
+func (s Service) webhook(ctx context.Context, t target, e notification.Event) error {
 	hidden := map[string]string{}
 	for _, entry := range t.secrets["secret"] {
 		name, value, err := pair(entry)

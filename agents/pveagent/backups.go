@@ -12,9 +12,9 @@ import (
 	"etcpve/agents/backup/methods"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
 	ctdump "etcpve/agents/lxc/dump"
-	"etcpve/agents/notify"
 	"etcpve/agents/qemu/dump"
 	storagemethods "etcpve/agents/storage/methods"
 	"etcpve/agents/tools/pvesm"
@@ -37,7 +37,7 @@ func (p place) backs(o *task.Options, log *slog.Logger) {
 
 // tellOfBackups says how a run has ended: to those who are named, or to whoever wants to know.
 func (p place) tellOfBackups(ctx context.Context, to []string, n backup.News) error {
-	e := notify.Event{Severity: "info", Time: time.Now(), Title: n.Title, Text: n.Text, Data: n.Data, Fields: map[string]string{"type": "vzdump", "hostname": p.Node}}
+	e := notification.Event{Severity: "info", Time: time.Now(), Title: n.Title, Text: n.Text, Data: n.Data, Fields: map[string]string{"type": "vzdump", "hostname": p.Node}}
 	if n.Failed {
 		e.Severity = "error"
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/firewall/conntrack"
+	"etcpve/agents/kit/conntrack"
 )
 
 // Limits of the copy of tracked connections, during which the guest stands still.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"etcpve/agents/firewall/conntrack"
+	"etcpve/agents/kit/conntrack"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 )

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"etcpve/agents/firewall/conntrack"
 	"etcpve/agents/guest"
+	"etcpve/agents/kit/conntrack"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/cfs/layout"
 )

@@ -29,8 +29,8 @@ import (
 	"etcpve/agents/ha/files"
 	"etcpve/agents/ha/lrm"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/notify"
 	"etcpve/cfs/layout"
 )
 
@@ -64,7 +64,7 @@ type Options struct {
 	Log    *slog.Logger
 
 	// Notify tells the operators of fencing, within a time limit of its own. It may be nil.
-	Notify func(context.Context, notify.Event) error
+	Notify func(context.Context, notification.Event) error
 }
 
 // An Agent runs the CRM and the LRM of one node.

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"etcpve/agents/ha"
-	"etcpve/agents/notify"
+	"etcpve/agents/kit/notification"
 )
 
 // fencing is the notification for a line of the CRM, "PREFIX: … 'NODE'". Its field hostname is
 // the node that has failed, as matchers written for Proxmox VE expect.
-func fencing(line string, status ha.ManagerStatus) notify.Event {
+func fencing(line string, status ha.ManagerStatus) notification.Event {
 	prefix, step, _ := strings.Cut(line, ": ")
 	_, failed, _ := strings.Cut(strings.TrimSuffix(step, "'"), "'")
 	var nodes, resources []map[string]any
@@ -33,7 +33,7 @@ func fencing(line string, status ha.ManagerStatus) notify.Event {
 			text += fmt.Sprintf("  %s: %s\n", sid, s.State)
 		}
 	}
-	return notify.Event{Severity: "error", Time: time.Now(), Title: line, Text: text, Fields: map[string]string{"type": "fencing", "hostname": failed},
+	return notification.Event{Severity: "error", Time: time.Now(), Title: line, Text: text, Fields: map[string]string{"type": "fencing", "hostname": failed},
 		Data: map[string]any{"fence-prefix": prefix, "fence-status": step, "fence-timestamp": status.Timestamp, "is-success": prefix == "SUCCEED",
 			"failed-node": failed, "master-node": status.Master, "nodes": nodes, "resources": resources}}
 }

@@ -17,9 +17,9 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/notify"
 )
 
 // Options say where the work is done.
@@ -33,7 +33,7 @@ type Options struct {
 	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)
 
 	// Tell tells people that the certificate could not be renewed.
-	Tell func(context.Context, notify.Event) error
+	Tell func(context.Context, notification.Event) error
 
 	Listen  string // where the standalone way answers; default ":80"
 	Scripts string // where Proxmox VE's package has the scripts for DNS; default /usr/share/proxmox-acme

@@ -29,9 +29,9 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/method/methodtest"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
 	nodemethods "etcpve/agents/node/methods"
-	"etcpve/agents/notify"
 	"etcpve/agents/rest/resttest"
 )
 
@@ -245,7 +245,7 @@ func TestANodeGetsItsCertificate(t *testing.T) {
 
 	r.Put("nodes/n1/config", "acme: account=nobody,domains=n1.example.test\n")
 	told := ""
-	a.Tell = func(_ context.Context, e notify.Event) error { told = e.Text; return nil }
+	a.Tell = func(_ context.Context, e notification.Event) error { told = e.Text; return nil }
 	a.tried = time.Time{}
 	if plan := r.plan(a); len(plan) != 1 || a.Apply(t.Context(), "config", plan[0]) == nil || !strings.Contains(told, "'nobody' does not exist") {
 		t.Errorf("%v, a renewal that fails is told as %q", plan, told)

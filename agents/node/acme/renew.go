@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/notify"
 	"etcpve/cfs/cli"
 )
 
@@ -116,7 +116,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, _ Renewal) error {
 	a.failed = task.Ask(ctx, a.Tree, a.Node, task.Request{Type: renewTask})
 	if a.failed != nil && ctx.Err() == nil {
 		text := fmt.Sprintf("The certificate of node %s was not renewed: %s\nThis is tried again every %d hours.", a.Node, cli.InWords(a.failed), again/time.Hour)
-		return errors.Join(a.failed, a.Tell(ctx, notify.Event{Severity: "error", Time: a.tried, Title: "Certificate renewal failed (" + a.Node + ")", Text: text,
+		return errors.Join(a.failed, a.Tell(ctx, notification.Event{Severity: "error", Time: a.tried, Title: "Certificate renewal failed (" + a.Node + ")", Text: text,
 			Fields: map[string]string{"type": "acme", "hostname": a.Node}}))
 	}
 	return a.failed

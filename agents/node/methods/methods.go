@@ -14,10 +14,10 @@ import (
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/node/systemd"
-	"etcpve/agents/notify"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
 )
@@ -35,7 +35,7 @@ type Options struct {
 	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)
 
 	// Tell tells people what has happened.
-	Tell func(context.Context, notify.Event) error
+	Tell func(context.Context, notification.Event) error
 
 	Run     Runner
 	Cache   string // a directory for answers that are slow to compute; "" keeps none

@@ -12,10 +12,9 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/notify"
-	"etcpve/agents/notify/handlebars"
 	"etcpve/cfs/format/schema"
 )
 
@@ -66,9 +65,9 @@ func (d domain) update(ctx context.Context, r task.Request, log *task.Log) error
 	if len(lines) == 0 {
 		return nil
 	}
-	table := handlebars.NewTable(rows, []handlebars.Column{
+	table := notification.NewTable(rows, []notification.Column{
 		{Label: "Package Name", ID: "package-name"}, {Label: "Installed Version", ID: "installed-version"}, {Label: "Available Version", ID: "available-version"}}...)
-	return d.Tell(ctx, notify.Event{Severity: "info", Time: time.Now(), Title: "New software packages available (" + d.Node + ")", Text: strings.Join(lines, "\n"),
+	return d.Tell(ctx, notification.Event{Severity: "info", Time: time.Now(), Title: "New software packages available (" + d.Node + ")", Text: strings.Join(lines, "\n"),
 		Fields: map[string]string{"type": "package-updates", "hostname": d.Node}, Data: map[string]any{"available-updates": table}})
 }
 

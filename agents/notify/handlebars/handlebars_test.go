@@ -3,13 +3,15 @@ package handlebars
 import (
 	"strings"
 	"testing"
+
+	"etcpve/agents/kit/notification"
 )
 
 var data = map[string]any{
 	"title": `a "b" <c>`, "timestamp": 1700000000, "master-node": "n2", "fields": map[string]string{"job-id": "x&y"},
 	"nodes": []map[string]string{{"node": "n1"}, {"node": "n2"}},
-	"guests": NewTable([]map[string]any{{"name": "<web>", "size": 3 << 30}},
-		Column{Label: "Name", ID: "name"}, Column{Label: "Size", ID: "size", Renderer: "human-bytes"}),
+	"guests": notification.NewTable([]map[string]any{{"name": "<web>", "size": 3 << 30}},
+		notification.Column{Label: "Name", ID: "name"}, notification.Column{Label: "Size", ID: "size", Renderer: "human-bytes"}),
 }
 
 func TestPlainText(t *testing.T) {

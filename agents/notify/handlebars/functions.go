@@ -13,29 +13,9 @@ import (
 
 	"github.com/aymerick/raymond"
 
+	"etcpve/agents/kit/notification"
 	"etcpve/cfs/format/render"
 )
-
-// A Table is what the helper "table" prints.
-type Table struct {
-	Schema struct {
-		Columns []Column `json:"columns"`
-	} `json:"schema"`
-	Data []map[string]any `json:"data"`
-}
-
-// A Column shows one key of the rows of a table.
-type Column struct {
-	Label    string `json:"label"`
-	ID       string `json:"id"`
-	Renderer string `json:"renderer,omitempty"` // human-bytes, duration or timestamp
-}
-
-// NewTable returns a table of rows.
-func NewTable(rows []map[string]any, columns ...Column) (t Table) {
-	t.Data, t.Schema.Columns = rows, columns
-	return t
-}
 
 // renderers are the helpers that write one value as text.
 var renderers = map[string]func(any) string{
@@ -93,23 +73,23 @@ func toJSON(v any) string {
 	return string(text)
 }
 
-// table prints a Table, and nothing for any other value.
+// table prints a notification.Table, and nothing for any other value.
 func (f Format) table(v any) raymond.SafeString {
-	var t Table
+	var t notification.Table
 	if json.Unmarshal([]byte(toJSON(v)), &t) != nil || len(t.Schema.Columns) == 0 {
 		return ""
 	}
 	var b strings.Builder
 	if f == Plain {
 		w := tabwriter.NewWriter(&b, 0, 0, 4, ' ', 0)
-		for _, row := range t.cells() {
+		for _, row := range cells(t) {
 			fmt.Fprintln(w, strings.Join(row, "\t"))
 		}
 		_ = w.Flush() // into memory
 		return raymond.SafeString(b.String())
 	}
 	tag := "th"
-	for _, row := range t.cells() {
+	for _, row := range cells(t) {
 		b.WriteString("<tr>")
 		for _, cell := range row {
 			fmt.Fprintf(&b, "<%s>%s</%[1]s>", tag, html.EscapeString(cell))
@@ -121,7 +101,7 @@ func (f Format) table(v any) raymond.SafeString {
 }
 
 // cells are the labels, then each row as text.
-func (t Table) cells() [][]string {
+func cells(t notification.Table) [][]string {
 	rows := make([][]string, 1+len(t.Data))
 	for _, c := range t.Schema.Columns {
 		rows[0] = append(rows[0], c.Label)

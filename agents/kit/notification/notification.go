@@ -1,0 +1,50 @@
+// Package notification is the form in which a domain reports an event to people.
+//
+// It owns what an event consists of. It never sends one: agents/notify does.
+package notification
+
+import (
+"os"
+"strings"
+"time"
+)
+
+// An Event is what has happened.
+type Event struct {
+	Severity string            // info, notice, warning, error, unknown
+	Fields   map[string]string // by which people choose: type, hostname, job-id
+	Time     time.Time
+	Title    string
+	Text     string
+	Data     map[string]any // further variables of templates
+	HTML string // the body of a mail beside Text, if a template gives one
+}
+
+// A Table is what the helper "table" of templates prints.
+type Table struct {
+	Schema struct {
+		Columns []Column `json:"columns"`
+	} `json:"schema"`
+	Data []map[string]any `json:"data"`
+}
+
+// A Column shows one key of the rows of a table.
+type Column struct {
+	Label    string `json:"label"`
+	ID       string `json:"id"`
+	Renderer string `json:"renderer,omitempty"` // human-bytes, duration or timestamp
+}
+
+// NewTable returns a table of rows.
+func NewTable(rows []map[string]any, columns ...Column) (t Table) {
+	t.Data, t.Schema.Columns = rows, columns
+	return t
+}
+
+// FQDN is the name of the local node with its domain, if the machine's host name has one.
+func FQDN(node string) string {
+	if host, err := os.Hostname(); err == nil && strings.HasPrefix(host, node+".") {
+		return host
+	}
+	return node
+}
