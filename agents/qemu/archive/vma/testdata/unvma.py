@@ -1,60 +1,88 @@
-"""unvma.py DIR < ARCHIVE: a strict decoder of VMA that shares no code with the package."""
+"""Unpack a VMA archive: unvma.py DIRECTORY < ARCHIVE
+
+This decoder was written from the description of the format alone, without
+sight of the Go package. It writes a file for each config and each device, and
+fails on any departure from the description.
+"""
 import hashlib
 import os
 import struct
 import sys
 
-data = sys.stdin.buffer.read()
+BLOCK, CLUSTER, BLOBS = 4096, 65536, 12288
+archive, directory = sys.stdin.buffer, sys.argv[1]
 
 
-def check_md5(part, at):
-    assert hashlib.md5(part[:at] + bytes(16) + part[at + 16:]).digest() == part[at:at + 16]
+def require(condition, fault):
+    if not condition:
+        sys.exit("unvma: " + fault)
+
+
+def read(size):
+    data = archive.read(size)
+    require(len(data) == size, "the archive is cut off")
+    return data
+
+
+def check_md5(data, at):
+    digest = hashlib.md5(data[:at] + bytes(16) + data[at + 16:]).digest()
+    require(digest == data[at:at + 16], "wrong MD5")
 
 
 def blob(pointer):
-    (length,) = struct.unpack_from("<H", data, blobs + pointer)
-    assert 0 < pointer and pointer + 2 + length <= blobs_size
-    return data[blobs + pointer + 2:blobs + pointer + 2 + length]
+    require(0 < pointer <= used - 2, "pointer outside the blob buffer")
+    (size,) = struct.unpack_from("<H", header, BLOBS + pointer)
+    require(pointer + 2 + size <= used, "blob longer than the blob buffer")
+    return header[BLOBS + pointer + 2:][:size]
 
 
-def name(pointer):
-    assert blob(pointer).endswith(b"\0")
-    return blob(pointer)[:-1].decode()
+def create(pointer):
+    name = blob(pointer)
+    require(name.endswith(b"\0"), "name without a final NUL")
+    return open(os.path.join(directory, name[:-1].decode()), "xb")
 
 
-magic, version, uuid, _, _, blobs, blobs_size, at = struct.unpack_from(">4sI16sq16sIII", data)
-assert (magic, version, blobs) == (b"VMA\0", 1, 12288)
-assert at % 512 == 0 and blobs + blobs_size <= at <= 512 * 1024
-check_md5(data[:at], 32)
-pointers = zip(struct.unpack_from(">256I", data, 2044), struct.unpack_from(">256I", data, 3068))
-files = {name(n): blob(d) for n, d in pointers if n}
+header = read(BLOBS)
+magic, version, uuid, offset, used, size = struct.unpack_from(">4sI16s24xIII", header)
+require((magic, version, offset) == (b"VMA\0", 1, BLOBS), "no VMA of version 1")
+require(size % 512 == 0 and BLOBS + used <= size <= 512 << 10, "wrong header size")
+header += read(size - BLOBS)
+check_md5(header, 32)
 
-disks, missing = {}, set()
-for device, (pointer, zero, size, rest) in enumerate(struct.iter_unpack(">IIQ16s", data[4096:12288])):
-    assert zero == 0 and not any(rest)
-    if pointer:
-        assert 1 <= device <= 254
-        disks[device] = files[name(pointer)] = bytearray(size)
-        missing |= {(device, offset // 65536) for offset in range(0, size, 65536)}
+for name, data in zip(struct.unpack_from(">256I", header, 2044), struct.unpack_from(">256I", header, 3068)):
+    require(bool(name) == bool(data), "config without name or data")
+    if name:
+        with create(name) as config:
+            config.write(blob(data))
 
-while at < len(data):
-    head, at = data[at:at + 512], at + 512
-    magic, zero, blocks, owner = struct.unpack_from(">4sHH16s", head)
-    assert (magic, zero, owner) == (b"VMAE", 0, uuid)
-    check_md5(head, 24)
-    end = at + 4096 * blocks
-    for mask, zero, device, cluster in struct.iter_unpack(">HBBI", head[40:]):
-        assert zero == 0 and (device or mask == cluster == 0)
-        if device:
-            missing.remove((device, cluster))
-        for offset in (cluster * 65536 + bit * 4096 for bit in range(16) if mask >> bit & 1):
-            length = min(4096, len(disks[device]) - offset)
-            assert length > 0 and not any(data[at + length:at + 4096])
-            disks[device][offset:offset + length] = data[at:at + length]
-            at += 4096
-    assert at == end <= len(data)
-assert not missing
+devices = {}
+for device, (name, zero, size, zeros) in enumerate(struct.iter_unpack(">IIQ16s", header[4096:BLOBS])):
+    require(zero == 0 and not any(zeros), "reserved bytes of a device are set")
+    if name:
+        require(1 <= device <= 254, "invalid device id")
+        image = create(name)
+        image.truncate(size)
+        devices[device] = image, size, set(range((size + CLUSTER - 1) // CLUSTER))
 
-for file, content in files.items():
-    with open(os.path.join(sys.argv[1], file), "wb") as out:
-        out.write(content)
+while archive.peek(1):
+    extent = read(512)
+    magic, zero, blocks, owner = struct.unpack_from(">4sHH16s", extent)
+    require((magic, zero, owner) == (b"VMAE", 0, uuid), "no extent of this archive")
+    check_md5(extent, 24)
+    for mask, zero, device, cluster in filter(any, struct.iter_unpack(">HBBI", extent[40:])):
+        require(zero == 0 and device in devices, "cluster of an unknown device")
+        image, size, missing = devices[device]
+        require(cluster in missing, "cluster duplicated or past the device's end")
+        missing.remove(cluster)
+        for bit in range(16):
+            if mask >> bit & 1:
+                at, data = cluster * CLUSTER + bit * BLOCK, read(BLOCK)
+                require(at < size and not any(data[size - at:]), "data past the device's end")
+                image.seek(at)
+                image.write(data[:size - at])
+                blocks -= 1
+    require(blocks == 0, "an extent's block count differs from its masks")
+
+for image, _, missing in devices.values():
+    require(not missing, "missing cluster")
+    image.close()
