@@ -4,11 +4,7 @@
 // It owns the rolling hash that decides. It never reads or copies the stream.
 package chunker
 
-import (
-	"crypto/sha256"
-	"encoding/binary"
-	"math/bits"
-)
+import "math/bits"
 
 // Average is the usual size of a chunk; the shortest has a quarter, the longest four
 // times as much.
@@ -18,20 +14,10 @@ const Average = 4 << 20
 // multiple of 32 a byte leaves it as it came.
 const window = 64
 
-// words are what the hash has for each byte: any will do that look random.
-var words = func() (t [256]uint32) {
-	for i := range t {
-		sum := sha256.Sum256([]byte{byte(i)})
-		t[i] = binary.LittleEndian.Uint32(sum[:])
-	}
-	return t
-}()
-
 // A Chunker finds the ends of chunks.
 type Chunker struct {
 	min, max int
 	mask     uint32
-	words    *[256]uint32
 
 	seen int // bytes of the present chunk that were looked at
 	hash uint32
@@ -39,7 +25,7 @@ type Chunker struct {
 
 // New returns one for chunks of an average size, which is a power of two.
 func New(average int) *Chunker {
-	return &Chunker{min: average / 4, max: 4 * average, mask: uint32(2*average - 1), words: &words}
+	return &Chunker{min: average / 4, max: 4 * average, mask: uint32(2*average - 1)}
 }
 
 // End returns where the chunk ends that data begins with, or 0 if more is needed: then
@@ -48,11 +34,11 @@ func (c *Chunker) End(data []byte) int {
 	// Bytes that have left the window before a cut is allowed need no look.
 	c.seen = max(c.seen, c.min-1-window)
 	for ; c.seen < min(len(data), c.min-1); c.seen++ {
-		c.hash = bits.RotateLeft32(c.hash, 1) ^ c.words[data[c.seen]]
+		c.hash = bits.RotateLeft32(c.hash, 1) ^ table[data[c.seen]]
 	}
 	hash := c.hash
 	for n := c.seen; n < min(len(data), c.max); n++ {
-		hash = bits.RotateLeft32(hash, 1) ^ c.words[data[n]] ^ c.words[data[n-window]]
+		hash = bits.RotateLeft32(hash, 1) ^ table[data[n]] ^ table[data[n-window]]
 		if hash&c.mask >= c.mask-2 || n+1 == c.max {
 			c.seen, c.hash = 0, 0
 			return n + 1

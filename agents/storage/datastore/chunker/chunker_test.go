@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"testing"
 )
@@ -68,5 +69,16 @@ func TestAnInsertionMovesFewCuts(t *testing.T) {
 func TestTheLongest(t *testing.T) {
 	if got := cut(bytes.Repeat([]byte{0}, 600<<10), 1<<20); !slices.Equal(got, []int{256 << 10, 512 << 10}) {
 		t.Errorf("zeros are cut at %v", got)
+	}
+}
+
+func TestCutsAreThoseOfTheOfficialClient(t *testing.T) {
+	got := cut(sample(), 4096)
+	if len(got) != 31 || !slices.Equal(got[:7], []int{66406, 127144, 252581, 304107, 320900, 338383, 392621}) || got[30] != 2060036 {
+		t.Errorf("cuts at %v", got)
+	}
+	words, err := binary.Append(nil, binary.LittleEndian, table)
+	if sum := fmt.Sprintf("%x", sha256.Sum256(words)); sum != "5b52080d38287da9d2e278466e3e0db7ec98e5e8b226f50612a56fa012b1f660" {
+		t.Errorf("the table's checksum is %s: %v", sum, err)
 	}
 }
