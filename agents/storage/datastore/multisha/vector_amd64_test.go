@@ -1,0 +1,59 @@
+//go:build cgo
+
+package multisha
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/cpu"
+)
+
+// variants calls do with each way to hash that this processor has.
+func variants(do func(name string)) {
+	defer func(l int, a bool) { lanes, avx512 = l, a }(lanes, avx512)
+	lanes = 1
+	do("serial")
+	if lanes, avx512 = width, false; cpu.X86.HasAVX2 {
+		do("AVX2")
+	}
+	if avx512 = cpu.X86.HasAVX512VL; avx512 {
+		do("AVX-512")
+	}
+}
+
+func TestSumsAreSHA256(t *testing.T) {
+	data := make([]byte, 5<<20)
+	rand.NewChaCha8([32]byte{}).Read(data)
+	messages := [][]byte{data[:4<<20], data[1:][:4<<20], data[2:][:4<<20]}
+	for size := range 300 { // all paddings, alignments and sizes of groups
+		for range minGroup + size%11 {
+			messages = append(messages, data[len(messages):][:size])
+		}
+	}
+	variants(func(name string) {
+		for _, suffix := range [][]byte{nil, data[:32]} {
+			sums := Sums[[sha256.Size]byte](messages, suffix)
+			for n, m := range messages {
+				if sums[n] != sha256.Sum256(slices.Concat(m, suffix)) {
+					t.Fatalf("%s: wrong sum of message %d, of %d + %d bytes", name, n, len(m), len(suffix))
+				}
+			}
+		}
+	})
+}
+
+func BenchmarkSums(b *testing.B) {
+	data := bytes.Repeat([]byte{1}, width*4<<20)
+	variants(func(name string) {
+		b.Run(name, func(b *testing.B) {
+			b.SetBytes(int64(len(data)))
+			for b.Loop() {
+				Sums[[sha256.Size]byte](slices.Collect(slices.Chunk(data, 4<<20)), nil)
+			}
+		})
+	})
+}
