@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/lxc/hold"
@@ -85,13 +84,17 @@ func (s stored) last(ctx context.Context, contents *datastore.Archive, dir strin
 		s.Log.Printf("%d of %d bytes in the last backup are of files that are gone: all files are read", gone, index.Size())
 		return nil
 	}
-	if err := os.WriteFile(filepath.Join(dir, pxar.Contents), index.Encode(time.Now()), 0o600); err != nil {
+	if err := save(filepath.Join(dir, pxar.Contents), index.Stored()); err != nil {
 		return err
 	}
-	to, err := os.Create(filepath.Join(dir, pxar.Meta))
+	return save(filepath.Join(dir, pxar.Meta), io.NewSectionReader(meta, 0, meta.Size()))
+}
+
+func save(path string, from io.Reader) error {
+	to, err := os.Create(path)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(to, io.NewSectionReader(meta, 0, meta.Size()))
+	_, err = io.Copy(to, from)
 	return errors.Join(err, to.Close())
 }

@@ -30,11 +30,12 @@ func pack(ctx context.Context, what, name string, words []string) error {
 		return err
 	}
 	defer meta.Close()
-	text, err := os.ReadFile(filepath.Join(words[0], pxar.Contents))
+	stored, err := os.Open(filepath.Join(words[0], pxar.Contents))
 	if err != nil {
 		return err
 	}
-	contents, err := index.Parse(text)
+	defer stored.Close()
+	contents, err := index.Open(stored)
 	if err != nil {
 		return err
 	}

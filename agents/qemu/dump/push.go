@@ -1,11 +1,11 @@
 package dump
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-
-	"golang.org/x/sync/errgroup"
 
 	"etcpve/agents/qemu/archive/blockserver"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -16,9 +16,11 @@ import (
 // push has QEMU write a disk to the agent. That is for disks with an iothread: QEMU 7.2 aborts
 // when a client leaves the NBD export of one.
 func (w *work) push(ctx context.Context, image *datastore.Image, d disk, workers int, p *progress) error {
-	a := &assembler{image: image, size: d.Size, partial: map[int]*partial{}}
-	a.storing, a.ctx = errgroup.WithContext(ctx)
-	a.storing.SetLimit(workers)
+	pipeline, err := image.Pipeline(ctx, workers)
+	if err != nil {
+		return err
+	}
+	a := &assembler{ctx: ctx, pipeline: pipeline, image: image, size: d.Size, partial: map[int]*partial{}}
 	server := &blockserver.Server{Disks: map[string]blockserver.Disk{cmdline.NodeName(d.Key): {
 		Size:  d.Size,
 		Write: func(data []byte, offset int64) error { return a.put(data, offset, len(data)) },
@@ -26,10 +28,10 @@ func (w *work) push(ctx context.Context, image *datastore.Image, d disk, workers
 	}}}
 	socket, stop, err := w.listen(ctx, server, "dump-push")
 	if err != nil {
-		return err
+		return errors.Join(err, pipeline.Close())
 	}
 	err = w.moment.Push(ctx, d.Disk, image.Based(), socket, w.how.Limit<<10, w.watch(ctx, p.tell(d.Size)))
-	if err := cmp.Or(stop(), a.storing.Wait(), server.Err(), err); err != nil {
+	if err := cmp.Or(stop(), pipeline.Close(), server.Err(), err); err != nil {
 		return err
 	}
 	if len(a.partial) > 0 {
@@ -41,8 +43,8 @@ func (w *work) push(ctx context.Context, image *datastore.Image, d disk, workers
 
 // An assembler makes chunks of the pieces of a disk, which come nearly in order on one connection.
 type assembler struct {
-	ctx      context.Context // ends when a chunk could not be stored
-	storing  *errgroup.Group
+	ctx      context.Context
+	pipeline *datastore.Pipeline
 	image    *datastore.Image
 	size     int64
 	received int64
@@ -74,14 +76,18 @@ func (a *assembler) put(data []byte, offset int64, size int) error {
 		}
 		if c.filled += part; c.filled == length {
 			delete(a.partial, n)
-			a.storing.Go(func() error {
-				if c.content == nil {
-					return a.image.Hole(a.ctx, n)
-				}
-				return a.image.Write(a.ctx, n, c.content)
-			})
+			if err := a.store(n, c.content); err != nil {
+				return err
+			}
 		}
 		offset, size = offset+int64(part), size-part
 	}
-	return context.Cause(a.ctx)
+	return nil
+}
+
+func (a *assembler) store(n int, content []byte) error {
+	if content == nil {
+		return a.image.Hole(a.ctx, n)
+	}
+	return a.pipeline.Add(n, bytes.NewReader(content), 0)
 }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -142,11 +142,11 @@ func (w *work) pull(ctx context.Context, image *datastore.Image, d disk, socket 
 	}
 	defer source.Close()
 	from := &meter{from: source, size: d.Size, pace: tunnel.Paced(ctx, io.Discard, w.how.Limit<<10), tell: p.tell(d.Size)}
-	chunks, err := w.chunks(ctx, source, image, d)
+	chunks, size, err := w.chunks(ctx, source, image, d)
 	if err != nil {
 		return err
 	}
-	from.read = max(d.Size-int64(len(chunks))*index.ChunkSize, 0) // the others are done
+	from.read = d.Size - size // the others are done
 	watching := make(chan struct{})
 	go func() {
 		defer close(watching)
@@ -154,7 +154,7 @@ func (w *work) pull(ctx context.Context, image *datastore.Image, d disk, socket 
 			w.guard(ctx, stop)
 		}
 	}()
-	err = image.Copy(ctx, from, slices.Values(chunks), workers)
+	err = image.Copy(ctx, from, chunks, workers)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		err = cause
 	}
@@ -178,35 +178,40 @@ func (w *work) guard(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
-// chunks returns those that are to be read: the dirty ones, or else all that are no holes.
-func (w *work) chunks(ctx context.Context, source *blockreader.Disk, image *datastore.Image, d disk) (chunks []int, err error) {
+// chunks returns those that are to be read, and their size: the dirty ones, or else all that are no holes.
+func (w *work) chunks(ctx context.Context, source *blockreader.Disk, image *datastore.Image, d disk) (chunks iter.Seq[int], size int64, err error) {
 	const dirty, zero = 1, 2 // flags of NBD, each in its context
 	about, wanted := "base:allocation", func(flags uint32) bool { return flags&zero == 0 }
 	if image.Based() {
 		about, wanted = fleece.Changed, func(flags uint32) bool { return flags&dirty != 0 }
 	}
-	read := make([]bool, image.Len())
+	bitmap := make([]byte, image.Len()/8+1)
+	read := func(n int) bool { return bitmap[n/8]>>(n%8)&1 != 0 }
 	err = source.Areas(about, func(offset, size int64, flags uint32) {
 		for n := offset / index.ChunkSize; wanted(flags) && n*index.ChunkSize < offset+size; n++ {
-			read[n] = true
+			bitmap[n/8] |= 1 << (n % 8)
 		}
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	changed := int64(0)
-	for n := range read {
-		if read[n] {
-			chunks = append(chunks, n)
-			changed += min(index.ChunkSize, d.Size-int64(n)*index.ChunkSize)
+	for n := range image.Len() {
+		if read(n) {
+			size += min(index.ChunkSize, d.Size-int64(n)*index.ChunkSize)
 		} else if !image.Based() {
 			if err := image.Hole(ctx, n); err != nil {
-				return nil, err
+				return nil, 0, err
 			}
 		}
 	}
-	w.sayDirty(image, d, changed)
-	return chunks, nil
+	w.sayDirty(image, d, size)
+	return func(yield func(int) bool) {
+		for n := range image.Len() {
+			if read(n) && !yield(n) {
+				return
+			}
+		}
+	}, size, nil
 }
 
 func (w *work) sayDirty(image *datastore.Image, d disk, changed int64) {

@@ -21,14 +21,15 @@ import (
 )
 
 var (
-	diskMiB = flag.Int("disk", 1024, "MiB of the disk that BenchmarkBackup reads")
-	peers   = flag.String("peers", "restic,borg", "the deduplicating programs that BenchmarkBackup runs")
+	diskMiB  = flag.Int("disk", 1024, "MiB of the disk that BenchmarkBackup reads")
+	largeTiB = flag.Int("large", 8, "TiB of the disk that BenchmarkLargeDisk reads")
+	peers    = flag.String("peers", "restic,borg", "the deduplicating programs that BenchmarkBackup runs")
 )
 
 // scripts make a repository, back the disk up into it, and restore the last backup.
-var scripts = map[string]struct{ create, backUp, restore string }{
-	"restic": {"restic -q init", `restic -q backup "$0"`, "restic -q restore latest --target out"},
-	"borg":   {"borg init -e repokey-blake2", `borg create --sparse --chunker-params fixed,4194304 -C zstd,1 ::$round "$0"`, "(cd out; borg extract --sparse ::second)"},
+var scripts = map[string]struct{ debian, create, backUp, restore string }{
+	"restic": {"restic", "restic -q init", `restic -q backup "$0"`, "restic -q restore latest --target out"},
+	"borg":   {"borgbackup", "borg init -e repokey-blake2", `borg create --sparse --chunker-params fixed,4194304 -C zstd,1 ::$round "$0"`, "(cd out; borg extract --sparse ::second)"},
 }
 
 // A cost is what one step of a benchmark took.
@@ -116,9 +117,24 @@ func (r race) change() {
 	}
 }
 
+// installedPeers returns those that are asked for, and ends the benchmark if one is missing.
+func installedPeers(b *testing.B) []string {
+	names := schema.SplitList(*peers)
+	for _, name := range names {
+		if _, known := scripts[name]; !known {
+			b.Fatalf("-peers: %q is neither restic nor borg", name)
+		}
+		if _, err := exec.LookPath(name); err != nil {
+			b.Fatalf("%s is not installed: run 'apt-get install %s', or leave it out of -peers", name, scripts[name].debian)
+		}
+	}
+	return names
+}
+
 // BenchmarkBackup compares backups and restores with qemu-img and zstd, restic and borg, which have
 // to be installed. All of them sync what they write; those that deduplicate also encrypt.
 func BenchmarkBackup(b *testing.B) {
+	others := installedPeers(b)
 	r := newRace(b)
 	const restored = "b/images/101/vm-101-disk-0.raw"
 	restore := func(step, archive string) {
@@ -135,7 +151,7 @@ func BenchmarkBackup(b *testing.B) {
 	zstd := r.row("first: qemu-img, zstd", "copy.zst", r.peer(`qemu-img convert -U -f raw -O qcow2 "$0" copy; zstd -q -T2 --rm copy; sync copy.zst`))
 	restore("restore: vma.zst", "local:backup/"+r.archives()[0])
 	extract("restore: qemu-img, zstd", "zstd -q -d --rm copy.zst; qemu-img convert -O raw copy out/disk; rm copy")
-	others, fastest := schema.SplitList(*peers), zstd.wall.Seconds()
+	fastest := zstd.wall.Seconds()
 	first := r.row("first: datastore", "vault", r.ours(backup.Task, 100, "vmid", "100", "storage", "vault")).wall
 	for _, peer := range others {
 		r.sh(scripts[peer].create)
@@ -153,17 +169,18 @@ func BenchmarkBackup(b *testing.B) {
 	b.ReportMetric(read.wall.Seconds()/second.Seconds(), "read/second")
 }
 
-// BenchmarkLargeDisk has the memory that backups of a sparse disk of 2 TiB take.
+// BenchmarkLargeDisk has the memory that backups of a large sparse disk take.
 func BenchmarkLargeDisk(b *testing.B) {
 	r := race{scene: newNode(b)}
 	r.vault()
-	r.do(Create, 100, blank("scsi0", "local:2048")...)
+	r.do(Create, 100, blank("scsi0", fmt.Sprint("local:", *largeTiB<<10))...)
 	r.image = filepath.Join(r.images, "a/images/100/vm-100-disk-0.raw")
 	r.sh(`head -c 256M /dev/urandom | dd of="$0" bs=1M conv=notrunc`)
 	r.do(Start, 100)
 	for _, step := range []string{"first", "second"} {
 		r.row(step+": datastore", r.image, r.ours(backup.Task, 100, "vmid", "100", "storage", "vault"))
 	}
+	r.row("restore: datastore", "b", r.ours(Restore, 101, "archive", r.snapshots()[1], "storage", "other"))
 	r.row("vma.zst", "a/dump", r.ours(backup.Task, 100, "vmid", "100", "compress", "zstd"))
 }
 

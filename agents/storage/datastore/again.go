@@ -43,28 +43,39 @@ func (a *Archive) Again(at, size int64) (int64, error) {
 		}
 		a.buffer, a.cutter = nil, chunker.New(chunker.Average)
 	}
-	next, last := a.before.At(at), a.before.At(at+size-1)
-	begin := a.before.Chunk(next).Start
-	here := a.size + at - begin
+	first, last, err := a.before.Span(at, size)
+	if err != nil {
+		return 0, err
+	}
+	next, here := first.N, a.size+at-first.Start
 	if next == a.taken { // its end is where the stream ends
-		here -= a.before.Chunk(next).End - begin
+		here -= int64(first.Size())
 		next++
 	}
-	for ; next <= last; next++ {
-		a.take(a.before.Chunk(next))
-		a.taken = next
+	for ; next <= last.N; next++ {
+		c, err := a.before.Chunk(next)
+		if err == nil {
+			err = a.take(c)
+		}
+		if a.err = err; err != nil {
+			return 0, err
+		}
 	}
 	return here, nil
 }
 
 // take has a chunk of the last snapshot come next.
-func (a *Archive) take(c index.Chunk) {
-	done := make(chan packed, 1)
+func (a *Archive) take(c index.Chunk) error {
+	done, err := a.enqueue()
+	if err != nil {
+		return err
+	}
 	done <- packed{c.Size(), c.Digest, nil}
-	a.queue = append(a.queue, done)
+	a.taken = c.N
 	a.size += int64(c.Size())
 	a.backup.mu.Lock()
 	defer a.backup.mu.Unlock()
 	a.backup.count.Read += int64(c.Size())
 	a.backup.count.Reused += int64(c.Size())
+	return nil
 }

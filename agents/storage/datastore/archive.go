@@ -36,7 +36,9 @@ type packed struct {
 func (b *Backup) Archive(ctx context.Context, name string) (*Archive, error) {
 	a := &Archive{backup: b, ctx: ctx, name: name + ".didx", index: index.NewDynamic(), taken: -1, cutter: chunker.New(chunker.Average)}
 	if a.before = b.before(ctx, a.name); a.before != nil {
-		b.know(a.before)
+		if err := b.known.AddAll(a.before); err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
 	}
 	to, err := b.session.Index(ctx, a.name, 0, nil)
 	if err != nil {
@@ -44,17 +46,6 @@ func (b *Backup) Archive(ctx context.Context, name string) (*Archive, error) {
 	}
 	a.to = to
 	return a, nil
-}
-
-// know remembers the chunks of the last snapshot.
-func (b *Backup) know(before *index.Index) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for n := range before.Len() {
-		if len(b.known) < maxKnown {
-			b.known[before.Chunk(n).Digest] = struct{}{}
-		}
-	}
 }
 
 // Write takes the next bytes of the stream.
@@ -76,18 +67,28 @@ func (a *Archive) Write(p []byte) (int, error) {
 
 // send has a chunk packed while the next is gathered. Chunks are listed in their order.
 func (a *Archive) send(content []byte) error {
+	done, err := a.enqueue()
+	if err != nil {
+		return err
+	}
+	go func() {
+		digest := a.backup.digests(content)[0]
+		err := a.backup.store(a.ctx, a.to, content, digest, false)
+		done <- packed{len(content), digest, err}
+	}()
+	return nil
+}
+
+// enqueue makes room in the queue for the next chunk.
+func (a *Archive) enqueue() (chan<- packed, error) {
 	if len(a.queue) >= Workers() {
 		if err := a.list(); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	done := make(chan packed, 1)
 	a.queue = append(a.queue, done)
-	go func() {
-		digest, err := a.backup.store(a.ctx, a.to, content, Digest{})
-		done <- packed{len(content), digest, err}
-	}()
-	return nil
+	return done, nil
 }
 
 // list waits for the first chunk in the queue.
@@ -98,7 +99,9 @@ func (a *Archive) list() error {
 		return fmt.Errorf("%s: at %d: %w", a.name, a.index.Size(), p.err)
 	}
 	start := a.index.Size()
-	a.index.Append(p.size, p.digest)
+	if err := a.index.Append(p.size, p.digest); err != nil {
+		return err
+	}
 	return a.add(a.ctx, Entry{start, p.size, p.digest})
 }
 

@@ -22,10 +22,10 @@ type Backup struct {
 	key      *blob.Key
 	zero     Digest             // of a chunk of a disk without anything
 	previous *manifest.Manifest // of the group's last snapshot, if its chunks can be shared
+	known    index.Known        // chunks that need not be sent
 
 	mu    sync.Mutex // guards what follows
 	list  manifest.Manifest
-	known map[Digest]struct{}
 	last  map[string]*index.Index // of the last snapshot, by name; nil for none of use
 	count Count
 }
@@ -38,10 +38,6 @@ type Count struct {
 	Sent   int64 // what had to be stored, compressed
 }
 
-// maxKnown bounds the memory for chunks that need not be sent again: those beyond are
-// sent, and kept once all the same.
-const maxKnown = 1 << 20
-
 // Workers returns how many chunks to have in hand at once: enough for the processors, and so few
 // that memory does not grow with a large node.
 func Workers() int { return min(runtime.GOMAXPROCS(0)+1, 6) }
@@ -53,7 +49,7 @@ func Create(ctx context.Context, store Store, s Snapshot, key *blob.Key) (*Backu
 	if err != nil {
 		return nil, err
 	}
-	b := &Backup{origin: store, snapshot: s, session: session, key: key, zero: key.Digest(zeros[:]), known: map[Digest]struct{}{}, last: map[string]*index.Index{},
+	b := &Backup{origin: store, snapshot: s, session: session, key: key, zero: key.Digest(zeros[:]), last: map[string]*index.Index{},
 		list: manifest.Manifest{Type: s.Type, ID: s.ID, Time: s.Time.Unix(), Files: []manifest.File{}}}
 	if encoded, err := session.Previous(ctx, manifest.Name); err == nil {
 		b.previous = b.sharing(encoded)
@@ -108,12 +104,8 @@ func (b *Backup) fetch(ctx context.Context, name string) *index.Index {
 	if !ok || f.Crypt != b.mode() {
 		return nil
 	}
-	data, err := b.session.Previous(ctx, name)
-	if err != nil {
-		return nil
-	}
-	i, err := index.Parse(data)
-	if err != nil || i.Sum().String() != f.Sum {
+	i, err := b.session.PreviousIndex(ctx, name)
+	if err != nil || i.Check(f.Sum) != nil {
 		return nil
 	}
 	return i
@@ -122,11 +114,12 @@ func (b *Backup) fetch(ctx context.Context, name string) *index.Index {
 // Last returns the checksum of a disk in the group's last snapshot, if a new one may be based
 // on it.
 func (b *Backup) Last(ctx context.Context, image string) (Digest, bool) {
-	before := b.before(ctx, image+".fidx")
-	if before == nil {
+	if b.before(ctx, image+".fidx") == nil {
 		return Digest{}, false
 	}
-	return before.Sum(), true
+	f, _ := b.previous.File(image + ".fidx") // the index was checked against it
+	sum, err := blob.ParseDigest(f.Sum)
+	return sum, err == nil
 }
 
 // Blob writes a small file, such as qemu-server.conf.
@@ -195,31 +188,48 @@ func (b *Backup) Abort(ctx context.Context) error { return b.session.Abort(ctx) 
 // zeros is what most of a new disk has.
 var zeros [index.ChunkSize]byte
 
-// store has a chunk kept by an index, unless it is known already, and returns its digest.
-// Before is the chunk that the last snapshot has in its place.
-func (b *Backup) store(ctx context.Context, to Index, content []byte, before Digest) (Digest, error) {
-	isZero := len(content) <= len(zeros) && bytes.Equal(content, zeros[:len(content)])
-	digest := b.zero
-	if !isZero || len(content) < len(zeros) {
-		digest = b.key.Digest(content)
-	}
-	b.mu.Lock()
-	_, known := b.known[digest]
-	known = known || digest == before
-	b.mu.Unlock()
-	sent := 0
-	if !known {
-		encoded := b.key.Encode(content)
-		if err := to.Chunk(ctx, digest, len(content), encoded); err != nil {
-			return digest, err
+// digests names chunks. A disk's chunks of zeros are not hashed.
+func (b *Backup) digests(contents ...[]byte) []Digest {
+	all := make([]Digest, len(contents))
+	var places []int
+	var others [][]byte
+	for n, content := range contents {
+		if all[n] = b.zero; !bytes.Equal(content, zeros[:]) {
+			places, others = append(places, n), append(others, content)
 		}
-		sent = len(encoded)
 	}
+	for n, digest := range b.key.Digests(others) {
+		all[places[n]] = digest
+	}
+	return all
+}
+
+// containers has buffers for chunks on their way to a store.
+var containers = sync.Pool{New: func() any { return new([]byte) }}
+
+// store has a chunk kept by an index, unless it is known already. Unchanged says that the last
+// snapshot has it in the same place.
+func (b *Backup) store(ctx context.Context, to Index, content []byte, digest Digest, unchanged bool) error {
+	size, err := b.known.Size(digest)
+	if err != nil {
+		return err
+	}
+	known, sent := unchanged || size > 0, 0
+	if !known {
+		encoded := containers.Get().(*[]byte)
+		*encoded = b.key.EncodeInto(*encoded, content)
+		if err := to.Chunk(ctx, digest, len(content), *encoded); err != nil {
+			return err
+		}
+		sent = len(*encoded)
+		containers.Put(encoded)
+	}
+	if _, err := b.known.Add(digest, len(content)); err != nil {
+		return err
+	}
+	isZero := digest == b.zero || bytes.HasPrefix(zeros[:], content)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.known) < maxKnown {
-		b.known[digest] = struct{}{}
-	}
 	b.count.Read += int64(len(content))
 	b.count.Sent += int64(sent)
 	switch {
@@ -228,7 +238,7 @@ func (b *Backup) store(ctx context.Context, to Index, content []byte, before Dig
 	case known:
 		b.count.Reused += int64(len(content))
 	}
-	return digest, nil
+	return nil
 }
 
 // batch is how many entries an index is told of at once.

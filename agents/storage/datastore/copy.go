@@ -1,6 +1,7 @@
 package datastore
 
 import (
+	"cmp"
 	"context"
 
 	"etcpve/agents/storage/datastore/index"
@@ -18,24 +19,26 @@ func (f *File) Copy(ctx context.Context, put func(offset int64, content []byte, 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ahead := make(chan chan loaded, Workers())
+	var failed error // to read the index; set before ahead is closed
 	go func() {
 		defer close(ahead)
-		for n := range f.index.Len() {
-			c, one := f.index.Chunk(n), make(chan loaded, 1)
+		failed = f.index.Each(func(c index.Chunk) error {
+			one := make(chan loaded, 1)
 			select {
 			case ahead <- one:
 			case <-ctx.Done():
-				return
+				return ctx.Err()
 			}
 			if c.Digest == f.zero && c.Size() == len(zeros) {
 				one <- loaded{chunk: c}
-				continue
+				return nil
 			}
 			go func() {
 				content, err := f.load(c)
 				one <- loaded{c, content, err}
 			}()
-		}
+			return nil
+		})
 	}()
 	for one := range ahead {
 		l := <-one
@@ -49,5 +52,5 @@ func (f *File) Copy(ctx context.Context, put func(offset int64, content []byte, 
 			return l.err
 		}
 	}
-	return ctx.Err()
+	return cmp.Or(failed, ctx.Err())
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/datastore/index"
 )
 
 // A Snapshot names one backup: TYPE/ID is its group.
@@ -126,10 +127,13 @@ type Info struct {
 
 // A Session writes the files of a new snapshot. Until Finish returns, no list has it.
 type Session interface {
-	// Previous returns a file of the group's last snapshot as it is stored, or an
-	// error that is fs.ErrNotExist. The chunks of an index that was read so may be
-	// added to a new index without being sent.
+	// Previous returns a blob of the group's last snapshot in its container, or an
+	// error that is fs.ErrNotExist.
 	Previous(ctx context.Context, name string) ([]byte, error)
+
+	// PreviousIndex is Previous for an index, which can be read until the session ends.
+	// Its chunks may be added to a new index without being sent.
+	PreviousIndex(ctx context.Context, name string) (*index.Index, error)
 
 	// Blob stores a small file, which is in its container already.
 	Blob(ctx context.Context, name string, encoded []byte) error
@@ -150,10 +154,10 @@ type Session interface {
 // goroutines at a time, but for Close.
 type Index interface {
 	// Chunk stores a chunk, which is in its container already. Size is that of the
-	// content.
+	// content. After a success, the caller may overwrite the container.
 	Chunk(ctx context.Context, digest Digest, size int, encoded []byte) error
 
-	// Add says which chunks are where. They were stored, or are known by Previous.
+	// Add says which chunks are where. They were stored, or are known by PreviousIndex.
 	Add(ctx context.Context, entries []Entry) error
 
 	// Close ends it. The checksum is that of the finished index.
@@ -170,9 +174,11 @@ type Entry struct {
 
 // A Source reads the files of a snapshot.
 type Source interface {
-	// File returns a file as it is stored: a blob in its container, or an index,
-	// whose chunks can be read from then on.
+	// File returns a blob in its container.
 	File(ctx context.Context, name string) ([]byte, error)
+
+	// Index returns an index. It and its chunks can be read until Close.
+	Index(ctx context.Context, name string) (*index.Index, error)
 
 	// Chunk returns a chunk in its container.
 	Chunk(ctx context.Context, digest Digest) ([]byte, error)

@@ -1,12 +1,11 @@
 package datastore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"iter"
-
-	"golang.org/x/sync/errgroup"
 
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
@@ -31,11 +30,12 @@ func (b *Backup) Image(ctx context.Context, name string, size int64, since *Dige
 	var reuse *Digest
 	if before := b.before(ctx, i.name); before != nil && before.Fixed() && before.ChunkSize() == index.ChunkSize {
 		i.before = before
-		if sum := before.Sum(); since != nil && *since == sum && before.Size() == size {
-			i.based, reuse = true, &sum
-			for n := range before.Len() {
-				i.index.Set(n, before.Chunk(n).Digest)
+		if sum, _ := b.Last(ctx, name); since != nil && *since == sum && before.Size() == size {
+			clone, err := before.Clone()
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", name, err)
 			}
+			i.index, i.based, reuse = clone, true, &sum
 		}
 	}
 	to, err := b.session.Index(ctx, i.name, size, reuse)
@@ -54,79 +54,72 @@ func (i *Image) Len() int { return i.index.Len() }
 
 // Write stores the nth chunk.
 func (i *Image) Write(ctx context.Context, n int, content []byte) error {
-	place := i.index.Chunk(n)
-	if len(content) != place.Size() {
-		return fmt.Errorf("%s: chunk %d has %d bytes, not %d", i.name, n, len(content), place.Size())
+	if size := i.index.Bounds(n).Size(); len(content) != size {
+		return fmt.Errorf("%s: chunk %d has %d bytes, not %d", i.name, n, len(content), size)
 	}
-	var before Digest
+	return i.store(ctx, n, content, i.backup.digests(content)[0])
+}
+
+func (i *Image) store(ctx context.Context, n int, content []byte, digest Digest) (err error) {
+	start := i.index.Bounds(n).Start
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("%s: at %d: %w", i.name, start, err)
+		}
+	}()
+	var before index.Chunk
 	if i.before != nil && n < i.before.Len() {
-		before = i.before.Chunk(n).Digest
+		if before, err = i.before.Chunk(n); err != nil {
+			return err
+		}
 	}
-	digest, err := i.backup.store(ctx, i.to, content, before)
-	if err == nil && !(i.based && digest == before) {
-		i.index.Set(n, digest)
-		err = i.add(ctx, Entry{place.Start, place.Size(), digest})
+	unchanged := digest == before.Digest
+	if err := i.backup.store(ctx, i.to, content, digest, unchanged); err != nil || i.based && unchanged {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("%s: at %d: %w", i.name, place.Start, err)
+	if err := i.index.Set(n, digest); err != nil {
+		return err
 	}
-	return nil
+	return i.add(ctx, Entry{start, len(content), digest})
 }
 
 // Hole stores zeros as the nth chunk.
 func (i *Image) Hole(ctx context.Context, n int) error {
-	return i.Write(ctx, n, zeros[:i.index.Chunk(n).Size()])
+	return i.Write(ctx, n, zeros[:i.index.Bounds(n).Size()])
 }
 
 // Copy writes chunks of a disk, read and packed by several goroutines.
 func (i *Image) Copy(ctx context.Context, from io.ReaderAt, chunks iter.Seq[int], workers int) error {
-	group, ctx := errgroup.WithContext(ctx)
-	todo := make(chan int)
-	group.Go(func() error {
-		defer close(todo)
-		for n := range chunks {
-			select {
-			case todo <- n:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-		return nil
-	})
-	for range workers {
-		group.Go(func() error {
-			content := make([]byte, index.ChunkSize)
-			for n := range todo {
-				place := i.index.Chunk(n)
-				part := content[:place.Size()]
-				if got, err := from.ReadAt(part, place.Start); got < len(part) {
-					return fmt.Errorf("%s: read at %d: %w", i.name, place.Start, err)
-				}
-				if err := i.Write(ctx, n, part); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
+	p, err := i.Pipeline(ctx, workers)
+	if err != nil {
+		return err
 	}
-	return group.Wait()
+	for n := range chunks {
+		if err = p.Add(n, from, i.index.Bounds(n).Start); err != nil {
+			break
+		}
+	}
+	return cmp.Or(p.Close(), err)
 }
 
 // Close ends the disk. The checksum is what the next backup may begin with.
 func (i *Image) Close(ctx context.Context) (Digest, error) {
-	for n := range i.index.Len() {
-		if i.index.Chunk(n).Digest == (Digest{}) {
-			return Digest{}, fmt.Errorf("%s: chunk %d was not written", i.name, n)
+	err := i.index.Each(func(c index.Chunk) error {
+		if c.Digest == (Digest{}) {
+			return fmt.Errorf("chunk %d was not written", c.N)
 		}
+		return nil
+	})
+	if err != nil {
+		return Digest{}, fmt.Errorf("%s: %w", i.name, err)
 	}
 	return i.backup.close(ctx, i.name, i.index, &i.entries)
 }
 
 // close ends an index, and lists it.
 func (b *Backup) close(ctx context.Context, name string, i *index.Index, e *entries) (Digest, error) {
-	sum := i.Sum()
-	err := e.flush(ctx)
-	if err == nil {
+	sum, err := i.Sum()
+	if err = cmp.Or(err, e.flush(ctx)); err == nil {
 		err = e.to.Close(ctx, i.Size(), sum)
 	}
 	if err != nil {

@@ -50,34 +50,34 @@ func Read(ctx context.Context, store Store, s Snapshot, key *blob.Key) (*Reader,
 // Close lets the snapshot go. Nothing of it can be read afterwards.
 func (r *Reader) Close() error { return r.source.Close() }
 
-// find returns a file by its name without ending, as it is stored, and its key.
-func (r *Reader) find(ctx context.Context, name string, endings ...string) (manifest.File, []byte, *blob.Key, error) {
+// find returns a file by its name without ending, and its key.
+func (r *Reader) find(name string, endings ...string) (manifest.File, *blob.Key, error) {
 	at := slices.IndexFunc(r.Files, func(f manifest.File) bool {
 		return slices.ContainsFunc(endings, func(ending string) bool { return f.Name == strings.TrimSuffix(name, ending)+ending })
 	})
 	if at < 0 {
-		return manifest.File{}, nil, nil, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+		return manifest.File{}, nil, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 	}
 	f, key := r.Files[at], r.key
 	switch {
 	case f.Crypt != manifest.Encrypt:
 		key = nil
 	case key == nil:
-		return f, nil, nil, fmt.Errorf("%s: it is encrypted with the key %.23s, and there is no key", name, r.Unprotected.Fingerprint)
+		return f, nil, fmt.Errorf("%s: it is encrypted with the key %.23s, and there is no key", name, r.Unprotected.Fingerprint)
 	}
-	data, err := r.source.File(ctx, f.Name)
-	if err != nil {
-		return f, nil, nil, fmt.Errorf("%s: %w", name, err)
-	}
-	return f, data, key, nil
+	return f, key, nil
 }
 
 // Blob returns a small file, such as qemu-server.conf. The error is fs.ErrNotExist if there
 // is none.
 func (r *Reader) Blob(ctx context.Context, name string) ([]byte, error) {
-	f, data, key, err := r.find(ctx, name, ".blob")
+	f, key, err := r.find(name, ".blob")
 	if err != nil {
 		return nil, err
+	}
+	data, err := r.source.File(ctx, f.Name)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if Digest(sha256.Sum256(data)).String() != f.Sum {
 		return nil, fmt.Errorf("%s: %w: its checksum is not that of the manifest", name, blob.ErrDamaged)
@@ -117,18 +117,27 @@ type File struct {
 // Open opens a large file, such as drive-scsi0.img or root.pxar. The context is that of all
 // that is read from it.
 func (r *Reader) Open(ctx context.Context, name string) (*File, error) {
-	f, data, key, err := r.find(ctx, name, ".fidx", ".didx")
+	f, key, err := r.find(name, ".fidx", ".didx")
 	if err != nil {
 		return nil, err
 	}
-	i, err := index.Parse(data)
-	if err == nil && (i.Sum().String() != f.Sum || i.Size() != f.Size) {
-		err = fmt.Errorf("%w: its checksum is not that of the manifest", index.ErrDamaged)
-	}
+	i, err := ReadIndex(ctx, r.source, f)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return &File{r, ctx, name, key, i, key.Digest(zeros[:])}, nil
+}
+
+// ReadIndex returns an index of a snapshot, if it is what the manifest says.
+func ReadIndex(ctx context.Context, from Source, f manifest.File) (*index.Index, error) {
+	i, err := from.Index(ctx, f.Name)
+	if err != nil {
+		return nil, err
+	}
+	if i.Size() != f.Size {
+		return nil, fmt.Errorf("%w: it is of %d bytes, and the manifest says %d", index.ErrDamaged, i.Size(), f.Size)
+	}
+	return i, i.Check(f.Sum)
 }
 
 // Size returns the bytes of the file.
@@ -141,7 +150,10 @@ func (f *File) ReadAt(p []byte, offset int64) (n int, err error) {
 		return 0, fmt.Errorf("%s: offset %d", f.name, offset)
 	}
 	for n < len(p) && offset < f.Size() {
-		c := f.index.Chunk(f.index.At(offset))
+		c, err := f.index.At(offset)
+		if err != nil {
+			return n, fmt.Errorf("%s: %w", f.name, err)
+		}
 		content, err := f.chunk(c)
 		if err != nil {
 			return n, err

@@ -7,6 +7,7 @@ package seekable
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"etcpve/agents/kit/lru"
+	"etcpve/agents/kit/spill"
 )
 
 const (
@@ -37,9 +39,11 @@ var ErrDamaged = errors.New("damaged")
 // A Reader reads the plain content of a file, from several goroutines at a time.
 type Reader struct {
 	file    io.ReaderAt
-	starts  []position // of each frame, and of the end
+	starts  *spill.Buffer // the position of each frame and of the end, two words each
+	frames  int
+	size    int64
 	decoder *zstd.Decoder
-	cache   lru.Cache[int]
+	cache   lru.Cache[position]
 }
 
 type position struct{ compressed, plain int64 }
@@ -61,8 +65,8 @@ func NewReader(file io.ReaderAt, size int64) (*Reader, error) {
 	entries := bufio.NewReader(io.NewSectionReader(file, table, frames*entrySize))
 	var end position
 	var entry [entrySize]byte
-	starts := []position{end}
-	for range frames {
+	starts := new(spill.Buffer)
+	for n := range frames {
 		if _, err := io.ReadFull(entries, entry[:]); err != nil {
 			return nil, err
 		}
@@ -71,17 +75,19 @@ func NewReader(file io.ReaderAt, size int64) (*Reader, error) {
 			return nil, ErrNoTable
 		}
 		end = position{end.compressed + compressed, end.plain + plain}
-		starts = append(starts, end)
+		if err := cmp.Or(starts.SetWord(2*n+2, uint64(end.compressed)), starts.SetWord(2*n+3, uint64(end.plain))); err != nil {
+			return nil, err
+		}
 	}
 	if end.compressed != table-headerSize {
 		return nil, ErrNoTable
 	}
 	decoder, err := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(2*maxFrame))
-	return &Reader{file: file, starts: starts, decoder: decoder}, err
+	return &Reader{file: file, starts: starts, frames: int(frames), size: end.plain, decoder: decoder}, err
 }
 
 // Size returns the length of the plain content.
-func (r *Reader) Size() int64 { return r.starts[len(r.starts)-1].plain }
+func (r *Reader) Size() int64 { return r.size }
 
 // ReadAt reads a part of the plain content.
 func (r *Reader) ReadAt(p []byte, offset int64) (n int, err error) {
@@ -90,14 +96,29 @@ func (r *Reader) ReadAt(p []byte, offset int64) (n int, err error) {
 		if at < 0 || at >= r.Size() {
 			return n, io.EOF
 		}
-		i := sort.Search(len(r.starts), func(i int) bool { return r.starts[i].plain > at }) - 1
-		content, err := r.cache.Get(i, func() ([]byte, error) { return r.frame(r.starts[i], r.starts[i+1]) })
+		start, end, err := r.find(at)
 		if err != nil {
-			return n, fmt.Errorf("zstd frame at %d: %w", r.starts[i].compressed, err)
+			return n, err
 		}
-		n += copy(p[n:], content[at-r.starts[i].plain:])
+		content, err := r.cache.Get(start, func() ([]byte, error) { return r.frame(start, end) })
+		if err != nil {
+			return n, fmt.Errorf("zstd frame at %d: %w", start.compressed, err)
+		}
+		n += copy(p[n:], content[at-start.plain:])
 	}
 	return n, nil
+}
+
+// find returns the bounds of the frame that has a byte of the plain content.
+func (r *Reader) find(offset int64) (start, end position, err error) {
+	word := func(n int) int64 {
+		value, e := r.starts.Word(int64(n))
+		err = cmp.Or(err, e)
+		return int64(value)
+	}
+	n := 2 * sort.Search(r.frames, func(n int) bool { return word(2*n+3) > offset })
+	start, end = position{word(n), word(n + 1)}, position{word(n + 2), word(n + 3)}
+	return start, end, err
 }
 
 func (r *Reader) frame(start, end position) ([]byte, error) {

@@ -1,6 +1,7 @@
 package seekable
 
 import (
+	"bytes"
 	"encoding/binary"
 	"io"
 	"runtime"
@@ -8,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
+
+	"etcpve/agents/kit/spill"
 )
 
 // A Writer compresses a stream. Each Write begins a new frame, so the caller decides which parts
@@ -17,7 +20,8 @@ type Writer struct {
 	encoder *zstd.Encoder
 	ring    []frame // being compressed; the oldest is at next
 	next    int
-	table   []byte
+	table   spill.Buffer
+	frames  int64 // in the table
 	err     error
 }
 
@@ -59,24 +63,33 @@ func (w *Writer) retire() *frame {
 	w.next = (w.next + 1) % len(w.ring)
 	f.busy.Wait()
 	if len(f.plain) > 0 && w.err == nil {
-		_, w.err = w.to.Write(f.compressed)
-		w.table = appendWords(w.table, uint32(len(f.compressed)), uint32(len(f.plain)))
+		w.err = w.write(f)
 	}
 	f.plain = f.plain[:0]
 	return f
 }
 
+func (w *Writer) write(f *frame) error {
+	if _, err := w.to.Write(f.compressed); err != nil {
+		return err
+	}
+	_, err := w.table.WriteAt(appendWords(nil, uint32(len(f.compressed)), uint32(len(f.plain))), w.frames*entrySize)
+	w.frames++
+	return err
+}
+
 // Close writes the last frames and the table. It does not close the target.
 func (w *Writer) Close() error {
+	defer w.table.Close()
 	for range len(w.ring) {
 		w.retire()
 	}
 	if w.err != nil {
 		return w.err
 	}
-	header := appendWords(nil, tableMagic, uint32(len(w.table)+footerSize))
-	footer := appendWords(append(appendWords(nil, uint32(len(w.table)/entrySize)), 0), footerMagic)
-	_, err := w.to.Write(slices.Concat(header, w.table, footer))
+	header := appendWords(nil, tableMagic, uint32(w.frames*entrySize+footerSize))
+	footer := appendWords(append(appendWords(nil, uint32(w.frames)), 0), footerMagic)
+	_, err := io.Copy(w.to, io.MultiReader(bytes.NewReader(header), io.NewSectionReader(&w.table, 0, w.frames*entrySize), bytes.NewReader(footer)))
 	return err
 }
 

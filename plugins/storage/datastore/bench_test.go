@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -43,12 +44,17 @@ func populate(b *testing.B, dir string, days int) {
 			change(2*day, guest)
 			change(2*day+1, guest)
 			s := datastore.Snapshot{Type: "vm", ID: fmt.Sprint(100 + guest), Time: time.Date(2026, 1, 1+day, 3, 0, 0, 0, time.UTC)}
-			m := manifest.Manifest{Type: s.Type, ID: s.ID, Time: s.Time.Unix(), Files: []manifest.File{{Name: "drive-scsi0.img.fidx", Crypt: manifest.None, Size: disk.Size(), Sum: disk.Sum().String()}}}
+			sum, err := disk.Seal(s.Time)
+			stored, e := io.ReadAll(disk.Stored())
+			if err := errors.Join(err, e); err != nil {
+				b.Fatal(err)
+			}
+			m := manifest.Manifest{Type: s.Type, ID: s.ID, Time: s.Time.Unix(), Files: []manifest.File{{Name: "drive-scsi0.img.fidx", Crypt: manifest.None, Size: disk.Size(), Sum: sum.String()}}}
 			text, err := m.Encode(nil)
 			if err != nil {
 				b.Fatal(err)
 			}
-			put(disk.Encode(s.Time), s.String(), m.Files[0].Name)
+			put(stored, s.String(), m.Files[0].Name)
 			put(plain.Encode(text), s.String(), manifest.Name)
 		}
 	}

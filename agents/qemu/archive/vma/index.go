@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/bits"
 
+	"etcpve/agents/kit/spill"
 	"etcpve/agents/storage/seekable"
 )
 
@@ -15,13 +16,12 @@ type Disk struct {
 	Name string // drive-scsi0
 	Size int64  // bytes
 
-	file   io.ReaderAt
-	places []stored // by the numbers of its clusters
-}
+	file io.ReaderAt
 
-// stored is where in the archive the first block of a cluster lies, above the mask of
-// those that are there: 8 bytes for 64 KiB of a disk.
-type stored uint64
+	// places has a word for each cluster: where in the archive its first block lies, above the
+	// 16 bits of its mask.
+	places spill.Buffer
+}
 
 // ErrSequential says that an archive has to be decompressed as a whole.
 var ErrSequential = errors.New("it is compressed without a seek table, and can be read from its beginning only")
@@ -63,7 +63,7 @@ func index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
 	byDevice := map[*Device]*Disk{}
 	var disks []*Disk
 	for _, d := range a.Devices {
-		disk := &Disk{Name: d.Name, Size: d.Size, file: file, places: make([]stored, (d.Size+ClusterSize-1)/ClusterSize)}
+		disk := &Disk{Name: d.Name, Size: d.Size, file: file}
 		disks, byDevice[d] = append(disks, disk), disk
 	}
 	head := make([]byte, extentSize)
@@ -75,10 +75,12 @@ func index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
 		}
 		at, _ := from.Seek(0, io.SeekCurrent) // never fails
 		err := a.clusters(head, func(d *Device, number uint32, mask uint16) (int, error) {
-			blocks := bits.OnesCount16(mask)
-			byDevice[d].places[number] = stored(at)<<16 | stored(mask)
+			if mask == 0 {
+				return 0, nil
+			}
+			blocks, place := bits.OnesCount16(mask), uint64(at)<<16|uint64(mask)
 			at += int64(blocks) * blockSize
-			return blocks, nil
+			return blocks, byDevice[d].places.SetWord(int64(number), place)
 		})
 		if err == nil && at > size {
 			err = fmt.Errorf("extent: %w", noEnd(io.EOF))
@@ -101,7 +103,11 @@ func (d *Disk) ReadAt(p []byte, offset int64) (n int, err error) {
 	}
 	for n < len(p) {
 		at := offset + int64(n)
-		place, block := d.places[at/ClusterSize], int(at%ClusterSize/blockSize)
+		place, err := d.places.Word(at / ClusterSize)
+		if err != nil {
+			return n, err
+		}
+		block := int(at % ClusterSize / blockSize)
 		there := place>>block&1 != 0
 		end := block + 1 // of the blocks that are like this one
 		for end < ClusterSize/blockSize && (place>>end&1 != 0) == there {

@@ -18,6 +18,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"etcpve/agents/kit/spill"
 )
 
 // Sizes of the parts, in bytes.
@@ -54,8 +56,12 @@ type Device struct {
 	Name string // drive-scsi0
 	Size int64  // bytes
 
-	seen    []uint64 // a bit for each cluster that came
+	seen    *spill.Buffer // a bit for each cluster that came
 	missing int
+}
+
+func newDevice(name string, size int64) *Device {
+	return &Device{Name: name, Size: size, seen: &spill.Buffer{Cache: 256 << 10}, missing: int((size + ClusterSize - 1) / ClusterSize)}
 }
 
 // An Archive is one whose header was read.
@@ -138,8 +144,7 @@ func (a *Archive) read(head []byte) error {
 			return fmt.Errorf("vma: device %d: %d is no size of a disk", i, size)
 		}
 		total += size
-		clusters := int((size + ClusterSize - 1) / ClusterSize)
-		d := &Device{Name: trimmed(name), Size: size, seen: make([]uint64, clusters/64+1), missing: clusters}
+		d := newDevice(trimmed(name), size)
 		a.Devices, a.byID[byte(i)] = append(a.Devices, d), d
 	}
 	return nil
@@ -241,13 +246,16 @@ func (a *Archive) clusters(head []byte, do func(d *Device, number uint32, mask u
 
 // take notes that a cluster has come.
 func (d *Device) take(number uint32) error {
-	word, bit := number/64, uint64(1)<<(number%64)
-	if int64(number)*ClusterSize >= d.Size || d.seen[word]&bit != 0 {
+	word, bit := int64(number/64), uint64(1)<<(number%64)
+	seen, err := d.seen.Word(word)
+	if err != nil {
+		return err
+	}
+	if int64(number)*ClusterSize >= d.Size || seen&bit != 0 {
 		return fmt.Errorf("'%s' has no cluster %d, or it came twice", d.Name, number)
 	}
-	d.seen[word] |= bit
 	d.missing--
-	return nil
+	return d.seen.SetWord(word, seen|bit)
 }
 
 // cluster passes one on and returns how many blocks it has.

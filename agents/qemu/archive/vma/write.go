@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"math"
+	"math/bits"
 	"slices"
 	"sync"
 	"time"
@@ -73,7 +74,11 @@ func Create(to io.Writer, uuid [16]byte, now time.Time, files map[string]string,
 	if len(devices) > maxDevices-2 {
 		return nil, fmt.Errorf("vma: %d devices are too many", len(devices))
 	}
+	total := int64(0)
 	for i, d := range devices {
+		if total += d.Size; total > maxSize {
+			return nil, fmt.Errorf("vma: disks of more than %d TiB could not be restored from an archive: use a datastore", maxSize>>40)
+		}
 		at, err := text(d.Name + "\x00")
 		if err != nil {
 			return nil, err
@@ -81,8 +86,7 @@ func Create(to io.Writer, uuid [16]byte, now time.Time, files map[string]string,
 		entry := head[devicesAt+deviceSize*(i+1):]
 		binary.BigEndian.PutUint32(entry, at)
 		binary.BigEndian.PutUint64(entry[8:], uint64(d.Size))
-		clusters := int((d.Size + ClusterSize - 1) / ClusterSize)
-		w.devices = append(w.devices, &Device{Name: d.Name, Size: d.Size, seen: make([]uint64, clusters/64+1), missing: clusters})
+		w.devices = append(w.devices, newDevice(d.Name, d.Size))
 	}
 	binary.BigEndian.PutUint32(head[48:], headerSize)
 	binary.BigEndian.PutUint32(head[52:], uint32(len(texts)))
@@ -154,13 +158,9 @@ var zeros [blockSize]byte
 
 // cluster adds one to the extent; nil is one of zeros.
 func (w *Writer) cluster(at place, content []byte) error {
-	d := w.devices[at.device]
-	word, bit := at.number/64, uint64(1)<<(at.number%64)
-	if d.seen[word]&bit != 0 {
-		return fmt.Errorf("vma: cluster %d of '%s' has come twice", at.number, d.Name)
+	if err := w.devices[at.device].take(at.number); err != nil {
+		return fmt.Errorf("vma: %w", err)
 	}
-	d.seen[word] |= bit
-	d.missing--
 	mask := uint16(0)
 	for i := 0; i*blockSize < len(content); i++ {
 		if block := content[i*blockSize : (i+1)*blockSize]; !bytes.Equal(block, zeros[:]) {
@@ -210,9 +210,13 @@ func (w *Writer) Close() error {
 		}
 	}
 	for i, d := range w.devices {
-		for number := uint32(0); d.missing > 0; number++ {
-			if d.seen[number/64]&(1<<(number%64)) == 0 {
-				if err := w.cluster(place{i, number}, nil); err != nil {
+		for word := int64(0); d.missing > 0; word++ {
+			seen, err := d.seen.Word(word)
+			if err != nil {
+				return err
+			}
+			for missing := ^seen; missing != 0 && d.missing > 0; missing &= missing - 1 {
+				if err := w.cluster(place{i, uint32(word)*64 + uint32(bits.TrailingZeros64(missing))}, nil); err != nil {
 					return err
 				}
 			}

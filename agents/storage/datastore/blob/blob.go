@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"runtime"
 	"slices"
 	"sync"
 
@@ -59,10 +60,14 @@ func ParseDigest(text string) (d Digest, err error) {
 	return Digest(b), nil
 }
 
+// maxEncoders bounds the memory for compression on a large node: each encoder has 4 MiB.
+const maxEncoders = 6
+
 // zstd is quick here rather than small, as the official client has it.
 var (
 	encoder = sync.OnceValue(func() *zstd.Encoder {
-		e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false))
+		e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false),
+			zstd.WithLowerEncoderMem(true), zstd.WithEncoderConcurrency(min(runtime.GOMAXPROCS(0), maxEncoders)))
 		if err != nil {
 			panic(err) // the options are well-formed
 		}
@@ -77,24 +82,22 @@ var (
 	})
 )
 
-// scratch has buffers to compress into, so that a container takes no more memory than its length.
-var scratch = sync.Pool{New: func() any { return new([]byte) }}
-
 // Encode puts content into a container, which nobody reads without the key unless
 // that is nil.
-func (k *Key) Encode(content []byte) []byte {
-	buffer := scratch.Get().(*[]byte)
-	defer scratch.Put(buffer)
+func (k *Key) Encode(content []byte) []byte { return k.EncodeInto(nil, content) }
+
+// EncodeInto is Encode with the memory of a buffer, if that is large enough.
+func (k *Key) EncodeInto(buffer, content []byte) []byte {
 	header, kind := plainHeader, [2]magic{plain, compressed}
 	if k != nil {
 		header, kind = sealedHeader, [2]magic{sealed, compressedSealed}
 	}
-	*buffer = encoder().EncodeAll(content, slices.Grow((*buffer)[:0], encoder().MaxEncodedSize(len(content))))
-	body, m := *buffer, kind[1]
-	if len(body) >= len(content) {
-		body, m = content, kind[0]
+	buffer = slices.Grow(buffer[:0], header+encoder().MaxEncodedSize(len(content))+tagSize)[:header]
+	out, m := encoder().EncodeAll(content, buffer), kind[1]
+	if len(out)-header >= len(content) {
+		out, m = append(buffer, content...), kind[0]
 	}
-	out := append(make([]byte, header, header+len(body)+tagSize), body...)
+	out = slices.Grow(out, tagSize)
 	copy(out, m[:])
 	if k != nil {
 		k.seal(out)

@@ -14,6 +14,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"etcpve/agents/storage/datastore/multisha"
 )
 
 const (
@@ -43,14 +45,15 @@ func NewKey(secret [32]byte) (*Key, error) {
 }
 
 // Digest names a chunk by its content.
-func (k *Key) Digest(content []byte) Digest {
-	if k == nil {
-		return sha256.Sum256(content)
+func (k *Key) Digest(content []byte) Digest { return k.Digests([][]byte{content})[0] }
+
+// Digests names several chunks, which on some processors is much faster than one by one.
+func (k *Key) Digests(contents [][]byte) []Digest {
+	var id []byte
+	if k != nil {
+		id = k.id
 	}
-	h := sha256.New()
-	h.Write(content)
-	h.Write(k.id)
-	return Digest(h.Sum(nil))
+	return multisha.Sums[Digest](contents, id)
 }
 
 // Fingerprint tells keys apart: 32 pairs of digits, with colons.

@@ -6,15 +6,20 @@
 package index
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"sort"
 	"time"
 
+	"etcpve/agents/kit/spill"
 	"etcpve/agents/storage/datastore/blob"
 )
 
@@ -35,16 +40,19 @@ var (
 // ErrDamaged is what every error about an index's bytes is.
 var ErrDamaged = errors.New("damaged index")
 
-// An Index is a list of chunks. It is kept as it stands in the file, since that of a
-// large disk has millions.
+// An Index is a list of chunks. That of a large disk has millions, so it is never in memory as a
+// whole. Several goroutines may use it at a time, except for Append.
 type Index struct {
 	size  int64
 	chunk int64 // 0 for a stream
-	body  []byte
+	count int
+	file  io.ReaderAt   // header and entries, as they are stored
+	draft *spill.Buffer // the same, nil if the index cannot be changed
 }
 
 // A Chunk is a part of a file: its content belongs to [Start, End).
 type Chunk struct {
+	N          int // its number in the index
 	Start, End int64
 	Digest     blob.Digest
 }
@@ -54,50 +62,86 @@ func (c Chunk) Size() int { return int(c.End - c.Start) }
 
 // NewFixed returns the index of a disk, whose chunks are to be Set.
 func NewFixed(size int64) *Index {
-	return &Index{size, ChunkSize, make([]byte, (size+ChunkSize-1)/ChunkSize*digest)}
+	i := NewDynamic()
+	i.size, i.chunk, i.count = size, ChunkSize, int((size+ChunkSize-1)/ChunkSize)
+	return i
 }
 
 // NewDynamic returns the index of an empty stream, to Append to.
-func NewDynamic() *Index { return &Index{} }
-
-// Parse reads an index as it is stored.
-func Parse(data []byte) (*Index, error) {
-	if len(data) < header {
-		return nil, fmt.Errorf("%w: %d bytes are less than its header", ErrDamaged, len(data))
-	}
-	body := data[header:]
-	switch {
-	case bytes.HasPrefix(data, fixedMagic):
-		return parseFixed(int64(binary.LittleEndian.Uint64(data[64:])), int64(binary.LittleEndian.Uint64(data[72:])), body)
-	case bytes.HasPrefix(data, dynamicMagic):
-		return parseDynamic(body)
-	}
-	return nil, fmt.Errorf("%w: it begins with %x, which is no index", ErrDamaged, data[:8])
+func NewDynamic() *Index {
+	draft := new(spill.Buffer)
+	return &Index{file: draft, draft: draft}
 }
 
-func parseFixed(size, chunk int64, body []byte) (*Index, error) {
+// Read returns the index that a stream has.
+func Read(from io.Reader) (*Index, error) {
+	file := new(spill.Buffer)
+	length, err := io.Copy(io.NewOffsetWriter(file, 0), from)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return parse(file, length)
+}
+
+// Open returns the index in a file, which has to stay open while the index is used.
+func Open(file *os.File) (*Index, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	return parse(file, info.Size())
+}
+
+func parse(file io.ReaderAt, length int64) (*Index, error) {
+	if length < header {
+		return nil, fmt.Errorf("%w: %d bytes are less than its header", ErrDamaged, length)
+	}
+	head := make([]byte, 80)
+	if _, err := file.ReadAt(head, 0); err != nil {
+		return nil, err
+	}
+	switch {
+	case bytes.HasPrefix(head, fixedMagic):
+		return parseFixed(file, int64(binary.LittleEndian.Uint64(head[64:])), int64(binary.LittleEndian.Uint64(head[72:])), length-header)
+	case bytes.HasPrefix(head, dynamicMagic):
+		return parseDynamic(file, length-header)
+	}
+	return nil, fmt.Errorf("%w: it begins with %x, which is no index", ErrDamaged, head[:8])
+}
+
+func parseFixed(file io.ReaderAt, size, chunk, body int64) (*Index, error) {
 	if size < 0 || chunk <= 0 || chunk > blob.MaxSize || chunk&(chunk-1) != 0 {
 		return nil, fmt.Errorf("%w: %d bytes in chunks of %d", ErrDamaged, size, chunk)
 	}
-	if n := (size + chunk - 1) / chunk; int64(len(body)) != n*digest {
-		return nil, fmt.Errorf("%w: %d bytes for %d chunks", ErrDamaged, len(body), n)
+	if n := (size + chunk - 1) / chunk; body%digest != 0 || body/digest != n {
+		return nil, fmt.Errorf("%w: %d bytes for %d chunks", ErrDamaged, body, n)
 	}
-	return &Index{size, chunk, body}, nil
+	return &Index{size: size, chunk: chunk, count: int(body / digest), file: file}, nil
 }
 
-func parseDynamic(body []byte) (*Index, error) {
-	if len(body)%entry != 0 {
+func parseDynamic(file io.ReaderAt, body int64) (*Index, error) {
+	if body%entry != 0 {
 		return nil, fmt.Errorf("%w: it ends in the middle of a chunk's entry", ErrDamaged)
 	}
-	i := &Index{0, 0, body}
-	for n := range i.Len() {
-		end := i.end(n)
-		if end <= i.size || end-i.size > blob.MaxSize {
-			return nil, fmt.Errorf("%w: chunk %d reaches from %d to %d", ErrDamaged, n, i.size, end)
+	i := &Index{count: int(body / entry), file: file}
+	err := i.Each(func(c Chunk) error {
+		if c.End <= c.Start || c.End-c.Start > blob.MaxSize {
+			return fmt.Errorf("%w: chunk %d reaches from %d to %d", ErrDamaged, c.N, c.Start, c.End)
 		}
-		i.size = end
+		i.size = c.End
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return i, nil
+}
+
+// Clone returns a copy that can be changed.
+func (i *Index) Clone() (*Index, error) {
+	c := NewDynamic()
+	c.size, c.chunk, c.count = i.size, i.chunk, i.count
+	return c, i.copyEntries(io.NewOffsetWriter(c.draft, header))
 }
 
 // Fixed reports whether it is a disk's.
@@ -110,60 +154,161 @@ func (i *Index) ChunkSize() int64 { return i.chunk }
 func (i *Index) Size() int64 { return i.size }
 
 // Len returns the number of chunks.
-func (i *Index) Len() int {
+func (i *Index) Len() int { return i.count }
+
+// width is the size of an entry.
+func (i *Index) width() int64 {
 	if i.Fixed() {
-		return len(i.body) / digest
+		return digest
 	}
-	return len(i.body) / entry
+	return entry
 }
 
-func (i *Index) end(n int) int64 { return int64(binary.LittleEndian.Uint64(i.body[n*entry:])) }
+// offset is where the nth entry is stored.
+func (i *Index) offset(n int) int64 { return header + int64(n)*i.width() }
 
-// Chunk returns the nth.
-func (i *Index) Chunk(n int) Chunk {
-	if i.Fixed() {
-		start := int64(n) * i.chunk
-		return Chunk{start, min(start+i.chunk, i.size), blob.Digest(i.body[n*digest:][:digest])}
+func (i *Index) entries() *io.SectionReader {
+	return io.NewSectionReader(i.file, header, i.offset(i.count)-header)
+}
+
+func (i *Index) copyEntries(to io.Writer) error {
+	from := i.entries()
+	_, err := io.CopyN(to, from, from.Size())
+	return unreadable(err)
+}
+
+// unreadable keeps the end of an index that has shrunk from passing for the end of its content.
+func unreadable(err error) error {
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("%w: it was cut off", ErrDamaged)
 	}
-	c := Chunk{0, i.end(n), blob.Digest(i.body[n*entry+8:][:digest])}
-	if n > 0 {
-		c.Start = i.end(n - 1)
+	return err
+}
+
+// Bounds returns the nth chunk of a disk without its digest.
+func (i *Index) Bounds(n int) Chunk {
+	start := int64(n) * i.chunk
+	return Chunk{N: n, Start: start, End: min(start+i.chunk, i.size)}
+}
+
+// decode returns the chunk of the nth entry. Start counts for streams only.
+func (i *Index) decode(n int, start int64, stored []byte) Chunk {
+	if !i.Fixed() {
+		return Chunk{n, start, int64(binary.LittleEndian.Uint64(stored)), blob.Digest(stored[8:])}
 	}
+	c := i.Bounds(n)
+	c.Digest = blob.Digest(stored)
 	return c
 }
 
-// At returns which chunk has the byte at an offset within the file.
-func (i *Index) At(offset int64) int {
-	if i.Fixed() {
-		return int(offset / i.chunk)
+// Chunk returns the nth chunk.
+func (i *Index) Chunk(n int) (Chunk, error) {
+	if n < 0 || n >= i.count {
+		return Chunk{}, fmt.Errorf("an index of %d chunks has no chunk %d", i.count, n)
 	}
-	return sort.Search(i.Len(), func(n int) bool { return i.end(n) > offset })
+	pair := make([]byte, 2*i.width()) // a stream's chunk starts where the one before ends
+	if _, err := i.file.ReadAt(pair, i.offset(n-1)); err != nil {
+		return Chunk{}, unreadable(err)
+	}
+	start := int64(0)
+	if n > 0 {
+		start = int64(binary.LittleEndian.Uint64(pair))
+	}
+	return i.decode(n, start, pair[i.width():]), nil
+}
+
+// Each visits all chunks in their order, up to the first error.
+func (i *Index) Each(visit func(Chunk) error) error {
+	from, stored := bufio.NewReader(i.entries()), make([]byte, i.width())
+	var c Chunk
+	for n := range i.count {
+		if _, err := io.ReadFull(from, stored); err != nil {
+			return unreadable(err)
+		}
+		c = i.decode(n, c.End, stored)
+		if err := visit(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// At returns the chunk that has the byte at an offset within the file.
+func (i *Index) At(offset int64) (Chunk, error) {
+	if i.Fixed() {
+		return i.Chunk(int(offset / i.chunk))
+	}
+	var failed error
+	n := sort.Search(i.count, func(n int) bool {
+		c, err := i.Chunk(n)
+		failed = cmp.Or(failed, err)
+		return c.End > offset
+	})
+	if failed != nil {
+		return Chunk{}, failed
+	}
+	return i.Chunk(n)
+}
+
+// Span returns the first and the last chunk of a part of the file.
+func (i *Index) Span(offset, size int64) (first, last Chunk, err error) {
+	if first, err = i.At(offset); err != nil || offset+size <= first.End {
+		return first, first, err
+	}
+	last, err = i.At(offset + size - 1)
+	return first, last, err
 }
 
 // Set says which chunk is the nth of a disk.
-func (i *Index) Set(n int, d blob.Digest) { copy(i.body[n*digest:], d[:]) }
+func (i *Index) Set(n int, d blob.Digest) error {
+	_, err := i.draft.WriteAt(d[:], i.offset(n))
+	return err
+}
 
 // Append says which chunk comes next in a stream.
-func (i *Index) Append(size int, d blob.Digest) {
-	i.size += int64(size)
-	i.body = append(binary.LittleEndian.AppendUint64(i.body, uint64(i.size)), d[:]...)
-}
-
-// Sum is the checksum that the manifest has of it.
-func (i *Index) Sum() blob.Digest { return sha256.Sum256(i.body) }
-
-// Encode returns the file.
-func (i *Index) Encode(created time.Time) []byte {
-	data := make([]byte, header, header+len(i.body))
-	copy(data, dynamicMagic)
-	if i.Fixed() {
-		copy(data, fixedMagic)
-		binary.LittleEndian.PutUint64(data[64:], uint64(i.size))
-		binary.LittleEndian.PutUint64(data[72:], uint64(i.chunk))
+func (i *Index) Append(size int, d blob.Digest) error {
+	end := i.size + int64(size)
+	if _, err := i.draft.WriteAt(append(binary.LittleEndian.AppendUint64(nil, uint64(end)), d[:]...), i.offset(i.count)); err != nil {
+		return err
 	}
-	rand.Read(data[8:24]) // its UUID
-	binary.LittleEndian.PutUint64(data[24:], uint64(created.Unix()))
-	sum := i.Sum()
-	copy(data[32:], sum[:])
-	return append(data, i.body...)
+	i.size, i.count = end, i.count+1
+	return nil
 }
+
+// Sum returns the checksum that a manifest has of the index.
+func (i *Index) Sum() (blob.Digest, error) {
+	h := sha256.New()
+	err := i.copyEntries(h)
+	return blob.Digest(h.Sum(nil)), err
+}
+
+// Check compares the index with its checksum in a manifest.
+func (i *Index) Check(listed string) error {
+	if sum, err := i.Sum(); err != nil || sum.String() == listed {
+		return err
+	}
+	return fmt.Errorf("%w: its checksum is not that of the manifest", ErrDamaged)
+}
+
+// Seal gives a new index its header, and returns its checksum.
+func (i *Index) Seal(created time.Time) (blob.Digest, error) {
+	sum, err := i.Sum()
+	if err != nil {
+		return sum, err
+	}
+	head := make([]byte, header)
+	copy(head, dynamicMagic)
+	if i.Fixed() {
+		copy(head, fixedMagic)
+		binary.LittleEndian.PutUint64(head[64:], uint64(i.size))
+		binary.LittleEndian.PutUint64(head[72:], uint64(i.chunk))
+	}
+	rand.Read(head[8:24]) // its UUID
+	binary.LittleEndian.PutUint64(head[24:], uint64(created.Unix()))
+	copy(head[32:], sum[:])
+	_, err = i.draft.WriteAt(head, 0)
+	return sum, err
+}
+
+// Stored returns the file of an index that was read or sealed.
+func (i *Index) Stored() *io.SectionReader { return io.NewSectionReader(i.file, 0, i.offset(i.count)) }

@@ -1,49 +1,95 @@
 package index
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
+	"io"
+	"runtime"
 	"testing"
 	"time"
 
 	"etcpve/agents/storage/datastore/blob"
 )
 
+// must returns a value that has to come without an error.
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func encode(i *Index) []byte {
+	must(i.Seal(time.Unix(1, 0)))
+	return must(io.ReadAll(i.Stored()))
+}
+
+func numbered(n int) (d blob.Digest) {
+	binary.LittleEndian.PutUint64(d[:], uint64(n+1))
+	return d
+}
+
 func TestDisk(t *testing.T) {
 	i := NewFixed(2*ChunkSize + 100)
 	for n := range i.Len() {
-		i.Set(n, blob.Digest{byte(n + 1)})
+		must(n, i.Set(n, numbered(n)))
 	}
-	got, err := Parse(i.Encode(time.Unix(1, 0)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got.Len() != 3 || got.Size() != i.Size() || got.Sum() != i.Sum() || !got.Fixed() {
+	stored := encode(i)
+	got := must(Read(bytes.NewReader(stored)))
+	if got.Len() != 3 || got.Size() != i.Size() || must(got.Sum()) != sha256.Sum256(stored[header:]) || !got.Fixed() {
 		t.Errorf("%+v", got)
 	}
-	if c := got.Chunk(2); c != (Chunk{2 * ChunkSize, 2*ChunkSize + 100, blob.Digest{3}}) || got.At(2*ChunkSize-1) != 1 {
+	if c := must(got.Chunk(2)); c != (Chunk{2, 2 * ChunkSize, 2*ChunkSize + 100, blob.Digest{3}}) || must(got.At(2*ChunkSize-1)).N != 1 {
 		t.Errorf("%+v", c)
 	}
 }
 
 func TestStream(t *testing.T) {
 	i := NewDynamic()
-	i.Append(100, blob.Digest{1})
-	i.Append(5, blob.Digest{2})
-	got, err := Parse(i.Encode(time.Unix(1, 0)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got.Size() != 105 || got.Fixed() || got.Chunk(1) != (Chunk{100, 105, blob.Digest{2}}) || got.At(99) != 0 || got.At(100) != 1 {
+	must(i, errors.Join(i.Append(100, blob.Digest{1}), i.Append(5, blob.Digest{2})))
+	got := must(Read(bytes.NewReader(encode(i))))
+	if got.Size() != 105 || got.Fixed() || must(got.At(100)) != (Chunk{1, 100, 105, blob.Digest{2}}) || must(got.At(99)) != (Chunk{0, 0, 100, blob.Digest{1}}) {
 		t.Errorf("%+v", got)
+	}
+	if c, err := got.At(105); err == nil {
+		t.Errorf("behind the end is %+v", c)
 	}
 }
 
 func TestDamaged(t *testing.T) {
-	fixed, dynamic := NewFixed(ChunkSize).Encode(time.Time{}), NewDynamic()
-	dynamic.Append(0, blob.Digest{})
-	for _, data := range [][]byte{nil, make([]byte, 5000), fixed[:4100], append(fixed, 0), dynamic.Encode(time.Time{}), fixed[:4096]} {
-		if _, err := Parse(data); !errors.Is(err, ErrDamaged) {
+	fixed, dynamic := encode(NewFixed(ChunkSize)), NewDynamic()
+	must(dynamic, dynamic.Append(0, blob.Digest{}))
+	for _, data := range [][]byte{nil, make([]byte, 5000), fixed[:4100], append(fixed, 0), encode(dynamic), fixed[:4096]} {
+		if _, err := Read(bytes.NewReader(data)); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%d bytes: %v", len(data), err)
 		}
+	}
+}
+
+// Two indexes of this disk and the set of its chunks are 17 MiB long.
+func TestMemoryDoesNotGrowWithTheDisk(t *testing.T) {
+	first := NewFixed(512 << 30)
+	for n := range first.Len() {
+		must(n, first.Set(n, numbered(n)))
+	}
+	must(first.Seal(time.Now()))
+	second := must(must(Read(first.Stored())).Clone())
+	var known Known
+	must(second, known.AddAll(second))
+
+	var memory runtime.MemStats
+	runtime.GC()
+	if runtime.ReadMemStats(&memory); memory.HeapAlloc > 10<<20 {
+		t.Errorf("%d MiB are in use", memory.HeapAlloc>>20)
+	}
+	for n := range first.Len() {
+		if must(second.Chunk(n)).Digest != numbered(n) || must(known.Size(numbered(n))) != ChunkSize {
+			t.Fatalf("chunk %d is lost", n)
+		}
+	}
+	if other := numbered(first.Len()); must(known.Size(other)) != 0 || !must(known.Add(other, 1)) || must(known.Add(other, 1)) {
+		t.Error("a chunk is not new exactly once")
 	}
 }

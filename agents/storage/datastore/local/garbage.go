@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -210,11 +211,12 @@ func nameTime(dir string) time.Time {
 // markIndex marks the chunks of an index. Those that another snapshot of the group has had
 // are marked already.
 func (c *collection) markIndex(path string) error {
-	data, err := os.ReadFile(path)
+	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	i, err := index.Parse(data)
+	defer f.Close()
+	i, err := index.Open(f)
 	if err != nil {
 		return fmt.Errorf("%s: %w: remove the backup", path, err)
 	}
@@ -223,10 +225,10 @@ func (c *collection) markIndex(path string) error {
 	if group := filepath.Dir(filepath.Dir(path)); group != c.group {
 		c.group, c.done = group, map[datastore.Digest]struct{}{}
 	}
-	for n := range i.Len() {
-		digest := i.Chunk(n).Digest
+	err = i.Each(func(chunk index.Chunk) error {
+		digest := chunk.Digest
 		if _, known := c.done[digest]; known {
-			continue
+			return nil
 		}
 		if len(c.done) < maxDone {
 			c.done[digest] = struct{}{}
@@ -239,11 +241,9 @@ func (c *collection) markIndex(path string) error {
 			c.missing[digest] = path
 			err = c.markBroken(digest)
 		}
-		if err != nil {
-			return err
-		}
-	}
-	return c.ctx.Err()
+		return err
+	})
+	return cmp.Or(err, c.ctx.Err())
 }
 
 // markBroken keeps what was moved aside as damaged, as long as somebody needs it.

@@ -18,6 +18,39 @@ import (
 	"etcpve/agents/storage/datastore/index"
 )
 
+// indexFiles keeps the files of a snapshot's indexes open while they are read.
+type indexFiles struct {
+	mu    sync.Mutex // guards files
+	files map[string]*os.File
+}
+
+func (o *indexFiles) open(dir, name string) (*index.Index, error) {
+	if !datastore.ValidFile(name, ".fidx", ".didx") {
+		return nil, fmt.Errorf("%q is no name of an index", name)
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.files[name] == nil {
+		f, err := os.Open(filepath.Join(dir, name))
+		if err != nil {
+			return nil, err
+		}
+		if o.files == nil {
+			o.files = map[string]*os.File{}
+		}
+		o.files[name] = f
+	}
+	return index.Open(o.files[name])
+}
+
+func (o *indexFiles) close() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, f := range o.files {
+		f.Close()
+	}
+}
+
 // An indexing writes an index.
 type indexing struct {
 	session *session
@@ -42,19 +75,19 @@ func (w *session) Index(ctx context.Context, name string, size int64, reuse *dat
 	if reuse == nil {
 		return i, nil
 	}
-	data, err := w.Previous(ctx, name)
+	before, err := w.PreviousIndex(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("%s: the last snapshot's: %w", name, err)
 	}
-	before, err := index.Parse(data)
+	sum, err := before.Sum()
 	if err != nil {
 		return nil, err
 	}
-	if before.Sum() != *reuse || before.Size() != size {
+	if sum != *reuse || before.Size() != size {
 		return nil, fmt.Errorf("%s: the last snapshot has another one, of %d bytes", name, before.Size())
 	}
-	i.index = before
-	return i, nil
+	i.index, err = before.Clone()
+	return i, err
 }
 
 // Chunk stores a chunk unless it is there.
@@ -71,14 +104,18 @@ func (i *indexing) Add(_ context.Context, entries []datastore.Entry) error {
 			if e.Offset != i.index.Size() || e.Size <= 0 || e.Size > blob.MaxSize {
 				return fmt.Errorf("%s: %d bytes at %d, where it ends at %d", i.name, e.Size, e.Offset, i.index.Size())
 			}
-			i.index.Append(e.Size, e.Digest)
+			if err := i.index.Append(e.Size, e.Digest); err != nil {
+				return err
+			}
 			continue
 		}
-		n := i.index.At(e.Offset)
-		if e.Offset < 0 || n >= i.index.Len() || i.index.Chunk(n).Start != e.Offset || i.index.Chunk(n).Size() != e.Size {
+		n := int(e.Offset / i.index.ChunkSize())
+		if e.Offset < 0 || n >= i.index.Len() || i.index.Bounds(n).Start != e.Offset || i.index.Bounds(n).Size() != e.Size {
 			return fmt.Errorf("%s: no chunk has %d bytes at %d", i.name, e.Size, e.Offset)
 		}
-		i.index.Set(n, e.Digest)
+		if err := i.index.Set(n, e.Digest); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -87,10 +124,14 @@ func (i *indexing) Add(_ context.Context, entries []datastore.Entry) error {
 func (i *indexing) Close(_ context.Context, size int64, checksum datastore.Digest) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if size != i.index.Size() || checksum != i.index.Sum() {
-		return fmt.Errorf("%s: %d bytes with the checksum %s were written, not %d with %s", i.name, i.index.Size(), i.index.Sum(), size, checksum)
+	sum, err := i.index.Seal(time.Now())
+	if err != nil {
+		return err
 	}
-	return write(filepath.Join(i.session.dir, i.name), i.index.Encode(time.Now()))
+	if size != i.index.Size() || checksum != sum {
+		return fmt.Errorf("%s: %d bytes with the checksum %s were written, not %d with %s", i.name, i.index.Size(), sum, size, checksum)
+	}
+	return writeFrom(filepath.Join(i.session.dir, i.name), i.index.Stored())
 }
 
 // insert keeps a chunk. One that is there is marked as used; if it was damaged by a crash,

@@ -11,9 +11,11 @@
 package local
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -88,11 +90,15 @@ func makeDir(path string) error {
 // write makes a file that is there completely or not at all. With keep, the disk has it
 // when write returns.
 func write(path string, data []byte, keep ...func(*os.File) error) error {
+	return writeFrom(path, bytes.NewReader(data), keep...)
+}
+
+func writeFrom(path string, from io.Reader, keep ...func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+temporary)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
+	_, err = io.Copy(f, from)
 	for _, k := range keep {
 		err = errors.Join(err, k(f))
 	}

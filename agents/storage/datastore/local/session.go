@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
 )
 
@@ -24,6 +25,7 @@ type session struct {
 	previous string     // directory of the group's last snapshot, "" if there is none of use
 	locks    []*os.File // the group's, the snapshot's, that of the one before, the store's
 	manifest []byte     // kept back until the end
+	indexes  indexFiles // of the last snapshot
 	ended    bool
 }
 
@@ -84,6 +86,7 @@ func (w *session) lock(dir string, how int) error {
 }
 
 func (w *session) release() {
+	w.indexes.close()
 	for _, f := range w.locks {
 		f.Close()
 	}
@@ -190,12 +193,20 @@ func removeUnused(dir string) error {
 	return os.RemoveAll(dir)
 }
 
-// Previous returns a file of the last snapshot.
+// Previous returns a blob of the last snapshot.
 func (w *session) Previous(_ context.Context, name string) ([]byte, error) {
 	if w.previous == "" {
 		return nil, fs.ErrNotExist
 	}
 	return readFile(w.previous, name)
+}
+
+// PreviousIndex returns an index of the last snapshot.
+func (w *session) PreviousIndex(_ context.Context, name string) (*index.Index, error) {
+	if w.previous == "" {
+		return nil, fs.ErrNotExist
+	}
+	return w.indexes.open(w.previous, name)
 }
 
 // Blob stores a small file. The manifest comes last, whenever it is given.

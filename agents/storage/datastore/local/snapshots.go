@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
 )
 
@@ -90,7 +91,7 @@ func describe(dir string, info *datastore.Info) bool {
 }
 
 func readFile(dir, name string) ([]byte, error) {
-	if !datastore.ValidFile(name, ".blob", ".fidx", ".didx") {
+	if !datastore.ValidFile(name, ".blob") {
 		return nil, fmt.Errorf("%q is no file of a snapshot", name)
 	}
 	return os.ReadFile(filepath.Join(dir, name))
@@ -197,9 +198,10 @@ func (s Store) Log(_ context.Context, n datastore.Snapshot, encoded []byte) erro
 
 // A source reads a snapshot, which stays as long as it is open.
 type source struct {
-	store Store
-	dir   string
-	lock  *os.File
+	store   Store
+	dir     string
+	lock    *os.File
+	indexes *indexFiles
 }
 
 // Open opens a snapshot.
@@ -212,7 +214,7 @@ func (s Store) Open(_ context.Context, n datastore.Snapshot) (datastore.Source, 
 	if err != nil {
 		return nil, fmt.Errorf("snapshot %s: %w", n, err)
 	}
-	return source{s, dir, f}, nil
+	return source{s, dir, f, new(indexFiles)}, nil
 }
 
 func (r source) File(_ context.Context, name string) ([]byte, error) { return readFile(r.dir, name) }
@@ -221,4 +223,11 @@ func (r source) Chunk(_ context.Context, digest datastore.Digest) ([]byte, error
 	return os.ReadFile(r.store.chunk(digest))
 }
 
-func (r source) Close() error { return r.lock.Close() }
+func (r source) Index(_ context.Context, name string) (*index.Index, error) {
+	return r.indexes.open(r.dir, name)
+}
+
+func (r source) Close() error {
+	r.indexes.close()
+	return r.lock.Close()
+}

@@ -74,20 +74,17 @@ func (p *proof) Snapshot(ctx context.Context, n datastore.Snapshot, upid string)
 
 // file reads one file of a snapshot.
 func (p *proof) file(ctx context.Context, from datastore.Source, f manifest.File) error {
-	data, err := from.File(ctx, f.Name)
-	if err != nil {
-		return err
-	}
 	if strings.HasSuffix(f.Name, ".blob") {
+		data, err := from.File(ctx, f.Name)
+		if err != nil {
+			return err
+		}
 		if sum := (*blob.Key)(nil).Digest(data); sum.String() != f.Sum {
 			return fmt.Errorf("%w: its checksum is not that of the manifest", blob.ErrDamaged)
 		}
 		return nil
 	}
-	i, err := index.Parse(data)
-	if err == nil && i.Sum().String() != f.Sum {
-		err = fmt.Errorf("%w: its checksum is not that of the manifest", index.ErrDamaged)
-	}
+	i, err := datastore.ReadIndex(ctx, from, f)
 	if err != nil {
 		return err
 	}
@@ -101,12 +98,8 @@ func (p *proof) chunks(ctx context.Context, i *index.Index) error {
 	bad := 0
 	var group errgroup.Group
 	group.SetLimit(runtime.GOMAXPROCS(0))
-	for n := range i.Len() {
-		if ctx.Err() != nil {
-			break
-		}
+	err := i.Each(func(c index.Chunk) error {
 		group.Go(func() error {
-			c := i.Chunk(n)
 			err := p.chunk(c)
 			if err == nil {
 				return nil
@@ -118,8 +111,9 @@ func (p *proof) chunks(ctx context.Context, i *index.Index) error {
 			}
 			return nil
 		})
-	}
-	if err := errors.Join(group.Wait(), ctx.Err()); err != nil {
+		return ctx.Err()
+	})
+	if err := errors.Join(group.Wait(), err); err != nil {
 		return err
 	}
 	if bad > 1 {

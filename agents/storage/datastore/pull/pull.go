@@ -67,7 +67,7 @@ func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count,
 		if failed[group] || !i.Time.After(last[group]) || o.Wants != nil && !o.Wants(i.Snapshot) {
 			continue
 		}
-		c := &copying{from: from, to: to, target: i.Snapshot, known: map[blob.Digest]struct{}{}}
+		c := &copying{from: from, to: to, target: i.Snapshot}
 		c.target.Namespace = o.To
 		if e := c.run(ctx, i.Snapshot); e != nil {
 			failed[group] = true
@@ -89,7 +89,7 @@ type copying struct {
 	target   datastore.Snapshot
 	source   datastore.Source
 	session  datastore.Session
-	known    map[blob.Digest]struct{} // chunks that the target has
+	known    index.Known // chunks that the target has
 	count    Count
 }
 
@@ -141,24 +141,21 @@ func (c *copying) run(ctx context.Context, s datastore.Snapshot) (err error) {
 
 // file copies a file, if it is what the manifest says.
 func (c *copying) file(ctx context.Context, f manifest.File) error {
-	data, err := c.source.File(ctx, f.Name)
-	if err != nil {
-		return err
-	}
 	c.count.Bytes += f.Size
 	if strings.HasSuffix(f.Name, ".blob") {
+		data, err := c.source.File(ctx, f.Name)
+		if err != nil {
+			return err
+		}
 		if sum := blob.Digest(sha256.Sum256(data)).String(); sum != f.Sum {
 			return fmt.Errorf("%w: its checksum is %s, not %s", blob.ErrDamaged, sum, f.Sum)
 		}
 		c.count.Fetched += int64(len(data))
 		return c.session.Blob(ctx, f.Name, data)
 	}
-	i, err := index.Parse(data)
+	i, err := datastore.ReadIndex(ctx, c.source, f)
 	if err != nil {
 		return err
-	}
-	if sum := i.Sum().String(); sum != f.Sum {
-		return fmt.Errorf("%w: its checksum is %s, not %s", index.ErrDamaged, sum, f.Sum)
 	}
 	return c.index(ctx, f.Name, i)
 }
@@ -170,7 +167,11 @@ const (
 )
 
 func (c *copying) index(ctx context.Context, name string, i *index.Index) error {
-	c.remember(ctx, name)
+	if last, err := c.session.PreviousIndex(ctx, name); err == nil { // else more is fetched
+		if err := c.known.AddAll(last); err != nil {
+			return err
+		}
+	}
 	size := int64(0)
 	if i.Fixed() {
 		size = i.Size()
@@ -184,12 +185,11 @@ func (c *copying) index(ctx context.Context, name string, i *index.Index) error 
 		work, ctx := errgroup.WithContext(ctx)
 		work.SetLimit(workers)
 		for n := start; n < min(start+batch, i.Len()); n++ {
-			part := i.Chunk(n)
-			entries = append(entries, datastore.Entry{Offset: part.Start, Size: part.Size(), Digest: part.Digest})
-			if _, known := c.known[part.Digest]; known {
-				continue
+			part, err := i.Chunk(n)
+			if err != nil {
+				return errors.Join(err, work.Wait())
 			}
-			c.known[part.Digest] = struct{}{} // when this batch is done
+			entries = append(entries, datastore.Entry{Offset: part.Start, Size: part.Size(), Digest: part.Digest})
 			work.Go(func() error { return c.chunk(ctx, to, part) })
 		}
 		if err := work.Wait(); err != nil {
@@ -199,26 +199,18 @@ func (c *copying) index(ctx context.Context, name string, i *index.Index) error 
 			return err
 		}
 	}
-	return to.Close(ctx, i.Size(), i.Sum())
-}
-
-// remember finds out what the target's last snapshot has.
-func (c *copying) remember(ctx context.Context, name string) {
-	data, err := c.session.Previous(ctx, name)
+	sum, err := i.Sum()
 	if err != nil {
-		return // then more is fetched
+		return err
 	}
-	i, err := index.Parse(data)
-	if err != nil {
-		return
-	}
-	for n := range i.Len() {
-		c.known[i.Chunk(n).Digest] = struct{}{}
-	}
+	return to.Close(ctx, i.Size(), sum)
 }
 
 // chunk has the target keep a chunk, which is fetched unless it is there.
 func (c *copying) chunk(ctx context.Context, to datastore.Index, part index.Chunk) error {
+	if added, err := c.known.Add(part.Digest, part.Size()); !added || err != nil {
+		return err // the target has it when this batch is done
+	}
 	if h, ok := c.to.(datastore.Holder); ok {
 		if has, err := h.Has(ctx, part.Digest); has || err != nil {
 			return err

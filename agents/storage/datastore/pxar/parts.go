@@ -65,11 +65,11 @@ func (b *Before) same(name string, st *unix.Stat_t) (at uint64, ok bool) {
 	if h.Name != name || h.Typeflag != tar.TypeReg || h.Size != st.Size || h.ModTime.UnixNano() != unix.TimespecToNsec(st.Mtim) {
 		return 0, false
 	}
-	first, last := b.chunks.At(b.files.place), b.chunks.At(b.files.place+headSize+h.Size-1)
-	if last >= b.chunks.Len() || first < b.last || first == b.last && !b.open {
+	first, last, err := b.chunks.Span(b.files.place, headSize+h.Size)
+	if err != nil || first.N < b.last || first.N == b.last && !b.open {
 		return 0, false // the rest of a chunk is read, rather than had twice
 	}
-	b.last = last
+	b.last = last.N
 	return uint64(b.files.place), true
 }
 

@@ -42,20 +42,24 @@ func (s *shelf) cut() {
 
 func (s *shelf) Again(at, size int64) (int64, error) {
 	s.cut()
-	first, last := s.last.chunks.At(at), s.last.chunks.At(at+size-1)
-	if first <= s.taken {
-		c := s.last.chunks.Chunk(s.taken)
-		at += int64(len(s.content)) - c.End
-		first = s.taken + 1
-	} else {
-		at += int64(len(s.content)) - s.last.chunks.Chunk(first).Start
+	first, last, err := s.last.chunks.Span(at, size)
+	if err != nil {
+		return 0, err
 	}
-	for ; first <= last; first++ {
-		c := s.last.chunks.Chunk(first)
+	at += int64(len(s.content)) - first.Start
+	if first.N == s.taken {
+		at -= int64(first.Size())
+		first.N++
+	}
+	for n := first.N; n <= last.N; n++ {
+		c, err := s.last.chunks.Chunk(n)
+		if err != nil {
+			return 0, err
+		}
 		s.content = append(s.content, s.last.content[c.Start:c.End]...)
 		s.cut()
 	}
-	s.taken = last
+	s.taken = last.N
 	return at, nil
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/index"
 )
 
 // Times after which a connection counts as lost, where nothing comes or goes.
@@ -80,6 +81,40 @@ func (c *connection) answered(ctx context.Context, method, what string, values u
 }
 
 func (c *connection) do(ctx context.Context, method, what string, values url.Values, kind string, body []byte, most int64) ([]byte, error) {
+	answer, err := c.request(ctx, method, what, values, kind, body)
+	if err != nil {
+		return nil, err
+	}
+	defer answer.Close()
+	text, err := io.ReadAll(io.LimitReader(answer, most+1))
+	switch {
+	case err != nil:
+		return nil, c.lost(ctx, what, err)
+	case int64(len(text)) > most:
+		return nil, fmt.Errorf("%s: the answer is longer than %d bytes", what, most)
+	}
+	return text, nil
+}
+
+// maxIndex is the longest index, in bytes: that of a disk of 512 TiB.
+const maxIndex = 4 << 30
+
+// getIndex downloads an index.
+func (c *connection) getIndex(ctx context.Context, what string, values url.Values) (*index.Index, error) {
+	answer, err := c.request(ctx, http.MethodGet, what, values, "", nil)
+	if err != nil {
+		return nil, err
+	}
+	defer answer.Close()
+	i, err := index.Read(http.MaxBytesReader(nil, answer, maxIndex))
+	if err != nil {
+		return nil, fmt.Errorf("%s: backup server %s: %w", what, c.host, err)
+	}
+	return i, nil
+}
+
+// request returns the body of an answer that is no refusal.
+func (c *connection) request(ctx context.Context, method, what string, values url.Values, kind string, body []byte) (io.ReadCloser, error) {
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+net.JoinHostPort(strings.Trim(c.host, "[]"), Port)+"/"+what+"?"+values.Encode(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -91,18 +126,15 @@ func (c *connection) do(ctx context.Context, method, what string, values url.Val
 	if err != nil {
 		return nil, c.lost(ctx, what, err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, most+1))
-	switch {
-	case err != nil:
-		return nil, c.lost(ctx, what, err)
-	case answer.StatusCode != http.StatusOK:
-		reason := strings.TrimSpace(string(text[:min(len(text), 4096)]))
-		return nil, known(&endpoint.Refused{Path: what, Code: answer.StatusCode, Status: answer.Status, Reason: reason})
-	case int64(len(text)) > most:
-		return nil, fmt.Errorf("%s: the answer is longer than %d bytes", what, most)
+	if answer.StatusCode == http.StatusOK {
+		return answer.Body, nil
 	}
-	return text, nil
+	defer answer.Body.Close()
+	reason, err := io.ReadAll(io.LimitReader(answer.Body, 4096))
+	if err != nil {
+		return nil, c.lost(ctx, what, err)
+	}
+	return nil, known(&endpoint.Refused{Path: what, Code: answer.StatusCode, Status: answer.Status, Reason: strings.TrimSpace(string(reason))})
 }
 
 // lost is an error of the connection itself.

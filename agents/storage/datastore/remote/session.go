@@ -14,6 +14,8 @@ import (
 
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/datastore/index"
 )
 
 // A session writes a snapshot.
@@ -28,18 +30,26 @@ func (s *Store) Begin(ctx context.Context, n datastore.Snapshot) (datastore.Sess
 	return session{c}, nil
 }
 
-// maxIndex is the longest index, in bytes: that of a disk of 64 TiB.
-const maxIndex = 512 << 20
-
-// Previous returns a file of the last snapshot. The server does not say why it has none
-// that can be used; then everything is sent.
+// Previous returns a blob of the last snapshot.
 func (s session) Previous(ctx context.Context, name string) ([]byte, error) {
-	data, err := s.get(ctx, "previous", url.Values{"archive-name": {name}}, maxIndex)
+	data, err := s.get(ctx, "previous", url.Values{"archive-name": {name}}, blob.MaxEncoded)
+	return data, absent(err)
+}
+
+// PreviousIndex returns an index of the last snapshot.
+func (s session) PreviousIndex(ctx context.Context, name string) (*index.Index, error) {
+	i, err := s.getIndex(ctx, "previous", url.Values{"archive-name": {name}})
+	return i, absent(err)
+}
+
+// absent makes fs.ErrNotExist of a refusal: the server does not say why it has no last
+// snapshot that can be used.
+func absent(err error) error {
 	var refused *endpoint.Refused
 	if errors.As(err, &refused) {
-		err = fmt.Errorf("%w: %w", fs.ErrNotExist, err)
+		return fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
-	return data, err
+	return err
 }
 
 // Blob sends a small file.
@@ -61,8 +71,8 @@ func (s session) Abort(context.Context) error { return ended(s.Close()) }
 // ended ignores that the other end was quicker: nothing is expected any more.
 func ended(error) error { return nil }
 
-// An index is one that the server writes.
-type index struct {
+// An indexing is an index that the server writes.
+type indexing struct {
 	session
 	kind  string // fixed, dynamic
 	id    int
@@ -71,7 +81,7 @@ type index struct {
 
 // Index begins an index.
 func (s session) Index(ctx context.Context, name string, size int64, reuse *datastore.Digest) (datastore.Index, error) {
-	i := &index{session: s, kind: "dynamic"}
+	i := &indexing{session: s, kind: "dynamic"}
 	v := url.Values{"archive-name": {name}}
 	if strings.HasSuffix(name, ".fidx") {
 		i.kind = "fixed"
@@ -84,7 +94,7 @@ func (s session) Index(ctx context.Context, name string, size int64, reuse *data
 }
 
 // Chunk sends a chunk, and returns when the server has it.
-func (i *index) Chunk(ctx context.Context, digest datastore.Digest, size int, encoded []byte) error {
+func (i *indexing) Chunk(ctx context.Context, digest datastore.Digest, size int, encoded []byte) error {
 	return i.tell(ctx, i.kind+"_chunk", url.Values{"wid": {strconv.Itoa(i.id)}, "digest": {digest.String()}, "size": {strconv.Itoa(size)},
 		"encoded-size": {strconv.Itoa(len(encoded))}}, encoded, nil)
 }
@@ -93,7 +103,7 @@ func (i *index) Chunk(ctx context.Context, digest datastore.Digest, size int, en
 const batch = 128
 
 // Add says which chunks are where.
-func (i *index) Add(ctx context.Context, entries []datastore.Entry) error {
+func (i *indexing) Add(ctx context.Context, entries []datastore.Entry) error {
 	for len(entries) > 0 {
 		n := min(len(entries), batch)
 		said := struct {
@@ -118,7 +128,7 @@ func (i *index) Add(ctx context.Context, entries []datastore.Entry) error {
 }
 
 // Close has the server compare what it wrote.
-func (i *index) Close(ctx context.Context, size int64, checksum datastore.Digest) error {
+func (i *indexing) Close(ctx context.Context, size int64, checksum datastore.Digest) error {
 	return i.tell(ctx, i.kind+"_close", url.Values{"wid": {strconv.Itoa(i.id)}, "chunk-count": {strconv.FormatInt(i.added.Load(), 10)},
 		"size": {strconv.FormatInt(size, 10)}, "csum": {checksum.String()}}, nil, nil)
 }

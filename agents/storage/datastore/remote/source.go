@@ -7,6 +7,7 @@ import (
 
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/datastore/index"
 )
 
 // A source reads a snapshot.
@@ -21,9 +22,14 @@ func (s *Store) Open(ctx context.Context, n datastore.Snapshot) (datastore.Sourc
 	return source{c}, nil
 }
 
-// File returns a file as the server has it.
+// File returns a blob as the server has it.
 func (s source) File(ctx context.Context, name string) ([]byte, error) {
-	return s.get(ctx, "download", url.Values{"file-name": {name}}, maxIndex)
+	return s.get(ctx, "download", url.Values{"file-name": {name}}, blob.MaxEncoded)
+}
+
+// Index downloads an index.
+func (s source) Index(ctx context.Context, name string) (*index.Index, error) {
+	return s.getIndex(ctx, "download", url.Values{"file-name": {name}})
 }
 
 // Chunk returns a chunk of an index that was read.

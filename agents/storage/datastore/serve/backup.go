@@ -15,7 +15,7 @@ import (
 )
 
 // Limits of a backup: how many indexes it may have, and how large a disk is, in bytes. That of
-// a disk is in memory while it is written, with 8 MiB for each TiB.
+// a disk is in a temporary file while it is written, with 8 MiB for each TiB.
 const (
 	maxIndexes = 256
 	maxDisk    = 64 << 40
@@ -116,7 +116,7 @@ func (w *writer) previousTime(r *http.Request, _ url.Values) (any, error) {
 
 // previous sends a file of the last backup. Chunks of an index are known from then on.
 func (w *writer) previous(r *http.Request, values url.Values) (any, error) {
-	return w.known.send(r.Context(), values.Get("archive-name"), w.session.Previous)
+	return w.known.send(r.Context(), values.Get("archive-name"), w.session.Previous, w.session.PreviousIndex)
 }
 
 func (w *writer) blob(r *http.Request, values url.Values) (any, error) {
@@ -221,8 +221,8 @@ func (w *writer) chunk(r *http.Request, values url.Values) (any, error) {
 	i.mu.Lock()
 	i.short = i.short || size < index.ChunkSize
 	i.mu.Unlock()
-	w.known.add(sum, int(size))
-	return sum.String(), nil
+	_, err = w.known.Add(sum, int(size))
+	return sum.String(), err
 }
 
 // fits refuses chunks that an index cannot have. Those of a disk are equal but for the last.
@@ -260,8 +260,11 @@ func (w *writer) add(r *http.Request, values url.Values) (any, error) {
 		if err != nil {
 			return nil, bad("%w", err)
 		}
-		size, known := w.known.size(sum)
-		if !known {
+		size, err := w.known.Size(sum)
+		if err != nil {
+			return nil, err
+		}
+		if size == 0 {
 			return nil, bad("%s: no such chunk: %s was neither sent nor read before", i.name, text)
 		}
 		entries[n] = datastore.Entry{Offset: offsets[n], Size: size, Digest: sum}

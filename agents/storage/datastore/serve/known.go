@@ -1,48 +1,27 @@
 package serve
 
 import (
+	"bytes"
 	"context"
-	"sync"
 
 	"etcpve/agents/storage/datastore"
-	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/index"
 )
 
 // knownChunks are those that the client of a session may name, with their sizes.
-type knownChunks struct {
-	mu    sync.Mutex // guards sizes
-	sizes map[blob.Digest]uint32
-}
-
-func (k *knownChunks) add(digest blob.Digest, size int) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.sizes == nil {
-		k.sizes = map[blob.Digest]uint32{}
-	}
-	k.sizes[digest] = uint32(size)
-}
-
-func (k *knownChunks) size(digest blob.Digest) (size int, known bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	n, known := k.sizes[digest]
-	return int(n), known
-}
+type knownChunks struct{ index.Known }
 
 // send answers with a file of a snapshot. The chunks of an index are known from then on.
-func (k *knownChunks) send(ctx context.Context, name string, read func(context.Context, string) ([]byte, error)) (any, error) {
-	data, err := read(ctx, name)
-	if err != nil || !datastore.ValidFile(name, ".fidx", ".didx") {
-		return raw(data), err
+func (k *knownChunks) send(ctx context.Context, name string,
+	readBlob func(context.Context, string) ([]byte, error), readIndex func(context.Context, string) (*index.Index, error),
+) (any, error) {
+	if !datastore.ValidFile(name, ".fidx", ".didx") {
+		data, err := readBlob(ctx, name)
+		return bytes.NewReader(data), err
 	}
-	i, err := index.Parse(data)
+	i, err := readIndex(ctx, name)
 	if err != nil {
-		return nil, err
+		return bytes.NewReader(nil), err
 	}
-	for n := range i.Len() {
-		k.add(i.Chunk(n).Digest, i.Chunk(n).Size())
-	}
-	return raw(data), nil
+	return i.Stored(), k.AddAll(i)
 }

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"bytes"
 	"net/http"
 	"net/url"
 
@@ -20,7 +21,7 @@ func (s *reader) handler() http.Handler {
 }
 
 func (s *reader) download(r *http.Request, values url.Values) (any, error) {
-	return s.known.send(r.Context(), values.Get("file-name"), s.source.File)
+	return s.known.send(r.Context(), values.Get("file-name"), s.source.File, s.source.Index)
 }
 
 func (s *reader) chunk(r *http.Request, values url.Values) (any, error) {
@@ -28,9 +29,13 @@ func (s *reader) chunk(r *http.Request, values url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, known := s.known.size(sum); !known {
+	size, err := s.known.Size(sum)
+	if err != nil {
+		return nil, err
+	}
+	if size == 0 {
 		return nil, &refusal{http.StatusUnauthorized, bad("chunk %s is in no index that was read before", sum)}
 	}
 	data, err := s.source.Chunk(r.Context(), sum)
-	return raw(data), err
+	return bytes.NewReader(data), err
 }

@@ -140,12 +140,12 @@ func answer(w http.ResponseWriter, data any, err error) {
 }
 
 // file sends the bytes of a file.
-func file(w http.ResponseWriter, data []byte, err error) {
+func file(w http.ResponseWriter, data raw, err error) {
 	if err != nil {
 		answer(w, nil, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Content-Length", strconv.Itoa(len(data)))
-	_, _ = w.Write(data)
+	w.Header().Set("Content-Length", strconv.FormatInt(data.Size(), 10))
+	_, _ = io.Copy(w, data)
 }

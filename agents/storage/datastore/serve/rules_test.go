@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -160,9 +161,7 @@ func TestRulesOfABackup(t *testing.T) {
 	s.expect("PUT dynamic_index", list(2, 0, short.digest), "200 ")
 	s.expect("PUT dynamic_index", list(2, 0, short.digest), "400 ")
 	s.expect("POST finish", nil, "400 1 indexes are still being written")
-	stream := index.NewDynamic()
-	stream.Append(100, digestOf(t, short.digest))
-	s.expect("POST dynamic_close?wid=2&chunk-count=1&size=100&csum="+stream.Sum().String(), nil, "200 ")
+	s.expect("POST dynamic_close?wid=2&chunk-count=1&size=100&csum="+streamSum(t, short.digest), nil, "200 ")
 
 	s.expect(blobs("a.conf", short.encoded), short.encoded, "400 ")
 	s.expect(blobs("a.conf.blob", damaged), damaged, "400 damaged")
@@ -226,9 +225,7 @@ func TestWhatAReaderMayRead(t *testing.T) {
 	s.expect("POST dynamic_index?archive-name=b.didx", nil, "200 1")
 	s.expect(c.to("dynamic", 1), c.encoded, "200 ")
 	s.expect("PUT dynamic_index", list(1, 0, c.digest), "200 ")
-	stream := index.NewDynamic()
-	stream.Append(100, digestOf(t, c.digest))
-	s.expect("POST dynamic_close?wid=1&chunk-count=1&size=100&csum="+stream.Sum().String(), nil, "200 ")
+	s.expect("POST dynamic_close?wid=1&chunk-count=1&size=100&csum="+streamSum(t, c.digest), nil, "200 ")
 	m := everybody.Encode([]byte(`{"backup-type":"vm","backup-id":"100","backup-time":1767323045,"files":[{"filename":"b.didx"}],"unprotected":{"notes":"one\ntwo"}}`))
 	s.expect(blobs("index.json.blob", m), m, "200 ")
 	s.expect("POST finish", nil, "200 ")
@@ -256,4 +253,10 @@ func TestWhatAReaderMayRead(t *testing.T) {
 	next.expect("PUT dynamic_index", list(1, 0, c.digest), "400 ")
 	next.ask("GET previous?archive-name=b.didx", nil)
 	next.expect("PUT dynamic_index", list(1, 0, c.digest), "200 ")
+}
+
+// streamSum is the checksum of the index of one chunk of 100 bytes.
+func streamSum(t *testing.T, digest string) string {
+	d := digestOf(t, digest)
+	return fmt.Sprintf("%x", sha256.Sum256(append(binary.LittleEndian.AppendUint64(nil, 100), d[:]...)))
 }

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -118,7 +119,10 @@ func (p *place) read() (http.Handler, func(context.Context) error, error) {
 type call func(r *http.Request, values url.Values) (any, error)
 
 // raw is what a call returns whose answer is a file.
-type raw []byte
+type raw interface {
+	io.Reader
+	Size() int64
+}
 
 // calls answers in a session, by "VERB /path". Each is done by way of guard.
 func calls(all map[string]call, guard func(path string, do func() error) error) http.Handler {
@@ -244,6 +248,8 @@ func discard(r *http.Request, _ url.Values) (any, error) {
 }
 
 // patterns are bytes to see how quickly they go.
-func patterns(*http.Request, url.Values) (any, error) { return make(raw, 1<<20), nil }
+func patterns(*http.Request, url.Values) (any, error) {
+	return bytes.NewReader(make([]byte, 1<<20)), nil
+}
 
 func decimal(n int) string { return strconv.Itoa(n) }
