@@ -8,6 +8,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/firmware"
@@ -49,7 +50,11 @@ func (p Node) Freeze(ctx context.Context, vmid uint32, thaw bool) error {
 	if err != nil || !agentchannel.Freezes(r.Config["agent"]) {
 		return err
 	}
-	return agentchannel.Freeze(ctx, cmdline.RunFile(p.RunDir, vmid, "qga"), thaw)
+	socket := cmdline.RunFile(p.RunDir, vmid, "qga")
+	if !thaw {
+		return agentchannel.Freeze(ctx, socket)
+	}
+	return agentchannel.Thaw(ctx, socket, func() bool { return host.Proc.Alive(r.Process) })
 }
 
 // Devices are the volumes that a running QEMU has open, by their keys.
