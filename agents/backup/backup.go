@@ -261,9 +261,12 @@ func (b Backups) mayStop(ctx context.Context, o options, j job.Job) error {
 // guest. Env are further variables of the script.
 func (o options) phases(ctx context.Context, j job.Job, write func(options) error, finish func() error, env ...string) (err error) {
 	about := append([]string{o.Mode, fmt.Sprint(j.VMID), "VMTYPE=" + string(j.Kind)}, env...)
-	o.Hook = func(ctx context.Context, phase string) error { return o.hook(ctx, j.Log, phase, about...) }
+	hook := func(ctx context.Context, phase string) error { return o.hook(ctx, j.Log, phase, about...) }
+	if o.script != "" {
+		o.Hook = hook
+	}
 	last := func(phase string) {
-		if err := o.Hook(context.WithoutCancel(ctx), phase); err != nil {
+		if err := hook(context.WithoutCancel(ctx), phase); err != nil {
 			j.Log.Warnf("%s", err)
 		}
 	}
@@ -279,7 +282,7 @@ func (o options) phases(ctx context.Context, j job.Job, write func(options) erro
 	}
 	about = append(about, "HOSTNAME="+guestName(j, c))
 	err = locked(ctx, j, func() error {
-		if err := o.Hook(ctx, "backup-start"); err != nil {
+		if err := hook(ctx, "backup-start"); err != nil {
 			return err
 		}
 		return write(o)
@@ -290,7 +293,7 @@ func (o options) phases(ctx context.Context, j job.Job, write func(options) erro
 	if err := finish(); err != nil {
 		return err
 	}
-	return errors.Join(o.Hook(ctx, "backup-end"), j.Log.Keep(guestKey, ""))
+	return errors.Join(hook(ctx, "backup-end"), j.Log.Keep(guestKey, ""))
 }
 
 // locked does something while the guest has its lock "backup".

@@ -23,6 +23,7 @@ import (
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/live/fleece"
+	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
@@ -147,7 +148,7 @@ func (w *work) keep(ctx context.Context, c *config.Config) error {
 	case "stop":
 		halt = w.restart
 	case "suspend":
-		halt = w.pause
+		halt = w.notePause
 	}
 	if err := w.open(ctx, w.unseen()); err != nil {
 		return err
@@ -164,7 +165,7 @@ func (w *work) keep(ctx context.Context, c *config.Config) error {
 			return err
 		}
 		return second(ctx)
-	}, func(ctx context.Context) error { return w.moment.Begin(ctx, disks) }, w.resume)
+	}, func(ctx context.Context) error { return w.begin(ctx, disks) }, w.resume)
 }
 
 // freeze has the guest's own agent bring its file systems to rest.
@@ -182,8 +183,8 @@ func (w *work) freeze(ctx context.Context, c *config.Config) error {
 	return nil
 }
 
-// pause stops the guest's processors.
-func (w *work) pause(ctx context.Context) error {
+// notePause has begin stop the guest's processors, if they run.
+func (w *work) notePause(ctx context.Context) error {
 	if status, err := w.vm.Status(ctx, w.VMID); err != nil || status != "running" {
 		return err
 	}
@@ -191,7 +192,28 @@ func (w *work) pause(ctx context.Context) error {
 		return err
 	}
 	w.Log.Printf("suspending guest")
-	return w.moment.Talk(ctx, "stop", nil, nil)
+	return nil
+}
+
+// begin keeps the moment. A guest is paused for it in one conversation, so that it does not wait
+// for other clients of the monitor. Only for a hook script does it stay paused until resume.
+func (w *work) begin(ctx context.Context, disks []*fleece.Disk) error {
+	if w.Text(haltedKey) != paused {
+		return w.moment.Begin(ctx, disks)
+	}
+	return w.vm.QMP(ctx, w.VMID, func(m *monitor.Monitor) error {
+		held := w.moment
+		held.Talk = func(ctx context.Context, command string, args map[string]any, result any) error {
+			return node.Command(ctx, m, command, args, result)
+		}
+		if err := held.Talk(ctx, "stop", nil, nil); err != nil {
+			return err
+		}
+		if err := held.Begin(ctx, disks); err != nil || w.how.Hook != nil {
+			return err
+		}
+		return held.Talk(ctx, "cont", nil, nil)
+	})
 }
 
 // restart shuts the guest down and starts its QEMU paused, so the disks are those of a clean end.

@@ -147,13 +147,18 @@ func (p Node) QMP(ctx context.Context, vmid uint32, talk func(*monitor.Monitor) 
 // Command runs one QMP command against a VM.
 func (p Node) Command(ctx context.Context, vmid uint32, command string, args map[string]any, result any) error {
 	return p.QMP(ctx, vmid, func(m *monitor.Monitor) error {
-		ctx, cancel := context.WithTimeout(ctx, commandWait)
-		defer cancel()
-		if args == nil {
-			return m.Run(ctx, command, nil, result)
-		}
-		return m.Run(ctx, command, args, result)
+		return Command(ctx, m, command, args, result)
 	})
+}
+
+// Command runs one QMP command in a conversation.
+func Command(ctx context.Context, m *monitor.Monitor, command string, args map[string]any, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, commandWait)
+	defer cancel()
+	if args == nil {
+		return m.Run(ctx, command, nil, result)
+	}
+	return m.Run(ctx, command, args, result)
 }
 
 // Status returns QEMU's word for what a VM does, "stopped" if it does not run.

@@ -30,7 +30,9 @@ type Disk struct {
 	Marked bool
 	Since  string
 
-	Known bool // by Begin: what was written since that one is known
+	Known bool // by Prepare: what was written since that one is known
+
+	marks []map[string]any // by Prepare: the actions on bitmaps that belong to the moment
 }
 
 // A Moment is kept by one QEMU.
@@ -65,9 +67,17 @@ func Sizes(ctx context.Context, talk func(context.Context, string, map[string]an
 	return sizes, nil
 }
 
-// Prepare makes the fleecing images of disks, which takes longer than a guest should stand still.
+// Prepare makes the fleecing images of disks and finds their bitmaps, which takes longer than a
+// guest should stand still.
 func (m Moment) Prepare(ctx context.Context, disks []*Disk) error {
+	bitmaps, err := m.bitmaps(ctx)
+	if err != nil {
+		return err
+	}
 	for _, d := range disks {
+		if d.Marked {
+			d.marks = mark(d, bitmaps[d.Node])
+		}
 		kept := prefix + "k-" + d.Key
 		if err := m.Layer(ctx, kept, d.Node, d.Size, false); err != nil {
 			return fmt.Errorf("%s: %w", d.Key, err)
@@ -88,13 +98,7 @@ func (m Moment) Begin(ctx context.Context, disks []*Disk) error {
 		actions = append(actions, map[string]any{"type": "blockdev-backup", "data": map[string]any{
 			"job-id": kept, "device": d.Node, "target": kept, "sync": "none", "auto-dismiss": false,
 		}})
-		if d.Marked {
-			marks, err := m.mark(ctx, d)
-			if err != nil {
-				return fmt.Errorf("%s: %w", d.Key, err)
-			}
-			actions = append(actions, marks...)
-		}
+		actions = append(actions, d.marks...)
 	}
 	return m.Talk(ctx, "transaction", map[string]any{"actions": actions}, nil)
 }
@@ -117,9 +121,11 @@ func (m Moment) Layer(ctx context.Context, name, below string, size int64, view 
 	if _, err := (host.System{}).Run(ctx, host.Command{Argv: []string{"qemu-img", "create", "-q", "-f", "qcow2", path, fmt.Sprint((size + 511) &^ 511)}}); err != nil {
 		return err
 	}
+	// The image goes with QEMU, so syncs are of no use, and a stopped guest would wait for them.
+	cache := map[string]any{"no-flush": true}
 	return m.Talk(ctx, "blockdev-add", map[string]any{
-		"driver": "qcow2", "node-name": name, "backing": below, "discard": "unmap", "read-only": view, "force-share": view,
-		"file": map[string]any{"driver": "file", "filename": path, "discard": "unmap"},
+		"driver": "qcow2", "node-name": name, "backing": below, "discard": "unmap", "read-only": view, "force-share": view, "cache": cache,
+		"file": map[string]any{"driver": "file", "filename": path, "discard": "unmap", "cache": cache},
 	}, nil)
 }
 

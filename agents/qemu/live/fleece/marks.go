@@ -63,17 +63,13 @@ const addBitmap = "block-dirty-bitmap-add"
 
 // mark returns what belongs to the moment: that the bitmap since the last backup is copied,
 // and a new one begins. The old one goes on, should this backup fail.
-func (m Moment) mark(ctx context.Context, d *Disk) ([]map[string]any, error) {
-	names, err := m.bitmaps(ctx)
-	if err != nil {
-		return nil, err
-	}
+func mark(d *Disk, bitmaps []string) []map[string]any {
 	actions := []map[string]any{action(addBitmap, d.Node, next, "granularity", markSize)}
-	at := slices.IndexFunc(names[d.Node], func(name string) bool { return d.Since != "" && strings.HasSuffix(name, "-"+d.Since) })
+	at := slices.IndexFunc(bitmaps, func(name string) bool { return d.Since != "" && strings.HasSuffix(name, "-"+d.Since) })
 	if d.Known = at >= 0; d.Known {
-		actions = append(actions, action(addBitmap, d.Node, changed, "granularity", markSize, "disabled", true), merge(d.Node, names[d.Node][at], changed))
+		actions = append(actions, action(addBitmap, d.Node, changed, "granularity", markSize, "disabled", true), merge(d.Node, bitmaps[at], changed))
 	}
-	return actions, nil
+	return actions
 }
 
 // Remember gives what is written since the moment the name of the backup that was made, and

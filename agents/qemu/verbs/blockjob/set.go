@@ -68,7 +68,7 @@ func (s Set) Await(ctx context.Context, done func(Progress) (bool, error), say f
 		if !waits {
 			return nil
 		}
-		if err := rest(ctx); err != nil {
+		if err := rest(ctx, poll); err != nil {
 			return err
 		}
 	}
@@ -81,7 +81,7 @@ func (s Set) Name(p Progress) string { return strings.TrimPrefix(p.ID, s.Prefix)
 func (s Set) Cancel(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cancelWait)
 	defer cancel()
-	for {
+	for wait := time.Millisecond; ; wait = min(2*wait, poll) { // most jobs end at once
 		all, err := s.List(ctx)
 		if err != nil || len(all) == 0 {
 			return err
@@ -97,7 +97,7 @@ func (s Set) Cancel(ctx context.Context) error {
 			// It may have come further meanwhile; the next look tells.
 			_ = s.Talk(ctx, verb, args, nil)
 		}
-		if err := rest(ctx); err != nil {
+		if err := rest(ctx, wait); err != nil {
 			return err
 		}
 	}
@@ -124,9 +124,9 @@ func (s Set) Close(ctx context.Context) (refusals []error, err error) {
 }
 
 // rest waits for the next look.
-func rest(ctx context.Context) error {
+func rest(ctx context.Context, wait time.Duration) error {
 	select {
-	case <-time.After(poll):
+	case <-time.After(wait):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
