@@ -130,15 +130,3 @@ func (b *Buffer) evict(p *page) (err error) {
 	clear(p.data)
 	return nil
 }
-
-// File makes a file without a name, whose room is free again when it is closed.
-func File(dir string) (*os.File, error) {
-	f, err := os.CreateTemp(dir, "etcpve-")
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
-}

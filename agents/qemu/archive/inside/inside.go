@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/spill"
 	"etcpve/agents/qemu/archive/blockserver"
 	"etcpve/agents/storage/filerestore"
 )
@@ -29,9 +30,10 @@ const patience = 5 * time.Minute
 
 // A Guest looks at the disks of one backup at a time.
 type Guest struct {
-	dir  string
-	turn chan struct{} // held by whoever starts, asks or ends it
-	now  *session      // nil while there is none
+	dir     string
+	scratch string        // where the disks of a compressed backup are while they are read
+	turn    chan struct{} // held by whoever starts, asks or ends it
+	now     *session      // nil while there is none
 
 	open context.Context // ends with Close
 	shut func()
@@ -40,7 +42,7 @@ type Guest struct {
 // New returns the guest whose kernel and initrd are in a directory.
 func New(dir string) *Guest {
 	open, shut := context.WithCancel(context.Background())
-	return &Guest{dir: dir, turn: make(chan struct{}, 1), open: open, shut: shut}
+	return &Guest{dir: dir, scratch: spill.Dir, turn: make(chan struct{}, 1), open: open, shut: shut}
 }
 
 // Close ends the guest for good, also in the middle of an answer.

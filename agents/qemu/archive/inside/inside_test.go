@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 
 	"etcpve/agents/qemu/archive/vma/vmatest"
@@ -128,5 +130,34 @@ func mounted(t *testing.T, backup filerestore.Backup, want, name string) {
 	unmount()
 	if err := errors.Join(err, <-ended); err != nil {
 		t.Errorf("%v: %s", err, out)
+	}
+}
+
+func TestUnpackingWithoutRoomSaysSo(t *testing.T) {
+	g := New("")
+	g.scratch = t.TempDir()
+	if err := syscall.Mount("tmpfs", g.scratch, "tmpfs", 0, "size=4m"); err != nil {
+		t.Skip(err)
+	}
+	defer syscall.Unmount(g.scratch, syscall.MNT_DETACH)
+	unpack := func(size int) error {
+		gzip := exec.Command("gzip", "-1")
+		gzip.Stdin = bytes.NewReader(vmatest.Make(nil, vmatest.Disk{Name: "drive-scsi0", Content: bytes.Repeat([]byte{1}, size)}))
+		packed, err := gzip.Output()
+		path := filepath.Join(t.TempDir(), "a.vma.gz")
+		if err := errors.Join(err, os.WriteFile(path, packed, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		_, done, err := g.Unpack(t.Context(), path, []string{"gzip", "-dc"})
+		if err == nil {
+			done()
+		}
+		return err
+	}
+	if err := unpack(4 << 20); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "a.vma.gz: it has to be unpacked") || !strings.Contains(err.Error(), g.scratch) {
+		t.Errorf("a disk that would take all the room: %v", err)
+	}
+	if err := unpack(3 << 20); err != nil {
+		t.Errorf("the room is not free again: %v", err)
 	}
 }

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/spill"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/storage/filerestore"
 )
-
-// scratch is where the disks of a compressed backup are while they are read.
-const scratch = "/var/tmp"
 
 // Unpack finds the disks in an archive: where they are, or if it has no seek table, in files
 // without a name, which go with this process.
@@ -32,7 +31,10 @@ func (g *Guest) Unpack(ctx context.Context, file string, plain []string) (disks 
 		defer stop()
 		var archive *vma.Archive
 		if archive, err = vma.Open(read); err == nil {
-			disks, open, err = extract(ctx, archive, open)
+			disks, open, err = extract(ctx, archive, g.scratch, open)
+		}
+		if errors.Is(err, syscall.ENOSPC) {
+			err = fmt.Errorf("it has to be unpacked to be read: %w: make room, or decompress it on its storage", err)
 		}
 	}
 	if err != nil {
@@ -55,22 +57,22 @@ func inPlace(f *os.File) (disks []filerestore.Disk, err error) {
 }
 
 // extract makes a file of each disk, and adds it to the open ones.
-func extract(ctx context.Context, archive *vma.Archive, open []*os.File) (disks []filerestore.Disk, _ []*os.File, err error) {
+func extract(ctx context.Context, archive *vma.Archive, dir string, open []*os.File) (disks []filerestore.Disk, _ []*os.File, err error) {
 	byName := map[string]*os.File{}
 	for _, d := range archive.Devices {
-		f, err := os.CreateTemp(scratch, "vzdump-files-")
+		f, err := spill.File(dir)
 		if err != nil {
 			return nil, open, err
 		}
 		open = append(open, f)
-		if err := errors.Join(os.Remove(f.Name()), f.Truncate(d.Size)); err != nil {
+		if err := f.Truncate(d.Size); err != nil {
 			return nil, open, err
 		}
 		byName[d.Name] = f
 		disks = append(disks, filerestore.Disk{Name: d.Name, Size: d.Size, Content: f})
 	}
 	return disks, open, archive.Extract(func(d *vma.Device, offset int64, data []byte, _ int) error {
-		_, err := byName[d.Name].WriteAt(data, offset) // zeros are there already
+		_, err := spill.Sparing{File: byName[d.Name]}.WriteAt(data, offset) // zeros are there already
 		return errors.Join(err, ctx.Err())
 	})
 }

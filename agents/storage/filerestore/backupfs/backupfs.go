@@ -22,12 +22,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/spill"
 	"etcpve/agents/storage/filerestore"
 )
-
-// spoolDir has the copies of open files, without names. Backups give a file from its beginning
-// only, and one at a time.
-const spoolDir = "/var/tmp"
 
 // Serve mounts backups at dir, each at its path below; "" is dir itself. It returns when the tree
 // is unmounted, and unmounts it when ctx ends. Warn gets the cause of each I/O error.
@@ -113,6 +110,9 @@ func (n *node) errno(err error) syscall.Errno {
 		return syscall.ENOENT
 	}
 	n.warn(fmt.Errorf("%s: %w", n.entry.Path, err))
+	if errors.Is(err, syscall.ENOSPC) {
+		return syscall.ENOSPC
+	}
 	return syscall.EIO
 }
 
@@ -171,20 +171,18 @@ func (n *node) Readlink(context.Context) ([]byte, syscall.Errno) {
 }
 
 func (n *node) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall.Errno) {
-	f, err := os.CreateTemp(spoolDir, "vzdump-files-")
+	f, err := spill.File(spill.Dir)
 	if err != nil {
 		return nil, 0, n.errno(err)
 	}
-	if err = os.Remove(f.Name()); err == nil {
-		err = filerestore.Extract(n.ctx, n.backup, n.entry.Path, false, func(string) io.Writer { return f })
-	}
-	if err != nil {
+	to := io.NewOffsetWriter(spill.Sparing{File: f}, 0)
+	if err := filerestore.Extract(n.ctx, n.backup, n.entry.Path, false, func(string) io.Writer { return to }); err != nil {
 		return nil, 0, n.errno(errors.Join(err, f.Close()))
 	}
 	return spool{f}, fuse.FOPEN_KEEP_CACHE, 0
 }
 
-// A spool is the copy of an open file.
+// A spool is the copy of an open file. Backups give a file from its beginning only, and one at a time.
 type spool struct{ file *os.File }
 
 func (s spool) Read(_ context.Context, p []byte, offset int64) (fuse.ReadResult, syscall.Errno) {
