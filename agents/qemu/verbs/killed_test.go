@@ -42,7 +42,7 @@ func placeOf(tree, run string, log *slog.Logger) node.Node {
 		RunDir: run, Log: log,
 		Catalog: storage.Catalog{
 			Tree: tree, Node: "n1", Run: host.System{}, Locks: filepath.Join(run, "storage"),
-			Plugins: map[string]storage.Plugin{"dir": fatal{dir.Plugin{Run: host.System{}}, new(atomic.Int32)}, "datastore": datastore.New(tree)},
+			Plugins: map[string]storage.Plugin{"dir": fatal{dir.Plugin{Run: host.System{}}, new(atomic.Int32)}, "datastore": datastore.New(tree), "lvm": loops{dir: run}},
 		},
 	}
 }
