@@ -91,7 +91,8 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	if !slices.Contains([]string{"snapshot", "suspend", "stop"}, o.Mode) {
 		return o, fmt.Errorf("mode: '%s' is none of snapshot, suspend, stop", o.Mode)
 	}
-	o.Limit, o.Workers = int64(number("bwlimit", 0)), workers(get("performance"))
+	o.Limit = int64(number("bwlimit", 0))
+	o.Workers, o.Entries = performance(get("performance"))
 	o.StopWait = time.Duration(number("stopwait", 10)) * time.Minute
 	o.lockWait = time.Duration(number("lockwait", 180)) * time.Minute
 	o.Scratch = cmp.Or(get("tmpdir"), defaultScratch)
@@ -168,17 +169,15 @@ func effects(values map[string]string, err error) (fleecing string, vain []strin
 	if !on && values["fleecing"] != "" {
 		fleecing, vain = "", append(vain, "fleecing: cannot be switched off: a slow target would hold VMs up")
 	}
-	if strings.Contains(values["performance"], "pbs-entries-max") {
-		vain = append(vain, "performance: pbs-entries-max has no effect: directories may have any number of entries")
-	}
 	return fleecing, vain, errors.Join(err, e)
 }
 
-// workers returns max-workers of the setting performance.
-func workers(performance string) int {
-	values, _ := definitions.Jobs.Base["performance"].Format.Keys.Parse(performance) // checked where it was set
-	n, _ := strconv.Atoi(values["max-workers"])
-	return cmp.Or(max(n, 0), 16)
+// performance returns max-workers and pbs-entries-max of the setting performance.
+func performance(setting string) (workers, entries int) {
+	values, _ := definitions.Jobs.Base["performance"].Format.Keys.Parse(setting) // checked where it was set
+	workers, _ = strconv.Atoi(values["max-workers"])
+	entries, _ = strconv.Atoi(values["pbs-entries-max"])
+	return cmp.Or(max(workers, 0), 16), entries
 }
 
 // detect chooses how unchanged files are found, which is of use in datastores alone.

@@ -85,6 +85,12 @@ mknod whiteout c 0 0; mknod null c 1 3; chown 100000:100000 whiteout null`
 		how.Detect, snapshot.ID = "metadata", "101"
 		n.must(keep(t, store, snapshot, func(b *datastore.Backup) error { return dump.Store(t.Context(), work, how, b) }))
 		checkSnapshot(t, mode, store, snapshot)
+		if how.Entries, snapshot.ID = 2, "102"; day == 0 {
+			err := keep(t, store, snapshot, func(b *datastore.Backup) error { return dump.Store(t.Context(), work, how, b) })
+			if err == nil || !strings.Contains(err.Error(), "raise pbs-entries-max") {
+				t.Errorf("with two entries at most: %v", err)
+			}
+		}
 		if left, _ := os.ReadDir(scratch); len(left) > 0 {
 			t.Errorf("%s: left behind: %v", mode, left)
 		}

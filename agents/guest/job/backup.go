@@ -16,8 +16,9 @@ type Backup struct {
 	Detect   string        // how files of a container are found that have not changed: legacy, data or metadata
 	Gently   []string      // begins the command lines of programs that let others go first to the disks
 	Workers  int           // reads of a disk that may be under way at once
+	Entries  int           // of directories, that may be in memory while a container goes into a datastore; 0 for any number
 
-	// Hook runs the script of the backup for a phase. It may be nil.
+	// Hook runs the script of the backup for a phase. It is nil without a script.
 	Hook func(ctx context.Context, phase string) error
 }
 

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/lxc/hold"
@@ -47,7 +48,7 @@ func (s stored) parts(ctx context.Context, stage hold.Stage) error {
 		read.CloseWithError(err)
 		done <- err
 	}()
-	stage.Argv = append([]string{hold.Itself, hold.Parts, hold.Here, hold.There}, s.how.Exclude...)
+	stage.Argv = append([]string{hold.Itself, hold.Parts, hold.Here, strconv.Itoa(s.how.Entries), hold.There}, s.how.Exclude...)
 	err = stage.Play(ctx, s.program, tunnel.Paced(ctx, write, s.how.Limit<<10))
 	write.CloseWithError(err) // nil is the end
 	if err = errors.Join(err, <-done); err != nil {

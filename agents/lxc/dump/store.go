@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strconv"
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/tunnel"
@@ -58,7 +59,7 @@ func (s stored) whole(ctx context.Context, stage hold.Stage) error {
 		seen.CloseWithError(err)
 		done <- err
 	}()
-	stage.Argv = append([]string{hold.Itself, hold.Packs, hold.Here}, s.how.Exclude...)
+	stage.Argv = append([]string{hold.Itself, hold.Packs, hold.Here, strconv.Itoa(s.how.Entries)}, s.how.Exclude...)
 	err = stage.Play(ctx, s.program, tunnel.Paced(ctx, io.MultiWriter(archive, passing), s.how.Limit<<10))
 	passing.CloseWithError(err) // nil is the end
 	if err = errors.Join(err, <-done); err != nil {

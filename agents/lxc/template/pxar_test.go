@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aymanbagabas/go-udiff"
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/storage/datastore/pxar"
@@ -51,7 +50,7 @@ touch -d 1969-12-31T23:00:00.25Z d/a; touch -h -d 2001-02-03 d/link; touch -d 20
 	}
 	defer root.Close()
 	var archive bytes.Buffer
-	if err := pxar.Pack(t.Context(), root, []string{"/dev/*"}, &archive); err != nil {
+	if err := pxar.Pack(t.Context(), root, pxar.Options{Exclude: []string{"/dev/*"}}, &archive); err != nil {
 		t.Fatal(err)
 	}
 	if err := to.Unpack(t.Context(), pxar.NewReader(bytes.NewReader(archive.Bytes()), nil)); err != nil {
@@ -83,7 +82,7 @@ func TestABackupOfAnotherLeadsNowhere(t *testing.T) {
 	}
 	defer root.Close()
 	var archive bytes.Buffer
-	if err := pxar.Pack(t.Context(), root, nil, &archive); err != nil {
+	if err := pxar.Pack(t.Context(), root, pxar.Options{}, &archive); err != nil {
 		t.Fatal(err)
 	}
 	named := func(name string) []byte {

@@ -137,7 +137,7 @@ func TestBackupInEveryMode(t *testing.T) {
 		t.Errorf("%q, log\n%s", n.archives(), log)
 	}
 	log := n.do(backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=3", "remove", "0", "ionice", "8", "performance", "max-workers=4,pbs-entries-max=9", "fleecing", "enabled=1,storage=other", "compress", "zstd")
-	if !strings.Contains(log, "pbs-entries-max has no effect") || len(n.archives()) != 3 {
+	if len(n.archives()) != 3 {
 		t.Errorf("%q, log\n%s", n.archives(), log)
 	}
 	n.refuse("fleecing: storage 'gone' does not exist", backup.Task, 100, "vmid", "100", "fleecing", "enabled=1,storage=gone")

@@ -32,7 +32,7 @@ func keepSnapshot(t *testing.T, catalog bool) Backup {
 	}
 	defer root.Close()
 	var archive bytes.Buffer
-	err = errors.Join(pxar.Pack(t.Context(), root, nil, &archive), local.Create(dir))
+	err = errors.Join(pxar.Pack(t.Context(), root, pxar.Options{}, &archive), local.Create(dir))
 	store, e := local.Open(dir, "root@pam")
 	if err = errors.Join(err, e); err != nil {
 		t.Fatal(err)

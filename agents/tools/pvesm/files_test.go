@@ -56,7 +56,7 @@ openssl genrsa -out master 2048; openssl pkey -in master -pubout -out public; ta
 	root, err := os.Open("root")
 	must(t, err)
 	defer root.Close()
-	must(t, errors.Join(pxar.Pack(ctx, root, nil, archive), archive.Close(), b.KeyFor(ctx, master), b.Finish(ctx, "")))
+	must(t, errors.Join(pxar.Pack(ctx, root, pxar.Options{}, archive), archive.Close(), b.KeyFor(ctx, master), b.Finish(ctx, "")))
 	return p
 }
 

@@ -15,22 +15,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// Options limit what is packed.
+type Options struct {
+	Exclude    []string // patterns
+	MaxEntries int      // of a directory and those above it, which are in memory together; 0 for any number
+}
+
 // Pack writes an archive of a directory, without what the patterns fit. All that is mounted
 // below it is in there. It reads files as whoever it runs as, by what the directory has open.
-func Pack(ctx context.Context, dir *os.File, exclude []string, to io.Writer) error {
-	return newPacker(ctx, to).pack(dir, exclude)
+func Pack(ctx context.Context, dir *os.File, o Options, to io.Writer) error {
+	return newPacker(ctx, to).pack(dir, o)
 }
 
 func newPacker(ctx context.Context, to io.Writer) *packer {
 	return &packer{ctx: ctx, out: bufio.NewWriterSize(to, 1<<20), links: map[inode]original{}}
 }
 
-func (p *packer) pack(dir *os.File, exclude []string) error {
+func (p *packer) pack(dir *os.File, o Options) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(dir.Fd()), &st); err != nil {
 		return err
 	}
-	given := strings.Join(exclude, "\n")
+	p.maxEntries = o.MaxEntries
+	given := strings.Join(o.Exclude, "\n")
 	if err := p.directory(dir, "", &st, parseRules("", given), given); err != nil {
 		return err
 	}
@@ -43,6 +50,8 @@ type packer struct {
 	out   *bufio.Writer
 	at    uint64 // where the next item begins
 	links map[inode]original
+
+	entries, maxEntries int // in memory
 
 	parts  bool    // payloads are in an archive of their own
 	before *Before // the last one, or nil
@@ -76,11 +85,12 @@ func (p *packer) directory(dir *os.File, name string, st *unix.Stat_t, rules []r
 	if err := p.about(dir, name, st); err != nil {
 		return err
 	}
-	names, err := dir.Readdirnames(-1)
+	names, err := p.list(dir)
 	if err != nil {
-		return err
+		return fmt.Errorf("/%s: %w", name, err)
 	}
-	slices.Sort(names)
+	p.entries += len(names)
+	defer func() { p.entries -= len(names) }()
 	if slices.Contains(names, ExcludeFile) {
 		text, err := readRules(dir)
 		if err != nil {
@@ -112,6 +122,23 @@ func (p *packer) directory(dir *os.File, name string, st *unix.Stat_t, rules []r
 	}
 	p.goodbye(began, index)
 	return p.ctx.Err()
+}
+
+// list returns the sorted names in a directory.
+func (p *packer) list(dir *os.File) (names []string, _ error) {
+	for {
+		more, err := dir.Readdirnames(1024)
+		if errors.Is(err, io.EOF) {
+			slices.Sort(names)
+			return names, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if names = append(names, more...); p.maxEntries > 0 && p.entries+len(names) > p.maxEntries {
+			return nil, fmt.Errorf("more than %d entries in it and the directories above: exclude it, or raise pbs-entries-max", p.maxEntries)
+		}
+	}
 }
 
 // readRules reads what the owner of a directory keeps out of archives.

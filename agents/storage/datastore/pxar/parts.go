@@ -88,11 +88,11 @@ func Payload(archive *Reader) (sum int64, err error) {
 }
 
 // PackParts writes what Split makes a split archive of. Before may be nil.
-func PackParts(ctx context.Context, dir *os.File, exclude []string, before *Before, to io.Writer) error {
+func PackParts(ctx context.Context, dir *os.File, o Options, before *Before, to io.Writer) error {
 	p := newPacker(ctx, to)
 	p.parts, p.before = true, before
 	p.numbers(itemVersion, 2)
-	return p.pack(dir, exclude)
+	return p.pack(dir, o)
 }
 
 // part writes where the payload of a file is, and the payload itself if it is a new one. That

@@ -82,7 +82,7 @@ func TestUnchangedFilesAreNotReadAgain(t *testing.T) {
 			last = NewBefore(bytes.NewReader(meta), before.chunks)
 		}
 		var stream, now bytes.Buffer
-		err = PackParts(t.Context(), root, []string{"/gone"}, last, &stream)
+		err = PackParts(t.Context(), root, Options{Exclude: []string{"/gone"}}, last, &stream)
 		root.Close()
 		if err != nil {
 			t.Fatal(err)

@@ -28,7 +28,7 @@ func pack(t testing.TB, dir string, exclude ...string) []byte {
 	}
 	defer f.Close()
 	var out bytes.Buffer
-	if err := Pack(t.Context(), f, exclude, &out); err != nil {
+	if err := Pack(t.Context(), f, Options{Exclude: exclude}, &out); err != nil {
 		t.Fatal(err)
 	}
 	return out.Bytes()
@@ -304,4 +304,23 @@ func FuzzReader(f *testing.F) {
 		}
 		_, _ = List(bytes.NewReader(b), int64(len(b)), "a/b")
 	})
+}
+
+func TestMaxEntriesCountsOnePathAtATime(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"a/1", "a/2", "b/1", "b/2", "b/3"} {
+		if err := os.MkdirAll(filepath.Join(dir, name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for most, want := range map[int]string{4: "/b: more than 4 entries", 5: "<nil>"} {
+		root, err := os.Open(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer root.Close()
+		if err := Pack(t.Context(), root, Options{MaxEntries: most}, io.Discard); !strings.HasPrefix(fmt.Sprint(err), want) {
+			t.Errorf("%d at most: %v", most, err)
+		}
+	}
 }
