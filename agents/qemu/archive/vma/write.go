@@ -29,6 +29,7 @@ type Writer struct {
 	head    []byte // of the extent that is being filled
 	count   int    // clusters in it
 	data    []byte // and their blocks
+	heads   []byte // of extents without blocks, not yet written
 
 	written int64
 }
@@ -175,7 +176,7 @@ func (w *Writer) cluster(at place, content []byte) error {
 	if w.count++; w.count < perExtent {
 		return nil
 	}
-	return w.flush()
+	return w.flush(false)
 }
 
 func (w *Writer) begin() {
@@ -184,20 +185,27 @@ func (w *Writer) begin() {
 	copy(w.head[8:], w.uuid[:])
 }
 
-// flush writes the extent. Its head is a write of its own, and so a frame of its own in the
-// seekable format: Index decompresses no content.
-func (w *Writer) flush() error {
-	if w.count == 0 {
+// maxHeads is how many bytes of extents without blocks are written at once. A hole of 1 TiB has
+// 280,000 such extents.
+const maxHeads = 256 << 10
+
+// flush ends the extent. Heads are written apart from blocks, and so are frames of their own in
+// the seekable format: Index decompresses no content.
+func (w *Writer) flush(last bool) error {
+	defer w.begin()
+	if w.count > 0 {
+		binary.BigEndian.PutUint16(w.head[6:], uint16(len(w.data)/blockSize))
+		seal(w.head, extentSumAt)
+		w.heads = append(w.heads, w.head...)
+	}
+	if !last && len(w.data) == 0 && len(w.heads) < maxHeads {
 		return nil
 	}
-	binary.BigEndian.PutUint16(w.head[6:], uint16(len(w.data)/blockSize))
-	seal(w.head, extentSumAt)
-	err := w.write(w.head)
-	if err == nil {
-		err = w.write(w.data)
+	if err := w.write(w.heads); err != nil {
+		return err
 	}
-	w.begin()
-	return err
+	w.heads = w.heads[:0]
+	return w.write(w.data)
 }
 
 // Close writes what is left. It never closes what it writes to.
@@ -222,7 +230,7 @@ func (w *Writer) Close() error {
 			}
 		}
 	}
-	return w.flush()
+	return w.flush(true)
 }
 
 // Size is how many bytes were written.
