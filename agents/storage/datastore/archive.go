@@ -79,9 +79,12 @@ func (a *Archive) send(content []byte) error {
 	return nil
 }
 
+// maxPending bounds the bytes of a stream that are in memory, as its chunks may have 16 MiB each.
+const maxPending = 32 << 20
+
 // enqueue makes room in the queue for the next chunk.
 func (a *Archive) enqueue() (chan<- packed, error) {
-	if len(a.queue) >= Workers() {
+	for len(a.queue) >= Workers() || len(a.queue) > 0 && a.size-a.index.Size() > maxPending {
 		if err := a.list(); err != nil {
 			return nil, err
 		}
