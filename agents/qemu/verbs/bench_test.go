@@ -23,6 +23,7 @@ import (
 var (
 	diskMiB  = flag.Int("disk", 1024, "MiB of the disk that BenchmarkBackup reads")
 	largeTiB = flag.Int("large", 8, "TiB of the disk that BenchmarkLargeDisk reads")
+	modes    = flag.String("modes", "snapshot,suspend,stop", "the modes that BenchmarkWritingGuest backs up in")
 	peers    = flag.String("peers", "restic,borg", "the deduplicating programs that BenchmarkBackup runs")
 )
 
@@ -220,7 +221,7 @@ func BenchmarkWritingGuest(b *testing.B) {
 		}
 	}()
 	last := 0
-	for _, mode := range []string{"snapshot", "suspend", "stop"} {
+	for _, mode := range schema.SplitList(*modes) {
 		var gap time.Duration
 		for i := range 10 {
 			r.shell(100, writer, ".....")
