@@ -91,7 +91,7 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	if !slices.Contains([]string{"snapshot", "suspend", "stop"}, o.Mode) {
 		return o, fmt.Errorf("mode: '%s' is none of snapshot, suspend, stop", o.Mode)
 	}
-	o.Limit = int64(number("bwlimit", 0))
+	o.Limit, o.Gently = int64(number("bwlimit", 0)), gently(number("ionice", 7))
 	o.Workers, o.Entries = performance(get("performance"))
 	o.StopWait = time.Duration(number("stopwait", 10)) * time.Minute
 	o.lockWait = time.Duration(number("lockwait", 180)) * time.Minute
@@ -99,7 +99,6 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	if o.verify, err = limits(get("verify"), o.Scratch); err != nil {
 		return o, err
 	}
-	o.Gently = gently(number("ionice", 7))
 	if o.fleecing, o.vain, err = effects(all.Values, err); err != nil {
 		return o, err
 	}
