@@ -1,12 +1,14 @@
 package guest
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
@@ -23,7 +25,24 @@ func All(tree string) ([]layout.Guest, error) {
 	if err != nil {
 		return nil, err
 	}
-	return vmlist.Parse(text)
+	known := lastList.Load()
+	if known == nil || !bytes.Equal(known.text, text) {
+		guests, err := vmlist.Parse(text)
+		if err != nil {
+			return nil, err
+		}
+		known = &parsedList{text, guests}
+		lastList.Store(known)
+	}
+	return slices.Clone(known.guests), nil
+}
+
+// lastList spares the agents of a process parsing the same list in each of their rounds.
+var lastList atomic.Pointer[parsedList]
+
+type parsedList struct {
+	text   []byte
+	guests []layout.Guest
 }
 
 // scanned is All for a tree that is a plain directory: it looks until it sees the same

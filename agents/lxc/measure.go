@@ -57,7 +57,7 @@ func (a *Agent) sample(ctx context.Context, rota *sample.Rota, before map[uint32
 	if all {
 		vmids, failures = node.VMIDs()
 	}
-	var lines []string
+	var measured []sample.Guest
 	v := a.groups.Versions()
 	for _, vmid := range vmids {
 		g, err := node.Load(vmid)
@@ -74,9 +74,9 @@ func (a *Agent) sample(ctx context.Context, rota *sample.Rota, before map[uint32
 		} else {
 			delete(before, vmid)
 		}
-		lines = append(lines, s.Line())
+		measured = append(measured, s)
 	}
-	return errors.Join(failures, sample.Publish(a.Tree, lines))
+	return errors.Join(failures, sample.Publish(a.Tree, rota.Lines(measured, now)))
 }
 
 // takes adds what a running container takes.

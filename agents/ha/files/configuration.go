@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"etcpve/agents/guest"
 	"etcpve/agents/ha"
@@ -18,18 +19,22 @@ import (
 // kinds are the stacks of the types of service.
 var kinds = map[string]layout.Kind{"vm": layout.QEMU, "ct": layout.LXC}
 
-// Homes returns the node of every guest by its service id, all at one moment.
-func (t Tree) Homes() (map[string]string, error) {
+// Homes returns a function that names the node of a service's guest, "" if there is none. Its
+// answers are all of one moment.
+func (t Tree) Homes() (func(sid string) string, error) {
 	guests, err := guest.All(t.Root)
-	homes := map[string]string{}
-	for _, g := range guests {
-		for kind, stack := range kinds {
-			if g.Kind == stack {
-				homes[fmt.Sprintf("%s:%d", kind, g.VMID)] = g.Node
-			}
-		}
+	byVMID := make(map[uint32]*layout.Guest, len(guests))
+	for i, g := range guests {
+		byVMID[g.VMID] = &guests[i]
 	}
-	return homes, err
+	return func(sid string) string {
+		kind, id, _ := strings.Cut(sid, ":")
+		vmid, valid := layout.ParseVMID(id)
+		if g := byVMID[vmid]; valid && g != nil && g.Kind == kinds[kind] {
+			return g.Node
+		}
+		return ""
+	}, err
 }
 
 // Configured returns the configured resources whose guest exists. An option
@@ -43,7 +48,7 @@ func (t Tree) Configured() (map[string]ha.Resource, error) {
 	if text == "" { // without HA the list of all guests is not worth reading
 		return map[string]ha.Resource{}, nil
 	}
-	homes, err := t.Homes()
+	home, err := t.Homes()
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +56,7 @@ func (t Tree) Configured() (map[string]ha.Resource, error) {
 	all := map[string]ha.Resource{}
 	for _, s := range section.ParseDocument(text, "").Sections {
 		sid := s.Type + ":" + s.ID
-		if homes[sid] == "" {
+		if home(sid) == "" {
 			continue
 		}
 		r := ha.DefaultResource
@@ -61,7 +66,7 @@ func (t Tree) Configured() (map[string]ha.Resource, error) {
 					Resources, e.Line, sid, e.Key, e.Value))
 			}
 		}
-		r.Node = homes[sid]
+		r.Node = home(sid)
 		all[sid] = r
 	}
 	return all, mistakes.err()

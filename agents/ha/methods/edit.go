@@ -19,13 +19,13 @@ import (
 
 // sid completes a VMID to a service id, and makes sure that the guest exists.
 func (d domain) sid(c *method.Call) (string, error) {
-	homes, err := d.Homes()
+	home, err := d.Homes()
 	if err != nil {
 		return "", err
 	}
 	given := c.Values["sid"]
 	for _, sid := range []string{given, "vm:" + given, "ct:" + given} {
-		if homes[sid] != "" {
+		if home(sid) != "" {
 			return sid, nil
 		}
 	}

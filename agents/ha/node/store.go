@@ -74,11 +74,11 @@ func (s crmStore) AgentLock(node string) ha.Grip { return s.locks.Try(ha.AgentLo
 
 // GuestLock returns the kind of the configuration lock of a guest.
 func (s crmStore) GuestLock(sid string) string {
-	homes, err := s.files.Homes()
+	home, err := s.files.Homes()
 	if err != nil {
 		return ""
 	}
-	g, err := guestOf(sid, homes[sid])
+	g, err := guestOf(sid, home(sid))
 	if err != nil {
 		return ""
 	}

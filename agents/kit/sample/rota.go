@@ -2,10 +2,12 @@ package sample
 
 import (
 	"bytes"
-	"os"
+	"maps"
 	"path/filepath"
 	"slices"
+	"time"
 
+	"etcpve/agents/kit/reading"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
 )
@@ -18,54 +20,81 @@ const few = 256
 const renewEvery = 18
 
 // A Rota says which guests of one node and kind a round measures. Of very many these are the
-// ones that run, that have just stopped or were changed, and some of the others in turn.
+// ones that run, have just stopped or were changed. The others' samples are renewed in turn.
 type Rota struct {
 	Tree, Node string
 	Kind       layout.Kind
 	Started    func() ([]uint32, error) // the guests that may be running
 
-	list     []byte // .vmlist of the last round
-	versions map[layout.Guest]uint64
-	started  []uint32
+	list     reading.Virtual[map[uint32]uint64]
+	versions map[uint32]uint64 // of the configurations, in this round
+	resting  map[uint32]*Guest // the samples that still hold; nil while guests are few
 	round    uint32
 }
 
 // Next returns the guests of the next round, or that it is for all of them.
 func (r *Rota) Next() (due []uint32, all bool) {
 	r.round = (r.round + 1) % renewEvery
-	list, err := os.ReadFile(filepath.Join(r.Tree, vmlist.File))
-	if err != nil || bytes.Count(list, []byte("\n")) <= few {
+	versions, err := r.list.Read(filepath.Join(r.Tree, vmlist.File), r.changed)
+	var started []uint32
+	if err == nil && len(versions) > few {
+		started, err = r.Started()
+	}
+	if err != nil || len(versions) <= few {
+		r.resting = nil
 		return nil, true
 	}
-	started, err := r.Started()
-	before, now := r.versions, r.versions
-	changed := !bytes.Equal(list, r.list)
-	if changed && err == nil {
-		now, err = vmlist.Versions(list)
+	if r.resting == nil {
+		r.resting = map[uint32]*Guest{}
 	}
-	if err != nil {
-		return nil, true
+	for _, vmid := range started {
+		delete(r.resting, vmid)
 	}
-	busy := map[uint32]bool{}
-	for _, vmid := range slices.Concat(started, r.started) {
-		busy[vmid] = true
-	}
-	r.list, r.versions, r.started = list, now, started
-	own := 0
-	for g, version := range now {
-		if g.Node != r.Node || g.Kind != r.Kind {
-			continue
-		}
-		if own++; busy[g.VMID] || g.VMID%renewEvery == r.round || changed && before[g] != version {
-			due = append(due, g.VMID)
+	for vmid := range versions {
+		if r.resting[vmid] == nil {
+			due = append(due, vmid)
 		}
 	}
 	slices.Sort(due)
-	return due, own <= few
+	return due, false
 }
 
-// IsThrough reports whether each guest has had its turn since it last said so.
-func (r *Rota) IsThrough() bool { return r.round == 0 }
+// changed takes in another list of guests, and forgets the samples that it outdates.
+func (r *Rota) changed(list []byte) (map[uint32]uint64, error) {
+	all, err := vmlist.Versions(list)
+	if err != nil {
+		return nil, err
+	}
+	own := map[uint32]uint64{}
+	for g, version := range all {
+		if g.Node == r.Node && g.Kind == r.Kind {
+			own[g.VMID] = version
+		}
+	}
+	maps.DeleteFunc(r.resting, func(vmid uint32, _ *Guest) bool {
+		version, here := own[vmid]
+		return !here || version != r.versions[vmid]
+	})
+	r.versions = own
+	return own, nil
+}
+
+// Lines returns what a round publishes: what it has measured, and the samples whose turn it is.
+func (r *Rota) Lines(measured []Guest, now time.Time) (lines []string) {
+	for vmid, g := range r.resting {
+		if vmid%renewEvery == r.round {
+			g.Time = now
+			lines = append(lines, g.Line())
+		}
+	}
+	for _, g := range measured {
+		lines = append(lines, g.Line())
+		if r.resting != nil && g.Status == "stopped" {
+			r.resting[g.VMID] = &g
+		}
+	}
+	return lines
+}
 
 // Lasting returns the lines of the file that are worth a round-robin file, which takes more
 // than a MB on each node: those of stopped guests only as long as they are few.

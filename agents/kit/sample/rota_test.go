@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"etcpve/cfs/layout"
 )
@@ -27,24 +28,37 @@ func TestOfManyGuestsThoseAtRestTakeTurns(t *testing.T) {
 	if _, all := r.Next(); !all {
 		t.Error("a few guests take turns")
 	}
-	list(900, 0)
-	if due, _ := r.Next(); len(due) != 900 {
-		t.Errorf("%d of 900 new guests are measured", len(due))
-	}
-	times := map[uint32]int{}
-	for range renewEvery {
+	published := map[string]int{}
+	round := func() []uint32 {
 		due, _ := r.Next()
+		var measured []Guest
 		for _, vmid := range due {
-			times[vmid]++
+			measured = append(measured, Guest{VMID: vmid, Status: map[bool]string{false: "stopped", true: "running"}[slices.Contains(started, vmid)]})
+		}
+		for _, line := range r.Lines(measured, time.Now()) {
+			key, _, _ := strings.Cut(line, ":")
+			published[filepath.Base(key)]++
+		}
+		return due
+	}
+	list(901, 0)
+	if due := round(); len(due) != 901 {
+		t.Errorf("%d of 901 new guests are measured", len(due))
+	}
+	list(900, 0)
+	clear(published)
+	for range renewEvery {
+		if due := round(); !slices.Equal(due, started) {
+			t.Errorf("measured at rest: %v", due)
 		}
 	}
-	if len(times) != 900 || times[1000] != renewEvery || times[1001] != 1 {
-		t.Errorf("%d guests were measured, a running one %d times, a stopped one %d times", len(times), times[1000], times[1001])
+	if len(published) != 900 || published["1000"] != renewEvery || published["1001"] != 1 {
+		t.Errorf("samples of %d guests, %d of a running one, %d of a stopped one", len(published), published["1000"], published["1001"])
 	}
-	started = nil
+	started = []uint32{1200}
 	list(900, 1500)
-	if due, _ := r.Next(); !slices.Contains(due, 1000) || !slices.Contains(due, 1500) || len(due) != 900/renewEvery+2 {
-		t.Errorf("after a stop and a change: %v", due)
+	if due := round(); !slices.Equal(due, []uint32{1000, 1200, 1500}) {
+		t.Errorf("after a stop, a start and a change: %v", due)
 	}
 }
 

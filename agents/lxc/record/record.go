@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
+	book "etcpve/agents/guest"
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/layout"
 )
 
 // A Record is what is remembered of a container that was started.
@@ -94,19 +94,7 @@ const Debug = "debug"
 const ext = "json"
 
 // VMIDs are the containers that have a record.
-func (d Dir) VMIDs() (all []uint32, err error) {
-	entries, err := os.ReadDir(string(d))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	for _, e := range entries {
-		name, ok := strings.CutSuffix(e.Name(), "."+ext)
-		if vmid, valid := layout.ParseVMID(name); ok && valid {
-			all = append(all, vmid)
-		}
-	}
-	return all, err
-}
+func (d Dir) VMIDs() ([]uint32, error) { return book.Filed(string(d), "."+ext) }
 
 // Load returns the record of a container; ok is false if it has none.
 func (d Dir) Load(vmid uint32) (r Record, ok bool, err error) {

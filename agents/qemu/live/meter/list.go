@@ -35,9 +35,7 @@ func (m *Meter) list() (vms []VM, err error) {
 		}
 		vms = append(vms, vm)
 	}
-	if m.Rota.IsThrough() {
-		m.configs.Sweep()
-	}
+	m.configs.Sweep()
 	return vms, err
 }
 

@@ -96,11 +96,11 @@ func (m *Meter) Round(ctx context.Context, now time.Time) {
 	vms, err := m.list()
 	m.tell("VMs", err)
 	readings := m.measure(ctx, vms, now)
-	lines := make([]string, len(readings))
+	measured := make([]sample.Guest, len(readings))
 	for i, r := range readings {
-		lines[i] = r.Line()
+		measured[i] = r.Guest
 	}
-	m.tell("samples", sample.Publish(m.Tree, lines))
+	m.tell("samples", sample.Publish(m.Tree, m.Rota.Lines(measured, now)))
 	goal, err := m.goal()
 	m.tell("memory", err)
 	m.balance(ctx, readings, goal)
