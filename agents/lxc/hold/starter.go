@@ -18,7 +18,7 @@ import (
 const Starts = "start"
 
 const (
-	beginWait = time.Minute     // for the first program of a container
+	beginWait = time.Minute     // for the first program of a container, for each of its volumes
 	linger    = 5 * time.Second // for the next start, before the program ends
 )
 
@@ -155,9 +155,10 @@ func Serve(ctx context.Context, orders io.Reader, results io.Writer) error {
 		}
 		starting.Go(func() {
 			runtime.LockOSThread() // the thread and its mounts end with this goroutine
-			ctx, cancel := context.WithTimeout(ctx, beginWait)
-			defer cancel()
 			o, err := Read(r.Order)
+			// After a power cut, ext4 watches each volume for 45 s to see whether another node has it.
+			ctx, cancel := context.WithTimeout(ctx, beginWait*time.Duration(1+len(o.Mounts)))
+			defer cancel()
 			if err == nil {
 				err = o.Start(ctx)
 			}
