@@ -39,7 +39,8 @@ type Count struct {
 }
 
 // Run copies the snapshots that are newer than the last one of their group at the target. One
-// that fails keeps only later ones of its group from being copied.
+// that fails holds up the later ones of its group until the next run, unless it is damaged: that
+// would be for ever.
 func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count, err error) {
 	there, err := from.Snapshots(ctx, o.From, "")
 	if err != nil {
@@ -70,7 +71,7 @@ func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count,
 		c := &copying{from: from, to: to, target: i.Snapshot}
 		c.target.Namespace = o.To
 		if e := c.run(ctx, i.Snapshot); e != nil {
-			failed[group] = true
+			failed[group] = !datastore.Lost(e) && !errors.Is(e, index.ErrDamaged)
 			o.Say("%s: %s", i, e)
 			err = errors.Join(err, fmt.Errorf("%s: %w", i, e))
 			continue

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/datastoretest"
+	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/local"
 	"etcpve/agents/storage/datastore/pull"
 	"etcpve/agents/storage/datastore/remote"
@@ -134,6 +135,32 @@ func TestCopies(t *testing.T) {
 		got, err := io.ReadAll(io.NewSectionReader(f, 0, f.Size()))
 		if stream[len(stream)-1] ^= 1; err != nil || string(got) != string(stream) || r.Unprotected.Notes != "noted" {
 			t.Errorf("%s: %d bytes, %v", n, len(got), err)
+		}
+	}
+}
+
+// A rotten store cannot open one snapshot.
+type rotten struct {
+	datastore.Store
+	snapshot datastore.Snapshot
+	err      error
+}
+
+func (r rotten) Open(ctx context.Context, s datastore.Snapshot) (datastore.Source, error) {
+	if s.Time.Equal(r.snapshot.Time) {
+		return nil, r.err
+	}
+	return r.Store.Open(ctx, s)
+}
+
+func TestDamageHoldsUpNoLaterSnapshot(t *testing.T) {
+	there := newStore(t)
+	first := keep(t, there, "100", 1, []byte("one"))
+	keep(t, there, "100", 2, []byte("two"))
+	for cause, want := range map[error]int{blob.ErrDamaged: 1, index.ErrDamaged: 1, os.ErrNotExist: 1, os.ErrDeadlineExceeded: 0} {
+		count, err := pull.Run(t.Context(), rotten{there, first, cause}, newStore(t), pull.Options{Say: t.Logf})
+		if !errors.Is(err, cause) || count.Snapshots != want {
+			t.Errorf("%v: %+v, %v", cause, count, err)
 		}
 	}
 }
