@@ -46,7 +46,7 @@ func (j Work) Restore(ctx context.Context) error {
 	err = j.Claim(ctx)
 	if err == nil {
 		if err = j.restoreFrom(ctx, a); err != nil {
-			err = errors.Join(fmt.Errorf("unable to restore VM %d - %w", j.VMID, err), j.UndoReplace(context.WithoutCancel(ctx)))
+			err = errors.Join(fmt.Errorf("unable to restore VM %d - archive '%s': %w", j.VMID, j.Text("archive"), err), j.UndoReplace(context.WithoutCancel(ctx)))
 		}
 	}
 	if err = errors.Join(err, a.close()); err != nil {
