@@ -214,11 +214,7 @@ func (b Backups) annotate(ctx context.Context, o options, j job.Job, path, name 
 		return err
 	}
 	if o.notes != "" {
-		notes, err := b.notes(ctx, o.notes, j)
-		if err == nil {
-			err = a.SetNotes(ctx, at.Config, at.Volume, notes)
-		}
-		if err != nil {
+		if err := a.SetNotes(ctx, at.Config, at.Volume, b.notes(ctx, o.notes, j)); err != nil {
 			return fmt.Errorf("notes: %w", err)
 		}
 	}
@@ -270,8 +266,18 @@ func (b Backups) prune(ctx context.Context, o options, j job.Job) error {
 	return nil
 }
 
-// notes fills in a template of one line.
-func (b Backups) notes(ctx context.Context, template string, j job.Job) (string, error) {
+// notes returns those of a new backup. A mistake in their template costs no backup.
+func (b Backups) notes(ctx context.Context, template string, j job.Job) string {
+	text, err := b.expand(ctx, template, j)
+	if err != nil {
+		j.Log.Warnf("notes-template is kept as it is: %s", err)
+		return template
+	}
+	return text
+}
+
+// expand fills in a template of one line.
+func (b Backups) expand(ctx context.Context, template string, j job.Job) (string, error) {
 	c, err := j.Load(ctx, j.VMID)
 	if err != nil {
 		return "", err

@@ -90,11 +90,7 @@ func (b Backups) store(ctx context.Context, o options, j job.Job, kind Kind, beg
 func (b Backups) transfer(ctx context.Context, o options, j job.Job, kind Kind, s datastore.Snapshot) error {
 	notes := ""
 	if o.notes != "" {
-		text, err := b.notes(ctx, o.notes, j)
-		if err != nil {
-			return fmt.Errorf("notes: %w", err)
-		}
-		notes = text
+		notes = b.notes(ctx, o.notes, j)
 	}
 	to, err := datastore.Create(ctx, o.depot, s, o.depot.key)
 	if err != nil {

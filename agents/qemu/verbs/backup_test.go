@@ -261,3 +261,16 @@ func TestFirmwareStateAndTemplatesComeBack(t *testing.T) {
 	n.do(Destroy, 101) // base volumes are immutable
 	n.do(Destroy, 103)
 }
+
+func TestAMistakeInTheNotesCostsNoBackup(t *testing.T) {
+	n := newNode(t)
+	n.vault()
+	n.do(Create, 100, blank()...)
+	for _, target := range []string{"local", "vault"} {
+		log := n.do(backup.Task, 100, "vmid", "100", "storage", target, "notes-template", "{{name}}")
+		all, err := n.Catalog.List(n.Context(), target, "backup", 100)
+		if err != nil || len(all) != 1 || !strings.Contains(log, "'{{name}}' is none of") {
+			t.Errorf("%s has %v, %v:\n%s", target, all, err, log)
+		}
+	}
+}
