@@ -22,27 +22,44 @@ import (
 const (
 	wait = time.Minute // for volumes to be opened, and closed
 	poll = 20 * time.Millisecond
+
+	attempts = 3 // to start a daemon whose monitor answers
 )
+
+// errMute says that a new daemon does not answer. The monitor of QEMU 7.2 can hang when a client
+// connects while it is being set up, and nothing tells when that is over.
+var errMute = errors.New("qemu-storage-daemon does not answer")
 
 // A Daemon is known by the socket that takes its commands.
 type Daemon struct{ Control string }
 
 // Start starts a daemon with more arguments, which ends with ctx. It returns when all
 // that they name is open.
-func (d Daemon) Start(ctx context.Context, args ...string) error {
+func (d Daemon) Start(ctx context.Context, args ...string) (err error) {
+	for range attempts {
+		if err = d.start(ctx, args); !errors.Is(err, errMute) || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+func (d Daemon) start(ctx context.Context, args []string) error {
 	if err := os.Remove(d.Control); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	argv := append([]string{"qemu-storage-daemon"}, args...)
 	argv = append(argv, "--chardev", "socket,id=control,server=on,wait=off,path="+Escape(d.Control), "--monitor", "chardev=control")
 	ended := make(chan error, 1)
+	ctx, kill := context.WithCancel(ctx)
 	go func() {
+		defer kill()
 		_, err := host.System{}.Run(ctx, host.Command{Argv: argv})
 		ended <- err
 	}()
 	for late := time.After(wait); ; {
 		if _, err := os.Stat(d.Control); err == nil { // the arguments are taken in their order
-			return nil
+			break
 		}
 		select {
 		case err := <-ended:
@@ -52,6 +69,11 @@ func (d Daemon) Start(ctx context.Context, args ...string) error {
 		case <-time.After(poll):
 		}
 	}
+	if err := d.Talk(ctx, "query-version", nil, nil); err != nil {
+		kill()
+		return fmt.Errorf("%w: %w", errMute, errors.Join(err, <-ended))
+	}
+	return nil
 }
 
 // Talk runs one command.
