@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
 	"html/template"
 	"net/http"
 	"slices"
@@ -16,7 +17,8 @@ import (
 // schema answers what a method takes, as "at" names it: "POST /nodes/{node}/qemu". Forms
 // are made from it.
 func (a *Agent) schema(w http.ResponseWriter, r *http.Request) {
-	m := method.Find(a.Methods, r.URL.Query().Get("at"))
+	at := r.URL.Query().Get("at")
+	m := cmp.Or(method.Find(a.Methods, at), method.Find(a.Methods, strings.TrimSuffix(at, "}")+"...}")) // as apidoc.json names it
 	if m == nil {
 		a.answer(w, r, false, nil, &method.Refusal{Status: http.StatusNotFound, Text: "there is no such method"})
 		return

@@ -126,9 +126,9 @@ func (s scope) named() []method.Method {
 			"cidr": schema.Named("IPorCIDRorAlias").Must().Says("An address, a network or an alias.")})},
 		{At: "DELETE " + sets + "/{name}", Text: "Remove a set.", Do: method.Silent(s.removeSection("ipset", "name")), Needs: s.modify,
 			Keys: schema.Keys{"force": schema.Truth().Says("Even if it is not empty.")}},
-		{At: "GET " + sets + "/{name}/{cidr}", Text: "Show addresses of a set.", Do: s.oneEntry, Needs: s.audit},
-		{At: "PUT " + sets + "/{name}/{cidr}", Text: "Change addresses of a set.", Do: method.Silent(s.setEntry), Needs: s.modify, Keys: entry.With(digest())},
-		{At: "DELETE " + sets + "/{name}/{cidr}", Text: "Remove addresses from a set.", Do: method.Silent(s.removeEntry), Needs: s.modify, Keys: digest()},
+		{At: "GET " + sets + "/{name}/{cidr...}", Text: "Show addresses of a set.", Do: s.oneEntry, Needs: s.audit},
+		{At: "PUT " + sets + "/{name}/{cidr...}", Text: "Change addresses of a set.", Do: method.Silent(s.setEntry), Needs: s.modify, Keys: entry.With(digest())},
+		{At: "DELETE " + sets + "/{name}/{cidr...}", Text: "Remove addresses from a set.", Do: method.Silent(s.removeEntry), Needs: s.modify, Keys: digest()},
 
 		{At: "GET " + s.at + "/refs", Text: "List what rules can name as source or destination.", Do: s.references, Needs: s.audit, Columns: "type scope name ref comment",
 			Keys: schema.Keys{"type": schema.Choice("alias", "ipset").Says("Only these.")}},

@@ -256,6 +256,8 @@ func (k Collection) put(file *section.Document, kind string, c *method.Call) err
 		values := []string{c.Values[key]}
 		if rule.Type == "array" {
 			values = c.Parts(key)
+		} else if values[0] == "" { // clients send the fields that they leave empty
+			values = nil
 		}
 		if err := file.Set(id, key, values...); err != nil {
 			return err

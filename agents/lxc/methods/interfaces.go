@@ -6,20 +6,16 @@ import (
 	"fmt"
 	"strconv"
 
+	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/layout"
 )
 
 // interfaces lists what a container has set in its network.
-func (d driver) interfaces(ctx context.Context, c *method.Call) (any, error) {
-	vmid, ok := layout.ParseVMID(c.Values["vmid"])
-	if !ok {
-		return nil, method.Unfit(map[string]string{"vmid": "no VMID"})
-	}
-	r, runs := d.process(d.Node, vmid)
+func (d driver) interfaces(ctx context.Context, a *guests.Asked) (any, error) {
+	r, runs := d.process(d.Node, a.Guest.VMID)
 	if !runs {
-		return nil, fmt.Errorf("CT %d not running", vmid)
+		return []method.Record{}, nil // inventories ask this of every container
 	}
 	return addresses(ctx, r.Init.PID)
 }

@@ -72,7 +72,7 @@ func Table(d guests.Domain, run string) []method.Method {
 			"target-volume": schema.Choice(volumes...).Says("Key of the volume there."),
 			"target-digest": guests.Digest().Says("Refuse if the file of the other container has another digest by now."),
 		}})
-	own = append(own, method.Method{At: "GET" + one + "/interfaces", Text: "List the addresses that a container has.", OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Audit"), Do: driver{d, run}.interfaces})
+	own = append(own, method.Method{At: "GET" + one + "/interfaces", Text: "List the addresses that a container has.", OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Audit"), Do: d.About(driver{d, run}.interfaces)})
 	return append(guests.Table(d), method.Table(guests.Names(), own...)...)
 }
 

@@ -215,11 +215,20 @@ func (d domain) plugin(id string) (method.Record, error) {
 	return r, err
 }
 
+// named makes the answer of a plugin. As in Proxmox VE, its data is given in base64 and
+// returned as text.
+func named(r method.Record) {
+	r["plugin"] = r["id"]
+	delete(r, "id")
+	encoded, _ := r["data"].(string)
+	if text, err := base64.StdEncoding.DecodeString(encoded); err == nil {
+		r.Put("data", string(text))
+	}
+}
+
 func (d domain) aboutPlugins() []method.Method {
 	const at = " /cluster/acme/plugins"
 	k, modify := d.plugins(), method.On("/", "Sys.Modify")
-	// Answers have the name under another key than parameters.
-	named := func(r method.Record) { r["plugin"] = r["id"]; delete(r, "id") }
 	return []method.Method{
 		{At: "GET" + at, Tool: "pvenode acme plugin list", Text: "List the ways to show names to an authority.", Needs: modify, Below: "plugin", Columns: "plugin type api disable nodes validation-delay",
 			Keys: schema.Keys{"type": schema.Choice("dns", standalone).Says("Only those of this type.")},

@@ -30,7 +30,7 @@ func (d domain) capabilities() []method.Method {
 		}, Keys: arch.With(schema.Keys{"accel": schema.Choice("kvm", "tcg").Else("kvm").Says("Accepted.")})},
 		{At: at + "/qemu/machines", Text: "List the types of machines.", OnNode: true, Columns: "id type version", Do: d.machineTypes, Keys: arch},
 		{At: at + "/qemu/migration", Text: "Tell what VMs can take along when they move.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: func(context.Context, *method.Call) (any, error) {
-			return method.Record{"has-dbus-vmstate": 1}, nil
+			return method.Record{"has-dbus-vmstate": true}, nil // one of the few truths that Proxmox VE does not write as 1
 		}},
 	}
 }

@@ -29,6 +29,7 @@ type fact struct {
 	Parameters   schematest.Keys
 	Alternatives any  `json:"parameters_allOf"` // sets of parameters, of which ours have all
 	Tokens       bool `json:"allowtoken"`
+	Rest         bool `json:"rest_of_path"`
 	Permissions  *struct {
 		User  string
 		Check []any
@@ -102,6 +103,9 @@ func (f fact) differ(m *method.Method) (lines []string) {
 	}
 	if m.For != f.audience() {
 		say("for audience %d, want %d", m.For, f.audience())
+	}
+	if f.Rest && !strings.HasSuffix(m.At, "...}") {
+		say("the last parameter has to take the rest of the path")
 	}
 	below := ""
 	for _, link := range append(f.Returns.Links, f.Returns.Items.Links...) {

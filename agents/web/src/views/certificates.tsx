@@ -66,7 +66,7 @@ export const ACME = () => (
 			name="challengePlugins"
 			at="/cluster/acme/plugins"
 			id="id"
-			rows={(all: Row[]) => all.map((p) => ({ ...p, id: p.plugin, data: base64.read(textOf(p.data)) }))}
+			rows={(all: Row[]) => all.map((p) => ({ ...p, id: p.plugin }))}
 			columns={["id", "type", "api", "validation-delay"]}
 			fields={["id", "api", "validation-delay", "data"]}
 			form={{ labels: { data: t("credentials") }, prepare: (values) => ({ ...values, data: values.data && base64.write(textOf(values.data)) }) }}
