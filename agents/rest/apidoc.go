@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/method/returns"
 	"etcpve/cfs/format/schema"
 )
 
@@ -38,18 +39,25 @@ func (a *Agent) apidoc() ([]byte, error) {
 			at = at.child(name)
 		}
 		if at != root {
-			at.Info[m.Verb()] = info(&m)
+			at.Info[m.Verb()] = info(&m, a.returns(&m))
 		}
 	}
 	return json.Marshal(root.Children)
 }
 
-// info describes a method. Of its answer, the tables know the links.
-func info(m *method.Method) method.Record {
+// returns is the schema of a method's answer, with numbered fields folded.
+func (a *Agent) returns(m *method.Method) *schema.Property {
+	answer := returns.Of(a.Methods, m)
+	answer.Properties = folded(answer.Properties)
+	return answer
+}
+
+// info describes a method.
+func info(m *method.Method, answer *schema.Property) method.Record {
 	r := method.Record{"method": m.Verb(), "name": m.At, "description": m.Text, "allowtoken": method.Flag(m.For != method.People),
-		"parameters": method.Record{"additionalProperties": 0, "properties": folded(m.Keys)}, "returns": method.Record{"type": "any"}}
-	if m.Below != "" {
-		r["returns"] = method.Record{"type": "array", "items": method.Record{"type": "object"}, "links": []method.Record{{"rel": "child", "href": "{" + m.Below + "}"}}}
+		"parameters": method.Record{"additionalProperties": 0, "properties": folded(m.Keys)}, "returns": answer}
+	if m.Below != "" && answer.Items != nil {
+		r["returns"] = method.Record{"type": "array", "items": answer.Items, "links": []method.Record{{"rel": "child", "href": "{" + m.Below + "}"}}}
 	}
 	if m.OnNode {
 		r["proxyto"] = "node"

@@ -34,7 +34,7 @@ func (a *Agent) welcome() ([]byte, error) {
 		if i < 0 {
 			groups, i = append(groups, group{Path: m.Path()}), len(groups)
 		}
-		groups[i].Methods = append(groups[i].Methods, described{m.Verb(), m.Text, privileges(&m), folded(m.Keys)})
+		groups[i].Methods = append(groups[i].Methods, described{m.Verb(), m.Text, privileges(&m), folded(m.Keys), a.returns(&m)})
 	}
 	slices.SortFunc(groups, func(x, y group) int { return strings.Compare(x.Path, y.Path) })
 	var text bytes.Buffer
@@ -80,6 +80,7 @@ type group struct {
 type described struct {
 	Verb, Text, Privileges string
 	Keys                   schema.Keys
+	Returns                *schema.Property
 }
 
 var page = template.Must(template.New("page").Funcs(template.FuncMap{"kind": cli.KindOf}).Parse(`<!DOCTYPE html>
@@ -96,8 +97,10 @@ Programs find this list in <a href="/api2/apidoc.json">apidoc.json</a>.</p>
 {{range .Groups}}<details><summary>{{.Path}}</summary>
 {{range .Methods}}<p><code>{{.Verb}}</code> {{.Text}} <i>{{.Privileges}}</i></p>
 {{template "keys" .Keys}}
+<p>Returns {{template "answer" .Returns}}</p>
 {{end}}</details>
 {{end}}</html>
+{{define "answer"}}{{.Type}}{{with .Items}} of {{template "answer" .}}{{end}}{{with .Properties}} { {{range $name, $_ := .}}<code>{{$name}}</code> {{template "answer" .}}; {{end}}}{{end}}{{end}}
 {{define "keys"}}<dl>{{range $name, $_ := .}}{{if not .Alias}}<dt><code>{{$name}}</code> {{kind .}}{{if not .Optional}} (required){{end}}{{with .Default}}, default {{.}}{{end}}</dt>
 <dd>{{.Description}}{{with .Format.Keys}}<details><summary>keys</summary>{{template "keys" .}}</details>{{end}}</dd>{{end}}{{end}}</dl>{{end}}
 `))

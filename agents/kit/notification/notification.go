@@ -4,9 +4,9 @@
 package notification
 
 import (
-"os"
-"strings"
-"time"
+	"os"
+	"strings"
+	"time"
 )
 
 // An Event is what has happened.
@@ -17,7 +17,7 @@ type Event struct {
 	Title    string
 	Text     string
 	Data     map[string]any // further variables of templates
-	HTML string // the body of a mail beside Text, if a template gives one
+	HTML     string         // the body of a mail beside Text, if a template gives one
 }
 
 // A Table is what the helper "table" of templates prints.

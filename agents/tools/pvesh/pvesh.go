@@ -8,6 +8,7 @@ package pvesh
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/method/returns"
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
@@ -48,7 +50,7 @@ func New(p Node) *cli.Tool {
 			Run: p.list, Args: path, Options: options},
 		{Words: "usage", Summary: "Show how a path is used.", Run: p.usage, Args: path, Options: schema.Keys{
 			"command": schema.Choice("get", "set", "create", "delete").Says("Only this command."),
-			"returns": schema.Truth().Says("Show the columns of the answer."),
+			"returns": schema.Truth().Says("Show the schema of the answer."),
 			"verbose": schema.Truth().Says("Show all options."),
 		}},
 	}}
@@ -179,8 +181,12 @@ func (p Node) usage(_ context.Context, c *cli.Call) error {
 		if _, err := fmt.Fprint(c.Out, t.Synopsis(&command, c.Bool("verbose"))); err != nil {
 			return err
 		}
-		if c.Bool("returns") && m.Columns != "" {
-			fmt.Fprintf(c.Out, "\nRETURNS: %s\n", m.Columns)
+		if c.Bool("returns") {
+			text, err := json.MarshalIndent(returns.Of(p.Methods, m), "", "   ")
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(c.Out, "\nRETURNS: %s\n", text)
 		}
 	}
 	if !found {

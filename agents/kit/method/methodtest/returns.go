@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/method/returns"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/schema/schematest"
 )
@@ -94,4 +95,17 @@ func typesOf(value any) []string {
 		return []string{"integer", "number"}
 	}
 	return []string{"null"}
+}
+
+// Documented returns what we say of the answer of one of all methods.
+func Documented(t testing.TB, all []method.Method, m *method.Method) (s *Shape) {
+	t.Helper()
+	text, err := json.Marshal(returns.Of(all, m))
+	if err == nil {
+		err = json.Unmarshal(text, &s)
+	}
+	if err != nil {
+		t.Fatal(m.At, err)
+	}
+	return s
 }

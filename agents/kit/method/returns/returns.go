@@ -1,0 +1,107 @@
+// Package returns describes the answers of methods, for those who read about the API.
+//
+// It owns returns.txt and its notation. It never checks or changes an answer: tests compare the
+// descriptions with the published API and with the answers of a real cluster.
+package returns
+
+import (
+	_ "embed"
+	"path"
+	"regexp"
+	"strings"
+
+	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/schema"
+)
+
+//go:embed returns.txt
+var table string
+
+// Of returns the schema of the answer of one of all methods.
+func Of(all []method.Method, m *method.Method) *schema.Property {
+	p := parser{tokens: token.FindAllString(shape(m), -1)}
+	for i := range all {
+		below, ok := strings.CutPrefix(all[i].Path(), m.Path())
+		if ok && all[i].Verb() == "PUT" && (below == "" || strings.LastIndex(below, "/") == 0 && below[1] == '{') {
+			p.settings = all[i].Keys.Without(method.Names(all[i].Path())...).Without(requestOnly...)
+		}
+	}
+	return p.value()
+}
+
+// requestOnly are parameters that say how to change settings, and secrets that are never returned.
+var requestOnly = strings.Fields("append check-connection delete force moveto password rename revert skiplock token")
+
+// shape finds the notation for a method.
+func shape(m *method.Method) string {
+	for line := range strings.Lines(table) {
+		words := strings.SplitN(line, " ", 3)
+		if len(words) < 3 || words[0] != m.Verb() {
+			continue
+		}
+		if ok, _ := path.Match(words[1], m.Path()); ok { // the patterns have only stars
+			return words[2]
+		}
+	}
+	switch {
+	case m.Below != "":
+		return "[{" + m.Below + "}]"
+	case m.Verb() == "GET":
+		return "any"
+	}
+	return "null"
+}
+
+var token = regexp.MustCompile(`[][{}:+]|[\w.-]+`)
+
+// A parser reads one shape.
+type parser struct {
+	tokens   []string
+	settings schema.Keys // what + stands for
+}
+
+func (p *parser) next() string {
+	next := p.tokens[0]
+	p.tokens = p.tokens[1:]
+	return next
+}
+
+func (p *parser) value() *schema.Property {
+	switch word := p.next(); word {
+	case "[":
+		items := p.value()
+		p.next()
+		return &schema.Property{Type: "array", Items: items}
+	case "{":
+		return &schema.Property{Type: "object", Properties: p.fields()}
+	case "upid":
+		return &schema.Property{Type: "string", Description: "The UPID of the task."}
+	case "int":
+		return &schema.Property{Type: "integer"}
+	default:
+		return &schema.Property{Type: word}
+	}
+}
+
+// fields reads those of an object. All are optional: answers leave out what is unset or unknown.
+func (p *parser) fields() schema.Keys {
+	fields := schema.Keys{}
+	add := func(name string, field schema.Property) {
+		field.Optional = true
+		fields[name] = &field
+	}
+	for name := p.next(); name != "}"; name = p.next() {
+		switch {
+		case name == "+":
+			for name, rule := range p.settings {
+				add(name, *rule)
+			}
+		case p.tokens[0] == ":":
+			p.next()
+			add(name, *p.value())
+		default:
+			add(name, schema.Property{Type: "string"})
+		}
+	}
+	return fields
+}
