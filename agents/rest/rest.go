@@ -97,7 +97,7 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 	s.Protocols.SetHTTP1(true)
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	a.Log.Info("API served", "address", l.Addr().String())
-	secured := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: a.certificate, NextProtos: []string{"http/1.1"}}
+	secured := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: a.certificate, NextProtos: []string{"http/1.1", "http/1.0"}}
 	if err := s.Serve(front{netutil.LimitListener(l, a.Conns), secured}); err != nil && !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}

@@ -82,6 +82,14 @@ func TestReasonsAreInTheFirstLine(t *testing.T) {
 	}
 }
 
+// TestHTTP10IsNegotiated: curl names the version in the TLS handshake, and offers no other.
+func TestHTTP10IsNegotiated(t *testing.T) {
+	c := tls.Client(dial(t, resttest.NewTree(t).Serve(methods())), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.0"}})
+	if got := say(t, c, "GET /api2/json/open HTTP/1.0\n\n")[0]; !strings.HasPrefix(got, "HTTP/1.0 200 OK") {
+		t.Error(got)
+	}
+}
+
 // TestCallersWithoutTLS are told where to go.
 func TestCallersWithoutTLS(t *testing.T) {
 	s := resttest.NewTree(t).Serve(methods())
