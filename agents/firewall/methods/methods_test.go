@@ -64,8 +64,8 @@ func TestNamesStandAboveTheirUse(t *testing.T) {
 		{"POST " + at + "/ipset/staff cidr=dc/desk&comment=one", "null}", denied},
 		{"POST " + at + "/ipset/staff cidr=198.51.100.0/24&nomatch=1", "null}", denied},
 		{"POST " + at + "/ipset/staff cidr=198.51.100.0/24", `null,"message":"`, ""},
-		{"PUT " + at + "/ipset/staff/198.51.100.0/24 nomatch=0", `null,"message":"`, ""}, // as in Proxmox VE, a network is one element, escaped
 		{"PUT " + at + "/ipset/staff/198.51.100.0/24 nomatch=0", "null}", denied},
+		{"PUT " + at + "/ipset/staff/198.51.100.0%2F24 nomatch=0", "null}", denied},
 		{"GET " + at + "/ipset/staff", `[{"cidr":"dc/desk","comment":"one","digest":"`, denied},
 		{"DELETE " + at + "/ipset/staff/dc%2Fdesk", "null}", denied},
 		{"DELETE " + at + "/ipset/staff", `null,"message":"ipset 'staff' is not empty"`, denied},
