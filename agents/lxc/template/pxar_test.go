@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aymanbagabas/go-udiff"
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/storage/datastore/pxar"
