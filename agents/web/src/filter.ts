@@ -5,26 +5,21 @@ import { nameOf, type Resource } from "./store";
 
 const fields = ["name", "vmid", "node", "status", "tags", "pool", "type", "storage"] as const;
 
-/** What can be found of an object, a line for each field: with thousands of them, every letter typed looks into all. */
-const texts = new WeakMap<Resource, string>();
+/** What can be found of an object, in lower case: its name, its ID, and a line for each field. */
+type Entry = { of: Resource; name: string; id: string; text: string };
 
-function text(r: Resource): string {
-	let known = texts.get(r);
-	if (known === undefined) {
-		known = fields
-			.map((f) => r[f] ?? "")
-			.join("\n")
-			.toLowerCase();
-		texts.set(r, known);
-	}
-	return known;
+/** The entries of each list are made once: with thousands of objects, every letter typed looks into all. */
+const indexes = new WeakMap<Resource[], Entry[]>();
+
+function entryOf(r: Resource): Entry {
+	const text = fields.map((f) => r[f]).join("\n");
+	return { of: r, name: (r.name ?? nameOf(r)).toLowerCase(), id: String(r.vmid ?? ""), text: text.toLowerCase() };
 }
 
 const aliases: Record<string, string> = { tag: "tags", id: "vmid", state: "status" };
 
-function matches(words: string): (r: Resource) => boolean {
-	const tests = words
-		.toLowerCase()
+function testsOf(words: string): ((e: Entry) => boolean)[] {
+	return words
 		.split(/\s+/)
 		.filter((word) => word !== "" && word !== "-")
 		.map((word) => {
@@ -32,22 +27,19 @@ function matches(words: string): (r: Resource) => boolean {
 			const whole = not ? word.slice(1) : word;
 			const [field, wanted = ""] = whole.split(":", 2) as [string, string?];
 			const line = whole.includes(":") ? fields.map(String).indexOf(aliases[field] ?? field) : -1;
-			const has = (r: Resource) => (line < 0 ? text(r).includes(whole) : text(r).split("\n")[line]?.includes(wanted));
-			return (r: Resource) => Boolean(has(r)) !== not;
+			return (e) => (line < 0 ? e.text.includes(whole) : !!e.text.split("\n", line + 1)[line]?.includes(wanted)) !== not;
 		});
-	return (r) => tests.every((test) => test(r));
 }
 
 /** The objects that match, the best first: those whose name or ID is the text, then those whose name or ID begins with it. */
 export function search(all: Resource[], words: string): Resource[] {
 	const wanted = words.trim().toLowerCase();
 	if (!wanted) return all;
-	const numeric = /^\d+$/.test(wanted);
+	const index = indexes.get(all) ?? all.map(entryOf);
+	indexes.set(all, index);
 	const ranks: Resource[][] = [[], [], []];
-	for (const r of all.filter(matches(wanted))) {
-		const name = (r.name ?? nameOf(r)).toLowerCase();
-		const id = numeric ? String(r.vmid) : "";
-		ranks[name === wanted || id === wanted ? 0 : name.startsWith(wanted) || id.startsWith(wanted) ? 1 : 2]?.push(r);
+	for (const { of, name, id } of testsOf(wanted).reduce((left, test) => left.filter(test), index)) {
+		ranks[name === wanted || id === wanted ? 0 : name.startsWith(wanted) || id.startsWith(wanted) ? 1 : 2]?.push(of);
 	}
 	return ranks.reduce((best, next) => best.concat(next));
 }

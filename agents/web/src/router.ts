@@ -18,7 +18,8 @@ export function useRoute(): string[] {
 }
 
 export function go(...parts: (string | number)[]) {
-	location.hash = link(...parts);
+	const to = link(...parts);
+	if (location.hash !== to) location.hash = to;
 }
 
 export const link = (...parts: (string | number)[]) => `#/${parts.map(encodeURIComponent).join("/")}`;
@@ -27,4 +28,10 @@ export const link = (...parts: (string | number)[]) => `#/${parts.map(encodeURIC
 export function routeOf(r: Resource): string[] {
 	if (isGuest(r)) return ["guest", String(r.vmid)];
 	return r.type === "storage" ? ["storage", r.node, nameOf(r)] : [r.type, nameOf(r)];
+}
+
+/** The object that an address names. */
+export function objectAt(all: Resource[] | undefined, route: string[]): Resource | undefined {
+	const [kind, vmid] = [route[0], Number(route[1])];
+	return all?.find((r) => (kind === "guest" ? r.vmid === vmid : r.type === kind && routeOf(r).every((part, i) => part === route[i])));
 }

@@ -6,7 +6,7 @@ import { observe } from "../live";
 import { Icon } from "../parts/icon";
 import { once, useLoad } from "../parts/load";
 import { aclPath, may } from "../rights";
-import { link, routeOf, useRoute } from "../router";
+import { link, objectAt, useRoute } from "../router";
 import { isGuest, nameOf, type Resource, snapshot, subscribe, useStore } from "../store";
 import { type Text, t } from "../texts";
 import { hidden, home, type Kind, kinds, places } from "../views";
@@ -44,7 +44,7 @@ type Props = { kind: Kind; route: string[]; view?: string };
 
 function Lookup(props: Props) {
 	const resources = useStore((s) => s.resources);
-	const found = resources?.find((r) => routeOf(r).every((part, i) => part === props.route[i]));
+	const found = objectAt(resources, props.route);
 	return found ? <Opened {...props} listed={found} /> : <p class="heading quiet">{t(resources ? "gone" : "loading")}</p>;
 }
 

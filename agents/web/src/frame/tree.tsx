@@ -10,7 +10,7 @@ import { useKept } from "../parts/kept";
 import { stateColours } from "../parts/state";
 import { useWindow } from "../parts/window";
 import { may } from "../rights";
-import { go, routeOf, useRoute } from "../router";
+import { go, objectAt, routeOf, useRoute } from "../router";
 import { isGuest, nameOf, put, type Resource, tagsOf, useStore } from "../store";
 import { type Text, t, word } from "../texts";
 import { kinds } from "../views";
@@ -61,7 +61,8 @@ export function Tree() {
 	const [closed, setClosed] = useState(new Set<string>());
 	const items = useMemo(() => itemsOf(resources ?? [], by, closed), [resources, by, closed]);
 	const view = useWindow(items.length, height);
-	const isCurrent = ({ of, level }: Item) => (of ? routeOf(of).every((part, i) => part === route[i]) : level === 1 && !kinds[route[0] ?? ""]);
+	const current = useMemo(() => objectAt(resources, route), [resources, route]);
+	const isCurrent = ({ of, level }: Item) => (of ? of === current : level === 1 && !kinds[route[0] ?? ""]);
 	useEffect(() => view.reveal(Math.max(0, items.findIndex(isCurrent)), false), [route[0], route[1], !resources, drawer]);
 	const fold = (name: string, shut = !closed.has(name)) => setClosed(new Set(shut ? [...closed, name] : [...closed].filter((one) => one !== name)));
 	const open = ({ of, folder }: Item) => {
@@ -78,7 +79,7 @@ export function Tree() {
 	};
 	const row = (item: Item, i: number) => (
 		<div
-			key={`${item.parent}/${item.of?.id ?? item.folder}`}
+			key={view.slot(i)}
 			role="treeitem"
 			data-row={i}
 			tabIndex={i === view.tabStop ? 0 : -1}

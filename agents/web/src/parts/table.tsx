@@ -15,6 +15,8 @@ export type Column<Row> = {
 	/** What is shown, and what is sorted by if there is no sort. */
 	cell: (row: Row) => ComponentChildren;
 	sort?: (row: Row) => string | number | undefined;
+	/** It sorts downwards at first, as times do. */
+	falling?: boolean;
 	/** Number columns stand to the right. */
 	number?: boolean;
 	/** Shown only where there is room: 1 from a tablet on, 2 on a desktop. */
@@ -28,6 +30,8 @@ export type Column<Row> = {
 type Props<Row> = {
 	label: string;
 	rows?: Row[];
+	/** The rows that a search has picked these from. They are sorted once, not with each letter. */
+	among?: Row[];
 	columns: Column<Row>[];
 	id: (row: Row) => string;
 	open?: (row: Row) => void;
@@ -47,7 +51,7 @@ const height = 36; // of a row, in pixels, as in the style sheet
 
 type Order = { head?: string; down?: boolean };
 
-/** Sort keys by their text: a list is sorted again with each letter of a search, and with each refresh. */
+/** Sort keys by their text: a list is sorted again with each refresh. */
 const sortKeys = new Map<string, string | undefined>();
 const mostSortKeys = 50_000;
 
@@ -75,16 +79,23 @@ function order<Row>(rows: Row[], column: Column<Row>): Row[] {
 	return list.map((one) => one.row);
 }
 
+function useSorted<Row>({ rows = [], among = rows, columns }: Props<Row>, by: Order): Row[] {
+	const column = columns.find((c) => c.head === by.head);
+	// Rows of the same second keep their order when the latest come first.
+	const rising = useMemo(() => column && order(column.falling ? among.toReversed() : among, column), [among, column?.head]);
+	return useMemo(() => {
+		if (!rising) return rows;
+		const picked = rows.length < among.length && new Set(rows);
+		const found = picked ? rising.filter((row) => picked.has(row)) : rising;
+		return by.down ? found.toReversed() : found;
+	}, [rows, rising, by.down]);
+}
+
 export function Table<Row>(props: Props<Row>) {
 	const { label, rows, columns, id, open, chosen, choose, none, failure, ordered, menu } = props;
-	const [by, setBy] = useState<Order>({ head: ordered ? undefined : columns[0]?.head });
-	const rising = useMemo(() => {
-		const column = columns.find((c) => c.head === by.head);
-		return rows && column ? order(rows, column) : (rows ?? []);
-	}, [rows, by.head]);
-	const sorted = by.down ? rising.toReversed() : rising;
+	const [by, setBy] = useState<Order>(ordered ? {} : { head: columns[0]?.head, down: columns[0]?.falling });
+	const sorted = useSorted(props, by);
 	const view = useWindow(sorted.length, height);
-	// A long list fills the rows that it has with other texts, which is quicker than making new ones.
 	const long = view.above + view.below > 0;
 	const toggle = (row: Row) => {
 		const next = new Set(chosen);
@@ -99,7 +110,7 @@ export function Table<Row>(props: Props<Row>) {
 	};
 	const line = (row: Row, i: number) => (
 		<tr
-			key={long ? i - view.from : id(row)}
+			key={long ? view.slot(i) : id(row)}
 			data-row={i}
 			aria-rowindex={i + 2}
 			tabIndex={i === view.tabStop ? 0 : -1}
@@ -158,7 +169,7 @@ function Head<Row>({ rows = [], columns, id, chosen, choose, by, setBy }: Props<
 						{c.actions ? (
 							<span class="spoken">{c.head}</span>
 						) : (
-							<button type="button" onClick={() => setBy({ head: c.head, down: by.head === c.head && !by.down })}>
+							<button type="button" onClick={() => setBy({ head: c.head, down: by.head === c.head ? !by.down : c.falling })}>
 								{c.head}
 							</button>
 						)}

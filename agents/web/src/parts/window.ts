@@ -2,27 +2,30 @@
 
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-const beyond = 1; // rows above those in sight
+const few = 30; // rows that are all in the page, where they may wrap
 const header = 90; // pixels of the window that no list reaches
 
 /** The visible part of count rows of one height, in pixels. Rows carry their number as data-row. */
 export function useWindow(count: number, height: number) {
 	const box = useRef<HTMLDivElement>(null);
 	const [first, setFirst] = useState(0);
-	const [room, setRoom] = useState(innerHeight);
+	const [room, setRoom] = useState(innerHeight - header);
 	const [cursor, setCursor] = useState({ row: 0, focus: false });
 	const onScroll = () => setFirst(Math.floor((box.current?.scrollTop ?? 0) / height));
 	useEffect(() => {
-		const measure = () => setRoom(innerHeight);
-		addEventListener("resize", measure);
-		return () => removeEventListener("resize", measure);
-	}, []);
+		const list = box.current;
+		if (!list) return;
+		// A box that does not scroll may still grow.
+		const watch = new ResizeObserver(() => setRoom(list.scrollHeight > list.clientHeight ? list.clientHeight : innerHeight - header));
+		watch.observe(list);
+		return () => watch.disconnect();
+	}, [count === 0]);
 	useLayoutEffect(() => setFirst(0), [count === 0]); // an empty list has no box to scroll
 	useLayoutEffect(() => {
 		if (cursor.focus) box.current?.querySelector<HTMLElement>(`[data-row="${cursor.row}"]`)?.focus();
 	}, [cursor]);
-	const length = Math.ceil((room - header) / height) + beyond + 1;
-	const from = Math.max(0, Math.min(first - beyond, count - length));
+	const length = count <= few ? count : Math.ceil(room / height) + 1;
+	const from = Math.max(0, Math.min(first, count - length));
 	const to = Math.min(count, from + length);
 
 	/** Scrolls to a row, and makes it the one that Tab leads to. */
@@ -40,5 +43,11 @@ export function useWindow(count: number, height: number) {
 		reveal(Math.min(Math.max(row + step, 0), count - 1));
 	};
 	const tabStop = cursor.row >= from && cursor.row < to ? cursor.row : from;
-	return { box, onScroll, from, to, above: from * height, below: (count - to) * height, reveal, move, tabStop };
+
+	// A row's key. One that comes into sight takes the elements of one that has left, and after a jump none of them moves.
+	const shown = useRef({ from, origin: 0 }).current;
+	if (Math.abs(from - shown.from) >= length) shown.origin += from - shown.from;
+	shown.from = from;
+	const slot = (row: number) => (((row - shown.origin) % length) + length) % length;
+	return { slot, box, onScroll, from, to, above: from * height, below: (count - to) * height, reveal, move, tabStop };
 }

@@ -60,7 +60,7 @@ export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers 
 export function GuestBackups({ of: g }: { of: Resource }) {
 	const { places, volumes, failure } = useVolumes(g.node, "backup", g.vmid);
 	const columns: Column<Volume>[] = [
-		{ head: t("created"), cell: (b) => moment(b.ctime), sort: (b) => -(b.ctime ?? 0) },
+		{ head: t("created"), cell: (b) => moment(b.ctime), sort: (b) => b.ctime ?? 0, falling: true },
 		{ head: t("storage"), cell: (b) => b.volid.split(":")[0], room: 1 },
 		{ head: t("size"), cell: (b) => bytes(b.size), sort: (b) => b.size, number: true, room: 1 },
 		{ head: labelOf("protected"), cell: (b) => t(b.protected ? "yes" : "no"), room: 2 },

@@ -43,9 +43,10 @@ const columns: Partial<Record<keyof Resource, Column<Resource>>> = {
 export function Guests() {
 	const resources = useStore((s) => s.resources);
 	const words = useStore((s) => s.words);
-	const found = useMemo(() => resources && search(resources, words), [resources, words]);
-	const guests = useMemo(() => found?.filter(isGuest), [found]);
-	const others = (words && found?.filter((r) => !isGuest(r) && r.type !== "network").slice(0, 12)) || [];
+	const all = useMemo(() => resources?.filter(isGuest), [resources]);
+	const rest = useMemo(() => resources?.filter((r) => !isGuest(r) && r.type !== "network") ?? [], [resources]);
+	const guests = useMemo(() => all && search(all, words), [all, words]);
+	const others = words ? search(rest, words).slice(0, 12) : [];
 	return (
 		<>
 			{others.length > 0 && (
@@ -58,7 +59,7 @@ export function Guests() {
 					))}
 				</div>
 			)}
-			<List guests={guests} none={words ? t("noMatch") : undefined} />
+			<List guests={guests} among={all} none={words ? t("noMatch") : undefined} />
 		</>
 	);
 }
@@ -68,7 +69,7 @@ export function GuestsOf({ of }: { of: Resource }) {
 	return <List guests={resources?.filter((r) => isGuest(r) && (of.type === "pool" ? r.pool === of.pool : r.node === of.node))} />;
 }
 
-function List({ guests, none }: { guests?: Resource[]; none?: string }) {
+function List({ guests, among, none }: { guests?: Resource[]; among?: Resource[]; none?: string }) {
 	const [chosen, choose] = useState(new Set<string>());
 	const [kept, keep] = useKept("columns", "vmid name status node cpu mem uptime tags");
 	const all = Object.entries(columns) as [keyof Resource, Column<Resource>][];
@@ -107,6 +108,7 @@ function List({ guests, none }: { guests?: Resource[]; none?: string }) {
 			<Table
 				label={t("guests")}
 				rows={guests}
+				among={among}
 				columns={shown.map(([key, c]) => ({ ...c, sort: (g: Resource) => (g[key] as string | number) ?? (c.number ? 0 : "") }))}
 				id={(g) => g.id}
 				open={(g) => go(...routeOf(g))}

@@ -33,7 +33,7 @@ export function Past() {
 	const files = at ? data?.filter((f) => f.changed) : data?.filter((f) => !f.now.gone);
 	const columns: Column<File>[] = [
 		{ head: t("file"), cell: (f) => <b>{f.path}</b>, sort: (f) => f.path },
-		{ head: t("changed"), cell: (f) => moment(f.now.time), sort: (f) => -(f.now.time ?? 0) },
+		{ head: t("changed"), cell: (f) => moment(f.now.time), sort: (f) => f.now.time ?? 0, falling: true },
 		{ head: t("user"), cell: (f) => f.now.user, sort: (f) => f.now.user, room: 1 },
 		{ head: t("before"), cell: (f) => (at ? (f.version === undefined ? t("absent") : moment(f.time)) : ""), sort: (f) => f.time, room: 2 },
 	];

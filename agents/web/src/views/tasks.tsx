@@ -18,7 +18,7 @@ const result = (s: Status) => (s.endtime ? (s.exitstatus ?? s.status) : undefine
 const titleOf = (s: Status) => `${taskName(s.type)} ${s.id ?? ""}`;
 
 const columns: Column<Status>[] = [
-	{ head: t("begin"), cell: (s) => moment(s.starttime), sort: (s) => -s.starttime, room: 1 },
+	{ head: t("begin"), cell: (s) => moment(s.starttime), sort: (s) => s.starttime, falling: true, room: 1 },
 	{ head: t("task"), cell: (s) => <b>{titleOf(s)}</b>, sort: titleOf },
 	{ head: t("result"), cell: (s) => <Result of={s} />, sort: (s) => result(s) ?? "" },
 	{ head: t("node"), cell: (s) => s.node, room: 1 },
@@ -105,7 +105,7 @@ export function TaskPanel() {
 type Event = { id: string; time: number; node: string; user: string; tag: string; msg: string };
 
 const events: Column<Event>[] = [
-	{ head: t("time"), cell: (e) => moment(e.time), sort: (e) => -e.time },
+	{ head: t("time"), cell: (e) => moment(e.time), sort: (e) => e.time, falling: true },
 	{ head: t("message"), cell: (e) => e.msg, sort: (e) => e.msg },
 	{ head: t("node"), cell: (e) => e.node, room: 1 },
 	{ head: t("user"), cell: (e) => e.user, room: 1 },
