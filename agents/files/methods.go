@@ -63,6 +63,7 @@ func Table(o Options) []method.Method {
 		{At: "GET" + at + "/status", Text: "Show what the agents say of a file: what is done, what waits, and what went wrong.", Do: d.status, Keys: file(nil)},
 		{At: "GET" + at + "/rejected", Text: "Show which saves a node has refused lately, and why.", Do: d.rejected, Columns: "time user file line key reason",
 			Keys: schema.Keys{"node": schema.Named("pve-node").Says("The node, by default the one that is asked.")}},
+		{At: "GET" + at + "/quorum", Text: "Tell any user whether this node has the quorum that saves need.", Do: d.quorum},
 		{At: "POST" + at + "/plan", Text: "Say what the agents would do if a file had another text.", Do: d.plan, Keys: file(text)},
 		{At: "GET" + at + "/events", Text: "Stream what is committed, as server-sent events.", Upgrade: d.events,
 			Keys: schema.Keys{"after": schema.Integer().Min(0).Says("Begin behind the event of this number.")}},

@@ -2,7 +2,6 @@
 
 import { moment } from "../numbers";
 import { useLoad } from "../parts/load";
-import { may } from "../rights";
 import { snapshot, useStore } from "../store";
 import { t } from "../texts";
 
@@ -13,7 +12,7 @@ export function Alerts() {
 		.filter((n) => n.unreachable)
 		.map((n) => n.node)
 		.join(", ");
-	const status = useLoad<{ quorate?: number }[]>(offline && may("Sys.Audit") ? "/cluster/status" : "", {}, 5).data;
+	const status = useLoad<{ quorate: number }>(offline && "/etcpve/quorum", {}, 5).data;
 	const alert = (level: string, title: string, advice: string) => (
 		<p class={`alert ${level}`}>
 			<b>{title}</b> {advice}
@@ -23,7 +22,7 @@ export function Alerts() {
 	return (
 		<div class="alerts" role="alert">
 			{failure && alert("bad", failure.message || t("connectionLost", location.hostname), t("connectionAdvice", since))}
-			{!failure && status?.some((part) => part.quorate === 0) && alert("bad", t("noQuorum"), t("quorumAdvice"))}
+			{!failure && status?.quorate === 0 && alert("bad", t("noQuorum"), t("quorumAdvice"))}
 			{!failure && offline && alert("warn", t("nodesOffline", offline), t("offlineAdvice"))}
 		</div>
 	);
