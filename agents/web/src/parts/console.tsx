@@ -10,8 +10,8 @@ import { t } from "../texts";
 /** Connects something with a place in the page, tells how that goes, and answers what ends it. */
 export type Connect = (place: HTMLElement, on: { open: () => void; lost: () => void }) => Promise<() => void>;
 
-/** How long a lost one waits before it is asked for anew, in milliseconds. */
-const pause = 1000;
+/** How long a lost one waits before it is asked for anew, in milliseconds. The wait grows, as each attempt is a task in the log. */
+const pause = { first: 1000, longest: 10_000 };
 
 /** Shows what connect leads to, which is to be the same function as long as that is the same. A single connection is not made again. */
 export function Console({ connect, single, children }: { connect: Connect; single?: boolean; children?: ComponentChildren }) {
@@ -19,13 +19,19 @@ export function Console({ connect, single, children }: { connect: Connect; singl
 	const [state, setState] = useState(t("loading"));
 	useEffect(() => {
 		let gone = false;
+		let wait = pause.first;
 		let end = () => {};
 		let timer: ReturnType<typeof setTimeout>;
 		const later = (why: string) => {
 			if (gone) return;
 			setState(why);
 			clearTimeout(timer);
-			timer = setTimeout(begin, pause);
+			timer = setTimeout(begin, wait);
+			wait = isActive() ? Math.min(1.3 * wait, pause.longest) : pause.first;
+		};
+		const open = () => {
+			wait = pause.first;
+			setState("");
 		};
 		const begin = async () => {
 			end();
@@ -33,7 +39,7 @@ export function Console({ connect, single, children }: { connect: Connect; singl
 			if (!place.current) return;
 			if (!isActive()) return later(t("again"));
 			try {
-				const ended = await connect(place.current, { open: () => setState(""), lost: () => (single ? setState(t("isDone")) : later(t("again"))) });
+				const ended = await connect(place.current, { open, lost: () => (single ? setState(t("isDone")) : later(t("again"))) });
 				if (gone) ended();
 				else end = ended;
 			} catch (e) {
