@@ -32,6 +32,9 @@ const runs = (g: Resource) => g.status === "running";
 const runsAsVM = (g: Resource) => runs(g) && g.type === "qemu";
 export const isUp = (g: Resource) => runs(g) || g.status === "paused";
 
+/** Whether a VM's memory figure is that of its process on the node, as it is without a balloon driver in the guest. */
+export const hidesMemory = (g: Resource) => g.type === "qemu" && isUp(g) && !!g.memhost && g.mem === g.memhost;
+
 const powers: Power[] = [
 	{ name: "start", fits: (g) => g.status === "stopped" && !g.template, daily: true },
 	{ name: "resume", fits: (g) => g.status === "paused", daily: true },

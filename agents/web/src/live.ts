@@ -87,17 +87,29 @@ export function reload() {
 function listen() {
 	events?.close();
 	events = new EventSource("/events");
-	events.onopen = reload; // for what happened while nobody listened
+	// For what happened while nobody listened.
+	events.onopen = () => {
+		reload();
+		renew();
+		readTagColours();
+	};
 	events.onerror = () => events?.readyState === EventSource.CONNECTING && refresh();
 	events.onmessage = ({ data }) => {
 		const { path = "" }: { path?: string } = JSON.parse(data);
 		if (heartbeat.test(path)) return;
 		const vmid = aboutGuest.exec(path)?.slice(1).find(Boolean);
 		if (vmid) followGuest(Number(vmid));
-		if (path === "user.cfg") renew();
+		if (path === "user.cfg" || path === "corosync.conf") renew();
+		if (path === "datacenter.cfg") readTagColours();
 		reload();
 	};
 }
+
+/** Reads the datacenter's tag-style, whose color-map is TAG:BACKGROUND[:TEXT];… Without an answer the colours stay. */
+const readTagColours = coalesce(async () => {
+	const options = await ask<{ "tag-style"?: { "color-map"?: string } }>("GET", "/cluster/options").catch(() => undefined);
+	if (options) put({ tagColours: options["tag-style"]?.["color-map"] });
+});
 
 /** Prolongs the session, and learns the user's present privileges. */
 export const renew = coalesce(async () => {

@@ -14,3 +14,6 @@ export function aclPath(r: Resource): string {
 	if (isGuest(r)) return `/vms/${r.vmid}`;
 	return r.type === "node" ? `/nodes/${r.node}` : `/${r.type}/${nameOf(r)}`;
 }
+
+/** Whether the user is root, for whom alone some methods are. */
+export const isRoot = () => snapshot().session?.username === "root@pam";

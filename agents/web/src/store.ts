@@ -48,6 +48,8 @@ type State = {
 	/** The tree is open, on a screen that has no room for it. */
 	drawer?: boolean;
 	theme?: string;
+	/** The colours that the datacenter gives to tags. */
+	tagColours?: string;
 	notes: Note[];
 	/** What is searched for. */
 	words: string;

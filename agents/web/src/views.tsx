@@ -21,7 +21,7 @@ import { HA } from "./views/ha";
 import { Mappings } from "./views/mappings";
 import { NodeDisks } from "./views/node-disks";
 import { NodeNetwork } from "./views/node-network";
-import { NodeJournal, NodeServices, NodeSettings, NodeUpdates } from "./views/node-system";
+import { NodeJournal, NodeServices, NodeSettings, NodeSubscription, NodeUpdates } from "./views/node-system";
 import { NodeHead, NodeSummary, Nodes } from "./views/nodes";
 import { Notifications } from "./views/notifications";
 import { Past } from "./views/past";
@@ -115,6 +115,7 @@ export const kinds: Record<string, Kind> = {
 			{ name: "replication", show: Replication, needs: "Sys.Audit" },
 			{ name: "journal", show: NodeJournal, needs: "Sys.Syslog" },
 			{ name: "tasks", show: TasksOf },
+			{ name: "subscription", show: NodeSubscription, needs: "Sys.Audit" },
 		],
 	},
 	storage: { names: 2, head: Heading, views: [{ name: "content", show: StorageContent }, { name: "summary", show: StorageSummary }, grants] },

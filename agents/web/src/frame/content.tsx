@@ -7,7 +7,7 @@ import { Icon } from "../parts/icon";
 import { once, useLoad } from "../parts/load";
 import { aclPath, may } from "../rights";
 import { link, objectAt, useRoute } from "../router";
-import { isGuest, nameOf, type Resource, snapshot, subscribe, useStore } from "../store";
+import { isGuest, nameOf, type Resource, subscribe, useStore } from "../store";
 import { type Text, t } from "../texts";
 import { hidden, home, type Kind, kinds, places } from "../views";
 
@@ -25,7 +25,7 @@ export function Content() {
 function Datacenter({ view }: { view: string }) {
 	const offered = places.filter((p) => may(p.needs));
 	const place = [...places, ...hidden].find((p) => p.name === view) ?? home;
-	const cluster = snapshot().session?.clustername;
+	const cluster = useStore((s) => s.session)?.clustername;
 	return (
 		<>
 			<header class="bar heading">

@@ -92,6 +92,8 @@ const suggested: [RegExp, Source][] = [
 	[/^acme\.account$/, listed("/cluster/acme/account", "name")],
 	[/\.plugin$/, listed("/cluster/acme/plugins", "plugin")],
 	[/^(source|dest)$/, listed("/cluster/firewall/refs", "ref", "comment")],
+	[/^api$/, listed("/cluster/acme/challenge-schema", "id", "name")],
+	[/^match-field$/, listed("/cluster/notifications/matcher-field-values", (e) => `exact:${e.field}=${e.value}`, "comment")],
 	[/^vgname$/, listed("/nodes/{node}/scan/lvm", "vg")],
 	[/^thinpool$/, listed("/nodes/{node}/scan/lvmthin", "lv", "", ({ vgname }) => ({ vg: vgname }))],
 	[/^export$/, listed("/nodes/{node}/scan/nfs", "path", "", ({ server }) => ({ server }))],

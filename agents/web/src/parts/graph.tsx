@@ -29,7 +29,8 @@ export function Graphs({ path }: { path: string }) {
 	const [frame, setFrame] = useState<string>("hour");
 	const [cf, setCF] = useState("AVERAGE");
 	const { data, failure } = useLoad<Sample[]>(path, { timeframe: frame, cf }, 60);
-	const known = graphs.filter((g) => data?.some((s) => Object.keys(g.lines).some((line) => s[line] !== undefined)));
+	// A line takes two samples.
+	const known = graphs.filter((g) => data && data.filter((s) => Object.keys(g.lines).some((line) => s[line] !== undefined)).length > 1);
 	return (
 		<section class="card graphs">
 			<header class="bar">

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { bytes, percent } from "../numbers";
 import { link } from "../router";
-import { nameOf, type Resource, tagsOf } from "../store";
+import { nameOf, type Resource, tagsOf, useStore } from "../store";
 import { t, word } from "../texts";
 import { Icon } from "./icon";
 
@@ -11,6 +11,7 @@ export const stateColours: Record<string, string> = {
 	running: "good",
 	online: "good",
 	available: "good",
+	active: "good",
 	applied: "good",
 	pending: "warn",
 	failed: "bad",
@@ -38,7 +39,7 @@ export function Meter({ label, part, whole, share }: { label: string; part?: num
 		<div class="meter">
 			<span>{label}</span>
 			<meter aria-label={label} min={0} max={1} high={0.85} low={0.7} optimum={0} value={used} />
-			<span>{share ? percent(used) : `${bytes(part)} / ${bytes(whole)}`}</span>
+			<span>{share ? percent(used) : !whole ? "–" : `${bytes(part)} / ${bytes(whole)}`}</span>
 		</div>
 	);
 }
@@ -46,15 +47,35 @@ export function Meter({ label, part, whole, share }: { label: string; part?: num
 /** A tag's hue follows from its name, so that it is the same everywhere. */
 const hue = (tag: string) => [...tag].reduce((sum, c) => (sum * 31 + c.charCodeAt(0)) % 360, 0);
 
-export const Tags = ({ of }: { of: Resource }) => (
-	<>
-		{tagsOf(of).map((tag) => (
-			<span class="tag" key={tag} style={{ "--hue": String(hue(tag)) }}>
-				{tag}
-			</span>
-		))}
-	</>
-);
+/** Black or white, whichever is better to read on a colour. */
+function inkOn(hex: string): string {
+	const luminance = [0.2126, 0.7152, 0.0722].reduce((sum, weight, i) => sum + weight * (Number.parseInt(hex.slice(2 * i, 2 * i + 2), 16) / 255) ** 2.2, 0);
+	return luminance > 0.18 ? "000" : "fff";
+}
+
+function tagStyle(tag: string, colours = "") {
+	const [, background, ink] =
+		colours
+			.split(";")
+			.find((entry) => entry.startsWith(`${tag}:`))
+			?.split(":") ?? [];
+	return background ? { backgroundColor: `#${background}`, color: `#${ink ?? inkOn(background)}` } : { "--hue": String(hue(tag)) };
+}
+
+const tagColours = (s: { tagColours?: string }) => s.tagColours;
+
+export function Tags({ of }: { of: Resource }) {
+	const colours = useStore(tagColours);
+	return (
+		<>
+			{tagsOf(of).map((tag) => (
+				<span class="tag" key={tag} style={tagStyle(tag, colours)}>
+					{tag}
+				</span>
+			))}
+		</>
+	);
+}
 
 /** A figure in a table, above a bar of its share. */
 export const Gauge = ({ text, part = 0, whole = 1 }: { text: string; part?: number; whole?: number }) => (

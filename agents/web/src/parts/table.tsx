@@ -161,7 +161,7 @@ function Head<Row>({ rows = [], columns, id, chosen, choose, by, setBy }: Props<
 				)}
 				{columns.map((c) => (
 					<th
-						style={c.width ? { width: `${c.width}rem` } : undefined}
+						style={c.width ? { "--width": `${c.width}rem` } : undefined}
 						key={c.head}
 						class={classOf(c)}
 						aria-sort={by.head !== c.head ? undefined : by.down ? "descending" : "ascending"}

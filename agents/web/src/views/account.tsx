@@ -10,6 +10,7 @@ import { showText } from "../parts/log";
 import { QR } from "../parts/qr";
 import { Section } from "../parts/register";
 import { type Column, Table } from "../parts/table";
+import { isRoot } from "../rights";
 import { useStore } from "../store";
 import { type Text, t, word } from "../texts";
 import { introduce } from "../webauthn";
@@ -24,14 +25,7 @@ export function Account() {
 	const { data, again } = useLoad<Factor[]>(path);
 	const open = (title: string, fields: Field[], send: (typed: Values) => Promise<unknown>, key?: string) =>
 		show((close) => (
-			<Own
-				title={title}
-				fields={me === "root@pam" ? fields.filter((f) => f.name !== confirmation.name) : fields}
-				send={send}
-				code={key}
-				then={again}
-				close={close}
-			/>
+			<Own title={title} fields={isRoot() ? fields.filter((f) => f.name !== confirmation.name) : fields} send={send} code={key} then={again} close={close} />
 		));
 	const columns: Column<Factor>[] = [
 		{ head: t("kind"), cell: (f) => <b>{word(f.type)}</b>, sort: (f) => f.type },

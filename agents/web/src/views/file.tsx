@@ -78,7 +78,15 @@ function File({ path, method }: { path: string; method?: string }) {
 						<h2>/etc/pve/{path}</h2>
 						{status && status.state !== "unknown" && <State of={status.state} />}
 					</header>
-					<textarea name="text" aria-label={path} spellcheck={false} rows={16} value={text} onInput={(e) => write(e.currentTarget.value)} />
+					<textarea
+						name="text"
+						aria-label={path}
+						spellcheck={false}
+						readOnly={!file.data && !file.failure}
+						rows={16}
+						value={text}
+						onInput={(e) => write(e.currentTarget.value)}
+					/>
 					<Complaints of={status?.errors} />
 					<Complaints of={status?.pending} mild />
 					<Failure of={(draft && failure) ?? file.failure} />
@@ -101,7 +109,7 @@ const Plans = ({ of }: { of: Plan[] }) => (
 		{of.length === 0 && t("nothingToDo")}
 		{of.map((p) => (
 			<div key={p.agent}>
-				<b>{p.agent}</b>: {p.steps.join(", ") || t("nothingToDo")}
+				<b>{p.agent}</b>: {p.steps.join(", ")}
 				<Complaints of={p.errors} />
 				<Complaints of={p.pending} mild />
 			</div>

@@ -1,6 +1,6 @@
 // The heading and the summary of a guest: what it takes of its node, its addresses, its notes.
 
-import { isUp, otherOffers, powerOffers } from "../guest";
+import { hidesMemory, isUp, otherOffers, powerOffers } from "../guest";
 import { bytes, span } from "../numbers";
 import { Buttons, MenuButton } from "../parts/actions";
 import { Description } from "../parts/description";
@@ -39,9 +39,10 @@ export function GuestSummary({ of: g }: { of: Resource }) {
 			<section class="card">
 				<h2>{t("state")}</h2>
 				<Meter label={t("cpu")} part={isUp(g) ? g.cpu : 0} whole={1} share />
-				<Meter label={t("memory")} part={isUp(g) ? g.mem : 0} whole={g.maxmem} />
+				{!hidesMemory(g) && <Meter label={t("memory")} part={isUp(g) ? g.mem : 0} whole={g.maxmem} />}
 				<Facts
 					of={{
+						[t("memory")]: hidesMemory(g) ? t("useUnknown", bytes(g.maxmem)) : "",
 						[t("uptime")]: span(g.uptime),
 						[t("cores")]: g.maxcpu ?? "–",
 						[t("disk")]: bytes(g.maxdisk),

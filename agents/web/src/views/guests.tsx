@@ -2,7 +2,7 @@
 
 import { useMemo, useState } from "preact/hooks";
 import { search } from "../filter";
-import { bulkOffers, guestMenu, isUp, powerOffers } from "../guest";
+import { bulkOffers, guestMenu, hidesMemory, isUp, powerOffers } from "../guest";
 import { bytes, percent, span } from "../numbers";
 import { Buttons, MenuButton } from "../parts/actions";
 import { csv, saveFile } from "../parts/download";
@@ -15,6 +15,15 @@ import { isGuest, type Resource, useStore } from "../store";
 import { t } from "../texts";
 import { creations } from "./create";
 
+const memory = (g: Resource) =>
+	hidesMemory(g) ? (
+		<span class="quiet" title={t("hostMemory")}>
+			{bytes(g.mem)}
+		</span>
+	) : (
+		isUp(g) && <Gauge text={bytes(g.mem)} part={g.mem} whole={g.maxmem} />
+	);
+
 /** The columns by the field that they show, which is what the CSV file has. */
 const columns: Partial<Record<keyof Resource, Column<Resource>>> = {
 	vmid: {
@@ -26,13 +35,13 @@ const columns: Partial<Record<keyof Resource, Column<Resource>>> = {
 			</>
 		),
 	},
-	name: { head: t("name"), width: 12, cell: (g) => <b>{g.name}</b> },
+	name: { head: t("name"), width: 14, cell: (g) => <b>{g.name}</b> },
 	status: { head: t("state"), width: 8, cell: (g) => <State of={g.template ? "template" : g.status} lock={g.lock} /> },
 	node: { head: t("node"), width: 6, cell: (g) => g.node, room: 1 },
 	type: { head: t("kind"), width: 7, cell: (g) => t(g.type === "qemu" ? "vm" : "container"), room: 1 },
 	cpu: { head: t("cpu"), width: 6, cell: (g) => isUp(g) && <Gauge text={percent(g.cpu)} part={g.cpu} />, number: true, room: 1 },
 	maxcpu: { head: t("cores"), width: 5, cell: (g) => g.maxcpu, number: true, room: 1 },
-	mem: { head: t("memory"), width: 9, cell: (g) => isUp(g) && <Gauge text={bytes(g.mem)} part={g.mem} whole={g.maxmem} />, number: true, room: 1 },
+	mem: { head: t("memory"), width: 8, cell: memory, number: true, room: 1 },
 	maxdisk: { head: t("disk"), width: 6, cell: (g) => bytes(g.maxdisk), number: true, room: 1 },
 	uptime: { head: t("uptime"), width: 8, cell: (g) => !!g.uptime && span(g.uptime), number: true, room: 2 },
 	pool: { head: t("pool"), width: 7, cell: (g) => g.pool, room: 1 },

@@ -10,7 +10,7 @@ import { once } from "../parts/load";
 import { showText } from "../parts/log";
 import { Register, type Row } from "../parts/register";
 import { sure } from "../parts/task";
-import { may } from "../rights";
+import { isRoot, may } from "../rights";
 import type { Resource } from "../store";
 import { type Text, t } from "../texts";
 
@@ -25,12 +25,12 @@ function diskOffers(n: Resource, d: Row): Offers {
 		const { health, text, attributes = [] } = await ask<Smart>("GET", fill(`${base}/smart`, n), { disk });
 		showText(to, text ?? attributes.map((a) => `${textOf(a.name).padEnd(28)} ${a.raw}`).join("\n"), `${t("health")}: ${health}`);
 	};
-	const changes = may("Sys.Modify", n);
+	const empty = !d.used || d.used === "file"; // a loop device with nothing on it
 	return [
 		!d.parent && { name: "S.M.A.R.T.", act: smart },
-		changes &&
-			!d.parent && { name: t("initGPT"), off: !!d.used, act: () => sure({ to, name: t("initGPT"), call: ["POST", fill(`${base}/initgpt`, n), { disk }] }) },
-		changes && {
+		may("Sys.Modify", n) &&
+			!d.parent && { name: t("initGPT"), off: !empty, act: () => sure({ to, name: t("initGPT"), call: ["POST", fill(`${base}/initgpt`, n), { disk }] }) },
+		isRoot() && {
 			name: t("wipe"),
 			off: isOn(d.mounted),
 			act: () => sure({ to, name: t("wipe"), text: t("sureErase", to), call: ["PUT", fill(`${base}/wipedisk`, n), { disk }] }),
@@ -77,7 +77,7 @@ export function NodeDisks({ of: n }: { of: Resource }) {
 				query={{ "include-partitions": 1 }}
 				seconds={once}
 				id="devpath"
-				columns={["devpath", "size", "used", "type", "model", "health"]}
+				columns={["devpath", "size", "used", "gpt", "type", "model", "health"]}
 				actions={(d) => diskOffers(n, d)}
 			/>
 			{layouts.map(({ type, ...list }) => (

@@ -13,7 +13,7 @@ export function NodeNetwork({ of: n }: { of: Resource }) {
 	const turn = useStore((s) => s.changes);
 	const [changes, set] = useState<string>();
 	useEffect(() => void beside(path, "changes").then(set, () => set(undefined)), [turn]);
-	const act = (name: string, verb: "PUT" | "DELETE") => sure({ to: `${n.node}: ${t("network")}`, name, call: [verb, path] });
+	const act = (name: string, verb: "PUT" | "DELETE", text?: string) => sure({ to: `${n.node}: ${t("network")}`, name, text, call: [verb, path] });
 	return (
 		<section class="stack">
 			{changes && (
@@ -21,7 +21,7 @@ export function NodeNetwork({ of: n }: { of: Resource }) {
 					<p>{t("staged")}</p>
 					<Diff lines={changes.split("\n").filter((line) => /^[-+](?![-+]{2} )/.test(line))} />
 					<div class="bar">
-						<button type="button" class="main" onClick={() => act(t("apply"), "PUT")}>
+						<button type="button" class="main" onClick={() => act(t("apply"), "PUT", t("sureNetwork", n.node))}>
 							{t("apply")}
 						</button>
 						<button type="button" onClick={() => act(t("discard"), "DELETE")}>

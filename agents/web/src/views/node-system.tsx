@@ -4,18 +4,20 @@ import { ask, at } from "../api";
 import type { Offer } from "../parts/actions";
 import { choice } from "../parts/choices";
 import { textOf } from "../parts/codec";
-import { showPanel } from "../parts/dialog";
+import { Failure, showPanel } from "../parts/dialog";
+import { Facts } from "../parts/facts";
 import { isOn } from "../parts/field";
 import { openForm } from "../parts/form";
-import { once } from "../parts/load";
+import { once, useLoad } from "../parts/load";
 import { LogView, showText } from "../parts/log";
-import { Register, type Row, Sheet } from "../parts/register";
+import { Register, type Row, Section, Sheet } from "../parts/register";
 import { State } from "../parts/state";
 import { run, sure } from "../parts/task";
-import { may } from "../rights";
-import { type Resource, snapshot } from "../store";
+import { isRoot, may } from "../rights";
+import type { Resource } from "../store";
 import { type Text, t } from "../texts";
 import { Shell } from "./console";
+import { showReport } from "./nodes";
 
 export const NodeSettings = ({ of: n }: { of: Resource }) => (
 	<>
@@ -96,7 +98,7 @@ export function NodeUpdates({ of: n }: { of: Resource }) {
 				actions={(u) => [{ name: t("changelog"), act: () => changelog(u) }]}
 				buttons={[
 					{ name: t("look"), act: () => run(`${n.node}: ${t("look")}`, "POST", `${node}/apt/update`) },
-					snapshot().session?.username === "root@pam" && {
+					isRoot() && {
 						name: t("upgrade"),
 						act: () => showPanel(`${n.node}: ${t("upgrade")}`, <Shell path={node} values={{ cmd: "upgrade" }} />),
 					},
@@ -117,3 +119,15 @@ export function NodeUpdates({ of: n }: { of: Resource }) {
 }
 
 export const NodeJournal = ({ of: n }: { of: Resource }) => <LogView path={at`/nodes/${n.node}/journal`} query={{ lastentries: 1000 }} />;
+
+export function NodeSubscription({ of: n }: { of: Resource }) {
+	const { data, failure } = useLoad<Row>(at`/nodes/${n.node}/subscription`, {}, once);
+	const report = { name: t("report"), act: () => showReport(n) };
+	return (
+		<Section name="subscription" offers={[report]}>
+			<Failure of={failure} />
+			{data && <Facts of={{ [t("product")]: textOf(data.productname), [t("state")]: <State of={textOf(data.status)} /> }} />}
+			<p class="quiet">{t("noSubscription")}</p>
+		</Section>
+	);
+}

@@ -14,7 +14,7 @@ import { Register, type Row, RowFacts, Section } from "../parts/register";
 import { Gauge, Heading, Meter, State } from "../parts/state";
 import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
-import { may } from "../rights";
+import { isRoot, may } from "../rights";
 import { go } from "../router";
 import { type Resource, tell, useStore } from "../store";
 import { type Text, t } from "../texts";
@@ -60,12 +60,19 @@ async function joinInformation() {
 
 export function Nodes() {
 	const clustered = useLoad<Row[]>("/cluster/status").data?.some((part) => part.type === "cluster");
-	const alone = clustered === false && may("Sys.Modify");
+	const alone = clustered === false && isRoot();
 	const offers = [
 		clustered && { name: t("joinInformation"), act: joinInformation },
 		alone && {
 			name: t("createCluster"),
-			act: () => openForm({ title: t("createCluster"), method: "POST /cluster/config", fields: ["clustername", "link0"], verb: t("create") }),
+			act: () =>
+				openForm({
+					title: t("createCluster"),
+					method: "POST /cluster/config",
+					fields: ["clustername", "link0"],
+					rules: { clustername: { format: undefined } },
+					verb: t("create"),
+				}),
 		},
 		alone && {
 			name: t("joinCluster"),
@@ -90,6 +97,8 @@ export function Nodes() {
 	);
 }
 
+export const showReport = async (n: Resource) => showText(`${n.node}: ${t("report")}`, await ask("GET", at`/nodes/${n.node}/report`));
+
 export function NodeHead({ of: n }: { of: Resource }) {
 	const path = at`/nodes/${n.node}`;
 	const power = (name: Text): Offer => ({
@@ -100,7 +109,6 @@ export function NodeHead({ of: n }: { of: Resource }) {
 	const wake = { name: t("wake"), act: async () => tell({ text: `${t("wake")}: ${await ask("POST", `${path}/wakeonlan`)}` }) };
 	const versions = () =>
 		showPanel(n.node, <Register name="packages" at={`${path}/apt/versions`} seconds={once} id="Package" columns={["Package", "OldVersion", "Title"]} />);
-	const report = async () => showText(`${n.node}: ${t("report")}`, await ask("GET", `${path}/report`));
 	const audits = may("Sys.Audit", n);
 	return (
 		<Heading of={n}>
@@ -108,7 +116,7 @@ export function NodeHead({ of: n }: { of: Resource }) {
 			{!n.unreachable && (
 				<MenuButton
 					name={t("more")}
-					of={[...creations(n.node), audits && { name: t("packages"), act: versions }, audits && { name: t("report"), act: report }]}
+					of={[...creations(n.node), audits && { name: t("packages"), act: versions }, audits && { name: t("report"), act: () => showReport(n) }]}
 				/>
 			)}
 		</Heading>

@@ -25,7 +25,7 @@ const columns: Column<Status>[] = [
 	{ head: t("user"), cell: (s) => s.user, room: 2 },
 	{
 		head: t("duration"),
-		cell: (s) => span((s.endtime ?? Date.now() / 1000) - s.starttime),
+		cell: (s) => span(Math.max(1, (s.endtime ?? Date.now() / 1000) - s.starttime)),
 		sort: (s) => (s.endtime ?? 0) - s.starttime,
 		number: true,
 		room: 2,
@@ -34,7 +34,7 @@ const columns: Column<Status>[] = [
 
 function Result({ of: s }: { of: Status }) {
 	const ended = result(s);
-	return <span class={`state ${!ended ? "warn" : good(ended) ? "good" : "bad"}`}>{ended ?? t("isRunning")}</span>;
+	return <span class={`state ${!ended ? "busy" : ended.startsWith("WARNINGS") ? "warn" : good(ended) ? "good" : "bad"}`}>{ended ?? t("isRunning")}</span>;
 }
 
 export const ClusterTasks = () => (
