@@ -74,6 +74,19 @@ func (v *visitor) usesKeys() {
 	v.until(`location.hash === "#/guest/101/hardware"`)
 }
 
+// exportsList sorts and searches the guests, sees a tag in the datacenter's colour, and saves what was found.
+func (v *visitor) exportsList() {
+	v.write("datacenter.cfg", "tag-style: color-map=web:000080\n")
+	v.does("#/guests", "Name", "words=-name:kept")
+	v.until(`all("tbody b").map((name) => name.textContent).join() === "box,first"`)
+	v.until(`all("tbody .tag").some(({ style }) => style.backgroundColor === "rgb(0, 0, 128)" && style.color === "rgb(255, 255, 255)")`)
+	lines := strings.Fields(v.downloads("CSV", "guests.csv"))
+	if len(lines) != 3 || !strings.HasPrefix(lines[0], `"vmid","name",`) || !strings.HasPrefix(lines[1], `"100","first",`) {
+		v.Errorf("guests.csv: %q", lines)
+	}
+	v.set("words", "")
+}
+
 func (v *visitor) tabsTo(name string) {
 	v.Helper()
 	v.await("the focus on "+name, func() bool {

@@ -38,7 +38,7 @@ var things = []thing{
 // TestRegistersInTheBrowser adds, changes and removes one of everything that is kept in lists,
 // and then looks at the pages as different people do.
 func TestRegistersInTheBrowser(t *testing.T) {
-	v := newVisitor(t, "rrdtool")
+	v := newVisitor(t, "rrdtool", "losetup", "sfdisk")
 	v.visitLab(1)
 	v.write(example, "name: first\nmemory: 64\ntags: web\n")
 	v.write("nodes/n1/qemu-server/101.conf", "name: kept\nmemory: 64\n")
@@ -56,8 +56,13 @@ func TestRegistersInTheBrowser(t *testing.T) {
 	v.part("graphs", (*visitor).readsGraphs)
 	v.part("text stays text", (*visitor).readsMarkup)
 	v.part("keyboard", (*visitor).usesKeys)
+	v.part("list of guests", (*visitor).exportsList)
+	v.part("disk", (*visitor).preparesDisk)
+	v.part("appliance", (*visitor).fetchesAppliance)
+	v.part("subscription", func(v *visitor) { v.does("#/node/n1/subscription", "?Product") })
 	v.part("all views", func(v *visitor) { v.checksViews(false) })
 	v.part("few rights", (*visitor).hasFewRights)
+	v.part("a new cluster", (*visitor).formsCluster)
 }
 
 // lives has a thing come, change and go.

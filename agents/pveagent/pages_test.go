@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	devtools "github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/cdproto/input"
 	browser "github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
@@ -263,6 +264,33 @@ func (v *visitor) uploads(file string) {
 	v.does("#/storage/n2/local", "?Upload")
 	v.do(browser.SetUploadFiles(browser.CSS("input[type=file]"), []string{file}))
 	v.says("/" + filepath.Base(file))
+}
+
+// downloads presses a button, and returns the text of the file that the browser saves.
+func (v *visitor) downloads(button, name string) string {
+	v.Helper()
+	_, err := browser.Call(v.at, devtools.SetDownloadBehavior, devtools.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: v.dir})
+	v.must(err)
+	v.press(button)
+	var text []byte
+	v.await(name, func() bool {
+		text, err = os.ReadFile(filepath.Join(v.dir, name))
+		return err == nil && len(text) > 0
+	})
+	return string(text)
+}
+
+// chooses takes an item of the context menu of the element that has a text. The menu is
+// opened anew until it has the item.
+func (v *visitor) chooses(selector, text, item string) {
+	v.Helper()
+	v.until(`all(%q).some((e) => {
+		if (!e.innerText.includes(%q)) return false;
+		e.dispatchEvent(new MouseEvent("contextmenu", { bubbles: true }));
+		const item = all("[role=menuitem]").find((b) => b.textContent === %q);
+		(item ?? document.querySelector("dialog")).click();
+		return item;
+	})`, selector, text, item)
 }
 
 func (v *visitor) signIn(user string) {

@@ -22,6 +22,16 @@ var painter = []byte{
 	0xeb, 0xf1, // jmp fill
 }
 
+// parrot is a boot image that answers each character on the serial port with the next of the alphabet.
+var parrot = []byte{
+	0xfb, 0xf4, // wait: sti; hlt
+	0xba, 0xfd, 0x03, 0xec, // mov dx, 0x3fd; in al, dx
+	0xa8, 0x01, 0x74, 0xf6, // test al, 1; jz wait
+	0xb2, 0xf8, 0xec, // mov dl, 0xf8; in al, dx
+	0x40, 0xee, // inc ax; out dx, al
+	0xeb, 0xef, // jmp wait
+}
+
 // Colours of the screen, by which of red, green and blue are on.
 const red, green, blue = "100", "010", "001"
 
@@ -38,13 +48,20 @@ func TestLifeOfAVMInTheBrowser(t *testing.T) {
 	v.part("file and undo", (*visitor).edits)
 	v.part("console", (*visitor).keepsTheConsole)
 	v.part("snapshot and clone", (*visitor).multiplies)
+	v.part("serial port, SPICE and pause", (*visitor).usesOtherConsoles)
 	v.part("failures", (*visitor).outlastsFailures)
 }
 
+// uploadsImage puts NAME.iso on the storage, which boots some code.
+func (v *visitor) uploadsImage(name string, code []byte) {
+	file := v.dir + "/" + name
+	v.must(os.WriteFile(file, append(code, make([]byte, 2048-len(code))...), 0o644))
+	v.run("genisoimage", "-o", file+".iso", "-b", name, "-no-emul-boot", file)
+	v.uploads(file + ".iso")
+}
+
 func (v *visitor) installs() {
-	v.must(os.WriteFile(v.dir+"/painter", append(painter, make([]byte, 2048-len(painter))...), 0o644))
-	v.run("genisoimage", "-o", v.dir+"/painter.iso", "-b", "painter", "-no-emul-boot", v.dir+"/painter")
-	v.uploads(v.dir + "/painter.iso")
+	v.uploadsImage("painter", painter)
 	v.does("Create VM", "name=no name", "memory=32", "cores=1", "diskSize=1", "medium=local:iso/painter.iso", "Create")
 	v.until(`all("[name=name][aria-invalid=true]").length`)
 	v.does("name=first", "As a command", "?pvesh create /nodes/n1/qemu --", "Create", ".", "100 first", "Console", "Start")
@@ -68,6 +85,7 @@ func (v *visitor) edits() {
 	v.until(`/%s[^]*\+name: third/.test(all(".history li")[0].innerText)`, visitorName)
 	v.press("Restore this version")
 	v.saved(example, "name: second\n")
+	v.does("cores=2", "What would happen?", "?cores: needs restart", "Cancel")
 	v.does("Hardware", "cores: Edit", "cores=2", "?+cores: 2", "Save", ".", "?pending 1 → 2", "cores: More", "Revert", "!pending")
 }
 
@@ -112,14 +130,41 @@ func (v *visitor) multiplies() {
 	v.removes("100", file)
 }
 
+// usesOtherConsoles talks to a serial port and takes the file for SPICE, of a VM that is run by its context menus.
+func (v *visitor) usesOtherConsoles() {
+	v.uploadsImage("parrot", parrot)
+	v.write("nodes/n2/qemu-server/102.conf", "name: parrot\nmemory: 32\nvga: qxl\nserial0: socket\nide2: local:iso/parrot.iso,media=cdrom\n")
+	v.chooses("[role=treeitem]", "102 parrot", "Start")
+	v.does(".", "#/guest/102/console")
+	if file := v.downloads("SPICE", "console.vv"); !strings.HasPrefix(file, "[virt-viewer]\n") || !strings.Contains(file, "\nproxy=http://127.0.0.1:3128\n") {
+		v.Errorf("console.vv:\n%s", file)
+	}
+	v.set("output", "serial0")
+	v.await("an answer of the guest", func() bool {
+		v.until(`all(".screen:not(.lost) .xterm textarea").some((keys) => !keys.focus())`)
+		v.types("HAL")
+		return strings.Contains(v.text(), "IBM")
+	})
+	v.does("#/guests")
+	v.chooses("tr.opens", "parrot", "Pause")
+	v.does(".")
+	v.do(browser.Reload()) // so that only the samples tell
+	v.says("paused")
+	v.chooses("tr.opens", "parrot", "Stop")
+	v.does("Stop", ".")
+}
+
 func (v *visitor) removes(vmid, file string) {
 	v.Helper()
 	v.does("#/guest/"+vmid, "More", "Remove", "?removed for good", "Remove", ".")
 	v.await("the end of "+file, func() bool { return v.read(file) == "" })
 }
 
-// outlastsFailures loses the session, a node, the quorum and the connection.
+// outlastsFailures loses the session, a node, the quorum and the connection, as the user of one guest.
 func (v *visitor) outlastsFailures() {
+	v.addUser("owner@pve", "/vms/101", "PVEVMAdmin")
+	v.does(visitorName, "Log out")
+	v.enter("owner@pve")
 	v.does("#/guest/101", "Notes: Edit", "description=typed before")
 	v.endSession()
 	v.does("password="+visitorPassword, "Log in", "Save", ".")
