@@ -82,10 +82,10 @@ func (d domain) makeDirectory(ctx context.Context, c *method.Call) (any, error) 
 
 // mount formats a disk and has systemd mount it, now and at each start.
 func (d domain) mount(ctx context.Context, r task.Request, log *task.Log) error {
-	b, err := d.device(ctx, r.Params["device"])
-	if err = errors.Join(d.Systemd.Booted(), err); err == nil {
-		err = b.free(true)
+	if err := d.Systemd.Booted(); err != nil {
+		return err
 	}
+	disks, err := d.blankDisks(ctx, r, log)
 	if err != nil {
 		return err
 	}
@@ -93,10 +93,10 @@ func (d domain) mount(ctx context.Context, r task.Request, log *task.Log) error 
 	if kind != "xfs" {
 		kind = "ext4"
 	}
-	if err := d.told(ctx, log, host.Command{Argv: []string{"mkfs." + kind, "-q", b.Path}}); err != nil {
+	if err := d.told(ctx, log, host.Command{Argv: []string{"mkfs." + kind, "-q", disks[0]}}); err != nil {
 		return err
 	}
-	id, err := d.Run.Run(ctx, host.Command{Argv: []string{"blkid", "--match-tag", "UUID", "--output", "value", b.Path}})
+	id, err := d.Run.Run(ctx, host.Command{Argv: []string{"blkid", "--match-tag", "UUID", "--output", "value", disks[0]}})
 	if err != nil {
 		return err
 	}

@@ -92,7 +92,7 @@ func (d domain) listGroups(ctx context.Context, _ *method.Call) (any, error) {
 }
 
 func (d domain) createGroup(ctx context.Context, r task.Request, log *task.Log) error {
-	disks, err := d.emptyDisks(ctx, r.Params)
+	disks, err := d.blankDisks(ctx, r, log)
 	if err != nil {
 		return err
 	}

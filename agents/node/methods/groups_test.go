@@ -17,7 +17,7 @@ import (
 
 // TestVolumeGroupsAreMadeAndRemoved with a file as a disk, and the storage on it.
 func TestVolumeGroupsAreMadeAndRemoved(t *testing.T) {
-	for _, program := range []string{"vgcreate", "pvs"} {
+	for _, program := range []string{"vgcreate", "pvs", "sfdisk"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
 		}
@@ -33,6 +33,7 @@ func TestVolumeGroupsAreMadeAndRemoved(t *testing.T) {
 	do := func(kind string, params map[string]string) error {
 		return tasks[kind](t.Context(), task.Request{Type: kind, ID: group, Params: params}, &task.Log{})
 	}
+	tree.Must(do(initTask, map[string]string{"disk": loop})) // an empty table is no obstacle
 	tree.Must(do(groupTask, map[string]string{"device": loop, "add_storage": "1"}))
 	t.Cleanup(func() { _ = exec.Command("vgremove", "--force", group).Run() }) // it is gone, if all is well
 	if text := tree.Read("storage.cfg"); !strings.Contains(text, "lvm: "+group) || !strings.Contains(text, "nodes n1") {

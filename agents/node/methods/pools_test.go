@@ -45,7 +45,8 @@ func (n *scripted) do(t *testing.T, kind string, params map[string]string, want 
 
 const (
 	lsblk     = "\n$ lsblk --json --bytes --output NAME,PATH,TYPE,MODEL,SERIAL,VENDOR,WWN,TRAN,FSTYPE,PTTYPE,PARTTYPENAME,PARTLABEL,SIZE,ROTA,MOUNTPOINTS\n"
-	emptyDisk = lsblk + `> {"blockdevices":[{"path":"/dev/sdzz","type":"disk","size":9,"pttype":"gpt"}]}` + "\n"
+	emptyDisk = lsblk + `> {"blockdevices":[{"path":"/dev/sdzz","type":"disk","size":9,"pttype":"gpt"}]}` +
+		"\n$ sfdisk --dump /dev/sdzz\n> label: gpt\n$ wipefs --all /dev/sdzz\n"
 )
 
 func TestThinPoolsAreMadeAndRemoved(t *testing.T) {

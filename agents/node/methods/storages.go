@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
@@ -39,12 +40,12 @@ func owner(c *method.Call, asked string) error {
 }
 
 // emptyDisks returns the disks that parameters name, unless one of them is in use.
-func (d domain) emptyDisks(ctx context.Context, asked map[string]string) ([]string, error) {
-	disks := schema.SplitList(asked["devices"])
-	if len(disks) == 0 {
-		disks = []string{asked["device"]}
+func (d domain) emptyDisks(ctx context.Context, asked map[string]string) (disks []block, err error) {
+	paths := schema.SplitList(asked["devices"])
+	if len(paths) == 0 {
+		paths = []string{asked["device"]}
 	}
-	for _, path := range disks {
+	for _, path := range paths {
 		b, err := d.device(ctx, path)
 		if err != nil {
 			return nil, err
@@ -52,8 +53,36 @@ func (d domain) emptyDisks(ctx context.Context, asked map[string]string) ([]stri
 		if err := b.free(true); err != nil {
 			return nil, err
 		}
+		disks = append(disks, b)
 	}
 	return disks, nil
+}
+
+// blankDisks returns the paths of the empty disks of a task. It removes their empty partition
+// tables, for which vgcreate and mkfs.xfs would refuse them.
+func (d domain) blankDisks(ctx context.Context, r task.Request, log *task.Log) (paths []string, err error) {
+	disks, err := d.emptyDisks(ctx, r.Params)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range disks {
+		paths = append(paths, b.Path)
+		if b.PTType == "" || b.Type == "part" { // a partition shows the table of its disk
+			continue
+		}
+		// The kernel may not have read the table.
+		table, err := d.Run.Run(ctx, host.Command{Argv: []string{"sfdisk", "--dump", b.Path}})
+		if err != nil {
+			return nil, err
+		}
+		if strings.Contains(string(table), "start=") {
+			return nil, fmt.Errorf("disk '%s' is already in use (partitions)", b.Path)
+		}
+		if err := d.told(ctx, log, host.Command{Argv: []string{"wipefs", "--all", b.Path}}); err != nil {
+			return nil, err
+		}
+	}
+	return paths, nil
 }
 
 // occupy makes the function that begins a task which uses empty disks for a storage.

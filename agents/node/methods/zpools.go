@@ -120,7 +120,7 @@ func lastingPath(disk string) string {
 }
 
 func (d domain) createZpool(ctx context.Context, r task.Request, log *task.Log) error {
-	disks, err := d.emptyDisks(ctx, r.Params)
+	disks, err := d.blankDisks(ctx, r, log)
 	if err != nil {
 		return err
 	}
