@@ -168,18 +168,22 @@ func (a *Authenticator) sign(t ticket) (string, error) {
 	return t.sign(key)
 }
 
+// ErrNoKey says that no ticket can be judged, as it is while the tree is not mounted.
+var ErrNoKey = errors.New("the key for tickets cannot be read")
+
 // open reads a ticket that was signed with the present key, or with the one
 // before while that was in use.
 func (a *Authenticator) open(prefix, text, bound string, life, skew time.Duration) (ticket, error) {
-	now := a.now()
+	now, failure := a.now(), ErrNoKey
 	for _, name := range []string{publicKey, oldPublicKey} {
 		key, replaced, err := readPublicKey(a.tree, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
-			return ticket{}, err
+			return ticket{}, errors.Join(ErrNoKey, err)
 		}
+		failure = errTicket
 		t, err := open(key, prefix, text, bound)
 		if err != nil {
 			continue
@@ -193,5 +197,5 @@ func (a *Authenticator) open(prefix, text, bound string, life, skew time.Duratio
 		}
 		return t, nil
 	}
-	return ticket{}, errTicket
+	return ticket{}, failure
 }

@@ -53,10 +53,14 @@ func (a *Agent) judge(m *method.Method, c *method.Call) (err error) {
 // errNoTicket says that a caller shows nothing at all.
 var errNoTicket = &method.Refusal{Status: http.StatusUnauthorized, Text: "No ticket"}
 
-// refused is what a caller learns who was not let in: not why, unless nothing was tried.
+// refused is what a caller learns who was not let in: not why, unless nothing was tried
+// or the node is at fault.
 func refused(err error) error {
 	if errors.Is(err, errNoTicket) {
 		return errNoTicket
+	}
+	if errors.Is(err, access.ErrNoKey) {
+		return &method.Refusal{Status: http.StatusServiceUnavailable, Text: "This node cannot read its keys: is pmxcfs running?"}
 	}
 	return method.Unknown
 }

@@ -124,6 +124,18 @@ func TestCookiesAreNotEnough(t *testing.T) {
 	}
 }
 
+// TestSessionsOutlastTheTree: while pmxcfs restarts, no client is told that its ticket is bad.
+func TestSessionsOutlastTheTree(t *testing.T) {
+	tree := resttest.NewTree(t)
+	s := tree.Serve(methods())
+	ticket, err := tree.Who.Ticket("ann@pve")
+	tree.Must(err)
+	tree.Must(os.Remove(filepath.Join(tree.Dir, "authkey.pub")))
+	if status, body := s.Ask("GET", "/api2/json/any/n1", "Cookie: PVEAuthCookie="+url.QueryEscape(ticket), nil); status != 503 {
+		t.Errorf("%d %s", status, body)
+	}
+}
+
 // TestOtherNodesAreAsked: what only a node itself can answer is passed on to it, with who
 // asks, and comes back as it is.
 func TestOtherNodesAreAsked(t *testing.T) {
