@@ -318,7 +318,7 @@ func (v *visitor) enterAsRoot() {
 // endSession takes the ticket away behind the page's back, and sends the open form without it.
 func (v *visitor) endSession() {
 	v.Helper()
-	v.script(`fetch("/session", { method: "DELETE" })`)
+	v.script(`navigator.locks.request("session", () => fetch("/session", { method: "DELETE" }))`)
 	v.script(`document.querySelector("dialog:not(.login) form").requestSubmit()`)
 	v.says("Your session has ended")
 }

@@ -97,6 +97,9 @@ function keep(session: Session): Session {
 	return session;
 }
 
+/** Renews or ends the session, one request at a time in all tabs: a late answer to a renewal would undo a logout. */
+const inTurn = (verb: string) => navigator.locks.request("session", () => send<Session | null>(verb, "/session", {}, "data", AbortSignal.timeout(60_000)));
+
 export const session = {
 	/** Begins a session; a second factor may be asked for by the answer. */
 	begin: async (values: Values) => keep(await send<Session>("POST", "/session", values)),
@@ -104,10 +107,10 @@ export const session = {
 	arrive: async (values: Values) => keep(await send<Session>("POST", "/session/openid", values)),
 	/** Goes on with the session that the browser has, and prolongs it. */
 	resume: async () => {
-		const known = await send<Session | null>("GET", "/session", {});
+		const known = await inTurn("GET");
 		return known ? keep(known) : undefined;
 	},
-	end: () => send("DELETE", "/session", {}),
+	end: () => inTurn("DELETE"),
 };
 
 /** One parameter of a method, as its schema says. */

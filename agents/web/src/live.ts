@@ -22,6 +22,7 @@ const aboutGuest = /(?:qemu-server|lxc)\/(\d+)\.conf$|^power\/(\d+)$|\/UPID(?::[
 let listed: Resource[] = [];
 let timer: ReturnType<typeof setTimeout> | undefined;
 let events: EventSource | undefined;
+let interrupted = false;
 
 /** The list has names and states from samples. A guest's own answer overrides them until newer samples are sure to be there. */
 const observed = new Map<number | undefined, { time: number; fields: Partial<Resource> }>();
@@ -90,17 +91,22 @@ function listen() {
 	// For what happened while nobody listened.
 	events.onopen = () => {
 		reload();
-		renew();
+		if (interrupted) renew();
+		interrupted = false;
 		readTagColours();
 	};
-	events.onerror = () => events?.readyState === EventSource.CONNECTING && refresh();
+	events.onerror = () => {
+		interrupted = true;
+		if (events?.readyState === EventSource.CONNECTING) refresh();
+	};
 	events.onmessage = ({ data }) => {
 		const { path = "" }: { path?: string } = JSON.parse(data);
 		if (heartbeat.test(path)) return;
 		const vmid = aboutGuest.exec(path)?.slice(1).find(Boolean);
 		if (vmid) followGuest(Number(vmid));
-		if (path === "user.cfg" || path === "corosync.conf") renew();
-		if (path === "datacenter.cfg") readTagColours();
+		// An event without a path stands for some that were missed.
+		if (!path || path === "user.cfg" || path === "corosync.conf") renew();
+		if (!path || path === "datacenter.cfg") readTagColours();
 		reload();
 	};
 }

@@ -2,7 +2,7 @@
 // which can be brought back. The settings of a guest stand beside it as a form.
 
 import { useState } from "preact/hooks";
-import { ask } from "../api";
+import { ask, explain } from "../api";
 import { reload } from "../live";
 import { collator, moment } from "../numbers";
 import { Buttons } from "../parts/actions";
@@ -162,7 +162,7 @@ export function Complaints({ of = [], mild }: { of?: Complaint[]; mild?: boolean
 
 /** Who changed the file, when and how. */
 function History({ path, then }: { path: string; then: () => void }) {
-	const { data, again } = useLoad<Version[]>("/etcpve/history", { path });
+	const { data, again, failure: unread } = useLoad<Version[]>("/etcpve/history", { path });
 	const { busy, failure, attempt } = useAttempt();
 	const undo = async (version: number) => {
 		await ask("POST", "/etcpve/undo", { path, version });
@@ -173,6 +173,7 @@ function History({ path, then }: { path: string; then: () => void }) {
 		<section class="card">
 			<h2>{t("history")}</h2>
 			<Failure of={failure} />
+			{!data && <p class="quiet">{unread ? explain(unread) : t("loading")}</p>}
 			<ol class="history">
 				{data?.map((v, i) => (
 					<li key={v.version}>
