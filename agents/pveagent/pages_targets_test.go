@@ -67,12 +67,20 @@ const scriptKB = `performance.getEntriesByType("resource").filter((r) => r.name.
 func (v *visitor) measuresLoading() {
 	_, err := browser.Call(v.at, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: "window.usable = " + fmt.Sprintf(whenShown, "web-")})
 	v.must(err)
-	report("usable with an empty cache", "ms", 1000, medianOf(5, func(int) float64 {
+	load := func(int) float64 {
 		_, err := browser.Call(v.at, network.ClearBrowserCache, cdp.Empty{})
 		v.must(err)
 		v.do(browser.Reload())
 		return v.number(`usable.then((time) => time - performance.timeOrigin)`)
-	}))
+	}
+	limit := func(to []*network.Conditions) {
+		_, err := browser.Call(v.at, network.EmulateNetworkConditionsByRule, network.EmulateNetworkConditionsByRuleParams{MatchedNetworkConditions: to})
+		v.must(err)
+	}
+	report("usable with an empty cache", "ms", 1000, medianOf(5, load))
+	limit([]*network.Conditions{{Latency: 150, DownloadThroughput: 1.6e6 / 8, UploadThroughput: 1.6e6 / 8}})
+	report("the same at 1.6 Mbit/s and 150 ms", "ms", 2500, medianOf(3, load))
+	limit([]*network.Conditions{})
 	report("script before the first view", "KB", 100, v.number(scriptKB))
 }
 
@@ -121,8 +129,10 @@ func (v *visitor) measuresReactions() {
 		{"select one", `document.querySelector("tbody input").click()`},
 		{"select all", `document.querySelector("thead input").click()`},
 		{"scroll far", `{ const box = document.querySelector(".table"); box.scrollTop = box.scrollTop ? 0 : 90000; }`},
+		{"scroll a step", `document.querySelector(".table").scrollTop += 100`},
 		{"fold a node of the tree", `document.querySelector(".tree .chevron").dispatchEvent(new Event("click", { bubbles: true }))`},
 		{"regroup the tree", `{ const s = document.querySelector(".tree select"); s.value = s.value === "byTag" ? "byNode" : "byTag"; s.dispatchEvent(new Event("change")); }`},
+		{"open a guest or the list", `location.hash = location.hash === "#/guests" ? "#/guest/102/hardware" : "#/guests"`},
 	} {
 		v.reacts(act[0], act[1])
 	}

@@ -126,7 +126,7 @@ func (v *visitor) multiplies() {
 	v.does("More", "Clone", "name=other", "target=n3", "Clone", ".")
 	v.saved("nodes/n3/qemu-server/101.conf", "name: other\n")
 	v.does("#/guests", "?101 other", "Select all", "More", "Take snapshot", "snapname=before", "Take snapshot", "?1 of 2 · failed: 1", "Close")
-	v.does("Recent tasks", "@Migrate 100", "?n1 · "+visitorName+" · OK", "Close", "Recent tasks")
+	v.does("Recent tasks", "@Snapshot 101", "?n3 · "+visitorName+" · OK", "Close", "Recent tasks")
 	v.removes("100", file)
 }
 
