@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -48,10 +49,17 @@ func (d domain) events(w http.ResponseWriter, r *http.Request, c *method.Call) e
 		}
 		name += "." + after
 	}
+	// The stream begins where it is opened, which must be before the caller is answered.
+	source, err := os.Open(filepath.Join(d.Tree, name))
+	if err != nil {
+		return err
+	}
+	defer source.Close()
 	ctx, cancel := context.WithTimeout(r.Context(), lasting)
 	defer cancel()
 	// Nobody can take back a read that waits, but end a process that does.
-	cmd := exec.CommandContext(ctx, "cat", filepath.Join(d.Tree, name))
+	cmd := exec.CommandContext(ctx, "cat")
+	cmd.Stdin = source
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()

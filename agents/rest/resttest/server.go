@@ -161,10 +161,15 @@ func (s *Server) Send(method, path, headers string, body io.Reader) (int, string
 	return answer.StatusCode, strings.TrimSpace(string(text))
 }
 
-// Open is Send for an answer that is read while it comes. It ends with the test.
+// patience is how long a request may take with all of its answer, on a busy machine.
+const patience = 3 * time.Minute
+
+// Open is Send for an answer that is read while it comes. It ends with the test, or with patience.
 func (s *Server) Open(method, path, headers string, body io.Reader) *http.Response {
 	s.t.Helper()
-	r, err := http.NewRequestWithContext(s.t.Context(), method, s.base+path, body)
+	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	s.t.Cleanup(cancel)
+	r, err := http.NewRequestWithContext(ctx, method, s.base+path, body)
 	s.t.Must(err)
 	for one := range strings.SplitSeq(headers, "\n") {
 		if name, value, ok := strings.Cut(one, ": "); ok {
