@@ -126,26 +126,39 @@ func (p Plugin) List(ctx context.Context, c *storage.Config, q storage.Query) ([
 		return nil, err
 	}
 	// To plugins/storage/dir, the subvolume of a raw volume is no image.
-	found, err := filepath.Glob(filepath.Join(escape(images), "[1-9]*", "*", disk))
+	found, err := filepath.Glob(filepath.Join(escape(images), "[1-9]*", "*"))
 	if err != nil {
 		return nil, err
 	}
-	for _, path := range found {
-		subvolume := filepath.Dir(path)
+	for _, subvolume := range found {
 		owner := filepath.Base(filepath.Dir(subvolume))
 		v, err := p.Parse(owner + "/" + filepath.Base(subvolume) + ".raw")
-		if err != nil || strings.Contains(v.File, "@") || !q.Wants(v.VMID) {
+		if err != nil || strings.Contains(v.File, "@") || strings.HasSuffix(subvolume, ".subvol") || !q.Wants(v.VMID) {
 			continue
 		}
-		var s syscall.Stat_t
-		if syscall.Stat(path, &s) != nil {
-			continue // removed meanwhile
+		s, ok := statDisk(subvolume)
+		if !ok {
+			continue
 		}
 		all = append(all, storage.Info{Name: v.Name, Content: q.Of(v.VMID), Format: "raw", VMID: v.VMID,
 			Size: s.Size, Used: s.Blocks * 512, Created: s.Ctim.Sec})
 	}
 	slices.SortFunc(all, func(a, b storage.Info) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
+}
+
+// rootInode is the inode of the top directory of every subvolume.
+const rootInode = 256
+
+// statDisk describes the file of a raw volume. A subvolume that a killed Alloc has left without
+// one is a volume of size 0: it takes the name, so it has to be seen and removed like any other.
+func statDisk(subvolume string) (s syscall.Stat_t, isVolume bool) {
+	err := syscall.Stat(filepath.Join(subvolume, disk), &s)
+	if err != syscall.ENOENT {
+		return s, err == nil
+	}
+	err = syscall.Stat(subvolume, &s)
+	return syscall.Stat_t{Ctim: s.Ctim}, err == nil && s.Ino == rootInode
 }
 
 // escape makes a path mean itself in a pattern.

@@ -2,6 +2,7 @@ package btrfs_test
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -123,6 +124,29 @@ func TestStatesTravelOneAfterTheOther(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Dir(filepath.Dir(path)))
 	if err != nil || len(entries) != 3 {
 		t.Errorf("%v, %v", entries, err)
+	}
+}
+
+// TestHalfMadeVolumeIsListed: an agent that is killed in Alloc leaves a subvolume without its file.
+func TestHalfMadeVolumeIsListed(t *testing.T) {
+	p, c := newStorage(t, "fs")
+	if err := p.Activate(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	name, err := p.Alloc(t.Context(), c, storage.Request{VMID: 100, Format: "raw", Bytes: 1 << 20})
+	half := must(t, p, name, err)
+	path, err := p.Path(c, half, "")
+	if err := errors.Join(err, os.Remove(path), os.Mkdir(filepath.Join(path, "../../notes"), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	name, err = p.Alloc(t.Context(), c, storage.Request{VMID: 100, Format: "subvol"})
+	files := must(t, p, name, err)
+	all, err := p.List(t.Context(), c, storage.Query{Content: storage.Images, VMID: 100})
+	if err != nil || len(all) != 2 || all[0].Name != files.Name || all[1].Name != half.Name || all[1].Size != 0 {
+		t.Errorf("%+v, %v", all, err)
+	}
+	if err := p.Free(t.Context(), c, half); err != nil {
+		t.Error(err)
 	}
 }
 
