@@ -73,6 +73,9 @@ func placeOf(getenv func(string) string) place {
 	return p
 }
 
+// ownRun is the run directory of what Proxmox VE has no place for.
+func (p place) ownRun() string { return cmp.Or(p.Run, "/run/etcpve") }
+
 // guestRun is the run directory of VMs.
 func (p place) guestRun() string {
 	if p.Run == "" {
@@ -128,7 +131,7 @@ func (p place) roundRobin() (f roundrobin.Files) {
 
 // recentSamples is where the last rounds of samples are kept.
 func (p place) recentSamples() sample.Recent {
-	return sample.Recent(filepath.Join(cmp.Or(p.Run, "/run/etcpve"), "samples"))
+	return sample.Recent(filepath.Join(p.ownRun(), "samples"))
 }
 
 // catalog is what the node knows of its storages.
@@ -248,7 +251,7 @@ func (p place) methods(who *access.Authenticator, log *slog.Logger) []method.Met
 // clusterMethods are where methods about the cluster find what they need.
 func (p place) clusterMethods(who *access.Authenticator) clustermethods.Options {
 	return clustermethods.Options{Tree: p.Tree, Node: p.Node, Who: who, Run: host.System{}, Logs: p.taskLogs(), Recent: p.recentSamples(),
-		Secrets: filepath.Join(cmp.Or(p.Run, "/run/etcpve"), "secrets")}
+		Secrets: filepath.Join(p.ownRun(), "secrets")}
 }
 
 // aboutGuests are the methods of all kinds of guest.
@@ -349,6 +352,15 @@ func makeAgents(p place, names []string, log *slog.Logger) (map[string]agent, er
 // supervise runs agents until ctx ends or one of them fails, then ends them
 // all. Guests that are to be stopped are stopped while the agents still run.
 func supervise(ctx context.Context, p place, made map[string]agent, log *slog.Logger) error {
+	waiting, stop := context.WithTimeout(ctx, dyingPatience)
+	release, err := p.sole(waiting, slices.Sorted(maps.Keys(made)))
+	stop()
+	if err != nil && ctx.Err() != nil {
+		return nil // it was told to end while it waited
+	} else if err != nil {
+		return err
+	}
+	defer release()
 	running, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	failed := make(chan error, len(made))
@@ -361,7 +373,6 @@ func supervise(ctx context.Context, p place, made map[string]agent, log *slog.Lo
 		})
 	}
 	log.Info("agents started", "node", p.Node, "path", p.Tree)
-	var err error
 	select {
 	case <-ctx.Done():
 		if p.guests == "stop" {

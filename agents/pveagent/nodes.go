@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -51,7 +50,7 @@ func (p place) use(who *access.Authenticator, log *slog.Logger) func(context.Con
 func (p place) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemethods.Options {
 	samples := p.roundRobin()
 	return nodemethods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log),
-		Systemd: systemd.Manager{}, History: samples.History, Cache: cmp.Or(p.Run, "/run/etcpve"),
+		Systemd: systemd.Manager{}, History: samples.History, Cache: p.ownRun(),
 		Tell: p.notify().Tell}
 }
 

@@ -136,11 +136,16 @@ func (a *Agent) Loop() *reconcile.Loop {
 	})
 }
 
+// agentWait is how long the agent's lock is waited for. Who asks whether there is an agent has it for a moment.
+const agentWait = 5 * time.Second
+
 // Run works until ctx ends. A node has one agent of its firewall.
 func (a *Agent) Run(ctx context.Context) error {
-	release, err := a.Switch.take("agent")
+	waiting, stop := context.WithTimeout(ctx, agentWait)
+	release, err := a.Switch.take(waiting, "agent")
+	stop()
 	if err != nil {
-		return fmt.Errorf("firewall: another agent is at work: %w", err)
+		return fmt.Errorf("another agent is at work: %w", err)
 	}
 	defer release()
 	ctx, cancel := context.WithCancel(ctx)

@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"syscall"
-	"time"
+
+	"etcpve/agents/kit/host"
 )
 
 // A Switch is how the firewall of a node is stopped and started by hand. Like
@@ -41,29 +41,16 @@ func (s Switch) Start() error {
 	return nil
 }
 
-// lockPoll is how often a lock that is taken is tried.
-const lockPoll = 20 * time.Millisecond
-
 // Lock keeps all others from changing the kernel's rules until unlock is called.
 func (s Switch) Lock(ctx context.Context) (unlock func(), err error) {
-	for {
-		unlock, err := s.take("lock")
-		if err == nil {
-			if err = os.WriteFile(s.lockFile(), s.self(), 0o600); err != nil {
-				unlock()
-				return nil, err
-			}
-			return unlock, nil
-		}
-		if !errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, err
-		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(lockPoll):
-		}
+	if unlock, err = s.take(ctx, "lock"); err != nil {
+		return nil, err
 	}
+	if err = os.WriteFile(s.lockFile(), s.self(), 0o600); err != nil {
+		unlock()
+		return nil, err
+	}
+	return unlock, nil
 }
 
 func (s Switch) lockFile() string { return filepath.Join(s.Dir, "lock") }
@@ -79,26 +66,19 @@ func (s Switch) Undisturbed() bool {
 
 // Running reports whether an agent is at work.
 func (s Switch) Running() bool {
-	done, err := s.take("agent")
+	once, cancel := context.WithCancel(context.Background())
+	cancel()
+	done, err := s.take(once, "agent")
 	if err == nil {
 		done()
 	}
-	return errors.Is(err, syscall.EWOULDBLOCK)
+	return errors.Is(err, host.ErrLocked)
 }
 
-// take locks a file of the directory. The kernel unlocks it should the process
-// end.
-func (s Switch) take(name string) (release func(), err error) {
+// take locks a file of the directory.
+func (s Switch) take(ctx context.Context, name string) (release func(), err error) {
 	if err := os.MkdirAll(s.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(filepath.Join(s.Dir, name), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		f.Close()
-		return nil, err
-	}
-	return func() { f.Close() }, nil
+	return host.Flock(ctx, filepath.Join(s.Dir, name))
 }
