@@ -41,8 +41,10 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	}
 	steps := map[Step]func(context.Context, uint32, Action) error{
 		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, WriteOff: a.writeOff, Reap: a.reap, Blame: a.blame, Return: a.comeBack, Change: a.change,
-		Freeze: func(ctx context.Context, vmid uint32, _ Action) error { return a.container(vmid).Freeze(ctx) },
-		Thaw:   func(ctx context.Context, vmid uint32, _ Action) error { return a.container(vmid).Thaw(ctx) },
+		Freeze: func(ctx context.Context, vmid uint32, _ Action) error {
+			return a.groups.Freeze(ctx, a.groups.Versions(), vmid)
+		},
+		Thaw: func(_ context.Context, vmid uint32, _ Action) error { return a.groups.Thaw(a.groups.Versions(), vmid) },
 	}
 	if err := steps[action.Step](ctx, vmid, action); err != nil {
 		err = a.at(action.Desired, err)

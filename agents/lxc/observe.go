@@ -32,7 +32,9 @@ func (a *Agent) Observe(_ context.Context, key string) (s State, err error) {
 	s.Alive = host.Proc.Alive(s.Record.Holder)
 	s.Leases = a.lease(vmid, s.Record, s.Alive)
 	if s.Alive {
-		s.Frozen = a.groups.Frozen(a.groups.Versions(), vmid)
+		versions := a.groups.Versions()
+		s.Frozen = a.groups.Frozen(versions, vmid)
+		s.Stirs = s.Frozen && !a.groups.Still(versions, vmid)
 		s.Busy = a.busyOf(vmid)
 		return s, a.watch(vmid, s.Record.Holder)
 	}

@@ -55,6 +55,7 @@ type State struct {
 	Record record.Record // zero if it has none
 	Alive  bool          // the process that holds it is there
 	Frozen bool
+	Stirs  bool            // some of its processes are not frozen yet
 	Ended  string          // how it said that it would end: "stop" or "reboot"
 	Failed string          // how its first program failed, "" if it did not
 	Busy   map[string]bool // keys of mount points that it does not let go
@@ -121,7 +122,7 @@ func plan(d Desired, s State) (actions []Action, pending []live.Pending) {
 	case d.Power == power.Stopped:
 		planStop(d, s, step)
 		return actions, []live.Pending{{Key: "power", Reason: "waits for the container to switch off"}}
-	case d.Power == power.Paused && !s.Frozen && d.lock() == "":
+	case d.Power == power.Paused && (!s.Frozen || s.Stirs) && d.lock() == "":
 		step(Freeze, "")
 	case d.Power == power.Running && s.Frozen && d.lock() == "":
 		step(Thaw, "")

@@ -84,20 +84,6 @@ func (n Node) Taken(v Versions, all int) map[int]int {
 	return taken
 }
 
-// Frozen reports whether a container stands still, or is about to.
-func (n Node) Frozen(v Versions, vmid uint32) bool {
-	if v["freezer"] == 1 {
-		state := n.Read(v, vmid, "freezer", "freezer.state")
-		return state == "FROZEN" || state == "FREEZING"
-	}
-	return n.Read(v, vmid, "freezer", "cgroup.freeze") == "1"
-}
-
-// LetDie thaws a container that was killed: the freezer of version 1 holds SIGKILL back too.
-func (n Node) LetDie(vmid uint32) {
-	_ = n.put(Versions{"freezer": 1}, vmid, []File{{"freezer", "freezer.state", "THAWED"}}) // most nodes have no such group
-}
-
 // Prime moves this process into the group that it is in. The first move after a pause waits for
 // a grace period of RCU, 10 ms and more, and those that follow closely do not. So the wait passes
 // while a start is prepared, instead of inside liblxc.

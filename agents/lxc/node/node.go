@@ -226,9 +226,9 @@ func (n Node) Freeze(ctx context.Context, vmid uint32, thaw bool) error {
 		return err
 	}
 	if thaw {
-		return n.container(vmid).Thaw(ctx)
+		return cgroup.Here.Thaw(cgroup.Here.Versions(), vmid)
 	}
-	return n.container(vmid).Freeze(ctx)
+	return cgroup.Here.Freeze(ctx, cgroup.Here.Versions(), vmid)
 }
 
 func (n Node) container(vmid uint32) hold.Container {

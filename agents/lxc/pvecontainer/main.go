@@ -9,7 +9,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -61,8 +60,6 @@ func run(ctx context.Context, o hold.Order, what string) error {
 	switch what {
 	case settings.Ended:
 		return o.Finish()
-	case "freeze", "thaw":
-		return freeze(o, what == "thaw")
 	case "change":
 		return change(ctx, o)
 	}
@@ -76,23 +73,6 @@ func container(o hold.Order) (*lxc.Container, error) {
 		return nil, fmt.Errorf("liblxc %s: %w", lxc.Version(), err)
 	}
 	return c, nil
-}
-
-func freeze(o hold.Order, thaw bool) error {
-	c, err := container(o)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Release() }()
-	if thaw {
-		err = c.Unfreeze()
-	} else {
-		err = c.Freeze()
-	}
-	if errors.Is(err, lxc.ErrAlreadyFrozen) || errors.Is(err, lxc.ErrNotFrozen) {
-		return nil
-	}
-	return err
 }
 
 // change carries out the change of a running container that standard input has.
