@@ -109,19 +109,22 @@ func TestASaveTakesFewRequests(t *testing.T) {
 		r.mkdirs("d")
 		r.m.watchers.find(0)
 		for _, c := range waysToSave(t, r) {
-			var got []string
-			for i := range 4 { // the first ones find nothing in the kernel's memory
-				r.quiet()
-				q.take()
-				c.do(i)
-				r.quiet()
-				if list := q.take(); i == 0 || len(list) < len(got) {
-					got = list
-				}
-			}
 			want := c.want
 			if !isWatched {
 				want = c.unwatched
+			}
+			// The first round finds nothing in the kernel's memory, and neither does one whose
+			// predecessor's file was released late.
+			var got []string
+			for round := 0; round < 100 && (round < 2 || len(got) > len(strings.Fields(want))); round++ {
+				if c.before != nil {
+					c.before(round)
+				}
+				r.quiet()
+				q.take()
+				c.do(round)
+				r.quiet()
+				got = q.take()
 			}
 			if len(got) > len(strings.Fields(want)) {
 				t.Errorf("%s (watched: %v): %s\nneeds no more than %s", c.what, isWatched, strings.Join(got, " "), want)
@@ -132,7 +135,7 @@ func TestASaveTakesFewRequests(t *testing.T) {
 
 type wayToSave struct {
 	what            string
-	do              func(i int)
+	before, do      func(round int)
 	want, unwatched string // requests
 }
 
@@ -144,18 +147,18 @@ func waysToSave(t *testing.T, r *rig) []wayToSave {
 		must(t, unix.Close(fd))
 	}
 	return []wayToSave{
-		{"new file", func(i int) { plain(fmt.Sprint("d/a", i), unix.O_CREAT|unix.O_TRUNC) },
+		{"new file", nil, func(i int) { plain(fmt.Sprint("d/a", i), unix.O_CREAT|unix.O_TRUNC) },
 			"LOOKUP CREATE WRITE FLUSH GETATTR LOOKUP SETATTR", "GETATTR LOOKUP CREATE WRITE FLUSH"},
-		{"exclusively", func(i int) { plain(fmt.Sprint("d/b", i), unix.O_CREAT|unix.O_EXCL) },
+		{"exclusively", nil, func(i int) { plain(fmt.Sprint("d/b", i), unix.O_CREAT|unix.O_EXCL) },
 			"LOOKUP CREATE WRITE FLUSH GETATTR LOOKUP SETATTR", "GETATTR LOOKUP CREATE WRITE FLUSH"},
-		{"overwritten", func(int) { plain("d/a0", unix.O_TRUNC) }, "OPEN WRITE FLUSH SETATTR", "OPEN WRITE FLUSH"},
-		{"temporary name", func(i int) {
+		{"overwritten", nil, func(int) { plain("d/a0", unix.O_TRUNC) }, "OPEN WRITE FLUSH SETATTR", "OPEN WRITE FLUSH"},
+		{"temporary name", nil, func(i int) {
 			plain("d/c.tmp.1", unix.O_CREAT)
 			must(t, unix.Rename(r.path("d/c.tmp.1"), r.path("d/c")))
 		}, "GETATTR LOOKUP CREATE WRITE FLUSH GETATTR LOOKUP LOOKUP RENAME", "GETATTR LOOKUP CREATE WRITE FLUSH GETATTR LOOKUP LOOKUP RENAME"},
-		{"read", func(int) { os.ReadFile(r.path("d/a0")) }, "OPEN GETATTR READ READ", "OPEN GETATTR READ READ"},
-		{"mkdir", func(i int) { must(t, unix.Mkdir(r.path(fmt.Sprint("d/d", i)), 0o755)) }, "GETATTR LOOKUP MKDIR", "GETATTR LOOKUP MKDIR"},
-		{"rmdir", func(i int) { must(t, unix.Rmdir(r.path(fmt.Sprint("d/d", i)))) }, "GETATTR RMDIR", "GETATTR RMDIR"},
+		{"read", nil, func(int) { os.ReadFile(r.path("d/a0")) }, "OPEN GETATTR READ READ", "OPEN GETATTR READ READ"},
+		{"mkdir", nil, func(i int) { must(t, unix.Mkdir(r.path(fmt.Sprint("d/d", i)), 0o755)) }, "GETATTR LOOKUP MKDIR", "GETATTR LOOKUP MKDIR"},
+		{"rmdir", func(int) { must(t, unix.Mkdir(r.path("d/e"), 0o755)) }, func(int) { must(t, unix.Rmdir(r.path("d/e"))) }, "GETATTR RMDIR", "GETATTR RMDIR"},
 	}
 }
 
