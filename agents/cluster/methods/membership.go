@@ -2,7 +2,9 @@ package methods
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -10,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/host"
@@ -17,6 +20,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/draft"
 )
 
 // Tasks that change to which cluster this node belongs, as Proxmox VE calls them.
@@ -91,7 +95,7 @@ func invitation(ctx context.Context, c *method.Call) (invited string, err error)
 
 // join has the node join. The invitation is not for those who may read the tree, where the
 // task is: it lies in a file for root until the task has it.
-func (d domain) join(ctx context.Context, c *method.Call) (_ any, err error) {
+func (d domain) join(ctx context.Context, c *method.Call) (any, error) {
 	invited, err := invitation(ctx, c)
 	if err != nil {
 		return nil, err
@@ -99,23 +103,35 @@ func (d domain) join(ctx context.Context, c *method.Call) (_ any, err error) {
 	if err := os.MkdirAll(d.Secrets, 0o700); err != nil {
 		return nil, err
 	}
-	f, err := os.CreateTemp(d.Secrets, "join-")
-	if err != nil {
-		return nil, err
-	}
-	_, err = f.WriteString(invited)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, errors.Join(err, os.Remove(f.Name()))
-	}
 	params := maps.Clone(c.Values)
 	delete(params, "password")
 	delete(params, "fingerprint")
-	params["secret"] = filepath.Base(f.Name())
-	upid, err := d.hand(ctx, c, task.Request{Type: joinTask, ID: c.Values["hostname"], Params: params})
+	params["secret"] = "join-" + rand.Text()
+	upid, err := task.Asking{Tree: d.Tree, Node: d.Node}.Hand(ctx, task.Request{Type: joinTask, ID: c.Values["hostname"], User: c.Caller.String(), Params: params})
 	if err != nil {
-		_ = os.Remove(f.Name()) // which the task may have done
+		return nil, err
 	}
-	return upid, err
+	// The task gets its invitation only now: it replaces the tree, the one place that tells its UPID.
+	return upid, draft.Save(filepath.Join(d.Secrets, params["secret"]), []byte(invited), 0o600)
+}
+
+// invitationWait is how long the task of a join waits for the method that has asked for it.
+const invitationWait = time.Minute
+
+// takeInvitation waits for the file with an invitation, and removes it.
+func takeInvitation(ctx context.Context, name string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, invitationWait)
+	defer cancel()
+	for {
+		if invited, err := os.ReadFile(name); !errors.Is(err, os.ErrNotExist) {
+			return invited, errors.Join(err, os.Remove(name))
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("no invitation was handed over: %w", ctx.Err())
+		}
+	}
 }
 
 // Tasks are the handlers of these tasks.
@@ -126,9 +142,8 @@ func Tasks(o Options) map[string]task.Handler {
 			return d.pvecm(ctx, log, nil, append([]string{"pvecm", "create", r.Params["clustername"]}, options(r.Params)...))
 		},
 		joinTask: func(ctx context.Context, r task.Request, log *task.Log) error {
-			name := filepath.Join(d.Secrets, filepath.Base(r.Params["secret"]))
-			invited, err := os.ReadFile(name)
-			if err = errors.Join(err, os.Remove(name)); err != nil {
+			invited, err := takeInvitation(ctx, filepath.Join(d.Secrets, filepath.Base(r.Params["secret"])))
+			if err != nil {
 				return err
 			}
 			// The tree with this task in it goes away meanwhile, which is no wish to stop.

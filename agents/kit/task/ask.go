@@ -54,18 +54,11 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 	}
 	dir := filepath.Join(a.Tree, Dir(a.Node))
 	var log follower
-	for asked, seen, missed := time.Now(), time.Now(), 0; ; {
-		f, err := findRequest(dir, name, log.claimed)
-		switch away := a.away(err); {
-		case err != nil && (!away || time.Since(seen) > awayWait):
+	for asked, missed := time.Now(), 0; ; {
+		f, err := a.look(ctx, name, log.claimed)
+		if err != nil {
 			return fmt.Errorf("task %s: %w", r.Type, err)
-		case away: // the task goes on meanwhile
-			if err := pause(ctx); err != nil {
-				return fmt.Errorf("task %s: %w", r.Type, err)
-			}
-			continue
 		}
-		seen = time.Now()
 		if a.follow(&log, f); f.Name != "" {
 			missed = 0
 		}
@@ -130,7 +123,7 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 	dir := filepath.Join(a.Tree, Dir(a.Node))
 	asked, claimed := time.Now(), ""
 	for {
-		f, err := findRequest(dir, name, claimed)
+		f, err := a.look(ctx, name, claimed)
 		if f.UPID.Type != "" {
 			claimed = f.Name
 		}
@@ -151,6 +144,20 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 
 // awayWait is how long the tree may be away while a task is waited for.
 const awayWait = time.Minute
+
+// look returns the file that a request is by now. It waits for a tree that is away: the task
+// goes on meanwhile.
+func (a Asking) look(ctx context.Context, name, claimed string) (File, error) {
+	for began := time.Now(); ; {
+		f, err := findRequest(filepath.Join(a.Tree, Dir(a.Node)), name, claimed)
+		if !a.away(err) || time.Since(began) > awayWait {
+			return f, err
+		}
+		if err := pause(ctx); err != nil {
+			return f, err
+		}
+	}
+}
 
 // away reports whether a failure is that of a tree whose daemon has ended.
 func (a Asking) away(err error) bool {
