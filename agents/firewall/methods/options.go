@@ -19,7 +19,7 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 	case firewall.Cluster:
 		keys = schema.Keys{
 			"ebtables": schema.Truth().Else(1), "enable": schema.Integer().Min(0).Else(0),
-			"policy_in": policy(), "policy_out": policy(), "policy_forward": schema.Choice("ACCEPT", "DROP"),
+			"policy_in": policy().Else("DROP"), "policy_out": policy().Else("ACCEPT"), "policy_forward": schema.Choice("ACCEPT", "DROP"),
 			"log_ratelimit": schema.Nested(schema.Keys{
 				"burst": schema.Integer().Min(0).Else(5), "enable": schema.Truth().Else(1).Must().Bare(),
 				"rate": schema.Matching(`[1-9][0-9]*\/(second|minute|hour|day)`).Else("1/second"),
@@ -37,7 +37,7 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 	case firewall.Guest:
 		keys = schema.Keys{
 			"dhcp": schema.Truth().Else(0), "enable": schema.Truth().Else(0), "ipfilter": schema.Truth(), "log_level_in": level(), "log_level_out": level(),
-			"macfilter": schema.Truth().Else(1), "ndp": schema.Truth().Else(0), "policy_in": policy(), "policy_out": policy(), "radv": schema.Truth(),
+			"macfilter": schema.Truth().Else(1), "ndp": schema.Truth().Else(1), "policy_in": policy().Else("DROP"), "policy_out": policy().Else("ACCEPT"), "radv": schema.Truth(),
 		}
 	}
 	for _, rule := range keys {

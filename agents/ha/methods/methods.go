@@ -38,7 +38,7 @@ func Table(root, node string) []method.Method {
 		{At: "PUT /cluster/ha/resources/{sid}", Tool: "ha-manager set <sid>", Text: "Change how HA cares for a guest.", Do: method.Silent(d.set), Needs: console,
 			Keys: deletable(resource())},
 		{At: "DELETE /cluster/ha/resources/{sid}", Tool: "ha-manager remove <sid>", Text: "Leave a guest to itself.", Do: method.Silent(d.remove), Needs: console,
-			Keys: schema.Keys{"purge": schema.Truth().Says("Take it out of all rules too; on unless switched off.")}},
+			Keys: schema.Keys{"purge": schema.Truth().Else(1).Says("Take it out of all rules too; on unless switched off.")}},
 		{At: "POST /cluster/ha/resources/{sid}/migrate", Tool: "ha-manager crm-command migrate <sid> <node>", Text: "Ask the master to migrate a service.",
 			Do: d.motion("migrate"), Needs: console, Keys: name("node")},
 		{At: "POST /cluster/ha/resources/{sid}/relocate", Tool: "ha-manager crm-command relocate <sid> <node>", Do: d.motion("relocate"), Needs: console, Keys: name("node"),
@@ -111,11 +111,11 @@ func name(key string) schema.Keys { return schema.Keys{key: names()[key]} }
 // resource is the settings of a resource.
 func resource() schema.Keys {
 	return schema.Keys{
-		"state":        schema.Choice("started", "stopped", "enabled", "disabled", "ignored").Says("The state asked for."),
-		"failback":     schema.Truth().Says("Move it back to a node its rules prefer."),
+		"state":        schema.Choice("started", "stopped", "enabled", "disabled", "ignored").Else("started").Says("The state asked for."),
+		"failback":     schema.Truth().Else(1).Says("Move it back to a node its rules prefer."),
 		"group":        schema.Named("pve-configid").Says("The group it is in, where there are no rules yet."),
-		"max_restart":  schema.Integer().Min(0).Says("Starts to try again on one node."),
-		"max_relocate": schema.Integer().Min(0).Says("Nodes to try after starting failed."),
+		"max_restart":  schema.Integer().Min(0).Else(1).Says("Starts to try again on one node."),
+		"max_relocate": schema.Integer().Min(0).Else(1).Says("Nodes to try after starting failed."),
 		"comment":      schema.Text().Long(4096).Says("A note."),
 	}
 }

@@ -14,8 +14,8 @@ var Jobs = &section.Definition{
 		"comment":      text(512),
 		"compress":     oneOf("0 1 gzip lzo zstd"),
 		"dumpdir":      text(),
-		"enable-new":   boolean(),
-		"enabled":      boolean(),
+		"enable-new":   boolean().Else(1),
+		"enabled":      boolean().Else(1),
 		"exclude":      named("pve-vmid-list"),
 		"exclude-path": many(text()),
 		"fleecing": properties(schema.Keys{

@@ -147,6 +147,8 @@ func Differences(t testing.TB, methods []method.Method) (lines []string) {
 				lines = append(lines, at+" is missing")
 			case own.Optional != want.Optional:
 				lines = append(lines, fmt.Sprintf("%s is optional: %v", at, own.Optional))
+			case want.Type == "boolean" && isOn(want.Default) && !isOn(own.Default): // a form would show it as off
+				lines = append(lines, at+" is on by default")
 			default:
 				lines = append(lines, schematest.Differ(at, own, want)...)
 			}
@@ -159,6 +161,8 @@ func Differences(t testing.TB, methods []method.Method) (lines []string) {
 	}
 	return lines
 }
+
+func isOn(value any) bool { return slices.Contains([]string{"1", "yes", "true"}, fmt.Sprint(value)) }
 
 // Check fails for each difference that is not among the known ones, which come with
 // their reason, and for each known one that is none any more. A difference is named by
