@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	browser "github.com/chromedp/chromedp"
 )
 
 // A thing is one of a register: how its form is filled in, and the file that tells of it.
@@ -51,7 +53,8 @@ func TestRegistersInTheBrowser(t *testing.T) {
 	for _, one := range things {
 		v.part(one.at+" "+one.list, one.lives)
 	}
-	v.part("why HA chose a node", func(v *visitor) { v.does("#/guest/101", "?Why this node", "?stopped on n1") })
+	v.part("why HA chose a node", func(v *visitor) { v.does("#/guest/101", "?Why this node", "?stopped on n1", "#/highAvailability", "?Default (1)") })
+	v.part("a rule on a phone", (*visitor).readsRule)
 	v.part("a moment", (*visitor).goesBack)
 	v.part("graphs", (*visitor).readsGraphs)
 	v.part("text stays text", (*visitor).readsMarkup)
@@ -78,6 +81,14 @@ func (one thing) lives(v *visitor) {
 	v.acts(one.name, "Remove")
 	v.does("Remove", ".")
 	v.await("the end of "+one.name, func() bool { return !strings.Contains(v.read(one.file), one.says) })
+}
+
+// readsRule finds what a rule of the firewall is about, though its columns have no room.
+func (v *visitor) readsRule() {
+	v.write("firewall/101.fw", "[RULES]\nIN DROP -source 10.1.0.0/16 -dest 10.2.0.1 -p tcp -dport 25\n")
+	v.do(browser.EmulateViewport(360, 740))
+	defer v.do(browser.EmulateViewport(1440, 740))
+	v.does("#/guest/101/firewall", "?tcp 25 10.1.0.0/16 → 10.2.0.1")
 }
 
 // acts uses an action of a row, be it a button or in the row's menu.

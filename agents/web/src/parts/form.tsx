@@ -137,9 +137,11 @@ function FormDialog({ form, rules: all, close }: { form: Form; rules: Properties
 	);
 }
 
-/** The parameters of a method, undefined until they are known. */
+/** The parameters of a method, undefined until they are known, and without a method. */
 export function useRules(method: string): Properties | undefined {
 	const [rules, setRules] = useState<Properties>();
-	useEffect(() => void schema(method).then(setRules, (e) => tell({ text: explain(e), bad: true })), [method]);
+	useEffect(() => {
+		if (method) schema(method).then(setRules, (e) => tell({ text: explain(e), bad: true }));
+	}, [method]);
 	return rules;
 }

@@ -35,6 +35,8 @@ type Props = {
 	/** The keys that are shown, and how those are shown that are no plain text. */
 	columns: string[];
 	cells?: Record<string, (row: Row) => ComponentChildren>;
+	/** The columns that show their default where nothing is set. */
+	presets?: string[];
 	/** The fields that most people fill in. Without them nothing is added, edited or removed. */
 	fields?: string[];
 	/** What is special about both forms, about adding, and about editing; false if there is no such thing. */
@@ -108,6 +110,9 @@ export function Register(props: Props) {
 			name: t("remove"),
 			call: ["DELETE", fill(item, names(row)), id === "pos" ? { digest: textOf(row.digest) || undefined } : {}],
 		});
+	const rules = useRules(props.presets ? `POST ${list}` : "");
+	const value = (column: string, row: Row) =>
+		props.presets?.includes(column) ? <SettingValue name={column} rule={rules?.[column]} value={row[column]} /> : display(column, row[column]);
 	const editable = changes && props.edit !== false;
 	const offers = (row: Row) => [
 		...(props.actions?.(row) ?? []),
@@ -117,7 +122,7 @@ export function Register(props: Props) {
 	const columns = props.columns.map(
 		(column, i): Column<Row> => ({
 			head: props.form?.labels?.[column] ?? labelOf(column),
-			cell: props.cells?.[column] ?? ((row) => (i === 0 ? <b>{display(column, row[column])}</b> : display(column, row[column]))),
+			cell: props.cells?.[column] ?? ((row) => (i === 0 ? <b>{display(column, row[column])}</b> : value(column, row))),
 			sort: (row) => (typeof row[column] === "number" ? row[column] : textOf(row[column])),
 			room: i < 2 ? undefined : i < 4 ? 1 : 2,
 		}),

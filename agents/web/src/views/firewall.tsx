@@ -15,6 +15,9 @@ import { type Text, t } from "../texts";
 
 type Scope = { at: string; of?: Names; file?: string; needs: string };
 
+const words = (...all: unknown[]) => all.filter(Boolean).join(" ");
+const service = (rule: Row) => words(rule.macro, rule.proto, rule.dport);
+
 function Rules(scope: Scope) {
 	// The API inserts before a position, so one down is before the rule after the next.
 	const move = (rule: Row, name: Text, by: number): Offer => ({
@@ -29,8 +32,14 @@ function Rules(scope: Scope) {
 			id="pos"
 			columns={["pos", "action", "dport", "source", "dest", "comment"]}
 			cells={{
-				action: (r) => <span class={`state ${isOn(r.enable) ? "good" : ""}`}>{`${r.type} ${r.action}${isOn(r.enable) ? "" : ` (${t("off")})`}`}</span>,
-				dport: (r) => [r.macro, r.proto, r.dport].filter(Boolean).join(" "),
+				action: (r) => (
+					<>
+						<span class={`state ${isOn(r.enable) ? "good" : ""}`}>{`${r.type} ${r.action}${isOn(r.enable) ? "" : ` (${t("off")})`}`}</span>
+						<small class="cramped1"> {words(service(r), r.source)}</small>
+						<small class="cramped2"> {words(r.dest && "→", r.dest)}</small>
+					</>
+				),
+				dport: service,
 			}}
 			fields={["type", "action", "macro", "iface", "source", "dest", "proto", "dport", "enable", "comment"]}
 			form={{ labels: { type: t("direction") } }}

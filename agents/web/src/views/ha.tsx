@@ -53,6 +53,7 @@ export function HA() {
 				id="sid"
 				needs="Sys.Console"
 				columns={["sid", "state", "max_restart", "max_relocate", "comment"]}
+				presets={["state", "max_restart", "max_relocate"]}
 				fields={["sid", "state", "max_restart", "max_relocate", "failback", "comment"]}
 			/>
 			<Register
