@@ -5,18 +5,25 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 const few = 30; // rows that are all in the page, where they may wrap
 const header = 90; // pixels of the window that no list reaches
 
+/** The room that the last long list had, by the height of its rows. The next one begins with it, and is not drawn twice. */
+const lastRoom = new Map<number, number>();
+
 /** The visible part of count rows of one height, in pixels. Rows carry their number as data-row. */
 export function useWindow(count: number, height: number) {
 	const box = useRef<HTMLDivElement>(null);
 	const [first, setFirst] = useState(0);
-	const [room, setRoom] = useState(innerHeight - header);
+	const [room, setRoom] = useState(lastRoom.get(height) ?? innerHeight - header);
 	const [cursor, setCursor] = useState({ row: 0, focus: false });
 	const onScroll = () => setFirst(Math.floor((box.current?.scrollTop ?? 0) / height));
 	useEffect(() => {
 		const list = box.current;
 		if (!list) return;
-		// A box that does not scroll may still grow.
-		const watch = new ResizeObserver(() => setRoom(list.scrollHeight > list.clientHeight ? list.clientHeight : innerHeight - header));
+		const watch = new ResizeObserver(() => {
+			// A box that does not scroll may still grow.
+			if (list.scrollHeight <= list.clientHeight) return setRoom(innerHeight - header);
+			lastRoom.set(height, list.clientHeight);
+			setRoom(list.clientHeight);
+		});
 		watch.observe(list);
 		return () => watch.disconnect();
 	}, [count === 0]);
