@@ -53,7 +53,9 @@ func TestRegistersInTheBrowser(t *testing.T) {
 	for _, one := range things {
 		v.part(one.at+" "+one.list, one.lives)
 	}
-	v.part("why HA chose a node", func(v *visitor) { v.does("#/guest/101", "?Why this node", "?stopped on n1", "#/highAvailability", "?Default (1)") })
+	v.part("why HA chose a node", func(v *visitor) {
+		v.does("#/guest/101", "?Why this node", "?stopped on n1", "#/highAvailability", "?Default (1)")
+	})
 	v.part("a rule on a phone", (*visitor).readsRule)
 	v.part("a moment", (*visitor).goesBack)
 	v.part("graphs", (*visitor).readsGraphs)
