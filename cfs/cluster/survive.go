@@ -69,7 +69,8 @@ func (c *Cluster) mostAdvanced(ctx context.Context, alive []string, own consensu
 	peers := c.peers
 	c.mu.Unlock()
 	for _, node := range alive {
-		if node == c.config.Node || peers == nil {
+		// One that was removed may still be heard of, but no stream leads to it.
+		if _, member := c.Definition().Node(node); !member || node == c.config.Node || peers == nil {
 			continue
 		}
 		m, err := askDeed(func(kind uint8, body []byte) ([]byte, error) {
