@@ -15,15 +15,11 @@ type Container struct{ Program, Order string }
 func (c Container) Do(ctx context.Context, change Change) (a Answer, err error) {
 	text, err := json.Marshal(change)
 	if err == nil {
-		text, err = c.ask(ctx, "change", text)
+		text, err = host.System{}.Run(ctx, host.Command{Argv: []string{c.Program, "change", c.Order}, Stdin: text})
+		err = said(err)
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &a)
 	}
 	return a, err
-}
-
-func (c Container) ask(ctx context.Context, what string, input []byte) ([]byte, error) {
-	out, err := host.System{}.Run(ctx, host.Command{Argv: []string{c.Program, what, c.Order}, Stdin: input})
-	return out, said(err)
 }

@@ -162,7 +162,7 @@ func Differences(t testing.TB, methods []method.Method) (lines []string) {
 	return lines
 }
 
-func isOn(value any) bool { return slices.Contains([]string{"1", "yes", "true"}, fmt.Sprint(value)) }
+func isOn(value any) bool { return schema.IsTrue(fmt.Sprint(value), false) }
 
 // Check fails for each difference that is not among the known ones, which come with
 // their reason, and for each known one that is none any more. A difference is named by
