@@ -27,7 +27,7 @@ const deedsBehind = 4096
 // Position returns how far the log of this node goes.
 func (n *Node) Position(ctx context.Context) (p Position, err error) {
 	e := n.inLoop(ctx, func() error {
-		p.Last, p.Commit = n.saved, n.raft.BasicStatus().GetCommit()
+		p.Last, p.Commit = n.saved, n.agreed()
 		p.Deed, err = n.lastDeed()
 		return nil
 	})

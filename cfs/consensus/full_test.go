@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"etcpve/cfs/command"
 	"etcpve/cfs/tree"
 )
 
@@ -52,6 +54,37 @@ func TestANodeWithoutRoomEnds(t *testing.T) {
 		l.stop()
 		if err := <-l.ended; err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// TestANodeWithoutRoomTellsNothingThatItCouldNotReplace has a deposed leader hear what is agreed
+// on in place of its last entry, when its disk is full.
+func TestANodeWithoutRoomTellsNothingThatItCouldNotReplace(t *testing.T) {
+	inGroup(t, 3, func(g *group) {
+		old := g.leader()
+		g.isolate(old.opt.ID, true)
+		for i := range 3 {
+			g.propose(old, &command.Command{Op: command.Write, Path: fmt.Sprint("never agreed on", i)})
+		}
+		g.mustSave(g.leader(), "agreed on")
+		agreed := old.Status().Applied
+		bundle, err := g.leader().Committed(g.within(time.Second), agreed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		old.disk.cram(true)
+		if err := old.Step(g.t.Context(), bundle); err != nil {
+			t.Fatal(err)
+		}
+		if synctest.Wait(); !old.Status().Full {
+			t.Fatal("there was room")
+		}
+		if told, _ := old.Committed(g.within(time.Second), agreed); len(told) > 0 {
+			t.Errorf("told as agreed on: %q", told)
+		}
+		if p, err := old.Position(g.within(time.Second)); err != nil || p.Commit != agreed {
+			t.Errorf("position %+v, %v: the log is agreed on up to %d", p, err, agreed)
 		}
 	})
 }

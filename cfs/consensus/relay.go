@@ -32,7 +32,7 @@ func (n *Node) Committed(ctx context.Context, after uint64) (bundle []byte, err 
 
 func (n *Node) committed(after uint64) ([]byte, error) {
 	b := n.raft.BasicStatus()
-	commit, lead, term := b.GetCommit(), b.Lead, b.GetTerm()
+	commit, lead, term := n.agreed(), b.Lead, b.GetTerm()
 	if after >= commit {
 		return nil, nil
 	}

@@ -20,11 +20,10 @@ var ErrSplit = fmt.Errorf("a majority has another history: %w", ErrNoQuorum)
 // contradicts returns the first index at which a message of a leader has another entry
 // than this node, which knows its own to be agreed on; 0 if there is none.
 func (n *Node) contradicts(m *raftpb.Message) uint64 {
-	b := n.raft.BasicStatus()
-	if m.GetTerm() < b.GetTerm() {
+	if m.GetTerm() < n.raft.BasicStatus().GetTerm() {
 		return 0
 	}
-	commit := b.GetCommit()
+	commit := n.agreed()
 	switch m.GetType() {
 	case raftpb.MsgApp:
 		if m.GetIndex() <= commit && n.differs(m.GetIndex(), m.GetLogTerm(), commit) {

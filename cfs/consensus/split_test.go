@@ -69,3 +69,37 @@ func TestWhoKnowsAnotherHistoryStepsOutAndKeepsIt(t *testing.T) {
 		})
 	}
 }
+
+// depose cuts the leader off with an entry that nobody else gets, and has the others go on.
+func depose(g *group) (old *machine) {
+	old = g.leader()
+	g.isolate(old.opt.ID, true)
+	if _, err := g.save(old, "never agreed on"); !errors.Is(err, ErrUncertain) {
+		g.t.Fatalf("save on a node that is cut off: %v", err)
+	}
+	g.mustSave(g.leader(), "agreed on")
+	return old
+}
+
+// TestAnEntryThatIsBeingReplacedIsNoSplit lets a deposed leader take the message that replaces
+// its last entry twice in one round: at the second one, its disk still has the old entry.
+func TestAnEntryThatIsBeingReplacedIsNoSplit(t *testing.T) {
+	inGroup(t, 3, func(g *group) {
+		old := depose(g)
+		l := g.leader()
+		bundle, err := l.Committed(g.within(time.Second), old.Status().Commit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = old.inLoop(g.within(time.Second), func() error {
+			return errors.Join(old.Step(g.t.Context(), bundle), old.Step(g.t.Context(), bundle))
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		g.isolate(old.opt.ID, false)
+		if g.same(l, old); old.Status().Split > 0 {
+			t.Errorf("split at %d", old.Status().Split)
+		}
+	})
+}

@@ -33,6 +33,10 @@ func newWindow(s Storage, a Applier, hard command.HardState, members *raftpb.Con
 	return w
 }
 
+// agreed returns the index up to which the window has the entries that were agreed on. Raft's
+// commit is no such index: until a round is saved, it covers entries that the round replaces.
+func (n *Node) agreed() uint64 { return n.raft.BasicStatus().Applied }
+
 // reset forgets the tail.
 func (w *window) reset(r command.Recovered) {
 	w.first, w.last, w.tail, w.bytes = r.Base+1, r.Last, nil, 0
