@@ -100,6 +100,7 @@ func (w *world) countMembers(run *incarnation, s consensus.Status) {
 // simFaultNames is what must happen in a run of many seeds.
 var simFaultNames = []string{
 	"message lost", "message doubled", "message overtaken", "message held up", "message cut off", "message cut off one way", "stream broken",
+	"messages in one round",
 	"power failed", "power failed before a sync", "power failed after a sync", "all nodes without power",
 	"tree lost and replayed from the log", "disk full", "disk full in a sync", "disk lost",
 	"older copy of a database put back", "end of a log lost", "write-ahead log deleted", "whole disk set back", "disk filled by others",

@@ -285,6 +285,9 @@ func TestSeedsThatFoundFaults(t *testing.T) {
 		{40, "an entry was applied while the disk held the one that it replaces"},
 		{275, "a lost snapshot was never sent again"},
 		{291, "a lost snapshot was never sent again"},
+		{1443, "an entry that the same round replaced was taken for another history"},
+		{2103, "an entry that the same round replaced was taken for another history"},
+		{8465, "a snapshot named the members from before the last snapshot that its sender got"},
 	} {
 		t.Run(fmt.Sprint(found.seed), func(t *testing.T) { report(t, found.seed) })
 	}
@@ -331,7 +334,8 @@ func besideWork(t *testing.T, seed uint64) account {
 	for range 2 * runtime.GOMAXPROCS(0) {
 		working.Go(func() {
 			for ctx.Err() == nil {
-				digest(make([]byte, 64<<10))
+				digest(make([]byte, 8<<10))
+				runtime.Gosched() // or each step of the world waits for the end of a time slice
 			}
 		})
 	}

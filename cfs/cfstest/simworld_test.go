@@ -118,6 +118,8 @@ type incarnation struct {
 	began  time.Duration
 	heard  time.Duration // when a leader has told it the last time what all have confirmed
 	closer func()
+	burst  [][]byte      // messages that are going to arrive together
+	busy   chan struct{} // closed when they all wait
 
 	voters, learners []uint64 // as it has shown them
 }
@@ -132,6 +134,9 @@ type parcel struct {
 
 // Send implements consensus.Transport.
 func (r *incarnation) Send(to uint64, message []byte) {
+	if r.busy != nil {
+		<-r.busy
+	}
 	r.out = append(r.out, parcel{from: r.id, to: to, body: message})
 }
 
@@ -352,8 +357,12 @@ func (w *world) deliver(p parcel) bool {
 		w.count("message overtaken")
 	}
 	w.latest[way] = max(w.latest[way], p.number)
-	if p.tells {
+	if p.tells && !to.run.node.Status().Full { // which listens to nobody
 		to.run.heard = w.now()
+	}
+	if w.hasBursts() {
+		w.gather(to.run, p.body)
+		return true
 	}
 	return to.run.node.Step(context.Background(), p.body) == nil
 }

@@ -246,7 +246,7 @@ func New(opt Options) (*Node, error) {
 	if err := n.recollect(r); err != nil {
 		return nil, err
 	}
-	n.window = newWindow(opt.Storage, opt.Applier, n.hard, n.members, r)
+	n.window = newWindow(opt.Storage, opt.Applier, n.hard, func() *raftpb.ConfState { return n.members }, r)
 	var err error
 	if r.Last > 0 {
 		if n.savedTerm, err = n.window.Term(r.Last); err != nil {

@@ -121,7 +121,6 @@ func (n *Node) applyMembers(e *raftpb.Entry) (id uint64, members []byte, err err
 		return 0, nil, fmt.Errorf("log index %d: members: %w", e.GetIndex(), err)
 	}
 	n.members = n.raft.ApplyConfChange(cc)
-	n.window.members = n.members
 	n.promises.keep(n.members.GetVoters())
 	n.pulse.rest(n.alone())
 	n.log.Info("members changed", "index", e.GetIndex(), "voters", n.members.GetVoters(), "learners", n.members.GetLearners())

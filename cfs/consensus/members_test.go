@@ -232,3 +232,33 @@ func FuzzStep(f *testing.F) {
 		})
 	})
 }
+
+// TestASnapshotNamesTheMembersThatCameBySnapshot has a node miss a new member, learn of it by
+// a snapshot, and make one itself.
+func TestASnapshotNamesTheMembersThatCameBySnapshot(t *testing.T) {
+	inGroup(t, 3, func(g *group) {
+		l := g.leader()
+		away := g.others(l)[0]
+		g.isolate(away.opt.ID, true)
+		g.start(4, newDisk(), true)
+		g.set(4, Learner)
+		g.mustSave(l, "missed")
+		l.disk.trim()
+		away.stop()
+		<-away.ended
+		g.kill(l.opt.ID)
+		l = g.start(l.opt.ID, l.disk, true) // without the end of its log in RAM
+		away = g.start(away.opt.ID, away.disk, true)
+		for _, m := range g.others(away) {
+			m.disk.trim()
+		}
+		g.isolate(l.opt.ID, false)
+		g.isolate(away.opt.ID, false)
+		g.same(l, away)
+		var own *raftpb.Snapshot
+		err := away.inLoop(g.within(time.Second), func() (err error) { own, err = away.window.Snapshot(); return err })
+		if members := own.GetMetadata().GetConfState(); err != nil || away.disk.installs < 2 || !slices.Equal(members.GetLearners(), []uint64{4}) {
+			t.Errorf("after %d snapshots, its own names %v: %v", away.disk.installs, members, err)
+		}
+	})
+}

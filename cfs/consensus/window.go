@@ -19,7 +19,7 @@ type window struct {
 	storage Storage
 	applier Applier
 	hard    command.HardState
-	members *raftpb.ConfState
+	members func() *raftpb.ConfState // as of the last entry that was applied
 
 	first, last uint64 // of the log; first is base+1
 	tail        []*raftpb.Entry
@@ -27,7 +27,7 @@ type window struct {
 	err         error // why the storage could not be read
 }
 
-func newWindow(s Storage, a Applier, hard command.HardState, members *raftpb.ConfState, r command.Recovered) *window {
+func newWindow(s Storage, a Applier, hard command.HardState, members func() *raftpb.ConfState, r command.Recovered) *window {
 	w := &window{storage: s, applier: a, hard: hard, members: members}
 	w.reset(r)
 	return w
@@ -79,7 +79,7 @@ func (w *window) cached(lo, hi uint64) ([]*raftpb.Entry, bool) {
 
 // InitialState implements raft.Storage.
 func (w *window) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
-	return &raftpb.HardState{Term: &w.hard.Term, Vote: &w.hard.Vote, Commit: &w.hard.Commit}, w.members, nil
+	return &raftpb.HardState{Term: &w.hard.Term, Vote: &w.hard.Vote, Commit: &w.hard.Commit}, w.members(), nil
 }
 
 // Entries implements raft.Storage.
@@ -154,5 +154,5 @@ func (w *window) Snapshot() (*raftpb.Snapshot, error) {
 		w.err = err
 		return nil, raft.ErrSnapshotTemporarilyUnavailable // Raft knows no wrapped one
 	}
-	return &raftpb.Snapshot{Data: s.Tree, Metadata: &raftpb.SnapshotMetadata{Index: &s.Index, Term: &s.Term, ConfState: w.members}}, nil
+	return &raftpb.Snapshot{Data: s.Tree, Metadata: &raftpb.SnapshotMetadata{Index: &s.Index, Term: &s.Term, ConfState: w.members()}}, nil
 }
