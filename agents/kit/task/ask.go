@@ -15,8 +15,14 @@ import (
 	"etcpve/cfs/layout/draft"
 )
 
-// askPoll is how often the file of a task that is waited for is looked at.
+// askPoll is the longest time between two looks at the file of a task that is waited for.
 const askPoll = 50 * time.Millisecond
+
+// nextLook returns the time until the next look: a small part of what a task has taken so far, so
+// that a short one is seen to end at once, unless looking is itself a load.
+func nextLook(waited, looked time.Duration) time.Duration {
+	return min(max(2*time.Millisecond, waited/32, 20*looked), askPoll)
+}
 
 // claimWait is how long a request may lie before nobody is taken to be there.
 const claimWait = 30 * time.Second
@@ -55,6 +61,7 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 	dir := filepath.Join(a.Tree, Dir(a.Node))
 	var log follower
 	for asked, missed := time.Now(), 0; ; {
+		looked := time.Now()
 		f, err := a.look(ctx, name, log.claimed)
 		if err != nil {
 			return fmt.Errorf("task %s: %w", r.Type, err)
@@ -65,6 +72,7 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 		if f.Status != "" && !f.silenced() {
 			a.rest(ctx, &log)
 		}
+		wait := nextLook(time.Since(asked), time.Since(looked))
 		switch {
 		case fine(f.Status):
 			return nil
@@ -74,12 +82,12 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 		case f.Name == "" && missed == maxMissed:
 			return fmt.Errorf("task %s: its file was removed", r.Type)
 		case f.Name == "":
-			missed++
+			missed, wait = missed+1, askPoll
 		case log.claimed == "" && time.Since(asked) > claimWait:
 			return fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(dir, name)))
 		}
 		select {
-		case <-time.After(askPoll):
+		case <-time.After(wait):
 		case <-ctx.Done():
 			// Nobody may do later what was given up.
 			return fmt.Errorf("task %s: %w", r.Type, errors.Join(ctx.Err(), giveUp(dir, name, log.claimed)))
@@ -123,6 +131,7 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 	dir := filepath.Join(a.Tree, Dir(a.Node))
 	asked, claimed := time.Now(), ""
 	for {
+		looked := time.Now()
 		f, err := a.look(ctx, name, claimed)
 		if f.UPID.Type != "" {
 			claimed = f.Name
@@ -136,7 +145,7 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 		if claimed == "" && time.Since(asked) > claimWait {
 			return f, fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(dir, name)))
 		}
-		if err := pause(ctx); err != nil {
+		if err := pause(ctx, nextLook(time.Since(asked), time.Since(looked))); err != nil {
 			return f, fmt.Errorf("task %s: %w", r.Type, errors.Join(err, giveUp(dir, name, claimed)))
 		}
 	}
@@ -153,7 +162,7 @@ func (a Asking) look(ctx context.Context, name, claimed string) (File, error) {
 		if !a.away(err) || time.Since(began) > awayWait {
 			return f, err
 		}
-		if err := pause(ctx); err != nil {
+		if err := pause(ctx, askPoll); err != nil {
 			return f, err
 		}
 	}
@@ -168,9 +177,9 @@ func (a Asking) away(err error) bool {
 	return lost(err) || e != nil
 }
 
-func pause(ctx context.Context) error {
+func pause(ctx context.Context, wait time.Duration) error {
 	select {
-	case <-time.After(askPoll):
+	case <-time.After(wait):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

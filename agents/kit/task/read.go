@@ -100,7 +100,7 @@ func Await(ctx context.Context, tree string, id upid.UPID) (status string, err e
 		case f.Status != "":
 			return f.Status, nil
 		}
-		if err := pause(ctx); err != nil {
+		if err := pause(ctx, askPoll); err != nil {
 			return "", err
 		}
 	}

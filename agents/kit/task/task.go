@@ -99,6 +99,7 @@ func Dir(node string) string { return "nodes/" + node + "/tasks" }
 func (a *Agent) Loop() *reconcile.Loop {
 	return reconcile.New(a, reconcile.Options{
 		Name: "task", Tree: a.Tree, Node: a.Node, Log: a.Log, Parallel: maxTasks,
+		Settle: time.Millisecond, // every verb waits for that twice
 		Watches: []reconcile.Watch{{Dir: Dir(a.Node), Key: func(name string) (string, bool) {
 			return name, !strings.HasPrefix(name, ".")
 		}}},
