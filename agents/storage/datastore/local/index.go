@@ -147,18 +147,12 @@ func (s Store) insert(digest datastore.Digest, encoded []byte) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err = write(path, encoded, startWriteback); errors.Is(err, fs.ErrNotExist) {
+	if err = publish(path, uncached(encoded)); errors.Is(err, fs.ErrNotExist) {
 		if err = makeDir(filepath.Dir(path)); err == nil {
-			err = write(path, encoded, startWriteback)
+			err = publish(path, uncached(encoded))
 		}
 	}
 	return err
-}
-
-// startWriteback has the disk begin with a file at once, which leaves little for the final sync.
-func startWriteback(f *os.File) error {
-	_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // a hint
-	return nil
 }
 
 // Has reports whether a chunk is there and sound, and marks it as used.

@@ -94,15 +94,22 @@ func write(path string, data []byte, keep ...func(*os.File) error) error {
 }
 
 func writeFrom(path string, from io.Reader, keep ...func(*os.File) error) error {
+	return publish(path, func(f *os.File) error {
+		_, err := io.Copy(f, from)
+		for _, k := range keep {
+			err = errors.Join(err, k(f))
+		}
+		return err
+	})
+}
+
+// publish gives a file its name once it is filled.
+func publish(path string, fill func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+temporary)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(f, from)
-	for _, k := range keep {
-		err = errors.Join(err, k(f))
-	}
-	err = errors.Join(err, f.Chmod(fileMode), f.Close(), give(f.Name()))
+	err = errors.Join(fill(f), f.Chmod(fileMode), f.Close(), give(f.Name()))
 	if err == nil {
 		err = os.Rename(f.Name(), path)
 	}
