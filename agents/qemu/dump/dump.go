@@ -46,10 +46,8 @@ type work struct {
 func start(j job.Job, o job.Backup) *work {
 	vm := node.Of(j)
 	return &work{Job: j, how: o, vm: vm,
-		moment: fleece.Moment{Dir: o.Scratch, Workers: o.Workers, Talk: func(ctx context.Context, command string, args map[string]any, result any) error {
-			return vm.Command(ctx, j.VMID, command, args, result)
-		}},
-		other: storagedaemon.Daemon{Control: cmdline.RunFile(vm.RunDir, j.VMID, "backup")},
+		moment: fleece.Moment{Dir: o.Scratch, Workers: o.Workers, Talk: (&node.Line{Node: vm, VMID: j.VMID}).Command},
+		other:  storagedaemon.Daemon{Control: cmdline.RunFile(vm.RunDir, j.VMID, "backup")},
 	}
 }
 

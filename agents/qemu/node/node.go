@@ -124,12 +124,22 @@ func (p Node) Running(_ context.Context, vmid uint32) (bool, error) {
 
 // QMP holds a conversation with a VM's QEMU.
 func (p Node) QMP(ctx context.Context, vmid uint32, talk func(*monitor.Monitor) error) error {
+	m, err := p.dial(ctx, vmid)
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	return talk(m)
+}
+
+// dial connects to the monitor of a VM, once no other client holds it.
+func (p Node) dial(ctx context.Context, vmid uint32) (*monitor.Monitor, error) {
 	dial, cancel := context.WithTimeout(ctx, monitorWait)
 	defer cancel()
 	m, err := monitor.Dial(dial, cmdline.RunFile(p.RunDir, vmid, "qmp"))
 	for err != nil && dial.Err() == nil {
 		if running, e := p.Running(ctx, vmid); e != nil || !running {
-			return errors.Join(fmt.Errorf("VM %d not running", vmid), e)
+			return nil, errors.Join(fmt.Errorf("VM %d not running", vmid), e)
 		}
 		select {
 		case <-time.After(50 * time.Millisecond):
@@ -138,10 +148,9 @@ func (p Node) QMP(ctx context.Context, vmid uint32, talk func(*monitor.Monitor) 
 		m, err = monitor.Dial(dial, cmdline.RunFile(p.RunDir, vmid, "qmp"))
 	}
 	if err != nil {
-		return fmt.Errorf("vm %d: %w", vmid, err)
+		return nil, fmt.Errorf("vm %d: %w", vmid, err)
 	}
-	defer m.Close()
-	return talk(m)
+	return m, nil
 }
 
 // Command runs one QMP command against a VM.

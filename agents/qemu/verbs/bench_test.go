@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -68,10 +69,14 @@ func (r race) peer(script string) cost {
 	return cost{time.Since(began), state.UserTime() + state.SystemTime(), state.SysUsage().(*syscall.Rusage).Maxrss}
 }
 
-// ours has a new agent do a task. Processor time is the agent's, its children's and QEMU's.
+// ours has the agent do a task. Processor time is the agent's, its children's and QEMU's; memory
+// includes what the agent still has from earlier tasks.
 func (r race) ours(kind string, vmid uint32, params ...string) cost {
-	r.end()
-	r.spawn()
+	if r.agents == 0 {
+		r.end()
+		r.spawn()
+	}
+	r.sh(fmt.Sprintf("echo 5 >/proc/%d/clear_refs", r.agents)) // its peak begins anew
 	r.cold()
 	vm, _, err := r.Process(100)
 	r.must(err)
@@ -147,7 +152,6 @@ func BenchmarkBackup(b *testing.B) {
 		r.row(step, "out", r.peer("mkdir out; "+script+"; sync -f out"))
 		r.sh("rm -r out")
 	}
-	read := r.row("read the disk", r.image, r.peer(`dd if="$0" of=/dev/null bs=4M iflag=direct`))
 	archive := r.row("first: vma.zst", "a/dump", r.ours(backup.Task, 100, "vmid", "100", "compress", "zstd", "zstd", "2"))
 	zstd := r.row("first: qemu-img, zstd", "copy.zst", r.peer(`qemu-img convert -U -f raw -O qcow2 "$0" copy; zstd -q -T2 --rm copy; sync copy.zst`))
 	restore("restore: vma.zst", "local:backup/"+r.archives()[0])
@@ -158,16 +162,21 @@ func BenchmarkBackup(b *testing.B) {
 		r.sh(scripts[peer].create)
 		fastest = min(fastest, r.row("first: "+peer, peer, r.peer("round=first; "+scripts[peer].backUp)).wall.Seconds())
 	}
-	r.change()
-	second := r.row("second: datastore", "vault", r.ours(backup.Task, 100, "vmid", "100", "storage", "vault")).wall
-	restore("restore: datastore", r.snapshots()[1])
+	var gains []float64 // one round is too short to trust
+	for range 5 {
+		r.change()
+		read := r.row("read the disk", r.image, r.peer(`dd if="$0" of=/dev/null bs=4M iflag=direct`))
+		second := r.row("second: datastore", "vault", r.ours(backup.Task, 100, "vmid", "100", "storage", "vault"))
+		gains = append(gains, read.wall.Seconds()/second.wall.Seconds())
+	}
+	restore("restore: datastore", r.snapshots()[len(gains)])
 	for _, peer := range others {
 		r.row("second: "+peer, peer, r.peer("round=second; "+scripts[peer].backUp))
 		extract("restore: "+peer, scripts[peer].restore)
 	}
 	b.ReportMetric(archive.wall.Seconds()/fastest, "archive/fastest")
 	b.ReportMetric(first.Seconds()/fastest, "datastore/fastest")
-	b.ReportMetric(read.wall.Seconds()/second.Seconds(), "read/second")
+	b.ReportMetric(slices.Sorted(slices.Values(gains))[len(gains)/2], "read/second")
 }
 
 // BenchmarkLargeDisk has the memory that backups of a large sparse disk take.

@@ -56,7 +56,7 @@ func (j Disks) reopen(ctx context.Context, drive blockdev.Drive, copied string) 
 	// An empty image on top keeps the old node open until blockdev-del, which closes it safely.
 	// QEMU may abort if it is added while the mirror runs.
 	holder := copied + "-old"
-	if err := (fleece.Moment{Talk: talk, Dir: j.VM.RunDir}).Layer(ctx, holder, old, 512, false); err != nil {
+	if err := (fleece.Moment{Talk: talk, Dir: j.VM.RunDir}).Layer(ctx, holder, old, 512); err != nil {
 		return err
 	}
 	throttle := blockdev.Stack(drive, blockdev.Volume{})
