@@ -2,22 +2,39 @@ package cfstest
 
 import (
 	"context"
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"etcpve/cfs/consensus"
 )
+
+// harmKinds is how many kinds of harm disturb knows.
+const harmKinds = 15
+
+// nextHarm returns a kind of harm, and the longest time until the next. Some worlds have few
+// kinds, and those often: what takes the same harm three times hardly comes among all the others.
+func (w *world) nextHarm() (kind func() int, pause time.Duration) {
+	if !slices.Contains([]uint64{1, 3, 4}, w.seed%11) {
+		return func() int { return w.random.IntN(harmKinds) }, 1200 * time.Millisecond
+	}
+	few := rand.New(rand.NewPCG(w.seed, 4)).Perm(harmKinds)[:2+w.seed%3]
+	few = append(few, 0, 2) // links are cut and mended
+	return func() int { return few[w.random.IntN(len(few))] }, 500 * time.Millisecond
+}
 
 // disturb does some harm, and more a moment later.
 func (w *world) disturb() {
 	if w.quiet {
 		return
 	}
-	w.after(w.between(50*time.Millisecond, 1200*time.Millisecond), w.disturb)
+	kind, pause := w.nextHarm()
+	w.after(w.between(50*time.Millisecond, pause), w.disturb)
 	if w.calm {
 		return
 	}
 	m := w.members[1+w.random.Uint64N(uint64(len(w.members)))]
-	switch w.random.IntN(15) {
+	switch kind() {
 	case 0, 1:
 		w.divide(w.random.IntN(3) == 0)
 	case 2, 3:

@@ -287,6 +287,7 @@ func TestSeedsThatFoundFaults(t *testing.T) {
 		{291, "a lost snapshot was never sent again"},
 		{1443, "an entry that the same round replaced was taken for another history"},
 		{2103, "an entry that the same round replaced was taken for another history"},
+		{2347, "a disk was set back to a time of catching up, and its node believed to lack only that"},
 		{8465, "a snapshot named the members from before the last snapshot that its sender got"},
 	} {
 		t.Run(fmt.Sprint(found.seed), func(t *testing.T) { report(t, found.seed) })

@@ -56,6 +56,7 @@ type world struct {
 	applied      map[uint64]uint64    // command → index of its first entry
 	marks        map[uint64]mark      // command → what it put on a lock
 	trees        map[uint64]uint64    // index → digest of the tree
+	groups       map[uint64]string    // index → the members there
 	leaders      map[uint64]uint64    // term → leader
 	newest       uint64               // term of a leader
 	failures     []string
@@ -122,6 +123,7 @@ type incarnation struct {
 	busy   chan struct{} // closed when they all wait
 
 	voters, learners []uint64 // as it has shown them
+	compared         uint64   // index at which its members were compared with those of others
 }
 
 // parcel is a message on its way.
@@ -182,7 +184,7 @@ func newWorld(seed uint64, size int, broken mutation) *world {
 		seed: seed, random: rand.New(rand.NewPCG(seed, 1)), broken: broken, begun: time.Now(), members: map[uint64]*member{},
 		net: weather{slow: 3 * time.Millisecond, cut: map[[2]uint64]bool{}}, trace: newTrace(), counts: counts{},
 		acknowledged: map[uint64]uint64{}, refused: map[uint64]deed{}, entries: map[uint64]committed{},
-		applied: map[uint64]uint64{}, marks: map[uint64]mark{}, trees: map[uint64]uint64{}, leaders: map[uint64]uint64{}, sent: map[uint64]int{}, latest: map[[2]uint64]uint64{},
+		applied: map[uint64]uint64{}, marks: map[uint64]mark{}, trees: map[uint64]uint64{}, groups: map[uint64]string{}, leaders: map[uint64]uint64{}, sent: map[uint64]int{}, latest: map[[2]uint64]uint64{},
 	}
 	for id := uint64(1); id <= uint64(size); id++ {
 		w.members[id] = &member{id: id, disk: &plates{}, pledge: &pledge{}}
@@ -255,6 +257,7 @@ func (w *world) observe(m *member, run *incarnation) {
 			w.post(run, p)
 		}
 	}
+	w.compareMembers(run)
 	if s := run.node.Status(); s.Split > 0 && run.state == running {
 		w.fail("node %d has another history than a majority at %d", run.id, s.Split)
 	} else if s.Leader == run.id && run.state == running {
@@ -485,6 +488,19 @@ func (w *world) compare(run *incarnation) {
 		w.fail("node %d has another tree at %d than others had", run.id, index)
 	}
 	w.trees[index] = sum
+}
+
+// compareMembers checks that the members at one index are the same for all.
+func (w *world) compareMembers(run *incarnation) {
+	s := run.node.Status()
+	if s.Applied == run.compared {
+		return
+	}
+	group := fmt.Sprint(s.Voters, s.Learners)
+	if before, ok := w.groups[s.Applied]; ok && before != group {
+		w.fail("node %d has the members %s at %d, others had %s", run.id, group, s.Applied, before)
+	}
+	w.groups[s.Applied], run.compared = group, s.Applied
 }
 
 // leader returns the node that leads a majority, if one does.

@@ -119,7 +119,8 @@ func (n *Node) learn(m *raftpb.Message, body []byte) (voters int) {
 		seen := Mark{Term: v[1], Index: v[2]}
 		n.promises.note(v[0], seen)
 		own := Mark{Term: n.savedTerm, Index: n.saved}
-		if v[0] == n.opt.ID && n.saved > 0 && n.lapse.since == 0 && seen.isAfter(own) {
+		// A lapse that ended before that entry was confirmed has come back with an older disk.
+		if v[0] == n.opt.ID && n.saved > 0 && seen.Term >= n.lapse.since && seen.isAfter(own) {
 			n.forget(max(m.GetTerm(), seen.Term), "another member has seen more")
 		}
 	}
