@@ -26,12 +26,8 @@ func (p place) sole(ctx context.Context, names []string) (release func(), err er
 		}
 	}
 	dir := filepath.Join(p.ownRun(), "agents")
-	err = os.MkdirAll(dir, 0o755)
 	for _, name := range names {
-		var unlock func()
-		if err == nil {
-			unlock, err = host.Flock(ctx, filepath.Join(dir, p.Node+"."+name))
-		}
+		unlock, err := lockIn(ctx, dir, p.Node+"."+name)
 		switch {
 		case errors.Is(err, fs.ErrPermission):
 			return release, nil // a user who tries agents on a directory disturbs none of root's
@@ -45,4 +41,12 @@ func (p place) sole(ctx context.Context, names []string) (release func(), err er
 		held = append(held, unlock)
 	}
 	return release, nil
+}
+
+// lockIn takes the lock of a file in a directory that may be missing.
+func lockIn(ctx context.Context, dir, name string) (unlock func(), err error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	return host.Flock(ctx, filepath.Join(dir, name))
 }
