@@ -3,6 +3,8 @@ package consensus
 import (
 	"testing"
 	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // A leader that is lost at any moment between two of its heartbeats is replaced
@@ -50,6 +52,25 @@ func TestALeaderNoticesItsQuorumAgain(t *testing.T) {
 		}
 		if time.Sleep(3 * TickEvery); !l.Quorate() {
 			g.t.Error("the leader hears all and has no quorum")
+		}
+	})
+}
+
+// TestAskingForVotesIsNoSignOfAMajority has a follower hear nothing of its leader but that.
+func TestAskingForVotesIsNoSignOfAMajority(t *testing.T) {
+	inGroup(t, 3, func(g *group) {
+		l := g.leader()
+		follower, s := g.others(l)[0], l.Status()
+		g.isolate(follower.opt.ID, true)
+		ask := &raftpb.Message{Type: raftpb.MsgPreVote.Enum(), From: &s.ID, To: &follower.opt.ID, Term: new(s.Term + 1)}
+		for range quorumTicks + 1 {
+			if err := follower.take(g.t.Context(), ask); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(TickEvery)
+		}
+		if follower.Quorate() {
+			t.Error("quorate without a leader")
 		}
 	})
 }

@@ -88,7 +88,7 @@ func (n *Node) recall(m *raftpb.Message) (refuse bool) {
 		return lasts || len(n.members.GetVoters()) != 2
 	case !lasts:
 		return false
-	case n.lapse.vague && (m.GetType() == raftpb.MsgHeartbeat || m.GetType() == raftpb.MsgApp || m.GetType() == raftpb.MsgSnap):
+	case n.lapse.vague && isLeaders(m):
 		n.forget(m.GetTerm(), fmt.Sprintf("node %d leads, perhaps no more", m.GetFrom()))
 		return true
 	case asksForVotes(m):

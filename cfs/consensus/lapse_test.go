@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"etcpve/cfs/command"
 )
 
@@ -202,4 +204,31 @@ func TestAPowerCutForAllCostsNoTime(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestAFounderThatWasSetBackGivesUpALostLeader puts back a copy from before the second node had its
+// vote. The other one leads for a moment, and needs another election before it has told of its vote.
+func TestAFounderThatWasSetBackGivesUpALostLeader(t *testing.T) {
+	inGroup(t, 1, func(g *group) {
+		founder := g.leader()
+		second := g.start(2, newDisk(), true)
+		g.set(2, Learner)
+		old := founder.disk.copy()
+		g.set(2, Voter)
+		g.mustSave(founder, "later")
+		g.same(founder, second)
+		g.kill(1)
+		old.forgot = command.Forgotten{Reason: "an older copy was put back", Promise: founder.disk.promise()}
+		g.hamper(func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgApp }, nil)
+		g.isolate(1, false)
+		founder = g.start(1, old, true)
+		g.leader()
+		time.Sleep(2 * TickEvery)
+		g.isolate(2, true)
+		time.Sleep(2 * quorumTicks * TickEvery)
+		g.hamper(nil, nil)
+		g.isolate(2, false)
+		g.mustSave(g.leader(), "after")
+		g.same(founder, second)
+	})
 }

@@ -28,9 +28,14 @@ var ErrUncertain = fmt.Errorf("result unknown: %w", ErrNoQuorum)
 // leads one.
 func (n *Node) hear(m *raftpb.Message) {
 	n.heard[m.GetFrom()] = n.ticks
-	if s := n.status.Load(); s.Leader == m.GetFrom() && m.GetTerm() >= s.Term {
+	if s := n.status.Load(); isLeaders(m) && s.Leader == m.GetFrom() && m.GetTerm() >= s.Term {
 		n.silent = 0
 	}
+}
+
+// isLeaders reports whether a message is one that a node sends only while it leads.
+func isLeaders(m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgHeartbeat || m.GetType() == raftpb.MsgApp || m.GetType() == raftpb.MsgSnap
 }
 
 // listen counts one more tick of silence. A leader knows by itself since when it

@@ -196,6 +196,9 @@ func (n *Node) tick() {
 	}
 	if n.lapse.since == 0 || !n.electsItself() {
 		n.raft.Tick()
+	} else if n.silent >= electionTicks {
+		// It must not elect itself, and without ticks Raft would keep faith with a lost leader.
+		_ = n.raft.ForgetLeader() // is never refused
 	}
 	n.watch()
 	n.learners.tick(n.saved)
