@@ -12,9 +12,6 @@ import (
 // mostInBurst is fewer messages than a node lets wait.
 const mostInBurst = 500
 
-// hasBursts reports whether messages come in bursts in this world.
-func (w *world) hasBursts() bool { return w.seed%5 == 2 || w.seed%5 == 3 }
-
 // gather keeps a message for the node's next burst.
 func (w *world) gather(run *incarnation, message []byte) {
 	if run.burst == nil {

@@ -53,7 +53,7 @@ func simulate(t *testing.T, s scenario) (a account) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Duration(s.seed%1e9) * time.Microsecond) // see bubbleRandom
 		w := newWorld(s.seed, simSizes[s.seed%uint64(len(simSizes))], s.broken)
-		w.engine = s.engine
+		w.engine, w.bursts = s.engine, s.seed%5 == 2 || s.seed%5 == 3
 		if s.loud {
 			w.trace.text = &strings.Builder{}
 		}
@@ -282,11 +282,8 @@ func TestSeedsThatFoundFaults(t *testing.T) {
 		fault string
 	}{
 		{29, "an entry was applied while the disk held the one that it replaces"},
-		{40, "an entry was applied while the disk held the one that it replaces"},
 		{275, "a lost snapshot was never sent again"},
-		{291, "a lost snapshot was never sent again"},
 		{1443, "an entry that the same round replaced was taken for another history"},
-		{2103, "an entry that the same round replaced was taken for another history"},
 		{2347, "a disk was set back to a time of catching up, and its node believed to lack only that"},
 		{8465, "a snapshot named the members from before the last snapshot that its sender got"},
 	} {

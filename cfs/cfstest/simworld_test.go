@@ -38,6 +38,7 @@ type world struct {
 	clients []*client
 	net     weather
 	quiet   bool // the faults are over
+	bursts  bool // messages arrive together
 	calm    bool // no harm is done just now
 
 	mostVoters int            // 0: all
@@ -363,7 +364,7 @@ func (w *world) deliver(p parcel) bool {
 	if p.tells && !to.run.node.Status().Full { // which listens to nobody
 		to.run.heard = w.now()
 	}
-	if w.hasBursts() {
+	if w.bursts {
 		w.gather(to.run, p.body)
 		return true
 	}
