@@ -86,11 +86,9 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 		case log.claimed == "" && time.Since(asked) > claimWait:
 			return fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(dir, name)))
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if err := pause(ctx, wait); err != nil {
 			// Nobody may do later what was given up.
-			return fmt.Errorf("task %s: %w", r.Type, errors.Join(ctx.Err(), giveUp(dir, name, log.claimed)))
+			return fmt.Errorf("task %s: %w", r.Type, errors.Join(err, giveUp(dir, name, log.claimed)))
 		}
 	}
 }
@@ -334,9 +332,7 @@ func (a Asking) rest(ctx context.Context, log *follower) {
 	ctx, cancel := context.WithTimeout(ctx, restWait)
 	defer cancel()
 	for !a.followTale(log) {
-		select {
-		case <-time.After(askPoll):
-		case <-ctx.Done():
+		if pause(ctx, askPoll) != nil {
 			return
 		}
 	}

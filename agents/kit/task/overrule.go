@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 )
 
 // StopAll asks for the end of all tasks of a node that do the same work, waits
@@ -36,10 +35,8 @@ func stopAll(ctx context.Context, tree, node, kind string, meant func(File) bool
 			}
 			asked[name] = true
 		}
-		select {
-		case <-time.After(askPoll):
-		case <-ctx.Done():
-			return len(asked), fmt.Errorf("%d of %d tasks of type %s go on: %w", len(going), len(asked), kind, ctx.Err())
+		if err := pause(ctx, askPoll); err != nil {
+			return len(asked), fmt.Errorf("%d of %d tasks of type %s go on: %w", len(going), len(asked), kind, err)
 		}
 	}
 }
