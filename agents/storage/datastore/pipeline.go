@@ -34,7 +34,7 @@ type chunkGroup struct {
 
 // Pipeline returns a pipeline that stores a number of chunks at a time.
 func (i *Image) Pipeline(ctx context.Context, workers int) (*Pipeline, error) {
-	buffers := multisha.Lanes() + workers
+	buffers := multisha.Lanes() + workers + 1 // one is read while a group waits for workers
 	// On the heap, the garbage collector would let as much garbage gather beside the buffers.
 	memory, err := unix.Mmap(-1, 0, buffers*index.ChunkSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {

@@ -1,8 +1,8 @@
-// Package multisha computes the SHA-256 of several messages at once, one in each lane of the
-// processor's vector registers. That is for x86 processors without SHA instructions, such as all
-// Xeons before Ice Lake; others use crypto/sha256.
+// Package multisha computes the SHA-256 of several messages at once on x86 processors: two by
+// turns with SHA instructions, or else one in each lane of the vector registers, as on all Xeons
+// before Ice Lake. Other processors use crypto/sha256.
 //
-// It owns the choice between the two. It never keeps a message.
+// It owns the choice among these. It never keeps a message.
 package multisha
 
 import (
@@ -10,11 +10,21 @@ import (
 	"slices"
 )
 
-// Lanes returns how many messages are best hashed together.
-func Lanes() int { return lanes }
+// A method hashes a group of messages of one length.
+type method struct {
+	name  string
+	lanes int // how many at most
+	least int // from how many on it is faster than serial
+	sums  func(messages [][]byte, suffix []byte) []byte
+}
 
-// minGroup is the number of messages from which vectors are faster.
-const minGroup = 3
+var (
+	standard = method{"standard", 1, 1, serial}
+	best     = methods()[0]
+)
+
+// Lanes returns how many messages are best hashed together.
+func Lanes() int { return best.lanes }
 
 // Sums returns the SHA-256 of each message followed by a suffix. Neighbours of the same length
 // are hashed together.
@@ -22,12 +32,12 @@ func Sums[Sum ~[sha256.Size]byte](messages [][]byte, suffix []byte) []Sum {
 	sums := make([]Sum, 0, len(messages))
 	for len(messages) > 0 {
 		n := 1
-		for n < min(len(messages), lanes) && len(messages[n]) == len(messages[0]) {
+		for n < min(len(messages), best.lanes) && len(messages[n]) == len(messages[0]) {
 			n++
 		}
 		hash := serial
-		if n >= minGroup {
-			hash = parallel
+		if n >= best.least {
+			hash = best.sums
 		}
 		for sum := range slices.Chunk(hash(messages[:n], suffix), sha256.Size) {
 			sums = append(sums, Sum(sum))

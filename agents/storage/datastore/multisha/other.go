@@ -2,4 +2,4 @@
 
 package multisha
 
-var lanes, parallel = 1, serial
+func methods() []method { return []method{standard} }

@@ -1,6 +1,8 @@
-// The compression function of SHA-256 (FIPS 180-4, 6.2.2), on vectors of eight words.
+// The compression function of SHA-256 (FIPS 180-4, 6.2.2), for several messages: eight in the lanes of
+// vectors, or two by turns with SHA instructions.
 
 #include <cpuid.h>
+#include <immintrin.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -48,23 +50,62 @@ static inline __attribute__((always_inline, target("avx2"))) void blocks(vector 
 	}
 }
 
-// AVX-512 adds rotations and logic of three operands. Vectors of 256 bits do not lower the clock.
-static __attribute__((target("avx512vl"))) void blocks_avx512(vector *state, unsigned char **messages, size_t size)
+__attribute__((target("avx2"))) void multisha_avx2(void *state, unsigned char **messages, size_t size)
 {
 	blocks(state, messages, size);
 }
 
-__attribute__((target("avx2"))) void multisha_blocks(void *state, unsigned char **messages, size_t size, _Bool avx512)
+// AVX-512 adds rotations and logic of three operands. Vectors of 256 bits do not lower the clock.
+__attribute__((target("avx512vl"))) void multisha_avx512(void *state, unsigned char **messages, size_t size)
 {
-	if (avx512)
-		blocks_avx512(state, messages, size);
-	else
-		blocks(state, messages, size);
+	blocks(state, messages, size);
 }
 
-// multisha_useful reports whether the processor lacks SHA instructions.
-int multisha_useful(void)
+// A round of SHA instructions has to wait for the one before: that of another message fits in between.
+__attribute__((target("sha,sse4.1"))) void multisha_pair(void *state, unsigned char **messages, size_t size)
+{
+	uint32_t (*s)[8] = state;
+	const __m128i big_endian = _mm_set_epi64x(0x0c0d0e0f08090a0b, 0x0405060700010203);
+	__m128i abef[2], cdgh[2];
+	for (int m = 0; m < 2; m++) {
+		abef[m] = _mm_set_epi32(s[0][m], s[1][m], s[4][m], s[5][m]);
+		cdgh[m] = _mm_set_epi32(s[2][m], s[3][m], s[6][m], s[7][m]);
+	}
+	for (size_t at = 0; at + 64 <= size; at += 64) {
+		__m128i w[2][4], before[2][2] = {{abef[0], cdgh[0]}, {abef[1], cdgh[1]}};
+#pragma GCC unroll 16
+		for (int t = 0; t < 16; t++) { // four rounds each
+#pragma GCC unroll 2
+			for (int m = 0; m < 2; m++) {
+				__m128i *words = &w[m][t % 4];
+				if (t < 4) {
+					*words = _mm_shuffle_epi8(_mm_loadu_si128((__m128i *)(messages[m] + at) + t), big_endian);
+				} else {
+					__m128i last = w[m][(t - 1) % 4], seventh = _mm_alignr_epi8(last, w[m][(t - 2) % 4], 4);
+					*words = _mm_sha256msg2_epu32(_mm_add_epi32(_mm_sha256msg1_epu32(*words, w[m][(t - 3) % 4]), seventh), last);
+				}
+				__m128i sums = _mm_add_epi32(*words, _mm_loadu_si128((__m128i *)k + t));
+				cdgh[m] = _mm_sha256rnds2_epu32(cdgh[m], abef[m], sums);
+				abef[m] = _mm_sha256rnds2_epu32(abef[m], cdgh[m], _mm_unpackhi_epi64(sums, sums));
+			}
+		}
+#pragma GCC unroll 2
+		for (int m = 0; m < 2; m++) {
+			abef[m] = _mm_add_epi32(abef[m], before[m][0]);
+			cdgh[m] = _mm_add_epi32(cdgh[m], before[m][1]);
+		}
+	}
+	for (int m = 0; m < 2; m++) {
+		s[0][m] = _mm_extract_epi32(abef[m], 3), s[1][m] = _mm_extract_epi32(abef[m], 2);
+		s[2][m] = _mm_extract_epi32(cdgh[m], 3), s[3][m] = _mm_extract_epi32(cdgh[m], 2);
+		s[4][m] = _mm_extract_epi32(abef[m], 1), s[5][m] = _mm_extract_epi32(abef[m], 0);
+		s[6][m] = _mm_extract_epi32(cdgh[m], 1), s[7][m] = _mm_extract_epi32(cdgh[m], 0);
+	}
+}
+
+// multisha_has_sha reports whether the processor has SHA instructions.
+_Bool multisha_has_sha(void)
 {
 	unsigned a, b, c, d;
-	return __get_cpuid_count(7, 0, &a, &b, &c, &d) && !(b & bit_SHA);
+	return __get_cpuid_count(7, 0, &a, &b, &c, &d) && b & bit_SHA;
 }

@@ -1,5 +1,3 @@
-//go:build cgo
-
 package multisha
 
 import (
@@ -8,20 +6,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-
-	"golang.org/x/sys/cpu"
 )
 
 // variants calls do with each way to hash that this processor has.
 func variants(do func(name string)) {
-	defer func(l int, a bool) { lanes, avx512 = l, a }(lanes, avx512)
-	lanes = 1
-	do("serial")
-	if lanes, avx512 = width, false; cpu.X86.HasAVX2 {
-		do("AVX2")
-	}
-	if avx512 = cpu.X86.HasAVX512VL; avx512 {
-		do("AVX-512")
+	defer func(m method) { best = m }(best)
+	for _, best = range methods() {
+		do(best.name)
 	}
 }
 
@@ -30,7 +21,7 @@ func TestSumsAreSHA256(t *testing.T) {
 	rand.NewChaCha8([32]byte{}).Read(data)
 	messages := [][]byte{data[:4<<20], data[1:][:4<<20], data[2:][:4<<20]}
 	for size := range 300 { // all paddings, alignments and sizes of groups
-		for range minGroup + size%11 {
+		for range 3 + size%11 {
 			messages = append(messages, data[len(messages):][:size])
 		}
 	}
@@ -47,7 +38,7 @@ func TestSumsAreSHA256(t *testing.T) {
 }
 
 func BenchmarkSums(b *testing.B) {
-	data := bytes.Repeat([]byte{1}, width*4<<20)
+	data := bytes.Repeat([]byte{1}, 32<<20)
 	variants(func(name string) {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(len(data)))
