@@ -93,14 +93,21 @@ func (k *Key) EncodeInto(buffer, content []byte) []byte {
 		header, kind = sealedHeader, [2]magic{sealed, compressedSealed}
 	}
 	buffer = slices.Grow(buffer[:0], header+encoder().MaxEncodedSize(len(content))+tagSize)[:header]
-	out, m := encoder().EncodeAll(content, buffer), kind[1]
-	if len(out)-header >= len(content) {
-		out, m = append(buffer, content...), kind[0]
+	body, m := content, kind[0]
+	if !looksRandom(content) {
+		if packed := encoder().EncodeAll(content, buffer); len(packed)-header < len(content) {
+			buffer, body, m = packed[:header], packed[header:], kind[1]
+		}
 	}
-	out = slices.Grow(out, tagSize)
-	copy(out, m[:])
-	if k != nil {
-		k.seal(out)
+	copy(buffer, m[:])
+	var out []byte
+	switch {
+	case k != nil:
+		out = k.seal(buffer, body)
+	case m == compressed:
+		out = buffer[:header+len(body)]
+	default:
+		out = append(buffer, body...)
 	}
 	binary.LittleEndian.PutUint32(out[8:], crc32.ChecksumIEEE(out[header:]))
 	return out

@@ -74,13 +74,14 @@ func (k *Key) Sign(text []byte) Digest {
 	return Digest(h.Sum(nil))
 }
 
-// seal encrypts what follows the header of a container, and fills in nonce and tag.
-func (k *Key) seal(out []byte) {
-	nonce := out[plainHeader:][:nonceSize]
+// seal appends a body to the header of a container, encrypted, and fills in nonce and tag. The
+// body may lie where it is appended.
+func (k *Key) seal(header, body []byte) []byte {
+	nonce := header[plainHeader:][:nonceSize]
 	rand.Read(nonce) // never fails
-	body := out[sealedHeader:]
-	body = k.aead.Seal(body[:0], nonce, body, nil) // the room for the tag is there
-	copy(out[plainHeader+nonceSize:sealedHeader], body[len(body)-tagSize:])
+	out := k.aead.Seal(header, nonce, body, nil)
+	copy(out[plainHeader+nonceSize:sealedHeader], out[len(out)-tagSize:])
+	return out[:len(out)-tagSize]
 }
 
 func (k *Key) unseal(encoded []byte) ([]byte, error) {

@@ -74,7 +74,6 @@ func (k *Key) ProtectedFile(passphrase, hint string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	container := append(make([]byte, sealedHeader, sealedHeader+len(k.secret)+tagSize), k.secret[:]...)
-	wrapper.seal(container)
+	container := wrapper.seal(make([]byte, sealedHeader), k.secret[:])
 	return k.file(f, container[plainHeader:], hint)
 }
