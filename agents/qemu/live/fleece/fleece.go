@@ -12,10 +12,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
-	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/verbs/blockjob"
 )
 
@@ -88,25 +86,11 @@ func (m Moment) Prepare(ctx context.Context, disks []*Disk) error {
 // layers puts on a disk the image that keeps what is overwritten, and on that a view: a job has
 // the layer below for itself.
 func (m Moment) layers(ctx context.Context, d *Disk) error {
-	image, err := m.empty(ctx, d.Size)
-	if err != nil {
-		return err
-	}
-	defer os.Remove(image)
-	view := image + ".view" // a copy is made sooner than a second image
-	defer os.Remove(view)
-	content, err := os.ReadFile(image)
-	if err == nil {
-		err = os.WriteFile(view, content, 0o600)
-	}
-	if err != nil {
-		return err
-	}
 	kept := prefix + "k-" + d.Key
-	if err := m.open(ctx, kept, image, d.Node, false); err != nil {
+	if err := m.Layer(ctx, kept, d.Node, d.Size); err != nil {
 		return err
 	}
-	return m.open(ctx, Shown(d.Key), view, kept, true)
+	return m.layer(ctx, Shown(d.Key), kept, d.Size, true)
 }
 
 // Begin keeps prepared disks as they are when it returns, all of the same moment.
@@ -124,34 +108,17 @@ func (m Moment) Begin(ctx context.Context, disks []*Disk) error {
 
 // Layer puts an empty image on top of a node.
 func (m Moment) Layer(ctx context.Context, name, below string, size int64) error {
-	image, err := m.empty(ctx, size)
+	return m.layer(ctx, name, below, size, false)
+}
+
+// layer is Layer for a view, too: that is read-only, and lets the node below be written whatever
+// job reads it.
+func (m Moment) layer(ctx context.Context, name, below string, size int64, view bool) error {
+	path, err := m.empty(size)
 	if err != nil {
 		return err
 	}
-	defer os.Remove(image)
-	return m.open(ctx, name, image, below, false)
-}
-
-// empty makes an image, and returns its absolute path.
-func (m Moment) empty(ctx context.Context, size int64) (string, error) {
-	dir, err := filepath.Abs(m.Dir)
-	if err != nil {
-		return "", err
-	}
-	f, err := os.CreateTemp(dir, "vzdump-fleece-*.qcow2")
-	if err != nil {
-		return "", err
-	}
-	_, err = host.System{}.Run(ctx, host.Command{Argv: []string{"qemu-img", "create", "-q", "-f", "qcow2", f.Name(), fmt.Sprint((size + 511) &^ 511)}})
-	if err = errors.Join(err, f.Close()); err != nil {
-		return "", errors.Join(err, os.Remove(f.Name()))
-	}
-	return f.Name(), nil
-}
-
-// open has QEMU put an image on top of a node. A view is read-only, and lets the node below be
-// written whatever job reads it.
-func (m Moment) open(ctx context.Context, name, path, below string, view bool) error {
+	defer os.Remove(path)
 	// The image goes with QEMU, so syncs are of no use, and a stopped guest would wait for them.
 	cache := map[string]any{"no-flush": true}
 	return m.Talk(ctx, "blockdev-add", map[string]any{
