@@ -104,7 +104,8 @@ func (w *work) end(ctx context.Context) (err error) {
 	err = errors.Join(err, w.moment.End(ctx))
 	// Room that was missing for what the guest overwrites has stopped it: its write is
 	// made again, now that nothing has to be kept.
-	if status, e := w.vm.Status(ctx, w.VMID); e == nil && status == "io-error" {
+	var vm struct{ Status string }
+	if e := w.moment.Talk(ctx, "query-status", nil, &vm); e == nil && vm.Status == "io-error" {
 		err = errors.Join(err, w.moment.Talk(ctx, "cont", nil, nil))
 	}
 	return err

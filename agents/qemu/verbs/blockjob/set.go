@@ -86,6 +86,7 @@ func (s Set) Cancel(ctx context.Context) error {
 		if err != nil || len(all) == 0 {
 			return err
 		}
+		left := len(all)
 		for _, p := range all {
 			verb, args := "job-cancel", map[string]any{"id": p.ID}
 			switch p.Status {
@@ -94,8 +95,13 @@ func (s Set) Cancel(ctx context.Context) error {
 			case "ready", "running", "standby", "paused":
 				verb, args = "block-job-cancel", map[string]any{"device": p.ID, "force": true}
 			}
-			// It may have come further meanwhile; the next look tells.
-			_ = s.Talk(ctx, verb, args, nil)
+			// A refused one may have come further meanwhile; the next look tells.
+			if s.Talk(ctx, verb, args, nil) == nil && verb == "job-dismiss" {
+				left--
+			}
+		}
+		if left == 0 {
+			return nil
 		}
 		if err := rest(ctx, wait); err != nil {
 			return err
