@@ -6,7 +6,6 @@ import (
 	"crypto/rsa"
 	"crypto/sha256"
 	"fmt"
-	"runtime"
 	"sync"
 
 	"etcpve/agents/storage/datastore/blob"
@@ -37,10 +36,6 @@ type Count struct {
 	Reused int64 // chunks that the last snapshot has, or this one has twice
 	Sent   int64 // what had to be stored, compressed
 }
-
-// Workers returns how many chunks to have in hand at once: enough for the processors, and so few
-// that memory does not grow with a large node.
-func Workers() int { return min(runtime.GOMAXPROCS(0)+1, 6) }
 
 // Create begins a snapshot, encrypted if there is a key. Whoever calls it ends with
 // Finish or Abort.

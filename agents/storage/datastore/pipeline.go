@@ -24,6 +24,7 @@ type Pipeline struct {
 	free    chan []byte   // buffers
 	storing chan struct{} // has a place for each worker
 	next    *chunkGroup   // is being gathered
+	release func()        // the spare processors
 }
 
 type chunkGroup struct {
@@ -42,7 +43,12 @@ func (i *Image) Pipeline(ctx context.Context, workers int) (*Pipeline, error) {
 	}
 	_ = unix.Madvise(memory, unix.MADV_HUGEPAGE) // a hint, which saves page faults
 	p := &Pipeline{image: i, memory: memory, free: make(chan []byte, buffers), storing: make(chan struct{}, workers), next: new(chunkGroup)}
+	p.release = spareProcessors()
 	p.running, p.ctx = errgroup.WithContext(ctx)
+	p.running.Go(func() error {
+		_ = unix.Madvise(memory, unix.MADV_POPULATE_WRITE) // while the first chunks come; else page faults do it
+		return nil
+	})
 	for buffer := range slices.Chunk(memory, index.ChunkSize) {
 		p.free <- buffer
 	}
@@ -94,6 +100,7 @@ func (p *Pipeline) flush() {
 
 // Close waits for all chunks, and returns the first error.
 func (p *Pipeline) Close() error {
+	defer p.release()
 	p.flush()
 	return cmp.Or(p.running.Wait(), unix.Munmap(p.memory))
 }

@@ -1,0 +1,37 @@
+package datastore
+
+import (
+	"runtime"
+	"sync"
+)
+
+// processors is how many goroutines run at once while no pipeline is open.
+var processors = runtime.GOMAXPROCS(0)
+
+// Workers returns how many chunks to have in hand at once: enough for the processors, and so few
+// that memory does not grow with a large node.
+func Workers() int { return min(processors+1, 6) }
+
+var pipelines struct {
+	sync.Mutex
+	open int
+}
+
+// spareProcessors lets all workers and a reader run at once, until release is called. A worker that
+// waits for the disk keeps its place in Go's scheduler for up to 10 ms, so a small node would idle.
+func spareProcessors() (release func()) {
+	count := func(change int) {
+		pipelines.Lock()
+		defer pipelines.Unlock()
+		wanted := processors
+		if pipelines.open += change; pipelines.open > 0 {
+			wanted = Workers() + 1
+		}
+		runtime.GOMAXPROCS(wanted)
+	}
+	if processors > Workers() {
+		return func() {}
+	}
+	count(+1)
+	return sync.OnceFunc(func() { count(-1) })
+}
