@@ -19,7 +19,7 @@ type Backup struct {
 	snapshot Snapshot
 	session  Session
 	key      *blob.Key
-	zero     Digest             // of a chunk of a disk without anything
+	zero     func() Digest      // of a chunk of a disk without anything
 	previous *manifest.Manifest // of the group's last snapshot, if its chunks can be shared
 	known    index.Known        // chunks that need not be sent
 
@@ -44,7 +44,8 @@ func Create(ctx context.Context, store Store, s Snapshot, key *blob.Key) (*Backu
 	if err != nil {
 		return nil, err
 	}
-	b := &Backup{origin: store, snapshot: s, session: session, key: key, zero: key.Digest(zeros[:]), last: map[string]*index.Index{},
+	b := &Backup{origin: store, snapshot: s, session: session, key: key, last: map[string]*index.Index{},
+		zero: sync.OnceValue(func() Digest { return key.Digest(zeros[:]) }),
 		list: manifest.Manifest{Type: s.Type, ID: s.ID, Time: s.Time.Unix(), Files: []manifest.File{}}}
 	if encoded, err := session.Previous(ctx, manifest.Name); err == nil {
 		b.previous = b.sharing(encoded)
@@ -189,7 +190,9 @@ func (b *Backup) digests(contents ...[]byte) []Digest {
 	var places []int
 	var others [][]byte
 	for n, content := range contents {
-		if all[n] = b.zero; !bytes.Equal(content, zeros[:]) {
+		if bytes.Equal(content, zeros[:]) {
+			all[n] = b.zero()
+		} else {
 			places, others = append(places, n), append(others, content)
 		}
 	}
@@ -222,7 +225,7 @@ func (b *Backup) store(ctx context.Context, to Index, content []byte, digest Dig
 	if _, err := b.known.Add(digest, len(content)); err != nil {
 		return err
 	}
-	isZero := digest == b.zero || bytes.HasPrefix(zeros[:], content)
+	isZero := bytes.HasPrefix(zeros[:], content)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.count.Read += int64(len(content))
