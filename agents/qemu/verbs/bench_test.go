@@ -163,7 +163,7 @@ func BenchmarkBackup(b *testing.B) {
 		fastest = min(fastest, r.row("first: "+peer, peer, r.peer("round=first; "+scripts[peer].backUp)).wall.Seconds())
 	}
 	var gains []float64 // one round is too short to trust
-	for range 5 {
+	for range 15 {
 		r.change()
 		read := r.row("read the disk", r.image, r.peer(`dd if="$0" of=/dev/null bs=4M iflag=direct`))
 		second := r.row("second: datastore", "vault", r.ours(backup.Task, 100, "vmid", "100", "storage", "vault"))
