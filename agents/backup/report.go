@@ -102,6 +102,6 @@ func (b Backups) tell(ctx context.Context, o options, r *report, err error, log 
 		return
 	}
 	if e := b.Tell(ctx, o.mailTo, r.news(o.jobID, err)); e != nil {
-		log.Printf("could not notify: %s", e)
+		log.Printf("notification: %s", e)
 	}
 }

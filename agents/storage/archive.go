@@ -84,7 +84,3 @@ func ParseArchive(name string, zone *time.Location) (Archive, error) {
 	a.Log, a.Notes = stem+".log", file+".notes"
 	return a, nil
 }
-
-// Plain is the command that reads an archive and writes it uncompressed, nil for one that
-// is not compressed.
-func (a Archive) Plain() []string { return decompressors["vma."+a.Compression] }

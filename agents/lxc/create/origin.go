@@ -87,17 +87,17 @@ func openFile(path string) (origin, error) {
 
 func (f file) String() string { return f.name }
 
-func (f file) settings(context.Context) (string, error) { return f.read(template.Settings) }
+func (f file) settings(ctx context.Context) (string, error) { return f.read(ctx, template.Settings) }
 
-func (f file) firewall(context.Context) (string, error) { return f.read(template.Firewall) }
+func (f file) firewall(ctx context.Context) (string, error) { return f.read(ctx, template.Firewall) }
 
-func (f file) read(member func(io.Reader) (string, error)) (string, error) {
+func (f file) read(ctx context.Context, member func(context.Context, io.Reader) (string, error)) (string, error) {
 	from, err := os.Open(f.path)
 	if err != nil {
 		return "", err
 	}
 	defer from.Close()
-	return member(from)
+	return member(ctx, from)
 }
 
 func (f file) fill(ctx context.Context, to *template.Target) (*template.Image, error) {

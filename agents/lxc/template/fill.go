@@ -27,7 +27,7 @@ func (t *Target) Fill(ctx context.Context, file string) (*Image, error) {
 	if isImage(f) {
 		image, err = t.image(ctx, f)
 	} else {
-		err = t.compressed(ctx, f)
+		err = t.archive(ctx, f)
 	}
 	if err == nil {
 		err = t.check(image)
@@ -46,11 +46,12 @@ func (t *Target) FillFrom(ctx context.Context, backup Files) error {
 	return t.check(nil)
 }
 
-func (t *Target) compressed(ctx context.Context, from io.Reader) error {
-	archive, err := plain(from)
+func (t *Target) archive(ctx context.Context, from io.Reader) error {
+	archive, stop, err := plain(ctx, from)
 	if err != nil {
 		return err
 	}
+	defer stop()
 	return t.Unpack(ctx, newTar(archive))
 }
 
@@ -137,11 +138,12 @@ var BesideFiles = []string{settingsMember, firewallMember, pxar.GivenFile}
 const settingsMember = "etc/vzdump/pct.conf"
 
 // Settings returns the configuration in a backup.
-func Settings(backup io.Reader) (string, error) {
-	from, err := plain(backup)
+func Settings(ctx context.Context, backup io.Reader) (string, error) {
+	from, stop, err := plain(ctx, backup)
 	if err != nil {
 		return "", err
 	}
+	defer stop()
 	archive := tar.NewReader(from)
 	for {
 		h, err := archive.Next()
@@ -150,6 +152,9 @@ func Settings(backup io.Reader) (string, error) {
 		}
 		if errors.Is(err, tar.ErrHeader) {
 			return "", errNoTar
+		}
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			return "", fmt.Errorf("it is cut off before %s: %w", settingsMember, err)
 		}
 		if err != nil {
 			return "", err
@@ -166,11 +171,12 @@ const firewallMember = "etc/vzdump/pct.fw"
 
 // Firewall returns the rules in a backup, "" if it has none. Only the second member counts: a later
 // one of that name is a file of the container, which does not choose its own rules.
-func Firewall(backup io.Reader) (string, error) {
-	from, err := plain(backup)
+func Firewall(ctx context.Context, backup io.Reader) (string, error) {
+	from, stop, err := plain(ctx, backup)
 	if err != nil {
 		return "", err
 	}
+	defer stop()
 	archive := tar.NewReader(from)
 	for _, want := range []string{settingsMember, firewallMember} {
 		if h, err := archive.Next(); err != nil || clean(h.Name) != want {

@@ -217,10 +217,11 @@ const (
 // layer puts one layer over what is there. What it hides is removed first: a name that
 // is both hidden and made anew is the new one.
 func (t *Target) layer(ctx context.Context, from io.Reader) error {
-	archive, err := plain(from)
+	archive, stop, err := plain(ctx, from)
 	if err != nil {
 		return err
 	}
+	defer stop()
 	made := map[string]bool{}
 	return t.each(ctx, newTar(archive), func(m member, data io.Reader) error {
 		dir, last := path.Split(m.name)

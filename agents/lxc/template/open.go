@@ -2,39 +2,23 @@ package template
 
 import (
 	"bufio"
-	"bytes"
-	"compress/bzip2"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
-	"github.com/ulikunitz/xz"
+	"etcpve/agents/kit/compressed"
 )
 
-// plain undoes the compression of an archive, which its first bytes tell.
-func plain(from io.Reader) (io.Reader, error) {
+// plain undoes the compression of an archive. Stop has to be called unless there is an error.
+func plain(ctx context.Context, from io.Reader) (archive io.Reader, stop func(), err error) {
 	b := bufio.NewReaderSize(from, 1<<16)
-	first, err := b.Peek(6)
-	if err != nil {
-		return nil, fmt.Errorf("it is no archive: %w", err)
-	}
+	first, err := b.Peek(compressed.HeadSize)
 	switch {
-	case bytes.HasPrefix(first, []byte("VMA\x00")):
-		return nil, errors.New("it is the backup of a VM, which qmrestore restores")
-	case bytes.HasPrefix(first, []byte{0x1f, 0x8b}):
-		return gzip.NewReader(b)
-	case bytes.HasPrefix(first, []byte{0x28, 0xb5, 0x2f, 0xfd}):
-		d, err := zstd.NewReader(b, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(1<<30))
-		if err != nil {
-			return nil, err
-		}
-		return d, nil
-	case bytes.HasPrefix(first, []byte("\xfd7zXZ\x00")):
-		return xz.NewReader(b)
-	case bytes.HasPrefix(first, []byte("BZh")):
-		return bzip2.NewReader(b), nil
+	case err != nil:
+		return nil, nil, fmt.Errorf("it is no archive: %w", err)
+	case string(first[:4]) == "VMA\x00":
+		return nil, nil, errors.New("it is the backup of a VM, which qmrestore restores")
 	}
-	return b, nil
+	return compressed.Open(ctx, b)
 }

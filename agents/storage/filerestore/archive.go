@@ -13,7 +13,7 @@ import (
 
 	"etcpve/agents/storage/datastore"
 
-	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/compressed"
 	"etcpve/agents/storage"
 )
 
@@ -21,8 +21,7 @@ import (
 // it is read to its end.
 type archive struct {
 	*Index
-	path  string
-	plain []string // the command that undoes its compression, nil for none
+	path string
 }
 
 // Volume opens a backup by its volume ID, or an archive by its absolute path.
@@ -50,9 +49,9 @@ func (x *Index) Open(file string) (Backup, error) {
 		return nil, err
 	}
 	if a.Format != "vma" {
-		return archive{x, file, a.Plain()}, nil
+		return archive{x, file}, nil
 	}
-	return x.disks(a.File, key, "", func(ctx context.Context) ([]Disk, func(), error) { return x.Disks.Unpack(ctx, file, a.Plain()) })
+	return x.disks(a.File, key, "", func(ctx context.Context) ([]Disk, func(), error) { return x.Disks.Unpack(ctx, file) })
 }
 
 // identity changes when a file does.
@@ -89,12 +88,11 @@ func (a archive) Each(ctx context.Context, _ []string, do visit) error {
 		return err
 	}
 	defer f.Close()
-	from := io.Reader(f)
-	if a.plain != nil {
-		read, stop := host.Pipe(ctx, host.System{}, host.Command{Argv: a.plain, Input: f})
-		defer stop()
-		from = read
+	from, stop, err := compressed.OpenLarge(ctx, f)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path.Base(a.path), err)
 	}
+	defer stop()
 	err = each(ctx, tar.NewReader(from), func(name string, h *tar.Header, content io.Reader) error {
 		if slices.Contains(beside, name) {
 			return nil

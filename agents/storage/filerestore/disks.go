@@ -24,9 +24,8 @@ type Opener func(context.Context) (disks []Disk, done func(), err error)
 
 // A Looker lets something that is not the node's kernel look at the disks of VMs.
 type Looker interface {
-	// Unpack finds the disks in an archive of the format vma. Plain is the command that undoes
-	// its compression, nil for none.
-	Unpack(ctx context.Context, file string, plain []string) (disks []Disk, done func(), err error)
+	// Unpack finds the disks in an archive of the format vma.
+	Unpack(ctx context.Context, file string) (disks []Disk, done func(), err error)
 
 	// Ask has a question answered about the disks of a backup, which are opened by the first one:
 	// "list" gives lines about what is in a directory, and "pack" a tar of what is there. Both

@@ -168,10 +168,14 @@ func TestAnArchiveIsReadOnceWhoeverWaits(t *testing.T) {
 		t.Errorf("%v, %v", list, err)
 	}
 	index.tars.Unlock()
-	for range 2 {
-		if list, err := a.List(t.Context(), "/"); len(list) != 3 || err != nil {
-			t.Errorf("%v, %v", list, err)
-		}
-		a = archive{index, a.(archive).path, []string{"false"}} // it is not read again
+	if list, err := a.List(t.Context(), "/"); len(list) != 3 || err != nil {
+		t.Errorf("%v, %v", list, err)
+	}
+	index.tars.Lock() // it is not read again
+	defer index.tars.Unlock()
+	ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if list, err := a.List(ctx, "/"); len(list) != 3 || err != nil {
+		t.Errorf("%v, %v", list, err)
 	}
 }

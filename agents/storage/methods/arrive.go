@@ -42,7 +42,7 @@ func (d domain) arrivals() []method.Method {
 		{At: "POST" + one + "/download-url", Text: "Have a node download a file to a storage.", OnNode: true, Do: d.download,
 			Needs: append(method.On("/storage/{storage}", "Datastore.AllocateTemplate"), network), Keys: file.With(schema.Keys{
 				"url":                 schema.Matching("https?://.*").Must().Says("Where it is."),
-				"compression":         schema.Text().Says("Unpack it: gz, zst, bz2 or lzo."),
+				"compression":         schema.Text().Says("Unpack it: gz, zst, bz2, lzo or xz."),
 				"verify-certificates": certificates,
 			})},
 		{At: "GET /nodes/{node}/query-url-metadata", Text: "Show name, type and size of what is at a URL.", OnNode: true, Do: d.query, Needs: []method.Need{network}, Keys: schema.Keys{

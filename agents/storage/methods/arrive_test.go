@@ -8,6 +8,7 @@ import (
 	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -78,7 +79,17 @@ func TestFilesAreUploaded(t *testing.T) {
 func TestFilesAreDownloaded(t *testing.T) {
 	tree, s := serve(t)
 	tree.Put("storage.cfg", "dir: one\n\tpath "+filepath.Join(tree.Dir, "one")+"\n\tcontent iso\n")
+	lzop := exec.Command("lzop")
+	lzop.Stdin = strings.NewReader("hello")
+	packed, err := lzop.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/x.iso.lzo" {
+			_, _ = w.Write(packed) // the test sees what is missing
+			return
+		}
 		if r.URL.Path != "/x.iso" {
 			http.NotFound(w, r)
 			return
@@ -93,14 +104,18 @@ func TestFilesAreDownloaded(t *testing.T) {
 		{"content=iso&filename=x.iso&url=" + server.URL + "/x.iso", "refusing to override existing file 'x.iso'"},
 		{"content=iso&filename=y.iso&url=" + server.URL + "/y.iso", "invalid server response: '404 Not Found'"},
 		{"content=iso&filename=z.iso&url=" + server.URL + "/x.iso&checksum=0&checksum-algorithm=md5", "checksum mismatch"},
+		{"content=iso&filename=unpacked.iso&url=" + server.URL + "/x.iso.lzo&compression=lzo", "OK"},
+		{"content=iso&filename=z.iso&url=" + server.URL + "/x.iso&compression=gz", "it is not compressed as gz"},
 	} {
 		_, body := s.Send("POST", "/api2/json"+at, resttest.Root+"\nContent-Type: application/x-www-form-urlencoded", strings.NewReader(c[0]))
 		if got := await(t, tree, body); !strings.Contains(got, c[1]) {
 			t.Errorf("%s: %s", c[0], got)
 		}
 	}
-	if got := tree.Read("one/template/iso/x.iso"); got != "hello" {
-		t.Errorf("%q", got)
+	for _, name := range []string{"x.iso", "unpacked.iso"} {
+		if got := tree.Read("one/template/iso/" + name); got != "hello" {
+			t.Errorf("%s: %q", name, got)
+		}
 	}
 	s.Want([][3]string{{"GET /nodes/n1/query-url-metadata?url=" + server.URL + "/x.iso", `{"filename":"x.iso","mimetype":"application/x-iso9660-image","size":5}}`, `null,"message":"Permission check failed`}})
 }

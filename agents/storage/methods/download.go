@@ -1,8 +1,6 @@
 package methods
 
 import (
-	"compress/bzip2"
-	"compress/gzip"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -13,10 +11,11 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-
+	"etcpve/agents/kit/compressed"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
@@ -70,21 +69,14 @@ func (d domain) download(ctx context.Context, c *method.Call) (any, error) {
 	if _, err := os.Stat(at); err == nil {
 		return nil, fmt.Errorf("refusing to override existing file '%s'", path.Base(at))
 	}
-	if packed := c.Values[keyPacked]; packed != "" && unpackers[packed] == nil {
-		return nil, method.Unfit(map[string]string{keyPacked: "expected gz, zst or bz2"})
+	if packed := c.Values[keyPacked]; packed != "" && !slices.Contains(compressed.Endings(), packed) {
+		return nil, method.Unfit(map[string]string{keyPacked: "expected one of " + strings.Join(compressed.Endings(), ", ")})
 	}
 	trust := "1"
 	if c.Has(keyTrust) && !c.Truth(keyTrust) {
 		trust = "0"
 	}
 	return d.hand(ctx, c, downloadTask, map[string]string{storage.KeyVolume: id, keyURL: c.Values[keyURL], keyPacked: c.Values[keyPacked], keyTrust: trust})
-}
-
-// unpackers read what is compressed.
-var unpackers = map[string]func(io.Reader) (io.Reader, error){
-	"gz":  func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) },
-	"bz2": func(r io.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil },
-	"zst": func(r io.Reader) (io.Reader, error) { return zstd.NewReader(r, zstd.WithDecoderConcurrency(1)) },
 }
 
 // fetch is the task that downloads a file. Its checksum is that of what travels.
@@ -112,7 +104,7 @@ func (d domain) fetch(ctx context.Context, r task.Request, log *task.Log) error 
 	}
 	if packed := r.Params[keyPacked]; packed != "" {
 		log.Printf("unpacking")
-		if name, err = unpack(name, at, packed); err != nil {
+		if name, err = unpack(ctx, name, at, packed); err != nil {
 			return err
 		}
 	}
@@ -124,14 +116,19 @@ func (d domain) fetch(ctx context.Context, r task.Request, log *task.Log) error 
 }
 
 // unpack replaces a file by what is packed in it.
-func unpack(name, at, packed string) (string, error) {
+func unpack(ctx context.Context, name, at, packed string) (string, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	plain, err := unpackers[packed](f)
+	head := make([]byte, compressed.HeadSize)
+	if n, _ := f.ReadAt(head, 0); compressed.Ending(head[:n]) != packed {
+		return "", errors.Join(fmt.Errorf("it is not compressed as %s", packed), os.Remove(name))
+	}
+	plain, stop, err := compressed.Open(ctx, f)
 	if err == nil {
+		defer stop()
 		var unpacked string
 		if unpacked, _, err = write(plain, at, ""); err == nil {
 			return unpacked, os.Remove(name)

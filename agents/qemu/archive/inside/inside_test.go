@@ -24,8 +24,8 @@ type hardware struct {
 	more []filerestore.Disk
 }
 
-func (h hardware) Unpack(ctx context.Context, file string, _ []string) (disks []filerestore.Disk, done func(), err error) {
-	disks, done, err = h.Guest.Unpack(ctx, file, []string{"false"}) // nothing has to be unpacked
+func (h hardware) Unpack(ctx context.Context, file string) (disks []filerestore.Disk, done func(), err error) {
+	disks, done, err = h.Guest.Unpack(ctx, file)
 	return append(disks, h.more...), done, err
 }
 
@@ -71,6 +71,7 @@ dd if=raw of=lvm bs=1M seek=1 conv=notrunc status=none`)
 		t.Fatal(err)
 	}
 	h := hardware{Guest: New(dir)}
+	h.scratch = os.DevNull // nothing has to be unpacked
 	for _, name := range []string{"xfs", "btrfs", "lvm"} {
 		f, err := os.Open(filepath.Join(dir, name))
 		if err != nil {
@@ -148,7 +149,7 @@ func TestUnpackingWithoutRoomSaysSo(t *testing.T) {
 		if err := errors.Join(err, os.WriteFile(path, packed, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		_, done, err := g.Unpack(t.Context(), path, []string{"gzip", "-dc"})
+		_, done, err := g.Unpack(t.Context(), path)
 		if err == nil {
 			done()
 		}

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"syscall"
 
-	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/compressed"
 	"etcpve/agents/kit/spill"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/storage/filerestore"
@@ -15,7 +16,7 @@ import (
 
 // Unpack finds the disks in an archive: where they are, or if it has no seek table, in files
 // without a name, which go with this process.
-func (g *Guest) Unpack(ctx context.Context, file string, plain []string) (disks []filerestore.Disk, done func(), err error) {
+func (g *Guest) Unpack(ctx context.Context, file string) (disks []filerestore.Disk, done func(), err error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, nil, err
@@ -26,13 +27,8 @@ func (g *Guest) Unpack(ctx context.Context, file string, plain []string) (disks 
 			f.Close()
 		}
 	}
-	if disks, err = inPlace(f); errors.Is(err, vma.ErrSequential) && plain != nil {
-		read, stop := host.Pipe(ctx, host.System{}, host.Command{Argv: plain, Input: f})
-		defer stop()
-		var archive *vma.Archive
-		if archive, err = vma.Open(read); err == nil {
-			disks, open, err = extract(ctx, archive, g.scratch, open)
-		}
+	if disks, err = inPlace(f); errors.Is(err, vma.ErrSequential) {
+		disks, open, err = extract(ctx, f, g.scratch, open)
 		if errors.Is(err, syscall.ENOSPC) {
 			err = fmt.Errorf("it has to be unpacked to be read: %w: make room, or decompress it on its storage", err)
 		}
@@ -56,8 +52,17 @@ func inPlace(f *os.File) (disks []filerestore.Disk, err error) {
 	return disks, err
 }
 
-// extract makes a file of each disk, and adds it to the open ones.
-func extract(ctx context.Context, archive *vma.Archive, dir string, open []*os.File) (disks []filerestore.Disk, _ []*os.File, err error) {
+// extract makes a file of each disk of an archive, and adds it to the open ones.
+func extract(ctx context.Context, file io.Reader, dir string, open []*os.File) (disks []filerestore.Disk, _ []*os.File, err error) {
+	plain, stop, err := compressed.OpenLarge(ctx, file)
+	if err != nil {
+		return nil, open, err
+	}
+	defer stop()
+	archive, err := vma.Open(plain)
+	if err != nil {
+		return nil, open, err
+	}
 	byName := map[string]*os.File{}
 	for _, d := range archive.Devices {
 		f, err := spill.File(dir)

@@ -1,12 +1,12 @@
 package vma
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"math/bits"
 
+	"etcpve/agents/kit/compressed"
 	"etcpve/agents/kit/spill"
 	"etcpve/agents/storage/seekable"
 )
@@ -29,8 +29,8 @@ var ErrSequential = errors.New("it is compressed without a seek table, and can b
 // Index finds the disks of an archive that is plain or in the seekable format of zstd. It reads
 // the heads of the extents, one for every 3.7 MiB at most, and none of the content.
 func Index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
-	head := make([]byte, len(magic))
-	if _, err := file.ReadAt(head, 0); err != nil || Decompressor(head) == nil {
+	head := make([]byte, compressed.HeadSize)
+	if _, err := file.ReadAt(head, 0); err != nil || compressed.Ending(head) == "" {
 		return index(file, size) // which says what is wrong
 	}
 	plain, err := seekable.NewReader(file, size)
@@ -41,17 +41,6 @@ func Index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
 		return nil, nil, err
 	}
 	return index(plain, plain.Size())
-}
-
-// Decompressor returns the command that undoes the compression of an archive which begins with
-// these four bytes, nil if it has none. Each program has the name of its Debian package.
-func Decompressor(head []byte) []string {
-	for mark, program := range map[string]string{"\x28\xb5\x2f\xfd": "zstd", "\x1f\x8b": "gzip", "\x89LZO": "lzop", "BZh": "bzip2"} {
-		if bytes.HasPrefix(head, []byte(mark)) {
-			return []string{program, "-d", "-c"}
-		}
-	}
-	return nil
 }
 
 func index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {

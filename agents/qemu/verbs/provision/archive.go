@@ -1,17 +1,15 @@
 package provision
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"time"
 
-	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/compressed"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/storage"
 )
@@ -40,19 +38,21 @@ func (j Work) openArchive(ctx context.Context) (*archive, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	from, wait, err := unpack(ctx, &throttled{Reader: f, ctx: ctx, perSecond: j.Limit(ctx, "restore", j.Text("storage")) << 10, began: time.Now()})
-	if err == nil {
-		var a *vma.Archive
-		if a, err = vma.Open(from); err == nil {
-			return &archive{Configs: a.Configs, Devices: a.Devices, Extract: a.Extract, close: func() error {
-				// What is behind an archive that was read whole is not needed.
-				cancel()
-				return errors.Join(wait(), f.Close())
-			}}, nil
-		}
+	from, stop, err := compressed.OpenLarge(ctx, &throttled{Reader: f, ctx: ctx, perSecond: j.Limit(ctx, "restore", j.Text("storage")) << 10, began: time.Now()})
+	if err != nil {
+		cancel()
+		return nil, errors.Join(fmt.Errorf("archive '%s': %w", path, err), f.Close())
 	}
-	cancel()
-	return nil, errors.Join(fmt.Errorf("archive '%s': %w", path, err), wait(), f.Close())
+	end := func() error {
+		cancel() // what is behind an archive that was read whole is not needed
+		stop()
+		return f.Close()
+	}
+	a, err := vma.Open(from)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("archive '%s': %w", path, err), end())
+	}
+	return &archive{Configs: a.Configs, Devices: a.Devices, Extract: a.Extract, close: end}, nil
 }
 
 // Archived returns the configuration of the VM that an archive is of.
@@ -81,29 +81,6 @@ func (j Work) archivePath() (string, error) {
 		return "", fmt.Errorf("archive: volume '%s' is no backup", id)
 	}
 	return j.Catalog.Path(id)
-}
-
-// unpack decompresses what is compressed; wait returns when nothing reads any more.
-func unpack(ctx context.Context, from io.Reader) (out io.Reader, wait func() error, err error) {
-	head := bufio.NewReaderSize(from, 1<<16)
-	wait = func() error { return nil }
-	mark, err := head.Peek(4)
-	if errors.Is(err, io.EOF) {
-		err = errors.New("there is next to nothing in it")
-	}
-	if err != nil {
-		return nil, wait, err
-	}
-	argv := vma.Decompressor(mark)
-	if argv == nil {
-		return head, wait, nil
-	}
-	program := argv[0]
-	if _, err := exec.LookPath(program); err != nil {
-		return nil, wait, fmt.Errorf("is compressed, and program '%s' is not there to unpack it: install the package %s", program, program)
-	}
-	out, stop := host.Pipe(ctx, host.System{}, host.Command{Argv: argv, Input: head})
-	return out, func() error { stop(); return nil }, nil
 }
 
 // A throttled reader keeps to a number of bytes a second, 0 for any number.

@@ -1,0 +1,107 @@
+// Package compressed reads files whose first bytes tell how they are compressed.
+//
+// It owns which compressions there are, and what undoes each. It never goes by a file's name.
+package compressed
+
+import (
+	"bufio"
+	"compress/bzip2"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
+	"github.com/ulikunitz/xz"
+
+	"etcpve/agents/kit/host"
+)
+
+// HeadSize is how many bytes tell the compression.
+const HeadSize = 6
+
+// A compression has a program, a library, or both.
+type compression struct {
+	ending, mark string
+	program      string // has the name of its Debian package
+	library      func(io.Reader) (io.Reader, error)
+}
+
+var all = []compression{
+	{"gz", "\x1f\x8b", "gzip", func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) }},
+	{"zst", "\x28\xb5\x2f\xfd", "zstd", func(r io.Reader) (io.Reader, error) {
+		return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(1<<30))
+	}},
+	{"bz2", "BZh", "bzip2", func(r io.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil }},
+	{"lzo", "\x89LZO", "lzop", nil},
+	{"xz", "\xfd7zXZ\x00", "", func(r io.Reader) (io.Reader, error) { return xz.NewReader(r) }},
+}
+
+// Endings returns those of the names of compressed files, without the dot.
+func Endings() (endings []string) {
+	for _, c := range all {
+		endings = append(endings, c.ending)
+	}
+	return endings
+}
+
+// Ending names the compression of a file that begins with head, "" for none.
+func Ending(head []byte) string { return find(head).ending }
+
+func find(head []byte) compression {
+	if i := slices.IndexFunc(all, func(c compression) bool { return strings.HasPrefix(string(head), c.mark) }); i >= 0 {
+		return all[i]
+	}
+	return compression{}
+}
+
+// Open returns what is in a file, compressed or not, by a library where there is one. Stop has to be
+// called unless there is an error; after it nothing reads the file.
+func Open(ctx context.Context, from io.Reader) (plain io.Reader, stop func(), err error) {
+	return open(ctx, from, false)
+}
+
+// OpenLarge is Open by a program where there is one, which works while the caller does.
+func OpenLarge(ctx context.Context, from io.Reader) (plain io.Reader, stop func(), err error) {
+	return open(ctx, from, true)
+}
+
+func open(ctx context.Context, from io.Reader, large bool) (plain io.Reader, stop func(), err error) {
+	file := bufio.NewReaderSize(from, 1<<16)
+	head, err := file.Peek(HeadSize)
+	if errors.Is(err, io.EOF) {
+		err = errors.New("there is next to nothing in it")
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	c := find(head)
+	switch {
+	case c.ending == "":
+		return file, func() {}, nil
+	case c.program == "" || c.library != nil && !large:
+		plain, err = c.library(file)
+		return plain, func() {}, err
+	}
+	if _, err := exec.LookPath(c.program); err != nil {
+		return nil, nil, fmt.Errorf("is compressed, and program '%s' is not there to unpack it: install the package %[1]s", c.program)
+	}
+	plain, stop = host.Pipe(ctx, blaming{}, host.Command{Argv: []string{c.program, "-d", "-c"}, Input: file})
+	return plain, stop, nil
+}
+
+// blaming runs a program that fails for what it is given. Of a file that is cut off, lzop says
+// "Inappropriate ioctl for device".
+type blaming struct{ host.System }
+
+func (b blaming) Run(ctx context.Context, c host.Command) ([]byte, error) {
+	out, err := b.System.Run(ctx, c)
+	if exit, ok := errors.AsType[*host.ExitError](err); ok && exit.Code > 0 {
+		err = fmt.Errorf("it is cut off or damaged: %w", err)
+	}
+	return out, err
+}
