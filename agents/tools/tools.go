@@ -40,6 +40,7 @@ type Way struct {
 
 	Prompt  []string // options whose value may be left out, to be asked for
 	Content []string // arguments and options whose value is the path of a file with what they stand for
+	File    string   // the one that may name a file of this machine for the agent, or "-" for standard input
 
 	// Before completes the values of a call.
 	Before func(ctx context.Context, c *cli.Call, v schema.Values) error
@@ -100,6 +101,7 @@ func (f Face) command(m method.Method, words string, way Way) cli.Command {
 	for name := range set {
 		delete(c.Options, name)
 	}
+	c.Implied = slices.Sorted(maps.Keys(set))
 	switch shows := strings.HasPrefix(m.At, "GET "); {
 	case m.Columns != "":
 		c.Options = c.Options.With(cli.OutputKeys())
@@ -126,6 +128,14 @@ func (f Face) run(ctx context.Context, c *cli.Call, m *method.Method, way Way, v
 				return cli.Refused(name, err.Error())
 			}
 		}
+	}
+	if name := values[way.File]; name != "" {
+		path, done, err := locate(name, c.In)
+		if err != nil {
+			return fmt.Errorf("%s: %w", way.File, err)
+		}
+		defer done()
+		values[way.File] = path
 	}
 	if way.Before != nil {
 		if err := way.Before(ctx, c, values); err != nil {

@@ -192,7 +192,7 @@ func (c *Command) check(call *Call) error {
 			if err := rule.Check(value); err != nil {
 				refused = append(refused, name+": "+strings.TrimSpace(err.Error()))
 			}
-			if rule.Requires != "" && !call.Has(rule.Requires) {
+			if rule.Requires != "" && !call.Has(rule.Requires) && !slices.Contains(c.Implied, rule.Requires) {
 				refused = append(refused, fmt.Sprintf("%s: missing property - '%s' requires this property", rule.Requires, name))
 			}
 		case c.Options[name] != nil && !bool(rule.Optional) && !slices.Contains(c.Prompt, name):

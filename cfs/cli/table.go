@@ -40,6 +40,9 @@ type Command struct {
 	Further func(args []string) schema.Keys // options that depend on the arguments, if there are any
 	Hidden  bool                            // left out of lists
 	Alias   string                          // the command that this one is another way to write
+
+	// Implied are parameters that the command gives by itself, for options that require them.
+	Implied []string
 }
 
 // A Param is a positional argument.

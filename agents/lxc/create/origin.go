@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/spill"
 	"etcpve/agents/lxc/template"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
@@ -45,7 +47,7 @@ func (w work) source(ctx context.Context) (origin, error) {
 		}
 		return file{image, fmt.Sprintf("/proc/self/fd/%d", image.Fd()), name}, nil
 	case filepath.IsAbs(name):
-		return openFile(name)
+		return openFile(ctx, name)
 	}
 	at, err := w.Catalog.Locate(name)
 	if err != nil {
@@ -68,7 +70,7 @@ func (w work) source(ctx context.Context) (origin, error) {
 	if err != nil {
 		return nil, err
 	}
-	return openFile(path)
+	return openFile(ctx, path)
 }
 
 // A file is a template, an image, or a backup.
@@ -77,12 +79,24 @@ type file struct {
 	path, name string
 }
 
-func openFile(path string) (origin, error) {
-	f, err := os.Open(path)
+// openFile keeps what comes through a pipe in a file without a name, for it is read more than once.
+func openFile(ctx context.Context, path string) (origin, error) {
+	f, err := host.Open(ctx, path)
 	if err != nil {
 		return nil, fmt.Errorf("ostemplate: %w", err)
 	}
-	return file{f, path, path}, nil
+	if info, err := f.Stat(); err != nil || info.Mode()&os.ModeNamedPipe == 0 {
+		return file{f, path, path}, nil
+	}
+	defer f.Close()
+	kept, err := spill.File(spill.Dir)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := io.Copy(io.NewOffsetWriter(spill.Sparing{File: kept}, 0), f); err != nil {
+		return nil, errors.Join(fmt.Errorf("ostemplate: %w", err), kept.Close())
+	}
+	return file{kept, fmt.Sprintf("/proc/self/fd/%d", kept.Fd()), path}, nil
 }
 
 func (f file) String() string { return f.name }

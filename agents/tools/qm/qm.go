@@ -9,8 +9,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -59,11 +57,11 @@ func New(p Node) *cli.Tool {
 			"cloudinit dump":    {Print: printAnswer},
 			"listsnapshot":      {Print: tools.PrintSnapshots},
 			"set":               {Text: "Change the configuration of a VM. The options are the settings of qm.conf.", Prompt: []string{"cipassword"}, Content: []string{"sshkeys"}, Before: askCloudInit},
-			"create":            {Prompt: []string{"cipassword"}, Content: []string{"sshkeys"}, Before: readyToCreate},
+			"create":            {Prompt: []string{"cipassword"}, Content: []string{"sshkeys"}, File: "archive", Before: askCloudInit},
 			"guest cmd":         {Print: printResult},
 			"guest exec-status": {Print: printAnswer},
 			"guest passwd":      {Prompt: []string{"password"}, Before: askGuestPassword},
-			"disk import":       {Before: absolute("source")},
+			"disk import":       {File: "source"},
 		}}.Tool()
 }
 
@@ -71,7 +69,7 @@ func New(p Node) *cli.Tool {
 // archive.
 func NewRestore(p Node) *cli.Tool {
 	return tools.Face{Name: "qmrestore", Summary: "restore virtual machines", Node: p.Node, Methods: p.methods(),
-		Ways: map[string]tools.Way{"": {Before: readyToRestore}}}.Tool()
+		Ways: map[string]tools.Way{"": {File: "archive"}}}.Tool()
 }
 
 // home names the node of the VM that a method is about.
@@ -87,39 +85,6 @@ func (p Node) home(m *method.Method, v schema.Values) (string, error) {
 	}
 	_, err := there.load(vmid)
 	return there.Node, err
-}
-
-// readyToCreate also finds the archive, if there is one.
-func readyToCreate(ctx context.Context, c *cli.Call, v schema.Values) error {
-	if err := askCloudInit(ctx, c, v); err != nil {
-		return err
-	}
-	return readyToRestore(ctx, c, v)
-}
-
-// readyToRestore says where an archive is: it is the agent who needs to find it.
-func readyToRestore(ctx context.Context, c *cli.Call, v schema.Values) error {
-	if v["archive"] == "-" {
-		in, ok := c.In.(*os.File)
-		if !ok {
-			return wording("archive: there is no standard input")
-		}
-		v["archive"] = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), in.Fd())
-		return nil
-	}
-	return absolute("archive")(ctx, c, v)
-}
-
-// absolute completes the path of a file of this machine.
-func absolute(name string) func(context.Context, *cli.Call, schema.Values) error {
-	return func(_ context.Context, _ *cli.Call, v schema.Values) error {
-		_, err := os.Stat(v[name])
-		if v[name] == "" || err != nil { // a volume
-			return nil
-		}
-		v[name], err = filepath.Abs(v[name])
-		return err
-	}
 }
 
 // askCloudInit asks for a password that is to be set and was not given.

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"time"
 
 	"etcpve/agents/kit/compressed"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/storage"
 )
@@ -33,11 +33,12 @@ func (j Work) openArchive(ctx context.Context) (*archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := os.Open(path)
+	ctx, cancel := context.WithCancel(ctx)
+	f, err := host.Open(ctx, path)
 	if err != nil {
+		cancel()
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
 	from, stop, err := compressed.OpenLarge(ctx, &throttled{Reader: f, ctx: ctx, perSecond: j.Limit(ctx, "restore", j.Text("storage")) << 10, began: time.Now()})
 	if err != nil {
 		cancel()
