@@ -103,6 +103,11 @@ func (w work) create(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("unable to create CT %d - %w", w.VMID, err), w.UndoReplace(context.WithoutCancel(ctx)))
 	}
+	if w.restores() {
+		if err := w.RepairTemplate(ctx); err != nil { // a template gets base volumes again
+			return err
+		}
+	}
 	return w.JoinAndStart(ctx)
 }
 
