@@ -43,6 +43,9 @@ func (j Work) openSource(ctx context.Context) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
+	if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+		return nil, errors.New("live-restore: a pipe can be read from its beginning only: restore it without")
+	}
 	f := &named{path: path}
 	found, disks, err := f.index()
 	if err != nil {
