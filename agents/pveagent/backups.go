@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"path/filepath"
 	"time"
 
@@ -31,8 +30,8 @@ func (p place) backs(o *task.Options, log *slog.Logger) {
 			layout.LXC:  {Job: containers{p, log}.node().Job, Form: "tar", Write: ctdump.Write, Store: ctdump.Store, Repair: ctdump.Repair},
 		},
 	}
-	maps.Copy(o.Handlers, b.Handlers())
-	maps.Copy(o.Repairs, b.Repairs())
+	task.Register(o.Handlers, b.Handlers())
+	task.Register(o.Repairs, b.Repairs())
 }
 
 // tellOfBackups says how a run has ended: to those who are named, or to whoever wants to know.

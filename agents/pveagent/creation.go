@@ -1,7 +1,6 @@
 package main
 
 import (
-	"maps"
 	"path/filepath"
 
 	"etcpve/agents/kit/method"
@@ -20,9 +19,9 @@ func (p place) newContainers() create.Maker {
 // makesContainers adds the tasks that make containers.
 func (p place) makesContainers(o *task.Options) {
 	m := p.newContainers()
-	maps.Copy(o.Handlers, m.Handlers())
-	maps.Copy(o.Repairs, m.Repairs())
-	maps.Copy(o.Handlers, p.templates().Handlers(p.catalog()))
+	task.Register(o.Handlers, m.Handlers())
+	task.Register(o.Repairs, m.Repairs())
+	task.Register(o.Handlers, p.templates().Handlers(p.catalog()))
 }
 
 // templates are those that this node can download.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"log/slog"
-	"maps"
 	"path/filepath"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/remote"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu"
 	vmmethods "etcpve/agents/qemu/methods"
 	"etcpve/agents/qemu/migrate"
@@ -93,7 +93,7 @@ func (v vms) Tasks() (tasks kinds.Tasks, err error) {
 	own, moves := verbs.Verbs{Node: at}, migrate.Verbs(at, arrivals)
 	away := remote.Verbs{Kind: layout.QEMU, Job: at.Job, RunDir: at.RunDir, Live: migrate.Remote{Arrivals: arrivals}, Local: migrate.LocalDevices, Ticket: keys.TunnelTicket, As: keys.As}
 	tasks = kinds.Tasks{Handlers: own.Handlers(), Repairs: own.Repairs()}
-	maps.Copy(tasks.Handlers, away.Handlers(moves.Handlers()))
-	maps.Copy(tasks.Repairs, away.Repairs(moves.Repairs()))
+	task.Register(tasks.Handlers, away.Handlers(moves.Handlers()))
+	task.Register(tasks.Repairs, away.Repairs(moves.Repairs()))
 	return tasks, nil
 }

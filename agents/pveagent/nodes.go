@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -30,10 +29,10 @@ func (p place) aboutNodes(who *access.Authenticator, log *slog.Logger) []method.
 // nodeTasks are the tasks that these methods ask for, and those by which files come.
 func (p place) nodeTasks(who *access.Authenticator, log *slog.Logger) map[string]task.Handler {
 	all := nodemethods.Tasks(p.nodeMethods(who, log))
-	maps.Copy(all, storagemethods.Tasks(p.catalog()))
-	maps.Copy(all, bulk.Tasks(p.bulk(who, log)))
-	maps.Copy(all, p.consoles(who, log).Tasks())
-	maps.Copy(all, acme.Tasks(p.authorities(who, log)))
+	task.Register(all, storagemethods.Tasks(p.catalog()))
+	task.Register(all, bulk.Tasks(p.bulk(who, log)))
+	task.Register(all, p.consoles(who, log).Tasks())
+	task.Register(all, acme.Tasks(p.authorities(who, log)))
 	all[network.Task] = network.Reload(p.network(), all[network.Task])
 	return all
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"etcpve/agents/guest/view"
 	hamethods "etcpve/agents/ha/methods"
 	"etcpve/agents/kit/task"
+	vmverbs "etcpve/agents/qemu/verbs"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout"
 )
@@ -28,18 +28,31 @@ func newTasks(p place, log *slog.Logger) (agent, error) {
 		return nil, err
 	}
 	o := task.Options{Tree: p.Tree, Node: p.Node, LogDir: p.taskLogs(), Handlers: tasks.Handlers, Repairs: tasks.Repairs, Log: log}
-	maps.Copy(o.Handlers, hamethods.Tasks(p.Tree))
+	importDisk := o.Handlers[vmverbs.ImportDisk] // storages call their copies and uploads the same
+	delete(o.Handlers, vmverbs.ImportDisk)
+	task.Register(o.Handlers, hamethods.Tasks(p.Tree))
 	p.makesContainers(&o)
 	p.backs(&o, log)
-	maps.Copy(o.Handlers, accessmethods.Tasks(p.accounts(log)))
-	maps.Copy(o.Handlers, p.catalog().Handlers())
+	task.Register(o.Handlers, accessmethods.Tasks(p.accounts(log)))
+	task.Register(o.Handlers, p.catalog().Handlers())
 	who := access.NewAuthenticator(p.Tree)
-	maps.Copy(o.Handlers, p.nodeTasks(who, log))
-	maps.Copy(o.Handlers, clustermethods.Tasks(p.clusterMethods(who)))
+	task.Register(o.Handlers, p.nodeTasks(who, log))
+	task.Register(o.Handlers, clustermethods.Tasks(p.clusterMethods(who)))
+	o.Handlers[vmverbs.ImportDisk] = ofGuestOr(importDisk, o.Handlers[vmverbs.ImportDisk])
 	if p.speed > 1 {
 		o.SilentAfter = time.Minute / time.Duration(p.speed)
 	}
 	return task.New(o)
+}
+
+// ofGuestOr gives a task to the first handler if it is about a guest, and else to the other.
+func ofGuestOr(guest, other task.Handler) task.Handler {
+	return func(ctx context.Context, r task.Request, log *task.Log) error {
+		if r.ID != "" {
+			return guest(ctx, r, log)
+		}
+		return other(ctx, r, log)
+	}
 }
 
 // taskLogs is where the logs of tasks are kept.

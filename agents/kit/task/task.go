@@ -49,6 +49,17 @@ const DefaultUser = "root@pam"
 // task's log, its error the task's end.
 type Handler func(ctx context.Context, r Request, log *Log) error
 
+// Register adds handlers to a table. It panics at a type that has one already, which is a mistake in
+// the wiring: one of the two would never be called.
+func Register(table, more map[string]Handler) {
+	for kind, do := range more {
+		if table[kind] != nil {
+			panic("task: two handlers of type " + kind)
+		}
+		table[kind] = do
+	}
+}
+
 // Options say where tasks are asked for and who does them. All but LogDir are required.
 type Options struct {
 	Tree     string

@@ -9,7 +9,6 @@ package verbs
 import (
 	"context"
 	"errors"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -65,8 +64,8 @@ func Tasks(at node.Node) kinds.Tasks {
 			Move:         func(ctx context.Context, j job.Job) error { return of(j).RepairMove(ctx) },
 		})
 	moves := move.Verbs{Send: is("migrate"), Receive: is("tunnel"), Job: at.Job, Guests: still{}}
-	maps.Copy(tasks.Handlers, moves.Handlers())
-	maps.Copy(tasks.Repairs, moves.Repairs())
+	task.Register(tasks.Handlers, moves.Handlers())
+	task.Register(tasks.Repairs, moves.Repairs())
 	tasks.Handlers[is("destroy")] = forgetting(at, tasks.Handlers[is("destroy")])
 	return tasks
 }
