@@ -44,13 +44,9 @@ func relay(in io.Reader) (path string, done func(), err error) {
 	if in == nil {
 		return "", nil, errors.New("there is no standard input")
 	}
-	dir, err := os.MkdirTemp("", "etcpve-")
+	path, remove, err := NamedPipe("stdin")
 	if err != nil {
 		return "", nil, err
-	}
-	path = filepath.Join(dir, "stdin")
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
-		return "", nil, errors.Join(err, os.Remove(dir))
 	}
 	go func() { // ends with the input, or with the tool
 		if to, err := os.OpenFile(path, os.O_WRONLY, 0); err == nil {
@@ -58,5 +54,18 @@ func relay(in io.Reader) (path string, done func(), err error) {
 			to.Close()
 		}
 	}()
-	return path, func() { os.RemoveAll(dir) }, nil
+	return path, func() { _ = remove() }, nil // the work is done by then, and its result counts
+}
+
+// NamedPipe makes a pipe between a tool and the agent, in a temporary directory of its own.
+func NamedPipe(name string) (path string, remove func() error, err error) {
+	dir, err := os.MkdirTemp("", "etcpve-")
+	if err != nil {
+		return "", nil, err
+	}
+	path = filepath.Join(dir, name)
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		return "", nil, errors.Join(err, os.Remove(dir))
+	}
+	return path, func() error { return os.RemoveAll(dir) }, nil
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"path/filepath"
 	"syscall"
 
 	"etcpve/agents/kit/method"
@@ -38,15 +37,12 @@ func New(node string, methods []method.Method) *cli.Tool {
 // piped lets the node's agent write an archive into a pipe that ends in the standard
 // output. What is said goes beside it.
 func piped(ctx context.Context, c *cli.Call, run func(context.Context, *cli.Call) error) (err error) {
-	dir, err := os.MkdirTemp("", "vzdump-")
+	pipe, remove, err := tools.NamedPipe("archive")
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	pipe, out := filepath.Join(dir, "archive"), c.Out
-	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
-		return err
-	}
+	defer func() { err = errors.Join(err, remove()) }()
+	out := c.Out
 	c.Values["stdout"], c.Out = pipe, c.Err
 	copied := make(chan error, 1)
 	go func() {
