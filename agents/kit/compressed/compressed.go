@@ -24,11 +24,11 @@ import (
 // HeadSize is how many bytes tell the compression.
 const HeadSize = 6
 
-// A compression has a program, a library, or both.
+// A compression has a program, a decoder in Go, or both.
 type compression struct {
 	ending, mark string
 	program      string // has the name of its Debian package
-	library      func(io.Reader) (io.Reader, error)
+	decoder      func(io.Reader) (io.Reader, error)
 }
 
 var all = []compression{
@@ -59,7 +59,7 @@ func find(head []byte) compression {
 	return compression{}
 }
 
-// Open returns what is in a file, compressed or not, by a library where there is one. Stop has to be
+// Open returns what is in a file, compressed or not, by a decoder in Go where there is one. Stop has to be
 // called unless there is an error; after it nothing reads the file.
 func Open(ctx context.Context, from io.Reader) (plain io.Reader, stop func(), err error) {
 	return open(ctx, from, false)
@@ -83,8 +83,8 @@ func open(ctx context.Context, from io.Reader, large bool) (plain io.Reader, sto
 	switch {
 	case c.ending == "":
 		return file, func() {}, nil
-	case c.program == "" || c.library != nil && !large:
-		plain, err = c.library(file)
+	case c.program == "" || c.decoder != nil && !large:
+		plain, err = c.decoder(file)
 		return plain, func() {}, err
 	}
 	if _, err := exec.LookPath(c.program); err != nil {

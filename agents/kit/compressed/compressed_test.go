@@ -5,7 +5,9 @@ import (
 	"context"
 	"io"
 	"math/rand/v2"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -46,6 +48,17 @@ func TestEveryCompressionIsReadWholeOrNotAtAll(t *testing.T) {
 				t.Errorf("%s of half of %s: %v", name, program, err)
 			}
 		}
+	}
+}
+
+func TestAProgramThatFailsIsQuoted(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "lzop"), []byte("#!/bin/sh\necho it is broken >&2\nexit 3\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	if _, err := readAll(t, OpenLarge, []byte("\x89LZOmore")); err == nil || !strings.Contains(err.Error(), "it is broken") {
+		t.Errorf("%v", err)
 	}
 }
 
