@@ -20,18 +20,21 @@ var pipelines struct {
 // spareProcessors lets all workers and a reader run at once, until release is called. A worker that
 // waits for the disk keeps its place in Go's scheduler for up to 10 ms, so a small node would idle.
 func spareProcessors() (release func()) {
-	count := func(change int) {
-		pipelines.Lock()
-		defer pipelines.Unlock()
-		wanted := processors
-		if pipelines.open += change; pipelines.open > 0 {
-			wanted = Workers() + 1
-		}
-		runtime.GOMAXPROCS(wanted)
-	}
 	if processors > Workers() {
 		return func() {}
 	}
-	count(+1)
-	return sync.OnceFunc(func() { count(-1) })
+	countPipelines(+1)
+	return sync.OnceFunc(func() { countPipelines(-1) })
+}
+
+// countPipelines sets the processors by whether any is open after a change.
+func countPipelines(change int) {
+	pipelines.Lock()
+	defer pipelines.Unlock()
+	pipelines.open += change
+	if pipelines.open > 0 {
+		runtime.GOMAXPROCS(Workers() + 1)
+	} else {
+		runtime.GOMAXPROCS(processors)
+	}
 }
