@@ -127,10 +127,8 @@ func (a *Agent) guestOf(ctx context.Context, vmid uint32, c cmdline.Config) cmdl
 // volumes are those that a VM has in use.
 func (a *Agent) volumes(vmid uint32) (all []string) {
 	r, _, _ := a.records().Load(vmid) // none if it cannot be read
-	for _, key := range append(r.Config.DriveKeys(), "efidisk0", "tpmstate0") {
-		if o, err := r.Config.Options(key, "file"); err == nil && o["file"] != "" {
-			all = append(all, o["file"])
-		}
+	for _, v := range r.Config.Volumes() {
+		all = append(all, v.Volume)
 	}
 	return all
 }

@@ -59,6 +59,9 @@ func (j Work) relocate(ctx context.Context) error {
 	if err := j.free(ctx, v); err != nil {
 		return err
 	}
+	if key, open, err := j.Open(ctx, v.Volume); err != nil || open && key != v.Key {
+		return cmp.Or(err, fmt.Errorf("can't move '%s': it is still in use as %s, until %s is started again", v.Volume, key, j.Name()))
+	}
 	id, _, _ := v.Storage()
 	now, err := j.Catalog.Format(v.Volume)
 	if err != nil {
@@ -138,7 +141,13 @@ func (j Work) moveTo(ctx context.Context, v config.Volume, made string, bytes in
 		return v.Key, moved.String(), nil
 	}
 	if !open {
-		return j.adopt(ctx, j.VMID, switchOver)
+		return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+			key, value, err := switchOver(c)
+			if err == nil {
+				c.Main.Set(key, value)
+			}
+			return err
+		})
 	}
 	// What the guest writes to the copy is lost if nobody hears of it: it switches
 	// over only while the tree takes changes.
@@ -158,7 +167,7 @@ func (j Work) moveTo(ctx context.Context, v config.Volume, made string, bytes in
 		if err != nil {
 			return err
 		}
-		return j.adoptWithin(ctx, held, j.VMID, switchOver)
+		return j.adoptWithin(ctx, held, true, switchOver)
 	})
 }
 

@@ -46,7 +46,7 @@ func (j Work) settle(ctx context.Context, key string) (moved bool, err error) {
 // catchUp makes the configuration name the copy that the guest uses: as unused, if the
 // drive was taken from it meanwhile.
 func (j Work) catchUp(ctx context.Context, key, made string) error {
-	return j.adopt(ctx, j.VMID, func(c *config.Config) (string, string, error) {
+	return j.adopt(ctx, true, func(c *config.Config) (string, string, error) {
 		if !c.Main.Has(key) {
 			err := guest.AddUnused(c.Main, made)
 			unused := unusedOf(c, made)

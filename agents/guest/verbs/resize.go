@@ -61,7 +61,7 @@ func (j Work) Resize(ctx context.Context) error {
 
 // noteSize writes the size of a disk into the configuration.
 func (j Work) noteSize(ctx context.Context, v config.Volume, bytes int64) error {
-	return j.adopt(ctx, j.VMID, func(c *config.Config) (key, value string, err error) {
+	return j.adopt(ctx, false, func(c *config.Config) (key, value string, err error) {
 		now, err := drive(c, v.Key)
 		if err != nil || now.Volume != v.Volume {
 			return "", "", cmp.Or(err, errors.New("configuration was changed meanwhile"))

@@ -21,9 +21,9 @@ import (
 
 // Live is what a kind of guest does with the disks that its running guests have open.
 type Live interface {
-	// Adopt notes which settings a running guest has already, so that its agent does not
-	// change them once more. The caller holds the lock of the guest.
-	Adopt(vmid uint32, values map[string]string) error
+	// Adopt changes what is noted of a setting that a running guest has, so that its agent does
+	// not do once more what a verb has done. The caller holds the lock of the guest.
+	Adopt(vmid uint32, key string, change func(inEffect string) string) error
 	// Grow lets a disk be larger that a running guest has under a key.
 	Grow(ctx context.Context, key, volume string, bytes int64) error
 }
@@ -96,15 +96,15 @@ func (j Work) snapshotted(c *config.Config, volume string) bool {
 	return false
 }
 
-// adopt saves the setting of a drive of which the verb has made true what it
-// says, so that the agent has nothing left to do for it.
-func (j Work) adopt(ctx context.Context, vmid uint32, change func(*config.Config) (key, value string, err error)) error {
-	return j.Alone(ctx, vmid, func(held conf.Files) error { return j.adoptWithin(ctx, held, vmid, change) })
+// adopt saves the setting of a drive whose volume a verb has enlarged, or has exchanged under
+// the running guest, so that the agent has nothing left to do for that.
+func (j Work) adopt(ctx context.Context, exchanged bool, change func(*config.Config) (key, value string, err error)) error {
+	return j.Alone(ctx, j.VMID, func(held conf.Files) error { return j.adoptWithin(ctx, held, exchanged, change) })
 }
 
-func (j Work) adoptWithin(ctx context.Context, held conf.Files, vmid uint32, change func(*config.Config) (key, value string, err error)) error {
+func (j Work) adoptWithin(ctx context.Context, held conf.Files, exchanged bool, change func(*config.Config) (key, value string, err error)) error {
 	var key, value string
-	err := held.Edit(ctx, vmid, func(c *config.Config) (err error) {
+	err := held.Edit(ctx, j.VMID, func(c *config.Config) (err error) {
 		if key, value, err = change(c); err == nil {
 			c.Main.Set(key, value)
 		}
@@ -113,5 +113,25 @@ func (j Work) adoptWithin(ctx context.Context, held conf.Files, vmid uint32, cha
 	if err != nil || strings.HasPrefix(key, "unused") {
 		return err
 	}
-	return j.Live.Adopt(vmid, map[string]string{key: value})
+	saved, err := config.ParseVolume(j.Kind, key, value)
+	if err != nil {
+		return err
+	}
+	// Whatever else the setting says may wait for a restart, and goes on doing so.
+	return j.Live.Adopt(j.VMID, key, func(inEffect string) string {
+		v, err := config.ParseVolume(j.Kind, key, inEffect)
+		if err != nil || !exchanged && v.Volume != saved.Volume {
+			return inEffect
+		}
+		v.Volume = saved.Volume
+		for _, option := range []string{"size", "format"} {
+			if v.Options[option] = saved.Options[option]; v.Options[option] == "" {
+				delete(v.Options, option)
+			}
+		}
+		if v.String() == saved.String() {
+			return value
+		}
+		return v.String()
+	})
 }

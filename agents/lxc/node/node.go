@@ -251,12 +251,10 @@ func (n Node) Devices(ctx context.Context, vmid uint32) (map[string]string, erro
 
 // Adopt notes what of a running container is in effect since a task changed it. The caller
 // holds the lock.
-func (n Node) Adopt(vmid uint32, values map[string]string) error {
+func (n Node) Adopt(vmid uint32, key string, change func(inEffect string) string) error {
 	return n.records().Update(vmid, func(r *record.Record) {
-		for key, value := range values {
-			if r.Config[key] = value; value == "" {
-				delete(r.Config, key)
-			}
+		if r.Config[key] = change(r.Config[key]); r.Config[key] == "" {
+			delete(r.Config, key)
 		}
 	})
 }

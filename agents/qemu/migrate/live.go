@@ -36,13 +36,14 @@ func (l live) Opens(key, volume string) (bool, error) {
 // Check refuses to move a running VM whose disks cannot follow it.
 func (l live) Check(p *move.Plan, localDisks bool) error {
 	named := move.Volumes(p.Config)
-	for _, key := range append(l.effect.DriveKeys(), "efidisk0") {
-		o, err := l.effect.Options(key, "file")
-		if err != nil {
-			return err
-		}
-		if file := o["file"]; file != "" && file != "none" && !named[file] {
-			return fmt.Errorf("can't live migrate: '%s' (%s) is still in use but not configured any more", file, key)
+	for _, v := range l.effect.Volumes() {
+		closed := func(c move.Cargo) bool { return c.Volume == v.Volume && !c.Open }
+		switch {
+		case v.Volume == "none" || v.Bus == "tpmstate":
+		case !named[v.Volume]:
+			return fmt.Errorf("can't live migrate: '%s' (%s) is still in use but not configured any more", v.Volume, v.Key)
+		case !v.IsCDROM() && slices.ContainsFunc(p.Cargo, closed): // it would be copied as if nobody wrote to it
+			return fmt.Errorf("can't live migrate: '%s' is still in use as %s but not configured so any more", v.Volume, v.Key)
 		}
 	}
 	for _, c := range p.Cargo {

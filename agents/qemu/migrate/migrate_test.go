@@ -178,6 +178,18 @@ func TestRunningVMMovesWithItsMemory(t *testing.T) {
 	}
 }
 
+// TestADiskInUseIsNotCopiedAsIfItRested edits the drives of a VM in ways that wait for its restart.
+func TestADiskInUseIsNotCopiedAsIfItRested(t *testing.T) {
+	c := newCluster(t)
+	disk := c.volume("local", "raw", "one")
+	c.vm("sata0: " + disk)
+	c.do(1, verbs.Start)
+	for _, key := range []string{"sata1", "unused0"} {
+		c.vm(key + ": " + disk)
+		c.refuse("'"+disk+"' is still in use as sata0", "target", "n2", "online", "1", "with-local-disks", "1")
+	}
+}
+
 // memory returns the memory of the VM.
 func (c *cluster) memory(i int) []byte {
 	c.Helper()

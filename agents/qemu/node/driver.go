@@ -67,9 +67,9 @@ func (p Node) Devices(ctx context.Context, vmid uint32) (map[string]string, erro
 		return nil, err
 	}
 	devices := map[string]string{}
-	for _, key := range append(r.Config.DriveKeys(), "efidisk0") {
-		if o, err := r.Config.Options(key, "file"); err == nil && o["file"] != "" {
-			devices[key] = o["file"]
+	for _, v := range r.Config.Volumes() {
+		if v.Bus != "tpmstate" { // which the TPM has
+			devices[v.Key] = v.Volume
 		}
 	}
 	return devices, nil

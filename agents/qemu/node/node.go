@@ -56,16 +56,12 @@ func (p Node) Record(vmid uint32) (r record.Record, ok bool, err error) {
 
 // Adopt notes what of a running VM is in effect since a verb changed it, so
 // that the agent does not change it once more. The caller holds the lock.
-func (p Node) Adopt(vmid uint32, values map[string]string) error {
+func (p Node) Adopt(vmid uint32, key string, change func(inEffect string) string) error {
 	return p.note(vmid, func(r *record.Record) {
-		for key, value := range values {
-			if value == "" {
-				delete(r.Config, key)
-			} else {
-				r.Config[key] = value
-			}
-			r.Moving = without(r.Moving, key)
+		if r.Config[key] = change(r.Config[key]); r.Config[key] == "" {
+			delete(r.Config, key)
 		}
+		r.Moving = without(r.Moving, key)
 	})
 }
 

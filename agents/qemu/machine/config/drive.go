@@ -1,6 +1,10 @@
 package config
 
-import "etcpve/cfs/format/guest"
+import (
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
+)
 
 // driveBuses are the kinds of drives in the order in which they are made, each
 // with the number of drives it takes.
@@ -15,6 +19,19 @@ func (c Config) DriveKeys() (keys []string) {
 		keys = append(keys, c.Indexed(bus.prefix)...)
 	}
 	return keys
+}
+
+// Volumes returns what is in the drives, and the volumes of the firmware and the TPM.
+func (c Config) Volumes() (all []guest.Volume) {
+	for _, key := range append(c.DriveKeys(), "efidisk0", "tpmstate0") {
+		if o, err := c.Options(key, "file"); err == nil && o["file"] != "" {
+			bus, n, _ := guest.Series(key)
+			volume := o["file"]
+			delete(o, "file")
+			all = append(all, guest.Volume{Kind: layout.QEMU, Key: key, Bus: bus, Index: n, Volume: volume, Options: schema.Values(o)})
+		}
+	}
+	return all
 }
 
 // DriveBus returns the kind and number of a drive key.

@@ -46,8 +46,10 @@ func take(c *config.Config, key string) error {
 	return err
 }
 
-// Adopt notes which settings QEMU has already.
-func (j Disks) Adopt(vmid uint32, values map[string]string) error { return j.VM.Adopt(vmid, values) }
+// Adopt notes a setting that QEMU has already.
+func (j Disks) Adopt(vmid uint32, key string, change func(inEffect string) string) error {
+	return j.VM.Adopt(vmid, key, change)
+}
 
 // Cancel ends the copying of a disk, and lets the agent have it again.
 func (j Disks) Cancel(ctx context.Context, key string) error {

@@ -130,7 +130,7 @@ func (j Work) mirror(ctx context.Context, o overlay) error {
 		if err != nil {
 			return err
 		}
-		return d.Adopt(j.VMID, map[string]string{o.key: c.Main.Get(o.key)})
+		return d.Adopt(j.VMID, o.key, func(string) string { return c.Main.Get(o.key) })
 	})
 }
 
