@@ -1,6 +1,7 @@
 package dump
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/record"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // What a task notes of a container that is not as it was, for whoever has to repair it.
@@ -95,6 +97,22 @@ func (w *work) fromSnapshots(ctx context.Context) error {
 	return w.pack(ctx, snapshotName)
 }
 
+// mounted refuses to take files from a container that has other volumes in their places than
+// the configuration names. A volume that is only yet to come holds nothing that it uses.
+func (w *work) mounted(inEffect *config.Section) error {
+	has := config.Volumes(layout.LXC, inEffect)
+	for _, v := range w.volumes {
+		i := slices.IndexFunc(has, func(h config.Volume) bool { return h.Volume == v.Volume || h.Options["mp"] == v.Options["mp"] })
+		switch {
+		case i < 0:
+			w.Log.Warnf("%s: '%s' is not mounted yet: its files are not in the backup", v.Key, v.Volume)
+		case has[i].Volume != v.Volume || has[i].Options["mp"] != v.Options["mp"]:
+			return fmt.Errorf("%s: the container still has '%s' at %s: restart it, or back it up in mode 'stop'", v.Key, has[i].Volume, cmp.Or(has[i].Options["mp"], "/"))
+		}
+	}
+	return nil
+}
+
 // fromCopy copies the files twice: while the container goes on, and what has changed
 // meanwhile while it stands still.
 func (w *work) fromCopy(ctx context.Context) error {
@@ -107,6 +125,9 @@ func (w *work) fromCopy(ctx context.Context) error {
 	}
 	r, _, err := record.Dir(w.at.RunDir).Load(w.VMID)
 	if err != nil {
+		return err
+	}
+	if err := w.mounted(r.Section()); err != nil {
 		return err
 	}
 	stage := hold.Stage{Dir: filepath.Join(w.dir, "root"), Beside: dir, Process: r.Init.PID, Maps: w.maps, Gently: w.how.Gently, Argv: []string{

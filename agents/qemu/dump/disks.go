@@ -3,6 +3,7 @@ package dump
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"etcpve/agents/qemu/live/fleece"
@@ -19,6 +20,7 @@ type disk struct {
 	storage string
 	format  string
 	device  string // its name in the archive
+	drive   string // the key under which the VM's QEMU has it, if it does
 	shown   string // the node that has it as it is to be
 	own     bool   // no QEMU of the VM has it open
 	pushed  bool   // QEMU writes it to the agent, and exports nothing
@@ -52,15 +54,32 @@ func (w *work) choose(c *config.Config) (chosen []disk, err error) {
 	return chosen, nil
 }
 
-// unseen are the disks that the VM's QEMU does not open: the state of a TPM is read by
-// the TPM.
-func (w *work) unseen() (all []disk) {
-	for _, d := range w.disks {
-		if strings.HasPrefix(d.Key, "tpmstate") {
-			all = append(all, d)
+// unseen returns the disks that the VM's QEMU does not have open at their moment, and notes under
+// which keys it has the others. The state of a TPM is read by the TPM, and a change of the
+// configuration may wait for a restart.
+func (w *work) unseen(has []config.Volume) (all []disk) {
+	for i := range w.disks {
+		d := &w.disks[i]
+		for _, v := range has {
+			if v.Volume == d.volume && v.Bus != "tpmstate" && d.drive != d.Key {
+				d.drive = v.Key
+			}
+		}
+		if d.drive == "" {
+			all = append(all, *d)
 		}
 	}
 	return all
+}
+
+// warnOfGone names the disks that the guest still writes to, and that are no longer the VM's.
+func (w *work) warnOfGone(c *config.Config, has []config.Volume) {
+	configured := config.Volumes(layout.QEMU, c.Main)
+	for _, v := range has {
+		if !v.IsCDROM() && !slices.ContainsFunc(configured, func(other config.Volume) bool { return other.Volume == v.Volume }) {
+			w.Log.Warnf("%s: the VM runs with '%s', which is not configured any more: it is not in the backup", v.Key, v.Volume)
+		}
+	}
 }
 
 // open opens volumes that no QEMU of the VM has open, in a process of their own.

@@ -149,11 +149,8 @@ func (w *work) keep(ctx context.Context, c *config.Config) error {
 	case "suspend":
 		halt = w.notePause
 	}
-	if err := w.open(ctx, w.unseen()); err != nil {
-		return err
-	}
 	var disks []*fleece.Disk
-	prepare := func(ctx context.Context) (err error) { disks, err = w.prepare(ctx); return err }
+	prepare := func(ctx context.Context) (err error) { disks, err = w.prepare(ctx, c); return err }
 	// Fleecing images are made while the guest still runs, unless it gets another QEMU.
 	first, second := prepare, halt
 	if mode == "stop" {
@@ -258,12 +255,18 @@ func (w *work) resume(ctx context.Context) (err error) {
 }
 
 // prepare returns the disks that the VM's QEMU has open, ready for their moment.
-func (w *work) prepare(ctx context.Context) ([]*fleece.Disk, error) {
-	sizes, err := fleece.Sizes(ctx, w.moment.Talk)
+// The others are opened beside it.
+func (w *work) prepare(ctx context.Context, c *config.Config) ([]*fleece.Disk, error) {
+	running, _, err := w.vm.Record(w.VMID)
 	if err != nil {
 		return nil, err
 	}
-	running, _, err := w.vm.Record(w.VMID)
+	has := running.Config.Volumes()
+	w.warnOfGone(c, has)
+	if err := w.open(ctx, w.unseen(has)); err != nil {
+		return nil, err
+	}
+	sizes, err := fleece.Sizes(ctx, w.moment.Talk)
 	if err != nil {
 		return nil, err
 	}
@@ -271,9 +274,9 @@ func (w *work) prepare(ctx context.Context) ([]*fleece.Disk, error) {
 	for i := range w.disks {
 		d := &w.disks[i]
 		if !d.own {
-			options, _ := running.Config.Options(d.Key, "file") // which QEMU was started with
+			options, _ := running.Config.Options(d.drive, "file") // which QEMU was started with
 			d.pushed = options.Bool("iothread", false)
-			d.Node = cmdline.NodeName(d.Key)
+			d.Node = cmdline.NodeName(d.drive)
 			d.Size = sizes[d.Node]
 			d.shown = fleece.Shown(d.Key)
 			seen = append(seen, &d.Disk)
