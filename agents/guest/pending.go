@@ -25,6 +25,25 @@ func waiting(c *guest.Config) (keys []string) {
 	return keys
 }
 
+// Postpone gives settings the values that are in effect, "" for none, and lets what they
+// said wait for the next start.
+func Postpone(c *guest.Config, inEffect map[string]string) {
+	for key, value := range inEffect {
+		_, goes := c.Pending.Deletions()[key]
+		switch wanted, has := c.Main.Lookup(key); {
+		case goes || c.Pending.Has(key):
+		case has:
+			c.Pending.Set(key, wanted)
+		default:
+			c.Pending.AddDeletion(key, false)
+		}
+		if c.Main.Set(key, value); value == "" {
+			c.Main.Delete(key)
+		}
+	}
+	c.CleanPending()
+}
+
 // Settle notes that a guest has started as read from its configuration: changes that
 // waited then are in effect. What was said of a setting since goes on waiting.
 func Settle(c, read *guest.Config) {

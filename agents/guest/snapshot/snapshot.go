@@ -51,6 +51,9 @@ type Runner interface {
 // Memory saves the state of a running machine. Guests that cannot do it have
 // none.
 type Memory interface {
+	// Behind returns the settings that a running machine has otherwise than its
+	// configuration, with the values in effect: its state fits only those.
+	Behind(c *guest.Config) (map[string]string, error)
 	// Save allocates a volume for the state and records in snap what is needed
 	// to use it: vmstate, runningmachine, runningcpu.
 	Save(ctx context.Context, c *guest.Config, snap *guest.Section, name string) error
@@ -165,20 +168,34 @@ func (s *Snapshots) Prepare(ctx context.Context, vmid uint32, name string, memor
 	if err != nil {
 		return err
 	}
+	if memory {
+		if memory, err = s.Runner.Running(ctx, vmid); err != nil {
+			return err
+		}
+	}
+	if c, err = s.kept(c, memory); err != nil {
+		return err
+	}
 	if ok, err := s.Runner.CanSnapshot(ctx, c); err != nil || !ok {
 		return noFeature(err)
 	}
 	state := guest.NewSection()
-	if err := s.saveMemory(ctx, c, state, name, memory); err != nil {
-		return err
+	if memory {
+		if err := s.Memory.Save(ctx, c, state, name); err != nil {
+			return err
+		}
 	}
 	err = s.Files.Edit(ctx, vmid, func(c *guest.Config) error {
 		if err := creatable(c, name); err != nil {
 			return err
 		}
 		s.forget(c, name)
+		kept, err := s.kept(c, memory)
+		if err != nil {
+			return err
+		}
 		snap := state.Clone()
-		copySettings(c.Main, snap)
+		copySettings(kept.Main, snap)
 		snap.Set("snapstate", "prepare")
 		snap.Set("snaptime", strconv.FormatInt(s.Now().Unix(), 10))
 		if comment != "" {
@@ -226,18 +243,19 @@ func (s *Snapshots) forget(c *guest.Config, name string) {
 	}
 }
 
-func (s *Snapshots) saveMemory(ctx context.Context, c *guest.Config, snap *guest.Section, name string, wanted bool) error {
-	if !wanted {
-		return nil
-	}
-	running, err := s.Runner.Running(ctx, c.VMID)
-	if err != nil || !running {
-		return err
+// kept returns the configuration that a snapshot keeps: with the memory of a guest, the one
+// that it runs with.
+func (s *Snapshots) kept(c *guest.Config, memory bool) (*guest.Config, error) {
+	if !memory {
+		return c, nil
 	}
 	if s.Memory == nil {
-		return errSaveMemory
+		return nil, errSaveMemory
 	}
-	return s.Memory.Save(ctx, c, snap, name)
+	behind, err := s.Memory.Behind(c)
+	c = c.Clone()
+	book.Postpone(c, behind)
+	return c, err
 }
 
 // Commit completes a prepared snapshot and unlocks the guest.

@@ -16,9 +16,11 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/qemu"
+	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
+	config "etcpve/cfs/format/guest"
 )
 
 // Hardware returns what a running VM's state can be resumed on: its machine
@@ -43,6 +45,16 @@ func (p Node) Hardware(ctx context.Context, vmid uint32) (on book.Hardware, err 
 	}
 	on.HostMTU, err = p.hostMTU(ctx, vmid)
 	return on, err
+}
+
+// Behind returns the settings that a running VM has otherwise than its configuration, with
+// the values in effect.
+func (p Node) Behind(c *config.Config) (map[string]string, error) {
+	r, ok, err := p.Record(c.VMID)
+	if err != nil || !ok {
+		return nil, err
+	}
+	return hotplug.Behind(r.Config, qemu.Settings(c)), nil
 }
 
 // hostMTU lists the MTU of the NICs that have one to offer, as "net0=1500".

@@ -123,6 +123,27 @@ func Plan(running, desired cmdline.Config, live Live) (actions []Action, pending
 	return p.actions, p.pending
 }
 
+// Behind returns the settings of the machine that a running VM has otherwise than they are
+// configured, with the values in effect: "" where it has none. Its saved state fits only those.
+func Behind(running, configured cmdline.Config) map[string]string {
+	behind := map[string]string{}
+	note := func(key string) {
+		if running[key] != configured[key] && !cloudinit.Is(key) {
+			behind[key] = running[key]
+		}
+	}
+	actions, pending := Plan(running, configured, Live{})
+	for _, a := range actions {
+		if a.Do != Adopt {
+			note(a.Key)
+		}
+	}
+	for _, p := range pending {
+		note(p.Key)
+	}
+	return behind
+}
+
 func order(a Action) int {
 	if a.Do == UnplugDisk || a.Do == UnplugNIC || a.Do == UnplugUSB {
 		return 0

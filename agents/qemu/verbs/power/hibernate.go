@@ -48,6 +48,11 @@ func (j Work) beginHibernate(ctx context.Context, chosen *config.Config) (volume
 	if err != nil {
 		return "", err
 	}
+	behind, err := j.VM.Behind(chosen)
+	if err != nil {
+		return "", err
+	}
+	guest.Postpone(chosen, behind) // the memory that it has decides on the room
 	volume, err = snapshot.AllocState(ctx, j.Catalog, j.Alloc, chosen, "suspend-"+time.Now().Format("2006-01-02"))
 	if err != nil {
 		return "", err
@@ -58,6 +63,11 @@ func (j Work) beginHibernate(ctx context.Context, chosen *config.Config) (volume
 				return err
 			}
 		}
+		behind, err := j.VM.Behind(c)
+		if err != nil {
+			return err
+		}
+		guest.Postpone(c, behind)
 		c.Main.Set("lock", guest.LockSuspending)
 		c.Main.Set("vmstate", volume)
 		on.Note(c.Main)

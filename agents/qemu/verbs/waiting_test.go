@@ -1,0 +1,118 @@
+package verbs
+
+import (
+	"strings"
+	"testing"
+
+	"etcpve/agents/backup"
+)
+
+// behind starts a VM and edits its file in ways that wait for a restart. It runs with the disks
+// a, b and c; the file has the first two swapped, d in place of c, e besides, and more memory.
+func (n *scene) behind() (disks map[string]string) {
+	n.Helper()
+	disks = map[string]string{}
+	for _, word := range strings.Fields("a b c d e") {
+		disks[word] = n.disk(100, "qcow2")
+		n.fillDisk(disks[word], word)
+	}
+	write := func(memory, more string, words ...string) {
+		text := "acpi: 0\nballoon: 0\nvga: none\ntablet: 0\nmemory: " + memory + "\n" + more
+		for i, word := range words {
+			text += "sata" + string(rune('0'+i)) + ": " + disks[word] + "\n"
+		}
+		n.must(n.Node.Write(n.Context(), n.Path(100), text))
+	}
+	write("32", "serial0: socket\n", "a", "b", "c")
+	n.do(Start, 100)
+	write("64", "name: edited\nunused0: "+disks["c"]+"\n", "b", "a", "d", "e")
+	return disks
+}
+
+// drives requires the disks of a VM, from sata0 on, to hold the words.
+func (n *scene) drives(vmid uint32, words ...string) {
+	n.Helper()
+	c, err := n.Load(n.Context(), vmid)
+	n.must(err)
+	for i, word := range words {
+		volume, _, _ := strings.Cut(c.Main.Get("sata"+string(rune('0'+i))), ",")
+		n.reads(volume, word)
+	}
+}
+
+func TestCopiesHaveWhatTheFileNames(t *testing.T) {
+	n := newNode(t)
+	n.vault()
+	disks := n.behind()
+	for i, target := range []string{"local", "vault"} {
+		log := n.do(backup.Task, 100, "vmid", "100", "storage", target)
+		if want := "sata2: the VM runs with '" + disks["c"] + "', which is not configured any more"; !strings.Contains(log, want) {
+			t.Errorf("the log has no %q:\n%s", want, log)
+		}
+		all, err := n.Catalog.List(n.Context(), target, "backup", 100)
+		n.must(err)
+		n.do(Restore, uint32(101+i), "archive", target+":"+all[0].Name)
+		n.drives(uint32(101+i), "b", "a", "d", "e")
+		n.letGo(100)
+	}
+	n.do(Clone, 100, "newid", "103", "full", "1")
+	n.drives(103, "b", "a", "d", "e")
+
+	n.do(backup.Task, 100, "vmid", "100", "storage", "vault", "mode", "stop")
+	n.do(Restore, 104, "archive", n.snapshots()[1])
+	n.drives(104, "b", "a", "d", "e")
+}
+
+func TestADiskIsNotMovedUnderAnotherKeyThanItRunsWith(t *testing.T) {
+	n := newNode(t)
+	n.behind()
+	n.refuse("can't move 'local:100/vm-100-disk-1.qcow2': it is still in use as sata1, until VM 100 is started again", Move, 100, "disk", "sata0", "storage", "other", "delete", "1")
+	n.do(Move, 100, "disk", "sata2", "storage", "other", "delete", "1")
+	n.drives(100, "b", "a", "d", "e")
+	if _, open, err := n.Job(100, nil, nil).Open(n.Context(), "local:100/vm-100-disk-2.qcow2"); !open || err != nil {
+		t.Errorf("the disk that the VM runs with is taken for given up: %v", err)
+	}
+}
+
+// TestWhatElseADriveSaysGoesOnWaiting when its volume is moved and enlarged.
+func TestWhatElseADriveSaysGoesOnWaiting(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("sata0", "local:0.01")...)
+	n.do(Start, 100)
+	n.must(n.Node.Write(n.Context(), n.Path(100), strings.Replace(n.conf(100), ",size=", ",ssd=1,size=", 1)))
+	n.do(Move, 100, "disk", "sata0", "storage", "other")
+	n.do(Resize, 100, "disk", "sata0", "size", "32M")
+	c, err := n.Load(n.Context(), 100)
+	n.must(err)
+	behind, err := n.Behind(c)
+	if want := "other:100/vm-100-disk-0.raw,size=32M"; behind["sata0"] != want || err != nil {
+		t.Errorf("in effect: %q, %v; want %q", behind, err, want)
+	}
+}
+
+func TestASnapshotWithMemoryHasTheHardwareInEffect(t *testing.T) {
+	n := newNode(t)
+	disks := n.behind()
+	n.do(Snapshot, 100, "snapname", "live", "vmstate", "1")
+	n.drives(100, "b", "a", "d", "e")
+	n.do(Rollback, 100, "snapname", "live")
+	n.status(100, "running")
+	n.drives(100, "a", "b", "c")
+	n.has(100, "memory: 32", "!memory: 64", "serial0: socket", "name: edited", "unused1: "+disks["d"], "unused2: "+disks["e"])
+}
+
+func TestChangesGoOnWaitingThroughASuspension(t *testing.T) {
+	n := newNode(t)
+	n.behind()
+	n.do(Suspend, 100, "todisk", "1")
+	n.do(Start, 100)
+	n.status(100, "running")
+	n.drives(100, "a", "b", "c")
+	n.has(100, "memory: 32", "[PENDING]", "memory: 64", "delete: serial0", "!lock:")
+
+	n.do(Stop, 100)
+	n.do(Start, 100)
+	n.until("the changes", func() bool { return !strings.Contains(n.conf(100), "[PENDING]") })
+	n.drives(100, "b", "a", "d", "e")
+	n.has(100, "memory: 64", "name: edited", "!serial0:")
+}
