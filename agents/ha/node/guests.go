@@ -59,7 +59,8 @@ func (g guests) Running(sid string) bool {
 	return true
 }
 
-// Start asks for a guest to run and waits until it does.
+// Start asks for a guest to run and waits until it does. A start that fails is taken back: its
+// agent would try again by itself, also when HA has given up or has been told to leave it off.
 func (g guests) Start(sid string) error {
 	at, err := guestOf(sid, g.node)
 	if err != nil {
@@ -78,8 +79,12 @@ func (g guests) Start(sid string) error {
 	if said.failed {
 		err = errors.New(said.reason)
 	}
-	if err != nil {
-		g.log.Err("service '%s': start: %v", sid, err)
+	if err == nil {
+		return nil
+	}
+	g.log.Err("service '%s': start: %v", sid, err)
+	if g.ctx.Err() == nil && !g.Running(sid) {
+		err = errors.Join(err, power.Write(g.files.Root, at.VMID, power.Stopped))
 	}
 	return err
 }

@@ -333,3 +333,16 @@ func TestCommandsAreCarriedOutOnce(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestAStartThatFailsIsTakenBack(t *testing.T) {
+	later := time.Now().Add(time.Hour).Format(time.RFC3339)
+	for guest, want := range map[string]string{"stopped": "stopped\n", "running": "running\n"} {
+		tree := plant(t, map[string]string{
+			".status/nodes/n1/qemu-server/100.conf": "state: failed\ntime: " + later + "\nguest: " + guest + "\nerror: no such volume\n",
+		})
+		err := guests{ctx: t.Context(), files: tree, node: "n1", log: func(ha.Level, string) {}}.Start("vm:100")
+		if got := read(t, tree, "power/100"); got != want || fmt.Sprint(err) != "no such volume" {
+			t.Errorf("of a guest that is %s: power is %q, %v", guest, got, err)
+		}
+	}
+}
