@@ -69,17 +69,21 @@ func (h *holding) end() error {
 	return release()
 }
 
-// Aside is for what takes a plugin long and concerns one volume alone, whose name stays taken:
-// meanwhile others may have the lock of the storage. After an error it is not held.
+// Last is for the last step of a plugin's work, if it takes long and concerns one volume alone,
+// whose name stays taken: others may have the lock of the storage from then on.
+func Last(ctx context.Context, f func() error) error {
+	if h, isHeld := ctx.Value(holdingKey{}).(*holding); isHeld {
+		if err := h.end(); err != nil {
+			return err
+		}
+	}
+	return f()
+}
+
+// Aside is Last for a step after which the lock is needed again. After an error it is not held.
 func Aside(ctx context.Context, f func() error) error {
 	h, isHeld := ctx.Value(holdingKey{}).(*holding)
-	if !isHeld {
-		return f()
-	}
-	if err := h.end(); err != nil {
-		return err
-	}
-	if err := f(); err != nil {
+	if err := Last(ctx, f); err != nil || !isHeld {
 		return err
 	}
 	return h.begin(ctx)

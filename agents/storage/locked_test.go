@@ -19,7 +19,7 @@ func TestWorkOnAStorageMayTakeLong(t *testing.T) {
 				if after := other(); before == nil || after == nil {
 					t.Errorf("shared %s: another had the lock too: %v, %v", shared, before, after)
 				}
-				return errors.Join(err, ctx.Err())
+				return errors.Join(err, Last(ctx, other), other(), ctx.Err())
 			})
 			if err = errors.Join(err, other()); err != nil {
 				t.Errorf("shared %s: %v", shared, err)

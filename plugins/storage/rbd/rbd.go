@@ -354,7 +354,7 @@ func (p Plugin) Free(ctx context.Context, c *storage.Config, v storage.Volume) e
 			return err
 		}
 	}
-	return storage.Aside(ctx, func() error { return p.rbd(ctx, c, "rm", image(c, v.File, "")) })
+	return storage.Last(ctx, func() error { return p.rbd(ctx, c, "rm", image(c, v.File, "")) })
 }
 
 // Size returns the size of an image in bytes.

@@ -59,7 +59,7 @@ func (p Plugin) Rollback(ctx context.Context, c *storage.Config, v storage.Volum
 	if err := p.unmapAll(ctx, c, v); err != nil { // the kernel would go on showing what it has read
 		return err
 	}
-	return storage.Aside(ctx, func() error { return p.rbd(ctx, c, "snap", "rollback", image(c, v.File, name)) })
+	return storage.Last(ctx, func() error { return p.rbd(ctx, c, "snap", "rollback", image(c, v.File, name)) })
 }
 
 // CreateBase renames an image and keeps its state.
