@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 
 	"etcpve/agents/guest"
@@ -35,6 +36,9 @@ func (l live) Opens(key, volume string) (bool, error) {
 
 // Check refuses to move a running VM whose disks cannot follow it.
 func (l live) Check(p *move.Plan, localDisks bool) error {
+	if local := localDevices(l.effect); len(local) > 0 {
+		return fmt.Errorf("can't live migrate: local devices are still in use: %s", strings.Join(local, ", "))
+	}
 	named := move.Volumes(p.Config)
 	for _, v := range l.effect.Volumes() {
 		closed := func(c move.Cargo) bool { return c.Volume == v.Volume && !c.Open }

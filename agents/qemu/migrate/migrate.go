@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/guest/move"
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/livecopy"
+	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
 	config "etcpve/cfs/format/guest"
 )
@@ -75,10 +76,11 @@ func (vms) Live(ctx context.Context, j job.Job) (move.Live, error) {
 func (vms) Stay(ctx context.Context, j job.Job, ran bool) error { return machine(j).Keep(ctx, ran) }
 
 // LocalDevices names the settings of a VM that use what only its node has.
-func LocalDevices(c *config.Config) (local []string) {
-	for _, key := range c.Main.Keys() {
+func LocalDevices(c *config.Config) []string { return localDevices(qemu.Settings(c)) }
+
+func localDevices(c cmdline.Config) (local []string) {
+	for key, value := range c {
 		series, _, _ := config.Series(key)
-		value := c.Main.Get(key)
 		switch series {
 		case "hostpci", "parallel", "virtiofs", "ivshmem":
 			local = append(local, key)

@@ -178,8 +178,8 @@ func TestRunningVMMovesWithItsMemory(t *testing.T) {
 	}
 }
 
-// TestADiskInUseIsNotCopiedAsIfItRested edits the drives of a VM in ways that wait for its restart.
-func TestADiskInUseIsNotCopiedAsIfItRested(t *testing.T) {
+// TestWhatIsStillInUseIsNotLeftBehind edits the devices of a VM in ways that wait for its restart.
+func TestWhatIsStillInUseIsNotLeftBehind(t *testing.T) {
 	c := newCluster(t)
 	disk := c.volume("local", "raw", "one")
 	c.vm("sata0: " + disk)
@@ -188,6 +188,11 @@ func TestADiskInUseIsNotCopiedAsIfItRested(t *testing.T) {
 		c.vm(key + ": " + disk)
 		c.refuse("'"+disk+"' is still in use as sata0", "target", "n2", "online", "1", "with-local-disks", "1")
 	}
+	c.do(1, verbs.Stop)
+	c.vm("usb0: host=1234:5678", "hotplug: 0")
+	c.do(1, verbs.Start)
+	c.vm("hotplug: 0")
+	c.refuse("local devices are still in use: usb0", "target", "n2", "online", "1")
 }
 
 // memory returns the memory of the VM.
