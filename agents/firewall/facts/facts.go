@@ -38,10 +38,14 @@ type Reader struct {
 	// asks the kernel.
 	Addresses func() ([]netip.Prefix, error)
 
+	// Interfaces returns the machine's network interfaces; nil asks the kernel.
+	Interfaces func() ([]net.Interface, error)
+
 	good   map[string]*fw.Document // last good version, by path
 	files  map[string]File         // as they were read last, by path; also those that are not there
 	guests reading.Files[firewall.Guest]
 	listed []firewall.Guest       // what guests come to; nil if one may have changed
+	last   []firewall.Guest       // what they came to before
 	ruled  map[uint32]bool        // the guests of the cluster that had a rule file then
 	names  map[[2]string]resolved // addresses of machines by name and ip_version
 }

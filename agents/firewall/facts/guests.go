@@ -1,9 +1,9 @@
 package facts
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -61,9 +61,10 @@ func (r *Reader) guestsOf() (list []firewall.Guest, err error) {
 			list = append(list, g)
 		}
 	}
-	slices.SortFunc(list, func(a, b firewall.Guest) int { return cmp.Compare(a.VMID, b.VMID) })
+	slices.SortFunc(list, byVMID)
 	r.guests.Sweep()
-	if err == nil {
+	list, e := r.withPlugged(list)
+	if err = errors.Join(err, e); err == nil {
 		r.listed = list
 	}
 	return list, err
@@ -74,16 +75,17 @@ func (r *Reader) guestsOf() (list []firewall.Guest, err error) {
 func guestOf(g layout.Guest, content string) firewall.Guest {
 	out := firewall.Guest{VMID: g.VMID, Container: g.Kind == layout.LXC}
 	config, _ := guest.Parse(g.Kind, g.VMID, content)
-	for _, key := range config.Main.Keys() {
-		series, number, ok := guest.Series(key)
-		if !ok || series != "net" {
-			continue
-		}
-		if n, ok := nicOf(number, config.Main.Get(key)); ok {
-			out.NICs = append(out.NICs, n)
+	nics := map[int]firewall.NIC{}
+	// What is pending may be in effect already: it counts where it adds to what is filtered.
+	for _, section := range []*guest.Section{config.Main, config.Pending} {
+		for _, key := range section.Series("net") {
+			_, number, _ := guest.Series(key)
+			if n, ok := nicOf(number, section.Get(key)); ok && !nics[number].Firewall {
+				nics[number] = n
+			}
 		}
 	}
-	slices.SortFunc(out.NICs, func(a, b firewall.NIC) int { return cmp.Compare(a.Number, b.Number) })
+	out.NICs = slices.SortedFunc(maps.Values(nics), byNumber)
 	return out
 }
 

@@ -3,8 +3,10 @@ package facts
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -31,6 +33,50 @@ func TestAGuestIsReadOnceItHasRules(t *testing.T) {
 		}
 		if err != nil || got != step.want {
 			t.Errorf("after %s: %q, want %q (%v)", step.path, got, step.want, err)
+		}
+	}
+}
+
+func TestANICHasItsRulesForAsLongAsItIsPlugged(t *testing.T) {
+	var links string
+	r := &Reader{Tree: t.TempDir(), Node: "n1", Ruled: true, Interfaces: func() (all []net.Interface, _ error) {
+		for name := range strings.FieldsSeq(links) {
+			all = append(all, net.Interface{Name: name})
+		}
+		return all, nil
+	}}
+	write := func(path, content string) {
+		name := filepath.Join(r.Tree, path)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(content), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("firewall/100.fw", "")
+	write("firewall/99.fw", "")
+	const nic, known = "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0", "tap100i0 BC:24:11:00:00:01;"
+	for _, step := range []struct{ what, config, links, want string }{
+		{"configured", nic + ",firewall=1\n", "", known},
+		{"removed from the file", "", "fwbr100i0 tap100i0", known},
+		{"and later", "name: x\n", "fwbr100i0 tap100i0 fwbr101i0 tap101i0", known},
+		{"given up", "", "fwbr100i0", ""},
+		{"never read", "", "fwbr100i1 tap100i1 tap100i2 fwbr99i0 veth99i0", "veth99i0 ;tap100i1 ;"},
+		{"without the firewall", nic + "\n", "fwbr100i0 tap100i0", ""},
+		{"pending, which agents plug", "[PENDING]\n" + nic + ",firewall=1\n", "", known},
+		{"its removal is pending", nic + ",firewall=1\n[PENDING]\ndelete: net0\n", "", known},
+	} {
+		write("nodes/n1/qemu-server/100.conf", step.config)
+		links = step.links
+		f, err := r.Read()
+		got := ""
+		for _, g := range f.Guests {
+			for _, n := range g.NICs {
+				if n.Firewall {
+					got += g.Port(n) + " " + n.MAC + ";"
+				}
+			}
+		}
+		if err != nil || got != step.want {
+			t.Errorf("%s: %q, want %q (%v)", step.what, got, step.want, err)
 		}
 	}
 }

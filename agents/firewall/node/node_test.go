@@ -123,6 +123,19 @@ func TestEditsReachTheKernel(t *testing.T) {
 	l.status("firewall/100.fw", "state: failed")
 	l.until(true, "--dport 4343 -j ACCEPT")
 
+	// A NIC that is gone from the file, and not from the guest, is filtered as before.
+	ip := func(args ...string) {
+		if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	ip("link", "add", "fwbr100i0", "type", "bridge")
+	ip("tuntap", "add", "tap100i0", "mode", "tap")
+	l.write("nodes/n1/qemu-server/100.conf", "net1: virtio=BC:24:11:00:00:02,bridge=vmbr1,firewall=1\n")
+	l.until(true, "-A tap100i1-IN")
+	l.until(true, "-A tap100i0-IN -p tcp -m tcp --dport 4343 -j ACCEPT")
+	ip("link", "delete", "tap100i0")
+
 	// A guest that goes takes its chains with it.
 	if err := os.Remove(filepath.Join(l.tree, "nodes/n1/qemu-server/100.conf")); err != nil {
 		t.Fatal(err)
