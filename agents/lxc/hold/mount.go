@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"etcpve/agents/kit/host"
+	"etcpve/agents/lxc/loop"
 )
 
 // attributes are the options that any mount can have.
@@ -26,18 +26,9 @@ func (m Mount) at(ctx context.Context, dir string) error {
 		return err
 	}
 	if !m.Directory {
-		options := m.Options
-		if info, err := os.Stat(m.Source); err == nil && info.Mode().IsRegular() {
-			options = append([]string{"loop"}, options...)
-		}
-		argv := []string{"mount"}
-		if len(options) > 0 {
-			argv = append(argv, "-o", strings.Join(options, ","))
-		}
-		argv = append(argv, "--", m.Source, dir)
-		_, err := host.System{}.Run(ctx, host.Command{Argv: argv})
-		if err != nil && slices.Contains(options, "ro") && m.replay(ctx, dir) == nil {
-			_, err = host.System{}.Run(ctx, host.Command{Argv: argv})
+		err := loop.Mount(ctx, m.Source, dir, m.Options...)
+		if err != nil && slices.Contains(m.Options, "ro") && m.replay(ctx, dir) == nil {
+			err = loop.Mount(ctx, m.Source, dir, m.Options...)
 		}
 		if err != nil {
 			return err
@@ -69,7 +60,7 @@ func (m Mount) at(ctx context.Context, dir string) error {
 // replay has the kernel complete what was being written when the node ended: it does so where
 // it may write, and refuses to show a file system without.
 func (m Mount) replay(ctx context.Context, dir string) error {
-	if _, err := (host.System{}).Run(ctx, host.Command{Argv: []string{"mount", "-o", "noatime", "--", m.Source, dir}}); err != nil {
+	if err := loop.Mount(ctx, m.Source, dir, "noatime"); err != nil {
 		return err
 	}
 	return unix.Unmount(dir, 0)

@@ -2,11 +2,11 @@ package mounted
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/lxc/loop"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -30,7 +30,7 @@ func Held(c storage.Catalog, s *guest.Section) bool {
 		}
 		switch file.Mode & unix.S_IFMT {
 		case unix.S_IFREG:
-			if looped(file) {
+			if loop.Has(path) {
 				return true
 			}
 		case unix.S_IFBLK:
@@ -41,23 +41,6 @@ func Held(c storage.Catalog, s *guest.Section) bool {
 			if err == nil {
 				_ = unix.Close(fd) // nothing was written
 			}
-		}
-	}
-	return false
-}
-
-// looped reports whether a loop device has a file.
-func looped(file unix.Stat_t) bool {
-	devices, _ := filepath.Glob("/sys/block/loop*/loop") // the pattern is well formed
-	for _, dir := range devices {
-		f, err := os.Open("/dev/" + filepath.Base(filepath.Dir(dir)))
-		if err != nil {
-			continue // it has gone
-		}
-		status, err := unix.IoctlLoopGetStatus64(int(f.Fd()))
-		_ = f.Close() // likewise
-		if err == nil && status.Device == file.Dev && status.Inode == file.Ino {
-			return true
 		}
 	}
 	return false

@@ -16,6 +16,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/lxc/inside"
+	"etcpve/agents/lxc/loop"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -89,7 +90,7 @@ func (t Tree) mount(ctx context.Context, volume, at string) error {
 	if info.IsDir() {
 		return run(ctx, "mount", "--bind", path, at)
 	}
-	return run(ctx, "mount", path, at)
+	return loop.Mount(ctx, path, at)
 }
 
 func run(ctx context.Context, argv ...string) error {

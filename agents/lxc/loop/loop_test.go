@@ -1,0 +1,52 @@
+package loop
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestAFileOfAShareHasOneDeviceWithoutACache takes the file system of the test for a share.
+func TestAFileOfAShareHasOneDeviceWithoutACache(t *testing.T) {
+	if err := unix.Access("/dev/loop-control", unix.W_OK); err != nil {
+		t.Skip(err)
+	}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir, err := os.MkdirTemp("/var/tmp", "loop-") // which is on a disk
+	must(err)
+	defer os.RemoveAll(dir)
+	var fs unix.Statfs_t
+	must(unix.Statfs(dir, &fs))
+	defer func(real []uint32) { shares = real }(shares)
+	shares = []uint32{uint32(fs.Type)}
+	image := filepath.Join(dir, "image")
+	must(exec.Command("mkfs.ext4", "-q", "-O", "mmp", image, "16M").Run())
+
+	places := []string{t.TempDir(), t.TempDir()}
+	for _, at := range places {
+		must(Mount(t.Context(), image, at, "noatime"))
+		defer unix.Unmount(at, unix.MNT_DETACH)
+	}
+	out, err := exec.Command("losetup", "--noheadings", "--raw", "--output", "DIO,AUTOCLEAR", "--associated", image).Output()
+	if got := strings.TrimSpace(string(out)); got != "1 1" || err != nil {
+		t.Errorf("devices, by whether they are direct and go by themselves: %q, %v", got, err)
+	}
+	for _, at := range places {
+		must(unix.Unmount(at, 0))
+	}
+	for end := time.Now().Add(time.Minute); Has(image); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("the device stays")
+		}
+	}
+}
