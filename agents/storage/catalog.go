@@ -114,7 +114,7 @@ func (c Catalog) Alloc(ctx context.Context, id string, r Request) (made ID, err 
 	if err := s.Keeps(content); err != nil {
 		return ID{}, err
 	}
-	r.Chosen = c.release(s, p, r.Chosen)
+	r.Chosen, r.Bytes = c.release(s, p, r.Chosen), s.Fit(r.Format, r.Bytes)
 	err = c.locked(ctx, s, func(ctx context.Context) error {
 		name, err := p.Alloc(ctx, s, r)
 		made = ID{id, name}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -101,6 +102,16 @@ func (c *Config) Shared() bool { return c.Bool("shared") || slices.Contains(netw
 // MakesDevices reports whether new volumes can be made that are files or devices of the node.
 func (c *Config) MakesDevices() bool {
 	return !slices.Contains([]string{"iscsi", "iscsidirect", "zfs"}, c.Type)
+}
+
+// Fit returns the size that a volume gets on the storage. On Btrfs and CIFS, QEMU writes past the
+// page cache in blocks of 4 KiB only, and refuses a raw image that ends within one.
+func (c *Config) Fit(format string, bytes int64) int64 {
+	const block = 4096
+	if (c.Type == "btrfs" || c.Type == "cifs") && cmp.Or(format, c.Value("format"), "raw") == "raw" {
+		return (bytes + block - 1) &^ (block - 1)
+	}
+	return bytes
 }
 
 // defaultContent is what types keep that do not say; all others keep images.

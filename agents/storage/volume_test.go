@@ -252,3 +252,15 @@ func FuzzNames(f *testing.F) {
 		_, _ = ParseArchive(text, time.UTC)
 	})
 }
+
+func TestRawImagesEndWithABlockWhereTheyHaveTo(t *testing.T) {
+	for _, c := range []struct {
+		kind, format string
+		want         int64
+	}{{"btrfs", "", 8192}, {"cifs", "raw", 8192}, {"cifs", "qcow2", 5120}, {"dir", "raw", 5120}} {
+		s := new(Config)
+		if s.Type = c.kind; s.Fit(c.format, 5120) != c.want {
+			t.Errorf("%+v: %d", c, s.Fit(c.format, 5120))
+		}
+	}
+}

@@ -48,6 +48,9 @@ func (j Work) Resize(ctx context.Context) error {
 		bytes += before
 	}
 	bytes = (bytes + 511) &^ 511 // in whole sectors
+	if at, err := j.Catalog.Locate(v.Volume); err == nil && bytes > before {
+		bytes = at.Config.Fit(at.Volume.Format, bytes)
+	}
 	if bytes < before {
 		return errors.New("shrinking disks is not supported")
 	}
