@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/verbs/blockjob"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -105,7 +106,7 @@ func (w *work) open(ctx context.Context, volumes []disk) error {
 	if err := w.other.Start(ctx, args...); err != nil {
 		return err
 	}
-	sizes, err := fleece.Sizes(ctx, w.other.Talk)
+	sizes, err := blockjob.Sizes(ctx, w.other.Talk)
 	if err != nil {
 		return err
 	}

@@ -27,6 +27,7 @@ import (
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
+	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/qemu/verbs/power"
 	config "etcpve/cfs/format/guest"
 )
@@ -199,9 +200,7 @@ func (w *work) begin(ctx context.Context, disks []*fleece.Disk) error {
 	}
 	return w.vm.QMP(ctx, w.VMID, func(m *monitor.Monitor) error {
 		held := w.moment
-		held.Talk = func(ctx context.Context, command string, args map[string]any, result any) error {
-			return node.Command(ctx, m, command, args, result)
-		}
+		held.Talk = node.Talker(m)
 		if err := held.Talk(ctx, "stop", nil, nil); err != nil {
 			return err
 		}
@@ -266,7 +265,7 @@ func (w *work) prepare(ctx context.Context, c *config.Config) ([]*fleece.Disk, e
 	if err := w.open(ctx, w.unseen(has)); err != nil {
 		return nil, err
 	}
-	sizes, err := fleece.Sizes(ctx, w.moment.Talk)
+	sizes, err := blockjob.Sizes(ctx, w.moment.Talk)
 	if err != nil {
 		return nil, err
 	}

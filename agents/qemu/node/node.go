@@ -181,3 +181,10 @@ func (p Node) Status(ctx context.Context, vmid uint32) (string, error) {
 func (p Node) Power(ctx context.Context, vmid uint32, s power.State) error {
 	return p.Patiently(ctx, func() error { return power.Write(p.Tree, vmid, s) })
 }
+
+// Talker returns Command for one conversation.
+func Talker(m *monitor.Monitor) func(ctx context.Context, command string, args map[string]any, result any) error {
+	return func(ctx context.Context, command string, args map[string]any, result any) error {
+		return Command(ctx, m, command, args, result)
+	}
+}

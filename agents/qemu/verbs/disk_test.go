@@ -8,6 +8,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"etcpve/agents/kit/task"
+	"etcpve/agents/qemu/verbs/blockjob"
+	"etcpve/agents/qemu/verbs/disks"
 )
 
 // blank is a guest without a system, which starts at once.
@@ -270,4 +274,23 @@ func TestADiskWithAnIOThreadMoves(t *testing.T) {
 		n.must(n.Command(n.Context(), 100, "human-monitor-command", map[string]any{"command-line": fmt.Sprintf(`qemu-io -d scsi0 "write -P %d 0 512"`, target[0])}, nil))
 		n.reads(target+":100/vm-100-disk-0.raw", target)
 	}
+}
+
+// TestARunningDiskIsCopiedToALargerVolume as storages make them that round sizes up.
+func TestARunningDiskIsCopiedToALargerVolume(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsi0", "local:0.01")...)
+	const from = "local:100/vm-100-disk-0.raw"
+	n.fillDisk(from, "x")
+	n.do(Start, 100)
+	cloned, moved := n.disk(100, "raw"), n.disk(100, "raw")
+	j := disks.Disks{Jobs: blockjob.Of(n.Job(100, map[string]string{}, new(task.Log)))}
+	n.must(j.BackUp(n.Context(), 100, []*blockjob.Backup{{Node: "drive-scsi0", From: from, To: cloned}}))
+	n.reads(cloned, "x")
+	n.must(j.Fill(n.Context(), "scsi0", moved))
+	n.must(j.Pivot(n.Context(), "scsi0"))
+	if is, err := j.Moved(n.Context(), "scsi0", moved); !is || err != nil {
+		t.Errorf("moved: %v, %v", is, err)
+	}
+	n.reads(moved, "x")
 }

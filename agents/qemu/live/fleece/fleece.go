@@ -47,24 +47,6 @@ const prefix = "backup-"
 
 func (m Moment) set() blockjob.Set { return blockjob.Set{Prefix: prefix, Talk: m.Talk} }
 
-// Sizes asks QEMU for the sizes of nodes, in bytes.
-func Sizes(ctx context.Context, talk func(context.Context, string, map[string]any, any) error) (map[string]int64, error) {
-	var nodes []struct {
-		Name  string `json:"node-name"`
-		Image struct {
-			Size int64 `json:"virtual-size"`
-		}
-	}
-	if err := talk(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
-		return nil, err
-	}
-	sizes := map[string]int64{}
-	for _, n := range nodes {
-		sizes[n.Name] = n.Image.Size
-	}
-	return sizes, nil
-}
-
 // Prepare makes the fleecing images of disks and finds their bitmaps, which takes longer than a
 // guest should stand still.
 func (m Moment) Prepare(ctx context.Context, disks []*Disk) error {

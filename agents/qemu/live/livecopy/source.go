@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/verbs/blockjob"
 	config "etcpve/cfs/format/guest"
 )
@@ -86,9 +87,14 @@ func (e End) Mirror(ctx context.Context, drives []string, limit int64) error {
 }
 
 func (e End) mirrorOne(ctx context.Context, q *monitor.Monitor, key string, limit int64) error {
-	err := q.Run(ctx, "blockdev-add", map[string]any{
-		"driver": "nbd", "node-name": copyJob(key), "export": Export(key), "discard": "unmap",
-		"server": map[string]any{"type": "unix", "path": e.out(Disks)},
+	sizes, err := blockjob.Sizes(ctx, node.Talker(q))
+	if err != nil {
+		return err
+	}
+	export := map[string]any{"driver": "nbd", "export": Export(key), "discard": "unmap", "server": map[string]any{"type": "unix", "path": e.out(Disks)}}
+	// The storage there may have rounded the size up.
+	err = q.Run(ctx, "blockdev-add", map[string]any{
+		"driver": "raw", "node-name": copyJob(key), "size": sizes[cmdline.NodeName(key)], "discard": "unmap", "file": export,
 	}, nil)
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -35,13 +34,8 @@ type blockNode struct {
 
 // filename is the file that a node stands for.
 func (n blockNode) filename() string {
-	text, ok := strings.CutPrefix(n.File, "json:")
-	if !ok {
-		return n.File
-	}
-	var said struct{ File struct{ Filename string } }
-	_ = json.Unmarshal([]byte(text), &said) // what is none of ours is not understood
-	return said.File.Filename
+	name, _ := blockdev.Protocol(n.File)["filename"].(string)
+	return name
 }
 
 func (d live) chained(ctx context.Context, key, volume string, files []string) (*chainedDisk, error) {

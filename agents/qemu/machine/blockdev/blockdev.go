@@ -8,7 +8,9 @@ package blockdev
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"slices"
+	"strings"
 
 	"etcpve/agents/qemu/machine/qdev"
 	"etcpve/agents/qemu/machine/throttle"
@@ -37,6 +39,16 @@ func (v Volume) Filename() string {
 		return v.Path
 	}
 	return "json:" + qdev.JSON(map[string]any{"driver": v.Format, "file": v.Protocol})
+}
+
+// Protocol reads the file that QEMU names for a node with a format, and returns the protocol node below.
+// The name is a text in JSON if that is no file, or if only a part of it is shown.
+func Protocol(filename string) map[string]any {
+	var node struct{ File map[string]any }
+	if text, ok := strings.CutPrefix(filename, "json:"); !ok || json.Unmarshal([]byte(text), &node) != nil {
+		return map[string]any{"filename": filename}
+	}
+	return node.File
 }
 
 // A Drive says how a volume is used.

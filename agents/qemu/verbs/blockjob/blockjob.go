@@ -52,9 +52,9 @@ func (j Jobs) tag() string {
 // JobName names the block job for a drive.
 func (j Jobs) JobName(node string) string { return j.tag() + strings.TrimPrefix(node, "drive-") }
 
-// OpenNode lets QEMU open a volume under the name of a node. Of a raw one it shows
-// no more than size bytes, if that is not 0.
-func (j Jobs) OpenNode(ctx context.Context, m *monitor.Monitor, name, volume string, size int64) error {
+// OpenNode lets QEMU open a volume under the name of a node. It is for a copy of the node
+// source, and shows no more than that has: storages round sizes up, and QEMU copies between equals only.
+func (j Jobs) OpenNode(ctx context.Context, m *monitor.Monitor, name, volume, source string) error {
 	if err := j.Catalog.ActivateVolumes(ctx, "", volume); err != nil {
 		return err
 	}
@@ -67,14 +67,42 @@ func (j Jobs) OpenNode(ctx context.Context, m *monitor.Monitor, name, volume str
 	for key, value := range b.Node {
 		file[key] = value
 	}
-	node := map[string]any{"node-name": name, "driver": b.Format, "file": file, "cache": cache, "discard": "unmap"}
+	top := map[string]any{"node-name": name, "driver": b.Format, "file": file, "cache": cache, "discard": "unmap"}
 	if j.DetectZeroes {
-		node["detect-zeroes"] = "unmap"
+		top["detect-zeroes"] = "unmap"
 	}
-	if size > 0 && b.Format == "raw" {
-		node["size"] = size
+	if b.Format == "raw" {
+		sizes, err := Sizes(ctx, node.Talker(m))
+		if err != nil {
+			return err
+		}
+		room, err := j.Catalog.Size(ctx, volume)
+		if err != nil {
+			return err
+		}
+		if room > sizes[source] { // else it may grow later
+			top["size"] = sizes[source]
+		}
 	}
-	return m.Run(ctx, "blockdev-add", node, nil)
+	return m.Run(ctx, "blockdev-add", top, nil)
+}
+
+// Sizes asks QEMU for the sizes of nodes, in bytes.
+func Sizes(ctx context.Context, talk func(context.Context, string, map[string]any, any) error) (map[string]int64, error) {
+	var nodes []struct {
+		Name  string `json:"node-name"`
+		Image struct {
+			Size int64 `json:"virtual-size"`
+		}
+	}
+	if err := talk(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
+		return nil, err
+	}
+	sizes := map[string]int64{}
+	for _, n := range nodes {
+		sizes[n.Name] = n.Image.Size
+	}
+	return sizes, nil
 }
 
 // BackUp lets a running QEMU copy disks, all as they are now.
@@ -86,7 +114,7 @@ func (j Jobs) BackUp(ctx context.Context, vmid uint32, copies []*Backup) (err er
 	err = j.VM.QMP(ctx, vmid, func(m *monitor.Monitor) error {
 		for _, b := range copies {
 			name := j.JobName(b.Node)
-			if err := j.OpenNode(ctx, m, name, b.To, 0); err != nil {
+			if err := j.OpenNode(ctx, m, name, b.To, b.Node); err != nil {
 				return err
 			}
 			actions = append(actions, map[string]any{"type": "blockdev-backup", "data": map[string]any{

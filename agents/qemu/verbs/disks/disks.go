@@ -7,16 +7,15 @@ package disks
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/qemu/live/monitor"
+	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/machine/rules"
 	"etcpve/agents/qemu/verbs/blockjob"
@@ -82,11 +81,11 @@ func (j Disks) Fill(ctx context.Context, key, made string) error {
 	name := j.JobName(node)
 	limit := j.Limit(ctx, "move", o["file"], made)
 	err = j.VM.QMP(ctx, j.VMID, func(m *monitor.Monitor) error {
-		replaced, size, err := j.below(ctx, m, node, o["file"])
+		replaced, err := j.Format(ctx, m, node, o["file"])
 		if err != nil {
 			return err
 		}
-		if err := j.OpenNode(ctx, m, name, made, size); err != nil {
+		if err := j.OpenNode(ctx, m, name, made, node); err != nil {
 			return err
 		}
 		return m.Run(ctx, "blockdev-mirror", map[string]any{
@@ -100,47 +99,26 @@ func (j Disks) Fill(ctx context.Context, key, made string) error {
 	return j.AwaitJobs(ctx, j.VMID, "ready", j.Log.Printf)
 }
 
-// Format returns the node with the format of a disk.
+// Format returns the node with the format of a disk, under its throttle.
 func (j Disks) Format(ctx context.Context, m *monitor.Monitor, node, volume string) (string, error) {
-	name, _, err := j.below(ctx, m, node, volume)
-	return name, err
-}
-
-// below returns the node with the format of a disk, under its throttle, and how many
-// bytes of its volume it shows, 0 for all.
-func (j Disks) below(ctx context.Context, m *monitor.Monitor, node, volume string) (name string, size int64, err error) {
 	var nodes []struct {
 		Name   string `json:"node-name"`
 		Driver string `json:"drv"`
 		File   string `json:"file"`
 	}
 	if err := m.Run(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
-		return "", 0, err
+		return "", err
 	}
 	b, err := j.Catalog.Blockdev(volume, "")
 	if err != nil {
-		return "", 0, err
+		return "", err
 	}
 	for _, n := range nodes {
-		if file, size := shown(n.File); n.Driver == b.Format && b.Is(file) && n.Name != node {
-			return n.Name, size, nil
+		if n.Driver == b.Format && b.Is(blockdev.Protocol(n.File)) && n.Name != node {
+			return n.Name, nil
 		}
 	}
-	return "", 0, fmt.Errorf("QEMU has no node for '%s'", volume)
-}
-
-// shown reads the file that QEMU names for a node with a format, and returns the protocol node below.
-// The name is a text in JSON if that is no file, or if a part of it is shown, as of an EFI disk.
-func shown(name string) (file map[string]any, size int64) {
-	var node struct {
-		Size json.RawMessage // a number, or one in quotes
-		File map[string]any
-	}
-	if text, ok := strings.CutPrefix(name, "json:"); !ok || json.Unmarshal([]byte(text), &node) != nil {
-		return map[string]any{"filename": name}, 0
-	}
-	size, _ = strconv.ParseInt(strings.Trim(string(node.Size), `"`), 10, 64)
-	return node.File, size
+	return "", fmt.Errorf("QEMU has no node for '%s'", volume)
 }
 
 // Pivot makes QEMU use the copy, and keeps the agent from the disk until that is in the
@@ -188,8 +166,7 @@ func (j Disks) Moved(ctx context.Context, key, made string) (bool, error) {
 		return false, err
 	}
 	return slices.ContainsFunc(blocks, func(b blockInfo) bool {
-		file, _ := shown(b.Inserted.Image.file())
-		return copied.Is(file) && strings.Contains("/"+b.QDev+"/", "/"+key+"/")
+		return copied.Is(blockdev.Protocol(b.Inserted.Image.file())) && strings.Contains("/"+b.QDev+"/", "/"+key+"/")
 	}), nil
 }
 
