@@ -11,6 +11,7 @@ import (
 
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/settings"
 	"etcpve/cfs/format/guest"
@@ -28,7 +29,7 @@ type Desired struct {
 
 	Problems []string // lines of the file that cannot be used
 	Mark     string   // changes with every write to either file
-	Deferred bool     // a task defers its start
+	Deferred string   // what its start waits for, "" for nothing
 	SkipLock bool     // the node goes down, or a task overrides the lock
 }
 
@@ -66,7 +67,11 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 	if d.Power, err = a.Boot.Asks(vmid); err != nil {
 		return d, err
 	}
-	d.Deferred = wanted(d.Power) && a.locking().StartDeferred(vmid)
+	if wanted(d.Power) {
+		if r, _, _ := a.records().Load(vmid); !host.Proc.Alive(r.Holder) { // Observe says if it cannot be read
+			d.Deferred = a.locking().WhyDeferred(vmid, d.Text)
+		}
+	}
 	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.LXC}, d.Text)
 	skipFor, err := os.ReadFile(a.records().File(vmid, record.SkipLock))
 	d.SkipLock = a.Boot.Leaves(vmid) || err == nil && power.State(skipFor) == d.Power

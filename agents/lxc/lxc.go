@@ -220,6 +220,9 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	for _, w := range append(d.Problems, o.Record.Warnings...) {
 		line("warning", w)
 	}
+	if d.Text == nil && o.Alive {
+		conf.ReportStray(&r)
+	}
 	if d.Config == nil {
 		return r
 	}
@@ -238,7 +241,7 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	if !o.Record.Again.IsZero() && !o.Alive {
 		r.Again = max(time.Until(o.Record.Again), time.Millisecond)
 	}
-	if d.Deferred && !o.Alive {
+	if d.Deferred != "" && !o.Alive {
 		r.Again = conf.DeferredPoll
 	}
 	if !o.Record.Stopping.IsZero() && o.Alive {

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/lxc/live"
 	"etcpve/agents/lxc/record"
@@ -99,8 +98,8 @@ func plan(d Desired, s State) (actions []Action, pending []live.Pending) {
 	asked := !s.Record.Stopping.IsZero()
 	switch {
 	case !s.Alive && s.Known && s.Ended == "reboot" && d.Text != nil && wanted(d.Power) && !asked:
-		if d.Deferred {
-			return nil, []live.Pending{{Key: "power", Reason: conf.DeferredReason}}
+		if d.Deferred != "" {
+			return nil, []live.Pending{{Key: "power", Reason: d.Deferred}}
 		}
 		step(Start, "it boots again")
 	case !s.Alive && s.Known && wanted(d.Power) && !asked && returns(d, s):
@@ -181,8 +180,8 @@ func planStopped(d Desired, s State, step func(Step, string), actions *[]Action)
 		return wait("power", "the container crashed; write power or configuration to start it again")
 	case d.lock() != "":
 		return wait("power", "CT is locked ("+d.lock()+")")
-	case d.Deferred:
-		return wait("power", conf.DeferredReason)
+	case d.Deferred != "":
+		return wait("power", d.Deferred)
 	case unmade:
 		return wait(key, notMade)
 	}

@@ -29,7 +29,7 @@ type Desired struct {
 
 	Problems []string // lines of the file that cannot be used or fulfilled
 	Mark     string   // changes with every write to either file
-	Deferred bool     // a task defers its start
+	Deferred string   // what its start waits for, "" for nothing
 	SkipLock bool     // its lock keeps it neither from starting nor from stopping
 	keep     bool     // what waits goes on waiting
 }
@@ -53,7 +53,11 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 	if d.Power, err = a.boot.Asks(vmid); err != nil {
 		return d, err
 	}
-	d.Deferred = wanted(d.Power) && a.locking().StartDeferred(vmid)
+	if wanted(d.Power) {
+		if _, _, runs := (metered{a}).Running(vmid); !runs {
+			d.Deferred = a.locking().WhyDeferred(vmid, d.Text)
+		}
+	}
 	d.Mark, d.SkipLock = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.QEMU}, d.Text), a.skipsLock(vmid) || a.boot.Leaves(vmid)
 	return d, nil
 }

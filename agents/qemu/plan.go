@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/qemu/live/hotplug"
 )
@@ -116,7 +115,7 @@ func planStopped(d Desired, s State, step func(Step, string)) {
 	crashed := s.Record.Crash != ""
 	_, unmade := hotplug.Unmade(d.Config)
 	switch {
-	case d.Text != nil && wanted(d.Power) && !unmade && mayStart(d) && !d.Deferred && !(crashed && s.Record.Mark == d.Mark):
+	case d.Text != nil && wanted(d.Power) && !unmade && mayStart(d) && d.Deferred == "" && !(crashed && s.Record.Mark == d.Mark):
 		step(Start, "")
 	case s.Known && !(crashed && wanted(d.Power)):
 		step(Reap, "")
@@ -132,8 +131,8 @@ func pendingOf(d Desired, s State) []hotplug.Pending {
 		return []hotplug.Pending{{Key: "power", Reason: "the guest crashed; write power or configuration to start it again"}}
 	case !mayStart(d):
 		return []hotplug.Pending{{Key: "power", Reason: "VM is locked (" + d.Config["lock"] + ")"}}
-	case d.Deferred:
-		return []hotplug.Pending{{Key: "power", Reason: conf.DeferredReason}}
+	case d.Deferred != "":
+		return []hotplug.Pending{{Key: "power", Reason: d.Deferred}}
 	}
 	if unmade, ok := hotplug.Unmade(d.Config); ok {
 		return []hotplug.Pending{unmade}

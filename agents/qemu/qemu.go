@@ -269,6 +269,9 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 	for _, w := range slices.Concat(d.Problems, o.Record.Warnings) {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: w})
 	}
+	if d.Text == nil && o.alive() {
+		conf.ReportStray(&r)
+	}
 	if d.Config == nil {
 		return r
 	}
@@ -285,7 +288,7 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 		}
 	}
 	r.Again = o.stopDeadline(d)
-	if d.Deferred && !o.alive() {
+	if d.Deferred != "" && !o.alive() {
 		r.Again = conf.DeferredPoll
 	}
 	if o.Silent != "" {

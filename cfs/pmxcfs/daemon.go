@@ -296,7 +296,8 @@ func (d *daemon) keepStatus(ctx context.Context) {
 		}
 		d.status.Renew(func(path string) bool {
 			_, exists := d.tree.Lookup(path)
-			return exists
+			_, isGuest := layout.GuestOf(path) // which may run without its file
+			return exists || isGuest
 		})
 	}
 }

@@ -11,12 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	// DeferredReason is what the status says of a start that is deferred.
-	DeferredReason = "waits for a task that works on the guest's volumes"
-	// DeferredPoll is how often an agent looks whether a start is still deferred.
-	DeferredPoll = 250 * time.Millisecond
-)
+// DeferredPoll is how often an agent looks whether a start is still deferred.
+const DeferredPoll = 250 * time.Millisecond
 
 // DeferStart waits for a start of the guest that is under way, and keeps its agent from beginning
 // one until allow is called or the process ends. Without it, a guest that was found stopped may run
@@ -39,6 +35,14 @@ func (f Files) DeferStart(ctx context.Context, vmid uint32) (allow func(), err e
 		return nil
 	})
 	return allow, err
+}
+
+// WhyDeferred says what the start of a guest that does not run waits for; "" if for nothing.
+func (f Files) WhyDeferred(vmid uint32, text []byte) string {
+	if f.StartDeferred(vmid) {
+		return "waits for a task that works on the guest's volumes"
+	}
+	return f.strayOf(vmid, text)
 }
 
 // StartDeferred reports whether somebody defers the start of a guest.
