@@ -160,6 +160,20 @@ func (c Catalog) CreateBase(ctx context.Context, text string) (made ID, err erro
 	return made, err
 }
 
+// BaseFree refuses a base that linked clones stand on, which are listed under a content type.
+func (c Catalog) BaseFree(ctx context.Context, at Located, content string) error {
+	if !at.Volume.IsBase {
+		return nil
+	}
+	all, err := c.List(ctx, at.ID.Storage, content, 0)
+	for _, i := range all {
+		if v, err := at.Plugin.Parse(i.Name); err == nil && v.Base == at.Volume.File && v.BaseVMID == at.Volume.VMID {
+			return fmt.Errorf("base volume '%s' is still in use by linked cloned volume '%s:%s'", at.ID, at.ID.Storage, i.Name)
+		}
+	}
+	return err
+}
+
 // Clone returns the ID of a new volume of a guest that stands on a base: a
 // linked clone.
 func (c Catalog) Clone(ctx context.Context, text string, r Request, snapshot string) (made ID, err error) {

@@ -178,10 +178,8 @@ func (j transfer) carries(ctx context.Context, p *Plan, u use, to string) (*Carg
 	if err != nil {
 		return nil, fmt.Errorf("storage for '%s': %w", u.Volume.Volume, err)
 	}
-	if at.Volume.IsBase {
-		if err := j.baseFree(ctx, at); err != nil {
-			return nil, err
-		}
+	if err := j.Catalog.BaseFree(ctx, at, job.Content(j.Kind)); err != nil {
+		return nil, err
 	}
 	c := &Cargo{Volume: u.Volume.Volume, Key: u.Key, storage: to, Snapshots: !u.main && u.section != p.Config.Pending && !u.state}
 	c.State = u.state || u.Bus == "tpmstate"
@@ -189,20 +187,6 @@ func (j transfer) carries(ctx context.Context, p *Plan, u use, to string) (*Carg
 		c.Open, err = p.live.Opens(u.Key, u.Volume.Volume)
 	}
 	return c, err
-}
-
-// baseFree refuses a base that linked clones stand on: they would lose it.
-func (j transfer) baseFree(ctx context.Context, at storage.Located) error {
-	all, err := j.Catalog.List(ctx, at.ID.Storage, job.Content(j.Kind), 0)
-	if err != nil {
-		return err
-	}
-	for _, i := range all {
-		if v, err := at.Plugin.Parse(i.Name); err == nil && v.Base == at.Volume.File && v.BaseVMID == at.Volume.VMID {
-			return fmt.Errorf("base volume '%s' is still in use by linked cloned volume '%s:%s'", at.ID, at.ID.Storage, i.Name)
-		}
-	}
-	return nil
 }
 
 // Mapping reads a parameter that says what becomes of names: a list of pairs

@@ -95,17 +95,11 @@ func (j Work) remove(ctx context.Context, c *config.Config) error {
 func (j Work) basesFree(ctx context.Context, c *config.Config) error {
 	for volume := range job.VolumesOf(c) {
 		at, err := j.Catalog.Locate(volume)
-		if err != nil || !at.Volume.IsBase {
+		if err != nil {
 			continue
 		}
-		all, err := j.Catalog.List(ctx, at.ID.Storage, job.Content(j.Kind), 0)
-		if err != nil {
+		if err := j.Catalog.BaseFree(ctx, at, job.Content(j.Kind)); err != nil {
 			return err
-		}
-		for _, i := range all {
-			if v, err := at.Plugin.Parse(i.Name); err == nil && v.Base == at.Volume.File && v.BaseVMID == at.Volume.VMID {
-				return fmt.Errorf("base volume '%s' is still in use by linked cloned volume '%s:%s'", volume, at.ID.Storage, i.Name)
-			}
 		}
 	}
 	return nil

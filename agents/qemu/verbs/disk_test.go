@@ -294,3 +294,17 @@ func TestARunningDiskIsCopiedToALargerVolume(t *testing.T) {
 	}
 	n.reads(moved, "x")
 }
+
+func TestNobodyWritesToTheBaseOfALinkedClone(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsi0", "local:0.01,format=qcow2")...)
+	n.do(Template, 100)
+	n.do(Clone, 100, "newid", "101")
+	n.must(n.Node.Write(n.Context(), n.Path(100), strings.Replace(n.conf(100), "template: 1\n", "", 1)))
+	const want = "scsi0: base volume 'local:100/base-100-disk-0.qcow2' is still in use by linked cloned volume"
+	if _, err := n.task(Start, 100); !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("%v, want %q", err, want)
+	}
+	n.do(Destroy, 101)
+	n.do(Destroy, 100) // base volumes are immutable
+}

@@ -31,6 +31,9 @@ type Volume struct {
 	// SyncOnly: io_uring would block on this kind of storage. BufferedSync: it
 	// would with a page cache in between.
 	SyncOnly, BufferedSync bool
+
+	// Unwritable says why the volume may only be read.
+	Unwritable error
 }
 
 // Filename is what stands for the volume, in its format, on the command line of qemu-img.
@@ -62,6 +65,9 @@ type Drive struct {
 	Passed   bool   // the guest sends its commands to the device, which no throttle lets through
 }
 
+// Reads reports whether the drive is for reading only.
+func (d Drive) Reads() bool { return d.CDROM || d.ReadOnly || schema.IsTrue(d.Options["ro"], false) }
+
 // TopName returns the name of the topmost node of a drive.
 func TopName(key string) string { return "drive-" + key }
 
@@ -75,7 +81,7 @@ func Stack(d Drive, v Volume) map[string]any {
 	direct := d.direct()
 	common := map[string]any{
 		"cache":     map[string]any{"direct": direct, "no-flush": o["cache"] == "unsafe"},
-		"read-only": d.CDROM || schema.IsTrue(o["ro"], false) || d.ReadOnly,
+		"read-only": d.Reads(),
 	}
 	if !d.CDROM {
 		common["discard"], common["detect-zeroes"] = discard(o)

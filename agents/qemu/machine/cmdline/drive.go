@@ -337,6 +337,9 @@ func (b *builder) blockdev(key string, o Options, cdrom bool) (map[string]any, e
 		base.Format = cmp.Or(o["format"], v.Format)
 		b.cmd.Overlays = append(b.cmd.Overlays, Overlay{Path: d.Overlay, Base: base})
 	}
+	if v.Unwritable != nil && d.Overlay == "" && !d.Reads() {
+		return nil, config.Errorf(key, "%v: it may only be read", v.Unwritable)
+	}
 	return blockdev.Stack(d, v), nil
 }
 

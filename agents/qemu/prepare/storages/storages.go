@@ -56,7 +56,9 @@ func (r Resolver) Resolve(ctx context.Context, id string) (blockdev.Volume, erro
 		if err != nil {
 			return v, fmt.Errorf("volume '%s': %w", id, err)
 		}
-		v.Format = b.Format
+		if v.Format = b.Format; !v.Device { // clones read the file itself, and a share cannot make it immutable
+			v.Unwritable = r.BaseFree(ctx, at, storage.Images)
+		}
 	}
 	v.SyncOnly, v.BufferedSync = blocks(at.Config, v)
 	return v, nil
