@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -63,4 +64,18 @@ func FuzzRead(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestSnapshotsAreListed(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a.qcow2")
+	create(t, "create", "-f", "qcow2", path, "1M")
+	want := []string{"a", "a-longer-name", "seven77"}
+	for _, name := range want {
+		if out, err := exec.Command("qemu-img", "snapshot", "-c", name, path).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	if got, err := Snapshots(path); !slices.Equal(got, want) || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
 }

@@ -151,6 +151,9 @@ func (m *Memory) Features(*storage.Config) storage.Features {
 // Snapshot keeps the content of a volume.
 func (m *Memory) Snapshot(_ context.Context, _ *storage.Config, v storage.Volume, name string) error {
 	return m.with(v, func(v *memoryVolume) error {
+		if _, exists := v.snapshots[name]; exists {
+			return fmt.Errorf("snapshot '%s' already exists", name)
+		}
 		v.snapshots[name] = v.content
 		return nil
 	})

@@ -340,6 +340,9 @@ func (s Subject) rollsBack(t *testing.T) bool {
 	s.write(t, path, 1)
 	step("snapshot", sn.Snapshot(t.Context(), s.Config, v, "one"))
 	s.write(t, path, 2)
+	if err := sn.Snapshot(t.Context(), s.Config, v, "one"); err == nil {
+		t.Error("a second snapshot of the same name was made")
+	}
 	step("rollback", sn.Rollback(t.Context(), s.Config, v, "one"))
 	s.expect(t, path, 1)
 	if err := sn.Rollback(t.Context(), s.Config, v, "none"); err == nil {

@@ -258,6 +258,12 @@ func (p Plugin) Snapshot(ctx context.Context, c *storage.Config, v storage.Volum
 	case shared(c, v):
 		return p.keep(c, v, name)
 	}
+	// qemu-img would make a second one of the name, and return to the first.
+	if path, err := p.Path(c, v, name); err == nil && v.Format == "qcow2" {
+		if names, _ := image.Snapshots(path); slices.Contains(names, name) { // qemu-img says why it cannot be read
+			return fmt.Errorf("snapshot '%s' of '%s' already exists", name, v.Name)
+		}
+	}
 	return p.snapshot(ctx, c, v, "-c", name)
 }
 

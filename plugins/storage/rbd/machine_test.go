@@ -122,6 +122,9 @@ func (m *machine) rbd(c host.Command, words []string, options map[string]string)
 	if words[0] == "snap" && words[1] == "create" {
 		name, state, _ := strings.Cut(last, "@")
 		i, _, err := m.find(name)
+		if err == nil && slices.ContainsFunc(i.states, func(s snap) bool { return s.name == state }) {
+			err = fmt.Errorf("rbd: failed to create snapshot: (17) File exists")
+		}
 		if err == nil {
 			i.states = append(i.states, snap{name: state, content: i.content})
 		}
