@@ -259,8 +259,6 @@ func (r *guestRunner) Thaw(context.Context, *guest.Config) error {
 
 type memory world
 
-func (*memory) Behind(*guest.Config) (map[string]string, error) { return nil, nil }
-
 func (m *memory) Save(_ context.Context, _ *guest.Config, snap *guest.Section, _ string) error {
 	if err := (*world)(m).do("save"); err != nil {
 		return err

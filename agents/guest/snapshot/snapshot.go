@@ -51,9 +51,6 @@ type Runner interface {
 // Memory saves the state of a running machine. Guests that cannot do it have
 // none.
 type Memory interface {
-	// Behind returns the settings that a running machine has otherwise than its
-	// configuration, with the values in effect: its state fits only those.
-	Behind(c *guest.Config) (map[string]string, error)
 	// Save allocates a volume for the state and records in snap what is needed
 	// to use it: vmstate, runningmachine, runningcpu.
 	Save(ctx context.Context, c *guest.Config, snap *guest.Section, name string) error
@@ -73,6 +70,10 @@ type Snapshots struct {
 	Runner  Runner
 	Memory  Memory // nil: the guests' memory cannot be saved
 	Now     func() time.Time
+
+	// Behind returns the settings that a running machine has otherwise than its configuration,
+	// with the values in effect: its memory fits only those. Nil finds none.
+	Behind func(c *guest.Config) (map[string]string, error)
 
 	// Returned is told before the configuration of a snapshot comes into effect; nil
 	// tells nobody.
@@ -246,13 +247,13 @@ func (s *Snapshots) forget(c *guest.Config, name string) {
 // kept returns the configuration that a snapshot keeps: with the memory of a guest, the one
 // that it runs with.
 func (s *Snapshots) kept(c *guest.Config, memory bool) (*guest.Config, error) {
-	if !memory {
-		return c, nil
-	}
-	if s.Memory == nil {
+	if memory && s.Memory == nil {
 		return nil, errSaveMemory
 	}
-	behind, err := s.Memory.Behind(c)
+	if !memory || s.Behind == nil {
+		return c, nil
+	}
+	behind, err := s.Behind(c)
 	c = c.Clone()
 	book.Postpone(c, behind)
 	return c, err

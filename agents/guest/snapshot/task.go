@@ -28,13 +28,16 @@ type Work struct {
 	Live   Live   // nil: storages do it all
 	Memory Memory // nil: the memory of such guests cannot be saved
 
+	// Behind is that of Snapshots.
+	Behind func(c *config.Config) (map[string]string, error)
+
 	// Returned is told of a volume that was returned to a snapshot; nil tells nobody.
 	Returned func(ctx context.Context, volume string) error
 }
 
 func (j Work) book() *Snapshots {
 	return &Snapshots{
-		Files: j.Files, Volumes: volumes{j}, Runner: runner{j}, Memory: j.Memory, Now: time.Now, Warn: j.Log.Warnf,
+		Files: j.Files, Volumes: volumes{j}, Runner: runner{j}, Memory: j.Memory, Behind: j.Behind, Now: time.Now, Warn: j.Log.Warnf,
 		Returned: func() error { return j.Keep(job.BegunKey, "1") },
 	}
 }

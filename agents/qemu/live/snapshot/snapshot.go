@@ -38,7 +38,7 @@ type Driver struct {
 // Of returns the snapshots of a task's VM.
 func Of(j job.Job) snapshot.Work {
 	d := &Driver{Node: node.Of(j), VM: j.VMID, Say: j.Log.Printf, Alloc: j.Alloc}
-	return snapshot.Work{Job: j, Live: live{d}, Memory: memory{d}}
+	return snapshot.Work{Job: j, Live: live{d}, Memory: memory{d}, Behind: d.Behind}
 }
 
 type (
