@@ -170,6 +170,9 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 		return fmt.Errorf("unable to create %s %d - %s %d already exists on node '%s'", name, c.VMID, book.Noun(g.Kind), c.VMID, g.Node)
 	}
 	if err == nil {
+		err = f.stray(f.strays, c.VMID)
+	}
+	if err == nil {
 		err = f.make(ctx, f.Path(c.VMID), c.Text())
 	}
 	if err != nil {

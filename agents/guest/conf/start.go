@@ -42,7 +42,7 @@ func (f Files) WhyDeferred(vmid uint32, text []byte) string {
 	if f.StartDeferred(vmid) {
 		return "waits for a task that works on the guest's volumes"
 	}
-	return f.strayOf(vmid, text)
+	return f.whyStray(vmid, text)
 }
 
 // StartDeferred reports whether somebody defers the start of a guest.
