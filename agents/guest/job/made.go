@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,8 +132,29 @@ func (j Job) Named(ctx context.Context, volume string) (bool, error) {
 	return j.AnyConfiguration(ctx, func(path, content string) bool { return mentions(path, content, volume) })
 }
 
-// FreeOwn removes a volume that belongs to the guest and is there. One stays that another guest
-// names, as the copy of a configuration does, or one that has got another VMID.
+// ErrShared refuses to remove or to rename a volume that another guest names, as the copy of a
+// configuration does, or one that has got another VMID.
+var ErrShared = errors.New("names it too")
+
+// Unshared returns ErrShared for such a volume.
+func (j Job) Unshared(ctx context.Context, volume string) error {
+	at, err := j.Catalog.Locate(volume)
+	if err != nil {
+		return err
+	}
+	var other string
+	named, err := j.AnyConfiguration(ctx, func(path, content string) bool {
+		g, _ := layout.GuestOf(path)
+		other = path
+		return g.VMID != j.VMID && (g.Node == j.Node || at.Config.Shared()) && mentions(path, content, volume)
+	})
+	if err == nil && named {
+		err = fmt.Errorf("%s %w", other, ErrShared)
+	}
+	return err
+}
+
+// FreeOwn removes a volume that belongs to the guest alone and is there.
 func (j Job) FreeOwn(ctx context.Context, volume string) error {
 	at, err := j.Catalog.Locate(volume)
 	if err != nil || at.Volume.VMID != j.VMID || at.Volume.Content != storage.Images {
@@ -143,14 +163,8 @@ func (j Job) FreeOwn(ctx context.Context, volume string) error {
 	if _, err := j.Catalog.Size(ctx, volume); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	var other string
-	named, err := j.AnyConfiguration(ctx, func(path, content string) bool {
-		g, _ := layout.GuestOf(path)
-		other = path
-		return g.VMID != j.VMID && (g.Node == j.Node || at.Config.Shared()) && mentions(path, content, volume)
-	})
-	if err != nil || named {
-		return cmp.Or(err, fmt.Errorf("%s names it too", other))
+	if err := j.Unshared(ctx, volume); err != nil {
+		return err
 	}
 	j.Log.Printf("removing volume '%s'", volume)
 	return j.Catalog.Free(ctx, volume)

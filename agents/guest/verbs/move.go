@@ -179,9 +179,15 @@ func (j Work) leave(ctx context.Context, volume string) error {
 	return j.dropUnused(ctx, volume)
 }
 
-// dropUnused frees an unused volume and its entry.
+// dropUnused removes the entry of an unused volume, and the volume unless it is another guest's too.
 func (j Work) dropUnused(ctx context.Context, volume string) error {
-	if err := j.Catalog.Free(ctx, volume); err != nil {
+	err := j.Unshared(ctx, volume)
+	if err == nil {
+		err = j.Catalog.Free(ctx, volume)
+	}
+	if errors.Is(err, job.ErrShared) {
+		j.Log.Printf("'%s' stays: %s", volume, err)
+	} else if err != nil {
 		j.Log.Warnf("could not remove '%s': %s", volume, err)
 		return nil
 	}

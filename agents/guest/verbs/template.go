@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"etcpve/agents/guest"
@@ -34,7 +35,20 @@ func (j Work) Template(ctx context.Context) error {
 	case running:
 		return fmt.Errorf("you can't convert a %s to template if %[1]s is running", guest.Noun(j.Kind))
 	}
+	for _, v := range j.toConvert(c) {
+		if err := j.Unshared(ctx, v.Volume); err != nil {
+			return fmt.Errorf("%s: can't make a base of '%s': %w", v.Key, v.Volume, err)
+		}
+	}
 	return j.toTemplate(ctx)
+}
+
+// toConvert returns the disks that a task is about.
+func (j Work) toConvert(c *config.Config) []config.Volume {
+	return slices.DeleteFunc(config.Volumes(j.Kind, c.Main), func(v config.Volume) bool {
+		_, _, ok := v.Storage()
+		return !ok || v.IsCDROM() || j.Text("disk") != "" && j.Text("disk") != v.Key
+	})
 }
 
 // toTemplate converts disk by disk. It may be repeated: a disk of which only the
@@ -48,10 +62,7 @@ func (j Work) toTemplate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, v := range config.Volumes(j.Kind, c.Main) {
-		if _, _, ok := v.Storage(); !ok || v.IsCDROM() || j.Text("disk") != "" && j.Text("disk") != v.Key {
-			continue
-		}
+	for _, v := range j.toConvert(c) {
 		at, err := j.Catalog.Locate(v.Volume)
 		if err != nil {
 			return err

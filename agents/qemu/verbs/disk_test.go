@@ -308,3 +308,21 @@ func TestNobodyWritesToTheBaseOfALinkedClone(t *testing.T) {
 	n.do(Destroy, 101)
 	n.do(Destroy, 100) // base volumes are immutable
 }
+
+func TestACopiedFileCostsTheOriginalNoDisk(t *testing.T) {
+	n := newNode(t)
+	const disk, shared = "local:100/vm-100-disk-0.raw", "nodes/n1/qemu-server/100.conf names it too"
+	n.do(Create, 100, blank("scsi0", "local:0.01")...)
+	n.do(Create, 102, blank()...)
+	n.fillDisk(disk, "x")
+	n.must(n.Node.Write(n.Context(), n.Path(101), n.conf(100)))
+	n.refuse("scsi0: can't make a base of '"+disk+"': "+shared, Template, 101)
+	n.refuse("can't move '"+disk+"' to another VM: "+shared, Move, 101, "disk", "scsi0", "target-vmid", "102")
+	n.do(Move, 101, "disk", "scsi0", "storage", "other", "delete", "1")
+	n.has(101, "scsi0: other:101/", "!unused0:", "!template:")
+	n.reads(disk, "x")
+
+	n.must(n.Node.Write(n.Context(), n.Path(102), n.conf(100)))
+	n.do(Destroy, 100)
+	n.reads(disk, "x")
+}
