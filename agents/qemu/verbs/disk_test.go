@@ -326,3 +326,31 @@ func TestACopiedFileCostsTheOriginalNoDisk(t *testing.T) {
 	n.do(Destroy, 100)
 	n.reads(disk, "x")
 }
+
+// TestAMovedDiskIsLetGo by QEMU, when it moves on and when it is detached: Ceph and LVM
+// remove no volume that is open.
+func TestAMovedDiskIsLetGo(t *testing.T) {
+	for _, options := range []string{"", ",iothread=1"} {
+		n := newNode(t)
+		n.do(Create, 100, "memory", "32", "vga", "none", "scsihw", "virtio-scsi-single", "scsi0", "local:0.01"+options)
+		n.do(Start, 100)
+		open := func() (files []string) {
+			var nodes []struct{ Drv, File string }
+			n.must(n.Command(n.Context(), 100, "query-named-block-nodes", map[string]any{"flat": true}, &nodes))
+			for _, node := range nodes {
+				if node.Drv == "file" {
+					files = append(files, node.File)
+				}
+			}
+			return files
+		}
+		for _, to := range []string{"other", "local", "other"} {
+			n.do(Move, 100, "disk", "scsi0", "storage", to, "delete", "1")
+			if files := open(); len(files) != 1 {
+				t.Errorf("after the move to %s QEMU has %q", to, files)
+			}
+		}
+		n.do(Configure, 100, "delete", "scsi0")
+		n.until("the disk is let go", func() bool { return len(open()) == 0 })
+	}
+}

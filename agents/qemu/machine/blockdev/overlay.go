@@ -3,6 +3,8 @@ package blockdev
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"strings"
 )
 
 // The nodes of a drive whose states are files do not go with it, as those of
@@ -40,6 +42,17 @@ func parts(d Drive, v Volume) (top, file map[string]any) {
 	file = merge(top["file"].(map[string]any))
 	delete(file, "node-name")
 	return top, file
+}
+
+// CopyPrefix begins the names of the nodes to which a task copies drives; their keys follow.
+func CopyPrefix(task [4]byte) string { return fmt.Sprintf("%s%x-", copyPrefix, task) }
+
+const copyPrefix = "verb-"
+
+// IsOwn reports whether a node was added for a drive by itself, and has to be removed so: its
+// topmost one, one of a state, or a copy that it was moved to.
+func IsOwn(node, key string) bool {
+	return node == TopName(key) || strings.HasPrefix(node, OverlayPrefix(key)) || strings.HasPrefix(node, copyPrefix) && strings.HasSuffix(node, "-"+key)
 }
 
 // OverlayPrefix begins the names of the nodes of a drive.

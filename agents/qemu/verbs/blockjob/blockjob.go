@@ -16,6 +16,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/qemu/live/monitor"
+	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/qemu/node"
 )
 
@@ -46,7 +47,7 @@ func (j Jobs) tag() string {
 			fmt.Fprintf(sum, "%s=%s\n", key, j.Params[key])
 		}
 	}
-	return fmt.Sprintf("verb-%x-", sum.Sum(nil)[:4])
+	return blockdev.CopyPrefix([4]byte(sum.Sum(nil)))
 }
 
 // JobName names the block job for a drive.

@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -133,9 +134,18 @@ func (j Disks) Pivot(ctx context.Context, key string) error {
 	}
 	name := j.JobName(cmdline.NodeName(key))
 	if deadlocks {
-		return j.reopen(ctx, drive, name)
+		err = j.reopen(ctx, drive, name)
+	} else {
+		err = j.conclude(ctx, name, "job-complete", "id")
 	}
-	return j.conclude(ctx, name, "job-complete", "id")
+	if err != nil {
+		return err
+	}
+	// What an earlier task has put under the drive stays open until it is removed.
+	return j.VM.QMP(ctx, j.VMID, func(m *monitor.Monitor) error {
+		_, err := apply.Machine{QMP: m.Run}.ClearNodes(ctx, key)
+		return err
+	})
 }
 
 // conclude ends a mirror by a command that has the job's name in an argument.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"etcpve/agents/qemu/live/hotplug"
@@ -81,7 +80,7 @@ func (m Machine) clearDisk(ctx context.Context, key string) error {
 	defer poll.Stop()
 	late := time.After(releaseWait)
 	for {
-		left, err := m.clearNodes(ctx, key)
+		left, err := m.ClearNodes(ctx, key)
 		if err != nil {
 			return err
 		}
@@ -104,17 +103,16 @@ type node struct {
 	Depth int    `json:"backing_file_depth"`
 }
 
-// clearNodes removes the nodes of a disk, the topmost first, and returns one that
-// is in use. Besides its own there are those that it was given when its states
-// were kept.
-func (m Machine) clearNodes(ctx context.Context, key string) (left string, err error) {
+// ClearNodes removes the nodes of a disk that nothing uses, the topmost first, and returns one
+// that is in use. It needs only QMP.
+func (m Machine) ClearNodes(ctx context.Context, key string) (left string, err error) {
 	var nodes []node
 	if err := m.QMP(ctx, "query-named-block-nodes", nil, &nodes); err != nil {
 		return "", err
 	}
 	slices.SortStableFunc(nodes, func(a, b node) int { return b.Depth - a.Depth })
 	for _, n := range nodes {
-		if n.Name != cmdline.NodeName(key) && !strings.HasPrefix(n.Name, blockdev.OverlayPrefix(key)) {
+		if !blockdev.IsOwn(n.Name, key) {
 			continue
 		}
 		err := m.QMP(ctx, "blockdev-del", map[string]any{"node-name": n.Name}, nil)
