@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 
+	"etcpve/agents/guest"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
@@ -65,6 +66,9 @@ func (j Job) GiveVolume(ctx context.Context, volume string, to uint32) (string, 
 	at, err := storage.ParseID(volume)
 	if err != nil {
 		return "", err
+	}
+	if err := j.Unshared(ctx, volume); err != nil {
+		return "", fmt.Errorf("can't move '%s' to another %s: %w", volume, guest.Noun(j.Kind), err)
 	}
 	now, err := j.Catalog.Rename(ctx, volume, storage.Request{VMID: to, Chosen: j.claim(ctx, given, at.Storage)})
 	if err != nil {

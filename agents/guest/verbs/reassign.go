@@ -68,9 +68,6 @@ func (j Work) reassign(ctx context.Context) error {
 	case j.snapshotted(c, v.Volume):
 		return fmt.Errorf("can't move disk used by a snapshot to another %s", noun)
 	}
-	if err := j.Unshared(ctx, v.Volume); err != nil {
-		return fmt.Errorf("can't move '%s' to another %s: %w", v.Volume, noun, err)
-	}
 	given, err := j.GiveVolume(ctx, v.Volume, target)
 	if err != nil {
 		return err
