@@ -184,6 +184,30 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 // Said is what the agent of a guest says of it; it is empty where it has said nothing.
 func (f Files) Said(vmid uint32) reconcile.Document { return reconcile.Read(f.Tree, f.Path(vmid)) }
 
+// Limits of the wait for an agent.
+const (
+	catchUpWait = 30 * time.Second
+	catchUpPoll = 10 * time.Millisecond
+)
+
+// CatchUp gives the agent of a guest time to do what it can of the last change, for a task that
+// takes the guest as it runs. After an agent that says nothing of the guest it does not wait.
+func (f Files) CatchUp(ctx context.Context, vmid uint32) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
+	for {
+		text, err := f.Read(ctx, f.Path(vmid))
+		if said := f.Said(vmid); err != nil || said.State == "" || said.IsOf(text) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(catchUpPoll):
+		}
+	}
+}
+
 // Lock takes the node's lock of a guest, which its agent, its tasks and the tools of
 // Proxmox VE take before they touch it.
 func (f Files) Lock(ctx context.Context, vmid uint32) (unlock func(), err error) {

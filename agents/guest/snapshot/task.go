@@ -58,6 +58,9 @@ func (j Work) Create(ctx context.Context) error {
 	if name == Current || strings.EqualFold(name, "pending") {
 		return fmt.Errorf("unable to use snapshot name '%s' (reserved name)", name)
 	}
+	if j.Truth("vmstate") {
+		j.CatchUp(ctx, j.VMID)
+	}
 	return j.book().Create(ctx, j.VMID, name, j.Truth("vmstate"), j.Text("description"))
 }
 

@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"crypto/sha1"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,6 +49,11 @@ func ParseDocument(text string) (d Document) {
 	}
 	return d
 }
+
+// IsOf reports whether a document speaks of this content of its file.
+func (d Document) IsOf(content []byte) bool { return d.Value("digest") == digest(content) }
+
+func digest(content []byte) string { return fmt.Sprintf("%x", sha1.Sum(content)) }
 
 // Value returns what an agent says first under a key of its own.
 func (d Document) Value(key string) string {

@@ -1,7 +1,6 @@
 package reconcile
 
 import (
-	"crypto/sha1"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -83,7 +82,7 @@ func (p Publisher) document(r Report, err error, now time.Time) string {
 		fmt.Fprintf(&b, "%s: %s\n", key, strings.ReplaceAll(value, "\n", " "))
 	}
 	line("state", string(stateOf(r, err)))
-	line("digest", fmt.Sprintf("%x", sha1.Sum(r.Content)))
+	line("digest", digest(r.Content))
 	line("node", p.Node)
 	line("time", now.UTC().Format(timeForm))
 	for _, l := range r.Lines {

@@ -58,6 +58,7 @@ func (vms) Local(c *config.Config) []string { return LocalDevices(c) }
 
 // Live learns what the QEMU of a running VM is.
 func (vms) Live(ctx context.Context, j job.Job) (move.Live, error) {
+	j.CatchUp(ctx, j.VMID)
 	at := node.Of(j)
 	r, ok, err := at.Record(j.VMID)
 	if err == nil && !ok {

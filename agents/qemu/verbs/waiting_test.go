@@ -101,6 +101,15 @@ func TestASnapshotWithMemoryHasTheHardwareInEffect(t *testing.T) {
 	n.has(100, "memory: 32", "!memory: 64", "serial0: socket", "name: edited", "unused1: "+disks["d"], "unused2: "+disks["e"])
 }
 
+func TestASnapshotWithMemoryHasWhatWasJustChanged(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsi0", "local:0.01,format=qcow2", "scsi1", "local:0.01,format=raw")...)
+	n.do(Start, 100)
+	n.do(Configure, 100, "delete", "scsi1")
+	n.do(Snapshot, 100, "snapname", "live", "vmstate", "1")
+	n.has(100, "!scsi1:")
+}
+
 func TestChangesGoOnWaitingThroughASuspension(t *testing.T) {
 	n := newNode(t)
 	n.behind()

@@ -18,6 +18,7 @@ func (j Work) hibernate(ctx context.Context, c *config.Config) error {
 	if storage := j.Text("statestorage"); storage != "" {
 		c.Main.Set("vmstatestorage", storage)
 	}
+	j.CatchUp(ctx, j.VMID)
 	volume, err := j.beginHibernate(ctx, c)
 	if err != nil {
 		return err
