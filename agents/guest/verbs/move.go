@@ -183,6 +183,9 @@ func (j Work) leave(ctx context.Context, volume string) error {
 func (j Work) dropUnused(ctx context.Context, volume string) error {
 	err := j.Unshared(ctx, volume)
 	if err == nil {
+		err = j.Patiently(ctx, func() error { return j.Doom([]string{volume}) })
+	}
+	if err == nil {
 		err = j.Catalog.Free(ctx, volume)
 	}
 	if errors.Is(err, job.ErrShared) {
@@ -191,6 +194,13 @@ func (j Work) dropUnused(ctx context.Context, volume string) error {
 		j.Log.Warnf("could not remove '%s': %s", volume, err)
 		return nil
 	}
+	if err := j.forgetUnused(ctx, volume); err != nil {
+		return fmt.Errorf("%s was moved, but '%s' is still listed as unused: %w: %w", j.Text("disk"), volume, task.ErrUnfinished, err)
+	}
+	return nil
+}
+
+func (j Work) forgetUnused(ctx context.Context, volume string) error {
 	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
 		for _, key := range c.Main.Series("unused") {
 			if strings.TrimPrefix(c.Main.Get(key), "file=") == volume {

@@ -3,6 +3,7 @@ package verbs
 import (
 	"context"
 	"errors"
+	"os"
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
@@ -15,7 +16,13 @@ func (j Work) RepairMove(ctx context.Context) error {
 		return j.repairReassign(ctx)
 	}
 	_, err := j.settle(ctx, j.Text("disk"))
-	return err
+	doomed, e := j.Doomed()
+	for _, volume := range doomed {
+		if _, gone := j.Catalog.Size(ctx, volume); errors.Is(gone, os.ErrNotExist) {
+			err = errors.Join(err, job.Gone(j.forgetUnused(ctx, volume)))
+		}
+	}
+	return errors.Join(err, e)
 }
 
 // settle removes what a move made and nothing uses. If the guest has switched over, the

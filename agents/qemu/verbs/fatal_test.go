@@ -142,6 +142,7 @@ func deeds() []deed {
 		{Configure, []string{"delete", "scsi1", "force", "1"}, []string{"before:Free:1", "after:Free:1"}, nil, []string{kept[0], "!scsi1:", "!unused0:"}},
 		{Configure, []string{"scsi2", "other:0.01"}, []string{"after:Alloc:1"}, nil, append(kept, "!scsi2:")},
 		{ImportDisk, []string{"source", "local:100/vm-100-disk-0.qcow2", "storage", "other"}, []string{"before:Alloc:1", "after:Alloc:1"}, nil, append(kept, "!unused0:")},
+		{Move, []string{"disk", "scsi1", "storage", "other", "delete", "1"}, []string{"before:Free:1", "after:Free:1"}, nil, []string{kept[0], "scsi1: other:"}},
 		{Move, []string{"disk", "scsi1", "target-vmid", "102"}, []string{"named:Rename:1", "after:Rename:1"}, func(n *scene) { n.do(Create, 102) }, kept[:1]},
 	}
 }
