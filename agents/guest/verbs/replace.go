@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -60,22 +61,70 @@ func (j Work) Claim(ctx context.Context) error {
 	})
 }
 
-// ReplaceBy puts a configuration into effect, and removes the volumes that are no
-// more the guest's. One that is locked still is not complete: they stay, as all that there may
-// be.
-func (j Work) ReplaceBy(ctx context.Context, c *config.Config) error {
-	var doomed []string
+// ReplaceBy puts a restored configuration into effect. Contained are the drives or mount points
+// whose data the backup had, as the backup's configuration lists them. Only their counterparts in
+// the old guest are deleted; its other volumes stay as unusedN, because their data may exist
+// nowhere else. While the new configuration is still locked, nothing is deleted yet.
+func (j Work) ReplaceBy(ctx context.Context, c *config.Config, contained []config.Volume) error {
+	var doomed, kept []string
 	err := j.Edit(ctx, j.VMID, func(now *config.Config) error {
-		doomed = slices.Sorted(maps.Keys(job.VolumesOf(now)))
-		now.Main, now.Pending = c.Main, c.Pending
+		doomed, kept = j.splitOldVolumes(now, c, contained)
+		now.Main, now.Pending = c.Main.Clone(), c.Pending
 		clear(now.Snapshots)
 		clear(now.Special)
+		for _, volume := range kept {
+			if err := guest.AddUnused(now.Main, volume); err != nil {
+				return err
+			}
+		}
 		return errors.Join(j.Doom(doomed), j.Completing())
 	})
-	if err != nil || c.Main.Get("lock") != "" {
+	if err != nil {
 		return err
 	}
+	for _, volume := range kept {
+		j.Log.Printf("keeping volume '%s' as unused: the backup does not contain it", volume)
+	}
+	if c.Main.Get("lock") != "" {
+		return nil
+	}
 	return j.FreeDoomed(context.WithoutCancel(ctx), doomed)
+}
+
+// splitOldVolumes sorts the volumes of a guest that is being replaced into those to delete and
+// those to list as unused. ISO images, other guests' volumes and volumes that the restored
+// configuration names again are in neither list.
+func (j Work) splitOldVolumes(old, restored *config.Config, contained []config.Volume) (doomed, kept []string) {
+	replaced := map[string]bool{}
+	for _, s := range append(slices.Collect(maps.Values(old.Snapshots)), old.Main, old.Pending) {
+		replaced[s.Get("vmstate")] = true // saved memory is useless without its snapshot
+		for _, v := range config.Volumes(j.Kind, s) {
+			replaced[v.Volume] = replaced[v.Volume] || v.IsCloudInit()
+		}
+	}
+	for _, v := range config.BackupVolumes(j.Kind, old.Main) {
+		if v.Included && slices.ContainsFunc(contained, func(c config.Volume) bool {
+			return c.Key == v.Key && c.Options["mp"] == v.Options["mp"]
+		}) {
+			replaced[v.Volume.Volume] = true
+		}
+	}
+	named := job.VolumesOf(restored)
+	for _, volume := range slices.Sorted(maps.Keys(job.VolumesOf(old))) {
+		at, err := j.Catalog.Locate(volume) // fails for a storage that is disabled or gone: keep the reference
+		switch {
+		case named[volume], err == nil && (at.Volume.VMID != j.VMID || at.Volume.Content != storage.Images):
+		case replaced[volume]:
+			doomed = append(doomed, volume)
+		case err == nil || !isCDROM(old, volume):
+			kept = append(kept, volume)
+		}
+	}
+	return doomed, kept
+}
+
+func isCDROM(c *config.Config, volume string) bool {
+	return slices.ContainsFunc(config.Volumes(c.Kind, c.Main), func(v config.Volume) bool { return v.Volume == volume && v.IsCDROM() })
 }
 
 // UndoReplace takes back a guest that could not be made of a backup. One that was to be

@@ -76,7 +76,7 @@ func (w work) create(ctx context.Context) error {
 		return err
 	}
 	defer from.Close()
-	c, err := w.wanted(ctx, from)
+	c, contained, err := w.wanted(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (w work) create(ctx context.Context) error {
 		err = w.Write(ctx, verbs.FirewallPath(w.VMID), rules)
 	}
 	if err == nil {
-		err = w.complete(ctx, c)
+		err = w.complete(ctx, c, contained)
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("unable to create CT %d - %w", w.VMID, err), w.UndoReplace(context.WithoutCancel(ctx)))
@@ -112,9 +112,9 @@ func (w work) create(ctx context.Context) error {
 }
 
 // complete puts the settings of a container into effect whose volumes are filled.
-func (w work) complete(ctx context.Context, c *config.Config) error {
+func (w work) complete(ctx context.Context, c *config.Config, contained []config.Volume) error {
 	if w.Replaces() {
-		return w.ReplaceBy(ctx, c)
+		return w.ReplaceBy(ctx, c, contained)
 	}
 	if err := w.Completing(); err != nil {
 		return err
@@ -149,20 +149,27 @@ func (w work) defaults(s *config.Section) {
 }
 
 // wanted is the configuration as it was asked for, with volumes that are yet to be made.
-func (w work) wanted(ctx context.Context, from origin) (*config.Config, error) {
+// Contained are the volumes whose files the backup has.
+func (w work) wanted(ctx context.Context, from origin) (c *config.Config, contained []config.Volume, err error) {
 	ch, err := edit.Read(edit.Rules{Kind: layout.LXC}, w.Params)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	c := config.New(layout.LXC, w.VMID)
+	c = config.New(layout.LXC, w.VMID)
 	c.Main = ch.Set
 	if w.restores() {
 		text, err := from.settings(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", from, err)
+			return nil, nil, fmt.Errorf("%s: %w", from, err)
 		}
 		if err := w.takeOver(text, c.Main); err != nil {
-			return nil, err
+			return nil, nil, err
+		}
+		archived, _ := config.Parse(layout.LXC, w.VMID, text)
+		for _, v := range config.BackupVolumes(layout.LXC, archived.Main) {
+			if v.Included {
+				contained = append(contained, v.Volume)
+			}
 		}
 	}
 	w.defaults(c.Main)
@@ -171,7 +178,7 @@ func (w work) wanted(ctx context.Context, from origin) (*config.Config, error) {
 		identity.Address(layout.LXC, c.Main, cluster.Get("mac_prefix"), true)
 	}
 	ch.Complete(cluster)
-	return c, nil
+	return c, contained, nil
 }
 
 // fill makes the volumes, and the container's files in them.

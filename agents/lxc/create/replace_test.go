@@ -36,10 +36,10 @@ tar cf "$0" ./etc/vzdump/pct.conf ./etc/vzdump/pct.fw --exclude ./etc/vzdump .; 
 	if err := restore(backup, "1"); err != nil {
 		t.Fatal(err)
 	}
-	if now := s.config("105"); !strings.Contains(now, "hostname: new\n") || strings.Contains(now, "mp0") || strings.Contains(now, "lock") {
+	if now := s.config("105"); !strings.Contains(now, "hostname: new\n") || !strings.Contains(now, "unused0: local:105/subvol-105-disk-1.subvol\n") || strings.Contains(now, "lock") {
 		t.Errorf("the container is now\n%s", now)
 	}
-	if all, err := os.ReadDir(filepath.Join(s.store, "images/105")); err != nil || len(all) != 1 {
+	if all, err := os.ReadDir(filepath.Join(s.store, "images/105")); err != nil || len(all) != 2 { // the new root, and mp0, which no backup has
 		t.Errorf("its volumes: %v, %v", all, err)
 	}
 }

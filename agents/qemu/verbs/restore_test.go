@@ -155,3 +155,40 @@ func TestKilledRestoreLeavesWhatWasThere(t *testing.T) {
 		}
 	}
 }
+
+// TestRestoreKeepsDisksThatTheBackupLacks restores over a VM with a disk that is excluded from
+// backups, one that was added since, an unused one, and one that only a snapshot names.
+func TestRestoreKeepsDisksThatTheBackupLacks(t *testing.T) {
+	for _, live := range []string{"0", "1"} {
+		n := newNode(t)
+		n.do(Create, 100, blank("scsi0", "local:0.01", "scsi1", "local:0.01,backup=0", "scsi2", "local:0.01", "scsi3", "local:0.01")...)
+		n.do(Configure, 100, "delete", "scsi3")
+		n.fillDisk("local:100/vm-100-disk-1.raw", "two")
+		n.must(os.WriteFile(filepath.Join(n.images, "a/images/100/vm-100-disk-7.raw"), make([]byte, 512), 0o600))
+		n.must(n.EditText(n.Context(), n.Path(100), func(text []byte) ([]byte, error) {
+			return append(text, "\n[old]\nscsi4: local:100/vm-100-disk-7.raw\nsnaptime: 1\n"...), nil
+		}))
+		path := filepath.Join(t.TempDir(), "a.vma")
+		text := n.conf(100)
+		text = text[:strings.Index(text, "scsi2:")] + "#qmdump#map:scsi0:drive-scsi0:local:qcow2:\n"
+		n.must(os.WriteFile(path, vmatest.Make(map[string]string{"qemu-server.conf": text}, vmatest.Disk{Name: "drive-scsi0", Content: make([]byte, 1<<20)}), 0o644))
+		n.do(Restore, 100, "archive", path, "force", "1", "live-restore", live)
+		n.has(100, "scsi0: local:100/vm-100-disk-4.qcow2", "unused0: local:100/vm-100-disk-1.raw\n", "unused1: local:100/vm-100-disk-2.raw\n",
+			"unused2: local:100/vm-100-disk-3.raw\n", "unused3: local:100/vm-100-disk-7.raw\n", "![old]", "!lock:")
+		n.volumes("local", 100, "100/vm-100-disk-1.raw", "100/vm-100-disk-2.raw", "100/vm-100-disk-3.raw", "100/vm-100-disk-4.qcow2", "100/vm-100-disk-7.raw")
+		n.reads("local:100/vm-100-disk-1.raw", "two")
+	}
+}
+
+func TestRestoreRefusesADiskWithoutAMapLine(t *testing.T) {
+	n := newNode(t)
+	path := filepath.Join(t.TempDir(), "a.vma")
+	files := map[string]string{"qemu-server.conf": "scsi0: local:7/vm-7-disk-0.raw\n"}
+	n.must(os.WriteFile(path, vmatest.Make(files, vmatest.Disk{Name: "drive-scsi0", Content: make([]byte, 1<<20)}), 0o644))
+	for _, live := range []string{"0", "1"} {
+		_, err := n.task(Restore, 100, "archive", path, "live-restore", live)
+		if err == nil || !strings.Contains(err.Error(), "no device mapping information for device 'drive-scsi0'") || n.conf(100) != "" {
+			t.Errorf("live-restore=%s: got %v and the configuration %q, want a refusal and no VM", live, err, n.conf(100))
+		}
+	}
+}

@@ -61,6 +61,9 @@ func (j Work) standOn(ctx context.Context, s *source) error {
 	if !there {
 		return errors.New("the archive has no configuration of a VM")
 	}
+	if err := checkMapped(text, slices.Sorted(maps.Keys(s.disks))); err != nil {
+		return err
+	}
 	volumes := map[string]string{}
 	for _, d := range config.BackupDrives(text) {
 		disk, there := s.disks[d.Device]

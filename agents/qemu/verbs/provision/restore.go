@@ -27,7 +27,7 @@ const (
 )
 
 // Restore makes a VM of an archive. One that is to be replaced stays as it is
-// until the other is complete; then its volumes go.
+// until the other is complete; then the disks that the backup replaces are deleted.
 func (j Work) Restore(ctx context.Context) error {
 	if err := j.MayCreate(ctx); err != nil {
 		return err
@@ -64,6 +64,13 @@ func (j Work) restoreFrom(ctx context.Context, a *archive) error {
 	if !there {
 		return errors.New("the archive has no configuration of a VM")
 	}
+	var devices []string
+	for _, d := range a.Devices {
+		devices = append(devices, d.Name)
+	}
+	if err := checkMapped(text, devices); err != nil {
+		return err
+	}
 	volumes, err := j.restoreVolumes(ctx, a, text)
 	if err != nil {
 		return err
@@ -92,7 +99,22 @@ func (j Work) putIntoEffect(ctx context.Context, text, firewall string, volumes 
 			return err
 		}
 	}
-	return j.ReplaceBy(ctx, c)
+	contained := slices.DeleteFunc(config.Volumes(layout.QEMU, c.Main), func(v config.Volume) bool { return volumes[v.Key] == "" })
+	return j.ReplaceBy(ctx, c, contained)
+}
+
+// stateDevice is the device of an archive that holds the VM's memory instead of a disk.
+const stateDevice = "vmstate"
+
+// checkMapped refuses a backup with a disk that a restore would have to throw away.
+func checkMapped(text string, devices []string) error {
+	drives := config.BackupDrives(text)
+	for _, name := range devices {
+		if name != stateDevice && !slices.ContainsFunc(drives, func(d config.BackupDrive) bool { return d.Device == name }) {
+			return fmt.Errorf("found no device mapping information for device '%s': the backup's configuration has no '#qmdump#map' line for it", name)
+		}
+	}
+	return nil
 }
 
 // renew gives a VM that is restored what must not be there twice.
@@ -149,7 +171,7 @@ func (j Work) restoreVolumes(ctx context.Context, a *archive, text string) (volu
 		if t := targets[d.Name]; t != nil {
 			return t.put(offset, data, length)
 		}
-		return nil // a device that no drive is of, as the state of a VM
+		return nil // stateDevice
 	})
 	return volumes, err
 }
