@@ -71,7 +71,7 @@ func (m Maker) judge(ctx context.Context, c *method.Call, vmid uint32) error {
 		}
 		defer from.Close()
 	}
-	wanted, err := w.wanted(ctx, from)
+	wanted, _, err := w.wanted(ctx, from)
 	if err != nil {
 		return err
 	}
