@@ -20,6 +20,7 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/web"
+	format "etcpve/cfs/format/text"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -206,6 +207,10 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 		content, body.Changes = d.Data, d.Changes
 	}
 	if err != nil {
+		var unwritable *format.ValueError
+		if errors.As(err, &unwritable) {
+			err = method.Unfit(map[string]string{unwritable.Key: unwritable.Reason})
+		}
 		status, body.Message = http.StatusInternalServerError, err.Error()
 		var refusal *method.Refusal
 		if errors.As(err, &refusal) {

@@ -157,7 +157,7 @@ func TestWhatIsNoTextIsRefusedByItsName(t *testing.T) {
 func TestAnEditKeepsWhatPeopleWrote(t *testing.T) {
 	c, _ := guest.Parse(layout.QEMU, 100, "\ufeff# mine\r\n Memory: 512\r\nCores: 2\r\n")
 	c.Main.Set("cores", "4")
-	if got := guest.Update("\ufeff# mine\r\n Memory: 512\r\nCores: 2\r\n", c); got != "# mine\r\n Memory: 512\r\ncores: 4\r\n" {
+	if got, err := guest.Update("\ufeff# mine\r\n Memory: 512\r\nCores: 2\r\n", c); err != nil || got != "# mine\r\n Memory: 512\r\ncores: 4\r\n" {
 		t.Errorf("a guest: %q", got)
 	}
 	d := section.ParseDocument("\ufeffDir: a\r\n\tPath /a\r\n  \r\nnfs: b\r\n\tserver x\r\n", "")

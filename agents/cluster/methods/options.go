@@ -136,7 +136,9 @@ func (d domain) setOptions(ctx context.Context, c *method.Call) error {
 			case "description":
 				file.Describe(value)
 			default:
-				file.Set(key, value)
+				if err := file.Set(key, value); err != nil {
+					return "", err
+				}
 			}
 		}
 		for _, key := range schema.SplitList(c.Values["delete"]) {

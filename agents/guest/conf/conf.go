@@ -137,8 +137,10 @@ func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config)
 		if refusal != nil {
 			return nil, refusal
 		}
-		updated := guest.Update(string(content), c)
-		refusal = f.refused(vmid, updated)
+		var updated string
+		if updated, refusal = guest.Update(string(content), c); refusal == nil {
+			refusal = f.refused(vmid, updated)
+		}
 		return []byte(updated), refusal
 	})
 	if err != nil && refusal == nil {
@@ -172,8 +174,12 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 	if err == nil {
 		err = f.stray(f.strays, c.VMID)
 	}
+	var text string
 	if err == nil {
-		err = f.make(ctx, f.Path(c.VMID), c.Text())
+		text, err = c.Encode()
+	}
+	if err == nil {
+		err = f.make(ctx, f.Path(c.VMID), text)
 	}
 	if err != nil {
 		return fmt.Errorf("unable to create %s %d - %w", name, c.VMID, err)

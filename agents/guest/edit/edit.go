@@ -51,9 +51,13 @@ type Change struct {
 func Read(rules Rules, params map[string]string) (ch Change, err error) {
 	ch.Set, ch.rules = guest.NewSection(), rules
 	for _, key := range slices.Sorted(maps.Keys(params)) {
-		if guest.Keys(rules.Kind)[key] != nil {
-			ch.Set.Set(key, params[key])
+		if guest.Keys(rules.Kind)[key] == nil {
+			continue
 		}
+		if err := guest.CheckValue(rules.Kind, key, params[key]); err != nil { // before a task makes volumes for it
+			return ch, err
+		}
+		ch.Set.Set(key, params[key])
 	}
 	if ch.Revert, err = ch.keys("revert", params["revert"]); err != nil {
 		return ch, err
@@ -106,7 +110,7 @@ func (ch Change) Check(c *guest.Config) error {
 	for _, key := range ch.Set.Keys() {
 		after.Set(key, ch.Set.Get(key))
 	}
-	if err := ch.protected(c.Main); err != nil {
+	if err := CheckProtection(ch.rules.Kind, c.Main, ch.Delete); err != nil {
 		return err
 	}
 	if ch.rules.Check != nil {
@@ -125,18 +129,18 @@ func (ch Change) CheckValues(after *guest.Section) error {
 	return ch.rules.CheckValues(ch, after)
 }
 
-// protected keeps the volumes of a guest whose "protection" is on.
-func (ch Change) protected(before *guest.Section) error {
-	if !before.Bool(ch.rules.Kind, "protection") {
+// CheckProtection refuses to remove the volumes of a guest whose "protection" is on.
+func CheckProtection(kind layout.Kind, before *guest.Section, removed []string) error {
+	if !before.Bool(kind, "protection") {
 		return nil
 	}
-	for _, key := range ch.Delete {
+	for _, key := range removed {
 		series, _, _ := guest.Series(key)
 		switch {
 		case !before.Has(key):
 		case series == "unused":
 			return fmt.Errorf("can't remove unused disk '%s' - protection mode enabled", strings.TrimPrefix(before.Get(key), "file="))
-		case guest.IsVolume(ch.rules.Kind, key):
+		case guest.IsVolume(kind, key):
 			return fmt.Errorf("can't remove drive '%s' - protection mode enabled", key)
 		}
 	}

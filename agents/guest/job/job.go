@@ -127,7 +127,11 @@ const ErrModified = Wording("detected modified configuration - file changed by o
 
 // CheckText refuses what the file system would refuse, with its place.
 func CheckText(c *config.Config) error {
-	refusals, _ := config.Check(c.Kind, c.VMID, c.Text())
+	text, err := c.Encode()
+	if err != nil {
+		return err
+	}
+	refusals, _ := config.Check(c.Kind, c.VMID, text)
 	var errs []error
 	for _, r := range refusals {
 		errs = append(errs, r)

@@ -230,7 +230,11 @@ func (m *Move) rewrite(ctx context.Context) error {
 			return err
 		}
 		Rename(c, m.moved)
-		return m.Keep(keyRewrite, config.Digest(config.Update(string(text), c)))
+		updated, err := config.Update(string(text), c)
+		if err != nil {
+			return err
+		}
+		return m.Keep(keyRewrite, config.Digest(updated))
 	})
 }
 

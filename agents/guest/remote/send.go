@@ -224,7 +224,11 @@ func (s *sending) carry(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.line.ask(ctx, command{Cmd: cmdConfig, Conf: s.p.config.Text(), Firewall: firewall}); err != nil {
+	text, err := s.p.config.Encode()
+	if err != nil {
+		return err
+	}
+	if _, err := s.line.ask(ctx, command{Cmd: cmdConfig, Conf: text, Firewall: firewall}); err != nil {
 		return err
 	}
 	if s.p.online {

@@ -201,8 +201,8 @@ func (w *world) Edit(ctx context.Context, vmid uint32, change func(*guest.Config
 	if err := change(c); err != nil {
 		return err
 	}
-	w.content = guest.Update(w.content, c)
-	return nil
+	w.content, err = guest.Update(w.content, c)
+	return err
 }
 
 func (w *world) Activate(context.Context, []guest.Volume) error { return w.do("activate") }

@@ -109,7 +109,9 @@ func (d domain) setConfig(ctx context.Context, c *method.Call) error {
 			case "description":
 				file.Describe(value)
 			default:
-				file.Set(key, value)
+				if err := file.Set(key, value); err != nil {
+					return "", err
+				}
 			}
 		}
 		return file.String(), nil

@@ -104,7 +104,7 @@ func Digest(content string) string {
 
 // Text returns the canonical text: the main part, pending changes, special
 // sections and snapshots, each with its description first and its settings
-// sorted.
+// sorted. It checks nothing: text for a file comes from Encode or Update.
 func (c *Config) Text() string {
 	c = c.normal()
 	var b strings.Builder
@@ -113,7 +113,7 @@ func (c *Config) Text() string {
 		if header := name.header(c.Kind); header != "" {
 			b.WriteString("\n" + header + "\n")
 		}
-		s.write(&b, name.kind == pendingSection)
+		s.write(&b, c.Kind, name)
 	}
 	return b.String()
 }
@@ -164,12 +164,12 @@ func (c *Config) begin(name sectionName) *Section {
 	return s
 }
 
-func (s *Section) write(b *strings.Builder, pending bool) {
-	for _, line := range s.descriptionLines(pending) {
+func (s *Section) write(b *strings.Builder, kind layout.Kind, name sectionName) {
+	for _, line := range s.descriptionLines(name.kind == pendingSection) {
 		b.WriteString(line + "\n")
 	}
 	for _, key := range s.Keys() {
-		b.WriteString(key + ": " + s.values[key] + "\n")
+		b.WriteString(settingText(kind, name, key, s.values[key]) + "\n")
 	}
 	for _, raw := range s.Raw {
 		b.WriteString(raw.Key + ": " + raw.Value + "\n")

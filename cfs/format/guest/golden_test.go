@@ -94,7 +94,7 @@ func TestCorpusIsKept(t *testing.T) {
 		for _, refusal := range refusals {
 			t.Errorf("%s: check: %v", c.Config, refusal)
 		}
-		if got := Update(content, config); got != content {
+		if got, err := Update(content, config); err != nil || got != content {
 			t.Errorf("%s: an update without a change gives\n%s\nwant\n%s", c.Config, got, content)
 		}
 		for _, v := range Volumes(layout.QEMU, config.Main) {

@@ -154,7 +154,7 @@ func TestContainerKeepsWhatItDoesNotUnderstand(t *testing.T) {
 	}
 	c.Main.Set("cores", "2")
 	want := strings.Replace(content, "many", "2", 1)
-	if got := Update(content, c); got != want {
+	if got, err := Update(content, c); err != nil || got != want {
 		t.Errorf("updated\n%s\nwant\n%s", got, want)
 	}
 }
@@ -215,7 +215,7 @@ func TestUpdateTouchesOnlyWhatChanged(t *testing.T) {
 				test.want = strings.Replace(strings.Replace(test.want, "smp: 4\ncores: 2\n", "", 1), "scsi0: local:100/vm-100-disk-0.qcow2,discard=on,size=32G\n", "scsi0: local:100/vm-100-disk-0.qcow2,discard=on,size=32G\nsockets: 4\n", 1)
 			}
 			test.change(c)
-			if got := Update(test.content, c); got != test.want {
+			if got, err := Update(test.content, c); err != nil || got != test.want {
 				t.Errorf("updated\n%q\nwant\n%q", got, test.want)
 			}
 		})
@@ -350,7 +350,11 @@ func FuzzParse(f *testing.F) {
 			if got := again.Text(); got != text {
 				t.Fatalf("canonical text is not stable\n%q\nbecomes\n%q", text, got)
 			}
-			updated, _ := Parse(kind, 100, Update(content, c))
+			edited, err := Update(content, c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			updated, _ := Parse(kind, 100, edited)
 			if got := updated.Text(); got != text {
 				t.Fatalf("update changes the meaning\n%q\nbecomes\n%q", text, got)
 			}
@@ -379,7 +383,7 @@ func TestBlankValuesAreKept(t *testing.T) {
 	if again, _ := Parse(layout.QEMU, 100, written); again.Text() != written {
 		t.Errorf("written again as %q", again.Text())
 	}
-	if got := Update(content, c); got != content {
+	if got, err := Update(content, c); err != nil || got != content {
 		t.Errorf("an update without a change gives %q", got)
 	}
 	for _, wrong := range []string{"boot:\n", "cores: \n", "name: \n"} {

@@ -12,9 +12,13 @@ import (
 // Update returns content changed so that it says what c says. Lines that
 // already say it, lines that are not understood and sections that are not
 // known stay byte-identical; new settings take their place in sorted order.
-func Update(content string, c *Config) string {
+// It refuses the same settings as Encode.
+func Update(content string, c *Config) (string, error) {
 	c = c.normal()
 	old, problems := Parse(c.Kind, c.VMID, content)
+	if err := c.checkWritable(old); err != nil {
+		return "", err
+	}
 	dropped := map[int]bool{}
 	for _, p := range problems {
 		dropped[p.Place.Line] = !p.Kept
@@ -44,7 +48,7 @@ func Update(content string, c *Config) string {
 			out = insert(out, newBlock(c, name))
 		}
 	}
-	return join(out)
+	return join(out), nil
 }
 
 // A block is a section's header with the blank lines before it, and the lines
@@ -190,7 +194,7 @@ func (e *editor) setting(line text.Line, parsed parsedLine, effective bool) (tex
 		return line, false
 	}
 	if was, ok := e.old.Lookup(key); effective && (!ok || was != value) {
-		line.Text = key + ": " + value
+		line.Text = settingText(e.kind, e.name, key, value)
 	}
 	return line, true
 }
@@ -212,5 +216,5 @@ func (e *editor) add(lines []text.Line, key string) []text.Line {
 	if at > 0 {
 		lines[at-1].End = cmp.Or(lines[at-1].End, "\n")
 	}
-	return slices.Insert(lines, at, text.Line{Text: key + ": " + e.new.Get(key), End: "\n"})
+	return slices.Insert(lines, at, text.Line{Text: settingText(e.kind, e.name, key, e.new.Get(key)), End: "\n"})
 }

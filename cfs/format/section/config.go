@@ -175,12 +175,18 @@ func Write(d *Definition, c *Config, allowUnknown bool) (string, error) {
 				return "", fmt.Errorf("section '%s' - missing value for required option '%s'", s.ID, key)
 			}
 		}
+		if err := checkHeader(s.Type, s.ID); err != nil {
+			return "", err
+		}
 		if d.Bare != "" {
 			b.WriteString(s.ID + "\n")
 		} else {
 			b.WriteString(s.Type + ": " + s.ID + "\n")
 		}
 		for _, key := range d.order(s) {
+			if err := checkEntry(key, s.Values[key]); err != nil {
+				return "", err
+			}
 			for _, v := range s.Values[key] {
 				if key == "disable" && v == "1" {
 					b.WriteString("\tdisable\n")

@@ -15,6 +15,7 @@
 package section
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -121,8 +122,8 @@ func (s Section) All(key string) []string {
 // Set gives a key of a section these values, one line each, in the place of
 // its old ones or at the section's end. Without values the key is removed.
 func (d *Document) Set(id, key string, values ...string) error {
-	if slices.ContainsFunc(values, func(v string) bool { return strings.ContainsAny(v, "\r\n") }) {
-		return &text.Error{Key: key, Message: "expected one line"} // the next would be another key
+	if err := checkEntry(key, values); err != nil {
+		return err
 	}
 	s, ok := d.Section(id)
 	if !ok {
@@ -143,8 +144,25 @@ func (d *Document) Set(id, key string, values ...string) error {
 	return nil
 }
 
+// checkEntry returns a *text.ValueError for a key or value that would be read back as something else.
+func checkEntry(key string, values []string) error {
+	err := text.CheckWord(key, key)
+	for _, value := range values {
+		err = cmp.Or(err, text.CheckValue(key, value, ""))
+	}
+	return err
+}
+
+// checkHeader does the same for the type and ID of a section. A bare header has no type.
+func checkHeader(kind, id string) error {
+	return cmp.Or(text.CheckValue("type", kind, " \t:#"), text.CheckWord("id", id))
+}
+
 // Add appends a section. Its keys follow by Set.
 func (d *Document) Add(kind, id string) error {
+	if err := checkHeader(kind, id); err != nil {
+		return err
+	}
 	if _, ok := d.Section(id); ok {
 		return fmt.Errorf("section: '%s' exists already", id)
 	}

@@ -7,6 +7,7 @@
 package settings
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -91,8 +92,12 @@ func (d *Document) Describe(description string) {
 	d.number()
 }
 
-// Set gives a key a value, in the place of its old line or at the end.
-func (d *Document) Set(key, value string) {
+// Set gives a key a value, in the place of its old line or at the end. It returns a
+// *text.ValueError for a value that would be read back as something else.
+func (d *Document) Set(key, value string) error {
+	if err := cmp.Or(text.CheckWord(key, key), text.CheckValue(key, key, ":"), text.CheckValue(key, value, "")); err != nil {
+		return err
+	}
 	line := text.Line{Text: key + ": " + value, End: "\n"}
 	done := false
 	for i := len(d.lines) - 1; i >= 0; i-- {
@@ -112,6 +117,7 @@ func (d *Document) Set(key, value string) {
 		d.lines = append(d.lines, line)
 	}
 	d.number()
+	return nil
 }
 
 // Delete removes a key.

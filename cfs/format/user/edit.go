@@ -32,6 +32,11 @@ func Edit(content string, change func(*Config) error) (string, error) {
 			delete(old, e.id())
 		}
 	}
+	for _, e := range changed {
+		if err := e.check(); err != nil {
+			return "", err
+		}
+	}
 	d.set(changed)
 	if len(old) > 0 {
 		d.lines = slices.DeleteFunc(d.lines, func(l text.Line) bool {
@@ -40,8 +45,18 @@ func Edit(content string, change func(*Config) error) (string, error) {
 			return ok && lost
 		})
 	}
-	d.regrant(before, after, gone(old))
+	if err := d.regrant(before, after, gone(old)); err != nil {
+		return "", err
+	}
 	return d.String(), nil
+}
+
+// check returns a *text.ValueError for a field that would be read back as several fields or lines.
+func (e entry) check() (err error) {
+	for _, field := range e.fields {
+		err = cmp.Or(err, text.CheckValue(e.kind, field, ":"))
+	}
+	return err
 }
 
 func (e entry) id() string { return e.kind + ":" + e.fields[0] }
@@ -63,15 +78,18 @@ func gone(removed map[string]entry) map[string]bool {
 
 // regrant brings the access control lists from one meaning to another. Whoever
 // is gone is taken out of them altogether.
-func (d *Document) regrant(before, after *Config, gone map[string]bool) {
+func (d *Document) regrant(before, after *Config, gone map[string]bool) error {
 	old, all := before.Grants(), after.Grants()
 	fresh := New()
 	for g, propagate := range all {
 		if had, was := old[g]; was && had == propagate {
 			delete(old, g)
-		} else {
-			fresh.Node(g.Path, true).Grant(g.Who, g.Role, propagate)
+			continue
 		}
+		if err := cmp.Or(text.CheckValue("path", g.Path, ":"), text.CheckValue("users", g.Who, ":,"), text.CheckValue("roles", g.Role, ":,")); err != nil {
+			return err
+		}
+		fresh.Node(g.Path, true).Grant(g.Who, g.Role, propagate)
 	}
 	// What is left of the old ones is lost, or has another reach now.
 	var lines []text.Line
@@ -92,6 +110,7 @@ func (d *Document) regrant(before, after *Config, gone map[string]bool) {
 	d.lines = lines
 	d.number()
 	d.set(grants("", fresh.ACL))
+	return nil
 }
 
 // without returns the lines that replace an access control list when some of its
