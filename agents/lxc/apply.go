@@ -39,6 +39,9 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	if action.Step == Start && !a.locking().MayStart(vmid, action.Desired.Text) {
 		return nil // the next round plans anew
 	}
+	if (action.Step == Shutdown || action.Step == Kill) && power.WrittenSince(a.Tree, vmid, action.Desired.Mark) {
+		return nil // the shutdown may have been cancelled
+	}
 	ctx, end := a.Storages.Use(ctx, func() []string { return a.volumes(vmid) })
 	defer func() {
 		if err := end(); err != nil {
@@ -46,7 +49,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		}
 	}()
 	steps := map[Step]func(context.Context, uint32, Action) error{
-		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, WriteOff: a.writeOff, Reap: a.reap, Blame: a.blame, Return: a.comeBack, Change: a.change,
+		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, RunOn: a.runOn, WriteOff: a.writeOff, Reap: a.reap, Blame: a.blame, Return: a.comeBack, Change: a.change,
 		Freeze: func(ctx context.Context, vmid uint32, _ Action) error {
 			return a.groups.Freeze(ctx, a.groups.Versions(), vmid)
 		},
@@ -76,10 +79,17 @@ func (a *Agent) stopping(ctx context.Context, vmid uint32) (record.Record, error
 }
 
 // shutdown asks the first process of a container to switch off, in the way it listens to.
-func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {
+func (a *Agent) shutdown(ctx context.Context, vmid uint32, action Action) error {
 	r, err := a.stopping(ctx, vmid)
 	if err != nil {
 		return err
+	}
+	task := action.Desired.Shutdown
+	if task != nil && r.Stopping.Before(task.Begun.Truncate(time.Second)) { // the note is of an earlier request
+		r.Stopping, r.Unsent = time.Now().Truncate(time.Second), true
+		if err := a.records().Save(vmid, r); err != nil {
+			return err
+		}
 	}
 	listens := earsOf(r.Init)
 	signal, err := haltSignal(r, listens)
@@ -87,6 +97,9 @@ func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {
 		return err
 	}
 	if !listens.hears(signal) {
+		if task != nil {
+			return nil // it may still be starting: the signal is sent as soon as it listens
+		}
 		a.Log.Info("the container's first program does not listen to the signal to switch off: it is killed", "vmid", vmid, "signal", int(signal))
 		return a.kill(ctx, vmid, Action{})
 	}
@@ -94,6 +107,12 @@ func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {
 		return err
 	}
 	return a.records().Update(vmid, func(r *record.Record) { r.Unsent = false })
+}
+
+// runOn cancels a shutdown whose task has died.
+func (a *Agent) runOn(_ context.Context, vmid uint32, action Action) error {
+	_, err := a.shutdowns().Cancel(vmid, action.Desired.Shutdown, func() error { return a.records().Update(vmid, (*record.Record).ForgetStopping) })
+	return err
 }
 
 // kill ends a container with its first process; what holds it cleans up, or is ended too.

@@ -27,6 +27,8 @@ type Desired struct {
 	Config map[string]string // the same
 	Power  power.State
 
+	Shutdown *power.Shutdown // of the task that wrote "stopped"; nil for a direct write
+
 	Problems []string // lines of the file that cannot be used
 	Mark     string   // changes with every write to either file
 	Deferred string   // what its start waits for, "" for nothing
@@ -64,19 +66,24 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 	}
 	d.Main = book.AsStarted(file).Main
 	d.Config = record.Values(d.Main)
+	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.LXC}, d.Text) // first: a later write must change it
 	if d.Power, err = a.Boot.Asks(vmid); err != nil {
 		return d, err
+	}
+	if d.Power == power.Stopped && !a.Boot.Leaves(vmid) {
+		d.Shutdown = a.shutdowns().Current(vmid)
 	}
 	if wanted(d.Power) {
 		if r, _, _ := a.records().Load(vmid); !host.Proc.Alive(r.Holder) { // Observe says if it cannot be read
 			d.Deferred = a.locking().WhyDeferred(vmid, d.Text)
 		}
 	}
-	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.LXC}, d.Text)
 	skipFor, err := os.ReadFile(a.records().File(vmid, record.SkipLock))
 	d.SkipLock = a.Boot.Leaves(vmid) || err == nil && power.State(skipFor) == d.Power
 	return d, nil
 }
+
+func (a *Agent) shutdowns() power.Shutdowns { return power.Shutdowns{Tree: a.Tree, RunDir: a.RunDir} }
 
 // settle writes the changes that waited for the start of a container into its file: they
 // are in effect from now on.

@@ -247,6 +247,9 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	if !o.Record.Stopping.IsZero() && o.Alive {
 		r.Again = max(time.Until(o.Record.Stopping.Add(power.DownTime(d.Config["startup"]))), time.Second)
 	}
+	if d.Shutdown != nil && o.Alive {
+		r.Again = time.Second
+	}
 	return r
 }
 

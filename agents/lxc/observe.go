@@ -35,6 +35,7 @@ func (a *Agent) Observe(_ context.Context, key string) (s State, err error) {
 		versions := a.groups.Versions()
 		s.Frozen = a.groups.Frozen(versions, vmid)
 		s.Stirs = s.Frozen && !a.groups.Still(versions, vmid)
+		s.Deaf = isDeaf(s.Record)
 		s.Busy = a.busyOf(vmid)
 		return s, a.watch(vmid, s.Record.Holder)
 	}

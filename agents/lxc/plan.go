@@ -20,6 +20,7 @@ const (
 	Start    Step = "start"
 	Shutdown Step = "shut down"
 	Kill     Step = "kill"
+	RunOn    Step = "cancel the shutdown"
 	Freeze   Step = "freeze"
 	Thaw     Step = "thaw"
 	WriteOff Step = "write power: stopped"
@@ -54,6 +55,7 @@ type State struct {
 	Record record.Record // zero if it has none
 	Alive  bool          // the process that holds it is there
 	Frozen bool
+	Deaf   bool            // it was asked to switch off, and its first process does not handle the signal
 	Stirs  bool            // some of its processes are not frozen yet
 	Ended  string          // how it said that it would end: "stop" or "reboot"
 	Failed string          // how its first program failed, "" if it did not
@@ -120,6 +122,9 @@ func plan(d Desired, s State) (actions []Action, pending []live.Pending) {
 	case d.Text == nil: // a file may have been removed by mistake: that is for a person to decide
 	case d.Power == power.Stopped:
 		planStop(d, s, step)
+		if s.Deaf {
+			return actions, []live.Pending{{Key: "power", Reason: "the container's first process does not handle the shutdown signal"}}
+		}
 		return actions, []live.Pending{{Key: "power", Reason: "waits for the container to switch off"}}
 	case d.Power == power.Paused && (!s.Frozen || s.Stirs) && d.lock() == "":
 		step(Freeze, "")
@@ -216,6 +221,8 @@ func planStop(d Desired, s State, step func(Step, string)) {
 	limit := power.DownTime(d.Config["startup"])
 	switch asked := s.Record.Stopping; {
 	case d.lock() != "":
+	case d.Shutdown != nil:
+		planShutdown(d.Shutdown, s, step)
 	case asked.IsZero(), s.Record.Unsent && s.Now.Before(asked.Add(limit)):
 		if s.Frozen {
 			step(Thaw, "to switch off")
@@ -223,5 +230,21 @@ func planStop(d Desired, s State, step func(Step, string)) {
 		step(Shutdown, "")
 	case !s.Now.Before(asked.Add(limit)):
 		step(Kill, "it did not switch off within "+strings.TrimSuffix(limit.String(), "0s"))
+	}
+}
+
+// planShutdown is for a container that a task shuts down. What happens at the timeout is up to
+// the task, unless that has died.
+func planShutdown(task *power.Shutdown, s State, step func(Step, string)) {
+	switch {
+	case task.Abandoned(s.Now) && task.Force:
+		step(Kill, "it did not switch off within the timeout of the shutdown")
+	case task.Abandoned(s.Now):
+		step(RunOn, "it did not switch off within the timeout")
+	case s.Record.Stopping.Before(task.Begun.Truncate(time.Second)), s.Record.Unsent && !s.Deaf:
+		if s.Frozen {
+			step(Thaw, "to switch off")
+		}
+		step(Shutdown, "")
 	}
 }

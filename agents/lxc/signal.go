@@ -86,3 +86,14 @@ func signalOf(text string) (syscall.Signal, error) {
 	}
 	return 0, fmt.Errorf("lxc.signal.halt: %q is no signal", text)
 }
+
+// isDeaf reports whether the signal to switch off is still to be sent because the first process
+// of a container would ignore it.
+func isDeaf(r record.Record) bool {
+	if !r.Unsent {
+		return false
+	}
+	listens := earsOf(r.Init)
+	signal, err := haltSignal(r, listens)
+	return err == nil && !listens.hears(signal)
+}

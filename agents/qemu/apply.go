@@ -39,6 +39,9 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	if action.Step == Start && !a.locking().MayStart(vmid, action.Desired.Text) {
 		return nil // the next round plans anew
 	}
+	if action.Desired.Power == power.Stopped && (action.Step == Shutdown || action.Step == Kill) && power.WrittenSince(a.Tree, vmid, action.Desired.Mark) {
+		return nil // the shutdown may have been cancelled
+	}
 	ctx, end := a.Volumes.Use(ctx, func() []string { return a.volumes(vmid) })
 	defer func() {
 		if err := end(); err != nil {
@@ -46,7 +49,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		}
 	}()
 	steps := map[Step]func(context.Context, uint32, Action) error{
-		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, Pause: a.pause, Resume: a.resume,
+		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, RunOn: a.runOn, Pause: a.pause, Resume: a.resume,
 		WriteOff: a.writeOff, Reap: a.reap, Blame: a.blame, Change: a.change, Halt: a.halt, Retry: a.retry,
 	}
 	if err := steps[action.Step](ctx, vmid, action); err != nil {
@@ -83,6 +86,12 @@ func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {
 			r.Stopping = r.Pressed
 		}
 	})
+}
+
+// runOn cancels a shutdown whose task has died.
+func (a *Agent) runOn(_ context.Context, vmid uint32, action Action) error {
+	_, err := a.shutdowns().Cancel(vmid, action.Desired.Shutdown, func() error { return a.records().Update(vmid, (*record.Record).ForgetStopping) })
+	return err
 }
 
 // kill ends QEMU: asked to, then by SIGTERM, then by SIGKILL.

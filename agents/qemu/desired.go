@@ -27,6 +27,8 @@ type Desired struct {
 	Lines  map[string]int // where in the file each key is
 	Power  power.State
 
+	Shutdown *power.Shutdown // of the task that wrote "stopped"; nil for a direct write
+
 	Problems []string // lines of the file that cannot be used or fulfilled
 	Mark     string   // changes with every write to either file
 	Deferred string   // what its start waits for, "" for nothing
@@ -50,17 +52,23 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 	}
 	d.Config, d.Lines, d.Problems = readConfig(vmid, string(d.Text))
 	d.Problems = append(d.Problems, a.vain(d)...)
+	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.QEMU}, d.Text) // first: a later write must change it
 	if d.Power, err = a.boot.Asks(vmid); err != nil {
 		return d, err
+	}
+	if d.Power == power.Stopped && !a.boot.Leaves(vmid) {
+		d.Shutdown = a.shutdowns().Current(vmid)
 	}
 	if wanted(d.Power) {
 		if _, _, runs := (metered{a}).Running(vmid); !runs {
 			d.Deferred = a.locking().WhyDeferred(vmid, d.Text)
 		}
 	}
-	d.Mark, d.SkipLock = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.QEMU}, d.Text), a.skipsLock(vmid) || a.boot.Leaves(vmid)
+	d.SkipLock = a.skipsLock(vmid) || a.boot.Leaves(vmid)
 	return d, nil
 }
+
+func (a *Agent) shutdowns() power.Shutdowns { return power.Shutdowns{Tree: a.Tree, RunDir: a.RunDir} }
 
 // vain returns the volumes that a configuration asks for in vain: of storages that
 // cannot be used. Without that, the document of the file would say that they are

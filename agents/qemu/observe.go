@@ -54,6 +54,9 @@ func (s State) stopDeadline(d Desired) time.Duration {
 	if s.Record.Stopping.IsZero() || !s.alive() {
 		return 0
 	}
+	if d.Shutdown != nil {
+		return pressAgain
+	}
 	return max(min(time.Until(s.Record.Stopping.Add(power.DownTime(d.Config["startup"]))), pressAgain), time.Second)
 }
 

@@ -16,6 +16,7 @@ const (
 	Start    Step = "start"
 	Shutdown Step = "shut down"
 	Kill     Step = "kill"
+	RunOn    Step = "cancel the shutdown"
 	Pause    Step = "pause"
 	Resume   Step = "resume"
 	WriteOff Step = "write power: stopped"
@@ -150,6 +151,8 @@ const pressAgain = 10 * time.Second
 func planStop(d Desired, s State, step func(Step, string)) {
 	switch asked := s.Record.Stopping; {
 	case d.Text == nil || d.locked():
+	case d.Shutdown != nil && s.Status != "prelaunch": // whose CPUs have never run
+		planShutdown(d.Shutdown, s, step)
 	case s.Silent != "" || s.Status == "prelaunch":
 		step(Kill, "it cannot be asked to switch off")
 	case !d.Config.Bool("acpi", true):
@@ -161,6 +164,25 @@ func planStop(d Desired, s State, step func(Step, string)) {
 		step(Shutdown, "")
 	case !s.Now.Before(asked.Add(power.DownTime(d.Config["startup"]))):
 		step(Kill, fmt.Sprintf("it did not switch off within %s", power.DownTime(d.Config["startup"])))
+	case !s.Now.Before(s.Record.Pressed.Add(pressAgain)):
+		step(Shutdown, "once more")
+	}
+}
+
+// planShutdown is for a VM that a task shuts down. What happens at the timeout is up to the
+// task, unless that has died.
+func planShutdown(task *power.Shutdown, s State, step func(Step, string)) {
+	switch {
+	case task.Abandoned(s.Now) && task.Force:
+		step(Kill, "it did not switch off within the timeout of the shutdown")
+	case task.Abandoned(s.Now):
+		step(RunOn, "it did not switch off within the timeout")
+	case s.Silent != "":
+	case s.Record.Pressed.Before(task.Begun.Truncate(time.Second)):
+		if s.Status == "paused" {
+			step(Resume, "to switch off")
+		}
+		step(Shutdown, "")
 	case !s.Now.Before(s.Record.Pressed.Add(pressAgain)):
 		step(Shutdown, "once more")
 	}

@@ -24,6 +24,11 @@ func TestPlanFollowsThePowerFile(t *testing.T) {
 		s.Record.Stopping, s.Record.Pressed = at.Add(-ago), at.Add(-min(ago, 9*time.Second))
 		return s
 	}
+	byTask := func(deadline time.Duration, force bool) Desired {
+		d := conf(power.Stopped, cmdline.Config{"startup": "down=5", "acpi": "0"})
+		d.Shutdown = &power.Shutdown{Begun: at.Add(-time.Hour), Deadline: at.Add(deadline), Force: force}
+		return d
+	}
 	gone := State{Known: true, Now: at, Record: record.Record{Process: host.Process{PID: 1}}}
 	crashed := gone
 	crashed.Record.Crash, crashed.Record.Mark = "gone", "m"
@@ -63,6 +68,11 @@ func TestPlanFollowsThePowerFile(t *testing.T) {
 			[]string{"shut down: once more"}, 0},
 		{"out of time", conf(power.Stopped, nil), asked("running", 180*time.Second), []string{"kill: it did not switch off within 3m0s"}, 0},
 		{"own time-out", conf(power.Stopped, cmdline.Config{"startup": "order=1,down=5"}), asked("running", 5*time.Second), []string{"kill: it did not switch off within 5s"}, 1},
+		{"a task begins", byTask(time.Hour, true), up("running"), []string{"shut down"}, 0},
+		{"a task waits", byTask(time.Second, true), asked("running", time.Hour), nil, 1},
+		{"a task waits for a silent QEMU", byTask(time.Second, false), silent, nil, 1},
+		{"a task has died", byTask(-time.Minute, false), asked("running", time.Hour), []string{"cancel the shutdown: it did not switch off within the timeout"}, 0},
+		{"a task with forceStop has died", byTask(-time.Minute, true), asked("running", time.Hour), []string{"kill: it did not switch off within the timeout of the shutdown"}, 0},
 		{"without ACPI", conf(power.Stopped, cmdline.Config{"acpi": "0"}), up("running"), []string{"kill: the guest has no ACPI"}, 0},
 		{"never begun", conf(power.Stopped, nil), up("prelaunch"), []string{"kill: it cannot be asked to switch off"}, 0},
 		{"off by itself", conf(power.Running, nil), up("shutdown"), []string{"write power: stopped: the guest has switched itself off", "clean up"}, 0},

@@ -82,9 +82,15 @@ func (a *Asked) Runs(ctx context.Context) bool {
 	return runs
 }
 
-// Running refuses a guest that does not run.
+// IsStopped reports whether the guest is known not to run.
+func (a *Asked) IsStopped(ctx context.Context) bool {
+	status, runs := a.Domain.Driver.Observe(ctx, a.Node, a.Guest.VMID)
+	return !runs && status != view.Unknown
+}
+
+// Running refuses a guest that does not run. If that is unknown, its node has the last word.
 func Running(ctx context.Context, a *Asked) error {
-	if !a.Runs(ctx) {
+	if a.IsStopped(ctx) {
 		return fmt.Errorf("%s not running", a.Name())
 	}
 	return nil

@@ -141,6 +141,9 @@ func conditions(ctx context.Context, a *Asked) (any, error) {
 	if err := Unlocked(ctx, a); err != nil {
 		return nil, err
 	}
+	if err := a.Domain.requireOnline(a.Node); err != nil {
+		return nil, err
+	}
 	all, err := a.Domain.nodes()
 	if err != nil {
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/schema"
 )
@@ -22,7 +21,7 @@ func (d Domain) power() []method.Method {
 				"overrule-shutdown": schema.Truth().Else(0).Says("Stop the tasks that wait for the guest to shut down first."),
 			}))},
 		{At: "POST" + status + "/shutdown", Tool: "{tool} shutdown <vmid>",
-			Text:  "Ask a guest to switch off, and wait until it has. The agent ends it when it takes longer than its startup setting allows.",
+			Text:  "Ask a guest to shut down, and wait until it is off. After the timeout the task fails and the guest runs on, unless forceStop is set.",
 			Needs: needs, Do: d.Task("shutdown", shutdown), Keys: d.keys("shutdown", schema.Keys{
 				"timeout":   Timeout(),
 				"forceStop": schema.Truth().Else(0).Says("End the guest at once when the time is over."),
@@ -53,17 +52,13 @@ func stop(ctx context.Context, a *Asked) error {
 // shutdownByHA is how many seconds a guest of HA's has to switch off, unless told.
 const shutdownByHA = "60"
 
-// shutdown ends a guest at once that is paused, if that is allowed: it would hear of a
-// shutdown much later.
+// shutdown refuses a paused guest, unless it may be stopped by force: it is resumed then, and asked.
 func shutdown(ctx context.Context, a *Asked) error {
 	if err := Unlocked(ctx, a); err != nil {
 		return err
 	}
-	if err := Unpaused(ctx, a); err != nil {
-		if !a.Truth("forceStop") {
-			return err
-		}
-		a.Task = guest.TaskType(a.Domain.Kind, "stop")
+	if err := Unpaused(ctx, a); err != nil && !a.Truth("forceStop") {
+		return err
 	}
 	return a.LeaveToHA(StopByHA, map[string]string{"timeout": cmp.Or(a.Values["timeout"], shutdownByHA)})
 }

@@ -48,6 +48,9 @@ func mayStart(_ context.Context, a *Asked) error {
 
 // listSnapshots shows the snapshots, and the guest as it is behind them.
 func listSnapshots(ctx context.Context, a *Asked) (any, error) {
+	if err := a.Domain.requireOnline(a.Node); err != nil && !a.Shell() { // tools do not show "running"
+		return nil, err
+	}
 	all := []method.Record{}
 	for _, s := range snapshot.Tree(a.Guest.Config) {
 		r := method.Record{"name": s.Name, "description": s.Description}

@@ -13,6 +13,9 @@ import (
 
 // list shows the guests of a node that the caller may see.
 func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
+	if err := d.passOn(c); err != nil {
+		return nil, err
+	}
 	node := d.on(c.Values["node"])
 	vmids, err := node.VMIDs()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -35,6 +38,9 @@ func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
 
 // current is all that is known of what a guest does.
 func current(ctx context.Context, a *Asked) (any, error) {
+	if err := a.Domain.passOn(a.Call); err != nil {
+		return nil, err
+	}
 	samples := a.Domain.on(a.Node).Samples()
 	r := method.Record(a.Domain.Driver.Figures(ctx, a.Node, a.Guest, samples[a.Guest.VMID], true))
 	maps.Copy(r, a.Domain.Driver.Abilities(a.Guest))
@@ -63,6 +69,9 @@ func shown(_ context.Context, a *Asked) (any, error) {
 	}
 	section := a.Guest.Wanted()
 	if current {
+		if err := a.Domain.requireOnline(a.Node); err != nil {
+			return nil, err
+		}
 		section = a.Domain.on(a.Node).InEffect(a.Guest)
 	}
 	all := a.Domain.Settings(section)
@@ -71,5 +80,8 @@ func shown(_ context.Context, a *Asked) (any, error) {
 }
 
 func pending(_ context.Context, a *Asked) (any, error) {
+	if err := a.Domain.requireOnline(a.Node); err != nil {
+		return nil, err
+	}
 	return a.Domain.Entries(a.Domain.on(a.Node).Changes(a.Guest)), nil
 }

@@ -64,10 +64,20 @@ func (a *Asked) asking() task.Asking {
 }
 
 // Finish has the task done.
-func (a *Asked) Finish(ctx context.Context) error { return a.asking().Do(ctx, a.Request()) }
+func (a *Asked) Finish(ctx context.Context) error {
+	if err := a.Domain.requireOnline(a.By); err != nil {
+		return err
+	}
+	return a.asking().Do(ctx, a.Request())
+}
 
 // Hand has the task begun, and returns its UPID; or has it done, if the caller waits.
-func (a *Asked) Hand(ctx context.Context) (any, error) { return a.asking().Answer(ctx, a.Request()) }
+func (a *Asked) Hand(ctx context.Context) (any, error) {
+	if err := a.Domain.requireOnline(a.By); err != nil {
+		return nil, err
+	}
+	return a.asking().Answer(ctx, a.Request())
+}
 
 // Types of the tasks that leave a guest to HA.
 const (

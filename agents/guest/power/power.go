@@ -91,11 +91,16 @@ func written(path string) int64 {
 // the mark was made what it is to do: a guest that was stopped and started again is
 // not to be stopped for the end that was seen.
 func WriteOff(tree string, vmid uint32, mark string) error {
-	_, before, _ := strings.Cut(mark, "/")
-	if strconv.FormatInt(written(Path(tree, vmid)), 10) != before {
+	if WrittenSince(tree, vmid, mark) {
 		return nil
 	}
 	return Write(tree, vmid, Stopped)
+}
+
+// WrittenSince reports whether a guest's power file was written after a mark was made.
+func WrittenSince(tree string, vmid uint32, mark string) bool {
+	_, before, _ := strings.Cut(mark, "/")
+	return strconv.FormatInt(written(Path(tree, vmid)), 10) != before
 }
 
 func missing(err error) bool {

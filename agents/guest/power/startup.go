@@ -71,11 +71,14 @@ func (s Startup) String() string {
 const usualDown = 3 * time.Minute
 
 // DownTime returns how long a guest may take to switch off, by its startup value.
-func DownTime(startup string) time.Duration {
+func DownTime(startup string) time.Duration { return DownTimeOr(startup, usualDown) }
+
+// DownTimeOr is DownTime with another default.
+func DownTimeOr(startup string, otherwise time.Duration) time.Duration {
 	if s, err := ParseStartup(startup); err == nil && s.Limited {
 		return s.Down
 	}
-	return usualDown
+	return otherwise
 }
 
 // A Step is a guest in the order of starting.

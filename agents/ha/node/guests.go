@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/ha"
@@ -95,12 +96,17 @@ func (g guests) Stop(sid string, timeout *int) error {
 	if err != nil {
 		return err
 	}
-	if err := power.Write(g.files.Root, at.VMID, power.Stopped); err != nil {
-		return err
-	}
 	wait := stopWait
 	if timeout != nil {
 		wait = time.Duration(*timeout) * time.Second
+	}
+	if runner, ok := g.runners[at.Kind].(job.Stopper); ok && timeout != nil {
+		_, err = runner.Shutdowns().Begin(at.VMID, wait, true) // so that the agent does not kill it earlier
+	} else {
+		err = power.Write(g.files.Root, at.VMID, power.Stopped)
+	}
+	if err != nil {
+		return err
 	}
 	stopped := func() bool { return !g.Running(sid) }
 	if err := g.await(wait, stopped); err == nil || g.runners[at.Kind] == nil {

@@ -19,7 +19,6 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/node"
@@ -198,7 +197,7 @@ func (w *work) stop(ctx context.Context) error {
 		return err
 	}
 	w.Log.Printf("stopping guest")
-	if err := w.unlocked(ctx, func() error { return w.at.Become(ctx, w.VMID, power.Stopped, w.how.StopWait, "stopped") }); err != nil {
+	if err := w.unlocked(ctx, func() error { return w.at.ShutDownToRestart(ctx, w.Job, w.how.StopWait) }); err != nil {
 		return fmt.Errorf("container did not stop: %w", err)
 	}
 	return nil

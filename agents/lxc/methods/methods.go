@@ -17,7 +17,6 @@ import (
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/verbs"
@@ -99,7 +98,7 @@ func (d driver) process(node string, vmid uint32) (record.Record, bool) {
 
 func (d driver) Observe(_ context.Context, node string, vmid uint32) (status string, runs bool) {
 	if node != d.Node {
-		status = cmp.Or(reconcile.Read(d.Tree, layout.Guest{VMID: vmid, Node: node, Kind: layout.LXC}.Path()).Value("guest"), "stopped")
+		status, _ = view.Node{Tree: d.Tree, Name: node, Kind: layout.LXC}.Reported(vmid)
 		return status, status == "running" || status == "paused"
 	}
 	switch _, runs := d.process(node, vmid); {
@@ -127,6 +126,9 @@ func (d driver) Figures(ctx context.Context, node string, g view.Guest, sample v
 		f["template"] = 1
 	}
 	status, runs := d.Observe(ctx, node, g.VMID)
+	if status == view.Unknown {
+		f["status"] = status
+	}
 	if !runs {
 		return f
 	}

@@ -116,7 +116,7 @@ func (n Node) ShutdownForMove(ctx context.Context, j job.Job) error {
 	}
 	defer done()
 	j.Log.Printf("shutdown %s", j.Name())
-	if err := n.Become(ctx, j.VMID, power.Stopped, j.Seconds("timeout", moveWait), "stopped"); err != nil {
+	if err := n.ShutDownToRestart(ctx, j, j.Seconds("timeout", moveWait)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, moveWait)

@@ -171,3 +171,6 @@ func (d Dir) Forget(vmid uint32) error {
 	}
 	return nil
 }
+
+// ForgetStopping removes the note that the container was asked to switch off.
+func (r *Record) ForgetStopping() { r.Stopping, r.Unsent = time.Time{}, false }

@@ -96,15 +96,23 @@ func (j power) shutdown(ctx context.Context) error {
 	if err := j.isOn(ctx); err != nil {
 		return err
 	}
-	err := j.at.Become(ctx, j.VMID, want.Stopped, j.Seconds("timeout", shutdownWait), "stopped")
-	switch {
-	case err == nil || ctx.Err() != nil:
+	timeout, err := j.timeout(ctx)
+	if err != nil {
 		return err
-	case j.Truth("forceStop"):
-		j.Log.Printf("the container still runs - ending it now")
-		return j.at.Stop(ctx, j.VMID, j.Log.Printf)
+	}
+	if err = j.ShutDown(ctx, j.at, timeout, j.Truth("forceStop")); err == nil || ctx.Err() != nil {
+		return err
 	}
 	return fmt.Errorf("container did not stop: %w", err)
+}
+
+// timeout is how long the container may take to switch off.
+func (j power) timeout(ctx context.Context) (time.Duration, error) {
+	c, err := j.Load(ctx, j.VMID)
+	if err != nil {
+		return 0, err
+	}
+	return j.Seconds("timeout", want.DownTimeOr(c.Main.Get("startup"), shutdownWait)), nil
 }
 
 func (j power) reboot(ctx context.Context) error {
@@ -114,7 +122,11 @@ func (j power) reboot(ctx context.Context) error {
 	if err := j.Keep(job.BegunKey, "1"); err != nil {
 		return err
 	}
-	if err := j.shutdown(ctx); err != nil {
+	timeout, err := j.timeout(ctx)
+	if err != nil {
+		return err
+	}
+	if err := j.at.ShutDownToRestart(ctx, j.Job, timeout); err != nil {
 		return err
 	}
 	return j.at.Start(ctx, j.VMID)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
@@ -62,13 +63,17 @@ func TestStartDoesOnceWhatItIsTold(t *testing.T) {
 // down; without the option each is refused.
 func TestSkipLockStartsAndStops(t *testing.T) {
 	n := newNode(t)
-	n.do(Create, 100, blank("acpi", "0")...)
+	n.do(Create, 100, blank()...)
 	n.do(Configure, 100, "lock", "backup")
 	n.refuse("VM is locked (backup)", Start, 100)
 	for _, c := range []struct{ verb, status string }{
 		{Start, "running"}, {Suspend, "paused"}, {Resume, "running"}, {Shutdown, "stopped"}, {Start, "running"}, {Stop, "stopped"},
 	} {
-		n.do(c.verb, 100, "skiplock", "1")
+		if c.verb == Shutdown {
+			n.do(c.verb, 100, "skiplock", "1", "timeout", "1", "forceStop", "1")
+		} else {
+			n.do(c.verb, 100, "skiplock", "1")
+		}
 		n.status(100, c.status)
 	}
 	n.has(100, "lock: backup\n")
@@ -93,6 +98,30 @@ func TestStopOverrulesShutdown(t *testing.T) {
 	if text := n.claimed(Shutdown); !strings.Contains(text, "status: stopped as asked") {
 		t.Errorf("%s", text)
 	}
+}
+
+// The VM has no system, so it never obeys. Without ACPI and with down=0, a direct write of
+// "stopped" kills it at once.
+func TestShutdownKillsOnlyWithForceStop(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("acpi", "0", "startup", "down=0")...)
+	n.do(Start, 100)
+	for _, verb := range []string{Shutdown, Reboot} {
+		n.refuse("VM quit/powerdown failed - got timeout", verb, 100, "timeout", "1")
+		if n.status(100, "running"); !power.IsOn(n.Tree, 100) {
+			t.Errorf("%s: the power file was not restored", verb)
+		}
+	}
+	began := time.Now()
+	if log := n.do(Shutdown, 100, "timeout", "2", "forceStop", "1"); !strings.Contains(log, "WARN: VM 100 did not shut down within 2s") {
+		t.Errorf("log %q, want a warning", log)
+	}
+	if n.status(100, "stopped"); time.Since(began) < 2*time.Second {
+		t.Errorf("killed after %s, before the timeout", time.Since(began))
+	}
+	n.do(Start, 100)
+	n.must(power.Write(n.Tree, 100, power.Stopped))
+	n.until("the kill", func() bool { running, err := n.Running(t.Context(), 100); return err == nil && !running })
 }
 
 func TestShutdownEndsTheTriesToStart(t *testing.T) {

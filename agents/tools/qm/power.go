@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
@@ -44,7 +45,7 @@ func (p Node) wait(ctx context.Context, c *cli.Call) error {
 	if o.Runs() {
 		fmt.Fprintf(c.Out, "waiting until VM %d stops (PID %d)\n", v.VMID, o.Process.PID)
 	}
-	for ; o.Runs(); o = p.view().Observe(ctx, v.VMID) {
+	for ; o.Runs() || o.Status == view.Unknown; o = p.view().Observe(ctx, v.VMID) {
 		select {
 		case <-time.After(powerPoll):
 		case <-ctx.Done():

@@ -5,14 +5,12 @@
 package figures
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -31,7 +29,7 @@ type Node struct {
 
 // An Observed is what a VM does now.
 type Observed struct {
-	Status  string // QEMU's word where it runs, else "stopped"
+	Status  string // QEMU's word where it runs, else "stopped" or "unknown"
 	Process host.Process
 	usage   host.Usage
 }
@@ -64,10 +62,10 @@ func (n Node) Observe(ctx context.Context, vmid uint32) Observed {
 	return Observed{Status: n.ask(ctx, vmid), Process: r.Process, usage: usage}
 }
 
-// report is what the node of a VM says of it; nothing is said of one that never ran.
+// report is what the node of a VM says of it.
 func (n Node) report(vmid uint32) Observed {
-	said := reconcile.Read(n.Tree, n.Path(vmid))
-	o := Observed{Status: cmp.Or(said.Value("guest"), "stopped")}
+	status, said := n.Reported(vmid)
+	o := Observed{Status: status}
 	_, _ = fmt.Sscan(said.Value("pid"), &o.Process.PID) // 0 for none
 	return o
 }

@@ -42,6 +42,9 @@ func rest(v view.Guest) view.Figures {
 // without QEMU.
 func (n Node) Figures(v view.Guest, o Observed, sample view.Figures) view.Figures {
 	f := rest(v)
+	if o.Status == view.Unknown {
+		f["status"], f["qmpstatus"] = o.Status, o.Status
+	}
 	if !o.Runs() {
 		return f
 	}

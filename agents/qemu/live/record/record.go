@@ -100,3 +100,6 @@ func (d Dir) Must(vmid uint32) (Record, error) {
 	}
 	return r, err
 }
+
+// ForgetStopping removes the note that the guest was asked to switch off.
+func (r *Record) ForgetStopping() { r.Stopping, r.Pressed = time.Time{}, time.Time{} }

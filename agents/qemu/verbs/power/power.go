@@ -32,7 +32,12 @@ type Work struct {
 func Of(j job.Job) Work { return Work{j, node.Of(j)} }
 
 // Become makes a VM be as wanted, though it is locked if the task is to skip that.
-func (j Work) Become(ctx context.Context, s power.State, limit time.Duration, wanted string) (err error) {
+func (j Work) Become(ctx context.Context, s power.State, limit time.Duration, wanted string) error {
+	return j.skippingLock(limit, func() error { return j.VM.Become(ctx, j.VMID, s, limit, wanted) })
+}
+
+// skippingLock lets the agent ignore the VM's lock during do, if the task has skiplock.
+func (j Work) skippingLock(limit time.Duration, do func() error) (err error) {
 	if j.Truth("skiplock") {
 		undo, err := j.VM.SkipLock(j.VMID, limit)
 		if err != nil {
@@ -40,12 +45,8 @@ func (j Work) Become(ctx context.Context, s power.State, limit time.Duration, wa
 		}
 		defer func() { err = errors.Join(err, undo()) }()
 	}
-	return j.VM.Become(ctx, j.VMID, s, limit, wanted)
+	return do()
 }
-
-// How long the verbs wait, unless told. A guest may take as long to switch off
-// as the agent gives it.
-const shutdownTimeout = 200 * time.Second
 
 func (j Work) Start(ctx context.Context) (failure error) {
 	c, err := j.Load(ctx, j.VMID)
@@ -124,22 +125,18 @@ func (j Work) Stop(ctx context.Context) error {
 }
 
 func (j Work) Shutdown(ctx context.Context) error {
-	if _, err := j.Unlocked(ctx); err != nil {
+	c, err := j.Unlocked(ctx)
+	if err != nil {
 		return err
 	}
 	running, err := j.Running(ctx, j.VMID)
 	if err != nil || !running && !power.IsOn(j.Tree, j.VMID) {
 		return err
 	}
-	err = j.Become(ctx, power.Stopped, j.Seconds("timeout", shutdownTimeout), "stopped")
-	switch {
-	case err == nil:
-		return nil
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case j.Truth("forceStop"):
-		j.Log.Printf("VM still running - terminating now with SIGTERM")
-		return j.VM.Stop(ctx, j.VMID, j.Log.Printf)
+	timeout := j.Seconds("timeout", power.DownTime(c.Main.Get("startup")))
+	err = j.skippingLock(timeout+power.StartTimeout, func() error { return j.ShutDown(ctx, j.VM, timeout, j.Truth("forceStop")) })
+	if err == nil || ctx.Err() != nil {
+		return err
 	}
 	return fmt.Errorf("VM quit/powerdown failed - %w", err)
 }
@@ -148,9 +145,8 @@ func (j Work) Reboot(ctx context.Context) error {
 	if _, err := j.Live(ctx); err != nil {
 		return err
 	}
-	err := j.Become(ctx, power.Stopped, j.Seconds("timeout", shutdownTimeout), "stopped")
-	if err != nil {
-		return fmt.Errorf("VM quit/powerdown failed - %w", err)
+	if err := j.Shutdown(ctx); err != nil {
+		return err
 	}
 	return j.Become(ctx, power.Running, power.StartTimeout, "running")
 }

@@ -1,0 +1,43 @@
+package power
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+func TestOnlyTheLastShutdownRestoresThePowerFile(t *testing.T) {
+	d := Shutdowns{Tree: t.TempDir(), RunDir: t.TempDir()}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	cancel := func(s *Shutdown, want string) {
+		t.Helper()
+		_, err := d.Cancel(100, s, func() error { return nil })
+		must(err)
+		if got, _ := os.ReadFile(Path(d.Tree, 100)); string(got) != want {
+			t.Errorf("power file %q, want %q", got, want)
+		}
+	}
+	must(os.Mkdir(filepath.Dir(Path(d.Tree, 100)), 0o755))
+	must(Write(d.Tree, 100, Running))
+	first, err := d.Begin(100, time.Minute, false)
+	must(err)
+	second, err := d.Begin(100, time.Hour, false)
+	must(err)
+	cancel(first, "stopped\n")
+	cancel(second, "running\n")
+
+	third, err := d.Begin(100, time.Hour, false)
+	must(err)
+	later := time.Now().Add(time.Second) // somebody writes "stopped" directly
+	must(os.Chtimes(Path(d.Tree, 100), later, later))
+	if s := d.Current(100); s != nil {
+		t.Errorf("shutdown %+v holds after a direct write", s)
+	}
+	cancel(third, "stopped\n")
+}
