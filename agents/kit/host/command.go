@@ -42,6 +42,9 @@ type Command struct {
 	// standard output instead of returning it.
 	Input  io.Reader
 	Output io.Writer
+
+	MergeStderr bool // standard error goes to Output too
+	CleanEnv    bool // of the agent's own environment, the program gets only PATH
 }
 
 // String shows the command for a person, quoted where it has to be.
@@ -101,7 +104,7 @@ func (System) Run(ctx context.Context, c Command) ([]byte, error) {
 	}
 	run := cmd.Run
 	if c.Output != nil {
-		run = func() error { return runInto(cmd, c.Output) }
+		run = func() error { return runInto(cmd, c.Output, c.MergeStderr) }
 	}
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	err = c.onThread(run) // the kernel means the thread that starts it
@@ -142,7 +145,11 @@ func (c Command) build(ctx context.Context) (cmd *exec.Cmd, release func(), err 
 func (c Command) direct(ctx context.Context, argv []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Dir = c.Dir
-	cmd.Env = append(os.Environ(), c.Env...)
+	inherited := os.Environ()
+	if c.CleanEnv {
+		inherited = []string{"PATH=" + os.Getenv("PATH")}
+	}
+	cmd.Env = append(inherited, c.Env...)
 	cmd.WaitDelay = waitDelay
 	// Its own group, so that Ctrl-C at the agent's terminal does not reach it.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -11,9 +11,14 @@ import (
 
 // runInto runs cmd and passes its output on, however long the writer takes for it. Left to
 // os/exec, what is still in the pipe would be lost waitDelay after the program's end.
-func runInto(cmd *exec.Cmd, to io.Writer) error {
+func runInto(cmd *exec.Cmd, to io.Writer, withStderr bool) error {
+	connect := func(file *os.File) {
+		if cmd.Stdout = file; withStderr {
+			cmd.Stderr = file
+		}
+	}
 	if file, ok := to.(*os.File); ok {
-		cmd.Stdout = file
+		connect(file)
 		return cmd.Run()
 	}
 	r, w, err := os.Pipe()
@@ -21,7 +26,7 @@ func runInto(cmd *exec.Cmd, to io.Writer) error {
 		return err
 	}
 	defer r.Close()
-	cmd.Stdout = w
+	connect(w)
 	err = cmd.Start()
 	w.Close()
 	if err != nil {

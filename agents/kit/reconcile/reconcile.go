@@ -50,6 +50,7 @@ type Report struct {
 	Path    string        // the file it speaks of, relative to the tree; "" says nothing
 	Content []byte        // the file as the run saw it; nil withdraws what was said before
 	Pending []Pending     // what waits for something else than this agent
+	Errors  []string      // what makes the file's state failed, though another run of the agent would not help
 	Lines   []Line        // the agent's own facts, in order
 	Again   time.Duration // look at the key again after this long; 0: not before something happens
 }

@@ -91,6 +91,9 @@ func (p Publisher) document(r Report, err error, now time.Time) string {
 	for _, pending := range r.Pending {
 		line("pending", pending.Key+": "+pending.Reason)
 	}
+	for _, text := range r.Errors {
+		line("error", text)
+	}
 	if err != nil {
 		// Joined errors are separate lines of one text.
 		for text := range strings.SplitSeq(err.Error(), "\n") {
@@ -105,7 +108,7 @@ func (p Publisher) document(r Report, err error, now time.Time) string {
 
 func stateOf(r Report, err error) State {
 	switch {
-	case err != nil:
+	case err != nil || len(r.Errors) > 0:
 		return Failed
 	case len(r.Pending) > 0:
 		return Deferred

@@ -94,7 +94,7 @@ var formats = map[string]check{
 	"pve-storage-server":     either("value does not look like a valid server name or IP address", anyIP, dnsName),
 
 	"email":              match(`[\w+~-]+(\.[\w+~-]+)*@[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*`, "value does not look like a valid email address"),
-	"email-or-username":  either("value does not look like a valid email address or user name", match(`[\w+~-]+(\.[\w+~-]+)*@[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*`, ""), match(`[^\s:/]+@[A-Za-z][A-Za-z0-9._-]+`, "")),
+	"email-or-username":  either("value does not look like a valid email address or user name", match(`[\w+~-]+(\.[\w+~-]+)*(@[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*)?`, ""), match(`[^\s:/]+@[A-Za-z][A-Za-z0-9._-]+`, "")),
 	"disk-size":          match(`\d+(\.\d+)?[KMGT]?`, "value does not look like a valid disk size: %s"),
 	"timezone":           match(`[A-Za-z0-9_+-]+(/[A-Za-z0-9_+-]+){0,2}`, "invalid time zone '%s'"),
 	"pve-ct-timezone":    either("invalid time zone '%s'", oneOf("host"), match(`[A-Za-z0-9_+-]+(/[A-Za-z0-9_+-]+){0,2}`, "")),

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/kit/shellwords"
 	"etcpve/agents/network/bridgeport"
 	"etcpve/agents/qemu/machine"
 	"etcpve/agents/qemu/machine/blockdev"
@@ -314,7 +315,7 @@ func (b *builder) verbatim() error {
 	if k := b.config["keyboard"]; k != "" {
 		b.arg("-k", k)
 	}
-	extra, err := splitWords(b.config["args"])
+	extra, err := shellwords.Split(b.config["args"])
 	if err != nil {
 		return config.Errorf("args", "%w", err)
 	}

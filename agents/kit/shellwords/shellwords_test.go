@@ -1,4 +1,4 @@
-package cmdline
+package shellwords
 
 import (
 	"slices"
@@ -22,9 +22,9 @@ func TestSplitQuotesLikeAShell(t *testing.T) {
 		{line: `"open`, fail: true},
 		{line: `end\`, fail: true},
 	} {
-		got, err := splitWords(c.line)
+		got, err := Split(c.line)
 		if (err != nil) != c.fail || !slices.Equal(got, c.want) {
-			t.Errorf("splitWords(%q) = %q, %v", c.line, got, err)
+			t.Errorf("Split(%q) = %q, %v", c.line, got, err)
 		}
 	}
 }
@@ -32,7 +32,7 @@ func TestSplitQuotesLikeAShell(t *testing.T) {
 func FuzzSplit(f *testing.F) {
 	f.Add(`-append 'a b' "c\"d" e\ f`)
 	f.Fuzz(func(t *testing.T, line string) {
-		words, err := splitWords(line)
+		words, err := Split(line)
 		if err != nil {
 			return
 		}

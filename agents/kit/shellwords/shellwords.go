@@ -1,14 +1,16 @@
-package cmdline
+// Package shellwords splits a line into words by the quoting rules of a shell. It never
+// expands anything and runs nothing.
+package shellwords
 
 import (
 	"errors"
 	"strings"
 )
 
-// splitWords cuts a line into words as a shell would: blanks separate, single quotes
+// Split cuts a line into words as a shell would: blanks separate, single quotes
 // keep everything, double quotes keep everything but \" \\ \$ and \`, a
 // backslash keeps the next character. Nothing is expanded.
-func splitWords(line string) (words []string, err error) {
+func Split(line string) (words []string, err error) {
 	var word strings.Builder
 	started := false
 	end := func() {
