@@ -29,6 +29,17 @@ func newDatastores(p place, log *slog.Logger) (agent, error) {
 		Certificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return endpoint.Certificate(p.Tree, p.Node, log) },
 		Rights:      func() (method.Rights, error) { return who.Rules() },
 		Who:         func(r *http.Request) (method.Caller, error) { return backupUser(who, r) },
+		CheckOwner: func(id string) error {
+			owner, err := access.ParseCaller(id)
+			if err != nil {
+				return err
+			}
+			rules, err := who.Rules()
+			if err != nil {
+				return err
+			}
+			return rules.Active(owner)
+		},
 		Enter: func(ctx context.Context, from, user, password string) (any, error) {
 			c := &method.Call{From: from, Values: schema.Values{"username": user, "password": password}}
 			if err := enter.Accept(c); err != nil {

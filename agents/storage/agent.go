@@ -157,7 +157,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	defer cancel()
 	do := p.Deactivate
 	if action.Activate {
-		do = p.Activate
+		do = func(ctx context.Context, c *Config) error { return FirstActivate(ctx, p, c) }
 	}
 	_, err := Bounded(ctx, &a.calls, c.ID, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, do(ctx, c)

@@ -34,6 +34,22 @@ func (c Catalog) Depot(ctx context.Context, id, user string) (datastore.Store, *
 	return store, key, err
 }
 
+// A Preparer has slow work to do that no user of the storage has to wait for.
+type Preparer interface {
+	Prepare(ctx context.Context, c *Config)
+}
+
+// FirstActivate activates a storage that was just added or changed, or whose node has started.
+func FirstActivate(ctx context.Context, p Plugin, c *Config) error {
+	if err := p.Activate(ctx, c); err != nil {
+		return err
+	}
+	if preparer, ok := p.(Preparer); ok {
+		preparer.Prepare(ctx, c)
+	}
+	return nil
+}
+
 // Key returns the key by which a storage encrypts backups, nil if it does not. It is below
 // the tree.
 func (c *Config) Key(tree string) (*blob.Key, error) {

@@ -53,8 +53,9 @@ func Mortal(_, _ string, c syscall.RawConn) error {
 
 // A Client asks one server.
 type Client struct {
-	Header   http.Header // sent with each request: who asks
-	MaxReply int64       // bytes of an answer; New sets it
+	Header   http.Header   // sent with each request: who asks
+	MaxReply int64         // bytes of an answer; New sets it
+	Timeout  time.Duration // for an answer; New sets it
 	base     string
 	client   *http.Client
 }
@@ -98,6 +99,7 @@ func to(host, port string, secured *tls.Config) *Client {
 	return &Client{
 		Header:   http.Header{},
 		MaxReply: maxReply,
+		Timeout:  patience,
 		base:     "https://" + net.JoinHostPort(strings.Trim(host, "[]"), port) + "/api2/json/",
 		client: &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: patience, TLSClientConfig: secured,
 			IdleConnTimeout: patience}},
@@ -147,7 +149,7 @@ func (c *Client) Ask(ctx context.Context, method, path string, form url.Values, 
 
 // Send is Ask with a body of any kind.
 func (c *Client) Send(ctx context.Context, method, path, kind string, body io.Reader, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	r, err := c.request(ctx, method, path, body)
 	if err != nil {
@@ -220,7 +222,7 @@ func reason(text []byte) string {
 // Upgrade opens a connection that goes on in a protocol of that name. It has a life of its
 // own: ctx is for its beginning.
 func (c *Client) Upgrade(ctx context.Context, path, protocol string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	var below net.Conn
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { below = i.Conn }})

@@ -17,6 +17,7 @@ import (
 
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/index"
+	"etcpve/agents/storage/datastore/manifest"
 )
 
 // A Snapshot names one backup: TYPE/ID is its group.
@@ -34,6 +35,9 @@ func (s Snapshot) String() string {
 
 // A Digest is a SHA-256: of a chunk's content, or of an index.
 type Digest = blob.Digest
+
+// UnknownSize is the size of an image that is read from a pipe. Its index grows as chunks are added.
+const UnknownSize = -1
 
 // ErrBusy says that somebody else works with a snapshot or its group.
 var ErrBusy = errors.New("in use")
@@ -75,15 +79,23 @@ type (
 		RemoveNamespace(ctx context.Context, name string) error // an empty one
 	}
 
-	// An Owned store knows whose a snapshot is without looking for it.
-	Owned interface {
+	// A GroupManager works on the group of a snapshot, whose time is ignored.
+	GroupManager interface {
+		// Groups returns those of a namespace, also the ones without snapshots.
+		Groups(ctx context.Context, namespace string) ([]Snapshot, error)
+
 		Owner(ctx context.Context, s Snapshot) (string, error)
+		SetOwner(ctx context.Context, s Snapshot, owner string) error
+
+		// ForgetGroup removes the group with its snapshots. Protected ones stay, and
+		// that is an error.
+		ForgetGroup(ctx context.Context, s Snapshot) error
 	}
 
 	// A Holder knows whether it has a chunk that is sound, whoever it is of. Then the chunk
 	// may be added to an index.
 	Holder interface {
-		Has(ctx context.Context, digest Digest) (bool, error)
+		Has(ctx context.Context, digest Digest, encrypted bool) (bool, error)
 	}
 )
 
@@ -116,11 +128,12 @@ const (
 // An Info is what a list says of a snapshot.
 type Info struct {
 	Snapshot
-	Size        int64 // of the content, before anything was shared
-	Files       []string
+	Size        int64           // of the content, before anything was shared
+	Files       []manifest.File // from a server, without their checksums
 	Owner       string
 	Notes       string
 	Verified    string // Sound, Failed or ""
+	VerifiedBy  string // the UPID of the task that found it, if known
 	Fingerprint string // of the key that it is encrypted with
 	Protected   bool
 }
@@ -138,8 +151,8 @@ type Session interface {
 	// Blob stores a small file, which is in its container already.
 	Blob(ctx context.Context, name string, encoded []byte) error
 
-	// Index begins a large file: NAME.fidx of a size, or NAME.didx, whose size shows
-	// at the end. With reuse, the entries of the last snapshot's index of that name
+	// Index begins a large file: NAME.fidx of a size or of UnknownSize, or NAME.didx,
+	// whose size shows at the end. With reuse, the entries of the last snapshot's index of that name
 	// and checksum are there already, and only those that differ are to be added.
 	Index(ctx context.Context, name string, size int64, reuse *Digest) (Index, error)
 

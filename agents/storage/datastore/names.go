@@ -24,8 +24,19 @@ func ValidFile(name string, endings ...string) bool {
 
 // Check refuses names that no snapshot can have.
 func (s Snapshot) Check() error {
-	if !slices.Contains(kinds, s.Type) || !ValidID(s.ID) || s.Time.Unix() <= 0 {
+	if s.CheckGroup() != nil || s.Time.Unix() <= 0 || s.Time.Unix() > lastSecond {
 		return fmt.Errorf("%q is no name of a snapshot", s)
+	}
+	return nil
+}
+
+// lastSecond is the end of the year 9999. Later times cannot be read back from a snapshot's name.
+const lastSecond = 253402300799
+
+// CheckGroup refuses a type or ID that no group can have.
+func (s Snapshot) CheckGroup() error {
+	if !slices.Contains(kinds, s.Type) || !ValidID(s.ID) {
+		return fmt.Errorf("%q is not a valid backup group: expected vm/ID, ct/ID or host/ID", s.Type+"/"+s.ID)
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func (d domain) begin(ctx context.Context, c *method.Call, file *section.Documen
 	defer cancel()
 	err := d.found(ctx, s, plugin)
 	if err == nil {
-		err = plugin.Activate(ctx, s)
+		err = storage.FirstActivate(ctx, plugin, s)
 	}
 	if err != nil {
 		if slices.Contains(later, s.Type) {

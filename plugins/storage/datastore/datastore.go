@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"time"
 
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
@@ -50,6 +51,18 @@ func (Plugin) Activate(ctx context.Context, c *storage.Config) error {
 	}
 	return local.Create(filepath.Clean(c.Path()))
 }
+
+// Prepare makes what Proxmox Backup Server needs to take over the directory. Whatever is left
+// undone is made by the next garbage collection, so errors are ignored: a full or read-only
+// datastore must stay usable for restores.
+func (Plugin) Prepare(ctx context.Context, c *storage.Config) {
+	ctx, cancel := context.WithTimeout(ctx, prepareWait)
+	defer cancel()
+	_ = local.Complete(ctx, filepath.Clean(c.Path()))
+}
+
+// prepareWait limits the time for making chunk directories.
+const prepareWait = 15 * time.Second
 
 // Deactivate has nothing to undo.
 func (Plugin) Deactivate(context.Context, *storage.Config) error { return nil }

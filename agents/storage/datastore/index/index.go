@@ -41,7 +41,7 @@ var (
 var ErrDamaged = errors.New("damaged index")
 
 // An Index is a list of chunks. That of a large disk has millions, so it is never in memory as a
-// whole. Several goroutines may use it at a time, except for Append.
+// whole. Several goroutines may use it at a time, except for Append and Grow.
 type Index struct {
 	size  int64
 	chunk int64 // 0 for a stream
@@ -65,6 +65,13 @@ func NewFixed(size int64) *Index {
 	i := NewDynamic()
 	i.size, i.chunk, i.count = size, ChunkSize, int((size+ChunkSize-1)/ChunkSize)
 	return i
+}
+
+// Grow enlarges the index of a disk to size bytes, unless it already ends in a short chunk.
+func (i *Index) Grow(size int64) {
+	if size > i.size && i.size%i.chunk == 0 {
+		i.size, i.count = size, int((size+i.chunk-1)/i.chunk)
+	}
 }
 
 // NewDynamic returns the index of an empty stream, to Append to.

@@ -262,11 +262,11 @@ var chunkName = regexp.MustCompile(`^[0-9a-f]{64}(\.\d\.bad)?$`)
 // sweep removes chunks that were not used since a time. It makes the directories that are
 // missing: a backup server makes none.
 func (c *collection) sweep(began, since time.Time) error {
-	for n := range 1 << 16 {
+	for n := range chunkDirs {
 		if err := c.ctx.Err(); err != nil {
 			return err
 		}
-		dir := filepath.Join(c.store.dir, chunks, fmt.Sprintf("%04x", n))
+		dir := chunkDir(c.store.dir, n)
 		entries, err := os.ReadDir(dir)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = makeDir(dir)

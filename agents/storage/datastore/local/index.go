@@ -55,6 +55,7 @@ func (o *indexFiles) close() {
 type indexing struct {
 	session *session
 	name    string
+	grows   bool // an image of unknown size
 
 	mu    sync.Mutex // guards index
 	index *index.Index
@@ -68,6 +69,8 @@ func (w *session) Index(ctx context.Context, name string, size int64, reuse *dat
 		return i, nil
 	case !datastore.ValidFile(name, ".fidx"):
 		return nil, fmt.Errorf("%q is no name of an index", name)
+	case size == datastore.UnknownSize && reuse == nil:
+		i.grows, size = true, 0
 	case size < 0:
 		return nil, fmt.Errorf("%s: %d bytes", name, size)
 	}
@@ -109,6 +112,9 @@ func (i *indexing) Add(_ context.Context, entries []datastore.Entry) error {
 			}
 			continue
 		}
+		if i.grows && e.Offset%i.index.ChunkSize() == 0 {
+			i.index.Grow(e.Offset + int64(e.Size))
+		}
 		n := int(e.Offset / i.index.ChunkSize())
 		if e.Offset < 0 || n >= i.index.Len() || i.index.Bounds(n).Start != e.Offset || i.index.Bounds(n).Size() != e.Size {
 			return fmt.Errorf("%s: no chunk has %d bytes at %d", i.name, e.Size, e.Offset)
@@ -136,12 +142,21 @@ func (i *indexing) Close(_ context.Context, size int64, checksum datastore.Diges
 
 // insert keeps a chunk. One that is there is marked as used; if it was damaged by a crash,
 // it is replaced.
+//
+// Nobody without the key can check the digest of an encrypted chunk, so a client may claim
+// any. Such a chunk never stands in for a plain one: its sender could otherwise read the plain
+// chunk of another user, or spoil the backups that need it later.
 func (s Store) insert(digest datastore.Digest, encoded []byte) error {
 	path := s.chunk(digest)
 	found, err := os.ReadFile(path) // after a power cut, a file may have its size and not its content
 	if err == nil && (bytes.Equal(found, encoded) || blob.Check(found, digest, 0) == nil) {
-		if err = touch(path); err == nil {
-			return nil
+		switch {
+		case blob.Sealed(found) == blob.Sealed(encoded):
+			if err = touch(path); err == nil {
+				return nil
+			}
+		case blob.Sealed(encoded):
+			return fmt.Errorf("chunk %s is encrypted, but the datastore has an unencrypted chunk with this digest", digest)
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -156,17 +171,12 @@ func (s Store) insert(digest datastore.Digest, encoded []byte) error {
 }
 
 // Has reports whether a chunk is there and sound, and marks it as used.
-func (s Store) Has(_ context.Context, digest datastore.Digest) (bool, error) {
-	if !s.sound(digest) {
+func (s Store) Has(_ context.Context, digest datastore.Digest, encrypted bool) (bool, error) {
+	data, err := os.ReadFile(s.chunk(digest))
+	if err != nil || blob.Sealed(data) != encrypted || blob.Check(data, digest, 0) != nil {
 		return false, nil
 	}
 	return true, touch(s.chunk(digest))
-}
-
-// sound reports whether a chunk can be read: a server may pack the same content otherwise.
-func (s Store) sound(digest datastore.Digest) bool {
-	data, err := os.ReadFile(s.chunk(digest))
-	return err == nil && blob.Check(data, digest, 0) == nil
 }
 
 // touch says that a chunk is used. Garbage collection goes by the time of the last access,

@@ -41,7 +41,7 @@ func lock(dir string, how int) (*os.File, error) {
 // garbage. The lock is one of the open file: a record lock would end whenever this process
 // closes any other file of that name.
 func (s Store) writing() (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(s.dir, ".lock"), os.O_CREATE|os.O_RDWR, fileMode)
+	f, err := os.OpenFile(filepath.Join(s.dir, lockFile), os.O_CREATE|os.O_RDWR, lockMode)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -51,7 +50,7 @@ func (w *session) begin(n datastore.Snapshot) error {
 	if err := w.lock(group, unix.LOCK_EX); err != nil {
 		return err
 	}
-	if err := w.store.mayWrite(group); err != nil {
+	if err := w.store.claimGroup(group); err != nil {
 		return err
 	}
 	last, err := clean(group)
@@ -106,56 +105,6 @@ func (w *session) base(n datastore.Snapshot, dir string) error {
 	}
 	w.previous = dir
 	return w.lock(dir, unix.LOCK_SH)
-}
-
-// makeGroup makes the directories down to a group's, and says whose it is.
-func (s Store) makeGroup(group string) error {
-	below, err := filepath.Rel(s.dir, group)
-	if err != nil {
-		return err
-	}
-	dir := s.dir
-	for part := range strings.SplitSeq(below, "/") {
-		dir = filepath.Join(dir, part)
-		if err := makeDir(dir); err != nil {
-			return err
-		}
-	}
-	if _, err := os.Stat(filepath.Join(group, "owner")); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return write(filepath.Join(group, "owner"), []byte(s.user+"\n"))
-}
-
-// mayWrite lets the owner of a group add to it. A token may belong to its user, but a user
-// not to a token.
-func (s Store) mayWrite(group string) error {
-	of, err := ownerOf(group)
-	if err != nil {
-		return err
-	}
-	if user, _, token := strings.Cut(of, "!"); of == s.user || token && user == s.user {
-		return nil
-	}
-	return fmt.Errorf("the group is %s's, not %s's: %w", of, s.user, fs.ErrPermission)
-}
-
-// Owner returns whose a snapshot is, which need not be there.
-func (s Store) Owner(_ context.Context, n datastore.Snapshot) (string, error) {
-	dir, err := s.path(n)
-	if err != nil {
-		return "", err
-	}
-	of, err := ownerOf(filepath.Dir(dir))
-	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("there is no snapshot of %s/%s: %w", n.Type, n.ID, fs.ErrNotExist)
-	}
-	return of, err
-}
-
-func ownerOf(group string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(group, "owner"))
-	return strings.TrimSpace(string(text)), err
 }
 
 // clean removes unfinished snapshots of a group, whose lock the caller has, and returns the

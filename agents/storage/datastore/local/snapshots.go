@@ -68,8 +68,7 @@ func quote(path string) string {
 // describe fills in what a snapshot says of itself. One whose manifest is damaged is listed
 // all the same, as somebody has to remove it; one without a manifest is not.
 func describe(dir string, info *datastore.Info) bool {
-	_, err := os.Lstat(filepath.Join(dir, protection))
-	info.Protected = err == nil
+	info.Protected = isProtected(dir)
 	text, err := readManifest(dir)
 	if err != nil {
 		info.Verified = datastore.Failed
@@ -82,12 +81,15 @@ func describe(dir string, info *datastore.Info) bool {
 	}
 	info.Size, info.Notes, info.Fingerprint = m.Size(), m.Unprotected.Notes, m.Unprotected.Fingerprint
 	if m.Unprotected.Verify != nil {
-		info.Verified = m.Unprotected.Verify.State
+		info.Verified, info.VerifiedBy = m.Unprotected.Verify.State, m.Unprotected.Verify.UPID
 	}
-	for _, f := range m.Files {
-		info.Files = append(info.Files, f.Name)
-	}
+	info.Files = m.Files
 	return true
+}
+
+func isProtected(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, protection))
+	return err == nil
 }
 
 func readFile(dir, name string) ([]byte, error) {
@@ -125,7 +127,7 @@ func (s Store) Forget(_ context.Context, n datastore.Snapshot) error {
 	if err != nil {
 		return err
 	}
-	if _, err := os.Lstat(filepath.Join(dir, protection)); err == nil {
+	if isProtected(dir) {
 		return fmt.Errorf("snapshot %s is protected", n)
 	}
 	if err := removeUnused(dir); err != nil {

@@ -69,7 +69,7 @@ func (p *proof) Snapshot(ctx context.Context, n datastore.Snapshot, upid string)
 	if !sound {
 		state = datastore.Failed
 	}
-	return sound, p.store.amend(ctx, n, "verify_state", manifest.Result{UPID: upid, State: state})
+	return sound, p.store.amend(ctx, n, "verify_state", manifest.Result{UPID: manifest.ServerUPID(upid), State: state})
 }
 
 // file reads one file of a snapshot.

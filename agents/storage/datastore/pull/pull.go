@@ -158,7 +158,7 @@ func (c *copying) file(ctx context.Context, f manifest.File) error {
 	if err != nil {
 		return err
 	}
-	return c.index(ctx, f.Name, i)
+	return c.index(ctx, f, i)
 }
 
 // Chunks are fetched so many at a time, and listed in batches.
@@ -167,8 +167,8 @@ const (
 	batch   = 128
 )
 
-func (c *copying) index(ctx context.Context, name string, i *index.Index) error {
-	if last, err := c.session.PreviousIndex(ctx, name); err == nil { // else more is fetched
+func (c *copying) index(ctx context.Context, f manifest.File, i *index.Index) error {
+	if last, err := c.session.PreviousIndex(ctx, f.Name); err == nil { // else more is fetched
 		if err := c.known.AddAll(last); err != nil {
 			return err
 		}
@@ -177,7 +177,7 @@ func (c *copying) index(ctx context.Context, name string, i *index.Index) error 
 	if i.Fixed() {
 		size = i.Size()
 	}
-	to, err := c.session.Index(ctx, name, size, nil)
+	to, err := c.session.Index(ctx, f.Name, size, nil)
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (c *copying) index(ctx context.Context, name string, i *index.Index) error 
 				return errors.Join(err, work.Wait())
 			}
 			entries = append(entries, datastore.Entry{Offset: part.Start, Size: part.Size(), Digest: part.Digest})
-			work.Go(func() error { return c.chunk(ctx, to, part) })
+			work.Go(func() error { return c.chunk(ctx, to, part, f.Crypt == manifest.Encrypt) })
 		}
 		if err := work.Wait(); err != nil {
 			return err
@@ -208,12 +208,12 @@ func (c *copying) index(ctx context.Context, name string, i *index.Index) error 
 }
 
 // chunk has the target keep a chunk, which is fetched unless it is there.
-func (c *copying) chunk(ctx context.Context, to datastore.Index, part index.Chunk) error {
+func (c *copying) chunk(ctx context.Context, to datastore.Index, part index.Chunk, encrypted bool) error {
 	if added, err := c.known.Add(part.Digest, part.Size()); !added || err != nil {
 		return err // the target has it when this batch is done
 	}
 	if h, ok := c.to.(datastore.Holder); ok {
-		if has, err := h.Has(ctx, part.Digest); has || err != nil {
+		if has, err := h.Has(ctx, part.Digest, encrypted); has || err != nil {
 			return err
 		}
 	}

@@ -40,6 +40,10 @@ type Options struct {
 // maxList is the longest list of snapshots, in bytes: hundreds of thousands.
 const maxList = 256 << 20
 
+// answerWait is how long a server may take outside a session. Listing the snapshots of a large
+// datastore on hard disks takes more than a minute.
+const answerWait = 2 * time.Minute
+
 // ticketLife is how long a ticket is used; it is good for longer.
 const ticketLife = 15 * time.Minute
 
@@ -60,7 +64,7 @@ func New(o Options) *Store {
 		o.Port = Port
 	}
 	c := endpoint.NewVouched(o.Host, o.Port, o.Fingerprint)
-	c.MaxReply = maxList
+	c.MaxReply, c.Timeout = maxList, answerWait
 	return &Store{o: o, client: c}
 }
 
@@ -167,21 +171,21 @@ type listed struct {
 	ID           string `json:"backup-id"`
 	Time         int64  `json:"backup-time"`
 	Size         int64
-	Files        []struct{ Filename string }
+	Files        []manifest.File
 	Owner        string
 	Comment      string
 	Fingerprint  string
 	Protected    bool
 	Keep         bool // by "prune" only
-	Verification struct{ State string }
+	Verification manifest.Result
 }
 
 func (l listed) info(namespace string) datastore.Info {
 	i := datastore.Info{Snapshot: datastore.Snapshot{Namespace: namespace, Type: l.Type, ID: l.ID, Time: time.Unix(l.Time, 0).UTC()},
-		Size: l.Size, Owner: l.Owner, Notes: l.Comment, Verified: l.Verification.State, Fingerprint: l.Fingerprint, Protected: l.Protected}
+		Size: l.Size, Owner: l.Owner, Notes: l.Comment, Verified: l.Verification.State, VerifiedBy: l.Verification.UPID, Fingerprint: l.Fingerprint, Protected: l.Protected}
 	for _, f := range l.Files {
-		if f.Filename != manifest.Name {
-			i.Files = append(i.Files, f.Filename)
+		if f.Name != manifest.Name {
+			i.Files = append(i.Files, f)
 		}
 	}
 	return i
@@ -199,7 +203,7 @@ func (s *Store) Snapshots(ctx context.Context, namespace, id string) (all []data
 	}
 	for _, l := range said {
 		// One that is being written is listed with the files it has so far, and without a size.
-		if l.Size > 0 || slices.Contains(l.Files, struct{ Filename string }{manifest.Name}) {
+		if l.Size > 0 || slices.ContainsFunc(l.Files, func(f manifest.File) bool { return f.Name == manifest.Name }) {
 			all = append(all, l.info(namespace))
 		}
 	}

@@ -146,7 +146,9 @@ func (w *writer) begin(r *http.Request, values url.Values) (any, error) {
 	var reuse *blob.Digest
 	if i.fixed {
 		var err error
-		if i.size, err = number(values, "size"); err != nil {
+		if !values.Has("size") && !values.Has("reuse-csum") {
+			i.size = datastore.UnknownSize
+		} else if i.size, err = number(values, "size"); err != nil {
 			return nil, err
 		}
 		if i.size > maxDisk {
@@ -266,6 +268,9 @@ func (w *writer) add(r *http.Request, values url.Values) (any, error) {
 		}
 		if size == 0 {
 			return nil, bad("%s: no such chunk: %s was neither sent nor read before", i.name, text)
+		}
+		if i.fixed && offsets[n] >= maxDisk {
+			return nil, bad("%s: a disk of more than %d bytes is too large", i.name, offsets[n])
 		}
 		entries[n] = datastore.Entry{Offset: offsets[n], Size: size, Digest: sum}
 	}

@@ -6,8 +6,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"path"
-	"slices"
 	"strings"
 
 	"etcpve/agents/storage/datastore"
@@ -21,8 +19,9 @@ const base = "/api2/json/"
 // A place is a datastore that somebody uses.
 type place struct {
 	*plea
-	name  string
-	store datastore.Store
+	name       string
+	store      datastore.Store
+	checkOwner func(id string) error
 }
 
 // managing are the methods of a datastore.
@@ -31,6 +30,9 @@ var managing = map[string]func(*place) (any, error){
 	"GET snapshots":          (*place).snapshots,
 	"DELETE snapshots":       (*place).forget,
 	"GET groups":             (*place).groups,
+	"DELETE groups":          (*place).forgetGroup,
+	"POST change-owner":      (*place).changeOwner,
+	"POST gc":                (*place).collectGarbage,
 	"GET files":              (*place).files,
 	"GET notes":              (*place).notes,
 	"PUT notes":              (*place).setNotes,
@@ -119,7 +121,7 @@ func (a *Agent) enter(p *plea, name string) (*place, error) {
 		return nil, forbidden("permission check failed (/storage/%s, %s)", name, own)
 	}
 	store, err := a.Open(name, p.caller.String())
-	return &place{p, name, store}, err
+	return &place{p, name, store, a.CheckOwner}, err
 }
 
 type listedStore struct {
@@ -155,16 +157,16 @@ func (p *place) list() (found []datastore.Info, err error) {
 
 // A shown is what is said of a snapshot.
 type shown struct {
-	Type         string            `json:"backup-type"`
-	ID           string            `json:"backup-id"`
-	Time         int64             `json:"backup-time"`
-	Size         int64             `json:"size"`
-	Files        []shownFile       `json:"files"`
-	Owner        string            `json:"owner"`
-	Protected    bool              `json:"protected"`
-	Comment      string            `json:"comment,omitempty"`
-	Fingerprint  string            `json:"fingerprint,omitempty"`
-	Verification map[string]string `json:"verification,omitempty"`
+	Type         string           `json:"backup-type"`
+	ID           string           `json:"backup-id"`
+	Time         int64            `json:"backup-time"`
+	Size         int64            `json:"size"`
+	Files        []shownFile      `json:"files"`
+	Owner        string           `json:"owner,omitempty"`
+	Protected    bool             `json:"protected"`
+	Comment      string           `json:"comment,omitempty"`
+	Fingerprint  string           `json:"fingerprint,omitempty"`
+	Verification *manifest.Result `json:"verification,omitempty"`
 }
 
 type shownFile struct {
@@ -174,15 +176,25 @@ type shownFile struct {
 }
 
 func show(i datastore.Info) shown {
-	s := shown{Type: i.Type, ID: i.ID, Time: i.Time.Unix(), Size: i.Size, Files: []shownFile{}, Owner: i.Owner, Protected: i.Protected, Fingerprint: i.Fingerprint}
+	s := shown{Type: i.Type, ID: i.ID, Time: i.Time.Unix(), Size: i.Size, Files: showFiles(i.Files), Owner: i.Owner, Protected: i.Protected, Fingerprint: i.Fingerprint}
 	s.Comment, _, _ = strings.Cut(i.Notes, "\n")
-	if i.Verified != "" {
-		s.Verification = map[string]string{"state": i.Verified, "upid": ""}
-	}
-	for _, name := range slices.Concat(i.Files, []string{manifest.Name}) {
-		s.Files = append(s.Files, shownFile{Name: name})
+	if i.Verified == datastore.Sound || i.Verified == datastore.Failed {
+		s.Verification = &manifest.Result{State: i.Verified, UPID: manifest.ServerUPID(i.VerifiedBy)}
 	}
 	return s
+}
+
+// showFiles lists the files of a manifest, and the manifest itself.
+func showFiles(listed []manifest.File) (files []shownFile) {
+	for _, f := range listed {
+		files = append(files, shownFile{f.Name, f.Crypt, f.Size})
+	}
+	return append(files, shownFile{Name: manifest.Name, Crypt: manifest.None})
+}
+
+// collectGarbage tells the user of "proxmox-backup-client garbage-collect" what to do instead.
+func (p *place) collectGarbage() (any, error) {
+	return nil, &refusal{http.StatusNotImplemented, errors.New("garbage is collected daily by the node; to do it now, run 'pvesm collect " + p.name + "' there")}
 }
 
 func (p *place) snapshots() (any, error) {
@@ -192,34 +204,6 @@ func (p *place) snapshots() (any, error) {
 		seen = append(seen, show(i))
 	}
 	return seen, err
-}
-
-// A group is what is said of all snapshots of one name.
-type group struct {
-	Type  string      `json:"backup-type"`
-	ID    string      `json:"backup-id"`
-	Last  int64       `json:"last-backup"`
-	Count int         `json:"backup-count"`
-	Files []shownFile `json:"files"`
-	Owner string      `json:"owner"`
-}
-
-func (p *place) groups() (any, error) {
-	found, err := p.list()
-	groups, places := []*group{}, map[string]*group{}
-	for _, i := range found {
-		key := i.Type + "/" + i.ID
-		g := places[key]
-		if g == nil {
-			g = &group{Type: i.Type, ID: i.ID, Owner: i.Owner}
-			places[key], groups = g, append(groups, g)
-		}
-		g.Count++
-		if at := i.Time.Unix(); at > g.Last {
-			g.Last, g.Files = at, show(i).Files
-		}
-	}
-	return groups, err
 }
 
 // one returns the snapshot that is meant, if the caller may do with it what is asked for.
@@ -264,11 +248,7 @@ func (p *place) files() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	files := []shownFile{{Name: manifest.Name, Crypt: manifest.None}}
-	for _, f := range m.Files {
-		files = append(files, shownFile{f.Name, f.Crypt, f.Size})
-	}
-	return files, nil
+	return showFiles(m.Files), nil
 }
 
 func (p *place) notes() (any, error) {
@@ -289,10 +269,14 @@ func (p *place) setNotes() (any, error) {
 
 func (p *place) protect() (any, error) {
 	n, err := p.one()
-	if err == nil {
-		err = p.store.Protect(p.Context(), n, truth(p.values, "protected"))
+	if err != nil {
+		return nil, err
 	}
-	return nil, err
+	protected, err := boolean(p.values, "protected")
+	if err != nil {
+		return nil, err
+	}
+	return nil, p.store.Protect(p.Context(), n, protected)
 }
 
 func (p *place) forget() (any, error) {
@@ -327,7 +311,7 @@ func (p *place) protected() (any, error) {
 }
 
 func (p *place) owner(n datastore.Snapshot) (string, error) {
-	if o, ok := p.store.(datastore.Owned); ok {
+	if o, ok := p.store.(datastore.GroupManager); ok {
 		return o.Owner(p.Context(), n)
 	}
 	i, err := p.info(n)
@@ -347,79 +331,4 @@ func (p *place) keepLog() (any, error) {
 		err = p.store.Log(p.Context(), n, encoded)
 	}
 	return nil, err
-}
-
-// spaces returns what knows namespaces.
-func (p *place) spaces() (datastore.Namespacer, error) {
-	n, ok := p.store.(datastore.Namespacer)
-	if !ok {
-		return nil, bad("datastore '%s' has no namespaces", p.name)
-	}
-	return n, nil
-}
-
-// A namespace is what is said of one.
-type namespace struct {
-	Name string `json:"ns"`
-}
-
-// namespaces returns those in a parent, and the parent itself, down to a depth below it.
-func (p *place) namespaces() (any, error) {
-	spaces, err := p.spaces()
-	if err != nil {
-		return nil, err
-	}
-	depth := int64(maxDepth)
-	if p.values.Has("max-depth") {
-		if depth, err = number(p.values, "max-depth"); err != nil {
-			return nil, err
-		}
-	}
-	all, err := spaces.Namespaces(p.Context())
-	seen, parent := []namespace{}, p.values.Get("parent")
-	for _, name := range all {
-		below, inside := strings.CutPrefix(name, parent)
-		if inside && (below == "" || parent == "" || below[0] == '/') && levels(name)-levels(parent) <= depth {
-			seen = append(seen, namespace{name})
-		}
-	}
-	return seen, err
-}
-
-// maxDepth is how deep namespaces may be.
-const maxDepth = 7
-
-func levels(name string) int64 {
-	if name == "" {
-		return 0
-	}
-	return int64(strings.Count(name, "/")) + 1
-}
-
-func (p *place) makeNamespace() (any, error) {
-	name := path.Join(p.values.Get("parent"), p.values.Get("name"))
-	spaces, err := p.changeable(name)
-	if err == nil {
-		err = spaces.MakeNamespace(p.Context(), name)
-	}
-	return name, err
-}
-
-func (p *place) removeNamespace() (any, error) {
-	spaces, err := p.changeable(p.values.Get("ns"))
-	if err == nil {
-		err = spaces.RemoveNamespace(p.Context(), p.values.Get("ns"))
-	}
-	return nil, err
-}
-
-// changeable lets those change namespaces who may do so with all that is in them.
-func (p *place) changeable(name string) (datastore.Namespacer, error) {
-	if !p.may(p.name, all) {
-		return nil, forbidden("permission check failed (/storage/%s, %s)", p.name, all)
-	}
-	if name == "" {
-		return nil, bad("a namespace has to be named")
-	}
-	return p.spaces()
 }

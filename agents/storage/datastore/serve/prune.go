@@ -51,7 +51,11 @@ func (p *place) prune() (any, error) {
 		}
 	}
 	keep.Decide(group, time.Local)
-	return p.remove(found, all, truth(p.values, "dry-run"))
+	preview, err := boolean(p.values, "dry-run")
+	if err != nil {
+		return nil, err
+	}
+	return p.remove(found, all, preview)
 }
 
 func (p *place) remove(found []datastore.Info, marks []storage.Candidate, preview bool) (all []decided, err error) {

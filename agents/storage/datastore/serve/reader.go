@@ -16,8 +16,7 @@ type reader struct {
 }
 
 func (s *reader) handler() http.Handler {
-	return calls(map[string]call{"GET /download": s.download, "GET /chunk": s.chunk, "GET /speedtest": patterns},
-		func(_ string, do func() error) error { return do() })
+	return calls(map[string]call{"GET /download": s.download, "GET /chunk": s.chunk, "GET /speedtest": patterns}, unguarded)
 }
 
 func (s *reader) download(r *http.Request, values url.Values) (any, error) {

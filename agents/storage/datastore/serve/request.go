@@ -9,6 +9,8 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,11 +28,15 @@ type plea struct {
 	values url.Values
 }
 
+// uploads are the calls whose body is data, whatever type it claims: Proxmox's client sends
+// some as a form.
+var uploads = []string{"blob", "fixed_chunk", "dynamic_chunk", "speedtest", "upload-backup-log"}
+
 // parameters reads those of a request. Forms and JSON mean the same.
 func parameters(r *http.Request) (url.Values, error) {
 	values := r.URL.Query()
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // without one, there is no body of interest
-	if kind != "application/json" && kind != "application/x-www-form-urlencoded" {
+	if kind != "application/json" && kind != "application/x-www-form-urlencoded" || slices.Contains(uploads, path.Base(r.URL.Path)) {
 		return values, nil
 	}
 	text, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxForm))
@@ -60,10 +66,15 @@ func parameters(r *http.Request) (url.Values, error) {
 	return values, nil
 }
 
-// truth reads a parameter that is true or false.
-func truth(values url.Values, name string) bool {
-	yes, _ := strconv.ParseBool(values.Get(name)) // anything else is no
-	return yes
+// boolean reads a parameter that is true or false. One that is left out is false.
+func boolean(values url.Values, name string) (bool, error) {
+	switch strings.ToLower(values.Get(name)) {
+	case "1", "t", "true", "yes", "on":
+		return true, nil
+	case "", "0", "f", "false", "no", "off":
+		return false, nil
+	}
+	return false, bad("%s: expected true or false, got %q", name, values.Get(name))
 }
 
 // number reads a parameter that has to be a number of an amount.
@@ -81,11 +92,17 @@ func snapshot(values url.Values) (n datastore.Snapshot, err error) {
 	if err != nil {
 		return n, err
 	}
-	n = datastore.Snapshot{Namespace: values.Get("ns"), Type: values.Get("backup-type"), ID: values.Get("backup-id"), Time: time.Unix(at, 0).UTC()}
+	n = groupOf(values)
+	n.Time = time.Unix(at, 0).UTC()
 	if err := n.Check(); err != nil {
 		return n, bad("%w", err)
 	}
 	return n, nil
+}
+
+// groupOf reads which group is meant.
+func groupOf(values url.Values) datastore.Snapshot {
+	return datastore.Snapshot{Namespace: values.Get("ns"), Type: values.Get("backup-type"), ID: values.Get("backup-id")}
 }
 
 // A refusal is an error with its status in HTTP.

@@ -54,6 +54,7 @@ func (s *session) ask(what string, body []byte) string {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded") // as Proxmox's client, whatever the body is
 	if verb == http.MethodPut {
 		r.Header.Set("Content-Type", "application/json")
 	}

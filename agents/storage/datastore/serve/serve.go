@@ -48,6 +48,9 @@ type Options struct {
 	Enter  func(ctx context.Context, from, user, password string) (any, error)
 	Rights func() (method.Rights, error)
 
+	// CheckOwner returns why a user or token cannot be given a group: it is unknown or disabled.
+	CheckOwner func(id string) error
+
 	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 	Log         *slog.Logger
 	Address     string // port 8007, on all addresses
@@ -122,7 +125,7 @@ func (a *Agent) listen(ctx context.Context) (end func(), err error) {
 // not finished are removed.
 func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 	s := &http.Server{
-		Handler:           a.handler(ctx),
+		Handler:           ignoreEmptyPathParts(a.handler(ctx)),
 		ReadHeaderTimeout: headerWait, ReadTimeout: formWait, IdleTimeout: idleWait, MaxHeaderBytes: maxHeader,
 		ErrorLog:    slog.NewLogLogger(a.Log.Handler(), slog.LevelDebug), // callers that give up are no news
 		BaseContext: func(net.Listener) context.Context { return ctx },
@@ -133,7 +136,7 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	a.Log.Info("datastores served", "address", l.Addr().String())
 	secured := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: a.Certificate, NextProtos: []string{"http/1.1"}}
-	if err := s.Serve(tls.NewListener(netutil.LimitListener(l, maxConns), secured)); err != nil && !errors.Is(err, http.ErrServerClosed) {
+	if err := s.Serve(hostListener{tls.NewListener(netutil.LimitListener(l, maxConns), secured)}); err != nil && !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil

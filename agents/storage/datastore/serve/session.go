@@ -94,6 +94,14 @@ func (p *place) write() (http.Handler, func(context.Context) error, error) {
 	if !p.may(p.name, all, own) {
 		return nil, nil, forbidden("permission check failed (/storage/%s, %s)", p.name, own)
 	}
+	if benchmark, err := boolean(p.values, "benchmark"); err != nil {
+		return nil, nil, err
+	} else if benchmark { // stores nothing, not even a group
+		return calls(map[string]call{"POST /speedtest": discard}, unguarded), func(context.Context) error { return nil }, nil
+	}
+	if err := p.checkNamespace(n.Namespace); err != nil {
+		return nil, nil, err
+	}
 	s, err := p.store.Begin(p.Context(), n)
 	if err != nil {
 		return nil, nil, err
@@ -144,8 +152,10 @@ func calls(all map[string]call, guard func(path string, do func() error) error) 
 			answer(w, data, err)
 		})
 	}
-	return mux
+	return ignoreEmptyPathParts(mux)
 }
+
+func unguarded(_ string, do func() error) error { return do() }
 
 // upgrade lets a request go on as a session in another protocol, until the caller or the
 // server ends it.

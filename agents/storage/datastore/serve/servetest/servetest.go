@@ -91,6 +91,12 @@ func New(t testing.TB) *Server {
 		Rights: func() (method.Rights, error) {
 			return rights{"root@pam /storage/backups Datastore.Allocate", "joe@pve /storage/backups Datastore.AllocateSpace", "ann@pve /storage/backups Datastore.AllocateSpace"}, nil
 		},
+		CheckOwner: func(id string) error {
+			if user, _, _ := strings.Cut(id, "!"); !slices.Contains([]string{"root@pam", "joe@pve", "ann@pve"}, user) {
+				return errors.New("no such user")
+			}
+			return nil
+		},
 		Certificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &certificate, nil },
 		Log:         slog.New(slog.DiscardHandler),
 	})
