@@ -203,7 +203,7 @@ func TestANodeGetsItsCertificate(t *testing.T) {
 		r.Must(os.Chmod(dir, 0o755))
 	}
 	server, at, _ := strings.Cut(dns, ":")
-	data := base64.StdEncoding.EncodeToString([]byte("NSUPDATE_SERVER=" + server + "\nNSUPDATE_SERVER_PORT=" + at + "\nNSUPDATE_KEY=" + keys + "\n"))
+	data := base64.RawURLEncoding.EncodeToString([]byte("NSUPDATE_SERVER=" + server + "\nNSUPDATE_SERVER_PORT=" + at + "\nNSUPDATE_KEY=" + keys + "\n"))
 	r.Put("priv/acme/plugins.cfg", "dns: records\n\tapi nsupdate\n\tdata "+data+"\n\tvalidation-delay 0\n")
 	r.Put("nodes/n1/config", "acme: account=main,domains=n1.example.test\nacmedomain0: web.example.test,plugin=records\n")
 	r.Want([][3]string{

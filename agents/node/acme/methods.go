@@ -221,9 +221,8 @@ func (d domain) plugin(id string) (method.Record, error) {
 func named(r method.Record) {
 	r["plugin"] = r["id"]
 	delete(r, "id")
-	encoded, _ := r["data"].(string)
-	if text, err := base64.StdEncoding.DecodeString(encoded); err == nil {
-		r.Put("data", string(text))
+	if text, err := pluginData(r); err == nil {
+		r.Put("data", text)
 	}
 }
 

@@ -137,7 +137,10 @@ var nobody = []string{"setpriv", "--reuid", "nobody", "--regid", "nogroup", "--c
 // scripts of Proxmox VE's package for all others.
 func (p *proof) record(ctx context.Context, step, text string) error {
 	api := fmt.Sprint(p.plugin["api"])
-	data, _ := p.plugin["data"].(string) // some scripts need none
+	data, err := pluginData(p.plugin)
+	if err != nil {
+		return err
+	}
 	var argv []string
 	var input string
 	if api == "nsupdate" {
@@ -153,7 +156,7 @@ func (p *proof) record(ctx context.Context, step, text string) error {
 		}
 		argv, input = []string{"/bin/bash", script, step, api, p.at}, text+"\n"
 		if data != "" {
-			input += data + "\n"
+			input += strings.TrimSuffix(data, "\n") + "\n"
 		}
 	}
 	out, err := p.Run.Run(ctx, host.Command{Argv: append(slices.Clone(nobody), argv...), Stdin: []byte(input)})
@@ -163,20 +166,31 @@ func (p *proof) record(ctx context.Context, step, text string) error {
 	return err
 }
 
-// update makes the orders for nsupdate(1). The data are lines NAME=VALUE in base64, with the
+// pluginData returns the lines NAME=VALUE of a plugin. They are stored in base64: Proxmox VE
+// writes the URL-safe alphabet without padding, API clients send the standard one.
+func pluginData(plugin method.Record) (string, error) {
+	stored, _ := plugin["data"].(string) // some scripts need none
+	unpadded := strings.TrimRight(strings.TrimSpace(stored), "=")
+	if strings.Contains(unpadded, "=") { // one NAME=VALUE, written into the file as it is
+		return stored, nil
+	}
+	text, err := base64.RawStdEncoding.DecodeString(strings.NewReplacer("-", "+", "_", "/").Replace(unpadded))
+	if err != nil {
+		return "", fmt.Errorf("ACME plugin '%v': data: expected lines NAME=VALUE in base64: %w", plugin["id"], err)
+	}
+	return string(text), nil
+}
+
+// update makes the orders for nsupdate(1). The data are lines NAME=VALUE, with the
 // names that acme.sh uses.
 func update(step, data, at, text string) (options []string, orders string, err error) {
-	lines, err := base64.StdEncoding.DecodeString(strings.TrimSpace(data))
-	if err != nil {
-		return nil, "", fmt.Errorf("data: %w", err)
-	}
 	set := map[string]string{"NSUPDATE_SERVER": "localhost", "NSUPDATE_SERVER_PORT": "53"}
-	for line := range strings.Lines(string(lines)) {
+	for line := range strings.Lines(data) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		if strings.ContainsAny(value, " \t") {
+		if strings.HasPrefix(key, "NSUPDATE_") && strings.ContainsAny(value, " \t") {
 			return nil, "", fmt.Errorf("data: %s: expected one word", key)
 		}
-		set[key] = value
+		set[key] = strings.Trim(value, `"'`)
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "server %s %s\n", set["NSUPDATE_SERVER"], set["NSUPDATE_SERVER_PORT"])
