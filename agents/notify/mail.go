@@ -11,6 +11,7 @@ import (
 	"mime"
 	"mime/quotedprintable"
 	"net"
+	"net/mail"
 	"net/smtp"
 	"os"
 	"path/filepath"
@@ -45,19 +46,20 @@ func (s Service) receivers(t target) ([]string, error) {
 	return to, nil
 }
 
-// header keeps a value on its line.
-func header(value string) string {
-	return mime.QEncoding.Encode("utf-8", strings.Map(func(r rune) rune {
-		if r < ' ' {
-			return ' '
-		}
-		return r
-	}, value))
+// oneLine keeps a header's value on its line.
+func oneLine(value string) string {
+	return strings.Map(func(r rune) rune { return max(r, ' ') }, value)
+}
+
+// displayName quotes or encodes the name before an address.
+func displayName(name string) string {
+	const placeholder = "a@b" // net/mail mangles a sender without a domain, such as root
+	return strings.TrimSuffix((&mail.Address{Name: oneLine(name), Address: placeholder}).String(), " <"+placeholder+">")
 }
 
 func letter(t target, e notification.Event, from string, to []string) ([]byte, error) {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "From: %s <%s>\r\nTo: %s\r\nSubject: %s\r\nDate: %s\r\n", header(cmp.Or(t.get("author"), "etcpve")), from, strings.Join(to, ", "), header(e.Title), e.Time.Format(time.RFC1123Z))
+	fmt.Fprintf(&b, "From: %s <%s>\r\nTo: %s\r\nSubject: %s\r\nDate: %s\r\n", displayName(cmp.Or(t.get("author"), "etcpve")), from, strings.Join(to, ", "), mime.QEncoding.Encode("utf-8", oneLine(e.Title)), e.Time.Format(time.RFC1123Z))
 	b.WriteString("MIME-Version: 1.0\r\nAuto-Submitted: auto-generated\r\n")
 	if e.HTML == "" {
 		err := writePart(&b, "plain", e.Text)
@@ -133,7 +135,7 @@ func (s Service) smtp(ctx context.Context, t target, e notification.Event) error
 		}
 	}
 	if name := t.get("username"); name != "" {
-		if err := c.Auth(smtp.PlainAuth("", name, t.get("password"), server)); err != nil {
+		if err := c.Auth(&passwordAuth{user: name, password: t.get("password")}); err != nil {
 			return err
 		}
 	}
