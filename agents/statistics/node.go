@@ -40,9 +40,7 @@ func (m *Machine) Measure(name string, now time.Time) sample.Node {
 	if up, err := proc.Uptime(); err == nil {
 		n.Uptime = sample.Count(int64(up.Seconds()))
 	}
-	if load, err := strconv.ParseFloat(word(m.proc("loadavg"), 0), 64); err == nil {
-		n.Load = sample.Share(load)
-	}
+	n.Load = m.load(0)
 	if mem, err := proc.Memory(); err == nil {
 		n.Memory, n.MemoryFree = sample.Count(mem.Total), sample.Count(mem.Available)
 		n.MemoryUsed = sample.Count(int64(mem.Total) - int64(mem.Available))

@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -85,7 +86,7 @@ func (a *Agent) send(ctx context.Context, s section.Parsed, get func(string) str
 		at = net.JoinHostPort(get("server"), cmp.Or(get("port"), "2003"))
 		return packets(ctx, cmp.Or(get("proto"), "udp"), at, get("mtu"), graphite(cmp.Or(get("path"), "proxmox"), points))
 	case s.Type == "opentelemetry":
-		return sendTelemetry(ctx, at, get, points)
+		return a.sendTelemetry(ctx, at, get, points)
 	case cmp.Or(get("influxdbproto"), "udp") == "udp":
 		return packets(ctx, "udp", at, get("mtu"), influx(points))
 	}
@@ -179,14 +180,27 @@ func (s sink) post(ctx context.Context, body []byte) error {
 	return nil
 }
 
-// tagged keeps a name from ending a tag.
-var tagged = strings.NewReplacer(" ", `\ `, ",", `\,`, "=", `\=`)
+// How InfluxDB's line protocol escapes the values of tags, and texts.
+var (
+	tagged = strings.NewReplacer(" ", `\ `, ",", `\,`, "=", `\=`)
+	quoted = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+)
+
+func influxTags(p point) [][2]string {
+	switch p.object {
+	case "nodes":
+		return [][2]string{{"host", p.node}, {"instance", p.instance}}
+	case "storages":
+		return [][2]string{{"nodename", p.node}, {"host", p.id}, {"type", p.kind}}
+	}
+	return [][2]string{{"vmid", p.id}, {"nodename", p.node}, {"host", p.name}}
+}
 
 // influx writes points in the line protocol of InfluxDB.
 func influx(points []point) (lines []string) {
 	for _, p := range points {
 		line := cmp.Or(p.group, "system") + ",object=" + p.object
-		for _, t := range p.tags {
+		for _, t := range influxTags(p) {
 			if t[1] != "" {
 				line += "," + t[0] + "=" + tagged.Replace(t[1])
 			}
@@ -194,6 +208,11 @@ func influx(points []point) (lines []string) {
 		var values []string
 		for _, v := range p.values {
 			values = append(values, v.name+"="+v.value.String())
+		}
+		for _, t := range p.texts {
+			if t[1] != "" {
+				values = append(values, t[0]+`="`+quoted.Replace(t[1])+`"`)
+			}
 		}
 		lines = append(lines, fmt.Sprintf("%s %s %d\n", line, strings.Join(values, ","), p.time*int64(time.Second)))
 	}
@@ -203,11 +222,12 @@ func influx(points []point) (lines []string) {
 // graphite writes each figure as "PATH VALUE TIME".
 func graphite(root string, points []point) (lines []string) {
 	for _, p := range points {
-		path := root + "." + p.object + "." + strings.ReplaceAll(strings.Join(p.path, "."), " ", "_")
-		if p.group != "" {
-			path += "." + p.group
+		parts := []string{root, p.object, p.node, p.id, p.group, strings.ReplaceAll(p.instance, ".", "-")}
+		if p.isGuest() {
+			parts = []string{root, p.object, p.id}
 		}
-		for _, v := range p.values {
+		path := strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ".")
+		for _, v := range p.numbers() {
 			lines = append(lines, fmt.Sprintf("%s.%s %s %d\n", path, v.name, v.value, p.time))
 		}
 	}

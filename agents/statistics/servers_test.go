@@ -16,6 +16,9 @@ import (
 	"etcpve/agents/kit/sample"
 )
 
+// emptyMachine adds no measurements to those of a sample.
+var emptyMachine = Machine{Proc: "/nonexistent", Sys: "/nonexistent", Root: "/nonexistent"}
+
 // TestServersGetWhatIsMeasured in the forms of InfluxDB, Graphite and OpenTelemetry.
 func TestServersGetWhatIsMeasured(t *testing.T) {
 	asked := make(chan string, 2)
@@ -46,7 +49,7 @@ func TestServersGetWhatIsMeasured(t *testing.T) {
 	for _, vmid := range []uint32{100, 101} {
 		lines += sample.Guest{VMID: vmid, Name: "a b", Status: "running", Time: at, Uptime: sample.Count(7)}.Line()
 	}
-	a := New(Options{Tree: tree, Node: "n1", Log: slog.New(slog.DiscardHandler)})
+	a := New(Options{Tree: tree, Node: "n1", Machine: emptyMachine, Log: slog.New(slog.DiscardHandler)})
 	a.push(t.Context(), []byte(lines))
 	a.wg.Wait()
 	got := []string{<-asked, <-asked}
@@ -55,10 +58,10 @@ func TestServersGetWhatIsMeasured(t *testing.T) {
 	}
 	const stamp = " 1700000000000000000\n"
 	if want := "/api/v2/write?bucket=proxmox&org=proxmox Token secret\nsystem,object=nodes,host=n1 uptime=5" + stamp + "cpustat,object=nodes,host=n1 cpu=0.5" + stamp +
-		`system,object=qemu,vmid=100,nodename=n1,host=a\ b uptime=7` + stamp; got[0] != want {
+		`system,object=qemu,vmid=100,nodename=n1,host=a\ b uptime=7,name="a b",status="running",qmpstatus="running"` + stamp; got[0] != want {
 		t.Errorf("InfluxDB:\n%s\nwant\n%s", got[0], want)
 	}
-	if !strings.HasPrefix(got[1], "/v1/metrics key\n") || !strings.Contains(got[1], `{"key":"site","value":{"stringValue":"west"}}`) || !strings.Contains(got[1], `"name":"proxmox_cpustat_cpu"`) {
+	if !strings.HasPrefix(got[1], "/v1/metrics key\n") || !strings.Contains(got[1], `{"key":"site","value":{"stringValue":"west"}}`) || !strings.Contains(got[1], `"name":"proxmox_node_cpustat_cpu"`) {
 		t.Errorf("OpenTelemetry: %s", got[1])
 	}
 	b := make([]byte, 2000)
@@ -85,7 +88,7 @@ func TestInfluxDBGetsSmallPortions(t *testing.T) {
 	write(t, filepath.Join(tree, "nodes/n1/config"), "")
 	write(t, filepath.Join(tree, ServersFile), fmt.Sprintf("influxdb: one\n\tserver 127.0.0.1\n\tport %d\n\ninfluxdb: two\n\tserver 127.0.0.1\n\tport %d\n\tinfluxdbproto http\n\tmax-body-size 70\n",
 		udp.LocalAddr().(*net.UDPAddr).Port, web.Listener.Addr().(*net.TCPAddr).Port))
-	a := New(Options{Tree: tree, Node: "n1", Log: slog.New(slog.DiscardHandler)})
+	a := New(Options{Tree: tree, Node: "n1", Machine: emptyMachine, Log: slog.New(slog.DiscardHandler)})
 	a.push(t.Context(), []byte(sample.Node{Name: "n1", Time: time.Unix(1700000000, 0), Uptime: sample.Count(5), CPU: sample.Share(0.5)}.Line()))
 	a.wg.Wait()
 	if n := len(sizes); n != 2 || max(<-sizes, <-sizes) > 70 {

@@ -11,8 +11,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -51,14 +53,15 @@ type Agent struct {
 	rounds  int
 	trouble map[string]bool // what failed in the last round, so that it is told once
 
-	mu   sync.Mutex // guards busy
-	busy map[string]bool
-	wg   sync.WaitGroup // of storages that are asked
+	mu            sync.Mutex // guards busy and storagePoints
+	busy          map[string]bool
+	storagePoints map[string]point // the last of each storage, for metric servers
+	wg            sync.WaitGroup   // of storages that are asked
 }
 
 // New prepares an agent.
 func New(o Options) *Agent {
-	return &Agent{Options: o, busy: map[string]bool{}, trouble: map[string]bool{},
+	return &Agent{Options: o, busy: map[string]bool{}, trouble: map[string]bool{}, storagePoints: map[string]point{},
 		publish: func(lines []string) error { return sample.Publish(o.Tree, lines) }}
 }
 
@@ -107,6 +110,11 @@ func (a *Agent) tell(what string, err error) {
 func (a *Agent) askStorages(ctx context.Context, now time.Time) {
 	all, err := a.Storages.Configs()
 	a.tell("storages", err)
+	a.mu.Lock()
+	maps.DeleteFunc(a.storagePoints, func(id string, _ point) bool {
+		return !slices.ContainsFunc(all, func(c *storage.Config) bool { return c.ID == id })
+	})
+	a.mu.Unlock()
 	for _, c := range all {
 		plugin := a.Storages.Plugins[c.Type]
 		if plugin == nil || !a.begin(c.ID) {
@@ -117,6 +125,9 @@ func (a *Agent) askStorages(ctx context.Context, now time.Time) {
 			ctx, cancel := context.WithTimeout(ctx, patience)
 			defer cancel()
 			status, err := plugin.Status(ctx, c)
+			a.mu.Lock()
+			a.storagePoints[c.ID] = storagePoint(a.Node, c, status, err == nil, now)
+			a.mu.Unlock()
 			if err != nil {
 				return // the storages' own agent says so
 			}

@@ -1,0 +1,97 @@
+package statistics
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"etcpve/agents/kit/sample"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/vmlist"
+)
+
+func examplePoints(t *testing.T) []point {
+	t.Helper()
+	tree, sys := t.TempDir(), t.TempDir()
+	write(t, filepath.Join(tree, "nodes/n1/lxc/101.conf"), "\n")
+	write(t, filepath.Join(tree, vmlist.LabelsFile), "101 tags web;42\n")
+	write(t, filepath.Join(sys, "class/net/eth0.5/statistics/rx_bytes"), "11\n")
+	write(t, filepath.Join(sys, "class/net/eth0.5/statistics/tx_bytes"), "12\n")
+	at := time.Unix(1, 0)
+	a := New(Options{Tree: tree, Node: "n1", Machine: Machine{Proc: "/nonexistent", Sys: sys, Root: "/nonexistent"}, Log: slog.New(slog.DiscardHandler)})
+	configs, _ := storage.ParseConfigs("lvmthin: fast\n\tvgname a\n\tthinpool b\n\tcontent images\n")
+	fast := configs[slices.IndexFunc(configs, func(c *storage.Config) bool { return c.ID == "fast" })]
+	a.storagePoints["fast"] = storagePoint("n1", fast, storage.Status{Total: 10, Used: 4, Available: 5}, true, at)
+	points, err := a.points(sample.Parse(sample.Node{Name: "n1", Time: at, Memory: sample.Count(9)}.Line() +
+		sample.Guest{VMID: 101, Name: "123", Status: "stopped", Template: true, Time: at, Memory: sample.Count(8), NetIn: sample.Count(3)}.Line()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return points
+}
+
+func TestInfluxDBAndGraphiteGetProxmoxNames(t *testing.T) {
+	points := examplePoints(t)
+	want := `memory,object=nodes,host=n1 memtotal=9 1000000000
+nics,object=nodes,host=n1,instance=eth0.5 receive=11,transmit=12,type="virtual" 1000000000
+system,object=lxc,vmid=101,nodename=n1,host=123 maxmem=8,netin=3,template=1,name="123",status="stopped",tags="web;42",type="lxc" 1000000000
+system,object=storages,nodename=n1,host=fast,type=lvmthin active=1,enabled=1,shared=0,total=10,used=4,avail=5,type="lvmthin",content="images" 1000000000
+`
+	if got := strings.Join(influx(points), ""); got != want {
+		t.Errorf("InfluxDB: got\n%swant\n%s", got, want)
+	}
+	got := graphite("proxmox", points)
+	for _, want := range []string{"proxmox.nodes.n1.nics.eth0-5.receive 11 1\n", "proxmox.lxc.101.netin 3 1\n", "proxmox.storages.n1.fast.avail 5 1\n"} {
+		if !slices.Contains(got, want) {
+			t.Errorf("Graphite: got %q, want %q among them", got, want)
+		}
+	}
+}
+
+func TestOpenTelemetryGetsProxmoxNames(t *testing.T) {
+	text, err := telemetry(examplePoints(t), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	type data struct {
+		IsMonotonic bool
+		DataPoints  []struct {
+			AsDouble   float64
+			Attributes []struct {
+				Key   string
+				Value struct{ StringValue string }
+			}
+		}
+	}
+	var sent struct {
+		ResourceMetrics []struct {
+			ScopeMetrics []struct {
+				Metrics []struct {
+					Name, Unit string
+					Gauge, Sum data
+				}
+			}
+		}
+	}
+	if err := json.Unmarshal(text, &sent); err != nil {
+		t.Fatal(err)
+	}
+	got := ""
+	for _, m := range sent.ResourceMetrics[0].ScopeMetrics[0].Metrics {
+		got += fmt.Sprintln(m.Name, m.Unit, m.Sum.IsMonotonic, slices.Concat(m.Gauge.DataPoints, m.Sum.DataPoints))
+	}
+	const nic, ct, store = "[{node {n1}} {device {eth0.5}}]}]\n", "[{vmid {101}} {node {n1}} {name {123}} {type {lxc}}]}]\n", "[{node {n1}} {storage {fast}}]}]\n"
+	want := "proxmox_node_memory_memtotal bytes false [{9 [{node {n1}}]}]\n" +
+		"proxmox_node_network_receive_total bytes true [{11 " + nic + "proxmox_node_network_transmit_total bytes true [{12 " + nic +
+		"proxmox_vm_maxmem bytes false [{8 " + ct + "proxmox_vm_netin_total bytes true [{3 " + ct +
+		"proxmox_storage_active 1 false [{1 " + store + "proxmox_storage_enabled 1 false [{1 " + store + "proxmox_storage_shared 1 false [{0 " + store +
+		"proxmox_storage_total bytes false [{10 " + store + "proxmox_storage_used bytes false [{4 " + store + "proxmox_storage_avail bytes false [{5 " + store
+	if got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
