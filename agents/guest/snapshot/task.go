@@ -71,6 +71,16 @@ func (j Work) Delete(ctx context.Context) error {
 
 // Rollback returns a guest to a snapshot, and starts it if that is asked for.
 func (j Work) Rollback(ctx context.Context) error {
+	c, err := j.Load(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	if snap := c.Snapshots[j.Text("snapname")]; snap != nil {
+		if err := j.CheckRootOnStorage(snap, "roll back"); err != nil {
+			return err
+		}
+		j.LogHostPaths(snap, "is not rolled back")
+	}
 	if err := j.book().Rollback(ctx, j.VMID, j.Text("snapname")); err != nil || !j.Truth("start") {
 		return err
 	}

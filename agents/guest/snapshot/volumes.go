@@ -75,6 +75,9 @@ func (j runner) Stop(ctx context.Context, vmid uint32) error {
 
 // CanSnapshot reports whether all volumes of the guest can have snapshots.
 func (j runner) CanSnapshot(_ context.Context, c *config.Config) (bool, error) {
+	if err := j.CheckRootOnStorage(c.Main, "snapshot"); err != nil {
+		return false, err
+	}
 	for _, v := range disks(c.Kind, c.Main) {
 		can, err := j.Catalog.Can("snapshot", v.Volume, "")
 		if err == nil && !can {
@@ -84,6 +87,7 @@ func (j runner) CanSnapshot(_ context.Context, c *config.Config) (bool, error) {
 			return false, err
 		}
 	}
+	j.LogHostPaths(c.Main, "is left out of the snapshot")
 	return true, nil
 }
 

@@ -35,6 +35,10 @@ func (j Work) Template(ctx context.Context) error {
 	case running:
 		return fmt.Errorf("you can't convert a %s to template if %[1]s is running", guest.Noun(j.Kind))
 	}
+	if err := j.CheckRootOnStorage(c.Main, "make a template of"); err != nil {
+		return err
+	}
+	j.LogHostPaths(c.Main, "will be shared by all clones")
 	for _, v := range j.toConvert(c) {
 		if err := j.Unshared(ctx, v.Volume); err != nil {
 			return fmt.Errorf("%s: can't make a base of '%s': %w", v.Key, v.Volume, err)
