@@ -24,7 +24,7 @@ var containerNeeds = map[string][]string{
 }
 
 // imageKeys are the raw keys that describe the program of an OCI image.
-var imageKeys = strings.Fields("lxc.environment.runtime lxc.init.cwd lxc.init.gid lxc.init.uid lxc.signal.halt")
+var imageKeys = strings.Fields("lxc.environment.runtime lxc.init.cwd lxc.init.gid lxc.init.groups lxc.init.uid lxc.signal.halt")
 
 // containerSetting judges a key of a container, whatever its value.
 func (j Judge) containerSetting(key string) error {

@@ -57,19 +57,23 @@ func (m Maker) do(verb func(work, context.Context) error) task.Handler {
 		if err != nil {
 			return err
 		}
-		return verb(work{verbs.Work{Job: m.At.Job(vmid, r.Params, log)}, filepath.Join(m.Dir, strconv.FormatUint(uint64(vmid), 10))}, ctx)
+		return verb(work{verbs.Work{Job: m.At.Job(vmid, r.Params, log)}, filepath.Join(m.Dir, strconv.FormatUint(uint64(vmid), 10)), r.User == "root@pam"}, ctx)
 	}
 }
 
 // work is one task.
 type work struct {
 	verbs.Work
-	dir string
+	dir    string
+	byRoot bool
 }
 
 func (w work) create(ctx context.Context) error {
 	if err := w.MayCreate(ctx); err != nil {
 		return err
+	}
+	if err := CheckSSHKeys(w.Text("ssh-public-keys")); err != nil {
+		return fmt.Errorf("ssh-public-keys: %w", err)
 	}
 	from, err := w.source(ctx)
 	if err != nil {
@@ -140,7 +144,7 @@ func (w work) repair(ctx context.Context) error {
 func (w work) defaults(s *config.Section) {
 	for key, value := range map[string]string{
 		"hostname": fmt.Sprintf("CT%d", w.VMID), "memory": "512", "swap": "512", "unprivileged": "1",
-		"rootfs": cmp.Or(w.Text("storage"), "local") + ":4",
+		"rootfs": fmt.Sprintf("%s:%d", cmp.Or(w.Text("storage"), "local"), defaultSize),
 	} {
 		if !s.Has(key) {
 			s.Set(key, value)
@@ -188,14 +192,22 @@ func (w work) fill(ctx context.Context, c *config.Config, from origin) (err erro
 		return err
 	}
 	defer func() { err = errors.Join(err, w.unmount(context.WithoutCancel(ctx))) }()
+	keep := w.reusesVolumes(c.Main) && !(w.Truth("restore") && w.Truth("force"))
 	root, err := w.volumes(ctx, c.Main, maps)
+	if root != nil {
+		defer root.Close() // while it is open, it cannot be unmounted
+	}
 	if err != nil {
 		return err
 	}
-	defer root.Close()
-	defer func() { err = cmp.Or(w.tree().Flush(root, c.Main), err) }() // which is why writes have failed
+	defer func() {
+		if ctx.Err() == nil {
+			err = cmp.Or(w.tree().Flush(root, w.filledVolumes(c.Main)), err) // which is why writes have failed
+		}
+	}()
 	w.Log.Printf("extracting archive '%s'", from)
-	to := &template.Target{Root: root, Maps: maps, Init: c.Main.Get("entrypoint"), Devices: w.restores(), Limit: w.Limit(ctx, "restore", c.Main.Get("rootfs")) << 10}
+	to := &template.Target{Root: root, Maps: maps, Init: c.Main.Get("entrypoint"), Keep: keep, Projects: len(maps) == 0 || w.byRoot,
+		Limit: w.Limit(ctx, "restore", c.Main.Get("rootfs")) << 10}
 	if w.Truth("ignore-unpack-errors") {
 		to.Skipped = func(err error) { w.Log.Warnf("%s", err) }
 	}
@@ -207,14 +219,21 @@ func (w work) fill(ctx context.Context, c *config.Config, from origin) (err erro
 		c.Main.Set("arch", cmp.Or(template.Architecture(root), "amd64"))
 	}
 	if image != nil {
-		return takeImage(root, image, c.Main)
+		err = takeImage(root, image, c.Main)
+	} else {
+		err = w.setUp(c.Main)
 	}
-	for _, name := range template.BesideFiles { // which a backup has beside the container's
-		if err := root.Remove(name); err != nil {
-			return err
-		}
+	if err != nil {
+		return err
 	}
-	return w.setUp(c.Main)
+	if c.Main.Get("ostype") == setup.Unmanaged && w.Text("password")+w.Text("ssh-public-keys") != "" {
+		w.Log.Warnf("password and ssh-public-keys have no effect, because the container's ostype is unmanaged")
+	}
+	warnings, err := to.Finish(ctx)
+	for _, warning := range warnings {
+		w.Log.Warnf("%s", warning)
+	}
+	return err
 }
 
 // setUp has the distribution in the root know the container's settings.

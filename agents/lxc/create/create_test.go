@@ -2,6 +2,7 @@ package create
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -149,5 +150,30 @@ func TestNothingIsLeftOfAFailure(t *testing.T) {
 	}
 	if left, _ := filepath.Glob(filepath.Join(s.store, "images/103/*")); len(left) != 0 {
 		t.Errorf("volumes are left: %v", left)
+	}
+}
+
+func TestAFailedMountPointLeavesNothingMounted(t *testing.T) {
+	s := newScene(t)
+	err := s.ask("104", map[string]string{"ostemplate": s.template, "rootfs": "local:0.1", "mp0": "typo:1,mp=/d"})
+	if want := "unable to create CT 104 - mp0: storage 'typo' does not exist"; err == nil || !strings.HasSuffix(err.Error(), want) {
+		t.Errorf("%v, want %q", err, want)
+	}
+	if err := s.ask("104", map[string]string{"ostemplate": s.template, "rootfs": "local:0.1"}); err != nil {
+		t.Errorf("the next attempt: %v", err)
+	}
+}
+
+func TestFilesOfAnExistingVolumeAreKept(t *testing.T) {
+	s := newScene(t)
+	own := filepath.Join(s.store, "images/105/subvol-105-disk-7.subvol/busybox")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(own), 0o755), os.WriteFile(own, []byte("mine"), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.ask("105", map[string]string{"ostemplate": s.template, "rootfs": "local:0", "ostype": "unmanaged", "entrypoint": "/bin/sh", "mp0": "local:105/subvol-105-disk-7.subvol,mp=/bin"}); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(own); string(text) != "mine" {
+		t.Errorf("the volume's file is now %.20q, %v", text, err)
 	}
 }

@@ -99,6 +99,9 @@ func (m Maker) ask(ctx context.Context, c *method.Call, logs string) (any, error
 	if _, err := edit.Read(edit.Rules{Kind: layout.LXC}, params); err != nil {
 		return nil, guests.Unfit(err)
 	}
+	if err := CheckSSHKeys(params["ssh-public-keys"]); err != nil {
+		return nil, method.Unfit(map[string]string{"ssh-public-keys": err.Error()})
+	}
 	if err := m.judge(ctx, c, vmid); err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package create
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -10,32 +11,14 @@ import (
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/lxc/template"
 	config "etcpve/cfs/format/guest"
-	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
-// takeOver adds the settings of a backup. Its volumes are made anew, as large as they
-// were; paths and devices of the node that it came from are not.
+// takeOver adds the settings of a backup to those that were given.
 func (w work) takeOver(text string, s *config.Section) error {
 	old, _ := config.Parse(layout.LXC, w.VMID, text)
-	said := s.Has("rootfs")
-	for _, v := range config.Volumes(layout.LXC, old.Main) {
-		_, _, owned := v.Storage()
-		old.Main.Delete(v.Key)
-		if !owned || said || v.Key != "rootfs" && !schema.IsTrue(v.Options["backup"], false) {
-			continue
-		}
-		bytes, ok := schema.ParseSize(v.Options["size"])
-		if !ok {
-			return fmt.Errorf("the backup does not say how large %s was: name a rootfs", v.Key)
-		}
-		storage, _, _ := v.Storage()
-		if id := w.Text("storage"); id != "" {
-			storage = id
-		}
-		v.Volume = storage + ":" + strconv.FormatFloat(float64(bytes)/(1<<30), 'f', -1, 64)
-		delete(v.Options, "size")
-		old.Main.Set(v.Key, v.String())
+	if err := w.takeOverVolumes(old.Main, s); err != nil {
+		return err
 	}
 	for _, key := range old.Main.Keys() {
 		if series, _, _ := config.Series(key); !s.Has(key) && series != "unused" && key != "parent" && key != "lock" {
@@ -93,6 +76,7 @@ func takeImage(root *inside.Root, image *template.Image, s *config.Section) erro
 		}
 		raw("lxc.init.uid", uid)
 		raw("lxc.init.gid", gid)
+		raw("lxc.init.groups", strings.Join(supplementaryGroups(root, image.Config.User), ","))
 	}
 	for _, text := range append([]string{s.Get("entrypoint")}, values(s.Raw)...) {
 		if strings.ContainsFunc(text, unicode.IsControl) {
@@ -132,10 +116,30 @@ func who(root *inside.Root, name string) (uid, gid string, err error) {
 	}
 	for _, id := range []string{uid, gid} {
 		if _, err := strconv.ParseUint(id, 10, 32); err != nil {
-			return "", "", fmt.Errorf("the image begins as %q, whom it does not know", name)
+			return "", "", fmt.Errorf("image user %q is not in the image's /etc/passwd and /etc/group", name)
 		}
 	}
 	return uid, gid, nil
+}
+
+// supplementaryGroups returns the numbers of the groups that list a user. As the image specification
+// says, there are none if the image names a group too: "user:group" is in no /etc/passwd.
+func supplementaryGroups(root *inside.Root, user string) (gids []string) {
+	entry := account(root, "/etc/passwd", user)
+	text, err := root.Read("/etc/group")
+	if entry == nil || err != nil {
+		return nil
+	}
+	for line := range strings.Lines(text) {
+		parts := strings.Split(strings.TrimSpace(line), ":")
+		if len(parts) < 4 || !slices.Contains(strings.Split(parts[3], ","), entry[0]) {
+			continue
+		}
+		if _, err := strconv.ParseUint(parts[2], 10, 32); err == nil {
+			gids = append(gids, parts[2])
+		}
+	}
+	return gids
 }
 
 // account finds a name or a number in a file such as passwd(5).

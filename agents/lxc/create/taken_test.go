@@ -13,11 +13,12 @@ import (
 	"testing"
 )
 
-// TestRestoresABackup has a backup of another node, with a mount point of that one's own.
+// TestRestoresABackup has a backup of another node, whose storage is not here. Its bind mount comes back, and
+// so does the volume that was not backed up.
 func TestRestoresABackup(t *testing.T) {
 	s := newScene(t)
 	root := t.TempDir()
-	settings := "#kept\narch: amd64\nhostname: old\nmemory: 128\nmp0: /mnt/there,mp=/mnt\nmp1: gone:100/b.raw,mp=/data,backup=1,size=16M\nnet0: name=eth0,bridge=vmbr0,hwaddr=AA:BB:CC:00:11:22\n" +
+	settings := "#kept\narch: amd64\nhostname: old\nmemory: 128\nmp0: /mnt/there,mp=/mnt\nmp1: gone:100/b.raw,mp=/data,backup=1,size=16M\nmp2: gone:100/d.raw,mp=/cache,ro=1,size=32M\nnet0: name=eth0,bridge=vmbr0,hwaddr=AA:BB:CC:00:11:22\n" +
 		"ostype: alpine\nparent: snap\nrootfs: gone:100/a.raw,size=64M\nunprivileged: 1\nunused0: gone:100/c.raw\n\n[snap]\nmemory: 1\n"
 	for _, argv := range [][]string{
 		{"tar", "-C", root, "-xzf", s.template}, {"mkdir", "-p", root + "/etc/vzdump", root + "/data"}, {"tee", root + "/etc/vzdump/pct.conf"},
@@ -29,17 +30,17 @@ func TestRestoresABackup(t *testing.T) {
 			t.Fatalf("%v: %v\n%s", argv, err, out)
 		}
 	}
-	err := s.ask("105", map[string]string{"ostemplate": s.store + "/vzdump-lxc-100-2024_01_02-03_04_05.tar.gz", "restore": "1", "storage": "local", "unique": "1", "memory": "256"})
+	err := s.ask("105", map[string]string{"ostemplate": s.store + "/vzdump-lxc-100-2024_01_02-03_04_05.tar.gz", "restore": "1", "unique": "1", "memory": "256"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := s.config("105")
-	for _, want := range []string{"#kept\n", "hostname: old\n", "memory: 256\n", "rootfs: local:105/vm-105-disk-0.raw,size=64M\n", "mp1: local:105/vm-105-disk-1.raw,", "unprivileged: 1\n"} {
+	for _, want := range []string{"#kept\n", "hostname: old\n", "mp0: /mnt/there,mp=/mnt\n", "mp2: local:105/vm-105-disk-2.raw,mp=/cache,ro=1,size=32M\n", "memory: 256\n", "rootfs: local:105/vm-105-disk-0.raw,size=64M\n", "mp1: local:105/vm-105-disk-1.raw,", "unprivileged: 1\n"} {
 		if !strings.Contains(c, want) {
 			t.Errorf("no %q in\n%s", want, c)
 		}
 	}
-	for _, gone := range []string{"mp0", "unused0", "parent", "[snap]", "AA:BB:CC", "lock"} {
+	for _, gone := range []string{"unused0", "parent", "[snap]", "AA:BB:CC", "lock"} {
 		if strings.Contains(c, gone) {
 			t.Errorf("%q was taken over:\n%s", gone, c)
 		}
@@ -88,6 +89,20 @@ func TestAnImageBecomesItsProgram(t *testing.T) {
 		if !strings.Contains(c, want) {
 			t.Errorf("no %q in\n%s", want, c)
 		}
+	}
+	groups := exec.Command("sh", "-ec", `cd "$0"; mkdir etc; echo app:x:7:8::/: >etc/passwd; printf 'video:x:44:other,app\nmail:x:9:apps\n' >etc/group; tar c etc`, t.TempDir())
+	accounts, err := groups.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.ask("108", map[string]string{"ostemplate": ociArchive(t, `{"config":{"Cmd":["/a"],"User":"app","WorkingDir":"/work/here"}}`, accounts), "rootfs": "local:0"}); err != nil {
+		t.Fatal(err)
+	}
+	if c := s.config("108"); !strings.HasSuffix(c, "lxc.init.uid: 7\nlxc.init.gid: 8\nlxc.init.groups: 44\n") {
+		t.Errorf("the user's groups are missing:\n%s", c)
+	}
+	if _, err := os.Stat(s.store + "/images/108/subvol-108-disk-0.subvol/work/here"); err != nil {
+		t.Errorf("WorkingDir: %v", err)
 	}
 	bad := strings.Replace(settings, "A=b c", `A=b\nlxc.mount.entry: /`, 1)
 	if err := s.ask("107", map[string]string{"ostemplate": ociArchive(t, bad, layer), "rootfs": "local:0"}); err == nil || !strings.Contains(err.Error(), "control characters") {

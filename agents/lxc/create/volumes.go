@@ -16,10 +16,11 @@ import (
 func (w work) tree() mounted.Tree { return mounted.Tree{Catalog: w.Catalog, Dir: w.dir} }
 
 // volumes makes the volumes that a container asks for, and mounts them as it will see
-// them. Whatever is mounted is taken away by unmount.
+// them. The caller closes the root and calls unmount, also after an error.
 func (w work) volumes(ctx context.Context, s *config.Section, maps []config.IDMap) (root *inside.Root, err error) {
 	owner := fmt.Sprintf("%d:%d", config.HostID(maps, "u"), config.HostID(maps, "g"))
 	keys := slices.DeleteFunc(append([]string{"rootfs"}, s.Series("mp")...), func(key string) bool { return !s.Has(key) })
+	filled := w.filledVolumes(s)
 	for _, key := range keys {
 		wish, err := job.ParseWish(layout.LXC, key, s.Get(key))
 		if err != nil {
@@ -31,7 +32,7 @@ func (w work) volumes(ctx context.Context, s *config.Section, maps []config.IDMa
 		if _, _, fresh := config.NewVolume(wish.Volume.Volume); fresh {
 			err = w.Guest.(node.Node).Volume(ctx, w.Job, w.VMID, &wish, owner)
 		}
-		if err == nil {
+		if err == nil && filled.Has(key) {
 			root, err = w.tree().Add(ctx, root, wish.Volume, maps)
 		}
 		if err != nil {

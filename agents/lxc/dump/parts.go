@@ -7,9 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 
-	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/pxar"
@@ -26,20 +24,16 @@ func (s stored) parts(ctx context.Context, stage hold.Stage) error {
 	if err != nil {
 		return err
 	}
-	stage.Beside = filepath.Join(s.dir, "with")
-	if err := os.MkdirAll(stage.Beside, 0o700); err != nil {
+	if err := os.MkdirAll(s.with(), 0o700); err != nil {
 		return err
 	}
 	if s.how.Detect == "metadata" {
-		err := s.last(ctx, contents, stage.Beside)
+		err := s.last(ctx, contents, s.with())
 		if errors.Is(err, fs.ErrNotExist) {
 			s.Log.Printf("no last backup to compare with: all files are read")
 		} else if err != nil {
 			s.Log.Warnf("the last backup cannot be compared with, so all files are read: %s", err)
 		}
-	}
-	if err := s.give(stage.Beside); err != nil {
-		return err
 	}
 	read, write := io.Pipe()
 	done := make(chan error, 1)
@@ -48,8 +42,7 @@ func (s stored) parts(ctx context.Context, stage hold.Stage) error {
 		read.CloseWithError(err)
 		done <- err
 	}()
-	stage.Argv = append([]string{hold.Itself, hold.Parts, hold.Here, strconv.Itoa(s.how.Entries), hold.There}, s.how.Exclude...)
-	err = stage.Play(ctx, s.program, tunnel.Paced(ctx, write, s.how.Limit<<10))
+	err = s.play(ctx, stage, hold.Parts, write)
 	write.CloseWithError(err) // nil is the end
 	if err = errors.Join(err, <-done); err != nil {
 		return err

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strconv"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/pxar"
@@ -59,8 +57,7 @@ func (s stored) whole(ctx context.Context, stage hold.Stage) error {
 		seen.CloseWithError(err)
 		done <- err
 	}()
-	stage.Argv = append([]string{hold.Itself, hold.Packs, hold.Here, strconv.Itoa(s.how.Entries)}, s.how.Exclude...)
-	err = stage.Play(ctx, s.program, tunnel.Paced(ctx, io.MultiWriter(archive, passing), s.how.Limit<<10))
+	err = s.play(ctx, stage, hold.Packs, io.MultiWriter(archive, passing))
 	passing.CloseWithError(err) // nil is the end
 	if err = errors.Join(err, <-done); err != nil {
 		return err

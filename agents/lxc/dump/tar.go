@@ -5,9 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 
-	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/lxc/hold"
 )
 
@@ -16,9 +14,6 @@ type tarred struct {
 	*work
 	to io.Writer
 }
-
-// with is where the files of the archive are that are no files of the container.
-func (t tarred) with() string { return filepath.Join(t.dir, "with") }
 
 func (t tarred) about(settings, firewall string) error {
 	if err := os.MkdirAll(filepath.Join(t.with(), "etc/vzdump"), 0o755); err != nil {
@@ -29,21 +24,9 @@ func (t tarred) about(settings, firewall string) error {
 			return err
 		}
 	}
-	return t.give(t.with())
+	return nil
 }
 
 func (t tarred) files(ctx context.Context, s hold.Stage) error {
-	s.Beside = t.with()
-	s.Argv = []string{"tar", "--create", "--file=-", "--format=posix", "--numeric-owner", "--sparse", "--acls", "--xattrs",
-		"--xattrs-include=user.*", "--xattrs-include=security.capability", "--warning=no-file-ignored", "--warning=no-xattr-write",
-		"--directory=" + hold.There, "./etc/vzdump/pct.conf", "./etc/vzdump/pct.fw", "--directory=" + hold.Here}
-	for _, pattern := range t.how.Exclude {
-		if rest, rooted := strings.CutPrefix(pattern, "/"); rooted {
-			s.Argv = append(s.Argv, "--anchored", "--exclude=./"+rest)
-		} else {
-			s.Argv = append(s.Argv, "--no-anchored", "--exclude="+pattern)
-		}
-	}
-	s.Argv = append(s.Argv, ".")
-	return s.Play(ctx, t.program, tunnel.Paced(ctx, t.to, t.how.Limit<<10))
+	return t.play(ctx, s, hold.Tars, t.to)
 }

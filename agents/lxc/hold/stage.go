@@ -49,12 +49,14 @@ func ReadOnly(isSnapshotOfDisk bool) []string {
 	return []string{"ro"}
 }
 
-// Itself is a stage's program that is the one which plays it. It is asked for an archive of a
-// directory, or for the parts of one.
+// Itself is a stage's program that is the one which plays it. The other words are what it can be
+// asked for; Here and There follow them, a number, and the patterns to exclude.
 const (
-	Itself = "/proc/self/exe"
-	Packs  = "pack"
-	Parts  = "pack-parts" // with a second directory, which may have the last archive
+	Itself  = "/proc/self/exe"
+	Packs   = "pack"       // a pxar archive; the number limits the entries in memory
+	Parts   = "pack-parts" // likewise, split; There may have the last archive
+	Tars    = "pack-tar"   // a tar archive, which begins with the files in There
+	Surveys = "survey"     // the notes of a container whose copy is There; the number is when copying began
 )
 
 // Play reads a stage, and runs its program. What is mounted goes with this process,
@@ -91,15 +93,9 @@ func (s Stage) mount(ctx context.Context, m Mount) error {
 		return err
 	}
 	defer unix.Close(tree)
-	root, err := unix.Open(s.Dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	onto, err := s.openMountPoint(m.Target)
 	if err != nil {
 		return err
-	}
-	defer unix.Close(root)
-	onto, err := unix.Openat2(root, "./"+strings.Trim(m.Target, "/"), &unix.OpenHow{
-		Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS})
-	if err != nil {
-		return fmt.Errorf("'%s' is no directory in the container: %w", m.Target, err)
 	}
 	defer unix.Close(onto)
 	return put(tree, onto)

@@ -47,20 +47,42 @@ func (r *Root) Close() error { return r.dir.Close() }
 
 // at opens a path below the root; the flag O_PATH keeps devices and pipes shut.
 func (r *Root) at(name string, flags uint64) (int, error) {
-	how := unix.OpenHow{
-		Flags:   flags | unix.O_PATH | unix.O_CLOEXEC,
-		Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,
+	fd, err := resolve(int(r.dir.Fd()), relative(name), flags, unix.RESOLVE_IN_ROOT)
+	if err != nil {
+		return -1, &fs.PathError{Op: "open", Path: name, Err: err}
 	}
-	for {
-		fd, err := unix.Openat2(int(r.dir.Fd()), relative(name), &how)
-		switch err {
-		case nil:
-			return fd, nil
-		case unix.EAGAIN, unix.EINTR: // something was moved meanwhile
-		default:
-			return -1, &fs.PathError{Op: "open", Path: name, Err: err}
+	return fd, nil
+}
+
+// resolve opens a path below a directory. One that is longer than the kernel takes is opened in
+// pieces, each of which has to stay beneath the one before.
+func resolve(dir int, name string, flags, confinement uint64) (int, error) {
+	if len(name) >= unix.PathMax {
+		if cut := strings.LastIndexByte(name[:unix.PathMax], '/'); cut > 0 {
+			middle, err := resolve(dir, name[:cut], unix.O_DIRECTORY, confinement)
+			if err != nil {
+				return -1, err
+			}
+			defer unix.Close(middle)
+			return resolve(middle, relative(name[cut:]), flags, unix.RESOLVE_BENEATH)
 		}
 	}
+	how := unix.OpenHow{Flags: flags | unix.O_PATH | unix.O_CLOEXEC, Resolve: confinement | unix.RESOLVE_NO_MAGICLINKS}
+	for {
+		fd, err := unix.Openat2(dir, name, &how)
+		if err != unix.EAGAIN && err != unix.EINTR { // else something was moved meanwhile
+			return fd, err
+		}
+	}
+}
+
+// OpenDir opens the directory that a path leads to, only for system calls that end in "at".
+func (r *Root) OpenDir(name string) (*os.File, error) {
+	fd, err := r.at(name, unix.O_DIRECTORY)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), name), nil
 }
 
 func relative(name string) string {

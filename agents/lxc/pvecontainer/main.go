@@ -46,7 +46,7 @@ func begin(ctx context.Context, what, file string) error {
 		return hold.Serve(ctx, os.Stdin, os.Stdout)
 	case hold.Plays:
 		return hold.Play(ctx, os.Stdin)
-	case hold.Packs, hold.Parts:
+	case hold.Packs, hold.Parts, hold.Tars, hold.Surveys:
 		return pack(ctx, what, file, os.Args[3:])
 	}
 	order, err := hold.Read(file)

@@ -14,25 +14,51 @@ import (
 	"etcpve/agents/storage/datastore/pxar"
 )
 
-// pack writes an archive of a directory to standard output, or the parts of one. The words are
-// the limit of entries, for parts the directory of the last archive, and patterns to exclude.
+// pack reads a directory for a backup, and writes to standard output. The words are those that
+// [hold.Itself] describes.
 func pack(ctx context.Context, what, name string, words []string) error {
-	if len(words) == 0 || what == hold.Parts && len(words) == 1 {
+	if len(words) < 2 {
 		return fmt.Errorf("%s: too few arguments", what)
-	}
-	entries, err := strconv.Atoi(words[0])
-	if err != nil {
-		return err
 	}
 	dir, err := os.Open(name)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	if what == hold.Packs {
-		return pxar.Pack(ctx, dir, pxar.Options{MaxEntries: entries, Exclude: words[1:]}, os.Stdout)
+	beside, number, o := words[0], words[1], pxar.Options{Exclude: words[2:]}
+	switch what {
+	case hold.Tars:
+		return packTar(ctx, dir, beside, o.Exclude)
+	case hold.Surveys:
+		return surveyOriginal(ctx, dir, beside, number, o.Exclude)
 	}
-	last, o := words[1], pxar.Options{MaxEntries: entries, Exclude: words[2:]}
+	if o.MaxEntries, err = strconv.Atoi(number); err != nil {
+		return err
+	}
+	if o.Notes, err = readNotes(beside); err != nil {
+		return err
+	}
+	if what == hold.Packs {
+		return pxar.Pack(ctx, dir, o, os.Stdout)
+	}
+	return packParts(ctx, dir, o, beside)
+}
+
+// readNotes returns the notes of the original if a copy is being packed, else nil.
+func readNotes(beside string) (pxar.Notes, error) {
+	f, err := os.Open(filepath.Join(beside, pxar.NotesFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return pxar.ReadNotes(f)
+}
+
+// packParts writes a split archive. The directory last may have the one before.
+func packParts(ctx context.Context, dir *os.File, o pxar.Options, last string) error {
 	meta, err := os.Open(filepath.Join(last, pxar.Meta))
 	if errors.Is(err, fs.ErrNotExist) {
 		return pxar.PackParts(ctx, dir, o, nil, os.Stdout)

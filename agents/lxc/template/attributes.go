@@ -5,64 +5,96 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os/user"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/storage/datastore/pxar"
 )
 
-// attributes gives a new file what its archive says of it. The owner comes first: a
-// change of owner takes other rights away.
-func attributes(dir int, last string, m member, t *Target) error {
-	err := unix.Fchownat(dir, last, m.uid, m.gid, unix.AT_SYMLINK_NOFOLLOW)
-	at := "/proc/self/fd/" + strconv.Itoa(dir) + "/" + last
-	if err != nil {
+// An entry is a file that was just made.
+type entry struct {
+	dir  int
+	last string
+	fd   int // -1 for the kinds that cannot be opened safely
+}
+
+func (e entry) path() string { return "/proc/self/fd/" + strconv.Itoa(e.dir) + "/" + e.last }
+
+func (e entry) setXattr(name string, value []byte) error {
+	if e.fd >= 0 {
+		return unix.Fsetxattr(e.fd, name, value, 0)
+	}
+	return unix.Lsetxattr(e.path(), name, value, 0)
+}
+
+func (e entry) removeXattr(name string) error {
+	if e.fd >= 0 {
+		return unix.Fremovexattr(e.fd, name)
+	}
+	return unix.Lremovexattr(e.path(), name)
+}
+
+// setAttributes gives a new file what its archive says of it. The owner comes first, because a
+// change of owner clears set-ID bits and capabilities.
+func (t *Target) setAttributes(e entry, m member) error {
+	if err := unix.Fchownat(e.dir, e.last, m.uid, m.gid, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return err
 	}
-	if m.Typeflag == tar.TypeSymlink {
-		return setTime(dir, last, m)
-	}
-	if err := unix.Fchmodat(dir, last, mode(m), 0); err != nil { // just made: it is no link
-		return err
+	if m.Typeflag != tar.TypeSymlink {
+		if err := unix.Fchmodat(e.dir, e.last, uint32(m.Mode&0o7777), 0); err != nil { // just made: it is no link
+			return err
+		}
+		if err := t.setACLs(e, m); err != nil {
+			return err
+		}
 	}
 	for key, value := range m.PAXRecords {
-		switch name, _ := strings.CutPrefix(key, "SCHILY.xattr."); {
-		case name == "security.capability":
-			err = unix.Lsetxattr(at, name, t.capabilities([]byte(value)), 0)
-		case strings.HasPrefix(name, "user."), strings.HasPrefix(name, "trusted.") && len(t.Maps) == 0:
-			err = unix.Lsetxattr(at, name, []byte(value), 0)
-		case key == "SCHILY.acl.access" || key == "SCHILY.acl.default":
-			err = t.accessList(at, "system.posix_acl_"+strings.TrimPrefix(key, "SCHILY.acl."), value)
-		}
-		if errors.Is(err, unix.ENOTSUP) {
-			err = nil // the file system of the volume has none
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", key, err)
+		if name, ok := strings.CutPrefix(key, pxar.XattrKey); ok {
+			if err := t.setXattr(e, m, name, []byte(value)); err != nil {
+				return fmt.Errorf("extended attribute %s: %w", name, err)
+			}
 		}
 	}
 	if m.Typeflag == tar.TypeDir {
 		return nil
 	}
-	return setTime(dir, last, m)
+	return unix.UtimesNanoAt(e.dir, e.last, []unix.Timespec{m.time(), m.time()}, unix.AT_SYMLINK_NOFOLLOW)
 }
 
-func setTime(dir int, last string, m member) error {
-	time := unix.NsecToTimespec(m.ModTime.UnixNano())
-	return unix.UtimesNanoAt(dir, last, []unix.Timespec{time, time}, unix.AT_SYMLINK_NOFOLLOW)
+// setXattr sets one extended attribute. An unprivileged container gets none that means something
+// to the node's kernel outside its user namespace.
+func (t *Target) setXattr(e entry, m member, name string, value []byte) (err error) {
+	switch {
+	case !pxar.KeepsXattr(name):
+		return nil
+	case name == "security.capability":
+		if value, err = t.mapCapabilities(value); err != nil {
+			t.lose(m.name, "capabilities not set: "+err.Error())
+			return nil
+		}
+	case len(t.Maps) > 0 && !strings.HasPrefix(name, "user.") && name != "security.NTACL":
+		t.lose(m.name, "trusted.* or security.* attribute not set, because the container is unprivileged")
+		return nil
+	}
+	err = e.setXattr(name, value)
+	if errors.Is(err, unix.ENOTSUP) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL) {
+		t.lose(m.name, "extended attribute not set: "+err.Error())
+		return nil
+	}
+	return err
 }
 
-func mode(m member) uint32 {
-	info := m.FileInfo().Mode()
-	bits := uint32(info.Perm())
-	for flag, bit := range map[fs.FileMode]uint32{fs.ModeSetuid: unix.S_ISUID, fs.ModeSetgid: unix.S_ISGID, fs.ModeSticky: unix.S_ISVTX} {
-		if info&flag != 0 {
-			bits |= bit
+// removeUserXattrs takes from a directory what a lower layer has given it.
+func removeUserXattrs(fd int) {
+	names := make([]byte, 64<<10) // the kernel's limit
+	n, _ := unix.Flistxattr(fd, names)
+	for name := range strings.SplitSeq(string(names[:max(n, 0)]), "\x00") {
+		if strings.HasPrefix(name, "user.") {
+			_ = unix.Fremovexattr(fd, name) // it was listed a moment ago
 		}
 	}
-	return bits
 }
 
 // Capabilities of a file, as the kernel keeps them (linux/capability.h).
@@ -72,78 +104,19 @@ const (
 	capabilityOwned    = 0x03000000 // the third form, which ends with whose root it is for
 )
 
-// capabilities has a program's rights count in the container's user namespace alone.
-func (t *Target) capabilities(value []byte) []byte {
-	if len(t.Maps) == 0 || len(value) != capabilitySize {
-		return value
+// mapCapabilities has a program's capabilities count in the container's user namespace alone.
+func (t *Target) mapCapabilities(value []byte) ([]byte, error) {
+	root := 0
+	switch {
+	case len(t.Maps) == 0:
+		return value, nil
+	case len(value) == capabilitySize+4: // of a container inside the container
+		root = int(binary.LittleEndian.Uint32(value[capabilitySize:]))
+	case len(value) != capabilitySize:
+		return nil, errors.New("unknown format")
 	}
-	root, err := t.owner("u", 0)
-	if err != nil {
-		return value
-	}
+	root, err := t.owner("u", root)
 	first := binary.LittleEndian.Uint32(value)&^uint32(capabilityRevision) | capabilityOwned
 	owned := binary.LittleEndian.AppendUint32(nil, first)
-	return binary.LittleEndian.AppendUint32(append(owned, value[4:]...), uint32(root))
-}
-
-// The tags of an access list's entries (linux/posix_acl_xattr.h).
-var accessTags = map[string][2]uint16{ // without and with a name
-	"user": {0x01, 0x02}, "group": {0x04, 0x08}, "mask": {0x10, 0x10}, "other": {0x20, 0x20},
-}
-
-// accessList sets an access list that is written as acl(5) shows it, with the number
-// of a user or group as its name or behind its rights.
-func (t *Target) accessList(at, name, text string) error {
-	value := binary.LittleEndian.AppendUint32(nil, 2)
-	for _, entry := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == '\n' }) {
-		parts := strings.Split(strings.TrimSpace(entry), ":")
-		tags, ok := accessTags[parts[0]]
-		if !ok || len(parts) < 3 {
-			return fmt.Errorf("access list: %q", entry)
-		}
-		tag, id := tags[0], uint32(0xffffffff)
-		if parts[1] != "" {
-			number, err := strconv.Atoi(parts[len(parts)-1])
-			if err != nil {
-				number, err = numberOf(parts[0], parts[1])
-			}
-			if err == nil {
-				number, err = t.owner(parts[0][:1], number)
-			}
-			if err != nil {
-				return fmt.Errorf("access list: %q: %w", entry, err)
-			}
-			tag, id = tags[1], uint32(number)
-		}
-		var rights uint16
-		for i, right := range "rwx" {
-			if strings.ContainsRune(parts[2], right) {
-				rights |= 4 >> i
-			}
-		}
-		value = binary.LittleEndian.AppendUint16(value, tag)
-		value = binary.LittleEndian.AppendUint16(value, rights)
-		value = binary.LittleEndian.AppendUint32(value, id)
-	}
-	return unix.Lsetxattr(at, name, value, 0)
-}
-
-// numberOf is that of a user or group in an access list. GNU tar writes those that the node
-// knows by their names there.
-func numberOf(kind, name string) (int, error) {
-	if number, err := strconv.Atoi(name); err == nil {
-		return number, nil
-	}
-	if kind == "group" {
-		g, err := user.LookupGroup(name)
-		if err != nil {
-			return 0, err
-		}
-		return strconv.Atoi(g.Gid)
-	}
-	u, err := user.Lookup(name)
-	if err != nil {
-		return 0, err
-	}
-	return strconv.Atoi(u.Uid)
+	return binary.LittleEndian.AppendUint32(append(owned, value[4:capabilitySize]...), uint32(root)), err
 }

@@ -12,7 +12,6 @@ import (
 	"slices"
 
 	"etcpve/agents/lxc/inside"
-	"etcpve/agents/storage/datastore/pxar"
 )
 
 // Fill unpacks a file, be it a template or an image, and refuses what cannot become a
@@ -131,9 +130,6 @@ func (t *Target) check(image *Image) error {
 	return nil
 }
 
-// BesideFiles are those of a backup that are no files of the container.
-var BesideFiles = []string{settingsMember, firewallMember, pxar.GivenFile}
-
 // settingsMember is where a backup has the container's configuration.
 const settingsMember = "etc/vzdump/pct.conf"
 
@@ -144,14 +140,11 @@ func Settings(ctx context.Context, backup io.Reader) (string, error) {
 		return "", err
 	}
 	defer stop()
-	archive := tar.NewReader(from)
+	archive := newTar(from)
 	for {
 		h, err := archive.Next()
 		if err == io.EOF {
 			return "", errors.New("it is no backup of a container: it has no " + settingsMember)
-		}
-		if errors.Is(err, tar.ErrHeader) {
-			return "", errNoTar
 		}
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			return "", fmt.Errorf("it is cut off before %s: %w", settingsMember, err)
@@ -177,7 +170,7 @@ func Firewall(ctx context.Context, backup io.Reader) (string, error) {
 		return "", err
 	}
 	defer stop()
-	archive := tar.NewReader(from)
+	archive := newTar(from)
 	for _, want := range []string{settingsMember, firewallMember} {
 		if h, err := archive.Next(); err != nil || clean(h.Name) != want {
 			return "", err

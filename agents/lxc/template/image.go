@@ -9,9 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
 	"runtime"
+	"slices"
 	"strings"
 )
 
@@ -188,9 +190,10 @@ func (t *Target) image(ctx context.Context, f *os.File) (*Image, error) {
 	if image.Architecture != "" && image.Architecture != runtime.GOARCH {
 		return nil, fmt.Errorf("the image is for another processor, %s; this node has %s", image.Architecture, runtime.GOARCH)
 	}
+	t.Keep = false // layers replace each other's files
 	for i, layer := range m.Layers {
 		from, done, err := b.blob(layer)
-		if err == nil {
+		if err == nil && layer.Digest != digest(nil) {
 			err = t.layer(ctx, from)
 		}
 		if err == nil {
@@ -200,59 +203,10 @@ func (t *Target) image(ctx context.Context, f *os.File) (*Image, error) {
 			return nil, fmt.Errorf("layer %d: %w", i+1, err)
 		}
 	}
-	for volume := range image.Config.Volumes {
-		if err := t.Root.MakeDir(volume, 0o755); err != nil {
+	for _, dir := range append(slices.Collect(maps.Keys(image.Config.Volumes)), image.Config.WorkingDir) {
+		if err := t.Root.MakeDir(dir, 0o755); err != nil {
 			return nil, err
 		}
 	}
-	return &image, t.settle()
-}
-
-// What a layer says of those below it, in names of files.
-const (
-	whiteout = ".wh."
-	opaque   = ".wh..wh..opq"
-)
-
-// layer puts one layer over what is there. What it hides is removed first: a name that
-// is both hidden and made anew is the new one.
-func (t *Target) layer(ctx context.Context, from io.Reader) error {
-	archive, stop, err := plain(ctx, from)
-	if err != nil {
-		return err
-	}
-	defer stop()
-	made := map[string]bool{}
-	return t.each(ctx, newTar(archive), func(m member, data io.Reader) error {
-		dir, last := path.Split(m.name)
-		switch hidden, ok := strings.CutPrefix(last, whiteout); {
-		case last == opaque:
-			return t.empty(dir, made)
-		case ok && (hidden == "" || hidden == "." || hidden == ".."):
-			return errors.New("it hides what cannot be hidden")
-		case ok:
-			return t.Root.Clear(path.Join(dir, hidden))
-		}
-		for name := m.name; name != "." && !made[name]; name = path.Dir(name) {
-			made[name] = true
-		}
-		return t.put(m, data)
-	})
-}
-
-// empty removes what lower layers have in a directory.
-func (t *Target) empty(dir string, made map[string]bool) error {
-	names, err := t.Root.Names(dir)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	for _, name := range names {
-		switch name = path.Join(dir, name); {
-		case !made[name]:
-			err = errors.Join(err, t.Root.Clear(name))
-		case t.Root.Link(name) == "" && t.Root.IsDir(name):
-			err = errors.Join(err, t.empty(name, made))
-		}
-	}
-	return err
+	return &image, nil
 }

@@ -34,7 +34,6 @@ find . -type f -size +100k -printf '%P %s\n'; find . -type f -printf '%b\n' | aw
 // TestFilesComeBackAsTheyWere has a tree archived for a datastore, and unpacked again.
 func TestFilesComeBackAsTheyWere(t *testing.T) {
 	to, dir := target(t, nil)
-	to.Devices = true
 	from := t.TempDir()
 	cmd := exec.Command("sh", "-ec", `umask 022; mkdir -p d/empty d/private; chmod 2750 d/private; echo hi >d/a; ln d/a d/z; ln -s ../../../etc/passwd d/link; mkfifo pipe; : >empty
 chown 7:8 d/a; chown -h 9:9 d/link; chmod 4755 d/a; setfattr -n user.note -v hello d/a; setfattr -n trusted.overlay.opaque -v y d/empty
@@ -56,9 +55,6 @@ touch -d 1969-12-31T23:00:00.25Z d/a; touch -h -d 2001-02-03 d/link; touch -d 20
 	}
 	if err := to.Unpack(t.Context(), pxar.NewReader(bytes.NewReader(archive.Bytes()), nil)); err != nil {
 		t.Fatal(err)
-	}
-	if err := os.Remove(filepath.Join(dir, pxar.GivenFile)); err != nil {
-		t.Error(err)
 	}
 	for _, same := range []string{from, dir} { // the file that was beside it has changed one, and the one below /dev the other
 		if err := errors.Join(os.RemoveAll(filepath.Join(same, "dev")), os.Chtimes(same, time.Unix(0, 0), time.Unix(0, 0))); err != nil {
@@ -90,7 +86,6 @@ func TestABackupOfAnotherLeadsNowhere(t *testing.T) {
 		return append([]byte{0xb3, 0x17, 0x39, 0x06, 0x11, 0x21, 0x70, 0x16, 18, 0, 0, 0, 0, 0, 0, 0}, name+"\x00"...)
 	}
 	forged := bytes.Replace(archive.Bytes(), named("b"), named("a"), 1)
-	to.Devices = true
 	_ = to.Unpack(t.Context(), pxar.NewReader(io.MultiReader(bytes.NewReader(forged)), nil)) // which may be an error
 	if entries, err := os.ReadDir(outside); err != nil || len(entries) > 0 {
 		t.Errorf("outside: %v, %v", entries, err)

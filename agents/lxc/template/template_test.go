@@ -135,7 +135,7 @@ func TestArchiveStaysInside(t *testing.T) {
 		tar.Header{Name: "up", Typeflag: tar.TypeSymlink, Linkname: strings.Repeat("../", 20) + outside},
 		tar.Header{Name: "up/c", Linkname: "x"},
 	)
-	_ = to.Unpack(t.Context(), tar.NewReader(bytes.NewReader(content))) // a link that leads nowhere inside may be an error
+	_ = to.Unpack(t.Context(), newTar(bytes.NewReader(content))) // a link that leads nowhere inside may be an error
 	if entries, err := os.ReadDir(outside); err != nil || len(entries) != 0 {
 		t.Errorf("outside of %s: %v, %v", dir, entries, err)
 	}
@@ -266,7 +266,7 @@ func TestFullVolumeIsSaid(t *testing.T) {
 		t.Fatal(err)
 	}
 	to.Root = root
-	err = to.Unpack(t.Context(), tar.NewReader(bytes.NewReader(packed(t, tar.Header{Name: "large", Linkname: strings.Repeat("x", 1<<20)}))))
+	err = to.Unpack(t.Context(), newTar(bytes.NewReader(packed(t, tar.Header{Name: "large", Linkname: strings.Repeat("x", 1<<20)}))))
 	root.Close()
 	if err == nil || !strings.Contains(err.Error(), "no space left") {
 		t.Errorf("%v", err)
@@ -287,7 +287,7 @@ func TestAnArchiveThatWasCutOffIsNotWhole(t *testing.T) {
 func TestDirectoriesThatAnArchiveLeavesOutAreOpenToAll(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o027))
 	to, dir := target(t, shifted)
-	if err := to.Unpack(t.Context(), tar.NewReader(bytes.NewReader(packed(t, tar.Header{Name: "srv/index", Linkname: "x"})))); err != nil {
+	if err := to.Unpack(t.Context(), newTar(bytes.NewReader(packed(t, tar.Header{Name: "srv/index", Linkname: "x"})))); err != nil {
 		t.Fatal(err)
 	}
 	var st unix.Stat_t

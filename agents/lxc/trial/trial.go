@@ -43,6 +43,12 @@ func Seal(c *config.Config, memory int) (left []string) {
 			s.Delete(key)
 		}
 	}
+	for _, v := range config.Volumes(layout.LXC, s) {
+		if _, _, owned := v.Storage(); !owned && v.Key != "rootfs" { // a directory or device of the node
+			left = append(left, fmt.Sprintf("%s: %s", v.Key, s.Get(v.Key)))
+			s.Delete(v.Key)
+		}
+	}
 	s.Raw = slices.DeleteFunc(slices.Clone(s.Raw), func(r config.Raw) bool {
 		leads := !slices.ContainsFunc(harmless, func(prefix string) bool { return strings.HasPrefix(r.Key, prefix) })
 		if leads {

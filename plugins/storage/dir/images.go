@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/kit/fileflags"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/image"
@@ -155,7 +156,7 @@ func (p Plugin) Free(ctx context.Context, c *storage.Config, v storage.Volume) e
 		return err
 	}
 	p.immutable(ctx, v, path, "-i")
-	if err := os.RemoveAll(path); err != nil {
+	if err := fileflags.RemoveAll(path); err != nil {
 		return err
 	}
 	if chained(c, v) || shared(c, v) {

@@ -6,30 +6,52 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/kit/fileflags"
 )
 
 // about writes all that an archive has of a file but its content.
 func (p *packer) about(f *os.File, name string, st *unix.Stat_t) error {
 	kind := st.Mode & unix.S_IFMT
+	noted := p.notes.Of(name)
+	var set fileflags.Flags
 	var flags, project uint64
-	if kind == unix.S_IFREG || kind == unix.S_IFDIR {
-		flags, project = flagsOf(f)
+	switch {
+	case p.notes != nil:
+		set = fileflags.Parse(noted[FlagsKey])
+		project, _ = strconv.ParseUint(noted[ProjectKey], 10, 32) // most files have none
+	case kind == unix.S_IFREG || kind == unix.S_IFDIR:
+		own, id := fileflags.Get(int(f.Fd()))
+		set, project = own, uint64(id)
 	}
-	b := appendItem(nil, itemEntry, uint64(st.Mode), flags, uint64(st.Gid)<<32|uint64(st.Uid), uint64(st.Mtim.Sec), uint64(st.Mtim.Nsec))
-	p.put(b)
-	if kind != unix.S_IFLNK {
-		if err := p.extended(fmt.Sprintf("/proc/self/fd/%d", f.Fd())); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+	for flag, stored := range storedFlags {
+		if set&flag != 0 {
+			flags |= stored
 		}
+	}
+	p.numbers(itemEntry, uint64(st.Mode), flags, uint64(st.Gid)<<32|uint64(st.Uid), uint64(st.Mtim.Sec), uint64(st.Mtim.Nsec))
+	if acl, ok := noted[XattrKey+ntACL]; ok {
+		p.bytes(itemXattr, ntACL, "\x00", acl)
+	}
+	if err := p.extended(fmt.Sprintf("/proc/self/fd/%d", f.Fd())); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
 	}
 	if project != 0 {
 		p.numbers(itemProject, project)
 	}
 	return nil
+}
+
+// XattrNamespaces are those of the extended attributes that backups keep. ACLs are stored apart.
+var XattrNamespaces = []string{"user.", "trusted.", "security."}
+
+// KeepsXattr reports whether backups keep an extended attribute.
+func KeepsXattr(name string) bool {
+	return slices.ContainsFunc(XattrNamespaces, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // extended writes the extended attributes of a file, among them its access lists and what
@@ -46,7 +68,8 @@ func (p *packer) extended(file string) error {
 		case errors.Is(err, unix.ENODATA): // it went meanwhile
 		case err != nil:
 			return fmt.Errorf("%s: %w", name, err)
-		case strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "trusted."):
+		case name == ntACL && p.notes != nil: // written from the notes
+		case KeepsXattr(name) && name != "security.capability":
 			p.bytes(itemXattr, name, "\x00", string(value))
 		default:
 			others[name] = string(value)
@@ -139,26 +162,4 @@ func (p *packer) defaultList(list string) {
 	p.numbers(itemDefault, rights[tagOwner], rights[tagOwnGroup], rights[tagOther], rights[tagMask])
 	p.named(all, tagUser, itemDefaultUser)
 	p.named(all, tagGroup, itemDefaultGrp)
-}
-
-// attributesCall is FS_IOC_FSGETXATTR of the kernel, whose fourth number is the project.
-const attributesCall = 0x801c581f
-
-// flagsOf returns the flags of a file, and the project whose quota it counts for. Not every
-// file system has them.
-func flagsOf(f *os.File) (flags, project uint64) {
-	kernel, err := unix.IoctlGetInt(int(f.Fd()), unix.FS_IOC_GETFLAGS)
-	if err != nil {
-		return 0, 0
-	}
-	for _, a := range attributes {
-		if kernel&a.kernel != 0 {
-			flags |= a.here
-		}
-	}
-	var more [7]uint32
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), attributesCall, uintptr(unsafe.Pointer(&more))); errno == 0 {
-		project = uint64(more[3])
-	}
-	return flags, project
 }

@@ -5,27 +5,31 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"strings"
+	"strconv"
+
+	"etcpve/agents/kit/fileflags"
 )
 
-// What headers have beside the fields of tar, as star(1) and GNU tar call it.
+// What headers have beside the fields of tar, as star(1) and GNU tar call it. They have no key for projects.
 const (
-	xattrKey   = "SCHILY.xattr."
+	XattrKey   = "SCHILY.xattr."
+	FlagsKey   = "SCHILY.fflags"
+	ProjectKey = "ETCPVE.project"
 	accessKey  = "SCHILY.acl.access"
 	defaultKey = "SCHILY.acl.default"
-	flagsKey   = "SCHILY.fflags"
 )
 
 func setFlags(h *tar.Header, flags uint64) {
-	var names []string
-	for _, a := range attributes {
-		if flags&a.here != 0 {
-			names = append(names, a.name)
+	if flags == 0 {
+		return
+	}
+	var set fileflags.Flags
+	for flag, stored := range storedFlags {
+		if flags&stored != 0 {
+			set |= flag
 		}
 	}
-	if len(names) > 0 {
-		h.PAXRecords[flagsKey] = strings.Join(names, ",")
-	}
+	h.PAXRecords[FlagsKey] = set.String()
 }
 
 // describe reads the extended attributes of a file.
@@ -52,10 +56,14 @@ func (r *Reader) describe(h *tar.Header) error {
 			if !ok || len(name) == 0 {
 				return damage("an attribute without a name")
 			}
-			h.PAXRecords[xattrKey+string(name)] = string(value)
+			h.PAXRecords[XattrKey+string(name)] = string(value)
 		case itemCapability:
-			h.PAXRecords[xattrKey+"security.capability"] = string(b)
-		case itemProject: // is the node's where it comes from
+			h.PAXRecords[XattrKey+"security.capability"] = string(b)
+		case itemProject:
+			if len(b) != 8 {
+				return damage("a project ID of %d bytes", len(b))
+			}
+			h.PAXRecords[ProjectKey] = strconv.FormatUint(binary.LittleEndian.Uint64(b), 10)
 		default:
 			if err := lists.add(kind, b); err != nil {
 				return err

@@ -19,6 +19,7 @@ import (
 type Options struct {
 	Exclude    []string // patterns
 	MaxEntries int      // of a directory and those above it, which are in memory together; 0 for any number
+	Notes      Notes    // of the original, if the directory is a copy
 }
 
 // Pack writes an archive of a directory, without what the patterns fit. All that is mounted
@@ -36,7 +37,7 @@ func (p *packer) pack(dir *os.File, o Options) error {
 	if err := unix.Fstat(int(dir.Fd()), &st); err != nil {
 		return err
 	}
-	p.maxEntries = o.MaxEntries
+	p.maxEntries, p.notes = o.MaxEntries, o.Notes
 	given := strings.Join(o.Exclude, "\n")
 	if err := p.directory(dir, "", &st, parseRules("", given), given); err != nil {
 		return err
@@ -50,6 +51,7 @@ type packer struct {
 	out   *bufio.Writer
 	at    uint64 // where the next item begins
 	links map[inode]original
+	notes Notes
 
 	entries, maxEntries int // in memory
 

@@ -13,6 +13,8 @@ import (
 	"slices"
 
 	"github.com/dchest/siphash"
+
+	"etcpve/agents/kit/fileflags"
 )
 
 // Kinds of items. An item is its kind, its size with these 16 bytes, and its content; all
@@ -53,15 +55,11 @@ const (
 	GivenFile   = ".pxarexclude-cli" // what the archive was made with; no file of the directory
 )
 
-// attributes are the flags of a file: the kernel's, and those in an archive.
-var attributes = []struct {
-	kernel int
-	here   uint64
-	name   string // as chattr(1) and star(1) call it
-}{
-	{0x20, 0x10000, "append"}, {0x80, 0x20000, "noatime"}, {0x4, 0x40000, "compress"}, {0x800000, 0x80000, "nocow"},
-	{0x40, 0x100000, "nodump"}, {0x10000, 0x200000, "dirsync"}, {0x10, 0x400000, "immutable"}, {0x8, 0x800000, "sync"},
-	{0x400, 0x1000000, "nocompress"}, {0x20000000, 0x2000000, "projinherit"},
+// storedFlags are the bits that an archive has for the flags of a file.
+var storedFlags = map[fileflags.Flags]uint64{
+	fileflags.Append: 0x10000, fileflags.NoAtime: 0x20000, fileflags.Compress: 0x40000, fileflags.NoCOW: 0x80000,
+	fileflags.NoDump: 0x100000, fileflags.DirSync: 0x200000, fileflags.Immutable: 0x400000, fileflags.Sync: 0x800000,
+	fileflags.NoCompress: 0x1000000, fileflags.ProjectInherit: 0x2000000,
 }
 
 // hashOf is what names are ordered by in the index of a directory.

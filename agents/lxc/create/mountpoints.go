@@ -1,0 +1,86 @@
+package create
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"etcpve/agents/storage"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
+)
+
+// defaultSize is that of a volume whose size nobody states.
+const defaultSize = 4 // GiB
+
+// takeOverVolumes rewrites the root and the mount points in the settings of a backup for the new
+// container. Volumes are made anew, as large as they were; bind and device mount points stay. If
+// the caller has named a rootfs, only the caller's volumes are made, as on Proxmox VE.
+func (w work) takeOverVolumes(backup, given *config.Section) error {
+	for _, v := range config.BackupVolumes(layout.LXC, backup) {
+		backup.Delete(v.Key)
+		original, _, owned := v.Storage()
+		switch place := v.Options["mp"]; {
+		case given.Has(v.Key), v.Key == "rootfs" && !owned:
+			continue
+		case given.Has("rootfs") && v.Included:
+			w.Log.Warnf("%s ('%s') is not restored as a mount point, because rootfs was given: its files go into the volume above it", v.Key, place)
+			continue
+		case given.Has("rootfs"):
+			w.Log.Warnf("%s ('%s') is not restored, because rootfs was given", v.Key, place)
+			continue
+		case !owned:
+			w.Log.Printf("%s ('%s') mounts %s of this node again; the backup does not contain its files", v.Key, place, v.Volume.Volume)
+			backup.Set(v.Key, v.String())
+			continue
+		case !v.Included:
+			w.Log.Printf("%s ('%s') is restored empty: the backup does not contain its files", v.Key, place)
+		}
+		bytes, ok := schema.ParseSize(v.Options["size"])
+		if !ok && v.Included {
+			return fmt.Errorf("the backup does not say how large %s was: name a rootfs", v.Key)
+		}
+		if !ok {
+			bytes = defaultSize << 30
+		}
+		v.Volume.Volume = w.restoreStorage(original) + ":" + strconv.FormatFloat(float64(bytes)/(1<<30), 'f', -1, 64)
+		delete(v.Options, "size")
+		backup.Set(v.Key, v.String())
+	}
+	return nil
+}
+
+// restoreStorage is where a restored volume goes: to the storage that was named, else to local.
+// Where local cannot hold containers and the volume's original storage can, it goes there.
+func (w work) restoreStorage(original string) string {
+	holdsContainers := func(id string) bool {
+		s, _, err := w.Catalog.Find(id)
+		return err == nil && s.Keeps(storage.Rootdir) == nil
+	}
+	if w.Text("storage") == "" && !holdsContainers("local") && holdsContainers(original) {
+		return original
+	}
+	return cmp.Or(w.Text("storage"), "local")
+}
+
+// filledVolumes returns the settings without the mount points that nothing is unpacked into: paths
+// of the node, and those of a backup that does not contain their files.
+func (w work) filledVolumes(s *config.Section) *config.Section {
+	filled := s.Clone()
+	for _, v := range config.BackupVolumes(layout.LXC, s) {
+		if _, _, owned := v.Storage(); !v.Included && (!owned || w.Text(v.Key) == "") {
+			filled.Delete(v.Key)
+		}
+	}
+	return filled
+}
+
+// reusesVolumes reports whether files are unpacked into a volume or directory that exists already.
+func (w work) reusesVolumes(s *config.Section) bool {
+	return slices.ContainsFunc(config.Volumes(layout.LXC, w.filledVolumes(s)), func(v config.Volume) bool {
+		_, _, fresh := config.NewVolume(v.Volume)
+		return !fresh
+	})
+}

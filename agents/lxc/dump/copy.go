@@ -1,0 +1,142 @@
+package dump
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"etcpve/agents/lxc/hold"
+	"etcpve/agents/lxc/record"
+	"etcpve/agents/storage/datastore/pxar"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// mounted refuses to take files from a container that has other volumes in their places than
+// the configuration names. A volume that is only yet to come holds nothing that it uses.
+func (w *work) mounted(inEffect *config.Section) error {
+	has := config.Volumes(layout.LXC, inEffect)
+	for _, v := range w.volumes {
+		i := slices.IndexFunc(has, func(h config.Volume) bool { return h.Volume == v.Volume || h.Options["mp"] == v.Options["mp"] })
+		switch {
+		case i < 0:
+			w.Log.Warnf("%s: '%s' is not mounted yet: its files are not in the backup", v.Key, v.Volume)
+		case has[i].Volume != v.Volume || has[i].Options["mp"] != v.Options["mp"]:
+			return fmt.Errorf("%s: the container still has '%s' at %s: restart it, or back it up in mode 'stop'", v.Key, has[i].Volume, cmp.Or(has[i].Options["mp"], "/"))
+		}
+	}
+	return nil
+}
+
+// fromCopy copies the files twice: while the container goes on, and what has changed
+// meanwhile while it stands still.
+func (w *work) fromCopy(ctx context.Context) error {
+	dir, err := os.MkdirTemp(w.how.Scratch, fmt.Sprintf("%s%d-", copyName, w.VMID))
+	if err != nil {
+		return fmt.Errorf("tmpdir: %w", err)
+	}
+	if err := errors.Join(w.Keep(copyKey, dir), w.give(dir)); err != nil {
+		return errors.Join(err, os.Remove(dir))
+	}
+	r, _, err := record.Dir(w.at.RunDir).Load(w.VMID)
+	if err != nil {
+		return err
+	}
+	if err := w.mounted(r.Section()); err != nil {
+		return err
+	}
+	stage := hold.Stage{Dir: filepath.Join(w.dir, "root"), Beside: dir, Process: r.Init.PID, Maps: w.maps, Gently: w.how.Gently, Argv: w.rsync()}
+	for _, v := range w.volumes {
+		if slices.ContainsFunc(config.Volumes(layout.LXC, r.Section()), func(in config.Volume) bool { return in.Volume == v.Volume }) {
+			stage.Mounts = append(stage.Mounts, hold.Mount{Key: v.Key, Target: v.Options["mp"]})
+		}
+	}
+	began := time.Now().Add(-time.Second) // the kernel's clock for files lags a little
+	w.flushVolumes(ctx, stage)
+	w.Log.Printf("starting first sync to %s", dir)
+	// What vanishes under the copy, or changes, is for the second one, which has no limit:
+	// the container waits for it.
+	first := stage
+	first.Argv = slices.Insert(slices.Clone(stage.Argv), 1, fmt.Sprintf("--bwlimit=%d", w.how.Limit))
+	if err := w.sync(ctx, first); err != nil {
+		w.Log.Printf("first sync: %s", err)
+	}
+	var notes bytes.Buffer
+	err = w.still(ctx, func() error {
+		w.Log.Printf("starting final sync")
+		stage.Gently = nil
+		survey := stage
+		survey.Argv = append([]string{hold.Itself, hold.Surveys, hold.Here, hold.There, strconv.FormatInt(began.Unix(), 10)}, w.how.Exclude...)
+		if err := survey.Play(ctx, w.program, &notes); err != nil {
+			return err
+		}
+		return w.sync(ctx, stage)
+	})
+	if running, e := w.runs(ctx); err != nil && e == nil && !running {
+		w.Log.Printf("the container has ended meanwhile: its volumes are read")
+		return w.pack(ctx, "")
+	}
+	switch {
+	case err == nil:
+	case strings.Contains(err.Error(), "No space left") || strings.Contains(err.Error(), "quota exceeded"):
+		return fmt.Errorf("copy to %s: %w: name a tmpdir with more room, or use mode stop", w.how.Scratch, err)
+	default:
+		return fmt.Errorf("copy to %s: %w", w.how.Scratch, err)
+	}
+	file := filepath.Join(w.with(), pxar.NotesFile)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, notes.Bytes(), 0o600)); err != nil {
+		return err
+	}
+	return w.files(ctx, []hold.Mount{{Key: "copy", Source: dir, Directory: true, Options: []string{"ro"}}})
+}
+
+// flushVolumes writes a running container's dirty pages back. The next write to each through mmap
+// then changes its file's ctime, which is how the final sync finds such files.
+func (w *work) flushVolumes(ctx context.Context, s hold.Stage) {
+	s.Argv = []string{"sync", "--file-system"}
+	for _, m := range s.Mounts {
+		s.Argv = append(s.Argv, hold.Here+"/"+m.Target)
+	}
+	_ = s.Play(ctx, w.program, io.Discard) // what cannot be written can still be backed up
+}
+
+// rsync is the command that copies a container. The patterns only save it work, because the archive
+// is made with them once more: it must not exclude more than they do.
+func (w *work) rsync() []string {
+	var excludes []string
+	for _, pattern := range w.how.Exclude {
+		switch {
+		case strings.HasPrefix(pattern, "!"): // takes back what is before it
+			excludes = nil
+		case !strings.Contains(pattern, "**") && !strings.HasPrefix(pattern, "#") && !strings.Contains(pattern, `\`):
+			excludes = append(excludes, "--filter=- "+pattern)
+		}
+	}
+	argv := []string{"rsync", "--archive", "--hard-links", "--acls", "--xattrs", "--numeric-ids", "--sparse", "--delete", "--no-whole-file",
+		"--modify-window=-1"} // compares nanoseconds
+	if len(w.maps) > 0 { // whose root can set no others
+		argv = append(argv, "--filter=+x user.*", "--filter=+x security.capability", "--filter=-x *")
+	}
+	return slices.Concat(argv, excludes, []string{hold.Here + "/", hold.There + "/"})
+}
+
+// sync runs rsync. The root of an unprivileged container can make no device but the whiteout of
+// overlayfs, and could use no other: those are left out.
+func (w *work) sync(ctx context.Context, s hold.Stage) error {
+	err := s.Play(ctx, w.program, io.Discard)
+	if err == nil || len(w.maps) == 0 || !strings.Contains(err.Error(), "] mknod ") {
+		return err
+	}
+	// The whiteouts are there now. A pass without devices tells whether anything else has failed.
+	s.Argv = slices.Insert(slices.Clone(s.Argv), len(s.Argv)-2, "--no-devices")
+	return s.Play(ctx, w.program, io.Discard)
+}
