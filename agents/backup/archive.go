@@ -33,10 +33,13 @@ const unfinished = ".dat"
 func (b Backups) target(ctx context.Context, o options) error {
 	if o.storage == "" {
 		info, err := os.Stat(o.dumpDir)
-		if err == nil && !info.IsDir() {
-			err = fmt.Errorf("dumpdir: '%s' is no directory", o.dumpDir)
+		if err != nil {
+			return fmt.Errorf("dumpdir: %w", err)
 		}
-		return err
+		if !info.IsDir() {
+			return fmt.Errorf("dumpdir: '%s' is no directory", o.dumpDir)
+		}
+		return nil
 	}
 	s, _, err := b.Catalog.Activate(ctx, o.storage)
 	if err != nil {
@@ -96,15 +99,10 @@ func (b Backups) archive(ctx context.Context, o options, j job.Job, kind Kind, b
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	logFile := filepath.Join(filepath.Dir(path), stem+".log")
+	if err := o.guest.log.copyTo(logFile); err != nil {
 		return err
 	}
-	own, err := os.OpenFile(filepath.Join(filepath.Dir(path), stem+".log"), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o640)
-	if err != nil {
-		return err
-	}
-	defer own.Close()
-	j.Log = j.Log.Beside("", func(line string) { fmt.Fprintf(own, "%s %s\n", time.Now().Format(time.DateTime), line) })
 	write := func(o options) error {
 		if err := j.Log.Keep(archiveKey, path+unfinished); err != nil {
 			return err
@@ -117,7 +115,7 @@ func (b Backups) archive(ctx context.Context, o options, j job.Job, kind Kind, b
 			return err
 		}
 		return b.prove(ctx, o, j, path)
-	}, "TARGET="+path, "LOGFILE="+own.Name())
+	}, "TARGET="+path, "LOGFILE="+logFile)
 }
 
 // write has a file written whole, compressed, and on disk under its name; or nothing of
@@ -221,45 +219,6 @@ func (b Backups) annotate(ctx context.Context, o options, j job.Job, path, name 
 	if o.protected {
 		j.Log.Printf("marking backup as protected")
 		if err := a.Protect(ctx, at.Config, at.Volume, true); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// room refuses one backup more than there may be of a guest: of protected ones, or where none is removed.
-func (b Backups) room(ctx context.Context, o options, j job.Job) error {
-	if o.protected && o.storage != "" {
-		if err := b.Catalog.MayProtect(ctx, o.storage, j.VMID, "", o.privileged); err != nil {
-			return err
-		}
-	}
-	if o.most == 0 || o.storage == "" {
-		return nil
-	}
-	all, err := b.Catalog.Decide(ctx, o.storage, o.keep, string(j.Kind), j.VMID)
-	if err != nil {
-		return err
-	}
-	all = slices.DeleteFunc(all, func(c storage.Candidate) bool { return c.Mark == storage.Protected })
-	if len(all) >= o.most {
-		return fmt.Errorf("there are %d backups, prune-backups keeps %d, and remove=0 lets none go: remove one, or keep more", len(all), o.most)
-	}
-	return nil
-}
-
-// prune removes the guest's backups that the rules do not keep.
-func (b Backups) prune(ctx context.Context, o options, j job.Job) error {
-	decided, err := b.Catalog.Decide(ctx, o.storage, o.keep, string(j.Kind), j.VMID)
-	if err != nil {
-		return err
-	}
-	for _, c := range decided {
-		if c.Mark != storage.Remove {
-			continue
-		}
-		j.Log.Printf("removing backup '%s'", c.ID)
-		if err := b.Catalog.Free(ctx, c.ID); err != nil {
 			return err
 		}
 	}

@@ -46,17 +46,21 @@ type Kind struct {
 	Write  func(ctx context.Context, j job.Job, how job.Backup, to io.Writer) error
 	Repair func(ctx context.Context, j job.Job) error // takes back what a dead agent has done to a guest
 
+	// CanSnapshot reports whether a guest can be backed up in mode snapshot. It is nil where all can.
+	CanSnapshot func(j job.Job, c *config.Config) bool
+
 	// Store writes into a snapshot of a datastore. It is nil where that cannot be done.
 	Store func(ctx context.Context, j job.Job, how job.Backup, to *datastore.Backup) error
 }
 
-// Backups are those of a node. All is required but Defaults and Tell; Trials and Tried are
+// Backups are those of a node. All is required but Defaults, Logs and Tell; Trials and Tried are
 // for backups that are to be tried.
 type Backups struct {
 	Tree, Node string
 	Catalog    storage.Catalog
 	Kinds      map[layout.Kind]Kind
 	Defaults   string // file with the node's own settings, as /etc/vzdump.conf
+	Logs       string // directory with the log of each guest's last backup, as /var/log/vzdump
 	Lock       string // file that lets one run do its work at a time
 
 	// Tell says how a run has ended: by mail, or to whoever wants to know. It may be nil.
@@ -76,8 +80,30 @@ func (b Backups) Repairs() map[string]task.Handler {
 	return map[string]task.Handler{Task: b.repair, VerifyTask: b.repairVerify}
 }
 
-// run backs up all guests that a task is for, one after the other.
+// run backs up all guests that a task is for, one after the other. Whatever fails, and however
+// early, the run ends with a notification.
 func (b Backups) run(ctx context.Context, r task.Request, log *task.Log) error {
+	said := newReport(b.Node)
+	log = log.Beside("INFO: ", said.line)
+	log.Printf("starting new backup job: vzdump %s", commandLine(r.Params))
+	err := b.backUpAll(ctx, r, said, log)
+	switch {
+	case err != nil:
+		log.Errorf("Backup job failed - %s", err)
+	case len(said.failed) > 0:
+		log.Printf("Backup job finished with errors")
+	default:
+		log.Printf("Backup job finished successfully")
+	}
+	b.notify(context.WithoutCancel(ctx), r.Params, said, err, log)
+	if err == nil && len(said.failed) > 0 {
+		return errors.New("job errors")
+	}
+	return err
+}
+
+// backUpAll returns what ends a run as a whole. The failures of single guests are in the report.
+func (b Backups) backUpAll(ctx context.Context, r task.Request, said *report, log *task.Log) error {
 	o, err := b.options(r.Params)
 	if err != nil {
 		return err
@@ -86,27 +112,33 @@ func (b Backups) run(ctx context.Context, r task.Request, log *task.Log) error {
 	if err != nil {
 		return err
 	}
-	log = log.Beside("INFO: ", nil)
-	log.Printf("starting new backup job: vzdump %s", o.command(r.Params))
 	o.remark(log)
-	said := newReport(b.Node)
-	o.report, log = said, log.Beside("", said.line)
+	o.report, o.stopped = said, ctx.Done()
 	o.privileged = r.User == user.Root || r.Params[PrivilegedKey] == "1"
-	err = b.alone(ctx, &o, log, func() { b.each(ctx, o, guests, r.Params, said, log) })
-	b.tell(context.WithoutCancel(ctx), o, said, err, log)
-	switch {
-	case err != nil:
-		return err
-	case said.failed > 0:
-		log.Printf("Backup job finished with errors")
-		return errors.New("job errors")
+	if r.Params[stopOthersKey] != "" {
+		if err := b.stopEarlierRuns(log); err != nil {
+			return err
+		}
 	}
-	log.Printf("Backup job finished successfully")
-	return nil
+	return b.withBackupLock(ctx, &o, log, func() { b.each(ctx, o, guests, r.Params, said, log) })
 }
 
-// alone makes the target ready and calls work, between the hooks of a job, while no other run does.
-func (b Backups) alone(ctx context.Context, o *options, log *task.Log, work func()) (err error) {
+// stopEarlierRuns asks the other runs of this node to end. Of two runs that would stop each
+// other, the later one goes on.
+func (b Backups) stopEarlierRuns(log *task.Log) error {
+	newestFirst, err := task.Recent(b.Tree, b.Node)
+	own := slices.IndexFunc(newestFirst, func(f task.File) bool { return f.Name == log.UPID() })
+	for i, f := range newestFirst {
+		if f.UPID.Type == Task && f.Status == "" && (i > own || f.Request.Params[stopOthersKey] == "") {
+			log.Printf("stopping backup task %s", f.Name)
+			err = errors.Join(err, task.Stop(b.Tree, f.UPID))
+		}
+	}
+	return err
+}
+
+// withBackupLock makes the target ready and calls work, between the hooks of a job, while no other run does.
+func (b Backups) withBackupLock(ctx context.Context, o *options, log *task.Log, work func()) (err error) {
 	wait, cancel := context.WithTimeout(ctx, o.lockWait)
 	unlock, err := host.Flock(wait, b.Lock)
 	cancel()
@@ -116,13 +148,16 @@ func (b Backups) alone(ctx context.Context, o *options, log *task.Log, work func
 	defer unlock()
 	defer func() {
 		if err != nil {
-			_ = o.hook(context.WithoutCancel(ctx), log, "job-abort") // there is an error already
+			o.finalHook(ctx, log, "job-abort")
 		}
 	}()
 	if err := o.hook(ctx, log, "job-init"); err != nil {
 		return err
 	}
-	if err := b.activate(ctx, o); err != nil {
+	if err := b.activate(ctx, o); err != nil { // only now: job-init may have enabled the storage
+		return err
+	}
+	if err := b.applyStorageSettings(o, log); err != nil {
 		return err
 	}
 	if o.fleece, err = b.aside(ctx, *o, log); err != nil {
@@ -168,18 +203,25 @@ func (b Backups) each(ctx context.Context, o options, guests []layout.Guest, par
 			return
 		}
 		said.began(g)
-		said.ended(b.one(ctx, o, g, params, log))
+		err := b.one(ctx, o, g, params, log)
+		if said.ended(err); err != nil {
+			_ = log.Keep(failedKey, strings.Join(said.failed, " ")) // the task fails with or without this detail
+		}
 	}
 }
 
 // chosen returns the guests of this node that are to be backed up, by their VMIDs. One
 // that is named and nowhere is tried, so that somebody hears of it.
 func (b Backups) chosen(params map[string]string) (chosen []layout.Guest, err error) {
-	all, err := guest.All(b.Tree)
+	if problem := jobs.Check(params)["vmid"]; problem != "" {
+		return nil, errors.New("no guests are selected: " + problem)
+	}
+	cluster, err := Look(b.Tree)
 	if err != nil {
 		return nil, err
 	}
-	byNode, err := jobs.Guests(params, all, nil)
+	all := cluster.Guests
+	byNode, err := cluster.Chosen(params)
 	if err != nil {
 		return nil, err
 	}
@@ -193,11 +235,16 @@ func (b Backups) chosen(params map[string]string) (chosen []layout.Guest, err er
 	return chosen, nil
 }
 
-// What a task notes while it has a guest.
+// What a task notes in its file.
 const (
-	guestKey   = "guest"   // its kind and VMID
-	archiveKey = "archive" // the file that is being written
+	guestKey    = "guest"    // kind and VMID of the guest that is being backed up
+	archiveKey  = "archive"  // the file that is being written
+	failedKey   = "failed"   // the VMIDs whose backups have failed
+	notifiedKey = "notified" // the notification was sent
 )
+
+// stopOthersKey carries the option stop in a task's file, where "stop" would end the task itself.
+const stopOthersKey = "stop-others"
 
 // one backs up a guest, and says in the log what became of it.
 func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[string]string, log *task.Log) (err error) {
@@ -209,6 +256,14 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 	} else {
 		o.frames = 0 // a tar has no index to seek by
 	}
+	o.guest = &guestRun{mode: o.Mode, vmid: g.VMID, env: []string{"VMTYPE=" + string(g.Kind)}}
+	defer o.guest.log.close()
+	log = log.Beside("", o.guest.log.line)
+	if b.Logs != "" {
+		if err := o.guest.log.copyTo(filepath.Join(b.Logs, fmt.Sprintf("%s-%d.log", g.Kind, g.VMID))); err != nil {
+			log.Warnf("%s", err)
+		}
+	}
 	log.Printf("Starting Backup of %s %d (%s)", noun, g.VMID, string(g.Kind))
 	log.Printf("Backup started at %s", began.Format(time.DateTime))
 	if kind, ok := b.Kinds[g.Kind]; ok {
@@ -219,21 +274,35 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 	if err != nil {
 		log.Errorf("Backup of %s %d failed - %s", noun, g.VMID, err)
 		log.Printf("Failed at %s", time.Now().Format(time.DateTime))
-		return err
+		o.finalHook(ctx, log, "backup-abort")
+	} else {
+		took := time.Since(began).Round(time.Second)
+		log.Printf("Finished Backup of %s %d (%02d:%02d:%02d)", noun, g.VMID, int(took.Hours()), int(took.Minutes())%60, int(took.Seconds())%60)
+		log.Printf("Backup finished at %s", time.Now().Format(time.DateTime))
 	}
-	took := time.Since(began).Round(time.Second)
-	log.Printf("Finished Backup of %s %d (%02d:%02d:%02d)", noun, g.VMID, int(took.Hours()), int(took.Minutes())%60, int(took.Seconds())%60)
-	log.Printf("Backup finished at %s", time.Now().Format(time.DateTime))
-	return nil
+	o.uploadLog(ctx, log)
+	o.finalHook(ctx, log, "log-end")
+	return err
 }
 
 // backUp makes the backup where the run has its backups go.
 func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, began time.Time) error {
-	if c, err := j.Load(ctx, j.VMID); err == nil { // else the backup fails, and says why
-		o.report.row()["name"] = guestName(j, c)
-	}
-	if err := b.mayStop(ctx, o, j); err != nil {
+	c, err := j.Load(ctx, j.VMID)
+	if err != nil {
 		return err
+	}
+	o.report.row()["name"] = guestName(j, c)
+	o.guest.env = append(o.guest.env, "HOSTNAME="+guestName(j, c))
+	running, err := j.Running(ctx, j.VMID)
+	switch {
+	case err != nil:
+		return err
+	case !running:
+		o.guest.mode = "stop"
+	case o.Mode == "stop" && b.managedByHA(j):
+		return errors.New("cannot execute a backup with stop mode on a HA managed and enabled service: use snapshot mode or disable the service")
+	case o.Mode == "snapshot" && kind.CanSnapshot != nil && !kind.CanSnapshot(j, c):
+		o.guest.mode = "suspend"
 	}
 	j.LockWait = power.StartTimeout // the guest's agent has the lock while it starts it
 	switch {
@@ -245,43 +314,21 @@ func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, be
 	return b.archive(ctx, o, j, kind, began)
 }
 
-// mayStop refuses mode stop for a running guest that HA would start again under the backup.
-func (b Backups) mayStop(ctx context.Context, o options, j job.Job) error {
+// managedByHA reports whether HA would start a guest again that a backup has stopped.
+func (b Backups) managedByHA(j job.Job) bool {
 	text, _ := os.ReadFile(filepath.Join(b.Tree, resources.File)) // none without HA
-	if o.Mode != "stop" || !resources.Parse(string(text)).Managed(resources.ID(j.Kind, j.VMID)) {
-		return nil
-	}
-	if running, err := j.Running(ctx, j.VMID); err != nil || !running {
-		return err
-	}
-	return errors.New("cannot execute a backup with stop mode on a HA managed and enabled service: use snapshot mode or disable the service")
+	return resources.Parse(string(text)).Managed(resources.ID(j.Kind, j.VMID))
 }
 
-// phases has a backup written under the guest's lock and then finished, between the hooks of a
-// guest. Env are further variables of the script.
-func (o options) phases(ctx context.Context, j job.Job, write func(options) error, finish func() error, env ...string) (err error) {
-	about := append([]string{o.Mode, fmt.Sprint(j.VMID), "VMTYPE=" + string(j.Kind)}, env...)
-	hook := func(ctx context.Context, phase string) error { return o.hook(ctx, j.Log, phase, about...) }
+// phases has a backup written under the guest's lock and then finished, between the hooks
+// backup-start and backup-end. Env are further variables of the script.
+func (o options) phases(ctx context.Context, j job.Job, write func(options) error, finish func() error, env ...string) error {
+	o.guest.env = append(o.guest.env, env...)
+	hook := func(ctx context.Context, phase string) error { return o.hook(ctx, j.Log, phase) }
 	if o.script != "" {
 		o.Hook = hook
 	}
-	last := func(phase string) {
-		if err := hook(context.WithoutCancel(ctx), phase); err != nil {
-			j.Log.Warnf("%s", err)
-		}
-	}
-	defer func() {
-		if err != nil {
-			last("backup-abort")
-		}
-		last("log-end")
-	}()
-	c, err := j.Load(ctx, j.VMID)
-	if err != nil {
-		return err
-	}
-	about = append(about, "HOSTNAME="+guestName(j, c))
-	err = locked(ctx, j, func() error {
+	err := locked(ctx, j, func() error {
 		if err := hook(ctx, "backup-start"); err != nil {
 			return err
 		}
@@ -323,10 +370,13 @@ func unlock(ctx context.Context, j job.Job) error {
 
 // repair takes back what a dead agent has done to the guest that it was at.
 func (b Backups) repair(ctx context.Context, r task.Request, log *task.Log) error {
+	name, number, _ := strings.Cut(r.Params[guestKey], " ")
+	if r.Params[notifiedKey] == "" {
+		b.reportInterruption(ctx, r.Params, name, number, log)
+	}
 	if err := b.repairVerify(ctx, r, log); err != nil {
 		return err
 	}
-	name, number, _ := strings.Cut(r.Params[guestKey], " ")
 	vmid, err := strconv.ParseUint(number, 10, 32)
 	if err != nil {
 		return nil // it had none

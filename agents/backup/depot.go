@@ -5,8 +5,6 @@ import (
 	"crypto/rsa"
 	"errors"
 	"fmt"
-	"strings"
-	"sync"
 	"time"
 
 	"etcpve/agents/guest/job"
@@ -49,18 +47,6 @@ func (b Backups) depot(ctx context.Context, o options) (*depot, error) {
 // groups are the types of backups in datastores, by the kind of their guest.
 var groups = map[layout.Kind]string{layout.QEMU: "vm", layout.LXC: "ct"}
 
-// A journal is the log of one guest's backup, which goes along with it.
-type journal struct {
-	mu   sync.Mutex // guards text
-	text strings.Builder
-}
-
-func (l *journal) line(text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	fmt.Fprintf(&l.text, "%s %s\n", time.Now().Format(time.DateTime), text)
-}
-
 // store makes the backup of one guest in a datastore.
 func (b Backups) store(ctx context.Context, o options, j job.Job, kind Kind, began time.Time) error {
 	if kind.Store == nil {
@@ -70,20 +56,15 @@ func (b Backups) store(ctx context.Context, o options, j job.Job, kind Kind, beg
 		return err
 	}
 	s := datastore.Snapshot{Namespace: o.depot.namespace, Type: groups[j.Kind], ID: fmt.Sprint(j.VMID), Time: began.Truncate(time.Second)}
-	own := new(journal)
-	j.Log = j.Log.Beside("", own.line)
 	write := func(o options) error {
 		j.Log.Printf("creating Proxmox Backup Server archive '%s'", s)
 		return b.transfer(ctx, o, j, kind, s)
 	}
-	finish := func() error { return b.kept(ctx, o, j, o.storage+":backup/"+s.String()) }
-	if err := o.phases(ctx, j, write, finish, "TARGET="+s.String()); err != nil {
-		return err
+	finish := func() error {
+		o.guest.snapshot = &s
+		return b.kept(ctx, o, j, o.storage+":backup/"+s.String())
 	}
-	if err := o.depot.Log(ctx, s, o.depot.key.Encode([]byte(own.text.String()))); err != nil {
-		j.Log.Warnf("the log is not kept with the backup: %s", err)
-	}
-	return nil
+	return o.phases(ctx, j, write, finish, "TARGET="+s.String())
 }
 
 // transfer writes a snapshot, or nothing stays of it.

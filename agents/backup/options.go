@@ -2,9 +2,9 @@ package backup
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/backup/trial"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/shellwords"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/definitions"
@@ -47,10 +48,10 @@ type options struct {
 	warnings  []error  // about settings that are passed over
 	vain      []string // what is asked for and changes nothing
 
-	mailTo      []string // whom to tell, instead of whoever notifications.cfg names
-	onlyFailure bool     // is mailed
-	jobID       string
-	privileged  bool // may protect any number of backups
+	asked, defaults map[string]string // the task's parameters, and the node's own settings
+	privileged      bool              // may protect any number of backups
+	stopped         <-chan struct{}   // closed when the task is to end
+	guest           *guestRun         // nil outside a guest's backup
 
 	pipe   string        // that the only archive goes into, instead of a file
 	verify *trial.Limits // nil: a backup is not tried
@@ -58,27 +59,21 @@ type options struct {
 }
 
 // options reads the parameters of a task, and the node's own settings for what they do
-// not say.
+// not say. What depends on the storage is left to applyStorageSettings.
 func (b Backups) options(params map[string]string) (o options, err error) {
 	defaults, passed, err := Defaults(b.Defaults)
 	if err != nil {
 		return o, err
 	}
-	o.storage, o.dumpDir = place(params, defaults)
-	rule, deduplicated := "", false
-	if o.storage != "" {
-		s, kind, err := b.Catalog.Find(o.storage)
-		if err != nil {
-			return o, err
-		}
-		rule = s.Value("prune-backups")
-		_, deduplicated = kind.(storage.Depot)
+	if conflict := jobs.Check(params)["dumpdir"]; conflict != "" {
+		return o, errors.New("dumpdir: " + conflict)
 	}
-	all, err := jobs.Choose(params, rule, defaults)
+	o.asked, o.defaults, o.warnings = params, defaults, passed
+	o.storage, o.dumpDir = Target(params, defaults)
+	all, err := jobs.Choose(params, "", defaults)
 	if err != nil {
 		return o, err
 	}
-	o.keep, o.remove, o.most, o.warnings = all.Keep, all.Remove, all.Most, append(passed, all.Warnings...)
 	get := func(key string) string { return all.Values[key] }
 	number := func(key string, otherwise int) int {
 		n, e := strconv.Atoi(cmp.Or(get(key), strconv.Itoa(otherwise)))
@@ -92,7 +87,7 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 		return o, fmt.Errorf("mode: '%s' is none of snapshot, suspend, stop", o.Mode)
 	}
 	o.Limit, o.Gently = int64(number("bwlimit", 0)), gently(number("ionice", 7))
-	o.Workers, o.Entries = performance(get("performance"))
+	o.Workers, o.Entries = performance(defaults["performance"], params["performance"])
 	o.StopWait = time.Duration(number("stopwait", 10)) * time.Minute
 	o.lockWait = time.Duration(number("lockwait", 180)) * time.Minute
 	o.Scratch = cmp.Or(get("tmpdir"), defaultScratch)
@@ -102,22 +97,42 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	if o.fleecing, o.vain, err = effects(all.Values, err); err != nil {
 		return o, err
 	}
-	o.detect(get("pbs-change-detection-mode"), deduplicated)
+	o.Detect = get("pbs-change-detection-mode")
 	o.Exclude = excluded(defaults["exclude-path"], params["exclude-path"], schema.IsTrue(get("stdexcludes"), true))
 	o.protected, o.notes, o.script = schema.IsTrue(get("protected"), false), get("notes-template"), get("script")
 	if pipe := params["stdout"]; filepath.IsAbs(pipe) { // else it is a truth: not asked for
 		if len(schema.SplitList(params["vmid"])) != 1 {
 			return o, errors.New("stdout: name one guest")
 		}
-		o.pipe, o.remove = pipe, false
-	}
-	o.jobID, o.onlyFailure = params["job-id"], get("mailnotification") == "failure"
-	if get("notification-mode") != "notification-system" {
-		o.mailTo = all.MailTo
+		o.pipe, o.storage, o.dumpDir = pipe, "", ""
 	}
 	threads, others := number("zstd", 1), number("pigz", 0)
 	err = o.compress(get("compress"), threads, others, err)
 	return o, err
+}
+
+// applyStorageSettings completes the options of a run whose target is active.
+func (b Backups) applyStorageSettings(o *options, log *task.Log) error {
+	if o.pipe != "" {
+		return nil
+	}
+	if o.Detect != "" && o.depot == nil {
+		log.Printf("pbs-change-detection-mode: has no effect on archives")
+	}
+	rule := ""
+	if o.storage != "" {
+		s, _, err := b.Catalog.Find(o.storage)
+		if err != nil {
+			return err
+		}
+		rule = s.Value("prune-backups")
+	}
+	all, err := jobs.Choose(o.asked, rule, o.defaults)
+	for _, warning := range all.Warnings {
+		log.Warnf("%s", warning)
+	}
+	o.keep, o.remove, o.most = all.Keep, all.Remove, all.Most
+	return err
 }
 
 // compress chooses what compresses archives.
@@ -132,8 +147,8 @@ func (o *options) compress(how string, zstd, pigz int, err error) error {
 // defaultScratch is the directory for what is in the way meanwhile.
 const defaultScratch = "/var/tmp"
 
-// place is the storage or the directory that archives go to.
-func place(params, defaults map[string]string) (storageID, dir string) {
+// Target returns the storage or the directory that a run's archives go to.
+func Target(params, defaults map[string]string) (storageID, dir string) {
 	switch {
 	case params["storage"] != "" || params["dumpdir"] != "":
 		return params["storage"], params["dumpdir"]
@@ -171,19 +186,17 @@ func effects(values map[string]string, err error) (fleecing string, vain []strin
 	return fleecing, vain, errors.Join(err, e)
 }
 
-// performance returns max-workers and pbs-entries-max of the setting performance.
-func performance(setting string) (workers, entries int) {
-	values, _ := definitions.Jobs.Base["performance"].Format.Keys.Parse(setting) // checked where it was set
+// performance returns max-workers and pbs-entries-max. Each is taken from the run if it says so,
+// and else from the node.
+func performance(node, run string) (workers, entries int) {
+	values := schema.Values{}
+	for _, setting := range []string{node, run} {
+		parts, _ := definitions.Jobs.Base["performance"].Format.Keys.Parse(setting) // checked where it was set
+		maps.Copy(values, parts)
+	}
 	workers, _ = strconv.Atoi(values["max-workers"])
 	entries, _ = strconv.Atoi(values["pbs-entries-max"])
 	return cmp.Or(max(workers, 0), 16), entries
-}
-
-// detect chooses how unchanged files are found, which is of use in datastores alone.
-func (o *options) detect(way string, deduplicated bool) {
-	if o.Detect = way; way != "" && !deduplicated {
-		o.vain = append(o.vain, "pbs-change-detection-mode: has no effect on archives")
-	}
 }
 
 // remark says which settings do not count.
@@ -199,18 +212,34 @@ func (o options) remark(log *task.Log) {
 // excluded are the patterns of files that containers' backups do not have: those of the
 // node and of the run add up.
 func excluded(node, run string, standard bool) []string {
-	all := slices.Concat(strings.Fields(node), strings.FieldsFunc(run, func(r rune) bool { return r == '\n' }))
+	all := strings.FieldsFunc(node+"\n"+run, func(r rune) bool { return r == '\n' })
+	for i, pattern := range all {
+		all[i] = withoutTrailingSlash(pattern)
+	}
 	if standard {
 		all = append(all, "/tmp/?*", "/var/tmp/?*", "/var/run/?*.pid")
 	}
 	return all
 }
 
+// withoutTrailingSlash rewrites a pattern for directories, which tar would not match at all. A plain
+// path needs no slash. Any other pattern must not come to match files, so it names the contents.
+func withoutTrailingSlash(pattern string) string {
+	trimmed := strings.TrimRight(pattern, "/")
+	switch {
+	case trimmed == pattern || trimmed == "":
+		return pattern
+	case strings.HasPrefix(trimmed, "/") && !strings.ContainsAny(trimmed, "*?["):
+		return trimmed
+	}
+	return trimmed + "/*"
+}
+
 // DefaultsFile has the node's own settings.
 const DefaultsFile = "/etc/vzdump.conf"
 
 // Defaults reads the file with the node's own settings; none is empty. What no backup
-// heeds is passed over, and said.
+// heeds is passed over, and said. The patterns of all exclude-path lines are returned one per line.
 func Defaults(path string) (values map[string]string, passed []error, err error) {
 	values = map[string]string{}
 	if path == "" {
@@ -224,6 +253,11 @@ func Defaults(path string) (values map[string]string, passed []error, err error)
 		wrong := errors.New("no such setting")
 		if _, takes := definitions.Jobs.Types["vzdump"].Options[s.Key]; takes {
 			wrong = definitions.Jobs.Base[s.Key].Check(s.Value)
+		}
+		if s.Key == "exclude-path" {
+			var patterns []string
+			patterns, wrong = shellwords.Split(s.Value)
+			s.Value = strings.TrimPrefix(values[s.Key]+"\n"+strings.Join(patterns, "\n"), "\n")
 		}
 		if wrong != nil {
 			passed = append(passed, fmt.Errorf("%s: line %d: %s: %w", path, s.Line, s.Key, wrong))
@@ -264,48 +298,16 @@ func packer(compress string, zstd, pigz int, err error) ([]string, string, error
 	return argv, ending, err
 }
 
-// command is the run as somebody would type it.
-func (o options) command(params map[string]string) string {
-	words := strings.Fields(strings.ReplaceAll(params["vmid"], ",", " "))
-	for _, key := range []string{"all", "exclude", "storage", "dumpdir", "mode", "compress", "prune-backups", "remove", "protected", "bwlimit"} {
-		if value := params[key]; value != "" {
+// commandLine is the run as somebody would type it.
+func commandLine(params map[string]string) string {
+	words := schema.SplitList(params["vmid"])
+	for _, key := range slices.Sorted(maps.Keys(params)) {
+		if _, isOption := definitions.Jobs.Types["vzdump"].Options[key]; !isOption || key == "vmid" {
+			continue
+		}
+		for value := range strings.SplitSeq(params[key], "\n") {
 			words = append(words, "--"+key, host.Quote(value))
 		}
 	}
 	return strings.Join(words, " ")
-}
-
-// hookTime is how long the script of a run may take.
-const hookTime = 30 * time.Minute
-
-// hook runs the script of a run, as the file that it is, with a phase and what belongs
-// to it. Words with "=" are variables of its environment.
-func (o options) hook(ctx context.Context, log *task.Log, phase string, more ...string) error {
-	if o.script == "" {
-		return nil
-	}
-	if !filepath.IsAbs(o.script) {
-		return fmt.Errorf("script: '%s' is no absolute path", o.script)
-	}
-	ctx, cancel := context.WithTimeout(ctx, hookTime)
-	defer cancel()
-	argv, env := append([]string{o.script}, phase), []string{"STOREID=" + o.storage}
-	if o.dumpDir != "" {
-		env = append(env, "DUMPDIR="+o.dumpDir)
-	}
-	for _, word := range more {
-		if strings.Contains(word, "=") {
-			env = append(env, word)
-		} else {
-			argv = append(argv, word)
-		}
-	}
-	out, err := host.System{}.Run(ctx, host.Command{Argv: argv, Env: env, Foreign: true})
-	for line := range strings.Lines(string(out)) {
-		log.Printf("%s", strings.TrimRight(line, "\n"))
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", phase, err)
-	}
-	return nil
 }

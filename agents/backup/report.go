@@ -2,13 +2,19 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
+	"etcpve/agents/backup/jobs"
 	"etcpve/agents/guest"
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/layout"
 )
@@ -27,13 +33,14 @@ type News struct {
 // A report is what is told of a run.
 type report struct {
 	node   string
+	mu     sync.Mutex      // guards log
 	table  strings.Builder // a line for each guest
 	log    strings.Builder
 	begin  time.Time
 	guest  layout.Guest
-	since  time.Time // the guest's backup
-	sign   string    // by which it has booted in a trial, "" if there was none
-	failed int
+	since  time.Time        // the guest's backup
+	sign   string           // by which it has booted in a trial, "" if there was none
+	failed []string         // VMIDs
 	rows   []map[string]any // of guest-table; the last is the present guest's
 	bytes  int64
 }
@@ -41,6 +48,8 @@ type report struct {
 func newReport(node string) *report { return &report{node: node, begin: time.Now()} }
 
 func (r *report) line(text string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if r.log.Len() <= longest {
 		fmt.Fprintln(&r.log, text)
 	}
@@ -67,7 +76,7 @@ func (r *report) ended(err error) {
 		status += ", has booted in a trial: " + r.sign
 	}
 	if err != nil {
-		r.failed++
+		r.failed = append(r.failed, fmt.Sprint(r.guest.VMID))
 		r.row()["status"] = "err"
 		status = "failed: " + err.Error()
 	}
@@ -76,7 +85,7 @@ func (r *report) ended(err error) {
 
 // news are the report in the words by which people sort their mail.
 func (r *report) news(jobID string, err error) News {
-	n := News{JobID: jobID, Failed: err != nil || r.failed > 0}
+	n := News{JobID: jobID, Failed: err != nil || len(r.failed) > 0}
 	status, reason := "backup "+map[bool]string{true: "failed", false: "successful"}[n.Failed], ""
 	if err != nil {
 		reason = err.Error()
@@ -96,12 +105,56 @@ func (r *report) news(jobID string, err error) News {
 var guestColumns = []notification.Column{{Label: "VMID", ID: "vmid"}, {Label: "Name", ID: "name"}, {Label: "Status", ID: "status"},
 	{Label: "Time", ID: "time", Renderer: "duration"}, {Label: "Size", ID: "size", Renderer: "human-bytes"}, {Label: "Filename", ID: "filename"}}
 
-// tell tells people of a run. That nobody could be told does not spoil the backups.
-func (b Backups) tell(ctx context.Context, o options, r *report, err error, log *task.Log) {
-	if b.Tell == nil || len(o.mailTo) > 0 && o.onlyFailure && err == nil && r.failed == 0 {
+// notify tells people how a run has ended. It needs none of the run's other options, which may
+// be what is wrong. That nobody could be told does not spoil the backups.
+func (b Backups) notify(ctx context.Context, params map[string]string, r *report, failure error, log *task.Log) {
+	if b.Tell == nil {
 		return
 	}
-	if e := b.Tell(ctx, o.mailTo, r.news(o.jobID, err)); e != nil {
-		log.Printf("notification: %s", e)
+	defaults, _, _ := Defaults(b.Defaults)    // if they cannot be read, that is the failure
+	o, _ := jobs.Choose(params, "", defaults) // its errors are about retention
+	get := func(key string) string { return o.Values[key] }
+	to := o.MailTo
+	if get("notification-mode") == "notification-system" {
+		to = nil
 	}
+	n := r.news(params["job-id"], failure)
+	if n.Failed || len(to) == 0 || get("mailnotification") != "failure" {
+		err := b.Tell(ctx, to, n)
+		if err != nil && n.Failed && len(to) > 0 {
+			log.Printf("notification: %s; using the targets of notifications.cfg instead", err)
+			err = b.Tell(ctx, nil, n)
+		}
+		if err != nil {
+			log.Printf("notification: %s", err)
+		}
+	}
+	_ = log.Keep(notifiedKey, "1") // at worst a repair notifies once more
+}
+
+// reportInterruption notifies of a run whose agent has died, and ends the logs of the guest that
+// it was at, if there was one.
+func (b Backups) reportInterruption(ctx context.Context, params map[string]string, kind, vmid string, log *task.Log) {
+	failure := errors.New("interrupted: the node's agent ended during the backup")
+	said := newReport(b.Node)
+	log = log.Beside("INFO: ", said.line)
+	if vmid != "" {
+		var own guestLog
+		log.Beside("", own.line).Errorf("Backup of VM %s failed - %s", vmid, failure)
+		var paths []string
+		if b.Logs != "" {
+			paths = append(paths, filepath.Join(b.Logs, kind+"-"+vmid+".log"))
+		}
+		if a, err := storage.ParseArchive(strings.TrimSuffix(params[archiveKey], unfinished), time.Local); err == nil && fmt.Sprint(a.VMID) == vmid {
+			paths = append(paths, filepath.Join(filepath.Dir(params[archiveKey]), a.Log))
+		}
+		for _, path := range paths {
+			if f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0); err == nil { // else the backup had not come that far
+				_, _ = f.Write(own.content()) // the task's log has the line too
+				f.Close()
+			}
+		}
+	}
+	log.Errorf("Backup job failed - %s", failure)
+	b.notify(ctx, params, said, failure, log)
 }

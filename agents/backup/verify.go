@@ -50,7 +50,7 @@ func (b Backups) prove(ctx context.Context, o options, j job.Job, archive string
 		}
 		o.report.booted(sign)
 	}
-	if o.storage == "" || !o.remove {
+	if !o.remove {
 		return nil
 	}
 	return b.prune(ctx, o, j)

@@ -22,16 +22,25 @@ import (
 
 // backs adds the tasks that back up guests, of the kinds that can be.
 func (p place) backs(o *task.Options, log *slog.Logger) {
-	b := backup.Backups{
-		Tree: p.Tree, Node: p.Node, Catalog: p.catalog(), Defaults: backup.DefaultsFile, Lock: filepath.Join(p.guestLocks(), "vzdump.lock"),
+	b := p.backups(log)
+	task.Register(o.Handlers, b.Handlers())
+	task.Register(o.Repairs, b.Repairs())
+}
+
+// backups describes how this node backs up its guests.
+func (p place) backups(log *slog.Logger) backup.Backups {
+	logs := backup.LogDir
+	if p.Run != "" {
+		logs = filepath.Join(p.Run, "vzdump")
+	}
+	return backup.Backups{
+		Tree: p.Tree, Node: p.Node, Catalog: p.catalog(), Defaults: backup.DefaultsFile, Logs: logs, Lock: filepath.Join(p.guestLocks(), "vzdump.lock"),
 		Tell: p.tellOfBackups, Trials: p.trials(), Tried: p.tried(),
 		Kinds: map[layout.Kind]backup.Kind{
 			layout.QEMU: {Job: vms{p, log}.node().Job, Form: "vma", Write: dump.Write, Store: dump.Store, Repair: dump.Repair},
-			layout.LXC:  {Job: containers{p, log}.node().Job, Form: "tar", Write: ctdump.Write, Store: ctdump.Store, Repair: ctdump.Repair},
+			layout.LXC:  {Job: containers{p, log}.node().Job, Form: "tar", Write: ctdump.Write, Store: ctdump.Store, Repair: ctdump.Repair, CanSnapshot: ctdump.CanSnapshot},
 		},
 	}
-	task.Register(o.Handlers, b.Handlers())
-	task.Register(o.Repairs, b.Repairs())
 }
 
 // tellOfBackups says how a run has ended: to those who are named, or to whoever wants to know.
@@ -60,9 +69,9 @@ func newJobs(p place, log *slog.Logger) (agent, error) {
 	if p.Run != "" {
 		dir = filepath.Join(p.Run, "jobs")
 	}
-	return jobs.New(jobs.Options{Tree: p.Tree, Node: p.Node, Dir: dir, Log: log, Kinds: map[string]jobs.Kind{
+	return jobs.New(jobs.Options{Tree: p.Tree, Node: p.Node, Dir: dir, Logs: p.taskLogs(), Log: log, Kinds: map[string]jobs.Kind{
 		"pull":       storagemethods.Jobs(p.catalog()),
 		"realm-sync": accessmethods.Jobs(p.Tree, p.Node),
-		"vzdump":     backup.Jobs(p.Tree, p.Node, p.tried()),
+		"vzdump":     p.backups(log).Jobs(),
 	}}), nil
 }

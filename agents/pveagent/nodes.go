@@ -66,7 +66,7 @@ func (p place) network() network.Options {
 // bulk does the same to many guests.
 func (p place) bulk(who *access.Authenticator, log *slog.Logger) bulk.Options {
 	use := p.use(who, log)
-	return bulk.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Use: func(ctx context.Context, verb, path string, c *method.Call) error {
+	return bulk.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), As: who.As, Use: func(ctx context.Context, verb, path string, c *method.Call) error {
 		_, err := use(ctx, verb, path, c)
 		return err
 	}}

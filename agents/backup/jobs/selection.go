@@ -76,7 +76,7 @@ func Settings(section map[string][]string) map[string]string {
 	return all
 }
 
-// Check refuses a choice of guests that contradicts itself, by the setting that does.
+// Check refuses a choice of guests or of the target that contradicts itself, by the setting that does.
 func Check(job map[string]string) map[string]string {
 	wrong := map[string]string{}
 	for _, name := range []string{"all", "exclude", "pool"} {
@@ -84,8 +84,32 @@ func Check(job map[string]string) map[string]string {
 			wrong[name] = "option conflicts with option 'vmid'"
 		}
 	}
+	if job["storage"] != "" && job["dumpdir"] != "" {
+		wrong["dumpdir"] = "cannot use options 'storage' and 'dumpdir' at the same time"
+	}
 	if job["vmid"] == "" && job["pool"] == "" && !schema.IsTrue(job["all"], job["exclude"] != "") {
 		wrong["vmid"] = "name guests, or a pool, or use all"
 	}
 	return wrong
+}
+
+// RemoveGuest takes a guest out of a job's lists vmid and exclude. It returns false if that
+// leaves the job without guests. A key that is to go gets no values.
+func RemoveGuest(job map[string][]string, vmid string) (keep bool) {
+	for _, key := range []string{"vmid", "exclude"} {
+		members := schema.SplitList(strings.Join(job[key], ","))
+		rest := slices.DeleteFunc(slices.Clone(members), func(m string) bool { return m == vmid })
+		switch {
+		case len(rest) == len(members):
+		case len(rest) > 0:
+			job[key] = []string{strings.Join(rest, ",")}
+		case key == "vmid":
+			return false
+		default:
+			if job[key] = nil; job["all"] == nil && job["pool"] == nil && job["vmid"] == nil {
+				job["all"] = []string{"1"} // which exclude implied
+			}
+		}
+	}
+	return true
 }

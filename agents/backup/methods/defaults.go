@@ -3,19 +3,19 @@ package methods
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"etcpve/agents/backup"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
 )
 
-// seesStorage refuses callers who may not see the storage that they name.
-func seesStorage(c *method.Call) error {
-	id := c.Values["storage"]
-	if id == "" || c.Shell() {
+// seesStorage refuses callers who may not see the storage that they name, or the default one.
+func (d domain) seesStorage(c *method.Call) error {
+	if d.mayUseTarget(c, c.Values, "Datastore.Audit") == nil {
 		return nil
 	}
-	return c.May(method.Need{Path: "/storage/" + id, Privileges: []string{"Datastore.Audit", "Datastore.AllocateSpace"}, Any: true})
+	return d.mayUseTarget(c, c.Values, "Datastore.AllocateSpace")
 }
 
 // defaults are the settings of the node, and of the storage if one is named, over those
@@ -33,7 +33,7 @@ func (d domain) defaults(_ context.Context, c *method.Call) (any, error) {
 	}
 	for key, value := range own {
 		if rules[key] != nil {
-			r[key] = method.Typed(rules[key], value)
+			r[key] = method.Typed(rules[key], strings.ReplaceAll(value, "\n", ","))
 		}
 	}
 	if id := c.Values["storage"]; id != "" {
@@ -46,6 +46,18 @@ func (d domain) defaults(_ context.Context, c *method.Call) (any, error) {
 		}
 		r["storage"] = id
 		r.Put("prune-backups", s.Value("prune-backups"))
+	} else if id, _ := backup.Target(nil, own); id != "" {
+		r["storage"] = id
+		if s, _, err := d.Catalog.Find(id); err == nil { // else a backup fails, and says why
+			r.Put("prune-backups", s.Value("prune-backups"))
+		}
+	}
+	if !c.Can("/nodes/"+c.Values["node"], "Sys.Audit") {
+		delete(r, "mailto")
+		delete(r, "ionice")
+	}
+	if !c.Can("/pool/"+own["pool"], "Pool.Audit") {
+		delete(r, "pool")
 	}
 	for _, key := range forRoot {
 		if !c.Root() {
@@ -66,7 +78,19 @@ func (d domain) seesBackup(c *method.Call) error {
 	}
 	parse := func(string) (storage.Volume, error) { return at.Volume, nil }
 	can := func(path, privilege string) bool { return c.Can(path, privilege) }
-	return method.Forbid(storage.CheckUse(at.ID.String(), parse, "", 0, c.Root(), can))
+	return method.Forbid(storage.CheckUse(at.ID.String(), parse, storage.Backup, 0, c.Root(), can))
+}
+
+// mayExtract also requires VM.Backup on the guest, even of those who manage the storage.
+func (d domain) mayExtract(c *method.Call) error {
+	if err := d.seesBackup(c); err != nil || c.Shell() {
+		return err
+	}
+	at, err := d.Catalog.Locate(c.Values["volume"])
+	if err != nil {
+		return err
+	}
+	return require(c, fmt.Sprintf("/vms/%d", at.Volume.VMID), "VM.Backup")
 }
 
 func (d domain) extract(ctx context.Context, c *method.Call) (any, error) {

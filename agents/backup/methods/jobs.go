@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,7 +27,7 @@ import (
 func (d domain) collection() collection.Collection {
 	return collection.Collection{Tree: d.Tree, File: "jobs.cfg", Of: definitions.Jobs, Kind: "vzdump", ID: "id", Noun: "backup job", Objects: []string{"fleecing", "performance", "prune-backups"}, Check: func(s section.Section) error {
 		job := map[string]string{}
-		for _, key := range []string{"vmid", "all", "exclude", "pool"} {
+		for _, key := range []string{"vmid", "all", "exclude", "pool", "storage", "dumpdir"} {
 			job[key], _ = s.Get(key)
 		}
 		if wrong := jobs.Check(job); len(wrong) > 0 {
@@ -38,7 +39,6 @@ func (d domain) collection() collection.Collection {
 
 // jobs are the methods about backups on a schedule.
 func (d domain) jobs() []method.Method {
-	k := d.collection()
 	const at = " /cluster/backup"
 	audit, modify := method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")
 	taken := keys().With(schema.Keys{
@@ -51,12 +51,15 @@ func (d domain) jobs() []method.Method {
 	})
 	id := schema.Keys{"id": schema.Matching(`\S+`).Must().Long(50).Says("The job.")}
 	return []method.Method{
-		{At: "GET" + at, Text: "List the backup jobs.", Do: cron.Scheduled(k.List(nil)), Needs: audit, Below: "id", Columns: "id schedule storage enabled next-run"},
-		{At: "POST" + at, Text: "Add a backup job.", Do: method.Silent(d.add), Needs: modify, Judge: mayAsk, Keys: taken.With(schema.Keys{"id": schema.Named("pve-configid").Says("Its name; one is made up without.")})},
-		{At: "GET" + at + "/{id}", Text: "Show a backup job.", Do: cron.Scheduled(k.Show), Needs: audit, Keys: id},
-		{At: "PUT" + at + "/{id}", Text: "Change a backup job.", Do: method.Silent(func(ctx context.Context, c *method.Call) error { schedule(c); return k.Set(ctx, c) }), Needs: modify, Judge: mayAsk,
-			Keys: taken.With(id).With(schema.Keys{"delete": schema.Named("pve-configid-list").Says("Settings to remove.")})},
-		{At: "DELETE" + at + "/{id}", Text: "Remove a backup job.", Do: method.Silent(k.Remove), Needs: modify, Keys: id},
+		{At: "GET" + at, Text: "List the backup jobs.", Do: cron.Scheduled(d.list), Needs: audit, Below: "id", Columns: "id schedule storage enabled next-run"},
+		{At: "POST" + at, Text: "Add a backup job.", Do: method.Silent(d.add), Needs: modify, Judge: d.mayAddJob, Keys: taken.With(schema.Keys{"id": schema.Named("pve-configid").Says("Its name; one is made up without.")})},
+		{At: "GET" + at + "/{id}", Text: "Show a backup job.", Do: cron.Scheduled(d.show), Needs: audit, Keys: id},
+		{At: "PUT" + at + "/{id}", Text: "Change a backup job.", Do: method.Silent(d.change), Needs: modify, Judge: d.mayChangeJob,
+			Keys: taken.With(id).With(schema.Keys{
+				"delete": schema.Named("pve-configid-list").Says("Settings to remove."),
+				"digest": schema.Text().Long(64).Says("Refuse if the file has another digest by now."),
+			})},
+		{At: "DELETE" + at + "/{id}", Text: "Remove a backup job.", Do: method.Silent(d.remove), Needs: modify, Keys: id},
 		{At: "GET" + at + "/{id}/included_volumes", Text: "Show which volumes a backup job has, and which not.", Do: d.included, Needs: audit, Keys: id},
 		{At: "GET /cluster/backup-info", Text: "List what there is to ask about backups.", Below: "subdir", For: method.Root},
 		{At: "GET /cluster/backup-info/not-backed-up", Text: "List the guests that no job backs up.", Do: d.uncovered, Needs: audit, Columns: "vmid type name"},
@@ -64,19 +67,27 @@ func (d domain) jobs() []method.Method {
 }
 
 // schedule turns days and a time into one.
-func schedule(c *method.Call) {
+func schedule(c *method.Call) error {
 	at, days := c.Values["starttime"], c.Values["dow"]
 	delete(c.Values, "starttime")
 	delete(c.Values, "dow")
 	c.Given = slices.DeleteFunc(slices.Clone(c.Given), func(name string) bool { return name == "starttime" || name == "dow" })
-	if at != "" && c.Values["schedule"] == "" {
+	switch {
+	case at == "":
+	case c.Values["schedule"] != "":
+		return method.Unfit(map[string]string{"starttime": "'starttime' and 'schedule' cannot both be set"})
+	default:
 		c.Values["schedule"] = strings.TrimSpace(strings.Join(schema.SplitList(days), ",") + " " + at)
 	}
+	return nil
 }
 
 // add adds a job, under a name of its own if it was given none.
 func (d domain) add(ctx context.Context, c *method.Call) error {
-	if schedule(c); c.Values["schedule"] == "" {
+	if err := schedule(c); err != nil {
+		return err
+	}
+	if c.Values["schedule"] == "" {
 		return method.Unfit(map[string]string{"schedule": "property is missing and it is not optional"})
 	}
 	if c.Values["id"] == "" {
@@ -85,14 +96,47 @@ func (d domain) add(ctx context.Context, c *method.Call) error {
 	return d.collection().Add(ctx, c)
 }
 
-// sections are the backup jobs there are.
-func (d domain) sections() (all []map[string]string, err error) {
+// change changes a job. A new way to select its guests replaces the old one.
+func (d domain) change(ctx context.Context, c *method.Call) error {
+	if err := schedule(c); err != nil {
+		return err
+	}
+	var replaced []string
+	switch {
+	case c.Values["vmid"] != "":
+		replaced = []string{"all", "exclude", "pool"}
+	case c.Truth("all"):
+		replaced = []string{"vmid", "pool"}
+	case c.Values["pool"] != "":
+		replaced = []string{"vmid", "all", "exclude"}
+	}
+	c.Values["delete"] = strings.Join(append(schema.SplitList(c.Values["delete"]), replaced...), ",")
+	if isCronID(c.Values["id"]) {
+		return d.convertCronJob(ctx, c)
+	}
+	return d.collection().Set(ctx, c)
+}
+
+// allJobs returns the backup jobs of jobs.cfg and vzdump.cron.
+func (d domain) allJobs() (all []cron.Job, err error) {
 	found, _, err := d.collection().Read()
 	for _, s := range found {
-		all = append(all, jobs.Settings(s.Values))
+		all = append(all, cron.Job{Type: s.Type, ID: s.ID, Values: s.Values})
 	}
-	return all, err
+	older, e := d.cronJobs()
+	return append(all, older...), errors.Join(err, e)
 }
+
+// job returns a job by its ID. One that does not exist has no values.
+func (d domain) job(id string) (cron.Job, error) {
+	all, err := d.allJobs()
+	if i := slices.IndexFunc(all, func(j cron.Job) bool { return j.ID == id }); i >= 0 {
+		return all[i], err
+	}
+	return cron.Job{}, err
+}
+
+func noSuchJob(id string) error { return fmt.Errorf("backup job '%s' does not exist", id) }
 
 // uncovered lists guests without backup that the caller may see.
 func (d domain) uncovered(_ context.Context, c *method.Call) (any, error) {
@@ -100,7 +144,7 @@ func (d domain) uncovered(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	sections, err := d.sections()
+	sections, err := d.allJobs()
 	if err != nil {
 		return nil, err
 	}
@@ -121,24 +165,23 @@ func (d domain) uncovered(_ context.Context, c *method.Call) (any, error) {
 
 // included shows the volumes of each guest of a job.
 func (d domain) included(_ context.Context, c *method.Call) (any, error) {
-	sections, _, err := d.collection().Read()
-	if err != nil {
-		return nil, err
-	}
-	i := slices.IndexFunc(sections, func(s section.Parsed) bool { return s.ID == c.Values["id"] })
-	if i < 0 {
-		return nil, fmt.Errorf("backup job '%s' does not exist", c.Values["id"])
+	job, err := d.job(c.Values["id"])
+	if err != nil || job.Values == nil {
+		return nil, cmp.Or(err, noSuchJob(c.Values["id"]))
 	}
 	cluster, err := backup.Look(d.Tree)
 	if err != nil {
 		return nil, err
 	}
-	byNode, err := cluster.Chosen(jobs.Settings(sections[i].Values))
+	byNode, err := cluster.Chosen(jobs.Settings(job.Values))
 	if err != nil {
 		return nil, err
 	}
 	all := []method.Record{}
 	for _, vmid := range slices.Sorted(slices.Values(slices.Concat(slices.Collect(maps.Values(byNode))...))) {
+		if !c.Can(fmt.Sprintf("/vms/%d", vmid), "VM.Audit") {
+			continue
+		}
 		r := method.Record{"id": vmid, "type": "unknown"}
 		if i := slices.IndexFunc(cluster.Guests, func(g layout.Guest) bool { return g.VMID == vmid }); i >= 0 {
 			g := cluster.Guests[i]

@@ -8,8 +8,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
-	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -43,14 +42,14 @@ func Table(o Options) []method.Method {
 			"job-id": schema.Matching(`\S+`).Long(50).Says("The job that this backup is made for."),
 			"stdout": schema.Truth().Says("Write the archive of one guest to standard output, as a command alone can."),
 		})},
-		{At: "GET /nodes/{node}/vzdump/defaults", Text: "Show what a backup does that is not asked for anything else.", OnNode: true, Judge: seesStorage, Do: d.defaults,
+		{At: "GET /nodes/{node}/vzdump/defaults", Text: "Show what a backup does that is not asked for anything else.", OnNode: true, Judge: d.seesStorage, Do: d.defaults,
 			Keys: schema.Keys{"storage": schema.Named("pve-storage-id").Says("The storage that it goes to.")}},
 		{At: "POST /nodes/{node}/vzdump/verify", Tool: "pvesm verify <volume>", Text: "Try a backup: restore its guest apart from everything, let it boot, and throw it away.", OnNode: true, Judge: d.mayTry, Do: d.verify,
 			Keys: schema.Keys{
 				"volume": schema.Text().Must().Says("The backup, STORAGE:NAME."),
 				"verify": keys()["verify"],
 			}},
-		{At: "GET /nodes/{node}/vzdump/extractconfig", Text: "Show the configuration of the guest in a backup.", OnNode: true, Judge: d.seesBackup, Do: d.extract,
+		{At: "GET /nodes/{node}/vzdump/extractconfig", Text: "Show the configuration of the guest in a backup.", OnNode: true, Judge: d.mayExtract, Do: d.extract,
 			Keys: schema.Keys{"volume": schema.Text().Must().Says("The backup, STORAGE:NAME.")}},
 	})...)
 }
@@ -97,102 +96,39 @@ var says = map[string]string{
 	"zstd":           "Threads of zstd; 0 for half the processors.",
 }
 
-// forRoot are parameters by which files of the node are written or run.
-var forRoot = []string{"dumpdir", "job-id", "script", "tmpdir"}
-
-// judge lets those have guests backed up who may back up each of them.
-func (d domain) judge(c *method.Call) error {
-	if c.Truth("stdout") && !c.Shell() {
-		return method.Unfit(map[string]string{"stdout": "only the command vzdump has a standard output"})
-	}
-	if err := mayAsk(c); err != nil || c.Shell() {
-		return err
-	}
-	if c.Truth("stop") {
-		return c.May(method.Need{Path: "/nodes/" + c.Values["node"], Privileges: []string{"Sys.Modify"}})
-	}
-	list, err := d.guests(c)
-	if err != nil {
-		return err
-	}
-	if len(list) == 0 {
-		return c.May(method.Need{Path: "/vms", Privileges: []string{"VM.Backup"}})
-	}
-	for _, vmid := range list {
-		if err := c.May(method.Need{Path: "/vms/" + vmid, Privileges: []string{"VM.Backup"}}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// mayAsk refuses settings that are not for everybody.
-func mayAsk(c *method.Call) error {
-	for _, name := range forRoot {
-		if c.Has(name) && !c.Root() {
-			return method.Unfit(map[string]string{name: "Only root may set this option."})
-		}
-	}
-	if c.Shell() {
-		return nil
-	}
-	for _, name := range []string{"bwlimit", "ionice", "performance"} {
-		if c.Has(name) {
-			if err := c.May(method.Need{Path: "/", Privileges: []string{"Sys.Modify"}}); err != nil {
-				return err
-			}
-		}
-	}
-	if id := c.Values["storage"]; id != "" {
-		return c.May(method.Need{Path: "/storage/" + id, Privileges: []string{"Datastore.AllocateSpace"}})
-	}
-	return nil
-}
-
-// guests are those that are named, one by one or by their pool.
-func (d domain) guests(c *method.Call) (list []string, err error) {
-	pool := c.Values["pool"]
-	if pool == "" {
-		return schema.SplitList(settings(c)["vmid"]), nil
-	}
-	cluster, err := backup.Look(d.Tree)
-	if err != nil {
-		return nil, err
-	}
-	byNode, err := cluster.Chosen(map[string]string{"pool": pool})
-	if err != nil {
-		return nil, &method.Refusal{Status: http.StatusBadRequest, Text: err.Error()}
-	}
-	for _, vmids := range byNode {
-		for _, vmid := range vmids {
-			list = append(list, fmt.Sprint(vmid))
-		}
-	}
-	return list, nil
-}
-
 // start has a run begun, or ended.
 func (d domain) start(ctx context.Context, c *method.Call) (any, error) {
-	if c.Truth("stop") {
-		_, err := task.StopAllOf(ctx, d.Tree, c.Values["node"], backup.Task)
+	job, node := settings(c), c.Values["node"]
+	if onlyStops(c) {
+		_, err := task.StopAllOf(ctx, d.Tree, node, backup.Task)
 		return "OK", err
 	}
-	job := settings(c)
-	if wrong := jobs.Check(job); len(wrong) > 0 {
+	wrong := jobs.Check(job)
+	if filepath.IsAbs(job["stdout"]) && job["storage"] != "" {
+		wrong["stdout"] = "cannot use options 'storage' and 'stdout' at the same time"
+	}
+	if len(wrong) > 0 {
 		return nil, method.Unfit(wrong)
 	}
-	r, err := backup.Request(d.Tree, c.Values["node"], c.Caller.String(), job)
+	if err := resolvePaths(c, job); err != nil {
+		return nil, err
+	}
+	vmids, err := d.permittedGuests(c)
 	if err != nil {
 		return nil, err
 	}
-	if r == nil { // as where a job is for guests of other nodes
-		c.Warnf("none of these guests is on node '%s'", c.Values["node"])
-		return "OK", nil
+	if len(vmids) == 0 { // as where a job is for guests of other nodes
+		c.Warnf("none of these guests is on node '%s'", node)
+		if c.Truth("stop") {
+			_, err = task.StopAllOf(ctx, d.Tree, node, backup.Task)
+		}
+		return "OK", err
 	}
-	if !c.Shell() && c.Can(path.Join("/storage", job["storage"]), "Datastore.Allocate") {
+	r := backup.Request(c.Caller.String(), job, vmids)
+	if !c.Shell() && d.mayUseTarget(c, job, "Datastore.Allocate") == nil {
 		r.Params[backup.PrivilegedKey] = "1"
 	}
-	asking := task.Asking{Tree: d.Tree, Node: c.Values["node"], Line: c.Line}
+	asking := task.Asking{Tree: d.Tree, Node: node, Line: c.Line}
 	if c.Truth("quiet") && c.Line != nil {
 		asking.Line = func(string) {}
 	}
@@ -200,6 +136,23 @@ func (d domain) start(ctx context.Context, c *method.Call) (any, error) {
 		asking.LogDir = d.Logs
 	}
 	return asking.Answer(ctx, *r)
+}
+
+// onlyStops reports whether a call ends the running backups without selecting guests for a new one.
+func onlyStops(c *method.Call) bool {
+	return c.Truth("stop") && jobs.Check(c.Values)["vmid"] != ""
+}
+
+// resolvePaths makes the paths of a command relative to its working directory, not the agent's.
+func resolvePaths(c *method.Call, job map[string]string) (err error) {
+	for _, key := range []string{"dumpdir", "script", "tmpdir"} {
+		if job[key] != "" && c.Shell() {
+			if job[key], err = filepath.Abs(job[key]); err != nil {
+				return fmt.Errorf("%s: %w", key, err)
+			}
+		}
+	}
+	return nil
 }
 
 // mayTry lets those try a backup who may use it, and may have the node do such work.

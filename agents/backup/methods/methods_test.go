@@ -12,6 +12,7 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 		"POST /cluster/backup: verify is no parameter of Proxmox VE":      tried,
 		"PUT /cluster/backup/{id}: verify is no parameter of Proxmox VE":  tried,
 		"POST /nodes/{node}/vzdump: verify is no parameter of Proxmox VE": tried,
+		"PUT /cluster/backup/{id}: digest is no parameter of Proxmox VE":  "GET answers with it, and clients send back what they have read",
 		"POST /nodes/{node}/vzdump/verify: not a method of Proxmox VE":    tried,
 	})
 }

@@ -36,6 +36,9 @@ type Options struct {
 
 	// Use does what a verb and a path mean, waits until it is done, and passes on what is logged.
 	Use func(ctx context.Context, verb, path string, c *method.Call) error
+
+	// As returns a call with the present rights of a user or token.
+	As func(caller string) (*method.Call, error)
 }
 
 // An action is one that many guests can be asked for.
@@ -69,9 +72,16 @@ func Tasks(o Options) map[string]task.Handler {
 
 // run does it to one guest after the other, or to some at the same time.
 func (o Options) run(ctx context.Context, a action, r task.Request, log *task.Log) error {
+	caller, err := o.caller(r)
+	if err != nil {
+		return err
+	}
 	steps, err := o.chosen(a, r.Params)
 	if err != nil {
 		return err
+	}
+	if r.Params["vms"] == "" { // "all" are those that the caller may do it to
+		steps = slices.DeleteFunc(steps, func(s power.Step) bool { return !caller.Can(fmt.Sprintf("/vms/%d", s.Config.VMID), a.privilege) })
 	}
 	var (
 		all    sync.WaitGroup
@@ -120,6 +130,14 @@ func (o Options) run(ctx context.Context, a action, r task.Request, log *task.Lo
 	return ctx.Err()
 }
 
+// caller returns a call with the rights of whoever asked for a task.
+func (o Options) caller(r task.Request) (*method.Call, error) {
+	if r.User == method.Administrator.String() {
+		return &method.Call{Caller: method.Administrator, Rights: method.All{}}, nil
+	}
+	return o.As(r.User)
+}
+
 // workers is how many guests are worked on at once: as asked, as the cluster says, or as suits the action.
 func (o Options) workers(a action, r task.Request) int {
 	options, _ := os.ReadFile(filepath.Join(o.Tree, datacenter.File)) // without it, nothing is set
@@ -138,9 +156,13 @@ func noun(k layout.Kind) string {
 	return "VM"
 }
 
-// one does it to one guest, by the guest's own method.
+// one does it to one guest, by the guest's own method, which checks the caller's rights as they are now.
 func (o Options) one(ctx context.Context, a action, r task.Request, g *config.Config, say func(string, ...any)) error {
-	c := &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: schema.Values{}, Line: func(text string) { say("%s", text) }}
+	c, err := o.caller(r)
+	if err != nil {
+		return err
+	}
+	c.Values, c.Line = schema.Values{}, func(text string) { say("%s", text) }
 	switch a.task {
 	case "stopall":
 		c.Values["forceStop"] = cmp.Or(r.Params["force-stop"], "1")

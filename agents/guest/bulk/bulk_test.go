@@ -78,3 +78,27 @@ func TestLimitsOfTheClusterHold(t *testing.T) {
 	}
 	tree.Serve(Table(o)).Want([][3]string{{"POST /cluster/bulk-action/guest/suspend vms=100&to-disk=1&statestorage=local", "", `null,"message":"Permission check failed (/storage/local`}})
 }
+
+// TestEachGuestIsCheckedForTheUser has a user with rights on everything but one guest.
+func TestEachGuestIsCheckedForTheUser(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put("user.cfg", "user:ann@pve:1:0:\ntoken:ann@pve!ci:0:0:\nacl:1:/:ann@pve:PVEVMUser:\nacl:1:/vms/101:ann@pve:NoAccess:\n")
+	tree.Put("nodes/n1/qemu-server/100.conf", "onboot: 1\n")
+	tree.Put("nodes/n1/qemu-server/101.conf", "onboot: 1\n")
+	used := make(chan string, 2)
+	o := Options{Tree: tree.Dir, Node: "n1", Logs: t.TempDir(), As: tree.Who.As, Use: func(_ context.Context, _, path string, c *method.Call) error {
+		used <- fmt.Sprint(path, " as ", c.Caller, ", may configure disks: ", c.Can("/vms/100", "VM.Config.Disk"))
+		return nil
+	}}
+	const denied = `null,"message":"Permission check failed (`
+	tree.Serve(Table(o)).Want([][3]string{
+		{"POST /nodes/n1/startall vms=100,101", "", denied + "/vms/101"},
+		{"POST /cluster/bulk-action/guest/shutdown vms=101", "", denied + "/vms/101"},
+		{"POST /nodes/n1/suspendall vms=100", "", denied + "/vms/100, VM.Config.Disk"},
+		{"POST /nodes/n1/migrateall target=n2", "", denied + "/, VM.Migrate"},
+	})
+	tree.Must(Tasks(o)["startall"](t.Context(), task.Request{User: "ann@pve!ci"}, new(task.Log)))
+	if got, want := <-used, "/nodes/n1/qemu/100/status/start as ann@pve!ci, may configure disks: false"; got != want || len(used) > 0 {
+		t.Errorf("got %q and %d more, want only %q", got, len(used), want)
+	}
+}

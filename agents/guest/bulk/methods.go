@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
-	"net/http"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
@@ -48,8 +46,8 @@ func Table(o Options) []method.Method {
 	}...)
 }
 
-// request is the task that a call asks for. Who may not do it to all guests names them, and
-// may do it to each.
+// request is the task that a call asks for. Each named guest needs the action's privileges; a call
+// that names none needs them on /. The task checks each guest again, by that guest's own method.
 func request(name string, c *method.Call) (task.Request, error) {
 	a := actions()[name]
 	r := task.Request{Type: a.task, User: c.Caller.String(), Params: map[string]string{}}
@@ -59,20 +57,21 @@ func request(name string, c *method.Call) (task.Request, error) {
 		}
 	}
 	r.Params["max-workers"] = cmp.Or(c.Values["max-workers"], c.Values["maxworkers"])
-	if c.Has("statestorage") { // the task does not judge again
+	if c.Has("statestorage") {
 		if err := c.May(method.On("/storage/{statestorage}", "Datastore.AllocateSpace")[0]); err != nil {
 			return r, err
 		}
 	}
-	if c.Can("/", a.privilege) {
-		return r, nil
+	privileges := []string{a.privilege}
+	if name == "suspendall" && r.Params["to-disk"] != "0" {
+		privileges = append(privileges, "VM.Config.Disk")
 	}
 	vms := schema.SplitList(c.Values["vms"])
 	if len(vms) == 0 {
-		return r, &method.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("Permission check failed (/, %s)", a.privilege)}
+		return r, c.May(method.Need{Path: "/", Privileges: privileges})
 	}
 	for _, vmid := range vms {
-		if err := c.May(method.Need{Path: "/vms/" + vmid, Privileges: []string{a.privilege}}); err != nil {
+		if err := c.May(method.Need{Path: "/vms/" + vmid, Privileges: privileges}); err != nil {
 			return r, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/backup/jobs"
 	"etcpve/agents/guest/job"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
@@ -33,7 +34,10 @@ func (j Work) purge(ctx context.Context) error {
 			return without(text, func(s section.Section) bool { return s.ID == id })
 		}),
 		j.revise(ctx, "ha/rules.cfg", func(text string) string { return withoutMember(text, "resources", sid) }),
-		j.revise(ctx, "jobs.cfg", func(text string) string { return withoutMember(text, "vmid", id) }),
+		j.revise(ctx, "jobs.cfg", func(text string) string { return jobsWithoutGuest(text, id) }),
+		j.revise(ctx, jobs.CronFile, func(text string) string {
+			return jobs.EditCron(text, func(job jobs.CronJob) bool { return jobs.RemoveGuest(job.Values, id) })
+		}),
 		j.revise(ctx, replications, func(text string) string {
 			return without(text, func(s section.Section) bool { return replicates(s, id) })
 		}),
@@ -83,6 +87,29 @@ func withoutMember(text, key, member string) string {
 			d.RemoveAll(func(other section.Section) bool { return other.ID == s.ID })
 		default:
 			_ = d.Set(s.ID, key, strings.Join(rest, ",")) // the section is there
+		}
+	}
+	return d.String()
+}
+
+// jobsWithoutGuest takes a guest out of the selections of jobs.cfg, so that a later guest with
+// its VMID is neither included nor excluded by accident.
+func jobsWithoutGuest(text, vmid string) string {
+	d := section.ParseDocument(text, "")
+	for _, s := range slices.Clone(d.Sections) {
+		keys := []string{"vmid", "exclude", "all", "pool"}
+		job := map[string][]string{}
+		for _, key := range keys {
+			job[key] = s.All(key)
+		}
+		if !jobs.RemoveGuest(job, vmid) {
+			d.RemoveAll(func(other section.Section) bool { return other.ID == s.ID })
+			continue
+		}
+		for _, key := range keys {
+			if !slices.Equal(job[key], s.All(key)) {
+				_ = d.Set(s.ID, key, job[key]...) // the section is there
+			}
 		}
 	}
 	return d.String()

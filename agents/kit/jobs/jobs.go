@@ -34,6 +34,9 @@ const DefaultDir = "/var/lib/pve-manager/jobs"
 type Job struct {
 	Type, ID string
 	Values   map[string][]string
+
+	// Blocked are the nodes on which the job cannot run, by Kind.Problems. It is set for Kind.Remarks.
+	Blocked []string
 }
 
 // Get returns a setting, "" if it is not set.
@@ -63,12 +66,27 @@ type Kind struct {
 
 	// Local are remarks that only this node can make. It may be nil.
 	Local func() []reconcile.Line
+
+	// Problems returns why enabled jobs would fail on this node if they ran now, by their IDs. It may be nil.
+	Problems func([]Job) map[string]error
+
+	// Details adds to the status of a job's task that has failed. It may be nil.
+	Details func(task.File) string
+
+	// OtherFile is a second file with jobs of the type, "" for none. ParseOther returns its jobs,
+	// and an error for each line that is none.
+	OtherFile  string
+	ParseOther func(text string) ([]Job, []error)
+
+	// Watched are further files in the root of the tree that Problems depends on.
+	Watched []string
 }
 
 // Options say where an agent works. All are required.
 type Options struct {
 	Tree, Node string
 	Dir        string // for the notes of jobs
+	Logs       string // of this node's tasks
 	Kinds      map[string]Kind
 	Log        *slog.Logger
 }
@@ -88,12 +106,14 @@ type Wanted struct {
 	Content  []byte
 	Jobs     []Job
 	Warnings []string
+	Others   []reconcile.Report // the content of each Kind.OtherFile, and the errors in it
 }
 
 // Seen is what is known of the jobs.
 type Seen struct {
 	Now   time.Time
 	Notes map[string]Note
+	Ended map[string]Result // of the runs whose notes have none yet
 }
 
 // A Step is one kind of action.
@@ -103,6 +123,7 @@ type Step string
 const (
 	Follow Step = "follow the schedule of" // from now on
 	Run    Step = "run"
+	Record Step = "record the result of"
 	Forget Step = "forget"
 )
 
@@ -110,6 +131,8 @@ const (
 type Action struct {
 	Step Step
 	Job  Job
+
+	note Note // to save, for Record
 }
 
 // String is the action as it is printed and logged.
@@ -120,8 +143,18 @@ func (a *Agent) Loop() *reconcile.Loop {
 	return reconcile.New(a, reconcile.Options{
 		Name: "jobs", Tree: a.Tree, Node: a.Node, Log: a.Log,
 		Keys:    func(context.Context) ([]string, error) { return []string{File}, nil },
-		Watches: []reconcile.Watch{{Dir: ".", Key: func(name string) (string, bool) { return File, name == File }}},
+		Watches: []reconcile.Watch{{Dir: ".", Key: func(name string) (string, bool) { return File, a.reads(name) }}},
 	})
+}
+
+// reads reports whether a file in the root of the tree matters for jobs.
+func (a *Agent) reads(name string) bool {
+	for _, kind := range a.Kinds {
+		if name == kind.OtherFile || slices.Contains(kind.Watched, name) {
+			return true
+		}
+	}
+	return name == File
 }
 
 // Run works until ctx ends. What it has begun goes on.
@@ -139,18 +172,51 @@ func (a *Agent) Desired(context.Context, string) (Wanted, error) {
 		_, known := a.Kinds[s.Type]
 		switch {
 		case s.Broken:
-			w.Warnings = append(w.Warnings, s.ID+": something that it needs is missing")
+			w.Warnings = append(w.Warnings, "job "+s.ID+" is not run: a required option, such as schedule, is missing or invalid")
 		case known:
-			w.Jobs = append(w.Jobs, Job{s.Type, s.ID, s.Values})
+			w.Jobs = append(w.Jobs, Job{Type: s.Type, ID: s.ID, Values: s.Values})
 		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.Kinds)) {
+		err = errors.Join(err, a.readOther(a.Kinds[name], &w))
 	}
 	return w, err
 }
 
-// Observe reads the notes.
+// readOther adds the jobs of a kind's second file.
+func (a *Agent) readOther(kind Kind, w *Wanted) error {
+	if kind.OtherFile == "" {
+		return nil
+	}
+	text, err := os.ReadFile(filepath.Join(a.Tree, kind.OtherFile))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	jobs, problems := kind.ParseOther(string(text))
+	other := reconcile.Report{Path: kind.OtherFile, Content: text}
+	for _, j := range jobs {
+		other.Lines = append(other.Lines, reconcile.Line{Key: "job " + j.ID, Value: j.Get("schedule")})
+	}
+	for _, problem := range problems {
+		other.Errors = append(other.Errors, problem.Error())
+	}
+	w.Jobs, w.Others, w.Warnings = append(w.Jobs, jobs...), append(w.Others, other), append(w.Warnings, other.Errors...)
+	return nil
+}
+
+// Observe reads the notes, and how the runs have ended that they name.
 func (a *Agent) Observe(context.Context, string) (Seen, error) {
 	notes, err := readNotes(a.Dir)
-	return Seen{a.now(), notes}, err
+	s := Seen{Now: a.now(), Notes: notes, Ended: map[string]Result{}}
+	for name, n := range notes {
+		if n.UPID == "" || n.Result != nil {
+			continue
+		}
+		if result, ended := a.resultOf(n); ended {
+			s.Ended[name] = result
+		}
+	}
+	return s, err
 }
 
 // Plan runs what is due, once however many times were missed.
@@ -160,16 +226,20 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 		there[j.name()] = true
 		n, known := s.Notes[j.name()]
 		next, ok := a.next(j, n)
+		result, ended := s.Ended[j.name()]
 		switch {
 		case !known || !n.of(j):
-			plan = append(plan, Action{Follow, j})
+			plan = append(plan, Action{Step: Follow, Job: j})
 		case ok && !next.After(s.Now):
-			plan = append(plan, Action{Run, j})
+			plan = append(plan, Action{Step: Run, Job: j})
+		case ended:
+			n.Result = &result
+			plan = append(plan, Action{Step: Record, Job: j, note: n})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Notes)) {
 		if n := s.Notes[name]; !there[name] {
-			plan = append(plan, Action{Forget, Job{Type: n.Type, ID: n.ID}})
+			plan = append(plan, Action{Step: Forget, Job: Job{Type: n.Type, ID: n.ID}})
 		}
 	}
 	return plan
@@ -200,6 +270,9 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 			err = errors.Join(err, a.unshare(j))
 		}
 		return err
+	}
+	if action.Step == Record {
+		return action.note.save(a.Dir)
 	}
 	note := noteOf(j, a.now())
 	if action.Step == Follow {
@@ -233,10 +306,20 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 func (a *Agent) Report(_ string, w Wanted, s Seen, failure error) reconcile.Report {
 	r := reconcile.Report{Path: File, Content: w.Content}
 	line := func(key, value string) { r.Lines = append(r.Lines, reconcile.Line{Key: key, Value: value}) }
+	for _, other := range w.Others {
+		a.publish(other)
+	}
+	nodeLines := a.gather(a.local(w, s, failure))
+	var blocked map[string][]string
+	r.Errors, blocked = failures(nodeLines)
 	byType := map[string][]Job{}
 	for _, j := range w.Jobs {
+		j.Blocked = blocked[j.ID]
 		byType[j.Type] = append(byType[j.Type], j)
 		n := s.Notes[j.name()]
+		if n.UPID != "" && n.Result == nil && (r.Again == 0 || resultPoll < r.Again) {
+			r.Again = resultPoll
+		}
 		next, ok := a.next(j, n)
 		if !ok {
 			line("next "+j.ID, "never")
@@ -256,7 +339,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, failure error) reconcile.Repo
 			r.Lines = append(r.Lines, lines...)
 		}
 	}
-	r.Lines = append(r.Lines, a.gather(a.local(w, s, failure))...)
+	r.Lines = append(r.Lines, nodeLines...)
 	for _, warning := range w.Warnings {
 		line("warning", warning)
 	}

@@ -85,7 +85,9 @@ func (s *scene) pass(clock string) string {
 		if err := s.Apply(s.Context(), File, action); err != nil {
 			text += ": " + err.Error()
 		}
-		plan = append(plan, text)
+		if action.Step != Record { // which comes whenever a task happens to have ended
+			plan = append(plan, text)
+		}
 	}
 	return strings.Join(plan, "; ")
 }
@@ -147,7 +149,7 @@ func TestWhatCannotBeDoneIsSaidOnce(t *testing.T) {
 	for _, l := range report.Lines {
 		text += l.Key + ": " + l.Value + "\n"
 	}
-	for _, line := range []string{"next gone: 2026-03-02T14:00:00", "warning: no guests can be read", "warning: bad: something that it needs is missing"} {
+	for _, line := range []string{"next gone: 2026-03-02T14:00:00", "warning: no guests can be read", "warning: job bad is not run: a required option"} {
 		if !strings.Contains(text, line) {
 			t.Errorf("no %q in\n%s", line, text)
 		}

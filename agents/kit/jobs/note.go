@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -21,10 +25,46 @@ type Note struct {
 	Schedule string `json:"schedule"`
 	Enabled  bool   `json:"enabled"`
 	UPID     string `json:"upid,omitempty"` // of the last run
+
+	Settings string  `json:"settings,omitempty"` // digest of the job as it ran last
+	Result   *Result `json:"result,omitempty"`   // of the last run, nil while that goes on
 }
 
+// A Result is how a run has ended.
+type Result struct {
+	Status string `json:"status"`
+	Failed bool   `json:"failed,omitempty"`
+}
+
+// resultPoll is how often a run that goes on is looked at.
+const resultPoll = 3 * time.Second
+
+// resultOf returns how the run of a note has ended, if it has.
+func (a *Agent) resultOf(n Note) (result Result, ended bool) {
+	id, _ := upid.Parse(n.UPID) // what is none names no task
+	f, err := task.Load(a.Tree, id)
+	if err == nil && f.Name == "" { // it ended long ago, while this agent did not run
+		history, _ := task.History(a.Logs)
+		i := slices.IndexFunc(history, func(f task.File) bool { return f.Name == n.UPID })
+		if i < 0 {
+			return Result{Status: "unknown"}, true
+		}
+		f = history[i]
+	}
+	if err != nil || f.Status == "" {
+		return result, false
+	}
+	result = Result{Status: f.Status, Failed: !f.Fine()}
+	if details := a.Kinds[n.Type].Details; details != nil && result.Failed {
+		result.Status += details(f)
+	}
+	return result, true
+}
+
+func (j Job) digest() string { return section.Digest(fmt.Sprint(j.Values)) }
+
 func noteOf(j Job, now time.Time) Note {
-	return Note{Type: j.Type, ID: j.ID, Time: now.Unix(), Schedule: j.Get("schedule"), Enabled: j.Enabled()}
+	return Note{Type: j.Type, ID: j.ID, Time: now.Unix(), Schedule: j.Get("schedule"), Enabled: j.Enabled(), Settings: j.digest()}
 }
 
 // of reports whether a note is about the job as it is now.

@@ -1,0 +1,105 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/task"
+	"etcpve/agents/storage/datastore"
+)
+
+// A guestRun is the state of one guest's backup that the hook script and the logs need.
+type guestRun struct {
+	mode     string // the one that is really used
+	vmid     uint32
+	env      []string // variables of the hook script
+	log      guestLog
+	snapshot *datastore.Snapshot // that was completed, nil for archives
+}
+
+// cleanupGrace is how long a hook may still run to clean up after the task was stopped.
+const cleanupGrace = 30 * time.Second
+
+// hook runs the hook script for a phase, and logs its output as it comes. The script has no time
+// limit while the task runs.
+func (o options) hook(ctx context.Context, log *task.Log, phase string) error {
+	if o.script == "" {
+		return nil
+	}
+	if !filepath.IsAbs(o.script) {
+		return fmt.Errorf("script: '%s' is no absolute path", o.script)
+	}
+	output := &lineWriter{log: log}
+	c := host.Command{Argv: []string{o.script, phase}, Foreign: true, CleanEnv: true, Output: output, MergeStderr: true}
+	if o.storage != "" {
+		c.Env = append(c.Env, "STOREID="+o.storage)
+	}
+	if o.dumpDir != "" {
+		c.Env = append(c.Env, "DUMPDIR="+o.dumpDir)
+	}
+	if g := o.guest; g != nil {
+		c.Argv, c.Env = append(c.Argv, g.mode, fmt.Sprint(g.vmid)), append(c.Env, g.env...)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go o.cancelAfterGrace(ctx, cancel)
+	_, err := host.System{}.Run(ctx, c)
+	if output.flush(); err != nil {
+		return fmt.Errorf("%s: %w", phase, err)
+	}
+	return nil
+}
+
+// cancelAfterGrace ends a hook that outlasts its task. It returns when ctx ends.
+func (o options) cancelAfterGrace(ctx context.Context, cancel func()) {
+	select {
+	case <-ctx.Done():
+		return
+	case <-o.stopped:
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(cleanupGrace):
+		cancel()
+	}
+}
+
+// finalHook runs a phase that follows the outcome: also in a stopped task, and its failure is only a warning.
+func (o options) finalHook(ctx context.Context, log *task.Log, phase string) {
+	if err := o.hook(context.WithoutCancel(ctx), log, phase); err != nil {
+		log.Warnf("%s", err)
+	}
+}
+
+// maxLine is the length in bytes at which a line of a script's output is broken.
+const maxLine = 64 << 10
+
+// A lineWriter logs each line that is written to it. A carriage return, as in progress bars, ends one too.
+type lineWriter struct {
+	log  *task.Log
+	line bytes.Buffer
+}
+
+func (w *lineWriter) Write(p []byte) (int, error) {
+	for _, c := range p {
+		end := c == '\n' || c == '\r'
+		if !end {
+			w.line.WriteByte(c)
+		}
+		if end || w.line.Len() >= maxLine {
+			w.flush()
+		}
+	}
+	return len(p), nil
+}
+
+func (w *lineWriter) flush() {
+	if w.line.Len() > 0 {
+		w.log.Printf("%s", w.line.Bytes())
+		w.line.Reset()
+	}
+}

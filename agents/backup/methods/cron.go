@@ -1,0 +1,95 @@
+package methods
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"etcpve/agents/backup"
+	"etcpve/agents/backup/jobs"
+	"etcpve/agents/kit/collection"
+	cron "etcpve/agents/kit/jobs"
+	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout/draft"
+)
+
+// isCronID reports whether an ID is that of a line of vzdump.cron: no ID of jobs.cfg has a colon.
+func isCronID(id string) bool { return strings.Contains(id, ":") }
+
+func (d domain) cronJobs() ([]cron.Job, error) {
+	text, err := os.ReadFile(filepath.Join(d.Tree, jobs.CronFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	all, _ := backup.CronJobs(string(text)) // its status names the lines that are no jobs
+	return all, err
+}
+
+// withCronJobs returns the collection of jobs.cfg with the jobs of vzdump.cron at its end, for reading.
+func (d domain) withCronJobs() (collection.Collection, error) {
+	k := d.collection()
+	older, err := d.cronJobs()
+	for i, j := range older {
+		k.Builtin = append(k.Builtin, section.Parsed{Type: j.Type, ID: j.ID, Values: j.Values, Order: math.MaxInt32 - len(older) + i})
+	}
+	return k, err
+}
+
+func (d domain) list(ctx context.Context, c *method.Call) (any, error) {
+	k, err := d.withCronJobs()
+	if err != nil {
+		return nil, err
+	}
+	return k.List(nil)(ctx, c)
+}
+
+func (d domain) show(ctx context.Context, c *method.Call) (any, error) {
+	k, err := d.withCronJobs()
+	if err != nil {
+		return nil, err
+	}
+	return k.Show(ctx, c)
+}
+
+func (d domain) remove(ctx context.Context, c *method.Call) error {
+	id := c.Values["id"]
+	if !isCronID(id) {
+		return d.collection().Remove(ctx, c)
+	}
+	return draft.Edit(ctx, filepath.Join(d.Tree, jobs.CronFile), 0o640, func(text string) (string, error) {
+		rest := jobs.EditCron(text, func(j jobs.CronJob) bool { return j.ID != id })
+		if rest == text {
+			return "", noSuchJob(id)
+		}
+		return rest, nil
+	})
+}
+
+// convertCronJob moves a job of vzdump.cron to jobs.cfg, with the changes of a call. The new job
+// is added first: a crash in between leaves one job too many, never none.
+func (d domain) convertCronJob(ctx context.Context, c *method.Call) error {
+	id := c.Values["id"]
+	j, err := d.job(id)
+	if err != nil || j.Values == nil {
+		return cmp.Or(err, noSuchJob(id))
+	}
+	for _, key := range schema.SplitList(c.Values["delete"]) {
+		delete(j.Values, key)
+	}
+	converted := &method.Call{Caller: c.Caller, Rights: c.Rights, Values: jobs.Settings(j.Values), Lists: j.Values}
+	maps.Copy(converted.Values, c.Values)
+	maps.DeleteFunc(converted.Lists, func(key string, _ []string) bool { return c.Has(key) })
+	maps.Copy(converted.Lists, c.Lists)
+	delete(converted.Values, "id")
+	if err := d.add(ctx, converted); err != nil {
+		return err
+	}
+	return d.remove(ctx, c)
+}

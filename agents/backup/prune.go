@@ -1,0 +1,93 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/storage"
+)
+
+// room refuses one backup more than there may be of a guest: of protected ones, or where none is removed.
+func (b Backups) room(ctx context.Context, o options, j job.Job) error {
+	if o.protected && o.storage != "" {
+		if err := b.Catalog.MayProtect(ctx, o.storage, j.VMID, "", o.privileged); err != nil {
+			return err
+		}
+	}
+	if o.most == 0 {
+		return nil
+	}
+	all, err := b.markBackups(ctx, o, j)
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(c storage.Candidate) bool { return c.Mark == storage.Protected })
+	if len(all) >= o.most {
+		return fmt.Errorf("there are %d backups, prune-backups keeps %d, and remove=0 lets none go: remove one, or keep more", len(all), o.most)
+	}
+	return nil
+}
+
+// markBackups applies the retention rule to a guest's backups on the target. In a dumpdir, their
+// IDs are paths.
+func (b Backups) markBackups(ctx context.Context, o options, j job.Job) ([]storage.Candidate, error) {
+	if o.storage != "" {
+		return b.Catalog.Decide(ctx, o.storage, o.keep, string(j.Kind), j.VMID)
+	}
+	entries, err := os.ReadDir(o.dumpDir)
+	if err != nil {
+		return nil, err
+	}
+	var backups []storage.Candidate
+	for _, e := range entries {
+		if a, err := storage.ParseArchive(e.Name(), time.Local); err == nil && a.Standard && !e.IsDir() {
+			path := filepath.Join(o.dumpDir, e.Name())
+			_, err := os.Lstat(path + ".protected")
+			backups = append(backups, storage.Candidate{ID: path, VMID: a.VMID, Protected: !errors.Is(err, os.ErrNotExist)})
+		}
+	}
+	return storage.Prune(backups, o.keep, string(j.Kind), j.VMID, time.Local), nil
+}
+
+// prune removes the guest's backups that the rules do not keep.
+func (b Backups) prune(ctx context.Context, o options, j job.Job) error {
+	marked, err := b.markBackups(ctx, o, j)
+	if err != nil {
+		return err
+	}
+	for _, c := range marked {
+		if c.Mark != storage.Remove {
+			continue
+		}
+		j.Log.Printf("removing backup '%s'", c.ID)
+		if o.storage == "" {
+			err = removeArchive(c.ID)
+		} else {
+			err = b.Catalog.Free(ctx, c.ID)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeArchive deletes an archive in a dumpdir with its log and its notes.
+func removeArchive(path string) error {
+	a, err := storage.ParseArchive(path, time.Local)
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{a.File, a.Log, a.Notes} {
+		if err := os.Remove(filepath.Join(filepath.Dir(path), name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,182 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	choice "etcpve/agents/backup/jobs"
+	"etcpve/agents/guest"
+	"etcpve/agents/kit/jobs"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout"
+)
+
+// Jobs describes the backup jobs of jobs.cfg and vzdump.cron to the scheduler.
+func (b Backups) Jobs() jobs.Kind {
+	return jobs.Kind{
+		Request:  b.jobRequest,
+		Problems: b.jobProblems,
+		Remarks:  func(all []jobs.Job) ([]reconcile.Line, error) { return remarks(b.Tree, all) },
+		Local: func() []reconcile.Line {
+			all, _ := guest.All(b.Tree) // Remarks tells of the error
+			return b.Tried.lines(b.Node, all)
+		},
+		Details: func(f task.File) string {
+			if vmids := f.Request.Params[failedKey]; vmids != "" {
+				return " (guests " + vmids + ")"
+			}
+			return ""
+		},
+		OtherFile: choice.CronFile, ParseOther: CronJobs,
+		Watched: []string{storage.File},
+	}
+}
+
+// CronJobs returns the jobs in the text of vzdump.cron, and an error for each line that is none.
+func CronJobs(text string) (all []jobs.Job, problems []error) {
+	lines, problems := choice.ParseCron(text)
+	for _, line := range lines {
+		all = append(all, jobs.Job{Type: Task, ID: line.ID, Values: line.Values})
+	}
+	return all, problems
+}
+
+// cronLink is how Proxmox VE has the cron daemon run vzdump.cron. It may be left from there.
+const cronLink = "/etc/cron.d/vzdump"
+
+// runByCron reports whether the node's cron daemon runs a job already.
+func (b Backups) runByCron(j jobs.Job) bool {
+	target, _ := os.Readlink(cronLink)
+	_, err := exec.LookPath("cron")
+	return strings.Contains(j.ID, ":") && target == filepath.Join(b.Tree, choice.CronFile) && err == nil
+}
+
+// jobRequest returns this node's part of a job, nil if it has none. A job whose guests cannot be
+// determined gets a task too: that fails for the same reason, and so logs it and notifies.
+func (b Backups) jobRequest(j jobs.Job) (*task.Request, error) {
+	job := choice.Settings(j.Values)
+	if job["job-id"] = j.ID; b.runByCron(j) {
+		return nil, nil
+	}
+	cluster, err := Look(b.Tree)
+	var vmids []uint32
+	if err == nil {
+		vmids, err = b.jobGuests(cluster, job)
+	}
+	r := Request(user.Root, job, vmids)
+	switch {
+	case err != nil:
+		for _, key := range []string{"all", "exclude", "pool", "vmid"} {
+			r.Params[key] = job[key]
+		}
+	case len(vmids) == 0:
+		return nil, nil
+	}
+	return r, nil
+}
+
+// jobGuests returns the guests of a job that this node has to try.
+func (b Backups) jobGuests(cluster Cluster, job map[string]string) ([]uint32, error) {
+	if cmp.Or(job["node"], b.Node) != b.Node {
+		return nil, nil
+	}
+	if problem := choice.Check(job)["vmid"]; problem != "" {
+		return nil, errors.New("no guests are selected: " + problem)
+	}
+	return cluster.OnNode(b.Node, job)
+}
+
+// jobProblems finds what would make jobs fail on this node before their first guest.
+func (b Backups) jobProblems(all []jobs.Job) map[string]error {
+	if len(all) == 0 {
+		return nil
+	}
+	cluster, err := Look(b.Tree)
+	if err != nil {
+		return nil // Remarks tells of it
+	}
+	problems := map[string]error{}
+	for _, j := range all {
+		if err := b.checkJob(cluster, choice.Settings(j.Values)); err != nil {
+			problems[j.ID] = err
+		}
+	}
+	return problems
+}
+
+// checkJob activates nothing and does not look into a dumpdir, which may hang or be mounted only for the run.
+func (b Backups) checkJob(cluster Cluster, job map[string]string) error {
+	if node := job["node"]; node != "" && node != b.Node {
+		if _, err := os.Stat(filepath.Join(b.Tree, "nodes", node)); errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("node '%s' does not exist", node)
+		}
+		return nil
+	}
+	here, err := b.jobGuests(cluster, job)
+	if err != nil {
+		return err
+	}
+	if everywhere, _ := cluster.Chosen(job); len(here) == 0 && len(everywhere) > 0 {
+		return nil // the nodes that have its guests check it
+	}
+	o, err := b.options(job)
+	if err != nil {
+		return err
+	}
+	if o.script != "" {
+		if _, err := exec.LookPath(o.script); err != nil || !filepath.IsAbs(o.script) {
+			return fmt.Errorf("script '%s' is not the absolute path of an executable file", o.script)
+		}
+	}
+	return errors.Join(b.checkStorage(o.storage, storage.Backup, o.script != ""), b.checkStorage(o.fleecing, storage.Images, o.script != ""))
+}
+
+// checkStorage refuses a storage that a job cannot use. With a hook script, it may be disabled:
+// job-init can enable it.
+func (b Backups) checkStorage(id, content string, hasScript bool) error {
+	if id == "" {
+		return nil
+	}
+	all, _, _ := storage.ReadConfigs(b.Tree) // Find tells of the error
+	if hasScript && slices.ContainsFunc(all, func(s *storage.Config) bool { return s.ID == id && !s.Enabled() }) {
+		return nil
+	}
+	s, _, err := b.Catalog.Find(id)
+	if err != nil {
+		return err
+	}
+	return s.Keeps(content)
+}
+
+// mostNamed is how many guests a status names: a document has 32 KiB.
+const mostNamed = 500
+
+// remarks name the guests of the cluster that no job backs up.
+func remarks(tree string, all []jobs.Job) ([]reconcile.Line, error) {
+	c, err := Look(tree)
+	if err != nil {
+		return nil, err
+	}
+	left, err := c.Uncovered(all)
+	if len(left) == 0 {
+		return nil, err
+	}
+	slices.SortFunc(left, func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) })
+	var vmids []string
+	for _, g := range left[:min(len(left), mostNamed)] {
+		vmids = append(vmids, fmt.Sprint(g.VMID))
+	}
+	if len(left) > mostNamed {
+		vmids = append(vmids, fmt.Sprintf("and %d more", len(left)-mostNamed))
+	}
+	return []reconcile.Line{{Key: "not backed up", Value: strings.Join(vmids, " ")}}, err
+}
