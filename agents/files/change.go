@@ -1,7 +1,6 @@
 package files
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -107,13 +106,13 @@ func (d domain) mayChange(c *method.Call, g layout.Guest, before *string, after 
 	now, problems := config.Parse(g.Kind, g.VMID, after)
 	j := d.Judge(c, g)
 	if before == nil {
-		if len(problems) > 0 || len(now.Snapshots)+len(now.Special)+now.Pending.Len()+len(now.Main.Raw) > 0 {
+		if len(problems) > 0 || len(now.Snapshots)+len(now.Special)+now.Pending.Len() > 0 {
 			return nobody(g.Path())
 		}
 		if err := j.Has(false, "VM.Allocate"); err != nil {
 			return err
 		}
-		return j.Create(values(now.Main), "")
+		return j.Authorize(privilege.Change{After: now})
 	}
 	old, known := config.Parse(g.Kind, g.VMID, *before)
 	if err := guest.CheckLock(old); err != nil {
@@ -125,33 +124,7 @@ func (d domain) mayChange(c *method.Call, g layout.Guest, before *string, after 
 	if err := d.mayConfigure(c, g); err != nil {
 		return err
 	}
-	if err := changed(j, old.Main, now.Main); err != nil {
-		return err
-	}
-	if err := changed(j, old.Pending, now.Pending); err != nil {
-		return err
-	}
-	for _, pair := range [][2]map[string]*config.Section{{old.Snapshots, now.Snapshots}, {old.Special, now.Special}} {
-		names := maps.Clone(pair[0])
-		maps.Copy(names, pair[1])
-		for _, name := range slices.Sorted(maps.Keys(names)) {
-			was, is := orEmpty(pair[0][name]), orEmpty(pair[1][name])
-			if same(was, is) && (pair[0][name] == nil) == (pair[1][name] == nil) {
-				continue
-			}
-			if err := j.Has(false, "VM.Snapshot"); err != nil {
-				return err
-			}
-			err := changed(j, was, is)
-			if g.Kind == layout.LXC && pair[0][name] == nil { // a rollback makes it the container, privileged unless it says otherwise
-				err = j.Section(is)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return j.Authorize(privilege.Change{Before: old, After: now})
 }
 
 // mayConfigure refuses a caller who may change no setting of a guest at all.
@@ -159,56 +132,6 @@ func (d domain) mayConfigure(c *method.Call, g layout.Guest) error {
 	kind := map[layout.Kind]string{layout.QEMU: "qemu", layout.LXC: "lxc"}[g.Kind]
 	values := schema.Values{"vmid": fmt.Sprint(g.VMID), "node": g.Node}
 	return d.use(c, g.Path(), "PUT /nodes/{node}/"+kind+"/{vmid}/config", values)
-}
-
-func orEmpty(s *config.Section) *config.Section {
-	if s == nil {
-		return config.NewSection()
-	}
-	return s
-}
-
-// values are the settings of a section, with its description.
-func values(s *config.Section) map[string]string {
-	all := map[string]string{}
-	for _, key := range append(s.Keys(), "description") {
-		if s.Has(key) {
-			all[key] = s.Get(key)
-		}
-	}
-	return all
-}
-
-func same(a, b *config.Section) bool {
-	return maps.Equal(values(a), values(b)) && slices.Equal(a.Raw, b.Raw)
-}
-
-// state names the volume with the memory of a snapshot. Methods make it and remove it, and
-// nobody names one of another guest.
-const state = "vmstate"
-
-// changed judges what is different between two states of a section. Settings of the
-// container's own library are for root alone.
-func changed(j privilege.Judge, before, after *config.Section) error {
-	if !slices.Equal(before.Raw, after.Raw) {
-		return errors.New("only root can set 'lxc' config")
-	}
-	was, is := values(before), values(after)
-	var removed []string
-	for key := range was {
-		if _, stays := is[key]; !stays {
-			removed = append(removed, key)
-		}
-	}
-	maps.DeleteFunc(is, func(key, value string) bool { old, had := was[key]; return had && old == value })
-	if len(is)+len(removed) == 0 {
-		return nil
-	}
-	slices.Sort(removed)
-	if _, is := is[state]; is || slices.Contains(removed, state) {
-		return fmt.Errorf("only root can set '%s' config", state)
-	}
-	return j.Change(before, is, removed, "")
 }
 
 // strange are the lines of a configuration that its reader does not take.

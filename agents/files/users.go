@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	config "etcpve/cfs/format/guest"
@@ -174,11 +175,11 @@ func (d domain) mayBegin(c *method.Call, name, before, begins string) error {
 	}
 	old, _ := config.Parse(g.Kind, g.VMID, before)
 	now, _ := config.Parse(g.Kind, g.VMID, begins)
-	all := old.Main.Clone()
+	all := old.Clone()
 	for _, key := range now.Main.Keys() {
-		all.Set(key, now.Main.Get(key))
+		all.Main.Set(key, now.Main.Get(key))
 	}
-	return changed(d.Judge(c, g), old.Main, all)
+	return d.Judge(c, g).Authorize(privilege.Change{Before: old, After: all})
 }
 
 // users tells all that users of this node may do.

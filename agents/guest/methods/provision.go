@@ -1,7 +1,6 @@
 package methods
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"strings"
 
 	"etcpve/agents/guest"
-	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/method"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -86,27 +84,6 @@ func (a *Asked) HasPool() error {
 	return nil
 }
 
-// MayCreate judges the parameters of a new guest that are no settings, and returns the judge of
-// its settings. Whoever may back a guest up may restore over it.
-func (a *Asked) MayCreate(ctx context.Context, restores bool) (privilege.Judge, error) {
-	j := a.Judge()
-	j.Pool = a.Values["pool"]
-	err := a.HasPool()
-	if id := a.Values["storage"]; id != "" {
-		err = cmp.Or(err, j.Space(id))
-	}
-	if a.Truth("ha-managed") {
-		err = cmp.Or(err, a.May(method.Need{Path: "/", Privileges: []string{"Sys.Console"}}))
-	}
-	if a.Truth("start") || a.Truth("live-restore") {
-		err = cmp.Or(err, j.Has(false, "VM.PowerMgmt"))
-	}
-	if _, absent := a.Files().Load(ctx, j.VMID); absent == nil && restores && a.Truth("force") {
-		return j, cmp.Or(err, a.Judge().Has(true, "VM.Allocate", "VM.Backup")) // rights on a pool that it is not in do not count
-	}
-	return j, cmp.Or(err, j.Has(false, "VM.Allocate"))
-}
-
 func removable(ctx context.Context, a *Asked) error {
 	services, err := a.services()
 	switch {
@@ -136,7 +113,7 @@ func cloneable(_ context.Context, a *Asked) error {
 			return err
 		}
 	}
-	return a.Judge().Copy(source, a.Values["storage"])
+	return a.authorizeClone(source)
 }
 
 // StorageOf is that of a disk.

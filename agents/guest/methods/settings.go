@@ -104,7 +104,7 @@ func (a *Asked) Change(context.Context) (ch change, err error) {
 	if err := ch.allowed(a.Guest.Config); err != nil {
 		return ch, err
 	}
-	return ch, a.Judge().Change(a.Guest.Main, wanted, others, a.Values["import-working-storage"])
+	return ch, a.authorizeChange(&ch.Change)
 }
 
 // Set changes settings, and answers when it is done. What only the node of the guest can

@@ -1,6 +1,7 @@
 package privilege
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -28,8 +29,8 @@ var imageKeys = strings.Fields("lxc.environment.runtime lxc.init.cwd lxc.init.gi
 
 // containerSetting judges a key of a container, whatever its value.
 func (j Judge) containerSetting(key string) error {
-	if key == "features" || key == "unprivileged" {
-		return nil // see isolation
+	if key == "features" { // see authorization.features
+		return j.Has(false, "VM.Allocate")
 	}
 	name := key
 	if series, _, numbered := guest.Series(key); numbered {
@@ -43,12 +44,40 @@ func (j Judge) containerSetting(key string) error {
 	return j.rootOnly(key)
 }
 
-// raw judges a raw key of liblxc.
-func (j Judge) raw(key string) error {
-	if slices.Contains(imageKeys, key) {
-		return j.Has(false, "VM.Config.Options")
+// rawSettings authorizes changes of the raw keys of liblxc.
+func (a authorization) rawSettings(before, after *guest.Section) error {
+	only := func(s *guest.Section, keep func(guest.Raw) bool) []guest.Raw {
+		return slices.DeleteFunc(slices.Clone(s.Raw), func(r guest.Raw) bool { return !keep(r) })
 	}
-	return j.rootOnly(key)
+	forRoot := func(r guest.Raw) bool { // a variable without a value would be taken from the agent's environment
+		return !slices.Contains(imageKeys, r.Key) || r.Key == "lxc.environment.runtime" && !strings.Contains(r.Value, "=")
+	}
+	if was, is := only(before, forRoot), only(after, forRoot); !slices.Equal(was, is) { // their order matters too
+		return a.rootOnly(firstDifference(was, is))
+	}
+	for _, key := range imageKeys {
+		this := func(r guest.Raw) bool { return r.Key == key }
+		switch {
+		case slices.Equal(only(before, this), only(after, this)):
+		case key == "lxc.environment.runtime" && a.privileged:
+			return errPrivileged("env")
+		case a.Origin != FromGuest:
+			if err := a.Has(false, "VM.Config.Options"); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// firstDifference names the first raw key in which two unequal lists differ.
+func firstDifference(was, is []guest.Raw) string {
+	for i, raw := range is {
+		if i >= len(was) || was[i] != raw {
+			return raw.Key
+		}
+	}
+	return was[len(is)].Key
 }
 
 // mountPoint leaves bind mounts, devices and id maps to root: they expose files and users of the node.
@@ -59,50 +88,62 @@ func (j Judge) mountPoint(v guest.Volume) error {
 	return nil
 }
 
-// isolation judges the settings that separate a container from its node. The old section is nil
-// for a new container.
-func (j Judge) isolation(old *guest.Section, wanted map[string]string, removed []string) error {
-	if j.Kind != layout.LXC || j.Root() {
+func isPrivileged(s *guest.Section) bool { return !schema.IsTrue(s.Get("unprivileged"), false) }
+
+// errPrivileged refuses a setting that would let a privileged container out. That includes its
+// environment, which mount hooks see before liblxc 7.
+func errPrivileged(key string) error {
+	return method.Forbid(fmt.Errorf("only root can change '%s' of a privileged container", key))
+}
+
+// privilegeLevel authorizes a container to become privileged or unprivileged.
+func (a authorization) privilegeLevel(before, after *guest.Section) error {
+	switch {
+	case a.Kind != layout.LXC, a.Before != nil && isPrivileged(before) == isPrivileged(after):
+		return nil
+	case a.Before != nil && a.Origin == FromCaller: // its files would have the wrong owners
+		return a.rootOnly("unprivileged")
+	case !isPrivileged(after):
+		return nil
+	case after.Has("features"):
+		return cmp.Or(a.use("/", "Sys.Modify"), errPrivileged("features"))
+	case after.Folded().Has("env"):
+		return cmp.Or(a.use("/", "Sys.Modify"), errPrivileged("env"))
+	}
+	return a.use("/", "Sys.Modify")
+}
+
+// features authorizes a change of a container's features. A restore or a rollback may take
+// features away.
+func (a authorization) features(origin Origin, before, after string) error {
+	was, is := a.featuresOn(before), a.featuresOn(after)
+	if origin != FromCaller {
+		maps.DeleteFunc(is, func(name, value string) bool { return was[name] == value })
+		clear(was)
+	}
+	if maps.Equal(was, is) {
 		return nil
 	}
-	changes := func(key string) bool {
-		_, set := wanted[key]
-		return set || slices.Contains(removed, key)
+	if a.privileged {
+		return errPrivileged("features")
 	}
-	unprivileged, before := schema.IsTrue(wanted["unprivileged"], false), ""
+	delete(was, "nesting")
+	delete(is, "nesting")
 	switch {
-	case old != nil:
-		if changes("unprivileged") && wanted["unprivileged"] != old.Get("unprivileged") {
-			return j.rootOnly("unprivileged")
-		}
-		unprivileged, before = old.Bool(layout.LXC, "unprivileged"), old.Get("features")
-	case !unprivileged:
-		if err := j.use("/", "Sys.Modify"); err != nil {
-			return err
-		}
-	}
-	for _, key := range []string{"features", "env"} { // before liblxc 7, mount hooks see the environment too
-		if changes(key) && !unprivileged {
-			return method.Forbid(fmt.Errorf("only root can change '%s' of a privileged container", key))
-		}
-	}
-	if changes("features") && !maps.Equal(j.beyondNesting(before), j.beyondNesting(wanted["features"])) {
+	case !maps.Equal(was, is):
 		return method.Forbid(errors.New("changing feature flags (except nesting) is only allowed for root@pam"))
-	}
-	if changes("features") && old != nil {
-		return j.Has(false, "VM.Allocate")
+	case a.Before != nil && origin != FromGuest:
+		return a.Has(false, "VM.Allocate")
 	}
 	return nil
 }
 
-// beyondNesting returns the features that are switched on, without nesting.
-func (j Judge) beyondNesting(features string) schema.Values {
+// featuresOn returns the features that are switched on.
+func (j Judge) featuresOn(features string) schema.Values {
 	on, err := j.options("features", features)
 	if err != nil {
 		return schema.Values{"": features}
 	}
-	maps.DeleteFunc(on, func(name, value string) bool {
-		return name == "nesting" || name != "mount" && !schema.IsTrue(value, false)
-	})
+	maps.DeleteFunc(on, func(name, value string) bool { return name != "mount" && !schema.IsTrue(value, false) })
 	return on
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -26,10 +25,6 @@ func (t tenant) CheckAny(c method.Caller, path string, privileges ...string) err
 
 func TestWhatUsersMaySetOfAContainer(t *testing.T) {
 	j := Judge{Call: &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: tenant{}}, Tree: t.TempDir(), Kind: layout.LXC, VMID: 101}
-	section := func(text string) *guest.Section {
-		c, _ := guest.Parse(layout.LXC, 101, text+"\n")
-		return c.Main
-	}
 	const safe, fine = "unprivileged: 1\n", "<nil>"
 	for text, want := range map[string]string{
 		safe + "hostname: a\nswap: 1\ntty: 1\nrootfs: local:1\nfeatures: nesting=1,fuse=0\nlxc.init.cwd: /": fine,
@@ -44,7 +39,7 @@ func TestWhatUsersMaySetOfAContainer(t *testing.T) {
 		safe + "mp0: other:1,mp=/a":                   "Datastore.AllocateSpace",
 		safe + "net0: name=a,bridge=vmbr0":            "SDN.Use",
 	} {
-		if err := j.Section(section(text)); !strings.Contains(fmt.Sprint(err), want) {
+		if err := j.Authorize(Change{After: parse(layout.LXC, text)}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("new %q: %v, want %s", text, err, want)
 		}
 	}
@@ -55,14 +50,11 @@ func TestWhatUsersMaySetOfAContainer(t *testing.T) {
 		{"", "features", "nesting=1", "privileged container"},
 		{safe, "unprivileged", "", "only root"},
 		{safe, "unprivileged", "0", "only root"},
-		{"", "unprivileged", "0", "only root"}, // in the section of pending changes
+		{"", "unprivileged", "1", "only root"},
 		{"mp0: /srv,mp=/a", "mp0", "", "only root"},
 	} {
-		wanted, removed := map[string]string{c.key: c.value}, []string{}
-		if c.value == "" {
-			wanted, removed = nil, []string{c.key}
-		}
-		if err := j.Change(section(c.old), wanted, removed, ""); !strings.Contains(fmt.Sprint(err), c.want) {
+		old := parse(layout.LXC, c.old)
+		if err := j.Authorize(Change{Before: old, After: edited(old, strings.TrimSuffix(c.key+": "+c.value, ": "))}); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

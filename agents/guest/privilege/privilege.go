@@ -1,20 +1,19 @@
 // Package privilege says who may change which settings of a guest: each needs a
 // privilege of its own, some depend on the value, and some are for root alone.
 //
-// It owns these rules, which are those of Proxmox VE. It never changes a setting, and
+// It owns these rules, which follow those of Proxmox VE; Judge.Authorize applies them to the
+// configuration before and after a request. It never changes a setting, and
 // says nothing of what a method needs as a whole.
 package privilege
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
@@ -28,12 +27,12 @@ type Judge struct {
 	Pool     string // of a guest that is yet to be made; else its VMID tells
 }
 
-// Settings by the privilege that they need. What is in no list is for root alone, but
-// for what values decides.
+// needed lists the settings of a VM by the privilege that they need. Settings in no list are
+// for root alone, except those that KeyPrivilege names.
 var needed = map[string][]string{
-	"VM.Config.CPU":     strings.Fields("cores cpu cpulimit cpuunits numa runningcpu smp sockets vcpus"),
+	"VM.Config.CPU":     strings.Fields("cores cpu cpulimit cpuunits numa smp sockets vcpus"),
 	"VM.Config.Memory":  strings.Fields("allow-ksm balloon memory shares"),
-	"VM.Config.HWType":  strings.Fields("acpi audio0 hotplug kvm machine rng0 runningmachine scsihw smbios1 tablet vga watchdog"),
+	"VM.Config.HWType":  strings.Fields("acpi audio0 hotplug kvm machine rng0 scsihw smbios1 tablet vga watchdog"),
 	"VM.Config.Options": strings.Fields("agent autostart bios description keyboard localtime migrate_downtime migrate_speed name onboot ostype protection reboot startdate startup tags tdf template"),
 	"VM.PowerMgmt":      {"freeze"},
 	"VM.Config.Disk":    strings.Fields("boot bootdisk virtiofs vmstatestorage"),
@@ -59,123 +58,47 @@ func (j Judge) use(path, privilege string) error {
 	return j.May(method.Need{Path: path, Privileges: []string{privilege}})
 }
 
-// Create judges the settings of a new guest. Its disks need no more than space.
-func (j Judge) Create(wanted map[string]string, working string) error {
-	if err := j.isolation(nil, wanted, nil); err != nil {
+// bookkeeping are root-only settings that the product itself writes. In a backup or a snapshot
+// they grant nothing.
+var bookkeeping = strings.Fields("lock meta parent snapstate snaptime vmgenid")
+
+// savedState are the settings that describe the saved memory of a VM. Only root writes them.
+var savedState = strings.Fields("running-nets-host-mtu runningcpu runningmachine vmstate")
+
+// tuning are settings for administrators that give a guest no access to the node. A new guest
+// inherits them from its original or its backup.
+var tuning = strings.Fields("affinity amd-sev arch hugepages intel-tdx keephugepages spice_enhancements startup")
+
+// key authorizes a change of a setting by its name.
+func (a authorization) key(key string, before, after *guest.Section) error {
+	origin := a.originOf(key)
+	series, _, _ := guest.Series(key)
+	switch {
+	case a.Kind == layout.LXC && key == "unprivileged": // see privilegeLevel
+		return nil
+	case a.Kind == layout.LXC && key == "features":
+		return a.features(origin, before.Get(key), after.Get(key))
+	case a.Kind == layout.LXC && key == "env" && a.privileged:
+		return errPrivileged(key)
+	case origin == FromCaller && key == "vmstate" && !after.Has(key):
+		return a.Has(false, "VM.Config.Disk", "VM.PowerMgmt")
+	case origin == FromCaller:
+		return a.KeyPrivilege(key)
+	case slices.Contains(bookkeeping, key), series == "dev" && !after.Has(key):
+		return nil
+	case origin == FromUpload:
+		return a.KeyPrivilege(key)
+	case slices.Contains(savedState, key), a.Before == nil && slices.Contains(tuning, key):
+		return nil
+	}
+	if err := a.KeyPrivilege(key); isRootOnly(err) || key == "startup" {
 		return err
-	}
-	for _, key := range slices.Sorted(maps.Keys(wanted)) {
-		if err := j.setting(key); err != nil {
-			return err
-		}
-		if err := j.value(key, wanted[key]); err != nil {
-			return err
-		}
-	}
-	return j.volumes(wanted, working)
-}
-
-// Section judges a new guest by a whole configuration, as a backup or another cluster has it.
-func (j Judge) Section(s *guest.Section) error {
-	for _, raw := range s.Raw {
-		if err := j.raw(raw.Key); err != nil {
-			return err
-		}
-	}
-	wanted := map[string]string{}
-	for _, key := range s.Keys() {
-		wanted[key] = s.Get(key)
-	}
-	return j.Create(wanted, "")
-}
-
-// Change judges new settings, and the removal of others. What is there has to be the
-// caller's to change as well.
-func (j Judge) Change(old *guest.Section, wanted map[string]string, removed []string, working string) error {
-	if err := j.isolation(old, wanted, removed); err != nil {
-		return err
-	}
-	keys := slices.AppendSeq(slices.Clone(removed), maps.Keys(wanted))
-	slices.Sort(keys)
-	for _, key := range keys {
-		if err := j.setting(key); err != nil {
-			return err
-		}
-		for _, value := range judged(key, old, wanted) {
-			if err := j.value(key, value); err != nil {
-				return err
-			}
-			if err := j.drive(key, value); err != nil {
-				return err
-			}
-		}
-	}
-	return j.volumes(wanted, working)
-}
-
-// judged are the values that matter for a change: what is there, and what is to be.
-// Some settings have parts that matter only if they change.
-func judged(key string, old *guest.Section, wanted map[string]string) (values []string) {
-	was, before := old.Lookup(key)
-	value, after := wanted[key]
-	switch key {
-	case "tags":
-		a, b := schema.SplitList(was), schema.SplitList(value)
-		gone := slices.DeleteFunc(slices.Clone(a), func(tag string) bool { return slices.Contains(b, tag) })
-		fresh := slices.DeleteFunc(slices.Clone(b), func(tag string) bool { return slices.Contains(a, tag) })
-		return []string{strings.Join(append(gone, fresh...), ";")}
-	case "cpu":
-		if !after || before && model(was) == model(value) {
-			return nil
-		}
-		return []string{value}
-	}
-	if before {
-		values = append(values, was)
-	}
-	if after {
-		values = append(values, value)
-	}
-	return values
-}
-
-// Copy judges a clone: what its original uses, the caller uses again. Its disks go to a
-// storage, or to their own if there is none.
-func (j Judge) Copy(original *guest.Section, target string) error {
-	for _, v := range guest.Volumes(j.Kind, original) {
-		id, _, ok := v.Storage()
-		switch {
-		case v.IsCDROM() && v.Volume == "cdrom":
-			if err := j.use("/", "Sys.Console"); err != nil {
-				return err
-			}
-		case ok && !v.IsCDROM():
-			if target != "" {
-				id = target
-			}
-			if err := j.Space(id); err != nil {
-				return err
-			}
-		}
-	}
-	if id := original.Get("vmstatestorage"); id != "" {
-		if err := j.Space(id); err != nil {
-			return err
-		}
-	}
-	for _, key := range original.Keys() {
-		if series, _, _ := guest.Series(key); series == "serial" || key == "tags" {
-			continue
-		}
-		if err := j.value(key, original.Get(key)); err != nil {
-			return err
-		}
 	}
 	return nil
 }
 
-// setting judges a key, whatever its value.
-func (j Judge) setting(key string) error {
+// KeyPrivilege refuses a caller who lacks the privilege for a key, whatever its value.
+func (j Judge) KeyPrivilege(key string) error {
 	series, _, numbered := guest.Series(key)
 	switch {
 	case guest.IsVolume(j.Kind, key), numbered && series == "unused":
@@ -190,8 +113,6 @@ func (j Judge) setting(key string) error {
 		if err := j.use("/", "Sys.Modify"); err != nil {
 			return err
 		}
-	case key == "vmstate":
-		return j.Has(false, "VM.Config.Disk", "VM.PowerMgmt")
 	}
 	for privilege, keys := range needed {
 		if slices.Contains(keys, key) || numbered && slices.Contains([]string{"net", "numa", "virtiofs"}, series) && slices.Contains(keys, series) {
@@ -201,10 +122,7 @@ func (j Judge) setting(key string) error {
 	return j.rootOnly(key)
 }
 
-// rootOnly refuses a key to everybody but root.
-func (j Judge) rootOnly(key string) error {
-	if j.Root() {
-		return nil
-	}
-	return fmt.Errorf("only root can set '%s' config", key)
+// rootOnly is the refusal of a key that only root may set.
+func (Judge) rootOnly(key string) error {
+	return refuseAllButRoot("only root can set '%s' config", key)
 }

@@ -96,40 +96,104 @@ func TestChangesNeedTheirPrivileges(t *testing.T) {
 		{"", "cicustom: user=local:snippets/a", "/vms VM.Config.Cloudinit", "missing privileges"},
 	} {
 		old, _ := guest.Parse(layout.QEMU, 100, c.old+"\n")
-		wanted, removed := map[string]string{}, []string{}
-		if key, value, ok := strings.Cut(c.change, ": "); ok {
-			wanted[key] = value
-		} else {
-			removed = append(removed, key)
-		}
-		err := who(tree, strings.Split(c.grants, ";")).Change(old.Main, wanted, removed, "")
+		err := who(tree, strings.Split(c.grants, ";")).Authorize(Change{Before: old, After: edited(old, c.change)})
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q with %s: %v, want %q", c.change, c.grants, err, c.want)
 		}
 	}
 }
 
-func TestNewVMsAndClones(t *testing.T) {
-	tree := newTree(t)
-	// A pool stands for a VM that does not exist yet. Its disks need space only.
-	j := who(tree, []string{"/pool/lab VM.Config.CPU", "/storage Datastore.AllocateSpace"})
-	wanted := map[string]string{"cores": "2", "scsi0": "local:5"}
-	if err := j.Create(wanted, ""); err == nil {
+// edited returns a configuration with "key: value" set, or with "key" removed.
+func edited(c *guest.Config, change string) *guest.Config {
+	c = c.Clone()
+	if key, value, ok := strings.Cut(change, ": "); ok {
+		c.Main.Set(key, value)
+	} else {
+		c.Main.Delete(key)
+	}
+	return c
+}
+
+func parse(kind layout.Kind, text string) *guest.Config {
+	c, _ := guest.Parse(kind, 100, text+"\n")
+	return c
+}
+
+func TestAPoolStandsForANewVM(t *testing.T) {
+	j := who(newTree(t), []string{"/pool/lab VM.Config.CPU", "/storage Datastore.AllocateSpace"})
+	create := Change{After: parse(layout.QEMU, "cores: 2\nscsi0: local:5")} // its disks need only space
+	if err := j.Authorize(create); err == nil {
 		t.Error("created without a pool")
 	}
 	j.Pool = "lab"
-	if err := j.Create(wanted, ""); err != nil {
+	if err := j.Authorize(create); err != nil {
 		t.Error(err)
 	}
-	original, _ := guest.Parse(layout.QEMU, 101, "args: -x\nnet0: virtio,bridge=vmbr0\nscsi0: local:101/a.raw\nserial0: /dev/ttyS0\n")
-	for grants, want := range map[string]string{
-		"/storage Datastore.AllocateSpace;/sdn SDN.Use": "",
-		"/storage Datastore.AllocateSpace":              "SDN.Use",
-		"/sdn SDN.Use":                                  "(/storage/other, Datastore.AllocateSpace)",
+}
+
+func TestWholeConfigurationsAreJudgedByWhatIsNew(t *testing.T) {
+	tree := newTree(t)
+	const (
+		vm, ct  = layout.QEMU, layout.LXC
+		none    = "(a new guest)"
+		space   = "/storage/local Datastore.AllocateSpace"
+		all     = space + ";/vms VM.Snapshot,VM.Allocate,VM.Config.Disk,VM.Config.Memory,VM.Config.Options,VM.Config.HWType,VM.Config.Network"
+		safe    = "unprivileged: 1\n"
+		ofRoot  = "args: -x\nhookscript: local:snippets/a\nstartup: order=1\nserial0: /dev/ttyS0\nscsi1: /dev/sdb\nnet0: virtio,bridge=vmbr0\n"
+		ofRootC = safe + "features: keyctl=1\nmp0: /srv,mp=/m,ro=1\ndev0: /dev/fuse\nlxc.cap.drop: mknod\n"
+	)
+	for _, c := range []struct {
+		kind                        layout.Kind
+		origin                      Origin
+		before, after, grants, want string
+	}{
+		// What the guest has is no new grant.
+		{vm, FromGuest, ofRoot + "memory: 64", ofRoot + "memory: 128\nscsi0: local:1\nvmgenid: 0", space, ""},
+		{vm, FromUpload, ofRoot, ofRoot + "scsi0: local:1\nvmgenid: 0", space, ""},
+		{ct, FromUpload, ofRootC, strings.Replace(ofRootC, "/srv,mp=/m,ro=1", "ro=1,mp=/m,volume=/srv", 1) + "rootfs: local:1", space, ""},
+		{vm, FromGuest, "net0: virtio,bridge=vmbr0", "net0: e1000,bridge=vmbr0", space, ""},
+		{vm, FromGuest, "net0: virtio,bridge=vmbr0", "net0: virtio,bridge=vmbr1", all, "SDN.Use"},
+		{ct, FromGuest, ofRootC, strings.Replace(ofRootC, ",ro=1", "", 1), all, "only root"},
+		// Devices and features may go; hooks and restrictions may not.
+		{ct, FromGuest, ofRootC, safe + "lxc.cap.drop: mknod", space, ""},
+		{ct, FromGuest, ofRootC, safe, all, "'lxc.cap.drop'"},
+		{vm, FromGuest, "hookscript: local:snippets/a", "", all, "'hookscript'"},
+		{vm, FromGuest, "startup: order=1", "", all, "Sys.Modify"},
+		{ct, FromGuest, safe, "", all, "Sys.Modify"},
+		// A backup that a user may have written needs the privileges of an edit.
+		{vm, FromUpload, "memory: 64", "memory: 128", space, "VM.Config.Memory"},
+		{vm, FromUpload, "", "[PENDING]\nargs: -x", all, "'args'"},
+		{vm, FromUpload, "", "vmstate: local:101/vm-101-state-a.raw", all, "'vmstate'"},
+		{vm, FromUpload, none, "affinity: 0", all, "'affinity'"},
+		{vm, FromUpload, none, "scsi0: other:1", all, "(/storage/other, Datastore.AllocateSpace)"},
+		{vm, FromGuest, none, "scsi0: local:101/vm-101-disk-0.raw", space, "missing privileges"},
+		// Clones.
+		{vm, FromGuest, none, "affinity: 0\nstartup: order=1\ntags: gold\nscsi0: local:1\nide2: local:iso/a.iso,media=cdrom\ncicustom: user=local:snippets/a", space, ""},
+		{vm, FromGuest, none, "ide2: /etc/shadow,media=cdrom", all, "arbitrary filesystem paths"},
+		{ct, FromGuest, none, safe + "features: nesting=1\nlxc.environment.runtime: A=b", space, ""},
+		{ct, FromGuest, none, "memory: 64", all, "Sys.Modify"},
+		// Files.
+		{vm, FromCaller, "protection: 1\nscsi0: local:100/vm-100-disk-0.raw", "protection: 1", all, "protection mode"},
+		{vm, FromCaller, "protection: 1\nscsi0: local:100/vm-100-disk-0.raw", "protection: 1\nscsi0: local:100/vm-100-disk-0.raw\n[PENDING]\ndelete: scsi0", all, "protection mode"},
+		{vm, FromCaller, "", "runningcpu: host", all, "'runningcpu'"},
+		{vm, FromCaller, "args: -x", "args: -x\n[snap]\nmemory: 32", all, "snapshot 'snap': only root can set 'args'"},
+		{vm, FromCaller, "args: -x\nmemory: 64\n[snap]\nmemory: 64\nsnaptime: 1", "args: -x\nmemory: 32\n[snap]\nmemory: 32\nsnaptime: 1", all, ""},
+		{vm, FromCaller, "[snap]\nmemory: 64", "", all, "delete the snapshot instead"},
+		{vm, FromCaller, "", "[PENDING]\ndelete: hookscript", all, "'hookscript'"},
+		{vm, FromCaller, "args: -x", "args: -x\n[PENDING]\nargs: -x", all, "'args'"},
+		{vm, FromCaller, "serial0: /dev/ttyS0", "serial0: /dev/ttyS0\n[PENDING]\nserial0: socket", all, "real devices"},
+		{vm, FromCaller, "", "[special:fleecing]\nfleecing-images: local:101/vm-101-disk-0.raw", all, "only root"},
+		{ct, FromCaller, "", "lxc.environment.runtime: LD_PRELOAD=/a", all, "privileged container"},
+		{ct, FromCaller, safe, safe + "[pve:pending]\ndelete: unprivileged", all, "'unprivileged'"},
 	} {
-		err := who(tree, strings.Split(grants, ";")).Copy(original.Main, "other")
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", grants, err, want)
+		j := who(tree, strings.Split(c.grants, ";"))
+		j.Kind = c.kind
+		change := Change{Before: parse(c.kind, c.before), After: parse(c.kind, c.after), Origin: c.origin}
+		if c.before == none {
+			change.Before = nil
+		}
+		if err := j.Authorize(change); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("origin %d, %q to %q: got %v, want %q", c.origin, c.before, c.after, err, c.want)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 
 	everyone "etcpve/agents/guest"
 	"etcpve/agents/kit/method"
@@ -15,9 +14,9 @@ import (
 	"etcpve/cfs/format/schema"
 )
 
-// tags judges the tags that a VM has or is to have. Which ones users may give is up to
+// tags authorizes the tags that a guest gains or loses. Which ones users may give is up to
 // datacenter.cfg: any, those of a list, or also those that guests have already.
-func (j Judge) tags(_, value string) error {
+func (j Judge) tags(before, after string) error {
 	if j.use("/", "Sys.Modify") == nil {
 		return nil
 	}
@@ -39,13 +38,23 @@ func (j Judge) tags(_, value string) error {
 	case "existing":
 		allowed = append(j.existing(), schema.SplitList(access["user-allow-list"])...)
 	}
-	for _, tag := range schema.SplitList(value) {
-		free := allow == "" || allow == "free" || slices.Contains(allowed, tag)
-		if !free || slices.Contains(schema.SplitList(cluster.Get("registered-tags")), tag) {
+	was, is := setOf(schema.SplitList(before)), setOf(schema.SplitList(after))
+	listed, registered := setOf(allowed), setOf(schema.SplitList(cluster.Get("registered-tags")))
+	for _, tag := range schema.SplitList(before + ";" + after) {
+		free := allow == "" || allow == "free" || listed[tag]
+		if was[tag] != is[tag] && (!free || registered[tag]) {
 			return &method.Refusal{Status: 403, Text: fmt.Sprintf("Permission check failed (/, Sys.Modify for modifying tag '%s')", tag)}
 		}
 	}
 	return nil
+}
+
+func setOf(tags []string) map[string]bool {
+	set := make(map[string]bool, len(tags))
+	for _, tag := range tags {
+		set[tag] = true
+	}
+	return set
 }
 
 // existing are the tags of the guests that the caller may see.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"etcpve/agents/kit/method"
@@ -19,76 +20,118 @@ func (j Judge) options(key, value string) (schema.Values, error) {
 	return guest.Keys(j.Kind)[key].Format.Keys.Parse(value)
 }
 
-// value judges what a setting makes the guest use: devices of the node, by root or by
-// their mapping, and networks.
-func (j Judge) value(key, value string) error {
-	if j.Root() {
-		return nil
+// resources authorizes what a setting makes the guest use: devices of the node, mappings,
+// networks and tags. The caller of an edit must be allowed the old value as well, as in Proxmox VE.
+// A restore or a rollback needs privileges only for resources that the guest does not have yet.
+func (a authorization) resources(key string, before, after *guest.Section) error {
+	origin := a.originOf(key)
+	if key == "tags" && origin != FromGuest {
+		return a.tags(before.Get(key), after.Get(key))
 	}
+	var needs []method.Need
+	sections := []*guest.Section{after}
+	switch {
+	case key == "cpu" && model(before.Get(key)) == model(after.Get(key)):
+		return nil
+	case key != "cpu" && a.Origin == FromCaller:
+		sections = []*guest.Section{before, after}
+	}
+	for _, s := range sections {
+		if value, set := s.Lookup(key); set {
+			more, err := a.needsOf(key, value)
+			if err != nil {
+				return err
+			}
+			needs = append(needs, more...)
+		}
+	}
+	for _, need := range needs {
+		if err := a.May(need); err != nil && (origin == FromCaller || !a.usesAlready(before, need)) {
+			return err
+		}
+	}
+	return nil
+}
+
+// usesAlready reports whether a setting of a section needs a privilege too.
+func (j Judge) usesAlready(s *guest.Section, need method.Need) bool {
+	return slices.ContainsFunc(s.Keys(), func(key string) bool {
+		needs, _ := j.needsOf(key, s.Get(key)) // a setting that is for root alone needs none
+		return slices.ContainsFunc(needs, func(n method.Need) bool { return n.Path == need.Path })
+	})
+}
+
+// needsOf returns the privileges on the resources that a value names, or an error if only root
+// may set it.
+func (j Judge) needsOf(key, value string) ([]method.Need, error) {
 	series, _, numbered := guest.Series(key)
 	if !numbered {
 		series = key
 	}
-	judge := map[string]func(key, value string) error{
-		"cpu": j.cpu, "hostpci": j.pci, "net": j.network, "rng": j.random, "serial": j.serial, "tags": j.tags, "usb": j.usb, "virtiofs": j.directory,
+	needs := map[string]func(key, value string) ([]method.Need, error){
+		"cpu": j.cpu, "hostpci": j.pci, "net": j.network, "rng": j.random, "serial": j.serial, "usb": j.usb, "virtiofs": j.directory,
 	}[series]
-	if judge == nil {
-		return nil
+	if needs == nil {
+		return nil, nil
 	}
-	return judge(key, value)
+	return needs(key, value)
 }
 
-func (j Judge) serial(key, value string) error {
+func mapping(path string) ([]method.Need, error) {
+	return method.On("/mapping/"+path, "Mapping.Use"), nil
+}
+
+func (j Judge) serial(key, value string) ([]method.Need, error) {
 	if value != "socket" {
-		return fmt.Errorf("only root can set '%s' config for real devices", key)
+		return nil, fmt.Errorf("only root can set '%s' config for real devices", key)
 	}
-	return nil
+	return nil, nil
 }
 
-func (j Judge) usb(key, value string) error {
+func (j Judge) usb(key, value string) ([]method.Need, error) {
 	o, err := j.options(key, value)
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case o["host"] != "" && !strings.EqualFold(o["host"], "spice"):
-		return fmt.Errorf("only root can set '%s' config for real devices", key)
+		return nil, fmt.Errorf("only root can set '%s' config for real devices", key)
 	case o["host"] == "" && o["mapping"] == "":
-		return errors.New("either 'host' or 'mapping' must be set")
+		return nil, errors.New("either 'host' or 'mapping' must be set")
 	case o["mapping"] != "":
-		return j.use("/mapping/usb/"+o["mapping"], "Mapping.Use")
+		return mapping("usb/" + o["mapping"])
 	}
-	return nil
+	return nil, nil
 }
 
-func (j Judge) pci(key, value string) error {
+func (j Judge) pci(key, value string) ([]method.Need, error) {
 	o, err := j.options(key, value)
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case o["host"] != "":
-		return fmt.Errorf("only root can set '%s' config for non-mapped devices", key)
+		return nil, fmt.Errorf("only root can set '%s' config for non-mapped devices", key)
 	case o["mapping"] == "":
-		return errors.New("either 'host' or 'mapping' must be set")
+		return nil, errors.New("either 'host' or 'mapping' must be set")
 	case o["romfile"] != "":
-		return method.Unfit(map[string]string{key: "only root@pam can set 'romfile' option"})
+		return nil, method.Unfit(map[string]string{key: "only root@pam can set 'romfile' option"})
 	}
-	return j.use("/mapping/pci/"+o["mapping"], "Mapping.Use")
+	return mapping("pci/" + o["mapping"])
 }
 
-func (j Judge) random(key, value string) error {
+func (j Judge) random(key, value string) ([]method.Need, error) {
 	o, err := j.options(key, value)
 	if err != nil || o["source"] != "/dev/hwrng" {
-		return err
+		return nil, err
 	}
-	return j.use("/mapping/hwrng", "Mapping.Use")
+	return mapping("hwrng")
 }
 
-func (j Judge) directory(key, value string) error {
+func (j Judge) directory(key, value string) ([]method.Need, error) {
 	o, err := j.options(key, value)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return j.use("/mapping/dir/"+o["dirid"], "Mapping.Use")
+	return mapping("dir/" + o["dirid"])
 }
 
 // model is the type of CPU that a value asks for.
@@ -103,23 +146,23 @@ func model(value string) string {
 // custom begins the names of CPU models that administrators have made.
 const custom = "custom-"
 
-func (j Judge) cpu(_, value string) error {
+func (j Judge) cpu(_, value string) ([]method.Need, error) {
 	name, ok := strings.CutPrefix(model(value), custom)
 	if !ok {
-		return nil
+		return nil, nil
 	}
-	return j.use("/mapping/cpu/"+name, "Mapping.Use")
+	return mapping("cpu/" + name)
 }
 
-// network judges a bridge, or the VLANs of it that a NIC is in.
-func (j Judge) network(key, value string) error {
+// network needs a bridge, or the VLANs of it that a NIC is in.
+func (j Judge) network(key, value string) (needs []method.Need, err error) {
 	n, err := guest.ParseNet(j.Kind, key, value)
 	if err != nil || n.Bridge == "" {
-		return err
+		return nil, err
 	}
 	zone, err := j.zone(n.Bridge)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	path := "/sdn/zones/" + zone + "/" + n.Bridge
 	tags := strings.FieldsFunc(n.Options["trunks"], func(r rune) bool { return r == ';' })
@@ -127,17 +170,15 @@ func (j Judge) network(key, value string) error {
 		tags = append(tags, tag)
 	}
 	if len(tags) == 0 {
-		return j.use(path, "SDN.Use")
+		return method.On(path, "SDN.Use"), nil
 	}
 	for _, tag := range tags {
 		if strings.Contains(tag, "-") { // a range: whoever may use all of them
 			tag = ""
 		}
-		if err := j.use(strings.TrimSuffix(path+"/"+tag, "/"), "SDN.Use"); err != nil {
-			return err
-		}
+		needs = append(needs, method.On(strings.TrimSuffix(path+"/"+tag, "/"), "SDN.Use")...)
 	}
-	return nil
+	return needs, nil
 }
 
 // zone is that of a virtual network; bridges of the node are in one of their own.

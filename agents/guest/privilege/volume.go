@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -13,6 +14,49 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
+
+// volumeSetting authorizes a change of a setting that names volumes or storages.
+func (a authorization) volumeSetting(key string, before, after *guest.Section) error {
+	if a.Before != nil && a.Origin == FromCaller { // the disks of a new or restored guest need only space
+		for _, s := range []*guest.Section{before, after} {
+			if value, set := s.Lookup(key); set {
+				if err := a.drive(key, value); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	value, set := after.Lookup(key)
+	if !set {
+		return nil
+	}
+	if origin := a.originOf(key); origin != FromCaller {
+		if value, set = a.newGrant(origin, key, before.Get(key), value); !set {
+			return nil
+		}
+	}
+	return a.volumesOf(key, value, a.WorkingStorage)
+}
+
+// newGrant returns the part of a restored, cloned or rolled back value that needs privileges.
+func (a authorization) newGrant(origin Origin, key, before, after string) (value string, needed bool) {
+	is, err := guest.ParseVolume(a.Kind, key, after)
+	if err != nil {
+		return after, origin != FromGuest || key != "cicustom"
+	}
+	was, _ := guest.ParseVolume(a.Kind, key, before) // empty if there was none
+	if at, err := a.Storages.Locate(is.Volume); err == nil && origin == FromGuest && is.IsCDROM() && at.Volume.Content == storage.ISO {
+		return "", false
+	}
+	sameIDMap := was.Options["idmap"] == is.Options["idmap"]
+	if _, _, isNew := guest.NewVolume(is.Volume); !isNew && !filepath.IsAbs(is.Volume) && was.Volume == is.Volume && sameIDMap {
+		return "", false
+	}
+	if sameIDMap {
+		delete(is.Options, "idmap")
+	}
+	return is.String(), true
+}
 
 // drive judges who may change a drive, by what is in it.
 func (j Judge) drive(key, value string) error {
@@ -58,27 +102,23 @@ func (j Judge) Volume(text, content string) error {
 	return err
 }
 
-// volumes judges where the disks of a VM come from, and where they go.
-func (j Judge) volumes(wanted map[string]string, working string) error {
-	for _, key := range slices.Sorted(maps.Keys(wanted)) {
-		var err error
-		switch value := wanted[key]; {
-		case guest.IsVolume(j.Kind, key):
-			err = j.volume(key, value, working)
-		case strings.HasPrefix(key, "unused"):
-			err = j.Volume(strings.TrimPrefix(value, "file="), storage.Images)
-		case key == "vmstatestorage":
-			err = j.Space(value)
-		case key == "cicustom":
-			o, e := j.options(key, value)
-			for _, part := range slices.Sorted(maps.Values(o)) {
-				e = cmp.Or(e, j.Volume(part, storage.Snippets))
-			}
-			err = e
+// volumesOf judges where the volumes of a setting come from, and where they go.
+func (j Judge) volumesOf(key, value, working string) error {
+	switch {
+	case guest.IsVolume(j.Kind, key):
+		return j.volume(key, value, working)
+	case strings.HasPrefix(key, "unused"):
+		return j.Volume(strings.TrimPrefix(value, "file="), storage.Images)
+	case key == "vmstate":
+		return j.Volume(value, storage.Images)
+	case key == "vmstatestorage":
+		return j.Space(value)
+	case key == "cicustom":
+		o, err := j.options(key, value)
+		for _, part := range slices.Sorted(maps.Values(o)) {
+			err = cmp.Or(err, j.Volume(part, storage.Snippets))
 		}
-		if err != nil {
-			return err
-		}
+		return err
 	}
 	return nil
 }
@@ -94,7 +134,7 @@ func (j Judge) volume(key, value, working string) error {
 		err = cmp.Or(j.mountPoint(w.Volume), j.Space(id))
 	case j.Kind == layout.LXC:
 		err = cmp.Or(j.mountPoint(w.Volume), j.Volume(w.Volume.Volume, storage.Rootdir))
-	case w.Volume.Volume == "none", w.Volume.Volume == "cloudinit", strings.HasSuffix(w.Volume.Volume, ":cloudinit"):
+	case w.Volume.Volume == "none", w.Volume.Volume == "cloudinit", strings.HasSuffix(w.Volume.Volume, ":cloudinit") && !filepath.IsAbs(w.Volume.Volume):
 	case w.IsCDROM() && w.Volume.Volume == "cdrom":
 		err = j.use("/", "Sys.Console")
 	case isNew && !w.IsCDROM():

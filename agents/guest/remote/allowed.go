@@ -20,7 +20,6 @@ func (s *session) allowed(c *config.Config) error {
 	}
 	judge := privilege.Judge{Call: call, Tree: s.Tree, Storages: s.Catalog, Kind: s.Kind, VMID: s.VMID}
 	rest := c.Main.Clone()
-	rest.Delete("meta", "vmgenid") // which only say what guest it is
 	for _, v := range append(config.Volumes(s.Kind, c.Main), unused(c)...) {
 		if v.Volume != "none" && !s.made[v.Volume] {
 			return fmt.Errorf("%s: '%s' did not come with this %s", v.Key, v.Volume, guest.Noun(s.Kind))
@@ -41,5 +40,7 @@ func (s *session) allowed(c *config.Config) error {
 	if call.Root() {
 		return nil
 	}
-	return judge.Section(rest)
+	after := config.New(s.Kind, s.VMID)
+	after.Main = rest
+	return judge.Authorize(privilege.Change{After: after, Origin: privilege.FromUpload})
 }

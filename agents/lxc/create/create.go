@@ -75,7 +75,7 @@ func (w work) create(ctx context.Context) error {
 	if err := CheckSSHKeys(w.Text("ssh-public-keys")); err != nil {
 		return fmt.Errorf("ssh-public-keys: %w", err)
 	}
-	from, err := w.source(ctx)
+	from, err := w.open(ctx)
 	if err != nil {
 		return err
 	}

@@ -10,11 +10,8 @@ import (
 
 	"etcpve/agents/guest/edit"
 	guests "etcpve/agents/guest/methods"
-	"etcpve/agents/guest/verbs"
-	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/lxc/template"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -44,40 +41,6 @@ func (m Maker) Methods(logs string) []method.Method {
 	})
 }
 
-// judge refuses a container that the caller may not have: for its template, for the settings that
-// are asked for, or for those in its backup.
-func (m Maker) judge(ctx context.Context, c *method.Call, vmid uint32) error {
-	d := guests.Domain{Tree: m.At.Tree, Node: m.At.Node, Kind: layout.LXC, Storages: m.At.Catalog}
-	a := d.For(c, view.Guest{Config: config.New(layout.LXC, vmid)})
-	j, err := a.MayCreate(ctx, c.Truth("restore"))
-	if err != nil || c.Root() {
-		return err
-	}
-	if name := c.Values["ostemplate"]; strings.HasPrefix(name, template.Scheme) {
-		err = c.May(method.Need{Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}})
-	} else {
-		stranger := j
-		stranger.VMID = 0 // a backup does not belong to whoever takes its VMID
-		err = stranger.Volume(name, "")
-	}
-	if err != nil {
-		return err
-	}
-	w := work{Work: verbs.Work{Job: m.At.Job(vmid, a.Params, &task.Log{})}}
-	var from origin
-	if w.restores() {
-		if from, err = w.source(ctx); err != nil {
-			return err
-		}
-		defer from.Close()
-	}
-	wanted, _, err := w.wanted(ctx, from)
-	if err != nil {
-		return err
-	}
-	return j.Section(wanted.Main)
-}
-
 // placeVolumes puts the volumes that are asked for by a size alone on the default storage.
 func placeVolumes(values schema.Values) {
 	for key, value := range values {
@@ -102,7 +65,7 @@ func (m Maker) ask(ctx context.Context, c *method.Call, logs string) (any, error
 	if err := CheckSSHKeys(params["ssh-public-keys"]); err != nil {
 		return nil, method.Unfit(map[string]string{"ssh-public-keys": err.Error()})
 	}
-	if err := m.judge(ctx, c, vmid); err != nil {
+	if err := m.authorize(ctx, c, vmid, params); err != nil {
 		return nil, err
 	}
 	if g, there, err := m.At.Find(ctx, vmid); err != nil || there && !(c.Truth("restore") && c.Truth("force")) {

@@ -5,7 +5,9 @@ import (
 	"errors"
 
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/job"
 	guests "etcpve/agents/guest/methods"
+	"etcpve/agents/guest/privilege"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/qemu/node"
@@ -57,17 +59,8 @@ func (d domain) create(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, guests.Unfit(err)
 	}
-	judge, err := a.MayCreate(ctx, c.Values["archive"] != "")
-	if err != nil {
+	if err := d.authorizeCreate(ctx, a, change.Set); err != nil {
 		return nil, err
-	}
-	if err := judge.Create(wanted, c.Values["import-working-storage"]); err != nil {
-		return nil, err
-	}
-	if c.Values["archive"] != "" {
-		if err := d.mayRestore(ctx, a, wanted); err != nil {
-			return nil, err
-		}
 	}
 	if !c.Truth("force") {
 		if err := d.Vacant(vmid); err != nil {
@@ -77,23 +70,39 @@ func (d domain) create(ctx context.Context, c *method.Call) (any, error) {
 	return a.Hand(ctx)
 }
 
-// mayRestore judges an archive: the caller uses what the VM in it uses.
-func (d domain) mayRestore(ctx context.Context, a *guests.Asked, wanted map[string]string) error {
-	if a.Values["archive"] == "-" {
-		return errors.New("pipe requires cli environment")
-	}
-	j := a.Judge()
-	if err := j.Volume(a.Values["archive"], "backup"); err != nil || a.Root() {
-		return err
-	}
-	at := node.Node{Files: conf.Files{Tree: d.Tree, Node: a.Node, Kind: layout.QEMU}, RunDir: d.run, Catalog: j.Storages, Log: d.Log}
-	text, err := provision.Of(at.Job(a.Guest.VMID, map[string]string{"archive": a.Values["archive"]}, nil)).Archived(ctx)
+// authorizeCreate authorizes the VM that would result from the given settings and the backup, if
+// there is one.
+func (d domain) authorizeCreate(ctx context.Context, a *guests.Asked, given *config.Section) error {
+	archive := a.Values["archive"]
+	j, replaced, err := a.MayCreate(ctx, archive != "")
 	if err != nil {
 		return err
 	}
-	c, _ := config.Parse(layout.QEMU, a.Guest.VMID, text) // the task refuses what cannot be used
-	for key := range wanted {
-		c.Main.Delete(key) // it was judged
+	change := privilege.Change{Before: replaced, After: config.New(layout.QEMU, j.VMID), WorkingStorage: a.Values["import-working-storage"]}
+	if archive == "-" {
+		return errors.New("pipe requires cli environment")
 	}
-	return j.Copy(c.Main, a.Values["storage"])
+	if archive != "" {
+		if err := a.Judge().Volume(archive, "backup"); err != nil {
+			return err
+		}
+	}
+	if archive != "" && !a.Root() {
+		at := node.Node{Files: conf.Files{Tree: d.Tree, Node: a.Node, Kind: layout.QEMU}, RunDir: d.run, Catalog: j.Storages, Log: d.Log}
+		preview, err := provision.Of(at.Job(j.VMID, a.Params, nil)).PreviewRestore(ctx)
+		if err != nil {
+			return err
+		}
+		change.After, change.Origin, a.Params[job.AuthorizedKey] = preview.Config, j.OriginOf(archive), preview.Digest
+		if err := j.RestoreFirewall(change.Origin, preview.Firewall); err != nil {
+			return err
+		}
+	}
+	for _, key := range append(given.Keys(), "description") {
+		if value, set := given.Lookup(key); set {
+			change.After.Main.Set(key, value)
+			change.Given = append(change.Given, key)
+		}
+	}
+	return j.Authorize(change)
 }

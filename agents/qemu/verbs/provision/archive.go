@@ -24,8 +24,20 @@ type archive struct {
 	anywhere map[*vma.Device]io.ReaderAt // the same disks, where they can be read so
 }
 
-// openArchive opens the archive a task is about: a volume or a path.
+// openArchive opens the archive a task is about, unless it was replaced after the task was authorized.
 func (j Work) openArchive(ctx context.Context) (*archive, error) {
+	a, err := j.readArchive(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := j.CheckAuthorized(a.Configs[archivedConfig], a.Configs[archivedFirewall]); err != nil {
+		return nil, errors.Join(err, a.close())
+	}
+	return a, nil
+}
+
+// readArchive begins to read a volume or a path.
+func (j Work) readArchive(ctx context.Context) (*archive, error) {
 	if a, err := j.openSnapshot(ctx); a != nil || err != nil {
 		return a, err
 	}
@@ -54,19 +66,6 @@ func (j Work) openArchive(ctx context.Context) (*archive, error) {
 		return nil, errors.Join(fmt.Errorf("archive '%s': %w", path, err), end())
 	}
 	return &archive{Configs: a.Configs, Devices: a.Devices, Extract: a.Extract, close: end}, nil
-}
-
-// Archived returns the configuration of the VM that an archive is of.
-func (j Work) Archived(ctx context.Context) (string, error) {
-	a, err := j.openArchive(ctx)
-	if err != nil {
-		return "", err
-	}
-	text, ok := a.Configs[archivedConfig]
-	if !ok {
-		err = errors.New("the archive has no configuration of a VM")
-	}
-	return text, errors.Join(err, a.close())
 }
 
 func (j Work) archivePath() (string, error) {

@@ -22,8 +22,20 @@ type source struct {
 	close   func() error
 }
 
-// openSource opens the backup that a task is about.
+// openSource opens the backup that a task is about, unless it was replaced after the task was authorized.
 func (j Work) openSource(ctx context.Context) (*source, error) {
+	s, err := j.indexSource(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := j.CheckAuthorized(s.configs[archivedConfig], s.configs[archivedFirewall]); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	return s, nil
+}
+
+// indexSource finds the configuration and the disks in the backup.
+func (j Work) indexSource(ctx context.Context) (*source, error) {
 	s := &source{disks: map[string]blockserver.Disk{}}
 	add := func(name string, size int64, content io.ReaderAt) {
 		s.disks[name] = blockserver.Disk{Size: size, Content: patient{content, ctx, j.Log.Warnf}}

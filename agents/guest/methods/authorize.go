@@ -1,0 +1,143 @@
+package methods
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/privilege"
+	"etcpve/agents/kit/method"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/user"
+)
+
+// authorizeChange authorizes the configuration that a change of settings would leave.
+func (a *Asked) authorizeChange(ch *edit.Change) error {
+	before := a.Guest.Clone()
+	before.Main, before.Pending = before.Main.Folded(), before.Pending.Folded()
+	after := before.Clone()
+	implied := func(key string) bool { // these go with the saved state of a VM
+		return slices.Contains(ch.Delete, "vmstate") && key != "vmstate" && !slices.Contains(schema.SplitList(a.Params["delete"]), key) && (key == "lock" || slices.Contains(kept, key))
+	}
+	removed := slices.DeleteFunc(slices.Clone(ch.Delete), implied)
+	set := slices.DeleteFunc(append(ch.Set.Keys(), "description"), func(key string) bool { return !ch.Set.Has(key) })
+	after.Main.Delete(removed...)
+	for _, key := range set {
+		after.Main.Set(key, ch.Set.Get(key))
+	}
+	for _, key := range slices.Concat(removed, set, ch.Revert) {
+		after.Pending.Delete(key)
+		after.Pending.DropDeletion(key)
+	}
+	j := a.Judge()
+	if err := j.Authorize(privilege.Change{Before: before, After: after, WorkingStorage: a.Values["import-working-storage"]}); err != nil || a.Root() {
+		return err
+	}
+	return a.dropNoOps(ch, before, set, removed)
+}
+
+// dropNoOps deals with the parts of a change that were allowed only because they change nothing.
+// Root may edit the same setting before the change is saved, and they would then undo that edit.
+// Such a value is dropped, and such a removal needs the privilege of its key.
+func (a *Asked) dropNoOps(ch *edit.Change, now *config.Config, set, removed []string) error {
+	j := a.Judge()
+	for _, key := range set {
+		if !j.Unchanged(key, now.Main, ch.Set) {
+			continue
+		}
+		without := now.Clone()
+		without.Main.Delete(key)
+		if j.Authorize(privilege.Change{Before: without, After: now}) != nil {
+			ch.Set.Delete(key)
+			delete(a.Params, key)
+		}
+	}
+	for _, key := range slices.Concat(removed, ch.Revert) {
+		if !now.Main.Has(key) && !now.Pending.Has(key) {
+			if err := j.KeyPrivilege(key); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// MayCreate authorizes the parameters of a new guest that are not settings. It returns the judge
+// of its settings, and the guest that a restore would replace, if any. Whoever may back up a guest
+// may restore over it.
+func (a *Asked) MayCreate(ctx context.Context, restores bool) (j privilege.Judge, replaced *config.Config, err error) {
+	j = a.Judge()
+	if restores && a.Truth("force") {
+		if replaced, err = a.Files().Load(ctx, j.VMID); err != nil && !errors.Is(err, os.ErrNotExist) && !a.Root() {
+			return j, nil, cmp.Or(j.Has(true, "VM.Allocate", "VM.Backup"), err)
+		}
+	}
+	err = a.HasPool()
+	switch pool := a.Values["pool"]; {
+	case replaced == nil:
+		j.Pool = pool
+		err = cmp.Or(err, j.Has(false, "VM.Allocate"))
+	case pool != "" && !a.inPool(pool): // the pool's users would gain rights on the guest
+		err = cmp.Or(err, j.Has(false, "VM.Allocate"))
+	default:
+		err = cmp.Or(err, j.Has(true, "VM.Allocate", "VM.Backup"))
+	}
+	if id := a.Values["storage"]; id != "" {
+		err = cmp.Or(err, j.Space(id))
+	}
+	if a.Truth("ha-managed") {
+		err = cmp.Or(err, a.May(method.Need{Path: "/", Privileges: []string{"Sys.Console"}}))
+	}
+	if a.Truth("start") || a.Truth("live-restore") {
+		err = cmp.Or(err, j.Has(false, "VM.PowerMgmt"))
+	}
+	return j, replaced, err
+}
+
+// inPool reports whether the guest is a member of a pool.
+func (a *Asked) inPool(name string) bool {
+	text, _ := os.ReadFile(filepath.Join(a.Domain.Tree, user.File)) // without it there are no pools
+	pool := user.Parse(string(text)).Pools[name]
+	return pool != nil && pool.VMs[int(a.Guest.VMID)]
+}
+
+// authorizeClone authorizes the guest that a clone of a section would be.
+func (a *Asked) authorizeClone(source *config.Section) error {
+	j := a.Judge()
+	j.VMID, j.Pool = VMIDOf(a.Call, "newid"), a.Values["pool"]
+	clone := config.New(j.Kind, j.VMID)
+	clone.Main = source.Clone()
+	clone.Main.Delete(append(source.Series("unused"), "vmstate")...)
+	for _, v := range config.Volumes(j.Kind, source) {
+		id, _, ok := v.Storage()
+		switch {
+		case v.IsCloudInit():
+			v.Volume = cmp.Or(a.Values["storage"], id) + ":cloudinit"
+		case ok && !v.IsCDROM():
+			v.Volume = cmp.Or(a.Values["storage"], id) + ":1"
+		}
+		clone.Main.Set(v.Key, v.String())
+	}
+	return j.Authorize(privilege.Change{After: clone, Origin: privilege.FromGuest})
+}
+
+// authorizeRollback authorizes the change from the guest's settings to those of a snapshot.
+func authorizeRollback(_ context.Context, a *Asked) error {
+	name := a.Values["snapname"]
+	snapshot := a.Guest.Snapshots[name]
+	if snapshot == nil {
+		return nil // the task says so
+	}
+	after := config.New(a.Domain.Kind, a.Guest.VMID)
+	after.Main = snapshot
+	if err := a.Judge().Authorize(privilege.Change{Before: a.Guest.Config, After: after, Origin: privilege.FromGuest}); err != nil {
+		return fmt.Errorf("rollback to snapshot '%s' would change settings: %w", name, err)
+	}
+	return nil
+}

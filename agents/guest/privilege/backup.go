@@ -1,0 +1,36 @@
+package privilege
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"etcpve/agents/storage"
+)
+
+// OriginOf says who may have written a backup. Users can upload templates, and can send backups
+// to a datastore that is served. All other backups were made by a node.
+func (j Judge) OriginOf(volume string) Origin {
+	at, err := j.Storages.Locate(volume)
+	if err != nil || at.Volume.Content != storage.Backup || at.Config.Bool("serve") {
+		return FromUpload
+	}
+	return FromGuest
+}
+
+// RestoreFirewall authorizes the firewall rules that a backup brings, "" if it has none.
+func (j Judge) RestoreFirewall(origin Origin, rules string) error {
+	if origin == FromGuest || rules == "" {
+		return nil
+	}
+	now, err := os.ReadFile(filepath.Join(j.Tree, fmt.Sprintf("firewall/%d.fw", j.VMID)))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if string(now) == rules {
+		return nil
+	}
+	return j.Has(false, "VM.Config.Network")
+}

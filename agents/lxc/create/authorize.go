@@ -1,0 +1,96 @@
+package create
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"etcpve/agents/guest/job"
+	guests "etcpve/agents/guest/methods"
+	"etcpve/agents/guest/privilege"
+	"etcpve/agents/guest/verbs"
+	"etcpve/agents/guest/view"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/task"
+	"etcpve/agents/lxc/template"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// authorize refuses a container that the caller may not have: for its template, for the settings
+// that are asked for, or for those in its backup. It notes in params which backup it has seen.
+func (m Maker) authorize(ctx context.Context, c *method.Call, vmid uint32, params map[string]string) error {
+	d := guests.Domain{Tree: m.At.Tree, Node: m.At.Node, Kind: layout.LXC, Storages: m.At.Catalog}
+	a := d.For(c, view.Guest{Config: config.New(layout.LXC, vmid)})
+	j, replaced, err := a.MayCreate(ctx, c.Truth("restore"))
+	if err != nil || c.Root() {
+		return err
+	}
+	name := c.Values["ostemplate"]
+	if strings.HasPrefix(name, template.Scheme) {
+		err = c.May(method.Need{Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}})
+	} else {
+		stranger := j
+		stranger.VMID = 0 // a backup does not belong to whoever takes its VMID
+		err = stranger.Volume(name, "")
+	}
+	if err != nil {
+		return err
+	}
+	w := work{Work: verbs.Work{Job: m.At.Job(vmid, a.Params, &task.Log{})}}
+	change := privilege.Change{Before: replaced, Given: slices.Collect(maps.Keys(a.Wanted()))}
+	var from origin
+	if w.restores() {
+		backup, err := w.openBackup(ctx)
+		if err != nil {
+			return err
+		}
+		defer backup.Close()
+		from, change.Origin = backup, j.OriginOf(name)
+		params[job.AuthorizedKey] = job.BackupDigest(backup.settingsText, backup.firewallText)
+		if err := j.RestoreFirewall(change.Origin, backup.firewallText); err != nil {
+			return err
+		}
+	}
+	if change.After, _, err = w.wanted(ctx, from); err != nil {
+		return err
+	}
+	return j.Authorize(change)
+}
+
+// A loadedBackup is an origin whose settings and firewall rules were read once, so that they stay
+// those that were authorized.
+type loadedBackup struct {
+	origin
+	settingsText, firewallText string
+}
+
+func (b loadedBackup) settings(context.Context) (string, error) { return b.settingsText, nil }
+
+func (b loadedBackup) firewall(context.Context) (string, error) { return b.firewallText, nil }
+
+// openBackup opens the backup of a restore, and refuses one that was replaced after it was authorized.
+func (w work) openBackup(ctx context.Context) (b loadedBackup, err error) {
+	if b.origin, err = w.source(ctx); err != nil {
+		return b, err
+	}
+	if b.settingsText, err = b.origin.settings(ctx); err == nil {
+		b.firewallText, err = b.origin.firewall(ctx)
+	}
+	if err = cmp.Or(err, w.CheckAuthorized(b.settingsText, b.firewallText)); err != nil {
+		b.Close()
+		return b, fmt.Errorf("%s: %w", b.origin, err)
+	}
+	return b, nil
+}
+
+// open opens the template or the backup that a task is about.
+func (w work) open(ctx context.Context) (origin, error) {
+	if w.restores() {
+		return w.openBackup(ctx)
+	}
+	return w.source(ctx)
+}
