@@ -143,3 +143,20 @@ func TestBadSourcesAreNamed(t *testing.T) {
 func TestGoldenMethods(t *testing.T) {
 	methodtest.Check(t, Store{}.Methods(storage.Catalog{}, ""), nil)
 }
+
+func TestProxmoxsIndexComesBeforeThatOfOldReleases(t *testing.T) {
+	at := source(t)
+	write(t, at+"/aplinfo-pve-9.dat", strings.ReplaceAll(entry, "small", "new"))
+	if out, err := exec.Command("gzip", at+"/aplinfo-pve-9.dat").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for line, want := range map[string]string{at: "new", at + "/aplinfo.dat": "small", at + "/aplinfo-pve-9.dat.gz": "new"} {
+		s, _, _ := node(t, line)
+		if err := s.Update(t.Context(), t.Logf); err != nil {
+			t.Fatal(err)
+		}
+		if all, err := s.List(); err != nil || len(all) != 1 || all[0].address() != at+"/system/"+want+"_1-1_amd64.tar.gz" {
+			t.Errorf("%s: %+v, %v; want %s", line, all, err, want)
+		}
+	}
+}

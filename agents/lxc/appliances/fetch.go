@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -22,8 +23,9 @@ import (
 	"etcpve/agents/storage"
 )
 
-// index is the file with the entries; its signature ends with .asc.
-const index = "aplinfo.dat"
+// indexNames are the names that the index of a source may have. Proxmox's server has the second
+// too, for old releases. The signature of an index has its name and .asc.
+var indexNames = []string{"aplinfo-pve-9.dat", "aplinfo.dat"}
 
 // largest is how large an index may be.
 const largest = 64 << 20 // bytes
@@ -43,6 +45,9 @@ func (s Store) open(ctx context.Context, at string) (io.ReadCloser, error) {
 	}
 	if answer.StatusCode != http.StatusOK {
 		answer.Body.Close()
+		if answer.StatusCode/100 == 4 { // object stores answer 403 for a missing file
+			return nil, fmt.Errorf("%s: %s: %w", at, answer.Status, fs.ErrNotExist)
+		}
 		return nil, fmt.Errorf("%s: %s", at, answer.Status)
 	}
 	return answer.Body, nil
@@ -70,7 +75,7 @@ func limited(from io.Reader) ([]byte, error) {
 func (s Store) Update(ctx context.Context, say func(format string, args ...any)) error {
 	sources, err := s.Sources()
 	if err == nil && len(sources) == 0 {
-		err = fmt.Errorf("there is no source of templates: name a directory or a URL in %s", filepath.Join(s.Tree, File))
+		err = errors.New(s.Advice())
 	}
 	if err != nil {
 		return err
@@ -85,16 +90,29 @@ func (s Store) Update(ctx context.Context, say func(format string, args ...any))
 	return err
 }
 
-func (s Store) update(ctx context.Context, one Source) error {
-	text, err := s.whole(ctx, one.At+"/"+index+".gz")
-	if err == nil {
-		var plain io.Reader
-		if plain, err = gzip.NewReader(bytes.NewReader(text)); err == nil {
+// readIndex returns the name and the text of a source's index.
+func (s Store) readIndex(ctx context.Context, one Source) (name string, text []byte, err error) {
+	names := indexNames
+	if one.Index != "" {
+		names = []string{one.Index}
+	}
+	for _, name = range names {
+		if text, err = s.whole(ctx, one.At+"/"+name+".gz"); err != nil {
+			text, err = s.whole(ctx, one.At+"/"+name)
+		} else if plain, gzipErr := gzip.NewReader(bytes.NewReader(text)); gzipErr != nil {
+			err = fmt.Errorf("%s.gz: %w", name, gzipErr)
+		} else {
 			text, err = limited(plain)
 		}
-	} else {
-		text, err = s.whole(ctx, one.At+"/"+index)
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
 	}
+	return name, text, err
+}
+
+func (s Store) update(ctx context.Context, one Source) error {
+	index, text, err := s.readIndex(ctx, one)
 	if err != nil {
 		return err
 	}
@@ -143,6 +161,9 @@ func (s Store) Download(ctx context.Context, c storage.Catalog, id, name string,
 		return err
 	}
 	i := slices.IndexFunc(all, func(a Appliance) bool { return a.Name() == name })
+	if len(all) == 0 {
+		return fmt.Errorf("no such template: %s: %s", name, s.Advice())
+	}
 	if i < 0 {
 		return fmt.Errorf("no such template: %s", name)
 	}

@@ -23,26 +23,13 @@ const pull = "ocipull"
 // repository is the form of an image's name without its tag.
 const repository = `(?:(?:[a-zA-Z\d]|[a-zA-Z\d][a-zA-Z\d-]*[a-zA-Z\d])(?:\.(?:[a-zA-Z\d]|[a-zA-Z\d][a-zA-Z\d-]*[a-zA-Z\d]))*(?::\d+)?/)?[a-z\d]+(?:(?:[._]|__|[-]*)[a-z\d]+)*(?:/[a-z\d]+(?:(?:[._]|__|[-]*)[a-z\d]+)*)*`
 
-// whole adds what people leave out of the name of an image: it is Docker's registry then,
-// and its own images there.
-func whole(reference string) string {
-	host, _, _ := strings.Cut(reference, "/")
-	switch {
-	case host == reference:
-		return "docker.io/library/" + reference
-	case host != "localhost" && !strings.ContainsAny(host, ".:"):
-		return "docker.io/" + reference
-	}
-	return reference
-}
-
 // images are the methods about images that registries have.
 func (s Store) images(c storage.Catalog, logs string) []method.Method {
 	return []method.Method{
 		{At: "GET /nodes/{node}/query-oci-repo-tags", Text: "List the tags of an image that a registry has.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.AccessNetwork"),
 			Keys: schema.Keys{"reference": schema.Matching(repository).Must().Says("The image, HOST/NAME; NAME alone is on docker.io.")},
 			Do: func(ctx context.Context, call *method.Call) (any, error) {
-				r, err := template.Find(s.Tree, whole(call.Values["reference"]))
+				r, err := template.Find(s.Tree, call.Values["reference"])
 				if err != nil {
 					return nil, err
 				}
@@ -51,7 +38,7 @@ func (s Store) images(c storage.Catalog, logs string) []method.Method {
 		{At: "POST /nodes/{node}/storage/{storage}/oci-registry-pull", Text: "Fetch an image from a registry, as a template for containers.", OnNode: true,
 			Needs: []method.Need{{Path: "/storage/{storage}", Privileges: []string{"Datastore.AllocateTemplate"}}, {Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}}},
 			Keys: schema.Keys{
-				"reference": schema.Matching(repository + `:\w[\w.-]{0,127}`).Must().Says("The image, HOST/NAME:TAG; NAME alone is on docker.io."),
+				"reference": schema.Matching(repository + `(?::\w[\w.-]{0,127}|(?::\w[\w.-]{0,127})?@sha256:[0-9a-f]{64})`).Must().Says("The image, HOST/NAME:TAG; NAME alone is on docker.io."),
 				"filename":  schema.Text().Short(1).Long(255).Says("Name of the template, without its ending."),
 			},
 			Do: func(ctx context.Context, call *method.Call) (any, error) {
@@ -76,11 +63,11 @@ func (s Store) pull(ctx context.Context, c storage.Catalog, id, reference, name 
 	if _, err := os.Stat(file); err == nil {
 		return &method.Refusal{Status: http.StatusInternalServerError, Text: fmt.Sprintf("refusing to override existing file '%s'", filepath.Base(file))}
 	}
-	from, err := template.Find(s.Tree, whole(reference))
+	from, err := template.Find(s.Tree, reference)
 	if err != nil {
 		return err
 	}
-	say("fetching %s as %s", whole(reference), file)
+	say("fetching %s as %s", from, file)
 	part := filepath.Join(dir, ".download-"+filepath.Base(file))
 	to, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {

@@ -12,16 +12,6 @@ import (
 	"testing"
 )
 
-func TestNamesOfImagesAreCompleted(t *testing.T) {
-	for given, want := range map[string]string{
-		"alpine:3": "docker.io/library/alpine:3", "demo/app": "docker.io/demo/app", "ghcr.io/demo/app:1": "ghcr.io/demo/app:1", "localhost/app": "localhost/app", "n1:5000/app:2": "n1:5000/app:2",
-	} {
-		if got := whole(given); got != want {
-			t.Errorf("%s is %s, want %s", given, got, want)
-		}
-	}
-}
-
 // TestAnImageBecomesATemplate: its file has the name that it was given, and none is replaced.
 func TestAnImageBecomesATemplate(t *testing.T) {
 	blob := "{}"

@@ -1,7 +1,7 @@
 // Package appliances knows which templates there are to download, and downloads them.
 //
 // It owns the list of sources, aplinfo.cfg: a source is a directory of the node or an
-// HTTP server with an index, aplinfo.dat, and the templates that it names. The index of a
+// HTTP server with an index and the templates that it names. The index of a
 // server counts only if it is signed by a key that the administrator has named, and a
 // template only if its checksum is in an index. It never unpacks a template.
 package appliances
@@ -105,6 +105,7 @@ const File = "aplinfo.cfg"
 // A Source has an index.
 type Source struct {
 	At      string // a directory, or a URL
+	Index   string // the name of its index, if the source states it
 	Keyring string // of the keys that may sign its index
 }
 
@@ -123,6 +124,9 @@ func (s Store) Sources() (all []Source, err error) {
 			continue
 		}
 		one := Source{At: strings.TrimRight(words[0], "/")}
+		if cut := strings.LastIndexByte(one.At, '/'); cut > 0 && !strings.HasSuffix(one.At[:cut], "/") && strings.HasSuffix(strings.TrimSuffix(one.At, ".gz"), ".dat") {
+			one.At, one.Index = one.At[:cut], strings.TrimSuffix(one.At[cut+1:], ".gz")
+		}
 		if len(words) > 1 {
 			one.Keyring = words[1]
 		}
@@ -143,6 +147,15 @@ func (s Store) Sources() (all []Source, err error) {
 	return all, err
 }
 
+// Advice tells a user whose list of templates is empty how to fill it.
+func (s Store) Advice() string {
+	if sources, _ := s.Sources(); len(sources) > 0 {
+		return "the list of templates is empty: run 'pveam update'"
+	}
+	return fmt.Sprintf("there is no source of templates: add a directory, or a URL and its signing key, to %s and run 'pveam update'. "+
+		"For Proxmox's templates the line is 'http://download.proxmox.com/images /etc/pve/proxmox.gpg'; 'man pveam' shows how to get the key", filepath.Join(s.Tree, File))
+}
+
 // kept is where the index of a source is once it was read.
 func (s Store) kept(one Source) string {
 	name := strings.Map(func(r rune) rune {
@@ -150,7 +163,7 @@ func (s Store) kept(one Source) string {
 			return '_'
 		}
 		return r
-	}, one.At)
+	}, one.At+"/"+one.Index)
 	return filepath.Join(cmp.Or(s.Dir, "/var/lib/pve-manager/apl-info"), strings.Trim(name, "_."))
 }
 

@@ -3,8 +3,8 @@ package template
 import (
 	"archive/tar"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
+	_ "crypto/sha256" // the algorithms of digests
+	_ "crypto/sha512"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +15,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 // An Image is how a container of an image begins.
@@ -33,29 +35,15 @@ func (i *Image) Command() []string {
 	return append(append([]string{}, i.Config.Entrypoint...), i.Config.Cmd...)
 }
 
-// A Descriptor names a blob.
-type Descriptor struct {
-	MediaType string    `json:"mediaType"`
-	Digest    string    `json:"digest"`
-	Size      int64     `json:"size"`
-	Platform  *Platform `json:"platform,omitempty"`
-}
-
-// A Platform is what an image runs on.
-type Platform struct {
-	Architecture string `json:"architecture"`
-	OS           string `json:"os"`
-}
-
 // A Manifest is either a list of images for several platforms, or the parts of one.
 type Manifest struct {
-	Manifests []Descriptor `json:"manifests,omitempty"`
-	Config    *Descriptor  `json:"config,omitempty"`
-	Layers    []Descriptor `json:"layers,omitempty"`
+	Manifests []oci.Descriptor `json:"manifests,omitempty"`
+	Config    *oci.Descriptor  `json:"config,omitempty"`
+	Layers    []oci.Descriptor `json:"layers,omitempty"`
 }
 
 // Choose returns the image of a list that is for this node.
-func (m Manifest) Choose() (Descriptor, error) {
+func (m Manifest) Choose() (oci.Descriptor, error) {
 	var others []string
 	for _, d := range m.Manifests {
 		if p := d.Platform; p == nil || p.Architecture == runtime.GOARCH && p.OS == "linux" {
@@ -64,12 +52,14 @@ func (m Manifest) Choose() (Descriptor, error) {
 			others = append(others, p.OS+"/"+p.Architecture)
 		}
 	}
-	return Descriptor{}, fmt.Errorf("the image is not for this node's processor, %s, but for %s", runtime.GOARCH, strings.Join(others, ", "))
+	return oci.Descriptor{}, fmt.Errorf("the image is not for this node's processor, %s, but for %s", runtime.GOARCH, strings.Join(others, ", "))
 }
 
 func clean(name string) string { return strings.TrimPrefix(path.Clean("/"+name), "/") }
 
-func digest(text []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(text)) }
+func blobName(d oci.Descriptor) string {
+	return "blobs/" + strings.Replace(d.Digest.String(), ":", "/", 1)
+}
 
 func isBlob(name string) bool { return strings.HasPrefix(name, "blobs/") }
 
@@ -112,28 +102,27 @@ func (b *blobs) open(name string) (io.Reader, error) {
 }
 
 // blob opens a part by what its content adds up to; done checks that, once it is read.
-func (b *blobs) blob(d Descriptor) (from io.Reader, done func() error, err error) {
-	sum, ok := strings.CutPrefix(d.Digest, "sha256:")
-	if !ok {
-		return nil, nil, fmt.Errorf("the image has a part with an unknown checksum, %q", d.Digest)
+func (b *blobs) blob(d oci.Descriptor) (from io.Reader, done func() error, err error) {
+	if err := d.Digest.Validate(); err != nil {
+		return nil, nil, fmt.Errorf("the image has a part with the digest %q: %w", d.Digest, err)
 	}
-	if from, err = b.open("blobs/sha256/" + sum); err != nil {
+	if from, err = b.open(blobName(d)); err != nil {
 		return nil, nil, err
 	}
-	hash := sha256.New()
-	from = io.TeeReader(from, hash)
+	verifier := d.Digest.Verifier()
+	from = io.TeeReader(from, verifier)
 	return from, func() error {
 		if _, err := io.Copy(io.Discard, from); err != nil {
 			return err
 		}
-		if got := hex.EncodeToString(hash.Sum(nil)); got != sum {
-			return fmt.Errorf("the image is damaged: part %s adds up to %s", sum, got)
+		if !verifier.Verified() {
+			return fmt.Errorf("the image is damaged: part %s does not match its digest", d.Digest)
 		}
 		return nil
 	}, nil
 }
 
-func (b *blobs) describe(d Descriptor, into any) error {
+func (b *blobs) describe(d oci.Descriptor, into any) error {
 	from, done, err := b.blob(d)
 	if err != nil {
 		return err
@@ -193,7 +182,7 @@ func (t *Target) image(ctx context.Context, f *os.File) (*Image, error) {
 	t.Keep = false // layers replace each other's files
 	for i, layer := range m.Layers {
 		from, done, err := b.blob(layer)
-		if err == nil && layer.Digest != digest(nil) {
+		if err == nil && b.parts[blobName(layer)].size > 0 {
 			err = t.layer(ctx, from)
 		}
 		if err == nil {

@@ -2,7 +2,6 @@ package template
 
 import (
 	"archive/tar"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,90 +9,139 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
-	"net/url"
 	"os"
-	"regexp"
+	"path"
 	"strings"
 
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
+	"oras.land/oras-go/v2/content"
+	"oras.land/oras-go/v2/errdef"
+	"oras.land/oras-go/v2/registry"
+	"oras.land/oras-go/v2/registry/remote"
+	"oras.land/oras-go/v2/registry/remote/auth"
+	"oras.land/oras-go/v2/registry/remote/errcode"
+	"oras.land/oras-go/v2/registry/remote/retry"
+
 	"etcpve/agents/kit/proxy"
+	"etcpve/agents/kit/spill"
 )
 
-// Scheme begins the name of an image that a registry has: docker://HOST/NAME:TAG.
-const Scheme = "docker://"
-
-// A Registry is where images are pulled from. It is asked over TLS unless it is on this
-// machine.
+// A Registry is where an image is pulled from.
 type Registry struct {
-	client *http.Client
-	base   string // up to the name of the image
-	name   string
-	tag    string // or a digest
-	token  string
+	ref     registry.Reference
+	sources []*remote.Repository // its mirrors in order, then itself
 }
 
-var reference = regexp.MustCompile(`^([a-zA-Z0-9.-]+(?::\d+)?|\[[0-9a-f:]+\](?::\d+)?)/([a-z0-9]+(?:[._/-]+[a-z0-9]+)*)(?::(\w[\w.-]{0,127})|@(sha256:[0-9a-f]{64}))?$`)
-
-// Find reads the name of an image.
+// Find reads the name of an image, and looks up the mirrors of its registry.
 func Find(tree, name string) (*Registry, error) {
-	m := reference.FindStringSubmatch(strings.TrimPrefix(name, Scheme))
-	if m == nil {
-		return nil, fmt.Errorf("%s: an image of a registry is named %sHOST/NAME:TAG", name, Scheme)
+	ref, err := parseReference(name)
+	if err != nil {
+		return nil, err
 	}
-	if m[1] == "docker.io" { // the name that people know
-		m[1] = "registry-1.docker.io"
+	endpoints, err := readMirrors(tree, ref.Registry)
+	if err != nil {
+		return nil, err
 	}
-	r := &Registry{client: proxy.Client(tree), base: "https://" + m[1] + "/v2/", name: m[2], tag: m[3] + m[4]}
-	if r.tag == "" {
-		r.tag = "latest"
+	own, err := parseEndpoint(ref.Registry)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	host := (&url.URL{Host: m[1]}).Hostname()
-	if ip, err := netip.ParseAddr(host); host == "localhost" || err == nil && ip.IsLoopback() {
-		r.base = "http://" + m[1] + "/v2/"
+	client := &auth.Client{Client: &http.Client{Transport: retry.NewTransport(proxy.Transport(tree))}, Cache: auth.NewCache(), Credential: logins(tree)}
+	client.SetUserAgent("etcpve")
+	r := &Registry{ref: ref}
+	for _, at := range append(endpoints, own) {
+		repository := strings.TrimPrefix(path.Join(at.Path, ref.Repository), "/")
+		r.sources = append(r.sources, &remote.Repository{Client: client, PlainHTTP: at.Scheme == "http", Reference: registry.Reference{Registry: at.Host, Repository: repository}})
 	}
 	return r, nil
 }
 
-// kinds are the forms of a manifest that are understood.
-const kinds = "application/vnd.oci.image.index.v1+json, application/vnd.docker.distribution.manifest.list.v2+json, " +
-	"application/vnd.oci.image.manifest.v1+json, application/vnd.docker.distribution.manifest.v2+json"
+// String returns the complete name of the image.
+func (r *Registry) String() string { return r.ref.String() }
 
-// Pull writes an image as an archive, with the parts that this node needs.
-func (r *Registry) Pull(ctx context.Context, to io.Writer) error {
-	archive := tar.NewWriter(to)
-	tag, list := r.tag, []byte(nil)
-	var m Manifest
-	for range 4 { // lists of lists
-		text, err := r.text(ctx, "/manifests/"+tag)
-		if err != nil {
+// try asks one source after the other until one succeeds.
+func (r *Registry) try(ctx context.Context, ask func(*remote.Repository) error) (all error) {
+	for _, source := range r.sources {
+		err := ask(source)
+		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		m = Manifest{}
-		if err := json.Unmarshal(text, &m); err != nil {
-			return fmt.Errorf("manifest %s: %w", tag, err)
+		all = errors.Join(all, explain(source.Reference.Registry, err))
+	}
+	return all
+}
+
+// explain words the common failures for people.
+func explain(host string, err error) error {
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+		return fmt.Errorf("the registry %s cannot be reached: %w", host, failed.Err)
+	}
+	answer, ok := errors.AsType[*errcode.ErrorResponse](err)
+	switch {
+	case errors.Is(err, errdef.ErrNotFound):
+		return fmt.Errorf("the registry answers 404: %w", err)
+	case errors.Is(err, auth.ErrBasicCredentialNotFound), ok && answer.StatusCode == http.StatusUnauthorized:
+		return fmt.Errorf("the registry %s refuses access: check the image's name, and the login in %s: %w", host, loginsFile, err)
+	}
+	return err
+}
+
+// manifest returns the manifest of the image for this node. Each one on the way has to match its digest.
+func (r *Registry) manifest(ctx context.Context) (m Manifest, text []byte, err error) {
+	reference := r.ref.Reference
+	for range 4 { // lists of lists
+		err := r.try(ctx, func(source *remote.Repository) error {
+			d, body, err := source.FetchReference(ctx, reference) // d has the digest that was asked for, if one was
+			if err != nil {
+				return err
+			}
+			defer body.Close()
+			if d.Size > largestText {
+				return errors.New("it is too large")
+			}
+			text, err = content.ReadAll(body, d)
+			return err
+		})
+		if m = (Manifest{}); err == nil {
+			err = json.Unmarshal(text, &m)
+		}
+		if err != nil {
+			return m, nil, fmt.Errorf("manifest %s: %w", reference, err)
 		}
 		if m.Manifests == nil {
-			list = text
 			break
 		}
 		d, err := m.Choose()
-		if err != nil {
-			return err
+		if err == nil {
+			err = d.Digest.Validate()
 		}
-		tag = d.Digest
+		if err != nil {
+			return m, nil, err
+		}
+		reference = d.Digest.String()
 	}
-	if m.Config == nil || list == nil {
-		return errors.New("the registry has no image of that name, but something else")
+	if m.Config == nil {
+		return m, nil, errors.New("the registry has no image of that name, but something else")
 	}
-	self := Descriptor{MediaType: "application/vnd.oci.image.manifest.v1+json", Digest: digest(list), Size: int64(len(list))}
-	index, err := json.Marshal(Manifest{Manifests: []Descriptor{self}})
+	return m, text, nil
+}
+
+// Pull writes an image as an OCI archive, with the parts that this node needs.
+func (r *Registry) Pull(ctx context.Context, to io.Writer) error {
+	m, text, err := r.manifest(ctx)
 	if err != nil {
 		return err
 	}
+	self := content.NewDescriptorFromBytes(oci.MediaTypeImageManifest, text)
+	index, err := json.Marshal(map[string]any{"schemaVersion": 2, "manifests": []oci.Descriptor{self}})
+	if err != nil {
+		return err
+	}
+	archive := tar.NewWriter(to)
 	for _, part := range []struct {
 		name string
 		text []byte
-	}{{"oci-layout", []byte(`{"imageLayoutVersion":"1.0.0"}`)}, {"index.json", index}, {blobName(self), list}} {
+	}{{"oci-layout", []byte(`{"imageLayoutVersion":"1.0.0"}`)}, {"index.json", index}, {blobName(self), text}} {
 		if err := archive.WriteHeader(&tar.Header{Name: part.name, Mode: 0o644, Size: int64(len(part.text))}); err != nil {
 			return err
 		}
@@ -102,143 +150,87 @@ func (r *Registry) Pull(ctx context.Context, to io.Writer) error {
 		}
 	}
 	have := map[string]bool{}
-	for _, d := range append([]Descriptor{*m.Config}, m.Layers...) {
-		if have[d.Digest] {
+	for _, d := range append([]oci.Descriptor{*m.Config}, m.Layers...) {
+		if have[blobName(d)] {
 			continue // an empty layer is often there twice
 		}
-		have[d.Digest] = true
-		if err := r.blob(ctx, d, archive); err != nil {
-			return err
+		have[blobName(d)] = true
+		if err := r.copyBlob(ctx, d, archive); err != nil {
+			return fmt.Errorf("blob %s: %w", d.Digest, err)
 		}
 	}
 	return archive.Close()
 }
 
-// Tags lists the tags of the image.
-func (r *Registry) Tags(ctx context.Context) ([]string, error) {
-	tags := []string{}
-	for path := "/tags/list"; path != ""; {
-		answer, err := r.get(ctx, path)
-		if err != nil {
-			return nil, err
-		}
-		var more struct{ Tags []string }
-		err = json.NewDecoder(io.LimitReader(answer.Body, largestText)).Decode(&more)
-		answer.Body.Close()
-		if err != nil {
-			return nil, fmt.Errorf("tags of %s: %w", r.name, err)
-		}
-		tags, path = append(tags, more.Tags...), ""
-		if m := further.FindStringSubmatch(answer.Header.Get("Link")); m != nil && len(more.Tags) > 0 && len(tags) < maxTags {
-			path = "/tags/list?" + m[1]
-		}
-	}
-	return tags, nil
-}
+// attempts is how often a download from one source may break off.
+const attempts = 4
 
-// further is how a registry says that there are more tags.
-var further = regexp.MustCompile(`^<[^>?]*\?([^>]*)>;\s*rel="?next"?`)
-
-const maxTags = 20000
-
-func blobName(d Descriptor) string { return "blobs/" + strings.Replace(d.Digest, ":", "/", 1) }
-
-func (r *Registry) blob(ctx context.Context, d Descriptor, to *tar.Writer) error {
-	answer, err := r.get(ctx, "/blobs/"+d.Digest)
-	if err != nil {
+// copyBlob adds a blob to an archive. A download that breaks off goes on where it was.
+func (r *Registry) copyBlob(ctx context.Context, d oci.Descriptor, to *tar.Writer) error {
+	if err := d.Digest.Validate(); err != nil {
 		return err
 	}
-	from := answer.Body
-	defer from.Close()
 	if err := to.WriteHeader(&tar.Header{Name: blobName(d), Mode: 0o644, Size: d.Size}); err != nil {
 		return err
 	}
-	if _, err := io.CopyN(to, from, d.Size); err != nil {
-		return fmt.Errorf("%s of %s: %w", d.Digest, r.name, err)
+	verifier := d.Digest.Verifier()
+	var copied int64
+	err := r.try(ctx, func(source *remote.Repository) (err error) {
+		for range attempts {
+			var body io.ReadCloser
+			if body, err = source.Blobs().Fetch(ctx, d); err != nil {
+				return err
+			}
+			var n int64
+			if err = skip(body, copied); err == nil {
+				n, err = io.CopyN(io.MultiWriter(to, verifier), body, d.Size-copied)
+			}
+			_ = body.Close() // all that counts has been read
+			copied += n
+			if _, network := errors.AsType[*net.OpError](err); !network && !errors.Is(unexpected(err), io.ErrUnexpectedEOF) {
+				break
+			}
+		}
+		return unexpected(err)
+	})
+	if err == nil && !verifier.Verified() {
+		err = content.ErrMismatchedDigest
 	}
-	return nil
+	return err
 }
 
-func (r *Registry) text(ctx context.Context, path string) ([]byte, error) {
-	answer, err := r.get(ctx, path)
-	if err != nil {
-		return nil, err
+// skip passes over the beginning of a download, by a range request if the server takes those.
+func skip(body io.Reader, size int64) (err error) {
+	if seeker, ok := body.(io.Seeker); ok {
+		_, err = seeker.Seek(size, io.SeekStart)
+	} else {
+		_, err = io.CopyN(io.Discard, body, size)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, largestText+1))
-	if err == nil && len(text) > largestText {
-		err = errors.New("the manifest is too large")
-	}
-	return text, err
+	return err
 }
 
-// get asks for something of the image, and for a token where the registry wants one.
-func (r *Registry) get(ctx context.Context, path string) (*http.Response, error) {
-	for again := false; ; again = true {
-		answer, err := r.ask(ctx, r.base+r.name+path, r.token)
-		if err != nil {
-			return nil, err
-		}
-		if answer.StatusCode == http.StatusOK {
-			return answer, nil
-		}
-		answer.Body.Close()
-		if answer.StatusCode != http.StatusUnauthorized || again {
-			return nil, fmt.Errorf("the registry answers to %s%s: %s", r.name, path, answer.Status)
-		}
-		if r.token, err = r.welcome(ctx, answer.Header.Get("WWW-Authenticate")); err != nil {
-			return nil, err
-		}
-	}
-}
+const maxTags = 20000
 
-func (r *Registry) ask(ctx context.Context, address, token string) (*http.Response, error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
-	if err != nil {
-		return nil, err
-	}
-	q.Header.Set("Accept", kinds)
-	if token != "" {
-		q.Header.Set("Authorization", "Bearer "+token)
-	}
-	answer, err := r.client.Do(q)
-	var unreachable *net.OpError
-	if errors.As(err, &unreachable) {
-		return nil, fmt.Errorf("the registry %s cannot be reached: %w", q.URL.Host, unreachable.Err)
-	}
-	return answer, err
-}
+var errEnoughTags = errors.New("enough tags")
 
-var challenge = regexp.MustCompile(`(\w+)="([^"]*)"`)
-
-// welcome gets the token that anybody may have.
-func (r *Registry) welcome(ctx context.Context, said string) (string, error) {
-	query, realm := url.Values{}, ""
-	for _, m := range challenge.FindAllStringSubmatch(said, -1) {
-		if m[1] == "realm" {
-			realm = m[2]
-		} else {
-			query.Set(m[1], m[2])
+// Tags lists the tags of the image. A mirror may know only some, so the registry itself is asked first.
+func (r *Registry) Tags(ctx context.Context) (tags []string, err error) {
+	last := len(r.sources) - 1
+	ownFirst := Registry{sources: append([]*remote.Repository{r.sources[last]}, r.sources[:last]...)}
+	err = ownFirst.try(ctx, func(source *remote.Repository) error {
+		tags = []string{}
+		err := source.Tags(ctx, "", func(page []string) error {
+			if tags = append(tags, page...); len(page) == 0 || len(tags) >= maxTags {
+				return errEnoughTags
+			}
+			return nil
+		})
+		if errors.Is(err, errEnoughTags) {
+			return nil
 		}
-	}
-	own := strings.TrimSuffix(r.base, "v2/")
-	if !strings.HasPrefix(said, "Bearer ") || !strings.HasPrefix(realm, "https://") && !strings.HasPrefix(realm, own) {
-		return "", errors.New("the registry wants a login, which cannot be given yet")
-	}
-	answer, err := r.ask(ctx, realm+"?"+query.Encode(), "")
-	if err != nil {
-		return "", err
-	}
-	defer answer.Body.Close()
-	var has struct {
-		Token       string `json:"token"`
-		AccessToken string `json:"access_token"`
-	}
-	err = json.NewDecoder(io.LimitReader(answer.Body, largestText)).Decode(&has)
-	if err != nil || answer.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("the registry gives no token: %s", answer.Status)
-	}
-	return cmp.Or(has.Token, has.AccessToken), nil
+		return err
+	})
+	return tags, err
 }
 
 // PullFile pulls an image into a file that goes when it is closed.
@@ -247,12 +239,11 @@ func PullFile(ctx context.Context, tree, name string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := os.CreateTemp("/var/tmp", "image-")
+	f, err := spill.File(spill.Dir)
 	if err != nil {
 		return nil, err
 	}
-	err = errors.Join(os.Remove(f.Name()), r.Pull(ctx, f))
-	if err != nil {
+	if err := r.Pull(ctx, io.NewOffsetWriter(spill.Sparing{File: f}, 0)); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", name, err), f.Close())
 	}
 	return f, nil

@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// registry serves an image, to whoever has fetched a token.
-func registry(t *testing.T, archive []byte) string {
+// tokenRegistry serves an image, to whoever has fetched a token.
+func tokenRegistry(t *testing.T, archive []byte) string {
 	t.Helper()
 	parts := map[string][]byte{}
 	from := tar.NewReader(bytes.NewReader(archive))
@@ -57,7 +57,7 @@ func registry(t *testing.T, archive []byte) string {
 
 func TestPullsFromARegistry(t *testing.T) {
 	layer := packed(t, tar.Header{Name: "app", Linkname: "hello"})
-	name := registry(t, image(t, `{"architecture":"`+runtime.GOARCH+`","config":{"Entrypoint":["/app"]}}`, layer, layer))
+	name := tokenRegistry(t, image(t, `{"architecture":"`+runtime.GOARCH+`","config":{"Entrypoint":["/app"]}}`, layer, layer))
 	r, err := Find(t.TempDir(), strings.TrimSuffix(name, ":"))
 	if err != nil {
 		t.Fatal(err)
@@ -87,8 +87,5 @@ func TestPullsFromARegistry(t *testing.T) {
 	}
 	if _, err := PullFile(t.Context(), t.TempDir(), name+"2.0"); err == nil || !strings.Contains(err.Error(), "404") {
 		t.Errorf("an image that is not there: %v", err)
-	}
-	if _, err := PullFile(t.Context(), t.TempDir(), Scheme+"app"); err == nil || !strings.Contains(err.Error(), "HOST/NAME:TAG") {
-		t.Errorf("no registry: %v", err)
 	}
 }

@@ -15,7 +15,9 @@ import (
 	"syscall"
 	"testing"
 
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sys/unix"
+	oras "oras.land/oras-go/v2/content"
 
 	"etcpve/agents/lxc/inside"
 	"etcpve/cfs/format/guest"
@@ -187,11 +189,11 @@ func TestCompressions(t *testing.T) {
 func image(t *testing.T, settings string, layers ...[]byte) []byte {
 	t.Helper()
 	var members []tar.Header
-	blob := func(content []byte) Descriptor {
+	blob := func(content []byte) oci.Descriptor {
 		sum := sha256.Sum256(content)
 		name := hex.EncodeToString(sum[:])
 		members = append(members, tar.Header{Name: "blobs/sha256/" + name, Linkname: string(content)})
-		return Descriptor{Digest: "sha256:" + name, Size: int64(len(content))}
+		return oras.NewDescriptorFromBytes("", content)
 	}
 	text := func(v any) []byte {
 		b, err := json.Marshal(v)
@@ -210,9 +212,9 @@ func image(t *testing.T, settings string, layers ...[]byte) []byte {
 		m.Layers = append(m.Layers, blob(b.Bytes()))
 	}
 	ours := blob(text(m))
-	ours.Platform = &Platform{runtime.GOARCH, "linux"}
-	list := blob(text(Manifest{Manifests: []Descriptor{{Digest: "sha256:0", Platform: &Platform{"s390x", "linux"}}, ours}}))
-	members = append(members, tar.Header{Name: "index.json", Linkname: string(text(Manifest{Manifests: []Descriptor{list}}))}, tar.Header{Name: "oci-layout", Linkname: `{"imageLayoutVersion":"1.0.0"}`})
+	ours.Platform = &oci.Platform{Architecture: runtime.GOARCH, OS: "linux"}
+	list := blob(text(Manifest{Manifests: []oci.Descriptor{{Digest: "sha256:0", Platform: &oci.Platform{Architecture: "s390x", OS: "linux"}}, ours}}))
+	members = append(members, tar.Header{Name: "index.json", Linkname: string(text(Manifest{Manifests: []oci.Descriptor{list}}))}, tar.Header{Name: "oci-layout", Linkname: `{"imageLayoutVersion":"1.0.0"}`})
 	return packed(t, members...)
 }
 

@@ -46,6 +46,9 @@ func (n Node) available(_ context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
+	if len(all) == 0 {
+		fmt.Fprintln(c.Err, n.Templates.Advice())
+	}
 	for _, a := range all {
 		if section := c.Value("section"); section != "" && section != a.Section {
 			continue

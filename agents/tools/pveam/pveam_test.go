@@ -39,6 +39,7 @@ func TestTemplatesAreListedAndRemoved(t *testing.T) {
 	c := storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Locks: t.TempDir(), Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}
 	tool := New(Node{Catalog: c, Templates: appliances.Store{Tree: tree, Dir: t.TempDir()}})
 	for _, step := range [][2]string{
+		{"available", "the list of templates is empty: run 'pveam update'\n0"},
 		{"update", source + " is up to date\n0"},
 		{"available", fmt.Sprintf("%-15s %-60s amd64\n0", "system", "debian-a_1_amd64.tar.gz")},
 		{"available --section mail", "0"},
