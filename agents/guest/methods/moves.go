@@ -222,7 +222,9 @@ func MoveDisk(_ context.Context, a *Asked) error {
 	if j.VMID = VMIDOf(a.Call, "target-vmid"); j.VMID == a.Guest.VMID {
 		return method.Unfit(map[string]string{"target-vmid": "must be different than source VMID to reassign disk"})
 	}
-	if err := j.Has(false, "VM.Config.Disk"); err != nil {
+	// An unused volume is not parsed here. It has no path and no options.
+	disk, _ := config.ParseVolume(j.Kind, a.Values["disk"], a.Guest.Main.Get(a.Values["disk"]))
+	if err := j.Disk(disk); err != nil {
 		return err
 	}
 	return j.Space(own)
