@@ -55,7 +55,7 @@ func (p place) sees(tool, words string, call *cli.Call) error {
 // doesWithout reports whether a command needs no cluster file system.
 func doesWithout(tool, words string) bool {
 	switch tool + " " + words {
-	case "pve-firewall test", "pvesm apiinfo", "pveversion ", "pvereport ":
+	case "pve-firewall test", "pve-firewall stop", "pvesm apiinfo", "pveversion ", "pvereport ":
 		return true
 	}
 	return tool == "pvesm" && strings.HasPrefix(words, "scan ")
