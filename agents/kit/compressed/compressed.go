@@ -82,10 +82,10 @@ func open(ctx context.Context, from io.Reader, large bool) (plain io.Reader, sto
 	c := find(head)
 	switch {
 	case c.ending == "":
-		return file, func() {}, nil
+		return host.ReaderUntil(ctx, file), func() {}, nil
 	case c.program == "" || c.decoder != nil && !large:
 		plain, err = c.decoder(file)
-		return plain, func() {}, err
+		return host.ReaderUntil(ctx, plain), func() {}, err
 	}
 	if _, err := exec.LookPath(c.program); err != nil {
 		return nil, nil, fmt.Errorf("is compressed, and program '%s' is not there to unpack it: install the package %[1]s", c.program)

@@ -153,6 +153,12 @@ func (c Command) direct(ctx context.Context, argv []string) *exec.Cmd {
 	cmd.WaitDelay = waitDelay
 	// Its own group, so that Ctrl-C at the agent's terminal does not reach it.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { // its children too: they would go on working, and keep its pipes open
+		if err := cmd.Process.Signal(syscall.Signal(0)); err != nil {
+			return err
+		}
+		return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+	}
 	return cmd
 }
 

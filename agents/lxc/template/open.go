@@ -8,11 +8,12 @@ import (
 	"io"
 
 	"etcpve/agents/kit/compressed"
+	"etcpve/agents/kit/host"
 )
 
 // plain undoes the compression of an archive. Stop has to be called unless there is an error.
 func plain(ctx context.Context, from io.Reader) (archive io.Reader, stop func(), err error) {
-	b := bufio.NewReaderSize(cancellable{ctx, from}, 1<<16)
+	b := bufio.NewReaderSize(host.ReaderUntil(ctx, from), 1<<16)
 	first, err := b.Peek(compressed.HeadSize)
 	switch {
 	case err != nil:
@@ -21,17 +22,4 @@ func plain(ctx context.Context, from io.Reader) (archive io.Reader, stop func(),
 		return nil, nil, errors.New("it is the backup of a VM, which qmrestore restores")
 	}
 	return compressed.Open(ctx, b)
-}
-
-// cancellable stops reading when its task is stopped.
-type cancellable struct {
-	ctx  context.Context
-	from io.Reader
-}
-
-func (c cancellable) Read(p []byte) (int, error) {
-	if err := c.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return c.from.Read(p)
 }
