@@ -18,8 +18,10 @@ func uniqueTags(tags []string, style schema.Values) (unique []string) {
 	if style["ordering"] != "config" {
 		slices.Sort(tags)
 	}
+	seen := make(map[string]bool, len(tags))
 	for _, tag := range tags {
-		if !slices.Contains(unique, tag) {
+		if !seen[tag] {
+			seen[tag] = true
 			unique = append(unique, tag)
 		}
 	}
