@@ -78,7 +78,7 @@ func (d domain) events(w http.ResponseWriter, r *http.Request, c *method.Call) e
 			}
 		}
 	}()
-	d.stream(ctx, w, lines, &reader{domain: d, call: c})
+	d.stream(ctx, w, lines, &reader{domain: d, call: c, replays: after != "", horizon: d.horizonOf(c)})
 	cancel()
 	for range lines { // until nobody reads the process any more, which may be waited for then
 	}
@@ -116,7 +116,9 @@ func (d domain) stream(ctx context.Context, w http.ResponseWriter, lines <-chan 
 // A reader is somebody who follows events, with the rights that they have by now.
 type reader struct {
 	domain
-	call *method.Call
+	call    *method.Call
+	replays bool // the stream starts in the past
+	horizon horizon
 }
 
 // take is a line as it is sent, and whether the reader may stay. Of what is not for the
@@ -152,13 +154,24 @@ func (r *reader) sees(e event) bool {
 		case r.call.Root():
 		case secret(name):
 			return false
+		case r.replays && !r.horizon.showsEvent(name, e.Index):
+			return false
 		case audits:
 		case r.owns(name):
-		case r.domain.sees(r.call, name) != nil:
+		case r.mayKnowOf(name) != nil:
 			return false
 		}
 	}
 	return true
+}
+
+// mayKnowOf refuses a reader who may not read a file. The rights on a guest's files do not
+// depend on their content, so the reader also learns that they were removed.
+func (r *reader) mayKnowOf(name string) error {
+	if _, ok := vmidOf(name); ok {
+		return r.mayRead(r.call, name, "")
+	}
+	return r.domain.sees(r.call, name)
 }
 
 // owns reports whether a task is the reader's.

@@ -11,68 +11,24 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/aymanbagabas/go-udiff"
 
+	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
-// past is where the file system keeps what files said before.
-const past = ".history"
-
-// A version is a line of a file's log.
-type version struct {
-	file       string // a guest's is another after each migration
-	number     string
-	time       int64
-	node, user string
-	size       string // "removed" for the end of the file
-}
-
-func (v version) removed() bool { return v.size == "removed" }
-
-// log returns the versions of a file, oldest first; there may be none.
-func (d domain) log(name string) (all []version, err error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, past, name, "log"))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-		return nil, nil
-	}
-	for line := range strings.Lines(string(text)) {
-		f := strings.Fields(line)
-		if len(f) < 5 {
-			continue
-		}
-		at, err := time.Parse(time.RFC3339, f[1])
-		if err != nil {
-			return nil, fmt.Errorf("%s/%s/log: %w", past, name, err)
-		}
-		all = append(all, version{file: name, number: f[0], time: at.Unix(), node: f[2], user: f[3], size: f[4]})
-	}
-	return all, err
-}
-
-// record is a version as answers have it.
-func (v version) record() method.Record {
-	number, _ := strconv.ParseInt(v.number, 10, 64) // as the file system wrote it
-	r := method.Record{"version": number, "time": v.time, "user": v.user, "node": v.node}
-	if size, err := strconv.Atoi(v.size); err == nil {
-		r["size"] = size
-	} else {
+// describeVersion is a version as answers have it.
+func describeVersion(v history.Version) method.Record {
+	r := method.Record{"version": int64(v.Index), "time": v.Time, "user": v.User, "node": v.Node}
+	if v.Removed {
 		r["gone"] = 1
+	} else {
+		r["size"] = v.Size
 	}
 	return r
-}
-
-// content is what a file said in a version.
-func (d domain) content(v version) (string, error) {
-	if v.removed() {
-		return "", nil
-	}
-	text, err := os.ReadFile(filepath.Join(d.Tree, past, v.file, v.number))
-	return string(text), err
 }
 
 // history lists versions, newest first, or shows one.
@@ -89,11 +45,11 @@ func (d domain) history(_ context.Context, c *method.Call) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		r := v.record()
+		r := describeVersion(v)
 		r["path"], r["text"] = name, guest.Hide(name, text)
 		return r, nil
 	}
-	all, err := d.timeline(name)
+	all, err := d.timeline(d.horizonOf(c), name)
 	if err != nil {
 		return nil, err
 	}
@@ -104,20 +60,20 @@ func (d domain) history(_ context.Context, c *method.Call) (any, error) {
 	before, records := "", []method.Record{}
 	first := max(0, len(all)-limit)
 	if first > 0 {
-		if before, err = d.content(all[first-1]); err != nil {
+		if before, err = history.Content(d.Tree, all[first-1]); err != nil {
 			return nil, err
 		}
 	}
 	for i, v := range all[first:] {
-		after, err := d.content(v)
+		after, err := history.Content(d.Tree, v)
 		if errors.Is(err, fs.ErrNotExist) { // forgotten since
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		r := v.record()
-		if first+i > 0 || v.number != "0" { // how the oldest came about is not known
+		r := describeVersion(v)
+		if first+i > 0 || v.Index != 0 { // how the oldest came about is not known
 			r["added"], r["removed"], r["lines"] = compare(guest.Hide(name, before), guest.Hide(name, after))
 		}
 		if d.mayRead(c, name, before) != nil || d.mayRead(c, name, after) != nil {
@@ -162,13 +118,16 @@ func (d domain) sees(c *method.Call, name string) error {
 	if err := d.mayRead(c, name, ""); err != nil {
 		return err
 	}
-	all, err := d.log(name)
+	all, err := history.Log(d.Tree, name)
+	if err == nil {
+		all, err = d.horizonOf(c).visible(name, all)
+	}
 	if err != nil {
 		return err
 	}
 	for _, v := range slices.Backward(all) {
-		if !v.removed() {
-			text, err := d.content(v)
+		if !v.Removed {
+			text, err := history.Content(d.Tree, v)
 			return errors.Join(err, d.mayRead(c, name, text))
 		}
 	}
@@ -176,17 +135,17 @@ func (d domain) sees(c *method.Call, name string) error {
 }
 
 // version returns the version that a call names, if the caller may read it.
-func (d domain) version(c *method.Call, name string) (v version, text string, err error) {
-	all, err := d.timeline(name)
+func (d domain) version(c *method.Call, name string) (v history.Version, text string, err error) {
+	all, err := d.timeline(d.horizonOf(c), name)
 	if err != nil {
 		return v, "", err
 	}
 	number := strings.TrimLeft(c.Values["version"], "+0")
-	i := slices.IndexFunc(all, func(v version) bool { return strings.TrimLeft(v.number, "0") == number })
-	if i < 0 || all[i].removed() {
+	i := slices.IndexFunc(all, func(v history.Version) bool { return strings.TrimLeft(fmt.Sprint(v.Index), "0") == number })
+	if i < 0 || all[i].Removed {
 		return v, "", method.Unfit(map[string]string{"version": fmt.Sprintf("'%s' has no text of this number", name)})
 	}
-	if text, err = d.content(all[i]); err == nil {
+	if text, err = history.Content(d.Tree, all[i]); err == nil {
 		err = d.mayRead(c, name, text)
 	}
 	return all[i], text, err
@@ -218,23 +177,27 @@ func (d domain) moment(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := []method.Record{}
-	err = d.walk(dir, func(name string, log []version) error {
+	all, h := []method.Record{}, d.horizonOf(c)
+	err = d.walk(dir, func(name string, log []history.Version) error {
 		if d.sees(c, name) != nil {
 			return nil
 		}
+		log, err := h.visible(name, log)
+		if len(log) == 0 {
+			return err
+		}
 		i := len(log) - 1
-		for i >= 0 && log[i].time > at {
+		for i >= 0 && log[i].Time > at {
 			i--
 		}
 		now := log[len(log)-1]
-		r := method.Record{"path": name, "changed": method.Flag(i != len(log)-1), "now": now.record()}
+		r := method.Record{"path": name, "changed": method.Flag(i != len(log)-1), "now": describeVersion(now)}
 		switch {
-		case i >= 0 && !log[i].removed():
-			for key, value := range log[i].record() {
+		case i >= 0 && !log[i].Removed:
+			for key, value := range describeVersion(log[i]) {
 				r[key] = value
 			}
-		case now.removed() && r["changed"] == 0:
+		case now.Removed && r["changed"] == 0:
 			return nil // neither then nor now
 		}
 		all = append(all, r)
@@ -244,8 +207,8 @@ func (d domain) moment(_ context.Context, c *method.Call) (any, error) {
 }
 
 // walk calls see with the log of each file that has a past below a directory.
-func (d domain) walk(dir string, see func(name string, log []version) error) error {
-	entries, err := os.ReadDir(filepath.Join(d.Tree, past, dir))
+func (d domain) walk(dir string, see func(name string, log []history.Version) error) error {
+	entries, err := os.ReadDir(filepath.Join(d.Tree, history.Dir, dir))
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -257,7 +220,7 @@ func (d domain) walk(dir string, see func(name string, log []version) error) err
 		if !e.IsDir() || restless(name) {
 			continue
 		}
-		log, err := d.log(name)
+		log, err := history.Log(d.Tree, name)
 		if err == nil && len(log) > 0 {
 			err = see(name, log)
 		} else if err == nil || errors.Is(err, syscall.EISDIR) {

@@ -22,7 +22,7 @@ func (d domain) rejected(_ context.Context, c *method.Call) (any, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	all, may := []method.Record{}, map[string]bool{}
+	all, may, h := []method.Record{}, map[string]bool{}, d.horizonOf(c)
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	for i := len(lines) - 1; i >= 0; i-- {
 		name, r := rejection(lines[i])
@@ -32,7 +32,7 @@ func (d domain) rejected(_ context.Context, c *method.Call) (any, error) {
 		if _, known := may[name]; !known {
 			may[name] = d.mayRead(c, name, "") == nil
 		}
-		if may[name] {
+		if may[name] && h.showsRefusal(name, r["time"].(int64)) {
 			all = append(all, r)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/quota"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
@@ -106,7 +107,15 @@ func (d domain) fits(c *method.Call, name, before string, there bool, after stri
 	if err := d.mayWrite(c, name, old, after); err != nil {
 		return nil, err
 	}
-	return describe(doubts), nil
+	return describe(doubts), checkQuota(c, name, before, after)
+}
+
+// checkQuota refuses a save that exceeds the limits for users.
+func checkQuota(c *method.Call, name, before, after string) error {
+	if !quota.Applies(c.Caller.User) {
+		return nil
+	}
+	return quota.Check(name, before, after)
 }
 
 // moved refuses to save over what the caller has not read.

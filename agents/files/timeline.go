@@ -6,18 +6,22 @@ import (
 	"path/filepath"
 	"slices"
 
+	"etcpve/agents/kit/history"
 	"etcpve/cfs/layout"
 )
 
-// timeline returns the versions of a file, oldest first. Those of a guest's configuration
-// include the ones from the nodes that it has migrated from.
-func (d domain) timeline(name string) ([]version, error) {
-	all, err := d.log(name)
-	g, isGuest := layout.GuestOf(name)
-	if err != nil || !isGuest || len(all) == 0 || all[len(all)-1].removed() {
-		return all, err
+// timeline returns the versions of a file that a caller may know of, oldest first. Those of a
+// guest's configuration include the ones from the nodes that it has migrated from.
+func (d domain) timeline(h horizon, name string) ([]history.Version, error) {
+	all, err := history.Log(d.Tree, name)
+	if err != nil {
+		return nil, err
 	}
-	nodes, err := os.ReadDir(filepath.Join(d.Tree, past, "nodes"))
+	g, isGuest := layout.GuestOf(name)
+	if !isGuest || len(all) == 0 || all[len(all)-1].Removed {
+		return h.visible(name, all)
+	}
+	nodes, err := os.ReadDir(filepath.Join(d.Tree, history.Dir, "nodes"))
 	if err != nil {
 		return nil, err
 	}
@@ -25,35 +29,32 @@ func (d domain) timeline(name string) ([]version, error) {
 		if g.Node = node.Name(); g.Path() == name {
 			continue
 		}
-		there, err := d.log(g.Path())
+		there, err := history.Log(d.Tree, g.Path())
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, there...)
 	}
-	return acrossMigrations(name, all), nil
+	l, err := history.GuestLifetime(d.Tree, g.VMID)
+	if err != nil {
+		return nil, err
+	}
+	return h.visible(name, acrossMigrations(name, l.Created.Index, all))
 }
 
 // acrossMigrations orders the versions that one VMID had on all nodes. A migration is one
-// commit that removes a file and makes another. Any other removal ended an earlier guest,
-// whose versions on other nodes are left out.
-func acrossMigrations(name string, all []version) (kept []version) {
-	slices.SortStableFunc(all, func(a, b version) int {
-		return cmp.Or(cmp.Compare(len(a.number), len(b.number)), cmp.Compare(a.number, b.number))
-	})
-	made := map[string]bool{}
+// commit that removes a file and makes another. Of earlier guests, before the commit that
+// created this one, the versions on other nodes are left out.
+func acrossMigrations(name string, created uint64, all []history.Version) []history.Version {
+	slices.SortStableFunc(all, func(a, b history.Version) int { return cmp.Compare(a.Index, b.Index) })
+	made := map[uint64]bool{}
 	for _, v := range all {
-		made[v.number] = made[v.number] || !v.removed()
+		made[v.Index] = made[v.Index] || !v.Removed
 	}
-	earlier := false
-	for _, v := range slices.Backward(all) {
-		if v.removed() && made[v.number] && !earlier {
-			continue
+	return slices.DeleteFunc(all, func(v history.Version) bool {
+		if v.Index < created {
+			return v.File != name
 		}
-		if earlier = earlier || v.removed(); !earlier || v.file == name {
-			kept = append(kept, v)
-		}
-	}
-	slices.Reverse(kept)
-	return kept
+		return v.Removed && made[v.Index]
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -36,9 +35,10 @@ type Accounts func(ctx context.Context, names []string) (map[string]uint32, erro
 // all who are alike, as there may be thousands of users and guests.
 type People struct {
 	Names []string // of the realm pam, as name@pam
-	// Users and guests that are called the same have the same rights, or are the same to all.
-	User  func(name string) string
-	Guest func(vmid uint32) string
+
+	User        func(name string) string          // the same for users with the same rights
+	NamedGuests func(name string) map[uint32]bool // on all others, a user's rights depend only on InPool
+	InPool      func(vmid uint32) bool
 }
 
 // A Judge tells the cluster file system what users of this node may do with files: the same
@@ -122,7 +122,7 @@ func (j *Judge) serve(ctx context.Context) error {
 		if err != nil {
 			j.Log.Warn("what users of this node may do is not known", "err", err)
 		}
-		if err := say(f, rights.Answer{Users: users}); err != nil {
+		if err := say(f, users); err != nil {
 			return err
 		}
 		told = time.Now()
@@ -161,6 +161,9 @@ func (j *Judge) judge(q rights.Question) error {
 		text := string(q.Old)
 		before = &text
 	}
+	if err := checkQuota(c, q.Path, string(q.Old), string(q.New)); err != nil {
+		return err
+	}
 	if q.Begins {
 		return method.Forbid(j.mayBegin(c, q.Path, string(q.Old), string(q.New)))
 	}
@@ -183,27 +186,27 @@ func (d domain) mayBegin(c *method.Call, name, before, begins string) error {
 }
 
 // users tells all that users of this node may do.
-func (j *Judge) users(ctx context.Context) (all []rights.Users, err error) {
+func (j *Judge) users(ctx context.Context) (a rights.Answer, err error) {
 	people, err := j.People()
 	if err != nil || len(people.Names) == 0 {
-		return nil, err
+		return a, err
 	}
 	slices.Sort(people.Names)
 	if !slices.Equal(people.Names, j.names) || time.Since(j.asked) >= look {
 		if j.uids, err = j.Accounts(ctx, people.Names); err != nil {
-			return nil, err
+			return a, err
 		}
 		j.names, j.asked = people.Names, time.Now()
 	}
 	texts, err := j.shared()
 	if err != nil {
-		return nil, err
+		return a, err
 	}
 	guests, err := guest.All(j.Tree)
 	if err != nil {
-		return nil, err
+		return a, err
 	}
-	alike := map[string]int{}
+	alike, classes := map[string]int{}, classify(guests, people.InPool)
 	for name, uid := range j.uids {
 		c, err := j.callOf(name)
 		if err != nil { // disabled, or expired
@@ -212,14 +215,15 @@ func (j *Judge) users(ctx context.Context) (all []rights.Users, err error) {
 		kind := people.User(name)
 		at, known := alike[kind]
 		if !known {
-			at = len(all)
+			at = len(a.Users)
 			alike[kind] = at
-			all = append(all, j.rightsOn(c, texts))
-			j.addGuests(&all[at], c, guests, people.Guest)
+			a.Users = append(a.Users, j.rightsOn(c, texts))
+			j.addGuests(&a.Users[at], c, classes, people.NamedGuests(name))
 		}
-		all[at].Names[uid] = name
+		a.Users[at].Names[uid] = name
 	}
-	return all, nil
+	a.Classes = classes.paths()
+	return a, nil
 }
 
 // rightsOn tells what a caller may do with files.
@@ -235,35 +239,6 @@ func (d domain) rightsOn(c *method.Call, texts map[string]string) rights.Users {
 		}
 	}
 	return u
-}
-
-// filesOf are the files about a guest.
-func filesOf(g layout.Guest) []string {
-	return []string{g.Path(), layout.PowerPath(g.VMID), fmt.Sprintf("firewall/%d.fw", g.VMID)}
-}
-
-// addGuests adds the files of guests to what a caller may use.
-func (d domain) addGuests(u *rights.Users, c *method.Call, guests []layout.Guest, kind func(vmid uint32) string) {
-	alike := map[string][2][3]bool{} // may read, may write: each of the files
-	for _, g := range guests {
-		key, names := string(g.Kind)+" "+kind(g.VMID), filesOf(g)
-		may, known := alike[key]
-		if !known {
-			for i, path := range names {
-				may[0][i] = d.mayRead(c, path, "") == nil
-				may[1][i] = may[0][i] && d.mayEdit(c, path, "") == nil
-			}
-			alike[key] = may
-		}
-		for i, path := range names {
-			if may[0][i] {
-				u.Read = append(u.Read, path)
-			}
-			if may[1][i] {
-				u.Write = append(u.Write, path)
-			}
-		}
-	}
 }
 
 // shared are the files about nodes and the cluster, be they there or not, that others than

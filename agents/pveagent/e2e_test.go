@@ -25,7 +25,8 @@ type node struct {
 	*testing.T
 	dir, tree, run, guest string // run is short, because it is part of socket addresses
 	agents                *exec.Cmd
-	kinds                 string // of guests whose agents run; default qemu
+	kinds                 string  // of guests whose agents run; default qemu
+	fsLog                 *output // of pmxcfs
 }
 
 // newNode prepares a node on a plain directory.
@@ -66,7 +67,7 @@ func (n *node) mounted() {
 	n.must(exec.Command("go", "build", "-o", n.dir+"/pmxcfs", "../../cfs/pmxcfs").Run())
 	fs := exec.Command(n.dir+"/pmxcfs", "-f", "--mount", n.tree, "--db", n.dir+"/config.db", "--node", "n1")
 	said := &output{}
-	fs.Stdout, fs.Stderr = said, said
+	fs.Stdout, fs.Stderr, n.fsLog = said, said, said
 	n.must(fs.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- fs.Wait() }()

@@ -31,7 +31,7 @@ func (p place) newUsers(accounts files.Accounts, log *slog.Logger) agent {
 			return files.People{}, err
 		}
 		kin := rules.Kin()
-		people := files.People{User: kin.User, Guest: kin.Guest}
+		people := files.People{User: kin.User, NamedGuests: kin.NamedGuests, InPool: kin.InPool}
 		for name := range rules.Users {
 			if name != user.Root && strings.HasSuffix(name, "@pam") {
 				people.Names = append(people.Names, name)

@@ -41,11 +41,14 @@ func newDesk(t *testing.T) *desk {
 }
 
 // administrator are the headers of root in person.
-func (d *desk) administrator() string {
+func (d *desk) administrator() string { return d.session("root@pam") }
+
+// session are the headers of a user who has logged in.
+func (d *desk) session(user string) string {
 	d.Helper()
-	ticket, err := d.people.Who.Ticket("root@pam")
+	ticket, err := d.people.Who.Ticket(user)
 	d.must(err)
-	token, err := d.people.Who.CSRFToken("root@pam")
+	token, err := d.people.Who.CSRFToken(user)
 	d.must(err)
 	return "Cookie: PVEAuthCookie=" + url.QueryEscape(ticket) + "\nCSRFPreventionToken: " + token
 }

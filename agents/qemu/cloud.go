@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 
 	"etcpve/agents/kit/host"
@@ -17,10 +18,14 @@ func (a *Agent) cloud(vmid uint32) cloudDrive {
 }
 
 // CloudInitOf returns what the cloud-init drive of a VM has to hold now.
-func (a *Agent) CloudInitOf(ctx context.Context, vmid uint32) (cloudinit.Data, error) {
+func (a *Agent) CloudInitOf(ctx context.Context, vmid uint32, hidePassword bool) (cloudinit.Data, error) {
 	d, err := a.Desired(ctx, strconv.FormatUint(uint64(vmid), 10))
 	if err != nil {
 		return cloudinit.Data{}, err
+	}
+	if hidePassword && d.Config["cipassword"] != "" {
+		d.Config = maps.Clone(d.Config)
+		d.Config["cipassword"] = "**********"
 	}
 	return a.cloud(vmid).data(ctx, d.Config)
 }

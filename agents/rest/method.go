@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -84,7 +85,7 @@ func (a *Agent) identify(r *http.Request) (access.Caller, error) {
 func (a *Agent) who(r *http.Request) (access.Caller, error) {
 	header := r.Header.Get("Authorization")
 	if strings.HasPrefix(header, "PVEAPIToken") {
-		return a.Who.VerifyToken(header)
+		return a.verifyToken(r, header)
 	}
 	ticket, _ := strings.CutPrefix(header, ticketName+"=")
 	if cookie, err := r.Cookie(ticketName); err == nil {
@@ -93,6 +94,18 @@ func (a *Agent) who(r *http.Request) (access.Caller, error) {
 		return access.Caller{}, errNoTicket
 	}
 	return a.Who.VerifyTicket(unescape(ticket))
+}
+
+// verifyToken checks an API token, and logs a wrong one as a failed login.
+func (a *Agent) verifyToken(r *http.Request, header string) (access.Caller, error) {
+	caller, err := a.Who.VerifyToken(header)
+	if err != nil {
+		id, _, _ := strings.Cut(strings.TrimLeft(strings.TrimPrefix(header, "PVEAPIToken"), "= "), "=")
+		id, _ = url.PathUnescape(id) // empty if it is malformed
+		from, _, _ := net.SplitHostPort(r.RemoteAddr)
+		a.failures.Log(a.Tree, id, from)
+	}
+	return caller, err
 }
 
 // values are the parameters of a request. One that is given in the path and again

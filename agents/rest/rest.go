@@ -19,6 +19,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"etcpve/agents/access"
+	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/method"
 )
@@ -51,7 +52,10 @@ type Options struct {
 }
 
 // An Agent is the server of one node.
-type Agent struct{ Options }
+type Agent struct {
+	Options
+	failures audit.Failures // of tokens
+}
 
 // New prepares an agent.
 func New(o Options) *Agent {

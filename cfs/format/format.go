@@ -9,6 +9,7 @@ package format
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -16,6 +17,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/text"
@@ -54,6 +56,8 @@ type Checker struct {
 	foreign []text.Error // why the file is no text; then nothing else is said of it
 
 	doubtful []text.Error // what letters may be lost
+
+	lines []string // taken so far, to keep their secrets out of messages
 }
 
 // NewChecker returns a checker for the file at path, relative to the mount.
@@ -75,6 +79,18 @@ func (c *Checker) Write(part []byte) []text.Error {
 		return nil
 	}
 	c.reported = len(problems)
+	return c.mask(problems)
+}
+
+// mask removes passwords from messages, which go to .rejected and to the log.
+func (c *Checker) mask(problems []text.Error) []text.Error {
+	problems = slices.Clone(problems)
+	for i, p := range problems {
+		if 0 < p.Line && p.Line <= len(c.lines) {
+			line := c.lines[p.Line-1]
+			problems[i].Message, problems[i].Key = secret.MaskLine(p.Message, line), secret.MaskLine(p.Key, line)
+		}
+	}
 	return problems
 }
 
@@ -91,7 +107,7 @@ func (c *Checker) End() (refused, warnings []text.Error) {
 		return c.foreign, nil
 	}
 	refused, warnings = c.reader.End()
-	return refused, append(warnings, c.doubtful...)
+	return c.mask(refused), append(c.mask(warnings), c.doubtful...)
 }
 
 // isText reports whether the file is text so far, up to the end of a line.
@@ -125,7 +141,7 @@ func (c *Checker) take(part []byte) bool {
 func (c *Checker) line(raw string) {
 	for _, l := range text.Lines(raw) {
 		c.number++
-		l.Number = c.number
+		l.Number, c.lines = c.number, append(c.lines, l.Text)
 		if !c.isText(l) {
 			continue
 		}

@@ -136,6 +136,18 @@ func PowerOf(path string) (uint32, bool) {
 	return ParseVMID(name)
 }
 
+// IsTask reports whether path is a task or a task request: nodes/NODE/tasks/NAME.
+func IsTask(path string) bool {
+	if !strings.Contains(path, "/tasks/") {
+		return false
+	}
+	p := strings.Split(path, "/")
+	return len(p) == 4 && p[0] == "nodes" && p[2] == "tasks"
+}
+
+// ClaimedDir is the virtual directory that maps the names of task requests to their UPIDs.
+const ClaimedDir = ".claimed"
+
 // IsPrivate reports whether path lies in a directory for root alone: priv and
 // nodes/NODE/priv, with everything below them.
 func IsPrivate(path string) bool {

@@ -3,6 +3,7 @@ package mount
 import (
 	"sync"
 
+	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/holder"
@@ -244,6 +245,9 @@ func (m *Mount) openVirtual(h *handle, name string, flags uint32) error {
 	h.name = name
 	if name == rights.File && h.writable {
 		h.stream = m.users.Judge()
+		return nil
+	}
+	if name == clusterlog.File && h.writable { // only what is written is added
 		return nil
 	}
 	if index, ok := virtual.EventsAfter(name); ok {

@@ -28,6 +28,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/consensus"
+	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/bell"
 	"etcpve/cfs/mount/device"
@@ -72,7 +73,7 @@ type Locks interface {
 	Expired(path string) (version uint64, expired bool)
 }
 
-// Config is what a Mount needs. Check, Labels, Veil, History, Room and Busy may be missing.
+// Config is what a Mount needs. Check, Labels, Veil, History, Audit, Room and Busy may be missing.
 type Config struct {
 	Dir        string // mount point
 	Node       string // this node's name
@@ -89,6 +90,7 @@ type Config struct {
 	History    virtual.History
 	Status     *status.Store
 	ClusterLog *status.Log
+	Audit      func(clusterlog.Entry) // adds an entry of this node to the cluster log
 	Cluster    func() virtual.Cluster
 	Bell       string // executable that is started as the bell
 	Log        *slog.Logger
@@ -133,6 +135,8 @@ type Mount struct {
 	users    *users.Users
 	rejected *virtual.Rejected
 	events   *virtual.Events
+
+	claimedTasks virtual.Claimed
 }
 
 // New mounts the file system and serves it until Close or until it is

@@ -51,6 +51,7 @@ func (q *queue) init(m *Mount) {
 // not block.
 func (m *Mount) Applied(changes []tree.Change) {
 	m.events.Add(changes)
+	m.claimedTasks.Add(changes)
 	if slices.ContainsFunc(changes, concerns) {
 		m.users.Changed()
 	}

@@ -93,6 +93,8 @@ func (m *Mount) mayTake(in *fuse.InHeader, at local.Place) error {
 	return m.mayArrange(in)
 }
 
+const onlyRootRenames = "only root may rename this file or create a backup file beside it; save without a backup suffix, the history keeps the old version"
+
 // mayMove refuses a rename that is no part of a save of the caller's. It says whether what
 // is saved has to be judged.
 func (m *Mount) mayMove(caller *fuse.InHeader, mv move) (isJudged bool, err error) {
@@ -104,6 +106,9 @@ func (m *Mount) mayMove(caller *fuse.InHeader, mv move) (isJudged bool, err erro
 	}
 	isAside := layout.IsTemporary(mv.to.Name) && m.users.May(caller.Uid, mv.oldPath)&users.Write != 0 && m.isSaving(mv.from, caller.Pid)
 	if !m.locals.IsOf(mv.from, caller.Uid) && !isAside {
+		if m.users.May(caller.Uid, mv.oldPath)&users.Write != 0 {
+			m.rejected.Add(virtual.Rejection{Time: m.cfg.Now(), Path: mv.oldPath, UID: caller.Uid, Reasons: []text.Error{{Message: onlyRootRenames}}})
+		}
 		return true, users.ErrDenied
 	}
 	return true, nil
@@ -123,7 +128,7 @@ func (m *Mount) ask(cancel <-chan struct{}, uid uint32, q rights.Question) error
 // was judged by.
 func (m *Mount) submit(cancel <-chan struct{}, c *command.Command, own origin.Origin, isJudged bool) (tree.Result, error) {
 	if !isJudged {
-		return m.propose(cancel, c, own)
+		return m.proposeWrite(cancel, c, own)
 	}
 	var before []byte
 	e, exists := m.cfg.Tree.Lookup(c.Path)
@@ -137,7 +142,7 @@ func (m *Mount) submit(cancel <-chan struct{}, c *command.Command, own origin.Or
 	if err := m.ask(cancel, c.UID, rights.Question{Path: c.Path, Old: before, New: c.Data}); err != nil {
 		return tree.Result{}, err
 	}
-	return m.propose(cancel, c, own)
+	return m.proposeWrite(cancel, c, own)
 }
 
 // mayGoOn has what is known of a save judged when lines are written, as shells do not look at

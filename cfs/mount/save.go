@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 
+	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/content"
 	"etcpve/cfs/mount/holder"
@@ -150,6 +151,9 @@ func (m *Mount) writeVirtual(h *handle, off uint64, data []byte) error {
 	if h.name == virtual.AuthorName {
 		m.authors.set(h.opener, string(data))
 		return nil
+	}
+	if h.name == clusterlog.File {
+		return m.views.Write(h.name, data)
 	}
 	if !m.views.Takes(h.name) {
 		return errReadOnly

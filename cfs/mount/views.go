@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/virtual"
@@ -29,7 +30,9 @@ func (m *Mount) newViews() *virtual.Root {
 		v.Hide(virtual.LabelsName, &virtual.Guests{Tree: m.cfg.Tree, Labels: m.cfg.Labels})
 	}
 	v.Hide(virtual.AuthorName, virtual.File{Mode: 0o600, Render: func(uint32) []byte { return nil }})
-	v.Hide(rights.File, virtual.File{Mode: 0o600, Render: func(uint32) []byte { return m.users.Render() }})
+	v.Hide(clusterlog.File, virtual.Audit{Log: m.cfg.ClusterLog, Record: m.cfg.Audit})
+	v.Hide(layout.ClaimedDir, &m.claimedTasks)
+	v.Hide(rights.File, virtual.File{Mode: 0o600, Unsized: true, Render: func(uint32) []byte { return m.users.Render() }})
 	v.Hide(virtual.EventsName, file(func(uint32) []byte { return nil }))
 	if m.cfg.History != nil {
 		v.Hide(virtual.HistoryName, virtual.Past{Node: m.cfg.Node, Tree: m.cfg.Tree, History: m.cfg.History})

@@ -9,13 +9,16 @@ import (
 	"strings"
 	"sync"
 	"unicode/utf8"
+
+	"etcpve/cfs/format/clusterlog"
 )
 
 // Limits of the cluster log.
 const (
-	MaxLogBytes = 128 << 10 // of all entries together; the oldest go first
-	MaxLogEntry = 4 << 10   // of one entry; the message is cut
-	shownLog    = 50        // entries that .clusterlog shows
+	MaxLogBytes     = 128 << 10 // of all entries of one kind; the oldest go first
+	maxFailureBytes = 32 << 10  // of the failed logins
+	MaxLogEntry     = 4 << 10   // of one entry; the message is cut
+	maxLogName      = 256       // of a tag or user
 )
 
 // A LogEntry is one line of the cluster log.
@@ -37,7 +40,18 @@ func (e LogEntry) size() int {
 	return overhead + len(e.Tag) + len(e.Node) + len(e.User) + len(e.Message)
 }
 
-// before orders entries as all nodes agree on.
+// share returns the part of the log that an entry counts against, and its size.
+func (e LogEntry) share() (kind string, limit int) {
+	switch e.Tag {
+	case clusterlog.FailedLogin:
+		return e.Tag, maxFailureBytes
+	case clusterlog.Access, clusterlog.Login, clusterlog.Task:
+		return e.Tag, MaxLogBytes
+	}
+	return "", MaxLogBytes
+}
+
+// compare orders entries as all nodes agree on.
 func (e LogEntry) compare(o LogEntry) int {
 	return cmp.Or(cmp.Compare(e.Time, o.Time), strings.Compare(e.Node, o.Node), cmp.Compare(e.UID, o.UID))
 }
@@ -45,18 +59,18 @@ func (e LogEntry) compare(o LogEntry) int {
 // Log is the cluster log: a bounded list of what all nodes report to the
 // operator. Its methods are safe for concurrent use.
 type Log struct {
-	mu      sync.Mutex // guards what follows
-	entries []LogEntry // oldest first
-	bytes   int
+	mu      sync.Mutex     // guards what follows
+	entries []LogEntry     // oldest first
+	bytes   map[string]int // by share
 	uid     uint32
 }
 
 // Add appends an entry of this node, numbers it and returns it.
 func (l *Log) Add(e LogEntry) LogEntry {
-	e.Message = ascii(e.Message)
-	if over := e.size() - MaxLogEntry; over > 0 {
-		e.Message = e.Message[:max(0, len(e.Message)-over)]
-	}
+	e.Tag, e.User = e.Tag[:min(len(e.Tag), maxLogName)], e.User[:min(len(e.User), maxLogName)]
+	message := e.Message
+	e.Message = ""
+	e.Message = cutEscaped(ascii(message), MaxLogEntry-e.size())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.uid++
@@ -92,38 +106,75 @@ func (l *Log) insert(e LogEntry) bool {
 		return false
 	}
 	l.entries = slices.Insert(l.entries, at, e)
-	l.bytes += e.size()
-	drop := 0
-	for l.bytes > MaxLogBytes {
-		l.bytes -= l.entries[drop].size()
-		drop++
+	if l.bytes == nil {
+		l.bytes = map[string]int{}
 	}
-	l.entries = slices.Delete(l.entries, 0, drop)
-	return at >= drop
+	kind, limit := e.share()
+	l.bytes[kind] += e.size()
+	kept := true
+	for i := 0; l.bytes[kind] > limit; {
+		old := l.entries[i]
+		if of, _ := old.share(); of != kind {
+			i++
+			continue
+		}
+		l.bytes[kind] -= old.size()
+		l.entries = slices.Delete(l.entries, i, i+1)
+		kept = kept && old != e
+	}
+	return kept
 }
 
 // JSON returns the newest entries first, in the form of .clusterlog. An empty
 // user means the entries of all users.
 func (l *Log) JSON(user string) []byte {
+	all := slices.DeleteFunc(l.Entries(), func(e LogEntry) bool { return user != "" && e.User != user })
+	slices.Reverse(all)
 	var b bytes.Buffer
 	b.WriteString("{\n\"data\": [\n")
-	shown := 0
-	for _, e := range slices.Backward(l.Entries()) {
-		if shown == shownLog || user != "" && e.User != user {
-			continue
-		}
-		if shown > 0 {
+	for i, e := range clusterlog.Page(all, clusterlog.Shown, func(e LogEntry) string { return e.Tag }) {
+		if i > 0 {
 			b.WriteString(",\n")
 		}
-		fmt.Fprintf(&b, `{"uid": %d, "time": %d, "pri": %d, "tag": "%s", "pid": %d, "node": "%s", "user": "%s", "msg": "%s"}`,
-			e.UID, e.Time, e.Priority, ascii(e.Tag), e.PID, ascii(e.Node), ascii(e.User), e.Message)
-		shown++
+		e.writeJSON(&b)
 	}
-	if shown > 0 {
+	if len(all) > 0 {
 		b.WriteByte('\n')
 	}
 	b.WriteString("]\n}\n")
 	return b.Bytes()
+}
+
+// Lines returns all entries, newest first, as one JSON object per line.
+func (l *Log) Lines() []byte {
+	var b bytes.Buffer
+	for _, e := range slices.Backward(l.Entries()) {
+		e.writeJSON(&b)
+		b.WriteByte('\n')
+	}
+	return b.Bytes()
+}
+
+func (e LogEntry) writeJSON(b *bytes.Buffer) {
+	fmt.Fprintf(b, `{"uid": %d, "time": %d, "pri": %d, "tag": "%s", "pid": %d, "node": "%s", "user": "%s", "msg": "%s"}`,
+		e.UID, e.Time, e.Priority, ascii(e.Tag), e.PID, ascii(e.Node), ascii(e.User), e.Message)
+}
+
+// cutEscaped shortens the result of ascii to at most n bytes without splitting an escape.
+func cutEscaped(s string, n int) string {
+	for at := 0; at < len(s); {
+		width := 1
+		if strings.HasPrefix(s[at:], `\u`) {
+			width = len(`\u0000`)
+		} else if s[at] == '\\' {
+			width = 2
+		}
+		if at+width > n {
+			return s[:at]
+		}
+		at += width
+	}
+	return s
 }
 
 // ascii escapes a text for use between the quotes of a JSON string, with

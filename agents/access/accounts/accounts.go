@@ -17,6 +17,7 @@ import (
 
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -57,7 +58,22 @@ func (s Settings) list(name string) []string { return schema.SplitList(s[name]) 
 
 // edit changes user.cfg. The error begins with what was to be done.
 func (a Accounts) edit(ctx context.Context, what string, change func(*user.Config) error) error {
-	err := draft.Edit(ctx, filepath.Join(a.Tree, user.File), 0o640, func(text string) (string, error) { return user.Edit(text, change) })
+	return a.editOrRevoke(ctx, what, false, change)
+}
+
+// editOrRevoke is edit for a change that may revoke access, which must work in a full file too.
+func (a Accounts) editOrRevoke(ctx context.Context, what string, revokes bool, change func(*user.Config) error) error {
+	path := filepath.Join(a.Tree, user.File)
+	err := draft.Edit(ctx, path, 0o640, func(before string) (string, error) {
+		after, err := user.Edit(before, change)
+		if err == nil && len(after) > layout.MaxFile { // only root gets room at the cost of others' comments
+			err = draft.Check(ctx, path, []byte(before), []byte(after))
+		}
+		if err != nil {
+			return "", err
+		}
+		return fit(after, revokes)
+	})
 	if err != nil {
 		return fmt.Errorf("%s failed: %w", what, err)
 	}

@@ -131,7 +131,7 @@ func (a Accounts) Grant(ctx context.Context, path string, s Settings) error {
 	}
 	propagate := true
 	s.truth("propagate", &propagate)
-	return a.acl(ctx, where, s, func(n *user.Node, who, role string) { n.Grant(who, role, propagate) })
+	return a.acl(ctx, where, s, slices.Contains(s.list("roles"), "NoAccess"), func(n *user.Node, who, role string) { n.Grant(who, role, propagate) })
 }
 
 // Revoke takes roles on a path from users, groups and tokens.
@@ -140,12 +140,12 @@ func (a Accounts) Revoke(ctx context.Context, path string, s Settings) error {
 	if !ok {
 		return fmt.Errorf("invalid ACL path '%s'", path)
 	}
-	return a.acl(ctx, where, s, (*user.Node).Revoke)
+	return a.acl(ctx, where, s, true, (*user.Node).Revoke)
 }
 
 // acl does something for each who and role that settings name.
-func (a Accounts) acl(ctx context.Context, path string, s Settings, each func(n *user.Node, who, role string)) error {
-	return a.edit(ctx, "ACL update", func(c *user.Config) error {
+func (a Accounts) acl(ctx context.Context, path string, s Settings, revokes bool, each func(n *user.Node, who, role string)) error {
+	return a.editOrRevoke(ctx, "ACL update", revokes, func(c *user.Config) error {
 		all, err := s.holders(c)
 		if err != nil {
 			return err

@@ -84,6 +84,7 @@ func (d domain) changeToken(do func(context.Context, access.Caller, accounts.Set
 		}
 		if secret != "" {
 			r = method.Record{"full-tokenid": id.String(), "info": r, "value": secret}
+			_ = d.logChange(c, nil, "generated a secret for token '%s'", id)
 		}
 		return r, nil
 	}

@@ -162,6 +162,7 @@ func (d domain) addFactor(ctx context.Context, c *method.Call) (any, error) {
 	if added.Recovery != nil {
 		r["recovery"] = added.Recovery
 	}
+	_ = d.logChange(c, nil, "added second factor '%s' (%s) for user '%s'", added.ID, c.Values["type"], name)
 	return r, d.accounts.MarkFactors(ctx, name, true)
 }
 
@@ -169,7 +170,7 @@ func (d domain) changeFactor(ctx context.Context, c *method.Call) (any, error) {
 	if err := d.confirm(ctx, c, "password"); err != nil {
 		return nil, err
 	}
-	return nil, d.factors.Change(ctx, c.Values["userid"], c.Values["id"], func(one *user.Factor) {
+	err := d.factors.Change(ctx, c.Values["userid"], c.Values["id"], func(one *user.Factor) {
 		if description, given := c.Values["description"]; given {
 			one.Description = description
 		}
@@ -177,6 +178,7 @@ func (d domain) changeFactor(ctx context.Context, c *method.Call) (any, error) {
 			one.Disabled = !c.Truth("enable")
 		}
 	})
+	return nil, d.logChange(c, err, "changed second factor '%s' of user '%s'", c.Values["id"], c.Values["userid"])
 }
 
 func (d domain) deleteFactor(ctx context.Context, c *method.Call) (any, error) {
@@ -184,7 +186,8 @@ func (d domain) deleteFactor(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	name := c.Values["userid"]
-	if err := d.accounts.DeleteFactor(ctx, name, c.Values["id"]); err != nil {
+	err := d.accounts.DeleteFactor(ctx, name, c.Values["id"])
+	if d.logChange(c, err, "deleted second factor '%s' of user '%s'", c.Values["id"], name) != nil {
 		return nil, err
 	}
 	left, err := d.factors.Of(name)

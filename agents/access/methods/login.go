@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"etcpve/agents/access"
+	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/schema"
 )
@@ -26,6 +28,7 @@ func (d domain) ticket(ctx context.Context, c *method.Call) (any, error) {
 		err = errors.New("the second factor is missing")
 	}
 	if err != nil && c.Root() {
+		d.failures.Log(d.Tree, name, c.From)
 		return nil, fmt.Errorf("authentication failure: %w", err)
 	}
 	if err != nil {
@@ -40,7 +43,7 @@ func (d domain) ticket(ctx context.Context, c *method.Call) (any, error) {
 		return r, method.Forbid(rules.Check(who, path, schema.SplitList(c.Values["privs"])...))
 	}
 	if challenge == "" {
-		return r, d.letIn(r, who)
+		return r, d.letIn(r, who, "auth")
 	}
 	r["NeedTFA"] = 1
 	if r["ticket"], err = d.Who.HalfTicket(who.User, challenge); err != nil {
@@ -50,15 +53,25 @@ func (d domain) ticket(ctx context.Context, c *method.Call) (any, error) {
 	return r, err
 }
 
-// letIn adds to an answer what a user needs who has proved to be one.
-func (d domain) letIn(r method.Record, who access.Caller) (err error) {
+// letIn adds to an answer what a user needs who has proved to be one, and logs the login.
+func (d domain) letIn(r method.Record, who access.Caller, how string) (err error) {
 	if r["ticket"], err = d.Who.Ticket(who.User); err != nil {
 		return err
 	}
 	if r["CSRFPreventionToken"], err = d.Who.CSRFToken(who.User); err != nil {
 		return err
 	}
+	audit.Log(d.Tree, clusterlog.Login, clusterlog.Info, who.User, fmt.Sprintf("successful %s for user '%s'", how, who.User))
 	return d.describe(r, who)
+}
+
+// logChange records a change of credentials in the cluster log, unless it failed with err.
+// The cluster file system itself records the changes of user.cfg.
+func (d domain) logChange(c *method.Call, err error, format string, args ...any) error {
+	if err == nil {
+		audit.Log(d.Tree, clusterlog.Access, clusterlog.Info, c.Caller.String(), fmt.Sprintf(format, args...))
+	}
+	return err
 }
 
 // describe tells pages what to offer the user: by the privileges anywhere, and the cluster.
@@ -140,5 +153,5 @@ func (d domain) password(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, realm.SetPassword(ctx, name, c.Values["password"])
+	return nil, d.logChange(c, realm.SetPassword(ctx, name, c.Values["password"]), "changed password for user '%s'", id)
 }

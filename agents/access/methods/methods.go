@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/access"
 	"etcpve/agents/access/accounts"
 	"etcpve/agents/access/factor"
+	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
@@ -46,11 +47,12 @@ type domain struct {
 	factors  factor.Keeper
 	guard    *guard
 	turns    *turns // of who has a password checked
+	failures *audit.Failures
 }
 
 func newDomain(o Options) domain {
 	o.Late = cmp.Or(o.Late, 3*time.Second)
-	return domain{o, accounts.Accounts{Tree: o.Tree}, factor.NewKeeper(o.Tree, cmp.Or(o.Failures, factor.RunDir)), newGuard(), &turns{realm: map[string]chan struct{}{}}}
+	return domain{o, accounts.Accounts{Tree: o.Tree}, factor.NewKeeper(o.Tree, cmp.Or(o.Failures, factor.RunDir)), newGuard(), &turns{realm: map[string]chan struct{}{}}, &audit.Failures{}}
 }
 
 // Table returns all methods.

@@ -15,6 +15,7 @@ import (
 // refuse logs why somebody does not get in, who only learns that it is so, and late.
 func (d domain) refuse(ctx context.Context, c *method.Call, name string, err error) error {
 	d.Log.Info("login refused", "user", name, "from", c.From, "err", err)
+	d.failures.Log(d.Tree, name, c.From)
 	if d.Alarm != nil {
 		d.Alarm(fmt.Sprintf("authentication failure; rhost=%s user=%s msg=%s", c.From, oneWord(name), oneLine(err.Error())))
 	}

@@ -1,37 +1,67 @@
 package methods
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/clusterlog"
+	"etcpve/cfs/format/quota"
 )
 
-// log tells what nodes reported last: all of it, or what the caller did.
+// log lists the newest entries of the cluster log: all of them, or those of the caller.
 func (d domain) log(_ context.Context, c *method.Call) (any, error) {
+	entries, err := d.readLog()
+	if err != nil {
+		return nil, err
+	}
+	limit, err := strconv.Atoi(c.Values["max"])
+	if err != nil { // not given
+		limit = clusterlog.Shown
+	}
+	if caller := c.Caller.String(); !c.Can("/", "Sys.Syslog") {
+		entries = slices.DeleteFunc(entries, func(e clusterlog.Entry) bool { return e.User != caller && quota.Owner(e.User) != caller })
+	}
+	all := []method.Record{}
+	for _, e := range clusterlog.Page(entries, limit, func(e clusterlog.Entry) string { return e.Tag }) {
+		all = append(all, method.Record{"id": fmt.Sprintf("%d:%s", e.UID, e.Node), "uid": e.UID, "time": e.Time, "pri": e.Priority,
+			"tag": e.Tag, "pid": e.PID, "node": e.Node, "user": e.User, "msg": e.Message})
+	}
+	return all, nil
+}
+
+// readLog returns the cluster log, newest first.
+func (d domain) readLog() (all []clusterlog.Entry, err error) {
+	text, err := os.ReadFile(filepath.Join(d.Tree, clusterlog.File))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // an older pmxcfs, or a tool without root
+		return d.readShortLog()
+	}
+	for line := range bytes.Lines(text) {
+		var e clusterlog.Entry
+		if err := json.Unmarshal(line, &e); err != nil {
+			return nil, fmt.Errorf("%s: %w", clusterlog.File, err)
+		}
+		all = append(all, e)
+	}
+	return all, err
+}
+
+func (d domain) readShortLog() ([]clusterlog.Entry, error) {
 	text, err := os.ReadFile(filepath.Join(d.Tree, ".clusterlog"))
 	if err != nil {
 		return nil, err
 	}
-	var said struct{ Data []method.Record }
-	if err := json.Unmarshal(text, &said); err != nil {
+	var short struct{ Data []clusterlog.Entry }
+	if err := json.Unmarshal(text, &short); err != nil {
 		return nil, fmt.Errorf(".clusterlog: %w", err)
 	}
-	limit, err := strconv.Atoi(c.Values["max"])
-	if err != nil { // not given
-		limit = len(said.Data)
-	}
-	admin := c.Can("/", "Sys.Syslog")
-	all := []method.Record{}
-	for _, entry := range said.Data {
-		if len(all) < limit && (admin || entry["user"] == c.Caller.String()) {
-			entry["id"] = fmt.Sprintf("%v:%v", entry["uid"], entry["node"])
-			all = append(all, entry)
-		}
-	}
-	return all, nil
+	return short.Data, nil
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 
+	versions "etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
 )
@@ -50,6 +51,13 @@ func current(ctx context.Context, a *Asked) (any, error) {
 
 // history is what a guest took; every node has it.
 func history(ctx context.Context, a *Asked) (any, error) {
+	if !a.Root() { // not the samples of an earlier guest with the VMID
+		l, err := versions.GuestLifetime(a.Domain.Tree, a.Guest.VMID)
+		if err != nil {
+			return nil, err
+		}
+		a.Values[sample.Since] = fmt.Sprint(l.Created.Time)
+	}
 	return a.Domain.History(ctx, fmt.Sprintf("%s/%d", sample.GuestForm, a.Guest.VMID), a.Values)
 }
 

@@ -10,6 +10,10 @@ import (
 // "ds" names columns.
 type History func(ctx context.Context, key string, asked schema.Values) (any, error)
 
+// Since is set among the parameters of a History to hide the samples up to a Unix time. No
+// method accepts it from a caller.
+const Since = "since"
+
 // RowKeys are the parameters that ask for rows, with further time frames than a year.
 func RowKeys(frames ...string) schema.Keys {
 	return schema.Keys{

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/cfs/format/quota"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -57,7 +59,7 @@ func Ask(ctx context.Context, tree, node string, r Request) error {
 // Do has the task done and waits for its end. When ctx ends first, a request
 // that nobody has claimed is withdrawn, and a task that runs is stopped.
 func (a Asking) Do(ctx context.Context, r Request) error {
-	name, err := a.drop(r)
+	name, err := a.drop(ctx, r)
 	if err != nil {
 		return fmt.Errorf("task %s: %w", r.Type, err)
 	}
@@ -125,7 +127,7 @@ func (a Asking) Answer(ctx context.Context, r Request) (any, error) {
 
 // begin has the task begun, and returns its file when it is as wanted.
 func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, error)) (File, error) {
-	name, err := a.drop(r)
+	name, err := a.drop(ctx, r)
 	if err != nil {
 		return File{}, fmt.Errorf("task %s: %w", r.Type, err)
 	}
@@ -143,6 +145,9 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 		if ok, err := wanted(f); ok || err != nil {
 			return f, err
 		}
+		if claimed == "" && f.Status != "" { // refused
+			return f, errors.New(f.Status)
+		}
 		if claimed == "" && time.Since(asked) > claimWait {
 			return f, fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(dir, name)))
 		}
@@ -159,7 +164,10 @@ const awayWait = time.Minute
 // goes on meanwhile.
 func (a Asking) look(ctx context.Context, name, claimed string) (File, error) {
 	for began := time.Now(); ; {
-		f, err := findRequest(filepath.Join(a.Tree, Dir(a.Node)), name, claimed)
+		f, err := a.findRequest(name, claimed)
+		if err == nil && f.Name == name && strings.HasPrefix(f.Status, tooMany) {
+			return File{}, errors.Join(&quota.Error{Text: f.Status, Retry: true}, withdraw(filepath.Join(a.Tree, Dir(a.Node)), name))
+		}
 		if !a.away(err) || time.Since(began) > awayWait {
 			return f, err
 		}
@@ -188,18 +196,22 @@ func pause(ctx context.Context, wait time.Duration) error {
 }
 
 // drop puts a request where the node finds it, and returns its name.
-func (a Asking) drop(r Request) (string, error) {
+func (a Asking) drop(ctx context.Context, r Request) (string, error) {
 	name := "request-" + rand.Text()
 	if r.Params = maps.Clone(r.Params); r.Params == nil {
 		r.Params = map[string]string{}
 	}
 	r.Params[requestKey] = name
-	dir := filepath.Join(a.Tree, Dir(a.Node))
-	// Through a name that is not watched, so that nobody claims half a request.
-	if err := draft.Save(filepath.Join(dir, name), []byte(r.String()), 0o640); err != nil {
+	path := filepath.Join(a.Tree, Dir(a.Node), name)
+	if err := draft.Check(ctx, path, nil, []byte(r.String())); err != nil {
 		return "", err
 	}
-	return name, nil
+	text, err := seal(a.Tree, r.String())
+	if err != nil {
+		return "", err
+	}
+	// Through a name that is not watched, so that nobody claims half a request.
+	return name, draft.Save(path, []byte(text), 0o640)
 }
 
 // giveUp takes back a request, or asks for the end of what it became.
@@ -226,32 +238,31 @@ func stop(path string) error {
 }
 
 // findRequest returns the file that a request is by now.
-func findRequest(dir, name, claimed string) (File, error) {
+func (a Asking) findRequest(name, claimed string) (File, error) {
 	if claimed != "" {
-		text, err := os.ReadFile(filepath.Join(dir, claimed))
-		if os.IsNotExist(err) {
-			err = errors.New("its file was removed")
-		}
-		return parseFile(claimed, string(text)), err
+		return Named(a.Tree, a.Node, claimed)
 	}
-	return find(dir, requestKey, name)
-}
-
-func find(dir, key, value string) (File, error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return File{}, err
+	dir := filepath.Join(a.Tree, Dir(a.Node))
+	text, err := os.ReadFile(filepath.Join(dir, name))
+	if !errors.Is(err, os.ErrNotExist) {
+		return parseFile(name, string(text)), err
 	}
-	for _, e := range entries {
-		text, err := os.ReadFile(filepath.Join(dir, e.Name()))
-		if err != nil {
-			continue // renamed or removed meanwhile
-		}
-		if f := parseFile(e.Name(), string(text)); f.Request.Params[key] == value {
+	if upid, err := os.ReadFile(filepath.Join(a.Tree, layout.ClaimedDir, name)); err == nil {
+		if f, err := Named(a.Tree, a.Node, strings.TrimSpace(string(upid))); err == nil {
 			return f, nil
 		}
 	}
-	return File{}, nil
+	return find(dir, requestKey, name) // the file system has restarted, or the tree is a plain directory
+}
+
+func find(dir, key, value string) (File, error) {
+	all, err := scan(dir)
+	for _, f := range all {
+		if f.Request.Params[key] == value {
+			return f, nil
+		}
+	}
+	return File{}, err
 }
 
 // Find returns the file of the task of a node that has a parameter with a value;
@@ -262,7 +273,11 @@ func Find(tree, node, key, value string) (File, error) {
 
 // Named returns the file of a task of a node by its UPID.
 func Named(tree, node, upid string) (File, error) {
-	return findRequest(filepath.Join(tree, Dir(node)), "", upid)
+	text, err := os.ReadFile(filepath.Join(tree, Dir(node), upid))
+	if os.IsNotExist(err) {
+		err = errors.New("its file was removed")
+	}
+	return parseFile(upid, string(text)), err
 }
 
 // A follower remembers how much of a task's log was seen.

@@ -73,20 +73,11 @@ func (r Request) claims() map[string]string {
 func Release(tree string, nodes []string, is func(thing string) bool) error {
 	for _, node := range nodes {
 		dir := filepath.Join(tree, Dir(node))
-		entries, err := os.ReadDir(dir)
+		all, err := scan(dir)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
-		for _, e := range entries {
-			path := filepath.Join(dir, e.Name())
-			text, err := os.ReadFile(path)
-			if errors.Is(err, os.ErrNotExist) {
-				continue // renamed or removed meanwhile
-			}
-			if err != nil {
-				return err
-			}
-			f := parseFile(e.Name(), string(text))
+		for _, f := range all {
 			if f.Status != "" && !f.silenced() {
 				continue // nobody cleans up after it any more
 			}
@@ -94,7 +85,7 @@ func Release(tree string, nodes []string, is func(thing string) bool) error {
 				if !is(thing) {
 					continue
 				}
-				if err := appendTo(path, line(claimKey+asKey.Replace(thing), released)); err != nil && !errors.Is(err, os.ErrNotExist) {
+				if err := appendTo(filepath.Join(dir, f.Name), line(claimKey+asKey.Replace(thing), released)); err != nil && !errors.Is(err, os.ErrNotExist) {
 					return err
 				}
 			}

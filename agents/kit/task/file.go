@@ -29,6 +29,8 @@ type File struct {
 	Stop    bool   // somebody wants it to end
 	Limit   int    // seconds it may take; 0 for no limit
 	Written time.Time
+
+	size int // in bytes
 }
 
 // silenced reports whether another node took this one for dead, and so does not
@@ -39,7 +41,7 @@ func (f File) silenced() bool { return strings.HasPrefix(f.Status, unknown) }
 func (f File) Fine() bool { return fine(f.Status) }
 
 func parseFile(name, text string) File {
-	f := File{Name: name, Request: Request{User: DefaultUser, Params: map[string]string{}}}
+	f := File{Name: name, size: len(text), Request: Request{User: DefaultUser, Params: map[string]string{}}}
 	if id, err := upid.Parse(name); err == nil {
 		f.UPID = id
 	}

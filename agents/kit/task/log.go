@@ -18,6 +18,7 @@ type Log struct {
 	keep     func(pairs ...string) error // keys and values
 	read     func() (File, error)
 	claims   map[string]string // what this process has claimed
+	secrets  []string          // masked in every line
 
 	above  *Log // whose lines those of this one are, behind prefix
 	prefix string
@@ -34,6 +35,7 @@ func (l *Log) Beside(prefix string, also func(line string)) *Log {
 
 // add adds a line. A full disk loses the line, not the task.
 func (l *Log) add(line string) {
+	line = l.mask(line)
 	if l.also != nil {
 		l.also(line)
 	}
@@ -119,7 +121,7 @@ func (l *Log) finish(err error) (status string) {
 	defer l.file.Close()
 	switch {
 	case err != nil:
-		status = cli.InWords(err)
+		status = l.mask(cli.InWords(err))
 		l.Printf("TASK ERROR: %s", status)
 		return status
 	case l.warnings > 0:

@@ -3,7 +3,6 @@ package task
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 )
 
@@ -43,19 +42,11 @@ func stopAll(ctx context.Context, tree, node, kind string, meant func(File) bool
 
 // atWork names the claimed tasks of a kind that have not ended.
 func atWork(dir, kind string, meant func(File) bool) (names []string, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range entries {
-		text, err := os.ReadFile(filepath.Join(dir, e.Name()))
-		if err != nil {
-			continue // renamed or removed meanwhile
-		}
-		f := parseFile(e.Name(), string(text))
+	all, err := scan(dir)
+	for _, f := range all {
 		if f.UPID.Type != "" && f.Status == "" && f.Request.Type == kind && meant(f) {
-			names = append(names, e.Name())
+			names = append(names, f.Name)
 		}
 	}
-	return names, nil
+	return names, err
 }

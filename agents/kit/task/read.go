@@ -19,17 +19,11 @@ import (
 // Recent returns the tasks of a node that its directory tells of: those that run, and
 // those that ended lately. The last one begun comes first.
 func Recent(tree, node string) (all []File, err error) {
-	dir := filepath.Join(tree, Dir(node))
-	entries, err := os.ReadDir(dir)
+	all, err = scan(filepath.Join(tree, Dir(node)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	for _, e := range entries {
-		text, err := os.ReadFile(filepath.Join(dir, e.Name()))
-		if f := parseFile(e.Name(), string(text)); err == nil && f.UPID.Type != "" {
-			all = append(all, f) // else it was renamed or removed meanwhile, or not begun
-		}
-	}
+	all = slices.DeleteFunc(all, func(f File) bool { return f.UPID.Type == "" })
 	slices.SortStableFunc(all, func(a, b File) int { return cmp.Compare(b.UPID.StartTime, a.UPID.StartTime) })
 	return all, err
 }

@@ -40,7 +40,7 @@ const keepEnded = 15 * time.Minute
 
 // maxTasks is how many tasks a node works on at the same time. Most of them
 // wait for guests and disks.
-const maxTasks = 256
+const maxTasks = 1024
 
 // DefaultUser is who asked, where a request does not say.
 const DefaultUser = "root@pam"
@@ -82,6 +82,7 @@ type Agent struct {
 	self  host.Process
 	since int64 // when this agent was made
 	last  atomic.Uint32
+	usage usage
 
 	mu     sync.Mutex         // guards all below, and the file of active tasks
 	seen   map[string]bool    // tasks this process has begun
@@ -169,12 +170,16 @@ func (a *Agent) Desired(_ context.Context, key string) (File, error) {
 	path := a.path(key)
 	text, err := os.ReadFile(path)
 	if os.IsNotExist(err) {
+		if a.present() {
+			a.usage.update(key, File{})
+		}
 		return File{}, nil
 	}
 	if err != nil {
 		return File{}, fmt.Errorf("task %s: %w", key, err)
 	}
 	f := parseFile(key, string(text))
+	a.usage.update(key, f)
 	if info, err := os.Stat(path); err == nil {
 		f.Written = info.ModTime()
 	}
@@ -284,6 +289,9 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		return fmt.Errorf("task %s: %w", key, err)
 	}
 	a.hide(key)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.seen, key)
 	return nil
 }
 
@@ -304,7 +312,13 @@ func (a *Agent) claim(f File) error {
 		id := a.identify(f.Request, time.Now().Unix())
 		id.PID = a.number()
 		name := id.String()
+		if refusal := a.usage.admit(name, a.Node, f); refusal != "" {
+			return a.end(f, refusal)
+		}
 		err := unix.Renameat2(unix.AT_FDCWD, a.path(f.Name), unix.AT_FDCWD, a.path(name), unix.RENAME_NOREPLACE)
+		if err != nil {
+			a.usage.update(name, File{})
+		}
 		switch {
 		case errors.Is(err, unix.EEXIST):
 		case err == nil, errors.Is(err, unix.ENOENT): // withdrawn

@@ -11,6 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/audit"
+	"etcpve/cfs/format/clusterlog"
+	"etcpve/cfs/format/quota"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/draft"
 )
@@ -42,13 +45,14 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 	}
 	a.tie(log, f.Name)
 	a.note(entry{id: f.UPID})
+	audit.Log(a.Tree, clusterlog.Task, clusterlog.Info, f.UPID.User, "starting task "+f.Name)
 	work, cancel := context.WithCancelCause(ctx)
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
 		a.watch(work, f, cancel)
 	}()
-	err = draft.For(a.Tree, f.Request.User, func() error { return a.Handlers[f.Request.Type](work, f.Request, log) })
+	err = a.handle(work, f.Request, log)
 	unfinished := err != nil && (!a.writable() || lost(err) || errors.Is(err, ErrUnfinished))
 	switch cause := context.Cause(work); {
 	case ctx.Err() != nil:
@@ -64,6 +68,15 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 	a.ended[f.Name] = outcome{status: status, unfinished: unfinished && a.Repairs[f.Request.Type] != nil}
 	a.mu.Unlock()
 	return a.record(ctx, f)
+}
+
+// handle runs the handler of a request in the name of its user, and within that user's limits.
+func (a *Agent) handle(ctx context.Context, r Request, log *Log) error {
+	r, err := unseal(a.Tree, r, log)
+	if err != nil {
+		return err
+	}
+	return draft.For(a.Tree, r.User, func() error { return a.Handlers[r.Type](quota.For(ctx, a.Tree, r.User), r, log) })
 }
 
 // An outcome is how a task has ended that is not recorded yet.
@@ -220,6 +233,8 @@ func appendTo(path, lines string) error {
 func (a *Agent) end(f File, status string) error {
 	status = strings.ReplaceAll(strings.TrimSpace(status), "\n", " ")
 	now := time.Now().Unix()
+	f.Status = status
+	a.usage.update(f.Name, f) // before the requester sees the end and asks for the next task
 	err := appendTo(a.path(f.Name), fmt.Sprintf("status: %s\nendtime: %d\n", status, now))
 	// One that was removed while it ran has nobody waiting for its outcome.
 	if err != nil && !(errors.Is(err, os.ErrNotExist) && a.present()) {
@@ -228,6 +243,11 @@ func (a *Agent) end(f File, status string) error {
 	if f.UPID == (upid.UPID{}) {
 		return nil
 	}
+	priority := clusterlog.Info
+	if !fine(status) {
+		priority = clusterlog.Error
+	}
+	audit.Log(a.Tree, clusterlog.Task, priority, f.UPID.User, "end task "+f.Name+" "+status)
 	a.note(entry{id: f.UPID, end: now, status: status})
 	return appendIndex(a.LogDir, f.UPID, now, status)
 }

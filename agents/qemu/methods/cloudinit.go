@@ -41,7 +41,7 @@ func (d domain) dump(ctx context.Context, a *guests.Asked) (any, error) {
 		return nil, err
 	}
 	defer reader.Close()
-	data, err := reader.CloudInitOf(ctx, a.Guest.VMID)
+	data, err := reader.CloudInitOf(ctx, a.Guest.VMID, !a.Can("/vms/"+a.Values["vmid"], "VM.Config.Cloudinit"))
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/schema"
 )
 
@@ -24,8 +25,18 @@ var colours = []string{"0072b2", "d55e00", "009e73", "cc79a7", "e69f00", "56b4e9
 // History is the sample.History of these files.
 func (f *Files) History(ctx context.Context, key string, asked schema.Values) (any, error) {
 	names, drawn := asked["ds"]
+	first := int64(0) // time of the first row that has no hidden samples
+	if since, err := strconv.ParseInt(asked[sample.Since], 10, 64); err == nil {
+		first = since + spans[asked["timeframe"]].seconds
+	}
 	if !drawn {
-		return f.Fetch(ctx, key, asked["timeframe"], asked["cf"], time.Now())
+		rows, err := f.Fetch(ctx, key, asked["timeframe"], asked["cf"], time.Now())
+		for i, row := range rows {
+			if row["time"].(int64) < first {
+				rows[i] = map[string]any{"time": row["time"]}
+			}
+		}
+		return rows, err
 	}
 	name, s, err := f.locate(key, asked["timeframe"])
 	if err != nil {
@@ -42,7 +53,8 @@ func (f *Files) History(ctx context.Context, key string, asked schema.Values) (a
 		if !slices.ContainsFunc(columns[form], func(c column) bool { return c.name == line }) {
 			return nil, method.Unfit(map[string]string{"ds": fmt.Sprintf("there is no data source '%s'", line)})
 		}
-		argv = append(argv, fmt.Sprintf("DEF:%s=%s:%[1]s:%[3]s", line, filepath.Base(name), cmp.Or(asked["cf"], "AVERAGE")),
+		argv = append(argv, fmt.Sprintf("DEF:all%s=%s:%[1]s:%[3]s", line, filepath.Base(name), cmp.Or(asked["cf"], "AVERAGE")),
+			fmt.Sprintf("CDEF:%s=TIME,%d,LT,UNKN,all%[1]s,IF", line, first),
 			fmt.Sprintf("LINE2:%s#%s:%[1]s", line, colours[i%len(colours)]))
 	}
 	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {

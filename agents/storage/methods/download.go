@@ -22,10 +22,13 @@ import (
 	"etcpve/agents/storage"
 )
 
+// errInvalidURL replaces the parser's error, which can quote a part of a password.
+var errInvalidURL = errors.New("url: not a valid URL; special characters in a user name or password must be percent-encoded")
+
 func (d domain) ask(ctx context.Context, verb, at string, trust bool) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, verb, at, nil)
 	if err != nil {
-		return nil, err
+		return nil, errInvalidURL
 	}
 	way := proxy.Transport(d.Tree)
 	way.TLSClientConfig, way.DisableCompression = &tls.Config{InsecureSkipVerify: !trust}, true
@@ -87,7 +90,7 @@ func (d domain) fetch(ctx context.Context, r task.Request, log *task.Log) error 
 	}
 	where, err := url.Parse(r.Params[keyURL])
 	if err != nil {
-		return err
+		return errInvalidURL
 	}
 	log.Printf("downloading %s to %s", where.Redacted(), at)
 	answer, err := d.ask(ctx, http.MethodGet, r.Params[keyURL], r.Params[keyTrust] != "0")

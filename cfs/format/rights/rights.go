@@ -25,6 +25,9 @@ type Answer struct {
 	ID      uint64  `json:"id,omitempty"`
 	Refused string  `json:"refused,omitempty"` // why the user may not save that
 	Users   []Users `json:"users,omitempty"`
+
+	// Classes are sets of files on which most users have uniform rights. No file is in two.
+	Classes [][]string `json:"classes,omitempty"`
 }
 
 // Users are some of the node who have the same rights, with the files that they may read,
@@ -33,4 +36,9 @@ type Users struct {
 	Names map[uint32]string `json:"names"` // name@realm, by the number on this machine
 	Read  []string          `json:"read,omitempty"`
 	Write []string          `json:"write,omitempty"`
+
+	// These are indexes into Answer.Classes. They do not count for the files in Except.
+	ReadClasses  []int    `json:"readClasses,omitempty"`
+	WriteClasses []int    `json:"writeClasses,omitempty"`
+	Except       []string `json:"except,omitempty"`
 }

@@ -71,6 +71,9 @@ func Edit[Text ~string | ~[]byte](ctx context.Context, path string, mode os.File
 		if err != nil || bytes.Equal(content, old) {
 			return err
 		}
+		if err := Check(ctx, path, old, content); err != nil {
+			return err
+		}
 		if err = SaveOver(path, old, content, mode); !errors.Is(err, ErrChanged) {
 			return err
 		}

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"etcpve/cfs/format/rights"
-	"etcpve/cfs/layout"
 )
 
 // ErrDenied is why a user may not do something.
@@ -35,16 +34,6 @@ const (
 	beat     = time.Second            // how often a judge is woken, as a read that waits cannot be taken back
 	rest     = 200 * time.Millisecond // before the judge is told again that the tree is another one
 )
-
-// What is known is never changed.
-type known struct {
-	names map[uint32]string
-	may   map[uint32]rightsOf // by user; many have the same
-	all   rightsOf            // what some user may
-}
-
-// rightsOf are what somebody may do, by path.
-type rightsOf map[string]uint32
 
 // Users is what is known of all.
 type Users struct {
@@ -74,7 +63,7 @@ func (u *Users) Name(uid uint32) string {
 // May returns what a user may do with the file or directory at path.
 func (u *Users) May(uid uint32, path string) uint32 {
 	if k := u.known.Load(); k != nil {
-		return k.may[uid][path]
+		return k.bitsOf(uid, path)
 	}
 	return 0
 }
@@ -91,8 +80,12 @@ func (u *Users) Bits(path string) uint32 {
 func (u *Users) Render() []byte {
 	var lines []string
 	if k := u.known.Load(); k != nil {
-		for uid, may := range k.may {
-			for path, bits := range may {
+		for uid := range k.may {
+			for path := range k.all {
+				bits := k.bitsOf(uid, path)
+				if bits == 0 {
+					continue
+				}
 				letters := []byte("--")
 				if bits&Read != 0 {
 					letters[0] = 'r'
@@ -109,33 +102,8 @@ func (u *Users) Render() []byte {
 }
 
 // learn replaces what is known.
-func (u *Users) learn(all []rights.Users) {
-	k := &known{names: map[uint32]string{}, may: map[uint32]rightsOf{}, all: rightsOf{}}
-	for _, some := range all {
-		may := rightsOf{}
-		give := func(path string, bits uint32) {
-			if !layout.IsPrivate(path) {
-				may[path] |= bits
-				k.all[path] |= bits
-			}
-		}
-		for _, path := range some.Read {
-			give(path, Read)
-		}
-		for _, path := range some.Write {
-			dir, _ := layout.Split(path)
-			give(path, Write)
-			give(dir, Write) // where editors put the new file, before it takes the name
-		}
-		for uid, name := range some.Names {
-			if uid != 0 {
-				k.names[uid], k.may[uid] = name, may
-			}
-		}
-	}
-	if len(k.names) == 0 {
-		k = nil
-	}
+func (u *Users) learn(a rights.Answer) {
+	k := newKnown(a)
 	before := u.known.Swap(k)
 	var changed []string
 	for path, bits := range before.bits() {
@@ -151,13 +119,6 @@ func (u *Users) learn(all []rights.Users) {
 	if len(changed) > 0 {
 		u.told(changed)
 	}
-}
-
-func (k *known) bits() rightsOf {
-	if k == nil {
-		return nil
-	}
-	return k.all
 }
 
 // Ask has the judge decide whether a user may save something. It returns why not, or nil.
@@ -303,7 +264,7 @@ func (j *Judge) take(a rights.Answer) {
 	switch {
 	case !isJudge:
 	case a.ID == 0:
-		j.of.learn(a.Users)
+		j.of.learn(a)
 	case answer != nil:
 		select {
 		case answer <- a.Refused:
@@ -321,6 +282,6 @@ func (j *Judge) Close() {
 	}
 	j.of.mu.Unlock()
 	if was {
-		j.of.learn(nil)
+		j.of.learn(rights.Answer{})
 	}
 }

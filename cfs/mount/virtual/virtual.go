@@ -63,12 +63,17 @@ type File struct {
 	Mode   uint32
 	Render func(uid uint32) []byte
 	Store  func([]byte) error // nil: read-only
+
+	Unsized bool // too expensive to render for each stat, so its size shows as 0
 }
 
 // Stat describes the file.
 func (f File) Stat(path string) (Info, error) {
 	if path != "" {
 		return Info{}, ErrNotExist
+	}
+	if f.Unsized {
+		return Info{Mode: f.Mode}, nil
 	}
 	return Info{Mode: f.Mode, Size: len(f.Render(0))}, nil
 }

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -20,7 +21,15 @@ func (Work) Read(params map[string]string) (edit.Change, error) { return rules.R
 func (j Work) Begin(ctx context.Context, c *config.Config) error {
 	release := j.release(ctx, c.Main.Get("arch"))
 	complete(c, release)
+	hashPassword(c.Main, c.Main)
 	return j.pinWindows(c.Main, release)
+}
+
+// hashPassword hashes a new cloud-init password that a hand-written task gives in clear text.
+func hashPassword(set, now *config.Section) {
+	if password := set.Get("cipassword"); password != "" {
+		set.Set("cipassword", rules.Password(password, cmp.Or(set.Get("ostype"), now.Get("ostype"))))
+	}
 }
 
 // End sets the boot order: now it is known which drives are CD-ROMs.
@@ -34,6 +43,7 @@ func (Work) End(s *config.Section) {
 // one of Windows, unless that is said.
 func (j Work) Join(ctx context.Context, change *edit.Change, now *config.Config) (unlocks bool, err error) {
 	unlocks = rules.Awakes(change, now)
+	hashPassword(change.Set, now.Main)
 	if !change.Set.Has("ostype") || change.Set.Has("machine") || slices.Contains(change.Delete, "machine") {
 		return unlocks, nil
 	}

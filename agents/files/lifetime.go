@@ -1,0 +1,75 @@
+package files
+
+import (
+	"slices"
+	"strings"
+
+	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/method"
+	"etcpve/cfs/layout"
+)
+
+// vmidOf returns the guest that a configuration, power or firewall file is about.
+func vmidOf(name string) (uint32, bool) {
+	if g, ok := layout.GuestOf(name); ok {
+		return g.VMID, true
+	}
+	if id, ok := strings.CutPrefix(name, "firewall/"); ok {
+		return layout.ParseVMID(strings.TrimSuffix(id, ".fw"))
+	}
+	return layout.PowerOf(name)
+}
+
+// A horizon hides earlier guests with the same VMID from a caller other than root. It serves
+// one request.
+type horizon struct {
+	tree  string
+	call  *method.Call
+	known map[uint32]history.Lifetime
+}
+
+func (d domain) horizonOf(c *method.Call) horizon {
+	return horizon{d.Tree, c, map[uint32]history.Lifetime{}}
+}
+
+// lifetime returns that of the guest a file is about; it is zero if nothing is hidden.
+func (h horizon) lifetime(name string) (l history.Lifetime, err error) {
+	vmid, ok := vmidOf(name)
+	if !ok || h.call.Root() || h.call.Shell() {
+		return l, nil
+	}
+	if l, ok = h.known[vmid]; !ok {
+		if l, err = history.GuestLifetime(h.tree, vmid); err != nil {
+			return l, err
+		}
+		h.known[vmid] = l
+	}
+	return l, nil
+}
+
+// hidesAll reports whether a guest is destroyed and the caller's rights are on its VMID alone:
+// those may have been granted for the next guest.
+func (h horizon) hidesAll(l history.Lifetime) bool {
+	return l.Destroyed != 0 && !h.call.Can("/vms", "VM.Audit")
+}
+
+// visible returns the versions of a file that the caller may know of.
+func (h horizon) visible(name string, all []history.Version) ([]history.Version, error) {
+	l, err := h.lifetime(name)
+	if err != nil || h.hidesAll(l) {
+		return nil, err
+	}
+	return slices.DeleteFunc(all, func(v history.Version) bool { return v.Index < l.Created.Index }), nil
+}
+
+// showsEvent reports whether the caller may know of a commit to a file.
+func (h horizon) showsEvent(name string, index uint64) bool {
+	l, err := h.lifetime(name)
+	return err == nil && index >= l.Created.Index && (!h.hidesAll(l) || index >= l.Destroyed)
+}
+
+// showsRefusal reports whether the caller may know of a save that was refused at a time.
+func (h horizon) showsRefusal(name string, at int64) bool {
+	l, err := h.lifetime(name)
+	return err == nil && at >= l.Created.Time && !h.hidesAll(l)
+}

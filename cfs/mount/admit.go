@@ -1,0 +1,59 @@
+package mount
+
+import (
+	"errors"
+	"strings"
+
+	"etcpve/cfs/command"
+	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/secret"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/tree"
+)
+
+// proposeWrite is propose for new content. It keeps users out of the space that is reserved
+// for root, and encrypts the secrets in a task file before they reach the log and the history.
+func (m *Mount) proposeWrite(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+	if m.entersReserve(c) {
+		return tree.Result{}, tree.ErrNoSpace
+	}
+	if !layout.IsTask(c.Path) || !secret.InTask(string(c.Data)) {
+		return m.propose(cancel, c, own)
+	}
+	key, err := m.taskKey(cancel)
+	if err != nil {
+		return tree.Result{}, err
+	}
+	sealed := *c // the writer goes on with its own content
+	sealed.Data = []byte(secret.SealTask(string(c.Data), key))
+	return m.propose(cancel, &sealed, origin.Collected) // the kernel knows another size
+}
+
+// entersReserve reports whether a user's write would grow the tree beyond the users' share.
+func (m *Mount) entersReserve(c *command.Command) bool {
+	if _, author, _ := strings.Cut(c.Node, " "); !quota.Applies(author) {
+		return false
+	}
+	bytes, inodes := m.cfg.Tree.Usage()
+	e, exists := m.cfg.Tree.Lookup(c.Path)
+	more := len(c.Data) - len(e.Data)
+	return more > 0 && bytes+more > quota.TreeBytes || !exists && inodes >= quota.TreeInodes
+}
+
+// taskKey returns the key for secrets in task files, and creates it if there is none.
+func (m *Mount) taskKey(cancel <-chan struct{}) ([]byte, error) {
+	for {
+		e, exists := m.cfg.Tree.Lookup(secret.KeyFile)
+		if len(e.Data) > 0 {
+			return e.Data, nil
+		}
+		c := &command.Command{ID: m.ids.Add(1), Node: m.cfg.Node, Writer: m.cfg.Writer, Time: m.cfg.Now().Unix(),
+			Op: command.Write, Path: secret.KeyFile, Data: secret.NewKey(), Exclusive: !exists, Expect: e.Version}
+		_, err := m.propose(cancel, c, origin.Remote)
+		now, _ := m.cfg.Tree.Lookup(secret.KeyFile)
+		if lostRace := errors.Is(err, tree.ErrExist) || errors.Is(err, tree.ErrConflict); err != nil && !(lostRace && len(now.Data) > 0) {
+			return nil, err
+		}
+	}
+}
