@@ -164,7 +164,7 @@ func (a *Agent) do(r *http.Request, m *method.Method, c *method.Call) (data any,
 		data, err = m.Do(r.Context(), c)
 		return err
 	})
-	return data, err
+	return data, draft.Explain(err)
 }
 
 // receive reads the body of a request: not more than somebody may send, and not for

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/draft"
 )
 
 // A Face is a tool as it is described.
@@ -85,7 +86,7 @@ func (f Face) command(m method.Method, words string, way Way) cli.Command {
 	if set == nil {
 		set = schema.Values{}
 	}
-	c := cli.Command{Words: plainWords(words), Summary: m.Text, Options: m.Keys.With(nil), Prompt: way.Prompt, Content: way.Content}
+	c := cli.Command{Words: plainWords(words), Summary: m.Text, Options: m.Keys.With(nil), Prompt: way.Prompt, Content: way.Content, TakesEmpty: true}
 	if way.Text != "" {
 		c.Summary = way.Text
 	}
@@ -178,14 +179,16 @@ func Ask(ctx context.Context, m *method.Method, values schema.Values, c *cli.Cal
 
 func ask(ctx context.Context, m *method.Method, values schema.Values, lists map[string][]string, c *cli.Call, line func(string)) (any, error) {
 	given := slices.DeleteFunc(slices.Clone(c.Given), func(name string) bool { _, taken := values[name]; return !taken })
-	answer, err := m.Do(ctx, &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: values, Lists: lists, Given: given,
-		Warn: func(text string) { fmt.Fprintln(c.Err, text) }, Line: line})
+	call := &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: values, Lists: lists, Given: given,
+		Warn: func(text string) { fmt.Fprintln(c.Err, text) }, Line: line}
+	m.ResolveEmpty(call)
+	answer, err := m.Do(ctx, call)
 	var refusal *method.Refusal
 	if errors.As(err, &refusal) && len(refusal.Errors) > 0 {
 		name := slices.Min(slices.Collect(maps.Keys(refusal.Errors)))
 		return nil, cli.Refused(name, refusal.Errors[name])
 	}
-	return method.Data(answer), err
+	return method.Data(answer), draft.Explain(err)
 }
 
 // outputFormat is the option that asks for another form than a text for people.

@@ -188,6 +188,7 @@ func (c *Command) check(call *Call) error {
 		value, given := call.Values[name]
 		switch {
 		case rule == nil, given && value == "" && slices.Contains(c.Prompt, name): // it will be asked for
+		case given && value == "" && c.TakesEmpty && c.Options[name] != nil && bool(rule.Optional):
 		case given:
 			if err := rule.Check(value); err != nil {
 				refused = append(refused, name+": "+strings.TrimSpace(err.Error()))

@@ -41,6 +41,9 @@ type Command struct {
 	Hidden  bool                            // left out of lists
 	Alias   string                          // the command that this one is another way to write
 
+	// TakesEmpty says that Run accepts an empty value for any option that is not required.
+	TakesEmpty bool
+
 	// Implied are parameters that the command gives by itself, for options that require them.
 	Implied []string
 }

@@ -3,6 +3,7 @@ package accounts
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -68,6 +69,16 @@ func leaveGroups(c *user.Config, name string) {
 	}
 }
 
+// ErrNoUser is in the error of DeleteUser for a user who does not exist.
+var ErrNoUser = errors.New("no such user")
+
+// An absentToken is a token that does not exist. Clients know it by the first words of the error.
+type absentToken access.Caller
+
+func (id absentToken) Error() string {
+	return fmt.Sprintf("no such token '%s' for user '%s'", id.Token, id.User)
+}
+
 // DeleteUser removes a user with all that belongs to the name but a password,
 // which is the realm's.
 func (a Accounts) DeleteUser(ctx context.Context, name string) error {
@@ -75,7 +86,7 @@ func (a Accounts) DeleteUser(ctx context.Context, name string) error {
 	err := a.edit(ctx, "delete user", func(c *user.Config) error {
 		u := c.Users[name]
 		if u == nil {
-			return fmt.Errorf("no such user ('%s')", name)
+			return fmt.Errorf("%w ('%s')", ErrNoUser, name)
 		}
 		tokens = slices.Sorted(maps.Keys(u.Tokens))
 		delete(c.Users, name)
@@ -115,7 +126,7 @@ func (a Accounts) ModifyToken(ctx context.Context, id access.Caller, s Settings)
 	return a.token(ctx, "updating token info", id, func(u *user.User) (renew bool, err error) {
 		t := u.Tokens[id.Token]
 		if t == nil {
-			return false, fmt.Errorf("no such token '%s' for user '%s'", id.Token, id.User)
+			return false, absentToken(id)
 		}
 		for _, name := range s.list("delete") {
 			switch name {
@@ -152,6 +163,9 @@ func (a Accounts) token(ctx context.Context, what string, id access.Caller, chan
 		renew, err = change(u)
 		return err
 	})
+	if absent, ok := errors.AsType[absentToken](err); ok {
+		return "", absent
+	}
 	if err != nil || !renew {
 		return "", err
 	}
@@ -181,7 +195,7 @@ func (a Accounts) keepSecret(ctx context.Context, id access.Caller, secret strin
 func (a Accounts) DeleteToken(ctx context.Context, id access.Caller) error {
 	_, err := a.token(ctx, "deleting token", id, func(u *user.User) (bool, error) {
 		if u.Tokens[id.Token] == nil {
-			return false, fmt.Errorf("no such token '%s' for user '%s'", id.Token, id.User)
+			return false, absentToken(id)
 		}
 		delete(u.Tokens, id.Token)
 		return false, nil

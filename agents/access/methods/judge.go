@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -66,11 +67,15 @@ func (d domain) over(groups string, privileges ...string) func(*method.Call) err
 		if err != nil {
 			return err
 		}
-		if groups != "create" && rules.Users[id] == nil {
-			return method.Forbid(fmt.Errorf("no such user ('%s')", id))
-		}
 		all := method.Need{Path: "/access/groups", Privileges: privileges, Any: true}
 		refusal := c.May(all)
+		if groups != "create" && rules.Users[id] == nil {
+			absent := absentUser(id)
+			if refusal != nil {
+				return method.Forbid(absent)
+			}
+			return absent
+		}
 		if refusal == nil {
 			return nil
 		}
@@ -89,6 +94,22 @@ func (d domain) over(groups string, privileges ...string) func(*method.Call) err
 			return nil
 		}
 		return refusal
+	}
+}
+
+// absentUser is the answer about a user who does not exist, for a caller who may know that.
+type absentUser string
+
+func (id absentUser) Error() string { return fmt.Sprintf("no such user ('%s')", string(id)) }
+
+// orAbsent lets a caller pass a judge that has nothing against the call but that the user does not exist.
+func orAbsent(judge func(*method.Call) error) func(*method.Call) error {
+	return func(c *method.Call) error {
+		err := judge(c)
+		if _, absent := errors.AsType[absentUser](err); absent {
+			return nil
+		}
+		return err
 	}
 }
 

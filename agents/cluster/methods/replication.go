@@ -25,6 +25,8 @@ var errNotRun = errors.New("replication jobs are defined here but not run: no vo
 // replications are the definitions of jobs that copy guests' volumes to other nodes.
 func (d domain) replications() []method.Method {
 	k := collection.Collection{Tree: d.Tree, File: "replication.cfg", Of: definitions.Replication, ID: "id", Noun: "replication job", Check: copiesOnce}
+	removal := k
+	removal.AbsentText = "no such job '%s'"
 	const at, onNode = " /cluster/replication", " /nodes/{node}/replication"
 	id := schema.Matching(`[1-9][0-9]{2,8}-\d{1,9}`).Must().Says("VMID and number of the job, VMID-N.")
 	id.Format.Name = "pve-replication-job-id"
@@ -37,7 +39,7 @@ func (d domain) replications() []method.Method {
 		{At: "POST" + at, Text: "Define a replication job. It is not run.", Judge: change, Do: method.Silent(addReplication(k)), Keys: add},
 		{At: "GET" + at + "/{id}", Text: "Show a replication job.", Judge: see, Do: method.Completed(k.Show, numbered)},
 		{At: "PUT" + at + "/{id}", Text: "Change a replication job.", Judge: change, Do: method.Silent(k.Set), Keys: k.Keys(true)},
-		{At: "DELETE" + at + "/{id}", Text: "Remove a replication job. Copies that were made stay.", Judge: change, Do: method.Silent(k.Remove), Keys: schema.Keys{
+		{At: "DELETE" + at + "/{id}", Text: "Remove a replication job. Copies that were made stay.", Judge: change, Do: method.Silent(removal.Remove), Keys: schema.Keys{
 			"force": schema.Truth().Else(0).Says("Accepted."),
 			"keep":  schema.Truth().Else(0).Says("Accepted; copies stay always."),
 		}},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"regexp"
 	"strconv"
@@ -41,7 +42,11 @@ func entryOf(d *firewall.Document, c *method.Call) (firewall.Entry, error) {
 	if err != nil {
 		return firewall.Entry{}, err
 	}
-	want, err := firewall.ParseAddress(c.Values["cidr"])
+	cidr := c.Values["cidr"]
+	if network, err := netip.ParsePrefix(cidr); err == nil {
+		cidr = network.Masked().String()
+	}
+	want, err := firewall.ParseAddress(cidr)
 	if err != nil {
 		return firewall.Entry{}, method.Unfit(map[string]string{"cidr": err.Error()})
 	}
@@ -53,8 +58,17 @@ func entryOf(d *firewall.Document, c *method.Call) (firewall.Entry, error) {
 	return firewall.Entry{}, fmt.Errorf("no such entry '%s' in IPSet '%s'", c.Values["cidr"], c.Values["name"])
 }
 
+// shownAddress is the address of an entry as it was sent. Only one with a prefix is cut to its network.
+func shownAddress(e firewall.Entry) string {
+	written := withoutHostPrefix(e.Written)
+	if e.Address.IsNetwork() && strings.Contains(written, "/") {
+		return e.Address.String()
+	}
+	return written
+}
+
 func entry(e firewall.Entry, digest string) method.Record {
-	r := method.Record{"cidr": e.Address.String(), "digest": digest}
+	r := method.Record{"cidr": shownAddress(e), "digest": digest}
 	r.Put("comment", e.Comment)
 	if e.Negated {
 		r["nomatch"] = 1
@@ -115,7 +129,7 @@ func (s scope) setEntry(ctx context.Context, c *method.Call) error {
 		if c.Has("nomatch") {
 			negated = c.Truth("nomatch")
 		}
-		return d.Splice(e.Line, 1, entryLine(e.Address.String(), negated, remark(c, e.Comment))), err
+		return d.Splice(e.Line, 1, entryLine(e.Written, negated, remark(c, e.Comment))), err
 	})
 }
 

@@ -12,11 +12,9 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/schema"
@@ -120,7 +118,7 @@ func (s scope) named() []method.Method {
 		{At: "DELETE " + aliases + "/{name}", Text: "Remove an alias.", Do: method.Silent(s.removeAlias), Needs: s.modify, Keys: digest()},
 
 		{At: "GET " + sets, Text: "List the sets of addresses.", Do: s.listSets, Needs: s.audit, Below: "name", Columns: "name comment"},
-		{At: "POST " + sets, Text: "Add a set, or give one another name.", Do: method.Silent(s.addSection("ipset", "name")), Needs: s.modify, Keys: name.With(comment).With(rename).With(digest())},
+		{At: "POST " + sets, Text: "Add a set, or give one another name.", Do: method.Silent(s.addSection("ipset", "name")), TakesEmpty: true, Needs: s.modify, Keys: name.With(comment).With(rename).With(digest())},
 		{At: "GET " + sets + "/{name}", Text: "List the addresses of a set.", Do: s.listEntries, Needs: s.audit, Below: "cidr", Columns: "cidr nomatch comment"},
 		{At: "POST " + sets + "/{name}", Text: "Add addresses to a set.", Do: method.Silent(s.addEntry), Needs: s.modify, Keys: entry.With(schema.Keys{
 			"cidr": schema.Named("IPorCIDRorAlias").Must().Says("An address, a network or an alias.")})},
@@ -139,7 +137,7 @@ func (s scope) named() []method.Method {
 func (s scope) groups() []method.Method {
 	return append([]method.Method{
 		{At: "GET /cluster/firewall/groups", Text: "List the groups of rules.", Do: s.listGroups, Below: "group", Columns: "group comment"},
-		{At: "POST /cluster/firewall/groups", Text: "Add a group, or give one another name.", Do: method.Silent(s.addGroup), Needs: s.modify,
+		{At: "POST /cluster/firewall/groups", Text: "Add a group, or give one another name.", Do: method.Silent(s.addGroup), TakesEmpty: true, Needs: s.modify,
 			Keys: digest().With(schema.Keys{
 				"group": called(18).Must().Says("Name of the group."), "rename": called(18).Says("Another name for it."), "comment": schema.Text().Says("A note."),
 			})},
@@ -177,16 +175,12 @@ func (s scope) file(c *method.Call) (string, error) {
 	case firewall.Host:
 		return filepath.Join("nodes", c.Values["node"], "host.fw"), nil
 	}
-	guests, err := guest.All(s.Tree)
-	if err != nil {
-		return "", err
+	// The guest need not exist: clients make rules before their guest, and remove them after it.
+	vmid, ok := layout.ParseVMID(strings.TrimLeft(c.Values["vmid"], "+0"))
+	if !ok {
+		return "", method.Unfit(map[string]string{"vmid": "not a VMID"})
 	}
-	for _, g := range guests {
-		if g.Kind == s.guest && strconv.FormatUint(uint64(g.VMID), 10) == c.Values["vmid"] {
-			return filepath.Join("firewall", c.Values["vmid"]+".fw"), nil
-		}
-	}
-	return "", fmt.Errorf("there is no guest %s of type '%s'", c.Values["vmid"], s.guest)
+	return fmt.Sprintf("firewall/%d.fw", vmid), nil
 }
 
 // read returns the rules of a scope, and the digest of their file.

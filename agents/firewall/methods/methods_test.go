@@ -46,7 +46,7 @@ func TestRulesHavePositions(t *testing.T) {
 	}
 	s.Want([][3]string{
 		{"GET " + rules + "/1", `{"action":"ACCEPT","comment":"from home","digest":"`, `{"action":"ACCEPT"`},
-		{"GET /nodes/n1/lxc/100/firewall/rules", `null,"message":"there is no guest 100 of type 'lxc'"}`, ""},
+		{"GET /nodes/n1/lxc/999/firewall/rules", "[]}", `null,"message":"Permission check failed`}, // there is no such guest
 		{"GET /cluster/firewall/rules", "[]}", `null,"message":"Permission check failed (/, Sys.Audit)"`},
 	})
 }

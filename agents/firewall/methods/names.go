@@ -25,8 +25,16 @@ func remark(c *method.Call, before string) string {
 	return before
 }
 
+// withoutHostPrefix is an address as it was sent, but without /32 or /128, as Proxmox VE shows it.
+func withoutHostPrefix(address string) string {
+	if strings.Contains(address, ":") {
+		return strings.TrimSuffix(address, "/128")
+	}
+	return strings.TrimSuffix(address, "/32")
+}
+
 func alias(a firewall.Alias, digest string) method.Record {
-	r := method.Record{"name": a.Name, "cidr": a.Address.String(), "digest": digest}
+	r := method.Record{"name": a.WrittenName, "cidr": withoutHostPrefix(a.WrittenAddress), "digest": digest}
 	r.Put("comment", a.Comment)
 	return r
 }
@@ -79,7 +87,7 @@ func (s scope) setAlias(ctx context.Context, c *method.Call) error {
 		if err != nil {
 			return "", err
 		}
-		name := a.Name
+		name := a.WrittenName
 		if to := c.Values["rename"]; to != "" {
 			if _, exists := d.Alias(to); exists && !strings.EqualFold(to, name) {
 				return "", fmt.Errorf("alias '%s' already exists", to)
@@ -199,7 +207,7 @@ func (s scope) references(_ context.Context, c *method.Call) (any, error) {
 			return nil, err
 		}
 		for _, a := range d.Aliases {
-			add("alias", from.name, a.Name, from.name+"/"+a.Name, a.Comment)
+			add("alias", from.name, a.WrittenName, from.name+"/"+a.WrittenName, a.Comment)
 		}
 		for _, set := range d.IPSets {
 			add("ipset", from.name, set.Name, "+"+from.name+"/"+set.Name, set.Comment)

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -70,6 +71,15 @@ func Tasks(o Options) map[string]task.Handler {
 	return all
 }
 
+// relay copies a line from the log of a guest's task. A warning there is one here too.
+func relay(log *task.Log, prefix, line string) {
+	if warning, ok := strings.CutPrefix(line, "WARN: "); ok {
+		log.Warnf("%s%s", prefix, warning)
+		return
+	}
+	log.Printf("%s%s", prefix, line)
+}
+
 // run does it to one guest after the other, or to some at the same time.
 func (o Options) run(ctx context.Context, a action, r task.Request, log *task.Log) error {
 	caller, err := o.caller(r)
@@ -92,7 +102,7 @@ func (o Options) run(ctx context.Context, a action, r task.Request, log *task.Lo
 	say := func(format string, args ...any) {
 		mu.Lock()
 		defer mu.Unlock()
-		log.Printf(format, args...)
+		relay(log, "", fmt.Sprintf(format, args...))
 	}
 	for i, s := range steps {
 		if i > 0 && cap(free) > 1 && order(steps[i-1]) != order(s) {
@@ -260,7 +270,7 @@ func (o Options) pass(ctx context.Context, name string, r task.Request, log *tas
 			asking := task.Asking{Tree: o.Tree, Node: node, Line: func(text string) {
 				mu.Lock()
 				defer mu.Unlock()
-				log.Printf("%s: %s", node, text)
+				relay(log, node+": ", text)
 			}}
 			if e := asking.Do(ctx, task.Request{Type: name, User: r.User, Params: r.Params}); e != nil {
 				mu.Lock()

@@ -181,6 +181,9 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 	if err == nil {
 		err = f.make(ctx, f.Path(c.VMID), text)
 	}
+	if errors.Is(err, os.ErrExist) { // somebody else was quicker
+		err = fmt.Errorf("%s %d already exists", name, c.VMID)
+	}
 	if err != nil {
 		return fmt.Errorf("unable to create %s %d - %w", name, c.VMID, err)
 	}

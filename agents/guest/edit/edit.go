@@ -44,6 +44,7 @@ type Change struct {
 	Set    *guest.Section // new values
 	Delete []string       // keys
 	Revert []string       // keys whose change waits
+	Empty  []string       // those of Delete that were given an empty value; they need not be set
 	rules  Rules
 }
 
@@ -52,6 +53,13 @@ func Read(rules Rules, params map[string]string) (ch Change, err error) {
 	ch.Set, ch.rules = guest.NewSection(), rules
 	for _, key := range slices.Sorted(maps.Keys(params)) {
 		if guest.Keys(rules.Kind)[key] == nil {
+			continue
+		}
+		if params[key] == "" {
+			if series, _, _ := guest.Series(key); series == "unused" || key == "vmstate" {
+				return ch, Refusal{key, "an empty value would remove the volume with its data: use 'delete' for that"}
+			}
+			ch.Empty = append(ch.Empty, key)
 			continue
 		}
 		if err := guest.CheckValue(rules.Kind, key, params[key]); err != nil { // before a task makes volumes for it
@@ -64,6 +72,11 @@ func Read(rules Rules, params map[string]string) (ch Change, err error) {
 	}
 	if ch.Delete, err = ch.keys("delete", params["delete"]); err != nil {
 		return ch, err
+	}
+	for _, key := range ch.Empty {
+		if !slices.Contains(ch.Delete, key) {
+			ch.Delete = append(ch.Delete, key)
+		}
 	}
 	for _, key := range ch.Delete {
 		if slices.Contains(ch.Revert, key) {
@@ -151,11 +164,23 @@ func CheckProtection(kind layout.Kind, before *guest.Section, removed []string) 
 // whole cluster.
 func (ch Change) Complete(cluster datacenter.Config) {
 	identity.Address(ch.rules.Kind, ch.Set, cluster.Get("mac_prefix"), false)
+	Canonicalize(ch.rules.Kind, ch.Set)
 	if ch.rules.Complete != nil {
 		ch.rules.Complete(ch.Set)
 	}
 	if tags := ch.Set.Get("tags"); tags != "" {
 		ch.Set.Set("tags", strings.Join(uniqueTags(schema.SplitList(tags), cluster.Values("tag-style")), ";"))
+	}
+}
+
+// Canonicalize prints volumes and NICs as Proxmox VE does, with the default key first. Like
+// Proxmox VE, it keeps all other property strings as they were sent: clients compare the texts.
+func Canonicalize(kind layout.Kind, s *guest.Section) {
+	for _, v := range guest.Volumes(kind, s) {
+		s.Set(v.Key, v.String())
+	}
+	for _, n := range guest.Nets(kind, s) {
+		s.Set(n.Key, n.String())
 	}
 }
 
@@ -178,7 +203,9 @@ func (ch Change) Apply(c *guest.Config, gone func(key, old string) error) (warni
 	}
 	for _, key := range ch.Delete {
 		if !c.Main.Has(key) && !c.Pending.Has(key) {
-			warnings = append(warnings, fmt.Sprintf("cannot delete '%s' - not set in current configuration!", key))
+			if !slices.Contains(ch.Empty, key) {
+				warnings = append(warnings, fmt.Sprintf("cannot delete '%s' - not set in current configuration!", key))
+			}
 			continue
 		}
 		if err := replace(key, func() { c.Main.Delete(key) }); err != nil {

@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -91,10 +92,14 @@ func (a *Asked) IsStopped(ctx context.Context) bool {
 // Running refuses a guest that does not run. If that is unknown, its node has the last word.
 func Running(ctx context.Context, a *Asked) error {
 	if a.IsStopped(ctx) {
-		return fmt.Errorf("%s not running", a.Name())
+		return a.ByRunState(fmt.Errorf("%s not running", a.Name()))
 	}
 	return nil
 }
+
+// ByRunState returns a refusal that rests on whether the guest runs. The report of another node
+// may lag behind, so the API leaves the refusal to that node.
+func (a *Asked) ByRunState(refusal error) error { return cmp.Or(a.Domain.passOn(a.Call), refusal) }
 
 // services are what HA looks after.
 func (a *Asked) services() (resources.Services, error) {

@@ -150,6 +150,14 @@ func (d Domain) Entries(list []view.Entry) []method.Record {
 // typed is a setting as answers have it. What may have a fraction is a text, as it was
 // written.
 func (d Domain) typed(key, value string) any {
+	switch {
+	case key == "description":
+		return view.Description(d.Kind, value)
+	case d.Kind == layout.LXC && config.IsVolume(d.Kind, key) && strings.Contains(value, "volume="): // clients look for it in the first place
+		if v, err := config.ParseVolume(d.Kind, key, value); err == nil {
+			return v.String()
+		}
+	}
 	if rule := config.Keys(d.Kind)[key]; rule != nil && rule.Type != "number" {
 		return method.Typed(rule, value)
 	}

@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -217,7 +218,7 @@ func MoveDisk(_ context.Context, a *Asked) error {
 	}
 	j := a.Judge()
 	if other == "" {
-		return j.Space(id)
+		return cmp.Or(j.Space(id), a.movesSomewhere(own, id))
 	}
 	if j.VMID = VMIDOf(a.Call, "target-vmid"); j.VMID == a.Guest.VMID {
 		return method.Unfit(map[string]string{"target-vmid": "must be different than source VMID to reassign disk"})
@@ -228,4 +229,17 @@ func MoveDisk(_ context.Context, a *Asked) error {
 		return err
 	}
 	return j.Space(own)
+}
+
+// movesSomewhere refuses the move of a disk to where it is. Clients look for this in the answer, not in a task.
+func (a *Asked) movesSomewhere(from, to string) error {
+	key := a.Values["disk"]
+	v, err := config.ParseVolume(a.Domain.Kind, key, a.Guest.Main.Get(key))
+	if err != nil || from != to {
+		return nil // the task knows what is wrong with a disk
+	}
+	if now, err := a.Judge().Storages.Format(v.Volume); err == nil && cmp.Or(a.Values["format"], now) == now {
+		return errors.New("you can't move to the same storage with same format")
+	}
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/method"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -94,7 +95,7 @@ func removable(ctx context.Context, a *Asked) error {
 	case services.Named(a.sid()) && !a.Truth("purge"):
 		return fmt.Errorf("unable to remove %s - used in HA resources and purge parameter not set", a.Name())
 	case a.Runs(ctx) && !a.Truth("force"):
-		return fmt.Errorf("%s is running - destroy failed", a.Name())
+		return a.ByRunState(verbs.StillRunning(a.Domain.Kind, a.Guest.VMID))
 	}
 	return nil
 }
@@ -113,7 +114,14 @@ func cloneable(_ context.Context, a *Asked) error {
 			return err
 		}
 	}
-	return a.authorizeClone(source)
+	if err := a.authorizeClone(source); err != nil {
+		return err
+	}
+	linked := a.Values["full"] == "0" || a.Values["full"] == "" && a.Guest.Main.Bool(a.Domain.Kind, "template")
+	if linked && a.Domain.Kind == layout.LXC && a.Values["storage"] == "" { // clients look for this in the answer
+		return verbs.Linkable(a.Judge().Storages, a.Domain.Kind, source, a.Values["snapname"])
+	}
+	return nil
 }
 
 // StorageOf is that of a disk.

@@ -9,14 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/datacenter"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -36,7 +34,7 @@ func Changers(kind layout.Kind) []method.Need { return method.OneOn("/vms/{vmid}
 func (d Domain) settings() []method.Method {
 	return []method.Method{
 		{At: "PUT" + one + "/config", Tool: "{tool} set <vmid>", Text: "Change the configuration of a guest. The options are the settings of its file.",
-			Needs: Changers(d.Kind), Do: d.About(Set), Keys: d.SetKeys()},
+			Needs: Changers(d.Kind), Do: d.About(Set), TakesEmpty: true, Keys: d.SetKeys()},
 	}
 }
 
@@ -49,11 +47,11 @@ func (d Domain) SetKeys() schema.Keys {
 	}))
 }
 
-// Wanted are the parameters that are settings.
+// Wanted are the parameters that give settings a value.
 func (a *Asked) Wanted() map[string]string {
 	all := map[string]string{}
 	for key, value := range a.Params {
-		if config.Keys(a.Domain.Kind)[key] != nil {
+		if config.Keys(a.Domain.Kind)[key] != nil && value != "" {
 			all[key] = value
 		}
 	}
@@ -85,7 +83,7 @@ func (a *Asked) Change(context.Context) (ch change, err error) {
 	if ch.Change, unlocks, err = a.Domain.Driver.Change(a.Params, a.Guest.Config); err != nil {
 		return ch, Unfit(err)
 	}
-	wanted, others := a.Wanted(), append(schema.SplitList(a.Values["delete"]), schema.SplitList(a.Values["revert"])...)
+	wanted, others := a.Wanted(), slices.Concat(schema.SplitList(a.Values["delete"]), schema.SplitList(a.Values["revert"]), ch.Empty)
 	if len(wanted)+len(others) == 0 {
 		return ch, errors.New("no options specified")
 	}
@@ -115,16 +113,23 @@ func Set(ctx context.Context, a *Asked) (any, error) {
 		return nil, err
 	}
 	a.report()
-	heard := a.listen(ctx)
+	keys := append(ch.Change.Set.Keys(), ch.Delete...)
 	if ch.concernsNode(a.Domain.Kind) {
-		err = a.Finish(ctx)
-	} else {
-		err = a.save(ctx, ch)
+		if err = a.Finish(ctx); err != nil { // of whose error only the text comes back
+			if failed := a.Files().HotplugErrors(a.Guest.VMID, keys); failed != nil && failed.Error() == err.Error() {
+				err = failed
+			}
+		}
+	} else if err = a.save(ctx, ch); err == nil && a.Runs(ctx) {
+		err = a.Files().AwaitApplied(ctx, a.Guest.VMID, keys)
 	}
-	if err != nil {
-		return nil, err
+	if failed, ok := errors.AsType[conf.HotplugErrors](err); ok && a.Line == nil { // a tool prints the report as it is
+		for key, report := range failed {
+			failed[key] = "hotplug problem - " + report
+		}
+		return nil, method.Unfit(failed)
 	}
-	return nil, heard(append(ch.Change.Set.Keys(), ch.Delete...))
+	return nil, err
 }
 
 // concernsNode reports whether a change is about volumes, or depends on what the node has.
@@ -173,50 +178,4 @@ func (a *Asked) report() {
 		}
 	}
 	a.Line(fmt.Sprintf("update %s: %s", a.Name(), strings.Join(words, " ")))
-}
-
-// How long the agent of a running guest may take to try a change, and how often it is
-// looked for.
-const (
-	heardWait = 30 * time.Second
-	heardPoll = 10 * time.Millisecond
-)
-
-// listen returns what waits until the agent has done with a running guest what its file
-// says by then, and returns what could not be done of the keys. Where no agent speaks, or
-// nobody waits for the answer, there is nothing to wait for.
-func (a *Asked) listen(ctx context.Context) func(keys []string) error {
-	node := a.Domain.on(a.Node)
-	if a.Line == nil || reconcile.Read(node.Tree, a.Guest.Path).State == "" || !a.Runs(ctx) {
-		return func([]string) error { return nil }
-	}
-	return func(keys []string) error {
-		ctx, cancel := context.WithTimeout(ctx, heardWait)
-		defer cancel()
-		for {
-			g, err := node.Load(a.Guest.VMID)
-			if err != nil {
-				return err
-			}
-			if said := reconcile.Read(node.Tree, g.Path); said.Value("digest") == g.Digest {
-				return failed(said, keys)
-			}
-			select {
-			case <-time.After(heardPoll):
-			case <-ctx.Done():
-				return fmt.Errorf("saved, but the agent of %s has not looked at it within %s", a.Name(), heardWait)
-			}
-		}
-	}
-}
-
-// failed returns what an agent says that it could not do with some settings.
-func failed(said reconcile.Document, keys []string) error {
-	var errs []error
-	for _, text := range said.Errors {
-		if slices.ContainsFunc(keys, func(key string) bool { return strings.Contains(text, " "+key+": ") }) {
-			errs = append(errs, errors.New(text))
-		}
-	}
-	return errors.Join(errs...)
 }

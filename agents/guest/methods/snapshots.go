@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/snapshot"
+	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -53,7 +54,7 @@ func listSnapshots(ctx context.Context, a *Asked) (any, error) {
 	}
 	all := []method.Record{}
 	for _, s := range snapshot.Tree(a.Guest.Config) {
-		r := method.Record{"name": s.Name, "description": s.Description}
+		r := method.Record{"name": s.Name, "description": view.Description(a.Domain.Kind, s.Description)}
 		r.Put("parent", s.Parent)
 		r.Put("snapstate", s.State)
 		if s.Name == snapshot.Current {

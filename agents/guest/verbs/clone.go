@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
@@ -189,11 +190,14 @@ func (k *cloning) firewall(ctx context.Context) error {
 }
 
 // linkable refuses disks that nothing can stand on.
-func (k *cloning) linkable() error {
-	for _, v := range k.disks() {
-		can, err := k.Catalog.Can("clone", v.Volume, k.Text("snapname"))
-		if err == nil && !can {
-			err = fmt.Errorf("linked clone feature for '%s' is not available", v.Volume)
+func (k *cloning) linkable() error { return Linkable(k.Catalog, k.Kind, k.source, k.Text("snapname")) }
+
+// Linkable refuses a guest or snapshot with a disk that cannot have a linked clone.
+func Linkable(storages storage.Catalog, kind layout.Kind, source *config.Section, snapshot string) error {
+	for _, v := range clonedDisks(kind, source) {
+		can, err := storages.Can("clone", v.Volume, snapshot)
+		if err == nil && !can { // clients know both spellings
+			err = job.Wording(fmt.Sprintf("%s clone feature for '%s' is not available", map[layout.Kind]string{layout.QEMU: "linked", layout.LXC: "Linked"}[kind], v.Volume))
 		}
 		if err != nil {
 			return err
@@ -203,8 +207,10 @@ func (k *cloning) linkable() error {
 }
 
 // disks are the volumes that a clone gets copies of.
-func (k *cloning) disks() (all []config.Volume) {
-	for _, v := range config.Volumes(k.Kind, k.source) {
+func (k *cloning) disks() []config.Volume { return clonedDisks(k.Kind, k.source) }
+
+func clonedDisks(kind layout.Kind, source *config.Section) (all []config.Volume) {
+	for _, v := range config.Volumes(kind, source) {
 		if _, _, ok := v.Storage(); ok && !v.IsCDROM() {
 			all = append(all, v)
 		}
@@ -253,6 +259,7 @@ func (k *cloning) settings(ctx context.Context) *config.Section {
 		made.Delete(key)
 	}
 	made.Delete("lock", "parent", "snaptime", "snapstate", "template", "digest")
+	edit.Canonicalize(k.Kind, made)
 	k.Cloner.Renew(ctx, made)
 	if text := k.Text("description"); text != "" {
 		made.Set("description", text)

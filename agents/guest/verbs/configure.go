@@ -38,7 +38,18 @@ func (j Work) Configure(ctx context.Context) error {
 	if err := errors.Join(change.Check(c), j.CheckHook(change.Set.Get("hookscript")), joined); err != nil {
 		return err
 	}
-	return j.Change(ctx, c, change)
+	return j.ChangeAndApply(ctx, c, change)
+}
+
+// ChangeAndApply is Change, and fails if a running guest cannot take the change.
+func (j Work) ChangeAndApply(ctx context.Context, checked *config.Config, change edit.Change) error {
+	if err := j.Change(ctx, checked, change); err != nil {
+		return err
+	}
+	if running, err := j.Running(ctx, j.VMID); err != nil || !running {
+		return err
+	}
+	return j.AwaitApplied(ctx, j.VMID, append(change.Set.Keys(), change.Delete...))
 }
 
 // Change makes a change of settings that has passed its checks on a configuration, with

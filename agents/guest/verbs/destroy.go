@@ -12,6 +12,14 @@ import (
 	"etcpve/cfs/layout"
 )
 
+// StillRunning refuses to destroy a running guest, in the words that clients know.
+func StillRunning(kind layout.Kind, vmid uint32) error {
+	if kind == layout.LXC {
+		return fmt.Errorf("unable to destroy CT %d - container is running", vmid)
+	}
+	return fmt.Errorf("VM %d is running - destroy failed", vmid)
+}
+
 // Destroy removes a stopped guest with all its volumes.
 func (j Work) Destroy(ctx context.Context) error {
 	allow, err := j.DeferStart(ctx, j.VMID)
@@ -28,7 +36,7 @@ func (j Work) Destroy(ctx context.Context) error {
 	}
 	running, err := j.Running(ctx, j.VMID)
 	if err == nil && running && !j.Truth("force") {
-		err = fmt.Errorf("%s is running - destroy failed", j.Name())
+		err = StillRunning(j.Kind, j.VMID)
 	}
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // hidden is shown in place of a password.
@@ -19,6 +20,14 @@ func Value(s *guest.Section, key string) string {
 		return hidden
 	}
 	return s.Get(key)
+}
+
+// Description is that of a guest or a snapshot as Proxmox VE shows it: a container's ends with a line feed.
+func Description(kind layout.Kind, text string) string {
+	if kind == layout.LXC && text != "" {
+		return text + "\n"
+	}
+	return text
 }
 
 // Keys are the keys of a section with the description, sorted.

@@ -61,11 +61,15 @@ func (d domain) remove(ctx context.Context, c *method.Call) error {
 	id := vmid(c.Values["sid"])
 	var kind string
 	err := d.edit(ctx, files.Resources, func(file *section.Document) error {
-		if s, found := file.Section(id); found {
-			kind = s.Type
+		s, found := file.Section(id)
+		if kind = s.Type; !found {
+			return nil
 		}
-		return drop(file, id, "resource")
+		return file.Remove(id)
 	})
+	if err == nil && kind == "" { // some clients know the first words, others the last
+		return fmt.Errorf("cannot delete service '%s', not HA managed: no such resource", c.Values["sid"])
+	}
 	if err != nil || c.Values["purge"] != "" && !c.Truth("purge") {
 		return err
 	}

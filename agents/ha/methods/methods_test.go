@@ -21,7 +21,7 @@ func TestServicesUnderHighAvailability(t *testing.T) {
 		{"GET /cluster/ha/resources", `[{"digest":"`, denied},
 		{"GET /cluster/ha/resources/ct:101", `{"digest":"`, ""},
 		{"PUT /cluster/ha/resources/vm:100 max_restart=5", `null}`, denied},
-		{"PUT /cluster/ha/resources/vm:100 comment=a%0Ab", `null,"message":"ha/resources.cfg: Parameter verification failed.\n","errors":{"comment":`, ""},
+		{"PUT /cluster/ha/resources/vm:100 comment=a%0Ab", `null,"message":"Parameter verification failed.\n","errors":{"comment":`, ""},
 		{"GET /cluster/ha/resources?type=lxc", `null,"message":"Parameter verification failed`, ""},
 		{"GET /cluster/ha/status/current", `[{"id":"quorum","node":"n1","quorate":1,"status":"OK","type":"quorum"},` +
 			`{"failback":1,"id":"service:ct:101","max_relocate":3,"max_restart":1,"node":"n2","request_state":"stopped","sid":"ct:101","state":"queued","status":"ct:101 (n2, queued)","type":"service"},` +

@@ -31,7 +31,8 @@ type Collection struct {
 	ID         string // what names a thing, in parameters and answers
 	Noun       string // what a thing is called
 
-	Absent int // the status for a thing that does not exist; default 500
+	Absent     int    // the status for a thing that does not exist; default 500
+	AbsentText string // the message for it, with %s for its name, where clients know other words than the usual ones
 
 	// Objects are the property strings that answers hold taken apart.
 	Objects []string
@@ -162,7 +163,7 @@ func (k Collection) Find(id string) (method.Record, error) {
 }
 
 func (k Collection) missing(id string) error {
-	return &method.Refusal{Status: cmp.Or(k.Absent, http.StatusInternalServerError), Text: fmt.Sprintf("%s '%s' does not exist", k.Noun, id)}
+	return &method.Refusal{Status: cmp.Or(k.Absent, http.StatusInternalServerError), Text: fmt.Sprintf(cmp.Or(k.AbsentText, k.Noun+" '%s' does not exist"), id)}
 }
 
 // Show is the function of the method that shows one thing.

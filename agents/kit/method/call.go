@@ -168,7 +168,11 @@ func (c *Call) Can(path string, privileges ...string) bool {
 
 // Accept refuses values that the method does not take, and writes truths as 0 or 1.
 func (m *Method) Accept(c *Call) error {
+	m.ResolveEmpty(c)
 	values := maps.Clone(c.Values)
+	maps.DeleteFunc(values, func(name, value string) bool {
+		return value == "" && m.Keys[name] != nil && bool(m.Keys[name].Optional)
+	})
 	for name, parts := range c.Lists {
 		if rule := m.Keys[name]; rule != nil && rule.Type == "array" && len(parts) > 0 {
 			for _, part := range parts[1:] {

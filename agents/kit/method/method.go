@@ -39,6 +39,9 @@ type Method struct {
 	OnNode    bool // only {node} itself can answer: whoever is asked passes it on
 	LocalOnly bool // {node} has to be the one that is asked
 
+	// TakesEmpty says that Do gets all empty values, and takes them for "not set": see ResolveEmpty.
+	TakesEmpty bool
+
 	Do func(context.Context, *Call) (any, error)
 
 	// Below is the key by which the answer names what there is below the path.

@@ -39,10 +39,11 @@ type driver struct {
 func Table(d guests.Domain, run string) []method.Method {
 	d.Kind, d.Driver = layout.LXC, driver{d, run}
 	d.Extras = map[string]guests.Extra{
-		"start":   {Root: "skiplock", Keys: schema.Keys{"debug": schema.Truth().Else(0).Says("Have liblxc log all that it does, in /run/pve-lxc/VMID.log.")}},
-		"stop":    {Root: "skiplock"},
-		"destroy": {Keys: schema.Keys{"force": schema.Truth().Else(0).Says("End it first if it runs.")}},
-		"clone":   {Keys: schema.Keys{"bwlimit": guests.ContainerBandwidth(), "hostname": schema.Named("dns-name").Says("Host name of the clone.")}},
+		"start":    {Root: "skiplock", Check: notRunning, Keys: schema.Keys{"debug": schema.Truth().Else(0).Says("Have liblxc log all that it does, in /run/pve-lxc/VMID.log.")}},
+		"stop":     {Root: "skiplock", Check: notStopped},
+		"shutdown": {Check: notStopped},
+		"destroy":  {Keys: schema.Keys{"force": schema.Truth().Else(0).Says("End it first if it runs.")}},
+		"clone":    {Keys: schema.Keys{"bwlimit": guests.ContainerBandwidth(), "hostname": schema.Named("dns-name").Says("Host name of the clone.")}},
 	}
 	restart := schema.Keys{
 		"bwlimit": guests.ContainerBandwidth(),

@@ -139,7 +139,7 @@ func configure(ctx context.Context, j job.Job) error {
 	if err := errors.Join(change.Check(c), w.CheckHook(change.Set.Get("hookscript"))); err != nil {
 		return err
 	}
-	return w.Change(ctx, c, change)
+	return w.ChangeAndApply(ctx, c, change)
 }
 
 // resize grows a volume and the file system on it.

@@ -81,7 +81,9 @@ func write(params map[string]string, now *config.Section) {
 	}
 	if value, ok := params["cdrom"]; ok {
 		delete(params, "cdrom")
-		params["ide2"] = rules.AsCDROM(value)
+		if value != "" || params["ide2"] == "" {
+			params["ide2"] = rules.AsCDROM(value)
+		}
 	}
 }
 

@@ -17,7 +17,7 @@ func (d domain) settings() []method.Method {
 	disks := method.On("/vms/{vmid}", "VM.Config.Disk")
 	drives := guests.Drives(layout.QEMU, "unused")
 	return []method.Method{
-		{At: "POST" + one + "/config", Text: "Change the configuration of a VM by a task.", Needs: guests.Changers(layout.QEMU), Do: d.About(setLater),
+		{At: "POST" + one + "/config", Text: "Change the configuration of a VM by a task.", Needs: guests.Changers(layout.QEMU), Do: d.About(setLater), TakesEmpty: true,
 			Keys: d.SetKeys().With(schema.Keys{
 				"background_delay":       schema.Integer().Min(1).Max(30).Says("Seconds to wait for the end."),
 				"import-working-storage": guests.StorageID("Storage to unpack an image on that comes from an appliance."),

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -113,7 +114,7 @@ func (p Node) Make(ctx context.Context, j job.Job, vmid uint32, w *job.Wish) (bo
 // AllocateCloudInit makes the volume for what cloud-init reads. One that is there
 // still, as QEMU had it open when its drive was taken away, is used again.
 func AllocateCloudInit(ctx context.Context, j job.Job, vmid uint32, w *job.Wish, storageID string) error {
-	made, err := cloudInitOn(ctx, j, storageID, vmid)
+	made, err := cloudInitOn(ctx, j, storageID, vmid, w.Options["format"])
 	if err != nil {
 		return err
 	}
@@ -124,7 +125,7 @@ func AllocateCloudInit(ctx context.Context, j job.Job, vmid uint32, w *job.Wish,
 	return nil
 }
 
-func cloudInitOn(ctx context.Context, j job.Job, storageID string, vmid uint32) (string, error) {
+func cloudInitOn(ctx context.Context, j job.Job, storageID string, vmid uint32, format string) (string, error) {
 	_, plugin, err := j.Catalog.Find(storageID)
 	if err != nil {
 		return "", err
@@ -135,12 +136,15 @@ func cloudInitOn(ctx context.Context, j job.Job, storageID string, vmid uint32) 
 	}
 	for _, i := range there {
 		if volume := storageID + ":" + i.Name; (config.Volume{Volume: volume}).IsCloudInit() {
-			return volume, nil
+			if has, err := j.Catalog.Format(volume); format == "" || err == nil && has == format {
+				return volume, nil
+			}
 		}
 	}
-	r := storage.Request{VMID: vmid, Format: "raw", Name: fmt.Sprintf("vm-%d-cloudinit", vmid), Bytes: cloudInitSize}
-	if _, err := plugin.Parse(fmt.Sprintf("%d/%s.qcow2", vmid, r.Name)); err == nil {
-		r.Format, r.Name = "qcow2", r.Name+".qcow2"
+	r := storage.Request{VMID: vmid, Format: cmp.Or(format, "raw"), Name: fmt.Sprintf("vm-%d-cloudinit", vmid), Bytes: cloudInitSize}
+	if _, err := plugin.Parse(fmt.Sprintf("%d/%s.qcow2", vmid, r.Name)); err == nil { // the storage keeps files
+		r.Format = cmp.Or(format, "qcow2")
+		r.Name += "." + r.Format
 	}
 	return j.Alloc(ctx, storageID, r)
 }

@@ -83,7 +83,7 @@ func TestCommandsRefuse(t *testing.T) {
 		"add ct:102 --type vm":                     "255: service 'ct:102' is not of type 'vm'",
 		"add 100":                                  "255: ha/resources.cfg: service 'vm:100' is a resource already",
 		"add vm:999":                               "255: service 'vm:999': no such guest",
-		"remove 102":                               "255: ha/resources.cfg: no such resource '102'",
+		"remove 102":                               "255: cannot delete service '102', not HA managed: no such resource",
 		"crm-command migrate 999 n1":               "255: service '999': no such guest",
 		"rules add resource-affinity pair --resources vm:100,vm:101 --affinity positive": "255: ha/rules.cfg: rule 'apart': rule shares two or more resources with a positive resource affinity rule",
 		"rules add resource-affinity one --resources vm:100 --affinity positive":         "255: ha/rules.cfg: rule 'one': rule is ineffective as there are less than two resources",

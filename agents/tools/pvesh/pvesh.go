@@ -55,7 +55,7 @@ func New(p Node) *cli.Tool {
 		}},
 	}}
 	for _, v := range verbs {
-		t.Commands = append(t.Commands, cli.Command{Words: v.command, Summary: v.text, Args: path, Options: options,
+		t.Commands = append(t.Commands, cli.Command{Words: v.command, Summary: v.text, Args: path, Options: options, TakesEmpty: true,
 			Further: func(args []string) schema.Keys { return p.further(v.verb, args) },
 			Run: func(ctx context.Context, c *cli.Call) error {
 				m, answer, err := p.ask(ctx, c, v.verb, c.Value("api_path"))

@@ -115,6 +115,7 @@ type Entry struct {
 	Line    int
 	Negated bool
 	Address Address // an alias, an address, a network or a range; never a set
+	Written string  // the address as the file spells it
 	Comment string
 }
 
@@ -124,6 +125,8 @@ type Alias struct {
 	Since         int    // line from which on the name may be used
 	Name, Comment string // the name is folded to lower case
 	Address       Address
+
+	WrittenName, WrittenAddress string // as the file spells them
 }
 
 // Parse reads a rule file. It never fails: what cannot be read is in Problems.

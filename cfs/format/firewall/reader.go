@@ -182,7 +182,7 @@ func (r *Reader) alias(p piece) {
 	if !first {
 		r.refuse(p, 0, m[1], "alias is defined twice")
 	}
-	r.doc.Aliases = append(r.doc.Aliases, Alias{Line: p.line, Since: since, Name: name, Address: address, Comment: comment})
+	r.doc.Aliases = append(r.doc.Aliases, Alias{Line: p.line, Since: since, Name: name, Address: address, Comment: comment, WrittenName: m[1], WrittenAddress: m[2]})
 }
 
 func (r *Reader) entry(p piece, set *IPSet) {
@@ -207,7 +207,7 @@ func (r *Reader) entry(p piece, set *IPSet) {
 		r.warn(p, offset, set.Name, "'"+body+"' is in the set already")
 		return
 	}
-	set.Entries = append(set.Entries, Entry{Line: p.line, Negated: negated, Address: address, Comment: comment})
+	set.Entries = append(set.Entries, Entry{Line: p.line, Negated: negated, Address: address, Written: body, Comment: comment})
 }
 
 // missingAlias reports whether an alias is defined neither above nor, as far

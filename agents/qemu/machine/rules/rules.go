@@ -46,7 +46,7 @@ func Read(params map[string]string) (edit.Change, error) {
 
 // AsCDROM is a drive that is one for CDs.
 func AsCDROM(value string) string {
-	if strings.Contains(value, "media=") {
+	if value == "" || strings.Contains(value, "media=") {
 		return value
 	}
 	return value + ",media=cdrom"

@@ -38,8 +38,8 @@ func Of(j job.Job) Work {
 // settings are the parameters that are keys of a configuration.
 func (j Work) settings() (keys []string) {
 	table := config.Keys(layout.QEMU)
-	for key := range j.Params {
-		if table[key] != nil {
+	for key, value := range j.Params {
+		if table[key] != nil && value != "" {
 			keys = append(keys, key)
 		}
 	}

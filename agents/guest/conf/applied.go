@@ -1,0 +1,55 @@
+package conf
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	book "etcpve/agents/guest"
+)
+
+// HotplugErrors are the settings that a running guest could not take, each with the agent's report. They
+// stay in the configuration as pending changes.
+type HotplugErrors map[string]string
+
+func (e HotplugErrors) Error() string {
+	var lines []string
+	for _, key := range slices.Sorted(maps.Keys(e)) {
+		lines = append(lines, e[key])
+	}
+	return strings.Join(lines, "; ")
+}
+
+// AwaitApplied waits until the agent of a running guest has tried the last change of its
+// configuration, and returns HotplugErrors for those of the keys that have failed.
+func (f Files) AwaitApplied(ctx context.Context, vmid uint32, keys []string) error {
+	f.CatchUp(ctx, vmid)
+	text, err := f.Read(ctx, f.Path(vmid))
+	said := f.Said(vmid)
+	switch {
+	case err != nil || said.State == "":
+		return err
+	case !said.IsOf(text) && time.Since(said.Time) > catchUpWait: // else a later change has come between
+		return fmt.Errorf("saved, but the agent of %s %d has not looked at it within %s", book.Noun(f.Kind), vmid, catchUpWait)
+	}
+	return f.HotplugErrors(vmid, keys)
+}
+
+// HotplugErrors returns what the agent of a guest reports that it could not do with some settings.
+func (f Files) HotplugErrors(vmid uint32, keys []string) error {
+	failed := HotplugErrors{}
+	for _, text := range f.Said(vmid).Errors {
+		for _, key := range keys {
+			if strings.Contains(text, " "+key+": ") {
+				failed[key] = text
+			}
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	return failed
+}

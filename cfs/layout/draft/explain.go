@@ -1,0 +1,77 @@
+package draft
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"etcpve/cfs/format/members"
+)
+
+// An explained is an error of the cluster file system with its reason, which an errno cannot carry.
+type explained struct {
+	reason string
+	cause  error
+}
+
+func (e *explained) Error() string { return e.reason }
+func (e *explained) Unwrap() error { return e.cause }
+
+// Explain replaces the text of an error with which the cluster file system has refused a change:
+// by the checker's reason, or by the lack of quorum. Any other error is returned as it is.
+func Explain(err error) error {
+	if _, done := errors.AsType[*explained](err); done || err == nil {
+		return err
+	}
+	if e, ok := errors.AsType[*os.LinkError](err); ok {
+		return explain(e.New, err)
+	}
+	if e, ok := errors.AsType[*os.PathError](err); ok {
+		return explain(e.Path, err)
+	}
+	return err
+}
+
+// explain is Explain for a change of a known file.
+func explain(path string, err error) error {
+	invalid := errors.Is(err, syscall.EINVAL)
+	if !invalid && !errors.Is(err, syscall.EACCES) {
+		return err
+	}
+	tree, cluster, ok := treeOf(path)
+	switch {
+	case !ok:
+	case invalid:
+		if reason := lastRefusal(tree, strings.TrimPrefix(path, tree+"/")); reason != "" {
+			return &explained{reason, err}
+		}
+	case cluster.Cluster && !cluster.Quorate:
+		return &explained{"cluster not ready - no quorum?", err}
+	}
+	return err
+}
+
+// treeOf finds the root of the cluster file system that a path is in.
+func treeOf(path string) (tree string, cluster members.Members, ok bool) {
+	for tree = filepath.Dir(path); tree != filepath.Dir(tree); tree = filepath.Dir(tree) {
+		if text, err := os.ReadFile(filepath.Join(tree, ".members")); err == nil {
+			cluster, err = members.Parse(text)
+			return tree, cluster, err == nil
+		}
+	}
+	return "", cluster, false
+}
+
+// lastRefusal returns the newest line of .rejected about a file, as "FILE:LINE:COLUMN: KEY: REASON".
+func lastRefusal(tree, name string) string {
+	text, _ := os.ReadFile(filepath.Join(tree, ".rejected")) // without it no reason is known
+	for _, line := range slices.Backward(strings.Split(string(text), "\n")) {
+		if fields := strings.SplitN(line, " ", 3); len(fields) == 3 && strings.HasPrefix(fields[2], name+":") {
+			return fields[2]
+		}
+	}
+	return ""
+}
