@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
+	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 )
@@ -45,6 +47,7 @@ func (m *Move) copy(ctx context.Context, c Cargo, state string) error {
 		return err
 	}
 	q.State, q.Base, q.Onto = state, m.bases[c.Volume], m.moved[c.Volume]
+	q.Sparse = true
 	if err := m.Catalog.ActivateVolumes(ctx, "", c.Volume); err != nil {
 		return err
 	}
@@ -59,7 +62,7 @@ func (m *Move) copy(ctx context.Context, c Cargo, state string) error {
 	}
 	m.Log.Printf("copying '%s' to storage '%s' on node '%s' (%s)", c.Volume, c.storage, m.Target, chosen.Stream)
 	began := time.Now()
-	sent, made, err := m.pour(ctx, conn, c, q.stream(chosen.Stream), q.Bytes)
+	sent, made, err := m.pour(ctx, conn, c, q.stream(chosen.Stream), q.Bytes, chosen.Sparse)
 	if err != nil {
 		return err
 	}
@@ -70,7 +73,7 @@ func (m *Move) copy(ctx context.Context, c Cargo, state string) error {
 
 // pour sends the content of a volume of so many bytes. The other node may refuse it midway: then
 // no more is sent.
-func (m *Move) pour(ctx context.Context, conn *tunnel.Conn, c Cargo, stream storage.Stream, bytes int64) (int64, string, error) {
+func (m *Move) pour(ctx context.Context, conn *tunnel.Conn, c Cargo, stream storage.Stream, bytes int64, encoded bool) (int64, string, error) {
 	sending, stop := context.WithCancel(ctx)
 	defer stop()
 	type result struct {
@@ -84,7 +87,9 @@ func (m *Move) pour(ctx context.Context, conn *tunnel.Conn, c Cargo, stream stor
 		heard <- result{a, err}
 	}()
 	to := conn.Stream(sending, m.Limit)
-	err := m.Catalog.Export(sending, c.Volume, stream, m.Log.Meter("").Writer(to, bytes))
+	err := sparse.Send(to, encoded, func(to io.Writer) error {
+		return m.Catalog.Export(sending, c.Volume, stream, m.Log.Meter("").Writer(to, bytes))
+	})
 	if err == nil {
 		err = to.Close()
 	} else {

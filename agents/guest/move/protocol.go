@@ -42,6 +42,7 @@ type Request struct {
 	State     string   `json:",omitempty"` // the snapshot that the stream holds; "" for the present state
 	Base      string   `json:",omitempty"` // the snapshot since which it holds the changes
 	Onto      string   `json:",omitempty"` // the copy that has Base
+	Sparse    bool     `json:",omitempty"` // the sender can encode runs of zeros; older releases cannot
 
 	// Of what is to wait for a guest that runs.
 	Arrival json.RawMessage `json:",omitempty"` // by its kind
@@ -64,6 +65,7 @@ func (q Request) stream(form string) storage.Stream {
 type answer struct {
 	Error  string `json:",omitempty"`
 	Stream string `json:",omitempty"` // the form that was chosen
+	Sparse bool   `json:",omitempty"` // runs of zeros are to be encoded
 	Volume string `json:",omitempty"` // what was made
 }
 

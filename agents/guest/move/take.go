@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 )
@@ -22,10 +23,13 @@ func (s *session) volume(ctx context.Context, c *tunnel.Conn, q Request) (answer
 	if err != nil {
 		return answer{}, err
 	}
-	if err := c.Send(answer{Stream: form}); err != nil {
+	if err := c.Send(answer{Stream: form, Sparse: q.Sparse}); err != nil {
 		return answer{}, err
 	}
 	from := c.Reader(roomFor(q, form))
+	if q.Sparse {
+		from = sparse.NewDecoder(c.Reader(math.MaxInt64), roomFor(q, form))
+	}
 	// Only the names of disks are numbers; others say what the volume is for.
 	renamed := strings.Contains(q.File, "-disk-")
 	made, err := s.Catalog.Import(ctx, id, q.stream(form), renamed, s.claim, from)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/kit/sparse"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -59,7 +62,11 @@ func (s *session) importVolume(ctx context.Context, c command) (reply, error) {
 		}
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		in.volume, in.err = s.ReceiveVolume(ctx, id, storage.Stream{Format: form, Snapshots: snapshots}, c.AllowRename != 0, conn)
+		from := io.Reader(conn)
+		if c.Sparse != 0 {
+			from = sparse.NewDecoder(conn, math.MaxInt64)
+		}
+		in.volume, in.err = s.ReceiveVolume(ctx, id, storage.Stream{Format: form, Snapshots: snapshots}, c.AllowRename != 0, from)
 	}()
 	return reply{Socket: path, Format: form}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
@@ -41,7 +43,7 @@ func (s *sending) copy(ctx context.Context, c cargo) (string, error) {
 	}
 	r, err := s.line.ask(ctx, command{
 		Cmd: cmdImport, Storage: c.storage, Format: at.Volume.Format, VolumeName: s.nameThere(at.Volume.File),
-		ExportFormats: strings.Join(forms, ","), AllowRename: 1,
+		ExportFormats: strings.Join(forms, ","), AllowRename: 1, Sparse: s.sparse,
 	})
 	if err != nil {
 		return "", err
@@ -51,7 +53,9 @@ func (s *sending) copy(ctx context.Context, c cargo) (string, error) {
 		return "", err
 	}
 	s.Log.Printf("copying '%s' to storage '%s' (%s)", c.volume, c.storage, r.Format)
-	err = s.Catalog.Export(ctx, c.volume, storage.Stream{Format: r.Format}, s.Log.Meter("").Writer(tunnel.Paced(ctx, conn, s.limit), bytes))
+	err = sparse.Send(tunnel.Paced(ctx, conn, s.limit), s.sparse != 0, func(to io.Writer) error {
+		return s.Catalog.Export(ctx, c.volume, storage.Stream{Format: r.Format}, s.Log.Meter("").Writer(to, bytes))
+	})
 	// That it was closed in order says that all of it has come.
 	if err == nil {
 		err = conn.Close()

@@ -52,6 +52,7 @@ type command struct {
 	WithSnapshots number         `json:"with_snapshots,omitempty"`
 	AllowRename   number         `json:"allow_rename,omitempty"`
 	Drive         map[string]any `json:"drive,omitempty"`
+	Sparse        number         `json:"sparse,omitempty"` // runs of zeros are encoded; only if the reply to version has offered it
 
 	// config
 	Conf     string `json:"conf,omitempty"`
@@ -117,6 +118,7 @@ type reply struct {
 
 	API    number `json:"api,omitempty"`
 	Age    number `json:"age,omitempty"`
+	Sparse number `json:"sparse,omitempty"` // volumes may come with runs of zeros encoded; Proxmox VE and older releases do not say so
 	Limit  number `json:"bwlimit,omitempty"`
 	Ticket string `json:"ticket,omitempty"`
 

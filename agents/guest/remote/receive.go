@@ -165,7 +165,7 @@ func (s *session) answer(ctx context.Context, c command) (reply, error) {
 	}
 	switch c.Cmd {
 	case cmdVersion:
-		return reply{API: version}, nil
+		return reply{API: version, Sparse: 1}, nil
 	case cmdLimit:
 		return s.limit(ctx, c), nil
 	case cmdTicket:

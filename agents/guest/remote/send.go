@@ -49,6 +49,7 @@ type sending struct {
 	node    string // there
 	tunnel  string // path of the API for connections
 	line    *asker
+	sparse  number            // 1 if the other cluster takes volumes with runs of zeros encoded
 	limit   int64             // bytes per second; 0 for none
 	renamed map[string]string // volumes, as they are called there
 	fills   map[string]drive  // drives that QEMU fills there
@@ -128,7 +129,7 @@ func (s *sending) connect(ctx context.Context) error {
 		err = fmt.Errorf("remote tunnel endpoint has version %d, this one %d", r.API, version)
 	}
 	if err == nil {
-		err = s.speed(ctx)
+		s.sparse, err = r.Sparse, s.speed(ctx)
 	}
 	if err != nil {
 		s.line.close()

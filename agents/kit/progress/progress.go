@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/kit/sparse"
 	"etcpve/cfs/format/render"
 )
 
@@ -88,6 +89,19 @@ func (w *writer) Write(p []byte) (int, error) {
 	n, err := w.Writer.Write(p)
 	w.meter.Add(int64(n), w.total)
 	return n, err
+}
+
+// WriteZeros counts a hole as copied, in steps that keep the progress moving where zeros have to be sent.
+func (w *writer) WriteZeros(n int64) error {
+	for n > 0 {
+		step := min(n, 16<<20)
+		if err := sparse.WriteZeros(w.Writer, step); err != nil {
+			return err
+		}
+		w.meter.Add(step, w.total)
+		n -= step
+	}
+	return nil
 }
 
 // A Report is what a line says.

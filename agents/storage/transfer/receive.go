@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
@@ -73,7 +74,10 @@ func take(ctx context.Context, c storage.Catalog, conn *tunnel.Conn, log *task.L
 		return fmt.Errorf("volume '%s' cannot be made of a stream of the formats %v", o.Target, o.Formats)
 	}
 	from := conn.Reader(math.MaxInt64) // the storage is the limit
-	vacant := func(storage.ID) error { return conn.Send(answer{Format: o.Formats[i]}) }
+	if o.Sparse {
+		from = sparse.NewDecoder(from, math.MaxInt64)
+	}
+	vacant := func(storage.ID) error { return conn.Send(answer{Format: o.Formats[i], Sparse: o.Sparse}) }
 	if _, err := c.Import(ctx, o.Target, storage.Stream{Format: o.Formats[i]}, false, vacant, from); err != nil {
 		return err
 	}

@@ -10,10 +10,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 
+	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
@@ -24,10 +26,14 @@ import (
 type offer struct {
 	Target  string   // volume ID
 	Formats []string // in which the stream can come, the best first
+	Sparse  bool     // the sender can encode runs of zeros; older releases cannot
 }
 
 // An answer is the reply to an offer, and to a stream.
-type answer struct{ Error, Format string }
+type answer struct {
+	Error, Format string
+	Sparse        bool // runs of zeros are to be encoded
+}
 
 // Send makes the volume target on a node, in the best format that both storages know.
 func Send(ctx context.Context, from storage.Catalog, volume, node, target string) error {
@@ -41,10 +47,10 @@ func Send(ctx context.Context, from storage.Catalog, volume, node, target string
 	}
 	defer conn.Close()
 	conn.Bind(ctx)
-	if err := conn.Send(offer{target, formats}); err != nil {
+	if err := conn.Send(offer{Target: target, Formats: formats, Sparse: true}); err != nil {
 		return err
 	}
-	format, err := hear(conn, node)
+	chosen, err := hear(conn, node)
 	if err != nil {
 		return err
 	}
@@ -54,7 +60,8 @@ func Send(ctx context.Context, from storage.Catalog, volume, node, target string
 		verdict <- err
 	}()
 	to := conn.Stream(ctx, 0)
-	if err := from.Export(ctx, volume, storage.Stream{Format: format}, to); err != nil {
+	export := func(to io.Writer) error { return from.Export(ctx, volume, storage.Stream{Format: chosen.Format}, to) }
+	if err := sparse.Send(to, chosen.Sparse, export); err != nil {
 		_ = to.Abandon() // the connection may be what failed
 		return errors.Join(<-verdict, err)
 	}
@@ -84,13 +91,12 @@ func connect(ctx context.Context, from storage.Catalog, node string) (*tunnel.Co
 	return tunnel.Node{Tree: from.Tree, Name: from.Node}.Dial(ctx, node, f.Request.Params[keyAddress])
 }
 
-func hear(conn *tunnel.Conn, node string) (format string, err error) {
-	var a answer
+func hear(conn *tunnel.Conn, node string) (a answer, err error) {
 	if err := conn.Receive(&a); err != nil {
 		a.Error = err.Error()
 	}
 	if a.Error != "" {
-		return "", fmt.Errorf("node '%s': %s", node, a.Error)
+		return a, fmt.Errorf("node '%s': %s", node, a.Error)
 	}
-	return a.Format, nil
+	return a, nil
 }

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"syscall"
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/qemu/live/monitor"
@@ -56,36 +57,60 @@ func (j Jobs) JobName(node string) string { return j.tag() + strings.TrimPrefix(
 // OpenNode lets QEMU open a volume under the name of a node. It is for a copy of the node
 // source, and shows no more than that has: storages round sizes up, and QEMU copies between equals only.
 func (j Jobs) OpenNode(ctx context.Context, m *monitor.Monitor, name, volume, source string) error {
-	if err := j.Catalog.ActivateVolumes(ctx, "", volume); err != nil {
+	top, err := j.targetNode(ctx, m, volume, source)
+	if err != nil {
 		return err
+	}
+	top["node-name"] = name
+	return m.Run(ctx, "blockdev-add", top, nil)
+}
+
+// openBackupTarget is OpenNode for a backup job. Unlike a mirror, that job writes the holes of its
+// source as zeros that must be allocated, which fills a raw volume. So a filter declines these
+// requests; QEMU then writes buffers of zeros instead, and the node below turns them into holes.
+func (j Jobs) openBackupTarget(ctx context.Context, m *monitor.Monitor, name, volume, source string) error {
+	top, err := j.targetNode(ctx, m, volume, source)
+	if err != nil {
+		return err
+	}
+	if thin, _ := j.Catalog.Can("sparseinit", volume, ""); thin && top["driver"] == "raw" { // the volume was found above
+		decline := map[string]any{"event": "none", "iotype": "write-zeroes", "errno": int(syscall.ENOTSUP)}
+		top = map[string]any{"driver": "blkdebug", "image": top, "inject-error": []any{decline}}
+	}
+	top["node-name"] = name
+	return m.Run(ctx, "blockdev-add", top, nil)
+}
+
+// targetNode describes a volume that receives a copy. Zeros become holes in it: QEMU takes the
+// empty clusters of a qcow2 image with preallocated metadata for data.
+func (j Jobs) targetNode(ctx context.Context, m *monitor.Monitor, volume, source string) (map[string]any, error) {
+	if err := j.Catalog.ActivateVolumes(ctx, "", volume); err != nil {
+		return nil, err
 	}
 	b, err := j.Catalog.Blockdev(volume, "")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	cache := map[string]any{"direct": true, "no-flush": false}
 	file := map[string]any{"cache": cache, "discard": "unmap"}
 	for key, value := range b.Node {
 		file[key] = value
 	}
-	top := map[string]any{"node-name": name, "driver": b.Format, "file": file, "cache": cache, "discard": "unmap"}
-	if j.DetectZeroes {
-		top["detect-zeroes"] = "unmap"
-	}
+	top := map[string]any{"driver": b.Format, "file": file, "cache": cache, "discard": "unmap", "detect-zeroes": "unmap"}
 	if b.Format == "raw" {
 		sizes, err := Sizes(ctx, node.Talker(m))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		room, err := j.Catalog.Size(ctx, volume)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if room > sizes[source] { // else it may grow later
 			top["size"] = sizes[source]
 		}
 	}
-	return m.Run(ctx, "blockdev-add", top, nil)
+	return top, nil
 }
 
 // Sizes asks QEMU for the sizes of nodes, in bytes.
@@ -115,7 +140,7 @@ func (j Jobs) BackUp(ctx context.Context, vmid uint32, copies []*Backup) (err er
 	err = j.VM.QMP(ctx, vmid, func(m *monitor.Monitor) error {
 		for _, b := range copies {
 			name := j.JobName(b.Node)
-			if err := j.OpenNode(ctx, m, name, b.To, b.Node); err != nil {
+			if err := j.openBackupTarget(ctx, m, name, b.To, b.Node); err != nil {
 				return err
 			}
 			actions = append(actions, map[string]any{"type": "blockdev-backup", "data": map[string]any{
