@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha1"
@@ -20,6 +21,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/image"
 	"etcpve/agents/storage/transfer"
 	"etcpve/cfs/format/schema"
 )
@@ -146,10 +148,38 @@ func (d domain) take(_ context.Context, r task.Request, log *task.Log) error {
 		return errors.Join(err, os.Remove(from))
 	}
 	log.Printf("target file: %s", path)
-	if err := os.Rename(from, path); err != nil {
-		return errors.Join(err, os.Remove(from))
+	if err := install(from, path); err != nil {
+		return err
 	}
 	log.Printf("finished file import successfully")
+	return nil
+}
+
+// install gives a file that has arrived its name, or removes it.
+func install(arrived, path string) error {
+	err := checkImage(arrived, filepath.Base(path))
+	if err == nil {
+		err = os.Rename(arrived, path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(arrived))
+	}
+	return nil
+}
+
+// checkImage refuses a file that is not the disk image that its name says, or that refers to another file.
+func checkImage(arrived, name string) error {
+	format := strings.TrimPrefix(filepath.Ext(name), ".")
+	if format != "qcow2" && format != "vmdk" || strings.HasSuffix(name, "-flat.vmdk") { // which is raw
+		return nil
+	}
+	info, err := image.Read(arrived, format)
+	switch {
+	case err != nil:
+		return fmt.Errorf("'%s' is not a valid %s image: %w", name, format, cmp.Or(errors.Unwrap(err), err))
+	case info.Backing != "":
+		return fmt.Errorf("'%s' has a backing file, which is not allowed for imported images", name)
+	}
 	return nil
 }
 

@@ -111,8 +111,8 @@ func (d domain) fetch(ctx context.Context, r task.Request, log *task.Log) error 
 			return err
 		}
 	}
-	if err := os.Rename(name, at); err != nil {
-		return errors.Join(err, os.Remove(name))
+	if err := install(name, at); err != nil {
+		return err
 	}
 	log.Printf("download of '%s' to '%s' finished", where.Redacted(), at)
 	return nil

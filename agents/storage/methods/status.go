@@ -71,6 +71,9 @@ func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
 		looks.Go(func() {
 			all[i], failures[i] = d.look(ctx, s)
 			all[i]["storage"] = s.ID
+			if c.Truth("format") {
+				d.addFormats(all[i], s)
+			}
 			if total := all[i]["total"].(int64); total > 0 {
 				all[i]["used_fraction"] = float64(all[i]["used"].(int64)) / float64(total)
 			}
@@ -83,6 +86,19 @@ func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
 		}
 	}
 	return all, nil
+}
+
+// addFormats tells a client which formats it can offer for a new disk. "format" is the older form of "formats".
+func (d domain) addFormats(r method.Record, s *storage.Config) {
+	supported, standard := d.Formats(s)
+	valid := method.Record{}
+	for _, format := range supported {
+		valid[format] = 1
+	}
+	r["formats"], r["format"] = method.Record{"supported": supported, "default": standard}, []any{valid, standard}
+	if s.Type == "iscsi" || s.Type == "iscsidirect" { // LUNs are chosen, not created
+		r["select_existing"] = 1
+	}
 }
 
 // asked reports whether a list is to hold a storage. One that is not for this node counts

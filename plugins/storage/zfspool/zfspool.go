@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
@@ -57,6 +56,9 @@ func (Plugin) Features(*storage.Config) storage.Features {
 		"sparseinit": {"base", "current"}, "rename": {"current"}, "replicate": {"base", "current"},
 	}
 }
+
+// Formats returns the formats of new volumes.
+func (Plugin) Formats(*storage.Config) []string { return []string{"raw", "subvol"} }
 
 // set is the data set of a volume.
 func set(c *storage.Config, file string) string { return c.Value("pool") + "/" + file }
@@ -255,28 +257,6 @@ func (p Plugin) Free(ctx context.Context, c *storage.Config, v storage.Volume) e
 		}
 	}
 	return p.destroy(ctx, "-r", set(c, v.File))
-}
-
-// A data set is busy for a moment after somebody has closed its device: udev looks
-// at what was written, and a target lets go late.
-const (
-	busyPause = time.Second
-	busyTries = 10
-)
-
-// destroy removes a data set or a state, and waits while it is busy.
-func (p Plugin) destroy(ctx context.Context, words ...string) error {
-	for try := 1; ; try++ {
-		err := p.do(ctx, append([]string{"zfs", "destroy"}, words...)...)
-		if err == nil || try == busyTries || !strings.Contains(err.Error(), "dataset is busy") {
-			return err
-		}
-		select {
-		case <-time.After(busyPause):
-		case <-ctx.Done():
-			return errors.Join(err, ctx.Err())
-		}
-	}
 }
 
 // limit is the property that says how large a volume is.

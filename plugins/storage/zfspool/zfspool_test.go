@@ -142,7 +142,7 @@ func TestABusyVolumeIsDestroyedWhenItIsFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		busy := "! cannot destroy 'tank/vms/vm-100-disk-0': dataset is busy\n= 1\n"
 		destroy := "$ zfs destroy -r tank/vms/vm-100-disk-0\n"
-		p := zfspool.New(hosttest.New(t, listing+destroy+busy+destroy+busy+destroy+listing+destroy+"! permission denied\n= 1\n"))
+		p := zfspool.New(hosttest.New(t, listing+destroy+busy+"$ udevadm settle --timeout=30\n"+destroy+busy+destroy+listing+destroy+"! permission denied\n= 1\n"))
 		v, err := p.Parse("vm-100-disk-0")
 		if err != nil {
 			t.Fatal(err)

@@ -56,6 +56,9 @@ func (m *Machine) Run(_ context.Context, c host.Command) ([]byte, error) {
 	defer m.mu.Unlock()
 	switch c.Argv[0] {
 	case "udevadm":
+		if c.Argv[1] == "settle" {
+			return nil, nil
+		}
 		if _, ok := m.Sets[strings.TrimPrefix(c.Argv[3], "/dev/zvol/")]; !ok {
 			return nil, fmt.Errorf("no device %s", c.Argv[3])
 		}

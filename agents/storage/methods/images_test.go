@@ -1,0 +1,71 @@
+package methods
+
+import (
+	"bytes"
+	"mime/multipart"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"etcpve/agents/rest/resttest"
+)
+
+const form = resttest.Root + "\nContent-Type: application/x-www-form-urlencoded"
+
+func TestStoragesListTheirFormats(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put("storage.cfg", "dir: one\n\tpath "+t.TempDir()+"\n\tcontent images\n\tformat qcow2\n")
+	const want = `"format":[{"qcow2":1,"raw":1,"subvol":1,"vmdk":1},"qcow2"],"formats":{"default":"qcow2","supported":["qcow2","raw","subvol","vmdk"]}`
+	for query, listed := range map[string]bool{"&format=1": true, "": false} {
+		if _, body := s.Ask("GET", "/api2/json/nodes/n1/storage?storage=one"+query, resttest.Root, nil); strings.Contains(body, want) != listed {
+			t.Errorf("%q: got %s, want formats: %v", query, body, listed)
+		}
+	}
+}
+
+func TestOnlyRealImagesAreUploadedOrDownloaded(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put("storage.cfg", "dir: one\n\tpath "+filepath.Join(tree.Dir, "one")+"\n\tcontent import\n")
+	files := t.TempDir()
+	create := exec.Command("sh", "-ec", `echo text | tee text.qcow2 text.vmdk >text.raw
+qemu-img create -q -f qcow2 good.qcow2 1M; qemu-img create -q -f qcow2 -b good.qcow2 -F qcow2 backed.qcow2`)
+	create.Dir = files
+	tree.Must(create.Run())
+	server := httptest.NewServer(http.FileServer(http.Dir(files)))
+	defer server.Close()
+	const at = "/api2/json/nodes/n1/storage/one/"
+	for name, want := range map[string]string{"good.qcow2": "OK", "text.raw": "OK", "text.qcow2": "not a valid qcow2 image", "text.vmdk": "not a valid vmdk image", "backed.qcow2": "has a backing file"} {
+		content, err := os.ReadFile(filepath.Join(files, name))
+		tree.Must(err)
+		var b bytes.Buffer
+		w := multipart.NewWriter(&b)
+		tree.Must(w.WriteField("content", "import"))
+		f, err := w.CreateFormFile("filename", "up-"+name)
+		tree.Must(err)
+		_, err = f.Write(content)
+		tree.Must(err)
+		tree.Must(w.Close())
+		_, uploaded := s.Send("POST", at+"upload", resttest.Root+"\nContent-Type: "+w.FormDataContentType(), &b)
+		_, downloaded := s.Ask("POST", at+"download-url", form, url.Values{"content": {"import"}, "filename": {"down-" + name}, "url": {server.URL + "/" + name}})
+		for _, body := range []string{uploaded, downloaded} {
+			if got := await(t, tree, body); !strings.Contains(got, want) {
+				t.Errorf("%s: got %q, want %q", name, got, want)
+			}
+		}
+	}
+	entries, err := os.ReadDir(filepath.Join(tree.Dir, "one/import"))
+	tree.Must(err)
+	var got []string
+	for _, e := range entries {
+		got = append(got, e.Name())
+	}
+	if want := []string{"down-good.qcow2", "down-text.raw", "up-good.qcow2", "up-text.raw"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
