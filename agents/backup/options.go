@@ -107,8 +107,20 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 		o.pipe, o.storage, o.dumpDir = pipe, "", ""
 	}
 	threads, others := number("zstd", 1), number("pigz", 0)
+	if b.isDatastore(o.storage) { // which compresses by itself, and needs no program for it
+		return o, err
+	}
 	err = o.compress(get("compress"), threads, others, err)
 	return o, err
+}
+
+// isDatastore reports whether a storage keeps deduplicated backups. It may be disabled.
+func (b Backups) isDatastore(id string) bool {
+	all, _, _ := storage.ReadConfigs(b.Tree) // its activation tells of the error
+	return slices.ContainsFunc(all, func(s *storage.Config) bool {
+		_, is := b.Catalog.Plugins[s.Type].(storage.Depot)
+		return s.ID == id && is
+	})
 }
 
 // applyStorageSettings completes the options of a run whose target is active.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -20,6 +21,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 )
 
@@ -51,9 +53,9 @@ func (d domain) jobs() []method.Method {
 	})
 	id := schema.Keys{"id": schema.Matching(`\S+`).Must().Long(50).Says("The job.")}
 	return []method.Method{
-		{At: "GET" + at, Text: "List the backup jobs.", Do: cron.Scheduled(d.list), Needs: audit, Below: "id", Columns: "id schedule storage enabled next-run"},
+		{At: "GET" + at, Text: "List the backup jobs.", Do: cron.Scheduled(method.Completed(d.list, decodeComment)), Needs: audit, Below: "id", Columns: "id schedule storage enabled next-run"},
 		{At: "POST" + at, Text: "Add a backup job.", Do: method.Silent(d.add), Needs: modify, Judge: d.mayAddJob, Keys: taken.With(schema.Keys{"id": schema.Named("pve-configid").Says("Its name; one is made up without.")})},
-		{At: "GET" + at + "/{id}", Text: "Show a backup job.", Do: cron.Scheduled(d.show), Needs: audit, Keys: id},
+		{At: "GET" + at + "/{id}", Text: "Show a backup job.", Do: cron.Scheduled(method.Completed(d.show, decodeComment)), Needs: audit, Keys: id},
 		{At: "PUT" + at + "/{id}", Text: "Change a backup job.", Do: method.Silent(d.change), Needs: modify, Judge: d.mayChangeJob,
 			Keys: taken.With(id).With(schema.Keys{
 				"delete": schema.Named("pve-configid-list").Says("Settings to remove."),
@@ -63,6 +65,22 @@ func (d domain) jobs() []method.Method {
 		{At: "GET" + at + "/{id}/included_volumes", Text: "Show which volumes a backup job has, and which not.", Do: d.included, Needs: audit, Keys: id},
 		{At: "GET /cluster/backup-info", Text: "List what there is to ask about backups.", Below: "subdir", For: method.Root},
 		{At: "GET /cluster/backup-info/not-backed-up", Text: "List the guests that no job backs up.", Do: d.uncovered, Needs: audit, Columns: "vmid type name"},
+	}
+}
+
+// Proxmox VE percent-encodes the comments in jobs.cfg. Here only what would be misread is encoded,
+// so that the file stays readable.
+var percentEscape = regexp.MustCompile(`%([0-9A-Fa-f]{2})`)
+
+func encodeComment(c *method.Call) {
+	if c.Has("comment") {
+		c.Values["comment"] = percentEscape.ReplaceAllString(c.Values["comment"], "%25$1")
+	}
+}
+
+func decodeComment(r method.Record) {
+	if comment, ok := r["comment"].(string); ok {
+		r["comment"] = text.Decode(comment)
 	}
 }
 
@@ -93,6 +111,7 @@ func (d domain) add(ctx context.Context, c *method.Call) error {
 	if c.Values["id"] == "" {
 		c.Values["id"] = "backup-" + strings.ToLower(rand.Text()[:12])
 	}
+	encodeComment(c)
 	return d.collection().Add(ctx, c)
 }
 
@@ -114,6 +133,7 @@ func (d domain) change(ctx context.Context, c *method.Call) error {
 	if isCronID(c.Values["id"]) {
 		return d.convertCronJob(ctx, c)
 	}
+	encodeComment(c)
 	return d.collection().Set(ctx, c)
 }
 

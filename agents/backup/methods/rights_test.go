@@ -109,3 +109,13 @@ func TestJobsAreChangedAsClientsSendThem(t *testing.T) {
 		t.Errorf("got\n%swant\n%sand an empty vzdump.cron", got, want)
 	}
 }
+
+func TestJobCommentsArePercentDecoded(t *testing.T) {
+	tree, s, _ := serve(t, "/vms/100:ann@pve:PVEVMAdmin")
+	tree.Put("jobs.cfg", "vzdump: one\n\tschedule 1:00\n\tall 1\n\tcomment B%C3%BCro%3A all\n")
+	s.Want([][3]string{
+		{"GET /cluster/backup/one", `{"all":1,"comment":"Büro: all"`},
+		{"PUT /cluster/backup/one comment=100%25+of+a%2520b", "null}"},
+		{"GET /cluster/backup", `[{"all":1,"comment":"100% of a%20b"`},
+	})
+}

@@ -68,7 +68,7 @@ func (j Work) Claim(ctx context.Context) error {
 func (j Work) ReplaceBy(ctx context.Context, c *config.Config, contained []config.Volume) error {
 	var doomed, kept []string
 	err := j.Edit(ctx, j.VMID, func(now *config.Config) error {
-		doomed, kept = j.splitOldVolumes(now, c, contained)
+		doomed, kept = j.splitOldVolumes(ctx, now, c, contained)
 		now.Main, now.Pending = c.Main.Clone(), c.Pending
 		clear(now.Snapshots)
 		clear(now.Special)
@@ -83,7 +83,7 @@ func (j Work) ReplaceBy(ctx context.Context, c *config.Config, contained []confi
 		return err
 	}
 	for _, volume := range kept {
-		j.Log.Printf("keeping volume '%s' as unused: the backup does not contain it", volume)
+		j.Log.Printf("keeping volume '%s' as unused: the backup does not replace it", volume)
 	}
 	if c.Main.Get("lock") != "" {
 		return nil
@@ -94,7 +94,7 @@ func (j Work) ReplaceBy(ctx context.Context, c *config.Config, contained []confi
 // splitOldVolumes sorts the volumes of a guest that is being replaced into those to delete and
 // those to list as unused. ISO images, other guests' volumes and volumes that the restored
 // configuration names again are in neither list.
-func (j Work) splitOldVolumes(old, restored *config.Config, contained []config.Volume) (doomed, kept []string) {
+func (j Work) splitOldVolumes(ctx context.Context, old, restored *config.Config, contained []config.Volume) (doomed, kept []string) {
 	replaced := map[string]bool{}
 	for _, s := range append(slices.Collect(maps.Values(old.Snapshots)), old.Main, old.Pending) {
 		replaced[s.Get("vmstate")] = true // saved memory is useless without its snapshot
@@ -114,6 +114,8 @@ func (j Work) splitOldVolumes(old, restored *config.Config, contained []config.V
 		at, err := j.Catalog.Locate(volume) // fails for a storage that is disabled or gone: keep the reference
 		switch {
 		case named[volume], err == nil && (at.Volume.VMID != j.VMID || at.Volume.Content != storage.Images):
+		case err == nil && j.Catalog.BaseFree(ctx, at, job.Content(j.Kind)) != nil: // linked clones need it
+			kept = append(kept, volume)
 		case replaced[volume]:
 			doomed = append(doomed, volume)
 		case err == nil || !isCDROM(old, volume):

@@ -192,3 +192,16 @@ func TestRestoreRefusesADiskWithoutAMapLine(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreOverATemplateKeepsTheBaseOfItsClones(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsi0", "local:0.01,format=qcow2")...)
+	n.fillDisk("local:100/vm-100-disk-0.qcow2", "two")
+	n.do(Template, 100)
+	n.do(Clone, 100, "newid", "101")
+	n.do(Restore, 100, "archive", n.makeArchive("one"), "storage", "local", "force", "1")
+	n.has(100, "unused0: local:100/base-100-disk-0.qcow2\n", "!lock:")
+	n.reads("local:100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2", "two")
+	n.do(Destroy, 101)
+	n.do(Destroy, 100) // base volumes are immutable
+}

@@ -1,17 +1,20 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"etcpve/agents/kit/compressed"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/storage"
+	config "etcpve/cfs/format/guest"
 )
 
 // An archive is a backup of a VM that is being read.
@@ -51,7 +54,9 @@ func (j Work) readArchive(ctx context.Context) (*archive, error) {
 		cancel()
 		return nil, err
 	}
-	from, stop, err := compressed.OpenLarge(ctx, &throttled{Reader: f, ctx: ctx, perSecond: j.Limit(ctx, "restore", j.Text("storage")) << 10, began: time.Now()})
+	paced := &throttled{Reader: f, ctx: ctx, began: time.Now()}
+	paced.perSecond.Store(j.restoreLimit(ctx, "")) // until the archive's header names its storages
+	from, stop, err := compressed.OpenLarge(ctx, paced)
 	if err != nil {
 		cancel()
 		return nil, errors.Join(fmt.Errorf("archive '%s': %w", path, err), f.Close())
@@ -65,7 +70,21 @@ func (j Work) readArchive(ctx context.Context) (*archive, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("archive '%s': %w", path, err), end())
 	}
+	paced.perSecond.Store(j.restoreLimit(ctx, a.Configs[archivedConfig]))
 	return &archive{Configs: a.Configs, Devices: a.Devices, Extract: a.Extract, close: end}, nil
+}
+
+// restoreLimit is the bandwidth limit, in bytes per second, for the storages that the disks of a
+// backup's configuration go to. It is 0 for none.
+func (j Work) restoreLimit(ctx context.Context, text string) int64 {
+	var storages []string
+	for _, d := range config.BackupDrives(text) {
+		storages = append(storages, cmp.Or(j.Text("storage"), d.Storage, "local"))
+	}
+	if storages == nil {
+		storages = []string{j.Text("storage")}
+	}
+	return j.Limit(ctx, "restore", storages...) << 10
 }
 
 func (j Work) archivePath() (string, error) {
@@ -87,14 +106,14 @@ func (j Work) archivePath() (string, error) {
 type throttled struct {
 	io.Reader
 	ctx       context.Context
-	perSecond int64
+	perSecond atomic.Int64 // the decompressor reads from a goroutine of its own
 	began     time.Time
 	read      int64
 }
 
 func (r *throttled) Read(p []byte) (int, error) {
-	if r.perSecond > 0 {
-		due := r.began.Add(time.Duration(float64(r.read) / float64(r.perSecond) * float64(time.Second)))
+	if perSecond := r.perSecond.Load(); perSecond > 0 {
+		due := r.began.Add(time.Duration(float64(r.read) / float64(perSecond) * float64(time.Second)))
 		select {
 		case <-time.After(time.Until(due)):
 		case <-r.ctx.Done():

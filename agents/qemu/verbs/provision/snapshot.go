@@ -51,7 +51,7 @@ func (j Work) openSnapshot(ctx context.Context) (*archive, error) {
 		a.Devices = append(a.Devices, d)
 		disks[d], a.anywhere[d] = disk, disk
 	}
-	limit := j.Limit(ctx, "restore", j.Text("storage")) << 10
+	limit := j.restoreLimit(ctx, a.Configs[archivedConfig])
 	a.Extract = func(put func(d *vma.Device, offset int64, data []byte, length int) error) error {
 		pace := tunnel.Paced(ctx, io.Discard, limit)
 		for _, d := range a.Devices {
