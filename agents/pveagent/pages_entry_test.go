@@ -21,6 +21,7 @@ func TestWaysIntoThePages(t *testing.T) {
 	v.do(browser.Navigate(strings.Replace(v.url, "127.0.0.1", "localhost", 1))) // keys know names, no addresses
 	v.write("datacenter.cfg", "webauthn: rp=test,id=localhost\n")
 	v.plugIn()
+	v.acceptsConsentText()
 	v.enter(visitorName)
 	v.until(`document.cookie === ""`) // no script can take the ticket away
 	v.do(browser.Reload())
@@ -50,6 +51,19 @@ func TestWaysIntoThePages(t *testing.T) {
 		v.until(`document.querySelector(".top > .drops")`)
 	}
 	v.comesByProvider()
+}
+
+// acceptsConsentText sees the text in place of the login form, until it is accepted.
+func (v *visitor) acceptsConsentText() {
+	options := v.read("datacenter.cfg")
+	for stored, shown := range map[string]string{"KipOdXIgZsO8ciBCZWZ1Z3RlKio=": "Nur für Befugte", "**Staff only** <script>": "Staff only"} {
+		v.write("datacenter.cfg", options+"consent-text: "+stored+"\n")
+		v.do(browser.Reload())
+		v.until(`document.querySelector(".consent strong")?.textContent === %q && !document.querySelector("input")`, shown)
+		v.press("I agree")
+		v.until(`document.querySelector("input[name=username]")`)
+	}
+	v.write("datacenter.cfg", options)
 }
 
 // visitLoopback opens the pages of a node outside any lab, which reaches a provider on this machine's loopback.

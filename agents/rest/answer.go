@@ -74,6 +74,7 @@ func (a *Agent) Handler() http.Handler {
 		mux.HandleFunc(verb+" /session", a.session("POST /access/ticket"))
 	}
 	mux.HandleFunc("POST /session/openid", a.session("POST /access/openid/login"))
+	mux.HandleFunc("GET /session/consent", a.consent)
 	mux.HandleFunc("GET /schema", a.schema)
 	mux.HandleFunc("GET /metrics", a.metrics)
 	if m := method.Find(a.Methods, "GET /etcpve/events"); m != nil {

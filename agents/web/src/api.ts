@@ -111,6 +111,8 @@ export const session = {
 		return known ? keep(known) : undefined;
 	},
 	end: () => inTurn("DELETE"),
+	/** The text that has to be accepted before a login, if the cluster has one. */
+	consent: () => send<string>("GET", "/session/consent", {}),
 };
 
 /** One parameter of a method, as its schema says. */

@@ -16,7 +16,7 @@ const lenient = (decode: (text: string) => string) => (text: string) => {
 export const unescaped = lenient(decodeURIComponent);
 
 export const base64: Codec = {
-	read: lenient((sent) => new TextDecoder().decode(Uint8Array.from(atob(sent), (c) => c.charCodeAt(0)))),
+	read: lenient((sent) => new TextDecoder("utf-8", { fatal: true }).decode(Uint8Array.from(atob(sent), (c) => c.charCodeAt(0)))),
 	write: (typed) => btoa(String.fromCharCode(...new TextEncoder().encode(typed))),
 };
 
@@ -28,6 +28,7 @@ const date: Codec = {
 export function codecOf(name: string, rule: Property): Codec {
 	if (rule.format === "urlencoded") return { read: unescaped, write: encodeURIComponent };
 	if (/^(body|(header|secret)\.value)$/.test(name)) return base64; // of webhooks
+	if (name === "consent-text") return base64;
 	return name === "expire" ? date : { read: String, write: String };
 }
 

@@ -6,6 +6,7 @@ import { ask, Refusal, type Session, session } from "../api";
 import { Options } from "../parts/choices";
 import { Failure, useAttempt } from "../parts/dialog";
 import { Icon } from "../parts/icon";
+import { Markdown } from "../parts/markdown";
 import { put, snapshot } from "../store";
 import { language, languages, speak, type Text, t } from "../texts";
 import { answer, type Question } from "../webauthn";
@@ -58,6 +59,7 @@ export function Login() {
 	const [password, setPassword] = useState("");
 	const [half, setHalf] = useState<Session>();
 	const [returns] = useState(() => /[?&](state|error)=/.test(location.search));
+	const [consent, setConsent] = useState("");
 	const { busy, failure, attempt } = useAttempt();
 	useEffect(() => {
 		void ask<Realm[]>("GET", "/access/domains").then((all) => {
@@ -65,6 +67,7 @@ export function Login() {
 			if (!all.some((r) => r.realm === realm)) setRealm(all.find((r) => r.default)?.realm ?? "pam");
 		});
 		if (returns) void attempt(arrive);
+		else if (!known) void session.consent().then(setConsent); // otherwise it was accepted earlier in this visit
 	}, []);
 	const away = realms.find((r) => r.realm === realm)?.type === "openid";
 	const enter = async () => {
@@ -74,6 +77,7 @@ export function Login() {
 		if (s.NeedTFA) setHalf(s);
 		else admit(s);
 	};
+	if (consent) return <Consent text={consent} accept={() => setConsent("")} />;
 	if (half) return <SecondFactor half={half} back={() => setHalf(undefined)} />;
 	return (
 		<form
@@ -124,6 +128,18 @@ export function Login() {
 		</form>
 	);
 }
+
+const Consent = ({ text, accept }: { text: string; accept: () => void }) => (
+	<section class="card consent">
+		<h1 class="brand">
+			<Brand />
+		</h1>
+		<Markdown of={text} />
+		<button type="button" class="main" onClick={accept}>
+			{t("consentAccept")}
+		</button>
+	</section>
+);
 
 const Refused = ({ of, why }: { of: Parameters<typeof Failure>[0]["of"]; why: Text }) =>
 	of?.status === 401 ? (
