@@ -248,7 +248,7 @@ const stopOthersKey = "stop-others"
 
 // one backs up a guest, and says in the log what became of it.
 func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[string]string, log *task.Log) (err error) {
-	began := time.Now()
+	began := host.Now()
 	_ = os.Chtimes(b.Lock, began, began) // the run holds that file
 	const noun = "VM"                    // of containers too: programs that watch backups look for these lines
 	if g.Kind == layout.QEMU {

@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/backup/trial"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
@@ -106,7 +107,7 @@ func (b Backups) guestOf(volume string) (kind layout.Kind, vmid uint32, err erro
 			}
 		}
 	}
-	a, err := storage.ParseArchive(volume, time.Local)
+	a, err := storage.ParseArchive(volume, host.Location())
 	kind = layout.QEMU
 	if a.Format != "vma" {
 		kind = layout.LXC

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 )
@@ -187,5 +188,5 @@ func (c Catalog) Decide(ctx context.Context, id string, keep Retention, kind str
 	for _, i := range found {
 		backups = append(backups, Candidate{ID: id + ":" + i.Name, VMID: i.VMID, Created: i.Created, Protected: i.Protected})
 	}
-	return Prune(backups, keep, kind, vmid, time.Local), nil
+	return Prune(backups, keep, kind, vmid, host.Location()), nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/collection"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/calendar"
@@ -66,9 +67,9 @@ func analyze(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, method.Unfit(map[string]string{"schedule": err.Error()})
 	}
-	at, count := time.Now(), 10
+	at, count := host.Now(), 10
 	if n, err := strconv.ParseInt(c.Values["starttime"], 10, 64); err == nil {
-		at = time.Unix(n, 0)
+		at = time.Unix(n, 0).In(at.Location())
 	}
 	if n, err := strconv.Atoi(c.Values["iterations"]); err == nil {
 		count = n

@@ -120,7 +120,9 @@ func (s jobStates) all(ctx context.Context, c *method.Call) (any, error) {
 	for _, r := range defined.([]method.Record) {
 		id := r["id"].(string)
 		if g, _ := owner(guests, id); g.Node == c.Values["node"] && (!c.Has("guest") || c.Values["guest"] == guestOf(id)) {
-			maps.Copy(r, method.Record{"source": g.Node, "vmtype": string(g.Kind), "last_sync": 0, "last_try": 0, "next_sync": 0, "fail_count": 0, "error": errNotRun.Error()})
+			// Monitors look at the count alone. A job that is disabled is not expected to run.
+			failures := method.Flag(fmt.Sprint(r["disable"]) != "1")
+			maps.Copy(r, method.Record{"source": g.Node, "vmtype": string(g.Kind), "last_sync": 0, "last_try": 0, "next_sync": 0, "fail_count": failures, "error": errNotRun.Error()})
 			all = append(all, r)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/calendar"
@@ -256,7 +257,7 @@ func (a *Agent) next(j Job, n Note) (time.Time, bool) {
 	if last.Before(a.began) && !schema.IsTrue(j.Get("repeat-missed"), false) {
 		last = a.began
 	}
-	return event.Next(last.In(time.Local))
+	return event.Next(last.In(host.Location()))
 }
 
 // Apply carries out one step. A job counts as run before it is: after a crash, one too

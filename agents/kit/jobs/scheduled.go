@@ -2,8 +2,8 @@ package jobs
 
 import (
 	"context"
-	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/calendar"
 )
@@ -16,7 +16,7 @@ func Scheduled(do func(context.Context, *method.Call) (any, error)) func(context
 			r["enabled"] = 1
 		}
 		if e, err := calendar.Parse(text); err == nil && r["enabled"] != 0 {
-			if next, ok := e.Next(time.Now()); ok {
+			if next, ok := e.Next(host.Now()); ok {
 				r["next-run"] = next.Unix()
 			}
 		}

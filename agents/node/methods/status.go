@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -110,7 +109,7 @@ func processors(text string) method.Record {
 
 // now tells the time, also as the clock on the wall shows it.
 func now(context.Context, *method.Call) (any, error) {
-	at := time.Now()
+	at := host.Now()
 	_, offset := at.Zone()
 	return method.Record{"time": at.Unix(), "localtime": at.Unix() + int64(offset), "timezone": host.Timezone()}, nil
 }

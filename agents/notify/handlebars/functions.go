@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/aymerick/raymond"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/notification"
 	"etcpve/cfs/format/render"
 )
@@ -21,7 +21,7 @@ import (
 var renderers = map[string]func(any) string{
 	"human-bytes": func(v any) string { return render.Bytes(number(v), 2) },
 	"duration":    func(v any) string { return render.Duration(number(v)) },
-	"timestamp":   func(v any) string { return render.Timestamp(int64(number(v)), time.Local) },
+	"timestamp":   func(v any) string { return render.Timestamp(int64(number(v)), host.Location()) },
 	"url-encode":  func(v any) string { return strings.ReplaceAll(url.QueryEscape(raymond.Str(v)), "+", "%20") },
 	"escape":      func(v any) string { quoted := toJSON(raymond.Str(v)); return quoted[1 : len(quoted)-1] },
 	"json":        toJSON,

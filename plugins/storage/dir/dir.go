@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 )
 
@@ -205,4 +206,4 @@ func (Plugin) Status(_ context.Context, c *storage.Config) (storage.Status, erro
 	}, nil
 }
 
-func (p Plugin) zone() *time.Location { return cmp.Or(p.Zone, time.Local) }
+func (p Plugin) zone() *time.Location { return cmp.Or(p.Zone, host.Location()) }

@@ -3,8 +3,8 @@ package serve
 import (
 	"errors"
 	"strings"
-	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 )
@@ -50,7 +50,7 @@ func (p *place) prune() (any, error) {
 			group = append(group, &all[n])
 		}
 	}
-	keep.Decide(group, time.Local)
+	keep.Decide(group, host.Location())
 	preview, err := boolean(p.values, "dry-run")
 	if err != nil {
 		return nil, err
