@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 
 	"etcpve/agents/kit/method"
@@ -11,6 +13,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/user"
 )
 
 // verifyTask is the type of task that reads backups, as Proxmox Backup Server calls it.
@@ -62,28 +65,18 @@ func (d domain) runVerify(ctx context.Context, r task.Request, log *task.Log) er
 	if err != nil {
 		return err
 	}
-	all, err := d.List(ctx, id, storage.Backup, 0)
+	all, err := d.allSnapshots(ctx, id, r.Params[keyVolume])
 	if err != nil {
 		return err
 	}
 	proof, read, failed := store.Proof(log.Printf), 0, 0
-	for n := len(all) - 1; n >= 0; n-- {
-		if only := r.Params[keyVolume]; only != "" && only != all[n].Name {
-			continue
-		}
-		at, err := d.Locate(id + ":" + all[n].Name)
-		if err != nil {
-			return err
-		}
-		s, err := at.Config.Snapshot(at.Volume)
-		if err != nil {
-			return err
-		}
-		log.Printf("verify %s", s)
+	for _, s := range all {
+		name := path.Join(s.Namespace, s.String())
+		log.Printf("verify %s", name)
 		sound, err := proof.Snapshot(ctx, s, log.UPID())
 		switch {
 		case errors.Is(err, datastore.ErrBusy):
-			log.Printf("%s is in use: passed over", s)
+			log.Printf("%s is in use: passed over", name)
 			continue
 		case err != nil:
 			return err
@@ -97,4 +90,42 @@ func (d domain) runVerify(ctx context.Context, r task.Request, log *task.Log) er
 	}
 	log.Printf("%d backups are sound", read)
 	return nil
+}
+
+// allSnapshots returns the snapshots of a storage, the newest first: also those of hosts and, if
+// the storage names no namespace, of all namespaces. With a volume it returns only that one.
+func (d domain) allSnapshots(ctx context.Context, id, volume string) (all []datastore.Snapshot, err error) {
+	if volume != "" {
+		at, err := d.Locate(id + ":" + volume)
+		if err != nil {
+			return nil, err
+		}
+		s, err := at.Config.Snapshot(at.Volume)
+		return []datastore.Snapshot{s}, err
+	}
+	c, _, err := d.Find(id)
+	if err != nil {
+		return nil, err
+	}
+	store, _, err := d.Depot(ctx, id, user.Root)
+	if err != nil {
+		return nil, err
+	}
+	namespaces := []string{c.Value("namespace")}
+	if spaces, ok := store.(datastore.Namespacer); ok && namespaces[0] == "" {
+		if namespaces, err = spaces.Namespaces(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, namespace := range namespaces {
+		found, err := store.Snapshots(ctx, namespace, "")
+		if err != nil {
+			return nil, err
+		}
+		for _, info := range found {
+			all = append(all, info.Snapshot)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b datastore.Snapshot) int { return b.Time.Compare(a.Time) })
+	return all, nil
 }

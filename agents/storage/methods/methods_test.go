@@ -118,6 +118,10 @@ func TestBackupsAreChecked(t *testing.T) {
 	tree.Must(err)
 	tree.Must(b.Blob(t.Context(), "qemu-server.conf", []byte("name: web\n")))
 	tree.Must(b.Finish(t.Context(), ""))
+	host, err := deposit.Create(t.Context(), store, deposit.Snapshot{Namespace: "a", Type: "host", ID: "pc", Time: time.Unix(2e9, 0)}, nil)
+	tree.Must(err)
+	tree.Must(host.Blob(t.Context(), "notes.conf", []byte("x")))
+	tree.Must(host.Finish(t.Context(), ""))
 	verified := func(state string) {
 		t.Helper()
 		s.Want([][3]string{{"POST /etcpve/nodes/n1/storage/two/check", `"UPID:n1:`, `null,"message":"Permission check failed`}})
@@ -133,6 +137,9 @@ func TestBackupsAreChecked(t *testing.T) {
 		}
 	}
 	verified("ok")
+	if found, err := store.Snapshots(t.Context(), "a", ""); err != nil || len(found) != 1 || found[0].Verified != "ok" {
+		t.Errorf("a host's backup in a namespace: got %+v, %v; want it verified", found, err)
+	}
 	tree.Put("two/vm/100/2001-09-09T01:46:40Z/qemu-server.conf.blob", "other")
 	verified("failed")
 	s.Want([][3]string{
