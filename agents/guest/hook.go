@@ -2,6 +2,7 @@ package guest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strconv"
@@ -25,12 +26,14 @@ const (
 // with its guest.
 const hookTime = 5 * time.Minute
 
-// Hooks runs the hookscripts of guests. All of it is required.
+// Hooks runs the hookscripts of guests. All fields but Output are required.
 type Hooks struct {
 	// Path finds the file of a volume ID.
 	Path func(ctx context.Context, volume string) (string, error)
 	Run  func(ctx context.Context, c host.Command) ([]byte, error)
 	Log  *slog.Logger
+
+	Output HookOutput
 }
 
 // Ask runs a guest's hookscript with the VMID and the phase as arguments. It is run
@@ -46,7 +49,15 @@ func (h Hooks) Ask(ctx context.Context, vmid uint32, script string, p Phase) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, hookTime)
 	defer cancel()
-	out, err := h.Run(ctx, host.Command{Argv: []string{path, strconv.FormatUint(uint64(vmid), 10), string(p)}, Foreign: true})
+	var out lastBytes
+	_, err = h.Run(ctx, host.Command{Argv: []string{path, strconv.FormatUint(uint64(vmid), 10), string(p)}, Foreign: true, Output: &out, MergeStderr: true})
+	if err := h.Output.add(vmid, out); err != nil {
+		h.Log.Warn("the output of a hookscript is not shown", "vmid", vmid, "err", err)
+	}
+	var exit *host.ExitError
+	if errors.As(err, &exit) && exit.Stderr == "" {
+		exit.Stderr = out.lastLine()
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", p, err)
 	}

@@ -65,7 +65,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	return nil
 }
 
-func (a *Agent) hooks() book.Hooks { return ctnode.Hooks(a.Storages, a.Log) }
+func (a *Agent) hooks() book.Hooks { return ctnode.Hooks(a.Storages, a.RunDir, a.Log) }
 
 // stopping notes that a container was asked to switch off, and tells its hookscript.
 func (a *Agent) stopping(ctx context.Context, vmid uint32) (record.Record, error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -29,7 +30,7 @@ type Desired struct {
 
 	Shutdown *power.Shutdown // of the task that wrote "stopped"; nil for a direct write
 
-	Problems []string // lines of the file that cannot be used
+	Problems []string // lines of the file that cannot be used, or have no effect
 	Mark     string   // changes with every write to either file
 	Deferred string   // what its start waits for, "" for nothing
 	SkipLock bool     // the node goes down, or a task overrides the lock
@@ -48,7 +49,7 @@ func missing(err error) bool {
 }
 
 // Desired reads the configuration and the power file of a container.
-func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
+func (a *Agent) Desired(ctx context.Context, key string) (Desired, error) {
 	vmid, err := vmidOf(key)
 	if err != nil {
 		return Desired{}, err
@@ -56,6 +57,8 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 	d := Desired{VMID: vmid}
 	switch d.Text, err = os.ReadFile(filepath.Join(a.Tree, a.files().Path(vmid))); {
 	case missing(err):
+		a.appends.Warnings(vmid, "", nil, nil)
+		a.sizes.warnings(ctx, a.Storages, vmid, nil)
 		return d, nil
 	case err != nil:
 		return d, fmt.Errorf("ct %d: %w", vmid, err)
@@ -65,6 +68,7 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 		d.Problems = append(d.Problems, p.Place.Error())
 	}
 	d.Main = book.AsStarted(file).Main
+	d.Problems = slices.Concat(d.Problems, a.appends.Warnings(vmid, a.files().Path(vmid), d.Text, file), a.sizes.warnings(ctx, a.Storages, vmid, d.Main))
 	d.Config = record.Values(d.Main)
 	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.LXC}, d.Text) // first: a later write must change it
 	if d.Power, err = a.Boot.Asks(vmid); err != nil {

@@ -57,6 +57,9 @@ type Agent struct {
 	groups  cgroup.Node
 	starter *hold.Starter
 
+	appends conf.Appends
+	sizes   sizeNotes
+
 	cpusets sync.Mutex // guards the cpusets of running containers
 
 	mu      sync.Mutex // guards the fields below

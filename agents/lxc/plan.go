@@ -36,6 +36,7 @@ type Action struct {
 	Desired Desired     // what it is a step towards
 	Change  live.Change // of a Change
 	Reason  string
+	Reboot  bool // a Start that the container has asked for itself, at which no hookscript is run
 }
 
 // String is the action as it is printed and logged.
@@ -103,7 +104,7 @@ func plan(d Desired, s State) (actions []Action, pending []live.Pending) {
 		if d.Deferred != "" {
 			return nil, []live.Pending{{Key: "power", Reason: d.Deferred}}
 		}
-		step(Start, "it boots again")
+		actions = append(actions, Action{Step: Start, Desired: d, Reason: "it boots again", Reboot: true})
 	case !s.Alive && s.Known && wanted(d.Power) && !asked && returns(d, s):
 		reason := s.Failed
 		if s.Ended == "" {

@@ -34,10 +34,7 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 		return a.address(ctx, vmid) // which has the container looked at again
 	}
 	a.wg.Go(a.groups.Prime)
-	order, out, err := a.describe(ctx, vmid, d)
-	if err != nil {
-		return err
-	}
+	debug := isThere(a.records().File(vmid, record.Debug)) // clean removes the file
 	before, _, err := a.records().Load(vmid)
 	if err != nil {
 		return err
@@ -45,9 +42,18 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err := errors.Join(a.clean(ctx, vmid), a.unmount(ctx, vmid, d)); err != nil { // what a crash left behind
 		return err
 	}
-	if err := a.hooks().Ask(ctx, vmid, d.Config["hookscript"], book.PreStart); err != nil {
+	script := d.Config["hookscript"]
+	if action.Reboot {
+		script = ""
+	}
+	if err := a.runPreStart(ctx, d, script); err != nil {
 		return &settings.KeyError{Key: "hookscript", Err: err}
 	}
+	order, out, err := a.describe(ctx, vmid, d)
+	if err != nil {
+		return err
+	}
+	order.Debug = order.Debug || debug
 	// Written first, so that whatever ends this agent now, the next one finds its container.
 	rec := record.Record{Config: d.Config, Warnings: out.Warnings}
 	if !before.Again.IsZero() && before.Mark == d.Mark {
@@ -67,8 +73,22 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err := a.settle(ctx, d); err != nil {
 		return err
 	}
-	a.hooks().Tell(ctx, vmid, d.Config["hookscript"], book.PostStart)
+	a.hooks().Tell(ctx, vmid, script, book.PostStart)
 	return nil
+}
+
+// runPreStart runs the hookscript before anything of the container is checked: it may create
+// the source of a bind mount, a device or a bridge, or unlock a storage.
+func (a *Agent) runPreStart(ctx context.Context, d Desired, script string) error {
+	if script == "" {
+		return nil
+	}
+	for _, v := range guest.Volumes(layout.LXC, d.Main) {
+		if _, _, owned := v.Storage(); owned {
+			_ = a.Storages.ActivateVolumes(ctx, "", v.Volume) // for scripts that use it; tried again afterwards
+		}
+	}
+	return a.hooks().Ask(ctx, d.VMID, script, book.PreStart)
 }
 
 // unmount ends that somebody looks at the files of a container that was off.
@@ -112,7 +132,7 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	}
 	o = hold.Order{
 		Path: a.Path, Name: id, Traces: strings.TrimSuffix(a.records().File(vmid, ""), "."), Init: settings.Init(d.Main), Traced: settings.Single(d.Main) || d.Main.Has("restart"),
-		Debug: d.Main.Bool(layout.LXC, "debug") || isThere(a.records().File(vmid, record.Debug)),
+		Debug: d.Main.Bool(layout.LXC, "debug"),
 		Owner: hold.Owner{UID: int(guest.HostID(maps, "u")), GID: int(guest.HostID(maps, "g"))},
 	}
 	if !d.Main.Has("rootfs") {
@@ -126,6 +146,7 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 		if v.Key == "rootfs" {
 			o.Root = m
 		} else {
+			m.Late = settings.MountsLate(d.Main, m.Target)
 			o.Mounts = append(o.Mounts, m)
 		}
 	}

@@ -19,6 +19,9 @@ func line(key string, value any) string {
 	if raw, ok := value.(json.RawMessage); ok {
 		value = string(raw)
 	}
+	if key == "env" { // whose variables are separated by NUL
+		value = strings.ReplaceAll(fmt.Sprint(value), "\x00", " ")
+	}
 	if key == "description" {
 		return key + ": " + text.Encode(fmt.Sprint(value))
 	}

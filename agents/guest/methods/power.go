@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"etcpve/agents/guest"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/schema"
 )
@@ -33,11 +34,19 @@ func (d Domain) power() []method.Method {
 
 func start(_ context.Context, a *Asked) error { return a.LeaveToHA(StartByHA, nil) }
 
+// mayStop refuses a locked guest, except for a container that "pct mount" has locked.
+func mayStop(ctx context.Context, a *Asked) error {
+	if a.Guest.Main.Get("lock") == guest.LockMounted {
+		return nil
+	}
+	return Unlocked(ctx, a)
+}
+
 func stop(ctx context.Context, a *Asked) error {
 	if a.Alone {
 		return nil
 	}
-	if err := Unlocked(ctx, a); err != nil {
+	if err := mayStop(ctx, a); err != nil {
 		return err
 	}
 	if err := a.LeaveToHA(StopByHA, nil); err != nil {
@@ -54,7 +63,7 @@ const shutdownByHA = "60"
 
 // shutdown refuses a paused guest, unless it may be stopped by force: it is resumed then, and asked.
 func shutdown(ctx context.Context, a *Asked) error {
-	if err := Unlocked(ctx, a); err != nil {
+	if err := mayStop(ctx, a); err != nil {
 		return err
 	}
 	if err := Unpaused(ctx, a); err != nil && !a.Truth("forceStop") {

@@ -164,7 +164,7 @@ func (a *Asked) Files() conf.Files {
 
 // report says what is being set, as a log would, to who waits.
 func (a *Asked) report() {
-	if a.Line == nil {
+	if a.Line == nil || a.Domain.Kind == layout.LXC { // pct set prints nothing
 		return
 	}
 	var words []string

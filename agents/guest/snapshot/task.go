@@ -10,6 +10,7 @@ import (
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/job"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // Live is what a kind of guest does for the volumes that its running guests have open.
@@ -55,7 +56,8 @@ func (j Work) Create(ctx context.Context) error {
 		return fmt.Errorf("snapname: '%s' is not a name of 2 to %d letters, digits, '-' and '_' that begins with a letter", name, maxSnapshotName)
 	}
 	// The section of what waits is found by its name in any case.
-	if name == Current || strings.EqualFold(name, "pending") {
+	// A container's backup makes and deletes storage snapshots called vzdump.
+	if name == Current || strings.EqualFold(name, "pending") || name == "vzdump" && j.Kind == layout.LXC {
 		return fmt.Errorf("unable to use snapshot name '%s' (reserved name)", name)
 	}
 	if j.Truth("vmstate") {

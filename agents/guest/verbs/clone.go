@@ -76,7 +76,7 @@ func (j Work) cloning(ctx context.Context, c *config.Config) (k *cloning, err er
 	case !k.full && j.Text("format") != "":
 		return nil, errors.New("parameter 'format' not allowed for linked clones")
 	}
-	if err := errors.Join(j.HasPool(ctx, j.Text("pool")), k.sharedWith(j.Text("target"))); err != nil {
+	if err := errors.Join(j.CheckRootOnStorage(k.source, "clone"), j.HasPool(ctx, j.Text("pool")), k.sharedWith(j.Text("target"))); err != nil {
 		return nil, err
 	}
 	if !k.full {
@@ -141,6 +141,7 @@ func (j Work) Clone(ctx context.Context) error {
 		return err
 	}
 	j.Log.Printf("creating a clone of %s with ID %d", j.Name(), k.newID)
+	j.LogHostPaths(k.source, "is not copied: the clone shares it with the original")
 	if err := j.Reserve(ctx, k.newID, j.cloneLock()); err != nil { // nothing was made yet
 		return err
 	}

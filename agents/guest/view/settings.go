@@ -71,7 +71,9 @@ func (n Node) Waiting(g Guest) map[string]string {
 func (n Node) InEffect(g Guest) *guest.Section {
 	s := g.Main.Clone()
 	for key, value := range n.Waiting(g) {
-		if s.Delete(key); value != "" {
+		if key == rawKey {
+			s.Raw = parseRaw(value)
+		} else if s.Delete(key); value != "" {
 			s.Set(key, value)
 		}
 	}
@@ -81,7 +83,8 @@ func (n Node) InEffect(g Guest) *guest.Section {
 // Changes are all settings with what the file holds back, and what the agent says
 // waits.
 func (n Node) Changes(g Guest) (all []Entry) {
-	now, next, deletions := n.InEffect(g), g.Wanted(), g.Pending.Deletions()
+	now, next := withRawAsKeys(n.InEffect(g), g.Wanted())
+	deletions := g.Pending.Deletions()
 	keys := append(Keys(now), Keys(next)...)
 	for key := range deletions {
 		keys = append(keys, key)

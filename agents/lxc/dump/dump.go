@@ -91,7 +91,7 @@ func (w *work) write(ctx context.Context) (err error) {
 	}
 	w.Log.Printf("status = %s", map[bool]string{true: "running", false: "stopped"}[running])
 	if mode == "snapshot" {
-		if reason := w.unable(); reason != "" {
+		if reason := w.unable(c); reason != "" {
 			w.Log.Printf("mode failure - %s", reason)
 			w.Log.Printf("trying 'suspend' mode instead")
 			mode = "suspend"

@@ -14,5 +14,5 @@ func CanSnapshot(j job.Job, c *config.Config) bool {
 			w.volumes = append(w.volumes, v.Volume)
 		}
 	}
-	return w.unable() == ""
+	return w.unable(c) == ""
 }

@@ -30,7 +30,10 @@ const snapshotName = "vzdump"
 const copyName = "vzdump-"
 
 // unable says why the storages cannot keep the moment, "" if they can.
-func (w *work) unable() string {
+func (w *work) unable(c *config.Config) string {
+	if c.Snapshots[snapshotName] != nil { // which a backup would delete
+		return "the container has a snapshot called '" + snapshotName + "'"
+	}
 	for _, v := range w.volumes {
 		if can, err := w.Catalog.Can("snapshot", v.Volume, ""); err != nil || !can {
 			return fmt.Sprintf("%s: no snapshots of '%s'", v.Key, v.Volume)

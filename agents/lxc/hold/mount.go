@@ -35,10 +35,15 @@ func (m Mount) at(ctx context.Context, dir string) error {
 		}
 		return private(dir)
 	}
-	if err := unix.Mount(m.Source, dir, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+	source, err := openSource(m.Source)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(source)
+	if err := unix.Mount(fmt.Sprintf("/proc/self/fd/%d", source), dir, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 		return fmt.Errorf("mount %s: %w", m.Source, err)
 	}
-	if err := private(dir); err != nil {
+	if err := m.isolate(dir); err != nil {
 		return err
 	}
 	attr := unix.MountAttr{}
@@ -66,6 +71,18 @@ func (m Mount) replay(ctx context.Context, dir string) error {
 	return unix.Unmount(dir, 0)
 }
 
+// isolate keeps what is mounted below a bind mount from the node. One that follows the node
+// still receives the node's mounts.
+func (m Mount) isolate(dir string) error {
+	if !m.follows {
+		return private(dir)
+	}
+	if err := unix.Mount("", dir, "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+		return fmt.Errorf("mount %s: make it a slave: %w", dir, err)
+	}
+	return nil
+}
+
 // private keeps what is mounted below from the rest of the node.
 func private(dir string) error {
 	if err := unix.Mount("", dir, "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
@@ -83,8 +100,10 @@ func (m Mount) take(ctx context.Context, aside string, like *unix.Stat_t) (tree 
 	if like != nil {
 		err = errors.Join(os.Chown(aside, int(like.Uid), int(like.Gid)), unix.Chmod(aside, like.Mode&0o7777))
 	}
-	if err == nil {
-		tree, err = unix.OpenTree(unix.AT_FDCWD, aside, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE)
+	if err == nil && m.locked {
+		tree, err = cloneLockedTree(aside)
+	} else if err == nil {
+		tree, err = cloneTree(aside)
 	}
 	if err == nil && len(m.Owners) > 0 {
 		err = m.own(tree)
@@ -117,7 +136,12 @@ func put(tree, onto int) error {
 // container may have changed at any moment. What is missing is made, as owner's: directories,
 // and at the end a file if one is asked for.
 func walk(path string, file bool, owner Owner) (fd int, err error) {
-	fd, err = unix.Open("/", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	return walkBelow("/", path, file, owner)
+}
+
+// walkBelow is walk for a container whose root is at a directory.
+func walkBelow(root, path string, file bool, owner Owner) (fd int, err error) {
+	fd, err = unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, err
 	}

@@ -48,6 +48,10 @@ type Mount struct {
 	Options   []string
 	Owners    []guest.IDMap // ids on the disk and on the node, if they are not the same
 	KeepAttrs bool          // the root of what is mounted takes owner and mode of what it covers
+	Late      bool          // at the start it is mounted after liblxc's own mounts, not before them
+
+	follows bool // what the node mounts below Source later shows up in it
+	locked  bool // the container cannot remove its options
 }
 
 // A Device is one of the node's that a container has.

@@ -26,10 +26,19 @@ func (m Mount) own(tree int) error {
 }
 
 // users makes a user namespace with the map of a mount: the kernel takes a map only in that
-// form, and a namespace needs a process to begin with.
+// form.
 func (m Mount) users() (*os.File, error) {
 	attributes := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER}
 	mapIDs(attributes, m.Owners)
+	users, err := newNamespace("user", attributes)
+	if err != nil {
+		return nil, fmt.Errorf("idmap: %w", err)
+	}
+	return users, nil
+}
+
+// newNamespace returns a namespace of a process that lives only to create it.
+func newNamespace(kind string, attributes *syscall.SysProcAttr) (*os.File, error) {
 	waits := exec.Command("cat") // for the end of its input
 	waits.SysProcAttr, waits.Dir = attributes, "/"
 	input, err := waits.StdinPipe()
@@ -37,12 +46,12 @@ func (m Mount) users() (*os.File, error) {
 		err = waits.Start()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("idmap: %w", err)
+		return nil, err
 	}
-	users, err := os.Open(fmt.Sprintf("/proc/%d/ns/user", waits.Process.Pid))
+	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/%s", waits.Process.Pid, kind))
 	_ = input.Close() // it ends for that, whatever it says
 	_ = waits.Wait()
-	return users, err
+	return namespace, err
 }
 
 // mapIDs gives the user namespace of a process its map.

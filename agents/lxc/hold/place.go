@@ -15,12 +15,13 @@ import (
 // use for anything else afterwards.
 type Place struct {
 	order          Order
-	holder, inside int // the namespaces
+	holder, inside int    // the namespaces
+	root           string // where the container's root is in its namespace
 }
 
 // Enter finds the container of two processes: its holder, and its first one.
 func (o Order) Enter(holder, first int) (p Place, err error) {
-	p.order = o
+	p.order, p.root = o, "/"
 	if p.holder, err = mountsOf(holder); err != nil {
 		return p, err
 	}
@@ -72,7 +73,7 @@ func (p Place) mount(ctx context.Context, m Mount) error {
 	if err := enter(p.inside); err != nil {
 		return err
 	}
-	onto, err := walk(m.Target, false, p.order.Owner)
+	onto, err := walkBelow(p.root, m.Target, false, p.order.Owner)
 	if err != nil {
 		return err
 	}
@@ -88,6 +89,7 @@ func (p Place) mount(ctx context.Context, m Mount) error {
 		return err
 	}
 	_ = unix.Unmount(p.aside(m.Key), unix.MNT_DETACH) // only a change that was killed leaves it mounted
+	m.follows, m.locked = true, p.order.Owner.UID != 0 && m.restricts()
 	tree, err := m.take(ctx, p.aside(m.Key), covered)
 	if err != nil {
 		return err
@@ -116,12 +118,24 @@ func (p Place) put(tree, onto int, target string) error {
 	return nil
 }
 
-// furnish gives the container all that it begins with.
-func (p Place) furnish(ctx context.Context) error {
+// mountAll gives the container those of its mount points that come before liblxc's mounts, or
+// the others.
+func (p Place) mountAll(ctx context.Context, late bool) error {
 	for _, m := range p.order.Mounts {
+		if m.Late != late {
+			continue
+		}
 		if err := p.Mount(ctx, m); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// furnish gives the container what comes after liblxc's mounts.
+func (p Place) furnish(ctx context.Context) error {
+	if err := p.mountAll(ctx, true); err != nil {
+		return err
 	}
 	for _, d := range p.order.Devices {
 		if err := p.Device(d); err != nil {

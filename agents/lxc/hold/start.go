@@ -110,7 +110,7 @@ func socketPair() (ours, theirs *os.File, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	err = unix.SetNonblock(fds[0], true)
+	err = errors.Join(unix.SetNonblock(fds[0], true), unix.SetsockoptInt(fds[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1))
 	return os.NewFile(uintptr(fds[0]), "handshake"), os.NewFile(uintptr(fds[1]), "handshake"), err
 }
 
@@ -126,11 +126,20 @@ func (o Order) priority() string {
 
 // begin waits until everything of a container is there but its first program, gives it what it
 // has from the node, and lets liblxc go on. It returns the container's first process.
-func (o Order) begin(ctx context.Context, holder int, hook io.ReadWriter) (first int, err error) {
+func (o Order) begin(ctx context.Context, holder int, hook *os.File) (first int, err error) {
 	if err := os.WriteFile(o.File(Holder), []byte(strconv.Itoa(holder)), 0o600); err != nil {
 		return 0, err
 	}
-	if _, err := fmt.Fscanln(hook, &first); err != nil {
+	first, sender, err := readHook(hook)
+	if err == nil && first == 0 {
+		if err := o.mountEarly(ctx, holder, sender); err != nil {
+			return 0, err
+		}
+		if _, err = fmt.Fprintln(hook); err == nil {
+			first, _, err = readHook(hook)
+		}
+	}
+	if err != nil {
 		return 0, errEnded
 	}
 	if err := o.equip(ctx, holder, first); err != nil {
@@ -143,7 +152,49 @@ func (o Order) begin(ctx context.Context, holder int, hook io.ReadWriter) (first
 	return first, err
 }
 
-// equip gives a container its NICs, mount points and devices.
+// readHook returns the number that a hook of liblxc sends, and the hook's process. One that runs
+// in the container does not know the node's number for that.
+func readHook(socket *os.File) (number, sender int, err error) {
+	conn, err := socket.SyscallConn()
+	if err != nil {
+		return 0, 0, err
+	}
+	text, control := make([]byte, 32), make([]byte, unix.CmsgSpace(unix.SizeofUcred))
+	var n, controls int
+	var failure error
+	err = conn.Read(func(fd uintptr) bool {
+		n, controls, _, _, failure = unix.Recvmsg(int(fd), text, control, 0)
+		return failure != unix.EAGAIN
+	})
+	if err = errors.Join(err, failure); err != nil {
+		return 0, 0, err
+	}
+	messages, err := unix.ParseSocketControlMessage(control[:controls])
+	if err != nil || len(messages) == 0 {
+		return 0, 0, errEnded
+	}
+	from, err := unix.ParseUnixCredentials(&messages[0])
+	if err != nil {
+		return 0, 0, err
+	}
+	number, err = strconv.Atoi(strings.TrimSpace(string(text[:n])))
+	return number, int(from.Pid), err
+}
+
+// mountEarly puts the mount points below the root before liblxc mounts that, so that
+// lxc.mount.entry and lxc.hook.mount find them. It does so in the namespace of a process of the
+// container: mounts that an unprivileged container inherits could never be unmounted.
+func (o Order) mountEarly(ctx context.Context, holder, process int) error {
+	place, err := o.Enter(holder, process)
+	if err != nil {
+		return err
+	}
+	defer place.Close()
+	place.root = filepath.Join(o.dir(), "rootfs")
+	return errors.Join(place.mountAll(ctx, false), enter(place.holder))
+}
+
+// equip gives a container its NICs, devices and remaining mount points.
 func (o Order) equip(ctx context.Context, holder, first int) error {
 	for _, n := range o.NICs {
 		err := n.Add(ctx, first)

@@ -88,6 +88,8 @@ func judge(key, now, want string) (do Do, reason string) {
 	switch {
 	case key == record.Raw:
 		return "", "raw settings wait for a restart"
+	case key == "rootfs" && sameMount(key, now, want):
+		return Adopt, ""
 	case series != "net" && series != "mp" && series != "dev":
 		return "", restart
 	case now == "":

@@ -171,8 +171,8 @@ func (n Node) over(vmid uint32) bool {
 }
 
 // Hooks runs the hookscripts on a node's storages.
-func Hooks(c storage.Catalog, log *slog.Logger) book.Hooks {
-	return book.Hooks{Run: host.System{}.Run, Log: log, Path: func(_ context.Context, volume string) (string, error) { return c.Path(volume) }}
+func Hooks(c storage.Catalog, runDir string, log *slog.Logger) book.Hooks {
+	return book.Hooks{Run: host.System{}.Run, Log: log, Output: book.HookOutput(runDir), Path: func(_ context.Context, volume string) (string, error) { return c.Path(volume) }}
 }
 
 // endWait is how long a killed container may take to be gone.
@@ -187,7 +187,7 @@ func (n Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 	}
 	alive := r.Holder.PID != 0 && host.Proc.Alive(r.Holder)
 	if alive && r.Stopping.IsZero() {
-		if err := Hooks(n.Catalog, slog.New(slog.DiscardHandler)).Ask(ctx, vmid, r.Config["hookscript"], book.PreStop); err != nil {
+		if err := Hooks(n.Catalog, n.RunDir, slog.New(slog.DiscardHandler)).Ask(ctx, vmid, r.Config["hookscript"], book.PreStop); err != nil {
 			say("hookscript: %s", err)
 		}
 	}
@@ -204,7 +204,9 @@ func (n Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 		return err
 	}
 	for _, p := range []host.Process{r.Init, r.Holder} {
-		say("send SIGKILL to process %d", p.PID)
+		if p == r.Holder {
+			say("the container has not ended: killing its monitor (process %d)", p.PID)
+		}
 		if err := host.Proc.Signal(p, syscall.SIGKILL); err != nil && !errors.Is(err, host.ErrGone) {
 			return err
 		}

@@ -44,6 +44,8 @@ func begin(ctx context.Context, what, file string) error {
 	switch what {
 	case hold.Starts:
 		return hold.Serve(ctx, os.Stdin, os.Stdout)
+	case hold.Copies:
+		return hold.ServeCopy(file, os.Stdin, os.Stdout)
 	case hold.Plays:
 		return hold.Play(ctx, os.Stdin)
 	case hold.Packs, hold.Parts, hold.Tars, hold.Surveys:

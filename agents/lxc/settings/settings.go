@@ -76,6 +76,22 @@ const Ended = "post-stop"
 // when the starter was killed, the start fails.
 const handshake = `/bin/sh -c 'echo "$LXC_PID" >&0 && read -r _'`
 
+// mountHandshake is the hook for the moment before liblxc mounts anything in the container. It
+// sends 0, and waits until the mount points are below the root.
+const mountHandshake = `/bin/sh -c 'echo 0 >&0 && read -r _'`
+
+// MountsLate reports whether a mount point lies in a file system that liblxc mounts. It has to
+// come after liblxc's mounts then; all others come before them.
+func MountsLate(s *guest.Section, target string) bool {
+	target = filepath.Join("/", target)
+	for _, r := range s.Raw {
+		if words := strings.Fields(r.Value); r.Key == "lxc.mount.entry" && len(words) > 1 && strings.HasPrefix(target, filepath.Join("/", words[1])+"/") {
+			return true
+		}
+	}
+	return slices.ContainsFunc([]string{"/dev/", "/proc/", "/sys/"}, func(dir string) bool { return strings.HasPrefix(target+"/", dir) })
+}
+
 // An Out is what liblxc is given.
 type Out struct {
 	Settings []Setting
@@ -177,6 +193,9 @@ func Build(c Container, n Node) (o Out, err error) {
 		o.add("lxc.init.cmd", Init(s))
 	}
 	o.add("lxc.net.0.type", "empty") // a network of its own, which NICs are put into
+	if len(s.Series("mp")) > 0 {
+		o.add("lxc.hook.pre-mount", mountHandshake)
+	}
 	o.add("lxc.hook.start-host", handshake)
 	o.add("lxc.hook."+Ended, n.Hook(Ended))
 	o.raw(s, n)

@@ -50,7 +50,14 @@ func (j power) start(ctx context.Context) error {
 		}
 		defer done()
 	}
-	return j.at.Start(ctx, j.VMID)
+	if err := j.at.Start(ctx, j.VMID); err != nil {
+		return err
+	}
+	r, _, err := record.Dir(j.at.RunDir).Load(j.VMID)
+	for _, warning := range r.Warnings {
+		j.Log.Printf("warning: %s", warning)
+	}
+	return err
 }
 
 // lives refuses a container that neither runs nor is about to come back.
@@ -66,7 +73,10 @@ func (j power) lives(ctx context.Context) error {
 // isOn is lives for who wants to end it: one that is still tried to be started counts too.
 func (j power) isOn(ctx context.Context) error {
 	if want.IsOn(j.Tree, j.VMID) {
-		_, err := j.Unlocked(ctx)
+		c, err := j.Unlocked(ctx)
+		if c != nil && c.Main.Get("lock") == guest.LockMounted { // which only keeps its volumes from being changed
+			return nil
+		}
 		return err
 	}
 	return j.lives(ctx)

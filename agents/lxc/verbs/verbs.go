@@ -50,7 +50,9 @@ const (
 func Tasks(at node.Node) kinds.Tasks {
 	is := func(what string) string { return guest.TaskType(layout.LXC, what) }
 	run := func(do func(power, context.Context) error) kinds.Verb {
-		return func(ctx context.Context, j job.Job) error { return do(power{j, at}, ctx) }
+		return func(ctx context.Context, j job.Job) error {
+			return j.WithHookOutput(ctx, guest.HookOutput(at.RunDir), func() error { return do(power{j, at}, ctx) })
+		}
 	}
 	tasks := kinds.Work{Kind: layout.LXC, Job: at.Job, Guest: of, Snapshots: func(j job.Job) snapshot.Work { return snapshot.Work{Job: j, Returned: at.Release} }}.Tasks(
 		map[string]kinds.Verb{

@@ -246,3 +246,30 @@ func TestSnapshotsOfAContainerInAFile(t *testing.T) {
 	p.do("vzdestroy", 0, map[string]string{"force": "1"})
 	p.do("vzdestroy", 1, nil)
 }
+
+func TestARootThatIsADirectoryIsNotPassedOver(t *testing.T) {
+	p := newPlace(t)
+	dir := t.TempDir()
+	text := "rootfs: " + dir + "\n\n[old]\nrootfs: " + dir + "\nsnaptime: 1\n"
+	for what, params := range map[string]map[string]string{
+		"vzsnapshot": {"snapname": "new"}, "vzrollback": {"snapname": "old"}, "vzclone": {"newid": fmt.Sprint(p.first + 1), "full": "1"}, "vztemplate": nil,
+	} {
+		before := text
+		if what == "vztemplate" {
+			before, _, _ = strings.Cut(text, "\n[")
+		}
+		file := filepath.Join(p.Tree, p.Path(p.first))
+		if err := os.WriteFile(file, []byte(before), 0o640); err != nil {
+			t.Fatal(err)
+		}
+		if err, want := p.ask(what, 0, params), "rootfs '"+dir+"' is a path on the node"; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", what, err, want)
+		}
+		if after, _ := os.ReadFile(file); string(after) != before {
+			t.Errorf("%s: the configuration is %q, want %q", what, after, before)
+		}
+	}
+	if err := p.ask("vzsnapshot", 0, map[string]string{"snapname": "vzdump"}); err == nil || !strings.Contains(err.Error(), "reserved name") {
+		t.Errorf("a snapshot called vzdump: got %v, want a reserved name", err)
+	}
+}

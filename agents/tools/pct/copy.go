@@ -9,88 +9,108 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
+	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/lxc/hold"
 	"etcpve/cfs/cli"
+	config "etcpve/cfs/format/guest"
 )
 
-func checkPerms(c *cli.Call) error {
-	if _, err := strconv.ParseUint(c.Value("perms"), 8, 12); err != nil && c.Has("perms") {
-		return fmt.Errorf("perms: '%s' is not octal", c.Value("perms"))
+// parsePerms returns the option perms, or nil if it is not given.
+func parsePerms(c *cli.Call) (*uint32, error) {
+	if !c.Has("perms") {
+		return nil, nil
 	}
-	return nil
+	digits, base := c.Value("perms"), 8
+	if rest, ok := strings.CutPrefix(digits, "0x"); ok {
+		digits, base = rest, 16
+	}
+	mode, err := strconv.ParseUint(digits, base, 12)
+	if err != nil {
+		return nil, fmt.Errorf("perms: '%s' is not octal, nor hexadecimal after 0x", c.Value("perms"))
+	}
+	bits := uint32(mode)
+	return &bits, nil
 }
 
-// attributes are the commands that give a copy its owner and its permissions, in that order: a new
-// owner clears set-user-ID.
-func attributes(c *cli.Call) (commands [][]string) {
-	to := c.Value("destination")
-	if owner := c.Value("user") + ":" + c.Value("group"); owner != ":" {
-		commands = append(commands, []string{"chown", "--", strings.TrimSuffix(owner, ":"), to})
+// copyFile reads or writes a file of a running container.
+func (p Node) copyFile(ctx context.Context, c *cli.Call, what hold.FileCopy, in io.Reader, out io.Writer) error {
+	r, runs, err := p.process(c)
+	switch {
+	case err != nil:
+		return err
+	case !runs && what.Write:
+		return job.Wording("can only push files to a running CT")
+	case !runs:
+		return job.Wording("can only pull files from a running CT")
 	}
-	if c.Has("perms") {
-		commands = append(commands, []string{"chmod", "--", c.Value("perms"), to})
+	maps, err := config.IDMaps(r.Section())
+	if err != nil {
+		return err
 	}
-	return commands
-}
-
-// umaskOfCopy keeps a copy private until it has the permissions that were asked for.
-func (p Node) umaskOfCopy(c *cli.Call) int {
-	if c.Has("perms") {
-		return 0o077
-	}
-	return p.Umask
-}
-
-// attach runs a program of the container, so that no link there leads out of it.
-func (p Node) attach(ctx context.Context, c *cli.Call, in io.Reader, out io.Writer, argv ...string) error {
-	return p.run(ctx, c, in, out, "lxc-attach", append([]string{"--clear-env", "--"}, argv...)...)
+	return what.Run(ctx, hold.Program(), r.Init.PID, maps, in, out)
 }
 
 func (p Node) push(ctx context.Context, c *cli.Call) error {
-	if err := checkPerms(c); err != nil {
+	mode, err := parsePerms(c)
+	if err != nil {
 		return err
+	}
+	if isDir(c.Value("file")) { // found out later, it would cost the destination its content
+		return fmt.Errorf("%s is a directory", c.Value("file"))
 	}
 	from, err := os.Open(c.Value("file"))
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	p.Umask = p.umaskOfCopy(c)
-	// Through a pipe: lxc-attach gives the files of its standard streams to the container's root.
-	if err := p.attach(ctx, c, struct{ io.Reader }{from}, io.Discard, "sh", "-c", `cat >"$0"`, c.Value("destination")); err != nil {
-		return err
-	}
-	for _, argv := range attributes(c) {
-		if err := p.attach(ctx, c, nil, c.Out, argv...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return p.copyFile(ctx, c, hold.FileCopy{Path: c.Value("destination"), Write: true, User: c.Value("user"), Group: c.Value("group"), Mode: mode, Umask: p.Umask}, from, nil)
 }
 
 func (p Node) pull(ctx context.Context, c *cli.Call) error {
-	if err := checkPerms(c); err != nil {
-		return err
-	}
-	// A file that cannot be read must not cost the destination its content.
-	if err := p.attach(ctx, c, nil, io.Discard, "sh", "-c", `exec <"$0"`, c.Value("path")); err != nil {
-		return err
-	}
-	var to *os.File
-	err := host.WithUmask(p.umaskOfCopy(c), func() (err error) {
-		to, err = os.OpenFile(c.Value("destination"), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o644)
-		return err
-	})
+	mode, err := parsePerms(c)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(p.attach(ctx, c, nil, struct{ io.Writer }{to}, "cat", "--", c.Value("path")), to.Close()); err != nil {
-		return err
+	to := &lateFile{path: c.Value("destination"), umask: p.Umask}
+	if mode != nil {
+		to.umask = 0o077 // private until it has its permissions
 	}
-	for _, argv := range attributes(c) {
-		if _, err := (host.System{}).Run(ctx, host.Command{Argv: argv}); err != nil {
+	if err = p.copyFile(ctx, c, hold.FileCopy{Path: c.Value("path")}, nil, to); err == nil {
+		_, err = to.Write(nil) // an empty file
+	}
+	if to.file != nil {
+		err = errors.Join(err, to.file.Close())
+	}
+	// The owner comes first: changing it clears set-user-ID.
+	if owner := c.Value("user") + ":" + c.Value("group"); err == nil && owner != ":" {
+		_, err = host.System{}.Run(ctx, host.Command{Argv: []string{"chown", "--", strings.TrimSuffix(owner, ":"), to.path}})
+	}
+	if err == nil && mode != nil {
+		err = os.NewSyscallError("chmod "+to.path, unix.Chmod(to.path, *mode))
+	}
+	return err
+}
+
+// A lateFile is created by the first write, so that a source that cannot be read does not cost
+// the destination its content.
+type lateFile struct {
+	path  string
+	umask int
+	file  *os.File
+}
+
+func (l *lateFile) Write(p []byte) (int, error) {
+	if l.file == nil {
+		err := host.WithUmask(l.umask, func() (err error) {
+			l.file, err = os.OpenFile(l.path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o644)
 			return err
+		})
+		if err != nil {
+			return 0, err
 		}
 	}
-	return nil
+	return l.file.Write(p)
 }

@@ -34,7 +34,7 @@ func (p Node) own() []cli.Command {
 	file := schema.Keys{
 		"user":  schema.Text().Says("Owner: a number, or a name that is known where the file goes."),
 		"group": schema.Text().Says("Group, likewise."),
-		"perms": schema.Text().Says("Permissions, octal."),
+		"perms": schema.Text().Says("Permissions: octal, or hexadecimal after 0x."),
 	}
 	return []cli.Command{
 		{Words: "status", Summary: "Show whether a container runs.", Run: p.status, Args: vmid(),

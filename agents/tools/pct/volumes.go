@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	guests "etcpve/agents/guest/methods"
@@ -29,7 +31,7 @@ import (
 // volumes are the commands about the file systems of a container.
 func (p Node) volumes() []cli.Command {
 	return []cli.Command{
-		{Words: "mount", Summary: "Mount the volumes of a stopped container on the node, and lock it.", Run: p.deferring(p.mount), Args: vmid()},
+		{Words: "mount", Summary: "Mount the volumes of a container on the node, and lock it.", Run: p.deferring(p.mount), Args: vmid()},
 		{Words: "unmount", Summary: "Unmount what mount has mounted, and unlock the container.", Run: p.using(p.unmount), Args: vmid()},
 		{Words: "unlock", Summary: "Take the lock off a container that a dead task has left.", Run: p.unlock, Args: vmid()},
 		{Words: "rescan", Summary: "Note the sizes of volumes, and list as unused what belongs to containers and is named nowhere.", Run: p.rescan, Options: schema.Keys{
@@ -70,12 +72,13 @@ func (p Node) deferring(run func(context.Context, *cli.Call) error) func(context
 	}
 }
 
-// using has the node let go of the volumes of a container after a command, unless they are mounted.
+// using has the node let go of the volumes of a container after a command, unless they are mounted
+// or the container runs.
 func (p Node) using(run func(context.Context, *cli.Call) error) func(context.Context, *cli.Call) error {
 	return func(ctx context.Context, c *cli.Call) error {
 		work, end := p.Storages.Use(ctx, func() (all []string) {
-			n, file, _, err := p.load(ctx, c)
-			if is, _ := p.tree(n).Is(); err != nil || !is { // the command says what is wrong
+			n, file, runs, err := p.load(ctx, c)
+			if is, _ := p.tree(n).Is(); err != nil || !is && !runs { // the command says what is wrong
 				return nil
 			}
 			for _, v := range config.Volumes(layout.LXC, file.Main) {
@@ -94,11 +97,16 @@ func (p Node) tree(vmid uint32) mounted.Tree {
 
 func (p Node) mount(ctx context.Context, c *cli.Call) error {
 	n, file, runs, err := p.load(ctx, c)
-	if err == nil && runs {
-		err = errors.New("cannot mount container while it is running")
-	}
 	if err != nil {
 		return err
+	}
+	volumes := file.Main
+	if runs { // the file may name others, for its next start
+		r, _, err := p.process(c)
+		if err != nil {
+			return err
+		}
+		volumes = r.Section()
 	}
 	lock := func(now *config.Config) error {
 		err := guest.CheckLock(now)
@@ -108,7 +116,7 @@ func (p Node) mount(ctx context.Context, c *cli.Call) error {
 	if err := p.node().Edit(ctx, n, lock); err != nil {
 		return err
 	}
-	root, err := p.tree(n).Open(ctx, file.Main)
+	root, err := p.tree(n).Open(ctx, volumes)
 	if err != nil {
 		return errors.Join(err, p.release(ctx, n))
 	}
@@ -218,16 +226,19 @@ func (p Node) df(ctx context.Context, c *cli.Call) error {
 		for _, v := range config.Volumes(layout.LXC, file.Main) {
 			path := cmp.Or(v.Options["mp"], "/")
 			fs, err := root.Space(path)
+			if filepath.IsAbs(v.Volume) && isDir(v.Volume) { // a bind mount, which a stopped container lacks
+				err = unix.Statfs(v.Volume, &fs)
+			}
 			if err != nil {
 				return err
 			}
 			unit := uint64(fs.Bsize)
 			used := fs.Blocks - fs.Bfree
-			share := 0.0
+			percent := 0.0
 			if all := used + fs.Bavail; all > 0 {
-				share = float64(used) / float64(all)
+				percent = 100 * float64(used) / float64(all)
 			}
-			rows = append(rows, []string{v.Key, v.Volume, human(fs.Blocks * unit), human(used * unit), human(fs.Bavail * unit), fmt.Sprintf("%.1f", share), path})
+			rows = append(rows, []string{v.Key, v.Volume, human(fs.Blocks * unit), human(used * unit), human(fs.Bavail * unit), fmt.Sprintf("%.1f", percent), path})
 		}
 		widths := make([]int, len(rows[0]))
 		for _, row := range rows {
@@ -259,7 +270,7 @@ func (p Node) fstrim(ctx context.Context, c *cli.Call) error {
 			path := cmp.Or(v.Options["mp"], "/")
 			bytes, err := root.Trim(path)
 			if err == nil {
-				fmt.Fprintf(c.Out, "%s: %s (%d bytes) trimmed\n", path, human(bytes), bytes)
+				fmt.Fprintf(c.Out, "%s: %s (%d bytes) trimmed\n", path, strings.Replace(render.Bytes(float64(bytes), 1), ".0 ", " ", 1), bytes)
 			}
 			failures = errors.Join(failures, err)
 		}

@@ -1,0 +1,28 @@
+package conf
+
+import (
+	"strings"
+	"testing"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+func TestALineAppendedToASnapshotGetsAWarning(t *testing.T) {
+	const snapshot = "\n[old]\nmemory: 64\nsnaptime: 1\n"
+	const warning = ": lxc.tty.max: appended to snapshot 'old', where it does not change the guest; move the line above the first [section]"
+	var a Appends
+	for _, step := range []struct{ name, text, want string }{
+		{"no snapshot", "memory: 64\n", ""},
+		{"a snapshot is made", "memory: 64\n" + snapshot, ""},
+		{"a line is appended", "memory: 64\n" + snapshot + "lxc.tty.max: 1\n", "101.conf:6" + warning},
+		{"another edit", "cores: 1\nmemory: 64\n" + snapshot + "lxc.tty.max: 1\n", "101.conf:7" + warning},
+		{"the line is moved", "memory: 64\nlxc.tty.max: 1\n" + snapshot, ""},
+		{"a second snapshot", "memory: 64\nlxc.tty.max: 1\n" + snapshot + "\n[new]\nmemory: 64\n", ""},
+	} {
+		c, _ := guest.Parse(layout.LXC, 101, step.text)
+		if got := strings.Join(a.Warnings(101, "101.conf", []byte(step.text), c), "\n"); got != step.want {
+			t.Errorf("%s: got %q, want %q", step.name, got, step.want)
+		}
+	}
+}

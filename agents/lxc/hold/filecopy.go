@@ -1,0 +1,151 @@
+package hold
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"etcpve/agents/lxc/inside"
+	"etcpve/cfs/format/guest"
+)
+
+// Copies is what the program is asked for that carries out a FileCopy.
+const Copies = "copy"
+
+// A FileCopy reads or writes one file of a running container, which needs no program of its
+// own for that. It is done with the rights of the container's root: whatever a link in the
+// container leads to, no file is touched that the container could not touch itself.
+type FileCopy struct {
+	Path  string
+	Write bool // standard input goes into the file; otherwise the file goes to standard output
+
+	// Of a file that is written.
+	User, Group string // numbers, or names that the container knows; "" changes nothing
+	Mode        *uint32
+	Umask       int
+}
+
+// The descriptors that Run hands to the program.
+const (
+	rootFD    = "/proc/self/fd/3"
+	programFD = "/proc/self/fd/4" // the container's root may not be able to reach it by its path
+)
+
+// Run has the program copy a file of the container with a first process and an ID map.
+func (c FileCopy) Run(ctx context.Context, program string, first int, maps []guest.IDMap, in io.Reader, out io.Writer) error {
+	text, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, programFD, Copies, string(text))
+	for _, path := range []string{fmt.Sprintf("/proc/%d/root", first), program} {
+		f, err := os.OpenFile(path, unix.O_PATH, 0)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		cmd.ExtraFiles = append(cmd.ExtraFiles, f)
+	}
+	var failure strings.Builder
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Dir, cmd.Env = in, out, &failure, "/", []string{}
+	if len(maps) > 0 {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER, Credential: &syscall.Credential{}, GidMappingsEnableSetgroups: true}
+		mapIDs(cmd.SysProcAttr, maps)
+	}
+	if err = cmd.Run(); err != nil && failure.Len() > 0 {
+		return errors.New(strings.TrimSpace(failure.String()))
+	}
+	return err
+}
+
+// ServeCopy is the program's side of Run.
+func ServeCopy(request string, in io.Reader, out io.Writer) error {
+	var c FileCopy
+	if err := json.Unmarshal([]byte(request), &c); err != nil {
+		return err
+	}
+	root, err := inside.Open(rootFD, 0, 0)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if c.Write {
+		return c.write(root, in)
+	}
+	f, err := root.Open(c.Path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = io.Copy(out, f)
+	return err
+}
+
+func (c FileCopy) write(root *inside.Root, from io.Reader) (err error) {
+	uid, e1 := lookUpID(root, "/etc/passwd", c.User)
+	gid, e2 := lookUpID(root, "/etc/group", c.Group)
+	if err := errors.Join(e1, e2); err != nil {
+		return err
+	}
+	if c.Mode != nil {
+		c.Umask = 0o077 // private until it has its permissions
+	}
+	syscall.Umask(c.Umask)
+	f, err := root.OpenToWrite(c.Path, 0o666)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if uid >= 0 || gid >= 0 {
+		if err := f.Chown(uid, gid); err != nil {
+			return err
+		}
+	}
+	if err := c.setMode(f); err != nil {
+		return err
+	}
+	if err := f.Truncate(0); err != nil {
+		return err
+	}
+	if _, err := io.Copy(f, from); err != nil {
+		return err
+	}
+	return c.setMode(f) // writing clears set-user-ID
+}
+
+func (c FileCopy) setMode(f *os.File) error {
+	if c.Mode == nil {
+		return nil
+	}
+	return os.NewSyscallError("chmod "+c.Path, unix.Fchmod(int(f.Fd()), *c.Mode))
+}
+
+// lookUpID returns the number of a user or group in the container's passwd or group file, and
+// -1 for "".
+func lookUpID(root *inside.Root, file, name string) (int, error) {
+	if name == "" {
+		return -1, nil
+	}
+	if id, err := strconv.ParseUint(name, 10, 32); err == nil {
+		return int(id), nil
+	}
+	text, err := root.Read(file)
+	if err != nil {
+		return 0, fmt.Errorf("look up %q in the container: %w", name, err)
+	}
+	for line := range strings.Lines(text) {
+		if fields := strings.Split(strings.TrimSpace(line), ":"); len(fields) > 2 && fields[0] == name {
+			return strconv.Atoi(fields[2])
+		}
+	}
+	return 0, fmt.Errorf("%q is not in the container's %s", name, file)
+}

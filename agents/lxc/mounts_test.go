@@ -1,0 +1,139 @@
+package lxc
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	book "etcpve/agents/guest"
+	"etcpve/agents/guest/power"
+	"etcpve/agents/lxc/hold"
+	"etcpve/cfs/format/guest"
+)
+
+// dir makes a directory below the images that the container's root may write to.
+func (n *node) dir(name string) string {
+	n.Helper()
+	path := filepath.Join(n.images, name)
+	n.must(os.MkdirAll(path, 0o755))
+	n.must(os.Chown(path, 100000, 100000))
+	return path
+}
+
+func (n *node) expect(command, want string) {
+	n.Helper()
+	if got := n.in("sh", "-c", command); got != want {
+		n.Errorf("%s: got %q, want %q", command, got, want)
+	}
+}
+
+func TestMountPointsComeFirstAndFollowTheNode(t *testing.T) {
+	n := newNode(t)
+	data, entry, shares, inner := n.dir("data"), n.dir("entry"), n.dir("shares"), n.dir("inner")
+	n.must(os.Symlink("data", filepath.Join(n.images, "link")))
+	n.must(os.WriteFile(filepath.Join(entry, "entry"), nil, 0o644))
+	n.must(os.WriteFile(filepath.Join(inner, "inner"), nil, 0o644))
+	n.must(unix.Mount("shares", shares, "tmpfs", 0, ""))
+	t.Cleanup(func() { n.must(unix.Unmount(shares, unix.MNT_DETACH)) })
+	n.must(unix.Mount("", shares, "", unix.MS_SHARED, ""))
+	nas := n.dir("shares/nas")
+	conf := fmt.Sprintf("rootfs: %s\nunprivileged: 1\nmp0: %s/link,mp=/data\nmp1: %s,mp=/shares\nmp2: %s,mp=/data/x/inner\nmp3: %[4]s,mp=/dev/inner\n"+
+		"lxc.mount.entry: %s data/x none bind,create=dir 0 0\nlxc.hook.mount: /bin/sh -c 'touch $LXC_ROOTFS_MOUNT/data/hooked'\n", n.busybox("box", true), n.images, shares, inner, entry)
+	n.conf(conf + "mp4: " + data + ",mp=/ro,ro=1\n")
+	n.power(power.Running)
+	n.await("guest: running")
+	n.expect("ls /data/hooked /data/x/entry /data/x/inner/inner /dev/inner/inner | grep -c .", "4")
+	n.expect("mount -o remount,bind,rw /ro 2>/dev/null; touch /ro/file 2>/dev/null || echo read-only", "read-only")
+
+	n.must(unix.Mount("nas", nas, "tmpfs", 0, ""))
+	n.must(os.WriteFile(filepath.Join(nas, "film"), nil, 0o644))
+	n.expect("ls /shares/nas; mount -t tmpfs own /shares/nas", "film")
+	if _, err := os.Stat(filepath.Join(nas, "film")); err != nil {
+		t.Errorf("the container's mount has reached the node: %v", err)
+	}
+
+	n.conf(conf)
+	n.until("the mount point is gone", func() bool { return !strings.Contains(n.in("cat", "/proc/mounts"), " /ro ") })
+}
+
+func TestALinkOfAContainerIsNotMounted(t *testing.T) {
+	n := newNode(t)
+	link := filepath.Join(n.dir("data"), "sub")
+	n.must(os.Symlink(n.dir("other"), link))
+	n.must(os.Lchown(link, 100000, 100000))
+	n.conf("rootfs: " + n.busybox("box", true) + "\nunprivileged: 1\nmp0: " + link + ",mp=/data\n")
+	n.power(power.Running)
+	n.await("'sub' is a symbolic link of UID 100000")
+}
+
+func TestThePreStartHookComesFirstAndNotAtAReboot(t *testing.T) {
+	n := newNode(t)
+	n.write("storage.cfg", "dir: local\n\tpath "+n.images+"\n\tcontent rootdir,snippets\n")
+	share := filepath.Join(n.images, "share")
+	n.must(os.WriteFile(filepath.Join(n.dir("snippets"), "hook"), []byte("#!/bin/sh\nmkdir -p "+share+"; echo $2; echo error >&2\n"), 0o755))
+	n.conf("rootfs: " + n.busybox("box", false) + "\nhookscript: local:snippets/hook\nmp0: " + share + ",mp=/share\n")
+	n.power(power.Running)
+	n.await("guest: running")
+	n.until("it has booted", func() bool { return n.in("ls", "/run") == "booted" })
+	first := n.record().Init
+	n.in("reboot")
+	n.until("it has booted again", func() bool { r := n.record(); return r.Begun && r.Init != first })
+	n.await(fmt.Sprint("pid: ", n.record().Init.PID))
+	if got, want := strings.Join(book.HookOutput(filepath.Join(n.run, "run")).Take(n.vmid), " "), "pre-start error post-start error"; got != want {
+		t.Errorf("output: got %q, want %q", got, want)
+	}
+}
+
+func TestFilesAreCopiedWithTheRightsOfTheContainer(t *testing.T) {
+	n := newNode(t)
+	root, hosts := n.busybox("box", true), n.dir("host")
+	n.must(os.WriteFile(filepath.Join(hosts, "file"), []byte("the node's"), 0o600))
+	n.must(os.Symlink("/host/file", filepath.Join(root, "root/link")))
+	n.conf("rootfs: " + root + "\nunprivileged: 1\nmp0: " + hosts + ",mp=/host\n")
+	n.power(power.Running)
+	n.await("guest: running")
+	for _, tool := range []string{"sh", "cat"} {
+		n.must(os.Remove(filepath.Join(root, "bin", tool)))
+	}
+	maps, err := guest.IDMaps(n.record().Section())
+	n.must(err)
+	var out strings.Builder
+	run := func(c hold.FileCopy) error {
+		return c.Run(t.Context(), n.program, n.record().Init.PID, maps, strings.NewReader("text"), &out)
+	}
+	mode := uint32(0o4600)
+	n.must(run(hold.FileCopy{Path: "/root/new", Write: true, User: "root", Group: "7", Mode: &mode}))
+	n.must(run(hold.FileCopy{Path: "/root/new"}))
+	if got, want := out.String()+" "+n.in("stat", "-c", "%u:%g %a", "/root/new"), "text 0:7 4600"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	for _, c := range []hold.FileCopy{{Path: "/root/link", Write: true}, {Path: "/root/link"}, {Path: "/dev/null", Write: true}, {Path: "/root/new", Write: true, User: "nobody"}} {
+		if err := run(c); err == nil {
+			t.Errorf("%+v: got no error", c)
+		}
+	}
+}
+
+func TestEditsWithoutEffectGetAWarning(t *testing.T) {
+	n := newNode(t)
+	volume := fmt.Sprintf("%d/vm-%[1]d-disk-0.raw", n.vmid)
+	n.dir("images/" + filepath.Dir(volume))
+	n.must(os.WriteFile(filepath.Join(n.images, "images", volume), make([]byte, 1<<20), 0o600))
+	text := func(size string) string {
+		return "rootfs: local:" + volume + ",size=" + size + "\n\n[old]\nsnaptime: 1\n"
+	}
+	save := func(text string) { // in one step, as the cluster file system shows a save
+		n.write("new", text)
+		n.must(os.Rename(filepath.Join(n.tree, "new"), filepath.Join(n.tree, fmt.Sprintf("nodes/n1/lxc/%d.conf", n.vmid))))
+	}
+	save(text("1M"))
+	n.await("guest: stopped")
+	save(text("2M"))
+	n.await(fmt.Sprintf("warning: rootfs: size=2M does not grow the volume; run 'pct resize %d rootfs 2M'", n.vmid))
+	save(text("2M") + "memory: 64\n")
+	n.await(".conf:5: memory: appended to snapshot 'old'")
+}
