@@ -161,6 +161,10 @@ func (w work) wanted(ctx context.Context, from origin) (c *config.Config, contai
 	}
 	c = config.New(layout.LXC, w.VMID)
 	c.Main = ch.Set
+	for _, key := range c.Main.Series("unused") {
+		w.Log.Warnf("ignoring %s: a new container has no unused volumes", key)
+		c.Main.Delete(key)
+	}
 	if w.restores() {
 		text, err := from.settings(ctx)
 		if err != nil {

@@ -37,7 +37,7 @@ func (a *Archive) Again(at, size int64) (int64, error) {
 	if a.before == nil || at < 0 || size <= 0 || at+size > a.before.Size() {
 		return 0, fmt.Errorf("%s: %d bytes at %d of the last snapshot: %w", a.name, size, at, fs.ErrNotExist)
 	}
-	if len(a.buffer) > 0 {
+	if a.endHole(); len(a.buffer) > 0 {
 		if a.err = a.send(a.buffer); a.err != nil {
 			return 0, a.err
 		}
@@ -66,16 +66,22 @@ func (a *Archive) Again(at, size int64) (int64, error) {
 
 // take has a chunk of the last snapshot come next.
 func (a *Archive) take(c index.Chunk) error {
+	err := a.repeat(c.Size(), c.Digest)
+	a.taken = c.N
+	a.size += int64(c.Size())
+	return err
+}
+
+// repeat lists a chunk that the store has already.
+func (a *Archive) repeat(size int, digest Digest) error {
 	done, err := a.enqueue()
 	if err != nil {
 		return err
 	}
-	done <- packed{c.Size(), c.Digest, nil}
-	a.taken = c.N
-	a.size += int64(c.Size())
+	done <- packed{size, digest, nil}
 	a.backup.mu.Lock()
 	defer a.backup.mu.Unlock()
-	a.backup.count.Read += int64(c.Size())
-	a.backup.count.Reused += int64(c.Size())
+	a.backup.count.Read += int64(size)
+	a.backup.count.Reused += int64(size)
 	return nil
 }

@@ -11,17 +11,19 @@ import (
 // An Archive is a stream that is being written, cut by its content. One goroutine writes
 // it; chunks are packed and sent by others meanwhile.
 type Archive struct {
-	backup *Backup
-	ctx    context.Context
-	name   string // with its ending
-	index  *index.Index
-	before *index.Index // the last snapshot's, or nil
-	size   int64        // of what was written
-	taken  int          // the chunk of that one that was taken over last, -1 if something came behind it
-	cutter *chunker.Chunker
-	buffer []byte // the chunk that has no end yet
-	queue  []chan packed
-	err    error // ends everything
+	backup     *Backup
+	ctx        context.Context
+	name       string // with its ending
+	index      *index.Index
+	before     *index.Index // the last snapshot's, or nil
+	size       int64        // of what was written
+	taken      int          // the chunk of that one that was taken over last, -1 if something came behind it
+	cutter     *chunker.Chunker
+	buffer     []byte  // the chunk that has no end yet
+	hole       int     // zeros that the chunk begins with, while it has nothing else and the buffer is empty
+	holeDigest *Digest // of a longest chunk of zeros, once one was sent
+	queue      []chan packed
+	err        error // ends everything
 	entries
 }
 
@@ -53,12 +55,21 @@ func (a *Archive) Write(p []byte) (int, error) {
 	if a.err != nil {
 		return 0, a.err
 	}
-	a.buffer = append(a.buffer, p...)
 	a.size, a.taken = a.size+int64(len(p)), -1
+	if len(a.buffer) == 0 && allZero(p) {
+		a.err = a.extendHole(len(p))
+		return len(p), a.err
+	}
+	a.endHole()
+	a.buffer = append(a.buffer, p...)
 	for end := a.cutter.End(a.buffer); end > 0; end = a.cutter.End(a.buffer) {
 		rest := a.buffer[end:]
 		if a.err = a.send(a.buffer[:end]); a.err != nil {
 			return 0, a.err
+		}
+		if allZero(rest) {
+			a.buffer, a.err = nil, a.extendHole(len(rest))
+			return len(p), a.err
 		}
 		a.buffer = append(make([]byte, 0, max(chunker.Average, len(rest))), rest...)
 	}
@@ -110,7 +121,7 @@ func (a *Archive) list() error {
 
 // Close ends the stream, and returns its first error.
 func (a *Archive) Close() error {
-	if a.err == nil && len(a.buffer) > 0 {
+	if a.endHole(); a.err == nil && len(a.buffer) > 0 {
 		a.err = a.send(a.buffer)
 		a.buffer = nil
 	}

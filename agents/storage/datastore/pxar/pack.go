@@ -250,6 +250,9 @@ func (p *packer) file(f *os.File, name string, st *unix.Stat_t) error {
 
 // payload writes the content of a file.
 func (p *packer) payload(f io.Reader, name string, st *unix.Stat_t) error {
+	if file, ok := f.(*os.File); ok && st.Size-st.Blocks*512 >= smallestHole {
+		f = &sparseFile{f: file, size: st.Size}
+	}
 	if p.parts {
 		return p.part(f, name, st)
 	}
