@@ -28,7 +28,7 @@ func (d Domain) snapshots() []method.Method {
 		{At: "PUT" + named + "/config", Text: "Change the description of a snapshot.", Needs: change, Do: d.About(describe),
 			Keys: schema.Keys{"description": schema.Text().Says("A comment.")}},
 		{At: "POST" + named + "/rollback", Tool: "{tool} rollback <vmid> <snapname>", Text: "Return a guest to a snapshot. With saved memory it runs again, else it is stopped.",
-			Needs: back, Do: d.Task("rollback", Unlocked, mayStart), Keys: schema.Keys{"start": schema.Truth().Says("Start it afterwards.")}},
+			Needs: back, Do: d.Task("rollback", Unlocked, mayStart, authorizeRollback), Keys: schema.Keys{"start": schema.Truth().Says("Start it afterwards.")}},
 	}
 }
 

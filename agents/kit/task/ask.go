@@ -201,6 +201,11 @@ func (a Asking) drop(ctx context.Context, r Request) (string, error) {
 	if r.Params = maps.Clone(r.Params); r.Params == nil {
 		r.Params = map[string]string{}
 	}
+	for key, own := range map[string]string{"type": r.Type, "id": r.ID, "user": r.User, "status": "", "endtime": ""} {
+		if value := r.Params[key]; value != "" && value != own { // its line would be read as the task's own
+			return "", fmt.Errorf("'%s' cannot be a parameter of a task", key)
+		}
+	}
 	r.Params[requestKey] = name
 	path := filepath.Join(a.Tree, Dir(a.Node), name)
 	if err := draft.Check(ctx, path, nil, []byte(r.String())); err != nil {

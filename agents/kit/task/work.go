@@ -231,7 +231,7 @@ func appendTo(path, lines string) error {
 
 // end appends the outcome to the file of a task, and to the index of logs.
 func (a *Agent) end(f File, status string) error {
-	status = strings.ReplaceAll(strings.TrimSpace(status), "\n", " ")
+	status = strings.NewReplacer("\n", " ", "\r", " ", "\x00", " ").Replace(strings.TrimSpace(status))
 	now := time.Now().Unix()
 	f.Status = status
 	a.usage.update(f.Name, f) // before the requester sees the end and asks for the next task
