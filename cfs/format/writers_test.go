@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/section"
@@ -41,6 +42,7 @@ func TestWritersRefuseValuesThatWouldAddALine(t *testing.T) {
 		"section value": func(v string) error { return section.ParseDocument("dir: a\n", "").Set("a", "path", v) },
 		"section key":   func(v string) error { return section.ParseDocument("dir: a\n", "").Set("a", v, "1") },
 		"section ID":    func(v string) error { return section.ParseDocument("", "").Add("dir", v) },
+		"firewall":      func(v string) error { _, err := firewall.Parse(firewall.Guest, "", "").Add("aliases", v); return err },
 		"user":          ofUsers(func(c *user.Config, v string) { c.Users["joe@pve"].Email = v }),
 		"grant":         ofUsers(func(c *user.Config, v string) { c.Node("/"+v, true).Grant("joe@pve", "NoAccess", true) }),
 		"interface": func(v string) error {

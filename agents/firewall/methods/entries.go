@@ -118,7 +118,7 @@ func (s scope) addEntry(ctx context.Context, c *method.Call) error {
 		if _, err := entryOf(d, c); err == nil {
 			return "", method.Unfit(map[string]string{"cidr": fmt.Sprintf("address '%s' already exists", c.Values["cidr"])})
 		}
-		return d.Append(set.Line, entryLine(c.Values["cidr"], c.Truth("nomatch"), c.Values["comment"])), nil
+		return d.Append(set.Line, entryLine(c.Values["cidr"], c.Truth("nomatch"), c.Values["comment"]))
 	})
 }
 
@@ -129,14 +129,17 @@ func (s scope) setEntry(ctx context.Context, c *method.Call) error {
 		if c.Has("nomatch") {
 			negated = c.Truth("nomatch")
 		}
-		return d.Splice(e.Line, 1, entryLine(e.Written, negated, remark(c, e.Comment))), err
+		if err != nil {
+			return "", err
+		}
+		return d.Splice(e.Line, 1, entryLine(e.Written, negated, remark(c, e.Comment)))
 	})
 }
 
 func (s scope) removeEntry(ctx context.Context, c *method.Call) error {
 	return s.edit(ctx, c, func(d *firewall.Document) (string, error) {
 		e, err := entryOf(d, c)
-		return d.Splice(e.Line, 1), err
+		return d.Delete(e.Line), err
 	})
 }
 

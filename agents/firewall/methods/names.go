@@ -77,7 +77,7 @@ func (s scope) addAlias(ctx context.Context, c *method.Call) error {
 		if _, exists := d.Alias(c.Values["name"]); exists {
 			return "", fmt.Errorf("alias '%s' already exists", c.Values["name"])
 		}
-		return d.Add("aliases", noted(c.Values["name"]+" "+c.Values["cidr"], c.Values["comment"])), nil
+		return d.Add("aliases", noted(c.Values["name"]+" "+c.Values["cidr"], c.Values["comment"]))
 	})
 }
 
@@ -94,14 +94,14 @@ func (s scope) setAlias(ctx context.Context, c *method.Call) error {
 			}
 			name = to
 		}
-		return d.Splice(a.Line, 1, noted(name+" "+c.Values["cidr"], remark(c, a.Comment))), nil
+		return d.Splice(a.Line, 1, noted(name+" "+c.Values["cidr"], remark(c, a.Comment)))
 	})
 }
 
 func (s scope) removeAlias(ctx context.Context, c *method.Call) error {
 	return s.edit(ctx, c, func(d *firewall.Document) (string, error) {
 		a, err := aliasOf(d, c)
-		return d.Splice(a.Line, 1), err
+		return d.Delete(a.Line), err
 	})
 }
 
@@ -160,13 +160,13 @@ func named(d *firewall.Document, c *method.Call, kind, parameter string) (string
 		return "", fmt.Errorf("%s '%s' already exists", kind, name)
 	}
 	if old == "" {
-		return d.Begin(kind, noted("["+kind+" "+name+"]", c.Values["comment"])), nil
+		return d.Begin(kind, noted("["+kind+" "+name+"]", c.Values["comment"]))
 	}
 	line, _, comment, found := sectionCalled(d, kind, old)
 	if !found {
 		return "", fmt.Errorf("%s '%s' does not exist", kind, old)
 	}
-	return d.Splice(line, 1, noted("["+kind+" "+name+"]", remark(c, comment))), nil
+	return d.Splice(line, 1, noted("["+kind+" "+name+"]", remark(c, comment)))
 }
 
 func (s scope) removeSection(kind, parameter string) func(context.Context, *method.Call) error {

@@ -65,21 +65,30 @@ func (s scope) setOptions(ctx context.Context, c *method.Call) error {
 		gone := schema.SplitList(c.Values["delete"])
 		for _, name := range slices.Sorted(maps.Keys(keys)) {
 			value, given := c.Values[name]
-			for i := len(d.Options) - 1; i >= 0; i-- {
-				if d.Options[i].Name != name || !given && !slices.Contains(gone, name) {
-					continue
-				}
-				if given {
-					d = firewall.Parse(s.kind, d.File, d.Splice(d.Options[i].Line, 1, name+": "+value))
-					given = false
-					break
-				}
-				d = firewall.Parse(s.kind, d.File, d.Splice(d.Options[i].Line, 1))
-			}
 			if given {
-				d = firewall.Parse(s.kind, d.File, d.Add("options", name+": "+value))
+				text, err := setOption(d, name, value)
+				if err != nil {
+					return "", err
+				}
+				d = firewall.Parse(s.kind, d.File, text)
+				continue
+			}
+			for i := len(d.Options) - 1; i >= 0 && slices.Contains(gone, name); i-- {
+				if d.Options[i].Name == name {
+					d = firewall.Parse(s.kind, d.File, d.Delete(d.Options[i].Line))
+				}
 			}
 		}
 		return d.String(), nil
 	})
+}
+
+// setOption returns the text with a value in the last line of an option, or in a new line.
+func setOption(d *firewall.Document, name, value string) (string, error) {
+	for _, o := range slices.Backward(d.Options) {
+		if o.Name == name {
+			return d.Splice(o.Line, 1, name+": "+value)
+		}
+	}
+	return d.Add("options", name+": "+value)
 }

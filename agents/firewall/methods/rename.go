@@ -27,7 +27,7 @@ func (s scope) addGroup(ctx context.Context, c *method.Call) error {
 		}
 		g, _ := d.Group(old)
 		text = firewall.Parse(d.Scope, d.File, text).Redirect(old, name)
-		return firewall.Parse(d.Scope, d.File, text).Begin("group", append([]string{"[group " + old + "]"}, d.Body(g.Line)...)...), nil
+		return firewall.Parse(d.Scope, d.File, text).Begin("group", append([]string{"[group " + old + "]"}, d.Body(g.Line)...)...)
 	})
 	if err != nil {
 		return err

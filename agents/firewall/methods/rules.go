@@ -128,7 +128,7 @@ func fill(u *firewall.Rule, c *method.Call) error {
 }
 
 // insert returns the text with a rule at a position of a list, or at its end.
-func insert(d *firewall.Document, c *method.Call, rules []firewall.Rule, pos int, line string) string {
+func insert(d *firewall.Document, c *method.Call, rules []firewall.Rule, pos int, line string) (string, error) {
 	switch group, inGroup := d.Group(strings.ToLower(c.Values["group"])); {
 	case pos < len(rules):
 		return d.Splice(rules[pos].Line, 0, line)
@@ -149,7 +149,7 @@ func (s scope) addRule(ctx context.Context, c *method.Call) error {
 			return "", err
 		}
 		pos, _ := strconv.Atoi(c.Values["pos"]) // 0 if it was not given
-		return insert(d, c, rules, pos, u.String()), nil
+		return insert(d, c, rules, pos, u.String())
 	})
 }
 
@@ -164,20 +164,21 @@ func (s scope) setRule(ctx context.Context, c *method.Call) error {
 			if err := fill(&u, c); err != nil {
 				return "", err
 			}
-			return d.Splice(u.Line, 1, u.String()), nil
+			return d.Splice(u.Line, 1, u.String())
 		}
 		// The line in front of which it goes counts while the rule still is where it was.
 		line := u.String()
 		if to < len(rules) && rules[to].Line <= u.Line {
-			return firewall.Parse(s.kind, d.File, d.Splice(u.Line, 1)).Splice(rules[to].Line, 0, line), nil
+			return firewall.Parse(s.kind, d.File, d.Delete(u.Line)).Splice(rules[to].Line, 0, line)
 		}
-		return firewall.Parse(s.kind, d.File, insert(d, c, rules, to, line)).Splice(u.Line, 1), nil
+		text, err := insert(d, c, rules, to, line)
+		return firewall.Parse(s.kind, d.File, text).Delete(u.Line), err
 	})
 }
 
 func (s scope) removeRule(ctx context.Context, c *method.Call) error {
 	return s.edit(ctx, c, func(d *firewall.Document) (string, error) {
 		u, _, err := find(d, c)
-		return d.Splice(u.Line, 1), err
+		return d.Delete(u.Line), err
 	})
 }

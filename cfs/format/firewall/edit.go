@@ -23,8 +23,21 @@ func sectionOf(l text.Line) string {
 }
 
 // Splice returns the text with other lines in place of some: of count lines from one on.
-// With a count of 0 they come before it. All others stay as they are.
-func (d *Document) Splice(from, count int, with ...string) string {
+// With a count of 0 they come before it. All others stay as they are. It returns a
+// *text.ValueError for a line that would be read as several.
+func (d *Document) Splice(from, count int, with ...string) (string, error) {
+	for _, line := range with {
+		if err := text.CheckValue("line", line, ""); err != nil {
+			return "", err
+		}
+	}
+	return d.splice(from, count, with...), nil
+}
+
+// Delete returns the text without a line.
+func (d *Document) Delete(line int) string { return d.splice(line, 1) }
+
+func (d *Document) splice(from, count int, with ...string) string {
 	at := len(d.lines)
 	if i := slices.IndexFunc(d.lines, func(l text.Line) bool { return l.Number >= from }); i >= 0 {
 		at = i
@@ -41,7 +54,7 @@ func (d *Document) Splice(from, count int, with ...string) string {
 }
 
 // Append returns the text with lines at the end of the section that begins with a line.
-func (d *Document) Append(header int, lines ...string) string {
+func (d *Document) Append(header int, lines ...string) (string, error) {
 	return d.Splice(d.end(header), 0, lines...)
 }
 
@@ -68,12 +81,12 @@ func (d *Document) Remove(header int) string {
 			break
 		}
 	}
-	return d.Splice(header, next-header)
+	return d.splice(header, next-header)
 }
 
 // Add returns the text with a line in the section of a kind. If there is none, it is made
 // where it belongs.
-func (d *Document) Add(kind, line string) string {
+func (d *Document) Add(kind, line string) (string, error) {
 	if i := slices.IndexFunc(d.lines, func(l text.Line) bool { return sectionOf(l) == kind }); i >= 0 {
 		return d.Append(d.lines[i].Number, line)
 	}
@@ -82,7 +95,7 @@ func (d *Document) Add(kind, line string) string {
 
 // Begin returns the text with a new section of a kind, in front of those that come behind
 // such sections.
-func (d *Document) Begin(kind string, lines ...string) string {
+func (d *Document) Begin(kind string, lines ...string) (string, error) {
 	i := slices.IndexFunc(d.lines, func(l text.Line) bool {
 		return slices.Index(order, sectionOf(l)) > slices.Index(order, kind)
 	})
