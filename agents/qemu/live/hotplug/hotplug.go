@@ -95,7 +95,7 @@ const needsRestart = "needs restart"
 // carefree are keys that QEMU never sees: they are in effect once they are written.
 var carefree = []string{
 	"name", "description", "tags", "onboot", "startup", "protection", "autostart", "lock", "hookscript", "parent", "snaptime",
-	"snapstate", "vmstate", "vmstatestorage", "runningmachine", "runningcpu", "running-nets-host-mtu", "meta", "hotplug", "shares", "allow-ksm", "keephugepages",
+	"snapstate", "vmstate", "vmstatestorage", "runningmachine", "runningcpu", "running-nets-host-mtu", "meta", "hotplug", "shares", "keephugepages",
 	"migrate_downtime", "migrate_speed", "unused", "digest",
 }
 

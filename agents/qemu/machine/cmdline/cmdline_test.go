@@ -72,6 +72,7 @@ func TestBuild(t *testing.T) {
 			"-device virtio-balloon-pci,id=balloon0,bus=pci.0,addr=0x3,free-page-reporting=on",
 		}},
 		{name: "nothing to see", config: "vga: none\ntablet: 0\nballoon: 0", never: []string{"VGA", "usb-tablet", "balloon", "-vnc"}},
+		{name: "no page merging", config: "allow-ksm: 0", want: []string{"-machine accel=tcg,type=pc,mem-merge=off"}},
 		{name: "names with commas", config: "name: a,b", want: []string{"-name a,,b,debug-threads=on"}},
 		{name: "cpus", config: "sockets: 2\ncores: 3\nvcpus: 4", want: []string{"-smp 4,sockets=2,cores=3,maxcpus=6"}},
 		{name: "hot cpus", config: "cores: 4\nvcpus: 2\nhotplug: cpu",

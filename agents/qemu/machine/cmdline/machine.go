@@ -87,6 +87,9 @@ func (b *builder) machineOption() error {
 	if b.machineOptions["viommu"] == "intel" && b.kvm() {
 		o = append(o, "kernel-irqchip=split")
 	}
+	if !b.config.Bool("allow-ksm", true) {
+		o = append(o, "mem-merge=off")
+	}
 	if b.shared() && !b.config.Bool("numa", false) {
 		o = append(o, "memory-backend=guest-memory")
 	}

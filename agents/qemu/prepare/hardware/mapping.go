@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/format/property"
@@ -15,7 +18,10 @@ import (
 
 // Mappings are the names that the cluster has for devices and directories of
 // its nodes.
-type Mappings struct{ Tree, Node string }
+type Mappings struct {
+	Tree, Node string
+	Sys        string // where sysfs is; default /sys
+}
 
 // An entry is what a name stands for on one node.
 type entry map[string]string
@@ -75,9 +81,40 @@ func (m Mappings) USB(id string) (string, error) {
 func (m Mappings) PCI(id string) (devices []cmdline.PCIDevice, err error) {
 	here, props, err := m.lookup("pci", id)
 	for _, e := range here {
+		if err := m.checkPCI(e); err != nil {
+			return nil, fmt.Errorf("mapping '%s': %w", id, err)
+		}
 		devices = append(devices, cmdline.PCIDevice{Address: e["path"], Mediated: schema.IsTrue(props["mdev"], false)})
 	}
 	return devices, err
+}
+
+// checkPCI refuses an entry whose address now belongs to another device. Addresses shift when cards
+// are added, and a guest must not be handed the node's disk controller instead of its GPU.
+func (m Mappings) checkPCI(e entry) error {
+	address, _, _ := strings.Cut(e["path"], ";")
+	if strings.Count(address, ":") == 1 {
+		address = "0000:" + address
+	}
+	if !strings.Contains(address, ".") { // all functions of the device
+		address += ".0"
+	}
+	dir := filepath.Join(cmp.Or(m.Sys, "/sys"), "bus/pci/devices", address)
+	pair := func(first, second string) string {
+		a, _ := os.ReadFile(filepath.Join(dir, first)) // a missing device is reported when it is opened
+		b, _ := os.ReadFile(filepath.Join(dir, second))
+		return strings.Trim(strings.Join(strings.Fields(strings.ReplaceAll(string(a)+" "+string(b), "0x", "")), ":"), ":")
+	}
+	found := map[string]string{"id": pair("vendor", "device"), "subsystem-id": pair("subsystem_vendor", "subsystem_device")}
+	if group, err := os.Readlink(filepath.Join(dir, "iommu_group")); err == nil {
+		found["iommugroup"] = filepath.Base(group)
+	}
+	for _, key := range slices.Sorted(maps.Keys(found)) {
+		if want, is := strings.ReplaceAll(e[key], "0x", ""), found[key]; want != "" && is != "" && !strings.EqualFold(want, is) {
+			return fmt.Errorf("the device at %s has %s %s, but the mapping says %s", address, key, is, want)
+		}
+	}
+	return nil
 }
 
 // Directory returns the path of a name.

@@ -1,6 +1,8 @@
 package hardware
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,7 +23,7 @@ func TestMappingsSayWhatANameIsHere(t *testing.T) {
 	write("usb.cfg", "stick\n\tmap node=n2,id=1111:2222\n\tmap node=n1,id=0951:1666,path=1-2.3\n\nkey\n\tmap node=n1,id=1050:0407\n\nfar\n\tmap node=n2,id=1:2\n")
 	write("pci.cfg", "gpu\n\tmap node=n1,path=0000:01:00.4,id=10de:2231\n\tmap node=n2,path=0000:01:00.5\n\tmap node=n1,path=0000:01:00.6\n\tmdev 1\n")
 	write("directory.cfg", "share\n\tmap node=n1,path="+tree+"\n\nlost\n\tmap node=n1,path=/no/such\n")
-	m := Mappings{Tree: tree, Node: "n1"}
+	m := Mappings{Tree: tree, Node: "n1", Sys: t.TempDir()}
 
 	if got, err := m.USB("stick"); got != "1-2.3" || err != nil {
 		t.Errorf("stick: %q, %v", got, err)
@@ -42,6 +44,31 @@ func TestMappingsSayWhatANameIsHere(t *testing.T) {
 	} {
 		if err := want(); err == nil || !strings.Contains(err.Error(), ask) {
 			t.Errorf("%v, want %q", err, ask)
+		}
+	}
+}
+
+func TestAMappingRefusesAnotherDeviceAtItsAddress(t *testing.T) {
+	m := Mappings{Tree: t.TempDir(), Node: "n1", Sys: t.TempDir()}
+	device := filepath.Join(m.Sys, "bus/pci/devices/0000:01:00.0")
+	err := errors.Join(os.MkdirAll(device, 0o755), os.Mkdir(filepath.Join(m.Tree, "mapping"), 0o755), os.Symlink("../iommu_groups/7", filepath.Join(device, "iommu_group")))
+	for name, value := range map[string]string{"vendor": "0x10de", "device": "0x1b80", "subsystem_vendor": "0x1043", "subsystem_device": "0x8591"} {
+		err = errors.Join(err, os.WriteFile(filepath.Join(device, name), []byte(value+"\n"), 0o644))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for entry, want := range map[string]string{
+		"id=10DE:1b80,subsystem-id=1043:8591,iommugroup=7": "<nil>",
+		"id=8086:a102":                        "mapping 'gpu': the device at 0000:01:00.0 has id 10de:1b80, but the mapping says 8086:a102",
+		"id=10de:1b80,iommugroup=9":           "mapping 'gpu': the device at 0000:01:00.0 has iommugroup 7, but the mapping says 9",
+		"id=10de:1b80,subsystem-id=1043:0001": "mapping 'gpu': the device at 0000:01:00.0 has subsystem-id 1043:8591, but the mapping says 1043:0001",
+	} {
+		if err := os.WriteFile(filepath.Join(m.Tree, "mapping/pci.cfg"), []byte("gpu\n\tmap node=n1,path=0000:01:00,"+entry+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.PCI("gpu"); fmt.Sprint(err) != want {
+			t.Errorf("%s: got %v, want %s", entry, err, want)
 		}
 	}
 }
