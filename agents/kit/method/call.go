@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format/noeffect"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/user"
@@ -166,7 +167,8 @@ func (c *Call) Can(path string, privileges ...string) bool {
 	return c.Rights.CheckAny(c.Caller, path, privileges...) == nil
 }
 
-// Accept refuses values that the method does not take, and writes truths as 0 or 1.
+// Accept refuses values that the method does not take, warns of those without effect,
+// and writes truths as 0 or 1.
 func (m *Method) Accept(c *Call) error {
 	m.ResolveEmpty(c)
 	values := maps.Clone(c.Values)
@@ -189,6 +191,13 @@ func (m *Method) Accept(c *Call) error {
 	for name, value := range c.Values {
 		if truth, ok := schema.Bool(value); ok && m.Keys[name].Type == "boolean" {
 			c.Values[name] = map[bool]string{true: "1", false: "0"}[truth]
+		}
+	}
+	if c.Warn != nil {
+		for _, name := range slices.Sorted(maps.Keys(c.Values)) {
+			for _, warning := range noeffect.Warnings(m.At, name, c.Values[name]) {
+				c.Warnf("warning: %s: %s", name, warning)
+			}
 		}
 	}
 	return nil
@@ -249,5 +258,11 @@ func Forbid(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &Refusal{Status: http.StatusForbidden, Text: err.Error()}
+	text := err.Error()
+	if unfit, ok := errors.AsType[*Refusal](err); ok {
+		for _, name := range slices.Sorted(maps.Keys(unfit.Errors)) {
+			text = strings.TrimSpace(text) + " " + name + ": " + unfit.Errors[name]
+		}
+	}
+	return &Refusal{Status: http.StatusForbidden, Text: text}
 }

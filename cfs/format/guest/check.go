@@ -3,6 +3,7 @@ package guest
 import (
 	"errors"
 
+	"etcpve/cfs/format/noeffect"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
@@ -28,7 +29,9 @@ func Check(kind layout.Kind, vmid uint32, content string) (refusals, warnings []
 	return append(refusals, limits...), append(warnings, twice...)
 }
 
-// checkLines judges what Parse leaves open: the limits of whole values, and
+var fileNames = map[layout.Kind]string{layout.QEMU: noeffect.VM, layout.LXC: noeffect.Container}
+
+// checkLines judges what Parse leaves open: the limits of whole values, settings without effect, and
 // settings that a later line of the same section replaces. Lines in known have
 // a problem already.
 func checkLines(kind layout.Kind, content string, known map[int]bool) (refusals, warnings []*text.Error) {
@@ -47,6 +50,11 @@ func checkLines(kind layout.Kind, content string, known map[int]bool) (refusals,
 			seen[parsed.key] = line.Number
 			if name.kind == specialSection || name.kind == unknownSection || parsed.key == "description" {
 				continue
+			}
+			if name.kind != snapshotSection {
+				for _, message := range noeffect.Warnings(fileNames[kind], parsed.key, parsed.value) {
+					warnings = append(warnings, &text.Error{Line: line.Number, Column: 1, Key: parsed.key, Message: message})
+				}
 			}
 			if err := checkLimits(Keys(kind)[parsed.key], parsed); err != nil && !known[line.Number] {
 				err.Line = line.Number

@@ -1,9 +1,11 @@
 package section
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
+	"etcpve/cfs/format/noeffect"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 )
@@ -118,6 +120,9 @@ func (r *Reader) property(l text.Line, e Entry) {
 			column = e.KeyColumn
 		}
 		r.refuse(schema.Place(err, r.at(l.Number, column, e.Key, "")))
+	}
+	for _, message := range noeffect.Warnings(r.file, e.Key, cmp.Or(e.Value, "1")) { // a key alone says yes
+		r.warn(r.at(l.Number, e.KeyColumn, e.Key, "%s", message))
 	}
 	r.values[e.Key] = append(r.values[e.Key], e.Value)
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format/noeffect"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 )
@@ -179,6 +180,10 @@ func (r *Reader) Line(l text.Line) {
 		at.Column, at.Message = s.Column, "a value is missing"+expected(p)
 		r.problems = append(r.problems, at)
 	default:
+		for _, at.Message = range noeffect.Warnings(r.file, s.Key, s.Value) {
+			r.warnings = append(r.warnings, at)
+		}
+		at.Message = ""
 		if err := p.Check(s.Value); err != nil {
 			at.Column = s.Column
 			r.problems = append(r.problems, schema.Place(err, at))
