@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"errors"
 	"context"
 	"maps"
 
@@ -50,7 +51,9 @@ func (d domain) addUser(ctx context.Context, c *method.Call) (any, error) {
 
 func (d domain) deleteUser(ctx context.Context, c *method.Call) (any, error) {
 	id := c.Values["userid"]
-	if err := d.accounts.DeleteUser(ctx, id); err != nil {
+	if err := d.accounts.DeleteUser(ctx, id); errors.Is(err, accounts.ErrNoUser) && !c.Shell() {
+		return nil, nil // clients delete a user to make sure that there is none; a person is told
+	} else if err != nil {
 		return nil, err
 	}
 	realm, _, name, err := d.Realms.RealmOf(d.Tree, id)

@@ -125,7 +125,7 @@ func (d domain) users() []method.Method {
 			Do: change("userid", d.accounts.ModifyUser), Judge: both(notRoot, d.over("update", "User.Modify")),
 			Keys: keys().With(schema.Keys{"append": schema.Truth().Needs("groups").Says("Keep the groups of before.")})},
 		{At: "DELETE /access/users/{userid}", Tool: "pveum user delete <userid>", Text: "Remove a user, the user's tokens and all that they were granted.",
-			Do: d.deleteUser, Judge: both(notRoot, inRealm, d.over("", "User.Modify"))},
+			Do: d.deleteUser, Judge: both(notRoot, inRealm, orAbsent(d.over("", "User.Modify")))},
 		{At: "GET /access/permissions", Tool: "pveum user permissions <userid>", Text: "Show what somebody may do, on all paths that matter.",
 			Do: d.permissions, Columns: "path", Keys: schema.Keys{
 				"path": schema.Text().Says("Only on this path."),

@@ -237,6 +237,7 @@ func (k Collection) put(file *section.Document, kind string, c *method.Call) err
 	id := c.Values[k.ID]
 	for _, key := range schema.SplitList(c.Values["delete"]) {
 		switch option, takes := k.Of.Types[kind].Options[key]; {
+		case !takes && c.Emptied(key): // forms send the fields of other types too
 		case !takes && k.Of.Types[kind].Properties[key] == nil:
 			return method.Unfit(map[string]string{"delete": fmt.Sprintf("no such option '%s'", key)})
 		case takes && !bool(option.Optional):

@@ -30,9 +30,26 @@ func (m *Method) ResolveEmpty(c *Call) {
 		delete(c.Values, name)
 		delete(c.Lists, name)
 		c.Given = slices.DeleteFunc(c.Given, func(given string) bool { return given == name })
-		if deleted := schema.SplitList(c.Values["delete"]); updates && !slices.Contains(instructions, name) && !slices.Contains(deleted, name) {
-			c.Values["delete"] = strings.Join(append(deleted, name), ",")
-			delete(c.Lists, "delete")
+		if updates && !slices.Contains(instructions, name) {
+			c.deleteEmptied(name)
 		}
 	}
+}
+
+// deleteEmptied adds a setting to the list to delete. A list without parts stays in its place.
+func (c *Call) deleteEmptied(name string) {
+	deleted := schema.SplitList(c.Values["delete"])
+	if !slices.Contains(deleted, name) {
+		deleted = append(deleted, name)
+	}
+	if c.Lists == nil {
+		c.Lists = map[string][]string{}
+	}
+	c.Values["delete"], c.Lists["delete"], c.Lists[name] = strings.Join(deleted, ","), deleted, []string{}
+}
+
+// Emptied reports whether a setting is in the list to delete because its value was empty.
+func (c *Call) Emptied(name string) bool {
+	parts, given := c.Lists[name]
+	return given && len(parts) == 0
 }

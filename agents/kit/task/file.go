@@ -86,7 +86,7 @@ func (r Request) String() string {
 	add("id", r.ID)
 	add("user", r.User)
 	for _, key := range slices.Sorted(maps.Keys(r.Params)) {
-		add(key, r.Params[key])
+		b.WriteString(line(key, r.Params[key])) // an empty one too: it may remove a setting
 	}
 	return b.String()
 }

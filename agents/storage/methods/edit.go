@@ -36,6 +36,8 @@ func (d domain) set(ctx context.Context, c *method.Call) (any, error) {
 		}
 		for _, key := range schema.SplitList(c.Values["delete"]) {
 			switch option, takes := kind.Options[key]; {
+			case c.Emptied(key) && (!takes || bool(option.Fixed) && s.All(key) == nil): // forms send such fields too
+				continue
 			case !takes:
 				return fmt.Errorf("no such option '%s'", key)
 			case !bool(option.Optional):

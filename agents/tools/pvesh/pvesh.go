@@ -105,7 +105,7 @@ func (p Node) ask(ctx context.Context, c *cli.Call, verb, path string) (*method.
 		}
 	}
 	var unfit *method.Refusal
-	if errors.As(m.Accept(&method.Call{Values: values, Lists: c.Lists}), &unfit) {
+	if errors.As(m.Accept(&method.Call{Values: maps.Clone(values), Lists: maps.Clone(c.Lists)}), &unfit) {
 		name := slices.Min(slices.Collect(maps.Keys(unfit.Errors)))
 		return nil, nil, cli.Refused(name, unfit.Errors[name])
 	}

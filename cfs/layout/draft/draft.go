@@ -112,10 +112,10 @@ func save(path, name string, content []byte, mode os.FileMode) error {
 		err = os.Chmod(name, mode)
 	}
 	if err != nil {
-		return errors.Join(err, remove(name))
+		return explain(path, errors.Join(err, remove(name)))
 	}
 	if err := os.Rename(name, path); err != nil {
-		return errors.Join(err, remove(name))
+		return explain(path, errors.Join(err, remove(name)))
 	}
 	return nil
 }
