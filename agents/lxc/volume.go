@@ -37,10 +37,7 @@ func (a *Agent) mount(ctx context.Context, v guest.Volume, maps []guest.IDMap) (
 			err = at.Config.Keeps(storage.Rootdir)
 		}
 		if err == nil {
-			err = a.Storages.ActivateVolumes(ctx, "", v.Volume)
-		}
-		if err == nil {
-			m.Source, err = a.Storages.Path(v.Volume)
+			m.Source, err = a.Storages.ActivePath(ctx, v.Volume, "")
 		}
 		if err != nil {
 			return m, err

@@ -18,6 +18,7 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/ha/fence"
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/tools/about"
@@ -39,6 +40,10 @@ import (
 var umask = host.Usual
 
 func main() {
+	if confine.Requested() {
+		fmt.Fprintln(os.Stderr, "pveagent:", confine.Exec(os.Args[1:]))
+		os.Exit(1)
+	}
 	umask = syscall.Umask(host.Private)
 	os.Exit(run(filepath.Base(os.Args[0]), os.Args[1:]))
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -71,7 +72,7 @@ func (d cloudDrive) prepare(ctx context.Context, c cmdline.Config, key string) (
 	failed := func(err error) error {
 		return &cmdline.KeyError{Key: key, Err: fmt.Errorf("cloud-init: %w", err)}
 	}
-	v, err := d.Volumes.Resolve(ctx, o["file"])
+	v, err := resolveDrives(ctx, d.Volumes.Resolve, c, o["file"])
 	if err != nil {
 		return nil, failed(err)
 	}
@@ -94,7 +95,7 @@ func (d cloudDrive) put(ctx context.Context, v blockdev.Volume, image []byte) er
 	}
 	defer os.Remove(name)
 	argv := []string{"qemu-img", "convert", "-q", "-n", "-f", "raw", "-O", v.Format, name, v.Filename()}
-	_, err := host.System{}.Run(ctx, host.Command{Argv: argv})
+	_, err := host.System{}.Run(ctx, host.Command{Argv: argv, Confine: v.Files().With(confine.Files{Read: []string{name}})})
 	return err
 }
 

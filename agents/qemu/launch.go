@@ -11,12 +11,14 @@ import (
 
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/backend"
+	"etcpve/agents/qemu/prepare/storages"
 )
 
 // start brings a VM up: QEMU with its CPUs halted, then what can only be set
@@ -74,7 +76,7 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 	if err := before(); err != nil {
 		return command, err
 	}
-	rec := record.Record{Config: d.Config, Accel: accel, Warnings: command.Warnings, PageKiB: command.Pages.KiB}
+	rec := record.Record{Config: d.Config, Accel: accel, Warnings: command.Warnings, PageKiB: command.Pages.KiB, Confinement: describeConfinement(command)}
 	if rec.Pages, err = reservePages(ctx, command.Pages); err != nil {
 		return command, &cmdline.KeyError{Key: "hugepages", Err: err}
 	}
@@ -118,10 +120,21 @@ func (a *Agent) guestOf(ctx context.Context, vmid uint32, c cmdline.Config) cmdl
 	tpm, _ := c.Options("tpmstate0", "file") // what is wrong with it is said when it is built
 	return cmdline.Guest{VMID: vmid, Config: c, Volume: func(id string) (cmdline.Volume, error) {
 		if id == tpm["file"] {
-			return a.Volumes.Device(ctx, id)
+			return resolveDrives(ctx, a.Volumes.Device, c, id)
 		}
-		return a.Volumes.Resolve(ctx, id)
+		return resolveDrives(ctx, a.Volumes.Resolve, c, id)
 	}}
+}
+
+// resolveDrives finds a volume, which has to be fit for all drives that have it.
+func resolveDrives(ctx context.Context, resolve func(context.Context, string) (cmdline.Volume, error), c cmdline.Config, id string) (cmdline.Volume, error) {
+	v, err := resolve(ctx, id)
+	for _, drive := range c.Volumes() {
+		if err == nil && drive.Volume == id {
+			v, err = storages.ForDrive(v, drive)
+		}
+	}
+	return v, err
 }
 
 // volumes are those that a VM has in use.
@@ -150,7 +163,11 @@ func (a *Agent) launch(ctx context.Context, vmid uint32, command *cmdline.Comman
 	if command.CPUs != "" {
 		argv = append([]string{"taskset", "--cpu-list", command.CPUs}, argv...)
 	}
-	started, err := a.system.Start(host.Command{Argv: argv}, log)
+	files, err := a.confinement(vmid, command, d.Config)
+	if err != nil {
+		return p, err
+	}
+	started, err := a.system.Start(host.Command{Argv: argv, Confine: files}, log)
 	if err != nil {
 		return p, err
 	}
@@ -221,7 +238,10 @@ func (a *Agent) overlay(ctx context.Context, o cmdline.Overlay) error {
 		return err
 	}
 	argv := []string{"qemu-img", "create", "-q", "-f", "qcow2", "-F", o.Base.Format, "-b", o.Base.Filename(), o.Path}
-	_, err := a.system.Run(ctx, host.Command{Argv: argv})
+	if err := confine.Create(o.Path, 0o600); err != nil {
+		return err
+	}
+	_, err := a.system.Run(ctx, host.Command{Argv: argv, Confine: o.Base.Files().ReadOnly().With(confine.Files{Write: []string{o.Path}})})
 	return err
 }
 

@@ -40,7 +40,7 @@ func awaitOrphan(ctx context.Context, pidFile string, written func() (host.Proce
 }
 
 // launchers begin the names of the programs that a QEMU is on its way through.
-var launchers = []string{"qemu-system", "taskset"}
+var launchers = []string{"qemu-system", "taskset", "pveagent"}
 
 // comingUp returns a process that is, or becomes, the QEMU of a VM, 0 if none is.
 func comingUp(pidFile string) int {

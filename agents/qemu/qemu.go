@@ -261,7 +261,7 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 	r.Lines = append(r.Lines, reconcile.Line{Key: "guest", Value: o.word()})
 	if o.alive() {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "pid", Value: strconv.Itoa(o.Record.Process.PID)},
-			reconcile.Line{Key: "accel", Value: o.Record.Accel})
+			reconcile.Line{Key: "accel", Value: o.Record.Accel}, reconcile.Line{Key: "confinement", Value: confinementOf(o.Record)})
 	}
 	if o.Record.Crash != "" {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "reason", Value: o.Record.Crash})

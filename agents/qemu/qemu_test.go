@@ -37,6 +37,8 @@ type node struct {
 	agent             *Agent
 	stop              func()
 	quiet             bool // an agent's log is not kept
+
+	volumes func(real Volumes) Volumes // replaces them, if set
 }
 
 // recorder takes the place of bridges.
@@ -90,9 +92,13 @@ func (n *node) options() Options {
 	}
 	run := host.System{}
 	catalog := storage.Catalog{Tree: n.tree, Node: "n1", Run: run, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: run}}}
+	var volumes Volumes = storages.Resolver{Catalog: catalog}
+	if n.volumes != nil {
+		volumes = n.volumes(volumes)
+	}
 	return Options{
 		Tree: n.tree, Node: "n1", RunDir: n.run, Locks: filepath.Join(n.run, "lock"), Slice: n.slice(), NoKVM: true, BootID: "boot-1",
-		Volumes: storages.Resolver{Catalog: catalog}, Ports: n.ports, Log: slog.New(log),
+		Volumes: volumes, Ports: n.ports, Log: slog.New(log),
 	}
 }
 
@@ -381,7 +387,7 @@ func TestMediumLinkAndBalloonChangeLive(t *testing.T) {
 		n.conf(append(small, nic, "ide2: local:iso/"+name+",media=cdrom")...)
 		n.await(name, func() bool {
 			b := n.block("ide2")
-			return b.Inserted != nil && strings.Contains(b.Inserted.File, name) && !b.TrayOpen
+			return b.Inserted != nil && strings.Contains(b.Inserted.File, monitor.PassedName(filepath.Join(n.images, "template/iso", name))) && !b.TrayOpen
 		})
 	}
 	n.conf(append(small, nic+",link_down=1", "ide2: none,media=cdrom", "balloon: 32")...)

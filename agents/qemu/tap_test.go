@@ -73,3 +73,29 @@ func TestTapsBecomePortsOfTheirBridges(t *testing.T) {
 		t.Errorf("left behind: %v", left)
 	}
 }
+
+// No guest system runs here that could give a PCI device back.
+func TestFailedNICChangesAreTakenBack(t *testing.T) {
+	if !inNamespace(t) {
+		return
+	}
+	n := newNode(t)
+	nic := "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0"
+	n.conf(append(small, nic)...)
+	n.power(power.Running)
+	n.ports = bridgeport.New()
+	n.begin()
+	n.awaitStatus("guest", "running")
+	n.conf(append(small, nic, "net1: virtio=BC:24:11:00:00:02,bridge=vmbr0,tag=5")...)
+	n.awaitError("hot-plug NIC net1")
+	n.conf(append(small, nic+",tag=5")...)
+	n.awaitError("move port of net0")
+	n.conf(append(small, nic)...)
+	n.settled()
+	if left, _ := filepath.Glob("/sys/class/net/*100[ip]1"); n.devices()["net1"] || len(left) > 0 {
+		t.Errorf("devices %v, links %v", n.devices(), left)
+	}
+	if bridge, _ := os.Readlink("/sys/class/net/tap100i0/master"); filepath.Base(bridge) != "vmbr0" {
+		t.Errorf("tap100i0 is a port of %q", bridge)
+	}
+}

@@ -38,7 +38,7 @@ func (a *Agent) forget(ctx context.Context, vmid uint32) error {
 		case ext == "swtpm" || strings.HasPrefix(ext, "virtiofs"):
 			err = backend.Stop(ctx, name)
 		default:
-			err = os.Remove(name)
+			err = os.RemoveAll(name)
 		}
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("vm %d: %w", vmid, err)

@@ -31,6 +31,9 @@ type Blockdev struct {
 	// Chain are the paths of the volume and of the states it stands on, newest
 	// first; nil if it keeps them otherwise.
 	Chain []string
+
+	// Dependencies are the other files that its header leads to, top down.
+	Dependencies []image.Dependency
 }
 
 // QEMUSnapshots reports whether QEMU itself takes the snapshots of a volume
@@ -81,12 +84,12 @@ func (b Blockdev) Is(node map[string]any) bool {
 	if b.Path != "" {
 		return node["filename"] == b.Path
 	}
-	for _, key := range []string{"driver", "conf", "pool", "namespace", "image", "snapshot", "portal", "target", "lun"} {
+	for _, key := range []string{"driver", "pool", "namespace", "image", "snapshot", "portal", "target", "lun"} {
 		if fmt.Sprint(node[key]) != fmt.Sprint(b.Node[key]) { // numbers may be in quotes
 			return false
 		}
 	}
-	return true
+	return filepath.Base(fmt.Sprint(node["conf"])) == filepath.Base(fmt.Sprint(b.Node["conf"])) // QEMU may have a copy
 }
 
 // Blockdev returns how QEMU opens a volume, or a snapshot of it. An absolute
@@ -96,7 +99,7 @@ func (c Catalog) Blockdev(text, snapshot string) (Blockdev, error) {
 		if inner, ok := strings.CutPrefix(formatOfName(text), "ova+"); ok {
 			return archiveBlockdev(text, inner)
 		}
-		return fileBlockdev(text, formatOfName(text))
+		return PathBlockdev(text, formatOfName(text))
 	}
 	at, err := c.Locate(text)
 	if err != nil {
@@ -133,6 +136,9 @@ func (at Located) blockdev(snapshot string) (Blockdev, error) {
 		return archiveBlockdev(path, inner)
 	}
 	b, err := fileBlockdev(path, format)
+	if err == nil {
+		b.Dependencies, err = at.dependencies(path, format)
+	}
 	if ch, ok := at.Plugin.(Chainer); ok && err == nil {
 		// A volume that is about to be made has no chain yet.
 		if b.Chain, err = ch.Chain(at.Config, at.Volume); errors.Is(err, os.ErrNotExist) {
@@ -144,6 +150,15 @@ func (at Located) blockdev(snapshot string) (Blockdev, error) {
 		if current, e := at.Plugin.Path(at.Config, at.Volume, ""); e == nil && current == path {
 			b.Internal = snapshot
 		}
+	}
+	return b, err
+}
+
+// PathBlockdev is an image that root has named by its path. It may name any other file.
+func PathBlockdev(path, format string) (Blockdev, error) {
+	b, err := fileBlockdev(path, format)
+	if err == nil {
+		b.Dependencies, err = image.Dependencies(path, format)
 	}
 	return b, err
 }
@@ -169,6 +184,9 @@ func fileBlockdev(path, format string) (Blockdev, error) {
 func archiveBlockdev(path, format string) (Blockdev, error) {
 	archive, member, _ := image.SplitArchive(path)
 	p, err := image.Find(archive, member)
+	if err == nil {
+		err = image.CheckSelfContained(path, format)
+	}
 	return Blockdev{Format: format, Node: map[string]any{
 		"driver": "raw", "offset": p.Offset, "size": p.Size, "file": map[string]any{"driver": "file", "filename": archive},
 	}}, err

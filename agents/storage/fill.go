@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/guest"
 )
 
 // Subvol is the format of a volume that is the root directory of a container.
@@ -44,6 +46,9 @@ func (r Copying) Files(from, to string) []string {
 // directory it copies the files, with owners, rights and attributes.
 func (c Catalog) Fill(ctx context.Context, r Copying, to string) error {
 	format, err := c.Format(r.From)
+	if at, e := c.Locate(r.From); e == nil && !slices.Contains([]string{Images, Rootdir, ISO, Import}, at.Volume.Content) {
+		err = at.Volume.CheckDrive(guest.Volume{Volume: r.From})
+	}
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,8 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/progress"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // ActivateVolumes makes the paths of volumes, or of a snapshot of them, exist.
@@ -37,8 +39,12 @@ func (c Catalog) reach(ctx context.Context, at Located, snapshot string) error {
 	return c.use(ctx, at, snapshot)
 }
 
-// ActivePath activates a volume, or a snapshot of it, and returns its path.
+// ActivePath activates a volume, or a snapshot of it, and returns its path, to be mounted or
+// written as it is. It refuses volumes that are no raw disks or directories of guests.
 func (c Catalog) ActivePath(ctx context.Context, text, snapshot string) (string, error) {
+	if err := c.CheckDrive(guest.Volume{Kind: layout.LXC, Volume: text}); err != nil {
+		return "", err
+	}
 	if err := c.ActivateVolumes(ctx, snapshot, text); err != nil {
 		return "", err
 	}
@@ -260,7 +266,7 @@ func (c Catalog) Convert(ctx context.Context, source Blockdev, text string, limi
 	if sparse, err := c.Can("sparseinit", text, ""); err == nil && sparse {
 		argv = append(argv, "--target-is-zero")
 	}
-	var command host.Command
+	command := host.Command{Confine: source.Files().ReadOnly().With(target.Files())}
 	if m != nil {
 		bytes, err := c.Size(ctx, text)
 		if err != nil {

@@ -38,14 +38,25 @@ func (c Catalog) Source(ctx context.Context, text string) (Blockdev, int64, erro
 	if head.Backing != "" && named != format {
 		return Blockdev{}, 0, fmt.Errorf("%s: it stands on another image, '%s'", path, head.Backing)
 	}
-	b, err := fileBlockdev(path, format)
-	if _, _, packed := image.SplitArchive(path); packed {
-		b, err = archiveBlockdev(path, format)
-	}
+	b, err := broughtBlockdev(path, format, named == format)
 	if err == nil && head.Size == 0 && format != "raw" {
 		head.Size, err = c.virtualSize(ctx, b)
 	}
 	return b, head.Size, err
+}
+
+// broughtBlockdev opens an image that no guest has written to. Only a trusted one may name other files.
+func broughtBlockdev(path, format string, trusted bool) (Blockdev, error) {
+	if _, _, packed := image.SplitArchive(path); packed {
+		return archiveBlockdev(path, format)
+	}
+	if trusted {
+		return PathBlockdev(path, format)
+	}
+	if err := image.CheckSelfContained(path, format); err != nil {
+		return Blockdev{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return fileBlockdev(path, format)
 }
 
 // brought returns the path of an image that no guest has written to, or "". The
@@ -84,7 +95,8 @@ func (c Catalog) isDisk(path string) bool {
 
 // virtualSize asks QEMU for the size of an image in bytes.
 func (c Catalog) virtualSize(ctx context.Context, b Blockdev) (int64, error) {
-	out, err := c.Run.Run(ctx, host.Command{Argv: []string{"qemu-img", "info", "--output=json", "--image-opts", b.ImageOpts()}})
+	argv := []string{"qemu-img", "info", "--output=json", "--image-opts", b.ImageOpts()}
+	out, err := c.Run.Run(ctx, host.Command{Argv: argv, Confine: b.Files().ReadOnly().With()})
 	if err != nil {
 		return 0, err
 	}

@@ -118,6 +118,9 @@ func (j Job) fillOne(ctx context.Context, vmid uint32, w *Wish) error {
 		}
 		return j.Allocate(ctx, vmid, w, storageID, storage.Request{Format: w.Options["format"], Bytes: int64(gib*(1<<20)) << 10}) // in whole KiB
 	}
+	if err := j.Catalog.CheckDrive(w.Volume); err != nil {
+		return err
+	}
 	return j.Existing(ctx, w)
 }
 

@@ -142,6 +142,9 @@ func (j Judge) volume(key, value, working string) error {
 	default:
 		err = j.Volume(w.Volume.Volume, "")
 	}
+	if unfit := j.Storages.CheckDrive(w.Volume); err == nil && unfit != nil {
+		err = method.Unfit(map[string]string{key: unfit.Error()})
+	}
 	if err != nil || w.From == "" {
 		return err
 	}

@@ -18,6 +18,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"etcpve/agents/kit/confine"
 )
 
 // Limits of what is kept of a command's output.
@@ -37,6 +39,8 @@ type Command struct {
 	Dir   string
 	// Foreign says that it works for the machine or its operator, and so has the Usual umask.
 	Foreign bool
+	// Confine, if set, has all files that it may open besides the system's own.
+	Confine *confine.Files
 
 	// For what is too large to be kept: read instead of Stdin, and written with
 	// standard output instead of returning it.
@@ -125,6 +129,7 @@ func (System) Run(ctx context.Context, c Command) ([]byte, error) {
 
 // onThread calls do on one thread, which has the umask for c.
 func (c Command) onThread(do func() error) error {
+	do = c.confined(do)
 	if c.Foreign {
 		return WithUmask(Usual, do)
 	}
@@ -188,7 +193,7 @@ func (System) Start(c Command, log string) (*Detached, error) {
 	cmd := c.direct(context.Background(), argv)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Stdout, cmd.Stderr = out, out
-	if err := cmd.Start(); err != nil {
+	if err := c.confined(cmd.Start)(); err != nil {
 		return nil, lacks(c.Argv[0], err)
 	}
 	p, err := Proc.Find(cmd.Process.Pid)

@@ -72,7 +72,13 @@ func (c Command) service(kind string, options ...string) (argv []string, unit st
 	if c.Dir != "" {
 		argv = append(argv, "--working-directory="+c.Dir)
 	}
-	argv = append(append(argv, options...), "--", program)
+	argv = append(argv, options...)
+	if c.Confine == nil {
+		argv = append(argv, "--", program)
+	} else {
+		self, _ := os.Executable() // without /proc, systemd refuses the empty name
+		argv = append(argv, "--setenv="+c.confinement().Environment(), "--", self, program)
+	}
 	for _, arg := range c.Argv[1:] {
 		argv = append(argv, strings.ReplaceAll(arg, "$", "$$")) // systemd would put variables in
 	}

@@ -75,11 +75,8 @@ func (t Tree) Add(ctx context.Context, root *inside.Root, v guest.Volume, maps [
 func (t Tree) mount(ctx context.Context, volume, at string) error {
 	path := volume
 	if !filepath.IsAbs(volume) {
-		if err := t.Catalog.ActivateVolumes(ctx, "", volume); err != nil {
-			return err
-		}
 		var err error
-		if path, err = t.Catalog.Path(volume); err != nil {
+		if path, err = t.Catalog.ActivePath(ctx, volume, ""); err != nil {
 			return err
 		}
 	}

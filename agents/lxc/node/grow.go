@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/lxc/hold"
 	"etcpve/cfs/format/guest"
@@ -59,6 +60,12 @@ func (d Disks) Grow(ctx context.Context, key, volume string, bytes int64) error 
 	return err
 }
 
+// onFileSystem is a command for the file system of a volume. It is confined to that, because a
+// superblock can name another device as its journal. In /proc it looks up what is mounted.
+func onFileSystem(path string, argv ...string) host.Command {
+	return host.Command{Argv: append(argv, path), Confine: &confine.Files{Write: []string{path}, Read: []string{"/proc", "/etc/mtab", "/etc/e2fsck.conf"}}}
+}
+
 // Release tells the file system of a volume that nobody has it mounted. In a state of one that
 // was mounted it stands that somebody has, and whoever mounts that waits for most of a minute
 // to see whether it is true.
@@ -70,7 +77,7 @@ func (n Node) Release(ctx context.Context, volume string) error {
 	if info, err := os.Stat(path); err != nil || info.IsDir() {
 		return err
 	}
-	_, err = host.System{}.Run(ctx, host.Command{Argv: []string{"tune2fs", "-f", "-E", "clear_mmp", path}})
+	_, err = host.System{}.Run(ctx, onFileSystem(path, "tune2fs", "-f", "-E", "clear_mmp"))
 	return err
 }
 
@@ -84,11 +91,11 @@ func (d Disks) Fit(ctx context.Context, volume string) error {
 		return err
 	}
 	system := host.System{}
-	_, err = system.Run(ctx, host.Command{Argv: []string{"e2fsck", "-f", "-p", path}})
+	_, err = system.Run(ctx, onFileSystem(path, "e2fsck", "-f", "-p"))
 	var exit *host.ExitError
 	if err != nil && !(errors.As(err, &exit) && exit.Code == 1) { // which says that something was mended
 		return err
 	}
-	_, err = system.Run(ctx, host.Command{Argv: []string{"resize2fs", path}})
+	_, err = system.Run(ctx, onFileSystem(path, "resize2fs"))
 	return err
 }

@@ -3,9 +3,11 @@ package dump
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -89,6 +91,11 @@ func (w *work) open(ctx context.Context, volumes []disk) error {
 		return nil
 	}
 	var args []string
+	socket, err := w.vm.PrivateFile(w.VMID, "dump")
+	if err != nil {
+		return err
+	}
+	files := &confine.Files{Connect: []string{filepath.Dir(socket)}}
 	for _, d := range volumes {
 		if err := w.Catalog.ActivateVolumes(ctx, "", d.volume); err != nil {
 			return err
@@ -102,8 +109,9 @@ func (w *work) open(ctx context.Context, volumes []disk) error {
 			return err
 		}
 		args = append(args, volume...)
+		files = files.With(b.Files().ReadOnly())
 	}
-	if err := w.other.Start(ctx, args...); err != nil {
+	if err := w.other.Start(ctx, *files, args...); err != nil {
 		return err
 	}
 	sizes, err := blockjob.Sizes(ctx, w.other.Talk)

@@ -351,7 +351,9 @@ func (w *work) copy(ctx context.Context, archive *vma.Writer) error {
 
 // listen runs a server of disks on a socket among the VM's files, until stop is first called.
 func (w *work) listen(ctx context.Context, server *blockserver.Server, name string) (socket string, stop func() error, err error) {
-	socket = cmdline.RunFile(w.vm.RunDir, w.VMID, name)
+	if socket, err = w.vm.PrivateFile(w.VMID, name); err != nil {
+		return "", nil, err
+	}
 	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", nil, err
 	}

@@ -157,7 +157,7 @@ func (w *Watch) packets(ctx context.Context, c cmdline.Config) (spoke func() boo
 	if len(nics) == 0 {
 		return func() bool { return false }
 	}
-	file := cmdline.RunFile(w.At.RunDir, w.VMID, "packets")
+	file := cmdline.PrivateFile(w.At.RunDir, w.VMID, "packets")
 	err := w.At.Command(ctx, w.VMID, "object-add", map[string]any{"qom-type": "filter-dump", "id": "trial", "netdev": slices.Min(nics), "file": file, "maxlen": 1024}, nil)
 	var first time.Time
 	return func() bool {

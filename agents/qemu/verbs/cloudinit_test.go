@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/storage"
 )
 
@@ -66,7 +67,7 @@ func TestCloudInitUpdateReachesARunningGuest(t *testing.T) {
 	n.do(CloudInit, 100)
 	has := func(user string) {
 		t.Helper()
-		if file, open := n.medium(100, "ide2"); file != path || open {
+		if file, open := n.medium(100, "ide2"); file != monitor.PassedName(path) || open {
 			t.Errorf("medium %q, tray open: %v; want %q", file, open, path)
 		}
 		n.userOf(100, user)
@@ -148,7 +149,7 @@ func TestCloudInitUpdateThatIsKilled(t *testing.T) {
 	n.must(os.Remove(pipe))
 	n.spawn()
 	n.until("the end of the task", func() bool { return strings.Contains(n.claimed(CloudInit), "\nstatus: ") })
-	if file, open := n.medium(100, "ide2"); file != path || open {
+	if file, open := n.medium(100, "ide2"); file != monitor.PassedName(path) || open {
 		t.Errorf("medium %q, tray open: %v; want %q", file, open, path)
 	}
 	n.drive(path, "bob")

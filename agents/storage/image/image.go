@@ -3,7 +3,7 @@
 //
 // It owns the little that a listing needs of qcow2 and vmdk, so that listing a
 // thousand images starts no process and opens no image but the one asked for. It
-// never follows a backing file. The format of a guest's disk is what its storage
+// says which other files an image may name. The format of a guest's disk is what its storage
 // says, never what its content looks like; Detect is for images that people bring.
 package image
 

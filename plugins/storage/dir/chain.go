@@ -166,7 +166,7 @@ func (p Plugin) shorten(ctx context.Context, c *storage.Config, v storage.Volume
 		if below != "" {
 			argv = append(argv, "-F", format)
 		}
-		if err := p.run(ctx, append(argv, filepath.Join(dir, files[i-1]))...); err != nil {
+		if err := p.runOnImage(ctx, v, current, append(argv, filepath.Join(dir, files[i-1]))...); err != nil {
 			return err
 		}
 	}

@@ -248,7 +248,7 @@ func (p Plugin) Resize(ctx context.Context, c *storage.Config, v storage.Volume,
 	if err != nil {
 		return err
 	}
-	return p.run(ctx, "qemu-img", "resize", "-f", v.Format, path, strconv.FormatInt(bytes, 10))
+	return p.runOnImage(ctx, v, path, "qemu-img", "resize", "-f", v.Format, path, strconv.FormatInt(bytes, 10))
 }
 
 // Snapshot keeps the state of an image, inside it or as a file of its own.
@@ -296,7 +296,7 @@ func (p Plugin) snapshot(ctx context.Context, c *storage.Config, v storage.Volum
 		return err
 	}
 	b := storage.Blockdev{Format: v.Format, Node: map[string]any{"driver": "file", "filename": path}}
-	return p.run(ctx, "qemu-img", "snapshot", flag, name, "--image-opts", b.ImageOpts())
+	return p.runOnImage(ctx, v, path, "qemu-img", "snapshot", flag, name, "--image-opts", b.ImageOpts())
 }
 
 // CreateBase renames a volume to a base and guards it against writing.
@@ -369,7 +369,7 @@ func (p Plugin) Clone(ctx context.Context, c *storage.Config, v storage.Volume, 
 	if err := r.Choose(name); err != nil {
 		return "", err
 	}
-	return name, p.create(ctx, path, "-b", fmt.Sprintf("../%d/%s", v.VMID, v.File), "-F", v.Format, "-f", "qcow2", path)
+	return name, p.createOnBase(ctx, c, v, path)
 }
 
 // Rename gives an image to a guest. What stands on a base stays where it can be

@@ -1,6 +1,7 @@
 package dir
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/image"
@@ -73,7 +75,7 @@ func (p Plugin) Export(ctx context.Context, c *storage.Config, v storage.Volume,
 		prepare = []string{"qemu-img", "convert", "-f", v.Format, "-O", v.Format, path}
 	}
 	return staged(path, func(stage string) error {
-		if err := p.run(ctx, append(prepare, stage)...); err != nil {
+		if err := p.runIntoFile(ctx, v, path, stage, append(prepare, stage)...); err != nil {
 			return err
 		}
 		return send(to, size, stage)
@@ -143,7 +145,7 @@ func (p Plugin) Import(ctx context.Context, c *storage.Config, v storage.Volume,
 			if err != nil {
 				return err
 			}
-			return p.run(ctx, "qemu-img", "convert", "-f", kind, "-O", v.Format, stage, path)
+			return p.runIntoFile(ctx, storage.Volume{Name: v.Name, Format: kind}, stage, path, "qemu-img", "convert", "-f", kind, "-O", v.Format, stage, path)
 		})
 	}
 	if err != nil {
@@ -187,7 +189,7 @@ func alone(format, path string) error {
 	if err == nil && info.Backing != "" {
 		err = fmt.Errorf("it stands on '%s'", info.Backing)
 	}
-	return err
+	return cmp.Or(err, image.CheckSelfContained(path, format))
 }
 
 // leaked is what "qemu-img check" ends with if nothing is wrong but some space
@@ -197,7 +199,8 @@ const leaked = 3
 // check refuses an image that is not whole. What is missing at its end, QEMU
 // would read as zeros.
 func (p Plugin) check(ctx context.Context, format, path string) error {
-	err := p.run(ctx, "qemu-img", "check", "-q", "-f", format, path)
+	argv := []string{"qemu-img", "check", "-q", "-f", format, path}
+	_, err := p.Run.Run(ctx, host.Command{Argv: argv, Confine: &confine.Files{Read: []string{path}}})
 	var exit *host.ExitError
 	if errors.As(err, &exit) && exit.Code == leaked {
 		return nil

@@ -132,7 +132,7 @@ func (p Plugin) Size(ctx context.Context, c *storage.Config, v storage.Volume) (
 		return 0, err
 	}
 	b := storage.Blockdev{Format: "raw", Node: node}
-	out, err := p.run.Run(ctx, host.Command{Argv: []string{"qemu-img", "info", "--output=json", "--image-opts", b.ImageOpts()}})
+	out, err := p.run.Run(ctx, host.Command{Argv: []string{"qemu-img", "info", "--output=json", "--image-opts", b.ImageOpts()}, Confine: b.Files().With()})
 	if err != nil {
 		return 0, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 )
@@ -44,7 +45,9 @@ func (p LVM) Size(ctx context.Context, c *storage.Config, v storage.Volume) (int
 	if err := p.ActivateVolume(ctx, c, v, ""); err != nil {
 		return 0, err
 	}
-	out, err := p.run.Run(ctx, host.Command{Argv: []string{"qemu-img", "info", "--output=json", "-f", "qcow2", device(c, v.File)}})
+	path := device(c, v.File)
+	argv := []string{"qemu-img", "info", "--output=json", "-f", "qcow2", path}
+	out, err := p.run.Run(ctx, host.Command{Argv: argv, Confine: &confine.Files{Read: []string{path}}})
 	if err != nil {
 		return 0, err
 	}

@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 )
 
@@ -57,9 +58,9 @@ type Writer struct {
 	at    int64             // where piece begins
 }
 
-// Open opens a volume, as --image-opts of QEMU's tools has it. Close has to be
-// called. When ctx ends, nothing more is written.
-func Open(ctx context.Context, run host.System, opts string) (*Writer, error) {
+// Open opens a volume, as --image-opts of QEMU's tools has it, and no file but the given
+// ones. Close has to be called. When ctx ends, nothing more is written.
+func Open(ctx context.Context, run host.System, opts string, files confine.Files) (*Writer, error) {
 	// Only its maker may enter it. Nobody needs it once there is a connection, and
 	// a program that is killed while it writes leaves nothing.
 	dir, err := os.MkdirTemp("", "blockwriter")
@@ -71,7 +72,7 @@ func Open(ctx context.Context, run host.System, opts string) (*Writer, error) {
 	socket := filepath.Join(dir, "nbd")
 	argv := []string{"qemu-nbd", "--socket", socket, "--shared=1", "--cache=none", "--aio=threads", "--discard=unmap", "--image-opts", opts}
 	go func() {
-		_, err := run.Run(server, host.Command{Argv: argv})
+		_, err := run.Run(server, host.Command{Argv: argv, Confine: files.With(confine.Files{Write: []string{dir}})})
 		w.ended <- err
 	}()
 	err = w.connect(ctx, socket)

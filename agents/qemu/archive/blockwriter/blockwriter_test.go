@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 )
 
@@ -33,7 +34,7 @@ func TestVolumesOfAnyFormatAreWritten(t *testing.T) {
 				return string(out)
 			}
 			run("qemu-img", "create", "-q", "-f", format, path, "1M")
-			w, err := Open(t.Context(), host.System{}, "driver="+format+",file.driver=file,file.filename="+path)
+			w, err := Open(t.Context(), host.System{}, "driver="+format+",file.driver=file,file.filename="+path, confine.Files{Write: []string{path}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -72,7 +73,7 @@ func TestVolumesThatCannotBeOpened(t *testing.T) {
 	}
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
-	if _, err := Open(t.Context(), host.System{}, "driver=raw,file.driver=file,file.filename=/no/such/file"); err == nil || !strings.Contains(err.Error(), "No such file") {
+	if _, err := Open(t.Context(), host.System{}, "driver=raw,file.driver=file,file.filename=/no/such/file", confine.Files{}); err == nil || !strings.Contains(err.Error(), "No such file") {
 		t.Error(err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

@@ -6,6 +6,7 @@
 package inside
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"regexp"
 	"time"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/spill"
 	"etcpve/agents/qemu/archive/blockserver"
@@ -153,10 +155,12 @@ func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opene
 		argv = append(argv, "-drive", fmt.Sprintf("if=none,id=%s,format=raw,snapshot=on,file=nbd+unix:///%s?socket=%s", d.Name, d.Name, socket),
 			"-device", fmt.Sprintf("virtio-blk-pci,drive=%s,serial=%s", d.Name, d.Name))
 	}
-	input, questions, e := os.Pipe()
-	if err = errors.Join(err, e); err != nil {
+	overlays, e1 := os.MkdirTemp(cmp.Or(os.Getenv("TMPDIR"), "/var/tmp"), "vzdump-files-") // for what the guest writes
+	files := &confine.Files{Read: []string{kernel, initrd}, Write: []string{overlays}, Connect: []string{dir}}
+	input, questions, e2 := os.Pipe()
+	if err = errors.Join(err, e1, e2); err != nil {
 		done()
-		return nil, errors.Join(err, os.RemoveAll(dir))
+		return nil, errors.Join(err, os.RemoveAll(dir), os.RemoveAll(overlays))
 	}
 	ready, served := make(chan struct{}), make(chan error, 1)
 	go func() { served <- server.Serve(ctx, socket, func() { close(ready) }) }()
@@ -165,13 +169,13 @@ func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opene
 	case err = <-served:
 		served <- err
 	}
-	answers, quit := host.Pipe(ctx, host.System{}, host.Command{Argv: argv, Input: input})
+	answers, quit := host.Pipe(ctx, host.System{}, host.Command{Argv: argv, Input: input, Env: []string{"TMPDIR=" + overlays}, Confine: files})
 	s := &session{questions: questions, answers: answers, cancel: cancel}
 	s.stop = func() {
 		cancel()
 		quit()
 		<-served
-		_, _, _ = input.Close(), questions.Close(), os.RemoveAll(dir) // nobody reads or writes there any more
+		_, _, _, _ = input.Close(), questions.Close(), os.RemoveAll(dir), os.RemoveAll(overlays) // nobody reads or writes there any more
 		done()
 	}
 	if err != nil {

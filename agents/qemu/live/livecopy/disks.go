@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
 )
@@ -25,18 +26,19 @@ func (e End) serveDisks(ctx context.Context, config cmdline.Config, drives []str
 		return err
 	}
 	args := []string{"--nbd-server", "addr.type=unix,addr.path=" + storagedaemon.Escape(socket)}
+	var files confine.Files
 	for _, key := range drives {
-		disk, err := e.disk(ctx, config, key)
+		disk, err := e.disk(ctx, config, key, &files)
 		if err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}
 		args = append(args, disk...)
 	}
-	return e.daemon().Start(ctx, args...)
+	return e.daemon().Start(ctx, files, args...)
 }
 
-// disk is how the server opens and offers one.
-func (e End) disk(ctx context.Context, config cmdline.Config, key string) ([]string, error) {
+// disk is how the server opens and offers one; its files are added.
+func (e End) disk(ctx context.Context, config cmdline.Config, key string, files *confine.Files) ([]string, error) {
 	o, err := config.Options(key, "file")
 	if err != nil {
 		return nil, err
@@ -48,6 +50,7 @@ func (e End) disk(ctx context.Context, config cmdline.Config, key string) ([]str
 	if err != nil {
 		return nil, err
 	}
+	*files = *files.With(b.Files())
 	opened, err := storagedaemon.Volume(Export(key), b, false)
 	if err != nil {
 		return nil, err

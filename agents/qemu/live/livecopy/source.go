@@ -20,7 +20,7 @@ import (
 )
 
 // out is where this agent listens, for the old QEMU to reach the new one.
-func (e End) out(c Channel) string { return cmdline.RunFile(e.RunDir, e.VMID, string(c)+"-out") }
+func (e End) out(c Channel) string { return cmdline.PrivateFile(e.RunDir, e.VMID, string(c)) }
 
 // talk runs one QMP command.
 func (e End) talk(ctx context.Context, command string, args map[string]any, result any) error {
@@ -31,7 +31,10 @@ func (e End) talk(ctx context.Context, command string, args map[string]any, resu
 // with the new one and returns when both have ended. It goes on until ctx ends;
 // running counts what it has begun.
 func (e End) Relay(ctx context.Context, running *sync.WaitGroup, c Channel, join func(context.Context, net.Conn) error) error {
-	path := e.out(c)
+	path, err := e.PrivateFile(e.VMID, string(c))
+	if err != nil {
+		return err
+	}
 	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
 		return err
 	}

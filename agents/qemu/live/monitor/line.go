@@ -1,18 +1,47 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 )
 
-// Line has QEMU carry out a line as people write it, and returns what it says.
+// Line has QEMU carry out a line as people write it, and returns what it says, with the
+// paths of the files that were passed to it.
 func (m *Monitor) Line(ctx context.Context, line string) (said string, err error) {
+	if parts := writesFile.FindStringSubmatch(line); parts != nil {
+		defer m.removeUnusedSets(ctx)
+		unlock, err := m.lockSets(ctx)
+		if err != nil {
+			return "", err
+		}
+		defer unlock()
+		name, err := m.addDescriptor(ctx, parts[2], os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
+		if err != nil {
+			return "", err
+		}
+		line = parts[1] + name + parts[3]
+	}
 	err = m.Run(ctx, "human-monitor-command", map[string]any{"command-line": line}, &said)
+	if strings.Contains(said, fdsetPrefix) {
+		paths := map[string]string{}
+		for set, f := range m.sets(ctx) {
+			paths[fmt.Sprint(fdsetPrefix, set)] = f.path
+		}
+		said = setName.ReplaceAllStringFunc(said, func(name string) string { return cmp.Or(paths[name], name) })
+	}
 	return strings.ReplaceAll(said, "\r\n", "\n"), err
 }
+
+var (
+	// writesFile matches the commands, all root's, that can take their output file as a descriptor.
+	writesFile = regexp.MustCompile(`^(\s*(?:screendump|dump-guest-memory)(?:\s+-\w+)*\s+)(/\S+)(.*)$`)
+	setName    = regexp.MustCompile(fdsetPrefix + `\d+`)
+)
 
 var keyNames = regexp.MustCompile(`^[a-zA-Z0-9_]+(?:-[a-zA-Z0-9_]+)*$`)
 

@@ -21,6 +21,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -56,6 +57,7 @@ type Monitor struct {
 	Version Version
 
 	conn    net.Conn
+	socket  string
 	turn    chan struct{} // holds one token: the right to send a command
 	replies chan reply
 	events  chan Event
@@ -96,6 +98,7 @@ func Dial(ctx context.Context, path string) (*Monitor, error) {
 	}
 	m := &Monitor{
 		conn:    conn,
+		socket:  path,
 		turn:    make(chan struct{}, 1),
 		replies: make(chan reply, maxReplies),
 		events:  make(chan Event, maxEvents),
@@ -137,7 +140,20 @@ func dialUnix(ctx context.Context, path string) (net.Conn, error) {
 // Run executes a command and decodes what it returns into result, which may be
 // nil. A command whose context ends is not taken back: QEMU may still carry it
 // out, and the connection is closed, because its late reply would have no taker.
+// The files that a blockdev-add names are passed as descriptors.
 func (m *Monitor) Run(ctx context.Context, command string, args, result any) error {
+	if command == "blockdev-add" {
+		return m.addBlockdev(ctx, args, result)
+	}
+	err := m.run(ctx, command, args, result, nil)
+	if err == nil && slices.Contains(dropsNodes, command) {
+		m.removeUnusedSets(ctx)
+	}
+	return err
+}
+
+// run executes a command, and sends a file along if there is one.
+func (m *Monitor) run(ctx context.Context, command string, args, result any, file *os.File) error {
 	select {
 	case <-m.turn:
 		defer func() { m.turn <- struct{}{} }()
@@ -154,7 +170,7 @@ func (m *Monitor) Run(ctx context.Context, command string, args, result any) err
 	if err != nil {
 		return fmt.Errorf("%s: %w", command, err)
 	}
-	if err := m.send(ctx, line); err != nil {
+	if err := m.send(ctx, line, file); err != nil {
 		if errors.Is(err, syscall.EPIPE) { // QEMU has ended, and its last event may be unread
 			select {
 			case <-m.done:
@@ -179,12 +195,19 @@ func (m *Monitor) Run(ctx context.Context, command string, args, result any) err
 	}
 }
 
-func (m *Monitor) send(ctx context.Context, line []byte) error {
+func (m *Monitor) send(ctx context.Context, line []byte, file *os.File) error {
 	deadline, _ := ctx.Deadline() // the zero time means none
 	if err := m.conn.SetWriteDeadline(deadline); err != nil {
 		return err
 	}
-	_, err := m.conn.Write(append(line, '\n'))
+	line = append(line, '\n')
+	if file != nil {
+		sent, _, err := m.conn.(*net.UnixConn).WriteMsgUnix(line, syscall.UnixRights(int(file.Fd())), nil)
+		if line = line[max(sent, 0):]; err != nil || len(line) == 0 {
+			return err
+		}
+	}
+	_, err := m.conn.Write(line)
 	return err
 }
 

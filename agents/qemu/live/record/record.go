@@ -40,6 +40,8 @@ type Record struct {
 	Moving   []string       `json:"moving,omitempty"`   // keys of disks whose volume a task exchanges
 	Warnings []string       `json:"warnings,omitempty"` // what this QEMU could not do as configured
 
+	Confinement string `json:"confinement,omitempty"` // what restricts QEMU, or why nothing does
+
 	Conntrack bool `json:"conntrack,omitempty"` // a live migration takes its tracked connections along
 }
 

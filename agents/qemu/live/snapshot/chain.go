@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/storage/image"
 )
@@ -60,6 +62,11 @@ func (d live) chained(ctx context.Context, key, volume string, files []string) (
 	return disk, nil
 }
 
+// node returns QEMU's format node of a file, which it has opened or was passed; "" for none.
+func (c *chainedDisk) node(path string) string {
+	return cmp.Or(c.nodes[path], c.nodes[monitor.PassedName(path)])
+}
+
 func at(path string) blockdev.Volume { return blockdev.Volume{Path: path, Format: "qcow2"} }
 
 // below returns the node that the file at a place of the chain stands on, and how
@@ -73,7 +80,7 @@ func (c *chainedDisk) below(i int) (node, backing string, err error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(c.files[i]), path)
 	}
-	if node = c.nodes[path]; node == "" {
+	if node = c.node(path); node == "" {
 		err = fmt.Errorf("QEMU has no node for %s", path)
 	}
 	return node, head.Backing, err
@@ -91,7 +98,7 @@ func (c *chainedDisk) drop(ctx context.Context, node any) error {
 // and begins a new one, which QEMU puts on top.
 func (c *chainedDisk) extend(ctx context.Context, name string) error {
 	current := c.files[0]
-	top := c.nodes[current]
+	top := c.node(current)
 	if top == "" {
 		return fmt.Errorf("QEMU has no node for %s", current)
 	}
@@ -154,7 +161,7 @@ func (c *chainedDisk) shorten(ctx context.Context, name string) error {
 	if i < 1 { // begun and not finished, or not there
 		return c.Catalog.DeleteSnapshot(ctx, c.volume, name)
 	}
-	above, node := c.nodes[c.files[i-1]], c.nodes[state.Path]
+	above, node := c.node(c.files[i-1]), c.node(state.Path)
 	if i == 1 && (above == "") != (node == "") {
 		// An agent came no further than the storage: QEMU has one file only.
 		if node == "" {

@@ -12,16 +12,17 @@ import (
 	"fmt"
 	"time"
 
+	book "etcpve/agents/guest"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/snapshot"
+	"etcpve/agents/qemu/live/hotplug/apply"
+	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
-
-	book "etcpve/agents/guest"
 )
 
 // A Driver does the work of one task. Its methods are not called at the same time.
@@ -231,7 +232,18 @@ func Begin(ctx context.Context, p node.Node, vmid uint32, volume string) (*state
 	if b.Path == "" {
 		return nil, fmt.Errorf("volume '%s': a state needs a file or device", volume)
 	}
-	return state.Begin(ctx, Talker(p, vmid), cmdline.RunFile(p.RunDir, vmid, "state"), b.Path)
+	r, _, err := p.Record(vmid)
+	if err == nil {
+		err = p.QMP(ctx, vmid, func(m *monitor.Monitor) error { return apply.Machine{QMP: m.Run}.RemoveStrays(ctx, r.Config) })
+	}
+	if err != nil {
+		return nil, err
+	}
+	socket, err := p.PrivateFile(vmid, "state")
+	if err != nil {
+		return nil, err
+	}
+	return state.Begin(ctx, Talker(p, vmid), socket, b.Path)
 }
 
 // Talker runs commands against a VM.

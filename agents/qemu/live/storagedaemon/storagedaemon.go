@@ -11,9 +11,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/storage"
@@ -34,17 +36,18 @@ var errMute = errors.New("qemu-storage-daemon does not answer")
 type Daemon struct{ Control string }
 
 // Start starts a daemon with more arguments, which ends with ctx. It returns when all
-// that they name is open.
-func (d Daemon) Start(ctx context.Context, args ...string) (err error) {
+// that they name is open. It is confined to the files, and may listen beside its control socket.
+func (d Daemon) Start(ctx context.Context, files confine.Files, args ...string) (err error) {
+	files.Listen = []string{filepath.Dir(d.Control)}
 	for range attempts {
-		if err = d.start(ctx, args); !errors.Is(err, errMute) || ctx.Err() != nil {
+		if err = d.start(ctx, files, args); !errors.Is(err, errMute) || ctx.Err() != nil {
 			break
 		}
 	}
 	return err
 }
 
-func (d Daemon) start(ctx context.Context, args []string) error {
+func (d Daemon) start(ctx context.Context, files confine.Files, args []string) error {
 	if err := os.Remove(d.Control); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -54,7 +57,7 @@ func (d Daemon) start(ctx context.Context, args []string) error {
 	ctx, kill := context.WithCancel(ctx)
 	go func() {
 		defer kill()
-		_, err := host.System{}.Run(ctx, host.Command{Argv: argv})
+		_, err := host.System{}.Run(ctx, host.Command{Argv: argv, Confine: &files})
 		ended <- err
 	}()
 	for late := time.After(wait); ; {
@@ -99,7 +102,8 @@ func (d Daemon) End(ctx context.Context) error {
 			return fmt.Errorf("qemu-storage-daemon: %w", ctx.Err())
 		}
 		if err != nil {
-			return nil // nobody listens there any more
+			_ = os.Remove(d.Control) // nobody listens there any more, and the daemon may not remove it
+			return nil
 		}
 		err = m.Run(ctx, "quit", nil, nil)
 		m.Close()

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"etcpve/agents/kit/confine"
 )
 
 func TestMuteDaemonIsReplaced(t *testing.T) {
@@ -16,12 +18,12 @@ func TestMuteDaemonIsReplaced(t *testing.T) {
 	}
 	dir := t.TempDir()
 	d := Daemon{Control: filepath.Join(dir, "control")}
-	muteOnce := fmt.Sprintf("#!/bin/sh\nmkdir \"$0.ran\" || exec %s \"$@\"\n: >%s; exec sleep 600\n", program, d.Control)
+	muteOnce := fmt.Sprintf("#!/bin/sh\n[ -e \"$0.ran\" ] && exec %s \"$@\"\n: >\"$0.ran\"\n: >%s; exec sleep 600\n", program, d.Control)
 	if err := os.WriteFile(filepath.Join(dir, "qemu-storage-daemon"), []byte(muteOnce), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	if err := errors.Join(d.Start(t.Context()), d.Talk(t.Context(), "query-jobs", nil, nil), d.End(t.Context())); err != nil {
+	if err := errors.Join(d.Start(t.Context(), confine.Files{Write: []string{dir}}), d.Talk(t.Context(), "query-jobs", nil, nil), d.End(t.Context())); err != nil {
 		t.Error(err)
 	}
 }

@@ -12,8 +12,10 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/qemu/machine/qdev"
 	"etcpve/agents/qemu/machine/throttle"
+	"etcpve/agents/storage/image"
 	"etcpve/cfs/format/schema"
 )
 
@@ -34,6 +36,22 @@ type Volume struct {
 
 	// Unwritable says why the volume may only be read.
 	Unwritable error
+
+	Content string // its content type on a storage; "" for a path
+
+	// Dependencies are the files that its header leads to, top down; Others are all that a
+	// program needs besides Path.
+	Dependencies []image.Dependency
+	Others       confine.Files
+}
+
+// Files returns what a program needs to read and write the volume.
+func (v Volume) Files() confine.Files {
+	path, _ := v.protocol(false)["filename"].(string)
+	if path == "" {
+		return v.Others
+	}
+	return *v.Others.With(confine.Files{Write: []string{path}})
 }
 
 // Filename is what stands for the volume, in its format, on the command line of qemu-img.
@@ -62,6 +80,7 @@ type Drive struct {
 	ReadOnly bool   // besides what the options say
 	Size     int    // in bytes, of the part that is shown; 0 for all
 	Overlay  string // file that takes what is written; "" for the volume itself
+	Late     bool   // QEMU runs already, and can open no file that a header names
 	Passed   bool   // the guest sends its commands to the device, which no throttle lets through
 }
 
@@ -92,6 +111,9 @@ func Stack(d Drive, v Volume) map[string]any {
 		file["aio"] = aio(o, v, direct)
 	}
 	top := merge(common, map[string]any{"driver": format, "node-name": "f" + id, "file": file})
+	if d.Late {
+		d.nameDependencies(top, v.Dependencies, file["aio"])
+	}
 	if d.Size > 0 && format == "raw" {
 		top["size"] = d.Size
 	}
@@ -104,6 +126,26 @@ func Stack(d Drive, v Volume) map[string]any {
 	limited := merge(common, map[string]any{"driver": "throttle", "node-name": TopName(d.Key), "throttle-group": throttle.GroupName(d.Key), "file": top})
 	delete(limited, "cache")
 	return limited
+}
+
+// nameDependencies gives a format node the children that its header names. They inherit its options.
+func (d Drive) nameDependencies(node map[string]any, dependencies []image.Dependency, aio any) {
+	for _, other := range dependencies {
+		if other.Socket {
+			return
+		}
+		file := Volume{Path: other.Path, Device: other.Device}.protocol(false)
+		file["aio"] = aio
+		if !other.Backing {
+			node["data-file"] = file
+			continue
+		}
+		if other.Own && !d.Reads() { // a state, into which others may be merged; see File
+			file["locking"] = "off"
+		}
+		below := map[string]any{"driver": other.Format, "file": file}
+		node["backing"], node = below, below
+	}
 }
 
 // volatile puts what is written into an overlay, which goes with QEMU, and

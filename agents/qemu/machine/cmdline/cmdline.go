@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/shellwords"
 	"etcpve/agents/network/bridgeport"
 	"etcpve/agents/qemu/machine"
@@ -91,6 +92,9 @@ type Command struct {
 	Pages    Pages             // to set aside first
 	CPUs     string            // of the node that QEMU may use, as a list; "" for all
 	Warnings []string          // what this QEMU cannot do as configured: "key: reason"
+
+	Files      confine.Files // all that QEMU has to open
+	Unconfined string        // why Files may not be all; "" if they are
 }
 
 // A PCIDevice is one that a mapping offers.
@@ -140,6 +144,7 @@ type builder struct {
 	boot           map[string]int  // bootindex by key
 	buses          map[int]bool    // extra PCI bridges made so far
 	has            map[string]bool // shared parts made so far, by identifier
+	running        bool            // the part that is built is for a QEMU that runs
 	cmd            Command
 }
 
@@ -151,7 +156,7 @@ func Build(g Guest, h Host) (Command, error) {
 	}
 	steps := []func() error{
 		b.identity, b.firmware, b.cpus, b.display, b.cpu, b.memory, b.iothreads, b.chipset,
-		b.usb, b.hostpci, b.graphics, b.extras, b.drives, b.nics, b.clock, b.machineOption, b.verbatim,
+		b.usb, b.hostpci, b.graphics, b.extras, b.drives, b.nics, b.clock, b.machineOption, b.confinement, b.verbatim,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -322,6 +327,7 @@ func (b *builder) verbatim() error {
 	if b.host.Sealed {
 		extra = b.sealed(extra)
 	}
+	b.confineArgs(extra)
 	b.arg(extra...)
 	return nil
 }

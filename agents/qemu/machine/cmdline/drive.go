@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"etcpve/agents/qemu/machine/config"
 	"etcpve/agents/qemu/machine/qdev"
 	"etcpve/agents/qemu/machine/throttle"
+	"etcpve/agents/storage/image"
 )
 
 // A Drive is one disk or CD-ROM of a guest with all that makes it up.
@@ -93,6 +95,7 @@ func DriveOf(g Guest, h Host, key string) (Drive, error) {
 	if err != nil {
 		return Drive{}, err
 	}
+	b.running = true
 	return b.drive(key)
 }
 
@@ -323,7 +326,7 @@ func (b *builder) blockdev(key string, o Options, cdrom bool) (map[string]any, e
 	if err != nil {
 		return nil, err
 	}
-	d := blockdev.Drive{Key: key, Options: o, CDROM: cdrom, ReadOnly: b.config.Bool("template", false), Passed: passed(key, o)}
+	d := blockdev.Drive{Key: key, Options: o, CDROM: cdrom, ReadOnly: b.config.Bool("template", false), Passed: passed(key, o), Late: b.running}
 	if key == "efidisk0" {
 		image, err := b.build(o)
 		if err != nil {
@@ -333,12 +336,21 @@ func (b *builder) blockdev(key string, o Options, cdrom bool) (map[string]any, e
 	}
 	if o.Bool("snapshot", false) && !cdrom && !d.ReadOnly {
 		d.Overlay = filepath.Join(b.host.Scratch, fmt.Sprintf("%d-%s.overlay", b.VMID, key))
+		b.allowWrite(d.Overlay)
 		base := v
 		base.Format = cmp.Or(o["format"], v.Format)
 		b.cmd.Overlays = append(b.cmd.Overlays, Overlay{Path: d.Overlay, Base: base})
 	}
 	if v.Unwritable != nil && d.Overlay == "" && !d.Reads() {
 		return nil, config.Errorf(key, "%v: it may only be read", v.Unwritable)
+	}
+	if b.running && v.Format == "vmdk" && slices.ContainsFunc(v.Dependencies, func(d image.Dependency) bool { return !d.Backing }) {
+		return nil, config.Errorf(key, "a VMDK image with extents in other files cannot be hot-plugged: restart the VM")
+	}
+	if d.Reads() || d.Overlay != "" {
+		b.allow(v.Files().ReadOnly())
+	} else {
+		b.allow(v.Files())
 	}
 	return blockdev.Stack(d, v), nil
 }

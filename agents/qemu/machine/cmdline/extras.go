@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/qemu/machine/config"
 	"etcpve/agents/qemu/machine/qdev"
 )
@@ -39,6 +40,7 @@ func (b *builder) directories() error {
 		s := Share{Key: key, Tag: o["dirid"], Dir: dir, Socket: b.runFile(key), Cache: cmp.Or(o["cache"], "auto"),
 			DirectIO: o.Bool("direct-io", false), XAttr: acl || o.Bool("expose-xattr", false), ACL: acl}
 		b.cmd.Shares = append(b.cmd.Shares, s)
+		b.allow(confine.Files{Connect: []string{s.Socket}})
 		b.arg("-chardev", qdev.New("socket", "id", key, "path", s.Socket).String())
 		b.add(qdev.New("vhost-user-fs-pci", "queue-size", 1024, "chardev", key, "tag", s.Tag, "id", key).With(at...))
 	}
@@ -138,6 +140,7 @@ func (b *builder) rng() error {
 	if err != nil {
 		return err
 	}
+	b.allowRead(o["source"])
 	b.object(qdev.New("rng-random", "filename", o["source"], "id", "rng0"))
 	d := qdev.New("virtio-rng-pci", "rng", "rng0", "id", "rng0")
 	if n, period := number(o, "max_bytes", 1024), number(o, "period", 1000); n > 0 {
@@ -200,6 +203,7 @@ func (b *builder) ivshmem() error {
 			return err
 		}
 	}
+	b.allowWrite(SharedMemory(b.VMID, b.config))
 	b.object(qdev.New("memory-backend-file", "id", "ivshmem0", "share", true, "mem-path", SharedMemory(b.VMID, b.config), "size", o["size"]+"M"))
 	b.add(qdev.New("ivshmem-plain", "id", "ivshmem0", "memdev", "ivshmem0").With(at...))
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/qemu/machine/config"
 	"etcpve/agents/qemu/machine/qdev"
 	"etcpve/agents/qemu/prepare/firmware"
@@ -50,6 +51,7 @@ func (b *builder) firmware() error {
 		return err
 	}
 	if image.Whole != "" {
+		b.allowRead(image.Whole)
 		b.arg("-bios", image.Whole)
 		return nil
 	}
@@ -77,6 +79,7 @@ func (b *builder) firmware() error {
 		b.cmd.Copies = append(b.cmd.Copies, Copy{From: template, To: store})
 	}
 	b.has["pflash"] = true
+	b.allowRead(image.Code)
 	b.arg("-blockdev", qdev.JSON(map[string]any{"driver": "raw", "node-name": "pflash0", "read-only": true,
 		"file": map[string]any{"driver": "file", "filename": image.Code}}))
 	b.arg("-blockdev", qdev.JSON(disk))
@@ -97,6 +100,7 @@ func (b *builder) tpm() error {
 		return config.Errorf("tpmstate0", "the emulator needs a raw volume, not %s", v.Format)
 	}
 	b.cmd.TPM = &TPM{State: v.Path, Socket: b.runFile("swtpm"), Version2: o["version"] == "v2.0"}
+	b.allow(confine.Files{Connect: []string{b.cmd.TPM.Socket}})
 	b.arg("-chardev", fmt.Sprintf("socket,id=tpmchar,path=%s", qdev.Escape(b.cmd.TPM.Socket)),
 		"-tpmdev", "emulator,id=tpmdev,chardev=tpmchar", "-device", map[bool]string{true: "tpm-tis-device", false: "tpm-tis"}[b.machine.ARM]+",tpmdev=tpmdev")
 	return nil

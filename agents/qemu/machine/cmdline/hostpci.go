@@ -168,6 +168,7 @@ func (b *builder) vfio(key string, o Options) (props []any) {
 		props = append(props, "rombar", 0)
 	}
 	if o["romfile"] != "" {
+		b.allowRead(filepath.Join(romDir, o["romfile"]))
 		props = append(props, "romfile", filepath.Join(romDir, o["romfile"]))
 	}
 	if o.Bool("x-vga", false) && b.config["bios"] != "ovmf" { // UEFI needs no VGA, which many cards are without

@@ -110,6 +110,9 @@ func (b *builder) backend(id string, size, huge int) qdev.Device {
 	switch {
 	case huge > 0:
 		dir := cmp.Or(b.host.HugeDir, HugeDir)
+		if b.once("huge pages") {
+			b.allowWrite(dir)
+		}
 		return qdev.New("memory-backend-file", sized...).With("mem-path", fmt.Sprintf("%s/%dkB", dir, huge<<10), "share", true, "prealloc", true)
 	case b.shared():
 		return qdev.New("memory-backend-memfd", sized...).With("share", true)

@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/cmdline"
 )
@@ -53,7 +54,11 @@ func TPM(ctx context.Context, run Runner, t cmdline.TPM, log string) error {
 	if t.Version2 {
 		argv = append(argv, "--tpm2")
 	}
-	if _, err := run.Run(ctx, host.Command{Argv: argv}); err != nil {
+	if err := errors.Join(confine.Create(t.Socket+".pid", 0o600), confine.Create(log, 0o600)); err != nil {
+		return err
+	}
+	files := confine.Files{Write: []string{t.State, t.Socket + ".pid", log}, Listen: []string{filepath.Dir(t.Socket)}}
+	if _, err := run.Run(ctx, host.Command{Argv: argv, Confine: &files}); err != nil {
 		return err
 	}
 	return listens(ctx, t.Socket)
@@ -165,8 +170,10 @@ func Stop(ctx context.Context, socket string) error {
 			return fmt.Errorf("%s: process %d does not end: %w", socket, p.PID, err)
 		}
 	}
-	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
+	for _, file := range []string{socket, socket + ".pid"} { // which a confined program may not remove
+		if err := os.Remove(file); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
 	}
 	return nil
 }

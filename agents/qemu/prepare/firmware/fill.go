@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/qemu/prepare/firmware/mscert"
@@ -40,7 +41,8 @@ func (t Template) Fill(ctx context.Context, run Runner, store blockdev.Volume, d
 	}
 	defer os.RemoveAll(work)
 	image, seen := store.Filename(), filepath.Join(work, "seen")
-	if _, err := run.Run(ctx, host.Command{Argv: []string{"qemu-img", "convert", "-q", "-f", store.Format, "-O", "raw", image, seen}}); err != nil {
+	files := store.Files().With(confine.Files{Write: []string{work}})
+	if _, err := run.Run(ctx, host.Command{Argv: []string{"qemu-img", "convert", "-q", "-f", store.Format, "-O", "raw", image, seen}, Confine: files}); err != nil {
 		return "", err
 	}
 	now, err := os.ReadFile(seen)
@@ -57,7 +59,7 @@ func (t Template) Fill(ctx context.Context, run Runner, store blockdev.Volume, d
 	if err := os.WriteFile(seen, content, 0o600); err != nil {
 		return "", err
 	}
-	_, err = run.Run(ctx, host.Command{Argv: []string{"qemu-img", "convert", "-q", "-n", "-f", "raw", "-O", store.Format, seen, image}})
+	_, err = run.Run(ctx, host.Command{Argv: []string{"qemu-img", "convert", "-q", "-n", "-f", "raw", "-O", store.Format, seen, image}, Confine: files})
 	return warning, err
 }
 

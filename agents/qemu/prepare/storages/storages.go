@@ -5,6 +5,7 @@
 package storages
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/guest"
 )
 
 // A Resolver finds volumes on the storages of a node.
@@ -41,19 +43,17 @@ func (r Resolver) Resolve(ctx context.Context, id string) (blockdev.Volume, erro
 		}
 	}
 	b, err := r.Blockdev(id, "")
+	if _, e := os.Stat(b.Path); err == nil && b.Path != "" && errors.Is(e, fs.ErrNotExist) { // its storage may not be mounted yet
+		if err = r.ActivateVolumes(ctx, "", id); err == nil {
+			b, err = r.Blockdev(id, "")
+		}
+	}
 	if err != nil {
 		return blockdev.Volume{}, err
 	}
 	v := blockdev.Volume{Format: b.Format, Protocol: b.Node}
 	if b.Path != "" {
-		v, err = volumeAt(b.Path)
-		if errors.Is(err, fs.ErrNotExist) { // its storage may not be mounted yet
-			if err := r.ActivateVolumes(ctx, "", id); err != nil {
-				return v, err
-			}
-			v, err = volumeAt(b.Path)
-		}
-		if err != nil {
+		if v, err = volumeAt(b.Path); err != nil {
 			return v, fmt.Errorf("volume '%s': %w", id, err)
 		}
 		if v.Format = b.Format; !v.Device { // clones read the file itself, and a share cannot make it immutable
@@ -61,7 +61,25 @@ func (r Resolver) Resolve(ctx context.Context, id string) (blockdev.Volume, erro
 		}
 	}
 	v.SyncOnly, v.BufferedSync = blocks(at.Config, v)
-	return v, nil
+	v.Content = at.Volume.Content
+	return withDependencies(v, b), nil
+}
+
+func withDependencies(v blockdev.Volume, b storage.Blockdev) blockdev.Volume {
+	if b.Path != "" {
+		b.Node = nil // the volume has that file as its Path
+	}
+	v.Dependencies, v.Others = b.Dependencies, b.Files()
+	return v
+}
+
+// ForDrive returns a volume as a drive opens it, and refuses one that is not fit for the drive.
+func ForDrive(v blockdev.Volume, drive guest.Volume) (blockdev.Volume, error) {
+	if v.Content != "" {
+		return v, storage.Volume{Content: v.Content, Format: v.Format}.CheckDrive(drive)
+	}
+	b, err := storage.PathBlockdev(v.Path, cmp.Or(drive.Options["format"], v.Format))
+	return withDependencies(v, b), err
 }
 
 // Device is Resolve for a program that needs a file or a device.

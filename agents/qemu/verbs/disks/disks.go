@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/machine/rules"
 	"etcpve/agents/qemu/verbs/blockjob"
+	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -115,11 +116,17 @@ func (j Disks) Format(ctx context.Context, m *monitor.Monitor, node, volume stri
 		return "", err
 	}
 	for _, n := range nodes {
-		if n.Driver == b.Format && b.Is(blockdev.Protocol(n.File)) && n.Name != node {
+		if n.Driver == b.Format && leadsTo(n.File, b) && n.Name != node {
 			return n.Name, nil
 		}
 	}
 	return "", fmt.Errorf("QEMU has no node for '%s'", volume)
+}
+
+// leadsTo reports whether the file that QEMU names for a node is a volume.
+func leadsTo(file string, b storage.Blockdev) bool {
+	node := blockdev.Protocol(file)
+	return b.Is(node) || node["filename"] == monitor.PassedName(b.Path)
 }
 
 // Pivot makes QEMU use the copy, and keeps the agent from the disk until that is in the
@@ -176,7 +183,7 @@ func (j Disks) Moved(ctx context.Context, key, made string) (bool, error) {
 		return false, err
 	}
 	return slices.ContainsFunc(blocks, func(b blockInfo) bool {
-		return copied.Is(blockdev.Protocol(b.Inserted.Image.file())) && strings.Contains("/"+b.QDev+"/", "/"+key+"/")
+		return leadsTo(b.Inserted.Image.file(), copied) && strings.Contains("/"+b.QDev+"/", "/"+key+"/")
 	}), nil
 }
 

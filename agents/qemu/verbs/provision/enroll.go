@@ -12,11 +12,13 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/archive/blockwriter"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/firmware/mscert"
 	"etcpve/agents/qemu/prepare/firmware/varstore"
+	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -80,8 +82,11 @@ func (j Work) enroll(ctx context.Context, v *config.Volume) error {
 	if err != nil {
 		return err
 	}
+	if err := j.Catalog.CheckDrive(*v); err != nil {
+		return err
+	}
 	b.Format = cmp.Or(v.Options["format"], b.Format)
-	s, err := j.variables(ctx, b.ImageOpts())
+	s, err := j.variables(ctx, b)
 	if err != nil {
 		return err
 	}
@@ -103,7 +108,7 @@ func (j Work) enroll(ctx context.Context, v *config.Volume) error {
 		j.Log.Printf("efidisk0: to have the rest, %s", done.Advice())
 	}
 	if writes := s.Commit(); len(writes) > 0 {
-		if err := replace(ctx, b.ImageOpts(), writes); err != nil {
+		if err := replace(ctx, b, writes); err != nil {
 			return err
 		}
 	}
@@ -112,10 +117,14 @@ func (j Work) enroll(ctx context.Context, v *config.Volume) error {
 }
 
 // variables reads the store on a volume.
-func (j Work) variables(ctx context.Context, image string) (*varstore.Store, error) {
+func (j Work) variables(ctx context.Context, b storage.Blockdev) (*varstore.Store, error) {
 	seen := cmdline.RunFile(j.VM.RunDir, j.VMID, "efivars.seen")
 	defer os.Remove(seen)
-	if _, err := (host.System{}).Run(ctx, host.Command{Argv: []string{"qemu-img", "convert", "-q", "--image-opts", "-O", "raw", image, seen}}); err != nil {
+	if err := confine.Create(seen, 0o600); err != nil {
+		return nil, err
+	}
+	argv := []string{"qemu-img", "convert", "-q", "--image-opts", "-O", "raw", b.ImageOpts(), seen}
+	if _, err := (host.System{}).Run(ctx, host.Command{Argv: argv, Confine: b.Files().ReadOnly().With(confine.Files{Write: []string{seen}})}); err != nil {
 		return nil, err
 	}
 	f, err := os.Open(seen)
@@ -135,8 +144,8 @@ func (j Work) variables(ctx context.Context, image string) (*varstore.Store, err
 
 // replace carries out the writes of a changed store, each only when the one before
 // it is on disk.
-func replace(ctx context.Context, image string, writes []varstore.Write) error {
-	w, err := blockwriter.Open(ctx, host.System{}, image)
+func replace(ctx context.Context, b storage.Blockdev, writes []varstore.Write) error {
+	w, err := blockwriter.Open(ctx, host.System{}, b.ImageOpts(), b.Files())
 	if err != nil {
 		return err
 	}

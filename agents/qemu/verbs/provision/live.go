@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/qemu/machine/qdev"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/qemu/verbs/disks"
+	"etcpve/agents/storage/image"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -107,7 +108,19 @@ func (j Work) copyWhole(ctx context.Context, volume string, disk blockserver.Dis
 }
 
 // socket is where the VM finds the backup. Files that begin with the VMID go when it starts.
-func (j Work) socket() string { return filepath.Join(j.VM.RunDir, fmt.Sprintf("restore-%d", j.VMID)) }
+func (j Work) socket() string { return filepath.Join(j.VM.RunDir, image.RestoreSocket(j.VMID)) }
+
+// linkSocket makes that a link into a directory of its own, and returns where to listen. A confined
+// QEMU is given the directory, and so also reaches the socket of the next agent.
+func (j Work) linkSocket() (target string, err error) {
+	target = filepath.Join(j.socket()+".d", "disks")
+	for _, old := range []string{j.socket(), target} {
+		if err := os.Remove(old); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return "", err
+		}
+	}
+	return target, errors.Join(os.MkdirAll(filepath.Dir(target), 0o700), os.Symlink(target, j.socket()))
+}
 
 // standOnDisk makes an image anew that shows a disk of the backup until it is written to.
 // It returns what the VM starts on: the volume, or its overlay.
@@ -137,13 +150,19 @@ func (j Work) standOnDisk(ctx context.Context, volume string, d config.BackupDri
 // catchUp lets the VM run, if it is to begin, and copies what is in the backup only. That
 // may be the work of a second agent: the VM has waited for it, or was switched off.
 func (j Work) catchUp(ctx context.Context, s *source, begins bool) (err error) {
-	if err := os.Remove(j.socket()); err != nil && !errors.Is(err, os.ErrNotExist) {
+	socket, err := j.linkSocket()
+	if err != nil {
 		return err
 	}
+	defer func() {
+		if !errors.Is(err, task.ErrUnfinished) {
+			err = errors.Join(err, os.Remove(j.socket()), os.RemoveAll(filepath.Dir(socket)))
+		}
+	}()
 	serving, stop := context.WithCancel(ctx)
 	ready, ended := make(chan struct{}), make(chan error, 1)
 	server := &blockserver.Server{Disks: s.disks}
-	go func() { ended <- server.Serve(serving, j.socket(), func() { close(ready) }) }()
+	go func() { ended <- server.Serve(serving, socket, func() { close(ready) }) }()
 	defer func() { stop(); err = errors.Join(err, <-ended) }()
 	select {
 	case <-ready:
@@ -241,7 +260,7 @@ func (j Work) copyBelow(ctx context.Context) error {
 	for _, key := range slices.Sorted(maps.Keys(volumes)) {
 		b, err := j.Catalog.Blockdev(volumes[key], "")
 		if err == nil {
-			_, err = host.System{}.Run(ctx, host.Command{Argv: []string{"qemu-img", "rebase", "-f", "qcow2", "-b", "", b.Path}})
+			_, err = host.System{}.Run(ctx, host.Command{Argv: []string{"qemu-img", "rebase", "-f", "qcow2", "-b", "", b.Path}, Confine: b.Files().With()})
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", key, err)

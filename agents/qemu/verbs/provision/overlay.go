@@ -91,9 +91,13 @@ func (j Work) merge(ctx context.Context, o overlay) error {
 	if err != nil {
 		return err
 	}
+	source, err := j.Catalog.Blockdev(o.path, "")
+	if err != nil {
+		return err
+	}
 	// The volume may have parts of a mirror, so zeros are written too.
 	argv := []string{"qemu-img", "convert", "-n", "-t", "writeback", "-f", "qcow2", o.path, "--target-image-opts", b.ImageOpts()}
-	if _, err := (host.System{}).Run(ctx, host.Command{Argv: argv}); err != nil {
+	if _, err := (host.System{}).Run(ctx, host.Command{Argv: argv, Confine: source.Files().ReadOnly().With(b.Files())}); err != nil {
 		return err
 	}
 	return j.Edit(ctx, j.VMID, o.leave)

@@ -235,7 +235,7 @@ func (j Work) open(ctx context.Context, volume string) (*target, error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := blockwriter.Open(ctx, host.System{}, b.ImageOpts())
+	w, err := blockwriter.Open(ctx, host.System{}, b.ImageOpts(), b.Files())
 	if err != nil {
 		return nil, err
 	}

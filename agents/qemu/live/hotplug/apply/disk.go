@@ -54,9 +54,9 @@ func (m Machine) plugDisk(ctx context.Context, c hotplug.Action) (bool, error) {
 		undo.run(ctx, "blockdev-add", d.Blockdev, "blockdev-del", nodeArgs(c.Key))
 	}
 	if id := d.Controller.ID(); id != "" && !devices[id] {
-		undo.run(ctx, "device_add", d.Controller.Arguments(), "device_del", byID("%s", id))
+		undo.plug(ctx, d.Controller.Arguments())
 	}
-	undo.run(ctx, "device_add", d.Device.Arguments(), "device_del", byID("%s", c.Key))
+	undo.plug(ctx, d.Device.Arguments())
 	undo.also(func() error { return m.Throttle(ctx, config, c.Key) })
 	return undo.err == nil, undo.back(ctx)
 }
@@ -212,18 +212,38 @@ func (m Machine) swap(ctx context.Context, key string, between func() error) (bo
 		return false, err
 	}
 	failure := between()
-	if d.Blockdev == nil {
-		return failure == nil, errors.Join(failure, m.QMP(ctx, "blockdev-close-tray", drive, nil))
+	if err := m.insert(ctx, d); err != nil {
+		return false, errors.Join(failure, err, m.restoreMedium(ctx, key))
 	}
-	undo := undoer{Machine: m}
-	undo.run(ctx, "object-add", d.Limit.Object(), "object-del", byID("%s", throttle.GroupName(key)))
-	undo.run(ctx, "blockdev-add", d.Blockdev, "blockdev-del", nodeArgs(key))
-	undo.also(func() error {
-		undo.done = append(undo.done, command{"blockdev-remove-medium", drive}) // which an empty drive bears
-		return m.open(ctx, key, "blockdev-insert-medium", map[string]any{"id": key, "node-name": cmdline.NodeName(key)})
-	})
+	return failure == nil, failure
+}
+
+// insert puts the medium of a drive, if it has one, into its open tray and closes that.
+func (m Machine) insert(ctx context.Context, d cmdline.Drive) error {
+	drive, undo := byID("%s", d.Key), undoer{Machine: m}
+	if d.Blockdev != nil {
+		undo.run(ctx, "object-add", d.Limit.Object(), "object-del", byID("%s", throttle.GroupName(d.Key)))
+		undo.run(ctx, "blockdev-add", d.Blockdev, "blockdev-del", nodeArgs(d.Key))
+		undo.onFailure(func(ctx context.Context) error { return m.QMP(ctx, "blockdev-remove-medium", drive, nil) }) // which an empty drive bears
+		undo.also(func() error {
+			return m.open(ctx, d.Key, "blockdev-insert-medium", map[string]any{"id": d.Key, "node-name": cmdline.NodeName(d.Key)})
+		})
+	}
 	undo.run(ctx, "blockdev-close-tray", drive, "blockdev-open-tray", drive)
-	return failure == nil && undo.err == nil, errors.Join(failure, undo.back(ctx))
+	return undo.back(ctx)
+}
+
+// restoreMedium gives an empty drive the medium that is in effect.
+func (m Machine) restoreMedium(ctx context.Context, key string) error {
+	g, facts, err := m.With(ctx, "")
+	if err != nil {
+		return err
+	}
+	d, err := cmdline.DriveOf(g, facts, key)
+	if err != nil {
+		return err
+	}
+	return m.insert(ctx, d)
 }
 
 // openTries is how often a tray is opened that the guest closes again.

@@ -30,37 +30,38 @@ func (m Machine) plugNIC(ctx context.Context, c hotplug.Action) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if devices[c.Key] { // an agent before this one came no further
-		return true, m.finishNIC(ctx, n, config)
-	}
-	if err := m.try(ctx, "netdev_del", byID("%s", c.Key)); err != nil {
-		return false, err
-	}
 	undo := undoer{Machine: m}
-	undo.run(ctx, "netdev_add", netdev, "netdev_del", byID("%s", c.Key))
-	undo.run(ctx, "device_add", n.Device.Arguments(), "device_del", byID("%s", c.Key))
-	undo.also(func() error { return m.finishNIC(ctx, n, config) })
+	undo.onFailure(func(ctx context.Context) error { return m.removeNetdev(ctx, c.Key) })
+	if devices[c.Key] { // an agent before this one came no further
+		undo.unplugOnFailure(c.Key)
+	} else {
+		undo.also(func() error { return m.try(ctx, "netdev_del", byID("%s", c.Key)) })
+		undo.also(func() error { return m.QMP(ctx, "netdev_add", netdev, nil) })
+	}
+	// The node's side comes first: only the guest can give a PCI device back, and it may never do so.
+	if n.Tap != nil {
+		undo.also(func() error { return m.Ports.Plug(ctx, *n.Tap) })
+	}
+	if !devices[c.Key] {
+		undo.plug(ctx, n.Device.Arguments())
+	}
+	undo.also(func() error { return m.Link(ctx, config, c.Key, false) })
 	return undo.err == nil, undo.back(ctx)
 }
 
-// finishNIC connects a NIC that QEMU has.
-func (m Machine) finishNIC(ctx context.Context, n cmdline.NIC, config cmdline.Config) error {
-	if n.Tap != nil {
-		if err := m.Ports.Plug(ctx, *n.Tap); err != nil {
-			return err
-		}
+// removeNetdev removes the node's side of a NIC.
+func (m Machine) removeNetdev(ctx context.Context, key string) error {
+	if err := m.try(ctx, "netdev_del", byID("%s", key)); err != nil {
+		return err
 	}
-	return m.Link(ctx, config, n.Key, false)
+	return m.Ports.Unplug(ctx, bridgeport.Name(layout.QEMU, m.VMID, key))
 }
 
 func (m Machine) unplugNIC(ctx context.Context, c hotplug.Action) (bool, error) {
 	if gone, err := m.unplug(ctx, c.Key); err != nil || !gone {
 		return false, err
 	}
-	if err := m.try(ctx, "netdev_del", byID("%s", c.Key)); err != nil {
-		return false, err
-	}
-	return true, m.Ports.Unplug(ctx, bridgeport.Name(layout.QEMU, m.VMID, c.Key))
+	return true, m.removeNetdev(ctx, c.Key)
 }
 
 func (m Machine) changeLink(ctx context.Context, c hotplug.Action) (bool, error) {
@@ -91,8 +92,22 @@ func (m Machine) changePort(ctx context.Context, c hotplug.Action) (bool, error)
 	if err != nil || n.Tap == nil {
 		return err == nil, err
 	}
-	if err := m.Ports.Plug(ctx, *n.Tap); err != nil {
-		return false, err
+	undo := undoer{Machine: m}
+	undo.onFailure(func(ctx context.Context) error { return m.restorePort(ctx, c.Key) })
+	undo.also(func() error { return m.Ports.Plug(ctx, *n.Tap) })
+	undo.also(func() error { return m.Link(ctx, config, c.Key, true) })
+	return undo.err == nil, undo.back(ctx)
+}
+
+// restorePort connects the node's side of a NIC as it is in effect.
+func (m Machine) restorePort(ctx context.Context, key string) error {
+	g, facts, err := m.With(ctx, "")
+	if err != nil {
+		return err
 	}
-	return true, m.Link(ctx, config, c.Key, true)
+	n, err := cmdline.NICOf(g, facts, key)
+	if err != nil || n.Tap == nil {
+		return err
+	}
+	return m.Ports.Plug(ctx, *n.Tap)
 }

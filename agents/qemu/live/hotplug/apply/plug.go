@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"etcpve/agents/network/bridgeport"
@@ -37,7 +38,8 @@ type Machine struct {
 	// QMP runs one command.
 	QMP func(ctx context.Context, command string, args, result any) error
 	// With is the VM as it runs but for one key, which is as desired, on its
-	// host: what is plugged in has to fit the machine as it was started.
+	// host: what is plugged in has to fit the machine as it was started. For the
+	// key "" it is the VM as it runs.
 	With func(ctx context.Context, key string) (cmdline.Guest, cmdline.Host, error)
 	// Release notes that the guest was asked for a device and has not given it up.
 	Release func(id string)
@@ -130,16 +132,10 @@ func Devices(ctx context.Context, qmp func(ctx context.Context, command string, 
 	return ids, nil
 }
 
-// A command is a QMP command with its arguments.
-type command struct {
-	name string
-	args map[string]any
-}
-
 // An undoer runs commands until one fails, and can take the others back.
 type undoer struct {
 	Machine
-	done []command // those that undo, in the order of what they undo
+	done []func(context.Context) error // the steps that undo, in the order of what they undo
 	err  error
 }
 
@@ -148,7 +144,34 @@ func (u *undoer) run(ctx context.Context, name string, args map[string]any, undo
 		return
 	}
 	if u.err = u.QMP(ctx, name, args, nil); u.err == nil {
-		u.done = append(u.done, command{undo, undoArgs})
+		u.onFailure(func(ctx context.Context) error { return u.QMP(ctx, undo, undoArgs, nil) })
+	}
+}
+
+// plug adds a device. To undo that waits for the guest, so that what the device uses can go after it.
+func (u *undoer) plug(ctx context.Context, device map[string]any) {
+	if u.err != nil {
+		return
+	}
+	if u.err = u.QMP(ctx, "device_add", device, nil); u.err == nil {
+		u.unplugOnFailure(fmt.Sprint(device["id"]))
+	}
+}
+
+func (u *undoer) unplugOnFailure(id string) {
+	u.onFailure(func(ctx context.Context) error {
+		gone, err := u.unplug(ctx, id)
+		if err == nil && !gone {
+			err = fmt.Errorf("the guest has not released %s yet", id)
+		}
+		return err
+	})
+}
+
+// onFailure notes how the next step, or the last one, is undone, if all went well so far.
+func (u *undoer) onFailure(undo func(context.Context) error) {
+	if u.err == nil {
+		u.done = append(u.done, undo)
 	}
 }
 
@@ -164,9 +187,9 @@ func (u *undoer) back(ctx context.Context) error {
 	if u.err == nil {
 		return nil
 	}
-	for i := len(u.done) - 1; i >= 0; i-- {
-		if err := u.QMP(ctx, u.done[i].name, u.done[i].args, nil); err != nil {
-			u.Log.Warn("not undone", "vmid", u.VMID, "command", u.done[i].name, "err", err)
+	for _, undo := range slices.Backward(u.done) {
+		if err := undo(ctx); err != nil {
+			u.Log.Warn("not undone", "vmid", u.VMID, "err", err)
 		}
 	}
 	return u.err

@@ -69,15 +69,15 @@ func (m Machine) resize(ctx context.Context, series string, wanted []part) (bool
 	if err != nil {
 		return false, err
 	}
-	keep := map[string]bool{}
+	keep, undo := map[string]bool{}, undoer{Machine: m}
 	for _, p := range wanted {
 		keep[p.id()] = true
-		if devices[p.id()] {
-			continue
+		if !devices[p.id()] {
+			undo.plugPart(ctx, p)
 		}
-		if err := m.plugPart(ctx, p); err != nil {
-			return false, err
-		}
+	}
+	if err := undo.back(ctx); err != nil {
+		return false, err
 	}
 	var beyond []int
 	for id := range devices {
@@ -98,15 +98,11 @@ func (m Machine) resize(ctx context.Context, series string, wanted []part) (bool
 	return true, nil
 }
 
-func (m Machine) plugPart(ctx context.Context, p part) error {
-	undo := undoer{Machine: m}
+func (u *undoer) plugPart(ctx context.Context, p part) {
 	if p.backend != nil {
 		own := map[string]any{"id": p.backend["id"]}
-		if err := m.try(ctx, "object-del", own); err != nil { // left by an agent before
-			return err
-		}
-		undo.run(ctx, "object-add", p.backend, "object-del", own)
+		u.also(func() error { return u.try(ctx, "object-del", own) }) // left by an agent before
+		u.run(ctx, "object-add", p.backend, "object-del", own)
 	}
-	undo.run(ctx, "device_add", p.device, "device_del", byID("%s", p.id()))
-	return undo.back(ctx)
+	u.plug(ctx, p.device)
 }

@@ -22,7 +22,7 @@ func (m Machine) plugUSB(ctx context.Context, c hotplug.Action) (bool, error) {
 	}
 	undo := undoer{Machine: m}
 	if id := d.Controller.ID(); id != "" && !devices[id] {
-		undo.run(ctx, "device_add", d.Controller.Arguments(), "device_del", byID("%s", id))
+		undo.plug(ctx, d.Controller.Arguments())
 	}
 	if d.Redirect != "" {
 		if err := m.try(ctx, "chardev-remove", byID("%s", d.Redirect)); err != nil {
@@ -31,7 +31,7 @@ func (m Machine) plugUSB(ctx context.Context, c hotplug.Action) (bool, error) {
 		backend := map[string]any{"type": "spicevmc", "data": map[string]any{"type": "usbredir"}}
 		undo.run(ctx, "chardev-add", map[string]any{"id": d.Redirect, "backend": backend}, "chardev-remove", byID("%s", d.Redirect))
 	}
-	undo.run(ctx, "device_add", d.Device.Arguments(), "device_del", byID("%s", d.Device.ID()))
+	undo.plug(ctx, d.Device.Arguments())
 	return undo.err == nil, undo.back(ctx)
 }
 

@@ -1,0 +1,65 @@
+// Package cephconf finds the files that librbd reads to reach a cluster.
+//
+// It owns the little of ceph.conf(5) that says where the key is. It never talks to Ceph.
+package cephconf
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+var keyringLine = regexp.MustCompile(`(?m)^[ \t]*keyring[ \t]*=[ \t]*(.*)$`)
+
+// defaultKeyrings are where Ceph looks if the configuration names none.
+const defaultKeyrings = "/etc/ceph/$cluster.$name.keyring,/etc/ceph/$cluster.keyring,/etc/ceph/keyring"
+
+// Keyrings returns the existing keyring files that a configuration offers a client.
+func Keyrings(conf, user string) (paths []string) {
+	text, _ := os.ReadFile(conf) // librbd reports one that cannot be read
+	lists := []string{}
+	for _, line := range keyringLine.FindAllSubmatch(text, -1) {
+		lists = append(lists, strings.Trim(string(line[1]), "\" \t\r"))
+	}
+	if len(lists) == 0 {
+		lists = []string{defaultKeyrings}
+	}
+	variables := map[string]string{"cluster": "ceph", "type": "client", "id": user, "name": "client." + user}
+	for path := range strings.SplitSeq(strings.Join(lists, ","), ",") {
+		path = os.Expand(strings.TrimSpace(path), func(name string) string { return variables[name] })
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// Copy writes a configuration and its keys into a directory, for a program that cannot read them
+// where they are. It returns the path of the copy, which has the name of the original.
+func Copy(conf, user, dir string) (string, error) {
+	text, err := os.ReadFile(conf)
+	if err != nil {
+		return "", err
+	}
+	var keys []byte
+	for _, path := range Keyrings(conf, user) {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return "", err
+		}
+		keys = append(append(keys, content...), '\n')
+	}
+	copied := filepath.Join(dir, filepath.Base(conf))
+	keyring := copied + "." + filepath.Base(user) + ".keyring"
+	if err := os.WriteFile(keyring, keys, 0o600); err != nil {
+		return "", err
+	}
+	setting := "keyring = " + keyring
+	if keyringLine.Match(text) {
+		text = keyringLine.ReplaceAllLiteral(text, []byte(setting))
+	} else {
+		text = append(text, "\n[client."+user+"]\n"+setting+"\n"...)
+	}
+	return copied, os.WriteFile(copied, text, 0o600)
+}
