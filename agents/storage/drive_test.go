@@ -14,7 +14,7 @@ func TestWhichVolumesDrivesTake(t *testing.T) {
 		"scsi0: st:100/vm-100-disk-0.raw,format=qcow2":    "has the format 'raw', not 'qcow2'",
 		"scsi0: st:100/vm-100-disk-0.qcow2,format=raw":    "has the format 'qcow2', not 'raw'",
 		"ide2: st:iso/a.iso,media=cdrom":                  "",
-		"ide2: st:iso/a.iso,ro=1,format=qcow2":            "has the format 'raw', not 'qcow2'",
+		"scsi0: st:iso/a.iso,ro=1,format=qcow2":           "has the format 'raw', not 'qcow2'",
 		"scsi0: st:iso/a.img,ro=1":                        "",
 		"scsi0: st:iso/a.img,snapshot=1":                  "",
 		"scsi0: st:iso/a.iso":                             "may only be read",
