@@ -17,15 +17,19 @@ func (a *Agent) cloud(vmid uint32) cloudDrive {
 	return cloudDrive{VMID: vmid, Files: a.files(), RunDir: a.RunDir, Volumes: a.Volumes}
 }
 
-// CloudInitOf returns what the cloud-init drive of a VM has to hold now.
-func (a *Agent) CloudInitOf(ctx context.Context, vmid uint32, hidePassword bool) (cloudinit.Data, error) {
+// CloudInitOf returns what the cloud-init drive of a VM has to hold now. With hideSecrets,
+// the password is masked and custom snippets, which often hold credentials, are left out.
+func (a *Agent) CloudInitOf(ctx context.Context, vmid uint32, hideSecrets bool) (cloudinit.Data, error) {
 	d, err := a.Desired(ctx, strconv.FormatUint(uint64(vmid), 10))
 	if err != nil {
 		return cloudinit.Data{}, err
 	}
-	if hidePassword && d.Config["cipassword"] != "" {
+	if hideSecrets {
 		d.Config = maps.Clone(d.Config)
-		d.Config["cipassword"] = "**********"
+		delete(d.Config, "cicustom")
+		if d.Config["cipassword"] != "" {
+			d.Config["cipassword"] = "**********"
+		}
 	}
 	return a.cloud(vmid).data(ctx, d.Config)
 }
