@@ -13,9 +13,11 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
 )
 
 // readFile returns a rule file; one that does not exist is empty.
@@ -172,6 +174,13 @@ func (s scope) showLog(_ context.Context, c *method.Call) (any, error) {
 		return without
 	}
 	start, limit, since, until := bound("start", 0), bound("limit", 50), bound("since", 0), bound("until", 1<<62)
+	if vmid, ok := layout.ParseVMID(c.Values["vmid"]); ok && !c.Root() { // not the packets of an earlier guest
+		l, err := history.GuestLifetime(s.Tree, vmid)
+		if err != nil {
+			return nil, err
+		}
+		since = max(since, l.Created.Time)
+	}
 	all, total := []method.Record{}, int64(0)
 	lines := bufio.NewScanner(f)
 	for lines.Scan() {
