@@ -20,6 +20,8 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/web"
+	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/secret"
 	format "etcpve/cfs/format/text"
 	"etcpve/cfs/layout/draft"
 )
@@ -143,7 +145,7 @@ func (a *Agent) answerer(m *method.Method, page bool) http.Handler {
 			return
 		}
 		if err != nil {
-			a.Log.Info("request refused", "method", m.Verb(), "path", r.URL.Path, "from", r.RemoteAddr, "err", err)
+			a.Log.Info("request refused", "method", m.Verb(), "path", r.URL.Path, "from", r.RemoteAddr, "err", secret.MaskURLs(err.Error()))
 		}
 		a.answer(w, r, page, data, err)
 	})
@@ -162,7 +164,7 @@ func (a *Agent) do(r *http.Request, m *method.Method, c *method.Call) (data any,
 				err = fmt.Errorf("internal error: %v", fault)
 			}
 		}()
-		data, err = m.Do(r.Context(), c)
+		data, err = m.Do(quota.For(r.Context(), a.Tree, who), c)
 		return err
 	})
 	return data, draft.Explain(err)
@@ -213,6 +215,10 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 			err = method.Unfit(map[string]string{unwritable.Key: unwritable.Reason})
 		}
 		status, body.Message = http.StatusInternalServerError, err.Error()
+		var limit *quota.Error
+		if errors.As(err, &limit) {
+			status = map[bool]int{false: http.StatusBadRequest, true: http.StatusTooManyRequests}[limit.Retry]
+		}
 		var refusal *method.Refusal
 		if errors.As(err, &refusal) {
 			status, body.Errors = refusal.Status, refusal.Errors

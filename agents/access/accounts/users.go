@@ -28,12 +28,17 @@ func (a Accounts) AddUser(ctx context.Context, name string, s Settings) error {
 // ModifyUser changes a user. Groups replace those of before, unless they are to
 // be appended.
 func (a Accounts) ModifyUser(ctx context.Context, name string, s Settings) error {
-	return a.edit(ctx, "update user", func(c *user.Config) error {
+	return a.editOrRevoke(ctx, "update user", s.restricts(), func(c *user.Config) error {
 		if c.Users[name] == nil {
 			return fmt.Errorf("no such user ('%s')", name)
 		}
 		return s.user(c, name)
 	})
+}
+
+// restricts reports whether settings can take access from a user or token.
+func (s Settings) restricts() bool {
+	return s["enable"] != "" || s["expire"] != "" || s["privsep"] != ""
 }
 
 // person writes what is known of somebody into a user.
@@ -111,7 +116,7 @@ func (a Accounts) DeleteUser(ctx context.Context, name string) error {
 // AddToken adds a token to a user and returns its secret, which is shown to
 // nobody again.
 func (a Accounts) AddToken(ctx context.Context, id access.Caller, s Settings) (secret string, err error) {
-	return a.token(ctx, "generating token", id, func(u *user.User) (renew bool, err error) {
+	return a.token(ctx, "generating token", id, false, func(u *user.User) (renew bool, err error) {
 		if u.Tokens[id.Token] != nil {
 			return false, fmt.Errorf("token '%s' already exists", id)
 		}
@@ -123,7 +128,7 @@ func (a Accounts) AddToken(ctx context.Context, id access.Caller, s Settings) (s
 
 // ModifyToken changes a token. If it is to have a new secret, that is returned.
 func (a Accounts) ModifyToken(ctx context.Context, id access.Caller, s Settings) (secret string, err error) {
-	return a.token(ctx, "updating token info", id, func(u *user.User) (renew bool, err error) {
+	return a.token(ctx, "updating token info", id, s.restricts(), func(u *user.User) (renew bool, err error) {
 		t := u.Tokens[id.Token]
 		if t == nil {
 			return false, absentToken(id)
@@ -153,9 +158,9 @@ func (s Settings) token(t *user.Token) error {
 
 // token changes a token and, if that says so, its secret. The secret comes second: who
 // was refused the token because somebody else has just made it leaves that one alone.
-func (a Accounts) token(ctx context.Context, what string, id access.Caller, change func(*user.User) (renew bool, err error)) (secret string, err error) {
+func (a Accounts) token(ctx context.Context, what string, id access.Caller, revokes bool, change func(*user.User) (renew bool, err error)) (secret string, err error) {
 	renew := false
-	err = a.edit(ctx, what, func(c *user.Config) (err error) {
+	err = a.editOrRevoke(ctx, what, revokes, func(c *user.Config) (err error) {
 		u := c.Users[id.User]
 		if u == nil {
 			return fmt.Errorf("no such user ('%s')", id.User)
@@ -193,7 +198,7 @@ func (a Accounts) keepSecret(ctx context.Context, id access.Caller, secret strin
 
 // DeleteToken removes a token.
 func (a Accounts) DeleteToken(ctx context.Context, id access.Caller) error {
-	_, err := a.token(ctx, "deleting token", id, func(u *user.User) (bool, error) {
+	_, err := a.token(ctx, "deleting token", id, true, func(u *user.User) (bool, error) {
 		if u.Tokens[id.Token] == nil {
 			return false, absentToken(id)
 		}
