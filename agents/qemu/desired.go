@@ -46,12 +46,14 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 	path := filepath.Join(a.Tree, a.confPath(vmid))
 	switch d.Text, err = os.ReadFile(path); {
 	case missing(err):
+		a.appends.Warnings(vmid, "", nil, nil)
 		return d, nil
 	case err != nil:
 		return d, fmt.Errorf("vm %d: %w", vmid, err)
 	}
 	d.Config, d.Lines, d.Problems = readConfig(vmid, string(d.Text))
-	d.Problems = append(d.Problems, a.vain(d)...)
+	file, _ := guestfile.Parse(layout.QEMU, vmid, string(d.Text))
+	d.Problems = slices.Concat(d.Problems, a.vain(d), a.appends.Warnings(vmid, a.confPath(vmid), d.Text, file))
 	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.QEMU}, d.Text) // first: a later write must change it
 	if d.Power, err = a.boot.Asks(vmid); err != nil {
 		return d, err

@@ -9,7 +9,7 @@ import (
 )
 
 func (a *Agent) hooks() book.Hooks {
-	return book.Hooks{Run: a.system.Run, Log: a.Log, Path: func(ctx context.Context, volume string) (string, error) {
+	return book.Hooks{Run: a.system.Run, Log: a.Log, Output: book.HookOutput(a.RunDir), Path: func(ctx context.Context, volume string) (string, error) {
 		script, err := a.Volumes.Resolve(ctx, volume)
 		return script.Path, err
 	}}

@@ -87,10 +87,12 @@ type Options struct {
 // An Agent runs the VMs of one node.
 type Agent struct {
 	Options
-	prober *probe.Prober
-	system host.System
-	events chan string
-	boot   *power.Boot
+
+	appends conf.Appends
+	prober  *probe.Prober
+	system  host.System
+	events  chan string
+	boot    *power.Boot
 
 	mu     sync.Mutex // guards guests and facts
 	guests map[uint32]*guest

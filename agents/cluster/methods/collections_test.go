@@ -28,6 +28,9 @@ func TestThingsWithASectionEach(t *testing.T) {
 		{"GET /cluster/jobs/schedule-analyze?schedule=2026-12-24%2018:00&starttime=1700000000&iterations=1", `[{"timestamp":`, ""},
 		{"GET /cluster/jobs/schedule-analyze?schedule=never", `null,"message":"Parameter verification failed.`, ""},
 	})
+	if _, got := s.Ask("GET", "/api2/json/nodes/n1/replication", resttest.Root, nil); !strings.Contains(got, `"fail_count":1`) {
+		t.Errorf("a replication job that is not run: got %s, want a fail_count of 1", got)
+	}
 	if got, want := tree.Read("mapping/directory.cfg"), "share\n\tmap node=n1,path=/srv\n\tmap node=n2,path=/data\n\n"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

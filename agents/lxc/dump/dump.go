@@ -160,7 +160,10 @@ func (w *work) give(dir string) error {
 // mounts are the volumes, or their snapshots, for a stage that mounts them anew.
 func (w *work) mounts(ctx context.Context, snapshot string) (all []hold.Mount, err error) {
 	for _, v := range w.volumes {
-		path, err := w.Catalog.ActivePath(ctx, v.Volume, snapshot)
+		path := v.Volume // of a root that is on no storage
+		if !filepath.IsAbs(path) {
+			path, err = w.Catalog.ActivePath(ctx, v.Volume, snapshot)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", v.Key, err)
 		}

@@ -11,6 +11,7 @@ package verbs
 import (
 	"context"
 
+	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/verbs"
@@ -39,7 +40,10 @@ const (
 type Verbs struct{ node.Node }
 
 func run(do func(power.Work, context.Context) error) kinds.Verb {
-	return func(ctx context.Context, j job.Job) error { return do(power.Of(j), ctx) }
+	return func(ctx context.Context, j job.Job) error {
+		w := power.Of(j)
+		return j.WithHookOutput(ctx, guest.HookOutput(w.VM.RunDir), func() error { return do(w, ctx) })
+	}
 }
 
 // all is the work that is the same for every kind of guest, with what QEMU adds.
