@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"etcpve/agents/guest"
@@ -196,7 +197,8 @@ func (w work) fill(ctx context.Context, c *config.Config, from origin) (err erro
 		return err
 	}
 	defer func() { err = errors.Join(err, w.unmount(context.WithoutCancel(ctx))) }()
-	keep := w.reusesVolumes(c.Main) && !(w.Truth("restore") && w.Truth("force"))
+	asked := c.Main.Clone()
+	keep := w.reusesVolumes(asked) && !(w.Truth("restore") && w.Truth("force"))
 	root, err := w.volumes(ctx, c.Main, maps)
 	if root != nil {
 		defer root.Close() // while it is open, it cannot be unmounted
@@ -204,10 +206,12 @@ func (w work) fill(ctx context.Context, c *config.Config, from origin) (err erro
 	if err != nil {
 		return err
 	}
+	disks := w.openNewDisks(root, asked, c.Main)
 	defer func() {
 		if ctx.Err() == nil {
 			err = cmp.Or(w.tree().Flush(root, w.filledVolumes(c.Main)), err) // which is why writes have failed
 		}
+		disks.close(err != nil && ctx.Err() != nil)
 	}()
 	w.Log.Printf("extracting archive '%s'", from)
 	to := &template.Target{Root: root, Maps: maps, Init: c.Main.Get("entrypoint"), Keep: keep, Projects: len(maps) == 0 || w.byRoot,
@@ -232,6 +236,9 @@ func (w work) fill(ctx context.Context, c *config.Config, from origin) (err erro
 	}
 	if c.Main.Get("ostype") == setup.Unmanaged && w.Text("password")+w.Text("ssh-public-keys") != "" {
 		w.Log.Warnf("password and ssh-public-keys have no effect, because the container's ostype is unmanaged")
+	}
+	if image != nil && len(maps) > 0 && slices.ContainsFunc(c.Main.Raw, func(r config.Raw) bool { return r.Key == "lxc.init.groups" }) {
+		w.Log.Warnf("image user %q has supplementary groups, which liblxc 5 applies only in privileged containers", image.Config.User)
 	}
 	warnings, err := to.Finish(ctx)
 	for _, warning := range warnings {

@@ -27,7 +27,7 @@ const trim = 0xc0185879
 // Trim tells what is below the file system of a path which parts of it are free, and
 // returns how many bytes those have.
 func (r *Root) Trim(name string) (uint64, error) {
-	dir, err := r.directory(name)
+	dir, err := r.Directory(name)
 	if err != nil {
 		return 0, err
 	}
@@ -41,7 +41,7 @@ func (r *Root) Trim(name string) (uint64, error) {
 
 // Flush writes the file system at a path to its disk.
 func (r *Root) Flush(name string) error {
-	dir, err := r.directory(name)
+	dir, err := r.Directory(name)
 	if err != nil {
 		return err
 	}
@@ -64,8 +64,8 @@ func Flush(dir *os.File) error {
 	return nil
 }
 
-// directory opens one for more than to look further below it.
-func (r *Root) directory(name string) (*os.File, error) {
+// Directory opens one for more than to look further below it.
+func (r *Root) Directory(name string) (*os.File, error) {
 	fd, err := r.at(name, unix.O_DIRECTORY)
 	if err != nil {
 		return nil, err
