@@ -39,6 +39,7 @@ func (b *builder) hostIn() {
 	var c Chain
 	c.add(accept, inInterface("lo"))
 	b.known(&c, false)
+	b.clusterServices(&c, p.accept, source, dest)
 	b.filters(&c)
 	c.add(p.accept, protocol("igmp"))
 	b.neighbours(&c, p.accept, option(b.in.Host, "ndp", "1"), neighbourTypes)
@@ -51,7 +52,7 @@ func (b *builder) hostIn() {
 			c.add(p.accept, member{source, setName(0, management, b.family), false}, protocol(s.Protocol), portsAt(dest, portRange{s.First, s.Last}))
 		}
 	}
-	b.cluster(&c, p.accept, source, dest)
+	b.corosync(&c, p.accept, source, dest)
 	b.policy(&c, p, option(b.in.Cluster, "policy_in", "DROP"))
 	b.chains[p.chain] = c
 }
@@ -61,6 +62,7 @@ func (b *builder) hostOut() {
 	var c Chain
 	c.add(accept, outInterface("lo"))
 	b.known(&c, false)
+	b.clusterServices(&c, p.accept, dest, source)
 	c.add(p.accept, protocol("igmp"))
 	b.neighbours(&c, p.accept, option(b.in.Host, "ndp", "1"), neighbourTypes)
 	b.hostRules(&c, p)
@@ -71,7 +73,7 @@ func (b *builder) hostOut() {
 			}
 		}
 	}
-	b.cluster(&c, p.accept, dest, source)
+	b.corosync(&c, p.accept, dest, source)
 	b.policy(&c, p, option(b.in.Cluster, "policy_out", "ACCEPT"))
 	b.chains[p.chain] = c
 }
@@ -109,25 +111,42 @@ func (b *builder) known(c *Chain, invalid bool) {
 	c.add(accept, state("RELATED,ESTABLISHED"))
 }
 
-// cluster opens what members of the cluster need of each other: peer is the
-// other member's side of the packet, own is this node's.
-func (b *builder) cluster(c *Chain, pass Target, peer, own side) {
-	corosync := []Condition{protocol("udp"), portsAt(dest, b.in.Node.corosyncPorts())}
-	if b.in.Node.Transport == "udp" {
-		c.add(pass, append([]Condition{addressType{dest, "MULTICAST"}}, corosync...)...)
+// clusterServices lets the members of the cluster reach each other before any rule or set decides.
+// A rule that cost the quorum could not be taken back, since saving needs quorum.
+func (b *builder) clusterServices(c *Chain, pass Target, peer, own side) {
+	pairs := b.memberPairs(peer, own)
+	for _, ends := range pairs {
+		for _, s := range b.in.Node.Services {
+			c.add(pass, join(ends, protocol(s.Protocol), portsAt(dest, portRange{s.First, s.Last}), nil)...)
+		}
 	}
+	if len(pairs) > 0 && len(b.in.Node.Services) > 0 && !b.wants("ndp", "1") { // members with IPv6 addresses still have to find each other
+		b.neighbours(c, pass, "1", []string{"neighbour-solicitation", "neighbour-advertisement"})
+	}
+}
+
+// corosync opens the ports of corosync between the members.
+func (b *builder) corosync(c *Chain, pass Target, peer, own side) {
+	ports := []Condition{protocol("udp"), portsAt(dest, b.in.Node.corosyncPorts())}
+	if b.in.Node.Transport == "udp" {
+		c.add(pass, append([]Condition{addressType{dest, "MULTICAST"}}, ports...)...)
+	}
+	for _, ends := range b.memberPairs(peer, own) {
+		c.add(pass, join(ends, nil, nil, ports)...)
+	}
+}
+
+// memberPairs match the packets between this node and each other member, on each link. Peer is
+// the other member's side of the packet, own is this node's.
+func (b *builder) memberPairs(peer, own side) (pairs [][]Condition) {
 	for _, ring := range b.in.Node.Rings {
 		for _, address := range ring.Peers {
-			if !b.speaks(address) || !b.speaks(ring.Own) {
-				continue
-			}
-			ends := []Condition{within{peer, single(address)}, within{own, single(ring.Own)}}
-			c.add(pass, join(ends, nil, nil, corosync)...)
-			for _, s := range b.in.Node.Services {
-				c.add(pass, join(ends, protocol(s.Protocol), portsAt(dest, portRange{s.First, s.Last}), nil)...)
+			if b.speaks(address) && b.speaks(ring.Own) {
+				pairs = append(pairs, []Condition{within{peer, single(address)}, within{own, single(ring.Own)}})
 			}
 		}
 	}
+	return pairs
 }
 
 // speaks reports whether an address is of the builder's family.
