@@ -29,6 +29,7 @@ import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/format/clusterlog"
+	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/bell"
 	"etcpve/cfs/mount/device"
@@ -73,7 +74,7 @@ type Locks interface {
 	Expired(path string) (version uint64, expired bool)
 }
 
-// Config is what a Mount needs. Check, Labels, Veil, History, Audit, Room and Busy may be missing.
+// Config is what a Mount needs. Check, Protect, Labels, Veil, History, Audit, Room and Busy may be missing.
 type Config struct {
 	Dir        string // mount point
 	Node       string // this node's name
@@ -85,6 +86,7 @@ type Config struct {
 	Room       func() error                                 // why the disk takes no more
 	Busy       func()                                       // is called before work that keeps a processor for long
 	Check      func(path string) review.Checker             // for the file at path
+	Protect    func(*command.Command) string                // why a change is refused whatever its format, or ""
 	Labels     func(g layout.Guest, config []byte) []string // what lists show of a guest
 	Veil       Veil                                         // for users
 	History    virtual.History
@@ -251,6 +253,11 @@ func (m *Mount) command(caller *fuse.InHeader, op command.Op, path string) *comm
 func (m *Mount) propose(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
 	if !m.cfg.Proposer.Quorate() {
 		return tree.Result{}, errNoQuorum
+	}
+	if m.cfg.Protect != nil {
+		if reason := m.cfg.Protect(c); reason != "" {
+			return tree.Result{}, m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
+		}
 	}
 	if !m.saves.TryRLock() {
 		return tree.Result{}, errClosing

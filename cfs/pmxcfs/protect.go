@@ -1,0 +1,66 @@
+package main
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/command"
+	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// protect returns why a change is refused that would be hard to undo, or "". In local mode
+// everything is allowed, because that is how a node is repaired.
+func (d *daemon) protect(c *command.Command) string {
+	switch {
+	case d.o.local:
+	case c.Op == command.Write:
+		return d.protectGuest(c.Path, c.Data)
+	case c.Op == command.Rename:
+		if e, ok := d.tree.Lookup(c.Path); ok && !e.Dir && c.Path != corosync.File {
+			return d.protectGuest(c.To, e.Data)
+		}
+		return d.protectCluster(c.Path)
+	case c.Op == command.Remove, c.Op == command.Rmdir:
+		return d.protectCluster(c.Path)
+	}
+	return ""
+}
+
+// protectCluster keeps the definition of the cluster and the directories of its members.
+func (d *daemon) protectCluster(removed string) string {
+	rest, inNodes := strings.CutPrefix(removed, "nodes/")
+	if removed != corosync.File && !inNodes {
+		return ""
+	}
+	definition := d.cluster.Definition()
+	if removed == corosync.File && len(definition.Nodes) > 0 {
+		return "the cluster needs this file; to leave the cluster, remove it in local mode (pmxcfs -l)"
+	}
+	node, _, _ := strings.Cut(rest, "/")
+	if _, member := definition.Node(node); member && slices.Contains(layout.Skeleton(node), removed) {
+		return "node " + node + " is a member of the cluster; remove it with 'pvecm delnode' first"
+	}
+	return ""
+}
+
+// protectGuest refuses to empty the file of a guest that has volumes: a running guest would lose them all.
+func (d *daemon) protectGuest(path string, content []byte) string {
+	if len(bytes.Trim(content, " \t\r\n\ufeff")) > 0 {
+		return ""
+	}
+	g, isGuest := layout.GuestOf(path)
+	e, exists := d.tree.Lookup(path)
+	if !isGuest || !exists {
+		return ""
+	}
+	c, _ := guest.Parse(g.Kind, g.VMID, string(e.Data))
+	for _, v := range guest.Volumes(g.Kind, c.Main) {
+		if !v.IsCDROM() {
+			return "the file would be empty, but the guest has volumes such as " + v.Key + "; remove their lines first, or destroy the guest"
+		}
+	}
+	return ""
+}
