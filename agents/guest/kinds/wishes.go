@@ -13,6 +13,7 @@ import (
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/guest"
@@ -108,8 +109,10 @@ func (a *Wishes) Plan(c *guest.Config, _ struct{}) []Wish {
 
 // Apply waits until the task has ended: a wish is asked for once.
 func (a *Wishes) Apply(ctx context.Context, _ string, action Wish) error {
+	params := maps.Clone(action.Wishes)
+	params[verbs.FromFile] = "1"
 	err := task.Ask(ctx, a.Tree, a.Node, task.Request{
-		Type: book.TaskType(action.Kind, "config"), ID: fmt.Sprint(action.VMID), User: user, Params: action.Wishes,
+		Type: book.TaskType(action.Kind, "config"), ID: fmt.Sprint(action.VMID), User: user, Params: params,
 	})
 	if err != nil {
 		return fmt.Errorf("guest %d: %w", action.VMID, err)

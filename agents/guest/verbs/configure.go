@@ -1,6 +1,7 @@
 package verbs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,11 +35,18 @@ func (j Work) Configure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	grow, err := j.bindEarlier(ctx, c, change.Set)
+	if err != nil {
+		return err
+	}
 	change.TakeBack(edit.Waiting(j.Said(j.VMID)))
 	if err := errors.Join(change.Check(c), j.CheckHook(change.Set.Get("hookscript")), joined); err != nil {
 		return err
 	}
-	return j.ChangeAndApply(ctx, c, change)
+	if err := j.ChangeAndApply(ctx, c, change); err != nil {
+		return err
+	}
+	return j.growTo(ctx, grow)
 }
 
 // ChangeAndApply is Change, and fails if a running guest cannot take the change.
@@ -64,7 +72,7 @@ func (j Work) Change(ctx context.Context, checked *config.Config, change edit.Ch
 		if err = j.Fresh(c); err == nil && c.Main.Get("lock") != checked.Main.Get("lock") {
 			err = guest.CheckLock(c)
 		}
-		if err != nil {
+		if err = cmp.Or(err, j.stillAsked(c)); err != nil {
 			return err
 		}
 		doomed, warnings, err = j.assign(c, change)
