@@ -137,6 +137,9 @@ func (a *Agent) answerer(m *method.Method, page bool) http.Handler {
 				return
 			}
 		default:
+			for _, warning := range m.Warnings(c.Values) {
+				w.Header().Add("Warning", fmt.Sprintf("299 - %q", warning))
+			}
 			data, err = a.do(r, m, c)
 		}
 		if errors.Is(err, method.ErrElsewhere) {

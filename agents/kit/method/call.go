@@ -194,13 +194,22 @@ func (m *Method) Accept(c *Call) error {
 		}
 	}
 	if c.Warn != nil {
-		for _, name := range slices.Sorted(maps.Keys(c.Values)) {
-			for _, warning := range noeffect.Warnings(m.At, name, c.Values[name]) {
-				c.Warnf("warning: %s: %s", name, warning)
-			}
+		for _, warning := range m.Warnings(c.Values) {
+			c.Warnf("warning: %s", warning)
 		}
 	}
 	return nil
+}
+
+// Warnings name the values that the method accepts and that have no effect.
+func (m *Method) Warnings(values schema.Values) (warnings []string) {
+	for name, value := range values {
+		for _, warning := range noeffect.Warnings(m.At, name, value) {
+			warnings = append(warnings, name+": "+warning)
+		}
+	}
+	slices.Sort(warnings)
+	return warnings
 }
 
 // Refuse says why the caller may not use a method, if that is so.
