@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -37,15 +38,21 @@ type tries struct {
 }
 
 // A guard counts wrong passwords. Each try counts from its beginning, so many at once get
-// no further than as many in turn.
+// no further than as many in turn. A try over the limit waits for those that are not decided yet:
+// clients log in several times at once with the right password.
 type guard struct {
 	mu    sync.Mutex // guards all below
 	wrong map[pair]tries
 	known map[pair]time.Time // who got in from where, and when last
 	swept time.Time
+
+	open  map[pair]int  // tries that are not decided yet
+	ended chan struct{} // closed and replaced when one is
 }
 
-func newGuard() *guard { return &guard{wrong: map[pair]tries{}, known: map[pair]time.Time{}} }
+func newGuard() *guard {
+	return &guard{wrong: map[pair]tries{}, known: map[pair]time.Time{}, open: map[pair]int{}, ended: make(chan struct{})}
+}
 
 // source is who counts as one: an address, or the network of one customer in IPv6.
 func source(address string) netip.Prefix {
@@ -63,11 +70,26 @@ func source(address string) netip.Prefix {
 
 // begin admits a try, or refuses it unseen. The function that is returned takes how it
 // ended. Whoever has a shell has no address, and is not counted.
-func (g *guard) begin(user, address string) (end func(right bool), err error) {
+func (g *guard) begin(ctx context.Context, user, address string) (end func(right bool), err error) {
 	from := source(address)
 	if !from.IsValid() {
 		return func(bool) {}, nil
 	}
+	for {
+		end, undecided, err := g.admit(user, from)
+		if undecided == nil {
+			return end, err
+		}
+		select {
+		case <-undecided:
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}
+
+// admit is begin without the wait. With a refusal that may not last it returns what to wait for.
+func (g *guard) admit(user string, from netip.Prefix) (end func(right bool), undecided <-chan struct{}, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
@@ -82,7 +104,10 @@ func (g *guard) begin(user, address string) (end func(right bool), err error) {
 		}
 	}
 	if g.wrong[both].n >= limit {
-		return nil, &method.Refusal{Status: http.StatusTooManyRequests, Text: fmt.Sprintf("too many wrong passwords: try again in %d minutes", guardTime/time.Minute)}
+		if g.open[both] > 0 {
+			undecided = g.ended
+		}
+		return nil, undecided, &method.Refusal{Status: http.StatusTooManyRequests, Text: fmt.Sprintf("too many wrong passwords: try again in %d minutes", guardTime/time.Minute)}
 	}
 	all := []pair{both, source, target}
 	for _, p := range all {
@@ -93,17 +118,23 @@ func (g *guard) begin(user, address string) (end func(right bool), err error) {
 		t.n++
 		g.wrong[p] = t
 	}
+	g.open[both]++
 	return func(right bool) {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.open[both]--; g.open[both] == 0 {
+			delete(g.open, both)
+		}
 		if right {
 			g.forgive(all)
 		}
-	}, nil
+		close(g.ended)
+		g.ended = make(chan struct{})
+	}, nil, nil
 }
 
-// forgive takes back a try that was right, and all of that user from there.
+// forgive takes back a try that was right, and all of that user from there. The caller holds mu.
 func (g *guard) forgive(all []pair) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
 	for _, p := range all {
 		if t := g.wrong[p]; t.n > 0 {
 			t.n--

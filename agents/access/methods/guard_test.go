@@ -17,7 +17,7 @@ import (
 
 // try says whether a try is looked at. It is wrong unless right.
 func (g *guard) try(user, from string, right bool) bool {
-	end, err := g.begin(user, from)
+	end, err := g.begin(context.Background(), user, from)
 	if err == nil {
 		end(right)
 	}
@@ -114,4 +114,23 @@ func TestGuessersAreReported(t *testing.T) {
 	if a := d.login("password=right"); a.Status != 200 {
 		t.Errorf("another user from there: %+v", a)
 	}
+}
+
+func TestManyRightPasswordsAtOnceAreAdmitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGuard()
+		var all sync.WaitGroup
+		for range 4 * maxPair {
+			all.Go(func() {
+				end, err := g.begin(t.Context(), "ann@pve", "192.0.2.1")
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				time.Sleep(time.Second) // the check of the password
+				end(true)
+			})
+		}
+		all.Wait()
+	})
 }

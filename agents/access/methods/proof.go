@@ -94,10 +94,12 @@ func (d domain) answer(ctx context.Context, c *method.Call, who access.Caller, a
 // checkPassword returns the user whom a password proves, when it is its turn, and the
 // realm.
 func (d domain) checkPassword(ctx context.Context, c *method.Call, name, password string) (access.Caller, access.RealmConfig, error) {
-	end, err := d.guard.begin(strings.ToLower(name), c.From)
+	end, err := d.guard.begin(ctx, strings.ToLower(name), c.From)
 	if err != nil {
 		return access.Caller{}, access.RealmConfig{}, err
 	}
+	right := false
+	defer func() { end(right) }()
 	_, realm, _, err := d.Realms.RealmOf(d.Tree, name)
 	if err != nil {
 		return access.Caller{}, realm, err
@@ -108,7 +110,7 @@ func (d domain) checkPassword(ctx context.Context, c *method.Call, name, passwor
 	}
 	defer done()
 	who, realm, err := d.Who.CheckPassword(access.From(ctx, c.From), d.Realms, name, password)
-	end(err == nil)
+	right = err == nil
 	return who, realm, err
 }
 

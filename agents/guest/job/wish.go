@@ -104,7 +104,11 @@ func (j Job) fillOne(ctx context.Context, vmid uint32, w *Wish) error {
 	case w.From != "" && !isNew:
 		return errors.New("'import-from' requires special syntax - use <storage ID>:0,import-from=<source>")
 	case w.From != "":
-		return j.FillFrom(ctx, vmid, w, storageID)
+		err := j.FillFrom(ctx, vmid, w, storageID)
+		if err == nil {
+			j.Log.Printf("%s: successfully created disk '%s'", w.Key, w.String())
+		}
+		return err
 	}
 	if m, ok := j.Guest.(Maker); ok {
 		if made, err := m.Make(ctx, j, vmid, w); err != nil || made {
@@ -165,7 +169,7 @@ func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID strin
 	if err != nil {
 		return err
 	}
-	j.Log.Printf("%s: importing '%s'", w.Key, w.From)
+	j.Log.Printf("importing '%s'", w.From) // without the key: scripts find the result by that
 	made, err := j.copy(ctx, source, storageID, storage.Request{VMID: vmid, Format: w.Options["format"], Bytes: bytes})
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/kit/method"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
 )
 
 // snapshots are the methods about snapshots.
@@ -60,7 +61,10 @@ func listSnapshots(ctx context.Context, a *Asked) (any, error) {
 		if s.Name == snapshot.Current {
 			r["description"], r["digest"], r["running"] = "You are here!", a.Guest.Digest, method.Flag(a.Runs(ctx))
 		} else {
-			r["snaptime"], r["vmstate"] = s.Time, method.Flag(s.Memory)
+			r["snaptime"] = s.Time
+			if a.Domain.Kind == layout.QEMU {
+				r["vmstate"] = method.Flag(s.Memory)
+			}
 		}
 		all = append(all, r)
 	}

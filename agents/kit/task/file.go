@@ -67,7 +67,7 @@ func parseFile(name, text string) File {
 			f.Limit, _ = strconv.Atoi(value) // 0, which is none, for what is no number
 		default:
 			if isParameter(key) {
-				f.Request.Params[key] = unescape.Replace(value)
+				f.Request.Params[key] = decode(value)
 			}
 		}
 	}
@@ -91,7 +91,23 @@ func (r Request) String() string {
 	return b.String()
 }
 
-func line(key, value string) string { return fmt.Sprintf("%s: %s\n", key, escape.Replace(value)) }
+// blank stands for a value of one space, such as a boot order without devices. Without it
+// the value would be read as empty, which removes a setting.
+const blank = "%20"
+
+func line(key, value string) string {
+	if value == " " {
+		return fmt.Sprintf("%s: %s\n", key, blank)
+	}
+	return fmt.Sprintf("%s: %s\n", key, escape.Replace(value))
+}
+
+func decode(value string) string {
+	if value == blank {
+		return " "
+	}
+	return unescape.Replace(value)
+}
 
 // escaping keeps a value on its line.
 var (

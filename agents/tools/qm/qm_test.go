@@ -234,7 +234,7 @@ func TestImportOVF(t *testing.T) {
 	if got := p.qm(t, "importovf 400 "+dir+"/m.ovf local --dryrun"); !strings.Contains(got, `"virtual_size" : 4194304`) || !strings.HasSuffix(got, "}\n0") {
 		t.Errorf("%q", got)
 	}
-	got, want := p.qm(t, "importovf 400 "+dir+"/m.ovf local --format qcow2"), "sata1: importing '"+dir+"/disk.vmdk'\ntransferred "
+	got, want := p.qm(t, "importovf 400 "+dir+"/m.ovf local --format qcow2"), "importing '"+dir+"/disk.vmdk'\ntransferred "
 	if !strings.HasPrefix(got, want) || !strings.HasSuffix(got, "\n0") {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -36,6 +36,8 @@ func hashPassword(set, now *config.Section) {
 func (Work) End(s *config.Section) {
 	if devices := config.DefaultBoot(s); !s.Has("boot") && devices != nil {
 		s.Set("boot", "order="+strings.Join(devices, ";"))
+	} else if !s.Has("boot") {
+		s.Set("boot", " ") // as Proxmox VE writes an order without devices
 	}
 }
 
