@@ -12,6 +12,7 @@ import (
 
 	choice "etcpve/agents/backup/jobs"
 	"etcpve/agents/guest"
+	"etcpve/agents/kit/backupcron"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
@@ -36,14 +37,14 @@ func (b Backups) Jobs() jobs.Kind {
 			}
 			return ""
 		},
-		OtherFile: choice.CronFile, ParseOther: CronJobs,
+		OtherFile: backupcron.File, ParseOther: CronJobs,
 		Watched: []string{storage.File},
 	}
 }
 
 // CronJobs returns the jobs in the text of vzdump.cron, and an error for each line that is none.
 func CronJobs(text string) (all []jobs.Job, problems []error) {
-	lines, problems := choice.ParseCron(text)
+	lines, problems := backupcron.Parse(text)
 	for _, line := range lines {
 		all = append(all, jobs.Job{Type: Task, ID: line.ID, Values: line.Values})
 	}
@@ -57,7 +58,7 @@ const cronLink = "/etc/cron.d/vzdump"
 func (b Backups) runByCron(j jobs.Job) bool {
 	target, _ := os.Readlink(cronLink)
 	_, err := exec.LookPath("cron")
-	return strings.Contains(j.ID, ":") && target == filepath.Join(b.Tree, choice.CronFile) && err == nil
+	return strings.Contains(j.ID, ":") && target == filepath.Join(b.Tree, backupcron.File) && err == nil
 }
 
 // jobRequest returns this node's part of a job, nil if it has none. A job whose guests cannot be

@@ -92,24 +92,3 @@ func Check(job map[string]string) map[string]string {
 	}
 	return wrong
 }
-
-// RemoveGuest takes a guest out of a job's lists vmid and exclude. It returns false if that
-// leaves the job without guests. A key that is to go gets no values.
-func RemoveGuest(job map[string][]string, vmid string) (keep bool) {
-	for _, key := range []string{"vmid", "exclude"} {
-		members := schema.SplitList(strings.Join(job[key], ","))
-		rest := slices.DeleteFunc(slices.Clone(members), func(m string) bool { return m == vmid })
-		switch {
-		case len(rest) == len(members):
-		case len(rest) > 0:
-			job[key] = []string{strings.Join(rest, ",")}
-		case key == "vmid":
-			return false
-		default:
-			if job[key] = nil; job["all"] == nil && job["pool"] == nil && job["vmid"] == nil {
-				job["all"] = []string{"1"} // which exclude implied
-			}
-		}
-	}
-	return true
-}

@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/backup"
 	"etcpve/agents/backup/jobs"
+	"etcpve/agents/kit/backupcron"
 	"etcpve/agents/kit/collection"
 	cron "etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
@@ -24,7 +25,7 @@ import (
 func isCronID(id string) bool { return strings.Contains(id, ":") }
 
 func (d domain) cronJobs() ([]cron.Job, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, jobs.CronFile))
+	text, err := os.ReadFile(filepath.Join(d.Tree, backupcron.File))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -63,8 +64,8 @@ func (d domain) remove(ctx context.Context, c *method.Call) error {
 	if !isCronID(id) {
 		return d.collection().Remove(ctx, c)
 	}
-	return draft.Edit(ctx, filepath.Join(d.Tree, jobs.CronFile), 0o640, func(text string) (string, error) {
-		rest := jobs.EditCron(text, func(j jobs.CronJob) bool { return j.ID != id })
+	return draft.Edit(ctx, filepath.Join(d.Tree, backupcron.File), 0o640, func(text string) (string, error) {
+		rest := backupcron.Edit(text, func(j backupcron.Job) bool { return j.ID != id })
 		if rest == text {
 			return "", noSuchJob(id)
 		}

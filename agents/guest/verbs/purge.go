@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"etcpve/agents/backup/jobs"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/backupcron"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -35,8 +35,8 @@ func (j Work) purge(ctx context.Context) error {
 		}),
 		j.revise(ctx, "ha/rules.cfg", func(text string) string { return withoutMember(text, "resources", sid) }),
 		j.revise(ctx, "jobs.cfg", func(text string) string { return jobsWithoutGuest(text, id) }),
-		j.revise(ctx, jobs.CronFile, func(text string) string {
-			return jobs.EditCron(text, func(job jobs.CronJob) bool { return jobs.RemoveGuest(job.Values, id) })
+		j.revise(ctx, backupcron.File, func(text string) string {
+			return backupcron.Edit(text, func(job backupcron.Job) bool { return backupcron.RemoveGuest(job.Values, id) })
 		}),
 		j.revise(ctx, replications, func(text string) string {
 			return without(text, func(s section.Section) bool { return replicates(s, id) })
@@ -102,7 +102,7 @@ func jobsWithoutGuest(text, vmid string) string {
 		for _, key := range keys {
 			job[key] = s.All(key)
 		}
-		if !jobs.RemoveGuest(job, vmid) {
+		if !backupcron.RemoveGuest(job, vmid) {
 			d.RemoveAll(func(other section.Section) bool { return other.ID == s.ID })
 			continue
 		}

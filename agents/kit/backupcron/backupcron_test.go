@@ -1,4 +1,4 @@
-package jobs
+package backupcron
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ func TestCronLinesBecomeJobs(t *testing.T) {
 		"0 24 * * * root vzdump 100":                                                                "'24' is not within 0-23",
 		"0 1 * * * joe vzdump 100":                                                                  "expected 'MINUTE",
 	} {
-		all, problems := ParseCron("# comment\nPATH=\"/bin\"\n\n" + line + "\n")
+		all, problems := Parse("# comment\nPATH=\"/bin\"\n\n" + line + "\n")
 		got := fmt.Sprint(problems)
 		if len(all) == 1 {
 			got = fmt.Sprint(all[0].Values)
@@ -37,7 +37,7 @@ func TestCronLinesBecomeJobs(t *testing.T) {
 func TestAPurgedGuestLeavesTheCronFile(t *testing.T) {
 	const before = "# mine\n0 1 * * * root vzdump 101\n0 2 * * * root vzdump 100 101 --mode stop\n0 3 * * * root #vzdump --exclude 101\n0 4 * * *  root vzdump   1010\n"
 	const want = "# mine\n0 2 * * * root vzdump 100 --mode stop\n0 3 * * * root #vzdump --all 1\n0 4 * * *  root vzdump   1010\n"
-	if got := EditCron(before, func(j CronJob) bool { return RemoveGuest(j.Values, "101") }); got != want {
+	if got := Edit(before, func(j Job) bool { return RemoveGuest(j.Values, "101") }); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }

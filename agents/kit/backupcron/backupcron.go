@@ -1,4 +1,6 @@
-package jobs
+// Package backupcron reads and edits vzdump.cron, the older file of backup jobs, and takes a guest
+// out of the jobs of either file. It never runs a job.
+package backupcron
 
 import (
 	"crypto/sha1"
@@ -17,11 +19,11 @@ import (
 	"etcpve/cfs/format/schema"
 )
 
-// CronFile has backup jobs in the form of /etc/cron.d, as Proxmox VE wrote them before 7.1.
-const CronFile = "vzdump.cron"
+// File has backup jobs in the form of /etc/cron.d, as Proxmox VE wrote them before 7.1.
+const File = "vzdump.cron"
 
-// A CronJob is one line of CronFile, with its settings as jobs.cfg would have them.
-type CronJob struct {
+// A Job is one line of File, with its settings as jobs.cfg would have them.
+type Job struct {
 	ID     string // "DIGEST:NUMBER", as in Proxmox VE: it changes with the file
 	Line   int    // from 1
 	Values map[string][]string
@@ -36,8 +38,8 @@ var (
 	quotedText   = regexp.MustCompile(`'[^']*'|\\.|"[^"$` + "`" + `]*"`)
 )
 
-// ParseCron returns the jobs of CronFile, and an error for each line that is no such job.
-func ParseCron(text string) (all []CronJob, problems []error) {
+// Parse returns the jobs of File, and an error for each line that is no such job.
+func Parse(text string) (all []Job, problems []error) {
 	digest := sha1.Sum([]byte(text))
 	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' || cronVariable.MatchString(line) {
@@ -45,7 +47,7 @@ func ParseCron(text string) (all []CronJob, problems []error) {
 		}
 		job, err := parseCronLine(line)
 		if err != nil {
-			problems = append(problems, fmt.Errorf("%s:%d: this line is not run: %w", CronFile, i+1, err))
+			problems = append(problems, fmt.Errorf("%s:%d: this line is not run: %w", File, i+1, err))
 			continue
 		}
 		job.ID, job.Line = fmt.Sprintf("%x:%d", digest, len(all)+1), i+1
@@ -54,32 +56,32 @@ func ParseCron(text string) (all []CronJob, problems []error) {
 	return all, problems
 }
 
-func parseCronLine(line string) (CronJob, error) {
+func parseCronLine(line string) (Job, error) {
 	m := cronLine.FindStringSubmatch(line)
 	if m == nil || strings.TrimPrefix(path.Base(m[3]), "#") != "vzdump" {
-		return CronJob{}, errors.New("expected 'MINUTE HOUR DAY MONTH WEEKDAY root vzdump ARGUMENTS'")
+		return Job{}, errors.New("expected 'MINUTE HOUR DAY MONTH WEEKDAY root vzdump ARGUMENTS'")
 	}
 	schedule, err := cronSchedule(m[2])
 	if err != nil {
-		return CronJob{}, err
+		return Job{}, err
 	}
 	arguments := discarded.ReplaceAllString(m[4], "")
 	if strings.ContainsAny(quotedText.ReplaceAllString(arguments, ""), ";&|<>$`") {
-		return CronJob{}, errors.New("pipes, redirections, variables and further commands need a shell: use the option script")
+		return Job{}, errors.New("pipes, redirections, variables and further commands need a shell: use the option script")
 	}
 	words, err := shellwords.Split(arguments)
 	if err != nil {
-		return CronJob{}, err
+		return Job{}, err
 	}
 	values, err := cronOptions(words)
 	if err != nil {
-		return CronJob{}, err
+		return Job{}, err
 	}
 	values["schedule"], values["enabled"] = []string{schedule}, []string{"1"}
 	if strings.Contains(m[3], "#") {
 		values["enabled"] = []string{"0"}
 	}
-	return CronJob{Values: values, prefix: m[1]}, nil
+	return Job{Values: values, prefix: m[1]}, nil
 }
 
 // cronOptions reads the arguments of vzdump.
@@ -104,7 +106,7 @@ func cronOptions(words []string) (map[string][]string, error) {
 			value, i = next, i+1
 		}
 		if key == "maxfiles" { // what prune-backups replaced
-			key, value, rule = pruneBackups, "keep-last="+value, definitions.Jobs.Base[pruneBackups]
+			key, value, rule = "prune-backups", "keep-last="+value, definitions.Jobs.Base["prune-backups"]
 		}
 		if _, known := definitions.Jobs.Types["vzdump"].Options[key]; !known {
 			return nil, fmt.Errorf("unknown option '%s'", key)
@@ -206,11 +208,11 @@ func cronField(field string, first, last int, names []string) (numbers []int, er
 	return numbers, nil
 }
 
-// EditCron passes each job of CronFile to edit, which may change its values, other than
+// Edit passes each job of File to edit, which may change its values, other than
 // the schedule, and returns whether it stays. Lines that do not change are kept as they are.
-func EditCron(text string, edit func(CronJob) (keep bool)) string {
+func Edit(text string, edit func(Job) (keep bool)) string {
 	lines := strings.SplitAfter(text, "\n")
-	all, _ := ParseCron(text)
+	all, _ := Parse(text)
 	for _, job := range all {
 		before := job.String()
 		if !edit(job) {
@@ -222,8 +224,8 @@ func EditCron(text string, edit func(CronJob) (keep bool)) string {
 	return strings.Join(lines, "")
 }
 
-// String is the job as a line of CronFile.
-func (j CronJob) String() string {
+// String is the job as a line of File.
+func (j Job) String() string {
 	words := append([]string{j.prefix}, schema.SplitList(strings.Join(j.Values["vmid"], ","))...)
 	for _, key := range slices.Sorted(maps.Keys(j.Values)) {
 		for _, value := range j.Values[key] {
@@ -233,4 +235,25 @@ func (j CronJob) String() string {
 		}
 	}
 	return strings.Join(words, " ")
+}
+
+// RemoveGuest takes a guest out of a job's lists vmid and exclude. It returns false if that
+// leaves the job without guests. A key that is to go gets no values.
+func RemoveGuest(job map[string][]string, vmid string) (keep bool) {
+	for _, key := range []string{"vmid", "exclude"} {
+		members := schema.SplitList(strings.Join(job[key], ","))
+		rest := slices.DeleteFunc(slices.Clone(members), func(m string) bool { return m == vmid })
+		switch {
+		case len(rest) == len(members):
+		case len(rest) > 0:
+			job[key] = []string{strings.Join(rest, ",")}
+		case key == "vmid":
+			return false
+		default:
+			if job[key] = nil; job["all"] == nil && job["pool"] == nil && job["vmid"] == nil {
+				job["all"] = []string{"1"} // which exclude implied
+			}
+		}
+	}
+	return true
 }
