@@ -34,6 +34,9 @@ type Blockdev struct {
 
 	// Dependencies are the other files that its header leads to, top down.
 	Dependencies []image.Dependency
+
+	// Unlocked has the volume read even while a running VM holds its write lock.
+	Unlocked bool
 }
 
 // QEMUSnapshots reports whether QEMU itself takes the snapshots of a volume

@@ -60,6 +60,7 @@ func (c Catalog) Fill(ctx context.Context, r Copying, to string) error {
 		if err != nil {
 			return err
 		}
+		source.Unlocked = r.InUse && source.Format == "raw"
 		return c.Convert(ctx, source, to, r.Limit, r.Meter)
 	}
 	if other, err := c.Format(to); err != nil || other != Subvol {

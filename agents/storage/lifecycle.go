@@ -223,6 +223,9 @@ type Copying struct {
 	Name     string // "" for the next free one
 	Limit    int64  // KiB/s; 0 for none
 	Meter    *progress.Meter
+
+	// InUse allows a raw source that a running VM writes to. The copy is then not of one moment.
+	InUse bool
 }
 
 // Copy makes a full copy and returns its ID. A copy that fails is removed.
@@ -261,6 +264,9 @@ func (c Catalog) Convert(ctx context.Context, source Blockdev, text string, limi
 		// What belongs to a snapshot is never written again, also while a guest goes on
 		// writing to the image.
 		argv = append(argv, "-U", "-l", "snapshot.name="+source.Internal)
+	}
+	if source.Unlocked {
+		argv = append(argv, "-U")
 	}
 	// A volume that is all zeros when it is made need not be zeroed again.
 	if sparse, err := c.Can("sparseinit", text, ""); err == nil && sparse {

@@ -87,7 +87,7 @@ var says = map[string]string{
 	"prune-backups":  "Which backups of a guest to keep.",
 	"remove":         "Remove those that are not kept; else, refuse more than that.",
 	"script":         "Program to run at each phase.",
-	"stop":           "End the run that goes on at this node, instead of beginning one.",
+	"stop":           "Stop the backups that are running on this node first.",
 	"stopwait":       "Minutes that a guest may take to switch off.",
 	"storage":        "Storage for archives.",
 	"tmpdir":         "Directory for what guests overwrite while they are read.",

@@ -1,6 +1,7 @@
 package verbs
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -291,6 +292,16 @@ func TestARunningDiskIsCopiedToALargerVolume(t *testing.T) {
 	n.must(j.Pivot(n.Context(), "scsi0"))
 	if is, err := j.Moved(n.Context(), "scsi0", moved); !is || err != nil {
 		t.Errorf("moved: %v, %v", is, err)
+	}
+	n.reads(moved, "x")
+	for _, bytes := range []int64{72 << 20, 80 << 20} {
+		n.must(j.Grow(n.Context(), "scsi0", moved, bytes))
+		sizes, err := blockjob.Sizes(n.Context(), func(ctx context.Context, command string, args map[string]any, result any) error {
+			return n.Command(ctx, 100, command, args, result)
+		})
+		if err != nil || sizes["drive-scsi0"] != bytes {
+			t.Errorf("after a resize the disk has %d bytes, want %d: %v", sizes["drive-scsi0"], bytes, err)
+		}
 	}
 	n.reads(moved, "x")
 }

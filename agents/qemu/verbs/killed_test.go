@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 	"etcpve/plugins/storage/datastore"
 	"etcpve/plugins/storage/dir"
 )
@@ -118,7 +119,7 @@ func (n *scene) drop(kind string, vmid uint32, params ...string) {
 	for i := 0; i+1 < len(params); i += 2 {
 		r.Params[params[i]] = params[i+1]
 	}
-	n.must(os.WriteFile(filepath.Join(n.Tree, task.Dir("n1"), "wish"), []byte(r.String()), 0o640))
+	n.must(draft.Save(filepath.Join(n.Tree, task.Dir("n1"), "wish"), []byte(r.String()), 0o640)) // whole, or the agent could claim it empty
 }
 
 // claimed returns the file of the newest claimed task of a type. An agent that

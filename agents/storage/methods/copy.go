@@ -53,6 +53,6 @@ func (d domain) runCopy(ctx context.Context, r task.Request, log *task.Log) erro
 	if to.Volume.Content != storage.Images {
 		return fmt.Errorf("'%s' is no name of a disk image", target)
 	}
-	_, err = d.Copy(ctx, storage.Copying{From: source, To: to.ID.Storage, VMID: to.Volume.VMID, Name: to.Volume.File, Format: to.Volume.Format, Meter: log.Meter("")})
+	_, err = d.Copy(ctx, storage.Copying{From: source, To: to.ID.Storage, VMID: to.Volume.VMID, Name: to.Volume.File, Format: to.Volume.Format, Meter: log.Meter(""), InUse: true})
 	return err
 }

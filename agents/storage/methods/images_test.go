@@ -2,6 +2,7 @@ package methods
 
 import (
 	"bytes"
+	"errors"
 	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/agents/kit/task"
 	"etcpve/agents/rest/resttest"
 )
 
@@ -67,5 +69,27 @@ qemu-img create -q -f qcow2 good.qcow2 1M; qemu-img create -q -f qcow2 -b good.q
 	}
 	if want := []string{"down-good.qcow2", "down-text.raw", "up-good.qcow2", "up-text.raw"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestARawImageInUseIsCopied on its own node, as the CSI driver does for a snapshot.
+func TestARawImageInUseIsCopied(t *testing.T) {
+	tree, _ := serve(t)
+	root := filepath.Join(tree.Dir, "one")
+	tree.Put("storage.cfg", "dir: one\n\tpath "+root+"\n\tcontent images\n")
+	content := strings.Repeat("data", 1<<18)
+	tree.Put("one/images/100/vm-100-disk-0.raw", content)
+	writer := exec.Command("qemu-io", "-f", "raw", filepath.Join(root, "images/100/vm-100-disk-0.raw"))
+	input, err := writer.StdinPipe()
+	tree.Must(err)
+	output, err := writer.StdoutPipe()
+	tree.Must(err)
+	tree.Must(writer.Start())
+	defer func() { tree.Must(errors.Join(input.Close(), writer.Wait())) }()
+	_, err = output.Read(make([]byte, 1)) // its prompt: the image is open and locked
+	tree.Must(err)
+	tree.Must(task.Ask(t.Context(), tree.Dir, "n1", task.Request{Type: copyTask, Params: map[string]string{"volume": "one:100/vm-100-disk-0.raw", keyTarget: "one:100/vm-100-copy.raw"}}))
+	if tree.Read("one/images/100/vm-100-copy.raw") != content {
+		t.Error("the copy differs from the image")
 	}
 }

@@ -79,7 +79,7 @@ func (d domain) volumes() []method.Method {
 			Keys: schema.Keys{
 				"content": schema.Named("pve-storage-content-list").Says("Only storages that keep these content types."),
 				"enabled": schema.Truth().Else(0).Says("Only storages that are not disabled."),
-				"format":  schema.Truth().Else(0).Says("Accepted; formats are no part of the output."),
+				"format":  schema.Truth().Else(0).Says("Include the image formats that each storage supports."),
 				"storage": id().Says("Only this storage."),
 				"target":  method.Node().Says("Only storages that this node may use as well."),
 			}},
@@ -98,7 +98,7 @@ func (d domain) volumes() []method.Method {
 				"format":   schema.Choice("raw", "qcow2", "subvol", "vmdk").Needs("size").Says("Format of the image."),
 			}},
 		{At: "GET" + one + "/content/{volume...}", Text: "Show a volume.", OnNode: true, Do: d.volume, Keys: named},
-		{At: "POST" + one + "/content/{volume...}", Text: "Copy a disk image that no guest writes to.", OnNode: true, For: method.Root, Do: d.copy, Keys: named.With(schema.Keys{
+		{At: "POST" + one + "/content/{volume...}", Text: "Copy a disk image. A raw image can be copied while its VM runs.", OnNode: true, For: method.Root, Do: d.copy, Keys: named.With(schema.Keys{
 			keyTarget:     schema.Text().Must().Says("Volume ID of the copy, which must not exist."),
 			keyTargetNode: method.Node().Says("The node that gets the copy; the default is this one."),
 		})},

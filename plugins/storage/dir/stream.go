@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/sparse"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/image"
 )
@@ -102,8 +103,7 @@ func send(to io.Writer, size int64, path string) error {
 	if err := binary.Write(to, binary.LittleEndian, size); err != nil {
 		return err
 	}
-	_, err = io.Copy(to, f)
-	return err
+	return sparse.CopyFile(to, f)
 }
 
 // Import creates a volume from a stream that Export could have written.
@@ -211,7 +211,7 @@ func (p Plugin) check(ctx context.Context, format, path string) error {
 // receive fills a file from a stream of one kind, for an image of a size in bytes,
 // and closes it.
 func (p Plugin) receive(ctx context.Context, f *os.File, kind string, size int64, from io.Reader) error {
-	n, err := io.Copy(f, from)
+	n, err := sparse.Fill(f, from)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}

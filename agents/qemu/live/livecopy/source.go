@@ -98,6 +98,7 @@ func (e End) mirrorOne(ctx context.Context, q *monitor.Monitor, key string, limi
 	// The storage there may have rounded the size up.
 	err = q.Run(ctx, "blockdev-add", map[string]any{
 		"driver": "raw", "node-name": copyJob(key), "size": sizes[cmdline.NodeName(key)], "discard": "unmap", "file": export,
+		"detect-zeroes": "unmap", // QEMU takes the empty clusters of a preallocated qcow2 image for data
 	}, nil)
 	if err != nil {
 		return err

@@ -82,7 +82,7 @@ func filesOf(f file) (all []file) {
 	case "file", "host_device", "host_cdrom", "rbd":
 		return []file{f}
 	}
-	for _, key := range []string{"file", "data-file", "backing"} {
+	for _, key := range []string{"file", "data-file", "backing", "image"} {
 		if child, ok := f.node[key].(map[string]any); ok {
 			all = append(all, filesOf(file{child, f.readOnly || key == "backing", f.direct})...)
 		}

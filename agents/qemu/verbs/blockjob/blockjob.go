@@ -25,8 +25,6 @@ import (
 type Jobs struct {
 	job.Job
 	VM node.Node
-
-	DetectZeroes bool // zeros that are written to a copy become holes
 }
 
 // Of returns the block jobs of a task.

@@ -60,6 +60,9 @@ func (j Disks) Cancel(ctx context.Context, key string) error {
 // Grow lets a disk be larger that QEMU has open.
 func (j Disks) Grow(ctx context.Context, key, volume string, bytes int64) error {
 	b, err := j.Catalog.Blockdev(volume, "")
+	if err == nil && b.Format == "raw" {
+		err = j.VM.QMP(ctx, j.VMID, func(m *monitor.Monitor) error { return j.removeSizeLimit(ctx, m, key, volume, b) })
+	}
 	if err == nil && !b.QEMUResizes() {
 		err = j.Catalog.Resize(ctx, volume, bytes)
 	}

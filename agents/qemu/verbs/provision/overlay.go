@@ -106,7 +106,6 @@ func (j Work) merge(ctx context.Context, o overlay) error {
 // mirror is merge for a VM that runs.
 func (j Work) mirror(ctx context.Context, o overlay) error {
 	d := disks.Disks{Jobs: j.Copies}
-	d.DetectZeroes = true // a backup does not say where its holes are
 	moved, err := d.Moved(ctx, o.key, o.volume)
 	if err == nil {
 		err = d.CancelJobs(ctx, j.VMID) // of an agent that has ended
