@@ -1,8 +1,8 @@
 package methods
 
 import (
-	"errors"
 	"context"
+	"errors"
 	"maps"
 
 	"etcpve/agents/access"
