@@ -145,7 +145,7 @@ func TestUnfitVolumesAreRefusedAtStartAndHotPlug(t *testing.T) {
 		content, _, _ := strings.Cut(volume, "/")
 		refusals["local:"+volume] = "has the content type '" + content + "' and cannot be used as a disk"
 	}
-	refusals["local:iso/a.iso"] = "is an ISO image and may only be read"
+	refusals["local:iso/a.iso"] = "explicit 'media=cdrom' is required for iso images"
 	n.begin()
 	slot := 0
 	tryAll := func() {

@@ -22,9 +22,10 @@ func (v Volume) CheckDrive(d guest.Volume) error {
 	case v.Content == Images || v.Content == Rootdir:
 	case v.Content != ISO || d.Kind == layout.LXC:
 		return fmt.Errorf("volume '%s' has the content type '%s' and cannot be used as a disk", d.Volume, v.Content)
-	case d.Bus == "efidisk" || d.Bus == "tpmstate" || d.IsCloudInit() ||
-		!d.IsCDROM() && !schema.IsTrue(d.Options["ro"], false) && !schema.IsTrue(d.Options["snapshot"], false):
-		return fmt.Errorf("volume '%s' is an ISO image and may only be read: explicit 'media=cdrom' is required for iso images", d.Volume)
+	case d.Bus == "efidisk" || d.Bus == "tpmstate" || d.IsCloudInit():
+		return fmt.Errorf("volume '%s' is an ISO image and may only be read", d.Volume)
+	case !d.IsCDROM() && !schema.IsTrue(d.Options["ro"], false) && !schema.IsTrue(d.Options["snapshot"], false):
+		return errors.New("explicit 'media=cdrom' is required for iso images")
 	}
 	if format := d.Options["format"]; format != "" && format != v.Format {
 		return fmt.Errorf("volume '%s' has the format '%s', not '%s': remove the option 'format'", d.Volume, v.Format, format)

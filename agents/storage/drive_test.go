@@ -17,7 +17,7 @@ func TestWhichVolumesDrivesTake(t *testing.T) {
 		"scsi0: st:iso/a.iso,ro=1,format=qcow2":           "has the format 'raw', not 'qcow2'",
 		"scsi0: st:iso/a.img,ro=1":                        "",
 		"scsi0: st:iso/a.img,snapshot=1":                  "",
-		"scsi0: st:iso/a.iso":                             "may only be read",
+		"scsi0: st:iso/a.iso":                             "'media=cdrom' is required",
 		"efidisk0: st:iso/a.iso":                          "may only be read",
 		"tpmstate0: st:iso/a.iso":                         "may only be read",
 		"ide2: st:vztmpl/t.tar.gz,media=cdrom":            "content type 'vztmpl'",

@@ -56,6 +56,9 @@ func (j Work) relocate(ctx context.Context) error {
 	if v.Bus == "unused" {
 		return errors.New("you can't move an unused disk to another storage")
 	}
+	if j.Catalog.CheckDrive(config.Volume{Volume: v.Volume}) != nil { // a move may delete its source
+		return fmt.Errorf("can't move '%s': it is no disk image", v.Volume)
+	}
 	if err := j.free(ctx, v); err != nil {
 		return err
 	}

@@ -40,6 +40,9 @@ func (t Tree) Open(ctx context.Context, s *guest.Section) (root *inside.Root, er
 			continue
 		}
 		if root, err = t.Add(ctx, root, v, maps); err != nil {
+			if root != nil {
+				err = errors.Join(err, root.Close()) // which would keep the tree busy
+			}
 			return nil, errors.Join(fmt.Errorf("%s: %w", v.Key, err), t.Close(context.WithoutCancel(ctx)))
 		}
 	}

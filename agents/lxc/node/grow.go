@@ -60,10 +60,11 @@ func (d Disks) Grow(ctx context.Context, key, volume string, bytes int64) error 
 	return err
 }
 
-// onFileSystem is a command for the file system of a volume. It is confined to that, because a
+// OnFileSystem is a command for the file system of a volume. It is confined to that, because a
 // superblock can name another device as its journal. In /proc it looks up what is mounted.
-func onFileSystem(path string, argv ...string) host.Command {
-	return host.Command{Argv: append(argv, path), Confine: &confine.Files{Write: []string{path}, Read: []string{"/proc", "/etc/mtab", "/etc/e2fsck.conf"}}}
+func OnFileSystem(path string, argv ...string) host.Command {
+	files := confine.Files{Write: []string{path, "/run/fsck"}, Read: []string{"/proc", "/etc/mtab", "/etc/fstab", "/etc/e2fsck.conf"}}
+	return host.Command{Argv: append(argv, path), Confine: &files}
 }
 
 // Release tells the file system of a volume that nobody has it mounted. In a state of one that
@@ -77,7 +78,7 @@ func (n Node) Release(ctx context.Context, volume string) error {
 	if info, err := os.Stat(path); err != nil || info.IsDir() {
 		return err
 	}
-	_, err = host.System{}.Run(ctx, onFileSystem(path, "tune2fs", "-f", "-E", "clear_mmp"))
+	_, err = host.System{}.Run(ctx, OnFileSystem(path, "tune2fs", "-f", "-E", "clear_mmp"))
 	return err
 }
 
@@ -91,11 +92,11 @@ func (d Disks) Fit(ctx context.Context, volume string) error {
 		return err
 	}
 	system := host.System{}
-	_, err = system.Run(ctx, onFileSystem(path, "e2fsck", "-f", "-p"))
+	_, err = system.Run(ctx, OnFileSystem(path, "e2fsck", "-f", "-p"))
 	var exit *host.ExitError
 	if err != nil && !(errors.As(err, &exit) && exit.Code == 1) { // which says that something was mended
 		return err
 	}
-	_, err = system.Run(ctx, onFileSystem(path, "resize2fs"))
+	_, err = system.Run(ctx, OnFileSystem(path, "resize2fs"))
 	return err
 }

@@ -84,3 +84,17 @@ func TestStateIsNotSavedWithADeviceThatTheVMWouldLack(t *testing.T) {
 	n.do(Start, 100)
 	n.status(100, "running")
 }
+
+func TestAnISOImageIsNotMovedAway(t *testing.T) {
+	n := newNode(t)
+	iso := n.images + "/a/template/iso/a.img"
+	n.must(os.MkdirAll(filepath.Dir(iso), 0o755))
+	n.must(os.WriteFile(iso, make([]byte, 1<<16), 0o644))
+	n.must(n.Write(t.Context(), n.Path(100), "scsi0: local:iso/a.img,ro=1\n"))
+	if _, err := n.task(Move, 100, "disk", "scsi0", "storage", "other", "delete", "1"); err == nil || !strings.Contains(err.Error(), "is no disk image") {
+		t.Errorf("move: %v", err)
+	}
+	if _, err := os.Stat(iso); err != nil {
+		t.Error(err)
+	}
+}

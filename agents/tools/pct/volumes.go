@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/lxc/mounted"
+	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/verbs"
 	"etcpve/cfs/cli"
 	config "etcpve/cfs/format/guest"
@@ -299,10 +300,7 @@ func (p Node) fsck(ctx context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	if err := p.Storages.ActivateVolumes(ctx, "", v.Volume); err != nil {
-		return err
-	}
-	path, err := p.Storages.Path(v.Volume)
+	path, err := p.Storages.ActivePath(ctx, v.Volume, "")
 	if err == nil && isDir(path) {
 		err = fmt.Errorf("%s: '%s' is a directory, which has no file system of its own", key, v.Volume)
 	}
@@ -314,7 +312,7 @@ func (p Node) fsck(ctx context.Context, c *cli.Call) error {
 		argv = append(argv, "-f")
 	}
 	return p.node().Alone(ctx, n, func(conf.Files) error {
-		said, err := host.System{}.Run(ctx, host.Command{Argv: append(argv, path)})
+		said, err := host.System{}.Run(ctx, node.OnFileSystem(path, argv...))
 		fmt.Fprintf(c.Out, "%s", said)
 		var exit *host.ExitError
 		if errors.As(err, &exit) && exit.Code == 1 { // it has mended something
