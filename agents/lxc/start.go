@@ -138,17 +138,8 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	if !d.Main.Has("rootfs") {
 		return o, out, errors.New("rootfs: a container needs one")
 	}
-	for _, v := range guest.Volumes(layout.LXC, d.Main) {
-		m, err := a.mount(ctx, v, maps)
-		if err != nil {
-			return o, out, &settings.KeyError{Key: v.Key, Err: err}
-		}
-		if v.Key == "rootfs" {
-			o.Root = m
-		} else {
-			m.Late = settings.MountsLate(d.Main, m.Target)
-			o.Mounts = append(o.Mounts, m)
-		}
+	if o.Root, o.Mounts, err = a.mounts(ctx, d.Main, maps); err != nil {
+		return o, out, err
 	}
 	for _, key := range d.Main.Series("net") {
 		n, err := nic.Of(vmid, key, d.Main.Get(key))
@@ -184,6 +175,23 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	out, err = settings.Build(c, node)
 	out.Warnings = append(out.Warnings, warnings...)
 	return o, out, err
+}
+
+// mounts finds what is behind the root and the mount points of a container.
+func (a *Agent) mounts(ctx context.Context, s *guest.Section, maps []guest.IDMap) (root hold.Mount, points []hold.Mount, err error) {
+	for _, v := range guest.Volumes(layout.LXC, s) {
+		m, err := a.mount(ctx, v, maps)
+		if err != nil {
+			return root, nil, &settings.KeyError{Key: v.Key, Err: err}
+		}
+		if v.Key == "rootfs" {
+			root = m
+		} else {
+			m.Late = settings.MountsLate(s, m.Target)
+			points = append(points, m)
+		}
+	}
+	return root, points, nil
 }
 
 // shared is where liblxc's package has its settings.

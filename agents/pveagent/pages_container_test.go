@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	browser "github.com/chromedp/chromedp"
+
+	"etcpve/agents/storage/datastore/datastoretest"
 )
 
 // TestLifeOfAContainerInTheBrowser follows a real container from the upload of its template
@@ -19,8 +21,9 @@ func TestLifeOfAContainerInTheBrowser(t *testing.T) {
 	v.run("sh", "-ec", `cd "$0"; truncate -s 1G disk; mkfs.btrfs disk; mkdir shared; mount -o loop disk shared`, v.dir)
 	t.Cleanup(func() { v.run("umount", "--lazy", v.dir+"/shared") })
 	v.run("../../contrib/guest/make-template", v.dir+"/busybox-1_amd64.tar.gz")
+	depot := datastoretest.MemoryDir(t)
 	v.visitLab(2)
-	v.write("storage.cfg", v.read("storage.cfg")+"\ndatastore: depot\n\tpath "+v.dir+"/depot\n\tcontent backup\n")
+	v.write("storage.cfg", v.read("storage.cfg")+"\ndatastore: depot\n\tpath "+depot+"\n\tcontent backup\n")
 	v.do(browser.EmulateViewport(360, 740))
 	v.enter(visitorName)
 	v.uploads(v.dir + "/busybox-1_amd64.tar.gz")

@@ -49,7 +49,16 @@ func (Plugin) Activate(ctx context.Context, c *storage.Config) error {
 	if err := (dir.Plugin{}).Activate(ctx, &plain); err != nil {
 		return err
 	}
-	return local.Create(filepath.Clean(c.Path()))
+	path := filepath.Clean(c.Path())
+	if err := local.Create(path); err != nil {
+		return err
+	}
+	if namespace := c.Value("namespace"); namespace != "" { // clients of a served datastore cannot create it
+		if store, err := local.Open(path, ""); err == nil {
+			_ = store.MakeNamespace(ctx, namespace) // a read-only datastore stays usable; a backup reports the error
+		}
+	}
+	return nil
 }
 
 // Prepare makes what Proxmox Backup Server needs to take over the directory. Whatever is left
