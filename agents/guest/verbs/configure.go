@@ -82,7 +82,7 @@ func (j Work) Change(ctx context.Context, checked *config.Config, change edit.Ch
 		return j.Doom(doomed)
 	})
 	for _, w := range warnings {
-		j.Log.Warnf("%s", w)
+		j.Log.Printf("%s", w) // the task ends OK: clients delete settings without looking whether they are set
 	}
 	if err != nil {
 		return errors.Join(err, j.Discard(context.WithoutCancel(ctx)))
