@@ -47,6 +47,8 @@ func TestAUserWorksOnAGuest(t *testing.T) {
 		{joe, "perl -i -pe s/302/303/ 100.conf", "memory: 303"},
 		{joe, "sed -i.bak s/303/304/ 100.conf", ""},
 		{joe, "grep 'only root may rename' ../../../.rejected", "memory: 303"},
+		{joe, `echo "tags: $(seq -s ';' 300)" >> 100.conf`, ""},
+		{joe, "grep '300 tags, at most 256' ../../../.rejected", "memory: 303"},
 		{joe, "cat ../../../.history/nodes/n1/qemu-server/100.conf/*", ""},
 		{joe, "echo 'balloon: 100' >> 100.conf", "balloon: 100"},
 		{joe, "echo 'cpuunits: 100' >> 100.conf", ""},
