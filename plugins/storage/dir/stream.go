@@ -224,5 +224,21 @@ func (p Plugin) receive(ctx context.Context, f *os.File, kind string, size int64
 	if n != size {
 		return fmt.Errorf("the stream ends after %d of %d bytes", n, size)
 	}
-	return nil
+	return allocateFirstBlock(f.Name())
+}
+
+// allocateFirstBlock writes the first block of a raw image again, as qemu-img does. QEMU reads it to
+// learn the alignment of direct I/O. In a hole it assumes 4 KiB, and then refuses to write an image
+// whose size is no multiple of that.
+func allocateFirstBlock(path string) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	block := make([]byte, 4096)
+	n, err := f.ReadAt(block, 0)
+	if err == nil || errors.Is(err, io.EOF) {
+		_, err = f.WriteAt(block[:n], 0)
+	}
+	return errors.Join(err, f.Close())
 }
