@@ -19,6 +19,7 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
 	config "etcpve/cfs/format/guest"
@@ -297,13 +298,19 @@ func TestOptionsWithoutEffectGiveAWarning(t *testing.T) {
 	}
 }
 
-func TestAMethodWarnsOfAParameterWithoutEffect(t *testing.T) {
-	p := place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
-	var warnings []string
-	c := &method.Call{Values: schema.Values{"node": "n1", "vmid": "100", "autostart": "yes", "memory": "64"}, Warn: func(text string) { warnings = append(warnings, text) }}
-	m := method.Find(p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)), "PUT /nodes/{node}/qemu/{vmid}/config")
-	want := []string{"warning: autostart: has no effect: put the VM under HA to have it restarted after a crash"}
-	if err := m.Accept(c); err != nil || !slices.Equal(warnings, want) {
-		t.Errorf("got %q (%v), want %q", warnings, err, want)
+func TestToolsAndTheAPIWarnOfAParameterWithoutEffect(t *testing.T) {
+	const want = "autostart: has no effect: put the VM under HA to have it restarted after a crash"
+	tree := resttest.NewTree(t)
+	tree.Put(example, "memory: 64\n")
+	p := place{Tree: tree.Dir, Node: "n1", Run: t.TempDir()}
+	var out, warnings strings.Builder
+	if code := tools["qm"](p).Run(t.Context(), strings.Fields("set 100 --autostart yes --memory 32"), nil, &out, &warnings); code != 0 || warnings.String() != "warning: "+want+"\n" {
+		t.Errorf("qm set ends with %d and warns %q, want %q", code, warnings.String(), want)
+	}
+	server := tree.Serve(p.newREST(slog.New(slog.DiscardHandler)).Methods)
+	answer := server.Open("PUT", "/api2/json/nodes/n1/qemu/100/config?autostart=1", resttest.Ann, nil)
+	defer answer.Body.Close()
+	if got := answer.Header.Get("Warning"); answer.StatusCode != 200 || got != `299 - "`+want+`"` {
+		t.Errorf("the API answers %d with the warning %q, want %q", answer.StatusCode, got, want)
 	}
 }

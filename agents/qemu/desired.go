@@ -103,6 +103,9 @@ func readConfig(vmid uint32, content string) (c cmdline.Config, lines map[string
 	for _, p := range found {
 		problems = append(problems, p.Place.Error())
 	}
+	for _, warning := range guestfile.WithoutEffect(layout.QEMU, content) {
+		problems = append(problems, warning.Error())
+	}
 	lines = map[string]int{}
 	for _, line := range text.Lines(content) {
 		key, _, setting := strings.Cut(line.Text, ":")

@@ -182,6 +182,9 @@ func ask(ctx context.Context, m *method.Method, values schema.Values, lists map[
 	call := &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: values, Lists: lists, Given: given,
 		Warn: func(text string) { fmt.Fprintln(c.Err, text) }, Line: line}
 	m.ResolveEmpty(call)
+	for _, warning := range m.Warnings(values) {
+		call.Warnf("warning: %s", warning)
+	}
 	answer, err := m.Do(ctx, call)
 	var refusal *method.Refusal
 	if errors.As(err, &refusal) && len(refusal.Errors) > 0 {

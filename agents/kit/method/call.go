@@ -167,8 +167,7 @@ func (c *Call) Can(path string, privileges ...string) bool {
 	return c.Rights.CheckAny(c.Caller, path, privileges...) == nil
 }
 
-// Accept refuses values that the method does not take, warns of those without effect,
-// and writes truths as 0 or 1.
+// Accept refuses values that the method does not take, and writes truths as 0 or 1.
 func (m *Method) Accept(c *Call) error {
 	m.ResolveEmpty(c)
 	values := maps.Clone(c.Values)
@@ -191,11 +190,6 @@ func (m *Method) Accept(c *Call) error {
 	for name, value := range c.Values {
 		if truth, ok := schema.Bool(value); ok && m.Keys[name].Type == "boolean" {
 			c.Values[name] = map[bool]string{true: "1", false: "0"}[truth]
-		}
-	}
-	if c.Warn != nil {
-		for _, warning := range m.Warnings(c.Values) {
-			c.Warnf("warning: %s", warning)
 		}
 	}
 	return nil

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"errors"
+	"slices"
 
 	"etcpve/cfs/format/noeffect"
 	"etcpve/cfs/format/schema"
@@ -26,12 +27,26 @@ func Check(kind layout.Kind, vmid uint32, content string) (refusals, warnings []
 		}
 	}
 	limits, twice := checkLines(kind, content, known)
-	return append(refusals, limits...), append(warnings, twice...)
+	return append(refusals, limits...), slices.Concat(warnings, twice, WithoutEffect(kind, content))
 }
 
 var fileNames = map[layout.Kind]string{layout.QEMU: noeffect.VM, layout.LXC: noeffect.Container}
 
-// checkLines judges what Parse leaves open: the limits of whole values, settings without effect, and
+// WithoutEffect returns a warning for each setting of the main section that has no effect here.
+func WithoutEffect(kind layout.Kind, content string) (warnings []*text.Error) {
+	for _, line := range text.Lines(content) {
+		parsed := readLine(kind, line.Words())
+		if parsed.kind == headerLine {
+			break
+		}
+		for _, message := range noeffect.Warnings(fileNames[kind], parsed.key, parsed.value) {
+			warnings = append(warnings, &text.Error{Line: line.Number, Column: 1, Key: parsed.key, Message: message})
+		}
+	}
+	return warnings
+}
+
+// checkLines judges what Parse leaves open: the limits of whole values, and
 // settings that a later line of the same section replaces. Lines in known have
 // a problem already.
 func checkLines(kind layout.Kind, content string, known map[int]bool) (refusals, warnings []*text.Error) {
@@ -50,11 +65,6 @@ func checkLines(kind layout.Kind, content string, known map[int]bool) (refusals,
 			seen[parsed.key] = line.Number
 			if name.kind == specialSection || name.kind == unknownSection || parsed.key == "description" {
 				continue
-			}
-			if name.kind != snapshotSection {
-				for _, message := range noeffect.Warnings(fileNames[kind], parsed.key, parsed.value) {
-					warnings = append(warnings, &text.Error{Line: line.Number, Column: 1, Key: parsed.key, Message: message})
-				}
 			}
 			if err := checkLimits(Keys(kind)[parsed.key], parsed); err != nil && !known[line.Number] {
 				err.Line = line.Number
