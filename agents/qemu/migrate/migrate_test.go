@@ -198,7 +198,8 @@ func TestWhatIsStillInUseIsNotLeftBehind(t *testing.T) {
 // memory returns the memory of the VM.
 func (c *cluster) memory(i int) []byte {
 	c.Helper()
-	file := filepath.Join(c.TempDir(), "memory")
+	file, err := c.place(i).PrivateFile(100, "memory")
+	c.must(err)
 	c.must(c.place(i).Command(c.Context(), 100, "pmemsave", map[string]any{"val": 0, "size": 32 << 20, "filename": file}, nil))
 	content, err := os.ReadFile(file)
 	c.must(err)

@@ -3,9 +3,7 @@ package livecopy
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/qemu/live/storagedaemon"
@@ -14,18 +12,14 @@ import (
 
 // daemon is the server of disks.
 func (e End) daemon() storagedaemon.Daemon {
-	return storagedaemon.Daemon{Control: cmdline.RunFile(e.RunDir, e.VMID, "disks")}
+	return storagedaemon.Daemon{Control: cmdline.RunFile(e.RunDir, e.VMID, "disks"), Exports: e.Socket(Disks)}
 }
 
 // serveDisks lets the old QEMU fill disks which the new one has open and does not use
 // yet. The server is a process of its own: that of QEMU 7.2 takes its QEMU along when
 // a client hangs up whose disk has an I/O thread.
 func (e End) serveDisks(ctx context.Context, config cmdline.Config, drives []string) error {
-	socket := e.Socket(Disks)
-	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	args := []string{"--nbd-server", "addr.type=unix,addr.path=" + storagedaemon.Escape(socket)}
+	args := []string{"--nbd-server", "addr.type=unix,addr.path=" + storagedaemon.Escape(e.Socket(Disks))}
 	var files confine.Files
 	for _, key := range drives {
 		disk, err := e.disk(ctx, config, key, &files)

@@ -33,7 +33,20 @@ const (
 var errMute = errors.New("qemu-storage-daemon does not answer")
 
 // A Daemon is known by the socket that takes its commands.
-type Daemon struct{ Control string }
+type Daemon struct {
+	Control string
+	Exports string // the socket of the NBD server that its arguments start, if they do
+}
+
+// removeSockets removes what a daemon has left: being confined, it cannot do that itself.
+func (d Daemon) removeSockets() error {
+	for _, socket := range []string{d.Control, d.Exports} {
+		if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
 
 // Start starts a daemon with more arguments, which ends with ctx. It returns when all
 // that they name is open. It is confined to the files, and may listen beside its control socket.
@@ -48,7 +61,7 @@ func (d Daemon) Start(ctx context.Context, files confine.Files, args ...string) 
 }
 
 func (d Daemon) start(ctx context.Context, files confine.Files, args []string) error {
-	if err := os.Remove(d.Control); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := d.removeSockets(); err != nil {
 		return err
 	}
 	argv := append([]string{"qemu-storage-daemon"}, args...)
@@ -102,8 +115,7 @@ func (d Daemon) End(ctx context.Context) error {
 			return fmt.Errorf("qemu-storage-daemon: %w", ctx.Err())
 		}
 		if err != nil {
-			_ = os.Remove(d.Control) // nobody listens there any more, and the daemon may not remove it
-			return nil
+			return d.removeSockets() // nobody listens there any more
 		}
 		err = m.Run(ctx, "quit", nil, nil)
 		m.Close()
