@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-
-	"etcpve/cfs/format/members"
 )
 
 // An explained is an error of the cluster file system with its reason, which an errno cannot carry.
@@ -41,28 +39,33 @@ func explain(path string, err error) error {
 	if !invalid && !errors.Is(err, syscall.EACCES) {
 		return err
 	}
-	tree, cluster, ok := treeOf(path)
+	tree, ok := treeOf(path)
 	switch {
 	case !ok:
 	case invalid:
 		if reason := lastRefusal(tree, strings.TrimPrefix(path, tree+"/")); reason != "" {
 			return &explained{reason, err}
 		}
-	case cluster.Cluster && !cluster.Quorate:
+	case lacksQuorum(tree):
 		return &explained{"cluster not ready - no quorum?", err}
 	}
 	return err
 }
 
 // treeOf finds the root of the cluster file system that a path is in.
-func treeOf(path string) (tree string, cluster members.Members, ok bool) {
+func treeOf(path string) (tree string, ok bool) {
 	for tree = filepath.Dir(path); tree != filepath.Dir(tree); tree = filepath.Dir(tree) {
-		if text, err := os.ReadFile(filepath.Join(tree, ".members")); err == nil {
-			cluster, err = members.Parse(text)
-			return tree, cluster, err == nil
+		if _, err := os.Stat(filepath.Join(tree, ".members")); err == nil {
+			return tree, true
 		}
 	}
-	return "", cluster, false
+	return "", false
+}
+
+// lacksQuorum reports whether a tree is read-only, which its directories show while there is no quorum.
+func lacksQuorum(tree string) bool {
+	info, err := os.Stat(filepath.Join(tree, "nodes"))
+	return err == nil && info.Mode().Perm()&0o222 == 0
 }
 
 // lastRefusal returns the newest line of .rejected about a file, as "FILE:LINE:COLUMN: KEY: REASON".

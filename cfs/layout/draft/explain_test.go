@@ -18,6 +18,9 @@ func TestARefusedSaveHasItsReason(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if err := os.Mkdir(filepath.Join(tree, "nodes"), 0o555); err != nil {
+		t.Fatal(err)
+	}
 	path := filepath.Join(tree, "ha/a.cfg")
 	for errno, want := range map[syscall.Errno]string{
 		syscall.EINVAL: "ha/a.cfg:2:1: new: wrong",
