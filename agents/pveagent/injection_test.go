@@ -210,6 +210,9 @@ func (s *sandbox) ended(name string) task.File {
 // editsOnlyFiles are the methods that an administrator is tried on too. Others would change this machine.
 var editsOnlyFiles = regexp.MustCompile(`^(PUT|POST) (/cluster/(options|firewall|ha/(resources|groups|rules)$|mapping|backup|qemu|notifications/(matchers|endpoints))|/access/(users|groups|roles|acl)|/pools|/nodes/\{node\}/(config|firewall))`)
 
+// runsATask are the methods about guests whose tasks end without an agent that runs guests.
+var runsATask = regexp.MustCompile(`^(POST|DELETE) /nodes/\{node\}/(vzdump|(qemu|lxc)/\{vmid\}(|/template|/move_[a-z]+|/snapshot/.*))$`)
+
 // TestNoValueAddsAKeyASectionOrAFile sends line feeds, separators and "../" in every text parameter
 // of every method as a user with few rights, and then in the files of all tasks that this caused.
 func TestNoValueAddsAKeyASectionOrAFile(t *testing.T) {
@@ -231,6 +234,10 @@ func TestNoValueAddsAKeyASectionOrAFile(t *testing.T) {
 		callers := []string{"joe@pve"}
 		if editsOnlyFiles.MatchString(m.At) {
 			callers = append(callers, "admin@pve")
+		}
+		if runsATask.MatchString(m.At) { // so that its task is known, whatever becomes of the injections
+			s.call(m, callers[0], validRequest(m, "node"))
+			s.inspect()
 		}
 		for _, caller := range callers {
 			for _, name := range slices.Sorted(maps.Keys(m.Keys)) {
@@ -261,6 +268,9 @@ func TestNoValueAddsAKeyASectionOrAFile(t *testing.T) {
 func validRequest(m *method.Method, name string) schema.Values {
 	values := requiredSamples(m.Keys)
 	values[name] = sampleOf(name, m.Keys[name])
+	if m.Keys["node"] != nil {
+		values["node"] = "n1"
+	}
 	if m.Keys["vmid"] != nil {
 		values["vmid"] = map[bool]string{false: "100", true: "101"}[strings.Contains(m.At, "/lxc")]
 	}
@@ -271,6 +281,8 @@ func validRequest(m *method.Method, name string) schema.Values {
 		values["vmid"], values["rootfs"] = "200", "own:0"
 	case "POST /nodes/{node}/vzdump":
 		values["storage"] = "own"
+	case "POST /nodes/{node}/qemu/{vmid}/move_disk":
+		values["storage"], values["format"] = "own", "qcow2"
 	}
 	return values
 }
