@@ -156,7 +156,7 @@ func TestEveryFailedJobNotifiesAndShowsInTheStatus(t *testing.T) {
 	var file string
 	for id, settings := range map[string]string{
 		"disabled": "vmid 100\n\tstorage nas", "renamed": "vmid 100\n\tstorage gone", "script": "vmid 100\n\tscript /no/such/hook",
-		"pool": "pool gone", "empty": "mode stop", "both": "vmid 100\n\tstorage local\n\tdumpdir /mnt", "guest": "vmid 101",
+		"pool": "pool gone", "empty": "mode stop", "guest": "vmid 101",
 	} {
 		file += "vzdump: " + id + "\n\tschedule WHEN\n\tmailto root\n\tmailnotification failure\n\t" + settings + "\n\n"
 	}
@@ -167,7 +167,7 @@ func TestEveryFailedJobNotifiesAndShowsInTheStatus(t *testing.T) {
 
 	s.put("tree/jobs.cfg", strings.ReplaceAll(file, "WHEN", "*:*:0/5"))
 	s.await(s.told, "disabled root backup failed: could not activate storage 'nas'", "renamed root backup failed: could not activate storage 'gone'",
-		"script root backup failed: job-init", "pool root backup failed: ", "empty root backup failed: no guests", "both root backup failed: dumpdir: cannot use", "guest root backup failed\n")
+		"script root backup failed: job-init", "pool root backup failed: ", "empty root backup failed: no guests", "guest root backup failed\n")
 	s.awaitFile("tree/.status/jobs.cfg", "result guest on n1: failed: job errors (guests 101)\n", "error: the last run of job guest on n1 failed: job errors")
 }
 
@@ -230,6 +230,18 @@ func TestExcludePathsOfTheNodeAndTheRunAddUp(t *testing.T) {
 	s.must(s.backUp("vmid", "100", "stdexcludes", "0", "exclude-path", "/var/cache/\n/with blank\nbuild/"))
 	if got, want := s.read("local/dump/*.tar"), "/lib/Plex Media Server/Cache|/b|/c|/var/cache|/with blank|build/*"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAStoredJobWithStorageAndDumpdirGoesOnUsingTheStorage(t *testing.T) {
+	t.Parallel()
+	s := newScene(t).start()
+	s.put("usb/other", "")
+	s.must(s.backUp("vmid", "100", "storage", "local", "dumpdir", s.at("usb")))
+	stored, err := s.Catalog.List(s.Context(), "local", "backup", 100)
+	s.must(err)
+	if beside, _ := filepath.Glob(s.at("usb/vzdump-*")); len(stored) != 1 || beside != nil {
+		t.Errorf("the storage has %v and the directory %q, want one backup in the storage", stored, beside)
 	}
 }
 

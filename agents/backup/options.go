@@ -65,8 +65,10 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	if err != nil {
 		return o, err
 	}
-	if conflict := jobs.Check(params)["dumpdir"]; conflict != "" {
-		return o, errors.New("dumpdir: " + conflict)
+	if params["storage"] != "" && params["dumpdir"] != "" { // methods refuse this, but a stored job must go on making backups
+		params = maps.Clone(params)
+		delete(params, "dumpdir")
+		passed = append(passed, errors.New("dumpdir: has no effect, because a storage is given too"))
 	}
 	o.asked, o.defaults, o.warnings = params, defaults, passed
 	o.storage, o.dumpDir = Target(params, defaults)
