@@ -216,8 +216,16 @@ func (w *work) restart(ctx context.Context) error {
 	if err := w.Keep(haltedKey, stopped); err != nil {
 		return err
 	}
+	c, err := w.Load(ctx, w.VMID)
+	if err != nil {
+		return err
+	}
 	w.Log.Printf("stopping guest")
-	if err := w.power().Shutdown(ctx); err != nil {
+	shutdown := w.power()
+	if !c.Main.Bool(w.Kind, "acpi") { // it has no power button, so waiting for it would be in vain
+		shutdown.Params["timeout"], shutdown.Params["forceStop"] = "0", "1"
+	}
+	if err := shutdown.Shutdown(ctx); err != nil {
 		return err
 	}
 	w.Log.Printf("starting guest")
