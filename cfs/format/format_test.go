@@ -67,7 +67,7 @@ func TestGoodFilesPass(t *testing.T) {
 	for path, content := range map[string]string{
 		"power/100":                     "paused\n",
 		"power/7":                       "stopped\n",
-		"datacenter.cfg":                "# text\nkeyboard: de\ncrs: ha=static,ha-rebalance-on-start=1\nmigration: secure,network=10.0.0.0/24\nrestore-power: 1\n",
+		"datacenter.cfg":                "# text\nmax_workers: 4\ncrs: ha=static,ha-rebalance-on-start=1\nmigration: secure,network=10.0.0.0/24\nrestore-power: 1\n",
 		"nodes/n1/config":               "#my%20node\nwakeonlan: BC:24:11:00:00:01\nacmedomain0: n1.example.org,plugin=cf\n",
 		"nodes/n1/qemu-server/100.conf": "cores: 2\nmemory: 2048\nscsi0: local:100/vm-100-disk-0.qcow2,size=8G\n",
 		"corosync.conf":                 "totem {\n  cluster_name: lab\n  config_version: 1\n  version: 2\n}\n",

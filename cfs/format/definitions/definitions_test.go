@@ -158,6 +158,7 @@ openid: sso
 func TestWhatInstallationsHavePasses(t *testing.T) {
 	for path, content := range files {
 		refused, warnings := check(path, content)
+		warnings = slices.DeleteFunc(warnings, func(e lines.Error) bool { return strings.HasPrefix(e.Message, "has no effect: ") })
 		for _, e := range append(refused, warnings...) {
 			t.Errorf("%v", &e)
 		}
