@@ -15,11 +15,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/archive/vma/vmatest"
+	"etcpve/agents/storage/datastore"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -69,6 +71,7 @@ type tenant struct {
 	kind       layout.Kind
 	path, base string // guest 100's file, and what it says
 	store      string
+	backups    *int64 // made in the datastore so far
 }
 
 const joeByToken = "Authorization: PVEAPIToken=joe@pam!ci=3-3"
@@ -144,6 +147,29 @@ func (u tenant) restore(vmid, content, settings string) error {
 	return u.request("POST", "", form)
 }
 
+// restoreServed puts a backup with these settings into a datastore that is served, where a user
+// could have sent it, and restores it as guest 200.
+func (u tenant) restoreServed(settings string) error {
+	ctx := u.Context()
+	store, _, err := place{Tree: u.tree, Node: "n1", Run: u.run}.catalog().Depot(ctx, "vault", "joe@pam")
+	u.must(err)
+	*u.backups++
+	s, file := datastore.Snapshot{Type: "vm", ID: "100", Time: time.Unix(1_800_000_000+*u.backups, 0).UTC()}, "qemu-server.conf"
+	if u.kind == layout.LXC {
+		s.Type, file, settings = "ct", "pct.conf", "rootfs: own:100/subvol-100-disk-0.subvol,size=0T\n"+settings
+	}
+	b, err := datastore.Create(ctx, store, s, nil)
+	u.must(err)
+	u.must(b.Blob(ctx, file, []byte(settings)))
+	u.must(b.Finish(ctx, ""))
+	form := url.Values{"vmid": {"200"}, "storage": {"own"}, "archive": {"vault:backup/" + s.String()}}
+	if u.kind == layout.LXC {
+		form["ostemplate"], form["restore"] = form["archive"], []string{"1"}
+		form.Del("archive")
+	}
+	return u.request("POST", "", form)
+}
+
 // A wayIn tries to give guest 100 or a new guest 200 a line. Ways that inherit take it from a guest or a backup.
 type wayIn struct {
 	inherits bool
@@ -189,8 +215,9 @@ func (u tenant) waysIn() map[string]wayIn {
 			u.people.Put(u.path, snapshot+line+"\n")
 			return u.request("POST", "/100/snapshot/snap/rollback", nil)
 		}},
-		"restore":      {true, func(line string) error { return u.restore("200", "backup", u.base+line+"\n") }},
-		"restore over": {true, func(line string) error { return u.restore("100", "backup", u.base+line+"\n") }},
+		"restore":          {true, func(line string) error { return u.restore("200", "backup", u.base+line+"\n") }},
+		"served datastore": {true, func(line string) error { return u.restoreServed(u.base + line + "\n") }},
+		"restore over":     {true, func(line string) error { return u.restore("100", "backup", u.base+line+"\n") }},
 	}
 	if u.kind == layout.QEMU {
 		ways["set by a task"] = wayIn{try: func(line string) error { return u.request("POST", "/100/config", form(line)) }}
@@ -210,7 +237,10 @@ func (u tenant) waysIn() map[string]wayIn {
 func TestNoWayInGivesAUserWhatIsRoots(t *testing.T) {
 	d := newDesk(t)
 	store := filepath.Join(d.dir, "own")
-	d.people.Put("storage.cfg", "dir: own\n\tpath "+store+"\n\tcontent images,rootdir,backup,vztmpl,snippets\n")
+	vault, err := os.MkdirTemp("/dev/shm", "vault-") // a datastore's 65,536 directories are slow to remove from a disk
+	d.must(err)
+	t.Cleanup(func() { d.must(os.RemoveAll(vault)) })
+	d.people.Put("storage.cfg", "dir: own\n\tpath "+store+"\n\tcontent images,rootdir,backup,vztmpl,snippets\n\ndatastore: vault\n\tpath "+vault+"\n\tserve 1\n")
 	d.people.Put("user.cfg", d.people.Read("user.cfg")+"user:joe@pam:1:0:\ntoken:joe@pam!ci:0:0:\n"+
 		"acl:1:/vms:joe@pam:Administrator:\nacl:1:/storage:joe@pam:Administrator:\nacl:1:/mapping:joe@pam:Administrator:\n")
 	d.people.Put("priv/token.cfg", d.people.Read("priv/token.cfg")+"joe@pam!ci 3-3\n")
@@ -219,7 +249,7 @@ func TestNoWayInGivesAUserWhatIsRoots(t *testing.T) {
 	})
 	runTasks(t, place{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true})
 	for kind, base := range map[layout.Kind]string{layout.QEMU: "memory: 64\n", layout.LXC: "hostname: a\nmemory: 64\nswap: 0\nunprivileged: 1\n"} {
-		u := tenant{desk: d, kind: kind, base: base, store: store, path: layout.Guest{VMID: 100, Node: "n1", Kind: kind}.Path()}
+		u := tenant{desk: d, kind: kind, base: base, store: store, backups: new(int64), path: layout.Guest{VMID: 100, Node: "n1", Kind: kind}.Path()}
 		other := filepath.Join(d.tree, strings.Replace(u.path, "100", "200", 1))
 		reset := func() {
 			d.must(os.RemoveAll(other))
