@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/method"
@@ -68,9 +69,9 @@ func (a *Asked) dropNoOps(ch *edit.Change, now *config.Config, set, removed []st
 	return nil
 }
 
-// MayCreate authorizes the parameters of a new guest that are not settings. It returns the judge
-// of its settings, and the guest that a restore would replace, if any. Whoever may back up a guest
-// may restore over it.
+// MayCreate authorizes the parameters of a new guest that are not settings. It returns a Judge for
+// the settings, and the guest that a restore would replace, if any. VM.Backup is enough to restore
+// over an existing guest.
 func (a *Asked) MayCreate(ctx context.Context, restores bool) (j privilege.Judge, replaced *config.Config, err error) {
 	j = a.Judge()
 	if restores && a.Truth("force") {
@@ -103,8 +104,7 @@ func (a *Asked) MayCreate(ctx context.Context, restores bool) (j privilege.Judge
 // inPool reports whether the guest is a member of a pool.
 func (a *Asked) inPool(name string) bool {
 	text, _ := os.ReadFile(filepath.Join(a.Domain.Tree, user.File)) // without it there are no pools
-	pool := user.Parse(string(text)).Pools[name]
-	return pool != nil && pool.VMs[int(a.Guest.VMID)]
+	return slices.Contains(guest.PoolMembers(string(text), name), a.Guest.VMID)
 }
 
 // authorizeClone authorizes the guest that a clone of a section would be.

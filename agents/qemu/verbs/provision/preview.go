@@ -32,7 +32,7 @@ func (j Work) PreviewRestore(ctx context.Context) (Preview, error) {
 		if volumes[d.Key] != "" || !config.IsVolume(layout.QEMU, d.Key) {
 			err = errors.New("the archive maps '" + d.Key + "' twice, or it is not a drive")
 		}
-		volumes[d.Key] = cmp.Or(j.Text("storage"), d.Storage, "local") + ":1"
+		volumes[d.Key] = j.restoreStorage(d) + ":1"
 	}
 	archived, _ := config.Parse(layout.QEMU, j.VMID, text)
 	for _, v := range config.Volumes(layout.QEMU, archived.Main) {

@@ -176,9 +176,15 @@ func (j Work) restoreVolumes(ctx context.Context, a *archive, text string) (volu
 	return volumes, err
 }
 
+// restoreStorage returns the storage that gets a drive of the backup. The check of the user's
+// privileges and the restore itself must agree on it.
+func (j Work) restoreStorage(d config.BackupDrive) string {
+	return cmp.Or(j.Text("storage"), d.Storage, "local")
+}
+
 // restoreVolume makes the volume of one drive.
 func (j Work) restoreVolume(ctx context.Context, d config.BackupDrive, bytes int64) (string, error) {
-	id := cmp.Or(j.Text("storage"), d.Storage, "local")
+	id := j.restoreStorage(d)
 	s, plugin, err := j.Catalog.Find(id)
 	if err == nil {
 		err = s.Keeps(storage.Images)
