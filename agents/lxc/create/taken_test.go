@@ -95,13 +95,13 @@ func TestAnImageBecomesItsProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.ask("108", map[string]string{"ostemplate": ociArchive(t, `{"config":{"Cmd":["/a"],"User":"app","WorkingDir":"/work/here"}}`, accounts), "rootfs": "local:0"}); err != nil {
+	if err := s.ask("108", map[string]string{"ostemplate": ociArchive(t, `{"config":{"Cmd":["/a"],"User":"app","WorkingDir":"/srv/app/data"}}`, accounts), "rootfs": "local:0"}); err != nil {
 		t.Fatal(err)
 	}
 	if c := s.config("108"); !strings.HasSuffix(c, "lxc.init.uid: 7\nlxc.init.gid: 8\nlxc.init.groups: 44\n") {
 		t.Errorf("the user's groups are missing:\n%s", c)
 	}
-	if _, err := os.Stat(s.store + "/images/108/subvol-108-disk-0.subvol/work/here"); err != nil {
+	if _, err := os.Stat(s.store + "/images/108/subvol-108-disk-0.subvol/srv/app/data"); err != nil {
 		t.Errorf("WorkingDir: %v", err)
 	}
 	bad := strings.Replace(settings, "A=b c", `A=b\nlxc.mount.entry: /`, 1)
