@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// KeyFile holds the key that encrypts secrets in task files. Whoever needs it first creates it.
+// KeyFile holds the key that encrypts secrets in task files. It is created when the first secret is encrypted.
 const KeyFile = "priv/task-secrets.key"
 
 // Sealed starts the key of an encrypted line: "password: x" becomes "sealed password: BASE64".

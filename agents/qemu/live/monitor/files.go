@@ -200,7 +200,7 @@ func (m *Monitor) sets(ctx context.Context) map[int]passed {
 	return files
 }
 
-// removeUnusedSets closes the passed files that no node has. What it misses, its next call finds.
+// removeUnusedSets closes the descriptor sets that no block node uses. After an error, the next call retries.
 func (m *Monitor) removeUnusedSets(ctx context.Context) {
 	sets := m.sets(ctx)
 	if len(sets) == 0 {

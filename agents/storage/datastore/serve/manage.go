@@ -192,7 +192,7 @@ func showFiles(listed []manifest.File) (files []shownFile) {
 	return append(files, shownFile{Name: manifest.Name, Crypt: manifest.None})
 }
 
-// collectGarbage tells the user of "proxmox-backup-client garbage-collect" what to do instead.
+// collectGarbage refuses "proxmox-backup-client garbage-collect" and names the command to use instead.
 func (p *place) collectGarbage() (any, error) {
 	return nil, &refusal{http.StatusNotImplemented, errors.New("garbage is collected daily by the node; to do it now, run 'pvesm collect " + p.name + "' there")}
 }
