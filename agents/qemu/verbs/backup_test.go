@@ -56,11 +56,13 @@ func TestBackupHasOneMomentOfAGuestThatWrites(t *testing.T) {
 	}
 	n.linux(100, "scsihw: virtio-scsi-single", "scsi0: "+one+",iothread=1,size=64M", "virtio1: "+two+",iothread=1,size=64M", "scsi2: "+n.disk(100, "raw")+",backup=0")
 	n.do(Start, 100)
-	n.shell(100, "[ -b /dev/vda ] && echo re''ady", "ready")
+	// Linux names SCSI disks in the order in which they answer, so sda may be scsi0 or scsi2.
+	const scsi0 = "$(ls /sys/bus/scsi/devices/*:0:0:0/block 2>/dev/null)"
+	n.shell(100, "[ -b /dev/vda ] && [ -b /dev/"+scsi0+" ] && echo re''ady", "ready")
 
 	n.drop(backup.Task, 100, "vmid", "100", "storage", "local", "compress", "zstd", "bwlimit", "4096", "notes-template", "{{guestname}} of {{node}}")
 	n.until("the moment", func() bool { return strings.Contains(n.logged(backup.Task), "started backup task") })
-	n.shell(100, "for d in sda vda; do dd if=/dev/zero of=/dev/$d bs=1M count=16 2>/dev/null; done; sync; echo over''written", "overwritten")
+	n.shell(100, "for d in "+scsi0+" vda; do dd if=/dev/zero of=/dev/$d bs=1M count=16 conv=fsync 2>/dev/null; done; echo over''written", "overwritten")
 	n.until("the end", func() bool { return strings.Contains(n.claimed(backup.Task), "\nstatus: ") })
 	log := n.logged(backup.Task)
 	for _, line := range []string{"INFO: include disk 'scsi0' '" + one + "' 64M", "INFO: exclude disk 'scsi2'", "INFO: backup mode: snapshot", "INFO: Finished Backup of VM 100 (00:", "INFO: Backup job finished successfully"} {
@@ -80,13 +82,14 @@ func TestBackupHasOneMomentOfAGuestThatWrites(t *testing.T) {
 	n.has(101, "scsi0: other:101/vm-101-disk-0.qcow2,iothread=1,size=64M", "virtio1: other:101/vm-101-disk-1.raw,iothread=1,size=64M", "!scsi2:", "!lock:")
 	n.reads("other:101/vm-101-disk-0.qcow2", "before")
 	n.reads("other:101/vm-101-disk-1.raw", "before")
-
+	n.reads(one, "\x00")
+	n.reads(two, "\x00")
 	n.letGo(100)
 
 	// Switched off before, it goes on by itself.
 	n.do(backup.Task, 100, "vmid", "100", "mode", "stop", "stopwait", "2")
 	n.status(100, "running")
-	n.shell(100, "head -c 4 /dev/sda | tr '\\0' z; echo", "zzzz")
+	n.shell(100, "head -c 4 /dev/"+scsi0+" | tr '\\0' z; echo", "zzzz")
 	n.letGo(100)
 }
 
