@@ -1,7 +1,6 @@
 package provision
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,7 +78,7 @@ func (j Work) readArchive(ctx context.Context) (*archive, error) {
 func (j Work) restoreLimit(ctx context.Context, text string) int64 {
 	var storages []string
 	for _, d := range config.BackupDrives(text) {
-		storages = append(storages, cmp.Or(j.Text("storage"), d.Storage, "local"))
+		storages = append(storages, j.restoreStorage(d))
 	}
 	if storages == nil {
 		storages = []string{j.Text("storage")}
