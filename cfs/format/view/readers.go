@@ -1,0 +1,134 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/datacenter"
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/vmlist"
+	"etcpve/cfs/layout"
+)
+
+var guestKinds = []layout.Kind{layout.QEMU, layout.LXC}
+
+// Locate returns the node and kind of the guest with a VMID. Its cost depends on
+// the number of nodes, not of guests.
+func (v *View) Locate(vmid uint32) (g layout.Guest, found bool, err error) {
+	nodes, err := v.List("nodes")
+	if err != nil {
+		return g, false, err
+	}
+	nodes = slices.DeleteFunc(nodes, func(name string) bool { return !layout.IsNodeName(name) })
+	// The second pass finds a guest that moved to an earlier node during the first.
+	for _, node := range slices.Concat(nodes, nodes) {
+		for _, kind := range guestKinds {
+			g = layout.Guest{VMID: vmid, Node: node, Kind: kind}
+			if found, err = v.Exists(g.Path()); found || err != nil {
+				return g, found, err
+			}
+		}
+	}
+	return layout.Guest{}, false, nil
+}
+
+// Guests returns all guests in the order of their VMIDs.
+func (v *View) Guests() (all []layout.Guest, err error) {
+	nodes, err := v.List("nodes")
+	if err != nil {
+		return nil, err
+	}
+	// The mount lists all guests at one moment, so none is missed while it moves.
+	listed, listErr := fs.ReadFile(v.files, vmlist.File)
+	useList := listErr == nil && len(v.overlay) == 0
+	for _, node := range nodes {
+		for _, kind := range guestKinds {
+			dir := "nodes/" + node + "/" + kind.Dir()
+			if useList {
+				v.reads.addDir(dir)
+				continue
+			}
+			names, err := v.List(dir)
+			if err != nil {
+				return nil, err
+			}
+			for _, name := range names {
+				if g, ok := layout.GuestOf(dir + "/" + name); ok {
+					all = append(all, g)
+				}
+			}
+		}
+	}
+	if useList {
+		return vmlist.Parse(listed)
+	}
+	slices.SortStableFunc(all, func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) })
+	return all, nil
+}
+
+type parsedGuest struct {
+	config   *guest.Config
+	problems []*guest.Problem
+}
+
+// Guest returns a guest's configuration, which the caller may change, and the problems of
+// its file. The error for a missing file is fs.ErrNotExist.
+func (v *View) Guest(g layout.Guest) (*guest.Config, []*guest.Problem, error) {
+	content, err := v.Read(g.Path())
+	if err != nil {
+		return nil, nil, err
+	}
+	p := cached(v, g.Path(), string(content), func(text string) (p parsedGuest) {
+		p.config, p.problems = guest.Parse(g.Kind, g.VMID, text)
+		return p
+	})
+	return p.config.Clone(), p.problems, nil
+}
+
+// Power returns the desired run state of a guest, and "" if it has none.
+func (v *View) Power(vmid uint32) (string, error) {
+	text, err := v.Text(layout.PowerPath(vmid))
+	return format.PowerState(text), err
+}
+
+// Sections returns a sectioned file such as storage.cfg or jobs.cfg. The caller must not change it.
+func (v *View) Sections(path string) (*section.Document, error) {
+	d, ok := definitions.Sectioned(path)
+	if !ok {
+		return nil, fmt.Errorf("%s is not a sectioned file", path)
+	}
+	return Parsed(v, path, func(text string) *section.Document { return section.ParseDocument(text, d.Bare) })
+}
+
+// Storages returns storage.cfg as it is written, so without the built-in storage
+// "local" unless the file has it. The caller must not change it.
+func (v *View) Storages() (*section.Document, error) { return v.Sections("storage.cfg") }
+
+// Users returns user.cfg. The caller must not change it.
+func (v *View) Users() (*user.Config, error) { return Parsed(v, user.File, user.Parse) }
+
+// HA returns the guests under high availability. The caller must not change them.
+func (v *View) HA() (resources.Services, error) { return Parsed(v, resources.File, resources.Parse) }
+
+// Datacenter returns datacenter.cfg.
+func (v *View) Datacenter() (datacenter.Config, error) {
+	return Parsed(v, datacenter.File, datacenter.Parse)
+}
+
+// Members returns the nodes of the cluster and which of them are online. Only the
+// mount has this file; in other trees the error is fs.ErrNotExist.
+func (v *View) Members() (members.Members, error) {
+	content, err := v.Read(".members")
+	if err != nil {
+		return members.Members{}, err
+	}
+	return members.Parse(content)
+}
