@@ -165,7 +165,7 @@ func (a *Agent) agents(add func(s series, value any, labels ...string)) error {
 			}
 		}
 	}
-	for _, state := range []reconcile.State{reconcile.Applied, reconcile.Deferred, reconcile.Failed} {
+	for _, state := range []reconcile.State{reconcile.Applied, reconcile.Deferred, reconcile.Unknown, reconcile.Failed} {
 		add(series{"etcpve_agent_files", "gauge", "Files of this node and of the cluster, by what came of them."}, counts[state], label("state", string(state)))
 	}
 	var memory runtime.MemStats

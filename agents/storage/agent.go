@@ -182,7 +182,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 
 // Report says which storages are active and how full they are, in bytes.
 func (a *Agent) Report(_ string, w Wanted, seen map[string]Seen, _ error) reconcile.Report {
-	r := reconcile.Report{Path: File, Content: w.Content}
+	r := reconcile.Report{Path: File, Content: w.Content, PerNode: true}
 	for _, id := range slices.Sorted(maps.Keys(w.Configs)) {
 		value := "inactive"
 		if s, ok := seen[id]; ok && s.Err == nil {

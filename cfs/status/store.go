@@ -275,6 +275,19 @@ func (s *Store) Latest(kind Kind, key string) (latest Value, ok bool) {
 	return latest, ok
 }
 
+// All returns the live value of each node under key, in no order.
+func (s *Store) All(kind Kind, key string) (all []Value) {
+	now := s.now().Unix()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range s.values[topic{kind, key}] {
+		if v.Data != nil && v.Expires >= now {
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
 // Each drops what has expired and calls do with the other values, taken-back ones included,
 // in no order. do must not use the store.
 func (s *Store) Each(do func(Value)) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 
 	"etcpve/agents/firewall"
 	"etcpve/agents/firewall/facts"
@@ -36,6 +37,9 @@ func (a *Agent) Report(_ string, d Desired, o Observed, err error) reconcile.Rep
 	}
 	said := map[string]statement{}
 	var cluster reconcile.Report
+	if d.Rules != nil {
+		cluster.Path = clusterFile // withdrawn, unless the file is there
+	}
 	for _, f := range d.Files {
 		r, failure := reportOf(f, d, wrong[f.Path])
 		if f.Path == clusterFile {
@@ -80,7 +84,7 @@ func (a *Agent) say(r reconcile.Report, err error) statement {
 
 // reportOf says of a file what of it is not in force, and why.
 func reportOf(f facts.File, d Desired, wrong []text.Error) (r reconcile.Report, failure error) {
-	r = reconcile.Report{Path: f.Path, Content: f.Content}
+	r = reconcile.Report{Path: f.Path, Content: f.Content, PerNode: f.Path == clusterFile || strings.HasPrefix(f.Path, "sdn/")}
 	for _, p := range append(f.Problems[:len(f.Problems):len(f.Problems)], wrong...) {
 		r.Pending = append(r.Pending, reconcile.Pending{Key: fmt.Sprintf("line %d", p.Line), Reason: reasonOf(p)})
 	}

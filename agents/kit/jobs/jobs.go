@@ -305,14 +305,14 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 
 // Report says when each job is due, and what its last run was on each node.
 func (a *Agent) Report(_ string, w Wanted, s Seen, failure error) reconcile.Report {
-	r := reconcile.Report{Path: File, Content: w.Content}
+	r := reconcile.Report{Path: File, Content: w.Content, PerNode: true}
 	line := func(key, value string) { r.Lines = append(r.Lines, reconcile.Line{Key: key, Value: value}) }
 	for _, other := range w.Others {
 		a.publish(other)
 	}
-	nodeLines := a.gather(a.local(w, s, failure))
-	var blocked map[string][]string
-	r.Errors, blocked = failures(nodeLines)
+	nodeLines := a.localLines(w, s, failure)
+	blocked := a.blockedNodes(nodeLines)
+	r.Errors = failures(nodeLines)
 	byType := map[string][]Job{}
 	for _, j := range w.Jobs {
 		j.Blocked = blocked[j.ID]

@@ -1,12 +1,12 @@
 package reconcile
 
 import (
-	"crypto/sha1"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"etcpve/cfs/format/report"
 )
 
 // A Document is what agents say of a file, as it is read again.
@@ -51,9 +51,10 @@ func ParseDocument(text string) (d Document) {
 }
 
 // IsOf reports whether a document speaks of this content of its file.
-func (d Document) IsOf(content []byte) bool { return d.Value("digest") == digest(content) }
+func (d Document) IsOf(content []byte) bool { return d.Value("digest") == report.Digest(content) }
 
-func digest(content []byte) string { return fmt.Sprintf("%x", sha1.Sum(content)) }
+// Lines returns the lines other than state, time, pending and error.
+func (d Document) Lines() []Line { return d.lines }
 
 // Value returns what an agent says first under a key of its own.
 func (d Document) Value(key string) string {

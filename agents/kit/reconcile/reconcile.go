@@ -53,6 +53,12 @@ type Report struct {
 	Errors  []string      // what makes the file's state failed, though another run of the agent would not help
 	Lines   []Line        // the agent's own facts, in order
 	Again   time.Duration // look at the key again after this long; 0: not before something happens
+
+	// PerNode is set for a file that every node applies, such as storage.cfg. The report then
+	// covers this node only, and the file system merges those of all members.
+	PerNode bool
+
+	unknown string // why the agent cannot tell the state
 }
 
 // Pending is a key of the file that is not in effect yet, and why.
@@ -110,6 +116,7 @@ type Options struct {
 type Loop struct {
 	Options
 	preview func(ctx context.Context, key string) ([]string, []Pending, error)
+	resign  func()
 	queue   *queue
 	last    string // key that the last look in turn ended with
 }
@@ -128,7 +135,7 @@ func New[D, O any, A fmt.Stringer](agent Agent[D, O, A], o Options) *Loop {
 		status: Publisher{Tree: o.Tree, Node: o.Node},
 		log:    o.Log.With("agent", o.Name),
 	}
-	return &Loop{Options: o, preview: r.preview, queue: newQueue(o, r.run)}
+	return &Loop{Options: o, preview: r.preview, resign: r.resign, queue: newQueue(o, r.run)}
 }
 
 // Run works until ctx ends and returns when every worker has stopped. A run in
@@ -139,6 +146,7 @@ func (l *Loop) Run(ctx context.Context) error {
 		return fmt.Errorf("%s: watch %s: %w", l.Name, l.Tree, err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
+	defer l.resign()
 	defer l.queue.wait()
 	defer w.wait()
 	defer cancel()

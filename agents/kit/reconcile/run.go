@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -22,6 +23,8 @@ type runner[D, O any, A fmt.Stringer] struct {
 	tree   tree
 	status Publisher
 	log    *slog.Logger
+
+	perNode sync.Map // has the paths of published reports with PerNode as its keys
 }
 
 // run brings key to its desired state and publishes the outcome.
@@ -34,7 +37,21 @@ func (r *runner[D, O, A]) run(ctx context.Context, key string) (again time.Durat
 	if e := r.status.Publish(report, err); e != nil {
 		r.log.Warn("status not published", "key", key, "path", report.Path, "err", e)
 	}
+	if report.Content == nil {
+		r.perNode.Delete(report.Path)
+	} else if report.PerNode {
+		r.perNode.Store(report.Path, nil)
+	}
 	return report.Again, err
+}
+
+// resign tells the cluster that this node's part of shared files is no longer watched.
+func (r *runner[D, O, A]) resign() {
+	for path := range r.perNode.Range {
+		if err := r.status.Resign(path.(string)); err != nil {
+			r.log.Warn("status not published", "path", path, "err", err)
+		}
+	}
 }
 
 // settle plans and applies until the plan is empty.

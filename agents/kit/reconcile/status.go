@@ -6,19 +6,22 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"etcpve/cfs/format/report"
 )
 
 // statusDir holds, at the path of a file, what the agents say of it.
 const statusDir = ".status"
 
 // A State is the first line of a status document.
-type State string
+type State = report.State
 
 // The states of a file.
 const (
-	Applied  State = "applied" // the machine is as the file says
-	Deferred State = "pending" // part of the file waits, each with a reason
-	Failed   State = "failed"  // part of the file could not be applied
+	Applied  = report.Applied
+	Deferred = report.Pending
+	Unknown  = report.Unknown
+	Failed   = report.Failed
 )
 
 // timeForm is RFC 3339 with milliseconds.
@@ -53,7 +56,11 @@ func (p Publisher) Publish(r Report, err error) error {
 		return nil
 	}
 	text := p.document(r, err, time.Now())
-	old, e := os.ReadFile(path)
+	own := path
+	if r.PerNode { // reading path would give the merge of all nodes
+		own = filepath.Join(dir, "nodes", p.Node, r.Path)
+	}
+	old, e := os.ReadFile(own)
 	if e == nil && err == nil && lasting(string(old)) == lasting(text) {
 		return nil
 	}
@@ -62,6 +69,12 @@ func (p Publisher) Publish(r Report, err error) error {
 		_ = os.MkdirAll(filepath.Dir(path), 0o755)
 	}
 	return os.WriteFile(path, []byte(text), 0o640)
+}
+
+// Resign replaces this node's status of a file that every node applies by "unknown", because
+// the agent that kept it up to date ends.
+func (p Publisher) Resign(path string) error {
+	return p.Publish(Report{Path: path, Content: []byte{}, PerNode: true, unknown: "its agent is stopped"}, nil)
 }
 
 func (p Publisher) document(r Report, err error, now time.Time) string {
@@ -82,9 +95,15 @@ func (p Publisher) document(r Report, err error, now time.Time) string {
 		fmt.Fprintf(&b, "%s: %s\n", key, strings.ReplaceAll(value, "\n", " "))
 	}
 	line("state", string(stateOf(r, err)))
-	line("digest", digest(r.Content))
+	line("digest", report.Digest(r.Content))
 	line("node", p.Node)
 	line("time", now.UTC().Format(timeForm))
+	if r.PerNode {
+		line(report.PerNode.Key, report.PerNode.Value)
+	}
+	if r.unknown != "" {
+		line("reason", r.unknown)
+	}
 	for _, l := range r.Lines {
 		line(l.Key, l.Value)
 	}
@@ -108,6 +127,8 @@ func (p Publisher) document(r Report, err error, now time.Time) string {
 
 func stateOf(r Report, err error) State {
 	switch {
+	case r.unknown != "":
+		return Unknown
 	case err != nil || len(r.Errors) > 0:
 		return Failed
 	case len(r.Pending) > 0:

@@ -18,7 +18,8 @@ type Documents struct {
 	Node    string
 	Tree    *tree.Tree
 	Store   *status.Store
-	History History // tells versions; nil for none
+	History History        // tells versions; nil for none
+	Cluster func() Cluster // nil for a standalone node
 }
 
 // Stat finds the document at path, or the directory of the tree.
@@ -26,10 +27,10 @@ func (d Documents) Stat(path string) (Info, error) {
 	if info, ok := linkAt(d.Node, path); ok {
 		return info, nil
 	}
-	if v, ok := d.Store.Latest(status.Document, path); ok {
-		return Info{Mode: layout.Mode(path, false), Size: len(v.Data), Time: v.Time}, nil
+	if document, time, ok := d.published(path); ok {
+		return Info{Mode: layout.Mode(path, false), Size: len(document), Time: time}, nil
 	}
-	if e, ok := d.Tree.Lookup(path); ok && e.Dir {
+	if e, ok := d.Tree.Lookup(path); ok && e.Dir || len(d.nodeItems(path)) > 0 {
 		return mirror(path, e.Mtime), nil
 	}
 	return Info{}, ErrNotExist
@@ -37,11 +38,14 @@ func (d Documents) Stat(path string) (Info, error) {
 
 // List returns the documents and directories below path.
 func (d Documents) List(path string) ([]Item, error) {
+	items := d.nodeItems(path)
 	e, ok := d.Tree.Lookup(path)
+	if !ok && len(items) > 0 {
+		return sorted(items), nil
+	}
 	if !ok || !e.Dir {
 		return nil, ErrNotExist
 	}
-	var items []Item
 	for _, child := range d.Tree.List(e.Inode) {
 		if child.Dir {
 			items = append(items, Item{Name: child.Name, Dir: true})
@@ -60,13 +64,13 @@ func (d Documents) List(path string) ([]Item, error) {
 	return sorted(items), nil
 }
 
-// Read returns the newest document about path.
+// Read returns the status of the file at path.
 func (d Documents) Read(path string, _ uint32) ([]byte, error) {
-	v, ok := d.Store.Latest(status.Document, path)
+	document, _, ok := d.published(path)
 	if !ok {
 		return nil, ErrNotExist
 	}
-	return v.Data, nil
+	return document, nil
 }
 
 // Write publishes a document. Its directory must exist in the tree.

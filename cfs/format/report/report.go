@@ -1,0 +1,99 @@
+// Package report defines the documents under .status and merges those that several
+// nodes publish about one file. It works on text and never reads or writes a file.
+package report
+
+import (
+	"crypto/sha1"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A State is the first line of a status document.
+type State string
+
+// The states of a file, from best to worst.
+const (
+	Applied State = "applied" // the machine is as the file says
+	Pending State = "pending" // part of the file waits, each with a reason
+	Unknown State = "unknown" // a node that has to apply the file has not reported on it
+	Failed  State = "failed"  // part of the file could not be applied
+)
+
+// States lists all states from best to worst.
+func States() []State { return []State{Applied, Pending, Unknown, Failed} }
+
+func (s State) severity() int { return slices.Index(States(), s) }
+
+// A Line is one "key: value" of a status document.
+type Line struct{ Key, Value string }
+
+// PerNode marks a document that covers only its own node's part of a file that every node applies.
+var PerNode = Line{"scope", "node"}
+
+// IsPerNode reports whether a document has the line PerNode.
+func IsPerNode(document []byte) bool { return slices.Contains(parse(document), PerNode) }
+
+// Digest identifies the content that a document is about.
+func Digest(content []byte) string { return fmt.Sprintf("%x", sha1.Sum(content)) }
+
+// Amend adds lines to a document, which may be empty. A line "error" makes its state
+// failed and a line "pending" makes it at least pending. No line improves the state.
+func Amend(document []byte, more ...Line) []byte {
+	if len(more) == 0 {
+		return document
+	}
+	all, state := parse(document), Applied
+	if len(all) > 0 {
+		state = all.state()
+	}
+	for _, l := range more {
+		switch {
+		case l.Key == "error":
+			state = Failed
+		case l.Key == "pending" && state == Applied:
+			state = Pending
+		}
+		if !slices.Contains(all, l) {
+			all = append(all, l)
+		}
+	}
+	all = slices.DeleteFunc(all, func(l Line) bool { return l.Key == "state" })
+	return append(lines{{"state", string(state)}}, all...).text()
+}
+
+// lines are a parsed document.
+type lines []Line
+
+func parse(document []byte) (all lines) {
+	for text := range strings.Lines(string(document)) {
+		if key, value, ok := strings.Cut(strings.TrimSuffix(text, "\n"), ": "); ok {
+			all = append(all, Line{key, value})
+		}
+	}
+	return all
+}
+
+func (all lines) value(key string) string {
+	for _, l := range all {
+		if l.Key == key {
+			return l.Value
+		}
+	}
+	return ""
+}
+
+// state is Unknown for a document without a valid one.
+func (all lines) state() State {
+	if s := State(all.value("state")); s.severity() >= 0 {
+		return s
+	}
+	return Unknown
+}
+
+func (all lines) text() (text []byte) {
+	for _, l := range all {
+		text = fmt.Appendf(text, "%s: %s\n", l.Key, strings.ReplaceAll(l.Value, "\n", " "))
+	}
+	return text
+}
