@@ -9,13 +9,13 @@ import (
 	"time"
 
 	book "etcpve/agents/guest"
+	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/mounted"
 	"etcpve/agents/lxc/nic"
-	ctnode "etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
 )
 
@@ -36,10 +36,10 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		return reconcile.Abandon(fmt.Errorf("ct %d: %w", vmid, err))
 	}
 	defer unlock()
-	if action.Step == Start && !a.locking().MayStart(vmid, action.Desired.Text) {
+	if action.Verb == power.DoStart && !a.locking().MayStart(vmid, action.Desired.Text) {
 		return nil // the next round plans anew
 	}
-	if (action.Step == Shutdown || action.Step == Kill) && power.WrittenSince(a.Tree, vmid, action.Desired.Mark) {
+	if action.Desired.Withdrawn(a.Tree, vmid, action.Verb) {
 		return nil // the shutdown may have been cancelled
 	}
 	ctx, end := a.Storages.Use(ctx, func() []string { return a.volumes(vmid) })
@@ -48,16 +48,17 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 			a.Log.Warn("a volume stays active", "vmid", vmid, "err", err)
 		}
 	}()
-	steps := map[Step]func(context.Context, uint32, Action) error{
-		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, RunOn: a.runOn, WriteOff: a.writeOff, Reap: a.reap, Blame: a.blame, Return: a.comeBack, Change: a.change,
-		Freeze: func(ctx context.Context, vmid uint32, _ Action) error {
+	steps := map[power.Verb]func(context.Context, uint32, Action) error{
+		power.DoStart: a.start, power.DoShutdown: a.shutdown, power.DoKill: a.kill, power.DoCancelShutdown: a.runOn, power.DoWriteOff: a.writeOff,
+		power.DoCleanUp: a.reap, power.DoRecordCrash: a.blame, power.DoRestartLater: a.comeBack, Change: a.change,
+		power.DoPause: func(ctx context.Context, vmid uint32, _ Action) error {
 			return a.groups.Freeze(ctx, a.groups.Versions(), vmid)
 		},
-		Thaw: func(_ context.Context, vmid uint32, _ Action) error { return a.groups.Thaw(a.groups.Versions(), vmid) },
+		power.DoResume: func(_ context.Context, vmid uint32, _ Action) error { return a.groups.Thaw(a.groups.Versions(), vmid) },
 	}
-	if err := steps[action.Step](ctx, vmid, action); err != nil {
+	if err := steps[action.Verb](ctx, vmid, action); err != nil {
 		err = a.at(action.Desired, err)
-		if action.Step != Change {
+		if action.Verb != Change {
 			err = reconcile.Abandon(err)
 		}
 		return err
@@ -65,7 +66,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	return nil
 }
 
-func (a *Agent) hooks() book.Hooks { return ctnode.Hooks(a.Storages, a.RunDir, a.Log) }
+func (a *Agent) hooks() book.Hooks { return job.Hooks(a.Storages, a.RunDir, a.Log) }
 
 // stopping notes that a container was asked to switch off, and tells its hookscript.
 func (a *Agent) stopping(ctx context.Context, vmid uint32) (record.Record, error) {

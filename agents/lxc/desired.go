@@ -26,14 +26,9 @@ type Desired struct {
 	Text   []byte            // the configuration file; nil if there is none
 	Main   *guest.Section    // what waits for a start in effect
 	Config map[string]string // the same
-	Power  power.State
-
-	Shutdown *power.Shutdown // of the task that wrote "stopped"; nil for a direct write
+	power.Request
 
 	Problems []string // lines of the file that cannot be used, or have no effect
-	Mark     string   // changes with every write to either file
-	Deferred string   // what its start waits for, "" for nothing
-	SkipLock bool     // the node goes down, or a task overrides the lock
 }
 
 func vmidOf(key string) (uint32, error) {
@@ -70,20 +65,16 @@ func (a *Agent) Desired(ctx context.Context, key string) (Desired, error) {
 	d.Main = book.AsStarted(file).Main
 	d.Problems = slices.Concat(d.Problems, a.appends.Warnings(vmid, a.files().Path(vmid), d.Text, file), a.sizes.warnings(ctx, a.Storages, vmid, d.Main))
 	d.Config = record.Values(d.Main)
-	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.LXC}, d.Text) // first: a later write must change it
-	if d.Power, err = a.Boot.Asks(vmid); err != nil {
+	if d.Request, err = a.Boot.ReadRequest(vmid, d.Text, a.shutdowns()); err != nil {
 		return d, err
 	}
-	if d.Power == power.Stopped && !a.Boot.Leaves(vmid) {
-		d.Shutdown = a.shutdowns().Current(vmid)
-	}
-	if wanted(d.Power) {
+	if d.Power.On() {
 		if r, _, _ := a.records().Load(vmid); !host.Proc.Alive(r.Holder) { // Observe says if it cannot be read
 			d.Deferred = a.locking().WhyDeferred(vmid, d.Text)
 		}
 	}
 	skipFor, err := os.ReadFile(a.records().File(vmid, record.SkipLock))
-	d.SkipLock = a.Boot.Leaves(vmid) || err == nil && power.State(skipFor) == d.Power
+	d.SkipLock = d.SkipLock || err == nil && power.State(skipFor) == d.Power
 	return d, nil
 }
 

@@ -27,7 +27,6 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/hold"
-	"etcpve/agents/lxc/live"
 	"etcpve/agents/lxc/mknod"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage"
@@ -229,29 +228,17 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	if d.Config == nil {
 		return r
 	}
-	left, waits := plan(d, o)
+	left, run := plan(d, o)
+	r.Pending, r.Again = run.Pending, run.Again
 	for _, action := range left {
-		if err != nil && action.Step == Change {
-			waits = append(waits, live.Pending{Key: action.Change.Key, Reason: "could not be applied"})
+		if err != nil && action.Verb == Change {
+			r.Pending = append(r.Pending, reconcile.Pending{Key: action.Change.Key, Reason: "could not be applied"})
 		}
 	}
-	for _, p := range waits {
-		r.Pending = append(r.Pending, reconcile.Pending(p))
+	for _, p := range r.Pending {
 		if value := o.Record.Config[p.Key]; o.Alive && value != "" {
 			line(edit.InEffect, p.Key+": "+strings.ReplaceAll(value, "\n", "; "))
 		}
-	}
-	if !o.Record.Again.IsZero() && !o.Alive {
-		r.Again = max(time.Until(o.Record.Again), time.Millisecond)
-	}
-	if d.Deferred != "" && !o.Alive {
-		r.Again = conf.DeferredPoll
-	}
-	if !o.Record.Stopping.IsZero() && o.Alive {
-		r.Again = max(time.Until(o.Record.Stopping.Add(power.DownTime(d.Config["startup"]))), time.Second)
-	}
-	if d.Shutdown != nil && o.Alive {
-		r.Again = time.Second
 	}
 	return r
 }

@@ -1,53 +1,34 @@
 package lxc
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
+	book "etcpve/agents/guest"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/lxc/live"
 	"etcpve/agents/lxc/record"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
-// A Step is a kind of action.
-type Step string
-
-// The steps of a container's life.
-const (
-	Start    Step = "start"
-	Shutdown Step = "shut down"
-	Kill     Step = "kill"
-	RunOn    Step = "cancel the shutdown"
-	Freeze   Step = "freeze"
-	Thaw     Step = "thaw"
-	WriteOff Step = "write power: stopped"
-	Reap     Step = "clean up"
-	Blame    Step = "record crash"
-	Return   Step = "let it come back"
-	Change   Step = "change"
-)
+// Change is the step that hot-plugs a setting. The other steps are those of power.Plan.
+const Change power.Verb = "change"
 
 // An Action is one step of one container.
 type Action struct {
-	Step    Step
+	power.Transition
 	Desired Desired     // what it is a step towards
 	Change  live.Change // of a Change
-	Reason  string
-	Reboot  bool // a Start that the container has asked for itself, at which no hookscript is run
+	Reboot  bool        // a start that the container has asked for itself, at which no hookscript is run
 }
 
 // String is the action as it is printed and logged.
 func (a Action) String() string {
-	switch {
-	case a.Step == Change:
+	if a.Verb == Change {
 		return a.Change.String()
-	case a.Reason != "":
-		return fmt.Sprintf("%s: %s", a.Step, a.Reason)
 	}
-	return string(a.Step)
+	return a.Transition.String()
 }
 
 // A State is what the node shows of one container.
@@ -78,121 +59,83 @@ func (s State) word() string {
 	return "stopped"
 }
 
-func wanted(p power.State) bool { return p == power.Running || p == power.Paused }
-
-// lock is why a container may not be started or stopped now, "" if it may. A mounted one may.
-func (d Desired) lock() string {
-	if l := d.Config["lock"]; l != "mounted" && !d.SkipLock {
-		return l
-	}
-	return ""
-}
-
 // Plan is pure: the run state first, then what a running container can take at once.
 func (a *Agent) Plan(d Desired, o State) []Action {
 	actions, _ := plan(d, o)
 	return actions
 }
 
-func plan(d Desired, s State) (actions []Action, pending []live.Pending) {
-	step := func(step Step, reason string) {
-		actions = append(actions, Action{Step: step, Desired: d, Reason: reason})
+func plan(d Desired, s State) (actions []Action, run power.Decision) {
+	run = power.Plan(d.goal(), s.runStatus())
+	for _, step := range run.Steps {
+		actions = append(actions, Action{Transition: step, Desired: d, Reboot: step.Reason == power.BootsAgain})
 	}
-	asked := !s.Record.Stopping.IsZero()
-	switch {
-	case !s.Alive && s.Known && s.Ended == "reboot" && d.Text != nil && wanted(d.Power) && !asked:
-		if d.Deferred != "" {
-			return nil, []live.Pending{{Key: "power", Reason: d.Deferred}}
-		}
-		actions = append(actions, Action{Step: Start, Desired: d, Reason: "it boots again", Reboot: true})
-	case !s.Alive && s.Known && wanted(d.Power) && !asked && returns(d, s):
-		reason := s.Failed
-		if s.Ended == "" {
-			reason = holderGone
-		}
-		step(Return, reason)
-	case !s.Alive && s.Known && s.Ended != "":
-		if d.Text != nil && wanted(d.Power) && !asked {
-			step(WriteOff, "the container has switched itself off")
-		}
-		step(Reap, "")
-	case !s.Alive && s.Known && s.Record.Begun && s.Record.Crash == "" && wanted(d.Power) && !asked:
-		step(Blame, holderGone)
-	case !s.Alive:
-		return planStopped(d, s, step, &actions)
-	case d.Text == nil: // a file may have been removed by mistake: that is for a person to decide
-	case d.Power == power.Stopped:
-		planStop(d, s, step)
-		if s.Deaf {
-			return actions, []live.Pending{{Key: "power", Reason: "the container's first process does not handle the shutdown signal"}}
-		}
-		return actions, []live.Pending{{Key: "power", Reason: "waits for the container to switch off"}}
-	case d.Power == power.Paused && (!s.Frozen || s.Stirs) && d.lock() == "":
-		step(Freeze, "")
-	case d.Power == power.Running && s.Frozen && d.lock() == "":
-		step(Thaw, "")
+	if !run.Steady {
+		return actions, run
 	}
-	if !s.Alive || d.Text == nil || len(actions) > 0 {
-		return actions, nil
+	wait := func(key, reason string) {
+		run.Pending = append(run.Pending, reconcile.Pending{Key: key, Reason: reason})
 	}
 	changes, pending := live.Plan(s.Record.Config, d.Config, s.Busy)
+	for _, p := range pending {
+		wait(p.Key, p.Reason)
+	}
 	for _, c := range changes {
 		switch {
 		case c.Do == live.Plug && isUnmade(c.Key, c.Value):
-			pending = append(pending, live.Pending{Key: c.Key, Reason: notMade})
+			wait(c.Key, notMade)
 		case c.Do != live.Adopt && d.Config["lock"] != "":
-			pending = append(pending, live.Pending{Key: c.Key, Reason: "CT is locked (" + d.Config["lock"] + ")"})
+			wait(c.Key, "CT is locked ("+d.Config["lock"]+")")
 		case s.Frozen && (c.Do == live.Plug || c.Do == live.Unplug):
-			pending = append(pending, live.Pending{Key: c.Key, Reason: "waits until the container goes on"})
+			wait(c.Key, "waits until the container goes on")
 		default:
-			actions = append(actions, Action{Step: Change, Desired: d, Change: c})
+			actions = append(actions, Action{Transition: power.Transition{Verb: Change}, Desired: d, Change: c})
 		}
 	}
-	return actions, pending
+	return actions, run
 }
 
-const holderGone = "its holder is gone"
-
-// returns reports whether a container that has ended by itself is to be started again.
-func returns(d Desired, s State) bool {
-	if d.Text == nil || s.Ended == "" && !s.Record.Begun {
-		return false // it has not just ended
+// goal translates a container's configuration for the run-state machine.
+func (d Desired) goal() power.Goal {
+	g := power.Goal{Request: d.Request, Kind: layout.LXC, Configured: d.Text != nil, DownTime: power.DownTime(d.Config["startup"]), Restart: d.Config["restart"]}
+	if lock := d.Config["lock"]; lock != book.LockMounted && !d.SkipLock {
+		g.StartLock, g.StopLock = lock, lock
 	}
-	switch d.Main.Get("restart") {
-	case "always":
-		return true
-	case "on-failure":
-		return s.Failed != "" || s.Ended == ""
+	if d.Main == nil {
+		return g
 	}
-	return false
+	if key, found := unmade(d); found {
+		g.Unmade = reconcile.Pending{Key: key, Reason: notMade}
+	}
+	return g
 }
 
-// planStopped is for a container that does not run.
-func planStopped(d Desired, s State, step func(Step, string), actions *[]Action) ([]Action, []live.Pending) {
-	if d.Text == nil || !wanted(d.Power) {
-		if s.Known {
-			step(Reap, "")
-		}
-		return *actions, nil
+// runStatus translates what the node shows of a container for the run-state machine.
+func (s State) runStatus() power.Status {
+	r := s.Record
+	status := power.Status{
+		Now: s.Now, Failure: s.Failed, Crashed: r.Crash != "", CrashMark: r.Mark, RestartAt: r.Again,
+		FirstAsked: r.Stopping, LastAsked: r.Stopping, Unsent: r.Unsent, Deaf: s.Deaf,
 	}
-	wait := func(key, reason string) ([]Action, []live.Pending) {
-		return *actions, []live.Pending{{Key: key, Reason: reason}}
-	}
-	key, unmade := unmade(d)
 	switch {
-	case !s.Record.Again.IsZero() && s.Record.Mark == d.Mark && s.Now.Before(s.Record.Again):
-		return wait("power", "the container starts again at "+s.Record.Again.Format(time.TimeOnly))
-	case s.Record.Again.IsZero() && s.Record.Crash != "" && s.Record.Mark == d.Mark:
-		return wait("power", "the container crashed; write power or configuration to start it again")
-	case d.lock() != "":
-		return wait("power", "CT is locked ("+d.lock()+")")
-	case d.Deferred != "":
-		return wait("power", d.Deferred)
-	case unmade:
-		return wait(key, notMade)
+	case s.Alive && s.Stirs:
+		status.Phase = power.PhaseHalfPaused
+	case s.Alive && s.Frozen:
+		status.Phase = power.PhasePaused
+	case s.Alive:
+		status.Phase = power.PhaseRunning
+	case !s.Known:
+		status.Phase = power.PhaseAbsent
+	case s.Ended == "reboot":
+		status.Phase = power.PhaseRebooting
+	case s.Ended != "":
+		status.Phase = power.PhaseEnded
+	case r.Begun && r.Crash == "":
+		status.Phase, status.Failure = power.PhaseVanished, "its holder is gone"
+	default:
+		status.Phase = power.PhaseLeftover
 	}
-	step(Start, "")
-	return *actions, nil
+	return status
 }
 
 // notMade is why a mount point waits whose volume is asked for by its size.
@@ -215,37 +158,4 @@ func unmade(d Desired) (key string, found bool) {
 		}
 	}
 	return "", false
-}
-
-// planStop is for a running container that should not run.
-func planStop(d Desired, s State, step func(Step, string)) {
-	limit := power.DownTime(d.Config["startup"])
-	switch asked := s.Record.Stopping; {
-	case d.lock() != "":
-	case d.Shutdown != nil:
-		planShutdown(d.Shutdown, s, step)
-	case asked.IsZero(), s.Record.Unsent && s.Now.Before(asked.Add(limit)):
-		if s.Frozen {
-			step(Thaw, "to switch off")
-		}
-		step(Shutdown, "")
-	case !s.Now.Before(asked.Add(limit)):
-		step(Kill, "it did not switch off within "+strings.TrimSuffix(limit.String(), "0s"))
-	}
-}
-
-// planShutdown is for a container that a task shuts down. What happens at the timeout is up to
-// the task, unless that has died.
-func planShutdown(task *power.Shutdown, s State, step func(Step, string)) {
-	switch {
-	case task.Abandoned(s.Now) && task.Force:
-		step(Kill, "it did not switch off within the timeout of the shutdown")
-	case task.Abandoned(s.Now):
-		step(RunOn, "it did not switch off within the timeout")
-	case s.Record.Stopping.Before(task.Begun.Truncate(time.Second)), s.Record.Unsent && !s.Deaf:
-		if s.Frozen {
-			step(Thaw, "to switch off")
-		}
-		step(Shutdown, "")
-	}
 }

@@ -36,10 +36,10 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		return reconcile.Abandon(fmt.Errorf("vm %d: %w", vmid, err))
 	}
 	defer unlock()
-	if action.Step == Start && !a.locking().MayStart(vmid, action.Desired.Text) {
+	if action.Verb == power.DoStart && !a.locking().MayStart(vmid, action.Desired.Text) {
 		return nil // the next round plans anew
 	}
-	if action.Desired.Power == power.Stopped && (action.Step == Shutdown || action.Step == Kill) && power.WrittenSince(a.Tree, vmid, action.Desired.Mark) {
+	if action.Desired.Withdrawn(a.Tree, vmid, action.Verb) {
 		return nil // the shutdown may have been cancelled
 	}
 	ctx, end := a.Volumes.Use(ctx, func() []string { return a.volumes(vmid) })
@@ -48,13 +48,14 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 			a.Log.Warn("a volume stays active", "vmid", vmid, "err", err)
 		}
 	}()
-	steps := map[Step]func(context.Context, uint32, Action) error{
-		Start: a.start, Shutdown: a.shutdown, Kill: a.kill, RunOn: a.runOn, Pause: a.pause, Resume: a.resume,
-		WriteOff: a.writeOff, Reap: a.reap, Blame: a.blame, Change: a.change, Halt: a.halt, Retry: a.retry,
+	steps := map[power.Verb]func(context.Context, uint32, Action) error{
+		power.DoStart: a.start, power.DoShutdown: a.shutdown, power.DoKill: a.kill, power.DoCancelShutdown: a.runOn,
+		power.DoPause: a.pause, power.DoResume: a.resume, power.DoWriteOff: a.writeOff, power.DoCleanUp: a.reap,
+		power.DoRecordCrash: a.blame, power.DoRecordIOError: a.halt, power.DoRetryIO: a.retry, Change: a.change,
 	}
-	if err := steps[action.Step](ctx, vmid, action); err != nil {
+	if err := steps[action.Verb](ctx, vmid, action); err != nil {
 		err = a.at(action.Desired, err)
-		if action.Step != Change {
+		if action.Verb != Change {
 			err = reconcile.Abandon(err)
 		}
 		return err

@@ -25,14 +25,9 @@ type Desired struct {
 	Text   []byte // the configuration file; nil if there is none
 	Config cmdline.Config
 	Lines  map[string]int // where in the file each key is
-	Power  power.State
-
-	Shutdown *power.Shutdown // of the task that wrote "stopped"; nil for a direct write
+	power.Request
 
 	Problems []string // lines of the file that cannot be used or fulfilled
-	Mark     string   // changes with every write to either file
-	Deferred string   // what its start waits for, "" for nothing
-	SkipLock bool     // its lock keeps it neither from starting nor from stopping
 	keep     bool     // what waits goes on waiting
 }
 
@@ -54,19 +49,15 @@ func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
 	d.Config, d.Lines, d.Problems = readConfig(vmid, string(d.Text))
 	file, _ := guestfile.Parse(layout.QEMU, vmid, string(d.Text))
 	d.Problems = slices.Concat(d.Problems, a.vain(d), a.appends.Warnings(vmid, a.confPath(vmid), d.Text, file))
-	d.Mark = power.Mark(a.Tree, layout.Guest{VMID: vmid, Node: a.Node, Kind: layout.QEMU}, d.Text) // first: a later write must change it
-	if d.Power, err = a.boot.Asks(vmid); err != nil {
+	if d.Request, err = a.boot.ReadRequest(vmid, d.Text, a.shutdowns()); err != nil {
 		return d, err
 	}
-	if d.Power == power.Stopped && !a.boot.Leaves(vmid) {
-		d.Shutdown = a.shutdowns().Current(vmid)
-	}
-	if wanted(d.Power) {
+	if d.Power.On() {
 		if _, _, runs := (metered{a}).Running(vmid); !runs {
 			d.Deferred = a.locking().WhyDeferred(vmid, d.Text)
 		}
 	}
-	d.SkipLock = a.skipsLock(vmid) || a.boot.Leaves(vmid)
+	d.SkipLock = d.SkipLock || a.skipsLock(vmid)
 	return d, nil
 }
 

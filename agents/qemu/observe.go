@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/monitor"
@@ -46,18 +45,6 @@ func (s State) word() string {
 		return "crashed"
 	}
 	return "stopped"
-}
-
-// stopDeadline returns when to look again at a guest that was asked to switch
-// off: when its time is over, or it is to be asked again.
-func (s State) stopDeadline(d Desired) time.Duration {
-	if s.Record.Stopping.IsZero() || !s.alive() {
-		return 0
-	}
-	if d.Shutdown != nil {
-		return pressAgain
-	}
-	return max(min(time.Until(s.Record.Stopping.Add(power.DownTime(d.Config["startup"]))), pressAgain), time.Second)
 }
 
 // Observe looks at the process and asks QEMU.

@@ -11,9 +11,10 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 )
 
+// The state machine has its own table. This one checks how a VM is translated for it.
 func TestPlanFollowsThePowerFile(t *testing.T) {
 	conf := func(asked power.State, lines cmdline.Config) Desired {
-		return Desired{VMID: 100, Text: []byte{}, Config: lines, Power: asked, Mark: "m"}
+		return Desired{VMID: 100, Text: []byte{}, Config: lines, Request: power.Request{Power: asked, Mark: "m"}}
 	}
 	at := time.Unix(1000, 0)
 	up := func(status string) State {
@@ -46,49 +47,38 @@ func TestPlanFollowsThePowerFile(t *testing.T) {
 		want    []string
 		waits   int
 	}{
-		{"off and wanted off", conf(power.Stopped, nil), State{}, nil, 0},
-		{"off and nothing said", conf(power.Unsaid, nil), State{}, nil, 0},
 		{"start", conf(power.Running, nil), State{}, []string{"start"}, 0},
-		{"start paused", conf(power.Paused, nil), State{}, []string{"start"}, 0},
 		{"locked", conf(power.Running, cmdline.Config{"lock": "backup"}), State{}, nil, 1},
 		{"content", conf(power.Running, nil), up("running"), nil, 0},
-		{"on and nothing said", conf(power.Unsaid, nil), up("running"), nil, 0},
 		{"on without configuration", Desired{VMID: 100}, up("running"), nil, 0},
 		{"pause", conf(power.Paused, nil), up("running"), []string{"pause"}, 0},
 		{"resume", conf(power.Running, nil), up("paused"), []string{"resume"}, 0},
 		{"an I/O error", conf(power.Running, nil), up("io-error"), []string{"record I/O error"}, 0},
 		{"an I/O error, nothing said since", conf(power.Running, nil), halted, nil, 1},
-		{"an I/O error, written since", Desired{VMID: 100, Text: []byte{}, Power: power.Running, Mark: "n"}, halted, []string{"retry what failed"}, 0},
+		{"an I/O error, written since", Desired{VMID: 100, Text: []byte{}, Request: power.Request{Power: power.Running, Mark: "n"}}, halted, []string{"retry what failed"}, 0},
 		{"interrupted start", conf(power.Running, nil), up("prelaunch"), []string{"resume"}, 0},
 		{"frozen start", conf(power.Running, cmdline.Config{"freeze": "1"}), up("prelaunch"), nil, 1},
 		{"switch off", conf(power.Stopped, nil), up("running"), []string{"shut down"}, 0},
-		{"switch off while paused", conf(power.Stopped, nil), up("paused"), []string{"resume: to switch off", "shut down"}, 0},
-		{"give it time", conf(power.Stopped, nil), asked("running", 179*time.Second), nil, 1},
 		{"ask again", conf(power.Stopped, nil), State{Known: true, Status: "running", Now: at, Record: record.Record{Stopping: at.Add(-30 * time.Second), Pressed: at.Add(-10 * time.Second)}},
 			[]string{"shut down: once more"}, 0},
-		{"out of time", conf(power.Stopped, nil), asked("running", 180*time.Second), []string{"kill: it did not switch off within 3m0s"}, 0},
 		{"own time-out", conf(power.Stopped, cmdline.Config{"startup": "order=1,down=5"}), asked("running", 5*time.Second), []string{"kill: it did not switch off within 5s"}, 1},
 		{"a task begins", byTask(time.Hour, true), up("running"), []string{"shut down"}, 0},
 		{"a task waits", byTask(time.Second, true), asked("running", time.Hour), nil, 1},
 		{"a task waits for a silent QEMU", byTask(time.Second, false), silent, nil, 1},
-		{"a task has died", byTask(-time.Minute, false), asked("running", time.Hour), []string{"cancel the shutdown: it did not switch off within the timeout"}, 0},
-		{"a task with forceStop has died", byTask(-time.Minute, true), asked("running", time.Hour), []string{"kill: it did not switch off within the timeout of the shutdown"}, 0},
 		{"without ACPI", conf(power.Stopped, cmdline.Config{"acpi": "0"}), up("running"), []string{"kill: the guest has no ACPI"}, 0},
 		{"never begun", conf(power.Stopped, nil), up("prelaunch"), []string{"kill: it cannot be asked to switch off"}, 0},
 		{"off by itself", conf(power.Running, nil), up("shutdown"), []string{"write power: stopped: the guest has switched itself off", "clean up"}, 0},
-		{"off as asked", conf(power.Stopped, nil), asked("shutdown", time.Second), []string{"clean up"}, 0},
 		{"off as asked, wanted again", conf(power.Running, nil), asked("shutdown", time.Second), []string{"clean up"}, 0},
 		{"quit by a tool", conf(power.Running, nil), ended, []string{"write power: stopped: the guest has switched itself off", "clean up"}, 0},
 		{"crash", conf(power.Running, nil), gone, []string{"record crash: QEMU is gone"}, 0},
 		{"never came up", conf(power.Running, nil), State{Known: true, Now: at}, []string{"start"}, 0},
-		{"crash while nobody cared", conf(power.Stopped, nil), gone, []string{"clean up"}, 0},
 		{"crashed", conf(power.Running, nil), crashed, nil, 1},
-		{"crashed, written since", Desired{VMID: 100, Text: []byte{}, Power: power.Running, Mark: "n"}, crashed, []string{"start"}, 0},
-		{"crashed, wanted off", conf(power.Stopped, nil), crashed, []string{"clean up"}, 0},
+		{"crashed, written since", Desired{VMID: 100, Text: []byte{}, Request: power.Request{Power: power.Running, Mark: "n"}}, crashed, []string{"start"}, 0},
 		{"silent", conf(power.Running, nil), silent, nil, 0},
 		{"silent, wanted off", conf(power.Stopped, nil), silent, []string{"kill: it cannot be asked to switch off"}, 0},
 	} {
-		actions, waits := plan(c.desired, c.state)
+		actions, run := plan(c.desired, c.state)
+		waits := run.Pending
 		var got []string
 		for _, a := range actions {
 			got = append(got, a.String())

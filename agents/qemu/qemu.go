@@ -277,24 +277,17 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 	if d.Config == nil {
 		return r
 	}
-	left, waits := plan(d, o)
+	left, run := plan(d, o)
+	r.Pending, r.Again = run.Pending, run.Again
 	for _, action := range left {
-		if err != nil && action.Step == Change {
-			waits = append(waits, hotplug.Pending{Key: action.Change.Key, Reason: "could not be applied"})
+		if err != nil && action.Verb == Change {
+			r.Pending = append(r.Pending, reconcile.Pending{Key: action.Change.Key, Reason: "could not be applied"})
 		}
 	}
-	for _, p := range waits {
-		r.Pending = append(r.Pending, reconcile.Pending(p))
+	for _, p := range r.Pending {
 		if value := o.Record.Config[p.Key]; o.alive() && value != "" && p.Key != "cipassword" {
 			r.Lines = append(r.Lines, reconcile.Line{Key: edit.InEffect, Value: p.Key + ": " + value})
 		}
-	}
-	r.Again = o.stopDeadline(d)
-	if d.Deferred != "" && !o.alive() {
-		r.Again = conf.DeferredPoll
-	}
-	if o.Silent != "" {
-		r.Again = time.Second
 	}
 	return r
 }

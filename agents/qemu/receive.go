@@ -44,7 +44,7 @@ func (a *Agent) Receive(ctx context.Context, v Arrival) error {
 		return errors.Join(err, fmt.Errorf("vm %d: it runs under %s there and would run under %s here", v.VMID, v.Accel, accel))
 	}
 	d := Desired{VMID: v.VMID, Config: v.Config}
-	action := Action{Step: Start, Desired: d}
+	action := Action{Desired: d}
 	from := state.Resumption{Machine: v.On.Machine, CPU: v.On.CPU, HostMTU: v.On.HostMTU, Arrives: true}
 	// Its hookscript is told of a start only, and its cloud-init image came along.
 	command, err := a.raise(ctx, v.VMID, action, d, from, func() error { return nil })

@@ -28,12 +28,6 @@ const SkipLockExt = "skiplock"
 // takes away.
 const suspended = "suspended"
 
-// locked reports whether a lock keeps a VM from being started and stopped.
-func (d Desired) locked() bool { return d.Config["lock"] != "" && !d.SkipLock }
-
-// mayStart reports whether the lock of a VM lets it start.
-func mayStart(d Desired) bool { return !d.locked() || d.Config["lock"] == suspended }
-
 // skipsLock reports whether the lock of a VM is to be ignored for now. The file is
 // removed by whom it is for; if that one dies, it ends by itself.
 func (a *Agent) skipsLock(vmid uint32) bool {

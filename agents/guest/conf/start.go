@@ -6,13 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
-
-// DeferredPoll is how often an agent looks whether a start is still deferred.
-const DeferredPoll = 250 * time.Millisecond
 
 // DeferStart waits for a start of the guest that is under way, and keeps its agent from beginning
 // one until allow is called or the process ends. Without it, a guest that was found stopped may run

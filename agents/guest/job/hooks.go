@@ -2,8 +2,11 @@ package job
 
 import (
 	"context"
+	"log/slog"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/storage"
 )
 
 // WithHookOutput changes the power state of a guest by do, and logs what its hookscript prints
@@ -22,4 +25,16 @@ func (j Job) WithHookOutput(ctx context.Context, output guest.HookOutput, do fun
 		j.Log.Printf("%s", line)
 	}
 	return err
+}
+
+// Hooks runs the hookscripts on a node's storages.
+func Hooks(c storage.Catalog, runDir string, log *slog.Logger) guest.Hooks {
+	return guest.Hooks{Run: host.System{}.Run, Log: log, Output: guest.HookOutput(runDir), Path: func(_ context.Context, volume string) (string, error) { return c.Path(volume) }}
+}
+
+// RunPreStop runs the hookscript of a guest that a task is about to kill. A failure is only logged.
+func RunPreStop(ctx context.Context, c storage.Catalog, runDir string, vmid uint32, script string, say func(format string, args ...any)) {
+	if err := Hooks(c, runDir, slog.New(slog.DiscardHandler)).Ask(ctx, vmid, script, guest.PreStop); err != nil {
+		say("hookscript: %s", err)
+	}
 }

@@ -9,20 +9,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"strings"
 	"syscall"
 	"time"
 
-	book "etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/hold"
@@ -143,36 +140,16 @@ const statusPoll = 10 * time.Millisecond
 // await polls until a container is as wanted. It ends early with what the agent has said
 // since then stands in the way.
 func (n Node) await(ctx context.Context, vmid uint32, since time.Time, limit time.Duration, wanted string) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for {
-		if status, err := n.Status(ctx, vmid); err == nil && status == wanted || wanted == "running" && n.over(vmid) {
-			return nil
-		}
-		said := n.Said(vmid)
-		if said.State == reconcile.Failed && !said.Time.Before(since) {
-			return errors.New(strings.Join(said.Errors, "\n"))
-		}
-		select {
-		case <-time.After(statusPoll):
-		case <-ctx.Done():
-			for _, p := range said.Pending {
-				return fmt.Errorf("%s: %s (after %s)", p.Key, p.Reason, limit)
-			}
-			return fmt.Errorf("timeout after %s; is the agent of containers running on node %s?", limit, n.Node)
-		}
-	}
+	return n.AwaitAgent(ctx, vmid, since, limit, statusPoll, func(ctx context.Context) bool {
+		status, err := n.Status(ctx, vmid)
+		return err == nil && status == wanted || wanted == "running" && n.over(vmid)
+	})
 }
 
 // over reports whether a container that was started has ended already, as it had little to do.
 func (n Node) over(vmid uint32) bool {
 	text, err := os.ReadFile(power.Path(n.Tree, vmid))
 	return n.Returns(vmid) || err == nil && format.PowerState(string(text)) == string(power.Stopped)
-}
-
-// Hooks runs the hookscripts on a node's storages.
-func Hooks(c storage.Catalog, runDir string, log *slog.Logger) book.Hooks {
-	return book.Hooks{Run: host.System{}.Run, Log: log, Output: book.HookOutput(runDir), Path: func(_ context.Context, volume string) (string, error) { return c.Path(volume) }}
 }
 
 // endWait is how long a killed container may take to be gone.
@@ -187,9 +164,7 @@ func (n Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 	}
 	alive := r.Holder.PID != 0 && host.Proc.Alive(r.Holder)
 	if alive && r.Stopping.IsZero() {
-		if err := Hooks(n.Catalog, n.RunDir, slog.New(slog.DiscardHandler)).Ask(ctx, vmid, r.Config["hookscript"], book.PreStop); err != nil {
-			say("hookscript: %s", err)
-		}
+		job.RunPreStop(ctx, n.Catalog, n.RunDir, vmid, r.Config["hookscript"], say)
 	}
 	if alive {
 		if unlock, err := n.Lock(ctx, vmid); err == nil { // an agent that holds it for too long keeps nothing alive

@@ -3,13 +3,11 @@ package verbs
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
 	want "etcpve/agents/guest/power"
-	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
 	"etcpve/cfs/layout"
@@ -29,10 +27,7 @@ func (j power) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if running, err := j.Running(ctx, j.VMID); err != nil || running {
-		if err == nil {
-			err = fmt.Errorf("CT %d already running", j.VMID)
-		}
+	if err := j.RefuseRunning(ctx); err != nil {
 		return err
 	}
 	if c.Main.Bool(layout.LXC, "template") {
@@ -82,16 +77,9 @@ func (j power) isOn(ctx context.Context) error {
 	return j.lives(ctx)
 }
 
-// overruleWait is how long tasks that are overruled may take to end.
-const overruleWait = 10 * time.Second
-
 func (j power) stop(ctx context.Context) error {
-	if j.Truth("overrule-shutdown") {
-		wait, cancel := context.WithTimeout(ctx, overruleWait)
-		defer cancel()
-		if _, err := task.StopAll(wait, j.Tree, j.Node, guest.TaskType(layout.LXC, "shutdown"), strconv.FormatUint(uint64(j.VMID), 10)); err != nil {
-			return err
-		}
+	if err := j.OverruleShutdown(ctx); err != nil {
+		return err
 	}
 	if err := j.isOn(ctx); err != nil {
 		return err

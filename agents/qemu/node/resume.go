@@ -12,9 +12,9 @@ import (
 	"time"
 
 	book "etcpve/agents/guest"
+	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/record"
@@ -120,34 +120,10 @@ const powerPoll = 100 * time.Millisecond
 // Await polls until a VM's status is as wanted. It ends early with what the
 // agent has said since then stands in the way.
 func (p Node) Await(ctx context.Context, vmid uint32, since time.Time, limit time.Duration, wanted func(status string) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for {
+	return p.AwaitAgent(ctx, vmid, since, limit, powerPoll, func(ctx context.Context) bool {
 		status, err := p.Status(ctx, vmid)
-		if err == nil && wanted(status) {
-			return nil
-		}
-		said := p.Said(vmid)
-		if said.State == reconcile.Failed && !said.Time.Before(since) {
-			return errors.New(strings.Join(said.Errors, "\n"))
-		}
-		select {
-		case <-time.After(powerPoll):
-		case <-ctx.Done():
-			if said.Pending != nil {
-				return fmt.Errorf("%s (after %s)", reasons(said.Pending), limit)
-			}
-			return fmt.Errorf("timeout after %s; is the agent of VMs running on node %s?", limit, p.Node)
-		}
-	}
-}
-
-func reasons(list []reconcile.Pending) string {
-	texts := make([]string, len(list))
-	for i, p := range list {
-		texts[i] = p.Key + ": " + p.Reason
-	}
-	return strings.Join(texts, "; ")
+		return err == nil && wanted(status)
+	})
 }
 
 // Begin writes what a VM shall do and returns when that was.
@@ -168,6 +144,9 @@ func (p Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 		return err
 	}
 	if running {
+		if r, _, err := p.Record(vmid); err == nil && r.Hooked && r.Stopping.IsZero() {
+			job.RunPreStop(ctx, p.Catalog, p.RunDir, vmid, r.Config["hookscript"], say)
+		}
 		err = p.noteStop(ctx, vmid, time.Now().Truncate(time.Second))
 	}
 	if err == nil {

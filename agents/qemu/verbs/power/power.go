@@ -11,12 +11,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
-	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/node"
 	"etcpve/cfs/layout"
@@ -53,10 +51,7 @@ func (j Work) Start(ctx context.Context) (failure error) {
 	if err != nil {
 		return err
 	}
-	if running, err := j.Running(ctx, j.VMID); err != nil || running {
-		if err == nil {
-			err = fmt.Errorf("VM %d already running", j.VMID)
-		}
+	if err := j.RefuseRunning(ctx); err != nil {
 		return err
 	}
 	// A start is what ends the lock of a suspended VM.
@@ -105,10 +100,8 @@ func (j Work) Stop(ctx context.Context) error {
 	if from := j.Text("migratedfrom"); from != "" && from != j.Node {
 		return j.leave(ctx, from)
 	}
-	if j.Truth("overrule-shutdown") {
-		if err := j.overrule(ctx); err != nil {
-			return err
-		}
+	if err := j.OverruleShutdown(ctx); err != nil {
+		return err
 	}
 	if _, err := j.Unlocked(ctx); err != nil {
 		return err
@@ -191,20 +184,6 @@ func (j Work) Resume(ctx context.Context) error {
 		return errors.Join(err, j.retry(ctx))
 	}
 	return j.Become(ctx, power.Running, power.StartTimeout, "running")
-}
-
-// overruleWait is how long tasks that are overruled may take to end.
-const overruleWait = 10 * time.Second
-
-// overrule stops the tasks that wait for the guest to switch off.
-func (j Work) overrule(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, overruleWait)
-	defer cancel()
-	n, err := task.StopAll(ctx, j.Tree, j.Node, "qmshutdown", strconv.FormatUint(uint64(j.VMID), 10))
-	if n > 0 {
-		j.Log.Printf("stopped %d task(s) that waited for the VM to shut down", n)
-	}
-	return err
 }
 
 // leave ends what still runs here of a VM that another node has.

@@ -1,0 +1,46 @@
+package conf
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/layout"
+)
+
+// AwaitAgent polls until done reports that the agent has brought a guest into some state. It ends
+// early with a failure that the agent has reported since a time.
+func (f Files) AwaitAgent(ctx context.Context, vmid uint32, since time.Time, limit, poll time.Duration, done func(context.Context) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for !done(ctx) {
+		said := f.Said(vmid)
+		if said.State == reconcile.Failed && !said.Time.Before(since) {
+			return errors.New(strings.Join(said.Errors, "\n"))
+		}
+		select {
+		case <-time.After(poll):
+		case <-ctx.Done():
+			return f.timeoutError(said, limit)
+		}
+	}
+	return nil
+}
+
+func (f Files) timeoutError(said reconcile.Document, limit time.Duration) error {
+	var reasons []string
+	for _, p := range said.Pending {
+		reasons = append(reasons, p.Key+": "+p.Reason)
+	}
+	if len(reasons) > 0 {
+		return fmt.Errorf("%s (after %s)", strings.Join(reasons, "; "), limit)
+	}
+	guests := "VMs"
+	if f.Kind == layout.LXC {
+		guests = "containers"
+	}
+	return fmt.Errorf("timeout after %s; is the agent of %s running on node %s?", limit, guests, f.Node)
+}

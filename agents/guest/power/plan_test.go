@@ -1,0 +1,130 @@
+package power
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/layout"
+)
+
+func describe(d Decision) string {
+	var parts []string
+	for _, s := range d.Steps {
+		parts = append(parts, s.String())
+	}
+	for _, p := range d.Pending {
+		if len(d.Steps) == 0 {
+			parts = append(parts, "pending "+p.Key+": "+p.Reason)
+		}
+	}
+	if d.Steady {
+		parts = append(parts, "steady")
+	}
+	return strings.Join(parts, " | ")
+}
+
+func TestPlan(t *testing.T) {
+	now := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	goal := func(s State, changes ...func(*Goal)) Goal {
+		g := Goal{Request: Request{Power: s, Mark: "m"}, Kind: layout.QEMU, Configured: true, DownTime: 3 * time.Minute}
+		for _, change := range changes {
+			change(&g)
+		}
+		return g
+	}
+	locked := func(g *Goal) { g.StartLock, g.StopLock = "backup", "backup" }
+	deferred := func(g *Goal) { g.Deferred = "a task" }
+	written := func(g *Goal) { g.Mark = "n" }
+	container := func(restart string) func(*Goal) { return func(g *Goal) { g.Kind, g.Restart = layout.LXC, restart } }
+	task := func(left time.Duration, force bool) Goal {
+		return goal(Stopped, func(g *Goal) {
+			g.Shutdown, g.NoACPI = &Shutdown{Begun: now.Add(-time.Hour), Deadline: now.Add(left), Force: force}, true
+		})
+	}
+	asked := func(p Phase, first, last time.Duration) Status {
+		return Status{Phase: p, FirstAsked: now.Add(-first), LastAsked: now.Add(-last), Misses: true}
+	}
+	unsent := func(ago time.Duration, deaf bool) Status {
+		return Status{Phase: PhaseRunning, FirstAsked: now.Add(-ago), LastAsked: now.Add(-ago), Unsent: true, Deaf: deaf}
+	}
+	crashed := Status{Phase: PhaseLeftover, Crashed: true, CrashMark: "m"}
+	const waits = "pending power: waits for the guest to switch off"
+
+	for _, c := range []struct {
+		name   string
+		goal   Goal
+		status Status
+		want   string
+	}{
+		{"off and wanted off", goal(Stopped), Status{}, ""},
+		{"off without a power file", goal(Unsaid), Status{}, ""},
+		{"start", goal(Running), Status{}, "start"},
+		{"start paused", goal(Paused), Status{}, "start"},
+		{"start after a failed start", goal(Running), Status{Phase: PhaseLeftover}, "start"},
+		{"start while locked", goal(Running, locked), Status{}, "pending power: VM is locked (backup)"},
+		{"start deferred", goal(Running, deferred), Status{}, "pending power: a task"},
+		{"start without a volume", goal(Running, func(g *Goal) { g.Unmade = reconcile.Pending{Key: "mp0", Reason: "unmade"} }), Status{}, "pending mp0: unmade"},
+
+		{"running", goal(Running), Status{Phase: PhaseRunning}, "steady"},
+		{"running without a power file", goal(Unsaid), Status{Phase: PhaseRunning}, "steady"},
+		{"running without a configuration", Goal{}, Status{Phase: PhaseRunning}, ""},
+		{"silent", goal(Running), Status{Phase: PhaseSilent}, ""},
+		{"pause", goal(Paused), Status{Phase: PhaseRunning}, "pause"},
+		{"resume", goal(Running), Status{Phase: PhasePaused}, "resume"},
+		{"paused by a task", goal(Running, locked), Status{Phase: PhasePaused}, "steady"},
+		{"half paused, wanted paused", goal(Paused), Status{Phase: PhaseHalfPaused}, "pause"},
+		{"half paused, wanted running", goal(Running), Status{Phase: PhaseHalfPaused}, "resume"},
+		{"interrupted start", goal(Running), Status{Phase: PhasePrelaunch}, "resume"},
+		{"frozen start", goal(Running, func(g *Goal) { g.Freeze = true }), Status{Phase: PhasePrelaunch}, "steady"},
+		{"state never loaded", goal(Running), Status{Phase: PhaseIncoming}, "kill: its state was not loaded"},
+		{"I/O error", goal(Running), Status{Phase: PhaseIOError}, "record I/O error"},
+		{"I/O error, recorded", goal(Running), Status{Phase: PhaseIOError, ErrorMark: "m"},
+			"pending power: an I/O error, as of a full storage, has stopped the guest; resume it, or write power, when that is mended | steady"},
+		{"I/O error, written since", goal(Running, written), Status{Phase: PhaseIOError, ErrorMark: "m"}, "retry what failed"},
+
+		{"stop", goal(Stopped), Status{Phase: PhaseRunning}, "shut down"},
+		{"stop while paused", goal(Stopped), Status{Phase: PhasePaused}, "resume: to switch off | shut down"},
+		{"stop while locked", goal(Stopped, locked), Status{Phase: PhaseRunning}, waits},
+		{"stop without ACPI", goal(Stopped, func(g *Goal) { g.NoACPI = true }), Status{Phase: PhaseRunning}, "kill: the guest has no ACPI"},
+		{"stop before it ever ran", goal(Stopped), Status{Phase: PhasePrelaunch}, "kill: it cannot be asked to switch off"},
+		{"stop while silent", goal(Stopped), Status{Phase: PhaseSilent}, "kill: it cannot be asked to switch off"},
+		{"time left", goal(Stopped), asked(PhaseRunning, 179*time.Second, 9*time.Second), waits},
+		{"ask again", goal(Stopped), asked(PhaseRunning, time.Minute, 10*time.Second), "shut down: once more"},
+		{"a signal is sent once", goal(Stopped), Status{Phase: PhaseRunning, FirstAsked: now.Add(-time.Minute), LastAsked: now.Add(-time.Minute)}, waits},
+		{"out of time", goal(Stopped), asked(PhaseRunning, 3*time.Minute, 0), "kill: it did not switch off within 3m0s"},
+		{"unsent signal", goal(Stopped), unsent(0, false), "shut down"},
+		{"unsent signal, out of time", goal(Stopped), unsent(time.Hour, false), "kill: it did not switch off within 3m0s"},
+
+		{"task begins", task(time.Hour, true), Status{Phase: PhaseRunning}, "shut down"},
+		{"task waits", task(time.Second, true), asked(PhaseRunning, time.Hour, 0), waits},
+		{"task waits for a silent guest", task(time.Second, false), Status{Phase: PhaseSilent}, waits},
+		{"task waits for a deaf container", task(time.Second, false), unsent(0, true), "pending power: the container's first process does not handle the shutdown signal"},
+		{"task has died", task(-time.Minute, false), asked(PhaseRunning, time.Hour, 0), "cancel the shutdown: it did not switch off within the timeout"},
+		{"forcing task has died", task(-time.Minute, true), asked(PhaseRunning, time.Hour, 0), "kill: it did not switch off within the timeout of the shutdown"},
+
+		{"off by itself", goal(Running), Status{Phase: PhaseEnded}, "write power: stopped: the guest has switched itself off | clean up"},
+		{"off by itself long after an ignored request", goal(Running, container("")), asked(PhaseEnded, time.Hour, time.Hour), "write power: stopped: the container has switched itself off | clean up"},
+		{"off as asked", goal(Stopped), asked(PhaseEnded, 0, 0), "clean up"},
+		{"off as asked, wanted again", goal(Running), asked(PhaseEnded, 0, 0), "clean up"},
+		{"reboot", goal(Running, container("")), Status{Phase: PhaseRebooting}, "start: it boots again"},
+		{"reboot deferred", goal(Running, container(""), deferred), Status{Phase: PhaseRebooting}, "pending power: a task"},
+		{"reboot, wanted off", goal(Stopped, container("")), Status{Phase: PhaseRebooting}, "clean up"},
+		{"crash", goal(Running), Status{Phase: PhaseVanished, Failure: "gone"}, "record crash: gone"},
+		{"crash, wanted off", goal(Stopped), Status{Phase: PhaseVanished}, "clean up"},
+		{"crashed", goal(Running), crashed, "pending power: the guest crashed; write power or configuration to start it again"},
+		{"crashed, written since", goal(Running, written), crashed, "start"},
+		{"crashed, wanted off", goal(Stopped), crashed, "clean up"},
+		{"restart always", goal(Running, container("always")), Status{Phase: PhaseEnded}, "schedule a restart"},
+		{"restart on failure", goal(Running, container("on-failure")), Status{Phase: PhaseEnded, Failure: "exit 1"}, "schedule a restart: exit 1"},
+		{"no restart without failure", goal(Running, container("on-failure")), Status{Phase: PhaseEnded}, "write power: stopped: the container has switched itself off | clean up"},
+		{"restart not due", goal(Running, container("always")), Status{Phase: PhaseLeftover, CrashMark: "m", RestartAt: now.Add(time.Second)}, "pending power: the container starts again at 12:00:01"},
+		{"restart due", goal(Running, container("always")), Status{Phase: PhaseLeftover, Crashed: true, CrashMark: "m", RestartAt: now}, "start"},
+	} {
+		c.status.Now = now
+		if got := describe(Plan(c.goal, c.status)); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
