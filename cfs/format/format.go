@@ -1,10 +1,10 @@
-// Package format decides whether a file may be saved: it knows which format
-// owns a path below /etc/pve and asks that format.
+// Package format holds the table of files below /etc/pve: for each path pattern the
+// check of its content, the objects it defines and the keys that refer to objects.
 //
-// It owns the map from paths to formats. A save is refused for what cannot be
-// read; keys and section types that nobody knows are only warned of and
-// survive. Files without a known format, and empty ones, always pass. The
-// package never changes content and never opens a file.
+// A save is refused for what cannot be read; unknown keys and section types
+// get a warning and survive. Files without a known format, and empty ones, always pass.
+// The package works on one file's text and never opens a file; package refs
+// follows references across a tree.
 package format
 
 import (
@@ -14,14 +14,10 @@ import (
 	"unicode/utf8"
 
 	"etcpve/cfs/format/corosync"
-	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/secret"
-	"etcpve/cfs/format/section"
-	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
 
@@ -40,8 +36,11 @@ func Check(path string, content []byte) (refused, warnings []text.Error) {
 	return c.End()
 }
 
-// Known reports whether a format owns path.
-func Known(path string) bool { return readerOf(path) != nil }
+// Known reports whether saves of the file at path are checked.
+func Known(path string) bool {
+	f, ok := FileOf(path)
+	return ok && f.reader != nil
+}
 
 // A Checker judges a file while it is being written, so that the write that
 // brings a bad line can be refused itself: some programs ignore what close
@@ -61,7 +60,13 @@ type Checker struct {
 }
 
 // NewChecker returns a checker for the file at path, relative to the mount.
-func NewChecker(path string) *Checker { return &Checker{reader: readerOf(path), path: path} }
+func NewChecker(path string) *Checker {
+	c := &Checker{path: path}
+	if f, ok := FileOf(path); ok && f.reader != nil {
+		c.reader = f.reader(path)
+	}
+	return c
+}
 
 // Write takes the next part of the file. If the lines that it completes are
 // wrong, it returns all that is wrong so far.
@@ -152,32 +157,14 @@ func (c *Checker) line(raw string) {
 	}
 }
 
-// readerOf returns the check that owns path, nil if there is none.
-func readerOf(path string) reader {
-	if g, ok := layout.GuestOf(path); ok {
-		return &whole{file: path, check: checkGuest(g), early: true}
-	}
-	if d, ok := definitions.Sectioned(path); ok {
-		return section.NewReader(d, path)
-	}
-	if scope, ok := firewall.ScopeOf(path); ok {
-		return &rules{firewall.NewReader(scope, path)}
-	}
-	if _, ok := layout.PowerOf(path); ok {
-		return &power{file: path}
-	}
-	switch parts := strings.Split(path, "/"); {
-	case path == "user.cfg":
-		return user.NewReader(path)
-	case path == "datacenter.cfg":
-		return settings.NewReader(definitions.Datacenter, path)
-	case len(parts) == 3 && parts[0] == "nodes" && parts[2] == "config":
-		return settings.NewReader(definitions.Node, path)
-	case path == corosync.File || path == corosync.File+".new":
-		return &whole{file: path, check: checkCorosync}
-	}
-	return nil
+func newGuestReader(path string) reader {
+	g, _ := layout.GuestOf(path)
+	return &whole{file: path, check: checkGuest(g), early: true}
 }
+
+func newPowerReader(path string) reader { return &power{file: path} }
+
+func newCorosyncReader(path string) reader { return &whole{file: path, check: checkCorosync} }
 
 // rules is the firewall's reader, which returns a document.
 type rules struct{ *firewall.Reader }

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"etcpve/cfs/format/corosync"
-	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
@@ -41,7 +40,7 @@ func meaning(path, content string) string {
 		c, problems := guest.Parse(g.Kind, g.VMID, content)
 		return c.Text() + fmt.Sprint(problems)
 	}
-	if d, ok := definitions.Sectioned(path); ok {
+	if d, ok := Sectioned(path); ok {
 		var all strings.Builder
 		for _, s := range section.Parse(d, path, content, true).Sections {
 			fmt.Fprintln(&all, s.Type, s.ID, s.Values)
@@ -81,7 +80,7 @@ func meaning(path, content string) string {
 // pages and hasty people write what is clear all the same.
 func TestFilesMeanTheSameHoweverTheyAreSaved(t *testing.T) {
 	key := regexp.MustCompile(`(?m)^\s*[a-z]+[: ]`)
-	sectioned := func(path string) bool { _, ok := definitions.Sectioned(path); return ok }
+	sectioned := func(path string) bool { _, ok := Sectioned(path); return ok }
 	for way, write := range map[string]func(path, content string) string{
 		"byte-order mark":     func(_, c string) string { return "\ufeff" + c },
 		"joined with marks":   func(_, c string) string { return "\ufeff" + strings.ReplaceAll(c, "\n\n", "\n\n\ufeff") },

@@ -136,6 +136,25 @@ func PowerOf(path string) (uint32, bool) {
 	return ParseVMID(name)
 }
 
+// ClusterFirewall holds the firewall rules of the whole cluster.
+const ClusterFirewall = "firewall/cluster.fw"
+
+// FirewallPath returns the path of a guest's firewall rules.
+func FirewallPath(vmid uint32) string {
+	return "firewall/" + strconv.FormatUint(uint64(vmid), 10) + ".fw"
+}
+
+// FirewallOf returns the VMID of the guest whose firewall rules are at path.
+func FirewallOf(path string) (uint32, bool) {
+	name, inDir := strings.CutPrefix(path, "firewall/")
+	name, isRules := strings.CutSuffix(name, ".fw")
+	vmid, ok := ParseVMID(name)
+	return vmid, ok && inDir && isRules
+}
+
+// HostFirewallPath returns the path of a node's firewall rules.
+func HostFirewallPath(node string) string { return "nodes/" + node + "/host.fw" }
+
 // IsTask reports whether path is a task or a task request: nodes/NODE/tasks/NAME.
 func IsTask(path string) bool {
 	if !strings.Contains(path, "/tasks/") {

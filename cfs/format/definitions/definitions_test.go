@@ -1,4 +1,4 @@
-package definitions
+package definitions_test
 
 import (
 	"encoding/json"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/section"
 	lines "etcpve/cfs/format/text"
 	"etcpve/fixtures/golden"
@@ -17,7 +18,11 @@ import (
 // TestDefinitionsAgreeWithThemselves allows for keys that several types share,
 // which are all in Base.
 func TestDefinitionsAgreeWithThemselves(t *testing.T) {
-	for path, d := range sectioned {
+	for _, f := range format.Files() {
+		path, d := f.Pattern, f.Sections
+		if d == nil {
+			continue
+		}
 		if err := d.Verify(); err != nil {
 			t.Errorf("%s: %v", path, err)
 		}
@@ -36,7 +41,7 @@ func TestDefinitionsAgreeWithThemselves(t *testing.T) {
 }
 
 func check(path, content string) (refused, warnings []lines.Error) {
-	d, ok := Sectioned(path)
+	d, ok := format.Sectioned(path)
 	if !ok {
 		return nil, []lines.Error{{Message: "no definition"}}
 	}
@@ -221,7 +226,7 @@ func TestTypesTakeTheKeysOfTheReference(t *testing.T) {
 			}
 		}
 		for _, file := range all {
-			d, ok := Sectioned(file.File)
+			d, ok := format.Sectioned(file.File)
 			if !ok || len(file.Types) == 0 {
 				continue
 			}

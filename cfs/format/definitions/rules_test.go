@@ -1,4 +1,4 @@
-package definitions
+package definitions_test
 
 import (
 	"encoding/json"
@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/schema/schematest"
 	"etcpve/fixtures/golden"
@@ -110,11 +112,11 @@ func rulesOf(t *testing.T, name, file string) schema.Keys {
 	t.Helper()
 	switch name {
 	case "datacenter":
-		return Datacenter
+		return definitions.Datacenter
 	case "node":
-		return Node
+		return definitions.Node
 	}
-	d, ok := Sectioned(file)
+	d, ok := format.Sectioned(file)
 	if !ok {
 		t.Fatalf("no definition of %s", file)
 	}

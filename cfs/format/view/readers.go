@@ -8,7 +8,6 @@ import (
 
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/datacenter"
-	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/resources"
@@ -101,7 +100,7 @@ func (v *View) Power(vmid uint32) (string, error) {
 
 // Sections returns a sectioned file such as storage.cfg or jobs.cfg. The caller must not change it.
 func (v *View) Sections(path string) (*section.Document, error) {
-	d, ok := definitions.Sectioned(path)
+	d, ok := format.Sectioned(path)
 	if !ok {
 		return nil, fmt.Errorf("%s is not a sectioned file", path)
 	}
