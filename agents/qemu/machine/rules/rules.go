@@ -110,8 +110,8 @@ func order(s *guest.Section) []string {
 	return schema.SplitList(boot["order"])
 }
 
-// followBoot keeps the boot order in step with the drives: one that goes leaves it,
-// a new CD-ROM drive is its last.
+// followBoot removes deleted devices from the boot order and appends new CD-ROM drives. As in
+// Proxmox VE, an order that loses its last device becomes blank, and a blank one gets no new drives.
 func followBoot(ch edit.Change, c *guest.Config) {
 	if len(order(ch.Set)) > 0 {
 		c.Main.Delete("bootdisk") // which belongs to the older form
@@ -121,14 +121,16 @@ func followBoot(ch edit.Change, c *guest.Config) {
 		return
 	}
 	is := slices.DeleteFunc(slices.Clone(was), func(device string) bool { return slices.Contains(ch.Delete, device) })
+	if len(is) == 0 {
+		c.Main.Set("boot", " ") // without the key, the VM would boot from any device
+		return
+	}
 	for _, v := range guest.Volumes(layout.QEMU, ch.Set) {
 		if v.IsCDROM() && !v.IsCloudInit() && !slices.Contains(is, v.Key) {
 			is = append(is, v.Key)
 		}
 	}
-	// The last device stays in an order that would have none: the next one in its
-	// place is then booted from.
-	if len(is) > 0 && !slices.Equal(was, is) {
+	if !slices.Equal(was, is) {
 		c.Main.Set("boot", "order="+strings.Join(is, ";"))
 	}
 }

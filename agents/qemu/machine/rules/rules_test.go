@@ -77,7 +77,9 @@ func TestRefusals(t *testing.T) {
 func TestApply(t *testing.T) {
 	for _, c := range []struct{ params, want, warning string }{
 		{"delete scsi0", "boot: order=net0\nbootdisk: scsi0\n", ""},
-		{"delete scsi0,net0", "boot: order=scsi0;net0\nbootdisk: scsi0\n", ""},
+		{"delete scsi0,net0", "boot:  \nbootdisk: scsi0\n", ""},
+		{"delete scsi0,net0\nide0 none,media=cdrom", "boot:  \nbootdisk: scsi0\n", ""},
+		{"delete scsi0\nide0 none,media=cdrom", "boot: order=net0;ide0\n", ""},
 		{"ide0 none,media=cdrom", "boot: order=scsi0;net0;ide0\nbootdisk: scsi0\n", ""},
 		{"cdrom none", "boot: order=scsi0;net0;ide2\nbootdisk: scsi0\nide2: none,media=cdrom\n", ""},
 		{"ide0 none,media=cdrom\nboot order=net0", "boot: order=net0\n", ""},
