@@ -157,6 +157,12 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	}
 	o.Setup = &inner
 	var warnings []string
+	if o.Groups, err = settings.IgnoredGroups(d.Main); err != nil {
+		return o, out, err
+	}
+	if len(o.Groups) > 0 && !hold.SetsGroups {
+		o.Groups, warnings = nil, append(warnings, "lxc.init.groups: needs a privileged container or an x86-64 node")
+	}
 	var allowed []settings.Device
 	for _, key := range d.Main.Series("dev") {
 		device, rule, err := deviceOf(d.Main, key, o.Owner, maps)

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strconv"
 
 	"etcpve/agents/guest"
@@ -236,9 +235,6 @@ func (w work) fill(ctx context.Context, c *config.Config, from origin) (err erro
 	}
 	if c.Main.Get("ostype") == setup.Unmanaged && w.Text("password")+w.Text("ssh-public-keys") != "" {
 		w.Log.Warnf("password and ssh-public-keys have no effect, because the container's ostype is unmanaged")
-	}
-	if image != nil && len(maps) > 0 && slices.ContainsFunc(c.Main.Raw, func(r config.Raw) bool { return r.Key == "lxc.init.groups" }) {
-		w.Log.Warnf("image user %q has supplementary groups, which liblxc 5 applies only in privileged containers", image.Config.User)
 	}
 	warnings, err := to.Finish(ctx)
 	for _, warning := range warnings {

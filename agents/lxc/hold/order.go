@@ -29,10 +29,11 @@ type Order struct {
 	Mounts  []Mount
 	Devices []Device
 	NICs    []nic.NIC
-	Init    string // the program it begins with
-	Traced  bool   // how that ends is to be known
-	Debug   bool   // liblxc logs all that it does
-	Owner   Owner  // the container's root, as the node knows it
+	Init    string   // the program it begins with
+	Traced  bool     // how that ends is to be known
+	Debug   bool     // liblxc logs all that it does
+	Owner   Owner    // the container's root, as the node knows it
+	Groups  []uint32 // supplementary groups of the first process, if liblxc would ignore them
 	Setup   *setup.Settings
 }
 

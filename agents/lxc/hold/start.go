@@ -142,6 +142,11 @@ func (o Order) begin(ctx context.Context, holder int, hook *os.File) (first int,
 	if err != nil {
 		return 0, errEnded
 	}
+	if len(o.Groups) > 0 {
+		if err := setGroups(ctx, first, o.Groups); err != nil {
+			return 0, fmt.Errorf("lxc.init.groups: %w", err)
+		}
+	}
 	if err := o.equip(ctx, holder, first); err != nil {
 		return 0, err
 	}
