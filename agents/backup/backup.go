@@ -273,12 +273,12 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 	}
 	if err != nil {
 		log.Errorf("Backup of %s %d failed - %s", noun, g.VMID, err)
-		log.Printf("Failed at %s", time.Now().Format(time.DateTime))
+		log.Printf("Failed at %s", host.Now().Format(time.DateTime))
 		o.finalHook(ctx, log, "backup-abort")
 	} else {
 		took := time.Since(began).Round(time.Second)
 		log.Printf("Finished Backup of %s %d (%02d:%02d:%02d)", noun, g.VMID, int(took.Hours()), int(took.Minutes())%60, int(took.Seconds())%60)
-		log.Printf("Backup finished at %s", time.Now().Format(time.DateTime))
+		log.Printf("Backup finished at %s", host.Now().Format(time.DateTime))
 	}
 	o.uploadLog(ctx, log)
 	o.finalHook(ctx, log, "log-end")

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 )
 
@@ -28,7 +29,7 @@ const maxKept = 16 << 20
 func (l *guestLog) line(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	text = time.Now().Format(time.DateTime) + " " + text + "\n"
+	text = host.Now().Format(time.DateTime) + " " + text + "\n"
 	if l.text.Len() < maxKept {
 		l.text.WriteString(text)
 	}

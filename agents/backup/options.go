@@ -118,11 +118,21 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 
 // isDatastore reports whether a storage keeps deduplicated backups. It may be disabled.
 func (b Backups) isDatastore(id string) bool {
-	all, _, _ := storage.ReadConfigs(b.Tree) // its activation tells of the error
-	return slices.ContainsFunc(all, func(s *storage.Config) bool {
-		_, is := b.Catalog.Plugins[s.Type].(storage.Depot)
-		return s.ID == id && is
-	})
+	s := b.storageConfig(id)
+	if s == nil {
+		return false
+	}
+	_, is := b.Catalog.Plugins[s.Type].(storage.Depot)
+	return is
+}
+
+// storageConfig returns a storage's settings even if it is disabled, and nil if there are none.
+func (b Backups) storageConfig(id string) *storage.Config {
+	all, _, _ := storage.ReadConfigs(b.Tree) // Catalog.Find reports the error when the storage is used
+	if i := slices.IndexFunc(all, func(s *storage.Config) bool { return s.ID == id }); i >= 0 {
+		return all[i]
+	}
+	return nil
 }
 
 // applyStorageSettings completes the options of a run whose target is active.

@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 )
 
@@ -46,13 +46,13 @@ func (b Backups) markBackups(ctx context.Context, o options, j job.Job) ([]stora
 	}
 	var backups []storage.Candidate
 	for _, e := range entries {
-		if a, err := storage.ParseArchive(e.Name(), time.Local); err == nil && a.Standard && !e.IsDir() {
+		if a, err := storage.ParseArchive(e.Name(), host.Location()); err == nil && a.Standard && !e.IsDir() {
 			path := filepath.Join(o.dumpDir, e.Name())
 			_, err := os.Lstat(path + ".protected")
 			backups = append(backups, storage.Candidate{ID: path, VMID: a.VMID, Protected: !errors.Is(err, os.ErrNotExist)})
 		}
 	}
-	return storage.Prune(backups, o.keep, string(j.Kind), j.VMID, time.Local), nil
+	return storage.Prune(backups, o.keep, string(j.Kind), j.VMID, host.Location()), nil
 }
 
 // prune removes the guest's backups that the rules do not keep.
@@ -80,7 +80,7 @@ func (b Backups) prune(ctx context.Context, o options, j job.Job) error {
 
 // removeArchive deletes an archive in a dumpdir with its log and its notes.
 func removeArchive(path string) error {
-	a, err := storage.ParseArchive(path, time.Local)
+	a, err := storage.ParseArchive(path, host.Location())
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/backup/jobs"
 	"etcpve/agents/guest"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
@@ -145,7 +146,7 @@ func (b Backups) reportInterruption(ctx context.Context, params map[string]strin
 		if b.Logs != "" {
 			paths = append(paths, filepath.Join(b.Logs, kind+"-"+vmid+".log"))
 		}
-		if a, err := storage.ParseArchive(strings.TrimSuffix(params[archiveKey], unfinished), time.Local); err == nil && fmt.Sprint(a.VMID) == vmid {
+		if a, err := storage.ParseArchive(strings.TrimSuffix(params[archiveKey], unfinished), host.Location()); err == nil && fmt.Sprint(a.VMID) == vmid {
 			paths = append(paths, filepath.Join(filepath.Dir(params[archiveKey]), a.Log))
 		}
 		for _, path := range paths {

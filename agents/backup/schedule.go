@@ -58,7 +58,7 @@ const cronLink = "/etc/cron.d/vzdump"
 func (b Backups) runByCron(j jobs.Job) bool {
 	target, _ := os.Readlink(cronLink)
 	_, err := exec.LookPath("cron")
-	return strings.Contains(j.ID, ":") && target == filepath.Join(b.Tree, backupcron.File) && err == nil
+	return backupcron.IsID(j.ID) && target == filepath.Join(b.Tree, backupcron.File) && err == nil
 }
 
 // jobRequest returns this node's part of a job, nil if it has none. A job whose guests cannot be
@@ -147,12 +147,11 @@ func (b Backups) checkStorage(id, content string, hasScript bool) error {
 	if id == "" {
 		return nil
 	}
-	all, _, _ := storage.ReadConfigs(b.Tree) // Find tells of the error
-	if hasScript && slices.ContainsFunc(all, func(s *storage.Config) bool { return s.ID == id && !s.Enabled() }) {
-		return nil
-	}
 	s, _, err := b.Catalog.Find(id)
 	if err != nil {
+		if s := b.storageConfig(id); hasScript && s != nil && !s.Enabled() {
+			return nil
+		}
 		return err
 	}
 	return s.Keeps(content)

@@ -137,7 +137,7 @@ func (o Outcome) String() string {
 	if o.Failed {
 		word = "did not boot"
 	}
-	return fmt.Sprintf("%s %s %s: %s", o.Time.Format(time.RFC3339), o.Backup, word, o.Says)
+	return fmt.Sprintf("%s %s %s: %s", o.Time.In(host.Location()).Format(time.RFC3339), o.Backup, word, o.Says)
 }
 
 // Tried is a directory with the outcomes of the trials of a node, by guest.

@@ -59,7 +59,7 @@ func displayName(name string) string {
 
 func letter(t target, e notification.Event, from string, to []string) ([]byte, error) {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "From: %s <%s>\r\nTo: %s\r\nSubject: %s\r\nDate: %s\r\n", displayName(cmp.Or(t.get("author"), "etcpve")), from, strings.Join(to, ", "), mime.QEncoding.Encode("utf-8", oneLine(e.Title)), e.Time.Format(time.RFC1123Z))
+	fmt.Fprintf(&b, "From: %s <%s>\r\nTo: %s\r\nSubject: %s\r\nDate: %s\r\n", displayName(cmp.Or(t.get("author"), "etcpve")), from, strings.Join(to, ", "), mime.QEncoding.Encode("utf-8", oneLine(e.Title)), e.Time.In(host.Location()).Format(time.RFC1123Z))
 	b.WriteString("MIME-Version: 1.0\r\nAuto-Submitted: auto-generated\r\n")
 	if e.HTML == "" {
 		err := writePart(&b, "plain", e.Text)

@@ -8,7 +8,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"etcpve/agents/backup"
 	"etcpve/agents/backup/jobs"
@@ -20,9 +19,6 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout/draft"
 )
-
-// isCronID reports whether an ID is that of a line of vzdump.cron: no ID of jobs.cfg has a colon.
-func isCronID(id string) bool { return strings.Contains(id, ":") }
 
 func (d domain) cronJobs() ([]cron.Job, error) {
 	text, err := os.ReadFile(filepath.Join(d.Tree, backupcron.File))
@@ -61,7 +57,7 @@ func (d domain) show(ctx context.Context, c *method.Call) (any, error) {
 
 func (d domain) remove(ctx context.Context, c *method.Call) error {
 	id := c.Values["id"]
-	if !isCronID(id) {
+	if !backupcron.IsID(id) {
 		return d.collection().Remove(ctx, c)
 	}
 	return draft.Edit(ctx, filepath.Join(d.Tree, backupcron.File), 0o640, func(text string) (string, error) {

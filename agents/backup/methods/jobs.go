@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/backup"
 	"etcpve/agents/backup/jobs"
 	"etcpve/agents/guest/view"
+	"etcpve/agents/kit/backupcron"
 	"etcpve/agents/kit/collection"
 	cron "etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
@@ -130,7 +131,7 @@ func (d domain) change(ctx context.Context, c *method.Call) error {
 		replaced = []string{"vmid", "all", "exclude"}
 	}
 	c.Values["delete"] = strings.Join(append(schema.SplitList(c.Values["delete"]), replaced...), ",")
-	if isCronID(c.Values["id"]) {
+	if backupcron.IsID(c.Values["id"]) {
 		return d.convertCronJob(ctx, c)
 	}
 	encodeComment(c)

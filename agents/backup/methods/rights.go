@@ -22,7 +22,8 @@ func require(c *method.Call, path, privilege string) error {
 	return c.May(method.Need{Path: path, Privileges: []string{privilege}})
 }
 
-// judge authorizes a run: its options, each of its guests, and the storage that it really writes to.
+// judge authorizes a run: its options and the storage that it really writes to. Its guests are
+// authorized when they are selected, by permittedGuests.
 func (d domain) judge(c *method.Call) error {
 	if c.Truth("stdout") && !c.Shell() {
 		return method.Unfit(map[string]string{"stdout": "only the command vzdump has a standard output"})
@@ -34,9 +35,6 @@ func (d domain) judge(c *method.Call) error {
 		if err := require(c, "/nodes/"+c.Values["node"], "Sys.Modify"); err != nil || onlyStops(c) {
 			return err
 		}
-	}
-	if _, err := d.permittedGuests(c); err != nil {
-		return err
 	}
 	if err := d.mayUseTarget(c, c.Values, "Datastore.AllocateSpace"); err != nil || c.Values["prune-backups"] == "" {
 		return err

@@ -21,7 +21,7 @@ func (l *line) word(format string, args ...any) {
 //	100 6 tap100i0-IN 21/Nov/2026:10:00:00 +0000 policy DROP: IN=fwbr100i0 …
 //
 // Guest, level and chain come from the prefix, as package firewall writes it.
-func (r record) line(name func(uint32) string) string {
+func (r record) line(name func(uint32) string, zone *time.Location) string {
 	var l line
 	vmid, level, chain, message := splitPrefix(r.prefix)
 	at := r.time
@@ -29,7 +29,7 @@ func (r record) line(name func(uint32) string) string {
 		at = time.Now()
 	}
 	l.WriteString(vmid)
-	l.word("%s %s %s %s", level, chain, at.Format("02/Jan/2006:15:04:05 -0700"), message)
+	l.word("%s %s %s %s", level, chain, at.In(zone).Format("02/Jan/2006:15:04:05 -0700"), message)
 	l.word("IN=%s OUT=%s", name(r.in), name(r.out))
 	for _, port := range []struct {
 		key   string

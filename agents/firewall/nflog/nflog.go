@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/kit/host"
 )
 
 // A Logger appends lines to a file.
@@ -43,8 +45,9 @@ func (l Logger) Run(ctx context.Context) error {
 			return fmt.Errorf("nflog: %w", err)
 		}
 		var lines strings.Builder
+		zone := host.Location()
 		for _, r := range decode(buffer[:n]) {
-			lines.WriteString(r.line(interfaceName) + "\n")
+			lines.WriteString(r.line(interfaceName, zone) + "\n")
 		}
 		if err := l.write(lines.String()); err != nil {
 			return fmt.Errorf("nflog: %w", err)

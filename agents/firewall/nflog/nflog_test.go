@@ -66,7 +66,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(message)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, r := range decode(b) {
-			if text := r.line(func(uint32) string { return "x" }); strings.Contains(text, "\n") {
+			if text := r.line(func(uint32) string { return "x" }, time.UTC); strings.Contains(text, "\n") {
 				t.Errorf("more than one line: %q", text)
 			}
 		}

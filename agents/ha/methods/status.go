@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/files"
 	"etcpve/agents/ha/rules"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
@@ -63,7 +64,7 @@ func standing(name, word string, timestamp int64) string {
 	if time.Since(at) > silentAfter {
 		word = "old timestamp - dead?"
 	}
-	return fmt.Sprintf("%s (%s, %s)", name, word, at.Format(time.ANSIC))
+	return fmt.Sprintf("%s (%s, %s)", name, word, at.In(host.Location()).Format(time.ANSIC))
 }
 
 // current tells how quorum, master, LRMs and services are.

@@ -127,7 +127,7 @@ func (d domain) journal(ctx context.Context, c *method.Call) (any, error) {
 // told reads entries of the journal up to a place.
 func told(lines []string, end string, structured bool) any {
 	first, cursor := "", ""
-	texts, records := []string{}, []method.Record{}
+	texts, records, zone := []string{}, []method.Record{}, host.Location()
 	for _, text := range lines {
 		var e map[string]any
 		if json.Unmarshal([]byte(text), &e) != nil {
@@ -146,7 +146,7 @@ func told(lines []string, end string, structured bool) any {
 		if pid := field("_PID"); pid != "" {
 			who += "[" + pid + "]"
 		}
-		texts = append(texts, at.Format("Jan 02 15:04:05")+" "+field("_HOSTNAME")+" "+who+": "+field("MESSAGE"))
+		texts = append(texts, at.In(zone).Format("Jan 02 15:04:05")+" "+field("_HOSTNAME")+" "+who+": "+field("MESSAGE"))
 		r := method.Record{"time": at.Unix(), "message": field("MESSAGE"), "cursor": cursor}
 		r.Put("identifier", field("SYSLOG_IDENTIFIER"))
 		r.Put("unit", field("_SYSTEMD_UNIT"))

@@ -9,8 +9,8 @@ import (
 	"os"
 	"path"
 	"slices"
-	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/storage/datastore"
 
 	"etcpve/agents/kit/compressed"
@@ -40,7 +40,7 @@ func (x *Index) Volume(c storage.Catalog, id string) (Backup, error) {
 
 // Open opens a backup that is a file, whose name says what it is.
 func (x *Index) Open(file string) (Backup, error) {
-	a, err := storage.ParseArchive(file, time.Local)
+	a, err := storage.ParseArchive(file, host.Location())
 	if err != nil {
 		return nil, err
 	}

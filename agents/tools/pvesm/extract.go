@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"time"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/archive/vma"
@@ -33,7 +32,7 @@ func (p Node) Config(ctx context.Context, volume string) (string, error) {
 			return "", err
 		}
 	}
-	a, err := storage.ParseArchive(path, time.Local)
+	a, err := storage.ParseArchive(path, host.Location())
 	if err != nil {
 		return "", err
 	}
