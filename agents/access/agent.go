@@ -10,11 +10,14 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"etcpve/agents/kit/lock"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -30,11 +33,19 @@ type Options struct {
 // cluster, by "pvecm updatecerts".
 type Agent struct {
 	Options
-	now func() time.Time
+	now  func() time.Time
+	loop func() *reconcile.Loop
 }
 
 // NewAgent prepares an agent.
-func NewAgent(o Options) *Agent { return &Agent{Options: o, now: time.Now} }
+func NewAgent(o Options) *Agent {
+	a := &Agent{Options: o, now: time.Now}
+	a.loop = sync.OnceValue(func() *reconcile.Loop {
+		// While another node replaces the key, its files do not belong together for a moment: they have to settle.
+		return reconcile.NewLoop(a, reconcile.Options{Name: "access", Tree: a.Tree, Node: a.Node, Resync: look, Settle: time.Second, Log: a.Log, Keys: reconcile.OneKey(publicKey)})
+	})
+	return a
+}
 
 const (
 	keyLife = 24 * time.Hour
@@ -46,63 +57,79 @@ const (
 // A Pair is what the files show of the key that signs tickets.
 type Pair struct {
 	Whole bool // both files are there and belong together
-	Age   time.Duration
 }
 
 // A Replacement is the one thing that the agent does.
-type Replacement struct{}
+type Replacement struct{ Reason string }
 
 func (Replacement) String() string { return "replace the key that signs tickets" }
 
-// Loop returns the loop of the agent. While another node replaces the key, its
-// files do not belong together for a moment: they have to settle.
-func (a *Agent) Loop() *reconcile.Loop {
-	either := func(name string) (string, bool) {
-		return publicKey, name == publicKey || name == filepath.Base(privateKey)
-	}
-	return reconcile.New(a, reconcile.Options{
-		Name: "access", Tree: a.Tree, Node: a.Node, Resync: look, Settle: time.Second, Log: a.Log,
-		Keys:    func(context.Context) ([]string, error) { return []string{publicKey}, nil },
-		Watches: []reconcile.Watch{{Dir: ".", Key: either}, {Dir: filepath.Dir(privateKey), Key: either}},
-	})
+// Describe returns the replacement as data.
+func (r Replacement) Describe() reconcile.Step {
+	return reconcile.Step{Object: "ticket key", Verb: "replace", Reason: r.Reason}
 }
+
+// Loop returns the loop of the agent.
+func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 // Run works until ctx ends.
 func (a *Agent) Run(ctx context.Context) error { return a.Loop().Run(ctx) }
 
-// Desired returns how old the key may get.
-func (a *Agent) Desired(context.Context, string) (time.Duration, error) { return keyLife, nil }
+// Desired reads the files of the key.
+func (a *Agent) Desired(v *view.View, _ string) (Pair, error) {
+	privateText, e1 := v.Read(privateKey)
+	publicText, e2 := v.Read(publicKey)
+	if e1 != nil {
+		return Pair{}, unlessMissing(e1)
+	}
+	private, err := parsePrivateKey(privateText)
+	if err != nil || e2 != nil {
+		return Pair{}, errors.Join(err, unlessMissing(e2))
+	}
+	public, err := parsePublicKey(publicKey, publicText)
+	return Pair{Whole: err == nil && private.PublicKey.Equal(public)}, err
+}
 
-// Observe looks at the files of the key.
-func (a *Agent) Observe(context.Context, string) (Pair, error) {
-	private, err := readPrivateKey(a.Tree)
+func unlessMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return Pair{}, nil
+		return nil
 	}
+	return err
+}
+
+// Observe returns the age of the key, 0 if there is none.
+func (a *Agent) Observe(context.Context, string, Pair) (time.Duration, error) {
+	info, err := os.Stat(filepath.Join(a.Tree, publicKey))
 	if err != nil {
-		return Pair{}, err
+		return 0, unlessMissing(err)
 	}
-	public, written, err := readPublicKey(a.Tree, publicKey)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Pair{}, err
-	}
-	return Pair{Whole: err == nil && private.PublicKey.Equal(public), Age: a.now().Sub(written)}, nil
+	return a.now().Sub(info.ModTime()), nil
 }
 
 // Plan replaces a key that is too old, or as far in the future: the clock that
 // made it was wrong, and the key would be kept for as long.
-func (a *Agent) Plan(life time.Duration, seen Pair) []Replacement {
-	if seen.Whole && seen.Age.Abs() < life {
-		return nil
+func (a *Agent) Plan(pair Pair, age time.Duration) []Replacement {
+	switch {
+	case !pair.Whole:
+		return []Replacement{{"its private and public files are missing or do not match"}}
+	case age.Abs() >= keyLife:
+		return []Replacement{{"it is more than a day old"}}
 	}
-	return []Replacement{{}}
+	return nil
+}
+
+// currentPlan plans for the files as they are now.
+func (a *Agent) currentPlan(ctx context.Context) ([]Replacement, error) {
+	pair, e1 := a.Desired(view.Dir(a.Tree), publicKey)
+	age, e2 := a.Observe(ctx, publicKey, pair)
+	return a.Plan(pair, age), errors.Join(e1, e2)
 }
 
 // Apply replaces the key, unless another node has done so.
-func (a *Agent) Apply(ctx context.Context, key string, _ Replacement) error {
+func (a *Agent) Apply(ctx context.Context, _ string, _ Replacement) error {
 	return lock.With(ctx, a.Tree, keyLock, func(ctx context.Context) error {
-		seen, err := a.Observe(ctx, key)
-		if err != nil || len(a.Plan(keyLife, seen)) == 0 {
+		plan, err := a.currentPlan(ctx)
+		if err != nil || len(plan) == 0 {
 			return err
 		}
 		return a.replace()
@@ -148,9 +175,9 @@ func (a *Agent) write(name string, block *pem.Block) error {
 }
 
 // Report has the key looked at again when it is due.
-func (a *Agent) Report(_ string, life time.Duration, seen Pair, err error) reconcile.Report {
+func (a *Agent) Report(_ string, _ Pair, age time.Duration, err error) reconcile.Report {
 	if err != nil {
 		return reconcile.Report{}
 	}
-	return reconcile.Report{Again: max(life-seen.Age, time.Second)}
+	return reconcile.Report{Again: max(keyLife-age, time.Second)}
 }

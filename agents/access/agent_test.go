@@ -35,11 +35,11 @@ func read(t *testing.T, a *Agent, name string) string {
 // see returns the plan of an agent.
 func see(t *testing.T, a *Agent) []Replacement {
 	t.Helper()
-	seen, err := a.Observe(t.Context(), publicKey)
+	plan, err := a.currentPlan(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return a.Plan(keyLife, seen)
+	return plan
 }
 
 // age makes a file older.

@@ -54,6 +54,10 @@ func readPrivateKey(tree string) (*rsa.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
+	return parsePrivateKey(text)
+}
+
+func parsePrivateKey(text []byte) (*rsa.PrivateKey, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
 		return nil, fmt.Errorf("%s: no key in PEM form", privateKey)

@@ -195,7 +195,7 @@ func (p place) newFirewall(log *slog.Logger) *firewall.Agent {
 }
 
 func (p place) newStorage(log *slog.Logger) *storage.Agent {
-	return storage.NewAgent(storage.Options{Catalog: p.catalog(), Log: log})
+	return storage.NewAgent(storage.Options{Catalog: p.catalog(), Log: log, Record: filepath.Join(p.ownRun(), p.Node+".storages")})
 }
 
 // agents are all there are: one of each kind of guest, and the others.

@@ -2,36 +2,45 @@ package storage
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/view"
 )
 
 // Options say where an agent works.
 type Options struct {
 	Catalog
 	Log *slog.Logger
+
+	// Record is a file, lost at boot, that lists the storages which were activated and how. The
+	// next agent takes them over from it. With "" it activates all of them again.
+	Record string
 }
 
 // An Agent keeps the storages of a node active and says how full they are.
 type Agent struct {
 	Options
 
+	loop   func() *reconcile.Loop
 	calls  Calls
-	mu     sync.Mutex // guards active
+	mu     sync.Mutex // guards active and the record
 	active map[string]*Config
 }
 
 // NewAgent prepares an agent.
-func NewAgent(o Options) *Agent { return &Agent{Options: o, active: map[string]*Config{}} }
+func NewAgent(o Options) *Agent {
+	a := &Agent{Options: o, active: readActive(o.Record)}
+	a.loop = sync.OnceValue(func() *reconcile.Loop {
+		return reconcile.NewLoop(a, reconcile.Options{Name: "storage", Tree: a.Tree, Node: a.Node, Resync: refresh, Log: a.Log, Keys: reconcile.OneKey(File)})
+	})
+	return a
+}
 
 // Times of the agent: a storage that does not answer within patience counts as
 // offline, and sizes are looked at every refresh.
@@ -58,25 +67,22 @@ type Seen struct {
 type Action struct {
 	Activate bool // else deactivate
 	Config   *Config
+	Reason   string
 }
 
-func (a Action) String() string {
-	if a.Activate {
-		return "activate storage " + a.Config.ID
+func (a Action) String() string { return a.Describe().Verb + " storage " + a.Config.ID }
+
+// Describe counts a deactivation as an interruption, because guests may have volumes on the storage.
+func (a Action) Describe() reconcile.Step {
+	step := reconcile.Step{Object: "storage " + a.Config.ID, Verb: "activate", Reason: a.Reason}
+	if !a.Activate {
+		step.Verb, step.Interrupts = "deactivate", true
 	}
-	return "deactivate storage " + a.Config.ID
+	return step
 }
 
 // Loop returns the loop of the agent.
-func (a *Agent) Loop() *reconcile.Loop {
-	return reconcile.New(a, reconcile.Options{
-		Name: "storage", Tree: a.Tree, Node: a.Node, Resync: refresh, Log: a.Log,
-		Keys: func(context.Context) ([]string, error) { return []string{File}, nil },
-		Watches: []reconcile.Watch{{Dir: ".", Key: func(name string) (string, bool) {
-			return name, name == File
-		}}},
-	})
-}
+func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 // Run works until ctx ends. Storages stay active: guests use them.
 func (a *Agent) Run(ctx context.Context) error {
@@ -87,13 +93,10 @@ func (a *Agent) Run(ctx context.Context) error {
 }
 
 // Desired reads storage.cfg.
-func (a *Agent) Desired(context.Context, string) (Wanted, error) {
-	text, err := os.ReadFile(filepath.Join(a.Tree, File))
-	if errors.Is(err, os.ErrNotExist) {
-		text, err = []byte{}, nil
-	}
-	all, warnings := ParseConfigs(string(text))
-	w := Wanted{Content: text, Configs: map[string]*Config{}, Warnings: warnings}
+func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) {
+	text, err := v.Text(File)
+	all, warnings := ParseConfigs(text)
+	w := Wanted{Content: []byte(text), Configs: map[string]*Config{}, Warnings: warnings}
 	for _, c := range all {
 		if c.Enabled() && c.OnNode(a.Node) {
 			w.Configs[c.ID] = c
@@ -102,9 +105,9 @@ func (a *Agent) Desired(context.Context, string) (Wanted, error) {
 	return w, err
 }
 
-// Observe looks at the storages that were activated, all at the same time: one
-// that does not answer keeps no other waiting.
-func (a *Agent) Observe(ctx context.Context, _ string) (map[string]Seen, error) {
+// Observe asks the storages that were activated on this node for their status, all at the same time:
+// one that does not answer keeps no other waiting.
+func (a *Agent) Observe(ctx context.Context, _ string, _ Wanted) (map[string]Seen, error) {
 	a.mu.Lock()
 	active := maps.Clone(a.active)
 	a.mu.Unlock()
@@ -112,6 +115,9 @@ func (a *Agent) Observe(ctx context.Context, _ string) (map[string]Seen, error) 
 	var mu sync.Mutex // guards seen
 	var all sync.WaitGroup
 	for id, c := range active {
+		if a.Plugins[c.Type] == nil { // recorded by another release
+			continue
+		}
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, patience)
 			defer cancel()
@@ -131,15 +137,26 @@ func (a *Agent) Observe(ctx context.Context, _ string) (map[string]Seen, error) 
 // was removed.
 func (a *Agent) Plan(w Wanted, seen map[string]Seen) (plan []Action) {
 	for _, id := range slices.Sorted(maps.Keys(seen)) {
-		if was := seen[id].Config; w.Configs[id] == nil || !equal(w.Configs[id], was) {
-			plan = append(plan, Action{Config: was})
+		switch was := seen[id].Config; {
+		case w.Configs[id] == nil:
+			plan = append(plan, Action{Config: was, Reason: "it is removed, disabled or restricted to other nodes"})
+		case !equal(w.Configs[id], was):
+			plan = append(plan, Action{Config: was, Reason: "its settings have changed"})
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(w.Configs)) {
-		s, known := seen[id]
-		if !known || s.Err != nil || !equal(w.Configs[id], s.Config) {
-			plan = append(plan, Action{Activate: true, Config: w.Configs[id]})
+		action := Action{Activate: true, Config: w.Configs[id]}
+		switch s, known := seen[id]; {
+		case !known:
+			action.Reason = "it is not active"
+		case !equal(w.Configs[id], s.Config):
+			action.Reason = "its settings have changed"
+		case s.Err != nil:
+			action.Reason = "it does not answer: " + s.Err.Error()
+		default:
+			continue
 		}
+		plan = append(plan, action)
 	}
 	return plan
 }
@@ -164,6 +181,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	})
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	defer a.saveActive()
 	switch {
 	case err != nil && action.Activate:
 		delete(a.active, c.ID)

@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/cfs/format/view"
 )
 
 // dead is a type of storage whose server does not answer.
@@ -150,5 +152,30 @@ func TestDevicesForOtherStoragesAreListed(t *testing.T) {
 	all, err := c.List(t.Context(), "san", "", 0)
 	if err != nil || len(all) != 2 || all[0].Name != "0.0.0.scsi-A" || all[1].Content != storage.Images {
 		t.Errorf("%+v, %v", all, err)
+	}
+}
+
+func TestANewAgentTakesOverTheActiveStorages(t *testing.T) {
+	c, _ := newCatalog(t, thin)
+	o := storage.Options{Catalog: c, Log: slog.New(slog.DiscardHandler), Record: filepath.Join(t.TempDir(), "storages")}
+	plan := func() (*storage.Agent, []storage.Action) {
+		a := storage.NewAgent(o)
+		wanted, e1 := a.Desired(view.Dir(c.Tree), storage.File)
+		seen, e2 := a.Observe(t.Context(), storage.File, wanted)
+		if err := errors.Join(e1, e2); err != nil {
+			t.Fatal(err)
+		}
+		return a, a.Plan(wanted, seen)
+	}
+	first, actions := plan()
+	if err := first.Apply(t.Context(), storage.File, actions[0]); err != nil {
+		t.Fatal(err)
+	}
+	if _, got := plan(); len(got) > 0 {
+		t.Errorf("unchanged: got %v, want no action", got)
+	}
+	define(t, c, "dir: local\n\tpath /x\n\tdisable\n")
+	if _, got := plan(); fmt.Sprint(got) != "[deactivate storage thin]" {
+		t.Errorf("removed while no agent ran: got %v, want its deactivation", got)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/cfs/format/view"
 )
 
 // stuck is a type of storage whose server is gone: a call returns once the
@@ -34,7 +35,7 @@ func TestStuckStorageHoldsNobodyUp(t *testing.T) {
 		c, _ := newCatalog(t, thin+"nfs: gone\n\tserver s\n\texport /x\n\tpath /y\n")
 		c.Plugins["nfs"] = p
 		a := storage.NewAgent(storage.Options{Catalog: c, Log: slog.New(slog.DiscardHandler)})
-		w, err := a.Desired(t.Context(), storage.File)
+		w, err := a.Desired(view.Dir(c.Tree), storage.File)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +47,7 @@ func TestStuckStorageHoldsNobodyUp(t *testing.T) {
 		begun := time.Now()
 		var seen map[string]storage.Seen
 		for range 2 {
-			seen, err = a.Observe(t.Context(), storage.File)
+			seen, err = a.Observe(t.Context(), storage.File, w)
 		}
 		if err != nil || !errors.Is(seen["gone"].Err, storage.ErrOffline) || seen["thin"].Err != nil || seen["thin"].Status.Total == 0 {
 			t.Errorf("%+v, %v", seen, err)
@@ -56,7 +57,7 @@ func TestStuckStorageHoldsNobodyUp(t *testing.T) {
 		}
 		close(p.back)
 		synctest.Wait()
-		seen, err = a.Observe(t.Context(), storage.File)
+		seen, err = a.Observe(t.Context(), storage.File, w)
 		if err != nil || seen["gone"].Err != nil || seen["gone"].Status.Total != 1 {
 			t.Errorf("back again: %+v, %v", seen, err)
 		}

@@ -9,11 +9,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"etcpve/agents/kit/host"
@@ -23,6 +23,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
 )
 
 // File has the jobs, relative to the cluster file system.
@@ -79,7 +80,7 @@ type Kind struct {
 	OtherFile  string
 	ParseOther func(text string) ([]Job, []error)
 
-	// Watched are further files in the root of the tree that Problems depends on.
+	// Watched are further files of the tree that Problems depends on.
 	Watched []string
 }
 
@@ -95,12 +96,19 @@ type Options struct {
 // An Agent begins the jobs of a node.
 type Agent struct {
 	Options
+	loop  func() *reconcile.Loop
 	began time.Time
 	now   func() time.Time
 }
 
 // New prepares an agent. Times before now were missed.
-func New(o Options) *Agent { return &Agent{Options: o, began: time.Now(), now: time.Now} }
+func New(o Options) *Agent {
+	a := &Agent{Options: o, began: time.Now(), now: time.Now}
+	a.loop = sync.OnceValue(func() *reconcile.Loop {
+		return reconcile.NewLoop(a, reconcile.Options{Name: "jobs", Tree: a.Tree, Node: a.Node, Log: a.Log, Keys: reconcile.OneKey(File)})
+	})
+	return a
+}
 
 // Wanted is what the file says.
 type Wanted struct {
@@ -139,36 +147,33 @@ type Action struct {
 // String is the action as it is printed and logged.
 func (a Action) String() string { return string(a.Step) + " " + a.Job.Type + " job " + a.Job.ID }
 
-// Loop returns the loop of the agent.
-func (a *Agent) Loop() *reconcile.Loop {
-	return reconcile.New(a, reconcile.Options{
-		Name: "jobs", Tree: a.Tree, Node: a.Node, Log: a.Log,
-		Keys:    func(context.Context) ([]string, error) { return []string{File}, nil },
-		Watches: []reconcile.Watch{{Dir: ".", Key: func(name string) (string, bool) { return File, a.reads(name) }}},
-	})
+// Describe leaves the effects of a run to the job's task.
+func (a Action) Describe() reconcile.Step {
+	step := reconcile.Step{Object: a.Job.Type + " job " + a.Job.ID}
+	switch a.Step {
+	case Follow:
+		step.Verb, step.Reason = "schedule", "the job is new or its schedule has changed"
+	case Run:
+		step.Verb, step.Reason = "run", "the job is due"
+	case Record:
+		step.Verb, step.Reason = "record", "its task has ended"
+	case Forget:
+		step.Verb, step.Reason = "forget", "the job was removed"
+	}
+	return step
 }
 
-// reads reports whether a file in the root of the tree matters for jobs.
-func (a *Agent) reads(name string) bool {
-	for _, kind := range a.Kinds {
-		if name == kind.OtherFile || slices.Contains(kind.Watched, name) {
-			return true
-		}
-	}
-	return name == File
-}
+// Loop returns the loop of the agent.
+func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 // Run works until ctx ends. What it has begun goes on.
 func (a *Agent) Run(ctx context.Context) error { return a.Loop().Run(ctx) }
 
 // Desired reads the file.
-func (a *Agent) Desired(context.Context, string) (Wanted, error) {
-	text, err := os.ReadFile(filepath.Join(a.Tree, File))
-	if errors.Is(err, os.ErrNotExist) {
-		text, err = []byte{}, nil
-	}
-	c := section.Parse(definitions.Jobs, File, string(text), true)
-	w := Wanted{Content: text, Warnings: c.Warnings}
+func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) {
+	text, err := v.Text(File)
+	c := section.Parse(definitions.Jobs, File, text, true)
+	w := Wanted{Content: []byte(text), Warnings: c.Warnings}
 	for _, s := range c.Sections {
 		_, known := a.Kinds[s.Type]
 		switch {
@@ -179,18 +184,22 @@ func (a *Agent) Desired(context.Context, string) (Wanted, error) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.Kinds)) {
-		err = errors.Join(err, a.readOther(a.Kinds[name], &w))
+		err = errors.Join(err, readOther(v, a.Kinds[name], &w))
+		for _, path := range a.Kinds[name].Watched {
+			_, e := v.Exists(path) // so that the loop watches it
+			err = errors.Join(err, e)
+		}
 	}
 	return w, err
 }
 
 // readOther adds the jobs of a kind's second file.
-func (a *Agent) readOther(kind Kind, w *Wanted) error {
+func readOther(v *view.View, kind Kind, w *Wanted) error {
 	if kind.OtherFile == "" {
 		return nil
 	}
-	text, err := os.ReadFile(filepath.Join(a.Tree, kind.OtherFile))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+	text, err := v.Read(kind.OtherFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	jobs, problems := kind.ParseOther(string(text))
@@ -206,7 +215,7 @@ func (a *Agent) readOther(kind Kind, w *Wanted) error {
 }
 
 // Observe reads the notes, and how the runs have ended that they name.
-func (a *Agent) Observe(context.Context, string) (Seen, error) {
+func (a *Agent) Observe(context.Context, string, Wanted) (Seen, error) {
 	notes, err := readNotes(a.Dir)
 	s := Seen{Now: a.now(), Notes: notes, Ended: map[string]Result{}}
 	for name, n := range notes {
@@ -305,11 +314,8 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 
 // Report says when each job is due, and what its last run was on each node.
 func (a *Agent) Report(_ string, w Wanted, s Seen, failure error) reconcile.Report {
-	r := reconcile.Report{Path: File, Content: w.Content, PerNode: true}
+	r := reconcile.Report{Path: File, Content: w.Content, PerNode: true, Others: w.Others}
 	line := func(key, value string) { r.Lines = append(r.Lines, reconcile.Line{Key: key, Value: value}) }
-	for _, other := range w.Others {
-		a.publish(other)
-	}
 	nodeLines := a.localLines(w, s, failure)
 	blocked := a.blockedNodes(nodeLines)
 	r.Errors = failures(nodeLines)
@@ -346,5 +352,3 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, failure error) reconcile.Repo
 	}
 	return r
 }
-
-var _ reconcile.Agent[Wanted, Seen, Action] = (*Agent)(nil)

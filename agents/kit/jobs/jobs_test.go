@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/view"
 )
 
 // scene is a node whose tasks are done by a real agent, and whose clock can be set.
@@ -71,11 +72,11 @@ func (s *scene) pass(clock string) string {
 		s.Fatal(err)
 	}
 	s.at = at
-	want, err := s.Desired(s.Context(), File)
+	want, err := s.Desired(view.Dir(s.Tree), File)
 	if err != nil {
 		s.Fatal(err)
 	}
-	seen, err := s.Observe(s.Context(), File)
+	seen, err := s.Observe(s.Context(), File, want)
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -142,8 +143,8 @@ func TestWhatCannotBeDoneIsSaidOnce(t *testing.T) {
 	if got := s.pass("13:01"); got != "" {
 		t.Error(got)
 	}
-	want, _ := s.Desired(t.Context(), File)
-	seen, _ := s.Observe(t.Context(), File)
+	want, _ := s.Desired(view.Dir(s.Tree), File)
+	seen, _ := s.Observe(t.Context(), File, want)
 	report := s.Report(File, want, seen, nil)
 	text := ""
 	for _, l := range report.Lines {

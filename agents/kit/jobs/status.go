@@ -84,9 +84,3 @@ func failures(lines []reconcile.Line) (errs []string) {
 	}
 	return errs
 }
-
-func (a *Agent) publish(r reconcile.Report) {
-	if err := (reconcile.Publisher{Tree: a.Tree, Node: a.Node}).Publish(r, nil); err != nil {
-		a.Log.Warn("status not published", "path", r.Path, "err", err)
-	}
-}

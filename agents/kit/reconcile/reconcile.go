@@ -18,64 +18,12 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
-// An Agent brings one kind of object, such as the VMs of a node, to its desired
-// state. D is what the files ask for, O what the machine shows, A one step from
-// here to there. Different keys are worked on at the same time, one key never is.
-type Agent[D, O any, A fmt.Stringer] interface {
-	// Desired reads what the files ask of key. An object that no file names is a
-	// valid desire, not an error.
-	Desired(ctx context.Context, key string) (D, error)
-
-	// Observe looks at the machine.
-	Observe(ctx context.Context, key string) (O, error)
-
-	// Plan is pure. Its actions come in the order in which they must be applied;
-	// it is empty when nothing has to change.
-	Plan(desired D, observed O) []A
-
-	// Apply carries out one action and is harmless when repeated. The actions
-	// that follow a failed one are tried too, unless its error is made by Abandon.
-	Apply(ctx context.Context, key string, action A) error
-
-	// Report says what came of the run: desired and observed as last seen, which
-	// may be zero where err says that they could not be had.
-	Report(key string, desired D, observed O, err error) Report
-}
-
-// A Report is what an agent says of one file after a run.
-type Report struct {
-	Path    string        // the file it speaks of, relative to the tree; "" says nothing
-	Content []byte        // the file as the run saw it; nil withdraws what was said before
-	Pending []Pending     // what waits for something else than this agent
-	Errors  []string      // what makes the file's state failed, though another run of the agent would not help
-	Lines   []Line        // the agent's own facts, in order
-	Again   time.Duration // look at the key again after this long; 0: not before something happens
-
-	// PerNode is set for a file that every node applies, such as storage.cfg. The report then
-	// covers this node only, and the file system merges those of all members.
-	PerNode bool
-
-	unknown string // why the agent cannot tell the state
-}
-
-// Pending is a key of the file that is not in effect yet, and why.
-type Pending struct{ Key, Reason string }
-
-// A Line is one "key: value" of a status document.
-type Line struct{ Key, Value string }
-
-// Abandon marks the error of an Apply that makes the rest of the plan
-// pointless. It reads as before.
-func Abandon(err error) error { return &abandoned{err} }
-
-type abandoned struct{ error }
-
-func (e *abandoned) Unwrap() error { return e.error }
-
-// A Watch names a directory whose entries concern keys.
+// A Watch names a directory whose entries are keys, such as the guests of a node. Other
+// files need none: the loop watches whatever Desired reads.
 type Watch struct {
 	Dir string // relative to the tree; it may come and go
 
@@ -92,7 +40,7 @@ type Options struct {
 	Name    string  // of the agent, for the log
 	Tree    string  // where the cluster file system is mounted, or any directory laid out like it
 	Node    string  // the local node
-	Watches []Watch // where desires live
+	Watches []Watch // the directories whose entries are keys
 
 	// Keys returns keys that no watched directory shows, such as a guest that
 	// still runs after its file has gone. It may be nil.
@@ -115,38 +63,50 @@ type Options struct {
 // A Loop runs one agent.
 type Loop struct {
 	Options
-	preview func(ctx context.Context, key string) ([]string, []Pending, error)
-	resign  func()
-	queue   *queue
-	last    string // key that the last look in turn ended with
+	runner keyRunner
+	inputs *inputs
+	status *published
+	last   string // key that the last look in turn ended with
+	queue  *queue
+}
+
+// A keyRunner is a runner of any types.
+type keyRunner interface {
+	run(ctx context.Context, key string, w *watcher) (again time.Duration, err error)
+	isChangedBy(key string, files map[string][]byte) bool
+	preview(ctx context.Context, key string, files map[string][]byte) KeyPlan
 }
 
 // inTurn is how many keys that only files name one resync looks at.
 const inTurn = 64
 
-// New prepares the loop of an agent.
-func New[D, O any, A fmt.Stringer](agent Agent[D, O, A], o Options) *Loop {
+// NewLoop prepares the loop of an agent. An agent has one loop, which also answers for its plans.
+func NewLoop[D, O any, A Action](agent ViewAgent[D, O, A], o Options) *Loop {
 	o.Resync = orDefault(o.Resync, time.Minute)
 	o.Settle = orDefault(o.Settle, 10*time.Millisecond)
 	o.Parallel = orDefault(o.Parallel, 8)
-	r := &runner[D, O, A]{
-		agent:  agent,
-		tree:   tree{root: o.Tree, node: o.Node},
-		status: Publisher{Tree: o.Tree, Node: o.Node},
-		log:    o.Log.With("agent", o.Name),
-	}
-	return &Loop{Options: o, preview: r.preview, resign: r.resign, queue: newQueue(o, r.run)}
+	log := o.Log.With("agent", o.Name)
+	l := &Loop{Options: o, inputs: newInputs()}
+	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, perNode: map[string]bool{}, others: map[string]others{}}
+	l.runner = &runner[D, O, A]{agent: agent, view: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log}
+	return l
+}
+
+// OneKey is Options.Keys for an agent that has a single key.
+func OneKey(key string) func(context.Context) ([]string, error) {
+	return func(context.Context) ([]string, error) { return []string{key}, nil }
 }
 
 // Run works until ctx ends and returns when every worker has stopped. A run in
 // progress sees ctx end and is waited for.
 func (l *Loop) Run(ctx context.Context) error {
-	w, err := newWatcher(l.Tree, l.Watches, l.Log)
+	w, err := newWatcher(l.Tree, l.Watches, l.inputs, l.Log)
 	if err != nil {
 		return fmt.Errorf("%s: watch %s: %w", l.Name, l.Tree, err)
 	}
+	l.queue = newQueue(l.Options, func(ctx context.Context, key string) (time.Duration, error) { return l.runner.run(ctx, key, w) })
 	ctx, cancel := context.WithCancel(ctx)
-	defer l.resign()
+	defer l.status.resign()
 	defer l.queue.wait()
 	defer w.wait()
 	defer cancel()
@@ -172,12 +132,19 @@ func (l *Loop) Run(ctx context.Context) error {
 	}
 }
 
-// Preview calls print with the plan of every key, in order of keys, and applies nothing.
+// Preview calls print with the plan of every key that has one, in order of keys, and applies nothing.
 func (l *Loop) Preview(ctx context.Context, print func(key string, plan []string, err error)) error {
-	keys, err := l.allKeys(ctx)
-	for _, key := range keys {
-		plan, _, err := l.preview(ctx, key)
-		print(key, plan, err)
+	plans, err := l.PlanFiles(ctx, nil)
+	for _, p := range plans {
+		var steps []string
+		for _, step := range p.Steps {
+			steps = append(steps, step.Text)
+		}
+		var failure error
+		if text := strings.Join(p.Errors, "; ") + p.Unknown; text != "" {
+			failure = errors.New(text)
+		}
+		print(p.Key, steps, failure)
 	}
 	return err
 }
@@ -185,23 +152,25 @@ func (l *Loop) Preview(ctx context.Context, print func(key string, plan []string
 // Ahead returns the plan of the keys that a file concerns, and what would wait then. It
 // applies nothing.
 func (l *Loop) Ahead(ctx context.Context, path string) (plan []string, pending []Pending, err error) {
-	dir, name := layout.Split(path)
-	for _, w := range l.Watches {
-		if filepath.Clean(w.Dir) != filepath.Clean(dir) {
-			continue
+	keys := keysNamedBy(l.Watches, path)
+	if len(l.Watches) == 0 && path == l.Name+".cfg" {
+		keys = []string{path}
+	}
+	for _, key := range slices.DeleteFunc(keys, func(key string) bool { return key == "" }) {
+		p := l.runner.preview(ctx, key, nil)
+		for _, step := range p.Steps {
+			plan = append(plan, step.Text)
 		}
-		key, ok := keyOf(w, name)
-		if !ok || key == "" { // all keys: more than one file can tell
-			continue
+		if pending = append(pending, p.Pending...); len(p.Errors) > 0 || p.Unknown != "" {
+			err = errors.Join(err, errors.New(strings.Join(p.Errors, "; ")+p.Unknown))
 		}
-		steps, waits, e := l.preview(ctx, key)
-		plan, pending, err = append(plan, steps...), append(pending, waits...), errors.Join(err, e)
 	}
 	return plan, pending, err
 }
 
 // rescan has every key looked at.
 func (l *Loop) rescan(ctx context.Context) {
+	l.status.rescans.Add(1)
 	keys, err := l.allKeys(ctx)
 	l.add(ctx, keys, true, err)
 }
@@ -241,9 +210,7 @@ func (l *Loop) turn(keys []string) []string {
 func (l *Loop) allKeys(ctx context.Context) ([]string, error) {
 	named, e1 := l.namedKeys()
 	own, e2 := l.ownKeys(ctx)
-	keys := append(named, own...)
-	slices.SortFunc(keys, compareKeys)
-	return slices.Compact(keys), errors.Join(e1, e2)
+	return sortedKeys(append(named, own...)), errors.Join(e1, e2)
 }
 
 func (l *Loop) ownKeys(ctx context.Context) ([]string, error) {
@@ -270,8 +237,27 @@ func (l *Loop) namedKeys() (keys []string, err error) {
 			}
 		}
 	}
+	return sortedKeys(keys), err
+}
+
+// keysNamedBy returns the keys that watches see in a path.
+func keysNamedBy(watches []Watch, path string) (keys []string) {
+	dir, name := layout.Split(path)
+	for _, w := range watches {
+		if name == "" || filepath.Clean(w.Dir) != filepath.Clean(dir) {
+			continue
+		}
+		if key, ok := keyOf(w, name); ok {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// sortedKeys returns keys in order, each once.
+func sortedKeys(keys []string) []string {
 	slices.SortFunc(keys, compareKeys)
-	return slices.Compact(keys), err
+	return slices.Compact(keys)
 }
 
 // compareKeys puts VMIDs in numeric order.

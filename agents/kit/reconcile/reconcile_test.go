@@ -16,13 +16,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
 // lamp is an agent whose machine is a map: key → text of the file.
 type lamp struct {
-	tree string
-
 	mu    sync.Mutex // guards what follows
 	lit   map[string]string
 	fail  map[string]error // by action
@@ -34,18 +33,23 @@ type light struct{ text string }
 
 func (l light) String() string { return "light " + l.text }
 
-func (a *lamp) Desired(_ context.Context, key string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(a.tree, "power", key))
-	if os.IsNotExist(err) {
-		return "", nil
-	}
-	if string(text) == "broken" {
-		return "broken", fmt.Errorf("power/%s:1: broken", key)
-	}
-	return string(text), err
+func (l light) Describe() Step {
+	return Step{Object: "lamp", Verb: "light", Reason: "it is not " + l.text}
 }
 
-func (a *lamp) Observe(_ context.Context, key string) (string, error) {
+// Desired follows a text that begins with @ to the file that it names.
+func (a *lamp) Desired(v *view.View, key string) (string, error) {
+	text, err := v.Text("power/" + key)
+	if other, ok := strings.CutPrefix(text, "@"); ok {
+		return v.Text(other)
+	}
+	if text == "broken" {
+		return "broken", fmt.Errorf("power/%s:1: broken", key)
+	}
+	return text, err
+}
+
+func (a *lamp) Observe(_ context.Context, key, _ string) (string, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.runs[key]++
@@ -101,7 +105,7 @@ func newTree(t *testing.T, dirs ...string) string {
 }
 
 func newLamp(tree string) (*lamp, Options) {
-	a := &lamp{tree: tree, lit: map[string]string{}, fail: map[string]error{}, runs: map[string]int{}}
+	a := &lamp{lit: map[string]string{}, fail: map[string]error{}, runs: map[string]int{}}
 	return a, Options{
 		Name: "lamp", Tree: tree, Node: "n1", Log: slog.New(slog.DiscardHandler),
 		Watches: []Watch{{Dir: "power", Key: func(name string) (string, bool) {
@@ -119,11 +123,11 @@ func write(t *testing.T, tree, path, text string) {
 }
 
 // start runs the loop until the test ends.
-func start[D, O any, A fmt.Stringer](t *testing.T, agent Agent[D, O, A], o Options) {
+func start[D, O any, A Action](t *testing.T, agent ViewAgent[D, O, A], o Options) *Loop {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	loop := New(agent, o)
+	loop := NewLoop(agent, o)
 	go func() { done <- loop.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
@@ -131,6 +135,7 @@ func start[D, O any, A fmt.Stringer](t *testing.T, agent Agent[D, O, A], o Optio
 			t.Error(err)
 		}
 	})
+	return loop
 }
 
 // eventually polls until ok, for as long as a busy machine may need.
@@ -231,31 +236,13 @@ func TestOneFailureDoesNotHideTheRest(t *testing.T) {
 	}
 }
 
-func TestPreviewAppliesNothing(t *testing.T) {
-	tree := newTree(t, "power")
-	for _, key := range []string{"100", "99", "7"} {
-		write(t, tree, "power/"+key, "on")
-	}
-	a, o := newLamp(tree)
-	a.lit["99"] = "on"
-	var got []string
-	err := New(a, o).Preview(t.Context(), func(key string, plan []string, err error) {
-		got = append(got, fmt.Sprint(key, plan, err))
-	})
-	want := "7[light on light on!] <nil> 99[] <nil> 100[light on light on!] <nil>"
-	if strings.Join(got, " ") != want || err != nil || a.tries != 0 {
-		t.Errorf("%v, %v, %d tries", got, err, a.tries)
-	}
-}
-
 func TestPlanThatNeverEmptiesIsAnError(t *testing.T) {
-	a, o := newLamp(newTree(t, "power"))
+	a, o := newLamp(newTree(t, "power", ".status"))
 	write(t, o.Tree, "power/1", "x!")
-	r := &runner[string, string, light]{agent: a, tree: tree{o.Tree, "n1"}, status: Publisher{o.Tree, "n1"}, log: o.Log}
-	_, err := r.run(t.Context(), "1")
-	if err == nil || err.Error() != "1: still to do after 5 rounds: light x!, light x!!" {
-		t.Errorf("%v", err)
-	}
+	start(t, a, o)
+	eventually(t, "the error", func() bool {
+		return slices.Equal(Read(o.Tree, "power/1").Errors, []string{"1: still to do after 5 rounds: light x!, light x!!"})
+	})
 }
 
 func TestStatusIsWrittenOnlyWhenItChanges(t *testing.T) {

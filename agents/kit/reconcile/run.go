@@ -8,8 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"time"
+
+	"etcpve/cfs/format/view"
 )
 
 // maxRounds is how often a run plans anew before it gives up: what one round
@@ -18,84 +19,81 @@ import (
 const maxRounds = 5
 
 // A runner does one run of one key for an agent.
-type runner[D, O any, A fmt.Stringer] struct {
-	agent  Agent[D, O, A]
+type runner[D, O any, A Action] struct {
+	agent  ViewAgent[D, O, A]
+	view   *view.View
 	tree   tree
-	status Publisher
+	status *published
 	log    *slog.Logger
-
-	perNode sync.Map // has the paths of published reports with PerNode as its keys
+	busy   keyLocks
 }
 
 // run brings key to its desired state and publishes the outcome.
-func (r *runner[D, O, A]) run(ctx context.Context, key string) (again time.Duration, err error) {
-	desired, observed, err := r.settle(ctx, key)
+func (r *runner[D, O, A]) run(ctx context.Context, key string, w *watcher) (again time.Duration, err error) {
+	unlock, err := r.busy.lock(ctx, key)
+	if err != nil {
+		return 0, err
+	}
+	defer unlock()
+	desired, observed, err := r.settle(ctx, key, w)
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}
 	report := r.agent.Report(key, desired, observed, err)
-	if e := r.status.Publish(report, err); e != nil {
-		r.log.Warn("status not published", "key", key, "path", report.Path, "err", e)
-	}
-	if report.Content == nil {
-		r.perNode.Delete(report.Path)
-	} else if report.PerNode {
-		r.perNode.Store(report.Path, nil)
-	}
+	r.status.publish(key, report, err)
 	return report.Again, err
 }
 
-// resign tells the cluster that this node's part of shared files is no longer watched.
-func (r *runner[D, O, A]) resign() {
-	for path := range r.perNode.Range {
-		if err := r.status.Resign(path.(string)); err != nil {
-			r.log.Warn("status not published", "path", path, "err", err)
-		}
-	}
-}
-
 // settle plans and applies until the plan is empty.
-func (r *runner[D, O, A]) settle(ctx context.Context, key string) (desired D, observed O, err error) {
-	for range maxRounds {
+func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher) (desired D, observed O, err error) {
+	for round := 0; ; round++ {
 		var plan []A
-		desired, observed, plan, err = r.plan(ctx, key)
+		desired, observed, plan, err = r.plan(ctx, key, w)
 		if err != nil || len(plan) == 0 {
 			return desired, observed, err
 		}
+		if round == maxRounds {
+			return desired, observed, fmt.Errorf("%s: still to do after %d rounds: %s", key, maxRounds, strings.Join(texts(plan), ", "))
+		}
 		if err = r.apply(ctx, key, plan); err != nil {
 			// What did succeed shows in the next observation, which the report needs.
-			if o, e := r.agent.Observe(ctx, key); e == nil {
+			if o, e := r.observe(ctx, key, desired); e == nil {
 				observed = o
 			}
 			return desired, observed, err
 		}
 	}
-	_, _, plan, err := r.plan(ctx, key)
-	if err == nil && len(plan) > 0 {
-		err = fmt.Errorf("%s: still to do after %d rounds: %s", key, maxRounds, strings.Join(texts(plan), ", "))
-	}
-	return desired, observed, err
 }
 
-func (r *runner[D, O, A]) plan(ctx context.Context, key string) (desired D, observed O, plan []A, err error) {
-	if desired, err = r.desired(ctx, key); err != nil {
+func (r *runner[D, O, A]) plan(ctx context.Context, key string, w *watcher) (desired D, observed O, plan []A, err error) {
+	w.follow(key, r.view, func(v *view.View) { desired, err = r.desired(v, key) })
+	if err != nil {
 		// The observation is for the report; its own failure would only hide the cause.
-		observed, _ = r.agent.Observe(ctx, key)
+		observed, _ = r.agent.Observe(ctx, key, desired)
 		return desired, observed, nil, err
 	}
-	if observed, err = r.agent.Observe(ctx, key); err != nil {
+	if observed, err = r.observe(ctx, key, desired); err != nil {
 		return desired, observed, nil, err
 	}
 	return desired, observed, r.agent.Plan(desired, observed), nil
 }
 
+// observe is Observe in a real run.
+func (r *runner[D, O, A]) observe(ctx context.Context, key string, desired D) (O, error) {
+	observed, err := r.agent.Observe(ctx, key, desired)
+	if tracker, ok := r.agent.(Tracker[D, O]); ok && err == nil {
+		tracker.Track(key, desired, observed)
+	}
+	return observed, err
+}
+
 // desired reads the files between two looks at the tree: while the tree is not
 // mounted, an absent file says nothing about what is desired.
-func (r *runner[D, O, A]) desired(ctx context.Context, key string) (desired D, err error) {
+func (r *runner[D, O, A]) desired(v *view.View, key string) (desired D, err error) {
 	if err = r.tree.present(); err != nil {
 		return desired, err
 	}
-	if desired, err = r.agent.Desired(ctx, key); err != nil {
+	if desired, err = r.agent.Desired(v, key); err != nil {
 		return desired, err
 	}
 	return desired, r.tree.present()
@@ -117,12 +115,6 @@ func (r *runner[D, O, A]) apply(ctx context.Context, key string, plan []A) (err 
 		}
 	}
 	return err
-}
-
-// preview returns the plan for key as text, and what waits for something else.
-func (r *runner[D, O, A]) preview(ctx context.Context, key string) ([]string, []Pending, error) {
-	desired, observed, plan, err := r.plan(ctx, key)
-	return texts(plan), r.agent.Report(key, desired, observed, err).Pending, err
 }
 
 func texts[A fmt.Stringer](plan []A) (out []string) {

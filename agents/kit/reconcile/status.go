@@ -71,12 +71,6 @@ func (p Publisher) Publish(r Report, err error) error {
 	return os.WriteFile(path, []byte(text), 0o640)
 }
 
-// Resign replaces this node's status of a file that every node applies by "unknown", because
-// the agent that kept it up to date ends.
-func (p Publisher) Resign(path string) error {
-	return p.Publish(Report{Path: path, Content: []byte{}, PerNode: true, unknown: "its agent is stopped"}, nil)
-}
-
 func (p Publisher) document(r Report, err error, now time.Time) string {
 	var b strings.Builder
 	omitted := 0

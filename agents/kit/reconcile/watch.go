@@ -6,8 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
+
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 
 	"github.com/fsnotify/fsnotify"
 )
@@ -23,31 +27,70 @@ type watcher struct {
 	keys    chan string
 	root    string
 	watches []Watch
+	inputs  *inputs
 	notify  *fsnotify.Watcher
-	seen    map[string]identity // by Dir: what the kernel watches there
 	log     *slog.Logger
 	done    chan struct{}
+
+	mu   sync.Mutex          // guards what follows
+	dirs map[string]int      // those to watch, each with the number of those before it
+	seen map[string]identity // by directory: what the kernel watches there
 }
 
 // An identity tells a directory from another one at the same path.
 type identity struct{ dev, ino uint64 }
 
-func newWatcher(root string, watches []Watch, log *slog.Logger) (*watcher, error) {
+func newWatcher(root string, watches []Watch, in *inputs, log *slog.Logger) (*watcher, error) {
 	notify, err := fsnotify.NewBufferedWatcher(4096)
 	if err != nil {
 		return nil, err
 	}
 	w := &watcher{
 		keys:    make(chan string),
-		root:    root,
+		root:    filepath.Clean(root),
+		inputs:  in,
+		dirs:    map[string]int{},
 		watches: watches,
 		notify:  notify,
 		seen:    map[string]identity{},
 		log:     log,
 		done:    make(chan struct{}),
 	}
-	w.refresh()
+	for _, watch := range watches {
+		w.watchDirs([]string{watch.Dir}, 0)
+	}
 	return w, nil
+}
+
+// follow calls read with a view, and from then on sends key when a file changes that it has read.
+// It calls read again if such a file may have changed before its directory was watched.
+func (w *watcher) follow(key string, v *view.View, read func(*view.View)) {
+	for late := true; late; {
+		w.mu.Lock()
+		watched := len(w.dirs)
+		w.mu.Unlock()
+		recording, reads := v.Recording()
+		w.inputs.begin(key, reads)
+		read(recording)
+		paths, dirs := watchedPaths(key, reads, w.watches)
+		w.inputs.end(key, paths)
+		late = w.watchDirs(dirs, watched)
+	}
+}
+
+// watchDirs watches directories, and reports whether one of them is not among the first n that are watched.
+func (w *watcher) watchDirs(dirs []string, n int) (late bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, dir := range dirs {
+		dir = filepath.Clean(dir)
+		if _, known := w.dirs[dir]; !known {
+			w.dirs[dir] = len(w.dirs)
+			w.refreshDir(dir, nil)
+		}
+		late = late || w.dirs[dir] >= n
+	}
+	return late
 }
 
 // run sends keys until ctx ends.
@@ -79,14 +122,12 @@ func (w *watcher) wait() { <-w.done }
 // dispatch sends the keys an event concerns: its path is that of a watched
 // directory or of an entry in one.
 func (w *watcher) dispatch(ctx context.Context, event fsnotify.Event) {
-	dir, name := filepath.Split(event.Name)
-	for _, watch := range w.watches {
-		if filepath.Join(w.root, watch.Dir) != filepath.Clean(dir) {
-			continue
-		}
-		if key, ok := keyOf(watch, name); ok {
-			w.send(ctx, key)
-		}
+	path, err := filepath.Rel(w.root, event.Name)
+	if err != nil || layout.IsTemporary(filepath.Base(path)) {
+		return
+	}
+	for _, key := range sortedKeys(append(keysNamedBy(w.watches, path), w.inputs.affected(path)...)) {
+		w.send(ctx, key)
 	}
 }
 
@@ -101,31 +142,37 @@ func (w *watcher) send(ctx context.Context, key string) {
 // reports whether that is something else than before. A directory made anew
 // may have the number of the old one, whose watch the kernel has dropped.
 func (w *watcher) refresh() (changed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	live := w.notify.WatchList()
-	for _, watch := range w.watches {
-		path := filepath.Join(w.root, watch.Dir)
-		now, there := identify(path)
-		before, watched := w.seen[watch.Dir]
-		if there == watched && now == before && (!there || slices.Contains(live, path)) {
-			continue
-		}
-		if watched {
-			// The kernel drops the watch of a directory that has gone, so an error means nothing here.
-			_ = w.notify.Remove(path)
-			delete(w.seen, watch.Dir)
-			changed = true
-		}
-		if !there {
-			continue
-		}
-		if err := w.notify.Add(path); err != nil {
-			w.log.Warn("directory not watched", "path", path, "err", err)
-			continue
-		}
-		w.seen[watch.Dir] = now
-		changed = true
+	for dir := range w.dirs {
+		changed = w.refreshDir(dir, live) || changed
 	}
 	return changed
+}
+
+// refreshDir is refresh for one directory. live are the paths that the kernel watches.
+func (w *watcher) refreshDir(dir string, live []string) (changed bool) {
+	path := filepath.Join(w.root, dir)
+	now, there := identify(path)
+	before, watched := w.seen[dir]
+	if there == watched && now == before && (!there || slices.Contains(live, path)) {
+		return false
+	}
+	if watched {
+		// The kernel drops the watch of a directory that has gone, so an error means nothing here.
+		_ = w.notify.Remove(path)
+		delete(w.seen, dir)
+	}
+	if !there {
+		return watched
+	}
+	if err := w.notify.Add(path); err != nil {
+		w.log.Warn("directory not watched", "path", path, "err", err)
+		return watched
+	}
+	w.seen[dir] = now
+	return true
 }
 
 func identify(path string) (identity, bool) {

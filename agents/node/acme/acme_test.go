@@ -33,6 +33,7 @@ import (
 	"etcpve/agents/kit/task"
 	nodemethods "etcpve/agents/node/methods"
 	"etcpve/agents/rest/resttest"
+	"etcpve/cfs/format/view"
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
@@ -265,9 +266,9 @@ func TestANodeGetsItsCertificate(t *testing.T) {
 
 func (r *rig) plan(a *Agent) []Renewal {
 	r.Helper()
-	w, err := a.Desired(r.Context(), "config")
+	w, err := a.Desired(view.Dir(a.Tree), "config")
 	r.Must(err)
-	s, err := a.Observe(r.Context(), "config")
+	s, err := a.Observe(r.Context(), "config", w)
 	r.Must(err)
 	return a.Plan(w, s)
 }

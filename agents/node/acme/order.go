@@ -25,6 +25,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/settings"
+	"etcpve/cfs/format/view"
 )
 
 // A name is how the node shows that one of its names is its own.
@@ -42,14 +43,19 @@ type wish struct {
 // settingsPath is the file of these settings.
 func (d domain) settingsPath() string { return filepath.Join(d.Tree, "nodes", d.Node, "config") }
 
-// wish reads "acme: account=A,domains=NAME;NAME" and "acmedomain0: NAME,plugin=P" to
-// "acmedomain5".
+// wish reads the settings of the node.
 func (d domain) wish() (wish, error) {
-	w := wish{account: "default", names: map[string]name{}}
 	text, err := os.ReadFile(d.settingsPath())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return w, err
+		return wish{}, err
 	}
+	return d.parseWish(text)
+}
+
+// parseWish reads "acme: account=A,domains=NAME;NAME" and "acmedomain0: NAME,plugin=P" to
+// "acmedomain5".
+func (d domain) parseWish(text []byte) (wish, error) {
+	w := wish{account: "default", names: map[string]name{}}
 	for _, s := range settings.Parse(string(text)).Settings() {
 		if s.Key != "acme" && !strings.HasPrefix(s.Key, "acmedomain") || definitions.Node[s.Key] == nil {
 			continue
@@ -161,9 +167,12 @@ func issue(ctx context.Context, c *acme.Client, order string, names []string) (c
 }
 
 // current reads the certificate that is installed; nil if there is none.
-func (d domain) current() (*x509.Certificate, error) {
+func (d domain) current() (*x509.Certificate, error) { return d.certificateIn(view.Dir(d.Tree)) }
+
+// certificateIn is current for any tree.
+func (d domain) certificateIn(v *view.View) (*x509.Certificate, error) {
 	path := filepath.Join("nodes", d.Node, endpoint.Certificates[0]+".pem")
-	text, err := os.ReadFile(filepath.Join(d.Tree, path))
+	text, err := v.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -7,15 +7,15 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
-	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/cli"
+	"etcpve/cfs/format/view"
 )
 
 // longest is how long before its end a certificate is renewed; one with a short life, when a
@@ -34,7 +34,7 @@ const again = 6 * time.Hour
 // An Agent renews the certificate of its node.
 type Agent struct {
 	domain
-	log    *slog.Logger
+	loop   func() *reconcile.Loop
 	now    func() time.Time
 	tried  time.Time
 	failed error // why the last renewal did
@@ -42,72 +42,77 @@ type Agent struct {
 
 // NewAgent prepares an agent.
 func NewAgent(o Options, log *slog.Logger) *Agent {
-	return &Agent{domain: domain{o}, log: log, now: time.Now}
+	a := &Agent{domain: domain{o}, now: time.Now}
+	a.loop = sync.OnceValue(func() *reconcile.Loop {
+		return reconcile.NewLoop(a, reconcile.Options{Name: "certificate", Tree: a.Tree, Node: a.Node, Settle: time.Second, Log: log, Keys: reconcile.OneKey("config")})
+	})
+	return a
 }
 
-// Wanted is what the settings of the node say.
+// Wanted is what the settings and the certificate of the node say.
 type Wanted struct {
 	Content []byte
 	Names   int
+	Due     time.Time // when the certificate is to be renewed; zero if there is none
 }
 
-// Seen is when the certificate is due; zero if there is none.
-type Seen struct{ Due time.Time }
+// Seen is the time, and how the last renewal went.
+type Seen struct {
+	Now, Tried time.Time
+	Failed     error
+}
 
 // A Renewal is the one thing that the agent does.
 type Renewal struct{}
 
 func (Renewal) String() string { return "renew the certificate" }
 
-// Loop returns the loop of the agent.
-func (a *Agent) Loop() *reconcile.Loop {
-	const key = "config"
-	return reconcile.New(a, reconcile.Options{
-		Name: "certificate", Tree: a.Tree, Node: a.Node, Settle: time.Second, Log: a.log,
-		Keys: func(context.Context) ([]string, error) { return []string{key}, nil },
-		Watches: []reconcile.Watch{{Dir: filepath.Join("nodes", a.Node), Key: func(name string) (string, bool) {
-			return key, name == "config" || name == endpoint.Certificates[0]+".pem"
-		}}},
-	})
+// Describe returns the renewal as data.
+func (Renewal) Describe() reconcile.Step {
+	return reconcile.Step{Object: "certificate", Verb: "renew", Reason: "it expires soon"}
 }
+
+// Loop returns the loop of the agent.
+func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 // Run works until ctx ends.
 func (a *Agent) Run(ctx context.Context) error { return a.Loop().Run(ctx) }
 
-// Desired reads the settings.
-func (a *Agent) Desired(context.Context, string) (Wanted, error) {
-	text, err := os.ReadFile(a.settingsPath())
+// Desired reads the settings and the certificate.
+func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) {
+	text, err := v.Read(filepath.Join("nodes", a.Node, "config"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Wanted{}, err
 	}
-	w, err := a.wish()
-	return Wanted{text, len(w.names)}, err
+	wish, err := a.parseWish(text)
+	w := Wanted{Content: text, Names: len(wish.names)}
+	certificate, e := a.certificateIn(v)
+	if certificate != nil {
+		w.Due = due(certificate)
+	}
+	return w, errors.Join(err, e)
 }
 
-// Observe looks at the certificate.
-func (a *Agent) Observe(context.Context, string) (Seen, error) {
-	is, err := a.current()
-	if is == nil {
-		return Seen{}, err
-	}
-	return Seen{due(is)}, nil
+// Observe returns the time and the last attempt.
+func (a *Agent) Observe(context.Context, string, Wanted) (Seen, error) {
+	return Seen{a.now(), a.tried, a.failed}, nil
 }
 
 // Plan renews a certificate that is due. The first one has to be ordered: a node may have
 // names and still none, after it was revoked.
 func (a *Agent) Plan(w Wanted, s Seen) []Renewal {
-	if w.Names == 0 || s.Due.IsZero() || a.now().Before(a.next(s)) {
+	if w.Names == 0 || w.Due.IsZero() || s.Now.Before(nextRenewal(w, s)) {
 		return nil
 	}
 	return []Renewal{{}}
 }
 
-// next is when the agent renews.
-func (a *Agent) next(s Seen) time.Time {
-	if retry := a.tried.Add(again); retry.After(s.Due) && !a.tried.IsZero() {
+// nextRenewal is when the agent renews.
+func nextRenewal(w Wanted, s Seen) time.Time {
+	if retry := s.Tried.Add(again); retry.After(w.Due) && !s.Tried.IsZero() {
 		return retry
 	}
-	return s.Due
+	return w.Due
 }
 
 // Apply has the certificate renewed by a task.
@@ -125,19 +130,17 @@ func (a *Agent) Apply(ctx context.Context, _ string, _ Renewal) error {
 // Report says when the certificate is renewed.
 func (a *Agent) Report(_ string, w Wanted, s Seen, err error) reconcile.Report {
 	r := reconcile.Report{Path: filepath.Join("nodes", a.Node, "config"), Content: w.Content}
-	if w.Names == 0 || s.Due.IsZero() || len(w.Content) == 0 {
+	if w.Names == 0 || w.Due.IsZero() || len(w.Content) == 0 {
 		if err == nil {
 			r.Content = nil // nothing to say
 		}
 		return r
 	}
-	next := a.next(s)
+	next := nextRenewal(w, s)
 	r.Lines = []reconcile.Line{{Key: "certificate", Value: fmt.Sprintf("is renewed on %s", next.Format(time.RFC3339))}}
-	if a.failed != nil {
-		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: fmt.Sprintf("the certificate was not renewed: %s", cli.InWords(a.failed))})
+	if s.Failed != nil {
+		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: fmt.Sprintf("the certificate was not renewed: %s", cli.InWords(s.Failed))})
 	}
-	r.Again = max(next.Sub(a.now()), time.Second)
+	r.Again = max(next.Sub(s.Now), time.Second)
 	return r
 }
-
-var _ reconcile.Agent[Wanted, Seen, Renewal] = (*Agent)(nil)
