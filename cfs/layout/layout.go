@@ -40,6 +40,10 @@ const LockDir = "priv/lock"
 // PowerDir holds the desired run state of each guest in a file named after its VMID.
 const PowerDir = "power"
 
+// TrashDir holds deleted guests. A listing of the root leaves it out, so that git, rsync --delete
+// and rm -r * do not empty it.
+const TrashDir = ".trash"
+
 // Group is the name of the group that owns everything in the tree.
 const Group = "www-data"
 
@@ -167,11 +171,11 @@ func IsTask(path string) bool {
 // ClaimedDir is the virtual directory that maps the names of task requests to their UPIDs.
 const ClaimedDir = ".claimed"
 
-// IsPrivate reports whether path lies in a directory for root alone: priv and
+// IsPrivate reports whether path lies in a directory for root alone: priv, the trash and
 // nodes/NODE/priv, with everything below them.
 func IsPrivate(path string) bool {
 	p := strings.SplitN(path, "/", 4)
-	return p[0] == "priv" || len(p) >= 3 && p[0] == "nodes" && p[2] == "priv"
+	return p[0] == "priv" || p[0] == TrashDir || len(p) >= 3 && p[0] == "nodes" && p[2] == "priv"
 }
 
 // isScript reports whether name is that of a script that OpenVZ ran: they alone

@@ -29,6 +29,7 @@ const optionsFile = "datacenter.cfg"
 func optionKeys() schema.Keys {
 	keys := maps.Clone(definitions.Datacenter)
 	delete(keys, "restore-power")
+	delete(keys, "trash-days")
 	keys["delete"] = schema.Named("pve-configid-list")
 	return keys
 }

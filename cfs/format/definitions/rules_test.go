@@ -47,6 +47,7 @@ var deliberate = map[string]string{
 	"sdn fabrics ":                      "published as the union of protocols",
 	"datacenter next-id lower=":         "an ID that no guest can have helps nobody",
 	"datacenter next-id upper=":         "an ID that no guest can have helps nobody",
+	"datacenter trash-days":             "a setting of our own",
 	"datacenter restore-power":          "a setting of our own",
 }
 

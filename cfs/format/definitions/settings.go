@@ -61,6 +61,7 @@ var Datacenter = schema.Keys{
 		"ordering":       oneOf("config alphabetical"),
 		"shape":          oneOf("full circle dense none"),
 	}),
+	"trash-days": integer(0, 36500),
 	"u2f": properties(schema.Keys{
 		"appid":  text(),
 		"origin": text(),
