@@ -31,6 +31,13 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	if err != nil {
 		return err
 	}
+	switch action.Verb { // a lease has to be kept while a task holds the lock
+	case StartDHCP:
+		return a.startDHCP(vmid, action.NIC)
+	case StopDHCP:
+		a.stopDHCP(vmid, action.NIC)
+		return nil
+	}
 	unlock, err := a.locking().Lock(ctx, vmid)
 	if err != nil {
 		return reconcile.Abandon(fmt.Errorf("ct %d: %w", vmid, err))
@@ -50,7 +57,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	}()
 	steps := map[power.Verb]func(context.Context, uint32, Action) error{
 		power.DoStart: a.start, power.DoShutdown: a.shutdown, power.DoKill: a.kill, power.DoCancelShutdown: a.runOn, power.DoWriteOff: a.writeOff,
-		power.DoCleanUp: a.reap, power.DoRecordCrash: a.blame, power.DoRestartLater: a.comeBack, Change: a.change,
+		power.DoCleanUp: a.reap, power.DoRecordCrash: a.blame, power.DoRestartLater: a.comeBack, Change: a.change, power.DoAdopt: a.adoptOrphan,
 		power.DoPause: func(ctx context.Context, vmid uint32, _ Action) error {
 			return a.groups.Freeze(ctx, a.groups.Versions(), vmid)
 		},

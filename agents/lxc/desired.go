@@ -4,19 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/power"
-	"etcpve/agents/kit/host"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/settings"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -26,9 +23,13 @@ type Desired struct {
 	Text   []byte            // the configuration file; nil if there is none
 	Main   *guest.Section    // what waits for a start in effect
 	Config map[string]string // the same
-	power.Request
 
-	Problems []string // lines of the file that cannot be used, or have no effect
+	PowerFile     power.File
+	power.Request // what the power file means on this node; Observe finds it, and Plan puts it here
+
+	Problems []string      // lines of the file that cannot be used, or have no effect
+	file     *guest.Config // nil if there is none
+	unsaved  bool          // Text is not that of the tree
 }
 
 func vmidOf(key string) (uint32, error) {
@@ -39,42 +40,25 @@ func vmidOf(key string) (uint32, error) {
 	return vmid, nil
 }
 
-func missing(err error) bool {
-	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
-}
-
 // Desired reads the configuration and the power file of a container.
-func (a *Agent) Desired(ctx context.Context, key string) (Desired, error) {
+func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 	vmid, err := vmidOf(key)
 	if err != nil {
 		return Desired{}, err
 	}
-	d := Desired{VMID: vmid}
-	switch d.Text, err = os.ReadFile(filepath.Join(a.Tree, a.files().Path(vmid))); {
-	case missing(err):
-		a.appends.Warnings(vmid, "", nil, nil)
-		a.sizes.warnings(ctx, a.Storages, vmid, nil)
-		return d, nil
-	case err != nil:
+	d := Desired{VMID: vmid, unsaved: slices.Contains(v.Replaced(), a.files().Path(vmid))}
+	if d.Text, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
+		file, problems := guest.Parse(layout.LXC, vmid, string(d.Text))
+		for _, p := range problems {
+			d.Problems = append(d.Problems, p.Place.Error())
+		}
+		d.file, d.Main = file, book.AsStarted(file).Main
+		d.Config = record.Values(d.Main)
+		d.PowerFile, err = power.ReadFile(v, vmid)
+	}
+	if err != nil {
 		return d, fmt.Errorf("ct %d: %w", vmid, err)
 	}
-	file, problems := guest.Parse(layout.LXC, vmid, string(d.Text))
-	for _, p := range problems {
-		d.Problems = append(d.Problems, p.Place.Error())
-	}
-	d.Main = book.AsStarted(file).Main
-	d.Problems = slices.Concat(d.Problems, a.appends.Warnings(vmid, a.files().Path(vmid), d.Text, file), a.sizes.warnings(ctx, a.Storages, vmid, d.Main))
-	d.Config = record.Values(d.Main)
-	if d.Request, err = a.Boot.ReadRequest(vmid, d.Text, a.shutdowns()); err != nil {
-		return d, err
-	}
-	if d.Power.On() {
-		if r, _, _ := a.records().Load(vmid); !host.Proc.Alive(r.Holder) { // Observe says if it cannot be read
-			d.Deferred = a.locking().WhyDeferred(vmid, d.Text)
-		}
-	}
-	skipFor, err := os.ReadFile(a.records().File(vmid, record.SkipLock))
-	d.SkipLock = d.SkipLock || err == nil && power.State(skipFor) == d.Power
 	return d, nil
 }
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,42 +32,72 @@ type lessee struct {
 // leaseRetry is the pause after a request that has failed.
 const leaseRetry = 20 * time.Second
 
-// lease has somebody ask for the addresses of a container's NICs, and go on with that for as
-// long as it runs with them.
-func (a *Agent) lease(vmid uint32, r record.Record, alive bool) (lines []string) {
+// DHCP is the state of the clients that the node runs for a container's NICs.
+type DHCP struct {
+	Stale   []string // the keys of clients whose NIC has changed, or whose container has ended
+	Missing []string // the keys of NICs that need a client and have none
+	Leases  []string // what each client has got, for the status
+}
+
+func lesseeName(vmid uint32, key string) string { return fmt.Sprintf("%d %s", vmid, key) }
+
+// observeDHCP compares the clients of a container with the NICs that it runs with.
+func (a *Agent) observeDHCP(vmid uint32, r record.Record, alive bool) (s DHCP) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	prefix := strconv.FormatUint(uint64(vmid), 10) + " "
 	for name, l := range a.lessees {
-		key, ours := strings.CutPrefix(name, prefix)
-		if ours && (!alive || r.Config[key] != l.value || r.Init != l.first) {
-			l.stop()
-			delete(a.lessees, name)
+		if key, ours := strings.CutPrefix(name, lesseeName(vmid, "")); ours && (!alive || r.Config[key] != l.value || r.Init != l.first) {
+			s.Stale = append(s.Stale, key)
 		}
 	}
+	slices.Sort(s.Stale)
 	if !alive {
-		return nil
+		return s
 	}
 	for _, key := range r.Section().Series("net") {
-		n, err := nic.Of(vmid, key, r.Config[key])
-		if err != nil || !n.DHCP {
+		if n, err := nic.Of(vmid, key, r.Config[key]); err != nil || !n.DHCP {
 			continue
 		}
-		l := a.lessees[prefix+key]
-		if l == nil {
-			ctx, stop := context.WithCancel(a.ended)
-			l = &lessee{nic: n, value: r.Config[key], first: r.Init, name: cmp.Or(r.Config["hostname"], fmt.Sprintf("CT%d", vmid)), container: a.container(vmid), stop: stop}
-			a.lessees[prefix+key] = l
-			a.wg.Go(func() { a.keep(ctx, vmid, l) })
-		}
-		switch {
+		switch l := a.lessees[lesseeName(vmid, key)]; {
+		case l == nil || slices.Contains(s.Stale, key):
+			s.Missing = append(s.Missing, key)
 		case l.route.Address != "":
-			lines = append(lines, key+" "+l.route.Address)
+			s.Leases = append(s.Leases, key+" "+l.route.Address)
 		case l.fault != "":
-			lines = append(lines, key+" none: "+l.fault)
+			s.Leases = append(s.Leases, key+" none: "+l.fault)
 		}
 	}
-	return lines
+	return s
+}
+
+// stopDHCP ends the client of a NIC, if it has one.
+func (a *Agent) stopDHCP(vmid uint32, key string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if l := a.lessees[lesseeName(vmid, key)]; l != nil {
+		l.stop()
+		delete(a.lessees, lesseeName(vmid, key))
+	}
+}
+
+// startDHCP has a client ask for the address of a NIC, and renew it while the container runs.
+func (a *Agent) startDHCP(vmid uint32, key string) error {
+	a.stopDHCP(vmid, key)
+	r, known, err := a.records().Load(vmid)
+	if err != nil || !known {
+		return err
+	}
+	n, err := nic.Of(vmid, key, r.Config[key])
+	if err != nil {
+		return fmt.Errorf("ct %d: %s: %w", vmid, key, err)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ctx, stop := context.WithCancel(a.ended)
+	l := &lessee{nic: n, value: r.Config[key], first: r.Init, name: cmp.Or(r.Config["hostname"], fmt.Sprintf("CT%d", vmid)), container: a.container(vmid), stop: stop}
+	a.lessees[lesseeName(vmid, key)] = l
+	a.wg.Go(func() { a.keep(ctx, vmid, l) })
+	return nil
 }
 
 // leaseFile has the address that a NIC has got, for the next agent.

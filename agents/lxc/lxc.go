@@ -15,6 +15,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -51,6 +52,7 @@ type Options struct {
 // An Agent runs the containers of one node.
 type Agent struct {
 	Options
+	loop    func() *reconcile.Loop
 	system  host.System
 	events  chan string
 	groups  cgroup.Node
@@ -106,9 +108,11 @@ func New(o Options) (*Agent, error) {
 		return nil, fmt.Errorf("lxc: %w", err)
 	}
 	o.Boot.ID = id
-	return &Agent{
+	a := &Agent{
 		Options: o, events: make(chan string), groups: cgroup.Here, starter: &hold.Starter{Program: o.Program}, watched: map[uint32]host.Process{}, busy: map[string]bool{}, lessees: map[string]*lessee{}, ended: context.Background(),
-	}, nil
+	}
+	a.loop = sync.OnceValue(a.newLoop)
+	return a, nil
 }
 
 func isThere(path string) bool {
@@ -116,21 +120,13 @@ func isThere(path string) bool {
 	return err == nil
 }
 
-// Loop returns the loop of the agent, for those who want its preview.
-func (a *Agent) Loop() *reconcile.Loop {
-	return reconcile.New(a, reconcile.Options{
-		Name: "lxc", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log,
+// Loop returns the loop of the agent.
+func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
+
+func (a *Agent) newLoop() *reconcile.Loop {
+	return reconcile.NewLoop(a, reconcile.Options{
+		Name: "lxc", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log, Watches: []reconcile.Watch{a.files().Watch()},
 		Settle: time.Nanosecond, // a save is one event, and a look at a container is cheap
-		Watches: []reconcile.Watch{
-			{Dir: a.confDir(), Key: func(name string) (string, bool) {
-				g, ok := layout.GuestOf(a.confDir() + "/" + name)
-				return fmt.Sprint(g.VMID), ok
-			}},
-			{Dir: layout.PowerDir, Key: func(name string) (string, bool) {
-				vmid, ok := layout.ParseVMID(name)
-				return name, ok && a.concerns(vmid)
-			}},
-		},
 	})
 }
 
@@ -170,8 +166,6 @@ func (a *Agent) wake(ctx context.Context, vmid uint32) error {
 // proxy is the socket to which liblxc forwards mknod(2).
 func (a *Agent) proxy() string { return filepath.Join(a.RunDir, "mknod.sock") }
 
-func (a *Agent) confDir() string { return "nodes/" + a.Node + "/" + layout.LXC.Dir() }
-
 func (a *Agent) records() record.Dir { return record.Dir(a.RunDir) }
 
 // files are the configurations of the node's containers, for an agent that has the lock
@@ -185,12 +179,6 @@ func (a *Agent) locking() conf.Files {
 	files := a.files()
 	files.Locks = a.Locks
 	return files
-}
-
-// concerns reports whether a VMID belongs to a container that is configured, or runs, here.
-func (a *Agent) concerns(vmid uint32) bool {
-	_, known, _ := a.records().Load(vmid)
-	return known || isThere(filepath.Join(a.Tree, a.files().Path(vmid)))
 }
 
 // running names the containers that have a record here, configured or not.
@@ -216,10 +204,10 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	if o.Record.Crash != "" {
 		line("reason", o.Record.Crash)
 	}
-	for _, l := range o.Leases {
+	for _, l := range o.DHCP.Leases {
 		line("address", l)
 	}
-	for _, w := range append(d.Problems, o.Record.Warnings...) {
+	for _, w := range slices.Concat(d.Problems, o.Problems, o.Record.Warnings) {
 		line("warning", w)
 	}
 	if d.Text == nil && o.Alive {
@@ -228,6 +216,7 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	if d.Config == nil {
 		return r
 	}
+	d.Request = o.Request
 	left, run := plan(d, o)
 	r.Pending, r.Again = run.Pending, run.Again
 	for _, action := range left {
@@ -243,4 +232,4 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	return r
 }
 
-var _ reconcile.Agent[Desired, State, Action] = (*Agent)(nil)
+var _ reconcile.Tracker[Desired, State] = (*Agent)(nil)

@@ -9,35 +9,73 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/record"
 )
 
-// Observe looks at the process that holds a container.
-func (a *Agent) Observe(_ context.Context, key string) (s State, err error) {
+// Observe finds what the power file means now, then looks at the process that holds a container.
+func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, error) {
 	vmid, err := vmidOf(key)
 	if err != nil {
-		return s, err
+		return State{}, err
 	}
+	request, e1 := a.observeRequest(d)
+	s, e2 := a.observeProcess(vmid)
+	s.Request, s.Problems = request, a.appends.Warnings(vmid, a.files().Path(vmid), d.Text, d.file)
+	if !d.unsaved && d.VMID != 0 {
+		s.Problems = append(s.Problems, a.sizes.warnings(ctx, a.Storages, vmid, d.Main)...)
+	}
+	return s, errors.Join(e1, e2)
+}
+
+// Track remembers the text of the configuration, and has the end of the container noticed.
+func (a *Agent) Track(_ string, d Desired, s State) {
+	a.appends.Note(d.VMID, d.Text, d.file)
+	if s.Alive {
+		a.watch(d.VMID, s.Record.Holder)
+	}
+}
+
+func (a *Agent) observeRequest(d Desired) (r power.Request, err error) {
+	if d.Text == nil {
+		return r, nil
+	}
+	if r, err = a.Boot.ObserveRequest(d.VMID, d.Text, d.PowerFile, a.shutdowns()); err != nil {
+		return r, err
+	}
+	if r.Power.On() {
+		if known, _, _ := a.records().Load(d.VMID); !host.Proc.Alive(known.Holder) { // observeProcess says if it cannot be read
+			r.Deferred = a.locking().WhyDeferred(d.VMID, d.Text)
+		}
+	}
+	skipFor, err := os.ReadFile(a.records().File(d.VMID, record.SkipLock))
+	r.SkipLock = r.SkipLock || err == nil && power.State(skipFor) == r.Power
+	return r, nil
+}
+
+func (a *Agent) observeProcess(vmid uint32) (s State, err error) {
 	s.Now = time.Now().Truncate(time.Second)
 	if s.Record, s.Known, err = a.records().Load(vmid); err != nil || !s.Known {
+		s.DHCP = a.observeDHCP(vmid, s.Record, false)
 		return s, err
 	}
 	if s.Record.Holder.PID == 0 { // an agent ended between the start and its next step
-		if err := a.adopt(vmid, &s.Record); err != nil {
+		if err := a.findOrphan(vmid, &s.Record); err != nil {
 			return s, err
 		}
+		s.Orphan = s.Record.Holder.PID != 0
 	}
 	s.Alive = host.Proc.Alive(s.Record.Holder)
-	s.Leases = a.lease(vmid, s.Record, s.Alive)
+	s.DHCP = a.observeDHCP(vmid, s.Record, s.Alive)
 	if s.Alive {
 		versions := a.groups.Versions()
 		s.Frozen = a.groups.Frozen(versions, vmid)
 		s.Stirs = s.Frozen && !a.groups.Still(versions, vmid)
 		s.Deaf = isDeaf(s.Record)
 		s.Busy = a.busyOf(vmid)
-		return s, a.watch(vmid, s.Record.Holder)
+		return s, nil
 	}
 	how, err := os.ReadFile(a.records().File(vmid, hold.End))
 	if errors.Is(err, os.ErrNotExist) || !s.Record.Begun { // a start that was cut short is no end
@@ -47,8 +85,25 @@ func (a *Agent) Observe(_ context.Context, key string) (s State, err error) {
 	return s, err
 }
 
-// adopt notes the processes of a container that has begun.
+// adoptOrphan records the processes of a container that an earlier agent has started.
+func (a *Agent) adoptOrphan(_ context.Context, vmid uint32, _ Action) error {
+	r, known, err := a.records().Load(vmid)
+	if err != nil || !known || r.Holder.PID != 0 {
+		return err
+	}
+	return a.adopt(vmid, &r)
+}
+
+// adopt saves the processes of a container that has begun in its record.
 func (a *Agent) adopt(vmid uint32, r *record.Record) error {
+	if err := a.findOrphan(vmid, r); err != nil || r.Holder.PID == 0 {
+		return err
+	}
+	return a.records().Save(vmid, *r)
+}
+
+// findOrphan adds the processes of a container that has begun to a record that lacks them.
+func (a *Agent) findOrphan(vmid uint32, r *record.Record) error {
 	order := a.records().File(vmid, hold.Orders)
 	holder, ok := host.Proc.Behind(a.records().File(vmid, hold.Holder), strings.TrimSuffix(order, "."+hold.Orders))
 	if !ok {
@@ -66,7 +121,7 @@ func (a *Agent) adopt(vmid uint32, r *record.Record) error {
 	}
 	first, _ := host.Proc.Find(pid) // if it has ended already, its holder will say so
 	r.Holder, r.Init, r.Begun = holder, first, true
-	return a.records().Save(vmid, *r)
+	return nil
 }
 
 // busyOf are the mount points of a container that it did not let go. They are asked for
@@ -106,22 +161,21 @@ func (a *Agent) holdOn(vmid uint32, key string) {
 }
 
 // watch has a container looked at when the process that holds it ends.
-func (a *Agent) watch(vmid uint32, holder host.Process) error {
+func (a *Agent) watch(vmid uint32, holder host.Process) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.watched[vmid] == holder {
-		return nil
+		return
 	}
 	exit, err := host.Proc.Exit(holder)
-	if err != nil {
-		return nil // it has just ended: the next look finds that
+	if err != nil && !errors.Is(err, host.ErrGone) {
+		return // the next run tries again
 	}
 	a.watched[vmid] = holder
 	ctx := a.ended
 	a.wg.Go(func() {
-		if exit(ctx) == nil {
-			_ = a.wake(ctx, vmid) // likewise
+		if err != nil || exit(ctx) == nil { // it has ended
+			_ = a.wake(ctx, vmid) // only the end of the agent is an error
 		}
 	})
-	return nil
 }

@@ -12,14 +12,19 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// Change is the step that hot-plugs a setting. The other steps are those of power.Plan.
-const Change power.Verb = "change"
+// The steps besides those of package power.
+const (
+	Change    power.Verb = "change" // hot-plugs a setting
+	StartDHCP power.Verb = "start DHCP client"
+	StopDHCP  power.Verb = "stop DHCP client"
+)
 
 // An Action is one step of one container.
 type Action struct {
 	power.Transition
 	Desired Desired     // what it is a step towards
 	Change  live.Change // of a Change
+	NIC     string      // the key of a DHCP step
 	Reboot  bool        // a start that the container has asked for itself, at which no hookscript is run
 }
 
@@ -28,7 +33,19 @@ func (a Action) String() string {
 	if a.Verb == Change {
 		return a.Change.String()
 	}
+	if a.NIC != "" {
+		return string(a.Verb) + " for " + a.NIC
+	}
 	return a.Transition.String()
+}
+
+// Describe returns the action as data.
+func (a Action) Describe() reconcile.Step {
+	step := a.Transition.Describe(layout.LXC, a.Desired.VMID)
+	if c := a.Change; a.Verb == Change {
+		step.Verb, step.Reason, step.Interrupts = string(c.Do), c.Key+" has changed", c.Do == live.Unplug
+	}
+	return step
 }
 
 // A State is what the node shows of one container.
@@ -42,8 +59,12 @@ type State struct {
 	Ended  string          // how it said that it would end: "stop" or "reboot"
 	Failed string          // how its first program failed, "" if it did not
 	Busy   map[string]bool // keys of mount points that it does not let go
-	Leases []string        // what NICs have got whose addresses the node asks for
+	DHCP   DHCP
 	Now    time.Time
+
+	Request  power.Request
+	Orphan   bool     // Record has processes that the record on disk lacks
+	Problems []string // lines of the file that this node cannot fulfil
 }
 
 // word is the state for the status document.
@@ -61,7 +82,25 @@ func (s State) word() string {
 
 // Plan is pure: the run state first, then what a running container can take at once.
 func (a *Agent) Plan(d Desired, o State) []Action {
+	d.Request = o.Request
 	actions, _ := plan(d, o)
+	return append(planUpkeep(d, o), actions...)
+}
+
+// planUpkeep returns the steps that no file asks for: adoption and DHCP clients.
+func planUpkeep(d Desired, s State) (actions []Action) {
+	add := func(verb power.Verb, nic, reason string) {
+		actions = append(actions, Action{Transition: power.Transition{Verb: verb, Reason: reason}, Desired: d, NIC: nic})
+	}
+	if s.Orphan {
+		add(power.DoAdopt, "", "")
+	}
+	for _, key := range s.DHCP.Stale {
+		add(StopDHCP, key, key+" has changed, or the container has ended")
+	}
+	for _, key := range s.DHCP.Missing {
+		add(StartDHCP, key, "the node manages the address of "+key)
+	}
 	return actions
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strconv"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/hotplug"
@@ -20,7 +19,7 @@ func (a *Agent) cloud(vmid uint32) cloudDrive {
 // CloudInitOf returns what the cloud-init drive of a VM has to hold now. With hideSecrets,
 // the password is masked and custom snippets, which often hold credentials, are left out.
 func (a *Agent) CloudInitOf(ctx context.Context, vmid uint32, hideSecrets bool) (cloudinit.Data, error) {
-	d, err := a.Desired(ctx, strconv.FormatUint(uint64(vmid), 10))
+	d, err := a.desiredNow(vmid)
 	if err != nil {
 		return cloudinit.Data{}, err
 	}
@@ -43,7 +42,7 @@ func (a *Agent) UpdateCloudInit(ctx context.Context, vmid uint32, talk func(ctx 
 		return fmt.Errorf("vm %d: %w", vmid, err)
 	}
 	defer unlock()
-	d, err := a.Desired(ctx, strconv.FormatUint(uint64(vmid), 10))
+	d, err := a.desiredNow(vmid)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,6 +15,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	guestfile "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -25,48 +25,44 @@ type Desired struct {
 	Text   []byte // the configuration file; nil if there is none
 	Config cmdline.Config
 	Lines  map[string]int // where in the file each key is
-	power.Request
 
-	Problems []string // lines of the file that cannot be used or fulfilled
-	keep     bool     // what waits goes on waiting
+	PowerFile     power.File
+	power.Request // what the power file means on this node; Observe finds it, and Plan puts it here
+
+	Problems []string          // lines of the file that cannot be used
+	file     *guestfile.Config // nil if there is none
+	keep     bool              // what waits goes on waiting
 }
 
 // Desired reads the configuration and the power file of a VM.
-func (a *Agent) Desired(_ context.Context, key string) (Desired, error) {
+func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 	vmid, err := vmidOf(key)
 	if err != nil {
 		return Desired{}, err
 	}
 	d := Desired{VMID: vmid}
-	path := filepath.Join(a.Tree, a.confPath(vmid))
-	switch d.Text, err = os.ReadFile(path); {
-	case missing(err):
-		a.appends.Warnings(vmid, "", nil, nil)
-		return d, nil
-	case err != nil:
+	if d.Text, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
+		d.Config, d.Lines, d.Problems = readConfig(vmid, string(d.Text))
+		d.file, _ = guestfile.Parse(layout.QEMU, vmid, string(d.Text))
+		d.PowerFile, err = power.ReadFile(v, vmid)
+	}
+	if err != nil {
 		return d, fmt.Errorf("vm %d: %w", vmid, err)
 	}
-	d.Config, d.Lines, d.Problems = readConfig(vmid, string(d.Text))
-	file, _ := guestfile.Parse(layout.QEMU, vmid, string(d.Text))
-	d.Problems = slices.Concat(d.Problems, a.vain(d), a.appends.Warnings(vmid, a.confPath(vmid), d.Text, file))
-	if d.Request, err = a.boot.ReadRequest(vmid, d.Text, a.shutdowns()); err != nil {
-		return d, err
-	}
-	if d.Power.On() {
-		if _, _, runs := (metered{a}).Running(vmid); !runs {
-			d.Deferred = a.locking().WhyDeferred(vmid, d.Text)
-		}
-	}
-	d.SkipLock = d.SkipLock || a.skipsLock(vmid)
 	return d, nil
+}
+
+// desiredNow is Desired for the tree as it is.
+func (a *Agent) desiredNow(vmid uint32) (Desired, error) {
+	return a.Desired(view.Dir(a.Tree), fmt.Sprint(vmid))
 }
 
 func (a *Agent) shutdowns() power.Shutdowns { return power.Shutdowns{Tree: a.Tree, RunDir: a.RunDir} }
 
-// vain returns the volumes that a configuration asks for in vain: of storages that
+// unusableStorages returns the new volumes that a configuration asks of storages that
 // cannot be used. Without that, the document of the file would say that they are
 // to be made, and only the log why they are not.
-func (a *Agent) vain(d Desired) (problems []string) {
+func (a *Agent) unusableStorages(d Desired) (problems []string) {
 	if a.Storage == nil {
 		return nil
 	}

@@ -115,7 +115,7 @@ func TestGuestThatComesUpSlowlyIsWaitedFor(t *testing.T) {
 	defer agent.Close()
 	command, err := agent.Command(t.Context(), 100, "")
 	n.must(err)
-	d, err := agent.Desired(t.Context(), "100")
+	d, err := agent.desiredNow(100)
 	n.must(err)
 	n.must(agent.records().Save(100, record.Record{Config: d.Config, Accel: "tcg"}))
 	// A script under the name of QEMU, with its arguments, becomes it later.

@@ -2,9 +2,11 @@ package qemu
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/monitor"
@@ -22,6 +24,10 @@ type State struct {
 	Devices   map[string]bool
 	Releasing map[string]bool // devices the guest was asked to give up
 	Now       time.Time
+
+	Request  power.Request
+	Orphan   bool     // Record has a process that the record on disk lacks
+	Problems []string // lines of the file that this node cannot fulfil
 }
 
 func (s State) alive() bool { return s.Status != "" || s.Silent != "" }
@@ -47,12 +53,39 @@ func (s State) word() string {
 	return "stopped"
 }
 
-// Observe looks at the process and asks QEMU.
-func (a *Agent) Observe(ctx context.Context, key string) (s State, err error) {
+// Observe finds what the power file means now, then looks at the process and asks QEMU.
+func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, error) {
 	vmid, err := vmidOf(key)
 	if err != nil {
-		return s, err
+		return State{}, err
 	}
+	request, e1 := a.observeRequest(d)
+	s, e2 := a.observeProcess(ctx, vmid)
+	s.Request = request
+	s.Problems = append(a.unusableStorages(d), a.appends.Warnings(vmid, a.confPath(vmid), d.Text, d.file)...)
+	return s, errors.Join(e1, e2)
+}
+
+// Track remembers the text of the configuration.
+func (a *Agent) Track(_ string, d Desired, _ State) { a.appends.Note(d.VMID, d.Text, d.file) }
+
+func (a *Agent) observeRequest(d Desired) (r power.Request, err error) {
+	if d.Text == nil {
+		return r, nil
+	}
+	if r, err = a.boot.ObserveRequest(d.VMID, d.Text, d.PowerFile, a.shutdowns()); err != nil {
+		return r, err
+	}
+	if r.Power.On() {
+		if _, _, runs := (metered{a}).Running(d.VMID); !runs {
+			r.Deferred = a.locking().WhyDeferred(d.VMID, d.Text)
+		}
+	}
+	r.SkipLock = r.SkipLock || a.skipsLock(d.VMID)
+	return r, nil
+}
+
+func (a *Agent) observeProcess(ctx context.Context, vmid uint32) (s State, err error) {
 	s.Now = now()
 	if s.Record, s.Known, err = a.records().Load(vmid); err != nil {
 		return s, err
@@ -68,10 +101,7 @@ func (a *Agent) Observe(ctx context.Context, key string) (s State, err error) {
 			return s, fmt.Errorf("vm %d: %w", vmid, err)
 		}
 		if ok {
-			s.Record.Process = p
-			if err := a.records().Save(vmid, s.Record); err != nil {
-				return s, err
-			}
+			s.Record.Process, s.Orphan = p, true
 		}
 	}
 	if s.Record.Process.PID == 0 || !host.Proc.Alive(s.Record.Process) {
@@ -89,6 +119,15 @@ func (a *Agent) Observe(ctx context.Context, key string) (s State, err error) {
 		s.Status, s.Silent = "", err.Error()
 	}
 	return s, nil
+}
+
+// adopt records the process of a VM that an earlier agent has started.
+func (a *Agent) adopt(_ context.Context, vmid uint32, _ Action) error {
+	p, ok := a.byPIDFile(vmid)
+	if !ok {
+		return nil // it has just ended
+	}
+	return a.records().Update(vmid, func(r *record.Record) { r.Process = p })
 }
 
 // foreign refuses to touch a VM that something else started here.

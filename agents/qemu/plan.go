@@ -25,9 +25,22 @@ func (a Action) String() string {
 	return a.Transition.String()
 }
 
+// Describe returns the action as data.
+func (a Action) Describe() reconcile.Step {
+	step := a.Transition.Describe(layout.QEMU, a.Desired.VMID)
+	if c := a.Change; a.Verb == Change {
+		step.Verb, step.Reason = string(c.Do), c.Key+" has changed"
+		step.Interrupts = c.Do == hotplug.UnplugDisk || c.Do == hotplug.UnplugNIC || c.Do == hotplug.UnplugUSB
+	}
+	return step
+}
+
 // plan compares what is asked with what is there: the run state first, then the hardware. It is pure.
 func plan(d Desired, s State) (actions []Action, run power.Decision) {
 	run = power.Plan(d.goal(), s.runStatus())
+	if s.Orphan {
+		actions = append(actions, Action{Transition: power.Transition{Verb: power.DoAdopt}, Desired: d})
+	}
 	for _, step := range run.Steps {
 		actions = append(actions, Action{Transition: step, Desired: d})
 	}

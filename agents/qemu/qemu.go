@@ -88,6 +88,7 @@ type Options struct {
 type Agent struct {
 	Options
 
+	loop    func() *reconcile.Loop
 	appends conf.Appends
 	prober  *probe.Prober
 	system  host.System
@@ -136,6 +137,7 @@ func New(o Options) (*Agent, error) {
 		a.boot = &power.Boot{Tree: o.Tree, Node: o.Node, Kind: layout.QEMU, Kinds: []layout.Kind{layout.QEMU}, File: filepath.Join(o.RunDir, "boot-id"), Began: now(), Log: o.Log}
 	}
 	a.boot.ID = o.BootID
+	a.loop = sync.OnceValue(a.newLoop)
 	return a, nil
 }
 
@@ -148,21 +150,12 @@ func defaultTo(field *string, value string) {
 	}
 }
 
-// Loop returns the loop of the agent, for those who want its preview.
-func (a *Agent) Loop() *reconcile.Loop {
-	return reconcile.New(a, reconcile.Options{
-		Name: "qemu", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log,
-		Watches: []reconcile.Watch{
-			{Dir: a.confDir(), Key: func(name string) (string, bool) {
-				g, ok := layout.GuestOf(a.confDir() + "/" + name)
-				return fmt.Sprint(g.VMID), ok
-			}},
-			{Dir: layout.PowerDir, Key: func(name string) (string, bool) {
-				vmid, ok := layout.ParseVMID(name)
-				return name, ok && a.concerns(vmid)
-			}},
-			{Dir: "virtual-guest", Key: func(string) (string, bool) { return "", true }},
-		},
+// Loop returns the loop of the agent.
+func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
+
+func (a *Agent) newLoop() *reconcile.Loop {
+	return reconcile.NewLoop(a, reconcile.Options{
+		Name: "qemu", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log, Watches: []reconcile.Watch{a.files().Watch()},
 	})
 }
 
@@ -205,9 +198,7 @@ func (a *Agent) wake(ctx context.Context, vmid uint32) error {
 	}
 }
 
-func (a *Agent) confDir() string {
-	return "nodes/" + a.Node + "/" + layout.QEMU.Dir()
-}
+func (a *Agent) confDir() string { return "nodes/" + a.Node + "/" + layout.QEMU.Dir() }
 
 // files are the configurations of the node's VMs, for an agent that has the lock of
 // the VM already and tries again by itself where the tree is away.
@@ -223,15 +214,6 @@ func (a *Agent) locking() conf.Files {
 }
 
 func (a *Agent) confPath(vmid uint32) string { return a.files().Path(vmid) }
-
-// concerns reports whether a VMID belongs to a VM that is configured, or runs, here.
-func (a *Agent) concerns(vmid uint32) bool {
-	if _, err := os.Stat(filepath.Join(a.Tree, a.confPath(vmid))); err == nil {
-		return true
-	}
-	_, err := os.Stat(a.records().File(vmid))
-	return err == nil
-}
 
 // running names the VMs that have a record here, configured or not.
 func (a *Agent) running(context.Context) (keys []string, err error) {
@@ -268,7 +250,7 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 	if o.Record.Crash != "" {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "reason", Value: o.Record.Crash})
 	}
-	for _, w := range slices.Concat(d.Problems, o.Record.Warnings) {
+	for _, w := range slices.Concat(d.Problems, o.Problems, o.Record.Warnings) {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: w})
 	}
 	if d.Text == nil && o.alive() {
@@ -277,6 +259,7 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 	if d.Config == nil {
 		return r
 	}
+	d.Request = o.Request
 	left, run := plan(d, o)
 	r.Pending, r.Again = run.Pending, run.Again
 	for _, action := range left {
@@ -294,6 +277,7 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 
 // Plan is pure: the run state first, then what a running VM can take at once.
 func (a *Agent) Plan(d Desired, o State) []Action {
+	d.Request = o.Request
 	actions, _ := plan(d, o)
 	return actions
 }
@@ -301,7 +285,7 @@ func (a *Agent) Plan(d Desired, o State) []Action {
 // now is the wall clock in whole seconds, as records keep it.
 func now() time.Time { return time.Now().Truncate(time.Second) }
 
-var _ reconcile.Agent[Desired, State, Action] = (*Agent)(nil)
+var _ reconcile.Tracker[Desired, State] = (*Agent)(nil)
 
 // changes is the part of the plan that concerns the hardware.
 func changes(d Desired, o State) ([]hotplug.Action, []hotplug.Pending) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strconv"
 
 	"etcpve/agents/qemu/machine/cmdline"
 	guestfile "etcpve/cfs/format/guest"
@@ -14,7 +13,7 @@ import (
 // Command returns the command line a VM, or a snapshot of it, would be started
 // with now.
 func (a *Agent) Command(ctx context.Context, vmid uint32, snapshot string) (cmdline.Command, error) {
-	d, err := a.Desired(ctx, strconv.FormatUint(uint64(vmid), 10))
+	d, err := a.desiredNow(vmid)
 	if err == nil && d.Text == nil {
 		err = fmt.Errorf("%s: %w", a.confPath(vmid), os.ErrNotExist)
 	}

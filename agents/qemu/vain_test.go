@@ -30,15 +30,10 @@ func TestAVolumeOfNoStorageIsAProblem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := a.Desired(t.Context(), "100")
-	want := "nodes/n1/qemu-server/100.conf:4: scsi2: storage 'nost' does not exist"
-	if err != nil || !slices.Contains(d.Problems, want) || len(d.Problems) != len(readProblems(d))+1 {
-		t.Errorf("%v, %q; want %q", err, d.Problems, want)
+	d, e1 := a.desiredNow(100)
+	s, e2 := a.Observe(t.Context(), "100", d)
+	want := []string{"nodes/n1/qemu-server/100.conf:4: scsi2: storage 'nost' does not exist"}
+	if e1 != nil || e2 != nil || !slices.Equal(s.Problems, want) {
+		t.Errorf("%v, %v, %q; want %q", e1, e2, s.Problems, want)
 	}
-}
-
-// readProblems are those that the text alone has.
-func readProblems(d Desired) []string {
-	_, _, problems := readConfig(d.VMID, string(d.Text))
-	return problems
 }

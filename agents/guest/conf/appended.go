@@ -30,21 +30,33 @@ type snapshotLine struct{ snapshot, text string }
 // snapshotKeys are the settings that belong into a snapshot only.
 var snapshotKeys = []string{"parent", "snaptime", "snapstate", "vmstate", "runningcpu", "runningmachine", "running-nets-host-mtu"}
 
-// Warnings takes note of a guest's file, and returns a warning for each appended line that is
-// still in its snapshot. The configuration is nil if there is no file.
-func (a *Appends) Warnings(vmid uint32, path string, content []byte, c *guest.Config) (warnings []string) {
+// Note remembers a guest's file, which is nil if there is none, for later calls of Warnings.
+func (a *Appends) Note(vmid uint32, content []byte, c *guest.Config) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if c == nil || len(c.Snapshots) == 0 {
 		delete(a.guests, vmid)
-		return nil
+		return
 	}
 	if a.guests == nil {
 		a.guests = map[uint32]*appends{}
 	}
-	before, now := a.guests[vmid], &appends{text: content}
-	if a.guests[vmid] = now; before == nil {
-		return nil
+	lines, _ := a.guests[vmid].compare("", content, c)
+	a.guests[vmid] = &appends{content, lines}
+}
+
+// Warnings returns one for each appended line that is still in its snapshot.
+func (a *Appends) Warnings(vmid uint32, path string, content []byte, c *guest.Config) []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	_, warnings := a.guests[vmid].compare(path, content, c)
+	return warnings
+}
+
+// compare finds the appended lines in the next content of a file.
+func (before *appends) compare(path string, content []byte, c *guest.Config) (lines []snapshotLine, warnings []string) {
+	if before == nil || c == nil {
+		return nil, nil
 	}
 	firstNew := len(content) + 1 // no line has this number
 	if bytes.HasPrefix(content, before.text) && !c.Main.Has("lock") {
@@ -62,10 +74,10 @@ func (a *Appends) Warnings(vmid uint32, path string, content []byte, c *guest.Co
 			continue
 		}
 		if l.Number >= firstNew && sectionStart < firstNew || slices.Contains(before.lines, line) {
-			now.lines = append(now.lines, line)
+			lines = append(lines, line)
 			warnings = append(warnings, fmt.Sprintf("%s:%d: %s: appended to snapshot '%s', where it does not change the guest; move the line above the first [section]",
 				path, l.Number, key, section))
 		}
 	}
-	return warnings
+	return lines, warnings
 }

@@ -24,5 +24,6 @@ func TestALineAppendedToASnapshotGetsAWarning(t *testing.T) {
 		if got := strings.Join(a.Warnings(101, "101.conf", []byte(step.text), c), "\n"); got != step.want {
 			t.Errorf("%s: got %q, want %q", step.name, got, step.want)
 		}
+		a.Note(101, []byte(step.text), c)
 	}
 }

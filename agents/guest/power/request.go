@@ -1,6 +1,11 @@
 package power
 
-import "etcpve/cfs/layout"
+import (
+	"slices"
+
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
 
 // On reports whether a state needs the guest to have a process.
 func (s State) On() bool { return s == Running || s == Paused }
@@ -14,11 +19,28 @@ type Request struct {
 	SkipLock bool      // the node goes down, or a task overrides the guest's lock
 }
 
-// ReadRequest reads the request for a guest of the node; text is its configuration. The agent adds
-// Deferred and a task's SkipLock.
-func (b *Boot) ReadRequest(vmid uint32, text []byte, tasks Shutdowns) (r Request, err error) {
-	r.Mark = Mark(b.Tree, layout.Guest{VMID: vmid, Node: b.Node, Kind: b.Kind}, text) // first: a later write must change it
+// A File is the power file of a guest in a view.
+type File struct {
+	State   State
+	Unsaved bool // the view shows another content than the tree has
+}
+
+// ReadFile reads the power file of a guest.
+func ReadFile(v *view.View, vmid uint32) (File, error) {
+	word, err := v.Power(vmid)
+	return File{State(word), slices.Contains(v.Replaced(), layout.PowerPath(vmid))}, err
+}
+
+// ObserveRequest returns what a power file means for a guest of this node now, which depends on
+// when it was written and on the node's boot and tasks. text is the guest's configuration. The
+// agent adds Deferred and a task's SkipLock.
+func (b *Boot) ObserveRequest(vmid uint32, text []byte, file File, tasks Shutdowns) (r Request, err error) {
+	r.Mark = Mark(b.Tree, layout.Guest{VMID: vmid, Node: b.Node, Kind: b.Kind}, text)
 	r.SkipLock = b.Leaves(vmid)
+	if file.Unsaved && !r.SkipLock {
+		return Request{Power: file.State, Mark: "unsaved"}, nil
+	}
+	// The file is read again after its mark was taken, so that any later write changes the mark.
 	if r.Power, err = b.Asks(vmid); r.Power == Stopped && !r.SkipLock {
 		r.Shutdown = tasks.Current(vmid)
 	}

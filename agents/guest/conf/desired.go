@@ -1,0 +1,47 @@
+package conf
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"syscall"
+
+	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// Watch makes the VMIDs of the node's guests the keys of an agent.
+func (f Files) Watch() reconcile.Watch {
+	dir := "nodes/" + f.Node + "/" + f.Kind.Dir()
+	return reconcile.Watch{Dir: dir, Key: func(name string) (string, bool) {
+		g, ok := layout.GuestOf(dir + "/" + name)
+		return fmt.Sprint(g.VMID), ok
+	}}
+}
+
+// ReadIn returns the text of a guest's configuration in a view, nil if it has none on this node.
+// It also looks up the files that define the storages, mappings and CPU models which the text
+// names, so that an agent checks the guest again when one of them changes.
+func (f Files) ReadIn(v *view.View, vmid uint32) ([]byte, error) {
+	text, err := v.Read(f.Path(vmid))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	looked := map[string]bool{}
+	for _, reference := range format.Scan(f.Path(vmid), string(text)).Refers {
+		kind := reference.To.Kind
+		if kind == format.Volume {
+			kind = format.Storage
+		}
+		if path, ok := format.DefinedIn(kind); ok && kind != format.Node && !looked[path] {
+			looked[path] = true
+			_, _ = v.Exists(path) // whoever needs the content reports why it cannot be read
+		}
+	}
+	return text, nil
+}
