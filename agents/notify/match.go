@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/notification"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -36,7 +37,7 @@ func matches(m section.Parsed, e notification.Event) (bool, error) {
 		results = append(results, slices.Contains(schema.SplitList(rule), e.Severity))
 	}
 	for _, rule := range m.Values["match-calendar"] {
-		ok, err := during(rule, e.Time)
+		ok, err := during(rule, e.Time.In(host.Location()))
 		if err != nil {
 			return false, fmt.Errorf("matcher '%s': %w", m.ID, err)
 		}

@@ -143,6 +143,9 @@ func (s Service) hiding(k collection.Collection) collection.Collection {
 // keep writes secrets into their own file, and all else where everybody may read it.
 func (s Service) keep(k collection.Collection, do func(context.Context, *method.Call) error) func(context.Context, *method.Call) error {
 	return func(ctx context.Context, c *method.Call) error {
+		if err := checkParameters(c); err != nil {
+			return err
+		}
 		id := c.Values["name"]
 		own := &method.Call{Caller: c.Caller, Rights: c.Rights, Lists: c.Lists, Values: schema.Values{"name": id}}
 		shown := &method.Call{Caller: c.Caller, Rights: c.Rights, Lists: c.Lists, Values: schema.Values{}}

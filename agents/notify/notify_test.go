@@ -161,11 +161,18 @@ func TestTheBuiltinMatcherIsChanged(t *testing.T) {
 	tree.Put(templates+"/fencing-body.txt.hbs", "{{#if message}}{{message}}{{/if}}")
 	service := Service{Tree: tree.Dir, Node: "n1"}
 	const hooks, matcher = " /cluster/notifications/endpoints/webhook", " /cluster/notifications/matchers/default-matcher"
+	const refused = `null,"message":"Parameter verification failed.\n","errors":{`
 	s := tree.Serve(Table(service))
 	s.Want([][3]string{
 		{"PUT" + matcher + " target=hook", `null,"message":"Parameter verification failed.`},
 		{"POST" + hooks + " name=hook&method=post&secret=name=key,value=YWJj&url=" + sink.URL + "/{{secrets.key}}/{{title}}/{{message}}", "null}"},
 		{"PUT" + hooks + "/hook secret=name=key", "null}"},
+		{"PUT" + hooks + "/hook secret=abc", refused + `"secret":"expected name=NAME,value=BASE64"`},
+		{"PUT" + hooks + "/hook header=name=A,value=*", refused + `"header":"expected name=NAME,value=BASE64"`},
+		{"PUT" + hooks + "/hook body={{title}}", refused + `"body":"expected a text in base64"`},
+		{"POST /cluster/notifications/matchers name=typo&match-severity=eror", refused + `"match-severity":"unknown severity 'eror'`},
+		{"POST /cluster/notifications/matchers name=typo&match-field=vzdump", refused + `"match-field"`},
+		{"POST /cluster/notifications/matchers name=typo&match-calendar=daily", refused + `"match-calendar"`},
 		{"PUT" + matcher + " target=hook", "null}"},
 	})
 	event := notification.Event{Severity: "error", Title: "FENCE", Text: "n2", Fields: map[string]string{"type": "fencing", "hostname": "n1"}}
