@@ -16,7 +16,7 @@ import (
 
 func (d domain) add(ctx context.Context, c *method.Call) (any, error) {
 	kind, id := c.Values["type"], c.Values["storage"]
-	if err := suits(c, kind, true); err != nil {
+	if err := suits(c, kind, nil); err != nil {
 		return nil, err
 	}
 	began := false
@@ -112,20 +112,20 @@ func failure(s *storage.Config, err error) error {
 // aside are parameters that are no settings of a storage.
 var aside = []string{"delete", "digest", "storage", "type"}
 
-// suits refuses settings that a type does not take, or takes only once, and a new
-// storage that lacks one.
-func suits(c *method.Call, kind string, create bool) error {
+// suits refuses settings that a type does not take, a change of a fixed one, and a new
+// storage that lacks one. For a new storage, current is nil.
+func suits(c *method.Call, kind string, current *section.Section) error {
 	options := definitions.Storage.Types[kind].Options
 	for _, key := range slices.Sorted(slices.Values(c.Names())) {
 		switch option, takes := options[key]; {
 		case slices.Contains(aside, key):
 		case !takes:
 			return fmt.Errorf("unexpected property '%s'", key)
-		case !create && bool(option.Fixed):
+		case current != nil && bool(option.Fixed) && !slices.Equal(current.All(key), []string{c.Values[key]}):
 			return fmt.Errorf("can't change value of fixed parameter '%s'", key)
 		}
 	}
-	if !create {
+	if current != nil {
 		return nil
 	}
 	var missing []string

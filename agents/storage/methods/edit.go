@@ -31,7 +31,7 @@ func (d domain) set(ctx context.Context, c *method.Call) (any, error) {
 		if kind == nil {
 			return fmt.Errorf("storage '%s': type '%s' is not known here", id, s.Type)
 		}
-		if err := suits(c, s.Type, false); err != nil {
+		if err := suits(c, s.Type, &s); err != nil {
 			return err
 		}
 		for _, key := range schema.SplitList(c.Values["delete"]) {

@@ -36,8 +36,11 @@ func linkLocal(value string) error {
 	return nil
 }
 
-// mask accepts a netmask whose ones come first.
+// mask accepts a netmask whose ones come first, or their number, which is how the API returns it.
 func mask(value string) error {
+	if cidr4("0.0.0.0/"+value) == nil {
+		return nil
+	}
 	a, err := netip.ParseAddr(value)
 	if err != nil || !a.Is4() {
 		return because("value does not look like a valid IP netmask", value)
