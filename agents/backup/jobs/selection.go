@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -76,7 +77,7 @@ func Settings(section map[string][]string) map[string]string {
 	return all
 }
 
-// Check refuses a choice of guests or of the target that contradicts itself, by the setting that does.
+// Check refuses a choice of guests, target or retention that contradicts itself, by the setting that does.
 func Check(job map[string]string) map[string]string {
 	wrong := map[string]string{}
 	for _, name := range []string{"all", "exclude", "pool"} {
@@ -86,6 +87,10 @@ func Check(job map[string]string) map[string]string {
 	}
 	if job["storage"] != "" && job["dumpdir"] != "" {
 		wrong["dumpdir"] = "cannot use options 'storage' and 'dumpdir' at the same time"
+	}
+	keep, _ := storage.ParseRetention(job[pruneBackups]) // the schema refuses other mistakes
+	if err := keep.Check(); err != nil {
+		wrong[pruneBackups] = err.Error()
 	}
 	if job["vmid"] == "" && job["pool"] == "" && !schema.IsTrue(job["all"], job["exclude"] != "") {
 		wrong["vmid"] = "name guests, or a pool, or use all"

@@ -43,6 +43,7 @@ func TestJobsThatBringUsers(t *testing.T) {
 	tree, s := serve(t)
 	tree.Put("priv/jobs/realm-sync-staff.json", `{"node":"n1","upid":"UPID:n1:00000001:00000001:65920080:auth-realm-sync:corp:root@pam:"}`)
 	s.Want([][3]string{
+		{"POST /cluster/jobs/realm-sync/staff realm=corp&schedule=1:00", `null,"message":"Parameter verification failed.\n","errors":{"scope":"property is missing`, ""},
 		{"POST /cluster/jobs/realm-sync/staff realm=corp&schedule=2026-12-24%2018:00&scope=both&enabled=0", `null}`, `null,"message":"Permission check failed (/access/realm/corp, Realm.AllocateUser)"`},
 		{"PUT /cluster/jobs/realm-sync/staff schedule=sat%203:00&scope=users&comment=x", `null}`, `null,"message":"Permission check failed (/access/realm/corp, Realm.AllocateUser)"`},
 		{"PUT /cluster/jobs/realm-sync/staff schedule=sometimes", `null,"message":"Parameter verification failed.`, ""},

@@ -278,7 +278,16 @@ func (k Collection) verify(file *section.Document, id string) error {
 	}
 	for _, s := range parsed.Sections {
 		if s.ID == id && s.Broken {
-			return &method.Refusal{Status: http.StatusBadRequest, Text: fmt.Sprintf("%s '%s' lacks something that it needs", k.Noun, id)}
+			missing := map[string]string{}
+			for key, option := range k.Of.Types[s.Type].Options {
+				if !bool(option.Optional) && s.Values[key] == nil {
+					missing[key] = "property is missing and it is not optional"
+				}
+			}
+			if len(missing) > 0 {
+				return method.Unfit(missing)
+			}
+			return &method.Refusal{Status: http.StatusBadRequest, Text: fmt.Sprintf("%s '%s' has an invalid section in %s", k.Noun, id, k.File)}
 		}
 	}
 	if s, there := file.Section(id); there && k.Check != nil {
