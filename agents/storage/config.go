@@ -93,11 +93,8 @@ func (c *Config) OnNode(node string) bool {
 	return len(nodes) == 0 || slices.Contains(nodes, node)
 }
 
-// networked are the types that every node reaches under the same name.
-var networked = []string{"nfs", "cifs", "cephfs", "glusterfs", "rbd", "iscsi", "iscsidirect", "pbs", "esxi", "zfs"}
-
 // Shared reports whether all nodes see the same volumes.
-func (c *Config) Shared() bool { return c.Bool("shared") || slices.Contains(networked, c.Type) }
+func (c *Config) Shared() bool { return definitions.IsSharedStorage(c.Type, c.Bool("shared")) }
 
 // MakesDevices reports whether new volumes can be made that are files or devices of the node.
 func (c *Config) MakesDevices() bool {

@@ -8,6 +8,7 @@ import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
 )
 
@@ -16,6 +17,8 @@ import (
 func (d *daemon) protect(c *command.Command) string {
 	switch {
 	case d.o.local:
+	case strings.HasPrefix(c.Path, holding.Dir+"/"), strings.HasPrefix(c.To, holding.Dir+"/"):
+		return d.protectHolder(c)
 	case c.Op == command.Write:
 		return d.protectGuest(c.Path, c.Data)
 	case c.Op == command.Rename:

@@ -16,6 +16,7 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/database"
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -125,6 +126,9 @@ func (r restoration) bringBack(t *tree.Tree) (err error) {
 	}
 	for _, path := range sorted(paths) { // directories come before what is in them
 		e := paths[path]
+		if strings.HasPrefix(path, holding.Dir) { // where guests ran at the time of the backup
+			continue
+		}
 		if g, ok := layout.GuestOf(path); ok && guests[g.VMID] != "" {
 			path = guests[g.VMID] // it has moved since
 		}

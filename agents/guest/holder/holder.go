@@ -1,0 +1,103 @@
+// Package holder writes the records that name the one node which runs a guest, and tells agents
+// what follows from them.
+//
+// Every change is a compare-and-swap in the cluster file system. The package never starts or
+// stops a guest, and never concludes anything from a node's silence.
+package holder
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
+)
+
+// Update changes the record of a guest if change returns true, and reports whether it did. change
+// is called again if somebody else was quicker. A record without a node is removed.
+func Update(ctx context.Context, tree string, vmid uint32, change func(*holding.Record) bool) (changed bool, err error) {
+	path := filepath.Join(tree, holding.Path(vmid))
+	for ctx.Err() == nil {
+		before, err := os.ReadFile(path)
+		if errors.Is(err, os.ErrNotExist) {
+			err = makeDir(tree)
+		}
+		if err != nil {
+			return false, fmt.Errorf("holder record: %w", err)
+		}
+		r, err := holding.Parse(before).InForce(view.Dir(tree))
+		if err != nil || !change(&r) {
+			return false, err
+		}
+		if err = draft.SaveOver(path, before, r.Format(before), 0o640); err == nil {
+			if r.Node == "" {
+				_ = os.Remove(path) // the file system refuses if another node has claimed it meanwhile
+			}
+			return true, nil
+		}
+		if now, _ := os.ReadFile(path); !errors.Is(err, draft.ErrChanged) && (now == nil || bytes.Equal(now, before)) {
+			return false, fmt.Errorf("holder record: %w", err)
+		}
+	}
+	return false, ctx.Err()
+}
+
+// makeDir creates the directory of the records, but not on a bare mount point.
+func makeDir(tree string) error {
+	dir := filepath.Join(tree, holding.Dir)
+	if _, err := os.Stat(dir); err == nil {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(tree, "nodes")); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o755); !errors.Is(err, os.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// Claim makes a node the holder of a guest that it runs or is about to start. It returns false if
+// the guest is held elsewhere.
+func Claim(ctx context.Context, tree string, g layout.Guest, volumes []string) (bool, error) {
+	return Update(ctx, tree, g.VMID, func(r *holding.Record) bool {
+		if r.IsElsewhere(g.Node) {
+			return false
+		}
+		*r = holding.Record{Node: g.Node, Kind: g.Kind, State: holding.Running, Volumes: volumes, Problem: r.Problem}
+		return true
+	})
+}
+
+// Release removes the record of a guest if it names a node.
+func Release(ctx context.Context, tree string, vmid uint32, node string) error {
+	_, err := Update(ctx, tree, vmid, func(r *holding.Record) bool {
+		held := r.Node == node
+		*r = holding.Record{}
+		return held
+	})
+	return err
+}
+
+// Announce tells the cluster that a node has records for all its running guests of a kind, and
+// which of them are strays.
+func Announce(tree, node string, kind layout.Kind, strays []uint32) error {
+	var text []byte
+	for _, vmid := range strays {
+		text = fmt.Appendln(text, vmid)
+	}
+	path := filepath.Join(tree, holding.MarkerPath(node, kind))
+	if now, err := os.ReadFile(path); err == nil && bytes.Equal(now, text) {
+		return nil
+	}
+	if err := makeDir(tree); err != nil {
+		return err
+	}
+	return draft.Save(path, text, 0o640)
+}

@@ -1,0 +1,53 @@
+package holding
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
+)
+
+// taskLocks are the values of "lock" that a task removes again on the node where it has set them.
+var taskLocks = []string{"backup", "disk", "fstrim", "rollback", "snapshot", "snapshot-delete", "suspending"}
+
+// IsBound reports whether a stopped guest needs more than its file to change nodes: it has volumes
+// on a storage that is not shared, or a task works on it.
+func IsBound(c *guest.Config, storages *section.Document) bool {
+	if slices.Contains(taskLocks, c.Main.Get("lock")) {
+		return true
+	}
+	for _, s := range append(slices.Collect(maps.Values(c.Snapshots)), c.Main, c.Pending) {
+		ids := []string{s.Get("vmstate")}
+		for _, key := range s.Series("unused") {
+			ids = append(ids, strings.TrimPrefix(s.Get(key), "file="))
+		}
+		for _, v := range guest.Volumes(c.Kind, s) {
+			if (!v.IsCDROM() || v.IsCloudInit()) && !schema.IsTrue(v.Options["shared"], false) {
+				ids = append(ids, v.Volume)
+			}
+		}
+		if slices.ContainsFunc(ids, func(id string) bool { return isLocal(id, storages) }) {
+			return true
+		}
+	}
+	return false
+}
+
+func isLocal(volume string, storages *section.Document) bool {
+	id, _, onStorage := guest.Volume{Volume: volume}.Storage()
+	if _, _, unmade := guest.NewVolume(volume); !onStorage || unmade {
+		return false
+	}
+	for _, s := range storages.Sections {
+		if s.ID == id {
+			return !definitions.IsSharedStorage(s.Type, slices.ContainsFunc(s.Entries, func(e section.Entry) bool {
+				return e.Key == "shared" && schema.IsTrue(e.Value, true)
+			}))
+		}
+	}
+	return id == "local" // which exists without a section
+}
