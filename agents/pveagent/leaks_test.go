@@ -130,12 +130,13 @@ func TestSecretsStayOutOfFilesHistoryAndLogs(t *testing.T) {
 	d.write("nodes/n1/qemu-server/103.conf", "memory: 256\n")
 	d.write("nodes/n1/tasks/by-hand-4.tmp.1", "type: qmconfig\nid: 103\ncipassword: "+secret+"\n")
 	d.must(os.Rename(d.tree+"/nodes/n1/tasks/by-hand-4.tmp.1", d.tree+"/nodes/n1/tasks/by-hand-4"))
-	d.write("nodes/n1/tasks/by-hand-5", "type: unknown\npassword: "+secret+"\n")
 	d.awaitTasks(8)
 	for path, text := range map[string]string{
-		example:          "cipassword " + secret + "\n",
-		"datacenter.cfg": "http_proxy: ftp://joe:" + secret + "@proxy\n",
-		"storage.cfg":    "password " + secret + "\n",
+		example:                    "cipassword " + secret + "\n",
+		"datacenter.cfg":           "http_proxy: ftp://joe:" + secret + "@proxy\n",
+		"storage.cfg":              "password " + secret + "\n",
+		"nodes/n1/tasks/by-hand-5": "type: unknown\npassword: " + secret + "\n",
+		"nodes/n1/tasks/by-hand-6": "type: download\nurl: ftp://joe:" + secret + "@host/\n",
 	} {
 		if os.WriteFile(filepath.Join(d.tree, path), []byte(text), 0o640) == nil {
 			t.Errorf("%s took %q", path, text)

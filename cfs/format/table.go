@@ -12,6 +12,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/settings"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
@@ -27,6 +28,7 @@ type File struct {
 	// files take effect when they are saved.
 	HasAgent bool
 
+	only   func(path string) bool   // narrows the pattern; may be nil
 	reader func(path string) reader // nil if any content may be saved
 	scan   func(*scanner)           // nil if it defines and names nothing
 	// rewrite renames an object, or removes it if to is "", in a file whose references have no spans.
@@ -38,6 +40,7 @@ var table = []*File{
 	guestFile(layout.QEMU),
 	guestFile(layout.LXC),
 	{Pattern: layout.PowerDir + "/{vmid}", Refers: []Kind{Guest}, HasAgent: true, reader: newPowerReader, scan: (*scanner).ownedByGuest},
+	{Pattern: "nodes/{node}/tasks/{name}", HasAgent: true, only: tasks.IsRequest, reader: newRequestReader},
 
 	{Pattern: corosync.File, Defines: []Kind{Node}, reader: newCorosyncReader, scan: (*scanner).corosync},
 	{Pattern: corosync.File + ".new", reader: newCorosyncReader},
@@ -221,7 +224,7 @@ func Sectioned(path string) (*section.Definition, bool) {
 // Matches reports whether a path fits the row's pattern.
 func (f *File) Matches(path string) bool {
 	_, ok := f.match(path)
-	return ok
+	return ok && (f.only == nil || f.only(path))
 }
 
 // match returns what the placeholders of the pattern stand for in a path: the node, and the VMID or name.

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 func (d domain) realmMethods() []method.Method {
@@ -35,14 +36,7 @@ func (d domain) realmMethods() []method.Method {
 		{At: "GET" + at + "/check", Tool: "pveum realm check <realm>", Text: "Say what keeps the realm's server from letting people in. Nothing is changed.",
 			Do: d.checkRealm, Needs: allocate},
 		{At: "POST" + at + "/sync", Tool: "pveum realm sync <realm>", Text: "Bring users and groups of the realm's directory into user.cfg.", Do: d.syncRealm,
-			Needs: append(method.On("/access/realm/{realm}", "Realm.AllocateUser"), method.On("/access/groups", "User.Modify")...), Keys: schema.Keys{
-				"dry-run":         schema.Truth().Else(0).Says("Only say what would be changed."),
-				"enable-new":      schema.Truth().Else(1).Says("Let new users log in."),
-				"full":            schema.Truth().Says("Accepted, and without effect."),
-				"purge":           schema.Truth().Says("Accepted, and without effect."),
-				"remove-vanished": definitions.Realms.Base["sync-defaults-options"].Format.Keys["remove-vanished"].Else("none"),
-				"scope":           schema.Choice("users", "groups", "both").Says("What is brought."),
-			}},
+			Needs: append(method.On("/access/realm/{realm}", "Realm.AllocateUser"), method.On("/access/groups", "User.Modify")...), Keys: tasks.Parameters(syncTask)},
 	}
 }
 

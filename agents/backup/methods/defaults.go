@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/backup"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/tasks"
 )
 
 // seesStorage refuses callers who may not see the storage that they name, or the default one.
@@ -25,7 +26,7 @@ func (d domain) defaults(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	rules, r := keys(), method.Record{}
+	rules, r := tasks.BackupKeys(), method.Record{}
 	for key, rule := range rules {
 		if rule.Default != nil {
 			r[key] = method.Typed(rule, fmt.Sprint(rule.Default))

@@ -22,6 +22,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 )
@@ -44,7 +45,7 @@ func (d domain) collection() collection.Collection {
 func (d domain) jobs() []method.Method {
 	const at = " /cluster/backup"
 	audit, modify := method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")
-	taken := keys().With(schema.Keys{
+	taken := tasks.BackupKeys().With(schema.Keys{
 		"comment":       schema.Text().Long(512).Says("What the job is for."),
 		"dow":           schema.Named("pve-day-of-week-list").Else("mon,tue,wed,thu,fri,sat,sun").Needs("starttime").Says("Days of the week, in place of a schedule."),
 		"enabled":       schema.Truth().Else(1).Says("Make these backups."),

@@ -17,8 +17,8 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // Options are where the methods find what they need.
@@ -38,62 +38,14 @@ type domain struct{ Options }
 func Table(o Options) []method.Method {
 	d := domain{o}
 	return method.Table(nil, slices.Concat(d.jobs(), []method.Method{
-		{At: "POST /nodes/{node}/vzdump", Tool: "vzdump <vmid...>", Text: "Back up guests of a node.", OnNode: true, Judge: d.judge, Do: d.start, Keys: keys().With(schema.Keys{
-			"job-id": schema.Matching(`\S+`).Long(50).Says("The job that this backup is made for."),
-			"stdout": schema.Truth().Says("Write the archive of one guest to standard output, as a command alone can."),
-		})},
+		{At: "POST /nodes/{node}/vzdump", Tool: "vzdump <vmid...>", Text: "Back up guests of a node.", OnNode: true, Judge: d.judge, Do: d.start, Keys: tasks.Parameters(backup.Task)},
 		{At: "GET /nodes/{node}/vzdump/defaults", Text: "Show what a backup does that is not asked for anything else.", OnNode: true, Judge: d.seesStorage, Do: d.defaults,
 			Keys: schema.Keys{"storage": schema.Named("pve-storage-id").Says("The storage that it goes to.")}},
 		{At: "POST /nodes/{node}/vzdump/verify", Tool: "pvesm verify <volume>", Text: "Try a backup: restore its guest apart from everything, let it boot, and throw it away.", OnNode: true, Judge: d.mayTry, Do: d.verify,
-			Keys: schema.Keys{
-				"volume": schema.Text().Must().Says("The backup, STORAGE:NAME."),
-				"verify": keys()["verify"],
-			}},
+			Keys: tasks.Parameters(backup.VerifyTask)},
 		{At: "GET /nodes/{node}/vzdump/extractconfig", Text: "Show the configuration of the guest in a backup.", OnNode: true, Judge: d.mayExtract, Do: d.extract,
 			Keys: schema.Keys{"volume": schema.Text().Must().Says("The backup, STORAGE:NAME.")}},
 	})...)
-}
-
-// keys are those of a job that are about the backup, not about its time.
-func keys() schema.Keys {
-	defaults := map[string]any{"all": 0, "bwlimit": 0, "compress": "0", "ionice": 7, "lockwait": 180, "mailnotification": "always", "mode": "snapshot", "notification-mode": "auto",
-		"pigz": 0, "prune-backups": "keep-all=1", "quiet": 0, "remove": 1, "stdexcludes": 1, "stop": 0, "stopwait": 10, "zstd": 1}
-	all := schema.Keys{}
-	for name := range definitions.Jobs.Types["vzdump"].Options {
-		if slices.Contains([]string{"comment", "enabled", "repeat-missed", "schedule"}, name) {
-			continue
-		}
-		rule := *definitions.Jobs.Base[name]
-		rule.Optional, rule.Default, rule.Description = true, defaults[name], says[name]
-		all[name] = &rule
-	}
-	return all
-}
-
-var says = map[string]string{
-	"all":            "Back up all guests of the node.",
-	"bwlimit":        "KiB/s to read at most.",
-	"compress":       "How to compress: zstd, gzip, lzo or 1, or not.",
-	"dumpdir":        "Directory for archives, instead of a storage.",
-	"exclude":        "All guests but these.",
-	"fleecing":       "Storage with a directory for what VMs overwrite while they are read.",
-	"ionice":         "Priority at the disks of what compresses and of what reads containers: 0 is the highest, 8 idle.",
-	"lockwait":       "Minutes to wait for another run of this node.",
-	"mode":           "The guest goes on, stands still for a moment, or is switched off before.",
-	"notes-template": "Notes; {{cluster}}, {{guestname}}, {{node}} and {{vmid}} are filled in.",
-	"performance":    "How many reads of a VM's disk are under way at once: max-workers, 16.",
-	"pool":           "The guests of this pool.",
-	"protected":      "Refuse to remove the backup.",
-	"prune-backups":  "Which backups of a guest to keep.",
-	"remove":         "Remove those that are not kept; else, refuse more than that.",
-	"script":         "Program to run at each phase.",
-	"stop":           "Stop the backups that are running on this node first.",
-	"stopwait":       "Minutes that a guest may take to switch off.",
-	"storage":        "Storage for archives.",
-	"tmpdir":         "Directory for what guests overwrite while they are read.",
-	"verify":         "Have the backup boot, apart from everything: boot, with memory (MiB, 1024) and timeout (seconds, 600).",
-	"vmid":           "The guests.",
-	"zstd":           "Threads of zstd; 0 for half the processors.",
 }
 
 // start has a run begun, or ended.

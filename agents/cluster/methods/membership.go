@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -32,27 +33,17 @@ const (
 // membership are the methods that change who belongs to the cluster. 'pvecm' does it.
 func (d domain) membership() []method.Method {
 	const at = " /cluster/config"
-	node := func(votes float64, keys schema.Keys) schema.Keys {
-		return corosync.Linked(keys).With(schema.Keys{
-			"nodeid": schema.Integer().Min(1).Says("The id of the node, else the next free one."),
-			"votes":  schema.Integer().Min(votes).Says("The votes of the node."),
-		})
-	}
-	force := schema.Truth().Says("Although the node has guests, or is defined already.")
+	force := tasks.Parameters(joinTask)["force"]
 	return []method.Method{
-		{At: "POST" + at, Text: "Form a cluster of this node.", For: method.Root, Keys: node(1, schema.Keys{
-			"clustername":       schema.Named("pve-node").Long(15).Must().Says("The name of the cluster."),
-			"token-coefficient": schema.Integer().Min(0).Else(125).Says("Kept in corosync.conf."),
-		}), Do: func(ctx context.Context, c *method.Call) (any, error) {
+		{At: "POST" + at, Text: "Form a cluster of this node.", For: method.Root, Keys: tasks.Parameters(createTask), Do: func(ctx context.Context, c *method.Call) (any, error) {
 			return d.hand(ctx, c, task.Request{Type: createTask, ID: c.Values["clustername"], Params: c.Values})
 		}},
-		{At: "POST" + at + "/join", Text: "Add this node to the cluster of another.", For: method.Root, Do: d.join, Keys: node(0, schema.Keys{
+		{At: "POST" + at + "/join", Text: "Add this node to the cluster of another.", For: method.Root, Do: d.join, Keys: tasks.Parameters(joinTask).With(schema.Keys{
 			"hostname":    schema.Matching(`[^-\s]\S*`).Must().Says("A member of the cluster."),
 			"fingerprint": schema.Named("fingerprint").Must().Says("Of the member's certificate."),
 			"password":    schema.Text().Long(128).Must().Says("That of root on the member."),
-			"force":       force,
 		})},
-		{At: "POST" + at + "/nodes/{node}", Text: "Enter a node into the definition that joins later.", For: method.Root, Do: d.enter, Keys: node(0, schema.Keys{
+		{At: "POST" + at + "/nodes/{node}", Text: "Enter a node into the definition that joins later.", For: method.Root, Do: d.enter, Keys: tasks.MemberKeys(0).With(schema.Keys{
 			"node":        method.Node().Must(),
 			"apiversion":  schema.Integer().Says("What the new node speaks."),
 			"new_node_ip": schema.Named("ip").Says("Its address, if no link is given."),

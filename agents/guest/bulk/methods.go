@@ -8,41 +8,26 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 func trim(text []byte) []byte { return bytes.TrimSpace(text) }
 
 // Table returns all methods.
 func Table(o Options) []method.Method {
-	workers := schema.Integer().Min(1).Max(64).Says("How many are worked on at the same time.")
-	vms := schema.Named("pve-vmid-list").Says("Only these guests.")
-	list := &schema.Property{Type: "array", Items: schema.Named("pve-vmid"), Optional: true, Description: "These guests."}
-	older := schema.Integer().Min(1).Max(64).Says("The older name of max-workers.")
 	return method.Table(nil, []method.Method{
-		{At: "POST /nodes/{node}/startall", Tool: "pvenode startall", Text: "Start the guests of a node that start with it, in their order.", OnNode: true, Do: o.hand("startall"), Keys: schema.Keys{
-			"force": schema.Truth().Else("off").Says("Also those that do not start with the node."), "max-workers": workers, "vms": vms}},
-		{At: "POST /nodes/{node}/stopall", Tool: "pvenode stopall", Text: "Shut the guests of a node down, in the reverse order.", OnNode: true, Do: o.hand("stopall"), Keys: schema.Keys{
-			"force-stop": schema.Truth().Else(1).Says("End at once those that take too long."),
-			"timeout":    schema.Integer().Min(0).Max(7200).Else(180).Says("How many seconds each may take."), "max-workers": workers, "vms": vms}},
+		{At: "POST /nodes/{node}/startall", Tool: "pvenode startall", Text: "Start the guests of a node that start with it, in their order.", OnNode: true, Do: o.hand("startall"), Keys: tasks.Parameters("startall")},
+		{At: "POST /nodes/{node}/stopall", Tool: "pvenode stopall", Text: "Shut the guests of a node down, in the reverse order.", OnNode: true, Do: o.hand("stopall"), Keys: tasks.Parameters("stopall")},
 		{At: "POST /nodes/{node}/suspendall", Text: "Save the states of the VMs of a node, and end them.", OnNode: true, Do: o.hand("suspendall"),
-			Keys: schema.Keys{"max-workers": workers, "vms": vms}},
-		{At: "POST /nodes/{node}/migrateall", Tool: "pvenode migrateall <target>", Text: "Move the guests of a node to another one.", OnNode: true, Do: o.hand("migrateall"), Keys: schema.Keys{
-			"target":           schema.Named("pve-node").Must().Says("The other node."),
-			"with-local-disks": schema.Truth().Says("Also VMs with disks that only this node has."), "max-workers": workers, "maxworkers": older, "vms": vms}},
+			Keys: tasks.Parameters("suspendall")},
+		{At: "POST /nodes/{node}/migrateall", Tool: "pvenode migrateall <target>", Text: "Move the guests of a node to another one.", OnNode: true, Do: o.hand("migrateall"), Keys: tasks.Parameters("migrateall")},
 
 		{At: "GET /cluster/bulk-action", Text: "List what can be done to many.", Below: "name"},
 		{At: "GET /cluster/bulk-action/guest", Text: "List what can be done to many guests.", Below: "name"},
-		{At: "POST /cluster/bulk-action/guest/start", Text: "Start guests, wherever they are.", Do: o.spread("startall"), Keys: schema.Keys{
-			"timeout": schema.Integer().Says("Accepted."), "max-workers": workers, "maxworkers": older, "vms": list}},
-		{At: "POST /cluster/bulk-action/guest/shutdown", Text: "Shut guests down, wherever they are.", Do: o.spread("stopall"), Keys: schema.Keys{
-			"force-stop": schema.Truth().Else(1).Says("End at once those that take too long."),
-			"timeout":    schema.Integer().Else(180).Says("How many seconds each may take."), "max-workers": workers, "maxworkers": older, "vms": list}},
-		{At: "POST /cluster/bulk-action/guest/suspend", Text: "Suspend VMs, wherever they are.", Do: o.spread("suspendall"), Keys: schema.Keys{
-			"to-disk":      schema.Truth().Else(0).Says("Save their states and end them."),
-			"statestorage": schema.Named("pve-storage-id").Needs("to-disk").Says("Storage for the states."), "max-workers": workers, "maxworkers": older, "vms": list}},
-		{At: "POST /cluster/bulk-action/guest/migrate", Text: "Move guests to a node, wherever they are.", Do: o.spread("migrateall"), Keys: schema.Keys{
-			"target": schema.Named("pve-node").Must().Says("The node."), "online": schema.Truth().Says("Accepted; guests that run go on running."),
-			"with-local-disks": schema.Truth().Says("Also VMs with disks that only their node has."), "max-workers": workers, "maxworkers": older, "vms": list}},
+		{At: "POST /cluster/bulk-action/guest/start", Text: "Start guests, wherever they are.", Do: o.spread("startall"), Keys: tasks.Parameters(Spread + "startall")},
+		{At: "POST /cluster/bulk-action/guest/shutdown", Text: "Shut guests down, wherever they are.", Do: o.spread("stopall"), Keys: tasks.Parameters(Spread + "stopall")},
+		{At: "POST /cluster/bulk-action/guest/suspend", Text: "Suspend VMs, wherever they are.", Do: o.spread("suspendall"), Keys: tasks.Parameters(Spread + "suspendall")},
+		{At: "POST /cluster/bulk-action/guest/migrate", Text: "Move guests to a node, wherever they are.", Do: o.spread("migrateall"), Keys: tasks.Parameters(Spread + "migrateall")},
 	}...)
 }
 

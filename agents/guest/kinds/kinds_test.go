@@ -132,7 +132,8 @@ func TestASecondKindBringsOnlyItsOwn(t *testing.T) {
 	go func() { _ = agent.Run(t.Context()) }()
 	for _, r := range []task.Request{
 		{Type: "vzsnapshot", ID: "101", Params: map[string]string{"snapname": "before"}},
-		{Type: "resize", ID: "101"}, {Type: "resize", ID: "100"},
+		{Type: "resize", ID: "101", Params: map[string]string{"disk": "rootfs", "size": "+1M"}},
+		{Type: "resize", ID: "100", Params: map[string]string{"disk": "scsi0", "size": "+1M"}},
 		{Type: "qmdestroy", ID: "102"},
 	} {
 		if err := (task.Asking{Tree: tree, Node: "n1"}).Do(t.Context(), r); err != nil {

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/method"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/user"
 )
 
@@ -24,7 +25,7 @@ func (a *Asked) authorizeChange(ch *edit.Change) error {
 	before.Main, before.Pending = before.Main.Folded(), before.Pending.Folded()
 	after := before.Clone()
 	implied := func(key string) bool { // these go with the saved state of a VM
-		return slices.Contains(ch.Delete, "vmstate") && key != "vmstate" && !slices.Contains(schema.SplitList(a.Params["delete"]), key) && (key == "lock" || slices.Contains(kept, key))
+		return slices.Contains(ch.Delete, "vmstate") && key != "vmstate" && !slices.Contains(schema.SplitList(a.Params["delete"]), key) && (key == "lock" || slices.Contains(tasks.KeptKeys, key))
 	}
 	removed := slices.DeleteFunc(slices.Clone(ch.Delete), implied)
 	set := slices.DeleteFunc(append(ch.Set.Keys(), "description"), func(key string) bool { return !ch.Set.Has(key) })

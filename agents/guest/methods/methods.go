@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
@@ -59,9 +60,9 @@ type Driver interface {
 
 // An Extra is what a kind of guest adds to a method that other kinds have too.
 type Extra struct {
-	Keys  schema.Keys
-	Root  string // names of parameters for root alone
-	Check Check  // comes before those of the method
+	Keys  schema.Keys // of a method without a task; the others have theirs in cfs/format/tasks
+	Root  string      // names of parameters for root alone
+	Check Check       // comes before those of the method
 }
 
 // one is where a guest is in the API. The kind and its tool are filled in by Table.
@@ -80,7 +81,7 @@ func Table(d Domain) []method.Method {
 
 // Names are the rules of what stands in the paths of guests.
 func Names() schema.Keys {
-	return schema.Keys{"vmid": method.VMID().Must(), "snapname": snapshotName().Must()}
+	return schema.Keys{"vmid": method.VMID().Must(), "snapname": tasks.SnapshotName().Must()}
 }
 
 // keys are the parameters of what is done, with those of the kind.
@@ -88,8 +89,9 @@ func (d Domain) keys(what string, shared schema.Keys) schema.Keys {
 	return shared.With(d.Extras[what].Keys)
 }
 
-func snapshotName() *schema.Property {
-	return schema.Named("pve-configid").Long(40).Says("Name of the snapshot.")
+// taskKeys are the parameters of the task that does something with this kind of guest.
+func (d Domain) taskKeys(what string) schema.Keys {
+	return tasks.Parameters(guest.TaskType(d.Kind, what))
 }
 
 // audit is what whoever looks at a guest needs.
@@ -106,7 +108,7 @@ func (d Domain) reading() []method.Method {
 		{At: "GET" + one + "/rrd", Text: "Draw a graph of what a guest took.", Needs: audit(), Do: d.About(history), Keys: sample.GraphKeys()},
 		{At: "GET" + one + "/config", Tool: "{tool} config <vmid>", Text: "Show the configuration of a guest, with pending changes in effect.", Needs: audit(), Do: d.About(shown), Keys: schema.Keys{
 			"current":  schema.Truth().Says("Leave pending changes out."),
-			"snapshot": snapshotName().Says("Show the configuration of a snapshot."),
+			"snapshot": tasks.SnapshotName().Says("Show the configuration of a snapshot."),
 		}},
 		{At: "GET" + one + "/pending", Tool: "{tool} pending <vmid>", Text: "Show the configuration of a guest with what waits for a restart.", Needs: audit(), Do: d.About(pending)},
 	}

@@ -25,11 +25,7 @@ func (d Domain) moves() []method.Method {
 		{At: "GET" + one + "/migrate", Text: "Show what stands against moving a guest.", Needs: needs, Do: d.About(conditions),
 			Keys: schema.Keys{"target": method.Node().Says("The node.")}},
 		{At: "POST" + one + "/migrate", Tool: "{tool} migrate <vmid> <target>", Text: "Move a guest to another node, with its disks that only this node has. The task is one of this node.",
-			Needs: needs, Do: d.Task("migrate", Unlocked, leave), Keys: d.keys("migrate", schema.Keys{
-				"target":  schema.Named("pve-node").Must().Says("The node."),
-				"online":  schema.Truth().Says("Move it while it runs."),
-				"bwlimit": Bandwidth(),
-			})},
+			Needs: needs, Do: d.Task("migrate", Unlocked, leave), Keys: d.taskKeys("migrate")},
 	}
 }
 

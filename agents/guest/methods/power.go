@@ -6,29 +6,22 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/format/schema"
 )
 
 // power are the methods that start and stop guests.
 func (d Domain) power() []method.Method {
 	const status = one + "/status"
 	needs := method.On("/vms/{vmid}", "VM.PowerMgmt")
-	skip := schema.Keys{"skiplock": SkipLock()}
 	return []method.Method{
 		{At: "POST" + status + "/start", Tool: "{tool} start <vmid>", Text: "Start a guest and wait until it runs. One that was suspended to disk goes on.",
-			Needs: needs, Do: d.Task("start", start), Keys: d.keys("start", skip)},
+			Needs: needs, Do: d.Task("start", start), Keys: d.taskKeys("start")},
 		{At: "POST" + status + "/stop", Tool: "{tool} stop <vmid>", Text: "End a guest at once, as by pulling its plug.",
-			Needs: needs, Do: d.Task("stop", stop), Keys: d.keys("stop", skip.With(schema.Keys{
-				"overrule-shutdown": schema.Truth().Else(0).Says("Stop the tasks that wait for the guest to shut down first."),
-			}))},
+			Needs: needs, Do: d.Task("stop", stop), Keys: d.taskKeys("stop")},
 		{At: "POST" + status + "/shutdown", Tool: "{tool} shutdown <vmid>",
 			Text:  "Ask a guest to shut down, and wait until it is off. After the timeout the task fails and the guest runs on, unless forceStop is set.",
-			Needs: needs, Do: d.Task("shutdown", shutdown), Keys: d.keys("shutdown", schema.Keys{
-				"timeout":   Timeout(),
-				"forceStop": schema.Truth().Else(0).Says("End the guest at once when the time is over."),
-			})},
+			Needs: needs, Do: d.Task("shutdown", shutdown), Keys: d.taskKeys("shutdown")},
 		{At: "POST" + status + "/reboot", Tool: "{tool} reboot <vmid>", Text: "Shut a guest down and start it again, with what waited for that.",
-			Needs: needs, Do: d.Task("reboot", Unlocked, Unpaused, Running), Keys: d.keys("reboot", schema.Keys{"timeout": Timeout()})},
+			Needs: needs, Do: d.Task("reboot", Unlocked, Unpaused, Running), Keys: d.taskKeys("reboot")},
 	}
 }
 

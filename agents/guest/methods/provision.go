@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/method"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
@@ -28,31 +29,15 @@ func (d Domain) provisioning() []method.Method {
 	resizes := map[layout.Kind]string{layout.QEMU: "disk resize", layout.LXC: "resize"}[d.Kind]
 	return []method.Method{
 		{At: "DELETE" + one, Tool: "{tool} destroy <vmid>", Text: "Remove a stopped guest with its volumes.", Needs: allocate, Do: d.Task("destroy", Unlocked, removable),
-			Keys: d.keys("destroy", schema.Keys{
-				"purge":                      schema.Truth().Says("Take it out of HA and of backup jobs."),
-				"destroy-unreferenced-disks": schema.Truth().Says("Remove volumes of this VMID that the configuration does not name."),
-			})},
+			Keys: d.taskKeys("destroy")},
 		{At: "POST" + one + "/clone", Tool: "{tool} clone <vmid> <newid>", Text: "Make a new guest from a guest, a template or a snapshot. A template is cloned linked, unless told.",
-			Needs: mayClone, Do: d.Task("clone", Unlocked, cloneable), Keys: d.keys("clone", schema.Keys{
-				"newid":       Other("VMID of the clone.").Must(),
-				"description": schema.Text().Says("Description of the clone."),
-				"snapname":    snapshotName().Says("Clone this snapshot."),
-				"full":        schema.Truth().Says("Copy all disks."),
-				"storage":     StorageID("Storage of the copies."),
-				"pool":        Pool(),
-				"target":      schema.Named("pve-node").Says("Node of the clone, if all its disks are shared."),
-				"bwlimit":     Bandwidth(),
-			})},
-		{At: "POST" + one + "/template", Tool: "{tool} template <vmid>", Text: "Make a guest a template.", Needs: allocate, Do: d.Task("template", Unlocked), Keys: d.keys("template", nil)},
+			Needs: mayClone, Do: d.Task("clone", Unlocked, cloneable), Keys: d.taskKeys("clone")},
+		{At: "POST" + one + "/template", Tool: "{tool} template <vmid>", Text: "Make a guest a template.", Needs: allocate, Do: d.Task("template", Unlocked), Keys: d.taskKeys("template")},
 		{At: "PUT" + one + "/resize", Tool: "{tool} " + resizes + " <vmid> <disk> <size>", Text: "Grow a disk.", Needs: method.On("/vms/{vmid}", "VM.Config.Disk"),
-			Do: d.Task("resize", Unlocked, resizable), Keys: d.keys("resize", schema.Keys{
-				"disk":   schema.Choice(Drives(d.Kind)...).Must().Says("Key of the disk."),
-				"size":   schema.Matching(`\+?\d+(\.\d+)?[KMGT]?`).Must().Says("New size, or +SIZE to be added."),
-				"digest": Digest(),
-			})},
+			Do: d.Task("resize", Unlocked, resizable), Keys: tasks.ResizeKeys(d.Kind)},
 		{At: "GET" + one + "/feature", Text: "Show whether the disks of a guest can have a snapshot, a clone or a copy.", Needs: audit(), Do: d.About(feature), Keys: schema.Keys{
 			"feature":  schema.Choice("snapshot", "clone", "copy").Must().Says("What they shall have."),
-			"snapname": snapshotName(),
+			"snapname": tasks.SnapshotName(),
 		}},
 	}
 }

@@ -34,17 +34,8 @@ func Changers(kind layout.Kind) []method.Need { return method.OneOn("/vms/{vmid}
 func (d Domain) settings() []method.Method {
 	return []method.Method{
 		{At: "PUT" + one + "/config", Tool: "{tool} set <vmid>", Text: "Change the configuration of a guest. The options are the settings of its file.",
-			Needs: Changers(d.Kind), Do: d.About(Set), TakesEmpty: true, Keys: d.SetKeys()},
+			Needs: Changers(d.Kind), Do: d.About(Set), TakesEmpty: true, Keys: d.taskKeys("config")},
 	}
-}
-
-// SetKeys are what a change of settings takes.
-func (d Domain) SetKeys() schema.Keys {
-	return d.keys("set", Settable(d.Kind).With(schema.Keys{
-		"delete": schema.Named("pve-configid-list").Says("Settings to remove. A disk becomes unused; an unused one is removed with its data."),
-		"revert": schema.Named("pve-configid-list").Says("Pending changes to take back."),
-		"digest": Digest(),
-	}))
 }
 
 // Wanted are the parameters that give settings a value.

@@ -21,15 +21,15 @@ func (d Domain) snapshots() []method.Method {
 	return []method.Method{
 		{At: "GET" + one + "/snapshot", Tool: "{tool} listsnapshot <vmid>", Text: "Show the tree of snapshots.", Needs: audit(), Below: "name", Do: d.About(listSnapshots)},
 		{At: "POST" + one + "/snapshot", Tool: "{tool} snapshot <vmid> <snapname>", Text: "Make a snapshot of a guest.", Needs: change, Do: d.Task("snapshot", Unlocked, reserved),
-			Keys: d.keys("snapshot", schema.Keys{"snapname": snapshotName().Must(), "description": schema.Text().Says("A comment.")})},
+			Keys: d.taskKeys("snapshot")},
 		{At: "GET" + named, Text: "List what there is to ask about a snapshot.", Below: "cmd"},
 		{At: "DELETE" + named, Tool: "{tool} delsnapshot <vmid> <snapname>", Text: "Remove a snapshot.", Needs: change, Do: d.Task("delsnapshot", Unlocked),
-			Keys: schema.Keys{"force": schema.Truth().Says("Remove it from the configuration even if that of a disk fails.")}},
+			Keys: d.taskKeys("delsnapshot")},
 		{At: "GET" + named + "/config", Text: "Show the configuration of a snapshot.", Needs: method.OneOn("/vms/{vmid}", "VM.Snapshot", "VM.Snapshot.Rollback", "VM.Audit"), Do: d.About(snapshotConfig)},
 		{At: "PUT" + named + "/config", Text: "Change the description of a snapshot.", Needs: change, Do: d.About(describe),
 			Keys: schema.Keys{"description": schema.Text().Says("A comment.")}},
 		{At: "POST" + named + "/rollback", Tool: "{tool} rollback <vmid> <snapname>", Text: "Return a guest to a snapshot. With saved memory it runs again, else it is stopped.",
-			Needs: back, Do: d.Task("rollback", Unlocked, mayStart, authorizeRollback), Keys: schema.Keys{"start": schema.Truth().Says("Start it afterwards.")}},
+			Needs: back, Do: d.Task("rollback", Unlocked, mayStart, authorizeRollback), Keys: d.taskKeys("rollback")},
 	}
 }
 

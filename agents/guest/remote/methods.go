@@ -10,27 +10,19 @@ import (
 	"etcpve/agents/guest"
 	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
 // pathOf is where a guest of a kind is in the API.
 func pathOf(kind layout.Kind) string { return " /nodes/{node}/" + string(kind) + "/{vmid}" }
 
-// Method is the method that moves a guest to another cluster, with the parameters that its kind adds.
-func Method(d guests.Domain, own schema.Keys) method.Method {
+// Method is the method that moves a guest to another cluster.
+func Method(d guests.Domain) method.Method {
 	return method.Method{
 		At: "POST" + pathOf(d.Kind) + "/remote_migrate", Tool: guest.Tool(d.Kind) + " remote-migrate <vmid> <target-vmid> <target-endpoint>",
 		Text:   "Move a " + guest.Noun(d.Kind) + " to another cluster through its API. Unless it is to be deleted, it stays here, stopped and locked.",
-		OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Migrate"), Do: d.About(sendAway), Keys: schema.Keys{
-			"target-vmid":     guests.Other("VMID there."),
-			"target-endpoint": schema.Named("proxmox-remote").Must().Says("The other cluster: host=, apitoken=, fingerprint=, port=."),
-			"target-bridge":   schema.Named("bridge-pair-list").Must().Says("Bridges there: FROM:TO pairs, a single one for all others, or 1 for the same."),
-			"target-storage":  schema.Named("storage-pair-list").Must().Says("Storages there, likewise."),
-			"online":          schema.Truth().Says("Move it while it runs."),
-			"delete":          schema.Truth().Else(0).Says("Remove it here afterwards."),
-			"bwlimit":         guests.Bandwidth(),
-		}.With(own),
+		OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Migrate"), Do: d.About(sendAway), Keys: tasks.RemoteMigrateKeys(d.Kind),
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // A Method is one thing that can be asked of a domain. It has Do, Take or Upgrade, or Below
@@ -81,11 +82,7 @@ func (m *Method) Path() string { return m.At[strings.IndexByte(m.At, ' ')+1:] }
 func Node() *schema.Property { return schema.Named("pve-node").Says("The cluster node name.") }
 
 // VMID is the rule of the number of a guest.
-func VMID() *schema.Property {
-	p := schema.Integer().Min(100).Max(999999999).Says("The number of the guest.")
-	p.Format.Name = "pve-vmid"
-	return p
-}
+func VMID() *schema.Property { return tasks.VMID() }
 
 // Table completes methods with the parameters in their paths. Each name stands for the
 // same thing in all of them; {node} is known, and any other is a text.

@@ -44,6 +44,9 @@ const maxMissed = 4
 // request was renamed.
 const requestKey = "request"
 
+// ownPrefix starts the names of the requests that Asking writes.
+const ownPrefix = "request-"
+
 // An Asking is one wish and how it is followed.
 type Asking struct {
 	Tree, Node string
@@ -197,7 +200,7 @@ func pause(ctx context.Context, wait time.Duration) error {
 
 // drop puts a request where the node finds it, and returns its name.
 func (a Asking) drop(ctx context.Context, r Request) (string, error) {
-	name := "request-" + rand.Text()
+	name := ownPrefix + rand.Text()
 	if r.Params = maps.Clone(r.Params); r.Params == nil {
 		r.Params = map[string]string{}
 	}
@@ -212,6 +215,9 @@ func (a Asking) drop(ctx context.Context, r Request) (string, error) {
 		return "", err
 	}
 	text, err := seal(a.Tree, r.String())
+	if err == nil {
+		err = checkKeys(r.Type, text) // the mount would refuse it without saying why
+	}
 	if err != nil {
 		return "", err
 	}

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"etcpve/cfs/format/tasks"
 )
 
 // claimKey begins the parameters by which a task notes what it makes or removes,
@@ -85,7 +87,7 @@ func Release(tree string, nodes []string, is func(thing string) bool) error {
 				if !is(thing) {
 					continue
 				}
-				if err := appendTo(filepath.Join(dir, f.Name), line(claimKey+asKey.Replace(thing), released)); err != nil && !errors.Is(err, os.ErrNotExist) {
+				if err := appendTo(filepath.Join(dir, f.Name), tasks.Line(claimKey+asKey.Replace(thing), released)); err != nil && !errors.Is(err, os.ErrNotExist) {
 					return err
 				}
 			}

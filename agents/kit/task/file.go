@@ -1,13 +1,15 @@
 package task
 
 import (
-	"fmt"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
 )
 
@@ -30,7 +32,9 @@ type File struct {
 	Limit   int    // seconds it may take; 0 for no limit
 	Written time.Time
 
-	size int // in bytes
+	text  string // as it was read
+	named string // the named request that started the task
+	saved uint64 // the version of that request
 }
 
 // silenced reports whether another node took this one for dead, and so does not
@@ -41,16 +45,13 @@ func (f File) silenced() bool { return strings.HasPrefix(f.Status, unknown) }
 func (f File) Fine() bool { return fine(f.Status) }
 
 func parseFile(name, text string) File {
-	f := File{Name: name, size: len(text), Request: Request{User: DefaultUser, Params: map[string]string{}}}
+	f := File{Name: name, text: text, Request: Request{User: DefaultUser, Params: map[string]string{}}}
 	if id, err := upid.Parse(name); err == nil {
 		f.UPID = id
 	}
-	for line := range strings.Lines(text) {
-		key, value, ok := strings.Cut(strings.TrimSpace(line), ":")
-		if !ok || strings.HasPrefix(key, "#") {
-			continue
-		}
-		switch value = strings.TrimSpace(value); key {
+	for _, s := range tasks.Settings(text) {
+		switch key, value := s.Key, s.Value; key {
+		case "":
 		case "type":
 			f.Request.Type = value
 		case "id":
@@ -58,17 +59,20 @@ func parseFile(name, text string) File {
 		case "user":
 			f.Request.User = value
 		case "status":
-			f.Status = value
+			f.Status = s.Raw
 		case "endtime":
 			f.Ended, _ = strconv.ParseInt(value, 10, 64) // 0, as while it runs, for what is no number
 		case "stop":
-			f.Stop = value != "" && value != "0"
+			truth, known := schema.Bool(value)
+			f.Stop = truth || !known && value != ""
 		case "time-limit":
 			f.Limit, _ = strconv.Atoi(value) // 0, which is none, for what is no number
+		case nameKey:
+			f.named = value
+		case savedKey:
+			f.saved, _ = strconv.ParseUint(value, 10, 64) // the agent wrote it
 		default:
-			if isParameter(key) {
-				f.Request.Params[key] = decode(value)
-			}
+			f.Request.Params[key] = value
 		}
 	}
 	return f
@@ -79,38 +83,36 @@ func (r Request) String() string {
 	var b strings.Builder
 	add := func(key, value string) {
 		if value != "" {
-			b.WriteString(line(key, value))
+			b.WriteString(tasks.Line(key, value))
 		}
 	}
 	add("type", r.Type)
 	add("id", r.ID)
 	add("user", r.User)
 	for _, key := range slices.Sorted(maps.Keys(r.Params)) {
-		b.WriteString(line(key, r.Params[key])) // an empty one too: it may remove a setting
+		b.WriteString(tasks.Line(key, r.Params[key])) // an empty one too: it may remove a setting
 	}
 	return b.String()
 }
 
-// blank stands for a value of one space, such as a boot order without devices. Without it
-// the value would be read as empty, which removes a setting.
-const blank = "%20"
-
-func line(key, value string) string {
-	if value == " " {
-		return fmt.Sprintf("%s: %s\n", key, blank)
-	}
-	return fmt.Sprintf("%s: %s\n", key, escape.Replace(value))
+// normalized returns the request as its handler reads it.
+func (r Request) normalized() Request {
+	r.Params = tasks.Normalize(r.Type, r.ID, r.Params)
+	return r
 }
 
-func decode(value string) string {
-	if value == blank {
-		return " "
+// checkKeys returns the keys of a request that do not fit the row of its type.
+func checkKeys(kind, text string) error {
+	if _, ok := tasks.Find(kind); !ok {
+		return nil // the agent knows whether it has a handler
 	}
-	return unescape.Replace(value)
+	var reasons []string
+	for _, problem := range tasks.Check(text, true) {
+		problem.Line, problem.Column = 0, 0
+		reasons = append(reasons, problem.Error())
+	}
+	if reasons == nil {
+		return nil
+	}
+	return errors.New(strings.Join(reasons, "; "))
 }
-
-// escaping keeps a value on its line.
-var (
-	escape   = strings.NewReplacer("%", "%25", "\n", "%0A", "\r", "%0D")
-	unescape = strings.NewReplacer("%25", "%", "%0A", "\n", "%0D", "\r")
-)

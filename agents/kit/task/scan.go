@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
@@ -30,7 +31,7 @@ func scan(dir string) ([]File, error) {
 	for _, e := range entries {
 		f, ok := known[e.Name()]
 		if !ok {
-			if e.IsDir() || layout.IsTemporary(e.Name()) {
+			if e.IsDir() || layout.IsTemporary(e.Name()) || tasks.IsIgnored(e.Name()) {
 				continue
 			}
 			text, err := os.ReadFile(filepath.Join(dir, e.Name()))

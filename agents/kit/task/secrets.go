@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/secret"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -54,7 +55,7 @@ func unseal(tree string, r Request, log *Log) (Request, error) {
 		if err != nil {
 			return r, err
 		}
-		r.Params[key] = unescape.Replace(value)
+		r.Params[key] = tasks.Decode(value)
 	}
 	for key, value := range r.Params {
 		log.secrets = append(log.secrets, secret.Parts(key, value)...)

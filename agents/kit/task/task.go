@@ -3,7 +3,9 @@
 // A request is a file in nodes/NODE/tasks with lines "key: value": type, id,
 // user, and parameters. The agent of that node claims it by renaming it to its
 // UPID, runs the handler of its type, keeps the log, and appends "status" and
-// "endtime" to the file. Any node can ask any node.
+// "endtime" to the file. Any node can ask any node. A request without
+// the key "request" is an operator's: it stays under its name, a copy of it is claimed, and
+// saving it twice starts one task. cfs/format/tasks has the keys of each type.
 //
 // A line "stop: 1" in the file of a running task ends it, as does "time-limit:
 // SECONDS" when they are over, or the removal of the file.
@@ -21,7 +23,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
 )
 
@@ -113,7 +115,7 @@ func (a *Agent) Loop() *reconcile.Loop {
 		Name: "task", Tree: a.Tree, Node: a.Node, Log: a.Log, Parallel: maxTasks,
 		Settle: time.Millisecond, // every verb waits for that twice
 		Watches: []reconcile.Watch{{Dir: Dir(a.Node), Key: func(name string) (string, bool) {
-			return name, !strings.HasPrefix(name, ".")
+			return name, !tasks.IsIgnored(name)
 		}}},
 	})
 }
@@ -137,8 +139,10 @@ const (
 	Begin     Step = "run"
 	Record    Step = "record the end of"
 	Interrupt Step = "record as interrupted"
+	Limit     Step = "pass stop or time-limit on to"
 	Refuse    Step = "refuse"
 	Remove    Step = "remove"
+	Forget    Step = "forget a removed request"
 )
 
 // An Action is one step of one task.
@@ -163,6 +167,9 @@ type State struct {
 	Ended bool // and has come to its end
 	Alive bool // the agent that claimed it still runs, though it is another one
 	Now   time.Time
+
+	naming   naming // of a named request
+	isResult bool   // the task is the last one of a named request, and stays with it
 }
 
 // Desired reads the file of a task.
@@ -189,29 +196,43 @@ func (a *Agent) Desired(_ context.Context, key string) (File, error) {
 // Observe tells whether this process has begun the task.
 func (a *Agent) Observe(_ context.Context, key string) (State, error) {
 	a.mu.Lock()
-	defer a.mu.Unlock()
 	_, ended := a.ended[key]
 	s := State{Begun: a.seen[key], Ended: ended, Now: time.Now()}
-	if id, err := upid.Parse(key); err == nil && !a.mine(id) {
+	a.mu.Unlock()
+	id, err := upid.Parse(key)
+	if err != nil {
+		s.naming, err = a.observeNamed(key)
+		return s, err
+	}
+	if !a.mine(id) {
 		s.Alive = claimant(id) != a.self && host.Proc.Alive(claimant(id)) // an agent of the same number ended with the last boot
 	}
+	s.isResult = s.Now.Sub(time.Unix(id.StartTime, 0)) >= keepEnded && a.isResult(key)
 	return s, nil
 }
 
 // Plan decides the next step of a task.
 func (a *Agent) Plan(f File, s State) []Action {
 	switch {
+	case f.Name == "" && s.naming.gone:
+		return []Action{{Step: Forget}}
 	case f.Name == "":
 		return nil
+	case f.isNamed():
+		return a.planNamed(f, s)
 	case f.Status != "" && !f.silenced():
-		if s.Now.Sub(f.Written) >= keepEnded {
+		if s.Now.Sub(f.Written) >= keepEnded && !s.isResult {
 			return []Action{{Step: Remove, File: f}}
 		}
 		return nil
 	case f.UPID != (upid.UPID{}):
 		return a.planClaimed(f, s)
 	}
-	if reason := a.refusal(f.Request); reason != "" {
+	return a.planRequest(f)
+}
+
+func (a *Agent) planRequest(f File) []Action {
+	if reason := a.refusal(f); reason != "" {
 		return []Action{{Step: Refuse, File: f, Reason: reason}}
 	}
 	return []Action{{Step: Claim, File: f}}
@@ -252,12 +273,16 @@ func (a *Agent) number() uint32 {
 }
 
 // refusal says why a request cannot become a task.
-func (a *Agent) refusal(r Request) string {
+func (a *Agent) refusal(f File) string {
+	r := f.Request
 	switch {
 	case r.Type == "":
 		return "no type given"
 	case a.Handlers[r.Type] == nil:
-		return fmt.Sprintf("type: no task is called %q", r.Type)
+		return "type: " + tasks.UnknownType(r.Type)
+	}
+	if err := checkKeys(r.Type, f.text); err != nil {
+		return err.Error()
 	}
 	if _, err := upid.Parse(a.identify(r, 0).String()); err != nil {
 		return "id or user cannot be part of a task identifier"
@@ -275,7 +300,14 @@ func (a *Agent) identify(r Request, when int64) upid.UPID {
 func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	switch action.Step {
 	case Claim:
-		return a.claim(action.File)
+		if action.File.isNamed() {
+			return a.claimNamed(action.File)
+		}
+		return a.claim(action.File, key)
+	case Limit:
+		return a.limit(action.File)
+	case Forget:
+		return ignoreMissing(os.Remove(a.markPath(key)))
 	case Begin:
 		return a.begin(ctx, action.File)
 	case Record:
@@ -295,9 +327,17 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	return nil
 }
 
-// Report asks to be called again when an ended task's file is old enough to go.
-func (a *Agent) Report(_ string, f File, s State, _ error) reconcile.Report {
+// Report shows the result of a named request, and asks to be called again when an ended task's file is old enough to go.
+func (a *Agent) Report(key string, f File, s State, _ error) reconcile.Report {
 	switch {
+	case f.isNamed():
+		return a.reportNamed(f, s)
+	case f.UPID == (upid.UPID{}) && f.Status != "" && f.Request.Params[requestKey] == "": // refused
+		return reconcile.Report{Path: Dir(a.Node) + "/" + key, Content: []byte(f.text), Errors: []string{f.Status}, Again: max(time.Second, keepEnded-s.Now.Sub(f.Written))}
+	case f.Name == "" && !strings.HasPrefix(key, "UPID:") && !strings.HasPrefix(key, ownPrefix):
+		return reconcile.Report{Path: Dir(a.Node) + "/" + key}
+	case s.isResult:
+		return reconcile.Report{Again: keepEnded}
 	case s.Alive:
 		return reconcile.Report{Again: time.Second}
 	case f.Status == "":
@@ -306,8 +346,8 @@ func (a *Agent) Report(_ string, f File, s State, _ error) reconcile.Report {
 	return reconcile.Report{Again: max(time.Second, keepEnded-s.Now.Sub(f.Written))}
 }
 
-// claim renames a request to its UPID, which has a number of its own.
-func (a *Agent) claim(f File) error {
+// claim renames the file called from, which holds a request, to its UPID, which has a number of its own.
+func (a *Agent) claim(f File, from string) error {
 	for {
 		id := a.identify(f.Request, time.Now().Unix())
 		id.PID = a.number()
@@ -315,7 +355,7 @@ func (a *Agent) claim(f File) error {
 		if refusal := a.usage.admit(name, a.Node, f); refusal != "" {
 			return a.end(f, refusal)
 		}
-		err := unix.Renameat2(unix.AT_FDCWD, a.path(f.Name), unix.AT_FDCWD, a.path(name), unix.RENAME_NOREPLACE)
+		err := unix.Renameat2(unix.AT_FDCWD, a.path(from), unix.AT_FDCWD, a.path(name), unix.RENAME_NOREPLACE)
 		if err != nil {
 			a.usage.update(name, File{})
 		}
@@ -332,8 +372,3 @@ func (a *Agent) claim(f File) error {
 func (a *Agent) path(name string) string { return filepath.Join(a.Tree, Dir(a.Node), name) }
 
 var _ reconcile.Agent[File, State, Action] = (*Agent)(nil)
-
-// keys of a task file that are not parameters.
-var reserved = []string{"type", "id", "user", "status", "endtime", "stop", "time-limit"}
-
-func isParameter(key string) bool { return !slices.Contains(reserved, key) }

@@ -32,7 +32,7 @@ type usage struct {
 }
 
 func chargeOf(f File) charge {
-	c := charge{quota.Owner(f.Request.User), share{bytes: f.size + 256}} // its name and its end take room too
+	c := charge{quota.Owner(f.Request.User), share{bytes: len(f.text) + 256}} // its name and its end take room too
 	if f.Status == "" {
 		c.running = 1
 	}

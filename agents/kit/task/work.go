@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/audit"
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/draft"
 )
@@ -76,6 +77,7 @@ func (a *Agent) handle(ctx context.Context, r Request, log *Log) error {
 	if err != nil {
 		return err
 	}
+	r = r.normalized()
 	return draft.For(a.Tree, r.User, func() error { return a.Handlers[r.Type](quota.For(ctx, a.Tree, r.User), r, log) })
 }
 
@@ -189,7 +191,7 @@ func (a *Agent) tidy(ctx context.Context, f File) error {
 		text, err = []byte(f.Request.String()), nil
 	}
 	if err == nil {
-		err = a.Repairs[f.Request.Type](ctx, parseFile(f.Name, string(text)).Request, log)
+		err = a.Repairs[f.Request.Type](ctx, parseFile(f.Name, string(text)).Request.normalized(), log)
 	}
 	if err != nil {
 		log.Printf("cleaning up: %s", err)
@@ -203,7 +205,7 @@ func (a *Agent) tidy(ctx context.Context, f File) error {
 func (a *Agent) keep(name string, pairs ...string) error {
 	var lines strings.Builder
 	for i := 0; i+1 < len(pairs); i += 2 {
-		lines.WriteString(line(pairs[i], pairs[i+1]))
+		lines.WriteString(tasks.Line(pairs[i], pairs[i+1]))
 	}
 	return appendTo(a.path(name), lines.String())
 }

@@ -15,19 +15,17 @@ import (
 	"etcpve/agents/lxc/template"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // pull is the type of the task that fetches an image from a registry.
 const pull = "ocipull"
 
-// repository is the form of an image's name without its tag.
-const repository = `(?:(?:[a-zA-Z\d]|[a-zA-Z\d][a-zA-Z\d-]*[a-zA-Z\d])(?:\.(?:[a-zA-Z\d]|[a-zA-Z\d][a-zA-Z\d-]*[a-zA-Z\d]))*(?::\d+)?/)?[a-z\d]+(?:(?:[._]|__|[-]*)[a-z\d]+)*(?:/[a-z\d]+(?:(?:[._]|__|[-]*)[a-z\d]+)*)*`
-
 // images are the methods about images that registries have.
 func (s Store) images(c storage.Catalog, logs string) []method.Method {
 	return []method.Method{
 		{At: "GET /nodes/{node}/query-oci-repo-tags", Text: "List the tags of an image that a registry has.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.AccessNetwork"),
-			Keys: schema.Keys{"reference": schema.Matching(repository).Must().Says("The image, HOST/NAME; NAME alone is on docker.io.")},
+			Keys: schema.Keys{"reference": schema.Matching(tasks.ImageName).Must().Says("The image, HOST/NAME; NAME alone is on docker.io.")},
 			Do: func(ctx context.Context, call *method.Call) (any, error) {
 				r, err := template.Find(s.Tree, call.Values["reference"])
 				if err != nil {
@@ -37,10 +35,7 @@ func (s Store) images(c storage.Catalog, logs string) []method.Method {
 			}},
 		{At: "POST /nodes/{node}/storage/{storage}/oci-registry-pull", Text: "Fetch an image from a registry, as a template for containers.", OnNode: true,
 			Needs: []method.Need{{Path: "/storage/{storage}", Privileges: []string{"Datastore.AllocateTemplate"}}, {Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}}},
-			Keys: schema.Keys{
-				"reference": schema.Matching(repository + `(?::\w[\w.-]{0,127}|(?::\w[\w.-]{0,127})?@sha256:[0-9a-f]{64})`).Must().Says("The image, HOST/NAME:TAG; NAME alone is on docker.io."),
-				"filename":  schema.Text().Short(1).Long(255).Says("Name of the template, without its ending."),
-			},
+			Keys:  tasks.Parameters(pull),
 			Do: func(ctx context.Context, call *method.Call) (any, error) {
 				r := task.Request{Type: pull, ID: call.Values["storage"], User: call.Caller.String(), Params: map[string]string{"reference": call.Values["reference"], "filename": call.Values["filename"]}}
 				return task.Asking{Tree: c.Tree, Node: c.Node, LogDir: logs, Line: call.Line}.Answer(ctx, r)

@@ -7,6 +7,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // Fetch is the type of the task that downloads a template.
@@ -19,10 +20,7 @@ func (s Store) Methods(c storage.Catalog, logs string) []method.Method {
 		method.Method{At: "GET /nodes/{node}/aplinfo", Text: "List the templates that can be downloaded.", OnNode: true, Do: s.show},
 		method.Method{At: "POST /nodes/{node}/aplinfo", Tool: "pveam download <storage> <template>", Text: "Download a template.", OnNode: true,
 			Needs: method.On("/storage/{storage}", "Datastore.AllocateTemplate"),
-			Keys: schema.Keys{
-				"storage":  schema.Named("pve-storage-id").Must().Says("Storage that gets it."),
-				"template": schema.Text().Long(255).Must().Says("Its name, as the list has it."),
-			},
+			Keys:  tasks.Parameters(Fetch).With(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Says("Storage that gets it.")}),
 			Do: func(ctx context.Context, call *method.Call) (any, error) {
 				r := task.Request{Type: Fetch, ID: call.Values["storage"], User: call.Caller.String(), Params: map[string]string{"template": call.Values["template"]}}
 				return task.Asking{Tree: c.Tree, Node: c.Node, LogDir: logs, Line: call.Line}.Answer(ctx, r)

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/task"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
@@ -23,21 +24,7 @@ func (m Maker) Methods(logs string) []method.Method {
 		At: "POST /nodes/{node}/lxc", Tool: "pct create <vmid> <ostemplate>", OnNode: true,
 		Text: "Create a container from a template, an image or a backup. A volume is made where a setting asks for STORAGE:SIZE in GiB.",
 		Do:   func(ctx context.Context, c *method.Call) (any, error) { return m.ask(ctx, c, logs) },
-		Keys: guests.Settable(layout.LXC).With(schema.Keys{
-			"vmid":                 method.VMID().Must(),
-			"ostemplate":           schema.Text().Long(255).Must().Says("The template, the image or the backup: a volume, a path, or docker://HOST/NAME:TAG."),
-			"restore":              schema.Truth().Says("It is a backup: take its settings over."),
-			"force":                schema.Truth().Says("With restore: replace a stopped container that exists, once the other is complete."),
-			"unique":               schema.Truth().Needs("restore").Says("Give it addresses of its own."),
-			"storage":              guests.StorageID("Storage of volumes that do not name one.").Else("local"),
-			"password":             schema.Text().Short(5).Says("Password of the container's root, or its hash."),
-			"ssh-public-keys":      schema.Text().Says("SSH keys that may log in as root, a line each."),
-			"bwlimit":              guests.ContainerBandwidth(),
-			"ignore-unpack-errors": schema.Truth().Says("Leave out files that cannot be unpacked, with a warning."),
-			"pool":                 guests.Pool(),
-			"start":                schema.Truth().Else(0).Says("Start it too."),
-			"ha-managed":           schema.Truth().Else(0).Says("Have HA look after it."),
-		}),
+		Keys: tasks.Parameters(Create).With(schema.Keys{"vmid": method.VMID().Must()}),
 	})
 }
 

@@ -21,7 +21,7 @@ import (
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/verbs"
 	config "etcpve/cfs/format/guest"
-	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
@@ -39,39 +39,19 @@ type driver struct {
 func Table(d guests.Domain, run string) []method.Method {
 	d.Kind, d.Driver = layout.LXC, driver{d, run}
 	d.Extras = map[string]guests.Extra{
-		"start":    {Root: "skiplock", Check: notRunning, Keys: schema.Keys{"debug": schema.Truth().Else(0).Says("Have liblxc log all that it does, in /run/pve-lxc/VMID.log.")}},
+		"start":    {Root: "skiplock", Check: notRunning},
 		"stop":     {Root: "skiplock", Check: notStopped},
 		"shutdown": {Check: notStopped},
-		"destroy":  {Keys: schema.Keys{"force": schema.Truth().Else(0).Says("End it first if it runs.")}},
-		"clone":    {Keys: schema.Keys{"bwlimit": guests.ContainerBandwidth(), "hostname": schema.Named("dns-name").Says("Host name of the clone.")}},
 	}
-	restart := schema.Keys{
-		"bwlimit": guests.ContainerBandwidth(),
-		"restart": schema.Truth().Says("Shut it down if it runs, and start it there."),
-		"timeout": schema.Integer().Else(180).Says("Seconds that it may take to switch off."),
-	}
-	d.Extras["migrate"] = guests.Extra{Keys: restart.With(schema.Keys{
-		"target-storage": schema.Named("storage-pair-list").Says("Storages for the volumes: FROM:TO pairs, a single one for all others, or 1 for the same."),
-	})}
-	volumes := guests.Drives(layout.LXC, "unused")
 	needs := method.On("/vms/{vmid}", "VM.PowerMgmt")
 	own := []method.Method{
-		remote.Method(d, restart),
+		remote.Method(d),
 		{At: "POST" + one + "/status/suspend", Tool: "pct suspend <vmid>", Text: "Stop all processes of a container where they are.", Needs: needs, Do: d.Task("suspend", guests.Unlocked, guests.Running)},
 		{At: "POST" + one + "/status/resume", Tool: "pct resume <vmid>", Text: "Let a suspended container run on.", Needs: needs, Do: d.Task("resume", guests.Unlocked, guests.Running)},
 	}
 	own = append(own, method.Method{
 		At: "POST" + one + "/move_volume", Tool: "pct move-volume <vmid> <volume> <storage> <target-vmid> <target-volume>", Text: "Move a volume of a stopped container to another storage, or to another container.",
-		Needs: method.On("/vms/{vmid}", "VM.Config.Disk"), Do: d.Task("move_volume", guests.Unlocked, moveVolume), Keys: schema.Keys{
-			"volume":        schema.Choice(volumes...).Must().Says("Key of the volume."),
-			"storage":       guests.StorageID("Name of the storage."),
-			"delete":        schema.Truth().Else(0).Says("Remove the old volume; else it becomes unused."),
-			"digest":        guests.Digest(),
-			"bwlimit":       guests.ContainerBandwidth(),
-			"target-vmid":   guests.Other("The other container."),
-			"target-volume": schema.Choice(volumes...).Says("Key of the volume there."),
-			"target-digest": guests.Digest().Says("Refuse if the file of the other container has another digest by now."),
-		}})
+		Needs: method.On("/vms/{vmid}", "VM.Config.Disk"), Do: d.Task("move_volume", guests.Unlocked, moveVolume), Keys: tasks.Parameters(verbs.Move)})
 	own = append(own, method.Method{At: "GET" + one + "/interfaces", Text: "List the addresses that a container has.", OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Audit"), Do: d.About(driver{d, run}.interfaces)})
 	return append(guests.Table(d), method.Table(guests.Names(), own...)...)
 }

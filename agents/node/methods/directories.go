@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/node/systemd"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // Tasks about disks that are mounted, as Proxmox VE calls them.
@@ -31,10 +32,8 @@ func (d domain) directories() []method.Method {
 		{At: "GET" + at, Text: "List the disks that are mounted for storages.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Columns: "path device type options", Do: func(context.Context, *method.Call) (any, error) {
 			return d.mountUnits()
 		}},
-		{At: "POST" + at, Text: "Give an empty disk a file system, and mount it.", OnNode: true, Needs: modify, Do: d.makeDirectory, Keys: name.With(occupyKeys()).With(schema.Keys{
-			"filesystem": schema.Choice("ext4", "xfs").Else("ext4").Says("Its file system."),
-		})},
-		{At: "DELETE" + at + "/{name}", Text: "Do not mount a disk any more.", OnNode: true, Needs: modify, Do: d.vacate(unmountTask), Keys: name.With(vacateKeys())},
+		{At: "POST" + at, Text: "Give an empty disk a file system, and mount it.", OnNode: true, Needs: modify, Do: d.makeDirectory, Keys: name.With(tasks.Parameters(mountTask))},
+		{At: "DELETE" + at + "/{name}", Text: "Do not mount a disk any more.", OnNode: true, Needs: modify, Do: d.vacate(unmountTask), Keys: name.With(tasks.Parameters(unmountTask))},
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // Tasks about disks, as Proxmox VE calls them.
@@ -24,7 +25,7 @@ const (
 // disks are the methods about the disks of a node.
 func (d domain) disks() []method.Method {
 	const at = " /nodes/{node}/disks"
-	device := schema.Keys{"disk": schema.Matching(`^/dev/[a-zA-Z0-9\/]+$`).Must().Says("The device.")}
+	device := tasks.Parameters(wipeTask)
 	begin := func(kind string) func(context.Context, *method.Call) (any, error) {
 		return func(ctx context.Context, c *method.Call) (any, error) {
 			b, err := d.device(ctx, c.Values["disk"])
@@ -49,7 +50,7 @@ func (d domain) disks() []method.Method {
 			Keys: device.With(schema.Keys{"healthonly": schema.Truth().Says("Say no more than whether it is well.")})},
 		{At: "PUT" + at + "/wipedisk", Text: "Make a disk or partition empty. What is on it is lost.", OnNode: true, For: method.Root, Do: begin(wipeTask), Keys: device},
 		{At: "POST" + at + "/initgpt", Text: "Give an empty disk a partition table.", OnNode: true, Needs: method.On("/", "Sys.Modify"), Do: begin(initTask),
-			Keys: device.With(schema.Keys{"uuid": schema.Matching(`[a-fA-F0-9\-]+`).Long(36).Says("That of the table.")})},
+			Keys: tasks.Parameters(initTask)},
 	}
 }
 

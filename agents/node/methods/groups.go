@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // Tasks about volume groups of LVM, as Proxmox VE calls them.
@@ -28,8 +29,8 @@ func (d domain) groups() []method.Method {
 	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("The volume group, and the storage on it.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List volume groups with their disks.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listGroups},
-		{At: "POST" + at, Text: "Make a volume group of an empty disk.", OnNode: true, Needs: modify, Do: d.occupy(groupTask), Keys: name.With(occupyKeys())},
-		{At: "DELETE" + at + "/{name}", Text: "Remove a volume group that has no volumes.", OnNode: true, Needs: modify, Do: d.vacate(ungroupTask), Keys: name.With(vacateKeys())},
+		{At: "POST" + at, Text: "Make a volume group of an empty disk.", OnNode: true, Needs: modify, Do: d.occupy(groupTask), Keys: name.With(tasks.Parameters(groupTask))},
+		{At: "DELETE" + at + "/{name}", Text: "Remove a volume group that has no volumes.", OnNode: true, Needs: modify, Do: d.vacate(ungroupTask), Keys: name.With(tasks.Parameters(ungroupTask))},
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // packages are the methods about what is installed on a node.
@@ -27,10 +28,7 @@ func (d domain) packages() []method.Method {
 		{At: "GET /nodes/{node}/apt/update", Text: "List the packages of which there are newer ones.", OnNode: true, Do: d.newer, Needs: modify, Columns: shown},
 		{At: "POST /nodes/{node}/apt/update", Text: "Ask the package sources what they have.", OnNode: true, Needs: modify, Do: func(ctx context.Context, c *method.Call) (any, error) {
 			return d.hand(ctx, c, task.Request{Type: updateTask, Params: map[string]string{"notify": c.Values["notify"]}})
-		}, Keys: schema.Keys{
-			"notify": schema.Truth().Else(0).Says("Tell people of newer packages, as notifications are set up."),
-			"quiet":  schema.Truth().Else(0).Says("Accepted."),
-		}},
+		}, Keys: tasks.Parameters(updateTask)},
 		{At: "GET /nodes/{node}/apt/changelog", Text: "Show what has changed in a package.", OnNode: true, Do: d.changelog, Needs: modify, Keys: schema.Keys{
 			"name":    schema.Matching("[a-z0-9][-+.a-z0-9:]+").Must().Says("The package."),
 			"version": schema.Text().Says("Its version, else the newest."),

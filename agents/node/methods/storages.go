@@ -15,22 +15,6 @@ import (
 	"etcpve/cfs/format/schema"
 )
 
-// occupyKeys are the parameters of all methods that use a disk for a storage.
-func occupyKeys() schema.Keys {
-	return schema.Keys{
-		"device":      schema.Text().Must().Says("The disk."),
-		"add_storage": schema.Truth().Else(0).Says("Define a storage on it."),
-	}
-}
-
-// vacateKeys are the parameters of all methods that give disks back.
-func vacateKeys() schema.Keys {
-	return schema.Keys{
-		"cleanup-config": schema.Truth().Else(0).Says("Remove its storages from this node."),
-		"cleanup-disks":  schema.Truth().Else(0).Says("Wipe its disks too."),
-	}
-}
-
 // owner refuses who may not define storages, where that is asked for.
 func owner(c *method.Call, asked string) error {
 	if !c.Truth(asked) {

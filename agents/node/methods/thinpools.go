@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // Tasks about thin pools of LVM, as Proxmox VE calls them.
@@ -26,9 +27,9 @@ func (d domain) thinPools() []method.Method {
 	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("The thin pool, and the storage on it.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List thin pools.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listThinPools, Columns: "lv vg lv_size used metadata_size metadata_used"},
-		{At: "POST" + at, Text: "Make a thin pool of an empty disk, in a volume group of the same name.", OnNode: true, Needs: modify, Do: d.occupy(thinCreateTask), Keys: name.With(occupyKeys())},
+		{At: "POST" + at, Text: "Make a thin pool of an empty disk, in a volume group of the same name.", OnNode: true, Needs: modify, Do: d.occupy(thinCreateTask), Keys: name.With(tasks.Parameters(thinCreateTask))},
 		{At: "DELETE" + at + "/{name}", Text: "Remove a thin pool that has no volumes.", OnNode: true, Needs: modify, Do: d.vacate(thinRemoveTask),
-			Keys: name.With(vacateKeys()).With(schema.Keys{"volume-group": schema.Named("pve-storage-id").Must().Says("Its volume group.")})},
+			Keys: name.With(tasks.Parameters(thinRemoveTask))},
 	}
 }
 

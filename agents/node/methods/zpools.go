@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // Tasks about pools of ZFS, as Proxmox VE calls them.
@@ -32,21 +33,8 @@ func (d domain) zpools() []method.Method {
 	return []method.Method{
 		{At: "GET" + at, Text: "List ZFS pools.", OnNode: true, Needs: audit, Do: d.listZpools, Below: "name", Columns: zpoolColumns},
 		{At: "GET" + at + "/{name}", Text: "Show the state of a ZFS pool and its disks.", OnNode: true, Needs: audit, Do: d.zpoolStatus, Keys: name},
-		{At: "POST" + at, Text: "Make a ZFS pool of empty disks.", OnNode: true, Needs: modify, Do: d.askZpool, Keys: name.With(occupyKeys().Without("device")).With(schema.Keys{
-			"devices":      schema.Named("string-list").Must().Says("The disks."),
-			"raidlevel":    schema.Choice("single", "mirror", "raid10", "raidz", "raidz2", "raidz3", "draid", "draid2", "draid3").Must().Says("How data is spread over them."),
-			"ashift":       schema.Integer().Min(9).Max(16).Else(12).Says("Size of a sector, as a power of two."),
-			"compression":  schema.Choice("on", "off", "gzip", "lz4", "lzjb", "zle", "zstd").Else("on").Says("How data is compressed."),
-			"draid-config": schema.Nested(draidKeys()).Says("Layout of a distributed RAID."),
-		})},
-		{At: "DELETE" + at + "/{name}", Text: "Destroy a ZFS pool that has no datasets.", OnNode: true, Needs: modify, Do: d.vacate(zpoolRemoveTask), Keys: name.With(vacateKeys())},
-	}
-}
-
-func draidKeys() schema.Keys {
-	return schema.Keys{
-		"data":   schema.Integer().Min(1).Must().Says("Data disks in each redundancy group."),
-		"spares": schema.Integer().Min(0).Must().Says("Distributed spares."),
+		{At: "POST" + at, Text: "Make a ZFS pool of empty disks.", OnNode: true, Needs: modify, Do: d.askZpool, Keys: name.With(tasks.Parameters(zpoolCreateTask))},
+		{At: "DELETE" + at + "/{name}", Text: "Destroy a ZFS pool that has no datasets.", OnNode: true, Needs: modify, Do: d.vacate(zpoolRemoveTask), Keys: name.With(tasks.Parameters(zpoolRemoveTask))},
 	}
 }
 
@@ -88,7 +76,7 @@ func vdevs(asked map[string]string, disks []string) (words []string, err error) 
 	case draid != "" && !strings.HasPrefix(level, "draid"):
 		return nil, fmt.Errorf("%s takes no draid-config", level)
 	case draid != "":
-		v, err := draidKeys().Parse(draid)
+		v, err := tasks.DraidKeys().Parse(draid)
 		return append([]string{fmt.Sprintf("%s:%sd:%ss", level, v["data"], v["spares"])}, disks...), err
 	case level == "single":
 		return disks, nil

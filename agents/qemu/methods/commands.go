@@ -8,34 +8,18 @@ import (
 	"etcpve/agents/qemu/verbs"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout"
+	"etcpve/cfs/format/tasks"
 )
 
 // Commands are methods that only a tool knows. None has a path.
 func Commands(of guests.Domain, run string) []method.Method {
 	d := newDomain(of, run)
 	all := []method.Method{
-		{Tool: "qm disk import <vmid> <source> <storage>", Text: "Copy an image to a storage, as an unused disk.", Do: d.Task("", guests.Unlocked, by(verbs.ImportDisk)), Keys: schema.Keys{
-			"source":      schema.Text().Must().Says("Path of the image."),
-			"storage":     guests.StorageID("Name of the storage.").Must(),
-			"format":      imageFormat(),
-			"target-disk": schema.Choice(guests.Drives(layout.QEMU, "unused")...).Says("Use it as this disk."),
-		}},
+		{Tool: "qm disk import <vmid> <source> <storage>", Text: "Copy an image to a storage, as an unused disk.", Do: d.Task("", guests.Unlocked, by(verbs.ImportDisk)), Keys: tasks.Parameters(verbs.ImportDisk)},
 		{Tool: "qm enroll-efi-keys <vmid>", Do: d.Task("", guests.Unlocked, by(verbs.Enroll)),
 			Text: "Add Microsoft's certificates of 2023 to the variables on the EFI disk of a stopped VM, which has to have pre-enrolled-keys. Those that this node has are taken; the log names the others."},
 		{Tool: "qm unlock <vmid>", Text: "Remove the lock of a VM.", Do: d.About(unlock)},
-		{Tool: "qmrestore <archive> <vmid>", Text: "Make a VM of an archive that vzdump has made.", Do: d.create, Keys: schema.Keys{
-			"archive":      schema.Text().Long(255).Must().Says("The archive: a volume or a path."),
-			"bwlimit":      schema.Number().Min(0).Says("Limit in KiB/s."),
-			"force":        schema.Truth().Says("Replace a VM that exists, once the other is complete."),
-			"ha-managed":   schema.Truth().Else(0).Says("Have HA look after it."),
-			"live-restore": schema.Truth().Says("Start it at once; its disks are restored meanwhile."),
-			"pool":         guests.Pool(),
-			"salvage":      schema.Truth().Says("Restore zeros for damaged chunks of a datastore, with a warning for each."),
-			"start":        schema.Truth().Else(0).Says("Start it too."),
-			"storage":      guests.StorageID("Storage of the disks; default their own."),
-			"unique":       schema.Truth().Says("Give it addresses of its own."),
-		}},
+		{Tool: "qmrestore <archive> <vmid>", Text: "Make a VM of an archive that vzdump has made.", Do: d.create, Keys: tasks.Parameters(verbs.Restore)},
 	}
 	for i := range all {
 		all[i].Keys = all[i].Keys.With(schema.Keys{"node": method.Node().Must(), "vmid": method.VMID().Must()})

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/qemu/verbs/provision"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
@@ -23,19 +24,7 @@ func (d domain) creation() []method.Method {
 	return []method.Method{
 		{At: "POST /nodes/{node}/qemu", Tool: "qm create <vmid>", OnNode: true, Do: d.create,
 			Text: "Create a VM. A disk is made where a setting asks for STORAGE:SIZE in GiB, or for STORAGE:0,import-from=VOLUME.",
-			Keys: Settable().With(schema.Keys{
-				"vmid":                   method.VMID().Must(),
-				"start":                  schema.Truth().Else(0).Says("Start it too."),
-				"bwlimit":                guests.Bandwidth(),
-				"pool":                   guests.Pool(),
-				"ha-managed":             schema.Truth().Else(0).Says("Have HA look after it."),
-				"storage":                guests.StorageID("Storage of the disks of an archive; default their own."),
-				"archive":                schema.Text().Long(255).Says("Restore this archive: a volume, a path, or - for standard input."),
-				"force":                  schema.Truth().Needs("archive").Says("Replace a VM that exists."),
-				"unique":                 schema.Truth().Needs("archive").Says("Give it addresses of its own."),
-				"live-restore":           schema.Truth().Says("Start it at once; its disks are restored meanwhile."),
-				"import-working-storage": guests.StorageID("Storage to unpack an image on that comes from an appliance."),
-			})},
+			Keys: tasks.Parameters(verbs.Create).With(schema.Keys{"vmid": method.VMID().Must()})},
 	}
 }
 

@@ -38,7 +38,7 @@ func newDomain(d guests.Domain, run string) domain {
 // in; run is where the node's VMs have their sockets.
 func Table(of guests.Domain, run string) []method.Method {
 	d := newDomain(of, run)
-	own := slices.Concat(d.power(), d.settings(), d.creation(), []method.Method{remote.Method(d.Domain, nil)}, d.cloudInit(), d.monitors(), d.agents())
+	own := slices.Concat(d.power(), d.settings(), d.creation(), []method.Method{remote.Method(d.Domain)}, d.cloudInit(), d.monitors(), d.agents())
 	return append(guests.Table(d.Domain), method.Table(guests.Names(), own...)...)
 }
 

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/node"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // monitors are the methods that talk with a VM's QEMU.
@@ -21,7 +22,7 @@ func (d domain) monitors() []method.Method {
 		{At: "POST" + one + "/monitor", Text: "Pass a line to the monitor of a VM.", Needs: method.OneOn("/vms/{vmid}", "Sys.Audit", "Sys.Modify"), OnNode: true, Do: d.About(d.command),
 			Keys: schema.Keys{"command": schema.Text().Must().Says("The line.")}},
 		{At: "PUT" + one + "/sendkey", Tool: "qm sendkey <vmid> <key>", Text: "Press keys in a VM, such as ctrl-alt-delete.", Needs: method.On("/vms/{vmid}", "VM.Console"), OnNode: true, Do: d.About(d.sendKey),
-			Keys: schema.Keys{"key": schema.Text().Must().Says("The keys, in QEMU's names."), "skiplock": guests.SkipLock()}},
+			Keys: schema.Keys{"key": schema.Text().Must().Says("The keys, in QEMU's names."), "skiplock": tasks.SkipLock()}},
 		{At: "POST" + one + "/dbus-vmstate", Text: "Have the next live migration of a running VM take its tracked connections along.", Needs: method.On("/vms/{vmid}", "VM.Migrate"), OnNode: true, Do: d.About(d.conntrack),
 			Keys: schema.Keys{"action": schema.Choice("start", "stop").Must().Says("Whether the connections move with the VM.")}},
 	}

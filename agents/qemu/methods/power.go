@@ -9,9 +9,7 @@ import (
 	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/qemu/live/snapshot"
-	config "etcpve/cfs/format/guest"
-	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout"
+	"etcpve/cfs/format/tasks"
 )
 
 // one is where a VM is in the API.
@@ -20,37 +18,19 @@ const one = " /nodes/{node}/qemu/{vmid}"
 // power are the methods that only QEMU's guests have, or have in another way.
 func (d domain) power() []method.Method {
 	needs := method.On("/vms/{vmid}", "VM.PowerMgmt")
-	skip := schema.Keys{"skiplock": guests.SkipLock()}
 	return []method.Method{
-		{At: "POST" + one + "/status/reset", Tool: "qm reset <vmid>", Text: "Reset a VM, as by its button.", Needs: needs, Do: d.Task("reset", guests.Unlocked, guests.Running), Keys: skip},
+		{At: "POST" + one + "/status/reset", Tool: "qm reset <vmid>", Text: "Reset a VM, as by its button.", Needs: needs, Do: d.Task("reset", guests.Unlocked, guests.Running), Keys: tasks.Parameters("qmreset")},
 		{At: "POST" + one + "/status/suspend", Tool: "qm suspend <vmid>", Text: "Pause a VM, or save its state to a volume and end it.",
-			Needs: needs, Do: d.Task("suspend", guests.Unlocked, guests.Running, suspend), Keys: skip.With(schema.Keys{
-				"todisk":       schema.Truth().Says("Save the state; the next start goes on from there."),
-				"statestorage": schema.Named("pve-storage-id").Needs("todisk").Says("Storage for the state."),
-			})},
+			Needs: needs, Do: d.Task("suspend", guests.Unlocked, guests.Running, suspend), Keys: tasks.Parameters("qmsuspend")},
 		{At: "POST" + one + "/status/resume", Tool: "qm resume <vmid>", Text: "Let a paused or suspended VM run on.",
-			Needs: needs, Do: d.Task("resume", resume), Keys: skip.With(schema.Keys{
-				"nocheck": schema.Truth().Says("Also while the configuration is on another node."),
-			})},
+			Needs: needs, Do: d.Task("resume", resume), Keys: tasks.Parameters("qmresume")},
 	}
 }
 
-// starting are the parameters of one start.
+// starting says who may give the parameters of a start.
 func starting() guests.Extra {
 	return guests.Extra{Check: arriving,
-		Root: "stateuri skiplock migratedfrom migration_type migration_network targetstorage force-cpu with-conntrack-state nets-host-mtu",
-		Keys: schema.Keys{
-			"timeout":              guests.Timeout(),
-			"machine":              schema.Nested(config.Keys(layout.QEMU)["machine"].Format.Keys).Says("Another type of machine than configured."),
-			"force-cpu":            schema.Text().Says("What QEMU is given as -cpu."),
-			"nets-host-mtu":        schema.Matching(`net\d+=\d+(,net\d+=\d+)*`).Says("The MTU that the guest is told, by NIC; 0 for none."),
-			"stateuri":             schema.Text().Long(128).Says("Begin in the state that this volume or file holds."),
-			"migratedfrom":         schema.Named("pve-node").Says("Refused, as all options of an arriving VM: qm migrate needs no start."),
-			"migration_network":    schema.Named("CIDR").Says("Only with migratedfrom."),
-			"migration_type":       schema.Choice("secure", "insecure").Says("Only with migratedfrom."),
-			"targetstorage":        schema.Named("storage-pair-list").Says("Only with migratedfrom."),
-			"with-conntrack-state": schema.Truth().Else(0).Says("Only with migratedfrom."),
-		}}
+		Root: "stateuri skiplock migratedfrom migration_type migration_network targetstorage force-cpu with-conntrack-state nets-host-mtu"}
 }
 
 // arriving judges the parameters of a VM that comes from elsewhere.
@@ -62,18 +42,9 @@ func arriving(_ context.Context, a *guests.Asked) error {
 	return nil
 }
 
-func keepActive() *schema.Property {
-	return schema.Truth().Else(0).Says("Accepted; volumes need no deactivation here.")
-}
-
-// stopping are the parameters of one end.
+// stopping says who may give the parameters of a stop.
 func stopping() guests.Extra {
 	return guests.Extra{Root: "skiplock keepActive migratedfrom",
-		Keys: schema.Keys{
-			"timeout":      guests.Timeout(),
-			"keepActive":   keepActive(),
-			"migratedfrom": schema.Named("pve-node").Says("The node that has the configuration by now: end what still runs here."),
-		},
 		Check: func(_ context.Context, a *guests.Asked) error {
 			a.Alone = a.Values["migratedfrom"] != "" && a.Values["migratedfrom"] != a.Node
 			return nil

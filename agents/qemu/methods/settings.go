@@ -9,18 +9,18 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
 // settings are the methods that change configurations and disks as only VMs have them.
 func (d domain) settings() []method.Method {
 	disks := method.On("/vms/{vmid}", "VM.Config.Disk")
-	drives := guests.Drives(layout.QEMU, "unused")
 	return []method.Method{
 		{At: "POST" + one + "/config", Text: "Change the configuration of a VM by a task.", Needs: guests.Changers(layout.QEMU), Do: d.About(setLater), TakesEmpty: true,
-			Keys: d.SetKeys().With(schema.Keys{
+			Keys: tasks.Parameters(verbs.Configure).With(schema.Keys{
 				"background_delay":       schema.Integer().Min(1).Max(30).Says("Seconds to wait for the end."),
-				"import-working-storage": guests.StorageID("Storage to unpack an image on that comes from an appliance."),
+				"import-working-storage": tasks.WorkingStorage(),
 			})},
 		{At: "PUT" + one + "/unlink", Tool: "qm disk unlink <vmid>", Text: "Remove disks from a VM, with their data if they were unused.", Needs: disks, Do: d.About(unlink),
 			Keys: schema.Keys{
@@ -28,17 +28,7 @@ func (d domain) settings() []method.Method {
 				"force":  schema.Truth().Says("Remove the data at once."),
 			}},
 		{At: "POST" + one + "/move_disk", Tool: "qm disk move <vmid> <disk> <storage>", Text: "Move a disk to another storage or format, or to another VM.",
-			Needs: disks, Do: d.Task("move", guests.Unlocked, guests.MoveDisk, moving), Keys: schema.Keys{
-				"disk":          schema.Choice(drives...).Must().Says("Key of the disk."),
-				"storage":       guests.StorageID("Name of the storage."),
-				"format":        imageFormat(),
-				"delete":        schema.Truth().Says("Remove the old volume; else it becomes unused."),
-				"digest":        guests.Digest(),
-				"bwlimit":       guests.Bandwidth(),
-				"target-vmid":   guests.Other("The other VM."),
-				"target-disk":   schema.Choice(drives...).Says("Key of the disk there."),
-				"target-digest": guests.Digest().Says("Refuse if the file of the other VM has another digest by now."),
-			}},
+			Needs: disks, Do: d.Task("move", guests.Unlocked, guests.MoveDisk, moving), Keys: tasks.Parameters(verbs.Move)},
 	}
 }
 

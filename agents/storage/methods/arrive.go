@@ -24,29 +24,24 @@ import (
 	"etcpve/agents/storage/image"
 	"etcpve/agents/storage/transfer"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // arrivals are the methods by which files come to a storage.
 func (d domain) arrivals() []method.Method {
 	const one = " /nodes/{node}/storage/{storage}"
 	file := schema.Keys{
-		"content":            schema.Choice("iso", "vztmpl", "import").Must().Says("What it is."),
-		"filename":           schema.Text().Long(255).Must().Says("Name that it gets. Signs that names should not have become underscores."),
-		"checksum":           schema.Text().Needs("checksum-algorithm").Says("What its content has to come to, in hexadecimal digits."),
-		"checksum-algorithm": schema.Choice("md5", "sha1", "sha224", "sha256", "sha384", "sha512").Needs("checksum").Says("How that is computed."),
-	}
+		"content":  schema.Choice("iso", "vztmpl", "import").Must().Says("What it is."),
+		"filename": schema.Text().Long(255).Must().Says("Name that it gets. Signs that names should not have become underscores."),
+	}.With(tasks.ChecksumKeys())
 	file["content"].Format.Name = "pve-storage-content"
 	network := method.Need{Or: []method.Need{{Path: "/", Privileges: []string{"Sys.Audit", "Sys.Modify"}}, {Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}}}}
-	certificates := schema.Truth().Else(1).Says("Refuse a server that no authority vouches for.")
+	certificates := tasks.Parameters(downloadTask)[keyTrust]
 	return []method.Method{
 		{At: "POST" + one + "/upload", Text: "Upload a file to a storage.", OnNode: true, Take: d.upload, Needs: method.On("/storage/{storage}", "Datastore.AllocateTemplate"),
 			Keys: file.With(schema.Keys{"tmpfilename": schema.Matching("/var/tmp/pveupload-[0-9a-f]+").Says("Accepted.")})},
 		{At: "POST" + one + "/download-url", Text: "Have a node download a file to a storage.", OnNode: true, Do: d.download,
-			Needs: append(method.On("/storage/{storage}", "Datastore.AllocateTemplate"), network), Keys: file.With(schema.Keys{
-				"url":                 schema.Matching("https?://.*").Must().Says("Where it is."),
-				"compression":         schema.Text().Says("Unpack it: gz, zst, bz2, lzo or xz."),
-				"verify-certificates": certificates,
-			})},
+			Needs: append(method.On("/storage/{storage}", "Datastore.AllocateTemplate"), network), Keys: file.With(tasks.Parameters(downloadTask))},
 		{At: "GET /nodes/{node}/query-url-metadata", Text: "Show name, type and size of what is at a URL.", OnNode: true, Do: d.query, Needs: []method.Need{network}, Keys: schema.Keys{
 			"url": schema.Matching("https?://.*").Must().Says("The URL."), "verify-certificates": certificates,
 		}},

@@ -11,8 +11,8 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 // pruneTask is the type of task that removes superfluous backups, as Proxmox VE calls it.
@@ -23,12 +23,7 @@ const keyKeep = "prune-backups"
 // prunes are the methods that apply rules of retention.
 func (d domain) prunes() []method.Method {
 	const at = " /nodes/{node}/storage/{storage}/prunebackups"
-	rule := *definitions.Storage.Base[keyKeep]
-	keys := schema.Keys{
-		keyKeep: rule.Says("Which to keep, instead of the storage's own rule."),
-		"type":  schema.Choice("qemu", "lxc").Says("Only backups of this type of guest."),
-		"vmid":  method.VMID().Says("Only backups of this guest."),
-	}
+	keys := tasks.Parameters(pruneTask).With(schema.Keys{"type": schema.Choice("qemu", "lxc").Says("Only backups of this type of guest.")})
 	return []method.Method{
 		{At: "GET" + at, Text: "Show what a rule of retention would do to backups.", OnNode: true, Do: d.foresee, Needs: method.OneOn("/storage/{storage}", seers...), Keys: keys},
 		{At: "DELETE" + at, Text: "Remove the backups that a rule of retention does not keep.", OnNode: true, Judge: mayPrune, Do: d.prune, Keys: keys},

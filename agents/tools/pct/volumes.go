@@ -13,7 +13,6 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
-	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
@@ -26,6 +25,7 @@ import (
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
@@ -43,7 +43,7 @@ func (p Node) volumes() []cli.Command {
 		{Words: "fstrim", Summary: "Tell the storages of a container what is free in its file systems.", Run: p.deferring(p.fstrim), Args: vmid(),
 			Options: schema.Keys{"ignore-mountpoints": schema.Truth().Says("Its root only.")}},
 		{Words: "fsck", Summary: "Check the file system of a volume of a stopped container.", Run: p.deferring(p.fsck), Args: vmid(), Options: schema.Keys{
-			"device": schema.Choice(guests.Drives(layout.LXC)...).Else("rootfs").Says("Key of the volume."),
+			"device": schema.Choice(tasks.Drives(layout.LXC)...).Else("rootfs").Says("Key of the volume."),
 			"force":  schema.Truth().Else(0).Says("Check it even if it seems clean."),
 		}},
 	}

@@ -15,13 +15,13 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/archive/ovf"
-	"etcpve/agents/qemu/methods"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/image"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
@@ -32,7 +32,7 @@ func (p Node) images() []cli.Command {
 	return []cli.Command{
 		{Words: "import", Summary: "Create a VM from an appliance (OVA), an OVF manifest or an image. Settings that are given count more than those found.", Run: p.importVM,
 			Args: and(cli.Param{Name: "source", Rule: schema.Text().Must().Says("A volume of content import, or a path.")}),
-			Options: methods.Settable().With(schema.Keys{
+			Options: tasks.Settable(layout.QEMU).With(schema.Keys{
 				"storage":     storages(),
 				"format":      format,
 				"delete":      schema.Named("pve-configid-list").Says("What is found and not wanted."),

@@ -3,6 +3,7 @@ package virtual
 import (
 	"sync"
 
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"
 )
@@ -29,7 +30,7 @@ func (c *Claimed) Add(changes []tree.Change) {
 			c.newer, c.older = map[string]string{}, c.newer
 		}
 		_, request := layout.Split(change.From)
-		_, c.newer[request] = layout.Split(change.Path)
+		_, c.newer[tasks.Original(request)] = layout.Split(change.Path)
 	}
 }
 

@@ -1,0 +1,178 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// An operator saves requests in a plain directory, and drives the agent's loop by hand.
+type operator struct {
+	*testing.T
+	agent *Agent
+	ran   []string
+	clock time.Time // of the last save
+}
+
+func newOperator(t *testing.T) *operator {
+	o := &operator{T: t, clock: time.Now()}
+	record := func(_ context.Context, r Request, log *Log) error {
+		o.ran = append(o.ran, r.Type+r.Params["size"]+r.Params["vmid"])
+		log.Printf("working")
+		if r.ID == "999" {
+			return errors.New("no such guest")
+		}
+		return nil
+	}
+	options := Options{Tree: t.TempDir(), Node: "n1", LogDir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
+		Handlers: map[string]Handler{"resize": record, "qmstart": record, "qmstop": record, "vzdump": record}}
+	o.must(os.MkdirAll(filepath.Join(options.Tree, Dir("n1")), 0o755))
+	var err error
+	o.agent, err = New(options)
+	o.must(err)
+	return o
+}
+
+func (o *operator) must(err error) {
+	o.Helper()
+	if err != nil {
+		o.Fatal(err)
+	}
+}
+
+// save writes a request after a pause, and lets the agent do all that follows.
+func (o *operator) save(pause time.Duration, name, text string) {
+	o.Helper()
+	o.clock = o.clock.Add(pause + 2*time.Millisecond)
+	o.must(os.WriteFile(o.agent.path(name), []byte(text), 0o640))
+	o.must(os.Chtimes(o.agent.path(name), o.clock, o.clock))
+	known, err := Recent(o.agent.Tree, "n1")
+	o.must(err)
+	o.settle()
+	all, err := Recent(o.agent.Tree, "n1")
+	o.must(err)
+	for _, f := range all { // a new task comes right after its request
+		if !strings.Contains(fmt.Sprint(known), f.Name) {
+			o.must(os.Chtimes(o.agent.path(f.Name), o.clock, o.clock.Add(time.Millisecond)))
+		}
+	}
+}
+
+func (o *operator) look(name string) (File, State) {
+	o.Helper()
+	f, err := o.agent.Desired(o.Context(), name)
+	o.must(err)
+	s, err := o.agent.Observe(o.Context(), name)
+	o.must(err)
+	return f, s
+}
+
+func (o *operator) settle() {
+	o.Helper()
+	for round, acted := 0, true; acted; round++ {
+		entries, err := os.ReadDir(filepath.Join(o.agent.Tree, Dir("n1")))
+		if o.must(err); round > 10 {
+			o.Fatalf("the agent does not come to rest; it ran %v", o.ran)
+		}
+		acted = false
+		for _, e := range entries {
+			for _, action := range o.agent.Plan(o.look(e.Name())) {
+				o.must(o.agent.Apply(o.Context(), e.Name(), action))
+				acted = true
+			}
+		}
+	}
+}
+
+func (o *operator) wantRan(want string) {
+	o.Helper()
+	if got := strings.Join(o.ran, " "); got != want {
+		o.Fatalf("ran %q, want %q", got, want)
+	}
+}
+
+const grow = "type: resize\nid: 100\ndisk: scsi0\nsize: +1M\n"
+
+func TestRequestSavedTwiceRunsOnce(t *testing.T) {
+	o := newOperator(t)
+	o.save(0, "grow", "")
+	o.save(0, "grow", grow)
+	o.save(time.Second, "grow", grow)
+	o.save(5*time.Minute, "grow", "# more room\nsize: +1M\n"+grow)
+	o.wantRan("resize+1M")
+	f, s := o.look("grow")
+	r := o.agent.Report("grow", f, s, nil)
+	if got, want := fmt.Sprint(r.Path, r.Lines, r.Pending, r.Errors), fmt.Sprintf("nodes/n1/tasks/grow[{upid %s} {status OK} {endtime %d} {first 1} {log working} {log TASK OK}] [] []", s.naming.task.Name, s.naming.task.Ended); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if f.text != "# more room\nsize: +1M\n"+grow {
+		t.Errorf("the request was changed to %q", f.text)
+	}
+	if s.Now = s.Now.Add(keepNamed + time.Second); fmt.Sprint(o.agent.Plan(f, s)) != "[remove resize 100]" || !o.agent.isResult(s.naming.task.Name) {
+		t.Errorf("after a week the plan is %v, want the removal of a request whose task has stayed", o.agent.Plan(f, s))
+	}
+}
+
+func TestRequestRunsAgainOnPurpose(t *testing.T) {
+	o := newOperator(t)
+	o.save(0, "job", grow)
+	o.save(0, "job", strings.Replace(grow, "+1M", "+2M", 1))
+	o.save(0, "job", grow)
+	o.save(0, "job", grow+"run: 2\n")
+	o.save(time.Hour, "job", grow+"run: 2\n")
+	o.wantRan("resize+1M resize+2M resize+1M resize+1M resize+1M")
+}
+
+func TestUndoneRequestRunsAgain(t *testing.T) {
+	o := newOperator(t)
+	const start, stop = "type: qmstart\nid: 100\n", "type: qmstop\nid: 100\n"
+	o.save(0, "start", start)
+	o.save(0, "other", "type: qmstop\nid: 101\n")
+	o.save(0, "start", start)
+	o.save(0, "stop", stop)
+	o.wantRan("qmstart qmstop qmstop")
+	o.save(0, "start", start)
+	o.save(0, "start", start)
+	o.wantRan("qmstart qmstop qmstop qmstart")
+}
+
+func TestFailedRequestShowsItsErrorAndCanBeRetried(t *testing.T) {
+	o := newOperator(t)
+	o.save(0, "start", "type: qmstart\nid: 999\n")
+	o.save(0, "start", "type: qmstart\nid: 999\n")
+	o.wantRan("qmstart")
+	f, s := o.look("start")
+	if got := fmt.Sprint(o.agent.Report("start", f, s, nil).Errors); got != "[no such guest]" {
+		t.Errorf("errors %s, want [no such guest]", got)
+	}
+	o.save(time.Hour, "start", "type: qmstart\nid: 999\n")
+	o.wantRan("qmstart qmstart")
+}
+
+func TestRemovingTheTaskDoesNotRunItsRequestAgain(t *testing.T) {
+	o := newOperator(t)
+	o.save(0, "grow", grow)
+	_, s := o.look("grow")
+	o.must(os.Remove(o.agent.path(s.naming.task.Name)))
+	var err error
+	o.agent, err = New(o.agent.Options)
+	o.must(err)
+	o.settle()
+	o.wantRan("resize+1M")
+}
+
+func TestAgentChecksKeysAndResolvesAliases(t *testing.T) {
+	o := newOperator(t)
+	o.save(0, "typo", grow+"sise: 1\n")
+	o.save(0, "backup", "type: vzdump\nid: 100\n")
+	o.wantRan("vzdump100")
+	if f, _ := o.look("typo"); f.Status != "sise: the type resize has no such key; did you mean size?" {
+		t.Errorf("status %q", f.Status)
+	}
+}

@@ -1,0 +1,106 @@
+package tasks
+
+import (
+	"slices"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
+)
+
+// KeptKeys are the settings of a guest that only the agents write.
+var KeptKeys = []string{"meta", "parent", "running-nets-host-mtu", "runningcpu", "runningmachine", "snaptime", "vmstate"}
+
+// Settable returns the settings that users give a guest. A VM's drives may ask for a copy of an image.
+func Settable(kind layout.Kind) schema.Keys {
+	keys := guest.Keys(kind).Without(KeptKeys...)
+	if kind == layout.LXC {
+		return keys
+	}
+	importing := map[*schema.Property]*schema.Property{} // the drives of a bus share their rule
+	for _, key := range Drives(kind) {
+		if importing[keys[key]] == nil {
+			rule := *keys[key]
+			rule.Format.Keys = rule.Format.Keys.With(schema.Keys{"import-from": schema.Named("pve-volume-id-or-absolute-path")})
+			importing[keys[key]] = &rule
+		}
+		keys[key] = importing[keys[key]]
+	}
+	return keys
+}
+
+// Drives returns the keys of disks, and those of other series.
+func Drives(kind layout.Kind, more ...string) (keys []string) {
+	for key := range guest.Keys(kind) {
+		series, _, _ := guest.Series(key)
+		if guest.IsVolume(kind, key) || slices.Contains(more, series) {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// VMID is the rule of the number of a guest.
+func VMID() *schema.Property {
+	p := schema.Integer().Min(100).Max(999999999).Says("The number of the guest.")
+	p.Format.Name = "pve-vmid"
+	return p
+}
+
+// guestID is the rule of the id of a task about a guest. An editor can create a guest below 100.
+func guestID() *schema.Property { return schema.Integer().Min(1).Must().Says("The VMID.") }
+
+// SkipLock is the rule of skiplock.
+func SkipLock() *schema.Property { return schema.Truth().Says("Ignore the lock of the guest.") }
+
+// SnapshotName is the rule of the name of a snapshot.
+func SnapshotName() *schema.Property {
+	return schema.Named("pve-configid").Long(40).Says("Name of the snapshot.")
+}
+
+func timeout() *schema.Property {
+	return schema.Integer().Min(0).Says("Give up after so many seconds.")
+}
+
+func digest() *schema.Property {
+	return schema.Text().Long(40).Says("Refuse if the file has another digest by now.")
+}
+
+// bandwidth is the rule of how fast volumes are copied. The methods of containers take a fraction.
+func bandwidth(kind layout.Kind) *schema.Property {
+	if kind == layout.LXC {
+		return schema.Number().Min(0).Says("Limit in KiB/s.")
+	}
+	return schema.Integer().Min(0).Says("Limit in KiB/s.")
+}
+
+func pool() *schema.Property {
+	return schema.Named("pve-poolid").Says("Make it a member of this pool.")
+}
+
+func storageID(help string) *schema.Property { return schema.Named("pve-storage-id").Says(help) }
+
+func imageFormat() *schema.Property {
+	return schema.Choice("raw", "qcow2", "vmdk").Says("Format of the image.")
+}
+
+// internal returns keys that one program writes for another.
+func internal(names ...string) schema.Keys {
+	keys := schema.Keys{}
+	for _, name := range names {
+		keys[name] = schema.Text().Says("Internal.")
+	}
+	return keys
+}
+
+// optional returns copies of rules that no longer require their key.
+func optional(keys schema.Keys) schema.Keys {
+	all := schema.Keys{}
+	for name, rule := range keys {
+		copied := *rule
+		copied.Optional = true
+		all[name] = &copied
+	}
+	return all
+}
