@@ -1,6 +1,9 @@
 package guest
 
-import "etcpve/cfs/format/guest"
+import (
+	"etcpve/agents/kit/inventory"
+	"etcpve/cfs/format/guest"
+)
 
 // AsStarted is a configuration with the changes that wait for a start in effect.
 func AsStarted(c *guest.Config) *guest.Config {
@@ -45,13 +48,22 @@ func Postpone(c *guest.Config, inEffect map[string]string) {
 }
 
 // Settle notes that a guest has started as read from its configuration: changes that
-// waited then are in effect. What was said of a setting since goes on waiting.
+// waited then are in effect. What was said of a setting since goes on waiting. A volume
+// that is replaced or removed becomes unused.
 func Settle(c, read *guest.Config) {
 	same := func(key string) bool {
 		now, has := c.Main.Lookup(key)
 		then, had := read.Main.Lookup(key)
 		return now == then && has == had
 	}
+	before := guest.Volumes(c.Kind, c.Main)
+	defer func() {
+		for _, v := range before {
+			if _, _, onStorage := v.Storage(); onStorage && !v.IsCDROM() && inventory.NamedAfter(v.Volume) == c.VMID && !inventory.Summarize(c).Volumes[v.Volume].Current {
+				_ = AddUnused(c.Main, v.Volume) // with 256 unused volumes, a rescan finds it
+			}
+		}
+	}()
 	deletions := c.Pending.Deletions()
 	for key := range read.Pending.Deletions() {
 		if _, waits := deletions[key]; waits && same(key) {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"etcpve/agents/guest/identity"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/live"
 	"etcpve/agents/lxc/nic"
@@ -24,6 +25,14 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 	r, ok, err := a.records().Load(vmid)
 	if err != nil || !ok {
 		return err
+	}
+	if identity.Nameless(layout.LXC, c.Key, c.Value) && strings.HasPrefix(c.Key, "net") {
+		return a.address(ctx, vmid) // the next round plans with the address
+	}
+	if c.Do == live.Plug {
+		if err := a.checkOwner(ctx, vmid, map[string]string{c.Key: c.Value}); err != nil {
+			return err
+		}
 	}
 	want := maps.Clone(r.Config)
 	if want[c.Key] = c.Value; c.Value == "" {
@@ -123,9 +132,6 @@ func (a *Agent) card(ctx context.Context, vmid uint32, r record.Record, c live.C
 		return err
 	}
 	n, err := nic.Of(vmid, c.Key, c.Value)
-	if err == nil && n.MAC == "" {
-		return errors.Join(a.address(ctx, vmid), errors.New("gets an address first"))
-	}
 	if err == nil {
 		err = n.Check()
 	}

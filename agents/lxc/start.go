@@ -14,6 +14,7 @@ import (
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/mounted"
 	"etcpve/agents/lxc/nic"
@@ -32,6 +33,9 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	}
 	if nameless(d.Main) {
 		return a.address(ctx, vmid) // which has the container looked at again
+	}
+	if err := a.checkOwner(ctx, vmid, d.Config); err != nil {
+		return err
 	}
 	a.wg.Go(a.groups.Prime)
 	debug := isThere(a.records().File(vmid, record.Debug)) // clean removes the file
@@ -118,8 +122,11 @@ func nameless(s *guest.Section) bool {
 // another machine to whoever knows it.
 func (a *Agent) address(ctx context.Context, vmid uint32) error {
 	return a.files().Edit(ctx, vmid, func(now *guest.Config) error {
+		r, err := inventory.Load(a.Tree, vmid)
+		r.RestoreAddresses(now)
 		identity.Address(layout.LXC, now.Main, "", false)
-		return nil
+		identity.Address(layout.LXC, now.Pending, "", false)
+		return err
 	})
 }
 

@@ -186,7 +186,7 @@ var others = map[string]newAgent{
 		return p.newUsers(files.Registered(host.System{}), log), nil
 	},
 	"wishes": func(p place, log *slog.Logger) (agent, error) {
-		return &kinds.Wishes{Tree: p.Tree, Node: p.Node, Kinds: p.kinds(log).Names(), Log: log}, nil
+		return &kinds.Wishes{Tree: p.Tree, Node: p.Node, Kinds: p.kinds(log).Names(), Locks: p.guestLocks(), Catalog: p.catalog(), Log: log}, nil
 	},
 }
 

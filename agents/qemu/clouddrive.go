@@ -57,6 +57,9 @@ func (d cloudDrive) fill(ctx context.Context, c cmdline.Config) error {
 // whoever takes a drive from a guest learns before what stands in the way. QEMU
 // must not have the volume open when put writes to it.
 func (d cloudDrive) prepare(ctx context.Context, c cmdline.Config, key string) (put func() error, err error) {
+	if err := checkOwner(ctx, d.Volumes, d.VMID, map[string]string{key: c[key]}); err != nil {
+		return nil, err
+	}
 	data, err := d.data(ctx, c)
 	if err != nil {
 		return nil, err

@@ -38,6 +38,9 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if from.Waits() {
 		d = onlyMain(d)
 	}
+	if err := checkOwner(ctx, a.Volumes, vmid, d.Config); err != nil {
+		return err
+	}
 	command, err := a.raise(ctx, vmid, action, d, from, func() error { return a.before(ctx, vmid, d, from.Waits()) })
 	if err != nil {
 		return err

@@ -104,6 +104,11 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 
 func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine, action Action) error {
 	c := action.Change
+	if c.Do == hotplug.PlugDisk {
+		if err := checkOwner(ctx, a.Volumes, vmid, map[string]string{c.Key: c.Value}); err != nil {
+			return err
+		}
+	}
 	done, err := machine.Apply(ctx, c)
 	if err != nil {
 		return &cmdline.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ type Catalog struct {
 	Plugins map[string]Plugin // by type
 	Run     Runner            // for copies of volumes
 	Locks   string            // directory of the node's own locks; default /var/lock/pve-manager
+	Guest   uint32            // for whom the catalog acts, see CheckOwner; 0 for the operator
 	devices bool
 }
 
@@ -126,7 +128,7 @@ func (c Catalog) Alloc(ctx context.Context, id string, r Request) (made ID, err 
 	return made, err
 }
 
-// Free removes a volume.
+// Free removes a volume that no other guest needs.
 func (c Catalog) Free(ctx context.Context, text string) error {
 	at, err := c.Locate(text)
 	if err != nil {
@@ -136,8 +138,36 @@ func (c Catalog) Free(ctx context.Context, text string) error {
 		return err
 	}
 	return c.locked(ctx, at.Config, func(ctx context.Context) error {
+		if at.Volume.Content == Images || at.Volume.Content == Rootdir {
+			if err := c.guard(ctx, text, Delete); err != nil {
+				return err
+			}
+		}
 		return at.Plugin.Free(ctx, at.Config, at.Volume)
 	})
+}
+
+// ErrNoVolume says that a storage answers and does not have a volume.
+var ErrNoVolume = errors.New("does not exist")
+
+// LookUp activates the storage of a guest's volume and returns the volume's size in bytes, which is
+// 0 if the storage cannot tell.
+func (c Catalog) LookUp(ctx context.Context, text string) (int64, error) {
+	at, err := c.Locate(text)
+	if err == nil {
+		err = at.Plugin.Activate(ctx, at.Config)
+	}
+	if err != nil {
+		return 0, err
+	}
+	bytes, err := c.Size(ctx, text)
+	if err == nil {
+		return bytes, nil
+	}
+	if there, err := at.exists(ctx); err != nil || there {
+		return 0, err
+	}
+	return 0, fmt.Errorf("volume '%s' %w", text, ErrNoVolume)
 }
 
 // List returns the volumes of a storage: of one content type and one guest, or

@@ -45,6 +45,11 @@ func (c Catalog) ActivePath(ctx context.Context, text, snapshot string) (string,
 	if err := c.CheckDrive(guest.Volume{Kind: layout.LXC, Volume: text}); err != nil {
 		return "", err
 	}
+	if snapshot == "" {
+		if err := c.guard(ctx, text, Write); err != nil {
+			return "", err
+		}
+	}
 	if err := c.ActivateVolumes(ctx, snapshot, text); err != nil {
 		return "", err
 	}
@@ -97,6 +102,9 @@ func with[Ability any](ctx context.Context, c Catalog, text, what string, f func
 // Snapshot keeps the state of a volume under a name. While a guest has the
 // volume open and Blockdev.QEMUSnapshots holds, QEMU has to do it instead.
 func (c Catalog) Snapshot(ctx context.Context, text, name string) error {
+	if err := c.guard(ctx, text, Write); err != nil {
+		return err
+	}
 	return with(ctx, c, text, "snapshots", func(ctx context.Context, at Located, p Snapshotter) error {
 		return p.Snapshot(ctx, at.Config, at.Volume, name)
 	})
@@ -104,6 +112,9 @@ func (c Catalog) Snapshot(ctx context.Context, text, name string) error {
 
 // Unchain takes the newest state of a volume back, as if it had not been made.
 func (c Catalog) Unchain(ctx context.Context, text, name string) error {
+	if err := c.guard(ctx, text, Write); err != nil {
+		return err
+	}
 	return with(ctx, c, text, "chains of snapshots", func(ctx context.Context, at Located, p Chainer) error {
 		return p.Unchain(ctx, at.Config, at.Volume, name)
 	})
@@ -111,6 +122,9 @@ func (c Catalog) Unchain(ctx context.Context, text, name string) error {
 
 // DeleteSnapshot forgets a state.
 func (c Catalog) DeleteSnapshot(ctx context.Context, text, name string) error {
+	if err := c.CheckSnapshotOwner(ctx, text, name); err != nil {
+		return err
+	}
 	return with(ctx, c, text, "snapshots", func(ctx context.Context, at Located, p Snapshotter) error {
 		return p.DeleteSnapshot(ctx, at.Config, at.Volume, name)
 	})
@@ -118,6 +132,9 @@ func (c Catalog) DeleteSnapshot(ctx context.Context, text, name string) error {
 
 // Rollback returns a volume that nobody has open to a state.
 func (c Catalog) Rollback(ctx context.Context, text, name string) error {
+	if err := c.guard(ctx, text, RollBack); err != nil {
+		return err
+	}
 	return with(ctx, c, text, "snapshots", func(ctx context.Context, at Located, p Snapshotter) error {
 		if err := at.rollbackPossible(ctx, name); err != nil {
 			return err
@@ -128,6 +145,9 @@ func (c Catalog) Rollback(ctx context.Context, text, name string) error {
 
 // RollbackPossible says why a rollback would be refused.
 func (c Catalog) RollbackPossible(ctx context.Context, text, name string) error {
+	if err := c.guard(ctx, text, RollBack); err != nil {
+		return err
+	}
 	at, err := c.Locate(text)
 	if err != nil {
 		return err
@@ -148,6 +168,9 @@ func (at Located) rollbackPossible(ctx context.Context, name string) error {
 // Resize grows a volume. While a guest has it open and Blockdev.QEMUResizes
 // holds, block_resize has to do it instead.
 func (c Catalog) Resize(ctx context.Context, text string, bytes int64) error {
+	if err := c.guard(ctx, text, Grow); err != nil {
+		return err
+	}
 	return with(ctx, c, text, "other sizes", func(ctx context.Context, at Located, p Resizer) error {
 		return p.Resize(ctx, at.Config, at.Volume, bytes)
 	})
@@ -155,6 +178,9 @@ func (c Catalog) Resize(ctx context.Context, text string, bytes int64) error {
 
 // CreateBase makes a volume a base and returns its new ID.
 func (c Catalog) CreateBase(ctx context.Context, text string) (made ID, err error) {
+	if err := c.guard(ctx, text, Delete); err != nil {
+		return ID{}, err
+	}
 	err = with(ctx, c, text, "bases", func(ctx context.Context, at Located, p Cloner) error {
 		if !at.can("template", "") {
 			return fmt.Errorf("bases are %w", ErrUnsupported)
@@ -198,6 +224,9 @@ func (c Catalog) Clone(ctx context.Context, text string, r Request, snapshot str
 // Rename gives a volume to a guest, under a free name or the one given, and
 // returns its new ID.
 func (c Catalog) Rename(ctx context.Context, text string, r Request) (made ID, err error) {
+	if err := c.guard(ctx, text, Delete); err != nil {
+		return ID{}, err
+	}
 	err = with(ctx, c, text, "other names", func(ctx context.Context, at Located, p Renamer) error {
 		if !at.can("rename", "") {
 			return fmt.Errorf("other names are %w", ErrUnsupported)

@@ -56,6 +56,11 @@ func (t *Tree) Restore(s State) ([]Change, error) {
 	defer t.mu.Unlock()
 	changes := difference(t, fresh)
 	// Counters and list versions only ever rise, or readers would miss the change.
+	for vmid, g := range fresh.guests.byID { // readers cache a configuration by its version
+		g.Version += t.guests.last
+		fresh.guests.byID[vmid] = g
+	}
+	fresh.guests.last += t.guests.last
 	if fresh.guests.version += t.guests.version; t.guests.version > 0 {
 		fresh.guests.version++
 	}

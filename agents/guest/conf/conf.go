@@ -18,6 +18,7 @@ import (
 
 	book "etcpve/agents/guest"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -123,6 +124,7 @@ func (f Files) Alone(ctx context.Context, vmid uint32, do func(held Files) error
 
 func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config) error) error {
 	var refusal error
+	var before, after inventory.Summary
 	err := f.EditText(ctx, f.Path(vmid), func(content []byte) ([]byte, error) {
 		if content == nil {
 			if refusal = f.present(); refusal == nil {
@@ -132,7 +134,9 @@ func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config)
 		}
 		var c *guest.Config
 		if c, refusal = f.parse(vmid, string(content)); refusal == nil {
+			before = inventory.Summarize(c)
 			refusal = change(c)
+			after = inventory.Summarize(c)
 		}
 		if refusal != nil {
 			return nil, refusal
@@ -145,6 +149,10 @@ func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config)
 	})
 	if err != nil && refusal == nil {
 		err = f.about(vmid, err)
+	}
+	if err == nil {
+		// The change is saved whatever happens here; the agent brings a record that lags up to date.
+		_ = inventory.NoteEdit(context.WithoutCancel(ctx), f.Tree, vmid, before, after)
 	}
 	return err
 }
@@ -181,6 +189,9 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 	if err == nil {
 		err = f.make(ctx, f.Path(c.VMID), text)
 	}
+	if err == nil {
+		err = f.ForgetVolumes(ctx, c.VMID)
+	}
 	if errors.Is(err, os.ErrExist) { // somebody else was quicker
 		err = fmt.Errorf("%s %d already exists", name, c.VMID)
 	}
@@ -188,6 +199,13 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 		return fmt.Errorf("unable to create %s %d - %w", name, c.VMID, err)
 	}
 	return nil
+}
+
+// ForgetVolumes removes the record of what an earlier guest with a VMID had.
+func (f Files) ForgetVolumes(ctx context.Context, vmid uint32) error {
+	return f.Alone(ctx, vmid, func(Files) error {
+		return f.Patiently(ctx, func() error { return inventory.Forget(ctx, f.Tree, vmid) })
+	})
 }
 
 // Said is what the agent of a guest says of it; it is empty where it has said nothing.

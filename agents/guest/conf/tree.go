@@ -125,33 +125,13 @@ func (f Files) Configurations(ctx context.Context) (all []string, err error) {
 	return all, err
 }
 
-// maxLooks is how often all configurations are looked at because one has gone
-// from where it was.
-const maxLooks = 20
-
-// AnyConfiguration reports whether a configuration of the cluster is as wanted.
-// One that moves to another node meanwhile is not missed.
-func (f Files) AnyConfiguration(ctx context.Context, wanted func(path, content string) bool) (bool, error) {
-	for range maxLooks {
-		all, err := f.Configurations(ctx)
-		if err != nil {
-			return false, err
+// WhileMounted runs a function that reads the tree, and repeats it while the tree is away: what
+// is missing then is not really gone.
+func (f Files) WhileMounted(ctx context.Context, read func() error) error {
+	return f.Patiently(ctx, func() error {
+		if err := f.present(); err != nil {
+			return err
 		}
-		moved := false
-		for _, path := range all {
-			content, err := f.Read(ctx, path)
-			switch {
-			case errors.Is(err, os.ErrNotExist):
-				moved = true // or was removed
-			case err != nil:
-				return false, err
-			case wanted(path, string(content)):
-				return true, nil
-			}
-		}
-		if !moved {
-			return false, nil
-		}
-	}
-	return false, fmt.Errorf("guests move faster than they can be looked at")
+		return cmp.Or(read(), f.present())
+	})
 }

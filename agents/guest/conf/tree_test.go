@@ -51,25 +51,3 @@ func TestConfigurationsAreOfOneMoment(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
-
-// TestGuestThatMovesIsNotMissed moves a guest while others are looked at.
-func TestGuestThatMovesIsNotMissed(t *testing.T) {
-	f := newTree(t)
-	f.write(t, "nodes/n1/qemu-server/050.conf", "not a guest")
-	f.write(t, "nodes/n1/qemu-server/99.conf", "scsi0: c")
-	moved := false
-	found, err := f.AnyConfiguration(t.Context(), func(path, content string) bool {
-		if !moved { // behind the one that is looked at, which comes later in the list
-			moved = true
-			must(t, os.Rename(filepath.Join(f.Tree, "nodes/n2/lxc/101.conf"), filepath.Join(f.Tree, "nodes/n2/lxc/105.conf")))
-			must(t, os.Rename(filepath.Join(f.Tree, "nodes/n1/qemu-server/99.conf"), filepath.Join(f.Tree, "nodes/n2/qemu-server/99.conf")))
-		}
-		return content == "scsi0: c"
-	})
-	if err != nil || !found {
-		t.Errorf("found: %v, %v", found, err)
-	}
-	if found, err := f.AnyConfiguration(t.Context(), func(_, content string) bool { return content == "not a guest" }); err != nil || found {
-		t.Errorf("found: %v, %v", found, err)
-	}
-}

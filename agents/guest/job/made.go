@@ -67,7 +67,7 @@ func (j Job) GiveVolume(ctx context.Context, volume string, to uint32) (string, 
 	if err != nil {
 		return "", err
 	}
-	if err := j.Unshared(ctx, volume); err != nil {
+	if err := j.CheckOwner(ctx, volume, storage.Delete); err != nil {
 		return "", fmt.Errorf("can't move '%s' to another %s: %w", volume, guest.Noun(j.Kind), err)
 	}
 	now, err := j.Catalog.Rename(ctx, volume, storage.Request{VMID: to, Chosen: j.claim(ctx, given, at.Storage)})
@@ -131,31 +131,20 @@ func (j Job) Dismiss(ctx context.Context, volume string) error {
 	return j.Catalog.Discard(ctx, j.Log, volume, j.Named)
 }
 
-// Named reports whether the configuration of a guest of the cluster names a volume.
-func (j Job) Named(ctx context.Context, volume string) (bool, error) {
-	return j.AnyConfiguration(ctx, func(path, content string) bool { return mentions(path, content, volume) })
+// Named reports whether a guest of the cluster names a volume, under whatever spelling, or
+// another guest has it open.
+func (j Job) Named(ctx context.Context, volume string) (named bool, err error) {
+	err = j.WhileMounted(ctx, func() error {
+		users, err := j.Catalog.For(j.VMID).Users(ctx, volume)
+		named = users.Others || len(users.Own) > 0
+		return err
+	})
+	return named, err
 }
 
-// ErrShared refuses to remove or to rename a volume that another guest names, as the copy of a
-// configuration does, or one that has got another VMID.
-var ErrShared = errors.New("names it too")
-
-// Unshared returns ErrShared for such a volume.
-func (j Job) Unshared(ctx context.Context, volume string) error {
-	at, err := j.Catalog.Locate(volume)
-	if err != nil {
-		return err
-	}
-	var other string
-	named, err := j.AnyConfiguration(ctx, func(path, content string) bool {
-		g, _ := layout.GuestOf(path)
-		other = path
-		return g.VMID != j.VMID && (g.Node == j.Node || at.Config.Shared()) && mentions(path, content, volume)
-	})
-	if err == nil && named {
-		err = fmt.Errorf("%s %w", other, ErrShared)
-	}
-	return err
+// CheckOwner refuses what the guest may not do to a volume, with storage.ErrNotOwner.
+func (j Job) CheckOwner(ctx context.Context, volume string, act storage.Act) error {
+	return j.WhileMounted(ctx, func() error { return j.Catalog.For(j.VMID).CheckOwner(ctx, volume, act) })
 }
 
 // FreeOwn removes a volume that belongs to the guest alone and is there.
@@ -167,7 +156,7 @@ func (j Job) FreeOwn(ctx context.Context, volume string) error {
 	if _, err := j.Catalog.Size(ctx, volume); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	if err := j.Unshared(ctx, volume); err != nil {
+	if err := j.CheckOwner(ctx, volume, storage.Delete); err != nil {
 		return err
 	}
 	j.Log.Printf("removing volume '%s'", volume)

@@ -7,17 +7,6 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// mentions reports whether a configuration file names a volume, also in a
-// snapshot or as unused.
-func mentions(file, content, volume string) bool {
-	g, ok := layout.GuestOf(file)
-	if !ok || !strings.Contains(content, volume) {
-		return false
-	}
-	c, _ := config.Parse(g.Kind, g.VMID, content)
-	return VolumesOf(c)[volume]
-}
-
 // VolumesOf are all volumes that a configuration names.
 func VolumesOf(c *config.Config) map[string]bool {
 	sections := []*config.Section{c.Main, c.Pending}

@@ -9,43 +9,68 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	book "etcpve/agents/guest"
-	"etcpve/agents/guest/identity"
+	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/tracker"
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
 // user is in whose name the tasks are: who may write the file may have its disks.
 const user = "root@pam"
 
-// Wishes has made what the configurations of guests ask for: a line "scsi1: local:32" is a
-// wish for 32 GiB of the storage local, and a NIC without an address is one for that. So a
-// disk or a NIC can be added with an editor alone. It leaves alone what is locked, disks
-// that wait in [PENDING] and what other nodes have.
+// Wishes provides what the configurations of guests ask for, so that an editor alone can add a disk
+// or a NIC, or grow a disk: "scsi1: local:32" asks for 32 GiB on the storage local, and a NIC
+// without a MAC address asks for one. It keeps each guest's record up to date, and starts a task for
+// what the guest has not had before. It leaves locked guests alone.
 //
-// It looks after the guests of one node. All of it is required.
+// It looks after the guests of one node. All exported fields are required.
 type Wishes struct {
-	Tree  string // where the cluster file system is mounted
-	Node  string // the local node
-	Kinds []layout.Kind
-	Log   *slog.Logger
+	Tree    string // where the cluster file system is mounted
+	Node    string // the local node
+	Kinds   []layout.Kind
+	Locks   string // directory of the node's locks of guests
+	Catalog storage.Catalog
+	Log     *slog.Logger
+
+	calls storage.Calls
 }
 
-// A Wish asks for what one guest lacks.
+// A Wish is one step for a guest. With neither Wishes nor Grow, it updates the guest's record.
 type Wish struct {
 	Kind   layout.Kind
 	VMID   uint32
-	Wishes map[string]string // values by key
+	Wishes map[string]string // lines that ask for something, by key
+	Grow   inventory.Mention // the drive whose size= was raised
+	Files  string            // as in Tracked
 }
 
 // String is the action as it is printed and logged.
 func (a Wish) String() string {
+	switch {
+	case a.Grow.Key != "":
+		return "grow " + a.Grow.Key + " to " + schema.FormatSize(a.Grow.Size)
+	case a.Wishes == nil:
+		return "record the guest's volumes and addresses"
+	}
 	return "ask for what is to be made for " + strings.Join(slices.Sorted(maps.Keys(a.Wishes)), ", ")
+}
+
+// Tracked is what the node knows of a guest beside its configuration.
+type Tracked struct {
+	Record  inventory.Record
+	Offline map[string]bool // recorded volumes whose storage the node does not have
+	Files   string          // changes with each save of the configuration or of storage.cfg
+	Now     time.Time
 }
 
 // Loop returns the loop of the agent.
@@ -58,6 +83,7 @@ func (a *Wishes) Loop() *reconcile.Loop {
 			return fmt.Sprint(g.VMID), ok
 		}})
 	}
+	watches = append(watches, reconcile.Watch{Dir: ".", Unlisted: true, Key: func(name string) (string, bool) { return "", name == storage.File }})
 	return reconcile.New(a, reconcile.Options{Name: "wishes", Tree: a.Tree, Node: a.Node, Log: a.Log, Watches: watches})
 }
 
@@ -85,44 +111,100 @@ func (a *Wishes) Desired(_ context.Context, key string) (*guest.Config, error) {
 	return nil, nil
 }
 
-// Observe has nothing to look at: a wish that came true is no longer in the file.
-func (a *Wishes) Observe(context.Context, string) (struct{}, error) { return struct{}{}, nil }
+func (a *Wishes) tracker(kind layout.Kind) tracker.Tracker {
+	return tracker.Tracker{Files: conf.Files{Tree: a.Tree, Node: a.Node, Kind: kind, Locks: a.Locks, Patience: conf.Impatient}, Catalog: a.Catalog, Calls: &a.calls}
+}
 
-// Plan is pure.
-func (a *Wishes) Plan(c *guest.Config, _ struct{}) []Wish {
+// Observe reads the guest's record.
+func (a *Wishes) Observe(_ context.Context, key string) (t Tracked, err error) {
+	vmid, _ := layout.ParseVMID(key) // Desired has checked it
+	paths := []string{storage.File}
+	for _, kind := range a.Kinds {
+		paths = append(paths, layout.Guest{VMID: vmid, Node: a.Node, Kind: kind}.Path())
+	}
+	for _, path := range paths {
+		if info, err := os.Stat(filepath.Join(a.Tree, path)); err == nil {
+			t.Files += fmt.Sprint(info.ModTime().UnixNano(), "/", info.Size(), " ")
+		}
+	}
+	t.Now = time.Now()
+	t.Record, err = inventory.Load(a.Tree, vmid)
+	t.Offline = tracker.Offline(a.Catalog, t.Record)
+	return t, err
+}
+
+// How long a request that has failed waits for its next try, unless a file is saved. The wait doubles.
+const (
+	firstRetry = 30 * time.Second
+	lastRetry  = 16 * time.Minute
+)
+
+// retryIn returns how long the last failure still keeps a guest's requests waiting.
+func (t Tracked) retryIn() time.Duration {
+	f := t.Record.Failure
+	if f.Reason == "" || f.Files != t.Files {
+		return 0
+	}
+	return max(0, time.Unix(f.Time, 0).Add(min(firstRetry<<min(f.Tries, 8)/2, lastRetry)).Sub(t.Now))
+}
+
+// Plan is pure. The record comes first: a task creates only what the guest has not had.
+func (a *Wishes) Plan(c *guest.Config, t Tracked) []Wish {
 	if c == nil || c.Main.Has("lock") {
 		return nil
 	}
-	wishes := job.Wishes(c.Kind, c.Main)
-	for _, s := range []*guest.Section{c.Main, c.Pending} { // what waits is in effect from the next start on
-		for _, key := range s.Series("net") {
-			if identity.Nameless(c.Kind, key, s.Get(key)) {
-				wishes[key] = s.Get(key)
-			}
+	step := Wish{Kind: c.Kind, VMID: c.VMID, Files: t.Files}
+	requests, growth := tracker.Requests(c), tracker.Growth(c, t.Record)
+	switch {
+	case tracker.Outdated(c, t.Record, t.Offline):
+	case t.retryIn() > 0:
+		return nil
+	case len(requests) > 0:
+		step.Wishes = requests
+	case len(growth) > 0:
+		var steps []Wish
+		for _, step.Grow = range growth {
+			step.Wishes = map[string]string{step.Grow.Key: c.Main.Get(step.Grow.Key)}
+			steps = append(steps, step)
 		}
-	}
-	if len(wishes) == 0 {
+		return steps
+	default:
 		return nil
 	}
-	return []Wish{{Kind: c.Kind, VMID: c.VMID, Wishes: wishes}}
+	return []Wish{step}
 }
 
-// Apply waits until the task has ended: a wish is asked for once.
+// Apply waits until the task has ended, and records why it has failed.
 func (a *Wishes) Apply(ctx context.Context, _ string, action Wish) error {
-	params := maps.Clone(action.Wishes)
-	params[verbs.FromFile] = "1"
-	err := task.Ask(ctx, a.Tree, a.Node, task.Request{
-		Type: book.TaskType(action.Kind, "config"), ID: fmt.Sprint(action.VMID), User: user, Params: params,
-	})
-	if err != nil {
-		return fmt.Errorf("guest %d: %w", action.VMID, err)
+	t := a.tracker(action.Kind)
+	if action.Wishes == nil {
+		if err := t.Update(ctx, action.VMID); err != nil {
+			return fmt.Errorf("guest %d: %w", action.VMID, err)
+		}
+		return nil
 	}
-	return nil
+	request := task.Request{Type: book.TaskType(action.Kind, "config"), ID: fmt.Sprint(action.VMID), User: user, Params: maps.Clone(action.Wishes)}
+	request.Params[verbs.FromFile] = "1"
+	if action.Grow.Key != "" {
+		c, err := t.Files.Load(ctx, action.VMID)
+		if err != nil || c.Main.Get(action.Grow.Key) != action.Wishes[action.Grow.Key] {
+			return job.Gone(err)
+		}
+		request.Type, request.Params = "resize", map[string]string{"disk": action.Grow.Key, "size": fmt.Sprint(action.Grow.Size), "digest": c.Digest}
+	}
+	var failure error
+	if action.Grow.Key == "" || !t.HasSize(ctx, action.Grow) {
+		failure = task.Ask(ctx, a.Tree, a.Node, request)
+	}
+	if ctx.Err() != nil || failure != nil && strings.Contains(failure.Error(), string(job.ErrModified)) {
+		return ctx.Err() // the next round plans with the newer save
+	}
+	return t.Conclude(ctx, action.VMID, action.Grow, inventory.Failure{Lines: action.Wishes, Files: action.Files}, failure)
 }
 
-// Report says nothing: the agent that runs the guests speaks of their files.
-func (a *Wishes) Report(string, *guest.Config, struct{}, error) reconcile.Report {
-	return reconcile.Report{}
+// Report publishes nothing: the agent that runs a guest reports the failure in its record.
+func (a *Wishes) Report(_ string, _ *guest.Config, t Tracked, _ error) reconcile.Report {
+	return reconcile.Report{Again: t.retryIn()}
 }
 
-var _ reconcile.Agent[*guest.Config, struct{}, Wish] = (*Wishes)(nil)
+var _ reconcile.Agent[*guest.Config, Tracked, Wish] = (*Wishes)(nil)

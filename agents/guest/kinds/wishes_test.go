@@ -11,14 +11,16 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // agent looks after the VMs of a node n1.
 func agent(tree string, log *slog.Logger) *Wishes {
-	return &Wishes{Tree: tree, Node: "n1", Kinds: []layout.Kind{layout.QEMU}, Log: log}
+	return &Wishes{Tree: tree, Node: "n1", Kinds: []layout.Kind{layout.QEMU}, Catalog: storage.Catalog{Tree: tree, Node: "n1"}, Log: log}
 }
 
 func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {
@@ -30,7 +32,7 @@ func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {
 		{"a NIC", "net0: virtio=BC:24:11:00:00:01\nnet1: virtio,bridge=vmbr0\n", "ask for what is to be made for net1"},
 		{"a NIC that waits", "memory: 32\n\n[PENDING]\nnet1: virtio,bridge=vmbr0\n", "ask for what is to be made for net1"},
 		{"locked", "lock: backup\nscsi1: local:32\n", ""},
-		{"waiting", "memory: 32\n\n[PENDING]\nscsi1: local:32\n", ""},
+		{"waiting", "memory: 32\n\n[PENDING]\nscsi1: local:32\n", "ask for what is to be made for scsi1"},
 		{"in a snapshot", "memory: 32\n\n[before]\nscsi1: local:32\n", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -38,7 +40,9 @@ func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {
 			if len(problems) > 0 {
 				t.Fatal(problems)
 			}
-			if got := strings.Trim(fmt.Sprint(agent("", nil).Plan(conf, struct{}{})), "[]"); got != c.want {
+			known := inventory.Summarize(conf)
+			tracked := Tracked{Record: inventory.Record{Volumes: known.Volumes, Drives: known.Drives, Identity: known.Identity}}
+			if got := strings.Trim(fmt.Sprint(agent("", nil).Plan(conf, tracked)), "[]"); got != c.want {
 				t.Errorf("plan %q, want %q", got, c.want)
 			}
 		})

@@ -177,7 +177,7 @@ func (j transfer) unlock(ctx context.Context, node string) error {
 // any more. All are tried.
 func (j transfer) free(ctx context.Context, volumes []string) (failures error) {
 	for _, volume := range volumes {
-		named, err := j.named(ctx, volume)
+		named, err := j.Named(ctx, volume)
 		if err != nil || named {
 			failures = errors.Join(failures, err)
 			continue

@@ -240,7 +240,7 @@ func (j transfer) discard(ctx context.Context) error {
 	}
 	claims, err := j.Log.Claims()
 	for _, volume := range slices.Sorted(maps.Keys(claims)) {
-		err = errors.Join(err, j.Catalog.Discard(ctx, j.Log, volume, j.named))
+		err = errors.Join(err, j.Catalog.Discard(ctx, j.Log, volume, j.Named))
 	}
 	return err
 }

@@ -1,12 +1,8 @@
 package move
 
 import (
-	"context"
-	"strings"
-
-	"etcpve/agents/guest/job"
 	config "etcpve/cfs/format/guest"
-	"etcpve/cfs/layout"
+	"strings"
 )
 
 // A use is one place in a configuration that names a volume.
@@ -63,21 +59,4 @@ func Rename(c *config.Config, moved map[string]string) {
 			u.section.Set(u.Key, u.String())
 		}
 	}
-}
-
-// named reports whether a configuration names a volume of this node: of any
-// guest of the cluster if all nodes see it, else of one that is here.
-func (j transfer) named(ctx context.Context, volume string) (bool, error) {
-	at, err := j.Catalog.Locate(volume)
-	if err != nil {
-		return false, err
-	}
-	return j.AnyConfiguration(ctx, func(path, content string) bool {
-		g, ok := layout.GuestOf(path)
-		if !ok || !at.Config.Shared() && g.Node != j.Node || !strings.Contains(content, volume) {
-			return false
-		}
-		c, _ := config.Parse(g.Kind, g.VMID, content)
-		return job.VolumesOf(c)[volume]
-	})
 }

@@ -2,11 +2,14 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/inventory"
+	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -37,6 +40,12 @@ func (j volumes) Snapshot(ctx context.Context, v config.Volume, name string) err
 
 // DeleteSnapshot forgets a state; one that is not there is gone already.
 func (j volumes) DeleteSnapshot(ctx context.Context, v config.Volume, name string) (err error) {
+	if err := j.Catalog.CheckSnapshotOwner(ctx, v.Volume, name); errors.Is(err, storage.ErrNotOwner) {
+		j.Log.Printf("%s and is kept", err)
+		return nil
+	} else if err != nil {
+		return err
+	}
 	done := false
 	if j.Live != nil {
 		done, err = j.Live.Delete(ctx, v, name)
@@ -53,11 +62,29 @@ func (j volumes) DeleteSnapshot(ctx context.Context, v config.Volume, name strin
 
 // RollbackPossible refuses a volume that cannot return to the snapshot.
 func (j volumes) RollbackPossible(ctx context.Context, v config.Volume, name string) error {
+	if foreign, err := j.isSharedByAnother(ctx, v); err != nil || foreign {
+		return err
+	}
 	return j.Catalog.RollbackPossible(ctx, v.Volume, name)
+}
+
+// isSharedByAnother reports whether a drive is a shared or read-only disk that another guest owns.
+func (j volumes) isSharedByAnother(ctx context.Context, v config.Volume) (bool, error) {
+	if m, _ := inventory.MentionOf(v); !m.Shares {
+		return false, nil
+	}
+	users, err := j.Catalog.Users(ctx, v.Volume)
+	return users.Owner != nil && users.Owner.VMID != j.VMID, err
 }
 
 // Rollback returns a volume to the snapshot.
 func (j volumes) Rollback(ctx context.Context, v config.Volume, name string) error {
+	if foreign, err := j.isSharedByAnother(ctx, v); err != nil {
+		return err
+	} else if foreign {
+		j.Log.Warnf("%s: '%s' is another guest's shared disk and is not rolled back", v.Key, v.Volume)
+		return nil
+	}
 	j.Log.Printf("rolling back '%s'", v.Volume)
 	if err := j.Catalog.Rollback(ctx, v.Volume, name); err != nil || j.Returned == nil {
 		return err
@@ -74,7 +101,7 @@ func (j runner) Stop(ctx context.Context, vmid uint32) error {
 }
 
 // CanSnapshot reports whether all volumes of the guest can have snapshots.
-func (j runner) CanSnapshot(_ context.Context, c *config.Config) (bool, error) {
+func (j runner) CanSnapshot(ctx context.Context, c *config.Config) (bool, error) {
 	if err := j.CheckRootOnStorage(c.Main, "snapshot"); err != nil {
 		return false, err
 	}
@@ -85,6 +112,9 @@ func (j runner) CanSnapshot(_ context.Context, c *config.Config) (bool, error) {
 		}
 		if err != nil {
 			return false, err
+		}
+		if err := j.CheckOwner(ctx, v.Volume, storage.Write); err != nil {
+			return false, fmt.Errorf("%s: no snapshot of '%s': %w", v.Key, v.Volume, err)
 		}
 	}
 	j.LogHostPaths(c.Main, "is left out of the snapshot")

@@ -35,18 +35,11 @@ func (j Work) Configure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	grow, err := j.bindEarlier(ctx, c, change.Set)
-	if err != nil {
-		return err
-	}
 	change.TakeBack(edit.Waiting(j.Said(j.VMID)))
 	if err := errors.Join(change.Check(c), j.CheckHook(change.Set.Get("hookscript")), joined); err != nil {
 		return err
 	}
-	if err := j.ChangeAndApply(ctx, c, change); err != nil {
-		return err
-	}
-	return j.growTo(ctx, grow)
+	return j.ChangeAndApply(ctx, c, change)
 }
 
 // ChangeAndApply is Change, and fails if a running guest cannot take the change.
@@ -75,7 +68,7 @@ func (j Work) Change(ctx context.Context, checked *config.Config, change edit.Ch
 		if err = cmp.Or(err, j.stillAsked(c)); err != nil {
 			return err
 		}
-		doomed, warnings, err = j.assign(c, change)
+		doomed, warnings, err = j.assign(c, j.completePending(c, change))
 		if err = errors.Join(err, job.CheckText(c)); err != nil || doomed == nil {
 			return err
 		}

@@ -95,7 +95,7 @@ func (j Work) remove(ctx context.Context, c *config.Config) error {
 			return err
 		}
 	}
-	return nil
+	return j.ForgetVolumes(ctx, j.VMID)
 }
 
 // basesFree refuses to remove a template that linked clones stand on, before

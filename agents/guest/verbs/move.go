@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
@@ -64,6 +65,9 @@ func (j Work) relocate(ctx context.Context) error {
 	}
 	if key, open, err := j.Open(ctx, v.Volume); err != nil || open && key != v.Key {
 		return cmp.Or(err, fmt.Errorf("can't move '%s': it is still in use as %s, until %s is started again", v.Volume, key, j.Name()))
+	}
+	if err := j.CheckOwner(ctx, v.Volume, storage.Read); err != nil {
+		return fmt.Errorf("can't move '%s': %w", v.Volume, err)
 	}
 	id, _, _ := v.Storage()
 	now, err := j.Catalog.Format(v.Volume)
@@ -184,14 +188,16 @@ func (j Work) leave(ctx context.Context, volume string) error {
 
 // dropUnused removes the entry of an unused volume, and the volume unless it is another guest's too.
 func (j Work) dropUnused(ctx context.Context, volume string) error {
-	err := j.Unshared(ctx, volume)
+	err := j.CheckOwner(ctx, volume, storage.Delete)
 	if err == nil {
 		err = j.Patiently(ctx, func() error { return j.Doom([]string{volume}) })
 	}
-	if err == nil {
+	if err == nil && inventory.NamedAfter(volume) == j.VMID {
+		err = j.FreeOwn(ctx, volume)
+	} else if err == nil { // it was made for a guest that no longer names it
 		err = j.Catalog.Free(ctx, volume)
 	}
-	if errors.Is(err, job.ErrShared) {
+	if errors.Is(err, storage.ErrNotOwner) {
 		j.Log.Printf("'%s' stays: %s", volume, err)
 	} else if err != nil {
 		j.Log.Warnf("could not remove '%s': %s", volume, err)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/job"
+	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 )
@@ -29,6 +30,9 @@ func (j Work) Resize(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	if err := j.CheckOwner(ctx, v.Volume, storage.Grow); err != nil {
+		return fmt.Errorf("can't resize '%s': %w", v.Volume, err)
 	}
 	for name, snap := range c.Snapshots {
 		if v.Volume == volumeIn(c.Kind, snap, v.Key) && !j.canResizeWith(v) {
@@ -69,7 +73,8 @@ func (j Work) noteSize(ctx context.Context, v config.Volume, bytes int64) error 
 		if err != nil || now.Volume != v.Volume {
 			return "", "", cmp.Or(err, errors.New("configuration was changed meanwhile"))
 		}
-		if now.Bus == "unused" {
+		// A larger size that was saved meanwhile is the next request.
+		if listed, _ := schema.ParseSize(now.Options["size"]); now.Bus == "unused" || listed > bytes && now.Options["size"] != v.Options["size"] {
 			return now.Key, c.Main.Get(now.Key), nil
 		}
 		now.Options["size"] = schema.FormatSize(bytes)

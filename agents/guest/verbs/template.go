@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -40,7 +41,7 @@ func (j Work) Template(ctx context.Context) error {
 	}
 	j.LogHostPaths(c.Main, "will be shared by all clones")
 	for _, v := range j.toConvert(c) {
-		if err := j.Unshared(ctx, v.Volume); err != nil {
+		if err := j.CheckOwner(ctx, v.Volume, storage.Delete); err != nil {
 			return fmt.Errorf("%s: can't make a base of '%s': %w", v.Key, v.Volume, err)
 		}
 	}

@@ -48,6 +48,7 @@ var (
 
 // Job is a task about one of the containers.
 func (n Node) Job(vmid uint32, params map[string]string, log *task.Log) job.Job {
+	n.Catalog = n.Catalog.For(vmid)
 	return job.Job{Files: n.Files, Catalog: n.Catalog, Guest: n, VMID: vmid, Params: params, Log: log}
 }
 

@@ -42,6 +42,7 @@ const (
 
 // Job is a task about one of the VMs.
 func (p Node) Job(vmid uint32, params map[string]string, log *task.Log) job.Job {
+	p.Catalog = p.Catalog.For(vmid)
 	return job.Job{Files: p.Files, Catalog: p.Catalog, Guest: p, VMID: vmid, Params: params, Log: log}
 }
 

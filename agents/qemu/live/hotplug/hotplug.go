@@ -256,7 +256,7 @@ func (p *planner) drive(key string) {
 		}
 		p.do(Throttle, key)
 	case was["file"] != is["file"]:
-		p.unplugDisk(key, was) // and plug it again when it is gone
+		p.wait(key, "another volume: %s", needsRestart) // the guest may have its file systems mounted
 	default:
 		p.wait(key, "%s: %s", strings.Join(differing(was, is), ", "), needsRestart)
 	}
@@ -373,6 +373,9 @@ const unaddressed = "an address is to be made for it"
 
 // Unmade returns a setting for which something is yet to be made, and why it waits.
 func Unmade(c cmdline.Config) (p Pending, ok bool) {
+	if c["vmgenid"] == "1" {
+		return Pending{"vmgenid", "a UUID is to be made for it"}, true
+	}
 	for _, key := range slices.Sorted(maps.Keys(c)) {
 		if identity.Nameless(layout.QEMU, key, c[key]) {
 			return Pending{key, unaddressed}, true

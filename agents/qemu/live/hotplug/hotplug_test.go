@@ -35,7 +35,7 @@ func TestPlan(t *testing.T) {
 			want: []string{"virtio1: waits for the guest to release the device"}},
 		{name: "guest gave a disk up", running: with("virtio1: local:100/b.raw"), desired: with(),
 			live: Live{Releasing: map[string]bool{"virtio1": true}}, want: []string{"hot-unplug disk virtio1"}},
-		{name: "another volume", running: with("scsi1: local:100/b.raw"), desired: with("scsi1: local:100/c.raw"), want: []string{"hot-unplug disk scsi1"}},
+		{name: "another volume", running: with("scsi1: local:100/b.raw"), desired: with("scsi1: local:100/c.raw"), want: []string{"scsi1: another volume: needs restart"}},
 		{name: "ide", running: with(), desired: with("ide0: local:100/b.raw"), want: []string{"ide0: needs restart, IDE drives cannot be hot-plugged"}},
 		{name: "lsi", running: config(), desired: config("scsi1: local:100/b.raw"), want: []string{"scsi1: needs restart, scsihw is not virtio-scsi"}},
 		{name: "no disk class", running: with("hotplug: network"), desired: with("hotplug: network", "scsi1: local:100/b.raw"),

@@ -147,8 +147,13 @@ func (d memory) End(ctx context.Context, vmid uint32, _ *guest.Section) error {
 }
 
 // Remove removes a saved state.
-func (d memory) Remove(ctx context.Context, _ uint32, volume string) error {
-	return d.Catalog.Free(ctx, volume)
+func (d memory) Remove(ctx context.Context, vmid uint32, volume string) error {
+	err := d.Catalog.For(vmid).Free(ctx, volume)
+	if errors.Is(err, storage.ErrNotOwner) {
+		d.Say("the saved state is kept: %s", err)
+		return nil
+	}
+	return err
 }
 
 // resumeWait is how long a guest may take to come back.

@@ -1,0 +1,309 @@
+// Package tracker follows the volumes and addresses of a guest across saves by an editor.
+//
+// It compares a configuration with the guest's record (kit/inventory). A line that asks for a
+// volume or an address gets the one that its key had, and a volume that has left the file is listed
+// as unused. It never creates, resizes or deletes a volume: tasks do that.
+package tracker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"etcpve/agents/guest"
+	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/identity"
+	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/inventory"
+	"etcpve/agents/storage"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
+)
+
+// A Tracker looks after the guests of one kind on one node.
+type Tracker struct {
+	Files   conf.Files
+	Catalog storage.Catalog
+	Calls   *storage.Calls
+}
+
+// Requests returns the lines that ask for a new volume or a MAC address, by key.
+func Requests(c *config.Config) map[string]string {
+	all := map[string]string{}
+	for _, s := range []*config.Section{c.Pending, c.Main} {
+		maps.Copy(all, job.Wishes(c.Kind, s))
+		for _, key := range s.Series("net") {
+			if identity.Nameless(c.Kind, key, s.Get(key)) {
+				all[key] = s.Get(key)
+			}
+		}
+	}
+	return all
+}
+
+// Offline returns the recorded volumes that have existed and whose storage this node does not have
+// now. If they leave the configuration, they are listed as unused when the storage is back.
+func Offline(catalog storage.Catalog, r inventory.Record) map[string]bool {
+	offline := map[string]bool{}
+	for volume, v := range r.Volumes {
+		if v.Bytes > 0 && !filepath.IsAbs(volume) {
+			_, err := catalog.Locate(volume)
+			offline[volume] = err != nil
+		}
+	}
+	return offline
+}
+
+// Outdated reports whether Update has something to do.
+func Outdated(c *config.Config, r inventory.Record, offline map[string]bool) bool {
+	now, growth := inventory.Summarize(c), Growth(c, r)
+	for volume := range r.Volumes {
+		if _, named := now.Volumes[volume]; !named && !offline[volume] {
+			return true
+		}
+	}
+	for volume, v := range now.Volumes {
+		known, ok := r.Volumes[volume]
+		grows := slices.ContainsFunc(growth, func(m inventory.Mention) bool { return m.Volume == volume })
+		if !ok || known.Current != v.Current || v.Listed != 0 && v.Listed != known.Listed && !grows || v.Shifted != nil && known.Shifted == nil {
+			return true
+		}
+	}
+	for key, value := range now.Drives {
+		if r.Drives[key] != value {
+			return true
+		}
+	}
+	for key, value := range now.Identity {
+		if r.Identity[key] != value && r.Copied[key] != value {
+			return true
+		}
+	}
+	return r.Failure.Reason != "" && !r.Failure.Concerns(c) || restoreIdentity(c.Clone(), r, false) || len(job.Rebindable(c, r)) > 0
+}
+
+// Growth returns the drives whose size= was raised above the size of their volume.
+func Growth(c *config.Config, r inventory.Record) (all []inventory.Mention) {
+	for _, v := range config.Volumes(c.Kind, c.Main) {
+		m, _ := inventory.MentionOf(v)
+		known, isKnown := r.Volumes[v.Volume]
+		if isKnown && IsResizable(v) && inventory.VolumeOf(r.Drives[v.Key]) == v.Volume && m.Size > max(known.Listed, known.Bytes) {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// Update brings the configuration of a guest and its record into agreement. It does nothing if
+// either has been changed meanwhile, or if the guest is locked.
+func (t Tracker) Update(ctx context.Context, vmid uint32) error {
+	text, err := t.Files.Read(ctx, t.Files.Path(vmid))
+	if err != nil {
+		return job.Gone(err)
+	}
+	c, _ := config.Parse(t.Files.Kind, vmid, string(text))
+	r, err := inventory.Load(t.Files.Tree, vmid)
+	if err != nil || c.Main.Has("lock") {
+		return err
+	}
+	t.Catalog = t.Catalog.For(vmid)
+	// Storages are asked before the guest's lock is taken: they may be slow.
+	requests := Requests(c)
+	edited, err := t.complete(ctx, c, &r)
+	if err != nil && len(requests) > 0 {
+		return errors.Join(err, t.Conclude(ctx, vmid, inventory.Mention{}, inventory.Failure{Lines: requests}, err))
+	}
+	if err == nil {
+		err = t.note(ctx, c, &r)
+	}
+	updated := string(text)
+	if err == nil && edited {
+		updated, err = config.Update(updated, c)
+	}
+	if err != nil {
+		return err
+	}
+	return t.Files.Alone(ctx, vmid, func(conf.Files) error { return t.save(ctx, vmid, string(text), updated, r) })
+}
+
+// complete gives requests what their keys had, and lists the volumes that have left as unused.
+func (t Tracker) complete(ctx context.Context, c *config.Config, r *inventory.Record) (edited bool, err error) {
+	before := c.Text()
+	bound, err := t.bindVolumes(ctx, c, r)
+	if err != nil {
+		return false, err
+	}
+	restoreIdentity(c, *r, bound)
+	err = t.listUnused(ctx, c, r)
+	return c.Text() != before, err
+}
+
+func (t Tracker) save(ctx context.Context, vmid uint32, read, updated string, r inventory.Record) error {
+	path := t.Files.Path(vmid)
+	stored, err := inventory.Load(t.Files.Tree, vmid)
+	if err != nil || stored.Serial != r.Serial {
+		return err
+	}
+	if now, err := t.Files.Read(ctx, path); err != nil || string(now) != read {
+		return job.Gone(err)
+	}
+	if updated != read {
+		if err := draft.SaveOver(filepath.Join(t.Files.Tree, path), []byte(read), []byte(updated), 0o640); errors.Is(err, draft.ErrChanged) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	return inventory.Update(ctx, t.Files.Tree, vmid, func(now *inventory.Record) {
+		if now.Serial == r.Serial {
+			*now = r
+		}
+	})
+}
+
+// restoreIdentity gives NICs without an address, and vmgenid: 1, the values that they had. A file
+// that is saved again as it was before it was completed also gets back the UUIDs that it lacks.
+func restoreIdentity(c *config.Config, r inventory.Record, savedAgain bool) (changed bool) {
+	changed = r.RestoreAddresses(c)
+	if c.Kind != layout.QEMU {
+		return changed
+	}
+	savedAgain = savedAgain || changed
+	if id, has := c.Main.Lookup("vmgenid"); id == "1" || !has && savedAgain && r.Identity["vmgenid"] != "" {
+		if id = r.Identity["vmgenid"]; id == "" {
+			id = identity.UUID()
+		}
+		c.Main.Set("vmgenid", id)
+		changed, savedAgain = true, true
+	}
+	values, err := c.Main.Values(c.Kind, "smbios1")
+	if uuid := r.Identity["smbios1"]; err == nil && uuid != "" && values["uuid"] == "" && (savedAgain || len(values) > 0) {
+		all := map[string]string{"uuid": uuid}
+		maps.Copy(all, values)
+		c.Main.Set("smbios1", config.Keys(c.Kind)["smbios1"].Format.Keys.Print(all))
+		changed = true
+	}
+	return changed
+}
+
+// listUnused adds an unusedN for each recorded volume that has left the guest's settings, and
+// forgets those that are gone or have been given to another guest.
+func (t Tracker) listUnused(ctx context.Context, c *config.Config, r *inventory.Record) error {
+	offline := Offline(t.Catalog, *r)
+	for _, volume := range slices.Sorted(maps.Keys(r.Volumes)) {
+		now, named := inventory.Summarize(c).Volumes[volume]
+		if offline[volume] && !named || named && (now.Current || !r.Volumes[volume].Current) {
+			continue
+		}
+		keep, err := t.isKept(ctx, c, volume)
+		if err == nil && keep {
+			err = guest.AddUnused(c.Main, volume)
+		}
+		if err != nil {
+			return fmt.Errorf("volume '%s' has left the file: %w", volume, err)
+		}
+		if !keep && !named {
+			r.Drop(volume)
+		}
+	}
+	return nil
+}
+
+// isKept reports whether a volume that has left a configuration is still the guest's to list.
+func (t Tracker) isKept(ctx context.Context, c *config.Config, volume string) (bool, error) {
+	at, err := t.Catalog.Locate(volume)
+	if err != nil || at.Volume.Content != storage.Images || at.Volume.VMID == 0 {
+		return false, nil // a path, an ISO image, a LUN or a typing error
+	}
+	users, err := t.Catalog.Users(ctx, volume)
+	if err != nil {
+		return false, err
+	}
+	named := inventory.Summarize(c).Volumes
+	respelled := slices.ContainsFunc(users.Own, func(m inventory.Mention) bool { return m.Volume != volume && named[m.Volume].Current })
+	if respelled || users.Taken || users.Others && at.Volume.VMID != c.VMID {
+		return false, nil
+	}
+	_, found, err := t.lookUp(ctx, volume, lookUpWait)
+	return found, err
+}
+
+// How long a storage may take to find a volume: one that is needed, and one whose size is only noted.
+const (
+	lookUpWait = time.Minute
+	sizeWait   = 5 * time.Second
+)
+
+func (t Tracker) lookUp(ctx context.Context, volume string, wait time.Duration) (bytes int64, found bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	bytes, err = storage.Bounded(ctx, t.Calls, fmt.Sprint(t.Catalog.Guest, " ", volume), func(ctx context.Context) (int64, error) {
+		return t.Catalog.LookUp(ctx, volume)
+	})
+	if errors.Is(err, storage.ErrNoVolume) {
+		return 0, false, nil
+	}
+	return bytes, err == nil, err
+}
+
+// note makes a record agree with a configuration, but for sizes that are still to be reached.
+func (t Tracker) note(ctx context.Context, c *config.Config, r *inventory.Record) error {
+	now, growth := inventory.Summarize(c), Growth(c, *r)
+	for volume, v := range now.Volumes {
+		known, isKnown := r.Volumes[volume]
+		if !isKnown {
+			users, err := t.Catalog.Users(ctx, volume)
+			if err != nil {
+				return err
+			}
+			known.Borrowed = users.Owner != nil && users.Owner.VMID != c.VMID
+		}
+		grows := slices.ContainsFunc(growth, func(m inventory.Mention) bool { return m.Volume == volume })
+		if resized := v.Listed != 0 && v.Listed != known.Listed && !grows; resized || !isKnown {
+			known.Listed = v.Listed
+			if bytes, found, _ := t.lookUp(ctx, volume, sizeWait); found { // else the status says what is wrong
+				known.Bytes = bytes
+			}
+		}
+		if known.Current = v.Current; known.Shifted == nil {
+			known.Shifted = v.Shifted
+		}
+		r.Volumes[volume] = known
+	}
+	maps.Copy(r.Drives, now.Drives)
+	if !r.Failure.Concerns(c) {
+		r.Failure = inventory.Failure{}
+	}
+	return t.noteIdentity(c, now.Identity, r)
+}
+
+// noteIdentity records addresses and UUIDs, apart from those that were copied from another guest.
+func (t Tracker) noteIdentity(c *config.Config, now map[string]string, r *inventory.Record) error {
+	x, err := inventory.Recent(t.Files.Tree, c)
+	if err != nil {
+		return err
+	}
+	for key, value := range now {
+		if r.Identity[key] == value || r.Copied[key] == value {
+			continue
+		}
+		copied := slices.ContainsFunc(x.Guests, func(g *inventory.Guest) bool {
+			if g.VMID == c.VMID || g.Identity[key] != value {
+				return false
+			}
+			theirs, _ := inventory.Load(t.Files.Tree, g.VMID) // if it is unreadable, the lower VMID was first
+			return theirs.Identity[key] == value || theirs.Copied[key] != value && g.VMID < c.VMID
+		})
+		if delete(r.Copied, key); copied {
+			r.Copied[key] = value
+		} else {
+			r.Identity[key] = value
+		}
+	}
+	return nil
+}

@@ -1,0 +1,190 @@
+package inventory
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/format/vmlist"
+	"etcpve/cfs/layout"
+)
+
+// A Guest is what one configuration names.
+type Guest struct {
+	layout.Guest
+	Digest    string
+	Mentions  []Mention
+	Identity  map[string]string // MAC addresses and UUIDs by key
+	Protected bool
+
+	version uint64 // in .vmlist; 0 in a plain directory
+}
+
+// Describe returns what a configuration on a node names.
+func Describe(node string, c *guest.Config) *Guest {
+	return &Guest{
+		Guest: layout.Guest{VMID: c.VMID, Node: node, Kind: c.Kind}, Digest: c.Digest,
+		Mentions: Mentions(c), Identity: Identities(c), Protected: c.Main.Bool(c.Kind, "protection"),
+	}
+}
+
+// SharesIdentity reports whether two guests have a MAC address or UUID in common, as copies do.
+func (g *Guest) SharesIdentity(other *Guest) bool {
+	for key, value := range g.Identity {
+		if other.Identity[key] == value {
+			return true
+		}
+	}
+	return false
+}
+
+// An Index lists all guests of the cluster at one moment. Callers must not change it.
+type Index struct {
+	Guests []*Guest // in the order of their VMIDs
+	// Deleted has the volumes of guests that have a record and no configuration. They may still run.
+	Deleted map[uint32][]string
+
+	tree    string
+	started int64 // of the daemon, which numbers the versions in list
+	list    []byte
+	read    time.Time
+}
+
+// Find returns the guest with a VMID, or nil.
+func (x *Index) Find(vmid uint32) *Guest {
+	if i, ok := slices.BinarySearchFunc(x.Guests, vmid, func(g *Guest, vmid uint32) int { return cmp.Compare(g.VMID, vmid) }); ok {
+		return x.Guests[i]
+	}
+	return nil
+}
+
+// indexes keeps the last index of the process, so that only changed configurations are read again.
+var indexes struct {
+	sync.Mutex
+	last *Index
+}
+
+// recentAge is how old an index from Recent may be.
+const recentAge = 2 * time.Second
+
+// Recent is Current for reports: it returns the last index if that is young and already has this
+// version of a configuration, so that a look at all guests does not list them all for each.
+func Recent(tree string, c *guest.Config) (*Index, error) {
+	indexes.Lock()
+	x := indexes.last
+	indexes.Unlock()
+	if x != nil && x.tree == tree && x.list != nil && time.Since(x.read) < recentAge {
+		if g := x.Find(c.VMID); g != nil && g.Digest == c.Digest {
+			return x, nil
+		}
+	}
+	return Current(tree)
+}
+
+// maxReads is how often the guests are listed because one has moved while they were read.
+const maxReads = 20
+
+// Current returns the index of a tree as it is now.
+func Current(tree string) (*Index, error) {
+	indexes.Lock()
+	defer indexes.Unlock()
+	for range maxReads {
+		x, err := readIndex(tree, indexes.last)
+		if errors.Is(err, errMoved) {
+			continue
+		}
+		if err == nil {
+			indexes.last = x
+		}
+		return x, err
+	}
+	return nil, errMoved
+}
+
+var errMoved = errors.New("guests move faster than their configurations can be read")
+
+func readIndex(tree string, last *Index) (*Index, error) {
+	x := &Index{tree: tree, started: daemonStart(tree), read: time.Now()}
+	var err error
+	if x.list, err = os.ReadFile(filepath.Join(tree, vmlist.File)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if last == nil || last.tree != tree || last.started != x.started || x.started == 0 {
+		last = &Index{}
+	}
+	if x.list != nil && bytes.Equal(x.list, last.list) {
+		x.Guests, x.Deleted = last.Guests, last.Deleted
+		return x, nil
+	}
+	versions, err := x.versions()
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range slices.SortedFunc(maps.Keys(versions), func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) }) {
+		known := last.Find(g.VMID)
+		if known == nil || known.Guest != g || known.version == 0 || known.version != versions[g] {
+			text, err := os.ReadFile(filepath.Join(tree, g.Path()))
+			if errors.Is(err, fs.ErrNotExist) {
+				return nil, errMoved
+			} else if err != nil {
+				return nil, err
+			}
+			c, _ := guest.Parse(g.Kind, g.VMID, string(text))
+			known = Describe(g.Node, c)
+			known.version = versions[g]
+		}
+		x.Guests = append(x.Guests, known)
+	}
+	return x, x.readDeleted()
+}
+
+// versions lists the guests, each with a number that changes with its configuration.
+func (x *Index) versions() (map[layout.Guest]uint64, error) {
+	if x.list != nil {
+		return vmlist.Versions(x.list)
+	}
+	guests, err := view.Dir(x.tree).Guests()
+	versions := map[layout.Guest]uint64{}
+	for _, g := range guests {
+		versions[g] = 0
+	}
+	return versions, err
+}
+
+func (x *Index) readDeleted() error {
+	names, err := view.Dir(x.tree).List(Dir)
+	if errors.Is(err, fs.ErrPermission) { // only root reads records, and only root changes volumes
+		return nil
+	}
+	x.Deleted = map[uint32][]string{}
+	for _, name := range names {
+		if vmid, ok := layout.ParseVMID(name); ok && x.Find(vmid) == nil {
+			text, err := os.ReadFile(filepath.Join(x.tree, Path(vmid)))
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("%s: %w", Path(vmid), err)
+			}
+			x.Deleted[vmid] = slices.Sorted(maps.Keys(parse(text).Volumes))
+		}
+	}
+	return err
+}
+
+// daemonStart returns when the daemon of a mount was started, and 0 for a plain directory.
+func daemonStart(tree string) int64 {
+	var version struct{ StartTime int64 }
+	if text, err := os.ReadFile(filepath.Join(tree, ".version")); err != nil || json.Unmarshal(text, &version) != nil {
+		return 0
+	}
+	return version.StartTime
+}

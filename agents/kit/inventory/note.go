@@ -1,0 +1,167 @@
+package inventory
+
+import (
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// A Summary is the part of a configuration that a record follows.
+type Summary struct {
+	Volumes  map[string]Volume // with Listed, Current and Shifted
+	Drives   map[string]string
+	Identity map[string]string
+}
+
+// Summarize returns what a record has to know of a configuration.
+func Summarize(c *guest.Config) Summary {
+	s := Summary{Volumes: map[string]Volume{}, Drives: map[string]string{}, Identity: Identities(c)}
+	for _, m := range Mentions(c) {
+		v := s.Volumes[m.Volume]
+		v.Current = v.Current || m.Snapshot == "" && m.Key != "vmstate"
+		if m.Attached && v.Listed == 0 {
+			v.Listed = m.Size
+		}
+		if m.Attached && m.Key == "rootfs" {
+			shifted := c.Main.Bool(layout.LXC, "unprivileged")
+			v.Shifted = &shifted
+		}
+		s.Volumes[m.Volume] = v
+	}
+	for _, section := range []*guest.Section{c.Main, c.Pending} {
+		for _, v := range guest.Volumes(c.Kind, section) {
+			if _, ok := MentionOf(v); !ok {
+				continue
+			}
+			if v.IsCDROM() && !v.IsCloudInit() && NamedAfter(v.Volume) == 0 { // changing a CD costs no commit
+				delete(s.Volumes, v.Volume)
+				continue
+			}
+			delete(v.Options, "size")
+			s.Drives[v.Key] = v.String()
+		}
+	}
+	return s
+}
+
+// VolumeOf returns the volume in a value of Record.Drives or Record.Made.
+func VolumeOf(value string) string {
+	volume, _, _ := strings.Cut(value, ",") // the canonical form has it first
+	return volume
+}
+
+// NoteEdit records a change that a tool or a task has made to a configuration. Such a change is
+// deliberate: a volume that it removes is forgotten, and the sizes that it writes are true.
+func NoteEdit(ctx context.Context, tree string, vmid uint32, before, after Summary) error {
+	if reflect.DeepEqual(before, after) {
+		return nil
+	}
+	return Update(ctx, tree, vmid, func(r *Record) {
+		r.noteDrives(vmid, before, after)
+		r.noteVolumes(vmid, before, after)
+		for key := range before.Identity {
+			if after.Identity[key] == "" {
+				delete(r.Identity, key)
+			}
+		}
+		for key, value := range after.Identity {
+			if value != before.Identity[key] {
+				r.Identity[key] = value
+				delete(r.Copied, key)
+			}
+		}
+	})
+}
+
+func (r *Record) noteDrives(vmid uint32, before, after Summary) {
+	for key, value := range after.Drives {
+		old, volume := VolumeOf(before.Drives[key]), VolumeOf(value)
+		storage, _, onStorage := guest.Volume{Volume: volume}.Storage()
+		if old == volume || !onStorage || NamedAfter(volume) != vmid {
+			continue
+		}
+		for request, made := range r.Made { // a request follows its disk to another storage
+			if VolumeOf(made) == old && strings.HasPrefix(request, MadeKey(key, "")) {
+				r.Made[request] = value
+			}
+		}
+		if oldStorage, _, ok := (guest.Volume{Volume: old}).Storage(); ok && r.Made[MadeKey(key, oldStorage)] == "" {
+			r.Made[MadeKey(key, oldStorage)] = value
+		}
+		r.Drives[key], r.Made[MadeKey(key, storage)] = value, value
+	}
+}
+
+func (r *Record) noteVolumes(vmid uint32, before, after Summary) {
+	for volume := range before.Volumes {
+		if _, stays := after.Volumes[volume]; !stays {
+			r.Drop(volume)
+		}
+	}
+	for volume, now := range after.Volumes {
+		was := before.Volumes[volume]
+		known, isKnown := r.Volumes[volume]
+		if reflect.DeepEqual(was, now) || !isKnown && NamedAfter(volume) != vmid { // who owns that is for the agent to find out
+			continue
+		}
+		if now.Listed != was.Listed && now.Listed != 0 {
+			known.Listed, known.Bytes = now.Listed, now.Listed
+		}
+		if known.Current = now.Current; now.Shifted != nil && !reflect.DeepEqual(now.Shifted, was.Shifted) {
+			known.Shifted = now.Shifted
+		}
+		r.Volumes[volume] = known
+	}
+}
+
+// Drop forgets a volume.
+func (r *Record) Drop(volume string) {
+	delete(r.Volumes, volume)
+	r.Unbind(volume)
+}
+
+// Unbind keeps requests for a new volume from getting this one.
+func (r *Record) Unbind(volume string) {
+	for _, values := range []map[string]string{r.Drives, r.Made} {
+		maps.DeleteFunc(values, func(_, value string) bool { return VolumeOf(value) == volume })
+	}
+}
+
+// Earlier returns the values that a request for a new volume on a storage may mean under a
+// key, best first.
+func (r Record) Earlier(key, storage string) (values []string) {
+	if made := r.Made[MadeKey(key, storage)]; made != "" {
+		values = append(values, made)
+	}
+	if last := r.Drives[key]; strings.HasPrefix(last, storage+":") {
+		values = append(values, last)
+	}
+	return values
+}
+
+// RestoreAddresses gives NICs without a MAC address the one that they had, unless another NIC has
+// it now. It reports whether it has changed the configuration.
+func (r Record) RestoreAddresses(c *guest.Config) (changed bool) {
+	option := "macaddr"
+	if c.Kind == layout.LXC {
+		option = "hwaddr"
+	}
+	for _, s := range []*guest.Section{c.Main, c.Pending} {
+		nics := guest.Nets(c.Kind, s)
+		for _, n := range nics {
+			mac := r.Identity[n.Key]
+			if n.MAC != "" || mac == "" || slices.ContainsFunc(nics, func(other guest.Net) bool { return strings.EqualFold(other.MAC, mac) }) {
+				continue
+			}
+			n.Options[option] = mac
+			s.Set(n.Key, n.String())
+			changed = true
+		}
+	}
+	return changed
+}

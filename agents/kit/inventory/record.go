@@ -1,0 +1,172 @@
+// Package inventory keeps track of the volumes and addresses that guests have.
+//
+// A Record remembers them for one guest across saves of its configuration, in the file
+// priv/inventory/VMID. An Index lists them for all guests of the cluster. The package never
+// opens a volume and never changes a configuration.
+package inventory
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"etcpve/agents/kit/history"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout/draft"
+)
+
+// Dir holds the records, relative to the tree.
+const Dir = "priv/inventory"
+
+// Path returns the file of a guest's record, relative to the tree.
+func Path(vmid uint32) string { return fmt.Sprintf("%s/%d", Dir, vmid) }
+
+// A Record is what a guest had when its configuration was last looked at.
+type Record struct {
+	// Serial rises with each change, so that an older copy of the file is recognized.
+	Serial uint64 `json:"serial"`
+	// Volumes are all that the configuration named, by volume ID or path.
+	Volumes map[string]Volume `json:"volumes,omitempty"`
+	// Drives has the last complete value of each drive and mount point, without its size.
+	Drives map[string]string `json:"drives,omitempty"`
+	// Made has the values that requests for a new volume have led to, by MadeKey.
+	Made map[string]string `json:"made,omitempty"`
+	// Identity has the MAC address of each NIC, and the UUIDs of smbios1 and vmgenid.
+	Identity map[string]string `json:"identity,omitempty"`
+	// Copied has those of them that another guest had first.
+	Copied map[string]string `json:"copied,omitempty"`
+	// Failure is the last request of the file that could not be met.
+	Failure Failure `json:"failure,omitzero"`
+}
+
+// A Volume is what is known of one volume of a guest.
+type Volume struct {
+	Listed   int64 `json:"listed,omitempty"`   // the last size= that was dealt with, in bytes
+	Bytes    int64 `json:"bytes,omitempty"`    // its true size; 0 if unknown
+	Current  bool  `json:"current,omitempty"`  // it was a drive or unused, and not only in snapshots
+	Borrowed bool  `json:"borrowed,omitempty"` // another guest had it first
+	Shifted  *bool `json:"shifted,omitempty"`  // of a container's root: its files have shifted owners
+}
+
+// A Failure says why something that a configuration asks for was not done.
+type Failure struct {
+	Lines  map[string]string `json:"lines"` // that asked for it, by key
+	Reason string            `json:"reason"`
+	Files  string            `json:"files"` // tells whether the configuration or storage.cfg has been saved since
+	Tries  int               `json:"tries"`
+	Time   int64             `json:"time"` // of the last try, in seconds since 1970
+}
+
+// Concerns reports whether a configuration still has the lines that failed.
+func (f Failure) Concerns(c *guest.Config) bool {
+	for key, value := range f.Lines {
+		if c.Main.Get(key) != value && c.Pending.Get(key) != value {
+			return false
+		}
+	}
+	return len(f.Lines) > 0
+}
+
+// MadeKey names the request for a new volume on a storage under a key.
+func MadeKey(key, storage string) string { return key + " " + storage }
+
+func parse(text []byte) (r Record) {
+	if json.Unmarshal(text, &r) != nil { // a missing or damaged record is rebuilt from the configuration
+		r = Record{}
+	}
+	for _, m := range []*map[string]string{&r.Drives, &r.Made, &r.Identity, &r.Copied} {
+		if *m == nil {
+			*m = map[string]string{}
+		}
+	}
+	if r.Volumes == nil {
+		r.Volumes = map[string]Volume{}
+	}
+	return r
+}
+
+func (r Record) encode() []byte {
+	text, _ := json.MarshalIndent(r, "", " ") // strings and numbers always encode
+	return append(text, '\n')
+}
+
+// lookBack is how many of the last versions of a record's file are searched for the newest one.
+const lookBack = 3
+
+// Load returns the record of a guest; it is empty if there is none. If an older copy of the tree
+// has replaced or deleted the file, the newer record is taken from the history.
+func Load(tree string, vmid uint32) (Record, error) {
+	text, err := os.ReadFile(filepath.Join(tree, Path(vmid)))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return parse(nil), err
+	}
+	return newest(tree, vmid, text)
+}
+
+func newest(tree string, vmid uint32, text []byte) (Record, error) {
+	r := parse(text)
+	versions, err := history.Log(tree, Path(vmid))
+	versions = slices.DeleteFunc(versions, func(v history.Version) bool { return v.Removed })
+	for _, v := range versions[max(0, len(versions)-lookBack):] {
+		if old, err := history.Content(tree, v); err == nil { // else it has been trimmed
+			if earlier := parse([]byte(old)); earlier.Serial > r.Serial {
+				r = earlier
+			}
+		}
+	}
+	return r, err
+}
+
+// Update changes the record of a guest. It writes nothing if the record stays the same. The
+// function change may be called more than once.
+func Update(ctx context.Context, tree string, vmid uint32, change func(*Record)) error {
+	err := draft.Edit(ctx, filepath.Join(tree, Path(vmid)), 0o600, func(old []byte) ([]byte, error) {
+		r, err := newest(tree, vmid, old)
+		if err != nil {
+			return nil, err
+		}
+		before := r.encode()
+		if change(&r); slices.Equal(before, r.encode()) {
+			return old, nil
+		}
+		r.Serial++
+		for _, dir := range []string{filepath.Dir(Dir), Dir} { // one by one: the tree itself is never created
+			if err := mkdir(filepath.Join(tree, dir)); err != nil {
+				return nil, err
+			}
+		}
+		return r.encode(), nil
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", Path(vmid), err)
+	}
+	return nil
+}
+
+func mkdir(path string) error {
+	_, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = os.Mkdir(path, 0o700)
+	}
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
+}
+
+// Forget removes the record of a guest that is gone, so that the next guest with its VMID
+// inherits nothing. It empties the record first, because Load also finds deleted files.
+func Forget(ctx context.Context, tree string, vmid uint32) error {
+	if err := Update(ctx, tree, vmid, func(r *Record) { *r = Record{Serial: r.Serial} }); err != nil {
+		return err
+	}
+	if err := os.Remove(filepath.Join(tree, Path(vmid))); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,79 @@
+package inventory
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// A Run is a guest that runs on a node, which need not be the node of its configuration.
+type Run struct {
+	layout.Guest
+	Volumes []Mention // that it has open, or may have
+	Unknown bool      // neither a configuration nor a record tells its volumes
+}
+
+// Runs returns where a guest runs, as seen from the local node, and with which volumes.
+func (x *Index) Runs(vmid uint32, local string) (runs []Run) {
+	nodes := []string{local}
+	members, _ := view.Dir(x.tree).Members() // a plain directory has none
+	for _, name := range slices.Sorted(maps.Keys(members.Nodes)) {
+		if members.Nodes[name].Online && name != local {
+			nodes = append(nodes, name)
+		}
+	}
+	for _, node := range nodes {
+		for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
+			g := layout.Guest{VMID: vmid, Node: node, Kind: kind}
+			if status := reconcile.Read(x.tree, g.Path()); !slices.Contains([]string{"", "stopped", "crashed"}, status.Value("guest")) {
+				runs = append(runs, x.run(g, status))
+			}
+		}
+	}
+	return runs
+}
+
+// run finds the volumes of a running guest: its drives, but for those that the status lists as
+// pending with another value. Where the status does not describe the present file, all that the
+// guest has had count.
+func (x *Index) run(g layout.Guest, status reconcile.Document) Run {
+	run := Run{Guest: g}
+	for _, line := range status.Values("current") {
+		key, value, _ := strings.Cut(line, ": ")
+		if v, err := guest.ParseVolume(g.Kind, key, value); err == nil {
+			if m, ok := MentionOf(v); ok {
+				run.Volumes = append(run.Volumes, m)
+			}
+		}
+	}
+	waits := func(key string) bool {
+		return slices.ContainsFunc(status.Pending, func(p reconcile.Pending) bool { return p.Key == key })
+	}
+	configured := x.Find(g.VMID)
+	if configured != nil {
+		for _, m := range configured.Mentions {
+			if m.Attached && !waits(m.Key) {
+				run.Volumes = append(run.Volumes, m)
+			}
+		}
+	}
+	if text, err := os.ReadFile(filepath.Join(x.tree, g.Path())); err == nil && status.IsOf(text) && !waits("power") {
+		return run
+	}
+	r, _ := Load(x.tree, g.VMID) // then Unknown says so
+	for volume, v := range r.Volumes {
+		listed := slices.ContainsFunc(run.Volumes, func(m Mention) bool { return m.Volume == volume })
+		if v.Current && !listed && (configured == nil || !v.Borrowed) {
+			run.Volumes = append(run.Volumes, Mention{Volume: volume})
+		}
+	}
+	run.Unknown = configured == nil && len(r.Volumes) == 0
+	return run
+}

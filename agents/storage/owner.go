@@ -1,0 +1,225 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"etcpve/agents/kit/inventory"
+	"etcpve/cfs/format/guest"
+)
+
+// An Act is a kind of thing that is done to a volume.
+type Act int
+
+// The acts that CheckOwner decides on.
+const (
+	Read     Act = iota // copy it: nobody else may be writing to it
+	Write               // run a guest on it, mount it, check it, take a snapshot of it
+	Grow                // resize it
+	RollBack            // return it to a snapshot
+	Delete              // delete or rename it, or make it a base
+)
+
+// ErrNotOwner is the cause of all refusals of CheckOwner.
+var ErrNotOwner = errors.New("the volume belongs to another guest")
+
+type ownerError string
+
+func (e ownerError) Error() string   { return string(e) }
+func (e ownerError) Is(t error) bool { return t == ErrNotOwner }
+
+func refuse(format string, args ...any) error { return ownerError(fmt.Sprintf(format, args...)) }
+
+// For returns the catalog that acts for a guest.
+func (c Catalog) For(vmid uint32) Catalog {
+	c.Guest = vmid
+	return c
+}
+
+// trustedAge is how long the resolution of another guest's volume is trusted before data is destroyed.
+const trustedAge = time.Second
+
+func (c Catalog) usageNow(ctx context.Context, volume string, act Act) (usage, error) {
+	x, err := inventory.Current(c.Tree)
+	if err != nil {
+		return usage{}, err
+	}
+	var notBefore time.Time
+	if act >= RollBack {
+		notBefore = time.Now().Add(-trustedAge)
+	}
+	return c.usageOf(ctx, x, volume, notBefore)
+}
+
+// CheckOwner refuses an act that the guest c.Guest may not do to a volume ID or path, because another
+// guest owns it, names it or has it open. Without a guest, the act is the operator's, who may only
+// remove what no guest needs. The catalog's own methods ask here; so must whoever lets QEMU or
+// the kernel write to a volume.
+func (c Catalog) CheckOwner(ctx context.Context, volume string, act Act) error {
+	if c.Guest == 0 && act != Delete {
+		return nil
+	}
+	u, err := c.usageNow(ctx, volume, act)
+	if err != nil {
+		return err
+	}
+	return c.decide(u, act)
+}
+
+func (c Catalog) decide(u usage, act Act) error {
+	if act == Delete {
+		return c.mayRemove(u)
+	}
+	me, named := u.claimantOf(c.Guest)
+	shares := named && !slices.ContainsFunc(me.places, func(m inventory.Mention) bool {
+		return !m.Shares && (m.Attached || m.Snapshot != "" && len(me.attached()) == 0)
+	}) && slices.ContainsFunc(me.places, func(m inventory.Mention) bool { return m.Shares })
+	if act <= Write && (u.base || shares || u.directory && !me.has("rootfs")) {
+		return nil
+	}
+	for _, g := range u.open {
+		other, _ := u.claimantOf(g.VMID)
+		switch {
+		case g.VMID == c.Guest && act <= Write: // it migrates; two starts are kept apart elsewhere
+		case act == Grow && shares, act <= Grow && g.shares, act <= Write && u.directory && other.Guest != nil && !other.has("rootfs"):
+		default:
+			return refuse("guest %d has it open on node %s", g.VMID, g.Node)
+		}
+	}
+	owner, owned := u.owner(c.Tree)
+	switch {
+	case act == Read || !owned || owner.VMID == c.Guest || act == Grow && shares:
+		return nil
+	case act == Write && named && mayBorrow(me, owner):
+		return nil
+	case act == Grow && named && len(owner.attached()) == 0 && !me.SharesIdentity(owner.Guest):
+		return nil
+	}
+	return refuse("it belongs to guest %d (%s)", owner.VMID, owner.Path())
+}
+
+func (g claimant) has(key string) bool {
+	return slices.ContainsFunc(g.places, func(m inventory.Mention) bool { return m.Attached && m.Key == key })
+}
+
+// mayBorrow tells a disk that was attached to a second guest on purpose, as to repair it, from
+// one that a copy of the owner's configuration names.
+func mayBorrow(me, owner claimant) bool {
+	theirs := owner.attached()
+	switch {
+	case me.SharesIdentity(owner.Guest):
+		return false
+	case me.has("rootfs"):
+		return !owner.has("rootfs") && (len(theirs) == 0 || !owner.namedAfter)
+	case !owner.namedAfter && me.Identity["smbios1"] != "" && owner.Identity["smbios1"] != "":
+		return true // two VMs that take turns on a disk of the node
+	}
+	return !slices.ContainsFunc(theirs, func(m inventory.Mention) bool { return me.has(m.Key) })
+}
+
+func (c Catalog) mayRemove(u usage) error {
+	for _, g := range u.named {
+		if g.VMID == c.Guest {
+			continue
+		}
+		if c.Guest != 0 {
+			return refuse("%s names it too", g.Path())
+		}
+		for _, m := range g.places {
+			switch {
+			case m.Snapshot != "":
+				return refuse("guest %d needs it for the snapshot '%s'", g.VMID, m.Snapshot)
+			case m.Attached || m.Key == "vmstate":
+				return refuse("guest %d uses it as %s; detach it first", g.VMID, m.Key)
+			case g.Protected:
+				return refuse("guest %d lists it as %s - protection mode enabled", g.VMID, m.Key)
+			}
+		}
+	}
+	for _, g := range u.open {
+		return refuse("guest %d has it open on node %s", g.VMID, g.Node)
+	}
+	return nil
+}
+
+// guard is CheckOwner with the volume in its error.
+func (c Catalog) guard(ctx context.Context, volume string, act Act) error {
+	if err := c.CheckOwner(ctx, volume, act); err != nil {
+		return fmt.Errorf("volume '%s': %w", volume, err)
+	}
+	return nil
+}
+
+// CheckDrives refuses the drives and mount points that a guest may not run with, by key. Unless the
+// answer has to be exact, it may be two seconds behind other guests' changes.
+func (c Catalog) CheckDrives(ctx context.Context, config *guest.Config, exact bool) (map[string]error, error) {
+	refused := map[string]error{}
+	var x *inventory.Index
+	for _, m := range inventory.Mentions(config) {
+		if !m.Attached || m.Shares {
+			continue
+		}
+		var err error
+		if x == nil && exact {
+			x, err = inventory.Current(c.Tree)
+		} else if x == nil {
+			x, err = inventory.Recent(c.Tree, config)
+		}
+		if err != nil {
+			return nil, err
+		}
+		u, err := c.For(config.VMID).usageOf(ctx, x, m.Volume, time.Time{})
+		if err != nil {
+			return nil, err
+		}
+		if err := c.For(config.VMID).decide(u, Write); err != nil {
+			refused[m.Key] = fmt.Errorf("volume '%s': %w", m.Volume, err)
+		}
+	}
+	return refused, nil
+}
+
+// Users says who has to do with a volume, under whatever name.
+type Users struct {
+	Own    []inventory.Mention // where the guest c.Guest names it
+	Owner  *inventory.Guest    // nil if no guest names it
+	Others bool                // another guest names it or has it open
+	Taken  bool                // another guest, which is no copy of this one, has it attached
+}
+
+// Users returns the guests that have to do with a volume ID or path.
+func (c Catalog) Users(ctx context.Context, volume string) (Users, error) {
+	x, err := inventory.Current(c.Tree)
+	if err != nil {
+		return Users{}, err
+	}
+	u, err := c.usageOf(ctx, x, volume, time.Now().Add(-trustedAge))
+	owner, _ := u.owner(c.Tree)
+	all := Users{Owner: owner.Guest, Others: len(u.open) > 0}
+	for _, g := range u.named {
+		if g.VMID == c.Guest {
+			all.Own = g.places
+			continue
+		}
+		me := x.Find(c.Guest)
+		all.Others = true
+		all.Taken = all.Taken || len(g.attached()) > 0 && (me == nil || !me.SharesIdentity(g.Guest))
+	}
+	return all, err
+}
+
+// CheckSnapshotOwner refuses to delete a snapshot of another guest's volume that this other guest has too.
+func (c Catalog) CheckSnapshotOwner(ctx context.Context, volume, name string) error {
+	if c.Guest == 0 {
+		return nil
+	}
+	u, err := c.usageNow(ctx, volume, RollBack)
+	if owner, owned := u.owner(c.Tree); owned && owner.VMID != c.Guest &&
+		slices.ContainsFunc(owner.places, func(m inventory.Mention) bool { return m.Snapshot == name }) {
+		return refuse("volume '%s': its snapshot '%s' belongs to guest %d", volume, name, owner.VMID)
+	}
+	return err
+}

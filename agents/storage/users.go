@@ -1,0 +1,149 @@
+package storage
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"etcpve/agents/kit/inventory"
+	"etcpve/cfs/layout"
+)
+
+// A claimant is a guest whose configuration names a volume.
+type claimant struct {
+	*inventory.Guest
+	places     []inventory.Mention
+	namedAfter bool // the volume has this guest's VMID in its name
+}
+
+func (g claimant) attached() []inventory.Mention {
+	return slices.DeleteFunc(slices.Clone(g.places), func(m inventory.Mention) bool { return !m.Attached })
+}
+
+// A usage is who has to do with one volume.
+type usage struct {
+	target
+	named []claimant // in the order of their VMIDs
+	open  []opener
+}
+
+// An opener is a running guest that has a volume open, with the node that it runs on.
+type opener struct {
+	layout.Guest
+	shares bool
+}
+
+func (u usage) claimantOf(vmid uint32) (claimant, bool) {
+	i := slices.IndexFunc(u.named, func(g claimant) bool { return g.VMID == vmid })
+	if i < 0 {
+		return claimant{}, false
+	}
+	return u.named[i], true
+}
+
+// A matcher compares volumes with one target.
+type matcher struct {
+	resolver
+	wanted    target
+	notBefore time.Time // of resolutions that are trusted to be different
+	vmids     map[uint32]bool
+}
+
+// matches reports whether a volume, as a guest on a node names it, is the wanted one.
+func (m matcher) matches(ctx context.Context, node, volume string) bool {
+	if node != m.Node && !m.onShared(volume) && !(m.wanted.shared && volume[0] == '/') { // it is that node's own
+		return false
+	}
+	same := func(t target) bool { return m.wanted.is(t) || m.wanted.contains(t) }
+	if !same(m.resolve(ctx, volume, m.notBefore)) {
+		return false
+	}
+	t := m.resolve(ctx, volume, m.wanted.resolved) // an inode may have been used again
+	if m.wanted.is(t) {
+		m.vmids[t.vmid] = true
+	}
+	return same(t)
+}
+
+// usageOf finds the guests that name a volume or have it open. Other guests' volumes are resolved
+// again if that was done before a time. The guest c.Guest does not count as having it open on this node.
+func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string, notBefore time.Time) (u usage, err error) {
+	err = c.resolving(func(r resolver) {
+		u.target = r.resolve(ctx, volume, time.Now())
+		if !u.disk {
+			return
+		}
+		m := matcher{r, u.target, notBefore, map[uint32]bool{u.vmid: true}}
+		mayRun := map[uint32]bool{u.vmid: u.vmid != 0}
+		for _, g := range x.Guests {
+			var places []inventory.Mention
+			for _, mention := range g.Mentions {
+				if m.matches(ctx, g.Node, mention.Volume) {
+					places = append(places, mention)
+				}
+			}
+			if places != nil {
+				u.named, mayRun[g.VMID] = append(u.named, claimant{Guest: g, places: places}), true
+			}
+		}
+		for i, g := range u.named {
+			u.named[i].namedAfter = m.vmids[g.VMID]
+		}
+		for vmid, volumes := range x.Deleted {
+			if slices.ContainsFunc(volumes, func(v string) bool { return m.matches(ctx, c.Node, v) }) {
+				mayRun[vmid] = true
+			}
+		}
+		for _, vmid := range slices.Sorted(maps.Keys(mayRun)) {
+			if !mayRun[vmid] {
+				continue
+			}
+			for _, run := range x.Runs(vmid, c.Node) {
+				if o, has := m.openBy(ctx, run); has && (vmid != c.Guest || run.Node != c.Node) {
+					u.open = append(u.open, o)
+				}
+			}
+		}
+	})
+	return u, err
+}
+
+// owner returns the guest that a volume belongs to: the one that it is named after, else the one
+// that had it first, else the one with the lowest VMID. Only guests that name it count.
+func (u usage) owner(tree string) (claimant, bool) {
+	candidates := slices.DeleteFunc(slices.Clone(u.named), func(g claimant) bool { return !g.namedAfter })
+	if len(candidates) == 0 {
+		candidates = u.named
+	}
+	if len(candidates) == 0 {
+		return claimant{}, false
+	}
+	for _, g := range candidates {
+		if len(candidates) == 1 {
+			break
+		}
+		r, _ := inventory.Load(tree, g.VMID) // without a record, the next rule decides
+		if slices.ContainsFunc(g.places, func(m inventory.Mention) bool {
+			v, had := r.Volumes[m.Volume]
+			return had && !v.Borrowed
+		}) {
+			return g, true
+		}
+	}
+	return candidates[0], true
+}
+
+// openBy reports whether a running guest has the wanted volume open.
+func (m matcher) openBy(ctx context.Context, run inventory.Run) (o opener, has bool) {
+	if run.Unknown {
+		return opener{Guest: run.Guest}, run.VMID == m.wanted.vmid && (m.wanted.shared || run.Node == m.Node)
+	}
+	o = opener{Guest: run.Guest, shares: true}
+	for _, v := range run.Volumes {
+		if m.matches(ctx, run.Node, v.Volume) {
+			has, o.shares = true, o.shares && v.Shares
+		}
+	}
+	return o, has
+}
