@@ -161,7 +161,7 @@ func (d domain) undo(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.replace(c, name, func(string) string { return text })
+	return d.replace(c, name, warnOfBroken, func(string) string { return text })
 }
 
 // moment shows which version each file had at a time. What nodes note all the time by

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
@@ -167,7 +167,7 @@ type thing struct {
 // sections are the things that a file is about.
 func sections(name, text string) map[string]thing {
 	all, bare := map[string]thing{}, ""
-	if of, ok := definitions.Sectioned(name); ok {
+	if of, ok := format.Sectioned(name); ok {
 		bare = of.Bare
 	}
 	for _, s := range section.ParseDocument(text, bare).Sections {

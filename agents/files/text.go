@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -15,8 +16,10 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -58,11 +61,19 @@ func (d domain) save(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.replace(c, name, func(before string) string { return guest.Reveal(name, c.Values["text"], before) })
+	return d.replace(c, name, refuseBroken, func(before string) string { return guest.Reveal(name, c.Values["text"], before) })
 }
 
+// What a save does about the references that it breaks and the fixed options that it changes.
+type strictness bool
+
+const (
+	refuseBroken strictness = true
+	warnOfBroken strictness = false // for an undo, which brings files back one at a time
+)
+
 // replace saves a file over what it said, if the caller may and the checker takes it.
-func (d domain) replace(c *method.Call, name string, change func(before string) string) (any, error) {
+func (d domain) replace(c *method.Call, name string, strict strictness, change func(before string) string) (any, error) {
 	before, there, err := d.read(name)
 	if err != nil {
 		return nil, err
@@ -74,7 +85,7 @@ func (d domain) replace(c *method.Call, name string, change func(before string) 
 		return nil, moved(name)
 	}
 	after := change(before)
-	doubts, err := d.fits(c, name, before, there, after)
+	doubts, err := d.checkSave(c, name, before, there, after, strict)
 	if err != nil {
 		return doubts, err
 	}
@@ -96,6 +107,10 @@ func (d domain) replace(c *method.Call, name string, change func(before string) 
 // fits refuses a text that the checker does not take, with its words, or that the caller
 // may not save. Else it returns what the checker doubts.
 func (d domain) fits(c *method.Call, name, before string, there bool, after string) (said any, err error) {
+	return d.checkSave(c, name, before, there, after, refuseBroken)
+}
+
+func (d domain) checkSave(c *method.Call, name, before string, there bool, after string, strict strictness) (said any, err error) {
 	problems, doubts := format.Check(name, []byte(after))
 	if len(problems) > 0 {
 		return describe(problems), wrong(problems)
@@ -107,7 +122,15 @@ func (d domain) fits(c *method.Call, name, before string, there bool, after stri
 	if err := d.mayWrite(c, name, old, after); err != nil {
 		return nil, err
 	}
-	return describe(doubts), checkQuota(c, name, before, after)
+	if err := checkQuota(c, name, before, after); err != nil {
+		return describe(doubts), err
+	}
+	tree := view.Dir(d.Tree)
+	broken, err := refs.Check(tree, tree.With(map[string][]byte{name: []byte(after)}))
+	if strict == refuseBroken && len(broken.Refused) > 0 {
+		return describe(broken.Refused), method.Unfit(map[string]string{"text": (&refs.RefusedError{Problems: broken.Refused}).Error()})
+	}
+	return describe(slices.Concat(doubts, broken.Refused, broken.Warnings)), err
 }
 
 // checkQuota refuses a save that exceeds the limits for users.

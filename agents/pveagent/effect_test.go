@@ -191,7 +191,7 @@ func flatten(keys schema.Keys) (names []string) {
 }
 
 func keysOfFile(name string) schema.Keys {
-	d, sectioned := definitions.Sectioned(name)
+	d, sectioned := format.Sectioned(name)
 	if !sectioned {
 		return map[string]schema.Keys{
 			noeffect.VM: config.Keys(layout.QEMU), noeffect.Container: config.Keys(layout.LXC), noeffect.Node: definitions.Node, "datacenter.cfg": definitions.Datacenter,

@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/web"
 	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/secret"
 	format "etcpve/cfs/format/text"
 	"etcpve/cfs/layout/draft"
@@ -167,7 +168,7 @@ func (a *Agent) do(r *http.Request, m *method.Method, c *method.Call) (data any,
 				err = fmt.Errorf("internal error: %v", fault)
 			}
 		}()
-		data, err = m.Do(quota.For(r.Context(), a.Tree, who), c)
+		data, err = m.Do(refs.Guard(quota.For(r.Context(), a.Tree, who)), c)
 		return err
 	})
 	return data, draft.Explain(err)

@@ -16,6 +16,7 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/cli"
+	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout/draft"
 )
@@ -185,7 +186,7 @@ func ask(ctx context.Context, m *method.Method, values schema.Values, lists map[
 	for _, warning := range m.Warnings(values) {
 		call.Warnf("warning: %s", warning)
 	}
-	answer, err := m.Do(ctx, call)
+	answer, err := m.Do(refs.Guard(ctx), call)
 	var refusal *method.Refusal
 	if errors.As(err, &refusal) && len(refusal.Errors) > 0 {
 		name := slices.Min(slices.Collect(maps.Keys(refusal.Errors)))

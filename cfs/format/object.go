@@ -131,4 +131,14 @@ type Reference struct {
 type Contents struct {
 	Defines []Definition
 	Refers  []Reference
+	Fixed   []Fixed
+	// Protected lists the keys that tools may not remove, and with line 0 the file itself.
+	Protected []Place
+}
+
+// A Fixed is an option that is chosen when an object is created and cannot change afterwards.
+type Fixed struct {
+	Place        // the line is that of the option, or of the object if the option is not set
+	Of    string // names the object for messages, and tells it from a new one in the same place
+	Value string
 }

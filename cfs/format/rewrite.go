@@ -41,9 +41,12 @@ func (c Contents) ReferencesTo(o Object) (all []Reference) {
 	return all
 }
 
-// Has reports whether the file defines an object.
-func (c Contents) Has(o Object) bool {
-	return slices.ContainsFunc(c.Defines, func(d Definition) bool { return d.Object == o })
+// Blocker returns the first reference that forbids deleting an object, or nil.
+func (c Contents) Blocker(o Object) *Reference {
+	if i := slices.IndexFunc(c.Refers, func(r Reference) bool { return r.To == o && r.OnDelete == Refuse }); i >= 0 {
+		return &c.Refers[i]
+	}
+	return nil
 }
 
 // Without returns a file's content without those references to an object whose rule is

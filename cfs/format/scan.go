@@ -131,13 +131,14 @@ func nameIn(kind Kind, item span) span {
 	return item
 }
 
-func (s *scanner) sections(bare string, defines Kind, keys []key) {
-	for _, sec := range section.ParseDocument(s.content, bare).Sections {
+func (s *scanner) sections(d *section.Definition, defines Kind, keys []key) {
+	for _, sec := range section.ParseDocument(s.content, d.Bare).Sections {
 		s.at.Owner = sec.ID
 		id := s.value(sec.Line, sec.Type, sec.ID)
 		if defines != "" && (defines != Target || sec.Type != "matcher") {
 			s.define(defines, sec.ID)
 		}
+		s.fixedOptions(d.Types[sec.Type], defines, sec)
 		whole := s.wholeSection(sec)
 		keys := slices.DeleteFunc(slices.Clone(keys), func(k key) bool { return k.in != "" && k.in != sec.Type })
 		for _, k := range keys {
@@ -154,6 +155,24 @@ func (s *scanner) sections(bare string, defines Kind, keys []key) {
 			}
 		}
 	}
+}
+
+func (s *scanner) fixedOptions(t *section.Type, kind Kind, sec section.Section) {
+	if t == nil {
+		return
+	}
+	first := len(s.Fixed)
+	for name, option := range t.Options {
+		if !option.Fixed {
+			continue
+		}
+		f := Fixed{Place: Place{s.at.File, sec.Line, name, sec.ID}, Of: sec.Type + " " + Object{kind, sec.ID}.String()}
+		if i := slices.IndexFunc(sec.Entries, func(e section.Entry) bool { return e.Key == name }); i >= 0 {
+			f.Line, f.Value = sec.Entries[i].Line, sec.Entries[i].Value
+		}
+		s.Fixed = append(s.Fixed, f)
+	}
+	slices.SortFunc(s.Fixed[first:], func(a, b Fixed) int { return strings.Compare(a.Key, b.Key) })
 }
 
 // wholeSection returns the lines of a section, with the empty line after it.

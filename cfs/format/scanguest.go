@@ -1,9 +1,12 @@
 package format
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
@@ -11,7 +14,9 @@ func (s *scanner) guest() {
 	g, _ := layout.GuestOf(s.at.File)
 	s.define(Guest, s.path.vmid)
 	s.onNode()
-	for _, setting := range guest.Settings(g.Kind, s.lines) {
+	settings := guest.Settings(g.Kind, s.lines)
+	s.guardedSettings(g.Kind, settings)
+	for _, setting := range settings {
 		s.at.Owner = setting.Snapshot
 		value := s.value(setting.Line, setting.Key, setting.Value)
 		name := strings.TrimRight(setting.Key, "0123456789")
@@ -40,17 +45,57 @@ func (s *scanner) guest() {
 	}
 }
 
-// volume notes the storage and the volume of a drive or mount point.
-func (s *scanner) volume(value span, need Need) {
+// guardedSettings notes the disks of a protected guest, and a container's "unprivileged".
+func (s *scanner) guardedSettings(kind layout.Kind, settings []guest.Setting) {
+	current := func(key string) guest.Setting {
+		if i := slices.IndexFunc(settings, func(o guest.Setting) bool { return o.Current && o.Key == key }); i >= 0 {
+			return settings[i]
+		}
+		return guest.Setting{}
+	}
+	if schema.IsTrue(current("protection").Value, false) {
+		s.Protected = append(s.Protected, Place{File: s.at.File})
+		for _, o := range settings {
+			if o.Current && guest.IsVolume(kind, o.Key) && !isCDROM(span{text: o.Value}) {
+				s.Protected = append(s.Protected, Place{File: s.at.File, Line: o.Line, Key: o.Key})
+			}
+		}
+	}
+	// The owners of the files on the root volume depend on it, unless those are being replaced.
+	root, lock := current("rootfs"), current("lock").Value
+	volume := volumeIn(span{text: root.Value}).text
+	if _, _, isNew := guest.NewVolume(volume); volume == "" || isNew || lock == "create" || lock == "rollback" {
+		return
+	}
+	option, value := current("unprivileged"), "0"
+	if schema.IsTrue(option.Value, false) {
+		value = "1"
+	}
+	at := Place{File: s.at.File, Line: cmp.Or(option.Line, root.Line), Key: "unprivileged"}
+	s.Fixed = append(s.Fixed, Fixed{at, "the container on '" + volume + "'", value})
+}
+
+func volumeIn(value span) span {
 	id, ok := value.option("file", true)
 	if !ok {
 		id, _ = value.option("volume", false)
 	}
+	return id
+}
+
+func isCDROM(value span) bool {
+	media, _ := value.option("media", false)
+	return media.text == "cdrom"
+}
+
+// volume notes the storage and the volume of a drive or mount point.
+func (s *scanner) volume(value span, need Need) {
+	id := volumeIn(value)
 	storage, name, _ := id.cut(":")
 	if name.text == "" || strings.HasPrefix(id.text, "/") {
 		return
 	}
-	if media, _ := value.option("media", false); media.text == "cdrom" {
+	if isCDROM(value) {
 		need = min(need, Needed)
 	}
 	s.refer(Storage, storage, Warn, need, removal{})

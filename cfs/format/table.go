@@ -24,8 +24,9 @@ type File struct {
 	Sections *section.Definition // nil unless the file is sectioned
 	Defines  []Kind
 	Refers   []Kind
-	// HasAgent says that an agent applies the file and writes its status. Other
-	// files take effect when they are saved.
+	Blocks   []Kind // those of Refers with the rule Refuse
+	// HasAgent says that the file takes effect only through an agent, which writes its
+	// status. Other files take effect when they are saved.
 	HasAgent bool
 
 	only   func(path string) bool   // narrows the pattern; may be nil
@@ -64,16 +65,16 @@ var table = []*File{
 	firewallFile("nodes/{node}/host.fw", firewall.Host, Node),
 	firewallFile("sdn/firewall/{name}.fw", firewall.VNet),
 
-	sectioned(resources.File, definitions.HAResources, HAResource,
+	withAgent(sectioned(resources.File, definitions.HAResources, HAResource,
 		key{name: sectionID, to: Guest, onDelete: Remove, need: Required},
-		key{name: "group", to: HAGroup, onDelete: Refuse, need: Needed}),
+		key{name: "group", to: HAGroup, onDelete: Refuse, need: Needed})),
 	sectioned("ha/rules.cfg", definitions.HARules, HARule,
 		key{name: "resources", to: HAResource, onDelete: Remove, need: Optional},
 		key{name: "resources", to: Guest, onDelete: Remove},
 		key{name: "nodes", to: Node, need: Optional}),
 	sectioned("ha/groups.cfg", definitions.HAGroups, HAGroup, key{name: "nodes", to: Node, need: Optional}),
 
-	sectioned("jobs.cfg", definitions.Jobs, Job,
+	withAgent(sectioned("jobs.cfg", definitions.Jobs, Job,
 		key{name: "vmid", in: "vzdump", to: Guest, onDelete: Remove, need: Optional},
 		key{name: "vmid", in: "pull", to: Guest, onDelete: Remove}, // may be guests of another cluster
 		key{name: "exclude", to: Guest, onDelete: Remove, need: Optional, last: selectAll},
@@ -82,11 +83,11 @@ var table = []*File{
 		key{name: "storage", to: Storage, need: Needed},
 		key{name: "from", to: Storage, need: Needed},
 		key{name: "fleecing", option: "storage", to: Storage, need: Optional},
-		key{name: "realm", to: Realm, need: Needed}),
-	sectioned("replication.cfg", definitions.Replication, ReplicationJob,
+		key{name: "realm", to: Realm, need: Needed})),
+	withAgent(sectioned("replication.cfg", definitions.Replication, ReplicationJob,
 		key{name: sectionID, in: "local", to: Guest, onDelete: Remove, need: Required},
 		key{name: "source", to: Node, need: Optional},
-		key{name: "target", to: Node, need: Needed}),
+		key{name: "target", to: Node, need: Needed})),
 
 	sectioned("mapping/pci.cfg", definitions.PCIMappings, PCIMapping, mappedNode),
 	sectioned("mapping/usb.cfg", definitions.USBMappings, USBMapping, mappedNode),
@@ -100,7 +101,7 @@ var table = []*File{
 	sectioned("status.cfg", definitions.MetricServers, MetricServer),
 	sectioned("priv/acme/plugins.cfg", definitions.ACMEPlugins, ACMEPlugin, key{name: "nodes", to: Node, need: Optional}),
 
-	sectioned("sdn/zones.cfg", definitions.Zones, Zone,
+	withAgent(sectioned("sdn/zones.cfg", definitions.Zones, Zone,
 		key{name: "nodes", to: Node, need: Optional},
 		key{name: "exitnodes", to: Node, need: Optional},
 		key{name: "exitnodes-primary", to: Node, need: Optional},
@@ -108,15 +109,15 @@ var table = []*File{
 		key{name: "ipam", to: IPAM, onDelete: Refuse, need: Required},
 		key{name: "dns", to: DNSServer, onDelete: Refuse, need: Required},
 		key{name: "reversedns", to: DNSServer, onDelete: Refuse, need: Required},
-		key{name: "fabric", to: Fabric, onDelete: Refuse, need: Required}),
-	sectioned("sdn/vnets.cfg", definitions.VNets, VNet, key{name: "zone", to: Zone, onDelete: Refuse, need: Required}),
-	sectioned("sdn/subnets.cfg", definitions.Subnets, Subnet, key{name: "vnet", to: VNet, onDelete: Refuse, need: Required}),
-	sectioned("sdn/controllers.cfg", definitions.Controllers, Controller,
+		key{name: "fabric", to: Fabric, onDelete: Refuse, need: Required})),
+	withAgent(sectioned("sdn/vnets.cfg", definitions.VNets, VNet, key{name: "zone", to: Zone, onDelete: Refuse, need: Required})),
+	withAgent(sectioned("sdn/subnets.cfg", definitions.Subnets, Subnet, key{name: "vnet", to: VNet, onDelete: Refuse, need: Required})),
+	withAgent(sectioned("sdn/controllers.cfg", definitions.Controllers, Controller,
 		key{name: "node", to: Node, need: Optional},
-		key{name: "fabric", to: Fabric, onDelete: Refuse, need: Required}),
-	sectioned("sdn/ipams.cfg", definitions.IPAMs, IPAM),
-	sectioned("sdn/dns.cfg", definitions.DNSServers, DNSServer),
-	sectioned("sdn/fabrics.cfg", definitions.Fabrics, Fabric),
+		key{name: "fabric", to: Fabric, onDelete: Refuse, need: Required})),
+	withAgent(sectioned("sdn/ipams.cfg", definitions.IPAMs, IPAM)),
+	withAgent(sectioned("sdn/dns.cfg", definitions.DNSServers, DNSServer)),
+	withAgent(sectioned("sdn/fabrics.cfg", definitions.Fabrics, Fabric)),
 }
 
 var mappedNode = key{name: "map", option: "node", to: Node, need: Optional}
@@ -149,7 +150,7 @@ func guestFile(kind layout.Kind) *File {
 func firewallFile(pattern string, scope firewall.Scope, owner ...Kind) *File {
 	named := []Kind{SecurityGroup, IPSet, Alias}
 	f := &File{
-		Pattern: pattern, Refers: slices.Concat(named, owner), HasAgent: true,
+		Pattern: pattern, Refers: slices.Concat(named, owner), Blocks: named, HasAgent: true,
 		reader: func(path string) reader { return &rules{firewall.NewReader(scope, path)} },
 		scan:   func(s *scanner) { s.firewall(scope) },
 	}
@@ -163,8 +164,9 @@ func firewallFile(pattern string, scope firewall.Scope, owner ...Kind) *File {
 func sectioned(path string, d *section.Definition, defines Kind, keys ...key) *File {
 	f := &File{
 		Pattern: path, Sections: d, Refers: kindsOf(keys),
+		Blocks: kindsOf(slices.DeleteFunc(slices.Clone(keys), func(k key) bool { return k.onDelete != Refuse })),
 		reader: func(path string) reader { return section.NewReader(d, path) },
-		scan:   func(s *scanner) { s.sections(d.Bare, defines, keys) },
+		scan:   func(s *scanner) { s.sections(d, defines, keys) },
 	}
 	if defines != "" {
 		f.Defines = []Kind{defines}
@@ -206,7 +208,7 @@ func FileOf(path string) (*File, bool) {
 // DefinedIn returns the file that defines all objects of a kind. There is none for guests and volumes.
 func DefinedIn(kind Kind) (path string, ok bool) {
 	for _, f := range table {
-		if slices.Contains(f.Defines, kind) && !strings.Contains(f.Pattern, "{") {
+		if slices.Contains(f.Defines, kind) && f.IsShared() {
 			return f.Pattern, true
 		}
 	}
@@ -220,6 +222,9 @@ func Sectioned(path string) (*section.Definition, bool) {
 	}
 	return nil, false
 }
+
+// IsShared reports whether the row is a single file for the whole cluster, whose path is its pattern.
+func (f *File) IsShared() bool { return !strings.Contains(f.Pattern, "{") }
 
 // Matches reports whether a path fits the row's pattern.
 func (f *File) Matches(path string) bool {

@@ -139,6 +139,7 @@ type Mount struct {
 	events   *virtual.Events
 
 	claimedTasks virtual.Claimed
+	status       virtual.Checked
 }
 
 // New mounts the file system and serves it until Close or until it is

@@ -52,6 +52,7 @@ func (q *queue) init(m *Mount) {
 func (m *Mount) Applied(changes []tree.Change) {
 	m.events.Add(changes)
 	m.claimedTasks.Add(changes)
+	m.status.Changed(changes)
 	if slices.ContainsFunc(changes, concerns) {
 		m.users.Changed()
 	}
@@ -68,6 +69,7 @@ func (m *Mount) Reset() { m.renew(false) }
 // Replaced is told that the tree was replaced as a whole. The kernel forgets what
 // it was told of what is there now.
 func (m *Mount) Replaced() {
+	m.status.Replaced()
 	m.renew(true)
 	m.users.Changed()
 }

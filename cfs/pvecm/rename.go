@@ -6,20 +6,20 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cluster"
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/refs"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 // rename gives a node that is down another name. What the tree has of it moves first and the
 // definition changes last: until then the node cannot come back under either name with
 // guests that it does not have, and what was interrupted can be run again.
-func rename(_ context.Context, c *cli.Call) error {
+func rename(ctx context.Context, c *cli.Call) error {
 	old, name, d := c.Value("node"), c.Value("name"), of(c)
 	p := place{mount: or(c, "mount", defaultMount), node: name, say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }}
 	if old == name {
@@ -38,10 +38,11 @@ func rename(_ context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	for _, step := range []func(old string) error{p.moveNode, p.mention} {
-		if err := step(old); err != nil {
-			return fmt.Errorf("rename node %s: %w; run this again to go on", old, err)
-		}
+	if err = p.moveNode(old); err == nil {
+		err = p.renameReferences(ctx, old)
+	}
+	if err != nil {
+		return fmt.Errorf("rename node %s: %w; run this again to go on", old, err)
 	}
 	if r.Only = false; !lone {
 		if err := d.ask("rename", r, nil); err != nil {
@@ -104,49 +105,11 @@ func layoutGuest(path, mount string) bool {
 	return ok
 }
 
-// mentions are the files that name nodes, and how: by the values of keys, or by a pattern
-// in which NODE stands for the name.
-var mentions = []struct{ files, pattern string }{
-	{"storage.cfg", `^\s+nodes\s.*`},
-	{"jobs.cfg", `^\s+node\s.*`},
-	{"replication.cfg", `^\s+(source|target)\s.*`},
-	{"ha/rules.cfg", `^\s+nodes\s.*`},
-	{"ha/groups.cfg", `^\s+nodes\s.*`},
-	{"sdn/*.cfg", `^\s+(nodes?|exitnodes|exitnodes-primary)\s.*`},
-	{"mapping/*.cfg", `^\s+map\s.*\bnode=NODE(,|$)`},
-	{"user.cfg", `^acl:[^:]*:/nodes/NODE[:/].*`},
-}
-
-// mention writes the new name of a node where the old one is mentioned.
-func (p place) mention(old string) error {
-	name := regexp.QuoteMeta(old)
-	word := regexp.MustCompile(`(^|[\s,;=/])` + name + `($|[\s,;:/])`)
-	for _, m := range mentions {
-		line := regexp.MustCompile(strings.ReplaceAll(m.pattern, "NODE", name))
-		paths, err := filepath.Glob(p.path(m.files))
-		if err != nil {
-			return err
-		}
-		for _, path := range paths {
-			text, err := os.ReadFile(path)
-			if err != nil {
-				return err
-			}
-			lines := strings.Split(string(text), "\n")
-			for i, l := range lines {
-				if line.MatchString(l) {
-					lines[i] = word.ReplaceAllString(l, "${1}"+p.node+"${2}")
-				}
-			}
-			changed := strings.Join(lines, "\n")
-			if changed == string(text) {
-				continue
-			}
-			if err := draft.SaveOver(path, text, []byte(changed), 0o640); err != nil {
-				return err
-			}
-			p.say("changed %s", strings.TrimPrefix(path, p.mount+"/"))
-		}
+// renameReferences writes the new name of a node in all files that name it.
+func (p place) renameReferences(ctx context.Context, old string) error {
+	changed, err := refs.Rename(ctx, p.mount, format.Object{Kind: format.Node, ID: old}, p.node)
+	for _, path := range changed {
+		p.say("changed %s", path)
 	}
-	return nil
+	return err
 }

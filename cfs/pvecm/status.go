@@ -25,8 +25,8 @@ func status(_ context.Context, c *cli.Call) error {
 	return nil
 }
 
-// format is the option of commands that show something.
-func format() schema.Keys {
+// outputOptions has the option of commands that show something.
+func outputOptions() schema.Keys {
 	return schema.Keys{"output-format": cli.OutputKeys()["output-format"]}
 }
 

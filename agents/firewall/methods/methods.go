@@ -137,7 +137,7 @@ func (s scope) named() []method.Method {
 func (s scope) groups() []method.Method {
 	return append([]method.Method{
 		{At: "GET /cluster/firewall/groups", Text: "List the groups of rules.", Do: s.listGroups, Below: "group", Columns: "group comment"},
-		{At: "POST /cluster/firewall/groups", Text: "Add a group, or give one another name.", Do: method.Silent(s.addGroup), TakesEmpty: true, Needs: s.modify,
+		{At: "POST /cluster/firewall/groups", Text: "Add a group, or give one another name.", Do: method.Silent(s.addSection("group", "group")), TakesEmpty: true, Needs: s.modify,
 			Keys: digest().With(schema.Keys{
 				"group": called(18).Must().Says("Name of the group."), "rename": called(18).Says("Another name for it."), "comment": schema.Text().Says("A note."),
 			})},

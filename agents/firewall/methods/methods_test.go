@@ -109,6 +109,28 @@ func TestARenamedGroupKeepsItsCallers(t *testing.T) {
 	}
 }
 
+func TestAliasesAndSetsInUseAreRenamedEverywhereAndNotDeleted(t *testing.T) {
+	tree, s := serve(t)
+	files := map[string]string{
+		"firewall/cluster.fw": "[ALIASES]\nALIAS 192.0.2.1\n\n[ipset SET]\n198.51.100.0/24\n\n[ipset other]\nALIAS\n",
+		"firewall/100.fw":     "[RULES]\nIN DROP -source +dc/SET -dest ALIAS\n",
+	}
+	for name, text := range files {
+		tree.Put(name, strings.NewReplacer("ALIAS\n", "desk\n", "ALIAS ", "desk ", "SET", "bad").Replace(text))
+	}
+	s.Want([][3]string{
+		{"DELETE /cluster/firewall/ipset/bad?force=1", `null,"message":"firewall/100.fw:2: source: IP set 'bad' is still in use"`, ""},
+		{"POST /nodes/n1/qemu/100/firewall/rules type=in&action=DROP&enable=1&source=nobody", `null,"message":"firewall/100.fw:2: source: alias 'nobody' does not exist"`, ""},
+		{"POST /cluster/firewall/ipset name=worse&rename=bad", "null}", ""},
+		{"PUT /cluster/firewall/aliases/desk cidr=192.0.2.1&rename=lab", "null}", ""},
+	})
+	for name, text := range files {
+		if got, want := tree.Read(name), strings.NewReplacer("ALIAS\n", "lab\n", "ALIAS ", "lab ", "SET", "worse").Replace(text); got != want {
+			t.Errorf("%s is %q, want %q", name, got, want)
+		}
+	}
+}
+
 func TestLogOfAGuest(t *testing.T) {
 	tree, s := serve(t)
 	tree.Put("log", "0 5 - 18/Dec/2026:10:00:00 +0000 starting\n100 6 tap100i0-IN 18/Dec/2026:10:00:01 +0000 DROP: one\n101 6 x 18/Dec/2026:10:00:01 +0000 DROP: no\n100 6 tap100i0-IN 18/Dec/2026:11:00:01 +0000 DROP: two\n")

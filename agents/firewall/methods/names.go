@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/firewall"
 )
 
@@ -82,7 +83,7 @@ func (s scope) addAlias(ctx context.Context, c *method.Call) error {
 }
 
 func (s scope) setAlias(ctx context.Context, c *method.Call) error {
-	return s.edit(ctx, c, func(d *firewall.Document) (string, error) {
+	return s.editAndRename(ctx, c, format.Alias, c.Values["name"], c.Values["rename"], func(d *firewall.Document) (string, error) {
 		a, err := aliasOf(d, c)
 		if err != nil {
 			return "", err
@@ -148,7 +149,8 @@ func sectionCalled(d *firewall.Document, kind, name string) (line, size int, com
 // renamed, which may keep its name.
 func (s scope) addSection(kind, parameter string) func(context.Context, *method.Call) error {
 	return func(ctx context.Context, c *method.Call) error {
-		return s.edit(ctx, c, func(d *firewall.Document) (string, error) { return named(d, c, kind, parameter) })
+		change := func(d *firewall.Document) (string, error) { return named(d, c, kind, parameter) }
+		return s.editAndRename(ctx, c, sectionKinds[kind], c.Values["rename"], c.Values[parameter], change)
 	}
 }
 

@@ -3,62 +3,65 @@ package methods
 import (
 	"context"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/firewall"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/text"
 )
 
-// addGroup adds a group or renames one, in all rules that call it too. The group has both names
-// while the files of guests and nodes are changed, so none of them is ever without its rules.
-func (s scope) addGroup(ctx context.Context, c *method.Call) error {
-	old, name := strings.ToLower(c.Values["rename"]), strings.ToLower(c.Values["group"])
-	if old == "" || old == name {
-		return s.addSection("group", "group")(ctx, c)
+// sectionKinds are the objects that sections of cluster.fw define, by the word in their header.
+var sectionKinds = map[string]format.Kind{"group": format.SecurityGroup, "ipset": format.IPSet}
+
+// editAndRename edits the rules of a scope. If the edit renames an object of the cluster, it renames
+// it in all rules too. The object has both names meanwhile, so no rule is ever without its object.
+func (s scope) editAndRename(ctx context.Context, c *method.Call, kind format.Kind, old, name string, change func(*firewall.Document) (string, error)) error {
+	o, name := format.Object{Kind: kind, ID: strings.ToLower(old)}, strings.ToLower(name)
+	if s.kind != firewall.Cluster || o.ID == "" || name == "" || o.ID == name {
+		return s.edit(ctx, c, change)
 	}
 	err := s.edit(ctx, c, func(d *firewall.Document) (string, error) {
-		text, err := named(d, c, "group", "group")
+		renamed, err := change(d)
 		if err != nil {
 			return "", err
 		}
-		g, _ := d.Group(old)
-		text = firewall.Parse(d.Scope, d.File, text).Redirect(old, name)
-		return firewall.Parse(d.Scope, d.File, text).Begin("group", append([]string{"[group " + old + "]"}, d.Body(g.Line)...)...)
+		line, definition := definitionOf(d, o)
+		return firewall.Parse(d.Scope, d.File, renamed).Splice(line, 0, definition...)
 	})
 	if err != nil {
 		return err
 	}
-	for pattern, kind := range map[string]firewall.Scope{"firewall/[0-9]*.fw": firewall.Guest, "nodes/*/host.fw": firewall.Host} {
-		if err := s.redirect(ctx, pattern, kind, old, name); err != nil {
-			return fmt.Errorf("group '%s' is kept beside '%s', as it is still in use: %w", old, name, err)
-		}
+	if _, err := refs.Rename(ctx, s.Tree, o, name); err != nil {
+		return fmt.Errorf("%s is kept beside '%s', as it is still in use: %w", o, name, err)
 	}
 	return s.edit(ctx, &method.Call{}, func(d *firewall.Document) (string, error) {
-		g, found := d.Group(old)
-		if !found {
-			return "", fmt.Errorf("group '%s' was removed meanwhile", old)
+		line, definition := definitionOf(d, o)
+		if line == 0 {
+			return "", fmt.Errorf("%s was removed meanwhile", o)
 		}
-		return strings.TrimRight(d.Remove(g.Line), "\n") + "\n", nil // the copy was the last section
+		return d.Splice(line, len(definition))
 	})
 }
 
-// redirect has the rules in some files call another group.
-func (s scope) redirect(ctx context.Context, pattern string, kind firewall.Scope, from, to string) error {
-	names, err := fs.Glob(os.DirFS(s.Tree), pattern)
-	if err != nil {
-		return err
+// definitionOf returns the lines that define an alias, IP set or group, and the number of the first; 0 if there is none.
+func definitionOf(d *firewall.Document, o format.Object) (line int, lines []string) {
+	switch o.Kind {
+	case format.Alias:
+		a, _ := d.Alias(o.ID)
+		line = a.Line
+	case format.IPSet:
+		line, _, _, _ = sectionCalled(d, "ipset", o.ID)
+	default:
+		line, _, _, _ = sectionCalled(d, "group", o.ID)
 	}
-	for _, name := range names {
-		err := draft.Edit(ctx, filepath.Join(s.Tree, name), 0o640, func(text string) (string, error) {
-			return firewall.Parse(kind, name, text).Redirect(from, to), nil
-		})
-		if err != nil {
-			return err
-		}
+	if line == 0 {
+		return 0, nil
 	}
-	return nil
+	lines = []string{text.Lines(d.String())[line-1].Text}
+	if o.Kind != format.Alias {
+		lines = append(lines, d.Body(line)...)
+	}
+	return line, lines
 }

@@ -7,14 +7,12 @@ import (
 	"strings"
 
 	"etcpve/agents/guest"
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
 )
-
-// userFile names guests as members of pools.
-const userFile = "user.cfg"
 
 // revise changes a file of the tree.
 func (j Work) revise(ctx context.Context, path string, change func(text string) string) error {
@@ -37,7 +35,7 @@ func (j Work) HasPool(ctx context.Context, name string) error {
 	if name == "" {
 		return nil
 	}
-	text, err := j.read(ctx, userFile)
+	text, err := j.read(ctx, user.File)
 	if err != nil {
 		return err
 	}
@@ -49,10 +47,10 @@ func (j Work) JoinPool(ctx context.Context, name string, vmid uint32) error {
 	if name == "" {
 		return nil
 	}
-	return j.revise(ctx, userFile, func(text string) string { return inPool(text, name, vmid) })
+	return j.revise(ctx, user.File, func(text string) string { return inPool(text, name, vmid) })
 }
 
-// inPool is user.cfg with a guest as the member of a pool; "" is none.
+// inPool is user.cfg with a guest as the member of a pool, and of no other.
 func inPool(text, name string, vmid uint32) string {
 	id := strconv.FormatUint(uint64(vmid), 10)
 	d := user.ParseDocument(text)
@@ -73,25 +71,13 @@ func inPool(text, name string, vmid uint32) string {
 	return d.String()
 }
 
-// forgetAccess takes a guest out of its pool, and what was granted on it back.
-func (j Work) forgetAccess(ctx context.Context) error {
-	path := "/vms/" + strconv.FormatUint(uint64(j.VMID), 10)
-	return j.revise(ctx, userFile, func(text string) string {
-		d := user.ParseDocument(inPool(text, "", j.VMID))
-		d.Remove("acl", func(r user.Record) bool {
-			where, _ := user.NormalizePath(r.Field(1))
-			return where == path
-		})
-		return d.String()
-	})
-}
-
 // Manage has HA look after a new guest.
 func (j Work) Manage(ctx context.Context, state string) error {
 	kind, id, _ := strings.Cut(resources.ID(j.Kind, j.VMID), ":")
 	j.Log.Printf("Add as HA resource")
 	return j.revise(ctx, resources.File, func(text string) string {
-		d := section.ParseDocument(without(text, func(s section.Section) bool { return s.ID == id }), "")
+		text, _ = format.Without(resources.File, text, format.GuestObject(j.VMID))
+		d := section.ParseDocument(text, "")
 		if d.Add(kind, id) == nil {
 			_ = d.Set(id, "state", state) // the section is there
 		}

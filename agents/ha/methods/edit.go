@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 )
@@ -73,7 +73,8 @@ func (d domain) remove(ctx context.Context, c *method.Call) error {
 	if err != nil || c.Values["purge"] != "" && !c.Truth("purge") {
 		return err
 	}
-	return d.edit(ctx, files.Rules, func(file *section.Document) error { return purge(file, kind+":"+id) })
+	_, err = refs.Remove(ctx, d.Root, format.Object{Kind: format.HAResource, ID: id})
+	return err
 }
 
 // drop removes a section. Clients know one that is gone already by these words.
@@ -82,30 +83,6 @@ func drop(file *section.Document, id, noun string) error {
 		return fmt.Errorf("no such %s '%s'", noun, id)
 	}
 	return file.Remove(id)
-}
-
-// purge takes a service out of all rules. Rules without any service are gone.
-func purge(file *section.Document, sid string) error {
-	for _, s := range slices.Clone(file.Sections) {
-		i := slices.IndexFunc(s.Entries, func(e section.Entry) bool { return e.Key == "resources" })
-		if i < 0 {
-			continue
-		}
-		before := schema.SplitList(s.Entries[i].Value)
-		after := slices.DeleteFunc(slices.Clone(before), func(other string) bool { return other == sid })
-		var err error
-		switch {
-		case len(after) == len(before):
-		case len(after) == 0:
-			err = file.Remove(s.ID)
-		default:
-			err = file.Set(s.ID, "resources", strings.Join(after, ","))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (d domain) addGroup(ctx context.Context, c *method.Call) error {
@@ -124,14 +101,13 @@ func (d domain) setGroup(ctx context.Context, c *method.Call) error {
 
 func (d domain) removeGroup(ctx context.Context, c *method.Call) error {
 	id := c.Values["group"]
-	configured, err := d.configured(c)
+	text, err := d.Read(files.Resources)
 	if err != nil {
 		return err
 	}
-	for _, sid := range slices.Sorted(maps.Keys(configured)) {
-		if configured[sid].Group == id {
-			return fmt.Errorf("group '%s' is used by service '%s'", id, sid)
-		}
+	if user := format.Scan(files.Resources, text).Blocker(format.Object{Kind: format.HAGroup, ID: id}); user != nil {
+		service, _ := section.ParseDocument(text, "").Section(user.Owner)
+		return fmt.Errorf("group '%s' is used by service '%s:%s'", id, service.Type, service.ID)
 	}
 	return d.edit(ctx, files.Groups, func(file *section.Document) error { return drop(file, id, "ha group") })
 }

@@ -14,14 +14,14 @@ import (
 	"etcpve/agents/ha/rules"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 )
 
 // sections lists the sections of a file, or tells of the one that a parameter names.
 func (d domain) sections(name, parameter string) func(context.Context, *method.Call) (any, error) {
-	definition, _ := definitions.Sectioned(name)
+	definition, _ := format.Sectioned(name)
 	return func(_ context.Context, c *method.Call) (any, error) {
 		text, err := d.Read(name)
 		if err != nil {

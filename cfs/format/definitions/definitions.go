@@ -1,8 +1,8 @@
 // Package definitions holds the types and keys of every sectioned file below
 // /etc/pve, and of the files that are one list of keys.
 //
-// It owns those tables and which path they belong to. It never reads a file;
-// package section and package settings do that with these tables.
+// It never reads a file: package format assigns the definitions to paths, and
+// package section and package settings read with them.
 package definitions
 
 import (
@@ -11,38 +11,6 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 )
-
-// sectioned lists the definitions by path, relative to the mount.
-var sectioned = map[string]*section.Definition{
-	"storage.cfg":                   Storage,
-	"replication.cfg":               Replication,
-	"jobs.cfg":                      Jobs,
-	"domains.cfg":                   Realms,
-	"status.cfg":                    MetricServers,
-	"ha/resources.cfg":              HAResources,
-	"ha/rules.cfg":                  HARules,
-	"ha/groups.cfg":                 HAGroups,
-	"mapping/pci.cfg":               PCIMappings,
-	"mapping/usb.cfg":               USBMappings,
-	"mapping/directory.cfg":         DirectoryMappings,
-	"sdn/zones.cfg":                 Zones,
-	"sdn/vnets.cfg":                 VNets,
-	"sdn/subnets.cfg":               Subnets,
-	"sdn/controllers.cfg":           Controllers,
-	"sdn/ipams.cfg":                 IPAMs,
-	"sdn/dns.cfg":                   DNSServers,
-	"sdn/fabrics.cfg":               Fabrics,
-	"notifications.cfg":             Notifications,
-	"priv/notifications.cfg":        NotificationSecrets,
-	"virtual-guest/cpu-models.conf": CPUModels,
-	"priv/acme/plugins.cfg":         ACMEPlugins,
-}
-
-// Sectioned returns the definition of the sectioned file at path.
-func Sectioned(path string) (*section.Definition, bool) {
-	d, ok := sectioned[path]
-	return d, ok
-}
 
 // takes reads the options of a type: keys separated by blanks, with "?" where
 // they are optional and "!" where they may not change.

@@ -168,9 +168,9 @@ func TestWhatInstallationsHavePasses(t *testing.T) {
 			t.Errorf("%v", &e)
 		}
 	}
-	for path := range sectioned {
-		if files[path] == "" {
-			t.Errorf("%s: no sample", path)
+	for _, f := range format.Files() {
+		if f.Sections != nil && files[f.Pattern] == "" {
+			t.Errorf("%s: no sample", f.Pattern)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package definitions
+package definitions_test
 
 import (
 	"os"
@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/definitions"
 )
 
 // page returns a man page of the project.
@@ -20,18 +23,18 @@ func page(t *testing.T, name string) string {
 
 func TestPagesNameEveryKey(t *testing.T) {
 	storage := page(t, "storage.cfg.5")
-	for key := range Storage.Base {
+	for key := range definitions.Storage.Base {
 		if !strings.Contains(storage, "\n.It Ic "+key+" ") {
 			t.Errorf("storage.cfg(5) lacks the key %s", key)
 		}
 	}
 	datacenter := page(t, "datacenter.cfg.5")
-	for key := range Datacenter {
+	for key := range definitions.Datacenter {
 		if !strings.Contains(datacenter, "\n.It Ic "+key+" : ") {
 			t.Errorf("datacenter.cfg(5) lacks the key %s", key)
 		}
 	}
-	for key := range Node {
+	for key := range definitions.Node {
 		if !strings.Contains(datacenter, "\n.It Ic "+strings.TrimRight(key, "012345")) {
 			t.Errorf("datacenter.cfg(5) lacks the key %s", key)
 		}
@@ -40,7 +43,7 @@ func TestPagesNameEveryKey(t *testing.T) {
 
 func TestPagesNameEveryKeyOfBackups(t *testing.T) {
 	texts := page(t, "vzdump.conf.5") + page(t, "jobs.cfg.5")
-	for key := range Jobs.Types["vzdump"].Options {
+	for key := range definitions.Jobs.Types["vzdump"].Options {
 		named := false
 		for line := range strings.Lines(texts) {
 			macro, words, _ := strings.Cut(strings.TrimSpace(line), "Ic ")
@@ -54,7 +57,11 @@ func TestPagesNameEveryKeyOfBackups(t *testing.T) {
 
 func TestPagesNameEveryFileAndType(t *testing.T) {
 	text := page(t, "etcpve-section.5")
-	for path, d := range sectioned {
+	for _, f := range format.Files() {
+		path, d := f.Pattern, f.Sections
+		if d == nil {
+			continue
+		}
 		if path != "priv/notifications.cfg" && !strings.Contains(text, "\n.Ss "+path+"\n") {
 			t.Errorf("etcpve-section(5) lacks the file %s", path)
 		}

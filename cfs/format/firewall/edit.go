@@ -1,7 +1,6 @@
 package firewall
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -117,22 +116,4 @@ func (d *Document) Body(header int) (lines []string) {
 		}
 	}
 	return lines
-}
-
-// groupCall is the beginning of a rule of the type GROUP, up to the group's name and with it.
-var groupCall = regexp.MustCompile(`(?i)(group\s+)[^\s#]+`)
-
-// Redirect returns the text in which the rules that call one group call another one.
-func (d *Document) Redirect(from, to string) string {
-	calls := map[int]bool{}
-	for _, r := range d.Rules {
-		calls[r.Line] = r.Type == "group" && r.Action == from
-	}
-	lines := slices.Clone(d.lines)
-	for i, l := range lines {
-		if at := groupCall.FindStringSubmatchIndex(l.Text); calls[l.Number] && at != nil {
-			lines[i].Text = l.Text[:at[3]] + to + l.Text[at[1]:]
-		}
-	}
-	return text.Join(lines)
 }

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/view"
@@ -41,11 +40,11 @@ func Rename(ctx context.Context, tree string, o format.Object, to string) (chang
 type editor func(path, content string) (newPath, after string)
 
 func rewrite(ctx context.Context, tree string, o format.Object, only []string, edit editor) (changed []string, err error) {
-	paths, err := Files(view.Dir(tree), o)
+	paths := only
+	if len(only) == 0 {
+		paths, err = Files(view.Dir(tree), o)
+	}
 	for _, path := range paths {
-		if len(only) > 0 && !slices.Contains(only, path) {
-			continue
-		}
 		done, failed := rewriteFile(ctx, tree, path, edit)
 		if err = errors.Join(err, failed); done && failed == nil {
 			changed = append(changed, path)

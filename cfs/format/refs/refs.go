@@ -66,7 +66,7 @@ func isSingleNode(v *view.View, name string) (bool, error) {
 // To returns all references to an object, file by file. For objects that guests can name, such as
 // storages, it reads every guest's file.
 func To(v *view.View, o format.Object) (all []format.Reference, err error) {
-	paths, err := candidates(v, o)
+	paths, err := candidates(v, o, func(f *format.File) []format.Kind { return f.Refers })
 	if err != nil {
 		return nil, err
 	}
@@ -92,9 +92,9 @@ func Files(v *view.View, o format.Object) (paths []string, err error) {
 }
 
 // candidates returns the paths that may refer to an object. Not all of them exist.
-func candidates(v *view.View, o format.Object) (paths []string, err error) {
+func candidates(v *view.View, o format.Object, kinds func(*format.File) []format.Kind) (paths []string, err error) {
 	for _, f := range format.Files() {
-		if !slices.Contains(f.Refers, o.Kind) {
+		if !slices.Contains(kinds(f), o.Kind) {
 			continue
 		}
 		pattern := f.Pattern

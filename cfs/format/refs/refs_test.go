@@ -41,8 +41,9 @@ var sample = map[string]string{
 	"ha/resources.cfg": "vm: 100\n\tgroup left\n\nct: 101\n",
 	"ha/groups.cfg":    "group: left\n\tnodes n1:2,n2\n",
 	"ha/rules.cfg":     "resource-affinity: apart\n\tresources vm:100,ct:101\n\taffinity negative\n\nnode-affinity: only\n\tresources vm:100\n\tnodes n1\n",
-	"jobs.cfg":         "vzdump: one\n\tschedule daily\n\tvmid 100\n\nvzdump: some\n\tschedule daily\n\tvmid 1000,100,101,100\n\tstorage nas\n\nvzdump: rest\n\texclude 100\n\tschedule daily\n",
-	"replication.cfg":  "local: 100-0\n\ttarget n2\n\nlocal: 1000-0\n\ttarget n11\n",
+	"jobs.cfg": "vzdump: one\n\tschedule daily\n\tvmid 100\n\nvzdump: some\n\tschedule daily\n\tvmid 1000,100,101,100\n\tstorage nas\n\nvzdump: rest\n\texclude 100\n\tschedule daily\n" +
+		"\nvzdump: most\n\tall 1\n\texclude 100\n\tschedule weekly\n",
+	"replication.cfg": "local: 100-0\n\ttarget n2\n\nlocal: 1000-0\n\ttarget n11\n",
 }
 
 func mapFS(files map[string]string) fstest.MapFS {
@@ -84,7 +85,7 @@ func TestTheSampleIsWhole(t *testing.T) {
 func TestWhoRefersToAnObject(t *testing.T) {
 	for o, want := range map[format.Object]string{
 		format.GuestObject(100): "power/100:0: user.cfg:4:pool user.cfg:6:acl firewall/100.fw:0: ha/resources.cfg:1:vm ha/rules.cfg:2:resources ha/rules.cfg:6:resources " +
-			"jobs.cfg:3:vmid jobs.cfg:7:vmid jobs.cfg:7:vmid jobs.cfg:11:exclude replication.cfg:1:local",
+			"jobs.cfg:3:vmid jobs.cfg:7:vmid jobs.cfg:7:vmid jobs.cfg:11:exclude jobs.cfg:16:exclude replication.cfg:1:local",
 		{Kind: format.Storage, ID: "nas"}:                      vm100 + ":2:scsi0 " + vm100 + ":10:scsi0 user.cfg:4:pool jobs.cfg:8:storage",
 		{Kind: format.Volume, ID: "nas:100/vm-100-disk-0.raw"}: vm100 + ":2:scsi0 " + vm100 + ":10:scsi0",
 		{Kind: format.Alias, ID: "office"}:                     "firewall/cluster.fw:6:source firewall/100.fw:2:ipset",
@@ -133,7 +134,7 @@ func TestRemoveAndRenameChangeOnlyTheReferences(t *testing.T) {
 		{format.GuestObject(100), "", [][3]string{
 			{"power/100"}, {"firewall/100.fw"}, {"user.cfg", "100,1000", "1000"}, {"user.cfg", "acl:1:/vms/100:@ops,ann@pve!ci:Op:\n", ""},
 			{"ha/resources.cfg", "vm: 100\n\tgroup left\n\n", ""}, {"ha/rules.cfg", "vm:100,", ""}, {"ha/rules.cfg", "node-affinity: only\n\tresources vm:100\n\tnodes n1\n", ""},
-			{"jobs.cfg", "vzdump: one\n\tschedule daily\n\tvmid 100\n\n", ""}, {"jobs.cfg", "1000,100,101,100", "1000,101"}, {"jobs.cfg", "exclude 100", "all 1"},
+			{"jobs.cfg", "vzdump: one\n\tschedule daily\n\tvmid 100\n\n", ""}, {"jobs.cfg", "1000,100,101,100", "1000,101"}, {"jobs.cfg", "all 1\n\texclude 100", "all 1"}, {"jobs.cfg", "exclude 100", "all 1"},
 			{"replication.cfg", "local: 100-0\n\ttarget n2\n\n", ""},
 		}},
 		{format.Object{Kind: format.Storage, ID: "nas"}, "", [][3]string{{"user.cfg", ":nas:", "::"}}},

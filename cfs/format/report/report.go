@@ -38,7 +38,7 @@ func IsPerNode(document []byte) bool { return slices.Contains(parse(document), P
 func Digest(content []byte) string { return fmt.Sprintf("%x", sha1.Sum(content)) }
 
 // Amend adds lines to a document, which may be empty. A line "error" makes its state
-// failed and a line "pending" makes it at least pending. No line improves the state.
+// failed and a line "pending" or "missing" makes it at least pending. No line improves the state.
 func Amend(document []byte, more ...Line) []byte {
 	if len(more) == 0 {
 		return document
@@ -51,7 +51,7 @@ func Amend(document []byte, more ...Line) []byte {
 		switch {
 		case l.Key == "error":
 			state = Failed
-		case l.Key == "pending" && state == Applied:
+		case (l.Key == "pending" || l.Key == "missing") && state == Applied:
 			state = Pending
 		}
 		if !slices.Contains(all, l) {
