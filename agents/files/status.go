@@ -58,6 +58,8 @@ func (d domain) status(_ context.Context, c *method.Call) (any, error) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
 		switch key {
 		case "state", "pending", "error", "":
+		case "missing":
+			errs = append(errs, complaint(value))
 		default:
 			facts = append(facts, method.Record{"key": key, "value": value})
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"os"
 	"os/exec"
@@ -29,6 +30,7 @@ func TestMain(m *testing.M) {
 type node struct {
 	t       testing.TB
 	dir, db string
+	program string // another pmxcfs than the one under test
 	cmd     *exec.Cmd
 	log     bytes.Buffer
 	ended   chan error
@@ -43,7 +45,7 @@ func newNode(t testing.TB) *node {
 }
 
 func (n *node) command(args ...string) *exec.Cmd {
-	cmd := exec.Command("/proc/self/exe", append(args, "--mount", n.dir, "--db", n.db, "--node", "n1")...)
+	cmd := exec.Command(cmp.Or(n.program, "/proc/self/exe"), append(args, "--mount", n.dir, "--db", n.db, "--node", "n1")...)
 	cmd.Env = append(os.Environ(), asDaemon+"=1")
 	return cmd
 }

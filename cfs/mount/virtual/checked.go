@@ -182,9 +182,9 @@ func (c *Checked) document(path string) (document []byte, time int64, ok bool) {
 	document, time, published := c.published(path)
 	f, formatWarnings := c.findings(path, e, exists)
 	if !published {
-		// Tasks wait for a guest's first status, which its agent writes at once.
+		// Tasks take the first status of a guest as a sign that its agent runs.
 		_, isGuest := layout.GuestOf(path)
-		if isGuest && len(f.Blocking) == 0 || !exists && len(f.Warnings) == 0 {
+		if len(f.Blocking)+len(f.Warnings) == 0 && (isGuest || !exists) {
 			return nil, 0, false
 		}
 		document, time = c.unreported(row, path, e), e.Mtime
@@ -195,6 +195,12 @@ func (c *Checked) document(path string) (document []byte, time int64, ok bool) {
 // unreported returns the status of a file about which no agent has published anything.
 func (c *Checked) unreported(row *format.File, path string, e tree.Entry) []byte {
 	digest := "digest: " + report.Digest(e.Data) + "\n"
+	if vmid, ok := layout.PowerOf(path); ok {
+		g, exists := c.Tree.Guest(vmid)
+		if ofGuest, _, published := c.published(g.Path()); exists && published {
+			return report.OfPower(ofGuest, format.PowerState(string(e.Data)), report.Digest(e.Data))
+		}
+	}
 	if row.HasAgent {
 		return []byte("state: " + string(report.Unknown) + "\n" + digest + "reason: no agent has reported on this file\n")
 	}
