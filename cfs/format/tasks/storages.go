@@ -65,7 +65,7 @@ func backupTypes() []Type {
 	backup, retention := BackupKeys(), *definitions.Storage.Base["prune-backups"]
 	store, byID := schema.Keys{"storage": storageID("The storage; by default the id.").Must()}, map[string]string{"id": "storage"}
 	return []Type{
-		{Name: "vzdump", Text: "Back up guests of the node.", ID: schema.Integer().Min(1).Says("The VMID, instead of vmid."),
+		{Name: "vzdump", Text: "Back up guests of the node.", ID: schema.Text().Says("The VMID, instead of vmid."),
 			Keys: backup.With(schema.Keys{
 				"job-id": schema.Matching(`\S+`).Long(50).Says("The job that this backup is made for."),
 				"stdout": schema.Truth().Says("Write the archive of one guest to standard output, as a command alone can."),

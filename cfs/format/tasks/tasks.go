@@ -103,7 +103,7 @@ func Normalize(name, id string, params map[string]string) map[string]string {
 		if alias == "id" {
 			value = id
 		}
-		if all[key] == "" && value != "" {
+		if all[key] == "" && value != "" && keys[key].Check(value) == nil {
 			all[key] = value
 		}
 	}
