@@ -9,8 +9,8 @@ import (
 	"etcpve/cfs/format/text"
 )
 
-// Compile makes the rule set of a node. Rules that have no effect, because they
-// name what is not there, are left out and reported.
+// Compile makes the rule set of a node. Rules that name what is not there
+// keep their last meaning or fail closed, and are reported.
 func Compile(in Input) (*Ruleset, []text.Error) { return new(Compiler).Compile(in) }
 
 // A Compiler makes one rule set after the other and keeps what guests that did
@@ -99,6 +99,9 @@ type passage struct {
 	// marked is what becomes of a packet that a group accepted.
 	marked Target
 
+	// management adds the rules by which the node is managed; nil for guests and networks.
+	management func(*Chain)
+
 	// only returns the condition that an interface named by a rule stands for,
 	// and whether the rule can apply here.
 	only func(iface string) ([]Condition, bool)
@@ -139,7 +142,7 @@ func (b *builder) rules(c *Chain, p passage, doc *fw.Document, rules []fw.Rule) 
 			b.callGroup(c, p, doc, r, conditions)
 			continue
 		}
-		resolved, err := p.scope.at(doc, r.Line).resolve(r)
+		resolved, err := p.scope.at(doc, r.Line).telling(b.problems, r.Type).resolve(r)
 		if err != nil {
 			b.problems.add(doc, r.Line, r.Type, err.Error())
 			continue

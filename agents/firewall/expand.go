@@ -23,6 +23,8 @@ type end struct {
 	set    string // name of a set, of which each family has its own
 	vmid   uint32
 	ranges []fw.Range
+
+	incomplete error // why an entry of the set has no known meaning
 }
 
 var errMixed = errors.New("the rule mixes IPv4 and IPv6")
@@ -32,7 +34,7 @@ func (s scope) resolve(r fw.Rule) (p plain, err error) {
 	p = plain{Rule: r, parts: partsOf(r)}
 	for i, spec := range []string{r.Source, r.Dest} {
 		var family Family
-		if p.ends[i], family, err = s.end(spec); err != nil {
+		if p.ends[i], family, err = s.closedEnd(spec, r.Action); err != nil {
 			return plain{}, err
 		}
 		if err = p.narrow(family); err != nil {
@@ -74,7 +76,9 @@ func (s scope) end(spec string) (e end, family Family, err error) {
 	}
 	switch {
 	case a.Set != "":
-		e.vmid, e.set, err = s.set(a)
+		var in document
+		in, e.set, err = s.set(a)
+		e.vmid, e.incomplete = in.vmid, s.missingEntry(in, a.Set)
 		return e, 0, err
 	case a.Alias != "":
 		r, err := s.alias(a)

@@ -13,11 +13,16 @@ func groupChain(name, way string) string {
 // groups builds the chains of the groups. A group does not know who asks, so it
 // says by a mark that it accepts a packet.
 func (b *builder) groups() {
-	if b.in.Cluster == nil {
+	b.groupsOf(b.in.Vanished) // first, so that a group which exists again replaces its last definition
+	b.groupsOf(b.in.Cluster)
+}
+
+func (b *builder) groupsOf(doc *fw.Document) {
+	if doc == nil {
 		return
 	}
-	for _, g := range b.in.Cluster.Groups {
-		if last, _ := b.in.Cluster.Group(g.Name); last.Line != g.Line {
+	for _, g := range doc.Groups {
+		if last, _ := doc.Group(g.Name); last.Line != g.Line {
 			continue
 		}
 		for _, way := range []string{"in", "out", "forward"} {
@@ -26,7 +31,7 @@ func (b *builder) groups() {
 				scope: clusterScope(b.in), only: anyInterface,
 			}
 			c := Chain{rule(clearMark)}
-			b.rules(&c, p, b.in.Cluster, g.Rules)
+			b.rules(&c, p, doc, g.Rules)
 			b.chains[p.chain] = c
 		}
 	}
@@ -36,8 +41,16 @@ func (b *builder) groups() {
 // to the next rule.
 func (b *builder) callGroup(c *Chain, p passage, doc *fw.Document, r fw.Rule, conditions []Condition) {
 	name := groupChain(r.Action, p.way)
-	if b.in.Cluster == nil || !defines(b.in.Cluster, r.Action) {
-		b.problems.add(doc, r.Line, r.Type, "no such group '"+r.Action+"'")
+	switch missing := (missingName{"group", r.Action}); {
+	case defines(b.in.Cluster, r.Action):
+	case defines(b.in.Vanished, r.Action):
+		b.problems.add(doc, r.Line, r.Type, missing.Error()+keepsLastMeaning)
+	default: // it may have dropped any packet
+		b.problems.add(doc, r.Line, r.Type, missing.Error()+"; packets that reach this rule are dropped")
+		if p.management != nil {
+			p.management(c)
+		}
+		c.add(drop, conditions...)
 		return
 	}
 	c.add(jump(name), conditions...)
@@ -45,6 +58,9 @@ func (b *builder) callGroup(c *Chain, p passage, doc *fw.Document, r fw.Rule, co
 }
 
 func defines(cluster *fw.Document, group string) bool {
+	if cluster == nil {
+		return false
+	}
 	_, ok := cluster.Group(group)
 	return ok
 }

@@ -36,6 +36,7 @@ func (b *builder) host() {
 
 func (b *builder) hostIn() {
 	p := b.hostPassage("PVEFW-HOST-IN", "in", func(name string) Condition { return inInterface(name) })
+	p.management = b.managementIn
 	var c Chain
 	c.add(accept, inInterface("lo"))
 	b.known(&c, false)
@@ -44,14 +45,7 @@ func (b *builder) hostIn() {
 	c.add(p.accept, protocol("igmp"))
 	b.neighbours(&c, p.accept, option(b.in.Host, "ndp", "1"), neighbourTypes)
 	b.hostRules(&c, p)
-	for _, r := range managementPorts {
-		c.add(p.accept, member{source, setName(0, management, b.family), false}, protocol("tcp"), portsAt(dest, r))
-	}
-	for _, s := range b.in.Node.Services {
-		if s.Joining {
-			c.add(p.accept, member{source, setName(0, management, b.family), false}, protocol(s.Protocol), portsAt(dest, portRange{s.First, s.Last}))
-		}
-	}
+	p.management(&c)
 	b.corosync(&c, p.accept, source, dest)
 	b.policy(&c, p, option(b.in.Cluster, "policy_in", "DROP"))
 	b.chains[p.chain] = c
@@ -59,6 +53,7 @@ func (b *builder) hostIn() {
 
 func (b *builder) hostOut() {
 	p := b.hostPassage("PVEFW-HOST-OUT", "out", func(name string) Condition { return outInterface(name) })
+	p.management = b.managementOut
 	var c Chain
 	c.add(accept, outInterface("lo"))
 	b.known(&c, false)
@@ -66,16 +61,33 @@ func (b *builder) hostOut() {
 	c.add(p.accept, protocol("igmp"))
 	b.neighbours(&c, p.accept, option(b.in.Host, "ndp", "1"), neighbourTypes)
 	b.hostRules(&c, p)
-	for _, network := range b.in.localNetworks() {
-		for _, r := range managedPorts {
-			if b.speaks(network.Addr()) {
-				c.add(p.accept, within{dest, network.Masked()}, protocol("tcp"), portsAt(dest, r))
-			}
-		}
-	}
+	p.management(&c)
 	b.corosync(&c, p.accept, dest, source)
 	b.policy(&c, p, option(b.in.Cluster, "policy_out", "ACCEPT"))
 	b.chains[p.chain] = c
+}
+
+// managementIn lets the set management reach the node.
+func (b *builder) managementIn(c *Chain) {
+	for _, r := range managementPorts {
+		c.add(giveWay, member{source, setName(0, management, b.family), false}, protocol("tcp"), portsAt(dest, r))
+	}
+	for _, s := range b.in.Node.Services {
+		if s.Joining {
+			c.add(giveWay, member{source, setName(0, management, b.family), false}, protocol(s.Protocol), portsAt(dest, portRange{s.First, s.Last}))
+		}
+	}
+}
+
+// managementOut lets the node manage the others of its network.
+func (b *builder) managementOut(c *Chain) {
+	for _, network := range b.in.localNetworks() {
+		for _, r := range managedPorts {
+			if b.speaks(network.Addr()) {
+				c.add(giveWay, within{dest, network.Masked()}, protocol("tcp"), portsAt(dest, r))
+			}
+		}
+	}
 }
 
 // hostPassage describes a chain of the node. What it accepts goes back to the

@@ -11,7 +11,8 @@ import (
 // are nil.
 type Input struct {
 	Cluster, Host *fw.Document
-	Guests        []Guest // of this node
+	Vanished      *fw.Document // the last definitions of what left cluster.fw and is still named
+	Guests        []Guest      // of this node
 	VNets         []VNet
 	Node          Node
 }
@@ -22,6 +23,7 @@ type Guest struct {
 	Container bool
 	NICs      []NIC
 	Rules     *fw.Document
+	Vanished  *fw.Document // as in Input, of Rules
 }
 
 // A NIC is one of a guest's network interfaces.

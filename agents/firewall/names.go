@@ -1,7 +1,6 @@
 package firewall
 
 import (
-	"fmt"
 	"net/netip"
 
 	fw "etcpve/cfs/format/firewall"
@@ -17,16 +16,27 @@ type scope struct {
 	vmid    uint32
 	node    *Node
 
+	vanished []document // last definitions of names that the files have lost, the guest's first
+
+	// below is set where a name also counts that is defined below its use.
+	below bool
+
+	// tell takes notes on names that are missing. It may be nil.
+	tell func(note string)
+
 	own  *fw.Document // the file in which names are used
 	line int          // and where
 }
 
 // clusterScope is for host.fw, the rules of networks, and cluster.fw itself.
-func clusterScope(in *Input) scope { return scope{cluster: in.Cluster, node: &in.Node} }
+func clusterScope(in *Input) scope {
+	return scope{cluster: in.Cluster, node: &in.Node, vanished: []document{{in.Vanished, 0}}}
+}
 
 func guestScope(in *Input, g Guest) scope {
 	s := clusterScope(in)
 	s.guest, s.vmid = g.Rules, g.VMID
+	s.vanished = append([]document{{g.Vanished, g.VMID}}, s.vanished...)
 	return s
 }
 
@@ -64,7 +74,7 @@ func (s scope) find(where fw.Where, since func(*fw.Document) (int, bool)) (first
 		if first.Document == nil {
 			first = p
 		}
-		if p.Document != s.own || line < s.line {
+		if p.Document != s.own || line < s.line || s.below {
 			return first, true
 		}
 	}
@@ -81,25 +91,35 @@ func (s scope) alias(a fw.Address) (fw.Range, error) {
 	if a.Alias == localNetwork && a.Where != fw.InGuest && len(s.node.LocalNetworks) > 0 {
 		return rangeOf(s.node.LocalNetworks[0]), nil
 	}
-	return fw.Range{}, fmt.Errorf("no such alias '%s'", a)
+	if p, ok := s.findVanished(a, "alias", since); ok {
+		found, _ := p.Alias(a.Alias)
+		return found.Address.Ranges[0], nil
+	}
+	return fw.Range{}, missingName{"alias", a.String()}
 }
 
-// set returns the VMID under which an IP set is kept; 0 is the cluster's.
-func (s scope) set(a fw.Address) (vmid uint32, name string, err error) {
+// set returns the file that defines an IP set, if one does, and the set's name in the kernel.
+func (s scope) set(a fw.Address) (in document, name string, err error) {
 	if a.Where == fw.SDN {
 		if _, ok := s.node.SDN[a.Set]; ok {
-			return 0, sdnPrefix + a.Set, nil
+			return document{}, sdnPrefix + a.Set, nil
 		}
-		return 0, "", fmt.Errorf("no such IP set '%s'", a)
+		return document{}, "", missingName{"IP set", a.String()}
 	}
 	since := func(d *fw.Document) (int, bool) { found, ok := d.IPSet(a.Set); return found.Since, ok }
 	if p, ok := s.find(a.Where, since); ok {
-		return p.vmid, a.Set, nil
+		return p, a.Set, nil
 	}
 	if a.Set == management && a.Where != fw.InGuest {
-		return 0, management, nil
+		return document{}, management, nil
 	}
-	return 0, "", fmt.Errorf("no such IP set '%s'", a)
+	if p, ok := s.findVanished(a, "IP set", since); ok {
+		return p, vanishedPrefix + a.Set, nil
+	}
+	if a.Set == blacklist && a.Where != fw.InGuest {
+		return document{}, "", errNoBlacklist
+	}
+	return document{}, "", missingName{"IP set", a.String()}
 }
 
 // Names with a meaning of their own.

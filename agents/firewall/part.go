@@ -21,7 +21,7 @@ type part struct {
 func (c *Compiler) compileParts(in *Input) (parts []part) {
 	around := *in
 	around.Guests, around.VNets = nil, nil
-	if c.parts == nil || c.around.Cluster != in.Cluster || c.around.Host != in.Host || !reflect.DeepEqual(c.around.Node, in.Node) {
+	if c.parts == nil || c.around.Cluster != in.Cluster || c.around.Vanished != in.Vanished || c.around.Host != in.Host || !reflect.DeepEqual(c.around.Node, in.Node) {
 		c.parts = nil
 	}
 	fresh := make(map[uint32]part, len(in.Guests))
@@ -43,7 +43,7 @@ func (c *Compiler) compileParts(in *Input) (parts []part) {
 // same reports whether two guests add the same to a rule set. Documents that did
 // not change are the same ones.
 func (g Guest) same(h Guest) bool {
-	return g.Rules == h.Rules && g.Container == h.Container && reflect.DeepEqual(g.NICs, h.NICs)
+	return g.Rules == h.Rules && g.Vanished == h.Vanished && g.Container == h.Container && reflect.DeepEqual(g.NICs, h.NICs)
 }
 
 func compilePart(in *Input, g Guest) part {

@@ -34,6 +34,9 @@ func compileSets(in *Input, p *problems) (sets []Set) {
 			add(0, management, localMembers(in))
 		}
 	}
+	for _, s := range setsOf(in.Vanished) {
+		add(0, vanishedPrefix+s.Name, cluster.members(in.Vanished, s, nil))
+	}
 	for _, name := range slices.Sorted(maps.Keys(in.Node.SDN)) {
 		add(0, sdnPrefix+name, membersOf(in.Node.SDN[name]))
 	}
@@ -57,6 +60,9 @@ func guestSets(in *Input, g Guest, p *problems, add func(uint32, string, []Membe
 			add(g.VMID, set.Name, members)
 		}
 	}
+	for _, set := range setsOf(g.Vanished) {
+		add(g.VMID, vanishedPrefix+set.Name, s.members(g.Vanished, set, nil))
+	}
 }
 
 // linkLocal is the network of the addresses that IPv6 makes up by itself.
@@ -79,15 +85,20 @@ func filterMembers(in *Input, g Guest, n NIC) (members []Member) {
 }
 
 // members resolves the entries of a set. Entries that name what is not there
-// are left out and, if p is not nil, reported.
+// are left out and, if p is not nil, reported. If such an entry is an exception,
+// the set is empty, or it would accept more than it did.
 func (s scope) members(doc *fw.Document, set fw.IPSet, p *problems) (list []Member) {
+	s.below = true
 	for _, e := range set.Entries {
 		ranges := e.Address.Ranges
 		if e.Address.Alias != "" {
-			r, err := s.at(doc, e.Line).alias(e.Address)
+			r, err := s.at(doc, e.Line).telling(p, set.Name).alias(e.Address)
 			if err != nil {
 				if p != nil {
 					p.add(doc, e.Line, set.Name, err.Error())
+				}
+				if e.Negated && set.Name != blacklist {
+					return nil
 				}
 				continue
 			}

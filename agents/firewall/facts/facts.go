@@ -41,19 +41,23 @@ type Reader struct {
 	// Interfaces returns the machine's network interfaces; nil asks the kernel.
 	Interfaces func() ([]net.Interface, error)
 
-	good   map[string]*fw.Document // last good version, by path
-	files  map[string]File         // as they were read last, by path; also those that are not there
-	guests reading.Files[firewall.Guest]
-	listed []firewall.Guest       // what guests come to; nil if one may have changed
-	last   []firewall.Guest       // what they came to before
-	ruled  map[uint32]bool        // the guests of the cluster that had a rule file then
-	names  map[[2]string]resolved // addresses of machines by name and ip_version
+	good       map[string]*fw.Document // last good version, by path
+	files      map[string]File         // as they were read last, by path; also those that are not there
+	guests     reading.Files[firewall.Guest]
+	listed     []firewall.Guest        // what guests come to; nil if one may have changed
+	last       []firewall.Guest        // what they came to before
+	ruled      map[uint32]bool         // the guests of the cluster that had a rule file then
+	lost       map[string]*fw.Document // vanished definitions, by the path of their rule file
+	lostBefore map[string]*fw.Document // what lost was before the last Read
+	removed    removals
+	names      map[[2]string]resolved // addresses of machines by name and ip_version
 }
 
 // Changed makes the next Again look at a file.
 func (r *Reader) Changed(path string) {
 	known := r.files[path].Document != nil
 	delete(r.files, path)
+	delete(r.lost, path)
 	g, conf := layout.GuestOf(path)
 	if conf && (!r.Ruled || r.ruled[g.VMID]) || !conf && r.Ruled && !known {
 		r.listed = nil
@@ -67,18 +71,22 @@ type File struct {
 	Document *fw.Document
 	Problems []text.Error // why Document is not what Content says in full
 	Kept     bool         // Document is an older version
+	Removed  bool         // the file is gone, and running guests keep its rules
 }
 
 // Facts are what was found.
 type Facts struct {
 	firewall.Input
 	Files []File // in the order: cluster, host, networks, guests
+
+	Notices []string // about running guests whose rule files were removed
+	Waiting bool     // for a removed file to be written again: look again soon
 }
 
 // Read gathers the facts. It fails only if it cannot tell whether the firewall
 // is to be on, or cannot tell at all: then what is in force has to stay.
 func (r *Reader) Read() (Facts, error) {
-	r.files, r.listed = nil, nil
+	r.files, r.listed, r.lostBefore, r.lost = nil, nil, r.lost, nil
 	return r.Again()
 }
 
@@ -89,6 +97,7 @@ func (r *Reader) Again() (f Facts, err error) {
 	if _, err := os.Stat(filepath.Join(r.Tree, "nodes", r.Node)); err != nil {
 		return f, err
 	}
+	r.removed = removals{}
 	load := func(scope fw.Scope, path string) *fw.Document {
 		file, e := r.file(scope, path)
 		if e != nil {
@@ -101,6 +110,7 @@ func (r *Reader) Again() (f Facts, err error) {
 		return file.Document
 	}
 	f.Cluster = load(fw.Cluster, "firewall/cluster.fw")
+	f.Vanished = r.vanished(fw.Cluster, layout.ClusterFirewall, f.Cluster)
 	f.Host = load(fw.Host, "nodes/"+r.Node+"/host.fw")
 	for _, name := range r.ruleFiles("sdn/firewall") {
 		f.VNets = append(f.VNets, firewall.VNet{Name: strings.TrimSuffix(name, ".fw"), Rules: load(fw.VNet, "sdn/firewall/"+name)})
@@ -109,8 +119,10 @@ func (r *Reader) Again() (f Facts, err error) {
 	err = errors.Join(err, e)
 	for _, g := range guests {
 		g.Rules = load(fw.Guest, fmt.Sprintf("firewall/%d.fw", g.VMID))
+		g.Vanished = r.vanished(fw.Guest, layout.FirewallPath(g.VMID), g.Rules)
 		f.Guests = append(f.Guests, g)
 	}
+	f.Notices, f.Waiting = r.removed.notices, r.removed.waiting
 	f.Input.Node, e = r.node()
 	return f, errors.Join(err, e)
 }
@@ -140,7 +152,7 @@ func (r *Reader) file(scope fw.Scope, path string) (File, error) {
 		return f, nil
 	}
 	f, err := r.read(scope, path)
-	if err == nil {
+	if err == nil && !f.Removed {
 		if r.files == nil {
 			r.files = map[string]File{}
 		}
@@ -152,12 +164,12 @@ func (r *Reader) file(scope fw.Scope, path string) (File, error) {
 func (r *Reader) read(scope fw.Scope, path string) (File, error) {
 	content, err := os.ReadFile(filepath.Join(r.Tree, path))
 	if errors.Is(err, fs.ErrNotExist) {
-		r.forget(path)
-		return File{}, nil
+		return r.removedFile(scope, path)
 	}
 	if err != nil {
 		return File{}, err
 	}
+	r.unmarkRemoved(path)
 	old := r.lastGood(scope, path)
 	if old != nil && old.String() == string(content) {
 		return File{Path: path, Content: content, Document: old}, nil
@@ -236,6 +248,7 @@ func (r *Reader) remember(path string, d *fw.Document) {
 
 func (r *Reader) forget(path string) {
 	delete(r.good, path)
+	r.unmarkRemoved(path)
 	if r.Keep != "" {
 		_ = os.Remove(r.keptAt(path))
 	}

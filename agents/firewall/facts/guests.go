@@ -36,6 +36,11 @@ func (r *Reader) guestsOf() (list []firewall.Guest, err error) {
 	for _, vmid := range ruled {
 		r.ruled[vmid] = true
 	}
+	running, e := r.filteredGuests()
+	err = errors.Join(err, e)
+	for vmid := range running { // whose file may have been removed
+		r.ruled[vmid] = true
+	}
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
 		if r.Ruled && len(r.ruled) == 0 {
 			break
@@ -63,7 +68,7 @@ func (r *Reader) guestsOf() (list []firewall.Guest, err error) {
 	}
 	slices.SortFunc(list, byVMID)
 	r.guests.Sweep()
-	list, e := r.withPlugged(list)
+	list, e = r.withPlugged(list)
 	if err = errors.Join(err, e); err == nil {
 		r.listed = list
 	}

@@ -2,10 +2,8 @@ package facts
 
 import (
 	"cmp"
-	"fmt"
 	"net"
 	"slices"
-	"strings"
 
 	"etcpve/agents/firewall"
 )
@@ -19,15 +17,9 @@ func (r *Reader) withPlugged(list []firewall.Guest) ([]firewall.Guest, error) {
 	}
 	links, err := r.links()
 	for name := range links {
-		var g firewall.Guest
-		n := firewall.NIC{Firewall: true}
-		if id, ok := strings.CutPrefix(name, "fwbr"); !ok {
+		g, n, ok := pluggedAt(name, links)
+		if !ok || !r.ruled[g.VMID] {
 			continue
-		} else if _, err := fmt.Sscanf(id, "%di%d", &g.VMID, &n.Number); err != nil || !r.ruled[g.VMID] {
-			continue
-		}
-		if g.Container = !links[g.Port(n)]; !links[g.Port(n)] {
-			continue // the bridge is empty
 		}
 		i, found := slices.BinarySearchFunc(list, g, byVMID)
 		if !found {

@@ -42,6 +42,12 @@ func ParseCluster(content string) (Cluster, error) {
 			c.Members[name] = m
 		}
 	}
+	if d, err := corosync.Define(root); err == nil {
+		if w, ok := d.Node(corosync.Witness); ok && w.Witness {
+			c.Members[w.Name] = make(Member, corosync.MaxLinks)
+			c.Members[w.Name][0] = w.Addresses[0]
+		}
+	}
 	return c, nil
 }
 

@@ -40,6 +40,9 @@ const (
 // DefaultRun is where the switch and last good versions of files are kept.
 const DefaultRun = "/run/pve-firewall"
 
+// DefaultState is where the rules are kept with which the node last had quorum.
+const DefaultState = "/var/lib/pve-firewall"
+
 // DefaultLogFile is where packets are logged.
 const DefaultLogFile = "/var/log/pve-firewall.log"
 
@@ -58,6 +61,10 @@ type Options struct {
 	Run  string // default DefaultRun
 	Log  *slog.Logger
 
+	// State is for the rules with which the node last had quorum, and outlasts a boot; default
+	// DefaultState, or Run if that is not the usual place.
+	State string
+
 	// LogFile is for packets that rules log; default DefaultLogFile, or a file in
 	// Run if that is not the usual place.
 	LogFile string
@@ -74,8 +81,10 @@ type Options struct {
 // An Agent keeps one node's packet filter.
 type Agent struct {
 	Options
-	Switch  Switch
-	publish reconcile.Publisher
+	Switch   Switch
+	Fallback Fallback
+	again    chan string // has the loop look at the files
+	publish  reconcile.Publisher
 
 	changes changes
 
@@ -85,6 +94,8 @@ type Agent struct {
 	last     Desired              // what the files asked for when they were last read
 	known    Observed             // what the kernel holds
 	said     map[string]statement // of each file, by path
+	noticed  []string             // what the cluster log was told last
+	inForce  *version             // what the files asked for when they were last applied
 }
 
 // New makes an agent.
@@ -98,16 +109,23 @@ func New(o Options) *Agent {
 	if o.Driver.Runner == nil {
 		o.Driver.Runner = host.System{}
 	}
+	if o.State == "" {
+		if o.State = o.Run; o.Run == DefaultRun {
+			o.State = DefaultState
+		}
+	}
 	good := filepath.Join(o.Run, "good")
 	if o.Aside {
 		good = ""
 	}
 	a := &Agent{
-		Options: o,
-		Switch:  Switch{o.Run},
-		publish: reconcile.Publisher{Tree: o.Tree, Node: o.Node},
-		reader:  facts.Reader{Tree: o.Tree, Node: o.Node, Keep: good},
-		said:    map[string]statement{},
+		Options:  o,
+		Switch:   Switch{o.Run},
+		Fallback: Fallback{o.State},
+		again:    make(chan string, 1),
+		publish:  reconcile.Publisher{Tree: o.Tree, Node: o.Node},
+		reader:   facts.Reader{Tree: o.Tree, Node: o.Node, Keep: good},
+		said:     map[string]statement{},
 	}
 	a.changes.everything()
 	return a
@@ -132,7 +150,7 @@ func (a *Agent) Loop() *reconcile.Loop {
 			a.changes.everything() // asked for at the beginning, now and then, and when events were lost
 			return []string{key}, nil
 		},
-		Watches: watches,
+		Watches: watches, Events: a.again,
 	})
 }
 
@@ -151,6 +169,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var logs sync.WaitGroup
 	logs.Go(func() { a.logPackets(ctx) })
+	logs.Go(func() { a.guardQuorum(ctx) })
 	err = a.Loop().Run(ctx)
 	cancel()
 	logs.Wait()
@@ -181,6 +200,9 @@ type Desired struct {
 	Rules    *firewall.Ruleset
 	Problems []text.Error // rules without effect
 	Stopped  bool
+
+	asked    version // the files that decide the node's own traffic
+	fellBack bool    // asked cost the quorum, so older rules are in force
 }
 
 // Desired reads the files. Where they are as they were, so is the rule set.
@@ -192,14 +214,15 @@ func (a *Agent) Desired(context.Context, string) (Desired, error) {
 	if err != nil && !stopped {
 		return Desired{}, err
 	}
-	d := Desired{Facts: f, Stopped: stopped}
+	d := Desired{Facts: f, Stopped: stopped, asked: versionOf(f.Input)}
+	d.Input, d.fellBack = a.Fallback.replace(f.Input, d.asked)
 	switch {
 	case d.Stopped:
 		d.Rules = &firewall.Ruleset{}
-	case a.last.Rules != nil && !a.last.Stopped && same(a.last.Input, f.Input):
+	case a.last.Rules != nil && !a.last.Stopped && same(a.last.Input, d.Input):
 		d.Rules, d.Problems = a.last.Rules, a.last.Problems
 	default:
-		d.Rules, d.Problems = a.compiler.Compile(f.Input)
+		d.Rules, d.Problems = a.compiler.Compile(d.Input)
 	}
 	a.last = d
 	return d, nil

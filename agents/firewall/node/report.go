@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
+	"time"
 
 	"etcpve/agents/firewall"
 	"etcpve/agents/firewall/facts"
+	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/text"
 )
 
@@ -35,6 +39,10 @@ func (a *Agent) Report(_ string, d Desired, o Observed, err error) reconcile.Rep
 	for _, p := range d.Problems {
 		wrong[p.File] = append(wrong[p.File], p)
 	}
+	if a.inForce = nil; d.Rules != nil && !d.Stopped {
+		a.inForce = &d.asked
+	}
+	a.notice(d.Notices)
 	said := map[string]statement{}
 	var cluster reconcile.Report
 	if d.Rules != nil {
@@ -57,7 +65,21 @@ func (a *Agent) Report(_ string, d Desired, o Observed, err error) reconcile.Rep
 		}
 		a.said = said
 	}
+	if d.Waiting {
+		cluster.Again = time.Second
+	}
 	return cluster
+}
+
+// notice tells the cluster log what it has not heard yet.
+func (a *Agent) notice(notices []string) {
+	for _, n := range notices {
+		if !slices.Contains(a.noticed, n) {
+			a.Log.Warn(n)
+			audit.Log(a.Tree, "pve-firewall", clusterlog.Warning, "root@pam", n)
+		}
+	}
+	a.noticed = notices
 }
 
 const clusterFile = "firewall/cluster.fw"
@@ -73,7 +95,7 @@ var inert = []reconcile.Pending{
 func (a *Agent) say(r reconcile.Report, err error) statement {
 	s := statement{r.Content, r, fmt.Sprint(err)}
 	old, ok := a.said[r.Path]
-	if ok && old.failure == s.failure && bytes.Equal(old.content, s.content) && reflect.DeepEqual(old.report.Pending, r.Pending) {
+	if ok && old.failure == s.failure && bytes.Equal(old.content, s.content) && reflect.DeepEqual(old.report.Pending, r.Pending) && slices.Equal(old.report.Errors, r.Errors) {
 		return s
 	}
 	if e := a.publish.Publish(r, err); e != nil {
@@ -91,6 +113,10 @@ func reportOf(f facts.File, d Desired, wrong []text.Error) (r reconcile.Report, 
 	switch {
 	case d.Stopped:
 		r.Pending = append(r.Pending, reconcile.Pending{Key: "firewall", Reason: "stopped by hand; pve-firewall start"})
+	case f.Removed:
+		r.Pending = append(r.Pending, reconcile.Pending{Key: "firewall", Reason: "the file was removed; running guests keep its rules"})
+	case d.fellBack && (f.Path == clusterFile || strings.HasSuffix(f.Path, "/host.fw")):
+		r.Errors = append(r.Errors, fellBackMessage)
 	case f.Kept:
 		failure = fmt.Errorf("%s: cannot be read in full; the version before it stays in force", f.Path)
 	}
@@ -112,12 +138,12 @@ func reasonOf(p text.Error) string {
 // same reports whether two inputs give the same rule set. Documents that did
 // not change are the same ones.
 func same(a, b firewall.Input) bool {
-	if a.Cluster != b.Cluster || a.Host != b.Host || len(a.Guests) != len(b.Guests) || len(a.VNets) != len(b.VNets) {
+	if a.Cluster != b.Cluster || a.Vanished != b.Vanished || a.Host != b.Host || len(a.Guests) != len(b.Guests) || len(a.VNets) != len(b.VNets) {
 		return false
 	}
 	for i, g := range a.Guests {
 		h := b.Guests[i]
-		if g.Rules != h.Rules || g.VMID != h.VMID || g.Container != h.Container || !reflect.DeepEqual(g.NICs, h.NICs) {
+		if g.Rules != h.Rules || g.Vanished != h.Vanished || g.VMID != h.VMID || g.Container != h.Container || !reflect.DeepEqual(g.NICs, h.NICs) {
 			return false
 		}
 	}

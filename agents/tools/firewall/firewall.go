@@ -7,6 +7,7 @@ package firewall
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -67,7 +68,7 @@ func (p Node) agent(c *cli.Call) *node.Agent {
 // whether or not an agent runs.
 func (p Node) start(ctx context.Context, c *cli.Call) error {
 	a := p.agent(c)
-	if err := a.Switch.Start(); err != nil {
+	if err := errors.Join(a.Switch.Start(), a.Fallback.Retry()); err != nil {
 		return err
 	}
 	if c.Bool("debug") {

@@ -62,8 +62,9 @@ type Document struct {
 	Problems []text.Error // what a save is refused for, in the order of the file
 	Warnings []text.Error
 
-	lines []text.Line
-	index map[name]definition
+	fragment bool // see ParseFragment
+	lines    []text.Line
+	index    map[name]definition
 }
 
 // A name is what a line defines.
@@ -131,7 +132,18 @@ type Alias struct {
 
 // Parse reads a rule file. It never fails: what cannot be read is in Problems.
 func Parse(scope Scope, file, content string) *Document {
+	return parse(NewReader(scope, file), content)
+}
+
+// ParseFragment reads definitions that were taken out of a rule file. The names that they use may
+// still be in that file.
+func ParseFragment(scope Scope, file, content string) *Document {
 	r := NewReader(scope, file)
+	r.doc.fragment = true
+	return parse(r, content)
+}
+
+func parse(r *Reader, content string) *Document {
 	r.whole = true
 	for _, l := range text.Lines(content) {
 		r.Line(l)

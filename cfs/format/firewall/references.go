@@ -16,10 +16,10 @@ func isLocalNetwork(a Address) bool { return a.Alias == "local_network" && a.Whe
 // elsewhere reports whether a name with that prefix could be defined in
 // another file than this one.
 func (d *Document) elsewhere(where Where) bool {
-	switch where {
-	case SDN:
+	switch {
+	case where == SDN, d.fragment:
 		return true
-	case InGuest:
+	case where == InGuest:
 		return false
 	}
 	return d.Scope != Cluster

@@ -1,0 +1,122 @@
+package kept
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"path"
+	"strings"
+
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/user"
+)
+
+// RealmFile defines the authentication realms.
+const RealmFile = "domains.cfg"
+
+// A Type is a type of object in user.cfg or domains.cfg.
+type Type string
+
+// The types of objects.
+const (
+	User  Type = "user"
+	Token Type = "token"
+	Group Type = "group"
+	Role  Type = "role"
+	Pool  Type = "pool"
+	Realm Type = "realm"
+)
+
+// An Object is a type and a name: "user:ann@pve".
+type Object string
+
+// Named returns the object of that type and name.
+func (t Type) Named(name string) Object { return Object(string(t) + ":" + name) }
+
+// Type returns the object's type.
+func (o Object) Type() Type { t, _, _ := strings.Cut(string(o), ":"); return Type(t) }
+
+// Name returns the object's name.
+func (o Object) Name() string { _, name, _ := strings.Cut(string(o), ":"); return name }
+
+// File returns the file that defines objects of that type.
+func (o Object) File() string {
+	if o.Type() == Realm {
+		return RealmFile
+	}
+	return user.File
+}
+
+// A Definition is what a file says about an object.
+type Definition struct {
+	Text    string   // without the blanks that do not count
+	Members []string // a group's users, a role's privileges, or the ACL paths of a pool's guests and storages
+}
+
+// Digest identifies a version of a file or a definition.
+func Digest(content string) string {
+	sum := sha256.Sum256([]byte(content))
+	return hex.EncodeToString(sum[:12])
+}
+
+// Defined returns the objects of user.cfg or domains.cfg, with those that always exist but for
+// the built-in roles.
+func Defined(file, content string) map[Object]Definition {
+	if file == RealmFile {
+		return definedRealms(content)
+	}
+	all := map[Object]Definition{User.Named(user.Root): {}}
+	records := user.ParseDocument(content).Records()
+	for _, r := range records {
+		t, d := Type(r.Kind), Definition{Text: strings.TrimRight(strings.Join(r.Fields, ":"), ":")}
+		switch t {
+		case Group, Role:
+			d.Members = schema.SplitList(r.Field(1))
+			fallthrough
+		case User, Token:
+			if _, builtIn := user.Builtin(r.Field(0)); t != Role || !builtIn {
+				all[t.Named(r.Field(0))] = d
+			}
+		case Pool:
+			addPool(all, r)
+		}
+	}
+	for o := range all {
+		if o.Type() != Token {
+			continue
+		}
+		owner, _, _ := user.CutToken(o.Name())
+		if _, exists := all[User.Named(owner)]; !exists {
+			delete(all, o)
+		}
+	}
+	return all
+}
+
+// addPool adds the members of a pool to it and to the pools around it, which exist without a line.
+func addPool(all map[Object]Definition, r user.Record) {
+	for name := r.Field(0); name != "." && name != "/"; name = path.Dir(name) {
+		d := all[Pool.Named(name)]
+		for _, vmid := range schema.SplitList(r.Field(2)) {
+			d.Members = append(d.Members, "/vms/"+vmid)
+		}
+		for _, storage := range schema.SplitList(r.Field(3)) {
+			d.Members = append(d.Members, "/storage/"+storage)
+		}
+		all[Pool.Named(name)] = d
+	}
+}
+
+func definedRealms(content string) map[Object]Definition {
+	all := map[Object]Definition{Realm.Named("pam"): {}, Realm.Named("pve"): {}}
+	lines := strings.Split(content, "\n")
+	sections := section.ParseDocument(content, "").Sections
+	for i, s := range sections {
+		end := len(lines)
+		if i+1 < len(sections) {
+			end = sections[i+1].Line - 1
+		}
+		all[Realm.Named(s.ID)] = Definition{Text: strings.Join(strings.Fields(strings.Join(lines[s.Line-1:end], " ")), " ")}
+	}
+	return all
+}

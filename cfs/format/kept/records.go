@@ -1,0 +1,98 @@
+package kept
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// AccessFile holds the Records, in JSON.
+const AccessFile = Dir + "/access.json"
+
+// Records describe deleted users, tokens, groups, roles, pools and realms, oldest first.
+type Records struct {
+	List []*Record `json:"records"`
+
+	// Dropped is when records were last dropped for lack of room, in Unix time. A user who is
+	// added soon afterwards may have had a predecessor whose tickets are still valid.
+	Dropped int64 `json:"dropped,omitempty"`
+}
+
+// A Record describes one deleted object.
+type Record struct {
+	Object   Object `json:"object"`
+	Deleted  int64  `json:"deleted"`            // Unix time
+	Replaced int64  `json:"replaced,omitempty"` // when a new object took the name
+
+	// Version is the digest of the last version of the file that defined the object, and Line
+	// that of its definition. Without Version, the deletion cannot be undone.
+	Version string `json:"version,omitempty"`
+	Line    string `json:"line,omitempty"`
+
+	// Members are as in Definition. Unknown is set if the object was gone before records were kept.
+	Members []string `json:"members,omitempty"`
+	Unknown bool     `json:"unknown,omitempty"`
+
+	Entries []Entry  `json:"entries,omitempty"` // that stayed in user.cfg
+	Secrets []Secret `json:"secrets,omitempty"`
+}
+
+// A Secret is a password hash, a token's secret, a user's second factors or a realm's bind password.
+type Secret struct {
+	File  string `json:"file"`
+	Owner string `json:"owner,omitempty"` // as File names it
+	Value string `json:"value"`
+	Moved bool   `json:"moved,omitempty"` // it was taken out of File
+}
+
+// ParseRecords reads AccessFile.
+func ParseRecords(content []byte) (*Records, error) {
+	r := &Records{}
+	if len(bytes.TrimSpace(content)) == 0 {
+		return r, nil
+	}
+	if err := json.Unmarshal(content, r); err != nil {
+		return nil, fmt.Errorf("%s: %w", AccessFile, err)
+	}
+	r.List = slices.DeleteFunc(r.List, func(one *Record) bool { return one == nil })
+	return r, nil
+}
+
+// Bytes returns the content of AccessFile.
+func (r *Records) Bytes() []byte {
+	content, _ := json.Marshal(r) // of strings and numbers, which never fails
+	return append(content, '\n')
+}
+
+// Open returns the newest record of each object whose name no new object has taken.
+func (r *Records) Open() map[Object]*Record {
+	open := map[Object]*Record{}
+	for _, one := range r.List {
+		if one.Replaced == 0 {
+			open[one.Object] = one
+		}
+	}
+	return open
+}
+
+// Confirm lets entries count for the objects that have their names now.
+func (r *Records) Confirm(entries map[Entry]bool) {
+	for _, one := range r.List {
+		one.Entries = slices.DeleteFunc(one.Entries, func(e Entry) bool { return entries[e] })
+	}
+}
+
+// TicketsFrom returns the time of the oldest valid ticket of a user. Older tickets were issued to
+// an earlier user of that name, or in an earlier realm.
+func (r *Records) TicketsFrom(name string) (from time.Time) {
+	owners := []Object{User.Named(name), Realm.Named(name[strings.LastIndex(name, "@")+1:])}
+	for _, one := range r.List {
+		if at := time.Unix(one.Replaced+1, 0); one.Replaced != 0 && slices.Contains(owners, one.Object) && at.After(from) {
+			from = at
+		}
+	}
+	return from
+}
