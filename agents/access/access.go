@@ -40,6 +40,11 @@ func owner(c Caller) Caller { return Caller{User: c.User} }
 type Rules struct {
 	*user.Config
 	Now time.Time
+
+	// limit bounds all privileges while entries name deleted groups, roles or pools, and
+	// deletedPools are such pools by the paths of their members: see kept.Effective.
+	limit        *user.Config
+	deletedPools map[string][]string
 }
 
 // A Denied says which privileges a caller lacks.

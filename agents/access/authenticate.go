@@ -3,7 +3,6 @@ package access
 import (
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -27,25 +26,16 @@ type Authenticator struct {
 	tree string
 	now  func() time.Time
 
-	users   reading.Files[*user.Config]
+	users   userFiles
 	secrets reading.Files[string] // of tokens
 }
 
 // NewAuthenticator returns an authenticator for a tree.
 func NewAuthenticator(tree string) *Authenticator {
 	a := &Authenticator{tree: tree, now: time.Now}
-	a.users.Parse = func(_ string, text []byte) *user.Config { return user.Parse(string(text)) }
+	a.users.files.Parse = func(_ string, text []byte) *string { content := string(text); return &content }
 	a.secrets.Parse = func(_ string, text []byte) string { return string(text) }
 	return a
-}
-
-// Rules returns what user.cfg grants now.
-func (a *Authenticator) Rules() (Rules, error) {
-	config, err := a.users.Read(filepath.Join(a.tree, user.File))
-	if errors.Is(err, fs.ErrNotExist) {
-		config, err = user.Parse(""), nil
-	}
-	return Rules{Config: config, Now: a.now()}, err
 }
 
 // RulesFor returns the rules that a call was judged by. A call that nobody judges, such as
@@ -76,7 +66,7 @@ const halfway = "!tfa!"
 
 // Ticket returns a ticket that proves to be a user for two hours.
 func (a *Authenticator) Ticket(name string) (string, error) {
-	return a.sign(ticket{prefix: "PVE", data: name})
+	return a.signFor(name, ticket{prefix: "PVE", data: name})
 }
 
 // VerifyTicket returns the user whom a ticket proves.
@@ -88,13 +78,13 @@ func (a *Authenticator) VerifyTicket(text string) (Caller, error) {
 	if t.data == "" || strings.HasPrefix(t.data, halfway) {
 		return Caller{}, errTicket
 	}
-	return a.admit(Caller{User: t.data})
+	return a.admitHolder(Caller{User: t.data}, t)
 }
 
 // HalfTicket returns what proves that a user knows the password, and has yet to answer a
 // challenge, which is part of it. It opens nothing.
 func (a *Authenticator) HalfTicket(name, challenge string) (string, error) {
-	return a.sign(ticket{prefix: "PVE", data: halfway + challenge, bound: name})
+	return a.signFor(name, ticket{prefix: "PVE", data: halfway + challenge, bound: name})
 }
 
 // VerifyHalfTicket returns the user who has answered the first question.
@@ -106,7 +96,7 @@ func (a *Authenticator) VerifyHalfTicket(text, name string) (Caller, error) {
 	if !strings.HasPrefix(t.data, halfway) {
 		return Caller{}, errTicket
 	}
-	return a.admit(Caller{User: name})
+	return a.admitHolder(Caller{User: name}, t)
 }
 
 // What a short-lived ticket opens.
@@ -142,7 +132,7 @@ func (a *Authenticator) BoundTicket(b Binding) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return a.sign(t)
+	return a.signFor(b.Caller.User, t)
 }
 
 // VerifyBoundTicket returns why a ticket is not good for a purpose.
@@ -151,20 +141,22 @@ func (a *Authenticator) VerifyBoundTicket(text string, b Binding) error {
 	if err != nil {
 		return err
 	}
-	if _, err := a.open(t.prefix, text, t.bound, boundLife, boundSkew); err != nil {
+	if t, err = a.open(t.prefix, text, t.bound, boundLife, boundSkew); err != nil {
 		return err
 	}
-	_, err = a.admit(b.Caller)
+	_, err = a.admitHolder(b.Caller, t)
 	return err
 }
 
-// sign returns the text of a ticket that is made now.
+// sign returns the text of a ticket that is made now, or at the later time that it has.
 func (a *Authenticator) sign(t ticket) (string, error) {
 	key, err := readPrivateKey(a.tree)
 	if err != nil {
 		return "", err
 	}
-	t.made = a.now()
+	if now := a.now(); now.After(t.made) {
+		t.made = now
+	}
 	return t.sign(key)
 }
 

@@ -27,6 +27,22 @@ func (r Rules) Kin() Kin {
 			inPool["/pool/"+pool] = append(inPool["/pool/"+pool], uint32(vmid))
 		}
 	}
+	for path, pools := range r.deletedPools {
+		if vmid, ok := layout.ParseVMID(strings.TrimPrefix(path, "/vms/")); ok {
+			for _, pool := range pools {
+				inPool["/pool/"+pool] = append(inPool["/pool/"+pool], vmid)
+			}
+		}
+	}
+	k.add(r.Config, inPool)
+	if r.limit != nil {
+		k.add(r.limit, inPool)
+	}
+	return k
+}
+
+// add notes whom the access control lists of a configuration name, and on which guests.
+func (k Kin) add(r *user.Config, inPool map[string][]uint32) {
 	listed := map[string]bool{}
 	var walk func(path string, n *user.Node)
 	walk = func(path string, n *user.Node) {
@@ -54,7 +70,6 @@ func (r Rules) Kin() Kin {
 			}
 		}
 	}
-	return k
 }
 
 // User returns what users with the same rights have in common. Names of users hold an @, those

@@ -103,7 +103,7 @@ func (r Rules) Privileges(c Caller, path string) Grant {
 		return r.privileges(Grant{administrator: true})
 	}
 	if c.Token == "" {
-		return r.privileges(r.pooled(c, path))
+		return r.ownPrivileges(c, path)
 	}
 	t := r.token(c)
 	if t == nil {
@@ -114,12 +114,33 @@ func (r Rules) Privileges(c Caller, path string) Grant {
 		return owners
 	}
 	both := Grant{}
-	for privilege, propagate := range r.privileges(r.pooled(c, path)) {
+	for privilege, propagate := range r.ownPrivileges(c, path) {
 		if owned, ok := owners[privilege]; ok {
 			both[privilege] = propagate && owned
 		}
 	}
 	return both
+}
+
+// ownPrivileges returns the privileges that entries give to the user or token itself. An entry
+// whose group, role or pool was deleted takes away what it took before.
+func (r Rules) ownPrivileges(c Caller, path string) Grant {
+	own := r.privileges(r.pooled(c, path, r.poolsOf(path)))
+	if r.limit == nil {
+		return own
+	}
+	last := Rules{Config: r.limit}
+	pools := slices.DeleteFunc(slices.Clone(r.deletedPools["/"+strings.Trim(path, "/")]), func(pool string) bool {
+		n := last.Node("/pool/"+pool, false)
+		return n == nil || len(last.level(n, c, true)) == 0
+	})
+	roles := last.pooled(c, path, r.poolsOf(path))
+	if _, none := roles[noAccess]; len(pools) > 0 && !none {
+		roles = last.pooled(c, path, pools)
+	}
+	allowed := last.privileges(roles)
+	maps.DeleteFunc(own, func(privilege string, _ bool) bool { _, ok := allowed[privilege]; return !ok })
+	return own
 }
 
 func (r Rules) privileges(roles Grant) Grant {
@@ -143,12 +164,12 @@ func (r Rules) isAdministrator(c Caller) bool {
 
 // pooled returns the roles of a caller on a path, with those that a guest or a
 // storage has from its pools. NoAccess wins, wherever it comes from.
-func (r Rules) pooled(c Caller, path string) Grant {
+func (r Rules) pooled(c Caller, path string, pools []string) Grant {
 	roles := r.Roles(c, path)
 	if _, none := roles[noAccess]; none {
 		return roles
 	}
-	for _, pool := range r.poolsOf(path) {
+	for _, pool := range pools {
 		for role := range r.Roles(c, "/pool/"+pool) {
 			if role == noAccess {
 				return Grant{noAccess: false}

@@ -283,7 +283,7 @@ func (m *Mount) list(n node, thread uint32) ([]fuse.DirEntry, error) {
 		if e.Dir {
 			mode = fuse.S_IFDIR
 		}
-		shadowed := n.entry.Inode == tree.Root && m.views.Has(e.Name)
+		shadowed := n.entry.Inode == tree.Root && m.views.Has(e.Name) || m.isUnlisted(e)
 		if !(hidden[e.Name] && m.isAway(local.Place{Parent: e.Parent, Name: e.Name}, thread)) && !shadowed {
 			entries = append(entries, fuse.DirEntry{Name: e.Name, Mode: mode, Ino: m.number(e.Inode)})
 		}

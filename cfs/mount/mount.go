@@ -90,6 +90,7 @@ type Config struct {
 	Labels     func(g layout.Guest, config []byte) []string // what lists show of a guest
 	Veil       Veil                                         // for users
 	History    virtual.History
+	Keeper     Keeper // may be missing
 	Status     *status.Store
 	ClusterLog *status.Log
 	Audit      func(clusterlog.Entry) // adds an entry of this node to the cluster log
@@ -260,6 +261,11 @@ func (m *Mount) propose(cancel <-chan struct{}, c *command.Command, own origin.O
 			return tree.Result{}, m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
 		}
 	}
+	return m.proposeKept(cancel, c, own)
+}
+
+// order hands a command to the cluster and waits until it is applied here.
+func (m *Mount) order(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
 	if !m.saves.TryRLock() {
 		return tree.Result{}, errClosing
 	}

@@ -64,7 +64,7 @@ func (a Accounts) edit(ctx context.Context, what string, change func(*user.Confi
 // editOrRevoke is edit for a change that may revoke access, which must work in a full file too.
 func (a Accounts) editOrRevoke(ctx context.Context, what string, revokes bool, change func(*user.Config) error) error {
 	path := filepath.Join(a.Tree, user.File)
-	err := draft.Edit(ctx, path, 0o640, func(before string) (string, error) {
+	err := a.save(ctx, user.File, func(before string) (string, error) {
 		after, err := user.Edit(before, change)
 		if err == nil && len(after) > layout.MaxFile { // only root gets room at the cost of others' comments
 			err = draft.Check(ctx, path, []byte(before), []byte(after))

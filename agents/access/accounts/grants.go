@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 )
 
@@ -131,7 +132,15 @@ func (a Accounts) Grant(ctx context.Context, path string, s Settings) error {
 	}
 	propagate := true
 	s.truth("propagate", &propagate)
-	return a.acl(ctx, where, s, slices.Contains(s.list("roles"), "NoAccess"), func(n *user.Node, who, role string) { n.Grant(who, role, propagate) })
+	asked := map[kept.Entry]bool{}
+	err := a.acl(ctx, where, s, slices.Contains(s.list("roles"), kept.NoAccess), func(n *user.Node, who, role string) {
+		n.Grant(who, role, propagate)
+		asked[kept.ACL(user.Grant{Path: where, Who: who, Role: role}, propagate)] = role != kept.NoAccess
+	})
+	if err != nil {
+		return err
+	}
+	return a.confirm(ctx, asked)
 }
 
 // Revoke takes roles on a path from users, groups and tokens.

@@ -15,7 +15,6 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/layout/draft"
 )
 
 // always are the realms that exist without being written down, each of the type
@@ -32,6 +31,9 @@ func (a Accounts) AddRealm(ctx context.Context, id string, s Settings) error {
 			return fmt.Errorf("unable to create builtin type '%s'", s["type"])
 		}
 		if err := d.Add(s["type"], id); err != nil {
+			return err
+		}
+		if err := a.releaseRealmPassword(ctx, id, s["password"]); err != nil {
 			return err
 		}
 		return a.configure(d, id, s)
@@ -64,25 +66,26 @@ func (a Accounts) ModifyRealm(ctx context.Context, id string, s Settings) error 
 
 // DeleteRealm removes a realm. Its users stay, and cannot log in any more.
 func (a Accounts) DeleteRealm(ctx context.Context, id string) error {
-	return a.realm(ctx, "delete auth server", "", func(d *section.Document) error {
+	err := a.realm(ctx, "delete auth server", "", func(d *section.Document) error {
 		if slices.Contains(always, id) {
 			return fmt.Errorf("domain '%s' is always there", id)
 		}
 		if _, exists := d.Section(id); !exists {
 			return fmt.Errorf("domain '%s' does not exist", id)
 		}
-		if err := d.Remove(id); err != nil {
-			return err
-		}
-		return a.keepRealmPassword(id, "")
+		return d.Remove(id)
 	})
+	if err != nil {
+		return err
+	}
+	return a.keepRealmPassword(id, "")
 }
 
 // realm changes domains.cfg, if that is still the file that was asked about.
 func (a Accounts) realm(ctx context.Context, what, digest string, change func(*section.Document) error) error {
 	// The lock is for the passwords, which are written beside the file.
 	err := lock.With(ctx, a.Tree, lock.File(access.RealmFile), func(ctx context.Context) error {
-		return draft.Edit(ctx, filepath.Join(a.Tree, access.RealmFile), 0o640, func(text string) (string, error) {
+		return a.save(ctx, access.RealmFile, func(text string) (string, error) {
 			if digest != "" && digest != section.Digest(text) {
 				return "", errors.New("detected modified configuration - file changed by other user? Try again")
 			}

@@ -181,6 +181,9 @@ func forgetHolders(n *user.Node, who map[string]bool) {
 	}
 }
 
+// errPreview ends an edit without a save.
+var errPreview = errors.New("only a preview")
+
 // Sync changes user.cfg to what a directory says, in one save. Who is removed leaves
 // nothing behind that whoever gets the name later would have.
 func (a Accounts) Sync(ctx context.Context, s Sync, l access.Listing, say func(format string, a ...any)) error {
@@ -189,7 +192,7 @@ func (a Accounts) Sync(ctx context.Context, s Sync, l access.Listing, say func(f
 	}
 	var gone map[string]bool
 	var said []string
-	err := draft.Edit(ctx, filepath.Join(a.Tree, user.File), 0o640, func(text string) (string, error) {
+	err := a.save(ctx, user.File, func(text string) (string, error) {
 		said = nil
 		changed, err := user.Edit(text, func(c *user.Config) error {
 			gone = s.Apply(c, l, func(format string, a ...any) { said = append(said, fmt.Sprintf(format, a...)) })
@@ -201,11 +204,14 @@ func (a Accounts) Sync(ctx context.Context, s Sync, l access.Listing, say func(f
 		if err == nil && len(changed) > layout.MaxFile {
 			err = fmt.Errorf("%s would have %d KiB, and may have %d: bring fewer users by 'filter'", user.File, len(changed)>>10, layout.MaxFile>>10)
 		}
-		if err != nil || s.Preview {
-			return text, err
+		if err == nil && s.Preview {
+			err = errPreview
 		}
-		return changed, nil
+		return changed, err
 	})
+	if errors.Is(err, errPreview) {
+		err = nil
+	}
 	for _, line := range said {
 		say("%s", line)
 	}

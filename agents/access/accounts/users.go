@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"etcpve/agents/access"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/draft"
 )
@@ -196,7 +197,8 @@ func (a Accounts) keepSecret(ctx context.Context, id access.Caller, secret strin
 	})
 }
 
-// DeleteToken removes a token.
+// DeleteToken removes a token. That revokes its secret for good: an old user.cfg that is put back
+// does not revive it.
 func (a Accounts) DeleteToken(ctx context.Context, id access.Caller) error {
 	_, err := a.token(ctx, "deleting token", id, true, func(u *user.User) (bool, error) {
 		if u.Tokens[id.Token] == nil {
@@ -208,5 +210,9 @@ func (a Accounts) DeleteToken(ctx context.Context, id access.Caller) error {
 	if err != nil {
 		return err
 	}
-	return a.keepSecret(ctx, id, "")
+	return errors.Join(a.keepSecret(ctx, id, ""), a.editRecords(ctx, func(r *kept.Records) {
+		if old := r.Open()[kept.Token.Named(id.String())]; old != nil {
+			old.Secrets = nil
+		}
+	}))
 }

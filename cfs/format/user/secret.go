@@ -34,6 +34,22 @@ func Hash(content, name string) (hash string, ok bool) { return find(content, na
 // SetHash returns the content with the hash of a password, or without it if it is "".
 func SetHash(content, name, hash string) string { return put(content, name, ":", hash, ":") }
 
+// Secrets returns the secrets of all tokens.
+func Secrets(content string) map[string]string { return findAll(content, " ") }
+
+// Hashes returns the hashes of all passwords, by user name without the realm.
+func Hashes(content string) map[string]string { return findAll(content, ":") }
+
+func findAll(content, mark string) map[string]string {
+	all := map[string]string{}
+	for _, l := range text.Lines(content) {
+		if owner, rest, found := strings.Cut(strings.TrimSpace(l.Text), mark); found && !strings.HasPrefix(owner, "#") {
+			all[owner], _, _ = strings.Cut(strings.TrimSpace(rest), mark)
+		}
+	}
+	return all
+}
+
 func find(content, name, mark string) (value string, ok bool) {
 	for _, l := range text.Lines(content) {
 		if owner, rest, found := strings.Cut(strings.TrimSpace(l.Text), mark); found && owner == name {

@@ -1,0 +1,120 @@
+package accounts
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/draft"
+)
+
+// save changes user.cfg or domains.cfg. The file system takes an old version of either for an
+// undo, and adding a deleted user again can give just those bytes. So what a change adds is
+// declared new first.
+func (a Accounts) save(ctx context.Context, file string, change func(before string) (string, error)) error {
+	path, asked := filepath.Join(a.Tree, file), map[kept.Entry]bool{}
+	err := draft.Edit(ctx, path, 0o640, func(before string) (string, error) {
+		records, err := a.records()
+		if err != nil {
+			return "", err
+		}
+		var stale map[kept.Entry]bool
+		if file == user.File {
+			stale = staleEntries(records, before)
+		}
+		after, err := change(kept.Without(before, stale))
+		if err != nil {
+			return "", err
+		}
+		if clear(asked); len(stale) > 0 {
+			for e := range kept.Entries(after) {
+				asked[e] = stale[e]
+			}
+		}
+		return after, a.declareNew(ctx, file, before, after)
+	})
+	if err != nil {
+		return err
+	}
+	return a.confirm(ctx, asked)
+}
+
+// staleEntries returns what deleted users and tokens have left in user.cfg. It has no effect and
+// goes with the next change. The entries of deleted groups, roles and pools stay: they may still
+// restrict somebody.
+func staleEntries(r *kept.Records, content string) map[kept.Entry]bool {
+	stale := map[kept.Entry]bool{}
+	for _, l := range r.Leftovers(content) {
+		_, _, isACL := l.Grant()
+		if t := l.Of.Object.Type(); !l.IsNoAccess() && (!isACL || t == kept.User || t == kept.Token) {
+			stale[l.Entry] = true
+		}
+	}
+	return stale
+}
+
+// declareNew makes sure that no object which a change adds is taken for a deleted one.
+func (a Accounts) declareNew(ctx context.Context, file, before, after string) error {
+	if _, err := os.Stat(filepath.Join(a.Tree, kept.Removed.Path(file))); err == nil && before == "" {
+		// The file was removed a moment ago. An empty one confirms that its objects are gone.
+		if err := draft.SaveOver(filepath.Join(a.Tree, file), nil, nil, 0o640); err != nil && !errors.Is(err, draft.ErrChanged) {
+			return err
+		}
+	}
+	return a.editRecords(ctx, func(r *kept.Records) {
+		was, is := kept.Defined(file, before), kept.Defined(file, after)
+		for o, old := range r.Open() {
+			_, existed := was[o]
+			if _, exists := is[o]; exists && !existed {
+				old.Version = ""
+			}
+		}
+	})
+}
+
+// confirm lets entries that were asked for count, though a deleted object had the same.
+func (a Accounts) confirm(ctx context.Context, asked map[kept.Entry]bool) error {
+	if len(asked) == 0 {
+		return nil
+	}
+	return a.editRecords(ctx, func(r *kept.Records) { r.Confirm(asked) })
+}
+
+// releaseRealmPassword lets a new realm have the bind password that it is given, even if a deleted
+// realm of its name had the same.
+func (a Accounts) releaseRealmPassword(ctx context.Context, id, password string) error {
+	return a.editRecords(ctx, func(r *kept.Records) {
+		if old := r.Open()[kept.Realm.Named(id)]; old != nil {
+			old.Secrets = slices.DeleteFunc(old.Secrets, func(s kept.Secret) bool { return strings.TrimSpace(s.Value) == password })
+		}
+	})
+}
+
+func (a Accounts) records() (*kept.Records, error) {
+	content, err := os.ReadFile(filepath.Join(a.Tree, kept.AccessFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return kept.ParseRecords(content)
+}
+
+// editRecords changes the records of deleted objects, if there are any. They are the file
+// system's own, so they count against no user's limits.
+func (a Accounts) editRecords(ctx context.Context, change func(*kept.Records)) error {
+	ctx = draft.WithoutChecks(ctx)
+	return draft.Edit(ctx, filepath.Join(a.Tree, kept.AccessFile), 0o600, func(old []byte) ([]byte, error) {
+		r, err := kept.ParseRecords(old)
+		if err != nil || len(bytes.TrimSpace(old)) == 0 {
+			return old, err
+		}
+		change(r)
+		return r.Bytes(), nil
+	})
+}

@@ -1,0 +1,118 @@
+package access
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"sync"
+
+	"etcpve/agents/kit/reading"
+	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/user"
+)
+
+// userFiles are user.cfg and the records of what was deleted from it.
+type userFiles struct {
+	files reading.Files[*string] // the same pointer while a file is unchanged; nil if it is missing
+
+	mu   sync.Mutex // guards last
+	last *accounts
+}
+
+// accounts are what one version of both files means.
+type accounts struct {
+	usersText, recordsText *string
+
+	kept.Effective
+	records *kept.Records
+}
+
+// read returns what both files say at one moment. Records are written before the user.cfg that
+// needs them, so they are read after it.
+func (u *userFiles) read(tree string) (*accounts, error) {
+	users, err := u.text(tree, user.File)
+	for err == nil {
+		records, e1 := u.text(tree, kept.AccessFile)
+		if last := u.cached(users, records); last != nil && e1 == nil {
+			return last, nil
+		}
+		again, e2 := u.text(tree, user.File)
+		if err = errors.Join(e1, e2); err == nil && again == users {
+			return u.parse(users, records)
+		}
+		users = again
+	}
+	return nil, err
+}
+
+func (u *userFiles) text(tree, name string) (*string, error) {
+	content, err := u.files.Read(filepath.Join(tree, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return content, err
+}
+
+func (u *userFiles) cached(users, records *string) *accounts {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.last != nil && u.last.usersText == users && u.last.recordsText == records {
+		return u.last
+	}
+	return nil
+}
+
+func (u *userFiles) parse(users, records *string) (a *accounts, err error) {
+	a = &accounts{usersText: users, recordsText: records}
+	if a.records, err = kept.ParseRecords([]byte(orEmpty(records))); err != nil {
+		return nil, err
+	}
+	a.Effective = a.records.Apply(orEmpty(users))
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.last = a
+	return a, nil
+}
+
+func orEmpty(text *string) string {
+	if text == nil {
+		return ""
+	}
+	return *text
+}
+
+// Rules returns what user.cfg grants now.
+func (a *Authenticator) Rules() (Rules, error) {
+	now, err := a.users.read(a.tree)
+	if err != nil {
+		return Rules{Now: a.now()}, err
+	}
+	return Rules{Config: now.Config, Now: a.now(), limit: now.Limit, deletedPools: now.LimitPools}, nil
+}
+
+// signFor signs a ticket of a user. In the second in which a user took the name of a deleted one,
+// it is dated a second ahead.
+func (a *Authenticator) signFor(name string, t ticket) (string, error) {
+	now, err := a.users.read(a.tree)
+	if err != nil {
+		return "", err
+	}
+	t.made = now.records.TicketsFrom(name)
+	return a.sign(t)
+}
+
+// admitHolder is admit for the holder of a ticket, which must not be older than the user.
+func (a *Authenticator) admitHolder(c Caller, t ticket) (Caller, error) {
+	c, err := a.admit(c)
+	if err != nil {
+		return Caller{}, err
+	}
+	now, err := a.users.read(a.tree)
+	if err != nil {
+		return Caller{}, err
+	}
+	if t.made.Before(now.records.TicketsFrom(c.User)) {
+		return Caller{}, errTicket
+	}
+	return c, nil
+}

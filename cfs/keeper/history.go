@@ -1,0 +1,103 @@
+package keeper
+
+import (
+	"maps"
+	"slices"
+
+	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/user"
+)
+
+// A history tells whether content that is being saved is an old version of its file.
+type history struct {
+	k             *Keeper
+	path, content string
+
+	loaded   bool
+	digest   string
+	versions []string // from the newest to the newest one with that content; none if there is no such one
+	digests  []string
+	defined  map[int]map[kept.Object]kept.Definition // of versions
+}
+
+// isVersionWith reports whether the content is a version of the file in which a deleted object
+// existed: the last one, or an earlier one since which the object was there without a gap.
+func (h *history) isVersionWith(r *kept.Record) bool {
+	if h.digest == "" {
+		h.digest = kept.Digest(h.content)
+	}
+	if h.digest == r.Version {
+		return true
+	}
+	h.load()
+	last := slices.Index(h.digests, r.Version)
+	if last < 0 {
+		return false
+	}
+	for i := last + 1; i < len(h.versions); i++ {
+		if h.defined[i] == nil {
+			h.defined[i] = kept.Defined(h.path, h.versions[i])
+		}
+		if _, ok := h.defined[i][r.Object]; !ok {
+			return false
+		}
+	}
+	return true
+}
+
+// maxHistory bounds the bytes of old versions that one save reads.
+const maxHistory = 32 << 20
+
+func (h *history) load() {
+	if h.loaded {
+		return
+	}
+	h.loaded, h.defined = true, map[int]map[kept.Object]kept.Definition{}
+	size := 0
+	for version := range h.k.Past(h.path) {
+		h.versions, h.digests = append(h.versions, version), append(h.digests, kept.Digest(version))
+		if version == h.content {
+			return
+		}
+		if size += len(version); size > maxHistory {
+			break
+		}
+	}
+	h.versions, h.digests = nil, nil
+}
+
+// findOrphans returns records for the secrets and entries of objects that were deleted before
+// records were kept, so that new objects do not inherit those either.
+func (k *Keeper) findOrphans() []byte {
+	if k.read(kept.AccessFile) != "" {
+		return nil
+	}
+	content, secrets := k.read(user.File), k.vault()
+	named := map[kept.Object][]kept.Entry{}
+	for name := range secrets.in(user.FactorFile) {
+		named[kept.User.Named(name)] = nil
+	}
+	for name := range secrets.in(user.ShadowFile) {
+		named[kept.User.Named(name+"@pve")] = nil
+	}
+	for id := range secrets.in(user.TokenFile) {
+		named[kept.Token.Named(id)] = nil
+	}
+	for _, e := range slices.Sorted(maps.Keys(kept.Entries(content))) {
+		for _, o := range e.Objects() {
+			named[o] = append(named[o], e)
+		}
+	}
+	defined, r := kept.Defined(user.File, content), &kept.Records{}
+	for _, o := range slices.Sorted(maps.Keys(named)) {
+		// A right on a pool or group that does not exist may be meant for creating it.
+		entries := slices.DeleteFunc(named[o], func(e kept.Entry) bool {
+			g, _, _ := e.Grant()
+			return o.Type() == kept.Group && g.Who != "@"+o.Name()
+		})
+		if _, exists := defined[o]; !exists && o.Type() != kept.Realm && o.Type() != kept.Pool {
+			r.List = append(r.List, &kept.Record{Object: o, Deleted: k.Now().Unix(), Unknown: true, Entries: entries, Secrets: secrets.of(o)})
+		}
+	}
+	return r.Bytes()
+}

@@ -1,0 +1,81 @@
+package keeper
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/secret"
+)
+
+// authorityFiles are the cluster CA.
+var authorityFiles = []string{"pve-root-ca.pem", "priv/pve-root-ca.key"}
+
+// keyFiles sign tickets and forms, and encrypt the secrets of tasks.
+var keyFiles = []string{"authkey.pub", "priv/authkey.key", "pve-www.key", secret.KeyFile}
+
+// nodeFiles identify a node to clients and to the other nodes.
+var nodeFiles = []string{"pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"}
+
+// isIdentity reports whether the cluster or a member cannot work without a file.
+func (k *Keeper) isIdentity(path string) bool {
+	if rest, ok := strings.CutPrefix(path, "nodes/"); ok {
+		node, name, _ := strings.Cut(rest, "/")
+		return slices.Contains(nodeFiles, name) && k.IsMember(node)
+	}
+	return slices.Contains(authorityFiles, path) || slices.Contains(keyFiles, path)
+}
+
+// prepareIdentity keeps a copy of a key or certificate that is removed, until there is a new one.
+func (k *Keeper) prepareIdentity(s save) (finish func() error, err error) {
+	if s.after != "" {
+		return func() error { return k.put(kept.Removed.Path(s.path), "") }, nil
+	}
+	if s.before == "" {
+		return nothing, nil
+	}
+	return nothing, k.put(kept.Removed.Path(s.path), s.before)
+}
+
+// The time that an operator has to replace a removed key, as with "pvecm updatecerts".
+const (
+	keyDelay       = 3 * time.Second
+	authorityDelay = 5 * time.Minute
+)
+
+// restoreDelay returns how long a file may be missing. Removing both files of the CA is how an
+// operator asks for a new one, unless the other keys went with them.
+func (k *Keeper) restoreDelay(path string) time.Duration {
+	isRemoved := func(path string) bool { return k.read(kept.Removed.Path(path)) != "" }
+	wholeAuthority := isRemoved(authorityFiles[0]) && isRemoved(authorityFiles[1])
+	if wholeAuthority && slices.Contains(authorityFiles, path) && !slices.ContainsFunc(keyFiles, isRemoved) {
+		return authorityDelay
+	}
+	return keyDelay
+}
+
+// restoreIdentity brings a removed file back, unless there is a new one or its node has left.
+func (k *Keeper) restoreIdentity(path, content string) error {
+	paths := []string{path}
+	if slices.Contains(keyFiles, path) { // or the CA would seem to have been removed alone
+		paths = append(slices.Clone(authorityFiles), path)
+	}
+	for _, one := range paths {
+		last := content
+		if one != path {
+			last = k.read(kept.Removed.Path(one))
+		}
+		if last != "" && k.isIdentity(one) && k.read(one) == "" {
+			if err := k.edit(one, func(now string) (string, error) { return cmp.Or(now, last), nil }); err != nil {
+				return err
+			}
+			k.Report("restored " + one + ", which was removed and which the cluster needs")
+		}
+		if err := k.put(kept.Removed.Path(one), ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}

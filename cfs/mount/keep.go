@@ -1,0 +1,51 @@
+package mount
+
+import (
+	"etcpve/cfs/command"
+	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/kept"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/tree"
+)
+
+// A Keeper commits what has to be remembered about a change together with it. It may call commit
+// several times, and makes its own changes by ProposeOwn.
+type Keeper interface {
+	Commit(c *command.Command, commit func() (tree.Result, error)) (tree.Result, error)
+}
+
+// proposeKept has a command applied, accompanied by the keeper.
+func (m *Mount) proposeKept(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+	if m.cfg.Keeper == nil {
+		return m.order(cancel, c, own)
+	}
+	tried := false
+	return m.cfg.Keeper.Commit(c, func() (tree.Result, error) {
+		if tried { // another command: the answer to that one is known
+			c.ID = m.ids.Add(1)
+		}
+		tried = true
+		return m.order(cancel, c, own)
+	})
+}
+
+// ProposeOwn commits a change that the daemon makes itself, in the name of its node.
+func (m *Mount) ProposeOwn(c *command.Command) error {
+	if !m.cfg.Proposer.Quorate() {
+		return errNoQuorum
+	}
+	c.ID, c.Node, c.Writer, c.Time = m.ids.Add(1), m.cfg.Node, m.cfg.Writer, m.cfg.Now().Unix()
+	_, err := m.order(nil, c, origin.Remote)
+	return err
+}
+
+// isUnlisted reports whether an entry is one of the directories that the cluster maintains itself.
+// They can be opened by name, but rsync, git and rm -r do not come across them.
+func (m *Mount) isUnlisted(e tree.Entry) bool {
+	if !e.Dir || e.Name[0] != '.' {
+		return false
+	}
+	path, _ := m.cfg.Tree.Path(e.Inode)
+	return path == kept.Dir || path == layout.TrashDir || path == holding.Dir
+}

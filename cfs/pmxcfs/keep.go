@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"iter"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"etcpve/cfs/command"
+	"etcpve/cfs/format/clusterlog"
+	"etcpve/cfs/format/kept"
+	"etcpve/cfs/keeper"
+	"etcpve/cfs/tree"
+)
+
+// newKeeper returns the keeper of this node's saves. It must not be used before there is a mount.
+func (d *daemon) newKeeper(ctx context.Context, writer uint32) *keeper.Keeper {
+	return keeper.New(keeper.Config{
+		Tree: d.tree, Writer: writer, Log: d.log, Now: time.Now,
+		Propose: func(c *command.Command) error { return d.mount.ProposeOwn(c) },
+		Past:    func(path string) iter.Seq[string] { return d.pastVersions(ctx, path) },
+		IsMember: func(node string) bool {
+			_, member := d.cluster.Definition().Node(node)
+			return member || node == d.o.node
+		},
+		Repairing: d.o.local,
+		Report: func(message string) {
+			d.record(clusterlog.Entry{Priority: clusterlog.Warning, Tag: "pmxcfs", PID: os.Getpid(), User: "root@pam", Message: message})
+		},
+	})
+}
+
+// runKeeper has the keeper look after removed files until ctx ends.
+func (d *daemon) runKeeper(ctx context.Context, k *keeper.Keeper) {
+	wake := make(chan struct{}, 1)
+	ring := func() {
+		select {
+		case wake <- struct{}{}:
+		default:
+		}
+	}
+	d.feed.anew(ring)
+	d.feed.note(func(changes []tree.Change) {
+		if slices.ContainsFunc(changes, func(c tree.Change) bool {
+			return strings.HasPrefix(c.Path, kept.Dir) || c.Kind == tree.Removed && strings.HasSuffix(c.Path, ".fw")
+		}) {
+			ring()
+		}
+	})
+	d.work.Go(func() { k.Run(ctx, wake) })
+}
+
+// pastVersions returns the contents that the history has of a file, newest first.
+func (d *daemon) pastVersions(ctx context.Context, path string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		all, _ := d.db.Revisions(ctx, path) // what cannot be read is no known version
+		for _, r := range slices.Backward(all) {
+			if r.Removed {
+				continue
+			}
+			content, err := d.db.Content(ctx, path, r.Index)
+			if err != nil || !yield(string(content)) {
+				return
+			}
+		}
+	}
+}
