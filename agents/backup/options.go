@@ -17,14 +17,13 @@ import (
 	"etcpve/agents/backup/jobs"
 	"etcpve/agents/backup/trial"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/shellwords"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/settings"
+	"etcpve/cfs/format/shellwords"
 )
 
 // options are those of one run.
@@ -330,7 +329,7 @@ func commandLine(params map[string]string) string {
 			continue
 		}
 		for value := range strings.SplitSeq(params[key], "\n") {
-			words = append(words, "--"+key, host.Quote(value))
+			words = append(words, "--"+key, shellwords.Quote(value))
 		}
 	}
 	return strings.Join(words, " ")

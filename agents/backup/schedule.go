@@ -12,11 +12,11 @@ import (
 
 	choice "etcpve/agents/backup/jobs"
 	"etcpve/agents/guest"
-	"etcpve/agents/kit/backupcron"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/backupcron"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )

@@ -1,7 +1,6 @@
 package files
 
 import (
-	"fmt"
 	"slices"
 
 	"etcpve/agents/kit/method"
@@ -11,7 +10,7 @@ import (
 
 // filesOf returns the files about a guest.
 func filesOf(g layout.Guest) [3]string {
-	return [3]string{g.Path(), layout.PowerPath(g.VMID), fmt.Sprintf("firewall/%d.fw", g.VMID)}
+	return [3]string{g.Path(), layout.PowerPath(g.VMID), layout.FirewallPath(g.VMID)}
 }
 
 // guestClasses sorts guests by kind and by whether they are in a pool. A user has the same

@@ -2,7 +2,6 @@ package files
 
 import (
 	"slices"
-	"strings"
 
 	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
@@ -14,8 +13,8 @@ func vmidOf(name string) (uint32, bool) {
 	if g, ok := layout.GuestOf(name); ok {
 		return g.VMID, true
 	}
-	if id, ok := strings.CutPrefix(name, "firewall/"); ok {
-		return layout.ParseVMID(strings.TrimSuffix(id, ".fw"))
+	if vmid, ok := layout.FirewallOf(name); ok {
+		return vmid, true
 	}
 	return layout.PowerOf(name)
 }

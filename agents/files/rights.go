@@ -36,7 +36,7 @@ var objects = map[string]object{
 	"corosync.conf":                 {at: "/cluster/config/nodes"},
 	"datacenter.cfg":                {at: "/cluster/options", read: method.On("/", "Sys.Audit")},
 	"domains.cfg":                   {kinds: map[string]string{"": "/access/domains/{realm}"}},
-	"firewall/cluster.fw":           {at: "/cluster/firewall/options"},
+	layout.ClusterFirewall:          {at: "/cluster/firewall/options"},
 	"ha/groups.cfg":                 {kinds: map[string]string{"": "/cluster/ha/groups/{group}"}},
 	"ha/resources.cfg":              {kinds: map[string]string{"": "/cluster/ha/resources/{sid}"}},
 	"ha/rules.cfg":                  {kinds: map[string]string{"": "/cluster/ha/rules/{rule}"}},
@@ -60,12 +60,10 @@ func objectOf(name string) (o object, ok bool) {
 	if vmid, ok := layout.PowerOf(name); ok {
 		return object{values: schema.Values{"vmid": fmt.Sprint(vmid)}, read: method.On("/vms/{vmid}", "VM.Audit"), write: method.On("/vms/{vmid}", "VM.PowerMgmt")}, true
 	}
-	parts := strings.Split(name, "/")
-	if len(parts) == 2 && parts[0] == "firewall" {
-		id, isRules := strings.CutSuffix(parts[1], ".fw")
-		_, ok := layout.ParseVMID(id)
-		return object{at: "/nodes/{node}/qemu/{vmid}/firewall/options", values: schema.Values{"vmid": id}}, ok && isRules
+	if vmid, ok := layout.FirewallOf(name); ok {
+		return object{at: "/nodes/{node}/qemu/{vmid}/firewall/options", values: schema.Values{"vmid": fmt.Sprint(vmid)}}, true
 	}
+	parts := strings.Split(name, "/")
 	if len(parts) == 3 && parts[0] == "nodes" {
 		at, ok := map[string]string{"config": "/nodes/{node}/config", "host.fw": "/nodes/{node}/firewall/options"}[parts[2]]
 		return object{at: at, values: schema.Values{"node": parts[1]}}, ok

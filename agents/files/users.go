@@ -250,7 +250,7 @@ func (d domain) shared() (texts map[string]string, err error) {
 		return nil, err
 	}
 	for _, n := range nodes {
-		texts["nodes/"+n.Name()+"/config"], texts["nodes/"+n.Name()+"/host.fw"] = "", ""
+		texts["nodes/"+n.Name()+"/config"], texts[layout.HostFirewallPath(n.Name())] = "", ""
 	}
 	for name := range objects {
 		if texts[name], _, err = d.read(name); err != nil {

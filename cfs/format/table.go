@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format/backupcron"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/definitions"
@@ -62,7 +63,7 @@ var table = []*File{
 
 	firewallFile(layout.ClusterFirewall, firewall.Cluster),
 	firewallFile("firewall/{vmid}.fw", firewall.Guest, Guest),
-	firewallFile("nodes/{node}/host.fw", firewall.Host, Node),
+	firewallFile(layout.HostFirewallPath("{node}"), firewall.Host, Node),
 	firewallFile("sdn/firewall/{name}.fw", firewall.VNet),
 
 	withAgent(sectioned(resources.File, definitions.HAResources, HAResource,
@@ -84,6 +85,7 @@ var table = []*File{
 		key{name: "from", to: Storage, need: Needed},
 		key{name: "fleecing", option: "storage", to: Storage, need: Optional},
 		key{name: "realm", to: Realm, need: Needed})),
+	{Pattern: backupcron.File, Refers: []Kind{Guest, Pool, Node, Storage}, scan: (*scanner).cronJobs, rewrite: rewriteCronJobs},
 	withAgent(sectioned("replication.cfg", definitions.Replication, ReplicationJob,
 		key{name: sectionID, in: "local", to: Guest, onDelete: Remove, need: Required},
 		key{name: "source", to: Node, need: Optional},

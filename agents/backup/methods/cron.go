@@ -11,10 +11,10 @@ import (
 
 	"etcpve/agents/backup"
 	"etcpve/agents/backup/jobs"
-	"etcpve/agents/kit/backupcron"
 	"etcpve/agents/kit/collection"
 	cron "etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/backupcron"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout/draft"

@@ -9,7 +9,6 @@ package methods
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -171,16 +170,16 @@ func describe(m firewall.Macro) (text string) {
 func (s scope) file(c *method.Call) (string, error) {
 	switch s.kind {
 	case firewall.Cluster:
-		return "firewall/cluster.fw", nil
+		return layout.ClusterFirewall, nil
 	case firewall.Host:
-		return filepath.Join("nodes", c.Values["node"], "host.fw"), nil
+		return layout.HostFirewallPath(c.Values["node"]), nil
 	}
 	// The guest need not exist: clients make rules before their guest, and remove them after it.
 	vmid, ok := layout.ParseVMID(strings.TrimLeft(c.Values["vmid"], "+0"))
 	if !ok {
 		return "", method.Unfit(map[string]string{"vmid": "not a VMID"})
 	}
-	return fmt.Sprintf("firewall/%d.fw", vmid), nil
+	return layout.FirewallPath(vmid), nil
 }
 
 // read returns the rules of a scope, and the digest of their file.

@@ -2,12 +2,12 @@ package privilege
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout"
 )
 
 // OriginOf says who may have written a backup. Users can upload templates, and can send backups
@@ -25,7 +25,7 @@ func (j Judge) RestoreFirewall(origin Origin, rules string) error {
 	if origin == FromGuest || rules == "" {
 		return nil
 	}
-	now, err := os.ReadFile(filepath.Join(j.Tree, fmt.Sprintf("firewall/%d.fw", j.VMID)))
+	now, err := os.ReadFile(filepath.Join(j.Tree, layout.FirewallPath(j.VMID)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
-	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
@@ -185,7 +184,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 		if err := s.Keep(keyRules, "1"); err != nil {
 			return err
 		}
-		if err := s.Write(ctx, verbs.FirewallPath(s.VMID), c.Firewall); err != nil {
+		if err := s.Write(ctx, layout.FirewallPath(s.VMID), c.Firewall); err != nil {
 			return err
 		}
 	}

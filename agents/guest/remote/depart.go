@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
@@ -126,7 +125,7 @@ func (s *sending) blank(ctx context.Context, c cargo) (string, error) {
 
 // firewall is the guest's file of rules, "" if it has none.
 func (s *sending) firewall(ctx context.Context) (string, error) {
-	text, err := s.Read(ctx, verbs.FirewallPath(s.VMID))
+	text, err := s.Read(ctx, layout.FirewallPath(s.VMID))
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}

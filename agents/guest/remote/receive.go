@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // What the task notes in its file.
@@ -295,7 +296,7 @@ func forgetRules(ctx context.Context, j job.Job) error {
 	if err != nil || c.Main.Get("lock") != guest.LockCreate || j.Text(keyRules) != "1" {
 		return job.Gone(err)
 	}
-	return j.Remove(ctx, verbs.FirewallPath(j.VMID))
+	return j.Remove(ctx, layout.FirewallPath(j.VMID))
 }
 
 // repairReceive ends what an agent that died had begun.

@@ -180,12 +180,12 @@ func (j Work) cloneLock() string {
 
 // firewall gives the clone the rules of its original, before it can run.
 func (k *cloning) firewall(ctx context.Context) error {
-	rules, err := k.Read(ctx, FirewallPath(k.VMID))
+	rules, err := k.Read(ctx, layout.FirewallPath(k.VMID))
 	if errors.Is(err, os.ErrNotExist) {
-		return k.Remove(ctx, FirewallPath(k.newID))
+		return k.Remove(ctx, layout.FirewallPath(k.newID))
 	}
 	if err == nil {
-		err = k.Write(ctx, FirewallPath(k.newID), string(rules))
+		err = k.Write(ctx, layout.FirewallPath(k.newID), string(rules))
 	}
 	return err
 }

@@ -100,7 +100,7 @@ func (j Work) UndoNew(ctx context.Context, vmid uint32, lock string) error {
 		return err
 	}
 	if c != nil && vmid != j.VMID { // a clone has the rules of its original
-		if err := j.Remove(ctx, FirewallPath(vmid)); err != nil {
+		if err := j.Remove(ctx, layout.FirewallPath(vmid)); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"etcpve/agents/guest/job"
 	config "etcpve/cfs/format/guest"
@@ -81,7 +80,7 @@ func (j Work) remove(ctx context.Context, c *config.Config) error {
 			return err
 		}
 	}
-	doomed := []string{layout.PowerDir + "/" + strconv.FormatUint(uint64(j.VMID), 10), FirewallPath(j.VMID)}
+	doomed := []string{layout.PowerPath(j.VMID), layout.FirewallPath(j.VMID)}
 	if j.Truth("purge") {
 		if err := j.purge(ctx); err != nil {
 			return err

@@ -52,9 +52,6 @@ type Work struct {
 	Take func(c *config.Config, key string) error
 }
 
-// FirewallPath is where a guest's rules of the firewall are, relative to the tree.
-func FirewallPath(vmid uint32) string { return fmt.Sprintf("firewall/%d.fw", vmid) }
-
 // drive returns a disk of a guest by its key.
 func drive(c *config.Config, key string) (config.Volume, error) {
 	if !c.Main.Has(key) {

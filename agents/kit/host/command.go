@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/confine"
+	"etcpve/cfs/format/shellwords"
 )
 
 // Limits of what is kept of a command's output.
@@ -55,21 +56,9 @@ type Command struct {
 func (c Command) String() string {
 	words := make([]string, len(c.Argv))
 	for i, arg := range c.Argv {
-		words[i] = Quote(arg)
+		words[i] = shellwords.Quote(arg)
 	}
 	return strings.Join(words, " ")
-}
-
-// Quote returns arg as a shell would need it written. Nothing here runs a
-// shell: the form is for people who want to repeat a command.
-func Quote(arg string) string {
-	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=,+@%", r)
-	}
-	if arg != "" && strings.IndexFunc(arg, func(r rune) bool { return !plain(r) }) < 0 {
-		return arg
-	}
-	return "'" + strings.ReplaceAll(arg, "'", `'"'"'`) + "'"
 }
 
 // An ExitError says that a command ran and failed.

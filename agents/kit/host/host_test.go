@@ -200,14 +200,6 @@ func TestMemoryOfThisMachine(t *testing.T) {
 	}
 }
 
-func TestQuote(t *testing.T) {
-	for arg, want := range map[string]string{"a": "a", "": "''", "a b": "'a b'", "it's": `'it'"'"'s'`, "k=v,w": "k=v,w", "$(x)": "'$(x)'"} {
-		if got := host.Quote(arg); got != want {
-			t.Errorf("Quote(%q) = %s", arg, got)
-		}
-	}
-}
-
 func TestScriptReplays(t *testing.T) {
 	s := hosttest.New(t, `
 		# two steps

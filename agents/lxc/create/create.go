@@ -99,7 +99,7 @@ func (w work) create(ctx context.Context) error {
 		err = job.CheckText(c)
 	}
 	if err == nil && rules != "" {
-		err = w.Write(ctx, verbs.FirewallPath(w.VMID), rules)
+		err = w.Write(ctx, layout.FirewallPath(w.VMID), rules)
 	}
 	if err == nil {
 		err = w.complete(ctx, c, contained)

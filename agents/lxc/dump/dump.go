@@ -19,10 +19,10 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/guest/verbs"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/node"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // A work is one backup.
@@ -71,7 +71,7 @@ func (w *work) write(ctx context.Context) (err error) {
 	}
 	w.choose(c)
 	defer func() { err = errors.Join(err, w.end(context.WithoutCancel(ctx))) }()
-	firewall, err := w.Read(ctx, verbs.FirewallPath(w.VMID))
+	firewall, err := w.Read(ctx, layout.FirewallPath(w.VMID))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

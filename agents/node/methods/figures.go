@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
+	"etcpve/cfs/layout"
 )
 
 // figures are the methods about what was measured on a node, and how it is set up.
@@ -75,7 +76,7 @@ func (d domain) report(ctx context.Context, _ *method.Call) (any, error) {
 	}
 	title("machine")
 	files := []string{d.etc("hosts"), d.etc("resolv.conf"), d.etc("network/interfaces"), d.etc("os-release")}
-	cluster := []string{".members", ".version", "corosync.conf", "datacenter.cfg", "storage.cfg", "ha/resources.cfg", "ha/rules.cfg", "firewall/cluster.fw"}
+	cluster := []string{".members", ".version", "corosync.conf", "datacenter.cfg", "storage.cfg", "ha/resources.cfg", "ha/rules.cfg", layout.ClusterFirewall}
 	for _, name := range cluster {
 		files = append(files, filepath.Join(d.Tree, name))
 	}

@@ -18,7 +18,6 @@ import (
 
 	"etcpve/agents/guest/job"
 	state "etcpve/agents/guest/power"
-	"etcpve/agents/guest/verbs"
 	"etcpve/agents/qemu/archive/blockserver"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/qemu/live/agentchannel"
@@ -30,6 +29,7 @@ import (
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/qemu/verbs/power"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // A work is one backup.
@@ -318,7 +318,7 @@ func (w *work) identify() (id [16]byte) {
 
 // firewall returns the rules of the VM, nil if there are none.
 func (w *work) firewall(ctx context.Context) ([]byte, error) {
-	text, err := w.Read(ctx, verbs.FirewallPath(w.VMID))
+	text, err := w.Read(ctx, layout.FirewallPath(w.VMID))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}

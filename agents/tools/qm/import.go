@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/archive/ovf"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/agents/storage"
@@ -21,6 +20,7 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/shellwords"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
@@ -163,7 +163,7 @@ func (p Node) importVM(ctx context.Context, c *cli.Call) error {
 	if c.Bool("dryrun") {
 		fmt.Fprintf(c.Out, "# dry-run – the resulting create command for the import would be:\nqm create %d", vmid)
 		for _, key := range slices.Sorted(maps.Keys(params)) {
-			fmt.Fprintf(c.Out, " \\\n  --%s %s", key, host.Quote(params[key]))
+			fmt.Fprintf(c.Out, " \\\n  --%s %s", key, shellwords.Quote(params[key]))
 		}
 		fmt.Fprintln(c.Out)
 		return nil

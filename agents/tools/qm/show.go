@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strings"
 
-	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/shellwords"
 )
 
 // states are the commands about what VMs do, and what they were made with.
@@ -66,12 +66,12 @@ func (p Node) showcmd(ctx context.Context, c *cli.Call) error {
 		separator = " \\\n  "
 	}
 	// An option and its value stay together.
-	line := host.Quote(command.Binary)
+	line := shellwords.Quote(command.Binary)
 	for i, arg := range command.Args {
 		if i > 0 && !strings.HasPrefix(arg, "-") {
-			line += " " + host.Quote(arg)
+			line += " " + shellwords.Quote(arg)
 		} else {
-			line += separator + host.Quote(arg)
+			line += separator + shellwords.Quote(arg)
 		}
 	}
 	fmt.Fprintln(c.Out, line)

@@ -117,7 +117,7 @@ func exceeded(path, content string) (e excess) {
 		e.addUsers(content)
 	case path == user.FactorFile:
 		e.addFactors(content)
-	case dir == "firewall" && path != "firewall/cluster.fw":
+	case dir == "firewall" && path != layout.ClusterFirewall:
 		e.addFirewall(content)
 	case layout.IsTask(path):
 		e.add(len(content), RequestBytes, "bytes of parameters")

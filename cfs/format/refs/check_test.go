@@ -204,6 +204,7 @@ func TestTheIndexReportsAProblemInBothFilesUntilItIsFixed(t *testing.T) {
 		{[3]string{ct101}, []string{
 			"ha/resources.cfg missing ha/resources.cfg:4: ct: guest '101' does not exist",
 			"jobs.cfg warning jobs.cfg:7: vmid: guest '101' does not exist",
+			"vzdump.cron warning vzdump.cron:2: vmid: guest '101' does not exist",
 		}},
 	} {
 		become(edited(t, c.edit))

@@ -43,6 +43,7 @@ var sample = map[string]string{
 	"ha/rules.cfg":     "resource-affinity: apart\n\tresources vm:100,ct:101\n\taffinity negative\n\nnode-affinity: only\n\tresources vm:100\n\tnodes n1\n",
 	"jobs.cfg": "vzdump: one\n\tschedule daily\n\tvmid 100\n\nvzdump: some\n\tschedule daily\n\tvmid 1000,100,101,100\n\tstorage nas\n\nvzdump: rest\n\texclude 100\n\tschedule daily\n" +
 		"\nvzdump: most\n\tall 1\n\texclude 100\n\tschedule weekly\n",
+	"vzdump.cron":     "PATH=/bin\n0 1 * * * root vzdump 100 101 --bwlimit 100 --storage local\n",
 	"replication.cfg": "local: 100-0\n\ttarget n2\n\nlocal: 1000-0\n\ttarget n11\n",
 }
 
@@ -85,7 +86,7 @@ func TestTheSampleIsWhole(t *testing.T) {
 func TestWhoRefersToAnObject(t *testing.T) {
 	for o, want := range map[format.Object]string{
 		format.GuestObject(100): "power/100:0: user.cfg:4:pool user.cfg:6:acl firewall/100.fw:0: ha/resources.cfg:1:vm ha/rules.cfg:2:resources ha/rules.cfg:6:resources " +
-			"jobs.cfg:3:vmid jobs.cfg:7:vmid jobs.cfg:7:vmid jobs.cfg:11:exclude jobs.cfg:16:exclude replication.cfg:1:local",
+			"jobs.cfg:3:vmid jobs.cfg:7:vmid jobs.cfg:7:vmid jobs.cfg:11:exclude jobs.cfg:16:exclude vzdump.cron:2:vmid replication.cfg:1:local",
 		{Kind: format.Storage, ID: "nas"}:                      vm100 + ":2:scsi0 " + vm100 + ":10:scsi0 user.cfg:4:pool jobs.cfg:8:storage",
 		{Kind: format.Volume, ID: "nas:100/vm-100-disk-0.raw"}: vm100 + ":2:scsi0 " + vm100 + ":10:scsi0",
 		{Kind: format.Alias, ID: "office"}:                     "firewall/cluster.fw:6:source firewall/100.fw:2:ipset",
@@ -132,7 +133,7 @@ func TestRemoveAndRenameChangeOnlyTheReferences(t *testing.T) {
 		want   [][3]string
 	}{
 		{format.GuestObject(100), "", [][3]string{
-			{"power/100"}, {"firewall/100.fw"}, {"user.cfg", "100,1000", "1000"}, {"user.cfg", "acl:1:/vms/100:@ops,ann@pve!ci:Op:\n", ""},
+			{"vzdump.cron", "100 101", "101"}, {"power/100"}, {"firewall/100.fw"}, {"user.cfg", "100,1000", "1000"}, {"user.cfg", "acl:1:/vms/100:@ops,ann@pve!ci:Op:\n", ""},
 			{"ha/resources.cfg", "vm: 100\n\tgroup left\n\n", ""}, {"ha/rules.cfg", "vm:100,", ""}, {"ha/rules.cfg", "node-affinity: only\n\tresources vm:100\n\tnodes n1\n", ""},
 			{"jobs.cfg", "vzdump: one\n\tschedule daily\n\tvmid 100\n\n", ""}, {"jobs.cfg", "1000,100,101,100", "1000,101"}, {"jobs.cfg", "all 1\n\texclude 100", "all 1"}, {"jobs.cfg", "exclude 100", "all 1"},
 			{"replication.cfg", "local: 100-0\n\ttarget n2\n\n", ""},
@@ -143,7 +144,7 @@ func TestRemoveAndRenameChangeOnlyTheReferences(t *testing.T) {
 			{"user.cfg", "acl:1:/nodes/n1/:ann@pve:Op:\n", ""}, {"priv/shadow.cfg", "ann:$5$x$y:\n", ""},
 		}},
 		{format.GuestObject(100), "2000", [][3]string{
-			{"power/100", "", "power/2000"}, {"firewall/100.fw", "", "firewall/2000.fw"}, {"user.cfg", "100,", "2000,"}, {"user.cfg", "/100:", "/2000:"},
+			{"vzdump.cron", "100 101", "2000 101"}, {"power/100", "", "power/2000"}, {"firewall/100.fw", "", "firewall/2000.fw"}, {"user.cfg", "100,", "2000,"}, {"user.cfg", "/100:", "/2000:"},
 			{"ha/resources.cfg", "100", "2000"}, {"ha/rules.cfg", "100", "2000"}, {"jobs.cfg", "100\n", "2000\n"}, {"jobs.cfg", ",100,", ",2000,"}, {"replication.cfg", "100-", "2000-"},
 		}},
 		{format.Object{Kind: format.Node, ID: "n11"}, "far", [][3]string{{"storage.cfg", "n11", "far"}, {"replication.cfg", "n11", "far"}}},

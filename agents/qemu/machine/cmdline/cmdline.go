@@ -16,7 +16,6 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/confine"
-	"etcpve/agents/kit/shellwords"
 	"etcpve/agents/network/bridgeport"
 	"etcpve/agents/qemu/machine"
 	"etcpve/agents/qemu/machine/blockdev"
@@ -24,6 +23,7 @@ import (
 	"etcpve/agents/qemu/machine/config"
 	"etcpve/agents/qemu/machine/qdev"
 	"etcpve/agents/qemu/prepare/firmware"
+	"etcpve/cfs/format/shellwords"
 )
 
 // A Host is what the command line depends on besides the configuration.

@@ -9,7 +9,6 @@ import (
 
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/archive/blockwriter"
 	"etcpve/agents/qemu/archive/vma"
@@ -95,7 +94,7 @@ func (j Work) putIntoEffect(ctx context.Context, text, firewall string, volumes 
 		return err
 	}
 	if firewall != "" {
-		if err := j.Write(ctx, verbs.FirewallPath(j.VMID), firewall); err != nil {
+		if err := j.Write(ctx, layout.FirewallPath(j.VMID), firewall); err != nil {
 			return err
 		}
 	}

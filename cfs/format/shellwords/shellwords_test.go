@@ -45,3 +45,11 @@ func FuzzSplit(f *testing.F) {
 		}
 	})
 }
+
+func TestQuote(t *testing.T) {
+	for arg, want := range map[string]string{"a": "a", "": "''", "a b": "'a b'", "it's": `'it'"'"'s'`, "k=v,w": "k=v,w", "$(x)": "'$(x)'"} {
+		if got := Quote(arg); got != want {
+			t.Errorf("Quote(%q) = %s", arg, got)
+		}
+	}
+}

@@ -13,10 +13,9 @@ import (
 	"strconv"
 	"strings"
 
-	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/shellwords"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/shellwords"
 )
 
 // File has backup jobs in the form of /etc/cron.d, as Proxmox VE wrote them before 7.1.
@@ -233,7 +232,7 @@ func (j Job) String() string {
 	for _, key := range slices.Sorted(maps.Keys(j.Values)) {
 		for _, value := range j.Values[key] {
 			if key != "vmid" && key != "schedule" && key != "enabled" {
-				words = append(words, "--"+key, host.Quote(value))
+				words = append(words, "--"+key, shellwords.Quote(value))
 			}
 		}
 	}

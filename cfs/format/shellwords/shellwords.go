@@ -1,4 +1,4 @@
-// Package shellwords splits a line into words by the quoting rules of a shell. It never
+// Package shellwords splits a line into words, and quotes words, by the quoting rules of a shell. It never
 // expands anything and runs nothing.
 package shellwords
 
@@ -58,4 +58,15 @@ func quoted(text string, quote byte, word *strings.Builder) (int, error) {
 		word.WriteByte(text[i])
 	}
 	return 0, errors.New("a quote is not closed")
+}
+
+// Quote returns arg as one word of a shell command.
+func Quote(arg string) string {
+	plain := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=,+@%", r)
+	}
+	if arg != "" && strings.IndexFunc(arg, func(r rune) bool { return !plain(r) }) < 0 {
+		return arg
+	}
+	return "'" + strings.ReplaceAll(arg, "'", `'"'"'`) + "'"
 }
