@@ -3,6 +3,8 @@ package guest
 import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
+	"maps"
+	"slices"
 )
 
 // AsStarted is a configuration with the changes that wait for a start in effect.
@@ -79,4 +81,23 @@ func Settle(c, read *guest.Config) {
 		c.Main.Set(key, value)
 		c.Pending.Delete(key)
 	}
+}
+
+// Deferred returns the settings that a running guest is to have: those of a start, but with the
+// values in effect for the keys under [PENDING]. It also returns the keys that wait because of that.
+func Deferred(c *guest.Config, started, inEffect map[string]string) (settings map[string]string, waits []string) {
+	if c == nil || c.Pending.Len() == 0 {
+		return started, nil
+	}
+	settings = maps.Clone(started)
+	for _, key := range slices.Concat(waiting(c), slices.Sorted(maps.Keys(c.Pending.Deletions()))) {
+		if settings[key] == inEffect[key] {
+			continue
+		}
+		if settings[key] = inEffect[key]; settings[key] == "" {
+			delete(settings, key)
+		}
+		waits = append(waits, key)
+	}
+	return settings, waits
 }

@@ -34,6 +34,11 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 			return err
 		}
 	}
+	if c.Do == live.Unplug && guest.IsVolume(layout.LXC, c.Key) {
+		if err := a.checkReplacement(ctx, action.Desired, r.Config, c.Key); err != nil {
+			return &settings.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
+		}
+	}
 	want := maps.Clone(r.Config)
 	if want[c.Key] = c.Value; c.Value == "" {
 		delete(want, c.Key)

@@ -2,9 +2,14 @@ package lxc
 
 import (
 	"context"
+	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 
+	book "etcpve/agents/guest"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/lxc/settings"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -21,4 +26,37 @@ func (a *Agent) checkOwner(ctx context.Context, vmid uint32, volumes map[string]
 		return &settings.KeyError{Key: key, Err: refused[key]}
 	}
 	return err
+}
+
+// checkPrivilege refuses to start a container whose files belong to other users than it would have.
+func (a *Agent) checkPrivilege(d Desired) error {
+	r, err := inventory.Load(a.Tree, d.VMID)
+	if err != nil {
+		return err
+	}
+	if err := r.CheckPrivilege(book.AsStarted(d.file)); err != nil {
+		return &settings.KeyError{Key: "unprivileged", Err: err}
+	}
+	return nil
+}
+
+// checkReplacement refuses to unmount a mount point while a volume that is to be mounted cannot be
+// found: the line may have been renamed, with a typing error.
+func (a *Agent) checkReplacement(ctx context.Context, d Desired, inEffect map[string]string, key string) error {
+	if err := book.CheckMistyped(d.file, string(d.Text), key, inEffect[key]); err != nil {
+		return err
+	}
+	for _, v := range guest.Volumes(layout.LXC, d.Main) {
+		if _, names := inventory.MentionOf(v); !names || inEffect[v.Key] != "" {
+			continue
+		}
+		_, err := os.Stat(v.Volume)
+		if !filepath.IsAbs(v.Volume) {
+			_, err = a.Storages.LookUp(ctx, v.Volume)
+		}
+		if err != nil {
+			return fmt.Errorf("it is kept until %s can be mounted: %w", v.Key, err)
+		}
+	}
+	return nil
 }

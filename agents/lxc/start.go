@@ -37,6 +37,9 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err := a.checkOwner(ctx, vmid, d.Config); err != nil {
 		return err
 	}
+	if err := a.checkPrivilege(d); err != nil {
+		return err
+	}
 	a.wg.Go(a.groups.Prime)
 	debug := isThere(a.records().File(vmid, record.Debug)) // clean removes the file
 	before, _, err := a.records().Load(vmid)

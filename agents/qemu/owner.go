@@ -2,9 +2,12 @@ package qemu
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
+	book "etcpve/agents/guest"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/qemu/machine/cmdline"
 	guestfile "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -30,4 +33,25 @@ func checkOwner(ctx context.Context, volumes Volumes, vmid uint32, drives map[st
 		return &cmdline.KeyError{Key: key, Err: refused[key]}
 	}
 	return err
+}
+
+// checkReplacement refuses to unplug a disk while a disk that is to be plugged cannot be opened: the
+// line may have been renamed, with a typing error.
+func (a *Agent) checkReplacement(ctx context.Context, d Desired, vmid uint32, key string) error {
+	r, err := a.records().Must(vmid)
+	if err != nil {
+		return err
+	}
+	if err := book.CheckMistyped(d.file, string(d.Text), key, r.Config[key]); err != nil {
+		return err
+	}
+	for _, v := range d.Config.Volumes() {
+		if _, names := inventory.MentionOf(v); !names || r.Config[v.Key] != "" {
+			continue
+		}
+		if _, err := a.Volumes.Resolve(ctx, v.Volume); err != nil {
+			return fmt.Errorf("it is kept until %s can be opened: %w", v.Key, err)
+		}
+	}
+	return nil
 }

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"slices"
 	"strconv"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/progress"
+	"etcpve/agents/storage/image"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -155,7 +158,28 @@ func (c Catalog) RollbackPossible(ctx context.Context, text, name string) error 
 	if _, ok := at.Plugin.(Snapshotter); !ok {
 		return at.unsupported("snapshots")
 	}
+	if _, says := at.Plugin.(Featured); says && !at.can("snapshot", "") {
+		return fmt.Errorf("can't rollback, '%s' has no snapshots: its format or storage has none", text)
+	}
+	if names, err := c.InternalSnapshots(text); err == nil && !slices.Contains(names, name) {
+		return fmt.Errorf("can't rollback, snapshot '%s' does not exist on '%s'", name, text)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("can't rollback, volume '%s' does not exist", text)
+	}
 	return at.rollbackPossible(ctx, name)
+}
+
+// InternalSnapshots returns the names of the snapshots inside of a qcow2 file. It returns
+// ErrUnsupported for a volume that keeps its snapshots elsewhere.
+func (c Catalog) InternalSnapshots(text string) ([]string, error) {
+	b, err := c.Blockdev(text, "")
+	if err != nil {
+		return nil, err
+	}
+	if b.Format != "qcow2" || b.Chain != nil || b.Path == "" || b.Device() {
+		return nil, ErrUnsupported
+	}
+	return image.Snapshots(b.Path)
 }
 
 func (at Located) rollbackPossible(ctx context.Context, name string) error {

@@ -2,7 +2,9 @@ package job
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"os"
 
 	"etcpve/agents/guest"
 	"etcpve/agents/kit/host"
@@ -37,4 +39,27 @@ func RunPreStop(ctx context.Context, c storage.Catalog, runDir string, vmid uint
 	if err := Hooks(c, runDir, slog.New(slog.DiscardHandler)).Ask(ctx, vmid, script, guest.PreStop); err != nil {
 		say("hookscript: %s", err)
 	}
+}
+
+// CheckHook refuses a hookscript that cannot be run.
+func CheckHook(c storage.Catalog, volume string) error {
+	at, err := c.Locate(volume)
+	if err == nil && at.Volume.Content != storage.Snippets {
+		err = fmt.Errorf("'%s' is not in the snippets directory", volume)
+	}
+	if err != nil {
+		return err
+	}
+	path, err := c.Path(volume)
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(path)
+	switch {
+	case err != nil || !info.Mode().IsRegular():
+		return fmt.Errorf("script '%s' does not exist", volume)
+	case info.Mode().Perm()&0o111 == 0:
+		return fmt.Errorf("script '%s' is not executable", volume)
+	}
+	return nil
 }

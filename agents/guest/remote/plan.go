@@ -11,9 +11,11 @@ import (
 	"strings"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -99,7 +101,10 @@ func managedByHA(kind layout.Kind) error {
 // inEffect learns the hardware of a running guest. The other process is started with what
 // the configuration says, so there must be no difference.
 func (s *sending) inEffect(ctx context.Context) (err error) {
-	if waiting := s.Said(s.VMID).Pending; len(waiting) > 0 {
+	isNote := func(p reconcile.Pending) bool {
+		return p.Key == edit.NextStart || p.Key == edit.Size || p.Key == edit.Snapshot
+	}
+	if waiting := slices.DeleteFunc(s.Said(s.VMID).Pending, isNote); len(waiting) > 0 {
 		return fmt.Errorf("can't migrate running VM to another cluster while a change waits: %s: %s", waiting[0].Key, waiting[0].Reason)
 	}
 	s.p.hardware, err = s.verbs.Live.Hardware(ctx, s.Job, s.p.config)

@@ -81,6 +81,11 @@ func (j Work) Rollback(ctx context.Context) error {
 		if err := j.CheckRootOnStorage(snap, "roll back"); err != nil {
 			return err
 		}
+		if state := snap.Get("vmstate"); state != "" {
+			if _, err := j.Catalog.LookUp(ctx, state); err != nil {
+				return fmt.Errorf("can't rollback, vmstate: %w", err)
+			}
+		}
 		j.LogHostPaths(snap, "is not rolled back")
 	}
 	if err := j.book().Rollback(ctx, j.VMID, j.Text("snapname")); err != nil || !j.Truth("start") {

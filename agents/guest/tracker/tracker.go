@@ -70,7 +70,7 @@ func Outdated(c *config.Config, r inventory.Record, offline map[string]bool) boo
 	for volume, v := range now.Volumes {
 		known, ok := r.Volumes[volume]
 		grows := slices.ContainsFunc(growth, func(m inventory.Mention) bool { return m.Volume == volume })
-		if !ok || known.Current != v.Current || v.Listed != 0 && v.Listed != known.Listed && !grows || v.Shifted != nil && known.Shifted == nil {
+		if !ok || known.Current != v.Current || v.Listed != 0 && known.Accepting(v.Listed) != known.Listed && !grows || v.Shifted != nil && known.Shifted == nil {
 			return true
 		}
 	}
@@ -264,11 +264,11 @@ func (t Tracker) note(ctx context.Context, c *config.Config, r *inventory.Record
 			known.Borrowed = users.Owner != nil && users.Owner.VMID != c.VMID
 		}
 		grows := slices.ContainsFunc(growth, func(m inventory.Mention) bool { return m.Volume == volume })
-		if resized := v.Listed != 0 && v.Listed != known.Listed && !grows; resized || !isKnown {
-			known.Listed = v.Listed
+		if resized := v.Listed != 0 && known.Accepting(v.Listed) != known.Listed && !grows; resized || !isKnown {
 			if bytes, found, _ := t.lookUp(ctx, volume, sizeWait); found { // else the status says what is wrong
 				known.Bytes = bytes
 			}
+			known.Listed = known.Accepting(v.Listed)
 		}
 		if known.Current = v.Current; known.Shifted == nil {
 			known.Shifted = v.Shifted

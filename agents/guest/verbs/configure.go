@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -100,23 +98,8 @@ func (j Work) CheckHook(volume string) error {
 	if volume == "" {
 		return nil
 	}
-	at, err := j.Catalog.Locate(volume)
-	if err == nil && at.Volume.Content != storage.Snippets {
-		err = fmt.Errorf("'%s' is not in the snippets directory", volume)
-	}
-	if err != nil {
+	if err := job.CheckHook(j.Catalog, volume); err != nil {
 		return fmt.Errorf("hookscript: %w", err)
-	}
-	path, err := j.Catalog.Path(volume)
-	if err != nil {
-		return fmt.Errorf("hookscript: %w", err)
-	}
-	info, err := os.Stat(path)
-	switch {
-	case err != nil || !info.Mode().IsRegular():
-		return fmt.Errorf("hookscript: script '%s' does not exist", volume)
-	case info.Mode().Perm()&0o111 == 0:
-		return fmt.Errorf("hookscript: script '%s' is not executable", volume)
 	}
 	return nil
 }

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/inventory"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -47,7 +49,30 @@ func (j Work) Rescan(ctx context.Context) error {
 	if j.Truth("dryrun") {
 		return change(c)
 	}
-	return j.Edit(ctx, j.VMID, change)
+	if err := j.Edit(ctx, j.VMID, change); err != nil {
+		return err
+	}
+	return j.acceptFile(ctx)
+}
+
+// acceptFile makes the guest's record agree with the sizes, and the unprivileged setting, in its file.
+func (j Work) acceptFile(ctx context.Context) error {
+	return j.Alone(ctx, j.VMID, func(held conf.Files) error {
+		c, err := held.Load(ctx, j.VMID)
+		if err != nil {
+			return err
+		}
+		return inventory.Update(ctx, j.Tree, j.VMID, func(r *inventory.Record) {
+			for volume, now := range inventory.Summarize(c).Volumes {
+				if known, ok := r.Volumes[volume]; ok {
+					if known.Shifted = now.Shifted; now.Listed > 0 {
+						known.Listed, known.Bytes = now.Listed, now.Listed
+					}
+					r.Volumes[volume] = known
+				}
+			}
+		})
+	})
 }
 
 // unnamed are the volumes of the guest that no configuration names.

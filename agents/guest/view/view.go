@@ -14,8 +14,10 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	tree "etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -30,6 +32,7 @@ type Node struct {
 type Guest struct {
 	*guest.Config
 	Path string // relative to the tree
+	tree string
 }
 
 // files are the configurations of the node's guests.
@@ -43,7 +46,7 @@ func (n Node) Path(vmid uint32) string { return n.files().Path(vmid) }
 // Load reads the configuration of a guest.
 func (n Node) Load(vmid uint32) (Guest, error) {
 	c, err := n.files().Load(context.Background(), vmid)
-	return Guest{Config: c, Path: n.Path(vmid)}, err
+	return Guest{Config: c, Path: n.Path(vmid), tree: n.Tree}, err
 }
 
 // VMIDs lists the guests of the node in order.
@@ -96,6 +99,13 @@ func (g Guest) BootDisk() int64 {
 			continue
 		}
 		size, _ := schema.ParseSize(volume.Options["size"]) // 0 if it is not known
+		if g.tree == "" {
+			return size
+		}
+		record, _ := inventory.Read(tree.Dir(g.tree), g.VMID) // without it, the file is believed
+		if known := record.Volumes[volume.Volume]; known.Contradicts(size) {
+			return known.Bytes
+		}
 		return size
 	}
 	return 0

@@ -17,6 +17,7 @@ import (
 
 	"etcpve/agents/kit/history"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -51,6 +52,27 @@ type Volume struct {
 	Current  bool  `json:"current,omitempty"`  // it was a drive or unused, and not only in snapshots
 	Borrowed bool  `json:"borrowed,omitempty"` // another guest had it first
 	Shifted  *bool `json:"shifted,omitempty"`  // of a container's root: its files have shifted owners
+}
+
+// Accepting returns what Listed becomes when a size= is seen that needs no growth. A lowered size
+// is not followed, so that it can be reported.
+func (v Volume) Accepting(size int64) int64 { return max(size, min(v.Listed, v.Bytes)) }
+
+// Contradicts reports whether a size= is larger than the volume, or was lowered. A size that the
+// storage has rounded up is neither.
+func (v Volume) Contradicts(size int64) bool {
+	return size > 0 && v.Bytes > 0 && (size > v.Bytes || size < min(v.Listed, v.Bytes))
+}
+
+// CheckPrivilege refuses a container whose unprivileged setting an editor has changed: the owners
+// of its files do not fit any more.
+func (r Record) CheckPrivilege(c *guest.Config) error {
+	root, err := guest.ParseVolume(c.Kind, "rootfs", c.Main.Get("rootfs"))
+	if was := r.Volumes[root.Volume].Shifted; err == nil && was != nil && *was != c.Main.Bool(c.Kind, "unprivileged") {
+		return fmt.Errorf("the files of the container were created with unprivileged: %d; put that back, or change their owners and run 'pct rescan --vmid %d'",
+			map[bool]int{true: 1}[*was], c.VMID)
+	}
+	return nil
 }
 
 // A Failure says why something that a configuration asks for was not done.
@@ -106,6 +128,12 @@ func Load(tree string, vmid uint32) (Record, error) {
 		return parse(nil), err
 	}
 	return newest(tree, vmid, text)
+}
+
+// Read returns the record of a guest as a view has it, for reports.
+func Read(v *view.View, vmid uint32) (Record, error) {
+	text, err := v.Text(Path(vmid))
+	return parse([]byte(text)), err
 }
 
 func newest(tree string, vmid uint32, text []byte) (Record, error) {

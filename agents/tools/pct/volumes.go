@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -69,6 +71,15 @@ func (p Node) deferring(run func(context.Context, *cli.Call) error) func(context
 			return err
 		}
 		defer allow()
+		if _, file, runs, err := p.load(ctx, c); err == nil && !runs { // the command says what else is wrong
+			refused, err := p.Storages.CheckDrives(ctx, file, true)
+			for _, key := range slices.Sorted(maps.Keys(refused)) {
+				err = errors.Join(err, fmt.Errorf("%s: %w", key, refused[key]))
+			}
+			if err != nil {
+				return err
+			}
+		}
 		return p.using(run)(ctx, c)
 	}
 }

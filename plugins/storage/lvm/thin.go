@@ -158,6 +158,15 @@ func (p Thin) DeleteSnapshot(ctx context.Context, c *storage.Config, v storage.V
 	return p.do(ctx, "lvremove", "-f", c.Value("vgname")+"/"+lvOf(v, name))
 }
 
+// RollbackPossible refuses a snapshot that the volume does not have.
+func (p Thin) RollbackPossible(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
+	all, err := p.volumes(ctx, c.Value("vgname"))
+	if err == nil && !slices.Contains(names(all), lvOf(v, name)) {
+		err = fmt.Errorf("can't rollback, snapshot '%s' does not exist on '%s'", name, v.Name)
+	}
+	return err
+}
+
 // Rollback puts a copy of a state in the place of the volume. The volume goes
 // only when the copy is there.
 func (p Thin) Rollback(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {

@@ -54,6 +54,15 @@ func (p Plugin) DeleteSnapshot(ctx context.Context, c *storage.Config, v storage
 	return p.rbd(ctx, c, "snap", "rm", image(c, v.File, name))
 }
 
+// RollbackPossible refuses a snapshot that the image does not have.
+func (p Plugin) RollbackPossible(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
+	all, err := p.states(ctx, c, v)
+	if err == nil && !slices.ContainsFunc(all, func(s state) bool { return s.Name == name }) {
+		err = fmt.Errorf("can't rollback, snapshot '%s' does not exist on '%s'", name, v.Name)
+	}
+	return err
+}
+
 // Rollback returns an image to a state.
 func (p Plugin) Rollback(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
 	if err := p.unmapAll(ctx, c, v); err != nil { // the kernel would go on showing what it has read

@@ -1,0 +1,125 @@
+// Package readiness finds out whether a start would find everything that a guest's file names.
+//
+// The agents of VMs and containers put its findings into the guest's status, so that "applied" is
+// true for a stopped guest too. It never activates a storage or changes anything, and it does not
+// wait for a storage that is known to hang.
+package readiness
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	book "etcpve/agents/guest"
+	"etcpve/agents/guest/edit"
+	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
+)
+
+// A Checker looks at the guests of one node. A nil Checker finds nothing.
+type Checker struct {
+	Catalog storage.Catalog
+	// Devices returns what is wrong with settings that only one kind of guest has, by key. It may be nil.
+	Devices func(s *guest.Section) map[string]error
+
+	probes probes
+}
+
+// Files is what the checks need from the tree.
+type Files struct {
+	Config *guest.Config // nil if the guest has no file
+	Record inventory.Record
+}
+
+// Read reads them. It also reads storage.cfg, so that the guest is looked at again when that changes.
+func Read(v *view.View, c *guest.Config) (f Files, err error) {
+	if f.Config = c; c == nil {
+		return f, nil
+	}
+	if f.Record, err = inventory.Read(v, c.VMID); err == nil {
+		_, err = v.Exists(storage.File)
+	}
+	return f, err
+}
+
+// Findings are what a status has to say beside the agent's own report.
+type Findings struct {
+	pending  []reconcile.Pending
+	warnings []string
+	errors   []string
+	again    bool // the cause may go away without a change in the tree
+}
+
+// lookAgain is how soon a guest is checked again whose start would fail.
+const lookAgain = 5 * time.Second
+
+// AddTo puts the findings into a report.
+func (f Findings) AddTo(r *reconcile.Report) {
+	r.Pending, r.Errors = append(r.Pending, f.pending...), append(r.Errors, f.errors...)
+	for _, w := range f.warnings {
+		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: w})
+	}
+	if f.again && (r.Again == 0 || r.Again > lookAgain) {
+		r.Again = lookAgain
+	}
+}
+
+// missing notes something that a start would not find.
+func (f *Findings) missing(key string, err error) {
+	f.pending, f.again = append(f.pending, reconcile.Pending{Key: edit.NextStart, Reason: fmt.Sprintf("%s: %s", key, err)}), true
+}
+
+func (f *Findings) warn(format string, args ...any) {
+	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+}
+
+// Check looks at a guest. inEffect has the settings of a running guest, and is nil for a stopped
+// one. While the guest is about to start or to stop, nothing is probed, so that it does not wait.
+func (c *Checker) Check(ctx context.Context, files Files, inEffect map[string]string, changesState bool) (f Findings) {
+	if c == nil || files.Config == nil {
+		return f
+	}
+	config := book.AsStarted(files.Config)
+	if lock := config.Main.Get("lock"); lock != "" && lock != book.LockSuspended && lock != book.LockMounted {
+		c.checkLock(config, &f) // the volumes may be in the middle of a change
+		return f
+	}
+	checkRequests(files, inEffect != nil, changesState, &f)
+	if changesState {
+		return f
+	}
+	checkSizes(config, files.Record, &f)
+	if err := files.Record.CheckPrivilege(config); err != nil {
+		f.missing("unprivileged", err)
+	}
+	c.checkVolumes(ctx, config, inEffect, &f)
+	c.checkHost(ctx, config, &f)
+	c.checkSnapshots(ctx, config, &f)
+	c.checkIdentity(files, &f)
+	return f
+}
+
+// checkIdentity warns of MAC addresses and UUIDs that were copied from another guest.
+func (c *Checker) checkIdentity(files Files, f *Findings) {
+	if len(files.Record.Copied) == 0 {
+		return
+	}
+	x, err := inventory.Recent(c.Catalog.Tree, files.Config)
+	if err != nil {
+		return // the check of the volumes says so
+	}
+	mine := inventory.Identities(files.Config)
+	for _, key := range slices.Sorted(maps.Keys(files.Record.Copied)) {
+		for _, g := range x.Guests {
+			if g.VMID != files.Config.VMID && mine[key] != "" && strings.EqualFold(g.Identity[key], mine[key]) {
+				f.warn("%s: guest %d has %s too", key, g.VMID, mine[key])
+			}
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package readiness
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	book "etcpve/agents/guest"
+	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/tracker"
+	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
+)
+
+// checkRequests reports the volumes and addresses that are yet to be made, and why the last try has
+// failed. That is an error unless the guest runs: a failed status would end a task that shuts it down.
+func checkRequests(files Files, running, changesState bool, f *Findings) {
+	requests := tracker.Requests(files.Config)
+	if failure := files.Record.Failure; failure.Concerns(files.Config) {
+		text := strings.Join(slices.Sorted(maps.Keys(failure.Lines)), ", ") + ": " + failure.Reason
+		if len(failure.Lines) == 1 && strings.HasPrefix(failure.Reason, text[:strings.Index(text, ":")+1]) {
+			text = failure.Reason
+		}
+		if running || len(requests) == 0 {
+			f.pending = append(f.pending, reconcile.Pending{Key: edit.NextStart, Reason: text})
+		} else {
+			f.errors = append(f.errors, text)
+		}
+		return
+	}
+	if running || changesState { // the agent's own plan lists them
+		return
+	}
+	for _, key := range slices.Sorted(maps.Keys(requests)) {
+		what := "MAC address"
+		if guest.IsVolume(files.Config.Kind, key) {
+			what = "volume"
+		}
+		f.pending = append(f.pending, reconcile.Pending{Key: edit.NextStart, Reason: key + ": its " + what + " is being created"})
+	}
+}
+
+// checkSizes reports each size= that is not the size of its volume.
+func checkSizes(c *guest.Config, r inventory.Record, f *Findings) {
+	growth := tracker.Growth(c, r)
+	for _, v := range guest.Volumes(c.Kind, c.Main) {
+		m, _ := inventory.MentionOf(v)
+		known := r.Volumes[v.Volume]
+		asked, has := schema.FormatSize(m.Size), schema.FormatSize(known.Bytes)
+		var reason string
+		switch {
+		case !tracker.IsResizable(v) || !known.Contradicts(m.Size):
+			continue
+		case slices.Contains(growth, m):
+			reason = fmt.Sprintf("the volume has %s and is to grow to %s", has, asked)
+		case m.Size < known.Bytes:
+			reason = fmt.Sprintf("size=%s changes nothing: the volume has %s, and volumes cannot shrink", asked, has)
+		default:
+			reason = fmt.Sprintf("size=%s came with the volume, which has %s; correct it, or run '%s resize %d %s %[1]s'", asked, has, book.Tool(c.Kind), c.VMID, v.Key)
+		}
+		f.pending = append(f.pending, reconcile.Pending{Key: edit.Size, Reason: v.Key + ": " + reason})
+	}
+}
+
+// checkLock reports a lock that no task holds, as one that came back with an older copy of the file.
+func (c *Checker) checkLock(config *guest.Config, f *Findings) {
+	f.again = true
+	lock, id := config.Main.Get("lock"), strconv.FormatUint(uint64(config.VMID), 10)
+	nodes := []string{c.Catalog.Node}
+	if lock == book.LockMigrate || lock == book.LockCreate || lock == book.LockClone { // the task may run on another node
+		nodes, _ = view.Dir(c.Catalog.Tree).List("nodes") // which is there: the file was read
+	}
+	for _, node := range nodes {
+		tasks, err := task.Recent(c.Catalog.Tree, node)
+		if err != nil || slices.ContainsFunc(tasks, func(t task.File) bool {
+			return t.Status == "" && (t.UPID.ID == id || t.Request.Params["newid"] == id || lock == book.LockBackup && t.UPID.Type == "vzdump")
+		}) {
+			return
+		}
+	}
+	f.missing("lock", fmt.Errorf("no task holds the lock '%s'; remove the line, or run '%s unlock %s'", lock, book.Tool(config.Kind), id))
+}
+
+// checkSections warns of what an editor may have done to the sections of snapshots.
+func checkSections(c *guest.Config, f *Findings) {
+	if parent := c.Main.Get("parent"); parent != "" && c.Snapshots[parent] == nil {
+		f.warn("parent: the file has no section [%s]", parent)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Snapshots)) {
+		for _, key := range slices.Sorted(maps.Keys(job.Wishes(c.Kind, c.Snapshots[name]))) {
+			f.warn("%s: is in snapshot '%s', where no volume is created for it; move the line above the first [section]", key, name)
+		}
+	}
+}

@@ -1,0 +1,24 @@
+package hardware
+
+import (
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// Missing returns, by key, why the mappings that a VM's settings name cannot be used on this node.
+func (m Mappings) Missing(s *guest.Section) map[string]error {
+	missing := map[string]error{}
+	check := func(series, option string, find func(id string) error) {
+		for _, key := range s.Series(series) {
+			if o, err := s.Values(layout.QEMU, key); err == nil && o[option] != "" {
+				if err := find(o[option]); err != nil {
+					missing[key] = err
+				}
+			}
+		}
+	}
+	check("hostpci", "mapping", func(id string) error { _, err := m.PCI(id); return err })
+	check("usb", "mapping", func(id string) error { _, err := m.USB(id); return err })
+	check("virtiofs", "dirid", func(id string) error { _, _, err := m.lookup("directory", id); return err }) // its file system may hang
+	return missing
+}
