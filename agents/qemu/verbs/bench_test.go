@@ -102,7 +102,8 @@ func (r race) row(step, files string, c cost) cost {
 // newRace makes a VM whose ext4 is three quarters full of this machine's /usr, and an encrypted datastore.
 func newRace(b *testing.B) race {
 	r := race{scene: newNode(b)}
-	r.do(Create, 100, blank("scsi0", fmt.Sprint("local:", float64(*diskMiB)/1024))...)
+	r.sh("truncate -s 1M change") // QEMU can read only the files that its VM is configured with
+	r.do(Create, 100, blank("scsi0", fmt.Sprint("local:", float64(*diskMiB)/1024), "ide2", r.images+"/change,media=cdrom")...)
 	r.image = filepath.Join(r.images, "a/images/100/vm-100-disk-0.raw")
 	r.sh(fmt.Sprintf(`mkfs.ext4 -q "$0"; mkdir m; unshare -m sh -ec 'mount -o loop "$0" m; tar -c /usr | head -c %dM | tar -x -C m || :; umount m' "$0"
 printf '\ndatastore: vault\n\tpath %%s/vault\n' "$PWD" >>%s/storage.cfg; mkdir -p %[2]s/priv/storage`, *diskMiB*3/4, r.Tree))
@@ -120,6 +121,7 @@ func (r race) change() {
 		r.sh(fmt.Sprintf("head -c %d /dev/urandom >change", size))
 		write := fmt.Sprintf(`qemu-io -d scsi0 "write -s %s/change %dM %d"`, r.images, *diskMiB/8*i+i, size)
 		r.must(r.Command(r.Context(), 100, "human-monitor-command", map[string]any{"command-line": write}, nil))
+		r.sh(fmt.Sprintf(`cmp -n %d -i 0:%dM change "$0"`, size, *diskMiB/8*i+i)) // the monitor reports no failure of qemu-io
 	}
 }
 
