@@ -2,13 +2,16 @@ package kinds
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	book "etcpve/agents/guest"
@@ -22,6 +25,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -43,6 +47,8 @@ type Wishes struct {
 	Log     *slog.Logger
 
 	calls storage.Calls
+	once  sync.Once
+	loop  *reconcile.Loop
 }
 
 // A Wish is one step for a guest. With neither Wishes nor Grow, it updates the guest's record.
@@ -65,6 +71,26 @@ func (a Wish) String() string {
 	return "ask for what is to be made for " + strings.Join(slices.Sorted(maps.Keys(a.Wishes)), ", ")
 }
 
+// Describe returns the step as data.
+func (a Wish) Describe() reconcile.Step {
+	step := reconcile.Step{Object: strings.ToLower(book.Noun(a.Kind)) + " " + fmt.Sprint(a.VMID)}
+	switch {
+	case a.Grow.Key != "":
+		step.Verb, step.Reason = "grow", "the size of "+a.Grow.Key+" was raised"
+	case a.Wishes == nil:
+		step.Verb, step.Reason = "record", "the file's volumes or addresses differ from the guest's record"
+	default:
+		step.Verb, step.Reason = "allocate", "a volume or an address is requested in "+strings.Join(slices.Sorted(maps.Keys(a.Wishes)), ", ")
+	}
+	return step
+}
+
+// Wanted is the configuration of a guest.
+type Wanted struct {
+	Config  *guest.Config // nil if it has none on this node
+	Unsaved bool          // the view shows another content than the tree has
+}
+
 // Tracked is what the node knows of a guest beside its configuration.
 type Tracked struct {
 	Record  inventory.Record
@@ -75,40 +101,38 @@ type Tracked struct {
 
 // Loop returns the loop of the agent.
 func (a *Wishes) Loop() *reconcile.Loop {
-	var watches []reconcile.Watch
-	for _, kind := range a.Kinds {
-		dir := "nodes/" + a.Node + "/" + kind.Dir()
-		watches = append(watches, reconcile.Watch{Dir: dir, Key: func(name string) (string, bool) {
-			g, ok := layout.GuestOf(dir + "/" + name)
-			return fmt.Sprint(g.VMID), ok
-		}})
-	}
-	watches = append(watches, reconcile.Watch{Dir: ".", Unlisted: true, Key: func(name string) (string, bool) { return "", name == storage.File }})
-	return reconcile.New(a, reconcile.Options{Name: "wishes", Tree: a.Tree, Node: a.Node, Log: a.Log, Watches: watches})
+	a.once.Do(func() {
+		var watches []reconcile.Watch
+		for _, kind := range a.Kinds {
+			watches = append(watches, a.tracker(kind).Files.Watch())
+		}
+		a.loop = reconcile.NewLoop(a, reconcile.Options{Name: "wishes", Tree: a.Tree, Node: a.Node, Log: a.Log, Watches: watches})
+	})
+	return a.loop
 }
 
 // Run works until ctx ends.
 func (a *Wishes) Run(ctx context.Context) error { return a.Loop().Run(ctx) }
 
-// Desired reads the configuration of a guest; nil if it has none here.
-func (a *Wishes) Desired(_ context.Context, key string) (*guest.Config, error) {
+// Desired reads the configuration of a guest.
+func (a *Wishes) Desired(v *view.View, key string) (w Wanted, err error) {
 	vmid, ok := layout.ParseVMID(key)
 	if !ok {
-		return nil, fmt.Errorf("guest %s: not a VMID", key)
+		return w, fmt.Errorf("guest %s: not a VMID", key)
 	}
 	for _, kind := range a.Kinds {
 		g := layout.Guest{VMID: vmid, Node: a.Node, Kind: kind}
-		text, err := os.ReadFile(filepath.Join(a.Tree, g.Path()))
-		if os.IsNotExist(err) {
+		if w.Config, _, err = v.Guest(g); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("guest %d: %w", vmid, err)
+			return w, fmt.Errorf("guest %d: %w", vmid, err)
 		}
-		c, _ := guest.Parse(kind, vmid, string(text))
-		return c, nil
+		w.Unsaved = slices.Contains(v.Replaced(), g.Path())
+		_, err = v.Exists(storage.File) // a change of it may make a request possible
+		return w, err
 	}
-	return nil, nil
+	return w, nil
 }
 
 func (a *Wishes) tracker(kind layout.Kind) tracker.Tracker {
@@ -116,14 +140,14 @@ func (a *Wishes) tracker(kind layout.Kind) tracker.Tracker {
 }
 
 // Observe reads the guest's record.
-func (a *Wishes) Observe(_ context.Context, key string) (t Tracked, err error) {
+func (a *Wishes) Observe(_ context.Context, key string, w Wanted) (t Tracked, err error) {
 	vmid, _ := layout.ParseVMID(key) // Desired has checked it
 	paths := []string{storage.File}
 	for _, kind := range a.Kinds {
 		paths = append(paths, layout.Guest{VMID: vmid, Node: a.Node, Kind: kind}.Path())
 	}
 	for _, path := range paths {
-		if info, err := os.Stat(filepath.Join(a.Tree, path)); err == nil {
+		if info, err := os.Stat(filepath.Join(a.Tree, path)); err == nil && !w.Unsaved {
 			t.Files += fmt.Sprint(info.ModTime().UnixNano(), "/", info.Size(), " ")
 		}
 	}
@@ -149,7 +173,8 @@ func (t Tracked) retryIn() time.Duration {
 }
 
 // Plan is pure. The record comes first: a task creates only what the guest has not had.
-func (a *Wishes) Plan(c *guest.Config, t Tracked) []Wish {
+func (a *Wishes) Plan(w Wanted, t Tracked) []Wish {
+	c := w.Config
 	if c == nil || c.Main.Has("lock") {
 		return nil
 	}
@@ -203,8 +228,6 @@ func (a *Wishes) Apply(ctx context.Context, _ string, action Wish) error {
 }
 
 // Report publishes nothing: the agent that runs a guest reports the failure in its record.
-func (a *Wishes) Report(_ string, _ *guest.Config, t Tracked, _ error) reconcile.Report {
+func (a *Wishes) Report(_ string, _ Wanted, t Tracked, _ error) reconcile.Report {
 	return reconcile.Report{Again: t.retryIn()}
 }
-
-var _ reconcile.Agent[*guest.Config, Tracked, Wish] = (*Wishes)(nil)

@@ -42,7 +42,7 @@ func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {
 			}
 			known := inventory.Summarize(conf)
 			tracked := Tracked{Record: inventory.Record{Volumes: known.Volumes, Drives: known.Drives, Identity: known.Identity}}
-			if got := strings.Trim(fmt.Sprint(agent("", nil).Plan(conf, tracked)), "[]"); got != c.want {
+			if got := strings.Trim(fmt.Sprint(agent("", nil).Plan(Wanted{Config: conf}, tracked)), "[]"); got != c.want {
 				t.Errorf("plan %q, want %q", got, c.want)
 			}
 		})

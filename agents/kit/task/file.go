@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
@@ -30,7 +29,7 @@ type File struct {
 	Ended   int64  // when, as Unix time
 	Stop    bool   // somebody wants it to end
 	Limit   int    // seconds it may take; 0 for no limit
-	Written time.Time
+	unsaved bool   // it is planned for, and is not in the tree like this
 
 	text  string // as it was read
 	named string // the named request that started the task

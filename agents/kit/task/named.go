@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -86,10 +87,13 @@ type naming struct {
 }
 
 // observeNamed finds out whether the file called name is a request that has to start a task.
-func (a *Agent) observeNamed(name string) (n naming, err error) {
+func (a *Agent) observeNamed(name string, desired File) (n naming, err error) {
 	started, err := os.ReadFile(a.markPath(name))
 	n.marked = err == nil
 	text, err := os.ReadFile(a.path(name))
+	if desired.unsaved {
+		text, err = []byte(desired.text), nil
+	}
 	f := parseFile(name, string(text))
 	if err != nil || !f.isNamed() {
 		n.gone = n.marked && errors.Is(err, os.ErrNotExist) && a.present()
@@ -99,6 +103,9 @@ func (a *Agent) observeNamed(name string) (n naming, err error) {
 	all, err2 := scan(filepath.Join(a.Tree, Dir(a.Node)))
 	if err := cmp.Or(err1, err2); err != nil {
 		return n, fmt.Errorf("task %s: %w", name, err)
+	}
+	if desired.unsaved {
+		saves = append(saves, save{math.MaxUint64, time.Now()})
 	}
 	if n.text, n.task = f.text, lastTasks(all)[name]; len(saves) > 0 {
 		n.version = saves[len(saves)-1].version
@@ -181,7 +188,7 @@ func (a *Agent) planNamed(f File, s State) []Action {
 	switch {
 	case n.text != f.text: // saved again meanwhile, which brings another run
 	case len(tasks.Settings(f.text)) == 0: // created, and not written yet
-		if s.Now.Sub(f.Written) >= keepEnded {
+		if s.Now.Sub(s.Written) >= keepEnded {
 			step = Remove
 		}
 	case n.due:

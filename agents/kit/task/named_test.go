@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"etcpve/cfs/format/view"
 )
 
 // An operator saves requests in a plain directory, and drives the agent's loop by hand.
@@ -66,10 +68,11 @@ func (o *operator) save(pause time.Duration, name, text string) {
 
 func (o *operator) look(name string) (File, State) {
 	o.Helper()
-	f, err := o.agent.Desired(o.Context(), name)
+	f, err := o.agent.Desired(view.Dir(o.agent.Tree), name)
 	o.must(err)
-	s, err := o.agent.Observe(o.Context(), name)
+	s, err := o.agent.Observe(o.Context(), name, f)
 	o.must(err)
+	o.agent.Track(name, f, s)
 	return f, s
 }
 

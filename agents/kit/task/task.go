@@ -23,6 +23,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,6 +35,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/format/view"
 )
 
 // keepEnded is how long the file of a finished task stays, so that whoever
@@ -81,6 +83,7 @@ type Options struct {
 // An Agent runs the tasks of one node.
 type Agent struct {
 	Options
+	loop  func() *reconcile.Loop
 	self  host.Process
 	since int64 // when this agent was made
 	last  atomic.Uint32
@@ -102,7 +105,7 @@ func New(o Options) (*Agent, error) {
 		return nil, fmt.Errorf("task: %w", err)
 	}
 	a := &Agent{Options: o, self: self, since: time.Now().Unix(), seen: map[string]bool{}, ended: map[string]outcome{}}
-	a.recent = readActive(o.LogDir)
+	a.recent, a.loop = readActive(o.LogDir), sync.OnceValue(a.newLoop)
 	return a, nil
 }
 
@@ -110,8 +113,10 @@ func New(o Options) (*Agent, error) {
 func Dir(node string) string { return "nodes/" + node + "/tasks" }
 
 // Loop returns the loop of the agent.
-func (a *Agent) Loop() *reconcile.Loop {
-	return reconcile.New(a, reconcile.Options{
+func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
+
+func (a *Agent) newLoop() *reconcile.Loop {
+	return reconcile.NewLoop(a, reconcile.Options{
 		Name: "task", Tree: a.Tree, Node: a.Node, Log: a.Log, Parallel: maxTasks,
 		Settle: time.Millisecond, // every verb waits for that twice
 		Watches: []reconcile.Watch{{Dir: Dir(a.Node), Key: func(name string) (string, bool) {
@@ -163,45 +168,50 @@ func (a Action) String() string {
 
 // State is what the node knows of a task.
 type State struct {
-	Begun bool // by this process
-	Ended bool // and has come to its end
-	Alive bool // the agent that claimed it still runs, though it is another one
-	Now   time.Time
+	Begun   bool // by this process
+	Ended   bool // and has come to its end
+	Alive   bool // the agent that claimed it still runs, though it is another one
+	Now     time.Time
+	Written time.Time // when its file was last written
 
 	naming   naming // of a named request
 	isResult bool   // the task is the last one of a named request, and stays with it
 }
 
 // Desired reads the file of a task.
-func (a *Agent) Desired(_ context.Context, key string) (File, error) {
-	path := a.path(key)
-	text, err := os.ReadFile(path)
-	if os.IsNotExist(err) {
-		if a.present() {
-			a.usage.update(key, File{})
-		}
+func (a *Agent) Desired(v *view.View, key string) (File, error) {
+	path := Dir(a.Node) + "/" + key
+	text, err := v.Read(path)
+	if errors.Is(err, os.ErrNotExist) {
 		return File{}, nil
 	}
 	if err != nil {
 		return File{}, fmt.Errorf("task %s: %w", key, err)
 	}
 	f := parseFile(key, string(text))
-	a.usage.update(key, f)
-	if info, err := os.Stat(path); err == nil {
-		f.Written = info.ModTime()
-	}
+	f.unsaved = slices.Contains(v.Replaced(), path)
 	return f, nil
 }
 
+// Track counts a task towards the limits of its user.
+func (a *Agent) Track(key string, f File, _ State) {
+	if f.Name != "" || a.present() {
+		a.usage.update(key, f)
+	}
+}
+
 // Observe tells whether this process has begun the task.
-func (a *Agent) Observe(_ context.Context, key string) (State, error) {
+func (a *Agent) Observe(_ context.Context, key string, f File) (State, error) {
 	a.mu.Lock()
 	_, ended := a.ended[key]
-	s := State{Begun: a.seen[key], Ended: ended, Now: time.Now()}
+	s := State{Begun: a.seen[key], Ended: ended, Now: time.Now(), Written: time.Now()}
 	a.mu.Unlock()
+	if info, err := os.Stat(a.path(key)); err == nil && !f.unsaved {
+		s.Written = info.ModTime()
+	}
 	id, err := upid.Parse(key)
 	if err != nil {
-		s.naming, err = a.observeNamed(key)
+		s.naming, err = a.observeNamed(key, f)
 		return s, err
 	}
 	if !a.mine(id) {
@@ -221,7 +231,7 @@ func (a *Agent) Plan(f File, s State) []Action {
 	case f.isNamed():
 		return a.planNamed(f, s)
 	case f.Status != "" && !f.silenced():
-		if s.Now.Sub(f.Written) >= keepEnded && !s.isResult {
+		if s.Now.Sub(s.Written) >= keepEnded && !s.isResult {
 			return []Action{{Step: Remove, File: f}}
 		}
 		return nil
@@ -333,7 +343,7 @@ func (a *Agent) Report(key string, f File, s State, _ error) reconcile.Report {
 	case f.isNamed():
 		return a.reportNamed(f, s)
 	case f.UPID == (upid.UPID{}) && f.Status != "" && f.Request.Params[requestKey] == "": // refused
-		return reconcile.Report{Path: Dir(a.Node) + "/" + key, Content: []byte(f.text), Errors: []string{f.Status}, Again: max(time.Second, keepEnded-s.Now.Sub(f.Written))}
+		return reconcile.Report{Path: Dir(a.Node) + "/" + key, Content: []byte(f.text), Errors: []string{f.Status}, Again: max(time.Second, keepEnded-s.Now.Sub(s.Written))}
 	case f.Name == "" && !strings.HasPrefix(key, "UPID:") && !strings.HasPrefix(key, ownPrefix):
 		return reconcile.Report{Path: Dir(a.Node) + "/" + key}
 	case s.isResult:
@@ -343,7 +353,7 @@ func (a *Agent) Report(key string, f File, s State, _ error) reconcile.Report {
 	case f.Status == "":
 		return reconcile.Report{}
 	}
-	return reconcile.Report{Again: max(time.Second, keepEnded-s.Now.Sub(f.Written))}
+	return reconcile.Report{Again: max(time.Second, keepEnded-s.Now.Sub(s.Written))}
 }
 
 // claim renames the file called from, which holds a request, to its UPID, which has a number of its own.
@@ -371,4 +381,4 @@ func (a *Agent) claim(f File, from string) error {
 
 func (a *Agent) path(name string) string { return filepath.Join(a.Tree, Dir(a.Node), name) }
 
-var _ reconcile.Agent[File, State, Action] = (*Agent)(nil)
+var _ reconcile.Tracker[File, State] = (*Agent)(nil)

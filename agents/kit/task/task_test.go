@@ -190,15 +190,15 @@ func TestGivenUpRequestIsWithdrawn(t *testing.T) {
 func TestEndedTasksGoAfterAWhile(t *testing.T) {
 	a := &Agent{}
 	now := time.Now()
-	f := File{Name: "x", Status: "OK", Written: now.Add(-keepEnded / 2)}
-	if plan := a.Plan(f, State{Now: now}); plan != nil {
+	f, s := File{Name: "x", Status: "OK"}, State{Now: now, Written: now.Add(-keepEnded / 2)}
+	if plan := a.Plan(f, s); plan != nil {
 		t.Errorf("%v", plan)
 	}
-	if again := a.Report("x", f, State{Now: now}, nil).Again; again != keepEnded/2 {
+	if again := a.Report("x", f, s, nil).Again; again != keepEnded/2 {
 		t.Errorf("again after %v", again)
 	}
-	f.Written = now.Add(-keepEnded)
-	if plan := a.Plan(f, State{Now: now}); len(plan) != 1 || plan[0].Step != Remove {
+	s.Written = now.Add(-keepEnded)
+	if plan := a.Plan(f, s); len(plan) != 1 || plan[0].Step != Remove {
 		t.Errorf("%v", plan)
 	}
 }
