@@ -30,8 +30,10 @@ type Options struct {
 	Judge func(*method.Call, layout.Guest) privilege.Judge
 	// Rights are what a caller may do by now, for those who stay.
 	Rights func(method.Caller) (method.Rights, error)
-	// Ahead says what the agents of this node would do about a file, if the tree was this one.
-	Ahead func(ctx context.Context, tree, path string) ([]Outlook, error)
+	// PlanFile asks the running agents of this node what they would do if a file had another text.
+	PlanFile func(ctx context.Context, path, text string) []AgentPlan
+	// PlanFileOn asks another node for the same, and returns its response.
+	PlanFileOn func(ctx context.Context, node, path, text string) ([]method.Record, error)
 }
 
 // A domain is the functions of the methods.
@@ -64,7 +66,8 @@ func Table(o Options) []method.Method {
 		{At: "GET" + at + "/rejected", Text: "Show which saves a node has refused lately, and why.", Do: d.rejected, Columns: "time user file line key reason",
 			Keys: schema.Keys{"node": schema.Named("pve-node").Says("The node, by default the one that is asked.")}},
 		{At: "GET" + at + "/quorum", Text: "Tell any user whether this node has the quorum that saves need.", Do: d.quorum},
-		{At: "POST" + at + "/plan", Text: "Say what the agents would do if a file had another text.", Do: d.plan, Keys: file(text)},
+		{At: "POST" + at + "/plan", Text: "Show what the agents of all nodes would do if a file had another text.", Do: d.plan, Columns: "node agent key steps unknown",
+			Keys: file(text.With(schema.Keys{"node": schema.Named("pve-node").Says("Ask only the agents of this node.")}))},
 		{At: "GET" + at + "/events", Text: "Stream what is committed, as server-sent events.", Upgrade: d.events,
 			Keys: schema.Keys{"after": schema.Integer().Min(0).Says("Begin behind the event of this number.")}},
 	}...)

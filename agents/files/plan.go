@@ -3,26 +3,26 @@ package files
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
+	"io/fs"
+	"maps"
 	"slices"
-	"strings"
+	"sync"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
-// An Outlook is what one agent would do about a file.
-type Outlook struct {
-	Agent   string
-	Steps   []string // in their order
-	Pending []reconcile.Pending
-	Err     error // why it cannot tell
+// An AgentPlan is what one agent of this node would do about one of its keys.
+type AgentPlan struct {
+	Agent string
+	reconcile.KeyPlan
 }
 
-// plan asks the agents what they would do. Nothing is saved, and nothing is done.
+// plan asks the running agents of all nodes what they would do. Nothing is saved, and nothing is done.
 func (d domain) plan(ctx context.Context, c *method.Call) (any, error) {
 	name, err := d.named(c)
 	if err != nil {
@@ -35,68 +35,113 @@ func (d domain) plan(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if parts := strings.Split(name, "/"); len(parts) > 2 && parts[0] == "nodes" && parts[1] != d.Node {
-		c.Values["node"] = parts[1]
-		return nil, method.ErrElsewhere
-	}
 	after := guest.Reveal(name, c.Values["text"], before)
-	if said, err := d.fits(c, name, before, there, after); err != nil {
+	if said, err := d.checkSave(c, name, before, there, after, warnOfBroken); err != nil {
 		return said, err
 	}
-	tree, err := os.MkdirTemp("", "etcpve-plan")
+	online, err := d.planningNodes(c.Values["node"])
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(tree)
-	if err := d.imagine(tree, name, after); err != nil {
-		return nil, err
+	nodes := slices.Sorted(maps.Keys(online))
+	byNode := make([][]method.Record, len(nodes))
+	var asking sync.WaitGroup
+	for i, node := range nodes {
+		asking.Go(func() { byNode[i] = d.planOn(ctx, node, online[node], name, after) })
 	}
-	looks, err := d.Ahead(ctx, tree, name)
+	asking.Wait()
 	all := []method.Record{}
-	for _, o := range looks {
-		r := method.Record{"agent": o.Agent, "steps": append([]string{}, o.Steps...), "pending": waiting(o.Pending)}
-		if o.Err != nil {
-			r["errors"] = []method.Record{complaint(strings.ReplaceAll(o.Err.Error(), tree, "/etc/pve"))}
-		}
-		all = append(all, r)
+	if c.Values["node"] == "" {
+		all = append(all, d.brokenReferences(name, after)...)
 	}
-	return all, err
+	for _, r := range slices.Concat(byNode...) {
+		// The change may affect guests that the caller is not to know of.
+		path, _ := r["path"].(string)
+		if _, isGuest := layout.GuestOf(path); !isGuest || d.mayRead(c, path, "") == nil {
+			all = append(all, r)
+		}
+	}
+	return all, nil
 }
 
-// unseen are names at the root that no list shows, and that agents read.
-var unseen = []string{".status", ".vmlabels"}
-
-// imagine makes a tree that is as the real one, but for one file: links lead to all that is
-// beside it and above.
-func (d domain) imagine(tree, name, text string) error {
-	for dir := ""; ; {
-		entries, err := os.ReadDir(filepath.Join(d.Tree, dir))
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-		var names []string
-		for _, e := range entries {
-			names = append(names, e.Name())
-		}
-		if dir == "" {
-			names = append(names, unseen...)
-		}
-		rest := strings.TrimPrefix(strings.TrimPrefix(name, dir), "/")
-		next, _, deeper := strings.Cut(rest, "/")
-		slices.Sort(names)
-		for _, e := range slices.Compact(names) {
-			if e == next {
-				continue
-			}
-			if err := os.Symlink(filepath.Join(d.Tree, dir, e), filepath.Join(tree, dir, e)); err != nil {
-				return err
-			}
-		}
-		if dir = layout.Join(dir, next); !deeper {
-			return os.WriteFile(filepath.Join(tree, dir), []byte(text), 0o600)
-		}
-		if err := os.Mkdir(filepath.Join(tree, dir), 0o700); err != nil {
-			return err
-		}
+// brokenReferences returns an entry for the problems that a text would cause between files, if it does.
+func (d domain) brokenReferences(name, after string) []method.Record {
+	tree := view.Dir(d.Tree)
+	problems, err := refs.Check(tree, tree.With(map[string][]byte{name: []byte(after)}))
+	p := AgentPlan{Agent: "references"}
+	for _, problem := range slices.Concat(problems.Refused, problems.Warnings) {
+		p.Errors = append(p.Errors, problem.Error())
 	}
+	if err != nil {
+		p.Unknown = err.Error()
+	}
+	if p.IsEmpty() {
+		return nil
+	}
+	return []method.Record{planRecord(d.Node, p)}
+}
+
+// planningNodes returns the members of the cluster, or only one of them, and whether each is online.
+func (d domain) planningNodes(only string) (map[string]bool, error) {
+	members, err := view.Dir(d.Tree).Members()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	online := map[string]bool{}
+	for name, node := range members.Nodes {
+		online[name] = node.Online
+	}
+	if online[d.Node] = true; only == "" {
+		return online, nil
+	}
+	if _, isMember := online[only]; !isMember {
+		return nil, method.Unfit(map[string]string{"node": "no such cluster node '" + only + "'"})
+	}
+	return map[string]bool{only: online[only]}, nil
+}
+
+// planOn returns the plans of one node's agents.
+func (d domain) planOn(ctx context.Context, node string, online bool, name, text string) (all []method.Record) {
+	if node == d.Node {
+		for _, p := range d.PlanFile(ctx, name, text) {
+			all = append(all, planRecord(node, p))
+		}
+		return all
+	}
+	err := errors.New("the node is offline")
+	if online {
+		all, err = d.PlanFileOn(ctx, node, name, text)
+	}
+	if err != nil {
+		return []method.Record{planRecord(node, AgentPlan{"all", reconcile.KeyPlan{Unknown: err.Error()}})}
+	}
+	return all
+}
+
+func planRecord(node string, p AgentPlan) method.Record {
+	steps, actions, errs := []string{}, []method.Record{}, []method.Record{}
+	for _, s := range p.Steps {
+		action := method.Record{"object": s.Object, "verb": s.Verb, "reason": s.Reason, "interrupts": 0, "destroys": 0}
+		if s.Interrupts {
+			action["interrupts"] = 1
+		}
+		if s.Destroys {
+			action["destroys"] = 1
+		}
+		steps, actions = append(steps, s.Text), append(actions, action)
+	}
+	r := method.Record{"node": node, "agent": p.Agent, "steps": steps, "actions": actions, "pending": waiting(p.Pending)}
+	r.Put("key", p.Key)
+	r.Put("path", p.Path)
+	r.Put("unknown", p.Unknown)
+	for _, text := range p.Errors {
+		errs = append(errs, complaint(text))
+	}
+	if p.Unknown != "" { // a client that does not know the field must not take this for an empty plan
+		errs = append(errs, method.Record{"reason": "unknown: " + p.Unknown})
+	}
+	if len(errs) > 0 {
+		r["errors"] = errs
+	}
+	return r
 }

@@ -69,7 +69,7 @@ type strictness bool
 
 const (
 	refuseBroken strictness = true
-	warnOfBroken strictness = false // for an undo, which brings files back one at a time
+	warnOfBroken strictness = false // for a plan, and for an undo, which brings files back one at a time
 )
 
 // replace saves a file over what it said, if the caller may and the checker takes it.
@@ -104,12 +104,8 @@ func (d domain) replace(c *method.Call, name string, strict strictness, change f
 	return method.Record{"path": name, "digest": section.Digest(after), "warnings": doubts}, nil
 }
 
-// fits refuses a text that the checker does not take, with its words, or that the caller
+// checkSave refuses a text that the checker does not take, with its words, or that the caller
 // may not save. Else it returns what the checker doubts.
-func (d domain) fits(c *method.Call, name, before string, there bool, after string) (said any, err error) {
-	return d.checkSave(c, name, before, there, after, refuseBroken)
-}
-
 func (d domain) checkSave(c *method.Call, name, before string, there bool, after string, strict strictness) (said any, err error) {
 	problems, doubts := format.Check(name, []byte(after))
 	if len(problems) > 0 {

@@ -29,7 +29,6 @@ import (
 	ha "etcpve/agents/ha/node"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/node/acme"
 	"etcpve/agents/qemu/archive/inside"
@@ -147,9 +146,6 @@ func (p place) catalog() storage.Catalog {
 type agent interface {
 	Run(ctx context.Context) error
 }
-
-// A planner is an agent that can be asked for its plan.
-type planner interface{ Loop() *reconcile.Loop }
 
 // A leaver is an agent that has to end in order, while all others still run.
 type leaver interface {
@@ -326,7 +322,7 @@ func runAgents(ctx context.Context, p place, name string, args []string) int {
 	switch {
 	case err != nil:
 	case p.dryRun:
-		err = preview(ctx, made)
+		err = p.printPlans(ctx, made)
 	default:
 		err = supervise(ctx, p, made, log)
 	}
@@ -366,6 +362,7 @@ func supervise(ctx context.Context, p place, made map[string]agent, log *slog.Lo
 	failed := make(chan error, len(made))
 	var all sync.WaitGroup
 	for name, a := range made {
+		all.Go(func() { p.servePlans(running, name, a, log) })
 		all.Go(func() {
 			if err := a.Run(running); err != nil {
 				failed <- fmt.Errorf("%s: %w", name, err)
@@ -388,28 +385,6 @@ func supervise(ctx context.Context, p place, made map[string]agent, log *slog.Lo
 	end()
 	all.Wait()
 	log.Info("agents ended", "node", p.Node)
-	return err
-}
-
-// preview prints the plans of agents.
-func preview(ctx context.Context, made map[string]agent) (err error) {
-	for _, name := range slices.Sorted(maps.Keys(made)) {
-		p, ok := made[name].(planner)
-		if !ok {
-			continue
-		}
-		e := p.Loop().Preview(ctx, func(key string, plan []string, failure error) {
-			for _, action := range plan {
-				fmt.Printf("%s %s: %s\n", name, key, action)
-			}
-			if failure != nil {
-				fmt.Printf("%s %s: error: %v\n", name, key, failure)
-			}
-		})
-		if e != nil {
-			err = e
-		}
-	}
 	return err
 }
 

@@ -48,7 +48,7 @@ func (a *api) do(verb, path, form string) {
 	})
 }
 
-// plans asks what a change would do to the running VM, beside the agent that has it.
+// plans asks what a change would do to the running VM, which the agent that has it answers.
 func (a *api) plans() {
 	a.Helper()
 	text, err := os.ReadFile(filepath.Join(a.tree, example))

@@ -2,10 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 
@@ -56,33 +53,9 @@ func (p place) filesFor(who *access.Authenticator, log *slog.Logger) files.Optio
 			}
 			return rules, err
 		},
-		Ahead: func(ctx context.Context, tree, path string) ([]files.Outlook, error) {
-			return p.ahead(ctx, tree, path, log)
+		PlanFile: p.planFile,
+		PlanFileOn: func(ctx context.Context, node, path, text string) ([]method.Record, error) {
+			return p.planFileOn(ctx, who, node, path, text)
 		},
 	}
-}
-
-// ahead says what the agents that plan by files would do about one if the tree was another
-// one.
-func (p place) ahead(ctx context.Context, tree, path string, log *slog.Logger) (all []files.Outlook, err error) {
-	p.Tree, p.dryRun = tree, true
-	made, table := map[string]planner{"firewall": p.newFirewall(log), "storage": p.newStorage(log)}, p.kinds(log)
-	for _, kind := range table.Names() {
-		a, e := table[kind].Agent()
-		if e != nil {
-			err = errors.Join(err, e)
-			continue
-		}
-		made[string(kind)] = a
-		if c, ok := a.(interface{ Close() }); ok {
-			defer c.Close()
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(made)) {
-		steps, pending, e := made[name].Loop().Ahead(ctx, path)
-		if len(steps)+len(pending) > 0 || e != nil {
-			all = append(all, files.Outlook{Agent: name, Steps: steps, Pending: pending, Err: e})
-		}
-	}
-	return all, err
 }

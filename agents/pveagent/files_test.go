@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/agents/kit/planner"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/rest/resttest"
 )
 
@@ -206,35 +209,65 @@ func TestRefusedSavesAreShownToWhoMayReadTheFile(t *testing.T) {
 	}
 }
 
-// TestPlanOfASaveThatIsNotMade asks the agent of VMs about a new text.
+// awaitEmptyPlan waits until a running agent knows that it has no step to take.
+func (n *node) awaitEmptyPlan(name string, files map[string][]byte) {
+	n.Helper()
+	n.await(name+" plans nothing for an unchanged tree", func() bool {
+		plans, err := planner.Ask(n.Context(), n.place().planSocket(name), files)
+		return err == nil && !slices.ContainsFunc(plans, func(p reconcile.KeyPlan) bool { return len(p.Steps) > 0 || p.Unknown != "" })
+	})
+}
+
+// TestPlanOfASaveThatIsNotMade asks the agents of VMs and storages, while the others do not run.
 func TestPlanOfASaveThatIsNotMade(t *testing.T) {
 	d := newDesk(t)
-	d.write(example, "memory: 256\n")
-	d.write("power/100", "running\n")
-	var plans []struct {
-		Agent  string
-		Steps  []string
-		Errors []struct{ Reason string }
+	storages := "dir: local\n\tdisable\n\tpath /x\n\ndir: first\n\tpath " + d.dir + "/first\n\tcontent iso,snippets\n\n"
+	d.write("storage.cfg", storages)
+	d.write(example, "memory: 256\nhookscript: first:snippets/hook\n")
+	p, log := place{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true}, slog.New(slog.DiscardHandler)
+	made, err := makeAgents(p, []string{"qemu", "storage"}, log)
+	d.must(err)
+	ctx, end := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- supervise(ctx, p, made, log) }()
+	defer func() { end(); d.must(<-ended) }()
+	for name := range made {
+		d.awaitEmptyPlan(name, nil)
 	}
-	d.get(&plans, resttest.Ann, "POST plan", "path", "power/100", "text", "stopped\n")
-	t.Logf("%+v", plans)
-	d.get(&plans, resttest.Ann, "POST plan", "path", example, "text", "memory: 128\n")
-	t.Logf("%+v", plans)
-	if len(plans) != 1 || plans[0].Agent != "qemu" || len(plans[0].Steps) == 0 {
-		t.Errorf("%+v", plans)
+	for _, c := range []struct{ who, path, text, want string }{
+		{resttest.Ann, "power/100", "running\n", "qemu 100 [start] [{vm 100 start 0}] []"},
+		{resttest.Ann, "power/100", "stopped\n", ""},
+		{resttest.Root, "storage.cfg", storages, ""},
+		{resttest.Root, "storage.cfg", storages + "dir: more\n\tpath " + d.dir + "/more\n", "storage storage.cfg [activate storage more] [{storage more activate 0}] []"},
+		{resttest.Root, "storage.cfg", "dir: local\n\tdisable\n\tpath /x\n",
+			"references  [] [] [{" + example + "}]; storage storage.cfg [deactivate storage first] [{storage first deactivate 1}] []"},
+	} {
+		var plans []struct {
+			Node, Agent, Key, Unknown string
+			Steps                     []string
+			Errors                    []struct{ File string }
+			Actions                   []struct {
+				Object, Verb string
+				Interrupts   int
+			}
+		}
+		d.get(&plans, c.who, "POST plan", "path", c.path, "text", c.text)
+		var got, unknown []string
+		for _, p := range plans {
+			if p.Node == "n1" && p.Unknown == "the agent is not running" && len(p.Errors) == 1 {
+				unknown = append(unknown, p.Agent)
+			} else {
+				got = append(got, fmt.Sprint(p.Agent, " ", p.Key, " ", p.Steps, p.Actions, p.Errors))
+			}
+		}
+		if strings.Join(got, "; ") != c.want {
+			t.Errorf("%s with %q: got %q, want %q", c.path, c.text, got, c.want)
+		}
+		if want := slices.DeleteFunc(planningAgents(), func(name string) bool { return made[name] != nil }); !slices.Equal(unknown, want) {
+			t.Errorf("%s: got %v as unknown, want %v", c.path, unknown, want)
+		}
 	}
-	d.get(&plans, resttest.Root, "POST plan", "path", "storage.cfg", "text", "dir: more\n\tpath "+d.dir+"/more\n\tcontent iso\n")
-	if len(plans) != 1 || plans[0].Agent != "storage" || !slices.Contains(plans[0].Steps, "activate storage more") {
-		t.Errorf("%+v", plans)
-	}
-	d.get(&plans, resttest.Root, "POST plan", "path", "firewall/cluster.fw", "text", "[OPTIONS]\nenable: 1\n")
-	if len(plans) != 1 || plans[0].Agent != "firewall" || len(plans[0].Steps) == 0 {
-		t.Errorf("%+v", plans)
-	}
-	if kept, err := os.ReadDir(filepath.Join(d.run, "pve-firewall/good")); err == nil {
-		t.Errorf("a plan is kept as good rules: %v", kept)
-	}
-	if text, err := os.ReadFile(filepath.Join(d.tree, example)); string(text) != "memory: 256\n" {
+	if text, err := os.ReadFile(filepath.Join(d.tree, "storage.cfg")); string(text) != storages {
 		t.Errorf("a plan has changed the file: %q, %v", text, err)
 	}
 }

@@ -72,7 +72,7 @@ func (v vms) Agent() (kinds.Agent, error) { return v.agent() }
 
 func (v vms) agent() (*qemu.Agent, error) {
 	return qemu.New(qemu.Options{
-		Tree: v.Tree, Node: v.Node, RunDir: v.guestRun(), Locks: v.guestLocks(), NoKVM: v.noKVM, Sealed: v.sealed, Aside: v.dryRun, Boot: v.boot(layout.QEMU, v.log),
+		Tree: v.Tree, Node: v.Node, RunDir: v.guestRun(), Locks: v.guestLocks(), NoKVM: v.noKVM, Sealed: v.sealed, Boot: v.boot(layout.QEMU, v.log),
 		Free: v.catalog(), Volumes: storages.Resolver{Catalog: v.catalog()}, Log: v.log,
 		Storage: func(id string) error { _, _, err := v.catalog().Find(id); return err },
 	})

@@ -74,11 +74,7 @@ func (g *guest) connect(ctx context.Context) (*monitor.Monitor, error) {
 	if m := g.monitor(); m != nil {
 		return m, nil
 	}
-	socket := "qmp-event"
-	if g.agent.Aside {
-		socket = "qmp"
-	}
-	m, err := monitor.Dial(ctx, cmdline.RunFile(g.agent.RunDir, g.vmid, socket))
+	m, err := monitor.Dial(ctx, cmdline.RunFile(g.agent.RunDir, g.vmid, "qmp-event"))
 	if err != nil {
 		return nil, err
 	}

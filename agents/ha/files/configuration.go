@@ -22,7 +22,7 @@ var kinds = map[string]layout.Kind{"vm": layout.QEMU, "ct": layout.LXC}
 // Homes returns a function that names the node of a service's guest, "" if there is none. Its
 // answers are all of one moment.
 func (t Tree) Homes() (func(sid string) string, error) {
-	guests, err := guest.All(t.Root)
+	guests, err := t.guests()
 	byVMID := make(map[uint32]*layout.Guest, len(guests))
 	for i, g := range guests {
 		byVMID[g.VMID] = &guests[i]
@@ -35,6 +35,13 @@ func (t Tree) Homes() (func(sid string) string, error) {
 		}
 		return ""
 	}, err
+}
+
+func (t Tree) guests() ([]layout.Guest, error) {
+	if t.View != nil {
+		return t.View.Guests()
+	}
+	return guest.All(t.Root)
 }
 
 // Configured returns the configured resources whose guest exists. An option

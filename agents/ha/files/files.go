@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/ha"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -31,7 +32,10 @@ const (
 )
 
 // A Tree is a mounted cluster file system, or any directory laid out like it.
-type Tree struct{ Root string }
+type Tree struct {
+	Root string
+	View *view.View // if set, files are read from it and not from Root
+}
 
 // Mistakes are what could not be understood in a file. They come with what
 // could: a mistake in one place does not stop the rest from being cared for.
@@ -52,6 +56,9 @@ func LRMStatus(node string) string { return "nodes/" + node + "/lrm_status" }
 
 // Read returns a file's text; a file that does not exist is empty.
 func (t Tree) Read(name string) (string, error) {
+	if t.View != nil {
+		return t.View.Text(name)
+	}
 	text, err := os.ReadFile(filepath.Join(t.Root, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil

@@ -18,7 +18,7 @@ import (
 
 func treeOf(t *testing.T, content map[string]string) Tree {
 	t.Helper()
-	tree := Tree{t.TempDir()}
+	tree := Tree{Root: t.TempDir()}
 	for name, text := range content {
 		if err := tree.Write(name, text); err != nil {
 			t.Fatal(err)

@@ -1,12 +1,14 @@
 package endpoint
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"net/url"
 	"os"
 	"path/filepath"
 
@@ -62,6 +64,25 @@ func Node(tree, node string) (c *Client, host string, err error) {
 		return nil, "", err
 	}
 	return New(at.IP, Port, fingerprint), net.JoinHostPort(at.IP, Port), nil
+}
+
+// A Signer makes the ticket and the CSRF token of a user.
+type Signer interface {
+	Ticket(user string) (string, error)
+	CSRFToken(user string) (string, error)
+}
+
+// NodeAs returns a client of another node of the cluster that is logged in as a user.
+func NodeAs(tree, node, user string, signer Signer) (*Client, error) {
+	ticket, e1 := signer.Ticket(user)
+	token, e2 := signer.CSRFToken(user)
+	c, _, e3 := Node(tree, node)
+	if err := cmp.Or(e3, e1, e2); err != nil {
+		return nil, err
+	}
+	c.Header.Set("Cookie", "PVEAuthCookie="+url.QueryEscape(ticket))
+	c.Header.Set("CSRFPreventionToken", token)
+	return c, nil
 }
 
 // NodeFingerprint is that of the certificate with which a node serves its API.

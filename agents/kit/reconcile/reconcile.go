@@ -132,42 +132,6 @@ func (l *Loop) Run(ctx context.Context) error {
 	}
 }
 
-// Preview calls print with the plan of every key that has one, in order of keys, and applies nothing.
-func (l *Loop) Preview(ctx context.Context, print func(key string, plan []string, err error)) error {
-	plans, err := l.PlanFiles(ctx, nil)
-	for _, p := range plans {
-		var steps []string
-		for _, step := range p.Steps {
-			steps = append(steps, step.Text)
-		}
-		var failure error
-		if text := strings.Join(p.Errors, "; ") + p.Unknown; text != "" {
-			failure = errors.New(text)
-		}
-		print(p.Key, steps, failure)
-	}
-	return err
-}
-
-// Ahead returns the plan of the keys that a file concerns, and what would wait then. It
-// applies nothing.
-func (l *Loop) Ahead(ctx context.Context, path string) (plan []string, pending []Pending, err error) {
-	keys := keysNamedBy(l.Watches, path)
-	if len(l.Watches) == 0 && path == l.Name+".cfg" {
-		keys = []string{path}
-	}
-	for _, key := range slices.DeleteFunc(keys, func(key string) bool { return key == "" }) {
-		p := l.runner.preview(ctx, key, nil)
-		for _, step := range p.Steps {
-			plan = append(plan, step.Text)
-		}
-		if pending = append(pending, p.Pending...); len(p.Errors) > 0 || p.Unknown != "" {
-			err = errors.Join(err, errors.New(strings.Join(p.Errors, "; ")+p.Unknown))
-		}
-	}
-	return plan, pending, err
-}
-
 // rescan has every key looked at.
 func (l *Loop) rescan(ctx context.Context) {
 	l.status.rescans.Add(1)

@@ -17,21 +17,11 @@ import (
 
 // elsewhere asks another node, as root.
 func (p Node) elsewhere(ctx context.Context, m *method.Method, path string, c *method.Call) (answer any, err error) {
-	peer, _, err := endpoint.Node(p.Tree, c.Values["node"])
+	peer, err := endpoint.NodeAs(p.Tree, c.Values["node"], method.Administrator.User, p.Who)
 	if err != nil {
 		return nil, err
 	}
 	defer peer.Close()
-	ticket, err := p.Who.Ticket(method.Administrator.User)
-	if err != nil {
-		return nil, err
-	}
-	token, err := p.Who.CSRFToken(method.Administrator.User)
-	if err != nil {
-		return nil, err
-	}
-	peer.Header.Set("Cookie", "PVEAuthCookie="+url.QueryEscape(ticket))
-	peer.Header.Set("CSRFPreventionToken", token)
 	form := url.Values{}
 	for name := range c.Values {
 		if m.Keys[name] != nil && !slices.Contains(method.Names(m.Path()), name) {

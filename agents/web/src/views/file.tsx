@@ -22,7 +22,7 @@ type Complaint = { line?: number; key?: string; reason: string };
 type Stored = { path: string; text: string; digest: string };
 export type FileStatus = { state: string; facts?: { key: string; value: string }[]; pending?: Complaint[]; errors?: Complaint[] };
 type Version = { version: number; time: number; user: string; node: string; gone?: number; lines?: string[] };
-type Plan = { agent: string; steps: string[]; pending: Complaint[]; errors?: Complaint[] };
+type Plan = { node: string; key?: string; agent: string; steps: string[]; pending: Complaint[]; errors?: Complaint[] };
 
 export const configFile = (g: Resource) => `nodes/${g.node}/${g.type === "lxc" ? "lxc" : "qemu-server"}/${g.vmid}.conf`;
 
@@ -108,8 +108,8 @@ const Plans = ({ of }: { of: Plan[] }) => (
 	<div role="status">
 		{of.length === 0 && t("nothingToDo")}
 		{of.map((p) => (
-			<div key={p.agent}>
-				<b>{p.agent}</b>: {p.steps.join(", ")}
+			<div key={`${p.node} ${p.agent} ${p.key}`}>
+				<b>{[p.node, p.agent, p.key].filter(Boolean).join(" ")}</b>: {p.steps.join(", ")}
 				<Complaints of={p.errors} />
 				<Complaints of={p.pending} mild />
 			</div>

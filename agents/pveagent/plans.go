@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"etcpve/agents/files"
+	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/planner"
+	"etcpve/agents/kit/reconcile"
+)
+
+// plannerOf returns what answers for the plans of an agent, nil for one that applies no files.
+func plannerOf(a agent) planner.Planner {
+	switch a := a.(type) {
+	case interface{ Loop() *reconcile.Loop }:
+		return a.Loop()
+	case planner.Planner:
+		return a
+	}
+	return nil
+}
+
+// planSocket is where a running agent answers for its plans.
+func (p place) planSocket(name string) string {
+	return filepath.Join(p.ownRun(), "plans", p.Node+"."+name)
+}
+
+// servePlans answers for the plans of an agent until ctx ends. The agent works without that, too.
+func (p place) servePlans(ctx context.Context, name string, a agent, log *slog.Logger) {
+	plans := plannerOf(a)
+	if plans == nil {
+		return
+	}
+	l, err := planner.Listen(p.planSocket(name))
+	if err != nil {
+		log.Warn("the agent cannot be asked for plans", "agent", name, "err", err)
+		return
+	}
+	planner.Serve(ctx, l, plans)
+}
+
+// planFile asks the running agents of this node what they would do if a file had another text.
+func (p place) planFile(ctx context.Context, path, text string) (all []files.AgentPlan) {
+	names := planningAgents()
+	byAgent := make([][]reconcile.KeyPlan, len(names))
+	var asking sync.WaitGroup
+	for i, name := range names {
+		asking.Go(func() {
+			var err error
+			if byAgent[i], err = planner.Ask(ctx, p.planSocket(name), map[string][]byte{path: []byte(text)}); err != nil {
+				byAgent[i] = []reconcile.KeyPlan{{Unknown: err.Error()}}
+			}
+		})
+	}
+	asking.Wait()
+	for i, plans := range byAgent {
+		for _, plan := range plans {
+			all = append(all, files.AgentPlan{Agent: names[i], KeyPlan: plan})
+		}
+	}
+	return all
+}
+
+// planFileOn is planFile on another node, which is asked through its API as root.
+func (p place) planFileOn(ctx context.Context, signer endpoint.Signer, node, path, text string) (all []method.Record, err error) {
+	peer, err := endpoint.NodeAs(p.Tree, node, method.Administrator.User, signer)
+	if err != nil {
+		return nil, err
+	}
+	defer peer.Close()
+	peer.Timeout = planner.Timeout + 5*time.Second
+	err = peer.Ask(ctx, http.MethodPost, "etcpve/plan", url.Values{"node": {node}, "path": {path}, "text": {text}}, &all)
+	return all, err
+}
+
+// printPlans prints what agents would do about the tree as it is. It asks those that run, because
+// they hold the connections to the guests.
+func (p place) printPlans(ctx context.Context, made map[string]agent) (failure error) {
+	for _, name := range slices.Sorted(maps.Keys(made)) {
+		own := plannerOf(made[name])
+		if own == nil {
+			continue
+		}
+		plans, err := planner.Ask(ctx, p.planSocket(name), nil)
+		if errors.Is(err, planner.ErrNotRunning) || errors.Is(err, fs.ErrPermission) {
+			plans, err = own.PlanFiles(ctx, nil)
+		}
+		if err != nil {
+			failure = errors.Join(failure, fmt.Errorf("%s: %w", name, err))
+		}
+		for _, plan := range plans {
+			for _, step := range plan.Steps {
+				fmt.Printf("%s %s: %s\n", name, plan.Key, step.Text)
+			}
+			for _, text := range append(plan.Errors, plan.Unknown) {
+				if text != "" {
+					fmt.Printf("%s %s: error: %s\n", name, plan.Key, text)
+				}
+			}
+		}
+	}
+	return failure
+}

@@ -1,0 +1,37 @@
+package main
+
+import (
+	"maps"
+	"slices"
+)
+
+// A role describes an agent to operators.
+type role struct {
+	plans bool   // it applies files, and so is asked for plans
+	text  string // what it does; pveagent(8) lists it
+	page  string // the manual that says more, as NAME SECTION
+}
+
+// roles has a row for each agent.
+var roles = map[string]role{
+	"access":      {true, "Replaces the key that signs tickets (priv/authkey.key and authkey.pub) once a day, on one of the nodes. The previous key stays in authkey.pub.old.", ""},
+	"certificate": {true, "Renews the node's ACME certificate before it expires, for the domains in nodes/NODE/config.", "pvenode 1"},
+	"datastores":  {false, "Serves the datastores that have the option serve to backup clients, on port 8007 of all addresses.", "storage.cfg 5"},
+	"firewall":    {true, "Applies the rules in firewall/, sdn/firewall/ and nodes/NODE/host.fw to the packet filter of the node and its guests.", "pve-firewall 8"},
+	"ha":          {true, "Runs the CRM and the LRM of high availability for the resources in ha/.", "ha-manager 1"},
+	"jobs":        {true, "Starts the backup, pull and realm sync jobs of jobs.cfg and vzdump.cron when they are due.", "jobs.cfg 5"},
+	"lxc":         {true, "Starts, stops and changes containers according to nodes/NODE/lxc/ and power/.", "pct.conf 5"},
+	"qemu":        {true, "Starts, stops and changes virtual machines according to nodes/NODE/qemu-server/ and power/.", "qm.conf 5"},
+	"rest":        {false, "Serves the API and the web interface on port 8006 of all addresses, with the certificate nodes/NODE/pveproxy-ssl.pem, or else pve-ssl.pem.", ""},
+	"spice":       {false, "Runs the proxy on port 3128 by which SPICE clients such as remote-viewer reach the guests and shells of all nodes. The web interface and /api2/spiceconfig/nodes/NODE/qemu/VMID/spiceproxy provide the connection file.", ""},
+	"statistics":  {false, "Samples the node and its storages, and keeps the round-robin files of the cluster.", "etcpve-statistics 7"},
+	"storage":     {true, "Activates and deactivates the storages of storage.cfg, and reports their usage.", "storage.cfg 5"},
+	"task":        {true, "Runs the tasks that files in nodes/NODE/tasks/ request.", "etcpve 7"},
+	"users":       {false, "Decides what the node's Unix users may do with the mounted files.", "pmxcfs 8"},
+	"wishes":      {true, "Allocates the volumes and MAC addresses that a guest's file asks for, as in 'scsi1: local:32', and writes them into the file.", "etcpve 7"},
+}
+
+// planningAgents returns the sorted names of the agents that are asked for plans.
+func planningAgents() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(roles)), func(name string) bool { return !roles[name].plans })
+}
