@@ -69,10 +69,10 @@ var classifiers = []string{"agents/guest/privilege", "agents/qemu/live/hotplug",
 // readIndirectly are options whose name does not stand as a word in Go code. Each has the file that
 // acts on it, and a piece of that file.
 var readIndirectly = map[string][2]string{
-	`enable-s[34]`:  {"agents/qemu/machine/cmdline/cmdline.go", `"enable-"+state`},
-	`keep-[a-z]+ly`: {"agents/storage/prune.go", `"keep-daily"`},
-	`color-map`:     {"agents/web/src/live.ts", `"color-map"`},
-	`consent-text`:  {"agents/web/src/views/login.tsx", `consent`},
+	`enable-s[34]`:         {"agents/qemu/machine/cmdline/cmdline.go", `"enable-"+state`},
+	`keep-(last|[a-z]+ly)`: {"agents/storage/prune.go", `"keep-daily"`},
+	`color-map`:            {"agents/web/src/live.ts", `"color-map"`},
+	`consent-text`:         {"agents/web/src/views/login.tsx", `consent`},
 	`link0|address|priority|votes|apiversion|new_node_ip`: {"agents/cluster/methods/membership.go", `"--"+name+"="+value`},
 	`timeframe|cf|ds`: {"agents/statistics/roundrobin/graph.go", `"timeframe"`},
 	`replicate`:       {"agents/replication/volumes.go", `"replicate"`}, // each job says that it is not run
