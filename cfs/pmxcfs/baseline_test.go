@@ -6,10 +6,13 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // BenchmarkSaveAgainstBaseline alternates saves of guest files between this pmxcfs and the program
-// that BASELINE names, and reports the medians. Each tree's status has been read, so references are indexed.
+// that BASELINE names, and reports the medians and the ratio of the daemons' CPU times.
+// Each tree's status has been read, so references are indexed.
 func BenchmarkSaveAgainstBaseline(b *testing.B) {
 	if os.Getenv("BASELINE") == "" {
 		b.Skip("BASELINE names no other pmxcfs")
@@ -36,6 +39,7 @@ func BenchmarkSaveAgainstBaseline(b *testing.B) {
 				}
 				_, _ = os.ReadFile(n.path(".status/storage.cfg")) // there may be none
 			}
+			cpu, cpuOfBaseline := nodes[0].cpuTime(), nodes[1].cpuTime()
 			var took [2][]time.Duration
 			for i := guests; b.Loop(); i++ {
 				for _, k := range []int{i % 2, 1 - i%2} {
@@ -47,6 +51,17 @@ func BenchmarkSaveAgainstBaseline(b *testing.B) {
 			b.ReportMetric(median(0)/1e3, "µs/save")
 			b.ReportMetric(median(1)/1e3, "µs/baseline")
 			b.ReportMetric(median(0)/median(1), "ratio")
+			b.ReportMetric(float64(nodes[0].cpuTime()-cpu)/float64(nodes[1].cpuTime()-cpuOfBaseline), "CPU-ratio")
 		})
 	}
+}
+
+// cpuTime returns the CPU time that the daemon has used.
+func (n *node) cpuTime() time.Duration {
+	var used unix.Timespec
+	clock := int32(^n.cmd.Process.Pid<<3 | 2) // as clock_getcpuclockid(3) returns it
+	if err := unix.ClockGettime(clock, &used); err != nil {
+		n.t.Fatal(err)
+	}
+	return time.Duration(used.Nano())
 }
