@@ -163,7 +163,8 @@ func restoreEqualsSource(t *testing.T, o filetree.Options, modes ...string) {
 			root := n.restore(backup)
 			n.same(mode+" "+cmp.Or(detect, "tar"), want[without], filetree.Describe(t, root+"/tree", without))
 			id := filepath.Base(filepath.Dir(root))
-			n.must(n.at.Catalog.Free(t.Context(), "local:"+id+"/"+filepath.Base(root))) // in spite of immutable files
+			vmid, _ := layout.ParseVMID(id)
+			n.must(n.at.Catalog.For(vmid).Free(t.Context(), "local:"+id+"/"+filepath.Base(root))) // in spite of immutable files
 			if without.Flags = true; detect == "" && o.Shift == 0 {
 				n.sh(`mkdir "$1.d"; tar -xpf "$1" -C "$1.d" --numeric-owner --acls --xattrs --xattrs-include='*'`, backup)
 				n.same(mode+", unpacked by GNU tar", want[without], filetree.Describe(t, backup+".d/tree", without))

@@ -48,9 +48,14 @@ func (c Catalog) ActivePath(ctx context.Context, text, snapshot string) (string,
 	if err := c.CheckDrive(guest.Volume{Kind: layout.LXC, Volume: text}); err != nil {
 		return "", err
 	}
-	if snapshot == "" {
-		if err := c.guard(ctx, text, Write); err != nil {
-			return "", err
+	if snapshot == "" && c.Guest != 0 {
+		// Volumes that the guest does not name are those that its task is creating, or has checked.
+		u, err := c.usageNow(ctx, text, Write)
+		if _, named := u.claimantOf(c.Guest); err == nil && named {
+			err = c.decide(u, Write)
+		}
+		if err != nil {
+			return "", fmt.Errorf("volume '%s': %w", text, err)
 		}
 	}
 	if err := c.ActivateVolumes(ctx, snapshot, text); err != nil {

@@ -175,6 +175,10 @@ func (c Catalog) CheckDrives(ctx context.Context, config *guest.Config, exact bo
 		if err != nil {
 			return nil, err
 		}
+		if me, _ := u.claimantOf(config.VMID); !me.has(m.Key) { // the line is not saved yet
+			u.named = slices.DeleteFunc(u.named, func(g claimant) bool { return g.VMID == config.VMID })
+			u.named = append(u.named, claimant{inventory.Describe(c.Node, config), []inventory.Mention{m}, u.vmid == config.VMID})
+		}
 		if err := c.For(config.VMID).decide(u, Write); err != nil {
 			refused[m.Key] = fmt.Errorf("volume '%s': %w", m.Volume, err)
 		}

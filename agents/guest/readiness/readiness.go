@@ -8,12 +8,10 @@ package readiness
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	book "etcpve/agents/guest"
+	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
@@ -79,9 +77,9 @@ func (f *Findings) warn(format string, args ...any) {
 	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
 }
 
-// Check looks at a guest. inEffect has the settings of a running guest, and is nil for a stopped
-// one. While the guest is about to start or to stop, nothing is probed, so that it does not wait.
-func (c *Checker) Check(ctx context.Context, files Files, inEffect map[string]string, changesState bool) (f Findings) {
+// Check looks at a guest, which runs with the settings inEffect or not at all, and is to have a power
+// state. While the guest is about to start or to stop, nothing is probed, so that it does not wait.
+func (c *Checker) Check(ctx context.Context, files Files, running bool, inEffect map[string]string, wanted power.State) (f Findings) {
 	if c == nil || files.Config == nil {
 		return f
 	}
@@ -90,7 +88,11 @@ func (c *Checker) Check(ctx context.Context, files Files, inEffect map[string]st
 		c.checkLock(config, &f) // the volumes may be in the middle of a change
 		return f
 	}
-	checkRequests(files, inEffect != nil, changesState, &f)
+	changesState := running && wanted == power.Stopped || !running && wanted.On()
+	if !running {
+		inEffect = nil
+	}
+	checkRequests(files, running, changesState, &f)
 	if changesState {
 		return f
 	}
@@ -101,25 +103,5 @@ func (c *Checker) Check(ctx context.Context, files Files, inEffect map[string]st
 	c.checkVolumes(ctx, config, inEffect, &f)
 	c.checkHost(ctx, config, &f)
 	c.checkSnapshots(ctx, config, &f)
-	c.checkIdentity(files, &f)
 	return f
-}
-
-// checkIdentity warns of MAC addresses and UUIDs that were copied from another guest.
-func (c *Checker) checkIdentity(files Files, f *Findings) {
-	if len(files.Record.Copied) == 0 {
-		return
-	}
-	x, err := inventory.Recent(c.Catalog.Tree, files.Config)
-	if err != nil {
-		return // the check of the volumes says so
-	}
-	mine := inventory.Identities(files.Config)
-	for _, key := range slices.Sorted(maps.Keys(files.Record.Copied)) {
-		for _, g := range x.Guests {
-			if g.VMID != files.Config.VMID && mine[key] != "" && strings.EqualFold(g.Identity[key], mine[key]) {
-				f.warn("%s: guest %d has %s too", key, g.VMID, mine[key])
-			}
-		}
-	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
@@ -146,6 +147,10 @@ func readIndex(tree string, last *Index) (*Index, error) {
 		}
 		x.Guests = append(x.Guests, known)
 	}
+	if x.list != nil && last.list != nil && slices.EqualFunc(x.Guests, last.Guests, func(a, b *Guest) bool { return a.VMID == b.VMID }) {
+		x.Deleted = last.Deleted
+		return x, nil
+	}
 	return x, x.readDeleted()
 }
 
@@ -178,6 +183,30 @@ func (x *Index) readDeleted() error {
 		}
 	}
 	return err
+}
+
+// holders keeps the last list of the volumes that running guests have open.
+var holders struct {
+	sync.Mutex
+	tree    string
+	read    time.Time
+	volumes map[uint32]holding.Record
+}
+
+// Holders returns the holder records of all guests, as read at a time or later. It finds a guest that
+// has a volume open which is neither named after it nor in its file, at one read for each running guest.
+func Holders(tree string, notBefore time.Time) (map[uint32]holding.Record, error) {
+	holders.Lock()
+	defer holders.Unlock()
+	if holders.tree != tree || holders.read.Before(notBefore) {
+		now := time.Now()
+		all, err := holding.All(os.DirFS(tree))
+		if err != nil {
+			return nil, err
+		}
+		holders.tree, holders.read, holders.volumes = tree, now, all
+	}
+	return holders.volumes, nil
 }
 
 // daemonStart returns when the daemon of a mount was started, and 0 for a plain directory.

@@ -16,6 +16,7 @@ type Summary struct {
 	Volumes  map[string]Volume // with Listed, Current and Shifted
 	Drives   map[string]string
 	Identity map[string]string
+	Pending  map[string]bool // volumes that only wait for the next start
 }
 
 // Summarize returns what a record has to know of a configuration.
@@ -32,6 +33,10 @@ func Summarize(c *guest.Config) Summary {
 			v.Shifted = &shifted
 		}
 		s.Volumes[m.Volume] = v
+	}
+	s.Pending = map[string]bool{}
+	for _, m := range mentionsIn(c.Kind, c.Pending, "") {
+		s.Pending[m.Volume] = !slices.ContainsFunc(mentionsIn(c.Kind, c.Main, ""), func(other Mention) bool { return other.Volume == m.Volume })
 	}
 	for _, section := range []*guest.Section{c.Main, c.Pending} {
 		for _, v := range guest.Volumes(c.Kind, section) {
@@ -99,7 +104,8 @@ func (r *Record) noteDrives(vmid uint32, before, after Summary) {
 
 func (r *Record) noteVolumes(vmid uint32, before, after Summary) {
 	for volume := range before.Volumes {
-		if _, stays := after.Volumes[volume]; !stays {
+		// A pending volume goes with its change, and the agent then lists it as unused.
+		if _, stays := after.Volumes[volume]; !stays && !before.Pending[volume] {
 			r.Drop(volume)
 		}
 	}

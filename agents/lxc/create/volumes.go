@@ -21,7 +21,16 @@ func (w work) volumes(ctx context.Context, s *config.Section, maps []config.IDMa
 	owner := fmt.Sprintf("%d:%d", config.HostID(maps, "u"), config.HostID(maps, "g"))
 	keys := slices.DeleteFunc(append([]string{"rootfs"}, s.Series("mp")...), func(key string) bool { return !s.Has(key) })
 	filled := w.filledVolumes(s)
+	c := config.New(layout.LXC, w.VMID)
+	c.Main = filled
+	refused, err := w.Catalog.CheckDrives(ctx, c, true)
+	if err != nil {
+		return nil, err
+	}
 	for _, key := range keys {
+		if refused[key] != nil {
+			return root, fmt.Errorf("%s: %w", key, refused[key])
+		}
 		wish, err := job.ParseWish(layout.LXC, key, s.Get(key))
 		if err != nil {
 			return root, err

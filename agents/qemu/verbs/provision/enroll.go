@@ -49,6 +49,9 @@ func (j Work) Enroll(ctx context.Context) error {
 			err = errors.New("no keys of Microsoft's are wanted: pre-enrolled-keys is not set")
 		}
 		if err == nil {
+			err = j.CheckOwner(ctx, v.Volume, storage.Write)
+		}
+		if err == nil {
 			err = j.enroll(ctx, &v)
 		}
 		if err != nil {

@@ -1,0 +1,93 @@
+package tracker
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"etcpve/agents/guest/conf"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/inventory"
+	"etcpve/agents/storage"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+	"etcpve/plugins"
+)
+
+// TestSavesAreFollowedWithoutAHistory saves texts one after the other into a plain directory.
+// A and B stand for two volumes of 1 MiB; a text that begins with ">" is saved as VM 101.
+func TestSavesAreFollowedWithoutAHistory(t *testing.T) {
+	const mac, uuid = "BC:24:11:00:00:01", "0f0e0d0c-0b0a-4908-8706-050403020100"
+	for _, c := range []struct {
+		name  string
+		saves []string
+		want  string
+		grows bool
+	}{
+		{"a request again", []string{"scsi1: A,size=1M", "scsi1: one:0.0001,ssd=1"}, "scsi1: A,size=1M,ssd=1", false},
+		{"a larger request", []string{"scsi1: A,size=1M", "scsi1: one:1"}, "scsi1: A,size=1G", true},
+		{"a request after an undo", []string{"scsi1: A", "memory: 32", "scsi1: one:0"}, "scsi1: A,size=1M", false},
+		{"a request beside the unused volume", []string{"scsi1: A", "memory: 32", "scsi1: one:1\nunused0: A"}, "scsi1: one:1\nunused0: A", false},
+		{"a request for another storage", []string{"scsi1: A", "scsi1: two:1"}, "scsi1: two:1\nunused0: A", false},
+		{"a TPM keeps its version and size", []string{"tpmstate0: A,version=v2.0", "tpmstate0: one:1"}, "tpmstate0: A,size=1M,version=v2.0", false},
+		{"identity", []string{"net0: virtio=" + mac + "\nsmbios1: uuid=" + uuid + "\nvmgenid: " + uuid, "net0: virtio\nvmgenid: 1"},
+			"net0: virtio=" + mac + "\nsmbios1: uuid=" + uuid + "\nvmgenid: " + uuid, false},
+		{"an address that was copied", []string{">net0: virtio=" + mac, "net0: virtio=" + mac, "net0: virtio"}, "net0: virtio", false},
+		{"a repeated save", []string{"scsi0: A\nscsi1: B", "scsi0: A", "scsi0: A", "scsi0: A"}, "scsi0: A\nunused0: B", false},
+		{"a typing error", []string{"scsi0: one:100/vm-100-disk-7.raw", "scsi0: A"}, "scsi0: A", false},
+		{"another spelling", []string{"scsi0: A", "scsi0: two:100/vm-100-disk-0.raw"}, "scsi0: two:100/vm-100-disk-0.raw", false},
+		{"a disk that is given away", []string{"scsi0: A\nscsi1: B", "scsi0: A", ">scsi1: B", "scsi0: A"}, "scsi0: A", false},
+		{"a disk of a snapshot", []string{"scsi0: A\n\n[s1]\nscsi0: A", "memory: 32\n\n[s1]\nscsi0: A"}, "memory: 32\nunused0: A\n\n[s1]\nscsi0: A", false},
+		{"a raised size", []string{"scsi0: A,size=1M", "scsi0: A,size=2M"}, "scsi0: A,size=2M", true},
+		{"a size that is lowered and put back", []string{"scsi0: A,size=1M", "scsi0: A,size=4K", "scsi0: A,size=1M"}, "scsi0: A,size=1M", false},
+		{"the size of the volume before", []string{"scsi0: A,size=8G\nunused0: B", "scsi0: B,size=8G"}, "scsi0: B,size=8G\nunused0: A", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			tr := newTracker(t)
+			spell := strings.NewReplacer(" A", " one:100/vm-100-disk-0.raw", ": B", ": one:100/vm-100-disk-1.raw").Replace
+			for _, text := range c.saves {
+				vmid := uint32(100)
+				if other, ok := strings.CutPrefix(text, ">"); ok {
+					vmid, text = 101, other
+				}
+				write(t, filepath.Join(tr.Files.Tree, tr.Files.Path(vmid)), spell(text)+"\n")
+				if err := tr.Update(t.Context(), vmid); err != nil {
+					t.Fatal(err)
+				}
+			}
+			text, _ := tr.Files.Read(t.Context(), tr.Files.Path(100))
+			if string(text) != spell(c.want)+"\n" {
+				t.Errorf("got\n%swant\n%s", text, spell(c.want))
+			}
+			now, _ := config.Parse(layout.QEMU, 100, string(text))
+			r, err := inventory.Load(tr.Files.Tree, 100)
+			if outdated, growth := Outdated(now, r, nil), Growth(now, r); err != nil || outdated || len(growth) > 0 != c.grows {
+				t.Errorf("%v, outdated: %v, growth %v; want growth: %v", err, outdated, growth, c.grows)
+			}
+		})
+	}
+}
+
+// newTracker has the storages "one" and "two", which are the same directory.
+func newTracker(t *testing.T) Tracker {
+	tree, data := t.TempDir(), t.TempDir()
+	write(t, tree+"/storage.cfg", "dir: one\n\tpath "+data+"\n\ndir: two\n\tpath "+data+"\n")
+	for _, name := range []string{"vm-100-disk-0.raw", "vm-100-disk-1.raw"} {
+		write(t, data+"/images/100/"+name, strings.Repeat("\x00", 1<<20))
+	}
+	return Tracker{
+		Files:   conf.Files{Tree: tree, Node: "n1", Kind: layout.QEMU},
+		Catalog: storage.Catalog{Tree: tree, Node: "n1", Plugins: plugins.Storage(host.System{}, tree)}, Calls: &storage.Calls{},
+	}
+}
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
