@@ -43,8 +43,13 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		return reconcile.Abandon(fmt.Errorf("ct %d: %w", vmid, err))
 	}
 	defer unlock()
-	if action.Verb == power.DoStart && !a.locking().MayStart(vmid, action.Desired.Text) {
-		return nil // the next round plans anew
+	defer a.keeper.Suspend(vmid)()
+	if action.Verb == power.DoStart {
+		if ok, err := a.claim(ctx, action.Desired); err != nil {
+			return reconcile.Abandon(err)
+		} else if !ok {
+			return nil // the next round plans anew
+		}
 	}
 	if action.Desired.Withdrawn(a.Tree, vmid, action.Verb) {
 		return nil // the shutdown may have been cancelled

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	book "etcpve/agents/guest"
+	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/settings"
@@ -24,6 +25,7 @@ type Desired struct {
 	Main   *guest.Section    // what waits for a start in effect
 	Config map[string]string // the same
 
+	Standing      holder.Standing
 	PowerFile     power.File
 	power.Request // what the power file means on this node; Observe finds it, and Plan puts it here
 
@@ -47,7 +49,7 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 		return Desired{}, err
 	}
 	d := Desired{VMID: vmid, unsaved: slices.Contains(v.Replaced(), a.files().Path(vmid))}
-	if d.Text, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
+	if d.Text, d.Standing, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
 		file, problems := guest.Parse(layout.LXC, vmid, string(d.Text))
 		for _, p := range problems {
 			d.Problems = append(d.Problems, p.Place.Error())

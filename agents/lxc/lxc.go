@@ -23,6 +23,7 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/holder/keeper"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
@@ -58,6 +59,7 @@ type Agent struct {
 	groups  cgroup.Node
 	starter *hold.Starter
 
+	keeper  *keeper.Keeper
 	appends conf.Appends
 	sizes   sizeNotes
 
@@ -111,7 +113,7 @@ func New(o Options) (*Agent, error) {
 	a := &Agent{
 		Options: o, events: make(chan string), groups: cgroup.Here, starter: &hold.Starter{Program: o.Program}, watched: map[uint32]host.Process{}, busy: map[string]bool{}, lessees: map[string]*lessee{}, ended: context.Background(),
 	}
-	a.loop = sync.OnceValue(a.newLoop)
+	a.loop, a.keeper = sync.OnceValue(a.newLoop), keeper.New(a.locking(), held{a}, o.Log)
 	return a, nil
 }
 
@@ -125,8 +127,9 @@ func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 func (a *Agent) newLoop() *reconcile.Loop {
 	return reconcile.NewLoop(a, reconcile.Options{
-		Name: "lxc", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log, Watches: []reconcile.Watch{a.files().Watch()},
-		Settle: time.Nanosecond, // a save is one event, and a look at a container is cheap
+		Name: "lxc", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log,
+		Watches: []reconcile.Watch{a.files().Watch(), a.files().HolderWatch(func(vmid uint32) bool { _, known, _ := a.records().Load(vmid); return known })},
+		Settle:  time.Nanosecond, // a save is one event, and a look at a container is cheap
 	})
 }
 
@@ -145,6 +148,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	aside.Go(func() { a.Boot.Run(ctx, func(vmid uint32) error { return a.wake(ctx, vmid) }) })
 	aside.Go(func() { a.Boot.Follow(ctx, func(vmid uint32) error { return a.wake(ctx, vmid) }) })
 	aside.Go(func() { a.measure(ctx) })
+	aside.Go(func() { a.keeper.Run(ctx) })
 	err := a.Loop().Run(ctx)
 	cancel()
 	aside.Wait()
@@ -210,9 +214,7 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	for _, w := range slices.Concat(d.Problems, o.Problems, o.Record.Warnings) {
 		line("warning", w)
 	}
-	if d.Text == nil && o.Alive {
-		conf.ReportStray(&r)
-	}
+	d.Standing.Report(&r, o.Alive)
 	if d.Config == nil {
 		return r
 	}

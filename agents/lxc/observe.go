@@ -33,6 +33,9 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 // Track remembers the text of the configuration, and has the end of the container noticed.
 func (a *Agent) Track(_ string, d Desired, s State) {
 	a.appends.Note(d.VMID, d.Text, d.file)
+	if s.Known || d.Standing.Record.Node != "" {
+		a.keeper.Wake(d.VMID)
+	}
 	if s.Alive {
 		a.watch(d.VMID, s.Record.Holder)
 	}

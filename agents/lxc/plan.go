@@ -137,6 +137,7 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 // goal translates a container's configuration for the run-state machine.
 func (d Desired) goal() power.Goal {
 	g := power.Goal{Request: d.Request, Kind: layout.LXC, Configured: d.Text != nil, DownTime: power.DownTime(d.Config["startup"]), Restart: d.Config["restart"]}
+	g.Elsewhere, g.Departing = d.Standing.Why, d.Standing.IsDeparting()
 	if lock := d.Config["lock"]; lock != book.LockMounted && !d.SkipLock {
 		g.StartLock, g.StopLock = lock, lock
 	}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	book "etcpve/agents/guest"
+	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/qemu/machine/cmdline"
 	guestfile "etcpve/cfs/format/guest"
@@ -26,6 +27,7 @@ type Desired struct {
 	Config cmdline.Config
 	Lines  map[string]int // where in the file each key is
 
+	Standing      holder.Standing
 	PowerFile     power.File
 	power.Request // what the power file means on this node; Observe finds it, and Plan puts it here
 
@@ -41,7 +43,7 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 		return Desired{}, err
 	}
 	d := Desired{VMID: vmid}
-	if d.Text, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
+	if d.Text, d.Standing, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
 		d.Config, d.Lines, d.Problems = readConfig(vmid, string(d.Text))
 		d.file, _ = guestfile.Parse(layout.QEMU, vmid, string(d.Text))
 		d.PowerFile, err = power.ReadFile(v, vmid)

@@ -66,8 +66,13 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 	return s, errors.Join(e1, e2)
 }
 
-// Track remembers the text of the configuration.
-func (a *Agent) Track(_ string, d Desired, _ State) { a.appends.Note(d.VMID, d.Text, d.file) }
+// Track remembers the text of the configuration, and has the holder record checked.
+func (a *Agent) Track(_ string, d Desired, s State) {
+	a.appends.Note(d.VMID, d.Text, d.file)
+	if s.Known || d.Standing.Record.Node != "" {
+		a.keeper.Wake(d.VMID)
+	}
+}
 
 func (a *Agent) observeRequest(d Desired) (r power.Request, err error) {
 	if d.Text == nil {

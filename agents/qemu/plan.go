@@ -67,6 +67,7 @@ func (d Desired) goal() power.Goal {
 		Request: d.Request, Kind: layout.QEMU, Configured: d.Text != nil, DownTime: power.DownTime(d.Config["startup"]),
 		NoACPI: !d.Config.Bool("acpi", true), Freeze: d.Config.Bool("freeze", false),
 	}
+	g.Elsewhere, g.Departing = d.Standing.Why, d.Standing.IsDeparting()
 	if !d.SkipLock {
 		g.StopLock = d.Config["lock"]
 	}

@@ -29,6 +29,7 @@ import (
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/holder/keeper"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
@@ -89,6 +90,7 @@ type Agent struct {
 	Options
 
 	loop    func() *reconcile.Loop
+	keeper  *keeper.Keeper
 	appends conf.Appends
 	prober  *probe.Prober
 	system  host.System
@@ -137,7 +139,7 @@ func New(o Options) (*Agent, error) {
 		a.boot = &power.Boot{Tree: o.Tree, Node: o.Node, Kind: layout.QEMU, Kinds: []layout.Kind{layout.QEMU}, File: filepath.Join(o.RunDir, "boot-id"), Began: now(), Log: o.Log}
 	}
 	a.boot.ID = o.BootID
-	a.loop = sync.OnceValue(a.newLoop)
+	a.loop, a.keeper = sync.OnceValue(a.newLoop), keeper.New(a.locking(), held{a}, o.Log)
 	return a, nil
 }
 
@@ -155,7 +157,8 @@ func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 func (a *Agent) newLoop() *reconcile.Loop {
 	return reconcile.NewLoop(a, reconcile.Options{
-		Name: "qemu", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log, Watches: []reconcile.Watch{a.files().Watch()},
+		Name: "qemu", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log,
+		Watches: []reconcile.Watch{a.files().Watch(), a.files().HolderWatch(func(vmid uint32) bool { _, known, _ := a.records().Load(vmid); return known })},
 	})
 }
 
@@ -169,6 +172,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	if !a.NoKVM {
 		aside.Go(func() { a.prober.Ask(ctx) }) // takes up to 10 s, for which a first guest should not wait
 	}
+	aside.Go(func() { a.keeper.Run(ctx) })
 	err := a.Loop().Run(ctx)
 	cancel()
 	aside.Wait()
@@ -253,9 +257,7 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 	for _, w := range slices.Concat(d.Problems, o.Problems, o.Record.Warnings) {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: w})
 	}
-	if d.Text == nil && o.alive() {
-		conf.ReportStray(&r)
-	}
+	d.Standing.Report(&r, o.alive())
 	if d.Config == nil {
 		return r
 	}

@@ -78,8 +78,12 @@ func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string,
 		mayRun := map[uint32]bool{u.vmid: u.vmid != 0}
 		for _, g := range x.Guests {
 			var places []inventory.Mention
+			node := g.Node
+			if g.VMID == u.vmid { // its file may have been moved ahead of its volumes
+				node = x.NodeOf(g)
+			}
 			for _, mention := range g.Mentions {
-				if m.matches(ctx, g.Node, mention.Volume) {
+				if m.matches(ctx, node, mention.Volume) {
 					places = append(places, mention)
 				}
 			}

@@ -16,7 +16,9 @@ import (
 	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
 )
@@ -42,6 +44,7 @@ type facts struct {
 	sample        sample.Guest
 	labels        vmlist.Labels
 	pool, hastate string
+	runsAstray    bool // on an online node that does not have its file, and so takes no samples of it
 }
 
 // A surveyor lets requests that come at the same time share one reading.
@@ -81,10 +84,19 @@ func (d domain) takeSurvey() (s *survey, err error) {
 		return nil, err
 	}
 	labels, rows := d.labels(), make(map[uint32]*row, len(s.have.Guests))
-	for _, g := range s.have.Guests {
-		f := facts{g, s.have.Sample(g), labels(g), rules.VMs[int(g.VMID)], s.care[services[g.Kind]+":"+strconv.Itoa(int(g.VMID))]}
+	strays, err := holding.Strays(view.Dir(d.Tree))
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range withStrays(s.have.Guests, strays) {
+		f := facts{g, s.have.Sample(g), labels(g), rules.VMs[int(g.VMID)], s.care[services[g.Kind]+":"+strconv.Itoa(int(g.VMID))], false}
 		if f.sample.VMID == 0 { // clients look for a guest by its name right after they made it
 			f.sample, _ = d.surveyor.configs.Read(filepath.Join(d.Tree, g.Path())) // it may have moved or gone
+		}
+		if at, isStray := strays[g.VMID]; isStray && s.have.Online(at.Node) {
+			f.guest, f.runsAstray = at, true
+		} else if isStray {
+			f.guest = at
 		}
 		r := d.surveyor.rows[g.VMID]
 		if r == nil || r.facts != f {
@@ -100,6 +112,16 @@ func (d domain) takeSurvey() (s *survey, err error) {
 	return s, nil
 }
 
+// withStrays adds the strays that have no configuration to a list that is sorted by VMID.
+func withStrays(guests []layout.Guest, strays map[uint32]layout.Guest) []layout.Guest {
+	for _, g := range strays {
+		if at, found := slices.BinarySearchFunc(guests, g, func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) }); !found {
+			guests = slices.Insert(slices.Clip(guests), at, g)
+		}
+	}
+	return guests
+}
+
 // configured is what a guest's configuration tells of its first sample.
 func configured(path string, content []byte) sample.Guest {
 	g := guestAt(path)
@@ -109,7 +131,10 @@ func configured(path string, content []byte) sample.Guest {
 
 func (f facts) row(record method.Record) (r *row, err error) {
 	r = &row{facts: f, path: fmt.Sprint("/vms/", f.guest.VMID)}
-	record["template"] = method.Flag(f.sample.Template)
+	record["node"], record["template"] = f.guest.Node, method.Flag(f.sample.Template)
+	if f.runsAstray {
+		record["status"] = "running"
+	}
 	record.Put("name", f.sample.Name)
 	record.Put("lock", f.labels.Lock)
 	record.Put("tags", f.labels.Tags)

@@ -27,7 +27,7 @@ func (e HotplugErrors) Error() string {
 // configuration, and returns HotplugErrors for those of the keys that have failed.
 func (f Files) AwaitApplied(ctx context.Context, vmid uint32, keys []string) error {
 	f.CatchUp(ctx, vmid)
-	text, err := f.Read(ctx, f.Path(vmid))
+	text, err := f.Read(ctx, f.CurrentPath(vmid))
 	said := f.Said(vmid)
 	switch {
 	case err != nil || said.State == "":

@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -36,6 +37,10 @@ type Files struct {
 	// node's agent from a guest while its configuration changes; on other nodes, and
 	// for the configuration alone, there is no need.
 	Locks string
+
+	// Follow lets Load find a configuration that was moved to another node while this one holds
+	// the guest. Edit always does, so a task can finish what it has begun.
+	Follow bool
 
 	LockWait time.Duration // for a lock that another has; default ten seconds
 	Patience time.Duration // with a tree that is away; default a minute
@@ -83,6 +88,9 @@ func (path Absent) Is(other error) bool { return other == os.ErrNotExist }
 // Load reads the configuration of a guest.
 func (f Files) Load(ctx context.Context, vmid uint32) (*guest.Config, error) {
 	content, err := f.Read(ctx, f.Path(vmid))
+	if f.Follow && errors.Is(err, os.ErrNotExist) {
+		content, err = f.Read(ctx, f.CurrentPath(vmid))
+	}
 	if errors.Is(err, os.ErrNotExist) && !f.away(err) {
 		return nil, Absent(f.Path(vmid))
 	}
@@ -125,7 +133,7 @@ func (f Files) Alone(ctx context.Context, vmid uint32, do func(held Files) error
 func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config) error) error {
 	var refusal error
 	var before, after inventory.Summary
-	err := f.EditText(ctx, f.Path(vmid), func(content []byte) ([]byte, error) {
+	err := f.EditText(ctx, f.CurrentPath(vmid), func(content []byte) ([]byte, error) {
 		if content == nil {
 			if refusal = f.present(); refusal == nil {
 				refusal = Absent(f.Path(vmid))
@@ -180,7 +188,7 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 		return fmt.Errorf("unable to create %s %d - %s %d already exists on node '%s'", name, c.VMID, book.Noun(g.Kind), c.VMID, g.Node)
 	}
 	if err == nil {
-		err = f.stray(f.strays, c.VMID)
+		err = f.AwaitRelease(ctx, c.VMID, holding.Record.Runs)
 	}
 	var text string
 	if err == nil {
@@ -223,7 +231,7 @@ func (f Files) CatchUp(ctx context.Context, vmid uint32) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 	for {
-		text, err := f.Read(ctx, f.Path(vmid))
+		text, err := f.Read(ctx, f.CurrentPath(vmid))
 		if said := f.Said(vmid); err != nil || said.State == "" || said.IsOf(text) {
 			return
 		}

@@ -6,8 +6,10 @@ import (
 	"io/fs"
 	"syscall"
 
+	"etcpve/agents/guest/holder"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -22,10 +24,33 @@ func (f Files) Watch() reconcile.Watch {
 }
 
 // ReadIn returns the text of a guest's configuration in a view, nil if it has none on this node.
+// The node that holds a guest reads its file wherever that was moved.
 // It also looks up the files that define the storages, mappings and CPU models which the text
 // names, so that an agent checks the guest again when one of them changes.
-func (f Files) ReadIn(v *view.View, vmid uint32) ([]byte, error) {
-	text, err := v.Read(f.Path(vmid))
+func (f Files) ReadIn(v *view.View, vmid uint32) ([]byte, holder.Standing, error) {
+	s, err := holder.StandingOf(v, f.Guest(vmid))
+	if err != nil {
+		return nil, s, err
+	}
+	text, err := f.readWithReferences(v, s.File)
+	if s.Elsewhere {
+		c, _ := guest.Parse(f.Kind, vmid, string(text))
+		s.Why = holder.WhyElsewhere(v, s.Record, vmid, c.Main.Get("lock"))
+	}
+	return text, s, err
+}
+
+// HolderWatch has the agent look at a guest when its holder record changes. recorded reports
+// whether the node has started the guest.
+func (f Files) HolderWatch(recorded func(vmid uint32) bool) reconcile.Watch {
+	return holder.Watch(f.Tree, f.Node, func(vmid uint32) bool {
+		home, _ := view.Dir(f.Tree).Exists(f.Path(vmid))
+		return home || recorded(vmid)
+	})
+}
+
+func (f Files) readWithReferences(v *view.View, g layout.Guest) ([]byte, error) {
+	text, err := v.Read(g.Path())
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
 	}
@@ -33,7 +58,7 @@ func (f Files) ReadIn(v *view.View, vmid uint32) ([]byte, error) {
 		return nil, err
 	}
 	looked := map[string]bool{}
-	for _, reference := range format.Scan(f.Path(vmid), string(text)).Refers {
+	for _, reference := range format.Scan(g.Path(), string(text)).Refers {
 		kind := reference.To.Kind
 		if kind == format.Volume {
 			kind = format.Storage

@@ -12,10 +12,13 @@ import (
 
 // DeferStart waits for a start of the guest that is under way, and keeps its agent from beginning
 // one until allow is called or the process ends. Without it, a guest that was found stopped may run
-// a moment later. Several callers may defer a start at once.
+// a moment later. Several callers may defer a start at once. It fails for a guest that another node holds.
 func (f Files) DeferStart(ctx context.Context, vmid uint32) (allow func(), err error) {
 	if f.Locks == "" {
 		return func() {}, nil
+	}
+	if err := f.RefuseHeldElsewhere(ctx, vmid); err != nil {
+		return nil, err
 	}
 	err = f.Alone(ctx, vmid, func(Files) error {
 		file, err := os.Open(f.lockFile(vmid))
@@ -58,7 +61,7 @@ func (f Files) MayStart(vmid uint32, planned []byte) bool {
 	if f.StartDeferred(vmid) { // first: a task changes the file before it allows the start
 		return false
 	}
-	now, err := os.ReadFile(filepath.Join(f.Tree, f.Path(vmid)))
+	now, err := os.ReadFile(filepath.Join(f.Tree, f.CurrentPath(vmid)))
 	return err == nil && bytes.Equal(now, planned)
 }
 

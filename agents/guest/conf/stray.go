@@ -1,82 +1,145 @@
 package conf
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
+	"time"
 
+	"etcpve/agents/guest/holder"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/tunnel"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
-// strayWarning is what the status says of a stray: a guest that runs on a node whose
-// configuration was moved, renamed or removed.
-const strayWarning = "it runs without a configuration: put that back to stop or to migrate it"
+// Guest returns a guest as if it were configured on this node.
+func (f Files) Guest(vmid uint32) layout.Guest {
+	return layout.Guest{VMID: vmid, Node: f.Node, Kind: f.Kind}
+}
 
-// ReportStray makes the report of a guest that runs, and has no configuration, one that is published.
-func ReportStray(r *reconcile.Report) {
-	r.Content = []byte{}
-	r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: strayWarning})
+// Standing returns what the holder record of a guest means for this node.
+func (f Files) Standing(vmid uint32) (holder.Standing, error) {
+	return holder.StandingOf(view.Dir(f.Tree), f.Guest(vmid))
+}
+
+// CurrentPath is Path, unless this node holds the guest and its file was moved to another node.
+func (f Files) CurrentPath(vmid uint32) string {
+	v := view.Dir(f.Tree)
+	if home, _ := v.Exists(f.Path(vmid)); home {
+		return f.Path(vmid)
+	}
+	s, _ := holder.StandingOf(v, f.Guest(vmid)) // whoever uses the path meets the error
+	return s.File.Path()
+}
+
+// A holder releases a guest a moment after it has stopped.
+const (
+	releaseWait = 5 * time.Second
+	releasePoll = 20 * time.Millisecond
+)
+
+// AwaitRelease fails if a guest is held in a way that blocks reports, and stays so for a few seconds.
+func (f Files) AwaitRelease(ctx context.Context, vmid uint32, blocks func(holding.Record) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, releaseWait)
+	defer cancel()
+	for {
+		r, err := holding.Read(view.Dir(f.Tree), vmid)
+		if err != nil && f.away(err) || err == nil && (r.Node == "" || !blocks(r)) {
+			return nil // without the tree, the caller can change nothing either
+		}
+		select {
+		case <-time.After(releasePoll):
+		case <-ctx.Done():
+			if err != nil {
+				return err
+			}
+			if r.Problem != "" {
+				return fmt.Errorf("%s: migration failed: %s", holder.Describe(r, vmid), r.Problem)
+			}
+			return errors.New(holder.Describe(r, vmid))
+		}
+	}
+}
+
+// RefuseHeldElsewhere fails for a guest that another node runs or whose volumes it has. The guest
+// looks stopped from here, so a task would work on disks that are in use.
+func (f Files) RefuseHeldElsewhere(ctx context.Context, vmid uint32) error {
+	return f.AwaitRelease(ctx, vmid, func(r holding.Record) bool { return r.IsElsewhere(f.Node) })
 }
 
 // owners finds the guests for which the volumes of a configuration were made.
 var owners = regexp.MustCompile(`[:/](?:vm|subvol)-(\d+)-`)
 
-// whyStray says where a guest still runs that has this one's VMID or volumes; "" if nowhere.
-// To start it would be to have two write to one disk.
+// whyStray says where a stray runs that has one of this guest's volumes open; "" if nowhere.
 func (f Files) whyStray(vmid uint32, text []byte) string {
+	v := view.Dir(f.Tree)
 	vmids := []uint32{vmid}
 	for _, m := range owners.FindAllSubmatch(text, -1) {
 		if owner, ok := layout.ParseVMID(string(m[1])); ok && !slices.Contains(vmids, owner) {
 			vmids = append(vmids, owner)
 		}
 	}
-	if err := f.stray(f.mayStray, vmids...); err != nil {
-		return err.Error()
+	for _, owner := range vmids[1:] {
+		r, err := holding.Read(v, owner)
+		if err != nil {
+			return err.Error()
+		}
+		if !r.Runs() || !slices.ContainsFunc(r.Volumes, func(volume string) bool { return bytes.Contains(text, []byte(volume)) }) {
+			continue
+		}
+		if home, _ := v.Exists(layout.Guest{VMID: owner, Node: r.Node, Kind: r.Kind}.Path()); !home {
+			return holder.Describe(r, owner) + " with a volume of this guest"
+		}
+	}
+	return f.whyStrayOnOlderNode(v, vmids)
+}
+
+// whyStrayOnOlderNode covers a cluster that is being upgraded. A node with an older release keeps
+// no records, and only its status shows a guest whose file was taken away.
+func (f Files) whyStrayOnOlderNode(v *view.View, vmids []uint32) string {
+	members, _ := v.Members() // a plain directory has none
+	for _, node := range slices.Sorted(maps.Keys(members.Nodes)) {
+		if node == f.Node || !members.Nodes[node].Online {
+			continue
+		}
+		if upgraded, _ := v.Exists(holding.MarkerPath(node, f.Kind)); upgraded {
+			continue
+		}
+		for _, vmid := range vmids {
+			g := layout.Guest{VMID: vmid, Node: node, Kind: f.Kind}
+			if slices.Contains([]string{"", "stopped", "crashed"}, reconcile.Read(f.Tree, g.Path()).Value("guest")) {
+				continue
+			}
+			services, _ := v.HA() // HA takes a guest only from a node that it has fenced
+			if home, _ := v.Exists(g.Path()); !home && !services.Managed(resources.ID(f.Kind, vmid)) {
+				return fmt.Sprintf("guest %d still runs on node %s: put %s back to stop or to migrate it", vmid, node, g.Path())
+			}
+		}
 	}
 	return ""
 }
 
-// stray asks of each node whether it has a stray with one of some VMIDs. A node that is not
-// online counts as dead, as it is where its guests are moved by hand.
-func (f Files) stray(is func(layout.Guest) bool, vmids ...uint32) error {
-	members, _ := tunnel.ReadMembers(f.Tree) // a plain directory has none
-	nodes := []string{f.Node}
-	for _, name := range slices.Sorted(maps.Keys(members.Nodes)) {
-		if members.Nodes[name].Online && name != f.Node {
-			nodes = append(nodes, name)
+// ClaimStart makes this node the holder of a guest that its agent is about to start, and reports
+// whether the start still holds that was planned for a text of the configuration. The agent calls
+// it with the node's lock of the guest. A guest that restarts keeps its record, so it needs no quorum.
+func (f Files) ClaimStart(ctx context.Context, vmid uint32, planned []byte, volumes []string, restarts bool) (bool, error) {
+	if !f.MayStart(vmid, planned) {
+		return false, nil
+	}
+	if restarts {
+		if s, err := f.Standing(vmid); err == nil && s.Record.IsHeldBy(f.Node) && s.Record.State == holding.Running {
+			return true, nil
 		}
 	}
-	for _, vmid := range vmids {
-		for _, node := range nodes {
-			if g := (layout.Guest{VMID: vmid, Node: node, Kind: f.Kind}); is(g) {
-				return fmt.Errorf("guest %d still runs on node %s: put %s back to stop or to migrate it", vmid, node, g.Path())
-			}
-		}
+	claimed, err := holder.Claim(ctx, f.Tree, f.Guest(vmid), volumes)
+	if err != nil {
+		return false, f.about(vmid, err)
 	}
-	return nil
-}
-
-// strays reports whether the agent of a guest says that it is a stray.
-func (f Files) strays(g layout.Guest) bool {
-	return slices.Contains(reconcile.Read(f.Tree, g.Path()).Values("warning"), strayWarning)
-}
-
-// mayStray is true, too, where the agent has not seen yet that the file is gone, or has ended.
-func (f Files) mayStray(g layout.Guest) bool {
-	switch reconcile.Read(f.Tree, g.Path()).Value("guest") {
-	case "", "stopped", "crashed":
-		return false
-	}
-	if _, err := os.Stat(filepath.Join(f.Tree, g.Path())); err == nil {
-		return false
-	}
-	// HA takes a guest from a node only when it has fenced that.
-	services, _ := os.ReadFile(filepath.Join(f.Tree, resources.File)) // without it there are none
-	return !resources.Parse(string(services)).Managed(resources.ID(g.Kind, g.VMID)) || f.strays(g)
+	return claimed && f.MayStart(vmid, planned), nil // the file may have been removed before the claim
 }

@@ -20,6 +20,8 @@ type Standing struct {
 	File      layout.Guest
 	Displaced bool // File is in another node's directory
 	Elsewhere bool // another node holds the guest, or it runs under another VMID
+
+	Why string // what a guest that is held elsewhere waits for
 }
 
 // StandingOf returns the standing of a guest on the node g.Node.
@@ -72,12 +74,15 @@ func WhyElsewhere(v *view.View, r holding.Record, vmid uint32, lock string) stri
 	return where + ": it is about to be migrated"
 }
 
+// IsDeparting reports whether the guest is to start next on the node that has its file, not on its holder.
+func (s Standing) IsDeparting() bool { return s.Displaced && s.Record.State != holding.Restart }
+
 // Report adds the standing to the report of a guest. A stray, which runs although its file was
 // moved or removed, is published under its old path.
 func (s Standing) Report(r *reconcile.Report, alive bool) {
 	warn := func(text string) { r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: text}) }
 	switch {
-	case s.Displaced && !alive && s.Record.State != holding.Restart:
+	case s.IsDeparting() && !alive:
 		r.Content = nil
 	case s.Displaced && s.Record.Problem != "":
 		warn("its configuration was moved to " + s.File.Path() + ", but the migration failed: " + s.Record.Problem)
@@ -92,7 +97,7 @@ func (s Standing) Report(r *reconcile.Report, alive bool) {
 // Watch makes the records of a node's guests keys of its agent. concerns reports whether a guest
 // is configured or runs on the node.
 func Watch(tree, node string, concerns func(vmid uint32) bool) reconcile.Watch {
-	return reconcile.Watch{Dir: holding.Dir, Key: func(name string) (string, bool) {
+	return reconcile.Watch{Dir: holding.Dir, Unlisted: true, Key: func(name string) (string, bool) {
 		vmid, ok := layout.ParseVMID(name)
 		if !ok || concerns(vmid) {
 			return name, ok

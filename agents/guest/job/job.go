@@ -80,9 +80,13 @@ func (j Job) Unlocked(ctx context.Context) (*config.Config, error) {
 	return c, err
 }
 
-// Running reports whether a guest runs, paused or not.
+// Running reports whether a guest runs, paused or not. It fails for one that another node holds.
 func (j Job) Running(ctx context.Context, vmid uint32) (bool, error) {
-	return j.Guest.Running(ctx, vmid)
+	running, err := j.Guest.Running(ctx, vmid)
+	if err == nil && !running {
+		err = j.RefuseHeldElsewhere(ctx, vmid)
+	}
+	return running, err
 }
 
 // Open returns the key under which a running guest has a volume.

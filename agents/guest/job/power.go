@@ -8,15 +8,19 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/holding"
 )
 
-// RefuseRunning fails for a guest that runs already.
+// RefuseRunning fails for a guest that runs already, here or elsewhere, or whose volumes cannot follow its file.
 func (j Job) RefuseRunning(ctx context.Context) error {
-	running, err := j.Running(ctx, j.VMID)
-	if err == nil && running {
-		err = fmt.Errorf("%s already running", j.Name())
+	running, err := j.Guest.Running(ctx, j.VMID)
+	switch {
+	case err != nil:
+		return err
+	case running:
+		return fmt.Errorf("%s already running", j.Name())
 	}
-	return err
+	return j.AwaitRelease(ctx, j.VMID, func(r holding.Record) bool { return r.IsElsewhere(j.Node) && (r.Runs() || r.Problem != "") })
 }
 
 // overruleWait is how long overruled tasks may take to end.

@@ -103,7 +103,7 @@ func (d Domain) reading() []method.Method {
 		{At: "GET /nodes/{node}/{kind}", Tool: "{tool} list", Text: "List the guests of a node.", Do: d.list, Below: "vmid", Keys: d.keys("list", nil)},
 		{At: "GET" + one, Text: "List what there is to ask about a guest.", Below: "subdir"},
 		{At: "GET" + one + "/status", Text: "List what there is to ask about the run state.", Below: "subdir"},
-		{At: "GET" + one + "/status/current", Text: "Show what a guest does, takes and gives.", Needs: audit(), Do: d.About(current)},
+		{At: "GET" + one + "/status/current", Text: "Show what a guest does, takes and gives.", Needs: audit(), Do: d.aboutRunning(current)},
 		{At: "GET" + one + "/rrddata", Text: "Show what a guest took.", Needs: audit(), Do: d.About(history), Keys: sample.RowKeys()},
 		{At: "GET" + one + "/rrd", Text: "Draw a graph of what a guest took.", Needs: audit(), Do: d.About(history), Keys: sample.GraphKeys()},
 		{At: "GET" + one + "/config", Tool: "{tool} config <vmid>", Text: "Show the configuration of a guest, with pending changes in effect.", Needs: audit(), Do: d.About(shown), Keys: schema.Keys{

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"slices"
 
 	versions "etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
+	"etcpve/cfs/format/holding"
+	files "etcpve/cfs/format/view"
 )
 
-// list shows the guests of a node that the caller may see.
+// list shows the guests of a node that the caller may see. A stray is listed where it runs.
 func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
 	if err := d.passOn(c); err != nil {
 		return nil, err
@@ -22,12 +25,23 @@ func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	strays, err := holding.Strays(files.Dir(d.Tree))
+	if err != nil {
+		return nil, err
+	}
+	vmids = slices.DeleteFunc(vmids, func(vmid uint32) bool { return strays[vmid].Node != "" })
+	for vmid, g := range strays {
+		if g.Node == node.Name && g.Kind == d.Kind {
+			vmids = append(vmids, vmid)
+		}
+	}
+	slices.Sort(vmids)
 	all, samples := []method.Record{}, node.Samples()
 	for _, vmid := range vmids {
 		if !c.Can(fmt.Sprintf("/vms/%d", vmid), "VM.Audit") {
 			continue
 		}
-		g, err := node.Load(vmid)
+		g, err := node.LoadRunning(vmid)
 		if err != nil {
 			c.Warnf("%s", err)
 			continue
@@ -45,7 +59,9 @@ func current(ctx context.Context, a *Asked) (any, error) {
 	samples := a.Domain.on(a.Node).Samples()
 	r := method.Record(a.Domain.Driver.Figures(ctx, a.Node, a.Guest, samples[a.Guest.VMID], true))
 	maps.Copy(r, a.Domain.Driver.Abilities(a.Guest))
-	r["ha"] = a.Domain.Care(a.sid())
+	if a.Domain.Care != nil {
+		r["ha"] = a.Domain.Care(a.sid())
+	}
 	return r, nil
 }
 

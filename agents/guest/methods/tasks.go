@@ -13,7 +13,11 @@ import (
 // Task makes the function of a method that has a task done, unless a check refuses. What
 // is done names the task, and what the kind of guest adds.
 func (d Domain) Task(what string, checks ...Check) func(context.Context, *method.Call) (any, error) {
-	return d.About(func(ctx context.Context, a *Asked) (any, error) {
+	about := d.About
+	if what == "stop" || what == "shutdown" {
+		about = d.aboutRunning
+	}
+	return about(func(ctx context.Context, a *Asked) (any, error) {
 		a.Task = guest.TaskType(d.Kind, what)
 		if err := a.pass(ctx, what, checks); err != nil {
 			return nil, err

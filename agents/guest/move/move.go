@@ -5,11 +5,12 @@
 // Two tasks do it. One runs where the guest is and decides; the other runs where it
 // goes, makes volumes, holds what waits for the state, and undoes all of it unless it
 // was told that the guest comes. The guest belongs to one node at any moment: to the
-// one whose directory has its configuration, which moves by one rename. Nothing is
-// removed before that, and nothing runs on the other node before it.
+// one that its holder record names, which changes by one write. Nothing is removed
+// before that, and nothing runs on the other node before it. The configuration is
+// renamed afterwards, unless the operator has moved it already.
 //
 // Either agent may end at any moment. Both note in their task's file what they
-// have done, and the repair of each brings the guest to where its configuration is,
+// have done, and the repair of each brings the guest to the node to which it belongs,
 // unlocked, and removes what belongs to nowhere.
 //
 // It owns these tasks and what they say to each other through a tunnel. It never
@@ -106,7 +107,9 @@ func (v Verbs) handler(do func(transfer, context.Context) error) task.Handler {
 		if err != nil {
 			return err
 		}
-		return do(transfer{Job: v.Job(vmid, r.Params, log), guests: v.Guests, arrivals: v.Arrivals, receive: v.Receive}, ctx)
+		j := v.Job(vmid, r.Params, log)
+		j.Follow = true
+		return do(transfer{Job: j, guests: v.Guests, arrivals: v.Arrivals, receive: v.Receive}, ctx)
 	}
 }
 
@@ -146,17 +149,19 @@ const (
 	lookPoll = 20 * time.Millisecond
 )
 
-// where returns the node that has the configuration, and the configuration; no
-// node if none has it.
+// where returns the node to which the guest belongs, and its configuration; no node if it has none.
 func (j transfer) where(ctx context.Context) (node string, c *config.Config, err error) {
 	for range maxLooks {
 		at, ok, e := j.Find(ctx, j.VMID)
 		if e != nil || !ok {
 			return "", nil, e
 		}
-		c, err = j.on(at.Node).Load(ctx, j.VMID)
+		there := j.on(at.Node)
+		there.Follow = false
+		c, err = there.Load(ctx, j.VMID)
 		if err == nil || !errors.Is(err, os.ErrNotExist) {
-			return at.Node, c, err
+			node, e := j.owner(at.Node)
+			return node, c, errors.Join(err, e)
 		}
 		time.Sleep(lookPoll) // it was renamed after it was found
 	}
@@ -164,8 +169,12 @@ func (j transfer) where(ctx context.Context) (node string, c *config.Config, err
 }
 
 // unlock takes the lock of a migration away, wherever in the cluster the VM is.
-func (j transfer) unlock(ctx context.Context, node string) error {
-	return j.on(node).Edit(ctx, j.VMID, func(c *config.Config) error {
+func (j transfer) unlock(ctx context.Context) error {
+	at, found, err := j.Find(ctx, j.VMID)
+	if err != nil || !found {
+		return err
+	}
+	return j.on(at.Node).Edit(ctx, j.VMID, func(c *config.Config) error {
 		if c.Main.Get("lock") == guest.LockMigrate {
 			c.Main.Delete("lock")
 		}

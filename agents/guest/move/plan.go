@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/datacenter"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
 )
 
 // A Plan is what one migration has to do, all checks made.
@@ -26,9 +27,10 @@ type Plan struct {
 	Cargo  []Cargo
 	Limit  int64 // bytes per second; 0 for none
 
-	live    Live   // nil for a guest that is off
-	restart bool   // the guest runs, and is shut down for the move
-	network string // CIDR, "" for the cluster's
+	fileNode string // in whose directory the configuration is
+	live     Live   // nil for a guest that is off
+	restart  bool   // the guest runs, and is shut down for the move
+	network  string // CIDR, "" for the cluster's
 }
 
 // A Cargo is a volume that the other node cannot see and so gets a copy of.
@@ -51,7 +53,8 @@ func (j transfer) plan(ctx context.Context) (*Plan, error) {
 	if err := guest.CheckLock(p.Config); err != nil {
 		return nil, err
 	}
-	if p.Target == j.Node {
+	file, _ := layout.GuestOf(j.CurrentPath(j.VMID))
+	if p.fileNode = file.Node; p.Target == j.Node {
 		return nil, errors.New("target is local node")
 	}
 	members, err := tunnel.ReadMembers(j.Tree)
@@ -170,6 +173,11 @@ func (j transfer) carries(ctx context.Context, p *Plan, u use, to string) (*Carg
 		return nil, fmt.Errorf("can't migrate local file '%s' (referenced in %s)", u.Volume.Volume, u.Key)
 	case at.Volume.VMID != j.VMID:
 		return nil, fmt.Errorf("can't migrate '%s': it belongs to guest %d", u.Volume.Volume, at.Volume.VMID)
+	}
+	if p.fileNode == p.Target && p.live == nil && !p.restart {
+		if _, err := j.Catalog.Size(ctx, u.Volume.Volume); errors.Is(err, os.ErrNotExist) {
+			return nil, nil // whoever has moved the file has moved the volume too
+		}
 	}
 	s, _, err := there.Find(to)
 	if err == nil {

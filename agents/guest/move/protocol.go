@@ -67,6 +67,8 @@ type answer struct {
 	Stream string `json:",omitempty"` // the form that was chosen
 	Sparse bool   `json:",omitempty"` // runs of zeros are to be encoded
 	Volume string `json:",omitempty"` // what was made
+
+	Holders bool `json:",omitempty"` // the node goes by the holder record; older releases go by the configuration
 }
 
 // A remote is the node that takes a guest.

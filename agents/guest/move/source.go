@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"etcpve/agents/guest"
@@ -18,11 +19,13 @@ import (
 
 // What a task notes in its file.
 const (
-	keySession = "session" // the parameter by which the other node's task is found
-	keyMoved   = "moved"   // pairs OLD NEW of volumes
-	keyRewrite = "rewrite" // digest of the configuration with the new ones
-	keyAhead   = "ahead"   // volumes that may have the snapshot aheadState
-	keyRan     = "ran"     // the guest ran before
+	keySession = "session"   // the parameter by which the other node's task is found
+	keyMoved   = "moved"     // pairs OLD NEW of volumes
+	keyRewrite = "rewrite"   // digest of the configuration with the new ones
+	keyAhead   = "ahead"     // volumes that may have the snapshot aheadState
+	keyRan     = "ran"       // the guest ran before
+	keyFrom    = "file-node" // in whose directory the configuration was at the start
+	keyByFile  = "by-file"   // the other node has an older release, and the rename of the configuration decides
 )
 
 // Waits of the node that sends a guest.
@@ -56,7 +59,7 @@ func (j transfer) migrate(ctx context.Context) error {
 		return err
 	}
 	j.Log.Printf("starting migration of %s to node '%s'", j.name(), p.Target)
-	if err := j.Keep(keySession, rand.Text()); err != nil {
+	if err := errors.Join(j.Keep(keyFrom, p.fileNode), j.Keep(keySession, rand.Text())); err != nil {
 		return err
 	}
 	err = j.Edit(ctx, j.VMID, func(c *config.Config) error {
@@ -83,10 +86,16 @@ func (j transfer) migrate(ctx context.Context) error {
 func (j transfer) send(ctx context.Context, p *Plan) error {
 	m := &Move{transfer: j, Plan: p, moved: map[string]string{}, bases: map[string]string{}}
 	work, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	asked, withdraw := context.WithCancel(context.WithoutCancel(ctx))
 	defer withdraw()
-	err := m.connect(work, asked, cancel)
+	var watching sync.WaitGroup
+	watching.Go(func() { m.watchFile(work, cancel) })
+	defer watching.Wait()
+	defer cancel(nil)
+	err := m.hold(work)
+	if err == nil {
+		err = m.connect(work, asked, cancel)
+	}
 	if err == nil {
 		err = m.carry(work)
 	}
@@ -183,7 +192,11 @@ func (m *Move) commit(ctx context.Context) error {
 	if err := m.Keep(keyMoved, strings.Join(pairs, " ")); err != nil {
 		return err
 	}
-	if _, err := m.remote.ask(ctx, Request{Ask: askCommit}); err != nil {
+	there, err := m.remote.ask(ctx, Request{Ask: askCommit})
+	if err == nil && !there.Holders {
+		err = m.Keep(keyByFile, "1")
+	}
+	if err := errors.Join(err, m.checkFile(ctx)); err != nil {
 		return err
 	}
 	if err := m.freshPower(ctx); err != nil {
@@ -194,10 +207,15 @@ func (m *Move) commit(ctx context.Context) error {
 	if err := m.rewrite(ctx); err != nil {
 		return err
 	}
-	if err := m.give(ctx); err != nil {
+	if there.Holders {
+		err = m.handOver(ctx)
+	} else {
+		err = m.give(ctx)
+	}
+	if err != nil {
 		return err
 	}
-	_, err := m.remote.ask(ctx, Request{Ask: askFinish})
+	_, err = m.remote.ask(ctx, Request{Ask: askFinish})
 	if err != nil {
 		m.Log.Printf("node '%s' did not confirm: %s", m.Target, err)
 	}
@@ -225,7 +243,7 @@ func (m *Move) freshPower(ctx context.Context) error {
 // says then is noted first, so that it can be told from what it said before.
 func (m *Move) rewrite(ctx context.Context) error {
 	return m.Edit(ctx, m.VMID, func(c *config.Config) error {
-		text, err := m.Read(ctx, m.Path(m.VMID))
+		text, err := m.Read(ctx, m.CurrentPath(m.VMID))
 		if err != nil {
 			return err
 		}
@@ -238,7 +256,7 @@ func (m *Move) rewrite(ctx context.Context) error {
 	})
 }
 
-// give moves the configuration. That it failed is not believed without a look: an
+// give moves the configuration to a node that keeps no holder records. That it failed is not believed without a look: an
 // answer may have been lost.
 func (m *Move) give(ctx context.Context) error {
 	err := os.Rename(filepath.Join(m.Tree, m.Path(m.VMID)), filepath.Join(m.Tree, m.on(m.Target).Path(m.VMID)))
@@ -269,7 +287,7 @@ func (m *Move) await(ctx context.Context, limit time.Duration) {
 
 // abort tells the other node that the guest does not come, unless it has come.
 func (m *Move) abort(ctx context.Context, withdraw context.CancelFunc) {
-	if at, ok, err := m.Find(ctx, m.VMID); err == nil && ok && at.Node != m.Node {
+	if node, _, err := m.where(ctx); err == nil && node == m.Target {
 		return
 	}
 	if m.remote.address != "" {

@@ -183,7 +183,7 @@ func (s *session) work(ctx context.Context, c *tunnel.Conn, q Request) (answer, 
 	case askConnections:
 		return answer{}, conntrack.Restore(q.Connections)
 	case askCommit:
-		return answer{}, s.Keep(keyCommit, "1")
+		return answer{Holders: true}, s.Keep(keyCommit, "1")
 	case askFinish:
 		came, err := s.settle(ctx)
 		if err == nil && !came {
@@ -191,6 +191,9 @@ func (s *session) work(ctx context.Context, c *tunnel.Conn, q Request) (answer, 
 		}
 		return answer{}, err
 	case askAbort:
+		if node, _, err := s.where(ctx); err == nil && node == s.Node {
+			return answer{}, fmt.Errorf("%s has been handed over already", s.name())
+		}
 		if err := s.Keep(keyCommit, nothing); err != nil {
 			return answer{}, err
 		}
@@ -210,7 +213,10 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 		case err != nil:
 			return false, err
 		case node == j.Node && locked:
-			return true, j.unlock(ctx, j.Node)
+			if err := j.bringFile(ctx, j.Text("source"), j.Node); err != nil {
+				return true, err
+			}
+			return true, j.unlock(ctx)
 		case node == j.Node:
 			return true, nil
 		case j.Text(keyCommit) != "1" || !locked:

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 )
 
 // undoWait is how long a repair is tried that fails, if the place says nothing else of
@@ -30,7 +32,7 @@ func (j transfer) persist(ctx context.Context) error {
 	}
 }
 
-// repairMigrate brings the guest and this node to where its configuration is. It may
+// repairMigrate brings the guest and this node to where the guest belongs. It may
 // be repeated.
 func (j transfer) repairMigrate(ctx context.Context) error {
 	node, c, err := j.where(ctx)
@@ -53,6 +55,15 @@ func (j transfer) stay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// The write proves that no hand-over is still on its way through the log.
+	err = j.updateHolder(ctx, func(r *holding.Record) {
+		if r.Node != "" && !running && Restarts(j.Job) && j.Text(keyRan) != "" {
+			r.State = holding.Restart
+		}
+	})
+	if err != nil {
+		return err
+	}
 	for _, volume := range j.words(keyAhead) {
 		j.dropAhead(ctx, volume)
 	}
@@ -66,7 +77,7 @@ func (j transfer) stay(ctx context.Context) error {
 		}
 	}
 	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
-		text, err := j.Read(ctx, j.Path(j.VMID))
+		text, err := j.Read(ctx, j.CurrentPath(j.VMID))
 		if err != nil {
 			return err
 		}
@@ -95,12 +106,18 @@ func (j transfer) pairs() map[string]string {
 
 // leave removes from this node what has moved to another one.
 func (j transfer) leave(ctx context.Context, node string) error {
+	if err := j.bringFile(ctx, cmp.Or(j.Text(keyFrom), j.Node), node); err != nil {
+		return err
+	}
 	if c, err := j.on(node).Load(ctx, j.VMID); err == nil && c.Main.Get("lock") == guest.LockMigrate {
-		if err := j.unlock(ctx, node); err != nil {
+		if err := j.unlock(ctx); err != nil {
 			return err
 		}
 	}
 	if err := j.guests.Discard(ctx, j.VMID); err != nil {
+		return err
+	}
+	if err := holder.Release(ctx, j.Tree, j.VMID, j.Node); err != nil { // if the other node keeps no records
 		return err
 	}
 	var old []string

@@ -70,7 +70,10 @@ func (p Phase) Alive() bool { return p >= PhaseRunning }
 type Goal struct {
 	Request
 	Kind       layout.Kind
-	Configured bool // the guest's configuration is on this node
+	Configured bool // the guest's configuration is on this node, or the node holds the guest
+
+	Elsewhere string // why the guest is held by another node, "" if it is not
+	Departing bool   // its file is on another node, where it is to start next
 
 	StartLock, StopLock string // the value of "lock" if it forbids a start or pause, or a stop
 
@@ -109,14 +112,17 @@ type Decision struct {
 
 // Intervals of the state machine.
 const (
-	askAgain     = 10 * time.Second       // between repeated requests to shut down
-	deferredPoll = 250 * time.Millisecond // while a start waits for something that raises no event
+	askAgain      = 10 * time.Second       // between repeated requests to shut down
+	deferredPoll  = 250 * time.Millisecond // while a start waits for something that raises no event
+	elsewherePoll = 2 * time.Second        // for the holder going offline or leaving the cluster
 )
 
 // Plan is the run-state machine of all kinds of guest. It is pure.
 func Plan(g Goal, s Status) Decision {
 	p := planner{Goal: g, Status: s}
 	switch {
+	case g.Elsewhere != "":
+		p.planElsewhere()
 	case !s.Phase.Alive():
 		p.planOff()
 	case !g.Configured: // the file may have been removed by mistake
@@ -152,6 +158,16 @@ func (p *planner) endWasAsked() bool {
 	return !p.FirstAsked.IsZero() && p.Now.Before(p.LastAsked.Add(p.DownTime+time.Minute))
 }
 
+// planElsewhere is for a guest that another node holds. A process or a record here belongs to an
+// incoming migration, or to a second instance that the keeper of the holder records kills.
+func (p *planner) planElsewhere() {
+	p.wait(p.Elsewhere)
+	p.Again = elsewherePoll
+	if !p.Phase.Alive() && p.Phase != PhaseAbsent && p.Phase != PhaseLeftover {
+		p.do(DoCleanUp, "")
+	}
+}
+
 // planOff is for a guest without a process.
 func (p *planner) planOff() {
 	wanted := p.Configured && p.Power.On()
@@ -161,6 +177,13 @@ func (p *planner) planOff() {
 	case unexpected && p.Phase == PhaseRebooting:
 		if !p.deferStart() {
 			p.do(DoStart, BootsAgain)
+		}
+	case p.Departing:
+		if unexpected && !restarts && p.Phase == PhaseEnded {
+			p.do(DoWriteOff, "the "+p.noun()+" has switched itself off")
+		}
+		if p.Phase != PhaseAbsent {
+			p.do(DoCleanUp, "")
 		}
 	case unexpected && restarts && (p.Phase == PhaseEnded || p.Phase == PhaseVanished):
 		p.do(DoRestartLater, p.Failure)

@@ -36,6 +36,8 @@ func TestPlan(t *testing.T) {
 	}
 	locked := func(g *Goal) { g.StartLock, g.StopLock = "backup", "backup" }
 	deferred := func(g *Goal) { g.Deferred = "a task" }
+	elsewhere := func(g *Goal) { g.Elsewhere = "on n2" }
+	departing := func(g *Goal) { g.Departing = true }
 	written := func(g *Goal) { g.Mark = "n" }
 	container := func(restart string) func(*Goal) { return func(g *Goal) { g.Kind, g.Restart = layout.LXC, restart } }
 	task := func(left time.Duration, force bool) Goal {
@@ -66,6 +68,16 @@ func TestPlan(t *testing.T) {
 		{"start while locked", goal(Running, locked), Status{}, "pending power: VM is locked (backup)"},
 		{"start deferred", goal(Running, deferred), Status{}, "pending power: a task"},
 		{"start without a volume", goal(Running, func(g *Goal) { g.Unmade = reconcile.Pending{Key: "mp0", Reason: "unmade"} }), Status{}, "pending mp0: unmade"},
+
+		{"held elsewhere", goal(Running, elsewhere), Status{}, "pending power: on n2"},
+		{"held elsewhere, being received", goal(Running, elsewhere), Status{Phase: PhaseLeftover}, "pending power: on n2"},
+		{"held elsewhere, received", goal(Running, elsewhere), Status{Phase: PhasePaused}, "pending power: on n2"},
+		{"held elsewhere, killed here", goal(Running, elsewhere), Status{Phase: PhaseEnded}, "clean up"},
+		{"file moved, off", goal(Running, departing), Status{}, ""},
+		{"file moved, running", goal(Running, departing), Status{Phase: PhaseRunning}, "steady"},
+		{"file moved, stop", goal(Stopped, departing), Status{Phase: PhaseRunning}, "shut down"},
+		{"file moved, off by itself", goal(Running, departing), Status{Phase: PhaseEnded}, "write power: stopped: the guest has switched itself off | clean up"},
+		{"file moved, crash", goal(Running, departing), Status{Phase: PhaseVanished}, "clean up"},
 
 		{"running", goal(Running), Status{Phase: PhaseRunning}, "steady"},
 		{"running without a power file", goal(Unsaid), Status{Phase: PhaseRunning}, "steady"},

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -48,6 +49,19 @@ func Write(tree string, vmid uint32, s State) error {
 		return fmt.Errorf("guest %d: power: %w", vmid, err)
 	}
 	return nil
+}
+
+// WriteIfConfigured is Write, but does nothing for a guest without a configuration, which cannot
+// have a power file.
+func WriteIfConfigured(tree string, vmid uint32, s State) error {
+	err := Write(tree, vmid, s)
+	if err == nil {
+		return nil
+	}
+	if _, found, e := view.Dir(tree).Locate(vmid); e == nil && !found && errors.Is(err, syscall.EINVAL) {
+		return nil
+	}
+	return err
 }
 
 // IsOn reports whether a guest's power file asks for it to run. One that could not be started

@@ -141,7 +141,7 @@ func TestServicesAreRecoveredOnlyAfterFencing(t *testing.T) {
 	if got := w.states(); got != "vm:1 started n1" {
 		t.Error(got)
 	}
-	want := Steal{SID: "vm:1", From: "n3", To: "n1", Unlock: true}
+	want := Steal{SID: "vm:1", From: "n3", To: "n1", Unlock: true, Fenced: "n3"}
 	if len(w.outcome.Changes) != 1 || w.outcome.Changes[0] != Change(want) {
 		t.Errorf("changes: %v", w.outcome.Changes)
 	}
@@ -166,7 +166,7 @@ func TestOnlyLocksThatDiedWithTheNodeAreRemoved(t *testing.T) {
 				break
 			}
 		}
-		want := Steal{SID: "vm:1", From: "n3", To: "n1", Unlock: removed}
+		want := Steal{SID: "vm:1", From: "n3", To: "n1", Unlock: removed, Fenced: "n3"}
 		if len(w.outcome.Changes) != 1 || w.outcome.Changes[0] != Change(want) {
 			t.Errorf("%q: changes: %v", lock, w.outcome.Changes)
 		}
@@ -318,7 +318,7 @@ func TestRecoveryGoesOnWhereAMasterDied(t *testing.T) {
 	}
 	w.add("vm:1", "n2", nil)
 	w.round()
-	want := []Change{Steal{"vm:1", "n2", "n1", false}, Steal{"vm:2", "n3", "n2", false}}
+	want := []Change{Steal{"vm:1", "n2", "n1", false, "n3"}, Steal{"vm:2", "n3", "n2", false, "n3"}}
 	if got := w.outcome.Changes; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -157,6 +157,11 @@ func (r *round) starting(t task) {
 
 func (r *round) started(t task) {
 	s := t.s
+	if t.config.Node != "" && t.config.Node != s.Node && r.online(s.Node) {
+		// Its file was moved by hand, and its old node has released it.
+		r.log.Info("fixup service '%s' location (%s => %s)", t.sid, s.Node, t.config.Node)
+		s.Node, s.UID, s.Running = t.config.Node, r.hands.NewUID(), false
+	}
 	if !r.online(s.Node) {
 		if r.offlineLong(s.Node) {
 			r.enter(t.sid, ha.Fence, values{})
@@ -316,7 +321,7 @@ func (r *round) recover(t task) {
 		r.log.Warn("removed leftover lock '%s' from recovered service '%s' to allow its start.", lock, t.sid)
 	}
 	// A master that died before it wrote its status may have moved it already.
-	r.out.Changes = append(r.out.Changes, Steal{t.sid, cmp.Or(t.config.Node, old), node, stale})
+	r.out.Changes = append(r.out.Changes, Steal{t.sid, cmp.Or(t.config.Node, old), node, stale, old})
 	t.config.Node = node
 	r.view.Resources[t.sid] = t.config
 	r.enter(t.sid, active(t.config.Request), values{node: node})

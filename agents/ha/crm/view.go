@@ -81,7 +81,8 @@ type Change interface{ fmt.Stringer }
 // master before has moved it without a word. It may be at its end already.
 type Steal struct {
 	SID, From, To string
-	Unlock        bool // remove the configuration lock the dead node left
+	Unlock        bool   // remove the configuration lock the dead node left
+	Fenced        string // the node that no longer holds the guest
 }
 
 func (c Steal) String() string {

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -8,20 +9,41 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/ha"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/settings"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
 // kinds are the stacks of the types of service.
 var kinds = map[string]layout.Kind{"vm": layout.QEMU, "ct": layout.LXC}
 
-// Homes returns a function that names the node of a service's guest, "" if there is none. Its
-// answers are all of one moment.
+// Homes returns a function that names the node of a service's guest, "" if there is none. A guest
+// whose file was moved or removed belongs to the node that holds it.
 func (t Tree) Homes() (func(sid string) string, error) {
+	fileNode, err := t.fileNodes()
+	status, _ := t.Status() // it only spares the look at the records of settled services
+	v := cmp.Or(t.View, view.Dir(t.Root))
+	return func(sid string) string {
+		node := fileNode(sid)
+		if s := status.Services[sid]; s != nil && s.Node == node {
+			return node
+		}
+		kind, id, _ := strings.Cut(sid, ":")
+		vmid, _ := layout.ParseVMID(id)
+		if r, _ := holding.Read(v, vmid); r.Node != "" && r.RunsAs == 0 && r.Kind == kinds[kind] {
+			return r.Node
+		}
+		return node
+	}, err
+}
+
+// fileNodes is Homes by the files alone. Its answers are all of one moment.
+func (t Tree) fileNodes() (func(sid string) string, error) {
 	guests, err := t.guests()
 	byVMID := make(map[uint32]*layout.Guest, len(guests))
 	for i, g := range guests {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/power"
@@ -19,6 +20,8 @@ import (
 	"etcpve/agents/ha/lrm"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -67,6 +70,9 @@ func (g guests) Start(sid string) error {
 	if err != nil {
 		return err
 	}
+	if err := g.releaseFenced(at); err != nil {
+		return err
+	}
 	asked := time.Now()
 	if err := power.Write(g.files.Root, at.VMID, power.Running); err != nil {
 		return err
@@ -90,11 +96,29 @@ func (g guests) Start(sid string) error {
 	return err
 }
 
+// releaseFenced completes the recovery of a service by a master with an older release, which knows
+// no holder records. A master assigns a service away from an offline holder only after fencing.
+func (g guests) releaseFenced(at layout.Guest) error {
+	r, err := holding.Read(view.Dir(g.files.Root), at.VMID)
+	if err != nil || r.Node == "" || r.Node == g.node || r.RunsAs != 0 {
+		return err
+	}
+	members, err := g.files.Members()
+	if err != nil || members.Online[r.Node] {
+		return err
+	}
+	return holder.Release(g.ctx, g.files.Root, at.VMID, r.Node)
+}
+
 // Stop shuts a guest down. After the timeout of an order it is killed.
 func (g guests) Stop(sid string, timeout *int) error {
 	at, err := guestOf(sid, g.node)
 	if err != nil {
 		return err
+	}
+	if _, found, err := view.Dir(g.files.Root).Locate(at.VMID); err == nil && !found && g.runners[at.Kind] != nil {
+		g.kill(at) // without a configuration it has no power file
+		return g.await(killWait, func() bool { return !g.Running(sid) })
 	}
 	wait := stopWait
 	if timeout != nil {
@@ -128,7 +152,13 @@ func (g guests) Move(sid, target string, online bool) error {
 		verb = "migrate"
 	}
 	g.log.Info("service %s - start %s to node '%s'", sid, verb, target)
-	if running && !online {
+	// A guest whose file has moved is shut down by the task, which starts it again if it fails.
+	standing, err := holder.StandingOf(view.Dir(g.files.Root), from)
+	if err != nil {
+		return err
+	}
+	restart := standing.Displaced && running && runner != nil && !runner.Travels()
+	if running && !online && !restart {
 		g.log.Info("stopping service %s (relocate)", sid)
 		if err := g.Stop(sid, nil); err != nil {
 			g.log.Err("service '%s': stop: %v", sid, err)
@@ -136,11 +166,11 @@ func (g guests) Move(sid, target string, online bool) error {
 		}
 		g.log.Info("service status %s stopped", sid)
 	}
-	if runner != nil {
-		err = g.migrate(from, target, online)
+	to := from
+	to.Node = target
+	if runner != nil && !g.hasArrived(to) {
+		err = g.migrate(from, target, online, restart)
 	} else {
-		to := from
-		to.Node = target
 		err = moveConfig(g.files, from, to)
 	}
 	if err != nil {
@@ -151,9 +181,20 @@ func (g guests) Move(sid, target string, online bool) error {
 	return nil
 }
 
+// hasArrived reports whether a node has a guest's file, and no other node holds the guest.
+func (g guests) hasArrived(at layout.Guest) bool {
+	v := view.Dir(g.files.Root)
+	there, _ := v.Exists(at.Path())
+	r, err := holding.Read(v, at.VMID)
+	return there && err == nil && !r.IsElsewhere(at.Node)
+}
+
 // migrate has a guest moved by the task that everybody uses for that.
-func (g guests) migrate(from layout.Guest, target string, online bool) error {
+func (g guests) migrate(from layout.Guest, target string, online, restart bool) error {
 	params := map[string]string{"target": target}
+	if restart {
+		params["restart"] = "1"
+	}
 	if online {
 		params["online"], params["with-local-disks"] = "1", "1"
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
@@ -20,6 +21,7 @@ import (
 	"etcpve/agents/ha/lrm"
 	guestfile "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
 )
 
 // version is what nodes are known by to the conversion of groups: all nodes that
@@ -188,9 +190,17 @@ func (s crmStore) steal(c crm.Steal) error {
 	}
 	to := from
 	to.Node = c.To
-	if err := power.Write(s.files.Root, from.VMID, power.Stopped); err != nil {
+	if err := power.WriteIfConfigured(s.files.Root, from.VMID, power.Stopped); err != nil {
 		return err
 	}
+	file, found, err := view.Dir(s.files.Root).Locate(from.VMID) // it may have been moved or removed while the guest ran
+	if err == nil {
+		err = holder.Release(s.ctx, s.files.Root, from.VMID, c.Fenced)
+	}
+	if err != nil || !found {
+		return err
+	}
+	from.Node = file.Node
 	if err := moveConfig(s.files, from, to); err != nil || !c.Unlock {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -37,7 +38,36 @@ func (x *Index) Runs(vmid uint32, local string) (runs []Run) {
 			}
 		}
 	}
-	return runs
+	return x.withHolder(vmid, runs)
+}
+
+// withHolder adds what a guest's holder record says, which counts even while its node is silent.
+func (x *Index) withHolder(vmid uint32, runs []Run) []Run {
+	r, err := holding.Read(view.Dir(x.tree), vmid)
+	if err != nil || !r.Runs() || r.RunsAs != 0 {
+		return runs
+	}
+	holder := layout.Guest{VMID: vmid, Node: r.Node, Kind: r.Kind}
+	if slices.ContainsFunc(runs, func(run Run) bool { return run.Guest == holder }) || reconcile.Read(x.tree, holder.Path()).Value("guest") == "stopped" {
+		return runs // its agent knows better; the release follows a stop within moments
+	}
+	run := Run{Guest: holder}
+	for _, volume := range r.Volumes {
+		m := Mention{Volume: volume}
+		if g := x.Find(vmid); g != nil {
+			m.Shares = slices.ContainsFunc(g.Mentions, func(named Mention) bool { return named.Volume == volume && named.Shares })
+		}
+		run.Volumes = append(run.Volumes, m)
+	}
+	return append(runs, run)
+}
+
+// NodeOf returns the node that has a guest's local volumes: that of its file, unless another one holds it.
+func (x *Index) NodeOf(g *Guest) string {
+	if r, _ := holding.Read(view.Dir(x.tree), g.VMID); r.Node != "" { // without a record the file decides
+		return r.Node
+	}
+	return g.Node
 }
 
 // run finds the volumes of a running guest: its drives, but for those that the status lists as

@@ -176,7 +176,7 @@ func (n Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 			}
 		}
 	}
-	if err := n.power(ctx, vmid, power.Stopped); err != nil || !alive {
+	if err := n.Patiently(ctx, func() error { return power.WriteIfConfigured(n.Tree, vmid, power.Stopped) }); err != nil || !alive {
 		return err
 	}
 	for _, p := range []host.Process{r.Init, r.Holder} {

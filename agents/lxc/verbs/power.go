@@ -20,6 +20,7 @@ type power struct {
 }
 
 func (j power) start(ctx context.Context) error {
+	j.AwaitArrival(ctx)
 	c, err := j.Load(ctx, j.VMID)
 	if err == nil && !j.Truth("skiplock") && c.Main.Get("lock") != guest.LockMounted { // whose files are only looked at
 		err = guest.CheckLock(c)
@@ -78,6 +79,9 @@ func (j power) isOn(ctx context.Context) error {
 }
 
 func (j power) stop(ctx context.Context) error {
+	if isStray, err := j.EndStray(ctx, "stop", nil); isStray {
+		return err
+	}
 	if err := j.OverruleShutdown(ctx); err != nil {
 		return err
 	}
@@ -91,6 +95,13 @@ func (j power) stop(ctx context.Context) error {
 const shutdownWait = time.Minute
 
 func (j power) shutdown(ctx context.Context) error {
+	if isStray, err := j.EndStray(ctx, "shutdown", func(stray job.Job) error { return power{stray, j.at}.shutDownHere(ctx) }); isStray {
+		return err
+	}
+	return j.shutDownHere(ctx)
+}
+
+func (j power) shutDownHere(ctx context.Context) error {
 	if err := j.isOn(ctx); err != nil {
 		return err
 	}

@@ -120,7 +120,7 @@ func newCluster(t *testing.T) *cluster {
 	c.must(err)
 	cert, _, err := authority.PEM()
 	c.must(err)
-	for _, name := range []string{"power", ".status"} {
+	for _, name := range []string{"power", ".status", ".holders"} {
 		c.must(os.MkdirAll(filepath.Join(c.dir, name), 0o755))
 	}
 	for i := 1; i <= 2; i++ {
@@ -137,7 +137,7 @@ func (c *cluster) node(i int, authority *join.Authority, cert []byte) {
 	c.Helper()
 	tree := c.tree(i)
 	c.must(os.MkdirAll(tree, 0o755))
-	for _, name := range []string{"nodes", "power", ".status"} {
+	for _, name := range []string{"nodes", "power", ".status", ".holders"} {
 		c.must(os.Symlink(filepath.Join(c.dir, name), filepath.Join(tree, name)))
 	}
 	name := fmt.Sprintf("n%d", i)

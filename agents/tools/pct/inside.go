@@ -76,29 +76,26 @@ func (p Node) process(c *cli.Call) (r record.Record, runs bool, err error) {
 // status shows a container of any node.
 func (p Node) status(ctx context.Context, c *cli.Call) error {
 	n, _ := layout.ParseVMID(id(c))
-	node, err := p.home(&method.Method{}, schema.Values{"vmid": id(c)})
-	if err != nil {
-		return err
-	}
-	if err := p.exists(layout.Guest{VMID: n, Node: node, Kind: layout.LXC}); err != nil {
-		return err
-	}
 	all := p.methods()
-	i := slices.IndexFunc(all, func(m method.Method) bool { return m.Tool == "pct list" })
-	answer, err := all[i].Do(ctx, &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: schema.Values{"node": node}})
+	current := &all[slices.IndexFunc(all, func(m method.Method) bool { return strings.HasSuffix(m.At, "/status/current") })]
+	node, err := p.home(current, schema.Values{"vmid": id(c)})
+	if err == nil && p.runsOn(n) == "" {
+		err = p.exists(layout.Guest{VMID: n, Node: node, Kind: layout.LXC})
+	}
 	if err != nil {
 		return err
 	}
-	for _, figures := range answer.([]method.Record) {
-		if figures["vmid"] != n {
-			continue
-		}
-		if !c.Bool("verbose") {
-			figures = method.Record{"status": figures["status"]}
-		}
-		delete(figures, "cpu")
-		view.Figures(figures).Print(c.Out, "")
+	answer, err := current.Do(ctx, &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: schema.Values{"node": node, "vmid": id(c)}})
+	if err != nil {
+		return err
 	}
+	figures := answer.(method.Record)
+	if !c.Bool("verbose") {
+		figures = method.Record{"status": figures["status"]}
+	}
+	delete(figures, "cpu")
+	delete(figures, "ha")
+	view.Figures(figures).Print(c.Out, "")
 	return nil
 }
 

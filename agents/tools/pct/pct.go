@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/guest/conf"
 	guests "etcpve/agents/guest/methods"
+	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/lxc/create"
 	"etcpve/agents/lxc/methods"
@@ -75,6 +76,9 @@ func (p Node) home(m *method.Method, v schema.Values) (string, error) {
 		return "", err
 	}
 	vmid, _ := layout.ParseVMID(strings.TrimLeft(v["vmid"], "+0"))
+	if node := p.runsOn(vmid); node != "" && guests.ReachesStrays(m) {
+		return node, nil
+	}
 	for _, node := range nodes {
 		path := layout.Guest{VMID: vmid, Node: node.Name(), Kind: layout.LXC}.Path()
 		if _, err := os.Stat(filepath.Join(p.Tree, path)); err == nil {
@@ -82,6 +86,11 @@ func (p Node) home(m *method.Method, v schema.Values) (string, error) {
 		}
 	}
 	return p.Node, nil // whose method says that there is none
+}
+
+// runsOn returns the node that runs a container by its holder record, or "".
+func (p Node) runsOn(vmid uint32) string {
+	return view.Node{Tree: p.Tree, Kind: layout.LXC}.RunsOn(vmid)
 }
 
 // printConfig prints the settings in order, then the environment and the raw settings as the file has them.

@@ -31,7 +31,7 @@ func (p Node) view() figures.Node {
 
 // load reads the configuration of a VM of this node.
 func (p Node) load(vmid uint32) (view.Guest, error) {
-	v, err := p.view().Load(vmid)
+	v, err := p.view().LoadRunning(vmid)
 	if errors.Is(err, os.ErrNotExist) {
 		err = &cli.Coded{Code: cli.ExitAbsent, Err: err}
 	}

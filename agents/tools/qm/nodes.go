@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"etcpve/cfs/cli"
@@ -23,10 +22,14 @@ func anywhere(p Node) []cli.Command {
 		}
 		all[i].Run = func(ctx context.Context, c *cli.Call) error {
 			there, remote := p.of(vmidOf(c))
+			observes := command.Words == "status" || command.Words == "wait"
+			if node := p.view().RunsOn(vmidOf(c)); observes && node != "" {
+				there, remote = p.on(node), node != p.Node
+			}
 			switch {
 			case !remote:
 				return command.Run(ctx, c)
-			case !slices.Contains([]string{"status", "wait"}, command.Words):
+			case !observes:
 				return fmt.Errorf("VM %d is on node '%s': qm %s works only there", vmidOf(c), there.Node, command.Words)
 			}
 			return there.own()[i].Run(ctx, c)
@@ -44,9 +47,14 @@ func (p Node) of(vmid uint32) (there Node, remote bool) {
 	for _, node := range nodes {
 		path := layout.Guest{VMID: vmid, Node: node.Name(), Kind: layout.QEMU}.Path()
 		if _, err := os.Stat(filepath.Join(p.Tree, path)); err == nil {
-			p.Node, p.TaskLogs, p.remote = node.Name(), "", true
-			return p, true
+			return p.on(node.Name()), true
 		}
 	}
 	return p, false
+}
+
+// on returns the place of another node.
+func (p Node) on(node string) Node {
+	p.Node, p.TaskLogs, p.remote = node, "", true
+	return p
 }

@@ -78,6 +78,9 @@ func (p Node) home(m *method.Method, v schema.Values) (string, error) {
 		return p.Node, nil
 	}
 	vmid := vmidOf(&cli.Call{Values: v})
+	if node := p.view().RunsOn(vmid); node != "" && guests.ReachesStrays(m) {
+		return node, nil
+	}
 	there, remote := p.of(vmid)
 	if remote && m.OnNode {
 		words, _, _ := strings.Cut(m.Tool, " <")

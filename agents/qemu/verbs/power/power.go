@@ -47,6 +47,7 @@ func (j Work) skippingLock(limit time.Duration, do func() error) (err error) {
 }
 
 func (j Work) Start(ctx context.Context) (failure error) {
+	j.AwaitArrival(ctx)
 	c, err := j.Load(ctx, j.VMID)
 	if err != nil {
 		return err
@@ -100,6 +101,9 @@ func (j Work) Stop(ctx context.Context) error {
 	if from := j.Text("migratedfrom"); from != "" && from != j.Node {
 		return j.leave(ctx, from)
 	}
+	if isStray, err := j.EndStray(ctx, "stop", nil); isStray {
+		return err
+	}
 	if err := j.OverruleShutdown(ctx); err != nil {
 		return err
 	}
@@ -118,6 +122,13 @@ func (j Work) Stop(ctx context.Context) error {
 }
 
 func (j Work) Shutdown(ctx context.Context) error {
+	if isStray, err := j.EndStray(ctx, "shutdown", func(stray job.Job) error { return Of(stray).shutDownHere(ctx) }); isStray {
+		return err
+	}
+	return j.shutDownHere(ctx)
+}
+
+func (j Work) shutDownHere(ctx context.Context) error {
 	c, err := j.Unlocked(ctx)
 	if err != nil {
 		return err
