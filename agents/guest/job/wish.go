@@ -33,7 +33,8 @@ type Copier interface {
 // A Wish is a drive as it was asked for.
 type Wish struct {
 	config.Volume
-	From string // "import-from": a volume or a path
+	From     string // "import-from": a volume, a path or a URL
+	Checksum string // of what is at that URL
 }
 
 // ParseWish reads a drive setting that may ask for a new volume.
@@ -47,6 +48,8 @@ func ParseWish(kind layout.Kind, key, value string) (w Wish, err error) {
 		switch {
 		case p.Key == "import-from":
 			w.From = p.Value
+		case p.Key == "checksum":
+			w.Checksum = p.Value
 		case p.Key == "":
 			rest = append(rest, p.Value)
 		default:
@@ -54,6 +57,9 @@ func ParseWish(kind layout.Kind, key, value string) (w Wish, err error) {
 		}
 	}
 	w.Volume, err = config.ParseVolume(kind, key, strings.Join(rest, ","))
+	if wrong := config.CheckDownload(w.From, w.Checksum); err == nil && wrong != nil {
+		err = fmt.Errorf("%s: %w", key, wrong)
+	}
 	return w, err
 }
 
@@ -105,6 +111,9 @@ func (j Job) fillOne(ctx context.Context, vmid uint32, w *Wish) error {
 		return errors.New("'import-from' requires special syntax - use <storage ID>:0,import-from=<source>")
 	case w.From != "":
 		err := j.FillFrom(ctx, vmid, w, storageID)
+		if err == nil {
+			err = j.GrowCopy(ctx, w, size)
+		}
 		if err == nil {
 			j.Log.Printf("%s: successfully created disk '%s'", w.Key, w.String())
 		}
@@ -164,8 +173,18 @@ func (w *Wish) Put(made string, bytes int64) {
 }
 
 // FillFrom makes a copy of a volume or an image.
-func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID string) error {
-	source, bytes, err := j.Catalog.Source(ctx, w.From)
+func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID string) (err error) {
+	from := w.From
+	if config.IsURL(from) {
+		if err := config.CheckDownload(from, w.Checksum); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, j.removeDownload()) }()
+		if from, err = j.download(ctx, from, w.Checksum); err != nil {
+			return err
+		}
+	}
+	source, bytes, err := j.Catalog.Source(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -176,6 +195,32 @@ func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID strin
 	}
 	w.Put(made, bytes)
 	return nil
+}
+
+// RequestedBytes returns the size of a volume that is asked for in GiB: whole KiB for a VM, and
+// whole MiB for a container.
+func RequestedBytes(kind layout.Kind, gib string) int64 {
+	size, _ := strconv.ParseFloat(gib, 64) // NewVolume has checked the form
+	if kind == layout.LXC {
+		return int64(size*1024) << 20
+	}
+	return int64(size*(1<<20)) << 10
+}
+
+// GrowCopy grows a volume that was just imported or cloned to the size in GiB that its line asks for.
+func (j Job) GrowCopy(ctx context.Context, w *Wish, gib string) error {
+	has, _ := schema.ParseSize(w.Options["size"])
+	asked := RequestedBytes(j.Kind, gib)
+	if asked <= has || has == 0 || w.Bus == "efidisk" || w.Bus == "tpmstate" {
+		return nil
+	}
+	at, err := j.Catalog.Locate(w.Volume.Volume)
+	if err != nil {
+		return err
+	}
+	asked = at.Config.Fit(at.Volume.Format, asked)
+	w.Options["size"] = schema.FormatSize(asked)
+	return j.Catalog.Resize(ctx, w.Volume.Volume, asked)
 }
 
 // copy makes a volume with the content of another one.

@@ -210,6 +210,9 @@ func (a *Wishes) Apply(ctx context.Context, _ string, action Wish) error {
 	}
 	request := task.Request{Type: book.TaskType(action.Kind, "config"), ID: fmt.Sprint(action.VMID), User: user, Params: maps.Clone(action.Wishes)}
 	request.Params[verbs.FromFile] = "1"
+	if action.Wishes[guest.CloneFrom]+action.Wishes[guest.OSTemplate] != "" {
+		request.Type = book.TaskType(action.Kind, "provision")
+	}
 	if action.Grow.Key != "" {
 		c, err := t.Files.Load(ctx, action.VMID)
 		if err != nil || c.Main.Get(action.Grow.Key) != action.Wishes[action.Grow.Key] {

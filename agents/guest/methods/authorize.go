@@ -112,20 +112,7 @@ func (a *Asked) inPool(name string) bool {
 func (a *Asked) authorizeClone(source *config.Section) error {
 	j := a.Judge()
 	j.VMID, j.Pool = VMIDOf(a.Call, "newid"), a.Values["pool"]
-	clone := config.New(j.Kind, j.VMID)
-	clone.Main = source.Clone()
-	clone.Main.Delete(append(source.Series("unused"), "vmstate")...)
-	for _, v := range config.Volumes(j.Kind, source) {
-		id, _, ok := v.Storage()
-		switch {
-		case v.IsCloudInit():
-			v.Volume = cmp.Or(a.Values["storage"], id) + ":cloudinit"
-		case ok && !v.IsCDROM():
-			v.Volume = cmp.Or(a.Values["storage"], id) + ":1"
-		}
-		clone.Main.Set(v.Key, v.String())
-	}
-	return j.Authorize(privilege.Change{After: clone, Origin: privilege.FromGuest})
+	return j.Clone(source, a.Values["storage"])
 }
 
 // authorizeRollback authorizes the change from the guest's settings to those of a snapshot.

@@ -91,6 +91,12 @@ func (a authorization) section(before, after *guest.Section) error {
 		return err
 	}
 	for _, key := range changedKeys(a.Kind, before, after) {
+		if guest.IsSource(a.Kind, key) {
+			if err := a.system(key, after); err != nil {
+				return err
+			}
+			continue
+		}
 		err := a.key(key, before, after)
 		if err == nil {
 			err = a.resources(key, before, after)

@@ -148,6 +148,9 @@ func (j Judge) volume(key, value, working string) error {
 	if err != nil || w.From == "" {
 		return err
 	}
+	if guest.IsURL(w.From) {
+		return j.download(id)
+	}
 	return j.source(w.From, working)
 }
 

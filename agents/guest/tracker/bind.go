@@ -3,7 +3,6 @@ package tracker
 import (
 	"context"
 	"fmt"
-	"strconv"
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
@@ -71,8 +70,7 @@ func completed(b job.Rebinding, bytes int64) string {
 		delete(v.Options, "size")
 		return v.String()
 	}
-	gib, _ := strconv.ParseFloat(size, 64) // NewVolume has checked the form
-	if asked := int64(gib*(1<<20)) << 10; IsResizable(v) && bytes > 0 {
+	if asked := job.RequestedBytes(v.Kind, size); IsResizable(v) && bytes > 0 {
 		bytes = max(bytes, asked)
 	}
 	v.Options["size"] = schema.FormatSize(bytes)

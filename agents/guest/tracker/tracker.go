@@ -32,8 +32,12 @@ type Tracker struct {
 	Calls   *storage.Calls
 }
 
-// Requests returns the lines that ask for a new volume or a MAC address, by key.
+// Requests returns the lines that ask for a new volume or a MAC address, by key. A line that asks
+// for a system comes first, and alone.
 func Requests(c *config.Config) map[string]string {
+	if key := c.Main.SourceKey(c.Kind); key != "" {
+		return map[string]string{key: c.Main.Get(key)}
+	}
 	all := map[string]string{}
 	for _, s := range []*config.Section{c.Pending, c.Main} {
 		maps.Copy(all, job.Wishes(c.Kind, s))
@@ -84,7 +88,7 @@ func Outdated(c *config.Config, r inventory.Record, offline map[string]bool) boo
 			return true
 		}
 	}
-	return r.Failure.Reason != "" && !r.Failure.Concerns(c) || restoreIdentity(c.Clone(), r, false) || len(job.Rebindable(c, r)) > 0
+	return r.Failure.Reason != "" && !r.Failure.Concerns(c) || restoreIdentity(c.Clone(), r, false) || len(job.Rebindable(c, r)) > 0 || hasSystem(c, r)
 }
 
 // Growth returns the drives whose size= was raised above the size of their volume.
@@ -134,11 +138,15 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 // complete gives requests what their keys had, and lists the volumes that have left as unused.
 func (t Tracker) complete(ctx context.Context, c *config.Config, r *inventory.Record) (edited bool, err error) {
 	before := c.Text()
+	restored, err := t.restoreSystem(ctx, c, r)
+	if err != nil {
+		return false, err
+	}
 	bound, err := t.bindVolumes(ctx, c, r)
 	if err != nil {
 		return false, err
 	}
-	restoreIdentity(c, *r, bound)
+	restoreIdentity(c, *r, bound || restored)
 	err = t.listUnused(ctx, c, r)
 	return c.Text() != before, err
 }

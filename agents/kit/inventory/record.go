@@ -41,6 +41,8 @@ type Record struct {
 	Identity map[string]string `json:"identity,omitempty"`
 	// Copied has those of them that another guest had first.
 	Copied map[string]string `json:"copied,omitempty"`
+	// System is what ostemplate or clone-from has created.
+	System System `json:"system,omitzero"`
 	// Failure is the last request of the file that could not be met.
 	Failure Failure `json:"failure,omitzero"`
 }
@@ -73,6 +75,13 @@ func (r Record) CheckPrivilege(c *guest.Config) error {
 			map[bool]int{true: 1}[*was], c.VMID)
 	}
 	return nil
+}
+
+// A System is the result of ostemplate or clone-from in a guest's file.
+type System struct {
+	Source   string   `json:"source"`          // the key and the template
+	Disks    []string `json:"disks,omitempty"` // keys of the volumes that it created
+	Settings string   `json:"settings"`        // the lines that it added to the file
 }
 
 // A Failure says why something that a configuration asks for was not done.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"etcpve/agents/guest/job"
 	guests "etcpve/agents/guest/methods"
@@ -15,7 +14,6 @@ import (
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/lxc/template"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -30,14 +28,7 @@ func (m Maker) authorize(ctx context.Context, c *method.Call, vmid uint32, param
 		return err
 	}
 	name := c.Values["ostemplate"]
-	if strings.HasPrefix(name, template.Scheme) {
-		err = c.May(method.Need{Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}})
-	} else {
-		stranger := j
-		stranger.VMID = 0 // a backup does not belong to whoever takes its VMID
-		err = stranger.Volume(name, "")
-	}
-	if err != nil {
+	if err := j.Template(name); err != nil {
 		return err
 	}
 	w := work{Work: verbs.Work{Job: m.At.Job(vmid, a.Params, &task.Log{})}}

@@ -43,12 +43,12 @@ type Maker struct {
 
 // Handlers are its tasks.
 func (m Maker) Handlers() map[string]task.Handler {
-	return map[string]task.Handler{Create: m.do(work.create), Restore: m.do(work.create)}
+	return map[string]task.Handler{Create: m.do(work.create), Restore: m.do(work.create), Provision: m.do(work.provision)}
 }
 
 // Repairs take back what an agent had not finished when it died.
 func (m Maker) Repairs() map[string]task.Handler {
-	return map[string]task.Handler{Create: m.do(work.repair), Restore: m.do(work.repair)}
+	return map[string]task.Handler{Create: m.do(work.repair), Restore: m.do(work.repair), Provision: m.do(work.repairProvision)}
 }
 
 func (m Maker) do(verb func(work, context.Context) error) task.Handler {

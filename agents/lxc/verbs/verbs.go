@@ -31,8 +31,8 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// of is the work of all guests on a container.
-func of(j job.Job) verbs.Work {
+// Of is the work of all guests on a container.
+func Of(j job.Job) verbs.Work {
 	at := node.Disks{Node: j.Guest.(node.Node), VMID: j.VMID}
 	return verbs.Work{Job: j, Live: at, Cloner: cloner{j}, Take: func(c *config.Config, key string) error {
 		c.Main.Delete(key)
@@ -54,16 +54,16 @@ func Tasks(at node.Node) kinds.Tasks {
 			return j.WithHookOutput(ctx, guest.HookOutput(at.RunDir), func() error { return do(power{j, at}, ctx) })
 		}
 	}
-	tasks := kinds.Work{Kind: layout.LXC, Job: at.Job, Guest: of, Snapshots: func(j job.Job) snapshot.Work { return snapshot.Work{Job: j, Returned: at.Release} }}.Tasks(
+	tasks := kinds.Work{Kind: layout.LXC, Job: at.Job, Guest: Of, Snapshots: func(j job.Job) snapshot.Work { return snapshot.Work{Job: j, Returned: at.Release} }}.Tasks(
 		map[string]kinds.Verb{
 			is("start"): run(power.start), is("stop"): run(power.stop), is("shutdown"): run(power.shutdown), is("reboot"): run(power.reboot),
 			is("suspend"): run(power.suspend), is("resume"): run(power.resume), is("config"): configure, "resize": resize,
-			Move: func(ctx context.Context, j job.Job) error { return of(j).Move(ctx) }, Rescan: func(ctx context.Context, j job.Job) error { return of(j).Rescan(ctx) },
+			Move: func(ctx context.Context, j job.Job) error { return Of(j).Move(ctx) }, Rescan: func(ctx context.Context, j job.Job) error { return Of(j).Rescan(ctx) },
 		},
 		map[string]kinds.Verb{
 			is("reboot"): run(power.repairReboot), "resize": repairResize,
-			is("config"): func(ctx context.Context, j job.Job) error { return of(j).RepairConfigure(ctx) },
-			Move:         func(ctx context.Context, j job.Job) error { return of(j).RepairMove(ctx) },
+			is("config"): func(ctx context.Context, j job.Job) error { return Of(j).RepairConfigure(ctx) },
+			Move:         func(ctx context.Context, j job.Job) error { return Of(j).RepairMove(ctx) },
 		})
 	moves := move.Verbs{Send: is("migrate"), Receive: is("tunnel"), Job: at.Job, Guests: still{}}
 	task.Register(tasks.Handlers, moves.Handlers())
@@ -137,7 +137,7 @@ func configure(ctx context.Context, j job.Job) error {
 		return err
 	}
 	change.TakeBack(edit.Waiting(j.Said(j.VMID)))
-	w := of(j)
+	w := Of(j)
 	if err := errors.Join(change.Check(c), w.CheckHook(change.Set.Get("hookscript"))); err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func resize(ctx context.Context, j job.Job) error {
 	if err := j.Keep(job.BegunKey, "1"); err != nil {
 		return err
 	}
-	if err := of(j).Resize(ctx); err != nil {
+	if err := Of(j).Resize(ctx); err != nil {
 		return err
 	}
 	return fit(ctx, j, false)
@@ -160,7 +160,7 @@ func resize(ctx context.Context, j job.Job) error {
 
 // repairResize grows the file system too. What stands in the way of that is for a person to look at.
 func repairResize(ctx context.Context, j job.Job) error {
-	if err := of(j).RepairResize(ctx); err != nil || !j.Truth(job.BegunKey) {
+	if err := Of(j).RepairResize(ctx); err != nil || !j.Truth(job.BegunKey) {
 		return err
 	}
 	if err := fit(ctx, j, true); err != nil {

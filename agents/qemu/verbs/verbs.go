@@ -34,6 +34,7 @@ const (
 	Configure, Resize, Move              = "qmconfig", "resize", "qmmove"
 	CloudInit, Enroll                    = "qmcloudinit", "qmenrollkeys" // Proxmox VE does these without a task
 	ImportDisk, Rescan                   = "imgcopy", "qmrescan"
+	Provision                            = "qmprovision" // for clone-from in a VM's file
 )
 
 // Verbs do their work at a place.
@@ -75,6 +76,7 @@ func (v Verbs) Handlers() map[string]task.Handler {
 		Create: shared(verbs.Work.Create), Restore: shape(provision.Work.Restore),
 		Configure: shared(verbs.Work.Configure), CloudInit: shape(provision.Work.CloudInit), Enroll: shape(provision.Work.Enroll),
 		Move: shared(verbs.Work.Move), ImportDisk: shared(verbs.Work.ImportDisk), Rescan: shared(verbs.Work.Rescan),
+		Provision: shared(func(w verbs.Work, ctx context.Context) error { return w.CreateSystem(ctx, w.CloneInPlace) }),
 	}, nil).Handlers
 }
 
@@ -85,6 +87,6 @@ func (v Verbs) Repairs() map[string]task.Handler {
 		Suspend: run(power.Work.RepairSuspend),
 		Create:  shared(verbs.Work.RepairCreate), Restore: shape(provision.Work.RepairRestore),
 		Configure: shared(verbs.Work.RepairConfigure), CloudInit: shape(provision.Work.RepairCloudInit), Enroll: shape(provision.Work.RepairEnroll),
-		ImportDisk: shared(verbs.Work.RepairMade), Move: shared(verbs.Work.RepairMove),
+		ImportDisk: shared(verbs.Work.RepairMade), Move: shared(verbs.Work.RepairMove), Provision: shared(verbs.Work.RepairSystem),
 	}).Repairs
 }

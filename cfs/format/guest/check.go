@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -66,7 +67,7 @@ func checkLines(kind layout.Kind, content string, known map[int]bool) (refusals,
 			if name.kind == specialSection || name.kind == unknownSection || parsed.key == "description" {
 				continue
 			}
-			if err := checkLimits(Keys(kind)[parsed.key], parsed); err != nil && !known[line.Number] {
+			if err := cmp.Or(checkLimits(FileKeys(kind)[parsed.key], parsed), checkSource(kind, name, parsed, seen)); err != nil && !known[line.Number] {
 				err.Line = line.Number
 				refusals = append(refusals, err)
 			}

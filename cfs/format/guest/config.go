@@ -231,7 +231,7 @@ func (c *Config) hasCloudInit() bool {
 // the guest's kind. An absent setting has no values.
 func (s *Section) Values(kind layout.Kind, key string) (schema.Values, error) {
 	value, ok := s.Lookup(key)
-	p := Keys(kind)[key]
+	p := FileKeys(kind)[key]
 	if !ok || p == nil || p.Format.Keys == nil {
 		return nil, nil
 	}

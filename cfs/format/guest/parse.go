@@ -183,7 +183,7 @@ func (r *reader) table() schema.Keys {
 	if r.name == (sectionName{specialSection, "fleecing"}) {
 		return fleecingKeys
 	}
-	return Keys(r.config.Kind)
+	return FileKeys(r.config.Kind)
 }
 
 var (

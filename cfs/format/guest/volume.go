@@ -82,7 +82,7 @@ func ParseVolume(kind layout.Kind, key, value string) (Volume, error) {
 	if !IsVolume(kind, key) {
 		return Volume{}, fmt.Errorf("%s: not a volume", key)
 	}
-	options, err := Keys(kind)[key].Format.Keys.Parse(value)
+	options, err := FileKeys(kind)[key].Format.Keys.Parse(value)
 	if err != nil {
 		return Volume{}, fmt.Errorf("%s: %w", key, err)
 	}

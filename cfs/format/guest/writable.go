@@ -76,7 +76,7 @@ func (c *Config) checkWritable(old *Config) error {
 // settingText returns the line of a setting. The reader takes one pair of quotes off free text,
 // so a value that is in quotes gets a second pair.
 func settingText(kind layout.Kind, in sectionName, key, value string) string {
-	p := Keys(kind)[key]
+	p := FileKeys(kind)[key]
 	if p != nil && p.Format.IsZero() && key != "args" && in.kind != specialSection && quotedForm.MatchString(value) {
 		value = `"` + value + `"`
 	}

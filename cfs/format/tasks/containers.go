@@ -77,6 +77,7 @@ func containerChangeTypes() []Type {
 				"target-disk": schema.Choice(volumes...).Says("Another name for target-volume."),
 			},
 			Aliases: map[string]string{"volume": "disk", "target-volume": "target-disk"}},
+		provisionType("vzprovision", layout.LXC),
 		rescanType("vzrescan"),
 	}
 }

@@ -3,6 +3,7 @@ package tasks
 import (
 	"slices"
 
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -139,6 +140,11 @@ func migrateTypes(kind layout.Kind, send, receive string, own schema.Keys) []Typ
 			Extra: remote, Aliases: map[string]string{"target-storage": "targetstorage"}},
 		{Name: receive, Text: "Receive a migrating guest.", Internal: true, Extra: internal("source", "network", "session", "caller", "storages", "bridges")},
 	}
+}
+
+// provisionType is the task that the agent asks for when a guest's file has ostemplate or clone-from.
+func provisionType(name string, kind layout.Kind) Type {
+	return Type{Name: name, Text: "Create the system that the guest's file asks for.", Internal: true, Extra: guest.SourceKeys(kind).With(fromFile())}
 }
 
 func rescanType(name string) Type {

@@ -13,20 +13,7 @@ var KeptKeys = []string{"meta", "parent", "running-nets-host-mtu", "runningcpu",
 
 // Settable returns the settings that users give a guest. A VM's drives may ask for a copy of an image.
 func Settable(kind layout.Kind) schema.Keys {
-	keys := guest.Keys(kind).Without(KeptKeys...)
-	if kind == layout.LXC {
-		return keys
-	}
-	importing := map[*schema.Property]*schema.Property{} // the drives of a bus share their rule
-	for _, key := range Drives(kind) {
-		if importing[keys[key]] == nil {
-			rule := *keys[key]
-			rule.Format.Keys = rule.Format.Keys.With(schema.Keys{"import-from": schema.Named("pve-volume-id-or-absolute-path")})
-			importing[keys[key]] = &rule
-		}
-		keys[key] = importing[keys[key]]
-	}
-	return keys
+	return guest.FileKeys(kind).Without(append([]string{guest.OSTemplate, guest.CloneFrom}, KeptKeys...)...)
 }
 
 // Drives returns the keys of disks, and those of other series.

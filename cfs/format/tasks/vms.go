@@ -113,6 +113,7 @@ func vmChangeTypes() []Type {
 		}},
 		{Name: "qmcloudinit", Text: "Regenerate the cloud-init drive of a VM.", UndoneBy: "qmconfig"},
 		{Name: "qmenrollkeys", Text: "Enroll Microsoft's 2023 certificates on the EFI disk of a stopped VM."},
+		provisionType("qmprovision", layout.QEMU),
 		rescanType("qmrescan"),
 	}
 }

@@ -1,0 +1,107 @@
+package tracker
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/inventory"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// hasSystem reports whether a configuration has ostemplate or clone-from although the guest has
+// had a system: from that line, or from a tool before the file was first saved.
+func hasSystem(c *config.Config, r inventory.Record) bool {
+	if c.Main.SourceKey(c.Kind) == "" {
+		return false
+	}
+	if r.System.Source != "" || isComplete(c, []string{"rootfs"}) || len(absentDisks(c, r)) > 0 {
+		return true
+	}
+	return slices.ContainsFunc(job.Rebindable(c, r), func(b job.Rebinding) bool {
+		return !b.Earlier.IsCloudInit() && (c.Kind == layout.QEMU || b.Wish.Key == "rootfs")
+	})
+}
+
+// isComplete reports whether one of some keys names a volume, and does not just ask for one.
+func isComplete(c *config.Config, keys []string) bool {
+	return slices.ContainsFunc(keys, func(key string) bool {
+		v, err := config.ParseVolume(c.Kind, key, c.Main.Get(key))
+		_, names := inventory.MentionOf(v)
+		return err == nil && names
+	})
+}
+
+// absentDisks returns, by key, a request for each of the guest's own disks that a file with
+// clone-from does not mention. Such a file leaves the disks to its template.
+func absentDisks(c *config.Config, r inventory.Record) map[string]string {
+	requests, named := map[string]string{}, inventory.Summarize(c).Volumes
+	for key, value := range r.Drives {
+		v, err := config.ParseVolume(c.Kind, key, value)
+		if err == nil && c.Main.Has(config.CloneFrom) && !c.Main.Has(key) && !v.IsCDROM() && inventory.NamedAfter(v.Volume) == c.VMID && !named[v.Volume].Current {
+			requests[key] = job.AsRequest(v)
+		}
+	}
+	return requests
+}
+
+// restoreSystem replaces ostemplate or clone-from by the volumes and settings that the guest got
+// from it. The file's own lines take precedence. If the volumes are gone, the line stays, and a
+// task creates the system again.
+func (t Tracker) restoreSystem(ctx context.Context, c *config.Config, r *inventory.Record) (restored bool, err error) {
+	if !hasSystem(c, *r) {
+		return false, nil
+	}
+	whole, inherited := c.Clone(), inheritedSettings(c, *r)
+	for _, key := range inherited.Keys() {
+		if !c.Main.Has(key) {
+			whole.Main.Set(key, inherited.Get(key))
+		}
+	}
+	for _, raw := range inherited.Raw {
+		if !slices.ContainsFunc(c.Main.Raw, func(own config.Raw) bool { return own.Key == raw.Key }) {
+			whole.Main.Raw = append(whole.Main.Raw, raw)
+		}
+	}
+	bound, err := t.bindVolumes(ctx, whole, r)
+	if err != nil {
+		return false, err
+	}
+	intact := bound || r.System.Source != "" && (len(r.System.Disks) == 0 || isComplete(whole, r.System.Disks))
+	if c.Kind == layout.LXC {
+		intact = isComplete(whole, []string{"rootfs"})
+	}
+	if !intact {
+		r.System = inventory.System{}
+		for _, key := range slices.Collect(maps.Keys(absentDisks(c, *r))) {
+			delete(r.Drives, key)
+		}
+		return false, nil
+	}
+	for key, value := range job.Wishes(c.Kind, whole.Main) { // a disk that was deleted does not come back empty
+		if !c.Main.Has(key) && !(config.Volume{Volume: inventory.VolumeOf(value)}).IsCloudInit() {
+			whole.Main.Delete(key)
+		}
+	}
+	whole.Main.Delete(c.Main.SourceKey(c.Kind))
+	c.Main = whole.Main
+	return true, nil
+}
+
+// inheritedSettings returns what the system has added to the guest's file. A file that names
+// another source gets only the disks: its author may have no right to the rest.
+func inheritedSettings(c *config.Config, r inventory.Record) *config.Section {
+	inherited := config.NewSection()
+	if r.System.Source == job.SourceOf(c) {
+		recorded, _ := config.Parse(c.Kind, c.VMID, r.System.Settings)
+		inherited = recorded.Main
+	}
+	for key, request := range absentDisks(c, r) {
+		if !inherited.Has(key) && (r.System.Source == "" || slices.Contains(r.System.Disks, key)) {
+			inherited.Set(key, request)
+		}
+	}
+	return inherited
+}

@@ -1,0 +1,253 @@
+package verbs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"etcpve/agents/guest"
+	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/tracker"
+	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// A Builder creates the volumes of a guest's system. It returns the settings of the complete
+// guest, which start from those of its file.
+type Builder func(ctx context.Context, file *config.Config) (*config.Section, error)
+
+// CreateSystem does what ostemplate or clone-from in a guest's file asks for. It takes no lock
+// and notes the result in the guest's record, from which the tracker completes the file. So the
+// file may be saved again at any moment, and the first save and all later ones end the same.
+func (j Work) CreateSystem(ctx context.Context, build Builder) error {
+	if err := task.AwaitEarlier(ctx, j.Tree, j.Log.UPID()); err != nil { // one that is being cleaned up after
+		return err
+	}
+	c, err := j.systemWanted(ctx)
+	if err != nil {
+		return err
+	}
+	made, err := build(ctx, c.Clone())
+	if err == nil {
+		err = j.Alone(ctx, j.VMID, func(conf.Files) error { return j.recordSystem(ctx, c, made) })
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("%s: %w", c.Main.SourceKey(j.Kind), err), j.RepairSystem(context.WithoutCancel(ctx)))
+	}
+	return tracker.Tracker{Files: j.Files, Catalog: j.Catalog, Calls: new(storage.Calls)}.Update(ctx, j.VMID)
+}
+
+// systemWanted returns the configuration, if it still asks for the task's system.
+func (j Work) systemWanted(ctx context.Context) (*config.Config, error) {
+	c, err := j.Unlocked(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, err := inventory.Load(j.Tree, j.VMID)
+	if key := c.Main.SourceKey(j.Kind); err == nil && (key == "" || c.Main.Get(key) != j.Text(key) || r.System.Source != "") {
+		err = job.ErrModified
+	}
+	return c, err
+}
+
+// recordSystem notes the new volumes, and the settings that the file did not have.
+func (j Work) recordSystem(ctx context.Context, file *config.Config, made *config.Section) error {
+	now, err := j.systemWanted(ctx)
+	created, err2 := j.Made()
+	if err := cmp.Or(err, err2); err != nil {
+		return err
+	}
+	added := config.New(j.Kind, j.VMID)
+	added.Main = inheritedPart(file, made)
+	system := inventory.System{Source: job.SourceOf(file)}
+	disks := slices.DeleteFunc(config.Volumes(j.Kind, made), func(v config.Volume) bool { return !slices.Contains(created, v.Volume) })
+	for _, v := range disks {
+		if system.Disks = append(system.Disks, v.Key); !file.Main.Has(v.Key) {
+			added.Main.Set(v.Key, job.AsRequest(v))
+		}
+	}
+	for _, key := range append([]string{"unprivileged"}, system.Disks...) {
+		if now.Main.Get(key) != file.Main.Get(key) {
+			return job.ErrModified
+		}
+	}
+	system.Settings = added.Text()
+	return inventory.Update(ctx, j.Tree, j.VMID, func(r *inventory.Record) {
+		r.System = system
+		for _, v := range disks {
+			m, _ := inventory.MentionOf(v)
+			id, _, _ := v.Storage()
+			r.Volumes[v.Volume] = inventory.Volume{Listed: m.Size, Bytes: m.Size, Current: true}
+			r.Drives[v.Key], r.Made[inventory.MadeKey(v.Key, id)] = v.String(), v.String()
+		}
+	})
+}
+
+// inheritedPart returns the settings of a complete guest that its file does not have. MAC
+// addresses and the generation ID are left to the guest's record.
+func inheritedPart(file *config.Config, made *config.Section) *config.Section {
+	part := made.Clone()
+	part.Delete(append(file.Main.Keys(), "description")...)
+	part.Raw = slices.DeleteFunc(part.Raw, func(raw config.Raw) bool { return slices.Contains(file.Main.Raw, raw) })
+	for _, nic := range config.Nets(file.Kind, part) {
+		delete(nic.Options, "macaddr")
+		delete(nic.Options, "hwaddr")
+		part.Set(nic.Key, nic.String())
+	}
+	if len(part.Get("vmgenid")) > 1 {
+		part.Set("vmgenid", "1")
+	}
+	return part
+}
+
+// RepairSystem removes the volumes of a system that was not recorded as complete.
+func (j Work) RepairSystem(ctx context.Context) error {
+	created, err := j.Made()
+	r, err2 := inventory.Load(j.Tree, j.VMID)
+	if err := cmp.Or(err, err2); err != nil {
+		return err
+	}
+	for _, volume := range created {
+		if _, recorded := r.Volumes[volume]; !recorded {
+			err = errors.Join(err, j.Dismiss(ctx, volume))
+		}
+	}
+	return err
+}
+
+// CloneInPlace is the Builder for clone-from: it clones a template's disks for the task's own guest.
+func (j Work) CloneInPlace(ctx context.Context, file *config.Config) (*config.Section, error) {
+	options, err := file.Main.Values(j.Kind, config.CloneFrom)
+	if err != nil {
+		return nil, err
+	}
+	source, err := j.template(ctx, options["vmid"])
+	if err != nil {
+		return nil, err
+	}
+	if file.Main.Has("unprivileged") && file.Main.Bool(j.Kind, "unprivileged") != source.Main.Bool(j.Kind, "unprivileged") {
+		return nil, fmt.Errorf("unprivileged differs from template %d, whose files would have the wrong owners", source.VMID)
+	}
+	j.Log.Printf("cloning template %d", source.VMID)
+	j.Params["newid"] = fmt.Sprint(j.VMID)
+	if j.Kind == layout.QEMU && !source.Main.Has("name") { // the clone is named after it
+		source.Main.Set("name", fmt.Sprint(source.VMID))
+	}
+	k := cloning{Work: j, newID: j.VMID, source: source.Main}
+	k.VMID = source.VMID
+	made := k.settings(ctx)
+	for _, key := range file.Main.Keys() {
+		made.Set(key, file.Main.Get(key))
+	}
+	copied := config.NewSection() // the clone's own volumes, without others that its file names
+	for _, v := range config.Volumes(j.Kind, source.Main) {
+		if id, _, _ := v.Storage(); v.IsCloudInit() && !file.Main.Has(v.Key) {
+			v.Volume = cmp.Or(options["storage"], id) + ":cloudinit"
+			made.Set(v.Key, job.AsRequest(v))
+		}
+	}
+	for _, v := range k.disks() {
+		if err := k.cloneForFile(ctx, &v, file.Main, options); err != nil {
+			return nil, fmt.Errorf("%s: %w", v.Key, err)
+		}
+		made.Set(v.Key, v.String())
+		copied.Set(v.Key, v.String())
+	}
+	if r, ok := j.Cloner.(Renewer); ok {
+		own := made.Clone()
+		own.Delete(slices.DeleteFunc(own.Series("mp"), copied.Has)...)
+		err = r.RenewFiles(ctx, own)
+	}
+	if _, missing := j.Read(ctx, layout.FirewallPath(j.VMID)); err == nil && missing != nil {
+		err = cmp.Or(job.Gone(missing), k.firewall(ctx))
+	}
+	return made, err
+}
+
+// template reads a template of any node whose disks this node can use.
+func (j Work) template(ctx context.Context, id string) (*config.Config, error) {
+	vmid, err := conf.VMID(id)
+	if err != nil {
+		return nil, err
+	}
+	g, found, err := j.Find(ctx, vmid)
+	if err != nil || !found || g.Kind != j.Kind {
+		return nil, cmp.Or(err, fmt.Errorf("%s %d does not exist", guest.Noun(j.Kind), vmid))
+	}
+	files := j.Files
+	files.Node = g.Node
+	c, err := files.Load(ctx, vmid)
+	switch {
+	case err != nil:
+		return nil, err
+	case !c.Main.Bool(j.Kind, "template"):
+		return nil, fmt.Errorf("%s %d is not a template", guest.Noun(j.Kind), vmid)
+	case c.Main.SourceKey(j.Kind) != "" || len(job.Wishes(j.Kind, c.Main)) > 0:
+		return nil, fmt.Errorf("template %d is not complete yet", vmid)
+	}
+	for _, v := range clonedDisks(j.Kind, c.Main) {
+		id, _, _ := v.Storage()
+		if s, _, err := j.Catalog.Find(id); g.Node != j.Node && (err != nil || !s.Shared()) {
+			return nil, cmp.Or(err, fmt.Errorf("template %d is on node '%s', and its storage '%s' is not shared", vmid, g.Node, id))
+		}
+	}
+	return c, cmp.Or(guest.CheckLock(c), j.CheckRootOnStorage(c.Main, "clone"))
+}
+
+// cloneForFile clones one disk of a template. A request for a new volume under the same key in
+// the file chooses its storage and size. The clone is linked where that is possible, unless told.
+func (k cloning) cloneForFile(ctx context.Context, v *config.Volume, file *config.Section, options map[string]string) error {
+	from, _, _ := v.Storage()
+	to, format, gib := cmp.Or(options["storage"], from), "", "0"
+	if file.Has(v.Key) {
+		w, err := job.ParseWish(k.Kind, v.Key, file.Get(v.Key))
+		id, size, isNew := config.NewVolume(w.Volume.Volume)
+		if err != nil || !isNew || w.From != "" {
+			return errors.New("the template has a disk under this key; remove the line, or ask for STORAGE:SIZE")
+		}
+		to, format, gib = id, w.Options["format"], size
+	}
+	one := config.NewSection()
+	one.Set(v.Key, v.String())
+	unlinkable := Linkable(k.Catalog, k.Kind, one, "")
+	if is, _ := k.Catalog.Format(v.Volume); unlinkable == nil && (to != from || format != "" || k.Kind == layout.LXC && is == "raw" && k.linksAsQcow2(from)) {
+		unlinkable = errors.New("a linked clone is not possible with this storage or format")
+	}
+	if options["full"] == "0" && unlinkable != nil {
+		return unlinkable
+	}
+	k.full, k.Params = options["full"] == "1" || unlinkable != nil, map[string]string{"storage": to, "format": format}
+	if _, err := k.disk(ctx, v); err != nil {
+		return err
+	}
+	size := v.Options["size"]
+	if err := k.GrowCopy(ctx, &job.Wish{Volume: *v}, gib); err != nil || v.Options["size"] == size {
+		return err
+	}
+	if disks, ok := k.Live.(fitter); ok {
+		return cmp.Or(disks.Release(ctx, v.Volume), disks.Fit(ctx, v.Volume))
+	}
+	return nil
+}
+
+// A fitter is a Live whose volumes hold a file system that has to grow with them.
+type fitter interface {
+	Release(ctx context.Context, volume string) error
+	Fit(ctx context.Context, volume string) error
+}
+
+// linksAsQcow2 reports whether a storage keeps images as files. Their linked clones are qcow2
+// files, which a container cannot mount.
+func (k cloning) linksAsQcow2(id string) bool {
+	_, plugin, err := k.Catalog.Find(id)
+	if err == nil {
+		_, err = plugin.Parse("100/vm-100-disk-0.qcow2")
+	}
+	return err == nil
+}

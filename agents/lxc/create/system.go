@@ -1,0 +1,54 @@
+package create
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/lxc/verbs"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// Provision is the type of the task that does what ostemplate or clone-from in a container's file asks for.
+const Provision = "vzprovision"
+
+func (w work) provision(ctx context.Context) error {
+	if w.Text(config.CloneFrom) != "" {
+		clone := verbs.Of(w.Job)
+		return clone.CreateSystem(ctx, clone.CloneInPlace)
+	}
+	w.byRoot = false // anybody may have saved the file
+	return w.CreateSystem(ctx, w.unpackInPlace)
+}
+
+// unpackInPlace unpacks the template into the new volumes that a container's file asks for.
+// Mount points that exist already are left alone.
+func (w work) unpackInPlace(ctx context.Context, file *config.Config) (*config.Section, error) {
+	requests := job.Wishes(layout.LXC, file.Main)
+	if requests["rootfs"] == "" {
+		return nil, errors.New("requires a line rootfs: STORAGE:SIZE")
+	}
+	for _, key := range file.Main.Series("mp") {
+		if w.Params[key] = requests[key]; requests[key] == "" {
+			file.Main.Delete(key)
+		}
+	}
+	from, err := w.source(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer from.Close()
+	file.Main.Delete(config.OSTemplate)
+	w.defaults(file.Main)
+	return file.Main, w.fill(ctx, file, from)
+}
+
+func (w work) repairProvision(ctx context.Context) error {
+	w.Params["newid"] = fmt.Sprint(w.VMID)
+	if err := errors.Join(w.unmount(ctx), verbs.Of(w.Job).Cloner.Abandon(ctx)); err != nil {
+		return err
+	}
+	return w.RepairSystem(ctx)
+}

@@ -1,0 +1,120 @@
+package guest
+
+import (
+	"errors"
+	"net/url"
+	"strings"
+	"sync"
+
+	s "etcpve/cfs/format/schema"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/layout"
+)
+
+// Keys that say where the system of a new guest comes from. They are in the file only until it
+// has been created, so they are not among the settings of Keys.
+const (
+	OSTemplate = "ostemplate"
+	CloneFrom  = "clone-from"
+)
+
+// SourceKeys returns the rules of those keys.
+func SourceKeys(kind layout.Kind) s.Keys {
+	clone := s.Keys{
+		"vmid":    s.Integer().Min(1).Max(999999999).Bare().Must(),
+		"full":    s.Truth(),
+		"storage": s.Named("pve-storage-id"),
+	}
+	keys := s.Keys{CloneFrom: s.Nested(clone).Says("The template to clone.")}
+	if kind == layout.LXC {
+		keys[OSTemplate] = s.Named("pve-volume-id-or-absolute-path").Long(255).Says("The template archive or image to unpack.")
+	}
+	return keys
+}
+
+// importKeys are the options of a drive that asks for a copy of an image.
+var importKeys = s.Keys{
+	"import-from": s.Named("pve-volume-id-or-absolute-path"),
+	"checksum":    s.Matching(`sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128}`),
+}
+
+// FileKeys returns Keys with the keys and options that create a guest's system. The table must
+// not be changed.
+func FileKeys(kind layout.Kind) s.Keys { return fileKeys()[kind] }
+
+var fileKeys = sync.OnceValue(func() map[layout.Kind]s.Keys {
+	vm, importing := with(qemuKeys, SourceKeys(layout.QEMU)), map[*s.Property]*s.Property{} // the drives of a bus share their rule
+	for _, key := range volumeKeysOf[layout.QEMU] {
+		if importing[vm[key]] == nil {
+			rule := *vm[key]
+			rule.Format.Keys = with(rule.Format.Keys, importKeys)
+			importing[vm[key]] = &rule
+		}
+		vm[key] = importing[vm[key]]
+	}
+	return map[layout.Kind]s.Keys{layout.QEMU: vm, layout.LXC: with(lxcKeys, SourceKeys(layout.LXC))}
+})
+
+// IsSource reports whether a key says where the system of a new guest comes from.
+func IsSource(kind layout.Kind, key string) bool {
+	return key == CloneFrom || key == OSTemplate && kind == layout.LXC
+}
+
+// SourceKey returns the key by which a section asks for a system, "" if it has none.
+func (section *Section) SourceKey(kind layout.Kind) string {
+	for _, key := range []string{CloneFrom, OSTemplate} {
+		if IsSource(kind, key) && section.Has(key) {
+			return key
+		}
+	}
+	return ""
+}
+
+// IsURL reports whether the value of import-from is a URL.
+func IsURL(source string) bool {
+	return strings.HasPrefix(source, "http://") || strings.HasPrefix(source, "https://")
+}
+
+// CheckDownload refuses a URL without a checksum or with a password, and a checksum without a URL.
+func CheckDownload(source, checksum string) error {
+	if !IsURL(source) {
+		if checksum != "" {
+			return errors.New("checksum is only for import-from with a URL")
+		}
+		return nil
+	}
+	switch parsed, err := url.Parse(source); {
+	case err != nil || parsed.Host == "":
+		return errors.New("import-from: not a valid URL")
+	case parsed.User != nil:
+		return errors.New("import-from: the URL must not contain a user or password, because others can read the configuration")
+	case checksum == "":
+		return errors.New("import-from with a URL requires checksum=sha256:HEX or checksum=sha512:HEX")
+	}
+	return nil
+}
+
+// checkSource checks a line that asks for a system. Seen has the keys of its section so far.
+func checkSource(kind layout.Kind, in sectionName, parsed parsedLine, seen map[string]int) *text.Error {
+	var err error
+	switch {
+	case IsSource(kind, parsed.key) && in.kind == pendingSection:
+		err = errors.New("belongs in the main section")
+	case IsSource(kind, parsed.key) && kind == layout.LXC && seen[CloneFrom] > 0 && seen[OSTemplate] > 0:
+		err = errors.New("ostemplate and clone-from exclude each other")
+	case strings.Contains(parsed.value, "import-from=") || strings.Contains(parsed.value, "checksum="):
+		v, notDrive := ParseVolume(kind, parsed.key, parsed.value)
+		if notDrive != nil {
+			return nil
+		}
+		if _, _, isNew := NewVolume(v.Volume); v.has("import-from") && (!isNew || v.IsCDROM()) {
+			err = errors.New("import-from requires a new disk: STORAGE:0,import-from=SOURCE")
+		} else {
+			err = CheckDownload(v.Options["import-from"], v.Options["checksum"])
+		}
+	}
+	if err == nil {
+		return nil
+	}
+	return &text.Error{Column: parsed.column, Key: parsed.key, Message: err.Error()}
+}

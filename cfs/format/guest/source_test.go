@@ -1,0 +1,33 @@
+package guest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"etcpve/cfs/layout"
+)
+
+func TestLinesThatAskForASystemAreChecked(t *testing.T) {
+	sum := ",checksum=sha256:" + strings.Repeat("0", 64)
+	for _, c := range []struct {
+		kind       layout.Kind
+		text, want string
+	}{
+		{layout.QEMU, "clone-from: 900,full=1,storage=local", ""},
+		{layout.QEMU, "scsi0: local:8,import-from=https://example.org/a.img" + sum, ""},
+		{layout.LXC, "ostemplate: docker://alpine:3\nrootfs: local:1", ""},
+		{layout.QEMU, "clone-from: web", "clone-from: vmid: type check"},
+		{layout.QEMU, "scsi0: local:0,import-from=https://example.org/a.img", "scsi0: import-from with a URL requires checksum="},
+		{layout.QEMU, "scsi0: local:0,import-from=https://joe:x@example.org/a.img" + sum, "must not contain a user or password"},
+		{layout.QEMU, "scsi0: local:0,import-from=/a.img" + sum, "checksum is only for import-from with a URL"},
+		{layout.QEMU, "scsi0: local:100/vm-100-disk-0.raw,import-from=/a.img", "import-from requires a new disk"},
+		{layout.QEMU, "[PENDING]\nclone-from: 900", "2:13: clone-from: belongs in the main section"},
+		{layout.LXC, "clone-from: 900\nostemplate: /a.tar", "2:13: ostemplate: ostemplate and clone-from exclude each other"},
+	} {
+		refusals, warnings := Check(c.kind, 100, c.text+"\n")
+		if got := fmt.Sprint(refusals); !strings.Contains(got, c.want) || c.want == "" && refusals != nil || warnings != nil {
+			t.Errorf("%s: refusals %s and warnings %v, want %q", c.text, got, warnings, c.want)
+		}
+	}
+}
