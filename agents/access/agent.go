@@ -17,6 +17,7 @@ import (
 
 	"etcpve/agents/kit/lock"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )
@@ -57,6 +58,9 @@ const (
 // A Pair is what the files show of the key that signs tickets.
 type Pair struct {
 	Whole bool // both files are there and belong together
+
+	// Returning is set after an accident such as rm -r: the file system restores the old key.
+	Returning bool
 }
 
 // A Replacement is the one thing that the agent does.
@@ -79,6 +83,9 @@ func (a *Agent) Run(ctx context.Context) error { return a.Loop().Run(ctx) }
 func (a *Agent) Desired(v *view.View, _ string) (Pair, error) {
 	privateText, e1 := v.Read(privateKey)
 	publicText, e2 := v.Read(publicKey)
+	if (e1 != nil || e2 != nil) && a.isReturning(v, e1 == nil) {
+		return Pair{Returning: true}, nil
+	}
 	if e1 != nil {
 		return Pair{}, unlessMissing(e1)
 	}
@@ -88,6 +95,16 @@ func (a *Agent) Desired(v *view.View, _ string) (Pair, error) {
 	}
 	public, err := parsePublicKey(publicKey, publicText)
 	return Pair{Whole: err == nil && private.PublicKey.Equal(public)}, err
+}
+
+// isReturning tells an accident from the request for a new key, which is to remove the private
+// key and no other.
+func (a *Agent) isReturning(v *view.View, hasPrivate bool) bool {
+	isRemoved := func(path string) bool {
+		_, err := v.Read(kept.Removed.Path(path))
+		return err == nil
+	}
+	return hasPrivate && isRemoved(publicKey) || isRemoved(formKey) || isRemoved("nodes/"+a.Node+"/pve-ssl.key")
 }
 
 func unlessMissing(err error) error {
@@ -110,6 +127,7 @@ func (a *Agent) Observe(context.Context, string, Pair) (time.Duration, error) {
 // made it was wrong, and the key would be kept for as long.
 func (a *Agent) Plan(pair Pair, age time.Duration) []Replacement {
 	switch {
+	case pair.Returning:
 	case !pair.Whole:
 		return []Replacement{{"its private and public files are missing or do not match"}}
 	case age.Abs() >= keyLife:

@@ -132,7 +132,7 @@ func (a *Authenticator) BoundTicket(b Binding) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return a.signFor(b.Caller.User, t)
+	return a.signFor(b.Caller.String(), t)
 }
 
 // VerifyBoundTicket returns why a ticket is not good for a purpose.

@@ -90,7 +90,7 @@ func (a *Authenticator) Rules() (Rules, error) {
 	return Rules{Config: now.Config, Now: a.now(), limit: now.Limit, deletedPools: now.LimitPools}, nil
 }
 
-// signFor signs a ticket of a user. In the second in which a user took the name of a deleted one,
+// signFor signs a ticket of a user or token. In the second in which a user took the name of a deleted one,
 // it is dated a second ahead.
 func (a *Authenticator) signFor(name string, t ticket) (string, error) {
 	now, err := a.users.read(a.tree)
@@ -111,7 +111,7 @@ func (a *Authenticator) admitHolder(c Caller, t ticket) (Caller, error) {
 	if err != nil {
 		return Caller{}, err
 	}
-	if t.made.Before(now.records.TicketsFrom(c.User)) {
+	if t.made.Before(now.records.TicketsFrom(c.String())) {
 		return Caller{}, errTicket
 	}
 	return c, nil

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"etcpve/cfs/consensus/voters"
@@ -49,10 +50,19 @@ func (r *Review) End() (refused, warnings []text.Error) {
 		return []text.Error{placed(root, err)}, nil
 	}
 	refused, warnings = corosync.Verify(root, resolver(d.IPVersion))
+	if r.isPutBack(d, old) {
+		return nil, warnings
+	}
 	if err := follows(old, d, r.cluster.config.Node, r.cluster.Alive(), r.cluster.lost()); err != nil {
 		refused = append(refused, placed(root, err))
 	}
 	return refused, append(warnings, corosync.Ineffective(root)...)
+}
+
+// isPutBack reports whether the definition that is in force is saved into a tree that has lost it.
+func (r *Review) isPutBack(d, old corosync.Definition) bool {
+	_, exists := r.cluster.config.Tree.Lookup(corosync.File)
+	return !exists && reflect.DeepEqual(d, old)
 }
 
 // placed gives an error the line at which its key stands, if it has none yet.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/cfs/command"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/text"
 )
@@ -79,6 +80,16 @@ func TestASaveIsReviewed(t *testing.T) {
 				t.Errorf("%s: got %v, want %d: %s", c.new, got, line, want)
 			}
 		}
+	}
+
+	// An earlier release let the file be removed. The definition in force can be put back as it is.
+	if r, err := m.cluster.order.Propose(t.Context(), &command.Command{Op: command.Remove, Path: corosync.File}); err != nil || r.Err != nil {
+		t.Fatal(err, r.Err)
+	}
+	r := m.cluster.Review()
+	r.Write(e.Data)
+	if refused, _ := r.End(); len(refused) > 0 {
+		t.Errorf("putting the removed file back: %v", refused)
 	}
 }
 

@@ -57,7 +57,7 @@ var table = []*File{
 		Refers: []Kind{User, Token, Group, Role, Pool, Realm, Guest, Storage, Node, PCIMapping, USBMapping, DirectoryMapping},
 		reader: func(path string) reader { return user.NewReader(path) }, scan: (*scanner).users,
 	},
-	{Pattern: user.ShadowFile, Refers: []Kind{User}, scan: (*scanner).passwords},
+	{Pattern: user.ShadowFile, Refers: []Kind{User}, reader: newShadowReader, scan: (*scanner).passwords},
 	{Pattern: user.TokenFile, Refers: []Kind{Token}, scan: (*scanner).tokenSecrets},
 	sectioned("domains.cfg", definitions.Realms, Realm),
 

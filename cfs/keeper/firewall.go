@@ -9,7 +9,8 @@ import (
 )
 
 // prepareFirewall keeps the security groups, IP sets and aliases that a save takes out of a rule
-// file, for as long as a rule file names them.
+// file while a rule names them. They stay until they are defined again, because the file with that
+// rule may be removed and put back.
 func (k *Keeper) prepareFirewall(s save) (finish func() error, err error) {
 	scope, _ := firewall.ScopeOf(s.path)
 	if scope != firewall.Cluster && scope != firewall.Guest {
@@ -28,7 +29,15 @@ func (k *Keeper) prepareFirewall(s save) (finish func() error, err error) {
 	if leaving == nil && k.read(path) == "" {
 		return nothing, nil
 	}
-	words := k.wordsOfRules(scope, s)
+	words := map[string]bool{}
+	if leaving != nil {
+		words = k.wordsOfRules(scope, s)
+	}
+	if old := k.read(path); len(old) < maxVanished {
+		addWords(words, strings.ReplaceAll(old, "]", " "))
+	} else if leaving == nil {
+		words = k.wordsOfRules(scope, s)
+	}
 	err = k.edit(path, func(old string) (string, error) {
 		return stillNamed(append(definitionsOf(scope, old), leaving...), words, nil)
 	})
@@ -36,6 +45,9 @@ func (k *Keeper) prepareFirewall(s save) (finish func() error, err error) {
 		return k.edit(path, func(old string) (string, error) { return stillNamed(definitionsOf(scope, old), words, defined) })
 	}, err
 }
+
+// maxVanished is the size in bytes from which definitions are dropped that no rule names any more.
+const maxVanished = layout.MaxFile / 2
 
 // A definition is a security group, an IP set or an alias.
 type definition struct {

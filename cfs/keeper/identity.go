@@ -8,6 +8,7 @@ import (
 
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/secret"
+	"etcpve/cfs/layout"
 )
 
 // authorityFiles are the cluster CA.
@@ -42,16 +43,20 @@ func (k *Keeper) prepareIdentity(s save) (finish func() error, err error) {
 // The time that an operator has to replace a removed key, as with "pvecm updatecerts".
 const (
 	keyDelay       = 3 * time.Second
+	ticketKeyDelay = 20 * time.Second // the access agent makes a new one sooner
 	authorityDelay = 5 * time.Minute
 )
 
-// restoreDelay returns how long a file may be missing. Removing both files of the CA is how an
-// operator asks for a new one, unless the other keys went with them.
+// restoreDelay returns how long a file may be missing. Removing both files of the CA, or the private
+// key for tickets, is how an operator asks for a new one, unless other keys went with them.
 func (k *Keeper) restoreDelay(path string) time.Duration {
 	isRemoved := func(path string) bool { return k.read(kept.Removed.Path(path)) != "" }
 	wholeAuthority := isRemoved(authorityFiles[0]) && isRemoved(authorityFiles[1])
 	if wholeAuthority && slices.Contains(authorityFiles, path) && !slices.ContainsFunc(keyFiles, isRemoved) {
 		return authorityDelay
+	}
+	if strings.Contains(path, "authkey") && isRemoved("priv/authkey.key") && !isRemoved("pve-www.key") {
+		return ticketKeyDelay
 	}
 	return keyDelay
 }
@@ -71,9 +76,27 @@ func (k *Keeper) restoreIdentity(path, content string) error {
 			if err := k.edit(one, func(now string) (string, error) { return cmp.Or(now, last), nil }); err != nil {
 				return err
 			}
+			if err := k.restoreDirectories(one); err != nil {
+				return err
+			}
 			k.Report("restored " + one + ", which was removed and which the cluster needs")
 		}
 		if err := k.put(kept.Removed.Path(one), ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restoreDirectories makes the directories again that the node of a restored file needs.
+func (k *Keeper) restoreDirectories(path string) error {
+	rest, ok := strings.CutPrefix(path, "nodes/")
+	if !ok {
+		return nil
+	}
+	node, _, _ := strings.Cut(rest, "/")
+	for _, dir := range layout.Skeleton(node) {
+		if err := k.makeDirectory(dir); err != nil {
 			return err
 		}
 	}

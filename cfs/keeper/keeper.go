@@ -197,6 +197,10 @@ func orRemove(content string) (string, error) {
 
 func (k *Keeper) makeParents(path string) error {
 	dir, _ := layout.Split(path)
+	return k.makeDirectory(dir)
+}
+
+func (k *Keeper) makeDirectory(dir string) error {
 	if _, exists := k.Tree.Lookup(dir); exists || dir == "" {
 		return nil
 	}

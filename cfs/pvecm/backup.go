@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/database"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -110,7 +111,7 @@ type restoration struct {
 // isIdentity reports whether a file makes the cluster or a node what it is now: an older
 // one would shut others out.
 func isIdentity(path string) bool {
-	names := []string{corosync.File, "authkey.pub", "authkey.pub.old", "priv/authkey.key", "pve-root-ca.pem", "priv/pve-root-ca.key", "priv/pve-root-ca.srl", "pve-www.key"}
+	names := []string{corosync.File, "authkey.pub", "authkey.pub.old", "priv/authkey.key", "pve-root-ca.pem", "priv/pve-root-ca.key", "priv/pve-root-ca.srl", "pve-www.key", kept.AccessFile}
 	return slices.Contains(names, path) || strings.HasPrefix(path, "nodes/") && strings.HasPrefix(filepath.Base(path), "pve-ssl.") || strings.HasPrefix(path, "priv/lock/")
 }
 
@@ -127,6 +128,9 @@ func (r restoration) bringBack(t *tree.Tree) (err error) {
 	for _, path := range sorted(paths) { // directories come before what is in them
 		e := paths[path]
 		if strings.HasPrefix(path, holding.Dir) { // where guests ran at the time of the backup
+			continue
+		}
+		if _, isCopy := kept.Removed.Origin(e.Name); isCopy && strings.HasPrefix(path, kept.Dir) {
 			continue
 		}
 		if g, ok := layout.GuestOf(path); ok && guests[g.VMID] != "" {

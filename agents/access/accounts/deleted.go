@@ -87,6 +87,34 @@ func (a Accounts) confirm(ctx context.Context, asked map[kept.Entry]bool) error 
 	return a.editRecords(ctx, func(r *kept.Records) { r.Confirm(asked) })
 }
 
+// revokeDangling removes ACL entries whose user, group, token or role does not exist any more.
+// It fails unless all that settings name are in the file.
+func (a Accounts) revokeDangling(ctx context.Context, path string, s Settings) error {
+	holders := slices.Concat(s.list("users"), s.list("tokens"))
+	for _, group := range s.list("groups") {
+		holders = append(holders, "@"+group)
+	}
+	return draft.Edit(ctx, filepath.Join(a.Tree, user.File), 0o640, func(before string) (string, error) {
+		entries, drop := kept.Entries(before), map[kept.Entry]bool{}
+		for _, who := range holders {
+			for _, role := range s.list("roles") {
+				g := user.Grant{Path: path, Who: who, Role: role}
+				below, here := kept.ACL(g, true), kept.ACL(g, false)
+				if entries[below]+entries[here] == 0 {
+					return "", errNoEntry
+				}
+				drop[below], drop[here] = true, true
+			}
+		}
+		if len(drop) == 0 {
+			return "", errNoEntry
+		}
+		return kept.Without(before, drop), nil
+	})
+}
+
+var errNoEntry = errors.New("no such ACL entry")
+
 // releaseRealmPassword lets a new realm have the bind password that it is given, even if a deleted
 // realm of its name had the same.
 func (a Accounts) releaseRealmPassword(ctx context.Context, id, password string) error {

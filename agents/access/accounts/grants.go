@@ -149,7 +149,11 @@ func (a Accounts) Revoke(ctx context.Context, path string, s Settings) error {
 	if !ok {
 		return fmt.Errorf("invalid ACL path '%s'", path)
 	}
-	return a.acl(ctx, where, s, true, (*user.Node).Revoke)
+	err := a.acl(ctx, where, s, true, (*user.Node).Revoke)
+	if err != nil && a.revokeDangling(ctx, where, s) == nil {
+		return nil
+	}
+	return err
 }
 
 // acl does something for each who and role that settings name.

@@ -8,13 +8,13 @@ package facts
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"etcpve/agents/firewall"
@@ -79,8 +79,7 @@ type Facts struct {
 	firewall.Input
 	Files []File // in the order: cluster, host, networks, guests
 
-	Notices []string // about running guests whose rule files were removed
-	Waiting bool     // for a removed file to be written again: look again soon
+	Waiting bool // for a removed file to be written again: look again soon
 }
 
 // Read gathers the facts. It fails only if it cannot tell whether the firewall
@@ -97,7 +96,7 @@ func (r *Reader) Again() (f Facts, err error) {
 	if _, err := os.Stat(filepath.Join(r.Tree, "nodes", r.Node)); err != nil {
 		return f, err
 	}
-	r.removed = removals{}
+	r.removed.waiting = false
 	load := func(scope fw.Scope, path string) *fw.Document {
 		file, e := r.file(scope, path)
 		if e != nil {
@@ -109,22 +108,30 @@ func (r *Reader) Again() (f Facts, err error) {
 		}
 		return file.Document
 	}
-	f.Cluster = load(fw.Cluster, "firewall/cluster.fw")
+	f.Cluster = load(fw.Cluster, layout.ClusterFirewall)
 	f.Vanished = r.vanished(fw.Cluster, layout.ClusterFirewall, f.Cluster)
-	f.Host = load(fw.Host, "nodes/"+r.Node+"/host.fw")
+	f.Host = load(fw.Host, layout.HostFirewallPath(r.Node))
 	for _, name := range r.ruleFiles("sdn/firewall") {
 		f.VNets = append(f.VNets, firewall.VNet{Name: strings.TrimSuffix(name, ".fw"), Rules: load(fw.VNet, "sdn/firewall/"+name)})
 	}
 	guests, e := r.guestsOf()
 	err = errors.Join(err, e)
 	for _, g := range guests {
-		g.Rules = load(fw.Guest, fmt.Sprintf("firewall/%d.fw", g.VMID))
+		g.Rules = load(fw.Guest, layout.FirewallPath(g.VMID))
 		g.Vanished = r.vanished(fw.Guest, layout.FirewallPath(g.VMID), g.Rules)
 		f.Guests = append(f.Guests, g)
 	}
-	f.Notices, f.Waiting = r.removed.notices, r.removed.waiting
+	f.Waiting = r.removed.waiting
 	f.Input.Node, e = r.node()
 	return f, errors.Join(err, e)
+}
+
+// TakeNotices returns what was found out since the last call about running guests whose rule
+// files were removed.
+func (r *Reader) TakeNotices() []string {
+	notices := slices.Compact(slices.Sorted(slices.Values(r.removed.notices)))
+	r.removed.notices = nil
+	return notices
 }
 
 // networkFile matches the rule files of virtual networks: their names become

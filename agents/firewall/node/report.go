@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/layout"
 )
 
 // A statement is what was said of a file.
@@ -42,13 +43,16 @@ func (a *Agent) Report(_ string, d Desired, o Observed, err error) reconcile.Rep
 	if a.inForce = nil; d.Rules != nil && !d.Stopped {
 		a.inForce = &d.asked
 	}
-	a.notice(d.Notices)
+	a.notice(a.reader.TakeNotices())
 	said := map[string]statement{}
 	var cluster reconcile.Report
 	if d.Rules != nil {
 		cluster.Path = clusterFile // withdrawn, unless the file is there
 	}
 	for _, f := range d.Files {
+		if f.Removed { // it has no status; the cluster log has a notice
+			continue
+		}
 		r, failure := reportOf(f, d, wrong[f.Path])
 		if f.Path == clusterFile {
 			// This one is published by the loop, with the failures of the run.
@@ -82,7 +86,7 @@ func (a *Agent) notice(notices []string) {
 	a.noticed = notices
 }
 
-const clusterFile = "firewall/cluster.fw"
+const clusterFile = layout.ClusterFirewall
 
 // inert are options that are read and have no effect, so that nobody relies on
 // them.
@@ -113,8 +117,6 @@ func reportOf(f facts.File, d Desired, wrong []text.Error) (r reconcile.Report, 
 	switch {
 	case d.Stopped:
 		r.Pending = append(r.Pending, reconcile.Pending{Key: "firewall", Reason: "stopped by hand; pve-firewall start"})
-	case f.Removed:
-		r.Pending = append(r.Pending, reconcile.Pending{Key: "firewall", Reason: "the file was removed; running guests keep its rules"})
 	case d.fellBack && (f.Path == clusterFile || strings.HasSuffix(f.Path, "/host.fw")):
 		r.Errors = append(r.Errors, fellBackMessage)
 	case f.Kept:

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -85,10 +84,10 @@ func (r *Records) Confirm(entries map[Entry]bool) {
 	}
 }
 
-// TicketsFrom returns the time of the oldest valid ticket of a user. Older tickets were issued to
-// an earlier user of that name, or in an earlier realm.
-func (r *Records) TicketsFrom(name string) (from time.Time) {
-	owners := []Object{User.Named(name), Realm.Named(name[strings.LastIndex(name, "@")+1:])}
+// TicketsFrom returns the time of the oldest valid ticket of a user or token. Older tickets were
+// issued to an earlier one of that name, or in an earlier realm.
+func (r *Records) TicketsFrom(id string) (from time.Time) {
+	owners := holderObjects(id)
 	for _, one := range r.List {
 		if at := time.Unix(one.Replaced+1, 0); one.Replaced != 0 && slices.Contains(owners, one.Object) && at.After(from) {
 			from = at

@@ -189,6 +189,7 @@ func (c *Checked) document(path string) (document []byte, time int64, ok bool) {
 		}
 		document, time = c.unreported(row, path, e), e.Mtime
 	}
+	f.Warnings = append(f.Warnings, c.leftovers(path, e.Data)...)
 	return report.Amend(document, statusLines(document, f, formatWarnings)...), time, true
 }
 
