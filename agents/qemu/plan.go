@@ -74,6 +74,9 @@ func (d Desired) goal() power.Goal {
 	if g.StopLock != suspended { // a start is what ends that lock
 		g.StartLock = g.StopLock
 	}
+	if d.file != nil {
+		g.Source = d.file.Main.SourceKey(layout.QEMU)
+	}
 	if unmade, ok := hotplug.Unmade(d.Config); ok {
 		g.Unmade = reconcile.Pending(unmade)
 	}

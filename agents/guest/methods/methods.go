@@ -125,7 +125,9 @@ func (d Domain) Settings(s *config.Section) method.Record {
 		all["lxc"] = pairs
 	}
 	for _, key := range view.Keys(s) {
-		all[key] = d.typed(key, view.Value(s, key))
+		if !config.IsSource(d.Kind, key) { // clients of Proxmox VE do not know these
+			all[key] = d.typed(key, view.Value(s, key))
+		}
 	}
 	return all
 }

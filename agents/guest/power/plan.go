@@ -78,6 +78,7 @@ type Goal struct {
 	StartLock, StopLock string // the value of "lock" if it forbids a start or pause, or a stop
 
 	Unmade   reconcile.Pending // a setting whose volume or address is yet to be allocated
+	Source   string            // "ostemplate" or "clone-from" while the configuration is not complete
 	DownTime time.Duration     // how long a shutdown may take
 	Restart  string            // "always" or "on-failure" restart a guest that ends by itself
 	NoACPI   bool              // the guest cannot be asked to shut down
@@ -130,6 +131,9 @@ func Plan(g Goal, s Status) Decision {
 		p.planStop()
 	default:
 		p.planRun()
+	}
+	if g.Source != "" { // the disks and NICs that the file lacks must not be unplugged
+		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: g.Source, Reason: "the guest's system is not complete yet"})
 	}
 	return p.Decision
 }
@@ -216,6 +220,7 @@ func (p *planner) startWaits() bool {
 	case p.StartLock != "":
 		p.wait(book.Noun(p.Kind) + " is locked (" + p.StartLock + ")")
 	case p.deferStart():
+	case p.Source != "": // Plan says why
 	case p.Unmade.Key != "":
 		p.Pending = append(p.Pending, p.Unmade)
 	default:

@@ -67,6 +67,8 @@ func TestPlan(t *testing.T) {
 		{"start after a failed start", goal(Running), Status{Phase: PhaseLeftover}, "start"},
 		{"start while locked", goal(Running, locked), Status{}, "pending power: VM is locked (backup)"},
 		{"start deferred", goal(Running, deferred), Status{}, "pending power: a task"},
+		{"start without a system", goal(Running, func(g *Goal) { g.Source = "clone-from" }), Status{}, "pending clone-from: the guest's system is not complete yet"},
+		{"running, saved again", goal(Running, func(g *Goal) { g.Source = "clone-from" }), Status{Phase: PhaseRunning}, "pending clone-from: the guest's system is not complete yet"},
 		{"start without a volume", goal(Running, func(g *Goal) { g.Unmade = reconcile.Pending{Key: "mp0", Reason: "unmade"} }), Status{}, "pending mp0: unmade"},
 
 		{"held elsewhere", goal(Running, elsewhere), Status{}, "pending power: on n2"},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
@@ -17,6 +18,9 @@ func (j Judge) system(key string, after *guest.Section) error {
 		return j.Has(false, "VM.Config.Disk")
 	}
 	if err := j.Has(false, "VM.Allocate"); err != nil {
+		return err
+	}
+	if err := j.inherited(); err != nil {
 		return err
 	}
 	if key == guest.OSTemplate {
@@ -43,6 +47,20 @@ func (j Judge) system(key string, after *guest.Section) error {
 		return fmt.Errorf("%s: %d is not a complete template of this kind of guest", key, vmid)
 	}
 	return j.Clone(source.Main, options["storage"])
+}
+
+// inherited authorizes the settings that a guest got from its template. They come back when such
+// a line is saved again, whichever template it names, though root may have removed some since.
+func (j Judge) inherited() error {
+	r, err := inventory.Load(j.Tree, j.VMID)
+	if err != nil || r.System.Source == "" {
+		return err
+	}
+	recorded, _ := guest.Parse(j.Kind, j.VMID, r.System.Settings)
+	if j.Kind == layout.LXC && !recorded.Main.Has("unprivileged") { // the file says so, and is checked for that
+		recorded.Main.Set("unprivileged", "1")
+	}
+	return j.Clone(recorded.Main, "")
 }
 
 // Template authorizes the use of a container template, an image or a backup.

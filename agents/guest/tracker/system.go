@@ -25,12 +25,12 @@ func hasSystem(c *config.Config, r inventory.Record) bool {
 	})
 }
 
-// isComplete reports whether one of some keys names a volume, and does not just ask for one.
+// isComplete reports whether one of some keys names a disk, and does not just ask for one.
 func isComplete(c *config.Config, keys []string) bool {
 	return slices.ContainsFunc(keys, func(key string) bool {
 		v, err := config.ParseVolume(c.Kind, key, c.Main.Get(key))
 		_, names := inventory.MentionOf(v)
-		return err == nil && names
+		return err == nil && names && !v.IsCloudInit()
 	})
 }
 
@@ -65,11 +65,14 @@ func (t Tracker) restoreSystem(ctx context.Context, c *config.Config, r *invento
 			whole.Main.Raw = append(whole.Main.Raw, raw)
 		}
 	}
-	bound, err := t.bindVolumes(ctx, whole, r)
-	if err != nil {
+	if _, err := t.bindVolumes(ctx, whole, r); err != nil {
 		return false, err
 	}
-	intact := bound || r.System.Source != "" && (len(r.System.Disks) == 0 || isComplete(whole, r.System.Disks))
+	disks := r.System.Disks
+	if r.System.Source == "" { // a tool has created the guest
+		disks = slices.Concat(inherited.Keys(), slices.Collect(maps.Keys(job.Wishes(c.Kind, c.Main))))
+	}
+	intact := isComplete(whole, disks) || r.System.Source != "" && len(disks) == 0
 	if c.Kind == layout.LXC {
 		intact = isComplete(whole, []string{"rootfs"})
 	}
@@ -90,18 +93,18 @@ func (t Tracker) restoreSystem(ctx context.Context, c *config.Config, r *invento
 	return true, nil
 }
 
-// inheritedSettings returns what the system has added to the guest's file. A file that names
-// another source gets only the disks: its author may have no right to the rest.
+// inheritedSettings returns what the system has added to the guest's file. Of a system that a tool
+// has created without a note, the record knows only the disks and how they are owned.
 func inheritedSettings(c *config.Config, r inventory.Record) *config.Section {
-	inherited := config.NewSection()
-	if r.System.Source == job.SourceOf(c) {
-		recorded, _ := config.Parse(c.Kind, c.VMID, r.System.Settings)
-		inherited = recorded.Main
-	}
+	recorded, _ := config.Parse(c.Kind, c.VMID, r.System.Settings)
+	inherited := recorded.Main
 	for key, request := range absentDisks(c, r) {
 		if !inherited.Has(key) && (r.System.Source == "" || slices.Contains(r.System.Disks, key)) {
 			inherited.Set(key, request)
 		}
+	}
+	if shifted := r.Volumes[inventory.VolumeOf(r.Drives["rootfs"])].Shifted; r.System.Source == "" && shifted != nil && *shifted {
+		inherited.Set("unprivileged", "1")
 	}
 	return inherited
 }

@@ -150,7 +150,7 @@ func (j Work) Clone(ctx context.Context) error {
 		err = r.RenewFiles(ctx, made)
 	}
 	if err == nil {
-		err = k.firewall(ctx)
+		err = cmp.Or(k.firewall(ctx), k.recordClone(ctx, made))
 	}
 	if err == nil {
 		err = j.Edit(ctx, k.newID, func(now *config.Config) error {

@@ -63,21 +63,13 @@ func (j Work) recordSystem(ctx context.Context, file *config.Config, made *confi
 	if err := cmp.Or(err, err2); err != nil {
 		return err
 	}
-	added := config.New(j.Kind, j.VMID)
-	added.Main = inheritedPart(file, made)
-	system := inventory.System{Source: job.SourceOf(file)}
 	disks := slices.DeleteFunc(config.Volumes(j.Kind, made), func(v config.Volume) bool { return !slices.Contains(created, v.Volume) })
-	for _, v := range disks {
-		if system.Disks = append(system.Disks, v.Key); !file.Main.Has(v.Key) {
-			added.Main.Set(v.Key, job.AsRequest(v))
-		}
-	}
+	system := describeSystem(file, made, disks)
 	for _, key := range append([]string{"unprivileged"}, system.Disks...) {
 		if now.Main.Get(key) != file.Main.Get(key) {
 			return job.ErrModified
 		}
 	}
-	system.Settings = added.Text()
 	return inventory.Update(ctx, j.Tree, j.VMID, func(r *inventory.Record) {
 		r.System = system
 		for _, v := range disks {
@@ -87,6 +79,34 @@ func (j Work) recordSystem(ctx context.Context, file *config.Config, made *confi
 			r.Drives[v.Key], r.Made[inventory.MadeKey(v.Key, id)] = v.String(), v.String()
 		}
 	})
+}
+
+// describeSystem returns the record of a system with some new volumes.
+func describeSystem(file *config.Config, made *config.Section, volumes []config.Volume) inventory.System {
+	system, added := inventory.System{Source: job.SourceOf(file)}, config.New(file.Kind, file.VMID)
+	added.Main = inheritedPart(file, made)
+	for _, v := range volumes {
+		if !v.IsCloudInit() {
+			system.Disks = append(system.Disks, v.Key)
+		}
+		if !file.Main.Has(v.Key) {
+			added.Main.Set(v.Key, job.AsRequest(v))
+		}
+	}
+	system.Settings = added.Text()
+	return system
+}
+
+// recordClone notes a clone of a template as clone-from would, so that a file with that line
+// describes it from now on.
+func (k *cloning) recordClone(ctx context.Context, made *config.Section) error {
+	if !k.source.Bool(k.Kind, "template") {
+		return nil
+	}
+	file := config.New(k.Kind, k.newID)
+	file.Main.Set(config.CloneFrom, fmt.Sprint(k.VMID))
+	own := slices.DeleteFunc(config.Volumes(k.Kind, made), func(v config.Volume) bool { return inventory.NamedAfter(v.Volume) != k.newID })
+	return inventory.Update(ctx, k.Tree, k.newID, func(r *inventory.Record) { r.System = describeSystem(file, made, own) })
 }
 
 // inheritedPart returns the settings of a complete guest that its file does not have. MAC
