@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/settings"
 	"etcpve/cfs/format/guest"
@@ -31,7 +31,7 @@ type Desired struct {
 
 	Problems []string      // lines of the file that cannot be used, or have no effect
 	file     *guest.Config // nil if there is none
-	unsaved  bool          // Text is not that of the tree
+	inputs   readiness.Files
 }
 
 func vmidOf(key string) (uint32, error) {
@@ -48,7 +48,7 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 	if err != nil {
 		return Desired{}, err
 	}
-	d := Desired{VMID: vmid, unsaved: slices.Contains(v.Replaced(), a.files().Path(vmid))}
+	d := Desired{VMID: vmid}
 	if d.Text, d.Standing, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
 		file, problems := guest.Parse(layout.LXC, vmid, string(d.Text))
 		for _, p := range problems {
@@ -57,6 +57,9 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 		d.file, d.Main = file, book.AsStarted(file).Main
 		d.Config = record.Values(d.Main)
 		d.PowerFile, err = power.ReadFile(v, vmid)
+	}
+	if err == nil {
+		d.inputs, err = readiness.Read(v, d.file)
 	}
 	if err != nil {
 		return d, fmt.Errorf("ct %d: %w", vmid, err)

@@ -25,6 +25,7 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/holder/keeper"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/lxc/cgroup"
@@ -48,6 +49,8 @@ type Options struct {
 	Boot     *power.Boot // of all kinds of guest; default that of containers alone
 	Storages storage.Catalog
 	Log      *slog.Logger
+
+	Readiness *readiness.Checker // finds what a start would miss; nil does not look
 }
 
 // An Agent runs the containers of one node.
@@ -61,7 +64,6 @@ type Agent struct {
 
 	keeper  *keeper.Keeper
 	appends conf.Appends
-	sizes   sizeNotes
 
 	cpusets sync.Mutex // guards the cpusets of running containers
 
@@ -231,6 +233,7 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 			line(edit.InEffect, p.Key+": "+strings.ReplaceAll(value, "\n", "; "))
 		}
 	}
+	o.Findings.AddTo(&r)
 	return r
 }
 

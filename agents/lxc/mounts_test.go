@@ -132,8 +132,6 @@ func TestEditsWithoutEffectGetAWarning(t *testing.T) {
 	}
 	save(text("1M"))
 	n.await("guest: stopped")
-	save(text("2M"))
-	n.await(fmt.Sprintf("warning: rootfs: size=2M does not grow the volume; run 'pct resize %d rootfs 2M'", n.vmid))
-	save(text("2M") + "memory: 64\n")
+	save(text("1M") + "memory: 64\n")
 	n.await(".conf:5: memory: appended to snapshot 'old'")
 }

@@ -24,8 +24,8 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 	request, e1 := a.observeRequest(d)
 	s, e2 := a.observeProcess(vmid)
 	s.Request, s.Problems = request, a.appends.Warnings(vmid, a.files().Path(vmid), d.Text, d.file)
-	if !d.unsaved && d.VMID != 0 {
-		s.Problems = append(s.Problems, a.sizes.warnings(ctx, a.Storages, vmid, d.Main)...)
+	if e1 == nil && e2 == nil {
+		s.Findings = a.Readiness.Check(ctx, d.inputs, s.Alive, s.Record.Config, request.Power)
 	}
 	return s, errors.Join(e1, e2)
 }

@@ -5,6 +5,7 @@ import (
 
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/lxc/live"
 	"etcpve/agents/lxc/record"
@@ -50,6 +51,8 @@ func (a Action) Describe() reconcile.Step {
 
 // A State is what the node shows of one container.
 type State struct {
+	Findings readiness.Findings
+
 	Known  bool          // it has a record here
 	Record record.Record // zero if it has none
 	Alive  bool          // the process that holds it is there
@@ -115,7 +118,11 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 	wait := func(key, reason string) {
 		run.Pending = append(run.Pending, reconcile.Pending{Key: key, Reason: reason})
 	}
-	changes, pending := live.Plan(s.Record.Config, d.Config, s.Busy)
+	settings, deferred := book.Deferred(d.file, d.Config, s.Record.Config)
+	for _, key := range deferred {
+		wait(key, "waits for a restart, it is in the section [pve:pending]")
+	}
+	changes, pending := live.Plan(s.Record.Config, settings, s.Busy)
 	for _, p := range pending {
 		wait(p.Key, p.Reason)
 	}

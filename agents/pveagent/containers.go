@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/guest/remote"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/lxc"
@@ -63,6 +64,7 @@ func (c containers) Driver() job.Driver { return c.node() }
 func (c containers) Agent() (kinds.Agent, error) {
 	return lxc.New(lxc.Options{
 		Tree: c.Tree, Node: c.Node, RunDir: c.containerRun(), Locks: c.guestLocks(), Path: c.containerPath(), Output: c.containerLogs(), Boot: c.boot(layout.LXC, c.log), Storages: c.catalog().Devices(), Log: c.log,
+		Readiness: &readiness.Checker{Catalog: c.catalog().Devices()},
 	})
 }
 

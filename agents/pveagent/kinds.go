@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/guest/remote"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
@@ -17,6 +18,7 @@ import (
 	vmmethods "etcpve/agents/qemu/methods"
 	"etcpve/agents/qemu/migrate"
 	vmnode "etcpve/agents/qemu/node"
+	"etcpve/agents/qemu/prepare/hardware"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/layout"
@@ -74,7 +76,8 @@ func (v vms) agent() (*qemu.Agent, error) {
 	return qemu.New(qemu.Options{
 		Tree: v.Tree, Node: v.Node, RunDir: v.guestRun(), Locks: v.guestLocks(), NoKVM: v.noKVM, Sealed: v.sealed, Boot: v.boot(layout.QEMU, v.log),
 		Free: v.catalog(), Volumes: storages.Resolver{Catalog: v.catalog()}, Log: v.log,
-		Storage: func(id string) error { _, _, err := v.catalog().Find(id); return err },
+		Storage:   func(id string) error { _, _, err := v.catalog().Find(id); return err },
+		Readiness: &readiness.Checker{Catalog: v.catalog(), Devices: hardware.Mappings{Tree: v.Tree, Node: v.Node}.Missing},
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	book "etcpve/agents/guest"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/qemu/machine/cmdline"
 	guestfile "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/text"
@@ -33,7 +34,8 @@ type Desired struct {
 
 	Problems []string          // lines of the file that cannot be used
 	file     *guestfile.Config // nil if there is none
-	keep     bool              // what waits goes on waiting
+	inputs   readiness.Files
+	keep     bool // what waits goes on waiting
 }
 
 // Desired reads the configuration and the power file of a VM.
@@ -47,6 +49,9 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 		d.Config, d.Lines, d.Problems = readConfig(vmid, string(d.Text))
 		d.file, _ = guestfile.Parse(layout.QEMU, vmid, string(d.Text))
 		d.PowerFile, err = power.ReadFile(v, vmid)
+	}
+	if err == nil {
+		d.inputs, err = readiness.Read(v, d.file)
 	}
 	if err != nil {
 		return d, fmt.Errorf("vm %d: %w", vmid, err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/monitor"
@@ -16,6 +17,8 @@ import (
 
 // A State is what the node shows of one VM.
 type State struct {
+	Findings readiness.Findings
+
 	Known     bool          // it has a record here
 	Record    record.Record // zero if it has none
 	Status    string        // QEMU's own word, "" if no QEMU runs
@@ -63,6 +66,9 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 	s, e2 := a.observeProcess(ctx, vmid)
 	s.Request = request
 	s.Problems = append(a.unusableStorages(d), a.appends.Warnings(vmid, a.confPath(vmid), d.Text, d.file)...)
+	if e1 == nil && e2 == nil {
+		s.Findings = a.Readiness.Check(ctx, d.inputs, s.alive(), s.Record.Config, request.Power)
+	}
 	return s, errors.Join(e1, e2)
 }
 

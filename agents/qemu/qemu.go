@@ -31,6 +31,7 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/holder/keeper"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/bridgeport"
@@ -83,6 +84,8 @@ type Options struct {
 	Free    Freer                 // of states that were resumed; nil keeps them
 	Ports   apply.Ports           // default: those of the node
 	Log     *slog.Logger
+
+	Readiness *readiness.Checker // finds what a start would miss; nil does not look
 }
 
 // An Agent runs the VMs of one node.
@@ -274,6 +277,7 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 			r.Lines = append(r.Lines, reconcile.Line{Key: edit.InEffect, Value: p.Key + ": " + value})
 		}
 	}
+	o.Findings.AddTo(&r)
 	return r
 }
 
@@ -291,7 +295,12 @@ var _ reconcile.Tracker[Desired, State] = (*Agent)(nil)
 
 // changes is the part of the plan that concerns the hardware.
 func changes(d Desired, o State) ([]hotplug.Action, []hotplug.Pending) {
-	return hotplug.Plan(o.Record.Config, d.Config, hotplug.Live{
+	settings, deferred := book.Deferred(d.file, d.Config, o.Record.Config)
+	actions, pending := hotplug.Plan(o.Record.Config, settings, hotplug.Live{
 		Devices: o.Devices, Releasing: o.Releasing, Balloon: o.Record.Balloon, Moving: o.Record.Moving,
 	})
+	for _, key := range deferred {
+		pending = append(pending, hotplug.Pending{Key: key, Reason: "needs restart, it is in the section [PENDING]"})
+	}
+	return actions, pending
 }

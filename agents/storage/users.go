@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/inventory"
+	holders "etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
 )
 
@@ -69,6 +70,12 @@ func (m matcher) matches(ctx context.Context, node, volume string) bool {
 // usageOf finds the guests that name a volume or have it open. Other guests' volumes are resolved
 // again if that was done before a time. The guest c.Guest does not count as having it open on this node.
 func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string, notBefore time.Time) (u usage, err error) {
+	var held map[uint32]holders.Record
+	if !notBefore.IsZero() { // data is about to be destroyed
+		if held, err = inventory.Holders(c.Tree, notBefore); err != nil {
+			return u, err
+		}
+	}
 	err = c.resolving(func(r resolver) {
 		u.target = r.resolve(ctx, volume, time.Now())
 		if !u.disk {
@@ -96,6 +103,11 @@ func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string,
 		}
 		for vmid, volumes := range x.Deleted {
 			if slices.ContainsFunc(volumes, func(v string) bool { return m.matches(ctx, c.Node, v) }) {
+				mayRun[vmid] = true
+			}
+		}
+		for vmid, h := range held {
+			if slices.ContainsFunc(h.Volumes, func(v string) bool { return m.matches(ctx, h.Node, v) }) {
 				mayRun[vmid] = true
 			}
 		}

@@ -1,0 +1,120 @@
+package storage_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"etcpve/agents/kit/host"
+	"etcpve/agents/storage"
+	"etcpve/plugins"
+)
+
+// newCluster returns the catalog of node n1, whose storages "one" and "two" are the same directory,
+// and "own" is a directory on each node. $D in the files stands for the former.
+func newCluster(t *testing.T, files map[string]string) storage.Catalog {
+	t.Helper()
+	tree, data := t.TempDir(), t.TempDir()
+	write := func(path, text string) {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(strings.ReplaceAll(text, "$D", data)), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(tree+"/storage.cfg", "dir: one\n\tpath $D\n\tshared 1\n\ndir: two\n\tpath $D/link\n\tshared 1\n\ndir: own\n\tpath $D/own\n")
+	for _, file := range []string{"images/100/vm-100-disk-0.raw", "images/100/subvol-100-disk-1.subvol/etc/x", "own/images/100/vm-100-disk-0.raw", "plain.img", "images/101/x"} {
+		write(filepath.Join(data, file), "x")
+	}
+	if err := errors.Join(os.Symlink(data, data+"/link"), os.Symlink("../100/vm-100-disk-0.raw", data+"/images/101/vm-101-disk-0.raw")); err != nil {
+		t.Fatal(err)
+	}
+	for path, text := range files {
+		write(filepath.Join(tree, path), text)
+	}
+	return storage.Catalog{Tree: tree, Node: "n1", Plugins: plugins.Storage(host.System{}, tree)}
+}
+
+func TestWhoMayDoWhatToAVolume(t *testing.T) {
+	const (
+		disk, subvol = "one:100/vm-100-disk-0.raw", "one:100/subvol-100-disk-1.subvol"
+		vm0, vm1     = "nodes/n1/qemu-server/100.conf", "nodes/n1/qemu-server/101.conf"
+		ct0, ct1     = "nodes/n1/lxc/100.conf", "nodes/n1/lxc/101.conf"
+		far          = "nodes/n2/qemu-server/101.conf"
+		has          = "scsi0: " + disk + "\n"
+		nic          = "net0: virtio=BC:24:11:00:00:01\n"
+		runs         = "node: n1\nkind: qemu\nstate: running\nvolume: " + disk + "\n"
+	)
+	type files = map[string]string
+	for _, c := range []struct {
+		name   string
+		files  files
+		guest  uint32
+		volume string
+		want   string // the acts that are allowed: Write, Grow, RollBack, Delete
+	}{
+		{"the only guest", files{vm0: has}, 100, disk, "WGRD"},
+		{"the owner of a copied file", files{vm0: has, vm1: has}, 100, disk, "WGR-"},
+		{"the copy", files{vm0: has, vm1: has}, 101, disk, "----"},
+		{"the copy on another node", files{vm0: has, far: has}, 100, disk, "WGR-"},
+		{"another node's volume of the same name", files{vm0: "scsi0: own:100/vm-100-disk-0.raw", far: "scsi0: own:100/vm-100-disk-0.raw"}, 100, "own:100/vm-100-disk-0.raw", "WGRD"},
+		{"the copy by another storage", files{vm0: has, vm1: "scsi0: two:100/vm-100-disk-0.raw"}, 101, "two:100/vm-100-disk-0.raw", "----"},
+		{"the copy by a symlink", files{vm0: has, vm1: "scsi0: one:101/vm-101-disk-0.raw"}, 101, "one:101/vm-101-disk-0.raw", "----"},
+		{"the owner of what a path names", files{vm0: has, vm1: "scsi0: $D/link/images/100/vm-100-disk-0.raw"}, 100, disk, "WGR-"},
+		{"a rescue VM", files{vm0: has, vm1: "scsi1: " + disk}, 101, disk, "W---"},
+		{"a rescue VM while the owner runs", files{vm0: has, vm1: "scsi1: " + disk, ".holders/100": runs}, 101, disk, "----"},
+		{"a copy under another key", files{vm0: has + nic, vm1: nic + "scsi1: " + disk}, 101, disk, "----"},
+		{"a disk that the owner has detached", files{vm0: "unused0: " + disk, vm1: has}, 101, disk, "WG--"},
+		{"a shared disk", files{vm0: has, vm1: "scsi0: " + disk + ",shared=1", ".holders/100": runs}, 101, disk, "WG--"},
+		{"the owner of a shared disk that is open", files{vm0: has, vm1: "scsi0: " + disk + ",shared=1", ".holders/101": runs}, 100, disk, "WG--"},
+		{"a renamed file", files{vm1: has}, 101, disk, "WGRD"},
+		{"a stray has it open", files{vm1: has, ".holders/100": runs}, 101, disk, "----"},
+		{"a stray with another VMID has it open", files{".holders/102": runs}, 0, disk, "WGR-"},
+		{"the operator and a disk", files{vm0: has}, 0, disk, "WGR-"},
+		{"the operator and a snapshot's disk", files{vm0: "unused0: " + disk + "\n[s1]\n" + has}, 0, disk, "WGR-"},
+		{"the operator and an unused volume", files{vm0: "unused0: " + disk}, 0, disk, "WGRD"},
+		{"a second container on a root", files{ct0: "rootfs: " + subvol, ct1: "rootfs: " + subvol + ",shared=1"}, 101, subvol, "----"},
+		{"a directory as a mount point of two", files{ct0: "mp0: " + subvol + ",mp=/a", ct1: "mp0: " + subvol + ",mp=/a"}, 101, subvol, "W---"},
+		{"a bind mount from inside of a volume", files{ct0: "rootfs: " + subvol, ct1: "mp0: $D/images/100/subvol-100-disk-1.subvol/etc,mp=/a"}, 100, subvol, "WGR-"},
+	} {
+		catalog, got := newCluster(t, c.files).For(c.guest), ""
+		var reasons []error
+		for i, act := range []storage.Act{storage.Write, storage.Grow, storage.RollBack, storage.Delete} {
+			switch err := catalog.CheckOwner(t.Context(), c.volume, act); {
+			case err == nil:
+				got += "WGRD"[i : i+1]
+			case errors.Is(err, storage.ErrNotOwner):
+				got, reasons = got+"-", append(reasons, err)
+			default:
+				t.Fatal(err)
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: got %s, want %s (%v)", c.name, got, c.want, reasons)
+		}
+	}
+}
+
+// TestOnlyChangedConfigurationsAreReadAgain hides a change from .vmlist, and then shows it.
+func TestOnlyChangedConfigurationsAreReadAgain(t *testing.T) {
+	const disk, path = "one:100/vm-100-disk-0.raw", "nodes/n1/qemu-server/100.conf"
+	list := func(version int) string {
+		return fmt.Sprintf(`{"ids": {"100": {"node": "n1", "type": "qemu", "version": %d}}}`, version)
+	}
+	c := newCluster(t, map[string]string{path: "scsi0: " + disk, ".vmlist": list(1), ".version": `{"starttime": 1}`})
+	for _, step := range []struct {
+		file, text string
+		inUse      bool
+	}{
+		{path, "scsi0: " + disk, true}, {path, "memory: 32", true}, {".vmlist", list(2), false},
+		{path, "scsi0: " + disk, false}, {".version", `{"starttime": 2}`, true},
+	} {
+		if err := os.WriteFile(filepath.Join(c.Tree, step.file), []byte(step.text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.CheckOwner(t.Context(), disk, storage.Delete); (err != nil) != step.inUse {
+			t.Errorf("after %s got %q: %v, want in use: %v", step.file, step.text, err, step.inUse)
+		}
+	}
+}
