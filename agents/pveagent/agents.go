@@ -177,7 +177,8 @@ var others = map[string]newAgent{
 	"statistics": func(p place, log *slog.Logger) (agent, error) {
 		return statistics.New(statistics.Options{Tree: p.Tree, Node: p.Node, Storages: p.catalog(), Files: p.roundRobin(), Recent: p.recentSamples(), Log: log}), nil
 	},
-	"task": newTasks,
+	"task":  newTasks,
+	"trash": newTrash,
 	"users": func(p place, log *slog.Logger) (agent, error) {
 		return p.newUsers(files.Registered(host.System{}), log), nil
 	},
@@ -240,6 +241,7 @@ func (p place) methods(who *access.Authenticator, log *slog.Logger) []method.Met
 		p.accessMethods(log),
 		p.aboutGuests(log),
 		p.backupMethods(),
+		p.trashMethods(),
 		p.aboutFiles(who, log),
 	)
 }

@@ -184,6 +184,8 @@ func TestHistoryStartsWithTheGuest(t *testing.T) {
 	d.people.Put(power, "paused\n")
 	var old []struct{ Version int }
 	d.get(&old, resttest.Ann, "GET history", "path", example)
+	people, err := os.ReadFile(at("user.cfg"))
+	d.must(err)
 	d.must(os.Remove(at(example)))
 	d.must(os.Remove(at(rules)))
 	if status, body := d.use(resttest.Ann, "GET history", "path", example); status != http.StatusNotFound {
@@ -192,6 +194,7 @@ func TestHistoryStartsWithTheGuest(t *testing.T) {
 	d.people.Put("nodes/n1/lxc/100.conf", "#earlier\narch: amd64\n")
 	d.must(os.Remove(at("nodes/n1/lxc/100.conf")))
 
+	d.people.Put("user.cfg", string(people)) // the permissions went with the earlier guest
 	d.people.Put(example, "memory: 301\n")
 	d.people.Put(rules, "#later\n")
 	d.people.Put(power, "stopped\n")
@@ -230,7 +233,7 @@ func TestHistoryStartsWithTheGuest(t *testing.T) {
 			paths = append(paths, e.Path)
 		}
 	}
-	if want := []string{example, rules, power, example}; fmt.Sprint(paths) != fmt.Sprint(want) {
+	if want := []string{example, rules, power, example, power}; fmt.Sprint(paths) != fmt.Sprint(want) {
 		t.Errorf("events of creation: got %v, want %v", paths, want)
 	}
 }

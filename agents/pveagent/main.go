@@ -55,7 +55,7 @@ var tools = map[string]func(place) *cli.Tool{
 	},
 	"ha-manager": func(p place) *cli.Tool { return hamanager.New(p.Tree) },
 	"pvesm": func(p place) *cli.Tool {
-		return pvesm.New(pvesm.Node{Catalog: p.catalog(), Backups: p.backupMethods()})
+		return pvesm.New(pvesm.Node{Catalog: p.catalog(), Backups: p.backupMethods(), Trash: p.trashMethods()})
 	},
 	"pct": func(p place) *cli.Tool {
 		return pct.New(pct.Node{Tree: p.Tree, Node: p.Node, RunDir: p.containerRun(), Path: p.containerPath(), Output: p.containerLogs(), Locks: p.guestLocks(), TaskLogs: p.taskLogs(), Storages: p.catalog().Devices(), Umask: umask})

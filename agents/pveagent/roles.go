@@ -27,6 +27,7 @@ var roles = map[string]role{
 	"statistics":  {false, "Samples the node and its storages, and keeps the round-robin files of the cluster.", "etcpve-statistics 7"},
 	"storage":     {true, "Activates and deactivates the storages of storage.cfg, and reports their usage.", "storage.cfg 5"},
 	"task":        {true, "Runs the tasks that files in nodes/NODE/tasks/ request.", "etcpve 7"},
+	"trash":       {true, "Moves the firewall files and memberships of deleted guests into the trash, and frees the entries that are older than trash-days.", "etcpve-trash 5"},
 	"users":       {false, "Decides what the node's Unix users may do with the mounted files.", "pmxcfs 8"},
 	"wishes":      {true, "Allocates the volumes and MAC addresses that a guest's file asks for, as in 'scsi1: local:32', and writes them into the file.", "etcpve 7"},
 }

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/access"
 	accessmethods "etcpve/agents/access/methods"
 	clustermethods "etcpve/agents/cluster/methods"
+	"etcpve/agents/guest/deleted"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/view"
 	hamethods "etcpve/agents/ha/methods"
@@ -36,6 +37,7 @@ func newTasks(p place, log *slog.Logger) (agent, error) {
 	task.Register(o.Handlers, accessmethods.Tasks(p.accounts(log)))
 	storages := p.catalog()
 	task.Register(o.Handlers, storages.Handlers())
+	task.Register(o.Handlers, deleted.Tasks(storages))
 	who := access.NewAuthenticator(p.Tree)
 	task.Register(o.Handlers, p.nodeTasks(who, log))
 	task.Register(o.Handlers, clustermethods.Tasks(p.clusterMethods(who)))

@@ -55,9 +55,18 @@ func accessible(id ID, v Volume, vmid uint32, can Can) bool {
 	return false
 }
 
+// ForAccess returns the volume as CheckUse has to see it. One in the trash has no owner: rights on
+// its VMID are those of another guest.
+func (at Located) ForAccess() Volume {
+	if at.catalog != nil && at.catalog.isDeleted(at) {
+		at.Volume.VMID = 0
+	}
+	return at.Volume
+}
+
 // Usable refuses callers who may not use a volume.
 func (at Located) Usable(c *method.Call) error {
-	parse := func(string) (Volume, error) { return at.Volume, nil }
+	parse := func(string) (Volume, error) { return at.ForAccess(), nil }
 	can := func(path, privilege string) bool { return c.Can(path, privilege) }
 	return method.Forbid(CheckUse(at.ID.String(), parse, "", 0, c.Root(), can))
 }

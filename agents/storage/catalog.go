@@ -33,6 +33,8 @@ type Located struct {
 	Config *Config
 	Plugin Plugin
 	Volume Volume
+
+	catalog *Catalog // that found it; may be nil
 }
 
 // Configs returns the storages that may be used on this node.
@@ -76,7 +78,7 @@ func (c Catalog) Locate(text string) (Located, error) {
 		return Located{}, err
 	}
 	v, err := p.Parse(id.Name)
-	return Located{id, s, p, v}, err
+	return Located{id, s, p, v, &c}, err
 }
 
 // Path returns the file or device of a volume ID; an absolute path is its own.
@@ -143,7 +145,10 @@ func (c Catalog) Free(ctx context.Context, text string) error {
 				return err
 			}
 		}
-		return at.Plugin.Free(ctx, at.Config, at.Volume)
+		if err := at.Plugin.Free(ctx, at.Config, at.Volume); err != nil {
+			return err
+		}
+		return c.ReleaseFromTrash(ctx, text)
 	})
 }
 

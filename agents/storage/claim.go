@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/trash"
 )
 
 // release returns what a plugin calls with the name of a volume that it is about to
@@ -27,6 +28,9 @@ func (c Catalog) release(s *Config, p Plugin, chosen func(name string) error) fu
 			other, err := p.Parse(id.Name)
 			return err == nil && same(other, v)
 		})
+		if err == nil {
+			err = trash.Dir(context.Background(), c.Tree).Release(ID{s.ID, name}.String(), c.trashNode(s))
+		}
 		if err != nil || chosen == nil {
 			return err
 		}

@@ -43,7 +43,7 @@ func (c Catalog) Handlers() map[string]task.Handler {
 			return log.Keep(KeyVolume, id.String())
 		},
 		FreeTask: func(ctx context.Context, r task.Request, log *task.Log) error {
-			if err := c.Free(ctx, r.Params[KeyVolume]); err != nil {
+			if err := c.Remove(ctx, r.Params[KeyVolume], r.User); err != nil {
 				return err
 			}
 			log.Printf("Removed volume '%s'", r.Params[KeyVolume])

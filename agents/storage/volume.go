@@ -55,8 +55,8 @@ var (
 	linkedFile  = regexp.MustCompile(`^(\d+)/(\S+)/(\d+)/(\S+)$`)
 	ownedFile   = regexp.MustCompile(`^(\d+)/(\S+)$`)
 	imageFile   = regexp.MustCompile(`^(base-)?[^/\s]+\.(raw|qcow2|vmdk|subvol)$`)
-	stateFile   = regexp.MustCompile(`^snap-.*\.qcow2$`) // a state that a volume stands on
-	rootdirFile = regexp.MustCompile(`^rootdir/(\d+)$`)  // a container's files, as they were kept before there were subvolumes
+	stateFile   = regexp.MustCompile(`^snap-(?:.*\.qcow2|.+-(?:vm|base)-\d+-.+\.raw)$`) // a state that a volume stands on
+	rootdirFile = regexp.MustCompile(`^rootdir/(\d+)$`)                                 // a container's files, as they were kept before there were subvolumes
 	isoFile     = regexp.MustCompile(`^[^/]+\.(?i:iso|img)$`)
 	vztmplFile  = regexp.MustCompile(`^[^/]+\.(?i:tar|tar\.(gz|xz|zst|bz2))$`)
 	backupFile  = regexp.MustCompile(`^[^/]+\.(tgz|(?:tar|vma)(?:\.(?:gz|lzo|zst|bz2))?)$`)

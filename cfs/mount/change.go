@@ -110,6 +110,7 @@ func (m *Mount) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) f
 		return fuse.OK
 	}
 	if err = m.mayArrange(in); err == nil {
+		m.removers.noteUnlink(path, in.Pid, m.cfg.Now())
 		_, err = m.propose(cancel, m.command(in, command.Remove, path), origin.Own)
 	}
 	return m.statusOf(err)

@@ -37,7 +37,7 @@ func TestEditorsAndToolsSave(t *testing.T) {
 		{"bash", `echo "name: c" >> FILE`, "name: a\nname: c\n", 1},
 		{"tee", `echo "name: t" | tee FILE >/dev/null`, "name: t\n", 1},
 		{"cp", `echo "name: cp" > /tmp/cp.$$ && cp /tmp/cp.$$ FILE; rm /tmp/cp.$$`, "name: cp\n", 1},
-		{"mv", `echo "name: mv" > /tmp/mv.$$ && mv /tmp/mv.$$ FILE`, "name: mv\n", 4},
+		{"mv", `echo "name: mv" > /tmp/mv.$$ && mv /tmp/mv.$$ FILE`, "name: mv\n", 10}, // it removes the file first, by way of the trash
 		{"sed", `sed -i s/a$/sed/ FILE`, "name: sed\n", 1},
 		{"sed", `sed -i.bak s/a$/sed/ FILE && rm FILE.bak`, "name: sed\n", 3},
 		{"python3", `python3 -c 'with open("FILE","w") as f: f.write("name: py\n")'`, "name: py\n", 1},

@@ -321,6 +321,7 @@ func (m *Mount) create(cancel <-chan struct{}, h *handle, at local.Place, path s
 	if h.isJudged, err = m.mayCreate(cancel, &in.InHeader, path); err != nil {
 		return err
 	}
+	m.removers.noteCreate(path, in.Pid)
 	exclusive := in.Flags&unix.O_EXCL != 0
 	kind := local.Pending
 	if layout.IsTemporary(at.Name) {

@@ -41,7 +41,8 @@ func (m *Mount) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *f
 	}
 	// Names that this node alone gives and takes, and those the bell is about to
 	// use, must be asked for each time. So must all if there is no bell.
-	changing := !ok || isBell || !m.queue.bell.IsRunning() || m.locals.IsUnsettled(at) || m.queue.isHot(at) || layout.IsTemporary(name)
+	changing := !ok || isBell || !m.queue.bell.IsRunning() || m.locals.IsUnsettled(at) || m.queue.isHot(at) || layout.IsTemporary(name) ||
+		m.isChangedByTrash(parent, name)
 	e, ok := m.cfg.Tree.Child(parent.Inode, name)
 	if !ok || m.isAway(at, in.Pid) {
 		// Where names have just come or gone the next is near, and shall not wait for the bell.

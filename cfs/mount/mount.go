@@ -132,6 +132,7 @@ type Mount struct {
 	claims   claims
 	watchers watchers
 	aside    aside
+	removers removers
 	makers   makers
 	authors  authors
 	local    *origin.Proposals
@@ -260,6 +261,9 @@ func (m *Mount) propose(cancel <-chan struct{}, c *command.Command, own origin.O
 		if reason := m.cfg.Protect(c); reason != "" {
 			return tree.Result{}, m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
 		}
+	}
+	if change := m.guestChangeOf(c); change != (guestChange{}) {
+		return m.proposeWithTrash(cancel, c, own, change)
 	}
 	return m.proposeKept(cancel, c, own)
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	book "etcpve/agents/guest"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -79,12 +81,15 @@ func (f Files) Write(ctx context.Context, path, content string) error {
 	return f.Patiently(ctx, func() error { return draft.Save(path, []byte(content), 0o640) })
 }
 
-// Remove removes a file of the tree, if it is there.
+// Remove removes a file of the tree, if it is there. A guest's file does not stay in the trash.
 func (f Files) Remove(ctx context.Context, path string) error {
 	return f.Patiently(ctx, func() error {
 		err := os.Remove(filepath.Join(f.Tree, path))
 		if errors.Is(err, os.ErrNotExist) {
 			return f.present()
+		}
+		if g, isGuest := layout.GuestOf(path); isGuest && err == nil {
+			return trash.Dir(ctx, f.Tree).ForgetRemoval(g.VMID)
 		}
 		return err
 	})

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/guest"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout"
 )
 
@@ -126,17 +127,39 @@ func (j Job) Discard(ctx context.Context) error {
 }
 
 // Dismiss removes a volume that this task has claimed, unless it was taken from it or
-// a configuration names it.
+// a configuration names it. With trash-days, one that the guest has given up goes to the trash.
 func (j Job) Dismiss(ctx context.Context, volume string) error {
+	claims, err := j.Log.Claims()
+	if err != nil {
+		return err
+	}
+	if claims[volume] == doomed { // it has the guest's data
+		if kept, err := j.moveToTrash(ctx, volume); kept || err != nil {
+			return err
+		}
+	}
 	return j.Catalog.Discard(ctx, j.Log, volume, j.Named)
 }
 
-// Named reports whether a guest of the cluster names a volume, under whatever spelling, or
-// another guest has it open.
+// User is who has asked for the task.
+func (j Job) User() string {
+	id, _ := upid.Parse(j.Log.UPID()) // work outside a task has none
+	return id.User
+}
+
+func (j Job) moveToTrash(ctx context.Context, volume string) (kept bool, err error) {
+	if kept, err = j.Catalog.For(j.VMID).MoveToTrash(ctx, volume, j.User()); kept && err == nil {
+		j.Log.Printf("volume '%s' is in the trash", volume)
+	}
+	return kept, err
+}
+
+// Named reports whether a guest of the cluster names a volume, under whatever spelling, another
+// guest has it open, or it is in the trash.
 func (j Job) Named(ctx context.Context, volume string) (named bool, err error) {
 	err = j.WhileMounted(ctx, func() error {
 		users, err := j.Catalog.For(j.VMID).Users(ctx, volume)
-		named = users.Others || len(users.Own) > 0
+		named = users.Others || len(users.Own) > 0 || j.Catalog.IsInTrash(volume)
 		return err
 	})
 	return named, err
@@ -147,7 +170,7 @@ func (j Job) CheckOwner(ctx context.Context, volume string, act storage.Act) err
 	return j.WhileMounted(ctx, func() error { return j.Catalog.For(j.VMID).CheckOwner(ctx, volume, act) })
 }
 
-// FreeOwn removes a volume that belongs to the guest alone and is there.
+// FreeOwn removes a volume that belongs to the guest alone and is there, or moves it to the trash.
 func (j Job) FreeOwn(ctx context.Context, volume string) error {
 	at, err := j.Catalog.Locate(volume)
 	if err != nil || at.Volume.VMID != j.VMID || at.Volume.Content != storage.Images {
@@ -157,6 +180,9 @@ func (j Job) FreeOwn(ctx context.Context, volume string) error {
 		return nil
 	}
 	if err := j.CheckOwner(ctx, volume, storage.Delete); err != nil {
+		return err
+	}
+	if kept, err := j.moveToTrash(ctx, volume); kept || err != nil {
 		return err
 	}
 	j.Log.Printf("removing volume '%s'", volume)

@@ -35,6 +35,7 @@ func (d Domain) provisioning() []method.Method {
 		{At: "POST" + one + "/template", Tool: "{tool} template <vmid>", Text: "Make a guest a template.", Needs: allocate, Do: d.Task("template", Unlocked), Keys: d.taskKeys("template")},
 		{At: "PUT" + one + "/resize", Tool: "{tool} " + resizes + " <vmid> <disk> <size>", Text: "Grow a disk.", Needs: method.On("/vms/{vmid}", "VM.Config.Disk"),
 			Do: d.Task("resize", Unlocked, resizable), Keys: tasks.ResizeKeys(d.Kind)},
+		d.renumbering(),
 		{At: "GET" + one + "/feature", Text: "Show whether the disks of a guest can have a snapshot, a clone or a copy.", Needs: audit(), Do: d.About(feature), Keys: schema.Keys{
 			"feature":  schema.Choice("snapshot", "clone", "copy").Must().Says("What they shall have."),
 			"snapname": tasks.SnapshotName(),

@@ -8,6 +8,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
 
@@ -66,18 +67,21 @@ func (j Work) Destroy(ctx context.Context) error {
 	return j.remove(ctx, c)
 }
 
-// remove frees all volumes and then forgets the guest. It may be repeated.
+// remove frees all volumes and then forgets the guest, or moves both to the trash. It may be repeated.
 func (j Work) remove(ctx context.Context, c *config.Config) error {
-	volumes := job.VolumesOf(c)
-	for _, volume := range slices.Sorted(maps.Keys(volumes)) {
+	if days, err := trash.Dir(ctx, j.Tree).Days(); err != nil {
+		return err
+	} else if days > 0 {
+		return j.moveToTrash(ctx, c, days)
+	}
+	unreferenced, err := j.unreferenced(ctx, c)
+	if err != nil {
+		return err
+	}
+	for _, volume := range append(slices.Sorted(maps.Keys(job.VolumesOf(c))), unreferenced...) {
 		if err := j.FreeOwn(ctx, volume); err != nil {
 			// A volume that cannot be removed must not keep the rest.
 			j.Log.Warnf("could not remove disk '%s': %s", volume, err)
-		}
-	}
-	if j.Truth("destroy-unreferenced-disks") {
-		if err := j.freeUnreferenced(ctx); err != nil {
-			return err
 		}
 	}
 	doomed := []string{layout.PowerPath(j.VMID), layout.FirewallPath(j.VMID)}
@@ -112,12 +116,14 @@ func (j Work) basesFree(ctx context.Context, c *config.Config) error {
 	return nil
 }
 
-// freeUnreferenced removes volumes of the VMID that its configuration does not name.
-func (j Work) freeUnreferenced(ctx context.Context) error {
-	storages, err := j.Catalog.Configs()
-	if err != nil {
-		return err
+// unreferenced returns the volumes of the VMID that are neither in its configuration nor in the
+// trash, if those are to be destroyed too.
+func (j Work) unreferenced(ctx context.Context, c *config.Config) (volumes []string, err error) {
+	if !j.Truth("destroy-unreferenced-disks") {
+		return nil, nil
 	}
+	storages, err := j.Catalog.Configs()
+	named := job.VolumesOf(c)
 	for _, s := range storages {
 		if s.Keeps(job.Content(j.Kind)) != nil {
 			continue
@@ -128,12 +134,12 @@ func (j Work) freeUnreferenced(ctx context.Context) error {
 			continue
 		}
 		for _, i := range all {
-			if err := j.FreeOwn(ctx, s.ID+":"+i.Name); err != nil {
-				j.Log.Warnf("could not remove disk '%s:%s': %s", s.ID, i.Name, err)
+			if volume := s.ID + ":" + i.Name; !named[volume] && !j.Catalog.IsInTrash(volume) {
+				volumes = append(volumes, volume)
 			}
 		}
 	}
-	return nil
+	return volumes, err
 }
 
 // RepairDestroy goes on with a removal that had passed its checks.

@@ -7,9 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
-	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
 
@@ -36,7 +35,7 @@ func GuestLifetime(tree string, vmid uint32) (l Lifetime, err error) {
 		case !v.Removed:
 		case i == len(all)-1:
 			l.Destroyed = v.Index
-		case i == 0 || !isSaveByRename(tree, all[i-1], v, all[i+1]):
+		case i == 0 || !wasRestored(tree, vmid, all[i-1], v, all[i+1]):
 			l.Created = all[i+1]
 			return l, nil
 		}
@@ -63,37 +62,24 @@ func guestVersions(tree string, vmid uint32) (all []Version, err error) {
 	return all, nil
 }
 
-// renameSeconds is how long an editor may take between renaming a file and writing the new one.
-const renameSeconds = 10
-
-// isSaveByRename reports whether a removal was part of a save: the file was renamed to a backup,
-// such as 100.conf.bak, and the same user wrote the same guest again at once.
-func isSaveByRename(tree string, before, removal, after Version) bool {
-	if after.File != removal.File || after.User != removal.User || after.Time-removal.Time > renameSeconds {
-		return false
-	}
-	was, e1 := Content(tree, before)
-	is, e2 := Content(tree, after)
-	if e1 != nil || e2 != nil || identity(after.File, was) != identity(after.File, is) {
-		return false
-	}
-	dir, name := layout.Split(removal.File)
-	entries, _ := os.ReadDir(filepath.Join(tree, Dir, dir)) // without them, no backup is known
-	for _, e := range entries {
-		if e.Name() == name || !strings.Contains(e.Name(), name) {
-			continue
+// wasRestored reports whether the file system took the version after a removal for the same guest:
+// then the trash entry of that removal was still in place when it ended.
+func wasRestored(tree string, vmid uint32, before, removal, after Version) bool {
+	files, _ := os.ReadDir(filepath.Join(tree, Dir, trash.DirOf(vmid))) // without them, it was a new guest
+	return slices.ContainsFunc(files, func(f fs.DirEntry) bool {
+		log, _ := Log(tree, layout.Join(trash.DirOf(vmid), f.Name()))
+		first := slices.IndexFunc(log, func(v Version) bool { return v.Index > before.Index && !v.Removed })
+		if first < 0 || log[first].Index > removal.Index || first > 0 && !log[first-1].Removed {
+			return false
 		}
-		log, _ := Log(tree, layout.Join(dir, e.Name()))
-		if slices.ContainsFunc(log, func(v Version) bool { return v.Index == removal.Index && !v.Removed }) {
-			return true
+		log = log[first:]
+		if end := slices.IndexFunc(log, func(v Version) bool { return v.Removed }); end >= 0 {
+			if log[end].Index < after.Index {
+				return false
+			}
+			log = log[:end]
 		}
-	}
-	return false
-}
-
-// identity returns the settings that a newly created guest does not share with an earlier one.
-func identity(path, content string) [2]string {
-	g, _ := layout.GuestOf(path)
-	c, _ := guest.Parse(g.Kind, g.VMID, content)
-	return [2]string{c.Main.Get("smbios1"), c.Main.Get("rootfs")}
+		text, err := Content(tree, log[len(log)-1])
+		return err == nil && trash.IsInPlace(f.Name(), text)
+	})
 }

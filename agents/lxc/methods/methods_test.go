@@ -9,7 +9,8 @@ import (
 
 func TestGoldenMethods(t *testing.T) {
 	methodtest.Check(t, Table(guests.Domain{}, ""), map[string]string{
-		"PUT" + one + "/config: restart": "a key of our own",
-		"PUT" + one + "/resize: needs":   "any of one privilege is that privilege",
+		"POST /etcpve/nodes/{node}/lxc/{vmid}/renumber": "a guest can change its VMID",
+		"PUT" + one + "/config: restart":                "a key of our own",
+		"PUT" + one + "/resize: needs":                  "any of one privilege is that privilege",
 	})
 }

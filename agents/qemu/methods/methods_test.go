@@ -32,7 +32,9 @@ import (
 	"etcpve/plugins/storage/dir"
 )
 
-func TestGoldenMethods(t *testing.T) { methodtest.Check(t, Table(guests.Domain{}, ""), nil) }
+func TestGoldenMethods(t *testing.T) {
+	methodtest.Check(t, Table(guests.Domain{}, ""), map[string]string{"POST /etcpve/nodes/{node}/qemu/{vmid}/renumber": "a guest can change its VMID"})
+}
 
 // A scene is the node n1 with its tasks and its API. Of its VMs, 101 runs: its QEMU is
 // this test.

@@ -194,7 +194,7 @@ func (d domain) free(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	if c.Shell() {
-		return id, d.Free(ctx, id)
+		return id, d.Remove(ctx, id, c.Caller.String())
 	}
 	at, err := d.Locate(id)
 	if err != nil {

@@ -429,6 +429,14 @@ func (s Subject) renames(t *testing.T) bool {
 		s.free(t, v)
 		return false
 	}
+	sn, _ := s.Plugin.(storage.Snapshotter)
+	hasSnapshot := sn != nil && s.has("snapshot", v)
+	if hasSnapshot {
+		s.write(t, s.path(t, v), 4)
+		if err := sn.Snapshot(t.Context(), s.Config, v, "one"); err != nil {
+			t.Fatal(err)
+		}
+	}
 	s.write(t, s.path(t, v), 5)
 	name := s.announced(t, 101, func(to storage.Request) (string, error) { return r.Rename(t.Context(), s.Config, v, to) })
 	renamed := s.parse(t, name)
@@ -436,6 +444,12 @@ func (s Subject) renames(t *testing.T) bool {
 		t.Errorf("renamed: %+v among %q", renamed, s.names(t, 0))
 	}
 	s.expect(t, s.path(t, renamed), 5)
+	if hasSnapshot {
+		if err := errors.Join(sn.Rollback(t.Context(), s.Config, renamed, "one"), sn.DeleteSnapshot(t.Context(), s.Config, renamed, "one")); err != nil {
+			t.Errorf("the snapshot of the renamed volume: %v", err)
+		}
+		s.expect(t, s.path(t, renamed), 4)
+	}
 	other := s.alloc(t, 100)
 	if _, err := r.Rename(t.Context(), s.Config, other, storage.Request{VMID: 101, Name: renamed.File}); err == nil {
 		t.Error("a volume took the name of another")

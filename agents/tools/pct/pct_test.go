@@ -14,7 +14,8 @@ func TestPageAndCompletionAreOfTheTable(t *testing.T) { clitest.Generated(t, New
 // TestGoldenCommands compares the whole table with that of Proxmox VE.
 func TestGoldenCommands(t *testing.T) {
 	clitest.Check(t, New(Node{}), map[string]string{
-		"log": "what single programs print",
+		"renumber": "a guest can change its VMID",
+		"log":      "what single programs print",
 		"create: --restart is no option of Proxmox VE":                         "a key of our own",
 		"restore: --restart is no option of Proxmox VE":                        "likewise",
 		"set: --restart is no option of Proxmox VE":                            "likewise",

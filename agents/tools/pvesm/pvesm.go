@@ -24,6 +24,7 @@ import (
 type Node struct {
 	storage.Catalog
 	Backups []method.Method // those about backups; may be nil
+	Trash   []method.Method // those about the trash; may be nil
 }
 
 // The version of the contract that plugins fulfil, and for how many versions
@@ -36,7 +37,7 @@ const (
 // New returns the tool for a place.
 func New(p Node) *cli.Tool {
 	password := []string{"password"}
-	face := tools.Face{Name: "pvesm", Summary: "manage storages and volumes", Node: p.Node, Methods: append(methods.Table(p.Catalog, nil), p.Backups...), Own: p.own(),
+	face := tools.Face{Name: "pvesm", Summary: "manage storages and volumes", Node: p.Node, Methods: slices.Concat(methods.Table(p.Catalog, nil), p.Backups, p.Trash), Own: p.own(),
 		Aliases: map[string]string{},
 		Ways: map[string]tools.Way{
 			"add":      {Prompt: password, Before: secrets("create")},

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	about "etcpve/agents/backup/methods"
+	"etcpve/agents/guest/deleted"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/kit/method"
@@ -390,7 +391,7 @@ func (files) Path(c *storage.Config, v storage.Volume, _ string) (string, error)
 }
 
 func TestGeneratedTextsAreCurrent(t *testing.T) {
-	clitest.Generated(t, New(Node{Backups: about.Table(about.Options{})}))
+	clitest.Generated(t, New(Node{Backups: about.Table(about.Options{}), Trash: deleted.Table(deleted.Domain{})}))
 }
 
 // TestGoldenCommands checks that the commands that exist here take the arguments

@@ -8,7 +8,7 @@ import (
 
 // TestGoldenCommands compares the whole table with that of Proxmox VE.
 func TestGoldenCommands(t *testing.T) {
-	clitest.Check(t, New(Node{}), nil)
+	clitest.Check(t, New(Node{}), map[string]string{"renumber": "a guest can change its VMID"})
 }
 
 func TestGoldenRestore(t *testing.T) {

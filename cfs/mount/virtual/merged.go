@@ -17,7 +17,7 @@ func (d Documents) published(path string) (document []byte, time int64, ok bool)
 		return d.nodeDocument(path)
 	}
 	if strings.HasPrefix(path, "nodes/") {
-		return newest.Data, newest.Time, true
+		return d.withOldVMIDs(path, newest.Data), newest.Time, true
 	}
 	values := d.Store.All(status.Document, path)
 	if !slices.ContainsFunc(values, func(v status.Value) bool { return report.IsPerNode(v.Data) }) {

@@ -351,11 +351,11 @@ func (p Plugin) Rename(ctx context.Context, c *storage.Config, v storage.Volume,
 	if err != nil {
 		return "", err
 	}
-	return renamed.Name, p.move(c, v, to)
+	return renamed.Name, p.move(ctx, c, v, to)
 }
 
 // move gives the subvolume of a volume another path, and its snapshots too.
-func (p Plugin) move(c *storage.Config, v storage.Volume, to string) error {
+func (p Plugin) move(ctx context.Context, c *storage.Config, v storage.Volume, to string) error {
 	from, err := p.subvolume(c, v, "")
 	if err != nil {
 		return err
@@ -365,7 +365,7 @@ func (p Plugin) move(c *storage.Config, v storage.Volume, to string) error {
 		return err
 	}
 	for _, name := range states {
-		if err := os.Rename(from+"@"+name, to+"@"+name); err != nil {
+		if err := p.moveSnapshot(ctx, from+"@"+name, to+"@"+name); err != nil {
 			return err
 		}
 	}
@@ -374,6 +374,21 @@ func (p Plugin) move(c *storage.Config, v storage.Volume, to string) error {
 	}
 	_ = os.Remove(filepath.Dir(from)) // succeeds once the guest has no more volumes
 	return nil
+}
+
+// moveSnapshot renames a read-only subvolume, which can change its directory only while it is writable.
+func (p Plugin) moveSnapshot(ctx context.Context, from, to string) error {
+	if filepath.Dir(from) == filepath.Dir(to) {
+		return os.Rename(from, to)
+	}
+	if err := p.btrfs(ctx, "property", "set", "-t", "subvol", from, "ro", "false"); err != nil {
+		return err
+	}
+	err := os.Rename(from, to)
+	if err != nil {
+		to = from
+	}
+	return errors.Join(err, p.btrfs(ctx, "property", "set", "-t", "subvol", to, "ro", "true"))
 }
 
 // exchange swaps what is at two paths, with no moment in which one is missing.

@@ -195,12 +195,29 @@ func TestAChainIsWholeAfterACut(t *testing.T) {
 	c.expect("one", 1)
 }
 
-func TestAVolumeWithStatesKeepsItsName(t *testing.T) {
+func TestRenamingTakesTheChainAlong(t *testing.T) {
+	c := newChain(t)
+	for content, name := range []string{"one", "two"} {
+		c.write(byte(content + 1))
+		c.snapshot(name)
+	}
+	old := filepath.Dir(c.path(""))
+	name, err := c.Rename(t.Context(), c.c, c.v, storage.Request{VMID: 200})
+	c.must(err)
+	c.volume(name)
+	c.expect("", 2)
+	c.expect("one", 1)
+	if files, err := c.Chain(c.c, c.v); err != nil || len(files) != 3 {
+		t.Errorf("the chain is %q, %v; want three files", files, err)
+	}
+	if left, _ := os.ReadDir(old); len(left) > 0 {
+		t.Errorf("left in the old directory: %v", left)
+	}
+}
+
+func TestAVolumeWithStatesIsNoBase(t *testing.T) {
 	c := newChain(t)
 	c.snapshot("one")
-	if name, err := c.Rename(t.Context(), c.c, c.v, storage.Request{VMID: 200}); err == nil {
-		t.Errorf("renamed to %s", name)
-	}
 	if name, err := c.CreateBase(t.Context(), c.c, c.v); err == nil {
 		t.Errorf("base %s", name)
 	}

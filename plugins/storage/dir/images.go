@@ -372,14 +372,11 @@ func (p Plugin) Clone(ctx context.Context, c *storage.Config, v storage.Volume, 
 	return name, p.createOnBase(ctx, c, v, path)
 }
 
-// Rename gives an image to a guest. What stands on a base stays where it can be
+// Rename gives an image to a guest, with its snapshots. What stands on a base stays where it can be
 // found: the directories of guests lie side by side.
-func (p Plugin) Rename(_ context.Context, c *storage.Config, v storage.Volume, r storage.Request) (string, error) {
+func (p Plugin) Rename(ctx context.Context, c *storage.Config, v storage.Volume, r storage.Request) (string, error) {
 	if v.Content != storage.Images || v.IsBase {
 		return "", fmt.Errorf("'%s' cannot have another owner", v.Name)
-	}
-	if err := p.stateless(c, v); err != nil {
-		return "", err
 	}
 	from, err := p.Path(c, v, "")
 	if err != nil {
@@ -397,7 +394,7 @@ func (p Plugin) Rename(_ context.Context, c *storage.Config, v storage.Volume, r
 	if err := r.Choose(name); err != nil {
 		return "", err
 	}
-	if err := os.Rename(from, to); err != nil {
+	if err := p.move(ctx, c, v, from, to); err != nil {
 		return "", err
 	}
 	_ = os.Remove(filepath.Dir(from)) // succeeds once the guest has no more volumes

@@ -174,6 +174,11 @@ func (t tools) rename(ctx context.Context, c *storage.Config, p storage.Plugin, 
 	if err != nil {
 		return "", err
 	}
+	for _, snapshot := range snapshotsOf(v.File, all) { // first, so that a repetition finds those that are left
+		if err := t.do(ctx, "lvrename", vg, snapshot, "snap_"+name+strings.TrimPrefix(snapshot, "snap_"+v.File)); err != nil {
+			return "", err
+		}
+	}
 	if err := t.do(ctx, "lvrename", vg, v.File, name); err != nil {
 		return "", err
 	}

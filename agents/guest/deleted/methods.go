@@ -1,0 +1,147 @@
+package deleted
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"etcpve/agents/guest"
+	"etcpve/agents/guest/conf"
+	guestmethods "etcpve/agents/guest/methods"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/format/trash"
+)
+
+// A Domain is the trash as it is asked about on one node.
+type Domain struct {
+	Storages storage.Catalog
+	Logs     string // of this node's tasks
+}
+
+// Table returns the methods about the trash. Rights on a VMID alone do not suffice, as
+// they may have been granted for the next guest.
+func Table(d Domain) []method.Method {
+	const at = " /etcpve/trash"
+	audit := append(method.On("/", "Sys.Audit"), method.On("/vms", "VM.Audit")...)
+	modify := append(append(method.On("/", "Sys.Modify"), method.On("/vms", "VM.Allocate")...), method.On("/vms/{vmid}", "VM.Allocate")...)
+	entry := tasks.Parameters(emptyType)
+	return method.Table(schema.Keys{"vmid": method.VMID().Must()}, []method.Method{
+		{At: "GET" + at, Tool: "pvesm trash list", Text: "List the deleted guests and volumes in the trash.", Needs: audit, Do: d.list,
+			Columns: "vmid entry reason type name node expires volumes"},
+		{At: "POST" + at + "/{vmid}", Tool: "pvesm trash restore <vmid>", Needs: modify, Do: method.Silent(d.restore), Keys: entry,
+			Text: "Restore a guest from the trash with its firewall and memberships, or a volume as an unused disk."},
+		{At: "DELETE" + at + "/{vmid}", Tool: "pvesm trash empty <vmid>", Text: "Delete a trash entry and its volumes for good.", Needs: modify, Do: d.empty, Keys: entry},
+	}...)
+}
+
+func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
+	bin := trash.Dir(ctx, d.Storages.Tree)
+	u, e1 := Measure(bin)
+	days, e2 := bin.Days()
+	if u.Damaged != nil {
+		c.Warnf("%s", u.Damaged)
+	}
+	if text := u.warning(); text != "" {
+		c.Warnf("%s", text)
+	}
+	all := []method.Record{}
+	for _, e := range u.Entries {
+		if !c.Can(fmt.Sprint("/vms/", e.VMID), "VM.Audit") || e.Denies(c.Caller.User, bin.View) {
+			continue
+		}
+		r := method.Record{"vmid": int64(e.VMID), "entry": e.Name, "reason": string(e.Reason), "time": e.Time.Unix(), "node": e.Node, "bytes": e.Bytes}
+		r.Put("type", string(e.Kind))
+		r.Put("user", e.User)
+		r.Put("name", bin.NameOf(e.Entry))
+		r.Put("volumes", strings.Join(e.Volumes, ","))
+		hasFirewall, _ := bin.View.Exists(e.FirewallPath())
+		memberships := []string{}
+		for _, m := range e.Memberships {
+			memberships = append(memberships, m.String())
+		}
+		r["firewall"], r["memberships"] = method.Flag(hasFirewall), memberships
+		if at, expires := e.Expires(days); expires {
+			r["expires"] = at.Unix()
+		}
+		all = append(all, r)
+	}
+	return all, errors.Join(e1, e2)
+}
+
+// chosen returns the entry that a call names, unless the caller had no access to its guest.
+func (d Domain) chosen(bin trash.Bin, c *method.Call) (trash.Entry, error) {
+	e, err := choose(bin, guestmethods.VMIDOf(c, "vmid"), c.Values["entry"])
+	if err == nil && e.Denies(c.Caller.User, bin.View) {
+		err = method.Forbid(fmt.Errorf("no access to guest %d", e.VMID))
+	}
+	return e, err
+}
+
+// restore renames the entry's configuration back, as an operator can. The file system does the rest.
+func (d Domain) restore(ctx context.Context, c *method.Call) error {
+	tree := d.Storages.Tree
+	bin := trash.Dir(ctx, tree)
+	e, err := d.chosen(bin, c)
+	if err != nil {
+		return err
+	}
+	if e.Reason == trash.VolumeRemoved {
+		return d.restoreVolumes(ctx, bin, e, c)
+	}
+	if _, moved, _ := bin.View.Locate(e.MovedTo); e.Reason == trash.Moved && moved {
+		return fmt.Errorf("guest %d is guest %d now: rename its file back, or renumber it", e.VMID, e.MovedTo)
+	}
+	if kept, _ := bin.View.Exists(e.ConfigPath()); !kept {
+		return fmt.Errorf("trash entry %s has no configuration any more: take it from .history or from a backup", e.ID())
+	}
+	err = unix.Renameat2(unix.AT_FDCWD, filepath.Join(tree, e.ConfigPath()), unix.AT_FDCWD, filepath.Join(tree, e.Path()), unix.RENAME_NOREPLACE)
+	switch {
+	case errors.Is(err, unix.EEXIST):
+		return fmt.Errorf("another guest has the VMID %d now: renumber or destroy it first", e.VMID)
+	case err != nil:
+		return fmt.Errorf("move %s to %s: %w", e.ConfigPath(), e.Path(), err)
+	}
+	return nil
+}
+
+func (d Domain) restoreVolumes(ctx context.Context, bin trash.Bin, e trash.Entry, c *method.Call) error {
+	g, exists, err := bin.View.Locate(e.VMID)
+	if err != nil {
+		return err
+	}
+	for _, volume := range e.Volumes {
+		at, err := d.Storages.Locate(volume)
+		if !exists || g.Node != e.Node && (err != nil || !at.Config.Shared()) {
+			c.Warnf("volume '%s' is out of the trash, but there is no guest %d on node %s to list it", volume, e.VMID, e.Node)
+			continue
+		}
+		files := conf.Files{Tree: d.Storages.Tree, Node: g.Node, Kind: g.Kind}
+		if err := files.Edit(ctx, g.VMID, func(c *config.Config) error { return guest.AddUnused(c.Main, volume) }); err != nil {
+			return err
+		}
+	}
+	return bin.Forget(e)
+}
+
+// empty has the task done by the entry's node, or by this one if that is not online.
+func (d Domain) empty(ctx context.Context, c *method.Call) (any, error) {
+	bin := trash.Dir(ctx, d.Storages.Tree)
+	e, err := d.chosen(bin, c)
+	if err != nil {
+		return nil, err
+	}
+	asking := task.Asking{Tree: d.Storages.Tree, Node: d.Storages.Node, Line: c.Line, LogDir: d.Logs}
+	if m, _ := bin.View.Members(); m.Nodes[e.Node].Online && e.Node != asking.Node {
+		asking.Node, asking.LogDir = e.Node, ""
+	}
+	return asking.Answer(ctx, emptyRequest(e, c.Caller.String()))
+}

@@ -1,0 +1,252 @@
+package verbs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/job"
+	"etcpve/agents/storage"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/layout"
+)
+
+// renumberLock is a lock that all releases know, and that no start ignores.
+const renumberLock = "migrate"
+
+// Renumber gives a stopped guest another VMID. It renames the guest's file as an operator can, and
+// then moves what that leaves behind. Without newid it only does the second half.
+func (j Work) Renumber(ctx context.Context) error {
+	to, err := j.renumbered()
+	if err != nil {
+		return err
+	}
+	allow, err := j.DeferStart(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	defer allow()
+	if err := j.checkRenumber(ctx, to.VMID); err != nil {
+		return fmt.Errorf("unable to renumber %s - %w", j.Name(), err)
+	}
+	if err := j.Keep(job.BegunKey, "1"); err != nil {
+		return err
+	}
+	if err := j.Edit(ctx, j.VMID, func(c *config.Config) error { c.Main.Set("lock", renumberLock); return nil }); err != nil {
+		return err
+	}
+	if to.VMID != j.VMID {
+		j.Log.Printf("renaming %s to %s", j.Path(j.VMID), j.Path(to.VMID))
+		err := unix.Renameat2(unix.AT_FDCWD, filepath.Join(j.Tree, j.Path(j.VMID)), unix.AT_FDCWD, filepath.Join(j.Tree, j.Path(to.VMID)), unix.RENAME_NOREPLACE)
+		if err != nil {
+			return errors.Join(fmt.Errorf("rename %s: %w", j.Path(j.VMID), err), j.RepairRenumber(context.WithoutCancel(ctx)))
+		}
+	}
+	return to.completeRenumber(context.WithoutCancel(ctx))
+}
+
+// renumbered returns the task as one about the guest with its new VMID.
+func (j Work) renumbered() (_ Work, err error) {
+	if id := j.Text("newid"); id != "" {
+		j.VMID, err = conf.VMID(id)
+		j.Catalog = j.Catalog.For(j.VMID)
+	}
+	return j, err
+}
+
+func (j Work) checkRenumber(ctx context.Context, newID uint32) error {
+	c, err := j.Unlocked(ctx)
+	if err != nil {
+		return err
+	}
+	running, err := j.Running(ctx, j.VMID)
+	if err != nil || running {
+		return errors.Join(err, onlyIf(running, "it is running"))
+	}
+	if err := j.checkVacant(ctx, newID); err != nil {
+		return err
+	}
+	volumes, err := j.volumesToRename(ctx, c, newID)
+	for _, volume := range volumes {
+		if err == nil {
+			err = j.Catalog.For(j.VMID).CheckRename(ctx, volume)
+		}
+	}
+	return err
+}
+
+func onlyIf(condition bool, text string) error {
+	if condition {
+		return errors.New(text)
+	}
+	return nil
+}
+
+// checkVacant refuses a VMID that has a guest, or a firewall file that would replace this guest's.
+func (j Work) checkVacant(ctx context.Context, newID uint32) error {
+	if newID == j.VMID {
+		return nil
+	}
+	bin := trash.Dir(ctx, j.Tree)
+	other, taken, err := j.Find(ctx, newID)
+	if err != nil || taken || bin.Runs(newID) {
+		return errors.Join(err, onlyIf(taken, other.Path()+" exists"), onlyIf(!taken && err == nil, fmt.Sprintf("a deleted guest %d still runs", newID)))
+	}
+	ours, e1 := bin.View.Text(layout.FirewallPath(j.VMID))
+	theirs, e2 := bin.View.Text(layout.FirewallPath(newID))
+	entries, e3 := bin.Entries(newID)
+	isLeftover := slices.ContainsFunc(entries, func(e trash.Entry) bool {
+		kept, _ := bin.View.Text(e.FirewallPath())
+		return e.State != trash.Stored && kept == theirs
+	})
+	conflicts := ours != "" && theirs != "" && ours != theirs && !isLeftover
+	return errors.Join(e1, e2, e3, onlyIf(conflicts, layout.FirewallPath(newID)+" exists and differs from the guest's own"))
+}
+
+// volumesToRename returns the guest's volumes that are not named after newID. A volume of another
+// guest that still exists, or that is in the trash for another reason, keeps its name.
+func (j Work) volumesToRename(ctx context.Context, c *config.Config, newID uint32) (all []string, err error) {
+	bin := trash.Dir(ctx, j.Tree)
+	left, err := bin.LeftBehind(j.VMID)
+	for _, volume := range slices.Sorted(maps.Keys(job.VolumesOf(c))) {
+		owner := trash.OwnerOf(volume)
+		if err != nil || owner == 0 || owner == newID {
+			continue
+		}
+		var ownerExists bool
+		_, ownerExists, err = bin.View.Locate(owner)
+		wasOurs := slices.ContainsFunc(left, func(e trash.Entry) bool { return slices.Contains(e.Volumes, volume) })
+		if owner == j.VMID || wasOurs || !ownerExists && !j.Catalog.IsInTrash(volume) {
+			all = append(all, volume)
+		}
+	}
+	return all, err
+}
+
+// completeRenumber moves memberships and volumes to the guest's present VMID. It may be repeated. The
+// lock goes even after a failure, as the configuration names each volume by its present name.
+func (j Work) completeRenumber(ctx context.Context) error {
+	bin := trash.Dir(ctx, j.Tree)
+	bin.Warn = func(text string) { j.Log.Warnf("%s", text) }
+	var left []trash.Entry
+	err := j.Patiently(ctx, func() (err error) {
+		left, err = bin.LeftBehind(j.VMID)
+		for _, e := range left {
+			j.Log.Printf("moving the firewall and memberships of %d to %d", e.VMID, j.VMID)
+			err = errors.Join(err, bin.Transfer(e, layout.Guest{VMID: j.VMID, Node: j.Node, Kind: j.Kind}))
+		}
+		return err
+	})
+	if err == nil {
+		err = j.renameVolumes(ctx)
+	}
+	if err == nil {
+		err = j.Patiently(ctx, func() error { return bin.ForgetLeftBehind(j.VMID) })
+	} else {
+		err = fmt.Errorf("%w; the guest is %s now, and renumbering that without a new VMID does the rest", err, j.Name())
+	}
+	return errors.Join(err, j.unlockRenumber(ctx))
+}
+
+func (j Work) unlockRenumber(ctx context.Context) error {
+	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+		if c.Main.Get("lock") == renumberLock {
+			c.Main.Delete("lock")
+		}
+		return nil
+	})
+}
+
+func (j Work) renameVolumes(ctx context.Context) error {
+	if err := j.recordRenames(ctx); err != nil {
+		return err
+	}
+	c, err := j.Load(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	volumes, err := j.volumesToRename(ctx, c, j.VMID)
+	for _, volume := range volumes {
+		if err == nil {
+			err = errors.Join(j.renameVolume(ctx, volume), j.recordRenames(ctx))
+		}
+	}
+	return err
+}
+
+// renameVolume changes only the VMID in a volume's name, unless that name is taken. The task claims
+// the new name beforehand, with the old one as its purpose.
+func (j Work) renameVolume(ctx context.Context, volume string) error {
+	at, err := j.Catalog.Locate(volume)
+	if err != nil {
+		return err
+	}
+	r := storage.Request{VMID: j.VMID, Chosen: func(name string) error {
+		return j.Patiently(ctx, func() error { return j.Log.Claim(volume, at.ID.Storage+":"+name) })
+	}}
+	r.Name = strings.Replace(at.Volume.File, fmt.Sprintf("-%d-", at.Volume.VMID), fmt.Sprintf("-%d-", j.VMID), 1)
+	taken, err := j.Catalog.List(ctx, at.ID.Storage, job.Content(j.Kind), j.VMID)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(taken, func(i storage.Info) bool { return filepath.Base(i.Name) == r.Name }) {
+		if r.Name = ""; strings.Contains(volume, "-cloudinit") { // its name is what makes it a cloud-init drive
+			return fmt.Errorf("volume '%s': storage '%s' has a cloud-init drive for VMID %d already", volume, at.ID.Storage, j.VMID)
+		}
+	}
+	now, err := j.Catalog.For(j.VMID).Rename(ctx, volume, r)
+	if err == nil {
+		j.Log.Printf("renamed volume '%s' to '%s'", volume, now)
+	}
+	return err
+}
+
+// recordRenames puts the new names of volumes into all sections of the configuration.
+func (j Work) recordRenames(ctx context.Context) error {
+	claims, err := j.Log.Claims()
+	if err != nil {
+		return err
+	}
+	text, err := j.read(ctx, j.Path(j.VMID))
+	for now, old := range claims {
+		name := regexp.MustCompile(`(?m)([ \t=:])` + regexp.QuoteMeta(old) + `(,|[ \t\r]*$)`)
+		if err != nil || !name.MatchString(text) {
+			continue
+		}
+		if _, err = j.Catalog.LookUp(ctx, old); errors.Is(err, storage.ErrNoVolume) {
+			err = errors.Join(j.Catalog.ReleaseFromTrash(ctx, old), j.EditText(ctx, j.Path(j.VMID), func(text []byte) ([]byte, error) {
+				return name.ReplaceAll(text, []byte("${1}"+now+"${2}")), nil
+			}))
+		}
+	}
+	return err
+}
+
+// RepairRenumber goes on if the guest's file has its new name, and else only unlocks the guest.
+func (j Work) RepairRenumber(ctx context.Context) error {
+	to, err := j.renumbered()
+	if err != nil || !j.Truth(job.BegunKey) {
+		return nil // it was refused
+	}
+	c, err := to.Load(ctx, to.VMID)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	left, _ := trash.Dir(ctx, j.Tree).LeftBehind(to.VMID)
+	old, _ := j.Load(ctx, j.VMID)
+	isRenamed := to.VMID == j.VMID || old == nil || old.Main.Get("lock") != renumberLock && len(left) > 0
+	if c != nil && c.Main.Get("lock") == renumberLock && isRenamed {
+		return to.completeRenumber(ctx)
+	}
+	return job.Gone(j.unlockRenumber(ctx))
+}

@@ -1,0 +1,42 @@
+package verbs
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout"
+)
+
+// moveToTrash destroys a guest so that it can be restored. It may be repeated.
+func (j Work) moveToTrash(ctx context.Context, c *config.Config, days int) error {
+	bin := trash.Dir(ctx, j.Tree)
+	text, err := j.Read(ctx, j.Path(j.VMID))
+	if err != nil {
+		return err
+	}
+	unreferenced, err := j.unreferenced(ctx, c)
+	if err != nil {
+		return err
+	}
+	return j.Patiently(ctx, func() error {
+		g := layout.Guest{VMID: j.VMID, Node: j.Node, Kind: j.Kind}
+		e, err := bin.KeepDestroyed(g, text, trash.Author{Name: j.User(), Time: time.Now()}, func(e *trash.Entry) {
+			e.Volumes = slices.Compact(slices.Sorted(slices.Values(append(e.Volumes, unreferenced...))))
+			if !j.Truth("purge") { // jobs keep the VMID, as they do without the trash
+				e.Memberships = slices.DeleteFunc(e.Memberships, func(m trash.Membership) bool { return m.File != user.File })
+			}
+		})
+		if err == nil {
+			err = bin.Files.Remove(j.Path(j.VMID))
+		}
+		if err != nil {
+			return err
+		}
+		j.Log.Printf("%s is in the trash as %s for %d days, with %d volumes", j.Name(), e.ID(), days, len(e.Volumes))
+		return bin.Store(e)
+	})
+}

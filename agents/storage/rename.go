@@ -1,0 +1,24 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+)
+
+// CheckRename says beforehand why Rename would refuse a volume.
+func (c Catalog) CheckRename(ctx context.Context, volume string) error {
+	at, err := c.Locate(volume)
+	if err != nil {
+		return err
+	}
+	if _, err := c.LookUp(ctx, volume); err != nil {
+		return err
+	}
+	if at.Volume.IsBase {
+		return fmt.Errorf("volume '%s' is the base of a template, and keeps its name: clone the template instead", volume)
+	}
+	if _, renames := at.Plugin.(Renamer); !renames || !at.can("rename", "") {
+		return fmt.Errorf("volume '%s': its storage cannot rename it: move it to another storage first", volume)
+	}
+	return c.guard(ctx, volume, Delete)
+}

@@ -1,0 +1,78 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/layout"
+)
+
+// trashNode is the node whose trash entries can list a volume of a storage; "" for any.
+func (c Catalog) trashNode(s *Config) string {
+	if s.Shared() {
+		return ""
+	}
+	return c.Node
+}
+
+// InTrash returns the trash entries that list a volume.
+func (c Catalog) InTrash(at Located) ([]trash.Entry, error) {
+	return trash.Dir(context.Background(), c.Tree).Holding(at.ID.String(), c.trashNode(at.Config))
+}
+
+// IsInTrash reports whether a volume is in the trash, or may be.
+func (c Catalog) IsInTrash(volume string) bool {
+	at, err := c.Locate(volume)
+	return err == nil && c.isDeleted(at)
+}
+
+// isDeleted reports whether a volume is in the trash, or may be.
+func (c Catalog) isDeleted(at Located) bool {
+	entries, err := c.InTrash(at)
+	return err != nil || len(entries) > 0
+}
+
+// ReleaseFromTrash takes a volume out of the trash that is freed or renamed, or whose name is given
+// to a new one.
+func (c Catalog) ReleaseFromTrash(ctx context.Context, volume string) error {
+	at, err := c.Locate(volume)
+	if err != nil {
+		return err
+	}
+	return trash.Dir(ctx, c.Tree).Release(volume, c.trashNode(at.Config))
+}
+
+// Remove frees a volume for the operator. With trash-days, a guest's disk goes to the trash first.
+func (c Catalog) Remove(ctx context.Context, volume, user string) error {
+	if !c.IsInTrash(volume) {
+		if kept, err := c.MoveToTrash(ctx, volume, user); kept || err != nil {
+			return err
+		}
+	}
+	return c.Free(ctx, volume)
+}
+
+// MoveToTrash lists a guest's disk in the trash if trash-days is set, and reports whether the disk is
+// to be kept for that reason. Cloud-init drives and saved memory have fixed names that are needed
+// again, and are never kept.
+func (c Catalog) MoveToTrash(ctx context.Context, volume, user string) (kept bool, err error) {
+	bin := trash.Dir(ctx, c.Tree)
+	days, err := bin.Days()
+	owner := trash.OwnerOf(volume)
+	if err != nil || days == 0 || owner == 0 || strings.Contains(volume, "-cloudinit") || strings.Contains(volume, "-state-") {
+		return false, err
+	}
+	if err := c.guard(ctx, volume, Delete); err != nil || c.IsInTrash(volume) {
+		return true, err
+	}
+	if _, err := c.LookUp(ctx, volume); errors.Is(err, ErrNoVolume) {
+		return false, nil
+	}
+	e := trash.Entry{Guest: layout.Guest{VMID: owner, Node: c.Node}, Time: time.Now(), User: user,
+		Reason: trash.VolumeRemoved, State: trash.Stored, Volumes: []string{volume}}
+	_, err = bin.Add(e, nil, nil)
+	return true, err
+}

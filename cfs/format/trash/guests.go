@@ -1,0 +1,248 @@
+package trash
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// An Author is who changes a guest's file, and when.
+type Author struct {
+	Name        string
+	Root        bool
+	Time        time.Time
+	SameProcess bool // the process that creates the file has removed it
+}
+
+// Keep adds the entry for a guest whose file is about to be removed. The firewall file and the
+// memberships are only listed: they stay in place until Store.
+func (b Bin) Keep(g layout.Guest, config []byte, by Author) (Entry, error) {
+	return b.keep(g, config, by, func(*Entry) {})
+}
+
+// KeepDestroyed is Keep for a task that destroys a guest, and that may change the entry before it
+// is saved. It replaces the entry of an attempt that was interrupted.
+func (b Bin) KeepDestroyed(g layout.Guest, config []byte, by Author, change func(*Entry)) (Entry, error) {
+	if err := b.forgetInPlace(g.VMID, Destroyed); err != nil {
+		return Entry{}, err
+	}
+	return b.keep(g, config, by, func(e *Entry) {
+		e.Reason, e.Power = Destroyed, ""
+		change(e)
+	})
+}
+
+// ForgetRemoval takes back the entry that the file system has just added, for a task that
+// deletes a guest for good.
+func (b Bin) ForgetRemoval(vmid uint32) error { return b.forgetInPlace(vmid, Removed) }
+
+func (b Bin) forgetInPlace(vmid uint32, reason Reason) error {
+	all, err := b.Entries(vmid)
+	for _, e := range all {
+		if e.Reason == reason && e.State == InPlace {
+			err = errors.Join(err, b.Forget(e))
+		}
+	}
+	return err
+}
+
+func (b Bin) keep(g layout.Guest, config []byte, by Author, change func(*Entry)) (Entry, error) {
+	c, _ := guest.Parse(g.Kind, g.VMID, string(config))
+	power, e1 := b.View.Text(layout.PowerPath(g.VMID))
+	firewall, e2 := b.View.Text(layout.FirewallPath(g.VMID))
+	memberships, e3 := membershipsOf(b.View, g.VMID)
+	if err := errors.Join(e1, e2, e3); err != nil {
+		return Entry{}, err
+	}
+	e := Entry{Guest: g, Time: by.Time, User: by.Name, Reason: Removed, State: InPlace, Power: strings.TrimSpace(power), Volumes: OwnVolumes(c), Memberships: memberships}
+	change(&e)
+	return b.Add(e, config, []byte(firewall))
+}
+
+// NeedsEntry reports whether the removal of a guest's file has to be recorded. It need not for a
+// file that only reserved its VMID, nor after a task has added the entry itself.
+func (b Bin) NeedsEntry(g layout.Guest, config []byte) bool {
+	if c, _ := guest.Parse(g.Kind, g.VMID, string(config)); isPlaceholder(c) && c.Main.Has("lock") {
+		return false
+	}
+	all, _ := b.Entries(g.VMID) // then another one is added
+	return !slices.ContainsFunc(all, func(e Entry) bool { return e.Reason == Destroyed && e.State == InPlace })
+}
+
+// An Arrival is a guest's file that is about to be created.
+type Arrival struct {
+	layout.Guest
+	Config []byte
+	From   string // the path that is renamed to it, if any
+	By     Author
+}
+
+// Admit prepares the tree for an arrival. Whatever earlier guests with the VMID have left in
+// place is moved into their entries. If the file brings one of them back, its firewall file and
+// memberships return instead, and its entry is returned for Complete.
+func (b Bin) Admit(a Arrival) (restored *Entry, err error) {
+	all, err := b.Entries(a.VMID)
+	if err != nil {
+		return nil, err
+	}
+	restored = b.match(all, a)
+	for _, e := range all {
+		if restored == nil || e.Name != restored.Name {
+			if err := b.Store(e); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if restored != nil {
+		return restored, b.putBack(*restored, !isAtOnce(*restored, a.By))
+	}
+	err = b.Files.Remove(movedFromOf(a.VMID))
+	if _, isGuest := layout.GuestOf(a.From); err != nil || isGuest {
+		return nil, err
+	}
+	return nil, b.followCopy(a)
+}
+
+func isAtOnce(e Entry, by Author) bool {
+	return e.State == InPlace && by.Name == e.User && by.Time.Sub(e.Time).Abs() <= Grace
+}
+
+// match returns the entry of the guest that an arrival brings back, or nil.
+func (b Bin) match(all []Entry, a Arrival) *Entry {
+	if i := slices.IndexFunc(all, func(e Entry) bool { return e.ConfigPath() == a.From && e.Kind == a.Kind }); i >= 0 {
+		return &all[i]
+	}
+	for _, e := range slices.Backward(all) {
+		old, err := b.View.Read(e.ConfigPath())
+		atOnce := isAtOnce(e, a.By) && e.Reason != Moved
+		r := Rewrite{Kind: e.Kind, VMID: e.VMID, Old: string(old), New: string(a.Config),
+			AtOnce: atOnce, SameProcess: a.By.SameProcess, ByRoot: a.By.Root, Destroyed: e.Reason == Destroyed}
+		if e.Kind == a.Kind && (err == nil && r.IsSameGuest() || err != nil && namesVolumeOf(e, a)) {
+			return &e
+		}
+	}
+	return nil
+}
+
+// namesVolumeOf recognises a guest whose entry has lost its copy of the configuration.
+func namesVolumeOf(e Entry, a Arrival) bool {
+	c, _ := guest.Parse(a.Kind, a.VMID, string(a.Config))
+	return a.By.Root && e.Reason != VolumeRemoved && overlap(e.Volumes, OwnVolumes(c))
+}
+
+// IsBack reports whether the guest of an entry has a file. That is so if its removal or its
+// restoration was interrupted, or if a node with an older release has created the file.
+func (b Bin) IsBack(e Entry, g layout.Guest) bool {
+	old, _ := b.View.Text(e.ConfigPath()) // an interrupted removal may not have saved it
+	now, _ := b.View.Text(g.Path())
+	r := Rewrite{Kind: e.Kind, VMID: e.VMID, Old: old, New: now, AtOnce: true, ByRoot: true}
+	return e.Kind == g.Kind && (old == "" || r.IsSameGuest())
+}
+
+// Withdraw takes back the entry of a guest whose file was not removed after all.
+func (b Bin) Withdraw(e Entry) error {
+	e, err := b.read(e.VMID, e.Name)
+	if err == nil {
+		err = b.putBack(e, false)
+	}
+	if err != nil {
+		return unlessMissing(err)
+	}
+	return b.Complete(e)
+}
+
+// Complete ends the return of a guest whose file exists again: it gets its power file, and its
+// entry goes.
+func (b Bin) Complete(e Entry) error {
+	if e.Power != "" {
+		if err := b.createIfMissing(layout.PowerPath(e.VMID), []byte(e.Power+"\n")); err != nil {
+			return err
+		}
+	}
+	return b.Forget(e)
+}
+
+// Store moves the firewall file and the memberships that an entry lists out of their places. What was
+// written for the VMID after the removal stays, and so does the firewall of a guest that still runs.
+func (b Bin) Store(e Entry) error {
+	if e.State == Stored {
+		return nil
+	}
+	present, err := membershipsOf(b.View, e.VMID)
+	if err != nil {
+		return err
+	}
+	e, err = b.Update(e, func(e *Entry) {
+		if e.State == InPlace { // what the operator has taken back meanwhile must not return
+			e.Memberships = slices.DeleteFunc(present, func(m Membership) bool { return !slices.ContainsFunc(e.Memberships, m.isSame) })
+			e.State = Moving
+		}
+	})
+	if err != nil || e.State == Stored {
+		return unlessMissing(err)
+	}
+	if err := errors.Join(b.removeMemberships(e), b.storeFirewall(e), b.storeInventory(e)); err != nil {
+		return err
+	}
+	returned := false
+	_, err = b.Update(e, func(now *Entry) {
+		if returned = now.State == InPlace; !returned {
+			now.State = Stored
+		}
+	})
+	if returned || errors.Is(err, fs.ErrNotExist) { // another node has restored the guest meanwhile
+		return errors.Join(b.addMemberships(e, e.Guest), b.restoreFiles(e))
+	}
+	return err
+}
+
+func (b Bin) storeFirewall(e Entry) error {
+	kept, e1 := b.View.Read(e.FirewallPath())
+	now, e2 := b.View.Read(layout.FirewallPath(e.VMID))
+	if err := errors.Join(e1, e2); err != nil || !bytes.Equal(kept, now) || e.Reason != Destroyed && b.Runs(e.VMID) {
+		return unlessMissing(err)
+	}
+	return b.Files.Remove(layout.FirewallPath(e.VMID))
+}
+
+// putBack returns the firewall file and the memberships of an entry to their places. While they
+// have not left those, only a firewall file is missing that was deleted with the guest.
+func (b Bin) putBack(e Entry, withFirewall bool) error {
+	if e.State == InPlace {
+		if !withFirewall {
+			return nil
+		}
+		return b.restoreFiles(e)
+	}
+	e, err := b.Update(e, func(e *Entry) { e.State = Moving })
+	if err == nil {
+		err = errors.Join(b.restoreFiles(e), b.addMemberships(e, e.Guest))
+	}
+	if err == nil {
+		_, err = b.Update(e, func(e *Entry) { e.State = InPlace })
+	}
+	return err
+}
+
+// restoreFiles leaves a firewall file that was written for the VMID meanwhile as it is.
+func (b Bin) restoreFiles(e Entry) error {
+	return errors.Join(b.copyIfMissing(e.FirewallPath(), layout.FirewallPath(e.VMID)), b.restoreInventory(e))
+}
+
+func (b Bin) copyIfMissing(from, to string) error {
+	content, err := b.View.Read(from)
+	if err != nil {
+		return unlessMissing(err)
+	}
+	dir, _ := layout.Split(to)
+	if err := b.Files.MakeDir(dir); err != nil {
+		return err
+	}
+	return b.createIfMissing(to, content)
+}

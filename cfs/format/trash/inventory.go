@@ -1,0 +1,58 @@
+package trash
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"etcpve/cfs/layout"
+)
+
+// inventoryOf is the agents' record of the volumes and addresses that a guest's keys have had.
+// Of all versions of that file, also deleted ones, the one with the highest serial counts.
+func inventoryOf(vmid uint32) string { return fmt.Sprintf("priv/inventory/%d", vmid) }
+
+// withNewSerial returns a record with a serial above its own and above all that were only counted up.
+func withNewSerial(record []byte, keepContent bool) []byte {
+	var fields map[string]json.RawMessage
+	var serial int64
+	if json.Unmarshal(record, &fields) == nil {
+		_ = json.Unmarshal(fields["serial"], &serial) // a damaged record counts as empty
+	}
+	if !keepContent || fields == nil {
+		fields = map[string]json.RawMessage{}
+	}
+	fields["serial"] = fmt.Append(nil, max(serial+1, time.Now().UnixMicro()))
+	text, _ := json.Marshal(fields) // of valid parts
+	return append(text, '\n')
+}
+
+// storeInventory moves the record into an entry, so that a new guest's "scsi0: local:8" does not
+// get the old guest's disk.
+func (b Bin) storeInventory(e Entry) error {
+	path := inventoryOf(e.VMID)
+	dir, _ := layout.Split(path)
+	record, err := b.View.Text(path)
+	if inUse, _ := b.View.Exists(dir); err != nil || !inUse {
+		return err
+	}
+	if record != "" {
+		if err := b.createIfMissing(e.file(inventoryEnding), []byte(record)); err != nil {
+			return err
+		}
+	}
+	if err := b.Files.Edit(path, func(old []byte) ([]byte, error) { return withNewSerial(old, false), nil }); err != nil {
+		return err
+	}
+	return b.Files.Remove(path)
+}
+
+func (b Bin) restoreInventory(e Entry) error {
+	record, err := b.View.Read(e.file(inventoryEnding))
+	if err != nil {
+		return unlessMissing(err)
+	}
+	dir, _ := layout.Split(inventoryOf(e.VMID))
+	return errors.Join(b.Files.MakeDir(dir), b.replace(inventoryOf(e.VMID), withNewSerial(record, true)))
+}

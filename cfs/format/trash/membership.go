@@ -1,0 +1,161 @@
+package trash
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/backupcron"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// A Membership is one reference to a guest in a file that many guests share.
+type Membership struct {
+	File  string
+	Key   string // aclKey, poolKey, sectionKey, or the key of the list that names the guest
+	Owner string // the user, group or token; the pool; the section; the job's line without its guests
+	Value string // the role, or the guest as the list spells it
+	Text  string // whether a role propagates, or the section that goes with the guest
+}
+
+// Keys of memberships that are no list in a section.
+const (
+	aclKey     = "acl"
+	poolKey    = "pool"
+	sectionKey = "section"
+)
+
+func (m Membership) isSame(other Membership) bool { m.Text = other.Text; return m == other }
+
+func (m Membership) isDenial() bool { return m.Key == aclKey && m.Value == "NoAccess" }
+
+// String describes the membership in messages.
+func (m Membership) String() string {
+	switch m.Key {
+	case aclKey:
+		return fmt.Sprintf("permission %s of %s in %s", m.Value, m.Owner, m.File)
+	case poolKey, sectionKey:
+		return fmt.Sprintf("%s '%s' in %s", m.Key, m.Owner, m.File)
+	}
+	return fmt.Sprintf("%s of '%s' in %s", m.Key, m.Owner, m.File)
+}
+
+// encode returns the fields separated by blanks, in quotes where they need them.
+func (m Membership) encode() string {
+	fields := []string{m.File, m.Key, m.Owner, m.Value, m.Text}
+	for fields[len(fields)-1] == "" {
+		fields = fields[:len(fields)-1]
+	}
+	for i, field := range fields {
+		if quoted := strconv.Quote(field); field == "" || strings.Contains(field, " ") || quoted != `"`+field+`"` {
+			fields[i] = quoted
+		}
+	}
+	return strings.Join(fields, " ")
+}
+
+func decodeMembership(text string) (m Membership, err error) {
+	for _, field := range []*string{&m.File, &m.Key, &m.Owner, &m.Value, &m.Text} {
+		if text = strings.TrimSpace(text); !strings.HasPrefix(text, `"`) {
+			*field, text, _ = strings.Cut(text, " ")
+			continue
+		}
+		quoted, err := strconv.QuotedPrefix(text)
+		if err != nil {
+			return m, errors.New("a quoted field is not closed")
+		}
+		*field, _ = strconv.Unquote(quoted) // it is a quoted string
+		text = text[len(quoted):]
+	}
+	if !slices.Contains(sharedFiles(), m.File) || m.Owner == "" {
+		return m, fmt.Errorf("expected a file that refers to guests (%s), a key and a name", strings.Join(sharedFiles(), ", "))
+	}
+	return m, nil
+}
+
+// sharedFiles are those in the table of files that can refer to any guest.
+func sharedFiles() (paths []string) {
+	for _, f := range format.Files() {
+		if slices.Contains(f.Refers, format.Guest) && f.IsShared() {
+			paths = append(paths, f.Pattern)
+		}
+	}
+	return paths
+}
+
+// A syntax finds, removes and adds the memberships of a guest in the text of one shared file.
+type syntax interface {
+	find(text string, vmid uint32) []Membership
+	remove(text string, vmid uint32, m Membership) string
+	// add makes a guest a member, under its old VMID or another one. Adding it twice changes nothing.
+	add(text string, m Membership, old, now uint32) (string, error)
+}
+
+func syntaxOf(file string) syntax {
+	switch file {
+	case user.File:
+		return userLines{}
+	case backupcron.File:
+		return cronLines{}
+	}
+	return sections{file}
+}
+
+func membershipsOf(v *view.View, vmid uint32) (all []Membership, err error) {
+	for _, file := range sharedFiles() {
+		text, err := v.Text(file)
+		if err != nil {
+			return nil, err
+		}
+		if strings.Contains(text, fmt.Sprint(vmid)) {
+			all = append(all, syntaxOf(file).find(text, vmid)...)
+		}
+	}
+	return all, nil
+}
+
+// editShared applies a change for each membership, with one save of each file.
+func (b Bin) editShared(all []Membership, change func(text string, m Membership) string) error {
+	for _, file := range sharedFiles() {
+		if !slices.ContainsFunc(all, func(m Membership) bool { return m.File == file }) {
+			continue
+		}
+		err := b.Files.Edit(file, func(old []byte) ([]byte, error) {
+			text := string(old)
+			for _, m := range all {
+				if m.File == file {
+					text = change(text, m)
+				}
+			}
+			return []byte(text), nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b Bin) removeMemberships(e Entry) error {
+	return b.editShared(e.Memberships, func(text string, m Membership) string { return syntaxOf(m.File).remove(text, e.VMID, m) })
+}
+
+// addMemberships leaves out, with a warning, those whose user, pool or job has been deleted.
+func (b Bin) addMemberships(e Entry, to layout.Guest) error {
+	return b.editShared(e.Memberships, func(text string, m Membership) string {
+		after, err := syntaxOf(m.File).add(text, m, e.VMID, to.VMID)
+		if err == nil && m.File == user.File && !m.isDenial() {
+			err = b.checkSurvivors(text, e, m)
+		}
+		if err != nil {
+			b.warnf("guest %d: %s is not restored: %s", to.VMID, m, err)
+			return text
+		}
+		return after
+	})
+}

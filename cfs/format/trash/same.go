@@ -1,0 +1,137 @@
+package trash
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// Grace is how long after its removal a guest's file counts as written again at once.
+// The firewall file and the memberships stay in place at least that long.
+const Grace = 10 * time.Second
+
+// A Rewrite is a guest's file that was removed, and the next file with its VMID.
+type Rewrite struct {
+	Kind     layout.Kind
+	VMID     uint32
+	Old, New string
+
+	AtOnce      bool // by the same user, within Grace
+	SameProcess bool // as git replaces a file
+	ByRoot      bool // whoever wrote the new file may have any guest
+	Destroyed   bool // the old guest was destroyed on purpose
+}
+
+// IsSameGuest reports whether the new file brings the old guest back. Otherwise it is a
+// new guest, which inherits nothing. This is the one rule for a guest's lifetime.
+func (r Rewrite) IsSameGuest() bool {
+	was, _ := guest.Parse(r.Kind, r.VMID, r.Old)
+	is, _ := guest.Parse(r.Kind, r.VMID, r.New)
+	switch oldUUID, newUUID := uuidOf(was), uuidOf(is); {
+	case isPlaceholder(is):
+		return false
+	case oldUUID != "" && newUUID != "" && oldUUID != newUUID:
+		return false
+	case r.Old == r.New, r.AtOnce && r.SameProcess && !r.Destroyed:
+		return true
+	case !r.AtOnce && !r.ByRoot: // anybody can copy a UUID or a MAC address
+		return false
+	case oldUUID != "" && oldUUID == newUUID, overlap(OwnVolumes(was), OwnVolumes(is)), overlap(macsOf(was), macsOf(is)):
+		return true
+	case r.Destroyed, oldUUID != newUUID, nameOf(was) != nameOf(is), !asksForSameVolumes(was, is):
+		return false
+	}
+	return r.AtOnce || repeatsSettings(was, is)
+}
+
+// isPlaceholder reports whether a configuration only reserves its VMID: it is empty, or has
+// nothing but the lock of the task that is creating the guest.
+func isPlaceholder(c *guest.Config) bool {
+	return len(c.Snapshots) == 0 && c.Pending.Len() == 0 && !slices.ContainsFunc(c.Main.Keys(), func(key string) bool { return key != "lock" })
+}
+
+func uuidOf(c *guest.Config) string {
+	if !c.Main.Has("smbios1") {
+		return ""
+	}
+	values, _ := c.Main.Values(c.Kind, "smbios1") // an unreadable line has no UUID
+	return strings.ToLower(values["uuid"])
+}
+
+func nameOf(c *guest.Config) string { return c.Main.Get("name") + c.Main.Get("hostname") }
+
+func macsOf(c *guest.Config) (all []string) {
+	for _, n := range guest.Nets(c.Kind, c.Main) {
+		if n.MAC != "" {
+			all = append(all, strings.ToUpper(n.MAC))
+		}
+	}
+	return all
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
+}
+
+// asksForSameVolumes reports whether a file that names none of the old guest's volumes asks
+// for one of them by key and storage, as in "scsi0: local:8", or neither has any.
+func asksForSameVolumes(was, is *guest.Config) bool {
+	if len(OwnVolumes(is)) > 0 {
+		return false
+	}
+	storageOf := func(v guest.Volume) string { id, _, _ := strings.Cut(v.Volume, ":"); return id }
+	return len(OwnVolumes(was)) == 0 || slices.ContainsFunc(guest.Volumes(is.Kind, is.Main), func(v guest.Volume) bool {
+		old, err := guest.ParseVolume(was.Kind, v.Key, was.Main.Get(v.Key))
+		_, _, isRequest := guest.NewVolume(v.Volume)
+		return err == nil && isRequest && storageOf(old) == storageOf(v)
+	})
+}
+
+// repeatsSettings reports whether a file sets nothing differently from the old guest, apart from
+// the drives and NICs that an agent completes.
+func repeatsSettings(was, is *guest.Config) bool {
+	return !slices.ContainsFunc(is.Main.Keys(), func(key string) bool {
+		old, had := was.Main.Lookup(key)
+		if series, _, _ := guest.Series(key); series == "net" || guest.IsVolume(is.Kind, key) {
+			return !had
+		}
+		return old != is.Main.Get(key)
+	})
+}
+
+// ownedName finds the VMID in the name of a guest's volume: its directory, or its prefix.
+var ownedName = regexp.MustCompile(`[:/](\d+)/[^/]+$|[:/](?:vm|base|subvol|basevol)-(\d+)-[^/]+$`)
+
+// OwnerOf returns the VMID that a volume is named after, or 0.
+func OwnerOf(volume string) uint32 {
+	m := ownedName.FindStringSubmatch(volume)
+	if m == nil || strings.HasPrefix(volume, "/") {
+		return 0
+	}
+	vmid, _ := layout.ParseVMID(m[1] + m[2])
+	return vmid
+}
+
+// OwnVolumes returns the volumes of a configuration that are named after its VMID, sorted.
+func OwnVolumes(c *guest.Config) []string {
+	return slices.DeleteFunc(volumesOf(c), func(volume string) bool { return OwnerOf(volume) != c.VMID })
+}
+
+// volumesOf includes unused volumes, and those of snapshots and of saved memory.
+func volumesOf(c *guest.Config) (all []string) {
+	for _, s := range append(slices.Collect(maps.Values(c.Snapshots)), c.Main, c.Pending) {
+		for _, v := range guest.Volumes(c.Kind, s) {
+			all = append(all, v.Volume)
+		}
+		for _, key := range append(s.Series("unused"), "vmstate") {
+			all = append(all, strings.TrimPrefix(s.Get(key), "file="))
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}

@@ -1,0 +1,130 @@
+package trash
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
+)
+
+// userLines is the syntax of user.cfg: a permission is one role of one user, group or token.
+type userLines struct{}
+
+func isACLOf(r user.Record, vmid uint32) bool {
+	path, _ := user.NormalizePath(r.Field(1))
+	return r.Kind == aclKey && path == fmt.Sprint("/vms/", vmid)
+}
+
+func (userLines) find(text string, vmid uint32) (all []Membership) {
+	for _, r := range user.ParseDocument(text).Records() {
+		if r.Kind == poolKey && slices.Contains(schema.SplitList(r.Field(2)), fmt.Sprint(vmid)) {
+			all = append(all, Membership{File: user.File, Key: poolKey, Owner: r.Field(0)})
+		}
+		if !isACLOf(r, vmid) {
+			continue
+		}
+		for _, who := range schema.SplitList(r.Field(2)) {
+			for _, role := range schema.SplitList(r.Field(3)) {
+				all = append(all, Membership{user.File, aclKey, who, role, r.Field(0)})
+			}
+		}
+	}
+	return all
+}
+
+func (u userLines) remove(text string, vmid uint32, m Membership) string {
+	all := u.find(text, vmid)
+	if !slices.ContainsFunc(all, m.isSame) {
+		return text
+	}
+	if m.Key == poolKey {
+		return editPool(text, m.Owner, func(members []string) []string {
+			return slices.DeleteFunc(members, func(id string) bool { return id == fmt.Sprint(vmid) })
+		})
+	}
+	d := user.ParseDocument(text)
+	d.Remove(aclKey, func(r user.Record) bool {
+		return isACLOf(r, vmid) && slices.Contains(schema.SplitList(r.Field(2)), m.Owner) && slices.Contains(schema.SplitList(r.Field(3)), m.Value)
+	})
+	text = d.String()
+	for _, other := range all { // a line may have granted more than this
+		if other.Key == aclKey && !other.isSame(m) {
+			text, _ = u.add(text, other, vmid, vmid) // which fails only for pools
+		}
+	}
+	return text
+}
+
+func (u userLines) add(text string, m Membership, _, vmid uint32) (string, error) {
+	all := u.find(text, vmid)
+	if slices.ContainsFunc(all, m.isSame) {
+		return text, nil
+	}
+	if m.Key == aclKey {
+		return endLine(text) + fmt.Sprintf("acl:%s:/vms/%d:%s:%s:\n", m.Text, vmid, m.Owner, m.Value), nil
+	}
+	if i := slices.IndexFunc(all, func(m Membership) bool { return m.Key == poolKey }); i >= 0 {
+		return text, fmt.Errorf("the guest is in pool '%s' now", all[i].Owner)
+	}
+	return editPool(text, m.Owner, func(members []string) []string { return withMember(members, fmt.Sprint(vmid)) }), nil
+}
+
+func editPool(text, name string, change func(members []string) []string) string {
+	d := user.ParseDocument(text)
+	for _, r := range d.Records() {
+		if r.Kind == poolKey && r.Field(0) == name {
+			d.Set(poolKey, name, r.Field(1), strings.Join(change(schema.SplitList(r.Field(2))), ","), r.Field(3))
+		}
+	}
+	return d.String()
+}
+
+func subjectOf(who string) format.Object {
+	if group, isGroup := strings.CutPrefix(who, "@"); isGroup {
+		return format.Object{Kind: format.Group, ID: group}
+	}
+	if _, _, isToken := user.CutToken(who); isToken {
+		return format.Object{Kind: format.Token, ID: who}
+	}
+	return format.Object{Kind: format.User, ID: who}
+}
+
+// checkSurvivors refuses a membership whose user, token, group, role or pool is not the one that
+// the entry knew: a new one of the same name inherits nothing.
+func (b Bin) checkSurvivors(text string, e Entry, m Membership) error {
+	objects := []format.Object{{Kind: format.Pool, ID: m.Owner}}
+	if m.Key == aclKey {
+		objects = []format.Object{subjectOf(m.Owner), {Kind: format.Role, ID: m.Value}}
+	}
+	content, e1 := b.View.Text(kept.AccessFile)
+	records, e2 := kept.ParseRecords([]byte(content))
+	if err := errors.Join(e1, e2); err != nil {
+		return err
+	}
+	now := format.Scan(user.File, text)
+	for _, o := range objects {
+		isReplaced := slices.ContainsFunc(records.List, func(r *kept.Record) bool {
+			return r.Object == kept.Type(o.Kind).Named(o.ID) && r.Replaced >= e.Time.Unix()
+		})
+		exists := slices.ContainsFunc(now.Defines, func(d format.Definition) bool { return d.Object == o })
+		if !o.IsBuiltin() && (!exists || isReplaced) {
+			return fmt.Errorf("%s was deleted", o)
+		}
+	}
+	return nil
+}
+
+// Denies reports whether the entry has a NoAccess permission for a user, or for a group of that user.
+func (e Entry) Denies(name string, v *view.View) bool {
+	users, err := v.Users()
+	return name != user.Root && slices.ContainsFunc(e.Memberships, func(m Membership) bool {
+		group, isGroup := strings.CutPrefix(m.Owner, "@")
+		return m.isDenial() && (err != nil || m.Owner == name || isGroup && users.Users[name] != nil && users.Users[name].Groups[group])
+	})
+}
