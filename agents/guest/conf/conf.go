@@ -88,8 +88,10 @@ func (path Absent) Is(other error) bool { return other == os.ErrNotExist }
 // Load reads the configuration of a guest.
 func (f Files) Load(ctx context.Context, vmid uint32) (*guest.Config, error) {
 	content, err := f.Read(ctx, f.Path(vmid))
-	if f.Follow && errors.Is(err, os.ErrNotExist) {
-		content, err = f.Read(ctx, f.CurrentPath(vmid))
+	if errors.Is(err, os.ErrNotExist) {
+		if moved, ok := f.readMoved(ctx, vmid); ok {
+			content, err = moved, nil
+		}
 	}
 	if errors.Is(err, os.ErrNotExist) && !f.away(err) {
 		return nil, Absent(f.Path(vmid))

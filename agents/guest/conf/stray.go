@@ -10,8 +10,10 @@ import (
 	"slices"
 	"time"
 
+	book "etcpve/agents/guest"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/view"
@@ -36,6 +38,18 @@ func (f Files) CurrentPath(vmid uint32) string {
 	}
 	s, _ := holder.StandingOf(v, f.Guest(vmid)) // whoever uses the path meets the error
 	return s.File.Path()
+}
+
+// readMoved returns a configuration that was moved away from this node while it holds the guest,
+// if Follow is set or a backup or snapshot has to be finished here.
+func (f Files) readMoved(ctx context.Context, vmid uint32) ([]byte, bool) {
+	content, err := f.Read(ctx, f.CurrentPath(vmid))
+	if err != nil {
+		return nil, false
+	}
+	c, _ := guest.Parse(f.Kind, vmid, string(content))
+	lock := c.Main.Get("lock")
+	return content, f.Follow || lock == book.LockBackup || lock == book.LockSnapshot
 }
 
 // A holder releases a guest a moment after it has stopped.

@@ -124,7 +124,7 @@ func Parse(text []byte) (r Record) {
 	return r
 }
 
-// InForce returns the record, or the zero Record if its node was removed from the cluster.
+// InForce returns the record, or the zero Record if its node was removed from the cluster or renamed.
 func (r Record) InForce(v *view.View) (Record, error) {
 	if r.Node == "" {
 		return Record{}, nil
@@ -133,7 +133,7 @@ func (r Record) InForce(v *view.View) (Record, error) {
 	if errors.Is(err, fs.ErrNotExist) { // a plain directory
 		return r, nil
 	}
-	if _, member := m.Nodes[r.Node]; err == nil && m.Cluster && !member {
+	if _, member := m.Nodes[r.Node]; err == nil && !member && r.Node != m.Self {
 		return Record{}, nil
 	}
 	return r, err
