@@ -25,6 +25,7 @@ var (
 	errClosing     = errors.New("the file system is being unmounted")
 	errHeld        = errors.New("still mounted in another namespace")
 	errOwner       = errors.New("owner and mode follow from the path")
+	errProtected   = errors.New("must not be removed")
 	errName        = errors.New("name too long")
 )
 
@@ -53,6 +54,7 @@ var errnos = []struct {
 	{errVirtual, unix.EACCES},
 	{errReadOnly, unix.EIO},
 	{errOwner, unix.EPERM},
+	{errProtected, unix.EPERM},
 	{errName, unix.ENAMETOOLONG},
 	{users.ErrDenied, unix.EACCES},
 	{virtual.ErrNotExist, unix.ENOENT},

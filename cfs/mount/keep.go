@@ -36,7 +36,10 @@ func (m *Mount) ProposeOwn(c *command.Command) error {
 		return errNoQuorum
 	}
 	c.ID, c.Node, c.Writer, c.Time = m.ids.Add(1), m.cfg.Node, m.cfg.Writer, m.cfg.Now().Unix()
-	_, err := m.order(nil, c, origin.Remote)
+	r, err := m.order(nil, c, origin.Remote)
+	if err == nil && c.Op == command.Write { // before the save that needs it, whatever else the kernel has yet to be told
+		m.device.Invalidate(m.number(r.Inode))
+	}
 	return err
 }
 

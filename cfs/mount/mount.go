@@ -259,7 +259,11 @@ func (m *Mount) propose(cancel <-chan struct{}, c *command.Command, own origin.O
 	}
 	if m.cfg.Protect != nil {
 		if reason := m.cfg.Protect(c); reason != "" {
-			return tree.Result{}, m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
+			err := m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
+			if c.Op == command.Remove || c.Op == command.Rmdir { // rm -f would take EINVAL for a missing file
+				err = errProtected
+			}
+			return tree.Result{}, err
 		}
 	}
 	if change := m.guestChangeOf(c); change != (guestChange{}) {

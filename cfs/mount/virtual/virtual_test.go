@@ -49,10 +49,10 @@ func TestVersionListsTheKeysOfAllNodes(t *testing.T) {
 	}
 }
 
-// kept is a history in memory.
-type kept map[string][]Version
+// keptVersions is a history in memory.
+type keptVersions map[string][]Version
 
-func (k kept) Last(path string, upTo uint64) (last Version, ok bool, err error) {
+func (k keptVersions) Last(path string, upTo uint64) (last Version, ok bool, err error) {
 	for _, v := range k[path] {
 		if v.Index <= upTo {
 			last, ok = v, true
@@ -61,13 +61,13 @@ func (k kept) Last(path string, upTo uint64) (last Version, ok bool, err error) 
 	return last, ok, nil
 }
 
-func (k kept) Versions(path string) ([]Version, error) { return k[path], nil }
+func (k keptVersions) Versions(path string) ([]Version, error) { return k[path], nil }
 
-func (k kept) Content(path string, index uint64) ([]byte, error) {
+func (k keptVersions) Content(path string, index uint64) ([]byte, error) {
 	return fmt.Appendf(nil, "%s at %d", path, index), nil
 }
 
-func (k kept) Names(dir string) ([]Item, error) {
+func (k keptVersions) Names(dir string) ([]Item, error) {
 	var items []Item
 	for path := range k {
 		if rest, ok := strings.CutPrefix(path, layout.Join(dir, "")); ok || dir == "" {
@@ -82,7 +82,7 @@ func (k kept) Names(dir string) ([]Item, error) {
 }
 
 func TestHistoryIsADirectoryForEachFile(t *testing.T) {
-	p := Past{Node: "n1", Tree: tree.New(), History: kept{
+	p := Past{Node: "n1", Tree: tree.New(), History: keptVersions{
 		"storage.cfg":     {{Index: 5, Size: 10}, {Index: 9, Node: "n2", UID: 0, Size: 12}, {Index: 11, Node: "n1 ann@pve", Removed: true}},
 		"priv/shadow.cfg": {{Index: 7, Size: 3}},
 	}}
