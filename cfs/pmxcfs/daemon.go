@@ -179,6 +179,7 @@ func (d *daemon) startMount(ctx context.Context, writer uint32, level *slog.Leve
 	d.runKeeper(ctx, keeper)
 	d.work.Go(func() { d.watchQuorum(ctx) })
 	d.work.Go(func() { d.keepStatus(ctx) })
+	d.work.Go(func() { d.watchAgents(ctx) })
 	return nil
 }
 

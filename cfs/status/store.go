@@ -142,6 +142,32 @@ func (s *Store) set(kind Kind, key string, data []byte) (Value, error) {
 // Remove takes back what this node said under key.
 func (s *Store) Remove(kind Kind, key string) (Value, error) { return s.Set(kind, key, nil) }
 
+// Own returns this node's live values of one kind, in no order.
+func (s *Store) Own(kind Kind) (own []Value) {
+	s.Each(func(v Value) {
+		if v.Kind == kind && v.Node == s.node && v.Data != nil {
+			own = append(own, v)
+		}
+	})
+	return own
+}
+
+// Replace gives a value of this node other data, unless it was set again meanwhile.
+func (s *Store) Replace(old Value, data []byte) {
+	s.mu.Lock()
+	v, _ := s.get(old.topic(), s.node)
+	unchanged := v.Counter == old.Counter
+	if unchanged {
+		s.counter++
+		v.Data, v.Counter, v.Time = data, s.counter, s.now().Unix()
+		s.put(v)
+	}
+	s.mu.Unlock()
+	if unchanged && s.tell != nil {
+		s.tell(v)
+	}
+}
+
 // Renew prolongs this node's documents about files that still exist, when half of their time
 // is over. Agents say a thing once, and it must not vanish a day later.
 func (s *Store) Renew(exists func(path string) bool) {

@@ -73,7 +73,7 @@ func header(reported []part) (all lines) {
 }
 
 func isHeader(key string) bool {
-	return slices.Contains([]string{"state", "digest", "version", "node", "time", PerNode.Key}, key)
+	return slices.Contains([]string{"state", "digest", "version", "node", "time", PerNode.Key, processKey}, key)
 }
 
 func isProblem(key string) bool { return key == "error" || key == "pending" || key == "warning" }

@@ -1,5 +1,5 @@
 // Package report defines the documents under .status and merges those that several
-// nodes publish about one file. It works on text and never reads or writes a file.
+// nodes publish about one file. It never reads or writes the tree.
 package report
 
 import (

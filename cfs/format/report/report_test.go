@@ -68,3 +68,17 @@ func TestAmendNeverImprovesTheState(t *testing.T) {
 		}
 	}
 }
+
+func TestADocumentIsAbandonedOnceItsProcessHasEnded(t *testing.T) {
+	own := strings.Fields(OwnProcess().Value)
+	for process, want := range map[string]bool{
+		OwnProcess().Value:                    false,
+		own[0] + " 1" + own[1] + " " + own[2]: true, // its ID is in use again
+		"4194305 1 " + own[2]:                 true,
+		"4194305 1 pid:[1]":                   false, // of another namespace
+	} {
+		if got := IsAbandoned([]byte("state: applied\nprocess: " + process + "\n")); got != want {
+			t.Errorf("%s: got %v, want %v", process, got, want)
+		}
+	}
+}

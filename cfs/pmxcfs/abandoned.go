@@ -1,0 +1,31 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"etcpve/cfs/format/report"
+	"etcpve/cfs/status"
+)
+
+// agentsPoll is how often the agents that report on shared files are looked for.
+const agentsPoll = 2 * time.Second
+
+// watchAgents makes this node's status of a shared file unknown when the agent that has reported it
+// has ended, until ctx ends. An agent that was killed cannot say so itself.
+func (d *daemon) watchAgents(ctx context.Context) {
+	tick := time.NewTicker(agentsPoll)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		for _, v := range d.status.Own(status.Document) {
+			if report.IsAbandoned(v.Data) {
+				d.status.Replace(v, report.Stopped())
+			}
+		}
+	}
+}
