@@ -7,8 +7,10 @@
 package facts
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -18,9 +20,9 @@ import (
 	"strings"
 
 	"etcpve/agents/firewall"
-	"etcpve/agents/kit/reading"
 	fw "etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -41,27 +43,17 @@ type Reader struct {
 	// Interfaces returns the machine's network interfaces; nil asks the kernel.
 	Interfaces func() ([]net.Interface, error)
 
-	good       map[string]*fw.Document // last good version, by path
-	files      map[string]File         // as they were read last, by path; also those that are not there
-	guests     reading.Files[firewall.Guest]
-	listed     []firewall.Guest        // what guests come to; nil if one may have changed
-	last       []firewall.Guest        // what they came to before
-	ruled      map[uint32]bool         // the guests of the cluster that had a rule file then
-	lost       map[string]*fw.Document // vanished definitions, by the path of their rule file
-	lostBefore map[string]*fw.Document // what lost was before the last Read
-	removed    removals
-	names      map[[2]string]resolved // addresses of machines by name and ip_version
-}
-
-// Changed makes the next Again look at a file.
-func (r *Reader) Changed(path string) {
-	known := r.files[path].Document != nil
-	delete(r.files, path)
-	delete(r.lost, path)
-	g, conf := layout.GuestOf(path)
-	if conf && (!r.Ruled || r.ruled[g.VMID]) || !conf && r.Ruled && !known {
-		r.listed = nil
-	}
+	good     map[string]*fw.Document // last good version, by path; nil if it is to be forgotten
+	files    map[string]File         // as they were read last, by path
+	guests   map[string]parsedGuest  // likewise
+	last     []firewall.Guest        // what guests came to before
+	ruled    map[uint32]bool         // the guests of the cluster that had a rule file then
+	lost     map[string]lostNames    // by the path of their rule file
+	removed  removals
+	names    map[[2]string]resolved // addresses of machines by name and ip_version
+	texts    Texts                  // of the last look
+	linked   map[string]bool        // the machine's interfaces at that look; nil until they are needed
+	unstored []func()               // changes in Keep that follow from it
 }
 
 // A File is a rule file as it was found.
@@ -82,21 +74,46 @@ type Facts struct {
 	Waiting bool // for a removed file to be written again: look again soon
 }
 
-// Read gathers the facts. It fails only if it cannot tell whether the firewall
-// is to be on, or cannot tell at all: then what is in force has to stay.
+// Read gathers the facts from the tree, and remembers the good versions of files. It fails only if it
+// cannot tell whether the firewall is to be on, or cannot tell at all: then what is in force has to stay.
 func (r *Reader) Read() (Facts, error) {
-	r.files, r.listed, r.lostBefore, r.lost = nil, nil, r.lost, nil
-	return r.Again()
+	t, err := ReadTexts(view.Dir(r.Tree), r.Node, r.Ruled)
+	// Where no tree is mounted, the absence of a file says nothing.
+	if _, e := os.Stat(filepath.Join(r.Tree, "nodes", r.Node)); e != nil || err != nil {
+		return Facts{}, errors.Join(err, e)
+	}
+	f, next, err := r.Look(t)
+	next.Store()
+	*r = *next
+	return f, err
 }
 
-// Again gathers the facts as Read does, but of the files of rules and guests
-// that were read before it looks only at those that changed.
-func (r *Reader) Again() (f Facts, err error) {
-	// Where no tree is mounted, the absence of a file says nothing.
-	if _, err := os.Stat(filepath.Join(r.Tree, "nodes", r.Node)); err != nil {
-		return f, err
+// Look gathers the facts from texts and the machine, and changes nothing. It also returns the
+// reader for the next look, which knows these texts. Documents that did not change are the same ones.
+func (r *Reader) Look(t Texts) (f Facts, next *Reader, err error) {
+	copied := *r
+	copied.good, copied.files, copied.lost, copied.names = maps.Clone(r.good), maps.Clone(r.files), maps.Clone(r.lost), maps.Clone(r.names)
+	copied.texts, copied.linked, copied.unstored, copied.removed = t, nil, nil, removals{}
+	f, err = copied.gather()
+	return f, &copied, err
+}
+
+// Store makes the good versions that the last look has found outlive the process.
+func (r *Reader) Store() {
+	for _, change := range r.unstored {
+		change()
 	}
-	r.removed.waiting = false
+	r.unstored = nil
+}
+
+// later notes a change in Keep for Store.
+func (r *Reader) later(change func()) {
+	if r.Keep != "" {
+		r.unstored = append(r.unstored, change)
+	}
+}
+
+func (r *Reader) gather() (f Facts, err error) {
 	load := func(scope fw.Scope, path string) *fw.Document {
 		file, e := r.file(scope, path)
 		if e != nil {
@@ -111,7 +128,7 @@ func (r *Reader) Again() (f Facts, err error) {
 	f.Cluster = load(fw.Cluster, layout.ClusterFirewall)
 	f.Vanished = r.vanished(fw.Cluster, layout.ClusterFirewall, f.Cluster)
 	f.Host = load(fw.Host, layout.HostFirewallPath(r.Node))
-	for _, name := range r.ruleFiles("sdn/firewall") {
+	for _, name := range r.texts.VNets {
 		f.VNets = append(f.VNets, firewall.VNet{Name: strings.TrimSuffix(name, ".fw"), Rules: load(fw.VNet, "sdn/firewall/"+name)})
 	}
 	guests, e := r.guestsOf()
@@ -138,61 +155,48 @@ func (r *Reader) TakeNotices() []string {
 // those of bridges and of chains.
 var networkFile = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9]{0,7}\.fw$`)
 
-// ruleFiles returns the rule files of a directory.
-func (r *Reader) ruleFiles(dir string) (names []string) {
-	entries, err := os.ReadDir(filepath.Join(r.Tree, dir))
-	if err != nil {
-		return nil
-	}
-	for _, e := range entries {
-		if networkFile.MatchString(e.Name()) {
-			names = append(names, e.Name())
-		}
-	}
-	return names
-}
-
-// file returns a rule file, which is read unless it is known. Without a document
+// file returns a rule file, which is parsed unless it is known. Without a document
 // the file does not exist.
 func (r *Reader) file(scope fw.Scope, path string) (File, error) {
-	if f, ok := r.files[path]; ok {
+	content, err := r.content(path)
+	if f, ok := r.files[path]; ok && err == nil && bytes.Equal(f.Content, content) {
 		return f, nil
 	}
-	f, err := r.read(scope, path)
-	if err == nil && !f.Removed {
-		if r.files == nil {
-			r.files = map[string]File{}
-		}
-		r.files[path] = f
+	delete(r.files, path)
+	if l, ok := r.lost[path]; ok {
+		r.lost[path] = lostNames{document: l.document} // to be read again
 	}
-	return f, err
-}
-
-func (r *Reader) read(scope fw.Scope, path string) (File, error) {
-	content, err := os.ReadFile(filepath.Join(r.Tree, path))
 	if errors.Is(err, fs.ErrNotExist) {
 		return r.removedFile(scope, path)
 	}
 	if err != nil {
 		return File{}, err
 	}
+	if r.files == nil {
+		r.files = map[string]File{}
+	}
+	r.files[path] = r.parse(scope, path, content)
+	return r.files[path], nil
+}
+
+func (r *Reader) parse(scope fw.Scope, path string, content []byte) File {
 	r.unmarkRemoved(path)
 	old := r.lastGood(scope, path)
 	if old != nil && old.String() == string(content) {
-		return File{Path: path, Content: content, Document: old}, nil
+		return File{Path: path, Content: content, Document: old}
 	}
 	d := fw.Parse(scope, path, string(content))
 	if len(d.Problems) == 0 {
 		r.remember(path, d)
-		return File{Path: path, Content: content, Document: d}, nil
+		return File{Path: path, Content: content, Document: d}
 	}
 	file := File{Path: path, Content: content, Document: d, Problems: d.Problems}
 	if old != nil {
 		file.Document, file.Kept = old, true
-		return file, nil
+		return file
 	}
 	failClosed(d)
-	return file, nil
+	return file
 }
 
 // closed are the options that decide whether anything is filtered, with the
@@ -244,21 +248,19 @@ func (r *Reader) hold(path string, d *fw.Document) {
 // attempt, not a failure.
 func (r *Reader) remember(path string, d *fw.Document) {
 	r.hold(path, d)
-	if r.Keep == "" || os.MkdirAll(r.Keep, 0o700) != nil {
-		return
-	}
-	next := r.keptAt(path) + ".new"
-	if os.WriteFile(next, []byte(d.String()), 0o600) == nil {
-		_ = os.Rename(next, r.keptAt(path))
-	}
+	kept := r.keptAt(path)
+	r.later(func() {
+		if os.MkdirAll(filepath.Dir(kept), 0o700) == nil && os.WriteFile(kept+".new", []byte(d.String()), 0o600) == nil {
+			_ = os.Rename(kept+".new", kept)
+		}
+	})
 }
 
 func (r *Reader) forget(path string) {
-	delete(r.good, path)
+	r.hold(path, nil)
 	r.unmarkRemoved(path)
-	if r.Keep != "" {
-		_ = os.Remove(r.keptAt(path))
-	}
+	kept := r.keptAt(path)
+	r.later(func() { _ = os.Remove(kept) })
 }
 
 // kernelAddresses asks the kernel for the machine's addresses.

@@ -1,78 +1,59 @@
 package facts
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"maps"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"etcpve/agents/firewall"
-	book "etcpve/agents/guest"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/layout"
 )
 
+// A parsedGuest is a configuration and its NICs.
+type parsedGuest struct {
+	content []byte
+	guest   firewall.Guest
+}
+
 // guestsOf returns the guests of the node, sorted by VMID. Configurations that
-// are known are not read again.
+// are known are not parsed again.
 func (r *Reader) guestsOf() (list []firewall.Guest, err error) {
-	if r.listed != nil {
-		return r.listed, nil
-	}
-	if r.guests.Parse == nil {
-		r.guests.Parse = func(path string, content []byte) firewall.Guest {
-			g, _ := layout.GuestOf(strings.TrimPrefix(path, filepath.Clean(r.Tree)+"/"))
-			return guestOf(g, string(content))
+	running, err := r.filteredGuests()
+	guests := slices.Clone(r.texts.Guests)
+	r.ruled = maps.Clone(r.texts.Ruled)
+	for vmid, kind := range running { // whose rule file may have been removed
+		g := layout.Guest{VMID: vmid, Node: r.Node, Kind: kind}
+		if _, listed := r.texts.Content[g.Path()]; !listed {
+			guests = append(guests, g)
 		}
-	}
-	list = []firewall.Guest{} // none are known, too
-	ruled, err := book.Filed(filepath.Join(r.Tree, "firewall"), ".fw")
-	r.ruled = map[uint32]bool{}
-	for _, vmid := range ruled {
 		r.ruled[vmid] = true
 	}
-	running, e := r.filteredGuests()
-	err = errors.Join(err, e)
-	for vmid := range running { // whose file may have been removed
-		r.ruled[vmid] = true
-	}
-	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
-		if r.Ruled && len(r.ruled) == 0 {
-			break
-		}
-		dir := "nodes/" + r.Node + "/" + kind.Dir()
-		entries, e := os.ReadDir(filepath.Join(r.Tree, dir))
-		if e != nil && !errors.Is(e, fs.ErrNotExist) {
-			err = errors.Join(err, e)
-		}
-		for _, entry := range entries {
-			path := dir + "/" + entry.Name()
-			if g, ok := layout.GuestOf(path); !ok || r.Ruled && !r.ruled[g.VMID] {
-				continue
-			}
-			g, e := r.guests.Read(filepath.Join(r.Tree, path))
-			if errors.Is(e, fs.ErrNotExist) {
-				continue // moved away since the directory was read
-			}
-			if e != nil {
+	parsed := make(map[string]parsedGuest, len(guests))
+	for _, g := range guests {
+		content, e := r.content(g.Path())
+		if e != nil {
+			if !errors.Is(e, fs.ErrNotExist) { // else it has moved away
 				err = errors.Join(err, e)
-				continue
 			}
-			list = append(list, g)
+			continue
 		}
+		p, known := r.guests[g.Path()]
+		if !known || !bytes.Equal(p.content, content) {
+			p = parsedGuest{content, guestOf(g, string(content))}
+		}
+		parsed[g.Path()], list = p, append(list, p.guest)
 	}
+	r.guests = parsed
 	slices.SortFunc(list, byVMID)
-	r.guests.Sweep()
-	list, e = r.withPlugged(list)
-	if err = errors.Join(err, e); err == nil {
-		r.listed = list
-	}
-	return list, err
+	list, e := r.withPlugged(list)
+	return list, errors.Join(err, e)
 }
 
 // guestOf reads a guest's NICs. What is wrong with its configuration is for

@@ -6,8 +6,6 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -29,7 +27,7 @@ var services = []firewall.Service{
 // node reads corosync.conf and asks for the machine's addresses.
 func (r *Reader) node() (n firewall.Node, err error) {
 	n.Services = services
-	content, err := os.ReadFile(filepath.Join(r.Tree, "corosync.conf"))
+	content, err := r.content(corosync.File)
 	if err == nil {
 		var c Cluster
 		if c, err = ParseCluster(string(content)); err == nil {

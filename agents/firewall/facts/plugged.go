@@ -49,6 +49,9 @@ func byNumber(a, b firewall.NIC) int { return cmp.Compare(a.Number, b.Number) }
 
 // links returns the names of the machine's network interfaces.
 func (r *Reader) links() (map[string]bool, error) {
+	if r.linked != nil {
+		return r.linked, nil
+	}
 	list := r.Interfaces
 	if list == nil {
 		list = net.Interfaces
@@ -57,6 +60,9 @@ func (r *Reader) links() (map[string]bool, error) {
 	names := map[string]bool{}
 	for _, i := range all {
 		names[i.Name] = true
+	}
+	if err == nil {
+		r.linked = names
 	}
 	return names, err
 }

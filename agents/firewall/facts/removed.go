@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"etcpve/agents/firewall"
 	fw "etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/kept"
@@ -17,21 +19,34 @@ import (
 // vanished returns the last definitions of the names that have left a rule file, or nil. The file
 // system writes them before the rule file changes. If they cannot be read, rules fail closed.
 func (r *Reader) vanished(scope fw.Scope, path string, rules *fw.Document) *fw.Document {
-	if d, known := r.lost[path]; known || rules == nil {
-		return d
+	before := r.lost[path]
+	if rules == nil {
+		return nil
+	}
+	if time.Since(before.read) < lostRefresh {
+		return before.document
 	}
 	var d *fw.Document
 	if content, err := os.ReadFile(filepath.Join(r.Tree, kept.Vanished.Path(path))); err == nil {
-		if d = r.lostBefore[path]; d == nil || d.String() != string(content) {
+		if d = before.document; d == nil || d.String() != string(content) {
 			d = fw.ParseFragment(scope, kept.Vanished.Path(path), string(content))
 		}
 	}
 	if r.lost == nil {
-		r.lost = map[string]*fw.Document{}
+		r.lost = map[string]lostNames{}
 	}
-	r.lost[path] = d
+	r.lost[path] = lostNames{d, time.Now()}
 	return d
 }
+
+// lostNames are the vanished definitions of one rule file, and when they were read.
+type lostNames struct {
+	document *fw.Document
+	read     time.Time
+}
+
+// lostRefresh is how long they are not read again while their rule file stays the same.
+const lostRefresh = 25 * time.Second
 
 // removalGrace is how long running guests keep the rules of a removed file in any case. git and
 // rsync remove a file before they write it, and rm -r removes it before the guests' own files.
@@ -47,7 +62,10 @@ type removals struct {
 // configuration is gone too was not meant to lose its filter, and keeps it until it stops.
 func (r *Reader) removedFile(scope fw.Scope, path string) (File, error) {
 	last := r.lastGood(scope, path)
-	if last == nil || !last.Enabled("enable", false) || scope != fw.Cluster && scope != fw.Guest {
+	if last == nil {
+		return File{}, nil
+	}
+	if !last.Enabled("enable", false) || scope != fw.Cluster && scope != fw.Guest {
 		r.forget(path)
 		return File{}, nil
 	}
@@ -87,16 +105,16 @@ func (r *Reader) removedSince(path string) time.Duration {
 	if info, err := os.Stat(mark); err == nil && r.Keep != "" {
 		return time.Since(info.ModTime()).Abs()
 	}
-	if r.Keep == "" || os.WriteFile(mark, nil, 0o600) != nil {
+	if r.Keep == "" || unix.Access(r.Keep, unix.W_OK) != nil { // without the mark the wait would never end
 		return removalGrace
 	}
+	r.later(func() { _ = os.WriteFile(mark, nil, 0o600) })
 	return 0
 }
 
 func (r *Reader) unmarkRemoved(path string) {
-	if r.Keep != "" {
-		_ = os.Remove(r.keptAt(path) + ".removed") // there is mostly none
-	}
+	mark := r.keptAt(path) + ".removed"
+	r.later(func() { _ = os.Remove(mark) }) // there is mostly none
 }
 
 // filteredGuests returns the guests that have a filtered NIC in the kernel and whose last rules

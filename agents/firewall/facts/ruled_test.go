@@ -25,8 +25,7 @@ func TestAGuestIsReadOnceItHasRules(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(step.content), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		r.Changed(step.path)
-		f, err := r.Again()
+		f, err := r.Read()
 		got := ""
 		for _, g := range f.Guests {
 			got += fmt.Sprintf("%d:%d ", g.VMID, len(g.NICs))

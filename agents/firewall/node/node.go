@@ -10,6 +10,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -24,7 +25,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/layout"
+	"etcpve/cfs/format/view"
 )
 
 // key is the only one: a node has one packet filter.
@@ -73,9 +74,7 @@ type Options struct {
 	// the machine has.
 	Driver iptables.Driver
 
-	// Aside is for a look beside an agent that runs: what it reads is not kept as the last
-	// rules that were good.
-	Aside bool
+	Aside bool // has no effect: planning stores nothing
 }
 
 // An Agent keeps one node's packet filter.
@@ -84,18 +83,13 @@ type Agent struct {
 	Switch   Switch
 	Fallback Fallback
 	again    chan string // has the loop look at the files
-	publish  reconcile.Publisher
+	loop     func() *reconcile.Loop
 
-	changes changes
-
-	mu       sync.Mutex // guards what follows
-	reader   facts.Reader
-	compiler firewall.Compiler
-	last     Desired              // what the files asked for when they were last read
-	known    Observed             // what the kernel holds
-	said     map[string]statement // of each file, by path
-	noticed  []string             // what the cluster log was told last
-	inForce  *version             // what the files asked for when they were last applied
+	mu      sync.Mutex // guards what follows
+	last    Compiled   // at the last run
+	known   kernel     // what the kernel holds
+	noticed []string   // what the cluster log was told last
+	inForce *version   // what the files asked for when they were last applied
 }
 
 // New makes an agent.
@@ -114,45 +108,18 @@ func New(o Options) *Agent {
 			o.State = DefaultState
 		}
 	}
-	good := filepath.Join(o.Run, "good")
-	if o.Aside {
-		good = ""
-	}
-	a := &Agent{
-		Options:  o,
-		Switch:   Switch{o.Run},
-		Fallback: Fallback{o.State},
-		again:    make(chan string, 1),
-		publish:  reconcile.Publisher{Tree: o.Tree, Node: o.Node},
-		reader:   facts.Reader{Tree: o.Tree, Node: o.Node, Keep: good},
-		said:     map[string]statement{},
-	}
-	a.changes.everything()
+	a := &Agent{Options: o, Switch: Switch{o.Run}, Fallback: Fallback{o.State}, again: make(chan string, 1)}
+	a.last.reader = &facts.Reader{Tree: o.Tree, Node: o.Node, Keep: filepath.Join(o.Run, "good")}
+	a.loop = sync.OnceValue(func() *reconcile.Loop {
+		return reconcile.NewLoop(a, reconcile.Options{
+			Name: "firewall", Tree: a.Tree, Node: a.Node, Log: a.Log, Resync: resync, Keys: reconcile.OneKey(key), Events: a.again, CacheFiles: true,
+		})
+	})
 	return a
 }
 
 // Loop returns the loop that runs the agent.
-func (a *Agent) Loop() *reconcile.Loop {
-	a.mu.Lock()
-	a.reader.Ruled = true // only who traces a packet needs the others
-	a.mu.Unlock()
-	own := "nodes/" + a.Node
-	var watches []reconcile.Watch
-	for _, w := range [][2]string{
-		{"firewall", ".fw"}, {"sdn/firewall", ".fw"}, {own, "host.fw"}, {"", "corosync.conf"},
-		{own + "/" + layout.QEMU.Dir(), ".conf"}, {own + "/" + layout.LXC.Dir(), ".conf"},
-	} {
-		watches = append(watches, reconcile.Watch{Dir: w[0], Key: a.changes.in(w[0], w[1]), Unlisted: true})
-	}
-	return reconcile.New(a, reconcile.Options{
-		Name: "firewall", Tree: a.Tree, Node: a.Node, Log: a.Log, Resync: resync,
-		Keys: func(context.Context) ([]string, error) {
-			a.changes.everything() // asked for at the beginning, now and then, and when events were lost
-			return []string{key}, nil
-		},
-		Watches: watches, Events: a.again,
-	})
-}
+func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 // agentWait is how long the agent's lock is waited for. Who asks whether there is an agent has it for a moment.
 const agentWait = 5 * time.Second
@@ -194,8 +161,14 @@ func (a *Agent) logPackets(ctx context.Context) {
 	}
 }
 
-// Desired is what the files ask for.
-type Desired struct {
+// Desired reads the files.
+func (a *Agent) Desired(v *view.View, _ string) (facts.Texts, error) {
+	return facts.ReadTexts(v, a.Node, true)
+}
+
+// Compiled is what the files ask for on this machine, with its addresses, its plugged NICs and the
+// last good versions of files.
+type Compiled struct {
 	facts.Facts
 	Rules    *firewall.Ruleset
 	Problems []text.Error // rules without effect
@@ -203,73 +176,95 @@ type Desired struct {
 
 	asked    version // the files that decide the node's own traffic
 	fellBack bool    // asked cost the quorum, so older rules are in force
+
+	reader   *facts.Reader // for the next run, as is the compiler
+	compiler firewall.Compiler
 }
 
-// Desired reads the files. Where they are as they were, so is the rule set.
-func (a *Agent) Desired(context.Context, string) (Desired, error) {
+// compile makes the rule set. Where the facts are as they were, so is the rule set.
+func (a *Agent) compile(texts facts.Texts) (Compiled, error) {
 	a.mu.Lock()
-	defer a.mu.Unlock()
-	stopped := a.Switch.Stopped()
-	f, err := a.read()
-	if err != nil && !stopped {
-		return Desired{}, err
+	last := a.last
+	a.mu.Unlock()
+	f, reader, err := last.reader.Look(texts)
+	return a.compileFacts(last, f, reader, err)
+}
+
+// compileFacts is compile after the look. With the firewall stopped, a failed look does not matter.
+func (a *Agent) compileFacts(last Compiled, f facts.Facts, reader *facts.Reader, failure error) (Compiled, error) {
+	c := Compiled{Facts: f, Stopped: a.Switch.Stopped(), asked: versionOf(f.Input), reader: reader, compiler: last.compiler}
+	if failure != nil && !c.Stopped {
+		return Compiled{}, failure
 	}
-	d := Desired{Facts: f, Stopped: stopped, asked: versionOf(f.Input)}
-	d.Input, d.fellBack = a.Fallback.replace(f.Input, d.asked)
+	c.Input, c.fellBack = a.Fallback.replace(f.Input, c.asked)
 	switch {
-	case d.Stopped:
-		d.Rules = &firewall.Ruleset{}
-	case a.last.Rules != nil && !a.last.Stopped && same(a.last.Input, d.Input):
-		d.Rules, d.Problems = a.last.Rules, a.last.Problems
+	case c.Stopped:
+		c.Rules = &firewall.Ruleset{}
+	case last.Rules != nil && !last.Stopped && same(last.Input, c.Input):
+		c.Rules, c.Problems = last.Rules, last.Problems
 	default:
-		d.Rules, d.Problems = a.compiler.Compile(d.Input)
+		c.Rules, c.Problems = c.compiler.Compile(c.Input)
 	}
-	a.last = d
-	return d, nil
+	return c, nil
 }
 
-// read looks at the files that changed, or at all of them.
-func (a *Agent) read() (facts.Facts, error) {
-	paths, all := a.changes.take()
-	if all {
-		return a.complete(a.reader.Read())
-	}
-	for path := range paths {
-		a.reader.Changed(path)
-	}
-	return a.complete(a.reader.Again())
+// Compile returns what the files of the tree ask for now, with all guests of the node. It is for tools.
+func (a *Agent) Compile() (Compiled, error) {
+	reader := &facts.Reader{Tree: a.Tree, Node: a.Node, Keep: filepath.Join(a.Options.Run, "good")}
+	f, err := reader.Read()
+	return a.compileFacts(Compiled{}, f, reader, err)
 }
 
-// complete makes sure that what could not be read is tried again.
-func (a *Agent) complete(f facts.Facts, err error) (facts.Facts, error) {
-	if err != nil {
-		a.changes.everything()
-	}
-	return f, err
-}
-
-// Observed is what the kernel holds.
-type Observed struct {
+// kernel is what the kernel holds.
+type kernel struct {
 	iptables.State
-	since time.Time         // when the kernel was last looked at, or changed
+	since time.Time         // when it was last looked at, or changed
+	stamp string            // of the switch at that time
 	rules *firewall.Ruleset // that are in force in full, if it is known which
 }
 
-// Observe looks at the kernel, unless what it holds is known.
-func (a *Agent) Observe(ctx context.Context, _ string) (Observed, error) {
+// Observed is the rule set that follows from the files and the machine, and that in the kernel.
+type Observed struct {
+	Compiled
+	kernel kernel
+}
+
+// Observe compiles the rules and looks at the kernel, unless what it holds is known.
+func (a *Agent) Observe(ctx context.Context, _ string, texts facts.Texts) (o Observed, err error) {
+	if texts.Content == nil {
+		return o, errors.New("the rule files were not read")
+	}
+	if o.Compiled, err = a.compile(texts); err != nil {
+		return o, err
+	}
 	a.mu.Lock()
-	o := a.known
+	o.kernel = a.known
 	a.mu.Unlock()
-	if o.rules != nil && time.Since(o.since) < trust && a.Switch.Undisturbed() {
+	if o.kernel.rules != nil && time.Since(o.kernel.since) < trust && o.kernel.stamp == a.Switch.stamp() {
 		return o, nil
 	}
-	unlock, err := a.Switch.Lock(ctx)
+	unlock, err := a.Switch.take(ctx, "lock")
 	if err != nil {
-		return Observed{}, err
+		return o, err
 	}
 	defer unlock()
-	state, err := a.Driver.Observe(ctx)
-	return Observed{State: state, since: time.Now()}, err
+	o.kernel = kernel{since: time.Now(), stamp: a.Switch.stamp()}
+	if o.kernel.State, err = a.Driver.Observe(ctx); err == nil && len(iptables.Plan(o.Rules, o.kernel.State)) == 0 {
+		o.kernel.rules = o.Rules
+	}
+	return o, err
+}
+
+// Track keeps the good versions of files, the compiled rules and the state of the kernel for the next run.
+func (a *Agent) Track(_ string, _ facts.Texts, o Observed) {
+	o.reader.Store()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.last, a.known = o.Compiled, o.kernel
+	if a.inForce = &o.asked; o.Stopped {
+		a.inForce = nil
+	}
+	a.notice(o.reader.TakeNotices())
 }
 
 // A Change is a plan that is carried out as a whole.
@@ -277,6 +272,12 @@ type Change struct {
 	Actions []iptables.Action
 	rules   *firewall.Ruleset
 	before  iptables.State
+	stopped bool // the firewall was stopped by hand when it was planned
+}
+
+// Describe returns the change as data.
+func (c Change) Describe() reconcile.Step {
+	return reconcile.Step{Object: "packet filter", Verb: "update", Reason: "the rules in the kernel differ from those of the files"}
 }
 
 // String lists the actions.
@@ -289,15 +290,15 @@ func (c Change) String() string {
 }
 
 // Plan returns at most one change.
-func (a *Agent) Plan(d Desired, have Observed) []Change {
-	if have.rules == d.Rules {
+func (a *Agent) Plan(_ facts.Texts, o Observed) []Change {
+	if o.kernel.rules == o.Rules {
 		return nil
 	}
-	actions := iptables.Plan(d.Rules, have.State)
+	actions := iptables.Plan(o.Rules, o.kernel.State)
 	if len(actions) == 0 {
 		return nil
 	}
-	return []Change{{actions, d.Rules, have.State}}
+	return []Change{{actions, o.Rules, o.kernel.State, o.Stopped}}
 }
 
 // Apply carries out a change, unless the firewall was stopped or started
@@ -308,53 +309,43 @@ func (a *Agent) Apply(ctx context.Context, _ string, c Change) error {
 		return err
 	}
 	defer unlock()
-	a.mu.Lock()
-	stopped := a.last.Stopped
-	a.mu.Unlock()
-	if stopped != a.Switch.Stopped() {
+	if c.stopped != a.Switch.Stopped() {
 		return nil
 	}
-	a.remember(Observed{})
+	a.remember(kernel{})
 	if err := a.Driver.Carry(ctx, c.Actions); err != nil {
 		return err
 	}
-	a.remember(Observed{iptables.After(c.rules, c.before), time.Now(), c.rules})
+	a.remember(kernel{iptables.After(c.rules, c.before), time.Now(), a.Switch.stamp(), c.rules})
 	return nil
 }
 
-func (a *Agent) remember(o Observed) {
+func (a *Agent) remember(k kernel) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.known = o
+	a.known = k
 }
 
 // Pending reads the files, looks at the kernel and returns what is to do.
-func (a *Agent) Pending(ctx context.Context) (Desired, []iptables.Action, error) {
-	d, err := a.Desired(ctx, key)
+func (a *Agent) Pending(ctx context.Context) (Compiled, []iptables.Action, error) {
+	c, err := a.Compile()
 	if err != nil {
-		return d, nil, err
+		return c, nil, err
 	}
 	have, err := a.Driver.Observe(ctx)
 	if err != nil {
-		return d, nil, err
+		return c, nil, err
 	}
-	return d, iptables.Plan(d.Rules, have), nil
+	return c, iptables.Plan(c.Rules, have), nil
 }
 
 // Converge brings the kernel to what the files ask for, once.
 func (a *Agent) Converge(ctx context.Context) error {
-	d, err := a.Desired(ctx, key)
-	if err != nil {
+	c, actions, err := a.Pending(ctx)
+	if err != nil || len(actions) == 0 {
 		return err
 	}
-	have, err := a.Driver.Observe(ctx)
-	if err != nil {
-		return err
-	}
-	for _, change := range a.Plan(d, Observed{State: have}) {
-		if err := a.Apply(ctx, key, change); err != nil {
-			return err
-		}
-	}
-	return nil
+	return a.Apply(ctx, key, Change{Actions: actions, rules: c.Rules, stopped: c.Stopped})
 }
+
+var _ reconcile.Tracker[facts.Texts, Observed] = (*Agent)(nil)

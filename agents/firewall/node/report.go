@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -18,58 +17,33 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// A statement is what was said of a file.
-type statement struct {
-	content []byte
-	report  reconcile.Report
-	failure string
-}
-
-// Report publishes the status of every rule file, and returns that of the
-// cluster's. A file is in force if nothing failed and none of its own lines is
-// wrong.
-func (a *Agent) Report(_ string, d Desired, o Observed, err error) reconcile.Report {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if err == nil && o.rules == nil {
-		// There was nothing to do: the kernel holds what the files ask for.
-		o.rules = d.Rules
-		a.known = o
+// Report returns the status of the cluster's rule file, and of all others. A file is in force
+// if nothing failed and none of its own lines is wrong.
+func (a *Agent) Report(_ string, _ facts.Texts, o Observed, err error) (cluster reconcile.Report) {
+	if o.Rules == nil {
+		return cluster
 	}
 	wrong := map[string][]text.Error{}
-	for _, p := range d.Problems {
+	for _, p := range o.Problems {
 		wrong[p.File] = append(wrong[p.File], p)
 	}
-	if a.inForce = nil; d.Rules != nil && !d.Stopped {
-		a.inForce = &d.asked
-	}
-	a.notice(a.reader.TakeNotices())
-	said := map[string]statement{}
-	var cluster reconcile.Report
-	if d.Rules != nil {
-		cluster.Path = clusterFile // withdrawn, unless the file is there
-	}
-	for _, f := range d.Files {
+	cluster.Path = clusterFile // withdrawn, unless the file is there
+	var others []reconcile.Report
+	for _, f := range o.Files {
 		if f.Removed { // it has no status; the cluster log has a notice
 			continue
 		}
-		r, failure := reportOf(f, d, wrong[f.Path])
-		if f.Path == clusterFile {
-			// This one is published by the loop, with the failures of the run.
+		r, failure := reportOf(f, o.Compiled, wrong[f.Path])
+		if f.Path == clusterFile { // the loop adds the failures of the run
 			cluster = r
 			continue
 		}
-		said[f.Path] = a.say(r, errors.Join(failure, err))
-	}
-	if d.Rules != nil {
-		for path := range a.said {
-			if _, still := said[path]; !still {
-				a.say(reconcile.Report{Path: path}, nil)
-			}
+		if failure = errors.Join(failure, err); failure != nil {
+			r.Errors = append(r.Errors, strings.Split(failure.Error(), "\n")...)
 		}
-		a.said = said
+		others = append(others, r)
 	}
-	if d.Waiting {
+	if cluster.Others = others; o.Waiting {
 		cluster.Again = time.Second
 	}
 	return cluster
@@ -95,21 +69,8 @@ var inert = []reconcile.Pending{
 	{Key: "log_nf_conntrack", Reason: "has no effect; connections are not logged, only packets"},
 }
 
-// say publishes a status, unless that was said already.
-func (a *Agent) say(r reconcile.Report, err error) statement {
-	s := statement{r.Content, r, fmt.Sprint(err)}
-	old, ok := a.said[r.Path]
-	if ok && old.failure == s.failure && bytes.Equal(old.content, s.content) && reflect.DeepEqual(old.report.Pending, r.Pending) && slices.Equal(old.report.Errors, r.Errors) {
-		return s
-	}
-	if e := a.publish.Publish(r, err); e != nil {
-		a.Log.Warn("status not published", "path", r.Path, "err", e)
-	}
-	return s
-}
-
 // reportOf says of a file what of it is not in force, and why.
-func reportOf(f facts.File, d Desired, wrong []text.Error) (r reconcile.Report, failure error) {
+func reportOf(f facts.File, d Compiled, wrong []text.Error) (r reconcile.Report, failure error) {
 	r = reconcile.Report{Path: f.Path, Content: f.Content, PerNode: f.Path == clusterFile || strings.HasPrefix(f.Path, "sdn/")}
 	for _, p := range append(f.Problems[:len(f.Problems):len(f.Problems)], wrong...) {
 		r.Pending = append(r.Pending, reconcile.Pending{Key: fmt.Sprintf("line %d", p.Line), Reason: reasonOf(p)})

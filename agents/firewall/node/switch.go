@@ -1,12 +1,11 @@
 package node
 
 import (
-	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
-	"strconv"
 
 	"etcpve/agents/kit/host"
 )
@@ -46,7 +45,7 @@ func (s Switch) Lock(ctx context.Context) (unlock func(), err error) {
 	if unlock, err = s.take(ctx, "lock"); err != nil {
 		return nil, err
 	}
-	if err = os.WriteFile(s.lockFile(), s.self(), 0o600); err != nil {
+	if err = os.WriteFile(s.lockFile(), []byte(rand.Text()), 0o600); err != nil {
 		unlock()
 		return nil, err
 	}
@@ -55,13 +54,10 @@ func (s Switch) Lock(ctx context.Context) (unlock func(), err error) {
 
 func (s Switch) lockFile() string { return filepath.Join(s.Dir, "lock") }
 
-func (s Switch) self() []byte { return strconv.AppendInt(nil, int64(os.Getpid()), 10) }
-
-// Undisturbed reports whether this process was the last to hold the lock: then
-// no other changed the kernel's rules since.
-func (s Switch) Undisturbed() bool {
-	last, err := os.ReadFile(s.lockFile())
-	return err == nil && bytes.Equal(last, s.self())
+// stamp is another text after each Lock, and so after each change of the kernel's rules by a tool or an agent.
+func (s Switch) stamp() string {
+	holder, _ := os.ReadFile(s.lockFile()) // there is none before the first change
+	return string(holder)
 }
 
 // Running reports whether an agent is at work.

@@ -8,11 +8,11 @@ import (
 	"etcpve/cfs/format/view"
 )
 
-// A ViewAgent brings one kind of object, such as the VMs of a node, to its desired
+// An Agent brings one kind of object, such as the VMs of a node, to its desired
 // state. D is what the files ask for, O what the machine shows, A one step from
 // here to there. Different keys are worked on at the same time, one key never is.
 // Only Apply changes anything, so the others also run for files that are not saved.
-type ViewAgent[D, O any, A Action] interface {
+type Agent[D, O any, A Action] interface {
 	// Desired returns what the files ask of key. It reads nothing but the view, and the
 	// loop runs the key again when a file changes that it has read. An object that no
 	// file names is a valid desire, not an error.
@@ -73,8 +73,6 @@ type Report struct {
 	// Others are reports on further files of the same key. One that a successful run no
 	// longer lists is withdrawn.
 	Others []Report
-
-	unknown string // why the agent cannot tell the state
 }
 
 // Pending is a key of the file that is not in effect yet, and why.

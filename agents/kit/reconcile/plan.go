@@ -42,7 +42,6 @@ func (l *Loop) PlanFiles(ctx context.Context, files map[string][]byte) ([]KeyPla
 	for path := range files {
 		named = append(named, keysNamedBy(l.Watches, path)...)
 	}
-	named = slices.DeleteFunc(named, func(key string) bool { return key == "" })
 	keys = sortedKeys(append(keys, named...))
 	plans, slots := make([]KeyPlan, len(keys)), make(chan struct{}, planParallel)
 	var all sync.WaitGroup

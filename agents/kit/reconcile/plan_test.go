@@ -11,13 +11,19 @@ import (
 )
 
 func TestFilesThatDesiredReadsAreWatched(t *testing.T) {
+	t.Run("read each time", func(t *testing.T) { testWatchedInputs(t, false) })
+	t.Run("cached", func(t *testing.T) { testWatchedInputs(t, true) })
+}
+
+func testWatchedInputs(t *testing.T, cached bool) {
+	t.Parallel()
 	tree := newTree(t, "power", "shades")
 	write(t, tree, "shades/a", "red")
 	write(t, tree, "power/1", "@shades/a")
 	write(t, tree, "power/2", "@later/b")
 	write(t, tree, "power/3", "@top")
 	a, o := newLamp(tree)
-	o.Resync = 1 << 62 // only events count
+	o.CacheFiles, o.Resync = cached, 1<<62 // only events count
 	loop := start(t, a, o)
 	eventually(t, "the first read", func() bool { return a.is("1") == "red" })
 	write(t, tree, "shades/a", "green")
@@ -83,29 +89,23 @@ func TestPlanFiles(t *testing.T) {
 	}
 }
 
-// chandelier is a lamp whose file is for all nodes and lists further files.
+// chandelier is a lamp whose file lists further files.
 type chandelier struct{ *lamp }
 
 func (a chandelier) Report(key, desired, observed string, err error) Report {
 	r := a.lamp.Report(key, desired, observed, err)
-	r.PerNode = true
 	for name := range strings.FieldsSeq(desired) {
 		r.Others = append(r.Others, Report{Path: name, Content: []byte{}})
 	}
 	return r
 }
 
-func TestStatusDoesNotOutliveItsFileOrItsAgent(t *testing.T) {
+func TestTheStatusOfAFurtherFileGoesWithIt(t *testing.T) {
 	tree := newTree(t, "power", ".status")
-	t.Run("agent", func(t *testing.T) {
-		a, o := newLamp(tree)
-		write(t, tree, "power/1", "a b")
-		start(t, chandelier{a}, o)
-		eventually(t, "both others", func() bool { return Read(tree, "a").State == Applied && Read(tree, "b").State == Applied })
-		write(t, tree, "power/1", "a")
-		eventually(t, "one is withdrawn", func() bool { return Read(tree, "a").State == Applied && Read(tree, "b").State == "" })
-	})
-	if got := Read(tree, "power/1"); got.State != Unknown || got.Value("reason") != "its agent is stopped" {
-		t.Errorf("after the end of the agent: got %+v, want unknown", got)
-	}
+	a, o := newLamp(tree)
+	write(t, tree, "power/1", "a b")
+	start(t, chandelier{a}, o)
+	eventually(t, "both others", func() bool { return Read(tree, "a").State == Applied && Read(tree, "b").State == Applied })
+	write(t, tree, "power/1", "a")
+	eventually(t, "one is withdrawn", func() bool { return Read(tree, "a").State == Applied && Read(tree, "b").State == "" })
 }

@@ -15,9 +15,8 @@ type published struct {
 	// rescans counts the looks at all keys. The file system may have lost its documents before each.
 	rescans atomic.Uint64
 
-	mu      sync.Mutex        // guards what follows
-	perNode map[string]bool   // the paths of reports with PerNode
-	others  map[string]others // by key
+	mu     sync.Mutex        // guards others
+	others map[string]others // by key
 }
 
 // others are the Report.Others of one key as they were written, by path.
@@ -56,21 +55,5 @@ func (p *published) write(r Report, err error) (ok bool) {
 		p.log.Warn("status not published", "path", r.Path, "err", e)
 		return false
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if delete(p.perNode, r.Path); r.PerNode && r.Content != nil {
-		p.perNode[r.Path] = true
-	}
 	return true
-}
-
-// resign marks this node's status of shared files as unknown, because nothing keeps it up to date any longer.
-func (p *published) resign() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for path := range p.perNode {
-		if err := p.Publish(Report{Path: path, Content: []byte{}, PerNode: true, unknown: "its agent is stopped"}, nil); err != nil {
-			p.log.Warn("status not published", "path", path, "err", err)
-		}
-	}
 }

@@ -27,11 +27,10 @@ import (
 type Watch struct {
 	Dir string // relative to the tree; it may come and go
 
-	// Key returns the key that the entry called name concerns. An empty key
-	// concerns all of them.
+	// Key returns the key that the entry called name stands for.
 	Key func(name string) (key string, ok bool)
 
-	// Unlisted says that Options.Keys has all those keys: the directory is only watched.
+	// Unlisted says that other sources have all those keys: the directory is only watched.
 	Unlisted bool
 }
 
@@ -55,6 +54,10 @@ type Options struct {
 	// cluster, and so seldom astray, that each look takes some of them in turn.
 	Resync time.Duration
 
+	// CacheFiles keeps the files that Desired has read until they change or the next resync. It is
+	// for an agent that reads thousands for one key, and whose actions write none of them.
+	CacheFiles bool
+
 	Settle   time.Duration // a burst of events on a key ends with this much quiet; default 10 ms
 	Parallel int           // keys worked on at the same time; default 8
 	Log      *slog.Logger
@@ -65,6 +68,7 @@ type Loop struct {
 	Options
 	runner keyRunner
 	inputs *inputs
+	cache  *fileCache // nil without CacheFiles
 	status *published
 	last   string // key that the last look in turn ended with
 	queue  *queue
@@ -81,14 +85,18 @@ type keyRunner interface {
 const inTurn = 64
 
 // NewLoop prepares the loop of an agent. An agent has one loop, which also answers for its plans.
-func NewLoop[D, O any, A Action](agent ViewAgent[D, O, A], o Options) *Loop {
+func NewLoop[D, O any, A Action](agent Agent[D, O, A], o Options) *Loop {
 	o.Resync = orDefault(o.Resync, time.Minute)
 	o.Settle = orDefault(o.Settle, 10*time.Millisecond)
 	o.Parallel = orDefault(o.Parallel, 8)
 	log := o.Log.With("agent", o.Name)
 	l := &Loop{Options: o, inputs: newInputs()}
-	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, perNode: map[string]bool{}, others: map[string]others{}}
-	l.runner = &runner[D, O, A]{agent: agent, view: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log}
+	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, others: map[string]others{}}
+	r := &runner[D, O, A]{agent: agent, view: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log}
+	if l.runner, r.watched = r, r.view; o.CacheFiles {
+		l.cache = &fileCache{FS: os.DirFS(o.Tree), files: map[string]cachedFile{}}
+		r.watched = view.New(l.cache)
+	}
 	return l
 }
 
@@ -100,13 +108,12 @@ func OneKey(key string) func(context.Context) ([]string, error) {
 // Run works until ctx ends and returns when every worker has stopped. A run in
 // progress sees ctx end and is waited for.
 func (l *Loop) Run(ctx context.Context) error {
-	w, err := newWatcher(l.Tree, l.Watches, l.inputs, l.Log)
+	w, err := newWatcher(l.Tree, l.Watches, l.inputs, l.cache, l.Log)
 	if err != nil {
 		return fmt.Errorf("%s: watch %s: %w", l.Name, l.Tree, err)
 	}
 	l.queue = newQueue(l.Options, func(ctx context.Context, key string) (time.Duration, error) { return l.runner.run(ctx, key, w) })
 	ctx, cancel := context.WithCancel(ctx)
-	defer l.status.resign()
 	defer l.queue.wait()
 	defer w.wait()
 	defer cancel()
@@ -134,6 +141,7 @@ func (l *Loop) Run(ctx context.Context) error {
 
 // rescan has every key looked at.
 func (l *Loop) rescan(ctx context.Context) {
+	l.cache.drop("")
 	l.status.rescans.Add(1)
 	keys, err := l.allKeys(ctx)
 	l.add(ctx, keys, true, err)
@@ -141,6 +149,7 @@ func (l *Loop) rescan(ctx context.Context) {
 
 // resync has the agent's own keys looked at, and as many others as are in turn.
 func (l *Loop) resync(ctx context.Context) {
+	l.cache.drop("")
 	own, e1 := l.ownKeys(ctx)
 	l.add(ctx, own, false, e1)
 	named, e2 := l.namedKeys()
@@ -196,7 +205,7 @@ func (l *Loop) namedKeys() (keys []string, err error) {
 			err = e
 		}
 		for _, entry := range entries {
-			if key, ok := keyOf(w, entry.Name()); ok && key != "" {
+			if key, ok := keyOf(w, entry.Name()); ok {
 				keys = append(keys, key)
 			}
 		}

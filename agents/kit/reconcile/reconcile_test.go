@@ -123,7 +123,7 @@ func write(t *testing.T, tree, path, text string) {
 }
 
 // start runs the loop until the test ends.
-func start[D, O any, A Action](t *testing.T, agent ViewAgent[D, O, A], o Options) *Loop {
+func start[D, O any, A Action](t *testing.T, agent Agent[D, O, A], o Options) *Loop {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)

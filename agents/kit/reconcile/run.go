@@ -20,12 +20,13 @@ const maxRounds = 5
 
 // A runner does one run of one key for an agent.
 type runner[D, O any, A Action] struct {
-	agent  ViewAgent[D, O, A]
-	view   *view.View
-	tree   tree
-	status *published
-	log    *slog.Logger
-	busy   keyLocks
+	agent   Agent[D, O, A]
+	view    *view.View
+	watched *view.View // for real runs: view, or the same through the loop's cache
+	tree    tree
+	status  *published
+	log     *slog.Logger
+	busy    keyLocks
 }
 
 // run brings key to its desired state and publishes the outcome.
@@ -66,7 +67,7 @@ func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher) (d
 }
 
 func (r *runner[D, O, A]) plan(ctx context.Context, key string, w *watcher) (desired D, observed O, plan []A, err error) {
-	w.follow(key, r.view, func(v *view.View) { desired, err = r.desired(v, key) })
+	w.follow(key, r.watched, func(v *view.View) { desired, err = r.desired(v, key) })
 	if err != nil {
 		// The observation is for the report; its own failure would only hide the cause.
 		observed, _ = r.agent.Observe(ctx, key, desired)
@@ -100,11 +101,11 @@ func (r *runner[D, O, A]) desired(v *view.View, key string) (desired D, err erro
 }
 
 func (r *runner[D, O, A]) apply(ctx context.Context, key string, plan []A) (err error) {
-	for _, action := range plan {
+	for i, action := range plan {
 		if ctx.Err() != nil {
 			return errors.Join(err, ctx.Err())
 		}
-		r.log.Info("apply", "key", key, "action", action.String())
+		r.log.Info("apply", "key", key, "action", action.String(), "step", fmt.Sprintf("%d/%d", i+1, len(plan)))
 		if e := r.agent.Apply(ctx, key, action); e != nil {
 			r.log.Error("action failed", "key", key, "action", action.String(), "err", e)
 			err = errors.Join(err, e)

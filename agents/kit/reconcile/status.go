@@ -94,9 +94,7 @@ func (p Publisher) document(r Report, err error, now time.Time) string {
 	line("time", now.UTC().Format(timeForm))
 	if r.PerNode {
 		line(report.PerNode.Key, report.PerNode.Value)
-	}
-	if r.unknown != "" {
-		line("reason", r.unknown)
+		line(report.OwnProcess().Key, report.OwnProcess().Value)
 	}
 	for _, l := range r.Lines {
 		line(l.Key, l.Value)
@@ -121,8 +119,6 @@ func (p Publisher) document(r Report, err error, now time.Time) string {
 
 func stateOf(r Report, err error) State {
 	switch {
-	case r.unknown != "":
-		return Unknown
 	case err != nil || len(r.Errors) > 0:
 		return Failed
 	case len(r.Pending) > 0:

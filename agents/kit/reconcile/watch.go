@@ -28,6 +28,7 @@ type watcher struct {
 	root    string
 	watches []Watch
 	inputs  *inputs
+	cache   *fileCache
 	notify  *fsnotify.Watcher
 	log     *slog.Logger
 	done    chan struct{}
@@ -40,7 +41,7 @@ type watcher struct {
 // An identity tells a directory from another one at the same path.
 type identity struct{ dev, ino uint64 }
 
-func newWatcher(root string, watches []Watch, in *inputs, log *slog.Logger) (*watcher, error) {
+func newWatcher(root string, watches []Watch, in *inputs, cache *fileCache, log *slog.Logger) (*watcher, error) {
 	notify, err := fsnotify.NewBufferedWatcher(4096)
 	if err != nil {
 		return nil, err
@@ -49,6 +50,7 @@ func newWatcher(root string, watches []Watch, in *inputs, log *slog.Logger) (*wa
 		keys:    make(chan string),
 		root:    filepath.Clean(root),
 		inputs:  in,
+		cache:   cache,
 		dirs:    map[string]int{},
 		watches: watches,
 		notify:  notify,
@@ -87,6 +89,7 @@ func (w *watcher) watchDirs(dirs []string, n int) (late bool) {
 		if _, known := w.dirs[dir]; !known {
 			w.dirs[dir] = len(w.dirs)
 			w.refreshDir(dir, nil)
+			w.cache.drop("")
 		}
 		late = late || w.dirs[dir] >= n
 	}
@@ -126,6 +129,7 @@ func (w *watcher) dispatch(ctx context.Context, event fsnotify.Event) {
 	if err != nil || layout.IsTemporary(filepath.Base(path)) {
 		return
 	}
+	w.cache.drop(path)
 	for _, key := range sortedKeys(append(keysNamedBy(w.watches, path), w.inputs.affected(path)...)) {
 		w.send(ctx, key)
 	}

@@ -90,8 +90,8 @@ func first(a, b string) string {
 }
 
 // simulate sends one packet.
-func (p Node) simulate(ctx context.Context, c *cli.Call) error {
-	d, err := p.agent(c).Desired(ctx, "")
+func (p Node) simulate(_ context.Context, c *cli.Call) error {
+	d, err := p.agent(c).Compile()
 	if err != nil {
 		return err
 	}
