@@ -39,6 +39,9 @@ func checkRequests(files Files, running, changesState bool, f *Findings) {
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(requests)) {
+		if guest.IsSource(files.Config.Kind, key) { // the run-state machine reports it
+			continue
+		}
 		what := "MAC address"
 		if guest.IsVolume(files.Config.Kind, key) {
 			what = "volume"
