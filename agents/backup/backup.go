@@ -30,6 +30,7 @@ import (
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -316,8 +317,8 @@ func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, be
 
 // managedByHA reports whether HA would start a guest again that a backup has stopped.
 func (b Backups) managedByHA(j job.Job) bool {
-	text, _ := os.ReadFile(filepath.Join(b.Tree, resources.File)) // none without HA
-	return resources.Parse(string(text)).Managed(resources.ID(j.Kind, j.VMID))
+	services, _ := view.Dir(b.Tree).HA() // none without HA
+	return services.Managed(resources.ID(j.Kind, j.VMID))
 }
 
 // phases has a backup written under the guest's lock and then finished, between the hooks

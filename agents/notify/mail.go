@@ -13,26 +13,23 @@ import (
 	"net"
 	"net/mail"
 	"net/smtp"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/notification"
-	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
 )
 
 // receivers are the addresses that a target names, and those of the users it names.
 func (s Service) receivers(t target) ([]string, error) {
 	to := slices.Clone(t.values["mailto"])
-	text, err := os.ReadFile(filepath.Join(s.Tree, user.File))
-	if err != nil && !os.IsNotExist(err) {
+	known, err := view.Dir(s.Tree).Users()
+	if err != nil {
 		return nil, err
 	}
-	known := user.Parse(string(text))
 	for _, id := range t.values["mailto-user"] {
 		if u := known.Users[id]; u != nil && u.Email != "" {
 			to = append(to, u.Email)
@@ -88,8 +85,8 @@ func (s Service) mail(ctx context.Context, t target, e notification.Event) error
 	if err != nil {
 		return err
 	}
-	options, _ := os.ReadFile(filepath.Join(s.Tree, datacenter.File)) // without it, nothing is set
-	from := cmp.Or(t.get("from-address"), datacenter.Parse(string(options)).Get("email_from"), "root")
+	options, _ := view.Dir(s.Tree).Datacenter() // without it, nothing is set
+	from := cmp.Or(t.get("from-address"), options.Get("email_from"), "root")
 	text, err := letter(t, e, from, to)
 	if err != nil {
 		return err

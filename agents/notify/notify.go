@@ -19,7 +19,7 @@ import (
 	"etcpve/agents/kit/notification"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
 )
 
 // The files, relative to the cluster file system. What root alone may read is in the second.
@@ -145,11 +145,8 @@ func (s Service) Mail(ctx context.Context, to []string, e notification.Event) er
 
 // isUser reports whether a name is a user's, and no address.
 func (s Service) isUser(name string) (bool, error) {
-	text, err := os.ReadFile(filepath.Join(s.Tree, user.File))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, err
-	}
-	return name == user.Root || user.Parse(string(text)).Users[name] != nil, nil
+	known, err := view.Dir(s.Tree).Users()
+	return err == nil && known.Users[name] != nil, err
 }
 
 // Test sends something to one target.

@@ -23,9 +23,9 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
-	"etcpve/cfs/format/datacenter"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -150,8 +150,8 @@ func (o Options) caller(r task.Request) (*method.Call, error) {
 
 // workers is how many guests are worked on at once: as asked, as the cluster says, or as suits the action.
 func (o Options) workers(a action, r task.Request) int {
-	options, _ := os.ReadFile(filepath.Join(o.Tree, datacenter.File)) // without it, nothing is set
-	if n, err := strconv.Atoi(cmp.Or(r.Params["max-workers"], datacenter.Parse(string(options)).Get("max_workers"))); err == nil && n > 0 {
+	options, _ := view.Dir(o.Tree).Datacenter() // without it, nothing is set
+	if n, err := strconv.Atoi(cmp.Or(r.Params["max-workers"], options.Get("max_workers"))); err == nil && n > 0 {
 		return n
 	}
 	return a.workers

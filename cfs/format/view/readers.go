@@ -2,7 +2,6 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"io/fs"
 	"slices"
 
@@ -11,7 +10,6 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/resources"
-	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
@@ -97,19 +95,6 @@ func (v *View) Power(vmid uint32) (string, error) {
 	text, err := v.Text(layout.PowerPath(vmid))
 	return format.PowerState(text), err
 }
-
-// Sections returns a sectioned file such as storage.cfg or jobs.cfg. The caller must not change it.
-func (v *View) Sections(path string) (*section.Document, error) {
-	d, ok := format.Sectioned(path)
-	if !ok {
-		return nil, fmt.Errorf("%s is not a sectioned file", path)
-	}
-	return Parsed(v, path, func(text string) *section.Document { return section.ParseDocument(text, d.Bare) })
-}
-
-// Storages returns storage.cfg as it is written, so without the built-in storage
-// "local" unless the file has it. The caller must not change it.
-func (v *View) Storages() (*section.Document, error) { return v.Sections("storage.cfg") }
 
 // Users returns user.cfg. The caller must not change it.
 func (v *View) Users() (*user.Config, error) { return Parsed(v, user.File, user.Parse) }
