@@ -53,6 +53,9 @@ func (s *scanner) guardedSettings(kind layout.Kind, settings []guest.Setting) {
 		}
 		return guest.Setting{}
 	}
+	if lock := current("lock").Value; lock == "create" || lock == "rollback" {
+		return // a task is replacing the guest's disks
+	}
 	if schema.IsTrue(current("protection").Value, false) {
 		s.Protected = append(s.Protected, Place{File: s.at.File})
 		for _, o := range settings {
@@ -61,10 +64,10 @@ func (s *scanner) guardedSettings(kind layout.Kind, settings []guest.Setting) {
 			}
 		}
 	}
-	// The owners of the files on the root volume depend on it, unless those are being replaced.
-	root, lock := current("rootfs"), current("lock").Value
+	// The owners of the files on the root volume depend on it.
+	root := current("rootfs")
 	volume := volumeIn(span{text: root.Value}).text
-	if _, _, isNew := guest.NewVolume(volume); volume == "" || isNew || lock == "create" || lock == "rollback" {
+	if _, _, isNew := guest.NewVolume(volume); volume == "" || isNew {
 		return
 	}
 	option, value := current("unprivileged"), "0"

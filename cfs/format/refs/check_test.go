@@ -224,9 +224,20 @@ func TestAFixedOptionIsComparedWithItsFirstValue(t *testing.T) {
 		{[]string{at("/a"), at("/b"), at("/a")}, 0},
 		{[]string{at("/b"), "# deleted\n", at("/a")}, 0},
 	} {
-		got := ChangedOptions("storage.cfg", format.Scan("storage.cfg", c.versions[0]).Fixed, slices.Values(c.versions))
+		got := ForbiddenChanges("storage.cfg", format.Scan("storage.cfg", c.versions[0]), slices.Values(c.versions))
 		if len(got) != c.problems {
 			t.Errorf("%q: got %v, want %d problems", c.versions, got, c.problems)
 		}
 	}
+}
+
+func TestARemovedDiskIsReportedWhileItsGuestStaysProtected(t *testing.T) {
+	const on, disk = "protection: 1\n", "scsi0: nas:100/vm-100-disk-0.raw\n"
+	changes := func(versions ...string) []string { // newest first
+		return prefixed("", ForbiddenChanges(vm100, format.Scan(vm100, versions[0]), slices.Values(versions)))
+	}
+	sameLines(t, changes(on+"cores: 2\n", on, on+disk), vm100+": scsi0: was removed although protection is enabled")
+	sameLines(t, changes(on+disk, on, on+disk))
+	sameLines(t, changes(on, disk, on+disk))
+	sameLines(t, changes(on, on+disk+"lock: rollback\n", on+disk))
 }

@@ -2,7 +2,6 @@ package refs
 
 import (
 	"hash/maphash"
-	"iter"
 	"maps"
 	"slices"
 	"unique"
@@ -161,24 +160,4 @@ func (x *Index) brokenElsewhere(path string) (all []text.Error) {
 		}
 	}
 	return all
-}
-
-// ChangedOptions returns the fixed options of a file that differ from the values with which
-// their objects were created. Earlier yields the file's earlier contents, newest first.
-func ChangedOptions(path string, now []format.Fixed, earlier iter.Seq[string]) []text.Error {
-	original, followed := map[option]string{}, valuesOf(now)
-	for content := range earlier {
-		then := valuesOf(format.Scan(path, content).Fixed)
-		for o := range followed {
-			if value, existed := then[o]; existed {
-				original[o] = value
-			} else {
-				delete(followed, o) // an older object of that name was another one
-			}
-		}
-		if len(followed) == 0 {
-			break
-		}
-	}
-	return limited(changedOptions(original, now))
 }

@@ -23,10 +23,10 @@ type Checked struct {
 	changes sync.Mutex      // guards dirty; never held for long, as the log waits for it
 	dirty   map[string]bool // files changed since the index was updated; nil if it must be rebuilt
 
-	mu      sync.Mutex // guards what follows
-	index   *refs.Index
-	scanned map[string]scannedFile
-	options map[string]fixedOptions
+	mu         sync.Mutex // guards what follows
+	index      *refs.Index
+	scanned    map[string]scannedFile
+	restricted map[string]restrictions
 }
 
 // A scannedFile is the result of reading one version of a file.
@@ -36,17 +36,17 @@ type scannedFile struct {
 	warnings       []text.Error
 }
 
-// fixedOptions are the last known fixed options of a file, and those that had been changed.
-type fixedOptions struct {
+// restrictions are the last known fixed options and protected disks of a file, and the forbidden changes to them.
+type restrictions struct {
 	version uint64
-	values  []format.Fixed
+	values  format.Contents
 	changed []text.Error
 }
 
 const (
 	keptScans     = 16      // enough for stat and read of the files that are being watched
 	mostDirty     = 1 << 16 // beyond this, rebuilding the index costs no more
-	versionsAsked = 64      // how far the history is searched for the original value of a fixed option
+	versionsAsked = 64      // how far the history is searched for forbidden changes
 )
 
 // Changed notes applied changes.
@@ -93,13 +93,13 @@ func (c *Checked) updateIndex() {
 	c.changes.Unlock()
 	if dirty == nil {
 		c.index = refs.NewIndex(c.Node, c.readFile)
-		c.scanned, c.options = map[string]scannedFile{}, map[string]fixedOptions{}
+		c.scanned, c.restricted = map[string]scannedFile{}, map[string]restrictions{}
 		c.indexDirectory("", tree.Root)
 	}
 	for path := range dirty {
 		c.index.Update(path)
 		if _, exists := c.Tree.Lookup(path); !exists {
-			delete(c.options, path)
+			delete(c.restricted, path)
 		}
 	}
 }
@@ -140,21 +140,20 @@ func (c *Checked) findings(path string, e tree.Entry, exists bool) (f refs.Findi
 		c.scanned[path] = s
 	}
 	f = c.index.Findings(path, s.contents)
-	f.Warnings = append(f.Warnings, c.changedOptions(path, e.Version, s.contents.Fixed)...)
+	f.Warnings = append(f.Warnings, c.forbiddenChanges(path, e.Version, format.Contents{Fixed: s.contents.Fixed, Protected: s.contents.Protected})...)
 	return f, s.warnings
 }
 
-// changedOptions searches the history only if the options are not those that were right last time.
-func (c *Checked) changedOptions(path string, version uint64, now []format.Fixed) []text.Error {
-	if len(now) == 0 || c.History == nil {
+// forbiddenChanges searches the history unless the restrictions are those that had no problem last time.
+func (c *Checked) forbiddenChanges(path string, version uint64, now format.Contents) []text.Error {
+	if len(now.Fixed)+len(now.Protected) == 0 || c.History == nil {
 		return nil
 	}
-	known, ok := c.options[path]
-	sameValue := func(a, b format.Fixed) bool { return a.Of == b.Of && a.Key == b.Key && a.Value == b.Value }
-	if ok && (known.version == version || known.changed == nil && slices.EqualFunc(known.values, now, sameValue)) {
+	known, ok := c.restricted[path]
+	if ok && (known.version == version || known.changed == nil && refs.SameRestrictions(known.values, now)) {
 		return known.changed
 	}
-	changed := refs.ChangedOptions(path, now, func(yield func(string) bool) {
+	changed := refs.ForbiddenChanges(path, now, func(yield func(string) bool) {
 		upTo := uint64(math.MaxUint64)
 		for range versionsAsked {
 			v, ok, err := c.History.Last(path, upTo)
@@ -168,7 +167,7 @@ func (c *Checked) changedOptions(path string, version uint64, now []format.Fixed
 			upTo = v.Index - 1
 		}
 	})
-	c.options[path] = fixedOptions{version, now, changed}
+	c.restricted[path] = restrictions{version, now, changed}
 	return changed
 }
 
