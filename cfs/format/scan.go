@@ -43,8 +43,7 @@ type lastItem uint8
 
 const (
 	dropSection lastItem = iota
-	dropLine
-	selectAll // the line, and a backup job that selects nothing else gets "all 1", which exclude implied
+	selectAll            // the line, and a backup job that selects nothing else gets "all 1", which exclude implied
 )
 
 // A scanner collects the contents of one file.
@@ -193,7 +192,7 @@ func (s *scanner) emptied(k key, sec section.Section, whole removal) removal {
 		return whole
 	}
 	cut := s.thisLine()
-	if k.last == selectAll && sec.All("all") == nil && sec.All("pool") == nil && sec.All("vmid") == nil {
+	if sec.All("all") == nil && sec.All("pool") == nil && sec.All("vmid") == nil {
 		cut.instead = "\tall 1"
 	}
 	return cut

@@ -97,7 +97,7 @@ var table = []*File{
 	sectioned("virtual-guest/cpu-models.conf", definitions.CPUModels, CPUModel),
 
 	sectioned("notifications.cfg", definitions.Notifications, Target,
-		key{name: "target", to: Target, onDelete: Refuse, need: Required, last: dropLine},
+		key{name: "target", to: Target, onDelete: Refuse, need: Required},
 		key{name: "mailto-user", to: User, need: Optional}),
 	sectioned("priv/notifications.cfg", definitions.NotificationSecrets, "", key{name: sectionID, to: Target, onDelete: Remove, need: Optional}),
 	sectioned("status.cfg", definitions.MetricServers, MetricServer),
