@@ -10,6 +10,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
@@ -94,6 +95,12 @@ func (v *View) Guest(g layout.Guest) (*guest.Config, []*guest.Problem, error) {
 func (v *View) Power(vmid uint32) (string, error) {
 	text, err := v.Text(layout.PowerPath(vmid))
 	return format.PowerState(text), err
+}
+
+// Storages returns storage.cfg as it is written, so without the built-in storage
+// "local" unless the file has it. The caller must not change it.
+func (v *View) Storages() (*section.Document, error) {
+	return Parsed(v, "storage.cfg", func(text string) *section.Document { return section.ParseDocument(text, "") })
 }
 
 // Users returns user.cfg. The caller must not change it.
