@@ -57,12 +57,15 @@ func (c Catalog) Remove(ctx context.Context, volume, user string) error {
 
 // MoveToTrash lists a guest's disk in the trash if trash-days is set, and reports whether the disk is
 // to be kept for that reason. Cloud-init drives and saved memory have fixed names that are needed
-// again, and are never kept.
+// again, and get no entry.
 func (c Catalog) MoveToTrash(ctx context.Context, volume, user string) (kept bool, err error) {
+	if strings.Contains(volume, "-cloudinit") { // a deleted guest with the VMID may need the same drive
+		return c.IsInTrash(volume), nil
+	}
 	bin := trash.Dir(ctx, c.Tree)
 	days, err := bin.Days()
 	owner := trash.OwnerOf(volume)
-	if err != nil || days == 0 || owner == 0 || strings.Contains(volume, "-cloudinit") || strings.Contains(volume, "-state-") {
+	if err != nil || days == 0 || owner == 0 || strings.Contains(volume, "-state-") {
 		return false, err
 	}
 	if err := c.guard(ctx, volume, Delete); err != nil || c.IsInTrash(volume) {

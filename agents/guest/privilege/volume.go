@@ -92,7 +92,7 @@ func (j Judge) Space(id string) error { return j.use("/storage/"+id, "Datastore.
 func (j Judge) Volume(text, content string) error {
 	parse := func(string) (storage.Volume, error) {
 		at, err := j.Storages.Locate(text)
-		return at.Volume, err
+		return at.ForAccess(), err
 	}
 	can := func(path, privilege string) bool { return j.use(path, privilege) == nil }
 	err := storage.CheckUse(text, parse, content, j.VMID, j.Root(), can)

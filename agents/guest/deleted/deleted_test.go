@@ -1,0 +1,117 @@
+package deleted
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"etcpve/agents/kit/method"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/layout"
+	"etcpve/plugins/storage/dir"
+)
+
+// add stores an entry of guest vmid that is a number of days old.
+func add(t *testing.T, tree string, vmid uint32, days int, e trash.Entry, config string) {
+	t.Helper()
+	e.Guest, e.Time, e.State = layout.Guest{VMID: vmid, Node: "n1", Kind: layout.QEMU}, time.Now().AddDate(0, 0, -days), trash.Stored
+	if _, err := trash.Dir(t.Context(), tree).Add(e, []byte(config), nil); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func put(t *testing.T, tree, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(tree, name), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// planned returns the verbs of the agent's plan, each with its VMID.
+func planned(t *testing.T, tree, key string) string {
+	t.Helper()
+	a := New(Agent{Tree: tree, Node: "n1", Log: slog.New(slog.DiscardHandler)})
+	d, e1 := a.Desired(trash.Dir(t.Context(), tree).View, key)
+	o, e2 := a.Observe(t.Context(), key, d)
+	if err := errors.Join(e1, e2); err != nil {
+		t.Fatal(err)
+	}
+	var steps []string
+	for _, action := range a.Plan(d, o) {
+		steps = append(steps, fmt.Sprint(action.Verb, " ", action.Entry.VMID))
+	}
+	return strings.Join(steps, ", ")
+}
+
+func TestOnlyWhatWasDestroyedExpires(t *testing.T) {
+	tree := t.TempDir()
+	add(t, tree, 100, 8, trash.Entry{Reason: trash.Removed}, "")
+	add(t, tree, 101, 6, trash.Entry{Reason: trash.Destroyed}, "")
+	add(t, tree, 102, 8, trash.Entry{Reason: trash.Destroyed}, "")
+	if got := planned(t, tree, "102"); got != "" {
+		t.Errorf("without trash-days the plan is %q", got)
+	}
+	put(t, tree, "datacenter.cfg", "trash-days: 7\n")
+	for key, want := range map[string]string{"100": "", "101": "", "102": "empty 102"} {
+		if got := planned(t, tree, key); got != want {
+			t.Errorf("%s: the plan is %q, want %q", key, got, want)
+		}
+	}
+}
+
+func TestALargeTrashWarnsAndThenShrinks(t *testing.T) {
+	tree := t.TempDir()
+	for i, want := range []string{"", "", "warn 0", "warn 0", "warn 0, shrink 100"} {
+		add(t, tree, uint32(100+i), 10-i, trash.Entry{Reason: trash.Removed}, strings.Repeat("#", 900<<10))
+		if got := planned(t, tree, usageKey); got != want {
+			t.Errorf("with %d entries the plan is %q, want %q", i+1, got, want)
+		}
+	}
+}
+
+// onPaths are all privileges on some paths, and none elsewhere.
+type onPaths []string
+
+func (p onPaths) Check(_ method.Caller, path string, _ ...string) error {
+	if !slices.Contains(p, path) {
+		return errors.New("denied")
+	}
+	return nil
+}
+
+func (p onPaths) CheckAny(c method.Caller, path string, _ ...string) error { return p.Check(c, path) }
+
+func TestRightsOnAVMIDDoNotReachItsEarlierGuest(t *testing.T) {
+	tree := t.TempDir()
+	const volume = "sh:100/vm-100-disk-0.raw"
+	put(t, tree, "storage.cfg", "dir: sh\n\tpath "+t.TempDir()+"\n\tcontent images\n")
+	put(t, tree, "user.cfg", "user:ann@pve:1:0::::::\ngroup:guests:ann@pve::\n")
+	add(t, tree, 100, 0, trash.Entry{Reason: trash.Removed, Volumes: []string{volume}}, "")
+	add(t, tree, 101, 0, trash.Entry{Reason: trash.Removed, Memberships: []trash.Membership{{File: "user.cfg", Key: "acl", Owner: "@guests", Value: "NoAccess", Text: "1"}}}, "")
+	catalog := storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"dir": dir.Plugin{}}}
+	d := Domain{Storages: catalog}
+	call := func(paths ...string) *method.Call {
+		return &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: onPaths(paths), Values: map[string]string{"vmid": "100"}}
+	}
+	for _, m := range Table(d) {
+		if !slices.ContainsFunc(m.Needs, func(n method.Need) bool { return call("/vms/100").May(n) != nil }) {
+			t.Errorf("%s needs rights on the VMID only", m.At)
+		}
+	}
+	answer, err := d.list(t.Context(), call("/vms/100", "/vms/101"))
+	if listed, _ := answer.([]method.Record); err != nil || len(listed) != 1 || listed[0]["volumes"] != volume {
+		t.Errorf("the list is %v, %v; want guest 100 only", answer, err)
+	}
+	for name, want := range map[string]uint32{volume: 0, "sh:100/vm-100-disk-1.raw": 100} {
+		if at, err := catalog.Locate(name); err != nil || at.ForAccess().VMID != want {
+			t.Errorf("%s: rights on guest %d count, want %d (%v)", name, at.ForAccess().VMID, want, err)
+		}
+	}
+}
