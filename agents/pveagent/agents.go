@@ -188,7 +188,7 @@ var others = map[string]newAgent{
 }
 
 func (p place) newFirewall(log *slog.Logger) *firewall.Agent {
-	return firewall.New(firewall.Options{Tree: p.Tree, Node: p.Node, Run: p.firewallRun(), Aside: p.dryRun, Log: log})
+	return firewall.New(firewall.Options{Tree: p.Tree, Node: p.Node, Run: p.firewallRun(), Log: log})
 }
 
 func (p place) newStorage(log *slog.Logger) *storage.Agent {

@@ -37,6 +37,12 @@ type edit struct {
 	effect [2]string
 }
 
+// A guest that was destroyed long ago.
+const (
+	oldEntry     = ".trash/300/20200101-000000"
+	oldEntryInfo = "reason: destroyed\ntime: 2020-01-01T00:00:00Z\nnode: n1\ntype: qemu\nstate: stored\n"
+)
+
 // edits has one for each agent that plans.
 func (n *node) edits() map[string]edit {
 	files := func(pairs ...string) map[string][]byte {
@@ -56,6 +62,7 @@ func (n *node) edits() map[string]edit {
 		"qemu":        {files: files(example, "memory: 32\nacpi: 0\n", "power/100", "paused\n")},
 		"storage":     {files: files("storage.cfg", n.localStorage()+"dir: more\n\tpath "+n.dir+"/more\n\tcontent iso\n")},
 		"task":        {files: files("nodes/n1/tasks/describe", "type: qmconfig\nid: 111\nname: renamed\n")},
+		"trash":       {files: files(oldEntry+".info", oldEntryInfo, "datacenter.cfg", "trash-days: 1\n")},
 		"wishes":      {files: files("nodes/n1/qemu-server/120.conf", "scsi1: local:0.01\n")},
 	}
 }
@@ -91,11 +98,12 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	t.Cleanup(n.end)
 	n.must(exec.Command("go", "build", "-o", n.dir+"/pveagent", ".").Run())
 	n.plain()
-	for _, dir := range []string{"priv/lock", "firewall", "ha", "nodes/n1/lxc"} {
+	for _, dir := range []string{"priv/lock", "firewall", "ha", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
 	}
 	for path, text := range map[string]string{
 		".members": `{"nodename":"n1"}`, "storage.cfg": n.localStorage(), "nodes/n1/qemu-server/110.conf": "memory: 32\n", "nodes/n1/qemu-server/111.conf": "memory: 32\n",
+		oldEntry + ".info": oldEntryInfo, oldEntry + ".conf": "memory: 32\n",
 		"notifications.cfg": "matcher: default-matcher\n\tdisable 1\n", // the renewal of the certificate fails
 	} {
 		n.write(path, text)

@@ -256,7 +256,7 @@ func TestPlanOfASaveThatIsNotMade(t *testing.T) {
 		for _, p := range plans {
 			if p.Node == "n1" && p.Unknown == "the agent is not running" && len(p.Errors) == 1 {
 				unknown = append(unknown, p.Agent)
-			} else {
+			} else if len(p.Steps)+len(p.Errors) > 0 { // the missing hookscript is pending
 				got = append(got, fmt.Sprint(p.Agent, " ", p.Key, " ", p.Steps, p.Actions, p.Errors))
 			}
 		}

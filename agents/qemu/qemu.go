@@ -74,10 +74,6 @@ type Options struct {
 	// Sealed keeps guests from reaching anything outside of them.
 	Sealed bool
 
-	// Aside is for a look beside an agent that runs: that one has the first socket of each
-	// QEMU, which serves one at a time.
-	Aside bool
-
 	Boot    *power.Boot           // of all kinds of guest; default that of VMs alone
 	Volumes Volumes               // of the storages
 	Storage func(id string) error // why volumes cannot be made there; nil does not ask

@@ -73,8 +73,6 @@ type Options struct {
 	// Driver brings rules into the kernel; the zero value uses the tools that
 	// the machine has.
 	Driver iptables.Driver
-
-	Aside bool // has no effect: planning stores nothing
 }
 
 // An Agent keeps one node's packet filter.
