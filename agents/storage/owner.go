@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
 )
 
 // An Act is a kind of thing that is done to a volume.
@@ -51,7 +52,34 @@ func (c Catalog) usageNow(ctx context.Context, volume string, act Act) (usage, e
 	if act >= RollBack {
 		notBefore = time.Now().Add(-trustedAge)
 	}
-	return c.usageOf(ctx, x, volume, notBefore)
+	return c.settledUsage(ctx, x, volume, notBefore)
+}
+
+// A guest's status and holder record say "stopped" a moment after its stop has returned.
+const (
+	stopWait = 15 * time.Second
+	stopPoll = 50 * time.Millisecond
+)
+
+// settledUsage is usageOf, but waits for guests that have the volume open and are told to stop.
+func (c Catalog) settledUsage(ctx context.Context, x *inventory.Index, volume string, notBefore time.Time) (usage, error) {
+	isStopping := func(g opener) bool {
+		state, _ := view.Dir(c.Tree).Power(g.VMID) // if it is unreadable, nothing is waited for
+		return state == "stopped" && !g.shares && g.VMID != c.Guest
+	}
+	for late := time.After(stopWait); ; {
+		u, err := c.usageOf(ctx, x, volume, notBefore)
+		if err != nil || !slices.ContainsFunc(u.open, isStopping) {
+			return u, err
+		}
+		select {
+		case <-time.After(stopPoll):
+		case <-late:
+			return u, nil
+		case <-ctx.Done():
+			return u, ctx.Err()
+		}
+	}
 }
 
 // CheckOwner refuses an act that the guest c.Guest may not do to a volume ID or path, because another
@@ -171,7 +199,11 @@ func (c Catalog) CheckDrives(ctx context.Context, config *guest.Config, exact bo
 		if err != nil {
 			return nil, err
 		}
-		u, err := c.For(config.VMID).usageOf(ctx, x, m.Volume, time.Time{})
+		find := c.For(config.VMID).usageOf
+		if exact {
+			find = c.For(config.VMID).settledUsage
+		}
+		u, err := find(ctx, x, m.Volume, time.Time{})
 		if err != nil {
 			return nil, err
 		}

@@ -24,6 +24,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -127,6 +128,10 @@ func (a *Wishes) Desired(v *view.View, key string) (w Wanted, err error) {
 		}
 		if err != nil {
 			return w, fmt.Errorf("guest %d: %w", vmid, err)
+		}
+		// Until a guest has followed its file to this node, its local volumes only seem to be missing.
+		if holder, err := holding.Read(v, vmid); err != nil || holder.IsElsewhere(a.Node) && holder.RunsAs == 0 {
+			return Wanted{}, err
 		}
 		w.Unsaved = slices.Contains(v.Replaced(), g.Path())
 		_, err = v.Exists(storage.File) // a change of it may make a request possible
