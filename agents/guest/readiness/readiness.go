@@ -11,8 +11,8 @@ import (
 	"time"
 
 	book "etcpve/agents/guest"
-	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/storage"
