@@ -99,7 +99,7 @@ func (g guests) Start(sid string) error {
 // releaseFenced completes the recovery of a service by a master with an older release, which knows
 // no holder records. A master assigns a service away from an offline holder only after fencing.
 func (g guests) releaseFenced(at layout.Guest) error {
-	r, err := holding.Read(view.Dir(g.files.Root), at.VMID)
+	r, err := holding.Load(os.DirFS(g.files.Root), at.VMID)
 	if err != nil || r.Node == "" || r.Node == g.node || r.RunsAs != 0 {
 		return err
 	}
