@@ -2,6 +2,7 @@
 //
 // The file system adds an entry when a guest's file is removed, and clears a VMID before a new
 // guest gets it (cfs/format/trash). This package does what may wait, and all that touches volumes.
+// It never frees a volume that a guest names or has open.
 package deleted
 
 import (
