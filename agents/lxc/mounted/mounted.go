@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/lxc/inside"
@@ -140,10 +141,29 @@ func (t Tree) Close(ctx context.Context) error {
 	return err
 }
 
-// Remove takes the directory away too.
+// How often and how long Remove tries to unmount. A program that another task is just starting
+// holds copies of this process's descriptors until it executes, and so keeps a mount busy.
+const (
+	unmountTries = 50
+	unmountPause = 200 * time.Millisecond
+)
+
+// Remove takes the directory away too, with all mounts on it.
 func (t Tree) Remove(ctx context.Context) error {
-	if err := t.Close(ctx); err != nil {
-		return err
+	for try := 1; ; try++ {
+		err := t.Close(ctx)
+		is, unknown := t.Is()
+		if unknown != nil || is && try == unmountTries {
+			return cmp.Or(err, unknown, fmt.Errorf("%s is still mounted", t.Dir))
+		}
+		if !is {
+			break
+		}
+		select {
+		case <-time.After(unmountPause):
+		case <-ctx.Done():
+			return cmp.Or(err, ctx.Err())
+		}
 	}
 	if err := os.Remove(t.Dir); !errors.Is(err, os.ErrNotExist) {
 		return err
