@@ -7,13 +7,14 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/appliances"
 	"etcpve/agents/lxc/create"
+	"etcpve/agents/lxc/verbs"
 	"etcpve/agents/tools/pveam"
 	"etcpve/cfs/cli"
 )
 
 // newContainers makes containers on this node.
 func (p place) newContainers() create.Maker {
-	return create.Maker{At: containers{place: p}.node(), Dir: filepath.Join(filepath.Dir(p.guestRun()), "pve-lxc-create")}
+	return create.Maker{At: containers{place: p}.node(), Dir: filepath.Join(filepath.Dir(p.guestRun()), "pve-lxc-create"), Cloning: verbs.Of}
 }
 
 // makesContainers adds the tasks that make containers.

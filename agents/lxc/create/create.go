@@ -39,6 +39,9 @@ const (
 type Maker struct {
 	At  node.Node
 	Dir string // where volumes are mounted while they are filled
+
+	// Cloning returns the work that clones a container, for files with clone-from.
+	Cloning func(job.Job) verbs.Work
 }
 
 // Handlers are its tasks.
@@ -57,15 +60,16 @@ func (m Maker) do(verb func(work, context.Context) error) task.Handler {
 		if err != nil {
 			return err
 		}
-		return verb(work{verbs.Work{Job: m.At.Job(vmid, r.Params, log)}, filepath.Join(m.Dir, strconv.FormatUint(uint64(vmid), 10)), r.User == "root@pam"}, ctx)
+		return verb(work{verbs.Work{Job: m.At.Job(vmid, r.Params, log)}, filepath.Join(m.Dir, strconv.FormatUint(uint64(vmid), 10)), r.User == "root@pam", m.Cloning}, ctx)
 	}
 }
 
 // work is one task.
 type work struct {
 	verbs.Work
-	dir    string
-	byRoot bool
+	dir     string
+	byRoot  bool
+	cloning func(job.Job) verbs.Work
 }
 
 func (w work) create(ctx context.Context) error {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/lxc/verbs"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -16,7 +15,7 @@ const Provision = "vzprovision"
 
 func (w work) provision(ctx context.Context) error {
 	if w.Text(config.CloneFrom) != "" {
-		clone := verbs.Of(w.Job)
+		clone := w.cloning(w.Job)
 		return clone.CreateSystem(ctx, clone.CloneInPlace)
 	}
 	w.byRoot = false // anybody may have saved the file
@@ -47,7 +46,7 @@ func (w work) unpackInPlace(ctx context.Context, file *config.Config) (*config.S
 
 func (w work) repairProvision(ctx context.Context) error {
 	w.Params["newid"] = fmt.Sprint(w.VMID)
-	if err := errors.Join(w.unmount(ctx), verbs.Of(w.Job).Cloner.Abandon(ctx)); err != nil {
+	if err := errors.Join(w.unmount(ctx), w.cloning(w.Job).Cloner.Abandon(ctx)); err != nil {
 		return err
 	}
 	return w.RepairSystem(ctx)
