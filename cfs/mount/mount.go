@@ -260,7 +260,8 @@ func (m *Mount) propose(cancel <-chan struct{}, c *command.Command, own origin.O
 	if m.cfg.Protect != nil {
 		if reason := m.cfg.Protect(c); reason != "" {
 			err := m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
-			if c.Op == command.Remove || c.Op == command.Rmdir { // rm -f would take EINVAL for a missing file
+			// For EINVAL, rm -f says nothing and mv blames a subdirectory.
+			if c.Op == command.Remove || c.Op == command.Rmdir || c.Op == command.Rename {
 				err = errProtected
 			}
 			return tree.Result{}, err
