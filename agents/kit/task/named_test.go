@@ -23,7 +23,8 @@ type operator struct {
 }
 
 func newOperator(t *testing.T) *operator {
-	o := &operator{T: t, clock: time.Now()}
+	// The clock runs behind, so that the files that the agent writes are newer than the saves before them.
+	o := &operator{T: t, clock: time.Now().Add(-time.Second)}
 	record := func(_ context.Context, r Request, log *Log) error {
 		o.ran = append(o.ran, r.Type+r.Params["size"]+r.Params["vmid"])
 		log.Printf("working")

@@ -111,6 +111,10 @@ func (p Node) EndHere(ctx context.Context, vmid uint32, say func(format string, 
 	if err != nil || !running {
 		return err
 	}
+	// Without the note, the agent would conclude that the guest has switched itself off.
+	if err := p.noteStop(ctx, vmid, time.Now().Truncate(time.Second)); err != nil {
+		return err
+	}
 	return endProcess(ctx, process, say)
 }
 
