@@ -43,10 +43,12 @@ func (f Files) ReadIn(v *view.View, vmid uint32) ([]byte, holder.Standing, error
 // HolderWatch has the agent look at a guest when its holder record changes. recorded reports
 // whether the node has started the guest.
 func (f Files) HolderWatch(recorded func(vmid uint32) bool) reconcile.Watch {
-	return holder.Watch(f.Tree, f.Node, func(vmid uint32) bool {
+	watch := holder.Watch(f.Tree, f.Node, func(vmid uint32) bool {
 		home, _ := view.Dir(f.Tree).Exists(f.Path(vmid))
 		return home || recorded(vmid)
 	})
+	watch.KeepsBackoff = true // each start that fails claims and releases the guest
+	return watch
 }
 
 func (f Files) readWithReferences(v *view.View, g layout.Guest) ([]byte, error) {

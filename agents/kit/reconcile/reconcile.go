@@ -32,6 +32,10 @@ type Watch struct {
 
 	// Unlisted says that other sources have all those keys: the directory is only watched.
 	Unlisted bool
+
+	// KeepsBackoff says that a change there does not end the wait of a key that has failed. It is for
+	// files that the failing attempt itself changes, which would otherwise be repeated without a pause.
+	KeepsBackoff bool
 }
 
 // Options say where and how a loop runs. Name, Tree, Node and Log are required.
@@ -125,11 +129,11 @@ func (l *Loop) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case key := <-w.keys:
-			if key == "" {
+		case up := <-w.keys:
+			if up.key == "" {
 				l.rescan(ctx)
 			} else {
-				l.queue.add(ctx, key, true)
+				l.queue.add(ctx, up.key, !up.keepsBackoff)
 			}
 		case key := <-l.Events:
 			l.queue.add(ctx, key, false)

@@ -236,6 +236,33 @@ func TestOneFailureDoesNotHideTheRest(t *testing.T) {
 	}
 }
 
+func TestOwnChangesDoNotEndABackOff(t *testing.T) {
+	tree := newTree(t, "nodes/n1", "power", ".holders")
+	_, o := newLamp(tree)
+	watches := append(o.Watches, Watch{Dir: ".holders", Key: o.Watches[0].Key, Unlisted: true, KeepsBackoff: true})
+	w, err := newWatcher(tree, watches, newInputs(), nil, o.Log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer w.wait()
+	defer cancel()
+	go w.run(ctx)
+	for _, c := range []struct {
+		path string
+		want wakeUp
+	}{{".holders/100", wakeUp{"100", true}}, {"power/101", wakeUp{"101", false}}} {
+		write(t, tree, c.path, "x")
+		got := <-w.keys
+		for got.key != c.want.key { // a write raises several events
+			got = <-w.keys
+		}
+		if got != c.want {
+			t.Errorf("%s: got %+v, want %+v", c.path, got, c.want)
+		}
+	}
+}
+
 func TestPlanThatNeverEmptiesIsAnError(t *testing.T) {
 	a, o := newLamp(newTree(t, "power", ".status"))
 	write(t, o.Tree, "power/1", "x!")

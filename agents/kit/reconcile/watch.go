@@ -21,10 +21,15 @@ import (
 // restarted, raises no event that a watch on its path would see.
 const pollInterval = time.Second
 
-// A watcher turns changes in the watched directories into keys; "" stands for
-// all of them, where events may have been lost.
+// A wakeUp names a key to run; "" stands for all of them, where events may have been lost.
+type wakeUp struct {
+	key          string
+	keepsBackoff bool
+}
+
+// A watcher turns changes in the watched directories into keys.
 type watcher struct {
-	keys    chan string
+	keys    chan wakeUp
 	root    string
 	watches []Watch
 	inputs  *inputs
@@ -47,7 +52,7 @@ func newWatcher(root string, watches []Watch, in *inputs, cache *fileCache, log 
 		return nil, err
 	}
 	w := &watcher{
-		keys:    make(chan string),
+		keys:    make(chan wakeUp),
 		root:    filepath.Clean(root),
 		inputs:  in,
 		cache:   cache,
@@ -110,10 +115,10 @@ func (w *watcher) run(ctx context.Context) {
 			w.dispatch(ctx, event)
 		case err := <-w.notify.Errors:
 			w.log.Warn("events lost, looking at everything", "err", err)
-			w.send(ctx, "")
+			w.send(ctx, wakeUp{})
 		case <-poll.C:
 			if w.refresh() {
-				w.send(ctx, "")
+				w.send(ctx, wakeUp{})
 			}
 		}
 	}
@@ -130,14 +135,15 @@ func (w *watcher) dispatch(ctx context.Context, event fsnotify.Event) {
 		return
 	}
 	w.cache.drop(path)
+	keepsBackoff := slices.ContainsFunc(w.watches, func(watch Watch) bool { return watch.KeepsBackoff && filepath.Clean(watch.Dir) == filepath.Dir(path) })
 	for _, key := range sortedKeys(append(keysNamedBy(w.watches, path), w.inputs.affected(path)...)) {
-		w.send(ctx, key)
+		w.send(ctx, wakeUp{key, keepsBackoff})
 	}
 }
 
-func (w *watcher) send(ctx context.Context, key string) {
+func (w *watcher) send(ctx context.Context, up wakeUp) {
 	select {
-	case w.keys <- key:
+	case w.keys <- up:
 	case <-ctx.Done():
 	}
 }
