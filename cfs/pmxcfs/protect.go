@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -20,10 +22,10 @@ func (d *daemon) protect(c *command.Command) string {
 	case strings.HasPrefix(c.Path, holding.Dir+"/"), strings.HasPrefix(c.To, holding.Dir+"/"):
 		return d.protectHolder(c)
 	case c.Op == command.Write:
-		return d.protectGuest(c.Path, c.Data)
+		return cmp.Or(d.protectStray(c.Path), d.protectGuest(c.Path, c.Data))
 	case c.Op == command.Rename:
 		if e, ok := d.tree.Lookup(c.Path); ok && !e.Dir && c.Path != corosync.File {
-			return d.protectGuest(c.To, e.Data)
+			return cmp.Or(d.protectStray(c.To), d.protectGuest(c.To, e.Data))
 		}
 		return d.protectCluster(c.Path)
 	case c.Op == command.Remove, c.Op == command.Rmdir:
@@ -66,4 +68,19 @@ func (d *daemon) protectGuest(path string, content []byte) string {
 		}
 	}
 	return ""
+}
+
+// protectStray refuses a container's file under the VMID of a VM that runs without its file, and the
+// other way round. No command could reach the running guest any more.
+func (d *daemon) protectStray(path string) string {
+	g, isGuest := layout.GuestOf(path)
+	if !isGuest {
+		return ""
+	}
+	record, _ := d.tree.Lookup(holding.Path(g.VMID))
+	held := holding.Parse(record.Data)
+	if _, exists := d.tree.Lookup(path); exists || !held.Runs() || held.Kind == g.Kind {
+		return ""
+	}
+	return fmt.Sprintf("a %s guest with VMID %d still runs on node %s; stop it first, or use another VMID", held.Kind, g.VMID, held.Node)
 }
