@@ -23,7 +23,9 @@ type Author struct {
 // Keep adds the entry for a guest whose file is about to be removed. The firewall file and the
 // memberships are only listed: they stay in place until Store.
 func (b Bin) Keep(g layout.Guest, config []byte, by Author) (Entry, error) {
-	return b.keep(g, config, by, func(*Entry) {})
+	return b.keep(g, config, by, func(e *Entry) {
+		e.Volumes = slices.Compact(slices.Sorted(slices.Values(append(e.Volumes, b.recordedVolumes(g.VMID)...))))
+	})
 }
 
 // KeepDestroyed is Keep for a task that destroys a guest, and that may change the entry before it
@@ -69,7 +71,9 @@ func (b Bin) keep(g layout.Guest, config []byte, by Author, change func(*Entry))
 // file that only reserved its VMID, nor after a task has added the entry itself.
 func (b Bin) NeedsEntry(g layout.Guest, config []byte) bool {
 	if c, _ := guest.Parse(g.Kind, g.VMID, string(config)); isPlaceholder(c) && c.Main.Has("lock") {
-		return false
+		if c.Main.Get("lock") == "destroyed" || len(b.recordedVolumes(g.VMID)) == 0 { // else an undo has brought back such a version
+			return false
+		}
 	}
 	all, _ := b.Entries(g.VMID) // then another one is added
 	return !slices.ContainsFunc(all, func(e Entry) bool { return e.Reason == Destroyed && e.State == InPlace })

@@ -13,6 +13,22 @@ import (
 // Of all versions of that file, also deleted ones, the one with the highest serial counts.
 func inventoryOf(vmid uint32) string { return fmt.Sprintf("priv/inventory/%d", vmid) }
 
+// recordedVolumes returns the volumes in a guest's record that are named after it. The record still
+// has those whose lines were removed while the agent could not list them as unused, as under a lock.
+func (b Bin) recordedVolumes(vmid uint32) (own []string) {
+	var record struct {
+		Volumes map[string]struct{ Borrowed bool }
+	}
+	text, _ := b.View.Read(inventoryOf(vmid))
+	_ = json.Unmarshal(text, &record) // a missing or damaged record counts as empty
+	for volume, v := range record.Volumes {
+		if OwnerOf(volume) == vmid && !v.Borrowed {
+			own = append(own, volume)
+		}
+	}
+	return own
+}
+
 // withNewSerial returns a record with a serial above its own and above all that were only counted up.
 func withNewSerial(record []byte, keepContent bool) []byte {
 	var fields map[string]json.RawMessage

@@ -1,0 +1,34 @@
+package trash
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"etcpve/cfs/layout"
+)
+
+func TestAnEntryListsVolumesThatHaveLeftALockedFile(t *testing.T) {
+	tree, g := t.TempDir(), layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}
+	if Dir(t.Context(), tree).NeedsEntry(g, []byte("lock: create\n")) {
+		t.Error("a file that only reserves its VMID needs an entry")
+	}
+	const record = `{"serial": 1, "volumes": {"local:100/vm-100-disk-0.raw": {"current": true}, "local:101/vm-101-disk-0.raw": {}}}`
+	path := filepath.Join(tree, inventoryOf(100))
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(record), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	bin := Dir(t.Context(), tree)
+	if undone, destroyed := bin.NeedsEntry(g, []byte("lock: create\n")), bin.NeedsEntry(g, []byte("lock: destroyed\n")); !undone || destroyed {
+		t.Errorf("an entry is needed after an undo: %t, after a destroy: %t; want true, false", undone, destroyed)
+	}
+	e, err := bin.Keep(g, []byte("lock: migrate\nscsi1: local:100/vm-100-disk-1.raw\n"), Author{Name: "root@pam", Time: time.Now()})
+	if want := []string{"local:100/vm-100-disk-0.raw", "local:100/vm-100-disk-1.raw"}; err != nil || !slices.Equal(e.Volumes, want) {
+		t.Errorf("got %q, %v, want %q", e.Volumes, err, want)
+	}
+}
