@@ -40,6 +40,9 @@ type File struct {
 // know how the task ended.
 func (f File) silenced() bool { return strings.HasPrefix(f.Status, unknown) }
 
+// IsUnfinished reports whether the task may still run, or has yet to be repaired.
+func (f File) IsUnfinished() bool { return f.Status == "" || f.silenced() }
+
 // Fine reports whether the task has done what it was asked for.
 func (f File) Fine() bool { return fine(f.Status) }
 

@@ -24,6 +24,7 @@ import (
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/view"
@@ -230,6 +231,7 @@ func obstacle(v *view.View, g layout.Guest) string {
 type observed struct {
 	Local
 	taskAtWork bool // a task works on the guest's volumes
+	abandoned  bool // its process waits for a migration that no task receives any more
 	renaming   bool // the file system has just announced a rename of the guest's file
 	restarting bool // a failed migration has just asked for the guest to be started again
 	moving     bool // a migration that the keeper has asked for is under way
@@ -250,6 +252,7 @@ func (k *Keeper) Observe(_ context.Context, _ string, d desired) (o observed, er
 	}
 	o.Busy = o.Busy || working
 	o.taskAtWork = k.files.StartDeferred(d.vmid)
+	o.abandoned = o.Alive && o.Arriving && d.record.IsElsewhere(k.files.Node) && !k.isReceiving(d.vmid)
 	if r := d.record; r.Leaving || r.State == holding.Restart {
 		if info, err := os.Stat(filepath.Join(k.files.Tree, holding.Path(d.vmid))); err == nil {
 			age := time.Since(info.ModTime()).Abs()
@@ -258,6 +261,14 @@ func (k *Keeper) Observe(_ context.Context, _ string, d desired) (o observed, er
 	}
 	o.moving, o.due = k.attemptState(d)
 	return o, nil
+}
+
+// isReceiving reports whether this node may have an unfinished task that receives a guest.
+func (k *Keeper) isReceiving(vmid uint32) bool {
+	all, err := task.Recent(k.files.Tree, k.files.Node)
+	return err != nil || slices.ContainsFunc(all, func(f task.File) bool {
+		return f.IsUnfinished() && f.UPID.Type == guest.TaskType(k.files.Kind, "tunnel") && f.UPID.ID == fmt.Sprint(vmid)
+	})
 }
 
 // An action is one step about one guest.

@@ -45,7 +45,7 @@ func nextVerb(node string, d desired, o observed) verb {
 // be a stale one from a restored database, so that node is asked first.
 func rivalVerb(node string, d desired, o observed) verb {
 	switch r := d.record; {
-	case !o.Alive || o.Arriving || o.taskAtWork:
+	case !o.Alive || o.Arriving && !o.abandoned || o.taskAtWork:
 		return ""
 	case !d.home || r.Rival == node && r.Confirmed:
 		return yield

@@ -47,6 +47,7 @@ func TestNextVerb(t *testing.T) {
 
 		{"held elsewhere", desired{record: theirs, home: true}, observed{}, ""},
 		{"incoming migration", desired{record: theirs}, arriving, ""},
+		{"abandoned migration", desired{record: theirs}, observed{Local: arriving.Local, abandoned: true}, yield},
 		{"outgoing migration", desired{record: theirs}, observed{Local: Local{Alive: true}, taskAtWork: true}, ""},
 		{"taken over", desired{record: theirs}, alive, yield},
 		{"record may be stale", desired{record: theirs, home: true}, alive, challenge},
