@@ -40,19 +40,15 @@ func (c Catalog) For(vmid uint32) Catalog {
 	return c
 }
 
-// trustedAge is how long the resolution of another guest's volume is trusted before data is destroyed.
-const trustedAge = time.Second
-
 func (c Catalog) usageNow(ctx context.Context, volume string, act Act) (usage, error) {
 	x, err := inventory.Current(c.Tree)
 	if err != nil {
 		return usage{}, err
 	}
-	var notBefore time.Time
 	if act >= RollBack {
-		notBefore = time.Now().Add(-trustedAge)
+		return c.settledUsage(ctx, x, volume, forDestroy)
 	}
-	return c.settledUsage(ctx, x, volume, notBefore)
+	return c.settledUsage(ctx, x, volume, forUse)
 }
 
 // A guest's status and holder record say "stopped" a moment after its stop has returned.
@@ -62,13 +58,13 @@ const (
 )
 
 // settledUsage is usageOf, but waits for guests that have the volume open and are told to stop.
-func (c Catalog) settledUsage(ctx context.Context, x *inventory.Index, volume string, notBefore time.Time) (usage, error) {
+func (c Catalog) settledUsage(ctx context.Context, x *inventory.Index, volume string, rigor rigor) (usage, error) {
 	isStopping := func(g opener) bool {
 		state, _ := view.Dir(c.Tree).Power(g.VMID) // if it is unreadable, nothing is waited for
 		return state == "stopped" && !g.shares && g.VMID != c.Guest
 	}
 	for late := time.After(stopWait); ; {
-		u, err := c.usageOf(ctx, x, volume, notBefore)
+		u, err := c.usageOf(ctx, x, volume, rigor)
 		if err != nil || !slices.ContainsFunc(u.open, isStopping) {
 			return u, err
 		}
@@ -199,11 +195,11 @@ func (c Catalog) CheckDrives(ctx context.Context, config *guest.Config, exact bo
 		if err != nil {
 			return nil, err
 		}
-		find := c.For(config.VMID).usageOf
+		find, rigor := c.For(config.VMID).usageOf, forStatus
 		if exact {
-			find = c.For(config.VMID).settledUsage
+			find, rigor = c.For(config.VMID).settledUsage, forUse
 		}
-		u, err := find(ctx, x, m.Volume, time.Time{})
+		u, err := find(ctx, x, m.Volume, rigor)
 		if err != nil {
 			return nil, err
 		}
@@ -232,7 +228,7 @@ func (c Catalog) Users(ctx context.Context, volume string) (Users, error) {
 	if err != nil {
 		return Users{}, err
 	}
-	u, err := c.usageOf(ctx, x, volume, time.Now().Add(-trustedAge))
+	u, err := c.usageOf(ctx, x, volume, forDestroy)
 	owner, _ := u.owner(c.Tree)
 	all := Users{Owner: owner.Guest, Others: len(u.open) > 0}
 	for _, g := range u.named {

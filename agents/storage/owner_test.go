@@ -71,6 +71,7 @@ func TestWhoMayDoWhatToAVolume(t *testing.T) {
 		{"a renamed file", files{vm1: has}, 101, disk, "WGRD"},
 		{"a stray has it open", files{vm1: has, ".holders/100": runs}, 101, disk, "----"},
 		{"a stray with another VMID has it open", files{".holders/102": runs}, 0, disk, "WGR-"},
+		{"the owner, while a copy without a file has it open", files{vm0: has, ".holders/102": runs}, 100, disk, "----"},
 		{"the operator and a disk", files{vm0: has}, 0, disk, "WGR-"},
 		{"the operator and a snapshot's disk", files{vm0: "unused0: " + disk + "\n[s1]\n" + has}, 0, disk, "WGR-"},
 		{"the operator and an unused volume", files{vm0: "unused0: " + disk}, 0, disk, "WGRD"},

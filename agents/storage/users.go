@@ -67,12 +67,28 @@ func (m matcher) matches(ctx context.Context, node, volume string) bool {
 	return same(t)
 }
 
-// usageOf finds the guests that name a volume or have it open. Other guests' volumes are resolved
-// again if that was done before a time. The guest c.Guest does not count as having it open on this node.
-func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string, notBefore time.Time) (u usage, err error) {
+// A rigor says how hard usageOf looks.
+type rigor int
+
+const (
+	forStatus  rigor = iota // at the guests whose files or records name the volume
+	forUse                  // also at the holder records of all running guests, whose files may be gone
+	forDestroy              // and other guests' volumes are resolved again
+)
+
+// trustedAge is how long the list of holder records and the resolution of another guest's volume are trusted.
+const trustedAge = time.Second
+
+// usageOf finds the guests that name a volume or have it open. The guest c.Guest does not count as
+// having it open on this node.
+func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string, rigor rigor) (u usage, err error) {
 	var held map[uint32]holders.Record
-	if !notBefore.IsZero() { // data is about to be destroyed
-		if held, err = inventory.Holders(c.Tree, notBefore); err != nil {
+	var notBefore time.Time
+	if rigor == forDestroy {
+		notBefore = time.Now().Add(-trustedAge)
+	}
+	if rigor >= forUse {
+		if held, err = inventory.Holders(c.Tree, time.Now().Add(-trustedAge)); err != nil {
 			return u, err
 		}
 	}

@@ -119,7 +119,7 @@ func (n *scene) drop(kind string, vmid uint32, params ...string) {
 	for i := 0; i+1 < len(params); i += 2 {
 		r.Params[params[i]] = params[i+1]
 	}
-	name := fmt.Sprint("wish-", time.Now().UnixNano()) // the same request under the same name would run once
+	name := fmt.Sprint("wish-", time.Now().UnixNano())                                         // the same request under the same name would run once
 	n.must(draft.Save(filepath.Join(n.Tree, task.Dir("n1"), name), []byte(r.String()), 0o640)) // whole, or the agent could claim it empty
 }
 
