@@ -77,7 +77,7 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 		if a.follow(&log, f); f.Name != "" {
 			missed = 0
 		}
-		if f.Status != "" && !f.silenced() {
+		if !f.IsUnfinished() {
 			a.rest(ctx, &log)
 		}
 		wait := nextLook(time.Since(asked), time.Since(looked))

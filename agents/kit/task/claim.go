@@ -80,7 +80,7 @@ func Release(tree string, nodes []string, is func(thing string) bool) error {
 			return err
 		}
 		for _, f := range all {
-			if f.Status != "" && !f.silenced() {
+			if !f.IsUnfinished() {
 				continue // nobody cleans up after it any more
 			}
 			for thing := range f.Request.claims() {

@@ -19,7 +19,7 @@ func AwaitEarlier(ctx context.Context, tree, name string) error {
 		all, err := Recent(tree, own.Node)
 		if err != nil || !slices.ContainsFunc(all, func(f File) bool {
 			earlier := cmp.Or(cmp.Compare(f.UPID.StartTime, own.StartTime), cmp.Compare(f.UPID.PStart, own.PStart), cmp.Compare(f.UPID.PID, own.PID)) < 0
-			return earlier && f.UPID.Type == own.Type && f.UPID.ID == own.ID && (f.Status == "" || f.silenced())
+			return earlier && f.UPID.Type == own.Type && f.UPID.ID == own.ID && f.IsUnfinished()
 		}) {
 			return err
 		}

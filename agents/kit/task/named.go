@@ -146,7 +146,7 @@ func (a *Agent) sameRequest(request, task File) bool {
 // or after another task has undone its work.
 func (a *Agent) savedOnPurpose(task File, saves []save, all []File) bool {
 	saves = slices.DeleteFunc(slices.Clone(saves), func(s save) bool { return s.version <= task.saved })
-	if len(saves) == 0 || task.Status == "" || task.silenced() {
+	if len(saves) == 0 || task.IsUnfinished() {
 		return false
 	}
 	pause := repeatAfter
@@ -277,7 +277,7 @@ func (a *Agent) reportNamed(f File, s State) reconcile.Report {
 		return r
 	}
 	r.Lines = []reconcile.Line{{Key: "upid", Value: task.Name}}
-	if task.Status == "" || task.silenced() {
+	if task.IsUnfinished() {
 		r.Pending = []reconcile.Pending{{Key: "task", Reason: "running"}}
 		r.Again = min(max(askPoll, s.Now.Sub(time.Unix(task.UPID.StartTime, 0))/10), 2*time.Second)
 	} else {

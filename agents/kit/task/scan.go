@@ -43,7 +43,7 @@ func scan(dir string) ([]File, error) {
 			}
 			f = parseFile(e.Name(), string(text))
 		}
-		if all = append(all, f); f.UPID.Type != "" && f.Status != "" && !f.silenced() {
+		if all = append(all, f); f.UPID.Type != "" && !f.IsUnfinished() {
 			ended[f.Name] = f
 		}
 	}

@@ -230,7 +230,7 @@ func (a *Agent) Plan(f File, s State) []Action {
 		return nil
 	case f.isNamed():
 		return a.planNamed(f, s)
-	case f.Status != "" && !f.silenced():
+	case !f.IsUnfinished():
 		if s.Now.Sub(s.Written) >= keepEnded && !s.isResult {
 			return []Action{{Step: Remove, File: f}}
 		}
