@@ -1,0 +1,210 @@
+package treesync
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/aymanbagabas/go-udiff"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// A Change creates, replaces, moves or removes one file of the tree.
+type Change struct {
+	Path string
+	Old  []byte // nil if the file is created
+	New  []byte // nil if the file is removed
+	From string // the current path of a guest that moves to Path
+	// Conflict says that the change replaces a local edit of the same lines. It needs Options.Base.
+	Conflict bool
+}
+
+// Options say what happens to the parts of the tree that the source does not have.
+type Options struct {
+	// Base is the version of the source that was applied before. If it is not nil, only the
+	// differences between it and the source are applied, so local edits of other lines stay. A file
+	// that has left the source is removed, and a guest that the source has moved is moved.
+	Base Files
+	// Prune removes all configuration files that the source lacks, except for power files of guests that stay.
+	Prune bool
+}
+
+// Batch returns the new content of each changed path, which is nil for a removed file.
+func Batch(changes []Change) map[string][]byte {
+	files := map[string][]byte{}
+	for _, c := range changes {
+		if c.From != "" {
+			files[c.From] = nil
+		}
+		files[c.Path] = c.New
+	}
+	return files
+}
+
+// A comparison holds the three versions of the files.
+type comparison struct {
+	tree                           *view.View
+	source, base                   Files
+	inTree, inSource, guestsOfBase map[uint32]layout.Guest
+}
+
+func newComparison(tree fs.FS, source, base Files) (*comparison, error) {
+	c := &comparison{tree: view.New(tree), source: source, base: base, inTree: map[uint32]layout.Guest{}, inSource: guestsOf(source), guestsOfBase: guestsOf(base)}
+	guests, err := c.tree.Guests()
+	for _, g := range guests {
+		c.inTree[g.VMID] = g
+	}
+	return c, err
+}
+
+// current returns the content of a file of the tree, and nil if there is none.
+func (c *comparison) current(path string) ([]byte, error) {
+	content, err := c.tree.Read(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return append([]byte{}, content...), err
+}
+
+// Changes returns the changes that bring a tree to the state of a source, sorted by path. Files
+// with syntax errors give a *refs.RefusedError. References between files are not checked.
+func Changes(tree fs.FS, source Files, o Options) (changes []Change, err error) {
+	paths := slices.DeleteFunc(source.Paths(), func(path string) bool {
+		return !IsConfig(path) || o.Base[path] != nil && bytes.Equal(o.Base[path], source[path])
+	})
+	if err := check(source, paths); err != nil {
+		return nil, err
+	}
+	c, err := newComparison(tree, source, o.Base)
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range paths {
+		change, err := c.update(path)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		if change.From != "" || change.Old == nil || !bytes.Equal(change.Old, change.New) {
+			changes = append(changes, change)
+		}
+	}
+	removable := o.Base
+	if o.Prune {
+		if removable, _, err = Read(tree); err != nil {
+			return nil, err
+		}
+	}
+	removals, err := c.removals(removable, o.Prune)
+	changes = append(changes, removals...)
+	slices.SortFunc(changes, func(a, b Change) int { return cmp.Compare(a.Path, b.Path) })
+	return changes, err
+}
+
+// removals removes those of some files that the source lacks.
+func (c *comparison) removals(files Files, prune bool) (changes []Change, err error) {
+	for _, path := range files.Paths() {
+		if c.source[path] != nil || !IsConfig(path) {
+			continue
+		}
+		if vmid, isPower := layout.PowerOf(path); isPower && prune && c.inSource[vmid].VMID != 0 && c.base[path] == nil {
+			continue
+		}
+		if g, isGuest := layout.GuestOf(path); isGuest {
+			if c.inSource[g.VMID].VMID != 0 || c.inTree[g.VMID].Kind != g.Kind {
+				continue
+			}
+			path = c.inTree[g.VMID].Path()
+		}
+		old, err := c.current(path)
+		if err != nil {
+			return nil, err
+		}
+		if old != nil {
+			changes = append(changes, Change{Path: path, Old: old})
+		}
+	}
+	return changes, nil
+}
+
+// update returns the change for one file of the source. Old and New are equal if there is none.
+func (c *comparison) update(path string) (change Change, err error) {
+	if g, isGuest := layout.GuestOf(path); isGuest {
+		return c.updateGuest(g)
+	}
+	change = Change{Path: path, New: c.source[path]}
+	if change.Old, err = c.current(path); err != nil || change.Old == nil {
+		return change, err
+	}
+	if isSame(path, change.Old, change.New) {
+		change.New = change.Old
+		return change, nil
+	}
+	if base := c.base[path]; base != nil && !isSame(path, change.Old, base) {
+		merged, ok := mergeLines(base, withoutSecrets(path, change.Old), change.New)
+		if refused, _ := format.Check(path, merged); ok && refused == nil {
+			change.New = merged
+		} else {
+			change.Conflict = true
+		}
+	}
+	change.New = withSecrets(path, change.New, change.Old)
+	return change, nil
+}
+
+// isSame reports whether a file of the tree that is not a guest's says what its copy says.
+func isSame(path string, current, copied []byte) bool {
+	if _, isPower := layout.PowerOf(path); isPower {
+		return format.PowerState(string(current)) == format.PowerState(string(copied))
+	}
+	return bytes.Equal(current, copied) || bytes.Equal(withoutSecrets(path, current), copied) || bytes.Equal(current, withSecrets(path, copied, current))
+}
+
+// mergeLines applies two sets of edits to a common base. It returns false if they overlap.
+func mergeLines(base, ours, theirs []byte) ([]byte, bool) {
+	edits, ok := udiff.Merge(udiff.Lines(string(base), string(ours)), udiff.Lines(string(base), string(theirs)))
+	if !ok {
+		return nil, false
+	}
+	merged, err := udiff.Apply(string(base), edits)
+	return []byte(merged), err == nil
+}
+
+// LocalChanges returns the changes that bring a source to the state of a tree, sorted by path: the
+// reverse of Changes. Paths and Old are those of the source. A guest's file keeps its lines where
+// the tree only has what agents have filled in. Power files that the source lacks are left out.
+func LocalChanges(tree fs.FS, source Files) (changes []Change, err error) {
+	files, _, err := Read(tree)
+	if err != nil {
+		return nil, err
+	}
+	c := &comparison{tree: view.New(tree), source: source, inTree: guestsOf(files), inSource: guestsOf(source)}
+	for path, old := range source {
+		change := Change{Path: path, Old: old}
+		if g, isGuest := layout.GuestOf(path); isGuest && c.inTree[g.VMID].Kind == g.Kind {
+			if change.New, err = c.adoptGuest(g, files[c.inTree[g.VMID].Path()]); err != nil {
+				return nil, fmt.Errorf("%s: %w", path, err)
+			}
+		} else if current := files[path]; current != nil && isSame(path, current, old) {
+			continue
+		} else if current != nil {
+			change.New = withSecrets(path, withoutSecrets(path, current), old)
+		}
+		if change.New == nil || !bytes.Equal(old, change.New) {
+			changes = append(changes, change)
+		}
+	}
+	for path, content := range files {
+		g, isGuest := layout.GuestOf(path)
+		if _, isPower := layout.PowerOf(path); source[path] == nil && !isPower && !(isGuest && c.inSource[g.VMID].Kind == g.Kind) {
+			changes = append(changes, Change{Path: path, New: exported(path, content)})
+		}
+	}
+	slices.SortFunc(changes, func(a, b Change) int { return cmp.Compare(a.Path, b.Path) })
+	return changes, nil
+}

@@ -1,0 +1,148 @@
+// Package treesync compares the configuration tree with a copy of it that is kept elsewhere, such
+// as a directory or a git commit, and computes the changes between them.
+//
+// Values that agents fill in are no difference and are never dropped: volume names, MAC addresses,
+// UUIDs, locks, unused volumes, snapshots, and the node that a guest was moved to. The package
+// only reads; its callers commit the changes.
+package treesync
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/layout"
+)
+
+// Files are the contents of configuration files by path. An empty file is []byte{}, not nil.
+type Files map[string][]byte
+
+// Paths returns the sorted paths.
+func (f Files) Paths() []string { return slices.Sorted(maps.Keys(f)) }
+
+// notConfig are files with a format that a copy of the tree must not change: the membership of
+// the cluster, and the settings that say which copy is trusted.
+var notConfig = []string{corosync.File, corosync.File + ".new", "gitops.cfg"}
+
+// IsConfig reports whether a path is configuration: a file with a format that is neither a secret
+// nor state that the cluster keeps for itself.
+func IsConfig(path string) bool {
+	_, listed := format.FileOf(path)
+	_, name := layout.Split(path)
+	return listed && !layout.IsPrivate(path) && !layout.IsTask(path) && !layout.IsTemporary(name) && !slices.Contains(notConfig, path)
+}
+
+// mayHoldConfig reports whether a configuration file can be somewhere below a directory.
+func mayHoldConfig(dir string) bool {
+	elements := strings.Split(dir, "/")
+	if layout.IsPrivate(dir) || layout.IsTask(dir+"/x") {
+		return false
+	}
+	return slices.ContainsFunc(format.Files(), func(f *format.File) bool {
+		pattern := strings.Split(f.Pattern, "/")
+		return len(pattern) > len(elements) && slices.EqualFunc(pattern[:len(elements)], elements, func(p, e string) bool { return p == e || p == "{node}" })
+	})
+}
+
+// Read returns the configuration files of a directory tree. Ignored lists the other files and
+// directories, except for those whose names start with a dot.
+func Read(source fs.FS) (files Files, ignored []string, err error) {
+	files, total := Files{}, 0
+	err = fs.WalkDir(source, ".", func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case path != "." && errors.Is(err, fs.ErrNotExist):
+			return nil
+		case err != nil || path == "." || entry.IsDir() && mayHoldConfig(path):
+			return err
+		case entry.Type()&fs.ModeSymlink != 0 && mayHoldConfig(path), IsConfig(path) && !entry.Type().IsRegular():
+			return fmt.Errorf("%s: must not be a symbolic link, a submodule or another special file", path)
+		case !IsConfig(path):
+			if !strings.HasPrefix(entry.Name(), ".") {
+				ignored = append(ignored, path)
+			}
+			if entry.IsDir() {
+				return fs.SkipDir
+			}
+			return nil
+		}
+		content, err := readLimited(source, path, entry)
+		if errors.Is(err, fs.ErrNotExist) { // it was removed from the mount meanwhile
+			return nil
+		}
+		if total += len(content); total > layout.MaxTotal {
+			return fmt.Errorf("the files are larger than the limit of %d MiB for the whole tree", layout.MaxTotal>>20)
+		}
+		files[path] = content
+		return err
+	})
+	return files, ignored, err
+}
+
+func readLimited(source fs.FS, path string, entry fs.DirEntry) ([]byte, error) {
+	info, err := entry.Info()
+	if err != nil {
+		return nil, err
+	}
+	if info.Size() > layout.MaxFile {
+		return nil, fmt.Errorf("%s: larger than the limit of %d MiB for one file", path, layout.MaxFile>>20)
+	}
+	content, err := fs.ReadFile(source, path)
+	return append([]byte{}, content...), err
+}
+
+// Export returns the configuration files of a tree as they are kept in a copy: without passwords,
+// and guests without locks, unused volumes and snapshots, with their pending changes applied.
+func Export(tree fs.FS) (Files, error) {
+	files, _, err := Read(tree)
+	for path, content := range files {
+		files[path] = exported(path, content)
+	}
+	return files, err
+}
+
+func exported(path string, content []byte) []byte {
+	if g, isGuest := layout.GuestOf(path); isGuest {
+		return exportGuest(g, content)
+	}
+	return withoutSecrets(path, content)
+}
+
+// check refuses files that the mount would refuse, and two files for one VMID.
+func check(files Files, paths []string) error {
+	var problems []text.Error
+	for _, path := range paths {
+		refused, _ := format.Check(path, files[path])
+		problems = append(problems, refused...)
+	}
+	first := map[uint32]string{}
+	for _, path := range files.Paths() {
+		if g, isGuest := layout.GuestOf(path); isGuest {
+			if other, taken := first[g.VMID]; taken {
+				problems = append(problems, text.Error{File: path, Message: fmt.Sprintf("VMID %d is also used by %s", g.VMID, other)})
+			}
+			first[g.VMID] = path
+		}
+	}
+	if problems != nil {
+		return &refs.RefusedError{Problems: problems}
+	}
+	return nil
+}
+
+// guestsOf returns the guests among some files, by VMID.
+func guestsOf(files Files) map[uint32]layout.Guest {
+	all := map[uint32]layout.Guest{}
+	for path := range files {
+		if g, isGuest := layout.GuestOf(path); isGuest {
+			all[g.VMID] = g
+		}
+	}
+	return all
+}

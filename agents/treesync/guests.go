@@ -1,0 +1,211 @@
+package treesync
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+
+	"etcpve/agents/guest/tracker"
+	"etcpve/agents/kit/inventory"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/secret"
+	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/layout"
+)
+
+// isState reports whether a key of a guest is written by agents alone.
+func isState(key string) bool {
+	series, _, _ := config.Series(key)
+	return key == "lock" || series == "unused" || slices.Contains(tasks.KeptKeys, key)
+}
+
+// isKeptIfAbsent reports whether a key keeps its value when the source does not set it: a
+// password, or what the agent has found in a container's template.
+func isKeptIfAbsent(kind layout.Kind, key string) bool {
+	return secret.IsKey(key) || kind == layout.LXC && (key == "arch" || key == "ostype")
+}
+
+func parseGuest(g layout.Guest, content []byte) *config.Config {
+	c, _ := config.Parse(g.Kind, g.VMID, string(content)) // the syntax is checked elsewhere
+	return c
+}
+
+// settingsOf returns the settings that users have given a guest, with its pending changes applied.
+func settingsOf(c *config.Config) *config.Section {
+	s := c.Main.Clone()
+	s.Delete(slices.Collect(maps.Keys(c.Pending.Deletions()))...)
+	for _, key := range keysOf(c.Pending) {
+		s.Set(key, c.Pending.Get(key))
+	}
+	s.Delete(slices.DeleteFunc(s.Keys(), func(key string) bool { return key != "delete" && !isState(key) })...)
+	return s
+}
+
+// keysOf returns the sorted keys that any of some sections has, including the description.
+func keysOf(sections ...*config.Section) (keys []string) {
+	for _, s := range sections {
+		if keys = append(keys, s.Keys()...); s.Has("description") {
+			keys = append(keys, "description")
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// A liveGuest is a guest of the tree.
+type liveGuest struct {
+	*config.Config
+	settings *config.Section
+	record   inventory.Record
+}
+
+func (c *comparison) loadGuest(g layout.Guest, content []byte) (l liveGuest, err error) {
+	l.Config = parseGuest(g, content)
+	l.settings = settingsOf(l.Config)
+	if l.record, err = inventory.Read(c.tree, g.VMID); errors.Is(err, fs.ErrPermission) {
+		err = nil // only root reads records; the file alone names the volumes that are in use
+	}
+	return l, err
+}
+
+// completed returns the settings that the guest would have after a file was saved over its own.
+func (l liveGuest) completed(content []byte) *config.Section {
+	file := parseGuest(layout.Guest{VMID: l.VMID, Kind: l.Kind}, content)
+	file.Main = settingsOf(file)
+	s := tracker.Predict(file, l.Config, l.record)
+	for _, key := range l.settings.Keys() {
+		if isKeptIfAbsent(l.Kind, key) && !s.Has(key) {
+			s.Set(key, l.settings.Get(key))
+		}
+	}
+	for _, v := range config.Volumes(l.Kind, s) { // a volume never shrinks
+		now, err := config.ParseVolume(l.Kind, v.Key, l.settings.Get(v.Key))
+		if err != nil || now.Volume != v.Volume || v.Options["size"] == now.Options["size"] {
+			continue
+		}
+		wanted, _ := schema.ParseSize(v.Options["size"])
+		if has, _ := schema.ParseSize(now.Options["size"]); wanted <= has {
+			if v.Options["size"] = now.Options["size"]; has == 0 {
+				delete(v.Options, "size")
+			}
+			s.Set(v.Key, v.String())
+		}
+	}
+	return s
+}
+
+// agree reports whether two sections say the same about a key, in whatever order of options.
+func (l liveGuest) agree(a, b *config.Section, key string) bool {
+	if a.Has(key) != b.Has(key) || a.Get(key) == b.Get(key) {
+		return a.Has(key) == b.Has(key)
+	}
+	x, errX := a.Values(l.Kind, key)
+	y, errY := b.Values(l.Kind, key)
+	if series, _, _ := config.Series(key); series == "net" && l.Kind == layout.LXC {
+		delete(x, "type") // it can only be veth, and the agent adds it
+		delete(y, "type")
+	}
+	return errX == nil && errY == nil && x != nil && maps.Equal(x, y)
+}
+
+func copyKey(to, from *config.Section, key string) {
+	if to.Delete(key); from.Has(key) {
+		to.Set(key, from.Get(key))
+	}
+}
+
+// updateGuest returns the change for a guest of the source, on whichever node the tree has it.
+func (c *comparison) updateGuest(g layout.Guest) (change Change, err error) {
+	source := c.source[g.Path()]
+	at, exists := c.inTree[g.VMID]
+	if !exists {
+		change = Change{Path: g.Path(), New: source}
+		if file := parseGuest(g, source); file.Main.Has("lock") {
+			file.Main.Delete("lock")
+			change.New, err = updateText(source, file)
+		}
+		return change, err
+	}
+	if at.Kind != g.Kind {
+		return change, fmt.Errorf("VMID %d is used by %s", g.VMID, at.Path())
+	}
+	change.Path = at.Path()
+	if change.Old, err = c.current(at.Path()); err != nil || change.Old == nil {
+		return change, errors.Join(err, fmt.Errorf("cannot read %s; the guest may just have been moved", at.Path()))
+	}
+	l, err := c.loadGuest(at, change.Old)
+	if err != nil {
+		return change, err
+	}
+	base := l.settings
+	if was, known := c.guestsOfBase[g.VMID]; known && was.Kind == g.Kind {
+		base = l.completed(c.base[was.Path()])
+		if was.Node != g.Node && at.Node != g.Node {
+			change.From, change.Path = at.Path(), g.Path()
+		}
+	}
+	edited, conflict := l.apply(base, l.completed(source))
+	if change.New, change.Conflict = change.Old, conflict; edited {
+		change.New, err = updateText(change.Old, l.Config)
+	}
+	return change, err
+}
+
+// apply gives the guest the settings in which wanted differs from base.
+func (l liveGuest) apply(base, wanted *config.Section) (edited, conflict bool) {
+	for _, key := range keysOf(base, wanted) {
+		if l.agree(base, wanted, key) || l.agree(l.settings, wanted, key) {
+			continue
+		}
+		edited, conflict = true, conflict || !l.agree(l.settings, base, key)
+		copyKey(l.Main, wanted, key)
+		l.Pending.Delete(key)
+		l.Pending.DropDeletion(key)
+	}
+	if !slices.Equal(base.Raw, wanted.Raw) && !slices.Equal(l.Main.Raw, wanted.Raw) {
+		edited, conflict = true, conflict || !slices.Equal(l.Main.Raw, base.Raw)
+		l.Main.Raw = wanted.Raw
+	}
+	return edited, conflict
+}
+
+// adoptGuest returns the source's file of a guest with the settings that were changed in the tree.
+func (c *comparison) adoptGuest(g layout.Guest, current []byte) ([]byte, error) {
+	source := c.source[g.Path()]
+	l, err := c.loadGuest(g, current)
+	if err != nil {
+		return nil, err
+	}
+	file, wanted, edited := parseGuest(g, source), l.completed(source), false
+	for _, key := range keysOf(l.settings, wanted) {
+		if !l.agree(l.settings, wanted, key) && !secret.IsKey(key) {
+			copyKey(file.Main, l.settings, key)
+			file.Pending.Delete(key)
+			file.Pending.DropDeletion(key)
+			edited = true
+		}
+	}
+	if !slices.Equal(l.Main.Raw, wanted.Raw) {
+		file.Main.Raw, edited = l.Main.Raw, true
+	}
+	if !edited {
+		return source, nil
+	}
+	return updateText(source, file)
+}
+
+func updateText(content []byte, c *config.Config) ([]byte, error) {
+	text, err := config.Update(string(content), c)
+	return []byte(text), err
+}
+
+func exportGuest(g layout.Guest, content []byte) []byte {
+	c, out := parseGuest(g, content), config.New(g.Kind, g.VMID)
+	out.Main = settingsOf(c)
+	copyKey(out.Main, c.Main, "meta") // it selects the machine version of a VM that is created from the copy
+	out.Main.Delete(slices.DeleteFunc(out.Main.Keys(), func(key string) bool { return !secret.IsKey(key) })...)
+	return []byte(out.Text())
+}
