@@ -1,0 +1,131 @@
+package tx
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
+)
+
+// Put writes and removes files in the transaction, and creates the directories that they need.
+func (t *Transaction) Put(files map[string][]byte) error {
+	expect := t.expect
+	t.expect = nil
+	if err := cmp.Or(checkPaths(files), checkPaths(expect), compare(t.Dir, expect)); err != nil {
+		return err
+	}
+	// A file that is written back as it was read takes part in the check for conflicts.
+	all := map[string][]byte{}
+	maps.Copy(all, expect)
+	maps.Copy(all, files)
+	for _, path := range slices.Sorted(maps.Keys(all)) {
+		read, isExpected := expect[path]
+		err := put(filepath.Join(t.Dir, path), all[path], isExpected && read == nil)
+		switch {
+		case errors.Is(err, fs.ErrExist), errors.Is(err, fs.ErrNotExist) && read != nil:
+			return fmt.Errorf("%s: %w", path, ErrConflict)
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			return t.explain(err)
+		}
+	}
+	return nil
+}
+
+// put writes or removes one file. If isNew, it must not exist yet.
+func put(name string, content []byte, isNew bool) error {
+	if content == nil && !isNew {
+		return os.Remove(name)
+	}
+	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+	if isNew {
+		flags |= os.O_EXCL
+	}
+	f, err := os.OpenFile(name, flags, 0o640)
+	if errors.Is(err, fs.ErrNotExist) && content != nil {
+		if err = os.MkdirAll(filepath.Dir(name), 0o755); err == nil {
+			f, err = os.OpenFile(name, flags, 0o640)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err = errors.Join(err, f.Close()); err == nil && content == nil {
+		err = os.Remove(name)
+	}
+	return err
+}
+
+// checkPaths refuses paths outside the tree, and names that a commit would leave out.
+func checkPaths(files map[string][]byte) error {
+	for path := range files {
+		dir, name := layout.Split(path)
+		if !fs.ValidPath(path) || dir == "" && name[0] == '.' || layout.IsTemporary(name) {
+			return &failure{fmt.Sprintf("%q is not the path of a file in the tree", path), []error{ErrRefused}}
+		}
+	}
+	return nil
+}
+
+// compare returns an ErrConflict for each file that has not the expected content.
+func compare(dir string, expect map[string][]byte) (conflicts error) {
+	for _, path := range slices.Sorted(maps.Keys(expect)) {
+		now, err := os.ReadFile(filepath.Join(dir, path))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if want := expect[path]; (err == nil) != (want != nil) || !bytes.Equal(now, want) {
+			conflicts = errors.Join(conflicts, fmt.Errorf("%s: %w", path, ErrConflict))
+		}
+	}
+	return conflicts
+}
+
+// saveSingly is a commit without a transaction. It stops at the first file that fails.
+func saveSingly(ctx context.Context, tree string, files, expect map[string][]byte) error {
+	if err := cmp.Or(checkPaths(files), checkPaths(expect), compare(tree, expect)); err != nil {
+		return err
+	}
+	// Removals free VMIDs, and a power file needs its guest, which sorts before it.
+	paths := slices.Sorted(maps.Keys(files))
+	slices.SortStableFunc(paths, func(a, b string) int { return min(len(files[a]), 1) - min(len(files[b]), 1) })
+	for _, path := range paths {
+		read, isExpected := expect[path]
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		err := saveOne(filepath.Join(tree, path), files[path], read, isExpected, os.FileMode(layout.Mode(path, false)))
+		if errors.Is(err, draft.ErrChanged) {
+			return fmt.Errorf("%s: %w", path, ErrConflict)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func saveOne(name string, content, read []byte, isExpected bool, mode os.FileMode) error {
+	if content == nil {
+		if err := os.Remove(name); !errors.Is(err, fs.ErrNotExist) {
+			return draft.Explain(err)
+		}
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		return draft.Explain(err)
+	}
+	if isExpected {
+		return draft.SaveOver(name, read, content, mode)
+	}
+	return draft.Save(name, content, mode)
+}
