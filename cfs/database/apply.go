@@ -14,6 +14,7 @@ type dirty struct {
 	bytes   int       // of changed content, counting each save
 	entries map[uint64]struct{}
 	history []record
+	journal []Edit
 	bases   []base
 	recent  []tree.Remembered
 	moved   bool // applied has moved, perhaps without any other effect
@@ -105,6 +106,7 @@ func (d *Database) remember(x *tree.Txn, entries []command.Entry) {
 // note adds the changes of one command to the history.
 func (d *Database) note(changes []tree.Change) {
 	for _, c := range changes {
+		d.noteEdits(c)
 		if c.Dir || c.Kind == tree.Touched {
 			continue
 		}

@@ -96,6 +96,8 @@ type Database struct {
 	markLost bool       // and it was said
 	forgot   command.Forgotten
 
+	reach reach // guarded by flushing
+
 	reading sync.Mutex // guards r
 	r       *conn
 

@@ -70,7 +70,7 @@ func (d *Database) writeBatch(b batch) error {
 	if err := d.w.transaction(func() error { return d.write(b) }); err != nil {
 		return d.fail("write the tree", err)
 	}
-	d.wrote(b.bytes + rowBytes*(len(b.rows)+len(b.history)+len(b.recent)))
+	d.wrote(b.bytes + rowBytes*(len(b.rows)+len(b.history)+len(b.journal)+len(b.recent)))
 	return nil
 }
 
@@ -113,6 +113,9 @@ func (d *Database) write(b batch) error {
 			return err
 		}
 	}
+	if err := d.writeEdits(b.journal); err != nil {
+		return err
+	}
 	if err := d.writeRecent(b.recent); err != nil {
 		return err
 	}
@@ -144,7 +147,7 @@ func (d *Database) writeApplied(b batch) error {
 			return err
 		}
 	}
-	return nil
+	return d.writeReach(b.applied.index)
 }
 
 func (d *Database) writeRow(r row) error {

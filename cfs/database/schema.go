@@ -16,6 +16,7 @@ import (
 //	         inline 0 = the tree's row has no data yet, it is to be had there
 //	base     contents that were overwritten and are in no row of the log. "sum" came later, too
 //	history  what happened to each path
+//	journal  what happened in each commit, see journal.go
 //	recent   the tree's memory of identified commands
 //	sums     the checksum of each entry of the tree
 const schema = `
@@ -33,7 +34,7 @@ CREATE TABLE IF NOT EXISTS sums (inode INTEGER PRIMARY KEY, sum INTEGER NOT NULL
 // go on to work with the table: they name the columns that they know.
 func (c *conn) prepareSchema() error {
 	return c.transaction(func() error {
-		if err := c.script(schema); err != nil {
+		if err := c.script(schema + journalSchema); err != nil {
 			return err
 		}
 		for _, table := range []string{"log", "base"} {
@@ -122,6 +123,7 @@ func (d *Database) load(f *found) error {
 	version, ok := meta[metaVersion]
 	f.foreign = ok && number(version) != state.Version
 	f.number = number(meta[metaMark])
+	d.loadReach(meta[metaJournal], f.foreign)
 	if !f.foreign {
 		if f.proved, err = d.applied.isProved(state.Version, meta[metaProof]); err != nil {
 			return err

@@ -2,6 +2,7 @@ package database
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"etcpve/cfs/command"
@@ -58,7 +59,7 @@ func (d *Database) replace(s command.Snapshot, whole bool) (changes []tree.Chang
 			return err
 		}
 		if whole {
-			if err := d.rewrite(); err != nil {
+			if err := errors.Join(d.rewrite(), d.restartJournal(s.Index)); err != nil {
 				return err
 			}
 		}

@@ -169,6 +169,9 @@ func (d *Database) disuse(cut int64) error {
 		return err
 	}
 	d.forget(cut, bases)
+	if err := d.trimJournal(cut, bases); err != nil {
+		return err
+	}
 	// The history is ordered by path, so all of it is gone through, once.
 	const (
 		next  = "SELECT path, idx FROM (SELECT path, idx FROM history WHERE (path, idx) > (?, ?) ORDER BY path, idx LIMIT ?) ORDER BY path DESC, idx DESC LIMIT 1"

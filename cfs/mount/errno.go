@@ -58,6 +58,7 @@ var errnos = []struct {
 	{errName, unix.ENAMETOOLONG},
 	{users.ErrDenied, unix.EACCES},
 	{virtual.ErrNotExist, unix.ENOENT},
+	{virtual.ErrOutOfReach, unix.ENODATA},
 	{virtual.ErrAccess, unix.EACCES},
 	{virtual.ErrInvalid, unix.EINVAL},
 	{virtual.ErrSwitch, unix.EIO},

@@ -2,10 +2,8 @@ package mount
 
 import (
 	"etcpve/cfs/command"
-	"etcpve/cfs/format/holding"
-	"etcpve/cfs/format/kept"
-	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
 )
 
@@ -50,5 +48,5 @@ func (m *Mount) isUnlisted(e tree.Entry) bool {
 		return false
 	}
 	path, _ := m.cfg.Tree.Path(e.Inode)
-	return path == kept.Dir || path == layout.TrashDir || path == holding.Dir
+	return virtual.IsUnlisted(path)
 }

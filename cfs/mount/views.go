@@ -2,6 +2,7 @@ package mount
 
 import (
 	"etcpve/cfs/format/clusterlog"
+	"etcpve/cfs/format/journal"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/virtual"
@@ -37,6 +38,10 @@ func (m *Mount) newViews() *virtual.Root {
 	v.Hide(virtual.EventsName, file(func(uint32) []byte { return nil }))
 	if m.cfg.History != nil {
 		v.Hide(virtual.HistoryName, virtual.Past{Node: m.cfg.Node, Tree: m.cfg.Tree, History: m.cfg.History})
+	}
+	if j, ok := m.cfg.History.(virtual.Journal); ok {
+		v.Hide(journal.AtDir, &virtual.At{Node: m.cfg.Node, Journal: j, Now: m.cfg.Now})
+		v.Hide(journal.Dir, virtual.JournalFiles{Journal: j})
 	}
 	return v
 }

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"etcpve/cfs/database"
+	"etcpve/cfs/format/journal"
+	"etcpve/cfs/mount/virtual"
+	"etcpve/cfs/tree"
+)
+
+var _ virtual.Journal = past{}
+
+// Span returns how far the journal reaches.
+func (p past) Span() (journal.Span, error) {
+	s, err := p.db.Span()
+	return journal.Span{First: s.First, Last: s.Last, Since: time.Unix(s.Since, 0).UTC().Format(time.RFC3339)}, err
+}
+
+// IndexAt returns the log index of a time.
+func (p past) IndexAt(time int64) (uint64, error) {
+	index, err := p.db.IndexAt(time)
+	return index, journalError(err)
+}
+
+// Since returns the present tree and the first edit of each path after an index.
+func (p past) Since(index uint64) (tree.State, []journal.Edit, error) {
+	now, first, err := p.db.Since(index)
+	return now, editsOf(slices.Collect(maps.Values(first))), journalError(err)
+}
+
+// Edits returns the edits between two indexes.
+func (p past) Edits(after, upTo uint64) ([]journal.Edit, error) {
+	edits, err := p.db.Edits(after, upTo)
+	return editsOf(edits), journalError(err)
+}
+
+// EditContent returns what the file of an edit held before or after it.
+func (p past) EditContent(index uint64, seq int, after bool) ([]byte, error) {
+	content, err := p.db.EditContent(context.Background(), index, seq, after)
+	return content, journalError(err)
+}
+
+func journalError(err error) error {
+	switch {
+	case errors.Is(err, database.ErrOutOfReach):
+		return virtual.ErrOutOfReach
+	case errors.Is(err, database.ErrNoRevision):
+		return virtual.ErrNotExist
+	}
+	return err
+}
+
+func editsOf(rows []database.Edit) []journal.Edit {
+	edits := make([]journal.Edit, len(rows))
+	for i, r := range rows {
+		e := journal.Edit{Index: r.Index, Seq: r.Seq, Path: r.Path, Kind: journal.Modified, Dir: r.Dir, Time: r.Time, Mtime: r.Mtime,
+			Moved: r.Kind == database.MovedIn || r.Kind == database.MovedOver}
+		e.Node, e.User = virtual.Author(r.Node, r.UID)
+		switch {
+		case r.Kind == database.Removed:
+			e.Kind = journal.Removed
+		case !r.Existed():
+			e.Kind = journal.Created
+		}
+		edits[i] = e
+	}
+	return edits
+}
