@@ -50,7 +50,7 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 	}
 	d := Desired{VMID: vmid}
 	if d.Text, d.Standing, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
-		file, problems := guest.Parse(layout.LXC, vmid, string(d.Text))
+		file, problems := v.ParseGuest(layout.LXC, vmid, string(d.Text))
 		for _, p := range problems {
 			d.Problems = append(d.Problems, p.Place.Error())
 		}

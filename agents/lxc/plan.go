@@ -151,7 +151,7 @@ func (d Desired) goal() power.Goal {
 	if d.Main == nil {
 		return g
 	}
-	g.Source = d.Main.SourceKey(layout.LXC)
+	g.Source, g.Profile = d.Main.SourceKey(layout.LXC), d.Main.ProfileError()
 	if key, found := unmade(d); found {
 		g.Unmade = reconcile.Pending{Key: key, Reason: notMade}
 	}

@@ -46,8 +46,7 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 	}
 	d := Desired{VMID: vmid}
 	if d.Text, d.Standing, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
-		d.Config, d.Lines, d.Problems = readConfig(vmid, string(d.Text))
-		d.file, _ = guestfile.Parse(layout.QEMU, vmid, string(d.Text))
+		d.file, d.Config, d.Lines, d.Problems = readConfig(v, vmid, string(d.Text))
 		d.PowerFile, err = power.ReadFile(v, vmid)
 	}
 	if err == nil {
@@ -91,8 +90,8 @@ func missing(err error) bool {
 // readConfig returns the settings of a configuration, changes that wait in
 // [PENDING] put into effect, and the line of each setting. It says which lines
 // cannot be used.
-func readConfig(vmid uint32, content string) (c cmdline.Config, lines map[string]int, problems []string) {
-	file, found := guestfile.Parse(layout.QEMU, vmid, content)
+func readConfig(v *view.View, vmid uint32, content string) (file *guestfile.Config, c cmdline.Config, lines map[string]int, problems []string) {
+	file, found := v.ParseGuest(layout.QEMU, vmid, content)
 	c = Settings(book.AsStarted(file))
 	for _, p := range found {
 		problems = append(problems, p.Place.Error())
@@ -110,7 +109,7 @@ func readConfig(vmid uint32, content string) (c cmdline.Config, lines map[string
 			lines[key] = line.Number
 		}
 	}
-	return c, lines, problems
+	return file, c, lines, problems
 }
 
 // Settings are the main section of a configuration.

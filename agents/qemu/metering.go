@@ -7,6 +7,7 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/qemu/live/meter"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -20,8 +21,8 @@ func (a *Agent) meter() *meter.Meter {
 		Rota: sample.Rota{Tree: a.Tree, Node: a.Node, Kind: layout.QEMU, Started: a.recorded}}
 }
 
-func (metered) Parse(vmid uint32, content string) cmdline.Config {
-	c, _, _ := readConfig(vmid, content)
+func (m metered) Parse(vmid uint32, content string) cmdline.Config {
+	_, c, _, _ := readConfig(view.Dir(m.Tree), vmid, content)
 	return c
 }
 

@@ -75,7 +75,7 @@ func (d Desired) goal() power.Goal {
 		g.StartLock = g.StopLock
 	}
 	if d.file != nil {
-		g.Source = d.file.Main.SourceKey(layout.QEMU)
+		g.Source, g.Profile = d.file.Main.SourceKey(layout.QEMU), d.file.Main.ProfileError()
 	}
 	if unmade, ok := hotplug.Unmade(d.Config); ok {
 		g.Unmade = reconcile.Pending(unmade)

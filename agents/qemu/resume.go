@@ -13,7 +13,6 @@ import (
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
 	guestfile "etcpve/cfs/format/guest"
-	"etcpve/cfs/layout"
 )
 
 // ResumeExt is the ending of the file that lets the next start of a VM begin in
@@ -59,9 +58,7 @@ func (a *Agent) resumption(d Desired) (r state.Resumption, ok bool, err error) {
 // onlyMain leaves out what waits: a saved state fits the hardware it was saved
 // on, so changes go on waiting.
 func onlyMain(d Desired) Desired {
-	file, _ := guestfile.Parse(layout.QEMU, d.VMID, string(d.Text))
-	file.Pending = guestfile.NewSection()
-	d.Config = Settings(file)
+	d.Config = Settings(d.file)
 	d.keep = true
 	return d
 }

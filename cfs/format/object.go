@@ -30,7 +30,9 @@ const (
 	USBMapping       Kind = "USB mapping"
 	DirectoryMapping Kind = "directory mapping"
 	CPUModel         Kind = "custom CPU model" // without the prefix "custom-"
-	HAResource       Kind = "HA resource"      // the ID is the VMID
+	VMProfile        Kind = "VM profile"
+	ContainerProfile Kind = "container profile"
+	HAResource       Kind = "HA resource" // the ID is the VMID
 	HAGroup          Kind = "HA group"
 	HARule           Kind = "HA rule"
 	Job              Kind = "job"

@@ -25,6 +25,8 @@ func (s *scanner) guest() {
 			highest = Optional
 		}
 		switch {
+		case name == guest.Use && setting.Current: // a snapshot has all its values
+			s.refer(profileKinds[g.Kind], value, Refuse, Required, removal{})
 		case name == "unused":
 			s.volume(value, Optional)
 		case guest.IsVolume(g.Kind, setting.Key):

@@ -9,6 +9,7 @@ import (
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/firewall"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -95,6 +96,7 @@ var table = []*File{
 	sectioned("mapping/usb.cfg", definitions.USBMappings, USBMapping, mappedNode),
 	sectioned("mapping/directory.cfg", definitions.DirectoryMappings, DirectoryMapping, mappedNode),
 	sectioned("virtual-guest/cpu-models.conf", definitions.CPUModels, CPUModel),
+	{Pattern: guest.ProfilesFile, Defines: []Kind{VMProfile, ContainerProfile}, Refers: []Kind{Storage, CPUModel}, reader: newProfilesReader, scan: (*scanner).profiles},
 
 	sectioned("notifications.cfg", definitions.Notifications, Target,
 		key{name: "target", to: Target, onDelete: Refuse, need: Required},
@@ -143,7 +145,7 @@ var guestKeys = []key{
 func guestFile(kind layout.Kind) *File {
 	return &File{
 		Pattern: "nodes/{node}/" + kind.Dir() + "/{vmid}.conf", HasAgent: true,
-		Defines: []Kind{Guest, MAC, UUID}, Refers: append(kindsOf(guestKeys), Node, Volume),
+		Defines: []Kind{Guest, MAC, UUID}, Refers: append(kindsOf(guestKeys), Node, Volume, profileKinds[kind]), Blocks: []Kind{profileKinds[kind]},
 		reader: newGuestReader, scan: (*scanner).guest,
 	}
 }

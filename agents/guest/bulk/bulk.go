@@ -223,7 +223,7 @@ func (o Options) chosen(a action, params map[string]string) ([]power.Step, error
 		if err != nil {
 			return nil, err
 		}
-		c, _ := config.Parse(g.Kind, g.VMID, string(text))
+		c, _ := view.Dir(o.Tree).ParseGuest(g.Kind, g.VMID, string(text))
 		if c.Main.Bool(g.Kind, "template") && a.task != "migrateall" {
 			continue
 		}

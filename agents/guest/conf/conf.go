@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -85,7 +86,7 @@ func (path Absent) Error() string { return "Configuration file '" + string(path)
 // Is makes it an os.ErrNotExist.
 func (path Absent) Is(other error) bool { return other == os.ErrNotExist }
 
-// Load reads the configuration of a guest.
+// Load reads the configuration of a guest, with the values of its profile.
 func (f Files) Load(ctx context.Context, vmid uint32) (*guest.Config, error) {
 	content, err := f.Read(ctx, f.Path(vmid))
 	if errors.Is(err, os.ErrNotExist) {
@@ -103,7 +104,7 @@ func (f Files) Load(ctx context.Context, vmid uint32) (*guest.Config, error) {
 }
 
 func (f Files) parse(vmid uint32, content string) (*guest.Config, error) {
-	c, problems := guest.Parse(f.Kind, vmid, content)
+	c, problems := view.Dir(f.Tree).ParseGuest(f.Kind, vmid, content)
 	for _, problem := range problems {
 		if !problem.Unknown {
 			return nil, fmt.Errorf("%s:%d: %s", f.Path(vmid), problem.Place.Line, strings.TrimSpace(problem.Error()))
@@ -114,7 +115,8 @@ func (f Files) parse(vmid uint32, content string) (*guest.Config, error) {
 
 // Edit changes a configuration in one commit. When somebody else has saved it
 // meanwhile, change is asked again, with what is there now: so it has no effect
-// beside that on the configuration. Lines that do not change stay as they are.
+// beside that on the configuration. Lines that do not change stay as they are, and the
+// values of the profile are not written.
 func (f Files) Edit(ctx context.Context, vmid uint32, change func(*guest.Config) error) error {
 	return f.Alone(ctx, vmid, func(held Files) error { return held.edit(ctx, vmid, change) })
 }
@@ -145,7 +147,10 @@ func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config)
 		var c *guest.Config
 		if c, refusal = f.parse(vmid, string(content)); refusal == nil {
 			before = inventory.Summarize(c)
-			refusal = change(c)
+			old := c.Main.Clone()
+			if refusal = change(c); refusal == nil {
+				refusal = f.reduce(c, old)
+			}
 			after = inventory.Summarize(c)
 		}
 		if refusal != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"syscall"
 
 	"etcpve/agents/guest/holder"
@@ -60,7 +61,12 @@ func (f Files) readWithReferences(v *view.View, g layout.Guest) ([]byte, error) 
 		return nil, err
 	}
 	looked := map[string]bool{}
-	for _, reference := range format.Scan(g.Path(), string(text)).Refers {
+	references := format.Scan(g.Path(), string(text)).Refers
+	if slices.ContainsFunc(references, func(r format.Reference) bool { return r.Key == guest.Use }) {
+		c, _ := v.ParseGuest(g.Kind, g.VMID, string(text))
+		references = append(references, format.Scan(g.Path(), c.Text()).Refers...)
+	}
+	for _, reference := range references {
 		kind := reference.To.Kind
 		if kind == format.Volume {
 			kind = format.Storage

@@ -118,6 +118,9 @@ func (ch *Change) TakeBack(waiting map[string]string) {
 func (ch Change) Check(c *guest.Config) error {
 	after := c.Main.Clone()
 	for _, key := range ch.Delete {
+		if c.Main.Inherits(key) && !ch.Set.Has(guest.Use) && !slices.Contains(ch.Delete, guest.Use) {
+			return Refusal{"delete", fmt.Sprintf("'%s' comes from profile '%s': set another value, or change the profile", key, c.Main.Get(guest.Use))}
+		}
 		after.Delete(key)
 	}
 	for _, key := range ch.Set.Keys() {

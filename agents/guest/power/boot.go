@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/settings"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -202,7 +203,7 @@ func (b *Boot) starters() ([]Step, error) {
 		if err != nil {
 			return nil, err
 		}
-		c, _ := guest.Parse(g.Kind, g.VMID, string(content))
+		c, _ := view.Dir(b.Tree).ParseGuest(g.Kind, g.VMID, string(content))
 		all = append(all, book.AsStarted(c))
 	}
 	return StartOrder(all), nil

@@ -6,6 +6,7 @@ import (
 
 	book "etcpve/agents/guest"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -79,6 +80,7 @@ type Goal struct {
 
 	Unmade   reconcile.Pending // a setting whose volume or address is yet to be allocated
 	Source   string            // "ostemplate" or "clone-from" while the configuration is not complete
+	Profile  error             // why the guest's profile cannot be used
 	DownTime time.Duration     // how long a shutdown may take
 	Restart  string            // "always" or "on-failure" restart a guest that ends by itself
 	NoACPI   bool              // the guest cannot be asked to shut down
@@ -135,6 +137,9 @@ func Plan(g Goal, s Status) Decision {
 	if g.Source != "" { // the disks and NICs that the file lacks must not be unplugged
 		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: g.Source, Reason: "the guest's system is not complete yet"})
 	}
+	if g.Profile != nil { // nor must the defaults replace the profile's values
+		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: guest.Use, Reason: g.Profile.Error()})
+	}
 	return p.Decision
 }
 
@@ -179,7 +184,7 @@ func (p *planner) planOff() {
 	restarts := p.Restart == "always" || p.Restart == "on-failure" && p.Failure != ""
 	switch {
 	case unexpected && p.Phase == PhaseRebooting:
-		if !p.deferStart() {
+		if p.Profile == nil && !p.deferStart() {
 			p.do(DoStart, BootsAgain)
 		}
 	case p.Departing:
@@ -220,7 +225,7 @@ func (p *planner) startWaits() bool {
 	case p.StartLock != "":
 		p.wait(book.Noun(p.Kind) + " is locked (" + p.StartLock + ")")
 	case p.deferStart():
-	case p.Source != "": // Plan says why
+	case p.Source != "", p.Profile != nil: // Plan says why
 	case p.Unmade.Key != "":
 		p.Pending = append(p.Pending, p.Unmade)
 	default:

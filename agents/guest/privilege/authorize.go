@@ -78,6 +78,10 @@ func (a authorization) originOf(key string) Origin {
 
 // guestSection authorizes the change of a section that describes a whole guest.
 func (a authorization) guestSection(before, after *guest.Section) error {
+	before, after, err := a.withProfiles(before, after)
+	if err != nil {
+		return err
+	}
 	a.privileged = isPrivileged(after)
 	if err := a.privilegeLevel(before, after); err != nil {
 		return err

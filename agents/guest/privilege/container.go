@@ -21,7 +21,7 @@ var containerNeeds = map[string][]string{
 	"VM.Config.CPU":     strings.Fields("cores cpulimit cpuunits"),
 	"VM.Config.Memory":  strings.Fields("memory swap"),
 	"VM.Config.Network": strings.Fields("hostname nameserver net searchdomain"),
-	"VM.Config.Options": strings.Fields("arch cmode console debug description entrypoint env onboot ostype protection restart tags template timezone tty"),
+	"VM.Config.Options": strings.Fields("arch cmode console debug description entrypoint env onboot ostype protection restart tags template timezone tty use"),
 }
 
 // imageKeys are the raw keys that describe the program of an OCI image.

@@ -225,6 +225,7 @@ func (s *sending) carry(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.p.config.Main = s.p.config.Main.Detached() // the other cluster has other profiles
 	text, err := s.p.config.Encode()
 	if err != nil {
 		return err

@@ -140,6 +140,7 @@ func apply(c *guest.Config, name string) (state string, on book.Hardware, err er
 		}
 	}
 	copySettings(snap, c.Main)
+	c.Main.FitProfile(old)
 	c.Main.Set("parent", name)
 	// What waited was meant for the state that is given up.
 	c.Pending = guest.NewSection()

@@ -61,6 +61,11 @@ func (j Work) cloning(ctx context.Context, c *config.Config) (k *cloning, err er
 		if k.source = c.Snapshots[name]; k.source == nil {
 			return nil, fmt.Errorf("snapshot '%s' does not exist", name)
 		}
+		k.source = k.source.Clone()
+		k.source.FitProfile(c.Main)
+	}
+	if err := k.source.ProfileError(); err != nil {
+		return nil, err
 	}
 	template := c.Main.Bool(k.Kind, "template")
 	if k.full = !template; j.Text("full") != "" {

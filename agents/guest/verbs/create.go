@@ -44,6 +44,9 @@ func (j Work) Create(ctx context.Context) error {
 	change.Complete(j.Datacenter(ctx))
 	c := config.New(j.Kind, j.VMID)
 	c.Main = change.Set
+	if err := j.ApplyProfile(c.Main); err != nil {
+		return err
+	}
 	if err := j.Shape.Begin(ctx, c); err != nil {
 		return err
 	}

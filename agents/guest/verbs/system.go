@@ -53,7 +53,7 @@ func (j Work) systemWanted(ctx context.Context) (*config.Config, error) {
 	if key := c.Main.SourceKey(j.Kind); err == nil && (key == "" || c.Main.Get(key) != j.Text(key) || r.System.Source != "") {
 		err = job.ErrModified
 	}
-	return c, err
+	return c, cmp.Or(err, c.Main.ProfileError())
 }
 
 // recordSystem notes the new volumes, and the settings that the file did not have.
@@ -112,7 +112,7 @@ func (k *cloning) recordClone(ctx context.Context, made *config.Section) error {
 // inheritedPart returns the settings of a complete guest that its file does not have. MAC
 // addresses and the generation ID are left to the guest's record.
 func inheritedPart(file *config.Config, made *config.Section) *config.Section {
-	part := made.Clone()
+	part := made.Own()
 	part.Delete(append(file.Main.Keys(), "description")...)
 	part.Raw = slices.DeleteFunc(part.Raw, func(raw config.Raw) bool { return slices.Contains(file.Main.Raw, raw) })
 	for _, nic := range config.Nets(file.Kind, part) {

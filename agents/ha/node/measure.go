@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
 	guestfile "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -118,7 +120,7 @@ func (s crmStore) configured(sid string, r ha.Resource) (use schedule.Service, e
 	if err != nil {
 		return use, err
 	}
-	c, _ := guestfile.Parse(at.Kind, at.VMID, text)
+	c, _ := cmp.Or(s.files.View, view.Dir(s.files.Root)).ParseGuest(at.Kind, at.VMID, text)
 	number := func(key string, otherwise float64) float64 {
 		if n, err := strconv.ParseFloat(c.Main.Get(key), 64); err == nil {
 			return n

@@ -184,6 +184,9 @@ func (w work) wanted(ctx context.Context, from origin) (c *config.Config, contai
 			}
 		}
 	}
+	if err := w.ApplyProfile(c.Main); err != nil {
+		return nil, nil, err
+	}
 	w.defaults(c.Main)
 	cluster := w.Datacenter(ctx)
 	if w.Truth("unique") {

@@ -12,6 +12,7 @@ func TestGoldenMethods(t *testing.T) {
 	const at = "POST /nodes/{node}/lxc: "
 	methodtest.Check(t, Maker{}.Methods(""), map[string]string{
 		at + "restart": "a key of our own",
+		at + "use":     "likewise",
 	})
 }
 

@@ -11,6 +11,7 @@ func TestGoldenMethods(t *testing.T) {
 	methodtest.Check(t, Table(guests.Domain{}, ""), map[string]string{
 		"POST /etcpve/nodes/{node}/lxc/{vmid}/renumber": "a guest can change its VMID",
 		"PUT" + one + "/config: restart":                "a key of our own",
+		"PUT" + one + "/config: use":                    "a key of our own",
 		"PUT" + one + "/resize: needs":                  "any of one privilege is that privilege",
 	})
 }

@@ -33,7 +33,12 @@ import (
 )
 
 func TestGoldenMethods(t *testing.T) {
-	methodtest.Check(t, Table(guests.Domain{}, ""), map[string]string{"POST /etcpve/nodes/{node}/qemu/{vmid}/renumber": "a guest can change its VMID"})
+	methodtest.Check(t, Table(guests.Domain{}, ""), map[string]string{
+		"POST /etcpve/nodes/{node}/qemu/{vmid}/renumber": "a guest can change its VMID",
+		"POST /nodes/{node}/qemu: use":                   "a key of our own",
+		"POST /nodes/{node}/qemu/{vmid}/config: use":     "likewise",
+		"PUT /nodes/{node}/qemu/{vmid}/config: use":      "likewise",
+	})
 }
 
 // A scene is the node n1 with its tasks and its API. Of its VMs, 101 runs: its QEMU is

@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/kit/websocket"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -171,7 +172,7 @@ func (o Options) guest(c *method.Call, kind layout.Kind) (*config.Section, error
 	if err != nil {
 		return nil, err
 	}
-	settings, _ := config.Parse(kind, vmid, string(text))
+	settings, _ := view.Dir(o.Tree).ParseGuest(kind, vmid, string(text))
 	return settings.Main, nil
 }
 

@@ -17,8 +17,11 @@ func TestGoldenCommands(t *testing.T) {
 		"renumber": "a guest can change its VMID",
 		"log":      "what single programs print",
 		"create: --restart is no option of Proxmox VE":                         "a key of our own",
+		"create: --use is no option of Proxmox VE":                             "likewise",
 		"restore: --restart is no option of Proxmox VE":                        "likewise",
+		"restore: --use is no option of Proxmox VE":                            "likewise",
 		"set: --restart is no option of Proxmox VE":                            "likewise",
+		"set: --use is no option of Proxmox VE":                                "likewise",
 		"remote-migrate: --bwlimit accepts number from 0; want integer from 0": "as its method does",
 	})
 }

@@ -8,7 +8,12 @@ import (
 
 // TestGoldenCommands compares the whole table with that of Proxmox VE.
 func TestGoldenCommands(t *testing.T) {
-	clitest.Check(t, New(Node{}), map[string]string{"renumber": "a guest can change its VMID"})
+	clitest.Check(t, New(Node{}), map[string]string{
+		"renumber": "a guest can change its VMID",
+		"create: --use is no option of Proxmox VE": "a key of our own",
+		"set: --use is no option of Proxmox VE":    "likewise",
+		"import: --use is no option of Proxmox VE": "likewise",
+	})
 }
 
 func TestGoldenRestore(t *testing.T) {

@@ -47,10 +47,11 @@ func BackupVolumes(kind layout.Kind, s *Section) (all []BackupVolume) {
 // notArchived are the lines of a configuration that belong to this guest alone.
 var notArchived = regexp.MustCompile(`^(?:lock|parent|unused\d+):`)
 
-// BackupText is the configuration in a backup: what the guest is, without its snapshots.
+// BackupText is the configuration in a backup: what the guest is, without its snapshots and
+// with the values of its profile.
 func BackupText(c *Config) string {
 	alone := New(c.Kind, c.VMID)
-	alone.Main = c.Main
+	alone.Main = c.Main.Detached()
 	var b strings.Builder
 	for line := range strings.Lines(alone.Text()) {
 		if !notArchived.MatchString(line) {

@@ -28,6 +28,8 @@ type Config struct {
 type Section struct {
 	values map[string]string
 	Raw    []Raw // raw liblxc settings in the order written
+
+	profile inheritance
 }
 
 // A Raw is one raw liblxc setting.
@@ -58,12 +60,16 @@ func (s *Section) Get(key string) string { return s.values[key] }
 func (s *Section) Has(key string) bool { _, ok := s.values[key]; return ok }
 
 // Set sets a setting.
-func (s *Section) Set(key, value string) { s.values[key] = value }
+func (s *Section) Set(key, value string) {
+	s.values[key] = value
+	delete(s.profile.taken, key)
+}
 
 // Delete removes settings.
 func (s *Section) Delete(keys ...string) {
 	for _, key := range keys {
 		delete(s.values, key)
+		delete(s.profile.taken, key)
 	}
 }
 
@@ -79,7 +85,9 @@ func (s *Section) Len() int { return len(s.values) + len(s.Raw) }
 
 // Clone returns a copy that shares nothing.
 func (s *Section) Clone() *Section {
-	return &Section{values: maps.Clone(s.values), Raw: slices.Clone(s.Raw)}
+	profile := s.profile
+	profile.taken = maps.Clone(profile.taken)
+	return &Section{values: maps.Clone(s.values), Raw: slices.Clone(s.Raw), profile: profile}
 }
 
 // Clone returns a copy that shares nothing.

@@ -43,6 +43,7 @@ var lxcTable = s.Keys{
 	"timezone":      s.Named("pve-ct-timezone"),
 	"tty":           s.Integer().Min(0).Max(6).Else(2),
 	"unprivileged":  s.Truth().Else(0),
+	Use:             s.Named("pve-configid"),
 	"unused[0-255]": s.Nested(s.Keys{"volume": s.Named("pve-volume-id").Bare().Must()}),
 }
 

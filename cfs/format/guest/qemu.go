@@ -95,6 +95,7 @@ var qemuTable = s.Keys{
 	"tpmstate0":             s.Nested(tpmstateKeys),
 	"unused[0-255]":         s.Nested(unusedKeys),
 	"usb[0-13]":             s.Nested(usbKeys),
+	Use:                     s.Named("pve-configid"),
 	"vcpus":                 s.Integer().Min(1).Else(0),
 	"vga":                   s.Nested(vgaKeys),
 	"virtio[0-15]":          s.Nested(virtioKeys),

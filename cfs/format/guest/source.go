@@ -98,7 +98,7 @@ func CheckDownload(source, checksum string) error {
 func checkSource(kind layout.Kind, in sectionName, parsed parsedLine, seen map[string]int) *text.Error {
 	var err error
 	switch {
-	case IsSource(kind, parsed.key) && in.kind == pendingSection:
+	case (IsSource(kind, parsed.key) || parsed.key == Use) && in.kind == pendingSection:
 		err = errors.New("belongs in the main section")
 	case IsSource(kind, parsed.key) && kind == layout.LXC && seen[CloneFrom] > 0 && seen[OSTemplate] > 0:
 		err = errors.New("ostemplate and clone-from exclude each other")

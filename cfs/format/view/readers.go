@@ -77,8 +77,8 @@ type parsedGuest struct {
 	problems []*guest.Problem
 }
 
-// Guest returns a guest's configuration, which the caller may change, and the problems of
-// its file. The error for a missing file is fs.ErrNotExist.
+// Guest returns a guest's configuration with its profile applied, which the caller may change, and
+// the problems of its file. The error for a missing file is fs.ErrNotExist.
 func (v *View) Guest(g layout.Guest) (*guest.Config, []*guest.Problem, error) {
 	content, err := v.Read(g.Path())
 	if err != nil {
@@ -88,7 +88,11 @@ func (v *View) Guest(g layout.Guest) (*guest.Config, []*guest.Problem, error) {
 		p.config, p.problems = guest.Parse(g.Kind, g.VMID, text)
 		return p
 	})
-	return p.config.Clone(), p.problems, nil
+	c := p.config.Clone()
+	if c.Main.Has(guest.Use) {
+		err = v.ApplyProfile(g.Kind, c.Main)
+	}
+	return c, p.problems, err
 }
 
 // Power returns the desired run state of a guest, and "" if it has none.

@@ -3,6 +3,7 @@ package meter
 import (
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -25,7 +26,13 @@ func (m *Meter) list() (vms []VM, err error) {
 		}
 	}
 	for _, vmid := range vmids {
-		config, err := m.configs.Read(filepath.Join(m.Tree, m.Dir, fmt.Sprint(vmid, ".conf")))
+		path := filepath.Join(m.Tree, m.Dir, fmt.Sprint(vmid, ".conf"))
+		config, err := m.configs.Read(path)
+		if config["use"] != "" { // its profile may have changed
+			var content []byte
+			content, err = os.ReadFile(path)
+			config = m.Parse(vmid, string(content))
+		}
 		if err != nil {
 			continue // it may have gone meanwhile
 		}
