@@ -16,6 +16,7 @@ import (
 
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
@@ -29,7 +30,7 @@ func (f Files) Paths() []string { return slices.Sorted(maps.Keys(f)) }
 
 // notConfig are files with a format that a copy of the tree must not change: the membership of
 // the cluster, and the settings that say which copy is trusted.
-var notConfig = []string{corosync.File, corosync.File + ".new", "gitops.cfg"}
+var notConfig = []string{corosync.File, corosync.File + ".new", definitions.GitOpsFile}
 
 // IsConfig reports whether a path is configuration: a file with a format that is neither a secret
 // nor state that the cluster keeps for itself.
@@ -39,8 +40,8 @@ func IsConfig(path string) bool {
 	return listed && !layout.IsPrivate(path) && !layout.IsTask(path) && !layout.IsTemporary(name) && !slices.Contains(notConfig, path)
 }
 
-// mayHoldConfig reports whether a configuration file can be somewhere below a directory.
-func mayHoldConfig(dir string) bool {
+// MayHoldConfig reports whether a configuration file can be somewhere below a directory.
+func MayHoldConfig(dir string) bool {
 	elements := strings.Split(dir, "/")
 	if layout.IsPrivate(dir) || layout.IsTask(dir+"/x") {
 		return false
@@ -59,9 +60,9 @@ func Read(source fs.FS) (files Files, ignored []string, err error) {
 		switch {
 		case path != "." && errors.Is(err, fs.ErrNotExist):
 			return nil
-		case err != nil || path == "." || entry.IsDir() && mayHoldConfig(path):
+		case err != nil || path == "." || entry.IsDir() && MayHoldConfig(path):
 			return err
-		case entry.Type()&fs.ModeSymlink != 0 && mayHoldConfig(path), IsConfig(path) && !entry.Type().IsRegular():
+		case entry.Type()&fs.ModeSymlink != 0 && MayHoldConfig(path), IsConfig(path) && !entry.Type().IsRegular():
 			return fmt.Errorf("%s: must not be a symbolic link, a submodule or another special file", path)
 		case !IsConfig(path):
 			if !strings.HasPrefix(entry.Name(), ".") {

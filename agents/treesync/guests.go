@@ -10,9 +10,12 @@ import (
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
 	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
 
@@ -122,15 +125,10 @@ func (c *comparison) updateGuest(g layout.Guest) (change Change, err error) {
 	source := c.source[g.Path()]
 	at, exists := c.inTree[g.VMID]
 	if !exists {
-		change = Change{Path: g.Path(), New: source}
-		if file := parseGuest(g, source); file.Main.Has("lock") {
-			file.Main.Delete("lock")
-			change.New, err = updateText(source, file)
-		}
-		return change, err
+		return c.createGuest(g)
 	}
 	if at.Kind != g.Kind {
-		return change, fmt.Errorf("VMID %d is used by %s", g.VMID, at.Path())
+		return change, &refs.RefusedError{Problems: []text.Error{{Message: fmt.Sprintf("VMID %d is used by %s", g.VMID, at.Path())}}}
 	}
 	change.Path = at.Path()
 	if change.Old, err = c.current(at.Path()); err != nil || change.Old == nil {
@@ -151,6 +149,50 @@ func (c *comparison) updateGuest(g layout.Guest) (change Change, err error) {
 	if change.New, change.Conflict = change.Old, conflict; edited {
 		change.New, err = updateText(change.Old, l.Config)
 	}
+	return change, err
+}
+
+// createGuest returns the change for a guest of the source that the tree lacks. If the file describes
+// a guest whose file was deleted, that guest returns from the trash with its volumes and snapshots.
+func (c *comparison) createGuest(g layout.Guest) (change Change, err error) {
+	change = Change{Path: g.Path(), New: c.source[g.Path()]}
+	file := parseGuest(g, change.New)
+	entries, err := trash.Bin{View: c.tree}.Entries(g.VMID)
+	if err != nil && !errors.Is(err, fs.ErrPermission) {
+		return change, err
+	}
+	entries = slices.DeleteFunc(entries, func(e trash.Entry) bool { return e.Reason == trash.VolumeRemoved })
+	edited := false
+	if last := len(entries) - 1; last >= 0 && entries[last].Reason == trash.Removed && entries[last].Kind == g.Kind {
+		e := entries[last]
+		old, err := c.current(e.ConfigPath())
+		if err != nil {
+			return change, err
+		}
+		stored, err := c.current(e.InventoryPath())
+		if err != nil {
+			return change, err
+		}
+		withRecord := *c
+		if stored != nil {
+			withRecord.tree = c.tree.With(map[string][]byte{inventory.Path(g.VMID): stored})
+		}
+		l, err := withRecord.loadGuest(g, old)
+		if err != nil {
+			return change, err
+		}
+		differs, _ := l.apply(l.settings, l.completed(change.New))
+		if !differs || (trash.Rewrite{Kind: g.Kind, VMID: g.VMID, Old: string(old), New: string(change.New), ByRoot: true}).IsSameGuest() {
+			change, file, edited = Change{Path: e.Path(), New: old}, l.Config, differs
+		}
+	}
+	if !edited && !file.Main.Has("lock") && !file.Pending.Has("delete") {
+		return change, nil
+	}
+	file.Main.Delete("lock")
+	file.Main.Delete(slices.Collect(maps.Keys(file.Pending.Deletions()))...) // a pending deletion can destroy a volume
+	file.Pending.Delete("delete")
+	change.New, err = updateText(change.New, file)
 	return change, err
 }
 
@@ -198,8 +240,8 @@ func (c *comparison) adoptGuest(g layout.Guest, current []byte) ([]byte, error) 
 }
 
 func updateText(content []byte, c *config.Config) ([]byte, error) {
-	text, err := config.Update(string(content), c)
-	return []byte(text), err
+	updated, err := config.Update(string(content), c)
+	return []byte(updated), err
 }
 
 func exportGuest(g layout.Guest, content []byte) []byte {
