@@ -48,6 +48,7 @@ var table = []*File{
 	{Pattern: corosync.File, Defines: []Kind{Node}, reader: newCorosyncReader, scan: (*scanner).corosync},
 	{Pattern: corosync.File + ".new", reader: newCorosyncReader},
 	{Pattern: datacenter.File, reader: settingsReader(definitions.Datacenter)},
+	{Pattern: definitions.GitOpsFile, HasAgent: true, reader: settingsReader(definitions.GitOps)},
 	{Pattern: "nodes/{node}/config", Refers: []Kind{Node, ACMEPlugin}, reader: settingsReader(definitions.Node), scan: (*scanner).nodeConfig},
 	withAgent(sectioned("storage.cfg", definitions.Storage, Storage,
 		key{name: "nodes", to: Node, need: Optional},

@@ -1,0 +1,181 @@
+package gitops
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/agents/gitops/gitcall"
+	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/tx"
+	"etcpve/agents/treesync"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// handleDrift lists the local changes since the applied commit. If mayAct is set, it first
+// overwrites or pushes them, as configured.
+func (r *round) handleDrift(ctx context.Context, mayAct bool) error {
+	files, err := r.appliedFiles(ctx)
+	if err != nil || files == nil {
+		if r.state.Commit != "" {
+			r.drift = []string{"unknown: this node has no copy of commit " + short(r.state.Commit)}
+		}
+		return err
+	}
+	if !r.planOnly || r.head == r.state.Commit {
+		r.facts = append(r.facts, remarksOn(r.applied)...)
+	}
+	local, err := r.findLocalChanges(files)
+	if err != nil {
+		return err
+	}
+	var failure error
+	if mayAct && len(local) > 0 && (r.localChanges == "overwrite" || r.localChanges == "push" && r.head == r.state.Commit) {
+		if r.localChanges == "push" {
+			failure = r.push(ctx, local)
+		} else {
+			failure = r.overwrite(ctx, files)
+		}
+		local, err = r.findLocalChanges(r.applied.Files)
+	}
+	for _, c := range local {
+		r.drift = append(r.drift, describe(c, "added", "changed", "removed"))
+	}
+	if errors.Is(failure, tx.ErrConflict) { // the next round sees the newer file
+		failure = nil
+	}
+	return errors.Join(failure, err)
+}
+
+// findLocalChanges returns the differences between the tree and a commit. High availability
+// owns the power files of its guests.
+func (r *round) findLocalChanges(files treesync.Files) ([]treesync.Change, error) {
+	changes, err := treesync.LocalChanges(os.DirFS(r.Tree), files)
+	return slices.DeleteFunc(changes, r.isPowerUnderHA), err
+}
+
+func (r *round) isPowerUnderHA(c treesync.Change) bool {
+	vmid, isPower := layout.PowerOf(c.Path)
+	if !isPower {
+		return false
+	}
+	services, _ := view.Dir(r.Tree).HA() // without the file no guest is managed
+	return services.Managed(strconv.FormatUint(uint64(vmid), 10))
+}
+
+// guestOf returns the guest in the tree that a path is about.
+func (r *round) guestOf(path string) (g layout.Guest, found bool) {
+	g, _ = layout.GuestOf(path)
+	power, _ := layout.PowerOf(path)
+	rules, _ := layout.FirewallOf(path)
+	if vmid := cmp.Or(g.VMID, power, rules); vmid != 0 {
+		g, found, _ = view.Dir(r.Tree).Locate(vmid) // an unreadable tree fails the comparison too
+	}
+	return g, found
+}
+
+// isBusy reports whether a change is about a guest that a task has locked. Its files are in between states.
+func (r *round) isBusy(c treesync.Change) bool {
+	g, found := r.guestOf(c.Path)
+	if !found {
+		return false
+	}
+	config, _, err := view.Dir(r.Tree).Guest(g)
+	return err != nil || config.Main.Has("lock")
+}
+
+// overwrite puts back what the applied commit says. Files that the repository does not have stay.
+func (r *round) overwrite(ctx context.Context, files treesync.Files) error {
+	changes, err := treesync.Changes(os.DirFS(r.Tree), files, treesync.Options{})
+	changes = slices.DeleteFunc(changes, func(c treesync.Change) bool { return r.isBusy(c) || r.isPowerUnderHA(c) })
+	if err == nil && len(changes) > 0 {
+		err = r.commit(ctx, changes, r.state.Commit, r.applied, tx.Options{Author: agentAuthor, Message: "Overwrite local changes (git " + short(r.state.Commit) + ")"})
+	}
+	if err != nil {
+		return fmt.Errorf("overwrite local changes: %w", err)
+	}
+	return nil
+}
+
+// push turns local changes into commits, one for each author.
+func (r *round) push(ctx context.Context, seen []treesync.Change) error {
+	// The tree is read file by file, so a guest that migrates meanwhile can seem removed. Only
+	// changes that are seen twice count.
+	changes, err := r.findLocalChanges(r.applied.Files)
+	if err != nil {
+		return err
+	}
+	first, byAuthor := treesync.Batch(seen), map[string][]treesync.Change{}
+	for _, c := range changes {
+		if content, ok := first[c.Path]; ok && bytes.Equal(content, c.New) && !r.isBusy(c) {
+			author := r.lastAuthor(c.Path)
+			byAuthor[author] = append(byAuthor[author], c)
+		}
+	}
+	var edits []gitcall.Edit
+	for _, author := range slices.Sorted(maps.Keys(byAuthor)) {
+		edits = append(edits, gitcall.Edit{Author: author, Message: pushMessage(byAuthor[author]), Files: treesync.Batch(byAuthor[author])})
+	}
+	if edits == nil {
+		return nil
+	}
+	hash, err := r.Commit(ctx, r.state.Commit, edits)
+	if err != nil {
+		return err
+	}
+	r.state.Pushed = hash // first, in case this node dies right after the push
+	if err := cmp.Or(r.saveState(&r.state), context.Cause(ctx)); err != nil {
+		return err
+	}
+	if err := r.Push(ctx, hash); err != nil {
+		return err
+	}
+	r.head = hash
+	return r.recordPushed(ctx)
+}
+
+// recordPushed makes the cluster's own commit the applied one. The tree has its changes already.
+func (r *round) recordPushed(ctx context.Context) error {
+	s, err := r.Read(ctx, r.state.Pushed)
+	if err != nil {
+		return err
+	}
+	return r.commit(ctx, nil, r.state.Pushed, s, tx.Options{Author: agentAuthor, Message: "Push local changes (git " + short(r.state.Pushed) + ")"})
+}
+
+func pushMessage(changes []treesync.Change) string {
+	var lines []string
+	for _, c := range changes {
+		lines = append(lines, describe(c, "Add", "Change", "Remove"))
+	}
+	if len(lines) == 1 {
+		return lines[0] + " in the cluster\n"
+	}
+	return fmt.Sprintf("Change %d files in the cluster\n\n%s\n", len(lines), strings.Join(lines, "\n"))
+}
+
+// lastAuthor returns the user who has last saved a file.
+func (r *round) lastAuthor(path string) string {
+	if _, isGuest := layout.GuestOf(path); isGuest {
+		if g, found := r.guestOf(path); found {
+			path = g.Path()
+		}
+	}
+	versions, _ := history.Log(r.Tree, path) // without a history the change is root's
+	if len(versions) == 0 {
+		return user.Root
+	}
+	if name, _, _ := strings.Cut(versions[len(versions)-1].User, "!"); authorForm.MatchString(name) {
+		return name
+	}
+	return user.Root
+}

@@ -1,0 +1,375 @@
+package gitops
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"etcpve/agents/kit/notification"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/plan"
+	"etcpve/cfs/format/definitions"
+)
+
+// program is pvegit, built once.
+var program string
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "pvegit")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+	program = filepath.Join(dir, "pvegit")
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "-o", program, "./pvegit").CombinedOutput(); err != nil {
+		panic(fmt.Sprintf("%v: %s", err, out))
+	}
+	m.Run()
+}
+
+const (
+	vm100 = "nodes/n1/qemu-server/100.conf"
+	vm101 = "nodes/n1/qemu-server/101.conf"
+)
+
+// A site is a tree in a plain directory with its agent, a bare repository, and a user's clone.
+type site struct {
+	*testing.T
+	*Agent
+	dir string
+
+	mu      sync.Mutex
+	notices []string
+}
+
+func newSite(t *testing.T, programs ...string) *site {
+	t.Parallel()
+	for _, name := range append(programs, "git") {
+		if _, err := exec.LookPath(name); err != nil {
+			t.Skip(err)
+		}
+	}
+	s := &site{T: t, dir: t.TempDir()}
+	s.Agent = &Agent{Tree: s.dir + "/pve", Node: "n1", Program: program, Cache: s.dir + "/cache", singleSaves: true, Log: slog.New(slog.DiscardHandler),
+		Plan: func(_ context.Context, files map[string][]byte) (r plan.Result, _ error) {
+			for _, path := range slices.Sorted(maps.Keys(files)) {
+				r.Steps = append(r.Steps, plan.Step{Text: "a step for " + path})
+			}
+			return r, nil
+		},
+		Notify: func(_ context.Context, e notification.Event) error {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.notices = append(s.notices, e.Title+": "+e.Text)
+			return nil
+		},
+	}
+	s.sh("mkdir -p ../pve/priv/gitops ../pve/.status; git init -q --bare -b main ../origin.git; git init -q -b main .; git remote add origin ../origin.git")
+	s.must(s.saveState(&state{Node: "n1"}))
+	s.configure("")
+	return s
+}
+
+func (s *site) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+// sh runs a script in the user's clone.
+func (s *site) sh(script string) string {
+	s.Helper()
+	s.must(os.MkdirAll(s.dir+"/work", 0o755))
+	cmd := exec.Command("sh", "-ec", script)
+	cmd.Dir, cmd.Env = s.dir+"/work", []string{"PATH=" + os.Getenv("PATH"), "HOME=" + s.dir, "GIT_CONFIG_NOSYSTEM=1",
+		"GIT_AUTHOR_NAME=Ann", "GIT_AUTHOR_EMAIL=ann@example.com", "GIT_COMMITTER_NAME=Ann", "GIT_COMMITTER_EMAIL=ann@example.com"}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		s.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+func (s *site) write(path, content string) {
+	s.Helper()
+	s.must(os.MkdirAll(filepath.Dir(filepath.Join(s.dir, path)), 0o755))
+	s.must(os.WriteFile(filepath.Join(s.dir, path), []byte(content), 0o600))
+}
+
+func (s *site) configure(lines string) {
+	if !strings.Contains(lines, "url:") {
+		lines += "url: " + s.dir + "/origin.git\n"
+	}
+	s.write("pve/gitops.cfg", lines)
+}
+
+// push commits files, given as pairs of path and content, and returns the commit.
+func (s *site) push(pairs ...string) string {
+	s.Helper()
+	for pair := range slices.Chunk(pairs, 2) {
+		s.write("work/"+pair[0], pair[1])
+	}
+	return s.sh("git add -A; git commit -q --allow-empty -m change; git push -qf origin main; git rev-parse HEAD")
+}
+
+// sync runs one round and returns the status, with the state as its first word.
+func (s *site) sync() string {
+	s.Helper()
+	config, err := s.readFile(definitions.GitOpsFile)
+	s.must(err)
+	r := &round{Agent: s.Agent, config: config}
+	if r.settings, err = s.parseSettings(config); err == nil {
+		err = r.run(s.Context())
+	}
+	s.Agent.notices.Wait()
+	s.must(reconcile.Publisher{Tree: s.Tree, Node: s.Node}.Publish(r.report(err), nil))
+	status, err := s.readFile(".status/gitops.cfg")
+	s.must(err)
+	return string(status)
+}
+
+// syncs runs a round whose status must have a state and some texts, and no drift but that among them.
+func (s *site) syncs(state string, texts ...string) {
+	s.Helper()
+	status := s.sync()
+	missing := slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(status, text) })
+	if !strings.HasPrefix(status, "state: "+state) || missing || strings.Count(status, "drift:") != strings.Count(strings.Join(texts, ""), "drift:") {
+		s.Fatalf("got the status\n%swant %s with %q", status, state, texts)
+	}
+}
+
+// has compares files of the tree, given as pairs. The content "" stands for a missing file.
+func (s *site) has(pairs ...string) {
+	s.Helper()
+	for pair := range slices.Chunk(pairs, 2) {
+		if got, _ := s.readFile(pair[0]); string(got) != pair[1] {
+			s.Fatalf("%s: got %q, want %q", pair[0], got, pair[1])
+		}
+	}
+}
+
+func (s *site) wasTold(texts ...string) {
+	s.Helper()
+	if !slices.EqualFunc(s.notices, texts, strings.Contains) {
+		s.Fatalf("got the notifications %q, want %q", s.notices, texts)
+	}
+	s.notices = nil
+}
+
+func TestCommitsAreAppliedAndBadOnesChangeNothing(t *testing.T) {
+	s := newSite(t)
+	s.syncs("failed", "has no branch 'main'")
+	s.write("pve/user.cfg", "group:local:::\n")
+	first := s.push(vm100, "memory: 32\n", "README.md", "hello", "priv/shadow.cfg", "x", "gitops.cfg", "url: /elsewhere\n", "corosync.conf", "x")
+	s.syncs("applied", "commit: "+first, "ignored: README.md", "ignored: priv", "drift: added user.cfg")
+	s.has(vm100, "memory: 32\n", "user.cfg", "group:local:::\n", "README.md", "", "priv/shadow.cfg", "", "corosync.conf", "")
+	s.must(os.Remove(s.Tree + "/user.cfg"))
+
+	bad := s.push(vm100, "memory: lots\n", vm101, "memory: 32\n")
+	for range 2 {
+		s.syncs("failed", "commit: "+first, "head: "+bad, vm100+":1")
+	}
+	s.has(vm100, "memory: 32\n", vm101, "")
+	s.wasTold(short(bad) + " by ann@example.com was refused: " + vm100 + ":1")
+	s.syncs("applied", "commit: "+s.push(vm100, "memory: 64\nmemroy: 1\n"), "warning: "+vm100+":2")
+	s.has(vm100, "memory: 64\n", vm101, "memory: 32\n")
+
+	for script, reason := range map[string]string{
+		"ln -s /etc/hostname storage.cfg":         "symbolic link",
+		"head -c 1100000 /dev/zero > storage.cfg": "too large",
+		"git rm -rq nodes":                        "no configuration files",
+	} {
+		s.sh(script)
+		s.push()
+		s.syncs("failed", reason)
+		s.wasTold(reason)
+		s.sh("git revert --no-edit HEAD; git push -q origin main")
+		s.syncs("applied")
+	}
+
+	s.sh("mv ../origin.git ../away")
+	for range failuresToNotify + 1 {
+		s.syncs("failed", "error: fetch "+s.dir)
+	}
+	s.wasTold("cannot be fetched")
+	s.has(vm100, "memory: 64\n", vm101, "memory: 32\n")
+	s.sh("mv ../away ../origin.git; git rm -q " + vm101)
+	s.syncs("applied", "commit: "+s.push())
+	s.has(vm101, "")
+
+	s.sh("for pack in ../cache/clone.git/objects/pack/*.pack; do rm -f $pack; echo junk > $pack; done")
+	s.syncs("failed", "damaged")
+	s.syncs("applied")
+}
+
+func TestSettings(t *testing.T) {
+	s := newSite(t)
+	s.push("prod/"+vm100, "memory: 32\n", vm101, "memory: 32\n")
+	for lines, reason := range map[string]string{
+		"signed_only: 1\n":                 "gitops.cfg:1:1: signed_only: unknown key",
+		"url: https://ann:secret@host/x\n": "gitops.cfg:1",
+		"path: ../x\n":                     "gitops.cfg:1",
+		"path: test\n":                     "has no directory 'test'",
+	} {
+		s.configure(lines)
+		s.syncs("failed", reason)
+	}
+	s.configure("path: prod\nmode: plan\n")
+	s.syncs("pending", "plan: create "+vm100, "a step for "+vm100)
+	s.has(vm100, "")
+	s.configure("path: prod/\n")
+	s.syncs("applied")
+	s.has(vm100, "memory: 32\n", vm101, "")
+
+	s.write("pve/"+stateFile, `{"format": 2}`)
+	s.syncs("failed", "has format 2")
+}
+
+func TestForcePushes(t *testing.T) {
+	s := newSite(t)
+	s.push(vm100, "memory: 32\n")
+	s.push(vm101, "memory: 32\n")
+	s.syncs("applied")
+	s.configure("force-push: refuse\n")
+	s.sh("git reset -q --hard HEAD~")
+	rewritten := s.push(vm100, "memory: 64\n")
+	s.syncs("failed", "no longer contains the applied commit")
+	s.has(vm100, "memory: 32\n", vm101, "memory: 32\n")
+
+	// A node that takes over has never seen the applied commit.
+	s.Cache, s.appliedAs = s.dir+"/another cache", ""
+	s.configure("")
+	s.syncs("applied", "commit: "+rewritten)
+	s.has(vm100, "memory: 64\n", vm101, "")
+
+	// Another repository removes nothing.
+	s.sh("git checkout -q --orphan other; git rm -rqf .; echo 'keyboard: de' > datacenter.cfg; git add -A; git commit -qm other; git push -q origin other")
+	s.configure("branch: other\n")
+	s.syncs("applied", "drift: added "+vm100)
+	s.has(vm100, "memory: 64\n", "datacenter.cfg", "keyboard: de\n")
+}
+
+func TestLocalChanges(t *testing.T) {
+	s := newSite(t)
+	const filled = "net0: virtio=BC:24:11:00:00:01\nscsi0: local:100/vm-100-disk-0.raw,size=8G\n"
+	s.push("pve/"+vm100, "memory: 32\nnet0: virtio\nscsi0: local:8\n", "pve/datacenter.cfg", "keyboard: de\n", "pve-notes", "kept")
+	s.configure("path: pve\n")
+	s.syncs("applied")
+	s.write("pve/"+vm100, "memory: 32\n"+filled)
+	s.syncs("applied")
+
+	s.write("pve/"+vm100, "memory: 64\n"+filled)
+	s.write("pve/"+vm101, "cipassword: secret\nmemory: 16\n")
+	s.must(os.Remove(s.Tree + "/datacenter.cfg"))
+	s.syncs("applied", "drift: removed datacenter.cfg", "drift: changed "+vm100, "drift: added "+vm101)
+
+	s.configure("path: pve\nlocal-changes: overwrite\n")
+	s.syncs("applied", "drift: added "+vm101)
+	s.has(vm100, "memory: 32\n"+filled, "datacenter.cfg", "keyboard: de\n")
+	s.write("pve/"+vm100, "lock: backup\nmemory: 64\n"+filled)
+	s.syncs("applied", "drift: changed "+vm100, "drift: added "+vm101)
+
+	// The cluster and a user change the same guest. The user then merges, as git pull does.
+	s.configure("path: pve\nlocal-changes: push\n")
+	s.write("pve/"+vm100, "memory: 64\n"+filled)
+	s.push("pve/"+vm100, "memory: 32\nnet0: virtio\nscsi0: local:8\nsockets: 2\n")
+	s.syncs("applied")
+	s.write("work/pve/datacenter.cfg", "keyboard: fr\n")
+	s.sh("git commit -qam keyboard; git pull -q --no-rebase --no-edit origin main; git push -q origin main; git -C ../origin.git fsck --strict")
+	s.syncs("applied", "commit: "+s.sh("git rev-parse HEAD"))
+	s.has(vm100, "memory: 64\n"+filled+"sockets: 2\n", "datacenter.cfg", "keyboard: fr\n")
+	if got, want := s.sh("cat pve-notes pve/"+vm100+" pve/"+vm101), "keptmemory: 64\nnet0: virtio\nscsi0: local:8\nsockets: 2\nmemory: 16"; got != want {
+		t.Errorf("the repository has %q, want %q", got, want)
+	}
+	s.wasTold()
+
+	s.write("pve/datacenter.cfg", "keyboard: it\n")
+	s.push("pve/datacenter.cfg", "keyboard: es\n")
+	s.syncs("applied", "conflict: ")
+	s.wasTold("replaced local edits of datacenter.cfg")
+
+	s.sh("printf '#!/bin/sh\\nexit 1\\n' > ../origin.git/hooks/pre-receive; chmod +x ../origin.git/hooks/pre-receive")
+	s.write("pve/datacenter.cfg", "keyboard: it\n")
+	s.syncs("failed", "error: push ", "drift: changed datacenter.cfg")
+	s.sh("rm ../origin.git/hooks/pre-receive")
+	s.syncs("applied")
+}
+
+func TestOnlySignedCommitsAreApplied(t *testing.T) {
+	s := newSite(t, "ssh-keygen", "gpg", "gpgconf")
+	s.configure("signed-only: 1\n")
+	s.push(vm100, "memory: 32\n")
+	s.syncs("failed", "has a key")
+	t.Cleanup(func() { s.sh("gpgconf --kill all") })
+	s.sh(`for key in ed25519 rsa ecdsa; do ssh-keygen -q -t $key -N '' -f ../$key; done
+		for key in ed25519 rsa; do echo "ann@example.com namespaces=\"git\" $(cat ../$key.pub)"; done > ../pve/priv/gitops/allowed_signers
+		for name in ann bob eve; do gpg -q --batch --passphrase '' --quick-gen-key $name@example.com ed25519; done
+		for name in bob ann; do gpg --armor --export $name@example.com; done > ../pve/priv/gitops/signers.asc`)
+	s.syncs("failed", "is not signed")
+	memory := 32
+	for _, c := range []struct{ format, key, refusal string }{
+		{"ssh", "../ed25519", ""}, {"ssh", "../ecdsa", "not in allowed_signers"}, {"ssh", "../rsa", ""},
+		{"openpgp", "eve@example.com", "signature is not accepted"}, {"openpgp", "ann@example.com", ""},
+	} {
+		s.sh("git config commit.gpgsign true; git config gpg.format " + c.format + "; git config user.signingkey " + c.key)
+		s.push(vm100, fmt.Sprintf("memory: %d\n", memory+1))
+		if c.refusal != "" {
+			s.syncs("failed", c.refusal)
+			continue
+		}
+		s.syncs("applied")
+		memory++
+		// The same signature on another message.
+		s.sh(`git reset -q --hard $(git cat-file commit HEAD | sed "s/^change$/edited/; s/^parent .*/&\nparent $(git rev-parse HEAD)/" | git hash-object -t commit -w --stdin); git push -q origin main`)
+		s.syncs("failed", "signature")
+		s.has(vm100, fmt.Sprintf("memory: %d\n", memory))
+	}
+}
+
+func TestAnotherNodeTakesOver(t *testing.T) {
+	s := newSite(t)
+	s.configure("interval: 1\n")
+	members := func(online int) {
+		s.write("members", fmt.Sprintf(`{"nodename":"n2","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":%d},"n2":{"online":1}}}`, online))
+		s.must(os.Rename(s.dir+"/members", s.Tree+"/.members"))
+	}
+	members(1)
+	s.push(vm100, "memory: 32\n")
+	s.Node = "n2"
+	f := &follower{Agent: s.Agent}
+	if s.must(f.look(t.Context())); f.round != nil {
+		t.Fatal("n2 follows the repository although n1 does")
+	}
+	f.heardAt = f.heardAt.Add(-2 * takeoverAfter)
+	s.must(f.look(t.Context()))
+	if st, _ := s.readState(); st.Node != "n2" {
+		t.Fatalf("%s follows the repository after n1's agent fell silent, want n2", st.Node)
+	}
+	<-f.round.result
+
+	st, _ := s.readState()
+	st.Node = "n1"
+	s.must(s.saveState(&st))
+	members(0)
+	commit := s.push(vm100, "memory: 64\n")
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	running.Go(func() { _ = s.Agent.Run(ctx) }) // it only ends with its context
+	for reconcile.Read(s.Tree, definitions.GitOpsFile).Value("commit") != commit {
+		s.must(ctx.Err())
+		time.Sleep(20 * time.Millisecond)
+	}
+	s.has(vm100, "memory: 64\n")
+}

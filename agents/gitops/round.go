@@ -1,0 +1,369 @@
+package gitops
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"etcpve/agents/gitops/gitcall"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/tx"
+	"etcpve/agents/treesync"
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/layout"
+)
+
+// A round fetches the branch once, applies its new commits, and deals with local changes.
+type round struct {
+	*Agent
+	settings
+	config []byte // the content of gitops.cfg
+
+	state   state
+	head    string
+	facts   []reconcile.Line // before all lines of lists
+	plan    []string
+	drift   []string
+	pending []reconcile.Pending
+}
+
+// A refusal is why a commit is not applied, though a later one may be.
+type refusal struct{ error }
+
+// Limits of a round.
+const (
+	maxAttempts      = 5 // of a transaction whose files agents change meanwhile
+	failuresToNotify = 3 // fetches that fail in a row
+	maxListed        = 100
+	maxSubject       = 200
+	unknownAuthor    = "unknown@git"
+	agentAuthor      = "gitops@cluster"
+)
+
+func short(hash string) string { return hash[:min(len(hash), 12)] }
+
+func (r *round) run(ctx context.Context) (err error) {
+	if r.state, err = r.readState(); err != nil || r.state.Node != r.Node {
+		return err
+	}
+	if r.state.Path != r.Path { // the applied files are not those of this directory
+		r.state = state{Node: r.Node, Path: r.Path, text: r.state.text}
+	}
+	if r.usesSSH() {
+		key, err := r.publicKey()
+		if err != nil {
+			return err
+		}
+		r.facts = append(r.facts, reconcile.Line{Key: "public-key", Value: key})
+	}
+	commits, err := r.fetch(ctx)
+	reachable := err == nil
+	if r.planOnly && reachable {
+		err = r.planHead(ctx, commits)
+	} else if reachable {
+		err = r.applyAll(ctx, commits)
+	}
+	return errors.Join(err, r.handleDrift(ctx, reachable && !r.planOnly))
+}
+
+// fetch returns the commits that are to be applied.
+func (r *round) fetch(ctx context.Context) ([]gitcall.Commit, error) {
+	known := slices.DeleteFunc([]string{r.state.Pushed, r.state.Commit}, func(hash string) bool { return hash == "" })
+	fetched, err := r.Fetch(ctx, known...)
+	if err != nil {
+		if r.failures++; r.failures == failuresToNotify && ctx.Err() == nil {
+			r.tell(ctx, "warning", "The git repository cannot be fetched", err.Error())
+		}
+		return nil, err
+	}
+	r.failures, r.head = 0, fetched.Head
+	switch {
+	case fetched.Since != "" && fetched.Since == r.state.Pushed:
+		err = r.recordPushed(ctx)
+	case fetched.Since != "" && r.state.Origin != r.origin():
+		r.state.Origin = r.origin()
+		err = r.saveState(&r.state)
+	case fetched.Since == "" && r.state.Origin != r.origin(): // another repository: its first commit removes nothing
+		r.state.Commit = ""
+	case fetched.Since == "" && r.state.Commit != "" && r.refuseForcePush:
+		fetched.Commits[0].Untrusted = fmt.Sprintf("the branch no longer contains the applied commit %s; set 'force-push: follow' to accept that", short(r.state.Commit))
+	case fetched.Since == "" && r.state.Commit != "":
+		fetched.Commits[0].Subject = "(force push) " + fetched.Commits[0].Subject
+	}
+	return fetched.Commits, err
+}
+
+// applyAll applies commits in order. The changes of a refused commit come with the next one that
+// is accepted. A refused head is tried in each round, because the cause may be in the cluster.
+func (r *round) applyAll(ctx context.Context, commits []gitcall.Commit) error {
+	if i := slices.IndexFunc(commits, func(c gitcall.Commit) bool { return c.Hash == r.state.Refused }); i >= 0 {
+		commits = commits[min(i+1, len(commits)-1):]
+	}
+	for _, c := range commits {
+		err := r.apply(ctx, c)
+		if _, isRefused := errors.AsType[refusal](err); isRefused && r.state.Refused != c.Hash {
+			r.state.Refused = c.Hash
+			if err := r.saveState(&r.state); err != nil {
+				return err
+			}
+			r.tell(ctx, "error", fmt.Sprintf("Git commit %s by %s was refused", short(c.Hash), authorOf(c)), err.Error())
+		}
+		if _, isRefused := errors.AsType[refusal](err); isRefused && c.Hash == r.head {
+			return fmt.Errorf("commit %s by %s was refused: %w", short(c.Hash), authorOf(c), err)
+		} else if err != nil && !isRefused {
+			return fmt.Errorf("commit %s: %w", short(c.Hash), err)
+		}
+	}
+	return nil
+}
+
+var authorForm = regexp.MustCompile(`^[\w.+\[\]-]{1,64}@[\w.-]{1,63}$`)
+
+func authorOf(c gitcall.Commit) string {
+	if authorForm.MatchString(c.Email) {
+		return c.Email
+	}
+	return unknownAuthor
+}
+
+func messageOf(c gitcall.Commit) string {
+	return strings.ToValidUTF8(c.Subject[:min(len(c.Subject), maxSubject)], "") + " (git " + short(c.Hash) + ")"
+}
+
+// readCommit returns the files of a commit that may be applied.
+func (r *round) readCommit(ctx context.Context, c gitcall.Commit) (gitcall.Snapshot, error) {
+	if c.Untrusted != "" {
+		return gitcall.Snapshot{}, refusal{errors.New(c.Untrusted)}
+	}
+	s, err := r.Read(ctx, c.Hash)
+	switch {
+	case err != nil:
+	case s.Missing:
+		err = errors.New("it is missing from the local copy")
+	case s.Invalid != "":
+		err = refusal{errors.New(s.Invalid)}
+	case len(s.Files) == 0:
+		err = refusal{errors.New("it has no configuration files, such as storage.cfg or nodes/NODE/qemu-server/VMID.conf")}
+	}
+	return s, err
+}
+
+// appliedFiles returns the files of the applied commit, and nil if there is none or the local copy lacks it.
+func (r *round) appliedFiles(ctx context.Context) (treesync.Files, error) {
+	if r.state.Commit == "" {
+		return nil, nil
+	}
+	if key := r.state.Commit + r.Path; r.appliedAs != key {
+		s, err := r.Read(ctx, r.state.Commit)
+		if err != nil || s.Files == nil {
+			return nil, err
+		}
+		r.applied, r.appliedAs = s, key
+	}
+	return r.applied.Files, nil
+}
+
+// changesTo returns what the files of a commit change in the tree.
+func (r *round) changesTo(ctx context.Context, files treesync.Files) ([]treesync.Change, error) {
+	base, err := r.appliedFiles(ctx)
+	if err == nil && base == nil && r.state.Commit != "" {
+		base, err = r.removedSinceLostCommit(files)
+	}
+	if err != nil {
+		return nil, err
+	}
+	changes, err := treesync.Changes(os.DirFS(r.Tree), files, treesync.Options{Base: base})
+	if _, isBad := errors.AsType[*refs.RefusedError](err); isBad {
+		err = refusal{err}
+	}
+	return changes, err
+}
+
+// removedSinceLostCommit stands in for an applied commit that no longer exists. It has only the paths
+// that are to be removed, so all other files are compared with the tree as a whole.
+func (r *round) removedSinceLostCommit(files treesync.Files) (treesync.Files, error) {
+	paths, err := r.readFile(pathsFile)
+	stays, base := map[uint32]bool{}, treesync.Files{}
+	for path := range files {
+		if g, isGuest := layout.GuestOf(path); isGuest {
+			stays[g.VMID] = true
+		}
+	}
+	for _, path := range strings.Fields(string(paths)) {
+		if g, isGuest := layout.GuestOf(path); files[path] == nil && !(isGuest && stays[g.VMID]) {
+			base[path] = []byte{}
+		}
+	}
+	return base, err
+}
+
+func (r *round) apply(ctx context.Context, c gitcall.Commit) error {
+	s, err := r.readCommit(ctx, c)
+	if err != nil {
+		return err
+	}
+	var changes []treesync.Change
+	for range maxAttempts {
+		if changes, err = r.changesTo(ctx, s.Files); err != nil {
+			return err
+		}
+		if err = r.commit(ctx, changes, c.Hash, s, tx.Options{Author: authorOf(c), Message: messageOf(c)}); !errors.Is(err, tx.ErrConflict) {
+			break
+		}
+	}
+	if errors.Is(err, tx.ErrRefused) {
+		return refusal{err}
+	} else if err != nil {
+		return err
+	}
+	r.Log.Info("commit applied", "agent", "gitops", "commit", short(c.Hash), "author", authorOf(c), "files", len(changes))
+	var replaced []string
+	for _, change := range changes {
+		if change.Conflict {
+			replaced = append(replaced, change.Path)
+		}
+	}
+	if replaced != nil && r.localChanges != "overwrite" {
+		r.conflict = fmt.Sprintf("commit %s replaced local edits of %s; they are in .history", short(c.Hash), strings.Join(replaced, ", "))
+		r.tell(ctx, "warning", "A git commit replaced local changes", r.conflict)
+	}
+	return nil
+}
+
+// commit makes changes and records a commit as applied, in one transaction.
+func (r *round) commit(ctx context.Context, changes []treesync.Change, hash string, s gitcall.Snapshot, o tx.Options) error {
+	next := r.state
+	if hash != r.state.Commit {
+		next = state{Node: r.Node, Origin: r.origin(), Path: r.Path, Commit: hash}
+	}
+	files := treesync.Batch(changes)
+	files[stateFile] = next.encode()
+	paths := []byte(strings.Join(treesync.Files(s.Files).Paths(), "\n") + "\n")
+	if stored, _ := r.readFile(pathsFile); !bytes.Equal(stored, paths) {
+		files[pathsFile] = paths
+	}
+	o.Fallback, o.Expect = r.singleSaves, map[string][]byte{stateFile: r.state.text, definitions.GitOpsFile: r.config}
+	for _, c := range changes {
+		if c.From != "" {
+			o.Expect[c.From] = c.Old
+		} else {
+			o.Expect[c.Path] = c.Old
+		}
+	}
+	if _, err := tx.Commit(ctx, r.Tree, files, o); err != nil {
+		return err
+	}
+	next.text = files[stateFile]
+	r.state, r.applied, r.appliedAs = next, s, hash+r.Path
+	return nil
+}
+
+// planHead reports what applying the head of the branch would do.
+func (r *round) planHead(ctx context.Context, commits []gitcall.Commit) error {
+	if len(commits) == 0 {
+		return nil
+	}
+	head := commits[len(commits)-1]
+	s, err := r.readCommit(ctx, head)
+	var changes []treesync.Change
+	if err == nil {
+		changes, err = r.changesTo(ctx, s.Files)
+	}
+	if err == nil && len(changes) > 0 {
+		err = r.describePlan(ctx, head, changes)
+	}
+	if err != nil {
+		return fmt.Errorf("commit %s by %s would be refused: %w", short(head.Hash), authorOf(head), err)
+	}
+	r.pending = append(r.pending, reconcile.Pending{Key: "mode", Reason: fmt.Sprintf("commit %s is not applied while the mode is plan", short(head.Hash))})
+	r.facts = append(r.facts, remarksOn(s)...)
+	return nil
+}
+
+func (r *round) describePlan(ctx context.Context, head gitcall.Commit, changes []treesync.Change) error {
+	for _, c := range changes {
+		r.plan = append(r.plan, describe(c, "create", "change", "remove"))
+	}
+	files := treesync.Batch(changes)
+	result, err := r.Plan(ctx, files)
+	if err != nil {
+		return err
+	}
+	r.plan = append(limited(r.plan), limited(strings.Split(strings.TrimSpace(result.String()), "\n"))...)
+	t, err := tx.Open(r.Tree, tx.Options{Author: authorOf(head), Message: messageOf(head)})
+	if errors.Is(err, tx.ErrUnsupported) && r.singleSaves {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer t.Discard()
+	if err := t.Put(files); err != nil {
+		return err
+	}
+	return t.Check()
+}
+
+// describe names a change with one of three verbs.
+func describe(c treesync.Change, created, changed, removed string) string {
+	switch {
+	case c.From != "":
+		return "move " + c.From + " to " + c.Path
+	case c.Old == nil:
+		return created + " " + c.Path
+	case c.New == nil:
+		return removed + " " + c.Path
+	}
+	return changed + " " + c.Path
+}
+
+// limited cuts a list so that the status stays within its size.
+func limited(lines []string) []string {
+	if len(lines) <= maxListed {
+		return lines
+	}
+	return append(lines[:maxListed:maxListed], fmt.Sprintf("and %d more", len(lines)-maxListed))
+}
+
+// remarksOn lists what has no effect in a commit: other files, and unknown keys.
+func remarksOn(s gitcall.Snapshot) (lines []reconcile.Line) {
+	const most = 10
+	for _, path := range s.Ignored[:min(len(s.Ignored), most)] {
+		lines = append(lines, reconcile.Line{Key: "ignored", Value: path})
+	}
+	for _, path := range treesync.Files(s.Files).Paths() {
+		_, warnings := format.Check(path, s.Files[path])
+		for _, w := range warnings[:min(len(warnings), max(0, 2*most-len(lines)))] {
+			lines = append(lines, reconcile.Line{Key: "warning", Value: w.Error()})
+		}
+	}
+	return lines
+}
+
+// report returns the status of gitops.cfg after the round.
+func (r *round) report(err error) reconcile.Report {
+	report := reconcile.Report{Path: definitions.GitOpsFile, Content: r.config, Pending: r.pending}
+	add := func(key string, values ...string) {
+		for _, value := range values {
+			if value != "" {
+				report.Lines = append(report.Lines, reconcile.Line{Key: key, Value: value})
+			}
+		}
+	}
+	add("head", r.head)
+	add("commit", r.state.Commit)
+	add("conflict", r.conflict)
+	report.Lines = append(report.Lines, r.facts...)
+	add("plan", r.plan...)
+	add("drift", limited(r.drift)...)
+	if err != nil {
+		report.Errors = limited(strings.Split(err.Error(), "\n"))
+	}
+	return report
+}

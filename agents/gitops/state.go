@@ -1,0 +1,107 @@
+package gitops
+
+import (
+	"crypto/ed25519"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"etcpve/agents/gitops/gitcall"
+	"etcpve/cfs/layout/draft"
+)
+
+// The agent's files in the tree.
+const (
+	privateDir = "priv/gitops"
+	stateFile  = privateDir + "/state"
+	pathsFile  = privateDir + "/paths" // the files of the applied commit, for when a force push has removed that commit
+)
+
+// stateFormat is the number of the state file's format.
+const stateFormat = 1
+
+// A state is the content of stateFile. It is written in the transaction of each commit, and only
+// over what the writer has read. So a commit is applied once, and a node that was replaced applies none.
+type state struct {
+	Format int    `json:"format"`
+	Node   string `json:"node"` // follows the repository
+
+	Origin  string `json:"origin,omitempty"` // URL and branch of Commit
+	Path    string `json:"path,omitempty"`
+	Commit  string `json:"commit,omitempty"`  // the last one that was applied
+	Refused string `json:"refused,omitempty"` // the last one that was refused and reported
+	Pushed  string `json:"pushed,omitempty"`  // holds local changes, so it is not applied when it arrives
+
+	text []byte // as it was read; nil if there is no file
+}
+
+// readFile returns nil for a missing file.
+func (a *Agent) readFile(path string) ([]byte, error) {
+	content, err := os.ReadFile(filepath.Join(a.Tree, path))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return content, err
+}
+
+func (a *Agent) readState() (s state, err error) {
+	if s.text, err = a.readFile(stateFile); err != nil || len(s.text) == 0 {
+		return s, err
+	}
+	if err := json.Unmarshal(s.text, &s); err != nil {
+		return s, fmt.Errorf("%s: %w; remove the file to start again", stateFile, err)
+	}
+	if s.Format != stateFormat {
+		return s, fmt.Errorf("%s has format %d, and this version reads format %d", stateFile, s.Format, stateFormat)
+	}
+	return s, nil
+}
+
+func (s state) encode() []byte {
+	s.Format = stateFormat
+	text, _ := json.MarshalIndent(s, "", " ") // strings and numbers always encode
+	return append(text, '\n')
+}
+
+// saveState replaces the state, unless another node has done so since it was read.
+func (a *Agent) saveState(s *state) error {
+	text := s.encode()
+	if string(text) == string(s.text) {
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Join(a.Tree, privateDir), 0o700); err != nil {
+		return draft.Explain(err)
+	}
+	if err := draft.SaveOver(filepath.Join(a.Tree, stateFile), s.text, text, 0o600); err != nil {
+		return fmt.Errorf("%s: %w", stateFile, err)
+	}
+	s.text = text
+	return nil
+}
+
+// publicKey returns the public half of the cluster's SSH key, which it creates if there is none.
+func (a *Agent) publicKey() (string, error) {
+	const path = privateDir + "/" + gitcall.KeyFile
+	key, err := a.readFile(path)
+	if err == nil && len(key) == 0 {
+		_, private, _ := ed25519.GenerateKey(nil) // the system's random source does not fail
+		block, _ := ssh.MarshalPrivateKey(private, "")
+		key = pem.EncodeToMemory(block)
+		err = draft.SaveOver(filepath.Join(a.Tree, path), nil, key, 0o600)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	signer, err := ssh.ParsePrivateKey(key)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(signer.PublicKey()))), nil
+}
