@@ -102,7 +102,8 @@ type Cluster struct {
 	definition corosync.Definition
 	peers      *peer.Peers
 	gossip     *membership.Gossip
-	trouble    string // why not all links of this node are used
+	formats    map[string]int // the newest format of commands that each member reads; never modified
+	trouble    string         // why not all links of this node are used
 }
 
 // New prepares the part of a node, which knows the definition from its home if
@@ -128,7 +129,7 @@ func New(config Config) (*Cluster, error) {
 	if config.Local {
 		d = corosync.Definition{}
 	}
-	c.definition = d
+	c.definition, c.formats = d, config.Home.Formats()
 	c.chart(d)
 	return c, nil
 }
@@ -299,12 +300,14 @@ func (c *Cluster) follow(ctx context.Context, s *seat, failed <-chan error) erro
 			due = c.troubled() != ""
 		case <-c.edited:
 			c.adopt()
+			c.noteFormats(s.gossip)
 		}
 	}
 }
 
 // mark notes who answers, forgets what the dead said and asks those that have come.
 func (c *Cluster) mark(gossip *membership.Gossip) {
+	c.noteFormats(gossip)
 	came, gone := c.seen.Update(gossip.Members())
 	for _, node := range gone {
 		c.log.Warn("node does not answer", "node", node)

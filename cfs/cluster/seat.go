@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/cfs/command"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/membership"
 	"etcpve/cfs/peer"
@@ -196,7 +197,8 @@ func (c *Cluster) startGossip(a netip.Addr) (*membership.Gossip, error) {
 	}
 	return membership.Start(membership.Config{
 		Node: c.config.Node, Listen: []netip.AddrPort{netip.AddrPortFrom(a, c.gossipPort())}, Key: secret, Timing: c.config.Timing, Log: c.log, Now: c.config.Now,
-		Allowed: func(node string) bool { _, ok := c.Definition().Node(node); return ok },
-		Routes:  func(to netip.AddrPort) []membership.Route { return (*c.routes.Load())[to] },
+		Announce: []byte{command.NewestFormat},
+		Allowed:  func(node string) bool { _, ok := c.Definition().Node(node); return ok },
+		Routes:   func(to netip.AddrPort) []membership.Route { return (*c.routes.Load())[to] },
 	}, carrier{c})
 }

@@ -21,10 +21,11 @@ const (
 	Rename    // move Path to To
 	Touch     // set the modification time, which also renews a lock
 	Unlock    // remove a lock directory that still has the version Expect
+	Batch     // carry out all Steps or none, if all Reads still hold
 	opEnd
 )
 
-var opNames = [opEnd]string{"noop", "write", "mkdir", "remove", "rmdir", "rename", "touch", "unlock"}
+var opNames = [opEnd]string{"noop", "write", "mkdir", "remove", "rmdir", "rename", "touch", "unlock", "batch"}
 
 // String returns the operation's name.
 func (o Op) String() string {
@@ -53,4 +54,9 @@ type Command struct {
 	// that is replaced keeps its inode.
 	Replace bool
 	Expect  uint64 // the version that Path must have; 0 = any
+
+	// Of a Batch alone.
+	Message string // for the history
+	Reads   []Read
+	Steps   []Step
 }

@@ -11,8 +11,21 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// format is the version of the encoding, the first byte of every command.
-const format = 1
+// The versions of the encoding, the first byte of every command. Each command has the oldest format
+// that can express it, so that nodes of an older release read everything but batches.
+const (
+	format      = 1
+	BatchFormat = 2
+	// NewestFormat is the newest one that this program reads.
+	NewestFormat = BatchFormat
+)
+
+func formatOf(op Op) byte {
+	if op == Batch {
+		return BatchFormat
+	}
+	return format
+}
 
 // compressFrom is the content size in bytes from which compression is tried:
 // below it the log's page is written in any case.
@@ -31,8 +44,9 @@ const (
 	maxNode = 255
 )
 
-// MaxSize is the largest encoding of a command in bytes.
-const MaxSize = layout.MaxFile + 2*maxPath + maxNode + 128
+// MaxSize is the largest encoding of a command in bytes. Only a batch can exceed it. It leaves
+// room in a frame between nodes.
+const MaxSize = 5 << 19
 
 // ErrMalformed is the cause of every failed Unmarshal.
 var ErrMalformed = errors.New("malformed command")
@@ -50,7 +64,7 @@ var (
 	})
 	decoder = sync.OnceValue(func() *zstd.Decoder {
 		d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
-			zstd.WithDecoderMaxMemory(layout.MaxFile), zstd.WithDecoderMaxWindow(layout.MaxFile))
+			zstd.WithDecoderMaxMemory(MaxBatch), zstd.WithDecoderMaxWindow(layout.MaxFile), zstd.WithDecodeAllCapLimit(true))
 		if err != nil {
 			panic(err)
 		}
@@ -69,14 +83,18 @@ func (c *Command) Marshal() []byte {
 			flags |= f.bit
 		}
 	}
-	body := c.Data
-	if len(c.Data) >= compressFrom {
-		if packed := encoder().EncodeAll(c.Data, make([]byte, 0, len(c.Data))); len(packed) < len(c.Data) {
+	content := c.Data
+	if c.Op == Batch {
+		content = c.marshalBatch()
+	}
+	body := content
+	if len(content) >= compressFrom {
+		if packed := encoder().EncodeAll(content, make([]byte, 0, len(content))); len(packed) < len(content) {
 			body, flags = packed, flags|flagCompressed
 		}
 	}
 	b := make([]byte, 0, len(body)+len(c.Path)+len(c.To)+len(c.Node)+64)
-	b = append(b, format, byte(c.Op), flags)
+	b = append(b, formatOf(c.Op), byte(c.Op), flags)
 	if c.ID != 0 {
 		b = binary.LittleEndian.AppendUint64(b, c.ID)
 	}
@@ -88,7 +106,7 @@ func (c *Command) Marshal() []byte {
 		b = binary.AppendUvarint(b, uint64(len(s)))
 		b = append(b, s...)
 	}
-	b = binary.AppendUvarint(b, uint64(len(c.Data)))
+	b = binary.AppendUvarint(b, uint64(len(content)))
 	return append(b, body...)
 }
 
@@ -102,6 +120,8 @@ func (c *Command) Check() error {
 		return fmt.Errorf("%w: name too long", ErrMalformed)
 	case c.Op >= opEnd:
 		return fmt.Errorf("%w: %v", ErrMalformed, c.Op)
+	case c.Op == Batch:
+		return c.checkBatch()
 	}
 	return nil
 }
@@ -112,12 +132,13 @@ func Unmarshal(b []byte) (*Command, error) {
 		return nil, fmt.Errorf("%w: %d bytes", ErrMalformed, len(b))
 	}
 	r := reader{rest: b}
-	if v := r.byte(); r.err == nil && v != format {
+	v := r.byte()
+	if r.err == nil && (v < format || v > NewestFormat) {
 		return nil, fmt.Errorf("%w: format %d is not known", ErrMalformed, v)
 	}
 	c := &Command{Op: Op(r.byte())}
 	flags := r.byte()
-	if flags&^flagsKnown != 0 || c.Op >= opEnd {
+	if flags&^flagsKnown != 0 || c.Op >= opEnd || v != formatOf(c.Op) {
 		r.fail("unknown operation or flag")
 	}
 	c.Exclusive, c.Replace = flags&flagExclusive != 0, flags&flagReplace != 0
@@ -128,7 +149,11 @@ func Unmarshal(b []byte) (*Command, error) {
 	c.Time = r.varint()
 	c.Expect = r.uvarint()
 	c.Node, c.Path, c.To = r.string(maxNode), r.string(maxPath), r.string(maxPath)
-	c.Data = r.content(flags&flagCompressed != 0)
+	if compressed := flags&flagCompressed != 0; c.Op != Batch {
+		c.Data = r.content(compressed, layout.MaxFile)
+	} else if body := r.content(compressed, MaxBatch); r.err == nil {
+		r.err = c.unmarshalBatch(body)
+	}
 	if r.err != nil {
 		return nil, r.err
 	}
@@ -137,7 +162,7 @@ func Unmarshal(b []byte) (*Command, error) {
 
 // IDOf returns the ID of an encoded command without reading the rest of it.
 func IDOf(b []byte) uint64 {
-	if len(b) < 11 || b[0] != format || b[2]&flagID == 0 {
+	if len(b) < 11 || b[0] != formatOf(Op(b[1])) || b[2]&flagID == 0 {
 		return 0
 	}
 	return binary.LittleEndian.Uint64(b[3:])
@@ -221,8 +246,8 @@ func (r *reader) length(limit int) int {
 func (r *reader) string(limit int) string { return string(r.take(r.length(limit))) }
 
 // content reads the rest as content whose size stands in front of it.
-func (r *reader) content(compressed bool) []byte {
-	size := r.length(layout.MaxFile)
+func (r *reader) content(compressed bool, limit int) []byte {
+	size := r.length(limit)
 	if !compressed {
 		if len(r.rest) != size {
 			r.fail("content has another size than promised")
@@ -235,7 +260,7 @@ func (r *reader) content(compressed bool) []byte {
 	if r.err != nil {
 		return nil
 	}
-	// DecodeAll never grows beyond the decoder's memory limit of MaxFile.
+	// DecodeAll never grows beyond the size that was promised.
 	data, err := decoder().DecodeAll(r.rest, make([]byte, 0, size))
 	if err != nil || len(data) != size {
 		r.fail("content does not decompress to the size promised")

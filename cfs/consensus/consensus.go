@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -290,17 +291,21 @@ func (n *Node) Propose(ctx context.Context, c *command.Command) (tree.Result, er
 		c = &identified
 	}
 	if c.Check() != nil {
-		if len(c.Data) > layout.MaxFile {
+		if len(c.Data) > layout.MaxFile || c.BatchSize() > command.MaxBatch {
 			return tree.Result{Err: tree.ErrTooBig}, nil
 		}
 		return tree.Result{Err: tree.ErrInvalid}, nil
 	}
-	if len(c.Data) > 0 {
+	if len(c.Data) > 0 || slices.ContainsFunc(c.Steps, func(s command.Step) bool { return len(s.Data) > 0 }) {
 		if err := n.opt.Storage.Room(); err != nil {
 			return tree.Result{}, err
 		}
 	}
-	return n.await(ctx, &proposal{id: c.ID, data: c.Marshal()})
+	data := c.Marshal()
+	if len(data) > command.MaxSize {
+		return tree.Result{Err: tree.ErrTooBig}, nil
+	}
+	return n.await(ctx, &proposal{id: c.ID, data: data})
 }
 
 func (n *Node) await(ctx context.Context, p *proposal) (tree.Result, error) {

@@ -70,7 +70,7 @@ func (d *Database) Apply(entries []command.Entry, members []byte) (results []tre
 		} else {
 			var effects []tree.Change
 			r, effects = x.Apply(r.Index, c)
-			d.note(effects)
+			d.note(effects, d.sourcesOf(c, x))
 			changes = append(changes, effects...)
 		}
 		results = append(results, r)
@@ -103,8 +103,26 @@ func (d *Database) remember(x *tree.Txn, entries []command.Entry) {
 	d.applied.index, d.applied.term = last.Index, last.Term
 }
 
+// sourcesOf returns the function that tells where the content is kept that a command has written. That
+// of a batch is copied to base, or reading one file would take unpacking all.
+func (d *Database) sourcesOf(c *command.Command, x *tree.Txn) func(tree.Change) int64 {
+	if c.Op != command.Batch {
+		return func(change tree.Change) int64 { return int64(change.Index) }
+	}
+	copied := map[uint64]int64{}
+	return func(change tree.Change) int64 {
+		if copied[change.Inode] == 0 {
+			data, _ := x.Content(change.Inode) // none if a later step has removed the file
+			d.nextBase++
+			copied[change.Inode] = -d.nextBase
+			d.dirty.bases = append(d.dirty.bases, base{d.nextBase, change.Index, data})
+		}
+		return copied[change.Inode]
+	}
+}
+
 // note adds the changes of one command to the history.
-func (d *Database) note(changes []tree.Change) {
+func (d *Database) note(changes []tree.Change, sourceOf func(tree.Change) int64) {
 	for _, c := range changes {
 		d.noteEdits(c)
 		if c.Dir || c.Kind == tree.Touched {
@@ -114,7 +132,7 @@ func (d *Database) note(changes []tree.Change) {
 		switch c.Kind {
 		case tree.Created, tree.Modified:
 			d.preserve(c.Inode, c)
-			r.source = int64(c.Index)
+			r.source = sourceOf(c)
 			d.content[c.Inode] = r.source
 			d.dirty.bytes += c.Size
 		case tree.Removed:

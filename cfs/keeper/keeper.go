@@ -51,6 +51,13 @@ func New(c Config) *Keeper {
 	return k
 }
 
+// On returns a keeper like k for the stage of a transaction.
+func (k *Keeper) On(stage *tree.Tree, propose func(*command.Command) error) *Keeper {
+	c := k.Config
+	c.Tree, c.Propose = stage, propose
+	return &Keeper{Config: c, orphans: k.orphans}
+}
+
 // A save is what a command does to one file.
 type save struct {
 	path          string

@@ -13,9 +13,11 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -44,13 +46,14 @@ type Carrier interface {
 
 // Config says who takes part.
 type Config struct {
-	Node    string
-	Listen  []netip.AddrPort       // where to listen, for datagrams and streams; others know the first
-	Key     []byte                 // 16, 24 or 32 bytes, the same on every node
-	Allowed func(node string) bool // who is a member by the cluster's definition
-	Timing  Timing
-	Log     *slog.Logger
-	Now     func() time.Time // nil: the clock of the machine
+	Node     string
+	Listen   []netip.AddrPort       // where to listen, for datagrams and streams; others know the first
+	Key      []byte                 // 16, 24 or 32 bytes, the same on every node
+	Allowed  func(node string) bool // who is a member by the cluster's definition
+	Announce []byte                 // a few bytes that the other nodes learn with this one's arrival
+	Timing   Timing
+	Log      *slog.Logger
+	Now      func() time.Time // nil: the clock of the machine
 	// Routes returns all ways to the node that listens at an address; nil, or none of
 	// them, is the one from the first address to listen on.
 	Routes func(to netip.AddrPort) []Route
@@ -82,6 +85,9 @@ type Gossip struct {
 	changed chan struct{}
 	clocks  *clocks
 	wire    *wire // nil in tests that have none
+
+	mu        sync.Mutex // guards announced
+	announced map[string][]byte
 }
 
 // Start listens and takes part, alone until Join finds others. Whoever starts
@@ -90,7 +96,7 @@ func Start(config Config, carrier Carrier) (*Gossip, error) {
 	if config.Now == nil {
 		config.Now = time.Now
 	}
-	g := &Gossip{carrier: carrier, config: config, changed: make(chan struct{}, 1), clocks: &clocks{now: config.Now, ahead: map[string]time.Duration{}}}
+	g := &Gossip{carrier: carrier, config: config, announced: map[string][]byte{}, changed: make(chan struct{}, 1), clocks: &clocks{now: config.Now, ahead: map[string]time.Duration{}}}
 	g.queue = &memberlist.TransmitLimitedQueue{NumNodes: g.count, RetransmitMult: 4}
 	c := memberlist.DefaultLANConfig()
 	c.Name = config.Node
@@ -193,6 +199,13 @@ func (g *Gossip) Members() (members []string) {
 	return members
 }
 
+// Announced returns the Config.Announce of each node that is alive.
+func (g *Gossip) Announced() map[string][]byte {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return maps.Clone(g.announced)
+}
+
 // Changed delivers a value after nodes have come or gone; several changes may
 // be one value.
 func (g *Gossip) Changed() <-chan struct{} { return g.changed }
@@ -240,7 +253,7 @@ func (n news) Invalidates(other memberlist.Broadcast) bool {
 // carriage hands the protocol what it carries.
 type carriage struct{ *Gossip }
 
-func (c carriage) NodeMeta(int) []byte                   { return nil }
+func (c carriage) NodeMeta(int) []byte                   { return c.config.Announce }
 func (c carriage) GetBroadcasts(over, max int) [][]byte  { return c.queue.GetBroadcasts(over, max) }
 func (c carriage) LocalState(bool) []byte                { return c.carrier.State() }
 func (c carriage) MergeRemoteState(state []byte, _ bool) { c.carrier.Merge(state) }
@@ -255,9 +268,18 @@ func (c carriage) NotifyMsg(body []byte) {
 // events turns the protocol's events into one signal.
 type events struct{ *Gossip }
 
-func (e events) NotifyJoin(*memberlist.Node)   { e.change() }
-func (e events) NotifyLeave(*memberlist.Node)  { e.change() }
-func (e events) NotifyUpdate(*memberlist.Node) { e.change() }
+func (e events) NotifyJoin(n *memberlist.Node)   { e.note(n, true) }
+func (e events) NotifyLeave(n *memberlist.Node)  { e.note(n, false) }
+func (e events) NotifyUpdate(n *memberlist.Node) { e.note(n, true) }
+
+func (e events) note(n *memberlist.Node, alive bool) {
+	e.mu.Lock()
+	if e.announced[n.Name] = slices.Clone(n.Meta); !alive {
+		delete(e.announced, n.Name)
+	}
+	e.mu.Unlock()
+	e.change()
+}
 
 // gate keeps nodes out that the cluster does not know.
 type gate struct{ *Gossip }

@@ -14,7 +14,7 @@ import (
 
 // proposeWrite is propose for new content. It keeps users out of the space that is reserved
 // for root, and encrypts the secrets in a task file before they reach the log and the history.
-func (m *Mount) proposeWrite(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+func (m *rules) proposeWrite(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
 	if m.entersReserve(c) {
 		return tree.Result{}, tree.ErrNoSpace
 	}
@@ -31,7 +31,7 @@ func (m *Mount) proposeWrite(cancel <-chan struct{}, c *command.Command, own ori
 }
 
 // entersReserve reports whether a user's write would grow the tree beyond the users' share.
-func (m *Mount) entersReserve(c *command.Command) bool {
+func (m *rules) entersReserve(c *command.Command) bool {
 	if _, author, _ := strings.Cut(c.Node, " "); !quota.Applies(author) {
 		return false
 	}
@@ -42,7 +42,7 @@ func (m *Mount) entersReserve(c *command.Command) bool {
 }
 
 // taskKey returns the key for secrets in task files, and creates it if there is none.
-func (m *Mount) taskKey(cancel <-chan struct{}) ([]byte, error) {
+func (m *rules) taskKey(cancel <-chan struct{}) ([]byte, error) {
 	for {
 		e, exists := m.cfg.Tree.Lookup(secret.KeyFile)
 		if len(e.Data) > 0 {

@@ -14,9 +14,9 @@ type Keeper interface {
 }
 
 // proposeKept has a command applied, accompanied by the keeper.
-func (m *Mount) proposeKept(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+func (m *rules) proposeKept(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
 	if m.cfg.Keeper == nil {
-		return m.order(cancel, c, own)
+		return m.send(cancel, c, own)
 	}
 	tried := false
 	return m.cfg.Keeper.Commit(c, func() (tree.Result, error) {
@@ -24,7 +24,7 @@ func (m *Mount) proposeKept(cancel <-chan struct{}, c *command.Command, own orig
 			c.ID = m.ids.Add(1)
 		}
 		tried = true
-		return m.order(cancel, c, own)
+		return m.send(cancel, c, own)
 	})
 }
 

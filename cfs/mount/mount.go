@@ -23,14 +23,13 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/format/clusterlog"
-	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/txdir"
 	"etcpve/cfs/mount/bell"
 	"etcpve/cfs/mount/device"
 	"etcpve/cfs/mount/holder"
@@ -39,6 +38,7 @@ import (
 	"etcpve/cfs/mount/local"
 	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/mount/review"
+	"etcpve/cfs/mount/transaction"
 	"etcpve/cfs/mount/users"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/mount/watch"
@@ -101,13 +101,18 @@ type Config struct {
 	Now        func() time.Time
 	requests   *log.Logger                       // is told of each request of the kernel, by tests
 	look       func(device uint64) watch.Watched // instead of watch.Look, by tests
+
+	// For transactions; all may be missing.
+	Batches  func() error                                    // why not every node can read a batch
+	GuardsOn func(stage *tree.Tree, p Proposer) Guards       // Proposer, Protect and Keeper for a stage
+	Policy   func(context.Context, transaction.Review) error // why a transaction is refused
 }
 
 // Mount is a mounted file system.
 type Mount struct {
 	fuse.RawFileSystem // answers ENOSYS to what is not implemented
 
-	cfg    Config
+	rules
 	device *device.Device
 	place  bell.Mount
 	start  time.Time
@@ -120,7 +125,6 @@ type Mount struct {
 	saves  sync.RWMutex   // read: a proposal is under way; write: no more are taken
 	work   sync.WaitGroup // goroutines of the mount
 
-	ids      atomic.Uint64 // source of command ids
 	handles  handles
 	listings *listing.Table[fuse.DirEntry]
 	locals   *local.Store
@@ -132,14 +136,13 @@ type Mount struct {
 	claims   claims
 	watchers watchers
 	aside    aside
-	removers removers
 	makers   makers
 	authors  authors
 	local    *origin.Proposals
 	users    *users.Users
-	rejected *virtual.Rejected
 	events   *virtual.Events
 
+	transactions *transaction.Store
 	claimedTasks virtual.Claimed
 	status       virtual.Checked
 }
@@ -149,8 +152,7 @@ type Mount struct {
 func New(cfg Config) (*Mount, error) {
 	m := &Mount{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(),
-		cfg:           cfg,
-		rejected:      virtual.NewRejected(),
+		rules:         rules{cfg: cfg, rejected: virtual.NewRejected()},
 		events:        virtual.NewEvents(),
 		start:         cfg.Now(),
 		done:          make(chan struct{}),
@@ -170,6 +172,10 @@ func New(cfg Config) (*Mount, error) {
 	m.claims.init()
 	m.watchers.init(cfg.look)
 	m.views = m.newViews()
+	m.views.Hide(txdir.Dir, virtual.File{}) // txfs answers for these two
+	m.views.Hide(txdir.Committing, virtual.File{})
+	m.send, m.invalidate = m.order, func(inode uint64) { m.device.Invalidate(m.number(inode)) }
+	m.transactions = m.newTransactions()
 
 	if err := m.attach(); err != nil {
 		m.cancel()
@@ -180,6 +186,7 @@ func New(cfg Config) (*Mount, error) {
 	m.spawn("removals", m.removals)
 	m.spawn("watchers", m.findWatchers)
 	m.spawn("watch", m.watch)
+	m.spawn("transactions", func() { m.transactions.Run(m.ctx) })
 	return m, nil
 }
 
@@ -201,7 +208,7 @@ func (m *Mount) attach() error {
 		unix.Close(fd)
 		return err
 	}
-	m.device, err = device.New(fd, m, opt)
+	m.device, err = device.New(fd, m.withTransactions(), opt)
 	if err != nil {
 		unix.Unmount(m.cfg.Dir, unix.MNT_DETACH)
 		return err
@@ -248,29 +255,6 @@ func (m *Mount) command(caller *fuse.InHeader, op command.Op, path string) *comm
 		Op:     op,
 		Path:   path,
 	}
-}
-
-// propose has a command applied and returns its result. While it waits, the
-// change counts as one that the local kernel makes itself if the kernel's own
-// view follows from the answer (see proposals).
-func (m *Mount) propose(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
-	if !m.cfg.Proposer.Quorate() {
-		return tree.Result{}, errNoQuorum
-	}
-	if m.cfg.Protect != nil {
-		if reason := m.cfg.Protect(c); reason != "" {
-			err := m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
-			// For EINVAL, rm -f says nothing and mv blames a subdirectory.
-			if c.Op == command.Remove || c.Op == command.Rmdir || c.Op == command.Rename {
-				err = errProtected
-			}
-			return tree.Result{}, err
-		}
-	}
-	if change := m.guestChangeOf(c); change != (guestChange{}) {
-		return m.proposeWithTrash(cancel, c, own, change)
-	}
-	return m.proposeKept(cancel, c, own)
 }
 
 // order hands a command to the cluster and waits until it is applied here.

@@ -11,8 +11,9 @@ import (
 // Node ids: the kernel names what it has looked up by them. An entry of the
 // tree has its inode plus one, as the kernel's root is 1 and the tree's is 0.
 const (
-	localIDs   = 1 << 60 // files that only this node has
-	virtualIDs = 2 << 60 // names of virtual files
+	localIDs       = 1 << 60 // files that only this node has
+	virtualIDs     = 2 << 60 // names of virtual files
+	transactionIDs = 3 << 60 // all in .tx; txfs answers for them
 )
 
 func nodeID(inode uint64) uint64 { return inode + 1 }

@@ -53,6 +53,7 @@ func (m *Mount) Applied(changes []tree.Change) {
 	m.events.Add(changes)
 	m.claimedTasks.Add(changes)
 	m.status.Changed(changes)
+	m.transactions.Applied(changes)
 	if slices.ContainsFunc(changes, concerns) {
 		m.users.Changed()
 	}
@@ -216,10 +217,6 @@ func (q *queue) tell(n news) {
 		if dir, ok := q.m.cfg.Tree.Path(n.name.Parent); ok && q.isKnown(*n.name) {
 			q.bell.Later(bell.Ring{Op: bell.Look, Path: layout.Join(dir, n.name.Name)})
 		}
-		if n.told != nil {
-			q.bell.Flush()
-			n.told()
-		}
 	case n.rings != nil:
 		for _, r := range n.rings {
 			q.bell.Later(r)
@@ -231,6 +228,10 @@ func (q *queue) tell(n news) {
 		q.mu.Lock()
 		q.mark(n, -1)
 		q.mu.Unlock()
+	}
+	if n.told != nil {
+		q.bell.Flush()
+		n.told()
 	}
 }
 

@@ -201,7 +201,7 @@ func (m *Mount) checkLines(h *handle, off uint64, part []byte) error {
 }
 
 // judge is who decides on saves.
-func (m *Mount) judge() review.Judge {
+func (m *rules) judge() review.Judge {
 	return review.Judge{Check: m.cfg.Check, Rejected: m.rejected, Log: m.cfg.Log, Now: m.cfg.Now, Busy: m.cfg.Busy}
 }
 
@@ -216,7 +216,7 @@ func (m *Mount) mayBecome(content []byte, mv move, uid uint32) error {
 
 // isTaken reports whether path is a guest's whose VMID another guest has, but the one
 // that moves.
-func (m *Mount) isTaken(path string, moving layout.Guest) bool {
+func (m *rules) isTaken(path string, moving layout.Guest) bool {
 	g, ok := layout.GuestOf(path)
 	if !ok {
 		return false

@@ -30,7 +30,7 @@ type guestChange struct {
 	arrives layout.Guest // gets a file, or the first content of an empty one
 }
 
-func (m *Mount) guestChangeOf(c *command.Command) (change guestChange) {
+func (m *rules) guestChangeOf(c *command.Command) (change guestChange) {
 	g, isGuest := layout.GuestOf(c.Path)
 	if c.Op != command.Rename && !isGuest {
 		return change
@@ -61,8 +61,8 @@ func (m *Mount) guestChangeOf(c *command.Command) (change guestChange) {
 // proposeWithTrash has a command applied that removes or creates a guest's file. A guest is in the
 // trash before its file goes, and the VMID is cleared, or the guest's memberships are back, before
 // a file comes. So neither depends on an agent, and a crash between two commits loses nothing.
-func (m *Mount) proposeWithTrash(cancel <-chan struct{}, c *command.Command, own origin.Origin, change guestChange) (tree.Result, error) {
-	t := trashing{Mount: m, cancel: cancel, cause: c}
+func (m *rules) proposeWithTrash(cancel <-chan struct{}, c *command.Command, own origin.Origin, change guestChange) (tree.Result, error) {
+	t := trashing{rules: m, cancel: cancel, cause: c}
 	restored, err := t.prepare(change)
 	var r tree.Result
 	if err == nil {
@@ -78,7 +78,7 @@ func (m *Mount) proposeWithTrash(cancel <-chan struct{}, c *command.Command, own
 
 // trashing is the work in the trash for one command. Its changes have that command's author.
 type trashing struct {
-	*Mount
+	*rules
 	cancel <-chan struct{}
 	cause  *command.Command
 
@@ -203,7 +203,7 @@ func (t *trashing) Edit(path string, change func(old []byte) ([]byte, error)) er
 		}
 		err = t.apply(command.Command{Op: command.Write, Path: path, Data: content, Expect: e.Version, Exclusive: !exists})
 		if exists { // before the guest's file comes, whatever else the kernel has yet to be told
-			t.device.Invalidate(t.number(e.Inode))
+			t.invalidate(e.Inode)
 		}
 		if now, _ := t.cfg.Tree.Lookup(path); !errors.Is(err, tree.ErrConflict) && !errors.Is(err, tree.ErrExist) || now.Version == e.Version {
 			return err

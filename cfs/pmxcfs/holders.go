@@ -20,7 +20,7 @@ import (
 
 // protectHolder returns why a change to a holder record is refused, or "". It binds a change that
 // it allows to the version it has judged.
-func (d *daemon) protectHolder(c *command.Command) string {
+func (d protector) protectHolder(c *command.Command) string {
 	const manual = "only the agents write holder records; see HOLDERS in etcpve(7)"
 	_, isRecord := holding.VMIDOf(c.Path)
 	if _, onto := holding.VMIDOf(c.To); c.Op == command.Rename && (isRecord || onto) {
@@ -52,7 +52,7 @@ type guestMoves struct {
 	tree     *tree.Tree
 	isOnline func(node string) bool
 
-	offline sync.Map // node name to the time at which it was last confirmed to be offline
+	offline *sync.Map // node name to the time at which it was last confirmed to be offline
 }
 
 // Propose passes a command on. A record that restricts is written before the rename, and a release

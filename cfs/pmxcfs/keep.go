@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/keeper"
+	"etcpve/cfs/mount"
 	"etcpve/cfs/tree"
 )
 
@@ -30,6 +32,19 @@ func (d *daemon) newKeeper(ctx context.Context, writer uint32) *keeper.Keeper {
 			d.record(clusterlog.Entry{Priority: clusterlog.Warning, Tag: "pmxcfs", PID: os.Getpid(), User: "root@pam", Message: message})
 		},
 	})
+}
+
+// guardsOn returns the function that gives the stage of a transaction the guards of a single save.
+func (d *daemon) guardsOn(ctx context.Context, moves guestMoves, k *keeper.Keeper) func(*tree.Tree, mount.Proposer) mount.Guards {
+	return func(stage *tree.Tree, p mount.Proposer) mount.Guards {
+		staged := moves
+		staged.Proposer, staged.tree = p, stage
+		return mount.Guards{Proposer: &staged, Protect: protector{d, stage}.protect, Keeper: k.On(stage, func(c *command.Command) error {
+			c.Time = time.Now().Unix()
+			r, err := p.Propose(ctx, c)
+			return cmp.Or(err, r.Err)
+		})}
+	}
 }
 
 // runKeeper has the keeper look after removed files until ctx ends.

@@ -12,11 +12,18 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/tree"
 )
+
+// A protector judges the changes of one tree: the daemon's, or the stage of a transaction.
+type protector struct {
+	*daemon
+	tree *tree.Tree
+}
 
 // protect returns why a change is refused that would be hard to undo, or "". In local mode
 // everything is allowed, because that is how a node is repaired.
-func (d *daemon) protect(c *command.Command) string {
+func (d protector) protect(c *command.Command) string {
 	switch {
 	case d.o.local:
 	case strings.HasPrefix(c.Path, holding.Dir+"/"), strings.HasPrefix(c.To, holding.Dir+"/"):
@@ -35,7 +42,7 @@ func (d *daemon) protect(c *command.Command) string {
 }
 
 // protectCluster keeps the definition of the cluster and the directories of its members.
-func (d *daemon) protectCluster(removed string) string {
+func (d protector) protectCluster(removed string) string {
 	rest, inNodes := strings.CutPrefix(removed, "nodes/")
 	if removed != corosync.File && !inNodes {
 		return ""
@@ -52,7 +59,7 @@ func (d *daemon) protectCluster(removed string) string {
 }
 
 // protectGuest refuses to empty the file of a guest that has volumes: a running guest would lose them all.
-func (d *daemon) protectGuest(path string, content []byte) string {
+func (d protector) protectGuest(path string, content []byte) string {
 	if len(bytes.Trim(content, " \t\r\n\ufeff")) > 0 {
 		return ""
 	}

@@ -27,6 +27,8 @@ func (x *Txn) run(c *command.Command) (inode uint64, err error) {
 		return x.touch(c)
 	case command.Unlock:
 		return x.unlock(c)
+	case command.Batch:
+		return x.batch(c)
 	}
 	return 0, ErrInvalid
 }

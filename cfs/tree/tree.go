@@ -54,6 +54,7 @@ type Tree struct {
 	version  uint64
 	index    uint64
 	bytes    int
+	reads    *reads // of a Stage alone
 }
 
 // New returns an empty tree.
@@ -95,6 +96,10 @@ func (t *Tree) Child(parent uint64, name string) (Entry, bool) {
 func (t *Tree) List(inode uint64) []Entry {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
+	if t.reads != nil {
+		path, _ := pathOf(t.entry, inode)
+		t.reads.add(path, true)
+	}
 	names := t.children[inode]
 	list := make([]Entry, 0, len(names))
 	for _, name := range slices.Sorted(maps.Keys(names)) {
@@ -116,6 +121,7 @@ func (t *Tree) Path(inode uint64) (string, bool) {
 func (t *Tree) Lookup(path string) (Entry, bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
+	t.reads.add(path, false)
 	inode := uint64(Root)
 	for path != "" {
 		name, rest, _ := strings.Cut(path, "/")

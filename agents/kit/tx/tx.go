@@ -185,7 +185,7 @@ func (t *Transaction) explain(err error) error {
 	switch {
 	case errors.Is(err, syscall.ESTALE), errors.Is(err, syscall.EAGAIN):
 		f.causes = append(f.causes, ErrConflict)
-	case errors.Is(err, syscall.EINVAL):
+	case errors.Is(err, syscall.EPERM), errors.Is(err, syscall.EINVAL):
 		f.causes = append(f.causes, ErrRefused)
 	case errors.Is(err, syscall.EOPNOTSUPP):
 		f.causes = append(f.causes, ErrUnsupported)

@@ -12,17 +12,18 @@ const (
 
 // Files in the directory of a transaction. No listing shows them.
 const (
-	Diff    = ".diff"    // read: the changes as a unified diff
-	Changes = ".changes" // read: a line "A|M|D PATH" for each file
-	Check   = ".check"   // read: why a commit would be refused now
-	Errors  = ".errors"  // read: why the last commit was refused
-	Plan    = ".plan"    // read: what the agents would do
-	Message = ".message" // the message for the history
-	Author  = ".author"  // the author for the history
-	Timeout = ".confirm" // the time within which the commit must be confirmed
-	Method  = ".method"  // the built-in method that has made its own checks
-	Reset   = ".reset"   // write: paths whose changes are dropped
-	Commit  = ".commit"  // write: commits; then read: the index of the log
+	Diff     = ".diff"     // read: the changes as a unified diff
+	Changes  = ".changes"  // read: a line "A|M|D PATH" for each file
+	Check    = ".check"    // read: why a commit would be refused now
+	Errors   = ".errors"   // read: why the last commit was refused
+	Warnings = ".warnings" // read: broken references that do not stop a commit
+	Plan     = ".plan"     // read: what the agents would do
+	Message  = ".message"  // the message for the history
+	Author   = ".author"   // the author for the history
+	Timeout  = ".confirm"  // the time within which the commit must be confirmed
+	Method   = ".method"   // the built-in method that has made its own checks
+	Reset    = ".reset"    // write: paths whose changes are dropped
+	Commit   = ".commit"   // write: commits; then read: the index of the log
 )
 
 // Requests is the file in Dir from which an agent reads a line "NAME SERIAL" for each plan that is

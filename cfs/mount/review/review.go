@@ -63,6 +63,12 @@ func (j Judge) Save(path string, content []byte, uid uint32) error {
 	return j.decide(path, uid, refused, warnings)
 }
 
+// Problems returns why Save would refuse a file, and records nothing.
+func (j Judge) Problems(path string, content []byte) []text.Error {
+	refused, _ := j.ask(path, content)
+	return refused
+}
+
 func (j Judge) decide(path string, uid uint32, refused, warnings []text.Error) error {
 	j.warn(path, warnings)
 	return j.Refuse(path, uid, refused)

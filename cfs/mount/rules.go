@@ -1,0 +1,47 @@
+package mount
+
+import (
+	"sync/atomic"
+
+	"etcpve/cfs/command"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/mount/virtual"
+	"etcpve/cfs/tree"
+)
+
+// rules is the way of every change from the mount to the log: protected files, the trash, the keeper
+// and the reserve for root. A single save takes it on the tree, and each file of a transaction takes
+// it on a stage. So its methods read cfg.Tree and change it through send, and use nothing else.
+type rules struct {
+	cfg      Config
+	ids      atomic.Uint64 // source of command ids
+	rejected *virtual.Rejected
+	removers removers
+
+	send       func(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error)
+	invalidate func(inode uint64) // makes the kernel forget a file's attributes
+}
+
+// propose has a command applied and returns its result. While it waits, the
+// change counts as one that the local kernel makes itself if the kernel's own
+// view follows from the answer (see proposals).
+func (m *rules) propose(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+	if !m.cfg.Proposer.Quorate() {
+		return tree.Result{}, errNoQuorum
+	}
+	if m.cfg.Protect != nil {
+		if reason := m.cfg.Protect(c); reason != "" {
+			err := m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
+			// For EINVAL, rm -f says nothing and mv blames a subdirectory.
+			if c.Op == command.Remove || c.Op == command.Rmdir || c.Op == command.Rename {
+				err = errProtected
+			}
+			return tree.Result{}, err
+		}
+	}
+	if change := m.guestChangeOf(c); change != (guestChange{}) {
+		return m.proposeWithTrash(cancel, c, own, change)
+	}
+	return m.proposeKept(cancel, c, own)
+}

@@ -1,0 +1,274 @@
+package transaction
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"etcpve/cfs/command"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/tree"
+)
+
+// A Review is what a policy check learns of a transaction.
+type Review struct {
+	Name, Author, Message string
+
+	Dir           string            // shows the whole tree after the change, to other processes
+	Files         map[string][]byte // the new content of the changed files; nil if removed
+	Changes, Diff string            // as in .changes and .diff
+}
+
+// A refusal says why nothing was committed.
+type refusal struct {
+	errno   syscall.Errno
+	reasons []text.Error
+}
+
+func (r *refusal) Error() string { return strings.TrimSpace(string(formatReasons(r.reasons))) }
+func (r *refusal) Unwrap() error { return r.errno }
+
+// refuse returns nil if there are no reasons.
+func refuse(errno syscall.Errno, reasons ...text.Error) error {
+	if len(reasons) == 0 {
+		return nil
+	}
+	return &refusal{errno, reasons}
+}
+
+func reasonsOf(err error) []text.Error {
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r.reasons
+	}
+	if err != nil {
+		return []text.Error{{Message: err.Error()}}
+	}
+	return nil
+}
+
+// Commit applies all changes or none, and returns the index in the log, or 0 if nothing differs from
+// the tree. After an error the transaction stays open.
+func (t *Transaction) Commit(ctx context.Context, by Caller) (index uint64, err error) {
+	t.mu.Lock()
+	if err := t.mayChange(""); err != nil {
+		t.mu.Unlock()
+		return 0, err
+	}
+	t.state = committing
+	t.mu.Unlock()
+
+	c := t.newCommit(by)
+	index, err = t.store.propose(by, func(s *staging) error { return c.stage(ctx, s) })
+	if err != nil {
+		t.store.Refused(by, reasonsOf(err))
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.state, t.refusal, t.used = open, reasonsOf(err), t.store.Now(); err == nil {
+		t.end()
+	}
+	return index, err
+}
+
+// Check returns why a commit would be refused now, a reason on each line.
+func (t *Transaction) Check(ctx context.Context, by Caller) []byte {
+	s, err := t.store.newStaging(by)
+	if err == nil {
+		err = t.newCommit(by).stage(ctx, s)
+	}
+	if batch := s.batch(); err == nil && (batch.BatchSize() > command.MaxBatch || len(batch.Marshal()) > command.MaxSize) {
+		err = errTooBig
+	}
+	return formatReasons(reasonsOf(err))
+}
+
+// Warnings returns the references that a commit would break and that tools may break too.
+func (t *Transaction) Warnings() []byte {
+	edits, _ := t.compare(t.store.Tree)
+	found, err := checkReferences(t.store.Tree, edits)
+	return formatReasons(append(found.Warnings, reasonsOf(err)...))
+}
+
+func checkReferences(t *tree.Tree, edits []edit) (refs.Problems, error) {
+	before := view.New(t.FS())
+	return refs.Check(before, before.With(filesOf(edits)))
+}
+
+// A commit is the attempts to commit a transaction.
+type commit struct {
+	*Transaction
+	settings   settings
+	author     string
+	isReviewed bool // syntax and policies have passed
+}
+
+func (t *Transaction) newCommit(by Caller) *commit {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, caller, _ := strings.Cut(by.Node, " ")
+	return &commit{Transaction: t, settings: maps.Clone(t.settings), author: cmp.Or(t.settings[txdir.Author], caller, user.Root)}
+}
+
+// stage makes all checks, and carries the changes out on a stage.
+func (c *commit) stage(ctx context.Context, s *staging) error {
+	edits, conflicts := c.compare(s.Tree)
+	if err := cmp.Or(refuse(syscall.EPERM, c.settings.problems()...), refuse(syscall.EAGAIN, conflicts...)); err != nil || len(edits) == 0 {
+		return err
+	}
+	isMethod := c.settings[txdir.Method] != ""
+	var problems []text.Error
+	for i := 0; i < len(edits) && !c.isReviewed; i++ {
+		problems = append(problems, c.store.syntaxOf(edits[i])...)
+	}
+	if problems == nil && !isMethod {
+		found, err := checkReferences(s.Tree, edits)
+		problems = append(found.Refused, reasonsOf(err)...)
+	}
+	if problems != nil {
+		return refuse(syscall.EPERM, problems...)
+	}
+	s.author, s.message = c.author, c.settings[txdir.Message]
+	if err := s.apply(edits); err != nil {
+		return err
+	}
+	if timeout := c.settings.timeout(); timeout != 0 {
+		if err := c.store.addRecord(s, c.Name, timeout, edits); err != nil {
+			return err
+		}
+	}
+	if !c.isReviewed && !isMethod && c.store.Policy != nil {
+		if err := c.store.Policy(ctx, Review{Name: c.Name, Author: c.author, Message: s.message, Dir: filepath.Join(c.store.Dir, txdir.Committing, c.Name),
+			Files: filesOf(edits), Changes: string(listOf(edits)), Diff: string(diffOf(edits))}); err != nil {
+			return refuse(syscall.EPERM, reasonsOf(err)...)
+		}
+	}
+	c.isReviewed = true
+	return nil
+}
+
+func (s *Store) syntaxOf(e edit) (problems []text.Error) {
+	if e.New == nil {
+		return nil
+	}
+	if !isSame(e.Old, e.New) {
+		e.From = ""
+	}
+	for _, p := range s.Syntax(e.From, e.Path, e.New) {
+		p.File = e.Path
+		problems = append(problems, p)
+	}
+	return problems
+}
+
+// A staging is one attempt to build a batch.
+type staging struct {
+	*tree.Stage
+	rules           Rules
+	by              Caller
+	author, message string
+	now             int64
+}
+
+func (s *Store) newStaging(by Caller) (*staging, error) {
+	stage := s.Tree.Stage()
+	st := &staging{Stage: stage, rules: s.Rules(stage), by: by, now: s.Now().Unix()}
+	return st, refuse(syscall.EOPNOTSUPP, reasonsOf(s.Supported())...)
+}
+
+// apply carries edits out, and returns all that the rules refuse.
+func (s *staging) apply(edits []edit) error {
+	var problems []text.Error
+	errno := syscall.EPERM
+	for _, c := range commandsOf(edits) {
+		err := s.run(c)
+		path := cmp.Or(c.To, c.Path)
+		if err == nil {
+			continue
+		}
+		message := err.Error()
+		g, isGuest := layout.GuestOf(path)
+		switch other, isTaken := s.Guest(g.VMID); {
+		case isGuest && isTaken && errors.Is(err, tree.ErrExist):
+			message = fmt.Sprintf("VMID %d is already used by %s", g.VMID, other.Path())
+		case errors.Is(err, tree.ErrNoSpace):
+			errno, message = syscall.ENOSPC, fmt.Sprintf("no space left: the tree holds at most %d MiB", layout.MaxTotal>>20)
+		}
+		problems = append(problems, text.Error{File: path, Message: message})
+	}
+	return refuse(errno, problems...)
+}
+
+// run passes one command through the rules. Earlier commands may have done a part of its work.
+func (s *staging) run(c command.Command) error {
+	c.Node, c.UID, c.Time = s.by.Node, s.by.UID, s.now
+	e, exists := s.Lookup(c.Path)
+	switch c.Op {
+	case command.Remove, command.Rmdir:
+		if !exists {
+			return nil
+		}
+		return s.rules.Apply(&c)
+	case command.Mkdir:
+		if e.Dir {
+			return nil
+		}
+	case command.Write:
+		c.Exclusive = !exists // or it would take a name that somebody has claimed
+	}
+	if dir, _ := layout.Split(cmp.Or(c.To, c.Path)); dir != "" {
+		if err := s.run(command.Command{Op: command.Mkdir, Path: dir}); err != nil {
+			return err
+		}
+	}
+	return s.rules.Apply(&c)
+}
+
+func (s *staging) batch() *command.Command {
+	c := s.Batch()
+	c.Node, _, _ = strings.Cut(s.by.Node, " ")
+	if c.UID, c.Message = s.by.UID, s.message; s.author != "" && s.author != user.Root {
+		c.Node += " " + s.author
+	}
+	return c
+}
+
+// maxAttempts is how often a batch is built again because files that only the rules have read keep changing.
+const maxAttempts = 20
+
+var errTooBig = refuse(syscall.EFBIG, text.Error{Message: fmt.Sprintf("the commit is larger than %d KiB after compression; split it", command.MaxSize>>10)})
+
+// propose builds a batch and has it applied. If the tree has changed in between, it starts over, so
+// the reason for a refusal always comes from build.
+func (s *Store) propose(by Caller, build func(*staging) error) (index uint64, err error) {
+	for range maxAttempts {
+		stage, err := s.newStaging(by)
+		if err == nil {
+			err = build(stage)
+		}
+		batch := stage.batch()
+		if err != nil || len(batch.Steps) == 0 {
+			return 0, err
+		}
+		switch r, err := s.Propose(batch, by); {
+		case err == nil:
+			stage.rules.Committed()
+			return r.Index, nil
+		case errors.Is(err, tree.ErrTooBig):
+			return 0, errTooBig
+		case r.Index == 0:
+			return 0, err
+		}
+	}
+	return 0, refuse(syscall.EAGAIN, text.Error{Message: "conflict: other files that the checks depend on keep changing; try again"})
+}

@@ -1,0 +1,130 @@
+package transaction
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/tree"
+
+	"github.com/aymanbagabas/go-udiff"
+)
+
+// reverse returns the edits that take committed ones back in the present tree, and what must stay
+// because it was changed again. Later changes to other lines of a file are kept.
+func (s *Store) reverse(t *tree.Tree, committed []edit) (edits []edit, left []text.Error) {
+	for _, e := range committed {
+		path := e.Path
+		g, isGuest := layout.GuestOf(path)
+		if now, ok := t.Guest(g.VMID); isGuest && ok && now.Kind == g.Kind && e.New != nil {
+			path = now.Path() // it may have migrated
+		}
+		back := edit{Path: path, Old: contentOf(t.Lookup(path)), New: e.Old, Mkdir: e.Rmdir, Rmdir: e.Mkdir}
+		isWhole := true
+		switch {
+		case isSame(back.Old, e.New), e.Old == nil:
+		case back.Old == nil || e.New == nil:
+			back.New, isWhole = back.Old, isSame(back.Old, e.Old)
+		case isGuest:
+			back.New, isWhole = revertKeys(g, string(e.Old), string(e.New), string(back.Old))
+		default:
+			back.New, isWhole = revertLines(string(e.Old), string(e.New), string(back.Old))
+		}
+		if isMerged := !isSame(back.New, e.Old); isMerged && s.syntaxOf(back) != nil {
+			back.New, isWhole = back.Old, false
+		}
+		if e.From != "" && path == e.Path && back.Old != nil {
+			back.Path, back.From = e.From, path
+		}
+		if !isWhole {
+			left = append(left, text.Error{File: path, Message: "a later change of the same lines was kept"})
+		}
+		if back.Mkdir || back.Rmdir || back.From != "" || !isSame(back.Old, back.New) {
+			edits = append(edits, back)
+		}
+	}
+	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.Path, b.Path) })
+	return edits, left
+}
+
+// revertLines takes the change from before to after out of now, except where now has changed the same lines.
+func revertLines(before, after, now string) (reverted []byte, isWhole bool) {
+	later := udiff.Lines(after, now)
+	all, isWhole := slices.Clone(later), true
+	for _, back := range udiff.Lines(after, before) {
+		switch {
+		case slices.Contains(later, back):
+		case slices.ContainsFunc(later, func(e udiff.Edit) bool { return e.Start < back.End && back.Start < e.End }):
+			isWhole = false
+		default:
+			all = append(all, back)
+		}
+	}
+	merged, err := udiff.Apply(after, all)
+	if err != nil {
+		return []byte(now), false
+	}
+	return []byte(merged), isWhole
+}
+
+// A keyedConfig is a guest's file: the lines of its main section by key, and the other sections.
+type keyedConfig struct {
+	keys     []string
+	lines    map[string]string
+	sections string
+}
+
+func splitByKeys(config string) keyedConfig {
+	c := keyedConfig{lines: map[string]string{}}
+	for rest := config; rest != ""; {
+		line, after, _ := strings.Cut(rest, "\n")
+		if strings.HasPrefix(line, "[") {
+			c.sections = rest
+			break
+		}
+		key, _, _ := strings.Cut(strings.TrimSpace(line), ":")
+		if rest = after; strings.HasPrefix(key, "#") {
+			key = "#"
+		}
+		if c.lines[key] == "" {
+			c.keys = append(c.keys, key)
+		}
+		c.lines[key] += line + "\n"
+	}
+	return c
+}
+
+// revertKeys is revertLines for a guest's file, which agents sort and complete with MAC addresses and
+// volume names. Each key that the change has touched gets its old value again. Only a disk that was
+// replaced or resized since keeps its line, and neither the lock nor snapshots go back.
+func revertKeys(g layout.Guest, before, after, now string) (reverted []byte, isWhole bool) {
+	was, became, is := splitByKeys(before), splitByKeys(after), splitByKeys(now)
+	old, _ := guest.Parse(g.Kind, g.VMID, before)
+	volumes := guest.Volumes(g.Kind, old.Main)
+	lines, isWhole := maps.Clone(is.lines), true
+	for _, key := range slices.Concat(was.keys, became.keys) {
+		isDisk := slices.ContainsFunc(volumes, func(v guest.Volume) bool { return v.Key == key && !v.IsCDROM() })
+		switch {
+		case was.lines[key] == became.lines[key], was.lines[key] == is.lines[key], key == "lock", key == "parent":
+		case isDisk && is.lines[key] != became.lines[key]:
+			isWhole = false
+		default:
+			lines[key] = was.lines[key]
+		}
+	}
+	reverted = []byte{}
+	blank := lines[""]
+	delete(lines, "")
+	for _, key := range slices.Concat([]string{"#"}, is.keys, was.keys) {
+		reverted = append(reverted, lines[key]...)
+		delete(lines, key)
+	}
+	if is.sections == became.sections {
+		is.sections = was.sections
+	}
+	return append(reverted, blank+is.sections...), isWhole
+}
