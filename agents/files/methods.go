@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/plan/cluster"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -30,9 +31,9 @@ type Options struct {
 	Judge func(*method.Call, layout.Guest) privilege.Judge
 	// Rights are what a caller may do by now, for those who stay.
 	Rights func(method.Caller) (method.Rights, error)
-	// PlanFile asks the running agents of this node what they would do if a file had another text.
-	PlanFile func(ctx context.Context, path, text string) []AgentPlan
-	// PlanFileOn asks another node for the same, and returns its response.
+	// Planner makes the plans of the cluster.
+	Planner cluster.Planner
+	// PlanFileOn asks another node what it would do if one file had another text, and returns its response.
 	PlanFileOn func(ctx context.Context, node, path, text string) ([]method.Record, error)
 }
 
@@ -68,6 +69,8 @@ func Table(o Options) []method.Method {
 		{At: "GET" + at + "/quorum", Text: "Tell any user whether this node has the quorum that saves need.", Do: d.quorum},
 		{At: "POST" + at + "/plan", Text: "Show what the agents of all nodes would do if a file had another text.", Do: d.plan, Columns: "node agent key steps unknown",
 			Keys: file(text.With(schema.Keys{"node": schema.Named("pve-node").Says("Ask only the agents of this node.")}))},
+		{At: "POST" + at + "/plan/files", Text: "Show what the agents of all nodes would do if several files were saved or removed together.", Do: d.planFiles, Keys: planKeys},
+		{At: "GET" + at + "/plan/failure", Text: "Show what would happen to the quorum, guests and jobs if nodes failed.", Do: d.planFailure, Needs: method.On("/", "Sys.Audit"), Keys: failureKeys},
 		{At: "GET" + at + "/events", Text: "Stream what is committed, as server-sent events.", Upgrade: d.events,
 			Keys: schema.Keys{"after": schema.Integer().Min(0).Says("Begin behind the event of this number.")}},
 	}...)

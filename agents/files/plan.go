@@ -3,24 +3,18 @@ package files
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"maps"
 	"slices"
 	"sync"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/plan/cluster"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
-
-// An AgentPlan is what one agent of this node would do about one of its keys.
-type AgentPlan struct {
-	Agent string
-	reconcile.KeyPlan
-}
 
 // plan asks the running agents of all nodes what they would do. Nothing is saved, and nothing is done.
 func (d domain) plan(ctx context.Context, c *method.Call) (any, error) {
@@ -68,7 +62,7 @@ func (d domain) plan(ctx context.Context, c *method.Call) (any, error) {
 func (d domain) brokenReferences(name, after string) []method.Record {
 	tree := view.Dir(d.Tree)
 	problems, err := refs.Check(tree, tree.With(map[string][]byte{name: []byte(after)}))
-	p := AgentPlan{Agent: "references"}
+	p := cluster.AgentPlan{Agent: "references"}
 	for _, problem := range slices.Concat(problems.Refused, problems.Warnings) {
 		p.Errors = append(p.Errors, problem.Error())
 	}
@@ -83,16 +77,9 @@ func (d domain) brokenReferences(name, after string) []method.Record {
 
 // planningNodes returns the members of the cluster, or only one of them, and whether each is online.
 func (d domain) planningNodes(only string) (map[string]bool, error) {
-	members, err := view.Dir(d.Tree).Members()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	online := map[string]bool{}
-	for name, node := range members.Nodes {
-		online[name] = node.Online
-	}
-	if online[d.Node] = true; only == "" {
-		return online, nil
+	online, err := cluster.Members(view.Dir(d.Tree), d.Node)
+	if err != nil || only == "" {
+		return online, err
 	}
 	if _, isMember := online[only]; !isMember {
 		return nil, method.Unfit(map[string]string{"node": "no such cluster node '" + only + "'"})
@@ -103,7 +90,7 @@ func (d domain) planningNodes(only string) (map[string]bool, error) {
 // planOn returns the plans of one node's agents.
 func (d domain) planOn(ctx context.Context, node string, online bool, name, text string) (all []method.Record) {
 	if node == d.Node {
-		for _, p := range d.PlanFile(ctx, name, text) {
+		for _, p := range d.Planner.AskAgents(ctx, map[string][]byte{name: []byte(text)}) {
 			all = append(all, planRecord(node, p))
 		}
 		return all
@@ -113,12 +100,12 @@ func (d domain) planOn(ctx context.Context, node string, online bool, name, text
 		all, err = d.PlanFileOn(ctx, node, name, text)
 	}
 	if err != nil {
-		return []method.Record{planRecord(node, AgentPlan{"all", reconcile.KeyPlan{Unknown: err.Error()}})}
+		return []method.Record{planRecord(node, cluster.AgentPlan{Agent: "all", KeyPlan: reconcile.KeyPlan{Unknown: err.Error()}})}
 	}
 	return all
 }
 
-func planRecord(node string, p AgentPlan) method.Record {
+func planRecord(node string, p cluster.AgentPlan) method.Record {
 	steps, actions, errs := []string{}, []method.Record{}, []method.Record{}
 	for _, s := range p.Steps {
 		action := method.Record{"object": s.Object, "verb": s.Verb, "reason": s.Reason, "interrupts": 0, "destroys": 0}

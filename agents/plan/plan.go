@@ -21,6 +21,18 @@ type Result struct {
 	Pending []Note `json:"pending"` // what would be saved but wait, such as for a restart of the guest
 	Errors  []Note `json:"errors"`  // what would be refused or could not be applied
 	Unknown []Note `json:"unknown"` // nodes, agents and objects for which there is no answer
+
+	Warnings []Note `json:"warnings"` // what would be saved but is probably not intended
+}
+
+// Merge returns the entries of several results in their order. No list of it is nil.
+func Merge(results ...Result) Result {
+	all := Result{[]Step{}, []Note{}, []Note{}, []Note{}, []Note{}}
+	for _, r := range results {
+		all.Steps, all.Pending, all.Errors = append(all.Steps, r.Steps...), append(all.Pending, r.Pending...), append(all.Errors, r.Errors...)
+		all.Unknown, all.Warnings = append(all.Unknown, r.Unknown...), append(all.Warnings, r.Warnings...)
+	}
+	return all
 }
 
 // A Source tells which agent speaks, and about which file.
@@ -50,7 +62,7 @@ type Note struct {
 
 // IsEmpty reports whether the change is known to cause nothing.
 func (r Result) IsEmpty() bool {
-	return len(r.Steps)+len(r.Pending)+len(r.Errors)+len(r.Unknown) == 0
+	return len(r.Steps)+len(r.Pending)+len(r.Errors)+len(r.Unknown)+len(r.Warnings) == 0
 }
 
 // Interrupts reports whether a step interrupts a guest.
@@ -69,5 +81,5 @@ func (r Result) Only(accept func(path string) bool) Result {
 		return slices.DeleteFunc(append([]Note{}, all...), func(n Note) bool { return !accept(n.Path) })
 	}
 	steps := slices.DeleteFunc(append([]Step{}, r.Steps...), func(s Step) bool { return !accept(s.Path) })
-	return Result{steps, notes(r.Pending), notes(r.Errors), notes(r.Unknown)}
+	return Result{steps, notes(r.Pending), notes(r.Errors), notes(r.Unknown), notes(r.Warnings)}
 }

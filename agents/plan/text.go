@@ -26,6 +26,7 @@ func (r Result) String() string {
 		b.WriteByte('\n')
 	}
 	writeNotes(&b, "pending", r.Pending)
+	writeNotes(&b, "warning", r.Warnings)
 	writeNotes(&b, "error", r.Errors)
 	writeNotes(&b, "unknown", r.Unknown)
 	fmt.Fprintf(&b, "steps: %d, interrupting: %d, destroying data: %d, pending: %d, errors: %d, unknown: %d\n",
@@ -35,8 +36,12 @@ func (r Result) String() string {
 
 func writeNotes(b *strings.Builder, class string, notes []Note) {
 	for _, n := range notes {
-		for _, part := range []string{class, n.Node, cmp.Or(n.Path, n.Agent), n.Key} {
-			if part != "" && !strings.HasPrefix(n.Text, part+":") {
+		parts := []string{class, n.Node, cmp.Or(n.Path, n.Agent), n.Key}
+		if n.Path != "" && strings.HasPrefix(n.Text, n.Path+":") { // the text has the file, line and key
+			parts = parts[:2]
+		}
+		for _, part := range parts {
+			if part != "" {
 				b.WriteString(part + ": ")
 			}
 		}

@@ -53,7 +53,7 @@ func (p place) filesFor(who *access.Authenticator, log *slog.Logger) files.Optio
 			}
 			return rules, err
 		},
-		PlanFile: p.planFile,
+		Planner: p.clusterPlanner(who),
 		PlanFileOn: func(ctx context.Context, node, path, text string) ([]method.Record, error) {
 			return p.planFileOn(ctx, who, node, path, text)
 		},

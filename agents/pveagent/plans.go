@@ -14,11 +14,12 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/files"
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/planner"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/plan"
+	"etcpve/agents/plan/cluster"
 )
 
 // plannerOf returns what answers for the plans of an agent, nil for one that applies no files.
@@ -51,38 +52,54 @@ func (p place) servePlans(ctx context.Context, name string, a agent, log *slog.L
 	planner.Serve(ctx, l, plans)
 }
 
-// planFile asks the running agents of this node what they would do if a file had another text.
-func (p place) planFile(ctx context.Context, path, text string) (all []files.AgentPlan) {
+// clusterPlanner makes plans with the running agents of all nodes.
+func (p place) clusterPlanner(signer endpoint.Signer) cluster.Planner {
+	return cluster.Planner{Tree: p.Tree, Node: p.Node, AskAgents: p.askAgents, AskNode: func(ctx context.Context, node string, files plan.Files) (r plan.Result, err error) {
+		err = p.askForPlan(ctx, signer, node, "etcpve/plan/files", url.Values{"local": {"1"}, "files": {plan.EncodeFiles(files)}}, &r)
+		return r, err
+	}}
+}
+
+// clusterPlan returns the function that plans a change for the whole cluster.
+func (p place) clusterPlan(signer endpoint.Signer) plan.Func { return p.clusterPlanner(signer).Plan }
+
+// askAgents asks the running agents of this node what they would do about a change.
+func (p place) askAgents(ctx context.Context, files plan.Files) (all []cluster.AgentPlan) {
 	names := planningAgents()
 	byAgent := make([][]reconcile.KeyPlan, len(names))
 	var asking sync.WaitGroup
 	for i, name := range names {
 		asking.Go(func() {
 			var err error
-			if byAgent[i], err = planner.Ask(ctx, p.planSocket(name), map[string][]byte{path: []byte(text)}); err != nil {
+			if byAgent[i], err = planner.Ask(ctx, p.planSocket(name), files); err != nil {
 				byAgent[i] = []reconcile.KeyPlan{{Unknown: err.Error()}}
 			}
 		})
 	}
 	asking.Wait()
 	for i, plans := range byAgent {
-		for _, plan := range plans {
-			all = append(all, files.AgentPlan{Agent: names[i], KeyPlan: plan})
+		for _, one := range plans {
+			all = append(all, cluster.AgentPlan{Agent: names[i], KeyPlan: one})
 		}
 	}
 	return all
 }
 
-// planFileOn is planFile on another node, which is asked through its API as root.
+// planFileOn asks another node for the plan of one file.
 func (p place) planFileOn(ctx context.Context, signer endpoint.Signer, node, path, text string) (all []method.Record, err error) {
+	err = p.askForPlan(ctx, signer, node, "etcpve/plan", url.Values{"node": {node}, "path": {path}, "text": {text}}, &all)
+	return all, err
+}
+
+// askForPlan calls the API of another node as root.
+func (p place) askForPlan(ctx context.Context, signer endpoint.Signer, node, at string, form url.Values, into any) error {
 	peer, err := endpoint.NodeAs(p.Tree, node, method.Administrator.User, signer)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer peer.Close()
 	peer.Timeout = planner.Timeout + 5*time.Second
-	err = peer.Ask(ctx, http.MethodPost, "etcpve/plan", url.Values{"node": {node}, "path": {path}, "text": {text}}, &all)
-	return all, err
+	return peer.Ask(ctx, http.MethodPost, at, form, into)
 }
 
 // printPlans prints what agents would do about the tree as it is. It asks those that run, because

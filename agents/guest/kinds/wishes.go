@@ -59,6 +59,8 @@ type Wish struct {
 	Wishes map[string]string // lines that ask for something, by key
 	Grow   inventory.Mention // the drive whose size= was raised
 	Files  string            // as in Tracked
+
+	Detached []string // the disks that an update of the record lists as unused
 }
 
 // String is the action as it is printed and logged.
@@ -66,10 +68,12 @@ func (a Wish) String() string {
 	switch {
 	case a.Grow.Key != "":
 		return "grow " + a.Grow.Key + " to " + schema.FormatSize(a.Grow.Size)
+	case len(a.Detached) > 0:
+		return "keep " + strings.Join(a.Detached, ", ") + " as unused"
 	case a.Wishes == nil:
 		return "record the guest's volumes and addresses"
 	}
-	return "ask for what is to be made for " + strings.Join(slices.Sorted(maps.Keys(a.Wishes)), ", ")
+	return "create " + describeRequests(a.Kind, a.Wishes)
 }
 
 // Describe returns the step as data.
@@ -78,6 +82,8 @@ func (a Wish) Describe() reconcile.Step {
 	switch {
 	case a.Grow.Key != "":
 		step.Verb, step.Reason = "grow", "the size of "+a.Grow.Key+" was raised"
+	case len(a.Detached) > 0:
+		step.Verb, step.Reason = "detach", "a disk has left the file; its data is not deleted"
 	case a.Wishes == nil:
 		step.Verb, step.Reason = "record", "the file's volumes or addresses differ from the guest's record"
 	default:
@@ -90,6 +96,8 @@ func (a Wish) Describe() reconcile.Step {
 type Wanted struct {
 	Config  *guest.Config // nil if it has none on this node
 	Unsaved bool          // the view shows another content than the tree has
+
+	forecast bool
 }
 
 // Tracked is what the node knows of a guest beside its configuration.
@@ -98,6 +106,8 @@ type Tracked struct {
 	Offline map[string]bool // recorded volumes whose storage the node does not have
 	Files   string          // changes with each save of the configuration or of storage.cfg
 	Now     time.Time
+
+	Unusable []string // in a forecast: why volumes cannot be created
 }
 
 // Loop returns the loop of the agent.
@@ -156,6 +166,9 @@ func (a *Wishes) Observe(_ context.Context, key string, w Wanted) (t Tracked, er
 			t.Files += fmt.Sprint(info.ModTime().UnixNano(), "/", info.Size(), " ")
 		}
 	}
+	if w.forecast {
+		t.Unusable = a.unusableStorages(w.Config)
+	}
 	t.Now = time.Now()
 	t.Record, err = inventory.Load(a.Tree, vmid)
 	t.Offline = tracker.Offline(a.Catalog, t.Record)
@@ -183,10 +196,14 @@ func (a *Wishes) Plan(w Wanted, t Tracked) []Wish {
 	if c == nil || c.Main.Has("lock") {
 		return nil
 	}
+	if w.forecast {
+		return planAll(c, t)
+	}
 	step := Wish{Kind: c.Kind, VMID: c.VMID, Files: t.Files}
 	requests, growth := tracker.Requests(c), tracker.Growth(c, t.Record)
 	switch {
 	case tracker.Outdated(c, t.Record, t.Offline):
+		step.Detached = tracker.Detached(c, t.Record, t.Offline)
 	case t.retryIn() > 0:
 		return nil
 	case len(requests) > 0:
@@ -236,6 +253,9 @@ func (a *Wishes) Apply(ctx context.Context, _ string, action Wish) error {
 }
 
 // Report publishes nothing: the agent that runs a guest reports the failure in its record.
-func (a *Wishes) Report(_ string, _ Wanted, t Tracked, _ error) reconcile.Report {
+func (a *Wishes) Report(_ string, w Wanted, t Tracked, _ error) reconcile.Report {
+	if w.forecast {
+		return reconcile.Report{Path: layout.Guest{VMID: w.Config.VMID, Node: a.Node, Kind: w.Config.Kind}.Path(), Errors: t.Unusable}
+	}
 	return reconcile.Report{Again: t.retryIn()}
 }

@@ -26,13 +26,13 @@ func agent(tree string, log *slog.Logger) *Wishes {
 func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {
 	for _, c := range []struct{ name, conf, want string }{
 		{"nothing", "memory: 32\nscsi0: local:100/vm-100-disk-0.qcow2,size=1G\nide2: none,media=cdrom\n", ""},
-		{"a disk", "scsi0: local:100/vm-100-disk-0.qcow2\nscsi1: local:32,discard=on\n", "ask for what is to be made for scsi1"},
-		{"a part of a GiB", "virtio0: local:0.5\n", "ask for what is to be made for virtio0"},
-		{"several", "efidisk0: local:1,efitype=4m\nide2: local:cloudinit\nscsi0: local:1\n", "ask for what is to be made for efidisk0, ide2, scsi0"},
-		{"a NIC", "net0: virtio=BC:24:11:00:00:01\nnet1: virtio,bridge=vmbr0\n", "ask for what is to be made for net1"},
-		{"a NIC that waits", "memory: 32\n\n[PENDING]\nnet1: virtio,bridge=vmbr0\n", "ask for what is to be made for net1"},
+		{"a disk", "scsi0: local:100/vm-100-disk-0.qcow2\nscsi1: local:32,discard=on\n", "create scsi1 as local:32"},
+		{"a part of a GiB", "virtio0: local:0.5\n", "create virtio0 as local:0.5"},
+		{"several", "efidisk0: local:1,efitype=4m\nide2: local:cloudinit\nscsi0: local:1\n", "create efidisk0 as local:1, ide2 as local:cloudinit, scsi0 as local:1"},
+		{"a NIC", "net0: virtio=BC:24:11:00:00:01\nnet1: virtio,bridge=vmbr0\n", "create a MAC address for net1"},
+		{"a NIC that waits", "memory: 32\n\n[PENDING]\nnet1: virtio,bridge=vmbr0\n", "create a MAC address for net1"},
 		{"locked", "lock: backup\nscsi1: local:32\n", ""},
-		{"waiting", "memory: 32\n\n[PENDING]\nscsi1: local:32\n", "ask for what is to be made for scsi1"},
+		{"waiting", "memory: 32\n\n[PENDING]\nscsi1: local:32\n", "create scsi1 as local:32"},
 		{"in a snapshot", "memory: 32\n\n[before]\nscsi1: local:32\n", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {

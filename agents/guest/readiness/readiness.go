@@ -33,6 +33,8 @@ type Checker struct {
 type Files struct {
 	Config *guest.Config // nil if the guest has no file
 	Record inventory.Record
+
+	Planned bool // a plan lists the volumes to create or grow as steps, so they are not pending
 }
 
 // Read reads them. It also reads storage.cfg, so that the guest is looked at again when that changes.
@@ -96,7 +98,7 @@ func (c *Checker) Check(ctx context.Context, files Files, running bool, inEffect
 	if changesState {
 		return f
 	}
-	checkSizes(config, files.Record, &f)
+	checkSizes(config, files, &f)
 	if err := files.Record.CheckPrivilege(config); err != nil {
 		f.missing("unprivileged", err)
 	}

@@ -35,7 +35,7 @@ func checkRequests(files Files, running, changesState bool, f *Findings) {
 		}
 		return
 	}
-	if running || changesState { // the agent's own plan lists them
+	if running || changesState || files.Planned { // the agent's own plan lists them
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(requests)) {
@@ -51,7 +51,8 @@ func checkRequests(files Files, running, changesState bool, f *Findings) {
 }
 
 // checkSizes reports each size= that is not the size of its volume.
-func checkSizes(c *guest.Config, r inventory.Record, f *Findings) {
+func checkSizes(c *guest.Config, files Files, f *Findings) {
+	r := files.Record
 	growth := tracker.Growth(c, r)
 	for _, v := range guest.Volumes(c.Kind, c.Main) {
 		m, _ := inventory.MentionOf(v)
@@ -59,7 +60,7 @@ func checkSizes(c *guest.Config, r inventory.Record, f *Findings) {
 		asked, has := schema.FormatSize(m.Size), schema.FormatSize(known.Bytes)
 		var reason string
 		switch {
-		case !tracker.IsResizable(v) || !known.Contradicts(m.Size):
+		case !tracker.IsResizable(v) || !known.Contradicts(m.Size) || files.Planned && slices.Contains(growth, m):
 			continue
 		case slices.Contains(growth, m):
 			reason = fmt.Sprintf("the volume has %s and is to grow to %s", has, asked)

@@ -42,6 +42,13 @@ type Tracker[D, O any] interface {
 	Track(key string, desired D, observed O)
 }
 
+// A Forecaster is an agent whose desired state is completed by others after a save, such as with
+// the name of a new volume. The loop calls Forecast between Desired and Observe when it plans
+// unsaved files, and never in a real run. It changes nothing.
+type Forecaster[D any] interface {
+	Forecast(desired D) D
+}
+
 // An Action is one step of a plan. String is its text in logs and plans.
 type Action interface {
 	fmt.Stringer

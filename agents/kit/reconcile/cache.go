@@ -38,6 +38,20 @@ func (c *fileCache) ReadFile(name string) ([]byte, error) {
 	return content, err
 }
 
+// A cachePeeker reads what a cache has, and all else past it: a plan may read files that are not watched.
+type cachePeeker struct{ *fileCache }
+
+// ReadFile returns a content that the caller must not change.
+func (c cachePeeker) ReadFile(name string) ([]byte, error) {
+	c.mu.Lock()
+	f, known := c.files[name]
+	c.mu.Unlock()
+	if known {
+		return f.content, f.err
+	}
+	return fs.ReadFile(c.FS, name)
+}
+
 // drop forgets a file, or all of them if path is "". A nil cache has none.
 func (c *fileCache) drop(path string) {
 	if c == nil {

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -15,10 +16,40 @@ type inputs struct {
 	reading map[string]*view.Reads     // of the keys whose Desired runs now
 	paths   map[string][]string        // by key; that of a listed directory ends with a slash
 	readers map[string]map[string]bool // the keys of each such path
+
+	due      map[string]bool // keys that wait for a run, and may then read other paths
+	complete bool            // the loop runs, and each key is due or has its paths
 }
 
 func newInputs() *inputs {
-	return &inputs{reading: map[string]*view.Reads{}, paths: map[string][]string{}, readers: map[string]map[string]bool{}}
+	return &inputs{reading: map[string]*view.Reads{}, paths: map[string][]string{}, readers: map[string]map[string]bool{}, due: map[string]bool{}}
+}
+
+func (in *inputs) setComplete(complete bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.complete = complete
+}
+
+// expect notes that keys are about to run.
+func (in *inputs) expect(keys []string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for _, key := range keys {
+		in.due[key] = true
+	}
+}
+
+// readersOf returns the keys that may read some files, if that is known. A key may come twice.
+func (in *inputs) readersOf(files map[string][]byte) (keys []string, known bool) {
+	in.mu.Lock()
+	known = in.complete && len(files) > 0
+	keys = slices.AppendSeq(slices.Collect(maps.Keys(in.due)), maps.Keys(in.reading))
+	in.mu.Unlock()
+	for path := range files {
+		keys = append(keys, in.affected(path)...)
+	}
+	return keys, known
 }
 
 // begin makes reads count as they happen, so that no change is missed before end is called.
@@ -26,6 +57,7 @@ func (in *inputs) begin(key string, reads *view.Reads) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.reading[key] = reads
+	delete(in.due, key)
 }
 
 // end replaces the paths of a key.

@@ -34,9 +34,12 @@ func (p KeyPlan) IsEmpty() bool {
 // removes a file: the plans of the keys that these files name or change. Without files it
 // returns the plans of all keys. It applies nothing, and may be called while Run works.
 func (l *Loop) PlanFiles(ctx context.Context, files map[string][]byte) ([]KeyPlan, error) {
-	keys, err := l.allKeys(ctx)
-	if err != nil {
-		return nil, err
+	keys, known := l.inputs.readersOf(files)
+	if !known {
+		var err error
+		if keys, err = l.allKeys(ctx); err != nil {
+			return nil, err
+		}
 	}
 	var named []string
 	for path := range files {
@@ -55,6 +58,13 @@ func (l *Loop) PlanFiles(ctx context.Context, files map[string][]byte) ([]KeyPla
 		})
 	}
 	all.Wait()
+	if l.Companion != nil && len(files) > 0 {
+		more, err := l.Companion.PlanFiles(ctx, files)
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, more...)
+	}
 	return slices.DeleteFunc(plans, KeyPlan.IsEmpty), nil
 }
 
@@ -63,9 +73,9 @@ const planParallel = 8
 
 // isChangedBy reports whether files would change what is desired of key.
 func (r *runner[D, O, A]) isChangedBy(key string, files map[string][]byte) bool {
-	recording, reads := r.view.Recording()
+	recording, reads := r.planned.Recording()
 	before, err := r.agent.Desired(recording, key)
-	changed := r.view.With(files)
+	changed := r.planned.With(files)
 	if !slices.ContainsFunc(changed.Replaced(), reads.Affected) {
 		return false
 	}
@@ -76,7 +86,10 @@ func (r *runner[D, O, A]) isChangedBy(key string, files map[string][]byte) bool 
 // preview returns the plan of key for a tree with other files. It waits for a run of the key.
 func (r *runner[D, O, A]) preview(ctx context.Context, key string, files map[string][]byte) KeyPlan {
 	p := KeyPlan{Key: key}
-	desired, err := r.desired(r.view.With(files), key)
+	desired, err := r.desired(r.planned.With(files), key)
+	if f, ok := r.agent.(Forecaster[D]); ok && err == nil && len(files) > 0 {
+		desired = f.Forecast(desired)
+	}
 	var observed O
 	if unlock, e := r.busy.lock(ctx, key); e != nil {
 		p.Unknown = "the agent is still working on " + key

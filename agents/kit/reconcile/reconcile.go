@@ -62,6 +62,9 @@ type Options struct {
 	// for an agent that reads thousands for one key, and whose actions write none of them.
 	CacheFiles bool
 
+	// Companion is another loop of the same agent, whose steps belong in the plans for changed files.
+	Companion *Loop
+
 	Settle   time.Duration // a burst of events on a key ends with this much quiet; default 10 ms
 	Parallel int           // keys worked on at the same time; default 8
 	Log      *slog.Logger
@@ -96,10 +99,10 @@ func NewLoop[D, O any, A Action](agent Agent[D, O, A], o Options) *Loop {
 	log := o.Log.With("agent", o.Name)
 	l := &Loop{Options: o, inputs: newInputs()}
 	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, others: map[string]others{}}
-	r := &runner[D, O, A]{agent: agent, view: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log}
-	if l.runner, r.watched = r, r.view; o.CacheFiles {
+	r := &runner[D, O, A]{agent: agent, planned: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log}
+	if l.runner, r.watched = r, r.planned; o.CacheFiles {
 		l.cache = &fileCache{FS: os.DirFS(o.Tree), files: map[string]cachedFile{}}
-		r.watched = view.New(l.cache)
+		r.watched, r.planned = view.New(l.cache), view.New(cachePeeker{l.cache})
 	}
 	return l
 }
@@ -124,6 +127,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	go w.run(ctx)
 	resync := time.NewTicker(l.Resync)
 	defer resync.Stop()
+	defer l.inputs.setComplete(false)
 	l.rescan(ctx)
 	for {
 		select {
@@ -133,10 +137,10 @@ func (l *Loop) Run(ctx context.Context) error {
 			if up.key == "" {
 				l.rescan(ctx)
 			} else {
-				l.queue.add(ctx, up.key, !up.keepsBackoff)
+				l.add(ctx, []string{up.key}, !up.keepsBackoff, nil)
 			}
 		case key := <-l.Events:
-			l.queue.add(ctx, key, false)
+			l.add(ctx, []string{key}, false, nil)
 		case <-resync.C:
 			l.resync(ctx)
 		}
@@ -149,6 +153,7 @@ func (l *Loop) rescan(ctx context.Context) {
 	l.status.rescans.Add(1)
 	keys, err := l.allKeys(ctx)
 	l.add(ctx, keys, true, err)
+	l.inputs.setComplete(err == nil)
 }
 
 // resync has the agent's own keys looked at, and as many others as are in turn.
@@ -162,8 +167,9 @@ func (l *Loop) resync(ctx context.Context) {
 
 func (l *Loop) add(ctx context.Context, keys []string, fresh bool, err error) {
 	if err != nil {
-		l.Log.Warn("some keys cannot be listed", "agent", l.Name, "err", err)
+		l.Log.Warn("cannot list some of the agent's objects", "agent", l.Name, "err", err)
 	}
+	l.inputs.expect(keys)
 	for _, key := range keys {
 		l.queue.add(ctx, key, fresh)
 	}

@@ -21,8 +21,8 @@ const maxRounds = 5
 // A runner does one run of one key for an agent.
 type runner[D, O any, A Action] struct {
 	agent   Agent[D, O, A]
-	view    *view.View
-	watched *view.View // for real runs: view, or the same through the loop's cache
+	watched *view.View // for real runs: the tree, through the loop's cache if it has one
+	planned *view.View // for plans: the same, but it adds nothing to the cache
 	tree    tree
 	status  *published
 	log     *slog.Logger

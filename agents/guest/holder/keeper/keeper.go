@@ -54,6 +54,7 @@ type Keeper struct {
 	guests Guests
 	log    *slog.Logger
 	events chan string
+	loop   *reconcile.Loop
 
 	working sync.Map // has the VMIDs that the agent works on
 
@@ -70,11 +71,22 @@ type Keeper struct {
 // New prepares a keeper. files needs Locks.
 func New(files conf.Files, guests Guests, log *slog.Logger) *Keeper {
 	files.LockWait = 10 * time.Minute // longer than a start with its hookscript
-	return &Keeper{
+	k := &Keeper{
 		files: files, guests: guests, log: log, events: make(chan string, 1024), slots: make(chan struct{}, maxMoves),
 		straysChanged: make(chan struct{}, 1), attempts: map[uint32]*attempt{}, strays: map[uint32]bool{},
 	}
+	runsHere := func(vmid uint32) bool { l, _ := guests.Local(vmid); return l.Alive }
+	records := holder.Watch(files.Tree, files.Node, runsHere)
+	records.Unlisted = false // a record may outlive all traces of its guest on the node
+	k.loop = reconcile.NewLoop(k, reconcile.Options{
+		Name: "holder-" + string(files.Kind), Tree: files.Tree, Node: files.Node, Log: log, Events: k.events, Keys: k.keys, Parallel: 64,
+		Watches: []reconcile.Watch{records},
+	})
+	return k
 }
+
+// Loop returns the loop of the keeper.
+func (k *Keeper) Loop() *reconcile.Loop { return k.loop }
 
 // Wake has a guest looked at. If the keeper is too busy or does not run, its next resync does that.
 func (k *Keeper) Wake(vmid uint32) {
@@ -97,14 +109,7 @@ func (k *Keeper) Suspend(vmid uint32) (resume func()) {
 func (k *Keeper) Run(ctx context.Context) {
 	defer k.moves.Wait()
 	k.moves.Go(func() { k.announce(ctx) })
-	runsHere := func(vmid uint32) bool { l, _ := k.guests.Local(vmid); return l.Alive }
-	records := holder.Watch(k.files.Tree, k.files.Node, runsHere)
-	records.Unlisted = false // a record may outlive all traces of its guest on the node
-	err := reconcile.NewLoop(k, reconcile.Options{
-		Name: "holder-" + string(k.files.Kind), Tree: k.files.Tree, Node: k.files.Node, Log: k.log, Events: k.events, Keys: k.keys, Parallel: 64,
-		Watches: []reconcile.Watch{records},
-	}).Run(ctx)
-	if err != nil {
+	if err := k.loop.Run(ctx); err != nil {
 		k.log.Error("holder records are not kept", "err", err)
 	}
 }
@@ -161,6 +166,8 @@ type desired struct {
 	bound    bool   // it has local volumes or a task
 	managed  bool   // by HA
 	obstacle string // why the node that has the file cannot take the guest
+
+	forecast bool // the files are not saved
 }
 
 // Desired reads the record of a guest and finds its file.
@@ -279,11 +286,21 @@ type action struct {
 	object  string
 }
 
-func (a action) String() string { return string(a.verb) }
+func (a action) String() string { text, _ := a.describe(); return text }
 
 // Describe returns the action as data.
 func (a action) Describe() reconcile.Step {
-	return reconcile.Step{Object: a.object, Verb: string(a.verb), Interrupts: a.verb == yield}
+	_, step := a.describe()
+	return step
+}
+
+func (a action) describe() (text string, step reconcile.Step) {
+	text, step = string(a.verb), reconcile.Step{Object: a.object, Verb: string(a.verb), Interrupts: a.verb == yield}
+	if a.verb == migrate {
+		step.Verb, step.Reason = "migrate", "its file is moved to node "+a.desired.file.Node
+		text, step.Interrupts = a.desired.migration()
+	}
+	return text, step
 }
 
 // Plan is pure.
@@ -292,7 +309,7 @@ func (k *Keeper) Plan(d desired, o observed) []action {
 		return nil
 	}
 	v := nextVerb(k.files.Node, d, o)
-	if v == "" {
+	if v == "" || d.forecast && v != migrate {
 		return nil
 	}
 	return []action{{verb: v, desired: d, volumes: o.Volumes, object: fmt.Sprintf("%s %d", strings.ToLower(guest.Noun(k.files.Kind)), d.vmid)}}
@@ -375,6 +392,9 @@ func (k *Keeper) Track(_ string, d desired, o observed) {
 
 // Report publishes nothing: the agent that runs the guests speaks of their files.
 func (k *Keeper) Report(_ string, d desired, o observed, _ error) (r reconcile.Report) {
+	if d.forecast {
+		return forecastReport(d)
+	}
 	mine := d.record.Node == k.files.Node && d.record.Kind == k.files.Kind
 	if (mine || o.Alive) && !(mine && o.Alive && d.home) {
 		r.Again = poll

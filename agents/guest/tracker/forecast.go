@@ -1,0 +1,67 @@
+package tracker
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"etcpve/agents/guest/identity"
+	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/inventory"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
+)
+
+// Forecast returns a configuration that is not saved yet as Update would complete it: its requests
+// have the volumes and addresses that they already have in the tree.
+func Forecast(tree *view.View, file *config.Config) *config.Config {
+	if file.Main.Has("lock") || len(Requests(file)) == 0 && file.Main.Get("vmgenid") != "1" {
+		return file
+	}
+	g, found, _ := tree.Locate(file.VMID) // a guest that cannot be read counts as new
+	if !found || g.Kind != file.Kind {
+		return file
+	}
+	current, _, err := tree.Guest(g)
+	r, err2 := inventory.Read(tree, file.VMID)
+	if err != nil || err2 != nil {
+		return file
+	}
+	c := file.Clone()
+	c.Main = Predict(file, current, r)
+	return c
+}
+
+// WithPlaceholders returns a configuration as if its requests were fulfilled, with made-up names
+// and addresses. It is for plans only.
+func WithPlaceholders(file *config.Config) *config.Config {
+	if file.Main.Has("lock") {
+		return file
+	}
+	c := file.Clone()
+	for key, value := range job.Wishes(c.Kind, c.Main) {
+		w, _ := job.ParseWish(c.Kind, key, value) // Wishes has parsed it
+		storage, size, _ := strings.Cut(w.Volume.Volume, ":")
+		if size == "cloudinit" {
+			w.Volume.Volume = fmt.Sprintf("%s:vm-%d-cloudinit", storage, c.VMID)
+		} else {
+			w.Put(fmt.Sprintf("%s:vm-%d-new-%s", storage, c.VMID, key), job.RequestedBytes(c.Kind, size))
+		}
+		c.Main.Set(key, w.Volume.String())
+	}
+	identity.Address(c.Kind, c.Main, "", false)
+	if c.Main.Get("vmgenid") == "1" {
+		c.Main.Set("vmgenid", identity.UUID())
+	}
+	c.Main.Delete(c.Main.SourceKey(c.Kind))
+	return c
+}
+
+// Detached returns the guest's disks that have left its settings, and are to be listed as unused.
+func Detached(c *config.Config, r inventory.Record, offline map[string]bool) []string {
+	named := inventory.Summarize(c).Volumes
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Volumes)), func(volume string) bool {
+		return named[volume].Current || !r.Volumes[volume].Current || offline[volume] || inventory.NamedAfter(volume) == 0
+	})
+}

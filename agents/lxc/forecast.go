@@ -1,0 +1,20 @@
+package lxc
+
+import (
+	book "etcpve/agents/guest"
+	"etcpve/agents/guest/tracker"
+	"etcpve/agents/lxc/record"
+	"etcpve/cfs/format/view"
+)
+
+// Forecast takes the system, volumes and addresses that a file asks for as created, so that a plan
+// shows the start or hot-plug that follows.
+func (a *Agent) Forecast(d Desired) Desired {
+	if d.file != nil && !d.Standing.Elsewhere {
+		d.inputs.Config, d.inputs.Planned = tracker.Forecast(view.Dir(a.Tree), d.file), true
+		d.file = tracker.WithPlaceholders(d.inputs.Config)
+		d.Main = book.AsStarted(d.file).Main
+		d.Config = record.Values(d.Main)
+	}
+	return d
+}
