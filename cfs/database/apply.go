@@ -70,7 +70,9 @@ func (d *Database) Apply(entries []command.Entry, members []byte) (results []tre
 		} else {
 			var effects []tree.Change
 			r, effects = x.Apply(r.Index, c)
+			first := len(d.dirty.journal)
 			d.note(effects, d.sourcesOf(c, x))
+			d.noteBatch(c, first)
 			changes = append(changes, effects...)
 		}
 		results = append(results, r)

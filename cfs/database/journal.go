@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"etcpve/cfs/command"
 	"etcpve/cfs/tree"
 )
 
@@ -18,7 +19,7 @@ import (
 // A row names the earlier content by its source, see fetch. When that source is trimmed, the
 // content is copied into the row.
 const journalSchema = `
-CREATE TABLE IF NOT EXISTS journal (idx INTEGER NOT NULL, seq INTEGER NOT NULL, path TEXT NOT NULL, kind INTEGER NOT NULL, dir INTEGER NOT NULL, time INTEGER NOT NULL, node TEXT NOT NULL, uid INTEGER NOT NULL, mtime INTEGER NOT NULL, source INTEGER NOT NULL, data BLOB, sum INTEGER, PRIMARY KEY (idx, seq)) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS journal (idx INTEGER NOT NULL, seq INTEGER NOT NULL, path TEXT NOT NULL, kind INTEGER NOT NULL, dir INTEGER NOT NULL, time INTEGER NOT NULL, node TEXT NOT NULL, uid INTEGER NOT NULL, mtime INTEGER NOT NULL, source INTEGER NOT NULL, data BLOB, sum INTEGER, batch INTEGER NOT NULL, message TEXT NOT NULL, PRIMARY KEY (idx, seq)) WITHOUT ROWID;
 `
 
 // metaJournal holds journalFormat, the fields of reach, and the index up to which rows were
@@ -54,6 +55,9 @@ type Edit struct {
 	Node  string
 	UID   uint32
 	Mtime int64 // of the path before the edit
+
+	Batch   bool
+	Message string // of a batch; only its first edit has it
 
 	source int64 // of the earlier content; 0 if that is in data, or there was none
 	data   []byte
@@ -123,14 +127,26 @@ func (d *Database) noteEdits(c tree.Change) {
 	}
 }
 
+// noteBatch marks the edits from a position on, if a batch has made them.
+func (d *Database) noteBatch(c *command.Command, first int) {
+	edits := d.dirty.journal[first:]
+	if c.Op != command.Batch || len(edits) == 0 {
+		return
+	}
+	edits[0].Message = c.Message
+	for i := range edits {
+		edits[i].Batch = true
+	}
+}
+
 func (d *Database) writeEdits(edits []Edit) error {
 	for _, e := range edits {
 		var data, sum driver.Value
 		if len(e.data) > 0 {
 			data, sum = e.data, e.sum()
 		}
-		if err := d.w.exec("INSERT OR REPLACE INTO journal VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-			int64(e.Index), int64(e.Seq), e.Path, int64(e.Kind), e.Dir, e.Time, e.Node, int64(e.UID), e.Mtime, e.source, data, sum); err != nil {
+		if err := d.w.exec("INSERT OR REPLACE INTO journal VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+			int64(e.Index), int64(e.Seq), e.Path, int64(e.Kind), e.Dir, e.Time, e.Node, int64(e.UID), e.Mtime, e.source, data, sum, e.Batch, e.Message); err != nil {
 			return err
 		}
 	}
@@ -143,9 +159,10 @@ func (e Edit) sum() int64 { return sumOf(e.data, e.Index, uint64(e.Seq)) }
 func (d *Database) selectEdits(where string, args ...driver.Value) (edits []Edit, err error) {
 	d.reading.Lock()
 	defer d.reading.Unlock()
-	err = d.r.each("SELECT idx, seq, path, kind, dir, time, node, uid, mtime, source FROM journal WHERE "+where, args, func(v []driver.Value) error {
+	err = d.r.each("SELECT idx, seq, path, kind, dir, time, node, uid, mtime, source, batch, message FROM journal WHERE "+where, args, func(v []driver.Value) error {
 		edits = append(edits, Edit{Index: number(v[0]), Seq: int(number(v[1])), Path: text(v[2]), Kind: EditKind(number(v[3])), Dir: number(v[4]) != 0,
-			Time: int64(number(v[5])), Node: text(v[6]), UID: uint32(number(v[7])), Mtime: int64(number(v[8])), source: int64(number(v[9]))})
+			Time: int64(number(v[5])), Node: text(v[6]), UID: uint32(number(v[7])), Mtime: int64(number(v[8])), source: int64(number(v[9])),
+			Batch: number(v[10]) != 0, Message: text(v[11])})
 		return nil
 	})
 	if err != nil {

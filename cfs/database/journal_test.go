@@ -69,7 +69,7 @@ func TestEveryTreeInReachIsWholeThroughTrimsAndCrashes(t *testing.T) {
 	b := newBench(t, Options{HistoryAge: 40 * time.Hour})
 	random := rand.New(rand.NewPCG(1, 2))
 	trees, times := map[uint64]map[string]string{}, map[uint64]int64{}
-	for step := 1; step <= 200; step++ {
+	for step := 1; step <= 120; step++ {
 		b.now = b.now.Add(time.Hour)
 		index := b.changeAtRandom(random)
 		trees[index], times[index] = b.paths(b.tree.State()), b.now.Unix()

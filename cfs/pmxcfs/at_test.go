@@ -21,7 +21,10 @@ func TestAnEarlierTreeEqualsACopyOfThen(t *testing.T) {
 		mkdir "$COPY/then"; cp -a * "$COPY/then"
 		until [ "$(date +%s)" -gt "$second" ]; do sleep 0.1; done
 		echo changed > a; mv b stays; rm -r gone empty nothing; mkdir new; echo new > new/d; echo other > priv/key
-		echo 'memory: 32' > qemu-server/100.conf
+		mkdir .tx/t; echo 'memory: 32' > .tx/t/nodes/n1/qemu-server/100.conf; mv .tx/t/a .tx/t/z; echo why > .tx/t/.message; mv .tx/t .tx/t.commit
+		grep -q '"transaction":true,"message":"why' ".journal/$then-$(last)"
+		batch=$(last); echo 'memory: 48' > qemu-server/100.conf
+		test "$(cat ".at/$batch/qemu-server/100.conf" ".at/$batch/z" | xargs)" = 'memory: 32 changed'
 		for moment in "$then" "$time" "@$second"; do diff -r "$COPY/then" ".at/$moment"; done
 		test "$(cat ".at/$then/.index")" = "$then"
 		test "$(grep -rl needle ".at/$then")" = ".at/$then/a"

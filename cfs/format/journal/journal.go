@@ -48,6 +48,9 @@ type Edit struct {
 	Node  string `json:"node"`
 	User  string `json:"user"`
 
+	Transaction bool   `json:"transaction,omitempty"`
+	Message     string `json:"message,omitempty"` // of a transaction; only its first edit has it
+
 	Mtime int64 `json:"-"` // of the path before the edit
 }
 
