@@ -44,7 +44,7 @@ func parsePublicKey(name string, text []byte) (*rsa.PublicKey, error) {
 	}
 	public, ok := key.(*rsa.PublicKey)
 	if !ok {
-		return nil, fmt.Errorf("%s: no RSA key", name)
+		return nil, fmt.Errorf("%s: not an RSA key", name)
 	}
 	return public, nil
 }

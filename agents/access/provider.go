@@ -58,7 +58,7 @@ func (a *Authenticator) BeginVisit(realm, redirect string) (Visit, error) {
 func (a *Authenticator) EndVisit(state, redirect string) (v Visit, realm string, err error) {
 	var p passage
 	if err := json.Unmarshal([]byte(state), &p); err != nil {
-		return v, "", errors.New("the state is none that was given out")
+		return v, "", errors.New("the OpenID state parameter was not issued by this cluster")
 	}
 	at := max(strings.LastIndex(p.Token, "."), 0)
 	token, proof := p.Token[:at], strings.TrimPrefix(p.Token[at:], ".")
@@ -72,7 +72,7 @@ func (a *Authenticator) EndVisit(state, redirect string) (v Visit, realm string,
 		return v, "", errors.New("the state is none that was given out")
 	}
 	if age := a.now().Sub(time.Unix(made, 0)); age >= visitLife || age <= -clockSkew {
-		return v, "", errors.New("logging in took too long")
+		return v, "", errors.New("the OpenID login has timed out: log in again")
 	}
 	v, err = a.visit(state, token, redirect)
 	return v, p.Realm, err

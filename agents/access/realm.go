@@ -131,7 +131,7 @@ func (r Realms) Named(tree, id string) (realm Realm, config RealmConfig, err err
 	}
 	realm, config = r[all[i].Type], all[i]
 	if realm == nil {
-		return nil, config, fmt.Errorf("realm '%s': nobody can log in by type '%s' yet", id, config.Type)
+		return nil, config, fmt.Errorf("realm '%s': logging in by type '%s' is not supported", id, config.Type)
 	}
 	if d, ok := realm.(Defined); ok {
 		realm = d.With(config)
@@ -182,7 +182,7 @@ func (r Rules) spelling(realm RealmConfig, name string) (string, error) {
 	for id := range r.Users {
 		if strings.EqualFold(id, name+"@"+realm.ID) {
 			if found != name {
-				return "", fmt.Errorf("users '%s' and '%s' differ in case alone", found, id)
+				return "", fmt.Errorf("the user names '%s' and '%s' differ only in case", found, id)
 			}
 			found = id[:strings.LastIndex(id, "@")]
 		}

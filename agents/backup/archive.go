@@ -37,7 +37,7 @@ func (b Backups) target(ctx context.Context, o options) error {
 			return fmt.Errorf("dumpdir: %w", err)
 		}
 		if !info.IsDir() {
-			return fmt.Errorf("dumpdir: '%s' is no directory", o.dumpDir)
+			return fmt.Errorf("dumpdir: '%s' is not a directory", o.dumpDir)
 		}
 		return nil
 	}
@@ -62,7 +62,7 @@ func (b Backups) aside(ctx context.Context, o options, log *task.Log) (string, e
 		return "", fmt.Errorf("fleecing: %w", err)
 	}
 	if s.Path() == "" {
-		log.Warnf("fleecing: storage '%s' has no directory: what VMs overwrite is kept in %s", o.fleecing, o.Scratch)
+		log.Warnf("fleecing: storage '%s' has no directory, so the fleecing data is kept in %s instead", o.fleecing, o.Scratch)
 		return o.Scratch, nil
 	}
 	return s.Path(), nil
@@ -130,7 +130,7 @@ func (o options) write(ctx context.Context, path string, fill func(io.Writer) er
 	}
 	var room unix.Statfs_t
 	if err != nil && unix.Fstatfs(int(f.Fd()), &room) == nil && room.Bavail*uint64(room.Bsize) < 1<<20 {
-		err = fmt.Errorf("%s is full: remove something, or have prune-backups keep less: %w", filepath.Dir(path), err)
+		err = fmt.Errorf("%s is full: free some space, or keep fewer backups with prune-backups: %w", filepath.Dir(path), err)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
@@ -167,7 +167,7 @@ func (o options) packed(ctx context.Context, f *os.File, fill func(io.Writer) er
 	done := make(chan error, 1)
 	go func() {
 		_, err := host.System{}.Run(ctx, host.Command{Argv: slices.Concat(o.Gently, o.packer), Input: read, Output: f})
-		read.CloseWithError(errors.Join(errors.New("the program that compresses has ended"), err))
+		read.CloseWithError(errors.Join(errors.New("the compression program has ended unexpectedly"), err))
 		done <- err
 	}()
 	out := bufio.NewWriterSize(write, 1<<20)
@@ -229,7 +229,7 @@ func (b Backups) annotate(ctx context.Context, o options, j job.Job, path, name 
 func (b Backups) notes(ctx context.Context, template string, j job.Job) string {
 	text, err := b.expand(ctx, template, j)
 	if err != nil {
-		j.Log.Warnf("notes-template is kept as it is: %s", err)
+		j.Log.Warnf("notes-template is used without expanding it: %s", err)
 		return template
 	}
 	return text
@@ -259,7 +259,7 @@ func (b Backups) expand(ctx context.Context, template string, j job.Job) (string
 			out.WriteByte('\\')
 			rest = rest[2:]
 		case strings.HasPrefix(rest, `\`):
-			return "", fmt.Errorf("'%.2s' is no escape: \\n and \\\\ are", rest)
+			return "", fmt.Errorf("'%.2s' is not a valid escape sequence: only \\n and \\\\ are supported", rest)
 		case strings.HasPrefix(rest, "{{"):
 			variable, after, ok := strings.Cut(rest[2:], "}}")
 			value, known := values[variable]

@@ -144,7 +144,7 @@ func (b Backups) withBackupLock(ctx context.Context, o *options, log *task.Log, 
 	unlock, err := host.Flock(wait, b.Lock)
 	cancel()
 	if err != nil {
-		return fmt.Errorf("another backup runs on this node: %w", err)
+		return fmt.Errorf("another backup is running on this node: %w", err)
 	}
 	defer unlock()
 	defer func() {
@@ -270,7 +270,7 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 	if kind, ok := b.Kinds[g.Kind]; ok {
 		err = b.backUp(ctx, o, kind.Job(g.VMID, params, log), kind, began)
 	} else {
-		err = errors.New("there are no backups of this kind of guest here")
+		err = errors.New("backups of this guest type are not supported on this node")
 	}
 	if err != nil {
 		log.Errorf("Backup of %s %d failed - %s", noun, g.VMID, err)

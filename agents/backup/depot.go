@@ -50,7 +50,7 @@ var groups = map[layout.Kind]string{layout.QEMU: "vm", layout.LXC: "ct"}
 // store makes the backup of one guest in a datastore.
 func (b Backups) store(ctx context.Context, o options, j job.Job, kind Kind, began time.Time) error {
 	if kind.Store == nil {
-		return fmt.Errorf("storage '%s' has no backups of this kind of guest yet", o.storage)
+		return fmt.Errorf("storage '%s' does not support backups of this guest type yet", o.storage)
 	}
 	if err := b.room(ctx, o, j); err != nil {
 		return err
@@ -88,7 +88,7 @@ func (b Backups) transfer(ctx context.Context, o options, j job.Job, kind Kind, 
 	}
 	c := to.Count()
 	o.report.wrote(s.String(), c.Read)
-	j.Log.Printf("read %s, of which %s were there already; sent %s", render.Bytes(float64(c.Read), 2), render.Bytes(float64(c.Reused), 2), render.Bytes(float64(c.Sent), 2))
+	j.Log.Printf("read %s, of which %s were already in the datastore; sent %s", render.Bytes(float64(c.Read), 2), render.Bytes(float64(c.Reused), 2), render.Bytes(float64(c.Sent), 2))
 	return nil
 }
 

@@ -75,6 +75,6 @@ func (o options) uploadLog(ctx context.Context, log *task.Log) {
 		return
 	}
 	if err := o.depot.Log(ctx, *o.guest.snapshot, o.depot.key.Encode(o.guest.log.content())); err != nil {
-		log.Warnf("the log is not kept with the backup: %s", err)
+		log.Warnf("the log could not be stored with the backup: %s", err)
 	}
 }

@@ -31,7 +31,7 @@ func (o options) hook(ctx context.Context, log *task.Log, phase string) error {
 		return nil
 	}
 	if !filepath.IsAbs(o.script) {
-		return fmt.Errorf("script: '%s' is no absolute path", o.script)
+		return fmt.Errorf("script: '%s' is not an absolute path", o.script)
 	}
 	output := &lineWriter{log: log}
 	c := host.Command{Argv: []string{o.script, phase}, Foreign: true, CleanEnv: true, Output: output, MergeStderr: true}

@@ -85,7 +85,7 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	}
 	o.Mode = cmp.Or(get("mode"), "snapshot")
 	if !slices.Contains([]string{"snapshot", "suspend", "stop"}, o.Mode) {
-		return o, fmt.Errorf("mode: '%s' is none of snapshot, suspend, stop", o.Mode)
+		return o, fmt.Errorf("mode: '%s' is not one of snapshot, suspend, stop", o.Mode)
 	}
 	o.Limit, o.Gently = int64(number("bwlimit", 0)), gently(number("ionice", 7))
 	o.Workers, o.Entries = performance(defaults["performance"], params["performance"])
@@ -103,7 +103,7 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	o.protected, o.notes, o.script = schema.IsTrue(get("protected"), false), get("notes-template"), get("script")
 	if pipe := params["stdout"]; filepath.IsAbs(pipe) { // else it is a truth: not asked for
 		if len(schema.SplitList(params["vmid"])) != 1 {
-			return o, errors.New("stdout: name one guest")
+			return o, errors.New("stdout: specify exactly one guest")
 		}
 		o.pipe, o.storage, o.dumpDir = pipe, "", ""
 	}
@@ -204,7 +204,7 @@ func effects(values map[string]string, err error) (fleecing string, vain []strin
 		}
 	}
 	if !on && values["fleecing"] != "" {
-		fleecing, vain = "", append(vain, "fleecing: cannot be switched off: a slow target would hold VMs up")
+		fleecing, vain = "", append(vain, "fleecing: cannot be disabled, because a slow backup target would stall the VMs")
 	}
 	return fleecing, vain, errors.Join(err, e)
 }
@@ -313,7 +313,7 @@ func packer(compress string, zstd, pigz int, err error) ([]string, string, error
 	case "zstd":
 		argv, ending = []string{"zstd", "-q", "-c", "--rsyncable", "--threads=" + strconv.Itoa(zstd)}, ".zst"
 	default:
-		return nil, "", errors.Join(err, fmt.Errorf("compress: '%s' is none of 0, 1, gzip, lzo, zstd", compress))
+		return nil, "", errors.Join(err, fmt.Errorf("compress: '%s' is not one of 0, 1, gzip, lzo, zstd", compress))
 	}
 	if _, e := exec.LookPath(argv[0]); e != nil {
 		err = errors.Join(err, fmt.Errorf("compress: program '%s' is missing: install the package %s", argv[0], argv[0]))

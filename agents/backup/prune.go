@@ -29,7 +29,7 @@ func (b Backups) room(ctx context.Context, o options, j job.Job) error {
 	}
 	all = slices.DeleteFunc(all, func(c storage.Candidate) bool { return c.Mark == storage.Protected })
 	if len(all) >= o.most {
-		return fmt.Errorf("there are %d backups, prune-backups keeps %d, and remove=0 lets none go: remove one, or keep more", len(all), o.most)
+		return fmt.Errorf("there are %d backups and prune-backups allows %d, but remove=0 forbids pruning: delete a backup, or raise the limit", len(all), o.most)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func (b Backups) prove(ctx context.Context, o options, j job.Job, archive string
 
 // try has a backup boot, and notes what came of it.
 func (b Backups) try(ctx context.Context, l trial.Limits, archive string, kind layout.Kind, vmid uint32, log *task.Log) (sign string, err error) {
-	log.Printf("trying the backup: it is restored, and has to boot")
+	log.Printf("testing the backup by restoring and booting it")
 	began := time.Now()
 	sign, err = b.Trials.Try(ctx, archive, kind, l, log)
 	took := time.Since(began).Round(time.Second)
@@ -71,7 +71,7 @@ func (b Backups) try(ctx context.Context, l trial.Limits, archive string, kind l
 		err = errors.Join(err, b.Tried.note(vmid, outcome))
 	}
 	if err != nil {
-		return "", fmt.Errorf("the backup is there, but did not boot in a trial of %s: %w", took, err)
+		return "", fmt.Errorf("the backup was created, but did not boot in a trial of %s: %w", took, err)
 	}
 	log.Printf("the backup has booted: %s, after %s", sign, took)
 	return sign, nil

@@ -119,7 +119,7 @@ func (d domain) mayChange(c *method.Call, g layout.Guest, before *string, after 
 		return err
 	}
 	if !slices.Equal(strange(*before, known), strange(after, problems)) {
-		return fmt.Errorf("%s: only root can change lines that are not known here", g.Path())
+		return fmt.Errorf("%s: only root can change lines that are not recognized as settings", g.Path())
 	}
 	if err := d.mayConfigure(c, g); err != nil {
 		return err

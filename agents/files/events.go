@@ -45,7 +45,7 @@ func (d domain) events(w http.ResponseWriter, r *http.Request, c *method.Call) e
 	name := ".events"
 	if after != "" {
 		if _, err := strconv.ParseUint(after, 10, 64); err != nil {
-			return method.Unfit(map[string]string{"after": "expected the number of an event"})
+			return method.Unfit(map[string]string{"after": "expected an event number"})
 		}
 		name += "." + after
 	}

@@ -139,7 +139,7 @@ func checkQuota(c *method.Call, name, before, after string) error {
 
 // moved refuses to save over what the caller has not read.
 func moved(name string) error {
-	return &method.Refusal{Status: http.StatusPreconditionFailed, Text: fmt.Sprintf("'%s' was changed by somebody else meanwhile: nothing is saved", name)}
+	return &method.Refusal{Status: http.StatusPreconditionFailed, Text: fmt.Sprintf("'%s' was changed by somebody else in the meantime: nothing was saved; reload the file and try again", name)}
 }
 
 // wrong refuses a text for what the checker says.

@@ -72,7 +72,7 @@ func (j *Judge) Run(ctx context.Context) error {
 	for {
 		// Where there is no such file, the tree is a plain directory.
 		if err := j.serve(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			j.Log.Warn("users of this node may not use files for the moment", "err", err)
+			j.Log.Warn("non-root users of this node cannot access files for the moment", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -113,14 +113,14 @@ func (j *Judge) serve(ctx context.Context) error {
 					a.Refused = err.Error()
 				}
 				if err := say(f, a); err != nil {
-					j.Log.Warn("an answer was not taken", "path", q.Path, "err", err)
+					j.Log.Warn("pmxcfs did not accept a permission decision", "path", q.Path, "err", err)
 				}
 			})
 			continue
 		}
 		users, err := j.users(ctx)
 		if err != nil {
-			j.Log.Warn("what users of this node may do is not known", "err", err)
+			j.Log.Warn("cannot determine the file permissions of this node's users", "err", err)
 		}
 		if err := say(f, users); err != nil {
 			return err

@@ -135,7 +135,7 @@ func (b *builder) rules(c *Chain, p passage, doc *fw.Document, rules []fw.Rule) 
 			continue
 		}
 		if len(r.Iface) > longestInterface {
-			b.problems.add(doc, r.Line, r.Type, "no interface can have the name '"+r.Iface+"'")
+			b.problems.add(doc, r.Line, r.Type, "invalid interface name '"+r.Iface+"'")
 			continue
 		}
 		if r.Type == "group" {

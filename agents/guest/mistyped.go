@@ -24,7 +24,7 @@ func CheckMistyped(c *guest.Config, content, key, inEffect string) error {
 		}
 		name, value, _ := strings.Cut(line.Text, ":")
 		if guest.Keys(c.Kind)[name] == nil && !strings.HasPrefix(name, "#") && !strings.HasPrefix(name, "lxc.") && strings.Contains(value, v.Volume) {
-			return fmt.Errorf("it is kept while line %d has its volume under the unknown key '%s'", line.Number, name)
+			return fmt.Errorf("the volume is kept while line %d has its volume ID under the unknown key '%s'", line.Number, name)
 		}
 	}
 	return nil

@@ -57,7 +57,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	ctx, end := a.Storages.Use(ctx, func() []string { return a.volumes(vmid) })
 	defer func() {
 		if err := end(); err != nil {
-			a.Log.Warn("a volume stays active", "vmid", vmid, "err", err)
+			a.Log.Warn("cannot deactivate a volume", "vmid", vmid, "err", err)
 		}
 	}()
 	steps := map[power.Verb]func(context.Context, uint32, Action) error{
@@ -113,7 +113,7 @@ func (a *Agent) shutdown(ctx context.Context, vmid uint32, action Action) error 
 		if task != nil {
 			return nil // it may still be starting: the signal is sent as soon as it listens
 		}
-		a.Log.Info("the container's first program does not listen to the signal to switch off: it is killed", "vmid", vmid, "signal", int(signal))
+		a.Log.Info("the container's init process does not handle the shutdown signal, so it is killed", "vmid", vmid, "signal", int(signal))
 		return a.kill(ctx, vmid, Action{})
 	}
 	if err := host.Proc.Signal(r.Init, signal); err != nil && !errors.Is(err, host.ErrGone) {
@@ -174,7 +174,7 @@ func (a *Agent) clean(ctx context.Context, vmid uint32) error {
 		return err
 	}
 	if r.Holder.PID != 0 && host.Proc.Alive(r.Holder) {
-		return fmt.Errorf("its holder (process %d) still runs", r.Holder.PID)
+		return fmt.Errorf("the container's monitor (process %d) is still running", r.Holder.PID)
 	}
 	a.groups.LetDie(vmid)
 	for end := time.Now().Add(killWait); r.Begun && mounted.Held(a.Storages, r.Section()); time.Sleep(heldPoll) {
@@ -182,7 +182,7 @@ func (a *Agent) clean(ctx context.Context, vmid uint32) error {
 			return ctx.Err()
 		}
 		if time.Now().After(end) {
-			a.Log.Warn("a volume is still mounted behind a container that has ended", "vmid", vmid)
+			a.Log.Warn("a volume is still mounted after its container has ended", "vmid", vmid)
 			break
 		}
 	}
@@ -198,7 +198,7 @@ func (a *Agent) clean(ctx context.Context, vmid uint32) error {
 // blame records that a container is gone though nobody asked it to go.
 func (a *Agent) blame(_ context.Context, vmid uint32, action Action) error {
 	return a.records().Update(vmid, func(r *record.Record) {
-		r.Crash, r.Mark = fmt.Sprintf("the process that held it (%d) is gone", r.Holder.PID), action.Desired.Mark
+		r.Crash, r.Mark = fmt.Sprintf("the container's monitor (process %d) has disappeared", r.Holder.PID), action.Desired.Mark
 		if said := (hold.Order{Traces: strings.TrimSuffix(a.records().File(vmid, ""), ".")}).Errors(); said != "" {
 			r.Crash += ": " + said
 		}

@@ -147,7 +147,7 @@ func (a *Agent) told(ctx context.Context, vmid uint32, l *lessee, r nic.Route, e
 	l.fault, l.route = fault, r
 	a.mu.Unlock()
 	if err != nil && changed {
-		a.Log.Warn("no address for a NIC", "vmid", vmid, "nic", l.nic.Port.Key, "err", err)
+		a.Log.Warn("cannot get an IP address for a NIC", "vmid", vmid, "nic", l.nic.Port.Key, "err", err)
 	}
 	if changed {
 		_ = a.wake(ctx, vmid) // only the end of the agent is an error

@@ -345,7 +345,7 @@ func TestWhyAContainerCannotStart(t *testing.T) {
 		{"rootfs: " + filepath.Join(n.images, "empty") + "\n", "rootfs: there is no /sbin/init in it: it is empty, or not the root of a system"},
 		{"rootfs: " + foreign + "\n", "rootfs: /sbin/init is for another processor (S390)"},
 		{"rootfs: " + filepath.Join(n.images, "gone") + "\n", "nodes/n1/lxc/%d.conf:2: rootfs: stat "},
-		{"rootfs: " + root + "\nmp0: " + n.images + ",mp=/bin/busybox/x\n", "mp0: '/bin/busybox' is no directory in the container, or a link"},
+		{"rootfs: " + root + "\nmp0: " + n.images + ",mp=/bin/busybox/x\n", "mp0: '/bin/busybox' is not a directory in the container, or is a symbolic link"},
 		{"rootfs: " + root + "\nlxc.hook.pre-start: /bin/false\n", "Script exited with status 1"},
 	} {
 		n.conf("unprivileged: 1\n" + c.conf)

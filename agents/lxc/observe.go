@@ -116,7 +116,7 @@ func (a *Agent) findOrphan(vmid uint32, r *record.Record) error {
 	}
 	text, err := os.ReadFile(a.records().File(vmid, hold.Began))
 	if err != nil {
-		return fmt.Errorf("ct %d: its holder (process %d) has not begun: %w", vmid, holder.PID, err)
+		return fmt.Errorf("ct %d: the container's monitor (process %d) has not finished starting: %w", vmid, holder.PID, err)
 	}
 	pid, err := strconv.Atoi(string(text))
 	if err != nil {

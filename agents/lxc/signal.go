@@ -84,7 +84,7 @@ func signalOf(text string) (syscall.Signal, error) {
 	if signal, ok := names[name]; ok && err == nil {
 		return signal + syscall.Signal(offset), nil
 	}
-	return 0, fmt.Errorf("lxc.signal.halt: %q is no signal", text)
+	return 0, fmt.Errorf("lxc.signal.halt: %q is not a valid signal", text)
 }
 
 // isDeaf reports whether the signal to switch off is still to be sent because the first process

@@ -29,7 +29,7 @@ import (
 func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	d := action.Desired
 	if d.Main.Bool(layout.LXC, "template") {
-		return &settings.KeyError{Key: "template", Err: errors.New("a template is not started")}
+		return &settings.KeyError{Key: "template", Err: errors.New("a template cannot be started")}
 	}
 	if nameless(d.Main) {
 		return a.address(ctx, vmid) // which has the container looked at again

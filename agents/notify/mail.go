@@ -38,7 +38,7 @@ func (s Service) receivers(t target) ([]string, error) {
 		}
 	}
 	if len(to) == 0 {
-		return nil, errors.New("nobody with an address is named")
+		return nil, errors.New("no recipient with an email address is configured")
 	}
 	return to, nil
 }

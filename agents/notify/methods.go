@@ -32,19 +32,19 @@ func Table(s Service) []method.Method {
 	see, use := one("Mapping.Modify", "Mapping.Audit"), one("Mapping.Modify", "Mapping.Audit", "Mapping.Use")
 	const at = "/cluster/notifications"
 	all := []method.Method{
-		{At: "GET " + at, Text: "List what there is to ask about notifications.", Below: "name"},
-		{At: "GET " + at + "/endpoints", Text: "List the types of targets.", Below: "name"},
-		{At: "GET " + at + "/targets", Text: "List all targets.", Below: "name", Columns: "name type comment disable origin", Needs: use, Do: s.listTargets},
-		{At: "POST " + at + "/targets/{name}/test", Text: "Send something to a target.", Needs: use, Do: method.Silent(func(ctx context.Context, c *method.Call) error { return s.Test(ctx, c.Values["name"]) })},
-		{At: "GET " + at + "/matcher-fields", Text: "List the fields by which matchers choose.", Below: "name", Needs: see, Do: func(context.Context, *method.Call) (any, error) {
+		{At: "GET " + at, Text: "List the API paths for notifications.", Below: "name"},
+		{At: "GET " + at + "/endpoints", Text: "List the types of notification target.", Below: "name"},
+		{At: "GET " + at + "/targets", Text: "List all notification targets.", Below: "name", Columns: "name type comment disable origin", Needs: use, Do: s.listTargets},
+		{At: "POST " + at + "/targets/{name}/test", Text: "Send a test notification to a target.", Needs: use, Do: method.Silent(func(ctx context.Context, c *method.Call) error { return s.Test(ctx, c.Values["name"]) })},
+		{At: "GET " + at + "/matcher-fields", Text: "List the metadata fields that notification matchers can match on.", Below: "name", Needs: see, Do: func(context.Context, *method.Call) (any, error) {
 			return []method.Record{{"name": "type"}, {"name": "hostname"}, {"name": "job-id"}}, nil
 		}},
-		{At: "GET " + at + "/matcher-field-values", Text: "List values of these fields.", Needs: see, Do: s.values},
+		{At: "GET " + at + "/matcher-field-values", Text: "List the known values of the fields that notification matchers can match on.", Needs: see, Do: s.values},
 	}
 	for _, kind := range []string{"gotify", "matcher", "sendmail", "smtp", "webhook"} {
 		all = append(all, s.kind(kind)...)
 	}
-	return method.Table(schema.Keys{"name": schema.Named("pve-configid").Must().Says("Its name.")}, all...)
+	return method.Table(schema.Keys{"name": schema.Named("pve-configid").Must().Says("Name of the notification target or matcher.")}, all...)
 }
 
 // kind are the methods about targets of one type, or about matchers.
@@ -72,11 +72,11 @@ func (s Service) kind(kind string) []method.Method {
 			for key, option := range hidden.Options {
 				rule := *definitions.NotificationSecrets.Base[key]
 				rule.Optional = option.Optional || schema.Flag(update)
-				keys[key] = rule.Says("Kept where root alone can read it.")
+				keys[key] = rule.Says("A secret value. It is stored in a file that only root can read.")
 			}
 		}
 		if update {
-			keys["delete"] = &schema.Property{Type: "array", Items: schema.Named("pve-configid"), Optional: true, Description: "Settings to remove."}
+			keys["delete"] = &schema.Property{Type: "array", Items: schema.Named("pve-configid"), Optional: true, Description: "Names of the settings to delete."}
 		}
 		return keys
 	}

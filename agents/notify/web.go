@@ -77,7 +77,7 @@ func (s Service) webhook(ctx context.Context, t target, e notification.Event) er
 	}
 	r, err := http.NewRequestWithContext(ctx, strings.ToUpper(t.get("method")), address, strings.NewReader(content))
 	if err != nil { // whose text would show the secrets
-		return fmt.Errorf("url: '%s' gives no valid URL: values may need url-encode", t.get("url"))
+		return fmt.Errorf("url: '%s' does not produce a valid URL: values may need url-encode", t.get("url"))
 	}
 	for _, entry := range t.values["header"] {
 		name, value, err := pair(entry)

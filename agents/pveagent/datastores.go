@@ -63,7 +63,7 @@ func newDatastores(p place, log *slog.Logger) (agent, error) {
 			}
 			depot, ok := plugin.(storage.Depot)
 			if !ok {
-				return nil, fmt.Errorf("storage '%s' is no datastore", name)
+				return nil, fmt.Errorf("storage '%s' is not a datastore", name)
 			}
 			return depot.Store(c, user)
 		},

@@ -93,7 +93,7 @@ func (a *Agent) hostFor(ctx context.Context, c cmdline.Config) (cmdline.Host, st
 	case h.Binary != a.Binary:
 		return h, "tcg (the guest's CPU is not of the node's kind)", nil
 	case a.NoKVM:
-		return h, "tcg (this agent was told to)", nil
+		return h, "tcg (KVM is disabled for this agent)", nil
 	}
 	answer := a.prober.Ask(ctx)
 	if h.KVM = answer.KVM; h.KVM {

@@ -34,7 +34,7 @@ func awaitOrphan(ctx context.Context, pidFile string, written func() (host.Proce
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
-			return p, false, fmt.Errorf("process %d, started by an earlier agent, does not come up: %w", pid, ctx.Err())
+			return p, false, fmt.Errorf("process %d, started by an earlier agent, did not finish starting: %w", pid, ctx.Err())
 		}
 	}
 }

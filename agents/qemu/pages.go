@@ -37,7 +37,7 @@ func reservePages(ctx context.Context, p cmdline.Pages) (added int, err error) {
 	}
 	after, err := pageCounter(p.KiB, "nr_hugepages")
 	if added = after - total; err == nil && free+added < p.Count {
-		err = fmt.Errorf("only %d of %d pages of %d KiB can be had", free+added, p.Count, p.KiB)
+		err = fmt.Errorf("only %d of %d huge pages of %d KiB are available", free+added, p.Count, p.KiB)
 		_ = setPages(p.KiB, total) // what is left over is reported by the next try
 		added = 0
 	}

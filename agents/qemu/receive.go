@@ -41,7 +41,7 @@ func (a *Agent) Receive(ctx context.Context, v Arrival) error {
 		return err
 	}
 	if _, accel, err := a.hostFor(ctx, v.Config); err != nil || !strings.HasPrefix(accel, v.Accel) {
-		return errors.Join(err, fmt.Errorf("vm %d: it runs under %s there and would run under %s here", v.VMID, v.Accel, accel))
+		return errors.Join(err, fmt.Errorf("vm %d: it runs with the accelerator %s on the source node, but would use %s on this node", v.VMID, v.Accel, accel))
 	}
 	d := Desired{VMID: v.VMID, Config: v.Config}
 	action := Action{Desired: d}

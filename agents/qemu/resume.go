@@ -128,9 +128,9 @@ func (a *Agent) spend(ctx context.Context, vmid uint32) error {
 		return err
 	}
 	if a.Free == nil {
-		a.Log.Warn("volume of the saved state is kept", "vmid", vmid, "volume", r.Spent)
+		a.Log.Warn("keeping the volume of the saved VM state", "vmid", vmid, "volume", r.Spent)
 	} else if err := a.Free.Free(ctx, r.Spent); err != nil {
-		a.Log.Warn("volume of the saved state not removed", "vmid", vmid, "volume", r.Spent, "err", err)
+		a.Log.Warn("cannot remove the volume of the saved VM state", "vmid", vmid, "volume", r.Spent, "err", err)
 	}
 	return a.records().Update(vmid, func(r *record.Record) { r.Spent = "" })
 }

@@ -75,7 +75,7 @@ func info(m *method.Method, answer *schema.Property) method.Record {
 }
 
 // byValues describes the privileges of a method that lists none.
-const byValues = "Privileges may depend on what is asked for."
+const byValues = "The required privileges may depend on the parameters of the request."
 
 // term writes needs as Proxmox VE publishes them.
 func term(operator string, needs []method.Need) []any {

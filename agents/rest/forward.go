@@ -25,7 +25,7 @@ const unreachable = 595
 // itself what they may.
 func (a *Agent) forward(w http.ResponseWriter, r *http.Request, node string, page bool) {
 	fail := func(status int, err error) {
-		a.Log.Info("request not passed on", "node", node, "path", r.URL.Path, "err", err)
+		a.Log.Info("cannot forward the request", "node", node, "path", r.URL.Path, "err", err)
 		a.answer(w, r, page, nil, &method.Refusal{Status: status, Text: err.Error()})
 	}
 	if r.Header.Get(forwarded) != "" {

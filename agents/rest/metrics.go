@@ -27,21 +27,21 @@ import (
 type series struct{ name, kind, help string }
 
 var known = map[string]series{
-	"uptime":      {"pve_uptime_seconds", "gauge", "Time since the start."},
-	"cpu_avg1":    {"pve_load1", "gauge", "Load of the last minute."},
-	"cpu_current": {"pve_cpu_usage_ratio", "gauge", "Part of the CPUs that is used."},
-	"cpu_iowait":  {"pve_cpu_wait_ratio", "gauge", "Part of the CPUs that waits for disks."},
+	"uptime":      {"pve_uptime_seconds", "gauge", "Uptime in seconds."},
+	"cpu_avg1":    {"pve_load1", "gauge", "Load average over the last minute."},
+	"cpu_current": {"pve_cpu_usage_ratio", "gauge", "CPU usage, as a fraction of the available CPUs."},
+	"cpu_iowait":  {"pve_cpu_wait_ratio", "gauge", "Fraction of CPU time spent waiting for I/O."},
 	"cpu_max":     {"pve_cpu_usage_limit", "gauge", "Number of CPUs."},
-	"mem_used":    {"pve_memory_usage_bytes", "gauge", "Memory that is used."},
-	"mem_total":   {"pve_memory_size_bytes", "gauge", "Memory that there is."},
-	"swap_used":   {"pve_swap_usage_bytes", "gauge", "Swap space that is used."},
-	"swap_total":  {"pve_swap_size_bytes", "gauge", "Swap space that there is."},
-	"disk_used":   {"pve_disk_usage_bytes", "gauge", "Disk space that is used."},
-	"disk_total":  {"pve_disk_size_bytes", "gauge", "Disk space that there is."},
+	"mem_used":    {"pve_memory_usage_bytes", "gauge", "Used memory in bytes."},
+	"mem_total":   {"pve_memory_size_bytes", "gauge", "Total memory in bytes."},
+	"swap_used":   {"pve_swap_usage_bytes", "gauge", "Used swap space in bytes."},
+	"swap_total":  {"pve_swap_size_bytes", "gauge", "Total swap space in bytes."},
+	"disk_used":   {"pve_disk_usage_bytes", "gauge", "Used disk space in bytes."},
+	"disk_total":  {"pve_disk_size_bytes", "gauge", "Total disk space in bytes."},
 	"disk_read":   {"pve_disk_read_bytes", "counter", "Bytes read from disks."},
 	"disk_write":  {"pve_disk_write_bytes", "counter", "Bytes written to disks."},
-	"net_in":      {"pve_network_receive_bytes", "counter", "Bytes received."},
-	"net_out":     {"pve_network_transmit_bytes", "counter", "Bytes sent."},
+	"net_in":      {"pve_network_receive_bytes", "counter", "Bytes received from the network."},
+	"net_out":     {"pve_network_transmit_bytes", "counter", "Bytes sent to the network."},
 }
 
 // metrics answers Prometheus, for callers who may see the cluster.
@@ -92,15 +92,15 @@ func (a *Agent) exposition() (string, error) {
 	add := func(s series, value any, labels ...string) {
 		lines[s] = append(lines[s], fmt.Sprintf("%s{%s} %v\n", s.name, strings.Join(labels, ","), value))
 	}
-	up := series{"pve_up", "gauge", "Whether a node answers, a guest runs or a storage is there."}
+	up := series{"pve_up", "gauge", "Whether a node is online, a guest is running or a storage is available."}
 	for _, node := range have.Nodes {
 		add(up, method.Flag(have.Online(node)), label("id", "node/"+node))
-		add(series{"pve_node_info", "gauge", "A node."}, 1, label("id", "node/"+node), label("name", node))
+		add(series{"pve_node_info", "gauge", "Information about a node, in the labels."}, 1, label("id", "node/"+node), label("name", node))
 	}
 	for _, g := range have.Guests {
 		s, id := have.Sample(g), fmt.Sprintf("%s/%d", g.Kind, g.VMID)
 		add(up, method.Flag(s.Up()), label("id", id))
-		add(series{"pve_guest_info", "gauge", "A guest."}, 1, label("id", id), label("node", g.Node), label("name", s.Name), label("type", string(g.Kind)), label("template", fmt.Sprint(method.Flag(s.Template))))
+		add(series{"pve_guest_info", "gauge", "Information about a guest, in the labels."}, 1, label("id", id), label("node", g.Node), label("name", s.Name), label("type", string(g.Kind)), label("template", fmt.Sprint(method.Flag(s.Template))))
 	}
 	for _, name := range slices.Sorted(maps.Keys(samples.Storages)) {
 		add(up, 1, label("id", "storage/"+name))
@@ -128,13 +128,13 @@ func (a *Agent) cluster(add func(s series, value any, labels ...string)) error {
 	if err != nil {
 		return err
 	}
-	add(series{"pve_cluster_info", "gauge", "The cluster, as this node sees it."}, 1, label("id", "cluster/"+m.Name), label("nodes", fmt.Sprint(len(m.Nodes))), label("quorate", fmt.Sprint(method.Flag(m.Quorate || !m.Cluster))))
-	add(series{"etcpve_quorate", "gauge", "Whether this node can save files."}, method.Flag(m.Quorate || !m.Cluster))
+	add(series{"pve_cluster_info", "gauge", "Information about the cluster as seen by this node, in the labels."}, 1, label("id", "cluster/"+m.Name), label("nodes", fmt.Sprint(len(m.Nodes))), label("quorate", fmt.Sprint(method.Flag(m.Quorate || !m.Cluster))))
+	add(series{"etcpve_quorate", "gauge", "Whether this node has quorum and can save files."}, method.Flag(m.Quorate || !m.Cluster))
 	refused, err := os.ReadFile(filepath.Join(a.Tree, ".rejected"))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	add(series{"etcpve_rejected_saves", "gauge", "Refused saves that this node remembers."}, strings.Count(string(refused), "\n"))
+	add(series{"etcpve_rejected_saves", "gauge", "Number of recently rejected saves on this node."}, strings.Count(string(refused), "\n"))
 	return err
 }
 
@@ -144,9 +144,9 @@ func (a *Agent) fileSystem(add func(s series, value any, labels ...string)) erro
 	if err := syscall.Statfs(a.Tree, &s); err != nil {
 		return err
 	}
-	add(series{"etcpve_cfs_size_bytes", "gauge", "What the cluster file system can hold."}, s.Blocks*uint64(s.Bsize))
-	add(series{"etcpve_cfs_usage_bytes", "gauge", "What the cluster file system holds."}, (s.Blocks-s.Bfree)*uint64(s.Bsize))
-	add(series{"etcpve_cfs_files", "gauge", "Files and directories of the cluster file system."}, s.Files-s.Ffree)
+	add(series{"etcpve_cfs_size_bytes", "gauge", "Capacity of the cluster file system in bytes."}, s.Blocks*uint64(s.Bsize))
+	add(series{"etcpve_cfs_usage_bytes", "gauge", "Used space of the cluster file system in bytes."}, (s.Blocks-s.Bfree)*uint64(s.Bsize))
+	add(series{"etcpve_cfs_files", "gauge", "Number of files and directories in the cluster file system."}, s.Files-s.Ffree)
 	return nil
 }
 
@@ -166,12 +166,12 @@ func (a *Agent) agents(add func(s series, value any, labels ...string)) error {
 		}
 	}
 	for _, state := range []reconcile.State{reconcile.Applied, reconcile.Deferred, reconcile.Unknown, reconcile.Failed} {
-		add(series{"etcpve_agent_files", "gauge", "Files of this node and of the cluster, by what came of them."}, counts[state], label("state", string(state)))
+		add(series{"etcpve_agent_files", "gauge", "Number of files of this node and of the cluster, by the state that their agent reports."}, counts[state], label("state", string(state)))
 	}
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
-	add(series{"etcpve_agent_memory_bytes", "gauge", "Memory that the process of the agents holds."}, memory.Sys-memory.HeapReleased)
-	add(series{"etcpve_agent_goroutines", "gauge", "Goroutines of the process of the agents."}, runtime.NumGoroutine())
+	add(series{"etcpve_agent_memory_bytes", "gauge", "Memory used by the agent process in bytes."}, memory.Sys-memory.HeapReleased)
+	add(series{"etcpve_agent_goroutines", "gauge", "Number of goroutines in the agent process."}, runtime.NumGoroutine())
 	return nil
 }
 

@@ -48,7 +48,7 @@ func privileges(m *method.Method) string {
 	case m.For == method.Root:
 		return "Only for root@pam."
 	case m.For == method.Anybody:
-		return "Needs no ticket."
+		return "No login is required."
 	case m.Needs == nil:
 		return byValues
 	}

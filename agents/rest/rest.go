@@ -77,7 +77,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 		if !said && ctx.Err() == nil {
 			said = true
-			a.Log.Warn("API not served yet", "err", err)
+			a.Log.Warn("the API is not listening yet", "err", err)
 		}
 		select {
 		case <-time.After(retryWait):

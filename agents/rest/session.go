@@ -35,7 +35,7 @@ func (a *Agent) enter(w http.ResponseWriter, r *http.Request, by string) (any, e
 	}
 	m := method.Find(a.Methods, by)
 	if m == nil {
-		return nil, &method.Refusal{Status: http.StatusNotImplemented, Text: "nobody is let in here"}
+		return nil, &method.Refusal{Status: http.StatusNotImplemented, Text: "logins are not available on this server"}
 	}
 	c, err := a.entering(w, r, m)
 	if err != nil {

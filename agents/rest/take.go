@@ -99,7 +99,7 @@ func sameSite(r *http.Request) error {
 		return nil
 	}
 	if from, err := url.Parse(origin); err != nil || from.Host != r.Host {
-		return &method.Refusal{Status: http.StatusForbidden, Text: "this page may not upload here"}
+		return &method.Refusal{Status: http.StatusForbidden, Text: "uploads from this web page's origin are not allowed"}
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ type Calls struct {
 func Bounded[T any](ctx context.Context, c *Calls, id string, f func(context.Context) (T, error)) (T, error) {
 	var nothing T
 	if !c.begin(id) {
-		return nothing, fmt.Errorf("an earlier call still waits for the storage: %w", ErrOffline)
+		return nothing, fmt.Errorf("an earlier request to the storage is still hanging: %w", ErrOffline)
 	}
 	type result struct {
 		value T

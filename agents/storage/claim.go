@@ -60,11 +60,11 @@ func (c Catalog) nodesOf(s *Config) []string {
 func (c Catalog) Discard(ctx context.Context, log *task.Log, volume string, named func(ctx context.Context, volume string) (bool, error)) error {
 	at, err := c.Locate(volume)
 	if err != nil { // the storage was taken from this node, with all that it has
-		log.Printf("volume '%s' may be left: %s", volume, err)
+		log.Printf("volume '%s' may have been left behind: %s", volume, err)
 		return nil
 	}
 	if err := at.Plugin.Activate(ctx, at.Config); err != nil {
-		return fmt.Errorf("volume '%s' is left: %w", volume, err)
+		return fmt.Errorf("volume '%s' was left behind: %w", volume, err)
 	}
 	return c.locked(ctx, at.Config, func(ctx context.Context) error {
 		// Only now nobody else can be making a volume of this name.

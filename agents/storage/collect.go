@@ -37,7 +37,7 @@ func (a *Agent) collect(ctx context.Context) {
 		a.mu.Unlock()
 		for _, id := range due {
 			if err := a.collectOne(ctx, id); err != nil {
-				a.Log.Warn("garbage not collected", "storage", id, "err", err)
+				a.Log.Warn("garbage collection failed", "storage", id, "err", err)
 			}
 		}
 	}

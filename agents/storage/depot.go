@@ -85,5 +85,5 @@ func (c *Config) MasterKey(tree string) (*rsa.PublicKey, error) {
 	if public, ok := key.(*rsa.PublicKey); ok {
 		return public, nil
 	}
-	return nil, errors.Join(fmt.Errorf("storage '%s': master-pubkey: no public key of RSA", c.ID), err)
+	return nil, errors.Join(fmt.Errorf("storage '%s': master-pubkey: not an RSA public key", c.ID), err)
 }

@@ -258,7 +258,7 @@ func (c Catalog) Rename(ctx context.Context, text string, r Request) (made ID, e
 	}
 	err = with(ctx, c, text, "other names", func(ctx context.Context, at Located, p Renamer) error {
 		if !at.can("rename", "") {
-			return fmt.Errorf("other names are %w", ErrUnsupported)
+			return fmt.Errorf("renaming volumes is %w", ErrUnsupported)
 		}
 		r.Chosen = c.release(at.Config, at.Plugin, r.Chosen)
 		name, err := p.Rename(ctx, at.Config, at.Volume, r)

@@ -15,7 +15,7 @@ func (c Catalog) CheckRename(ctx context.Context, volume string) error {
 		return err
 	}
 	if at.Volume.IsBase {
-		return fmt.Errorf("volume '%s' is the base of a template, and keeps its name: clone the template instead", volume)
+		return fmt.Errorf("volume '%s' is the base image of a template and cannot be renamed: clone the template instead", volume)
 	}
 	if _, renames := at.Plugin.(Renamer); !renames || !at.can("rename", "") {
 		return fmt.Errorf("volume '%s': its storage cannot rename it: move it to another storage first", volume)

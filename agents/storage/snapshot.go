@@ -40,7 +40,7 @@ func (c Catalog) Keeper(ctx context.Context, id string) (datastore.Keeper, error
 	}
 	k, ok := store.(datastore.Keeper)
 	if !ok {
-		return nil, fmt.Errorf("storage '%s': its server does that by itself: %w", id, ErrUnsupported)
+		return nil, fmt.Errorf("storage '%s': the backup server does this itself: %w", id, ErrUnsupported)
 	}
 	return k, nil
 }

@@ -36,7 +36,7 @@ func (c Catalog) Source(ctx context.Context, text string) (Blockdev, int64, erro
 		return Blockdev{}, 0, err
 	}
 	if head.Backing != "" && named != format {
-		return Blockdev{}, 0, fmt.Errorf("%s: it stands on another image, '%s'", path, head.Backing)
+		return Blockdev{}, 0, fmt.Errorf("%s: the image has the backing file '%s'", path, head.Backing)
 	}
 	b, err := broughtBlockdev(path, format, named == format)
 	if err == nil && head.Size == 0 && format != "raw" {

@@ -95,7 +95,7 @@ func (c Catalog) exporter(ctx context.Context, text string, s Stream) (at Locate
 // vacant refuses a volume that exists, or chooses the next free name for it.
 func (c Catalog) vacant(ctx context.Context, at Located, rename bool) (Located, error) {
 	if at.Volume.Content != Images || at.Volume.VMID == 0 {
-		return at, errors.New("only images travel as streams")
+		return at, errors.New("only disk images can be exported or imported as streams")
 	}
 	all, err := at.Plugin.List(ctx, at.Config, Query{Content: Images, VMID: at.Volume.VMID})
 	if err != nil {
@@ -159,5 +159,5 @@ func (c Catalog) Receivable(storageID string, vmid uint32, o Offer) (id, form st
 			}
 		}
 	}
-	return "", "", fmt.Errorf("storage '%s' cannot take '%s' in any of the forms %s", storageID, o.File, strings.Join(o.Streams, ", "))
+	return "", "", fmt.Errorf("storage '%s' cannot take '%s' in any of the stream formats %s", storageID, o.File, strings.Join(o.Streams, ", "))
 }

@@ -22,7 +22,7 @@ func lampTool(run func(*Call) error) *Tool {
 	return &Tool{Name: "lamp", Summary: "control lamps", Commands: []Command{
 		{Words: "list", Summary: "List lamps.", Run: do},
 		{Words: "set", Summary: "Set a lamp.", Run: do, Args: []Param{{Name: "id", Rule: number}}, Options: schema.Keys{
-			"on": optional(schema.Truth()), "colour": optional(schema.Choice("red", "blue")), "colder": optional(schema.Text()),
+			"on": optional(schema.Truth()), "colour": optional(schema.Choice("red", "blue").Else("red")), "colder": optional(schema.Text()),
 			"tags":  optional(&schema.Property{Type: "string", Format: schema.Format{Name: "string-list"}}),
 			"bulb0": optional(schema.Text()), "bulb1": optional(schema.Text()),
 		}},
@@ -106,7 +106,7 @@ func TestTextsComeFromTheTable(t *testing.T) {
 	tool := lampTool(func(*Call) error { return nil })
 	var out, err strings.Builder
 	tool.Run(t.Context(), []string{"help", "set", "--verbose"}, nil, &out, &err)
-	for _, part := range []string{"USAGE: lamp set <id> [OPTIONS]", "-bulb[n]  <string>", "-colour  <red | blue>", "<id>  <integer> (1 - 9)"} {
+	for _, part := range []string{"USAGE: lamp set <id> [OPTIONS]", "-bulb[n]  <string>", "-colour  <red | blue>\n      Default: red\n", "<id>  <integer> (1 - 9)"} {
 		if !strings.Contains(out.String(), part) {
 			t.Errorf("help without %q:\n%s", part, out.String())
 		}

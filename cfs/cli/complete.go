@@ -98,7 +98,7 @@ func (t *Tool) candidates(ctx context.Context, before []string, typed string) (a
 // words are those that commands go on with.
 func (t *Tool) words(before []string) (all []Candidate) {
 	if len(before) == 0 {
-		all = append(all, Candidate{"help", "Show how a command is used."})
+		all = append(all, Candidate{"help", "Show the usage of a command."})
 	}
 	before = t.expand(before)
 	for _, c := range t.visible() {

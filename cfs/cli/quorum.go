@@ -38,7 +38,7 @@ func lacksQuorum(err error) error {
 			m, e := members.Parse(text)
 			info, unseen := os.Stat(filepath.Join(dir, "nodes")) // without quorum no write bits are shown
 			if e == nil && m.Cluster && !m.Quorate || unseen == nil && info.Mode().Perm()&0o222 == 0 {
-				return fmt.Errorf("no quorum: %s takes no changes until most of the nodes answer, see 'pvecm status' (%w)", dir, err)
+				return fmt.Errorf("no quorum: %s is read-only until a majority of the nodes is online, see 'pvecm status' (%w)", dir, err)
 			}
 			return err
 		}

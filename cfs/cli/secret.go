@@ -17,7 +17,7 @@ func (c *Call) Secret(name, question string) (string, error) {
 		return value, nil
 	}
 	if c.In == nil {
-		return "", fmt.Errorf("%s: nobody to ask", name)
+		return "", fmt.Errorf("%s: no input is available to prompt for it", name)
 	}
 	fmt.Fprint(c.Err, question+": ")
 	if f, ok := c.In.(*os.File); ok {

@@ -72,6 +72,9 @@ func (t *Tool) manual(c *Command) string {
 		if o.rule.Description != "" {
 			fmt.Fprintf(&b, "      %s\n", o.rule.Description)
 		}
+		if o.rule.Default != nil && o.rule.Default != "" {
+			fmt.Fprintf(&b, "      Default: %v\n", o.rule.Default)
+		}
 	}
 	return b.String()
 }

@@ -56,21 +56,21 @@ func meaning(err error) string {
 	case *net.OpError:
 		return unreached(e)
 	case *net.DNSError:
-		return fmt.Sprintf("the name '%s' is not known: look at /etc/hosts and the name server", e.Name)
+		return fmt.Sprintf("cannot resolve the host name '%s': check /etc/hosts and the DNS server", e.Name)
 	case x509.UnknownAuthorityError:
-		return "its certificate is signed by nobody whom this node trusts: compare the fingerprint, and give it"
+		return "the server's certificate is not signed by a CA that this node trusts: verify its fingerprint and pass it with the request"
 	case x509.HostnameError:
-		return fmt.Sprintf("its certificate is not for '%s'", e.Host)
+		return fmt.Sprintf("the server's certificate is not valid for the name '%s'", e.Host)
 	case x509.CertificateInvalidError:
 		if e.Reason == x509.Expired {
-			return "its certificate has expired or is not valid yet: compare the clocks, and renew it by 'pvecm updatecerts' there"
+			return "the server's certificate has expired or is not valid yet: check both clocks, and renew it with 'pvecm updatecerts' on that node"
 		}
 	case *fs.PathError:
 		switch {
 		case errors.Is(e.Err, syscall.ENOENT):
 			return e.Path + " does not exist"
 		case errors.Is(e.Err, syscall.ENOTCONN):
-			return e.Path + ": the cluster file system has ended: start it by 'systemctl restart pve-cluster'"
+			return e.Path + ": the cluster file system has ended unexpectedly: start it with 'systemctl restart pve-cluster'"
 		}
 	case *exec.Error:
 		if errors.Is(e.Err, exec.ErrNotFound) {
@@ -97,13 +97,13 @@ func unreached(e *net.OpError) string {
 	case local && (refused || errors.Is(e.Err, syscall.ENOENT)):
 		return "nobody answers at " + at + ": the program behind it has ended, or was not started"
 	case local && errors.Is(e.Err, syscall.EACCES):
-		return "no right to use " + at + ": use sudo"
+		return "no permission to use " + at + ": use sudo"
 	case local:
 		return ""
 	case refused:
 		return "nobody answers at " + at + ": is the service started there, and the port right?"
 	case e.Timeout() || errors.Is(e.Err, syscall.EHOSTUNREACH) || errors.Is(e.Err, syscall.ENETUNREACH):
-		return at + " cannot be reached: is it on, and is there a way to it?"
+		return at + " cannot be reached: check that the host is up and that there is a network route to it"
 	}
 	return ""
 }

@@ -33,7 +33,7 @@ func (c *Cluster) keepCertificates(ctx context.Context) {
 		_, own := c.renewOwn(ctx, false)
 		err := errors.Join(own, c.renewShown(ctx), c.renewAuthority(ctx))
 		if err != nil && err.Error() != said && ctx.Err() == nil {
-			c.log.Error("certificates not renewed", "node", c.config.Node, "err", err)
+			c.log.Error("cannot renew the certificates", "node", c.config.Node, "err", err)
 		}
 		said = fmt.Sprint(err)
 		select {
@@ -93,7 +93,7 @@ func (c *Cluster) reissue(authority *join.Authority, old *x509.Certificate, now 
 	if err != nil {
 		return "", err
 	}
-	done := "renewed the certificate with which this node proves itself to the others; the one before " + ends(old, now)
+	done := "renewed the certificate that this node uses to authenticate to the other nodes; the previous one " + ends(old, now)
 	c.log.Warn("certificate of this node renewed", "node", c.config.Node, "before", ends(old, now))
 	return done, nil
 }
@@ -201,7 +201,7 @@ func (c *Cluster) askRenewal(ctx context.Context) error {
 	err := Readmit(ctx, c.config.Home, c.config.Node, c.config.Port)
 	gone := errors.Is(err, join.ErrNoMember)
 	if gone && !c.removed.Swap(true) {
-		c.log.Error("this node is no member of its cluster any more", "node", c.config.Node, "remedy", remedy)
+		c.log.Error("this node is no longer a member of its cluster", "node", c.config.Node, "remedy", remedy)
 	}
 	if err == nil {
 		c.removed.Store(false)
@@ -227,7 +227,7 @@ func (c *Cluster) expired() string {
 }
 
 // remedy is what an operator can do with a node that has no part in its cluster.
-const remedy = "'pvecm add' joins a cluster again, 'pvecm expected 1' or 'pvecm create' lets the node go on alone"
+const remedy = "run 'pvecm add' to join a cluster again, or 'pvecm expected 1' or 'pvecm create' to continue as a single node"
 
 // isRemoved reports whether the cluster has taken this node out, as far as is known here.
 func (c *Cluster) isRemoved() bool {
@@ -248,7 +248,7 @@ func (c *Cluster) estranged() string {
 	case c.isRemoved():
 		return "it was removed ('pvecm delnode'): " + remedy
 	case defined && len(e.Data) > 0 && errors.Is(err, os.ErrNotExist):
-		return "its database is that of a member, and " + string(c.config.Home) + ", which makes it one, is missing: " + remedy
+		return "its database belongs to a cluster member, but " + string(c.config.Home) + ", which holds its cluster identity, is missing: " + remedy
 	}
 	return ""
 }

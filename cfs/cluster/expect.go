@@ -28,7 +28,7 @@ func (c *Cluster) Expect(ctx context.Context, expected uint32) error {
 	}
 	peers, leader := c.route(s.Leader)
 	if peers == nil {
-		return errors.New("no leader just now: try again")
+		return errors.New("the cluster has no leader at the moment: try again")
 	}
 	_, err := peers.Call(ctx, leader, kindExpect, binary.BigEndian.AppendUint32(nil, expected))
 	return err
@@ -43,9 +43,9 @@ func (c *Cluster) expect(ctx context.Context, expected uint32) error {
 		case s.Leader != s.ID || !s.Quorate:
 			return fmt.Errorf("node %s is not the leader any more", c.config.Node)
 		case expected > r.Highest:
-			return fmt.Errorf("%d votes cannot be expected: all nodes of corosync.conf have %d", expected, r.Highest)
+			return fmt.Errorf("cannot expect %d votes: all nodes of corosync.conf have only %d together", expected, r.Highest)
 		case expected > r.Expected:
-			return fmt.Errorf("%d votes are expected: more when the nodes that have them answer", r.Expected)
+			return fmt.Errorf("%d votes are expected, and this cannot be raised by hand: it rises when the other nodes come back online", r.Expected)
 		case r.Expected <= max(expected, r.Present):
 			return nil
 		}
@@ -58,7 +58,7 @@ func (c *Cluster) expect(ctx context.Context, expected uint32) error {
 		if id == 0 {
 			return nil // nodes that do not vote are no hindrance
 		}
-		c.log.Warn("a node that does not answer gives up its vote", "id", id, "expected", expected)
+		c.log.Warn("removing the vote of an offline node", "id", id, "expected", expected)
 		if err := c.order.SetMember(ctx, s, id, consensus.Learner); err != nil {
 			return err
 		}
@@ -69,7 +69,7 @@ func (c *Cluster) expect(ctx context.Context, expected uint32) error {
 // expectFor answers another member's Expect.
 func (c *Cluster) expectFor(ctx context.Context, body []byte) error {
 	if len(body) != 4 {
-		return fmt.Errorf("question of %d bytes", len(body))
+		return fmt.Errorf("malformed query of %d bytes", len(body))
 	}
 	return c.expect(ctx, binary.BigEndian.Uint32(body))
 }

@@ -105,7 +105,7 @@ func Readmit(ctx context.Context, h home.Home, node string, port uint16) error {
 func keep(h home.Home, node string, w join.Renewed) error {
 	d, err := define(w.Definition)
 	if err != nil {
-		return fmt.Errorf("the cluster's definition is not usable: %w", err)
+		return fmt.Errorf("the cluster's configuration (corosync.conf) is not usable: %w", err)
 	}
 	if _, member := d.Node(node); !member {
 		return join.ErrNoMember
@@ -135,7 +135,7 @@ func Recognize(ctx context.Context, h home.Home, node string) (corosync.Node, er
 		return own, nil // the daemon says so, and mounts what it has
 	}
 	if err != nil {
-		return own, fmt.Errorf("node %s is not in the definition of cluster %s, and cannot show that it was: %v", node, d.Cluster, err)
+		return own, fmt.Errorf("node %s is not in the configuration of cluster %s, and cannot prove that it was a member: %v", node, d.Cluster, err)
 	}
 	if ok && join.NodeOf(cert) == node {
 		return own, nil
@@ -146,8 +146,7 @@ func Recognize(ctx context.Context, h home.Home, node string) (corosync.Node, er
 		if len(d.Nodes) == 1 {
 			way = "while 'pmxcfs --node " + before + "' runs here"
 		}
-		return own, fmt.Errorf("node %s is not in the definition of cluster %s, this was node %s: "+
-			"if it shall be called %s, run 'pvecm rename %s %s' %s and start this one again (%w)",
+		return own, fmt.Errorf("node %s is not in the configuration of cluster %s, where this machine was node %s: to rename it to %s, run 'pvecm rename %s %s' %s and start this node again (%w)",
 			node, d.Cluster, before, node, before, node, way, err)
 	}
 	if d, _, err = h.Definition(); err == nil {

@@ -37,7 +37,7 @@ var errAhead = errors.New("it has changes that this cluster lacks")
 func (c *Cluster) recall(ctx context.Context, peers *peer.Peers) {
 	partings, err := c.partings()
 	if err != nil {
-		c.log.Warn("nodes of the group before are not looked for", "err", err)
+		c.log.Warn("cannot search for the nodes of the previous group", "err", err)
 	}
 	if len(partings) == 0 {
 		return
@@ -87,11 +87,11 @@ func (c *Cluster) partings() ([]home.Parting, error) {
 func (c *Cluster) tellRecalled(node string, err error, said map[string]string) {
 	switch {
 	case err == nil:
-		c.log.Info("node of the group before is taken over", "node", node)
+		c.log.Info("node of the previous group joins this one", "node", node)
 	case errors.Is(err, errAhead) && said[node] != err.Error():
 		said[node] = err.Error()
-		c.log.Error("node of the group before stays there", "node", node, "err", err,
-			"remedy", "keep what is needed of its tree, then run 'pvecm add --force' on it")
+		c.log.Error("node of the previous group does not join this one", "node", node, "err", err,
+			"remedy", "save the files that you need from its /etc/pve, then run 'pvecm add --force' on it")
 	}
 }
 
@@ -172,7 +172,7 @@ func (c *Cluster) Summoned(ctx context.Context, from string, kind uint8, body []
 		if err := c.config.Home.Follow(t.Secret, t.Definition); err != nil {
 			return nil, err
 		}
-		c.log.Warn("this node follows another, which went on without quorum", "node", from)
+		c.log.Warn("this node follows another node that continued without quorum", "node", from)
 		c.config.Restart.Empty()
 		return nil, nil
 	}

@@ -36,13 +36,13 @@ func (c *Cluster) Rejoin(context.Context) (string, error) {
 		return "", ErrAlone
 	}
 	if c.order.Status().Split == 0 {
-		return "", errors.New("no majority with another history answers: there is nothing to take over")
+		return "", errors.New("no majority with another history is reachable: there is nothing to rejoin")
 	}
 	dir := filepath.Join(c.keptDir(), c.config.Now().UTC().Format("2006-01-02T15-04-05"))
 	if err := c.keep(dir + unsorted); err != nil {
-		return "", fmt.Errorf("the files of this node cannot be kept: %w", err)
+		return "", fmt.Errorf("cannot save a copy of this node's files: %w", err)
 	}
-	c.log.Warn("this node gives up its history for that of the cluster", "path", dir)
+	c.log.Warn("this node discards its history and adopts that of the cluster", "path", dir)
 	return dir, nil
 }
 
@@ -102,11 +102,11 @@ func (c *Cluster) sortKept(ctx context.Context) {
 		for _, dir := range waiting {
 			left, err := c.sort(dir)
 			if err != nil {
-				c.log.Error("files that only this node had are not sorted out", "path", dir, "err", err)
+				c.log.Error("cannot determine which files only this node had", "path", dir, "err", err)
 				return
 			}
 			if len(left) > 0 {
-				c.log.Warn("files that the cluster has otherwise, or not at all, are kept", "path", strings.TrimSuffix(dir, unsorted), "files", len(left), "first", left[0])
+				c.log.Warn("local files that differ from the cluster's, or exist only here, were saved", "path", strings.TrimSuffix(dir, unsorted), "files", len(left), "first", left[0])
 			}
 		}
 	}

@@ -111,7 +111,7 @@ func (c *Cluster) herald(ctx context.Context, gossip *membership.Gossip) {
 		if s.Leader == s.ID {
 			c.relay.known.Store(max(c.relay.known.Load(), s.Applied))
 			if err := gossip.Spread(subjectIndex, binary.AppendUvarint([]byte{anIndex}, s.Applied)); err != nil {
-				c.log.Warn("index not announced", "index", s.Applied, "err", err)
+				c.log.Warn("cannot announce the log index", "index", s.Applied, "err", err)
 			}
 		}
 		select {
@@ -147,7 +147,7 @@ func (c *Cluster) catchUp(ctx context.Context, peers *peer.Peers) {
 				continue
 			}
 			if err := c.fetch(ctx, peers, node); err != nil {
-				c.log.Debug("entries not fetched", "node", node, "err", err)
+				c.log.Debug("cannot fetch log entries", "node", node, "err", err)
 				useless[node] = true
 			}
 		}

@@ -64,15 +64,15 @@ func (c *Cluster) mayRename(d corosync.Definition, r Renaming) error {
 	self := r.Node == c.config.Node
 	switch {
 	case !known:
-		return fmt.Errorf("node %s is not in the cluster: what the tree has of it can be moved by mv", r.Node)
+		return fmt.Errorf("node %s is not in the cluster: use mv to move any files that remain in its directory below nodes/", r.Node)
 	case taken || r.Name == corosync.Witness:
-		return fmt.Errorf("there is a node %s already", r.Name)
+		return fmt.Errorf("there is a node %s already: choose another name", r.Name)
 	case r.Node == corosync.Witness:
-		return errors.New("the quorum device has no other name")
+		return errors.New("the quorum device cannot be renamed")
 	case self && len(d.Nodes) > 1:
-		return errors.New("a node cannot rename itself: run this on another one, while this one is down")
+		return errors.New("a node cannot rename itself: shut this node down and run the command on another node")
 	case !self && slices.Contains(c.Alive(), r.Node):
-		return fmt.Errorf("node %s answers: stop pmxcfs there, or start it under its new name, first", r.Node)
+		return fmt.Errorf("node %s is online: first stop pmxcfs on it, or start it under its new name", r.Node)
 	case !c.order.Status().Quorate:
 		return consensus.ErrNoQuorum
 	}

@@ -36,7 +36,7 @@ func (r *Review) Write(part []byte) []text.Error {
 func (r *Review) End() (refused, warnings []text.Error) {
 	old := r.cluster.Definition()
 	if len(old.Nodes) == 0 {
-		return nil, []text.Error{{File: corosync.File, Message: ErrAlone.Error() + ": the definition has no effect; use 'pvecm create'"}}
+		return nil, []text.Error{{File: corosync.File, Message: ErrAlone.Error() + ": corosync.conf has no effect; use 'pvecm create'"}}
 	}
 	if len(r.content) > maxReview {
 		return []text.Error{{File: corosync.File, Message: fmt.Sprintf("longer than %d bytes", maxReview)}}, nil
@@ -92,7 +92,7 @@ func follows(old, d corosync.Definition, node string, alive, lost []string) erro
 		return objection("totem: cluster_name", "%s cannot become %s", old.Cluster, d.Cluster)
 	}
 	if _, stays := d.Node(node); !stays {
-		return objection("nodelist", "node %s cannot remove itself: save this on another one", node)
+		return objection("nodelist", "node %s cannot remove itself: save this change on another node", node)
 	}
 	for _, n := range d.Nodes {
 		for _, o := range old.Nodes {

@@ -79,7 +79,7 @@ func (c *Cluster) reseat(ctx context.Context, s *seat, own corosync.Node) bool {
 	s.own = own
 	for a, stop := range s.stops {
 		if !slices.Contains(list, a) {
-			c.log.Info("link is not used any more", "address", a.String())
+			c.log.Info("cluster link is no longer used", "address", a.String())
 			stop()
 			delete(s.stops, a)
 		}

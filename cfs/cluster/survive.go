@@ -44,7 +44,7 @@ func (c *Cluster) Survive(ctx context.Context, expected uint32) error {
 		}
 	}
 	if need := expected/2 + 1; need > present {
-		return fmt.Errorf("with %d votes expected, a majority is %d: the nodes that answer have %d", expected, need, present)
+		return fmt.Errorf("with %d votes expected, a majority is %d, but the online nodes have only %d", expected, need, present)
 	}
 	position, err := c.order.Position(ctx)
 	if err != nil {
@@ -57,7 +57,7 @@ func (c *Cluster) Survive(ctx context.Context, expected uint32) error {
 	if err != nil {
 		return err
 	}
-	c.log.Warn("going on as the first of a new group", "node", c.config.Node, "answering", alive)
+	c.log.Warn("continuing as the first node of a new group", "node", c.config.Node, "answering", alive)
 	root.Raise()
 	return c.config.Home.Part([]byte(corosync.Format(root)), home.Parting{Group: home.GroupOf(secret), Commit: position.Commit, Last: position.Last})
 }
@@ -79,10 +79,10 @@ func (c *Cluster) mostAdvanced(ctx context.Context, alive []string, own consensu
 			return peers.Call(ctx, node, kind, body)
 		})
 		if err != nil {
-			return fmt.Errorf("node %s answers, but does not say what it has: %w", node, err)
+			return fmt.Errorf("node %s is online, but did not report the state of its database: %w", node, err)
 		}
 		if m.Term > own.Deed.Term || m.Term == own.Deed.Term && m.Index > own.Deed.Index {
-			return fmt.Errorf("node %s answers and has changes that this node lacks: run this there", node)
+			return fmt.Errorf("node %s is online and has changes that this node lacks: run the command on that node", node)
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ func (c *Cluster) mostAdvanced(ctx context.Context, alive []string, own consensu
 func askDeed(ask peer.Ask) (m consensus.Mark, err error) {
 	answer, err := ask(kindDeed, nil)
 	if err == nil && len(answer) != 16 {
-		err = fmt.Errorf("answer of %d bytes", len(answer))
+		err = fmt.Errorf("malformed response of %d bytes", len(answer))
 	}
 	if err != nil {
 		return m, err
@@ -121,6 +121,6 @@ func (c *Cluster) publish(ctx context.Context) {
 		err = c.put(ctx, &command.Command{Path: corosync.File, Data: text, Expect: e.Version})
 	}
 	if err != nil {
-		c.log.Warn("definition not put into the tree", "path", corosync.File, "err", err)
+		c.log.Warn("cannot write corosync.conf to the cluster file system", "path", corosync.File, "err", err)
 	}
 }

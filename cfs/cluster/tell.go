@@ -30,7 +30,7 @@ func (c *Cluster) tellLearners(ctx context.Context, peers *peer.Peers) {
 		}
 		bundle, err := c.order.Committed(ctx, after)
 		if err != nil || len(bundle) == 0 || len(bundle) > maxTold {
-			c.log.Debug("learners not told", "index", told, "bytes", len(bundle), "err", err)
+			c.log.Debug("cannot notify the non-voting nodes", "index", told, "bytes", len(bundle), "err", err)
 			continue
 		}
 		for _, node := range share {
@@ -67,7 +67,7 @@ func (c *Cluster) learn(ctx context.Context) {
 			return
 		case bundle := <-c.relay.told:
 			if err := c.order.Feed(ctx, bundle); err != nil {
-				c.log.Debug("entries that were told not taken", "err", err)
+				c.log.Debug("cannot accept the relayed log entries", "err", err)
 			}
 		}
 	}

@@ -70,7 +70,7 @@ func (c *Cluster) carry(ctx context.Context, peers *peer.Peers) {
 		case t := <-c.large:
 			err := sendPieces(ctx, peers, t.node, t.message)
 			if err != nil {
-				c.log.Warn("tree not sent", "node", t.node, "err", err)
+				c.log.Warn("cannot send the snapshot of the file system", "node", t.node, "err", err)
 			}
 			c.order.SnapshotSent(t.to, err == nil)
 		}
@@ -103,7 +103,7 @@ type pieces struct {
 	parts map[string][]byte
 }
 
-var errPiece = errors.New("piece out of order")
+var errPiece = errors.New("snapshot chunk out of order")
 
 // add takes the next piece from a sender and returns the message when it is whole.
 func (p *pieces) add(from string, body []byte) ([]byte, error) {

@@ -46,7 +46,7 @@ func (c *Cluster) Recruit(ctx context.Context, r Recruit) error {
 		return errors.New("the cluster has a quorum device already: 'pvecm qdevice remove' removes it")
 	}
 	if len(d.Nodes)%2 == 1 && !r.Force {
-		return fmt.Errorf("with %d nodes, an odd number, a quorum device makes no failure survivable that is not already", len(d.Nodes))
+		return fmt.Errorf("the cluster has %d nodes, an odd number: a quorum device would not let it survive any additional failure", len(d.Nodes))
 	}
 	i, err := c.Invite(c.config.Now().Add(recruitWithin))
 	if err != nil {
@@ -92,10 +92,10 @@ type reception struct{ *Cluster }
 func (r reception) Admit(ctx context.Context, address string, body []byte) ([]byte, error) {
 	var in summons
 	if err := json.Unmarshal(body, &in); err != nil {
-		return nil, fmt.Errorf("call for a witness: %w", err)
+		return nil, fmt.Errorf("invitation for the witness: %w", err)
 	}
 	if in.Version != recruitVersion {
-		return nil, fmt.Errorf("call for a witness: version %d, this one speaks %d", in.Version, recruitVersion)
+		return nil, fmt.Errorf("invitation for the witness has protocol version %d, but this witness supports %d", in.Version, recruitVersion)
 	}
 	if err := r.config.Password(ctx, in.Password); err != nil {
 		return nil, err

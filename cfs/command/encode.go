@@ -250,7 +250,7 @@ func (r *reader) content(compressed bool, limit int) []byte {
 	size := r.length(limit)
 	if !compressed {
 		if len(r.rest) != size {
-			r.fail("content has another size than promised")
+			r.fail("the content's size differs from the declared size")
 		}
 		if r.err != nil || size == 0 {
 			return nil
@@ -263,7 +263,7 @@ func (r *reader) content(compressed bool, limit int) []byte {
 	// DecodeAll never grows beyond the size that was promised.
 	data, err := decoder().DecodeAll(r.rest, make([]byte, 0, size))
 	if err != nil || len(data) != size {
-		r.fail("content does not decompress to the size promised")
+		r.fail("the content does not decompress to the declared size")
 	}
 	if len(data) == 0 || r.err != nil {
 		return nil

@@ -49,7 +49,7 @@ var (
 	ErrStopped  = errors.New("consensus has stopped")
 	// ErrBroken ends Run when nothing is left to rely on: the log cannot be read, or
 	// a member has broken the protocol.
-	ErrBroken = errors.New("the node cannot go on")
+	ErrBroken = errors.New("the node cannot continue")
 )
 
 // Storage is a node's disk. Its methods are called by one goroutine, except Room.

@@ -17,7 +17,7 @@ func (n *Node) append(hard command.HardState, entries []command.Entry) error {
 	if !errors.Is(err, tree.ErrNoSpace) {
 		return err
 	}
-	n.log.Error("the disk is full: this node takes part in no change until there is room", "index", n.saved, "err", err)
+	n.log.Error("the disk is full: this node cannot store changes until space is freed", "index", n.saved, "err", err)
 	n.full, n.silent = true, quorumTicks
 	n.pulse.rest(false)
 	for errors.Is(err, tree.ErrNoSpace) {
@@ -31,7 +31,7 @@ func (n *Node) append(hard command.HardState, entries []command.Entry) error {
 	n.full = false
 	n.pulse.rest(n.alone())
 	if err == nil {
-		n.log.Info("there is room again", "index", n.saved)
+		n.log.Info("disk space is available again", "index", n.saved)
 	}
 	return err
 }

@@ -48,7 +48,7 @@ func (n *Node) recollect(r command.Recovered) error {
 	}
 	n.hard.Term, n.hard.Vote = max(n.hard.Term, f.Promise.Term)+1, 0
 	n.lapse = lapse{since: n.hard.Term, vague: f.Promise == command.Promise{}}
-	n.log.Warn("the database lacks what this node has confirmed: no vote until it has caught up", "term", n.lapse.since, "err", f.Reason)
+	n.log.Warn("the database lacks changes that this node had confirmed: it does not vote until it has caught up", "term", n.lapse.since, "err", f.Reason)
 	return nil
 }
 
@@ -57,7 +57,7 @@ func (n *Node) recollect(r command.Recovered) error {
 func (n *Node) forget(term uint64, reason string) {
 	since := max(term, n.raft.BasicStatus().GetTerm()) + 1
 	n.lapse = lapse{since: since}
-	n.log.Warn("this node has confirmed more than its log holds: no vote until it has caught up", "term", since, "err", reason)
+	n.log.Warn("this node has confirmed more entries than its log holds: it does not vote until it has caught up", "term", since, "err", reason)
 	// Raft learns of a newer term from any message; without a leader it drops this one.
 	kind := raftpb.MsgReadIndex
 	if err := n.raft.Step(&raftpb.Message{Type: &kind, From: &n.opt.ID, To: &n.opt.ID, Term: &since}); err != nil {

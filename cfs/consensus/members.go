@@ -24,10 +24,10 @@ const (
 
 // Reasons for which the members stay as they are.
 var (
-	ErrNotLeader = errors.New("only the leader changes the members")
+	ErrNotLeader = errors.New("only the leader can change the cluster membership")
 	// ErrMembersChanged says that the change was decided on by looking at members
 	// that are others by now, or that another change is under way.
-	ErrMembersChanged = errors.New("the members have changed meanwhile")
+	ErrMembersChanged = errors.New("the cluster membership has changed in the meantime")
 )
 
 // change is a change of the members. It was decided on by the leader of a term who

@@ -121,7 +121,7 @@ func (n *Node) learn(m *raftpb.Message, body []byte) (voters int) {
 		own := Mark{Term: n.savedTerm, Index: n.saved}
 		// A lapse that ended before that entry was confirmed has come back with an older disk.
 		if v[0] == n.opt.ID && n.saved > 0 && seen.Term >= n.lapse.since && seen.isAfter(own) {
-			n.forget(max(m.GetTerm(), seen.Term), "another member has seen more")
+			n.forget(max(m.GetTerm(), seen.Term), "another member has a newer log")
 		}
 	}
 	return voters

@@ -88,7 +88,7 @@ func (n *Node) acceptable(m *raftpb.Message) error {
 	case n.full:
 		return fmt.Errorf("%w: %w", errRelay, tree.ErrNoSpace)
 	case n.lapse.vague:
-		return fmt.Errorf("%w: this node does not know yet whom to believe", errRelay)
+		return fmt.Errorf("%w: this node does not know yet which nodes to trust", errRelay)
 	case m.GetType() != raftpb.MsgApp || m.GetFrom() == raft.None || m.GetFrom() == n.opt.ID || m.GetCommit() != last:
 		return fmt.Errorf("%w: malformed", errRelay)
 	case m.GetTerm() < b.GetTerm() || m.GetTerm() == b.GetTerm() && b.Lead != raft.None && b.Lead != m.GetFrom():
@@ -104,7 +104,7 @@ func (n *Node) acceptable(m *raftpb.Message) error {
 			continue
 		}
 		if term, err := n.window.Term(e.GetIndex()); err != nil || term != e.GetTerm() {
-			return fmt.Errorf("%w: entry %d is another one here", errRelay, e.GetIndex())
+			return fmt.Errorf("%w: entry %d differs on this node", errRelay, e.GetIndex())
 		}
 	}
 	if term, err := n.window.Term(m.GetIndex()); err != nil || term != m.GetLogTerm() {

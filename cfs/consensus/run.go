@@ -146,7 +146,7 @@ func (n *Node) step(m *raftpb.Message) {
 		return // it is sent again; half a tree would be none
 	}
 	if !readable(m) {
-		n.log.Error("message refused: nobody could carry it out", "node", m.GetFrom(), "type", m.GetType().String())
+		n.log.Error("message refused: no node could apply it", "node", m.GetFrom(), "type", m.GetType().String())
 		return
 	}
 	if n.split > 0 || n.recall(m) {
@@ -242,7 +242,7 @@ func (n *Node) campaign() {
 		return
 	}
 	if err := n.raft.Campaign(); err != nil {
-		n.log.Debug("votes not asked for", "err", err)
+		n.log.Debug("cannot request votes", "err", err)
 	}
 }
 

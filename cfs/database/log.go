@@ -159,7 +159,7 @@ func (d *Database) Room() error {
 		if tight {
 			d.opt.Log.Error("saves are refused: the disk is nearly full", "err", err)
 		} else {
-			d.opt.Log.Info("saves are taken again: there is room on the disk", "path", d.path)
+			d.opt.Log.Info("saves are accepted again: disk space is available", "path", d.path)
 		}
 	}
 	return err
@@ -183,7 +183,7 @@ func (d *Database) space(least int64) error {
 		d.roomy.Store(now)
 	}
 	if free < least {
-		return fmt.Errorf("database %s: %w: %.1f MiB are free, and %d MiB must be", d.path, tree.ErrNoSpace, float64(free)/(1<<20), least>>20)
+		return fmt.Errorf("database %s: %w: %.1f MiB are free, but at least %d MiB are required", d.path, tree.ErrNoSpace, float64(free)/(1<<20), least>>20)
 	}
 	return nil
 }

@@ -77,7 +77,7 @@ func (d *Database) look() (f found, err error) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if errors.Is(err, ErrDamaged) && f.log > 0 && f.isReplaced() {
-		err = fmt.Errorf("%w; the file was replaced, and %s-wal is that of the former one: remove it to start with the new file", err, d.path)
+		err = fmt.Errorf("%w; the database file was replaced, but %s-wal belongs to the previous one: remove it to start with the new file", err, d.path)
 	}
 	return f, err
 }

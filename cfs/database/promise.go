@@ -67,7 +67,7 @@ func (d *Database) openMark(f found) error {
 	case err == nil:
 		d.forgot = d.compare(s, number, f.log < 0 && f.size > 0 && !s.Ended && s.Boot != boot)
 	case !errors.Is(err, fs.ErrNotExist):
-		d.forgot.Reason = "how far it was durable cannot be read: " + err.Error()
+		d.forgot.Reason = "cannot read up to which index the log was durable: " + err.Error()
 	case number != 0:
 		d.forgot.Reason = "it was brought here from another place or time"
 	}
@@ -100,7 +100,7 @@ func (d *Database) openMark(f found) error {
 func (d *Database) lament(err error) {
 	if err != nil && !d.markLost {
 		d.markLost = true
-		d.opt.Log.Warn("an older copy of the database would not be noticed", "err", err)
+		d.opt.Log.Warn("cannot record the log position, so an older copy of the database would not be noticed", "err", err)
 	}
 }
 
@@ -110,7 +110,7 @@ func (d *Database) compare(s mark.State, number uint64, logLost bool) (f command
 	f.Promise = s.Now
 	switch {
 	case number != 0 && number != s.Number:
-		f.Reason = "it is not the one that this node had"
+		f.Reason = "it is not the database that this node used before"
 	case own.Last < s.Now.Last && own.LastTerm <= s.Now.LastTerm:
 		f.Reason = fmt.Sprintf("its log ends at %d, and was durable up to %d", own.Last, s.Now.Last)
 	case !own.Keeps(s.Now):

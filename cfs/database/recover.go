@@ -19,7 +19,7 @@ import (
 )
 
 // ErrNothingWhole is the reason for which there is nothing to recover.
-var ErrNothingWhole = errors.New("nothing in it can be proved whole")
+var ErrNothingWhole = errors.New("no part of the database could be verified as intact")
 
 // Recovery says what Recover has found.
 type Recovery struct {

@@ -108,7 +108,7 @@ func (d *Database) load(f *found) error {
 		return err
 	}
 	if f := number(meta[metaFormat]); f > format {
-		return shape("format %d is newer than this program", f)
+		return shape("database format %d is newer than this program supports", f)
 	}
 	d.hard = command.HardState{Term: number(meta[metaTerm]), Vote: number(meta[metaVote]), Commit: number(meta[metaCommit])}
 	d.applied = applied{number(meta[metaApplied]), number(meta[metaAppliedTerm]), blob(meta[metaMembers])}

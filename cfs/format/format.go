@@ -151,7 +151,7 @@ func (c *Checker) line(raw string) {
 			continue
 		}
 		if c.doubtful == nil && !utf8.ValidString(l.Text) {
-			c.doubtful = []text.Error{{File: c.path, Line: l.Number, Message: "letters that are not UTF-8 cannot be shown; save the file as UTF-8"}}
+			c.doubtful = []text.Error{{File: c.path, Line: l.Number, Message: "the file contains characters that are not valid UTF-8; save the file as UTF-8"}}
 		}
 		c.reader.Line(l)
 	}

@@ -51,7 +51,7 @@ func ParseInformation(printed string) (i Information, err error) {
 		return i, fmt.Errorf("join information: %w", err)
 	}
 	if _, err := netip.ParseAddr(i.Address); err != nil {
-		return i, fmt.Errorf("join information: ipAddress %q is no address", i.Address)
+		return i, fmt.Errorf("join information: ipAddress %q is not a valid IP address", i.Address)
 	}
 	if len(strings.Split(i.Fingerprint, ":")) != sha256.Size {
 		return i, errors.New("join information: fingerprint missing or malformed")

@@ -62,7 +62,7 @@ func AskRenewal(node string, old *x509.Certificate, key crypto.Signer, secret []
 		return w, fmt.Errorf("renewal: %w", err)
 	}
 	if !hmac.Equal(w.MAC, proof(secret, "renewed", r.Nonce, w.Certificate, w.Authority, w.Definition)) {
-		return w, errors.New("renewal: the answer is of nobody who knows the cluster's secret")
+		return w, errors.New("renewal: the response was not authenticated with the cluster's secret")
 	}
 	if len(w.Certificate) == 0 {
 		return w, ErrNoMember
@@ -77,14 +77,14 @@ func (d *Doorman) renew(r Renewal) (w Renewed, err error) {
 		return w, err
 	}
 	if !hmac.Equal(r.MAC, proof(secret, "renewal", []byte(r.Node), r.Certificate, r.Nonce)) {
-		return w, errors.New("renewal: the cluster's secret is not known there")
+		return w, errors.New("renewal: the other node does not have the cluster's secret")
 	}
 	old, err := x509.ParseCertificate(r.Certificate)
 	if err != nil {
 		return w, fmt.Errorf("renewal: %w", err)
 	}
 	if _, ok := old.PublicKey.(*ecdsa.PublicKey); !ok || old.CheckSignature(x509.ECDSAWithSHA256, r.MAC, r.Signature) != nil {
-		return w, errors.New("renewal: the key of the certificate is not there")
+		return w, errors.New("renewal: the certificate's private key is missing")
 	}
 	if w.Definition, err = d.Cluster.Vouch(r.Node, old); errors.Is(err, ErrNoMember) {
 		w.MAC = proof(secret, "renewed", r.Nonce, nil, nil, w.Definition)

@@ -261,7 +261,7 @@ func (k *Keeper) Sweep() (waiting bool) {
 		k.mu.Lock()
 		if now, _ := k.Tree.Get(e.Inode); now.Version == e.Version {
 			if err := act(string(e.Data)); err != nil {
-				k.Log.Debug("a removed file is dealt with later", "name", e.Name, "err", err)
+				k.Log.Debug("cleanup after a removed file is postponed", "name", e.Name, "err", err)
 				waiting = true
 			}
 		}

@@ -135,7 +135,7 @@ func (g *Gossip) Relink(listen []netip.AddrPort) error {
 	first := g.config.Listen[0]
 	i := slices.Index(listen, first)
 	if i < 0 {
-		return fmt.Errorf("gossip: %s: others know this node by it", first)
+		return fmt.Errorf("gossip: %s: not listening on this address, under which the other nodes know this node", first)
 	}
 	if err := g.wire.relink(append([]netip.AddrPort{first}, slices.Delete(slices.Clone(listen), i, i+1)...)); err != nil {
 		return fmt.Errorf("gossip: listen: %w", err)
@@ -184,7 +184,7 @@ func (g *Gossip) KeepJoined(ctx context.Context, interval time.Duration, address
 // miss the node otherwise.
 func (g *Gossip) Stop(grace time.Duration) error {
 	if err := g.list.Leave(grace); err != nil {
-		g.config.Log.Debug("good-bye not heard", "err", err)
+		g.config.Log.Debug("cannot announce that this node leaves", "err", err)
 	}
 	return g.list.Shutdown()
 }

@@ -81,7 +81,7 @@ func (m *Mount) Close() error {
 	}
 	switch ended := within(limit, m.work.Wait); {
 	case !ended && !on: // the end of the process will
-		m.cfg.Log.Info("programs still use what was unmounted", "path", m.cfg.Dir)
+		m.cfg.Log.Info("programs are still using the unmounted file system", "path", m.cfg.Dir)
 	case !ended:
 		err = errors.Join(err, errHeld)
 	}

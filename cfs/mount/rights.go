@@ -93,7 +93,7 @@ func (m *Mount) mayTake(in *fuse.InHeader, at local.Place) error {
 	return m.mayArrange(in)
 }
 
-const onlyRootRenames = "only root may rename this file or create a backup file beside it; save without a backup suffix, the history keeps the old version"
+const onlyRootRenames = "only root may rename this file or create a backup file next to it; save without a backup suffix, since the history keeps the old version"
 
 // mayMove refuses a rename that is no part of a save of the caller's. It says whether what
 // is saved has to be judged.

@@ -39,7 +39,7 @@ func (i Identity) nodeOf(chain [][]byte) (string, error) {
 	}
 	node, _, _ := strings.Cut(cert.Subject.CommonName, ".")
 	if !i.Signed(cert) {
-		return "", fmt.Errorf("certificate of node %q: not signed by the authority that is known here", node)
+		return "", fmt.Errorf("certificate of node %q: not signed by this cluster's CA", node)
 	}
 	now := time.Now()
 	if i.Now != nil {

@@ -19,16 +19,15 @@ func advise(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, unix.EROFS):
-		advice = "the database needs a directory that can be written: remount it, or name another by --db"
+		advice = "the database needs a writable directory: remount it read-write, or choose another one with --db"
 	case errors.Is(err, tree.ErrNoSpace), strings.Contains(err.Error(), unix.ENOSPC.Error()), strings.Contains(err.Error(), "database or disk is full"):
-		advice = "make room on that disk and start again; nothing is lost"
+		advice = "make room on that disk and start pmxcfs again; nothing is lost"
 	case strings.Contains(err.Error(), "file is not a database"):
-		advice = "nothing was changed; put a backup in its place by 'pvecm restore FILE', or move it away to begin with an empty tree"
+		advice = "nothing was changed; restore a backup with 'pvecm restore FILE', or move the database away to start with an empty one"
 	case errors.Is(err, database.ErrDamaged), errors.Is(err, database.ErrLost):
-		advice = "nothing was changed. Bring back what was moved or deleted; or put a backup in place by 'pvecm restore FILE'; " +
-			"or have 'pmxcfs --recover' keep these files aside, list what is lost, and go on with what is whole, or with what the other nodes have"
+		advice = "nothing was changed. Put the moved or deleted files back, or restore a backup with 'pvecm restore FILE', or run 'pmxcfs --recover', which keeps a copy of these files, lists what is lost, and continues with the intact data or with the other nodes' copy"
 	case strings.Contains(err.Error(), "/dev/fuse"):
-		advice = "load the kernel's module by 'modprobe fuse', or allow the device in this container"
+		advice = "load the kernel module with 'modprobe fuse', or allow /dev/fuse in this container"
 	default:
 		return err
 	}

@@ -20,10 +20,10 @@ func TestAFirstStartThatFails(t *testing.T) {
 		args    []string
 		want    string
 	}{
-		{name: "read-only disk", prepare: disk("", unix.MS_RDONLY), want: "name another by --db"},
+		{name: "read-only disk", prepare: disk("", unix.MS_RDONLY), want: "choose another one with --db"},
 		{name: "full disk", prepare: fullDisk, want: "make room"},
-		{name: "not a database", prepare: garbage, want: "put a backup in its place"},
-		{name: "a name that leads elsewhere", args: []string{"--node", "../n1"}, want: `"../n1" has more than letters`},
+		{name: "not a database", prepare: garbage, want: "restore a backup"},
+		{name: "a name that leads elsewhere", args: []string{"--node", "../n1"}, want: `"../n1" may only contain letters`},
 		{name: "a name with a line below", args: []string{"--node", "my_host"}, want: "change the host name"},
 		{name: "something in the way", prepare: inTheWay, want: "mounting would hide what is there"},
 	} {

@@ -25,7 +25,7 @@ func (d *daemon) backUpDaily(ctx context.Context) {
 		wait := backUpEvery - time.Since(lastBackup(dir))
 		if wait <= 0 && d.tree.Version() != version && len(d.tree.State().Entries) > 0 {
 			if err := d.backUp(dir, time.Now()); err != nil {
-				d.log.Warn("the tree was not copied", "path", dir, "err", err)
+				d.log.Warn("cannot back up the cluster file system", "path", dir, "err", err)
 				wait = time.Hour
 			} else {
 				version, wait = d.tree.Version(), backUpEvery

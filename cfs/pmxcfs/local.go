@@ -89,7 +89,7 @@ func (d *daemon) endLocal() error {
 			d.log.Warn("corosync.conf was removed in local mode: this node is in no cluster any more", "node", d.o.node)
 			return errors.Join(d.home().Leave(), os.RemoveAll(d.held()))
 		}
-		d.log.Warn("local mode has ended: this node is in its cluster again, what was changed is kept as a backup only",
+		d.log.Warn("local mode has ended: this node is in its cluster again, and the changes made in local mode are kept only as a backup",
 			"path", filepath.Join(filepath.Dir(d.o.database), "backup"))
 		if err := setAside(d.o.database, time.Now()); err != nil {
 			return err

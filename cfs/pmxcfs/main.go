@@ -100,13 +100,13 @@ func parse(args []string) (o options, err error) {
 	f := flag.NewFlagSet("pmxcfs", flag.ContinueOnError)
 	f.BoolVar(&o.foreground, "f", false, "stay in the foreground")
 	f.BoolVar(&o.debug, "d", false, "log debug messages")
-	f.BoolVar(&o.local, "l", false, "local mode: be a cluster of one, whatever corosync.conf says")
-	f.BoolVar(&o.witness, "witness", false, "be the quorum device of a cluster: vote, and mount nothing")
-	f.BoolVar(&o.recover, "recover", false, "replace a damaged database by what is whole of it, list what is lost, and end")
-	f.StringVar(&o.restore, "restore", "", "replace the database by a backup, and end")
+	f.BoolVar(&o.local, "l", false, "local mode: run as a single node and ignore the cluster in corosync.conf")
+	f.BoolVar(&o.witness, "witness", false, "run as the quorum device (witness) of a cluster: provide a vote without mounting the file system")
+	f.BoolVar(&o.recover, "recover", false, "recover the intact parts of a damaged database, list what was lost, and exit")
+	f.StringVar(&o.restore, "restore", "", "replace the database with a backup, and exit")
 	f.StringVar(&o.mount, "mount", defaultMount, "mount point")
 	f.StringVar(&o.database, "db", defaultDatabase, "database")
-	f.StringVar(&o.socket, "socket", "", "socket on which pvecm is answered (default "+control.Path+", another for another database)")
+	f.StringVar(&o.socket, "socket", "", "control socket for pvecm (default "+control.Path+", or a separate socket if another database is used)")
 	f.StringVar(&o.node, "node", "", "name of this node (default the host name)")
 	if err := f.Parse(args); err != nil {
 		return o, err
@@ -126,7 +126,7 @@ func parse(args []string) (o options, err error) {
 		o.node, _, _ = strings.Cut(name, ".")
 	}
 	if !o.witness && !layout.IsNodeName(o.node) {
-		fmt.Fprintf(os.Stderr, "pmxcfs: no name for a node: %q has more than letters, digits and inner hyphens; change the host name, or give another by --node\n", o.node)
+		fmt.Fprintf(os.Stderr, "pmxcfs: invalid node name: %q may only contain letters, digits and inner hyphens; change the host name, or give another name with --node\n", o.node)
 		return o, errors.New("usage")
 	}
 	for _, path := range []*string{&o.mount, &o.database, &o.restore} {

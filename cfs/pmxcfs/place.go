@@ -33,9 +33,9 @@ func lock(database, dir string, log *slog.Logger) (*os.File, error) {
 		if !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(deadline) || !isDying(f) {
 			break
 		}
-		log.Warn("ending the mount of a daemon that was killed", "path", dir)
+		log.Warn("aborting the mount of a daemon that was killed", "path", dir)
 		if e := unix.Unmount(dir, unix.MNT_FORCE|unix.MNT_DETACH); e != nil {
-			log.Warn("mount not ended", "path", dir, "err", e)
+			log.Warn("cannot abort the stale mount", "path", dir, "err", e)
 		}
 	}
 	if err == nil {
@@ -88,7 +88,7 @@ func prepare(dir string) error {
 	}
 	if ok {
 		if m.kind != "fuse."+mount.FSName || answers(dir) {
-			return fmt.Errorf("%s: already a mount point (%s), and not one that was left behind; unmount it first", dir, m.kind)
+			return fmt.Errorf("%s: already a mount point (%s) that is in use; unmount it first", dir, m.kind)
 		}
 		return nil
 	}
@@ -105,7 +105,7 @@ func vacate(dir string, log *slog.Logger) error {
 		if _, ok, err := mounted(dir); err != nil || !ok {
 			return err
 		}
-		log.Warn("taking away the mount of a daemon that has died", "path", dir)
+		log.Warn("removing the stale mount of a daemon that has died", "path", dir)
 		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
 			return fmt.Errorf("%s: unmount: %w", dir, err)
 		}

@@ -34,7 +34,7 @@ func recoverDatabase(o options, out io.Writer) error {
 		if err := setAside(o.database, now); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "The database is in %s now. Start pmxcfs: this node takes the tree from the others.\n", asideName(o.database, now))
+		fmt.Fprintf(out, "The database was moved to %s. Start pmxcfs: this node will fetch the files from the other nodes.\n", asideName(o.database, now))
 		return nil
 	}
 	fresh := o.database + ".recovered"
@@ -47,10 +47,10 @@ func recoverDatabase(o options, out io.Writer) error {
 		return err
 	}
 	if empty {
-		fmt.Fprintf(out, "Nothing is whole, so the tree will be empty: put a backup in place by 'pvecm restore FILE'.\nlost: everything but %s\n", asideName(o.database, now))
+		fmt.Fprintf(out, "No data is intact, so /etc/pve will be empty: restore a backup with 'pvecm restore FILE'.\nlost: everything but %s\n", asideName(o.database, now))
 		return nil
 	}
-	fmt.Fprintf(out, "%d files are whole. The damaged database is kept as %s.\n", r.Files, asideName(o.database, now))
+	fmt.Fprintf(out, "%d files are intact. The damaged database is kept as %s.\n", r.Files, asideName(o.database, now))
 	for _, what := range r.Lost {
 		fmt.Fprintf(out, "lost: %s\n", what)
 	}
@@ -74,7 +74,7 @@ func (d *daemon) putInPlace(fresh string, now time.Time) error {
 // group that the backup was made in does not come along: the node would wait for it.
 func restoreDatabase(d *daemon, now time.Time, out io.Writer) error {
 	if !d.isAlone() {
-		return errors.New("this node is in a cluster, which has the tree: start pmxcfs, and run 'pvecm restore' then")
+		return errors.New("this node is a member of a cluster: start pmxcfs first, then run 'pvecm restore'")
 	}
 	read, fresh := d.o.database+".read", d.o.database+".restored"
 	t, err := database.ReadBackup(d.o.restore, read)
@@ -87,6 +87,6 @@ func restoreDatabase(d *daemon, now time.Time, out io.Writer) error {
 	if err := d.putInPlace(fresh, now); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "The tree of %s is in place. The former database is kept as %s. Start pmxcfs now.\n", d.o.restore, asideName(d.o.database, now))
+	fmt.Fprintf(out, "The backup %s was restored. The previous database is kept as %s. Start pmxcfs now.\n", d.o.restore, asideName(d.o.database, now))
 	return nil
 }

@@ -24,6 +24,6 @@ func seal(dir string, log *slog.Logger) {
 		}
 	}
 	if err != nil {
-		log.Debug("what is written to the directory while it is not mounted is not refused", "path", dir, "err", err)
+		log.Debug("cannot protect the mount point: writes to the directory succeed while it is not mounted", "path", dir, "err", err)
 	}
 }

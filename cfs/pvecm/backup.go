@@ -30,15 +30,15 @@ const defaultDatabase = "/var/lib/pve-cluster/config.db"
 // keeping is the commands that copy the tree and bring it back.
 func keeping() []cli.Command {
 	at := func() schema.Keys {
-		return asks(schema.Keys{"db": about(schema.Text().Else(defaultDatabase), "The database of this node.")})
+		return asks(schema.Keys{"db": about(schema.Text().Else(defaultDatabase), "Path of this node's cluster database.")})
 	}
 	restored := at()
-	restored["mount"] = about(schema.Text().Else(defaultMount), "Where the tree is mounted.")
+	restored["mount"] = about(schema.Text().Else(defaultMount), "Mount point of the cluster file system.")
 	return []cli.Command{
-		{Words: "backup", Summary: "Copy the tree to a file, whether pmxcfs runs or not: as config.db, with the history, or as the packed dump that Proxmox VE's tools write, if the name ends in .gz.", Run: backup,
-			Args: []cli.Param{must("filename", schema.Text(), "The file; one that is there is replaced.")}, Options: at()},
-		{Words: "restore", Summary: "Bring the files of a backup back. Files that are not in it stay, and so does what makes this cluster and its nodes themselves. Where pmxcfs does not run, the database of a node that is in no cluster is replaced as a whole.", Run: restore,
-			Args: []cli.Param{must("filename", schema.Text(), "A copy of config.db, or a dump.")}, Options: restored},
+		{Words: "backup", Summary: "Back up the cluster file system to a file, whether or not pmxcfs is running. The file is a copy of config.db including the history; if its name ends in .gz, it is a compressed dump like the one that Proxmox VE's tools write.", Run: backup,
+			Args: []cli.Param{must("filename", schema.Text(), "The backup file to write. An existing file is overwritten.")}, Options: at()},
+		{Words: "restore", Summary: "Restore the files of the cluster file system from a backup. Files that are not in the backup are kept, and so are the files that identify this cluster and its nodes. If pmxcfs is not running and the node is in no cluster, the whole database is replaced.", Run: restore,
+			Args: []cli.Param{must("filename", schema.Text(), "The backup file: a copy of config.db, or a dump.")}, Options: restored},
 	}
 }
 
@@ -50,7 +50,7 @@ func backup(_ context.Context, c *cli.Call) error {
 	if err := database.BackUp(or(c, "db", defaultDatabase), to); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.Out, "the tree is in %s, which holds the secrets of the cluster\n", to)
+	_, err = fmt.Fprintf(c.Out, "the backup was written to %s; keep it safe, it contains the secrets of the cluster\n", to)
 	return err
 }
 
@@ -149,13 +149,13 @@ func (r restoration) bringBack(t *tree.Tree) (err error) {
 			continue
 		}
 		if e := draft.Save(full, e.Data, 0o640); e != nil {
-			err = errors.Join(err, fmt.Errorf("%s was not brought back: %w", path, e))
+			err = errors.Join(err, fmt.Errorf("%s was not restored: %w", path, e))
 			continue
 		}
 		changed++
 		r.say("%s", path)
 	}
-	r.say("%d files brought back, %d were as in the backup or are of this cluster alone", changed, same)
+	r.say("%d files restored, %d skipped because they are unchanged or identify this cluster", changed, same)
 	return err
 }
 

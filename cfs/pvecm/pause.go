@@ -53,7 +53,7 @@ func (p place) pause(node string) (after []string, err error) {
 	}
 	for id, state := range services {
 		if !slices.Contains([]string{"started", "stopped", "request_stop", "request_start", "freeze", "error", "ignored"}, state) {
-			return nil, fmt.Errorf("high availability is about to start %s of node %s elsewhere (%s): wait until it is there", id, node, state)
+			return nil, fmt.Errorf("high availability is about to start %s of node %s on another node (%s): wait until that has finished", id, node, state)
 		}
 	}
 	text, err := os.ReadFile(p.path("ha/resources.cfg"))
@@ -83,11 +83,11 @@ func (p place) pause(node string) (after []string, err error) {
 		if err := draft.SaveOver(p.path("ha/resources.cfg"), text, []byte(d.String()), 0o640); err != nil {
 			return nil, err
 		}
-		p.say("high availability ignores what it has on node %s meanwhile", node)
+		p.say("high availability ignores the resources on node %s during the rename", node)
 	}
 	for deadline := time.Now().Add(pausedWithin); len(services) > 0; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("the master of high availability does not take note: see 'ha-manager status'. Afterwards: %s", strings.Join(after, "; "))
+			return nil, fmt.Errorf("the HA master does not confirm the change: see 'ha-manager status'. Afterwards, run: %s", strings.Join(after, "; "))
 		}
 		if services, err = p.services(node); err != nil {
 			return nil, err

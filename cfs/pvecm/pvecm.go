@@ -28,41 +28,41 @@ func Main(args []string, in io.Reader, out, err io.Writer) int {
 
 // New returns the table of commands.
 func New() *cli.Tool {
-	joininfo := cli.Command{Words: "joininfo", Summary: "Print what another node needs to join: an address, the fingerprint of the certificate there, and a secret.", Run: joininfo,
-		Options: asks(schema.Keys{"valid": about(schema.Matching(`\d+[smh]`).Else("1h"), "For how long it can be used.")})}
+	joininfo := cli.Command{Words: "joininfo", Summary: "Print the join information for a new node: an address of this cluster, its certificate fingerprint and a secret.", Run: joininfo,
+		Options: asks(schema.Keys{"valid": about(schema.Matching(`\d+[smh]`).Else("1h"), "How long the join information stays valid, such as 30m or 1h.")})}
 	also := joininfo
 	also.Words, also.Hidden = "join-info", true
 	commands := []cli.Command{
-		{Words: "create", Summary: "Form a cluster of this node.", Run: create,
+		{Words: "create", Summary: "Create a new cluster with this node as its first member.", Run: create,
 			Args: []cli.Param{must("clustername", schema.Named("pve-node").Long(15), "The name of the cluster.")},
 			Options: asks(corosync.Linked(schema.Keys{
-				"nodeid":            about(id(1), "The id of this node."),
-				"votes":             about(id(1), "The votes of this node; more than 1 decide only if they are more than all others have."),
-				"token-coefficient": about(schema.Integer().Min(0).Else(125), "Kept in corosync.conf; how soon a node is missed does not depend on it."),
+				"nodeid":            about(id(1), "The cluster node ID of this node."),
+				"votes":             about(id(1), "Number of quorum votes of this node. More than 1 only matters if it exceeds the votes of all other nodes together."),
+				"token-coefficient": about(schema.Integer().Min(0).Else(125), "Stored in corosync.conf for compatibility; it does not affect failure detection."),
 			}))},
 		joininfo, also,
-		{Words: "add", Summary: "Add this node to the cluster of another. The database that it had is set aside, and it begins anew with the tree of the cluster.", Run: add,
-			Args: []cli.Param{{Name: "hostname", Rule: about(schema.Text(), "A member; left out with --join-info."), Optional: true}},
+		{Words: "add", Summary: "Join this node to an existing cluster. The node's current database is moved aside, and the node receives the cluster's files.", Run: add,
+			Args: []cli.Param{{Name: "hostname", Rule: about(schema.Text(), "Host name or IP address of an existing cluster member. Omit it with --join-info."), Optional: true}},
 			Options: asks(corosync.Linked(schema.Keys{
-				"fingerprint": about(schema.Matching(`([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}`), "Of the member's certificate; it is shown and must be confirmed otherwise."),
-				"force":       about(schema.Truth(), "Join although there are guests, or as a node that is in the definition already."),
-				"join-info":   about(schema.Text(), "A file with join information, - for standard input; no password is asked for then."),
-				"mount":       about(schema.Text().Else(defaultMount), "Where the tree is mounted."),
-				"nodeid":      about(id(1), "The id of this node; otherwise the next free one."),
-				"use_ssh":     about(schema.Truth(), "Refused: nodes join by TLS, with a password or join information."),
-				"votes":       about(id(0), "The votes of this node; with 0 it never decides."),
+				"fingerprint": about(schema.Matching(`([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}`), "SHA-256 fingerprint of the member's certificate. Without it, the fingerprint is shown for you to confirm."),
+				"force":       about(schema.Truth(), "Join even if this node has guests or is already in the cluster configuration."),
+				"join-info":   about(schema.Text(), "A file with the output of 'pvecm joininfo', or - for standard input. No password is needed with it."),
+				"mount":       about(schema.Text().Else(defaultMount), "Mount point of the cluster file system."),
+				"nodeid":      about(id(1), "The cluster node ID of this node; by default, the next free one."),
+				"use_ssh":     about(schema.Truth(), "Not supported: nodes join over TLS, with a password or join information."),
+				"votes":       about(id(0), "Number of quorum votes of this node. With 0, the node does not count towards quorum."),
 			}))},
-		{Words: "addnode", Summary: "Enter a node into the definition that joins later, with 'pvecm add --force' there.", Run: addnode,
+		{Words: "addnode", Summary: "Add a node to the cluster configuration, so that it can join later with 'pvecm add --force'.", Run: addnode,
 			Args: []cli.Param{must("node", schema.Named("pve-node"), "The name of the node.")},
 			Options: asks(corosync.Linked(schema.Keys{
-				"apiversion":  about(schema.Integer(), "What the new node speaks."),
-				"force":       about(schema.Truth(), "Replace an entry of the same name that does not answer."),
-				"new_node_ip": about(schema.Named("ip"), "The address for link 0, unless it is given."),
-				"nodeid":      about(id(1), "The id of the node."),
-				"votes":       about(id(0), "The votes of the node."),
+				"apiversion":  about(schema.Integer(), "Version of the cluster join API that the new node uses."),
+				"force":       about(schema.Truth(), "Replace an existing entry of the same name whose node is offline."),
+				"new_node_ip": about(schema.Named("ip"), "IP address of the new node, used if link0 is not given."),
+				"nodeid":      about(id(1), "The cluster node ID of the new node."),
+				"votes":       about(id(0), "Number of quorum votes of the node."),
 			}))},
 	}
-	return &cli.Tool{Name: "pvecm", Summary: "form, join and look after a cluster", Known: known, Commands: slices.Concat(commands, keeping(), upkeep())}
+	return &cli.Tool{Name: "pvecm", Summary: "create, join and manage a cluster", Known: known, Commands: slices.Concat(commands, keeping(), upkeep())}
 }
 
 // known lists the nodes of the cluster, for the completion of shells.
@@ -80,44 +80,44 @@ func known(_ context.Context, b cli.Blank) (all []cli.Candidate) {
 // upkeep is the commands for a cluster that there is.
 func upkeep() []cli.Command {
 	return []cli.Command{
-		{Words: "delnode", Summary: "Take another node out of the cluster. It can join again later under the same name.", Run: delnode,
+		{Words: "delnode", Summary: "Remove another node from the cluster. It can join again later under the same name.", Run: delnode,
 			Args: []cli.Param{must("node", schema.Named("pve-node"), "The name of the node.")}, Options: asks(nil)},
-		{Words: "rename", Summary: "Give a node that is down another name: its guests and files, all that mentions it, and its place in the cluster. Run on another node; only a node that is alone renames itself.", Run: rename,
-			Args:    []cli.Param{must("node", schema.Named("pve-node"), "What it was called."), must("name", schema.Named("pve-node"), "What it is to be called.")},
-			Options: asks(schema.Keys{"mount": about(schema.Text().Else(defaultMount), "Where the tree is mounted.")})},
-		{Words: "status", Summary: "Show the cluster and its quorum.", Run: status, Options: asks(outputOptions())},
-		{Words: "nodes", Summary: "Show the nodes that answer.", Run: nodes, Options: asks(outputOptions())},
-		{Words: "expected", Summary: "Lower how many votes are expected, to no fewer than the nodes that answer have. Without quorum, let them go on without the majority, which is gone for good; that is asked for confirmation.", Run: expected,
-			Args:    []cli.Param{must("expected", schema.Integer().Min(1), "The number of votes to expect; a majority of it must answer.")},
-			Options: asks(schema.Keys{"force": about(schema.Truth(), "Do not ask.")})},
-		{Words: "rejoin", Summary: "Give up this node's history for that of the majority, which is another one. Files that only this node had are kept beside its database.", Run: rejoin,
+		{Words: "rename", Summary: "Rename a node that is offline. This updates its guests and files, all references to it, and the cluster configuration. Run the command on another node; only a standalone node can rename itself.", Run: rename,
+			Args:    []cli.Param{must("node", schema.Named("pve-node"), "The current name of the node."), must("name", schema.Named("pve-node"), "The new name of the node.")},
+			Options: asks(schema.Keys{"mount": about(schema.Text().Else(defaultMount), "Mount point of the cluster file system.")})},
+		{Words: "status", Summary: "Show the status of the cluster and its quorum.", Run: status, Options: asks(outputOptions())},
+		{Words: "nodes", Summary: "List the cluster nodes that are online.", Run: nodes, Options: asks(outputOptions())},
+		{Words: "expected", Summary: "Lower the number of expected votes, at most to the votes of the online nodes. Without quorum, this lets the remaining nodes continue after the majority is permanently lost, and asks for confirmation first.", Run: expected,
+			Args:    []cli.Param{must("expected", schema.Integer().Min(1), "The new number of expected votes. A majority of them must be online.")},
+			Options: asks(schema.Keys{"force": about(schema.Truth(), "Do not ask for confirmation.")})},
+		{Words: "rejoin", Summary: "Recover from a split brain: discard this node's diverged history and adopt that of the majority. Files that only this node had are saved next to its database.", Run: rejoin,
 			Options: asks(nil)},
-		{Words: "keygen", Summary: "Write a new secret to a file, which must not exist.", Run: keygen,
-			Args: []cli.Param{must("filename", schema.Text(), "The file.")}},
-		{Words: "qdevice setup", Summary: "Let the pmxcfs that runs as a witness at an address vote, so that two nodes survive the loss of one.", Run: setupWitness,
-			Args: []cli.Param{must("address", schema.Named("ip"), "The address of the witness.")},
+		{Words: "keygen", Summary: "Generate a new cluster secret and write it to a file, which must not exist yet.", Run: keygen,
+			Args: []cli.Param{must("filename", schema.Text(), "The file to write the secret to.")}},
+		{Words: "qdevice setup", Summary: "Add a QDevice: an external pmxcfs witness that provides an extra vote, so that a two-node cluster survives the loss of one node.", Run: setupWitness,
+			Args: []cli.Param{must("address", schema.Named("ip"), "IP address of the witness.")},
 			Options: asks(schema.Keys{
-				"fingerprint": about(schema.Matching(`([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}`), "Of the certificate of the witness; it is shown and must be confirmed otherwise."),
-				"force":       about(schema.Truth(), "Although the number of nodes is odd."),
-				"network":     about(schema.Named("CIDR"), "The network in which this node is reached by the witness."),
+				"fingerprint": about(schema.Matching(`([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}`), "SHA-256 fingerprint of the witness's certificate. Without it, the fingerprint is shown for you to confirm."),
+				"force":       about(schema.Truth(), "Add the witness even if the cluster has an odd number of nodes."),
+				"network":     about(schema.Named("CIDR"), "The network, in CIDR notation, through which the witness reaches this node."),
 			})},
-		{Words: "qdevice remove", Summary: "Take the witness out of the cluster.", Run: removeWitness, Options: asks(nil)},
-		{Words: "apiver", Summary: "Print the version of what is said when a node joins.", Run: apiver},
-		{Words: "mtunnel", Summary: "Used by the migration of guests: hold a connection open, or do one thing at its other end.", Run: mtunnel,
+		{Words: "qdevice remove", Summary: "Remove the QDevice (witness) from the cluster.", Run: removeWitness, Options: asks(nil)},
+		{Words: "apiver", Summary: "Print the version of the cluster join API.", Run: apiver},
+		{Words: "mtunnel", Summary: "Internal command for guest migration: keep a tunnel open, or perform one action at its remote end.", Run: mtunnel,
 			Args: []cli.Param{{Name: "extra-args", Rest: true}},
 			Options: schema.Keys{
-				"get_migration_ip":  about(schema.Truth().Else(0), "Print the address of this node in the network for migration."),
-				"migration_network": about(schema.Named("CIDR"), "The network for migration."),
-				"run-command":       about(schema.Truth(), "Run the command that follows."),
-				"mount":             about(schema.Text().Else(defaultMount), "Where the tree is mounted."),
+				"get_migration_ip":  about(schema.Truth().Else(0), "Print this node's IP address in the migration network."),
+				"migration_network": about(schema.Named("CIDR"), "The migration network, in CIDR notation."),
+				"run-command":       about(schema.Truth(), "Run the command given in the remaining arguments."),
+				"mount":             about(schema.Text().Else(defaultMount), "Mount point of the cluster file system."),
 			}},
-		{Words: "updatecerts", Summary: "Make this node's directories, keys and certificates where they are missing, and renew those of which less than 30 days are left. The daemon does that too; a second run does nothing.", Run: updatecerts,
+		{Words: "updatecerts", Summary: "Create this node's missing directories, keys and certificates, and renew certificates that expire within 30 days. pmxcfs also does this automatically, and running the command again changes nothing.", Run: updatecerts,
 			Options: asks(schema.Keys{
-				"force":               about(schema.Truth(), "Make a new certificate in any case."),
-				"silent":              about(schema.Truth(), "Print nothing when all is well."),
-				"unmerge-known-hosts": about(schema.Truth().Else(0), "Accepted: host keys are kept for each node and are never merged."),
-				"mount":               about(schema.Text().Else(defaultMount), "Where the tree is mounted."),
-				"node":                about(schema.Named("pve-node"), "The name of this node; otherwise the host name."),
+				"force":               about(schema.Truth(), "Generate a new certificate even if the current one is still valid."),
+				"silent":              about(schema.Truth(), "Print nothing on success."),
+				"unmerge-known-hosts": about(schema.Truth().Else(0), "Accepted for compatibility; SSH host keys are stored per node and never merged."),
+				"mount":               about(schema.Text().Else(defaultMount), "Mount point of the cluster file system."),
+				"node":                about(schema.Named("pve-node"), "Name of this node; by default, the host name."),
 			})},
 	}
 }
@@ -130,7 +130,7 @@ func asks(keys schema.Keys) schema.Keys {
 	if keys == nil {
 		keys = schema.Keys{}
 	}
-	keys["socket"] = about(schema.Text().Else(control.Path), "The socket of the running pmxcfs.")
+	keys["socket"] = about(schema.Text().Else(control.Path), "Path of the control socket of the running pmxcfs.")
 	return keys
 }
 

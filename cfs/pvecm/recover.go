@@ -37,15 +37,15 @@ func apiver(_ context.Context, c *cli.Call) error {
 	return err
 }
 
-const aloneWarning = `This node has no quorum. It will go on with what it has, as the first node of a
-group of its own. Nodes that answer now, or later, follow it if they have no
-change that it lacks; what only the others know is not seen any more.
-Do this only if the others are down or cut off for good: a majority of them that
-runs elsewhere goes on too, as a second cluster.
+const aloneWarning = `This node has no quorum. It will continue with its own data, as the first node of
+a new group. Nodes that are online now or later follow it, unless they have changes
+that it lacks. Changes that only the other nodes have will no longer be visible.
+Do this only if the other nodes are permanently down or cut off: if a majority of
+them is still running, it continues as a second cluster (split brain).
 `
 
-const leaveWarning = `This node has no part in the cluster of its tree. It will go on with what it has,
-as the only node of a cluster of that name.
+const leaveWarning = `This node no longer takes part in the cluster that its files describe. It will
+continue with its own data, as the only node of a cluster of that name.
 `
 
 // expected lowers the number of votes that are expected: with quorum, by the agreement of
@@ -90,7 +90,7 @@ func rejoin(_ context.Context, c *cli.Call) error {
 	if err := d.ask("rejoin", nil, &dir); err != nil {
 		return fmt.Errorf("rejoin: %w", err)
 	}
-	fmt.Fprintf(c.Out, "what only this node had will be in %s\n", dir)
+	fmt.Fprintf(c.Out, "files that only this node had will be saved in %s\n", dir)
 	return d.await(c.Out, func(r cluster.Report) bool { return r.Quorate && !r.Split })
 }
 

@@ -80,7 +80,7 @@ func printStatus(out io.Writer, r cluster.Report, now time.Time) {
 	case r.Decider != "":
 		field(out, "Votes", r.Decider+" decides alone, it has more than half")
 	case r.Preferred:
-		field(out, "Votes", "count once for each voter; nodes with more vote rather than others")
+		field(out, "Votes", "each voting node counts once; nodes with more votes are preferred as voters")
 	}
 	printLinks(out, r)
 }
@@ -88,13 +88,13 @@ func printStatus(out io.Writer, r cluster.Report, now time.Time) {
 // printDoubts says why a node takes less part than others do.
 func printDoubts(out io.Writer, r cluster.Report) {
 	if r.Split {
-		field(out, "Split", "a majority has another history than this node: 'pvecm rejoin' takes it over")
+		field(out, "Split", "split brain: a majority has another history than this node; run 'pvecm rejoin' to adopt it")
 	}
 	if r.Forgot {
-		field(out, "Catching up", "this node lacks what it had confirmed, and does not vote")
+		field(out, "Catching up", "this node has lost changes that it had confirmed, and does not vote until it has caught up")
 	}
 	if r.Full {
-		field(out, "Disk full", "this node takes part in no change until there is room")
+		field(out, "Disk full", "this node cannot store changes until disk space is freed")
 	}
 }
 

@@ -149,7 +149,7 @@ func (p place) certificates() error {
 		switch {
 		case !authority.Made(old):
 			if p.now.After(old.NotAfter) {
-				p.say("%s ended on %s and is not of this cluster: it is left alone", certName, old.NotAfter.Format(time.DateOnly))
+				p.say("%s expired on %s, but was not issued by this cluster's CA, so it is not renewed", certName, old.NotAfter.Format(time.DateOnly))
 			}
 			return nil
 		case join.NodeOf(old) != p.node || !authority.Signed(old): // anew

@@ -35,7 +35,7 @@ func setupWitness(ctx context.Context, c *cli.Call) (err error) {
 	}
 	err = d.await(c.Out, func(r cluster.Report) bool { return r.Quorate && r.Witness != nil && r.Witness.Role == "voter" })
 	if err == nil {
-		fmt.Fprintf(c.Out, "the witness at %s votes\n", r.Address)
+		fmt.Fprintf(c.Out, "the witness at %s was added as quorum device\n", r.Address)
 	}
 	return err
 }

@@ -16,7 +16,7 @@ var (
 	ErrAccess   = errors.New("not permitted")
 	ErrTooBig   = errors.New("file is too big")
 	ErrNoSpace  = errors.New("no space left")
-	ErrConflict = errors.New("has been changed by somebody else")
+	ErrConflict = errors.New("the file has been changed by somebody else")
 	ErrInvalid  = errors.New("invalid command")
 	ErrNoGuest  = errors.New("no such guest")
 )

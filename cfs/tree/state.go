@@ -115,7 +115,7 @@ func (t *Tree) connect() error {
 		}
 	}
 	if reached != len(t.entries) {
-		return fmt.Errorf("%d entries do not hang below the root", len(t.entries)-reached)
+		return fmt.Errorf("%d entries are not reachable from the root directory", len(t.entries)-reached)
 	}
 	return t.findGuests()
 }

@@ -24,9 +24,9 @@ func UserOf(r access.RealmConfig, claims map[string]any) (string, error) {
 	id := name + "@" + r.ID
 	switch {
 	case name == "":
-		return "", fmt.Errorf("username-claim: the provider sends no text '%s'", claim)
+		return "", fmt.Errorf("username-claim: the provider did not send a string claim named '%s'", claim)
 	case !user.IsUser(id):
-		return "", fmt.Errorf("username-claim: '%s' is no name for a user", id)
+		return "", fmt.Errorf("username-claim: '%s' is not a valid user name", id)
 	}
 	return id, nil
 }
@@ -57,7 +57,7 @@ func (a Accounts) Arrive(ctx context.Context, r access.RealmConfig, id string, c
 		}
 		groups, ok := claims[claim].([]any)
 		if !ok {
-			return errors.New("groups-claim: the provider sends no list")
+			return errors.New("groups-claim: the provider did not send the claim as a list")
 		}
 		if r.Values["groups-overwrite"] == "1" {
 			leaveGroups(c, id)

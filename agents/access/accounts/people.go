@@ -12,12 +12,12 @@ import (
 // UserKeys are the rules of what is known of a user, by the names of the settings.
 func UserKeys() schema.Keys {
 	return schema.Keys{
-		"comment":   schema.Text().Long(2048).Says("A note."),
-		"email":     schema.Named("email-opt").Long(254).Says("Address for mail."),
-		"enable":    schema.Truth().Else(1).Says("Let the user in."),
-		"expire":    schema.Integer().Min(0).Says("Until when, in seconds since 1970; 0 is for ever."),
+		"comment":   schema.Text().Long(2048).Says("A free-form comment."),
+		"email":     schema.Named("email-opt").Long(254).Says("The user's email address."),
+		"enable":    schema.Truth().Else(1).Says("Enable the account. A disabled user cannot log in."),
+		"expire":    schema.Integer().Min(0).Says("Expiry date of the account, in seconds since the Unix epoch; 0 means that it never expires."),
 		"firstname": schema.Text().Long(1024).Says("First name."),
-		"keys":      schema.Matching(`[0-9a-zA-Z!=]{0,4096}`).Says("Keys of a second factor, as realms with one of their own use them."),
+		"keys":      schema.Matching(`[0-9a-zA-Z!=]{0,4096}`).Says("The user's two-factor keys, for realms that enforce their own two-factor authentication."),
 		"lastname":  schema.Text().Long(1024).Says("Last name."),
 	}
 }
@@ -37,7 +37,7 @@ func read(r access.RealmConfig, l access.Listing) people {
 	for _, e := range l.Users {
 		id := e.First(r.UserAttribute()) + "@" + r.ID
 		if !user.IsUser(id) {
-			p.skip("'%s': '%s' is no name for a user", e.DN, id)
+			p.skip("'%s': '%s' is not a valid user name", e.DN, id)
 			continue
 		}
 		s := Settings{}
@@ -71,7 +71,7 @@ func (p *people) readGroups(r access.RealmConfig, groups []access.Entry, names m
 	for _, g := range groups {
 		name := groupName(r, g)
 		if schema.CheckFormat("pve-groupid", name) != nil {
-			p.skip("'%s': '%s' is no name for a group", g.DN, name)
+			p.skip("'%s': '%s' is not a valid group name", g.DN, name)
 			continue
 		}
 		members, seen := map[string]bool{}, map[string]bool{}

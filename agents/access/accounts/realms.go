@@ -68,7 +68,7 @@ func (a Accounts) ModifyRealm(ctx context.Context, id string, s Settings) error 
 func (a Accounts) DeleteRealm(ctx context.Context, id string) error {
 	err := a.realm(ctx, "delete auth server", "", func(d *section.Document) error {
 		if slices.Contains(always, id) {
-			return fmt.Errorf("domain '%s' is always there", id)
+			return fmt.Errorf("domain '%s' is built in and cannot be deleted", id)
 		}
 		if _, exists := d.Section(id); !exists {
 			return fmt.Errorf("domain '%s' does not exist", id)

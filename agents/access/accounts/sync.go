@@ -51,7 +51,7 @@ func NewSync(r access.RealmConfig, others []string, asked Settings) (Sync, error
 	case "groups":
 		s.Groups = true
 	default:
-		return s, errors.New("scope: say users, groups or both, here or by 'sync-defaults-options' of the realm")
+		return s, errors.New("scope: specify users, groups or both, either here or in the realm's 'sync-defaults-options'")
 	}
 	say.truth("enable-new", &enable)
 	say.truth("dry-run", &s.Preview)
@@ -188,7 +188,7 @@ var errPreview = errors.New("only a preview")
 // nothing behind that whoever gets the name later would have.
 func (a Accounts) Sync(ctx context.Context, s Sync, l access.Listing, say func(format string, a ...any)) error {
 	if s.Users && len(l.Users) == 0 && (s.DropEntries || s.DropGrants) {
-		return errors.New("the directory lists no user at all, so nothing is removed: are 'base_dn' and 'filter' right?")
+		return errors.New("the directory returned no users at all, so nothing was removed: check 'base_dn' and 'filter'")
 	}
 	var gone map[string]bool
 	var said []string
@@ -202,7 +202,7 @@ func (a Accounts) Sync(ctx context.Context, s Sync, l access.Listing, say func(f
 			return nil
 		})
 		if err == nil && len(changed) > layout.MaxFile {
-			err = fmt.Errorf("%s would have %d KiB, and may have %d: bring fewer users by 'filter'", user.File, len(changed)>>10, layout.MaxFile>>10)
+			err = fmt.Errorf("%s would grow to %d KiB, but the limit is %d KiB: use 'filter' to synchronize fewer users", user.File, len(changed)>>10, layout.MaxFile>>10)
 		}
 		if err == nil && s.Preview {
 			err = errPreview

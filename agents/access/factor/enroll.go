@@ -37,7 +37,7 @@ func (u Unfit) Error() string { return u.Key + ": " + u.Reason }
 func (k Keeper) Add(ctx context.Context, name string, realm access.RealmConfig, w Wish) (Added, error) {
 	one := user.Factor{ID: accounts.UUID(), Type: w.Type, Description: w.Description, Created: k.now().Unix()}
 	if w.Type != user.Recovery && w.Description == "" {
-		return Added{}, Unfit{"description", "is needed to know the factor by"}
+		return Added{}, Unfit{"description", "a description is required to identify the second factor"}
 	}
 	var entry any
 	var err error
@@ -68,7 +68,7 @@ func (k Keeper) Add(ctx context.Context, name string, realm access.RealmConfig, 
 	added.ID = one.ID
 	return added, k.edit(ctx, func(f user.Factors) (bool, error) {
 		if one.Type == user.Recovery && slices.ContainsFunc(f.Of(name), func(old user.Factor) bool { return old.Type == user.Recovery }) {
-			return false, errors.New("there are recovery keys: remove them first")
+			return false, errors.New("the user already has recovery keys: delete them first")
 		}
 		return true, f.Put(name, one)
 	})
@@ -81,10 +81,10 @@ func (w Wish) checkCode(now int64) error {
 		return Unfit{"totp", err.Error()}
 	}
 	if t.account == "" {
-		return Unfit{"totp", "it names no account"}
+		return Unfit{"totp", "the URI contains no account name"}
 	}
 	if _, ok := t.step(w.Value, now, 0); !ok {
-		return Unfit{"value", "is not the code that the key makes now: are both clocks right?"}
+		return Unfit{"value", "the code does not match the TOTP key: check the clocks of this node and of the authenticator"}
 	}
 	return nil
 }

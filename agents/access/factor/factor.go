@@ -123,10 +123,10 @@ func (k Keeper) Challenge(ctx context.Context, name string, realm access.RealmCo
 func (k Keeper) Answer(ctx context.Context, name string, realm access.RealmConfig, answer, site string) error {
 	kind, value, ok := strings.Cut(answer, ":")
 	if !ok {
-		return errors.New("the answer has no type in front, as in totp:123456")
+		return errors.New("the second factor must be prefixed with its type, as in totp:123456")
 	}
 	if only := allowed(realm); only != nil && !slices.Contains(only, kind) {
-		return fmt.Errorf("realm '%s' takes no answer of type '%s'", realm.ID, kind)
+		return fmt.Errorf("realm '%s' does not accept second factors of type '%s'", realm.ID, kind)
 	}
 	r, release, err := k.open(ctx, name)
 	if err != nil {
@@ -175,7 +175,7 @@ func (k Keeper) check(ctx context.Context, name string, realm access.RealmConfig
 	case "yubico":
 		return k.checkYubico(ctx, name, realm, value)
 	}
-	return fmt.Errorf("no answer of type '%s' can be checked", kind)
+	return fmt.Errorf("second factors of type '%s' cannot be verified", kind)
 }
 
 // lock writes down who has failed too often.

@@ -52,14 +52,14 @@ func parseTOTP(uri string) (t totp, err error) {
 			t.hash = hashes[strings.ToUpper(value)]
 		case "issuer":
 		default:
-			return t, fmt.Errorf("'%s' is no part of a key for codes", key)
+			return t, fmt.Errorf("'%s' is not a valid parameter of a TOTP key", key)
 		}
 		if err != nil {
 			return t, fmt.Errorf("%s: %w", key, err)
 		}
 	}
 	if len(t.secret) == 0 || t.digits < 6 || t.digits > 8 || t.period < 10 || t.hash == nil {
-		return t, errors.New("a key for codes has a secret, 6 to 8 digits, a period of at least 10 seconds, and SHA1, SHA256 or SHA512")
+		return t, errors.New("a TOTP key needs a secret, 6 to 8 digits, a period of at least 10 seconds, and the algorithm SHA1, SHA256 or SHA512")
 	}
 	return t, nil
 }

@@ -67,7 +67,7 @@ func (k Keeper) party(site string) (map[string]string, error) {
 	set, _ := settings.Parse(string(text)).Get("webauthn")
 	p, err := definitions.Datacenter["webauthn"].Format.Keys.Parse(set)
 	if err != nil || p["id"] == "" {
-		return nil, errors.New("datacenter.cfg does not say by which name keys know this cluster: webauthn: rp=NAME,id=DOMAIN")
+		return nil, errors.New("WebAuthn is not configured: add 'webauthn: rp=NAME,id=DOMAIN' to datacenter.cfg")
 	}
 	p["origin"] = cmp.Or(p["origin"], site)
 	return p, nil
@@ -84,7 +84,7 @@ func relying(p map[string]string, browser string) (*webauthn.WebAuthn, error) {
 		seen, err := url.Parse(browser)
 		below := err == nil && p["allow-subdomains"] != "0" && strings.HasSuffix(seen.Hostname(), "."+own.Hostname())
 		if err != nil || seen.Scheme != own.Scheme || seen.Port() != own.Port() || seen.Hostname() != own.Hostname() && !below {
-			return nil, fmt.Errorf("the page is of '%s', and not of '%s'", browser, p["origin"])
+			return nil, fmt.Errorf("the browser's origin '%s' does not match the configured WebAuthn origin '%s'", browser, p["origin"])
 		}
 	}
 	return webauthn.New(&webauthn.Config{RPID: p["id"], RPDisplayName: cmp.Or(p["rp"], p["id"]), RPOrigins: []string{cmp.Or(browser, p["origin"])}})
@@ -130,14 +130,14 @@ func (k Keeper) checkKey(r *record, name, value, site string) error {
 	var answer map[string]json.RawMessage
 	var challenge string
 	if json.Unmarshal([]byte(value), &answer) != nil || json.Unmarshal(answer["challenge"], &challenge) != nil {
-		return errors.New("the answer of a key is JSON, with its challenge")
+		return errors.New("the security key's response must be JSON that includes its challenge")
 	}
 	open := take(&r.Logins, challenge, k.now().Unix())
 	if err := r.save(); err != nil {
 		return err
 	}
 	if !open {
-		return fmt.Errorf("%w: the question is not open any more", errWrong)
+		return fmt.Errorf("%w: the WebAuthn challenge has expired or was already used", errWrong)
 	}
 	var response map[string]json.RawMessage
 	if err := json.Unmarshal(answer["response"], &response); err != nil {
@@ -174,7 +174,7 @@ func (k Keeper) checkKey(r *record, name, value, site string) error {
 		return fmt.Errorf("%w: %w", errWrong, err)
 	}
 	if used.Authenticator.CloneWarning {
-		return fmt.Errorf("%w: the key has counted less than before: there may be a copy", errWrong)
+		return fmt.Errorf("%w: the WebAuthn signature counter went backwards; the key may be cloned", errWrong)
 	}
 	return nil
 }
@@ -214,7 +214,7 @@ func (k Keeper) readNewKey(r *record, name, challenge, value, site string) (entr
 		return entry, err
 	}
 	if !open {
-		return entry, errors.New("the question is not open any more")
+		return entry, errors.New("the WebAuthn challenge has expired or was already used")
 	}
 	parsed, err := protocol.ParseCredentialCreationResponseBytes([]byte(value))
 	if err != nil {

@@ -46,22 +46,22 @@ func (k Keeper) checkYubico(ctx context.Context, name string, realm access.Realm
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: the key is another's", errWrong)
+	return fmt.Errorf("%w: the YubiKey is not registered for this user", errWrong)
 }
 
 // askYubico has the realm's server say whether a one-time password is good, and returns
 // whose it is.
 func (k Keeper) askYubico(ctx context.Context, realm access.RealmConfig, otp string) (id string, err error) {
 	if len(otp) < 32 || len(otp) > 48 {
-		return "", fmt.Errorf("%w: a one-time password of Yubico's has 32 to 48 characters", errWrong)
+		return "", fmt.Errorf("%w: a Yubico OTP must have 32 to 48 characters", errWrong)
 	}
 	settings, err := definitions.Realms.Base["tfa"].Format.Keys.Parse(realm.Values["tfa"])
 	if err != nil || settings["type"] != "yubico" {
-		return "", fmt.Errorf("realm '%s' has no tfa of type yubico", realm.ID)
+		return "", fmt.Errorf("realm '%s' is not configured for two-factor authentication of type yubico", realm.ID)
 	}
 	key, err := base64.StdEncoding.DecodeString(settings["key"])
 	if err != nil || settings["id"] == "" || len(key) == 0 {
-		return "", fmt.Errorf("realm '%s': tfa: an id and a key of Yubico's are needed", realm.ID)
+		return "", fmt.Errorf("realm '%s': tfa: a Yubico API id and key are required", realm.ID)
 	}
 	asked := map[string]string{"id": settings["id"], "nonce": rand.Text(), "otp": otp, "timestamp": "1"}
 	query := url.Values{"h": {signature(asked, key)}}
@@ -76,9 +76,9 @@ func (k Keeper) askYubico(ctx context.Context, realm access.RealmConfig, otp str
 	delete(said, "h")
 	switch {
 	case !hmac.Equal([]byte(signed), []byte(signature(said, key))):
-		return "", errors.New("the answer of Yubico's server is not signed by the realm's key")
+		return "", errors.New("the Yubico server's response is not signed with the realm's API key")
 	case said["nonce"] != asked["nonce"] || said["otp"] != otp:
-		return "", errors.New("the answer of Yubico's server is to another question")
+		return "", errors.New("the Yubico server's response does not match the request")
 	case said["status"] != "OK":
 		return "", fmt.Errorf("%w: %s", errWrong, said["status"])
 	}

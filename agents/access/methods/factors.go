@@ -16,25 +16,25 @@ func (d domain) factorMethods() []method.Method {
 	const of, at = " /access/tfa/{userid}", " /access/tfa/{userid}/{id}"
 	see := either(self, d.over("", "User.Modify", "Sys.Audit"))
 	change := both(onlyRoot, either(self, d.over("", "User.Modify")))
-	confirmed := schema.Keys{"password": schema.Text().Long(64).Short(5).Says("The password of whoever asks; root needs none.")}
-	description := schema.Keys{"description": schema.Text().Long(255).Says("What the factor is known by.")}
+	confirmed := schema.Keys{"password": schema.Text().Long(64).Short(5).Says("Your own current password, to confirm the change. root does not need to give it.")}
+	description := schema.Keys{"description": schema.Text().Long(255).Says("A label that identifies this second factor.")}
 	return []method.Method{
-		{At: "GET /access/tfa", Text: "List users with their second factors.", Do: d.listFactors, Below: "userid"},
+		{At: "GET /access/tfa", Text: "List the users and their second factors for two-factor authentication (TFA).", Do: d.listFactors, Below: "userid"},
 		{At: "GET" + of, Text: "List the second factors of a user.", Do: d.factorsOf, Judge: see, Below: "id"},
-		{At: "POST" + of, Text: "Add a second factor, after it was tried.", For: method.People, Judge: change, Do: d.addFactor,
+		{At: "POST" + of, Text: "Add a second factor for a user, after verifying that it works.", For: method.People, Judge: change, Do: d.addFactor,
 			Keys: confirmed.With(description).With(schema.Keys{
-				"type":      schema.Choice("totp", "u2f", "webauthn", "recovery", "yubico").Must().Says("Its type."),
-				"totp":      schema.Text().Says("The key for codes: otpauth://totp/..."),
-				"value":     schema.Text().Says("What the factor answers now."),
-				"challenge": schema.Text().Says("What it answers to."),
+				"type":      schema.Choice("totp", "u2f", "webauthn", "recovery", "yubico").Must().Says("Type of the second factor."),
+				"totp":      schema.Text().Says("The TOTP secret as a URI: otpauth://totp/..."),
+				"value":     schema.Text().Says("The current one-time code, or the security key's response to the challenge."),
+				"challenge": schema.Text().Says("The registration challenge that the security key responded to."),
 			})},
 		{At: "GET" + at, Text: "Show a second factor.", Judge: see, Do: d.oneFactor},
-		{At: "PUT" + at, Text: "Change a second factor.", For: method.People, Judge: change, Do: d.changeFactor,
-			Keys: confirmed.With(description).With(schema.Keys{"enable": schema.Truth().Says("Ask for it.")})},
-		{At: "DELETE" + at, Text: "Remove a second factor.", For: method.People, Judge: change, Keys: confirmed, Do: d.deleteFactor},
-		{At: "GET /access/users/{userid}/tfa", Text: "Say which types of second factors a user has.", Judge: see, Do: d.factorTypes,
-			Keys: schema.Keys{"multiple": schema.Truth().Else(0).Says("Name all types.")}},
-		{At: "PUT /access/users/{userid}/unlock-tfa", Tool: "pveum user tfa unlock <userid>", Text: "Let a user try again who failed too often.",
+		{At: "PUT" + at, Text: "Change the description of a second factor, or enable or disable it.", For: method.People, Judge: change, Do: d.changeFactor,
+			Keys: confirmed.With(description).With(schema.Keys{"enable": schema.Truth().Says("Enable this second factor for logins.")})},
+		{At: "DELETE" + at, Text: "Delete a second factor.", For: method.People, Judge: change, Keys: confirmed, Do: d.deleteFactor},
+		{At: "GET /access/users/{userid}/tfa", Text: "Show which types of second factor a user has set up.", Judge: see, Do: d.factorTypes,
+			Keys: schema.Keys{"multiple": schema.Truth().Else(0).Says("List all of the user's factor types.")}},
+		{At: "PUT /access/users/{userid}/unlock-tfa", Tool: "pveum user tfa unlock <userid>", Text: "Unlock a user's second factors after too many failed attempts.",
 			Judge: d.over("", "User.Modify"), Do: func(ctx context.Context, c *method.Call) (any, error) {
 				locked, err := d.factors.Unlock(ctx, c.Values["userid"])
 				return method.Flag(locked), err

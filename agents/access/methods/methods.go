@@ -64,12 +64,12 @@ func Table(o Options) []method.Method {
 // names are the rules of what stands in paths.
 func names() schema.Keys {
 	return schema.Keys{
-		"userid":  schema.Named("pve-userid").Long(64).Must().Says("A user, name@realm."),
-		"tokenid": schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Says("Name of the token, which is the user's own."),
-		"groupid": schema.Named("pve-groupid").Must().Says("Name of the group."),
+		"userid":  schema.Named("pve-userid").Long(64).Must().Says("User ID, in the form name@realm."),
+		"tokenid": schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Says("Name of the API token. It only has to be unique for this user."),
+		"groupid": schema.Named("pve-groupid").Must().Says("Name of the security group."),
 		"roleid":  schema.Named("pve-roleid").Must().Says("Name of the role."),
-		"realm":   schema.Named("pve-realm").Long(32).Must().Says("Name of the realm."),
-		"poolid":  schema.Named("pve-poolid").Must().Says("Name of the pool; nested ones have slashes."),
+		"realm":   schema.Named("pve-realm").Long(32).Must().Says("Name of the authentication realm."),
+		"poolid":  schema.Named("pve-poolid").Must().Says("Name of the pool. Nested pools are separated by slashes, as in parent/child."),
 	}
 }
 
@@ -78,30 +78,30 @@ func name(key string) schema.Keys { return schema.Keys{key: names()[key]} }
 
 func (d domain) login() []method.Method {
 	return []method.Method{
-		{At: "GET /access", Below: "subdir", Text: "List what there is to ask."},
-		{At: "GET /access/ticket", Text: "Answer nothing, to anybody.", For: method.Anybody, Do: func(context.Context, *method.Call) (any, error) { return nil, nil }},
+		{At: "GET /access", Below: "subdir", Text: "List the API paths for access control."},
+		{At: "GET /access/ticket", Text: "Return an empty response. No login is required.", For: method.Anybody, Do: func(context.Context, *method.Call) (any, error) { return nil, nil }},
 		{At: "POST /access/ticket", Tool: "pveum ticket <username>", Do: d.ticket, For: method.Anybody,
-			Text: "Show a ticket that lets a user in for two hours, or verify one.", Keys: schema.Keys{
-				"username":      schema.Text().Long(64).Must().Says("A user, name@realm."),
-				"password":      schema.Text().Must().Says("The user's password, or a ticket."),
-				"realm":         schema.Named("pve-realm").Long(32).Says("The realm, where the name has none."),
-				"otp":           schema.Text().Says("The second factor, with its type in front: totp:123456."),
-				"tfa-challenge": schema.Text().Says("The ticket of who has yet to show the second factor, which is the password then."),
-				"new-format":    schema.Truth().Else(1).Says("Accepted."),
-				"path":          schema.Text().Long(64).Needs("privs").Says("Only verify, and that the user has privileges on this path."),
-				"privs":         schema.Named("pve-priv-list").Long(64).Needs("path").Says("Those privileges."),
+			Text: "Log in and get an authentication ticket that is valid for two hours, or verify an existing ticket.", Keys: schema.Keys{
+				"username":      schema.Text().Long(64).Must().Says("User ID, in the form name@realm."),
+				"password":      schema.Text().Must().Says("The user's password, or a valid ticket."),
+				"realm":         schema.Named("pve-realm").Long(32).Says("The authentication realm, if the user name does not include @realm."),
+				"otp":           schema.Text().Says("The second factor, prefixed with its type, as in totp:123456."),
+				"tfa-challenge": schema.Text().Says("The challenge ticket from the first step of a two-factor login. Send the second factor in the password parameter."),
+				"new-format":    schema.Truth().Else(1).Says("Accepted for compatibility; has no effect."),
+				"path":          schema.Text().Long(64).Needs("privs").Says("Do not create a ticket: only verify the login, and that the user has the privileges in privs on this ACL path."),
+				"privs":         schema.Named("pve-priv-list").Long(64).Needs("path").Says("The privileges to check on the given path."),
 			}},
 		{At: "POST /access/vncticket", Do: d.consoleTicket, For: method.Anybody,
-			Text: "Verify the ticket of a console, and that its user has privileges there.", Keys: schema.Keys{
-				"authid":    schema.Text().Long(64).Must().Says("The user, or the user's token."),
-				"path":      schema.Text().Long(64).Must().Says("What the console is of, such as /vms/100."),
-				"port":      schema.Integer().Says("The port that the console was given."),
-				"privs":     schema.Named("pve-priv-list").Long(64).Must().Says("The privileges."),
-				"vncticket": schema.Text().Must().Says("The ticket."),
+			Text: "Verify a console ticket, and check that its user has the given privileges on the path.", Keys: schema.Keys{
+				"authid":    schema.Text().Long(64).Must().Says("The user ID or API token ID that the ticket was issued to."),
+				"path":      schema.Text().Long(64).Must().Says("ACL path of the console's guest or node, such as /vms/100."),
+				"port":      schema.Integer().Says("The port number that was returned when the console was opened."),
+				"privs":     schema.Named("pve-priv-list").Long(64).Must().Says("The privileges to check on the given path."),
+				"vncticket": schema.Text().Must().Says("The console ticket to verify."),
 			}},
 		{At: "PUT /access/password", Tool: "pveum passwd <userid>", Do: d.password, For: method.People, Judge: either(self, both(inRealm, d.over("", "User.Modify"))),
-			Text: "Change the password of a user. In the realm pam it is that of this machine.", Keys: name("userid").With(schema.Keys{
-				"confirmation-password": schema.Text().Long(64).Short(5).Says("The password of whoever asks; root needs none."),
+			Text: "Change a user's password. In the pam realm, this changes the Linux password on this node.", Keys: name("userid").With(schema.Keys{
+				"confirmation-password": schema.Text().Long(64).Short(5).Says("Your own current password, to confirm the change. root does not need to give it."),
 				"password":              schema.Text().Long(64).Short(8).Must().Says("The new password."),
 			})},
 	}
@@ -109,28 +109,28 @@ func (d domain) login() []method.Method {
 
 func (d domain) users() []method.Method {
 	keys := func() schema.Keys {
-		return accounts.UserKeys().With(schema.Keys{"groups": schema.Named("pve-groupid-list").Says("Groups the user is in.")})
+		return accounts.UserKeys().With(schema.Keys{"groups": schema.Named("pve-groupid-list").Says("The groups that the user is a member of.")})
 	}
 	return []method.Method{
 		{At: "GET /access/users", Tool: "pveum user list", Text: "List the users.", Do: d.listUsers, Below: "userid",
 			Columns: "userid comment email enable expire firstname groups keys lastname realm-type tfa-locked-until tokens totp-locked",
 			Keys: schema.Keys{
-				"enabled": schema.Truth().Says("Only those who are enabled, or are not."),
-				"full":    schema.Truth().Else(0).Says("With groups and tokens."),
+				"enabled": schema.Truth().Says("List only enabled users (1) or only disabled users (0)."),
+				"full":    schema.Truth().Else(0).Says("Include each user's groups and API tokens."),
 			}},
-		{At: "POST /access/users", Tool: "pveum user add <userid>", Text: "Add a user.", Do: d.addUser, Judge: both(inRealm, d.over("create", "User.Modify")),
-			Keys: name("userid").With(keys()).With(schema.Keys{"password": schema.Text().Long(64).Short(8).Says("First password.")})},
-		{At: "GET /access/users/{userid}", Text: "Show a user.", Do: d.oneUser, Judge: d.over("", "User.Modify", "Sys.Audit")},
-		{At: "PUT /access/users/{userid}", Tool: "pveum user modify <userid>", Text: "Change a user. Groups replace those of before.",
+		{At: "POST /access/users", Tool: "pveum user add <userid>", Text: "Create a user.", Do: d.addUser, Judge: both(inRealm, d.over("create", "User.Modify")),
+			Keys: name("userid").With(keys()).With(schema.Keys{"password": schema.Text().Long(64).Short(8).Says("The user's initial password.")})},
+		{At: "GET /access/users/{userid}", Text: "Show the settings of a user.", Do: d.oneUser, Judge: d.over("", "User.Modify", "Sys.Audit")},
+		{At: "PUT /access/users/{userid}", Tool: "pveum user modify <userid>", Text: "Change a user. The given groups replace the current ones, unless append is set.",
 			Do: change("userid", d.accounts.ModifyUser), Judge: both(notRoot, d.over("update", "User.Modify")),
-			Keys: keys().With(schema.Keys{"append": schema.Truth().Needs("groups").Says("Keep the groups of before.")})},
-		{At: "DELETE /access/users/{userid}", Tool: "pveum user delete <userid>", Text: "Remove a user, the user's tokens and all that they were granted.",
+			Keys: keys().With(schema.Keys{"append": schema.Truth().Needs("groups").Says("Add the given groups to the user's current groups instead of replacing them.")})},
+		{At: "DELETE /access/users/{userid}", Tool: "pveum user delete <userid>", Text: "Delete a user, together with the user's API tokens and permissions.",
 			Do: d.deleteUser, Judge: both(notRoot, inRealm, orAbsent(d.over("", "User.Modify")))},
-		{At: "GET /access/permissions", Tool: "pveum user permissions <userid>", Text: "Show what somebody may do, on all paths that matter.",
+		{At: "GET /access/permissions", Tool: "pveum user permissions <userid>", Text: "Show the effective permissions of a user or API token, by ACL path.",
 			Do: d.permissions, Columns: "path", Keys: schema.Keys{
-				"path": schema.Text().Says("Only on this path."),
+				"path": schema.Text().Says("Show only the permissions on this ACL path."),
 				"userid": schema.Matching(`^[^\s:/]+\@[A-Za-z][A-Za-z0-9\.\-_]+(?:![A-Za-z][A-Za-z0-9\.\-_]+)?$`).
-					Says("A user, or one of the user's tokens."),
+					Says("The user ID or API token ID whose permissions are shown."),
 			}},
 	}
 }
@@ -140,23 +140,23 @@ func (d domain) tokens() []method.Method {
 	manage := either(self, d.over("", "User.Modify"))
 	keys := func() schema.Keys {
 		return schema.Keys{
-			"comment": schema.Text().Says("A note."),
-			"expire":  schema.Integer().Min(0).Else("same as user").Says("When it ends, in seconds since 1970; 0 is never."),
-			"privsep": schema.Truth().Else(1).Says("Give it privileges of its own instead of all that the user has."),
+			"comment": schema.Text().Says("A free-form comment."),
+			"expire":  schema.Integer().Min(0).Else("same as user").Says("Expiry date of the token, in seconds since the Unix epoch; 0 means that it never expires."),
+			"privsep": schema.Truth().Else(1).Says("Privilege separation: the token needs ACL entries of its own instead of inheriting all of the user's privileges."),
 		}
 	}
 	return []method.Method{
-		{At: "GET /access/users/{userid}/token", Tool: "pveum user token list <userid>", Text: "List the tokens of a user.",
+		{At: "GET /access/users/{userid}/token", Tool: "pveum user token list <userid>", Text: "List the API tokens of a user.",
 			Do: d.listTokens, Judge: manage, Below: "tokenid", Columns: "tokenid comment expire privsep"},
-		{At: "GET" + at, Text: "Show a token.", Do: d.oneToken, Judge: manage},
-		{At: "POST" + at, Tool: "pveum user token add <userid> <tokenid>", Text: "Add a token, and show its secret this once.",
+		{At: "GET" + at, Text: "Show the settings of an API token.", Do: d.oneToken, Judge: manage},
+		{At: "POST" + at, Tool: "pveum user token add <userid> <tokenid>", Text: "Create an API token. Its secret is shown only once.",
 			Do: d.changeToken(d.accounts.AddToken), Judge: both(manage, notRoot, d.noMore), Columns: shown, Keys: keys()},
-		{At: "PUT" + at, Tool: "pveum user token modify <userid> <tokenid>", Text: "Change a token.",
+		{At: "PUT" + at, Tool: "pveum user token modify <userid> <tokenid>", Text: "Change an API token.",
 			Do: d.changeToken(d.accounts.ModifyToken), Judge: both(manage, notRoot, d.noMore), Columns: shown, Keys: keys().With(schema.Keys{
-				"delete":     schema.Named("pve-configid-list").Says("Settings to remove."),
-				"regenerate": schema.Truth().Else(0).Says("Give it a new secret, which is shown once."),
+				"delete":     schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas."),
+				"regenerate": schema.Truth().Else(0).Says("Generate a new secret for the token. The secret is shown only once."),
 			})},
-		{At: "DELETE" + at, Tool: "pveum user token delete <userid> <tokenid>", Text: "Remove a token.", Columns: shown,
+		{At: "DELETE" + at, Tool: "pveum user token delete <userid> <tokenid>", Text: "Delete an API token.", Columns: shown,
 			Judge: both(manage, notRoot), Do: func(ctx context.Context, c *method.Call) (any, error) {
 				return nil, d.accounts.DeleteToken(ctx, tokenOf(c))
 			}},
@@ -165,71 +165,71 @@ func (d domain) tokens() []method.Method {
 
 func (d domain) groups() []method.Method {
 	allocate := method.On("/access/groups", "Group.Allocate")
-	comment := schema.Keys{"comment": schema.Text().Says("A note.")}
+	comment := schema.Keys{"comment": schema.Text().Says("A free-form comment.")}
 	return []method.Method{
 		{At: "GET /access/groups", Tool: "pveum group list", Text: "List the groups.", Do: d.listGroups, Below: "groupid", Columns: "groupid comment users"},
-		{At: "POST /access/groups", Tool: "pveum group add <groupid>", Text: "Add a group.", Do: change("groupid", d.accounts.AddGroup), Needs: allocate,
+		{At: "POST /access/groups", Tool: "pveum group add <groupid>", Text: "Create a group.", Do: change("groupid", d.accounts.AddGroup), Needs: allocate,
 			Keys: name("groupid").With(comment)},
 		{At: "GET /access/groups/{groupid}", Text: "Show a group.", Do: d.oneGroup, Needs: method.OneOn("/access/groups", "Sys.Audit", "Group.Allocate")},
 		{At: "PUT /access/groups/{groupid}", Tool: "pveum group modify <groupid>", Text: "Change a group.", Do: change("groupid", d.accounts.ModifyGroup),
 			Needs: allocate, Keys: comment},
-		{At: "DELETE /access/groups/{groupid}", Tool: "pveum group delete <groupid>", Text: "Remove a group, not its members.",
+		{At: "DELETE /access/groups/{groupid}", Tool: "pveum group delete <groupid>", Text: "Delete a group. Its members are not deleted.",
 			Do: remove("groupid", d.accounts.DeleteGroup), Needs: allocate},
 	}
 }
 
 func (d domain) roles() []method.Method {
 	modify := method.On("/access", "Sys.Modify")
-	privileges := schema.Keys{"privs": schema.Named("pve-priv-list").Says("Its privileges.")}
+	privileges := schema.Keys{"privs": schema.Named("pve-priv-list").Says("The privileges that the role grants.")}
 	return []method.Method{
 		{At: "GET /access/roles", Tool: "pveum role list", Text: "List the roles with their privileges.", Do: d.listRoles, Below: "roleid", Columns: "roleid privs special"},
-		{At: "POST /access/roles", Tool: "pveum role add <roleid>", Text: "Add a role.", Do: change("roleid", d.accounts.AddRole), Needs: modify,
+		{At: "POST /access/roles", Tool: "pveum role add <roleid>", Text: "Create a role.", Do: change("roleid", d.accounts.AddRole), Needs: modify,
 			Keys: name("roleid").With(privileges)},
 		{At: "GET /access/roles/{roleid}", Text: "Show the privileges of a role.", Do: d.oneRole},
 		{At: "PUT /access/roles/{roleid}", Tool: "pveum role modify <roleid>", Text: "Replace the privileges of a role.", Do: change("roleid", d.accounts.ModifyRole),
-			Needs: modify, Keys: privileges.With(schema.Keys{"append": schema.Truth().Needs("privs").Says("Keep the privileges of before.")})},
-		{At: "DELETE /access/roles/{roleid}", Tool: "pveum role delete <roleid>", Text: "Remove a role, and take it from all who have it.",
+			Needs: modify, Keys: privileges.With(schema.Keys{"append": schema.Truth().Needs("privs").Says("Add the given privileges to the role's current privileges instead of replacing them.")})},
+		{At: "DELETE /access/roles/{roleid}", Tool: "pveum role delete <roleid>", Text: "Delete a role, and remove it from all ACL entries.",
 			Do: remove("roleid", d.accounts.DeleteRole), Needs: modify},
 	}
 }
 
 func (d domain) grants() []method.Method {
 	return []method.Method{
-		{At: "GET /access/acl", Tool: "pveum acl list", Text: "List who has which role on which path.", Do: d.listGrants, Columns: "path roleid type ugid propagate"},
-		{At: "PUT /access/acl", Tool: "pveum acl modify <path>", Text: "Give roles on a path.", Do: d.grant, Judge: d.mayGrant, Keys: schema.Keys{
-			"path":      schema.Text().Must().Says("A path, such as /vms/100 or /pool/web."),
-			"delete":    schema.Truth().Says("Take the roles instead."),
-			"groups":    schema.Named("pve-groupid-list").Says("Groups."),
-			"propagate": schema.Truth().Else(1).Says("Let it count below the path too."),
-			"roles":     schema.Named("pve-roleid-list").Must().Says("Roles."),
-			"tokens":    schema.Named("pve-tokenid-list").Says("Tokens."),
-			"users":     schema.Named("pve-userid-list").Says("Users."),
+		{At: "GET /access/acl", Tool: "pveum acl list", Text: "List the access control list (ACL): the roles of users, groups and API tokens on each path.", Do: d.listGrants, Columns: "path roleid type ugid propagate"},
+		{At: "PUT /access/acl", Tool: "pveum acl modify <path>", Text: "Grant roles on an ACL path to users, groups or API tokens.", Do: d.grant, Judge: d.mayGrant, Keys: schema.Keys{
+			"path":      schema.Text().Must().Says("The ACL path, such as /vms/100 or /pool/web."),
+			"delete":    schema.Truth().Says("Revoke the roles instead of granting them."),
+			"groups":    schema.Named("pve-groupid-list").Says("The groups whose permissions are changed."),
+			"propagate": schema.Truth().Else(1).Says("Let the paths below this one inherit the permission."),
+			"roles":     schema.Named("pve-roleid-list").Must().Says("The roles to grant or revoke."),
+			"tokens":    schema.Named("pve-tokenid-list").Says("The API tokens whose permissions are changed."),
+			"users":     schema.Named("pve-userid-list").Says("The users whose permissions are changed."),
 		}},
 	}
 }
 
 func (d domain) pools() []method.Method {
 	allocate := method.On("/pool/{poolid}", "Pool.Allocate")
-	comment := schema.Keys{"comment": schema.Text().Says("A note.")}
-	kind := schema.Keys{"type": schema.Choice("qemu", "lxc", "storage").Says("Only members of this type.")}
-	one := schema.Keys{"poolid": schema.Named("pve-poolid").Says("Only this pool, with its members."),
-		"type": schema.Choice("qemu", "lxc", "storage").Needs("poolid").Says("Only members of this type.")}
+	comment := schema.Keys{"comment": schema.Text().Says("A free-form comment.")}
+	kind := schema.Keys{"type": schema.Choice("qemu", "lxc", "storage").Says("List only pool members of this type.")}
+	one := schema.Keys{"poolid": schema.Named("pve-poolid").Says("Show only this pool, including its members."),
+		"type": schema.Choice("qemu", "lxc", "storage").Needs("poolid").Says("List only pool members of this type.")}
 	keys := comment.With(schema.Keys{
-		"allow-move": schema.Truth().Else(0).Says("Take guests out of the pool they are in."),
-		"delete":     schema.Truth().Else(0).Says("Have them leave instead."),
-		"storage":    schema.Named("pve-storage-id-list").Says("Storages."),
-		"vms":        schema.Named("pve-vmid-list").Says("Guests."),
+		"allow-move": schema.Truth().Else(0).Says("Allow adding guests that are already in another pool. They are removed from that pool."),
+		"delete":     schema.Truth().Else(0).Says("Remove the given guests and storages from the pool instead of adding them."),
+		"storage":    schema.Named("pve-storage-id-list").Says("The storages to add to the pool or remove from it."),
+		"vms":        schema.Named("pve-vmid-list").Says("The VMIDs of the guests to add to the pool or remove from it."),
 	})
 	modify, drop := change("poolid", d.accounts.ModifyPool), remove("poolid", d.accounts.DeletePool)
 	return []method.Method{
-		{At: "GET /pools", Tool: "pveum pool list", Text: "List the pools, or the members of one.", Do: d.listPools, Below: "poolid", Columns: "poolid comment members", Keys: one},
-		{At: "POST /pools", Tool: "pveum pool add <poolid>", Text: "Add a pool.", Do: change("poolid", d.accounts.AddPool), Needs: allocate, Keys: name("poolid").With(comment)},
-		{At: "PUT /pools", Tool: "pveum pool modify <poolid>", Text: "Change a pool, or have guests and storages join it.", Do: modify, Needs: allocate, Judge: d.members,
+		{At: "GET /pools", Tool: "pveum pool list", Text: "List the resource pools, or the members of one pool.", Do: d.listPools, Below: "poolid", Columns: "poolid comment members", Keys: one},
+		{At: "POST /pools", Tool: "pveum pool add <poolid>", Text: "Create a resource pool.", Do: change("poolid", d.accounts.AddPool), Needs: allocate, Keys: name("poolid").With(comment)},
+		{At: "PUT /pools", Tool: "pveum pool modify <poolid>", Text: "Change a pool's comment, or add or remove guests and storages.", Do: modify, Needs: allocate, Judge: d.members,
 			Keys: name("poolid").With(keys)},
-		{At: "DELETE /pools", Tool: "pveum pool delete <poolid>", Text: "Remove an empty pool.", Do: drop, Needs: allocate, Keys: name("poolid")},
+		{At: "DELETE /pools", Tool: "pveum pool delete <poolid>", Text: "Delete an empty pool.", Do: drop, Needs: allocate, Keys: name("poolid")},
 		{At: "GET /pools/{poolid}", Text: "Show a pool and its members.", Do: d.onePool, Needs: method.On("/pool/{poolid}", "Pool.Audit"), Keys: kind},
-		{At: "PUT /pools/{poolid}", Text: "Change a pool, or have guests and storages join it.", Do: modify, Needs: allocate, Judge: d.members, Keys: keys},
-		{At: "DELETE /pools/{poolid}", Text: "Remove an empty pool.", Do: drop, Needs: allocate},
+		{At: "PUT /pools/{poolid}", Text: "Change a pool's comment, or add or remove guests and storages.", Do: modify, Needs: allocate, Judge: d.members, Keys: keys},
+		{At: "DELETE /pools/{poolid}", Text: "Delete an empty pool.", Do: drop, Needs: allocate},
 	}
 }
 

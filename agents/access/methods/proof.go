@@ -50,7 +50,7 @@ func (d domain) prove(ctx context.Context, c *method.Call, name string) (who acc
 	who = access.Caller{User: name}
 	if half != "" {
 		if otp != "" {
-			return who, "", errors.New("the answer to a challenge is the password, and no otp")
+			return who, "", errors.New("with tfa-challenge, send the second factor in 'password', not in 'otp'")
 		}
 		if who, err = d.Who.VerifyHalfTicket(half, name); err != nil {
 			return who, "", err
@@ -77,7 +77,7 @@ func (d domain) prove(ctx context.Context, c *method.Call, name string) (who acc
 	case err != nil || otp == "":
 		return who, challenge, err
 	case challenge == "":
-		return who, "", errors.New("there is an otp, and the user has no second factor")
+		return who, "", errors.New("an otp was given, but the user has no second factor")
 	}
 	return who, "", d.answer(ctx, c, who, otp)
 }

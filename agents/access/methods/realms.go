@@ -19,23 +19,23 @@ import (
 func (d domain) realmMethods() []method.Method {
 	allocate := method.On("/access/realm", "Realm.Allocate")
 	const at = " /access/domains/{realm}"
-	connect := schema.Keys{"check-connection": schema.Truth().Else(0).Says("Change nothing unless the realm's server answers and lets this node in.")}
+	connect := schema.Keys{"check-connection": schema.Truth().Else(0).Says("Test the connection and the bind to the realm's server first, and save nothing if the test fails.")}
 	return []method.Method{
-		{At: "GET /access/domains", Tool: "pveum realm list", Text: "List the realms.", Do: d.listRealms, For: method.Anybody, // people choose one to log in
+		{At: "GET /access/domains", Tool: "pveum realm list", Text: "List the authentication realms.", Do: d.listRealms, For: method.Anybody, // people choose one to log in
 			Below: "realm", Columns: "realm type comment tfa"},
-		{At: "POST /access/domains", Tool: "pveum realm add <realm>", Text: "Define a realm.", Do: d.connected(d.accounts.AddRealm), Needs: allocate,
-			Keys: name("realm").With(definitions.Realms.Sorted(realmKeys(), false)).With(connect).With(schema.Keys{"type": schema.Choice("ad", "ldap", "openid", "pam", "pve").Must().Says("Its type.")})},
-		{At: "GET" + at, Text: "Show how a realm is defined.", Do: d.oneRealm, Needs: method.OneOn("/access/realm", "Realm.Allocate", "Sys.Audit")},
-		{At: "PUT" + at, Tool: "pveum realm modify <realm>", Text: "Change the definition of a realm.", Do: d.connected(d.accounts.ModifyRealm),
+		{At: "POST /access/domains", Tool: "pveum realm add <realm>", Text: "Add an authentication realm.", Do: d.connected(d.accounts.AddRealm), Needs: allocate,
+			Keys: name("realm").With(definitions.Realms.Sorted(realmKeys(), false)).With(connect).With(schema.Keys{"type": schema.Choice("ad", "ldap", "openid", "pam", "pve").Must().Says("Type of the authentication realm.")})},
+		{At: "GET" + at, Text: "Show the configuration of an authentication realm.", Do: d.oneRealm, Needs: method.OneOn("/access/realm", "Realm.Allocate", "Sys.Audit")},
+		{At: "PUT" + at, Tool: "pveum realm modify <realm>", Text: "Change the configuration of an authentication realm.", Do: d.connected(d.accounts.ModifyRealm),
 			Needs: allocate, Keys: definitions.Realms.Sorted(realmKeys().Without("username-claim"), true).With(connect).With(schema.Keys{
-				"delete": schema.Named("pve-configid-list").Long(4096).Says("Settings to remove."),
-				"digest": schema.Text().Long(64).Says("Refuse if the file has another digest by now."),
+				"delete": schema.Named("pve-configid-list").Long(4096).Says("Names of the settings to delete, separated by commas."),
+				"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
 			})},
-		{At: "DELETE" + at, Tool: "pveum realm delete <realm>", Text: "Remove the definition of a realm. Its users stay, and cannot log in any more.",
+		{At: "DELETE" + at, Tool: "pveum realm delete <realm>", Text: "Delete an authentication realm. Its users are kept, but can no longer log in.",
 			Do: remove("realm", d.accounts.DeleteRealm), Needs: allocate},
-		{At: "GET" + at + "/check", Tool: "pveum realm check <realm>", Text: "Say what keeps the realm's server from letting people in. Nothing is changed.",
+		{At: "GET" + at + "/check", Tool: "pveum realm check <realm>", Text: "Test the connection to a realm's server and report problems that would prevent logins. Nothing is changed.",
 			Do: d.checkRealm, Needs: allocate},
-		{At: "POST" + at + "/sync", Tool: "pveum realm sync <realm>", Text: "Bring users and groups of the realm's directory into user.cfg.", Do: d.syncRealm,
+		{At: "POST" + at + "/sync", Tool: "pveum realm sync <realm>", Text: "Synchronize users and groups from a realm's LDAP or Active Directory server into user.cfg.", Do: d.syncRealm,
 			Needs: append(method.On("/access/realm/{realm}", "Realm.AllocateUser"), method.On("/access/groups", "User.Modify")...), Keys: tasks.Parameters(syncTask)},
 	}
 }
@@ -80,7 +80,7 @@ func (d domain) tryRealm(ctx context.Context, id string, s accounts.Settings) er
 func check(ctx context.Context, r access.Realm) error {
 	c, ok := r.(checker)
 	if !ok {
-		return errors.New("it has no server")
+		return errors.New("the realm has no server")
 	}
 	return c.Check(ctx)
 }

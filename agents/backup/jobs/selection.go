@@ -93,7 +93,7 @@ func Check(job map[string]string) map[string]string {
 		wrong[pruneBackups] = err.Error()
 	}
 	if job["vmid"] == "" && job["pool"] == "" && !schema.IsTrue(job["all"], job["exclude"] != "") {
-		wrong["vmid"] = "name guests, or a pool, or use all"
+		wrong["vmid"] = "specify guests by VMID, or use pool or all"
 	}
 	return wrong
 }

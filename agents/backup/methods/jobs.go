@@ -46,27 +46,27 @@ func (d domain) jobs() []method.Method {
 	const at = " /cluster/backup"
 	audit, modify := method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")
 	taken := tasks.BackupKeys().With(schema.Keys{
-		"comment":       schema.Text().Long(512).Says("What the job is for."),
-		"dow":           schema.Named("pve-day-of-week-list").Else("mon,tue,wed,thu,fri,sat,sun").Needs("starttime").Says("Days of the week, in place of a schedule."),
-		"enabled":       schema.Truth().Else(1).Says("Make these backups."),
-		"repeat-missed": schema.Truth().Else(0).Says("Make up for one that was due while the node was off."),
-		"schedule":      schema.Named("pve-calendar-event").Long(128).Says("When, such as sat 3:00."),
-		"starttime":     schema.Matching(`\d{1,2}:\d{1,2}`).Says("Time of day, in place of a schedule."),
+		"comment":       schema.Text().Long(512).Says("A description of the backup job."),
+		"dow":           schema.Named("pve-day-of-week-list").Else("mon,tue,wed,thu,fri,sat,sun").Needs("starttime").Says("Days of the week on which the job runs. Use it with starttime instead of schedule."),
+		"enabled":       schema.Truth().Else(1).Says("Enable the backup job."),
+		"repeat-missed": schema.Truth().Else(0).Says("Catch up on a run that was missed while the node was off."),
+		"schedule":      schema.Named("pve-calendar-event").Long(128).Says("When the job runs, as a calendar event such as sat 3:00."),
+		"starttime":     schema.Matching(`\d{1,2}:\d{1,2}`).Says("Time of day at which the job runs, as HH:MM. Use it instead of schedule."),
 	})
-	id := schema.Keys{"id": schema.Matching(`\S+`).Must().Long(50).Says("The job.")}
+	id := schema.Keys{"id": schema.Matching(`\S+`).Must().Long(50).Says("ID of the backup job.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List the backup jobs.", Do: cron.Scheduled(method.Completed(d.list, decodeComment)), Needs: audit, Below: "id", Columns: "id schedule storage enabled next-run"},
-		{At: "POST" + at, Text: "Add a backup job.", Do: method.Silent(d.add), Needs: modify, Judge: d.mayAddJob, Keys: taken.With(schema.Keys{"id": schema.Named("pve-configid").Says("Its name; one is made up without.")})},
+		{At: "POST" + at, Text: "Create a scheduled backup job.", Do: method.Silent(d.add), Needs: modify, Judge: d.mayAddJob, Keys: taken.With(schema.Keys{"id": schema.Named("pve-configid").Says("ID of the new backup job. By default, an ID is generated.")})},
 		{At: "GET" + at + "/{id}", Text: "Show a backup job.", Do: cron.Scheduled(method.Completed(d.show, decodeComment)), Needs: audit, Keys: id},
 		{At: "PUT" + at + "/{id}", Text: "Change a backup job.", Do: method.Silent(d.change), Needs: modify, Judge: d.mayChangeJob,
 			Keys: taken.With(id).With(schema.Keys{
-				"delete": schema.Named("pve-configid-list").Says("Settings to remove."),
-				"digest": schema.Text().Long(64).Says("Refuse if the file has another digest by now."),
+				"delete": schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas."),
+				"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
 			})},
-		{At: "DELETE" + at + "/{id}", Text: "Remove a backup job.", Do: method.Silent(d.remove), Needs: modify, Keys: id},
-		{At: "GET" + at + "/{id}/included_volumes", Text: "Show which volumes a backup job has, and which not.", Do: d.included, Needs: audit, Keys: id},
-		{At: "GET /cluster/backup-info", Text: "List what there is to ask about backups.", Below: "subdir", For: method.Root},
-		{At: "GET /cluster/backup-info/not-backed-up", Text: "List the guests that no job backs up.", Do: d.uncovered, Needs: audit, Columns: "vmid type name"},
+		{At: "DELETE" + at + "/{id}", Text: "Delete a backup job.", Do: method.Silent(d.remove), Needs: modify, Keys: id},
+		{At: "GET" + at + "/{id}/included_volumes", Text: "Show which guest volumes a backup job includes and which it excludes.", Do: d.included, Needs: audit, Keys: id},
+		{At: "GET /cluster/backup-info", Text: "List the API paths for backup coverage.", Below: "subdir", For: method.Root},
+		{At: "GET /cluster/backup-info/not-backed-up", Text: "List the guests that are not covered by any backup job.", Do: d.uncovered, Needs: audit, Columns: "vmid type name"},
 	}
 }
 

@@ -39,12 +39,12 @@ func Table(o Options) []method.Method {
 	d := domain{o}
 	return method.Table(nil, slices.Concat(d.jobs(), []method.Method{
 		{At: "POST /nodes/{node}/vzdump", Tool: "vzdump <vmid...>", Text: "Back up guests of a node.", OnNode: true, Judge: d.judge, Do: d.start, Keys: tasks.Parameters(backup.Task)},
-		{At: "GET /nodes/{node}/vzdump/defaults", Text: "Show what a backup does that is not asked for anything else.", OnNode: true, Judge: d.seesStorage, Do: d.defaults,
-			Keys: schema.Keys{"storage": schema.Named("pve-storage-id").Says("The storage that it goes to.")}},
-		{At: "POST /nodes/{node}/vzdump/verify", Tool: "pvesm verify <volume>", Text: "Try a backup: restore its guest apart from everything, let it boot, and throw it away.", OnNode: true, Judge: d.mayTry, Do: d.verify,
+		{At: "GET /nodes/{node}/vzdump/defaults", Text: "Show the default backup options of a node.", OnNode: true, Judge: d.seesStorage, Do: d.defaults,
+			Keys: schema.Keys{"storage": schema.Named("pve-storage-id").Says("Show the defaults for backups to this storage.")}},
+		{At: "POST /nodes/{node}/vzdump/verify", Tool: "pvesm verify <volume>", Text: "Test a backup: restore the guest in isolation, boot it, and delete the test copy.", OnNode: true, Judge: d.mayTry, Do: d.verify,
 			Keys: tasks.Parameters(backup.VerifyTask)},
-		{At: "GET /nodes/{node}/vzdump/extractconfig", Text: "Show the configuration of the guest in a backup.", OnNode: true, Judge: d.mayExtract, Do: d.extract,
-			Keys: schema.Keys{"volume": schema.Text().Must().Says("The backup, STORAGE:NAME.")}},
+		{At: "GET /nodes/{node}/vzdump/extractconfig", Text: "Show the guest configuration that is stored in a backup.", OnNode: true, Judge: d.mayExtract, Do: d.extract,
+			Keys: schema.Keys{"volume": schema.Text().Must().Says("Volume ID of the backup, in the form STORAGE:NAME.")}},
 	})...)
 }
 

@@ -26,7 +26,7 @@ func require(c *method.Call, path, privilege string) error {
 // authorized when they are selected, by permittedGuests.
 func (d domain) judge(c *method.Call) error {
 	if c.Truth("stdout") && !c.Shell() {
-		return method.Unfit(map[string]string{"stdout": "only the command vzdump has a standard output"})
+		return method.Unfit(map[string]string{"stdout": "stdout can only be used with the vzdump command"})
 	}
 	if err := mayUseOptions(c); err != nil || c.Shell() {
 		return err

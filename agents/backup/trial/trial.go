@@ -187,7 +187,7 @@ func (n Node) boot(ctx context.Context, archive string, kind layout.Kind, l Limi
 	r := task.Request{Type: how.Restore, ID: fmt.Sprint(id), Params: map[string]string{"archive": archive, "storage": volumes}}
 	asking := task.Asking{Tree: n.Tree, Node: n.Name, LogDir: n.Logs, Line: func(line string) { log.Printf("%s", line) }}
 	if err := asking.Do(ctx, r); err != nil {
-		return "", fmt.Errorf("it cannot be restored: %w", err)
+		return "", fmt.Errorf("the backup cannot be restored: %w", err)
 	}
 	var left []string
 	err = conf.Files{Tree: n.Tree, Node: n.Name, Kind: kind}.Edit(ctx, id, func(c *config.Config) error {
@@ -198,9 +198,9 @@ func (n Node) boot(ctx context.Context, archive string, kind layout.Kind, l Limi
 		return "", err
 	}
 	for _, setting := range left {
-		log.Printf("tried without %s", setting)
+		log.Printf("the backup is tried without %s", setting)
 	}
-	log.Printf("starting the restored %s, which reaches nothing", guest.Noun(kind))
+	log.Printf("starting the restored %s in isolation", guest.Noun(kind))
 	if err := n.Guests[kind].Driver().Start(ctx, id); err != nil {
 		return "", err
 	}
@@ -222,7 +222,7 @@ func (t Trials) clear(ctx context.Context, scratch string) error {
 			err = os.RemoveAll(t.Dir)
 		}
 		if err != nil {
-			return fmt.Errorf("clear away what was tried: %w", err)
+			return fmt.Errorf("clean up after the boot test: %w", err)
 		}
 	}
 	if !strings.HasPrefix(filepath.Base(scratch), scratchName) {

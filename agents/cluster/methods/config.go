@@ -25,13 +25,13 @@ func (d domain) definition() []method.Method {
 	audit := method.On("/", "Sys.Audit")
 	const at = "GET /cluster/config"
 	return []method.Method{
-		{At: at, Text: "List what there is to ask about how the cluster is defined.", Needs: audit, Below: "name"},
-		{At: at + "/apiversion", Text: "Show the version of what is said when a node joins.", Needs: audit, Do: func(context.Context, *method.Call) (any, error) { return joinVersion, nil }},
-		{At: at + "/nodes", Text: "List the nodes of the cluster as they are defined.", Needs: audit, Below: "node", Columns: "name nodeid quorum_votes ring0_addr", Do: d.defined},
-		{At: at + "/totem", Text: "Show how nodes talk with each other.", Needs: audit, Do: d.totem},
-		{At: at + "/qdevice", Text: "Show the witness that votes besides.", Needs: audit, Do: d.device},
-		{At: at + "/join", Text: "Show what another node has to know to join.", Needs: audit, Do: d.joining, Keys: schema.Keys{
-			"node": method.Node().Else("current connected node").Says("The node that is asked, by its address."),
+		{At: at, Text: "List the API paths for the cluster configuration.", Needs: audit, Below: "name"},
+		{At: at + "/apiversion", Text: "Show the version of the cluster join API.", Needs: audit, Do: func(context.Context, *method.Call) (any, error) { return joinVersion, nil }},
+		{At: at + "/nodes", Text: "List the nodes in the cluster configuration (corosync.conf).", Needs: audit, Below: "node", Columns: "name nodeid quorum_votes ring0_addr", Do: d.defined},
+		{At: at + "/totem", Text: "Show the cluster communication settings (the totem section of corosync.conf).", Needs: audit, Do: d.totem},
+		{At: at + "/qdevice", Text: "Show the status of the QDevice, the external witness that provides an extra vote.", Needs: audit, Do: d.device},
+		{At: at + "/join", Text: "Show the information that a new node needs to join this cluster.", Needs: audit, Do: d.joining, Keys: schema.Keys{
+			"node": method.Node().Else("current connected node").Says("The cluster node that the new node should connect to."),
 		}},
 	}
 }

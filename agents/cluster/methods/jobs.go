@@ -24,17 +24,17 @@ func (d domain) jobs() []method.Method {
 	change := append(method.On("/access/realm/{realm}", "Realm.AllocateUser"), method.On("/access/groups", "User.Modify")...)
 	long := schema.Keys{"id": name().Long(64)}
 	return method.Table(schema.Keys{"id": name()}, []method.Method{
-		{At: "GET /cluster/jobs", Text: "List what there is to ask about jobs.", Below: "subdir"},
-		{At: "GET /cluster/jobs/schedule-analyze", Text: "Tell when a schedule is due next.", Do: analyze, Keys: schema.Keys{
-			"schedule":   schema.Named("pve-calendar-event").Long(128).Must().Says("The schedule, such as mon..fri 2:30."),
-			"iterations": schema.Integer().Min(1).Max(100).Else(10).Says("How many times."),
-			"starttime":  schema.Integer().Says("Begin behind this second, since 1970, instead of now."),
+		{At: "GET /cluster/jobs", Text: "List the API paths for scheduled jobs.", Below: "subdir"},
+		{At: "GET /cluster/jobs/schedule-analyze", Text: "List the next run times of a schedule.", Do: analyze, Keys: schema.Keys{
+			"schedule":   schema.Named("pve-calendar-event").Long(128).Must().Says("The schedule, as a calendar event such as mon..fri 2:30."),
+			"iterations": schema.Integer().Min(1).Max(100).Else(10).Says("Number of run times to list."),
+			"starttime":  schema.Integer().Says("List run times after this time, in seconds since the Unix epoch, instead of after the current time."),
 		}},
-		{At: "GET /cluster/jobs/realm-sync", Text: "List the jobs that take users over from realms.", Do: d.ran(jobs.Scheduled(k.List(nil))), Needs: audit, Below: "id", Columns: "id realm schedule enabled last-run next-run"},
-		{At: "GET" + one, Text: "Show such a job.", Do: d.ran(jobs.Scheduled(k.Show)), Needs: audit},
-		{At: "POST" + one, Text: "Add such a job.", Do: method.Silent(k.Add), Needs: change, Keys: k.Keys(false).Without("type").With(long)},
-		{At: "PUT" + one, Text: "Change such a job.", Do: method.Silent(k.Set), Judge: d.maySync(k), Keys: k.Keys(true).Without("digest").With(long)},
-		{At: "DELETE" + one, Text: "Remove such a job.", Do: method.Silent(k.Remove), Needs: modify},
+		{At: "GET /cluster/jobs/realm-sync", Text: "List the realm sync jobs, which import users and groups from a directory server on a schedule.", Do: d.ran(jobs.Scheduled(k.List(nil))), Needs: audit, Below: "id", Columns: "id realm schedule enabled last-run next-run"},
+		{At: "GET" + one, Text: "Show a realm sync job.", Do: d.ran(jobs.Scheduled(k.Show)), Needs: audit},
+		{At: "POST" + one, Text: "Create a realm sync job.", Do: method.Silent(k.Add), Needs: change, Keys: k.Keys(false).Without("type").With(long)},
+		{At: "PUT" + one, Text: "Change a realm sync job.", Do: method.Silent(k.Set), Judge: d.maySync(k), Keys: k.Keys(true).Without("digest").With(long)},
+		{At: "DELETE" + one, Text: "Delete a realm sync job.", Do: method.Silent(k.Remove), Needs: modify},
 	}...)
 }
 

@@ -35,22 +35,22 @@ func (d domain) membership() []method.Method {
 	const at = " /cluster/config"
 	force := tasks.Parameters(joinTask)["force"]
 	return []method.Method{
-		{At: "POST" + at, Text: "Form a cluster of this node.", For: method.Root, Keys: tasks.Parameters(createTask), Do: func(ctx context.Context, c *method.Call) (any, error) {
+		{At: "POST" + at, Text: "Create a new cluster with this node as its first member.", For: method.Root, Keys: tasks.Parameters(createTask), Do: func(ctx context.Context, c *method.Call) (any, error) {
 			return d.hand(ctx, c, task.Request{Type: createTask, ID: c.Values["clustername"], Params: c.Values})
 		}},
-		{At: "POST" + at + "/join", Text: "Add this node to the cluster of another.", For: method.Root, Do: d.join, Keys: tasks.Parameters(joinTask).With(schema.Keys{
-			"hostname":    schema.Matching(`[^-\s]\S*`).Must().Says("A member of the cluster."),
-			"fingerprint": schema.Named("fingerprint").Must().Says("Of the member's certificate."),
-			"password":    schema.Text().Long(128).Must().Says("That of root on the member."),
+		{At: "POST" + at + "/join", Text: "Join this node to an existing cluster.", For: method.Root, Do: d.join, Keys: tasks.Parameters(joinTask).With(schema.Keys{
+			"hostname":    schema.Matching(`[^-\s]\S*`).Must().Says("Host name or IP address of an existing cluster member."),
+			"fingerprint": schema.Named("fingerprint").Must().Says("SHA-256 fingerprint of that cluster member's TLS certificate."),
+			"password":    schema.Text().Long(128).Must().Says("The root password of that cluster member."),
 		})},
-		{At: "POST" + at + "/nodes/{node}", Text: "Enter a node into the definition that joins later.", For: method.Root, Do: d.enter, Keys: tasks.MemberKeys(0).With(schema.Keys{
+		{At: "POST" + at + "/nodes/{node}", Text: "Add a node to the cluster configuration, so that it can join later.", For: method.Root, Do: d.enter, Keys: tasks.MemberKeys(0).With(schema.Keys{
 			"node":        method.Node().Must(),
-			"apiversion":  schema.Integer().Says("What the new node speaks."),
-			"new_node_ip": schema.Named("ip").Says("Its address, if no link is given."),
+			"apiversion":  schema.Integer().Says("Version of the cluster join API that the new node uses."),
+			"new_node_ip": schema.Named("ip").Says("IP address of the new node, used if no link is given."),
 			"force":       force,
 		})},
-		{At: "POST /etcpve/invitation", Text: "Make what a node needs to join within ten minutes, as 'pvecm joininfo' prints it.", For: method.Root, Do: d.invite},
-		{At: "DELETE" + at + "/nodes/{node}", Text: "Take another node out of the cluster.", For: method.Root, Do: func(ctx context.Context, c *method.Call) (any, error) {
+		{At: "POST /etcpve/invitation", Text: "Create join information for a new node, valid for ten minutes, in the form that 'pvecm joininfo' prints.", For: method.Root, Do: d.invite},
+		{At: "DELETE" + at + "/nodes/{node}", Text: "Remove another node from the cluster.", For: method.Root, Do: func(ctx context.Context, c *method.Call) (any, error) {
 			_, err := d.Run.Run(ctx, host.Command{Argv: []string{"pvecm", "delnode", c.Values["node"]}})
 			return nil, err
 		}},
@@ -120,7 +120,7 @@ func takeInvitation(ctx context.Context, name string) ([]byte, error) {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("no invitation was handed over: %w", ctx.Err())
+			return nil, fmt.Errorf("no join information was returned: %w", ctx.Err())
 		}
 	}
 }

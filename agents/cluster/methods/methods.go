@@ -52,16 +52,16 @@ type domain struct {
 func Table(o Options) []method.Method {
 	d := domain{o, &reading.Files[vmlist.Labels]{Parse: labelsOf}, &surveyor{configs: reading.Files[sample.Guest]{Parse: configured}}}
 	return method.Table(nil, append(slices.Concat(d.mappings(), d.servers(), d.replications(), d.jobs(), d.models(), d.definition(), d.membership()), []method.Method{
-		{At: "GET /", Text: "List what there is to ask.", Below: "subdir"},
-		{At: "GET /cluster", Text: "List what there is to ask about the cluster.", Below: "name"},
-		{At: "GET /cluster/status", Text: "Show the cluster and its nodes.", Do: d.status, Needs: method.On("/", "Sys.Audit")},
-		{At: "GET /cluster/resources", Text: "List guests, storages, nodes and pools with what they take.", Do: d.resources,
+		{At: "GET /", Text: "List the top-level API paths.", Below: "subdir"},
+		{At: "GET /cluster", Text: "List the API paths for the cluster.", Below: "name"},
+		{At: "GET /cluster/status", Text: "Show the status of the cluster and its nodes.", Do: d.status, Needs: method.On("/", "Sys.Audit")},
+		{At: "GET /cluster/resources", Text: "List the guests, storages, nodes and pools of the cluster with their resource usage.", Do: d.resources,
 			Columns: "id type node status name vmid cpu maxcpu mem maxmem disk maxdisk uptime",
-			Keys:    schema.Keys{"type": schema.Choice("vm", "storage", "node", "sdn").Says("Only resources of this type.")}},
-		{At: "GET /cluster/nextid", Text: "Find a free VMID.", Do: d.nextID, Keys: schema.Keys{"vmid": method.VMID().Says("Say whether this one is free.")}},
-		{At: "GET /cluster/log", Text: "Show what nodes reported last.", Do: d.log, Keys: schema.Keys{"max": schema.Integer().Min(1).Says("How many lines.")}},
-		{At: "GET /cluster/options", Text: "Show the settings of the cluster.", Do: d.options},
-		{At: "PUT /cluster/options", Text: "Change settings of the cluster.", Do: method.Silent(d.setOptions), Keys: optionKeys(), Needs: method.On("/", "Sys.Modify")},
+			Keys:    schema.Keys{"type": schema.Choice("vm", "storage", "node", "sdn").Says("List only resources of this type.")}},
+		{At: "GET /cluster/nextid", Text: "Find a free VMID.", Do: d.nextID, Keys: schema.Keys{"vmid": method.VMID().Says("Check whether this VMID is free, instead of searching for one.")}},
+		{At: "GET /cluster/log", Text: "Show the most recent entries of the cluster log.", Do: d.log, Keys: schema.Keys{"max": schema.Integer().Min(1).Says("Maximum number of log entries to return.")}},
+		{At: "GET /cluster/options", Text: "Show the cluster-wide options (datacenter.cfg).", Do: d.options},
+		{At: "PUT /cluster/options", Text: "Change the cluster-wide options (datacenter.cfg).", Do: method.Silent(d.setOptions), Keys: optionKeys(), Needs: method.On("/", "Sys.Modify")},
 	}...)...)
 }
 

@@ -28,24 +28,24 @@ func (d domain) replications() []method.Method {
 	removal := k
 	removal.AbsentText = "no such job '%s'"
 	const at, onNode = " /cluster/replication", " /nodes/{node}/replication"
-	id := schema.Matching(`[1-9][0-9]{2,8}-\d{1,9}`).Must().Says("VMID and number of the job, VMID-N.")
+	id := schema.Matching(`[1-9][0-9]{2,8}-\d{1,9}`).Must().Says("ID of the replication job: the guest's VMID and a job number, as in 100-0.")
 	id.Format.Name = "pve-replication-job-id"
-	add := k.Keys(false).With(schema.Keys{"id": id, "type": schema.Choice("local").Must().Says("To a node of this cluster.")})
+	add := k.Keys(false).With(schema.Keys{"id": id, "type": schema.Choice("local").Must().Says("Type of the replication job; local replicates to another node of this cluster.")})
 	list := method.Completed(k.List(func(c *method.Call, id string) bool { return c.Can("/vms/"+guestOf(id), "VM.Audit") }), numbered)
 	see, change := onGuestOfJob("VM.Audit"), onGuestOfJob("VM.Replicate")
 	states := jobStates{d.Tree, list}
 	return method.Table(schema.Keys{"id": id}, []method.Method{
 		{At: "GET" + at, Text: "List the replication jobs.", Below: "id", Columns: "id target schedule disable", Do: list},
-		{At: "POST" + at, Text: "Define a replication job. It is not run.", Judge: change, Do: method.Silent(addReplication(k)), Keys: add},
+		{At: "POST" + at, Text: "Create a replication job. The job is only stored; it is not run.", Judge: change, Do: method.Silent(addReplication(k)), Keys: add},
 		{At: "GET" + at + "/{id}", Text: "Show a replication job.", Judge: see, Do: method.Completed(k.Show, numbered)},
 		{At: "PUT" + at + "/{id}", Text: "Change a replication job.", Judge: change, Do: method.Silent(k.Set), Keys: k.Keys(true)},
-		{At: "DELETE" + at + "/{id}", Text: "Remove a replication job. Copies that were made stay.", Judge: change, Do: method.Silent(removal.Remove), Keys: schema.Keys{
-			"force": schema.Truth().Else(0).Says("Accepted."),
-			"keep":  schema.Truth().Else(0).Says("Accepted; copies stay always."),
+		{At: "DELETE" + at + "/{id}", Text: "Delete a replication job. Volumes that were already replicated are kept.", Judge: change, Do: method.Silent(removal.Remove), Keys: schema.Keys{
+			"force": schema.Truth().Else(0).Says("Accepted for compatibility; has no effect."),
+			"keep":  schema.Truth().Else(0).Says("Accepted for compatibility; replicated volumes are always kept."),
 		}},
 		{At: "GET" + onNode, Text: "List the replication jobs of a node's guests.", Below: "id", Columns: "id target last_sync error", Do: states.all,
-			Keys: schema.Keys{"guest": method.VMID().Says("Only the jobs of this guest.")}},
-		{At: "GET" + onNode + "/{id}", Text: "List what there is to ask about a replication job.", Below: "name"},
+			Keys: schema.Keys{"guest": method.VMID().Says("List only the jobs of the guest with this VMID.")}},
+		{At: "GET" + onNode + "/{id}", Text: "List the API paths for a replication job.", Below: "name"},
 		{At: "GET" + onNode + "/{id}/status", Text: "Show the state of a replication job.", Judge: see, Do: states.one},
 	}...)
 }

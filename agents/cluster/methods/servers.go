@@ -27,14 +27,14 @@ func (d domain) servers() []method.Method {
 	add := k.Keys(false)
 	add["type"].Format.Name = "pve-configid"
 	return method.Table(schema.Keys{"id": name()}, []method.Method{
-		{At: "GET /cluster/metrics", Text: "List what there is to ask about what is measured.", Below: "name"},
-		{At: "GET /cluster/metrics/export", Text: "Show what was measured last, one figure each.", Do: d.export, Needs: audit, Keys: schema.Keys{
-			"history":    schema.Truth().Else(0).Says("Also the figures of up to 30 minutes before."),
-			"local-only": schema.Truth().Else(0).Says("Only this node's."),
-			"node-list":  schema.Text().Says("Only those of these nodes."),
-			"start-time": schema.Integer().Else(0).Says("Only figures after this second, since 1970."),
+		{At: "GET /cluster/metrics", Text: "List the API paths for metrics.", Below: "name"},
+		{At: "GET /cluster/metrics/export", Text: "Export the latest metrics of the cluster, one value per entry.", Do: d.export, Needs: audit, Keys: schema.Keys{
+			"history":    schema.Truth().Else(0).Says("Also return the values of the last 30 minutes."),
+			"local-only": schema.Truth().Else(0).Says("Return only the metrics of this node."),
+			"node-list":  schema.Text().Says("Return only the metrics of these nodes."),
+			"start-time": schema.Integer().Else(0).Says("Return only values newer than this time, in seconds since the Unix epoch."),
 		}},
-		{At: "GET" + at, Text: "List the metric servers.", Do: method.Completed(k.List(nil), func(r method.Record) { r.Preset("disable", 0) }), Needs: audit, Below: "id", Columns: "id type server port disable"},
+		{At: "GET" + at, Text: "List the external metric servers.", Do: method.Completed(k.List(nil), func(r method.Record) { r.Preset("disable", 0) }), Needs: audit, Below: "id", Columns: "id type server port disable"},
 		{At: "GET" + at + "/{id}", Text: "Show a metric server.", Do: k.Show, Needs: audit},
 		{At: "POST" + at + "/{id}", Text: "Add a metric server.", Do: method.Silent(d.hideToken(k.Add)), Needs: modify, Keys: add},
 		{At: "PUT" + at + "/{id}", Text: "Change a metric server.", Do: method.Silent(d.hideToken(k.Set)), Needs: modify, Keys: k.Keys(true)},

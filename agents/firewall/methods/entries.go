@@ -149,9 +149,9 @@ func (s scope) removeEntry(ctx context.Context, c *method.Call) error {
 // about one guest.
 func (s scope) log(needs []method.Need) method.Method {
 	number := func(text string) *schema.Property { return schema.Integer().Min(0).Says(text) }
-	return method.Method{At: "GET " + s.at + "/log", Text: "Show lines of the firewall's log.", OnNode: true, Do: s.showLog, Needs: needs, Keys: schema.Keys{
-		"limit": number("How many lines; 50 without it."), "start": number("How many lines to pass over."),
-		"since": number("Only from this second on, since 1970."), "until": number("Only up to this second, since 1970."),
+	return method.Method{At: "GET " + s.at + "/log", Text: "Read the firewall log.", OnNode: true, Do: s.showLog, Needs: needs, Keys: schema.Keys{
+		"limit": number("Maximum number of lines to return; 50 by default."), "start": number("Number of lines to skip."),
+		"since": number("Return only lines logged at or after this time, in seconds since the Unix epoch."), "until": number("Return only lines logged up to this time, in seconds since the Unix epoch."),
 	}}
 }
 

@@ -46,7 +46,7 @@ func Table(o Options) []method.Method {
 	cluster := scope{d, firewall.Cluster, "", "/cluster/firewall", method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")}
 	node := scope{d, firewall.Host, "", "/nodes/{node}/firewall", method.On("/nodes/{node}", "Sys.Audit"), method.On("/nodes/{node}", "Sys.Modify")}
 	methods := slices.Concat(cluster.common(), cluster.named(), cluster.groups(), node.common(), []method.Method{
-		{At: "GET /cluster/firewall/macros", Text: "List the macros that rules can name.", Do: macros, Columns: "macro descr"},
+		{At: "GET /cluster/firewall/macros", Text: "List the firewall macros: predefined sets of protocols and ports that rules can use.", Do: macros, Columns: "macro descr"},
 		node.log(method.On("/nodes/{node}", "Sys.Syslog")),
 	})
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
@@ -55,10 +55,10 @@ func Table(o Options) []method.Method {
 	}
 	return method.Table(schema.Keys{
 		"vmid":  method.VMID().Must(),
-		"pos":   schema.Integer().Min(0).Says("Position of the rule, from 0."),
-		"name":  called(64).Must().Says("The name."),
-		"group": called(18).Must().Says("Name of the group."),
-		"cidr":  schema.Named("IPorCIDRorAlias").Must().Says("An address, a network or an alias."),
+		"pos":   schema.Integer().Min(0).Says("Position of the rule in the list, counted from 0."),
+		"name":  called(64).Must().Says("Name of the alias or IP set."),
+		"group": called(18).Must().Says("Name of the security group."),
+		"cidr":  schema.Named("IPorCIDRorAlias").Must().Says("An IP address, a network in CIDR notation, or an alias."),
 	}, methods...)
 }
 
@@ -68,16 +68,16 @@ func called(longest int) *schema.Property {
 }
 
 func digest() schema.Keys {
-	return schema.Keys{"digest": schema.Text().Long(64).Says("Refuse if the file has another digest by now.")}
+	return schema.Keys{"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")}
 }
 
 // common are the methods that all scopes have.
 func (s scope) common() []method.Method {
 	all := []method.Method{
-		{At: "GET " + s.at, Text: "List what there is to ask about the firewall.", Below: "name"},
-		{At: "GET " + s.at + "/options", Text: "Show the options.", Do: s.options, Needs: s.audit},
-		{At: "PUT " + s.at + "/options", Text: "Change options.", Do: method.Silent(s.setOptions), Needs: s.modify, Keys: optionKeys(s.kind).With(digest()).With(schema.Keys{
-			"delete": schema.Named("pve-configid-list").Says("Options to remove."),
+		{At: "GET " + s.at, Text: "List the API paths for the firewall.", Below: "name"},
+		{At: "GET " + s.at + "/options", Text: "Show the firewall options.", Do: s.options, Needs: s.audit},
+		{At: "PUT " + s.at + "/options", Text: "Change the firewall options.", Do: method.Silent(s.setOptions), Needs: s.modify, Keys: optionKeys(s.kind).With(digest()).With(schema.Keys{
+			"delete": schema.Named("pve-configid-list").Says("Names of the options to delete, separated by commas."),
 		})},
 	}
 	return append(all, s.rules("/rules")...)
@@ -88,59 +88,59 @@ func (s scope) rules(below string) []method.Method {
 	keys := ruleKeys().With(digest())
 	changed := keys.With(schema.Keys{
 		"action": action(), "type": direction(),
-		"delete": schema.Named("pve-configid-list").Says("Settings to remove."),
-		"moveto": schema.Integer().Min(0).Says("Only move the rule, in front of the one that has this position."),
+		"delete": schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas."),
+		"moveto": schema.Integer().Min(0).Says("Move the rule in front of the rule at this position. Other parameters are ignored."),
 	})
-	keys["pos"] = schema.Integer().Min(0).Says("Position of the new rule; the first without it.")
+	keys["pos"] = schema.Integer().Min(0).Says("Position of the new rule, counted from 0. By default, the rule is inserted first.")
 	return []method.Method{
-		{At: "GET " + s.at + below, Text: "List the rules.", Do: s.listRules, Needs: s.audit, Below: "pos", Columns: "pos type action macro iface source dest proto dport sport enable comment"},
-		{At: "POST " + s.at + below, Text: "Add a rule, which is off unless it is enabled.", Do: method.Silent(s.addRule), Needs: s.modify, Keys: keys},
-		{At: "GET " + s.at + below + "/{pos}", Text: "Show a rule.", Do: s.oneRule, Needs: s.audit},
-		{At: "PUT " + s.at + below + "/{pos}", Text: "Change a rule, or move it.", Do: method.Silent(s.setRule), Needs: s.modify, Keys: changed},
-		{At: "DELETE " + s.at + below + "/{pos}", Text: "Remove a rule.", Do: method.Silent(s.removeRule), Needs: s.modify, Keys: digest()},
+		{At: "GET " + s.at + below, Text: "List the firewall rules.", Do: s.listRules, Needs: s.audit, Below: "pos", Columns: "pos type action macro iface source dest proto dport sport enable comment"},
+		{At: "POST " + s.at + below, Text: "Add a firewall rule. The rule is disabled unless enable is set.", Do: method.Silent(s.addRule), Needs: s.modify, Keys: keys},
+		{At: "GET " + s.at + below + "/{pos}", Text: "Show a firewall rule.", Do: s.oneRule, Needs: s.audit},
+		{At: "PUT " + s.at + below + "/{pos}", Text: "Change a firewall rule, or move it to another position.", Do: method.Silent(s.setRule), Needs: s.modify, Keys: changed},
+		{At: "DELETE " + s.at + below + "/{pos}", Text: "Delete a firewall rule.", Do: method.Silent(s.removeRule), Needs: s.modify, Keys: digest()},
 	}
 }
 
 // named are the methods of aliases and sets.
 func (s scope) named() []method.Method {
-	comment := schema.Keys{"comment": schema.Text().Says("A note.")}
-	cidr := schema.Keys{"cidr": schema.Named("IPorCIDR").Must().Says("An address or a network.")}
-	rename := schema.Keys{"rename": called(64).Says("Another name for it.")}
-	name := schema.Keys{"name": called(64).Must().Says("The name.")}
-	entry := schema.Keys{"comment": comment["comment"], "nomatch": schema.Truth().Says("Leave these addresses out.")}
+	comment := schema.Keys{"comment": schema.Text().Says("A free-form comment.")}
+	cidr := schema.Keys{"cidr": schema.Named("IPorCIDR").Must().Says("An IP address, or a network in CIDR notation.")}
+	rename := schema.Keys{"rename": called(64).Says("For an alias: its new name. For an IP set: the current name of the set that is renamed to name.")}
+	name := schema.Keys{"name": called(64).Must().Says("Name of the alias or IP set.")}
+	entry := schema.Keys{"comment": comment["comment"], "nomatch": schema.Truth().Says("Exclude this address or network from the IP set.")}
 	aliases, sets := s.at+"/aliases", s.at+"/ipset"
 	return []method.Method{
-		{At: "GET " + aliases, Text: "List the aliases.", Do: s.listAliases, Needs: s.audit, Below: "name", Columns: "name cidr comment"},
-		{At: "POST " + aliases, Text: "Add an alias.", Do: method.Silent(s.addAlias), Needs: s.modify, Keys: name.With(cidr).With(comment)},
-		{At: "GET " + aliases + "/{name}", Text: "Show an alias.", Do: s.oneAlias, Needs: s.audit},
-		{At: "PUT " + aliases + "/{name}", Text: "Change an alias.", Do: method.Silent(s.setAlias), Needs: s.modify, Keys: cidr.With(comment).With(rename).With(digest())},
-		{At: "DELETE " + aliases + "/{name}", Text: "Remove an alias.", Do: method.Silent(s.removeAlias), Needs: s.modify, Keys: digest()},
+		{At: "GET " + aliases, Text: "List the firewall aliases, which are names for IP addresses and networks.", Do: s.listAliases, Needs: s.audit, Below: "name", Columns: "name cidr comment"},
+		{At: "POST " + aliases, Text: "Create a firewall alias.", Do: method.Silent(s.addAlias), Needs: s.modify, Keys: name.With(cidr).With(comment)},
+		{At: "GET " + aliases + "/{name}", Text: "Show a firewall alias.", Do: s.oneAlias, Needs: s.audit},
+		{At: "PUT " + aliases + "/{name}", Text: "Change or rename a firewall alias.", Do: method.Silent(s.setAlias), Needs: s.modify, Keys: cidr.With(comment).With(rename).With(digest())},
+		{At: "DELETE " + aliases + "/{name}", Text: "Delete a firewall alias.", Do: method.Silent(s.removeAlias), Needs: s.modify, Keys: digest()},
 
-		{At: "GET " + sets, Text: "List the sets of addresses.", Do: s.listSets, Needs: s.audit, Below: "name", Columns: "name comment"},
-		{At: "POST " + sets, Text: "Add a set, or give one another name.", Do: method.Silent(s.addSection("ipset", "name")), TakesEmpty: true, Needs: s.modify, Keys: name.With(comment).With(rename).With(digest())},
-		{At: "GET " + sets + "/{name}", Text: "List the addresses of a set.", Do: s.listEntries, Needs: s.audit, Below: "cidr", Columns: "cidr nomatch comment"},
-		{At: "POST " + sets + "/{name}", Text: "Add addresses to a set.", Do: method.Silent(s.addEntry), Needs: s.modify, Keys: entry.With(schema.Keys{
-			"cidr": schema.Named("IPorCIDRorAlias").Must().Says("An address, a network or an alias.")})},
-		{At: "DELETE " + sets + "/{name}", Text: "Remove a set.", Do: method.Silent(s.removeSection("ipset", "name")), Needs: s.modify,
-			Keys: schema.Keys{"force": schema.Truth().Says("Even if it is not empty.")}},
-		{At: "GET " + sets + "/{name}/{cidr...}", Text: "Show addresses of a set.", Do: s.oneEntry, Needs: s.audit},
-		{At: "PUT " + sets + "/{name}/{cidr...}", Text: "Change addresses of a set.", Do: method.Silent(s.setEntry), Needs: s.modify, Keys: entry.With(digest())},
-		{At: "DELETE " + sets + "/{name}/{cidr...}", Text: "Remove addresses from a set.", Do: method.Silent(s.removeEntry), Needs: s.modify, Keys: digest()},
+		{At: "GET " + sets, Text: "List the IP sets.", Do: s.listSets, Needs: s.audit, Below: "name", Columns: "name comment"},
+		{At: "POST " + sets, Text: "Create an IP set, or rename an existing one.", Do: method.Silent(s.addSection("ipset", "name")), TakesEmpty: true, Needs: s.modify, Keys: name.With(comment).With(rename).With(digest())},
+		{At: "GET " + sets + "/{name}", Text: "List the entries of an IP set.", Do: s.listEntries, Needs: s.audit, Below: "cidr", Columns: "cidr nomatch comment"},
+		{At: "POST " + sets + "/{name}", Text: "Add an address or network to an IP set.", Do: method.Silent(s.addEntry), Needs: s.modify, Keys: entry.With(schema.Keys{
+			"cidr": schema.Named("IPorCIDRorAlias").Must().Says("An IP address, a network in CIDR notation, or an alias.")})},
+		{At: "DELETE " + sets + "/{name}", Text: "Delete an IP set.", Do: method.Silent(s.removeSection("ipset", "name")), Needs: s.modify,
+			Keys: schema.Keys{"force": schema.Truth().Says("Delete the IP set even if it still has entries.")}},
+		{At: "GET " + sets + "/{name}/{cidr...}", Text: "Show an entry of an IP set.", Do: s.oneEntry, Needs: s.audit},
+		{At: "PUT " + sets + "/{name}/{cidr...}", Text: "Change an entry of an IP set.", Do: method.Silent(s.setEntry), Needs: s.modify, Keys: entry.With(digest())},
+		{At: "DELETE " + sets + "/{name}/{cidr...}", Text: "Remove an entry from an IP set.", Do: method.Silent(s.removeEntry), Needs: s.modify, Keys: digest()},
 
-		{At: "GET " + s.at + "/refs", Text: "List what rules can name as source or destination.", Do: s.references, Needs: s.audit, Columns: "type scope name ref comment",
-			Keys: schema.Keys{"type": schema.Choice("alias", "ipset").Says("Only these.")}},
+		{At: "GET " + s.at + "/refs", Text: "List the aliases and IP sets that rules can use as source or destination.", Do: s.references, Needs: s.audit, Columns: "type scope name ref comment",
+			Keys: schema.Keys{"type": schema.Choice("alias", "ipset").Says("List only aliases or only IP sets.")}},
 	}
 }
 
 // groups are the methods of groups of rules, which only the cluster has.
 func (s scope) groups() []method.Method {
 	return append([]method.Method{
-		{At: "GET /cluster/firewall/groups", Text: "List the groups of rules.", Do: s.listGroups, Below: "group", Columns: "group comment"},
-		{At: "POST /cluster/firewall/groups", Text: "Add a group, or give one another name.", Do: method.Silent(s.addSection("group", "group")), TakesEmpty: true, Needs: s.modify,
+		{At: "GET /cluster/firewall/groups", Text: "List the security groups, which are reusable lists of firewall rules.", Do: s.listGroups, Below: "group", Columns: "group comment"},
+		{At: "POST /cluster/firewall/groups", Text: "Create a security group, or rename an existing one.", Do: method.Silent(s.addSection("group", "group")), TakesEmpty: true, Needs: s.modify,
 			Keys: digest().With(schema.Keys{
-				"group": called(18).Must().Says("Name of the group."), "rename": called(18).Says("Another name for it."), "comment": schema.Text().Says("A note."),
+				"group": called(18).Must().Says("Name of the security group."), "rename": called(18).Says("The current name of the security group that is renamed to group."), "comment": schema.Text().Says("A free-form comment."),
 			})},
-		{At: "DELETE /cluster/firewall/groups/{group}", Text: "Remove an empty group.", Do: method.Silent(s.removeSection("group", "group")), Needs: s.modify},
+		{At: "DELETE /cluster/firewall/groups/{group}", Text: "Delete an empty security group.", Do: method.Silent(s.removeSection("group", "group")), Needs: s.modify},
 	}, s.rules("/groups/{group}")...)
 }
 
@@ -202,7 +202,7 @@ func (s scope) edit(ctx context.Context, c *method.Call, change func(*firewall.D
 	// A value is one word of a line, and no line of its own.
 	for name, value := range c.Values {
 		if name != "comment" && name != "delete" && strings.ContainsFunc(value, func(r rune) bool { return r == '#' || unicode.IsSpace(r) }) {
-			return method.Unfit(map[string]string{name: "it has blanks or '#' in it"})
+			return method.Unfit(map[string]string{name: "must not contain spaces or '#'"})
 		}
 	}
 	return draft.Edit(ctx, filepath.Join(s.Tree, name), 0o640, func(text string) (string, error) {

@@ -34,7 +34,7 @@ func (s scope) editAndRename(ctx context.Context, c *method.Call, kind format.Ki
 		return err
 	}
 	if _, err := refs.Rename(ctx, s.Tree, o, name); err != nil {
-		return fmt.Errorf("%s is kept beside '%s', as it is still in use: %w", o, name, err)
+		return fmt.Errorf("%s is kept in addition to '%s', because it is still in use: %w", o, name, err)
 	}
 	return s.edit(ctx, &method.Call{}, func(d *firewall.Document) (string, error) {
 		line, definition := definitionOf(d, o)

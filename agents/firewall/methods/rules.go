@@ -13,28 +13,28 @@ import (
 )
 
 func action() *schema.Property {
-	return schema.Matching(`[A-Za-z][A-Za-z0-9\-\_]+`).Short(2).Long(20).Says("ACCEPT, DROP or REJECT; for the type group its name.")
+	return schema.Matching(`[A-Za-z][A-Za-z0-9\-\_]+`).Short(2).Long(20).Says("ACCEPT, DROP or REJECT. In a rule of type group, the name of the security group.")
 }
 
 func direction() *schema.Property {
-	return schema.Choice("in", "out", "forward", "group").Says("Direction of the packets, or a group of rules.")
+	return schema.Choice("in", "out", "forward", "group").Says("Direction of the traffic (in, out or forward), or group to insert a security group.")
 }
 
 // ruleKeys are the settings of a new rule.
 func ruleKeys() schema.Keys {
 	return schema.Keys{
 		"action": action().Must(), "type": direction().Must(),
-		"comment":   schema.Text().Says("A note."),
-		"dest":      schema.Named("pve-fw-addr-spec").Long(512).Says("Destination: addresses, networks, an alias or +SET."),
+		"comment":   schema.Text().Says("A free-form comment."),
+		"dest":      schema.Named("pve-fw-addr-spec").Long(512).Says("Destination to match: IP addresses, networks, an alias, or an IP set written as +NAME."),
 		"dport":     schema.Named("pve-fw-dport-spec").Says("Destination ports, such as 80,443 or 6000:6010."),
-		"enable":    schema.Integer().Min(0).Says("0 switches the rule off."),
-		"icmp-type": schema.Named("pve-fw-icmp-type-spec").Says("Type of ICMP."),
-		"iface":     schema.Named("pve-iface").Long(20).Short(2).Says("Interface; for a guest net0, net1, …"),
-		"log":       schema.Choice(firewall.LogLevels...).Says("Log what the rule meets."),
-		"macro":     schema.Text().Long(128).Says("Ports and protocols by a name, such as SSH."),
-		"proto":     schema.Named("pve-fw-protocol-spec").Says("Protocol."),
-		"source":    schema.Named("pve-fw-addr-spec").Long(512).Says("Source, as for the destination."),
-		"sport":     schema.Named("pve-fw-sport-spec").Says("Source ports."),
+		"enable":    schema.Integer().Min(0).Says("Enable (1) or disable (0) the rule."),
+		"icmp-type": schema.Named("pve-fw-icmp-type-spec").Says("The ICMP type to match."),
+		"iface":     schema.Named("pve-iface").Long(20).Short(2).Says("The network interface to match. For a guest, use net0, net1 and so on."),
+		"log":       schema.Choice(firewall.LogLevels...).Says("Log level for packets that match the rule."),
+		"macro":     schema.Text().Long(128).Says("A macro that stands for predefined protocols and ports, such as SSH."),
+		"proto":     schema.Named("pve-fw-protocol-spec").Says("The IP protocol to match, such as tcp, udp or icmp."),
+		"source":    schema.Named("pve-fw-addr-spec").Long(512).Says("Source to match: IP addresses, networks, an alias, or an IP set written as +NAME."),
+		"sport":     schema.Named("pve-fw-sport-spec").Says("Source ports, such as 80,443 or 6000:6010."),
 	}
 }
 

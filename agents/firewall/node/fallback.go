@@ -165,7 +165,7 @@ func (a *Agent) guardQuorum(ctx context.Context) {
 		before, quorate := a.Fallback.load(), m.Quorate || !m.Cluster
 		after := g.step(before, *asked, quorate, time.Now())
 		if err := a.keep(before, after); err != nil {
-			a.Log.Warn("the last good rules are not kept", "path", a.Fallback.path(), "err", err)
+			a.Log.Warn("cannot save the last good rules", "path", a.Fallback.path(), "err", err)
 			continue
 		}
 		if good = after.Good; after.Rejected != nil {

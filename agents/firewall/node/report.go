@@ -65,7 +65,7 @@ const clusterFile = layout.ClusterFirewall
 // inert are options that are read and have no effect, so that nobody relies on
 // them.
 var inert = []reconcile.Pending{
-	{Key: "nftables", Reason: "has no effect; the rules are those of iptables"},
+	{Key: "nftables", Reason: "has no effect; the firewall always uses iptables"},
 	{Key: "log_nf_conntrack", Reason: "has no effect; connections are not logged, only packets"},
 }
 
@@ -77,11 +77,11 @@ func reportOf(f facts.File, d Compiled, wrong []text.Error) (r reconcile.Report,
 	}
 	switch {
 	case d.Stopped:
-		r.Pending = append(r.Pending, reconcile.Pending{Key: "firewall", Reason: "stopped by hand; pve-firewall start"})
+		r.Pending = append(r.Pending, reconcile.Pending{Key: "firewall", Reason: "stopped manually; to start it again, run pve-firewall start"})
 	case d.fellBack && (f.Path == clusterFile || strings.HasSuffix(f.Path, "/host.fw")):
 		r.Errors = append(r.Errors, fellBackMessage)
 	case f.Kept:
-		failure = fmt.Errorf("%s: cannot be read in full; the version before it stays in force", f.Path)
+		failure = fmt.Errorf("%s: contains errors; the previous version stays in force", f.Path)
 	}
 	for _, o := range inert {
 		if value, ok := f.Document.Option(o.Key); ok && value != "0" {

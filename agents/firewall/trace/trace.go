@@ -53,7 +53,7 @@ func (m Map) Zone(name string) (Zone, error) {
 	}
 	f := guestForm.FindStringSubmatch(name)
 	if f == nil {
-		return Zone{}, fmt.Errorf("'%s' is not a zone", name)
+		return Zone{}, fmt.Errorf("'%s' is not a valid zone", name)
 	}
 	vmid, _ := strconv.ParseUint(f[2], 10, 32)
 	number, _ := strconv.Atoi(f[3])
@@ -67,7 +67,7 @@ func (m Map) Zone(name string) (Zone, error) {
 			}
 		}
 	}
-	return Zone{}, fmt.Errorf("no guest with a network interface is called '%s'", name)
+	return Zone{}, fmt.Errorf("there is no guest '%s' with a network interface", name)
 }
 
 // ofGuest returns the zone of a NIC. Without the firewall the guest is a port

@@ -135,7 +135,7 @@ func (o Options) run(ctx context.Context, a action, r task.Request, log *task.Lo
 	}
 	all.Wait()
 	if failed > 0 {
-		return fmt.Errorf("%d of %d guests: see above", failed, len(steps))
+		return fmt.Errorf("failed for %d of %d guests: see the messages above", failed, len(steps))
 	}
 	return ctx.Err()
 }

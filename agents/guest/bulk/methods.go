@@ -16,18 +16,18 @@ func trim(text []byte) []byte { return bytes.TrimSpace(text) }
 // Table returns all methods.
 func Table(o Options) []method.Method {
 	return method.Table(nil, []method.Method{
-		{At: "POST /nodes/{node}/startall", Tool: "pvenode startall", Text: "Start the guests of a node that start with it, in their order.", OnNode: true, Do: o.hand("startall"), Keys: tasks.Parameters("startall")},
-		{At: "POST /nodes/{node}/stopall", Tool: "pvenode stopall", Text: "Shut the guests of a node down, in the reverse order.", OnNode: true, Do: o.hand("stopall"), Keys: tasks.Parameters("stopall")},
-		{At: "POST /nodes/{node}/suspendall", Text: "Save the states of the VMs of a node, and end them.", OnNode: true, Do: o.hand("suspendall"),
+		{At: "POST /nodes/{node}/startall", Tool: "pvenode startall", Text: "Start the guests of a node that have onboot set, in their startup order.", OnNode: true, Do: o.hand("startall"), Keys: tasks.Parameters("startall")},
+		{At: "POST /nodes/{node}/stopall", Tool: "pvenode stopall", Text: "Shut down the guests of a node, in reverse startup order.", OnNode: true, Do: o.hand("stopall"), Keys: tasks.Parameters("stopall")},
+		{At: "POST /nodes/{node}/suspendall", Text: "Suspend the VMs of a node to disk (hibernate them).", OnNode: true, Do: o.hand("suspendall"),
 			Keys: tasks.Parameters("suspendall")},
-		{At: "POST /nodes/{node}/migrateall", Tool: "pvenode migrateall <target>", Text: "Move the guests of a node to another one.", OnNode: true, Do: o.hand("migrateall"), Keys: tasks.Parameters("migrateall")},
+		{At: "POST /nodes/{node}/migrateall", Tool: "pvenode migrateall <target>", Text: "Migrate the guests of a node to another node.", OnNode: true, Do: o.hand("migrateall"), Keys: tasks.Parameters("migrateall")},
 
-		{At: "GET /cluster/bulk-action", Text: "List what can be done to many.", Below: "name"},
-		{At: "GET /cluster/bulk-action/guest", Text: "List what can be done to many guests.", Below: "name"},
-		{At: "POST /cluster/bulk-action/guest/start", Text: "Start guests, wherever they are.", Do: o.spread("startall"), Keys: tasks.Parameters(Spread + "startall")},
-		{At: "POST /cluster/bulk-action/guest/shutdown", Text: "Shut guests down, wherever they are.", Do: o.spread("stopall"), Keys: tasks.Parameters(Spread + "stopall")},
-		{At: "POST /cluster/bulk-action/guest/suspend", Text: "Suspend VMs, wherever they are.", Do: o.spread("suspendall"), Keys: tasks.Parameters(Spread + "suspendall")},
-		{At: "POST /cluster/bulk-action/guest/migrate", Text: "Move guests to a node, wherever they are.", Do: o.spread("migrateall"), Keys: tasks.Parameters(Spread + "migrateall")},
+		{At: "GET /cluster/bulk-action", Text: "List the API paths for bulk actions.", Below: "name"},
+		{At: "GET /cluster/bulk-action/guest", Text: "List the bulk actions for guests.", Below: "name"},
+		{At: "POST /cluster/bulk-action/guest/start", Text: "Start several guests, on any nodes of the cluster.", Do: o.spread("startall"), Keys: tasks.Parameters(Spread + "startall")},
+		{At: "POST /cluster/bulk-action/guest/shutdown", Text: "Shut down several guests, on any nodes of the cluster.", Do: o.spread("stopall"), Keys: tasks.Parameters(Spread + "stopall")},
+		{At: "POST /cluster/bulk-action/guest/suspend", Text: "Suspend several VMs, on any nodes of the cluster.", Do: o.spread("suspendall"), Keys: tasks.Parameters(Spread + "suspendall")},
+		{At: "POST /cluster/bulk-action/guest/migrate", Text: "Migrate several guests from any nodes of the cluster to one target node.", Do: o.spread("migrateall"), Keys: tasks.Parameters(Spread + "migrateall")},
 	}...)
 }
 

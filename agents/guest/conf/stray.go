@@ -132,7 +132,7 @@ func (f Files) whyStrayOnOlderNode(v *view.View, vmids []uint32) string {
 			}
 			services, _ := v.HA() // HA takes a guest only from a node that it has fenced
 			if home, _ := v.Exists(g.Path()); !home && !services.Managed(resources.ID(f.Kind, vmid)) {
-				return fmt.Sprintf("guest %d still runs on node %s: put %s back to stop or to migrate it", vmid, node, g.Path())
+				return fmt.Sprintf("guest %d still runs on node %s: restore its configuration file %s to stop or migrate it", vmid, node, g.Path())
 			}
 		}
 	}

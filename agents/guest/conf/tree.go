@@ -40,7 +40,7 @@ func (f Files) away(err error) bool {
 // whole tree is not.
 func (f Files) present() error {
 	if _, err := os.Stat(filepath.Join(f.Tree, "nodes", f.Node)); err != nil {
-		return fmt.Errorf("%s: no tree with node %s is mounted here: %w", f.Tree, f.Node, syscall.ENOTCONN)
+		return fmt.Errorf("%s: no cluster file system with node %s is mounted here: %w", f.Tree, f.Node, syscall.ENOTCONN)
 	}
 	return nil
 }

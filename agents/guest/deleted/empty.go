@@ -45,7 +45,7 @@ func choose(bin trash.Bin, vmid uint32, name string) (trash.Entry, error) {
 		return all[0], nil
 	case err != nil:
 	case len(all) > 1:
-		err = fmt.Errorf("guest %d has %d entries in the trash: name one, as 'pvesm trash list' shows it", vmid, len(all))
+		err = fmt.Errorf("guest %d has %d entries in the trash: specify one of those that 'pvesm trash list' shows", vmid, len(all))
 	case name != "":
 		err = fmt.Errorf("guest %d has no entry '%s' in the trash", vmid, name)
 	default:
@@ -64,7 +64,7 @@ type emptying struct {
 func (x emptying) run(ctx context.Context) error {
 	e := x.entry
 	if isUnsettled(e) && x.bin.Runs(e.VMID) {
-		return fmt.Errorf("guest %d still runs: restore it and stop it first", e.VMID)
+		return fmt.Errorf("guest %d is still running: restore it and stop it first", e.VMID)
 	}
 	err := x.bin.Store(e)
 	if err != nil {
@@ -89,7 +89,7 @@ func (x emptying) free(ctx context.Context, volume string) error {
 		return err
 	}
 	if !at.Config.Shared() && x.entry.Node != x.storages.Node {
-		return fmt.Errorf("it is on node %s", x.entry.Node)
+		return fmt.Errorf("the trash entry is on node %s", x.entry.Node)
 	}
 	if _, err = x.storages.LookUp(ctx, volume); errors.Is(err, storage.ErrNoVolume) {
 		return nil
@@ -100,7 +100,7 @@ func (x emptying) free(ctx context.Context, volume string) error {
 	case err != nil:
 		return err
 	case users.Owner != nil:
-		x.log.Printf("keeping volume '%s': guest %d names it", volume, users.Owner.VMID)
+		x.log.Printf("keeping volume '%s': guest %d refers to it", volume, users.Owner.VMID)
 		return nil
 	case len(holding) != 1 || holding[0].Name != x.entry.Name:
 		x.log.Printf("keeping volume '%s': it was restored, or another trash entry lists it", volume)

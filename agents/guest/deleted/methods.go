@@ -39,7 +39,7 @@ func Table(d Domain) []method.Method {
 			Columns: "vmid entry reason type name node expires volumes"},
 		{At: "POST" + at + "/{vmid}", Tool: "pvesm trash restore <vmid>", Needs: modify, Do: method.Silent(d.restore), Keys: entry,
 			Text: "Restore a guest from the trash with its firewall and memberships, or a volume as an unused disk."},
-		{At: "DELETE" + at + "/{vmid}", Tool: "pvesm trash empty <vmid>", Text: "Delete a trash entry and its volumes for good.", Needs: modify, Do: d.empty, Keys: entry},
+		{At: "DELETE" + at + "/{vmid}", Tool: "pvesm trash empty <vmid>", Text: "Permanently delete a trash entry and its volumes.", Needs: modify, Do: d.empty, Keys: entry},
 	}...)
 }
 
@@ -98,15 +98,15 @@ func (d Domain) restore(ctx context.Context, c *method.Call) error {
 		return d.restoreVolumes(ctx, bin, e, c)
 	}
 	if _, moved, _ := bin.View.Locate(e.MovedTo); e.Reason == trash.Moved && moved {
-		return fmt.Errorf("guest %d is guest %d now: rename its file back, or renumber it", e.VMID, e.MovedTo)
+		return fmt.Errorf("guest %d was renamed to %d: rename its file back, or renumber it", e.VMID, e.MovedTo)
 	}
 	if kept, _ := bin.View.Exists(e.ConfigPath()); !kept {
-		return fmt.Errorf("trash entry %s has no configuration any more: take it from .history or from a backup", e.ID())
+		return fmt.Errorf("trash entry %s no longer has a configuration: restore it from .history or from a backup", e.ID())
 	}
 	err = unix.Renameat2(unix.AT_FDCWD, filepath.Join(tree, e.ConfigPath()), unix.AT_FDCWD, filepath.Join(tree, e.Path()), unix.RENAME_NOREPLACE)
 	switch {
 	case errors.Is(err, unix.EEXIST):
-		return fmt.Errorf("another guest has the VMID %d now: renumber or destroy it first", e.VMID)
+		return fmt.Errorf("the VMID %d is now used by another guest: renumber or destroy that guest first", e.VMID)
 	case err != nil:
 		return fmt.Errorf("move %s to %s: %w", e.ConfigPath(), e.Path(), err)
 	}
@@ -121,7 +121,7 @@ func (d Domain) restoreVolumes(ctx context.Context, bin trash.Bin, e trash.Entry
 	for _, volume := range e.Volumes {
 		at, err := d.Storages.Locate(volume)
 		if !exists || g.Node != e.Node && (err != nil || !at.Config.Shared()) {
-			c.Warnf("volume '%s' is out of the trash, but there is no guest %d on node %s to list it", volume, e.VMID, e.Node)
+			c.Warnf("volume '%s' was restored from the trash, but there is no guest %d on node %s to add it to", volume, e.VMID, e.Node)
 			continue
 		}
 		files := conf.Files{Tree: d.Storages.Tree, Node: g.Node, Kind: g.Kind}

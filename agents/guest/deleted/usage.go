@@ -62,7 +62,7 @@ func (u Usage) warning() string {
 	if u.Bytes <= warnBytes {
 		return ""
 	}
-	return fmt.Sprintf("the trash takes %.1f MiB of the %d MiB in /etc/pve; above %d MiB its oldest entries lose their configuration. Free space with 'pvesm trash empty'",
+	return fmt.Sprintf("the trash uses %.1f MiB of the %d MiB in /etc/pve; above %d MiB its oldest entries lose their configuration. Free space with 'pvesm trash empty'",
 		float64(u.Bytes)/(1<<20), layout.MaxTotal>>20, maxBytes>>20)
 }
 

@@ -90,7 +90,7 @@ func (s Standing) Report(r *reconcile.Report, alive bool) {
 		warn("its configuration was moved to " + s.File.Path())
 	case r.Content == nil && alive:
 		r.Content = []byte{}
-		warn("it runs without a configuration: put that back, or stop the guest")
+		warn("it runs without a configuration: restore the configuration file, or stop the guest")
 	}
 }
 

@@ -60,7 +60,7 @@ func (j Job) EndStray(ctx context.Context, what string, shutDown func(Job) error
 			return false, nil
 		}
 		if what == "shutdown" {
-			return true, fmt.Errorf("%s has no configuration: put that back, or use '%s stop'", j.Name(), guest.Tool(j.Kind))
+			return true, fmt.Errorf("%s has no configuration: restore the configuration file, or use '%s stop'", j.Name(), guest.Tool(j.Kind))
 		}
 	}
 	if err := j.OverruleShutdown(ctx); err != nil {

@@ -101,16 +101,16 @@ func audit() []method.Need { return method.On("/vms/{vmid}", "VM.Audit") }
 func (d Domain) reading() []method.Method {
 	return []method.Method{
 		{At: "GET /nodes/{node}/{kind}", Tool: "{tool} list", Text: "List the guests of a node.", Do: d.list, Below: "vmid", Keys: d.keys("list", nil)},
-		{At: "GET" + one, Text: "List what there is to ask about a guest.", Below: "subdir"},
-		{At: "GET" + one + "/status", Text: "List what there is to ask about the run state.", Below: "subdir"},
-		{At: "GET" + one + "/status/current", Text: "Show what a guest does, takes and gives.", Needs: audit(), Do: d.aboutRunning(current)},
-		{At: "GET" + one + "/rrddata", Text: "Show what a guest took.", Needs: audit(), Do: d.About(history), Keys: sample.RowKeys()},
-		{At: "GET" + one + "/rrd", Text: "Draw a graph of what a guest took.", Needs: audit(), Do: d.About(history), Keys: sample.GraphKeys()},
-		{At: "GET" + one + "/config", Tool: "{tool} config <vmid>", Text: "Show the configuration of a guest, with pending changes in effect.", Needs: audit(), Do: d.About(shown), Keys: schema.Keys{
-			"current":  schema.Truth().Says("Leave pending changes out."),
-			"snapshot": tasks.SnapshotName().Says("Show the configuration of a snapshot."),
+		{At: "GET" + one, Text: "List the API paths for a guest.", Below: "subdir"},
+		{At: "GET" + one + "/status", Text: "List the API paths for a guest's status and power actions.", Below: "subdir"},
+		{At: "GET" + one + "/status/current", Text: "Show a guest's status and its CPU, memory, disk and network usage.", Needs: audit(), Do: d.aboutRunning(current)},
+		{At: "GET" + one + "/rrddata", Text: "Show the history of a guest's CPU, memory, disk and network usage (RRD data).", Needs: audit(), Do: d.About(history), Keys: sample.RowKeys()},
+		{At: "GET" + one + "/rrd", Text: "Draw a graph of a guest's resource usage.", Needs: audit(), Do: d.About(history), Keys: sample.GraphKeys()},
+		{At: "GET" + one + "/config", Tool: "{tool} config <vmid>", Text: "Show the configuration of a guest. Pending changes are shown as if they were applied, unless current is set.", Needs: audit(), Do: d.About(shown), Keys: schema.Keys{
+			"current":  schema.Truth().Says("Show the values that are currently in effect, without pending changes."),
+			"snapshot": tasks.SnapshotName().Says("Show the configuration stored in this snapshot."),
 		}},
-		{At: "GET" + one + "/pending", Tool: "{tool} pending <vmid>", Text: "Show the configuration of a guest with what waits for a restart.", Needs: audit(), Do: d.About(pending)},
+		{At: "GET" + one + "/pending", Tool: "{tool} pending <vmid>", Text: "Show the configuration of a guest with both the current values and the pending changes that wait for a restart.", Needs: audit(), Do: d.About(pending)},
 	}
 }
 

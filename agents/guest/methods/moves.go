@@ -22,9 +22,9 @@ import (
 func (d Domain) moves() []method.Method {
 	needs := method.On("/vms/{vmid}", "VM.Migrate")
 	return []method.Method{
-		{At: "GET" + one + "/migrate", Text: "Show what stands against moving a guest.", Needs: needs, Do: d.About(conditions),
-			Keys: schema.Keys{"target": method.Node().Says("The node.")}},
-		{At: "POST" + one + "/migrate", Tool: "{tool} migrate <vmid> <target>", Text: "Move a guest to another node, with its disks that only this node has. The task is one of this node.",
+		{At: "GET" + one + "/migrate", Text: "Check whether a guest can be migrated, and list the obstacles.", Needs: needs, Do: d.About(conditions),
+			Keys: schema.Keys{"target": method.Node().Says("The target node to check.")}},
+		{At: "POST" + one + "/migrate", Tool: "{tool} migrate <vmid> <target>", Text: "Migrate a guest to another node, including its local disks. The task runs on the source node.",
 			Needs: needs, Do: d.Task("migrate", Unlocked, leave), Keys: d.taskKeys("migrate")},
 	}
 }

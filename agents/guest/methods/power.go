@@ -13,14 +13,14 @@ func (d Domain) power() []method.Method {
 	const status = one + "/status"
 	needs := method.On("/vms/{vmid}", "VM.PowerMgmt")
 	return []method.Method{
-		{At: "POST" + status + "/start", Tool: "{tool} start <vmid>", Text: "Start a guest and wait until it runs. One that was suspended to disk goes on.",
+		{At: "POST" + status + "/start", Tool: "{tool} start <vmid>", Text: "Start a guest and wait until it is running. A guest that was suspended to disk resumes from its saved state.",
 			Needs: needs, Do: d.Task("start", start), Keys: d.taskKeys("start")},
-		{At: "POST" + status + "/stop", Tool: "{tool} stop <vmid>", Text: "End a guest at once, as by pulling its plug.",
+		{At: "POST" + status + "/stop", Tool: "{tool} stop <vmid>", Text: "Stop a guest immediately, without a clean shutdown. This is like pulling the power plug.",
 			Needs: needs, Do: d.Task("stop", stop), Keys: d.taskKeys("stop")},
 		{At: "POST" + status + "/shutdown", Tool: "{tool} shutdown <vmid>",
-			Text:  "Ask a guest to shut down, and wait until it is off. After the timeout the task fails and the guest runs on, unless forceStop is set.",
+			Text:  "Shut down a guest cleanly and wait until it has stopped. If the timeout expires, the task fails and the guest keeps running, unless forceStop is set.",
 			Needs: needs, Do: d.Task("shutdown", shutdown), Keys: d.taskKeys("shutdown")},
-		{At: "POST" + status + "/reboot", Tool: "{tool} reboot <vmid>", Text: "Shut a guest down and start it again, with what waited for that.",
+		{At: "POST" + status + "/reboot", Tool: "{tool} reboot <vmid>", Text: "Reboot a guest: shut it down, apply its pending changes, and start it again.",
 			Needs: needs, Do: d.Task("reboot", Unlocked, Unpaused, Running), Keys: d.taskKeys("reboot")},
 	}
 }

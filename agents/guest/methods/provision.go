@@ -28,16 +28,16 @@ func (d Domain) provisioning() []method.Method {
 	// Where one tool says "disk resize", the other has no word for disks.
 	resizes := map[layout.Kind]string{layout.QEMU: "disk resize", layout.LXC: "resize"}[d.Kind]
 	return []method.Method{
-		{At: "DELETE" + one, Tool: "{tool} destroy <vmid>", Text: "Remove a stopped guest with its volumes.", Needs: allocate, Do: d.Task("destroy", Unlocked, removable),
+		{At: "DELETE" + one, Tool: "{tool} destroy <vmid>", Text: "Destroy a stopped guest and delete its volumes.", Needs: allocate, Do: d.Task("destroy", Unlocked, removable),
 			Keys: d.taskKeys("destroy")},
-		{At: "POST" + one + "/clone", Tool: "{tool} clone <vmid> <newid>", Text: "Make a new guest from a guest, a template or a snapshot. A template is cloned linked, unless told.",
+		{At: "POST" + one + "/clone", Tool: "{tool} clone <vmid> <newid>", Text: "Clone a guest, a template or a snapshot into a new guest. Cloning a template creates a linked clone, unless full is set.",
 			Needs: mayClone, Do: d.Task("clone", Unlocked, cloneable), Keys: d.taskKeys("clone")},
-		{At: "POST" + one + "/template", Tool: "{tool} template <vmid>", Text: "Make a guest a template.", Needs: allocate, Do: d.Task("template", Unlocked), Keys: d.taskKeys("template")},
-		{At: "PUT" + one + "/resize", Tool: "{tool} " + resizes + " <vmid> <disk> <size>", Text: "Grow a disk.", Needs: method.On("/vms/{vmid}", "VM.Config.Disk"),
+		{At: "POST" + one + "/template", Tool: "{tool} template <vmid>", Text: "Convert a guest to a template.", Needs: allocate, Do: d.Task("template", Unlocked), Keys: d.taskKeys("template")},
+		{At: "PUT" + one + "/resize", Tool: "{tool} " + resizes + " <vmid> <disk> <size>", Text: "Increase the size of a disk.", Needs: method.On("/vms/{vmid}", "VM.Config.Disk"),
 			Do: d.Task("resize", Unlocked, resizable), Keys: tasks.ResizeKeys(d.Kind)},
 		d.renumbering(),
-		{At: "GET" + one + "/feature", Text: "Show whether the disks of a guest can have a snapshot, a clone or a copy.", Needs: audit(), Do: d.About(feature), Keys: schema.Keys{
-			"feature":  schema.Choice("snapshot", "clone", "copy").Must().Says("What they shall have."),
+		{At: "GET" + one + "/feature", Text: "Check whether a guest's disks support snapshots, linked clones or full copies.", Needs: audit(), Do: d.About(feature), Keys: schema.Keys{
+			"feature":  schema.Choice("snapshot", "clone", "copy").Must().Says("The feature to check for."),
 			"snapname": tasks.SnapshotName(),
 		}},
 	}

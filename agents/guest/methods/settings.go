@@ -33,7 +33,7 @@ func Changers(kind layout.Kind) []method.Need { return method.OneOn("/vms/{vmid}
 // settings are the methods that change configurations.
 func (d Domain) settings() []method.Method {
 	return []method.Method{
-		{At: "PUT" + one + "/config", Tool: "{tool} set <vmid>", Text: "Change the configuration of a guest. The options are the settings of its file.",
+		{At: "PUT" + one + "/config", Tool: "{tool} set <vmid>", Text: "Change the configuration of a guest. The parameters are the keys of its configuration file.",
 			Needs: Changers(d.Kind), Do: d.About(Set), TakesEmpty: true, Keys: d.taskKeys("config")},
 	}
 }

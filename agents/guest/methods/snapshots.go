@@ -19,16 +19,16 @@ func (d Domain) snapshots() []method.Method {
 	change := method.On("/vms/{vmid}", "VM.Snapshot")
 	back := method.OneOn("/vms/{vmid}", "VM.Snapshot", "VM.Snapshot.Rollback")
 	return []method.Method{
-		{At: "GET" + one + "/snapshot", Tool: "{tool} listsnapshot <vmid>", Text: "Show the tree of snapshots.", Needs: audit(), Below: "name", Do: d.About(listSnapshots)},
-		{At: "POST" + one + "/snapshot", Tool: "{tool} snapshot <vmid> <snapname>", Text: "Make a snapshot of a guest.", Needs: change, Do: d.Task("snapshot", Unlocked, reserved),
+		{At: "GET" + one + "/snapshot", Tool: "{tool} listsnapshot <vmid>", Text: "List the snapshots of a guest as a tree.", Needs: audit(), Below: "name", Do: d.About(listSnapshots)},
+		{At: "POST" + one + "/snapshot", Tool: "{tool} snapshot <vmid> <snapname>", Text: "Create a snapshot of a guest.", Needs: change, Do: d.Task("snapshot", Unlocked, reserved),
 			Keys: d.taskKeys("snapshot")},
-		{At: "GET" + named, Text: "List what there is to ask about a snapshot.", Below: "cmd"},
-		{At: "DELETE" + named, Tool: "{tool} delsnapshot <vmid> <snapname>", Text: "Remove a snapshot.", Needs: change, Do: d.Task("delsnapshot", Unlocked),
+		{At: "GET" + named, Text: "List the API paths for a snapshot.", Below: "cmd"},
+		{At: "DELETE" + named, Tool: "{tool} delsnapshot <vmid> <snapname>", Text: "Delete a snapshot.", Needs: change, Do: d.Task("delsnapshot", Unlocked),
 			Keys: d.taskKeys("delsnapshot")},
 		{At: "GET" + named + "/config", Text: "Show the configuration of a snapshot.", Needs: method.OneOn("/vms/{vmid}", "VM.Snapshot", "VM.Snapshot.Rollback", "VM.Audit"), Do: d.About(snapshotConfig)},
 		{At: "PUT" + named + "/config", Text: "Change the description of a snapshot.", Needs: change, Do: d.About(describe),
-			Keys: schema.Keys{"description": schema.Text().Says("A comment.")}},
-		{At: "POST" + named + "/rollback", Tool: "{tool} rollback <vmid> <snapname>", Text: "Return a guest to a snapshot. With saved memory it runs again, else it is stopped.",
+			Keys: schema.Keys{"description": schema.Text().Says("A description of the snapshot.")}},
+		{At: "POST" + named + "/rollback", Tool: "{tool} rollback <vmid> <snapname>", Text: "Roll back a guest to a snapshot. If the snapshot includes the memory state, the guest is running afterwards; otherwise it is stopped, unless start is set.",
 			Needs: back, Do: d.Task("rollback", Unlocked, mayStart, authorizeRollback), Keys: d.taskKeys("rollback")},
 	}
 }

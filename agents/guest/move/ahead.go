@@ -59,7 +59,7 @@ func (m *Move) sendSnapshots(ctx context.Context, c Cargo) error {
 	if err := m.Catalog.Snapshot(ctx, c.Volume, aheadState); err != nil {
 		return err
 	}
-	m.Log.Printf("sending '%s' ahead while %s runs", c.Volume, m.name())
+	m.Log.Printf("pre-copying '%s' while %s is running", c.Volume, m.name())
 	return m.copy(ctx, c, aheadState)
 }
 

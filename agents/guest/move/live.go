@@ -45,7 +45,7 @@ func (m *Move) Join(ctx context.Context, ask string) (*tunnel.Conn, error) {
 // off are the arrivals of a kind of guest that does not move as it runs.
 type off struct{}
 
-var errOff = errors.New("guests of this kind do not move as they run")
+var errOff = errors.New("this guest type does not support live migration")
 
 func (off) Start(context.Context, job.Job, Request) error             { return errOff }
 func (off) Join(context.Context, job.Job, *tunnel.Conn, string) error { return errOff }

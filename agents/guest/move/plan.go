@@ -209,14 +209,14 @@ func Mapping(parameter, list string) (func(string) string, error) {
 		case pair:
 			pairs[from] = other
 		case to != "":
-			return nil, fmt.Errorf("%s: more than one name for all others", parameter)
+			return nil, fmt.Errorf("%s: only one default target (a name without a source) is allowed", parameter)
 		default:
 			to = item
 		}
 	}
 	if to == Same {
 		if to = ""; len(pairs) > 0 {
-			return nil, fmt.Errorf("%s: 1 stands alone", parameter)
+			return nil, fmt.Errorf("%s: 1 cannot be combined with other mappings", parameter)
 		}
 	}
 	return func(from string) string { return cmp.Or(pairs[from], to, from) }, nil
@@ -248,7 +248,7 @@ func (j transfer) speeds(p *Plan) error {
 	if text := j.Text("bwlimit"); text != "" {
 		n, err := strconv.ParseFloat(text, 64)
 		if err != nil || n < 0 {
-			return fmt.Errorf("bwlimit: '%s' is no number of KiB/s", text)
+			return fmt.Errorf("bwlimit: '%s' is not a number of KiB/s", text)
 		}
 		ask.Override = &n
 	}

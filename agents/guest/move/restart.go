@@ -42,7 +42,7 @@ func (m *Move) awaitStart(ctx context.Context) {
 		select {
 		case <-time.After(lookPoll):
 		case <-ctx.Done():
-			m.Log.Warnf("node '%s' has not reported that %s runs", m.Target, m.name())
+			m.Log.Warnf("node '%s' has not reported that %s is running", m.Target, m.name())
 			return
 		}
 	}

@@ -67,7 +67,7 @@ func (j transfer) migrate(ctx context.Context) error {
 			return err
 		}
 		if c.Digest != p.Config.Digest {
-			return errors.New("configuration was changed meanwhile")
+			return errors.New("the configuration was changed during the migration")
 		}
 		c.Main.Set("lock", guest.LockMigrate)
 		return nil
@@ -280,7 +280,7 @@ func (m *Move) await(ctx context.Context, limit time.Duration) {
 			m.Log.Printf("node '%s': %s", m.Target, err)
 		}
 	case <-time.After(limit):
-		m.Log.Printf("node '%s' is still busy with it", m.Target)
+		m.Log.Printf("node '%s' is still working on the migration", m.Target)
 	case <-ctx.Done():
 	}
 }

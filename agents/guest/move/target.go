@@ -84,7 +84,7 @@ func (j transfer) take(ctx context.Context) error {
 func (j transfer) session(ctx context.Context) (*session, error) {
 	s := &session{transfer: j, source: j.Text("source")}
 	if !layout.IsName(s.source) || s.source == j.Node {
-		return nil, fmt.Errorf("source: '%s' is no other node", s.source)
+		return nil, fmt.Errorf("source: '%s' is not another node of the cluster", s.source)
 	}
 	node, c, err := j.where(ctx)
 	switch {
@@ -127,7 +127,7 @@ func (s *session) serve(ctx context.Context, c *tunnel.Conn) {
 		err = c.SetReadDeadline(time.Time{})
 	}
 	if err != nil {
-		s.Log.Printf("no request: %s", err)
+		s.Log.Printf("no request received: %s", err)
 		return
 	}
 	switch q.Ask {
@@ -164,7 +164,7 @@ func (s *session) hold(ctx context.Context, c *tunnel.Conn) {
 	}
 	close(s.held)
 	if err := c.Hold(ctx); err != nil {
-		s.Log.Printf("node '%s' has let go", s.source)
+		s.Log.Printf("node '%s' has closed the connection", s.source)
 	}
 	s.cancel()
 }
@@ -199,7 +199,7 @@ func (s *session) work(ctx context.Context, c *tunnel.Conn, q Request) (answer, 
 		}
 		return answer{}, s.discard(ctx)
 	}
-	return answer{}, fmt.Errorf("'%s' is nothing that this node does", q.Ask)
+	return answer{}, fmt.Errorf("unknown migration command '%s'", q.Ask)
 }
 
 // settle brings this node to what became of the guest: it is here and unlocked, or
@@ -224,12 +224,12 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 		}
 		if !told {
 			told = true
-			j.Log.Printf("waiting for what node '%s' does with %s", node, j.name())
+			j.Log.Printf("waiting for node '%s' to finish or abort the migration of %s", node, j.name())
 		}
 		select {
 		case <-time.After(settlePoll):
 		case <-ctx.Done():
-			return false, fmt.Errorf("it is not known whether %s comes; what was made for it is kept: %w", j.name(), ctx.Err())
+			return false, fmt.Errorf("it is not known whether the migration of %s will complete; the volumes created for it are kept: %w", j.name(), ctx.Err())
 		}
 	}
 }

@@ -90,7 +90,7 @@ func (b *Boot) Run(ctx context.Context, wake func(vmid uint32) error) {
 		if ctx.Err() != nil {
 			return
 		}
-		b.Log.Warn("guests of the boot not started yet", "err", err)
+		b.Log.Warn("some onboot guests have not been started yet", "err", err)
 		select {
 		case <-time.After(bootRetry):
 		case <-ctx.Done():
@@ -274,6 +274,6 @@ func (b *Boot) Asks(vmid uint32) (State, error) {
 	case Unsaid:
 		return Unsaid, nil
 	default:
-		return Unsaid, fmt.Errorf("%s/%d:1: %q is none of running, stopped, paused", layout.PowerDir, vmid, s)
+		return Unsaid, fmt.Errorf("%s/%d:1: %q is not one of running, stopped, paused", layout.PowerDir, vmid, s)
 	}
 }

@@ -320,6 +320,6 @@ func (p *planner) planRun() {
 		p.do(DoKill, "its state was not loaded")
 	}
 	if p.Steady = len(p.Steps) == 0; p.Steady && p.Phase == PhaseIOError {
-		p.wait("an I/O error, as of a full storage, has stopped the guest; resume it, or write power, when that is mended")
+		p.wait("an I/O error, such as a full storage, has paused the guest; fix the cause, then resume the guest or save its power file")
 	}
 }

@@ -95,7 +95,7 @@ func TestPlan(t *testing.T) {
 		{"state never loaded", goal(Running), Status{Phase: PhaseIncoming}, "kill: its state was not loaded"},
 		{"I/O error", goal(Running), Status{Phase: PhaseIOError}, "record I/O error"},
 		{"I/O error, recorded", goal(Running), Status{Phase: PhaseIOError, ErrorMark: "m"},
-			"pending power: an I/O error, as of a full storage, has stopped the guest; resume it, or write power, when that is mended | steady"},
+			"pending power: an I/O error, such as a full storage, has paused the guest; fix the cause, then resume the guest or save its power file | steady"},
 		{"I/O error, written since", goal(Running, written), Status{Phase: PhaseIOError, ErrorMark: "m"}, "retry what failed"},
 
 		{"stop", goal(Stopped), Status{Phase: PhaseRunning}, "shut down"},

@@ -44,7 +44,7 @@ func (j Judge) system(key string, after *guest.Section) error {
 		return err
 	}
 	if !found || source.Kind != j.Kind || !source.Main.Bool(j.Kind, "template") || source.Main.SourceKey(j.Kind) != "" {
-		return fmt.Errorf("%s: %d is not a complete template of this kind of guest", key, vmid)
+		return fmt.Errorf("%s: %d is not a complete template of this guest type", key, vmid)
 	}
 	return j.Clone(source.Main, options["storage"])
 }

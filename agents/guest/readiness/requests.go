@@ -67,7 +67,7 @@ func checkSizes(c *guest.Config, files Files, f *Findings) {
 		case m.Size < known.Bytes:
 			reason = fmt.Sprintf("size=%s changes nothing: the volume has %s, and volumes cannot shrink", asked, has)
 		default:
-			reason = fmt.Sprintf("size=%s came with the volume, which has %s; correct it, or run '%s resize %d %s %[1]s'", asked, has, book.Tool(c.Kind), c.VMID, v.Key)
+			reason = fmt.Sprintf("size=%s does not match the attached volume, which has %s; correct it, or run '%s resize %d %s %[1]s'", asked, has, book.Tool(c.Kind), c.VMID, v.Key)
 		}
 		f.pending = append(f.pending, reconcile.Pending{Key: edit.Size, Reason: v.Key + ": " + reason})
 	}

@@ -81,7 +81,7 @@ func plain(kind layout.Kind, forms []string) []string {
 func (s *session) imported(ctx context.Context) (reply, error) {
 	in := s.intake
 	if in == nil {
-		return reply{}, errors.New("no volume is on its way")
+		return reply{}, errors.New("no volume transfer is in progress")
 	}
 	select {
 	case <-in.done:
@@ -151,12 +151,12 @@ func readDrive(options map[string]any) (v config.Volume, bytes int64, err error)
 	}
 	bytes, ok := schema.ParseSize(values["size"])
 	if !ok || bytes <= 0 {
-		return v, 0, fmt.Errorf("'%s' is no size", values["size"])
+		return v, 0, fmt.Errorf("'%s' is not a valid size", values["size"])
 	}
 	values["size"] = schema.FormatSize(bytes)
 	values["file"] = "none"
 	if !config.IsVolume(layout.QEMU, key) {
-		return v, 0, fmt.Errorf("'%s' is no drive", key)
+		return v, 0, fmt.Errorf("'%s' is not a valid drive key", key)
 	}
 	v, err = config.ParseVolume(layout.QEMU, key, config.Keys(layout.QEMU)[key].Format.Keys.Print(values))
 	return v, bytes, err
@@ -191,7 +191,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 	told.Main.Set("lock", guest.LockCreate)
 	err := s.Edit(ctx, s.VMID, func(now *config.Config) error {
 		if now.Main.Get("lock") != guest.LockCreate {
-			return errors.New("somebody else has taken the guest")
+			return errors.New("another task has taken over the guest")
 		}
 		now.Main, now.Special = told.Main, told.Special
 		return nil
@@ -220,7 +220,7 @@ func strip(c *config.Config) {
 // start starts a QEMU that waits for the state of the guest.
 func (s *session) start(ctx context.Context, c command) (reply, error) {
 	if s.config == nil || c.Start == nil {
-		return reply{}, errors.New("it has no configuration yet")
+		return reply{}, errors.New("the incoming guest has no configuration yet")
 	}
 	if err := c.Start.check(); err != nil {
 		return reply{}, err

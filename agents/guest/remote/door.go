@@ -45,14 +45,14 @@ type Door struct {
 func (p Door) Methods() []method.Method {
 	one := pathOf(p.Kind)
 	return method.Table(methods.Names(), []method.Method{
-		{At: "POST" + one + "/mtunnel", Text: "Begin to take a guest from another cluster.", Do: p.openTunnel, LocalOnly: true,
+		{At: "POST" + one + "/mtunnel", Text: "Open a tunnel for receiving a guest that migrates from another cluster.", Do: p.openTunnel, LocalOnly: true,
 			Needs: append(method.On("/vms/{vmid}", "VM.Allocate"), method.On("/", "Sys.Incoming")...), Keys: schema.Keys{
-				"storages": schema.Named("pve-storage-id-list").Says("Storages that the guest may use."),
-				"bridges":  schema.Named("pve-bridge-id-list").Says("Bridges that the guest may use."),
+				"storages": schema.Named("pve-storage-id-list").Says("The target storages that the incoming guest may use."),
+				"bridges":  schema.Named("pve-bridge-id-list").Says("The target bridges that the incoming guest may use."),
 			}},
-		{At: "GET" + one + "/mtunnelwebsocket", Text: "Connect to a guest that is being taken.", Upgrade: p.joinTunnel, LocalOnly: true, Keys: schema.Keys{
-			"socket": schema.Text().Must().Says("The socket."),
-			"ticket": schema.Text().Must().Says("The ticket for it."),
+		{At: "GET" + one + "/mtunnelwebsocket", Text: "Open a WebSocket connection to the tunnel of an incoming remote migration.", Upgrade: p.joinTunnel, LocalOnly: true, Keys: schema.Keys{
+			"socket": schema.Text().Must().Says("Path of the tunnel's Unix socket."),
+			"ticket": schema.Text().Must().Says("The ticket that grants access to the socket."),
 		}},
 	}...)
 }

@@ -21,7 +21,7 @@ func pathOf(kind layout.Kind) string { return " /nodes/{node}/" + string(kind) +
 func Method(d guests.Domain) method.Method {
 	return method.Method{
 		At: "POST" + pathOf(d.Kind) + "/remote_migrate", Tool: guest.Tool(d.Kind) + " remote-migrate <vmid> <target-vmid> <target-endpoint>",
-		Text:   "Move a " + guest.Noun(d.Kind) + " to another cluster through its API. Unless it is to be deleted, it stays here, stopped and locked.",
+		Text:   "Migrate a " + guest.Noun(d.Kind) + " to another cluster through that cluster's API. Unless delete is set, the source guest stays on this cluster, stopped and locked.",
 		OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Migrate"), Do: d.About(sendAway), Keys: tasks.RemoteMigrateKeys(d.Kind),
 	}
 }

@@ -129,7 +129,7 @@ func (s *sending) volumes() error {
 			if s.p.online {
 				return fmt.Errorf("can't migrate running VM with a CD in its drive (%s)", v.Key)
 			}
-			s.Log.Warnf("%s: the CD '%s' stays here", v.Key, v.Volume)
+			s.Log.Warnf("%s: the CD '%s' is not migrated", v.Key, v.Volume)
 			v.Volume = "none"
 			s.p.config.Main.Set(v.Key, v.String())
 			continue
@@ -193,7 +193,7 @@ func (s *sending) nets() error {
 func (s *sending) endpoint(ctx context.Context) (schema.Values, error) {
 	name := filepath.Clean("/" + s.Text(KeyEndpoint))
 	if !strings.HasPrefix(name, "/priv/") {
-		return nil, fmt.Errorf("%s: '%s' is no file below priv/", KeyEndpoint, s.Text(KeyEndpoint))
+		return nil, fmt.Errorf("%s: '%s' is not a file below priv/", KeyEndpoint, s.Text(KeyEndpoint))
 	}
 	text, err := s.Read(ctx, name)
 	if err == nil { // nobody needs it again, and whoever wrote it may be gone

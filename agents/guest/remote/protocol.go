@@ -163,7 +163,7 @@ func (n *number) UnmarshalJSON(text []byte) error {
 	default:
 		f, err := strconv.ParseFloat(s, 64)
 		if err != nil {
-			return fmt.Errorf("'%s' is no number", s)
+			return fmt.Errorf("'%s' is not a number", s)
 		}
 		*n = number(f)
 	}

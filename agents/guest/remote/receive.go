@@ -95,7 +95,7 @@ func accept(ctx context.Context, l net.Listener, limit time.Duration) (net.Conn,
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	c, err := l.Accept()
 	if err != nil && ctx.Err() != nil {
-		err = errors.New("nobody has connected")
+		err = errors.New("the source cluster did not connect")
 	}
 	return c, err
 }
@@ -138,7 +138,7 @@ func (s *session) serve(ctx context.Context, conn net.Conn) error {
 		}
 		if err != nil {
 			if refused++; refused > maxRefused {
-				return errors.New("the other cluster asks for what cannot be done, over and over")
+				return errors.New("the source cluster has sent too many failing commands")
 			}
 			s.Log.Printf("%.20s: %.1000s", c.Cmd, err)
 			r = reply{Message: err.Error()}
@@ -156,11 +156,11 @@ func (s *session) answer(ctx context.Context, c command) (reply, error) {
 	case s.ended:
 		return reply{}, errors.New("the tunnel is closed")
 	case s.intake != nil && !slices.Contains([]string{cmdTicket, cmdImported, cmdQuit}, c.Cmd):
-		return reply{}, errors.New("a volume is on its way")
+		return reply{}, errors.New("a volume transfer is still in progress")
 	case s.verbs.Live == nil && s.arrived && c.Cmd == cmdStart:
 		return reply{}, s.Guest.Start(ctx, s.VMID)
 	case s.verbs.Live == nil && slices.Contains([]string{cmdDisk, cmdStart, cmdCloseDisk, cmdResume, cmdTrim}, c.Cmd):
-		return reply{}, fmt.Errorf("a %s does not move as it runs", guest.Noun(s.Kind))
+		return reply{}, fmt.Errorf("a %s does not support live migration", guest.Noun(s.Kind))
 	case s.arrived && !slices.Contains([]string{cmdVersion, cmdTrim, cmdStop, cmdUnlock, cmdQuit}, c.Cmd):
 		return reply{}, fmt.Errorf("the %s is here already", guest.Noun(s.Kind))
 	}
@@ -230,7 +230,7 @@ func (s *session) may(parameter, name string) error {
 }
 
 // errUnsure ends the connection without an answer.
-var errUnsure = errors.New("it is not known whether the guest is noted as this cluster's")
+var errUnsure = errors.New("it is not known whether the guest was registered in this cluster")
 
 // own notes that the guest is this cluster's. What could not be noted may be noted all the
 // same, and then the guest goes on here: so the other cluster must not hear a no, after

@@ -124,7 +124,7 @@ func atOnce(most int, do func(context.Context, job.Job) error) func(context.Cont
 			defer func() { <-places }()
 			return do(ctx, j)
 		default:
-			return fmt.Errorf("%d guests come from other clusters already: try again later", most)
+			return fmt.Errorf("%d incoming remote migrations are already running: try again later", most)
 		}
 	}
 }

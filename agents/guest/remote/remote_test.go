@@ -27,8 +27,8 @@ func TestDrivesOfProxmoxVE(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"interface":"scsi","index":1,"size":34359738368,"discard":"on","file":"x:y","format":"raw"}`: "scsi1: none,discard=on,size=32G 34359738368",
 		`{"interface":"efidisk","index":"0","size":"528K","efitype":"4m"}`:                             "efidisk0: none,efitype=4m,size=528K 540672",
-		`{"interface":"net","index":0,"size":1}`:                                                       "'net0' is no drive",
-		`{"interface":"scsi","index":0}`:                                                               "'' is no size",
+		`{"interface":"net","index":0,"size":1}`:                                                       "'net0' is not a valid drive key",
+		`{"interface":"scsi","index":0}`:                                                               "'' is not a valid size",
 		`{"interface":"scsi","index":0,"size":1048576,"nonsense":1}`:                                   "nonsense",
 	} {
 		var options map[string]any

@@ -76,7 +76,7 @@ func (v Verbs) send(ctx context.Context, j job.Job) error {
 	defer s.line.close()
 	go func() {
 		<-s.line.gone
-		cancel(errors.New("the other cluster has hung up"))
+		cancel(errors.New("the target cluster has closed the connection"))
 	}()
 	err = s.lock(ctx)
 	if err == nil {
@@ -126,7 +126,7 @@ func (s *sending) connect(ctx context.Context) error {
 	s.line = newAsker(conn)
 	r, err := s.line.ask(ctx, command{Cmd: cmdVersion})
 	if err == nil && (version < r.API-r.Age || version > r.API) {
-		err = fmt.Errorf("remote tunnel endpoint has version %d, this one %d", r.API, version)
+		err = fmt.Errorf("the remote tunnel endpoint has version %d, but this node has %d", r.API, version)
 	}
 	if err == nil {
 		s.sparse, err = r.Sparse, s.speed(ctx)
@@ -265,14 +265,14 @@ func (v Verbs) repairSend(ctx context.Context, j job.Job) error {
 	case leaving:
 		return v.stay(ctx, j)
 	case handed:
-		j.Log.Warnf("it is not known whether %s is in the other cluster now: look there. Here it is stopped and locked; '%s unlock %d' frees it", j.Name(), guest.Tool(j.Kind), j.VMID)
+		j.Log.Warnf("it is not known whether %s has arrived in the target cluster: check there. On this cluster it is stopped and locked; run '%s unlock %d' to unlock it", j.Name(), guest.Tool(j.Kind), j.VMID)
 		return j.Guest.Stop(ctx, j.VMID, j.Log.Printf)
 	case there:
 		if err := j.Guest.Stop(ctx, j.VMID, j.Log.Printf); err != nil {
 			return err
 		}
 		if !j.Truth("delete") {
-			j.Log.Printf("%s is kept here, stopped and locked; '%s unlock %d' frees it", j.Name(), guest.Tool(j.Kind), j.VMID)
+			j.Log.Printf("%s is kept on this cluster, stopped and locked; run '%s unlock %d' to unlock it", j.Name(), guest.Tool(j.Kind), j.VMID)
 			return nil
 		}
 		j.Params["skiplock"] = "1"

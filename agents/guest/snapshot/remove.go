@@ -85,7 +85,7 @@ func (s *Snapshots) removeData(ctx context.Context, vmid uint32, name string, sn
 			if !how.force {
 				return err
 			}
-			s.Warn("%s: its snapshot is left: %s", key, err)
+			s.Warn("%s: the volume's snapshot could not be deleted: %s", key, err)
 		}
 		if how.force {
 			return nil

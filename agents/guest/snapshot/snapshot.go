@@ -238,7 +238,7 @@ func noFeature(err error) error {
 func (s *Snapshots) forget(c *guest.Config, name string) {
 	for other, snap := range c.Snapshots {
 		if snap.Get("parent") == name {
-			s.Warn("snapshot '%s' no longer names its parent: that is made anew", other)
+			s.Warn("snapshot '%s' has lost the reference to its parent: setting it again", other)
 			snap.Delete("parent")
 		}
 	}
@@ -289,10 +289,10 @@ func (s *Snapshots) Create(ctx context.Context, vmid uint32, name string, memory
 	if err == nil {
 		return s.Commit(ctx, vmid, name)
 	}
-	s.Warn("snapshot failed, removing what was made: %s", err)
+	s.Warn("snapshot failed, removing the partial snapshot: %s", err)
 	// A cancelled creation must still be cleaned up.
 	if e := s.remove(context.WithoutCancel(ctx), vmid, name, removal{force: true, only: done}); e != nil {
-		s.Warn("what was made could not be removed: %s", e)
+		s.Warn("the partial snapshot could not be removed: %s", e)
 	}
 	return &UndoneError{err}
 }

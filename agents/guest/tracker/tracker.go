@@ -213,7 +213,7 @@ func (t Tracker) listUnused(ctx context.Context, c *config.Config, r *inventory.
 			err = guest.AddUnused(c.Main, volume)
 		}
 		if err != nil {
-			return fmt.Errorf("volume '%s' has left the file: %w", volume, err)
+			return fmt.Errorf("volume '%s' was removed from the configuration: %w", volume, err)
 		}
 		if !keep && !named {
 			r.Drop(volume)

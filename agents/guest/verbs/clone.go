@@ -280,7 +280,7 @@ func (k *cloning) disk(ctx context.Context, v *config.Volume) (*Copy, error) {
 		made, err := k.CloneVolume(ctx, v.Volume, k.newID, k.Text("snapname"))
 		if err == nil && k.Kind == layout.LXC {
 			if format, e := k.Catalog.Format(made); e != nil || format == "qcow2" {
-				err = fmt.Errorf("a container cannot stand on '%s': copy it with --full", v.Volume)
+				err = fmt.Errorf("a container cannot be a linked clone of '%s': create a full clone with --full", v.Volume)
 			}
 		}
 		v.Volume = made

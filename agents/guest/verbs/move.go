@@ -58,7 +58,7 @@ func (j Work) relocate(ctx context.Context) error {
 		return errors.New("you can't move an unused disk to another storage")
 	}
 	if j.Catalog.CheckDrive(config.Volume{Volume: v.Volume}) != nil { // a move may delete its source
-		return fmt.Errorf("can't move '%s': it is no disk image", v.Volume)
+		return fmt.Errorf("can't move '%s': it is not a disk image", v.Volume)
 	}
 	if err := j.free(ctx, v); err != nil {
 		return err
@@ -126,7 +126,7 @@ func (j Work) moveTo(ctx context.Context, v config.Volume, made string, bytes in
 		return err
 	}
 	if open && j.Mirror == nil {
-		return fmt.Errorf("%s is running: its disks can be moved while it is off", j.Name())
+		return fmt.Errorf("%s is running: stop it before moving its disks", j.Name())
 	}
 	if open {
 		if err := j.Mirror.Fill(ctx, v.Key, made); err != nil {

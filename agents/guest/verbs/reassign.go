@@ -58,9 +58,9 @@ func (j Work) reassign(ctx context.Context) error {
 	case c.Main.Bool(j.Kind, "template") || to.Main.Bool(j.Kind, "template"):
 		return errors.New("can't move disks from or to template VMs")
 	case v.Key == "rootfs":
-		return errors.New("cannot move the root of a container to another one")
+		return errors.New("cannot move the root file system of a container to another container")
 	case j.Kind == layout.LXC && v.Bus == "unused" && !strings.HasPrefix(key, "unused"):
-		return errors.New("an unused volume has no path to be mounted at: move it to an unused key")
+		return errors.New("an unused volume has no mount path: move it to an unused key, such as unused0")
 	case open:
 		return fmt.Errorf("cannot move disk to another %s while the source %[1]s is running - detach first", noun)
 	case to.Main.Has(key):

@@ -100,7 +100,7 @@ func (j Work) checkVacant(ctx context.Context, newID uint32) error {
 	bin := trash.Dir(ctx, j.Tree)
 	other, taken, err := j.Find(ctx, newID)
 	if err != nil || taken || bin.Runs(newID) {
-		return errors.Join(err, onlyIf(taken, other.Path()+" exists"), onlyIf(!taken && err == nil, fmt.Sprintf("a deleted guest %d still runs", newID)))
+		return errors.Join(err, onlyIf(taken, other.Path()+" exists"), onlyIf(!taken && err == nil, fmt.Sprintf("a deleted guest with the VMID %d is still running", newID)))
 	}
 	ours, e1 := bin.View.Text(layout.FirewallPath(j.VMID))
 	theirs, e2 := bin.View.Text(layout.FirewallPath(newID))
@@ -153,7 +153,7 @@ func (j Work) completeRenumber(ctx context.Context) error {
 	if err == nil {
 		err = j.Patiently(ctx, func() error { return bin.ForgetLeftBehind(j.VMID) })
 	} else {
-		err = fmt.Errorf("%w; the guest is %s now, and renumbering that without a new VMID does the rest", err, j.Name())
+		err = fmt.Errorf("%w; the guest is %s now: renumber it again without a new VMID to finish", err, j.Name())
 	}
 	return errors.Join(err, j.unlockRenumber(ctx))
 }

@@ -152,7 +152,7 @@ func (j Work) CloneInPlace(ctx context.Context, file *config.Config) (*config.Se
 		return nil, err
 	}
 	if file.Main.Has("unprivileged") && file.Main.Bool(j.Kind, "unprivileged") != source.Main.Bool(j.Kind, "unprivileged") {
-		return nil, fmt.Errorf("unprivileged differs from template %d, whose files would have the wrong owners", source.VMID)
+		return nil, fmt.Errorf("the setting unprivileged differs from template %d, so its files would have the wrong owners", source.VMID)
 	}
 	j.Log.Printf("cloning template %d", source.VMID)
 	j.Params["newid"] = fmt.Sprint(j.VMID)
@@ -229,7 +229,7 @@ func (k cloning) cloneForFile(ctx context.Context, v *config.Volume, file *confi
 		w, err := job.ParseWish(k.Kind, v.Key, file.Get(v.Key))
 		id, size, isNew := config.NewVolume(w.Volume.Volume)
 		if err != nil || !isNew || w.From != "" {
-			return errors.New("the template has a disk under this key; remove the line, or ask for STORAGE:SIZE")
+			return errors.New("the template has a disk under this key; remove the line, or request a new disk with STORAGE:SIZE")
 		}
 		to, format, gib = id, w.Options["format"], size
 	}

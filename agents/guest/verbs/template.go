@@ -76,7 +76,7 @@ func (j Work) toTemplate(ctx context.Context) error {
 			continue
 		}
 		if can, _ := j.Catalog.Can("template", v.Volume, ""); !can { // it was found above
-			j.Log.Printf("%s: '%s' stays as it is: its storage has full clones only", v.Key, v.Volume)
+			j.Log.Printf("%s: '%s' is not converted to a base image: its storage only supports full clones", v.Key, v.Volume)
 			continue
 		}
 		if v.Volume, err = j.base(ctx, v.Volume); err != nil {

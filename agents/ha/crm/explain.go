@@ -111,7 +111,7 @@ func (r *round) against(p position, node string) string {
 	}
 	// No rule speaks.
 	if scores := r.usage.Scores(p.sid); scores[node] > scores[p.chosen] {
-		return "it is more loaded"
+		return "it has a higher load"
 	}
 	return "nothing asks for it"
 }

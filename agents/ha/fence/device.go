@@ -96,7 +96,7 @@ func (d *Device) open() error {
 	// Drivers that cannot change their time-out keep their own.
 	_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETTIMEOUT, deviceSeconds)
 	if d.file, d.forever = f, forever; forever {
-		d.log.Warn("the watchdog cannot be switched off (nowayout): from now on it is kept quiet always", "device", d.path)
+		d.log.Warn("the watchdog cannot be switched off (nowayout): it will be updated permanently from now on", "device", d.path)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (d *Device) Close() error {
 		if e := d.Keeper.begin(f); e != nil {
 			d.log.Warn("the watchdog cannot be switched off (nowayout): start pveagent again before it resets the node", "device", d.path, "seconds", seconds, "err", e)
 		} else {
-			d.log.Warn("the watchdog cannot be switched off (nowayout): a process of its own keeps it quiet", "device", d.path)
+			d.log.Warn("the watchdog cannot be switched off (nowayout): a separate process keeps updating it", "device", d.path)
 		}
 		return errors.Join(err, f.Close())
 	}
@@ -172,7 +172,7 @@ func (s *Substitute) Write(message []byte) (int, error) {
 			close(s.over)
 		})
 	case !s.timer.Stop():
-		return 0, fmt.Errorf("the substitute of the watchdog has bitten")
+		return 0, fmt.Errorf("the software substitute for the watchdog has expired")
 	case over:
 		s.timer = nil
 	default:

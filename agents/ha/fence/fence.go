@@ -107,7 +107,7 @@ func (m *Mux) serve(conn net.Conn) {
 		}
 		m.mu.Unlock()
 		if err != nil {
-			m.log.Error("watchdog client is gone without ending in order")
+			m.log.Error("watchdog client disconnected without closing the watchdog")
 			return
 		}
 	}

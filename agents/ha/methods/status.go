@@ -232,7 +232,7 @@ func faults(text string, nodes int) map[string][]string {
 	wrong := map[string][]string{}
 	for _, s := range section.ParseDocument(text, "").Sections {
 		if !understood[s.ID] {
-			wrong[s.ID] = []string{"it is not understood"}
+			wrong[s.ID] = []string{"the rule cannot be parsed"}
 		}
 	}
 	findings, _ := rules.Check(all, nodes)

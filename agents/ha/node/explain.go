@@ -22,7 +22,7 @@ func (a *Agent) explain(out crm.Outcome) {
 	a.explainRules(out.Ignored)
 	text, err := os.ReadFile(filepath.Join(a.Tree, files.Resources))
 	if err != nil && !os.IsNotExist(err) {
-		a.Log.Warn("decisions not explained", "path", files.Resources, "err", err)
+		a.Log.Warn("cannot publish the reasons for HA decisions", "path", files.Resources, "err", err)
 		return
 	}
 	report := reconcile.Report{Path: files.Resources, Content: text}
@@ -37,7 +37,7 @@ func (a *Agent) explainRules(ignored []crm.Ignored) {
 	}
 	report := reconcile.Report{Path: files.Rules, Content: text}
 	if len(ignored) == 0 {
-		report.Lines = []reconcile.Line{{Key: "rules", Value: "all that are switched on hold"}}
+		report.Lines = []reconcile.Line{{Key: "rules", Value: "all enabled rules are in effect"}}
 	}
 	for _, i := range ignored {
 		report.Lines = append(report.Lines, reconcile.Line{Key: cmp.Or(i.Rule, "rules"), Value: "ignored: " + i.Reason})

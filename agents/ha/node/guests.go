@@ -208,7 +208,7 @@ func (g guests) await(limit time.Duration, done func() bool) error {
 	for !done() {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not within %s: %w", limit, ctx.Err())
+			return fmt.Errorf("timeout after %s: %w", limit, ctx.Err())
 		case <-time.After(poll):
 		}
 	}

@@ -168,8 +168,7 @@ func (a *Agent) watchdog(bite func()) (dog *fence.Mux, bitten <-chan struct{}, e
 		device.Keeper = a.Keeper
 		dog = fence.New(device, a.Log)
 	case os.IsNotExist(err):
-		a.Log.Warn("no watchdog device: HA runs unfenced; a node that loses the cluster kills its HA guests "+
-			"by itself, but does not if this agent is killed or hangs", "path", a.Device)
+		a.Log.Warn("no watchdog device: HA runs unfenced; a node that loses the cluster kills its HA guests itself, but cannot do so if this agent is killed or hangs", "path", a.Device)
 		s := fence.NewSubstitute(max(a.of(10*time.Second), substituteWait), bite)
 		dog, bitten = fence.New(s, a.Log), s.Bitten()
 	default:
@@ -240,7 +239,7 @@ func (a *Agent) Leave(ctx context.Context) error {
 		err = a.crm.end(limited)
 	}
 	if err != nil {
-		return fmt.Errorf("ha: services were not left in order: %w", err)
+		return fmt.Errorf("ha: services were not shut down cleanly: %w", err)
 	}
 	return nil
 }

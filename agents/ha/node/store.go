@@ -159,7 +159,7 @@ func (s crmStore) Commit(out crm.Outcome) error {
 	// somebody holds the lock for them, are passed over until they can.
 	s.noted.obeyed = s.noted.queued[:len(s.noted.obeyed)+out.Commands]
 	if err := s.files.Dequeue(s.ctx, len(s.noted.obeyed)); err != nil {
-		s.log.Warn("commands that were carried out are still queued: %v", err)
+		s.log.Warn("cannot remove executed commands from the queue: %v", err)
 		return nil
 	}
 	s.noted.obeyed = nil

@@ -65,7 +65,7 @@ func (k Collection) Keys(update bool) schema.Keys {
 
 // Named adds the parameter that names a thing where no path does.
 func (k Collection) Named(keys schema.Keys) schema.Keys {
-	return keys.With(schema.Keys{k.ID: schema.Named("pve-configid").Must().Says("Its name.")})
+	return keys.With(schema.Keys{k.ID: schema.Named("pve-configid").Must().Says("The ID of this configuration entry.")})
 }
 
 func (k Collection) path() string { return filepath.Join(k.Tree, k.File) }

@@ -74,7 +74,7 @@ func open(ctx context.Context, from io.Reader, large bool) (plain io.Reader, sto
 	file := bufio.NewReaderSize(from, 1<<16)
 	head, err := file.Peek(HeadSize)
 	if errors.Is(err, io.EOF) {
-		err = errors.New("there is next to nothing in it")
+		err = errors.New("the file is empty or too short")
 	}
 	if err != nil {
 		return nil, nil, err

@@ -57,7 +57,7 @@ func Node(tree, node string) (c *Client, host string, err error) {
 		return nil, "", fmt.Errorf("%w '%s'", ErrUnknown, node)
 	}
 	if at.IP == "" {
-		return nil, "", fmt.Errorf("node '%s' does not answer, and nobody knows its address", node)
+		return nil, "", fmt.Errorf("node '%s' does not answer, and its address is unknown", node)
 	}
 	fingerprint, err := NodeFingerprint(tree, node)
 	if err != nil {

@@ -113,7 +113,7 @@ func Current(tree string) (*Index, error) {
 	return nil, errMoved
 }
 
-var errMoved = errors.New("guests move faster than their configurations can be read")
+var errMoved = errors.New("guest configurations kept moving while they were being read: try again")
 
 func readIndex(tree string, last *Index) (*Index, error) {
 	x := &Index{tree: tree, started: daemonStart(tree), read: time.Now()}

@@ -79,7 +79,7 @@ func (m *Method) Verb() string { return m.At[:strings.IndexByte(m.At, ' ')] }
 func (m *Method) Path() string { return m.At[strings.IndexByte(m.At, ' ')+1:] }
 
 // Node is the rule of the name of a node.
-func Node() *schema.Property { return schema.Named("pve-node").Says("The cluster node name.") }
+func Node() *schema.Property { return schema.Named("pve-node").Says("Name of the node.") }
 
 // VMID is the rule of the number of a guest.
 func VMID() *schema.Property { return tasks.VMID() }

@@ -114,7 +114,7 @@ func (w *watcher) run(ctx context.Context) {
 		case event := <-w.notify.Events:
 			w.dispatch(ctx, event)
 		case err := <-w.notify.Errors:
-			w.log.Warn("events lost, looking at everything", "err", err)
+			w.log.Warn("file system events were lost, rescanning everything", "err", err)
 			w.send(ctx, wakeUp{})
 		case <-poll.C:
 			if w.refresh() {
@@ -178,7 +178,7 @@ func (w *watcher) refreshDir(dir string, live []string) (changed bool) {
 		return watched
 	}
 	if err := w.notify.Add(path); err != nil {
-		w.log.Warn("directory not watched", "path", path, "err", err)
+		w.log.Warn("cannot watch the directory", "path", path, "err", err)
 		return watched
 	}
 	w.seen[dir] = now

@@ -35,7 +35,7 @@ func (s Sparing) WriteAt(p []byte, offset int64) (int, error) {
 		return 0, err
 	}
 	if free, reserve := int64(info.Bavail)*info.Bsize, min(int64(info.Blocks)*info.Bsize/20, 1<<30); info.Blocks > 0 && free-int64(len(p)) < reserve {
-		return 0, fmt.Errorf("%s is down to its last %d MiB: %w", filepath.Dir(s.File.Name()), free>>20, unix.ENOSPC)
+		return 0, fmt.Errorf("%s has only %d MiB of free space left: %w", filepath.Dir(s.File.Name()), free>>20, unix.ENOSPC)
 	}
 	return s.File.WriteAt(p, offset)
 }

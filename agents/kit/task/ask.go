@@ -33,7 +33,7 @@ func nextLook(waited, looked time.Duration) time.Duration {
 const claimWait = 30 * time.Second
 
 func unclaimed(node string) error {
-	return errors.New("nobody has claimed it; is pveagent running on node " + node + "?")
+	return errors.New("no agent has picked up the request; is pveagent running on node " + node + "?")
 }
 
 // maxMissed is how often in a row a request may be neither there nor claimed: a

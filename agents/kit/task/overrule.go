@@ -35,7 +35,7 @@ func stopAll(ctx context.Context, tree, node, kind string, meant func(File) bool
 			asked[name] = true
 		}
 		if err := pause(ctx, askPoll); err != nil {
-			return len(asked), fmt.Errorf("%d of %d tasks of type %s go on: %w", len(going), len(asked), kind, err)
+			return len(asked), fmt.Errorf("%d of %d tasks of type %s are still running: %w", len(going), len(asked), kind, err)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (a *Agent) show(f File, s *shown, status string) {
 		failure = errors.New(status)
 	}
 	if err := a.publisher().Publish(r, failure); err != nil {
-		a.Log.Warn("log of a task not shown to other nodes", "upid", f.Name, "err", err)
+		a.Log.Warn("cannot publish the log of a task to other nodes", "upid", f.Name, "err", err)
 	}
 }
 

@@ -29,7 +29,7 @@ var (
 
 // ErrUnfinished is in the error of a task that has done what cannot be taken back, and
 // could not do the rest: its repair does, before the task ends.
-var ErrUnfinished = errors.New("this is still being made up for")
+var ErrUnfinished = errors.New("the remaining steps are still being completed")
 
 // stopPoll is how often the file of a running task is looked at.
 const stopPoll = 500 * time.Millisecond
@@ -114,7 +114,7 @@ func (a *Agent) record(ctx context.Context, f File) error {
 }
 
 // errAway says why a task's end is not recorded yet.
-var errAway = errors.New("the cluster file system is away or has no quorum")
+var errAway = errors.New("the cluster file system is unavailable or has no quorum")
 
 // lost reports whether a failure is that of a file system whose daemon ended.
 func lost(err error) bool {

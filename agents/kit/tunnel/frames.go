@@ -17,7 +17,7 @@ const maxFrame = 1 << 20
 const broken = ^uint32(0)
 
 // ErrBroken says that the sender of a stream has given it up.
-var ErrBroken = errors.New("the other node has given up")
+var ErrBroken = errors.New("the other node has given up on the transfer")
 
 // ErrTooLong says that more came than may.
 var ErrTooLong = errors.New("more data than was announced")

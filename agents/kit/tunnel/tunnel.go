@@ -85,7 +85,7 @@ func (n Node) expect(peer string, s tls.ConnectionState) error {
 	}
 	known, err := x509.ParseCertificate(block.Bytes)
 	if err != nil || !bytes.Equal(known.RawSubjectPublicKeyInfo, shown.RawSubjectPublicKeyInfo) {
-		return fmt.Errorf("not the certificate that the cluster has of node '%s'", peer)
+		return fmt.Errorf("the certificate does not match the one that the cluster has for node '%s'", peer)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func ListenAt(ip string) (tcp net.Listener, err error) {
 			return tcp, nil
 		}
 	}
-	return nil, fmt.Errorf("no port of %d to %d is free: %w", firstPort, lastPort, err)
+	return nil, fmt.Errorf("no port from %d to %d is free: %w", firstPort, lastPort, err)
 }
 
 // Close stops listening. Connections go on.

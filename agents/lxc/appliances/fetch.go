@@ -173,7 +173,7 @@ func (s Store) Download(ctx context.Context, c storage.Catalog, id, name string,
 	}
 	file := filepath.Join(dir, name)
 	if all[i].check(file) == nil {
-		say("%s is there already", name)
+		say("%s is already on the storage", name)
 		return nil
 	}
 	say("downloading %s", all[i].address())
@@ -237,7 +237,7 @@ func (a Appliance) check(file string) error {
 		return err
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); !strings.EqualFold(got, want) {
-		return fmt.Errorf("%s is damaged: it adds up to %s, the index says %s", a.Name(), got, want)
+		return fmt.Errorf("%s is damaged: its checksum is %s, but the index lists %s", a.Name(), got, want)
 	}
 	return nil
 }

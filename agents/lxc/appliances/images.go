@@ -24,8 +24,8 @@ const pull = "ocipull"
 // images are the methods about images that registries have.
 func (s Store) images(c storage.Catalog, logs string) []method.Method {
 	return []method.Method{
-		{At: "GET /nodes/{node}/query-oci-repo-tags", Text: "List the tags of an image that a registry has.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.AccessNetwork"),
-			Keys: schema.Keys{"reference": schema.Matching(tasks.ImageName).Must().Says("The image, HOST/NAME; NAME alone is on docker.io.")},
+		{At: "GET /nodes/{node}/query-oci-repo-tags", Text: "List the tags of an OCI image in its registry.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.AccessNetwork"),
+			Keys: schema.Keys{"reference": schema.Matching(tasks.ImageName).Must().Says("The image, as HOST/NAME. A NAME without a host refers to docker.io.")},
 			Do: func(ctx context.Context, call *method.Call) (any, error) {
 				r, err := template.Find(s.Tree, call.Values["reference"])
 				if err != nil {
@@ -33,7 +33,7 @@ func (s Store) images(c storage.Catalog, logs string) []method.Method {
 				}
 				return r.Tags(ctx)
 			}},
-		{At: "POST /nodes/{node}/storage/{storage}/oci-registry-pull", Text: "Fetch an image from a registry, as a template for containers.", OnNode: true,
+		{At: "POST /nodes/{node}/storage/{storage}/oci-registry-pull", Text: "Pull an OCI image from a registry and store it as a container template.", OnNode: true,
 			Needs: []method.Need{{Path: "/storage/{storage}", Privileges: []string{"Datastore.AllocateTemplate"}}, {Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}}},
 			Keys:  tasks.Parameters(pull),
 			Do: func(ctx context.Context, call *method.Call) (any, error) {

@@ -260,7 +260,7 @@ func (w work) setUp(s *config.Section) error {
 	s.Set("ostype", ct.Distribution)
 	shifted := schema.IsTrue(s.Get("unprivileged"), false)
 	if version := ct.Systemd(); version > oldSystemd && shifted && !s.Has("features") {
-		w.Log.Printf("systemd %d runs its services in namespaces of their own: nesting is on", version)
+		w.Log.Printf("systemd %d runs services in their own namespaces: enabling the nesting feature", version)
 		s.Set("features", "nesting=1")
 	}
 	hash, err := passwordHash(w.Text("password"))

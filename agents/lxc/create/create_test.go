@@ -142,7 +142,7 @@ func TestNothingIsLeftOfAFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := s.ask("103", map[string]string{"ostemplate": "local:vztmpl/bad.tar", "rootfs": "local:0"})
-	if err == nil || !strings.Contains(err.Error(), "no tar archive") {
+	if err == nil || !strings.Contains(err.Error(), "not a tar archive") {
 		t.Errorf("%v", err)
 	}
 	if _, err := os.Stat(filepath.Join(s.At.Tree, "nodes/n1/lxc/103.conf")); !os.IsNotExist(err) {

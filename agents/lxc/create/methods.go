@@ -22,7 +22,7 @@ import (
 func (m Maker) Methods(logs string) []method.Method {
 	return method.Table(nil, method.Method{
 		At: "POST /nodes/{node}/lxc", Tool: "pct create <vmid> <ostemplate>", OnNode: true,
-		Text: "Create a container from a template, an image or a backup. A volume is made where a setting asks for STORAGE:SIZE in GiB.",
+		Text: "Create a container from a template, an OCI image or a backup. To allocate a new volume, give STORAGE:SIZE with the size in GiB.",
 		Do:   func(ctx context.Context, c *method.Call) (any, error) { return m.ask(ctx, c, logs) },
 		Keys: tasks.Parameters(Create).With(schema.Keys{"vmid": method.VMID().Must()}),
 	})

@@ -82,7 +82,7 @@ func (w *work) fromCopy(ctx context.Context) error {
 		return w.sync(ctx, stage)
 	})
 	if running, e := w.runs(ctx); err != nil && e == nil && !running {
-		w.Log.Printf("the container has ended meanwhile: its volumes are read")
+		w.Log.Printf("the container has stopped in the meantime: reading its volumes directly")
 		return w.pack(ctx, "")
 	}
 	switch {

@@ -123,7 +123,7 @@ func (w *work) runs(ctx context.Context) (running bool, err error) {
 			return running, err
 		}
 		if time.Now().After(late) {
-			return false, errors.New("the container has ended, and something has its volumes still")
+			return false, errors.New("the container has stopped, but its volumes are still in use")
 		}
 		select {
 		case <-time.After(endPoll):

@@ -30,9 +30,9 @@ func (s stored) parts(ctx context.Context, stage hold.Stage) error {
 	if s.how.Detect == "metadata" {
 		err := s.last(ctx, contents, s.with())
 		if errors.Is(err, fs.ErrNotExist) {
-			s.Log.Printf("no last backup to compare with: all files are read")
+			s.Log.Printf("there is no previous backup to compare with: all files are read")
 		} else if err != nil {
-			s.Log.Warnf("the last backup cannot be compared with, so all files are read: %s", err)
+			s.Log.Warnf("cannot compare with the previous backup, so all files are read: %s", err)
 		}
 	}
 	read, write := io.Pipe()
@@ -75,7 +75,7 @@ func (s stored) last(ctx context.Context, contents *datastore.Archive, dir strin
 		return err
 	}
 	if gone := index.Size() - used; gone > index.Size()/worn {
-		s.Log.Printf("%d of %d bytes in the last backup are of files that are gone: all files are read", gone, index.Size())
+		s.Log.Printf("%d of %d bytes in the previous backup belong to deleted files: all files are read", gone, index.Size())
 		return nil
 	}
 	if err := save(filepath.Join(dir, pxar.Contents), index.Stored()); err != nil {

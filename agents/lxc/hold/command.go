@@ -40,7 +40,7 @@ func Words(command string) (words []string, err error) {
 		words = append(words, word.String())
 	}
 	if len(words) == 0 {
-		return nil, errors.New("entrypoint: there is no program")
+		return nil, errors.New("entrypoint: no program is given")
 	}
 	return words, nil
 }

@@ -22,7 +22,7 @@ func (s Stage) openMountPoint(target string) (fd int, err error) {
 		dir = path.Dir(dir)
 	}
 	if err != nil {
-		return -1, fmt.Errorf("'%s' is no directory in the container: %w", target, err)
+		return -1, fmt.Errorf("'%s' is not a directory in the container: %w", target, err)
 	}
 	if dir == target {
 		return fd, nil

@@ -109,7 +109,7 @@ func (m Mount) take(ctx context.Context, aside string, like *unix.Stat_t) (tree 
 		err = m.own(tree)
 	}
 	if err != nil {
-		err = fmt.Errorf("mount %s: take it: %w", m.Source, err)
+		err = fmt.Errorf("mount %s: open the mount: %w", m.Source, err)
 	}
 	return tree, errors.Join(err, unix.Unmount(aside, unix.MNT_DETACH), os.Remove(aside))
 }
@@ -149,12 +149,12 @@ func walkBelow(root, path string, file bool, owner Owner) (fd int, err error) {
 	for i, part := range parts {
 		if part == ".." {
 			_ = unix.Close(fd)
-			return -1, fmt.Errorf("'%s' leads out of its directory", path)
+			return -1, fmt.Errorf("'%s' points outside of its directory", path)
 		}
 		next, err := step(fd, part, file && i == len(parts)-1, owner)
 		_ = unix.Close(fd) // only a place was open
 		if errors.Is(err, unix.ELOOP) || errors.Is(err, unix.ENOTDIR) {
-			err = fmt.Errorf("'/%s' is no directory in the container, or a link: name the one that it leads to", strings.Join(parts[:i+1], "/"))
+			err = fmt.Errorf("'/%s' is not a directory in the container, or is a symbolic link: specify the link's target instead", strings.Join(parts[:i+1], "/"))
 		}
 		if err != nil {
 			return -1, err

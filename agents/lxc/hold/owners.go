@@ -20,7 +20,7 @@ func (m Mount) own(tree int) error {
 	defer users.Close()
 	attr := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(users.Fd())}
 	if err := unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attr); err != nil {
-		return fmt.Errorf("idmap: its file system shows no owners as others: %w", err)
+		return fmt.Errorf("idmap: the file system does not support ID-mapped mounts: %w", err)
 	}
 	return nil
 }

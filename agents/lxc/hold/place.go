@@ -146,7 +146,7 @@ func (p Place) furnish(ctx context.Context) error {
 }
 
 // ErrBusy says that the container uses what is to be taken away.
-var ErrBusy = errors.New("the container uses it")
+var ErrBusy = errors.New("it is in use in the container")
 
 // Unmount takes from the container what it has at a path. What is not there has gone.
 func (p Place) Unmount(target string) error {
@@ -180,7 +180,7 @@ func (p Place) device(d Device) error {
 		return fmt.Errorf("%s: %w", d.Path, err)
 	}
 	if kind := real.Mode & unix.S_IFMT; kind != unix.S_IFCHR && kind != unix.S_IFBLK {
-		return fmt.Errorf("%s is no device", d.Path)
+		return fmt.Errorf("%s is not a device", d.Path)
 	}
 	tree, err := p.node(d, real)
 	if err != nil {

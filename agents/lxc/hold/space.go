@@ -35,7 +35,7 @@ func mayGrow() error {
 		return err
 	}
 	if has[0].Effective&(1<<unix.CAP_SYS_RESOURCE) == 0 {
-		return errors.New("this node lacks CAP_SYS_RESOURCE, without which no file system grows while it is in use: shut the container down first")
+		return errors.New("this node lacks CAP_SYS_RESOURCE, which is needed to grow a file system that is in use: shut the container down first")
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (o Order) launch(ctx context.Context, command []string, log *os.File) error
 	select {
 	case <-ended:
 	case <-ctx.Done():
-		return errors.Join(fmt.Errorf("it does not begin: %w", ctx.Err()), holder.Process.Kill())
+		return errors.Join(fmt.Errorf("the container did not start: %w", ctx.Err()), holder.Process.Kill())
 	}
 	if errors.Is(err, errEnded) {
 		return errors.New(o.Said())
@@ -253,7 +253,7 @@ func (o Order) Said() string {
 	if said := o.Errors(); said != "" {
 		return said
 	}
-	return "liblxc has ended without a reason"
+	return "liblxc has ended without reporting a reason"
 }
 
 // Errors are those that liblxc has written about a container; "" if
@@ -350,7 +350,7 @@ func (o Order) Finish() error {
 		return err
 	}
 	if how == "reboot" {
-		return errors.New("the container boots again")
+		return errors.New("the container is rebooting")
 	}
 	return nil
 }

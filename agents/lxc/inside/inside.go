@@ -163,7 +163,7 @@ func (r *Root) Open(name string) (*os.File, error) {
 		return nil, &fs.PathError{Op: "stat", Path: name, Err: err}
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
-		return nil, fmt.Errorf("%s is no regular file", name)
+		return nil, fmt.Errorf("%s is not a regular file", name)
 	}
 	return os.Open("/proc/self/fd/" + strconv.Itoa(fd))
 }

@@ -46,13 +46,13 @@ func Table(d guests.Domain, run string) []method.Method {
 	needs := method.On("/vms/{vmid}", "VM.PowerMgmt")
 	own := []method.Method{
 		remote.Method(d),
-		{At: "POST" + one + "/status/suspend", Tool: "pct suspend <vmid>", Text: "Stop all processes of a container where they are.", Needs: needs, Do: d.Task("suspend", guests.Unlocked, guests.Running)},
-		{At: "POST" + one + "/status/resume", Tool: "pct resume <vmid>", Text: "Let a suspended container run on.", Needs: needs, Do: d.Task("resume", guests.Unlocked, guests.Running)},
+		{At: "POST" + one + "/status/suspend", Tool: "pct suspend <vmid>", Text: "Suspend a container by freezing all of its processes.", Needs: needs, Do: d.Task("suspend", guests.Unlocked, guests.Running)},
+		{At: "POST" + one + "/status/resume", Tool: "pct resume <vmid>", Text: "Resume a suspended container.", Needs: needs, Do: d.Task("resume", guests.Unlocked, guests.Running)},
 	}
 	own = append(own, method.Method{
 		At: "POST" + one + "/move_volume", Tool: "pct move-volume <vmid> <volume> <storage> <target-vmid> <target-volume>", Text: "Move a volume of a stopped container to another storage, or to another container.",
 		Needs: method.On("/vms/{vmid}", "VM.Config.Disk"), Do: d.Task("move_volume", guests.Unlocked, moveVolume), Keys: tasks.Parameters(verbs.Move)})
-	own = append(own, method.Method{At: "GET" + one + "/interfaces", Text: "List the addresses that a container has.", OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Audit"), Do: d.About(driver{d, run}.interfaces)})
+	own = append(own, method.Method{At: "GET" + one + "/interfaces", Text: "List the network interfaces of a container with their IP addresses.", OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Audit"), Do: d.About(driver{d, run}.interfaces)})
 	return append(guests.Table(d), method.Table(guests.Names(), own...)...)
 }
 

@@ -76,7 +76,7 @@ func (n NIC) mtu() (int, error) {
 	case !ok:
 		return 0, fmt.Errorf("bridge '%s' does not exist", n.Port.Bridge)
 	case n.MTU > most:
-		return 0, fmt.Errorf("mtu=%d: is more than the %d of bridge '%s'", n.MTU, most, n.Port.Bridge)
+		return 0, fmt.Errorf("mtu=%d: exceeds the MTU %d of bridge '%s'", n.MTU, most, n.Port.Bridge)
 	case n.MTU == 0:
 		return most, nil
 	}
@@ -176,7 +176,7 @@ func (n NIC) Address(pid int, before []Route) error {
 		}
 	}
 	if err := inside.LinkSetUp(link); err != nil {
-		return fmt.Errorf("'%s' in the container: turn it on: %w", n.Name, err)
+		return fmt.Errorf("'%s' in the container: bring it up: %w", n.Name, err)
 	}
 	// The kernel takes others of the same network away with the first.
 	for _, r := range before {

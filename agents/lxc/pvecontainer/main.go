@@ -27,7 +27,7 @@ func main() {
 	runtime.LockOSThread()
 	syscall.Umask(0o022) // of containers, and of the way to their files
 	if len(os.Args) < 3 {
-		fmt.Fprintln(os.Stderr, "pvecontainer is run by the agents: people have pct")
+		fmt.Fprintln(os.Stderr, "pvecontainer is an internal program of the agents: use pct instead")
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -65,7 +65,7 @@ func run(ctx context.Context, o hold.Order, what string) error {
 	case "change":
 		return change(ctx, o)
 	}
-	return fmt.Errorf("'%s' is nothing that can be done with a container", what)
+	return fmt.Errorf("unknown container command '%s'", what)
 }
 
 // container is liblxc's view of one.

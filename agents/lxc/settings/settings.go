@@ -288,7 +288,7 @@ func (o *Out) limits(c Container, n Node) {
 	}
 	for _, controller := range []string{"memory", "cpu"} {
 		if n.Groups[controller] == 0 {
-			o.Warnings = append(o.Warnings, controller+": this node has no control group for it, so there is no limit")
+			o.Warnings = append(o.Warnings, controller+": this cgroup controller is not available on this node, so the limit is not applied")
 		}
 	}
 }
@@ -313,7 +313,7 @@ func (o *Out) raw(s *guest.Section, n Node) {
 		case r.Key == "lxc.environment.runtime" && n.Version < 7:
 			r.Key = "lxc.environment" // which hooks see too
 		case strings.HasPrefix(r.Key, "lxc.cgroup."):
-			o.Warnings = append(o.Warnings, r.Key+": is for control groups of version 1")
+			o.Warnings = append(o.Warnings, r.Key+": only applies to cgroup v1")
 		case strings.HasPrefix(r.Key, "lxc.cgroup2.") && n.Groups[controllerOf(r.Key)] == 1:
 			r.Key = "lxc.cgroup." + strings.TrimPrefix(r.Key, "lxc.cgroup2.") // the rules of devices are the same in both
 		}

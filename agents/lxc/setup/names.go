@@ -83,7 +83,7 @@ func (c *Container) timezone() error {
 	}
 	zone := "/usr/share/zoneinfo/" + c.Timezone
 	if !c.root.IsFile(zone) {
-		c.warn("the root has no %s: the time zone stays as it is", zone)
+		c.warn("the container has no %s: the time zone is not changed", zone)
 		return nil
 	}
 	return c.each(

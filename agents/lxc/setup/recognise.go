@@ -55,19 +55,19 @@ func (c *Container) recognise() {
 	}
 	c.Distribution = c.distribution(release)
 	if c.Distribution == Unmanaged {
-		c.warn("no known distribution in the root (os-release: %q): nothing is set up in it", release["ID"])
+		c.warn("unknown Linux distribution in the container (os-release: %q): its system files are not configured", release["ID"])
 		return
 	}
 	if c.OSType != "" && c.OSType != c.Distribution {
-		c.warn("the root holds %s, but ostype is %s", c.Distribution, c.OSType)
+		c.warn("the container's distribution is %s, but ostype is %s", c.Distribution, c.OSType)
 	}
 	c.Version = c.version(release)
 	f := families[c.Distribution]
 	switch {
 	case f.newest != (Version{}) && !f.newest.from(c.Version.Major, c.Version.Minor):
-		c.warn("%s %s is newer than %s, the newest that is known here, and is set up like that", c.Distribution, c.Version, f.newest)
+		c.warn("%s %s is newer than %s, the newest supported release, and is configured like that release", c.Distribution, c.Version, f.newest)
 	case !c.Version.from(f.oldest.Major, f.oldest.Minor):
-		c.warn("%s %s is older than %s, the oldest that is known here, and is set up like that", c.Distribution, c.Version, f.oldest)
+		c.warn("%s %s is older than %s, the oldest supported release, and is configured like that release", c.Distribution, c.Version, f.oldest)
 	}
 }
 

@@ -116,7 +116,7 @@ func (t *Target) check(image *Image) error {
 	}
 	if image != nil {
 		if len(image.Command()) == 0 {
-			return errors.New("the image names no program to begin with")
+			return errors.New("the image defines no entrypoint or command")
 		}
 		return nil
 	}
@@ -125,7 +125,7 @@ func (t *Target) check(image *Image) error {
 	}
 	// A link counts, for it may lead to where nothing is mounted yet, as on NixOS.
 	if !slices.ContainsFunc(inits, func(name string) bool { return root.IsProgram(name) || root.Link(name) != "" }) {
-		return errors.New("it is no template of a container: it has no /sbin/init")
+		return errors.New("the archive is not a container template: it has no /sbin/init")
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func Settings(ctx context.Context, backup io.Reader) (string, error) {
 	for {
 		h, err := archive.Next()
 		if err == io.EOF {
-			return "", errors.New("it is no backup of a container: it has no " + settingsMember)
+			return "", errors.New("the archive is not a backup of a container: it has no " + settingsMember)
 		}
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			return "", fmt.Errorf("it is cut off before %s: %w", settingsMember, err)

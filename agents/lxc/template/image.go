@@ -157,7 +157,7 @@ func (b *blobs) manifest() (m Manifest, err error) {
 		}
 	}
 	if m.Config == nil {
-		return m, errors.New("the image has no settings")
+		return m, errors.New("the image has no configuration")
 	}
 	return m, nil
 }

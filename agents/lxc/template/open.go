@@ -17,9 +17,9 @@ func plain(ctx context.Context, from io.Reader) (archive io.Reader, stop func(),
 	first, err := b.Peek(compressed.HeadSize)
 	switch {
 	case err != nil:
-		return nil, nil, fmt.Errorf("it is no archive: %w", err)
+		return nil, nil, fmt.Errorf("the file is not an archive: %w", err)
 	case string(first[:4]) == "VMA\x00":
-		return nil, nil, errors.New("it is the backup of a VM, which qmrestore restores")
+		return nil, nil, errors.New("the file is the backup of a VM: restore it with qmrestore")
 	}
 	return compressed.Open(ctx, b)
 }

@@ -121,7 +121,7 @@ func (r *Registry) manifest(ctx context.Context) (m Manifest, text []byte, err e
 		reference = d.Digest.String()
 	}
 	if m.Config == nil {
-		return m, nil, errors.New("the registry has no image of that name, but something else")
+		return m, nil, errors.New("the name refers to an artifact in the registry that is not a container image")
 	}
 	return m, text, nil
 }

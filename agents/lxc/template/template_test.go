@@ -149,9 +149,9 @@ func TestRefusesWhatIsNoContainer(t *testing.T) {
 		name, want string
 		content    []byte
 	}{
-		{"text", "no tar archive", []byte(strings.Repeat("hello world\n", 100))},
-		{"nothing", "no archive", nil},
-		{"documents", "no template of a container", packed(t, tar.Header{Name: "a.txt", Linkname: "x"})},
+		{"text", "not a tar archive", []byte(strings.Repeat("hello world\n", 100))},
+		{"nothing", "not an archive", nil},
+		{"documents", "not a container template", packed(t, tar.Header{Name: "a.txt", Linkname: "x"})},
 		{"processor", "another processor", packed(t, tar.Header{Name: "bin/sh", Linkname: other}, tar.Header{Name: "sbin/init", Linkname: other})},
 		{"stranger", "uid 70000", packed(t, tar.Header{Name: "a", Linkname: "x", Uid: 70000})},
 		{"cut off", "", packed(t, tar.Header{Name: "a", Linkname: strings.Repeat("x", 9000)})[:4000]},

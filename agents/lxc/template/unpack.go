@@ -146,7 +146,7 @@ func (t *Target) owner(kind string, id int) (int, error) {
 			return int(m.Host + uint64(id) - m.Container), nil
 		}
 	}
-	return 0, fmt.Errorf("it belongs to %sid %d, which this container does not have", kind, id)
+	return 0, fmt.Errorf("it belongs to %sid %d, which is not in the container's ID map", kind, id)
 }
 
 // put makes one member in the root. What has its name is replaced, unless both are directories.
@@ -232,7 +232,7 @@ func (t *Target) create(ctx context.Context, dir int, m member, data Files) (err
 	case tar.TypeBlock:
 		err = unix.Mknodat(dir, last, unix.S_IFBLK|0o600, m.device())
 	default:
-		err = fmt.Errorf("a member of an unknown kind, %q", m.Typeflag)
+		err = fmt.Errorf("archive entry of the unknown type %q", m.Typeflag)
 	}
 	if err != nil {
 		return err

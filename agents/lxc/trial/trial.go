@@ -86,12 +86,12 @@ func Sign(ctx context.Context, at node.Node, vmid uint32) (sign string, err erro
 		case word == "maintenance":
 			return "", errors.New("systemd says: maintenance")
 		case word == "" && time.Since(began) >= lasts:
-			return fmt.Sprintf("it runs for %.0f seconds", time.Since(began).Seconds()), nil
+			return fmt.Sprintf("it has kept running for %.0f seconds", time.Since(began).Seconds()), nil
 		}
 		select {
 		case <-time.After(poll):
 		case <-ctx.Done():
-			return "", errors.New("systemd does not come to rest")
+			return "", errors.New("systemd did not finish booting")
 		}
 	}
 }

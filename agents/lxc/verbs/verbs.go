@@ -101,7 +101,7 @@ func required(ch edit.Change, before, _ *config.Section) error {
 		}
 	}
 	if slices.Contains(ch.Delete, "unprivileged") || ch.Set.Has("unprivileged") && ch.Set.Bool(layout.LXC, "unprivileged") != before.Bool(layout.LXC, "unprivileged") {
-		return edit.Refusal{Key: "unprivileged", Reason: "cannot be changed: the files of the container belong to its users"}
+		return edit.Refusal{Key: "unprivileged", Reason: "cannot be changed, because the ownership of the container's files depends on it"}
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func repairResize(ctx context.Context, j job.Job) error {
 		return err
 	}
 	if err := fit(ctx, j, true); err != nil {
-		j.Log.Warnf("the file system has not grown: %s", err)
+		j.Log.Warnf("the file system could not be grown: %s", err)
 	}
 	return nil
 }
@@ -234,7 +234,7 @@ func (j cloner) RenewFiles(ctx context.Context, made *config.Section) error {
 
 // Copy refuses what no storage can do: a file system is not copied while it is written to.
 func (cloner) Copy(context.Context, []verbs.Copy) error {
-	return errors.New("a container that runs is copied from a snapshot only: stop it, or name one with --snapname")
+	return errors.New("a container that runs can only be cloned from a snapshot: stop it, or choose a snapshot with --snapname")
 }
 
 // Abandon unmounts a clone that is not complete.
@@ -250,7 +250,7 @@ func (still) Local(c *config.Config) []string { return Local(c) }
 
 // Live refuses: nothing carries the processes of a container.
 func (still) Live(context.Context, job.Job) (move.Live, error) {
-	return nil, errors.New("a container moves while it is off: use --restart, or shut it down first")
+	return nil, errors.New("a container cannot be migrated while it is running: use --restart, or shut it down first")
 }
 
 // Stay has nothing to let go on.

@@ -159,7 +159,7 @@ func TestContainersAreCopied(t *testing.T) {
 	}
 	p.do("vzcreate", 0, map[string]string{"ostemplate": "here:vztmpl/box.tar.gz", "rootfs": "here:0", "mp0": "here:0.02,mp=/data", "hostname": "one", "memory": "64", "start": "1"})
 	p.in(0, "echo kept >/root/file; echo here >/data/file; echo 0123456789abcdef0123456789abcdef >/etc/machine-id; chown 5:6 /root/file")
-	if err := clone(0, 1, nil); err == nil || !strings.Contains(err.Error(), "a container that runs is copied from a snapshot only") {
+	if err := clone(0, 1, nil); err == nil || !strings.Contains(err.Error(), "a container that runs can only be cloned from a snapshot") {
 		t.Errorf("a running container: %v", err)
 	}
 	p.do("vzshutdown", 0, nil)

@@ -87,7 +87,7 @@ func set(link netlink.Link, mtu int, bridge netlink.Link) (err error) {
 		return fmt.Errorf("link %s: make it a port of %s: %w", a.Name, bridge.Attrs().Name, err)
 	}
 	if err != nil {
-		return fmt.Errorf("link %s: turn it on with an MTU of %d: %w", a.Name, mtu, err)
+		return fmt.Errorf("link %s: bring it up with an MTU of %d: %w", a.Name, mtu, err)
 	}
 	return nil
 }

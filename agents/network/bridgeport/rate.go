@@ -46,7 +46,7 @@ func limit(n names, bytes int64) error {
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("link %s: send what comes in through %s: %w", n.port, n.ifb, err)
+		return fmt.Errorf("link %s: redirect incoming traffic through %s: %w", n.port, n.ifb, err)
 	}
 	return nil
 }

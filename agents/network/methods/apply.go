@@ -47,7 +47,7 @@ var needed = []string{"run/network", "etc/iproute2/rt_tables.d"}
 // to what was.
 func (d domain) reload(ctx context.Context, log *task.Log) error {
 	if _, err := d.Run.Run(ctx, host.Command{Argv: []string{"ifreload", "--help"}}); err != nil {
-		return fmt.Errorf("a network in use is changed by ifupdown2: install the package, or move %s over interfaces and restart the node: %w", d.staged(), err)
+		return fmt.Errorf("applying network changes without a reboot requires ifupdown2: install the package, or move %s over interfaces and restart the node: %w", d.staged(), err)
 	}
 	for _, dir := range needed {
 		if err := host.MakeShared(filepath.Join(cmp.Or(d.Root, "/"), dir)); err != nil {
@@ -68,7 +68,7 @@ func (d domain) reload(ctx context.Context, log *task.Log) error {
 		return errors.Join(err, d.back(ctx, log, before))
 	}
 	if had && !d.returns(ctx) {
-		return errors.Join(errors.New("the node has not found its cluster again with this network"), d.back(ctx, log, before))
+		return errors.Join(errors.New("the node could not reach its cluster with the new network configuration"), d.back(ctx, log, before))
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (d domain) run(ctx context.Context, log *task.Log) error {
 
 // back takes a change back, and keeps it for whoever wants to mend it.
 func (d domain) back(ctx context.Context, log *task.Log, before []byte) error {
-	log.Warnf("going back to the network before the change, which is kept in %s", d.staged())
+	log.Warnf("rolling back to the previous network configuration; the change is kept in %s", d.staged())
 	ctx = context.WithoutCancel(ctx)
 	release, err := d.alone(ctx, "", lockWait)
 	if err != nil {

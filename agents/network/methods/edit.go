@@ -126,7 +126,7 @@ func set(f *interfaces.File, name string, values schema.Values) error {
 	i := f.Interfaces[name]
 	if strings.HasPrefix(i.Type, "OVS") {
 		if _, err := exec.LookPath("ovs-vsctl"); err != nil {
-			return method.Unfit(map[string]string{"type": "Open vSwitch is not installed: its package is openvswitch-switch"})
+			return method.Unfit(map[string]string{"type": "Open vSwitch is not installed: install the package openvswitch-switch"})
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {

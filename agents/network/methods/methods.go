@@ -61,21 +61,21 @@ var types = []string{interfaces.Bridge, interfaces.Bond, interfaces.Ethernet, in
 func Table(o Options) []method.Method {
 	d := domain{o}
 	modify := method.On("/nodes/{node}", "Sys.Modify")
-	names := schema.Keys{"iface": schema.Named("pve-iface").Short(2).Long(20).Must().Says("Name of the interface.")}
-	change := settings().With(schema.Keys{"type": schema.Choice(append(slices.Clone(types), interfaces.Unknown)...).Must().Says("What it is.")})
+	names := schema.Keys{"iface": schema.Named("pve-iface").Short(2).Long(20).Must().Says("Name of the network interface.")}
+	change := settings().With(schema.Keys{"type": schema.Choice(append(slices.Clone(types), interfaces.Unknown)...).Must().Says("Type of the network interface.")})
 	return method.Table(names,
-		method.Method{At: "GET /nodes/{node}/network", Text: "List the interfaces of a node, with changes that wait.", OnNode: true, Do: d.list, Below: "iface",
+		method.Method{At: "GET /nodes/{node}/network", Text: "List the network interfaces of a node, including pending changes.", OnNode: true, Do: d.list, Below: "iface",
 			Columns: "iface type active autostart method cidr gateway bridge_ports comments",
-			Keys:    schema.Keys{"type": schema.Choice(append(slices.Clone(types), "any_bridge", "any_local_bridge", "include_sdn")...).Says("Only those of this type.")}},
-		method.Method{At: "POST /nodes/{node}/network", Text: "Define an interface.", OnNode: true, Needs: modify, Do: method.Silent(d.create),
+			Keys:    schema.Keys{"type": schema.Choice(append(slices.Clone(types), "any_bridge", "any_local_bridge", "include_sdn")...).Says("List only interfaces of this type.")}},
+		method.Method{At: "POST /nodes/{node}/network", Text: "Add a network interface to the node's configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.create),
 			Keys: change.With(names)},
-		method.Method{At: "PUT /nodes/{node}/network", Text: "Apply the changes that wait.", OnNode: true, Needs: modify, Do: d.apply,
-			Keys: schema.Keys{"regenerate-frr": schema.Truth().Else(0).Says("Accepted.")}},
-		method.Method{At: "DELETE /nodes/{node}/network", Text: "Forget the changes that wait.", OnNode: true, Needs: modify, Do: method.Silent(d.revert)},
-		method.Method{At: "GET /nodes/{node}/network/{iface}", Text: "Show the definition of an interface.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: d.one},
-		method.Method{At: "PUT /nodes/{node}/network/{iface}", Text: "Change the definition of an interface. An address that is not given is removed.", OnNode: true, Needs: modify, Do: method.Silent(d.update),
-			Keys: change.With(schema.Keys{"delete": schema.Named("pve-configid-list").Says("Settings to remove.")})},
-		method.Method{At: "DELETE /nodes/{node}/network/{iface}", Text: "Remove the definition of an interface.", OnNode: true, Needs: modify, Do: method.Silent(d.remove)},
+		method.Method{At: "PUT /nodes/{node}/network", Text: "Apply the pending changes to the node's network configuration.", OnNode: true, Needs: modify, Do: d.apply,
+			Keys: schema.Keys{"regenerate-frr": schema.Truth().Else(0).Says("Accepted for compatibility; has no effect.")}},
+		method.Method{At: "DELETE /nodes/{node}/network", Text: "Discard the pending changes to the node's network configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.revert)},
+		method.Method{At: "GET /nodes/{node}/network/{iface}", Text: "Show the configuration of a network interface.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: d.one},
+		method.Method{At: "PUT /nodes/{node}/network/{iface}", Text: "Change the configuration of a network interface. An IP address that is omitted from the request is removed.", OnNode: true, Needs: modify, Do: method.Silent(d.update),
+			Keys: change.With(schema.Keys{"delete": schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas.")})},
+		method.Method{At: "DELETE /nodes/{node}/network/{iface}", Text: "Delete a network interface from the node's configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.remove)},
 	)
 }
 
@@ -84,31 +84,31 @@ func settings() schema.Keys {
 	iface := func(text string) *schema.Property { return schema.Named("pve-iface").Says(text) }
 	list := func(text string) *schema.Property { return schema.Named("pve-iface-list").Says(text) }
 	return schema.Keys{
-		"autostart": schema.Truth().Says("Whether it is there after the start of the node."),
-		"cidr":      schema.Named("CIDRv4").Says("IPv4 address with its length."),
+		"autostart": schema.Truth().Says("Bring the interface up at boot."),
+		"cidr":      schema.Named("CIDRv4").Says("IPv4 address with prefix length (CIDR notation), such as 192.0.2.10/24."),
 		"address":   schema.Named("ipv4").Needs("netmask").Says("IPv4 address."),
-		"netmask":   schema.Named("ipv4mask").Needs("address").Says("Mask of the IPv4 network."),
+		"netmask":   schema.Named("ipv4mask").Needs("address").Says("IPv4 netmask, such as 255.255.255.0."),
 		"gateway":   schema.Named("ipv4").Says("IPv4 address of the default gateway."),
-		"cidr6":     schema.Named("CIDRv6").Says("IPv6 address with its length."),
+		"cidr6":     schema.Named("CIDRv6").Says("IPv6 address with prefix length (CIDR notation), such as 2001:db8::10/64."),
 		"address6":  schema.Named("ipv6").Needs("netmask6").Says("IPv6 address."),
-		"netmask6":  schema.Integer().Min(0).Max(128).Needs("address6").Says("Length of the IPv6 network."),
+		"netmask6":  schema.Integer().Min(0).Max(128).Needs("address6").Says("IPv6 prefix length, in bits."),
 		"gateway6":  schema.Named("ipv6").Says("IPv6 address of the default gateway."),
-		"mtu":       schema.Integer().Min(1280).Max(65520).Says("Longest packet, in bytes."),
-		"comments":  schema.Text().Says("Notes."), "comments6": schema.Text().Says("Notes on the second family."),
-		"bridge_ports":          list("Interfaces that the bridge joins."),
-		"bridge_vlan_aware":     schema.Truth().Says("Whether the bridge tells VLANs apart."),
-		"bridge_vids":           schema.Named("pve-vlan-id-or-range-list").Says("VLANs that a bridge which tells them apart lets through."),
-		"slaves":                list("Interfaces that a bond joins."),
-		"bond_mode":             schema.Choice("balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb", "balance-slb", "lacp-balance-slb", "lacp-balance-tcp").Says("How a bond shares the work."),
-		"bond-primary":          iface("Interface that a bond prefers, in the mode active-backup."),
-		"bond_xmit_hash_policy": schema.Choice("layer2", "layer2+3", "layer3+4").Says("What chooses the interface for a packet, in the modes balance-xor and 802.3ad."),
-		"vlan-raw-device":       iface("Interface that the VLAN is on."),
-		"vlan-id":               schema.Integer().Min(1).Max(4094).Says("Number of the VLAN."),
-		"ovs_ports":             list("Interfaces that the bridge joins."),
-		"ovs_bonds":             list("Interfaces that the bond joins."),
-		"ovs_bridge":            iface("Bridge of Open vSwitch that it belongs to."),
-		"ovs_tag":               schema.Integer().Min(1).Max(4094).Says("VLAN of the port."),
-		"ovs_options":           schema.Text().Long(1024).Says("Further options of Open vSwitch."),
+		"mtu":       schema.Integer().Min(1280).Max(65520).Says("Maximum transmission unit (MTU), in bytes."),
+		"comments":  schema.Text().Says("Comment for the interface."), "comments6": schema.Text().Says("Comment for the IPv6 configuration."),
+		"bridge_ports":          list("The interfaces that are ports of the bridge."),
+		"bridge_vlan_aware":     schema.Truth().Says("Make the bridge VLAN aware (enable VLAN filtering)."),
+		"bridge_vids":           schema.Named("pve-vlan-id-or-range-list").Says("The VLAN IDs or ranges that a VLAN-aware bridge allows."),
+		"slaves":                list("The member interfaces of the bond."),
+		"bond_mode":             schema.Choice("balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb", "balance-slb", "lacp-balance-slb", "lacp-balance-tcp").Says("The bonding mode, which determines load balancing and failover."),
+		"bond-primary":          iface("The preferred member interface of a bond in active-backup mode."),
+		"bond_xmit_hash_policy": schema.Choice("layer2", "layer2+3", "layer3+4").Says("The hash policy that selects the member interface for each packet, in the modes balance-xor and 802.3ad."),
+		"vlan-raw-device":       iface("The parent interface of the VLAN."),
+		"vlan-id":               schema.Integer().Min(1).Max(4094).Says("The VLAN ID (tag)."),
+		"ovs_ports":             list("The interfaces that are ports of the Open vSwitch bridge."),
+		"ovs_bonds":             list("The member interfaces of the Open vSwitch bond."),
+		"ovs_bridge":            iface("The Open vSwitch bridge that the interface belongs to."),
+		"ovs_tag":               schema.Integer().Min(1).Max(4094).Says("VLAN tag of the Open vSwitch port."),
+		"ovs_options":           schema.Text().Long(1024).Says("Additional Open vSwitch options for the interface."),
 	}
 }
 

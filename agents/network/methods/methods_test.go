@@ -57,7 +57,7 @@ func TestChangesWait(t *testing.T) {
 		{"POST /nodes/n1/network " + vmbr1, `null,"message":"Parameter verification failed.\n","errors":{"iface":"interface already exists"}`, ""},
 		{"POST /nodes/n1/network iface=vmbr2&type=bridge&bridge_ports=eth1", `null,"message":"vmbr2: bridge_ports: eth1 is already used on interface 'vmbr1'","errors":{"bridge_ports":"vmbr2: eth1 is already used on interface 'vmbr1'"}`, ""},
 		{"POST /nodes/n1/network iface=vmbr2&type=bridge&gateway=10.0.0.1", `null,"message":"Parameter verification failed.\n","errors":{"gateway":"Default gateway already exists on interface 'vmbr0'."}`, ""},
-		{"POST /nodes/n1/network iface=vlan7&type=vlan&vlan-raw-device=eth9", `null,"message":"vlan7: vlan-raw-device: 'eth9' is no interface of this node","errors":{"vlan-raw-device":"vlan7: 'eth9' is no interface of this node"}`, ""},
+		{"POST /nodes/n1/network iface=vlan7&type=vlan&vlan-raw-device=eth9", `null,"message":"vlan7: vlan-raw-device: 'eth9' is not an interface of this node","errors":{"vlan-raw-device":"vlan7: 'eth9' is not an interface of this node"}`, ""},
 		{"PUT /nodes/n1/network/vmbr1 type=bridge&autostart=1&bridge_ports=eth1&cidr6=fd00::1/64&delete=comments", `null}`, ""},
 		{"PUT /nodes/n1/network/vmbr7 type=bridge", `null,"message":"Parameter verification failed.\n","errors":{"iface":"interface does not exist"}`, ""},
 		{"GET /nodes/n1/network/vmbr1", `{"address6":"fd00::1","autostart":1,"bridge_fd":"0","bridge_ports":"eth1","bridge_stp":"off","cidr6":"fd00::1/64","families":["inet6"]`, ""},
@@ -101,9 +101,9 @@ func TestApplied(t *testing.T) {
 		cut              bool
 	}{
 		"fine":    {"$ ifreload --help\n$ ifreload -a\n> up\n", "", false},
-		"missing": {"$ ifreload --help\n! not found\n= 127\n", "is changed by ifupdown2", false},
+		"missing": {"$ ifreload --help\n! not found\n= 127\n", "requires ifupdown2", false},
 		"refused": {"$ ifreload --help\n$ ifreload -a\n! no such device\n= 1\n$ ifreload -a\n", "no such device", false},
-		"cut off": {"$ ifreload --help\n$ ifreload -a\n$ ifreload -a\n", "has not found its cluster again", true},
+		"cut off": {"$ ifreload --help\n$ ifreload -a\n$ ifreload -a\n", "could not reach its cluster", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tree := resttest.NewTree(t)

@@ -123,7 +123,7 @@ func (d domain) register(ctx context.Context, r task.Request, log *task.Log) err
 		if err != nil {
 			return err
 		}
-		log.Printf("making the key of the account")
+		log.Printf("generating the ACME account key")
 		key, err := rsa.GenerateKey(rand.Reader, accountBits)
 		if err != nil {
 			return err
@@ -192,7 +192,7 @@ func (d domain) update(ctx context.Context, r task.Request, log *task.Log) error
 		if err != nil {
 			return err
 		}
-		log.Printf("the account is %s, its contact %q", is.Status, is.Contact)
+		log.Printf("account status: %s, contact: %q", is.Status, is.Contact)
 		a.learn(is)
 		return nil
 	})

@@ -33,47 +33,47 @@ const (
 // Table returns all methods.
 func Table(o Options) []method.Method {
 	d := domain{o}
-	return method.Table(schema.Keys{"name": accountName(), "id": schema.Named("pve-configid").Must().Says("Its name.")},
+	return method.Table(schema.Keys{"name": accountName(), "id": schema.Named("pve-configid").Must().Says("ID of the ACME challenge plugin.")},
 		slices.Concat(d.aboutAccounts(), d.aboutPlugins(), d.aboutCertificates())...)
 }
 
 func accountName() *schema.Property {
-	return schema.Named("pve-configid").Else("default").Says("Name of the account.")
+	return schema.Named("pve-configid").Else("default").Says("Name of the ACME account.")
 }
 
 func directoryURL() *schema.Property {
-	return schema.Matching("https?://.*").Else(directory).Says("Where the authority is asked.")
+	return schema.Matching("https?://.*").Else(directory).Says("URL of the certificate authority's ACME directory.")
 }
 
 func contact() *schema.Property {
-	return schema.Named("email-list").Says("Addresses to which the authority may write.")
+	return schema.Named("email-list").Says("Contact email addresses for the ACME account.")
 }
 
 func (d domain) aboutAccounts() []method.Method {
 	const at = " /cluster/acme"
 	return []method.Method{
-		{At: "GET" + at, Text: "List what there is to ask about authorities that issue certificates.", Below: "name"},
-		{At: "GET" + at + "/account", Tool: "pvenode acme account list", Text: "List the accounts with authorities.", Do: d.list, Below: "name", Columns: "name"},
-		{At: "POST" + at + "/account", Tool: "pvenode acme account register <name> <contact>", Text: "Register with an authority.", Do: d.begin, For: method.Root, Keys: schema.Keys{
+		{At: "GET" + at, Text: "List the API paths for ACME, the protocol for ordering certificates from a CA such as Let's Encrypt.", Below: "name"},
+		{At: "GET" + at + "/account", Tool: "pvenode acme account list", Text: "List ACME accounts.", Do: d.list, Below: "name", Columns: "name"},
+		{At: "POST" + at + "/account", Tool: "pvenode acme account register <name> <contact>", Text: "Register an ACME account with a certificate authority (CA).", Do: d.begin, For: method.Root, Keys: schema.Keys{
 			"name": accountName(), "contact": contact().Must(), "directory": directoryURL(),
-			"tos_url":      schema.Text().Says("The terms of the authority, if you agree to them."),
-			"eab-kid":      schema.Text().Needs("eab-hmac-key").Says("Which customer of the authority the account belongs to."),
-			"eab-hmac-key": schema.Text().Needs("eab-kid").Says("The key that the authority gave this customer."),
+			"tos_url":      schema.Text().Says("URL of the CA's terms of service. By giving it, you agree to them."),
+			"eab-kid":      schema.Text().Needs("eab-hmac-key").Says("Key ID for external account binding (EAB), provided by the CA."),
+			"eab-hmac-key": schema.Text().Needs("eab-kid").Says("HMAC key for external account binding (EAB), provided by the CA."),
 		}},
-		{At: "GET" + at + "/account/{name}", Tool: "pvenode acme account info <name>", Text: "Show an account.", Do: d.info, For: method.Root, Columns: "account directory location tos"},
-		{At: "PUT" + at + "/account/{name}", Tool: "pvenode acme account update <name>", Text: "Tell the authority of another contact, or ask what it knows.", For: method.Root, Do: func(ctx context.Context, c *method.Call) (any, error) {
+		{At: "GET" + at + "/account/{name}", Tool: "pvenode acme account info <name>", Text: "Show an ACME account.", Do: d.info, For: method.Root, Columns: "account directory location tos"},
+		{At: "PUT" + at + "/account/{name}", Tool: "pvenode acme account update <name>", Text: "Change the contact addresses of an ACME account. Without contact, refresh the account data from the CA.", For: method.Root, Do: func(ctx context.Context, c *method.Call) (any, error) {
 			if c.Values[keyContact] == "" {
 				return d.hand(ctx, c, refreshTask)
 			}
 			return d.hand(ctx, c, updateTask)
 		}, Keys: schema.Keys{"contact": contact()}},
-		{At: "DELETE" + at + "/account/{name}", Tool: "pvenode acme account deactivate <name>", Text: "End an account with its authority, for good.", For: method.Root, Do: func(ctx context.Context, c *method.Call) (any, error) {
+		{At: "DELETE" + at + "/account/{name}", Tool: "pvenode acme account deactivate <name>", Text: "Permanently deactivate an ACME account at its CA.", For: method.Root, Do: func(ctx context.Context, c *method.Call) (any, error) {
 			return d.hand(ctx, c, deactivateTask)
 		}},
-		{At: "GET" + at + "/directories", Text: "List authorities that everybody may use.", Do: directories},
-		{At: "GET" + at + "/meta", Text: "Show what an authority says of itself.", Do: d.meta, Needs: method.On("/", "Sys.Audit"), Keys: schema.Keys{"directory": directoryURL()}},
-		{At: "GET" + at + "/tos", Text: "Show where the terms of an authority are.", Do: d.terms, Keys: schema.Keys{"directory": directoryURL()}},
-		{At: "GET" + at + "/challenge-schema", Text: "List the ways to show a name in DNS, and what each needs to know.", Do: d.ways},
+		{At: "GET" + at + "/directories", Text: "List the directory URLs of well-known public ACME CAs.", Do: directories},
+		{At: "GET" + at + "/meta", Text: "Show the metadata in a CA's ACME directory.", Do: d.meta, Needs: method.On("/", "Sys.Audit"), Keys: schema.Keys{"directory": directoryURL()}},
+		{At: "GET" + at + "/tos", Text: "Show the URL of a CA's terms of service.", Do: d.terms, Keys: schema.Keys{"directory": directoryURL()}},
+		{At: "GET" + at + "/challenge-schema", Text: "List the DNS providers for ACME DNS-01 challenges, with the settings that each one needs.", Do: d.ways},
 	}
 }
 
@@ -123,7 +123,7 @@ func (d domain) begin(ctx context.Context, c *method.Call) (any, error) {
 	if id := c.Values["eab-kid"]; id != "" {
 		key := strings.TrimRight(c.Values["eab-hmac-key"], "=")
 		if _, err := base64.RawURLEncoding.DecodeString(key); err != nil {
-			return nil, method.Unfit(map[string]string{"eab-hmac-key": "expected base64, as the authority gives it"})
+			return nil, method.Unfit(map[string]string{"eab-hmac-key": "expected the key in base64, as provided by the CA"})
 		}
 		a.Binding = &binding{ID: id, Key: key}
 	}
@@ -178,8 +178,8 @@ func (d domain) terms(ctx context.Context, c *method.Call) (any, error) {
 func (d domain) ways(context.Context, *method.Call) (any, error) {
 	fields := method.Record{}
 	for name, text := range map[string]string{
-		"NSUPDATE_SERVER": "The server that takes updates", "NSUPDATE_SERVER_PORT": "Its port, if not 53",
-		"NSUPDATE_KEY": "The path of a key file, on each node, that everybody may read", "NSUPDATE_ZONE": "The zone, if the server cannot tell",
+		"NSUPDATE_SERVER": "The DNS server that accepts dynamic updates", "NSUPDATE_SERVER_PORT": "The server's port, if it is not 53",
+		"NSUPDATE_KEY": "The path of a TSIG key file that exists on every node and is world-readable", "NSUPDATE_ZONE": "The DNS zone, if it cannot be detected from the server",
 	} {
 		fields[name] = method.Record{"type": "string", "description": text, "optional": 1}
 	}
@@ -232,8 +232,8 @@ func (d domain) aboutPlugins() []method.Method {
 	changed := k
 	changed.Builtin = []section.Parsed{{ID: standalone, Type: standalone}}
 	return []method.Method{
-		{At: "GET" + at, Tool: "pvenode acme plugin list", Text: "List the ways to show names to an authority.", Needs: modify, Below: "plugin", Columns: "plugin type api disable nodes validation-delay",
-			Keys: schema.Keys{"type": schema.Choice("dns", standalone).Says("Only those of this type.")},
+		{At: "GET" + at, Tool: "pvenode acme plugin list", Text: "List the ACME challenge plugins, which prove control of a domain to the CA.", Needs: modify, Below: "plugin", Columns: "plugin type api disable nodes validation-delay",
+			Keys: schema.Keys{"type": schema.Choice("dns", standalone).Says("List only plugins of this type.")},
 			Do: method.Completed(func(ctx context.Context, c *method.Call) (any, error) {
 				answer, err := k.List(nil)(ctx, c)
 				all, _ := answer.([]method.Record)
@@ -243,11 +243,11 @@ func (d domain) aboutPlugins() []method.Method {
 				}
 				return slices.DeleteFunc(all, func(r method.Record) bool { return c.Has("type") && r["type"] != c.Values["type"] }), err
 			}, named)},
-		{At: "POST" + at, Tool: "pvenode acme plugin add <type> <id>", Text: "Add a way to show names to an authority.", Do: method.Silent(k.Add), Needs: modify, Keys: k.Named(k.Keys(false))},
-		{At: "GET" + at + "/{id}", Tool: "pvenode acme plugin config <id>", Text: "Show a way to show names to an authority.", Needs: modify, Columns: "plugin type api data digest disable nodes validation-delay",
+		{At: "POST" + at, Tool: "pvenode acme plugin add <type> <id>", Text: "Add an ACME challenge plugin.", Do: method.Silent(k.Add), Needs: modify, Keys: k.Named(k.Keys(false))},
+		{At: "GET" + at + "/{id}", Tool: "pvenode acme plugin config <id>", Text: "Show an ACME challenge plugin.", Needs: modify, Columns: "plugin type api data digest disable nodes validation-delay",
 			Do: method.Completed(func(_ context.Context, c *method.Call) (any, error) { return d.plugin(c.Values["id"]) }, named)},
-		{At: "PUT" + at + "/{id}", Tool: "pvenode acme plugin set <id>", Text: "Change a way to show names to an authority.", Do: method.Silent(changed.Set), Needs: modify, Keys: k.Keys(true)},
-		{At: "DELETE" + at + "/{id}", Tool: "pvenode acme plugin remove <id>", Text: "Remove a way to show names to an authority.", Do: method.Silent(k.Remove), Needs: modify},
+		{At: "PUT" + at + "/{id}", Tool: "pvenode acme plugin set <id>", Text: "Change an ACME challenge plugin.", Do: method.Silent(changed.Set), Needs: modify, Keys: k.Keys(true)},
+		{At: "DELETE" + at + "/{id}", Tool: "pvenode acme plugin remove <id>", Text: "Delete an ACME challenge plugin.", Do: method.Silent(k.Remove), Needs: modify},
 	}
 }
 
@@ -256,10 +256,10 @@ func (d domain) aboutCertificates() []method.Method {
 	modify := method.On("/nodes/{node}", "Sys.Modify")
 	force := func(text string) schema.Keys { return schema.Keys{"force": schema.Truth().Else(0).Says(text)} }
 	return []method.Method{
-		{At: "GET" + at, Text: "List what there is to ask about certificates of authorities.", Below: "name"},
-		{At: "POST" + at + "/certificate", Tool: "pvenode acme cert order", Text: "Order a certificate for the names in the node's settings.", OnNode: true, Do: d.certificate(orderTask), Needs: modify, Keys: force("Replace the one that is there.")},
-		{At: "PUT" + at + "/certificate", Tool: "pvenode acme cert renew", Text: "Renew the certificate. It is renewed in time by itself.", OnNode: true, Do: d.certificate(renewTask), Needs: modify, Keys: force("Even if it is not due.")},
-		{At: "DELETE" + at + "/certificate", Tool: "pvenode acme cert revoke", Text: "Have the certificate revoked, and remove it.", OnNode: true, Do: d.certificate(revokeTask), Needs: modify},
+		{At: "GET" + at, Text: "List the API paths for the node's ACME certificate.", Below: "name"},
+		{At: "POST" + at + "/certificate", Tool: "pvenode acme cert order", Text: "Order a certificate through ACME for the domains in the node's configuration.", OnNode: true, Do: d.certificate(orderTask), Needs: modify, Keys: force("Overwrite the node's existing custom certificate.")},
+		{At: "PUT" + at + "/certificate", Tool: "pvenode acme cert renew", Text: "Renew the node's ACME certificate. It is also renewed automatically before it expires.", OnNode: true, Do: d.certificate(renewTask), Needs: modify, Keys: force("Renew the certificate even if it is not due for renewal yet.")},
+		{At: "DELETE" + at + "/certificate", Tool: "pvenode acme cert revoke", Text: "Revoke the node's ACME certificate and delete it.", OnNode: true, Do: d.certificate(revokeTask), Needs: modify},
 	}
 }
 

@@ -112,13 +112,13 @@ func (d domain) order(ctx context.Context, _ task.Request, log *task.Log) error 
 		}
 		domain := strings.ToLower(z.Identifier.Value)
 		if z.Status == acme.StatusValid {
-			log.Printf("%s: has been shown before", domain)
+			log.Printf("%s: already validated", domain)
 			continue
 		}
 		if err := d.show(ctx, c, z, w.names[domain], log); err != nil {
 			return fmt.Errorf("%s: %w", domain, err)
 		}
-		log.Printf("%s: the authority is convinced", domain)
+		log.Printf("%s: validation succeeded", domain)
 	}
 	certificates, key, err := issue(ctx, c, order.URI, names)
 	if err != nil {
@@ -215,7 +215,7 @@ func (d domain) revoke(ctx context.Context, _ task.Request, log *task.Log) error
 			return err
 		}
 	}
-	log.Printf("removing the certificate: that of the cluster counts again")
+	log.Printf("deleting the certificate: the node uses the certificate from the cluster's CA again")
 	_, err = d.Use(ctx, "DELETE", d.installed(), &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: schema.Values{}})
 	return err
 }

@@ -120,7 +120,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, _ Renewal) error {
 	a.tried = a.now()
 	a.failed = task.Ask(ctx, a.Tree, a.Node, task.Request{Type: renewTask})
 	if a.failed != nil && ctx.Err() == nil {
-		text := fmt.Sprintf("The certificate of node %s was not renewed: %s\nThis is tried again every %d hours.", a.Node, cli.InWords(a.failed), again/time.Hour)
+		text := fmt.Sprintf("The certificate of node %s could not be renewed: %s\nThe renewal is retried every %d hours.", a.Node, cli.InWords(a.failed), again/time.Hour)
 		return errors.Join(a.failed, a.Tell(ctx, notification.Event{Severity: "error", Time: a.tried, Title: "Certificate renewal failed (" + a.Node + ")", Text: text,
 			Fields: map[string]string{"type": "acme", "hostname": a.Node}}))
 	}

@@ -49,7 +49,7 @@ func (d domain) show(ctx context.Context, c *acme.Client, z *acme.Authorization,
 		return fmt.Errorf("ACME plugin '%s' is disabled", n.plugin)
 	}
 	if nodes, ok := plugin["nodes"].(string); ok && !slices.Contains(schema.SplitList(nodes), d.Node) {
-		return fmt.Errorf("ACME plugin '%s' is not for this node", n.plugin)
+		return fmt.Errorf("ACME plugin '%s' is not enabled for this node", n.plugin)
 	}
 	p := proof{domain: d, client: c, asked: z, at: cmp.Or(n.alias, z.Identifier.Value), plugin: plugin, log: log}
 	kind, way := "http-01", p.answer
@@ -58,7 +58,7 @@ func (d domain) show(ctx context.Context, c *acme.Client, z *acme.Authorization,
 	}
 	i := slices.IndexFunc(z.Challenges, func(c *acme.Challenge) bool { return c.Type == kind })
 	if i < 0 {
-		return fmt.Errorf("the authority does not take %s", kind)
+		return fmt.Errorf("the CA does not offer the challenge type %s", kind)
 	}
 	p.challenge = z.Challenges[i]
 	return way(ctx)
@@ -83,9 +83,9 @@ func (p *proof) answer(ctx context.Context) error {
 	}
 	l, err := net.Listen("tcp", cmp.Or(p.Listen, ":80"))
 	if err != nil {
-		return fmt.Errorf("the authority asks on port 80: %w", err)
+		return fmt.Errorf("cannot listen on port 80 for the HTTP-01 challenge: %w", err)
 	}
-	p.log.Printf("%s: answering on %s", p.asked.Identifier.Value, l.Addr())
+	p.log.Printf("%s: serving the HTTP-01 challenge on %s", p.asked.Identifier.Value, l.Addr())
 	pages := http.NewServeMux()
 	pages.HandleFunc("GET "+p.client.HTTP01ChallengePath(p.challenge.Token), func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, text) // or the authority says so
@@ -109,7 +109,7 @@ func (p *proof) publish(ctx context.Context) error {
 		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
 		if e := p.record(clean, "teardown", text); e != nil {
-			p.log.Warnf("the TXT record _acme-challenge.%s may still be there: %v", p.at, e)
+			p.log.Warnf("the TXT record _acme-challenge.%s may not have been removed: %v", p.at, e)
 		}
 	}()
 	if err := p.record(ctx, "setup", text); err != nil {
@@ -121,7 +121,7 @@ func (p *proof) publish(ctx context.Context) error {
 			return err
 		}
 	}
-	p.log.Printf("%s: waiting %d seconds until all servers know it", p.asked.Identifier.Value, delay)
+	p.log.Printf("%s: waiting %d seconds for DNS propagation", p.asked.Identifier.Value, delay)
 	select {
 	case <-time.After(time.Duration(delay) * time.Second):
 	case <-ctx.Done():

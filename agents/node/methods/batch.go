@@ -20,7 +20,7 @@ type command struct {
 
 // batch is the method that uses others.
 func (d domain) batch() []method.Method {
-	return []method.Method{{At: "POST /nodes/{node}/execute", Text: "Use several methods, one after the other.", OnNode: true, For: method.Root, Do: d.execute,
+	return []method.Method{{At: "POST /nodes/{node}/execute", Text: "Run several API calls on a node, one after the other.", OnNode: true, For: method.Root, Do: d.execute,
 		Keys: schema.Keys{"commands": schema.Named("pve-command-batch").Must().Says(`A JSON list of {"path": …, "method": …, "args": {…}}.`)}}}
 }
 

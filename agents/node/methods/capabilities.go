@@ -19,17 +19,17 @@ import (
 // capabilities are the methods about what VMs of a node can be.
 func (d domain) capabilities() []method.Method {
 	const at = "GET /nodes/{node}/capabilities"
-	arch := schema.Keys{"arch": schema.Choice("x86_64", "aarch64").Says("Architecture of the guest; the default is the node's.")}
+	arch := schema.Keys{"arch": schema.Choice("x86_64", "aarch64").Says("CPU architecture of the guest; by default, that of the node.")}
 	return []method.Method{
-		{At: at, Text: "List what can run here.", OnNode: true, Below: "name"},
-		{At: at + "/qemu", Text: "List what VMs of a node can choose from.", OnNode: true, Below: "name"},
-		{At: at + "/qemu/cpu", Text: "List the CPU models.", OnNode: true, Below: "name", Columns: "name vendor custom", Do: d.cpus, Keys: arch},
-		{At: at + "/qemu/cpu-flags", Text: "List flags that CPU models can have.", Do: func(ctx context.Context, c *method.Call) (any, error) {
+		{At: at, Text: "List the API paths for the node's capabilities.", OnNode: true, Below: "name"},
+		{At: at + "/qemu", Text: "List the API paths for the node's QEMU capabilities.", OnNode: true, Below: "name"},
+		{At: at + "/qemu/cpu", Text: "List the CPU models that VMs can use.", OnNode: true, Below: "name", Columns: "name vendor custom", Do: d.cpus, Keys: arch},
+		{At: at + "/qemu/cpu-flags", Text: "List the CPU flags that can be set on a VM's CPU model.", Do: func(ctx context.Context, c *method.Call) (any, error) {
 			delete(c.Values, "node")
 			return d.Use(ctx, "GET", "/cluster/qemu/cpu-flags", &method.Call{Caller: c.Caller, Rights: method.All{}, Values: c.Values})
-		}, Keys: arch.With(schema.Keys{"accel": schema.Choice("kvm", "tcg").Else("kvm").Says("Accepted.")})},
-		{At: at + "/qemu/machines", Text: "List the types of machines.", OnNode: true, Columns: "id type version", Do: d.machineTypes, Keys: arch},
-		{At: at + "/qemu/migration", Text: "Tell what VMs can take along when they move.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: func(context.Context, *method.Call) (any, error) {
+		}, Keys: arch.With(schema.Keys{"accel": schema.Choice("kvm", "tcg").Else("kvm").Says("Accepted for compatibility; has no effect.")})},
+		{At: at + "/qemu/machines", Text: "List the QEMU machine types that VMs can use.", OnNode: true, Columns: "id type version", Do: d.machineTypes, Keys: arch},
+		{At: at + "/qemu/migration", Text: "Show which live migration features the node supports.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: func(context.Context, *method.Call) (any, error) {
 			return method.Record{"has-dbus-vmstate": true}, nil // one of the few truths that Proxmox VE does not write as 1
 		}},
 	}

@@ -22,15 +22,15 @@ func (d domain) custom() []method.Method {
 	modify := method.On("/nodes/{node}", "Sys.Modify")
 	const at = " /nodes/{node}/certificates/custom"
 	return []method.Method{
-		{At: "POST" + at, Tool: "pvenode cert set <certificates> <key>", Text: "Give a node a certificate of your own.", OnNode: true, Do: d.setCertificate, Needs: modify,
+		{At: "POST" + at, Tool: "pvenode cert set <certificates> <key>", Text: "Upload a custom TLS certificate for a node.", OnNode: true, Do: d.setCertificate, Needs: modify,
 			Columns: "filename fingerprint subject issuer notafter", Keys: schema.Keys{
-				"certificates": schema.Named("pem-certificate-chain").Must().Says("The certificate in PEM form, with those that vouch for it."),
-				"key":          schema.Named("pem-string").Says("Its key in PEM form, if it is another one than now."),
-				"force":        schema.Truth().Else(0).Says("Replace the one that is there."),
-				"restart":      schema.Truth().Else(0).Says("Accepted; nothing has to be restarted."),
+				"certificates": schema.Named("pem-certificate-chain").Must().Says("The certificate in PEM format, followed by its chain of intermediate certificates."),
+				"key":          schema.Named("pem-string").Says("The private key in PEM format. Omit it to keep the current key."),
+				"force":        schema.Truth().Else(0).Says("Overwrite the node's existing custom certificate."),
+				"restart":      schema.Truth().Else(0).Says("Accepted for compatibility; no restart is needed."),
 			}},
-		{At: "DELETE" + at, Tool: "pvenode cert delete <restart>", Text: "Remove the certificate of your own: that of the cluster counts again.", OnNode: true, Do: method.Silent(d.dropCertificate), Needs: modify,
-			Keys: schema.Keys{"restart": schema.Truth().Else(0).Says("Accepted; nothing has to be restarted.")}},
+		{At: "DELETE" + at, Tool: "pvenode cert delete <restart>", Text: "Delete the node's custom certificate. The node then uses the certificate from the cluster's CA again.", OnNode: true, Do: method.Silent(d.dropCertificate), Needs: modify,
+			Keys: schema.Keys{"restart": schema.Truth().Else(0).Says("Accepted for compatibility; no restart is needed.")}},
 	}
 }
 
@@ -47,7 +47,7 @@ func (d domain) setCertificate(_ context.Context, c *method.Call) (any, error) {
 	if key == "" {
 		text, err := os.ReadFile(d.own(".key"))
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, method.Unfit(map[string]string{"key": "there is none yet"})
+			return nil, method.Unfit(map[string]string{"key": "a key is required, because the node has no custom certificate yet"})
 		}
 		if err != nil {
 			return nil, err

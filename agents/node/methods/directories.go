@@ -27,13 +27,13 @@ const (
 func (d domain) directories() []method.Method {
 	const at = " /nodes/{node}/disks/directory"
 	modify := method.On("/", "Sys.Modify")
-	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("The directory below " + mounts + ", and the storage in it.")}
+	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("Name of the mount point below " + mounts + ", and of the storage on it.")}
 	return []method.Method{
-		{At: "GET" + at, Text: "List the disks that are mounted for storages.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Columns: "path device type options", Do: func(context.Context, *method.Call) (any, error) {
+		{At: "GET" + at, Text: "List the disks that are mounted for directory storages.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Columns: "path device type options", Do: func(context.Context, *method.Call) (any, error) {
 			return d.mountUnits()
 		}},
-		{At: "POST" + at, Text: "Give an empty disk a file system, and mount it.", OnNode: true, Needs: modify, Do: d.makeDirectory, Keys: name.With(tasks.Parameters(mountTask))},
-		{At: "DELETE" + at + "/{name}", Text: "Do not mount a disk any more.", OnNode: true, Needs: modify, Do: d.vacate(unmountTask), Keys: name.With(tasks.Parameters(unmountTask))},
+		{At: "POST" + at, Text: "Format an unused disk and mount it for a directory storage.", OnNode: true, Needs: modify, Do: d.makeDirectory, Keys: name.With(tasks.Parameters(mountTask))},
+		{At: "DELETE" + at + "/{name}", Text: "Unmount a disk that was mounted for a directory storage, and stop mounting it at boot.", OnNode: true, Needs: modify, Do: d.vacate(unmountTask), Keys: name.With(tasks.Parameters(unmountTask))},
 	}
 }
 

@@ -39,17 +39,17 @@ func (d domain) disks() []method.Method {
 		}
 	}
 	return []method.Method{
-		{At: "GET" + at, Text: "List what there is to ask about disks.", Below: "name"},
-		{At: "GET" + at + "/list", Text: "List the disks of a node, with what is on them.", OnNode: true, Do: d.listDisks, Columns: "devpath type size used model serial health",
+		{At: "GET" + at, Text: "List the API paths for the node's disks.", Below: "name"},
+		{At: "GET" + at + "/list", Text: "List the physical disks of a node and how they are used.", OnNode: true, Do: d.listDisks, Columns: "devpath type size used model serial health",
 			Needs: []method.Need{{Or: append(method.On("/", "Sys.Audit"), method.On("/nodes/{node}", "Sys.Audit")...)}}, Keys: schema.Keys{
 				"include-partitions": schema.Truth().Else(0).Says("List partitions too."),
-				"skipsmart":          schema.Truth().Else(0).Says("Do not ask the disks how they are."),
-				"type":               schema.Choice("unused", "journal_disks").Says("Only disks that can be used for this."),
+				"skipsmart":          schema.Truth().Else(0).Says("Skip the SMART health check."),
+				"type":               schema.Choice("unused", "journal_disks").Says("List only unused disks, or only disks that can hold a journal (unused or with a GPT)."),
 			}},
-		{At: "GET" + at + "/smart", Text: "Ask a disk how it is.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.smart,
-			Keys: device.With(schema.Keys{"healthonly": schema.Truth().Says("Say no more than whether it is well.")})},
-		{At: "PUT" + at + "/wipedisk", Text: "Make a disk or partition empty. What is on it is lost.", OnNode: true, For: method.Root, Do: begin(wipeTask), Keys: device},
-		{At: "POST" + at + "/initgpt", Text: "Give an empty disk a partition table.", OnNode: true, Needs: method.On("/", "Sys.Modify"), Do: begin(initTask),
+		{At: "GET" + at + "/smart", Text: "Show the SMART health data of a disk.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.smart,
+			Keys: device.With(schema.Keys{"healthonly": schema.Truth().Says("Return only the overall health status.")})},
+		{At: "PUT" + at + "/wipedisk", Text: "Wipe a disk or partition. All data on it is lost.", OnNode: true, For: method.Root, Do: begin(wipeTask), Keys: device},
+		{At: "POST" + at + "/initgpt", Text: "Initialize an unused disk with a GPT partition table.", OnNode: true, Needs: method.On("/", "Sys.Modify"), Do: begin(initTask),
 			Keys: tasks.Parameters(initTask)},
 	}
 }
@@ -124,7 +124,7 @@ func (d domain) device(ctx context.Context, path string) (block, error) {
 			}
 		}
 	}
-	return block{}, method.Unfit(map[string]string{"disk": fmt.Sprintf("'%s' is no disk of this node", path)})
+	return block{}, method.Unfit(map[string]string{"disk": fmt.Sprintf("'%s' is not a disk of this node", path)})
 }
 
 // mounted reports whether something on it is mounted.

@@ -115,7 +115,7 @@ func TestDisksAreInitializedAndWiped(t *testing.T) {
 	}
 	s.Want([][3]string{
 		{"PUT /nodes/n1/disks/wipedisk disk=/dev/null", `null,"message":"Permission check failed`, `null,"message":"Permission check failed`},
-		{"POST /nodes/n1/disks/initgpt disk=/dev/null", `null,"message":"Parameter verification failed.\n","errors":{"disk":"'/dev/null' is no disk of this node"`, `null,"message":"Permission`},
+		{"POST /nodes/n1/disks/initgpt disk=/dev/null", `null,"message":"Parameter verification failed.\n","errors":{"disk":"'/dev/null' is not a disk of this node"`, `null,"message":"Permission`},
 		{"GET /nodes/n1/disks/smart?disk=" + loop, `null,"message":"smartctl: `, ""},
 	})
 }

@@ -19,12 +19,12 @@ func (d domain) figures() []method.Method {
 	audit := method.On("/nodes/{node}", "Sys.Audit")
 	see := method.OneOn("/storage/{storage}", "Datastore.Audit", "Datastore.AllocateSpace")
 	return []method.Method{
-		{At: "GET /nodes/{node}/rrddata", Text: "Show what a node did in the last hour, day, week, month or year.", OnNode: true, Do: d.rrd, Needs: audit, Keys: sample.RowKeys("decade")},
-		{At: "GET /nodes/{node}/rrd", Text: "Draw a graph of what a node did.", OnNode: true, Do: d.rrd, Needs: audit, Keys: sample.GraphKeys("decade")},
-		{At: "GET /nodes/{node}/storage/{storage}/rrddata", Text: "Show how full a storage was.", OnNode: true, Do: d.storageRRD, Needs: see, Keys: sample.RowKeys()},
-		{At: "GET /nodes/{node}/storage/{storage}/rrd", Text: "Draw a graph of how full a storage was.", OnNode: true, Do: d.storageRRD, Needs: see, Keys: sample.GraphKeys()},
-		{At: "GET /nodes/{node}/netstat", Text: "Show what the NICs of a node's guests have sent and received.", OnNode: true, Do: d.netstat, Needs: audit},
-		{At: "GET /nodes/{node}/report", Text: "Show how a node is set up, as text for others who help.", OnNode: true, Do: d.report, Needs: audit},
+		{At: "GET /nodes/{node}/rrddata", Text: "Show the history of a node's resource usage (RRD data) for the last hour, day, week, month or year.", OnNode: true, Do: d.rrd, Needs: audit, Keys: sample.RowKeys("decade")},
+		{At: "GET /nodes/{node}/rrd", Text: "Draw a graph of a node's resource usage.", OnNode: true, Do: d.rrd, Needs: audit, Keys: sample.GraphKeys("decade")},
+		{At: "GET /nodes/{node}/storage/{storage}/rrddata", Text: "Show the history of a storage's space usage (RRD data).", OnNode: true, Do: d.storageRRD, Needs: see, Keys: sample.RowKeys()},
+		{At: "GET /nodes/{node}/storage/{storage}/rrd", Text: "Draw a graph of a storage's space usage.", OnNode: true, Do: d.storageRRD, Needs: see, Keys: sample.GraphKeys()},
+		{At: "GET /nodes/{node}/netstat", Text: "Show the traffic counters of the network interfaces of a node's guests.", OnNode: true, Do: d.netstat, Needs: audit},
+		{At: "GET /nodes/{node}/report", Text: "Generate a text report of the node's configuration, for troubleshooting and support.", OnNode: true, Do: d.report, Needs: audit},
 	}
 }
 

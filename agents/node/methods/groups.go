@@ -26,11 +26,11 @@ const (
 func (d domain) groups() []method.Method {
 	const at = " /nodes/{node}/disks/lvm"
 	modify := method.On("/", "Sys.Modify")
-	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("The volume group, and the storage on it.")}
+	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("Name of the LVM volume group, and of the storage on it.")}
 	return []method.Method{
-		{At: "GET" + at, Text: "List volume groups with their disks.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listGroups},
-		{At: "POST" + at, Text: "Make a volume group of an empty disk.", OnNode: true, Needs: modify, Do: d.occupy(groupTask), Keys: name.With(tasks.Parameters(groupTask))},
-		{At: "DELETE" + at + "/{name}", Text: "Remove a volume group that has no volumes.", OnNode: true, Needs: modify, Do: d.vacate(ungroupTask), Keys: name.With(tasks.Parameters(ungroupTask))},
+		{At: "GET" + at, Text: "List the LVM volume groups with their physical volumes.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listGroups},
+		{At: "POST" + at, Text: "Create an LVM volume group on an unused disk.", OnNode: true, Needs: modify, Do: d.occupy(groupTask), Keys: name.With(tasks.Parameters(groupTask))},
+		{At: "DELETE" + at + "/{name}", Text: "Delete an LVM volume group that has no volumes.", OnNode: true, Needs: modify, Do: d.vacate(ungroupTask), Keys: name.With(tasks.Parameters(ungroupTask))},
 	}
 }
 
@@ -119,7 +119,7 @@ func (d domain) ungroup(ctx context.Context, r task.Request, log *task.Log) erro
 	case len(all) == 0:
 		return fmt.Errorf("there is no volume group '%s'", r.ID)
 	case all[0].Volumes != "0":
-		return fmt.Errorf("volume group '%s' has %s volumes", r.ID, all[0].Volumes)
+		return fmt.Errorf("volume group '%s' still has %s volumes", r.ID, all[0].Volumes)
 	}
 	if err := d.told(ctx, log, host.Command{Argv: []string{"vgremove", r.ID}}); err != nil {
 		return err

@@ -19,13 +19,13 @@ func (d domain) hardware() []method.Method {
 	see := method.OneOn("/", "Sys.Audit", "Sys.Modify")
 	const one = "GET /nodes/{node}/hardware/pci/{pci-id-or-mapping}"
 	return []method.Method{
-		{At: "GET /nodes/{node}/hardware", Text: "List the kinds of devices.", Below: "type"},
+		{At: "GET /nodes/{node}/hardware", Text: "List the API paths for the node's hardware.", Below: "type"},
 		{At: "GET /nodes/{node}/hardware/pci", Text: "List the PCI devices of a node.", OnNode: true, Do: listPCI, Needs: see, Below: "id", Columns: "id class vendor_name device_name iommugroup", Keys: schema.Keys{
-			"pci-class-blacklist": schema.Named("string-list").Else("05;06;0b").Says("Leave out devices whose class begins so."),
-			"verbose":             schema.Truth().Else(1).Says("Say more than the numbers of each."),
+			"pci-class-blacklist": schema.Named("string-list").Else("05;06;0b").Says("Omit devices whose PCI class code starts with one of these prefixes."),
+			"verbose":             schema.Truth().Else(1).Says("Include details such as vendor and device names, not only the IDs."),
 		}},
-		{At: one, Text: "List what there is to ask about a PCI device.", Below: "method"},
-		{At: one + "/mdev", Text: "List the kinds of devices that a PCI device can be divided into.", OnNode: true, Do: d.mediated, Needs: see},
+		{At: one, Text: "List the API paths for a PCI device.", Below: "method"},
+		{At: one + "/mdev", Text: "List the mediated device (mdev) types that a PCI device offers.", OnNode: true, Do: d.mediated, Needs: see},
 		{At: "GET /nodes/{node}/hardware/usb", Text: "List the USB devices of a node.", OnNode: true, Do: listUSB, Needs: method.On("/", "Sys.Modify"), Columns: "busnum devnum vendid prodid manufacturer product"},
 	}
 }

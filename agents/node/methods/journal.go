@@ -20,26 +20,26 @@ const day = `^\d{4}-\d{2}-\d{2}( \d{2}:\d{2}(:\d{2})?)?$`
 func (d domain) journals() []method.Method {
 	needs := method.On("/nodes/{node}", "Sys.Syslog")
 	return []method.Method{
-		{At: "GET /nodes/{node}/syslog", Text: "Show the log of a node.", OnNode: true, Do: d.syslog, Needs: needs, Keys: schema.Keys{
-			"limit":   schema.Integer().Min(0).Says("How many lines."),
-			"start":   schema.Integer().Min(0).Says("How many lines to pass over."),
-			"service": schema.Text().Long(128).Says("Only lines of this service."),
-			"since":   schema.Matching(day).Says("Only lines from this time on."),
-			"until":   schema.Matching(day).Says("Only lines up to this time."),
+		{At: "GET /nodes/{node}/syslog", Text: "Read the system log of a node.", OnNode: true, Do: d.syslog, Needs: needs, Keys: schema.Keys{
+			"limit":   schema.Integer().Min(0).Says("Maximum number of lines to return."),
+			"start":   schema.Integer().Min(0).Says("Number of lines to skip."),
+			"service": schema.Text().Long(128).Says("Return only the lines of this service."),
+			"since":   schema.Matching(day).Says("Return only lines logged at or after this time, given as YYYY-MM-DD with an optional HH:MM:SS."),
+			"until":   schema.Matching(day).Says("Return only lines logged up to this time, given as YYYY-MM-DD with an optional HH:MM:SS."),
 		}},
-		{At: "GET /nodes/{node}/journal", Text: "Show the journal of a node, its end first if that is asked for.", OnNode: true, Do: d.journal, Needs: needs, Keys: schema.Keys{
-			"endcursor":   schema.Text().Says("End before this place."),
-			"identifiers": schema.Truth().Else(0).Says("List the names under which programs log instead."),
-			"kernel":      schema.Truth().Else(0).Says("Only what the kernel says."),
-			"lastentries": schema.Integer().Min(0).Says("Only so many lines, the last ones."),
-			"priority":    schema.Matching(`^([0-7](\.\.[0-7])?)?$`).Says("Only lines that are as important, or a range."),
-			"service":     schema.Matching(`^[A-Za-z0-9_.@:*?!\[\]\/-]+$`).Long(128).Says("Only lines of programs with this name."),
-			"since":       schema.Integer().Min(0).Says("Only lines from this second on, since 1970."),
-			"startcursor": schema.Text().Says("Begin behind this place."),
-			"structured":  schema.Truth().Else(0).Says("Say of each line when, by whom and how important it is."),
-			"unit":        schema.Matching(`^[A-Za-z0-9_.@:-]+$`).Long(256).Says("Only lines of this unit."),
-			"units":       schema.Truth().Else(0).Says("List the units that log instead."),
-			"until":       schema.Integer().Min(0).Says("Only lines up to this second, since 1970."),
+		{At: "GET /nodes/{node}/journal", Text: "Read the systemd journal of a node.", OnNode: true, Do: d.journal, Needs: needs, Keys: schema.Keys{
+			"endcursor":   schema.Text().Says("Stop before this journal cursor."),
+			"identifiers": schema.Truth().Else(0).Says("List the syslog identifiers in the journal instead of its lines."),
+			"kernel":      schema.Truth().Else(0).Says("Return only kernel messages."),
+			"lastentries": schema.Integer().Min(0).Says("Return only this many of the most recent lines."),
+			"priority":    schema.Matching(`^([0-7](\.\.[0-7])?)?$`).Says("Return only lines of this syslog priority or a more severe one (0 is emergency, 7 is debug), or of a range such as 0..3."),
+			"service":     schema.Matching(`^[A-Za-z0-9_.@:*?!\[\]\/-]+$`).Long(128).Says("Return only lines with this syslog identifier (program name)."),
+			"since":       schema.Integer().Min(0).Says("Return only lines logged at or after this time, in seconds since the Unix epoch."),
+			"startcursor": schema.Text().Says("Start after this journal cursor."),
+			"structured":  schema.Truth().Else(0).Says("Return each line as an object with its time, source and priority."),
+			"unit":        schema.Matching(`^[A-Za-z0-9_.@:-]+$`).Long(256).Says("Return only the lines of this systemd unit."),
+			"units":       schema.Truth().Else(0).Says("List the systemd units in the journal instead of its lines."),
+			"until":       schema.Integer().Min(0).Says("Return only lines logged up to this time, in seconds since the Unix epoch."),
 		}},
 	}
 }

@@ -78,38 +78,38 @@ type domain struct{ Options }
 func Table(o Options) []method.Method {
 	d := domain{o}
 	audit := method.On("/nodes/{node}", "Sys.Audit")
-	names := schema.Keys{"storage": schema.Named("pve-storage-id").Must().Says("The storage."), "upid": schema.Text().Must().Says("The task's UPID."), "service": service(),
-		"pci-id-or-mapping": schema.Matching(`(?:[0-9a-fA-F]{4,}:)?[0-9a-fA-F]{2}:[0-9a-fA-F]{2}\.[0-9a-fA-F]|[a-zA-Z][a-zA-Z0-9_-]+`).Must().Says("A device, or the name of a PCI mapping.")}
+	names := schema.Keys{"storage": schema.Named("pve-storage-id").Must().Says("Name of the storage."), "upid": schema.Text().Must().Says("The ID of the task (UPID)."), "service": service(),
+		"pci-id-or-mapping": schema.Matching(`(?:[0-9a-fA-F]{4,}:)?[0-9a-fA-F]{2}:[0-9a-fA-F]{2}\.[0-9a-fA-F]|[a-zA-Z][a-zA-Z0-9_-]+`).Must().Says("The PCI address of a device, such as 0000:01:00.0, or the name of a PCI mapping.")}
 	return method.Table(names, append(slices.Concat(d.settings(), d.journals(), d.services(), d.figures(), d.machines(), d.batch(), d.custom(), d.packages(), d.repositories(), d.disks(), d.groups(), d.thinPools(), d.zpools(), d.directories(), d.hardware(), d.capabilities()), []method.Method{
 		{At: "GET /version", Text: "Show the version of the API.", Do: version},
-		{At: "GET /nodes", Text: "List the nodes.", Do: d.list, Below: "node", Columns: "node status cpu level maxcpu maxmem mem ssl_fingerprint uptime"},
-		{At: "GET /nodes/{node}", Text: "List what there is to ask about a node.", Below: "name"},
-		{At: "GET /nodes/{node}/status", Text: "Show how a node is.", OnNode: true, Do: d.status, Needs: audit},
-		{At: "GET /nodes/{node}/time", Text: "Show the time of a node.", OnNode: true, Do: now, Needs: audit},
-		{At: "GET /nodes/{node}/version", Text: "Show the version of a node.", OnNode: true, Do: version},
-		{At: "GET /nodes/{node}/certificates", Text: "List what there is to ask about certificates.", Below: "name"},
+		{At: "GET /nodes", Text: "List the nodes of the cluster.", Do: d.list, Below: "node", Columns: "node status cpu level maxcpu maxmem mem ssl_fingerprint uptime"},
+		{At: "GET /nodes/{node}", Text: "List the API paths for a node.", Below: "name"},
+		{At: "GET /nodes/{node}/status", Text: "Show a node's status and its CPU, memory and disk usage.", OnNode: true, Do: d.status, Needs: audit},
+		{At: "GET /nodes/{node}/time", Text: "Show the current time and the time zone of a node.", OnNode: true, Do: now, Needs: audit},
+		{At: "GET /nodes/{node}/version", Text: "Show the software version of a node.", OnNode: true, Do: version},
+		{At: "GET /nodes/{node}/certificates", Text: "List the API paths for the node's certificates.", Below: "name"},
 		{At: "GET /nodes/{node}/certificates/info", Tool: "pvenode cert info", Columns: "filename fingerprint subject issuer notafter", Text: "Show the certificates of a node.", OnNode: true, Do: d.certificates},
 
-		{At: "GET /cluster/tasks", Text: "List what all nodes do and have done lately.", Do: d.recent, Columns: "upid type id user starttime endtime status"},
+		{At: "GET /cluster/tasks", Text: "List the running and recent tasks of all nodes.", Do: d.recent, Columns: "upid type id user starttime endtime status"},
 		{At: "GET /nodes/{node}/tasks", Tool: "pvenode task list", Text: "List the tasks of a node.", Do: d.tasks, Below: "upid", Columns: "upid type id user starttime endtime status", Keys: schema.Keys{
-			"errors":       schema.Truth().Else(0).Says("Only tasks that did not end well."),
-			"limit":        schema.Integer().Min(0).Else(50).Says("How many; 0 is all."),
-			"start":        schema.Integer().Min(0).Else(0).Says("How many to pass over."),
-			"since":        schema.Integer().Says("Only tasks from this second on, since 1970."),
-			"until":        schema.Integer().Says("Only tasks up to this second, since 1970."),
-			"vmid":         method.VMID().Says("Only tasks about this guest."),
-			"typefilter":   schema.Text().Says("Only tasks of this type."),
-			"userfilter":   schema.Text().Says("Only tasks of users whose names have this in them."),
-			"source":       schema.Choice("archive", "active", "all").Else("archive").Says("Those that have ended, that run, or both."),
-			"statusfilter": schema.Named("pve-task-status-type-list").Says("Only tasks that ended in one of these ways."),
+			"errors":       schema.Truth().Else(0).Says("List only tasks that did not end with OK."),
+			"limit":        schema.Integer().Min(0).Else(50).Says("Maximum number of tasks to return; 0 means no limit."),
+			"start":        schema.Integer().Min(0).Else(0).Says("Number of tasks to skip."),
+			"since":        schema.Integer().Says("List only tasks started at or after this time, in seconds since the Unix epoch."),
+			"until":        schema.Integer().Says("List only tasks started up to this time, in seconds since the Unix epoch."),
+			"vmid":         method.VMID().Says("List only the tasks of the guest with this VMID."),
+			"typefilter":   schema.Text().Says("List only tasks of this type, such as vzdump."),
+			"userfilter":   schema.Text().Says("List only the tasks of users whose name contains this text."),
+			"source":       schema.Choice("archive", "active", "all").Else("archive").Says("List finished tasks (archive), running tasks (active) or both (all)."),
+			"statusfilter": schema.Named("pve-task-status-type-list").Says("List only tasks that ended with one of these statuses: ok, warning, error or unknown."),
 		}},
-		{At: "GET /nodes/{node}/tasks/{upid}", Text: "List what there is to ask about a task.", Below: "name"},
-		{At: "DELETE /nodes/{node}/tasks/{upid}", Text: "Stop a task.", Do: d.stop},
-		{At: "GET /nodes/{node}/tasks/{upid}/status", Tool: "pvenode task status <upid>", Columns: "upid type id user status exitstatus", Text: "Show whether a task runs, or how it ended.", Do: d.outcome},
-		{At: "GET /nodes/{node}/tasks/{upid}/log", Tool: "pvenode task log <upid>", Text: "Show lines of a task's log.", Do: d.log, Keys: schema.Keys{
-			"download": schema.Truth().Says("Answer with the whole log as a text file."),
-			"limit":    schema.Integer().Min(0).Else(50).Says("How many lines; 0 is all."),
-			"start":    schema.Integer().Min(0).Else(0).Says("How many lines to pass over."),
+		{At: "GET /nodes/{node}/tasks/{upid}", Text: "List the API paths for a task.", Below: "name"},
+		{At: "DELETE /nodes/{node}/tasks/{upid}", Text: "Stop a running task.", Do: d.stop},
+		{At: "GET /nodes/{node}/tasks/{upid}/status", Tool: "pvenode task status <upid>", Columns: "upid type id user status exitstatus", Text: "Show whether a task is running, or its exit status.", Do: d.outcome},
+		{At: "GET /nodes/{node}/tasks/{upid}/log", Tool: "pvenode task log <upid>", Text: "Read the log of a task.", Do: d.log, Keys: schema.Keys{
+			"download": schema.Truth().Says("Download the whole log as a text file."),
+			"limit":    schema.Integer().Min(0).Else(50).Says("Maximum number of lines to return; 0 means no limit."),
+			"start":    schema.Integer().Min(0).Else(0).Says("Number of lines to skip."),
 		}},
 	}...)...)
 }

@@ -24,16 +24,16 @@ func (d domain) packages() []method.Method {
 	audit, modify := method.On("/nodes/{node}", "Sys.Audit"), method.On("/nodes/{node}", "Sys.Modify")
 	const shown = "Package OldVersion Version Origin"
 	return []method.Method{
-		{At: "GET /nodes/{node}/apt", Text: "List what there is to ask about packages.", Below: "id"},
-		{At: "GET /nodes/{node}/apt/update", Text: "List the packages of which there are newer ones.", OnNode: true, Do: d.newer, Needs: modify, Columns: shown},
-		{At: "POST /nodes/{node}/apt/update", Text: "Ask the package sources what they have.", OnNode: true, Needs: modify, Do: func(ctx context.Context, c *method.Call) (any, error) {
+		{At: "GET /nodes/{node}/apt", Text: "List the API paths for package management (APT).", Below: "id"},
+		{At: "GET /nodes/{node}/apt/update", Text: "List the available package updates.", OnNode: true, Do: d.newer, Needs: modify, Columns: shown},
+		{At: "POST /nodes/{node}/apt/update", Text: "Refresh the package index, as apt-get update does.", OnNode: true, Needs: modify, Do: func(ctx context.Context, c *method.Call) (any, error) {
 			return d.hand(ctx, c, task.Request{Type: updateTask, Params: map[string]string{"notify": c.Values["notify"]}})
 		}, Keys: tasks.Parameters(updateTask)},
-		{At: "GET /nodes/{node}/apt/changelog", Text: "Show what has changed in a package.", OnNode: true, Do: d.changelog, Needs: modify, Keys: schema.Keys{
-			"name":    schema.Matching("[a-z0-9][-+.a-z0-9:]+").Must().Says("The package."),
-			"version": schema.Text().Says("Its version, else the newest."),
+		{At: "GET /nodes/{node}/apt/changelog", Text: "Show the changelog of a package.", OnNode: true, Do: d.changelog, Needs: modify, Keys: schema.Keys{
+			"name":    schema.Matching("[a-z0-9][-+.a-z0-9:]+").Must().Says("Name of the package."),
+			"version": schema.Text().Says("Version of the package; by default, the newest."),
 		}},
-		{At: "GET /nodes/{node}/apt/versions", Text: "Show the versions of the packages that matter.", OnNode: true, Do: d.versions, Needs: audit, Columns: "Package Version CurrentState"},
+		{At: "GET /nodes/{node}/apt/versions", Text: "Show the versions of the packages that are relevant to virtualization and the cluster.", OnNode: true, Do: d.versions, Needs: audit, Columns: "Package Version CurrentState"},
 	}
 }
 

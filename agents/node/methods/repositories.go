@@ -24,17 +24,17 @@ import (
 // repositories are the methods about where packages come from.
 func (d domain) repositories() []method.Method {
 	const at = " /nodes/{node}/apt/repositories"
-	digest := schema.Keys{"digest": schema.Text().Long(80).Says("Refuse if the files have another digest by now.")}
+	digest := schema.Keys{"digest": schema.Text().Long(80).Says("Refuse the change if the current digest of the repository files differs from this one. This detects concurrent edits.")}
 	modify := method.On("/nodes/{node}", "Sys.Modify")
 	return []method.Method{
-		{At: "GET" + at, Text: "Show where packages come from.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: d.showRepositories},
-		{At: "POST" + at, Text: "Use a package source, or do not.", OnNode: true, Needs: modify, Do: method.Silent(d.switchRepository), Keys: digest.With(schema.Keys{
-			"path":    schema.Text().Must().Says("The file that it is in."),
-			"index":   schema.Integer().Must().Says("Its number in the file, from 0."),
-			"enabled": schema.Truth().Says("Whether to use it."),
+		{At: "GET" + at, Text: "List the APT repositories of a node.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: d.showRepositories},
+		{At: "POST" + at, Text: "Enable or disable an APT repository.", OnNode: true, Needs: modify, Do: method.Silent(d.switchRepository), Keys: digest.With(schema.Keys{
+			"path":    schema.Text().Must().Says("Path of the file that defines the repository."),
+			"index":   schema.Integer().Must().Says("Position of the repository in that file, counted from 0."),
+			"enabled": schema.Truth().Says("Enable (1) or disable (0) the repository."),
 		})},
-		{At: "PUT" + at, Text: "Add one of Debian's own package sources, or use it again.", OnNode: true, Needs: modify, Do: method.Silent(d.addRepository),
-			Keys: digest.With(schema.Keys{"handle": schema.Text().Must().Says("What the list of them calls it.")})},
+		{At: "PUT" + at, Text: "Add one of Debian's standard APT repositories, or enable it again.", OnNode: true, Needs: modify, Do: method.Silent(d.addRepository),
+			Keys: digest.With(schema.Keys{"handle": schema.Text().Must().Says("The handle of the standard repository, as shown in the repository list.")})},
 	}
 }
 
@@ -205,14 +205,14 @@ func (d domain) switchRepository(_ context.Context, c *method.Call) error {
 	}
 	i := slices.IndexFunc(all, func(f sourceFile) bool { return f.path == c.Values["path"] })
 	if i < 0 {
-		return method.Unfit(map[string]string{"path": "apt reads no such file"})
+		return method.Unfit(map[string]string{"path": "this is not one of APT's repository files"})
 	}
 	if all[i].err != nil {
 		return fmt.Errorf("%s: %w", all[i].path, all[i].err)
 	}
 	index, err := strconv.Atoi(c.Values["index"])
 	if err != nil || index < 0 || index >= len(all[i].sources) {
-		return method.Unfit(map[string]string{"index": fmt.Sprintf("the file has %d package sources", len(all[i].sources))})
+		return method.Unfit(map[string]string{"index": fmt.Sprintf("the file has only %d repositories", len(all[i].sources))})
 	}
 	if !c.Has("enabled") {
 		return nil

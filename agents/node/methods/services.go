@@ -39,8 +39,8 @@ func (d domain) services() []method.Method {
 	audit := method.On("/nodes/{node}", "Sys.Audit")
 	all := []method.Method{
 		{At: "GET /nodes/{node}/services", Text: "List the services of a node.", OnNode: true, Do: d.listServices, Needs: audit, Below: "service", Columns: "service name state active-state unit-state desc"},
-		{At: "GET /nodes/{node}/services/{service}", Text: "List what there is to ask about a service.", Needs: audit, Below: "subdir"},
-		{At: "GET /nodes/{node}/services/{service}/state", Text: "Show whether a service runs.", OnNode: true, Needs: audit, Do: d.oneService},
+		{At: "GET /nodes/{node}/services/{service}", Text: "List the API paths for a service.", Needs: audit, Below: "subdir"},
+		{At: "GET /nodes/{node}/services/{service}/state", Text: "Show the state of a service.", OnNode: true, Needs: audit, Do: d.oneService},
 	}
 	for _, verb := range slices.Sorted(maps.Keys(verbs)) {
 		all = append(all, method.Method{At: "POST /nodes/{node}/services/{service}/" + verb, Text: strings.ToUpper(verb[:1]) + verb[1:] + " a service.", OnNode: true,

@@ -25,30 +25,30 @@ import (
 func (d domain) settings() []method.Method {
 	audit, modify := method.On("/nodes/{node}", "Sys.Audit"), method.On("/nodes/{node}", "Sys.Modify")
 	digest := func(longest int) *schema.Property {
-		return schema.Text().Long(longest).Says("Refuse if the file has another digest by now.")
+		return schema.Text().Long(longest).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
 	}
 	return []method.Method{
-		{At: "GET /nodes/{node}/config", Tool: "pvenode config get", Text: "Show the settings of a node.", OnNode: true, Do: d.config, Needs: method.On("/", "Sys.Audit"),
-			Keys: schema.Keys{"property": schema.Choice(slices.Sorted(maps.Keys(definitions.Node))...).Else("all").Says("Only this setting.")}},
-		{At: "PUT /nodes/{node}/config", Tool: "pvenode config set", Text: "Change settings of a node.", OnNode: true, Do: method.Silent(d.setConfig), Needs: method.On("/", "Sys.Modify"),
+		{At: "GET /nodes/{node}/config", Tool: "pvenode config get", Text: "Show the configuration of a node.", OnNode: true, Do: d.config, Needs: method.On("/", "Sys.Audit"),
+			Keys: schema.Keys{"property": schema.Choice(slices.Sorted(maps.Keys(definitions.Node))...).Else("all").Says("Return only this setting.")}},
+		{At: "PUT /nodes/{node}/config", Tool: "pvenode config set", Text: "Change the configuration of a node.", OnNode: true, Do: method.Silent(d.setConfig), Needs: method.On("/", "Sys.Modify"),
 			Keys: nodeKeys().With(schema.Keys{
-				"delete": schema.Named("pve-configid-list").Says("Settings to remove."),
+				"delete": schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas."),
 				"digest": digest(40),
 			})},
-		{At: "GET /nodes/{node}/dns", Text: "Show whom a node asks for names.", OnNode: true, Do: d.dns, Needs: audit},
-		{At: "PUT /nodes/{node}/dns", Text: "Say whom a node asks for names.", OnNode: true, Do: method.Silent(d.setDNS), Needs: modify, Keys: schema.Keys{
-			"dns1":   schema.Named("ip").Says("First name server."),
-			"dns2":   schema.Named("ip").Says("Second name server."),
-			"dns3":   schema.Named("ip").Says("Third name server."),
-			"search": schema.Text().Must().Says("Domain in which short names are looked for."),
+		{At: "GET /nodes/{node}/dns", Text: "Show the DNS servers and the search domain of a node.", OnNode: true, Do: d.dns, Needs: audit},
+		{At: "PUT /nodes/{node}/dns", Text: "Set the DNS servers and the search domain of a node.", OnNode: true, Do: method.Silent(d.setDNS), Needs: modify, Keys: schema.Keys{
+			"dns1":   schema.Named("ip").Says("IP address of the first DNS server."),
+			"dns2":   schema.Named("ip").Says("IP address of the second DNS server."),
+			"dns3":   schema.Named("ip").Says("IP address of the third DNS server."),
+			"search": schema.Text().Must().Says("The DNS search domain, which is appended to short host names."),
 		}},
-		{At: "GET /nodes/{node}/hosts", Text: "Show the names that a node knows by itself.", OnNode: true, Do: d.hosts, Needs: method.On("/", "Sys.Audit")},
-		{At: "POST /nodes/{node}/hosts", Text: "Write the names that a node knows by itself.", OnNode: true, Do: method.Silent(d.setHosts), Needs: modify, Keys: schema.Keys{
+		{At: "GET /nodes/{node}/hosts", Text: "Read the /etc/hosts file of a node.", OnNode: true, Do: d.hosts, Needs: method.On("/", "Sys.Audit")},
+		{At: "POST /nodes/{node}/hosts", Text: "Replace the /etc/hosts file of a node.", OnNode: true, Do: method.Silent(d.setHosts), Needs: modify, Keys: schema.Keys{
 			"data":   schema.Text().Must().Says("The whole content of /etc/hosts."),
 			"digest": digest(64),
 		}},
 		{At: "PUT /nodes/{node}/time", Text: "Set the time zone of a node.", OnNode: true, Do: method.Silent(d.setZone), Needs: modify, Keys: schema.Keys{
-			"timezone": schema.Text().Must().Says("Name of the zone, such as Europe/Vienna."),
+			"timezone": schema.Text().Must().Says("Name of the time zone, such as Europe/Vienna."),
 		}},
 	}
 }

@@ -136,7 +136,7 @@ func (d domain) forget(ctx context.Context, r task.Request, kind, on string, log
 		switch {
 		case cmp.Or(filepath.Join(s.VGName, s.ThinPool), s.Pool, s.Path) != on:
 		case len(nodes) == 0: // which may have one of this name each
-			log.Printf("storage '%s' is one of all nodes, and stays", s.Storage)
+			log.Printf("storage '%s' is defined for all nodes, so it is not removed", s.Storage)
 		case len(others) == 0:
 			_, err = d.storage(ctx, "DELETE", s.Storage, nil)
 		case len(others) < len(nodes):

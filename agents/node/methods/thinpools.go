@@ -24,11 +24,11 @@ const (
 func (d domain) thinPools() []method.Method {
 	const at = " /nodes/{node}/disks/lvmthin"
 	modify := method.On("/", "Sys.Modify")
-	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("The thin pool, and the storage on it.")}
+	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("Name of the LVM thin pool, and of the storage on it.")}
 	return []method.Method{
-		{At: "GET" + at, Text: "List thin pools.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listThinPools, Columns: "lv vg lv_size used metadata_size metadata_used"},
-		{At: "POST" + at, Text: "Make a thin pool of an empty disk, in a volume group of the same name.", OnNode: true, Needs: modify, Do: d.occupy(thinCreateTask), Keys: name.With(tasks.Parameters(thinCreateTask))},
-		{At: "DELETE" + at + "/{name}", Text: "Remove a thin pool that has no volumes.", OnNode: true, Needs: modify, Do: d.vacate(thinRemoveTask),
+		{At: "GET" + at, Text: "List the LVM thin pools.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listThinPools, Columns: "lv vg lv_size used metadata_size metadata_used"},
+		{At: "POST" + at, Text: "Create an LVM thin pool on an unused disk, in a new volume group of the same name.", OnNode: true, Needs: modify, Do: d.occupy(thinCreateTask), Keys: name.With(tasks.Parameters(thinCreateTask))},
+		{At: "DELETE" + at + "/{name}", Text: "Delete an LVM thin pool that has no volumes.", OnNode: true, Needs: modify, Do: d.vacate(thinRemoveTask),
 			Keys: name.With(tasks.Parameters(thinRemoveTask))},
 	}
 }
@@ -91,7 +91,7 @@ func (d domain) removeThinPool(ctx context.Context, r task.Request, log *task.Lo
 	case i < 0:
 		return fmt.Errorf("there is no thin pool '%s'", name)
 	case pools[i].Volumes != "0":
-		return fmt.Errorf("thin pool '%s' has %s volumes", name, pools[i].Volumes)
+		return fmt.Errorf("thin pool '%s' still has %s volumes", name, pools[i].Volumes)
 	}
 	if err := d.told(ctx, log, host.Command{Argv: []string{"lvremove", "--yes", name}}); err != nil {
 		return err

@@ -29,11 +29,11 @@ const (
 func (d domain) zpools() []method.Method {
 	const at = " /nodes/{node}/disks/zfs"
 	audit, modify := method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")
-	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("The pool, and the storage on it.")}
+	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("Name of the ZFS pool, and of the storage on it.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List ZFS pools.", OnNode: true, Needs: audit, Do: d.listZpools, Below: "name", Columns: zpoolColumns},
 		{At: "GET" + at + "/{name}", Text: "Show the state of a ZFS pool and its disks.", OnNode: true, Needs: audit, Do: d.zpoolStatus, Keys: name},
-		{At: "POST" + at, Text: "Make a ZFS pool of empty disks.", OnNode: true, Needs: modify, Do: d.askZpool, Keys: name.With(tasks.Parameters(zpoolCreateTask))},
+		{At: "POST" + at, Text: "Create a ZFS pool on unused disks.", OnNode: true, Needs: modify, Do: d.askZpool, Keys: name.With(tasks.Parameters(zpoolCreateTask))},
 		{At: "DELETE" + at + "/{name}", Text: "Destroy a ZFS pool that has no datasets.", OnNode: true, Needs: modify, Do: d.vacate(zpoolRemoveTask), Keys: name.With(tasks.Parameters(zpoolRemoveTask))},
 	}
 }
@@ -66,7 +66,7 @@ func vdevs(asked map[string]string, disks []string) (words []string, err error) 
 	least := map[string]int{"single": 1, "mirror": 2, "raid10": 4, "raidz": 3, "raidz2": 4, "raidz3": 5, "draid": 3, "draid2": 4, "draid3": 5}[level]
 	switch {
 	case least == 0:
-		return nil, fmt.Errorf("'%s' is no RAID level", level)
+		return nil, fmt.Errorf("'%s' is not a valid RAID level", level)
 	case len(disks) < least:
 		return nil, fmt.Errorf("%s needs at least %d disks", level, least)
 	case level == "single" && len(disks) > 1:
@@ -133,7 +133,7 @@ func (d domain) removeZpool(ctx context.Context, r task.Request, log *task.Log) 
 		return err
 	}
 	if n := bytes.Count(sets, []byte("\n")) - 1; n > 0 {
-		return fmt.Errorf("pool '%s' has %d datasets", r.ID, n)
+		return fmt.Errorf("pool '%s' still has %d datasets", r.ID, n)
 	}
 	members, err := d.Run.Run(ctx, host.Command{Argv: []string{"zpool", "list", "-HPLv", r.ID}})
 	if err != nil {

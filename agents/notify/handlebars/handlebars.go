@@ -109,7 +109,7 @@ func check(program *ast.Program, loops int) error {
 				inner++
 			}
 			if inner > maxLoops {
-				return fmt.Errorf("line %d: more than %d loops within each other", n.Line, maxLoops)
+				return fmt.Errorf("line %d: more than %d nested loops", n.Line, maxLoops)
 			}
 			err = cmp.Or(checkCall(n.Expression), check(n.Program, inner), check(n.Inverse, loops))
 		}

@@ -38,7 +38,7 @@ func (w *work) choose(c *config.Config) (chosen []disk, err error) {
 		}
 		storageID, _, ok := v.Storage()
 		if !ok {
-			return nil, fmt.Errorf("%s: '%s' is no volume of a storage: set backup=0 to leave it out", v.Key, v.Volume.Volume)
+			return nil, fmt.Errorf("%s: '%s' is not a volume on a storage: set backup=0 to exclude it from the backup", v.Key, v.Volume.Volume)
 		}
 		format, err := w.Catalog.Format(v.Volume.Volume)
 		if err != nil {

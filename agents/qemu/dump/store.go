@@ -127,7 +127,7 @@ func (w *work) image(ctx context.Context, to *datastore.Backup, d disk, socket s
 		return err
 	}
 	if err := w.moment.Remember(ctx, d.Disk, sum.String()); err != nil {
-		w.Log.Warnf("%s: the next backup reads all of it: %s", d.Key, err)
+		w.Log.Warnf("%s: the next backup will read the whole disk instead of being incremental: %s", d.Key, err)
 	}
 	return nil
 }

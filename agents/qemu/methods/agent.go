@@ -31,11 +31,11 @@ var plain = []struct {
 	privileges        []string
 }{
 	{"GET", "get-fsinfo get-host-name get-memory-block-info get-memory-blocks get-osinfo get-time get-timezone get-users get-vcpus info network-get-interfaces",
-		"Show what the agent in a guest knows.", []string{audit, anything}},
-	{"POST", "ping", "Ask whether the agent in a guest answers.", []string{audit, anything}},
-	{"POST", "fsfreeze-status", "Ask whether the file systems of a guest are frozen.", []string{audit, freezing, anything}},
-	{"POST", "fsfreeze-freeze fsfreeze-thaw fstrim", "Have the agent in a guest see to its file systems.", []string{freezing, anything}},
-	{"POST", "shutdown suspend-disk suspend-hybrid suspend-ram", "Have the agent in a guest end or suspend it.", []string{power, anything}},
+		"Query information from the QEMU guest agent.", []string{audit, anything}},
+	{"POST", "ping", "Check whether the QEMU guest agent responds.", []string{audit, anything}},
+	{"POST", "fsfreeze-status", "Show whether the guest's file systems are frozen.", []string{audit, freezing, anything}},
+	{"POST", "fsfreeze-freeze fsfreeze-thaw fstrim", "Freeze, thaw or trim the guest's file systems through the QEMU guest agent.", []string{freezing, anything}},
+	{"POST", "shutdown suspend-disk suspend-hybrid suspend-ram", "Shut down or suspend the guest through the QEMU guest agent.", []string{power, anything}},
 }
 
 // commands are all of them.
@@ -56,33 +56,33 @@ func (d domain) agents() []method.Method {
 	text := func(says string) *schema.Property { return schema.Text().Must().Says(says) }
 	one := func(privileges ...string) []method.Need { return method.OneOn("/vms/{vmid}", privileges...) }
 	all := []method.Method{
-		{At: "POST" + below, Tool: "qm guest cmd <vmid> <command>", Text: "Have the agent in the guest carry out a command, and show its answer.", Needs: one(anything),
+		{At: "POST" + below, Tool: "qm guest cmd <vmid> <command>", Text: "Run a QEMU guest agent command and show its result.", Needs: one(anything),
 			Do: d.agent(func(ctx context.Context, a *guests.Asked, c *agentchannel.Channel) (any, error) {
 				return result(ctx, c, a.Values["command"])
 			}),
-			Keys: schema.Keys{"command": schema.Choice(commands()...).Must().Says("The command.")}},
-		{At: "POST" + below + "/exec", Text: "Run a program in the guest.", Needs: method.On("/vms/{vmid}", anything), Do: d.agent(run), Keys: schema.Keys{
-			"command":    text("The program and its arguments, a list."),
-			"input-data": schema.Text().Long(64 << 10).Says("What it reads from its standard input."),
+			Keys: schema.Keys{"command": schema.Choice(commands()...).Must().Says("The guest agent command to run.")}},
+		{At: "POST" + below + "/exec", Text: "Run a program in the guest through the QEMU guest agent.", Needs: method.On("/vms/{vmid}", anything), Do: d.agent(run), Keys: schema.Keys{
+			"command":    text("The program and its arguments, as a list."),
+			"input-data": schema.Text().Long(64 << 10).Says("Data to pass to the program's standard input."),
 		}},
-		{At: "GET" + below + "/exec-status", Tool: "qm guest exec-status <vmid> <pid>", Text: "Show what came of a program in the guest.", Needs: method.On("/vms/{vmid}", anything),
-			Do: d.agent(outcome), Keys: schema.Keys{"pid": schema.Integer().Must().Says("Its number, as guest exec has shown it.")}},
+		{At: "GET" + below + "/exec-status", Tool: "qm guest exec-status <vmid> <pid>", Text: "Show the exit status and output of a program that was started through the guest agent.", Needs: method.On("/vms/{vmid}", anything),
+			Do: d.agent(outcome), Keys: schema.Keys{"pid": schema.Integer().Must().Says("The process ID that guest exec returned.")}},
 		{At: "POST" + below + "/set-user-password", Tool: "qm guest passwd <vmid> <username>", Text: "Set the password of a user in the guest.", Needs: method.On("/vms/{vmid}", anything),
 			Do: d.agent(setPassword), Keys: schema.Keys{
-				"username": text("The user."),
-				"password": text("The password; without it, the first line of standard input.").Short(5).Long(1024),
-				"crypted":  schema.Truth().Else(0).Says("The password is a hash already."),
+				"username": text("Name of the user in the guest."),
+				"password": text("The new password. If it is omitted on the command line, the first line of standard input is used.").Short(5).Long(1024),
+				"crypted":  schema.Truth().Else(0).Says("The password is already hashed."),
 			}},
-		{At: "GET" + below + "/file-read", Text: "Read a file in the guest.", Needs: one("VM.GuestAgent.FileRead", anything), Do: d.agent(readFile), Keys: schema.Keys{
-			"file":   text("Its path."),
-			"count":  schema.Integer().Min(1).Max(maxRead).Else(maxRead).Says("How many bytes."),
-			"offset": schema.Integer().Min(0).Else(0).Says("From which on."),
-			"decode": schema.Truth().Else(1).Says("Answer with the content itself, and not in base64."),
+		{At: "GET" + below + "/file-read", Text: "Read a file in the guest through the QEMU guest agent.", Needs: one("VM.GuestAgent.FileRead", anything), Do: d.agent(readFile), Keys: schema.Keys{
+			"file":   text("Path of the file in the guest."),
+			"count":  schema.Integer().Min(1).Max(maxRead).Else(maxRead).Says("Maximum number of bytes to read."),
+			"offset": schema.Integer().Min(0).Else(0).Says("Byte offset at which to start reading."),
+			"decode": schema.Truth().Else(1).Says("Return the content as is; with 0, it is returned base64-encoded."),
 		}},
-		{At: "POST" + below + "/file-write", Text: "Write a file in the guest.", Needs: one("VM.GuestAgent.FileWrite", anything), Do: d.agent(writeFile), Keys: schema.Keys{
-			"file":    text("Its path."),
-			"content": text("All that it shall have.").Long(60 << 10),
-			"encode":  schema.Truth().Else(1).Says("The content is not in base64 yet."),
+		{At: "POST" + below + "/file-write", Text: "Write a file in the guest through the QEMU guest agent.", Needs: one("VM.GuestAgent.FileWrite", anything), Do: d.agent(writeFile), Keys: schema.Keys{
+			"file":    text("Path of the file in the guest."),
+			"content": text("The complete new content of the file.").Long(60 << 10),
+			"encode":  schema.Truth().Else(1).Says("Encode the content as base64 for the guest agent. Set it to 0 if the content is already base64-encoded."),
 		}},
 	}
 	for _, group := range plain {
@@ -96,7 +96,7 @@ func (d domain) agents() []method.Method {
 	for i := range all {
 		all[i].OnNode = true
 	}
-	return append(all, method.Method{At: "GET" + below, Text: "List what the agent in a guest can be asked.", Below: "name"})
+	return append(all, method.Method{At: "GET" + below, Text: "List the QEMU guest agent commands.", Below: "name"})
 }
 
 // agent makes a conversation with the agent in a guest a function of a method.

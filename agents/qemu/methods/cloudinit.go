@@ -16,12 +16,12 @@ import (
 func (d domain) cloudInit() []method.Method {
 	audit := method.On("/vms/{vmid}", "VM.Audit")
 	return []method.Method{
-		{At: "GET" + one + "/cloudinit", Tool: "qm cloudinit pending <vmid>", Text: "Show the cloud-init settings of a VM with what its drive does not hold yet.",
+		{At: "GET" + one + "/cloudinit", Tool: "qm cloudinit pending <vmid>", Text: "Show the cloud-init settings of a VM, including pending values that are not on its cloud-init drive yet.",
 			Needs: audit, Do: d.About(func(_ context.Context, a *guests.Asked) (any, error) {
 				return a.Domain.Entries(figures.CloudInit(a.Guest)), nil
 			})},
 		{At: "PUT" + one + "/cloudinit", Tool: "qm cloudinit update <vmid>", Needs: method.On("/vms/{vmid}", "VM.Config.Cloudinit"),
-			Text: "Make the cloud-init drive of a VM anew, also while it runs: the guest sees its medium change. The agent does so by itself when the VM starts, and at each change where hotplug includes cloudinit.",
+			Text: "Regenerate the cloud-init drive of a VM. A running guest sees a media change. The drive is also regenerated automatically when the VM starts, and on every change if hotplug includes cloudinit.",
 			Do: d.About(func(ctx context.Context, a *guests.Asked) (any, error) {
 				if err := guests.Unlocked(ctx, a); err != nil {
 					return nil, err
@@ -29,8 +29,8 @@ func (d domain) cloudInit() []method.Method {
 				a.Task = verbs.CloudInit
 				return nil, a.Finish(ctx)
 			})},
-		{At: "GET" + one + "/cloudinit/dump", Tool: "qm cloudinit dump <vmid> <type>", Text: "Show what the cloud-init drive of a VM holds from its next making on.",
-			Needs: audit, OnNode: true, Do: d.About(d.dump), Keys: schema.Keys{"type": schema.Choice("user", "network", "meta").Must().Says("Part of the data.")}},
+		{At: "GET" + one + "/cloudinit/dump", Tool: "qm cloudinit dump <vmid> <type>", Text: "Show the cloud-init data that is generated from the VM's current settings.",
+			Needs: audit, OnNode: true, Do: d.About(d.dump), Keys: schema.Keys{"type": schema.Choice("user", "network", "meta").Must().Says("The part of the cloud-init data to show.")}},
 	}
 }
 

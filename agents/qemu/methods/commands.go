@@ -15,11 +15,11 @@ import (
 func Commands(of guests.Domain, run string) []method.Method {
 	d := newDomain(of, run)
 	all := []method.Method{
-		{Tool: "qm disk import <vmid> <source> <storage>", Text: "Copy an image to a storage, as an unused disk.", Do: d.Task("", guests.Unlocked, by(verbs.ImportDisk)), Keys: tasks.Parameters(verbs.ImportDisk)},
+		{Tool: "qm disk import <vmid> <source> <storage>", Text: "Import a disk image into a storage and add it to the VM as an unused disk.", Do: d.Task("", guests.Unlocked, by(verbs.ImportDisk)), Keys: tasks.Parameters(verbs.ImportDisk)},
 		{Tool: "qm enroll-efi-keys <vmid>", Do: d.Task("", guests.Unlocked, by(verbs.Enroll)),
-			Text: "Add Microsoft's certificates of 2023 to the variables on the EFI disk of a stopped VM, which has to have pre-enrolled-keys. Those that this node has are taken; the log names the others."},
+			Text: "Enroll Microsoft's 2023 Secure Boot certificates on the EFI disk of a stopped VM. The disk must have pre-enrolled-keys set. Only the certificates available on this node are enrolled; the task log names the missing ones."},
 		{Tool: "qm unlock <vmid>", Text: "Remove the lock of a VM.", Do: d.About(unlock)},
-		{Tool: "qmrestore <archive> <vmid>", Text: "Make a VM of an archive that vzdump has made.", Do: d.create, Keys: tasks.Parameters(verbs.Restore)},
+		{Tool: "qmrestore <archive> <vmid>", Text: "Restore a VM from a vzdump backup.", Do: d.create, Keys: tasks.Parameters(verbs.Restore)},
 	}
 	for i := range all {
 		all[i].Keys = all[i].Keys.With(schema.Keys{"node": method.Node().Must(), "vmid": method.VMID().Must()})

@@ -23,7 +23,7 @@ import (
 func (d domain) creation() []method.Method {
 	return []method.Method{
 		{At: "POST /nodes/{node}/qemu", Tool: "qm create <vmid>", OnNode: true, Do: d.create,
-			Text: "Create a VM. A disk is made where a setting asks for STORAGE:SIZE in GiB, or for STORAGE:0,import-from=VOLUME.",
+			Text: "Create a VM. To allocate a new disk, give STORAGE:SIZE with the size in GiB; to import one, give STORAGE:0,import-from=VOLUME.",
 			Keys: tasks.Parameters(verbs.Create).With(schema.Keys{"vmid": method.VMID().Must()})},
 	}
 }

@@ -8,7 +8,7 @@ import (
 // extras are what QEMU adds to methods that all guests have.
 func extras() map[string]guests.Extra {
 	return map[string]guests.Extra{
-		"list":     {Keys: schema.Keys{"full": schema.Truth().Says("Ask each QEMU what it does: paused, prelaunch and so on.")}},
+		"list":     {Keys: schema.Keys{"full": schema.Truth().Says("Also query each running VM for its QEMU run state, such as paused or prelaunch.")}},
 		"start":    starting(),
 		"stop":     stopping(),
 		"shutdown": {Root: "keepActive"},

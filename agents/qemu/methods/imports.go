@@ -20,11 +20,11 @@ const maxManifest = 4 << 20
 // Imports are the methods about VMs that were exported elsewhere and lie on a storage.
 func Imports(storages storage.Catalog) []method.Method {
 	return method.Table(nil, method.Method{
-		At: "GET /nodes/{node}/storage/{storage}/import-metadata", Text: "Show the parameters that create the VM of an OVF or OVA file.", OnNode: true,
+		At: "GET /nodes/{node}/storage/{storage}/import-metadata", Text: "Read an OVF or OVA file and show the parameters for creating a VM from it.", OnNode: true,
 		Do: func(ctx context.Context, c *method.Call) (any, error) { return importMetadata(ctx, storages, c) },
 		Keys: schema.Keys{
-			"storage": schema.Named("pve-storage-id").Must().Says("The storage."),
-			"volume":  schema.Text().Must().Says("The file, such as import/web.ova."),
+			"storage": schema.Named("pve-storage-id").Must().Says("Name of the storage."),
+			"volume":  schema.Text().Must().Says("The OVF or OVA file, such as import/web.ova."),
 		}})
 }
 

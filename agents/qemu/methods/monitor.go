@@ -19,12 +19,12 @@ import (
 // monitors are the methods that talk with a VM's QEMU.
 func (d domain) monitors() []method.Method {
 	return []method.Method{
-		{At: "POST" + one + "/monitor", Text: "Pass a line to the monitor of a VM.", Needs: method.OneOn("/vms/{vmid}", "Sys.Audit", "Sys.Modify"), OnNode: true, Do: d.About(d.command),
-			Keys: schema.Keys{"command": schema.Text().Must().Says("The line.")}},
-		{At: "PUT" + one + "/sendkey", Tool: "qm sendkey <vmid> <key>", Text: "Press keys in a VM, such as ctrl-alt-delete.", Needs: method.On("/vms/{vmid}", "VM.Console"), OnNode: true, Do: d.About(d.sendKey),
-			Keys: schema.Keys{"key": schema.Text().Must().Says("The keys, in QEMU's names."), "skiplock": tasks.SkipLock()}},
-		{At: "POST" + one + "/dbus-vmstate", Text: "Have the next live migration of a running VM take its tracked connections along.", Needs: method.On("/vms/{vmid}", "VM.Migrate"), OnNode: true, Do: d.About(d.conntrack),
-			Keys: schema.Keys{"action": schema.Choice("start", "stop").Must().Says("Whether the connections move with the VM.")}},
+		{At: "POST" + one + "/monitor", Text: "Run a command in the QEMU monitor of a VM.", Needs: method.OneOn("/vms/{vmid}", "Sys.Audit", "Sys.Modify"), OnNode: true, Do: d.About(d.command),
+			Keys: schema.Keys{"command": schema.Text().Must().Says("The QEMU monitor command.")}},
+		{At: "PUT" + one + "/sendkey", Tool: "qm sendkey <vmid> <key>", Text: "Send a key combination to a VM, such as ctrl-alt-delete.", Needs: method.On("/vms/{vmid}", "VM.Console"), OnNode: true, Do: d.About(d.sendKey),
+			Keys: schema.Keys{"key": schema.Text().Must().Says("The key combination, in QEMU's key names, such as ctrl-alt-delete."), "skiplock": tasks.SkipLock()}},
+		{At: "POST" + one + "/dbus-vmstate", Text: "Choose whether the next live migration of a running VM transfers its connection tracking (conntrack) state.", Needs: method.On("/vms/{vmid}", "VM.Migrate"), OnNode: true, Do: d.About(d.conntrack),
+			Keys: schema.Keys{"action": schema.Choice("start", "stop").Must().Says("Use start to transfer the connection tracking state with the VM, and stop to leave it behind.")}},
 	}
 }
 

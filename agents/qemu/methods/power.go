@@ -19,10 +19,10 @@ const one = " /nodes/{node}/qemu/{vmid}"
 func (d domain) power() []method.Method {
 	needs := method.On("/vms/{vmid}", "VM.PowerMgmt")
 	return []method.Method{
-		{At: "POST" + one + "/status/reset", Tool: "qm reset <vmid>", Text: "Reset a VM, as by its button.", Needs: needs, Do: d.Task("reset", guests.Unlocked, guests.Running), Keys: tasks.Parameters("qmreset")},
-		{At: "POST" + one + "/status/suspend", Tool: "qm suspend <vmid>", Text: "Pause a VM, or save its state to a volume and end it.",
+		{At: "POST" + one + "/status/reset", Tool: "qm reset <vmid>", Text: "Reset a VM without a clean shutdown. This is like pressing the reset button.", Needs: needs, Do: d.Task("reset", guests.Unlocked, guests.Running), Keys: tasks.Parameters("qmreset")},
+		{At: "POST" + one + "/status/suspend", Tool: "qm suspend <vmid>", Text: "Pause a VM, or with todisk hibernate it: save its state to a volume and stop it.",
 			Needs: needs, Do: d.Task("suspend", guests.Unlocked, guests.Running, suspend), Keys: tasks.Parameters("qmsuspend")},
-		{At: "POST" + one + "/status/resume", Tool: "qm resume <vmid>", Text: "Let a paused or suspended VM run on.",
+		{At: "POST" + one + "/status/resume", Tool: "qm resume <vmid>", Text: "Resume a paused or suspended VM.",
 			Needs: needs, Do: d.Task("resume", resume), Keys: tasks.Parameters("qmresume")},
 	}
 }

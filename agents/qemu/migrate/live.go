@@ -61,7 +61,7 @@ func (l live) Check(p *move.Plan, localDisks bool) error {
 		case c.Snapshots:
 			return fmt.Errorf("online storage migration not possible if snapshot exists ('%s')", c.Volume)
 		case o.Bool("snapshot", false):
-			return fmt.Errorf("can't live migrate '%s': what it has written is not in its volume (snapshot=1)", c.Key)
+			return fmt.Errorf("can't live migrate '%s': with snapshot=1, the guest's writes are not stored in its volume", c.Key)
 		}
 	}
 	return nil

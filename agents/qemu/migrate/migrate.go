@@ -62,7 +62,7 @@ func (vms) Live(ctx context.Context, j job.Job) (move.Live, error) {
 	at := node.Of(j)
 	r, ok, err := at.Record(j.VMID)
 	if err == nil && !ok {
-		err = errors.New("nothing is known of how it was started")
+		err = errors.New("there is no record of how the VM was started")
 	}
 	if err != nil {
 		return nil, err

@@ -72,7 +72,7 @@ func (w *Watch) Sign(ctx context.Context) (sign string, err error) {
 			return "", err
 		}
 		if sign == "" && packets() {
-			sign = "it speaks on its network"
+			sign = "it sends network packets"
 		}
 		if sign != "" && !waits {
 			return sign, nil
@@ -83,7 +83,7 @@ func (w *Watch) Sign(ctx context.Context) (sign string, err error) {
 			if sign != "" {
 				return sign + ", but its guest agent does not answer", nil
 			}
-			return "", errors.New("no sign of it: neither an agent, nor a login on a console, nor a packet on its network" + w.last())
+			return "", errors.New("no sign of it booting: no guest agent response, no login prompt on a console, and no network packet" + w.last())
 		}
 	}
 }

@@ -136,7 +136,7 @@ func TestBackupInEveryMode(t *testing.T) {
 	}
 	// Where none may go, there is no room for another.
 	n.refuse("job errors", backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=2", "remove", "0")
-	if log := n.logged(backup.Task); !strings.Contains(log, "remove=0 lets none go") || !slices.Equal(n.archives(), all) {
+	if log := n.logged(backup.Task); !strings.Contains(log, "remove=0 forbids pruning") || !slices.Equal(n.archives(), all) {
 		t.Errorf("%q, log\n%s", n.archives(), log)
 	}
 	log := n.do(backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=3", "remove", "0", "ionice", "8", "performance", "max-workers=4,pbs-entries-max=9", "fleecing", "enabled=1,storage=other", "compress", "zstd")

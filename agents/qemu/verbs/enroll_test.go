@@ -93,7 +93,7 @@ func TestEnrollRefuses(t *testing.T) {
 	n.uefi("raw")
 	whole := n.conf(100)
 	for change, want := range map[string]string{
-		"pre-enrolled-keys=1|pre-enrolled-keys=0": "efidisk0: no keys of Microsoft's are wanted: pre-enrolled-keys is not set",
+		"pre-enrolled-keys=1|pre-enrolled-keys=0": "efidisk0: pre-enrolled-keys is not set, so Microsoft's keys are not enrolled",
 		"efidisk0: |#":             "VM 100 has no EFI disk",
 		"memory: 128|lock: backup": "VM is locked (backup)",
 		"memory: 128|template: 1":  "VM 100 is a template, whose disks do not change",

@@ -91,7 +91,7 @@ func TestAnISOImageIsNotMovedAway(t *testing.T) {
 	n.must(os.MkdirAll(filepath.Dir(iso), 0o755))
 	n.must(os.WriteFile(iso, make([]byte, 1<<16), 0o644))
 	n.must(n.Write(t.Context(), n.Path(100), "scsi0: local:iso/a.img,ro=1\n"))
-	if _, err := n.task(Move, 100, "disk", "scsi0", "storage", "other", "delete", "1"); err == nil || !strings.Contains(err.Error(), "is no disk image") {
+	if _, err := n.task(Move, 100, "disk", "scsi0", "storage", "other", "delete", "1"); err == nil || !strings.Contains(err.Error(), "is not a disk image") {
 		t.Errorf("move: %v", err)
 	}
 	if _, err := os.Stat(iso); err != nil {

@@ -133,7 +133,7 @@ func (o Options) screen(ctx context.Context, r task.Request, log *task.Log) erro
 	}
 	vmid, ok := layout.ParseVMID(r.ID)
 	if !ok {
-		return fmt.Errorf("'%s' is no VMID", r.ID)
+		return fmt.Errorf("'%s' is not a valid VMID", r.ID)
 	}
 	if err := allow(ctx, cmdline.RunFile(o.Guests, vmid, "qmp"), "vnc", r.Params[keyPassword], "+"+strconv.Itoa(int(connectWait/time.Second))); err != nil {
 		return err

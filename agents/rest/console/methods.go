@@ -30,38 +30,38 @@ func (o Options) Table() []method.Method {
 	const vm, container, node = " /nodes/{node}/qemu/{vmid}", " /nodes/{node}/lxc/{vmid}", " /nodes/{node}"
 	guest, host := method.On("/vms/{vmid}", "VM.Console"), method.On("/nodes/{node}", "Sys.Console")
 	joining := schema.Keys{
-		"port":      schema.Integer().Min(firstPort).Max(lastPort).Must().Says("The port that the console was given."),
-		"vncticket": schema.Text().Long(512).Must().Says("The ticket that came with it."),
+		"port":      schema.Integer().Min(firstPort).Max(lastPort).Must().Says("The port number that was returned when the console was opened."),
+		"vncticket": schema.Text().Long(512).Must().Says("The console ticket that was returned when the console was opened."),
 	}
 	shell := schema.Keys{
-		"cmd":      schema.Choice("ceph_install", "login", "upgrade").Else("login").Says("What to run there."),
-		"cmd-opts": schema.Text().Else("").Needs("cmd").Says("Accepted."),
+		"cmd":      schema.Choice("ceph_install", "login", "upgrade").Else("login").Says("The command to run in the node's shell."),
+		"cmd-opts": schema.Text().Else("").Needs("cmd").Says("Accepted for compatibility; has no effect."),
 	}
-	websocket := schema.Truth().Says("Accepted; consoles are connected with by websocket always.")
+	websocket := schema.Truth().Says("Accepted for compatibility; consoles always use a WebSocket.")
 	vnc := schema.Keys{
 		"width":     schema.Integer().Min(16).Max(maxWidth).Says("Width of the screen in pixels."),
 		"height":    schema.Integer().Min(16).Max(maxHeight).Says("Height of the screen in pixels."),
 		"websocket": websocket,
 	}
-	spice := schema.Keys{"proxy": schema.Named("address").Says("The host by which the client reaches a node; any will do.")}
+	spice := schema.Keys{"proxy": schema.Named("address").Says("The host that the SPICE client connects to as its proxy. Any node of the cluster works.")}
 	return method.Table(schema.Keys{"vmid": method.VMID().Must()}, []method.Method{
-		{At: "POST" + vm + "/vncproxy", Text: "Open the screen of a VM, for a VNC client in a browser.", Needs: guest, OnNode: true, Do: o.openScreen, Keys: schema.Keys{
+		{At: "POST" + vm + "/vncproxy", Text: "Open a VNC console for a VM's display, for use in a browser.", Needs: guest, OnNode: true, Do: o.openScreen, Keys: schema.Keys{
 			"websocket":         websocket,
-			"generate-password": schema.Truth().Else(0).Says("Have a password of its own instead of the beginning of the ticket."),
+			"generate-password": schema.Truth().Else(0).Says("Generate a separate VNC password instead of using the start of the ticket."),
 		}},
-		{At: "POST" + vm + "/termproxy", Text: "Open a serial port of a VM, for a terminal in a browser.", Needs: guest, OnNode: true, Do: o.openLine, Keys: schema.Keys{
-			"serial": schema.Choice("serial0", "serial1", "serial2", "serial3").Says("Which one, if the VM's screen is none."),
+		{At: "POST" + vm + "/termproxy", Text: "Open a serial console of a VM, for a terminal in a browser.", Needs: guest, OnNode: true, Do: o.openLine, Keys: schema.Keys{
+			"serial": schema.Choice("serial0", "serial1", "serial2", "serial3").Says("The serial port to open, if the VM's display is not a serial port."),
 		}},
-		{At: "POST" + vm + "/spiceproxy", Text: "Open the screen of a VM, for a SPICE client such as remote-viewer.", Needs: guest, OnNode: true, Do: o.openSPICE, Keys: spice},
-		{At: "GET" + vm + "/vncwebsocket", Text: "Connect with a console of a VM.", Needs: guest, OnNode: true, Upgrade: o.enter, Keys: joining},
-		{At: "POST" + container + "/termproxy", Text: "Open a terminal of a container, for a terminal in a browser.", Needs: guest, OnNode: true, Do: o.openContainer("termproxy", o.open)},
-		{At: "POST" + container + "/vncproxy", Text: "Open a terminal of a container, for a VNC client in a browser.", Needs: guest, OnNode: true, Do: o.openContainer("vncproxy", o.openVNC), Keys: vnc},
-		{At: "POST" + container + "/spiceproxy", Text: "Open a terminal of a container, for a SPICE client.", Needs: guest, OnNode: true, Do: o.openContainer("spiceproxy", o.openSPICETerminal), Keys: spice},
-		{At: "GET" + container + "/vncwebsocket", Text: "Connect with a console of a container.", Needs: guest, OnNode: true, Upgrade: o.enter, Keys: joining},
-		{At: "POST" + node + "/termproxy", Text: "Open a shell of a node, for a terminal in a browser.", Needs: host, OnNode: true, Do: o.openShell("termproxy", o.open), Keys: shell},
-		{At: "POST" + node + "/vncshell", Text: "Open a shell of a node, for a VNC client in a browser.", Needs: host, OnNode: true, Do: o.openShell("vncshell", o.openVNC), Keys: shell.With(vnc)},
-		{At: "POST" + node + "/spiceshell", Text: "Open a shell of a node, for a SPICE client.", Needs: host, OnNode: true, Do: o.openShell("spiceshell", o.openSPICETerminal), Keys: shell.With(spice)},
-		{At: "GET" + node + "/vncwebsocket", Text: "Connect with a console of a node.", Needs: host, OnNode: true, Upgrade: o.enter, Keys: joining},
+		{At: "POST" + vm + "/spiceproxy", Text: "Open a SPICE console for a VM's display, for a client such as remote-viewer.", Needs: guest, OnNode: true, Do: o.openSPICE, Keys: spice},
+		{At: "GET" + vm + "/vncwebsocket", Text: "Connect to an opened VM console over a WebSocket.", Needs: guest, OnNode: true, Upgrade: o.enter, Keys: joining},
+		{At: "POST" + container + "/termproxy", Text: "Open a container's console, for a terminal in a browser.", Needs: guest, OnNode: true, Do: o.openContainer("termproxy", o.open)},
+		{At: "POST" + container + "/vncproxy", Text: "Open a container's console, for a VNC client in a browser.", Needs: guest, OnNode: true, Do: o.openContainer("vncproxy", o.openVNC), Keys: vnc},
+		{At: "POST" + container + "/spiceproxy", Text: "Open a container's console, for a SPICE client.", Needs: guest, OnNode: true, Do: o.openContainer("spiceproxy", o.openSPICETerminal), Keys: spice},
+		{At: "GET" + container + "/vncwebsocket", Text: "Connect to an opened container console over a WebSocket.", Needs: guest, OnNode: true, Upgrade: o.enter, Keys: joining},
+		{At: "POST" + node + "/termproxy", Text: "Open a shell on a node, for a terminal in a browser.", Needs: host, OnNode: true, Do: o.openShell("termproxy", o.open), Keys: shell},
+		{At: "POST" + node + "/vncshell", Text: "Open a shell on a node, for a VNC client in a browser.", Needs: host, OnNode: true, Do: o.openShell("vncshell", o.openVNC), Keys: shell.With(vnc)},
+		{At: "POST" + node + "/spiceshell", Text: "Open a shell on a node, for a SPICE client.", Needs: host, OnNode: true, Do: o.openShell("spiceshell", o.openSPICETerminal), Keys: shell.With(spice)},
+		{At: "GET" + node + "/vncwebsocket", Text: "Connect to an opened node shell over a WebSocket.", Needs: host, OnNode: true, Upgrade: o.enter, Keys: joining},
 	}...)
 }
 
@@ -143,7 +143,7 @@ func (o Options) openLine(ctx context.Context, c *method.Call) (any, error) {
 	}
 	serial := cmp.Or(c.Values["serial"], serialDisplay(vm), "serial0")
 	if vm.Get(serial) != "socket" {
-		return nil, fmt.Errorf("%s is no socket in the settings of VM %s: a terminal needs one", serial, c.Values["vmid"])
+		return nil, fmt.Errorf("%s is not set to socket in the configuration of VM %s: a terminal needs a serial socket", serial, c.Values["vmid"])
 	}
 	return o.open(ctx, c, task.Request{Type: "termproxy", Params: map[string]string{keySerial: serial}})
 }
@@ -180,7 +180,7 @@ func (o Options) openShell(kind string, open opener) func(context.Context, *meth
 	return func(ctx context.Context, c *method.Call) (any, error) {
 		command := c.Values["cmd"]
 		if command == "ceph_install" {
-			return nil, method.Unfit(map[string]string{"cmd": "Ceph is not installed from here"})
+			return nil, method.Unfit(map[string]string{"cmd": "installing Ceph from here is not supported"})
 		}
 		if command == "upgrade" && !c.Root() {
 			return nil, &method.Refusal{Status: http.StatusForbidden, Text: "Permission check failed (user != root@pam)"}

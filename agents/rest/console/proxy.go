@@ -49,7 +49,7 @@ func (p Proxy) Run(ctx context.Context) error {
 		}
 		if !said && ctx.Err() == nil {
 			said = true
-			p.Log.Warn("SPICE not served yet", "err", err)
+			p.Log.Warn("the SPICE proxy is not listening yet", "err", err)
 		}
 		select {
 		case <-time.After(retryWait):
@@ -69,7 +69,7 @@ func (p Proxy) serve(ctx context.Context, l net.Listener) {
 			return
 		}
 		if err != nil { // too many files are open
-			p.Log.Warn("SPICE client not taken", "err", err)
+			p.Log.Warn("cannot accept a SPICE client", "err", err)
 			time.Sleep(time.Second)
 			continue
 		}

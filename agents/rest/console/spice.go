@@ -38,7 +38,7 @@ func (o Options) openSPICE(ctx context.Context, c *method.Call) (any, error) {
 	}
 	vmid, _ := layout.ParseVMID(c.Values["vmid"]) // read above
 	if _, err := os.Stat(cmdline.RunFile(o.Guests, vmid, "spice")); err != nil {
-		return nil, fmt.Errorf("VM %d has no SPICE server: that comes with a screen of the kind qxl, when the VM starts", vmid)
+		return nil, fmt.Errorf("VM %d has no SPICE server: set its display (vga) to qxl and restart the VM", vmid)
 	}
 	password := rand.Text()
 	if err := allow(ctx, cmdline.RunFile(o.Guests, vmid, "qmp"), "spice", password, spiceWait); err != nil {

@@ -32,12 +32,12 @@ func (o Options) terminal(ctx context.Context, r task.Request, log *task.Log, to
 	from := bufio.NewReaderSize(c, maxLine)
 	hello, err := from.ReadSlice('\n')
 	if err != nil {
-		return fmt.Errorf("no ticket came: %w", err)
+		return fmt.Errorf("no ticket was received: %w", err)
 	}
 	user, ticket, _ := strings.Cut(strings.TrimSpace(string(hello)), ":")
 	who, err := access.ParseCaller(user)
 	if err == nil && user != r.User {
-		err = errors.New("the console is somebody else's")
+		err = errors.New("the console belongs to another user")
 	}
 	if err == nil {
 		err = o.Who.VerifyBoundTicket(ticket, binding(who, r.Params[keyPath], strconv.Itoa(port)))
@@ -86,7 +86,7 @@ func typed(from *bufio.Reader, to io.Writer, resize func(columns, rows int) erro
 				return err
 			}
 			if length < 0 {
-				return fmt.Errorf("terminal: %d bytes were typed", length)
+				return fmt.Errorf("terminal: invalid input length %d", length)
 			}
 			if _, err := io.CopyN(to, from, int64(length)); err != nil {
 				return err
@@ -107,7 +107,7 @@ func typed(from *bufio.Reader, to io.Writer, resize func(columns, rows int) erro
 			}
 		case '2':
 		default:
-			return fmt.Errorf("terminal: %q is no message", kind)
+			return fmt.Errorf("terminal: %q is not a valid message", kind)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func (f *Files) History(ctx context.Context, key string, asked schema.Values) (a
 	form, _, _ := strings.Cut(key, "/")
 	lines := slices.Compact(slices.Sorted(slices.Values(schema.SplitList(names))))
 	if len(lines) == 0 {
-		return nil, method.Unfit(map[string]string{"ds": "no data source is named"})
+		return nil, method.Unfit(map[string]string{"ds": "no data source was specified"})
 	}
 	for i, line := range lines {
 		if !slices.ContainsFunc(columns[form], func(c column) bool { return c.name == line }) {

@@ -25,7 +25,7 @@ func ValidFile(name string, endings ...string) bool {
 // Check refuses names that no snapshot can have.
 func (s Snapshot) Check() error {
 	if s.CheckGroup() != nil || s.Time.Unix() <= 0 || s.Time.Unix() > lastSecond {
-		return fmt.Errorf("%q is no name of a snapshot", s)
+		return fmt.Errorf("%q is not a valid snapshot name", s)
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func (s Snapshot) CheckGroup() error {
 func ParseSnapshot(text string) (s Snapshot, err error) {
 	parts := strings.Split(text, "/")
 	if len(parts) != 3 {
-		return s, fmt.Errorf("%q is no name of a snapshot: TYPE/ID/TIME", text)
+		return s, fmt.Errorf("%q is not a valid snapshot name: expected TYPE/ID/TIME", text)
 	}
 	at, err := time.Parse(time.RFC3339, parts[2])
 	if s = (Snapshot{Type: parts[0], ID: parts[1], Time: at}); err != nil || s.String() != text {

@@ -80,7 +80,7 @@ func (r *Reader) Blob(ctx context.Context, name string) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if Digest(sha256.Sum256(data)).String() != f.Sum {
-		return nil, fmt.Errorf("%s: %w: its checksum is not that of the manifest", name, blob.ErrDamaged)
+		return nil, fmt.Errorf("%s: %w: its checksum does not match the manifest", name, blob.ErrDamaged)
 	}
 	content, err := key.Decode(data)
 	if err != nil {
@@ -135,7 +135,7 @@ func ReadIndex(ctx context.Context, from Source, f manifest.File) (*index.Index,
 		return nil, err
 	}
 	if i.Size() != f.Size {
-		return nil, fmt.Errorf("%w: it is of %d bytes, and the manifest says %d", index.ErrDamaged, i.Size(), f.Size)
+		return nil, fmt.Errorf("%w: it has %d bytes, but the manifest lists %d", index.ErrDamaged, i.Size(), f.Size)
 	}
 	return i, i.Check(f.Sum)
 }
@@ -187,7 +187,7 @@ func (f *File) load(c index.Chunk) ([]byte, error) {
 	case len(content) != c.Size():
 		err = fmt.Errorf("%w: it has %d bytes", blob.ErrDamaged, len(content))
 	case f.key.Digest(content) != c.Digest:
-		err = fmt.Errorf("%w: its content is another one's", blob.ErrDamaged)
+		err = fmt.Errorf("%w: its content does not match its digest", blob.ErrDamaged)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s/%s: %s: %d bytes at %d: chunk %s: %w", f.reader.Type, f.reader.ID, f.name, c.Size(), c.Start, c.Digest, err)

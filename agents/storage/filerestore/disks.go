@@ -45,7 +45,7 @@ type machine struct {
 // disks returns the backup of a VM that has a name.
 func (x *Index) disks(name, key, ending string, open Opener) (Backup, error) {
 	if x.Disks == nil {
-		return nil, fmt.Errorf("'%s' has disks, which nobody reads here", name)
+		return nil, fmt.Errorf("'%s' has disks, and restoring files from disks is not available on this node", name)
 	}
 	return machine{x, key, ending, open}, nil
 }
@@ -69,7 +69,7 @@ func (m machine) ask(ctx context.Context, question, name string, read func(answe
 	}
 	last, err := answer.ReadString('\n')
 	if whole = last == "end\n"; !whole {
-		return fmt.Errorf("the guest that reads the disks has ended early: %w", err)
+		return fmt.Errorf("the helper VM that reads the disks has ended early: %w", err)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (x *Index) list(ctx context.Context, key, dir string, read survey) ([]Entry
 	}
 	entries, ok := c.dirs[dir]
 	if c.err == nil && !ok {
-		return nil, fmt.Errorf("'%s' is no directory of the backup", dir)
+		return nil, fmt.Errorf("'%s' is not a directory in the backup", dir)
 	}
 	return entries, c.err
 }

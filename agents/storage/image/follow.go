@@ -92,7 +92,7 @@ func follow(all []Dependency, path, format string, accept func(from string, r Re
 			return all, fmt.Errorf("the image names the file '%s', %w", r.Name, ErrForeign)
 		}
 		if len(all) == maxDependencies {
-			return all, fmt.Errorf("%s: the chain of backing files does not end", path)
+			return all, fmt.Errorf("%s: the chain of backing files is too long or contains a loop", path)
 		}
 		if d.Path == "" {
 			continue

@@ -31,21 +31,21 @@ import (
 func (d domain) arrivals() []method.Method {
 	const one = " /nodes/{node}/storage/{storage}"
 	file := schema.Keys{
-		"content":  schema.Choice("iso", "vztmpl", "import").Must().Says("What it is."),
-		"filename": schema.Text().Long(255).Must().Says("Name that it gets. Signs that names should not have become underscores."),
+		"content":  schema.Choice("iso", "vztmpl", "import").Must().Says("Content type of the file: ISO image, container template or file to import."),
+		"filename": schema.Text().Long(255).Must().Says("Name of the file on the storage. Characters that are not allowed are replaced with underscores."),
 	}.With(tasks.ChecksumKeys())
 	file["content"].Format.Name = "pve-storage-content"
 	network := method.Need{Or: []method.Need{{Path: "/", Privileges: []string{"Sys.Audit", "Sys.Modify"}}, {Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}}}}
 	certificates := tasks.Parameters(downloadTask)[keyTrust]
 	return []method.Method{
 		{At: "POST" + one + "/upload", Text: "Upload a file to a storage.", OnNode: true, Take: d.upload, Needs: method.On("/storage/{storage}", "Datastore.AllocateTemplate"),
-			Keys: file.With(schema.Keys{"tmpfilename": schema.Matching("/var/tmp/pveupload-[0-9a-f]+").Says("Accepted.")})},
-		{At: "POST" + one + "/download-url", Text: "Have a node download a file to a storage.", OnNode: true, Do: d.download,
+			Keys: file.With(schema.Keys{"tmpfilename": schema.Matching("/var/tmp/pveupload-[0-9a-f]+").Says("Accepted for compatibility; has no effect.")})},
+		{At: "POST" + one + "/download-url", Text: "Download a file from a URL to a storage. The node does the download.", OnNode: true, Do: d.download,
 			Needs: append(method.On("/storage/{storage}", "Datastore.AllocateTemplate"), network), Keys: file.With(tasks.Parameters(downloadTask))},
-		{At: "GET /nodes/{node}/query-url-metadata", Text: "Show name, type and size of what is at a URL.", OnNode: true, Do: d.query, Needs: []method.Need{network}, Keys: schema.Keys{
-			"url": schema.Matching("https?://.*").Must().Says("The URL."), "verify-certificates": certificates,
+		{At: "GET /nodes/{node}/query-url-metadata", Text: "Show the file name, MIME type and size of the file at a URL.", OnNode: true, Do: d.query, Needs: []method.Need{network}, Keys: schema.Keys{
+			"url": schema.Matching("https?://.*").Must().Says("The URL to query."), "verify-certificates": certificates,
 		}},
-		{At: "GET" + one + "/identity", Text: "Show by what a storage is known elsewhere.", OnNode: true, Do: d.identity, Needs: method.OneOn("/storage/{storage}", seers...)},
+		{At: "GET" + one + "/identity", Text: "Show an ID for the location behind a storage. A shared storage has the same ID on every node.", OnNode: true, Do: d.identity, Needs: method.OneOn("/storage/{storage}", seers...)},
 	}
 }
 

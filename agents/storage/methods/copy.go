@@ -51,7 +51,7 @@ func (d domain) runCopy(ctx context.Context, r task.Request, log *task.Log) erro
 		return err
 	}
 	if to.Volume.Content != storage.Images {
-		return fmt.Errorf("'%s' is no name of a disk image", target)
+		return fmt.Errorf("'%s' is not a valid name for a disk image", target)
 	}
 	_, err = d.Copy(ctx, storage.Copying{From: source, To: to.ID.Storage, VMID: to.Volume.VMID, Name: to.Volume.File, Format: to.Volume.Format, Meter: log.Meter(""), InUse: true})
 	return err

@@ -21,13 +21,13 @@ import (
 func (d domain) files() []method.Method {
 	const at = "GET /nodes/{node}/storage/{storage}/file-restore"
 	named := schema.Keys{
-		"filepath": schema.Text().Must().Says("Path in the backup, in base64, or / for its root."),
-		"volume":   schema.Text().Must().Says("The backup, with or without its storage."),
+		"filepath": schema.Text().Must().Says("The base64-encoded path inside the backup, or / for its root directory."),
+		"volume":   schema.Text().Must().Says("Volume ID or name of the backup."),
 	}
 	return []method.Method{
-		{At: at + "/list", Text: "List a directory of a backup.", OnNode: true, Do: d.filesOf, Columns: "text type size mtime", Keys: named},
-		{At: at + "/download", Text: "Read a file of a backup, or a directory as zip.", OnNode: true, Upgrade: d.sendFile,
-			Keys: named.With(schema.Keys{"tar": schema.Truth().Else(0).Says("Pack a directory as tar.zst.")})},
+		{At: at + "/list", Text: "List the files in a directory of a backup.", OnNode: true, Do: d.filesOf, Columns: "text type size mtime", Keys: named},
+		{At: at + "/download", Text: "Download a single file from a backup, or a directory as a zip archive.", OnNode: true, Upgrade: d.sendFile,
+			Keys: named.With(schema.Keys{"tar": schema.Truth().Else(0).Says("Download a directory as tar.zst instead of zip.")})},
 	}
 }
 
@@ -52,7 +52,7 @@ func (d domain) backed(c *method.Call) (a filerestore.Backup, file string, err e
 		return a, "", err
 	}
 	if at.Volume.Content != storage.Backup {
-		return a, "", method.Unfit(map[string]string{"volume": fmt.Sprintf("'%s' is no backup", id)})
+		return a, "", method.Unfit(map[string]string{"volume": fmt.Sprintf("'%s' is not a backup", id)})
 	}
 	a, err = d.index.Volume(d.Catalog, id)
 	return a, file, err

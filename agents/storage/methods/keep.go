@@ -27,12 +27,12 @@ func (d domain) keeps() []method.Method {
 	needs := method.On("/storage/{storage}", "Datastore.Allocate")
 	return []method.Method{
 		{At: at + "collect", Tool: "pvesm collect <storage>", OnNode: true, Needs: needs,
-			Text: "Free the room in a datastore that no backup has needed for a day.",
+			Text: "Run garbage collection on a datastore: delete the chunks that no backup has used for a day.",
 			Do:   func(ctx context.Context, c *method.Call) (any, error) { return d.order(ctx, c, storage.CollectTask) }},
 		{At: at + "check", Tool: "pvesm check <storage>", OnNode: true, Needs: needs,
-			Text: "Read the backups in a datastore, to find damage.",
+			Text: "Verify the backups in a datastore by reading them, to detect corruption.",
 			Do:   func(ctx context.Context, c *method.Call) (any, error) { return d.order(ctx, c, verifyTask) },
-			Keys: schema.Keys{keyVolume: schema.Text().Says("Only this backup, STORAGE:NAME or NAME.")}},
+			Keys: schema.Keys{keyVolume: schema.Text().Says("Verify only this backup, given as STORAGE:NAME or NAME.")}},
 	}
 }
 
@@ -76,7 +76,7 @@ func (d domain) runVerify(ctx context.Context, r task.Request, log *task.Log) er
 		sound, err := proof.Snapshot(ctx, s, log.UPID())
 		switch {
 		case errors.Is(err, datastore.ErrBusy):
-			log.Printf("%s is in use: passed over", name)
+			log.Printf("%s is in use: skipped", name)
 			continue
 		case err != nil:
 			return err
@@ -88,7 +88,7 @@ func (d domain) runVerify(ctx context.Context, r task.Request, log *task.Log) er
 	if failed > 0 {
 		return fmt.Errorf("%d of %d backups are damaged", failed, read)
 	}
-	log.Printf("%d backups are sound", read)
+	log.Printf("%d backups are intact", read)
 	return nil
 }
 

@@ -37,7 +37,7 @@ func Table(c storage.Catalog, disks filerestore.Looker) []method.Method {
 	d := domain{c, new(storage.Calls), &filerestore.Index{Disks: disks}}
 	return method.Table(schema.Keys{
 		"storage": id().Must(),
-		"volume":  schema.Text().Must().Says("Volume ID, STORAGE:NAME."),
+		"volume":  schema.Text().Must().Says("Volume ID, in the form STORAGE:NAME."),
 	}, slices.Concat(d.definitions(), d.volumes(), d.arrivals(), d.files(), d.prunes(), d.pulls(), d.keeps(), d.scans())...)
 }
 
@@ -53,19 +53,19 @@ func (d domain) definitions() []method.Method {
 		return definitions.Storage.Types[kind].Properties != nil
 	})
 	return []method.Method{
-		{At: "GET /storage", Text: "List the definitions of storages.", Do: d.list, Below: "storage", Columns: "storage type content",
-			Keys: schema.Keys{"type": schema.Choice(kinds...).Says("Only storages of this type.")}},
-		{At: "POST /storage", Tool: "pvesm add <type> <storage>", Text: "Define a storage.", Do: d.add, Needs: allocate, Keys: offered().With(schema.Keys{
-			"authsupported": schema.Text().Says("Accepted by no type any more."),
+		{At: "GET /storage", Text: "List the configured storages.", Do: d.list, Below: "storage", Columns: "storage type content",
+			Keys: schema.Keys{"type": schema.Choice(kinds...).Says("List only storages of this type.")}},
+		{At: "POST /storage", Tool: "pvesm add <type> <storage>", Text: "Add a storage to the cluster's configuration.", Do: d.add, Needs: allocate, Keys: offered().With(schema.Keys{
+			"authsupported": schema.Text().Says("Obsolete; no storage type accepts this option."),
 			"storage":       id().Must(),
 			"type":          schema.Choice(kinds...).Must().Says("Type of the storage."),
 		})},
-		{At: "GET /storage/{storage}", Text: "Show the definition of a storage.", Do: d.read, Needs: method.On("/storage/{storage}", "Datastore.Allocate")},
-		{At: "PUT /storage/{storage}", Tool: "pvesm set <storage>", Text: "Change the definition of a storage.", Do: d.set, Needs: allocate, Keys: definitions.Storage.Sorted(changeable(), true).With(schema.Keys{
-			"delete": schema.Named("pve-configid-list").Long(4096).Says("Settings to remove."),
-			"digest": schema.Text().Long(64).Says("Refuse if the file has another digest by now."),
+		{At: "GET /storage/{storage}", Text: "Show the configuration of a storage.", Do: d.read, Needs: method.On("/storage/{storage}", "Datastore.Allocate")},
+		{At: "PUT /storage/{storage}", Tool: "pvesm set <storage>", Text: "Change the configuration of a storage.", Do: d.set, Needs: allocate, Keys: definitions.Storage.Sorted(changeable(), true).With(schema.Keys{
+			"delete": schema.Named("pve-configid-list").Long(4096).Says("Names of the settings to delete, separated by commas."),
+			"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
 		})},
-		{At: "DELETE /storage/{storage}", Tool: "pvesm remove <storage>", Text: "Remove the definition of a storage. Its volumes are kept.", Do: d.remove, Needs: allocate},
+		{At: "DELETE /storage/{storage}", Tool: "pvesm remove <storage>", Text: "Remove a storage from the cluster's configuration. Its volumes are not deleted.", Do: d.remove, Needs: allocate},
 	}
 }
 
@@ -73,41 +73,41 @@ func (d domain) definitions() []method.Method {
 func (d domain) volumes() []method.Method {
 	const one = " /nodes/{node}/storage/{storage}"
 	see := method.OneOn("/storage/{storage}", seers...)
-	named := schema.Keys{"storage": id().Says("The storage, where the volume is only a name.")}
+	named := schema.Keys{"storage": id().Says("Name of the storage. It is only needed if the volume is given without STORAGE: in front.")}
 	return []method.Method{
-		{At: "GET /nodes/{node}/storage", Tool: "pvesm status", Text: "Show how full storages are.", OnNode: true, Do: d.statuses, Below: "storage",
+		{At: "GET /nodes/{node}/storage", Tool: "pvesm status", Text: "List the storages of a node with their status and space usage.", OnNode: true, Do: d.statuses, Below: "storage",
 			Keys: schema.Keys{
-				"content": schema.Named("pve-storage-content-list").Says("Only storages that keep these content types."),
-				"enabled": schema.Truth().Else(0).Says("Only storages that are not disabled."),
+				"content": schema.Named("pve-storage-content-list").Says("List only storages that support these content types."),
+				"enabled": schema.Truth().Else(0).Says("List only enabled storages."),
 				"format":  schema.Truth().Else(0).Says("Include the image formats that each storage supports."),
-				"storage": id().Says("Only this storage."),
-				"target":  method.Node().Says("Only storages that this node may use as well."),
+				"storage": id().Says("List only this storage."),
+				"target":  method.Node().Says("List only storages that are also available on this target node."),
 			}},
-		{At: "GET" + one, Text: "List what there is to ask about a storage.", Below: "subdir", Needs: see},
-		{At: "GET" + one + "/status", Text: "Show how full a storage is.", OnNode: true, Do: d.status, Needs: see},
+		{At: "GET" + one, Text: "List the API paths for a storage.", Below: "subdir", Needs: see},
+		{At: "GET" + one + "/status", Text: "Show the status and space usage of a storage.", OnNode: true, Do: d.status, Needs: see},
 		{At: "GET" + one + "/content", Tool: "pvesm list <storage>", Text: "List the volumes of a storage.", OnNode: true, Do: d.content, Needs: see, Below: "volid",
 			Keys: schema.Keys{
-				"content": schema.Named("pve-storage-content").Says("Only this content type."),
-				"vmid":    method.VMID().Says("Only volumes of this guest."),
+				"content": schema.Named("pve-storage-content").Says("List only volumes of this content type."),
+				"vmid":    method.VMID().Says("List only the volumes of the guest with this VMID."),
 			}},
-		{At: "POST" + one + "/content", Tool: "pvesm alloc <storage> <vmid> <filename> <size>", Text: "Create a volume.", OnNode: true, Do: d.alloc,
+		{At: "POST" + one + "/content", Tool: "pvesm alloc <storage> <vmid> <filename> <size>", Text: "Allocate a new disk image on a storage.", OnNode: true, Do: d.alloc,
 			Needs: method.On("/storage/{storage}", "Datastore.AllocateSpace"), Keys: schema.Keys{
-				"vmid":     method.VMID().Must().Says("Guest the volume is for."),
-				"filename": schema.Text().Must().Says("Name of the volume, '' for the next free one."),
-				"size":     schema.Matching(`\d+[MG]?`).Must().Says("Size in kilobytes, or with M or G."),
-				"format":   schema.Choice("raw", "qcow2", "subvol", "vmdk").Needs("size").Says("Format of the image."),
+				"vmid":     method.VMID().Must().Says("VMID of the guest that owns the new volume."),
+				"filename": schema.Text().Must().Says("Name of the new volume. Give an empty string ('') to use the next free name."),
+				"size":     schema.Matching(`\d+[MG]?`).Must().Says("Size in KiB, or with the suffix M for MiB or G for GiB."),
+				"format":   schema.Choice("raw", "qcow2", "subvol", "vmdk").Needs("size").Says("Format of the disk image."),
 			}},
-		{At: "GET" + one + "/content/{volume...}", Text: "Show a volume.", OnNode: true, Do: d.volume, Keys: named},
+		{At: "GET" + one + "/content/{volume...}", Text: "Show the path, size and format of a volume.", OnNode: true, Do: d.volume, Keys: named},
 		{At: "POST" + one + "/content/{volume...}", Text: "Copy a disk image. A raw image can be copied while its VM runs.", OnNode: true, For: method.Root, Do: d.copy, Keys: named.With(schema.Keys{
 			keyTarget:     schema.Text().Must().Says("Volume ID of the copy, which must not exist."),
-			keyTargetNode: method.Node().Says("The node that gets the copy; the default is this one."),
+			keyTargetNode: method.Node().Says("The node to copy the volume to; by default, this node."),
 		})},
-		{At: "PUT" + one + "/content/{volume...}", Text: "Change what is kept beside a backup.", OnNode: true, Do: d.annotate, Keys: named.With(schema.Keys{
-			"notes":     schema.Text().Says("Notes, of any number of lines."),
-			"protected": schema.Truth().Says("Refuse to remove it."),
+		{At: "PUT" + one + "/content/{volume...}", Text: "Change the notes or the protection of a backup.", OnNode: true, Do: d.annotate, Keys: named.With(schema.Keys{
+			"notes":     schema.Text().Says("Notes for the backup. They may have several lines."),
+			"protected": schema.Truth().Says("Protect the backup from deletion and pruning."),
 		})},
-		{At: "DELETE" + one + "/content/{volume...}", Tool: "pvesm free <volume>", Text: "Remove a volume.", OnNode: true, Do: d.free, Keys: named.With(schema.Keys{
-			"delay": schema.Integer().Min(1).Max(30).Says("Seconds to wait for the end; a command waits for as long as it takes."),
+		{At: "DELETE" + one + "/content/{volume...}", Tool: "pvesm free <volume>", Text: "Delete a volume.", OnNode: true, Do: d.free, Keys: named.With(schema.Keys{
+			"delay": schema.Integer().Min(1).Max(30).Says("Seconds to wait for the task to finish before returning its ID. The command-line tool always waits until the end."),
 		})},
 	}
 }

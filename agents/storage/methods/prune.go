@@ -23,10 +23,10 @@ const keyKeep = "prune-backups"
 // prunes are the methods that apply rules of retention.
 func (d domain) prunes() []method.Method {
 	const at = " /nodes/{node}/storage/{storage}/prunebackups"
-	keys := tasks.Parameters(pruneTask).With(schema.Keys{"type": schema.Choice("qemu", "lxc").Says("Only backups of this type of guest.")})
+	keys := tasks.Parameters(pruneTask).With(schema.Keys{"type": schema.Choice("qemu", "lxc").Says("Consider only backups of VMs (qemu) or of containers (lxc).")})
 	return []method.Method{
-		{At: "GET" + at, Text: "Show what a rule of retention would do to backups.", OnNode: true, Do: d.foresee, Needs: method.OneOn("/storage/{storage}", seers...), Keys: keys},
-		{At: "DELETE" + at, Text: "Remove the backups that a rule of retention does not keep.", OnNode: true, Judge: mayPrune, Do: d.prune, Keys: keys},
+		{At: "GET" + at, Text: "Preview pruning: show which backups the retention settings would keep and which they would delete.", OnNode: true, Do: d.foresee, Needs: method.OneOn("/storage/{storage}", seers...), Keys: keys},
+		{At: "DELETE" + at, Text: "Prune backups: delete those that the retention settings do not keep.", OnNode: true, Judge: mayPrune, Do: d.prune, Keys: keys},
 	}
 }
 

@@ -24,11 +24,11 @@ const pullTask = "syncjob"
 func (d domain) pulls() []method.Method {
 	return []method.Method{
 		{At: "POST /etcpve/nodes/{node}/storage/{storage}/pull", Tool: "pvesm pull <storage> <from>", OnNode: true, Do: d.pull,
-			Text:  "Copy the backups of another datastore that are newer than those there are.",
+			Text:  "Pull backups from another datastore. Only backups newer than the existing ones are copied.",
 			Needs: slices.Concat(method.On("/storage/{storage}", "Datastore.Allocate"), method.On("/storage/{from}", "Datastore.Allocate")),
 			Keys: schema.Keys{
-				keyFrom: id().Must().Says("The storage, of type pbs or datastore, that has them."),
-				"vmid":  schema.Named("pve-vmid-list").Says("Only backups of these guests."),
+				keyFrom: id().Must().Says("The source storage, of type pbs or datastore."),
+				"vmid":  schema.Named("pve-vmid-list").Says("Pull only the backups of these VMIDs."),
 			}},
 	}
 }
@@ -38,7 +38,7 @@ func (d domain) pull(ctx context.Context, c *method.Call) (any, error) {
 		if _, p, err := d.Find(c.Values[name]); err != nil {
 			return nil, err
 		} else if _, ok := p.(storage.Depot); !ok {
-			return nil, method.Unfit(map[string]string{name: "its backups are files, and not in a datastore"})
+			return nil, method.Unfit(map[string]string{name: "the storage keeps its backups as archive files, not in a datastore"})
 		}
 	}
 	r := pulling(c.Values["storage"], c.Values[keyFrom], c.Values["vmid"])

@@ -108,7 +108,7 @@ func (d domain) forget(kind, id, key string) error {
 // credentials is the form of mount.cifs(8).
 func credentials(text []byte) ([]byte, string, error) {
 	if bytes.ContainsAny(text, "\n") {
-		return nil, "", errors.New("more than one line")
+		return nil, "", errors.New("the value must be a single line")
 	}
 	return fmt.Appendf(nil, "password=%s\n", text), "", nil
 }
@@ -127,7 +127,7 @@ func encryptionKey(text []byte) ([]byte, string, error) {
 
 func publicKey(text []byte) ([]byte, string, error) {
 	if !bytes.Contains(text, []byte("-----BEGIN PUBLIC KEY-----")) {
-		return nil, "", errors.New("the file is no public key in PEM form")
+		return nil, "", errors.New("the file is not a public key in PEM format")
 	}
 	return text, "1", nil
 }
@@ -155,5 +155,5 @@ func keyIn(text string) (string, error) {
 	if words := strings.Fields(text); len(words) == 1 {
 		return words[0], nil
 	}
-	return "", errors.New("the file is no keyring of Ceph")
+	return "", errors.New("the file is not a Ceph keyring")
 }

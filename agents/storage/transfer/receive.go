@@ -71,7 +71,7 @@ func take(ctx context.Context, c storage.Catalog, conn *tunnel.Conn, log *task.L
 	}
 	i := slices.IndexFunc(o.Formats, func(format string) bool { return slices.Contains(known, format) })
 	if i < 0 {
-		return fmt.Errorf("volume '%s' cannot be made of a stream of the formats %v", o.Target, o.Formats)
+		return fmt.Errorf("volume '%s' cannot be imported from a stream of the formats %v", o.Target, o.Formats)
 	}
 	from := conn.Reader(math.MaxInt64) // the storage is the limit
 	if o.Sparse {

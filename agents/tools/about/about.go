@@ -30,8 +30,8 @@ func (n Node) ask(ctx context.Context, c *cli.Call, below string) (any, error) {
 // Version returns pveversion.
 func Version(n Node) *cli.Tool {
 	return &cli.Tool{Name: "pveversion", Summary: "show the version of a node", Commands: []cli.Command{{
-		Summary: "Show the release of Proxmox VE whose commands this node has, its own build and its kernel.", Run: n.version,
-		Options: schema.Keys{"verbose": schema.Truth().Says("List the packages that matter, too.")},
+		Summary: "Show the Proxmox VE release that this node is compatible with, the etcpve build and the running kernel.", Run: n.version,
+		Options: schema.Keys{"verbose": schema.Truth().Says("Also list the versions of related packages.")},
 	}}}
 }
 
@@ -59,7 +59,7 @@ func (n Node) version(ctx context.Context, c *cli.Call) error {
 
 // Report returns pvereport.
 func Report(n Node) *cli.Tool {
-	return &cli.Tool{Name: "pvereport", Summary: "show how a node is set up", Commands: []cli.Command{{
+	return &cli.Tool{Name: "pvereport", Summary: "print a report of a node's configuration", Commands: []cli.Command{{
 		Summary: "Show how this node is set up, as text for others who help.",
 		Run: func(ctx context.Context, c *cli.Call) error {
 			text, err := n.ask(ctx, c, "report")

@@ -28,18 +28,18 @@ const zoneForm = `(host|outside|nfvm|vm\d+(i\d+)?|ct\d+|([a-zA-Z][a-zA-Z0-9]{0,9
 
 // New returns the tool for a place.
 func New(p Node) *cli.Tool {
-	return &cli.Tool{Name: "pve-firewall", Summary: "firewall of a node and its guests", Commands: []cli.Command{
-		{Words: "compile", Summary: "Print the rules that the files ask for, and whether the kernel has others.", Run: p.compile},
-		{Words: "localnet", Summary: "Print the networks from which the node is managed, and the cluster's own traffic.", Run: p.localnet},
-		{Words: "restart", Summary: "Read all files anew and repair what is not as they say.", Run: p.start},
-		{Words: "simulate", Summary: "Say what becomes of a packet under the rules that the files ask for.", Run: p.simulate, Options: packetOptions()},
+	return &cli.Tool{Name: "pve-firewall", Summary: "manage the firewall of a node and its guests", Commands: []cli.Command{
+		{Words: "compile", Summary: "Compile the firewall configuration and print the resulting rules, and whether the rules in the kernel differ.", Run: p.compile},
+		{Words: "localnet", Summary: "Print the management networks of the node and the rules for cluster traffic.", Run: p.localnet},
+		{Words: "restart", Summary: "Reload the firewall configuration and correct any rules in the kernel that differ from it.", Run: p.start},
+		{Words: "simulate", Summary: "Simulate a packet and show whether the configured rules accept or block it.", Run: p.simulate, Options: packetOptions()},
 		{Words: "start", Summary: "Start the firewall after it was stopped.", Run: p.start, Options: schema.Keys{
-			"debug": schema.Truth().Else(0).Says("Stay in the foreground and keep the rules as the files say, as the agent does."),
+			"debug": schema.Truth().Else(0).Says("Run in the foreground and keep the kernel's rules in sync with the configuration, as the firewall agent does."),
 		}},
 		{Words: "status", Summary: "Print whether the firewall is enabled and running.", Run: p.status},
-		{Words: "stop", Summary: "Remove all rules of the firewall until it is started again, or the node is booted.", Run: p.stop},
-		{Words: "test", Summary: "Send the packets of a directory through the rules of its files.", Run: test,
-			Args: []cli.Param{{Name: "directory", Rule: schema.Text().Must().Says("With cluster.fw, host.fw, VMID.fw and tests.")}}},
+		{Words: "stop", Summary: "Stop the firewall: remove all of its rules until it is started again or the node reboots.", Run: p.stop},
+		{Words: "test", Summary: "Run the test packets in a directory against the firewall configuration in that directory.", Run: test,
+			Args: []cli.Param{{Name: "directory", Rule: schema.Text().Must().Says("A directory that contains cluster.fw, host.fw, VMID.fw and the file tests.")}}},
 	}}
 }
 
@@ -48,14 +48,14 @@ func packetOptions() schema.Keys {
 		return schema.Integer().Min(1).Max(65535).Says(whose + " port.")
 	}
 	return schema.Keys{
-		"dest":     schema.Named("ip").Says("Destination address."),
-		"source":   schema.Named("ip").Says("Source address."),
+		"dest":     schema.Named("ip").Says("Destination IP address."),
+		"source":   schema.Named("ip").Says("Source IP address."),
 		"dport":    port("Destination"),
 		"sport":    port("Source"),
-		"from":     schema.Matching(zoneForm).Else("outside").Says("Where the packet comes from."),
-		"to":       schema.Matching(zoneForm).Else("host").Says("Where the packet goes to."),
-		"protocol": schema.Matching(`(tcp|udp)`).Else("tcp").Says("Protocol."),
-		"verbose":  schema.Truth().Else(0).Says("Print each rule that the packet fulfils."),
+		"from":     schema.Matching(zoneForm).Else("outside").Says("The zone that the packet comes from, such as outside, host or vm100."),
+		"to":       schema.Matching(zoneForm).Else("host").Says("The zone that the packet goes to, such as outside, host or vm100."),
+		"protocol": schema.Matching(`(tcp|udp)`).Else("tcp").Says("IP protocol of the packet."),
+		"verbose":  schema.Truth().Else(0).Says("Print each rule that the packet matches."),
 	}
 }
 

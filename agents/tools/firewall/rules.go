@@ -157,7 +157,7 @@ func packetOf(c *cli.Call, from, to trace.Zone, n firewall.Node) (p firewall.Pac
 	case p.Source.Is4() != p.Dest.Is4() && c.Value("dest") == "":
 		p.Dest = anyAddress[p.Source.Is4()]
 	case p.Source.Is4() != p.Dest.Is4():
-		return p, fmt.Errorf("source and destination are not of one family")
+		return p, fmt.Errorf("source and destination must both be IPv4 or both be IPv6")
 	}
 	if p.Source.Is6() {
 		p.FrameType = "IPv6"

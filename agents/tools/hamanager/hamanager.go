@@ -25,15 +25,15 @@ import (
 func New(root string) *cli.Tool {
 	t := tool{files.Tree{Root: root}}
 	return tools.Face{Name: "ha-manager", Summary: "manage high availability", Methods: append(methods.Table(root, ""), methods.Orders(root)...),
-		Own: []cli.Command{{Words: "status", Summary: "Show quorum, master, LRMs and services.", Run: t.status,
-			Options: schema.Keys{"verbose": schema.Truth().Says("Show the status files too.")}}},
+		Own: []cli.Command{{Words: "status", Summary: "Show the HA status: quorum, the master, the local resource manager (LRM) of each node, and the resources.", Run: t.status,
+			Options: schema.Keys{"verbose": schema.Truth().Says("Also print the full status files of the master and the LRMs.")}}},
 		Aliases: map[string]string{"migrate": "crm-command migrate", "relocate": "crm-command relocate"},
 		Ways: map[string]tools.Way{
 			"config":               {Print: sections("sid", "")},
 			"groupconfig":          {Print: sections("group", "group: ")},
 			"crm-command migrate":  {Print: along("migrate")},
 			"crm-command relocate": {Print: along("relocate")},
-			"rules list": {Of: "rules config", Text: "List the ids of rules; as JSON or YAML everything that is known of them.",
+			"rules list": {Of: "rules config", Text: "List the IDs of the HA rules. JSON and YAML output includes all of their settings.",
 				Print: func(c *cli.Call, answer any) error { return tools.Print(c, []string{"rule"}, answer) }},
 		}}.Tool()
 }

@@ -29,7 +29,7 @@ func parsePerms(c *cli.Call) (*uint32, error) {
 	}
 	mode, err := strconv.ParseUint(digits, base, 12)
 	if err != nil {
-		return nil, fmt.Errorf("perms: '%s' is not octal, nor hexadecimal after 0x", c.Value("perms"))
+		return nil, fmt.Errorf("perms: '%s' is neither an octal number nor a hexadecimal one with the prefix 0x", c.Value("perms"))
 	}
 	bits := uint32(mode)
 	return &bits, nil

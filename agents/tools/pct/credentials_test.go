@@ -29,7 +29,7 @@ func TestKeysAreReadFromAFileAndThePasswordIsAskedFor(t *testing.T) {
 	for options, want := range map[string]string{
 		"--ssh-public-keys " + file + ".gone":                    "no such file or directory",
 		"--ssh-public-keys " + p.Tree + "/nodes/n2/lxc/102.conf": "line 1 is not a public key",
-		"--password --start":                                     "password: nobody to ask",
+		"--password --start":                                     "password: no input is available to prompt for it",
 	} {
 		if got := run(t, p, "create 105 "+file+" "+options); !strings.Contains(got, want) {
 			t.Errorf("%s: %q, want %q", options, got, want)

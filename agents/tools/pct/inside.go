@@ -30,27 +30,27 @@ func vmid(more ...cli.Param) []cli.Param {
 
 // own are the commands that go into a container.
 func (p Node) own() []cli.Command {
-	keep := schema.Keys{"keep-env": schema.Truth().Else(1).Says("Keep the environment of the caller.")}
+	keep := schema.Keys{"keep-env": schema.Truth().Else(1).Says("Pass the caller's environment variables into the container.")}
 	file := schema.Keys{
-		"user":  schema.Text().Says("Owner: a number, or a name that is known where the file goes."),
-		"group": schema.Text().Says("Group, likewise."),
-		"perms": schema.Text().Says("Permissions: octal, or hexadecimal after 0x."),
+		"user":  schema.Text().Says("Owner of the copied file: a numeric ID, or a user name that exists at the destination."),
+		"group": schema.Text().Says("Group of the copied file: a numeric ID, or a group name that exists at the destination."),
+		"perms": schema.Text().Says("Permissions of the copied file: an octal number, or a hexadecimal one with the prefix 0x."),
 	}
 	return []cli.Command{
-		{Words: "status", Summary: "Show whether a container runs.", Run: p.status, Args: vmid(),
-			Options: schema.Keys{"verbose": schema.Truth().Says("Show what it takes and gives too.")}},
+		{Words: "status", Summary: "Show whether a container is running.", Run: p.status, Args: vmid(),
+			Options: schema.Keys{"verbose": schema.Truth().Says("Also show CPU, memory, disk and network usage.")}},
 		{Words: "cpusets", Summary: "Show which CPUs the running containers of this node may use.", Run: p.cpusets},
 		{Words: "enter", Summary: "Open a shell in a container.", Run: p.enter, Args: vmid(), Options: keep},
-		{Words: "exec", Summary: "Run a program in a container, and end as it does.", Run: p.exec, Options: keep,
+		{Words: "exec", Summary: "Run a program in a container and exit with its exit status.", Run: p.exec, Options: keep,
 			Args: vmid(cli.Param{Name: "extra-args", Rule: schema.Text().Says("The program and its arguments."), Rest: true})},
-		{Words: "console", Summary: "Connect to a terminal of a container, where it asks for a login. Ctrl+a q leaves it.", Run: p.console, Args: vmid(),
-			Options: schema.Keys{"escape": schema.Matching(`\^?[a-z]`).Else("^a").Says("The character before q that leaves it.")}},
-		{Words: "log", Summary: "Show what a container has printed that is a single program, as those of OCI images are.", Run: p.log, Args: vmid(),
-			Options: schema.Keys{"follow": schema.Truth().Says("Go on with what it prints from now on.")}},
-		{Words: "push", Summary: "Copy a file of this machine into a container.", Run: p.push, Options: file,
-			Args: vmid(cli.Param{Name: "file", Rule: schema.Text().Must().Says("The file here.")}, cli.Param{Name: "destination", Rule: schema.Text().Must().Says("Its path in the container.")})},
-		{Words: "pull", Summary: "Copy a file of a container to this machine.", Run: p.pull, Options: file,
-			Args: vmid(cli.Param{Name: "path", Rule: schema.Text().Must().Says("The file in the container.")}, cli.Param{Name: "destination", Rule: schema.Text().Must().Says("Its path here.")})},
+		{Words: "console", Summary: "Attach to the login console of a container. Press Ctrl+a q to detach.", Run: p.console, Args: vmid(),
+			Options: schema.Keys{"escape": schema.Matching(`\^?[a-z]`).Else("^a").Says("The escape character. Press it and then q to detach.")}},
+		{Words: "log", Summary: "Show the output of an application container, such as one created from an OCI image.", Run: p.log, Args: vmid(),
+			Options: schema.Keys{"follow": schema.Truth().Says("Keep printing new output as it appears.")}},
+		{Words: "push", Summary: "Copy a file from this node into a container.", Run: p.push, Options: file,
+			Args: vmid(cli.Param{Name: "file", Rule: schema.Text().Must().Says("Path of the source file on this node.")}, cli.Param{Name: "destination", Rule: schema.Text().Must().Says("Destination path in the container.")})},
+		{Words: "pull", Summary: "Copy a file from a container to this node.", Run: p.pull, Options: file,
+			Args: vmid(cli.Param{Name: "path", Rule: schema.Text().Must().Says("Path of the source file in the container.")}, cli.Param{Name: "destination", Rule: schema.Text().Must().Says("Destination path on this node.")})},
 	}
 }
 
@@ -209,7 +209,7 @@ func (p Node) log(ctx context.Context, c *cli.Call) error {
 	n, _ := layout.ParseVMID(id(c))
 	file := record.Printed(p.Output, n)
 	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("container %d has no log: it has not run yet, or is a system that keeps its own", n)
+		return fmt.Errorf("container %d has no log: it has not run yet, or it is a system container that keeps its own logs", n)
 	}
 	argv := []string{"--lines=+1", file}
 	if c.Bool("follow") {

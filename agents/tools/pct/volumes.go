@@ -35,18 +35,18 @@ import (
 func (p Node) volumes() []cli.Command {
 	return []cli.Command{
 		{Words: "mount", Summary: "Mount the volumes of a container on the node, and lock it.", Run: p.deferring(p.mount), Args: vmid()},
-		{Words: "unmount", Summary: "Unmount what mount has mounted, and unlock the container.", Run: p.using(p.unmount), Args: vmid()},
-		{Words: "unlock", Summary: "Take the lock off a container that a dead task has left.", Run: p.unlock, Args: vmid()},
-		{Words: "rescan", Summary: "Note the sizes of volumes, and list as unused what belongs to containers and is named nowhere.", Run: p.rescan, Options: schema.Keys{
-			"vmid":   method.VMID().Says("This container only."),
-			"dryrun": schema.Truth().Else(0).Says("Show what would be done."),
+		{Words: "unmount", Summary: "Unmount the volumes that pct mount has mounted, and unlock the container.", Run: p.using(p.unmount), Args: vmid()},
+		{Words: "unlock", Summary: "Remove the lock of a container, for example after an interrupted task.", Run: p.unlock, Args: vmid()},
+		{Words: "rescan", Summary: "Rescan the storages: update the volume sizes in container configurations, and add unreferenced volumes as unused.", Run: p.rescan, Options: schema.Keys{
+			"vmid":   method.VMID().Says("Rescan only the container with this VMID."),
+			"dryrun": schema.Truth().Else(0).Says("Only show what would be done; change nothing."),
 		}},
-		{Words: "df", Summary: "Show how full the volumes of a container are.", Run: p.deferring(p.df), Args: vmid()},
-		{Words: "fstrim", Summary: "Tell the storages of a container what is free in its file systems.", Run: p.deferring(p.fstrim), Args: vmid(),
-			Options: schema.Keys{"ignore-mountpoints": schema.Truth().Says("Its root only.")}},
-		{Words: "fsck", Summary: "Check the file system of a volume of a stopped container.", Run: p.deferring(p.fsck), Args: vmid(), Options: schema.Keys{
-			"device": schema.Choice(tasks.Drives(layout.LXC)...).Else("rootfs").Says("Key of the volume."),
-			"force":  schema.Truth().Else(0).Says("Check it even if it seems clean."),
+		{Words: "df", Summary: "Show the disk usage of a container's volumes.", Run: p.deferring(p.df), Args: vmid()},
+		{Words: "fstrim", Summary: "Run fstrim on a container's file systems, so that the storage can reclaim unused blocks.", Run: p.deferring(p.fstrim), Args: vmid(),
+			Options: schema.Keys{"ignore-mountpoints": schema.Truth().Says("Trim only the root file system and skip the mount points.")}},
+		{Words: "fsck", Summary: "Run a file system check (fsck) on a volume of a stopped container.", Run: p.deferring(p.fsck), Args: vmid(), Options: schema.Keys{
+			"device": schema.Choice(tasks.Drives(layout.LXC)...).Else("rootfs").Says("Configuration key of the volume, such as rootfs or mp0."),
+			"force":  schema.Truth().Else(0).Says("Check the file system even if it is marked clean."),
 		}},
 	}
 }

@@ -27,16 +27,16 @@ type Node struct {
 // New returns the tool for a place.
 func New(n Node) *cli.Tool {
 	storageID := cli.Param{Name: "storage", Rule: schema.Named("pve-storage-id").Must().Says("Name of the storage.")}
-	return tools.Face{Name: "pveam", Summary: "manage templates of containers", Node: n.Catalog.Node, Methods: n.Templates.Methods(n.Catalog, n.TaskLogs), Own: []cli.Command{
-		{Words: "available", Summary: "List the templates that can be downloaded.", Run: n.available, Options: schema.Keys{
-			"section": schema.Choice("system", "mail", "turnkeylinux").Says("Only those of this section."),
+	return tools.Face{Name: "pveam", Summary: "manage container templates", Node: n.Catalog.Node, Methods: n.Templates.Methods(n.Catalog, n.TaskLogs), Own: []cli.Command{
+		{Words: "available", Summary: "List the container templates that are available for download.", Run: n.available, Options: schema.Keys{
+			"section": schema.Choice("system", "mail", "turnkeylinux").Says("List only the templates in this section."),
 		}},
-		{Words: "update", Summary: "Read anew what can be downloaded.", Run: func(ctx context.Context, c *cli.Call) error {
+		{Words: "update", Summary: "Update the index of container templates that are available for download.", Run: func(ctx context.Context, c *cli.Call) error {
 			return n.Templates.Update(ctx, func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) })
 		}},
-		{Words: "list", Summary: "List the templates on a storage.", Args: []cli.Param{storageID}, Run: n.list},
-		{Words: "remove", Summary: "Remove a template from its storage.", Run: n.remove, Args: []cli.Param{
-			{Name: "template_path", Rule: schema.Text().Long(255).Must().Says("The template, STORAGE:vztmpl/NAME.")},
+		{Words: "list", Summary: "List the container templates on a storage.", Args: []cli.Param{storageID}, Run: n.list},
+		{Words: "remove", Summary: "Delete a container template from its storage.", Run: n.remove, Args: []cli.Param{
+			{Name: "template_path", Rule: schema.Text().Long(255).Must().Says("Volume ID of the template, in the form STORAGE:vztmpl/NAME.")},
 		}},
 	}}.Tool()
 }
@@ -82,7 +82,7 @@ func (n Node) remove(ctx context.Context, c *cli.Call) error {
 		return err
 	}
 	if at.Volume.Content != storage.Vztmpl || strings.HasPrefix(name, "/") {
-		return fmt.Errorf("%s is no template", name)
+		return fmt.Errorf("%s is not a container template", name)
 	}
 	return n.Catalog.Free(ctx, name)
 }

@@ -31,10 +31,10 @@ func agree(methods []method.Method) func(context.Context, *cli.Call, schema.Valu
 		if err != nil || terms == nil {
 			return err
 		}
-		fmt.Fprintf(c.Err, "Terms of the authority: %v\nDo you agree? [y|N] ", terms)
+		fmt.Fprintf(c.Err, "Terms of service of the CA: %v\nDo you agree? [y|N] ", terms)
 		answer, _ := bufio.NewReader(c.In).ReadString('\n')
 		if word := strings.ToLower(strings.TrimSpace(answer)); word != "y" && word != "yes" {
-			return errors.New("the authority registers nobody who does not agree (--tos_url names the terms where nobody can be asked)")
+			return errors.New("the CA requires that you agree to its terms of service (in scripts, pass their URL with --tos_url)")
 		}
 		v["tos_url"] = fmt.Sprint(terms)
 		return nil

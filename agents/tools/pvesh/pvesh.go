@@ -35,23 +35,23 @@ type Node struct {
 
 // verbs are those of HTTP, by the command, in the order in which they are shown.
 var verbs = []struct{ command, verb, letter, text string }{
-	{"get", http.MethodGet, "r", "Show what there is at a path."},
-	{"set", http.MethodPut, "w", "Change what there is at a path."},
-	{"create", http.MethodPost, "c", "Create something below a path, or have something done."},
-	{"delete", http.MethodDelete, "d", "Remove what there is at a path."},
+	{"get", http.MethodGet, "r", "Read an API path (HTTP GET)."},
+	{"set", http.MethodPut, "w", "Change the object at an API path (HTTP PUT)."},
+	{"create", http.MethodPost, "c", "Create an object or run an action at an API path (HTTP POST)."},
+	{"delete", http.MethodDelete, "d", "Delete the object at an API path (HTTP DELETE)."},
 }
 
 // New returns the tool for a place.
 func New(p Node) *cli.Tool {
-	path := []cli.Param{{Name: "api_path", Rule: schema.Text().Must().Says("A path of the API, such as /nodes.")}}
-	options := cli.OutputKeys().With(schema.Keys{"noproxy": schema.Truth().Says("Do not ask another node.")})
+	path := []cli.Param{{Name: "api_path", Rule: schema.Text().Must().Says("The API path, such as /nodes.")}}
+	options := cli.OutputKeys().With(schema.Keys{"noproxy": schema.Truth().Says("Run the call on this node instead of forwarding it to the node in the path.")})
 	t := &cli.Tool{Name: "pvesh", Summary: "use the API from a shell", Known: p.known, Commands: []cli.Command{
-		{Words: "ls", Summary: "List what there is below a path, and what can be done with it: D has something below, r can be read, w written, c created in, d deleted.",
+		{Words: "ls", Summary: "List the children of an API path with the operations they support: D has children, r get, w set, c create, d delete.",
 			Run: p.list, Args: path, Options: options},
-		{Words: "usage", Summary: "Show how a path is used.", Run: p.usage, Args: path, Options: schema.Keys{
-			"command": schema.Choice("get", "set", "create", "delete").Says("Only this command."),
-			"returns": schema.Truth().Says("Show the schema of the answer."),
-			"verbose": schema.Truth().Says("Show all options."),
+		{Words: "usage", Summary: "Show the commands and parameters of an API path.", Run: p.usage, Args: path, Options: schema.Keys{
+			"command": schema.Choice("get", "set", "create", "delete").Says("Show only the usage of this command."),
+			"returns": schema.Truth().Says("Also show the schema of the response."),
+			"verbose": schema.Truth().Says("Show all options with their descriptions."),
 		}},
 	}}
 	for _, v := range verbs {
@@ -93,9 +93,9 @@ func (p Node) ask(ctx context.Context, c *cli.Call, verb, path string) (*method.
 	case m == nil:
 		return nil, nil, fmt.Errorf("no '%s' handler for '%s'", commandOf(verb), path)
 	case m.Upgrade != nil:
-		return nil, nil, fmt.Errorf("'%s' is a connection, which a shell cannot have", path)
+		return nil, nil, fmt.Errorf("'%s' opens a streaming connection, which pvesh does not support", path)
 	case m.Take != nil:
-		return nil, nil, fmt.Errorf("'%s' takes a file by HTTP: in a shell, copy it to the storage", path)
+		return nil, nil, fmt.Errorf("'%s' expects a file upload over HTTP: on the node, copy the file to the storage instead", path)
 	case m.Do == nil:
 		return m, method.Index(p.Methods, m), nil
 	}

@@ -20,11 +20,11 @@ import (
 
 // keys are the commands about the encryption keys of backups.
 func (p Node) keys(id, volume cli.Param) []cli.Command {
-	master := cli.Param{Name: "master-key", Rule: schema.Text().Must().Says("File with the private master key, in PEM form without a passphrase.")}
+	master := cli.Param{Name: "master-key", Rule: schema.Text().Must().Says("File with the private master key, in PEM format and without a passphrase.")}
 	return []cli.Command{
-		{Words: "key export", Summary: "Print the encryption key of a storage under a passphrase, to be kept elsewhere.", Run: p.exportKey, Args: []cli.Param{id},
-			Options: schema.Keys{"hint": schema.Text().Long(64).Says("A reminder of the passphrase, which is not secret.")}},
-		{Words: "key recover", Summary: "Print the encryption key of a backup, by the master key.", Run: p.recoverKey, Args: []cli.Param{volume, master}},
+		{Words: "key export", Summary: "Print the encryption key of a storage, protected by a passphrase, so that you can keep a copy elsewhere.", Run: p.exportKey, Args: []cli.Param{id},
+			Options: schema.Keys{"hint": schema.Text().Long(64).Says("A hint for the passphrase. It is stored unencrypted.")}},
+		{Words: "key recover", Summary: "Recover the encryption key of a backup with the master key, and print it.", Run: p.recoverKey, Args: []cli.Param{volume, master}},
 	}
 }
 
@@ -81,7 +81,7 @@ func (p Node) recoverKey(ctx context.Context, c *cli.Call) error {
 	depot, ok := at.Plugin.(storage.Depot)
 	snapshot, err := at.Config.Snapshot(at.Volume)
 	if !ok || err != nil {
-		return fmt.Errorf("'%s' is no backup in a datastore", at.ID)
+		return fmt.Errorf("'%s' is not a backup in a datastore", at.ID)
 	}
 	store, err := depot.Store(at.Config, user.Root)
 	if err != nil {
@@ -117,5 +117,5 @@ func privateKey(path string) (*rsa.PrivateKey, error) {
 			return key, nil
 		}
 	}
-	return nil, fmt.Errorf("%s: no private key of RSA in PEM form; 'openssl pkey' removes a passphrase", path)
+	return nil, fmt.Errorf("%s: not an RSA private key in PEM format; if it has a passphrase, remove that with 'openssl pkey'", path)
 }

@@ -62,33 +62,32 @@ func New(p Node) *cli.Tool {
 
 // own are the commands that no method of the API is behind.
 func (p Node) own() []cli.Command {
-	volume := cli.Param{Name: "volume", Rule: schema.Text().Must().Says("Volume ID, STORAGE:NAME.")}
-	located := cli.Param{Name: "volume", Rule: schema.Named("pve-volume-id").Must().Says("Volume ID, STORAGE:NAME.")}
+	volume := cli.Param{Name: "volume", Rule: schema.Text().Must().Says("Volume ID, in the form STORAGE:NAME.")}
+	located := cli.Param{Name: "volume", Rule: schema.Named("pve-volume-id").Must().Says("Volume ID, in the form STORAGE:NAME.")}
 	id := cli.Param{Name: "storage", Rule: schema.Named("pve-storage-id").Must().Says("Name of the storage.")}
 	snapshot := func() *schema.Property { return schema.Matching(`(?i)[a-z0-9_\-]{1,40}`).Long(40) }
 	stream := []cli.Param{volume,
-		{Name: "format", Rule: schema.Choice(storage.StreamFormats...).Must().Says("Form of the stream.")},
-		{Name: "filename", Rule: schema.Text().Must().Says("File of the stream, - for standard input or output.")}}
+		{Name: "format", Rule: schema.Choice(storage.StreamFormats...).Must().Says("Format of the stream.")},
+		{Name: "filename", Rule: schema.Text().Must().Says("The stream file, or - for standard input or output.")}}
 	arriving := slices.Clone(stream)
-	arriving[2].Rule = schema.Text().Must().Says("File of the stream, - for standard input; or tcp://ADDRESS, tcp://NETWORK or unix://PATH " +
-		"for what the first to connect sends. Where to connect is printed first.")
+	arriving[2].Rule = schema.Text().Must().Says("The stream file, or - for standard input. With tcp://ADDRESS, tcp://NETWORK or unix://PATH, the command prints where it listens and reads the stream from the first connection.")
 	return slices.Concat(p.keys(id, volume), p.files(volume), []cli.Command{
-		{Words: "apiinfo", Summary: "Show the version of the contract between agents and plugins.", Run: apiinfo},
-		{Words: "path", Summary: "Show the file or device of a volume.", Run: p.path, Args: []cli.Param{located}},
-		{Words: "prune-backups", Summary: "Remove backups that the rules do not keep.", Run: p.prune, Args: []cli.Param{id}, Options: pruning()},
-		{Words: "extractconfig", Summary: "Show the configuration inside a backup.", Run: p.extract, Args: []cli.Param{volume}},
-		{Words: "export", Summary: "Write a volume as a stream.", Run: p.export, Args: stream, Options: schema.Keys{
-			"base":           snapshot().Says("Write only what has changed since this state."),
-			"snapshot":       snapshot().Says("State to write."),
-			"snapshot-list":  schema.Named("string-list").Says("Accepted; all states up to the one to write are written."),
-			"with-snapshots": schema.Truth().Else(0).Says("Write earlier states too, as qcow2+size always does."),
+		{Words: "apiinfo", Summary: "Show the version of the storage plugin API.", Run: apiinfo},
+		{Words: "path", Summary: "Show the file system path or device of a volume.", Run: p.path, Args: []cli.Param{located}},
+		{Words: "prune-backups", Summary: "Prune backups: delete those that the retention settings do not keep.", Run: p.prune, Args: []cli.Param{id}, Options: pruning()},
+		{Words: "extractconfig", Summary: "Show the guest configuration that is stored in a backup.", Run: p.extract, Args: []cli.Param{volume}},
+		{Words: "export", Summary: "Export a volume as a stream.", Run: p.export, Args: stream, Options: schema.Keys{
+			"base":           snapshot().Says("Write an incremental stream with only the changes since this snapshot."),
+			"snapshot":       snapshot().Says("The snapshot to export."),
+			"snapshot-list":  schema.Named("string-list").Says("Accepted for compatibility; all snapshots up to the exported one are included."),
+			"with-snapshots": schema.Truth().Else(0).Says("Include earlier snapshots in the stream. The format qcow2+size always includes them."),
 		}},
-		{Words: "import", Summary: "Create a volume from a stream.", Run: p.load, Args: arriving, Options: schema.Keys{
-			"allow-rename":    schema.Truth().Else(0).Says("Choose another name if the volume exists."),
-			"base":            snapshot().Says("State that the volume has already, which the stream goes on from."),
-			"delete-snapshot": schema.Matching(`(?i)[a-z0-9_\-]{1,80}`).Long(80).Says("State to remove in the end."),
-			"snapshot":        snapshot().Says("State that the stream ends with."),
-			"with-snapshots":  schema.Truth().Else(0).Says("Take snapshots too, as qcow2+size always does."),
+		{Words: "import", Summary: "Import a volume from a stream.", Run: p.load, Args: arriving, Options: schema.Keys{
+			"allow-rename":    schema.Truth().Else(0).Says("Choose another name if the volume already exists."),
+			"base":            snapshot().Says("For an incremental stream: the existing snapshot of the volume that the stream is based on."),
+			"delete-snapshot": schema.Matching(`(?i)[a-z0-9_\-]{1,80}`).Long(80).Says("A snapshot to delete after the import."),
+			"snapshot":        snapshot().Says("The last snapshot in the stream."),
+			"with-snapshots":  schema.Truth().Else(0).Says("Also import the snapshots in the stream. The format qcow2+size always includes them."),
 		}},
 	})
 }
@@ -105,13 +104,13 @@ func (p Node) extract(ctx context.Context, c *cli.Call) error {
 // pruning are the options of prune-backups.
 func pruning() schema.Keys {
 	options := schema.Keys{
-		"dry-run":  schema.Truth().Says("Show what would be done."),
-		"type":     schema.Choice("qemu", "lxc").Says("Only backups of this type."),
-		"vmid":     method.VMID().Says("Only backups of this guest."),
-		"keep-all": schema.Truth().Says("Keep everything."),
+		"dry-run":  schema.Truth().Says("Only show what would be done; change nothing."),
+		"type":     schema.Choice("qemu", "lxc").Says("Consider only backups of VMs (qemu) or of containers (lxc)."),
+		"vmid":     method.VMID().Says("Consider only the backups of the guest with this VMID."),
+		"keep-all": schema.Truth().Says("Keep all backups."),
 	}
 	for _, rule := range []string{"last", "hourly", "daily", "weekly", "monthly", "yearly"} {
-		options["keep-"+rule] = schema.Integer().Min(0).Says("How many to keep.")
+		options["keep-"+rule] = schema.Integer().Min(0).Says("Number of backups to keep under this retention rule.")
 	}
 	return options
 }

@@ -102,7 +102,7 @@ func TestRealms(t *testing.T) {
 			ldap + "\npve: pve\n\tcomment our own%3A\n\tdefault 1\n\n"},
 		{"realm list --noborder --noheader", "corp ldap\npam  pam  Linux PAM standard authentication\npve  pve  our own:\n", ldap + "\npve: pve\n\tcomment our own%3A\n\tdefault 1\n\n"},
 		{"realm delete corp", "", "pve: pve\n\tcomment our own%3A\n\tdefault 1\n\n"},
-		{"realm delete pam", "delete auth server failed: domain 'pam' is always there\n255", "pve: pve\n\tcomment our own%3A\n\tdefault 1\n\n"},
+		{"realm delete pam", "delete auth server failed: domain 'pam' is built in and cannot be deleted\n255", "pve: pve\n\tcomment our own%3A\n\tdefault 1\n\n"},
 	} {
 		if got := pveum(t, tree, c.line); got != c.want && !(strings.HasSuffix(c.want, ": ") && strings.HasPrefix(got, c.want)) {
 			t.Errorf("%s: %q; want %q", c.line, got, c.want)

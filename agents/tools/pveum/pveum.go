@@ -26,10 +26,10 @@ import (
 // New returns the tool for a cluster file system and its methods.
 func New(tree string, methods []method.Method) *cli.Tool {
 	user := method.Find(methods, "GET /access/users/{userid}")
-	return tools.Face{Name: "pveum", Summary: "manage users and what they may do", Methods: methods, Own: own(tree, methods),
+	return tools.Face{Name: "pveum", Summary: "manage users and permissions", Methods: methods, Own: own(tree, methods),
 		Ways: map[string]tools.Way{
 			"acl modify": {Set: schema.Values{"delete": "0"}},
-			"acl delete": {Of: "acl modify", Set: schema.Values{"delete": "1"}, Text: "Take roles on a path."},
+			"acl delete": {Of: "acl modify", Set: schema.Values{"delete": "1"}, Text: "Revoke roles on an ACL path from users, groups or API tokens."},
 			"passwd": {Prompt: []string{"password"}, Before: func(ctx context.Context, c *cli.Call, v schema.Values) error {
 				return newPassword(ctx, c, v, user)
 			}},
@@ -46,12 +46,12 @@ func New(tree string, methods []method.Method) *cli.Tool {
 
 // own are the commands that no method of the API is behind.
 func own(tree string, methods []method.Method) []cli.Command {
-	id := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Must().Says("A user, name@realm.")}
-	anybody := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Says("A user, name@realm."), Optional: true}
-	token := cli.Param{Name: "tokenid", Rule: schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Says("Name of the token, which is the user's own.")}
+	id := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Must().Says("User ID, in the form name@realm.")}
+	anybody := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Says("User ID, in the form name@realm."), Optional: true}
+	token := cli.Param{Name: "tokenid", Rule: schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Says("Name of the API token. It only has to be unique for this user.")}
 	permissions := method.Find(methods, "GET /access/permissions")
 	return []cli.Command{
-		{Words: "user token permissions", Summary: "Show what may be done with a token.", Args: []cli.Param{id, token},
+		{Words: "user token permissions", Summary: "Show the effective permissions of an API token.", Args: []cli.Param{id, token},
 			Options: permissions.Keys.Without("userid").With(cli.OutputKeys()),
 			Run: func(ctx context.Context, c *cli.Call) error {
 				values := schema.Values{"userid": c.Value("userid") + "!" + c.Value("tokenid")}
@@ -64,10 +64,10 @@ func own(tree string, methods []method.Method) []cli.Command {
 				}
 				return printPermissions(c, answer)
 			}},
-		{Words: "user tfa list", Summary: "List the second factors of a user, or of all.", Args: []cli.Param{anybody},
+		{Words: "user tfa list", Summary: "List the second factors of one user, or of all users.", Args: []cli.Param{anybody},
 			Run: func(_ context.Context, c *cli.Call) error { return listFactors(tree, c) }},
-		{Words: "user tfa delete", Summary: "Take a second factor from a user, or all of them.", Args: []cli.Param{id},
-			Options: schema.Keys{"id": schema.Text().Says("Only this one.")},
+		{Words: "user tfa delete", Summary: "Delete one or all of a user's second factors.", Args: []cli.Param{id},
+			Options: schema.Keys{"id": schema.Text().Says("Delete only the second factor with this ID.")},
 			Run: func(ctx context.Context, c *cli.Call) error {
 				return accounts.Accounts{Tree: tree}.DeleteFactor(ctx, c.Value("userid"), c.Value("id"))
 			}},

@@ -27,21 +27,23 @@ import (
 
 // images are the commands that make VMs of what is on this machine.
 func (p Node) images() []cli.Command {
-	format := schema.Choice("raw", "qcow2", "vmdk").Says("Format of the image.")
-	storages := func() *schema.Property { return schema.Named("pve-storage-id").Must().Says("Storage of the disks.") }
+	format := schema.Choice("raw", "qcow2", "vmdk").Says("Format of the disk image.")
+	storages := func() *schema.Property {
+		return schema.Named("pve-storage-id").Must().Says("The target storage for the VM's disks.")
+	}
 	return []cli.Command{
-		{Words: "import", Summary: "Create a VM from an appliance (OVA), an OVF manifest or an image. Settings that are given count more than those found.", Run: p.importVM,
-			Args: and(cli.Param{Name: "source", Rule: schema.Text().Must().Says("A volume of content import, or a path.")}),
+		{Words: "import", Summary: "Create a VM from an appliance (OVA), an OVF manifest or a disk image. Options on the command line override the settings found in the source.", Run: p.importVM,
+			Args: and(cli.Param{Name: "source", Rule: schema.Text().Must().Says("A volume with the content type import, or a file path.")}),
 			Options: tasks.Settable(layout.QEMU).With(schema.Keys{
 				"storage":     storages(),
 				"format":      format,
-				"delete":      schema.Named("pve-configid-list").Says("What is found and not wanted."),
-				"dryrun":      schema.Truth().Else(0).Says("Show what would be created."),
-				"live-import": schema.Truth().Else(0).Says("Not possible here: the VM can be started when its disks are there."),
+				"delete":      schema.Named("pve-configid-list").Says("Settings found in the source that should not be imported."),
+				"dryrun":      schema.Truth().Else(0).Says("Only show the VM that would be created; change nothing."),
+				"live-import": schema.Truth().Else(0).Says("Not supported. Start the VM after its disks have been imported."),
 			})},
-		{Words: "importovf", Summary: "Create a VM from an OVF manifest and the images beside it.", Run: p.importOVF,
-			Args:    and(cli.Param{Name: "manifest", Rule: schema.Text().Must().Says("Path of the manifest.")}, cli.Param{Name: "storage", Rule: storages()}),
-			Options: schema.Keys{"format": format, "dryrun": schema.Truth().Says("Show what the manifest says.")}},
+		{Words: "importovf", Summary: "Create a VM from an OVF manifest and the disk images in the same directory.", Run: p.importOVF,
+			Args:    and(cli.Param{Name: "manifest", Rule: schema.Text().Must().Says("Path of the OVF manifest.")}, cli.Param{Name: "storage", Rule: storages()}),
+			Options: schema.Keys{"format": format, "dryrun": schema.Truth().Says("Only show the settings found in the manifest; create nothing.")}},
 	}
 }
 
@@ -120,13 +122,13 @@ func (o origin) machine() (ovf.Machine, error) {
 	case ".qcow2", ".raw", ".img", ".vmdk", ".vhdx", ".vhd", ".vdi":
 		return ovf.Machine{Disks: []ovf.Disk{{Address: "scsi0", File: filepath.Base(o.path)}}}, nil
 	}
-	return ovf.Machine{}, fmt.Errorf("'%s' is no appliance, manifest or image: .ova .ovf .qcow2 .raw .img .vmdk .vhdx .vhd .vdi", o.path)
+	return ovf.Machine{}, fmt.Errorf("'%s' is not an appliance, manifest or disk image: expected .ova .ovf .qcow2 .raw .img .vmdk .vhdx .vhd .vdi", o.path)
 }
 
 // importVM creates the VM that a source describes.
 func (p Node) importVM(ctx context.Context, c *cli.Call) error {
 	if c.Bool("live-import") {
-		return errors.New("live-import: the disks of a VM have to be there before it starts")
+		return errors.New("live-import: not supported; the disks of a VM must be imported before it starts")
 	}
 	o, err := p.origin(c.Value("source"))
 	if err != nil {
@@ -179,12 +181,12 @@ func (p Node) importVM(ctx context.Context, c *cli.Call) error {
 func selfContained(path string) error {
 	if _, _, ok := image.SplitArchive(path); !ok {
 		if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
-			return errors.Join(err, fmt.Errorf("'%s' is no file", path))
+			return errors.Join(err, fmt.Errorf("'%s' is not a file", path))
 		}
 	}
 	_, head, err := image.Detect(path)
 	if err == nil && head.Backing != "" {
-		err = fmt.Errorf("'%s' stands on another image, '%s'", path, head.Backing)
+		err = fmt.Errorf("'%s' has the backing file '%s'", path, head.Backing)
 	}
 	return err
 }

@@ -122,9 +122,9 @@ func TestImportTakesNothingFromElsewhere(t *testing.T) {
 	pack(t, filepath.Join(dir, "empty.ova"), nil)
 	must(t, os.Symlink("base.qcow2", filepath.Join(dir, "link.qcow2")))
 	for source, want := range map[string]string{
-		dir + "/above.qcow2":     "stands on another image, 'base.qcow2'",
+		dir + "/above.qcow2":     "has the backing file 'base.qcow2'",
 		dir + "/outside.qcow2":   "its content is in another file",
-		dir + "/link.qcow2":      "is no file",
+		dir + "/link.qcow2":      "is not a file",
 		dir + "/empty.ova":       "not in the format that the name says",
 		dir + "/none.ova":        "does not exist",
 		dir + "/x.zip":           "does not exist",

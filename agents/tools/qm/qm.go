@@ -56,7 +56,7 @@ func New(p Node) *cli.Tool {
 			"cloudinit pending": {Print: tools.PrintPending},
 			"cloudinit dump":    {Print: printAnswer},
 			"listsnapshot":      {Print: tools.PrintSnapshots},
-			"set":               {Text: "Change the configuration of a VM. The options are the settings of qm.conf.", Prompt: []string{"cipassword"}, Content: []string{"sshkeys"}, Before: askCloudInit},
+			"set":               {Text: "Change the configuration of a VM. The options are the keys described in qm.conf(5).", Prompt: []string{"cipassword"}, Content: []string{"sshkeys"}, Before: askCloudInit},
 			"create":            {Prompt: []string{"cipassword"}, Content: []string{"sshkeys"}, File: "archive", Before: askCloudInit},
 			"guest cmd":         {Print: printResult},
 			"guest exec-status": {Print: printAnswer},

@@ -225,7 +225,7 @@ func TestImportOVF(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "m.ovf"), []byte(manifest), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if got := p.qm(t, "importovf 400 "+dir+"/m.ovf local"); !strings.Contains(got, "is no file") {
+	if got := p.qm(t, "importovf 400 "+dir+"/m.ovf local"); !strings.Contains(got, "is not a file") {
 		t.Errorf("%q", got)
 	}
 	if out, err := exec.Command("qemu-img", "create", "-f", "vmdk", dir+"/disk.vmdk", "4M").CombinedOutput(); err != nil {

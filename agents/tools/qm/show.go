@@ -16,21 +16,21 @@ import (
 // states are the commands about what VMs do, and what they were made with.
 func (p Node) states() []cli.Command {
 	return []cli.Command{
-		{Words: "status", Summary: "Show whether a VM runs.", Run: p.status, Args: vmid(),
-			Options: schema.Keys{"verbose": schema.Truth().Says("Show what it takes and gives too.")}},
-		{Words: "showcmd", Summary: "Show the command line a VM would be started with.", Run: p.showcmd, Args: vmid(), Options: schema.Keys{
-			"pretty":   schema.Truth().Says("One option a line."),
-			"snapshot": schema.Named("pve-configid").Long(40).Says("Use the configuration of a snapshot."),
+		{Words: "status", Summary: "Show whether a VM is running.", Run: p.status, Args: vmid(),
+			Options: schema.Keys{"verbose": schema.Truth().Says("Also show CPU, memory, disk and network usage.")}},
+		{Words: "showcmd", Summary: "Show the QEMU command line that would start a VM.", Run: p.showcmd, Args: vmid(), Options: schema.Keys{
+			"pretty":   schema.Truth().Says("Print each option on its own line."),
+			"snapshot": schema.Named("pve-configid").Long(40).Says("Use the configuration stored in this snapshot."),
 		}},
 		{Words: "wait", Summary: "Wait until a VM has stopped.", Run: p.wait, Args: vmid(),
-			Options: schema.Keys{"timeout": schema.Integer().Min(1).Says("Give up after so many seconds.")}},
-		{Words: "cleanup", Summary: "Wait until the agent has cleaned up behind a VM that has ended.", Run: p.cleanup,
+			Options: schema.Keys{"timeout": schema.Integer().Min(1).Says("Timeout in seconds.")}},
+		{Words: "cleanup", Summary: "Wait until the agent has cleaned up after a VM that has stopped.", Run: p.cleanup,
 			Args: and(cli.Param{Name: "clean-shutdown", Rule: schema.Truth().Must()}, cli.Param{Name: "guest-requested", Rule: schema.Truth().Must()})},
-		{Words: "disk rescan", Summary: "Note the sizes of disks, and list as unused what belongs to VMs and is named nowhere.", Run: p.rescan, Options: schema.Keys{
-			"vmid":   method.VMID().Says("This VM only."),
-			"dryrun": schema.Truth().Says("Show what would be done."),
+		{Words: "disk rescan", Summary: "Rescan the storages: update the disk sizes in VM configurations, and add unreferenced volumes as unused disks.", Run: p.rescan, Options: schema.Keys{
+			"vmid":   method.VMID().Says("Rescan only the VM with this VMID."),
+			"dryrun": schema.Truth().Says("Only show what would be done; change nothing."),
 		}},
-		{Words: "mtunnel", Summary: "Answer the questions of another node's migration on standard input. Nodes with this project do without.", Run: p.mtunnel},
+		{Words: "mtunnel", Summary: "Serve migration tunnel commands from another node on standard input. Migrations between etcpve nodes do not use this command.", Run: p.mtunnel},
 	}
 }
 

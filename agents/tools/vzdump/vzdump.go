@@ -20,7 +20,7 @@ import (
 func New(node string, methods []method.Method) *cli.Tool {
 	t := tools.Face{Name: "vzdump", Summary: "back up guests", Node: node, Methods: methods}.Tool()
 	c := &t.Commands[0]
-	c.Options["node"] = method.Node().Says("The node whose guests are backed up; default this one.")
+	c.Options["node"] = method.Node().Says("The node whose guests are backed up; by default, this node.")
 	run := c.Run
 	c.Run = func(ctx context.Context, c *cli.Call) error {
 		if !c.Bool("stdout") {

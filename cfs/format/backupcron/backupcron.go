@@ -141,7 +141,7 @@ func cronSchedule(text string) (string, error) {
 	}
 	fields := strings.Fields(text)
 	if len(fields) != 5 {
-		return "", fmt.Errorf("'%s' is not a time", text)
+		return "", fmt.Errorf("'%s' is not a valid time", text)
 	}
 	if fields[2] != "*" && fields[4] != "*" {
 		return "", errors.New("a line with both a day of the month and a weekday is not supported")

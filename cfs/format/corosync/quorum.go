@@ -10,13 +10,13 @@ import (
 // instead says what does here what an option of votequorum does with corosync. Who has
 // quorum is decided by the nodes that vote on each change, not by counting at each node.
 var instead = []struct{ key, message string }{
-	{"two_node", "'pvecm qdevice setup' gives the deciding vote to a third machine, or quorum_votes: 2 to the node that shall go on alone"},
+	{"two_node", "use 'pvecm qdevice setup' to give the deciding vote to a third machine, or set quorum_votes: 2 on the node that should keep running alone"},
 	{"wait_for_all", "a node alone never has quorum here, whether or not it has seen the others"},
-	{"last_man_standing", "'pvecm expected N' lets those that answer go on with fewer votes"},
+	{"last_man_standing", "use 'pvecm expected N' to let the online nodes continue with fewer votes"},
 	{"last_man_standing_window", "'pvecm expected N' lets those that answer go on with fewer votes"},
-	{"auto_tie_breaker", "'pvecm qdevice setup' decides between two halves, or more quorum_votes for one node than all others have"},
+	{"auto_tie_breaker", "to break a tie, use 'pvecm qdevice setup', or give one node more quorum_votes than all others together"},
 	{"auto_tie_breaker_node", "'pvecm qdevice setup' decides between two halves, or more quorum_votes for one node than all others have"},
-	{"allow_downscale", "'pvecm expected N' lowers the votes that are expected, 'pvecm delnode' takes those of a node away"},
+	{"allow_downscale", "use 'pvecm expected N' to lower the expected votes, or 'pvecm delnode' to remove a node and its votes"},
 }
 
 // Ineffective warns of options of votequorum that somebody has switched on and that have no

@@ -106,7 +106,7 @@ func ParseAddress(spec string) (Address, error) {
 		case !nameForm.MatchString(name):
 			return Address{}, fmt.Errorf("'%s' is not the name of an IP set", name)
 		case where != SDN && strings.ToLower(name) != name:
-			return Address{}, fmt.Errorf("names of IP sets are lower case; expected '%s'", strings.ToLower(spec))
+			return Address{}, fmt.Errorf("names of IP sets must be lower case; expected '%s'", strings.ToLower(spec))
 		}
 		return Address{Set: name, Where: where}, nil
 	}
@@ -121,7 +121,7 @@ func ParseAddress(spec string) (Address, error) {
 		}
 		a.Ranges = append(a.Ranges, r)
 		if r.First.Is4() != a.Ranges[0].First.Is4() {
-			return Address{}, errors.New("IPv4 and IPv6 addresses in one list")
+			return Address{}, errors.New("a list cannot mix IPv4 and IPv6 addresses")
 		}
 	}
 	for _, r := range a.Ranges {

@@ -107,7 +107,7 @@ func TestRefusedLines(t *testing.T) {
 		{Cluster, "[RULES]\nIN ACCEPT -source +nowhere", 19, "no such IP set"},
 		{Cluster, "[RULES]\nGROUP nowhere", 7, "no such group"},
 		{Cluster, "[RULES]\nIN ACCEPT -colour red", 11, "unknown option"},
-		{Cluster, "[RULES]\nIN ACCEPT -p  tcp", 11, "blank"},
+		{Cluster, "[RULES]\nIN ACCEPT -p  tcp", 11, "space"},
 		{Cluster, "[RULES]\nIN ACCEPT -log loud", 16, "bad log level"},
 		{Cluster, "[RULES]\nIN SSH(ACCEPT) -p udp", 4, "contradicts"},
 		{Cluster, "[RULES]\nIN", 1, "not a rule"},

@@ -165,7 +165,7 @@ func (r *Reader) alias(p piece) {
 	p, comment := p.uncomment()
 	m := aliasLine.FindStringSubmatch(p.text)
 	if m == nil {
-		r.refuse(p, 0, "", "not an alias; expected 'NAME ADDRESS' with one blank between")
+		r.refuse(p, 0, "", "not an alias; expected 'NAME ADDRESS', separated by a single space")
 		return
 	}
 	name := strings.ToLower(m[1])
@@ -196,7 +196,7 @@ func (r *Reader) entry(p piece, set *IPSet) {
 		return
 	}
 	if address.IsNetwork() && address.Ranges[0].Prefix.Bits() == 0 {
-		r.refuse(p, offset, set.Name, "a set cannot hold the network of all addresses")
+		r.refuse(p, offset, set.Name, "an IP set cannot contain the network of all addresses (prefix length 0)")
 		return
 	}
 	if address.Alias != "" && r.missingAlias(address) {
@@ -204,7 +204,7 @@ func (r *Reader) entry(p piece, set *IPSet) {
 		return
 	}
 	if _, first := r.doc.define("ipset "+strconv.Itoa(set.Line), address.String(), p.line, len(set.Entries)); !first {
-		r.warn(p, offset, set.Name, "'"+body+"' is in the set already")
+		r.warn(p, offset, set.Name, "'"+body+"' is already in the IP set")
 		return
 	}
 	set.Entries = append(set.Entries, Entry{Line: p.line, Negated: negated, Address: address, Written: body, Comment: comment})

@@ -181,11 +181,11 @@ func unreadable(rest string) string {
 	word, _, more := strings.Cut(rest, " ")
 	switch {
 	case !strings.HasPrefix(word, "-"):
-		return "unexpected '" + word + "'; options begin with '-' and have one blank before the value"
+		return "unexpected '" + word + "'; options begin with '-' and are separated from their value by a single space"
 	case !more || strings.TrimSpace(rest[len(word):]) == "":
 		return "option '" + word + "' is unknown or has no value"
 	}
-	return "unknown option '" + word + "', or more than one blank before its value; expected -i, -source, -dest, -p, -dport, -sport, -icmp-type or -log"
+	return "unknown option '" + word + "', or more than one space before its value; expected -i, -source, -dest, -p, -dport, -sport, -icmp-type or -log"
 }
 
 // macro takes Macro(ACTION) apart.

@@ -217,7 +217,7 @@ func (u *Rule) checkMacro() error {
 			{"-sport", u.Sport, part.Sport}, {"-icmp-type", u.ICMPType, part.ICMPType},
 		} {
 			if pair[1] != "" && pair[2] != "" && pair[1] != pair[2] {
-				return fmt.Errorf("option %s %s contradicts the macro '%s', which says '%s'", pair[0], pair[1], m.Name, pair[2])
+				return fmt.Errorf("option %s %s contradicts the macro '%s', which sets '%s'", pair[0], pair[1], m.Name, pair[2])
 			}
 		}
 	}

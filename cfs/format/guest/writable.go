@@ -27,14 +27,14 @@ func CheckValue(kind layout.Kind, key, value string) error {
 		value = strings.ReplaceAll(value, "\x00", " ")
 	}
 	if parsed := readLine(kind, key+": x"); parsed.kind != settingLine || parsed.key != key {
-		return &text.ValueError{Key: strconv.Quote(key), Reason: "not the name of a setting"}
+		return &text.ValueError{Key: strconv.Quote(key), Reason: "not a valid name for a setting"}
 	}
 	return checkLine(key, value)
 }
 
 func checkLine(key, value string) error {
 	if strings.Contains(value, "\u00a0") {
-		return &text.ValueError{Key: key, Reason: "property contains a no-break space, which would be read as a blank"}
+		return &text.ValueError{Key: key, Reason: "property contains a no-break space, which would be read as a blank; use a normal space"}
 	}
 	return text.CheckValue(key, value, "")
 }

@@ -52,11 +52,11 @@ func (f *File) port(name, key, port string) error {
 	case p == nil && key == "bridge_ports" && (children.MatchString(port) || slices.Contains(f.links, port)):
 		return nil // the tools make it, or somebody else has
 	case p == nil:
-		return &Error{name, key, fmt.Sprintf("%s is no interface of this node", port)}
+		return &Error{name, key, fmt.Sprintf("%s is not an interface of this node", port)}
 	case key == "slaves" && p.Type != Ethernet && p.Type != Bond:
-		return &Error{name, key, fmt.Sprintf("%s is of type %s, and a bond takes network cards", port, p.Type)}
+		return &Error{name, key, fmt.Sprintf("%s is of type %s, but only physical network cards can be members of a bond", port, p.Type)}
 	case key == "bridge_ports" && p.Set["address"]+p.Set["address6"] != "" && p.Type != Unknown:
-		return &Error{port, "address", fmt.Sprintf("an address of a port of %s is not reached: give it to %s", name, name)}
+		return &Error{port, "address", fmt.Sprintf("an IP address on a port of the bridge %s is unreachable: assign it to %s instead", name, name)}
 	}
 	outer, inner := mtu(f.Interfaces[name]), mtu(p)
 	switch key {
@@ -96,10 +96,10 @@ func (f *File) vlan(name string) error {
 	}
 	parent := f.Interfaces[raw]
 	if parent == nil {
-		return &Error{name, "vlan-raw-device", fmt.Sprintf("'%s' is no interface of this node", raw)}
+		return &Error{name, "vlan-raw-device", fmt.Sprintf("'%s' is not an interface of this node", raw)}
 	}
 	if !slices.Contains([]string{Ethernet, Bond, Bridge, VLAN, Unknown}, parent.Type) {
-		return &Error{name, "vlan-raw-device", fmt.Sprintf("%s is of type %s, which has no VLANs", raw, parent.Type)}
+		return &Error{name, "vlan-raw-device", fmt.Sprintf("%s is of type %s, which does not support VLANs", raw, parent.Type)}
 	}
 	if inner, outer := mtu(i), mtu(parent); inner > outer && i.Set["mtu"] != "" {
 		return &Error{name, "mtu", fmt.Sprintf("%d is more than the %d of %s", inner, outer, raw)}
@@ -111,7 +111,7 @@ func (f *File) vlan(name string) error {
 func (i *Interface) vxlan(name string, networks map[string]string) error {
 	id := i.Set["vxlan-id"]
 	if other := networks[id]; other != "" {
-		return &Error{name, "vxlan-id", fmt.Sprintf("%s is that of %s", id, other)}
+		return &Error{name, "vxlan-id", fmt.Sprintf("%s is already used by %s", id, other)}
 	}
 	networks[id] = name
 	said := ""
@@ -120,7 +120,7 @@ func (i *Interface) vxlan(name string, networks map[string]string) error {
 			continue
 		}
 		if said != "" {
-			return &Error{name, key, fmt.Sprintf("does not go with %s", said)}
+			return &Error{name, key, fmt.Sprintf("cannot be combined with %s", said)}
 		}
 		said = key
 	}

@@ -55,14 +55,14 @@ func TestAsPeopleSaveIt(t *testing.T) {
 // TestWhatCannotBe is refused before anything is written.
 func TestWhatCannotBe(t *testing.T) {
 	for text, want := range map[string]string{
-		"iface vmbr0\n bridge-ports eth9":                                              "vmbr0: bridge_ports: eth9 is no interface of this node",
+		"iface vmbr0\n bridge-ports eth9":                                              "vmbr0: bridge_ports: eth9 is not an interface of this node",
 		"iface eth0\niface vmbr0\n bridge-ports eth0\niface vmbr1\n bridge-ports eth0": "vmbr1: bridge_ports: eth0 is already used on interface 'vmbr0'",
-		"iface eth0\n address 192.0.2.1/24\niface vmbr0\n bridge-ports eth0":           "eth0: address: an address of a port of vmbr0 is not reached: give it to vmbr0",
+		"iface eth0\n address 192.0.2.1/24\niface vmbr0\n bridge-ports eth0":           "eth0: address: an IP address on a port of the bridge vmbr0 is unreachable: assign it to vmbr0 instead",
 		"iface eth0\niface vmbr0\n bridge-ports eth0\n mtu 9000":                       "vmbr0: mtu: 9000 is more than the 1500 of its port eth0",
 		"iface eth0\niface eth0.5000":                                                  "eth0.5000: vlan-id: 5000 is not from 1 to 4094",
-		"iface eth9.5":                                                                 "eth9.5: vlan-raw-device: 'eth9' is no interface of this node",
-		"iface vx1\n vxlan-id 1\niface vx2\n vxlan-id 1":                               "vx2: vxlan-id: 1 is that of vx1",
-		"iface eth0\niface vmbr0\niface bond0\n bond-slaves vmbr0":                     "bond0: slaves: vmbr0 is of type bridge, and a bond takes network cards",
+		"iface eth9.5":                                                                 "eth9.5: vlan-raw-device: 'eth9' is not an interface of this node",
+		"iface vx1\n vxlan-id 1\niface vx2\n vxlan-id 1":                               "vx2: vxlan-id: 1 is already used by vx1",
+		"iface eth0\niface vmbr0\niface bond0\n bond-slaves vmbr0":                     "bond0: slaves: vmbr0 is of type bridge, but only physical network cards can be members of a bond",
 	} {
 		_, err := Parse(text, nil).Encode()
 		var wrong *Error

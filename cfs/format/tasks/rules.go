@@ -30,16 +30,16 @@ func Drives(kind layout.Kind, more ...string) (keys []string) {
 
 // VMID is the rule of the number of a guest.
 func VMID() *schema.Property {
-	p := schema.Integer().Min(100).Max(999999999).Says("The number of the guest.")
+	p := schema.Integer().Min(100).Max(999999999).Says("The guest's ID (VMID).")
 	p.Format.Name = "pve-vmid"
 	return p
 }
 
 // guestID is the rule of the id of a task about a guest. An editor can create a guest below 100.
-func guestID() *schema.Property { return schema.Integer().Min(1).Must().Says("The VMID.") }
+func guestID() *schema.Property { return schema.Integer().Min(1).Must().Says("The guest's ID (VMID).") }
 
 // SkipLock is the rule of skiplock.
-func SkipLock() *schema.Property { return schema.Truth().Says("Ignore the lock of the guest.") }
+func SkipLock() *schema.Property { return schema.Truth().Says("Proceed even if the guest is locked.") }
 
 // SnapshotName is the rule of the name of a snapshot.
 func SnapshotName() *schema.Property {
@@ -47,29 +47,29 @@ func SnapshotName() *schema.Property {
 }
 
 func timeout() *schema.Property {
-	return schema.Integer().Min(0).Says("Give up after so many seconds.")
+	return schema.Integer().Min(0).Says("Timeout in seconds.")
 }
 
 func digest() *schema.Property {
-	return schema.Text().Long(40).Says("Refuse if the file has another digest by now.")
+	return schema.Text().Long(40).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
 }
 
 // bandwidth is the rule of how fast volumes are copied. The methods of containers take a fraction.
 func bandwidth(kind layout.Kind) *schema.Property {
 	if kind == layout.LXC {
-		return schema.Number().Min(0).Says("Limit in KiB/s.")
+		return schema.Number().Min(0).Says("Bandwidth limit in KiB/s.")
 	}
-	return schema.Integer().Min(0).Says("Limit in KiB/s.")
+	return schema.Integer().Min(0).Says("Bandwidth limit in KiB/s.")
 }
 
 func pool() *schema.Property {
-	return schema.Named("pve-poolid").Says("Make it a member of this pool.")
+	return schema.Named("pve-poolid").Says("Add the guest to this pool.")
 }
 
 func storageID(help string) *schema.Property { return schema.Named("pve-storage-id").Says(help) }
 
 func imageFormat() *schema.Property {
-	return schema.Choice("raw", "qcow2", "vmdk").Says("Format of the image.")
+	return schema.Choice("raw", "qcow2", "vmdk").Says("Format of the disk image.")
 }
 
 // internal returns keys that one program writes for another.

@@ -91,7 +91,7 @@ func (l Line) Foreign() string {
 	case strings.Count(l.Text, "\x00") > len(l.Text)/3:
 		return "the file is saved as UTF-16 without a byte-order mark; save it as UTF-8"
 	case strings.Contains(l.Text, "\x00"):
-		return "a NUL byte: this is no text"
+		return "the file contains a NUL byte, so it is not a text file"
 	case strings.Contains(strings.TrimRight(l.Text, "\r"), "\r"):
 		return "line ends are CR alone; save the file with line feeds (LF)"
 	}

@@ -15,7 +15,7 @@ import (
 	"etcpve/cfs/format/text"
 )
 
-var errDeleted = errors.New("it was deleted, or selects its guests in another way now")
+var errDeleted = errors.New("the job was deleted, or it now selects its guests differently")
 
 // sections is the syntax of a sectioned file, in which the table of files finds the references.
 type sections struct{ file string }

@@ -21,7 +21,7 @@ import (
 
 // ErrChanged says that a file is not what its writer has read: somebody else has
 // saved it since.
-var ErrChanged = errors.New("changed by somebody else meanwhile")
+var ErrChanged = errors.New("the file was changed by somebody else in the meantime")
 
 // Save gives a file new content in one step, be the file there or not: whatever
 // happens meanwhile, it has the old or the new one. On the cluster file system mode

@@ -50,7 +50,7 @@ func (r *Ringer) restart() {
 	r.started = time.Now()
 	b, err := Start(r.executable, r.mount)
 	if err != nil {
-		r.log.Error("remote changes wait for the bell", "err", err)
+		r.log.Error("remote changes are waiting for the inotify helper (bell)", "err", err)
 		return
 	}
 	r.bell = b
@@ -103,7 +103,7 @@ func (r *Ringer) Send(rings ...Ring) {
 		b.Stop() // its last call may still be on its way, and is recognised until it has ended
 		r.thread.Store(0)
 		if !quiet {
-			r.log.Warn("the bell has to be started again", "err", err)
+			r.log.Warn("the inotify helper (bell) has to be restarted", "err", err)
 		}
 	}
 }

@@ -135,7 +135,7 @@ func (u *Users) Ask(cancel <-chan struct{}, uid uint32, q rights.Question) error
 	}
 	u.mu.Unlock()
 	if judge == nil {
-		return fmt.Errorf("%w: %s: no agent of this node says what users may do", ErrDenied, q.Path)
+		return fmt.Errorf("%w: %s: the users agent, which checks file permissions for users other than root, is not running on this node", ErrDenied, q.Path)
 	}
 	defer func() {
 		u.mu.Lock()
@@ -149,7 +149,7 @@ func (u *Users) Ask(cancel <-chan struct{}, uid uint32, q rights.Question) error
 		}
 		return fmt.Errorf("%w: %s", ErrDenied, refused)
 	case <-time.After(patience):
-		return fmt.Errorf("%w: %s: the agent of this node that says what users may do does not answer", ErrDenied, q.Path)
+		return fmt.Errorf("%w: %s: the users agent, which checks file permissions for users other than root, does not answer", ErrDenied, q.Path)
 	case <-cancel:
 		return fmt.Errorf("%w: interrupted", ErrDenied)
 	}

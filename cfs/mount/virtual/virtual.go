@@ -14,8 +14,8 @@ import (
 // Reasons of a view to refuse.
 var (
 	ErrNotExist = errors.New("no such virtual file")
-	ErrAccess   = errors.New("not for this user")
-	ErrInvalid  = errors.New("cannot be read as what it should be")
+	ErrAccess   = errors.New("this user may not read the file")
+	ErrInvalid  = errors.New("the content has an invalid format")
 )
 
 // Info describes a virtual file, directory or link.

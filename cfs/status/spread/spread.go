@@ -91,7 +91,7 @@ func (s *Spreader) spread(g Gossip, subject string, body []byte) {
 	w := writer{}
 	w.text(s.node)
 	if err := g.Spread(subject, append(body, w.b...)); err != nil {
-		s.logger.Warn("status not spread", "key", subject, "err", err)
+		s.logger.Warn("cannot send the status to other nodes", "key", subject, "err", err)
 	}
 }
 
@@ -200,7 +200,7 @@ func (s *Spreader) Run(ctx context.Context, g Gossip) {
 		case l := <-s.lacks:
 			news, err := s.fetch(ctx, l)
 			if err != nil {
-				s.logger.Debug("status not fetched", "node", l.peer, "err", err)
+				s.logger.Debug("cannot fetch the status from other nodes", "node", l.peer, "err", err)
 			}
 			if news {
 				w := writer{b: []byte{aNotice}}

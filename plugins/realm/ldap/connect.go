@@ -170,22 +170,22 @@ func explain(err error) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &unknown), strings.Contains(err.Error(), unknown.Error()): // StartTLS only quotes it
-		return errors.New("its certificate is of an authority that is not known here: name that by 'capath'")
+		return errors.New("its certificate is signed by a CA that this node does not trust: set 'capath' to that CA's certificate")
 	case errors.As(err, &name):
-		return fmt.Errorf("its certificate is for another name: %w", name)
+		return fmt.Errorf("its certificate was issued for another name: %w", name)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Errorf("its certificate is not valid now, or this node's clock is wrong: %w", invalid)
 	case errors.As(err, &record):
-		return errors.New("it speaks no TLS on this port: see 'mode' and 'port'")
+		return errors.New("it does not use TLS on this port: check 'mode' and 'port'")
 	case errors.As(err, &network) && network.Timeout(), strings.Contains(err.Error(), os.ErrDeadlineExceeded.Error()),
 		strings.Contains(err.Error(), "ldap: connection timed out"): // the library's own limit has no type
 		return errors.New("it does not answer")
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultStrongAuthRequired), ldap.IsErrorWithCode(err, ldap.LDAPResultConfidentialityRequired):
-		return errors.New("it takes no password without TLS: set 'mode' to ldaps or ldap+starttls")
+		return errors.New("it does not accept passwords without TLS: set 'mode' to ldaps or ldap+starttls")
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject):
 		return errors.New("there is no such entry")
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultSizeLimitExceeded):
-		return errors.New("it lists no more entries than its limit: raise that for the bind_dn")
+		return errors.New("the search exceeded its size limit: raise the limit for the bind_dn on the server")
 	}
 	return err
 }

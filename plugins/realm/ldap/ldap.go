@@ -123,7 +123,7 @@ func (r Realm) password() (string, error) {
 
 // SetPassword refuses: passwords are changed where they are known.
 func (r Realm) SetPassword(context.Context, string, string) error {
-	return fmt.Errorf("passwords of realm '%s' are changed in the directory", r.ID)
+	return fmt.Errorf("passwords of realm '%s' must be changed in the directory (LDAP or Active Directory)", r.ID)
 }
 
 // Forget does nothing: the directory keeps its user.
@@ -157,7 +157,7 @@ func (r Realm) base(c *connection) (string, error) {
 		return "", c.explain(err)
 	}
 	if len(root.Entries) == 0 || root.Entries[0].GetAttributeValue("defaultNamingContext") == "" {
-		return "", fmt.Errorf("server '%s' does not say where its users are: set 'base_dn'", c.server)
+		return "", fmt.Errorf("server '%s' does not announce a default search base: set 'base_dn'", c.server)
 	}
 	return root.Entries[0].GetAttributeValue("defaultNamingContext"), nil
 }

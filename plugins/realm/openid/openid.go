@@ -38,7 +38,7 @@ func (r Realm) reach(ctx context.Context) (context.Context, context.CancelFunc) 
 	return context.WithTimeout(oidc.ClientContext(ctx, proxy.Client(r.Tree)), patience)
 }
 
-var errNoPassword = errors.New("users of an OpenID provider log in on its pages")
+var errNoPassword = errors.New("users of an OpenID realm must log in on the provider's login page")
 
 // Authenticate refuses: nobody tells their password here.
 func (Realm) Authenticate(context.Context, string, string) error { return errNoPassword }
@@ -101,11 +101,11 @@ func (r Realm) Claims(ctx context.Context, v access.Visit, code string) (map[str
 	}
 	token, err := c.Exchange(ctx, code, oauth2.VerifierOption(v.Verifier))
 	if err != nil {
-		return nil, fmt.Errorf("the provider takes no code by client-id '%s' and its client-key: %w", c.ClientID, err)
+		return nil, fmt.Errorf("the provider rejected the authorization code; check the client-id '%s' and the client-key: %w", c.ClientID, err)
 	}
 	text, ok := token.Extra("id_token").(string)
 	if !ok {
-		return nil, errors.New("the provider says nothing of the user: it sends no ID token")
+		return nil, errors.New("the provider's response contains no ID token")
 	}
 	said, err := p.Verifier(&oidc.Config{ClientID: c.ClientID}).Verify(ctx, text)
 	var expired *oidc.TokenExpiredError
@@ -115,11 +115,11 @@ func (r Realm) Claims(ctx context.Context, v access.Visit, code string) (map[str
 	case err != nil:
 		return nil, err
 	case said.Nonce != v.Nonce:
-		return nil, errors.New("the ID token is for another visit")
+		return nil, errors.New("the ID token belongs to another login attempt")
 	}
 	for _, audience := range said.Audience {
 		if audience != c.ClientID && !slices.Contains(schema.SplitList(r.Values["audiences"]), audience) {
-			return nil, fmt.Errorf("the ID token is for '%s' too, which 'audiences' does not name", audience)
+			return nil, fmt.Errorf("the ID token is also issued for '%s', which is not listed in 'audiences'", audience)
 		}
 	}
 	claims := map[string]any{}
@@ -133,14 +133,14 @@ func (r Realm) Claims(ctx context.Context, v access.Visit, code string) (map[str
 func (r Realm) complete(ctx context.Context, p *oidc.Provider, by oauth2.TokenSource, subject string, claims map[string]any) (map[string]any, error) {
 	info, err := p.UserInfo(ctx, by)
 	if err != nil {
-		return nil, fmt.Errorf("%w: set 'query-userinfo 0' if the provider has no such page", err)
+		return nil, fmt.Errorf("%w: set 'query-userinfo 0' if the provider has no userinfo endpoint", err)
 	}
 	more := map[string]any{}
 	if err := info.Claims(&more); err != nil {
 		return nil, err
 	}
 	if info.Subject != "" && info.Subject != subject {
-		return nil, errors.New("the provider tells of two different users")
+		return nil, errors.New("the provider's ID token and userinfo response refer to different users")
 	}
 	for key, value := range more {
 		if _, said := claims[key]; !said {

@@ -84,7 +84,7 @@ func (r Realm) authenticateLocal(ctx context.Context, name, password string) err
 // SetPassword gives a user of this machine another password.
 func (r Realm) SetPassword(ctx context.Context, name, password string) error {
 	if strings.ContainsAny(password, "\r\n\x00") {
-		return errors.New("a password is one line")
+		return errors.New("a password must not contain a line break")
 	}
 	_, err := r.Run.Run(ctx, host.Command{Argv: []string{"chpasswd"}, Stdin: []byte(name + ":" + password + "\n")})
 	if err != nil {

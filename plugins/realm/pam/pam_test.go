@@ -47,7 +47,7 @@ $ chpasswd
 		r.SetPassword(t.Context(), "ann", "new"), r.SetPassword(t.Context(), "eve", "new"), r.SetPassword(t.Context(), "ann", "a\nroot:b"),
 	}
 	want := []string{"", "invalid credentials", "account or password expired", "invalid credentials", "invalid credentials",
-		"", "change password failed: chpasswd: exit status 1: chpasswd: line 1: user 'eve' does not exist", "a password is one line"}
+		"", "change password failed: chpasswd: exit status 1: chpasswd: line 1: user 'eve' does not exist", "a password must not contain a line break"}
 	for i, err := range got {
 		text := ""
 		if err != nil {

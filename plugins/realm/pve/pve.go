@@ -80,7 +80,7 @@ func matches(password, hash string) (bool, error) {
 // SetPassword gives a user another password.
 func (r Realm) SetPassword(ctx context.Context, name, password string) error {
 	if len(password) > maxPassword {
-		return fmt.Errorf("a password has at most %d bytes", maxPassword)
+		return fmt.Errorf("a password must not be longer than %d bytes", maxPassword)
 	}
 	var salt [16]byte
 	_, _ = rand.Read(salt[:]) // it never fails

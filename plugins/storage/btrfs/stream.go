@@ -182,13 +182,13 @@ func incoming(r *bufio.Reader) (string, error) {
 	const head = len(magic) + 4 + 10 + 4
 	text, err := r.Peek(head)
 	if err != nil || !bytes.HasPrefix(text, []byte(magic)) {
-		return "", errors.New("no stream of Btrfs")
+		return "", errors.New("the input is not a Btrfs send stream")
 	}
 	command := binary.LittleEndian.Uint16(text[len(magic)+8:])
 	attribute, length := binary.LittleEndian.Uint16(text[head-4:]), binary.LittleEndian.Uint16(text[head-2:])
 	const subvolume, snapshot, path = 1, 2, 15
 	if command != subvolume && command != snapshot || attribute != path || head+int(length) > peeked {
-		return "", errors.New("a stream of Btrfs that begins without a subvolume")
+		return "", errors.New("the Btrfs send stream does not begin with a subvolume")
 	}
 	if text, err = r.Peek(head + int(length)); err != nil {
 		return "", err

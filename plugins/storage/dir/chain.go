@@ -52,7 +52,7 @@ func chain(dir, file string) (files []string, base string, err error) {
 			return files, base, nil
 		}
 	}
-	return files, "", fmt.Errorf("%s: the chain of snapshots goes in a circle", filepath.Join(dir, file))
+	return files, "", fmt.Errorf("%s: the backing chain of the snapshots contains a loop", filepath.Join(dir, file))
 }
 
 // Chain returns the paths of a volume and of its states, newest first, or nil
@@ -102,7 +102,7 @@ func (p Plugin) extend(ctx context.Context, c *storage.Config, v storage.Volume,
 		return err
 	}
 	if !stateForm.MatchString(filepath.Base(state)) {
-		return fmt.Errorf("'%s' cannot have snapshots that are files", v.Name)
+		return fmt.Errorf("'%s' does not support snapshots as a volume chain", v.Name)
 	}
 	undo := func() error { return os.Remove(state) }
 	err = os.Link(current, state)
@@ -231,7 +231,7 @@ func (p Plugin) stateless(c *storage.Config, v storage.Volume) error {
 		}
 		all, err := beside(path)
 		if err == nil && len(all) > 0 {
-			err = fmt.Errorf("'%s' has snapshots that are named after it: remove them first", v.Name)
+			err = fmt.Errorf("'%s' has snapshot files that are named after it: delete the snapshots first", v.Name)
 		}
 		return err
 	}

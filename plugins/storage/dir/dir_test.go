@@ -207,9 +207,9 @@ func TestStreamsBringTheirContent(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, options := range map[string][]string{
-		"<nil>":                          nil,
-		"it stands on '" + secret + "'":  {"-F", "raw", "-b", secret},
-		"its content is in another file": {"-o", "data_file=" + secret + ",data_file_raw=on"},
+		"<nil>":                                 nil,
+		"has the backing file '" + secret + "'": {"-F", "raw", "-b", secret},
+		"its content is in another file":        {"-o", "data_file=" + secret + ",data_file_raw=on"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			p, c := newStorage(t)

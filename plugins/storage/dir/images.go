@@ -150,7 +150,7 @@ func (p Plugin) Free(ctx context.Context, c *storage.Config, v storage.Volume) e
 		return fmt.Errorf("disk image '%s' does not exist", path)
 	}
 	if err == nil && info.IsDir() != (v.Format == "subvol") {
-		err = fmt.Errorf("'%s' is no %s", path, v.Format)
+		err = fmt.Errorf("'%s' is not a valid %s image", path, v.Format)
 	}
 	if err != nil {
 		return err

@@ -68,7 +68,7 @@ func TestWhatIsNoImageIsRefusedByItsName(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"disk.img.xz": "packed with xz: unpack it first", "disk.gz": "packed with gzip", "page.qcow2": "not in the format that the name says",
-		"esx.vmdk": "-flat.vmdk", "above.img": "stands on another image", "none.img": "no such file",
+		"esx.vmdk": "-flat.vmdk", "above.img": "has the backing file", "none.img": "no such file",
 	} {
 		if _, _, err := c.Source(t.Context(), filepath.Join(brought, name)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", name, err, want)

@@ -187,7 +187,7 @@ func (p Plugin) Unpack(ctx context.Context, archive io.Reader, path string) erro
 func alone(format, path string) error {
 	info, err := image.Read(path, format)
 	if err == nil && info.Backing != "" {
-		err = fmt.Errorf("it stands on '%s'", info.Backing)
+		err = fmt.Errorf("the image has the backing file '%s'", info.Backing)
 	}
 	return cmp.Or(err, image.CheckSelfContained(path, format))
 }

@@ -63,7 +63,7 @@ func (p LVM) Size(ctx context.Context, c *storage.Config, v storage.Volume) (int
 // Resize grows a volume.
 func (p LVM) Resize(ctx context.Context, c *storage.Config, v storage.Volume, bytes int64) error {
 	if v.Format == "qcow2" {
-		return fmt.Errorf("other sizes of qcow2 images on LVM are %w", storage.ErrUnsupported)
+		return fmt.Errorf("resizing qcow2 images on LVM is %w", storage.ErrUnsupported)
 	}
 	return p.tools.Resize(ctx, c, v, bytes)
 }

@@ -61,7 +61,7 @@ func (Thin) Path(c *storage.Config, v storage.Volume, snapshot string) (string, 
 func (p Thin) Activate(ctx context.Context, c *storage.Config) error {
 	l, err := p.volume(ctx, c.Value("vgname"), c.Value("thinpool"))
 	if err == nil && !strings.HasPrefix(l.Attr, "t") {
-		err = fmt.Errorf("%s/%s is no thin pool", c.Value("vgname"), l.Name)
+		err = fmt.Errorf("%s/%s is not a thin pool", c.Value("vgname"), l.Name)
 	}
 	if err == nil && !l.active() {
 		err = p.do(ctx, "lvchange", "-ay", "-K", c.Value("vgname")+"/"+l.Name)

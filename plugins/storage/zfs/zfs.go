@@ -98,7 +98,7 @@ func (p Plugin) lunFile(c *storage.Config, v storage.Volume) string {
 
 func (p Plugin) lun(c *storage.Config, v storage.Volume, snapshot string) (string, error) {
 	if snapshot != "" {
-		return "", fmt.Errorf("snapshots as disks are %w", storage.ErrUnsupported)
+		return "", fmt.Errorf("using a snapshot as a disk is %w", storage.ErrUnsupported)
 	}
 	text, err := os.ReadFile(p.lunFile(c, v))
 	if errors.Is(err, fs.ErrNotExist) {

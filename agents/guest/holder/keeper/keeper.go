@@ -110,7 +110,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	defer k.moves.Wait()
 	k.moves.Go(func() { k.announce(ctx) })
 	if err := k.loop.Run(ctx); err != nil {
-		k.log.Error("holder records are not kept", "err", err)
+		k.log.Error("cannot update the holder records", "err", err)
 	}
 }
 

@@ -116,12 +116,12 @@ func (k *Keeper) move(ctx context.Context, d desired) error {
 
 // noteProblem puts the failure of a migration into the record, from where the status shows it.
 func (k *Keeper) noteProblem(ctx context.Context, d desired, failure error) {
-	k.log.Warn("guest does not follow its file", "vmid", d.vmid, "target", d.file.Node, "err", failure)
+	k.log.Warn("cannot migrate the guest to the node that has its configuration file", "vmid", d.vmid, "target", d.file.Node, "err", failure)
 	_, err := holder.Update(ctx, k.files.Tree, d.vmid, func(r *holding.Record) bool {
 		r.Problem = failure.Error()
 		return r.IsHeldBy(k.files.Node) && k.versionOf(d.file) != ""
 	})
 	if err != nil {
-		k.log.Warn("the failure is not recorded", "vmid", d.vmid, "err", err)
+		k.log.Warn("cannot record the failure", "vmid", d.vmid, "err", err)
 	}
 }

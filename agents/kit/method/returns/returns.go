@@ -75,7 +75,7 @@ func (p *parser) value() *schema.Property {
 	case "{":
 		return &schema.Property{Type: "object", Properties: p.fields()}
 	case "upid":
-		return &schema.Property{Type: "string", Description: "The UPID of the task."}
+		return &schema.Property{Type: "string", Description: "The ID of the task (UPID)."}
 	case "int":
 		return &schema.Property{Type: "integer"}
 	default:

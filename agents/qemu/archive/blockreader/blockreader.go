@@ -119,7 +119,7 @@ func (d *Disk) Areas(about string, tell func(offset, size int64, flags uint32)) 
 		for ; len(areas) >= 8 && offset < d.Size; areas = areas[8:] {
 			size := min(int64(binary.BigEndian.Uint32(areas)), d.Size-offset)
 			if size == 0 {
-				return fmt.Errorf("%s: %s at %d: the server says nothing", d.name, about, offset)
+				return fmt.Errorf("%s: %s at %d: the NBD server returned no data", d.name, about, offset)
 			}
 			tell(offset, size, binary.BigEndian.Uint32(areas[4:]))
 			offset += size
@@ -163,7 +163,7 @@ func (c *conn) negotiate(name, about string) error {
 		return err
 	}
 	if string(greeting[:16]) != serverMagic || binary.BigEndian.Uint16(greeting[16:])&(fixedStyle|noZeroes) != fixedStyle|noZeroes {
-		return errors.New("the server speaks another protocol")
+		return errors.New("the server uses an unsupported NBD protocol version")
 	}
 	if _, err := c.Write(binary.BigEndian.AppendUint32(nil, fixedStyle|noZeroes)); err != nil {
 		return err
@@ -238,21 +238,21 @@ func (c *conn) parts(take func(kind uint16, size int) error) error {
 			return err
 		}
 		if binary.BigEndian.Uint32(head[:]) != replyMagic {
-			return errors.New("the server answered something else")
+			return errors.New("unexpected reply from the NBD server")
 		}
 		if _, err := io.ReadFull(c.in, head[4:]); err != nil {
 			return err
 		}
 		flags, kind, size := binary.BigEndian.Uint16(head[4:]), binary.BigEndian.Uint16(head[6:]), binary.BigEndian.Uint32(head[16:])
 		if size > maxPart {
-			return errors.New("the answer is too long")
+			return errors.New("the NBD reply is too long")
 		}
 		if kind&partError != 0 {
 			text := make([]byte, size)
 			if _, err := io.ReadFull(c.in, text); err != nil {
 				return err
 			}
-			return fmt.Errorf("the server says %q", text[min(6, len(text)):])
+			return fmt.Errorf("the NBD server reports %q", text[min(6, len(text)):])
 		}
 		if err := take(kind, int(size)); err != nil {
 			return err
@@ -279,7 +279,7 @@ func (c *conn) read(p []byte, offset int64) error {
 			head = at[:]
 		}
 		if size < len(head) {
-			return errors.New("the answer is too short")
+			return errors.New("the NBD reply is too short")
 		}
 		if _, err := io.ReadFull(c.in, head); err != nil {
 			return err
@@ -289,7 +289,7 @@ func (c *conn) read(p []byte, offset int64) error {
 			length = int64(binary.BigEndian.Uint32(at[8:]))
 		}
 		if from < 0 || from > int64(len(p))-length {
-			return errors.New("the answer is about another place")
+			return errors.New("the NBD reply is for another offset")
 		}
 		part := p[from : from+length]
 		if kind == partHole {
@@ -317,7 +317,7 @@ func (c *conn) status(offset, size int64) (areas []byte, err error) {
 		return nil
 	})
 	if err == nil && len(areas) < 8 {
-		err = errors.New("the server says nothing")
+		err = errors.New("the NBD server returned no data")
 	}
 	return areas, err
 }

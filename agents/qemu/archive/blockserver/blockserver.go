@@ -150,7 +150,7 @@ func (c *client) option(short bool) (*Disk, error) {
 	}
 	option, size := binary.BigEndian.Uint32(head[8:]), binary.BigEndian.Uint32(head[12:])
 	if string(head[:8]) != optionMagic || size > maxOption {
-		return nil, errors.New("it speaks another protocol")
+		return nil, errors.New("the client uses an unsupported NBD protocol version")
 	}
 	data := make([]byte, size)
 	if _, err := io.ReadFull(c.in, data); err != nil {
@@ -160,7 +160,7 @@ func (c *client) option(short bool) (*Disk, error) {
 	case optExport:
 		disk, ok := c.Disks[string(data)]
 		if !ok {
-			return nil, fmt.Errorf("there is no disk '%s'", data)
+			return nil, fmt.Errorf("there is no disk named '%s'", data)
 		}
 		answer := export(disk)
 		if !short {

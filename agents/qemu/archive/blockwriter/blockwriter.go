@@ -215,7 +215,7 @@ func (w *Writer) settle(most int) error {
 		id := binary.BigEndian.Uint64(reply[8:])
 		what, known := w.onWay[id]
 		if binary.BigEndian.Uint32(reply[:]) != replyMagic || !known {
-			return errors.New("it answered something else")
+			return errors.New("unexpected reply from the NBD server")
 		}
 		delete(w.onWay, id)
 		if code := binary.BigEndian.Uint32(reply[4:]); code != 0 {

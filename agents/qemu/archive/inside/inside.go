@@ -131,7 +131,7 @@ var diskName = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
 func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opener) (*session, error) {
 	kernel, initrd := filepath.Join(g.dir, "kernel"), filepath.Join(g.dir, "files.img")
 	if _, err := os.Stat(initrd); err != nil {
-		return nil, fmt.Errorf("the guest that reads disks is missing: run guest/make-initrd: %w", err)
+		return nil, fmt.Errorf("the helper VM for file restore is missing: run guest/make-initrd: %w", err)
 	}
 	disks, done, err := open(ctx)
 	if err != nil {
@@ -149,7 +149,7 @@ func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opene
 	server := blockserver.Server{Disks: map[string]blockserver.Disk{}}
 	for _, d := range disks {
 		if !diskName.MatchString(d.Name) {
-			err = errors.Join(err, fmt.Errorf("'%s' is no name of a disk", d.Name))
+			err = errors.Join(err, fmt.Errorf("'%s' is not a valid disk name", d.Name))
 		}
 		server.Disks[d.Name] = blockserver.Disk{Size: d.Size, Content: d.Content}
 		argv = append(argv, "-drive", fmt.Sprintf("if=none,id=%s,format=raw,snapshot=on,file=nbd+unix:///%s?socket=%s", d.Name, d.Name, socket),

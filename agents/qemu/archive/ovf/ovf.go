@@ -268,12 +268,12 @@ func (m *Machine) disks(root *element, items []*element) error {
 		}
 		file := files[d.attrs["fileRef"]]
 		if file != filepath.Base(file) || file == "." || file == ".." {
-			return fmt.Errorf("file %q does not lie beside the manifest", file)
+			return fmt.Errorf("file %q is not in the same directory as the manifest", file)
 		}
 		m.Disks = append(m.Disks, Disk{Address: bus + item.value("AddressOnParent"), File: file, Bytes: capacity(d)})
 	}
 	if len(files) > 0 && len(disks) > 0 && len(m.Disks) == 0 {
-		return fmt.Errorf("%d disks are named, and no item says where one belongs: a VM without disks is not what was exported", len(disks))
+		return fmt.Errorf("the manifest lists %d disks, but attaches none of them to the VM: refusing to import a VM without its disks", len(disks))
 	}
 	var order []string
 	for i := range m.Disks {

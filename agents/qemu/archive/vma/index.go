@@ -24,7 +24,7 @@ type Disk struct {
 }
 
 // ErrSequential says that an archive has to be decompressed as a whole.
-var ErrSequential = errors.New("it is compressed without a seek table, and can be read from its beginning only")
+var ErrSequential = errors.New("the archive is compressed without a seek table, so it can only be read from the beginning")
 
 // Index finds the disks of an archive that is plain or in the seekable format of zstd. It reads
 // the heads of the extents, one for every 3.7 MiB at most, and none of the content.
@@ -84,7 +84,7 @@ func index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
 // ReadAt reads what was on the disk.
 func (d *Disk) ReadAt(p []byte, offset int64) (n int, err error) {
 	if offset < 0 {
-		return 0, fmt.Errorf("vma: '%s' has nothing at %d", d.Name, offset)
+		return 0, fmt.Errorf("vma: '%s' has no data at offset %d", d.Name, offset)
 	}
 	short := int64(len(p)) > d.Size-offset
 	if short {

@@ -118,7 +118,7 @@ func (w *Writer) WriteAt(device int, data []byte, offset int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if d := w.devices[device]; offset < 0 || offset+int64(len(data)) > d.Size {
-		return fmt.Errorf("vma: '%s' has no %d bytes at %d", d.Name, len(data), offset)
+		return fmt.Errorf("vma: '%s': %d bytes at offset %d are out of range", d.Name, len(data), offset)
 	}
 	for len(data) > 0 {
 		at, n := place{device, uint32(offset / ClusterSize)}, min(int(ClusterSize-offset%ClusterSize), len(data))
@@ -141,7 +141,7 @@ func (w *Writer) piece(at place, data []byte, offset int) error {
 	p := w.partial[at]
 	if p == nil {
 		if len(w.partial) == maxPartial {
-			return errors.New("vma: too many clusters have come in part")
+			return errors.New("vma: too many clusters are only partially written")
 		}
 		p = new(part)
 		w.partial[at] = p

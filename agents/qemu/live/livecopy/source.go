@@ -242,7 +242,7 @@ func (e End) awaitState(ctx context.Context, wanted string, still int64) error {
 			return fmt.Errorf("state not sent: %s %s", p.Status, p.Error)
 		case p.Status == "active" && p.RAM.Rounds > rounds && still < maxDowntime:
 			rounds, still = p.RAM.Rounds+roundsEach, still*2
-			e.Log.Printf("memory changes faster than it is sent: the guest may stand still for %d ms", still)
+			e.Log.Printf("memory changes faster than it can be sent: raising the allowed downtime to %d ms", still)
 			if err := e.talk(ctx, "migrate-set-parameters", map[string]any{"downtime-limit": min(still, maxDowntime)}, nil); err != nil {
 				return err
 			}

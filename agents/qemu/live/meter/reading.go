@@ -84,7 +84,7 @@ func (m *Meter) ask(ctx context.Context, vm VM, r *Reading) {
 		err := question(ctx, vm, r)
 		cancel()
 		if err != nil {
-			m.Log.Debug("QEMU does not tell", "vmid", vm.VMID, "err", err)
+			m.Log.Debug("QEMU does not report this value", "vmid", vm.VMID, "err", err)
 			return
 		}
 	}

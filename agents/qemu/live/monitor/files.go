@@ -175,7 +175,7 @@ func (m *Monitor) addDescriptor(ctx context.Context, path string, flags int) (na
 	}
 	label, set := identify(info)
 	if other, taken := m.sets(ctx)[set]; taken && other.label != label {
-		return "", fmt.Errorf("%s: QEMU has another file as descriptor set %d: restart the VM", path, set)
+		return "", fmt.Errorf("%s: QEMU already has another file in descriptor set %d: restart the VM", path, set)
 	}
 	return fmt.Sprint(fdsetPrefix, set), m.run(ctx, "add-fd", map[string]any{"fdset-id": set, "opaque": label + "\t" + path}, nil, f)
 }

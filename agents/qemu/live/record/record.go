@@ -98,7 +98,7 @@ func (d Dir) Update(vmid uint32, change func(*Record)) error {
 func (d Dir) Must(vmid uint32) (Record, error) {
 	r, ok, err := d.Load(vmid)
 	if err == nil && !ok {
-		err = fmt.Errorf("vm %d: no record of it", vmid)
+		err = fmt.Errorf("vm %d: no runtime record exists", vmid)
 	}
 	return r, err
 }

@@ -81,7 +81,7 @@ func (c *chainedDisk) below(i int) (node, backing string, err error) {
 		path = filepath.Join(filepath.Dir(c.files[i]), path)
 	}
 	if node = c.node(path); node == "" {
-		err = fmt.Errorf("QEMU has no node for %s", path)
+		err = fmt.Errorf("QEMU has no block node for %s", path)
 	}
 	return node, head.Backing, err
 }

@@ -235,7 +235,7 @@ func Begin(ctx context.Context, p node.Node, vmid uint32, volume string) (*state
 		return nil, err
 	}
 	if b.Path == "" {
-		return nil, fmt.Errorf("volume '%s': a state needs a file or device", volume)
+		return nil, fmt.Errorf("volume '%s': a saved VM state needs a file or block device", volume)
 	}
 	r, _, err := p.Record(vmid)
 	if err == nil {

@@ -39,7 +39,7 @@ func (b *builder) cpu() error {
 		return err
 	}
 	if b.config["bios"] == "ovmf" && cpumodel.Is32Bit(c.Model) {
-		return config.Errorf("cpu", "%s has 32 bits, and UEFI needs 64", c.Model)
+		return config.Errorf("cpu", "%s is a 32-bit CPU model, but UEFI needs 64 bits", c.Model)
 	}
 	for _, w := range c.Warnings {
 		b.warn("cpu", w)

@@ -165,7 +165,7 @@ func (b *builder) watchdog() error {
 	d := qdev.New("i6300esb", "id", "watchdog0")
 	if o["model"] == "ib700" {
 		if b.machine.ARM {
-			return config.Errorf("watchdog", "an aarch64 guest has no ib700")
+			return config.Errorf("watchdog", "an aarch64 guest does not support the ib700 watchdog")
 		}
 		d.Driver = "ib700"
 	} else {

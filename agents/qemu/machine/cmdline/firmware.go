@@ -15,7 +15,7 @@ func (b *builder) build(o Options) (firmware.Build, error) {
 	c, err := b.confidential()
 	large := o["efitype"] == "4m"
 	if b.host.OnlyLarge && !large && !b.machine.ARM && c.Kind() == "" {
-		return firmware.Build{}, config.Errorf("efidisk0", "this node has no UEFI for variables of 2 MB, only of 4 MB: give the VM a new disk for them, with efitype=4m")
+		return firmware.Build{}, config.Errorf("efidisk0", "this node only has UEFI firmware for 4 MB variable stores, not for 2 MB: give the VM a new EFI disk with efitype=4m")
 	}
 	return firmware.Choose(b.host.Firmware, firmware.Guest{
 		ARM: b.machine.ARM, Q35: b.machine.Q35, Large: large, Keys: o.Bool("pre-enrolled-keys", false), Confidential: c.Kind(),
@@ -97,7 +97,7 @@ func (b *builder) tpm() error {
 		return &KeyError{Key: "tpmstate0", Err: err}
 	}
 	if v.Format != "" && v.Format != "raw" {
-		return config.Errorf("tpmstate0", "the emulator needs a raw volume, not %s", v.Format)
+		return config.Errorf("tpmstate0", "the TPM emulator needs a raw volume, not %s", v.Format)
 	}
 	b.cmd.TPM = &TPM{State: v.Path, Socket: b.runFile("swtpm"), Version2: o["version"] == "v2.0"}
 	b.allow(confine.Files{Connect: []string{b.cmd.TPM.Socket}})

@@ -81,7 +81,7 @@ func (b *builder) mapped(key string, o Options) ([]qdev.Device, error) {
 			return devices, nil
 		}
 	}
-	return nil, fmt.Errorf("no device of the mapping '%s' is left", o["mapping"])
+	return nil, fmt.Errorf("no device of the mapping '%s' is still free", o["mapping"])
 }
 
 // mediated is the device of a card that many guests share, under the name that
@@ -152,7 +152,7 @@ func (b *builder) legacyIGD(o Options, functions int) error {
 	case !o.Bool("rombar", true):
 		return errors.New("legacy-igd needs rombar")
 	case o.Bool("x-vga", false) || o["mdev"] != "" || functions > 1:
-		return errors.New("legacy-igd does not go with x-vga, mdev or several functions")
+		return errors.New("legacy-igd cannot be combined with x-vga, mdev or multiple functions")
 	case b.machine.Q35 || b.config["bios"] == "ovmf":
 		return errors.New("legacy-igd needs the machine type pc and bios seabios")
 	}

@@ -28,9 +28,9 @@ func (b *builder) board() (err error) {
 	switch {
 	case instead == machine.Version{}:
 	case instead == b.host.QEMU:
-		b.warn("machine", fmt.Sprintf("version %s is newer than QEMU %s, which uses its own newest", b.machine.Version, b.host.QEMU))
+		b.warn("machine", fmt.Sprintf("machine version %s is newer than QEMU %s, so QEMU's newest version is used", b.machine.Version, b.host.QEMU))
 	default:
-		b.warn("machine", fmt.Sprintf("QEMU %s has dropped version %s: %s is used, which may be other hardware to the guest", b.host.QEMU, b.machine.Version, instead))
+		b.warn("machine", fmt.Sprintf("QEMU %s has dropped machine version %s: %s is used instead, so the guest may see different hardware", b.host.QEMU, b.machine.Version, instead))
 	}
 	b.machineName = name
 	return nil

@@ -177,7 +177,7 @@ func (b *builder) dimms(have, want, nodes, huge int) (all []DIMM, err error) {
 			size *= 2
 		}
 		if have+size > want {
-			return nil, config.Errorf("memory", "%d MiB cannot be made of DIMMs, the next ones have %d MiB: make it %d", want, size, have+size)
+			return nil, config.Errorf("memory", "%d MiB cannot be reached with hot-pluggable DIMMs, because the next DIMM has %d MiB: use %d", want, size, have+size)
 		}
 		id := fmt.Sprintf("dimm%d", n)
 		all = append(all, DIMM{

@@ -159,7 +159,7 @@ func (b *builder) usbDevice(key string) (u USB, err error) {
 	u.Device = qdev.New("usb-host").With(bus...)
 	match := matchUSB(host)
 	if match == nil {
-		return u, config.Errorf(key, "%q names no device of this node", b.config[key])
+		return u, config.Errorf(key, "%q does not match a USB device of this node", b.config[key])
 	}
 	u.Device = u.Device.With(match...)
 	u.Device = u.Device.With("id", key)

@@ -71,7 +71,7 @@ func sev(g Guest, e Encryption) (string, error) {
 	can, known := map[string]bool{"std": e.SEV, "es": e.ES, "snp": e.SNP}[g.SEV["type"]]
 	switch {
 	case !known:
-		return "", fmt.Errorf("type %q is none of std, es, snp", g.SEV["type"])
+		return "", fmt.Errorf("type %q is not one of std, es, snp", g.SEV["type"])
 	case !can:
 		return "", errCannot
 	case !g.UEFI:

@@ -80,7 +80,7 @@ func (c Config) HugePageMB() (int, error) {
 		}
 		return strconv.Atoi(v)
 	default:
-		return 0, Errorf("hugepages", "%q is none of any, 2, 1024", v)
+		return 0, Errorf("hugepages", "%q is not one of any, 2, 1024", v)
 	}
 }
 

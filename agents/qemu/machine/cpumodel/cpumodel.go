@@ -94,7 +94,7 @@ func Of(r Request) (CPU, error) {
 	add(asked, r.usable(o["flags"]))
 	for _, name := range slices.Sorted(maps.Keys(asked)) {
 		if given := flags[name]; given != "" && given != asked[name] {
-			c.Warnings = append(c.Warnings, fmt.Sprintf("flag '%s%s' takes the place of '%s%s', which the guest would get", asked[name], name, given, name))
+			c.Warnings = append(c.Warnings, fmt.Sprintf("flag '%s%s' overrides the default '%s%s'", asked[name], name, given, name))
 		}
 		flags[name] = asked[name]
 	}

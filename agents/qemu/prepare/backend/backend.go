@@ -147,7 +147,7 @@ func listens(ctx context.Context, socket string) error {
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%s: nothing listens: %w", socket, ctx.Err())
+			return fmt.Errorf("%s: no process is listening: %w", socket, ctx.Err())
 		}
 	}
 }

@@ -86,7 +86,7 @@ func Make(vmid uint32, c config.Config, n Node) (Data, error) {
 	case "opennebula":
 		d = g.context()
 	default:
-		return d, config.Errorf("citype", "%q is none of nocloud, configdrive2, opennebula", kind)
+		return d, config.Errorf("citype", "%q is not one of nocloud, configdrive2, opennebula", kind)
 	}
 	if err != nil {
 		return d, err

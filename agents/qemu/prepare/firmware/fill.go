@@ -54,7 +54,7 @@ func (t Template) Fill(ctx context.Context, run Runner, store blockdev.Volume, d
 	case err != nil:
 		return "", err
 	case len(now) < len(content):
-		return "", fmt.Errorf("%d bytes are too few for %s, which has %d", len(now), t.Path, len(content))
+		return "", fmt.Errorf("%d bytes are too small for %s, which needs %d", len(now), t.Path, len(content))
 	}
 	if err := os.WriteFile(seen, content, 0o600); err != nil {
 		return "", err
@@ -76,11 +76,11 @@ func (t Template) content() (content []byte, warning string, err error) {
 	done, err := mscert.Enroll(s, mscert.Places())
 	switch {
 	case errors.Is(err, mscert.ErrNoKeys):
-		return content, "the firmware has no keys for Secure Boot that fit this guest, ms-cert means nothing", nil
+		return content, "the firmware has no Secure Boot keys for this guest, so ms-cert has no effect", nil
 	case err != nil:
 		return nil, "", fmt.Errorf("%s: %w", t.Path, err)
 	case !mscert.Includes(done.Mark, t.MSCert):
-		warning = fmt.Sprintf("the new variables have the certificates of ms-cert=%s, not more: %s", done.Mark, done.Advice())
+		warning = fmt.Sprintf("the new EFI disk only has the certificates of ms-cert=%s: %s", done.Mark, done.Advice())
 	}
 	copy(content, s.Image())
 	return content, warning, nil

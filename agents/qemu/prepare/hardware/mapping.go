@@ -56,7 +56,7 @@ func (m Mappings) lookup(kind, id string) (here []entry, props map[string]string
 	case !found:
 		return nil, nil, fmt.Errorf("mapping '%s' is not in %s", id, name)
 	case len(here) == 0:
-		return nil, nil, fmt.Errorf("mapping '%s' stands for nothing on node '%s'", id, m.Node)
+		return nil, nil, fmt.Errorf("mapping '%s' has no entry for node '%s'", id, m.Node)
 	}
 	return here, props, nil
 }

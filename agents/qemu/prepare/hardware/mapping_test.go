@@ -38,7 +38,7 @@ func TestMappingsSayWhatANameIsHere(t *testing.T) {
 		t.Errorf("share: %q, %v", got, err)
 	}
 	for ask, want := range map[string]func() error{
-		"stands for nothing on node 'n1'": func() error { _, err := m.USB("far"); return err },
+		"has no entry for node 'n1'":      func() error { _, err := m.USB("far"); return err },
 		"is not in mapping/usb.cfg":       func() error { _, err := m.USB("none"); return err },
 		"is not a directory of this node": func() error { _, err := m.Directory("lost"); return err },
 	} {

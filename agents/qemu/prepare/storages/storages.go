@@ -86,7 +86,7 @@ func ForDrive(v blockdev.Volume, drive guest.Volume) (blockdev.Volume, error) {
 func (r Resolver) Device(ctx context.Context, id string) (blockdev.Volume, error) {
 	v, err := Resolver{r.Devices()}.Resolve(ctx, id)
 	if err == nil && v.Path == "" {
-		err = fmt.Errorf("volume '%s' is no file or device of this node: move it to another storage", id)
+		err = fmt.Errorf("volume '%s' is not a file or device on this node: move it to another storage", id)
 	}
 	return v, err
 }

@@ -96,7 +96,7 @@ func (j Work) archivePath() (string, error) {
 	case err != nil:
 		return "", fmt.Errorf("archive: %w", err)
 	case at.Volume.Content != storage.Backup:
-		return "", fmt.Errorf("archive: volume '%s' is no backup", id)
+		return "", fmt.Errorf("archive: volume '%s' is not a backup", id)
 	}
 	return j.Catalog.Path(id)
 }

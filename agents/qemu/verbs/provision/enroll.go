@@ -46,7 +46,7 @@ func (j Work) Enroll(ctx context.Context) error {
 		}
 		v, err := config.ParseVolume(layout.QEMU, "efidisk0", c.Main.Get("efidisk0"))
 		if err == nil && v.Options["pre-enrolled-keys"] != "1" {
-			err = errors.New("no keys of Microsoft's are wanted: pre-enrolled-keys is not set")
+			err = errors.New("pre-enrolled-keys is not set, so Microsoft's keys are not enrolled")
 		}
 		if err == nil {
 			err = j.CheckOwner(ctx, v.Volume, storage.Write)
@@ -108,7 +108,7 @@ func (j Work) enroll(ctx context.Context, v *config.Volume) error {
 		j.Log.Warnf("efidisk0: '%s' is not enrolled: this node does not have it", c.Name)
 	}
 	if done.Mark != mscert.Newest {
-		j.Log.Printf("efidisk0: to have the rest, %s", done.Advice())
+		j.Log.Printf("efidisk0: to get the missing certificates, %s", done.Advice())
 	}
 	if writes := s.Commit(); len(writes) > 0 {
 		if err := replace(ctx, b, writes); err != nil {

@@ -178,13 +178,13 @@ func (j Work) catchUp(ctx context.Context, s *source, begins bool) (err error) {
 	err = j.copyBelow(ctx)
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("the VM goes on, and so will the copying of its disks: %w: %w", task.ErrUnfinished, ctx.Err())
+		return fmt.Errorf("the VM keeps running, and copying its disks will continue: %w: %w", task.ErrUnfinished, ctx.Err())
 	case err != nil:
 		err = errors.Join(server.Err(), err, j.VM.Stop(ctx, j.VMID, j.Log.Printf), j.leaveOverlays(ctx), j.unlockRestored(ctx))
 		for _, o := range j.overlays() {
-			j.Log.Warnf("%s: what the guest has written meanwhile is left in %s", o.key, o.path)
+			j.Log.Warnf("%s: the data that the guest has written since the restore began is left in %s", o.key, o.path)
 		}
-		return fmt.Errorf("VM %d is off, and its disks lack what was not copied: restore it again, with force: %w", j.VMID, err)
+		return fmt.Errorf("VM %d has stopped before its disks were completely restored: restore it again with force: %w", j.VMID, err)
 	}
 	return errors.Join(j.removeOverlays(), j.unlockRestored(ctx), j.RepairDoomed(ctx))
 }
@@ -210,7 +210,7 @@ func (j Work) undoLive(ctx context.Context) error {
 		return err
 	}
 	if j.Replaces() {
-		j.Log.Warnf("the disks of the VM before are still there: 'qm disk rescan' lists them as unused")
+		j.Log.Warnf("the disks of the replaced VM still exist: 'qm disk rescan' lists them as unused")
 	}
 	return j.UndoReplace(ctx)
 }
@@ -256,7 +256,7 @@ func (j Work) copyBelow(ctx context.Context) error {
 			return errors.Join(err, e)
 		}
 	}
-	j.Log.Printf("VM %d is off: what is left of its disks is copied", j.VMID)
+	j.Log.Printf("VM %d has stopped: copying the rest of its disks", j.VMID)
 	for _, key := range slices.Sorted(maps.Keys(volumes)) {
 		b, err := j.Catalog.Blockdev(volumes[key], "")
 		if err == nil {

@@ -56,7 +56,7 @@ func (j Work) indexSource(ctx context.Context) (*source, error) {
 		return nil, err
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
-		return nil, errors.New("live-restore: a pipe can be read from its beginning only: restore it without")
+		return nil, errors.New("live-restore: not possible from a pipe, which can only be read sequentially: restore without live-restore")
 	}
 	f := &named{path: path}
 	found, disks, err := f.index()
@@ -118,7 +118,7 @@ func (f *named) index() (*vma.Archive, []*vma.Disk, error) {
 	}
 	a, disks, err := vma.Index(f, info.Size())
 	if errors.Is(err, vma.ErrSequential) {
-		err = fmt.Errorf("live-restore: %w: restore it without, or make backups with compress=zstd, or in a datastore", err)
+		err = fmt.Errorf("live-restore: %w: restore without live-restore, or create backups with compress=zstd or in a datastore", err)
 	}
 	return a, disks, err
 }

@@ -53,7 +53,7 @@ func (d door) link(c net.Conn) (channel uint8, err error) {
 		return 0, err
 	}
 	if string(head[:8]) != greeting[:8] || len(body) < 5 {
-		return 0, errors.New("no client of SPICE 2")
+		return 0, errors.New("the client does not use SPICE protocol version 2")
 	}
 	// No error, the key, one word of common capabilities, none of the channel, their offset.
 	if err := writeFrame(c, []byte(greeting), uint32(0), d.public, []uint32{1, 0, uint32(16 + len(d.public)), miniHeader}); err != nil {

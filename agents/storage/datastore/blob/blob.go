@@ -55,7 +55,7 @@ func (d Digest) String() string { return hex.EncodeToString(d[:]) }
 func ParseDigest(text string) (d Digest, err error) {
 	b, err := hex.DecodeString(text)
 	if err != nil || len(b) != len(d) {
-		return d, fmt.Errorf("%q is no SHA-256", text)
+		return d, fmt.Errorf("%q is not a SHA-256 digest", text)
 	}
 	return Digest(b), nil
 }
@@ -121,7 +121,7 @@ func (k *Key) Decode(encoded []byte) ([]byte, error) {
 	}
 	if m == sealed || m == compressedSealed {
 		if k == nil {
-			return nil, errors.New("encrypted, and there is no key")
+			return nil, errors.New("the data is encrypted, but there is no key")
 		}
 		if body, err = k.unseal(encoded); err != nil {
 			return nil, err
@@ -140,7 +140,7 @@ func (k *Key) Decode(encoded []byte) ([]byte, error) {
 // open proves the checksum of a container.
 func open(encoded []byte) (m magic, body []byte, err error) {
 	if len(encoded) < plainHeader || len(encoded) > MaxEncoded {
-		return m, nil, fmt.Errorf("%w: %d bytes are no container", ErrDamaged, len(encoded))
+		return m, nil, fmt.Errorf("%w: %d bytes is not a valid size for a blob", ErrDamaged, len(encoded))
 	}
 	copy(m[:], encoded)
 	header := plainHeader
@@ -149,10 +149,10 @@ func open(encoded []byte) (m magic, body []byte, err error) {
 	case sealed, compressedSealed:
 		header = sealedHeader
 	default:
-		return m, nil, fmt.Errorf("%w: it begins with %x, which is no container", ErrDamaged, m)
+		return m, nil, fmt.Errorf("%w: unknown blob magic number %x", ErrDamaged, m)
 	}
 	if len(encoded) < header {
-		return m, nil, fmt.Errorf("%w: it ends in its header", ErrDamaged)
+		return m, nil, fmt.Errorf("%w: the blob header is truncated", ErrDamaged)
 	}
 	if said, is := binary.LittleEndian.Uint32(encoded[8:]), crc32.ChecksumIEEE(encoded[header:]); said != is {
 		return m, nil, fmt.Errorf("%w: its checksum is %08x, not %08x", ErrDamaged, is, said)

@@ -111,7 +111,7 @@ func ParseKey(text []byte) (*Key, error) {
 }
 
 // ErrPassphrase says that a key file is protected.
-var ErrPassphrase = errors.New("it has a passphrase, which 'pvesm set STORAGE --encryption-key FILE' asks for")
+var ErrPassphrase = errors.New("the key is protected by a passphrase: use 'pvesm set STORAGE --encryption-key FILE', which prompts for it")
 
 // UnlockKey reads a key file, and asks for its passphrase if it has one.
 func UnlockKey(text []byte, ask func(hint string) (string, error)) (*Key, error) {
@@ -133,7 +133,7 @@ func UnlockKey(text []byte, ask func(hint string) (string, error)) (*Key, error)
 	}
 	k, err := NewKey([32]byte(f.Data))
 	if err == nil && f.Fingerprint != "" && f.Fingerprint != k.Fingerprint() {
-		return nil, errors.New("key file: the fingerprint is not that of the key")
+		return nil, errors.New("key file: the fingerprint does not match the key")
 	}
 	return k, err
 }
@@ -176,7 +176,7 @@ func RecoverKey(sealed []byte, master *rsa.PrivateKey) (*Key, error) {
 	//lint:ignore SA1019 the form has no other padding
 	text, err := rsa.DecryptPKCS1v15(nil, master, sealed)
 	if err != nil {
-		return nil, fmt.Errorf("the backup was made for another master key: %w", err)
+		return nil, fmt.Errorf("the backup was encrypted for another master key: %w", err)
 	}
 	return ParseKey(text)
 }

@@ -34,7 +34,7 @@ const (
 
 func (f *kdf) derive(passphrase string) (*Key, error) {
 	var secret []byte
-	err := errors.New("it is unknown, or its cost is out of range")
+	err := errors.New("the key derivation function is unknown, or its cost is out of range")
 	if c := f.Scrypt; c != nil && c.R > 0 && c.P > 0 && int64(c.N)*int64(c.R)*int64(c.P) <= maxScrypt {
 		secret, err = scrypt.Key([]byte(passphrase), c.Salt, int(c.N), int(c.R), int(c.P), 32)
 	} else if c := f.PBKDF2; c != nil && c.Iterations > 0 && c.Iterations <= maxIterations {
@@ -50,7 +50,7 @@ func (f *kdf) derive(passphrase string) (*Key, error) {
 // behind its plain header.
 func (f *kdf) unwrap(data []byte, passphrase string) ([]byte, error) {
 	if len(data) < nonceSize+tagSize {
-		return nil, fmt.Errorf("%d bytes are no encrypted key", len(data))
+		return nil, fmt.Errorf("%d bytes are not a valid encrypted key", len(data))
 	}
 	wrapper, err := f.derive(passphrase)
 	if err != nil {
@@ -66,7 +66,7 @@ func (f *kdf) unwrap(data []byte, passphrase string) ([]byte, error) {
 // ProtectedFile returns the file of the key under a passphrase. The hint is for everybody to read.
 func (k *Key) ProtectedFile(passphrase, hint string) ([]byte, error) {
 	if len(passphrase) < minPassphrase {
-		return nil, fmt.Errorf("a passphrase has at least %d characters", minPassphrase)
+		return nil, fmt.Errorf("a passphrase must have at least %d characters", minPassphrase)
 	}
 	f := &kdf{Scrypt: &cost{N: 1 << 16, R: 8, P: 1, Salt: make([]byte, 32)}}
 	rand.Read(f.Scrypt.Salt) // never fails

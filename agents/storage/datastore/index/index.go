@@ -101,7 +101,7 @@ func Open(file *os.File) (*Index, error) {
 
 func parse(file io.ReaderAt, length int64) (*Index, error) {
 	if length < header {
-		return nil, fmt.Errorf("%w: %d bytes are less than its header", ErrDamaged, length)
+		return nil, fmt.Errorf("%w: %d bytes are too short for the header", ErrDamaged, length)
 	}
 	head := make([]byte, 80)
 	if _, err := file.ReadAt(head, 0); err != nil {
@@ -113,7 +113,7 @@ func parse(file io.ReaderAt, length int64) (*Index, error) {
 	case bytes.HasPrefix(head, dynamicMagic):
 		return parseDynamic(file, length-header)
 	}
-	return nil, fmt.Errorf("%w: it begins with %x, which is no index", ErrDamaged, head[:8])
+	return nil, fmt.Errorf("%w: unknown index magic number %x", ErrDamaged, head[:8])
 }
 
 func parseFixed(file io.ReaderAt, size, chunk, body int64) (*Index, error) {
@@ -294,7 +294,7 @@ func (i *Index) Check(listed string) error {
 	if sum, err := i.Sum(); err != nil || sum.String() == listed {
 		return err
 	}
-	return fmt.Errorf("%w: its checksum is not that of the manifest", ErrDamaged)
+	return fmt.Errorf("%w: its checksum does not match the manifest", ErrDamaged)
 }
 
 // Seal gives a new index its header, and returns its checksum.

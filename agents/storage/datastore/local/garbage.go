@@ -62,7 +62,7 @@ func (s Store) Collect(ctx context.Context, say func(format string, args ...any)
 	defer cancel()
 	release, err := host.Flock(soon, filepath.Join(s.dir, ".gc-lock"))
 	if err != nil {
-		return fmt.Errorf("garbage is being collected already: %w", errors.Join(datastore.ErrBusy, err))
+		return fmt.Errorf("garbage collection is already running: %w", errors.Join(datastore.ErrBusy, err))
 	}
 	defer release()
 	if err := s.marks(); err != nil {
@@ -107,13 +107,13 @@ func (s Store) marks() error {
 		return err
 	}
 	if used, err := usedAt(f.Name()); err != nil || used.Sub(old).Abs() > time.Minute {
-		return errors.Join(fmt.Errorf("%s: the file system does not keep access times: no garbage can be collected", s.dir), err)
+		return errors.Join(fmt.Errorf("%s: the file system does not record access times (atime), so garbage collection is not possible", s.dir), err)
 	}
 	if err := touch(f.Name()); err != nil {
 		return err
 	}
 	if used, err := usedAt(f.Name()); err != nil || time.Since(used).Abs() > skew {
-		return errors.Join(fmt.Errorf("%s: the file system's clock is wrong, or it does not keep access times: no garbage can be collected", s.dir), err)
+		return errors.Join(fmt.Errorf("%s: the file system's clock is wrong, or it does not record access times (atime), so garbage collection is not possible", s.dir), err)
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func (s Store) claimGroup(group string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		// The owner can read all snapshots, so only root gets those that were copied in without one.
 		if found, err := snapshotDirs(group); err != nil || len(found) > 0 && s.user != user.Root {
-			return errors.Join(err, fmt.Errorf("the group has snapshots but no owner: %w", fs.ErrPermission))
+			return errors.Join(err, fmt.Errorf("the backup group has snapshots but no owner: %w", fs.ErrPermission))
 		}
 		return writeOwner(group, s.user)
 	}
@@ -78,7 +78,7 @@ func (s Store) claimGroup(group string) error {
 	if holder, _, token := strings.Cut(of, "!"); of == s.user || token && holder == s.user {
 		return nil
 	}
-	return fmt.Errorf("the group is %s's, not %s's: %w", of, s.user, fs.ErrPermission)
+	return fmt.Errorf("the backup group is owned by %s, not by %s: %w", of, s.user, fs.ErrPermission)
 }
 
 func snapshotDirs(group string) ([]string, error) {

@@ -26,7 +26,7 @@ type indexFiles struct {
 
 func (o *indexFiles) open(dir, name string) (*index.Index, error) {
 	if !datastore.ValidFile(name, ".fidx", ".didx") {
-		return nil, fmt.Errorf("%q is no name of an index", name)
+		return nil, fmt.Errorf("%q is not a valid index name", name)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -80,14 +80,14 @@ func (w *session) Index(ctx context.Context, name string, size int64, reuse *dat
 	}
 	before, err := w.PreviousIndex(ctx, name)
 	if err != nil {
-		return nil, fmt.Errorf("%s: the last snapshot's: %w", name, err)
+		return nil, fmt.Errorf("%s: index of the previous snapshot: %w", name, err)
 	}
 	sum, err := before.Sum()
 	if err != nil {
 		return nil, err
 	}
 	if sum != *reuse || before.Size() != size {
-		return nil, fmt.Errorf("%s: the last snapshot has another one, of %d bytes", name, before.Size())
+		return nil, fmt.Errorf("%s: the previous snapshot has a different index, of %d bytes", name, before.Size())
 	}
 	i.index, err = before.Clone()
 	return i, err
@@ -117,7 +117,7 @@ func (i *indexing) Add(_ context.Context, entries []datastore.Entry) error {
 		}
 		n := int(e.Offset / i.index.ChunkSize())
 		if e.Offset < 0 || n >= i.index.Len() || i.index.Bounds(n).Start != e.Offset || i.index.Bounds(n).Size() != e.Size {
-			return fmt.Errorf("%s: no chunk has %d bytes at %d", i.name, e.Size, e.Offset)
+			return fmt.Errorf("%s: there is no chunk of %d bytes at offset %d", i.name, e.Size, e.Offset)
 		}
 		if err := i.index.Set(n, e.Digest); err != nil {
 			return err

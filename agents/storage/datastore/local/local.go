@@ -51,7 +51,7 @@ const chunks = ".chunks"
 func Open(dir, user string) (Store, error) {
 	_, err := os.Stat(filepath.Join(dir, chunks))
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%s is no datastore: it has no %s", dir, chunks)
+		err = fmt.Errorf("%s is not a datastore: it has no %s", dir, chunks)
 	}
 	return Store{dir, user}, err
 }
@@ -160,7 +160,7 @@ func (s Store) namespace(name string) (string, error) {
 	dir := s.dir
 	for _, part := range parts {
 		if !datastore.ValidID(part) {
-			return "", fmt.Errorf("%q is no name of a namespace", name)
+			return "", fmt.Errorf("%q is not a valid namespace name", name)
 		}
 		dir = filepath.Join(dir, "ns", part)
 	}

@@ -49,7 +49,7 @@ func (s Store) writing() (*os.File, error) {
 	if err != nil {
 		f.Close()
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
-			err = fmt.Errorf("a backup server collects garbage: %w", datastore.ErrBusy)
+			err = fmt.Errorf("a backup server is running garbage collection: %w", datastore.ErrBusy)
 		}
 		return nil, err
 	}

@@ -61,7 +61,7 @@ func (s Store) MakeNamespace(_ context.Context, name string) error {
 func (s Store) RemoveNamespace(_ context.Context, name string) error {
 	dir, err := s.namespace(name)
 	if err != nil || name == "" {
-		return errors.Join(err, errors.New("the root stays"))
+		return errors.Join(err, errors.New("the root namespace cannot be deleted"))
 	}
 	left, err := filepath.Glob(filepath.Join(quote(dir), "*", "*"))
 	if err == nil && len(left) > 0 {

@@ -58,7 +58,7 @@ func (w *session) begin(n datastore.Snapshot) error {
 		return err
 	}
 	if last != "" && last >= filepath.Base(w.dir) {
-		return fmt.Errorf("the group has a newer snapshot, %s", last)
+		return fmt.Errorf("the backup group already has a newer snapshot, %s", last)
 	}
 	if last != "" {
 		if err := w.base(n, filepath.Join(group, last)); err != nil {
@@ -161,7 +161,7 @@ func (w *session) PreviousIndex(_ context.Context, name string) (*index.Index, e
 // Blob stores a small file. The manifest comes last, whenever it is given.
 func (w *session) Blob(_ context.Context, name string, encoded []byte) error {
 	if !datastore.ValidFile(name, ".blob") {
-		return fmt.Errorf("%q is no name of a blob", name)
+		return fmt.Errorf("%q is not a valid blob name", name)
 	}
 	if len(encoded) > blob.MaxEncoded {
 		return fmt.Errorf("%d bytes are too many for a blob", len(encoded))

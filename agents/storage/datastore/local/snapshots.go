@@ -32,7 +32,7 @@ func (s Store) Snapshots(ctx context.Context, namespace, id string) (all []datas
 		return nil, err
 	}
 	if id != "" && !datastore.ValidID(id) {
-		return nil, fmt.Errorf("%q is no ID of a group", id)
+		return nil, fmt.Errorf("%q is not a valid backup group ID", id)
 	}
 	found, err := filepath.Glob(filepath.Join(quote(dir), "[^.]*", cmp.Or(id, "*"), "*T*Z"))
 	if err != nil {
@@ -94,7 +94,7 @@ func isProtected(dir string) bool {
 
 func readFile(dir, name string) ([]byte, error) {
 	if !datastore.ValidFile(name, ".blob") {
-		return nil, fmt.Errorf("%q is no file of a snapshot", name)
+		return nil, fmt.Errorf("%q is not a valid file name in a snapshot", name)
 	}
 	return os.ReadFile(filepath.Join(dir, name))
 }
@@ -193,7 +193,7 @@ func (s Store) Log(_ context.Context, n datastore.Snapshot, encoded []byte) erro
 		return err
 	}
 	if _, err := os.Lstat(filepath.Join(dir, logName)); err == nil {
-		return fmt.Errorf("snapshot %s has a log", n)
+		return fmt.Errorf("snapshot %s already has a log", n)
 	}
 	return write(filepath.Join(dir, logName), encoded)
 }

@@ -123,7 +123,7 @@ func (p *proof) chunks(ctx context.Context, i *index.Index) error {
 }
 
 // errKnown says that a chunk was found damaged before.
-var errKnown = errors.New("damaged, as was said before")
+var errKnown = errors.New("damaged, as reported above")
 
 func (p *proof) chunk(c index.Chunk) error {
 	p.mu.Lock()

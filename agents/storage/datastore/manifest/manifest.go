@@ -120,11 +120,11 @@ func Parse(text []byte, key *blob.Key) (*Manifest, error) {
 		return &m, nil
 	}
 	if f := m.Unprotected.Fingerprint; f != "" && f != key.Fingerprint() {
-		return nil, fmt.Errorf("manifest: the backup needs the key %.23s, and this is %.23s", f, key.Fingerprint())
+		return nil, fmt.Errorf("manifest: the backup needs the key %.23s, but the configured key is %.23s", f, key.Fingerprint())
 	}
 	signature, err := sign(text, key)
 	if err == nil && signature != *m.Signature {
-		err = errors.New("the signature is wrong: somebody changed it")
+		err = errors.New("the signature is wrong: the manifest was modified")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("manifest: %w", err)

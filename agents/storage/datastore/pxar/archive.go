@@ -107,7 +107,7 @@ func (a Archive) children(end int64) (all []child, index int64, err error) {
 		case err != nil:
 			return nil, 0, whole(err)
 		case c.at == 0 || c.at > uint64(index) || len(all) == maxChildren:
-			return nil, 0, damage("its index leads out of it")
+			return nil, 0, damage("its index points outside of the archive")
 		}
 		all = append(all, c)
 	}

@@ -151,7 +151,7 @@ func number(from io.ByteReader) (int64, error) {
 			return int64(n), nil
 		}
 	}
-	return 0, damage("a number without an end")
+	return 0, damage("unterminated number")
 }
 
 // List returns what a catalog of a size has in a directory, whose path begins with the name
@@ -187,7 +187,7 @@ func List(catalog io.ReaderAt, size int64, dir string) ([]Entry, error) {
 // readBlock reads a directory of a catalog.
 func readBlock(catalog io.ReaderAt, size int64, at uint64) (entries []Entry, err error) {
 	if at < uint64(len(catalogMagic)) || at >= uint64(size) {
-		return nil, damage("its catalog leads out of itself")
+		return nil, damage("its catalog points outside of itself")
 	}
 	from := bufio.NewReader(io.NewSectionReader(catalog, int64(at), size-int64(at)))
 	if _, err := number(from); err != nil { // bytes
@@ -215,7 +215,7 @@ func readEntry(from *bufio.Reader, block uint64) (e Entry, err error) {
 		return e, err
 	}
 	if size < 0 || size > longest {
-		return e, damage("a name of %d bytes", size)
+		return e, damage("invalid name length of %d bytes", size)
 	}
 	name := make([]byte, size)
 	if _, err := io.ReadFull(from, name); err != nil {
@@ -227,7 +227,7 @@ func readEntry(from *bufio.Reader, block uint64) (e Entry, err error) {
 		var distance int64
 		distance, err = number(from)
 		if err == nil && (distance <= 0 || uint64(distance) > block) {
-			err = damage("its catalog goes in circles")
+			err = damage("its catalog contains a loop")
 		}
 		e.block = block - uint64(distance)
 	case 'f':

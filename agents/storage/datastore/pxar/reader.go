@@ -62,7 +62,7 @@ func (r *Reader) head(kinds ...uint64) (kind uint64, size int64, err error) {
 	}
 	kind, full := binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])
 	if full < headSize || full > 1<<62 {
-		return 0, 0, damage("an item of %d bytes", full)
+		return 0, 0, damage("invalid item size of %d bytes", full)
 	}
 	for _, k := range kinds {
 		if k == kind {
@@ -78,7 +78,7 @@ const largest = 128 << 10 // bytes; the kernel has attributes of half of that
 
 func (r *Reader) take(size int64) ([]byte, error) {
 	if size > largest {
-		return nil, damage("a description of %d bytes", size)
+		return nil, damage("invalid metadata size of %d bytes", size)
 	}
 	b := make([]byte, size)
 	_, err := io.ReadFull(r.in, b)
@@ -93,7 +93,7 @@ func (r *Reader) text(size int64) (string, error) {
 	}
 	text, ok := bytes.CutSuffix(b, []byte{0})
 	if !ok || len(text) == 0 || len(text) > longest || bytes.IndexByte(text, 0) >= 0 {
-		return "", damage("%.20q is no name", b)
+		return "", damage("%.20q is not a valid file name", b)
 	}
 	return string(text), nil
 }
@@ -154,7 +154,7 @@ func (r *Reader) root() (*tar.Header, error) {
 			return nil, err
 		}
 		if kind == itemVersion && (len(b) != 8 || binary.LittleEndian.Uint64(b) != 2) {
-			return nil, fmt.Errorf("the archive is of version %x, which nobody knows here", b)
+			return nil, fmt.Errorf("the archive has the unsupported version %x", b)
 		}
 	}
 	h, err := r.object(".")
@@ -175,7 +175,7 @@ func (r *Reader) named() (*tar.Header, error) {
 		return nil, err
 	}
 	if name == "." || name == ".." || strings.Contains(name, "/") {
-		return nil, damage("%q is no name", name)
+		return nil, damage("%q is not a valid file name", name)
 	}
 	if len(r.dirs) > 0 {
 		name = path.Join(r.dirs[len(r.dirs)-1], name)
@@ -183,7 +183,7 @@ func (r *Reader) named() (*tar.Header, error) {
 		name = path.Join(r.below, name)
 	}
 	if len(name) > largest {
-		return nil, damage("a path of %d bytes", len(name))
+		return nil, damage("invalid path length of %d bytes", len(name))
 	}
 	return r.object(name)
 }
@@ -208,7 +208,7 @@ func (r *Reader) object(name string) (*tar.Header, error) {
 	case kind == itemOldEntry && len(b) == 32:
 		h.ModTime = time.Unix(0, int64(binary.LittleEndian.Uint64(b[24:])))
 	default:
-		return nil, damage("%s: its description is none", name)
+		return nil, damage("%s: invalid metadata", name)
 	}
 	mode := binary.LittleEndian.Uint64(b)
 	h.Mode = int64(mode & 0o7777)
@@ -247,7 +247,7 @@ func (r *Reader) open(h *tar.Header, kind uint64) error {
 	case unix.S_IFBLK:
 		h.Typeflag, item = tar.TypeBlock, itemDevice
 	default:
-		return damage("it is of an unknown kind")
+		return damage("the entry has an unknown type")
 	}
 	_, size, err := r.head(item)
 	if err != nil {
@@ -262,7 +262,7 @@ func (r *Reader) open(h *tar.Header, kind uint64) error {
 		return err
 	}
 	if len(b) != 16 {
-		return damage("it is no device")
+		return damage("the entry is not a device")
 	}
 	h.Devmajor, h.Devminor = int64(binary.LittleEndian.Uint32(b)), int64(binary.LittleEndian.Uint32(b[8:]))
 	return nil
@@ -283,7 +283,7 @@ func (r *Reader) file(h *tar.Header) error {
 		return err
 	}
 	if len(b) != 16 {
-		return damage("it has no content")
+		return damage("the entry has no content")
 	}
 	at, size := int64(binary.LittleEndian.Uint64(b)), int64(binary.LittleEndian.Uint64(b[8:]))
 	if r.payloads == nil {
@@ -295,7 +295,7 @@ func (r *Reader) file(h *tar.Header) error {
 		return whole(err)
 	}
 	if binary.LittleEndian.Uint64(head[:]) != itemPayload || binary.LittleEndian.Uint64(head[8:]) != uint64(size)+headSize {
-		return damage("its content is elsewhere")
+		return damage("the entry's content is not at the recorded position in the payload archive")
 	}
 	h.Size, r.content = size, io.NewSectionReader(r.payloads, at+headSize, size)
 	return nil
@@ -317,4 +317,4 @@ func (r *Reader) Read(p []byte) (int, error) {
 // missing is a payload that the reader was not given.
 type missing struct{}
 
-func (missing) Read([]byte) (int, error) { return 0, errors.New("the archive of payloads is missing") }
+func (missing) Read([]byte) (int, error) { return 0, errors.New("the payload archive is missing") }

@@ -164,12 +164,12 @@ func (w *writer) begin(r *http.Request, values url.Values) (any, error) {
 		ending = ".fidx"
 	}
 	if !datastore.ValidFile(i.name, ending) {
-		return nil, bad("%q is no name of such an index: NAME%s", i.name, ending)
+		return nil, bad("%q is not a valid name for this index: expected NAME%s", i.name, ending)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.last == maxIndexes {
-		return nil, bad("a backup has %d indexes at most", maxIndexes)
+		return nil, bad("a backup can have at most %d indexes", maxIndexes)
 	}
 	var err error
 	if i.Index, err = w.session.Index(r.Context(), i.name, i.size, reuse); err != nil {

@@ -104,7 +104,7 @@ func (p *place) changeable(name string) (datastore.Namespacer, error) {
 		return nil, forbidden("permission check failed (/storage/%s, %s)", p.name, all)
 	}
 	if name == "" {
-		return nil, bad("a namespace has to be named")
+		return nil, bad("a namespace must be specified")
 	}
 	return p.spaces()
 }

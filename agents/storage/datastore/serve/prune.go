@@ -32,7 +32,7 @@ func (p *place) prune() (any, error) {
 		}
 	}
 	if p.values.Get("backup-type") == "" || p.values.Get("backup-id") == "" {
-		return nil, bad("a group has to be named: backup-type and backup-id")
+		return nil, bad("a backup group must be specified with backup-type and backup-id")
 	}
 	found, err := p.list()
 	if err != nil {

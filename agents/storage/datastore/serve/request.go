@@ -81,7 +81,7 @@ func boolean(values url.Values, name string) (bool, error) {
 func number(values url.Values, name string) (int64, error) {
 	n, err := strconv.ParseInt(values.Get(name), 10, 64)
 	if err != nil || n < 0 {
-		return 0, bad("%s: %q is no amount", name, values.Get(name))
+		return 0, bad("%s: %q is not a valid amount", name, values.Get(name))
 	}
 	return n, nil
 }

@@ -42,5 +42,5 @@ func (p *plea) touch(store, owner string) error {
 	if p.may(store, all) || owns(p.caller, owner) && p.may(store, own) {
 		return nil
 	}
-	return forbidden("permission check failed: the backup is %s's, and others' need %s on /storage/%s", owner, all, store)
+	return forbidden("permission check failed: the backup is owned by %s, and access to other users' backups needs %s on /storage/%s", owner, all, store)
 }

@@ -175,7 +175,7 @@ func TestRulesOfABackup(t *testing.T) {
 	s.expect("GET previous_backup_time", nil, "400 ")
 	s.Close()
 
-	for query, want := range map[string]string{second: "newer", "backup-time=5": "newer", "backup-time=x": "no amount", "": "no amount",
+	for query, want := range map[string]string{second: "newer", "backup-time=5": "newer", "backup-time=x": "not a valid amount", "": "not a valid amount",
 		"backup-time=1767323046&ns=../x": "namespace"} {
 		if _, err := server.begin("backup", query); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v; want %s", query, err, want)

@@ -60,7 +60,7 @@ func (a *Agent) prepare(r *http.Request, protocol string) (handler http.Handler,
 		return nil, nil, err
 	}
 	if r.Header.Get("Upgrade") != protocol {
-		return nil, nil, bad("this is for connections that go on in %s", protocol)
+		return nil, nil, bad("this path requires a connection upgrade to %s", protocol)
 	}
 	at, err := a.enter(p, p.values.Get("store"))
 	if err != nil {
@@ -69,7 +69,7 @@ func (a *Agent) prepare(r *http.Request, protocol string) (handler http.Handler,
 	select {
 	case a.sessions <- struct{}{}:
 	default:
-		return nil, nil, &refusal{http.StatusServiceUnavailable, errors.New("too many backups are made or read here at the moment")}
+		return nil, nil, &refusal{http.StatusServiceUnavailable, errors.New("too many backup and restore sessions are running at the moment: try again later")}
 	}
 	begin := (*place).read
 	if protocol == backing {
@@ -226,7 +226,7 @@ func container(r *http.Request, values url.Values) ([]byte, error) {
 		return nil, err
 	}
 	if said > blob.MaxEncoded || r.ContentLength > said {
-		return nil, bad("%d bytes are too many", max(said, r.ContentLength))
+		return nil, bad("a size of %d bytes is too large", max(said, r.ContentLength))
 	}
 	encoded := make([]byte, said)
 	n, err := io.ReadFull(r.Body, encoded)
@@ -237,7 +237,7 @@ func container(r *http.Request, values url.Values) ([]byte, error) {
 		}
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, bad("%d of %d bytes came: %w", n, said, err)
+		return nil, bad("only %d of %d bytes were received: %w", n, said, err)
 	}
 	return encoded, nil
 }

@@ -90,7 +90,7 @@ func (m Machine) clearDisk(ctx context.Context, key string) error {
 		select {
 		case <-poll.C:
 		case <-late:
-			return fmt.Errorf("QEMU does not let go of %s", left)
+			return fmt.Errorf("QEMU has not released %s", left)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

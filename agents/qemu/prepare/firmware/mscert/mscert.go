@@ -62,7 +62,7 @@ func Places() []string {
 }
 
 // ErrNoKeys says that the firmware of a store checks no signatures.
-var ErrNoKeys = errors.New("the variables have no keys for Secure Boot")
+var ErrNoKeys = errors.New("the EFI disk has no Secure Boot keys")
 
 // An Enrolment is what came of it.
 type Enrolment struct {

@@ -23,7 +23,7 @@ func Certificates(lists []byte) (all [][]byte, err error) {
 		header := uint64(binary.LittleEndian.Uint32(lists[20:]))
 		each := uint64(binary.LittleEndian.Uint32(lists[24:]))
 		if size > uint64(len(lists)) || listHeader+header > size || each <= ownerSize {
-			return nil, errors.New("a list of signatures has sizes that do not fit")
+			return nil, errors.New("a signature list has inconsistent sizes")
 		}
 		signatures := lists[listHeader+header : size]
 		for ; string(lists[:16]) == certificateKind && uint64(len(signatures)) >= each; signatures = signatures[each:] {

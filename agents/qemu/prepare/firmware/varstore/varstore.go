@@ -41,7 +41,7 @@ const (
 // its image is filling.
 const MaxSize = 4 << 20
 
-var errLayout = errors.New("no variables of UEFI firmware, or in a layout that is not known")
+var errLayout = errors.New("the EFI disk has no UEFI variable store, or its layout is unknown")
 
 // A Write puts bytes at an offset of the image.
 type Write struct {
