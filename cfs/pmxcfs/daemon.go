@@ -171,7 +171,7 @@ func (d *daemon) startMount(ctx context.Context, writer uint32, level *slog.Leve
 		Proposer: moves, Batches: d.cluster.CheckBatches, GuardsOn: d.guardsOn(ctx, *moves, keeper),
 		Check: d.check, Protect: protector{d, d.tree}.protect, Labels: guest.Labels, Veil: mount.Veil{Hide: guest.Hide, Reveal: guest.Reveal}, Room: d.db.Room, Busy: d.busy,
 		History: past{d.db}, Status: d.status, ClusterLog: d.clusterLog, Audit: d.record, Bell: executable,
-		Log: d.log, Level: level, Now: time.Now, Keeper: keeper,
+		Log: d.log, Level: level, Now: time.Now, Keeper: keeper, Policy: d.checkPolicies,
 	})
 	if err != nil {
 		return err
