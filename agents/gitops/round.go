@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"etcpve/agents/gitops/gitcall"
 	"etcpve/agents/kit/reconcile"
@@ -205,6 +206,7 @@ func (r *round) removedSinceLostCommit(files treesync.Files) (treesync.Files, er
 }
 
 func (r *round) apply(ctx context.Context, c gitcall.Commit) error {
+	began := time.Now()
 	s, err := r.readCommit(ctx, c)
 	if err != nil {
 		return err
@@ -223,7 +225,7 @@ func (r *round) apply(ctx context.Context, c gitcall.Commit) error {
 	} else if err != nil {
 		return err
 	}
-	r.Log.Info("commit applied", "agent", "gitops", "commit", short(c.Hash), "author", authorOf(c), "files", len(changes))
+	r.Log.Info("commit applied", "agent", "gitops", "commit", short(c.Hash), "author", authorOf(c), "files", len(changes), "took", time.Since(began).Round(time.Millisecond))
 	var replaced []string
 	for _, change := range changes {
 		if change.Conflict {

@@ -165,6 +165,7 @@ var others = map[string]newAgent{
 	},
 	"datastores": newDatastores,
 	"firewall":   func(p place, log *slog.Logger) (agent, error) { return p.newFirewall(log), nil },
+	"gitops":     newGitOps,
 	"ha": func(p place, log *slog.Logger) (agent, error) {
 		return ha.New(ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Keeper: p.keeper(), Device: p.dog, Speed: p.speed, Log: log, Notify: p.notify().Tell}), nil
 	},

@@ -18,6 +18,7 @@ var roles = map[string]role{
 	"certificate": {true, "Renews the node's ACME certificate before it expires, for the domains in nodes/NODE/config.", "pvenode 1"},
 	"datastores":  {false, "Serves the datastores that have the option serve to backup clients, on port 8007 of all addresses.", "storage.cfg 5"},
 	"firewall":    {true, "Applies the rules in firewall/, sdn/firewall/ and nodes/NODE/host.fw to the packet filter of the node and its guests.", "pve-firewall 8"},
+	"gitops":      {false, "Applies the commits of the git repository that gitops.cfg names, on one of the nodes, and reports local changes.", "etcpve-gitops 7"},
 	"ha":          {true, "Runs the CRM and the LRM of high availability for the resources in ha/.", "ha-manager 1"},
 	"jobs":        {true, "Starts the backup, pull and realm sync jobs of jobs.cfg and vzdump.cron when they are due.", "jobs.cfg 5"},
 	"lxc":         {true, "Starts, stops and changes containers according to nodes/NODE/lxc/ and power/.", "pct.conf 5"},

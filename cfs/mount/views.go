@@ -28,6 +28,7 @@ func (m *Mount) newViews() *virtual.Root {
 	m.status.Documents = virtual.Documents{Node: m.cfg.Node, Tree: m.cfg.Tree, Store: m.cfg.Status, History: m.cfg.History, Cluster: m.cluster}
 	v.Hide(virtual.StatusName, &m.status)
 	v.Hide(virtual.EffectiveName, virtual.Effective{Node: m.cfg.Node, Tree: m.cfg.Tree})
+	v.Hide(virtual.DriftName, virtual.File{Mode: 0o440, Unsized: true, Render: m.status.Drift})
 	v.Hide(virtual.RejectedName, virtual.File{Mode: 0o444, Render: m.rejected.Render})
 	if m.cfg.Labels != nil {
 		v.Hide(virtual.LabelsName, &virtual.Guests{Tree: m.cfg.Tree, Labels: m.cfg.Labels})
