@@ -10,6 +10,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"crypto"
 	"errors"
 	"log/slog"
 	"maps"
@@ -91,6 +92,8 @@ type Cluster struct {
 	seen    *presence.Presence
 	relay   *relay
 	pieces  pieces
+	joins   joinQueue
+	joinKey func() (crypto.Signer, error) // the same for each attempt to join
 	large   chan transfer
 	edited  chan struct{}                                         // the definition in the tree may have changed
 	routes  atomic.Pointer[map[netip.AddrPort][]membership.Route] // of gossip, by address
@@ -114,8 +117,9 @@ func New(config Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		config: config, log: config.Logger, began: config.Now().UnixNano(),
-		seen:   presence.New(config.Now),
-		relay:  newRelay(),
+		seen:  presence.New(config.Now),
+		relay: newRelay(),
+		joins: newJoinQueue(), joinKey: sync.OnceValues(newJoinKey),
 		pieces: pieces{parts: map[string][]byte{}},
 		large:  make(chan transfer, 8),
 		edited: make(chan struct{}, 1),
@@ -298,6 +302,7 @@ func (c *Cluster) follow(ctx context.Context, s *seat, failed <-chan error) erro
 			c.mark(s.gossip)
 		case <-retry.C:
 			due = c.troubled() != ""
+			c.closeIdleStreams(s.peers)
 		case <-c.edited:
 			c.adopt()
 			c.noteFormats(s.gossip)
@@ -314,7 +319,7 @@ func (c *Cluster) mark(gossip *membership.Gossip) {
 		c.config.Store.DropNode(node)
 	}
 	for _, node := range came {
-		c.spread.Came(node)
+		c.spread.Came(node, c.statusSource(node))
 	}
 }
 

@@ -245,6 +245,7 @@ func three(t *testing.T) (a, b, c *machine) {
 	for _, m := range []*machine{b, c} {
 		m.eventually("quorate", m.order.Quorate)
 	}
+	c.eventually("having the authority", func() bool { _, ok := c.tree.Lookup(authorityKey); return ok })
 	return a, b, c
 }
 

@@ -50,16 +50,29 @@ func (e enrolment) Enroll(ctx context.Context, r join.Request) (id uint32, defin
 	} else if old, known := e.Definition().Node(r.Node); known {
 		n.Votes = old.Votes // as addnode was told
 	}
-	return e.enter(ctx, n, r.Force)
+	if n.Key == "" { // it is not on its way
+		return e.enter(ctx, n, r.Force)
+	}
+	err = e.inTurn(ctx, n.Name, func() (err error) {
+		id, definition, err = e.enter(ctx, n, r.Force)
+		return err
+	})
+	return id, definition, err
 }
+
+// errUnchanged ends an edit of the definition without a save.
+var errUnchanged = errors.New("the definition needs no change")
 
 // enter adds a node to the definition. With force it may take the place of one of
 // the same name that does not answer: a node that lost its disk, or one that
-// addnode has prepared.
+// addnode has prepared. A node that asks again with the same key has missed the answer.
 func (c *Cluster) enter(ctx context.Context, n corosync.Node, force bool) (id uint32, definition []byte, err error) {
 	definition, err = c.edit(ctx, func(root *corosync.Section, d corosync.Definition) error {
 		old, known := d.Node(n.Name)
 		switch {
+		case known && n.Key != "" && n.Key == old.Key && maps.Equal(n.Addresses, old.Addresses):
+			n.ID = old.ID
+			return errUnchanged
 		case known && force && slices.Contains(c.Alive(), n.Name):
 			return fmt.Errorf("node %s is a member and answers: 'pvecm status' there says why it has no part", n.Name)
 		case known && force && n.ID != 0 && n.ID != old.ID:
@@ -166,7 +179,9 @@ func (c *Cluster) edit(ctx context.Context, change func(*corosync.Section, coros
 		if err != nil {
 			return nil, err
 		}
-		if err := change(root, d); err != nil {
+		if err := change(root, d); errors.Is(err, errUnchanged) {
+			return e.Data, nil
+		} else if err != nil {
 			return nil, err
 		}
 		text := []byte(corosync.Format(root))

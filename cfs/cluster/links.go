@@ -42,12 +42,12 @@ func (c *Cluster) chart(d corosync.Definition) {
 	c.routes.Store(&routes)
 }
 
-// others returns where the other members gossip.
-func (c *Cluster) others() (addresses []string) {
-	d := c.Definition()
+// others returns where the other members gossip, by name.
+func (c *Cluster) others() map[string]string {
+	d, addresses := c.Definition(), map[string]string{}
 	for _, n := range d.Nodes {
 		if list := d.Addresses(n); n.Name != c.config.Node && len(list) > 0 {
-			addresses = append(addresses, net.JoinHostPort(list[0], strconv.Itoa(int(c.gossipPort()))))
+			addresses[n.Name] = net.JoinHostPort(list[0], strconv.Itoa(int(c.gossipPort())))
 		}
 	}
 	return addresses

@@ -44,12 +44,19 @@ func (c *Cluster) reconcile(ctx context.Context, peers *peer.Peers) {
 // mostVoters is how many nodes may vote.
 func mostVoters(d corosync.Definition) int { return cmp.Or(d.MaxVoters, voters.DefaultMax) }
 
-// adjust takes the next step, if there is one.
+// adjust takes the next step, if there is one. All new nodes become learners in one go, since
+// that changes no majority.
 func (c *Cluster) adjust(ctx context.Context, peers *peer.Peers, s consensus.Status) {
-	step, ok := voters.Plan(c.candidates(ctx, peers, s), mostVoters(c.Definition()))
-	if !ok {
-		return
+	step, ok := c.nextStep(ctx, peers, s)
+	for ok && c.takeStep(ctx, s, step) && step.Act == voters.AddLearner {
+		s = c.order.Status()
+		step, ok = c.nextStep(ctx, peers, s)
+		ok = ok && step.Act == voters.AddLearner
 	}
+}
+
+// takeStep changes the group and reports whether it has.
+func (c *Cluster) takeStep(ctx context.Context, s consensus.Status, step voters.Step) bool {
 	role := map[voters.Act]consensus.Role{
 		voters.AddLearner: consensus.Learner, voters.Promote: consensus.Voter,
 		voters.Demote: consensus.Learner, voters.Remove: consensus.Gone,
@@ -57,13 +64,30 @@ func (c *Cluster) adjust(ctx context.Context, peers *peer.Peers, s consensus.Sta
 	c.log.Info("group changes", "step", step.String())
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
-	if err := c.order.SetMember(ctx, s, uint64(step.ID), role); err != nil {
+	err := c.order.SetMember(ctx, s, uint64(step.ID), role)
+	if err != nil {
 		c.log.Warn("group not changed", "step", step.String(), "err", err)
+	}
+	return err == nil
+}
+
+// nextStep plans a step. Only a learner that would be promoted is asked whether it has caught up.
+func (c *Cluster) nextStep(ctx context.Context, peers *peer.Peers, s consensus.Status) (voters.Step, bool) {
+	nodes := c.candidates(s)
+	for {
+		step, ok := voters.Plan(nodes, mostVoters(c.Definition()))
+		if !ok || step.Act != voters.Promote {
+			return step, ok
+		}
+		if _, name := c.route(uint64(step.ID)); c.caughtUp(ctx, peers, name, s.Commit) {
+			return step, true
+		}
+		nodes[slices.IndexFunc(nodes, func(n voters.Node) bool { return n.ID == step.ID })].CaughtUp = false
 	}
 }
 
-// candidates describes every node of the definition and of the group.
-func (c *Cluster) candidates(ctx context.Context, peers *peer.Peers, s consensus.Status) []voters.Node {
+// candidates describes every node of the definition and of the group, as if all had caught up.
+func (c *Cluster) candidates(s consensus.Status) []voters.Node {
 	nodes := map[uint32]*voters.Node{}
 	at := func(id uint64) *voters.Node {
 		if nodes[uint32(id)] == nil {
@@ -81,11 +105,7 @@ func (c *Cluster) candidates(ctx context.Context, peers *peer.Peers, s consensus
 		n := at(uint64(d.ID))
 		n.Defined, n.Votes = true, d.Votes
 		n.Alive, n.For = c.seen.Since(d.Name)
-		if uint64(d.ID) == s.ID {
-			n.Alive, n.CaughtUp = true, true
-		} else if n.Learner && n.Alive {
-			n.CaughtUp = c.caughtUp(ctx, peers, d.Name, s.Commit)
-		}
+		n.Alive, n.CaughtUp = n.Alive || uint64(d.ID) == s.ID, true
 	}
 	list := make([]voters.Node, 0, len(nodes))
 	for _, n := range nodes {

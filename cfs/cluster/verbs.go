@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,11 +44,14 @@ func (c *Cluster) Verbs() map[string]control.Verb {
 		"recruit": verb(func(ctx context.Context, r Recruit) (any, error) { return nil, c.Recruit(ctx, r) }),
 		"status":  verb(func(context.Context, any) (any, error) { return c.Report(), nil }),
 		"join": verb(func(ctx context.Context, e Entry) (any, error) {
-			if err := c.Join(ctx, e); err != nil {
+			switch err := c.Join(ctx, e); {
+			case errors.Is(err, peer.ErrNoAnswer):
+				return JoinResult{Unanswered: err.Error()}, nil
+			case err != nil:
 				return nil, err
 			}
 			restart.Empty()
-			return nil, nil
+			return JoinResult{}, nil
 		}),
 		"rejoin": verb(func(ctx context.Context, _ any) (any, error) {
 			dir, err := c.Rejoin(ctx)
@@ -111,6 +115,17 @@ type Entry struct {
 	Force       bool             `json:"force"` // even with guests, or as a node that is in the definition already
 }
 
+// A JoinResult is the outcome of an attempt to join that was not refused.
+type JoinResult struct {
+	// Unanswered says why the attempt has to be repeated. It is empty if the node has joined.
+	Unanswered string `json:"unanswered,omitempty"`
+}
+
+func newJoinKey() (crypto.Signer, error) {
+	key, _, err := join.NewKey()
+	return key, err
+}
+
 // Join enters a cluster: this node becomes known to it and keeps what it was
 // given, but still has its own tree.
 func (c *Cluster) Join(ctx context.Context, e Entry) error {
@@ -129,7 +144,11 @@ func (c *Cluster) Join(ctx context.Context, e Entry) error {
 		Node: c.config.Node, Addresses: e.Addresses, Port: c.config.Port, NodeID: e.NodeID, Votes: e.Votes,
 		Token: e.Information.Token, Password: e.Password, Force: e.Force, Witness: c.config.Witness,
 	}
-	w, key, err := join.Ask(ctx, request, func(ctx context.Context, body []byte) ([]byte, error) {
+	private, err := c.joinKey()
+	if err != nil {
+		return err
+	}
+	w, key, err := join.Ask(ctx, request, private, func(ctx context.Context, body []byte) ([]byte, error) {
 		return peer.Contact(ctx, address, e.Information.Fingerprint, body)
 	}, c.config.Now())
 	if err != nil {

@@ -182,11 +182,10 @@ func (d *Doorman) welcome(ctx context.Context, r Request, public crypto.PublicKe
 // A Contact sends a request to a member and returns its answer.
 type Contact func(ctx context.Context, body []byte) ([]byte, error)
 
-// Ask makes first contact for a new node: it makes the node's key, sends the
-// request and checks what comes back. It returns the key in PEM form.
-func Ask(ctx context.Context, r Request, contact Contact, now time.Time) (w Welcome, key []byte, err error) {
-	private, key, err := NewKey()
-	if err != nil {
+// Ask makes first contact for a new node: it sends the request with the node's public
+// key and checks what comes back. It returns the private key in PEM form.
+func Ask(ctx context.Context, r Request, private crypto.Signer, contact Contact, now time.Time) (w Welcome, key []byte, err error) {
+	if key, err = keyPEM(private); err != nil {
 		return w, nil, err
 	}
 	if r.PublicKey, err = x509.MarshalPKIXPublicKey(private.Public()); err != nil {

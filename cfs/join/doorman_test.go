@@ -2,6 +2,7 @@ package join
 
 import (
 	"context"
+	"crypto"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
@@ -72,7 +73,7 @@ func TestANodeIsWelcomed(t *testing.T) {
 	byToken := request()
 	byToken.Password, byToken.Token = "", token
 	for _, r := range []Request{request(), byToken} {
-		w, key, err := Ask(t.Context(), r, d.contact, now)
+		w, key, err := Ask(t.Context(), r, testKey(t), d.contact, now)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +104,7 @@ func TestNobodyIsEnrolledWithoutProof(t *testing.T) {
 		d, v := newDoorman(t)
 		r := request()
 		change(&r)
-		if _, _, err := Ask(t.Context(), r, d.contact, now); err == nil || len(v.enrolled) != 0 {
+		if _, _, err := Ask(t.Context(), r, testKey(t), d.contact, now); err == nil || len(v.enrolled) != 0 {
 			t.Errorf("%s: %v, enrolled %v", name, err, v.enrolled)
 		}
 	}
@@ -143,7 +144,7 @@ func TestAWelcomeIsNotTakenOnTrust(t *testing.T) {
 			spoil(&w)
 			return json.Marshal(w)
 		}
-		if _, _, err := Ask(t.Context(), request(), lie, now); err == nil {
+		if _, _, err := Ask(t.Context(), request(), testKey(t), lie, now); err == nil {
 			t.Errorf("%s: taken", name)
 		}
 	}
@@ -152,7 +153,7 @@ func TestAWelcomeIsNotTakenOnTrust(t *testing.T) {
 func TestWithoutQuorumTheNewNodeIsTold(t *testing.T) {
 	d, v := newDoorman(t)
 	v.full = true
-	if _, _, err := Ask(t.Context(), request(), d.contact, now); err == nil || !strings.Contains(err.Error(), "no quorum") {
+	if _, _, err := Ask(t.Context(), request(), testKey(t), d.contact, now); err == nil || !strings.Contains(err.Error(), "no quorum") {
 		t.Errorf("error = %v", err)
 	}
 }
@@ -174,4 +175,13 @@ func FuzzAdmit(f *testing.F) {
 			t.Error("admitted without proof")
 		}
 	})
+}
+
+func testKey(t *testing.T) crypto.Signer {
+	t.Helper()
+	key, _, err := NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return key
 }

@@ -66,7 +66,7 @@ func TestOwnAuthoritiesAreLeftAlone(t *testing.T) {
 // TestAMemberGetsANewCertificateByWhatItHas lets a node come back after three years.
 func TestAMemberGetsANewCertificateByWhatItHas(t *testing.T) {
 	d, v := newDoorman(t)
-	w, keyText, err := Ask(t.Context(), request(), d.contact, now)
+	w, keyText, err := Ask(t.Context(), request(), testKey(t), d.contact, now)
 	if err != nil {
 		t.Fatal(err)
 	}

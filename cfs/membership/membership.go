@@ -14,6 +14,7 @@ import (
 	"log"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -155,26 +156,48 @@ func (g *Gossip) Join(addresses ...string) error {
 	return nil
 }
 
-// KeepJoined joins the given addresses again, every interval, while this node
-// sees fewer members than there are addresses: after a partition or a cold
-// start nobody else would. It returns when ctx ends, after which this node calls nobody
-// any more.
-func (g *Gossip) KeepJoined(ctx context.Context, interval time.Duration, addresses func() []string) {
+// A call exchanges the state of all nodes, so their number must not grow with the cluster.
+const (
+	callers  = 4 // about how many members call a missing node in each interval
+	maxCalls = 8 // of one member in each interval; one answer tells of all that the other knows
+)
+
+// KeepJoined calls the missing ones of the nodes whose addresses are given by name, every
+// interval: after a partition or a cold start nobody else would. It returns when ctx ends,
+// after which this node calls nobody any more.
+func (g *Gossip) KeepJoined(ctx context.Context, interval time.Duration, addresses func() map[string]string) {
 	if g.wire != nil {
 		defer context.AfterFunc(ctx, g.wire.hangUp)()
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		if want := addresses(); len(g.Members()) <= len(want) {
-			if err := g.Join(want...); err != nil {
-				g.config.Log.Debug("no node answered", "err", err)
-			}
-		}
+		g.callMissing(addresses())
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		}
+	}
+}
+
+// callMissing calls nodes side by side, so that a dead one delays no other.
+func (g *Gossip) callMissing(addresses map[string]string) {
+	members := g.Members()
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	count := 0
+	for node, address := range addresses { // in random order
+		if _, isThere := slices.BinarySearch(members, node); isThere || rand.IntN(len(members)) >= callers {
+			continue
+		}
+		calls.Go(func() {
+			if err := g.Join(address); err != nil {
+				g.config.Log.Debug("node did not answer", "node", node, "err", err)
+			}
+		})
+		if count++; count == maxCalls {
+			return
 		}
 	}
 }

@@ -119,7 +119,7 @@ func TestKeepJoinedRepairsAColdStart(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		g2.KeepJoined(ctx, 10*time.Millisecond, func() []string { return []string{g1.address()} })
+		g2.KeepJoined(ctx, 10*time.Millisecond, func() map[string]string { return map[string]string{"n1": g1.address()} })
 	}()
 	eventually(t, "both are known", func() bool { return g1.names() == "n1 n2" })
 	cancel()

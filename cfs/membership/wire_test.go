@@ -87,7 +87,7 @@ func TestTheEndWaitsForNobody(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		g.KeepJoined(ctx, time.Hour, func() []string { return []string{silent.Addr().String()} })
+		g.KeepJoined(ctx, time.Hour, func() map[string]string { return map[string]string{"n8": silent.Addr().String()} })
 	}()
 	conn, err := silent.Accept()
 	if err != nil {

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -9,8 +10,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -23,6 +27,10 @@ const (
 	maxContact     = 64 << 10 // bytes a stranger may send
 	contactTimeout = 30 * time.Second
 )
+
+// ErrNoAnswer says that a member took the connection and ended it without an answer, as it does
+// when more strangers wait than it can serve. The request may have been carried out.
+var ErrNoAnswer = errors.New("no answer")
 
 // A Doorman answers the one request that a node without a certificate may make.
 // It alone decides whether the stranger has proved anything. An error reaches
@@ -47,31 +55,38 @@ func ContactAnybody(ctx context.Context, address string, body []byte) ([]byte, e
 func contact(ctx context.Context, address string, verify func([][]byte, [][]*x509.Certificate) error, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, contactTimeout)
 	defer cancel()
-	dialer := tls.Dialer{NetDialer: &net.Dialer{}, Config: &tls.Config{
+	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("contact %s: %w", address, err)
+	}
+	conn := tls.Client(raw, &tls.Config{
 		MinVersion:            tls.VersionTLS13,
 		NextProtos:            []string{contactProtocol},
 		InsecureSkipVerify:    true, // replaced by the fingerprint: there is no authority to trust yet
 		VerifyPeerCertificate: verify,
-	}}
-	conn, err := dialer.DialContext(ctx, "tcp", address)
-	if err != nil {
-		return nil, fmt.Errorf("contact %s: %w", address, err)
-	}
+	})
 	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	defer stop()
+	var f frame
 	w := bufio.NewWriter(conn)
-	if err := errors.Join((frame{role: request, body: body}).write(w), w.Flush()); err != nil {
-		return nil, fmt.Errorf("contact %s: %w", address, err)
+	if err = cmp.Or((frame{role: request, body: body}).write(w), w.Flush()); err == nil {
+		f, err = readFrame(bufio.NewReader(conn))
 	}
-	f, err := readFrame(bufio.NewReader(conn))
 	switch {
+	case isHangUp(err):
+		return nil, fmt.Errorf("contact %s: %w: %w", address, ErrNoAnswer, err)
 	case err != nil:
 		return nil, fmt.Errorf("contact %s: %w", address, err)
 	case f.role == failure:
 		return nil, fmt.Errorf("contact %s: refused: %s", address, f.body)
 	}
 	return f.body, nil
+}
+
+func isHangUp(err error) bool {
+	hangUps := []error{io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE}
+	return slices.ContainsFunc(hangUps, func(kind error) bool { return errors.Is(err, kind) })
 }
 
 // Fingerprint returns the fingerprint of the certificate that the member at
@@ -139,6 +154,9 @@ func (p *Peers) greet(ctx context.Context, conn *tls.Conn) error {
 	}
 	answer := frame{role: response}
 	answer.body, err = p.doorman.Admit(ctx, conn.RemoteAddr().String(), f.body)
+	if ctx.Err() != nil {
+		return ctx.Err() // no refusal: the stranger may ask again
+	}
 	if err != nil {
 		p.log.Info("stranger refused", "address", conn.RemoteAddr().String(), "err", err)
 		answer = frame{role: failure, body: []byte(err.Error())}

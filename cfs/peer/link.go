@@ -19,6 +19,7 @@ type link struct {
 	messages chan frame
 	requests chan pending
 	way      way
+	used     time.Time // last by Send or Call; guarded by the lock of peers
 
 	mu      sync.Mutex // guards waiting, last
 	waiting map[uint64]chan frame
@@ -33,7 +34,7 @@ type pending struct {
 
 func newLink(p *Peers, to string, cancel context.CancelFunc) *link {
 	return &link{
-		peers: p, to: to, cancel: cancel,
+		peers: p, to: to, cancel: cancel, used: time.Now(),
 		messages: make(chan frame, queueLength),
 		requests: make(chan pending),
 		waiting:  map[uint64]chan frame{},

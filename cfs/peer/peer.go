@@ -243,6 +243,7 @@ func (p *Peers) link(to string) *link {
 		return nil
 	}
 	if l := p.links[to]; l != nil {
+		l.used = time.Now()
 		return l
 	}
 	ctx, cancel := context.WithCancel(p.ctx)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -29,6 +30,7 @@ const (
 	answerWithin  = 60 * time.Second
 	quorateWithin = 60 * time.Second
 	votesWithin   = 10 * time.Second
+	joinWithin    = 20 * time.Minute
 )
 
 // daemon is the running pmxcfs, asked through its local socket.
@@ -188,10 +190,31 @@ func add(ctx context.Context, c *cli.Call) (err error) {
 	if err := d.ask("status", nil, &before); err != nil {
 		return err
 	}
-	if err := d.ask("join", e, nil); err != nil {
+	if err := d.joinInTurn(ctx, e, c.Out); err != nil {
 		return err
 	}
 	return d.settle(or(c, "mount", defaultMount), before, c.Out)
+}
+
+// joinInTurn repeats the request to join while the member is too busy to answer.
+func (d *daemon) joinInTurn(ctx context.Context, e cluster.Entry, out io.Writer) error {
+	for attempt, began := 1, time.Now(); ; attempt++ {
+		var result cluster.JoinResult
+		if err := d.ask("join", e, &result); err != nil || result.Unanswered == "" {
+			return err
+		}
+		if time.Since(began) > joinWithin {
+			return fmt.Errorf("not joined within %s: %s", joinWithin, result.Unanswered)
+		}
+		if attempt == 1 {
+			fmt.Fprintf(out, "waiting for %s, which may be busy with other nodes that join (%s)\n", e.Information.Address, result.Unanswered)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(rand.N(time.Duration(min(attempt, 10)) * time.Second)): // so that those who wait do not return together
+		}
+	}
 }
 
 // addnode enters a node that has not asked.

@@ -234,8 +234,8 @@ func (s *Spreader) take(values []status.Value) (news []status.Value) {
 	return s.store.Merge(slices.DeleteFunc(values, func(v status.Value) bool { return v.Node == s.node || !s.alive(v.Node) }))
 }
 
-// Came says that a node answers from now on, which is then asked what it has to say.
-func (s *Spreader) Came(node string) { s.want(lack{peer: node, node: node}) }
+// Came says that a node answers from now on. Its values are fetched from source, which may be itself.
+func (s *Spreader) Came(node, source string) { s.want(lack{peer: source, node: node}) }
 
 // maxAnswer keeps an answer within what one message may carry.
 const maxAnswer = 4<<20 - 64<<10

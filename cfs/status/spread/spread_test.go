@@ -206,7 +206,7 @@ func TestTheDeadSayNothing(t *testing.T) {
 		t.Errorf("the dead say %q", v.Data)
 	}
 	a.dead["b"] = false
-	a.part.Came("b")
+	a.part.Came("b", "b")
 	a.catchUp(t)
 	if v, _ := a.store.Latest(status.KV, "k"); string(v.Data) != "new" {
 		t.Errorf("the node that is back says %q", v.Data)

@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"etcpve/cfs/peer"
+)
+
+// Streams between all nodes would grow with the square of their number. So only voters stay
+// connected with each other, ready for an election; other streams are opened when they are needed.
+
+// streamsIdle is how long unused streams stay open. No call waits that long.
+const streamsIdle = 15 * time.Second
+
+// voterNames returns the names of the nodes that vote.
+func (c *Cluster) voterNames() (names []string) {
+	voters := c.order.Status().Voters
+	for _, n := range c.Definition().Nodes {
+		if slices.Contains(voters, uint64(n.ID)) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+func (c *Cluster) closeIdleStreams(peers *peer.Peers) {
+	voters := c.voterNames()
+	votes := slices.Contains(voters, c.config.Node)
+	peers.CloseIdle(streamsIdle, func(node string) bool { return votes && slices.Contains(voters, node) })
+}
+
+// statusSource returns the node to ask for the status values of one that has come online. Voters
+// ask that node itself, and announce what they get; the others ask a voter.
+func (c *Cluster) statusSource(node string) string {
+	voters := c.voterNames()
+	if len(voters) == 0 { // this node has just joined: the nodes that were there first are likely to vote
+		for _, n := range c.Definition().Nodes {
+			if int(n.ID) <= mostVoters(c.Definition()) {
+				voters = append(voters, n.Name)
+			}
+		}
+	}
+	if slices.Contains(voters, c.config.Node) || slices.Contains(voters, node) {
+		return node
+	}
+	voters = slices.DeleteFunc(voters, func(voter string) bool { return !c.seen.IsAlive(voter) })
+	if len(voters) == 0 {
+		return node
+	}
+	return voters[rand.IntN(len(voters))]
+}
