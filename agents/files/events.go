@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"etcpve/agents/files/actions"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/upid"
 )
@@ -168,7 +169,7 @@ func (r *reader) sees(e event) bool {
 // mayKnowOf refuses a reader who may not read a file. The rights on a guest's files do not
 // depend on their content, so the reader also learns that they were removed.
 func (r *reader) mayKnowOf(name string) error {
-	if _, ok := vmidOf(name); ok {
+	if _, ok := actions.GuestOf(name); ok {
 		return r.mayRead(r.call, name, "")
 	}
 	return r.domain.sees(r.call, name)

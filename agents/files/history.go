@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/aymanbagabas/go-udiff"
 
+	"etcpve/agents/files/actions"
 	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
@@ -151,7 +153,7 @@ func (d domain) version(c *method.Call, name string) (v history.Version, text st
 	return all[i], text, err
 }
 
-// undo saves a file as it was in a version.
+// undo saves a file as it was in a version. A guest keeps its present lock and snapshots.
 func (d domain) undo(_ context.Context, c *method.Call) (any, error) {
 	name, err := d.named(c)
 	if err != nil {
@@ -161,7 +163,14 @@ func (d domain) undo(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.replace(c, name, warnOfBroken, func(string) string { return text })
+	var unwritable error
+	answer, err := d.replace(c, name, warnOfBroken, func(now string) string {
+		if text, unwritable = actions.KeepState(name, text, now); unwritable != nil {
+			return now
+		}
+		return text
+	})
+	return answer, cmp.Or(err, unwritable)
 }
 
 // moment shows which version each file had at a time. What nodes note all the time by

@@ -3,21 +3,10 @@ package files
 import (
 	"slices"
 
+	"etcpve/agents/files/actions"
 	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/layout"
 )
-
-// vmidOf returns the guest that a configuration, power or firewall file is about.
-func vmidOf(name string) (uint32, bool) {
-	if g, ok := layout.GuestOf(name); ok {
-		return g.VMID, true
-	}
-	if vmid, ok := layout.FirewallOf(name); ok {
-		return vmid, true
-	}
-	return layout.PowerOf(name)
-}
 
 // A horizon hides earlier guests with the same VMID from a caller other than root. It serves
 // one request.
@@ -33,7 +22,7 @@ func (d domain) horizonOf(c *method.Call) horizon {
 
 // lifetime returns that of the guest a file is about; it is zero if nothing is hidden.
 func (h horizon) lifetime(name string) (l history.Lifetime, err error) {
-	vmid, ok := vmidOf(name)
+	vmid, ok := actions.GuestOf(name)
 	if !ok || h.call.Root() || h.call.Shell() {
 		return l, nil
 	}

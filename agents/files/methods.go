@@ -51,7 +51,7 @@ func Table(o Options) []method.Method {
 	unchanged := schema.Keys{"digest": schema.Text().Long(64).Says("Refuse if the file has another digest by now.")}
 	text := schema.Keys{"text": schema.Text().Must().Says("All that the file is to say.")}
 	version := schema.Integer().Min(0).Says("The number of a version.")
-	return method.Table(nil, []method.Method{
+	return method.Table(nil, append([]method.Method{
 		{At: "GET" + at, Text: "List what there is to ask about files.", Below: "subdir"},
 		{At: "GET" + at + "/file", Text: "Show a file.", Do: d.show, Keys: file(nil)},
 		{At: "POST" + at + "/file", Text: "Save a file.", Do: d.save, Keys: file(read.With(text))},
@@ -73,7 +73,7 @@ func Table(o Options) []method.Method {
 		{At: "GET" + at + "/plan/failure", Text: "Show what would happen to the quorum, guests and jobs if nodes failed.", Do: d.planFailure, Needs: method.On("/", "Sys.Audit"), Keys: failureKeys},
 		{At: "GET" + at + "/events", Text: "Stream what is committed, as server-sent events.", Upgrade: d.events,
 			Keys: schema.Keys{"after": schema.Integer().Min(0).Says("Begin behind the event of this number.")}},
-	}...)
+	}, d.changeMethods()...)...)
 }
 
 // named is the file that a call is about. Links lead to the place of this node, as they do

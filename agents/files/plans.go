@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"etcpve/agents/files/actions"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/plan"
 	"etcpve/agents/plan/cluster"
@@ -90,7 +91,7 @@ func (d domain) mayPlan(c *method.Call, name, before string, there bool, after [
 // visiblePart leaves out the entries about guests that the caller may not see, and about secrets.
 func (d domain) visiblePart(c *method.Call, r plan.Result) plan.Result {
 	return r.Only(func(path string) bool {
-		_, isGuest := layout.GuestOf(path)
+		_, isGuest := actions.GuestOf(path)
 		return !isGuest && !secret(path) || d.mayRead(c, path, "") == nil
 	})
 }

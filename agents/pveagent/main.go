@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/tools/about"
+	"etcpve/agents/tools/etcpve"
 	"etcpve/agents/tools/firewall"
 	"etcpve/agents/tools/hamanager"
 	"etcpve/agents/tools/hasimulator"
@@ -50,6 +51,9 @@ func main() {
 
 // tools are the command line tools, each made for the place it works at.
 var tools = map[string]func(place) *cli.Tool{
+	"etcpve": func(p place) *cli.Tool {
+		return etcpve.New(p.Tree, p.aboutFiles(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)))
+	},
 	"pve-firewall": func(p place) *cli.Tool {
 		return firewall.New(firewall.Node{Tree: p.Tree, Node: p.Node, RunDir: p.firewallRun()})
 	},

@@ -1,0 +1,137 @@
+package actions
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aymanbagabas/go-udiff"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/section"
+)
+
+// revertText takes the change from before to after out of what a file says now.
+func revertText(path, before, after, now string) (string, error) {
+	if now == after {
+		return before, nil
+	}
+	byLines, err := revertLines(before, after, now)
+	d, isSectioned := format.Sectioned(path)
+	if !isSectioned {
+		return byLines, err
+	}
+	// Lines keep the comments, but a line that was added later may end up in another section.
+	byKeys, keyErr := revertSections(section.ParseDocument(before, d.Bare), section.ParseDocument(after, d.Bare), section.ParseDocument(now, d.Bare))
+	if keyErr != nil {
+		return "", keyErr
+	}
+	if err == nil && slices.Equal(meaningOf(section.ParseDocument(byLines, d.Bare)), meaningOf(byKeys)) {
+		return byLines, nil
+	}
+	if byKeys.String() == now {
+		return now, err // the change was about comments alone
+	}
+	return byKeys.String(), nil
+}
+
+// revertLines fails if the lines of the change were edited since.
+func revertLines(before, after, now string) (string, error) {
+	later, undoing := udiff.Lines(after, now), udiff.Lines(after, before)
+	all := slices.Clone(later)
+	for _, u := range undoing {
+		if slices.Contains(later, u) { // somebody has reverted that by hand
+			continue
+		}
+		for _, l := range later {
+			if l.Start < u.End && u.Start < l.End || changesHeading(after, u, l) {
+				line := 1 + strings.Count(after[:max(u.Start, l.Start)], "\n")
+				return "", fmt.Errorf("line %d of that version was changed again since", line)
+			}
+		}
+		all = append(all, u)
+	}
+	// At one place, an insertion comes before a replacement, and later lines before restored ones.
+	slices.SortStableFunc(all, func(a, b udiff.Edit) int { return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.End, b.End)) })
+	return udiff.Apply(after, all)
+}
+
+// changesHeading reports whether an undoing edit removes the [HEADING] that later lines were added under.
+func changesHeading(after string, undoing, later udiff.Edit) bool {
+	hasHeading := func(text string) bool { return strings.Contains("\n"+text, "\n[") }
+	added := strings.TrimSpace(later.New)
+	return later.Start >= undoing.End && added != "" && added[0] != '[' &&
+		hasHeading(after[undoing.Start:undoing.End]) && !hasHeading(after[undoing.End:later.Start])
+}
+
+// revertSections edits now, key by key.
+func revertSections(before, after, now *section.Document) (*section.Document, error) {
+	var ids []string
+	for _, s := range slices.Concat(before.Sections, after.Sections) {
+		if !slices.Contains(ids, s.ID) {
+			ids = append(ids, s.ID)
+		}
+	}
+	for _, id := range ids {
+		old, wasThere := before.Section(id)
+		changed, _ := after.Section(id)
+		current, isThere := now.Section(id)
+		var err error
+		switch {
+		case isSameSection(old, changed), isSameSection(old, current):
+		case old.Type == changed.Type && old.Type == current.Type:
+			err = revertKeys(now, old, changed, current)
+		case !isSameSection(changed, current):
+			err = fmt.Errorf("section '%s' was changed again since", id)
+		default:
+			if isThere {
+				err = now.Remove(id)
+			}
+			if wasThere {
+				err = errors.Join(err, now.Add(old.Type, id), revertKeys(now, old, section.Section{}, section.Section{}))
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return now, nil
+}
+
+func revertKeys(now *section.Document, old, changed, current section.Section) error {
+	for _, e := range slices.Concat(old.Entries, changed.Entries) {
+		was, became, is := old.All(e.Key), changed.All(e.Key), current.All(e.Key)
+		if slices.Equal(was, became) || slices.Equal(was, is) {
+			continue
+		}
+		if !slices.Equal(became, is) {
+			return fmt.Errorf("'%s' of section '%s' was changed again since", e.Key, old.ID)
+		}
+		if err := now.Set(old.ID, e.Key, was...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isSameSection(a, b section.Section) bool { return slices.Equal(linesOf(a), linesOf(b)) }
+
+// linesOf returns what a section says, whatever the order of its keys.
+func linesOf(s section.Section) []string {
+	entries := slices.SortedStableFunc(slices.Values(s.Entries), func(a, b section.Entry) int { return cmp.Compare(a.Key, b.Key) })
+	lines := []string{s.Type + ": " + s.ID}
+	for _, e := range entries {
+		lines = append(lines, e.Key+" "+e.Value)
+	}
+	return lines
+}
+
+func meaningOf(d *section.Document) (sections []string) {
+	for _, s := range d.Sections {
+		sections = append(sections, strings.Join(linesOf(s), "\n"))
+	}
+	slices.Sort(sections)
+	return sections
+}

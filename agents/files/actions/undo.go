@@ -1,0 +1,289 @@
+package actions
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"etcpve/agents/treesync"
+	"etcpve/cfs/format/corosync"
+	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/secret"
+	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// An UndoError says why an action cannot be undone.
+type UndoError struct {
+	Path, Reason string
+	// Conflict says that the reason is a later change.
+	Conflict bool
+}
+
+func (e *UndoError) Error() string { return strings.TrimPrefix(e.Path+": "+e.Reason, ": ") }
+
+// insteadOfUndo names the way back from tasks that have changed disks or moved a guest, which
+// an older file would only misdescribe.
+var insteadOfUndo = map[string]string{
+	"snapshot":    "delete the snapshot instead",
+	"delsnapshot": "the data of the snapshot is gone",
+	"rollback":    "the disks were overwritten; roll back to another snapshot or restore a backup",
+	"restore":     "the disks were written from a backup; destroy the guest or restore another backup",
+	"move":        "move the disk back instead",
+	"move_volume": "move the volume back instead",
+	"resize":      "a disk cannot shrink",
+	"template":    "clone the template instead",
+	"migrate":     "migrate the guest back instead",
+	"tunnel":      "migrate the guest back instead",
+	"renumber":    "renumber the guest again instead",
+	"suspend":     "resume the guest instead",
+	"resume":      "suspend the guest instead",
+	"enrollkeys":  "the keys are on the EFI disk",
+}
+
+// UndoneFiles returns the files of an action that its undo is about. The file system itself
+// removes and restores the passwords of users that come and go.
+func (a *Action) UndoneFiles() []File {
+	hasUsers := slices.ContainsFunc(a.Files, func(f File) bool { return f.Path == user.File })
+	return slices.DeleteFunc(slices.Clone(a.Files), func(f File) bool { return hasUsers && slices.Contains(secretsOf[user.File], f.Path) })
+}
+
+// Undo returns the changes that take an action out of the present tree, sorted by path. Later
+// changes of other lines stay, and so do the locks, snapshots and unused disks of guests.
+func (l *Log) Undo(a *Action) ([]treesync.Change, error) {
+	if advice, ok := insteadOfUndo[verbOf(a.Task)]; ok {
+		return nil, &UndoError{Reason: fmt.Sprintf("the task %s cannot be undone: %s", a.Task, advice)}
+	}
+	u := undoing{tree: view.New(l.tree), before: treesync.Files{}, after: treesync.Files{}, removed: map[uint32]bool{}}
+	// Guests come first: the undo of a power file depends on whether its guest stays.
+	files := a.UndoneFiles()
+	for _, ofGuests := range []bool{true, false} {
+		for _, f := range files {
+			before, after, err := l.Contents(f)
+			switch _, isGuest := layout.GuestOf(f.Path); {
+			case err != nil, isGuest != ofGuests:
+			case isGuest:
+				err = u.addGuest(f, before, after)
+			default:
+				err = u.addFile(f, before, after)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	if err := u.revertGuests(l.tree); err != nil {
+		return nil, err
+	}
+	slices.SortFunc(u.changes, func(a, b treesync.Change) int { return cmp.Compare(a.Path, b.Path) })
+	return u.changes, nil
+}
+
+// An undoing collects the changes that undo one action.
+type undoing struct {
+	tree          *view.View
+	changes       []treesync.Change
+	before, after treesync.Files  // of the guests that the action has created or changed
+	removed       map[uint32]bool // the guests that the undo removes
+}
+
+func (u *undoing) current(name string) ([]byte, error) {
+	content, err := u.tree.Read(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return append([]byte{}, content...), err
+}
+
+func isSame(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
+
+// addFile undoes the change of a file that is no guest's configuration.
+func (u *undoing) addFile(f File, before, after []byte) error {
+	if ending := path.Ext(f.Path); f.Path == corosync.File || ending == ".pem" || ending == ".key" {
+		return &UndoError{Path: f.Path, Reason: "the membership, keys and certificates of the cluster cannot be undone; use pvecm or pvenode"}
+	}
+	if _, wasGuest := layout.GuestOf(f.From); wasGuest {
+		return &UndoError{Path: f.Path, Reason: "rename the file back to " + f.From + " instead"}
+	}
+	if f.From != "" {
+		return errors.Join(u.revert(f.From, before, nil), u.revert(f.Path, nil, after))
+	}
+	if vmid, isPower := layout.PowerOf(f.Path); isPower && u.removed[vmid] {
+		return nil // the file system removes it with the guest
+	} else if isPower && before == nil {
+		before = []byte("stopped\n")
+	}
+	return u.revert(f.Path, before, after)
+}
+
+func (u *undoing) revert(name string, before, after []byte) error {
+	now, err := u.current(name)
+	if err != nil || isSame(now, before) {
+		return err
+	}
+	wanted := before
+	switch {
+	case isSame(now, after):
+	case now == nil:
+		return &UndoError{name, "the file was removed since", true}
+	case after == nil:
+		return &UndoError{name, "the file was created again since", true}
+	default:
+		text, err := revertText(name, string(before), string(after), string(now))
+		if err != nil {
+			return &UndoError{name, err.Error(), true}
+		}
+		wanted = []byte(text)
+	}
+	if !isSame(now, wanted) {
+		u.changes = append(u.changes, treesync.Change{Path: name, Old: now, New: wanted})
+	}
+	return nil
+}
+
+func parse(g layout.Guest, content []byte) *config.Config {
+	c, _ := config.Parse(g.Kind, g.VMID, string(content)) // the commit checks the syntax
+	return c
+}
+
+// addGuest checks that the change of a guest can be undone, and notes it.
+func (u *undoing) addGuest(f File, before, after []byte) error {
+	g, _ := layout.GuestOf(f.Path)
+	if was, _ := layout.GuestOf(f.OldPath()); was.VMID != g.VMID || was.Kind != g.Kind {
+		return &UndoError{Path: f.Path, Reason: "rename the file back to " + f.From + " instead"}
+	}
+	at, exists, err := u.tree.Locate(g.VMID)
+	switch {
+	case err != nil:
+		return err
+	case after == nil && exists:
+		return &UndoError{at.Path(), "a guest with this VMID exists again", true}
+	case after == nil:
+		return u.restoreGuest(g, before)
+	case !exists && before == nil:
+		u.removed[g.VMID] = true
+		return nil
+	case !exists || at.Kind != g.Kind:
+		return &UndoError{f.Path, "the guest was removed since", true}
+	}
+	content, err := u.current(at.Path())
+	if err != nil {
+		return err
+	}
+	now := parse(g, content)
+	switch {
+	case now.Main.Has("lock"):
+		return &UndoError{at.Path(), fmt.Sprintf("the guest is locked (%s)", now.Main.Get("lock")), true}
+	case before == nil && len(now.Snapshots) > 0:
+		return &UndoError{at.Path(), "the guest has snapshots, which would go with it; delete them first, or destroy the guest", true}
+	case before == nil:
+		u.removed[g.VMID] = true
+		u.before[f.Path], u.after[f.Path] = after, after
+	default:
+		u.before[f.OldPath()], u.after[f.Path] = before, after
+	}
+	return nil
+}
+
+// restoreGuest saves the file of a removed guest again, on which the file system takes it out of the trash.
+func (u *undoing) restoreGuest(g layout.Guest, content []byte) error {
+	entries, err := trash.Bin{View: u.tree}.Entries(g.VMID)
+	if err != nil {
+		return err
+	}
+	for _, volume := range trash.OwnVolumes(parse(g, content)) {
+		if !slices.ContainsFunc(entries, func(e trash.Entry) bool { return slices.Contains(e.Volumes, volume) }) {
+			return &UndoError{Path: g.Path(), Reason: fmt.Sprintf("the volume %s is not in the trash; restore the guest from a backup", volume)}
+		}
+	}
+	u.changes = append(u.changes, treesync.Change{Path: g.Path(), New: content})
+	return nil
+}
+
+// revertGuests compares key by key, so that the values which agents have filled in are no conflict.
+func (u *undoing) revertGuests(tree fs.FS) error {
+	if len(u.after) == 0 {
+		return nil
+	}
+	base := maps.Clone(u.after)
+	maps.DeleteFunc(base, func(name string, _ []byte) bool { vmid, _ := GuestOf(name); return u.removed[vmid] })
+	changes, err := treesync.Changes(tree, u.before, treesync.Options{Base: base})
+	if err != nil {
+		return err
+	}
+	edited := map[uint32]treesync.Change{}
+	for _, c := range changes {
+		vmid, _ := GuestOf(c.Path)
+		if edited[vmid] = c; c.Conflict || u.removed[vmid] {
+			return &UndoError{c.Path, "the same settings were changed again since", true}
+		}
+	}
+	for name, after := range u.after {
+		g, _ := layout.GuestOf(name)
+		c, isEdited := edited[g.VMID]
+		if !isEdited {
+			at, _, err := u.tree.Locate(g.VMID)
+			if c.Path = at.Path(); err == nil {
+				c.Old, err = u.current(c.Path)
+			}
+			if c.New = c.Old; err != nil {
+				return err
+			}
+		}
+		if u.removed[g.VMID] {
+			c.New = nil
+		} else if c.New, err = withoutAddedSecrets(g, u.before[name], after, c.New); err != nil {
+			return err
+		}
+		if c.From != "" || !isSame(c.Old, c.New) {
+			u.changes = append(u.changes, c)
+		}
+	}
+	return nil
+}
+
+// withoutAddedSecrets removes a password that the action has added: treesync keeps all passwords.
+func withoutAddedSecrets(g layout.Guest, before, after, content []byte) ([]byte, error) {
+	old, changed, c := withPending(parse(g, before)), withPending(parse(g, after)), parse(g, content)
+	added := slices.DeleteFunc(changed.Keys(), func(key string) bool {
+		return before == nil || !secret.IsKey(key) || old.Has(key) || c.Main.Get(key) != changed.Get(key)
+	})
+	if len(added) == 0 {
+		return content, nil
+	}
+	c.Main.Delete(added...)
+	text, err := config.Update(string(content), c)
+	return []byte(text), err
+}
+
+// KeepState returns an older version of a file with the lock, snapshots and saved memory that its guest has now.
+func KeepState(name, version, now string) (string, error) {
+	g, isGuest := layout.GuestOf(name)
+	if !isGuest {
+		return version, nil
+	}
+	if now == "" {
+		return string(withoutLock(name, []byte(version))), nil
+	}
+	old, current := parse(g, []byte(version)), parse(g, []byte(now))
+	wanted := old.Clone()
+	wanted.Snapshots = current.Snapshots
+	for _, key := range append([]string{"lock"}, tasks.KeptKeys...) {
+		if wanted.Main.Delete(key); current.Main.Has(key) {
+			wanted.Main.Set(key, current.Main.Get(key))
+		}
+	}
+	if wanted.Text() == old.Text() {
+		return version, nil
+	}
+	return config.Update(version, wanted)
+}

@@ -1,0 +1,251 @@
+package files
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/aymanbagabas/go-udiff"
+
+	"etcpve/agents/files/actions"
+	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/journal"
+	"etcpve/cfs/layout"
+)
+
+// A logReader shows the history to one caller, for one request.
+type logReader struct {
+	domain
+	*actions.Log
+	call    *method.Call
+	horizon horizon
+	wanted  func(name string) bool // by the parameter "path"
+}
+
+func (d domain) newLogReader(c *method.Call) (r logReader, err error) {
+	r = logReader{domain: d, call: c, horizon: d.horizonOf(c)}
+	if r.wanted, err = d.pathFilter(c); err == nil {
+		r.Log, err = actions.Open(os.DirFS(d.Tree))
+	}
+	return r, err
+}
+
+// pathFilter selects a file, a directory, or by a VMID the files of a guest. A guest's
+// configuration is found on all nodes.
+func (d domain) pathFilter(c *method.Call) (func(name string) bool, error) {
+	given := strings.TrimSuffix(c.Values["path"], "/")
+	if given == "" || given == "." || given == "/etc/pve" {
+		return func(string) bool { return true }, nil
+	}
+	if vmid, ok := layout.ParseVMID(given); ok {
+		return func(name string) bool { of, _ := actions.GuestOf(name); return of == vmid }, nil
+	}
+	path, err := d.named(d.with(c, map[string]string{"path": given + "/x"})) // which follows a link at its end too
+	path = strings.TrimSuffix(path, "/x")
+	g, isGuest := layout.GuestOf(path)
+	return func(name string) bool {
+		other, _ := layout.GuestOf(name)
+		return name == path || strings.HasPrefix(name, path+"/") || isGuest && other.VMID == g.VMID
+	}, err
+}
+
+// indexOf returns the log index of the moment in a parameter.
+func (r logReader) indexOf(key string, unset uint64) (uint64, error) {
+	if r.call.Values[key] == "" {
+		return unset, nil
+	}
+	index, err := r.IndexOf(r.call.Values[key])
+	if _, ok := errors.AsType[*actions.OutOfReachError](err); ok || err == nil {
+		return index, outOfReach(err)
+	}
+	return 0, method.Unfit(map[string]string{key: err.Error()})
+}
+
+func outOfReach(err error) error {
+	if _, ok := errors.AsType[*actions.OutOfReachError](err); ok {
+		return &method.Refusal{Status: http.StatusGone, Text: err.Error()}
+	}
+	return err
+}
+
+// mayKnow reports whether the caller can have a right to see a path. For some files the content decides.
+func (r logReader) mayKnow(name string) bool {
+	o, _ := objectOf(name)
+	return r.wanted(name) && (o.kinds != nil || r.mayRead(r.call, name, "") == nil)
+}
+
+// isOfThisGuest reports whether a commit is not about an earlier guest, which is hidden from the caller.
+func (r logReader) isOfThisGuest(name string, index uint64) bool {
+	l, err := r.horizon.lifetime(name)
+	return err == nil && index >= l.Created.Index && !r.horizon.hidesAll(l)
+}
+
+// visible returns the texts of a changed file, and whether the caller may read both.
+func (r logReader) visible(f actions.File) (before, after []byte, ok bool, err error) {
+	if before, after, err = r.Contents(f); err != nil {
+		return nil, nil, false, err
+	}
+	return before, after, r.isOfThisGuest(f.Path, f.Index()) && r.isOfThisGuest(f.OldPath(), f.Index()) &&
+		(before == nil || r.mayRead(r.call, f.OldPath(), string(before)) == nil) &&
+		(after == nil || r.mayRead(r.call, f.Path, string(after)) == nil), nil
+}
+
+// describeFiles returns the wanted files that the caller may read, and whether none was left out.
+func (r logReader) describeFiles(files []actions.File, withDiff bool) (records []method.Record, all bool, err error) {
+	records, all = []method.Record{}, true
+	for _, f := range files {
+		if !r.mayKnow(f.Path) && !r.mayKnow(f.OldPath()) {
+			all = all && (r.call.Root() || r.call.Shell())
+			continue
+		}
+		before, after, ok, err := r.visible(f)
+		if err != nil {
+			return nil, false, err
+		}
+		if all = all && ok; ok && (f.Kind() != journal.Modified || string(before) != string(after)) {
+			records = append(records, describeFile(f.From, f.Path, before, after, withDiff))
+		}
+	}
+	return records, all, nil
+}
+
+// describeFile describes the change of one file; nil stands for no file. Secrets never have a
+// diff, not even for root: these answers end up in the logs of pipelines.
+func describeFile(from, name string, before, after []byte, withDiff bool) method.Record {
+	r := method.Record{"path": name, "change": journal.Modified}
+	oldName, newName := "a/"+cmp.Or(from, name), "b/"+name
+	switch {
+	case before == nil:
+		r["change"], oldName = journal.Created, os.DevNull
+	case after == nil:
+		r["change"], newName = journal.Removed, os.DevNull
+	case from != "":
+		r["change"], r["from"] = "moved", from
+	}
+	switch {
+	case secret(name) || secret(from):
+		r["secret"] = 1
+	case !utf8.Valid(before) || !utf8.Valid(after):
+		r["binary"] = 1
+	default:
+		old, now := guest.Hide(cmp.Or(from, name), string(before)), guest.Hide(name, string(after))
+		if r["added"], r["removed"], _ = compare(old, now); withDiff {
+			r["diff"] = udiff.Unified(oldName, newName, old, now)
+		}
+	}
+	return r
+}
+
+// describeAction returns nil for an action of which the caller sees nothing.
+func (r logReader) describeAction(a *actions.Action, withDiff bool) (method.Record, error) {
+	files, all, err := r.describeFiles(a.Files, withDiff)
+	if len(files) == 0 {
+		return nil, err
+	}
+	record := method.Record{"id": int64(a.ID), "time": a.Time, "user": a.User, "node": a.Node, "commits": a.Commits, "files": files}
+	if record.Put("task", a.Task); all { // a message may be about any of the files
+		record.Put("message", a.Message)
+	}
+	return record, nil
+}
+
+// log lists the actions that the caller may see, newest first.
+func (d domain) log(ctx context.Context, c *method.Call) (any, error) {
+	r, err := d.newLogReader(c)
+	if err != nil {
+		return nil, err
+	}
+	limit, err := strconv.Atoi(c.Values["limit"])
+	if err != nil { // not given
+		limit = defaultLogLength
+	}
+	return r.list(ctx, limit, c.Truth("patch"))
+}
+
+const defaultLogLength = 20
+
+func (r logReader) list(ctx context.Context, limit int, withDiff bool) ([]method.Record, error) {
+	since, e1 := r.indexOf("since", 0)
+	until, e2 := r.indexOf("until", r.Span.Last)
+	if err := cmp.Or(e1, e2); err != nil {
+		return nil, err
+	}
+	records, user := []method.Record{}, actions.UserName(r.call.Values["user"])
+	for a, err := range r.Newest(ctx, since, r.mayKnow) {
+		if err != nil {
+			return nil, err
+		}
+		if a.ID > until || user != "" && a.User != user && !strings.HasPrefix(a.User, user+"!") {
+			continue
+		}
+		record, err := r.describeAction(a, withDiff)
+		if err != nil {
+			return nil, err
+		}
+		if record != nil {
+			records = append(records, record)
+		}
+		if len(records) == limit {
+			break
+		}
+	}
+	return records, nil
+}
+
+// action returns the action that the parameter "id" names. One that the caller may not see does not exist.
+func (r logReader) action() (*actions.Action, method.Record, error) {
+	id, err := strconv.ParseUint(strings.TrimPrefix(r.call.Values["id"], "+"), 10, 63)
+	if err != nil {
+		return nil, nil, method.Unfit(map[string]string{"id": "expected the number of a change"})
+	}
+	a, err := r.Find(id)
+	var record method.Record
+	if a != nil {
+		record, err = r.describeAction(a, true)
+	}
+	if err == nil && record == nil {
+		err = &method.Refusal{Status: http.StatusNotFound, Text: fmt.Sprintf("there is no change %d", id)}
+	}
+	return a, record, outOfReach(err)
+}
+
+// diff shows one action, by default the latest, or all that has changed between two moments.
+func (d domain) diff(ctx context.Context, c *method.Call) (any, error) {
+	r, err := d.newLogReader(c)
+	switch {
+	case err != nil:
+		return nil, err
+	case c.Has("id") && (c.Has("from") || c.Has("to")):
+		return nil, method.Unfit(map[string]string{"id": "cannot be combined with 'from' and 'to'"})
+	case c.Has("to") && !c.Has("from"):
+		return nil, method.Unfit(map[string]string{"to": "needs 'from'"})
+	case c.Has("id"):
+		_, record, err := r.action()
+		return record, err
+	case !c.Has("from"):
+		latest, err := r.list(ctx, 1, true)
+		return append(latest, method.Record{"files": []method.Record{}})[0], err
+	}
+	from, e1 := r.indexOf("from", 0)
+	to, e2 := r.indexOf("to", r.Span.Last)
+	if err := cmp.Or(e1, e2); err != nil {
+		return nil, err
+	}
+	if from > to {
+		return nil, method.Unfit(map[string]string{"from": "is later than 'to'"})
+	}
+	files, err := r.Between(ctx, from, to, func(e journal.Edit) bool { return r.isOfThisGuest(e.Path, e.Index) })
+	if err != nil {
+		return nil, err
+	}
+	records, _, err := r.describeFiles(files, true)
+	return method.Record{"from": int64(from), "to": int64(to), "files": slices.Clip(records)}, err
+}
