@@ -72,7 +72,7 @@ func parsePrivateKey(text []byte) (*rsa.PrivateKey, error) {
 	}
 	private, ok := key.(*rsa.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("%s: no RSA key", privateKey)
+		return nil, fmt.Errorf("%s: not an RSA key", privateKey)
 	}
 	return private, nil
 }

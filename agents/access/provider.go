@@ -69,7 +69,7 @@ func (a *Authenticator) EndVisit(state, redirect string) (v Visit, realm string,
 	begun, _, _ := strings.Cut(token, ".")
 	made, err := strconv.ParseInt(begun, 16, 64)
 	if err != nil || !hmac.Equal([]byte(want), []byte(proof)) {
-		return v, "", errors.New("the state is none that was given out")
+		return v, "", errors.New("the OpenID state parameter was not issued by this cluster")
 	}
 	if age := a.now().Sub(time.Unix(made, 0)); age >= visitLife || age <= -clockSkew {
 		return v, "", errors.New("the OpenID login has timed out: log in again")

@@ -45,34 +45,34 @@ func Table(o Options) []method.Method {
 	d := domain{o}
 	const at = " /etcpve"
 	file := func(keys schema.Keys) schema.Keys {
-		return keys.With(schema.Keys{"path": schema.Text().Long(4096).Must().Says("The file, as below /etc/pve.")})
+		return keys.With(schema.Keys{"path": schema.Text().Long(4096).Must().Says("Path of the file, relative to /etc/pve.")})
 	}
-	read := schema.Keys{"digest": schema.Text().Long(64).Must().Says("The digest of what was read: another text is not saved over. It is empty for a file that was not there.")}
-	unchanged := schema.Keys{"digest": schema.Text().Long(64).Says("Refuse if the file has another digest by now.")}
-	text := schema.Keys{"text": schema.Text().Must().Says("All that the file is to say.")}
-	version := schema.Integer().Min(0).Says("The number of a version.")
+	read := schema.Keys{"digest": schema.Text().Long(64).Must().Says("Digest of the file when you read it. The save is refused if the file has changed since. Use an empty digest for a file that did not exist.")}
+	unchanged := schema.Keys{"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")}
+	text := schema.Keys{"text": schema.Text().Must().Says("The complete new content of the file.")}
+	version := schema.Integer().Min(0).Says("Return the file's content at this version number.")
 	return method.Table(nil, append([]method.Method{
-		{At: "GET" + at, Text: "List what there is to ask about files.", Below: "subdir"},
-		{At: "GET" + at + "/file", Text: "Show a file.", Do: d.show, Keys: file(nil)},
-		{At: "POST" + at + "/file", Text: "Save a file.", Do: d.save, Keys: file(read.With(text))},
-		{At: "GET" + at + "/history", Text: "Show who has changed a file, when and how, or what it said then.", Do: d.history, Columns: "version time user node size added removed",
-			Keys: file(schema.Keys{"version": version, "limit": schema.Integer().Min(1).Max(1000).Else(50).Says("How many of the last versions.")})},
-		{At: "POST" + at + "/undo", Text: "Have a file say what it said in an earlier version.", Do: d.undo, Keys: file(unchanged.With(schema.Keys{"version": schema.Integer().Min(0).Must().Says("The number of that version.")}))},
-		{At: "GET" + at + "/tree", Text: "Show which version each file had at a moment, and what is different since.", Do: d.moment, Columns: "path version time user changed",
+		{At: "GET" + at, Text: "List the API paths for the files in /etc/pve.", Below: "subdir"},
+		{At: "GET" + at + "/file", Text: "Read a file in /etc/pve.", Do: d.show, Keys: file(nil)},
+		{At: "POST" + at + "/file", Text: "Save a file in /etc/pve.", Do: d.save, Keys: file(read.With(text))},
+		{At: "GET" + at + "/history", Text: "Show the change history of a file (who changed it, when and how), or its content at an earlier version.", Do: d.history, Columns: "version time user node size added removed",
+			Keys: file(schema.Keys{"version": version, "limit": schema.Integer().Min(1).Max(1000).Else(50).Says("Maximum number of recent versions to list.")})},
+		{At: "POST" + at + "/undo", Text: "Restore a file to an earlier version.", Do: d.undo, Keys: file(unchanged.With(schema.Keys{"version": schema.Integer().Min(0).Must().Says("Number of the version to restore.")}))},
+		{At: "GET" + at + "/tree", Text: "Show the version of each file at a point in time, and which files have changed since.", Do: d.moment, Columns: "path version time user changed",
 			Keys: schema.Keys{
-				"time": schema.Integer().Min(0).Must().Says("The moment, in seconds since 1970."),
-				"path": schema.Text().Long(4096).Says("Only what is in this directory."),
+				"time": schema.Integer().Min(0).Must().Says("The point in time, in seconds since the Unix epoch."),
+				"path": schema.Text().Long(4096).Says("Show only the files in this directory."),
 			}},
-		{At: "GET" + at + "/status", Text: "Show what the agents say of a file: what is done, what waits, and what went wrong.", Do: d.status, Keys: file(nil)},
-		{At: "GET" + at + "/rejected", Text: "Show which saves a node has refused lately, and why.", Do: d.rejected, Columns: "time user file line key reason",
-			Keys: schema.Keys{"node": schema.Named("pve-node").Says("The node, by default the one that is asked.")}},
-		{At: "GET" + at + "/quorum", Text: "Tell any user whether this node has the quorum that saves need.", Do: d.quorum},
-		{At: "POST" + at + "/plan", Text: "Show what the agents of all nodes would do if a file had another text.", Do: d.plan, Columns: "node agent key steps unknown",
-			Keys: file(text.With(schema.Keys{"node": schema.Named("pve-node").Says("Ask only the agents of this node.")}))},
+		{At: "GET" + at + "/status", Text: "Show the status that the agents report for a file: applied changes, pending changes and errors.", Do: d.status, Keys: file(nil)},
+		{At: "GET" + at + "/rejected", Text: "List the saves that a node recently rejected, with the reasons.", Do: d.rejected, Columns: "time user file line key reason",
+			Keys: schema.Keys{"node": schema.Named("pve-node").Says("The node to query; by default, the node that receives the request.")}},
+		{At: "GET" + at + "/quorum", Text: "Show whether this node has quorum, which is required to save files. Every user may call this method.", Do: d.quorum},
+		{At: "POST" + at + "/plan", Text: "Preview a change (dry run): show what the agents on all nodes would do if the file were saved with the given content.", Do: d.plan, Columns: "node agent key steps unknown",
+			Keys: file(text.With(schema.Keys{"node": schema.Named("pve-node").Says("Query only the agents on this node.")}))},
 		{At: "POST" + at + "/plan/files", Text: "Show what the agents of all nodes would do if several files were saved or removed together.", Do: d.planFiles, Keys: planKeys},
 		{At: "GET" + at + "/plan/failure", Text: "Show what would happen to the quorum, guests and jobs if nodes failed.", Do: d.planFailure, Needs: method.On("/", "Sys.Audit"), Keys: failureKeys},
-		{At: "GET" + at + "/events", Text: "Stream what is committed, as server-sent events.", Upgrade: d.events,
-			Keys: schema.Keys{"after": schema.Integer().Min(0).Says("Begin behind the event of this number.")}},
+		{At: "GET" + at + "/events", Text: "Stream committed changes as server-sent events.", Upgrade: d.events,
+			Keys: schema.Keys{"after": schema.Integer().Min(0).Says("Start the stream after the event with this number.")}},
 	}, d.changeMethods()...)...)
 }
 

@@ -114,7 +114,7 @@ func deviceOf(s *guest.Section, key string, root hold.Owner, maps []guest.IDMap)
 		rule.Block = true
 	case unix.S_IFCHR:
 	default:
-		return d, rule, fmt.Errorf("%s is no device", d.Path)
+		return d, rule, fmt.Errorf("%s is not a device", d.Path)
 	}
 	rule.DenyWrite, _ = schema.Bool(o["deny-write"])
 	return d, rule, nil

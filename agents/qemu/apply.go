@@ -50,7 +50,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	ctx, end := a.Volumes.Use(ctx, func() []string { return a.volumes(vmid) })
 	defer func() {
 		if err := end(); err != nil {
-			a.Log.Warn("a volume stays active", "vmid", vmid, "err", err)
+			a.Log.Warn("cannot deactivate a volume", "vmid", vmid, "err", err)
 		}
 	}()
 	steps := map[power.Verb]func(context.Context, uint32, Action) error{

@@ -26,7 +26,7 @@ import (
 func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	d := action.Desired
 	if d.Config.Bool("template", false) {
-		return &cmdline.KeyError{Key: "template", Err: errors.New("a template is not started")}
+		return &cmdline.KeyError{Key: "template", Err: errors.New("a template cannot be started")}
 	}
 	if err := a.foreign(vmid); err != nil {
 		return err

@@ -61,12 +61,12 @@ func (c *Cluster) takeStep(ctx context.Context, s consensus.Status, step voters.
 		voters.AddLearner: consensus.Learner, voters.Promote: consensus.Voter,
 		voters.Demote: consensus.Learner, voters.Remove: consensus.Gone,
 	}[step.Act]
-	c.log.Info("group changes", "step", step.String())
+	c.log.Info("changing the raft membership", "step", step.String())
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
 	err := c.order.SetMember(ctx, s, uint64(step.ID), role)
 	if err != nil {
-		c.log.Warn("group not changed", "step", step.String(), "err", err)
+		c.log.Warn("cannot change the raft membership", "step", step.String(), "err", err)
 	}
 	return err == nil
 }
@@ -172,7 +172,7 @@ func (c *Cluster) renew(ctx context.Context, node string) error {
 	case !defined:
 		return fmt.Errorf("node %s is not in the cluster", node)
 	case slices.Contains(s.Voters, id), slices.Contains(s.Learners, id):
-		c.log.Warn("node has lost its log and begins anew", "node", node)
+		c.log.Warn("node has lost its log and starts again from an empty one", "node", node)
 		return c.order.SetMember(ctx, s, id, consensus.Gone)
 	}
 	return nil

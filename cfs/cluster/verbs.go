@@ -155,7 +155,7 @@ func (c *Cluster) Join(ctx context.Context, e Entry) error {
 		return err
 	}
 	if _, err := define(w.Definition); err != nil {
-		return errors.Join(errors.New("the cluster's definition is not usable"), err)
+		return errors.Join(errors.New("the cluster's configuration (corosync.conf) is not usable"), err)
 	}
 	return c.config.Home.Settle(w, key)
 }
@@ -170,17 +170,17 @@ func (c *Cluster) mayJoin(e Entry) error {
 	d := c.Definition()
 	same := len(d.Nodes) > 0 && d.Cluster == e.Information.Cluster
 	if ended := c.expired(); ended != "" && same {
-		return fmt.Errorf("the certificate with which this node proves itself to the others %s: 'pvecm updatecerts' renews it", ended)
+		return fmt.Errorf("the certificate that this node uses to authenticate to the other nodes %s: run 'pvecm updatecerts' to renew it", ended)
 	}
 	only := len(d.Nodes) == 1 // nobody else relies on it
 	if len(d.Nodes) > 0 && c.order.Status().Quorate && !((same || only) && e.Force) {
-		return fmt.Errorf("this node is in cluster %s already%s", d.Cluster, map[bool]string{true: ": --force lets it leave that, of which it is the only node"}[only])
+		return fmt.Errorf("this node is in cluster %s already%s", d.Cluster, map[bool]string{true: ": it is the only node of that cluster, so --force lets it leave"}[only])
 	}
 	if same || c.config.Witness {
 		return nil
 	}
 	if _, guests := c.config.Tree.Guests(); len(guests) > 0 && !e.Force {
-		return fmt.Errorf("this node has guests (%d, the first is %d): their VMIDs may be taken in the cluster", len(guests), guests[0].VMID)
+		return fmt.Errorf("this node has guests (%d, the first is %d): their VMIDs may already be in use in the cluster", len(guests), guests[0].VMID)
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func ownAddress(ctx context.Context, to string) (netip.Addr, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "udp", to)
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("no way to %s: %w", to, err)
+		return netip.Addr{}, fmt.Errorf("no network route to %s: %w", to, err)
 	}
 	defer conn.Close()
 	own, err := netip.ParseAddrPort(conn.LocalAddr().String())

@@ -117,7 +117,7 @@ func verifyFingerprint(want string) func([][]byte, [][]*x509.Certificate) error 
 		}
 		sum := sha256.Sum256(chain[0])
 		if !strings.EqualFold(strings.ReplaceAll(want, ":", ""), hex.EncodeToString(sum[:])) {
-			return errors.New("certificate has another fingerprint")
+			return errors.New("the certificate does not match the expected fingerprint")
 		}
 		return nil
 	}
@@ -158,7 +158,7 @@ func (p *Peers) greet(ctx context.Context, conn *tls.Conn) error {
 		return ctx.Err() // no refusal: the stranger may ask again
 	}
 	if err != nil {
-		p.log.Info("stranger refused", "address", conn.RemoteAddr().String(), "err", err)
+		p.log.Info("refused a connection from an unknown peer", "address", conn.RemoteAddr().String(), "err", err)
 		answer = frame{role: failure, body: []byte(err.Error())}
 		select {
 		case <-time.After(refuseAfter):

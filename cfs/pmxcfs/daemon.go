@@ -236,7 +236,7 @@ const stopPatience = 20 * time.Second
 // stop ends the mount, then the order of changes, then the database.
 func (d *daemon) stop(cancel context.CancelFunc) (err error) {
 	late := time.AfterFunc(stopPatience, func() {
-		d.log.Error("the parts do not end, leaving them", "node", d.o.node)
+		d.log.Error("some components did not stop in time; exiting without them", "node", d.o.node)
 		os.Exit(1)
 	})
 	defer late.Stop()

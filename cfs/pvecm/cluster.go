@@ -142,7 +142,7 @@ func ownAddress() (netip.Addr, error) {
 			return p.Addr(), nil
 		}
 	}
-	return netip.Addr{}, errors.New("no address that other nodes can reach: name one with --link0")
+	return netip.Addr{}, errors.New("this node has no address that other nodes can reach: give one with --link0")
 }
 
 func joininfo(_ context.Context, c *cli.Call) error {
@@ -221,7 +221,7 @@ func (d *daemon) joinInTurn(ctx context.Context, e cluster.Entry, out io.Writer)
 func addnode(_ context.Context, c *cli.Call) (err error) {
 	r := join.Request{Node: c.Value("node"), NodeID: count(c, "nodeid"), Votes: votesOf(c), Force: c.Bool("force")}
 	if v := c.Value("apiversion"); v != "" && v != strconv.Itoa(join.Version) {
-		return fmt.Errorf("the new node speaks version %s, this one %d", v, join.Version)
+		return fmt.Errorf("the new node uses join API version %s, but this node uses %d", v, join.Version)
 	}
 	if r.Addresses, _, err = links(c); err != nil {
 		return err
@@ -237,7 +237,7 @@ func addnode(_ context.Context, c *cli.Call) (err error) {
 	if err := of(c).ask("prepare", r, &id); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "node %s has the id %d, and joins with 'pvecm add --force'\n", r.Node, id)
+	fmt.Fprintf(c.Out, "node %s was added with the ID %d; run 'pvecm add --force' on it to join\n", r.Node, id)
 	return nil
 }
 
@@ -250,7 +250,7 @@ func (d *daemon) settle(mount string, before cluster.Report, out io.Writer) erro
 		return r.Began != before.Began && r.Quorate && r.Applied > 0 && mounted(mount)
 	})
 	if err != nil {
-		return fmt.Errorf("the node is known to the cluster: %w", err)
+		return fmt.Errorf("the node was added to the cluster configuration, but the join did not complete: %w", err)
 	}
 	if err := complete(place{mount: mount, node: node, now: time.Now(), say: func(string, ...any) {}}); err != nil {
 		return err
@@ -358,6 +358,6 @@ func delnode(_ context.Context, c *cli.Call) error {
 	if err := of(c).ask("remove", node, nil); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "node %s is no member any more\n", node)
+	fmt.Fprintf(c.Out, "node %s was removed from the cluster\n", node)
 	return nil
 }

@@ -246,7 +246,7 @@ func (s *session) own(run power.State) error {
 // arrive makes the guest this cluster's. It shall do here what it did there.
 func (s *session) arrive(ctx context.Context) error {
 	if s.config == nil {
-		return errors.New("it has no configuration yet")
+		return errors.New("the incoming guest has no configuration yet")
 	}
 	if s.run == power.Stopped && s.Text(keyStarted) == "1" {
 		s.run = power.Paused // nobody has let it go on: it was paused there

@@ -140,7 +140,7 @@ func (j Work) moveTo(ctx context.Context, v config.Volume, made string, bytes in
 	}
 	switchOver := func(c *config.Config) (string, string, error) {
 		if now, err := drive(c, v.Key); err != nil || now.Volume != from {
-			return "", "", cmp.Or(err, errors.New("configuration was changed meanwhile"))
+			return "", "", cmp.Or(err, errors.New("the configuration was changed during the migration"))
 		}
 		if err := guest.AddUnused(c.Main, from); err != nil {
 			return "", "", err

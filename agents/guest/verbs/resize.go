@@ -71,7 +71,7 @@ func (j Work) noteSize(ctx context.Context, v config.Volume, bytes int64) error 
 	return j.adopt(ctx, false, func(c *config.Config) (key, value string, err error) {
 		now, err := drive(c, v.Key)
 		if err != nil || now.Volume != v.Volume {
-			return "", "", cmp.Or(err, errors.New("configuration was changed meanwhile"))
+			return "", "", cmp.Or(err, errors.New("the configuration was changed during the migration"))
 		}
 		// A larger size that was saved meanwhile is the next request.
 		if listed, _ := schema.ParseSize(now.Options["size"]); now.Bus == "unused" || listed > bytes && now.Options["size"] != v.Options["size"] {

@@ -131,7 +131,7 @@ type tree struct{ root, node string }
 
 func (t tree) present() error {
 	if _, err := os.Stat(filepath.Join(t.root, "nodes", t.node)); err != nil {
-		return fmt.Errorf("%s: no tree with node %s is mounted here: %w", t.root, t.node, err)
+		return fmt.Errorf("%s: no cluster file system with node %s is mounted here: %w", t.root, t.node, err)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func Play(ctx context.Context, from io.Reader) error {
 		return fmt.Errorf("create a private mount namespace: %w", err)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("mounts of its own: %w", err)
+		return fmt.Errorf("create a private mount namespace: %w", err)
 	}
 	for _, m := range s.Mounts {
 		if err := s.mount(ctx, m); err != nil {

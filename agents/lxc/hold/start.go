@@ -29,11 +29,11 @@ const startPoll = time.Millisecond
 // what is wrong. The process outlives the caller, whose thread is of no use afterwards.
 func (o Order) Start(ctx context.Context) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_FS); err != nil {
-		return fmt.Errorf("mounts of its own: %w", err)
+		return fmt.Errorf("create a private mount namespace: %w", err)
 	}
 	// What the node unmounts goes here too, what is mounted here is nobody else's.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("mounts of its own: %w", err)
+		return fmt.Errorf("create a private mount namespace: %w", err)
 	}
 	if err := writeMaps(); err != nil {
 		return err

@@ -61,7 +61,7 @@ func Plan(now, want map[string]string, busy map[string]bool) (changes []Change, 
 		}
 		do, reason := judge(key, now[key], want[key])
 		if reason == "" && busy[key] && do == Unplug {
-			reason = "the container uses it"
+			reason = "it is in use in the container"
 		}
 		if do == Plug && isRestricted(key, want) {
 			reason = restart

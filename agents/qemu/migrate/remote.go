@@ -32,7 +32,7 @@ func (Remote) accel(j job.Job) (string, error) {
 		return "", err
 	}
 	if !ok {
-		return "", errors.New("nothing is known of how it was started")
+		return "", errors.New("there is no record of how the VM was started")
 	}
 	accel, _, _ := strings.Cut(r.Accel, " ")
 	return accel, nil

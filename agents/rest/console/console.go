@@ -167,7 +167,7 @@ func (o Options) line(ctx context.Context, r task.Request, log *task.Log) error 
 	}
 	vmid, ok := layout.ParseVMID(r.ID)
 	if !ok {
-		return fmt.Errorf("'%s' is no VMID", r.ID)
+		return fmt.Errorf("'%s' is not a valid VMID", r.ID)
 	}
 	if mode := r.Params[keyMode]; mode != "" {
 		return o.program(ctx, r, log, o.inside(mode, vmid))

@@ -49,7 +49,7 @@ func ParseSnapshot(text string) (s Snapshot, err error) {
 	}
 	at, err := time.Parse(time.RFC3339, parts[2])
 	if s = (Snapshot{Type: parts[0], ID: parts[1], Time: at}); err != nil || s.String() != text {
-		return s, fmt.Errorf("%q is no name of a snapshot: TYPE/ID/TIME", text)
+		return s, fmt.Errorf("%q is not a valid snapshot name: expected TYPE/ID/TIME", text)
 	}
 	return s, s.Check()
 }

@@ -47,7 +47,7 @@ func (p Node) importOVF(ctx context.Context, c *cli.Call) error {
 	for _, d := range m.Disks {
 		image := filepath.Join(filepath.Dir(path), d.File)
 		if info, err := os.Lstat(image); err != nil || !info.Mode().IsRegular() {
-			return errors.Join(err, fmt.Errorf("'%s' is no file", image))
+			return errors.Join(err, fmt.Errorf("'%s' is not a file", image))
 		}
 		params[d.Address] = c.Value("storage") + ":0,import-from=" + image
 		if c.Has("format") {

@@ -13,9 +13,9 @@ var instead = []struct{ key, message string }{
 	{"two_node", "use 'pvecm qdevice setup' to give the deciding vote to a third machine, or set quorum_votes: 2 on the node that should keep running alone"},
 	{"wait_for_all", "a node alone never has quorum here, whether or not it has seen the others"},
 	{"last_man_standing", "use 'pvecm expected N' to let the online nodes continue with fewer votes"},
-	{"last_man_standing_window", "'pvecm expected N' lets those that answer go on with fewer votes"},
+	{"last_man_standing_window", "use 'pvecm expected N' to let the online nodes continue with fewer votes"},
 	{"auto_tie_breaker", "to break a tie, use 'pvecm qdevice setup', or give one node more quorum_votes than all others together"},
-	{"auto_tie_breaker_node", "'pvecm qdevice setup' decides between two halves, or more quorum_votes for one node than all others have"},
+	{"auto_tie_breaker_node", "to break a tie, use 'pvecm qdevice setup', or give one node more quorum_votes than all others together"},
 	{"allow_downscale", "use 'pvecm expected N' to lower the expected votes, or 'pvecm delnode' to remove a node and its votes"},
 }
 

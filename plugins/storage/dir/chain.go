@@ -237,7 +237,7 @@ func (p Plugin) stateless(c *storage.Config, v storage.Volume) error {
 	}
 	files, err := p.Chain(c, v)
 	if err == nil && len(files) > 1 {
-		err = fmt.Errorf("'%s' has snapshots that are named after it: remove them first", v.Name)
+		err = fmt.Errorf("'%s' has snapshot files that are named after it: delete the snapshots first", v.Name)
 	}
 	return err
 }

@@ -125,7 +125,7 @@ func (p Plugin) Blockdev(c *storage.Config, v storage.Volume, snapshot string) (
 // ActivateVolume asks which LUN a volume has.
 func (p Plugin) ActivateVolume(ctx context.Context, c *storage.Config, v storage.Volume, snapshot string) error {
 	if snapshot != "" {
-		return fmt.Errorf("snapshots as disks are %w", storage.ErrUnsupported)
+		return fmt.Errorf("using a snapshot as a disk is %w", storage.ErrUnsupported)
 	}
 	luns, err := p.luns(c)
 	if err != nil {

@@ -18,7 +18,7 @@ func (p Plugin) Snapshot(ctx context.Context, c *storage.Config, v storage.Volum
 // DeleteSnapshot removes a state, but never the one that makes a base.
 func (p Plugin) DeleteSnapshot(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
 	if v.IsBase && name == baseSnapshot {
-		return fmt.Errorf("'%s' is a base because of the snapshot '%s'", v.File, name)
+		return fmt.Errorf("'%s' is a base image, which needs its snapshot '%s'", v.File, name)
 	}
 	return p.destroy(ctx, set(c, v.File)+"@"+name)
 }

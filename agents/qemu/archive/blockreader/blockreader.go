@@ -203,7 +203,7 @@ func (c *conn) option(option uint32, data []byte, take func(kind uint32, data []
 		}
 		kind, size := binary.BigEndian.Uint32(answer[12:]), binary.BigEndian.Uint32(answer[16:])
 		if binary.BigEndian.Uint64(answer[:]) != answerMagic || size > 1<<16 {
-			return errors.New("the server speaks another protocol")
+			return errors.New("the server uses an unsupported NBD protocol version")
 		}
 		text := make([]byte, size)
 		if _, err := io.ReadFull(c.in, text); err != nil {

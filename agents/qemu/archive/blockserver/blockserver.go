@@ -228,7 +228,7 @@ func (c *client) next() (r request, err error) {
 	}
 	r = request{binary.BigEndian.Uint16(head[6:]), [8]byte(head[8:]), int64(binary.BigEndian.Uint64(head[16:])), int(binary.BigEndian.Uint32(head[24:]))}
 	if binary.BigEndian.Uint32(head[:]) != requestMagic || r.command == cmdWrite && r.size > maxPiece {
-		return r, errors.New("it speaks another protocol")
+		return r, errors.New("the client uses an unsupported NBD protocol version")
 	}
 	return r, nil
 }

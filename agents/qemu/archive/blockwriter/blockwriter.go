@@ -126,7 +126,7 @@ func (w *Writer) negotiate() error {
 	}
 	flags := binary.BigEndian.Uint16(greeting[16:])
 	if string(greeting[:16]) != serverMagic || flags&(fixedStyle|noZeroes) != fixedStyle|noZeroes {
-		return errors.New("it speaks another protocol")
+		return errors.New("the server uses an unsupported NBD protocol version")
 	}
 	answer := binary.BigEndian.AppendUint32(nil, fixedStyle|noZeroes)
 	answer = append(answer, optionMagic...)

@@ -100,7 +100,7 @@ func (c *chainedDisk) extend(ctx context.Context, name string) error {
 	current := c.files[0]
 	top := c.node(current)
 	if top == "" {
-		return fmt.Errorf("QEMU has no node for %s", current)
+		return fmt.Errorf("QEMU has no block node for %s", current)
 	}
 	below, _, err := c.below(0)
 	if err != nil {
@@ -174,7 +174,7 @@ func (c *chainedDisk) shorten(ctx context.Context, name string) error {
 		return c.back(ctx, node, name, below)
 	}
 	if above == "" || node == "" {
-		return fmt.Errorf("QEMU has no node for %s", state.Path)
+		return fmt.Errorf("QEMU has no block node for %s", state.Path)
 	}
 	if err := c.merge(ctx, i, above, node); err != nil {
 		return err

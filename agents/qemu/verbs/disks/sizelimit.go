@@ -43,7 +43,7 @@ func (j Disks) removeSizeLimit(ctx context.Context, m *monitor.Monitor, key, vol
 				}}}, nil)
 			}
 		}
-		return fmt.Errorf("QEMU has no node for '%s'", volume)
+		return fmt.Errorf("QEMU has no block node for '%s'", volume)
 	}
 	return nil
 }

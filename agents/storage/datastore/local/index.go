@@ -68,7 +68,7 @@ func (w *session) Index(ctx context.Context, name string, size int64, reuse *dat
 	case datastore.ValidFile(name, ".didx"):
 		return i, nil
 	case !datastore.ValidFile(name, ".fidx"):
-		return nil, fmt.Errorf("%q is no name of an index", name)
+		return nil, fmt.Errorf("%q is not a valid index name", name)
 	case size == datastore.UnknownSize && reuse == nil:
 		i.grows, size = true, 0
 	case size < 0:

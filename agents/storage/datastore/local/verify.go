@@ -80,7 +80,7 @@ func (p *proof) file(ctx context.Context, from datastore.Source, f manifest.File
 			return err
 		}
 		if sum := (*blob.Key)(nil).Digest(data); sum.String() != f.Sum {
-			return fmt.Errorf("%w: its checksum is not that of the manifest", blob.ErrDamaged)
+			return fmt.Errorf("%w: its checksum does not match the manifest", blob.ErrDamaged)
 		}
 		return nil
 	}

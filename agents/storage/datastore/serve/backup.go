@@ -122,7 +122,7 @@ func (w *writer) previous(r *http.Request, values url.Values) (any, error) {
 func (w *writer) blob(r *http.Request, values url.Values) (any, error) {
 	name := values.Get("file-name")
 	if !datastore.ValidFile(name, ".blob") {
-		return nil, bad("%q is no name of a blob", name)
+		return nil, bad("%q is not a valid blob name", name)
 	}
 	encoded, err := container(r, values)
 	if err == nil {
