@@ -8,13 +8,20 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/cfs/command"
 	"etcpve/cfs/database"
 )
 
-// TestADatabaseOfTheFirstReleaseOpensWhole opens what the daemon of commit b7647d5 has
-// left: files that were saved twice, removed, renamed, empty and large.
-func TestADatabaseOfTheFirstReleaseOpensWhole(t *testing.T) {
-	packed, err := os.Open("testdata/b7647d5.db.gz")
+// TestTheDatabasesOfEarlierReleasesOpenWhole opens what the daemons of two commits have left, whose
+// logs have format 1: files that were saved twice, removed, renamed, empty and large.
+func TestTheDatabasesOfEarlierReleasesOpenWhole(t *testing.T) {
+	for _, commit := range []string{"b7647d5", "7086ebe3"} {
+		t.Run(commit, func(t *testing.T) { opensWhole(t, "testdata/"+commit+".db.gz") })
+	}
+}
+
+func opensWhole(t *testing.T, file string) {
+	packed, err := os.Open(file)
 	must(t, err)
 	defer packed.Close()
 	from, err := gzip.NewReader(packed)
@@ -49,6 +56,13 @@ func TestADatabaseOfTheFirstReleaseOpensWhole(t *testing.T) {
 			t.Errorf("%s is missing", path)
 		}
 		must(t, n.Save(t.Context(), "mine/empty", nil))
+		batch := &command.Command{Op: command.Batch}
+		for _, path := range []string{"mine/large", "mine/deeper/note", "mine/empty"} {
+			e, _ := n.Tree.Lookup(path)
+			batch.Reads = append(batch.Reads, command.Read{Path: path, Version: e.Version})
+			batch.Steps = append(batch.Steps, command.Step{Op: command.Write, Path: path, Data: e.Data})
+		}
+		must(t, n.Do(t.Context(), batch))
 		stop(t, n)
 	}
 }

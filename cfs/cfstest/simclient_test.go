@@ -31,9 +31,10 @@ const (
 	actRenew
 	actExpire
 	actTooBig
+	actBatch // several changes, bound to what was read at one place
 )
 
-var actNames = [...]string{"read", "write", "create", "remove", "rename", "rename to a new name", "lock", "unlock", "renew", "expire", "write too much"}
+var actNames = [...]string{"read", "write", "create", "remove", "rename", "rename to a new name", "lock", "unlock", "renew", "expire", "write too much", "batch"}
 
 // places is how many paths belong together: what happens to one may depend on the others.
 const places = 3
@@ -82,6 +83,7 @@ type deed struct {
 	group    int
 	from, to int
 	value    uint64 // number of the write, or the version of the lock to expire
+	read     uint64 // number of the write that a batch has read at from
 	command  uint64
 	writer   uint64
 	time     uint64 // by the clock of the writer's node
@@ -115,6 +117,8 @@ func (d deed) after(s cells) (cells, error) {
 	switch d.act {
 	case actTooBig:
 		return s, tree.ErrTooBig
+	case actBatch:
+		return d.afterBatch(s)
 	case actWrite, actCreate:
 		d.to = d.from
 		if d.act == actCreate && s[d.from] != 0 || elsewhere(-1) {
@@ -138,6 +142,29 @@ func (d deed) after(s cells) (cells, error) {
 		s[d.to], s[d.from] = s[d.from], 0
 	}
 	return s, nil
+}
+
+// steps returns the single changes that a batch is made of. Many batches are refused after their first step.
+func (d deed) steps() []deed {
+	write := deed{act: actWrite, group: d.group, from: d.from, value: d.value}
+	remove := deed{act: actRemove, group: d.group, from: d.to}
+	create := deed{act: actCreate, group: d.group, from: (d.to + 1) % places, value: d.value}
+	move := deed{act: actRename, group: d.group, from: d.from, to: d.to}
+	return [][]deed{{write, create}, {write, remove}, {remove, create}, {write, move}, {write, remove, create}}[d.value%5]
+}
+
+func (d deed) afterBatch(s cells) (cells, error) {
+	if s[d.from] != d.read {
+		return s, tree.ErrConflict
+	}
+	next := s
+	for _, step := range d.steps() {
+		var err error
+		if next, err = step.after(next); err != nil {
+			return s, err
+		}
+	}
+	return next, nil
 }
 
 func (d deed) afterLock(s cells) (cells, error) {
@@ -174,6 +201,9 @@ var simModel = porcupine.Model{
 		s, d, a := state.(cells), input.(deed), output.(answer)
 		if d.act == actRead {
 			return a.seen == s, s
+		}
+		if d.act == actBatch && a.err == tree.ErrConflict { // the same content may have another version
+			return true, s
 		}
 		next, refusal := d.after(s)
 		return a.unknown || a.err == refusal, next
@@ -219,6 +249,9 @@ func (w *world) invent(c *client) deed {
 	if d.act == actWrite && w.random.IntN(50) == 0 {
 		d.act = actTooBig
 	}
+	if w.batches && d.act == actWrite && d.value%3 > 0 {
+		d.act = actBatch
+	}
 	return d
 }
 
@@ -234,6 +267,13 @@ func (w *world) order(c *client, d deed) *command.Command {
 		o.Data = fmt.Appendf(nil, "%d %s", d.value, make([]byte, []int{0, 100, 3000}[w.random.IntN(3)]))
 	case actTooBig:
 		o.Op, o.Data = command.Write, make([]byte, layout.MaxFile+1)
+	case actBatch:
+		e, _ := w.members[c.at].run.tree.Lookup(o.Path)
+		o.Op, o.Path, o.Reads = command.Batch, "", []command.Read{{Path: o.Path, Version: e.Version}}
+		for _, step := range d.steps() {
+			s := w.order(c, step)
+			o.Steps = append(o.Steps, command.Step{Op: s.Op, Path: s.Path, To: s.To, Data: s.Data, Exclusive: s.Exclusive})
+		}
 	case actRenew:
 		o.Op = command.Touch
 	case actRemove:
@@ -258,6 +298,7 @@ func (w *world) begin(c *client) {
 		return
 	}
 	d := w.invent(c)
+	d.read = look(run.tree, d.group)[d.from]
 	o := w.order(c, d)
 	d.command, d.writer, d.time = o.ID, uint64(o.Writer), uint64(o.Time)
 	c.busy = &attempt{deed: d, command: o, called: w.step}
@@ -353,6 +394,16 @@ func (w *world) answered(c *client, a *attempt) {
 		}
 	} else if a.deed.act == actRead {
 		return
+	}
+	if a.deed.act == actBatch {
+		switch {
+		case a.result.Err == nil:
+			w.count("batch applied")
+		case a.result.Inode > 1:
+			w.count("batch refused after its first step")
+		case a.result.Err == tree.ErrConflict:
+			w.count("batch refused for an outdated read")
+		}
 	}
 	if a.command.Op != command.Noop {
 		w.acknowledged[a.command.ID] = a.result.Index

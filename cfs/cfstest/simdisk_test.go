@@ -34,6 +34,8 @@ const (
 	deniesUncertain          // a change whose result is unknown counts as refused
 	forgetsPromises          // nobody notices that an older copy of a database was put back
 	tellsNothing             // nobody tells the others what they have confirmed
+	tearsBatches             // a batch that is refused keeps its earlier steps
+	ignoresReads             // a batch is applied although what it has read is outdated
 )
 
 // plates is what survives when the power fails.
@@ -246,12 +248,17 @@ func (m *memory) carryOut(x *tree.Txn, e command.Entry) (tree.Result, []tree.Cha
 	case m.broken == forgetsWrites && c.Op == command.Write && c.ID%16 == 1:
 		x.Skip(e.Index)
 		return tree.Result{Index: e.Index}, nil, nil
+	case m.broken == ignoresReads:
+		c.Reads = nil
 	case m.broken == expiresRenewed && c.Op == command.Unlock:
 		if lock, ok := m.tree.Lookup(c.Path); ok {
 			c.Expect = lock.Version
 		}
 	}
 	r, effects := x.Apply(e.Index, c)
+	if m.broken == tearsBatches && c.Op == command.Batch && r.Inode > 1 {
+		_, effects = x.Apply(e.Index, &command.Command{Op: command.Batch, Steps: c.Steps[:r.Inode-1]})
+	}
 	if _, guest := layout.GuestOf(c.Path); m.broken == locksTwice && c.Op == command.Mkdir || m.broken == guestsTwice && guest {
 		if errors.Is(r.Err, tree.ErrExist) {
 			r.Err = nil

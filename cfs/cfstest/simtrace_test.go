@@ -110,6 +110,7 @@ var simFaultNames = []string{
 	"tree sent to a new node", "tree sent to a node that was far behind",
 	"learner added", "learner promoted", "voter demoted", "voter removed", "leadership handed over", "leader elected",
 	"refused without effect", "proposed again", "result never known",
+	"batch applied", "batch refused after its first step", "batch refused for an outdated read",
 }
 
 // logOf shows what a node logs, at virtual time, if SIMLOG is set: SEEDS=7-8

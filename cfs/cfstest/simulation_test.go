@@ -37,6 +37,8 @@ type scenario struct {
 	broken mutation
 	engine func(*member, *tree.Tree) (engine, error) // nil: memory
 	loud   bool                                      // keep the text of the trace
+
+	singly bool // clients commit no transactions
 }
 
 // account is what is left of a simulation.
@@ -54,6 +56,7 @@ func simulate(t *testing.T, s scenario) (a account) {
 		time.Sleep(time.Duration(s.seed%1e9) * time.Microsecond) // see bubbleRandom
 		w := newWorld(s.seed, simSizes[s.seed%uint64(len(simSizes))], s.broken)
 		w.engine, w.bursts = s.engine, s.seed%5 == 2 || s.seed%5 == 3
+		w.batches = !s.singly
 		if s.loud {
 			w.trace.text = &strings.Builder{}
 		}
@@ -257,7 +260,7 @@ func TestSimulatedClusterKeepsItsPromises(t *testing.T) {
 			t.Run(fmt.Sprint("worker", worker), func(t *testing.T) {
 				t.Parallel()
 				for seed := next.Add(1) - 1; seed < to && !t.Failed(); seed = next.Add(1) - 1 {
-					c := report(t, seed)
+					c := report(t, scenario{seed: seed})
 					mu.Lock()
 					harm.add(c)
 					mu.Unlock()
@@ -287,15 +290,15 @@ func TestSeedsThatFoundFaults(t *testing.T) {
 		{2347, "a disk was set back to a time of catching up, and its node believed to lack only that"},
 		{8465, "a snapshot named the members from before the last snapshot that its sender got"},
 	} {
-		t.Run(fmt.Sprint(found.seed), func(t *testing.T) { report(t, found.seed) })
+		t.Run(fmt.Sprint(found.seed), func(t *testing.T) { report(t, scenario{seed: found.seed, singly: true}) })
 	}
 }
 
-func report(t *testing.T, seed uint64) counts {
+func report(t *testing.T, s scenario) counts {
 	t.Helper()
-	a := simulate(t, scenario{seed: seed})
+	a := simulate(t, s)
 	for _, f := range a.failures {
-		t.Errorf("seed %d: %s", seed, f)
+		t.Errorf("seed %d: %s", s.seed, f)
 	}
 	return a.counts
 }
@@ -366,6 +369,8 @@ func TestTheSimulationNoticesBrokenPromises(t *testing.T) {
 		{"stale reads", readsBehind, "fit no order"},
 		{"one node in disorder", disordered, "another tree"},
 		{"writes forgotten", forgetsWrites, "fit no order"},
+		{"half a batch", tearsBatches, "fit no order"},
+		{"batches ignore their reads", ignoresReads, "fit no order"},
 		{"locks given away twice", locksTwice, fmt.Sprintf("group %d fit no order", lockGroup)},
 		{"renewed locks expire", expiresRenewed, fmt.Sprintf("group %d fit no order", lockGroup)},
 		{"guests in two places", guestsTwice, fmt.Sprintf("group %d fit no order", guestGroup)},

@@ -28,6 +28,7 @@ type world struct {
 	seed    uint64
 	random  *rand.Rand
 	broken  mutation
+	batches bool // clients commit transactions too
 	begun   time.Time
 	events  events
 	step    int64
