@@ -18,6 +18,7 @@ type rules struct {
 	ids      atomic.Uint64 // source of command ids
 	rejected *virtual.Rejected
 	removers removers
+	isStaged bool
 
 	send       func(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error)
 	invalidate func(inode uint64) // makes the kernel forget a file's attributes

@@ -74,7 +74,7 @@ func (m *Mount) rulesOn(stage *tree.Stage) transaction.Rules {
 		g = m.cfg.GuardsOn(stage.Tree, g.Proposer)
 	}
 	var warnings []clusterlog.Entry
-	r := &rules{rejected: virtual.NewRejected(), invalidate: func(uint64) {}, cfg: Config{
+	r := &rules{isStaged: true, rejected: virtual.NewRejected(), invalidate: func(uint64) {}, cfg: Config{
 		Node: m.cfg.Node, Writer: m.cfg.Writer, Tree: stage.Tree, Now: m.cfg.Now, Proposer: g.Proposer, Protect: g.Protect, Keeper: g.Keeper,
 		Log: slog.New(slog.DiscardHandler), Audit: func(e clusterlog.Entry) { warnings = append(warnings, e) },
 	}}

@@ -88,7 +88,7 @@ type trashing struct {
 }
 
 func (t *trashing) bin() trash.Bin {
-	return trash.Bin{View: view.New(t.cfg.Tree.FS()), Files: t, Warn: t.warn}
+	return trash.Bin{View: view.New(t.cfg.Tree.FS()), Files: t, Warn: t.warn, Batched: t.isStaged}
 }
 
 func (t *trashing) author() trash.Author {

@@ -32,6 +32,8 @@ type Bin struct {
 
 	// Warn is told what could not be restored. It may be nil.
 	Warn func(text string)
+	// Batched says that all changes become one commit, so the history gets only the last version of each file.
+	Batched bool
 }
 
 // VMIDs returns those that have something in the trash.

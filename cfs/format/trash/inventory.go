@@ -58,8 +58,8 @@ func (b Bin) storeInventory(e Entry) error {
 			return err
 		}
 	}
-	if err := b.Files.Edit(path, func(old []byte) ([]byte, error) { return withNewSerial(old, false), nil }); err != nil {
-		return err
+	if err := b.Files.Edit(path, func(old []byte) ([]byte, error) { return withNewSerial(old, false), nil }); err != nil || b.Batched {
+		return err // without the emptied version in the history, the old one would count again
 	}
 	return b.Files.Remove(path)
 }
