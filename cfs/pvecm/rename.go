@@ -14,6 +14,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/txdir"
 )
 
 // rename gives a node that is down another name. What the tree has of it moves first and the
@@ -38,10 +39,7 @@ func rename(ctx context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	if err = p.moveNode(old); err == nil {
-		err = p.renameReferences(ctx, old)
-	}
-	if err != nil {
+	if err := p.renameFiles(ctx, old); err != nil {
 		return fmt.Errorf("rename node %s: %w; run this again to go on", old, err)
 	}
 	if r.Only = false; !lone {
@@ -54,6 +52,26 @@ func rename(ctx context.Context, c *cli.Call) error {
 		fmt.Fprintf(c.Out, "when it is back, and not before: %s\n", line)
 	}
 	return nil
+}
+
+// renameFiles moves a node's directory and changes the references to it, in one commit.
+func (p place) renameFiles(ctx context.Context, old string) error {
+	var done []string
+	err := txdir.Together(ctx, p.mount, "rename node "+old+" to "+p.node, func(tree string) error {
+		in := p
+		in.mount, done = tree, nil
+		if tree != p.mount { // nothing is done before the commit
+			in.say = func(format string, args ...any) { done = append(done, fmt.Sprintf(format, args...)) }
+		}
+		if err := in.moveNode(old); err != nil {
+			return err
+		}
+		return in.renameReferences(ctx, old)
+	})
+	for i := 0; i < len(done) && err == nil; i++ {
+		p.say("%s", done[i])
+	}
+	return err
 }
 
 // made are the files of a node that it makes anew under another name.

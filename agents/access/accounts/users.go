@@ -13,6 +13,7 @@ import (
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/txdir"
 )
 
 // AddUser adds a user.
@@ -86,23 +87,25 @@ func (id absentToken) Error() string {
 }
 
 // DeleteUser removes a user with all that belongs to the name but a password,
-// which is the realm's.
+// which is the realm's. The mount removes the user's secrets in the same commit.
 func (a Accounts) DeleteUser(ctx context.Context, name string) error {
 	var tokens []string
-	err := a.edit(ctx, "delete user", func(c *user.Config) error {
-		u := c.Users[name]
-		if u == nil {
-			return fmt.Errorf("%w ('%s')", ErrNoUser, name)
-		}
-		tokens = slices.Sorted(maps.Keys(u.Tokens))
-		delete(c.Users, name)
-		leaveGroups(c, name)
-		return nil
+	err := txdir.Together(ctx, a.Tree, "delete user "+name, func(tree string) error {
+		return Accounts{Tree: tree}.edit(ctx, "delete user", func(c *user.Config) error {
+			u := c.Users[name]
+			if u == nil {
+				return fmt.Errorf("%w ('%s')", ErrNoUser, name)
+			}
+			tokens = slices.Sorted(maps.Keys(u.Tokens))
+			delete(c.Users, name)
+			leaveGroups(c, name)
+			return nil
+		})
 	})
 	if err != nil {
 		return err
 	}
-	// Who gets the name later is somebody else.
+	// Who gets the name later is somebody else, in a tree that is no mount too.
 	if err := a.DeleteFactor(ctx, name, ""); err != nil {
 		return err
 	}

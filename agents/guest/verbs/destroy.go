@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	config "etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
@@ -84,7 +85,22 @@ func (j Work) remove(ctx context.Context, c *config.Config) error {
 			j.Log.Warnf("could not remove disk '%s': %s", volume, err)
 		}
 	}
-	doomed := []string{layout.PowerPath(j.VMID), layout.FirewallPath(j.VMID)}
+	err = j.Together(ctx, "destroy "+j.Name(), func(files conf.Files) error {
+		in := j
+		in.Files = files
+		return in.removeFiles(ctx)
+	})
+	if err == nil { // the commit has added a trash entry, as for any guest's file that is removed
+		err = j.Patiently(ctx, func() error { return trash.Dir(ctx, j.Tree).ForgetRemoval(j.VMID) })
+	}
+	if err != nil {
+		return err
+	}
+	return j.ForgetVolumes(ctx, j.VMID)
+}
+
+// removeFiles removes a guest's own files, and its name from the others.
+func (j Work) removeFiles(ctx context.Context) error {
 	if j.Truth("purge") {
 		if err := j.purge(ctx); err != nil {
 			return err
@@ -93,12 +109,12 @@ func (j Work) remove(ctx context.Context, c *config.Config) error {
 	if err := j.forgetAccess(ctx); err != nil {
 		return err
 	}
-	for _, path := range append(doomed, j.Path(j.VMID)) {
+	for _, path := range []string{layout.PowerPath(j.VMID), layout.FirewallPath(j.VMID), j.Path(j.VMID)} {
 		if err := j.Remove(ctx, path); err != nil {
 			return err
 		}
 	}
-	return j.ForgetVolumes(ctx, j.VMID)
+	return nil
 }
 
 // basesFree refuses to remove a template that linked clones stand on, before

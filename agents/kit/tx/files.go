@@ -14,6 +14,7 @@ import (
 
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/txdir"
 )
 
 // Put writes and removes files in the transaction, and creates the directories that they need.
@@ -34,7 +35,7 @@ func (t *Transaction) Put(files map[string][]byte) error {
 		case errors.Is(err, fs.ErrExist), errors.Is(err, fs.ErrNotExist) && read != nil:
 			return fmt.Errorf("%s: %w", path, ErrConflict)
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
-			return t.explain(err)
+			return txdir.Explain(t.Dir, err)
 		}
 	}
 	return nil
@@ -70,7 +71,7 @@ func checkPaths(files map[string][]byte) error {
 	for path := range files {
 		dir, name := layout.Split(path)
 		if !fs.ValidPath(path) || dir == "" && name[0] == '.' || layout.IsTemporary(name) {
-			return &failure{fmt.Sprintf("%q is not the path of a file in the tree", path), []error{ErrRefused}}
+			return &txdir.Error{Reasons: fmt.Sprintf("%q is not the path of a file in the tree", path), Causes: []error{ErrRefused}}
 		}
 	}
 	return nil

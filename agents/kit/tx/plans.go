@@ -24,7 +24,7 @@ func ServePlans(ctx context.Context, tree string, plan Planner) {
 	defer work.Wait()
 	for {
 		readRequests(ctx, tree, func(name, serial string) {
-			t := &Transaction{name: name, Dir: filepath.Join(tree, txdir.Dir, name)}
+			t := &Transaction{Dir: filepath.Join(tree, txdir.Dir, name)}
 			work.Go(func() { t.answer(ctx, serial, plan) })
 		})
 		select {

@@ -1,5 +1,5 @@
-// Package txdir names the files through which programs use transactions, so that the mount
-// and its clients agree on them. It never opens a file. etcpve-transactions(7) describes them.
+// Package txdir names the files through which programs use transactions, and opens and commits one
+// through them. It never decides what is in a transaction. etcpve-transactions(7) describes the files.
 package txdir
 
 import "strings"
