@@ -2,12 +2,14 @@ package pvecm
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cluster"
@@ -47,6 +49,9 @@ func rename(ctx context.Context, c *cli.Call) error {
 			return err
 		}
 	}
+	if err := p.removeNodeDirs(ctx, old); err != nil {
+		p.say("nodes/%s is left over: %v", old, err)
+	}
 	fmt.Fprintf(c.Out, "node %s is node %s now: give the machine that host name, if it has not got it, and start pmxcfs there\n", old, name)
 	for _, line := range paused {
 		fmt.Fprintf(c.Out, "when it is back, and not before: %s\n", line)
@@ -77,7 +82,7 @@ func (p place) renameFiles(ctx context.Context, old string) error {
 // made are the files of a node that it makes anew under another name.
 var made = []string{"pve-ssl.pem", "pve-ssl.key", "lrm_status", "ssh_known_hosts"}
 
-// moveNode moves all that a node has in the tree to its new name.
+// moveNode moves all files that a node has in the tree to its new name.
 func (p place) moveNode(old string) error {
 	for _, dir := range layout.Skeleton(p.node) {
 		if err := os.MkdirAll(p.path(dir), 0o755); err != nil {
@@ -88,15 +93,13 @@ func (p place) moveNode(old string) error {
 	if missing, err := p.missing("nodes/" + old); err != nil || missing {
 		return err // it has moved before, or the node has never run
 	}
-	var dirs []string
-	err := filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
+	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		target := to + strings.TrimPrefix(path, from)
 		switch {
 		case e.IsDir():
-			dirs = append(dirs, path)
 			return os.MkdirAll(target, 0o755)
 		case filepath.Dir(path) == from && slices.Contains(made, e.Name()):
 			return os.Remove(path)
@@ -109,13 +112,38 @@ func (p place) moveNode(old string) error {
 		}
 		return os.Rename(path, target)
 	})
-	slices.Reverse(dirs)
-	for _, dir := range dirs {
-		if err == nil {
-			err = os.Remove(dir)
+}
+
+// adoptionTimeout is how long the daemon may take to notice that a name is no member's any more.
+const adoptionTimeout = 10 * time.Second
+
+// removeNodeDirs removes the empty directories of a node's old name. The mount refuses that while
+// the name is a member's.
+func (p place) removeNodeDirs(ctx context.Context, old string) error {
+	if missing, err := p.missing("nodes/" + old); err != nil || missing {
+		return err
+	}
+	var dirs []string
+	if err := filepath.WalkDir(p.path("nodes/"+old), func(path string, e fs.DirEntry, err error) error {
+		if err == nil && e.IsDir() {
+			dirs = append(dirs, path)
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, adoptionTimeout)
+	defer cancel()
+	for _, dir := range slices.Backward(dirs) {
+		err := os.Remove(dir)
+		for ; errors.Is(err, fs.ErrPermission) && ctx.Err() == nil; err = os.Remove(dir) {
+			time.Sleep(100 * time.Millisecond)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func layoutGuest(path, mount string) bool {
