@@ -178,8 +178,9 @@ var others = map[string]newAgent{
 	"statistics": func(p place, log *slog.Logger) (agent, error) {
 		return statistics.New(statistics.Options{Tree: p.Tree, Node: p.Node, Storages: p.catalog(), Files: p.roundRobin(), Recent: p.recentSamples(), Log: log}), nil
 	},
-	"task":  newTasks,
-	"trash": newTrash,
+	"task":         newTasks,
+	"transactions": newTransactionPlans,
+	"trash":        newTrash,
 	"users": func(p place, log *slog.Logger) (agent, error) {
 		return p.newUsers(files.Registered(host.System{}), log), nil
 	},
