@@ -64,21 +64,22 @@ type Inbox interface {
 
 // Config of a Cluster.
 type Config struct {
-	Node     string
-	ID       uint32 // of this node, as consensus knows it
-	Home     home.Home
-	Port     uint16 // 0: Port
-	Timing   membership.Timing
-	Fresh    bool                                             // the node is in a cluster, but its log is empty
-	Witness  bool                                             // the node only votes: nobody has it mounted
-	Local    bool                                             // the node is in local mode, and in no cluster meanwhile
-	Password func(ctx context.Context, password string) error // says whether it is that of root here
-	Restart  Restart
-	Tree     *tree.Tree
-	Store    *status.Store
-	Log      *status.Log
-	Now      func() time.Time
-	Logger   *slog.Logger
+	Node       string
+	ID         uint32 // of this node, as consensus knows it
+	Home       home.Home
+	Port       uint16 // 0: Port
+	Timing     membership.Timing
+	Fresh      bool                                             // the node is in a cluster, but its log is empty
+	Witness    bool                                             // the node only votes: nobody has it mounted
+	Local      bool                                             // the node is in local mode, and in no cluster meanwhile
+	Password   func(ctx context.Context, password string) error // says whether it is that of root here
+	HasBatches func() (bool, error)                             // whether the log has one; may be nil
+	Restart    Restart
+	Tree       *tree.Tree
+	Store      *status.Store
+	Log        *status.Log
+	Now        func() time.Time
+	Logger     *slog.Logger
 }
 
 // Cluster is a node's part in its cluster; a lone node has one that rests.

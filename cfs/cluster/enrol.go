@@ -53,6 +53,9 @@ func (e enrolment) Enroll(ctx context.Context, r join.Request) (id uint32, defin
 	if n.Key == "" { // it is not on its way
 		return e.enter(ctx, n, r.Force)
 	}
+	if err := e.checkReadsLog(r); err != nil {
+		return 0, nil, err
+	}
 	err = e.inTurn(ctx, n.Name, func() (err error) {
 		id, definition, err = e.enter(ctx, n, r.Force)
 		return err

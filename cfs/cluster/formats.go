@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/command"
+	"etcpve/cfs/join"
 	"etcpve/cfs/membership"
 )
 
@@ -38,6 +39,18 @@ func (c *Cluster) noteFormats(gossip *membership.Gossip) {
 	if err := c.config.Home.NoteFormats(now); err != nil {
 		c.log.Warn("the members' log formats are not saved", "err", err)
 	}
+}
+
+// checkReadsLog refuses a new node that would stop at an entry of the log, perhaps after it has got a vote.
+func (c *Cluster) checkReadsLog(r join.Request) error {
+	if r.LogFormat >= command.BatchFormat || c.config.HasBatches == nil {
+		return nil
+	}
+	has, err := c.config.HasBatches()
+	if err == nil && has {
+		err = fmt.Errorf("node %s runs a version that cannot read this cluster's log (format %d); upgrade it before it joins", r.Node, command.BatchFormat)
+	}
+	return err
 }
 
 // CheckBatches returns an error unless every member is known to read batches. A member that cannot

@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"time"
 
+	"etcpve/cfs/command"
+
 	"etcpve/cfs/format/corosync"
 )
 
@@ -33,7 +35,8 @@ type Request struct {
 	Force     bool         `json:"force,omitempty"`   // it may be in the definition already
 	PublicKey []byte       `json:"public_key"`        // PKIX, DER
 	Token     string       `json:"token,omitempty"`
-	Password  string       `json:"password,omitempty"` // of root on the member
+	Password  string       `json:"password,omitempty"`   // of root on the member
+	LogFormat int          `json:"log_format,omitempty"` // the newest format of commands that it reads; 0 means 1
 }
 
 // A Welcome is what the new node gets: everything it needs to listen to the
@@ -191,7 +194,7 @@ func Ask(ctx context.Context, r Request, private crypto.Signer, contact Contact,
 	if r.PublicKey, err = x509.MarshalPKIXPublicKey(private.Public()); err != nil {
 		return w, nil, err
 	}
-	r.Version = Version
+	r.Version, r.LogFormat = Version, command.NewestFormat
 	body, err := json.Marshal(r)
 	if err != nil {
 		return w, nil, err

@@ -88,8 +88,9 @@ func (d *daemon) prepareCluster(id uint32, member bool) (err error) {
 	d.cluster, err = cluster.New(cluster.Config{
 		Node: d.o.node, ID: id, Home: d.home(), Timing: membership.LAN(), Fresh: member && d.db.Recovered().Base == 0,
 		Tree: d.tree, Store: d.status, Log: d.clusterLog, Now: time.Now, Logger: d.log, Witness: d.o.witness, Local: d.o.local,
-		Password: func(ctx context.Context, password string) error { return join.CheckPassword(ctx, "root", password) },
-		Restart:  cluster.Restart{Empty: func() { d.failed(errRejoin) }, Alone: func() { d.failed(errAlone) }},
+		HasBatches: d.db.HasBatches,
+		Password:   func(ctx context.Context, password string) error { return join.CheckPassword(ctx, "root", password) },
+		Restart:    cluster.Restart{Empty: func() { d.failed(errRejoin) }, Alone: func() { d.failed(errAlone) }},
 	})
 	if err == nil {
 		d.status.OnSet(d.cluster.Tell)

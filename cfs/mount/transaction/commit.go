@@ -69,7 +69,7 @@ func (t *Transaction) Commit(ctx context.Context, by Caller) (index uint64, err 
 
 	c := t.newCommit(by)
 	index, err = t.store.propose(by, func(s *staging) error { return c.stage(ctx, s) })
-	if err != nil {
+	if isRepeated := c.settings[txdir.Method] != "" && errors.Is(err, syscall.EAGAIN); err != nil && !isRepeated {
 		t.store.Refused(by, reasonsOf(err))
 	}
 
