@@ -69,7 +69,7 @@ func (a *Agent) shutdowns() power.Shutdowns { return power.Shutdowns{Tree: a.Tre
 // cannot be used. Without that, the document of the file would say that they are
 // to be made, and only the log why they are not.
 func (a *Agent) unusableStorages(d Desired) (problems []string) {
-	if a.Storage == nil {
+	if a.Storage == nil || d.inputs.Planned { // in a plan, the agent that creates the volumes reports them
 		return nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(d.Config)) {

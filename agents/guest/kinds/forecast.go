@@ -8,6 +8,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/tracker"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -39,12 +40,13 @@ func planAll(c *guest.Config, t Tracked) (steps []Wish) {
 }
 
 // unusableStorages returns an error for each requested volume whose storage this node lacks.
-func (a *Wishes) unusableStorages(c *guest.Config) (all []string) {
+func (a *Wishes) unusableStorages(c *guest.Config, planned []*storage.Config) (all []string) {
 	wishes := job.Wishes(c.Kind, c.Main)
 	for _, key := range slices.Sorted(maps.Keys(wishes)) {
 		w, _ := job.ParseWish(c.Kind, key, wishes[key]) // Wishes has parsed it
 		id, _, _ := strings.Cut(w.Volume.Volume, ":")
-		if _, _, err := a.Catalog.Find(id); err != nil {
+		isPlanned := slices.ContainsFunc(planned, func(s *storage.Config) bool { return s.ID == id && s.Enabled() && s.OnNode(a.Node) })
+		if _, _, err := a.Catalog.Find(id); err != nil && !isPlanned {
 			all = append(all, fmt.Sprintf("%s: %v", key, err))
 		}
 	}

@@ -98,6 +98,8 @@ type Wanted struct {
 	Unsaved bool          // the view shows another content than the tree has
 
 	forecast bool
+
+	plannedStorages []*storage.Config // if a plan changes storage.cfg
 }
 
 // Tracked is what the node knows of a guest beside its configuration.
@@ -145,6 +147,11 @@ func (a *Wishes) Desired(v *view.View, key string) (w Wanted, err error) {
 		}
 		w.Unsaved = slices.Contains(v.Replaced(), g.Path())
 		_, err = v.Exists(storage.File) // a change of it may make a request possible
+		if err == nil && slices.Contains(v.Replaced(), storage.File) {
+			var text string
+			text, err = v.Text(storage.File)
+			w.plannedStorages, _ = storage.ParseConfigs(text)
+		}
 		return w, err
 	}
 	return w, nil
@@ -167,7 +174,7 @@ func (a *Wishes) Observe(_ context.Context, key string, w Wanted) (t Tracked, er
 		}
 	}
 	if w.forecast {
-		t.Unusable = a.unusableStorages(w.Config)
+		t.Unusable = a.unusableStorages(w.Config, w.plannedStorages)
 	}
 	t.Now = time.Now()
 	t.Record, err = inventory.Load(a.Tree, vmid)
