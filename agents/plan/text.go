@@ -14,7 +14,10 @@ func (r Result) String() string {
 	var b strings.Builder
 	interrupting, destroying := 0, 0
 	for _, s := range r.Steps {
-		fmt.Fprintf(&b, "%s: %s: %s (%s)", s.Node, s.Object, s.Text, s.Reason)
+		fmt.Fprintf(&b, "%s: %s: %s", s.Node, s.Object, s.Text)
+		if !strings.Contains(s.Text, s.Reason) {
+			fmt.Fprintf(&b, " (%s)", s.Reason)
+		}
 		if s.Interrupts {
 			interrupting++
 			b.WriteString(" [interrupts]")

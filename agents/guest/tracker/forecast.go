@@ -60,8 +60,18 @@ func WithPlaceholders(file *config.Config) *config.Config {
 
 // Detached returns the guest's disks that have left its settings, and are to be listed as unused.
 func Detached(c *config.Config, r inventory.Record, offline map[string]bool) []string {
-	named := inventory.Summarize(c).Volumes
+	named, returning := inventory.Summarize(c).Volumes, map[string]bool{}
+	for _, b := range job.Rebindable(c, r) {
+		returning[b.Earlier.Volume] = true
+	}
+	if hasSystem(c, r) {
+		for _, key := range inheritedSettings(c, r).Keys() {
+			if !c.Main.Has(key) {
+				returning[inventory.VolumeOf(r.Drives[key])] = true
+			}
+		}
+	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Volumes)), func(volume string) bool {
-		return named[volume].Current || !r.Volumes[volume].Current || offline[volume] || inventory.NamedAfter(volume) == 0
+		return named[volume].Current || returning[volume] || !r.Volumes[volume].Current || offline[volume] || inventory.NamedAfter(volume) == 0
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"etcpve/agents/guest/power"
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/ha/files"
@@ -37,7 +38,7 @@ func (a *Agent) PlanFiles(_ context.Context, changed map[string][]byte) (plans [
 		return nil, fmt.Errorf("node %s cannot act as the master now", a.Node)
 	}
 	for _, sid := range slices.Compact(slices.Sorted(slices.Values(append(usual.Status.SIDs(), planned.Status.SIDs()...)))) {
-		if p := servicePlan(sid, usual.Status.Services[sid], planned.Status.Services[sid]); len(p.Steps) > 0 {
+		if p := servicePlan(tree, sid, usual.Status.Services[sid], planned.Status.Services[sid]); len(p.Steps) > 0 {
 			plans = append(plans, p)
 		}
 	}
@@ -83,13 +84,15 @@ var verbs = map[ha.ServiceState]string{
 
 // servicePlan compares the record of a service after a usual round with that after the planned
 // one. Either is nil if HA does not manage the service then.
-func servicePlan(sid string, usual, planned *ha.Service) reconcile.KeyPlan {
+func servicePlan(tree *view.View, sid string, usual, planned *ha.Service) reconcile.KeyPlan {
 	p := reconcile.KeyPlan{Key: sid}
 	add := func(s *ha.Service, verb, where, reason string) {
+		runs := usual != nil && usual.State == ha.Started
 		if g, err := guestOf(sid, s.Node); err == nil {
-			p.Path = g.Path()
+			state, err := tree.Power(g.VMID)
+			p.Path, runs = g.Path(), runs || err != nil || power.State(state).On()
 		}
-		interrupts := verb == "stop" || verb == "relocate" || verb == "migrate" && sid[:2] == "ct"
+		interrupts := runs && (verb == "stop" || verb == "relocate" || verb == "migrate" && sid[:2] == "ct")
 		p.Steps = append(p.Steps, reconcile.PlannedStep{
 			Text: verb + " service " + sid + where, Step: reconcile.Step{Object: "service " + sid, Verb: verb, Reason: reason, Interrupts: interrupts},
 		})

@@ -21,6 +21,7 @@ func TestPlanShowsWhatTheNextRoundWouldDecideDifferently(t *testing.T) {
 		{"n2", "storage.cfg", "", ""},
 		{"n2", files.Resources, resources + "\nvm: 101\n", "manage service vm:101; start service vm:101 on n2"},
 		{"n2", files.Resources, "vm: 100\n\tstate stopped\n", "stop service vm:100 on n1 (interrupts)"},
+		{"n2", files.Resources, resources + "\nvm: 101\n\tstate stopped\n", "manage service vm:101; stop service vm:101 on n2"},
 		{"n2", files.Resources, "", "release service vm:100"},
 		{"n2", files.Rules, "node-affinity: r\n\tresources vm:100\n\tnodes n2\n\tstrict 1\n", "migrate service vm:100 to n2"},
 		{"n1", files.Resources, "", ""}, // the master answers
