@@ -87,6 +87,9 @@ func (s State) word() string {
 func (a *Agent) Plan(d Desired, o State) []Action {
 	d.Request = o.Request
 	actions, _ := plan(d, o)
+	if starts := len(actions) == 1 && actions[0].Verb == power.DoStart; starts && d.inputs.Planned && d.Power == power.Paused {
+		actions = append(actions, Action{Transition: power.Transition{Verb: power.DoPause}, Desired: d}) // the next round's step
+	}
 	return append(planUpkeep(d, o), actions...)
 }
 

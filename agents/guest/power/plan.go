@@ -5,6 +5,7 @@ import (
 	"time"
 
 	book "etcpve/agents/guest"
+	"etcpve/agents/guest/edit"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -138,7 +139,7 @@ func Plan(g Goal, s Status) Decision {
 		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: g.Source, Reason: "the guest's system is not complete yet"})
 	}
 	if g.Profile != nil { // nor must the defaults replace the profile's values
-		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: guest.Use, Reason: g.Profile.Error()})
+		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: edit.NextStart, Reason: guest.Use + ": " + g.Profile.Error()})
 	}
 	return p.Decision
 }

@@ -8,6 +8,8 @@ package readiness
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	book "etcpve/agents/guest"
@@ -18,6 +20,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // A Checker looks at the guests of one node. A nil Checker finds nothing.
@@ -35,6 +38,9 @@ type Files struct {
 	Record inventory.Record
 
 	Planned bool // a plan lists the volumes to create or grow as steps, so they are not pending
+
+	// The guest's file is planned together with storages or mappings, which the checks cannot see yet.
+	unsavedResources bool
 }
 
 // Read reads them. It also reads storage.cfg, so that the guest is looked at again when that changes.
@@ -42,6 +48,9 @@ func Read(v *view.View, c *guest.Config) (f Files, err error) {
 	if f.Config = c; c == nil {
 		return f, nil
 	}
+	replaced := v.Replaced()
+	f.unsavedResources = slices.ContainsFunc(replaced, func(path string) bool { return path == storage.File || strings.HasPrefix(path, "mapping/") }) &&
+		slices.ContainsFunc(replaced, func(path string) bool { g, _ := layout.GuestOf(path); return g.VMID == c.VMID })
 	if f.Record, err = inventory.Read(v, c.VMID); err == nil {
 		_, err = v.Exists(storage.File)
 	}
@@ -101,6 +110,9 @@ func (c *Checker) Check(ctx context.Context, files Files, running bool, inEffect
 	checkSizes(config, files, &f)
 	if err := files.Record.CheckPrivilege(config); err != nil {
 		f.missing("unprivileged", err)
+	}
+	if files.unsavedResources {
+		return f
 	}
 	c.checkVolumes(ctx, config, inEffect, &f)
 	c.checkHost(ctx, config, &f)

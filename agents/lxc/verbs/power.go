@@ -31,6 +31,9 @@ func (j power) start(ctx context.Context) error {
 	if err := j.RefuseRunning(ctx); err != nil {
 		return err
 	}
+	if err := c.Main.ProfileError(); err != nil {
+		return err
+	}
 	if c.Main.Bool(layout.LXC, "template") {
 		return job.Wording("you can't start a CT if it's a template")
 	}

@@ -55,6 +55,9 @@ func (j Work) Start(ctx context.Context) (failure error) {
 	if err := j.RefuseRunning(ctx); err != nil {
 		return err
 	}
+	if err := c.Main.ProfileError(); err != nil {
+		return err
+	}
 	// A start is what ends the lock of a suspended VM.
 	if lock := c.Main.Get("lock"); lock != "" && lock != "suspended" && !j.Truth("skiplock") {
 		return fmt.Errorf("VM is locked (%s)", lock)
