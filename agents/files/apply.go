@@ -97,7 +97,7 @@ func (d domain) revert(ctx context.Context, c *method.Call) (any, error) {
 			return nil, cmp.Or(err, method.Forbid(fmt.Errorf("Permission check failed (change %d includes files that you cannot read)", a.ID)))
 		}
 	}
-	changes, err := d.undoOf(r.Log, a)
+	changes, err := d.undoOf(ctx, r.Log, a)
 	if err != nil {
 		return nil, refused(fmt.Errorf("cannot undo change %d: %w", a.ID, err))
 	}
@@ -105,14 +105,17 @@ func (d domain) revert(ctx context.Context, c *method.Call) (any, error) {
 }
 
 // undoOf refuses to apply the past of one guest to another that has its VMID now.
-func (d domain) undoOf(log *actions.Log, a *actions.Action) ([]treesync.Change, error) {
-	checked := map[uint32]bool{}
+func (d domain) undoOf(ctx context.Context, log *actions.Log, a *actions.Action) ([]treesync.Change, error) {
+	unsure, err := log.RemovedGuests(ctx, a.ID)
+	if err != nil {
+		return nil, err
+	}
 	for _, f := range a.Files {
 		vmid, ok := actions.GuestOf(f.Path)
-		if !ok || checked[vmid] {
+		if !ok || !unsure[vmid] {
 			continue
 		}
-		checked[vmid] = true
+		delete(unsure, vmid)
 		l, err := history.GuestLifetime(d.Tree, vmid)
 		if err != nil {
 			return nil, err
@@ -217,9 +220,16 @@ func (d domain) mayRemoveGuest(c *method.Call, g layout.Guest) error {
 	if err := d.may(c, method.On("/vms/{vmid}", "VM.Allocate"), map[string]string{"vmid": fmt.Sprint(g.VMID)}); err != nil {
 		return err
 	}
-	config, _, err := view.Dir(d.Tree).Guest(g)
-	if err == nil && config.Main.Has("lock") {
-		err = &method.Refusal{Status: http.StatusConflict, Text: fmt.Sprintf("%s: the guest is locked (%s)", g.Path(), config.Main.Get("lock"))}
+	tree := view.Dir(d.Tree)
+	config, _, e1 := tree.Guest(g)
+	power, e2 := tree.Power(g.VMID)
+	switch {
+	case e1 != nil || e2 != nil:
+		return errors.Join(e1, e2)
+	case config.Main.Has("lock"):
+		return &method.Refusal{Status: http.StatusConflict, Text: fmt.Sprintf("%s: the guest is locked (%s)", g.Path(), config.Main.Get("lock"))}
+	case power != "" && power != "stopped":
+		return &method.Refusal{Status: http.StatusConflict, Text: g.Path() + ": the guest is running; stop it first"}
 	}
-	return err
+	return nil
 }

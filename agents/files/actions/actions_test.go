@@ -120,6 +120,9 @@ func TestOneEntryForEachAction(t *testing.T) {
 		m.save("ann@pve", "power/100", "running\n")
 		m.save("root", ".holders/100", "n1")
 	})
+	m.task("qmigrate", "ann@pve", func() {
+		m.task("qmtunnel", "root@pam", func() { m.save("root", vm, "name: c\n") })
+	})
 	m.save("root", "priv/storage/b.pw", "secret")
 	m.save("root", "storage.cfg", "dir: a\n\tpath /a\n\ncifs: b\n")
 	m.save("root", "priv/storage/c.pw", "secret")
@@ -139,6 +142,7 @@ func TestOneEntryForEachAction(t *testing.T) {
 		"ann@pve!ci qmsnapshot modified:100.conf 2",
 		"bob@pve created:storage.cfg 1",
 		"ann@pve qmstart created:power/100 1",
+		"ann@pve qmigrate modified:100.conf 1",
 		"root@pam created:priv/storage/b.pw modified:storage.cfg 2",
 		"root@pam created:priv/storage/c.pw 1",
 		"root@pam created:datacenter.cfg created:user.cfg 1",
@@ -155,6 +159,7 @@ func TestUndoRevertsOneChange(t *testing.T) {
 		a, b, c = "dir: a\n\tpath /a\n", "\ndir: b\n\tpath /b\n", "\ndir: c\n\tpath /c\n"
 		fw      = "firewall/cluster.fw"
 		disk    = "scsi0: local:100/vm-100-disk-0.raw,size=1G\n"
+		unused  = "unused0: local:100/vm-100-disk-0.raw\n"
 	)
 	for name, c := range map[string]struct{ path, before, after, now, want, refusal string }{
 		"other lines stay":          {path: "notes", before: "1\n2\n3\n", after: "1\nx\n3\n", now: "0\n1\nx\ny\n", want: "0\n1\n2\ny\n"},
@@ -179,6 +184,8 @@ func TestUndoRevertsOneChange(t *testing.T) {
 		"a new guest's snapshot":    {path: vm, before: gone, after: "memory: 32\n", now: snapped, refusal: "snapshots"},
 		"a removed, locked guest":   {path: vm, before: "lock: backup\n" + snapped, after: gone, now: gone, want: snapped},
 		"a guest without its disk":  {path: vm, before: disk, after: gone, now: gone, refusal: "not in the trash"},
+		"a deleted disk":            {path: vm, before: disk, after: "", now: "", refusal: "not in the trash"},
+		"a detached disk":           {path: vm, before: disk, after: unused, now: unused, want: disk},
 		"a first start":             {path: "power/100", before: gone, after: "running\n", now: "running\n", want: "stopped\n"},
 		"a member":                  {path: "corosync.conf", before: "1\n", after: "2\n", now: "2\n", refusal: "pvecm"},
 	} {
@@ -228,6 +235,10 @@ func TestUndoOfSeveralFilesAndOfTasks(t *testing.T) {
 	}
 	if got, err := m.undo(t, snapshot); err == nil || !strings.Contains(err.Error(), "delete the snapshot") {
 		t.Errorf("the undo of a snapshot is %q (%v), want a refusal", got, err)
+	}
+	created := m.save("root", "nodes/n1/lxc/101.conf", "memory: 16\n", "power/101", "running\n")
+	if got, err := m.undo(t, created); err == nil || !strings.Contains(err.Error(), "stop it first") {
+		t.Errorf("the undo of a guest that runs is %q (%v), want a refusal", got, err)
 	}
 	if _, err := Open(fstest.MapFS{}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a tree without a journal gives %v", err)

@@ -162,7 +162,7 @@ func (f *folder) followTask(e journal.Edit) {
 }
 
 // taskOf returns the running task that has made a commit, or nil.
-func (f *folder) taskOf(edits []journal.Edit) *task {
+func (f *folder) taskOf(edits []journal.Edit) (found *task) {
 	settings := map[*task]map[string]string{}
 	f.tasks = slices.DeleteFunc(f.tasks, func(t *task) bool {
 		settings[t] = map[string]string{}
@@ -178,10 +178,12 @@ func (f *folder) taskOf(edits []journal.Edit) *task {
 		vmids := []string{t.id.ID, settings[t]["newid"], settings[t]["target-vmid"]}
 		if isAuthor := isRoot(edits[0].User) || edits[0].User == t.id.User; isAuthor &&
 			!slices.ContainsFunc(edits, func(e journal.Edit) bool { return !f.isInScope(scopeOf(t.id.Type), vmids, e) }) {
-			return t
+			if found = t; verbOf(t.id.Type) != "tunnel" { // which works for a migration, if that is in this cluster
+				break
+			}
 		}
 	}
-	return nil
+	return found
 }
 
 // A scope is the files that a type of task changes.

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/journal"
+	"etcpve/cfs/layout"
 )
 
 // An Action is what one author did at once: a save, a transaction or a task.
@@ -296,4 +297,16 @@ func (l *Log) TextBefore(path string, index uint64) (string, error) {
 	}
 	content, err := l.content(edits[i], false)
 	return string(content), err
+}
+
+// RemovedGuests returns the VMIDs whose configuration was removed or moved by a commit from an index on.
+func (l *Log) RemovedGuests(ctx context.Context, from uint64) (map[uint32]bool, error) {
+	vmids := map[uint32]bool{}
+	_, err := l.Between(ctx, from-1, l.Span.Last, func(e journal.Edit) bool {
+		if g, isGuest := layout.GuestOf(e.Path); isGuest && e.Kind == journal.Removed {
+			vmids[g.VMID] = true
+		}
+		return false
+	})
+	return vmids, err
 }

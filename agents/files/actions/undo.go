@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/corosync"
 	config "etcpve/cfs/format/guest"
@@ -179,31 +180,66 @@ func (u *undoing) addGuest(f File, before, after []byte) error {
 	if err != nil {
 		return err
 	}
+	power, err := u.tree.Power(g.VMID)
+	if err != nil {
+		return err
+	}
 	now := parse(g, content)
 	switch {
 	case now.Main.Has("lock"):
 		return &UndoError{at.Path(), fmt.Sprintf("the guest is locked (%s)", now.Main.Get("lock")), true}
 	case before == nil && len(now.Snapshots) > 0:
 		return &UndoError{at.Path(), "the guest has snapshots, which would go with it; delete them first, or destroy the guest", true}
+	case before == nil && power != "" && power != "stopped":
+		return &UndoError{at.Path(), "the guest would keep running without its configuration; stop it first", true}
 	case before == nil:
 		u.removed[g.VMID] = true
 		u.before[f.Path], u.after[f.Path] = after, after
 	default:
 		u.before[f.OldPath()], u.after[f.Path] = before, after
+		return u.checkDetached(at, parse(g, before), parse(g, after), now)
+	}
+	return nil
+}
+
+// checkDetached refuses to attach a volume again that was deleted or given to another guest.
+func (u *undoing) checkDetached(g layout.Guest, before, after, now *config.Config) error {
+	record, err := inventory.Read(u.tree, g.VMID)
+	if err != nil {
+		return err
+	}
+	own, listed := trash.OwnVolumes(before), trash.OwnVolumes(now)
+	var missing []string
+	for _, v := range config.Volumes(g.Kind, before.Main) {
+		_, isRecorded := record.Volumes[v.Volume]
+		if after.Main.Get(v.Key) != before.Main.Get(v.Key) && slices.Contains(own, v.Volume) && !slices.Contains(listed, v.Volume) && !isRecorded {
+			missing = append(missing, v.Volume)
+		}
+	}
+	return u.checkTrash(g, missing)
+}
+
+// checkTrash refuses volumes that are not in the trash of a guest.
+func (u *undoing) checkTrash(g layout.Guest, volumes []string) error {
+	if len(volumes) == 0 {
+		return nil
+	}
+	entries, err := trash.Bin{View: u.tree}.Entries(g.VMID)
+	if err != nil {
+		return err
+	}
+	for _, volume := range volumes {
+		if !slices.ContainsFunc(entries, func(e trash.Entry) bool { return slices.Contains(e.Volumes, volume) }) {
+			return &UndoError{Path: g.Path(), Reason: fmt.Sprintf("the volume %s is gone and not in the trash; restore it from a backup", volume)}
+		}
 	}
 	return nil
 }
 
 // restoreGuest saves the file of a removed guest again, on which the file system takes it out of the trash.
 func (u *undoing) restoreGuest(g layout.Guest, content []byte) error {
-	entries, err := trash.Bin{View: u.tree}.Entries(g.VMID)
-	if err != nil {
+	if err := u.checkTrash(g, trash.OwnVolumes(parse(g, content))); err != nil {
 		return err
-	}
-	for _, volume := range trash.OwnVolumes(parse(g, content)) {
-		if !slices.ContainsFunc(entries, func(e trash.Entry) bool { return slices.Contains(e.Volumes, volume) }) {
-			return &UndoError{Path: g.Path(), Reason: fmt.Sprintf("the volume %s is not in the trash; restore the guest from a backup", volume)}
-		}
 	}
 	u.changes = append(u.changes, treesync.Change{Path: g.Path(), New: content})
 	return nil
