@@ -279,13 +279,13 @@ func (p place) newREST(log *slog.Logger) *rest.Agent {
 func newFlags(p *place) *flag.FlagSet {
 	flags := flag.NewFlagSet("pveagent", flag.ContinueOnError)
 	flags.Usage = func() { fmt.Fprint(os.Stderr, usage()) }
-	flags.StringVar(&p.Tree, "pve", p.Tree, "where the cluster file system is mounted, or any directory laid out like it")
+	flags.StringVar(&p.Tree, "pve", p.Tree, "mount point of the cluster file system, or any directory with the same layout")
 	flags.StringVar(&p.Node, "node", p.Node, "name of the local node")
-	flags.StringVar(&p.Run, "run", p.Run, "directory for sockets, pid files and records")
-	flags.BoolVar(&p.dryRun, "dry-run", p.dryRun, "print what would be done and end")
-	flags.StringVar(&p.guests, "guests", p.guests, "at the end of the agents: keep them running, or stop them")
-	flags.TextVar(&p.level, "log-level", p.level, "debug, info, warn or error")
-	flags.StringVar(&p.dog, "watchdog", p.dog, "device that resets the node when high availability falls silent (default /dev/watchdog)")
+	flags.StringVar(&p.Run, "run", p.Run, "directory for sockets, pid files and runtime records")
+	flags.BoolVar(&p.dryRun, "dry-run", p.dryRun, "print the planned actions and exit (dry run)")
+	flags.StringVar(&p.guests, "guests", p.guests, "what happens to the guests when the agents exit: keep them running, or stop them")
+	flags.TextVar(&p.level, "log-level", p.level, "log level: debug, info, warn or error")
+	flags.StringVar(&p.dog, "watchdog", p.dog, "watchdog device that resets the node when high availability stops responding (default /dev/watchdog)")
 	flags.BoolVar(&p.noKVM, "no-kvm", p.noKVM, "run all guests without KVM")
 	return flags
 }

@@ -333,7 +333,7 @@ func (c *Cluster) adopt() {
 	}
 	d, err := define(e.Data)
 	if err != nil {
-		c.log.Error("definition not taken over", "path", corosync.File, "err", err)
+		c.log.Error("cannot apply the new corosync.conf", "path", corosync.File, "err", err)
 		return
 	}
 	known := c.Definition()
@@ -342,17 +342,17 @@ func (c *Cluster) adopt() {
 		return
 	}
 	if d.Version == known.Version {
-		c.log.Warn("this node's own definition differs from the cluster's, which counts", "version", d.Version)
+		c.log.Warn("this node's local corosync.conf differs from the cluster's; the cluster's version is used", "version", d.Version)
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		c.log.Warn("definition has no effect: this node is in no cluster", "path", corosync.File)
+		c.log.Warn("corosync.conf has no effect: this node is in no cluster", "path", corosync.File)
 		return
 	}
 	// One that this node was taken out of is not kept: the node starts with what it
 	// knew before, finds itself without quorum, and may join again.
 	if _, member := d.Node(c.config.Node); member && (err != nil || !bytes.Equal(text, e.Data)) {
 		if err := c.config.Home.Note(e.Data); err != nil {
-			c.log.Error("definition not kept", "err", err)
+			c.log.Error("cannot store the local copy of corosync.conf", "err", err)
 		}
 	}
 	c.chart(d)
@@ -360,7 +360,7 @@ func (c *Cluster) adopt() {
 	c.definition = d
 	peers := c.peers
 	c.mu.Unlock()
-	c.log.Info("definition taken over", "version", d.Version, "nodes", len(d.Nodes))
+	c.log.Info("applied the new corosync.conf", "version", d.Version, "nodes", len(d.Nodes))
 	for _, n := range known.Nodes {
 		now, stays := d.Node(n.Name)
 		switch {

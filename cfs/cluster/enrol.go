@@ -77,7 +77,7 @@ func (c *Cluster) enter(ctx context.Context, n corosync.Node, force bool) (id ui
 			n.ID = old.ID
 			return errUnchanged
 		case known && force && slices.Contains(c.Alive(), n.Name):
-			return fmt.Errorf("node %s is a member and answers: 'pvecm status' there says why it has no part", n.Name)
+			return fmt.Errorf("node %s is already a member and is online: run 'pvecm status' on it to see why it does not take part", n.Name)
 		case known && force && n.ID != 0 && n.ID != old.ID:
 			return fmt.Errorf("node %s: nodeid %d cannot become %d", n.Name, old.ID, n.ID)
 		case known && force:
@@ -102,13 +102,13 @@ func (c *Cluster) enter(ctx context.Context, n corosync.Node, force bool) (id ui
 func (c *Cluster) verify(root *corosync.Section, node string) (err error) {
 	wrong, doubtful := corosync.Verify(root, resolver(root.Sections["totem"].Entries["ip_version"]))
 	for _, w := range doubtful {
-		c.log.Warn("the definition is doubtful", "path", corosync.File, "key", w.Key, "err", w.Message)
+		c.log.Warn("corosync.conf has warnings", "path", corosync.File, "key", w.Key, "err", w.Message)
 	}
 	for _, w := range wrong {
 		err = errors.Join(err, &w)
 	}
 	if err != nil {
-		return fmt.Errorf("the definition with node %s, whose addresses --link0 to --link7 give: %w", node, err)
+		return fmt.Errorf("invalid cluster configuration after adding node %s (give its addresses with --link0 to --link7): %w", node, err)
 	}
 	return nil
 }
@@ -329,7 +329,7 @@ func (c *Cluster) found(f Founding, definition []byte, public crypto.PublicKey, 
 // Remove takes a node out of the cluster.
 func (c *Cluster) Remove(ctx context.Context, node string) error {
 	if node == c.config.Node {
-		return errors.New("a node cannot remove itself: run this on another one")
+		return errors.New("a node cannot remove itself: run this command on another node")
 	}
 	_, err := c.edit(ctx, func(root *corosync.Section, d corosync.Definition) error {
 		n, ok := d.Node(node)

@@ -103,7 +103,7 @@ func (d *Doorman) Admit(ctx context.Context, address string, body []byte) ([]byt
 		return nil, err
 	}
 	if r.Witness && r.Node != corosync.Witness || !r.Witness && r.Node == corosync.Witness {
-		return nil, fmt.Errorf("join request: the name %s is that of the witness", corosync.Witness)
+		return nil, fmt.Errorf("join request: the name %s is reserved for the witness", corosync.Witness)
 	}
 	w, err := d.welcome(ctx, r, public)
 	if err != nil {
@@ -125,20 +125,20 @@ func (d *Doorman) prove(ctx context.Context, r Request) error {
 	case r.Password != "" && d.Password != nil:
 		return d.Password(ctx, r.Password)
 	}
-	return errors.New("join request: neither a token nor a password")
+	return errors.New("join request: neither a token nor a password was given")
 }
 
 // Check says what is wrong with the node that a request names.
 func (r Request) Check() error {
 	switch {
 	case !nodeName.MatchString(r.Node):
-		return fmt.Errorf("join request: %q is no name for a node", r.Node)
+		return fmt.Errorf("join request: %q is not a valid node name", r.Node)
 	case len(r.Addresses) == 0 || len(r.Addresses) > corosync.MaxLinks:
 		return fmt.Errorf("join request: %d addresses, want 1 to %d", len(r.Addresses), corosync.MaxLinks)
 	}
 	for _, a := range r.Addresses {
 		if !a.IsValid() || a.IsUnspecified() || a.IsMulticast() {
-			return fmt.Errorf("join request: %s is no address of a node", a)
+			return fmt.Errorf("join request: %s is not a valid node address", a)
 		}
 	}
 	return nil
@@ -148,7 +148,7 @@ func (r Request) Check() error {
 func (r Request) check() (crypto.PublicKey, error) {
 	switch {
 	case r.Version != Version:
-		return nil, fmt.Errorf("join request: version %d, this node speaks %d", r.Version, Version)
+		return nil, fmt.Errorf("join request: the request has version %d, but this node supports %d", r.Version, Version)
 	case r.Port == 0:
 		return nil, errors.New("join request: no port")
 	}
@@ -213,25 +213,25 @@ func Ask(ctx context.Context, r Request, private crypto.Signer, contact Contact,
 func (w Welcome) check(r Request, public crypto.PublicKey, now time.Time) error {
 	root, err := ParseCertificate(w.Authority)
 	if err != nil {
-		return fmt.Errorf("welcome: authority: %w", err)
+		return fmt.Errorf("join response: CA: %w", err)
 	}
 	cert, err := ParseCertificate(w.Certificate)
 	if err != nil {
-		return fmt.Errorf("welcome: certificate: %w", err)
+		return fmt.Errorf("join response: certificate: %w", err)
 	}
 	if a := (&Authority{cert: root}); !a.Signed(cert) || NodeOf(cert) != r.Node || IsDue(cert, now) {
-		return fmt.Errorf("welcome: certificate is not of this cluster for node %s, or the clocks differ by more than %s", r.Node, clockSlack)
+		return fmt.Errorf("join response: the certificate for node %s was not issued by this cluster, or the clocks differ by more than %s", r.Node, clockSlack)
 	}
 	got, err := x509.MarshalPKIXPublicKey(cert.PublicKey)
 	if err != nil {
-		return fmt.Errorf("welcome: certificate: %w", err)
+		return fmt.Errorf("join response: certificate: %w", err)
 	}
 	want, err := x509.MarshalPKIXPublicKey(public)
 	if err != nil || !bytes.Equal(got, want) {
-		return errors.New("welcome: certificate is for another key")
+		return errors.New("join response: the certificate is for another key")
 	}
 	if len(w.Definition) == 0 || w.NodeID == 0 || len(w.GossipKey) < 16 {
-		return errors.New("welcome: incomplete")
+		return errors.New("join response: incomplete")
 	}
 	return nil
 }

@@ -157,7 +157,7 @@ func (t *trashing) finish(restored *trash.Entry) {
 		err = t.bin().Return(*t.left, restored.Guest)
 	}
 	if err != nil {
-		t.cfg.Log.Warn("trash entry of a restored guest is left", "entry", restored.ID(), "err", err)
+		t.cfg.Log.Warn("cannot remove the trash entry of a restored guest", "entry", restored.ID(), "err", err)
 	}
 }
 
@@ -165,7 +165,7 @@ func (t *trashing) finish(restored *trash.Entry) {
 func (t *trashing) revert() {
 	for _, e := range t.added {
 		if err := t.bin().Withdraw(e); err != nil {
-			t.cfg.Log.Warn("trash entry of an existing guest is left", "entry", e.ID(), "err", err)
+			t.cfg.Log.Warn("cannot remove the trash entry of an existing guest", "entry", e.ID(), "err", err)
 		}
 	}
 }

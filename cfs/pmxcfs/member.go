@@ -31,10 +31,10 @@ const keptDatabases = 10
 
 // errRejoin ends a run after which the daemon begins anew with an empty database,
 // to be filled by the cluster.
-var errRejoin = errors.New("begin anew with the tree of the cluster")
+var errRejoin = errors.New("rejoin with the files of the cluster")
 
 // errAlone ends a run after which the daemon goes on as a group of one.
-var errAlone = errors.New("go on as a group of one")
+var errAlone = errors.New("continue as a single node")
 
 func (d *daemon) home() home.Home {
 	return home.Home(filepath.Join(filepath.Dir(d.o.database), "cluster"))
@@ -122,7 +122,7 @@ func (d *daemon) survive(ctx context.Context, id uint32) error {
 		err = d.db.Flush(ctx) // or a kill within the next seconds would bring the old group back
 	}
 	if err != nil {
-		return fmt.Errorf("go on as a group of one: %w", err)
+		return fmt.Errorf("continue as a single node: %w", err)
 	}
 	return nil
 }

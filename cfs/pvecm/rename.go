@@ -26,7 +26,7 @@ func rename(ctx context.Context, c *cli.Call) error {
 	old, name, d := c.Value("node"), c.Value("name"), of(c)
 	p := place{mount: or(c, "mount", defaultMount), node: name, say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }}
 	if old == name {
-		return fmt.Errorf("node %s has that name", old)
+		return fmt.Errorf("node %s already has that name", old)
 	}
 	r := cluster.Renaming{Node: old, Name: name, Only: true}
 	err := d.ask("rename", r, nil)
@@ -42,7 +42,7 @@ func rename(ctx context.Context, c *cli.Call) error {
 		return err
 	}
 	if err := p.renameFiles(ctx, old); err != nil {
-		return fmt.Errorf("rename node %s: %w; run this again to go on", old, err)
+		return fmt.Errorf("rename node %s: %w; run the command again to continue", old, err)
 	}
 	if r.Only = false; !lone {
 		if err := d.ask("rename", r, nil); err != nil {
@@ -52,9 +52,9 @@ func rename(ctx context.Context, c *cli.Call) error {
 	if err := p.removeNodeDirs(ctx, old); err != nil {
 		p.say("nodes/%s is left over: %v", old, err)
 	}
-	fmt.Fprintf(c.Out, "node %s is node %s now: give the machine that host name, if it has not got it, and start pmxcfs there\n", old, name)
+	fmt.Fprintf(c.Out, "node %s was renamed to %s: change the machine's host name to match, and start pmxcfs on it\n", old, name)
 	for _, line := range paused {
-		fmt.Fprintf(c.Out, "when it is back, and not before: %s\n", line)
+		fmt.Fprintf(c.Out, "when it is back online, and not before, run: %s\n", line)
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (p place) moveNode(old string) error {
 			return os.Remove(path)
 		}
 		if _, err := os.Lstat(target); err == nil {
-			return fmt.Errorf("%s: is there already", target)
+			return fmt.Errorf("%s: already exists", target)
 		}
 		if layoutGuest(path, p.mount) {
 			p.say("moved %s", strings.TrimPrefix(target, p.mount+"/"))

@@ -180,7 +180,7 @@ func (a Accounts) token(ctx context.Context, what string, id access.Caller, revo
 	}
 	secret = UUID()
 	if err := a.keepSecret(ctx, id, secret); err != nil {
-		return "", fmt.Errorf("%s: the token is there, but without its secret: %w", what, err)
+		return "", fmt.Errorf("%s: the token was created, but its secret could not be stored: %w", what, err)
 	}
 	return secret, nil
 }
