@@ -115,7 +115,7 @@ func TestNothingIsRenamedThatIsAboutToStartElsewhere(t *testing.T) {
 	})
 	socket := standIn(t, map[string]control.Verb{"rename": func(context.Context, json.RawMessage) (any, error) { return nil, nil }})
 	out, code := pvecm(t, "", "rename", "n3", "web3", "--mount", mount, "--socket", socket)
-	if code == 0 || !strings.Contains(out, "vm:100 of node n3 elsewhere (fence)") {
+	if code == 0 || !strings.Contains(out, "vm:100 of node n3 on another node (fence)") {
 		t.Errorf("%d: %s", code, out)
 	}
 	if _, err := os.Stat(filepath.Join(mount, "nodes/n3/qemu-server/100.conf")); err != nil {
