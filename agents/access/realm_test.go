@@ -31,7 +31,7 @@ func TestPasswords(t *testing.T) {
 		"bob@pam bob":  "",
 		"cat@pam cat":  "user 'cat@pam' is disabled",
 		"dan@pam dan":  "no such user ('dan@pam')",
-		"ann@corp ann": "by type 'ldap' yet",
+		"ann@corp ann": "by type 'ldap' is not supported",
 		"ann@gone ann": "auth domain 'gone' does not exist",
 		"ann ann":      "no user 'name@realm'",
 	} {

@@ -69,7 +69,7 @@ func TestRenamingANodeTakesAllAlongThatMentionsIt(t *testing.T) {
 	socket := standIn(t, map[string]control.Verb{"rename": func(_ context.Context, in json.RawMessage) (any, error) {
 		var r cluster.Renaming
 		err := json.Unmarshal(in, &r)
-		if _, e := os.Stat(filepath.Join(mount, "nodes/n3")); !r.Only && e == nil {
+		if _, e := os.Stat(filepath.Join(mount, "nodes/n3/qemu-server/100.conf")); !r.Only && e == nil {
 			err = errors.New("the definition changed before the files")
 		}
 		asked = append(asked, r)

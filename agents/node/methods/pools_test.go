@@ -65,7 +65,7 @@ func TestThinPoolsAreMadeAndRemoved(t *testing.T) {
 	n.do(t, thinCreateTask, params, "lvcreate: exit status 3")
 	n.do(t, thinCreateTask, params, "POST /storage map[content:rootdir,images nodes:n1 storage:tank thinpool:tank type:lvmthin vgname:tank]")
 	n.Want([][3]string{{"GET /nodes/n1/disks/lvmthin", `[{"lv":"tank","lv_size":4000,"metadata_size":200,"metadata_used":20,"used":500,"vg":"tank"}]`, ""}})
-	n.do(t, thinRemoveTask, params, "thin pool 'tank/tank' has 2 volumes")
+	n.do(t, thinRemoveTask, params, "thin pool 'tank/tank' still has 2 volumes")
 	n.do(t, thinRemoveTask, params, "DELETE /storage/tank map[]")
 }
 
@@ -87,7 +87,7 @@ func TestZpoolsAreMadeAndRemoved(t *testing.T) {
 	params := map[string]string{"devices": "/dev/sdzz", "raidlevel": "single", "compression": "lz4", "add_storage": "1", "cleanup-config": "1", "cleanup-disks": "1"}
 	n.do(t, zpoolCreateTask, params, "POST /storage map[content:rootdir,images nodes:n1 pool:tank storage:tank type:zfspool]")
 	n.do(t, zpoolCreateTask, params, "disk '/dev/sdzz' is already in use (partitions)")
-	n.do(t, zpoolRemoveTask, params, "pool 'tank' has 1 datasets")
+	n.do(t, zpoolRemoveTask, params, "pool 'tank' still has 1 datasets")
 	n.do(t, zpoolRemoveTask, params, "PUT /storage/tank map[nodes:n2]")
 }
 

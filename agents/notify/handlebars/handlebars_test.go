@@ -49,7 +49,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		"{{ eq 1 2 3 }}":                "wrong number of arguments",
 		"{{> other }}":                  "Partial not found",
 		"{{ nodes.[-1] }}":              "out of range",
-		strings.Repeat("{{#each nodes}}", 4) + strings.Repeat("{{/each}}", 4): "more than 3 loops",
+		strings.Repeat("{{#each nodes}}", 4) + strings.Repeat("{{/each}}", 4): "more than 3 nested loops",
 	} {
 		if _, err := Plain.Render(template, data); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", template, err)
