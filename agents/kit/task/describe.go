@@ -22,6 +22,7 @@ var stepReasons = map[Step]string{
 	Begin:     "this agent has claimed it",
 	Record:    "it has ended",
 	Interrupt: "its agent has ended",
+	Restore:   "its file was replaced by an older copy",
 	Limit:     "its request was changed",
 	Remove:    "its result has expired",
 	Forget:    "the request was removed",

@@ -133,6 +133,26 @@ func TestRequestRunsAgainOnPurpose(t *testing.T) {
 	o.wantRan("resize+1M resize+2M resize+1M resize+1M resize+1M")
 }
 
+// TestAnOlderCopyOfATaskDoesNotRun puts back the file of a task as it was while the task ran.
+func TestAnOlderCopyOfATaskDoesNotRun(t *testing.T) {
+	o := newOperator(t)
+	o.save(0, "grow", grow)
+	all, err := Recent(o.agent.Tree, "n1")
+	o.must(err)
+	ended := all[0]
+	running, _, _ := strings.Cut(ended.text, "status: ")
+	for _, hasExpired := range []bool{false, true} {
+		if hasExpired {
+			o.must(o.agent.Apply(t.Context(), ended.Name, Action{Step: Remove}))
+		}
+		o.save(0, ended.Name, running)
+		o.wantRan("resize+1M")
+		if f, _ := o.look(ended.Name); f.text != ended.text {
+			t.Errorf("got %q, want %q", f.text, ended.text)
+		}
+	}
+}
+
 func TestUndoneRequestRunsAgain(t *testing.T) {
 	o := newOperator(t)
 	const start, stop = "type: qmstart\nid: 100\n", "type: qmstop\nid: 100\n"

@@ -144,6 +144,7 @@ const (
 	Begin     Step = "run"
 	Record    Step = "record the end of"
 	Interrupt Step = "record as interrupted"
+	Restore   Step = "write again the outcome of"
 	Limit     Step = "pass stop or time-limit on to"
 	Refuse    Step = "refuse"
 	Remove    Step = "remove"
@@ -175,6 +176,7 @@ type State struct {
 	Written time.Time // when its file was last written
 
 	naming   naming // of a named request
+	outcome  File   // from the index, if the task has ended and its file does not say so
 	isResult bool   // the task is the last one of a named request, and stays with it
 }
 
@@ -217,6 +219,11 @@ func (a *Agent) Observe(_ context.Context, key string, f File) (State, error) {
 	if !a.mine(id) {
 		s.Alive = claimant(id) != a.self && host.Proc.Alive(claimant(id)) // an agent of the same number ended with the last boot
 	}
+	if f.Name != "" && f.IsUnfinished() && !s.Ended {
+		if s.outcome, err = a.recordedOutcome(id); err != nil {
+			return s, fmt.Errorf("task %s: %w", key, err)
+		}
+	}
 	s.isResult = s.Now.Sub(time.Unix(id.StartTime, 0)) >= keepEnded && a.isResult(key)
 	return s, nil
 }
@@ -250,6 +257,9 @@ func (a *Agent) planRequest(f File) []Action {
 
 func (a *Agent) planClaimed(f File, s State) []Action {
 	switch {
+	case s.outcome.Status != "": // an older copy of the file was put back: the task must not run or be repaired again
+		f.Status, f.Ended = s.outcome.Status, s.outcome.Ended
+		return []Action{{Step: Restore, File: f}}
 	case a.mine(f.UPID) && !s.Begun:
 		return []Action{{Step: Begin, File: f}}
 	case s.Ended:
@@ -324,6 +334,8 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		return a.record(ctx, action.File)
 	case Interrupt:
 		return a.repair(ctx, action.File)
+	case Restore:
+		return ignoreMissing(appendTo(a.path(key), outcomeLines(action.File.Status, action.File.Ended)))
 	case Refuse:
 		return a.end(action.File, action.Reason)
 	}

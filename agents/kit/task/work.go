@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -237,7 +238,7 @@ func (a *Agent) end(f File, status string) error {
 	now := time.Now().Unix()
 	f.Status = status
 	a.usage.update(f.Name, f) // before the requester sees the end and asks for the next task
-	err := appendTo(a.path(f.Name), fmt.Sprintf("status: %s\nendtime: %d\n", status, now))
+	err := appendTo(a.path(f.Name), outcomeLines(status, now))
 	// One that was removed while it ran has nobody waiting for its outcome.
 	if err != nil && !(errors.Is(err, os.ErrNotExist) && a.present()) {
 		return err
@@ -252,4 +253,20 @@ func (a *Agent) end(f File, status string) error {
 	audit.Log(a.Tree, clusterlog.Task, priority, f.UPID.User, "end task "+f.Name+" "+status)
 	a.note(entry{id: f.UPID, end: now, status: status})
 	return appendIndex(a.LogDir, f.UPID, now, status)
+}
+
+func outcomeLines(status string, end int64) string {
+	return fmt.Sprintf("status: %s\nendtime: %d\n", status, end)
+}
+
+// recordedOutcome returns what the index on the node's disk has of a task, or the zero File if it has not ended.
+func (a *Agent) recordedOutcome(id upid.UPID) (File, error) {
+	if _, err := os.Stat(logPath(a.LogDir, id)); err != nil {
+		return File{}, nil // it has not begun
+	}
+	all, err := History(a.LogDir)
+	if i := slices.IndexFunc(all, func(f File) bool { return f.UPID == id && !f.silenced() }); i >= 0 {
+		return all[i], nil
+	}
+	return File{}, err
 }
