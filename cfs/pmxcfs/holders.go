@@ -12,6 +12,8 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount"
 	"etcpve/cfs/mount/virtual"
@@ -126,7 +128,8 @@ func (m *guestMoves) leavesSomethingBehind(g layout.Guest) bool {
 	file, _ := m.tree.Lookup(g.Path())
 	storages, _ := m.tree.Lookup("storage.cfg")
 	c, _ := guest.Parse(g.Kind, g.VMID, string(file.Data))
-	return holding.IsBound(c, section.ParseDocument(string(storages.Data), ""))
+	return holding.IsBound(c, section.ParseDocument(string(storages.Data), "")) ||
+		trash.Bin{View: view.New(m.tree.FS())}.HasUnlistedVolumes(c)
 }
 
 // noteLeaving makes the old node the holder, so that the guest does not start without its disks.

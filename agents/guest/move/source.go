@@ -13,7 +13,10 @@ import (
 
 	"etcpve/agents/guest"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/tracker"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
 	config "etcpve/cfs/format/guest"
 )
 
@@ -54,6 +57,9 @@ func (j transfer) migrate(ctx context.Context) error {
 	}
 	defer allow()
 	began := time.Now()
+	if err := j.listDetached(ctx); err != nil {
+		return err
+	}
 	p, err := j.plan(ctx)
 	if err != nil {
 		return err
@@ -80,6 +86,20 @@ func (j transfer) migrate(ctx context.Context) error {
 	}
 	j.Log.Printf("migration finished successfully (duration %s)", time.Since(began).Round(time.Second))
 	return nil
+}
+
+// listDetached makes the volumes whose lines an editor has just removed part of the migration.
+func (j transfer) listDetached(ctx context.Context) error {
+	c, err := j.Load(ctx, j.VMID)
+	if err != nil || c.Main.Has("lock") {
+		return nil // the plan says what is wrong
+	}
+	r, err := inventory.Load(j.Tree, j.VMID)
+	if err != nil || len(tracker.Detached(c, r, nil)) == 0 {
+		return err
+	}
+	t := tracker.Tracker{Files: j.Files, Catalog: j.Catalog, Calls: &storage.Calls{}}
+	return j.Edit(ctx, j.VMID, func(c *config.Config) error { return t.ListDetached(ctx, c, r) })
 }
 
 // send does what can fail, and undoes it.

@@ -199,6 +199,22 @@ func restoreIdentity(c *config.Config, r inventory.Record, savedAgain bool) (cha
 	return changed
 }
 
+// ListDetached lists the volumes that have left a configuration as unused, without saving anything. A
+// migration does that first, or it would leave them behind on this node.
+func (t Tracker) ListDetached(ctx context.Context, c *config.Config, r inventory.Record) error {
+	t.Catalog = t.Catalog.For(c.VMID)
+	for _, volume := range Detached(c, r, Offline(t.Catalog, r)) {
+		keep, err := t.isKept(ctx, c, volume)
+		if err == nil && keep {
+			err = guest.AddUnused(c.Main, volume)
+		}
+		if err != nil {
+			return fmt.Errorf("volume '%s' has left the file: %w", volume, err)
+		}
+	}
+	return nil
+}
+
 // listUnused adds an unusedN for each recorded volume that has left the guest's settings, and
 // forgets those that are gone or have been given to another guest.
 func (t Tracker) listUnused(ctx context.Context, c *config.Config, r *inventory.Record) error {

@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -27,6 +29,12 @@ func (b Bin) recordedVolumes(vmid uint32) (own []string) {
 		}
 	}
 	return own
+}
+
+// HasUnlistedVolumes reports whether a guest's record has volumes that its configuration no longer names.
+func (b Bin) HasUnlistedVolumes(c *guest.Config) bool {
+	named := volumesOf(c)
+	return slices.ContainsFunc(b.recordedVolumes(c.VMID), func(volume string) bool { return !slices.Contains(named, volume) })
 }
 
 // withNewSerial returns a record with a serial above its own and above all that were only counted up.

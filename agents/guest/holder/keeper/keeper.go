@@ -23,6 +23,8 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/tracker"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/holding"
@@ -210,10 +212,12 @@ func (k *Keeper) Desired(v *view.View, key string) (d desired, err error) {
 	storages, e1 := v.Storages()
 	services, e2 := v.HA()
 	state, e3 := v.Power(d.vmid)
-	if err := errors.Join(e1, e2, e3); err != nil {
+	recorded, e4 := inventory.Read(v, d.vmid)
+	if err := errors.Join(e1, e2, e3, e4); err != nil {
 		return d, err
 	}
 	d.bound, d.managed, d.wanted = holding.IsBound(c, storages), services.Managed(resources.ID(d.file.Kind, d.vmid)), power.State(state).On()
+	d.bound = d.bound || len(tracker.Detached(c, recorded, nil)) > 0
 	d.obstacle = obstacle(v, d.file)
 	return d, nil
 }
