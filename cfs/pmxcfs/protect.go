@@ -79,7 +79,7 @@ func (d protector) protectGuest(path string, content []byte) string {
 
 // protectStray refuses a container's file under the VMID of a VM that runs without its file, and the
 // other way round. No command could reach the running guest any more.
-func (d *daemon) protectStray(path string) string {
+func (d protector) protectStray(path string) string {
 	g, isGuest := layout.GuestOf(path)
 	if !isGuest {
 		return ""
