@@ -114,12 +114,14 @@ func (c *Cluster) candidates(s consensus.Status) []voters.Node {
 	return list
 }
 
-// caughtUp reports whether a node is nearly as far as the group.
+// caughtUp reports whether a node is nearly as far as the group. A node with an empty log never is,
+// however short the group's log: it stays silent until the leader has removed it (see begin), and
+// as a voter it could take the quorum that the leader needs for that.
 func (c *Cluster) caughtUp(ctx context.Context, peers *peer.Peers, node string, commit uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	applied, err := where(ctx, peers, node)
-	return err == nil && applied+nearlyAll >= commit
+	return err == nil && applied > 0 && applied+nearlyAll >= commit
 }
 
 // where asks a node which index it has applied last.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"etcpve/cfs/consensus"
+	"etcpve/cfs/consensus/voters"
 )
 
 // TestARemovedNodeHoldsNoSurvivorUp: gossip may still know a node whose streams are refused.
@@ -23,4 +24,28 @@ func TestARemovedNodeHoldsNoSurvivorUp(t *testing.T) {
 	if a.cluster.mostAdvanced(t.Context(), []string{"n1", "n2"}, consensus.Position{}) == nil {
 		t.Error("a member that does not say what it has was passed over")
 	}
+}
+
+func TestANodeWithAnEmptyLogGetsNoVote(t *testing.T) {
+	a, b := newMachine(t, 1), newMachine(t, 2)
+	a.start()
+	a.found()
+	a.deaf.Store(2)
+	b.start()
+	b.enter(a)
+	a.eventually("an answer of n2", func() bool {
+		peers, _ := a.cluster.route(2)
+		_, err := where(t.Context(), peers, "n2")
+		return err == nil
+	})
+	a.eventually("n2 online and in the group", func() bool {
+		s := a.order.Status()
+		return a.cluster.seen.IsAlive("n2") && len(s.Voters)+len(s.Learners) == 2
+	})
+	peers, _ := a.cluster.route(2)
+	if step, ok := a.cluster.nextStep(t.Context(), peers, a.order.Status()); ok && step.Act == voters.Promote || !a.votes(1)() {
+		t.Fatalf("next step %q, voters %v; want n2 to stay without a vote", step, a.order.Status().Voters)
+	}
+	a.deaf.Store(0)
+	a.eventually("two votes", a.votes(2))
 }
