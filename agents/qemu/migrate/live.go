@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"etcpve/agents/guest"
+	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/livecopy"
@@ -70,17 +71,24 @@ func (l live) Check(p *move.Plan, localDisks bool) error {
 // asks are the requests whose connections carry a channel.
 var asks = map[livecopy.Channel]string{livecopy.Memory: move.AskMemory, livecopy.Disks: move.AskDisk}
 
+// isPaused refuses a VM that neither runs nor is paused. One that was started paused is in
+// QEMU's state prelaunch, which it keeps on the other node.
+func isPaused(ctx context.Context, j job.Job) (bool, error) {
+	status, err := node.Of(j).Status(ctx, j.VMID)
+	if err == nil && !slices.Contains([]string{"running", "paused", "prelaunch"}, status) {
+		err = fmt.Errorf("VM is %s", status)
+	}
+	return status != "running", err
+}
+
 // Send moves a VM while it runs. When it returns, the guest stands still here and
 // waits there, the same in memory and on disk.
 func (l live) Send(ctx context.Context, m *move.Move) error {
-	status, err := node.Of(m.Job).Status(ctx, m.VMID)
+	paused, err := isPaused(ctx, m.Job)
 	if err != nil {
 		return err
 	}
-	if status != "running" && status != "paused" {
-		return fmt.Errorf("VM is %s", status)
-	}
-	if err := m.Ran(status == "running"); err != nil {
+	if err := m.Ran(!paused); err != nil {
 		return err
 	}
 	disks, err := blanks(ctx, m)

@@ -3,7 +3,6 @@ package migrate
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"strings"
@@ -52,13 +51,7 @@ func (r Remote) Hardware(ctx context.Context, j job.Job, c *config.Config) (gues
 }
 
 // Paused refuses a VM that neither runs nor is paused.
-func (Remote) Paused(ctx context.Context, j job.Job) (bool, error) {
-	status, err := node.Of(j).Status(ctx, j.VMID)
-	if err == nil && status != "running" && status != "paused" {
-		err = fmt.Errorf("VM is %s", status)
-	}
-	return status == "paused", err
-}
+func (Remote) Paused(ctx context.Context, j job.Job) (bool, error) { return isPaused(ctx, j) }
 
 // Send mirrors the drives, then sends the memory.
 func (r Remote) Send(ctx context.Context, j job.Job, t remote.Transfer) error {
