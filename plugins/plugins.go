@@ -1,7 +1,4 @@
-// Package plugins lists the plugins there are, for main to hand on.
-//
-// It owns these tables and nothing else: a plugin that is missing here does not
-// exist for any agent.
+// Package plugins lists all storage and realm plugins, which main passes to the agents.
 package plugins
 
 import (

@@ -1,10 +1,8 @@
-// Package access says who somebody is and what they may do: users and tokens,
-// their roles on paths, and the tickets that prove them.
+// Package access authenticates users and API tokens, evaluates their roles on ACL paths, and issues
+// and verifies tickets.
 //
-// It owns the rules by which user.cfg grants privileges, the forms of tickets
-// and tokens, and the keys that sign them. All of it is in files below the tree,
-// in the forms of Proxmox VE; nothing is remembered elsewhere. It never serves a
-// request, and never decides which privilege a request needs.
+// All state is in files of the tree, in the formats of Proxmox VE. The tables of methods say which
+// privilege a request needs.
 package access
 
 import (

@@ -15,14 +15,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/seekable"
 	"etcpve/cfs/format/corosync"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
 )
 
@@ -285,6 +285,6 @@ func size(bytes int64) string {
 	return strings.NewReplacer(" ", "", "i", "").Replace(render.Bytes(float64(bytes), decimals))
 }
 
-func guestName(j job.Job, c *config.Config) string {
-	return cmp.Or(c.Main.Get("name"), c.Main.Get("hostname"), fmt.Sprintf("%s %d", guest.Noun(j.Kind), j.VMID))
+func guestName(j job.Job, c *guest.Config) string {
+	return cmp.Or(c.Main.Get("name"), c.Main.Get("hostname"), fmt.Sprintf("%s %d", guestkit.Noun(j.Kind), j.VMID))
 }

@@ -1,9 +1,8 @@
-// Package backup makes backups of the guests of a node.
+// Package backup backs up the guests of a node.
 //
-// It owns a run: which guests it is for, in which order, what an archive is called and
-// how it is compressed, what is said in the log, which older backups go, and that one
-// guest's failure stops no other. A kind of guest writes its archive itself. It never
-// decides when a backup is made, and never reads an archive.
+// It selects and orders the guests of a run, names and compresses the archives, writes the log and
+// prunes older backups. One guest's failure does not stop the others. Each guest type writes its own
+// archive; package kit/jobs does the scheduling.
 package backup
 
 import (
@@ -20,14 +19,14 @@ import (
 
 	"etcpve/agents/backup/jobs"
 	"etcpve/agents/backup/trial"
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
@@ -48,7 +47,7 @@ type Kind struct {
 	Repair func(ctx context.Context, j job.Job) error // takes back what a dead agent has done to a guest
 
 	// CanSnapshot reports whether a guest can be backed up in mode snapshot. It is nil where all can.
-	CanSnapshot func(j job.Job, c *config.Config) bool
+	CanSnapshot func(j job.Job, c *guest.Config) bool
 
 	// Store writes into a snapshot of a datastore. It is nil where that cannot be done.
 	Store func(ctx context.Context, j job.Job, how job.Backup, to *datastore.Backup) error
@@ -346,11 +345,11 @@ func (o options) phases(ctx context.Context, j job.Job, write func(options) erro
 
 // locked does something while the guest has its lock "backup".
 func locked(ctx context.Context, j job.Job, do func() error) (err error) {
-	err = j.Edit(ctx, j.VMID, func(c *config.Config) error {
-		if err := guest.CheckLock(c); err != nil {
+	err = j.Edit(ctx, j.VMID, func(c *guest.Config) error {
+		if err := guestkit.CheckLock(c); err != nil {
 			return err
 		}
-		c.Main.Set("lock", guest.LockBackup)
+		c.Main.Set("lock", guestkit.LockBackup)
 		return j.Log.Keep(guestKey, fmt.Sprintf("%s %d", j.Kind, j.VMID)) // first, or a crash would leave a lock that nobody repairs
 	})
 	if err != nil {
@@ -361,8 +360,8 @@ func locked(ctx context.Context, j job.Job, do func() error) (err error) {
 }
 
 func unlock(ctx context.Context, j job.Job) error {
-	return job.Gone(j.Edit(ctx, j.VMID, func(c *config.Config) error {
-		if c.Main.Get("lock") == guest.LockBackup {
+	return job.Gone(j.Edit(ctx, j.VMID, func(c *guest.Config) error {
+		if c.Main.Get("lock") == guestkit.LockBackup {
 			c.Main.Delete("lock")
 		}
 		return nil

@@ -29,23 +29,23 @@ import (
 // options are those of one run.
 type options struct {
 	job.Backup
-	storage   string   // "" where dumpDir is meant
-	depot     *depot   // that it has, nil if backups are files
-	dumpDir   string   // of the storage too, once that is active
-	packer    []string // the program that compresses, nil for none
-	ending    string   // that it adds to a name
-	frames    int      // threads that write seekable zstd in its place, 0 for none
-	lockWait  time.Duration
-	keep      storage.Retention
-	remove    bool   // what keep does not keep
-	most      int    // backups of a guest, 0 for any number
-	fleecing  string // the storage for what VMs overwrite, "" for none
-	fleece    string // its directory, or else Scratch
-	protected bool
-	notes     string
-	script    string
-	warnings  []error  // about settings that are passed over
-	vain      []string // what is asked for and changes nothing
+	storage     string   // "" where dumpDir is meant
+	depot       *depot   // that it has, nil if backups are files
+	dumpDir     string   // of the storage too, once that is active
+	packer      []string // the program that compresses, nil for none
+	ending      string   // that it adds to a name
+	frames      int      // threads that write seekable zstd in its place, 0 for none
+	lockWait    time.Duration
+	keep        storage.Retention
+	remove      bool   // what keep does not keep
+	most        int    // backups of a guest, 0 for any number
+	fleecing    string // the storage for what VMs overwrite, "" for none
+	fleece      string // its directory, or else Scratch
+	protected   bool
+	notes       string
+	script      string
+	warnings    []error  // about settings that are passed over
+	ineffective []string // what is asked for and changes nothing
 
 	asked, defaults map[string]string // the task's parameters, and the node's own settings
 	privileged      bool              // may protect any number of backups
@@ -95,7 +95,7 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 	if o.verify, err = limits(get("verify"), o.Scratch); err != nil {
 		return o, err
 	}
-	if o.fleecing, o.vain, err = effects(all.Values, err); err != nil {
+	if o.fleecing, o.ineffective, err = effects(all.Values, err); err != nil {
 		return o, err
 	}
 	o.Detect = get("pbs-change-detection-mode")
@@ -192,7 +192,7 @@ func gently(priority int) []string {
 
 // effects returns the storage that is named for fleecing, and says which settings of
 // Proxmox VE have no effect here.
-func effects(values map[string]string, err error) (fleecing string, vain []string, _ error) {
+func effects(values map[string]string, err error) (fleecing string, ineffective []string, _ error) {
 	parts, e := property.Split(values["fleecing"])
 	on := false
 	for _, part := range parts {
@@ -204,9 +204,9 @@ func effects(values map[string]string, err error) (fleecing string, vain []strin
 		}
 	}
 	if !on && values["fleecing"] != "" {
-		fleecing, vain = "", append(vain, "fleecing: cannot be disabled, because a slow backup target would stall the VMs")
+		fleecing, ineffective = "", append(ineffective, "fleecing: cannot be disabled, because a slow backup target would stall the VMs")
 	}
-	return fleecing, vain, errors.Join(err, e)
+	return fleecing, ineffective, errors.Join(err, e)
 }
 
 // performance returns max-workers and pbs-entries-max. Each is taken from the run if it says so,
@@ -227,7 +227,7 @@ func (o options) remark(log *task.Log) {
 	for _, warning := range o.warnings {
 		log.Warnf("%s", warning)
 	}
-	for _, line := range o.vain {
+	for _, line := range o.ineffective {
 		log.Printf("%s", line)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/backup/jobs"
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
@@ -81,7 +81,7 @@ func (r *report) ended(err error) {
 		r.row()["status"] = "err"
 		status = "failed: " + err.Error()
 	}
-	fmt.Fprintf(&r.table, "%s %d: %s, after %s\n", guest.Noun(r.guest.Kind), r.guest.VMID, status, render.Duration(time.Since(r.since).Seconds()))
+	fmt.Fprintf(&r.table, "%s %d: %s, after %s\n", guestkit.Noun(r.guest.Kind), r.guest.VMID, status, render.Duration(time.Since(r.since).Seconds()))
 }
 
 // news are the report in the words by which people sort their mail.

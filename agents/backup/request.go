@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	choice "etcpve/agents/backup/jobs"
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
@@ -31,17 +31,17 @@ func Look(tree string) (c Cluster, err error) {
 		return c, err
 	}
 	c.users = string(text)
-	c.Guests, err = guest.All(tree)
+	c.Guests, err = guestkit.All(tree)
 	return c, err
 }
 
 // Chosen returns the VMIDs that a job is for, by node. Those that exist nowhere have
 // none.
 func (c Cluster) Chosen(job map[string]string) (map[string][]uint32, error) {
-	if err := guest.HasPool(c.users, job["pool"]); err != nil {
+	if err := guestkit.HasPool(c.users, job["pool"]); err != nil {
 		return nil, err
 	}
-	return choice.Guests(job, c.Guests, func(id string) []uint32 { return guest.PoolMembers(c.users, id) })
+	return choice.Guests(job, c.Guests, func(id string) []uint32 { return guestkit.PoolMembers(c.users, id) })
 }
 
 // Uncovered returns the guests that no job backs up. A job that is disabled backs up none, nor

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	choice "etcpve/agents/backup/jobs"
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
@@ -28,7 +28,7 @@ func (b Backups) Jobs() jobs.Kind {
 		Problems: b.jobProblems,
 		Remarks:  func(all []jobs.Job) ([]reconcile.Line, error) { return remarks(b.Tree, all) },
 		Local: func() []reconcile.Line {
-			all, _ := guest.All(b.Tree) // Remarks tells of the error
+			all, _ := guestkit.All(b.Tree) // Remarks tells of the error
 			return b.Tried.lines(b.Node, all)
 		},
 		Details: func(f task.File) string {

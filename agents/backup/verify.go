@@ -63,9 +63,9 @@ func (b Backups) try(ctx context.Context, l trial.Limits, archive string, kind l
 	began := time.Now()
 	sign, err = b.Trials.Try(ctx, archive, kind, l, log)
 	took := time.Since(began).Round(time.Second)
-	outcome := Outcome{Time: began, Backup: archive[strings.LastIndexByte(archive, '/')+1:], Says: sign}
+	outcome := Outcome{Time: began, Backup: archive[strings.LastIndexByte(archive, '/')+1:], Detail: sign}
 	if err != nil {
-		outcome.Failed, outcome.Says = true, strings.ReplaceAll(err.Error(), "\n", "; ")
+		outcome.Failed, outcome.Detail = true, strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	if vmid != 0 {
 		err = errors.Join(err, b.Tried.note(vmid, outcome))
@@ -128,7 +128,7 @@ func (b Backups) repairVerify(ctx context.Context, r task.Request, _ *task.Log) 
 type Outcome struct {
 	Time   time.Time `json:"time"`
 	Backup string    `json:"backup"`
-	Says   string    `json:"says"` // the sign by which it has booted, or what was in the way
+	Detail string    `json:"says"` // the sign by which it has booted, or what was in the way
 	Failed bool      `json:"failed,omitempty"`
 }
 
@@ -137,7 +137,7 @@ func (o Outcome) String() string {
 	if o.Failed {
 		word = "did not boot"
 	}
-	return fmt.Sprintf("%s %s %s: %s", o.Time.In(host.Location()).Format(time.RFC3339), o.Backup, word, o.Says)
+	return fmt.Sprintf("%s %s %s: %s", o.Time.In(host.Location()).Format(time.RFC3339), o.Backup, word, o.Detail)
 }
 
 // Tried is a directory with the outcomes of the trials of a node, by guest.

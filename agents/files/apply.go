@@ -42,7 +42,7 @@ func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	changes, err := treesync.Changes(os.DirFS(d.Tree), source, treesync.Options{Prune: c.Truth("prune")})
+	changes, err := treesync.Changes(os.DirFS(d.Tree), source, treesync.Options{Prune: c.Bool("prune")})
 	if err != nil {
 		return nil, refused(err)
 	}
@@ -58,15 +58,15 @@ func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
 func (d domain) sourceOf(c *method.Call) (treesync.Files, error) {
 	var texts map[string]*string
 	if err := json.Unmarshal([]byte(c.Values["files"]), &texts); err != nil || len(texts) == 0 {
-		return nil, method.Unfit(map[string]string{"files": "expected a JSON object with the text of at least one file under its path"})
+		return nil, method.BadParameter(map[string]string{"files": "expected a JSON object with the text of at least one file under its path"})
 	}
 	source := treesync.Files{}
 	for name, text := range texts {
 		switch {
 		case !fs.ValidPath(name) || !treesync.IsConfig(name):
-			return nil, method.Unfit(map[string]string{"files": fmt.Sprintf("'%s' is not a configuration file", name)})
+			return nil, method.BadParameter(map[string]string{"files": fmt.Sprintf("'%s' is not a configuration file", name)})
 		case text == nil:
-			return nil, method.Unfit(map[string]string{"files": fmt.Sprintf("'%s' has no text; to remove a file, leave it out and set 'prune'", name)})
+			return nil, method.BadParameter(map[string]string{"files": fmt.Sprintf("'%s' has no text; to remove a file, leave it out and set 'prune'", name)})
 		}
 		source[name] = []byte(*text)
 	}
@@ -167,7 +167,7 @@ func (d domain) commit(ctx context.Context, c *method.Call, changes []treesync.C
 	}
 	defer t.Discard()
 	batch := treesync.Batch(changes)
-	if err = t.Put(batch); err == nil && c.Truth("dry-run") {
+	if err = t.Put(batch); err == nil && c.Bool("dry-run") {
 		err = t.Check()
 	}
 	if err != nil {
@@ -177,7 +177,7 @@ func (d domain) commit(ctx context.Context, c *method.Call, changes []treesync.C
 	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 		return nil, err
 	}
-	if answer["plan"] = d.visiblePart(c, planned); c.Truth("dry-run") {
+	if answer["plan"] = d.visiblePart(c, planned); c.Bool("dry-run") {
 		return answer, nil
 	}
 	result, err := t.Commit()

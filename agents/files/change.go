@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/method"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
@@ -103,8 +103,8 @@ func (d domain) place(verb, at string) string {
 // mayChange judges a change of a guest's configuration, setting by setting, in all of its
 // sections.
 func (d domain) mayChange(c *method.Call, g layout.Guest, before *string, after string) error {
-	now, problems := config.Parse(g.Kind, g.VMID, after)
-	j := d.Judge(c, g)
+	now, problems := guest.Parse(g.Kind, g.VMID, after)
+	j := d.Authorizer(c, g)
 	if before == nil {
 		if len(problems) > 0 || len(now.Snapshots)+len(now.Special)+now.Pending.Len() > 0 {
 			return nobody(g.Path())
@@ -114,8 +114,8 @@ func (d domain) mayChange(c *method.Call, g layout.Guest, before *string, after 
 		}
 		return j.Authorize(privilege.Change{After: now})
 	}
-	old, known := config.Parse(g.Kind, g.VMID, *before)
-	if err := guest.CheckLock(old); err != nil {
+	old, known := guest.Parse(g.Kind, g.VMID, *before)
+	if err := guestkit.CheckLock(old); err != nil {
 		return err
 	}
 	if !slices.Equal(strange(*before, known), strange(after, problems)) {
@@ -135,7 +135,7 @@ func (d domain) mayConfigure(c *method.Call, g layout.Guest) error {
 }
 
 // strange are the lines of a configuration that its reader does not take.
-func strange(content string, problems []*config.Problem) (all []string) {
+func strange(content string, problems []*guest.Problem) (all []string) {
 	lines := text.Lines(content)
 	for _, p := range problems {
 		if n := p.Place.Line; n > 0 && n <= len(lines) {

@@ -27,8 +27,8 @@ func TestASnapshotMakesNoContainerPrivileged(t *testing.T) {
 		Methods: func() []method.Method {
 			return []method.Method{{At: "PUT /nodes/{node}/lxc/{vmid}/config", Needs: method.On("/vms/{vmid}", "VM.Config.Options")}}
 		},
-		Judge: func(c *method.Call, g layout.Guest) privilege.Judge {
-			return privilege.Judge{Call: c, Tree: t.TempDir(), Kind: g.Kind, VMID: g.VMID}
+		Authorizer: func(c *method.Call, g layout.Guest) privilege.Authorizer {
+			return privilege.Authorizer{Call: c, Tree: t.TempDir(), Kind: g.Kind, VMID: g.VMID}
 		},
 	}}
 	before := "memory: 64\nunprivileged: 1\n"

@@ -13,40 +13,40 @@ import (
 func (d domain) changeMethods() []method.Method {
 	const at = " /etcpve"
 	moment := func(text string) *schema.Property {
-		return schema.Text().Long(64).Says(text + " A log index or a time such as 2026-12-18T14:05, -1h or yesterday.")
+		return schema.Text().Long(64).Help(text + " A log index or a time such as 2026-12-18T14:05, -1h or yesterday.")
 	}
-	path := schema.Text().Long(4096).Says("Only this file, the files in this directory, or the files of the guest with this VMID.")
-	id := func() *schema.Property { return schema.Integer().Min(1).Says("The number of a change in the log.") }
+	path := schema.Text().Long(4096).Help("Only this file, the files in this directory, or the files of the guest with this VMID.")
+	id := func() *schema.Property { return schema.Integer().Min(1).Help("The number of a change in the log.") }
 	name := func() *schema.Property { return schema.Matching(fmt.Sprintf(`[A-Za-z0-9_-]{1,%d}`, txdir.MaxName)) }
-	pending := schema.Keys{"name": name().Must().Says("The name of the transaction.")}
+	pending := schema.Keys{"name": name().Must().Help("The name of the transaction.")}
 	commit := schema.Keys{
-		"dry-run": schema.Truth().Says("Only check the change and show its plan."),
-		"digest":  schema.Text().Long(64).Says("Refuse unless the change is the one for which a dry run returned this digest."),
-		"message": schema.Text().Long(1024).Says("The message for the log."),
-		"confirm": schema.Integer().Min(1).Max(86400).Says("Roll the change back unless it is confirmed within this many seconds."),
-		"name":    name().Says("The name by which the transaction is confirmed. By default it is random."),
+		"dry-run": schema.Bool().Help("Only check the change and show its plan."),
+		"digest":  schema.Text().Long(64).Help("Refuse unless the change is the one for which a dry run returned this digest."),
+		"message": schema.Text().Long(1024).Help("The message for the log."),
+		"confirm": schema.Integer().Min(1).Max(86400).Help("Roll the change back unless it is confirmed within this many seconds."),
+		"name":    name().Help("The name by which the transaction is confirmed. By default it is random."),
 	}
 	return []method.Method{
 		{At: "GET" + at + "/changes", Tool: "etcpve log <path>", Text: "List the changes of the configuration, newest first.", Do: d.log, Columns: "id time user node task message",
 			Keys: schema.Keys{
 				"path":  path,
-				"user":  schema.Text().Long(128).Says("Only the changes of this user and of the user's tokens."),
+				"user":  schema.Text().Long(128).Help("Only the changes of this user and of the user's tokens."),
 				"since": moment("Only changes after this moment."),
 				"until": moment("Only changes up to this moment."),
-				"limit": schema.Integer().Min(1).Max(10000).Else(defaultLogLength).Says("The maximum number of changes."),
-				"patch": schema.Truth().Says("Include the diff of each file."),
+				"limit": schema.Integer().Min(1).Max(10000).Else(defaultLogLength).Help("The maximum number of changes."),
+				"patch": schema.Bool().Help("Include the diff of each file."),
 			}},
 		{At: "GET" + at + "/diff", Tool: "etcpve diff <id>", Text: "Show the diff of one change, by default the latest, or between two moments.", Do: d.diff,
 			Keys: schema.Keys{"id": id(), "path": path, "from": moment("The older moment."), "to": moment("The newer moment, by default now.")}},
 		{At: "GET" + at + "/blame", Tool: "etcpve blame <path>", Text: "Show which change wrote each line of a file.", Do: d.blame, Columns: "line id time user text",
-			Keys: schema.Keys{"path": schema.Text().Long(4096).Must().Says("The file, or the VMID of a guest.")}},
+			Keys: schema.Keys{"path": schema.Text().Long(4096).Must().Help("The file, or the VMID of a guest.")}},
 		{At: "POST" + at + "/changes/{id}/undo", Tool: "etcpve undo <id>", Text: "Revert one change and keep all later ones.", Do: d.revert,
 			Keys: commit.With(schema.Keys{"id": id().Must()})},
 		{At: "GET" + at + "/export", Tool: "etcpve export", Text: "Export the configuration without secrets, snapshots and locks.", Do: d.export},
 		{At: "POST" + at + "/apply", Tool: "etcpve apply <files>", Text: "Apply configuration files in one transaction.", Do: d.apply,
 			Keys: commit.With(schema.Keys{
-				"files": schema.Text().Must().Says("A JSON object with the text of each file under its path."),
-				"prune": schema.Truth().Says("Also remove the configuration files that are not given. Guests go to the trash."),
+				"files": schema.Text().Must().Help("A JSON object with the text of each file under its path."),
+				"prune": schema.Bool().Help("Also remove the configuration files that are not given. Guests go to the trash."),
 			})},
 		{At: "GET" + at + "/transactions", Tool: "etcpve pending", Text: "List the transactions that wait for confirmation.", Do: d.pending, Columns: "name user node deadline"},
 		{At: "POST" + at + "/transactions/{name}/confirm", Tool: "etcpve confirm <name>", Text: "Keep a transaction that waits for confirmation.", Do: d.ending(tx.Confirm), Keys: pending},

@@ -46,7 +46,7 @@ func (d domain) events(w http.ResponseWriter, r *http.Request, c *method.Call) e
 	name := ".events"
 	if after != "" {
 		if _, err := strconv.ParseUint(after, 10, 64); err != nil {
-			return method.Unfit(map[string]string{"after": "expected an event number"})
+			return method.BadParameter(map[string]string{"after": "expected an event number"})
 		}
 		name += "." + after
 	}

@@ -145,7 +145,7 @@ func (d domain) version(c *method.Call, name string) (v history.Version, text st
 	number := strings.TrimLeft(c.Values["version"], "+0")
 	i := slices.IndexFunc(all, func(v history.Version) bool { return strings.TrimLeft(fmt.Sprint(v.Index), "0") == number })
 	if i < 0 || all[i].Removed {
-		return v, "", method.Unfit(map[string]string{"version": fmt.Sprintf("'%s' has no content with this version number", name)})
+		return v, "", method.BadParameter(map[string]string{"version": fmt.Sprintf("'%s' has no content with this version number", name)})
 	}
 	if text, err = history.Content(d.Tree, all[i]); err == nil {
 		err = d.mayRead(c, name, text)

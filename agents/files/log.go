@@ -66,7 +66,7 @@ func (r logReader) indexOf(key string, unset uint64) (uint64, error) {
 	if _, ok := errors.AsType[*actions.OutOfReachError](err); ok || err == nil {
 		return index, outOfReach(err)
 	}
-	return 0, method.Unfit(map[string]string{key: err.Error()})
+	return 0, method.BadParameter(map[string]string{key: err.Error()})
 }
 
 func outOfReach(err error) error {
@@ -167,7 +167,7 @@ func (d domain) log(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil { // not given
 		limit = defaultLogLength
 	}
-	return r.list(ctx, limit, c.Truth("patch"))
+	return r.list(ctx, limit, c.Bool("patch"))
 }
 
 const defaultLogLength = 20
@@ -204,7 +204,7 @@ func (r logReader) list(ctx context.Context, limit int, withDiff bool) ([]method
 func (r logReader) action() (*actions.Action, method.Record, error) {
 	id, err := strconv.ParseUint(strings.TrimPrefix(r.call.Values["id"], "+"), 10, 63)
 	if err != nil {
-		return nil, nil, method.Unfit(map[string]string{"id": "expected the number of a change"})
+		return nil, nil, method.BadParameter(map[string]string{"id": "expected the number of a change"})
 	}
 	a, err := r.Find(id)
 	var record method.Record
@@ -224,9 +224,9 @@ func (d domain) diff(ctx context.Context, c *method.Call) (any, error) {
 	case err != nil:
 		return nil, err
 	case c.Has("id") && (c.Has("from") || c.Has("to")):
-		return nil, method.Unfit(map[string]string{"id": "cannot be combined with 'from' and 'to'"})
+		return nil, method.BadParameter(map[string]string{"id": "cannot be combined with 'from' and 'to'"})
 	case c.Has("to") && !c.Has("from"):
-		return nil, method.Unfit(map[string]string{"to": "needs 'from'"})
+		return nil, method.BadParameter(map[string]string{"to": "needs 'from'"})
 	case c.Has("id"):
 		_, record, err := r.action()
 		return record, err
@@ -240,7 +240,7 @@ func (d domain) diff(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	if from > to {
-		return nil, method.Unfit(map[string]string{"from": "is later than 'to'"})
+		return nil, method.BadParameter(map[string]string{"from": "is later than 'to'"})
 	}
 	files, err := r.Between(ctx, from, to, func(e journal.Edit) bool { return r.isOfThisGuest(e.Path, e.Index) })
 	if err != nil {

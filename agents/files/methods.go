@@ -1,10 +1,9 @@
-// Package files is what can be asked about the files of the tree: what they say, who has
-// changed them and how, what came of it, and what would.
+// Package files defines the API methods for the files of the tree: content, history, status and
+// plans.
 //
-// It owns the table of these methods and who may read or change which file: whoever may do
-// that with what the file is about, and root in person with all. A save takes the way of all
-// saves and their checks. Of the users of this node it tells the file system the same, for
-// those who work on the mounted files. It never does what a file asks for: agents do.
+// A user may read or change a file if they have the matching privilege on the object that it
+// defines; root may change all. The package also authorizes local users who work on the mounted
+// files. Its saves pass the same checks as any other.
 package files
 
 import (
@@ -27,8 +26,8 @@ type Options struct {
 
 	// Methods are those of all domains: who may use them may do the same with files.
 	Methods func() []method.Method
-	// Judge knows who may change which settings of a guest.
-	Judge func(*method.Call, layout.Guest) privilege.Judge
+	// Authorizer knows who may change which settings of a guest.
+	Authorizer func(*method.Call, layout.Guest) privilege.Authorizer
 	// Rights are what a caller may do by now, for those who stay.
 	Rights func(method.Caller) (method.Rights, error)
 	// Planner makes the plans of the cluster.
@@ -45,34 +44,34 @@ func Table(o Options) []method.Method {
 	d := domain{o}
 	const at = " /etcpve"
 	file := func(keys schema.Keys) schema.Keys {
-		return keys.With(schema.Keys{"path": schema.Text().Long(4096).Must().Says("Path of the file, relative to /etc/pve.")})
+		return keys.With(schema.Keys{"path": schema.Text().Long(4096).Must().Help("Path of the file, relative to /etc/pve.")})
 	}
-	read := schema.Keys{"digest": schema.Text().Long(64).Must().Says("Digest of the file when you read it. The save is refused if the file has changed since. Use an empty digest for a file that did not exist.")}
-	unchanged := schema.Keys{"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")}
-	text := schema.Keys{"text": schema.Text().Must().Says("The complete new content of the file.")}
-	version := schema.Integer().Min(0).Says("Return the file's content at this version number.")
+	read := schema.Keys{"digest": schema.Text().Long(64).Must().Help("Digest of the file when you read it. The save is refused if the file has changed since. Use an empty digest for a file that did not exist.")}
+	unchanged := schema.Keys{"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")}
+	text := schema.Keys{"text": schema.Text().Must().Help("The complete new content of the file.")}
+	version := schema.Integer().Min(0).Help("Return the file's content at this version number.")
 	return method.Table(nil, append([]method.Method{
 		{At: "GET" + at, Text: "List the API paths for the files in /etc/pve.", Below: "subdir"},
 		{At: "GET" + at + "/file", Text: "Read a file in /etc/pve.", Do: d.show, Keys: file(nil)},
 		{At: "POST" + at + "/file", Text: "Save a file in /etc/pve.", Do: d.save, Keys: file(read.With(text))},
 		{At: "GET" + at + "/history", Text: "Show the change history of a file (who changed it, when and how), or its content at an earlier version.", Do: d.history, Columns: "version time user node size added removed",
-			Keys: file(schema.Keys{"version": version, "limit": schema.Integer().Min(1).Max(1000).Else(50).Says("Maximum number of recent versions to list.")})},
-		{At: "POST" + at + "/undo", Text: "Restore a file to an earlier version.", Do: d.undo, Keys: file(unchanged.With(schema.Keys{"version": schema.Integer().Min(0).Must().Says("Number of the version to restore.")}))},
+			Keys: file(schema.Keys{"version": version, "limit": schema.Integer().Min(1).Max(1000).Else(50).Help("Maximum number of recent versions to list.")})},
+		{At: "POST" + at + "/undo", Text: "Restore a file to an earlier version.", Do: d.undo, Keys: file(unchanged.With(schema.Keys{"version": schema.Integer().Min(0).Must().Help("Number of the version to restore.")}))},
 		{At: "GET" + at + "/tree", Text: "Show the version of each file at a point in time, and which files have changed since.", Do: d.moment, Columns: "path version time user changed",
 			Keys: schema.Keys{
-				"time": schema.Integer().Min(0).Must().Says("The point in time, in seconds since the Unix epoch."),
-				"path": schema.Text().Long(4096).Says("Show only the files in this directory."),
+				"time": schema.Integer().Min(0).Must().Help("The point in time, in seconds since the Unix epoch."),
+				"path": schema.Text().Long(4096).Help("Show only the files in this directory."),
 			}},
 		{At: "GET" + at + "/status", Text: "Show the status that the agents report for a file: applied changes, pending changes and errors.", Do: d.status, Keys: file(nil)},
 		{At: "GET" + at + "/rejected", Text: "List the saves that a node recently rejected, with the reasons.", Do: d.rejected, Columns: "time user file line key reason",
-			Keys: schema.Keys{"node": schema.Named("pve-node").Says("The node to query; by default, the node that receives the request.")}},
+			Keys: schema.Keys{"node": schema.Named("pve-node").Help("The node to query; by default, the node that receives the request.")}},
 		{At: "GET" + at + "/quorum", Text: "Show whether this node has quorum, which is required to save files. Every user may call this method.", Do: d.quorum},
 		{At: "POST" + at + "/plan", Text: "Preview a change (dry run): show what the agents on all nodes would do if the file were saved with the given content.", Do: d.plan, Columns: "node agent key steps unknown",
-			Keys: file(text.With(schema.Keys{"node": schema.Named("pve-node").Says("Query only the agents on this node.")}))},
+			Keys: file(text.With(schema.Keys{"node": schema.Named("pve-node").Help("Query only the agents on this node.")}))},
 		{At: "POST" + at + "/plan/files", Text: "Show what the agents of all nodes would do if several files were saved or removed together.", Do: d.planFiles, Keys: planKeys},
 		{At: "GET" + at + "/plan/failure", Text: "Show what would happen to the quorum, guests and jobs if nodes failed.", Do: d.planFailure, Needs: method.On("/", "Sys.Audit"), Keys: failureKeys},
 		{At: "GET" + at + "/events", Text: "Stream committed changes as server-sent events.", Upgrade: d.events,
-			Keys: schema.Keys{"after": schema.Integer().Min(0).Says("Start the stream after the event with this number.")}},
+			Keys: schema.Keys{"after": schema.Integer().Min(0).Help("Start the stream after the event with this number.")}},
 	}, d.changeMethods()...)...)
 }
 
@@ -87,7 +86,7 @@ func (d domain) named(c *method.Call) (string, error) {
 	}
 	_, last := layout.Split(name)
 	if name != path.Clean(name) || strings.HasPrefix(name, "/") || strings.HasPrefix(name, ".") || strings.ContainsAny(name, "\x00\n") || layout.IsTemporary(last) {
-		return "", method.Unfit(map[string]string{"path": "expected a file below /etc/pve, such as storage.cfg"})
+		return "", method.BadParameter(map[string]string{"path": "expected a file below /etc/pve, such as storage.cfg"})
 	}
 	return name, nil
 }

@@ -82,7 +82,7 @@ func (d domain) planningNodes(only string) (map[string]bool, error) {
 		return online, err
 	}
 	if _, isMember := online[only]; !isMember {
-		return nil, method.Unfit(map[string]string{"node": "no such cluster node '" + only + "'"})
+		return nil, method.BadParameter(map[string]string{"node": "no such cluster node '" + only + "'"})
 	}
 	return map[string]bool{only: online[only]}, nil
 }

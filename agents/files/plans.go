@@ -20,22 +20,22 @@ import (
 // The parameters of the plans for many files and for the failure of nodes.
 var (
 	planKeys = schema.Keys{
-		"files": schema.Text().Must().Says("A JSON object with the new text of each path, or null to remove the file."),
-		"local": schema.Truth().Says("Ask only the agents of the node that receives the request."),
+		"files": schema.Text().Must().Help("A JSON object with the new text of each path, or null to remove the file."),
+		"local": schema.Bool().Help("Ask only the agents of the node that receives the request."),
 	}
-	failureKeys = schema.Keys{"node": schema.Named("pve-node-list").Must().Says("The nodes that fail.")}
+	failureKeys = schema.Keys{"node": schema.Named("pve-node-list").Must().Help("The nodes that fail.")}
 )
 
 func (d domain) planFiles(ctx context.Context, c *method.Call) (any, error) {
 	asked, err := plan.DecodeFiles(c.Values["files"])
 	if err != nil {
-		return nil, method.Unfit(map[string]string{"files": err.Error()})
+		return nil, method.BadParameter(map[string]string{"files": err.Error()})
 	}
 	files := plan.Files{}
 	for path, content := range asked {
 		name, err := d.named(d.with(c, schema.Values{"path": path}))
 		if err != nil {
-			return nil, method.Unfit(map[string]string{"files": fmt.Sprintf("'%s' is not a file below /etc/pve, such as storage.cfg", path)})
+			return nil, method.BadParameter(map[string]string{"files": fmt.Sprintf("'%s' is not a file below /etc/pve, such as storage.cfg", path)})
 		}
 		files[name] = content
 	}
@@ -99,7 +99,7 @@ func (d domain) visiblePart(c *method.Call, r plan.Result) plan.Result {
 func (d domain) planFailure(_ context.Context, c *method.Call) (any, error) {
 	r, err := d.Planner.PlanFailure(schema.SplitList(c.Values["node"]))
 	if errors.Is(err, cluster.ErrNoMember) {
-		return nil, method.Unfit(map[string]string{"node": err.Error()})
+		return nil, method.BadParameter(map[string]string{"node": err.Error()})
 	}
 	return d.visiblePart(c, r), err
 }

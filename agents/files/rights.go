@@ -85,7 +85,7 @@ func secret(name string) bool {
 // nobody itself is for root alone here.
 func (d domain) use(c *method.Call, name, at string, values schema.Values) error {
 	m := method.Find(d.Methods(), at)
-	if m == nil || m.Needs == nil && m.Judge == nil && m.For != method.Root {
+	if m == nil || m.Needs == nil && m.Authorize == nil && m.For != method.Root {
 		return nobody(name)
 	}
 	return m.Refuse(d.with(c, values))

@@ -12,13 +12,13 @@ import (
 	"etcpve/agents/kit/reconcile"
 )
 
-// place is how an error about a line of a file begins: FILE:LINE:COLUMN: KEY: REASON. Column
+// positionPattern is how an error about a line of a file begins: FILE:LINE:COLUMN: KEY: REASON. Column
 // and key may be missing.
-var place = regexp.MustCompile(`^([^\s:]+):(\d+)(?::\d+)?: (?:([A-Za-z][\w-]*): )?(.*)$`)
+var positionPattern = regexp.MustCompile(`^([^\s:]+):(\d+)(?::\d+)?: (?:([A-Za-z][\w-]*): )?(.*)$`)
 
 // complaint is an error with its place, if that is told.
 func complaint(text string) method.Record {
-	m := place.FindStringSubmatch(text)
+	m := positionPattern.FindStringSubmatch(text)
 	if m == nil {
 		return method.Record{"reason": text}
 	}

@@ -31,7 +31,7 @@ func (d domain) read(name string) (content string, there bool, err error) {
 		return "", false, nil
 	}
 	if errors.Is(err, syscall.EISDIR) {
-		return "", false, method.Unfit(map[string]string{"path": "'" + name + "' is a directory"})
+		return "", false, method.BadParameter(map[string]string{"path": "'" + name + "' is a directory"})
 	}
 	return string(b), err == nil, err
 }
@@ -97,7 +97,7 @@ func (d domain) replace(c *method.Call, name string, strict strictness, change f
 		return nil, moved(name)
 	case errors.Is(err, fs.ErrNotExist):
 		dir, _ := layout.Split(name)
-		return nil, method.Unfit(map[string]string{"path": fmt.Sprintf("there is no directory '%s'", dir)})
+		return nil, method.BadParameter(map[string]string{"path": fmt.Sprintf("there is no directory '%s'", dir)})
 	case err != nil:
 		return nil, fmt.Errorf("%s: not saved: %w", name, err)
 	}
@@ -124,7 +124,7 @@ func (d domain) checkSave(c *method.Call, name, before string, there bool, after
 	tree := view.Dir(d.Tree)
 	broken, err := refs.Check(tree, tree.With(map[string][]byte{name: []byte(after)}))
 	if strict == refuseBroken && len(broken.Refused) > 0 {
-		return describe(broken.Refused), method.Unfit(map[string]string{"text": (&refs.RefusedError{Problems: broken.Refused}).Error()})
+		return describe(broken.Refused), method.BadParameter(map[string]string{"text": (&refs.RefusedError{Problems: broken.Refused}).Error()})
 	}
 	return describe(slices.Concat(doubts, broken.Refused, broken.Warnings)), err
 }
@@ -148,7 +148,7 @@ func wrong(problems []text.Error) error {
 	for _, p := range problems {
 		all = append(all, p.Error())
 	}
-	return method.Unfit(map[string]string{"text": strings.Join(all, "\n")})
+	return method.BadParameter(map[string]string{"text": strings.Join(all, "\n")})
 }
 
 // describe are the checker's words with their places.

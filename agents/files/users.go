@@ -17,11 +17,11 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -41,9 +41,9 @@ type People struct {
 	InPool      func(vmid uint32) bool
 }
 
-// A Judge tells the cluster file system what users of this node may do with files: the same
+// An Authorizer tells the cluster file system what users of this node may do with files: the same
 // as through the API.
-type Judge struct {
+type Authorizer struct {
 	domain
 	People   func() (People, error)
 	Accounts Accounts
@@ -55,8 +55,8 @@ type Judge struct {
 }
 
 // NewJudge prepares a judge.
-func NewJudge(o Options, people func() (People, error), accounts Accounts, log *slog.Logger) *Judge {
-	return &Judge{domain: domain{o}, People: people, Accounts: accounts, Log: log}
+func NewJudge(o Options, people func() (People, error), accounts Accounts, log *slog.Logger) *Authorizer {
+	return &Authorizer{domain: domain{o}, People: people, Accounts: accounts, Log: log}
 }
 
 const (
@@ -68,7 +68,7 @@ const (
 )
 
 // Run judges until ctx ends.
-func (j *Judge) Run(ctx context.Context) error {
+func (j *Authorizer) Run(ctx context.Context) error {
 	for {
 		// Where there is no such file, the tree is a plain directory.
 		if err := j.serve(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -84,7 +84,7 @@ func (j *Judge) Run(ctx context.Context) error {
 
 // serve answers the file system until it ends, or ctx does. A read that waits comes back
 // after a moment, with an empty line.
-func (j *Judge) serve(ctx context.Context) error {
+func (j *Authorizer) serve(ctx context.Context) error {
 	f, err := os.OpenFile(filepath.Join(j.Tree, rights.File), os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -148,7 +148,7 @@ func (d domain) callOf(name string) (*method.Call, error) {
 }
 
 // judge returns why a user may not save a file, if that is so.
-func (j *Judge) judge(q rights.Question) error {
+func (j *Authorizer) judge(q rights.Question) error {
 	c, err := j.callOf(q.User)
 	if err != nil {
 		return err
@@ -176,17 +176,17 @@ func (d domain) mayBegin(c *method.Call, name, before, begins string) error {
 	if !ok {
 		return nil // at the end
 	}
-	old, _ := config.Parse(g.Kind, g.VMID, before)
-	now, _ := config.Parse(g.Kind, g.VMID, begins)
+	old, _ := guest.Parse(g.Kind, g.VMID, before)
+	now, _ := guest.Parse(g.Kind, g.VMID, begins)
 	all := old.Clone()
 	for _, key := range now.Main.Keys() {
 		all.Main.Set(key, now.Main.Get(key))
 	}
-	return d.Judge(c, g).Authorize(privilege.Change{Before: old, After: all})
+	return d.Authorizer(c, g).Authorize(privilege.Change{Before: old, After: all})
 }
 
 // users tells all that users of this node may do.
-func (j *Judge) users(ctx context.Context) (a rights.Answer, err error) {
+func (j *Authorizer) users(ctx context.Context) (a rights.Answer, err error) {
 	people, err := j.People()
 	if err != nil || len(people.Names) == 0 {
 		return a, err
@@ -202,7 +202,7 @@ func (j *Judge) users(ctx context.Context) (a rights.Answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	guests, err := guest.All(j.Tree)
+	guests, err := guestkit.All(j.Tree)
 	if err != nil {
 		return a, err
 	}

@@ -1,10 +1,8 @@
-// Package ha holds the nouns of high availability: services and their states,
-// what CRM and LRM write for each other, settings, and the guard that ties a
-// cluster lock to a watchdog.
+// Package ha defines the types of high availability: services and their states, settings, the JSON
+// of ha/manager_status and nodes/NODE/lrm_status, and the guard that ties a cluster lock to a
+// watchdog.
 //
-// It owns the meaning of these words and their JSON form in ha/manager_status
-// and nodes/NODE/lrm_status. It decides nothing, reads no file and knows no
-// clock: agents/ha/crm decides, agents/ha/lrm executes.
+// It does no I/O. Package crm decides and package lrm executes.
 package ha
 
 import "strings"

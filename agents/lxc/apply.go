@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
@@ -78,7 +78,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	return nil
 }
 
-func (a *Agent) hooks() book.Hooks { return job.Hooks(a.Storages, a.RunDir, a.Log) }
+func (a *Agent) hooks() guestkit.Hooks { return job.Hooks(a.Storages, a.RunDir, a.Log) }
 
 // stopping notes that a container was asked to switch off, and tells its hookscript.
 func (a *Agent) stopping(ctx context.Context, vmid uint32) (record.Record, error) {
@@ -86,7 +86,7 @@ func (a *Agent) stopping(ctx context.Context, vmid uint32) (record.Record, error
 	if err != nil || !r.Stopping.IsZero() {
 		return r, err
 	}
-	a.hooks().Tell(ctx, vmid, r.Config["hookscript"], book.PreStop)
+	a.hooks().Tell(ctx, vmid, r.Config["hookscript"], guestkit.PreStop)
 	r.Stopping, r.Unsent = time.Now().Truncate(time.Second), true
 	return r, a.records().Save(vmid, r)
 }
@@ -161,7 +161,7 @@ func (a *Agent) reap(ctx context.Context, vmid uint32, _ Action) error {
 		return err
 	}
 	if r.Begun {
-		a.hooks().Tell(ctx, vmid, r.Config["hookscript"], book.PostStop)
+		a.hooks().Tell(ctx, vmid, r.Config["hookscript"], guestkit.PostStop)
 	}
 	return a.clean(ctx, vmid)
 }

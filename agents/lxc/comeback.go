@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/record"
 )
@@ -27,7 +27,7 @@ func (a *Agent) comeBack(ctx context.Context, vmid uint32, action Action) error 
 	if began, err := os.Stat(a.records().File(vmid, hold.Began)); err == nil && time.Since(began.ModTime()) >= steady {
 		r.Returns = 0
 	}
-	a.hooks().Tell(ctx, vmid, r.Config["hookscript"], book.PostStop)
+	a.hooks().Tell(ctx, vmid, r.Config["hookscript"], guestkit.PostStop)
 	if err := a.clean(ctx, vmid); err != nil {
 		return err
 	}

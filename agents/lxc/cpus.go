@@ -7,7 +7,7 @@ import (
 
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/settings"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // online are the CPUs of the node.
@@ -17,7 +17,7 @@ func online() []int {
 }
 
 // choose picks the CPUs for a container, those that the fewest others have.
-func (a *Agent) choose(s *config.Section) string {
+func (a *Agent) choose(s *guest.Section) string {
 	cores, err := strconv.Atoi(s.Get("cores"))
 	if err != nil {
 		return ""

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/readiness"
@@ -54,7 +54,7 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 		for _, p := range problems {
 			d.Problems = append(d.Problems, p.Place.Error())
 		}
-		d.file, d.Main = file, book.AsStarted(file).Main
+		d.file, d.Main = file, guestkit.AsStarted(file).Main
 		d.Config = record.Values(d.Main)
 		d.PowerFile, err = power.ReadFile(v, vmid)
 	}
@@ -77,7 +77,7 @@ func (a *Agent) settle(ctx context.Context, d Desired) error {
 		return nil
 	}
 	return a.files().Edit(ctx, d.VMID, func(now *guest.Config) error {
-		book.Settle(now, read)
+		guestkit.Settle(now, read)
 		return nil
 	})
 }

@@ -1,7 +1,7 @@
 package lxc
 
 import (
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/lxc/record"
 	"etcpve/cfs/format/view"
@@ -13,7 +13,7 @@ func (a *Agent) Forecast(d Desired) Desired {
 	if d.file != nil && !d.Standing.Elsewhere {
 		d.inputs.Config, d.inputs.Planned = tracker.Forecast(view.Dir(a.Tree), d.file), true
 		d.file = tracker.WithPlaceholders(d.inputs.Config)
-		d.Main = book.AsStarted(d.file).Main
+		d.Main = guestkit.AsStarted(d.file).Main
 		d.Config = record.Values(d.Main)
 	}
 	return d

@@ -1,12 +1,10 @@
-// Package lxc is the agent of containers: it makes the containers of its node run,
-// stand still and stop as power/VMID says, as nodes/NODE/lxc/VMID.conf describes them.
+// Package lxc runs the container agent, which starts, pauses and stops the node's containers
+// according to power/VMID and nodes/NODE/lxc/VMID.conf.
 //
-// It owns the run directory with their records, and below /var/lib/lxc what liblxc is
-// told of them. A container is held by a process of liblxc's, which goes on when the
-// agent ends; the next agent finds it by the record. It never decides what a container
-// should be: of the tree it writes power/VMID when a container switched itself off or
-// the node was booted, and a configuration only to put into effect what waited in it for
-// a start, and to keep the address of a NIC that had none.
+// It keeps their records in the run directory and their liblxc configuration below /var/lib/lxc. A
+// container's monitor process outlives the agent, and the next agent finds it through the record.
+// The agent writes power/VMID only after a container shut itself down or the node booted. It writes
+// a configuration only to apply pending changes at a start, or to save a generated MAC address.
 package lxc
 
 import (

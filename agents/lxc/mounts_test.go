@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/lxc/hold"
 	"etcpve/cfs/format/guest"
@@ -83,7 +83,7 @@ func TestThePreStartHookComesFirstAndNotAtAReboot(t *testing.T) {
 	n.in("reboot")
 	n.until("it has booted again", func() bool { r := n.record(); return r.Begun && r.Init != first })
 	n.await(fmt.Sprint("pid: ", n.record().Init.PID))
-	if got, want := strings.Join(book.HookOutput(filepath.Join(n.run, "run")).Take(n.vmid), " "), "pre-start error post-start error"; got != want {
+	if got, want := strings.Join(guestkit.HookOutput(filepath.Join(n.run, "run")).Take(n.vmid), " "), "pre-start error post-start error"; got != want {
 		t.Errorf("output: got %q, want %q", got, want)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/lxc/settings"
 	"etcpve/cfs/format/guest"
@@ -34,7 +34,7 @@ func (a *Agent) checkPrivilege(d Desired) error {
 	if err != nil {
 		return err
 	}
-	if err := r.CheckPrivilege(book.AsStarted(d.file)); err != nil {
+	if err := r.CheckPrivilege(guestkit.AsStarted(d.file)); err != nil {
 		return &settings.KeyError{Key: "unprivileged", Err: err}
 	}
 	return nil
@@ -43,7 +43,7 @@ func (a *Agent) checkPrivilege(d Desired) error {
 // checkReplacement refuses to unmount a mount point while a volume that is to be mounted cannot be
 // found: the line may have been renamed, with a typing error.
 func (a *Agent) checkReplacement(ctx context.Context, d Desired, inEffect map[string]string, key string) error {
-	if err := book.CheckMistyped(d.file, string(d.Text), key, inEffect[key]); err != nil {
+	if err := guestkit.CheckMistyped(d.file, string(d.Text), key, inEffect[key]); err != nil {
 		return err
 	}
 	for _, v := range guest.Volumes(layout.LXC, d.Main) {

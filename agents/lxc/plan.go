@@ -3,7 +3,7 @@ package lxc
 import (
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/reconcile"
@@ -121,7 +121,7 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 	wait := func(key, reason string) {
 		run.Pending = append(run.Pending, reconcile.Pending{Key: key, Reason: reason})
 	}
-	settings, deferred := book.Deferred(d.file, d.Config, s.Record.Config)
+	settings, deferred := guestkit.Deferred(d.file, d.Config, s.Record.Config)
 	for _, key := range deferred {
 		wait(key, "waits for a restart, it is in the section [pve:pending]")
 	}
@@ -148,7 +148,7 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 func (d Desired) goal() power.Goal {
 	g := power.Goal{Request: d.Request, Kind: layout.LXC, Configured: d.Text != nil, DownTime: power.DownTime(d.Config["startup"]), Restart: d.Config["restart"]}
 	g.Elsewhere, g.Departing = d.Standing.Why, d.Standing.IsDeparting()
-	if lock := d.Config["lock"]; lock != book.LockMounted && !d.SkipLock {
+	if lock := d.Config["lock"]; lock != guestkit.LockMounted && !d.SkipLock {
 		g.StartLock, g.StopLock = lock, lock
 	}
 	if d.Main == nil {

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/inventory"
@@ -80,7 +80,7 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err := a.settle(ctx, d); err != nil {
 		return err
 	}
-	a.hooks().Tell(ctx, vmid, script, book.PostStart)
+	a.hooks().Tell(ctx, vmid, script, guestkit.PostStart)
 	return nil
 }
 
@@ -95,17 +95,17 @@ func (a *Agent) runPreStart(ctx context.Context, d Desired, script string) error
 			_ = a.Storages.ActivateVolumes(ctx, "", v.Volume) // for scripts that use it; tried again afterwards
 		}
 	}
-	return a.hooks().Ask(ctx, d.VMID, script, book.PreStart)
+	return a.hooks().Ask(ctx, d.VMID, script, guestkit.PreStart)
 }
 
 // unmount ends that somebody looks at the files of a container that was off.
 func (a *Agent) unmount(ctx context.Context, vmid uint32, d Desired) error {
 	tree := mounted.Tree{Catalog: a.Storages, Dir: filepath.Join(a.Path, strconv.FormatUint(uint64(vmid), 10), "rootfs")}
-	if err := tree.Close(ctx); err != nil || d.Config["lock"] != book.LockMounted {
+	if err := tree.Close(ctx); err != nil || d.Config["lock"] != guestkit.LockMounted {
 		return err
 	}
 	return a.files().Edit(ctx, vmid, func(now *guest.Config) error {
-		if now.Main.Get("lock") == book.LockMounted {
+		if now.Main.Get("lock") == guestkit.LockMounted {
 			now.Main.Delete("lock")
 		}
 		return nil

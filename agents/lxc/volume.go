@@ -51,7 +51,7 @@ func (a *Agent) mount(ctx context.Context, v guest.Volume, maps []guest.IDMap) (
 		return m, fmt.Errorf("%s: neither a directory nor a file system", m.Source)
 	}
 	on := func(key string) bool {
-		truth, _ := schema.Bool(v.Options[key])
+		truth, _ := schema.ParseBool(v.Options[key])
 		return truth
 	}
 	m.KeepAttrs = on("keepattrs")
@@ -116,7 +116,7 @@ func deviceOf(s *guest.Section, key string, root hold.Owner, maps []guest.IDMap)
 	default:
 		return d, rule, fmt.Errorf("%s is not a device", d.Path)
 	}
-	rule.DenyWrite, _ = schema.Bool(o["deny-write"])
+	rule.DenyWrite, _ = schema.ParseBool(o["deny-write"])
 	return d, rule, nil
 }
 

@@ -26,7 +26,7 @@ func checkParameters(c *method.Call) error {
 		}
 	}
 	if len(wrong) > 0 {
-		return method.Unfit(wrong)
+		return method.BadParameter(wrong)
 	}
 	return nil
 }

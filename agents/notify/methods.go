@@ -44,7 +44,7 @@ func Table(s Service) []method.Method {
 	for _, kind := range []string{"gotify", "matcher", "sendmail", "smtp", "webhook"} {
 		all = append(all, s.kind(kind)...)
 	}
-	return method.Table(schema.Keys{"name": schema.Named("pve-configid").Must().Says("Name of the notification target or matcher.")}, all...)
+	return method.Table(schema.Keys{"name": schema.Named("pve-configid").Must().Help("Name of the notification target or matcher.")}, all...)
 }
 
 // kind are the methods about targets of one type, or about matchers.
@@ -72,7 +72,7 @@ func (s Service) kind(kind string) []method.Method {
 			for key, option := range hidden.Options {
 				rule := *definitions.NotificationSecrets.Base[key]
 				rule.Optional = option.Optional || schema.Flag(update)
-				keys[key] = rule.Says("A secret value. It is stored in a file that only root can read.")
+				keys[key] = rule.Help("A secret value. It is stored in a file that only root can read.")
 			}
 		}
 		if update {
@@ -94,7 +94,7 @@ func (s Service) knownTargets(matcher section.Section) error {
 	targets, _, err := s.config()
 	for _, id := range matcher.All("target") {
 		if err == nil && !slices.ContainsFunc(targets, func(t target) bool { return t.id == id }) {
-			return method.Unfit(map[string]string{"target": fmt.Sprintf("endpoint '%s' does not exist", id)})
+			return method.BadParameter(map[string]string{"target": fmt.Sprintf("endpoint '%s' does not exist", id)})
 		}
 	}
 	return err

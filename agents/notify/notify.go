@@ -1,7 +1,5 @@
-// Package notify tells people and programs what has happened, as notifications.cfg says.
-//
-// It owns who is told of what, and the forms in which that travels: mail, Gotify, web
-// hooks. It never decides what is worth telling, and keeps nothing that could not be sent.
+// Package notify sends notifications by mail, Gotify and webhook to the targets that
+// notifications.cfg selects. It does not queue a message that could not be sent.
 package notify
 
 import (

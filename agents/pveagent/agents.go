@@ -43,8 +43,8 @@ import (
 	"etcpve/plugins"
 )
 
-// A place is where agents and tools work.
-type place struct {
+// An env is where agents and tools work.
+type env struct {
 	Tree string // the cluster file system
 	Node string // the local node
 	Run  string // for what lasts until the node is booted; "" for the usual places
@@ -59,8 +59,8 @@ type place struct {
 }
 
 // placeOf takes the place from the environment.
-func placeOf(getenv func(string) string) place {
-	p := place{Tree: getenv("PVE_DIR"), Node: getenv("PVE_NODE"), Run: getenv("PVE_RUN"), guests: "keep"}
+func placeOf(getenv func(string) string) env {
+	p := env{Tree: getenv("PVE_DIR"), Node: getenv("PVE_NODE"), Run: getenv("PVE_RUN"), guests: "keep"}
 	if p.Tree == "" {
 		p.Tree = "/etc/pve"
 	}
@@ -73,10 +73,10 @@ func placeOf(getenv func(string) string) place {
 }
 
 // ownRun is the run directory of what Proxmox VE has no place for.
-func (p place) ownRun() string { return cmp.Or(p.Run, "/run/etcpve") }
+func (p env) ownRun() string { return cmp.Or(p.Run, "/run/etcpve") }
 
 // guestRun is the run directory of VMs.
-func (p place) guestRun() string {
+func (p env) guestRun() string {
 	if p.Run == "" {
 		return "/run/qemu-server"
 	}
@@ -84,7 +84,7 @@ func (p place) guestRun() string {
 }
 
 // firewallRun is the run directory of the firewall.
-func (p place) firewallRun() string {
+func (p env) firewallRun() string {
 	if p.Run == "" {
 		return firewall.DefaultRun
 	}
@@ -92,7 +92,7 @@ func (p place) firewallRun() string {
 }
 
 // haRun is the run directory of high availability.
-func (p place) haRun() string {
+func (p env) haRun() string {
 	if p.Run == "" {
 		return "" // its own default
 	}
@@ -103,7 +103,7 @@ func (p place) haRun() string {
 const keeperCommand = "keep-watchdog"
 
 // keeper is this program once more, for a watchdog that cannot be switched off.
-func (p place) keeper() fence.Keeper {
+func (p env) keeper() fence.Keeper {
 	program, err := os.Executable()
 	if err != nil {
 		return fence.Keeper{} // the agent says that nobody keeps it
@@ -113,7 +113,7 @@ func (p place) keeper() fence.Keeper {
 }
 
 // guestLocks is the directory of the node's own guest locks.
-func (p place) guestLocks() string {
+func (p env) guestLocks() string {
 	if p.Run == "" {
 		return "/var/lock/qemu-server"
 	}
@@ -121,7 +121,7 @@ func (p place) guestLocks() string {
 }
 
 // roundRobin is where statistics are kept.
-func (p place) roundRobin() (f roundrobin.Files) {
+func (p env) roundRobin() (f roundrobin.Files) {
 	if p.Run != "" {
 		f.Dir = filepath.Join(p.Run, "rrd")
 	}
@@ -129,12 +129,12 @@ func (p place) roundRobin() (f roundrobin.Files) {
 }
 
 // recentSamples is where the last rounds of samples are kept.
-func (p place) recentSamples() sample.Recent {
+func (p env) recentSamples() sample.Recent {
 	return sample.Recent(filepath.Join(p.ownRun(), "samples"))
 }
 
 // catalog is what the node knows of its storages.
-func (p place) catalog() storage.Catalog {
+func (p env) catalog() storage.Catalog {
 	c := storage.Catalog{Tree: p.Tree, Node: p.Node, Run: host.System{}, Plugins: plugins.Storage(host.System{}, p.Tree)}
 	if p.Run != "" {
 		c.Locks = filepath.Join(p.Run, "storage")
@@ -153,47 +153,47 @@ type leaver interface {
 }
 
 // A newAgent makes an agent for a place.
-type newAgent func(place, *slog.Logger) (agent, error)
+type newAgent func(env, *slog.Logger) (agent, error)
 
 // others are the agents that run no guests.
 var others = map[string]newAgent{
-	"access": func(p place, log *slog.Logger) (agent, error) {
+	"access": func(p env, log *slog.Logger) (agent, error) {
 		return access.NewAgent(access.Options{Tree: p.Tree, Node: p.Node, Log: log}), nil
 	},
-	"certificate": func(p place, log *slog.Logger) (agent, error) {
+	"certificate": func(p env, log *slog.Logger) (agent, error) {
 		return acme.NewAgent(p.authorities(access.NewAuthenticator(p.Tree), log), log), nil
 	},
 	"datastores": newDatastores,
-	"firewall":   func(p place, log *slog.Logger) (agent, error) { return p.newFirewall(log), nil },
+	"firewall":   func(p env, log *slog.Logger) (agent, error) { return p.newFirewall(log), nil },
 	"gitops":     newGitOps,
-	"ha": func(p place, log *slog.Logger) (agent, error) {
+	"ha": func(p env, log *slog.Logger) (agent, error) {
 		return ha.New(ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Keeper: p.keeper(), Device: p.dog, Speed: p.speed, Log: log, Notify: p.notify().Tell}), nil
 	},
 	"jobs": newJobs,
-	"rest": func(p place, log *slog.Logger) (agent, error) { return p.newREST(log), nil },
-	"spice": func(p place, log *slog.Logger) (agent, error) {
+	"rest": func(p env, log *slog.Logger) (agent, error) { return p.newREST(log), nil },
+	"spice": func(p env, log *slog.Logger) (agent, error) {
 		return console.Proxy{Options: p.consoles(access.NewAuthenticator(p.Tree), log)}, nil
 	},
-	"storage": func(p place, log *slog.Logger) (agent, error) { return p.newStorage(log), nil },
-	"statistics": func(p place, log *slog.Logger) (agent, error) {
+	"storage": func(p env, log *slog.Logger) (agent, error) { return p.newStorage(log), nil },
+	"statistics": func(p env, log *slog.Logger) (agent, error) {
 		return statistics.New(statistics.Options{Tree: p.Tree, Node: p.Node, Storages: p.catalog(), Files: p.roundRobin(), Recent: p.recentSamples(), Log: log}), nil
 	},
 	"task":         newTasks,
 	"transactions": newTransactionPlans,
 	"trash":        newTrash,
-	"users": func(p place, log *slog.Logger) (agent, error) {
+	"users": func(p env, log *slog.Logger) (agent, error) {
 		return p.newUsers(files.Registered(host.System{}), log), nil
 	},
-	"wishes": func(p place, log *slog.Logger) (agent, error) {
-		return &kinds.Wishes{Tree: p.Tree, Node: p.Node, Kinds: p.kinds(log).Names(), Locks: p.guestLocks(), Catalog: p.catalog(), Log: log}, nil
+	"wishes": func(p env, log *slog.Logger) (agent, error) {
+		return &kinds.Allocator{Tree: p.Tree, Node: p.Node, Kinds: p.kinds(log).Names(), Locks: p.guestLocks(), Catalog: p.catalog(), Log: log}, nil
 	},
 }
 
-func (p place) newFirewall(log *slog.Logger) *firewall.Agent {
+func (p env) newFirewall(log *slog.Logger) *firewall.Agent {
 	return firewall.New(firewall.Options{Tree: p.Tree, Node: p.Node, Run: p.firewallRun(), Log: log})
 }
 
-func (p place) newStorage(log *slog.Logger) *storage.Agent {
+func (p env) newStorage(log *slog.Logger) *storage.Agent {
 	return storage.NewAgent(storage.Options{Catalog: p.catalog(), Log: log, Record: filepath.Join(p.ownRun(), p.Node+".storages")})
 }
 
@@ -201,18 +201,18 @@ func (p place) newStorage(log *slog.Logger) *storage.Agent {
 func agents() map[string]newAgent {
 	all := maps.Clone(others)
 	for name, at := range kindsOf {
-		all[string(name)] = func(p place, log *slog.Logger) (agent, error) { return at(p, log).Agent() }
+		all[string(name)] = func(p env, log *slog.Logger) (agent, error) { return at(p, log).Agent() }
 	}
 	return all
 }
 
 // accessMethods are those about people and what they may do.
-func (p place) accessMethods(log *slog.Logger) []method.Method {
+func (p env) accessMethods(log *slog.Logger) []method.Method {
 	return accessmethods.Table(p.accounts(log))
 }
 
 // accounts say where people are known.
-func (p place) accounts(log *slog.Logger) accessmethods.Options {
+func (p env) accounts(log *slog.Logger) accessmethods.Options {
 	o := accessmethods.Options{Tree: p.Tree, Node: p.Node, Who: access.NewAuthenticator(p.Tree), Realms: plugins.Realms(host.System{}, p.Tree), Log: log}
 	if p.Run != "" {
 		o.Failures = filepath.Join(p.Run, "tfa")
@@ -231,7 +231,7 @@ func (p place) accounts(log *slog.Logger) accessmethods.Options {
 }
 
 // methods are those of all domains.
-func (p place) methods(who *access.Authenticator, log *slog.Logger) []method.Method {
+func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Method {
 	return slices.Concat(
 		clustermethods.Table(p.clusterMethods(who)),
 		p.aboutNodes(who, log),
@@ -249,13 +249,13 @@ func (p place) methods(who *access.Authenticator, log *slog.Logger) []method.Met
 }
 
 // clusterMethods are where methods about the cluster find what they need.
-func (p place) clusterMethods(who *access.Authenticator) clustermethods.Options {
+func (p env) clusterMethods(who *access.Authenticator) clustermethods.Options {
 	return clustermethods.Options{Tree: p.Tree, Node: p.Node, Who: who, Run: host.System{}, Logs: p.taskLogs(), Recent: p.recentSamples(),
 		Secrets: filepath.Join(p.ownRun(), "secrets")}
 }
 
 // aboutGuests are the methods of all kinds of guest.
-func (p place) aboutGuests(log *slog.Logger) (all []method.Method) {
+func (p env) aboutGuests(log *slog.Logger) (all []method.Method) {
 	table := p.kinds(log)
 	for _, kind := range table.Names() {
 		all = append(all, table[kind].Methods()...)
@@ -264,19 +264,19 @@ func (p place) aboutGuests(log *slog.Logger) (all []method.Method) {
 }
 
 // guestMethods are where methods about guests find what they need.
-func (p place) guestMethods(log *slog.Logger) guestmethods.Domain {
+func (p env) guestMethods(log *slog.Logger) guestmethods.Domain {
 	samples := p.roundRobin()
 	return guestmethods.Domain{Tree: p.Tree, Node: p.Node, Storages: p.catalog(), Logs: p.taskLogs(), Log: log, Care: hamethods.Care(p.Tree),
 		History: samples.History}
 }
 
 // newREST makes the server of the API.
-func (p place) newREST(log *slog.Logger) *rest.Agent {
+func (p env) newREST(log *slog.Logger) *rest.Agent {
 	who := access.NewAuthenticator(p.Tree)
 	return rest.New(rest.Options{Tree: p.Tree, Node: p.Node, Who: who, Log: log, Methods: p.methods(who, log)})
 }
 
-func newFlags(p *place) *flag.FlagSet {
+func newFlags(p *env) *flag.FlagSet {
 	flags := flag.NewFlagSet("pveagent", flag.ContinueOnError)
 	flags.Usage = func() { fmt.Fprint(os.Stderr, usage()) }
 	flags.StringVar(&p.Tree, "pve", p.Tree, "mount point of the cluster file system, or any directory with the same layout")
@@ -295,7 +295,7 @@ func usage() string {
 	fmt.Fprintf(&b, "usage: pveagent [FLAGS] all|AGENT[,AGENT] [FLAGS]\n       pveagent [FLAGS] TOOL ARGUMENTS...\n       pveagent completion TOOL [bash|zsh]\n       pveagent guests start|stop\n\n"+
 		"agents: %s\ntools:  %s pve-ha-simulator\n\n",
 		strings.Join(slices.Sorted(maps.Keys(agents())), " "), strings.Join(slices.Sorted(maps.Keys(tools)), " "))
-	var p place
+	var p env
 	flags := newFlags(&p)
 	flags.SetOutput(&b)
 	flags.PrintDefaults()
@@ -311,7 +311,7 @@ func chosen(name string) []string {
 }
 
 // runAgents runs agents until ctx ends.
-func runAgents(ctx context.Context, p place, name string, args []string) int {
+func runAgents(ctx context.Context, p env, name string, args []string) int {
 	flags := newFlags(&p)
 	if err := flags.Parse(args); err != nil {
 		return 2
@@ -337,7 +337,7 @@ func runAgents(ctx context.Context, p place, name string, args []string) int {
 	return 0
 }
 
-func makeAgents(p place, names []string, log *slog.Logger) (map[string]agent, error) {
+func makeAgents(p env, names []string, log *slog.Logger) (map[string]agent, error) {
 	made := map[string]agent{}
 	for _, name := range names {
 		a, err := agents()[name](p, log)
@@ -351,9 +351,9 @@ func makeAgents(p place, names []string, log *slog.Logger) (map[string]agent, er
 
 // supervise runs agents until ctx ends or one of them fails, then ends them
 // all. Guests that are to be stopped are stopped while the agents still run.
-func supervise(ctx context.Context, p place, made map[string]agent, log *slog.Logger) error {
+func supervise(ctx context.Context, p env, made map[string]agent, log *slog.Logger) error {
 	waiting, stop := context.WithTimeout(ctx, dyingPatience)
-	release, err := p.sole(waiting, slices.Sorted(maps.Keys(made)))
+	release, err := p.lockAgents(waiting, slices.Sorted(maps.Keys(made)))
 	stop()
 	if err != nil && ctx.Err() != nil {
 		return nil // it was told to end while it waited

@@ -72,7 +72,7 @@ func TestLifeOfAVMThroughTheAPI(t *testing.T) {
 	n.must(err)
 	token, err := tree.Who.CSRFToken("root@pam")
 	n.must(err)
-	a := &api{node: n, Server: tree.Serve(n.place().newREST(slog.New(slog.DiscardHandler)).Methods),
+	a := &api{node: n, Server: tree.Serve(n.env().newREST(slog.New(slog.DiscardHandler)).Methods),
 		headers: "Content-Type: application/x-www-form-urlencoded\nCookie: PVEAuthCookie=" + url.QueryEscape(ticket) + "\nCSRFPreventionToken: " + token}
 
 	a.do("POST", "", url.Values{
@@ -143,7 +143,7 @@ func TestLifeOfAVMThroughTheAPI(t *testing.T) {
 
 // TestMethodsOfTheAPIFitTogether: two that answer the same request would end the agent.
 func TestMethodsOfTheAPIFitTogether(t *testing.T) {
-	p := place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	if p.newREST(slog.New(slog.DiscardHandler)).Handler() == nil {
 		t.Error("no handler")
 	}

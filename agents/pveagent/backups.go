@@ -21,14 +21,14 @@ import (
 )
 
 // backs adds the tasks that back up guests, of the kinds that can be.
-func (p place) backs(o *task.Options, log *slog.Logger) {
+func (p env) backs(o *task.Options, log *slog.Logger) {
 	b := p.backups(log)
 	task.Register(o.Handlers, b.Handlers())
 	task.Register(o.Repairs, b.Repairs())
 }
 
 // backups describes how this node backs up its guests.
-func (p place) backups(log *slog.Logger) backup.Backups {
+func (p env) backups(log *slog.Logger) backup.Backups {
 	logs := backup.LogDir
 	if p.Run != "" {
 		logs = filepath.Join(p.Run, "vzdump")
@@ -44,7 +44,7 @@ func (p place) backups(log *slog.Logger) backup.Backups {
 }
 
 // tellOfBackups says how a run has ended: to those who are named, or to whoever wants to know.
-func (p place) tellOfBackups(ctx context.Context, to []string, n backup.News) error {
+func (p env) tellOfBackups(ctx context.Context, to []string, n backup.News) error {
 	e := notification.Event{Severity: "info", Time: time.Now(), Title: n.Title, Text: n.Text, Data: n.Data, Fields: map[string]string{"type": "vzdump", "hostname": p.Node}}
 	if n.Failed {
 		e.Severity = "error"
@@ -59,12 +59,12 @@ func (p place) tellOfBackups(ctx context.Context, to []string, n backup.News) er
 }
 
 // backupMethods are those about backups.
-func (p place) backupMethods() []method.Method {
+func (p env) backupMethods() []method.Method {
 	return methods.Table(methods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Catalog: p.catalog(), Defaults: backup.DefaultsFile, Config: pvesm.Node{Catalog: p.catalog()}.Config})
 }
 
 // newJobs makes the agent that begins what jobs.cfg lists.
-func newJobs(p place, log *slog.Logger) (agent, error) {
+func newJobs(p env, log *slog.Logger) (agent, error) {
 	dir := jobs.DefaultDir
 	if p.Run != "" {
 		dir = filepath.Join(p.Run, "jobs")

@@ -21,14 +21,14 @@ import (
 
 // containers are the guests of liblxc.
 type containers struct {
-	place
+	env
 	log *slog.Logger
 }
 
 var _ kinds.Kind = containers{}
 
 // containerRun is the run directory of containers.
-func (p place) containerRun() string {
+func (p env) containerRun() string {
 	if p.Run == "" {
 		return lxc.DefaultRun
 	}
@@ -36,7 +36,7 @@ func (p place) containerRun() string {
 }
 
 // containerPath is where liblxc finds containers.
-func (p place) containerPath() string {
+func (p env) containerPath() string {
 	if p.Run == "" {
 		return lxc.DefaultPath
 	}
@@ -44,7 +44,7 @@ func (p place) containerPath() string {
 }
 
 // containerLogs is for what containers print that are a single program.
-func (p place) containerLogs() string {
+func (p env) containerLogs() string {
 	if p.Run == "" {
 		return lxc.DefaultLogs
 	}
@@ -76,5 +76,5 @@ func (c containers) Tasks() (kinds.Tasks, error) {
 }
 
 func (c containers) Methods() []method.Method {
-	return append(ctmethods.Table(c.guestMethods(c.log), c.containerRun()), c.door(layout.LXC, c.containerRun(), c.log)...)
+	return append(ctmethods.Table(c.guestMethods(c.log), c.containerRun()), c.tunnelMethods(layout.LXC, c.containerRun(), c.log)...)
 }

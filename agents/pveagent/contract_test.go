@@ -133,7 +133,7 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	n.halt(syscall.SIGKILL)
 
 	// An agent that ends during a start leaves a record without the process.
-	n.must(record.Dir(n.place().guestRun()).Update(100, func(r *record.Record) { r.Process.PID = 0 }))
+	n.must(record.Dir(n.env().guestRun()).Update(100, func(r *record.Record) { r.Process.PID = 0 }))
 	if got := stepsOf(n.planIdle("qemu", nil)); !slices.Equal(got, []string{"100 adopt"}) {
 		t.Errorf("qemu: got the plan %q for a VM that its record lacks, want its adoption", got)
 	}
@@ -175,7 +175,7 @@ func stepsOf(plans []reconcile.KeyPlan) (steps []string) {
 func (n *node) planAndSave(name string, e edit, log *output) (keys []string) {
 	n.Helper()
 	n.awaitEmptyPlan(name, nil)
-	plans, err := planner.Ask(n.Context(), n.place().planSocket(name), e.files)
+	plans, err := planner.Ask(n.Context(), n.env().planSocket(name), e.files)
 	planned := stepsOf(plans)
 	if err != nil || len(planned) == 0 {
 		n.Fatalf("%s: got the plan %+v, %v; want steps", name, plans, err)
@@ -232,7 +232,7 @@ func firstRound(log, name string, keys []string) (steps []string) {
 	return nil
 }
 
-func (n *node) makeAgent(p place, name string) agent {
+func (n *node) makeAgent(p env, name string) agent {
 	n.Helper()
 	p.noKVM = true
 	a, err := agents()[name](p, slog.New(slog.DiscardHandler))
@@ -243,7 +243,7 @@ func (n *node) makeAgent(p place, name string) agent {
 // planIdle plans with an agent that does not run, and fails if that changes any file.
 func (n *node) planIdle(name string, files map[string][]byte) []reconcile.KeyPlan {
 	n.Helper()
-	a := n.makeAgent(n.place(), name)
+	a := n.makeAgent(n.env(), name)
 	if c, ok := a.(interface{ Close() }); ok {
 		defer c.Close()
 	}
@@ -284,7 +284,7 @@ func (n *node) fileStates() map[string]string {
 // an empty tree. If Desired reads nothing else, both get the same results.
 func (n *node) checkDesired(name string, keys []string, files map[string][]byte) {
 	n.Helper()
-	here, elsewhere := n.makeAgent(n.place(), name), n.makeAgent(place{Tree: n.TempDir(), Node: "n1", Run: n.TempDir()}, name)
+	here, elsewhere := n.makeAgent(n.env(), name), n.makeAgent(env{Tree: n.TempDir(), Node: "n1", Run: n.TempDir()}, name)
 	if _, isLoop := plannerOf(here).(*reconcile.Loop); !isLoop {
 		return
 	}

@@ -13,12 +13,12 @@ import (
 )
 
 // newContainers makes containers on this node.
-func (p place) newContainers() create.Maker {
-	return create.Maker{At: containers{place: p}.node(), Dir: filepath.Join(filepath.Dir(p.guestRun()), "pve-lxc-create"), Cloning: verbs.Of}
+func (p env) newContainers() create.Maker {
+	return create.Maker{At: containers{env: p}.node(), Dir: filepath.Join(filepath.Dir(p.guestRun()), "pve-lxc-create"), Cloning: verbs.Of}
 }
 
 // makesContainers adds the tasks that make containers.
-func (p place) makesContainers(o *task.Options) {
+func (p env) makesContainers(o *task.Options) {
 	m := p.newContainers()
 	task.Register(o.Handlers, m.Handlers())
 	task.Register(o.Repairs, m.Repairs())
@@ -26,7 +26,7 @@ func (p place) makesContainers(o *task.Options) {
 }
 
 // templates are those that this node can download.
-func (p place) templates() appliances.Store {
+func (p env) templates() appliances.Store {
 	s := appliances.Store{Tree: p.Tree}
 	if p.Run != "" {
 		s.Dir = filepath.Join(p.Run, "apl-info")
@@ -35,10 +35,10 @@ func (p place) templates() appliances.Store {
 }
 
 // creationMethods are about templates, and about the containers that are made of them.
-func (p place) creationMethods() []method.Method {
+func (p env) creationMethods() []method.Method {
 	return append(p.templates().Methods(p.catalog(), p.taskLogs()), p.newContainers().Methods(p.taskLogs())...)
 }
 
-func (p place) pveam() *cli.Tool {
+func (p env) pveam() *cli.Tool {
 	return pveam.New(pveam.Node{Catalog: p.catalog(), Templates: p.templates(), TaskLogs: p.taskLogs()})
 }

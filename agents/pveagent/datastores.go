@@ -21,7 +21,7 @@ import (
 
 // newDatastores makes the server of those datastores of this node that others may use:
 // storages with "serve 1".
-func newDatastores(p place, log *slog.Logger) (agent, error) {
+func newDatastores(p env, log *slog.Logger) (agent, error) {
 	who, storages := access.NewAuthenticator(p.Tree), p.catalog()
 	enter := method.Find(p.accessMethods(log), "POST /access/ticket")
 	return serve.New(serve.Options{

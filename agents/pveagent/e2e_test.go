@@ -157,7 +157,7 @@ func (n *node) end() {
 	if n.agents != nil {
 		n.halt(syscall.SIGTERM)
 	}
-	if p, alive, err := (vms{place: n.place()}).node().Process(100); err == nil && alive {
+	if p, alive, err := (vms{env: n.env()}).node().Process(100); err == nil && alive {
 		_ = host.Proc.Signal(p, syscall.SIGKILL) // it may be gone
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
@@ -166,12 +166,12 @@ func (n *node) end() {
 	_ = os.RemoveAll(n.run)
 }
 
-func (n *node) place() place { return place{Tree: n.tree, Node: "n1", Run: n.run} }
+func (n *node) env() env { return env{Tree: n.tree, Node: "n1", Run: n.run} }
 
 // process returns the guest's QEMU.
 func (n *node) process() host.Process {
 	n.Helper()
-	p, _, err := (vms{place: n.place()}).node().Process(100)
+	p, _, err := (vms{env: n.env()}).node().Process(100)
 	n.must(err)
 	return p
 }
@@ -206,7 +206,7 @@ func (n *node) serial() *output {
 	n.Helper()
 	var conn net.Conn
 	n.await("the console", func() (ok bool) {
-		c, err := net.Dial("unix", cmdline.RunFile(n.place().guestRun(), 100, "serial0"))
+		c, err := net.Dial("unix", cmdline.RunFile(n.env().guestRun(), 100, "serial0"))
 		conn = c
 		return err == nil
 	})
@@ -246,7 +246,7 @@ func (n *node) qm(args ...string) string {
 
 func (n *node) qmp(command string, result any) {
 	n.Helper()
-	m, err := monitor.Dial(n.Context(), cmdline.RunFile(n.place().guestRun(), 100, "qmp"))
+	m, err := monitor.Dial(n.Context(), cmdline.RunFile(n.env().guestRun(), 100, "qmp"))
 	n.must(err)
 	defer m.Close()
 	n.must(m.Run(n.Context(), command, nil, result))

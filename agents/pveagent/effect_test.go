@@ -22,7 +22,7 @@ import (
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/noeffect"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -141,7 +141,7 @@ func indexGo(path string, words map[string]bool) error {
 			return key == nil || !slices.Contains([]string{"At", "Text", "Tool", "Root", "Columns", "Reason"}, key.Name)
 		case *ast.CallExpr:
 			call, _ := n.Fun.(*ast.SelectorExpr)
-			return call == nil || call.Sel.Name != "Says" && call.Sel.Name != "ForRoot"
+			return call == nil || call.Sel.Name != "Help" && call.Sel.Name != "ForRoot"
 		case *ast.BasicLit:
 			// A list of names counts, and a sentence does not.
 			if text, err := strconv.Unquote(n.Value); err == nil && n.Kind == token.STRING && !isSentence(text) {
@@ -173,7 +173,7 @@ func (index codeIndex) reads(dirs, key string) bool {
 // flatten returns the names of keys and of the parts of their property strings: "net0", "net0.mtu".
 func flatten(keys schema.Keys) (names []string) {
 	for key, rule := range keys {
-		if series, n, numbered := config.Series(key); rule.Alias != "" || numbered && n > 0 && keys[series+"0"] != nil {
+		if series, n, numbered := guest.Series(key); rule.Alias != "" || numbered && n > 0 && keys[series+"0"] != nil {
 			continue
 		}
 		names = append(names, key)
@@ -194,7 +194,7 @@ func keysOfFile(name string) schema.Keys {
 	d, sectioned := format.Sectioned(name)
 	if !sectioned {
 		return map[string]schema.Keys{
-			noeffect.VM: config.Keys(layout.QEMU), noeffect.Container: config.Keys(layout.LXC), noeffect.Node: definitions.Node, "datacenter.cfg": definitions.Datacenter,
+			noeffect.VM: guest.Keys(layout.QEMU), noeffect.Container: guest.Keys(layout.LXC), noeffect.Node: definitions.Node, "datacenter.cfg": definitions.Datacenter,
 		}[name]
 	}
 	keys := schema.Keys{}.With(d.Base)
@@ -263,7 +263,7 @@ func TestEveryOptionHasAnEffectOrAWarning(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(readersOfFiles)) {
 		check(name, readersOfFiles[name], keysOfFile(name))
 	}
-	p := place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
 		check(m.At, readersOfMethod(&m), m.Keys.Without(method.Names(m.Path())...))
 	}
@@ -302,7 +302,7 @@ func TestToolsAndTheAPIWarnOfAParameterWithoutEffect(t *testing.T) {
 	const want = "autostart: has no effect: put the VM under HA to have it restarted after a crash"
 	tree := resttest.NewTree(t)
 	tree.Put(example, "memory: 64\n")
-	p := place{Tree: tree.Dir, Node: "n1", Run: t.TempDir()}
+	p := env{Tree: tree.Dir, Node: "n1", Run: t.TempDir()}
 	var out, warnings strings.Builder
 	if code := tools["qm"](p).Run(t.Context(), strings.Fields("set 100 --autostart yes --memory 32"), nil, &out, &warnings); code != 0 || warnings.String() != "warning: "+want+"\n" {
 		t.Errorf("qm set ends with %d and warns %q, want %q", code, warnings.String(), want)

@@ -15,12 +15,12 @@ import (
 )
 
 // aboutFiles are the methods about the files of the tree.
-func (p place) aboutFiles(who *access.Authenticator, log *slog.Logger) []method.Method {
+func (p env) aboutFiles(who *access.Authenticator, log *slog.Logger) []method.Method {
 	return files.Table(p.filesFor(who, log))
 }
 
 // newUsers makes the agent by which users of this node work on the files.
-func (p place) newUsers(accounts files.Accounts, log *slog.Logger) agent {
+func (p env) newUsers(accounts files.Accounts, log *slog.Logger) agent {
 	who := access.NewAuthenticator(p.Tree)
 	return files.NewJudge(p.filesFor(who, log), func() (files.People, error) {
 		rules, err := who.Rules()
@@ -38,13 +38,13 @@ func (p place) newUsers(accounts files.Accounts, log *slog.Logger) agent {
 	}, accounts, log)
 }
 
-func (p place) filesFor(who *access.Authenticator, log *slog.Logger) files.Options {
+func (p env) filesFor(who *access.Authenticator, log *slog.Logger) files.Options {
 	return files.Options{Tree: p.Tree, Node: p.Node,
 		Methods: sync.OnceValue(func() []method.Method { return p.methods(who, log) }),
-		Judge: func(c *method.Call, g layout.Guest) privilege.Judge {
+		Authorizer: func(c *method.Call, g layout.Guest) privilege.Authorizer {
 			storages := p.catalog()
 			storages.Node = g.Node
-			return privilege.Judge{Call: c, Tree: p.Tree, Storages: storages, Kind: g.Kind, VMID: g.VMID}
+			return privilege.Authorizer{Call: c, Tree: p.Tree, Storages: storages, Kind: g.Kind, VMID: g.VMID}
 		},
 		Rights: func(c method.Caller) (method.Rights, error) {
 			rules, err := who.Rules()

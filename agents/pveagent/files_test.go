@@ -39,7 +39,7 @@ func newDesk(t *testing.T) *desk {
 	n := &node{T: t, dir: dir, tree: filepath.Join(dir, "pve"), run: filepath.Join(dir, "run")}
 	n.mounted()
 	people := resttest.In(t, n.tree)
-	p := place{Tree: n.tree, Node: "n1", Run: n.run, noKVM: true}
+	p := env{Tree: n.tree, Node: "n1", Run: n.run, noKVM: true}
 	return &desk{n, people.Serve(p.newREST(slog.New(slog.DiscardHandler)).Methods), people}
 }
 
@@ -213,7 +213,7 @@ func TestRefusedSavesAreShownToWhoMayReadTheFile(t *testing.T) {
 func (n *node) awaitEmptyPlan(name string, files map[string][]byte) {
 	n.Helper()
 	n.await(name+" plans nothing for an unchanged tree", func() bool {
-		plans, err := planner.Ask(n.Context(), n.place().planSocket(name), files)
+		plans, err := planner.Ask(n.Context(), n.env().planSocket(name), files)
 		return err == nil && !slices.ContainsFunc(plans, func(p reconcile.KeyPlan) bool { return len(p.Steps) > 0 || p.Unknown != "" })
 	})
 }
@@ -224,7 +224,7 @@ func TestPlanOfASaveThatIsNotMade(t *testing.T) {
 	storages := "dir: local\n\tdisable\n\tpath /x\n\ndir: first\n\tpath " + d.dir + "/first\n\tcontent iso,snippets\n\n"
 	d.write("storage.cfg", storages)
 	d.write(example, "memory: 256\nhookscript: first:snippets/hook\n")
-	p, log := place{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true}, slog.New(slog.DiscardHandler)
+	p, log := env{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true}, slog.New(slog.DiscardHandler)
 	made, err := makeAgents(p, []string{"qemu", "storage"}, log)
 	d.must(err)
 	ctx, end := context.WithCancel(t.Context())

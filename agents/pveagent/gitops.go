@@ -9,7 +9,7 @@ import (
 	"etcpve/agents/kit/host"
 )
 
-func newGitOps(p place, log *slog.Logger) (agent, error) {
+func newGitOps(p env, log *slog.Logger) (agent, error) {
 	program, _ := host.Own("pvegit") // if it is missing, the status says so
 	cache := "/var/cache/etcpve/gitops"
 	if p.Run != "" {

@@ -25,7 +25,7 @@ import (
 type rig struct {
 	*resttest.Tree
 	server *resttest.Server
-	place  place
+	env    env
 	pmxcfs int
 }
 
@@ -65,14 +65,14 @@ func BenchmarkGrowth(b *testing.B) {
 
 func newRig(b *testing.B, program string) *rig {
 	dir := b.TempDir()
-	r := &rig{Tree: &resttest.Tree{TB: b}, place: place{Tree: dir + "/pve", Node: "n1", Run: dir + "/run", noKVM: true}}
-	r.Must(os.Mkdir(r.place.Tree, 0o755))
-	fs := exec.Command(program, "-f", "--mount", r.place.Tree, "--db", dir+"/config.db", "--node", "n1")
+	r := &rig{Tree: &resttest.Tree{TB: b}, env: env{Tree: dir + "/pve", Node: "n1", Run: dir + "/run", noKVM: true}}
+	r.Must(os.Mkdir(r.env.Tree, 0o755))
+	fs := exec.Command(program, "-f", "--mount", r.env.Tree, "--db", dir+"/config.db", "--node", "n1")
 	r.Must(fs.Start())
 	b.Cleanup(func() { r.Must(fs.Process.Signal(syscall.SIGTERM)); _ = fs.Wait() })
 	r.awaitMode(".version", 0)
-	r.Tree, r.pmxcfs = resttest.In(b, r.place.Tree), fs.Process.Pid
-	r.server = r.Serve(r.place.newREST(slog.New(slog.DiscardHandler)).Methods)
+	r.Tree, r.pmxcfs = resttest.In(b, r.env.Tree), fs.Process.Pid
+	r.server = r.Serve(r.env.newREST(slog.New(slog.DiscardHandler)).Methods)
 	r.Put(example, "memory: 256\n")
 	return r
 }
@@ -80,7 +80,7 @@ func newRig(b *testing.B, program string) *rig {
 // awaitMode waits for a file that has the given permission bits for others.
 func (r *rig) awaitMode(name string, others os.FileMode) {
 	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		if info, err := os.Stat(filepath.Join(r.place.Tree, name)); err == nil && info.Mode()&0o007 == others {
+		if info, err := os.Stat(filepath.Join(r.env.Tree, name)); err == nil && info.Mode()&0o007 == others {
 			return
 		}
 		if time.Now().After(end) {
@@ -131,7 +131,7 @@ func (r *rig) changeRights(n int, more string) time.Duration {
 		r.Put(fmt.Sprintf("nodes/n1/qemu-server/%d.conf", 1000+i), "memory: 256\n")
 	}
 	r.Put("user.cfg", users.String()+"group:all:"+strings.Join(names, ",")+"::\n"+r.Read("user.cfg")+grants.String()+more)
-	judge := r.place.newUsers(func(context.Context, []string) (map[string]uint32, error) { return uids, nil }, slog.New(slog.DiscardHandler))
+	judge := r.env.newUsers(func(context.Context, []string) (map[string]uint32, error) { return uids, nil }, slog.New(slog.DiscardHandler))
 	return r.cost(judge, func() { r.awaitMode("nodes/n1/qemu-server/1000.conf", 0o006) }, func() {
 		others := map[bool]os.FileMode{true: 0, false: 0o004}[more == ""]
 		for range 5 {
@@ -145,7 +145,7 @@ func (r *rig) changeRights(n int, more string) time.Duration {
 
 // runTasks measures n tasks, one after the other.
 func (r *rig) runTasks(n int) time.Duration {
-	tasks, err := newTasks(r.place, slog.New(slog.DiscardHandler))
+	tasks, err := newTasks(r.env, slog.New(slog.DiscardHandler))
 	r.Must(err)
 	return r.cost(tasks, func() {}, func() {
 		for i := range n {
@@ -161,7 +161,7 @@ func (r *rig) runTasks(n int) time.Duration {
 
 // setTags measures setting n tags with a token of root's, which has no limit.
 func (r *rig) setTags(n int) time.Duration {
-	tasks, err := newTasks(r.place, slog.New(slog.DiscardHandler))
+	tasks, err := newTasks(r.env, slog.New(slog.DiscardHandler))
 	r.Must(err)
 	tags := make([]string, n)
 	for i := range tags {

@@ -11,7 +11,7 @@ import (
 // guests is what the unit pve-guests runs: "stop" shuts the node's guests down before
 // the node goes, while the agents still run; "start" takes that back. After a boot
 // there is nothing to take back, and the agents start what is to be started.
-func guests(ctx context.Context, p place, args []string) int {
+func guests(ctx context.Context, p env, args []string) int {
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: shortTime}))
 	boot := p.boot("", log)
 	var err error

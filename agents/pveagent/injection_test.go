@@ -20,7 +20,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -73,7 +73,7 @@ func requiredSamples(keys schema.Keys) schema.Values {
 
 // hostileValues are the injections into a parameter and into each part of its property string.
 func hostileValues(name string, rule *schema.Property, valid string) (all []string) {
-	if _, n, numbered := config.Series(name); numbered && n > 1 || rule.Type != "string" && rule.Type != "array" && rule.Type != "" {
+	if _, n, numbered := guest.Series(name); numbered && n > 1 || rule.Type != "string" && rule.Type != "array" && rule.Type != "" {
 		return nil
 	}
 	starts := []string{valid}
@@ -223,7 +223,7 @@ func TestNoValueAddsAKeyASectionOrAFile(t *testing.T) {
 	run, err := os.MkdirTemp("", "pa")
 	s.Must(err)
 	t.Cleanup(func() { s.Must(os.RemoveAll(run)) })
-	p := place{Tree: s.Dir, Node: "n1", Run: run, noKVM: true}
+	p := env{Tree: s.Dir, Node: "n1", Run: run, noKVM: true}
 	runTasks(t, p)
 	all, sent := p.methods(s.Who, slog.New(slog.DiscardHandler)), 0
 	for i := range all {
@@ -323,10 +323,10 @@ func (s *sandbox) injectIntoTask(t *testing.T, r task.Request) {
 		keys[name] = schema.Text()
 	}
 	if strings.HasSuffix(r.Type, "config") || strings.HasSuffix(r.Type, "create") {
-		keys = keys.With(config.Keys(map[bool]layout.Kind{false: layout.QEMU, true: layout.LXC}[strings.HasPrefix(r.Type, "vz")]))
+		keys = keys.With(guest.Keys(map[bool]layout.Kind{false: layout.QEMU, true: layout.LXC}[strings.HasPrefix(r.Type, "vz")]))
 	}
 	for _, name := range slices.Sorted(maps.Keys(keys)) {
-		if _, n, numbered := config.Series(name); numbered && n > 1 {
+		if _, n, numbered := guest.Series(name); numbered && n > 1 {
 			continue
 		}
 		hostile := r

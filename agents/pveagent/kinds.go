@@ -25,13 +25,13 @@ import (
 )
 
 // kindsOf is the table of what runs guests: a kind is a line here, and a package.
-var kindsOf = map[layout.Kind]func(place, *slog.Logger) kinds.Kind{
-	layout.QEMU: func(p place, log *slog.Logger) kinds.Kind { return vms{p, log} },
-	layout.LXC:  func(p place, log *slog.Logger) kinds.Kind { return containers{p, log} },
+var kindsOf = map[layout.Kind]func(env, *slog.Logger) kinds.Kind{
+	layout.QEMU: func(p env, log *slog.Logger) kinds.Kind { return vms{p, log} },
+	layout.LXC:  func(p env, log *slog.Logger) kinds.Kind { return containers{p, log} },
 }
 
 // kinds are those of this place.
-func (p place) kinds(log *slog.Logger) kinds.Table {
+func (p env) kinds(log *slog.Logger) kinds.Table {
 	table := kinds.Table{}
 	for name, at := range kindsOf {
 		table[name] = at(p, log)
@@ -40,21 +40,21 @@ func (p place) kinds(log *slog.Logger) kinds.Table {
 }
 
 // boot is how guests start after a boot of the node, as the agent of one kind sees it.
-func (p place) boot(kind layout.Kind, log *slog.Logger) *power.Boot {
+func (p env) boot(kind layout.Kind, log *slog.Logger) *power.Boot {
 	return &power.Boot{
 		Tree: p.Tree, Node: p.Node, Kind: kind, Kinds: p.kinds(log).Names(), File: filepath.Join(p.guestRun(), "boot-id"),
 		Began: time.Now().Truncate(time.Second), Log: log,
 	}
 }
 
-// door has the methods by which guests of a kind come from other clusters.
-func (p place) door(kind layout.Kind, run string, log *slog.Logger) []method.Method {
-	return remote.Door{Tree: p.Tree, Node: p.Node, Kind: kind, Keys: access.NewAuthenticator(p.Tree), Guests: run, Storages: p.catalog(), Log: log}.Methods()
+// tunnelMethods has the methods by which guests of a kind come from other clusters.
+func (p env) tunnelMethods(kind layout.Kind, run string, log *slog.Logger) []method.Method {
+	return remote.TunnelServer{Tree: p.Tree, Node: p.Node, Kind: kind, Keys: access.NewAuthenticator(p.Tree), Guests: run, Storages: p.catalog(), Log: log}.Methods()
 }
 
 // vms are the guests of QEMU.
 type vms struct {
-	place
+	env
 	log *slog.Logger
 }
 
@@ -83,7 +83,7 @@ func (v vms) agent() (*qemu.Agent, error) {
 
 // Methods are those about VMs, and those by which VMs of other clusters come.
 func (v vms) Methods() []method.Method {
-	return append(vmmethods.Table(v.guestMethods(v.log), v.guestRun()), v.door(layout.QEMU, v.guestRun(), v.log)...)
+	return append(vmmethods.Table(v.guestMethods(v.log), v.guestRun()), v.tunnelMethods(layout.QEMU, v.guestRun(), v.log)...)
 }
 
 // Tasks are those of VMs, and their moves within the cluster and to another one.

@@ -24,7 +24,7 @@ import (
 // runTasks runs the task agent of a desk until the test ends.
 func (d *desk) runTasks(log *slog.Logger) {
 	d.Helper()
-	tasks, err := newTasks(place{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true}, log)
+	tasks, err := newTasks(env{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true}, log)
 	d.must(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
@@ -107,7 +107,7 @@ func TestSecretsStayOutOfFilesHistoryAndLogs(t *testing.T) {
 	const secret = "Tr0ub4dor-3"
 	d, said := newDesk(t), &output{}
 	log := slog.New(slog.NewTextHandler(said, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	d.Server = d.people.Serve(place{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true}.newREST(log).Methods, func(o *rest.Options) { o.Log = log })
+	d.Server = d.people.Serve(env{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true}.newREST(log).Methods, func(o *rest.Options) { o.Log = log })
 	d.write("storage.cfg", "dir: local\n\tpath "+d.dir+"/local\n\tcontent iso,images,rootdir,vztmpl\n")
 	d.write(example, "memory: 256\n")
 	d.runTasks(log)

@@ -1,10 +1,8 @@
-// Command pveagent is every agent and every tool of a node, chosen by the name
-// it is called by or by its first argument: "pveagent all", "pveagent qemu",
-// "pveagent qm list", or qm as a link to it.
+// Command pveagent contains every agent and tool of a node, selected by the program name or the
+// first argument: "pveagent all", "pveagent qemu", "pveagent qm list", or qm as a link to it.
 //
-// It owns the wiring: which agents and tools there are, their flags, how they
-// start and end. It decides nothing about a guest, and ends with none of them
-// unless it is asked to.
+// The package wires them together and defines their flags, start and shutdown. Guests keep running
+// when it exits, unless it is told to stop them.
 package main
 
 import (
@@ -50,41 +48,41 @@ func main() {
 }
 
 // tools are the command line tools, each made for the place it works at.
-var tools = map[string]func(place) *cli.Tool{
-	"etcpve": func(p place) *cli.Tool {
+var tools = map[string]func(env) *cli.Tool{
+	"etcpve": func(p env) *cli.Tool {
 		return etcpve.New(p.Tree, p.aboutFiles(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)))
 	},
-	"pve-firewall": func(p place) *cli.Tool {
+	"pve-firewall": func(p env) *cli.Tool {
 		return firewall.New(firewall.Node{Tree: p.Tree, Node: p.Node, RunDir: p.firewallRun()})
 	},
-	"ha-manager": func(p place) *cli.Tool { return hamanager.New(p.Tree) },
-	"pvesm": func(p place) *cli.Tool {
+	"ha-manager": func(p env) *cli.Tool { return hamanager.New(p.Tree) },
+	"pvesm": func(p env) *cli.Tool {
 		return pvesm.New(pvesm.Node{Catalog: p.catalog(), Backups: p.backupMethods(), Trash: p.trashMethods()})
 	},
-	"pct": func(p place) *cli.Tool {
+	"pct": func(p env) *cli.Tool {
 		return pct.New(pct.Node{Tree: p.Tree, Node: p.Node, RunDir: p.containerRun(), Path: p.containerPath(), Output: p.containerLogs(), Locks: p.guestLocks(), TaskLogs: p.taskLogs(), Storages: p.catalog().Devices(), Umask: umask})
 	},
-	"pvesh": func(p place) *cli.Tool {
+	"pvesh": func(p env) *cli.Tool {
 		who := access.NewAuthenticator(p.Tree)
 		return pvesh.New(pvesh.Node{Tree: p.Tree, Node: p.Node, Who: who, Methods: p.methods(who, slog.New(slog.DiscardHandler))})
 	},
-	"pvenode": func(p place) *cli.Tool {
+	"pvenode": func(p env) *cli.Tool {
 		return pvenode.New(p.Node, p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)))
 	},
-	"pveum":      func(p place) *cli.Tool { return pveum.New(p.Tree, p.accessMethods(slog.New(slog.DiscardHandler))) },
-	"qm":         func(p place) *cli.Tool { return qm.New(p.qm()) },
-	"vzdump":     func(p place) *cli.Tool { return vzdump.New(p.Node, p.backupMethods()) },
-	"qmrestore":  func(p place) *cli.Tool { return qm.NewRestore(p.qm()) },
-	"pveam":      place.pveam,
-	"pveversion": func(p place) *cli.Tool { return about.Version(p.about()) },
-	"pvereport":  func(p place) *cli.Tool { return about.Report(p.about()) },
+	"pveum":      func(p env) *cli.Tool { return pveum.New(p.Tree, p.accessMethods(slog.New(slog.DiscardHandler))) },
+	"qm":         func(p env) *cli.Tool { return qm.New(p.qm()) },
+	"vzdump":     func(p env) *cli.Tool { return vzdump.New(p.Node, p.backupMethods()) },
+	"qmrestore":  func(p env) *cli.Tool { return qm.NewRestore(p.qm()) },
+	"pveam":      env.pveam,
+	"pveversion": func(p env) *cli.Tool { return about.Version(p.about()) },
+	"pvereport":  func(p env) *cli.Tool { return about.Report(p.about()) },
 }
 
-func (p place) about() about.Node {
+func (p env) about() about.Node {
 	return about.Node{Name: p.Node, Methods: p.aboutNodes(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler))}
 }
 
-func (p place) qm() qm.Node {
+func (p env) qm() qm.Node {
 	return qm.Node{Tree: p.Tree, Node: p.Node, RunDir: p.guestRun(), TaskLogs: p.taskLogs(), Storages: p.catalog(), Volumes: storages.Resolver{Catalog: p.catalog()}}
 }
 

@@ -16,7 +16,7 @@ import (
 // mounted makes the commands of a tool look first whether there is a cluster
 // file system, so that what is missing is said, and not which file of it. It also
 // tells users other than root why they may not.
-func mounted(tool *cli.Tool, p place) *cli.Tool {
+func mounted(tool *cli.Tool, p env) *cli.Tool {
 	for i := range tool.Commands {
 		c := &tool.Commands[i]
 		if doesWithout(tool.Name, c.Words) {
@@ -41,7 +41,7 @@ func mounted(tool *cli.Tool, p place) *cli.Tool {
 }
 
 // sees refuses to say whether guests run where the caller cannot look: they would all be stopped.
-func (p place) sees(tool, words string, call *cli.Call) error {
+func (p env) sees(tool, words string, call *cli.Call) error {
 	asks := slices.Contains([]string{"qm list", "qm status", "qm wait", "pct list", "pct status"}, tool+" "+words) ||
 		tool == "pvesh" && slices.Contains([]string{"qemu", "lxc", "current"}, path.Base(call.Value("api_path")))
 	for _, dir := range []string{p.guestRun(), p.containerRun()} {

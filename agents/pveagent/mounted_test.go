@@ -28,7 +28,7 @@ func TestToolsSayThatNothingIsMounted(t *testing.T) {
 func called(t *testing.T, tree, line string) (code int, said string) {
 	var out strings.Builder
 	words := strings.Fields(line)
-	p := place{Tree: tree, Node: "n1", Run: t.TempDir()}
+	p := env{Tree: tree, Node: "n1", Run: t.TempDir()}
 	code = mounted(tools[words[0]](p), p).Run(t.Context(), words[1:], strings.NewReader(""), &out, &out)
 	return code, out.String()
 }

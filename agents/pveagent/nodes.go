@@ -22,12 +22,12 @@ import (
 )
 
 // aboutNodes are the methods about nodes, their consoles, and all of their guests at once.
-func (p place) aboutNodes(who *access.Authenticator, log *slog.Logger) []method.Method {
+func (p env) aboutNodes(who *access.Authenticator, log *slog.Logger) []method.Method {
 	return slices.Concat(nodemethods.Table(p.nodeMethods(who, log)), bulk.Table(p.bulk(who, log)), notify.Table(p.notify()), p.consoles(who, log).Table(), acme.Table(p.authorities(who, log)), network.Table(p.network()))
 }
 
 // nodeTasks are the tasks that these methods ask for, and those by which files come.
-func (p place) nodeTasks(who *access.Authenticator, log *slog.Logger) map[string]task.Handler {
+func (p env) nodeTasks(who *access.Authenticator, log *slog.Logger) map[string]task.Handler {
 	all := nodemethods.Tasks(p.nodeMethods(who, log))
 	task.Register(all, storagemethods.Tasks(p.catalog()))
 	task.Register(all, bulk.Tasks(p.bulk(who, log)))
@@ -38,7 +38,7 @@ func (p place) nodeTasks(who *access.Authenticator, log *slog.Logger) map[string
 }
 
 // use does what a verb and a path mean, by the methods of all domains.
-func (p place) use(who *access.Authenticator, log *slog.Logger) func(context.Context, string, string, *method.Call) (any, error) {
+func (p env) use(who *access.Authenticator, log *slog.Logger) func(context.Context, string, string, *method.Call) (any, error) {
 	all := sync.OnceValue(func() []method.Method { return p.methods(who, log) })
 	return func(ctx context.Context, verb, path string, c *method.Call) (any, error) {
 		return method.Use(ctx, all(), verb, path, c)
@@ -46,7 +46,7 @@ func (p place) use(who *access.Authenticator, log *slog.Logger) func(context.Con
 }
 
 // nodeMethods are where methods about nodes find what they need.
-func (p place) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemethods.Options {
+func (p env) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemethods.Options {
 	samples := p.roundRobin()
 	return nodemethods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log),
 		Systemd: systemd.Manager{}, History: samples.History, Cache: p.ownRun(),
@@ -54,17 +54,17 @@ func (p place) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemeth
 }
 
 // authorities are where certificates come from.
-func (p place) authorities(who *access.Authenticator, log *slog.Logger) acme.Options {
+func (p env) authorities(who *access.Authenticator, log *slog.Logger) acme.Options {
 	return acme.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log), Tell: p.notify().Tell}
 }
 
 // network is the node's own.
-func (p place) network() network.Options {
+func (p env) network() network.Options {
 	return network.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}}
 }
 
 // bulk does the same to many guests.
-func (p place) bulk(who *access.Authenticator, log *slog.Logger) bulk.Options {
+func (p env) bulk(who *access.Authenticator, log *slog.Logger) bulk.Options {
 	use := p.use(who, log)
 	return bulk.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), As: who.As, Use: func(ctx context.Context, verb, path string, c *method.Call) error {
 		_, err := use(ctx, verb, path, c)
@@ -73,12 +73,12 @@ func (p place) bulk(who *access.Authenticator, log *slog.Logger) bulk.Options {
 }
 
 // notify tells people what has happened.
-func (p place) notify() notify.Service {
+func (p env) notify() notify.Service {
 	return notify.Service{Tree: p.Tree, Node: p.Node, Run: host.System{}}
 }
 
 // consoles are those of this node and its guests.
-func (p place) consoles(who *access.Authenticator, log *slog.Logger) console.Options {
+func (p env) consoles(who *access.Authenticator, log *slog.Logger) console.Options {
 	run := "/run/pve-console"
 	if p.Run != "" {
 		run = filepath.Join(p.Run, "console")

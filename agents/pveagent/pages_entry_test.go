@@ -77,7 +77,7 @@ func visitLoopback(t *testing.T) *visitor {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	v.must(err)
 	done := make(chan error, 1)
-	go func() { done <- n.place().newREST(slog.New(slog.DiscardHandler)).Serve(t.Context(), l) }()
+	go func() { done <- n.env().newREST(slog.New(slog.DiscardHandler)).Serve(t.Context(), l) }()
 	t.Cleanup(func() { v.must(<-done) })
 	v.tree = n.tree
 	v.addUser(visitorName, "/", "Administrator")

@@ -26,7 +26,7 @@ var (
 func TestLanguagesAreComplete(t *testing.T) {
 	english := catalogOf(t, "en")
 	english["help"] = map[string]string{}
-	p := place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
 		if !formless.MatchString(m.At) {
 			collectHelp(m.Keys, english["help"])

@@ -71,7 +71,7 @@ func (v *visitor) addUser(name, path, role string) {
 	v.Helper()
 	for _, line := range []string{"user add " + name + " --password " + visitorPassword, "acl modify " + path + " --users " + name + " --roles " + role} {
 		var said strings.Builder
-		if code := tools["pveum"](place{Tree: v.tree, Node: "n1", Run: v.dir}).Run(v.Context(), strings.Fields(line), strings.NewReader(""), &said, &said); code != 0 {
+		if code := tools["pveum"](env{Tree: v.tree, Node: "n1", Run: v.dir}).Run(v.Context(), strings.Fields(line), strings.NewReader(""), &said, &said); code != 0 {
 			v.Fatalf("pveum %s: %s", line, &said)
 		}
 	}

@@ -34,12 +34,12 @@ func plannerOf(a agent) planner.Planner {
 }
 
 // planSocket is where a running agent answers for its plans.
-func (p place) planSocket(name string) string {
+func (p env) planSocket(name string) string {
 	return filepath.Join(p.ownRun(), "plans", p.Node+"."+name)
 }
 
 // servePlans answers for the plans of an agent until ctx ends. The agent works without that, too.
-func (p place) servePlans(ctx context.Context, name string, a agent, log *slog.Logger) {
+func (p env) servePlans(ctx context.Context, name string, a agent, log *slog.Logger) {
 	plans := plannerOf(a)
 	if plans == nil {
 		return
@@ -53,7 +53,7 @@ func (p place) servePlans(ctx context.Context, name string, a agent, log *slog.L
 }
 
 // clusterPlanner makes plans with the running agents of all nodes.
-func (p place) clusterPlanner(signer endpoint.Signer) cluster.Planner {
+func (p env) clusterPlanner(signer endpoint.Signer) cluster.Planner {
 	return cluster.Planner{Tree: p.Tree, Node: p.Node, AskAgents: p.askAgents, AskNode: func(ctx context.Context, node string, files plan.Files) (r plan.Result, err error) {
 		err = p.askForPlan(ctx, signer, node, "etcpve/plan/files", url.Values{"local": {"1"}, "files": {plan.EncodeFiles(files)}}, &r)
 		return r, err
@@ -61,10 +61,10 @@ func (p place) clusterPlanner(signer endpoint.Signer) cluster.Planner {
 }
 
 // clusterPlan returns the function that plans a change for the whole cluster.
-func (p place) clusterPlan(signer endpoint.Signer) plan.Func { return p.clusterPlanner(signer).Plan }
+func (p env) clusterPlan(signer endpoint.Signer) plan.Func { return p.clusterPlanner(signer).Plan }
 
 // askAgents asks the running agents of this node what they would do about a change.
-func (p place) askAgents(ctx context.Context, files plan.Files) (all []cluster.AgentPlan) {
+func (p env) askAgents(ctx context.Context, files plan.Files) (all []cluster.AgentPlan) {
 	names := planningAgents()
 	byAgent := make([][]reconcile.KeyPlan, len(names))
 	var asking sync.WaitGroup
@@ -86,13 +86,13 @@ func (p place) askAgents(ctx context.Context, files plan.Files) (all []cluster.A
 }
 
 // planFileOn asks another node for the plan of one file.
-func (p place) planFileOn(ctx context.Context, signer endpoint.Signer, node, path, text string) (all []method.Record, err error) {
+func (p env) planFileOn(ctx context.Context, signer endpoint.Signer, node, path, text string) (all []method.Record, err error) {
 	err = p.askForPlan(ctx, signer, node, "etcpve/plan", url.Values{"node": {node}, "path": {path}, "text": {text}}, &all)
 	return all, err
 }
 
 // askForPlan calls the API of another node as root.
-func (p place) askForPlan(ctx context.Context, signer endpoint.Signer, node, at string, form url.Values, into any) error {
+func (p env) askForPlan(ctx context.Context, signer endpoint.Signer, node, at string, form url.Values, into any) error {
 	peer, err := endpoint.NodeAs(p.Tree, node, method.Administrator.User, signer)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (p place) askForPlan(ctx context.Context, signer endpoint.Signer, node, at 
 
 // printPlans prints what agents would do about the tree as it is. It asks those that run, because
 // they hold the connections to the guests.
-func (p place) printPlans(ctx context.Context, made map[string]agent) (failure error) {
+func (p env) printPlans(ctx context.Context, made map[string]agent) (failure error) {
 	for _, name := range slices.Sorted(maps.Keys(made)) {
 		own := plannerOf(made[name])
 		if own == nil {

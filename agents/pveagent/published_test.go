@@ -27,7 +27,7 @@ func TestGoldenMethods(t *testing.T) {
 	if err := json.Unmarshal(text, &published); err != nil {
 		t.Fatal(err)
 	}
-	p := place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	answered := map[string]bool{}
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
 		answered[strings.ReplaceAll(m.At, "...}", "}")] = true
@@ -80,7 +80,7 @@ func awaited(path string) string {
 // fields that are always there.
 func TestGoldenReturns(t *testing.T) {
 	_, published := methodtest.Published(t)
-	p := place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	all := p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler))
 	var lines []string
 	for _, m := range all {

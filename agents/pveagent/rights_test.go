@@ -51,7 +51,7 @@ func (d *desk) judged(accounts files.Accounts) {
 	}
 	ctx, end := context.WithCancel(context.Background())
 	var work sync.WaitGroup
-	judge := place{Tree: d.tree, Node: "n1", Run: d.run}.newUsers(accounts, slog.New(slog.DiscardHandler))
+	judge := env{Tree: d.tree, Node: "n1", Run: d.run}.newUsers(accounts, slog.New(slog.DiscardHandler))
 	work.Go(func() {
 		if err := judge.Run(ctx); err != nil {
 			d.Error(err)

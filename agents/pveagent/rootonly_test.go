@@ -22,7 +22,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/archive/vma/vmatest"
 	"etcpve/agents/storage/datastore"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -53,9 +53,9 @@ var inheritedLines = map[layout.Kind][]string{
 // TestTheListsOfRootOnlySettingsAreComplete: a new key that no privilege covers has to be put on one.
 func TestTheListsOfRootOnlySettingsAreComplete(t *testing.T) {
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
-		j := privilege.Judge{Call: &method.Call{Caller: method.Caller{User: "joe@pam"}, Rights: method.All{}}, Kind: kind}
-		for key := range config.Keys(kind) {
-			if _, n, numbered := config.Series(key); numbered && n > 0 || key == "cdrom" || key == "unprivileged" || j.KeyPrivilege(key) == nil {
+		j := privilege.Authorizer{Call: &method.Call{Caller: method.Caller{User: "joe@pam"}, Rights: method.All{}}, Kind: kind}
+		for key := range guest.Keys(kind) {
+			if _, n, numbered := guest.Series(key); numbered && n > 0 || key == "cdrom" || key == "unprivileged" || j.KeyPrivilege(key) == nil {
 				continue
 			}
 			if !slices.ContainsFunc(slices.Concat(rootOnlyLines[kind], inheritedLines[kind]), func(line string) bool { return strings.HasPrefix(line, key+": ") }) {
@@ -77,7 +77,7 @@ type tenant struct {
 const joeByToken = "Authorization: PVEAPIToken=joe@pam!ci=3-3"
 
 // runTasks runs the agent of tasks until the test ends.
-func runTasks(t *testing.T, p place) {
+func runTasks(t *testing.T, p env) {
 	t.Helper()
 	tasks, err := newTasks(p, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -110,7 +110,7 @@ func (u tenant) request(verb, path string, form url.Values) error {
 func (u tenant) save(path, text string) error {
 	digest := ""
 	if now, err := os.ReadFile(filepath.Join(u.tree, path)); err == nil {
-		digest = config.Digest(string(now))
+		digest = guest.Digest(string(now))
 	}
 	if status, body := u.use(joeByToken, "POST file", "path", path, "digest", digest, "text", text); status != http.StatusOK {
 		return fmt.Errorf("%d %s", status, body)
@@ -151,7 +151,7 @@ func (u tenant) restore(vmid, content, settings string) error {
 // could have sent it, and restores it as guest 200.
 func (u tenant) restoreServed(settings string) error {
 	ctx := u.Context()
-	store, _, err := place{Tree: u.tree, Node: "n1", Run: u.run}.catalog().Depot(ctx, "vault", "joe@pam")
+	store, _, err := env{Tree: u.tree, Node: "n1", Run: u.run}.catalog().Depot(ctx, "vault", "joe@pam")
 	u.must(err)
 	*u.backups++
 	s, file := datastore.Snapshot{Type: "vm", ID: "100", Time: time.Unix(1_800_000_000+*u.backups, 0).UTC()}, "qemu-server.conf"
@@ -247,7 +247,7 @@ func TestNoWayInGivesAUserWhatIsRoots(t *testing.T) {
 	d.judged(func(context.Context, []string) (map[string]uint32, error) {
 		return map[string]uint32{"joe@pam": firstUID}, nil
 	})
-	runTasks(t, place{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true})
+	runTasks(t, env{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true})
 	for kind, base := range map[layout.Kind]string{layout.QEMU: "memory: 64\n", layout.LXC: "hostname: a\nmemory: 64\nswap: 0\nunprivileged: 1\n"} {
 		u := tenant{desk: d, kind: kind, base: base, store: store, backups: new(int64), path: layout.Guest{VMID: 100, Node: "n1", Kind: kind}.Path()}
 		other := filepath.Join(d.tree, strings.Replace(u.path, "100", "200", 1))

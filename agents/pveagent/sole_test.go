@@ -20,7 +20,7 @@ func (b begun) Run(ctx context.Context) error {
 
 // TestAnAgentRunsOnce: a second process begins when the first has ended, and not beside it.
 func TestAnAgentRunsOnce(t *testing.T) {
-	p := place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	synctest.Test(t, func(t *testing.T) {
 		start := func(names ...string) (runs begun, stop func(), ended chan error) {
 			runs, ended = make(begun), make(chan error, 1)

@@ -54,7 +54,7 @@ func TestStoppedTasksEnd(t *testing.T) {
 		d.must(err)
 		var log string
 		d.await(c.busy, func() bool {
-			log, _ = task.ReadLog(d.place().taskLogs(), id)
+			log, _ = task.ReadLog(d.env().taskLogs(), id)
 			out, _ := os.ReadFile(script + ".out")
 			log += string(out)
 			return strings.Contains(log, c.busy)

@@ -23,7 +23,7 @@ import (
 )
 
 // newTasks makes the agent that does what is asked for once.
-func newTasks(p place, log *slog.Logger) (agent, error) {
+func newTasks(p env, log *slog.Logger) (agent, error) {
 	tasks, err := p.kinds(log).Tasks(p.Tree, p.Node)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func ofGuestOr(guest, other task.Handler) task.Handler {
 }
 
 // taskLogs is where the logs of tasks are kept.
-func (p place) taskLogs() string {
+func (p env) taskLogs() string {
 	if p.Run == "" {
 		return upid.LogDir
 	}
@@ -76,7 +76,7 @@ const stopPoll = 200 * time.Millisecond
 
 // stopGuests asks every guest of the node to switch off and waits until its agent
 // has seen to it, which ends those that do not in time.
-func stopGuests(ctx context.Context, p place, log *slog.Logger) (err error) {
+func stopGuests(ctx context.Context, p env, log *slog.Logger) (err error) {
 	table, all := p.kinds(log), []layout.Guest{}
 	for _, kind := range table.Names() {
 		vmids, e := view.Node{Tree: p.Tree, Name: p.Node, Kind: kind}.VMIDs()

@@ -14,7 +14,7 @@ import (
 )
 
 func TestEveryTaskTypeHasARowAndAHandler(t *testing.T) {
-	a, err := newTasks(place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}, slog.New(slog.DiscardHandler))
+	a, err := newTasks(env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func forwardingMethods() map[string]string {
 }
 
 func TestTaskTypesTakeEveryParameterOfTheirMethods(t *testing.T) {
-	p := place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	methods := p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler))
 	for at, text := range forwardingMethods() {
 		m, words := method.Find(methods, at), strings.Fields(text)

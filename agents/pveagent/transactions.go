@@ -15,7 +15,7 @@ type transactionPlans struct {
 	plan plan.Func
 }
 
-func newTransactionPlans(p place, _ *slog.Logger) (agent, error) {
+func newTransactionPlans(p env, _ *slog.Logger) (agent, error) {
 	return transactionPlans{p.Tree, p.clusterPlan(access.NewAuthenticator(p.Tree))}, nil
 }
 

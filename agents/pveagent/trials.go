@@ -17,15 +17,15 @@ import (
 )
 
 // trials are those of backups of this node.
-func (p place) trials() trial.Trials {
+func (p env) trials() trial.Trials {
 	return trial.Trials{Tree: p.Tree, Dir: filepath.Join(filepath.Dir(p.guestRun()), "pve-trial"), Node: func(dir string) (trial.Node, error) {
-		apart := place{Tree: filepath.Join(dir, "tree"), Node: p.Node, Run: filepath.Join(dir, "run"), noKVM: p.noKVM, sealed: true}
+		apart := env{Tree: filepath.Join(dir, "tree"), Node: p.Node, Run: filepath.Join(dir, "run"), noKVM: p.noKVM, sealed: true}
 		return apart.trialNode()
 	}}
 }
 
 // tried is where the outcomes of trials are kept.
-func (p place) tried() backup.Tried {
+func (p env) tried() backup.Tried {
 	if p.Run == "" {
 		return backup.DefaultTried
 	}
@@ -33,7 +33,7 @@ func (p place) tried() backup.Tried {
 }
 
 // trialNode is this place with the agents that guests need, and no others.
-func (p place) trialNode() (n trial.Node, err error) {
+func (p env) trialNode() (n trial.Node, err error) {
 	log := slog.New(slog.DiscardHandler) // what concerns the guest is in the log of its task, and in its status
 	vm, ct := vms{p, log}.node(), containers{p, log}.node()
 	n = trial.Node{Tree: p.Tree, Name: p.Node, Logs: p.taskLogs(), Passage: p.Run, Guests: p.kinds(log), Trials: map[layout.Kind]trial.Kind{

@@ -20,7 +20,7 @@ func (n *node) do(kind string, params map[string]string) (log string, err error)
 	ctx, cancel := context.WithTimeout(n.Context(), patience)
 	defer cancel()
 	var lines strings.Builder
-	err = task.Asking{Tree: n.tree, Node: "n1", LogDir: n.place().taskLogs(), Line: func(line string) { fmt.Fprintln(&lines, line) }}.
+	err = task.Asking{Tree: n.tree, Node: "n1", LogDir: n.env().taskLogs(), Line: func(line string) { fmt.Fprintln(&lines, line) }}.
 		Do(ctx, task.Request{Type: kind, Params: params})
 	return lines.String(), err
 }

@@ -16,7 +16,7 @@ import (
 // TestWhatPeopleUseGoesOnWorking: each command, option, method and parameter that there
 // has been.
 func TestWhatPeopleUseGoesOnWorking(t *testing.T) {
-	p := place{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	all := map[string]*cli.Tool{}
 	for name, tool := range tools {
 		all[name] = tool(p)

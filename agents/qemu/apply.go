@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
@@ -81,7 +81,7 @@ func (a *Agent) command(ctx context.Context, vmid uint32, name string, args, res
 
 func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {
 	if r, _, err := a.records().Load(vmid); err == nil && r.Stopping.IsZero() {
-		a.told(ctx, vmid, r.Config, book.PreStop)
+		a.told(ctx, vmid, r.Config, guestkit.PreStop)
 	}
 	if err := a.command(ctx, vmid, "system_powerdown", nil, nil); err != nil {
 		return err
@@ -108,7 +108,7 @@ func (a *Agent) kill(ctx context.Context, vmid uint32, _ Action) error {
 	}
 	if r.Stopping.IsZero() {
 		if r.Hooked {
-			a.told(ctx, vmid, r.Config, book.PreStop)
+			a.told(ctx, vmid, r.Config, guestkit.PreStop)
 		}
 		if err := a.records().Update(vmid, func(r *record.Record) { r.Stopping = now() }); err != nil {
 			return err
@@ -183,7 +183,7 @@ func (a *Agent) reap(ctx context.Context, vmid uint32, action Action) error {
 		_ = os.Remove(path) // other guests that have it open keep it
 	}
 	if r.Hooked {
-		a.told(ctx, vmid, r.Config, book.PostStop)
+		a.told(ctx, vmid, r.Config, guestkit.PostStop)
 	}
 	return errors.Join(err, cgroup.Node(a.Slice).Remove(vmid), a.forget(ctx, vmid))
 }

@@ -17,7 +17,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cloudinit"
 	"etcpve/agents/qemu/prepare/iso"
-	guestfile "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // A cloudDrive is the cloud-init drive of one VM.
@@ -124,12 +124,12 @@ func (d cloudDrive) note(ctx context.Context, c cmdline.Config) error {
 	if cloudinit.Drive(c) == "" {
 		return nil
 	}
-	held := guestfile.NewSection()
+	held := guest.NewSection()
 	values := cloudinit.Values(c)
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		held.Set(key, values[key])
 	}
-	return d.Files.Edit(ctx, d.VMID, func(now *guestfile.Config) error {
+	return d.Files.Edit(ctx, d.VMID, func(now *guest.Config) error {
 		now.Special["cloudinit"] = held
 		return nil
 	})

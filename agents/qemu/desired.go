@@ -10,12 +10,12 @@ import (
 	"strings"
 	"syscall"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/readiness"
 	"etcpve/agents/qemu/machine/cmdline"
-	guestfile "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -32,8 +32,8 @@ type Desired struct {
 	PowerFile     power.File
 	power.Request // what the power file means on this node; Observe finds it, and Plan puts it here
 
-	Problems []string          // lines of the file that cannot be used
-	file     *guestfile.Config // nil if there is none
+	Problems []string      // lines of the file that cannot be used
+	file     *guest.Config // nil if there is none
 	inputs   readiness.Files
 	keep     bool // what waits goes on waiting
 }
@@ -74,7 +74,7 @@ func (a *Agent) unusableStorages(d Desired) (problems []string) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(d.Config)) {
 		volume, _, _ := strings.Cut(strings.TrimPrefix(d.Config[key], "file="), ",")
-		if storage, _, unmade := guestfile.NewVolume(volume); unmade && guestfile.IsVolume(layout.QEMU, key) {
+		if storage, _, unmade := guest.NewVolume(volume); unmade && guest.IsVolume(layout.QEMU, key) {
 			if err := a.Storage(storage); err != nil {
 				problems = append(problems, fmt.Sprintf("%s:%d: %s: %v", a.confPath(d.VMID), d.Lines[key], key, err))
 			}
@@ -90,13 +90,13 @@ func missing(err error) bool {
 // readConfig returns the settings of a configuration, changes that wait in
 // [PENDING] put into effect, and the line of each setting. It says which lines
 // cannot be used.
-func readConfig(v *view.View, vmid uint32, content string) (file *guestfile.Config, c cmdline.Config, lines map[string]int, problems []string) {
+func readConfig(v *view.View, vmid uint32, content string) (file *guest.Config, c cmdline.Config, lines map[string]int, problems []string) {
 	file, found := v.ParseGuest(layout.QEMU, vmid, content)
-	c = Settings(book.AsStarted(file))
+	c = Settings(guestkit.AsStarted(file))
 	for _, p := range found {
 		problems = append(problems, p.Place.Error())
 	}
-	for _, warning := range guestfile.WithoutEffect(layout.QEMU, content) {
+	for _, warning := range guest.WithoutEffect(layout.QEMU, content) {
 		problems = append(problems, warning.Error())
 	}
 	lines = map[string]int{}
@@ -113,7 +113,7 @@ func readConfig(v *view.View, vmid uint32, content string) (file *guestfile.Conf
 }
 
 // Settings are the main section of a configuration.
-func Settings(file *guestfile.Config) cmdline.Config {
+func Settings(file *guest.Config) cmdline.Config {
 	c := cmdline.Config{}
 	for _, key := range file.Main.Keys() {
 		// A blank value says nothing, except that nothing is to be booted.
@@ -127,12 +127,12 @@ func Settings(file *guestfile.Config) cmdline.Config {
 // settle writes the changes that waited for the start of a VM into its file: they
 // are in effect from now on.
 func (a *Agent) settle(ctx context.Context, d Desired) error {
-	read, _ := guestfile.Parse(layout.QEMU, d.VMID, string(d.Text))
+	read, _ := guest.Parse(layout.QEMU, d.VMID, string(d.Text))
 	if read.Pending.Len() == 0 || d.keep {
 		return nil
 	}
-	return a.files().Edit(ctx, d.VMID, func(now *guestfile.Config) error {
-		book.Settle(now, read)
+	return a.files().Edit(ctx, d.VMID, func(now *guest.Config) error {
+		guestkit.Settle(now, read)
 		return nil
 	})
 }

@@ -1,7 +1,7 @@
 package qemu
 
 import (
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/tracker"
 	"etcpve/cfs/format/view"
 )
@@ -12,7 +12,7 @@ func (a *Agent) Forecast(d Desired) Desired {
 	if d.file != nil && !d.Standing.Elsewhere {
 		d.inputs.Config, d.inputs.Planned = tracker.Forecast(view.Dir(a.Tree), d.file), true
 		d.file = tracker.WithPlaceholders(d.inputs.Config)
-		d.Config = Settings(book.AsStarted(d.file))
+		d.Config = Settings(guestkit.AsStarted(d.file))
 	}
 	return d
 }

@@ -14,8 +14,8 @@ import (
 // counts as unresponsive.
 const commandTimeout = 5 * time.Second
 
-// A guest is the connection to one running VM and what it told.
-type guest struct {
+// A connection is the monitor connection to one running VM, and the events that it has reported.
+type connection struct {
 	agent *Agent
 	vmid  uint32
 
@@ -27,12 +27,12 @@ type guest struct {
 	dialing sync.Mutex           // one connection at a time; taken before mu
 }
 
-func (a *Agent) guest(vmid uint32) *guest {
+func (a *Agent) guest(vmid uint32) *connection {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	g := a.guests[vmid]
 	if g == nil {
-		g = &guest{agent: a, vmid: vmid, asked: map[string]time.Time{}}
+		g = &connection{agent: a, vmid: vmid, asked: map[string]time.Time{}}
 		a.guests[vmid] = g
 	}
 	return g
@@ -68,7 +68,7 @@ func (a *Agent) lastWords(vmid uint32) string {
 
 // connect returns the connection to the VM, making it first if need be. The
 // agent has a socket of its own, so that the other one is free for tools.
-func (g *guest) connect(ctx context.Context) (*monitor.Monitor, error) {
+func (g *connection) connect(ctx context.Context) (*monitor.Monitor, error) {
 	g.dialing.Lock()
 	defer g.dialing.Unlock()
 	if m := g.monitor(); m != nil {
@@ -86,7 +86,7 @@ func (g *guest) connect(ctx context.Context) (*monitor.Monitor, error) {
 	return m, nil
 }
 
-func (g *guest) monitor() *monitor.Monitor {
+func (g *connection) monitor() *monitor.Monitor {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.mon == nil {
@@ -100,7 +100,7 @@ func (g *guest) monitor() *monitor.Monitor {
 	}
 }
 
-func (g *guest) disconnect() {
+func (g *connection) disconnect() {
 	g.dialing.Lock()
 	defer g.dialing.Unlock()
 	if m := g.monitor(); m != nil {
@@ -115,7 +115,7 @@ var telling = map[string]bool{
 }
 
 // listen turns events into keys until the connection ends, which is one more.
-func (g *guest) listen(m *monitor.Monitor, heard chan<- struct{}) {
+func (g *connection) listen(m *monitor.Monitor, heard chan<- struct{}) {
 	for e := range m.Events() {
 		g.note(e)
 		if telling[e.Event] {
@@ -127,14 +127,14 @@ func (g *guest) listen(m *monitor.Monitor, heard chan<- struct{}) {
 }
 
 // wake asks for a run. When nobody listens, the next resync sees to it.
-func (g *guest) wake() {
+func (g *connection) wake() {
 	select {
 	case g.agent.events <- strconv.FormatUint(uint64(g.vmid), 10):
 	case <-time.After(time.Second):
 	}
 }
 
-func (g *guest) note(e monitor.Event) {
+func (g *connection) note(e monitor.Event) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch e.Event {
@@ -152,7 +152,7 @@ func (g *guest) note(e monitor.Event) {
 	g.agent.Log.Debug("QEMU event", "vmid", g.vmid, "event", e.Event, "data", e.Data)
 }
 
-func (g *guest) release(id string) {
+func (g *connection) release(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.asked[id] = time.Now()
@@ -162,7 +162,7 @@ func (g *guest) release(id string) {
 // have booted a system since that listens.
 const askAgain = 2 * time.Minute
 
-func (g *guest) releasing() map[string]bool {
+func (g *connection) releasing() map[string]bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	asked := map[string]bool{}

@@ -3,20 +3,20 @@ package qemu
 import (
 	"context"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
 )
 
-func (a *Agent) hooks() book.Hooks {
-	return book.Hooks{Run: a.system.Run, Log: a.Log, Output: book.HookOutput(a.RunDir), Path: func(ctx context.Context, volume string) (string, error) {
+func (a *Agent) hooks() guestkit.Hooks {
+	return guestkit.Hooks{Run: a.system.Run, Log: a.Log, Output: guestkit.HookOutput(a.RunDir), Path: func(ctx context.Context, volume string) (string, error) {
 		script, err := a.Volumes.Resolve(ctx, volume)
 		return script.Path, err
 	}}
 }
 
 // hook runs the hookscript of a VM, whose failure is about its key.
-func (a *Agent) hook(ctx context.Context, vmid uint32, c cmdline.Config, p book.Phase) error {
+func (a *Agent) hook(ctx context.Context, vmid uint32, c cmdline.Config, p guestkit.Phase) error {
 	if err := a.hooks().Ask(ctx, vmid, c["hookscript"], p); err != nil {
 		return &cmdline.KeyError{Key: "hookscript", Err: err}
 	}
@@ -24,7 +24,7 @@ func (a *Agent) hook(ctx context.Context, vmid uint32, c cmdline.Config, p book.
 }
 
 // told runs it in a phase whose failure stops nothing.
-func (a *Agent) told(ctx context.Context, vmid uint32, c cmdline.Config, p book.Phase) {
+func (a *Agent) told(ctx context.Context, vmid uint32, c cmdline.Config, p guestkit.Phase) {
 	a.hooks().Tell(ctx, vmid, c["hookscript"], p)
 }
 
@@ -34,6 +34,6 @@ func (a *Agent) started(ctx context.Context, vmid uint32) error {
 	if err != nil || !ok || r.Hooked {
 		return err
 	}
-	a.told(ctx, vmid, r.Config, book.PostStart)
+	a.told(ctx, vmid, r.Config, guestkit.PostStart)
 	return a.records().Update(vmid, func(r *record.Record) { r.Hooked = true })
 }

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
@@ -96,7 +96,7 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 
 // before does what has to be done while the VM is off.
 func (a *Agent) before(ctx context.Context, vmid uint32, d Desired, resumes bool) error {
-	if err := a.hook(ctx, vmid, d.Config, book.PreStart); err != nil || resumes { // a saved state has its drives open
+	if err := a.hook(ctx, vmid, d.Config, guestkit.PreStart); err != nil || resumes { // a saved state has its drives open
 		return err
 	}
 	return a.cloud(vmid).fill(ctx, d.Config)

@@ -6,16 +6,16 @@ import (
 	"maps"
 	"slices"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/qemu/machine/cmdline"
-	guestfile "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // owners are Volumes that know which guest may write to a volume.
 type owners interface {
-	CheckDrives(ctx context.Context, c *guestfile.Config, exact bool) (map[string]error, error)
+	CheckDrives(ctx context.Context, c *guest.Config, exact bool) (map[string]error, error)
 }
 
 // checkOwner refuses drives of a VM, given by their settings, that another guest owns or has open.
@@ -24,7 +24,7 @@ func checkOwner(ctx context.Context, volumes Volumes, vmid uint32, drives map[st
 	if !ok {
 		return nil
 	}
-	c := guestfile.New(layout.QEMU, vmid)
+	c := guest.New(layout.QEMU, vmid)
 	for key, value := range drives {
 		c.Main.Set(key, value)
 	}
@@ -42,7 +42,7 @@ func (a *Agent) checkReplacement(ctx context.Context, d Desired, vmid uint32, ke
 	if err != nil {
 		return err
 	}
-	if err := book.CheckMistyped(d.file, string(d.Text), key, r.Config[key]); err != nil {
+	if err := guestkit.CheckMistyped(d.file, string(d.Text), key, r.Config[key]); err != nil {
 		return err
 	}
 	for _, v := range d.Config.Volumes() {

@@ -1,18 +1,13 @@
-// Package qemu is the agent of virtual machines: it makes the VMs of its node
-// run, pause and stop as power/VMID says, with the hardware that
-// nodes/NODE/qemu-server/VMID.conf says.
+// Package qemu runs the VM agent, which starts, pauses and stops the node's VMs according to
+// power/VMID, with the hardware in nodes/NODE/qemu-server/VMID.conf.
 //
-// It owns the QEMU processes of the node and the directory with their pid
-// files, sockets and records. A record holds what a VM was started with and
-// what was plugged since, so that an agent that starts anew finds its VMs and
-// knows what waits for a restart. It never decides what a VM should be: of the
-// tree it writes power/VMID, when a guest switched itself off or the node was
-// booted, and a configuration only to move what waits in its [PENDING] section
-// into effect when the VM starts.
+// It manages the QEMU processes and their pid files, sockets and records. A record holds the
+// settings that a VM was started with or got by hot-plug, so a restarted agent finds its VMs and
+// their pending changes. The agent writes power/VMID only after a guest shut itself down or the node
+// booted, and a configuration only to apply its [PENDING] section at a start.
 //
-// A VM that crashed is not started again by itself: power/VMID keeps saying
-// running, the status says crashed, and the next write to either file starts
-// it. A VM that runs without a power file is left alone.
+// A crashed VM is not restarted automatically: power/VMID stays running, the status is crashed, and
+// the next write to either file starts it. A running VM without a power file is left alone.
 package qemu
 
 import (
@@ -26,9 +21,9 @@ import (
 	"sync"
 	"time"
 
-	book "etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder/keeper"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/readiness"
@@ -97,7 +92,7 @@ type Agent struct {
 	boot    *power.Boot
 
 	mu     sync.Mutex // guards guests and facts
-	guests map[uint32]*guest
+	guests map[uint32]*connection
 	facts  map[string]cmdline.Host // by QEMU
 	wg     sync.WaitGroup          // of event readers
 }
@@ -131,7 +126,7 @@ func New(o Options) (*Agent, error) {
 		},
 		events: make(chan string),
 		boot:   o.Boot,
-		guests: map[uint32]*guest{},
+		guests: map[uint32]*connection{},
 		facts:  map[string]cmdline.Host{},
 	}
 	if a.boot == nil {
@@ -183,7 +178,7 @@ func (a *Agent) Run(ctx context.Context) error {
 func (a *Agent) Close() {
 	a.mu.Lock()
 	guests := a.guests
-	a.guests = map[uint32]*guest{}
+	a.guests = map[uint32]*connection{}
 	a.mu.Unlock()
 	for _, g := range guests {
 		g.disconnect()
@@ -228,7 +223,7 @@ func (a *Agent) running(context.Context) (keys []string, err error) {
 }
 
 // recorded returns the VMs that have a record.
-func (a *Agent) recorded() ([]uint32, error) { return book.Filed(a.RunDir, record.Ext) }
+func (a *Agent) recorded() ([]uint32, error) { return guestkit.Filed(a.RunDir, record.Ext) }
 
 // vmidOf reads a key, which is a VMID.
 func vmidOf(key string) (uint32, error) {
@@ -291,7 +286,7 @@ var _ reconcile.Tracker[Desired, State] = (*Agent)(nil)
 
 // changes is the part of the plan that concerns the hardware.
 func changes(d Desired, o State) ([]hotplug.Action, []hotplug.Pending) {
-	settings, deferred := book.Deferred(d.file, d.Config, o.Record.Config)
+	settings, deferred := guestkit.Deferred(d.file, d.Config, o.Record.Config)
 	actions, pending := hotplug.Plan(o.Record.Config, settings, hotplug.Live{
 		Devices: o.Devices, Releasing: o.Releasing, Balloon: o.Record.Balloon, Moving: o.Record.Moving,
 	})

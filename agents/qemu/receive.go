@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
@@ -17,9 +17,9 @@ import (
 // An Arrival is a VM that runs on another node and is about to go on here.
 type Arrival struct {
 	VMID   uint32
-	Config cmdline.Config // in effect there, with the volumes it has here
-	On     book.Hardware  // what its state needs
-	Accel  string         // kvm or tcg, which have to be the same
+	Config cmdline.Config    // in effect there, with the volumes it has here
+	On     guestkit.Hardware // what its state needs
+	Accel  string            // kvm or tcg, which have to be the same
 }
 
 // Receive starts a QEMU that waits for the state of a VM. The VM has no

@@ -12,7 +12,7 @@ import (
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
-	guestfile "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // ResumeExt is the ending of the file that lets the next start of a VM begin in
@@ -109,7 +109,7 @@ func (a *Agent) resumed(ctx context.Context, d Desired) error {
 	if err := a.records().Update(d.VMID, func(r *record.Record) { r.Spent = from.Volume }); err != nil {
 		return err
 	}
-	err = a.files().Edit(ctx, d.VMID, func(now *guestfile.Config) error {
+	err = a.files().Edit(ctx, d.VMID, func(now *guest.Config) error {
 		if now.Main.Get("vmstate") == from.Volume {
 			now.Main.Delete("lock", "vmstate", "runningmachine", "runningcpu", cmdline.RunningMTU)
 		}

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"etcpve/agents/qemu/machine/cmdline"
-	guestfile "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -18,7 +18,7 @@ func (a *Agent) Command(ctx context.Context, vmid uint32, snapshot string) (cmdl
 		err = fmt.Errorf("%s: %w", a.confPath(vmid), os.ErrNotExist)
 	}
 	if err == nil && snapshot != "" {
-		file, _ := guestfile.Parse(layout.QEMU, vmid, string(d.Text))
+		file, _ := guest.Parse(layout.QEMU, vmid, string(d.Text))
 		if file.Main = file.Snapshots[snapshot]; file.Main == nil {
 			return cmdline.Command{}, fmt.Errorf("snapshot '%s' does not exist", snapshot)
 		}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"etcpve/agents/replication"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 	"etcpve/fixtures/golden"
 )
@@ -96,7 +96,7 @@ func (w *world) Of(_ context.Context, vmid uint32) ([]string, int, error) {
 	for _, key := range slices.Sorted(maps.Keys(g.Config)) {
 		fmt.Fprintf(&text, "%s: %v\n", key, g.Config[key])
 	}
-	c, _ := config.Parse(layout.Kind(g.Type), vmid, text.String())
+	c, _ := guest.Parse(layout.Kind(g.Type), vmid, text.String())
 	return replication.Chosen(c.Kind, c.Main, func(id string) bool { return w.Storage[id].Type == "zfspool" }), 0, nil
 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 )
 
 // Volumes are those of guests, here and on the targets.
@@ -71,7 +71,7 @@ func (r *run) begin(ctx context.Context) error {
 		return err
 	}
 	r.volumes = volumes
-	r.say("guest => %s %d, running => %d", guest.Noun(r.job.Guest.Kind), r.job.Guest.VMID, pid)
+	r.say("guest => %s %d, running => %d", guestkit.Noun(r.job.Guest.Kind), r.job.Guest.VMID, pid)
 	r.say("volumes => %s", strings.Join(volumes, ","))
 	return nil
 }

@@ -1,8 +1,5 @@
-// Package replication keeps copies of guests' volumes on other nodes up to date.
-//
-// It owns when a job is due, what it does one after the other, and what it notes of
-// itself. Snapshots, and how they get to the other node, are Volumes' part. It never
-// decides where a guest runs.
+// Package replication schedules and runs the jobs that copy guest volumes to other nodes, and
+// records their state. Volumes takes and sends the snapshots.
 package replication
 
 import (

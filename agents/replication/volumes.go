@@ -3,15 +3,15 @@ package replication
 import (
 	"slices"
 
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
 // Chosen returns the volumes of a guest that are replicated, by their names: those on
 // storages that can, unless the guest says otherwise.
-func Chosen(kind layout.Kind, c *config.Section, can func(storage string) bool) (ids []string) {
-	for _, v := range config.Volumes(kind, c) {
+func Chosen(kind layout.Kind, c *guest.Section, can func(storage string) bool) (ids []string) {
+	for _, v := range guest.Volumes(kind, c) {
 		id, _, ok := v.Storage()
 		if ok && !v.IsCDROM() && v.Bus != "unused" && can(id) && schema.IsTrue(v.Options["replicate"], true) {
 			ids = append(ids, v.Volume)

@@ -216,7 +216,7 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 	if err != nil {
 		var unwritable *format.ValueError
 		if errors.As(err, &unwritable) {
-			err = method.Unfit(map[string]string{unwritable.Key: unwritable.Reason})
+			err = method.BadParameter(map[string]string{unwritable.Key: unwritable.Reason})
 		}
 		status, body.Message = http.StatusInternalServerError, err.Error()
 		var limit *quota.Error

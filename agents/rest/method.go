@@ -43,7 +43,7 @@ func (a *Agent) judge(m *method.Method, c *method.Call) (err error) {
 	case node != "" && !strings.HasPrefix(m.Path(), "/cluster/") && slices.Contains(method.Names(m.Path()), "node") && !a.isNode(node):
 		return unknownNode(node)
 	case m.LocalOnly && node != a.Node:
-		return method.Unfit(map[string]string{"node": fmt.Sprintf("node needs to be 'localhost' or local hostname '%s'", a.Node)})
+		return method.BadParameter(map[string]string{"node": fmt.Sprintf("node needs to be 'localhost' or local hostname '%s'", a.Node)})
 	}
 	if c.Rights, err = a.Who.Rules(); err != nil {
 		return err

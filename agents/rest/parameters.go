@@ -57,7 +57,7 @@ func takeForm(values given, text string) error {
 	return err
 }
 
-// takeJSON reads an object whose values are texts, numbers, truth values, or lists
+// takeJSON reads an object whose values are texts, numbers, booleans, or lists
 // of them.
 func takeJSON(values given, text string) error {
 	if text == "" {

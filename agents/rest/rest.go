@@ -1,9 +1,7 @@
-// Package rest serves the API of Proxmox VE: what a request asks for is read from
-// the tree, or done by a task of the node.
+// Package rest serves the Proxmox VE API over TLS.
 //
-// It owns how callers show who they are, and the forms of requests and answers; what
-// can be asked is in the tables of the domains. It holds no state and decides nothing about a guest or a storage. It never
-// answers without TLS, and nobody learns more from it than the files grant.
+// It authenticates callers, decodes requests and encodes responses. The methods are in the tables of
+// the domains; they read the tree or start a task. The server itself is stateless.
 package rest
 
 import (

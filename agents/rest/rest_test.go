@@ -51,7 +51,7 @@ func methods() []method.Method {
 		{At: "GET /audit", Do: echo, Needs: []method.Need{{Path: "/", Privileges: []string{"Sys.Audit"}}}},
 		{At: "PUT /vm/{vmid}", Do: echo, Keys: schema.Keys{"vmid": schema.Integer().Min(100).Must(), "size": schema.Integer()},
 			Needs: []method.Need{{Path: "/vms/{vmid}", Privileges: []string{"Sys.Audit", "VM.PowerMgmt"}, Any: true}}},
-		{At: "POST /new", Do: echo, Keys: schema.Keys{"vmid": schema.Integer().Must(), "pool": schema.Text(), "on": schema.Truth()},
+		{At: "POST /new", Do: echo, Keys: schema.Keys{"vmid": schema.Integer().Must(), "pool": schema.Text(), "on": schema.Bool()},
 			Needs: []method.Need{{Or: []method.Need{{Path: "/vms/{vmid}", Privileges: []string{"VM.Audit"}}, {Path: "/pool/{pool}", Privileges: []string{"VM.Audit"}}}}}},
 	}
 }

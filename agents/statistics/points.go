@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/vmlist"
@@ -69,7 +69,7 @@ func (a *Agent) points(s sample.Samples) (all []point, err error) {
 	if n, ok := s.Nodes[a.Node]; ok {
 		all = a.Machine.points(n)
 	}
-	guests, err := guest.All(a.Tree)
+	guests, err := guestkit.All(a.Tree)
 	text, _ := os.ReadFile(filepath.Join(a.Tree, vmlist.LabelsFile)) // without it, guests have no tags
 	labels := vmlist.ParseLabels(string(text))
 	for _, g := range guests {

@@ -1,10 +1,9 @@
-// Package statistics is the agent that says how a node and its storages fare,
-// and keeps what all nodes said in round-robin files.
+// Package statistics runs the agent that collects the metrics of a node and its storages, and stores
+// those of all nodes in round-robin files.
 //
-// It owns the rounds: every ten seconds it measures, writes lines into .rrd and
-// reads those of all nodes and guests, and every minute it writes them to disk.
-// Guests are measured by those who run them. Metric servers get what this node has. It
-// never changes anything it measures.
+// Every ten seconds it measures, writes its lines to .rrd, reads those of all nodes and guests, and
+// sends this node's data to the metric servers. It writes to disk every minute. The guest agents
+// measure the guests.
 package statistics
 
 import (

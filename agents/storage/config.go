@@ -78,9 +78,9 @@ func ReadConfigs(tree string) ([]*Config, []string, error) {
 // Value returns a setting, or "".
 func (c *Config) Value(key string) string { return c.Values[key] }
 
-// Bool returns a truth value, false if it is not set.
+// Bool returns a boolean, false if it is not set.
 func (c *Config) Bool(key string) bool {
-	truth, _ := schema.Bool(c.Values[key])
+	truth, _ := schema.ParseBool(c.Values[key])
 	return truth
 }
 

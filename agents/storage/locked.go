@@ -80,8 +80,8 @@ func Last(ctx context.Context, f func() error) error {
 	return f()
 }
 
-// Aside is Last for a step after which the lock is needed again. After an error it is not held.
-func Aside(ctx context.Context, f func() error) error {
+// WithoutLock is Last for a step after which the lock is needed again. After an error it is not held.
+func WithoutLock(ctx context.Context, f func() error) error {
 	h, isHeld := ctx.Value(holdingKey{}).(*holding)
 	if err := Last(ctx, f); err != nil || !isHeld {
 		return err

@@ -15,7 +15,7 @@ func TestWorkOnAStorageMayTakeLong(t *testing.T) {
 			other := func() error { return c.locked(t.Context(), s, func(context.Context) error { return nil }) }
 			err := c.locked(t.Context(), s, func(ctx context.Context) error {
 				time.Sleep(time.Hour)
-				before, err := other(), Aside(ctx, other)
+				before, err := other(), WithoutLock(ctx, other)
 				if after := other(); before == nil || after == nil {
 					t.Errorf("shared %s: another had the lock too: %v, %v", shared, before, after)
 				}

@@ -38,7 +38,7 @@ func ParseRetention(value string) (Retention, error) {
 	keep := Retention{}
 	for _, part := range parts {
 		n, err := strconv.Atoi(part.Value)
-		if truth, ok := schema.Bool(part.Value); part.Key == "keep-all" && ok {
+		if truth, ok := schema.ParseBool(part.Value); part.Key == "keep-all" && ok {
 			n, err = map[bool]int{true: 1}[truth], nil
 		}
 		if err != nil {

@@ -1,15 +1,11 @@
-// Package storage is what the node knows of its storages: the volume names
-// users write, storage.cfg, and the contract that a type of storage fulfils.
+// Package storage defines volume IDs, the view of storage.cfg and the interface of a storage type,
+// and runs the agent that activates storages and publishes their usage.
 //
-// A volume ID is STORAGE:NAME. What NAME looks like is up to the type: storages
-// that keep files name them 100/vm-100-disk-0.qcow2 or iso/debian.iso, storages
-// that keep block devices vm-100-disk-0.
+// A volume ID is STORAGE:NAME. File storages use names such as 100/vm-100-disk-0.qcow2 or
+// iso/debian.iso, block storages vm-100-disk-0.
 //
-// It owns those names, the view of storage.cfg, the rules that hold for every
-// type (archive names, retention, bandwidth limits, who may use a volume), and
-// the agent that keeps storages active and publishes how full they are. It never
-// knows a type by name, never mounts or creates anything by itself, and nothing
-// from a file reaches a shell.
+// The rules common to all types are here: archive names, retention, bandwidth limits and volume
+// ownership. The types themselves are plugins. No value from a file reaches a shell.
 package storage
 
 import (

@@ -1,9 +1,5 @@
-// Package tools makes command line tools of the tables of methods.
-//
-// It owns how a command is read off a method: its words and arguments, its options, and
-// how an answer is printed. What a tool shows in a way of its own, and commands that are
-// about the terminal or the machine alone, come from the packages below. It never decides
-// what a command does.
+// Package tools derives command line tools from the method tables: command names, arguments, options
+// and output. The packages below it add each tool's own output formats and local commands.
 package tools
 
 import (

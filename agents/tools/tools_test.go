@@ -24,9 +24,9 @@ func face() Face {
 				return []method.Record{{"id": "b", "watt": int64(7)}, {"id": "a", "watt": int64(60), "more": 1}}, nil
 			}},
 			{At: "PUT /nodes/{node}/lamps/{id}", Tool: "lamp set <id>", Text: "Set a lamp.", Do: echo, Columns: "said", Keys: schema.Keys{
-				"on": schema.Truth(), "colour": schema.Choice("red", "blue"), "wall": schema.Truth()}},
+				"on": schema.Bool(), "colour": schema.Choice("red", "blue"), "wall": schema.Bool()}},
 			{At: "DELETE /nodes/{node}/lamps/{id}", Tool: "lamp remove <id>", Text: "Remove a lamp.", Do: func(context.Context, *method.Call) (any, error) {
-				return nil, method.Unfit(map[string]string{"id": "it is fixed"})
+				return nil, method.BadParameter(map[string]string{"id": "it is fixed"})
 			}},
 			{At: "GET /nodes/{node}/lamps/{id}", Tool: "lamp show <id>", Text: "Show a lamp.", Do: func(context.Context, *method.Call) (any, error) {
 				return method.Record{"watt": 7}, nil

@@ -9,7 +9,7 @@ import (
 
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/secret"
@@ -21,7 +21,7 @@ import (
 
 // isState reports whether a key of a guest is written by agents alone.
 func isState(key string) bool {
-	series, _, _ := config.Series(key)
+	series, _, _ := guest.Series(key)
 	return key == "lock" || series == "unused" || slices.Contains(tasks.KeptKeys, key)
 }
 
@@ -31,13 +31,13 @@ func isKeptIfAbsent(kind layout.Kind, key string) bool {
 	return secret.IsKey(key) || kind == layout.LXC && (key == "arch" || key == "ostype")
 }
 
-func parseGuest(g layout.Guest, content []byte) *config.Config {
-	c, _ := config.Parse(g.Kind, g.VMID, string(content)) // the syntax is checked elsewhere
+func parseGuest(g layout.Guest, content []byte) *guest.Config {
+	c, _ := guest.Parse(g.Kind, g.VMID, string(content)) // the syntax is checked elsewhere
 	return c
 }
 
 // settingsOf returns the settings that users have given a guest, with its pending changes applied.
-func settingsOf(c *config.Config) *config.Section {
+func settingsOf(c *guest.Config) *guest.Section {
 	s := c.Main.Clone()
 	s.Delete(slices.Collect(maps.Keys(c.Pending.Deletions()))...)
 	for _, key := range keysOf(c.Pending) {
@@ -48,7 +48,7 @@ func settingsOf(c *config.Config) *config.Section {
 }
 
 // keysOf returns the sorted keys that any of some sections has, including the description.
-func keysOf(sections ...*config.Section) (keys []string) {
+func keysOf(sections ...*guest.Section) (keys []string) {
 	for _, s := range sections {
 		if keys = append(keys, s.Keys()...); s.Has("description") {
 			keys = append(keys, "description")
@@ -60,8 +60,8 @@ func keysOf(sections ...*config.Section) (keys []string) {
 
 // A liveGuest is a guest of the tree.
 type liveGuest struct {
-	*config.Config
-	settings *config.Section
+	*guest.Config
+	settings *guest.Section
 	record   inventory.Record
 }
 
@@ -75,7 +75,7 @@ func (c *comparison) loadGuest(g layout.Guest, content []byte) (l liveGuest, err
 }
 
 // completed returns the settings that the guest would have after a file was saved over its own.
-func (l liveGuest) completed(content []byte) *config.Section {
+func (l liveGuest) completed(content []byte) *guest.Section {
 	file := parseGuest(layout.Guest{VMID: l.VMID, Kind: l.Kind}, content)
 	file.Main = settingsOf(file)
 	s := tracker.Predict(file, l.Config, l.record)
@@ -84,8 +84,8 @@ func (l liveGuest) completed(content []byte) *config.Section {
 			s.Set(key, l.settings.Get(key))
 		}
 	}
-	for _, v := range config.Volumes(l.Kind, s) { // a volume never shrinks
-		now, err := config.ParseVolume(l.Kind, v.Key, l.settings.Get(v.Key))
+	for _, v := range guest.Volumes(l.Kind, s) { // a volume never shrinks
+		now, err := guest.ParseVolume(l.Kind, v.Key, l.settings.Get(v.Key))
 		if err != nil || now.Volume != v.Volume || v.Options["size"] == now.Options["size"] {
 			continue
 		}
@@ -101,20 +101,20 @@ func (l liveGuest) completed(content []byte) *config.Section {
 }
 
 // agree reports whether two sections say the same about a key, in whatever order of options.
-func (l liveGuest) agree(a, b *config.Section, key string) bool {
+func (l liveGuest) agree(a, b *guest.Section, key string) bool {
 	if a.Has(key) != b.Has(key) || a.Get(key) == b.Get(key) {
 		return a.Has(key) == b.Has(key)
 	}
 	x, errX := a.Values(l.Kind, key)
 	y, errY := b.Values(l.Kind, key)
-	if series, _, _ := config.Series(key); series == "net" && l.Kind == layout.LXC {
+	if series, _, _ := guest.Series(key); series == "net" && l.Kind == layout.LXC {
 		delete(x, "type") // it can only be veth, and the agent adds it
 		delete(y, "type")
 	}
 	return errX == nil && errY == nil && x != nil && maps.Equal(x, y)
 }
 
-func copyKey(to, from *config.Section, key string) {
+func copyKey(to, from *guest.Section, key string) {
 	if to.Delete(key); from.Has(key) {
 		to.Set(key, from.Get(key))
 	}
@@ -197,7 +197,7 @@ func (c *comparison) createGuest(g layout.Guest) (change Change, err error) {
 }
 
 // apply gives the guest the settings in which wanted differs from base.
-func (l liveGuest) apply(base, wanted *config.Section) (edited, conflict bool) {
+func (l liveGuest) apply(base, wanted *guest.Section) (edited, conflict bool) {
 	for _, key := range keysOf(base, wanted) {
 		if l.agree(base, wanted, key) || l.agree(l.settings, wanted, key) {
 			continue
@@ -239,13 +239,13 @@ func (c *comparison) adoptGuest(g layout.Guest, current []byte) ([]byte, error) 
 	return updateText(source, file)
 }
 
-func updateText(content []byte, c *config.Config) ([]byte, error) {
-	updated, err := config.Update(string(content), c)
+func updateText(content []byte, c *guest.Config) ([]byte, error) {
+	updated, err := guest.Update(string(content), c)
 	return []byte(updated), err
 }
 
 func exportGuest(g layout.Guest, content []byte) []byte {
-	c, out := parseGuest(g, content), config.New(g.Kind, g.VMID)
+	c, out := parseGuest(g, content), guest.New(g.Kind, g.VMID)
 	out.Main = settingsOf(c)
 	copyKey(out.Main, c.Main, "meta") // it selects the machine version of a VM that is created from the copy
 	out.Main.Delete(slices.DeleteFunc(out.Main.Keys(), func(key string) bool { return !secret.IsKey(key) })...)

@@ -1,7 +1,5 @@
-// Package web has the pages by which people see and change the cluster in a browser.
-//
-// It owns what the browser is sent: "make build" makes it from the sources in src. It
-// never answers a question about the cluster; the pages ask the API as anybody does.
+// Package web serves the web interface, which "make build" bundles from the sources in src. The
+// pages get all their data from the API.
 package web
 
 import (

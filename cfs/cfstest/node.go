@@ -1,7 +1,5 @@
-// Package cfstest runs nodes of the file system inside a test: database, tree and
-// consensus together, without a mount.
-//
-// It owns their start and stop. It decides nothing about what is tested.
+// Package cfstest starts and stops file system nodes inside a test: database, tree and consensus,
+// without a mount.
 package cfstest
 
 import (

@@ -22,7 +22,7 @@ func lampTool(run func(*Call) error) *Tool {
 	return &Tool{Name: "lamp", Summary: "control lamps", Commands: []Command{
 		{Words: "list", Summary: "List lamps.", Run: do},
 		{Words: "set", Summary: "Set a lamp.", Run: do, Args: []Param{{Name: "id", Rule: number}}, Options: schema.Keys{
-			"on": optional(schema.Truth()), "colour": optional(schema.Choice("red", "blue").Else("red")), "colder": optional(schema.Text()),
+			"on": optional(schema.Bool()), "colour": optional(schema.Choice("red", "blue").Else("red")), "colder": optional(schema.Text()),
 			"tags":  optional(&schema.Property{Type: "string", Format: schema.Format{Name: "string-list"}}),
 			"bulb0": optional(schema.Text()), "bulb1": optional(schema.Text()),
 		}},

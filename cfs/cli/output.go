@@ -18,11 +18,11 @@ import (
 func OutputKeys() schema.Keys {
 	about := func(p *schema.Property, text string) *schema.Property { p.Description = text; return p }
 	return schema.Keys{
-		"human-readable": about(schema.Truth(), "Format sizes, durations and times for people to read. This is on by default."),
-		"noborder":       about(schema.Truth(), "Do not draw table borders."),
-		"noheader":       about(schema.Truth(), "Do not print the column headers."),
+		"human-readable": about(schema.Bool(), "Format sizes, durations and times for people to read. This is on by default."),
+		"noborder":       about(schema.Bool(), "Do not draw table borders."),
+		"noheader":       about(schema.Bool(), "Do not print the column headers."),
 		"output-format":  about(schema.Choice("text", "json", "json-pretty", "yaml"), "The output format; text prints a table."),
-		"quiet":          about(schema.Truth(), "Do not print the result."),
+		"quiet":          about(schema.Bool(), "Do not print the result."),
 	}
 }
 

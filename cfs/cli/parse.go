@@ -129,7 +129,7 @@ func (c *Command) option(given string) (name, problem string) {
 // set takes the value of an option. Lists may be given piece by piece.
 func (c *Call) set(name string, rule *schema.Property, value string) error {
 	if rule.Type == "boolean" {
-		truth, ok := schema.Bool(value)
+		truth, ok := schema.ParseBool(value)
 		if value != "" && !ok {
 			return &usageError{message: "unable to parse boolean option"}
 		}

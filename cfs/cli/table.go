@@ -72,9 +72,9 @@ func (c *Call) Has(name string) bool { _, ok := c.Values[name]; return ok }
 // Value returns an argument or option, or "".
 func (c *Call) Value(name string) string { return c.Values[name] }
 
-// Bool returns a truth value, false if it was not given.
+// Bool returns a boolean, false if it was not given.
 func (c *Call) Bool(name string) bool {
-	truth, _ := schema.Bool(c.Values[name])
+	truth, _ := schema.ParseBool(c.Values[name])
 	return truth
 }
 

@@ -17,9 +17,9 @@ import (
 func (m *machine) restartAlone() {
 	m.t.Helper()
 	m.stop()
-	m.alone = true
+	m.singleNode = true
 	m.start()
-	m.alone = false
+	m.singleNode = false
 	m.eventually("leading", m.order.Quorate)
 	if err := m.order.SetMember(m.t.Context(), m.order.Status(), m.order.Status().ID, consensus.Voter); err != nil {
 		m.t.Fatal(err)
@@ -72,7 +72,7 @@ func TestAMembersDatabaseOnANewMachineGoesOnAlone(t *testing.T) {
 	c.start() // as node 1, which it is not
 	c.eventually("saying what is wrong", func() bool { return strings.Contains(c.cluster.Report().Estranged, "is missing") })
 	restarted := make(chan bool, 1)
-	c.cluster.config.Restart.Alone = func() { restarted <- true }
+	c.cluster.config.Restart.AsSingleNode = func() { restarted <- true }
 	if _, err := c.cluster.Verbs()["survive"](context.Background(), json.RawMessage("1")); err != nil {
 		t.Fatal(err)
 	}

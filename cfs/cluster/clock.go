@@ -36,7 +36,7 @@ func ahead(own string, others map[string]time.Duration) map[string]time.Duration
 func (c *Cluster) clocks() map[string]time.Duration {
 	var others map[string]time.Duration
 	if g := c.speaker(); g != nil {
-		others = g.Ahead()
+		others = g.ClockOffsets()
 	}
 	return ahead(c.config.Node, others)
 }

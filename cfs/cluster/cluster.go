@@ -1,10 +1,8 @@
-// Package cluster is a node's part in its cluster.
+// Package cluster manages a node's cluster membership: it creates a cluster, and adds and removes
+// nodes.
 //
-// It owns the definition (corosync.conf) as this node knows it, and what follows
-// from it: the streams to the other members, the gossip, and, on the leader, the
-// steps that make the group of consensus what the definition asks for. It forms
-// a cluster, lets nodes in and takes them out. It never applies a change: it
-// proposes, as everybody else does.
+// From corosync.conf it derives the peer connections, the gossip and, on the leader, the changes of
+// the Raft group. All changes are proposed through consensus.
 package cluster
 
 import (

@@ -34,16 +34,16 @@ type machine struct {
 	ip   netip.Addr
 	dir  string
 
-	tree    *tree.Tree
-	store   *status.Store
-	order   *consensus.Node
-	cluster *Cluster
-	deaf    atomic.Uint64 // no message of consensus goes to the node with this id
-	late    atomic.Int64  // by so much, in nanoseconds, the clock is ahead
-	alone   bool          // the next start is that of a group of one
-	cancel  context.CancelFunc
-	ended   sync.WaitGroup
-	db      *database.Database
+	tree       *tree.Tree
+	store      *status.Store
+	order      *consensus.Node
+	cluster    *Cluster
+	deaf       atomic.Uint64 // no message of consensus goes to the node with this id
+	late       atomic.Int64  // by so much, in nanoseconds, the clock is ahead
+	singleNode bool          // the next start is that of a group of one
+	cancel     context.CancelFunc
+	ended      sync.WaitGroup
+	db         *database.Database
 }
 
 // Send implements consensus.Transport.
@@ -104,7 +104,7 @@ func (m *machine) start() {
 		Store: m.store, Log: &status.Log{}, Now: m.now, Logger: log})
 	must(err)
 	m.order, err = consensus.New(consensus.Options{ID: uint64(id), Storage: m.db, Applier: m.db, Transport: m, Log: log,
-		Follows: m.tree.IsBefore, Alone: m.alone,
+		Follows: m.tree.IsBefore, ForceSingleNode: m.singleNode,
 		Join: joined, Changes: m.cluster.Notice, Replaced: m.cluster.Reread})
 	must(err)
 	ctx, cancel := context.WithCancel(context.Background())

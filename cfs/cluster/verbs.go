@@ -19,8 +19,8 @@ import (
 
 // A Restart makes the daemon start again, after the answer.
 type Restart struct {
-	Empty func() // with an empty tree, to be filled by the cluster
-	Alone func() // with its tree, as a group of one
+	Empty        func() // with an empty tree, to be filled by the cluster
+	AsSingleNode func() // with its tree, as a group of one
 }
 
 // Verbs returns what pvecm may ask of the cluster through the local socket.
@@ -30,7 +30,7 @@ func (c *Cluster) Verbs() map[string]control.Verb {
 		"create": verb(func(ctx context.Context, f Founding) (any, error) {
 			anew, err := c.Create(ctx, f)
 			if err == nil && anew {
-				restart.Alone()
+				restart.AsSingleNode()
 			}
 			return anew, err
 		}),
@@ -69,7 +69,7 @@ func (c *Cluster) Verbs() map[string]control.Verb {
 			if err := survive(); err != nil {
 				return nil, err
 			}
-			restart.Alone()
+			restart.AsSingleNode()
 			return nil, nil
 		}),
 	}

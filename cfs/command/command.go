@@ -1,9 +1,5 @@
-// Package command is the versioned binary form of the changes that travel
-// through the replicated log.
-//
-// It owns the fields of a change and their encoding. It never applies a change
-// and never asks the clock: everything that applying needs is in the command,
-// so that every node comes to the same result.
+// Package command encodes the changes in the replicated log, in a versioned binary format. A command
+// carries everything needed to apply it, including the time, so every node gets the same result.
 package command
 
 import "fmt"

@@ -116,9 +116,9 @@ type Options struct {
 	Join bool
 	// Others says that the cluster has other members, even if the log knows of none.
 	Others bool
-	// Alone makes the group one of this node only, whatever was stored: the way
+	// ForceSingleNode makes the group one of this node only, whatever was stored: the way
 	// out when a majority is gone for good.
-	Alone bool
+	ForceSingleNode bool
 	// Ticks replaces the clock: one value every TickEvery.
 	Ticks <-chan time.Time
 	// Changes is told what was applied, in order, and what a snapshot changed,
@@ -244,7 +244,7 @@ func New(opt Options) (*Node, error) {
 	if err := proto.Unmarshal(r.Members, n.members); err != nil {
 		return nil, fmt.Errorf("consensus: stored members: %w", err)
 	}
-	if opt.Alone {
+	if opt.ForceSingleNode {
 		n.members = &raftpb.ConfState{Voters: []uint64{opt.ID}}
 	}
 	if err := n.recollect(r); err != nil {

@@ -29,7 +29,7 @@ func (n *Node) append(hard command.HardState, entries []command.Entry) error {
 		err = n.opt.Storage.Append(hard, entries)
 	}
 	n.full = false
-	n.pulse.rest(n.alone())
+	n.pulse.rest(n.isOnlyMember())
 	if err == nil {
 		n.log.Info("disk space is available again", "index", n.saved)
 	}

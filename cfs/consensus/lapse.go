@@ -34,7 +34,7 @@ func (n *Node) recollect(r command.Recovered) error {
 	switch {
 	case f.Reason == "":
 		return nil
-	case n.opt.Alone || r.Base > 0 && n.alone() && !n.opt.Others: // nobody relies on it
+	case n.opt.ForceSingleNode || r.Base > 0 && n.isOnlyMember() && !n.opt.Others: // nobody relies on it
 		if err := n.opt.Storage.CaughtUp(); err != nil {
 			return fmt.Errorf("consensus: %w", err)
 		}

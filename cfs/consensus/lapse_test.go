@@ -173,7 +173,7 @@ func TestAllForgetAndStop(t *testing.T) {
 			}
 		}
 		g.kill(1)
-		node, err := New(Options{ID: 1, Storage: copies[1], Applier: copies[1], Alone: true})
+		node, err := New(Options{ID: 1, Storage: copies[1], Applier: copies[1], ForceSingleNode: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -122,7 +122,7 @@ func TestTheLastNodeGoesOnAlone(t *testing.T) {
 			g.kill(m.opt.ID)
 		}
 		for run, alone := range []bool{true, false} {
-			node, err := New(Options{ID: id, Storage: d, Applier: d, Transport: wire{g, id}, Alone: alone})
+			node, err := New(Options{ID: id, Storage: d, Applier: d, Transport: wire{g, id}, ForceSingleNode: alone})
 			if err != nil {
 				t.Fatal(err)
 			}

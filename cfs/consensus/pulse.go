@@ -33,10 +33,10 @@ func (p *pulse) phase() time.Duration {
 
 // rest stops the clock of a group of one, to which time means nothing, and starts
 // it again.
-func (p *pulse) rest(alone bool) {
+func (p *pulse) rest(onlyMember bool) {
 	switch {
 	case p == nil:
-	case alone:
+	case onlyMember:
 		p.ticker.Stop()
 	default:
 		p.start(time.Now())

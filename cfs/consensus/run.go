@@ -33,7 +33,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if ticks == nil {
 		n.pulse = newPulse(n.opt.ID)
 		defer n.pulse.ticker.Stop()
-		n.pulse.rest(n.alone() && n.lapse.since == 0)
+		n.pulse.rest(n.isOnlyMember() && n.lapse.since == 0)
 		ticks = n.pulse.ticker.C
 	}
 	if n.electsItself() && n.lapse.since == 0 {
@@ -108,7 +108,7 @@ func (n *Node) takeRest() {
 
 func (n *Node) electsItself() bool { return slices.Equal(n.members.GetVoters(), []uint64{n.opt.ID}) }
 
-func (n *Node) alone() bool { return n.electsItself() && len(n.members.GetLearners()) == 0 }
+func (n *Node) isOnlyMember() bool { return n.electsItself() && len(n.members.GetLearners()) == 0 }
 
 // acceptAll proposes a convoy, and returns its size.
 func (n *Node) acceptAll(all []*proposal) (size int) {

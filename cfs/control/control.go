@@ -1,10 +1,6 @@
-// Package control is the local socket of pmxcfs, through which pvecm asks the
-// running daemon for what no file can hold: forming a cluster, joining one, and
-// what consensus knows of it.
-//
-// It owns the socket and the form of a request: one JSON object each way on one
-// connection. Only root may connect. It never acts itself: verbs are functions
-// that the daemon gives it.
+// Package control implements the local socket of pmxcfs, through which pvecm creates or joins a
+// cluster and reads the consensus status. Only root may connect. Each connection carries one JSON
+// request and one response.
 package control
 
 import (

@@ -45,7 +45,7 @@ func killed(t *testing.T, b *bench) map[string][]byte {
 // TestDamageIsNoticed changes, cuts and removes at random what a single node has left, and
 // has it opened again: everything is there, or nothing is opened and no byte changed.
 func TestDamageIsNoticed(t *testing.T) {
-	b := newBench(t, Options{Mark: filepath.Join(t.TempDir(), "durable"), Alone: true})
+	b := newBench(t, Options{Mark: filepath.Join(t.TempDir(), "durable"), ForceSingleNode: true})
 	left := killed(t, b)
 	marked := b.d.mark.State()
 	want := contents(b.tree)

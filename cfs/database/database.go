@@ -1,12 +1,8 @@
-// Package database keeps the replicated log, the applied tree and its history in
-// one SQLite file.
+// Package database stores the replicated log, the applied tree and its history in one SQLite file.
 //
-// It owns the file and what is durable when: a save is durable as a row of the
-// log, written with one sync; the tree's rows follow later in batches, and a
-// restart replays the log from where they end. The table "tree" is that of the
-// field's own daemon, so a database can be taken over in either direction. It
-// never decides what a change means (cfs/tree) nor in which order changes come
-// (cfs/consensus).
+// A save is durable once its log row is synced. The tree's rows follow in batches, and a restart
+// replays the log from where they end. The table "tree" has the schema of Proxmox VE's pmxcfs, so a
+// database can be taken over in either direction.
 package database
 
 import (
@@ -29,9 +25,9 @@ type Options struct {
 	// Mark is the file that notes how far the log was durable, in a place that copies
 	// of the database do not carry along; "" for none.
 	Mark string
-	// Alone says that nobody else has what this database holds: it is not opened then
+	// ForceSingleNode says that nobody else has what this database holds: it is not opened then
 	// when saves are missing that it had.
-	Alone bool
+	ForceSingleNode bool
 	// HistoryBytes and HistoryAge bound what is kept of old versions.
 	HistoryBytes int64         // default 256 MiB
 	HistoryAge   time.Duration // default 90 days

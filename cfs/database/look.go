@@ -59,7 +59,7 @@ func (d *Database) look() (f found, err error) {
 		switch {
 		case f.log > 0:
 			return f, fmt.Errorf("%w: the file is %s beside its write-ahead log %s-wal", ErrDamaged, state, d.path)
-		case d.opt.Alone && f.markErr == nil && f.mark.Now.Last > 1:
+		case d.opt.ForceSingleNode && f.markErr == nil && f.mark.Now.Last > 1:
 			return f, fmt.Errorf("%w: the file is %s, and had saves up to %d", ErrLost, state, f.mark.Now.Last)
 		}
 		return f, nil
@@ -123,7 +123,7 @@ func (d *Database) lookInside(f *found) (err error) {
 // judge refuses a database whose end is gone, if nobody else has it. One that somebody
 // has put in place of the former is what there shall be.
 func (d *Database) judge(f found) error {
-	if !d.opt.Alone || f.markErr != nil {
+	if !d.opt.ForceSingleNode || f.markErr != nil {
 		return nil
 	}
 	own, former := d.promise(), f.mark.Now

@@ -137,7 +137,7 @@ func (r *walReader) copyBack(out *os.File, beyond bool) (whole bool, err error) 
 
 // begin opens the new database with what is whole at once.
 func begin(from, to string, rest *conn, opt Options, r *Recovery) (*Database, error) {
-	opt.Mark, opt.Alone = "", false
+	opt.Mark, opt.ForceSingleNode = "", false
 	if _, err := assemble(from, to, false); err != nil {
 		return nil, err
 	}

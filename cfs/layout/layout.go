@@ -1,12 +1,7 @@
-// Package layout names everything that lives under /etc/pve: places, owners,
-// modes, limits and the meaning of paths.
+// Package layout defines the paths, owners, modes and limits of everything under /etc/pve, so that
+// the file system, the agents and the tools agree on them. It does no I/O.
 //
-// It owns the answers that follow from a path alone, so that the file system,
-// the agents and the tools agree on them. It never touches a disk, a clock or
-// another package, and it never looks at content.
-//
-// Paths here are relative to the mount point, cleaned, without a leading
-// slash: "nodes/n1/qemu-server/100.conf". The root is "".
+// Paths are clean and relative to the mount point: "nodes/n1/qemu-server/100.conf". The root is "".
 package layout
 
 import (

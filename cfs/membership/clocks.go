@@ -34,9 +34,9 @@ func (c *clocks) NotifyPingComplete(other *memberlist.Node, rtt time.Duration, p
 	c.ahead[other.Name] = there.Sub(c.now().Add(-rtt / 2))
 }
 
-// Ahead returns by how much the clocks of the nodes that answer are ahead of this one's,
+// ClockOffsets returns by how much the clocks of the nodes that answer are ahead of this one's,
 // as far as it is known yet.
-func (g *Gossip) Ahead() map[string]time.Duration {
+func (g *Gossip) ClockOffsets() map[string]time.Duration {
 	g.clocks.mu.Lock()
 	ahead := maps.Clone(g.clocks.ahead)
 	g.clocks.mu.Unlock()

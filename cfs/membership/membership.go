@@ -1,10 +1,8 @@
-// Package membership knows which nodes of the cluster exist and answer, and
-// spreads short news among them by gossip.
+// Package membership detects which nodes are online and spreads short messages among them by gossip
+// (hashicorp/memberlist).
 //
-// It owns the gossip protocol (hashicorp/memberlist) and its tuning: a node
-// that dies is missed within three seconds on a LAN. Gossip is encrypted with
-// the cluster's key, and only nodes that the cluster's definition names are
-// listened to. It never orders anything, and never keeps what it carries.
+// A dead node is detected within three seconds on a LAN. Gossip is encrypted with the cluster key,
+// and only nodes in corosync.conf are accepted.
 package membership
 
 import (

@@ -244,7 +244,7 @@ func (m *Mount) openVirtual(h *handle, name string, flags uint32) error {
 	}
 	h.name = name
 	if name == rights.File && h.writable {
-		h.stream = m.users.Judge()
+		h.stream = m.users.NewAuthorizer()
 		return nil
 	}
 	if name == clusterlog.File && h.writable { // only what is written is added

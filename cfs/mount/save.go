@@ -145,7 +145,7 @@ func (m *Mount) write(h *handle, off uint64, data []byte) error {
 }
 
 func (m *Mount) writeVirtual(h *handle, off uint64, data []byte) error {
-	if judge, ok := h.stream.(*users.Judge); ok {
+	if judge, ok := h.stream.(*users.Authorizer); ok {
 		return judge.Write(data)
 	}
 	if h.name == virtual.AuthorName {
@@ -201,8 +201,8 @@ func (m *Mount) checkLines(h *handle, off uint64, part []byte) error {
 }
 
 // judge is who decides on saves.
-func (m *rules) judge() review.Judge {
-	return review.Judge{Check: m.cfg.Check, Rejected: m.rejected, Log: m.cfg.Log, Now: m.cfg.Now, Busy: m.cfg.Busy}
+func (m *rules) judge() review.Reviewer {
+	return review.Reviewer{Check: m.cfg.Check, Rejected: m.rejected, Log: m.cfg.Log, Now: m.cfg.Now, Busy: m.cfg.Busy}
 }
 
 // mayBecome judges the content of a file that takes another name.
@@ -281,7 +281,7 @@ func (m *Mount) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	if err := m.save(nil, h, &in.InHeader); err != nil && !errors.Is(err, review.ErrRefused) {
 		m.cfg.Log.Error("save after close failed", "err", err)
 	}
-	if judge, ok := h.stream.(*users.Judge); ok {
+	if judge, ok := h.stream.(*users.Authorizer); ok {
 		judge.Close()
 	}
 	m.disclaim(h)

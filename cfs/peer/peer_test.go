@@ -131,10 +131,10 @@ func (i inbox) Answer(_ context.Context, from string, kind uint8, body []byte) (
 	return append([]byte(from+":"), body...), nil
 }
 
-// A door admits whoever knows the word.
-type door struct{}
+// An admitter admits whoever knows the word.
+type admitter struct{}
 
-func (door) Admit(_ context.Context, _ string, body []byte) ([]byte, error) {
+func (admitter) Admit(_ context.Context, _ string, body []byte) ([]byte, error) {
 	if string(body) != "sesame" {
 		return nil, errors.New("wrong word")
 	}
@@ -149,7 +149,7 @@ func start(t *testing.T, c *cluster, name string, identity Identity) (*Peers, in
 		t.Fatal(err)
 	}
 	in := inbox{make(chan string, 1000)}
-	p := New(name, seat{c, identity}, in, door{}, slog.New(slog.DiscardHandler))
+	p := New(name, seat{c, identity}, in, admitter{}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- p.Run(ctx, l) }()

@@ -74,7 +74,7 @@ func run(ctx context.Context, o options, log *slog.Logger, level *slog.LevelVar,
 	if err := errors.Join(d.beginAnew(), d.settleLocal()); err != nil {
 		return err
 	}
-	if d.db, err = database.Open(o.database, d.tree, database.Options{Log: log, Mark: d.mark(), Alone: d.isAlone()}); err != nil {
+	if d.db, err = database.Open(o.database, d.tree, database.Options{Log: log, Mark: d.mark(), ForceSingleNode: d.isAlone()}); err != nil {
 		return err
 	}
 	background, stop := context.WithCancel(context.Background())
@@ -107,7 +107,7 @@ func (d *daemon) start(ctx context.Context, level *slog.LevelVar) (err error) {
 	if err != nil {
 		return err
 	}
-	if !member || d.o.alone {
+	if !member || d.o.singleNode {
 		if err := d.db.CaughtUp(); err != nil { // nobody relies on what was forgotten
 			return err
 		}
@@ -118,7 +118,7 @@ func (d *daemon) start(ctx context.Context, level *slog.LevelVar) (err error) {
 	processors := newProcessors()
 	d.work.Go(func() { processors.calm(ctx) })
 	d.busy = processors.crowd
-	d.node, err = consensus.New(consensus.Options{ID: uint64(id), Storage: watched{d.db, processors}, Applier: d.db, Transport: d.cluster, Join: member, Alone: d.o.alone, Log: d.log,
+	d.node, err = consensus.New(consensus.Options{ID: uint64(id), Storage: watched{d.db, processors}, Applier: d.db, Transport: d.cluster, Join: member, ForceSingleNode: d.o.singleNode, Log: d.log,
 		Others: len(d.cluster.Definition().Nodes) > 1, Follows: d.tree.IsBefore, Changes: d.feed.put, Replaced: d.feed.replace})
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func (d *daemon) start(ctx context.Context, level *slog.LevelVar) (err error) {
 		return err
 	}
 	d.catchUp(ctx)
-	if d.o.alone {
+	if d.o.singleNode {
 		if err := d.survive(ctx, id); err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func (d *daemon) settleLocal() error {
 			return fmt.Errorf("end of local mode: %w", err)
 		}
 	}
-	d.o.alone = d.o.alone || d.o.local
+	d.o.singleNode = d.o.singleNode || d.o.local
 	return nil
 }
 
@@ -81,11 +81,11 @@ func copyHeld(from, to string) error {
 // enough to begin again.
 func (d *daemon) endLocal() error {
 	if _, err := os.Stat(d.o.database); err == nil {
-		alone, err := d.leftAlone()
+		singleNode, err := d.leftAlone()
 		if err != nil {
 			return err
 		}
-		if alone {
+		if singleNode {
 			d.log.Warn("corosync.conf was removed in local mode: this node is in no cluster any more", "node", d.o.node)
 			return errors.Join(d.home().Leave(), os.RemoveAll(d.held()))
 		}

@@ -1,9 +1,8 @@
-// Command pmxcfs is the cluster file system's daemon: it mounts /etc/pve and keeps it.
-// Called as pvecm it is the tool to manage the cluster.
+// Command pmxcfs runs the cluster file system and mounts it on /etc/pve. Called as pvecm, it is the
+// tool that manages the cluster.
 //
-// The package owns the flags, the order in which the parts start and stop, and
-// what happens when one of them fails: the daemon says so and steps out, and no
-// mount is left hanging. It holds no logic of the file system itself.
+// The package parses the flags and starts and stops the parts in order. When a part fails, the
+// daemon logs the reason, unmounts and exits.
 package main
 
 import (
@@ -72,7 +71,7 @@ func exit(err error) {
 // options are the flags of the daemon.
 type options struct {
 	foreground, debug, local bool
-	alone                    bool   // the group is to be one of this node alone
+	singleNode               bool   // the group is to be one of this node alone
 	witness                  bool   // vote, and mount nothing
 	recover                  bool   // make what is whole of the database a new one, and end
 	restore                  string // a backup to make the database from, and end
@@ -158,7 +157,7 @@ func foreground(o options) error {
 	err := run(ctx, o, log, level, ready)
 	for (errors.Is(err, errRejoin) || errors.Is(err, errAlone)) && ctx.Err() == nil {
 		log.Info("starting again", "node", o.node, "err", err)
-		o.alone = errors.Is(err, errAlone)
+		o.singleNode = errors.Is(err, errAlone)
 		err = run(ctx, o, log, level, ready)
 	}
 	if err != nil && mounted { // before that, the terminal is told, and once

@@ -72,7 +72,7 @@ func (d *daemon) identity(ctx context.Context) (id uint32, member bool, err erro
 // isAlone reports whether no other node has what this one saves.
 func (d *daemon) isAlone() bool {
 	definition, _, err := d.home().Definition()
-	return d.o.local || d.o.alone || errors.Is(err, fs.ErrNotExist) || err == nil && len(definition.Nodes) == 1
+	return d.o.local || d.o.singleNode || errors.Is(err, fs.ErrNotExist) || err == nil && len(definition.Nodes) == 1
 }
 
 // writer is what the tree notes as the writer: 0 on a standalone node, as in the
@@ -90,7 +90,7 @@ func (d *daemon) prepareCluster(id uint32, member bool) (err error) {
 		Tree: d.tree, Store: d.status, Log: d.clusterLog, Now: time.Now, Logger: d.log, Witness: d.o.witness, Local: d.o.local,
 		HasBatches: d.db.HasBatches,
 		Password:   func(ctx context.Context, password string) error { return join.CheckPassword(ctx, "root", password) },
-		Restart:    cluster.Restart{Empty: func() { d.failed(errRejoin) }, Alone: func() { d.failed(errAlone) }},
+		Restart:    cluster.Restart{Empty: func() { d.failed(errRejoin) }, AsSingleNode: func() { d.failed(errAlone) }},
 	})
 	if err == nil {
 		d.status.OnSet(d.cluster.Tell)

@@ -252,7 +252,7 @@ func (d *daemon) settle(mount string, before cluster.Report, out io.Writer) erro
 	if err != nil {
 		return fmt.Errorf("the node was added to the cluster configuration, but the join did not complete: %w", err)
 	}
-	if err := complete(place{mount: mount, node: node, now: time.Now(), say: func(string, ...any) {}}); err != nil {
+	if err := complete(mountedTree{mount: mount, node: node, now: time.Now(), say: func(string, ...any) {}}); err != nil {
 		return err
 	}
 	d.awaitVotes()
@@ -271,7 +271,7 @@ func (d *daemon) settleAlone(out io.Writer) error {
 	if err != nil || d.socket != control.Path {
 		return err // a trial beside the node itself is mounted somewhere else
 	}
-	return complete(place{mount: defaultMount, node: node, now: time.Now(), say: func(string, ...any) {}})
+	return complete(mountedTree{mount: defaultMount, node: node, now: time.Now(), say: func(string, ...any) {}})
 }
 
 // awaitVotes waits until as many nodes vote as the cluster wants: whoever has

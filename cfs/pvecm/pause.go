@@ -20,7 +20,7 @@ import (
 const pausedWithin = time.Minute
 
 // services returns the states of those that high availability has on a node, by id.
-func (p place) services(node string) (map[string]string, error) {
+func (p mountedTree) services(node string) (map[string]string, error) {
 	text, err := os.ReadFile(p.path("ha/manager_status"))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
 		return nil, nil
@@ -46,7 +46,7 @@ func (p place) services(node string) (map[string]string, error) {
 // pause has high availability ignore what it has on a node that is to be renamed: its master
 // would take the node for lost, and start elsewhere what may still run there. It returns the
 // commands that give everything back, for the time after.
-func (p place) pause(node string) (after []string, err error) {
+func (p mountedTree) pause(node string) (after []string, err error) {
 	services, err := p.services(node)
 	if err != nil || len(services) == 0 {
 		return nil, err

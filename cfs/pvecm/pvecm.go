@@ -1,7 +1,5 @@
-// Package pvecm is the command pvecm, with which an operator manages a cluster.
-//
-// It owns the verbs and what they print. It works through the mounted files and
-// asks the running daemon what no file can hold; it touches the database only to copy it.
+// Package pvecm implements the pvecm tool, which manages a cluster through the mounted files and the
+// daemon's control socket. It opens the database only to copy it.
 package pvecm
 
 import (
@@ -45,18 +43,18 @@ func New() *cli.Tool {
 			Args: []cli.Param{{Name: "hostname", Rule: about(schema.Text(), "Host name or IP address of an existing cluster member. Omit it with --join-info."), Optional: true}},
 			Options: asks(corosync.Linked(schema.Keys{
 				"fingerprint": about(schema.Matching(`([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}`), "SHA-256 fingerprint of the member's certificate. Without it, the fingerprint is shown for you to confirm."),
-				"force":       about(schema.Truth(), "Join even if this node has guests or is already in the cluster configuration."),
+				"force":       about(schema.Bool(), "Join even if this node has guests or is already in the cluster configuration."),
 				"join-info":   about(schema.Text(), "A file with the output of 'pvecm joininfo', or - for standard input. No password is needed with it."),
 				"mount":       about(schema.Text().Else(defaultMount), "Mount point of the cluster file system."),
 				"nodeid":      about(id(1), "The cluster node ID of this node; by default, the next free one."),
-				"use_ssh":     about(schema.Truth(), "Not supported: nodes join over TLS, with a password or join information."),
+				"use_ssh":     about(schema.Bool(), "Not supported: nodes join over TLS, with a password or join information."),
 				"votes":       about(id(0), "Number of quorum votes of this node. With 0, the node does not count towards quorum."),
 			}))},
 		{Words: "addnode", Summary: "Add a node to the cluster configuration, so that it can join later with 'pvecm add --force'.", Run: addnode,
 			Args: []cli.Param{must("node", schema.Named("pve-node"), "The name of the node.")},
 			Options: asks(corosync.Linked(schema.Keys{
 				"apiversion":  about(schema.Integer(), "Version of the cluster join API that the new node uses."),
-				"force":       about(schema.Truth(), "Replace an existing entry of the same name whose node is offline."),
+				"force":       about(schema.Bool(), "Replace an existing entry of the same name whose node is offline."),
 				"new_node_ip": about(schema.Named("ip"), "IP address of the new node, used if link0 is not given."),
 				"nodeid":      about(id(1), "The cluster node ID of the new node."),
 				"votes":       about(id(0), "Number of quorum votes of the node."),
@@ -89,7 +87,7 @@ func upkeep() []cli.Command {
 		{Words: "nodes", Summary: "List the cluster nodes that are online.", Run: nodes, Options: asks(outputOptions())},
 		{Words: "expected", Summary: "Lower the number of expected votes, at most to the votes of the online nodes. Without quorum, this lets the remaining nodes continue after the majority is permanently lost, and asks for confirmation first.", Run: expected,
 			Args:    []cli.Param{must("expected", schema.Integer().Min(1), "The new number of expected votes. A majority of them must be online.")},
-			Options: asks(schema.Keys{"force": about(schema.Truth(), "Do not ask for confirmation.")})},
+			Options: asks(schema.Keys{"force": about(schema.Bool(), "Do not ask for confirmation.")})},
 		{Words: "rejoin", Summary: "Recover from a split brain: discard this node's diverged history and adopt that of the majority. Files that only this node had are saved next to its database.", Run: rejoin,
 			Options: asks(nil)},
 		{Words: "keygen", Summary: "Generate a new cluster secret and write it to a file, which must not exist yet.", Run: keygen,
@@ -98,7 +96,7 @@ func upkeep() []cli.Command {
 			Args: []cli.Param{must("address", schema.Named("ip"), "IP address of the witness.")},
 			Options: asks(schema.Keys{
 				"fingerprint": about(schema.Matching(`([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}`), "SHA-256 fingerprint of the witness's certificate. Without it, the fingerprint is shown for you to confirm."),
-				"force":       about(schema.Truth(), "Add the witness even if the cluster has an odd number of nodes."),
+				"force":       about(schema.Bool(), "Add the witness even if the cluster has an odd number of nodes."),
 				"network":     about(schema.Named("CIDR"), "The network, in CIDR notation, through which the witness reaches this node."),
 			})},
 		{Words: "qdevice remove", Summary: "Remove the QDevice (witness) from the cluster.", Run: removeWitness, Options: asks(nil)},
@@ -106,16 +104,16 @@ func upkeep() []cli.Command {
 		{Words: "mtunnel", Summary: "Internal command for guest migration: keep a tunnel open, or perform one action at its remote end.", Run: mtunnel,
 			Args: []cli.Param{{Name: "extra-args", Rest: true}},
 			Options: schema.Keys{
-				"get_migration_ip":  about(schema.Truth().Else(0), "Print this node's IP address in the migration network."),
+				"get_migration_ip":  about(schema.Bool().Else(0), "Print this node's IP address in the migration network."),
 				"migration_network": about(schema.Named("CIDR"), "The migration network, in CIDR notation."),
-				"run-command":       about(schema.Truth(), "Run the command given in the remaining arguments."),
+				"run-command":       about(schema.Bool(), "Run the command given in the remaining arguments."),
 				"mount":             about(schema.Text().Else(defaultMount), "Mount point of the cluster file system."),
 			}},
 		{Words: "updatecerts", Summary: "Create this node's missing directories, keys and certificates, and renew certificates that expire within 30 days. pmxcfs also does this automatically, and running the command again changes nothing.", Run: updatecerts,
 			Options: asks(schema.Keys{
-				"force":               about(schema.Truth(), "Generate a new certificate even if the current one is still valid."),
-				"silent":              about(schema.Truth(), "Print nothing on success."),
-				"unmerge-known-hosts": about(schema.Truth().Else(0), "Accepted for compatibility; SSH host keys are stored per node and never merged."),
+				"force":               about(schema.Bool(), "Generate a new certificate even if the current one is still valid."),
+				"silent":              about(schema.Bool(), "Print nothing on success."),
+				"unmerge-known-hosts": about(schema.Bool().Else(0), "Accepted for compatibility; SSH host keys are stored per node and never merged."),
 				"mount":               about(schema.Text().Else(defaultMount), "Mount point of the cluster file system."),
 				"node":                about(schema.Named("pve-node"), "Name of this node; by default, the host name."),
 			})},

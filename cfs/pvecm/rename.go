@@ -24,7 +24,7 @@ import (
 // guests that it does not have, and what was interrupted can be run again.
 func rename(ctx context.Context, c *cli.Call) error {
 	old, name, d := c.Value("node"), c.Value("name"), of(c)
-	p := place{mount: or(c, "mount", defaultMount), node: name, say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }}
+	p := mountedTree{mount: or(c, "mount", defaultMount), node: name, say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }}
 	if old == name {
 		return fmt.Errorf("node %s already has that name", old)
 	}
@@ -60,7 +60,7 @@ func rename(ctx context.Context, c *cli.Call) error {
 }
 
 // renameFiles moves a node's directory and changes the references to it, in one commit.
-func (p place) renameFiles(ctx context.Context, old string) error {
+func (p mountedTree) renameFiles(ctx context.Context, old string) error {
 	var done []string
 	err := txdir.Together(ctx, p.mount, "rename node "+old+" to "+p.node, func(tree string) error {
 		in := p
@@ -83,7 +83,7 @@ func (p place) renameFiles(ctx context.Context, old string) error {
 var made = []string{"pve-ssl.pem", "pve-ssl.key", "lrm_status", "ssh_known_hosts"}
 
 // moveNode moves all files that a node has in the tree to its new name.
-func (p place) moveNode(old string) error {
+func (p mountedTree) moveNode(old string) error {
 	for _, dir := range layout.Skeleton(p.node) {
 		if err := os.MkdirAll(p.path(dir), 0o755); err != nil {
 			return err
@@ -119,7 +119,7 @@ const adoptionTimeout = 10 * time.Second
 
 // removeNodeDirs removes the empty directories of a node's old name. The mount refuses that while
 // the name is a member's.
-func (p place) removeNodeDirs(ctx context.Context, old string) error {
+func (p mountedTree) removeNodeDirs(ctx context.Context, old string) error {
 	if missing, err := p.missing("nodes/" + old); err != nil || missing {
 		return err
 	}
@@ -152,7 +152,7 @@ func layoutGuest(path, mount string) bool {
 }
 
 // renameReferences writes the new name of a node in all files that name it.
-func (p place) renameReferences(ctx context.Context, old string) error {
+func (p mountedTree) renameReferences(ctx context.Context, old string) error {
 	changed, err := refs.Rename(ctx, p.mount, format.Object{Kind: format.Node, ID: old}, p.node)
 	for _, path := range changed {
 		p.say("changed %s", path)

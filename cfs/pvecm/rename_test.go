@@ -131,7 +131,7 @@ func TestHighAvailabilityLooksAwayFromANodeThatIsRenamed(t *testing.T) {
 		"ha/manager_status":             `{"service_status":{"vm:100":{"state":"freeze","node":"n3"},"vm:101":{"state":"stopped","node":"n3"}}}`,
 		"ha/resources.cfg":              "vm: 100\n\nvm: 101\n\tstate stopped\n\nvm: 102\n\tstate started\n",
 	})
-	p := place{mount: mount, node: "web3", say: func(string, ...any) {}}
+	p := mountedTree{mount: mount, node: "web3", say: func(string, ...any) {}}
 	ignoring := make(chan string, 1)
 	go func() {
 		defer close(ignoring)

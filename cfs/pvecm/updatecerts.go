@@ -26,8 +26,8 @@ const rsaBits = 2048
 // renewedWithin is for how long the quorum is awaited that a new certificate may bring.
 const renewedWithin = 10 * time.Second
 
-// place is a node's view of a mounted tree.
-type place struct {
+// mountedTree is a node's view of a mounted tree.
+type mountedTree struct {
 	mount, node string
 	now         time.Time
 	renew       bool // the certificate, in any case
@@ -35,7 +35,7 @@ type place struct {
 }
 
 func updatecerts(_ context.Context, c *cli.Call) error {
-	p := place{mount: or(c, "mount", defaultMount), node: c.Value("node"), now: time.Now(), renew: c.Bool("force"), say: func(format string, args ...any) {
+	p := mountedTree{mount: or(c, "mount", defaultMount), node: c.Value("node"), now: time.Now(), renew: c.Bool("force"), say: func(format string, args ...any) {
 		if !c.Bool("silent") {
 			fmt.Fprintf(c.Out, format+"\n", args...)
 		}
@@ -54,7 +54,7 @@ func updatecerts(_ context.Context, c *cli.Call) error {
 
 // own renews what the node shows to other nodes, which its daemon keeps outside of the tree.
 // It needs no quorum: an old one may be the reason why there is none.
-func (p place) own(d *daemon) error {
+func (p mountedTree) own(d *daemon) error {
 	if _, err := os.Stat(d.socket); err != nil {
 		return nil // of a tree on another database, whose daemon looks after it by itself
 	}
@@ -72,7 +72,7 @@ func (p place) own(d *daemon) error {
 }
 
 // complete makes what is missing of a node in the tree.
-func complete(p place) error {
+func complete(p mountedTree) error {
 	if _, err := os.Stat(p.path(".version")); err != nil {
 		return fmt.Errorf("%s: pmxcfs is not mounted there: %w", p.mount, err)
 	}
@@ -84,10 +84,10 @@ func complete(p place) error {
 	return nil
 }
 
-func (p place) path(name string) string { return filepath.Join(p.mount, name) }
+func (p mountedTree) path(name string) string { return filepath.Join(p.mount, name) }
 
 // directories makes what is missing of the node's skeleton.
-func (p place) directories() error {
+func (p mountedTree) directories() error {
 	for _, dir := range layout.Skeleton(p.node) {
 		switch err := os.Mkdir(p.path(dir), 0o755); {
 		case err == nil:
@@ -100,7 +100,7 @@ func (p place) directories() error {
 }
 
 // ticketKeys makes the keys that sign tickets and protect forms.
-func (p place) ticketKeys() error {
+func (p mountedTree) ticketKeys() error {
 	if missing, err := p.missing("pve-www.key"); err != nil || missing {
 		if err != nil {
 			return err
@@ -137,7 +137,7 @@ func rsaPEM(key *rsa.PrivateKey) []byte {
 
 // certificates makes the cluster's authority and this node's certificate, and
 // renews the latter when it is about to end.
-func (p place) certificates() error {
+func (p mountedTree) certificates() error {
 	authority, err := p.authority()
 	if err != nil {
 		return err
@@ -181,7 +181,7 @@ func (p place) certificates() error {
 const hostKey = "/etc/ssh/ssh_host_rsa_key.pub"
 
 // hostKeys lets the other nodes know this node's SSH server, if it has one.
-func (p place) hostKeys() error {
+func (p mountedTree) hostKeys() error {
 	public, err := os.ReadFile(hostKey)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -197,7 +197,7 @@ func (p place) hostKeys() error {
 	return p.save(name, []byte(line))
 }
 
-func (p place) authority() (*join.Authority, error) {
+func (p mountedTree) authority() (*join.Authority, error) {
 	const certName, keyName = "pve-root-ca.pem", "priv/pve-root-ca.key"
 	cert, certErr := os.ReadFile(p.path(certName))
 	key, keyErr := os.ReadFile(p.path(keyName))
@@ -225,7 +225,7 @@ func (p place) authority() (*join.Authority, error) {
 	return authority, p.save(certName, cert)
 }
 
-func (p place) missing(name string) (bool, error) {
+func (p mountedTree) missing(name string) (bool, error) {
 	_, err := os.Stat(p.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
@@ -234,7 +234,7 @@ func (p place) missing(name string) (bool, error) {
 }
 
 // save writes a file in one commit.
-func (p place) save(name string, content []byte) error {
+func (p mountedTree) save(name string, content []byte) error {
 	if err := draft.Save(p.path(name), content, 0o640); err != nil {
 		return err
 	}

@@ -1,12 +1,8 @@
-// Package status holds what nodes say about themselves and need not be
-// ordered: load, guest states, samples, the cluster log and the documents
-// agents publish about files.
+// Package status stores the data that nodes publish without consensus: load, guest states, metrics,
+// the cluster log and agent status.
 //
-// It owns who may say what for how long: a value belongs to the node that set
-// it, the highest counter wins, and it is forgotten after its time-out or with
-// its node. It is a pure store: it has no network, no disk and no clock of its
-// own; whoever carries values between nodes takes them from Snapshot and gives
-// them to Merge.
+// A value belongs to the node that set it, the highest counter wins, and it expires by timeout or
+// with its node. The store does no I/O: the transport calls Snapshot and Merge.
 package status
 
 import (

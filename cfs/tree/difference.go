@@ -19,7 +19,7 @@ func difference(from, to *Tree) []Change {
 			removed = append(removed, to.change(Removed, from, inode))
 		}
 	}
-	replaced := map[place]uint64{}
+	replaced := map[entryKey]uint64{}
 	for _, inode := range slices.Sorted(maps.Keys(to.entries)) {
 		e, was := to.entry(inode), from.entry(inode)
 		switch {
@@ -30,7 +30,7 @@ func difference(from, to *Tree) []Change {
 			c := to.change(Renamed, to, inode)
 			c.From, _ = pathOf(from.entry, inode)
 			c.FromParent = was.Parent
-			at := place{e.Parent, e.Name}
+			at := entryKey{e.Parent, e.Name}
 			other := from.children[at.parent][at.name]
 			if from.entry(other) != nil && to.entry(other) == nil { // else it has moved as well
 				c.Replaced, replaced[at] = other, other
@@ -45,7 +45,7 @@ func difference(from, to *Tree) []Change {
 	// What another entry has taken the place of is part of that change.
 	removed = slices.DeleteFunc(removed, func(c Change) bool {
 		e := from.entries[c.Inode]
-		return replaced[place{e.Parent, e.Name}] == c.Inode
+		return replaced[entryKey{e.Parent, e.Name}] == c.Inode
 	})
 	slices.SortStableFunc(removed, func(a, b Change) int { return cmp.Compare(depth(b), depth(a)) })
 	slices.SortStableFunc(created, func(a, b Change) int { return cmp.Compare(depth(a), depth(b)) })

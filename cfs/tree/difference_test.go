@@ -11,14 +11,14 @@ import (
 
 // names is what somebody knows of a tree who only hears of changes.
 type names struct {
-	at   map[uint64]place  // of each entry
-	held map[uint64]uint64 // versions of contents
+	at   map[uint64]entryKey // of each entry
+	held map[uint64]uint64   // versions of contents
 }
 
 func namesOf(t *Tree) names {
-	n := names{map[uint64]place{}, map[uint64]uint64{}}
+	n := names{map[uint64]entryKey{}, map[uint64]uint64{}}
 	for _, e := range t.State().Entries {
-		n.at[e.Inode] = place{e.Parent, e.Name}
+		n.at[e.Inode] = entryKey{e.Parent, e.Name}
 		if !e.Dir {
 			n.held[e.Inode] = e.Version
 		}
@@ -45,7 +45,7 @@ func (n names) hear(t *testing.T, c Change) {
 		delete(n.at, c.Replaced)
 		delete(n.held, c.Replaced)
 		name := c.Path[len(c.Path)-1:] // names have one letter
-		n.at[c.Inode] = place{c.Parent, name}
+		n.at[c.Inode] = entryKey{c.Parent, name}
 	case Removed:
 		for inode, at := range n.at {
 			if at.parent == c.Inode && !c.Dir {

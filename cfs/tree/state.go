@@ -89,7 +89,7 @@ func (t *Tree) add(e Entry) error {
 	}
 	e.Children, e.Dirs = 0, 0
 	t.entries[e.Inode] = &e
-	t.link(place{e.Parent, e.Name}, e.Inode)
+	t.link(entryKey{e.Parent, e.Name}, e.Inode)
 	t.version = max(t.version, e.Version, e.Inode)
 	t.bytes += len(e.Data)
 	t.noteClaim(e.Inode, &e)

@@ -1,12 +1,8 @@
-// Package tree is the namespace of the cluster file system in RAM.
+// Package tree holds the files and directories of the cluster file system in memory.
 //
-// It owns every file and directory under /etc/pve and the rules of changing
-// them: commands are applied in the order of the log and come to the same
-// result on every node. It never touches a disk, a network or a clock, and it
-// never looks at content.
-//
-// The tree is read by many goroutines and changed by one. A change is made in a
-// Txn, which readers see as a whole when it is published.
+// Commands are applied in log order and give the same result on every node. The package does no I/O
+// and does not parse content. Many goroutines read the tree and one changes it, in a Txn that
+// readers see as a whole once it is published.
 package tree
 
 import (
@@ -34,8 +30,8 @@ type Entry struct {
 	Children      int // number of entries in this directory
 }
 
-// place is where a directory entry hangs.
-type place struct {
+// entryKey is where a directory entry hangs.
+type entryKey struct {
 	parent uint64
 	name   string
 }

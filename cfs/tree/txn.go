@@ -52,8 +52,8 @@ type Result struct {
 // belongs to one goroutine.
 type Txn struct {
 	t       *Tree
-	entries map[uint64]*Entry // nil = removed
-	names   map[place]uint64  // Root = removed, as the root has no name
+	entries map[uint64]*Entry   // nil = removed
+	names   map[entryKey]uint64 // Root = removed, as the root has no name
 	guests  []guestStep
 	byVMID  map[uint32]layout.Guest // VMID 0 = removed
 	counted []string
@@ -80,7 +80,7 @@ func (t *Tree) Begin() *Txn {
 	return &Txn{
 		t:       t,
 		entries: map[uint64]*Entry{},
-		names:   map[place]uint64{},
+		names:   map[entryKey]uint64{},
 		byVMID:  map[uint32]layout.Guest{},
 		byID:    map[uint64]Result{},
 		slot:    t.recent.next,
@@ -165,7 +165,7 @@ func (x *Txn) Publish() {
 }
 
 // link hangs an entry at a place, or takes what is there away.
-func (t *Tree) link(p place, inode uint64) {
+func (t *Tree) link(p entryKey, inode uint64) {
 	names := t.children[p.parent]
 	if inode != Root {
 		if names == nil {
@@ -189,7 +189,7 @@ func (x *Txn) get(inode uint64) *Entry {
 }
 
 func (x *Txn) child(parent uint64, name string) *Entry {
-	inode, ok := x.names[place{parent, name}]
+	inode, ok := x.names[entryKey{parent, name}]
 	if !ok {
 		inode = x.t.children[parent][name]
 	}
@@ -287,13 +287,13 @@ func (x *Txn) stamp(e Entry) *Entry {
 
 // attach hangs e at a spot that is free.
 func (x *Txn) attach(at spot, e *Entry) {
-	x.names[place{at.parent.Inode, at.name}] = e.Inode
+	x.names[entryKey{at.parent.Inode, at.name}] = e.Inode
 	x.count(at, e, 1)
 }
 
 // detach takes the entry of a spot away from it.
 func (x *Txn) detach(at spot) {
-	x.names[place{at.parent.Inode, at.name}] = Root
+	x.names[entryKey{at.parent.Inode, at.name}] = Root
 	x.count(at, at.entry, -1)
 }
 

@@ -1,9 +1,7 @@
-// Package accounts changes who there is and what they are granted: users and
-// their tokens, groups, roles, pools and access control lists.
+// Package accounts edits users, tokens, groups, roles, pools and ACLs.
 //
-// It owns what such a change has to respect and which files it concerns, and
-// makes it under the locks that other tools take. Each changes only the lines it
-// is about. It never asks who makes a change: that is up to those who call it.
+// It validates each change, takes the cluster locks that other tools take, and rewrites only the
+// affected lines. Callers check permissions.
 package accounts
 
 import (
@@ -37,7 +35,7 @@ func (s Settings) text(name string, to *string) {
 
 func (s Settings) truth(name string, to *bool) {
 	if value, ok := s[name]; ok {
-		*to, _ = schema.Bool(value)
+		*to, _ = schema.ParseBool(value)
 	}
 }
 

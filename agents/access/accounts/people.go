@@ -12,13 +12,13 @@ import (
 // UserKeys are the rules of what is known of a user, by the names of the settings.
 func UserKeys() schema.Keys {
 	return schema.Keys{
-		"comment":   schema.Text().Long(2048).Says("A free-form comment."),
-		"email":     schema.Named("email-opt").Long(254).Says("The user's email address."),
-		"enable":    schema.Truth().Else(1).Says("Enable the account. A disabled user cannot log in."),
-		"expire":    schema.Integer().Min(0).Says("Expiry date of the account, in seconds since the Unix epoch; 0 means that it never expires."),
-		"firstname": schema.Text().Long(1024).Says("First name."),
-		"keys":      schema.Matching(`[0-9a-zA-Z!=]{0,4096}`).Says("The user's two-factor keys, for realms that enforce their own two-factor authentication."),
-		"lastname":  schema.Text().Long(1024).Says("Last name."),
+		"comment":   schema.Text().Long(2048).Help("A free-form comment."),
+		"email":     schema.Named("email-opt").Long(254).Help("The user's email address."),
+		"enable":    schema.Bool().Else(1).Help("Enable the account. A disabled user cannot log in."),
+		"expire":    schema.Integer().Min(0).Help("Expiry date of the account, in seconds since the Unix epoch; 0 means that it never expires."),
+		"firstname": schema.Text().Long(1024).Help("First name."),
+		"keys":      schema.Matching(`[0-9a-zA-Z!=]{0,4096}`).Help("The user's two-factor keys, for realms that enforce their own two-factor authentication."),
+		"lastname":  schema.Text().Long(1024).Help("Last name."),
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
 )
@@ -91,7 +91,7 @@ func member(c *user.Config, pool string, vmid int, leave, move bool) error {
 // DeletePool removes an empty pool and what was granted on it. Members that do
 // not exist any more do not count.
 func (a Accounts) DeletePool(ctx context.Context, name string) error {
-	guests, err := guest.All(a.Tree)
+	guests, err := guestkit.All(a.Tree)
 	if err != nil {
 		return err
 	}

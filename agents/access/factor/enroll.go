@@ -28,16 +28,16 @@ type Added struct {
 	Question string   // what a browser has to ask the key, before this is wished for again
 }
 
-// Unfit says which part of a wish is wrong.
-type Unfit struct{ Key, Reason string }
+// ParameterError says which part of a wish is wrong.
+type ParameterError struct{ Key, Reason string }
 
-func (u Unfit) Error() string { return u.Key + ": " + u.Reason }
+func (u ParameterError) Error() string { return u.Key + ": " + u.Reason }
 
 // Add gives a user a factor, after seeing that it works.
 func (k Keeper) Add(ctx context.Context, name string, realm access.RealmConfig, w Wish) (Added, error) {
 	one := user.Factor{ID: accounts.UUID(), Type: w.Type, Description: w.Description, Created: k.now().Unix()}
 	if w.Type != user.Recovery && w.Description == "" {
-		return Added{}, Unfit{"description", "a description is required to identify the second factor"}
+		return Added{}, ParameterError{"description", "a description is required to identify the second factor"}
 	}
 	var entry any
 	var err error
@@ -53,11 +53,11 @@ func (k Keeper) Add(ctx context.Context, name string, realm access.RealmConfig, 
 	case "webauthn":
 		entry, added.Question, err = k.enrollKey(ctx, name, w)
 	default:
-		err = Unfit{"type", fmt.Sprintf("'%s' cannot be added", w.Type)}
+		err = ParameterError{"type", fmt.Sprintf("'%s' cannot be added", w.Type)}
 	}
-	var unfit Unfit
+	var unfit ParameterError
 	if err != nil && !errors.As(err, &unfit) {
-		err = Unfit{"value", err.Error()}
+		err = ParameterError{"value", err.Error()}
 	}
 	if err != nil || added.Question != "" {
 		return added, err
@@ -78,13 +78,13 @@ func (k Keeper) Add(ctx context.Context, name string, realm access.RealmConfig, 
 func (w Wish) checkCode(now int64) error {
 	t, err := parseTOTP(w.TOTP)
 	if err != nil {
-		return Unfit{"totp", err.Error()}
+		return ParameterError{"totp", err.Error()}
 	}
 	if t.account == "" {
-		return Unfit{"totp", "the URI contains no account name"}
+		return ParameterError{"totp", "the URI contains no account name"}
 	}
 	if _, ok := t.step(w.Value, now, 0); !ok {
-		return Unfit{"value", "the code does not match the TOTP key: check the clocks of this node and of the authenticator"}
+		return ParameterError{"value", "the code does not match the TOTP key: check the clocks of this node and of the authenticator"}
 	}
 	return nil
 }

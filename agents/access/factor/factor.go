@@ -1,9 +1,7 @@
-// Package factor is what users show beside their password: codes of a phone, keys written
-// down, keys that are plugged in.
+// Package factor implements two-factor authentication: TOTP codes, recovery keys and hardware keys.
 //
-// It owns when such an answer is right, that none counts twice, and what too many wrong
-// ones cost. The factors stand in priv/tfa.cfg, in the form of Proxmox VE. It never sees a
-// password, and never lets anybody in.
+// It verifies responses, rejects replays, and locks a factor after too many failures. The factors
+// are stored in priv/tfa.cfg, in the format of Proxmox VE.
 package factor
 
 import (

@@ -96,7 +96,7 @@ func (d domain) changeToken(do func(context.Context, access.Caller, accounts.Set
 // grant gives roles, or takes them.
 func (d domain) grant(ctx context.Context, c *method.Call) (any, error) {
 	do := d.accounts.Grant
-	if c.Truth("delete") {
+	if c.Bool("delete") {
 		do = d.accounts.Revoke
 	}
 	return nil, do(ctx, c.Values["path"], settings(c, "path", "delete"))

@@ -16,26 +16,26 @@ func (d domain) factorMethods() []method.Method {
 	const of, at = " /access/tfa/{userid}", " /access/tfa/{userid}/{id}"
 	see := either(self, d.over("", "User.Modify", "Sys.Audit"))
 	change := both(onlyRoot, either(self, d.over("", "User.Modify")))
-	confirmed := schema.Keys{"password": schema.Text().Long(64).Short(5).Says("Your own current password, to confirm the change. root does not need to give it.")}
-	description := schema.Keys{"description": schema.Text().Long(255).Says("A label that identifies this second factor.")}
+	confirmed := schema.Keys{"password": schema.Text().Long(64).Short(5).Help("Your own current password, to confirm the change. root does not need to give it.")}
+	description := schema.Keys{"description": schema.Text().Long(255).Help("A label that identifies this second factor.")}
 	return []method.Method{
 		{At: "GET /access/tfa", Text: "List the users and their second factors for two-factor authentication (TFA).", Do: d.listFactors, Below: "userid"},
-		{At: "GET" + of, Text: "List the second factors of a user.", Do: d.factorsOf, Judge: see, Below: "id"},
-		{At: "POST" + of, Text: "Add a second factor for a user, after verifying that it works.", For: method.People, Judge: change, Do: d.addFactor,
+		{At: "GET" + of, Text: "List the second factors of a user.", Do: d.factorsOf, Authorize: see, Below: "id"},
+		{At: "POST" + of, Text: "Add a second factor for a user, after verifying that it works.", For: method.People, Authorize: change, Do: d.addFactor,
 			Keys: confirmed.With(description).With(schema.Keys{
-				"type":      schema.Choice("totp", "u2f", "webauthn", "recovery", "yubico").Must().Says("Type of the second factor."),
-				"totp":      schema.Text().Says("The TOTP secret as a URI: otpauth://totp/..."),
-				"value":     schema.Text().Says("The current one-time code, or the security key's response to the challenge."),
-				"challenge": schema.Text().Says("The registration challenge that the security key responded to."),
+				"type":      schema.Choice("totp", "u2f", "webauthn", "recovery", "yubico").Must().Help("Type of the second factor."),
+				"totp":      schema.Text().Help("The TOTP secret as a URI: otpauth://totp/..."),
+				"value":     schema.Text().Help("The current one-time code, or the security key's response to the challenge."),
+				"challenge": schema.Text().Help("The registration challenge that the security key responded to."),
 			})},
-		{At: "GET" + at, Text: "Show a second factor.", Judge: see, Do: d.oneFactor},
-		{At: "PUT" + at, Text: "Change the description of a second factor, or enable or disable it.", For: method.People, Judge: change, Do: d.changeFactor,
-			Keys: confirmed.With(description).With(schema.Keys{"enable": schema.Truth().Says("Enable this second factor for logins.")})},
-		{At: "DELETE" + at, Text: "Delete a second factor.", For: method.People, Judge: change, Keys: confirmed, Do: d.deleteFactor},
-		{At: "GET /access/users/{userid}/tfa", Text: "Show which types of second factor a user has set up.", Judge: see, Do: d.factorTypes,
-			Keys: schema.Keys{"multiple": schema.Truth().Else(0).Says("List all of the user's factor types.")}},
+		{At: "GET" + at, Text: "Show a second factor.", Authorize: see, Do: d.oneFactor},
+		{At: "PUT" + at, Text: "Change the description of a second factor, or enable or disable it.", For: method.People, Authorize: change, Do: d.changeFactor,
+			Keys: confirmed.With(description).With(schema.Keys{"enable": schema.Bool().Help("Enable this second factor for logins.")})},
+		{At: "DELETE" + at, Text: "Delete a second factor.", For: method.People, Authorize: change, Keys: confirmed, Do: d.deleteFactor},
+		{At: "GET /access/users/{userid}/tfa", Text: "Show which types of second factor a user has set up.", Authorize: see, Do: d.factorTypes,
+			Keys: schema.Keys{"multiple": schema.Bool().Else(0).Help("List all of the user's factor types.")}},
 		{At: "PUT /access/users/{userid}/unlock-tfa", Tool: "pveum user tfa unlock <userid>", Text: "Unlock a user's second factors after too many failed attempts.",
-			Judge: d.over("", "User.Modify"), Do: func(ctx context.Context, c *method.Call) (any, error) {
+			Authorize: d.over("", "User.Modify"), Do: func(ctx context.Context, c *method.Call) (any, error) {
 				locked, err := d.factors.Unlock(ctx, c.Values["userid"])
 				return method.Flag(locked), err
 			}},
@@ -127,7 +127,7 @@ func (d domain) factorTypes(_ context.Context, c *method.Call) (any, error) {
 		}
 	}
 	switch {
-	case c.Truth("multiple"):
+	case c.Bool("multiple"):
 		r["types"] = types
 	case slices.Contains(types, "totp"):
 		r["user"] = "oath"
@@ -148,9 +148,9 @@ func (d domain) addFactor(ctx context.Context, c *method.Call) (any, error) {
 	}
 	added, err := d.factors.Add(ctx, name, realm, factor.Wish{Type: c.Values["type"], Description: c.Values["description"], TOTP: c.Values["totp"],
 		Value: c.Values["value"], Challenge: c.Values["challenge"], Site: c.Site})
-	var unfit factor.Unfit
+	var unfit factor.ParameterError
 	if errors.As(err, &unfit) {
-		return nil, method.Unfit(map[string]string{unfit.Key: unfit.Reason})
+		return nil, method.BadParameter(map[string]string{unfit.Key: unfit.Reason})
 	}
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func (d domain) changeFactor(ctx context.Context, c *method.Call) (any, error) {
 			one.Description = description
 		}
 		if c.Has("enable") {
-			one.Disabled = !c.Truth("enable")
+			one.Disabled = !c.Bool("enable")
 		}
 	})
 	return nil, d.logChange(c, err, "changed second factor '%s' of user '%s'", c.Values["id"], c.Values["userid"])

@@ -172,7 +172,7 @@ func (d domain) mayGrant(c *method.Call) error {
 	}
 	path, ok := user.NormalizePath(c.Values["path"])
 	if !ok {
-		return method.Unfit(map[string]string{"path": fmt.Sprintf("invalid ACL path '%s'", c.Values["path"])})
+		return method.BadParameter(map[string]string{"path": fmt.Sprintf("invalid ACL path '%s'", c.Values["path"])})
 	}
 	if err := c.May(modifier(path)); err != nil {
 		return err
@@ -190,7 +190,7 @@ func (d domain) mayGrant(c *method.Call) error {
 			enough = enough && has && (removed || propagates || c.Values["propagate"] == "0")
 		}
 		if !enough {
-			return method.Unfit(map[string]string{"role": fmt.Sprintf("role '%s' - requires 'Permissions.Modify' or superset of privileges.", role)})
+			return method.BadParameter(map[string]string{"role": fmt.Sprintf("role '%s' - requires 'Permissions.Modify' or superset of privileges.", role)})
 		}
 	}
 	return nil

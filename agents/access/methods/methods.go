@@ -1,8 +1,7 @@
-// Package methods is what can be asked about people and what they may do: users with
-// their tokens, groups, roles, realms, pools and access control lists.
+// Package methods defines the API methods for users, tokens, groups, roles, realms, pools and ACLs.
 //
-// It owns the table of these methods, and who may use which. What a change means,
-// agents/access/accounts knows. It never lets anybody grant more than they have.
+// It checks permissions, so that nobody grants more than they have. Package accounts makes the
+// changes.
 package methods
 
 import (
@@ -64,12 +63,12 @@ func Table(o Options) []method.Method {
 // names are the rules of what stands in paths.
 func names() schema.Keys {
 	return schema.Keys{
-		"userid":  schema.Named("pve-userid").Long(64).Must().Says("User ID, in the form name@realm."),
-		"tokenid": schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Says("Name of the API token. It only has to be unique for this user."),
-		"groupid": schema.Named("pve-groupid").Must().Says("Name of the security group."),
-		"roleid":  schema.Named("pve-roleid").Must().Says("Name of the role."),
-		"realm":   schema.Named("pve-realm").Long(32).Must().Says("Name of the authentication realm."),
-		"poolid":  schema.Named("pve-poolid").Must().Says("Name of the pool. Nested pools are separated by slashes, as in parent/child."),
+		"userid":  schema.Named("pve-userid").Long(64).Must().Help("User ID, in the form name@realm."),
+		"tokenid": schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Help("Name of the API token. It only has to be unique for this user."),
+		"groupid": schema.Named("pve-groupid").Must().Help("Name of the security group."),
+		"roleid":  schema.Named("pve-roleid").Must().Help("Name of the role."),
+		"realm":   schema.Named("pve-realm").Long(32).Must().Help("Name of the authentication realm."),
+		"poolid":  schema.Named("pve-poolid").Must().Help("Name of the pool. Nested pools are separated by slashes, as in parent/child."),
 	}
 }
 
@@ -82,55 +81,55 @@ func (d domain) login() []method.Method {
 		{At: "GET /access/ticket", Text: "Return an empty response. No login is required.", For: method.Anybody, Do: func(context.Context, *method.Call) (any, error) { return nil, nil }},
 		{At: "POST /access/ticket", Tool: "pveum ticket <username>", Do: d.ticket, For: method.Anybody,
 			Text: "Log in and get an authentication ticket that is valid for two hours, or verify an existing ticket.", Keys: schema.Keys{
-				"username":      schema.Text().Long(64).Must().Says("User ID, in the form name@realm."),
-				"password":      schema.Text().Must().Says("The user's password, or a valid ticket."),
-				"realm":         schema.Named("pve-realm").Long(32).Says("The authentication realm, if the user name does not include @realm."),
-				"otp":           schema.Text().Says("The second factor, prefixed with its type, as in totp:123456."),
-				"tfa-challenge": schema.Text().Says("The challenge ticket from the first step of a two-factor login. Send the second factor in the password parameter."),
-				"new-format":    schema.Truth().Else(1).Says("Accepted for compatibility; has no effect."),
-				"path":          schema.Text().Long(64).Needs("privs").Says("Do not create a ticket: only verify the login, and that the user has the privileges in privs on this ACL path."),
-				"privs":         schema.Named("pve-priv-list").Long(64).Needs("path").Says("The privileges to check on the given path."),
+				"username":      schema.Text().Long(64).Must().Help("User ID, in the form name@realm."),
+				"password":      schema.Text().Must().Help("The user's password, or a valid ticket."),
+				"realm":         schema.Named("pve-realm").Long(32).Help("The authentication realm, if the user name does not include @realm."),
+				"otp":           schema.Text().Help("The second factor, prefixed with its type, as in totp:123456."),
+				"tfa-challenge": schema.Text().Help("The challenge ticket from the first step of a two-factor login. Send the second factor in the password parameter."),
+				"new-format":    schema.Bool().Else(1).Help("Accepted for compatibility; has no effect."),
+				"path":          schema.Text().Long(64).Needs("privs").Help("Do not create a ticket: only verify the login, and that the user has the privileges in privs on this ACL path."),
+				"privs":         schema.Named("pve-priv-list").Long(64).Needs("path").Help("The privileges to check on the given path."),
 			}},
 		{At: "POST /access/vncticket", Do: d.consoleTicket, For: method.Anybody,
 			Text: "Verify a console ticket, and check that its user has the given privileges on the path.", Keys: schema.Keys{
-				"authid":    schema.Text().Long(64).Must().Says("The user ID or API token ID that the ticket was issued to."),
-				"path":      schema.Text().Long(64).Must().Says("ACL path of the console's guest or node, such as /vms/100."),
-				"port":      schema.Integer().Says("The port number that was returned when the console was opened."),
-				"privs":     schema.Named("pve-priv-list").Long(64).Must().Says("The privileges to check on the given path."),
-				"vncticket": schema.Text().Must().Says("The console ticket to verify."),
+				"authid":    schema.Text().Long(64).Must().Help("The user ID or API token ID that the ticket was issued to."),
+				"path":      schema.Text().Long(64).Must().Help("ACL path of the console's guest or node, such as /vms/100."),
+				"port":      schema.Integer().Help("The port number that was returned when the console was opened."),
+				"privs":     schema.Named("pve-priv-list").Long(64).Must().Help("The privileges to check on the given path."),
+				"vncticket": schema.Text().Must().Help("The console ticket to verify."),
 			}},
-		{At: "PUT /access/password", Tool: "pveum passwd <userid>", Do: d.password, For: method.People, Judge: either(self, both(inRealm, d.over("", "User.Modify"))),
+		{At: "PUT /access/password", Tool: "pveum passwd <userid>", Do: d.password, For: method.People, Authorize: either(self, both(inRealm, d.over("", "User.Modify"))),
 			Text: "Change a user's password. In the pam realm, this changes the Linux password on this node.", Keys: name("userid").With(schema.Keys{
-				"confirmation-password": schema.Text().Long(64).Short(5).Says("Your own current password, to confirm the change. root does not need to give it."),
-				"password":              schema.Text().Long(64).Short(8).Must().Says("The new password."),
+				"confirmation-password": schema.Text().Long(64).Short(5).Help("Your own current password, to confirm the change. root does not need to give it."),
+				"password":              schema.Text().Long(64).Short(8).Must().Help("The new password."),
 			})},
 	}
 }
 
 func (d domain) users() []method.Method {
 	keys := func() schema.Keys {
-		return accounts.UserKeys().With(schema.Keys{"groups": schema.Named("pve-groupid-list").Says("The groups that the user is a member of.")})
+		return accounts.UserKeys().With(schema.Keys{"groups": schema.Named("pve-groupid-list").Help("The groups that the user is a member of.")})
 	}
 	return []method.Method{
 		{At: "GET /access/users", Tool: "pveum user list", Text: "List the users.", Do: d.listUsers, Below: "userid",
 			Columns: "userid comment email enable expire firstname groups keys lastname realm-type tfa-locked-until tokens totp-locked",
 			Keys: schema.Keys{
-				"enabled": schema.Truth().Says("List only enabled users (1) or only disabled users (0)."),
-				"full":    schema.Truth().Else(0).Says("Include each user's groups and API tokens."),
+				"enabled": schema.Bool().Help("List only enabled users (1) or only disabled users (0)."),
+				"full":    schema.Bool().Else(0).Help("Include each user's groups and API tokens."),
 			}},
-		{At: "POST /access/users", Tool: "pveum user add <userid>", Text: "Create a user.", Do: d.addUser, Judge: both(inRealm, d.over("create", "User.Modify")),
-			Keys: name("userid").With(keys()).With(schema.Keys{"password": schema.Text().Long(64).Short(8).Says("The user's initial password.")})},
-		{At: "GET /access/users/{userid}", Text: "Show the settings of a user.", Do: d.oneUser, Judge: d.over("", "User.Modify", "Sys.Audit")},
+		{At: "POST /access/users", Tool: "pveum user add <userid>", Text: "Create a user.", Do: d.addUser, Authorize: both(inRealm, d.over("create", "User.Modify")),
+			Keys: name("userid").With(keys()).With(schema.Keys{"password": schema.Text().Long(64).Short(8).Help("The user's initial password.")})},
+		{At: "GET /access/users/{userid}", Text: "Show the settings of a user.", Do: d.oneUser, Authorize: d.over("", "User.Modify", "Sys.Audit")},
 		{At: "PUT /access/users/{userid}", Tool: "pveum user modify <userid>", Text: "Change a user. The given groups replace the current ones, unless append is set.",
-			Do: change("userid", d.accounts.ModifyUser), Judge: both(notRoot, d.over("update", "User.Modify")),
-			Keys: keys().With(schema.Keys{"append": schema.Truth().Needs("groups").Says("Add the given groups to the user's current groups instead of replacing them.")})},
+			Do: change("userid", d.accounts.ModifyUser), Authorize: both(notRoot, d.over("update", "User.Modify")),
+			Keys: keys().With(schema.Keys{"append": schema.Bool().Needs("groups").Help("Add the given groups to the user's current groups instead of replacing them.")})},
 		{At: "DELETE /access/users/{userid}", Tool: "pveum user delete <userid>", Text: "Delete a user, together with the user's API tokens and permissions.",
-			Do: d.deleteUser, Judge: both(notRoot, inRealm, orAbsent(d.over("", "User.Modify")))},
+			Do: d.deleteUser, Authorize: both(notRoot, inRealm, orAbsent(d.over("", "User.Modify")))},
 		{At: "GET /access/permissions", Tool: "pveum user permissions <userid>", Text: "Show the effective permissions of a user or API token, by ACL path.",
 			Do: d.permissions, Columns: "path", Keys: schema.Keys{
-				"path": schema.Text().Says("Show only the permissions on this ACL path."),
+				"path": schema.Text().Help("Show only the permissions on this ACL path."),
 				"userid": schema.Matching(`^[^\s:/]+\@[A-Za-z][A-Za-z0-9\.\-_]+(?:![A-Za-z][A-Za-z0-9\.\-_]+)?$`).
-					Says("The user ID or API token ID whose permissions are shown."),
+					Help("The user ID or API token ID whose permissions are shown."),
 			}},
 	}
 }
@@ -140,24 +139,24 @@ func (d domain) tokens() []method.Method {
 	manage := either(self, d.over("", "User.Modify"))
 	keys := func() schema.Keys {
 		return schema.Keys{
-			"comment": schema.Text().Says("A free-form comment."),
-			"expire":  schema.Integer().Min(0).Else("same as user").Says("Expiry date of the token, in seconds since the Unix epoch; 0 means that it never expires."),
-			"privsep": schema.Truth().Else(1).Says("Privilege separation: the token needs ACL entries of its own instead of inheriting all of the user's privileges."),
+			"comment": schema.Text().Help("A free-form comment."),
+			"expire":  schema.Integer().Min(0).Else("same as user").Help("Expiry date of the token, in seconds since the Unix epoch; 0 means that it never expires."),
+			"privsep": schema.Bool().Else(1).Help("Privilege separation: the token needs ACL entries of its own instead of inheriting all of the user's privileges."),
 		}
 	}
 	return []method.Method{
 		{At: "GET /access/users/{userid}/token", Tool: "pveum user token list <userid>", Text: "List the API tokens of a user.",
-			Do: d.listTokens, Judge: manage, Below: "tokenid", Columns: "tokenid comment expire privsep"},
-		{At: "GET" + at, Text: "Show the settings of an API token.", Do: d.oneToken, Judge: manage},
+			Do: d.listTokens, Authorize: manage, Below: "tokenid", Columns: "tokenid comment expire privsep"},
+		{At: "GET" + at, Text: "Show the settings of an API token.", Do: d.oneToken, Authorize: manage},
 		{At: "POST" + at, Tool: "pveum user token add <userid> <tokenid>", Text: "Create an API token. Its secret is shown only once.",
-			Do: d.changeToken(d.accounts.AddToken), Judge: both(manage, notRoot, d.noMore), Columns: shown, Keys: keys()},
+			Do: d.changeToken(d.accounts.AddToken), Authorize: both(manage, notRoot, d.noMore), Columns: shown, Keys: keys()},
 		{At: "PUT" + at, Tool: "pveum user token modify <userid> <tokenid>", Text: "Change an API token.",
-			Do: d.changeToken(d.accounts.ModifyToken), Judge: both(manage, notRoot, d.noMore), Columns: shown, Keys: keys().With(schema.Keys{
-				"delete":     schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas."),
-				"regenerate": schema.Truth().Else(0).Says("Generate a new secret for the token. The secret is shown only once."),
+			Do: d.changeToken(d.accounts.ModifyToken), Authorize: both(manage, notRoot, d.noMore), Columns: shown, Keys: keys().With(schema.Keys{
+				"delete":     schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
+				"regenerate": schema.Bool().Else(0).Help("Generate a new secret for the token. The secret is shown only once."),
 			})},
 		{At: "DELETE" + at, Tool: "pveum user token delete <userid> <tokenid>", Text: "Delete an API token.", Columns: shown,
-			Judge: both(manage, notRoot), Do: func(ctx context.Context, c *method.Call) (any, error) {
+			Authorize: both(manage, notRoot), Do: func(ctx context.Context, c *method.Call) (any, error) {
 				return nil, d.accounts.DeleteToken(ctx, tokenOf(c))
 			}},
 	}
@@ -165,7 +164,7 @@ func (d domain) tokens() []method.Method {
 
 func (d domain) groups() []method.Method {
 	allocate := method.On("/access/groups", "Group.Allocate")
-	comment := schema.Keys{"comment": schema.Text().Says("A free-form comment.")}
+	comment := schema.Keys{"comment": schema.Text().Help("A free-form comment.")}
 	return []method.Method{
 		{At: "GET /access/groups", Tool: "pveum group list", Text: "List the groups.", Do: d.listGroups, Below: "groupid", Columns: "groupid comment users"},
 		{At: "POST /access/groups", Tool: "pveum group add <groupid>", Text: "Create a group.", Do: change("groupid", d.accounts.AddGroup), Needs: allocate,
@@ -180,14 +179,14 @@ func (d domain) groups() []method.Method {
 
 func (d domain) roles() []method.Method {
 	modify := method.On("/access", "Sys.Modify")
-	privileges := schema.Keys{"privs": schema.Named("pve-priv-list").Says("The privileges that the role grants.")}
+	privileges := schema.Keys{"privs": schema.Named("pve-priv-list").Help("The privileges that the role grants.")}
 	return []method.Method{
 		{At: "GET /access/roles", Tool: "pveum role list", Text: "List the roles with their privileges.", Do: d.listRoles, Below: "roleid", Columns: "roleid privs special"},
 		{At: "POST /access/roles", Tool: "pveum role add <roleid>", Text: "Create a role.", Do: change("roleid", d.accounts.AddRole), Needs: modify,
 			Keys: name("roleid").With(privileges)},
 		{At: "GET /access/roles/{roleid}", Text: "Show the privileges of a role.", Do: d.oneRole},
 		{At: "PUT /access/roles/{roleid}", Tool: "pveum role modify <roleid>", Text: "Replace the privileges of a role.", Do: change("roleid", d.accounts.ModifyRole),
-			Needs: modify, Keys: privileges.With(schema.Keys{"append": schema.Truth().Needs("privs").Says("Add the given privileges to the role's current privileges instead of replacing them.")})},
+			Needs: modify, Keys: privileges.With(schema.Keys{"append": schema.Bool().Needs("privs").Help("Add the given privileges to the role's current privileges instead of replacing them.")})},
 		{At: "DELETE /access/roles/{roleid}", Tool: "pveum role delete <roleid>", Text: "Delete a role, and remove it from all ACL entries.",
 			Do: remove("roleid", d.accounts.DeleteRole), Needs: modify},
 	}
@@ -196,39 +195,39 @@ func (d domain) roles() []method.Method {
 func (d domain) grants() []method.Method {
 	return []method.Method{
 		{At: "GET /access/acl", Tool: "pveum acl list", Text: "List the access control list (ACL): the roles of users, groups and API tokens on each path.", Do: d.listGrants, Columns: "path roleid type ugid propagate"},
-		{At: "PUT /access/acl", Tool: "pveum acl modify <path>", Text: "Grant roles on an ACL path to users, groups or API tokens.", Do: d.grant, Judge: d.mayGrant, Keys: schema.Keys{
-			"path":      schema.Text().Must().Says("The ACL path, such as /vms/100 or /pool/web."),
-			"delete":    schema.Truth().Says("Revoke the roles instead of granting them."),
-			"groups":    schema.Named("pve-groupid-list").Says("The groups whose permissions are changed."),
-			"propagate": schema.Truth().Else(1).Says("Let the paths below this one inherit the permission."),
-			"roles":     schema.Named("pve-roleid-list").Must().Says("The roles to grant or revoke."),
-			"tokens":    schema.Named("pve-tokenid-list").Says("The API tokens whose permissions are changed."),
-			"users":     schema.Named("pve-userid-list").Says("The users whose permissions are changed."),
+		{At: "PUT /access/acl", Tool: "pveum acl modify <path>", Text: "Grant roles on an ACL path to users, groups or API tokens.", Do: d.grant, Authorize: d.mayGrant, Keys: schema.Keys{
+			"path":      schema.Text().Must().Help("The ACL path, such as /vms/100 or /pool/web."),
+			"delete":    schema.Bool().Help("Revoke the roles instead of granting them."),
+			"groups":    schema.Named("pve-groupid-list").Help("The groups whose permissions are changed."),
+			"propagate": schema.Bool().Else(1).Help("Let the paths below this one inherit the permission."),
+			"roles":     schema.Named("pve-roleid-list").Must().Help("The roles to grant or revoke."),
+			"tokens":    schema.Named("pve-tokenid-list").Help("The API tokens whose permissions are changed."),
+			"users":     schema.Named("pve-userid-list").Help("The users whose permissions are changed."),
 		}},
 	}
 }
 
 func (d domain) pools() []method.Method {
 	allocate := method.On("/pool/{poolid}", "Pool.Allocate")
-	comment := schema.Keys{"comment": schema.Text().Says("A free-form comment.")}
-	kind := schema.Keys{"type": schema.Choice("qemu", "lxc", "storage").Says("List only pool members of this type.")}
-	one := schema.Keys{"poolid": schema.Named("pve-poolid").Says("Show only this pool, including its members."),
-		"type": schema.Choice("qemu", "lxc", "storage").Needs("poolid").Says("List only pool members of this type.")}
+	comment := schema.Keys{"comment": schema.Text().Help("A free-form comment.")}
+	kind := schema.Keys{"type": schema.Choice("qemu", "lxc", "storage").Help("List only pool members of this type.")}
+	one := schema.Keys{"poolid": schema.Named("pve-poolid").Help("Show only this pool, including its members."),
+		"type": schema.Choice("qemu", "lxc", "storage").Needs("poolid").Help("List only pool members of this type.")}
 	keys := comment.With(schema.Keys{
-		"allow-move": schema.Truth().Else(0).Says("Allow adding guests that are already in another pool. They are removed from that pool."),
-		"delete":     schema.Truth().Else(0).Says("Remove the given guests and storages from the pool instead of adding them."),
-		"storage":    schema.Named("pve-storage-id-list").Says("The storages to add to the pool or remove from it."),
-		"vms":        schema.Named("pve-vmid-list").Says("The VMIDs of the guests to add to the pool or remove from it."),
+		"allow-move": schema.Bool().Else(0).Help("Allow adding guests that are already in another pool. They are removed from that pool."),
+		"delete":     schema.Bool().Else(0).Help("Remove the given guests and storages from the pool instead of adding them."),
+		"storage":    schema.Named("pve-storage-id-list").Help("The storages to add to the pool or remove from it."),
+		"vms":        schema.Named("pve-vmid-list").Help("The VMIDs of the guests to add to the pool or remove from it."),
 	})
 	modify, drop := change("poolid", d.accounts.ModifyPool), remove("poolid", d.accounts.DeletePool)
 	return []method.Method{
 		{At: "GET /pools", Tool: "pveum pool list", Text: "List the resource pools, or the members of one pool.", Do: d.listPools, Below: "poolid", Columns: "poolid comment members", Keys: one},
 		{At: "POST /pools", Tool: "pveum pool add <poolid>", Text: "Create a resource pool.", Do: change("poolid", d.accounts.AddPool), Needs: allocate, Keys: name("poolid").With(comment)},
-		{At: "PUT /pools", Tool: "pveum pool modify <poolid>", Text: "Change a pool's comment, or add or remove guests and storages.", Do: modify, Needs: allocate, Judge: d.members,
+		{At: "PUT /pools", Tool: "pveum pool modify <poolid>", Text: "Change a pool's comment, or add or remove guests and storages.", Do: modify, Needs: allocate, Authorize: d.members,
 			Keys: name("poolid").With(keys)},
 		{At: "DELETE /pools", Tool: "pveum pool delete <poolid>", Text: "Delete an empty pool.", Do: drop, Needs: allocate, Keys: name("poolid")},
 		{At: "GET /pools/{poolid}", Text: "Show a pool and its members.", Do: d.onePool, Needs: method.On("/pool/{poolid}", "Pool.Audit"), Keys: kind},
-		{At: "PUT /pools/{poolid}", Text: "Change a pool's comment, or add or remove guests and storages.", Do: modify, Needs: allocate, Judge: d.members, Keys: keys},
+		{At: "PUT /pools/{poolid}", Text: "Change a pool's comment, or add or remove guests and storages.", Do: modify, Needs: allocate, Authorize: d.members, Keys: keys},
 		{At: "DELETE /pools/{poolid}", Text: "Delete an empty pool.", Do: drop, Needs: allocate},
 	}
 }

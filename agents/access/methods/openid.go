@@ -11,13 +11,13 @@ import (
 )
 
 func (d domain) openid() []method.Method {
-	redirect := schema.Keys{"redirect-url": schema.Text().Long(255).Must().Says("The URL to which the OpenID provider redirects the user after login.")}
+	redirect := schema.Keys{"redirect-url": schema.Text().Long(255).Must().Help("The URL to which the OpenID provider redirects the user after login.")}
 	return []method.Method{
 		{At: "GET /access/openid", Below: "subdir", Text: "List the API paths for OpenID Connect."},
 		{At: "POST /access/openid/auth-url", Text: "Get the provider's authorization URL, at which a user of an OpenID Connect realm logs in.", For: method.Anybody, Do: d.providerAddress, Keys: name("realm").With(redirect)},
 		{At: "POST /access/openid/login", Text: "Complete an OpenID Connect login and get an authentication ticket.", For: method.Anybody, Do: d.arrive, Keys: redirect.With(schema.Keys{
-			"code":  schema.Text().Long(4096).Must().Says("The authorization code that the OpenID provider returned."),
-			"state": schema.Text().Long(1024).Must().Says("The state value that the OpenID provider returned with the code."),
+			"code":  schema.Text().Long(4096).Must().Help("The authorization code that the OpenID provider returned."),
+			"state": schema.Text().Long(1024).Must().Help("The state value that the OpenID provider returned with the code."),
 		})},
 	}
 }

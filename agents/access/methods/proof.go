@@ -121,7 +121,7 @@ func (d domain) confirm(ctx context.Context, c *method.Call, key string) error {
 	}
 	own, given := c.Values[key]
 	if !given {
-		return method.Unfit(map[string]string{key: "password is required to modify user"})
+		return method.BadParameter(map[string]string{key: "password is required to modify user"})
 	}
 	if _, _, err := d.checkPassword(ctx, c, c.Caller.User, own); err != nil {
 		return d.refuse(ctx, c, c.Caller.User, fmt.Errorf("password not confirmed: %w", err))

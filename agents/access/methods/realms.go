@@ -19,17 +19,17 @@ import (
 func (d domain) realmMethods() []method.Method {
 	allocate := method.On("/access/realm", "Realm.Allocate")
 	const at = " /access/domains/{realm}"
-	connect := schema.Keys{"check-connection": schema.Truth().Else(0).Says("Test the connection and the bind to the realm's server first, and save nothing if the test fails.")}
+	connect := schema.Keys{"check-connection": schema.Bool().Else(0).Help("Test the connection and the bind to the realm's server first, and save nothing if the test fails.")}
 	return []method.Method{
 		{At: "GET /access/domains", Tool: "pveum realm list", Text: "List the authentication realms.", Do: d.listRealms, For: method.Anybody, // people choose one to log in
 			Below: "realm", Columns: "realm type comment tfa"},
 		{At: "POST /access/domains", Tool: "pveum realm add <realm>", Text: "Add an authentication realm.", Do: d.connected(d.accounts.AddRealm), Needs: allocate,
-			Keys: name("realm").With(definitions.Realms.Sorted(realmKeys(), false)).With(connect).With(schema.Keys{"type": schema.Choice("ad", "ldap", "openid", "pam", "pve").Must().Says("Type of the authentication realm.")})},
+			Keys: name("realm").With(definitions.Realms.Sorted(realmKeys(), false)).With(connect).With(schema.Keys{"type": schema.Choice("ad", "ldap", "openid", "pam", "pve").Must().Help("Type of the authentication realm.")})},
 		{At: "GET" + at, Text: "Show the configuration of an authentication realm.", Do: d.oneRealm, Needs: method.OneOn("/access/realm", "Realm.Allocate", "Sys.Audit")},
 		{At: "PUT" + at, Tool: "pveum realm modify <realm>", Text: "Change the configuration of an authentication realm.", Do: d.connected(d.accounts.ModifyRealm),
 			Needs: allocate, Keys: definitions.Realms.Sorted(realmKeys().Without("username-claim"), true).With(connect).With(schema.Keys{
-				"delete": schema.Named("pve-configid-list").Long(4096).Says("Names of the settings to delete, separated by commas."),
-				"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
+				"delete": schema.Named("pve-configid-list").Long(4096).Help("Names of the settings to delete, separated by commas."),
+				"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
 			})},
 		{At: "DELETE" + at, Tool: "pveum realm delete <realm>", Text: "Delete an authentication realm. Its users are kept, but can no longer log in.",
 			Do: remove("realm", d.accounts.DeleteRealm), Needs: allocate},
@@ -47,7 +47,7 @@ type checker interface{ Check(context.Context) error }
 func (d domain) connected(do func(context.Context, string, accounts.Settings) error) func(context.Context, *method.Call) (any, error) {
 	return func(ctx context.Context, c *method.Call) (any, error) {
 		id, s := c.Values["realm"], settings(c, "realm", "check-connection")
-		if c.Truth("check-connection") {
+		if c.Bool("check-connection") {
 			if err := d.tryRealm(ctx, id, s); err != nil {
 				return nil, fmt.Errorf("nothing was changed: %w", err)
 			}
@@ -141,7 +141,7 @@ func (d domain) sync(values map[string]string) (s accounts.Sync, from access.Dir
 		names = append(names, r.ID)
 	}
 	if s, err = accounts.NewSync(config, names, values); err != nil {
-		return s, nil, method.Unfit(map[string]string{"scope": err.Error()})
+		return s, nil, method.BadParameter(map[string]string{"scope": err.Error()})
 	}
 	return s, from, nil
 }

@@ -37,13 +37,13 @@ func (d domain) listUsers(_ context.Context, c *method.Call) (any, error) {
 	all := []method.Record{}
 	for _, name := range sorted(rules.Users) {
 		u := rules.Users[name]
-		if c.Has("enabled") && c.Truth("enabled") != u.Enable || !sees(c, rules, name) {
+		if c.Has("enabled") && c.Bool("enabled") != u.Enable || !sees(c, rules, name) {
 			continue
 		}
 		r := describe(u)
 		r["userid"] = name
 		r.Put("realm-type", kinds[name[strings.LastIndex(name, "@")+1:]])
-		if c.Truth("full") {
+		if c.Bool("full") {
 			r["groups"], r["tokens"] = strings.Join(groupsOf(rules, name), ","), tokens(u)
 		}
 		all = append(all, r)

@@ -1,7 +1,5 @@
-// Package jobs decides what a backup is of and how it is made.
-//
-// It owns which guests a job means, and which of the options count that a run, its
-// storage and the node each have. It reads no file, starts nothing and writes no archive.
+// Package jobs selects the guests of a backup job and merges the options of the job, its storage and
+// the node. It does no I/O.
 package jobs
 
 import (

@@ -35,7 +35,7 @@ func (d domain) collection() collection.Collection {
 			job[key], _ = s.Get(key)
 		}
 		if wrong := jobs.Check(job); len(wrong) > 0 {
-			return method.Unfit(wrong)
+			return method.BadParameter(wrong)
 		}
 		return nil
 	}}
@@ -46,22 +46,22 @@ func (d domain) jobs() []method.Method {
 	const at = " /cluster/backup"
 	audit, modify := method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")
 	taken := tasks.BackupKeys().With(schema.Keys{
-		"comment":       schema.Text().Long(512).Says("A description of the backup job."),
-		"dow":           schema.Named("pve-day-of-week-list").Else("mon,tue,wed,thu,fri,sat,sun").Needs("starttime").Says("Days of the week on which the job runs. Use it with starttime instead of schedule."),
-		"enabled":       schema.Truth().Else(1).Says("Enable the backup job."),
-		"repeat-missed": schema.Truth().Else(0).Says("Catch up on a run that was missed while the node was off."),
-		"schedule":      schema.Named("pve-calendar-event").Long(128).Says("When the job runs, as a calendar event such as sat 3:00."),
-		"starttime":     schema.Matching(`\d{1,2}:\d{1,2}`).Says("Time of day at which the job runs, as HH:MM. Use it instead of schedule."),
+		"comment":       schema.Text().Long(512).Help("A description of the backup job."),
+		"dow":           schema.Named("pve-day-of-week-list").Else("mon,tue,wed,thu,fri,sat,sun").Needs("starttime").Help("Days of the week on which the job runs. Use it with starttime instead of schedule."),
+		"enabled":       schema.Bool().Else(1).Help("Enable the backup job."),
+		"repeat-missed": schema.Bool().Else(0).Help("Catch up on a run that was missed while the node was off."),
+		"schedule":      schema.Named("pve-calendar-event").Long(128).Help("When the job runs, as a calendar event such as sat 3:00."),
+		"starttime":     schema.Matching(`\d{1,2}:\d{1,2}`).Help("Time of day at which the job runs, as HH:MM. Use it instead of schedule."),
 	})
-	id := schema.Keys{"id": schema.Matching(`\S+`).Must().Long(50).Says("ID of the backup job.")}
+	id := schema.Keys{"id": schema.Matching(`\S+`).Must().Long(50).Help("ID of the backup job.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List the backup jobs.", Do: cron.Scheduled(method.Completed(d.list, decodeComment)), Needs: audit, Below: "id", Columns: "id schedule storage enabled next-run"},
-		{At: "POST" + at, Text: "Create a scheduled backup job.", Do: method.Silent(d.add), Needs: modify, Judge: d.mayAddJob, Keys: taken.With(schema.Keys{"id": schema.Named("pve-configid").Says("ID of the new backup job. By default, an ID is generated.")})},
+		{At: "POST" + at, Text: "Create a scheduled backup job.", Do: method.Silent(d.add), Needs: modify, Authorize: d.mayAddJob, Keys: taken.With(schema.Keys{"id": schema.Named("pve-configid").Help("ID of the new backup job. By default, an ID is generated.")})},
 		{At: "GET" + at + "/{id}", Text: "Show a backup job.", Do: cron.Scheduled(method.Completed(d.show, decodeComment)), Needs: audit, Keys: id},
-		{At: "PUT" + at + "/{id}", Text: "Change a backup job.", Do: method.Silent(d.change), Needs: modify, Judge: d.mayChangeJob,
+		{At: "PUT" + at + "/{id}", Text: "Change a backup job.", Do: method.Silent(d.change), Needs: modify, Authorize: d.mayChangeJob,
 			Keys: taken.With(id).With(schema.Keys{
-				"delete": schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas."),
-				"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
+				"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
+				"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
 			})},
 		{At: "DELETE" + at + "/{id}", Text: "Delete a backup job.", Do: method.Silent(d.remove), Needs: modify, Keys: id},
 		{At: "GET" + at + "/{id}/included_volumes", Text: "Show which guest volumes a backup job includes and which it excludes.", Do: d.included, Needs: audit, Keys: id},
@@ -95,7 +95,7 @@ func schedule(c *method.Call) error {
 	switch {
 	case at == "":
 	case c.Values["schedule"] != "":
-		return method.Unfit(map[string]string{"starttime": "'starttime' and 'schedule' cannot both be set"})
+		return method.BadParameter(map[string]string{"starttime": "'starttime' and 'schedule' cannot both be set"})
 	default:
 		c.Values["schedule"] = strings.TrimSpace(strings.Join(schema.SplitList(days), ",") + " " + at)
 	}
@@ -108,7 +108,7 @@ func (d domain) add(ctx context.Context, c *method.Call) error {
 		return err
 	}
 	if c.Values["schedule"] == "" {
-		return method.Unfit(map[string]string{"schedule": "property is missing and it is not optional"})
+		return method.BadParameter(map[string]string{"schedule": "property is missing and it is not optional"})
 	}
 	if c.Values["id"] == "" {
 		c.Values["id"] = "backup-" + strings.ToLower(rand.Text()[:12])
@@ -126,7 +126,7 @@ func (d domain) change(ctx context.Context, c *method.Call) error {
 	switch {
 	case c.Values["vmid"] != "":
 		replaced = []string{"all", "exclude", "pool"}
-	case c.Truth("all"):
+	case c.Bool("all"):
 		replaced = []string{"vmid", "pool"}
 	case c.Values["pool"] != "":
 		replaced = []string{"vmid", "all", "exclude"}

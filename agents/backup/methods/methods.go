@@ -1,7 +1,5 @@
-// Package methods is what can be asked about backups.
-//
-// It owns the table of these methods and who may have a guest backed up. The task of the
-// guest's node does it. It never reads an archive.
+// Package methods defines the API methods for backups and checks their permissions. A task on the
+// guest's node makes the backup.
 package methods
 
 import (
@@ -38,13 +36,13 @@ type domain struct{ Options }
 func Table(o Options) []method.Method {
 	d := domain{o}
 	return method.Table(nil, slices.Concat(d.jobs(), []method.Method{
-		{At: "POST /nodes/{node}/vzdump", Tool: "vzdump <vmid...>", Text: "Back up guests of a node.", OnNode: true, Judge: d.judge, Do: d.start, Keys: tasks.Parameters(backup.Task)},
-		{At: "GET /nodes/{node}/vzdump/defaults", Text: "Show the default backup options of a node.", OnNode: true, Judge: d.seesStorage, Do: d.defaults,
-			Keys: schema.Keys{"storage": schema.Named("pve-storage-id").Says("Show the defaults for backups to this storage.")}},
-		{At: "POST /nodes/{node}/vzdump/verify", Tool: "pvesm verify <volume>", Text: "Test a backup: restore the guest in isolation, boot it, and delete the test copy.", OnNode: true, Judge: d.mayTry, Do: d.verify,
+		{At: "POST /nodes/{node}/vzdump", Tool: "vzdump <vmid...>", Text: "Back up guests of a node.", OnNode: true, Authorize: d.judge, Do: d.start, Keys: tasks.Parameters(backup.Task)},
+		{At: "GET /nodes/{node}/vzdump/defaults", Text: "Show the default backup options of a node.", OnNode: true, Authorize: d.seesStorage, Do: d.defaults,
+			Keys: schema.Keys{"storage": schema.Named("pve-storage-id").Help("Show the defaults for backups to this storage.")}},
+		{At: "POST /nodes/{node}/vzdump/verify", Tool: "pvesm verify <volume>", Text: "Test a backup: restore the guest in isolation, boot it, and delete the test copy.", OnNode: true, Authorize: d.mayTry, Do: d.verify,
 			Keys: tasks.Parameters(backup.VerifyTask)},
-		{At: "GET /nodes/{node}/vzdump/extractconfig", Text: "Show the guest configuration that is stored in a backup.", OnNode: true, Judge: d.mayExtract, Do: d.extract,
-			Keys: schema.Keys{"volume": schema.Text().Must().Says("Volume ID of the backup, in the form STORAGE:NAME.")}},
+		{At: "GET /nodes/{node}/vzdump/extractconfig", Text: "Show the guest configuration that is stored in a backup.", OnNode: true, Authorize: d.mayExtract, Do: d.extract,
+			Keys: schema.Keys{"volume": schema.Text().Must().Help("Volume ID of the backup, in the form STORAGE:NAME.")}},
 	})...)
 }
 
@@ -60,7 +58,7 @@ func (d domain) start(ctx context.Context, c *method.Call) (any, error) {
 		wrong["stdout"] = "cannot use options 'storage' and 'stdout' at the same time"
 	}
 	if len(wrong) > 0 {
-		return nil, method.Unfit(wrong)
+		return nil, method.BadParameter(wrong)
 	}
 	if err := resolvePaths(c, job); err != nil {
 		return nil, err
@@ -71,7 +69,7 @@ func (d domain) start(ctx context.Context, c *method.Call) (any, error) {
 	}
 	if len(vmids) == 0 { // as where a job is for guests of other nodes
 		c.Warnf("none of these guests is on node '%s'", node)
-		if c.Truth("stop") {
+		if c.Bool("stop") {
 			_, err = task.StopAllOf(ctx, d.Tree, node, backup.Task)
 		}
 		return "OK", err
@@ -81,7 +79,7 @@ func (d domain) start(ctx context.Context, c *method.Call) (any, error) {
 		r.Params[backup.PrivilegedKey] = "1"
 	}
 	asking := task.Asking{Tree: d.Tree, Node: node, Line: c.Line}
-	if c.Truth("quiet") && c.Line != nil {
+	if c.Bool("quiet") && c.Line != nil {
 		asking.Line = func(string) {}
 	}
 	if asking.Node == d.Node {
@@ -92,7 +90,7 @@ func (d domain) start(ctx context.Context, c *method.Call) (any, error) {
 
 // onlyStops reports whether a call ends the running backups without selecting guests for a new one.
 func onlyStops(c *method.Call) bool {
-	return c.Truth("stop") && jobs.Check(c.Values)["vmid"] != ""
+	return c.Bool("stop") && jobs.Check(c.Values)["vmid"] != ""
 }
 
 // resolvePaths makes the paths of a command relative to its working directory, not the agent's.

@@ -25,13 +25,13 @@ func require(c *method.Call, path, privilege string) error {
 // judge authorizes a run: its options and the storage that it really writes to. Its guests are
 // authorized when they are selected, by permittedGuests.
 func (d domain) judge(c *method.Call) error {
-	if c.Truth("stdout") && !c.Shell() {
-		return method.Unfit(map[string]string{"stdout": "stdout can only be used with the vzdump command"})
+	if c.Bool("stdout") && !c.Shell() {
+		return method.BadParameter(map[string]string{"stdout": "stdout can only be used with the vzdump command"})
 	}
 	if err := mayUseOptions(c); err != nil || c.Shell() {
 		return err
 	}
-	if c.Truth("stop") {
+	if c.Bool("stop") {
 		if err := require(c, "/nodes/"+c.Values["node"], "Sys.Modify"); err != nil || onlyStops(c) {
 			return err
 		}
@@ -46,7 +46,7 @@ func (d domain) judge(c *method.Call) error {
 func mayUseOptions(c *method.Call) error {
 	for _, name := range forRoot {
 		if !c.Root() && (c.Has(name) || slices.Contains(schema.SplitList(c.Values["delete"]), name)) {
-			return method.Unfit(map[string]string{name: "Only root may set this option."})
+			return method.BadParameter(map[string]string{name: "Only root may set this option."})
 		}
 	}
 	if slices.ContainsFunc([]string{"bwlimit", "ionice", "performance"}, c.Has) {
@@ -57,7 +57,7 @@ func mayUseOptions(c *method.Call) error {
 	for _, setting := range lines(c.Values["fleecing"]) {
 		values, err := definitions.Jobs.Base["fleecing"].Format.Keys.Parse(setting)
 		if err != nil {
-			return method.Unfit(map[string]string{"fleecing": err.Error()})
+			return method.BadParameter(map[string]string{"fleecing": err.Error()})
 		}
 		if id := values["storage"]; id != "" {
 			if err := require(c, "/storage/"+id, "Datastore.AllocateSpace"); err != nil {

@@ -1,9 +1,7 @@
-// Package trial restores a backup, lets the guest boot, and throws it away.
+// Package trial tests a backup by restoring it, booting the guest and deleting it again.
 //
-// That happens on a node of its own: a directory laid out like the cluster file system,
-// with agents that know no other. So the guest is restored and started as any other, while
-// the cluster, its list of guests and whoever looks after them never hear of it. This
-// package owns that node, from its first file to its last. It never reads an archive.
+// The test runs on a private node: a directory laid out like the cluster file system, with agents of
+// its own. So the normal restore and start code is used, and the cluster never sees the guest.
 package trial
 
 import (
@@ -15,12 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
 )
@@ -30,7 +28,7 @@ type Kind struct {
 	Restore string // the type of the task that makes a guest of an archive
 
 	// Seal takes from the settings of a guest what would lead out of it, and names that.
-	Seal func(c *config.Config, memory int) (left []string)
+	Seal func(c *guest.Config, memory int) (left []string)
 	// Sign waits until a guest shows that it has booted, and says how.
 	Sign func(ctx context.Context, vmid uint32) (sign string, err error)
 }
@@ -190,7 +188,7 @@ func (n Node) boot(ctx context.Context, archive string, kind layout.Kind, l Limi
 		return "", fmt.Errorf("the backup cannot be restored: %w", err)
 	}
 	var left []string
-	err = conf.Files{Tree: n.Tree, Node: n.Name, Kind: kind}.Edit(ctx, id, func(c *config.Config) error {
+	err = conf.Files{Tree: n.Tree, Node: n.Name, Kind: kind}.Edit(ctx, id, func(c *guest.Config) error {
 		left = how.Seal(c, l.Memory)
 		return nil
 	})
@@ -200,7 +198,7 @@ func (n Node) boot(ctx context.Context, archive string, kind layout.Kind, l Limi
 	for _, setting := range left {
 		log.Printf("the backup is tried without %s", setting)
 	}
-	log.Printf("starting the restored %s in isolation", guest.Noun(kind))
+	log.Printf("starting the restored %s in isolation", guestkit.Noun(kind))
 	if err := n.Guests[kind].Driver().Start(ctx, id); err != nil {
 		return "", err
 	}
@@ -245,7 +243,7 @@ func (n Node) end(ctx context.Context) error {
 			return err
 		}
 	}
-	all, err := guest.All(n.Tree)
+	all, err := guestkit.All(n.Tree)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // it was not begun
 	}

@@ -1,8 +1,5 @@
-// Package inventory is what there is in the cluster, as several answers of the API
-// list it: nodes, guests and storages, with what was measured of each.
-//
-// It owns the shapes of these records, which are those of Proxmox VE. It reads the tree
-// alone, and never decides who may see what.
+// Package inventory lists the cluster's nodes, guests and storages with their metrics, in the API's
+// record formats. It reads only the tree; callers filter by permission.
 package inventory
 
 import (
@@ -14,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
@@ -58,7 +55,7 @@ func (r *Reader) Look(tree string) (i Inventory, err error) {
 	}
 	var e1, e2, e3 error
 	if i.Guests, e1 = r.guests.Read(filepath.Join(tree, ".vmlist"), vmlist.Parse); errors.Is(e1, fs.ErrNotExist) {
-		i.Guests, e1 = guest.All(tree) // a plain directory
+		i.Guests, e1 = guestkit.All(tree) // a plain directory
 	}
 	i.Storages, _, e2 = storage.ReadConfigs(tree)
 	i.samples, e3 = r.samples.Read(filepath.Join(tree, sample.File), func(text []byte) (sample.Samples, error) { return sample.Parse(string(text)), nil })

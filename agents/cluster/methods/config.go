@@ -31,7 +31,7 @@ func (d domain) definition() []method.Method {
 		{At: at + "/totem", Text: "Show the cluster communication settings (the totem section of corosync.conf).", Needs: audit, Do: d.totem},
 		{At: at + "/qdevice", Text: "Show the status of the QDevice, the external witness that provides an extra vote.", Needs: audit, Do: d.device},
 		{At: at + "/join", Text: "Show the information that a new node needs to join this cluster.", Needs: audit, Do: d.joining, Keys: schema.Keys{
-			"node": method.Node().Else("current connected node").Says("The cluster node that the new node should connect to."),
+			"node": method.Node().Else("current connected node").Help("The cluster node that the new node should connect to."),
 		}},
 	}
 }
@@ -132,7 +132,7 @@ func (d domain) joining(_ context.Context, c *method.Call) (any, error) {
 		}
 	}
 	if !found {
-		return nil, method.Unfit(map[string]string{"node": fmt.Sprintf("no such node '%s'", preferred)})
+		return nil, method.BadParameter(map[string]string{"node": fmt.Sprintf("no such node '%s'", preferred)})
 	}
 	return method.Record{"nodelist": nodes, "preferred_node": preferred, "config_digest": digest, "totem": entries(root.Sections["totem"])}, nil
 }

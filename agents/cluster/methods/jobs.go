@@ -26,14 +26,14 @@ func (d domain) jobs() []method.Method {
 	return method.Table(schema.Keys{"id": name()}, []method.Method{
 		{At: "GET /cluster/jobs", Text: "List the API paths for scheduled jobs.", Below: "subdir"},
 		{At: "GET /cluster/jobs/schedule-analyze", Text: "List the next run times of a schedule.", Do: analyze, Keys: schema.Keys{
-			"schedule":   schema.Named("pve-calendar-event").Long(128).Must().Says("The schedule, as a calendar event such as mon..fri 2:30."),
-			"iterations": schema.Integer().Min(1).Max(100).Else(10).Says("Number of run times to list."),
-			"starttime":  schema.Integer().Says("List run times after this time, in seconds since the Unix epoch, instead of after the current time."),
+			"schedule":   schema.Named("pve-calendar-event").Long(128).Must().Help("The schedule, as a calendar event such as mon..fri 2:30."),
+			"iterations": schema.Integer().Min(1).Max(100).Else(10).Help("Number of run times to list."),
+			"starttime":  schema.Integer().Help("List run times after this time, in seconds since the Unix epoch, instead of after the current time."),
 		}},
 		{At: "GET /cluster/jobs/realm-sync", Text: "List the realm sync jobs, which import users and groups from a directory server on a schedule.", Do: d.ran(jobs.Scheduled(k.List(nil))), Needs: audit, Below: "id", Columns: "id realm schedule enabled last-run next-run"},
 		{At: "GET" + one, Text: "Show a realm sync job.", Do: d.ran(jobs.Scheduled(k.Show)), Needs: audit},
 		{At: "POST" + one, Text: "Create a realm sync job.", Do: method.Silent(k.Add), Needs: change, Keys: k.Keys(false).Without("type").With(long)},
-		{At: "PUT" + one, Text: "Change a realm sync job.", Do: method.Silent(k.Set), Judge: d.maySync(k), Keys: k.Keys(true).Without("digest").With(long)},
+		{At: "PUT" + one, Text: "Change a realm sync job.", Do: method.Silent(k.Set), Authorize: d.maySync(k), Keys: k.Keys(true).Without("digest").With(long)},
 		{At: "DELETE" + one, Text: "Delete a realm sync job.", Do: method.Silent(k.Remove), Needs: modify},
 	}...)
 }
@@ -65,7 +65,7 @@ func (d domain) maySync(k collection.Collection) func(*method.Call) error {
 func analyze(_ context.Context, c *method.Call) (any, error) {
 	e, err := calendar.Parse(c.Values["schedule"])
 	if err != nil {
-		return nil, method.Unfit(map[string]string{"schedule": err.Error()})
+		return nil, method.BadParameter(map[string]string{"schedule": err.Error()})
 	}
 	at, count := host.Now(), 10
 	if n, err := strconv.ParseInt(c.Values["starttime"], 10, 64); err == nil {

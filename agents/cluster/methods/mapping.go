@@ -28,7 +28,7 @@ func (d domain) mappings() []method.Method {
 		add["map"] = required(add["map"]) // one that is nowhere is for the editor
 		all = append(all,
 			method.Method{At: "GET" + at, Text: "List the " + k.Noun + "s.", Do: d.listMappings(k), Below: "id", Columns: "id description",
-				Keys: schema.Keys{"check-node": schema.Named("pve-node").Says("Check the mappings against this node and report any problems.")}},
+				Keys: schema.Keys{"check-node": schema.Named("pve-node").Help("Check the mappings against this node and report any problems.")}},
 			method.Method{At: "POST" + at, Text: "Add a " + k.Noun + ".", Do: method.Silent(k.Add), Needs: method.On(path, "Mapping.Modify"), Keys: k.Named(add)},
 			method.Method{At: "GET" + at + "/{id}", Text: "Show a " + k.Noun + ".", Do: k.Show, Needs: []method.Need{{Or: seeMapping(k.Kind)}}},
 			method.Method{At: "PUT" + at + "/{id}", Text: "Change a " + k.Noun + ".", Do: method.Silent(k.Set), Needs: method.On(path+"/{id}", "Mapping.Modify"), Keys: k.Keys(true)},
@@ -39,7 +39,7 @@ func (d domain) mappings() []method.Method {
 }
 
 // name is what a thing with a section is called.
-func name() *schema.Property { return schema.Named("pve-configid").Must().Says("Name of the mapping.") }
+func name() *schema.Property { return schema.Named("pve-configid").Must().Help("Name of the mapping.") }
 
 func required(rule *schema.Property) *schema.Property {
 	changed := *rule
@@ -69,7 +69,7 @@ func oncePerNode(s section.Section) error {
 	for _, entry := range s.All("map") {
 		node := placeOf(entry)["node"]
 		if slices.Contains(nodes, node) && s.Type == "dir" {
-			return method.Unfit(map[string]string{"map": fmt.Sprintf("node '%s' is listed twice", node)})
+			return method.BadParameter(map[string]string{"map": fmt.Sprintf("node '%s' is listed twice", node)})
 		}
 		nodes = append(nodes, node)
 	}

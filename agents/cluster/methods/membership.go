@@ -39,14 +39,14 @@ func (d domain) membership() []method.Method {
 			return d.hand(ctx, c, task.Request{Type: createTask, ID: c.Values["clustername"], Params: c.Values})
 		}},
 		{At: "POST" + at + "/join", Text: "Join this node to an existing cluster.", For: method.Root, Do: d.join, Keys: tasks.Parameters(joinTask).With(schema.Keys{
-			"hostname":    schema.Matching(`[^-\s]\S*`).Must().Says("Host name or IP address of an existing cluster member."),
-			"fingerprint": schema.Named("fingerprint").Must().Says("SHA-256 fingerprint of that cluster member's TLS certificate."),
-			"password":    schema.Text().Long(128).Must().Says("The root password of that cluster member."),
+			"hostname":    schema.Matching(`[^-\s]\S*`).Must().Help("Host name or IP address of an existing cluster member."),
+			"fingerprint": schema.Named("fingerprint").Must().Help("SHA-256 fingerprint of that cluster member's TLS certificate."),
+			"password":    schema.Text().Long(128).Must().Help("The root password of that cluster member."),
 		})},
 		{At: "POST" + at + "/nodes/{node}", Text: "Add a node to the cluster configuration, so that it can join later.", For: method.Root, Do: d.enter, Keys: tasks.MemberKeys(0).With(schema.Keys{
 			"node":        method.Node().Must(),
-			"apiversion":  schema.Integer().Says("Version of the cluster join API that the new node uses."),
-			"new_node_ip": schema.Named("ip").Says("IP address of the new node, used if no link is given."),
+			"apiversion":  schema.Integer().Help("Version of the cluster join API that the new node uses."),
+			"new_node_ip": schema.Named("ip").Help("IP address of the new node, used if no link is given."),
 			"force":       force,
 		})},
 		{At: "POST /etcpve/invitation", Text: "Create join information for a new node, valid for ten minutes, in the form that 'pvecm joininfo' prints.", For: method.Root, Do: d.invite},

@@ -1,9 +1,5 @@
-// Package methods is what can be asked about the cluster as a whole: who belongs to it,
-// what there is, and its settings.
-//
-// It owns the table of these methods and the shapes of their answers; what they say is
-// read from the tree. It changes settings there, and has pvecm change who belongs to it. It
-// never speaks for the cluster file system itself.
+// Package methods defines the API methods for the whole cluster: members, resources and options. It
+// reads and edits the tree, and calls pvecm to change membership.
 package methods
 
 import (
@@ -57,9 +53,9 @@ func Table(o Options) []method.Method {
 		{At: "GET /cluster/status", Text: "Show the status of the cluster and its nodes.", Do: d.status, Needs: method.On("/", "Sys.Audit")},
 		{At: "GET /cluster/resources", Text: "List the guests, storages, nodes and pools of the cluster with their resource usage.", Do: d.resources,
 			Columns: "id type node status name vmid cpu maxcpu mem maxmem disk maxdisk uptime",
-			Keys:    schema.Keys{"type": schema.Choice("vm", "storage", "node", "sdn").Says("List only resources of this type.")}},
-		{At: "GET /cluster/nextid", Text: "Find a free VMID.", Do: d.nextID, Keys: schema.Keys{"vmid": method.VMID().Says("Check whether this VMID is free, instead of searching for one.")}},
-		{At: "GET /cluster/log", Text: "Show the most recent entries of the cluster log.", Do: d.log, Keys: schema.Keys{"max": schema.Integer().Min(1).Says("Maximum number of log entries to return.")}},
+			Keys:    schema.Keys{"type": schema.Choice("vm", "storage", "node", "sdn").Help("List only resources of this type.")}},
+		{At: "GET /cluster/nextid", Text: "Find a free VMID.", Do: d.nextID, Keys: schema.Keys{"vmid": method.VMID().Help("Check whether this VMID is free, instead of searching for one.")}},
+		{At: "GET /cluster/log", Text: "Show the most recent entries of the cluster log.", Do: d.log, Keys: schema.Keys{"max": schema.Integer().Min(1).Help("Maximum number of log entries to return.")}},
 		{At: "GET /cluster/options", Text: "Show the cluster-wide options (datacenter.cfg).", Do: d.options},
 		{At: "PUT /cluster/options", Text: "Change the cluster-wide options (datacenter.cfg).", Do: method.Silent(d.setOptions), Keys: optionKeys(), Needs: method.On("/", "Sys.Modify")},
 	}...)...)

@@ -9,7 +9,7 @@ import (
 	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -18,10 +18,10 @@ import (
 func (d domain) models() []method.Method {
 	k := collection.Collection{Tree: d.Tree, File: "virtual-guest/cpu-models.conf", Of: definitions.CPUModels, Kind: "cpu-model", ID: "cputype", Noun: "CPU model"}
 	const at = " /cluster/qemu/custom-cpu-models"
-	built := config.Keys(layout.QEMU)["cpu"].Format.Keys["reported-model"]
+	built := guest.Keys(layout.QEMU)["cpu"].Format.Keys["reported-model"]
 	keys := func(update bool) schema.Keys {
 		keys, based := k.Keys(update), *built
-		keys["reported-model"] = based.Says("The QEMU CPU model on which the custom model is based.")
+		keys["reported-model"] = based.Help("The QEMU CPU model on which the custom model is based.")
 		if !update {
 			based.Optional = false
 		}
@@ -30,8 +30,8 @@ func (d domain) models() []method.Method {
 	add, set := keys(false), keys(true)
 	add["cputype"], set["cputype"] = name().Long(40), name().Long(40)
 	delete(add, "digest")
-	set["delete"] = schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas.")
-	one := schema.Keys{"cputype": schema.Text().Must().Says("Name of the custom CPU model.")}
+	set["delete"] = schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas.")
+	one := schema.Keys{"cputype": schema.Text().Must().Help("Name of the custom CPU model.")}
 	var see []method.Need
 	for _, privilege := range []string{"Mapping.Audit", "Mapping.Use", "Mapping.Modify"} {
 		see = append(see, method.Need{Path: "/mapping/cpu/{cputype}", Privileges: []string{privilege}})
@@ -41,8 +41,8 @@ func (d domain) models() []method.Method {
 		{At: "GET /cluster/qemu", Text: "List the API paths for cluster-wide QEMU settings.", Below: "name"},
 		{At: "GET /cluster/qemu/cpu-flags", Text: "List the CPU flags that can be set on a VM's CPU model.", Do: flags, Needs: []method.Need{{Or: []method.Need{
 			{Path: "/nodes", Privileges: []string{"Sys.Audit"}}, {Path: "/mapping/cpu", Privileges: []string{"Mapping.Audit", "Mapping.Use", "Mapping.Modify"}, Any: true}}}}, Keys: schema.Keys{
-			"accel": schema.Choice("kvm", "tcg").Else("kvm").Says("Accepted for compatibility; has no effect."),
-			"arch":  schema.Choice("x86_64", "aarch64").Says("List only the flags of this CPU architecture."),
+			"accel": schema.Choice("kvm", "tcg").Else("kvm").Help("Accepted for compatibility; has no effect."),
+			"arch":  schema.Choice("x86_64", "aarch64").Help("List only the flags of this CPU architecture."),
 		}},
 		{At: "GET" + at, Text: "List the cluster's custom CPU models.", Below: "cputype", Columns: "cputype reported-model flags", Do: k.List(func(c *method.Call, id string) bool {
 			return c.Can("/nodes", "Sys.Audit") || c.Can("/mapping/cpu/"+id, "Mapping.Audit", "Mapping.Use", "Mapping.Modify")

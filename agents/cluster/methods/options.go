@@ -12,10 +12,10 @@ import (
 	"strconv"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/layout/draft"
@@ -103,7 +103,7 @@ func (d domain) tags(file *settings.Document, c *method.Call) ([]string, error) 
 	switch allow := rules["user-allow"]; {
 	case privileged || allow == "" || allow == "free" || allow == "existing":
 		add(listed)
-		guests, err := guest.All(d.Tree)
+		guests, err := guestkit.All(d.Tree)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +112,7 @@ func (d domain) tags(file *settings.Document, c *method.Call) ([]string, error) 
 				continue
 			}
 			if text, err := os.ReadFile(filepath.Join(d.Tree, g.Path())); err == nil { // else it moves
-				parsed, _ := config.Parse(g.Kind, g.VMID, string(text))
+				parsed, _ := guest.Parse(g.Kind, g.VMID, string(text))
 				add(parsed.Main.Tags())
 			}
 		}
@@ -149,7 +149,7 @@ func (d domain) setOptions(ctx context.Context, c *method.Call) error {
 			file.Delete(key)
 		}
 		if lower, upper, err := vmids(file); err != nil || lower > upper {
-			return "", method.Unfit(map[string]string{"next-id": fmt.Sprintf("lower (%d) <= upper (%d) boundary rule broken", lower, upper)})
+			return "", method.BadParameter(map[string]string{"next-id": fmt.Sprintf("lower (%d) <= upper (%d) boundary rule broken", lower, upper)})
 		}
 		return file.String(), nil
 	})
@@ -173,7 +173,7 @@ func vmids(file *settings.Document) (lower, upper uint32, err error) {
 
 // nextID finds a free VMID, or says whether one is.
 func (d domain) nextID(_ context.Context, c *method.Call) (any, error) {
-	guests, err := guest.All(d.Tree)
+	guests, err := guestkit.All(d.Tree)
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +183,7 @@ func (d domain) nextID(_ context.Context, c *method.Call) (any, error) {
 	}
 	if vmid, err := strconv.ParseUint(c.Values["vmid"], 10, 32); err == nil { // else it was not given
 		if taken[uint32(vmid)] {
-			return nil, method.Unfit(map[string]string{"vmid": fmt.Sprintf("VM %d already exists", vmid)})
+			return nil, method.BadParameter(map[string]string{"vmid": fmt.Sprintf("VM %d already exists", vmid)})
 		}
 		return c.Values["vmid"], nil
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"etcpve/agents/cluster/inventory"
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
@@ -28,25 +28,25 @@ func (d domain) replications() []method.Method {
 	removal := k
 	removal.AbsentText = "no such job '%s'"
 	const at, onNode = " /cluster/replication", " /nodes/{node}/replication"
-	id := schema.Matching(`[1-9][0-9]{2,8}-\d{1,9}`).Must().Says("ID of the replication job: the guest's VMID and a job number, as in 100-0.")
+	id := schema.Matching(`[1-9][0-9]{2,8}-\d{1,9}`).Must().Help("ID of the replication job: the guest's VMID and a job number, as in 100-0.")
 	id.Format.Name = "pve-replication-job-id"
-	add := k.Keys(false).With(schema.Keys{"id": id, "type": schema.Choice("local").Must().Says("Type of the replication job; local replicates to another node of this cluster.")})
+	add := k.Keys(false).With(schema.Keys{"id": id, "type": schema.Choice("local").Must().Help("Type of the replication job; local replicates to another node of this cluster.")})
 	list := method.Completed(k.List(func(c *method.Call, id string) bool { return c.Can("/vms/"+guestOf(id), "VM.Audit") }), numbered)
 	see, change := onGuestOfJob("VM.Audit"), onGuestOfJob("VM.Replicate")
 	states := jobStates{d.Tree, list}
 	return method.Table(schema.Keys{"id": id}, []method.Method{
 		{At: "GET" + at, Text: "List the replication jobs.", Below: "id", Columns: "id target schedule disable", Do: list},
-		{At: "POST" + at, Text: "Create a replication job. The job is only stored; it is not run.", Judge: change, Do: method.Silent(addReplication(k)), Keys: add},
-		{At: "GET" + at + "/{id}", Text: "Show a replication job.", Judge: see, Do: method.Completed(k.Show, numbered)},
-		{At: "PUT" + at + "/{id}", Text: "Change a replication job.", Judge: change, Do: method.Silent(k.Set), Keys: k.Keys(true)},
-		{At: "DELETE" + at + "/{id}", Text: "Delete a replication job. Volumes that were already replicated are kept.", Judge: change, Do: method.Silent(removal.Remove), Keys: schema.Keys{
-			"force": schema.Truth().Else(0).Says("Accepted for compatibility; has no effect."),
-			"keep":  schema.Truth().Else(0).Says("Accepted for compatibility; replicated volumes are always kept."),
+		{At: "POST" + at, Text: "Create a replication job. The job is only stored; it is not run.", Authorize: change, Do: method.Silent(addReplication(k)), Keys: add},
+		{At: "GET" + at + "/{id}", Text: "Show a replication job.", Authorize: see, Do: method.Completed(k.Show, numbered)},
+		{At: "PUT" + at + "/{id}", Text: "Change a replication job.", Authorize: change, Do: method.Silent(k.Set), Keys: k.Keys(true)},
+		{At: "DELETE" + at + "/{id}", Text: "Delete a replication job. Volumes that were already replicated are kept.", Authorize: change, Do: method.Silent(removal.Remove), Keys: schema.Keys{
+			"force": schema.Bool().Else(0).Help("Accepted for compatibility; has no effect."),
+			"keep":  schema.Bool().Else(0).Help("Accepted for compatibility; replicated volumes are always kept."),
 		}},
 		{At: "GET" + onNode, Text: "List the replication jobs of a node's guests.", Below: "id", Columns: "id target last_sync error", Do: states.all,
-			Keys: schema.Keys{"guest": method.VMID().Says("List only the jobs of the guest with this VMID.")}},
+			Keys: schema.Keys{"guest": method.VMID().Help("List only the jobs of the guest with this VMID.")}},
 		{At: "GET" + onNode + "/{id}", Text: "List the API paths for a replication job.", Below: "name"},
-		{At: "GET" + onNode + "/{id}/status", Text: "Show the state of a replication job.", Judge: see, Do: states.one},
+		{At: "GET" + onNode + "/{id}/status", Text: "Show the state of a replication job.", Authorize: see, Do: states.one},
 	}...)
 }
 
@@ -99,7 +99,7 @@ func addReplication(k collection.Collection) func(context.Context, *method.Call)
 func copiesOnce(s section.Section) error {
 	source, _ := s.Get("source")
 	if target, _ := s.Get("target"); target == source {
-		return method.Unfit(map[string]string{"target": "the guest is on this node"})
+		return method.BadParameter(map[string]string{"target": "the guest is on this node"})
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (s jobStates) all(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	guests, err := guest.All(s.tree)
+	guests, err := guestkit.All(s.tree)
 	all := []method.Record{}
 	for _, r := range defined.([]method.Record) {
 		id := r["id"].(string)

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
@@ -29,10 +29,10 @@ func (d domain) servers() []method.Method {
 	return method.Table(schema.Keys{"id": name()}, []method.Method{
 		{At: "GET /cluster/metrics", Text: "List the API paths for metrics.", Below: "name"},
 		{At: "GET /cluster/metrics/export", Text: "Export the latest metrics of the cluster, one value per entry.", Do: d.export, Needs: audit, Keys: schema.Keys{
-			"history":    schema.Truth().Else(0).Says("Also return the values of the last 30 minutes."),
-			"local-only": schema.Truth().Else(0).Says("Return only the metrics of this node."),
-			"node-list":  schema.Text().Says("Return only the metrics of these nodes."),
-			"start-time": schema.Integer().Else(0).Says("Return only values newer than this time, in seconds since the Unix epoch."),
+			"history":    schema.Bool().Else(0).Help("Also return the values of the last 30 minutes."),
+			"local-only": schema.Bool().Else(0).Help("Return only the metrics of this node."),
+			"node-list":  schema.Text().Help("Return only the metrics of these nodes."),
+			"start-time": schema.Integer().Else(0).Help("Return only values newer than this time, in seconds since the Unix epoch."),
 		}},
 		{At: "GET" + at, Text: "List the external metric servers.", Do: method.Completed(k.List(nil), func(r method.Record) { r.Preset("disable", 0) }), Needs: audit, Below: "id", Columns: "id type server port disable"},
 		{At: "GET" + at + "/{id}", Text: "Show a metric server.", Do: k.Show, Needs: audit},
@@ -89,10 +89,10 @@ func (d domain) export(_ context.Context, c *method.Call) (any, error) {
 		since = 0 // not given
 	}
 	only := schema.SplitList(c.Values["node-list"])
-	if c.Truth("local-only") {
+	if c.Bool("local-only") {
 		only = []string{d.Node}
 	}
-	guests, err := guest.All(d.Tree)
+	guests, err := guestkit.All(d.Tree)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (d domain) export(_ context.Context, c *method.Call) (any, error) {
 		kinds[g.VMID] = g
 	}
 	var rounds []sample.Samples
-	if c.Truth("history") {
+	if c.Bool("history") {
 		if rounds, err = d.Recent.After(since); err != nil {
 			return nil, err
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/journal"
 	"etcpve/cfs/layout"
 )
@@ -69,8 +69,8 @@ func stepOf(g layout.Guest, before, after string) step {
 	if string(withoutLock(g.Path(), []byte(before))) == string(withoutLock(g.Path(), []byte(after))) {
 		return lockStep
 	}
-	old, _ := config.Parse(g.Kind, g.VMID, before)
-	now, _ := config.Parse(g.Kind, g.VMID, after)
+	old, _ := guest.Parse(g.Kind, g.VMID, before)
+	now, _ := guest.Parse(g.Kind, g.VMID, after)
 	if old.Text() == now.Text() || !slices.Equal(slices.Sorted(maps.Keys(old.Snapshots)), slices.Sorted(maps.Keys(now.Snapshots))) {
 		return noStep
 	}
@@ -83,7 +83,7 @@ func stepOf(g layout.Guest, before, after string) step {
 	isProvisioned := was.SourceKey(g.Kind) != "" && is.SourceKey(g.Kind) == ""
 	for _, key := range slices.Concat(was.Keys(), is.Keys(), []string{"description"}) {
 		isFilled := !was.Has(key) && (isProvisioned || isAddedByAgents(g.Kind, key)) ||
-			!is.Has(key) && (isProvisioned && config.IsSource(g.Kind, key) || isReattached(is, key, was.Get(key))) ||
+			!is.Has(key) && (isProvisioned && guest.IsSource(g.Kind, key) || isReattached(is, key, was.Get(key))) ||
 			was.Has(key) && is.Has(key) && completes(g.Kind, key, was, is)
 		if key != "lock" && was.Get(key) != is.Get(key) && !isFilled {
 			return noStep
@@ -96,7 +96,7 @@ func stepOf(g layout.Guest, before, after string) step {
 }
 
 // withPending returns the settings of a guest as they will be when its pending changes are applied.
-func withPending(c *config.Config) *config.Section {
+func withPending(c *guest.Config) *guest.Section {
 	s := c.Main.Clone()
 	for _, key := range c.Pending.Keys() {
 		s.Set(key, c.Pending.Get(key))
@@ -106,18 +106,18 @@ func withPending(c *config.Config) *config.Section {
 }
 
 func isAddedByAgents(kind layout.Kind, key string) bool {
-	series, _, _ := config.Series(key)
+	series, _, _ := guest.Series(key)
 	return series == "unused" || key == "smbios1" || key == "vmgenid" || key == "meta" || kind == layout.LXC && (key == "arch" || key == "ostype")
 }
 
 // isReattached reports whether a key lists an unused volume that another key has.
-func isReattached(s *config.Section, key, volume string) bool {
-	series, _, _ := config.Series(key)
+func isReattached(s *guest.Section, key, volume string) bool {
+	series, _, _ := guest.Series(key)
 	return series == "unused" && slices.ContainsFunc(s.Keys(), func(other string) bool { return strings.Contains(s.Get(other)+",", volume+",") })
 }
 
 // completes reports whether a setting has only got a volume, a size or an identity that it lacked.
-func completes(kind layout.Kind, key string, was, is *config.Section) bool {
+func completes(kind layout.Kind, key string, was, is *guest.Section) bool {
 	if key == "vmgenid" {
 		return was.Get(key) == "1"
 	}
@@ -128,8 +128,8 @@ func completes(kind layout.Kind, key string, was, is *config.Section) bool {
 	}
 	drawn := []string{"size", "macaddr", "hwaddr", "type", "uuid"}
 	for _, option := range []string{"file", "volume"} {
-		if storage, _, isRequest := config.NewVolume(old[option]); isRequest && strings.HasPrefix(now[option], storage+":") {
-			_, _, isStillOne := config.NewVolume(now[option])
+		if storage, _, isRequest := guest.NewVolume(old[option]); isRequest && strings.HasPrefix(now[option], storage+":") {
+			_, _, isStillOne := guest.NewVolume(now[option])
 			return !isStillOne
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/corosync"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/trash"
@@ -151,8 +151,8 @@ func (u *undoing) revert(name string, before, after []byte) error {
 	return nil
 }
 
-func parse(g layout.Guest, content []byte) *config.Config {
-	c, _ := config.Parse(g.Kind, g.VMID, string(content)) // the commit checks the syntax
+func parse(g layout.Guest, content []byte) *guest.Config {
+	c, _ := guest.Parse(g.Kind, g.VMID, string(content)) // the commit checks the syntax
 	return c
 }
 
@@ -203,14 +203,14 @@ func (u *undoing) addGuest(f File, before, after []byte) error {
 }
 
 // checkDetached refuses to attach a volume again that was deleted or given to another guest.
-func (u *undoing) checkDetached(g layout.Guest, before, after, now *config.Config) error {
+func (u *undoing) checkDetached(g layout.Guest, before, after, now *guest.Config) error {
 	record, err := inventory.Read(u.tree, g.VMID)
 	if err != nil {
 		return err
 	}
 	own, listed := trash.OwnVolumes(before), trash.OwnVolumes(now)
 	var missing []string
-	for _, v := range config.Volumes(g.Kind, before.Main) {
+	for _, v := range guest.Volumes(g.Kind, before.Main) {
 		_, isRecorded := record.Volumes[v.Volume]
 		if after.Main.Get(v.Key) != before.Main.Get(v.Key) && slices.Contains(own, v.Volume) && !slices.Contains(listed, v.Volume) && !isRecorded {
 			missing = append(missing, v.Volume)
@@ -297,7 +297,7 @@ func withoutAddedSecrets(g layout.Guest, before, after, content []byte) ([]byte,
 		return content, nil
 	}
 	c.Main.Delete(added...)
-	text, err := config.Update(string(content), c)
+	text, err := guest.Update(string(content), c)
 	return []byte(text), err
 }
 
@@ -321,5 +321,5 @@ func KeepState(name, version, now string) (string, error) {
 	if wanted.Text() == old.Text() {
 		return version, nil
 	}
-	return config.Update(version, wanted)
+	return guest.Update(version, wanted)
 }

@@ -1,9 +1,7 @@
-// Package facts gathers what a node's rule set follows from: the rule files,
-// corosync.conf, the guests of the node and the networks it is managed from.
+// Package facts collects the input of a node's firewall: the rule files, corosync.conf, the node's
+// guests and its management networks.
 //
-// It owns the way from files and the machine to a firewall.Input, and the rule
-// which version of a file counts while the newest cannot be read. It never
-// decides about packets.
+// While the newest version of a file cannot be parsed, it selects the version that stays in force.
 package facts
 
 import (

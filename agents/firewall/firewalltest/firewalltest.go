@@ -1,7 +1,5 @@
-// Package firewalltest is what tests of the firewall share: a network namespace
-// to try rules in, and a node with many guests.
-//
-// It never touches the machine's own rules, and nothing but tests imports it.
+// Package firewalltest provides firewall tests with a network namespace for rules and with a node
+// that has many guests. It leaves the machine's own rules alone.
 package firewalltest
 
 import (

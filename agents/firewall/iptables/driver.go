@@ -1,10 +1,8 @@
-// Package iptables brings a firewall's rule set into the kernel through
-// iptables, ip6tables, ebtables and ipset.
+// Package iptables loads a firewall rule set into the kernel with iptables, ip6tables, ebtables and
+// ipset.
 //
-// It owns the chains, hooks and sets whose names are the firewall's, and the
-// order in which they change: Observe reads what is there, Plan (pure) says what
-// is to do, Apply does it. It never touches a chain, rule or set of anybody
-// else, and never decides what a rule set contains.
+// Observe reads the kernel's state, Plan (pure) computes the changes, and Apply makes them. Chains,
+// rules and sets of other programs are left alone.
 package iptables
 
 import (

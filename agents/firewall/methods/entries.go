@@ -50,7 +50,7 @@ func entryOf(d *firewall.Document, c *method.Call) (firewall.Entry, error) {
 	}
 	want, err := firewall.ParseAddress(cidr)
 	if err != nil {
-		return firewall.Entry{}, method.Unfit(map[string]string{"cidr": err.Error()})
+		return firewall.Entry{}, method.BadParameter(map[string]string{"cidr": err.Error()})
 	}
 	for _, e := range set.Entries {
 		if e.Address.String() == want.String() {
@@ -118,9 +118,9 @@ func (s scope) addEntry(ctx context.Context, c *method.Call) error {
 			return "", err
 		}
 		if _, err := entryOf(d, c); err == nil {
-			return "", method.Unfit(map[string]string{"cidr": fmt.Sprintf("address '%s' already exists", c.Values["cidr"])})
+			return "", method.BadParameter(map[string]string{"cidr": fmt.Sprintf("address '%s' already exists", c.Values["cidr"])})
 		}
-		return d.Append(set.Line, entryLine(c.Values["cidr"], c.Truth("nomatch"), c.Values["comment"]))
+		return d.Append(set.Line, entryLine(c.Values["cidr"], c.Bool("nomatch"), c.Values["comment"]))
 	})
 }
 
@@ -129,7 +129,7 @@ func (s scope) setEntry(ctx context.Context, c *method.Call) error {
 		e, err := entryOf(d, c)
 		negated := e.Negated
 		if c.Has("nomatch") {
-			negated = c.Truth("nomatch")
+			negated = c.Bool("nomatch")
 		}
 		if err != nil {
 			return "", err
@@ -148,7 +148,7 @@ func (s scope) removeEntry(ctx context.Context, c *method.Call) error {
 // log is the method that shows what the firewall of a node has logged, or what of it is
 // about one guest.
 func (s scope) log(needs []method.Need) method.Method {
-	number := func(text string) *schema.Property { return schema.Integer().Min(0).Says(text) }
+	number := func(text string) *schema.Property { return schema.Integer().Min(0).Help(text) }
 	return method.Method{At: "GET " + s.at + "/log", Text: "Read the firewall log.", OnNode: true, Do: s.showLog, Needs: needs, Keys: schema.Keys{
 		"limit": number("Maximum number of lines to return; 50 by default."), "start": number("Number of lines to skip."),
 		"since": number("Return only lines logged at or after this time, in seconds since the Unix epoch."), "until": number("Return only lines logged up to this time, in seconds since the Unix epoch."),

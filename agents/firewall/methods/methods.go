@@ -1,9 +1,7 @@
-// Package methods is what can be asked about the firewall: rules, groups, sets, aliases
-// and options of the cluster, of nodes and of guests.
+// Package methods defines the API methods for firewall rules, security groups, IP sets, aliases and
+// options of the cluster, nodes and guests.
 //
-// It owns the table of these methods. They read and edit the rule files, of which each
-// change touches only the lines that it is about; it never touches the kernel, which the
-// agent of the firewall keeps as the files say.
+// They edit only the affected lines of the rule files. The firewall agent updates the kernel.
 package methods
 
 import (
@@ -55,10 +53,10 @@ func Table(o Options) []method.Method {
 	}
 	return method.Table(schema.Keys{
 		"vmid":  method.VMID().Must(),
-		"pos":   schema.Integer().Min(0).Says("Position of the rule in the list, counted from 0."),
-		"name":  called(64).Must().Says("Name of the alias or IP set."),
-		"group": called(18).Must().Says("Name of the security group."),
-		"cidr":  schema.Named("IPorCIDRorAlias").Must().Says("An IP address, a network in CIDR notation, or an alias."),
+		"pos":   schema.Integer().Min(0).Help("Position of the rule in the list, counted from 0."),
+		"name":  called(64).Must().Help("Name of the alias or IP set."),
+		"group": called(18).Must().Help("Name of the security group."),
+		"cidr":  schema.Named("IPorCIDRorAlias").Must().Help("An IP address, a network in CIDR notation, or an alias."),
 	}, methods...)
 }
 
@@ -68,7 +66,7 @@ func called(longest int) *schema.Property {
 }
 
 func digest() schema.Keys {
-	return schema.Keys{"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")}
+	return schema.Keys{"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")}
 }
 
 // common are the methods that all scopes have.
@@ -77,7 +75,7 @@ func (s scope) common() []method.Method {
 		{At: "GET " + s.at, Text: "List the API paths for the firewall.", Below: "name"},
 		{At: "GET " + s.at + "/options", Text: "Show the firewall options.", Do: s.options, Needs: s.audit},
 		{At: "PUT " + s.at + "/options", Text: "Change the firewall options.", Do: method.Silent(s.setOptions), Needs: s.modify, Keys: optionKeys(s.kind).With(digest()).With(schema.Keys{
-			"delete": schema.Named("pve-configid-list").Says("Names of the options to delete, separated by commas."),
+			"delete": schema.Named("pve-configid-list").Help("Names of the options to delete, separated by commas."),
 		})},
 	}
 	return append(all, s.rules("/rules")...)
@@ -88,10 +86,10 @@ func (s scope) rules(below string) []method.Method {
 	keys := ruleKeys().With(digest())
 	changed := keys.With(schema.Keys{
 		"action": action(), "type": direction(),
-		"delete": schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas."),
-		"moveto": schema.Integer().Min(0).Says("Move the rule in front of the rule at this position. Other parameters are ignored."),
+		"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
+		"moveto": schema.Integer().Min(0).Help("Move the rule in front of the rule at this position. Other parameters are ignored."),
 	})
-	keys["pos"] = schema.Integer().Min(0).Says("Position of the new rule, counted from 0. By default, the rule is inserted first.")
+	keys["pos"] = schema.Integer().Min(0).Help("Position of the new rule, counted from 0. By default, the rule is inserted first.")
 	return []method.Method{
 		{At: "GET " + s.at + below, Text: "List the firewall rules.", Do: s.listRules, Needs: s.audit, Below: "pos", Columns: "pos type action macro iface source dest proto dport sport enable comment"},
 		{At: "POST " + s.at + below, Text: "Add a firewall rule. The rule is disabled unless enable is set.", Do: method.Silent(s.addRule), Needs: s.modify, Keys: keys},
@@ -103,11 +101,11 @@ func (s scope) rules(below string) []method.Method {
 
 // named are the methods of aliases and sets.
 func (s scope) named() []method.Method {
-	comment := schema.Keys{"comment": schema.Text().Says("A free-form comment.")}
-	cidr := schema.Keys{"cidr": schema.Named("IPorCIDR").Must().Says("An IP address, or a network in CIDR notation.")}
-	rename := schema.Keys{"rename": called(64).Says("For an alias: its new name. For an IP set: the current name of the set that is renamed to name.")}
-	name := schema.Keys{"name": called(64).Must().Says("Name of the alias or IP set.")}
-	entry := schema.Keys{"comment": comment["comment"], "nomatch": schema.Truth().Says("Exclude this address or network from the IP set.")}
+	comment := schema.Keys{"comment": schema.Text().Help("A free-form comment.")}
+	cidr := schema.Keys{"cidr": schema.Named("IPorCIDR").Must().Help("An IP address, or a network in CIDR notation.")}
+	rename := schema.Keys{"rename": called(64).Help("For an alias: its new name. For an IP set: the current name of the set that is renamed to name.")}
+	name := schema.Keys{"name": called(64).Must().Help("Name of the alias or IP set.")}
+	entry := schema.Keys{"comment": comment["comment"], "nomatch": schema.Bool().Help("Exclude this address or network from the IP set.")}
 	aliases, sets := s.at+"/aliases", s.at+"/ipset"
 	return []method.Method{
 		{At: "GET " + aliases, Text: "List the firewall aliases, which are names for IP addresses and networks.", Do: s.listAliases, Needs: s.audit, Below: "name", Columns: "name cidr comment"},
@@ -120,15 +118,15 @@ func (s scope) named() []method.Method {
 		{At: "POST " + sets, Text: "Create an IP set, or rename an existing one.", Do: method.Silent(s.addSection("ipset", "name")), TakesEmpty: true, Needs: s.modify, Keys: name.With(comment).With(rename).With(digest())},
 		{At: "GET " + sets + "/{name}", Text: "List the entries of an IP set.", Do: s.listEntries, Needs: s.audit, Below: "cidr", Columns: "cidr nomatch comment"},
 		{At: "POST " + sets + "/{name}", Text: "Add an address or network to an IP set.", Do: method.Silent(s.addEntry), Needs: s.modify, Keys: entry.With(schema.Keys{
-			"cidr": schema.Named("IPorCIDRorAlias").Must().Says("An IP address, a network in CIDR notation, or an alias.")})},
+			"cidr": schema.Named("IPorCIDRorAlias").Must().Help("An IP address, a network in CIDR notation, or an alias.")})},
 		{At: "DELETE " + sets + "/{name}", Text: "Delete an IP set.", Do: method.Silent(s.removeSection("ipset", "name")), Needs: s.modify,
-			Keys: schema.Keys{"force": schema.Truth().Says("Delete the IP set even if it still has entries.")}},
+			Keys: schema.Keys{"force": schema.Bool().Help("Delete the IP set even if it still has entries.")}},
 		{At: "GET " + sets + "/{name}/{cidr...}", Text: "Show an entry of an IP set.", Do: s.oneEntry, Needs: s.audit},
 		{At: "PUT " + sets + "/{name}/{cidr...}", Text: "Change an entry of an IP set.", Do: method.Silent(s.setEntry), Needs: s.modify, Keys: entry.With(digest())},
 		{At: "DELETE " + sets + "/{name}/{cidr...}", Text: "Remove an entry from an IP set.", Do: method.Silent(s.removeEntry), Needs: s.modify, Keys: digest()},
 
 		{At: "GET " + s.at + "/refs", Text: "List the aliases and IP sets that rules can use as source or destination.", Do: s.references, Needs: s.audit, Columns: "type scope name ref comment",
-			Keys: schema.Keys{"type": schema.Choice("alias", "ipset").Says("List only aliases or only IP sets.")}},
+			Keys: schema.Keys{"type": schema.Choice("alias", "ipset").Help("List only aliases or only IP sets.")}},
 	}
 }
 
@@ -138,7 +136,7 @@ func (s scope) groups() []method.Method {
 		{At: "GET /cluster/firewall/groups", Text: "List the security groups, which are reusable lists of firewall rules.", Do: s.listGroups, Below: "group", Columns: "group comment"},
 		{At: "POST /cluster/firewall/groups", Text: "Create a security group, or rename an existing one.", Do: method.Silent(s.addSection("group", "group")), TakesEmpty: true, Needs: s.modify,
 			Keys: digest().With(schema.Keys{
-				"group": called(18).Must().Says("Name of the security group."), "rename": called(18).Says("The current name of the security group that is renamed to group."), "comment": schema.Text().Says("A free-form comment."),
+				"group": called(18).Must().Help("Name of the security group."), "rename": called(18).Help("The current name of the security group that is renamed to group."), "comment": schema.Text().Help("A free-form comment."),
 			})},
 		{At: "DELETE /cluster/firewall/groups/{group}", Text: "Delete an empty security group.", Do: method.Silent(s.removeSection("group", "group")), Needs: s.modify},
 	}, s.rules("/groups/{group}")...)
@@ -177,7 +175,7 @@ func (s scope) file(c *method.Call) (string, error) {
 	// The guest need not exist: clients make rules before their guest, and remove them after it.
 	vmid, ok := layout.ParseVMID(strings.TrimLeft(c.Values["vmid"], "+0"))
 	if !ok {
-		return "", method.Unfit(map[string]string{"vmid": "not a VMID"})
+		return "", method.BadParameter(map[string]string{"vmid": "not a VMID"})
 	}
 	return layout.FirewallPath(vmid), nil
 }
@@ -202,7 +200,7 @@ func (s scope) edit(ctx context.Context, c *method.Call, change func(*firewall.D
 	// A value is one word of a line, and no line of its own.
 	for name, value := range c.Values {
 		if name != "comment" && name != "delete" && strings.ContainsFunc(value, func(r rune) bool { return r == '#' || unicode.IsSpace(r) }) {
-			return method.Unfit(map[string]string{name: "must not contain spaces or '#'"})
+			return method.BadParameter(map[string]string{name: "must not contain spaces or '#'"})
 		}
 	}
 	return draft.Edit(ctx, filepath.Join(s.Tree, name), 0o640, func(text string) (string, error) {

@@ -179,7 +179,7 @@ func (s scope) removeSection(kind, parameter string) func(context.Context, *meth
 			switch {
 			case !found:
 				return "", fmt.Errorf("%s '%s' does not exist", kind, name)
-			case size > 0 && !c.Truth("force"):
+			case size > 0 && !c.Bool("force"):
 				return "", fmt.Errorf("%s '%s' is not empty", kind, name)
 			}
 			return d.Remove(line), nil

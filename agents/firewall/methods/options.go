@@ -18,30 +18,30 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 	switch kind {
 	case firewall.Cluster:
 		keys = schema.Keys{
-			"ebtables": schema.Truth().Else(1), "enable": schema.Integer().Min(0).Else(0),
+			"ebtables": schema.Bool().Else(1), "enable": schema.Integer().Min(0).Else(0),
 			"policy_in": policy().Else("DROP"), "policy_out": policy().Else("ACCEPT"), "policy_forward": schema.Choice("ACCEPT", "DROP"),
 			"log_ratelimit": schema.Nested(schema.Keys{
-				"burst": schema.Integer().Min(0).Else(5), "enable": schema.Truth().Else(1).Must().Bare(),
+				"burst": schema.Integer().Min(0).Else(5), "enable": schema.Bool().Else(1).Must().Bare(),
 				"rate": schema.Matching(`[1-9][0-9]*\/(second|minute|hour|day)`).Else("1/second"),
 			}),
 		}
 	case firewall.Host:
 		keys = schema.Keys{
-			"enable": schema.Truth().Else(1), "log_level_forward": level(), "log_level_in": level(), "log_level_out": level(), "log_nf_conntrack": schema.Truth().Else(0),
-			"ndp": schema.Truth().Else(1), "nf_conntrack_allow_invalid": schema.Truth().Else(0), "nf_conntrack_helpers": schema.Named("pve-fw-conntrack-helper").Else(""),
+			"enable": schema.Bool().Else(1), "log_level_forward": level(), "log_level_in": level(), "log_level_out": level(), "log_nf_conntrack": schema.Bool().Else(0),
+			"ndp": schema.Bool().Else(1), "nf_conntrack_allow_invalid": schema.Bool().Else(0), "nf_conntrack_helpers": schema.Named("pve-fw-conntrack-helper").Else(""),
 			"nf_conntrack_max": schema.Integer().Min(32768).Else(262144), "nf_conntrack_tcp_timeout_established": schema.Integer().Min(7875).Else(432000),
-			"nf_conntrack_tcp_timeout_syn_recv": schema.Integer().Min(30).Max(60).Else(60), "nftables": schema.Truth().Else(0), "nosmurfs": schema.Truth(),
-			"protection_synflood": schema.Truth().Else(0), "protection_synflood_burst": schema.Integer().Else(1000), "protection_synflood_rate": schema.Integer().Else(200),
-			"smurf_log_level": level(), "tcp_flags_log_level": level(), "tcpflags": schema.Truth().Else(0),
+			"nf_conntrack_tcp_timeout_syn_recv": schema.Integer().Min(30).Max(60).Else(60), "nftables": schema.Bool().Else(0), "nosmurfs": schema.Bool(),
+			"protection_synflood": schema.Bool().Else(0), "protection_synflood_burst": schema.Integer().Else(1000), "protection_synflood_rate": schema.Integer().Else(200),
+			"smurf_log_level": level(), "tcp_flags_log_level": level(), "tcpflags": schema.Bool().Else(0),
 		}
 	case firewall.Guest:
 		keys = schema.Keys{
-			"dhcp": schema.Truth().Else(0), "enable": schema.Truth().Else(0), "ipfilter": schema.Truth(), "log_level_in": level(), "log_level_out": level(),
-			"macfilter": schema.Truth().Else(1), "ndp": schema.Truth().Else(1), "policy_in": policy().Else("DROP"), "policy_out": policy().Else("ACCEPT"), "radv": schema.Truth(),
+			"dhcp": schema.Bool().Else(0), "enable": schema.Bool().Else(0), "ipfilter": schema.Bool(), "log_level_in": level(), "log_level_out": level(),
+			"macfilter": schema.Bool().Else(1), "ndp": schema.Bool().Else(1), "policy_in": policy().Else("DROP"), "policy_out": policy().Else("ACCEPT"), "radv": schema.Bool(),
 		}
 	}
 	for _, rule := range keys {
-		rule.Says("See firewall(5).")
+		rule.Help("See firewall(5).")
 	}
 	return keys
 }

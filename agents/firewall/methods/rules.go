@@ -13,28 +13,28 @@ import (
 )
 
 func action() *schema.Property {
-	return schema.Matching(`[A-Za-z][A-Za-z0-9\-\_]+`).Short(2).Long(20).Says("ACCEPT, DROP or REJECT. In a rule of type group, the name of the security group.")
+	return schema.Matching(`[A-Za-z][A-Za-z0-9\-\_]+`).Short(2).Long(20).Help("ACCEPT, DROP or REJECT. In a rule of type group, the name of the security group.")
 }
 
 func direction() *schema.Property {
-	return schema.Choice("in", "out", "forward", "group").Says("Direction of the traffic (in, out or forward), or group to insert a security group.")
+	return schema.Choice("in", "out", "forward", "group").Help("Direction of the traffic (in, out or forward), or group to insert a security group.")
 }
 
 // ruleKeys are the settings of a new rule.
 func ruleKeys() schema.Keys {
 	return schema.Keys{
 		"action": action().Must(), "type": direction().Must(),
-		"comment":   schema.Text().Says("A free-form comment."),
-		"dest":      schema.Named("pve-fw-addr-spec").Long(512).Says("Destination to match: IP addresses, networks, an alias, or an IP set written as +NAME."),
-		"dport":     schema.Named("pve-fw-dport-spec").Says("Destination ports, such as 80,443 or 6000:6010."),
-		"enable":    schema.Integer().Min(0).Says("Enable (1) or disable (0) the rule."),
-		"icmp-type": schema.Named("pve-fw-icmp-type-spec").Says("The ICMP type to match."),
-		"iface":     schema.Named("pve-iface").Long(20).Short(2).Says("The network interface to match. For a guest, use net0, net1 and so on."),
-		"log":       schema.Choice(firewall.LogLevels...).Says("Log level for packets that match the rule."),
-		"macro":     schema.Text().Long(128).Says("A macro that stands for predefined protocols and ports, such as SSH."),
-		"proto":     schema.Named("pve-fw-protocol-spec").Says("The IP protocol to match, such as tcp, udp or icmp."),
-		"source":    schema.Named("pve-fw-addr-spec").Long(512).Says("Source to match: IP addresses, networks, an alias, or an IP set written as +NAME."),
-		"sport":     schema.Named("pve-fw-sport-spec").Says("Source ports, such as 80,443 or 6000:6010."),
+		"comment":   schema.Text().Help("A free-form comment."),
+		"dest":      schema.Named("pve-fw-addr-spec").Long(512).Help("Destination to match: IP addresses, networks, an alias, or an IP set written as +NAME."),
+		"dport":     schema.Named("pve-fw-dport-spec").Help("Destination ports, such as 80,443 or 6000:6010."),
+		"enable":    schema.Integer().Min(0).Help("Enable (1) or disable (0) the rule."),
+		"icmp-type": schema.Named("pve-fw-icmp-type-spec").Help("The ICMP type to match."),
+		"iface":     schema.Named("pve-iface").Long(20).Short(2).Help("The network interface to match. For a guest, use net0, net1 and so on."),
+		"log":       schema.Choice(firewall.LogLevels...).Help("Log level for packets that match the rule."),
+		"macro":     schema.Text().Long(128).Help("A macro that stands for predefined protocols and ports, such as SSH."),
+		"proto":     schema.Named("pve-fw-protocol-spec").Help("The IP protocol to match, such as tcp, udp or icmp."),
+		"source":    schema.Named("pve-fw-addr-spec").Long(512).Help("Source to match: IP addresses, networks, an alias, or an IP set written as +NAME."),
+		"sport":     schema.Named("pve-fw-sport-spec").Help("Source ports, such as 80,443 or 6000:6010."),
 	}
 }
 
@@ -121,7 +121,7 @@ func fill(u *firewall.Rule, c *method.Call) error {
 	}
 	m, known := firewall.FindMacro(u.Macro)
 	if !known {
-		return method.Unfit(map[string]string{"macro": fmt.Sprintf("unknown macro '%s'", u.Macro)})
+		return method.BadParameter(map[string]string{"macro": fmt.Sprintf("unknown macro '%s'", u.Macro)})
 	}
 	u.Macro = m.Name
 	return nil

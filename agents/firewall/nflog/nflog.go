@@ -1,8 +1,5 @@
-// Package nflog writes the packets that the firewall's rules log to a file.
-//
-// It owns the kernel's log of group 0 while it runs, and the form of the lines,
-// which is that of Proxmox VE's pve-firewall.log. It never changes a rule and
-// never decides what is logged: the rules' prefixes say for whom and how loud.
+// Package nflog writes the packets that firewall rules log to NFLOG group 0 into a file, in the
+// format of Proxmox VE's pve-firewall.log. A rule's log prefix carries the VMID and log level.
 package nflog
 
 import (

@@ -1,11 +1,8 @@
-// Package node is the agent of the firewall: it keeps a node's packet filter as
-// firewall/*.fw, nodes/NODE/host.fw, sdn/firewall/*.fw and the configurations of
-// the node's guests say.
+// Package node runs the firewall agent, which keeps a node's packet filter in step with
+// firewall/*.fw, nodes/NODE/host.fw, sdn/firewall/*.fw and the node's guest configurations.
 //
-// It owns the loop from the files to the kernel, the switch by which the
-// firewall is stopped by hand, and what is said of the files in .status. When the
-// agent ends, the rules stay in force; they go when the firewall is disabled or
-// stopped. It never decides what a rule means.
+// It also handles a manual stop and publishes the files' status. The rules stay in force when the
+// agent exits; they are removed when the firewall is disabled or stopped.
 package node
 
 import (

@@ -1,12 +1,10 @@
-// Package scenario runs packets through the rule set of a directory of rule
-// files and compares what becomes of them with what is written there.
+// Package scenario sends simulated packets through a directory of rule files and compares the
+// verdicts with the expected ones.
 //
-// It owns the form of such directories: cluster.fw, host.fw, VMID.fw and a file
-// "tests" with one packet a line,
+// The directory holds cluster.fw, host.fw, VMID.fw and a file "tests" with one packet per line, for
+// a fixed set of guests on a fixed node:
 //
 //	{ from => 'outside', to => 'vm100', dport => 80, action => 'ACCEPT' }
-//
-// for a fixed set of guests on a fixed node. It never looks at the machine.
 package scenario
 
 import (

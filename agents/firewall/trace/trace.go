@@ -1,9 +1,6 @@
-// Package trace asks a node's rule set what becomes of a packet on its way from
-// one zone to another: the node itself, the network, a guest, a port of a bridge.
-//
-// It owns the knowledge of which of the kernel's chains a packet passes on a
-// node, with which interfaces and ports. It never decides anything itself; the
-// rule set does.
+// Package trace simulates a packet's path through a node's rule set from one zone to another: the
+// host, the outside network, a guest or a bridge port. It knows which kernel chains the packet
+// passes, and with which interfaces.
 package trace
 
 import (

@@ -1,8 +1,5 @@
-// Package bulk does the same to many guests: start, shut down, suspend or move them.
-//
-// It owns their order, and how many are worked on at the same time. What is done to one is
-// done by the methods about it, whatever its kind and whoever looks after it. It never
-// leaves the others for the failure of one.
+// Package bulk starts, shuts down, suspends or migrates many guests, in order and with limited
+// parallelism. It calls each guest's own methods, and continues after a guest fails.
 package bulk
 
 import (
@@ -19,11 +16,11 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -167,7 +164,7 @@ func noun(k layout.Kind) string {
 }
 
 // one does it to one guest, by the guest's own method, which checks the caller's rights as they are now.
-func (o Options) one(ctx context.Context, a action, r task.Request, g *config.Config, say func(string, ...any)) error {
+func (o Options) one(ctx context.Context, a action, r task.Request, g *guest.Config, say func(string, ...any)) error {
 	c, err := o.caller(r)
 	if err != nil {
 		return err
@@ -206,12 +203,12 @@ func (o Options) one(ctx context.Context, a action, r task.Request, g *config.Co
 // chosen are the guests of this node that a task is for, in their order: those that are
 // named, or else those that start with the node, or that run.
 func (o Options) chosen(a action, params map[string]string) ([]power.Step, error) {
-	guests, err := guest.All(o.Tree)
+	guests, err := guestkit.All(o.Tree)
 	if err != nil {
 		return nil, err
 	}
 	named := schema.SplitList(params["vms"])
-	var configs []*config.Config
+	var configs []*guest.Config
 	for _, g := range guests {
 		if g.Node != o.Node || len(named) > 0 && !slices.Contains(named, strconv.FormatUint(uint64(g.VMID), 10)) {
 			continue
@@ -250,7 +247,7 @@ func (o Options) runs(g layout.Guest) bool {
 
 // pass has each node do an action to its guests, all at the same time.
 func (o Options) pass(ctx context.Context, name string, r task.Request, log *task.Log) error {
-	guests, err := guest.All(o.Tree)
+	guests, err := guestkit.All(o.Tree)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 )
 
 // HotplugErrors are the settings that a running guest could not take, each with the agent's report. They
@@ -33,7 +33,7 @@ func (f Files) AwaitApplied(ctx context.Context, vmid uint32, keys []string) err
 	case err != nil || said.State == "":
 		return err
 	case !said.IsOf(text) && time.Since(said.Time) > catchUpWait: // else a later change has come between
-		return fmt.Errorf("the change was saved, but the agent of %s %d has not processed it within %s", book.Noun(f.Kind), vmid, catchUpWait)
+		return fmt.Errorf("the change was saved, but the agent of %s %d has not processed it within %s", guestkit.Noun(f.Kind), vmid, catchUpWait)
 	}
 	return f.HotplugErrors(vmid, keys)
 }

@@ -1,9 +1,7 @@
-// Package conf reads, changes and makes the configurations of guests.
+// Package conf reads, edits and creates guest configuration files.
 //
-// It owns the way by which no save is lost: a change is made on what the file says
-// at the moment of the save, be it asked for by an agent, a tool, the API or an
-// editor, on whatever node. It never decides what a guest shall be, and touches
-// nothing but files.
+// An edit is applied to the file's content at the moment of the save, so concurrent saves by agents,
+// tools, the API and editors on any node are not lost.
 package conf
 
 import (
@@ -16,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
@@ -118,13 +116,13 @@ func (f Files) parse(vmid uint32, content string) (*guest.Config, error) {
 // beside that on the configuration. Lines that do not change stay as they are, and the
 // values of the profile are not written.
 func (f Files) Edit(ctx context.Context, vmid uint32, change func(*guest.Config) error) error {
-	return f.Alone(ctx, vmid, func(held Files) error { return held.edit(ctx, vmid, change) })
+	return f.WithLock(ctx, vmid, func(held Files) error { return held.edit(ctx, vmid, change) })
 }
 
-// Alone does what has to agree with the configuration of a guest while nobody else on
+// WithLock does what has to agree with the configuration of a guest while nobody else on
 // the node does anything with it. The files it is given do not ask for the node's lock
 // again.
-func (f Files) Alone(ctx context.Context, vmid uint32, do func(held Files) error) error {
+func (f Files) WithLock(ctx context.Context, vmid uint32, do func(held Files) error) error {
 	unlock, err := f.Lock(ctx, vmid)
 	if err != nil {
 		return f.about(vmid, err)
@@ -184,15 +182,15 @@ func (f Files) refused(vmid uint32, content string) error {
 }
 
 func (f Files) about(vmid uint32, err error) error {
-	return fmt.Errorf("%s %d: %w", strings.ToLower(book.Noun(f.Kind)), vmid, err)
+	return fmt.Errorf("%s %d: %w", strings.ToLower(guestkit.Noun(f.Kind)), vmid, err)
 }
 
 // Create writes the configuration of a new guest; a VMID that exists is refused.
 func (f Files) Create(ctx context.Context, c *guest.Config) error {
-	name := book.Noun(f.Kind)
+	name := guestkit.Noun(f.Kind)
 	g, ok, err := f.Find(ctx, c.VMID)
 	if ok {
-		return fmt.Errorf("unable to create %s %d - %s %d already exists on node '%s'", name, c.VMID, book.Noun(g.Kind), c.VMID, g.Node)
+		return fmt.Errorf("unable to create %s %d - %s %d already exists on node '%s'", name, c.VMID, guestkit.Noun(g.Kind), c.VMID, g.Node)
 	}
 	if err == nil {
 		err = f.AwaitRelease(ctx, c.VMID, holding.Record.Runs)
@@ -218,7 +216,7 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 
 // ForgetVolumes removes the record of what an earlier guest with a VMID had.
 func (f Files) ForgetVolumes(ctx context.Context, vmid uint32) error {
-	return f.Alone(ctx, vmid, func(Files) error {
+	return f.WithLock(ctx, vmid, func(Files) error {
 		return f.Patiently(ctx, func() error { return inventory.Forget(ctx, f.Tree, vmid) })
 	})
 }

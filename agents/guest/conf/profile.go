@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 )
@@ -18,7 +18,7 @@ func (f Files) ApplyProfile(s *guest.Section) error {
 }
 
 // copyingLocks are those of the tasks that copy a guest's settings, and so need all of them.
-var copyingLocks = []string{book.LockBackup, book.LockClone, book.LockMigrate, book.LockSnapshot, book.LockSuspending}
+var copyingLocks = []string{guestkit.LockBackup, guestkit.LockClone, guestkit.LockMigrate, guestkit.LockSnapshot, guestkit.LockSuspending}
 
 // reduce removes the values of the profile from a configuration that is about to be saved. Old is
 // its main section as it was loaded. Without its profile a guest can be edited, but not copied.

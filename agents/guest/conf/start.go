@@ -20,7 +20,7 @@ func (f Files) DeferStart(ctx context.Context, vmid uint32) (allow func(), err e
 	if err := f.RefuseHeldElsewhere(ctx, vmid); err != nil {
 		return nil, err
 	}
-	err = f.Alone(ctx, vmid, func(Files) error {
+	err = f.WithLock(ctx, vmid, func(Files) error {
 		file, err := os.Open(f.lockFile(vmid))
 		if err != nil {
 			return err

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
@@ -49,7 +49,7 @@ func (f Files) readMoved(ctx context.Context, vmid uint32) ([]byte, bool) {
 	}
 	c, _ := guest.Parse(f.Kind, vmid, string(content))
 	lock := c.Main.Get("lock")
-	return content, f.Follow || lock == book.LockBackup || lock == book.LockSnapshot
+	return content, f.Follow || lock == guestkit.LockBackup || lock == guestkit.LockSnapshot
 }
 
 // A holder releases a guest a moment after it has stopped.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -119,7 +119,7 @@ func (f Files) make(ctx context.Context, path, content string) error {
 // each where it is at one moment.
 func (f Files) Configurations(ctx context.Context) (all []string, err error) {
 	err = f.Patiently(ctx, func() error {
-		guests, err := book.All(f.Tree)
+		guests, err := guestkit.All(f.Tree)
 		all = nil
 		for _, g := range guests {
 			all = append(all, g.Path())

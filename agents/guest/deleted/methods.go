@@ -9,13 +9,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	guestmethods "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/trash"
@@ -125,7 +125,7 @@ func (d Domain) restoreVolumes(ctx context.Context, bin trash.Bin, e trash.Entry
 			continue
 		}
 		files := conf.Files{Tree: d.Storages.Tree, Node: g.Node, Kind: g.Kind}
-		if err := files.Edit(ctx, g.VMID, func(c *config.Config) error { return guest.AddUnused(c.Main, volume) }); err != nil {
+		if err := files.Edit(ctx, g.VMID, func(c *guest.Config) error { return guestkit.AddUnused(c.Main, volume) }); err != nil {
 			return err
 		}
 	}

@@ -1,9 +1,7 @@
-// Package edit changes the settings of a guest as a command is told to.
+// Package edit applies a set command to a guest's configuration in memory.
 //
-// It owns what is refused because it cannot have been meant, what a change brings
-// with it (a NIC gets an address), and how a change that waits is taken back; a kind
-// of guest adds its Rules. It never reads or writes a file and never makes a volume:
-// a setting that asks for one is somebody else's work.
+// It rejects invalid combinations, fills in derived values such as a NIC's MAC address, and reverts
+// pending changes. Each guest type adds its Rules. It writes no file and allocates no volume.
 package edit
 
 import (

@@ -1,8 +1,8 @@
-// Package holder writes the records that name the one node which runs a guest, and tells agents
-// what follows from them.
+// Package holder writes the records that name the one node which runs a guest, and tells agents what
+// those records allow.
 //
-// Every change is a compare-and-swap in the cluster file system. The package never starts or
-// stops a guest, and never concludes anything from a node's silence.
+// Every change is a compare-and-swap in the cluster file system. An unreachable node keeps its
+// records.
 package holder
 
 import (

@@ -1,8 +1,5 @@
-// Package identity makes what tells one guest from every other: its UUIDs and the
-// addresses of its NICs.
-//
-// It owns their form and where the addresses begin. It never looks whether one is
-// taken: they are drawn from so many that none is.
+// Package identity generates random UUIDs and MAC addresses for guests. It does not check for
+// collisions.
 package identity
 
 import (

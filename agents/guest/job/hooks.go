@@ -6,14 +6,14 @@ import (
 	"log/slog"
 	"os"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 )
 
 // WithHookOutput changes the power state of a guest by do, and logs what its hookscript prints
 // meanwhile.
-func (j Job) WithHookOutput(ctx context.Context, output guest.HookOutput, do func() error) error {
+func (j Job) WithHookOutput(ctx context.Context, output guestkit.HookOutput, do func() error) error {
 	if c, err := j.Load(ctx, j.VMID); err != nil || !c.Main.Has("hookscript") {
 		return do()
 	}
@@ -30,13 +30,13 @@ func (j Job) WithHookOutput(ctx context.Context, output guest.HookOutput, do fun
 }
 
 // Hooks runs the hookscripts on a node's storages.
-func Hooks(c storage.Catalog, runDir string, log *slog.Logger) guest.Hooks {
-	return guest.Hooks{Run: host.System{}.Run, Log: log, Output: guest.HookOutput(runDir), Path: func(_ context.Context, volume string) (string, error) { return c.Path(volume) }}
+func Hooks(c storage.Catalog, runDir string, log *slog.Logger) guestkit.Hooks {
+	return guestkit.Hooks{Run: host.System{}.Run, Log: log, Output: guestkit.HookOutput(runDir), Path: func(_ context.Context, volume string) (string, error) { return c.Path(volume) }}
 }
 
 // RunPreStop runs the hookscript of a guest that a task is about to kill. A failure is only logged.
 func RunPreStop(ctx context.Context, c storage.Catalog, runDir string, vmid uint32, script string, say func(format string, args ...any)) {
-	if err := Hooks(c, runDir, slog.New(slog.DiscardHandler)).Ask(ctx, vmid, script, guest.PreStop); err != nil {
+	if err := Hooks(c, runDir, slog.New(slog.DiscardHandler)).Ask(ctx, vmid, script, guestkit.PreStop); err != nil {
 		say("hookscript: %s", err)
 	}
 }

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"path/filepath"
 
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // CheckRootOnStorage refuses a container whose root is a directory or device of the node. No
 // snapshot holds such a root, and a clone would share it. The action completes "cannot".
-func (j Job) CheckRootOnStorage(s *config.Section, action string) error {
+func (j Job) CheckRootOnStorage(s *guest.Section, action string) error {
 	for _, v := range j.hostPaths(s) {
 		if v.Key == "rootfs" {
 			return fmt.Errorf("cannot %s %s: rootfs '%s' is a path on the node, not a volume on a storage; "+
@@ -20,14 +20,14 @@ func (j Job) CheckRootOnStorage(s *config.Section, action string) error {
 }
 
 // LogHostPaths tells what happens to each bind mount and each disk that is passed through.
-func (j Job) LogHostPaths(s *config.Section, consequence string) {
+func (j Job) LogHostPaths(s *guest.Section, consequence string) {
 	for _, v := range j.hostPaths(s) {
 		j.Log.Printf("%s: '%s' is a path on the node and %s", v.Key, v.Volume, consequence)
 	}
 }
 
-func (j Job) hostPaths(s *config.Section) (all []config.Volume) {
-	for _, v := range config.Volumes(j.Kind, s) {
+func (j Job) hostPaths(s *guest.Section) (all []guest.Volume) {
+	for _, v := range guest.Volumes(j.Kind, s) {
 		if filepath.IsAbs(v.Volume) && !v.IsCDROM() {
 			all = append(all, v)
 		}

@@ -1,10 +1,9 @@
-// Package job is one task of a guest while it is done: its parameters, its log, and
-// the volumes that it makes.
+// Package job provides the context of one running guest task: its parameters, its log and the
+// volumes that it allocates.
 //
-// It owns how a task looks at its guest (not locked, running, unchanged since), how
-// the volumes come about that a setting asks for, and the notes in the task's
-// file of what is being made, by which a repair finds what a crash left. It
-// knows no verb, and of a kind of guest only what its Driver answers.
+// It checks the guest's state (unlocked, running, unchanged), and notes new volumes in the task file
+// so that a repair can find them after a crash. A Driver supplies the parts that depend on the guest
+// type.
 package job
 
 import (
@@ -15,11 +14,11 @@ import (
 	"strconv"
 	"time"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 )
 
@@ -48,14 +47,14 @@ type Job struct {
 }
 
 // Name is what messages call the guest: "VM 100".
-func (j Job) Name() string { return fmt.Sprintf("%s %d", guest.Noun(j.Kind), j.VMID) }
+func (j Job) Name() string { return fmt.Sprintf("%s %d", guestkit.Noun(j.Kind), j.VMID) }
 
 // Text returns a parameter, or "".
 func (j Job) Text(name string) string { return j.Params[name] }
 
-// Truth returns a parameter that is a truth value, false if it is not given.
-func (j Job) Truth(name string) bool {
-	truth, _ := schema.Bool(j.Params[name])
+// Bool returns a parameter that is a boolean, false if it is not given.
+func (j Job) Bool(name string) bool {
+	truth, _ := schema.ParseBool(j.Params[name])
 	return truth
 }
 
@@ -72,10 +71,10 @@ func (j Job) List(name string) []string { return schema.SplitList(j.Text(name)) 
 
 // Unlocked reads the configuration of a guest that is not locked, or whose lock is to
 // be ignored.
-func (j Job) Unlocked(ctx context.Context) (*config.Config, error) {
+func (j Job) Unlocked(ctx context.Context) (*guest.Config, error) {
 	c, err := j.Load(ctx, j.VMID)
-	if err == nil && !j.Truth("skiplock") {
-		err = guest.CheckLock(c)
+	if err == nil && !j.Bool("skiplock") {
+		err = guestkit.CheckLock(c)
 	}
 	return c, err
 }
@@ -101,7 +100,7 @@ func (j Job) Open(ctx context.Context, volume string) (key string, ok bool, err 
 }
 
 // Live returns the configuration of a guest that runs and is not locked.
-func (j Job) Live(ctx context.Context) (*config.Config, error) {
+func (j Job) Live(ctx context.Context) (*guest.Config, error) {
 	c, err := j.Unlocked(ctx)
 	if err != nil {
 		return nil, err
@@ -114,7 +113,7 @@ func (j Job) Live(ctx context.Context) (*config.Config, error) {
 }
 
 // Fresh refuses a configuration that somebody else has saved since.
-func (j Job) Fresh(c *config.Config) error {
+func (j Job) Fresh(c *guest.Config) error {
 	if digest := j.Text("digest"); digest != "" && digest != c.Digest {
 		return ErrModified
 	}
@@ -130,12 +129,12 @@ func (w Wording) Error() string { return string(w) }
 const ErrModified = Wording("detected modified configuration - file changed by other user? Try again.")
 
 // CheckText refuses what the file system would refuse, with its place.
-func CheckText(c *config.Config) error {
+func CheckText(c *guest.Config) error {
 	text, err := c.Encode()
 	if err != nil {
 		return err
 	}
-	refusals, _ := config.Check(c.Kind, c.VMID, text)
+	refusals, _ := guest.Check(c.Kind, c.VMID, text)
 	var errs []error
 	for _, r := range refusals {
 		errs = append(errs, r)

@@ -9,7 +9,7 @@ import (
 	"os"
 	"slices"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/upid"
@@ -69,7 +69,7 @@ func (j Job) GiveVolume(ctx context.Context, volume string, to uint32) (string, 
 		return "", err
 	}
 	if err := j.CheckOwner(ctx, volume, storage.Delete); err != nil {
-		return "", fmt.Errorf("can't move '%s' to another %s: %w", volume, guest.Noun(j.Kind), err)
+		return "", fmt.Errorf("can't move '%s' to another %s: %w", volume, guestkit.Noun(j.Kind), err)
 	}
 	now, err := j.Catalog.Rename(ctx, volume, storage.Request{VMID: to, Chosen: j.claim(ctx, given, at.Storage)})
 	if err != nil {

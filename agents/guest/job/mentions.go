@@ -3,13 +3,13 @@ package job
 import (
 	"strings"
 
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // VolumesOf are all volumes that a configuration names.
-func VolumesOf(c *config.Config) map[string]bool {
-	sections := []*config.Section{c.Main, c.Pending}
+func VolumesOf(c *guest.Config) map[string]bool {
+	sections := []*guest.Section{c.Main, c.Pending}
 	for _, s := range c.Snapshots {
 		sections = append(sections, s)
 	}
@@ -17,7 +17,7 @@ func VolumesOf(c *config.Config) map[string]bool {
 }
 
 // VolumesIn are all volumes that parts of a configuration name.
-func VolumesIn(kind layout.Kind, sections ...*config.Section) map[string]bool {
+func VolumesIn(kind layout.Kind, sections ...*guest.Section) map[string]bool {
 	all := map[string]bool{}
 	for _, s := range sections {
 		for _, v := range Owned(kind, s) {
@@ -31,14 +31,14 @@ func VolumesIn(kind layout.Kind, sections ...*config.Section) map[string]bool {
 }
 
 // Owned are the volumes of a section that are on a storage, used or not.
-func Owned(kind layout.Kind, s *config.Section) (all []config.Volume) {
-	for _, v := range config.Volumes(kind, s) {
+func Owned(kind layout.Kind, s *guest.Section) (all []guest.Volume) {
+	for _, v := range guest.Volumes(kind, s) {
 		if _, _, ok := v.Storage(); ok {
 			all = append(all, v)
 		}
 	}
 	for _, key := range s.Series("unused") {
-		all = append(all, config.Volume{Kind: kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(s.Get(key), "file=")})
+		all = append(all, guest.Volume{Kind: kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(s.Get(key), "file=")})
 	}
 	return all
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/holding"
 )
@@ -28,14 +28,14 @@ const overruleWait = 10 * time.Second
 
 // OverruleShutdown aborts the shutdown tasks of the guest if the task has overrule-shutdown.
 func (j Job) OverruleShutdown(ctx context.Context) error {
-	if !j.Truth("overrule-shutdown") {
+	if !j.Bool("overrule-shutdown") {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, overruleWait)
 	defer cancel()
-	n, err := task.StopAll(ctx, j.Tree, j.Node, guest.TaskType(j.Kind, "shutdown"), strconv.FormatUint(uint64(j.VMID), 10))
+	n, err := task.StopAll(ctx, j.Tree, j.Node, guestkit.TaskType(j.Kind, "shutdown"), strconv.FormatUint(uint64(j.VMID), 10))
 	if n > 0 {
-		j.Log.Printf("stopped %d task(s) that waited for the %s to shut down", n, guest.Noun(j.Kind))
+		j.Log.Printf("stopped %d task(s) that waited for the %s to shut down", n, guestkit.Noun(j.Kind))
 	}
 	return err
 }

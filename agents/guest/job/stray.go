@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/task"
@@ -22,7 +22,7 @@ func (j Job) AwaitArrival(ctx context.Context) {
 		if err != nil || s.Record.Runs() || s.Record.Problem != "" || !s.Elsewhere && !arriving {
 			return
 		}
-		if c, err := j.Load(ctx, j.VMID); err != nil || !s.Elsewhere && c.Main.Get("lock") != guest.LockMigrate {
+		if c, err := j.Load(ctx, j.VMID); err != nil || !s.Elsewhere && c.Main.Get("lock") != guestkit.LockMigrate {
 			return
 		}
 		if !arriving {
@@ -60,7 +60,7 @@ func (j Job) EndStray(ctx context.Context, what string, shutDown func(Job) error
 			return false, nil
 		}
 		if what == "shutdown" {
-			return true, fmt.Errorf("%s has no configuration: restore the configuration file, or use '%s stop'", j.Name(), guest.Tool(j.Kind))
+			return true, fmt.Errorf("%s has no configuration: restore the configuration file, or use '%s stop'", j.Name(), guestkit.Tool(j.Kind))
 		}
 	}
 	if err := j.OverruleShutdown(ctx); err != nil {
@@ -80,6 +80,6 @@ func (j Job) endOnHolder(ctx context.Context, what string, r holding.Record) err
 			return err
 		}
 	}
-	j.Log.Printf("%s %d runs on node '%s'", guest.Noun(j.Kind), id, r.Node)
-	return task.Ask(ctx, j.Tree, r.Node, task.Request{Type: guest.TaskType(j.Kind, what), ID: fmt.Sprint(id), Params: maps.Clone(j.Params)})
+	j.Log.Printf("%s %d runs on node '%s'", guestkit.Noun(j.Kind), id, r.Node)
+	return task.Ask(ctx, j.Tree, r.Node, task.Request{Type: guestkit.TaskType(j.Kind, what), ID: fmt.Sprint(id), Params: maps.Clone(j.Params)})
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -32,7 +32,7 @@ type Copier interface {
 
 // A Wish is a drive as it was asked for.
 type Wish struct {
-	config.Volume
+	guest.Volume
 	From     string // "import-from": a volume, a path or a URL
 	Checksum string // of what is at that URL
 }
@@ -56,18 +56,18 @@ func ParseWish(kind layout.Kind, key, value string) (w Wish, err error) {
 			rest = append(rest, p.Key+"="+p.Value)
 		}
 	}
-	w.Volume, err = config.ParseVolume(kind, key, strings.Join(rest, ","))
-	if wrong := config.CheckDownload(w.From, w.Checksum); err == nil && wrong != nil {
+	w.Volume, err = guest.ParseVolume(kind, key, strings.Join(rest, ","))
+	if wrong := guest.CheckDownload(w.From, w.Checksum); err == nil && wrong != nil {
 		err = fmt.Errorf("%s: %w", key, wrong)
 	}
 	return w, err
 }
 
-// Wishes are the settings that ask for volumes which are yet to be made.
-func Wishes(kind layout.Kind, s *config.Section) map[string]string {
+// VolumeRequests are the settings that ask for volumes which are yet to be made.
+func VolumeRequests(kind layout.Kind, s *guest.Section) map[string]string {
 	wishes := map[string]string{}
 	for _, key := range s.Keys() {
-		if !config.IsVolume(kind, key) {
+		if !guest.IsVolume(kind, key) {
 			continue
 		}
 		if w, err := ParseWish(kind, key, s.Get(key)); err == nil && (w.From != "" || w.isNew() || w.asksCloudInit()) {
@@ -78,17 +78,17 @@ func Wishes(kind layout.Kind, s *config.Section) map[string]string {
 }
 
 func (w Wish) isNew() bool {
-	_, _, ok := config.NewVolume(w.Volume.Volume)
+	_, _, ok := guest.NewVolume(w.Volume.Volume)
 	return ok
 }
 
 func (w Wish) asksCloudInit() bool { return strings.HasSuffix(w.Volume.Volume, ":cloudinit") }
 
 // Fill makes the volumes that a section asks for and puts them into it.
-func (j Job) Fill(ctx context.Context, vmid uint32, s *config.Section, keys []string) error {
+func (j Job) Fill(ctx context.Context, vmid uint32, s *guest.Section, keys []string) error {
 	keys = slices.Sorted(slices.Values(keys))
 	for _, key := range keys {
-		if !config.IsVolume(j.Kind, key) || !s.Has(key) {
+		if !guest.IsVolume(j.Kind, key) || !s.Has(key) {
 			continue
 		}
 		w, err := ParseWish(j.Kind, key, s.Get(key))
@@ -105,7 +105,7 @@ func (j Job) Fill(ctx context.Context, vmid uint32, s *config.Section, keys []st
 
 func (j Job) fillOne(ctx context.Context, vmid uint32, w *Wish) error {
 	id := w.Volume.Volume
-	storageID, size, isNew := config.NewVolume(id)
+	storageID, size, isNew := guest.NewVolume(id)
 	switch {
 	case w.From != "" && !isNew:
 		return errors.New("'import-from' requires special syntax - use <storage ID>:0,import-from=<source>")
@@ -175,8 +175,8 @@ func (w *Wish) Put(made string, bytes int64) {
 // FillFrom makes a copy of a volume or an image.
 func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID string) (err error) {
 	from := w.From
-	if config.IsURL(from) {
-		if err := config.CheckDownload(from, w.Checksum); err != nil {
+	if guest.IsURL(from) {
+		if err := guest.CheckDownload(from, w.Checksum); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, j.removeDownload()) }()
@@ -243,7 +243,7 @@ func (j Job) Duplicate(ctx context.Context, r storage.Copying, to string) error 
 
 // FormatFor is the format that was asked for, or the source's if the target
 // keeps files as well.
-func (j Job) FormatFor(vmid uint32, storageID string, v *config.Volume, bytes int64) string {
+func (j Job) FormatFor(vmid uint32, storageID string, v *guest.Volume, bytes int64) string {
 	if format := j.Text("format"); format != "" && !slices.Contains([]string{"efidisk", "tpmstate"}, v.Bus) {
 		return format
 	}

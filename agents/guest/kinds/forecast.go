@@ -15,7 +15,7 @@ import (
 )
 
 // Forecast takes the guest's record for updated, so that a plan shows the steps that follow.
-func (a *Wishes) Forecast(w Wanted) Wanted {
+func (a *Allocator) Forecast(w Wanted) Wanted {
 	if w.Config != nil {
 		w.Config, w.forecast = tracker.Forecast(view.Dir(a.Tree), w.Config), true
 	}
@@ -31,7 +31,7 @@ func planAll(c *guest.Config, t Tracked) (steps []Wish) {
 		return steps
 	}
 	if requests := tracker.Requests(c); len(requests) > 0 {
-		steps = append(steps, Wish{Kind: c.Kind, VMID: c.VMID, Wishes: requests})
+		steps = append(steps, Wish{Kind: c.Kind, VMID: c.VMID, Requests: requests})
 	}
 	for _, m := range tracker.Growth(c, t.Record) {
 		steps = append(steps, Wish{Kind: c.Kind, VMID: c.VMID, Grow: m})
@@ -40,10 +40,10 @@ func planAll(c *guest.Config, t Tracked) (steps []Wish) {
 }
 
 // unusableStorages returns an error for each requested volume whose storage this node lacks.
-func (a *Wishes) unusableStorages(c *guest.Config, planned []*storage.Config) (all []string) {
-	wishes := job.Wishes(c.Kind, c.Main)
+func (a *Allocator) unusableStorages(c *guest.Config, planned []*storage.Config) (all []string) {
+	wishes := job.VolumeRequests(c.Kind, c.Main)
 	for _, key := range slices.Sorted(maps.Keys(wishes)) {
-		w, _ := job.ParseWish(c.Kind, key, wishes[key]) // Wishes has parsed it
+		w, _ := job.ParseWish(c.Kind, key, wishes[key]) // VolumeRequests has parsed it
 		id, _, _ := strings.Cut(w.Volume.Volume, ":")
 		isPlanned := slices.ContainsFunc(planned, func(s *storage.Config) bool { return s.ID == id && s.Enabled() && s.OnNode(a.Node) })
 		if _, _, err := a.Catalog.Find(id); err != nil && !isPlanned {

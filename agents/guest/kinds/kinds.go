@@ -1,9 +1,7 @@
-// Package kinds is the table of what runs the guests of a node, a row for each kind.
+// Package kinds holds the table of guest types, and the code that treats all types alike: checking
+// whether a guest runs, dispatching its tasks, and allocating the volumes that its file requests.
 //
-// It owns what a kind of guest has to bring, and what the node does with all kinds alike:
-// find out whether a guest runs, and give a task to the kind of its guest. It never starts
-// a guest, and knows no kind itself: the wiring in agents/pveagent fills the table.
-// agents/guest/DESIGN.md says how a kind is added.
+// agents/pveagent fills the table. agents/guest/DESIGN.md explains how to add a type.
 package kinds
 
 import (

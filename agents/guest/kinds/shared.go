@@ -4,8 +4,8 @@ import (
 	"context"
 	"maps"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/snapshot"
 	"etcpve/agents/guest/verbs"
@@ -36,7 +36,7 @@ func (w Work) Tasks(own, repairs map[string]Verb) Tasks {
 	keep := func(do func(snapshot.Work, context.Context) error) Verb {
 		return func(ctx context.Context, j job.Job) error { return do(w.Snapshots(j), ctx) }
 	}
-	is := func(what string) string { return guest.TaskType(w.Kind, what) }
+	is := func(what string) string { return guestkit.TaskType(w.Kind, what) }
 	all := map[string]Verb{
 		is("snapshot"): keep(snapshot.Work.Create), is("delsnapshot"): keep(snapshot.Work.Delete), is("rollback"): keep(snapshot.Work.Rollback),
 		is("destroy"): disk(verbs.Work.Destroy), is("clone"): disk(verbs.Work.Clone), is("template"): disk(verbs.Work.Template), "resize": disk(verbs.Work.Resize),

@@ -19,8 +19,8 @@ import (
 )
 
 // agent looks after the VMs of a node n1.
-func agent(tree string, log *slog.Logger) *Wishes {
-	return &Wishes{Tree: tree, Node: "n1", Kinds: []layout.Kind{layout.QEMU}, Catalog: storage.Catalog{Tree: tree, Node: "n1"}, Log: log}
+func agent(tree string, log *slog.Logger) *Allocator {
+	return &Allocator{Tree: tree, Node: "n1", Kinds: []layout.Kind{layout.QEMU}, Catalog: storage.Catalog{Tree: tree, Node: "n1"}, Log: log}
 }
 
 func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {

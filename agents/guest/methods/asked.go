@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
@@ -25,10 +25,10 @@ type Asked struct {
 	Guest  view.Guest
 
 	// The task that does what is asked for, if one is needed. Checks may choose another.
-	Task   string
-	Params map[string]string
-	By     string // the node that does it
-	Alone  bool   // HA has no say in it
+	Task     string
+	Params   map[string]string
+	By       string // the node that does it
+	BypassHA bool   // HA has no say in it
 }
 
 // A Check refuses what is asked of a guest, or leaves it to another task.
@@ -66,15 +66,15 @@ func (d Domain) About(do func(context.Context, *Asked) (any, error)) func(contex
 
 // Name is what messages call the guest: "VM 100".
 func (a *Asked) Name() string {
-	return fmt.Sprintf("%s %d", guest.Noun(a.Domain.Kind), a.Guest.VMID)
+	return fmt.Sprintf("%s %d", guestkit.Noun(a.Domain.Kind), a.Guest.VMID)
 }
 
 // Unlocked refuses a guest that is busy.
 func Unlocked(_ context.Context, a *Asked) error {
-	if a.Truth("skiplock") {
+	if a.Bool("skiplock") {
 		return nil
 	}
-	return guest.CheckLock(a.Guest.Config)
+	return guestkit.CheckLock(a.Guest.Config)
 }
 
 // Runs reports whether the guest runs, paused or not.
@@ -119,17 +119,17 @@ func (a *Asked) Managed() (bool, error) {
 	return all.Managed(a.sid()), err
 }
 
-// Judge says what the caller may do with the guest.
-func (a *Asked) Judge() privilege.Judge {
+// Authorizer says what the caller may do with the guest.
+func (a *Asked) Authorizer() privilege.Authorizer {
 	storages := a.Domain.Storages
 	storages.Node = a.Node
-	return privilege.Judge{Call: a.Call, Tree: a.Domain.Tree, Storages: storages, Kind: a.Domain.Kind, VMID: a.Guest.VMID}
+	return privilege.Authorizer{Call: a.Call, Tree: a.Domain.Tree, Storages: storages, Kind: a.Domain.Kind, VMID: a.Guest.VMID}
 }
 
 // Unpaused refuses a guest that is paused.
 func Unpaused(ctx context.Context, a *Asked) error {
 	if status, _ := a.Domain.Driver.Observe(ctx, a.Node, a.Guest.VMID); status == "paused" {
-		return fmt.Errorf("%s is paused - cannot shutdown", guest.Noun(a.Domain.Kind))
+		return fmt.Errorf("%s is paused - cannot shutdown", guestkit.Noun(a.Domain.Kind))
 	}
 	return nil
 }

@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/method"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/user"
@@ -37,7 +37,7 @@ func (a *Asked) authorizeChange(ch *edit.Change) error {
 		after.Pending.Delete(key)
 		after.Pending.DropDeletion(key)
 	}
-	j := a.Judge()
+	j := a.Authorizer()
 	if err := j.Authorize(privilege.Change{Before: before, After: after, WorkingStorage: a.Values["import-working-storage"]}); err != nil || a.Root() {
 		return err
 	}
@@ -47,8 +47,8 @@ func (a *Asked) authorizeChange(ch *edit.Change) error {
 // dropNoOps deals with the parts of a change that were allowed only because they change nothing.
 // Root may edit the same setting before the change is saved, and they would then undo that edit.
 // Such a value is dropped, and such a removal needs the privilege of its key.
-func (a *Asked) dropNoOps(ch *edit.Change, now *config.Config, set, removed []string) error {
-	j := a.Judge()
+func (a *Asked) dropNoOps(ch *edit.Change, now *guest.Config, set, removed []string) error {
+	j := a.Authorizer()
 	for _, key := range set {
 		if !j.Unchanged(key, now.Main, ch.Set) {
 			continue
@@ -70,12 +70,12 @@ func (a *Asked) dropNoOps(ch *edit.Change, now *config.Config, set, removed []st
 	return nil
 }
 
-// MayCreate authorizes the parameters of a new guest that are not settings. It returns a Judge for
+// MayCreate authorizes the parameters of a new guest that are not settings. It returns an Authorizer for
 // the settings, and the guest that a restore would replace, if any. VM.Backup is enough to restore
 // over an existing guest.
-func (a *Asked) MayCreate(ctx context.Context, restores bool) (j privilege.Judge, replaced *config.Config, err error) {
-	j = a.Judge()
-	if restores && a.Truth("force") {
+func (a *Asked) MayCreate(ctx context.Context, restores bool) (j privilege.Authorizer, replaced *guest.Config, err error) {
+	j = a.Authorizer()
+	if restores && a.Bool("force") {
 		if replaced, err = a.Files().Load(ctx, j.VMID); err != nil && !errors.Is(err, os.ErrNotExist) && !a.Root() {
 			return j, nil, cmp.Or(j.Has(true, "VM.Allocate", "VM.Backup"), err)
 		}
@@ -93,10 +93,10 @@ func (a *Asked) MayCreate(ctx context.Context, restores bool) (j privilege.Judge
 	if id := a.Values["storage"]; id != "" {
 		err = cmp.Or(err, j.Space(id))
 	}
-	if a.Truth("ha-managed") {
+	if a.Bool("ha-managed") {
 		err = cmp.Or(err, a.May(method.Need{Path: "/", Privileges: []string{"Sys.Console"}}))
 	}
-	if a.Truth("start") || a.Truth("live-restore") {
+	if a.Bool("start") || a.Bool("live-restore") {
 		err = cmp.Or(err, j.Has(false, "VM.PowerMgmt"))
 	}
 	return j, replaced, err
@@ -105,12 +105,12 @@ func (a *Asked) MayCreate(ctx context.Context, restores bool) (j privilege.Judge
 // inPool reports whether the guest is a member of a pool.
 func (a *Asked) inPool(name string) bool {
 	text, _ := os.ReadFile(filepath.Join(a.Domain.Tree, user.File)) // without it there are no pools
-	return slices.Contains(guest.PoolMembers(string(text), name), a.Guest.VMID)
+	return slices.Contains(guestkit.PoolMembers(string(text), name), a.Guest.VMID)
 }
 
 // authorizeClone authorizes the guest that a clone of a section would be.
-func (a *Asked) authorizeClone(source *config.Section) error {
-	j := a.Judge()
+func (a *Asked) authorizeClone(source *guest.Section) error {
+	j := a.Authorizer()
 	j.VMID, j.Pool = VMIDOf(a.Call, "newid"), a.Values["pool"]
 	return j.Clone(source, a.Values["storage"])
 }
@@ -122,9 +122,9 @@ func authorizeRollback(_ context.Context, a *Asked) error {
 	if snapshot == nil {
 		return nil // the task says so
 	}
-	after := config.New(a.Domain.Kind, a.Guest.VMID)
+	after := guest.New(a.Domain.Kind, a.Guest.VMID)
 	after.Main = snapshot
-	if err := a.Judge().Authorize(privilege.Change{Before: a.Guest.Config, After: after, Origin: privilege.FromGuest}); err != nil {
+	if err := a.Authorizer().Authorize(privilege.Change{Before: a.Guest.Config, After: after, Origin: privilege.FromGuest}); err != nil {
 		return fmt.Errorf("rollback to snapshot '%s' would change settings: %w", name, err)
 	}
 	return nil

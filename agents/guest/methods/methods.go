@@ -1,9 +1,7 @@
-// Package methods is what can be asked about a guest, whatever runs it.
+// Package methods defines the API methods that VMs and containers share.
 //
-// It owns the table of these methods for a kind of guest: who may use them, what is
-// refused at once, and which task does the rest. A kind adds parameters and checks of its
-// own, and has a table for what no other has. Nothing here changes a guest that runs: the
-// tasks of the guest's node do.
+// It checks permissions and parameters and then starts a task on the guest's node. Each guest type
+// adds its own parameters, checks and methods.
 package methods
 
 import (
@@ -12,13 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
@@ -51,9 +49,9 @@ type Driver interface {
 	// Change reads the change that parameters ask for, and whether the lock of the guest
 	// goes with what is changed. In the parameters it leaves what the file of a task may
 	// have, which others can read: of a password, its hash.
-	Change(params map[string]string, now *config.Config) (ch edit.Change, unlocks bool, err error)
+	Change(params map[string]string, now *guest.Config) (ch edit.Change, unlocks bool, err error)
 	// Devices are the settings by which a guest uses what only its node has.
-	Devices(c *config.Config) []string
+	Devices(c *guest.Config) []string
 	// Abilities are what a page has to know of a guest to offer the right buttons.
 	Abilities(g view.Guest) method.Record
 }
@@ -74,7 +72,7 @@ func Table(d Domain) []method.Method {
 	for i := range all {
 		m := &all[i]
 		m.At = strings.Replace(m.At, "{kind}", string(d.Kind), 1)
-		m.Tool = strings.Replace(m.Tool, "{tool}", guest.Tool(d.Kind), 1)
+		m.Tool = strings.Replace(m.Tool, "{tool}", guestkit.Tool(d.Kind), 1)
 	}
 	return method.Table(Names(), all...)
 }
@@ -91,7 +89,7 @@ func (d Domain) keys(what string, shared schema.Keys) schema.Keys {
 
 // taskKeys are the parameters of the task that does something with this kind of guest.
 func (d Domain) taskKeys(what string) schema.Keys {
-	return tasks.Parameters(guest.TaskType(d.Kind, what))
+	return tasks.Parameters(guestkit.TaskType(d.Kind, what))
 }
 
 // audit is what whoever looks at a guest needs.
@@ -107,15 +105,15 @@ func (d Domain) reading() []method.Method {
 		{At: "GET" + one + "/rrddata", Text: "Show the history of a guest's CPU, memory, disk and network usage (RRD data).", Needs: audit(), Do: d.About(history), Keys: sample.RowKeys()},
 		{At: "GET" + one + "/rrd", Text: "Draw a graph of a guest's resource usage.", Needs: audit(), Do: d.About(history), Keys: sample.GraphKeys()},
 		{At: "GET" + one + "/config", Tool: "{tool} config <vmid>", Text: "Show the configuration of a guest. Pending changes are shown as if they were applied, unless current is set.", Needs: audit(), Do: d.About(shown), Keys: schema.Keys{
-			"current":  schema.Truth().Says("Show the values that are currently in effect, without pending changes."),
-			"snapshot": tasks.SnapshotName().Says("Show the configuration stored in this snapshot."),
+			"current":  schema.Bool().Help("Show the values that are currently in effect, without pending changes."),
+			"snapshot": tasks.SnapshotName().Help("Show the configuration stored in this snapshot."),
 		}},
 		{At: "GET" + one + "/pending", Tool: "{tool} pending <vmid>", Text: "Show the configuration of a guest with both the current values and the pending changes that wait for a restart.", Needs: audit(), Do: d.About(pending)},
 	}
 }
 
 // Settings are those of a section, as answers have them.
-func (d Domain) Settings(s *config.Section) method.Record {
+func (d Domain) Settings(s *guest.Section) method.Record {
 	all := method.Record{}
 	if s = s.Folded(); len(s.Raw) > 0 {
 		pairs := make([][]string, len(s.Raw))
@@ -125,7 +123,7 @@ func (d Domain) Settings(s *config.Section) method.Record {
 		all["lxc"] = pairs
 	}
 	for _, key := range view.Keys(s) {
-		if !config.IsSource(d.Kind, key) { // clients of Proxmox VE do not know these
+		if !guest.IsSource(d.Kind, key) { // clients of Proxmox VE do not know these
 			all[key] = d.typed(key, view.Value(s, key))
 		}
 	}
@@ -157,12 +155,12 @@ func (d Domain) typed(key, value string) any {
 	switch {
 	case key == "description":
 		return view.Description(d.Kind, value)
-	case d.Kind == layout.LXC && config.IsVolume(d.Kind, key) && strings.Contains(value, "volume="): // clients look for it in the first place
-		if v, err := config.ParseVolume(d.Kind, key, value); err == nil {
+	case d.Kind == layout.LXC && guest.IsVolume(d.Kind, key) && strings.Contains(value, "volume="): // clients look for it in the first place
+		if v, err := guest.ParseVolume(d.Kind, key, value); err == nil {
 			return v.String()
 		}
 	}
-	if rule := config.Keys(d.Kind)[key]; rule != nil && rule.Type != "number" {
+	if rule := guest.Keys(d.Kind)[key]; rule != nil && rule.Type != "number" {
 		return method.Typed(rule, value)
 	}
 	return value

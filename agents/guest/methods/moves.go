@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -23,7 +23,7 @@ func (d Domain) moves() []method.Method {
 	needs := method.On("/vms/{vmid}", "VM.Migrate")
 	return []method.Method{
 		{At: "GET" + one + "/migrate", Text: "Check whether a guest can be migrated, and list the obstacles.", Needs: needs, Do: d.About(conditions),
-			Keys: schema.Keys{"target": method.Node().Says("The target node to check.")}},
+			Keys: schema.Keys{"target": method.Node().Help("The target node to check.")}},
 		{At: "POST" + one + "/migrate", Tool: "{tool} migrate <vmid> <target>", Text: "Migrate a guest to another node, including its local disks. The task runs on the source node.",
 			Needs: needs, Do: d.Task("migrate", Unlocked, leave), Keys: d.taskKeys("migrate")},
 	}
@@ -41,10 +41,10 @@ func (d Domain) nodes() (names []string, err error) {
 }
 
 func leave(ctx context.Context, a *Asked) error {
-	a.Task = guest.TaskType(a.Domain.Kind, "migrate")
+	a.Task = guestkit.TaskType(a.Domain.Kind, "migrate")
 	target := a.Values["target"]
 	if target == a.Node {
-		return method.Unfit(map[string]string{"target": "target is local node."})
+		return method.BadParameter(map[string]string{"target": "target is local node."})
 	}
 	nodes, err := a.Domain.nodes()
 	if err == nil && !slices.Contains(nodes, target) {
@@ -67,7 +67,7 @@ func leave(ctx context.Context, a *Asked) error {
 
 // Offline refuses a guest that runs, unless it may be moved while it does.
 func Offline(ctx context.Context, a *Asked) error {
-	if a.Truth("online") || a.Truth("restart") || !a.Runs(ctx) {
+	if a.Bool("online") || a.Bool("restart") || !a.Runs(ctx) {
 		return nil
 	}
 	if a.Domain.Kind == layout.LXC {
@@ -83,13 +83,13 @@ func (a *Asked) mayUse(mapping string) error {
 	}
 	to, err := move.Mapping("targetstorage", mapping)
 	if err != nil {
-		return method.Unfit(map[string]string{"targetstorage": err.Error()})
+		return method.BadParameter(map[string]string{"targetstorage": err.Error()})
 	}
-	j := a.Judge()
+	j := a.Authorizer()
 	if err := j.Has(false, "VM.Config.Disk"); err != nil {
 		return err
 	}
-	for _, v := range config.Volumes(a.Domain.Kind, a.Guest.Main) {
+	for _, v := range guest.Volumes(a.Domain.Kind, a.Guest.Main) {
 		if id, _, ok := v.Storage(); ok {
 			if err := j.Space(to(id)); err != nil {
 				return err
@@ -106,9 +106,9 @@ type use struct {
 }
 
 // uses are the storages that a section needs, each once.
-func (a *Asked) uses(s *config.Section) (all []use) {
-	storages := a.Judge().Storages
-	for _, v := range config.Volumes(a.Domain.Kind, s) {
+func (a *Asked) uses(s *guest.Section) (all []use) {
+	storages := a.Authorizer().Storages
+	for _, v := range guest.Volumes(a.Domain.Kind, s) {
 		id, _, ok := v.Storage()
 		if !ok || slices.ContainsFunc(all, func(u use) bool { return u.id == id }) {
 			continue
@@ -123,7 +123,7 @@ func (a *Asked) uses(s *config.Section) (all []use) {
 }
 
 // reach says which nodes see all volumes of a guest.
-func (a *Asked) reach(s *config.Section) ([]string, error) {
+func (a *Asked) reach(s *guest.Section) ([]string, error) {
 	nodes, err := a.Domain.nodes()
 	uses := a.uses(s)
 	return append([]string{}, slices.DeleteFunc(nodes, func(node string) bool {
@@ -170,8 +170,8 @@ func conditions(ctx context.Context, a *Asked) (any, error) {
 
 // localDisks are the volumes that only the node of a guest has.
 func (a *Asked) localDisks() []method.Record {
-	storages, disks := a.Judge().Storages, []method.Record{}
-	for _, v := range config.Volumes(a.Domain.Kind, a.Guest.Main) {
+	storages, disks := a.Authorizer().Storages, []method.Record{}
+	for _, v := range guest.Volumes(a.Domain.Kind, a.Guest.Main) {
 		id, _, ok := v.Storage()
 		if !ok {
 			continue
@@ -200,7 +200,7 @@ func missing(uses []use, node string) (ids []string) {
 func MoveDisk(_ context.Context, a *Asked) error {
 	id, other := a.Values["storage"], a.Values["target-vmid"]
 	refuse := func(text string) error {
-		return method.Unfit(map[string]string{"target-vmid": text, "storage": text})
+		return method.BadParameter(map[string]string{"target-vmid": text, "storage": text})
 	}
 	switch {
 	case id != "" && other != "":
@@ -212,15 +212,15 @@ func MoveDisk(_ context.Context, a *Asked) error {
 	if err != nil {
 		return err
 	}
-	j := a.Judge()
+	j := a.Authorizer()
 	if other == "" {
 		return cmp.Or(j.Space(id), a.movesSomewhere(own, id))
 	}
 	if j.VMID = VMIDOf(a.Call, "target-vmid"); j.VMID == a.Guest.VMID {
-		return method.Unfit(map[string]string{"target-vmid": "must be different than source VMID to reassign disk"})
+		return method.BadParameter(map[string]string{"target-vmid": "must be different than source VMID to reassign disk"})
 	}
 	// An unused volume is not parsed here. It has no path and no options.
-	disk, _ := config.ParseVolume(j.Kind, a.Values["disk"], a.Guest.Main.Get(a.Values["disk"]))
+	disk, _ := guest.ParseVolume(j.Kind, a.Values["disk"], a.Guest.Main.Get(a.Values["disk"]))
 	if err := j.Disk(disk); err != nil {
 		return err
 	}
@@ -230,11 +230,11 @@ func MoveDisk(_ context.Context, a *Asked) error {
 // movesSomewhere refuses the move of a disk to where it is. Clients look for this in the answer, not in a task.
 func (a *Asked) movesSomewhere(from, to string) error {
 	key := a.Values["disk"]
-	v, err := config.ParseVolume(a.Domain.Kind, key, a.Guest.Main.Get(key))
+	v, err := guest.ParseVolume(a.Domain.Kind, key, a.Guest.Main.Get(key))
 	if err != nil || from != to {
 		return nil // the task knows what is wrong with a disk
 	}
-	if now, err := a.Judge().Storages.Format(v.Volume); err == nil && cmp.Or(a.Values["format"], now) == now {
+	if now, err := a.Authorizer().Storages.Format(v.Volume); err == nil && cmp.Or(a.Values["format"], now) == now {
 		return errors.New("you can't move to the same storage with same format")
 	}
 	return nil

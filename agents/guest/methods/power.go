@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/method"
 )
 
@@ -29,14 +29,14 @@ func start(_ context.Context, a *Asked) error { return a.LeaveToHA(StartByHA, ni
 
 // mayStop refuses a locked guest, except for a container that "pct mount" has locked.
 func mayStop(ctx context.Context, a *Asked) error {
-	if a.Guest.Main.Get("lock") == guest.LockMounted {
+	if a.Guest.Main.Get("lock") == guestkit.LockMounted {
 		return nil
 	}
 	return Unlocked(ctx, a)
 }
 
 func stop(ctx context.Context, a *Asked) error {
-	if a.Alone {
+	if a.BypassHA {
 		return nil
 	}
 	if err := mayStop(ctx, a); err != nil {
@@ -45,8 +45,8 @@ func stop(ctx context.Context, a *Asked) error {
 	if err := a.LeaveToHA(StopByHA, nil); err != nil {
 		return err
 	}
-	if a.Task == StopByHA && a.Truth("overrule-shutdown") {
-		return method.Unfit(map[string]string{"overrule-shutdown": "Not applicable for HA resources."})
+	if a.Task == StopByHA && a.Bool("overrule-shutdown") {
+		return method.BadParameter(map[string]string{"overrule-shutdown": "Not applicable for HA resources."})
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func shutdown(ctx context.Context, a *Asked) error {
 	if err := mayStop(ctx, a); err != nil {
 		return err
 	}
-	if err := Unpaused(ctx, a); err != nil && !a.Truth("forceStop") {
+	if err := Unpaused(ctx, a); err != nil && !a.Bool("forceStop") {
 		return err
 	}
 	return a.LeaveToHA(StopByHA, map[string]string{"timeout": cmp.Or(a.Values["timeout"], shutdownByHA)})

@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/method"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/user"
@@ -37,7 +37,7 @@ func (d Domain) provisioning() []method.Method {
 			Do: d.Task("resize", Unlocked, resizable), Keys: tasks.ResizeKeys(d.Kind)},
 		d.renumbering(),
 		{At: "GET" + one + "/feature", Text: "Check whether a guest's disks support snapshots, linked clones or full copies.", Needs: audit(), Do: d.About(feature), Keys: schema.Keys{
-			"feature":  schema.Choice("snapshot", "clone", "copy").Must().Says("The feature to check for."),
+			"feature":  schema.Choice("snapshot", "clone", "copy").Must().Help("The feature to check for."),
 			"snapname": tasks.SnapshotName(),
 		}},
 	}
@@ -45,10 +45,10 @@ func (d Domain) provisioning() []method.Method {
 
 // Vacant refuses a VMID that a guest has, wherever it is.
 func (d Domain) Vacant(vmid uint32) error {
-	all, err := guest.All(d.Tree)
+	all, err := guestkit.All(d.Tree)
 	for _, g := range all {
 		if g.VMID == vmid {
-			name := fmt.Sprintf("%s %d", guest.Noun(d.Kind), vmid)
+			name := fmt.Sprintf("%s %d", guestkit.Noun(d.Kind), vmid)
 			return fmt.Errorf("unable to create %s - %s already exists on node '%s'", name, name, g.Node)
 		}
 	}
@@ -65,7 +65,7 @@ func (a *Asked) HasPool() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := guest.HasPool(string(text), name); err != nil {
+	if err := guestkit.HasPool(string(text), name); err != nil {
 		return &method.Refusal{Status: http.StatusForbidden, Text: err.Error()}
 	}
 	return nil
@@ -78,9 +78,9 @@ func removable(ctx context.Context, a *Asked) error {
 		return err
 	case a.Guest.Main.Bool(a.Domain.Kind, "protection"):
 		return fmt.Errorf("can't remove %s - protection mode enabled", a.Name())
-	case services.Named(a.sid()) && !a.Truth("purge"):
+	case services.Named(a.sid()) && !a.Bool("purge"):
 		return fmt.Errorf("unable to remove %s - used in HA resources and purge parameter not set", a.Name())
-	case a.Runs(ctx) && !a.Truth("force"):
+	case a.Runs(ctx) && !a.Bool("force"):
 		return a.ByRunState(verbs.StillRunning(a.Domain.Kind, a.Guest.VMID))
 	}
 	return nil
@@ -105,7 +105,7 @@ func cloneable(_ context.Context, a *Asked) error {
 	}
 	linked := a.Values["full"] == "0" || a.Values["full"] == "" && a.Guest.Main.Bool(a.Domain.Kind, "template")
 	if linked && a.Domain.Kind == layout.LXC && a.Values["storage"] == "" { // clients look for this in the answer
-		return verbs.Linkable(a.Judge().Storages, a.Domain.Kind, source, a.Values["snapname"])
+		return verbs.Linkable(a.Authorizer().Storages, a.Domain.Kind, source, a.Values["snapname"])
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func resizable(_ context.Context, a *Asked) error {
 	if err != nil {
 		return err
 	}
-	return a.Judge().Space(id)
+	return a.Authorizer().Space(id)
 }
 
 // feature says whether all disks of a guest can have a snapshot, a clone or a copy, and
@@ -143,9 +143,9 @@ func feature(_ context.Context, a *Asked) (any, error) {
 			return nil, err
 		}
 	}
-	storages := a.Judge().Storages
+	storages := a.Authorizer().Storages
 	can := true
-	for _, v := range config.Volumes(a.Domain.Kind, section) {
+	for _, v := range guest.Volumes(a.Domain.Kind, section) {
 		if v.IsCDROM() {
 			continue
 		}

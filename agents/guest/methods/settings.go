@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/datacenter"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -42,18 +42,18 @@ func (d Domain) settings() []method.Method {
 func (a *Asked) Wanted() map[string]string {
 	all := map[string]string{}
 	for key, value := range a.Params {
-		if config.Keys(a.Domain.Kind)[key] != nil && value != "" {
+		if guest.Keys(a.Domain.Kind)[key] != nil && value != "" {
 			all[key] = value
 		}
 	}
 	return all
 }
 
-// Unfit refuses a parameter for what a change of settings has against it.
-func Unfit(err error) error {
+// BadSetting refuses a parameter for what a change of settings has against it.
+func BadSetting(err error) error {
 	var r edit.Refusal
 	if errors.As(err, &r) {
-		return method.Unfit(map[string]string{r.Key: r.Reason})
+		return method.BadParameter(map[string]string{r.Key: r.Reason})
 	}
 	return err
 }
@@ -61,34 +61,34 @@ func Unfit(err error) error {
 // A change of settings, and what has to hold of the configuration when it is made.
 type change struct {
 	edit.Change
-	allowed func(now *config.Config) error
+	allowed func(now *guest.Config) error
 }
 
 // Change checks a change of settings, and makes it a task.
 func (a *Asked) Change(context.Context) (ch change, err error) {
-	a.Task = guest.TaskType(a.Domain.Kind, "config")
+	a.Task = guestkit.TaskType(a.Domain.Kind, "config")
 	if err := a.ForRoot("skiplock"); err != nil {
 		return ch, err
 	}
 	unlocks := false
 	if ch.Change, unlocks, err = a.Domain.Driver.Change(a.Params, a.Guest.Config); err != nil {
-		return ch, Unfit(err)
+		return ch, BadSetting(err)
 	}
 	wanted, others := a.Wanted(), slices.Concat(schema.SplitList(a.Values["delete"]), schema.SplitList(a.Values["revert"]), ch.Empty)
 	if len(wanted)+len(others) == 0 {
 		return ch, errors.New("no options specified")
 	}
 	ch.TakeBack(a.Domain.on(a.Node).Waiting(a.Guest))
-	ch.allowed = func(now *config.Config) error {
+	ch.allowed = func(now *guest.Config) error {
 		if digest := a.Values["digest"]; digest != "" && digest != now.Digest {
 			return job.ErrModified
 		}
-		if !a.Truth("skiplock") && !(unlocks && now.Main.Get("lock") == a.Guest.Main.Get("lock")) {
-			if err := guest.CheckLock(now); err != nil {
+		if !a.Bool("skiplock") && !(unlocks && now.Main.Get("lock") == a.Guest.Main.Get("lock")) {
+			if err := guestkit.CheckLock(now); err != nil {
 				return err
 			}
 		}
-		return Unfit(ch.Check(now))
+		return BadSetting(ch.Check(now))
 	}
 	if err := ch.allowed(a.Guest.Config); err != nil {
 		return ch, err
@@ -118,7 +118,7 @@ func Set(ctx context.Context, a *Asked) (any, error) {
 		for key, report := range failed {
 			failed[key] = "hotplug problem - " + report
 		}
-		return nil, method.Unfit(failed)
+		return nil, method.BadParameter(failed)
 	}
 	return nil, err
 }
@@ -126,8 +126,8 @@ func Set(ctx context.Context, a *Asked) (any, error) {
 // concernsNode reports whether a change is about volumes, or depends on what the node has.
 func (ch change) concernsNode(kind layout.Kind) bool {
 	return slices.ContainsFunc(append(ch.Set.Keys(), ch.Delete...), func(key string) bool {
-		series, _, _ := config.Series(key)
-		return config.IsVolume(kind, key) || series == "unused" || slices.Contains([]string{"vmstate", "ostype", "hookscript"}, key)
+		series, _, _ := guest.Series(key)
+		return guest.IsVolume(kind, key) || series == "unused" || slices.Contains([]string{"vmstate", "ostype", "hookscript"}, key)
 	})
 }
 
@@ -136,7 +136,7 @@ func (a *Asked) save(ctx context.Context, ch change) error {
 	text, _ := os.ReadFile(filepath.Join(a.Domain.Tree, datacenter.File)) // without it the defaults hold
 	ch.Complete(datacenter.Parse(string(text)))
 	var warnings []string
-	err := a.Files().Edit(ctx, a.Guest.VMID, func(now *config.Config) (err error) {
+	err := a.Files().Edit(ctx, a.Guest.VMID, func(now *guest.Config) (err error) {
 		if err = ch.allowed(now); err == nil {
 			warnings, err = ch.Apply(now, func(_, _ string) error { return nil })
 		}

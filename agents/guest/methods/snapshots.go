@@ -8,7 +8,7 @@ import (
 	"etcpve/agents/guest/snapshot"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -27,7 +27,7 @@ func (d Domain) snapshots() []method.Method {
 			Keys: d.taskKeys("delsnapshot")},
 		{At: "GET" + named + "/config", Text: "Show the configuration of a snapshot.", Needs: method.OneOn("/vms/{vmid}", "VM.Snapshot", "VM.Snapshot.Rollback", "VM.Audit"), Do: d.About(snapshotConfig)},
 		{At: "PUT" + named + "/config", Text: "Change the description of a snapshot.", Needs: change, Do: d.About(describe),
-			Keys: schema.Keys{"description": schema.Text().Says("A description of the snapshot.")}},
+			Keys: schema.Keys{"description": schema.Text().Help("A description of the snapshot.")}},
 		{At: "POST" + named + "/rollback", Tool: "{tool} rollback <vmid> <snapname>", Text: "Roll back a guest to a snapshot. If the snapshot includes the memory state, the guest is running afterwards; otherwise it is stopped, unless start is set.",
 			Needs: back, Do: d.Task("rollback", Unlocked, mayStart, authorizeRollback), Keys: d.taskKeys("rollback")},
 	}
@@ -42,10 +42,10 @@ func reserved(_ context.Context, a *Asked) error {
 
 // mayStart judges a wish to have the guest started too.
 func mayStart(_ context.Context, a *Asked) error {
-	if !a.Truth("start") {
+	if !a.Bool("start") {
 		return nil
 	}
-	return a.Judge().Has(false, "VM.PowerMgmt")
+	return a.Authorizer().Has(false, "VM.PowerMgmt")
 }
 
 // listSnapshots shows the snapshots, and the guest as it is behind them.
@@ -88,7 +88,7 @@ func describe(ctx context.Context, a *Asked) (any, error) {
 	if err := Unlocked(ctx, a); err != nil {
 		return nil, err
 	}
-	return nil, a.Files().Edit(ctx, a.Guest.VMID, func(c *config.Config) error {
+	return nil, a.Files().Edit(ctx, a.Guest.VMID, func(c *guest.Config) error {
 		s := c.Snapshots[a.Values["snapname"]]
 		if s == nil {
 			return fmt.Errorf("snapshot '%s' does not exist", a.Values["snapname"])

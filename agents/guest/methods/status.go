@@ -46,7 +46,7 @@ func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
 			c.Warnf("%s", err)
 			continue
 		}
-		all = append(all, method.Record(d.Driver.Figures(ctx, node.Name, g, samples[vmid], c.Truth("full"))))
+		all = append(all, method.Record(d.Driver.Figures(ctx, node.Name, g, samples[vmid], c.Bool("full"))))
 	}
 	return all, nil
 }
@@ -79,11 +79,11 @@ func history(ctx context.Context, a *Asked) (any, error) {
 
 // shown are the settings of a guest, or those of a snapshot.
 func shown(_ context.Context, a *Asked) (any, error) {
-	name, current := a.Values["snapshot"], a.Truth("current")
+	name, current := a.Values["snapshot"], a.Bool("current")
 	switch {
 	case name != "" && current:
 		const text = "cannot use 'snapshot' parameter with 'current'"
-		return nil, method.Unfit(map[string]string{"snapshot": text, "current": text})
+		return nil, method.BadParameter(map[string]string{"snapshot": text, "current": text})
 	case name != "":
 		s, err := a.Guest.Snapshot(name)
 		if err != nil {

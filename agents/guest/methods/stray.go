@@ -25,7 +25,7 @@ func (d Domain) aboutRunning(do func(context.Context, *Asked) (any, error)) func
 		}
 		a := d.For(c, g)
 		a.Node = cmp.Or(node.RunsOn(vmid), a.Node)
-		a.Alone = g.Path == "" // HA cannot stop a guest without a configuration
+		a.BypassHA = g.Path == "" // HA cannot stop a guest without a configuration
 		return do(ctx, a)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 )
@@ -18,7 +18,7 @@ func (d Domain) Task(what string, checks ...Check) func(context.Context, *method
 		about = d.aboutRunning
 	}
 	return about(func(ctx context.Context, a *Asked) (any, error) {
-		a.Task = guest.TaskType(d.Kind, what)
+		a.Task = guestkit.TaskType(d.Kind, what)
 		if err := a.pass(ctx, what, checks); err != nil {
 			return nil, err
 		}
@@ -47,7 +47,7 @@ func (a *Asked) pass(ctx context.Context, what string, checks []Check) error {
 func (a *Asked) ForRoot(names string) error {
 	for name := range strings.FieldsSeq(names) {
 		if value := a.Values[name]; value != "" && value != "0" && !a.Root() {
-			return method.Unfit(map[string]string{name: "Only root may use this option."})
+			return method.BadParameter(map[string]string{name: "Only root may use this option."})
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ const (
 // LeaveToHA has HA do what is wanted, if HA looks after the guest. Any node can tell HA
 // so, also while the guest's own is gone. Nobody has HA ignore a lock.
 func (a *Asked) LeaveToHA(task string, params map[string]string) error {
-	if a.Alone || a.Truth("skiplock") {
+	if a.BypassHA || a.Bool("skiplock") {
 		return nil
 	}
 	managed, err := a.Managed()

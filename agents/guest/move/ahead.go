@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // aheadState names the snapshot that is sent while the guest still runs.
@@ -69,9 +69,9 @@ func (j transfer) dropAhead(ctx context.Context, volume string) {
 }
 
 // snapshotsOf names the snapshots that include a volume, the oldest first.
-func snapshotsOf(c *config.Config, volume string) (names []string) {
+func snapshotsOf(c *guest.Config, volume string) (names []string) {
 	for name, s := range c.Snapshots {
-		if slices.ContainsFunc(config.Volumes(c.Kind, s), func(v config.Volume) bool { return v.Volume == volume && !v.IsCDROM() }) {
+		if slices.ContainsFunc(guest.Volumes(c.Kind, s), func(v guest.Volume) bool { return v.Volume == volume && !v.IsCDROM() }) {
 			names = append(names, name)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
@@ -81,7 +81,7 @@ func (j transfer) bringFile(ctx context.Context, from, to string) error {
 	}
 	old := j.on(from)
 	old.Follow = false
-	if c, err := old.Load(ctx, j.VMID); err != nil || c.Main.Get("lock") != guest.LockMigrate {
+	if c, err := old.Load(ctx, j.VMID); err != nil || c.Main.Get("lock") != guestkit.LockMigrate {
 		return ignoreMissing(err)
 	}
 	return j.Patiently(ctx, func() error {

@@ -1,21 +1,14 @@
-// Package move takes guests from one node of a cluster to another: their
-// configuration, their volumes that no other node sees, and what runs, if their kind
-// can move while it runs.
+// Package move migrates guests between the nodes of a cluster: their configuration, their local
+// volumes and, in a live migration, their running state.
 //
-// Two tasks do it. One runs where the guest is and decides; the other runs where it
-// goes, makes volumes, holds what waits for the state, and undoes all of it unless it
-// was told that the guest comes. The guest belongs to one node at any moment: to the
-// one that its holder record names, which changes by one write. Nothing is removed
-// before that, and nothing runs on the other node before it. The configuration is
-// renamed afterwards, unless the operator has moved it already.
+// Two tasks talk through a tunnel. The source task decides. The target task allocates volumes, waits
+// for the state, and undoes everything unless it is told that the guest has moved. At any moment the
+// guest belongs to the one node that its holder record names, which changes in a single write.
+// Nothing is removed on the source and nothing runs on the target before that write. The
+// configuration is renamed afterwards, unless the operator has moved it already.
 //
-// Either agent may end at any moment. Both note in their task's file what they
-// have done, and the repair of each brings the guest to the node to which it belongs,
-// unlocked, and removes what belongs to nowhere.
-//
-// It owns these tasks and what they say to each other through a tunnel. It never
-// passes anything of a configuration to a shell, and never lets two nodes run one
-// guest.
+// Either agent may crash at any moment. Both tasks note their progress in their files, and their
+// repairs leave the guest unlocked on the node that holds it and remove the leftovers.
 package move
 
 import (
@@ -26,19 +19,19 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Guests are those of one kind, as far as their moves differ.
 type Guests interface {
 	// Local names the settings of a guest that use what only its node has.
-	Local(c *config.Config) []string
+	Local(c *guest.Config) []string
 	// Live learns what is in effect of a guest that runs and is to move as it runs.
 	Live(ctx context.Context, j job.Job) (Live, error)
 	// Stay lets a guest go on here that was to move as it runs; ran is false if it was paused.
@@ -57,7 +50,7 @@ type Restarter interface {
 // Restarts reports whether a task may shut its guest down to move it.
 func Restarts(j job.Job) bool {
 	_, can := j.Guest.(Restarter)
-	return can && j.Truth("restart")
+	return can && j.Bool("restart")
 }
 
 // A Live is a guest that moves as it runs.
@@ -124,7 +117,7 @@ func (v Verbs) Repairs() map[string]task.Handler {
 }
 
 // name is what the guest is called in messages.
-func (j transfer) name() string { return fmt.Sprintf("%s %d", guest.Noun(j.Kind), j.VMID) }
+func (j transfer) name() string { return fmt.Sprintf("%s %d", guestkit.Noun(j.Kind), j.VMID) }
 
 // node is this node as an end of a tunnel.
 func (j transfer) node() tunnel.Node { return tunnel.Node{Tree: j.Tree, Name: j.Node} }
@@ -150,7 +143,7 @@ const (
 )
 
 // where returns the node to which the guest belongs, and its configuration; no node if it has none.
-func (j transfer) where(ctx context.Context) (node string, c *config.Config, err error) {
+func (j transfer) where(ctx context.Context) (node string, c *guest.Config, err error) {
 	for range maxLooks {
 		at, ok, e := j.Find(ctx, j.VMID)
 		if e != nil || !ok {
@@ -174,8 +167,8 @@ func (j transfer) unlock(ctx context.Context) error {
 	if err != nil || !found {
 		return err
 	}
-	return j.on(at.Node).Edit(ctx, j.VMID, func(c *config.Config) error {
-		if c.Main.Get("lock") == guest.LockMigrate {
+	return j.on(at.Node).Edit(ctx, j.VMID, func(c *guest.Config) error {
+		if c.Main.Get("lock") == guestkit.LockMigrate {
 			c.Main.Delete("lock")
 		}
 		return nil

@@ -10,12 +10,12 @@ import (
 	"strconv"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/datacenter"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -23,7 +23,7 @@ import (
 // A Plan is what one migration has to do, all checks made.
 type Plan struct {
 	Target string
-	Config *config.Config
+	Config *guest.Config
 	Cargo  []Cargo
 	Limit  int64 // bytes per second; 0 for none
 
@@ -50,7 +50,7 @@ func (j transfer) plan(ctx context.Context) (*Plan, error) {
 	if p.Config, err = j.Load(ctx, j.VMID); err != nil {
 		return nil, err
 	}
-	if err := guest.CheckLock(p.Config); err != nil {
+	if err := guestkit.CheckLock(p.Config); err != nil {
 		return nil, err
 	}
 	file, _ := layout.GuestOf(j.CurrentPath(j.VMID))
@@ -70,10 +70,10 @@ func (j transfer) plan(ctx context.Context) (*Plan, error) {
 		return nil, err
 	case running && Restarts(j.Job):
 		p.restart, running = true, false
-	case running && !j.Truth("online"):
-		return nil, errors.New("can't migrate running " + guest.Noun(j.Kind) + " without --online")
-	case !running && j.Truth("online"):
-		j.Log.Printf("%s isn't running. Doing offline migration instead.", guest.Noun(j.Kind))
+	case running && !j.Bool("online"):
+		return nil, errors.New("can't migrate running " + guestkit.Noun(j.Kind) + " without --online")
+	case !running && j.Bool("online"):
+		j.Log.Printf("%s isn't running. Doing offline migration instead.", guestkit.Noun(j.Kind))
 	}
 	if err := j.fixedParts(p, running); err != nil {
 		return nil, err
@@ -91,13 +91,13 @@ func (j transfer) plan(ctx context.Context) (*Plan, error) {
 
 // fixedParts refuses a guest that uses what only this node has.
 func (j transfer) fixedParts(p *Plan, running bool) error {
-	noun, local := guest.Noun(j.Kind), j.guests.Local(p.Config)
+	noun, local := guestkit.Noun(j.Kind), j.guests.Local(p.Config)
 	switch {
 	case len(local) == 0:
 		return nil
 	case running:
 		return fmt.Errorf("can't migrate running %s which uses local devices: %s", noun, strings.Join(local, ", "))
-	case !j.Truth("force"):
+	case !j.Bool("force"):
 		return fmt.Errorf("can't migrate %s which uses local devices: %s", noun, strings.Join(local, ", "))
 	}
 	j.Log.Warnf("migrating %s which uses local devices: %s", noun, strings.Join(local, ", "))
@@ -140,10 +140,10 @@ func (j transfer) volumes(ctx context.Context, p *Plan) error {
 	if p.live == nil {
 		return nil
 	}
-	return p.live.Check(p, j.Truth("with-local-disks"))
+	return p.live.Check(p, j.Bool("with-local-disks"))
 }
 
-// has reports whether a drive has a truth value that is set.
+// has reports whether a drive has a boolean that is set.
 func (u use) has(option string) bool {
 	return schema.IsTrue(u.Options[option], false)
 }

@@ -11,13 +11,13 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // What a task notes in its file.
@@ -68,14 +68,14 @@ func (j transfer) migrate(ctx context.Context) error {
 	if err := errors.Join(j.Keep(keyFrom, p.fileNode), j.Keep(keySession, rand.Text())); err != nil {
 		return err
 	}
-	err = j.Edit(ctx, j.VMID, func(c *config.Config) error {
-		if err := guest.CheckLock(c); err != nil {
+	err = j.Edit(ctx, j.VMID, func(c *guest.Config) error {
+		if err := guestkit.CheckLock(c); err != nil {
 			return err
 		}
 		if c.Digest != p.Config.Digest {
 			return errors.New("the configuration was changed during the migration")
 		}
-		c.Main.Set("lock", guest.LockMigrate)
+		c.Main.Set("lock", guestkit.LockMigrate)
 		return nil
 	})
 	if err != nil {
@@ -99,7 +99,7 @@ func (j transfer) listDetached(ctx context.Context) error {
 		return err
 	}
 	t := tracker.Tracker{Files: j.Files, Catalog: j.Catalog, Calls: &storage.Calls{}}
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error { return t.ListDetached(ctx, c, r) })
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error { return t.ListDetached(ctx, c, r) })
 }
 
 // send does what can fail, and undoes it.
@@ -262,17 +262,17 @@ func (m *Move) freshPower(ctx context.Context) error {
 // rewrite makes the configuration name the volumes of the other node. What it
 // says then is noted first, so that it can be told from what it said before.
 func (m *Move) rewrite(ctx context.Context) error {
-	return m.Edit(ctx, m.VMID, func(c *config.Config) error {
+	return m.Edit(ctx, m.VMID, func(c *guest.Config) error {
 		text, err := m.Read(ctx, m.CurrentPath(m.VMID))
 		if err != nil {
 			return err
 		}
 		Rename(c, m.moved)
-		updated, err := config.Update(string(text), c)
+		updated, err := guest.Update(string(text), c)
 		if err != nil {
 			return err
 		}
-		return m.Keep(keyRewrite, config.Digest(updated))
+		return m.Keep(keyRewrite, guest.Digest(updated))
 	})
 }
 

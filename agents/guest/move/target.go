@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/conntrack"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/cfs/layout"
@@ -92,7 +92,7 @@ func (j transfer) session(ctx context.Context) (*session, error) {
 		return nil, err
 	case node != s.source:
 		return nil, fmt.Errorf("%s is not on node '%s'", j.name(), s.source)
-	case c.Main.Get("lock") != guest.LockMigrate:
+	case c.Main.Get("lock") != guestkit.LockMigrate:
 		return nil, fmt.Errorf("%s is not locked for a migration", j.name())
 	}
 	return s, nil
@@ -109,7 +109,7 @@ func (s *session) watch(ctx context.Context) {
 			return
 		case <-time.After(settlePoll):
 		}
-		if node, c, err := s.where(ctx); err == nil && (node != s.source || c.Main.Get("lock") != guest.LockMigrate) {
+		if node, c, err := s.where(ctx); err == nil && (node != s.source || c.Main.Get("lock") != guestkit.LockMigrate) {
 			break
 		}
 	}
@@ -208,7 +208,7 @@ func (s *session) work(ctx context.Context, c *tunnel.Conn, q Request) (answer, 
 func (j transfer) settle(ctx context.Context) (came bool, err error) {
 	for told := false; ; {
 		node, c, err := j.where(ctx)
-		locked := err == nil && c != nil && c.Main.Get("lock") == guest.LockMigrate
+		locked := err == nil && c != nil && c.Main.Get("lock") == guestkit.LockMigrate
 		switch {
 		case err != nil:
 			return false, err

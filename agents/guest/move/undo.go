@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 )
 
@@ -43,7 +43,7 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 		return j.leave(ctx, node)
 	case node != j.Node:
 		return nil
-	case c.Main.Get("lock") != guest.LockMigrate:
+	case c.Main.Get("lock") != guestkit.LockMigrate:
 		return nil
 	}
 	return j.stay(ctx)
@@ -76,19 +76,19 @@ func (j transfer) stay(ctx context.Context) error {
 			return err
 		}
 	}
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		text, err := j.Read(ctx, j.CurrentPath(j.VMID))
 		if err != nil {
 			return err
 		}
-		if config.Digest(string(text)) == j.Text(keyRewrite) {
+		if guest.Digest(string(text)) == j.Text(keyRewrite) {
 			back := map[string]string{}
 			for old, now := range j.pairs() {
 				back[now] = old
 			}
 			Rename(c, back)
 		}
-		if c.Main.Get("lock") == guest.LockMigrate {
+		if c.Main.Get("lock") == guestkit.LockMigrate {
 			c.Main.Delete("lock")
 		}
 		return nil
@@ -109,7 +109,7 @@ func (j transfer) leave(ctx context.Context, node string) error {
 	if err := j.bringFile(ctx, cmp.Or(j.Text(keyFrom), j.Node), node); err != nil {
 		return err
 	}
-	if c, err := j.on(node).Load(ctx, j.VMID); err == nil && c.Main.Get("lock") == guest.LockMigrate {
+	if c, err := j.on(node).Load(ctx, j.VMID); err == nil && c.Main.Get("lock") == guestkit.LockMigrate {
 		if err := j.unlock(ctx); err != nil {
 			return err
 		}

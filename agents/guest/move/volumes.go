@@ -1,30 +1,30 @@
 package move
 
 import (
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"strings"
 )
 
 // A use is one place in a configuration that names a volume.
 type use struct {
-	section *config.Section
+	section *guest.Section
 	main    bool // of the guest itself and not of a snapshot or of a pending change
 	state   bool // "vmstate": saved memory
-	config.Volume
+	guest.Volume
 }
 
 // uses are all places that name a volume, or a drive of the node.
-func uses(c *config.Config) (all []use) {
-	of := func(s *config.Section, main bool) {
-		for _, v := range config.Volumes(c.Kind, s) {
+func uses(c *guest.Config) (all []use) {
+	of := func(s *guest.Section, main bool) {
+		for _, v := range guest.Volumes(c.Kind, s) {
 			all = append(all, use{section: s, main: main, Volume: v})
 		}
 		for _, key := range s.Series("unused") {
-			v := config.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(s.Get(key), "file=")}
+			v := guest.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(s.Get(key), "file=")}
 			all = append(all, use{section: s, main: main, Volume: v})
 		}
 		if id := s.Get("vmstate"); id != "" {
-			v := config.Volume{Kind: c.Kind, Key: "vmstate", Bus: "unused", Volume: id}
+			v := guest.Volume{Kind: c.Kind, Key: "vmstate", Bus: "unused", Volume: id}
 			all = append(all, use{section: s, state: true, Volume: v})
 		}
 	}
@@ -37,7 +37,7 @@ func uses(c *config.Config) (all []use) {
 }
 
 // Volumes are all that a configuration names.
-func Volumes(c *config.Config) map[string]bool {
+func Volumes(c *guest.Config) map[string]bool {
 	named := map[string]bool{}
 	for _, u := range uses(c) {
 		named[u.Volume.Volume] = true
@@ -46,7 +46,7 @@ func Volumes(c *config.Config) map[string]bool {
 }
 
 // Rename writes other volumes into a configuration, all at the same time.
-func Rename(c *config.Config, moved map[string]string) {
+func Rename(c *guest.Config, moved map[string]string) {
 	for _, u := range uses(c) {
 		to := moved[u.Volume.Volume]
 		switch {

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/datacenter"
@@ -204,7 +204,7 @@ func (b *Boot) starters() ([]Step, error) {
 			return nil, err
 		}
 		c, _ := view.Dir(b.Tree).ParseGuest(g.Kind, g.VMID, string(content))
-		all = append(all, book.AsStarted(c))
+		all = append(all, guestkit.AsStarted(c))
 	}
 	return StartOrder(all), nil
 }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	book "etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -224,7 +224,7 @@ func (p *planner) startWaits() bool {
 	case unchanged && p.Crashed && p.RestartAt.IsZero():
 		p.wait("the " + p.noun() + " crashed; write power or configuration to start it again")
 	case p.StartLock != "":
-		p.wait(book.Noun(p.Kind) + " is locked (" + p.StartLock + ")")
+		p.wait(guestkit.Noun(p.Kind) + " is locked (" + p.StartLock + ")")
 	case p.deferStart():
 	case p.Source != "", p.Profile != nil: // Plan says why
 	case p.Unmade.Key != "":

@@ -1,8 +1,8 @@
-// Package power is what guests shall do: run, stand still or be off.
+// Package power reads and writes the files power/VMID, which hold a guest's desired state: running,
+// paused or stopped.
 //
-// It owns the files power/VMID: how they are written and when one counts, and what a
-// boot of the node makes of them, in which order. It never starts or stops a guest:
-// that is for the agent of its kind, which reads the files.
+// It also decides which guests start at boot, and in which order. The agents of VMs and containers
+// act on the files.
 package power
 
 import (

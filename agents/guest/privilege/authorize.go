@@ -38,12 +38,12 @@ type Change struct {
 
 // Authorize returns why the caller may not make a change. Every way of changing a configuration
 // asks here. A setting that the guest already has needs no privilege.
-func (j Judge) Authorize(c Change) error {
+func (j Authorizer) Authorize(c Change) error {
 	if j.Root() {
 		return j.checkRootsVolumes(c)
 	}
 	before := cmp.Or(c.Before, guest.New(j.Kind, j.VMID))
-	a := authorization{Judge: j, Change: c, privileged: isPrivileged(c.After.Main)}
+	a := authorization{Authorizer: j, Change: c, privileged: isPrivileged(c.After.Main)}
 	if err := a.guestSection(before.Main, c.After.Main); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (j Judge) Authorize(c Change) error {
 
 // An authorization is one call of Authorize by a user other than root.
 type authorization struct {
-	Judge
+	Authorizer
 	Change
 	privileged bool // the guest is a privileged container afterwards
 }
@@ -179,8 +179,8 @@ func (a authorization) special(before *guest.Config) error {
 }
 
 // checkRootsVolumes refuses volumes that root has named and that cannot serve their purpose.
-func (j Judge) checkRootsVolumes(c Change) error {
-	a := authorization{Judge: j, Change: c}
+func (j Authorizer) checkRootsVolumes(c Change) error {
+	a := authorization{Authorizer: j, Change: c}
 	before := cmp.Or(c.Before, guest.New(j.Kind, j.VMID)).Main
 	for _, key := range changedKeys(j.Kind, before, c.After.Main) {
 		if value, set := c.After.Main.Lookup(key); set && a.originOf(key) == FromCaller {

@@ -12,7 +12,7 @@ import (
 
 // OriginOf says who may have written a backup. Users can upload templates, and can send backups
 // to a datastore that is served. All other backups were made by a node.
-func (j Judge) OriginOf(volume string) Origin {
+func (j Authorizer) OriginOf(volume string) Origin {
 	at, err := j.Storages.Locate(volume)
 	if err != nil || at.Volume.Content != storage.Backup || at.Config.Bool("serve") {
 		return FromUpload
@@ -21,7 +21,7 @@ func (j Judge) OriginOf(volume string) Origin {
 }
 
 // RestoreFirewall authorizes the firewall rules that a backup brings, "" if it has none.
-func (j Judge) RestoreFirewall(origin Origin, rules string) error {
+func (j Authorizer) RestoreFirewall(origin Origin, rules string) error {
 	if origin == FromGuest || rules == "" {
 		return nil
 	}

@@ -28,7 +28,7 @@ var containerNeeds = map[string][]string{
 var imageKeys = strings.Fields("lxc.environment.runtime lxc.init.cwd lxc.init.gid lxc.init.groups lxc.init.uid lxc.signal.halt")
 
 // containerSetting judges a key of a container, whatever its value.
-func (j Judge) containerSetting(key string) error {
+func (j Authorizer) containerSetting(key string) error {
 	if key == "features" { // see authorization.features
 		return j.Has(false, "VM.Allocate")
 	}
@@ -81,7 +81,7 @@ func firstDifference(was, is []guest.Raw) string {
 }
 
 // mountPoint leaves bind mounts, devices and id maps to root: they expose files and users of the node.
-func (j Judge) mountPoint(v guest.Volume) error {
+func (j Authorizer) mountPoint(v guest.Volume) error {
 	if !j.Root() && (filepath.IsAbs(v.Volume) || v.Options["idmap"] != "") {
 		return method.Forbid(fmt.Errorf("%s: only root can set paths of the node and ID maps", v.Key))
 	}
@@ -139,7 +139,7 @@ func (a authorization) features(origin Origin, before, after string) error {
 }
 
 // featuresOn returns the features that are switched on.
-func (j Judge) featuresOn(features string) schema.Values {
+func (j Authorizer) featuresOn(features string) schema.Values {
 	on, err := j.options("features", features)
 	if err != nil {
 		return schema.Values{"": features}

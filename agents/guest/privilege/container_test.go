@@ -24,7 +24,7 @@ func (t tenant) CheckAny(c method.Caller, path string, privileges ...string) err
 }
 
 func TestWhatUsersMaySetOfAContainer(t *testing.T) {
-	j := Judge{Call: &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: tenant{}}, Tree: t.TempDir(), Kind: layout.LXC, VMID: 101}
+	j := Authorizer{Call: &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: tenant{}}, Tree: t.TempDir(), Kind: layout.LXC, VMID: 101}
 	const safe, fine = "unprivileged: 1\n", "<nil>"
 	for text, want := range map[string]string{
 		safe + "hostname: a\nswap: 1\ntty: 1\nrootfs: local:1\nfeatures: nesting=1,fuse=0\nlxc.init.cwd: /": fine,

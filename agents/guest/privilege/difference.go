@@ -13,12 +13,12 @@ func changedKeys(kind layout.Kind, before, after *guest.Section) []string {
 	keys := slices.Concat(before.Keys(), after.Keys(), []string{"description"})
 	slices.Sort(keys)
 	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool {
-		return Judge{Kind: kind}.Unchanged(key, before, after)
+		return Authorizer{Kind: kind}.Unchanged(key, before, after)
 	})
 }
 
 // Unchanged reports whether two sections have the same value of a setting, or both lack it.
-func (j Judge) Unchanged(key string, before, after *guest.Section) bool {
+func (j Authorizer) Unchanged(key string, before, after *guest.Section) bool {
 	return before.Has(key) == after.Has(key) && sameValue(j.Kind, key, before, after)
 }
 

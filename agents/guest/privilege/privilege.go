@@ -1,9 +1,8 @@
-// Package privilege says who may change which settings of a guest: each needs a
-// privilege of its own, some depend on the value, and some are for root alone.
+// Package privilege decides who may change which guest settings: each needs its own privilege, some
+// depend on the value, and some are reserved for root.
 //
-// It owns these rules, which follow those of Proxmox VE; Judge.Authorize applies them to the
-// configuration before and after a request. It never changes a setting, and
-// says nothing of what a method needs as a whole.
+// The rules follow those of Proxmox VE. Authorizer.Authorize applies them to the configuration
+// before and after a request.
 package privilege
 
 import (
@@ -17,8 +16,8 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// A Judge knows a caller and the guest that they want to change.
-type Judge struct {
+// An Authorizer knows a caller and the guest that they want to change.
+type Authorizer struct {
 	*method.Call
 	Tree     string
 	Storages storage.Catalog
@@ -43,7 +42,7 @@ var needed = map[string][]string{
 var cloudInit = strings.Fields("cicustom cipassword citype ciupgrade ciuser ipconfig nameserver searchdomain sshkeys")
 
 // Has refuses a caller who lacks privileges on the guest.
-func (j Judge) Has(anyOf bool, privileges ...string) error {
+func (j Authorizer) Has(anyOf bool, privileges ...string) error {
 	need := method.Need{Path: fmt.Sprintf("/vms/%d", j.VMID), Privileges: privileges, Any: anyOf}
 	if j.Pool != "" {
 		pool := need
@@ -54,7 +53,7 @@ func (j Judge) Has(anyOf bool, privileges ...string) error {
 }
 
 // use refuses a caller who lacks a privilege on something that the guest is to use.
-func (j Judge) use(path, privilege string) error {
+func (j Authorizer) use(path, privilege string) error {
 	return j.May(method.Need{Path: path, Privileges: []string{privilege}})
 }
 
@@ -98,7 +97,7 @@ func (a authorization) key(key string, before, after *guest.Section) error {
 }
 
 // KeyPrivilege refuses a caller who lacks the privilege for a key, whatever its value.
-func (j Judge) KeyPrivilege(key string) error {
+func (j Authorizer) KeyPrivilege(key string) error {
 	series, _, numbered := guest.Series(key)
 	switch {
 	case guest.IsVolume(j.Kind, key), numbered && series == "unused":
@@ -123,6 +122,6 @@ func (j Judge) KeyPrivilege(key string) error {
 }
 
 // rootOnly is the refusal of a key that only root may set.
-func (Judge) rootOnly(key string) error {
+func (Authorizer) rootOnly(key string) error {
 	return refuseAllButRoot("only root can set '%s' config", key)
 }

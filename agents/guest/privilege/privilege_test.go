@@ -16,7 +16,7 @@ import (
 )
 
 // who is a caller with privileges, "PATH PRIVILEGE,…" a piece.
-func who(tree *resttest.Tree, grants []string) Judge {
+func who(tree *resttest.Tree, grants []string) Authorizer {
 	tree.Helper()
 	text := "user:joe@pve:1:0:\npool:lab::101:\n"
 	for i, grant := range grants {
@@ -26,7 +26,7 @@ func who(tree *resttest.Tree, grants []string) Judge {
 	tree.Put("user.cfg", text)
 	rules, err := access.NewAuthenticator(tree.Dir).Rules()
 	tree.Must(err)
-	return Judge{Kind: layout.QEMU,
+	return Authorizer{Kind: layout.QEMU,
 		Call: &method.Call{Caller: access.Caller{User: "joe@pve"}, Rights: rules}, Tree: tree.Dir, VMID: 100,
 		Storages: storage.Catalog{Tree: tree.Dir, Node: "n1", Run: host.System{}, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{}}},
 	}

@@ -11,7 +11,7 @@ import (
 // withProfiles returns two states of a section with their profiles applied, so that a value from
 // a profile needs the same privilege as a line of the file. Naming a missing profile is refused:
 // it could later be created with any settings.
-func (j Judge) withProfiles(before, after *guest.Section) (was, is *guest.Section, err error) {
+func (j Authorizer) withProfiles(before, after *guest.Section) (was, is *guest.Section, err error) {
 	was, is = before.Clone(), after.Clone()
 	tree := view.Dir(j.Tree)
 	if err := cmp.Or(tree.ApplyProfile(j.Kind, was), tree.ApplyProfile(j.Kind, is)); err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // system authorizes ostemplate or clone-from in a guest's file, like the method that does the same.
-func (j Judge) system(key string, after *guest.Section) error {
+func (j Authorizer) system(key string, after *guest.Section) error {
 	if !after.Has(key) {
 		return j.Has(false, "VM.Config.Disk")
 	}
@@ -51,7 +51,7 @@ func (j Judge) system(key string, after *guest.Section) error {
 
 // inherited authorizes the settings that a guest got from its template. They come back when such
 // a line is saved again, whichever template it names, though root may have removed some since.
-func (j Judge) inherited() error {
+func (j Authorizer) inherited() error {
 	r, err := inventory.Load(j.Tree, j.VMID)
 	if err != nil || r.System.Source == "" {
 		return err
@@ -64,7 +64,7 @@ func (j Judge) inherited() error {
 }
 
 // Template authorizes the use of a container template, an image or a backup.
-func (j Judge) Template(name string) error {
+func (j Authorizer) Template(name string) error {
 	if strings.HasPrefix(name, "docker://") {
 		return j.use("/nodes/"+j.Storages.Node, "Sys.AccessNetwork")
 	}
@@ -74,7 +74,7 @@ func (j Judge) Template(name string) error {
 
 // Clone authorizes the guest that a clone of a section would be. Its disks go to a storage, or
 // stay on their own if that is "".
-func (j Judge) Clone(source *guest.Section, storage string) error {
+func (j Authorizer) Clone(source *guest.Section, storage string) error {
 	clone := guest.New(j.Kind, j.VMID)
 	clone.Main = source.Clone()
 	clone.Main.Delete(append(source.Series("unused"), "vmstate")...)
@@ -92,7 +92,7 @@ func (j Judge) Clone(source *guest.Section, storage string) error {
 }
 
 // download authorizes import-from with a URL, like the method that downloads to a storage.
-func (j Judge) download(storage string) error {
+func (j Authorizer) download(storage string) error {
 	network := method.Need{Or: append(method.On("/nodes/"+j.Storages.Node, "Sys.AccessNetwork"), method.On("/", "Sys.Audit", "Sys.Modify")...)}
 	return cmp.Or(j.use("/storage/"+storage, "Datastore.AllocateTemplate"), j.May(network))
 }

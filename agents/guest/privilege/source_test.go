@@ -55,7 +55,7 @@ func TestASystemInAFileNeedsTheRightsOfItsMethod(t *testing.T) {
 		after, _ := guest.Parse(kind, 100, text+"\n")
 		call := &method.Call{Caller: method.Caller{User: "joe@pve"}, Rights: rights}
 		storages := storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"dir": dir.Plugin{}}}
-		return Judge{Call: call, Tree: tree, Storages: storages, Kind: kind, VMID: 100}.Authorize(Change{After: after})
+		return Authorizer{Call: call, Tree: tree, Storages: storages, Kind: kind, VMID: 100}.Authorize(Change{After: after})
 	}
 	for text, needs := range map[string][]lacking{
 		"clone-from: 900":               {{"/vms/900 VM.Clone"}, {"/vms/100 VM.Allocate"}, {"/storage/own Datastore.AllocateSpace"}},

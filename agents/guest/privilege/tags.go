@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	everyone "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/definitions"
@@ -16,7 +16,7 @@ import (
 
 // tags authorizes the tags that a guest gains or loses. Which ones users may give is up to
 // datacenter.cfg: any, those of a list, or also those that guests have already.
-func (j Judge) tags(before, after string) error {
+func (j Authorizer) tags(before, after string) error {
 	if j.use("/", "Sys.Modify") == nil {
 		return nil
 	}
@@ -58,8 +58,8 @@ func setOf(tags []string) map[string]bool {
 }
 
 // existing are the tags of the guests that the caller may see.
-func (j Judge) existing() (tags []string) {
-	guests, err := everyone.All(j.Tree)
+func (j Authorizer) existing() (tags []string) {
+	guests, err := guestkit.All(j.Tree)
 	if err != nil {
 		return nil
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // options reads a property string of a setting.
-func (j Judge) options(key, value string) (schema.Values, error) {
+func (j Authorizer) options(key, value string) (schema.Values, error) {
 	return guest.Keys(j.Kind)[key].Format.Keys.Parse(value)
 }
 
@@ -54,7 +54,7 @@ func (a authorization) resources(key string, before, after *guest.Section) error
 }
 
 // usesAlready reports whether a setting of a section needs a privilege too.
-func (j Judge) usesAlready(s *guest.Section, need method.Need) bool {
+func (j Authorizer) usesAlready(s *guest.Section, need method.Need) bool {
 	return slices.ContainsFunc(s.Keys(), func(key string) bool {
 		needs, _ := j.needsOf(key, s.Get(key)) // a setting that is for root alone needs none
 		return slices.ContainsFunc(needs, func(n method.Need) bool { return n.Path == need.Path })
@@ -63,7 +63,7 @@ func (j Judge) usesAlready(s *guest.Section, need method.Need) bool {
 
 // needsOf returns the privileges on the resources that a value names, or an error if only root
 // may set it.
-func (j Judge) needsOf(key, value string) ([]method.Need, error) {
+func (j Authorizer) needsOf(key, value string) ([]method.Need, error) {
 	series, _, numbered := guest.Series(key)
 	if !numbered {
 		series = key
@@ -81,14 +81,14 @@ func mapping(path string) ([]method.Need, error) {
 	return method.On("/mapping/"+path, "Mapping.Use"), nil
 }
 
-func (j Judge) serial(key, value string) ([]method.Need, error) {
+func (j Authorizer) serial(key, value string) ([]method.Need, error) {
 	if value != "socket" {
 		return nil, fmt.Errorf("only root can set '%s' config for real devices", key)
 	}
 	return nil, nil
 }
 
-func (j Judge) usb(key, value string) ([]method.Need, error) {
+func (j Authorizer) usb(key, value string) ([]method.Need, error) {
 	o, err := j.options(key, value)
 	switch {
 	case err != nil:
@@ -103,7 +103,7 @@ func (j Judge) usb(key, value string) ([]method.Need, error) {
 	return nil, nil
 }
 
-func (j Judge) pci(key, value string) ([]method.Need, error) {
+func (j Authorizer) pci(key, value string) ([]method.Need, error) {
 	o, err := j.options(key, value)
 	switch {
 	case err != nil:
@@ -113,12 +113,12 @@ func (j Judge) pci(key, value string) ([]method.Need, error) {
 	case o["mapping"] == "":
 		return nil, errors.New("either 'host' or 'mapping' must be set")
 	case o["romfile"] != "":
-		return nil, method.Unfit(map[string]string{key: "only root@pam can set 'romfile' option"})
+		return nil, method.BadParameter(map[string]string{key: "only root@pam can set 'romfile' option"})
 	}
 	return mapping("pci/" + o["mapping"])
 }
 
-func (j Judge) random(key, value string) ([]method.Need, error) {
+func (j Authorizer) random(key, value string) ([]method.Need, error) {
 	o, err := j.options(key, value)
 	if err != nil || o["source"] != "/dev/hwrng" {
 		return nil, err
@@ -126,7 +126,7 @@ func (j Judge) random(key, value string) ([]method.Need, error) {
 	return mapping("hwrng")
 }
 
-func (j Judge) directory(key, value string) ([]method.Need, error) {
+func (j Authorizer) directory(key, value string) ([]method.Need, error) {
 	o, err := j.options(key, value)
 	if err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ func (j Judge) directory(key, value string) ([]method.Need, error) {
 
 // model is the type of CPU that a value asks for.
 func model(value string) string {
-	o, err := Judge{Kind: layout.QEMU}.options("cpu", value)
+	o, err := Authorizer{Kind: layout.QEMU}.options("cpu", value)
 	if err != nil {
 		return value
 	}
@@ -146,7 +146,7 @@ func model(value string) string {
 // custom begins the names of CPU models that administrators have made.
 const custom = "custom-"
 
-func (j Judge) cpu(_, value string) ([]method.Need, error) {
+func (j Authorizer) cpu(_, value string) ([]method.Need, error) {
 	name, ok := strings.CutPrefix(model(value), custom)
 	if !ok {
 		return nil, nil
@@ -155,7 +155,7 @@ func (j Judge) cpu(_, value string) ([]method.Need, error) {
 }
 
 // network needs a bridge, or the VLANs of it that a NIC is in.
-func (j Judge) network(key, value string) (needs []method.Need, err error) {
+func (j Authorizer) network(key, value string) (needs []method.Need, err error) {
 	n, err := guest.ParseNet(j.Kind, key, value)
 	if err != nil || n.Bridge == "" {
 		return nil, err
@@ -182,7 +182,7 @@ func (j Judge) network(key, value string) (needs []method.Need, err error) {
 }
 
 // zone is that of a virtual network; bridges of the node are in one of their own.
-func (j Judge) zone(bridge string) (string, error) {
+func (j Authorizer) zone(bridge string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(j.Tree, "sdn/vnets.cfg"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", err

@@ -59,7 +59,7 @@ func (a authorization) newGrant(origin Origin, key, before, after string) (value
 }
 
 // drive judges who may change a drive, by what is in it.
-func (j Judge) drive(key, value string) error {
+func (j Authorizer) drive(key, value string) error {
 	if strings.HasPrefix(key, "unused") {
 		return j.Has(false, "VM.Config.Disk")
 	}
@@ -81,15 +81,15 @@ func (j Judge) drive(key, value string) error {
 }
 
 // Disk judges a disk or mount point whose volume is the guest's own.
-func (j Judge) Disk(v guest.Volume) error {
+func (j Authorizer) Disk(v guest.Volume) error {
 	return cmp.Or(j.mountPoint(v), j.Has(false, "VM.Config.Disk"))
 }
 
 // Space refuses a caller who may not put volumes on a storage.
-func (j Judge) Space(id string) error { return j.use("/storage/"+id, "Datastore.AllocateSpace") }
+func (j Authorizer) Space(id string) error { return j.use("/storage/"+id, "Datastore.AllocateSpace") }
 
 // Volume judges the use of a volume or path, which has to have a kind of content.
-func (j Judge) Volume(text, content string) error {
+func (j Authorizer) Volume(text, content string) error {
 	parse := func(string) (storage.Volume, error) {
 		at, err := j.Storages.Locate(text)
 		return at.ForAccess(), err
@@ -103,7 +103,7 @@ func (j Judge) Volume(text, content string) error {
 }
 
 // volumesOf judges where the volumes of a setting come from, and where they go.
-func (j Judge) volumesOf(key, value, working string) error {
+func (j Authorizer) volumesOf(key, value, working string) error {
 	switch {
 	case guest.IsVolume(j.Kind, key):
 		return j.volume(key, value, working)
@@ -123,10 +123,10 @@ func (j Judge) volumesOf(key, value, working string) error {
 	return nil
 }
 
-func (j Judge) volume(key, value, working string) error {
+func (j Authorizer) volume(key, value, working string) error {
 	w, err := job.ParseWish(j.Kind, key, value)
 	if err != nil {
-		return method.Unfit(map[string]string{key: "unable to parse drive options"})
+		return method.BadParameter(map[string]string{key: "unable to parse drive options"})
 	}
 	id, _, isNew := guest.NewVolume(w.Volume.Volume)
 	switch {
@@ -143,7 +143,7 @@ func (j Judge) volume(key, value, working string) error {
 		err = j.Volume(w.Volume.Volume, "")
 	}
 	if unfit := j.Storages.CheckDrive(w.Volume); err == nil && unfit != nil {
-		err = method.Unfit(map[string]string{key: unfit.Error()})
+		err = method.BadParameter(map[string]string{key: unfit.Error()})
 	}
 	if err != nil || w.From == "" {
 		return err
@@ -155,7 +155,7 @@ func (j Judge) volume(key, value, working string) error {
 }
 
 // source judges what a disk is copied from: a disk of a VM is a part of that VM.
-func (j Judge) source(from, working string) error {
+func (j Authorizer) source(from, working string) error {
 	if _, err := storage.ParseID(from); err != nil { // a path
 		return j.Volume(from, "")
 	}

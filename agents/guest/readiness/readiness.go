@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	book "etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
@@ -94,8 +94,8 @@ func (c *Checker) Check(ctx context.Context, files Files, running bool, inEffect
 	if c == nil || files.Config == nil {
 		return f
 	}
-	config := book.AsStarted(files.Config)
-	if lock := config.Main.Get("lock"); lock != "" && lock != book.LockSuspended && lock != book.LockMounted {
+	config := guestkit.AsStarted(files.Config)
+	if lock := config.Main.Get("lock"); lock != "" && lock != guestkit.LockSuspended && lock != guestkit.LockMounted {
 		c.checkLock(config, &f) // the volumes may be in the middle of a change
 		return f
 	}

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	book "etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
@@ -67,7 +67,7 @@ func checkSizes(c *guest.Config, files Files, f *Findings) {
 		case m.Size < known.Bytes:
 			reason = fmt.Sprintf("size=%s changes nothing: the volume has %s, and volumes cannot shrink", asked, has)
 		default:
-			reason = fmt.Sprintf("size=%s does not match the attached volume, which has %s; correct it, or run '%s resize %d %s %[1]s'", asked, has, book.Tool(c.Kind), c.VMID, v.Key)
+			reason = fmt.Sprintf("size=%s does not match the attached volume, which has %s; correct it, or run '%s resize %d %s %[1]s'", asked, has, guestkit.Tool(c.Kind), c.VMID, v.Key)
 		}
 		f.pending = append(f.pending, reconcile.Pending{Key: edit.Size, Reason: v.Key + ": " + reason})
 	}
@@ -78,18 +78,18 @@ func (c *Checker) checkLock(config *guest.Config, f *Findings) {
 	f.again = true
 	lock, id := config.Main.Get("lock"), strconv.FormatUint(uint64(config.VMID), 10)
 	nodes := []string{c.Catalog.Node}
-	if lock == book.LockMigrate || lock == book.LockCreate || lock == book.LockClone { // the task may run on another node
+	if lock == guestkit.LockMigrate || lock == guestkit.LockCreate || lock == guestkit.LockClone { // the task may run on another node
 		nodes, _ = view.Dir(c.Catalog.Tree).List("nodes") // which is there: the file was read
 	}
 	for _, node := range nodes {
 		tasks, err := task.Recent(c.Catalog.Tree, node)
 		if err != nil || slices.ContainsFunc(tasks, func(t task.File) bool {
-			return t.Status == "" && (t.UPID.ID == id || t.Request.Params["newid"] == id || lock == book.LockBackup && t.UPID.Type == "vzdump")
+			return t.Status == "" && (t.UPID.ID == id || t.Request.Params["newid"] == id || lock == guestkit.LockBackup && t.UPID.Type == "vzdump")
 		}) {
 			return
 		}
 	}
-	f.missing("lock", fmt.Errorf("no task holds the lock '%s'; remove the line, or run '%s unlock %s'", lock, book.Tool(config.Kind), id))
+	f.missing("lock", fmt.Errorf("no task holds the lock '%s'; remove the line, or run '%s unlock %s'", lock, guestkit.Tool(config.Kind), id))
 }
 
 // checkSections warns of what an editor may have done to the sections of snapshots.
@@ -98,7 +98,7 @@ func checkSections(c *guest.Config, f *Findings) {
 		f.warn("parent: the file has no section [%s]", parent)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Snapshots)) {
-		for _, key := range slices.Sorted(maps.Keys(job.Wishes(c.Kind, c.Snapshots[name]))) {
+		for _, key := range slices.Sorted(maps.Keys(job.VolumeRequests(c.Kind, c.Snapshots[name]))) {
 			f.warn("%s: is in snapshot '%s', where no volume is created for it; move the line above the first [section]", key, name)
 		}
 	}

@@ -3,14 +3,14 @@ package remote
 import (
 	"fmt"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/privilege"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // allowed refuses a configuration that uses more than was made for it, or than the
 // caller may give a guest.
-func (s *session) allowed(c *config.Config) error {
+func (s *session) allowed(c *guest.Config) error {
 	for _, key := range s.verbs.Local(c) {
 		return fmt.Errorf("only root can set '%s' config", key)
 	}
@@ -18,18 +18,18 @@ func (s *session) allowed(c *config.Config) error {
 	if err != nil {
 		return err
 	}
-	judge := privilege.Judge{Call: call, Tree: s.Tree, Storages: s.Catalog, Kind: s.Kind, VMID: s.VMID}
+	judge := privilege.Authorizer{Call: call, Tree: s.Tree, Storages: s.Catalog, Kind: s.Kind, VMID: s.VMID}
 	rest := c.Main.Clone()
-	for _, v := range append(config.Volumes(s.Kind, c.Main), unused(c)...) {
+	for _, v := range append(guest.Volumes(s.Kind, c.Main), unused(c)...) {
 		if v.Volume != "none" && !s.made[v.Volume] {
-			return fmt.Errorf("%s: '%s' did not come with this %s", v.Key, v.Volume, guest.Noun(s.Kind))
+			return fmt.Errorf("%s: '%s' did not come with this %s", v.Key, v.Volume, guestkit.Noun(s.Kind))
 		}
 		if err := judge.Disk(v); err != nil {
 			return err
 		}
 		rest.Delete(v.Key)
 	}
-	for _, nic := range config.Nets(s.Kind, c.Main) {
+	for _, nic := range guest.Nets(s.Kind, c.Main) {
 		if nic.Bridge == "" {
 			continue
 		}
@@ -40,7 +40,7 @@ func (s *session) allowed(c *config.Config) error {
 	if call.Root() {
 		return nil
 	}
-	after := config.New(s.Kind, s.VMID)
+	after := guest.New(s.Kind, s.VMID)
 	after.Main = rest
 	return judge.Authorize(privilege.Change{After: after, Origin: privilege.FromUpload})
 }

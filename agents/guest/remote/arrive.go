@@ -10,12 +10,12 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -137,7 +137,7 @@ func (s *session) disk(ctx context.Context, c command) (reply, error) {
 
 // readDrive reads a drive that comes as its options, with its bus and number, and its
 // size in bytes.
-func readDrive(options map[string]any) (v config.Volume, bytes int64, err error) {
+func readDrive(options map[string]any) (v guest.Volume, bytes int64, err error) {
 	values := schema.Values{}
 	for name, value := range options {
 		if n, ok := value.(float64); ok {
@@ -155,10 +155,10 @@ func readDrive(options map[string]any) (v config.Volume, bytes int64, err error)
 	}
 	values["size"] = schema.FormatSize(bytes)
 	values["file"] = "none"
-	if !config.IsVolume(layout.QEMU, key) {
+	if !guest.IsVolume(layout.QEMU, key) {
 		return v, 0, fmt.Errorf("'%s' is not a valid drive key", key)
 	}
-	v, err = config.ParseVolume(layout.QEMU, key, config.Keys(layout.QEMU)[key].Format.Keys.Print(values))
+	v, err = guest.ParseVolume(layout.QEMU, key, guest.Keys(layout.QEMU)[key].Format.Keys.Print(values))
 	return v, bytes, err
 }
 
@@ -167,7 +167,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 	if s.Text(keyStarted) == "1" {
 		return errors.New("it runs already")
 	}
-	told, problems := config.Parse(s.Kind, s.VMID, c.Conf)
+	told, problems := guest.Parse(s.Kind, s.VMID, c.Conf)
 	for _, problem := range problems {
 		if !problem.Unknown {
 			return problem
@@ -188,9 +188,9 @@ func (s *session) configure(ctx context.Context, c command) error {
 			return err
 		}
 	}
-	told.Main.Set("lock", guest.LockCreate)
-	err := s.Edit(ctx, s.VMID, func(now *config.Config) error {
-		if now.Main.Get("lock") != guest.LockCreate {
+	told.Main.Set("lock", guestkit.LockCreate)
+	err := s.Edit(ctx, s.VMID, func(now *guest.Config) error {
+		if now.Main.Get("lock") != guestkit.LockCreate {
 			return errors.New("another task has taken over the guest")
 		}
 		now.Main, now.Special = told.Main, told.Special
@@ -204,12 +204,12 @@ func (s *session) configure(ctx context.Context, c command) error {
 
 // strip leaves what a guest is made of. All else was true of it there: states, volumes
 // of backups, and the formats of images.
-func strip(c *config.Config) {
+func strip(c *guest.Config) {
 	c.Main.Delete("lock", "parent", "snaptime", "vmstate", "runningmachine", "runningcpu", runningMTU)
-	c.Pending = config.NewSection()
+	c.Pending = guest.NewSection()
 	clear(c.Snapshots)
-	maps.DeleteFunc(c.Special, func(name string, _ *config.Section) bool { return name != "cloudinit" })
-	for _, v := range config.Volumes(c.Kind, c.Main) {
+	maps.DeleteFunc(c.Special, func(name string, _ *guest.Section) bool { return name != "cloudinit" })
+	for _, v := range guest.Volumes(c.Kind, c.Main) {
 		if _, there := v.Options["format"]; there {
 			delete(v.Options, "format")
 			c.Main.Set(v.Key, v.String())
@@ -229,7 +229,7 @@ func (s *session) start(ctx context.Context, c command) (reply, error) {
 		return reply{}, err
 	}
 	keys := slices.Sorted(maps.Keys(s.fills))
-	at, err := s.verbs.Live.Start(ctx, s.Job, s.config, guest.Hardware{Machine: c.Start.Machine, CPU: c.Start.CPU, HostMTU: c.Start.HostMTU}, keys)
+	at, err := s.verbs.Live.Start(ctx, s.Job, s.config, guestkit.Hardware{Machine: c.Start.Machine, CPU: c.Start.CPU, HostMTU: c.Start.HostMTU}, keys)
 	if err != nil {
 		return reply{}, err
 	}

@@ -15,7 +15,7 @@ import (
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -107,7 +107,7 @@ func (s *sending) blank(ctx context.Context, c cargo) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	v, err := config.ParseVolume(s.Kind, c.key, s.p.config.Main.Get(c.key))
+	v, err := guest.ParseVolume(s.Kind, c.key, s.p.config.Main.Get(c.key))
 	if err != nil {
 		return "", err
 	}
@@ -220,7 +220,7 @@ func (s *sending) finish(ctx context.Context) error {
 // trim lets the guest tell which blocks it does not use, if it is to do so after a copy.
 func (s *sending) trim(ctx context.Context) {
 	agent, err := s.p.config.Main.Values(layout.QEMU, "agent")
-	if trims, _ := schema.Bool(agent["fstrim_cloned_disks"]); err != nil || !trims || s.Text(keyRan) != "1" {
+	if trims, _ := schema.ParseBool(agent["fstrim_cloned_disks"]); err != nil || !trims || s.Text(keyRan) != "1" {
 		return
 	}
 	if _, err := s.line.ask(ctx, command{Cmd: cmdTrim}); err != nil {

@@ -11,13 +11,13 @@ import (
 )
 
 func TestGoldenDoor(t *testing.T) {
-	methodtest.Check(t, append(Door{Kind: layout.QEMU}.Methods(), Door{Kind: layout.LXC}.Methods()...), nil)
+	methodtest.Check(t, append(TunnelServer{Kind: layout.QEMU}.Methods(), TunnelServer{Kind: layout.LXC}.Methods()...), nil)
 }
 
 // TestTunnelsAreForWhoMay: that VMs do arrive is tested between two clusters.
 func TestTunnelsAreForWhoMay(t *testing.T) {
 	tree := resttest.NewTree(t)
-	s := tree.Serve(Door{Tree: tree.Dir, Node: "n1", Kind: layout.QEMU, Guests: tree.Dir, Keys: tree.Who, Log: slog.New(slog.DiscardHandler)}.Methods())
+	s := tree.Serve(TunnelServer{Tree: tree.Dir, Node: "n1", Kind: layout.QEMU, Guests: tree.Dir, Keys: tree.Who, Log: slog.New(slog.DiscardHandler)}.Methods())
 	tree.Put("100.mtunnel", "")
 	ticket := func(socket string) string {
 		text, err := tree.Who.TunnelTicket("root@pam!ci", socket)

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/tasks"
@@ -20,8 +20,8 @@ func pathOf(kind layout.Kind) string { return " /nodes/{node}/" + string(kind) +
 // Method is the method that moves a guest to another cluster.
 func Method(d guests.Domain) method.Method {
 	return method.Method{
-		At: "POST" + pathOf(d.Kind) + "/remote_migrate", Tool: guest.Tool(d.Kind) + " remote-migrate <vmid> <target-vmid> <target-endpoint>",
-		Text:   "Migrate a " + guest.Noun(d.Kind) + " to another cluster through that cluster's API. Unless delete is set, the source guest stays on this cluster, stopped and locked.",
+		At: "POST" + pathOf(d.Kind) + "/remote_migrate", Tool: guestkit.Tool(d.Kind) + " remote-migrate <vmid> <target-vmid> <target-endpoint>",
+		Text:   "Migrate a " + guestkit.Noun(d.Kind) + " to another cluster through that cluster's API. Unless delete is set, the source guest stays on this cluster, stopped and locked.",
 		OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Migrate"), Do: d.About(sendAway), Keys: tasks.RemoteMigrateKeys(d.Kind),
 	}
 }
@@ -37,7 +37,7 @@ func sendAway(ctx context.Context, a *guests.Asked) (answer any, failure error) 
 	case err != nil:
 		return nil, err
 	case managed:
-		return nil, method.Unfit(map[string]string{"vmid": managedByHA(a.Domain.Kind).Error()})
+		return nil, method.BadParameter(map[string]string{"vmid": managedByHA(a.Domain.Kind).Error()})
 	}
 	if err := guests.Offline(ctx, a); err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func sendAway(ctx context.Context, a *guests.Asked) (answer any, failure error) 
 		return nil, err
 	}
 	delete(a.Params, "target-endpoint")
-	a.Task, a.Params[KeyEndpoint] = guest.TaskType(a.Domain.Kind, "migrate"), name
+	a.Task, a.Params[KeyEndpoint] = guestkit.TaskType(a.Domain.Kind, "migrate"), name
 	if answer, err = a.Hand(ctx); err != nil { // the task may have read the file
 		if e := os.Remove(filepath.Join(a.Domain.Tree, name)); !errors.Is(e, fs.ErrNotExist) {
 			err = errors.Join(err, e)

@@ -10,25 +10,25 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
 // A plan is what one guest needs to go, all checks of this side made.
 type plan struct {
-	config   *config.Config // with the bridges that it has there, and without CDs
-	digest   string         // of the file as it is
-	online   bool           // it runs, and its memory goes too
-	restart  bool           // it runs, is shut down here and started there
-	hardware guest.Hardware // what its state needs
+	config   *guest.Config     // with the bridges that it has there, and without CDs
+	digest   string            // of the file as it is
+	online   bool              // it runs, and its memory goes too
+	restart  bool              // it runs, is shut down here and started there
+	hardware guestkit.Hardware // what its state needs
 	cargo    []cargo
 	storages []string // there
 	bridges  []string // there
@@ -58,11 +58,11 @@ func (s *sending) plan(ctx context.Context) (err error) {
 	case p.online && move.Restarts(s.Job):
 		p.online, p.restart = false, true
 	case p.online && s.verbs.Live == nil:
-		return fmt.Errorf("can't migrate running %s without --restart", guest.Noun(s.Kind))
-	case p.online && !s.Truth("online"):
+		return fmt.Errorf("can't migrate running %s without --restart", guestkit.Noun(s.Kind))
+	case p.online && !s.Bool("online"):
 		return errors.New("can't migrate running VM without --online")
-	case !p.online && s.Truth("online"):
-		s.Log.Printf("%s isn't running. Doing offline migration instead.", guest.Noun(s.Kind))
+	case !p.online && s.Bool("online"):
+		s.Log.Printf("%s isn't running. Doing offline migration instead.", guestkit.Noun(s.Kind))
 	}
 	if p.online {
 		if err := s.inEffect(ctx); err != nil {
@@ -83,19 +83,19 @@ func (s *sending) fit(ctx context.Context) error {
 		return err
 	case managed:
 		return managedByHA(s.Kind)
-	case s.Truth("delete") && s.p.config.Main.Bool(s.Kind, "protection"):
+	case s.Bool("delete") && s.p.config.Main.Bool(s.Kind, "protection"):
 		return fmt.Errorf("can't remove %s - protection mode enabled", s.Name()) // and so it would be in both clusters
 	case len(s.p.config.Snapshots) > 0:
-		return fmt.Errorf("cannot remote-migrate %s with snapshots", guest.Noun(s.Kind))
+		return fmt.Errorf("cannot remote-migrate %s with snapshots", guestkit.Noun(s.Kind))
 	}
 	if local := s.verbs.Local(s.p.config); local != nil {
-		return fmt.Errorf("can't migrate %s which uses local devices: %s", guest.Noun(s.Kind), strings.Join(local, ", "))
+		return fmt.Errorf("can't migrate %s which uses local devices: %s", guestkit.Noun(s.Kind), strings.Join(local, ", "))
 	}
 	return verbs.Work{Job: s.Job}.Replicated(ctx)
 }
 
 func managedByHA(kind layout.Kind) error {
-	return fmt.Errorf("cannot remote-migrate %s that is configured for HA", guest.Noun(kind))
+	return fmt.Errorf("cannot remote-migrate %s that is configured for HA", guestkit.Noun(kind))
 }
 
 // inEffect learns the hardware of a running guest. The other process is started with what
@@ -120,7 +120,7 @@ func (s *sending) volumes() error {
 	if err != nil {
 		return err
 	}
-	for _, v := range append(config.Volumes(s.Kind, s.p.config.Main), unused(s.p.config)...) {
+	for _, v := range append(guest.Volumes(s.Kind, s.p.config.Main), unused(s.p.config)...) {
 		id, _, onStorage := v.Storage()
 		switch {
 		case v.Volume == "none":
@@ -151,7 +151,7 @@ func (s *sending) volumes() error {
 	return nil
 }
 
-func unused(c *config.Config) (all []config.Volume) {
+func unused(c *guest.Config) (all []guest.Volume) {
 	for _, v := range job.Owned(c.Kind, c.Main) {
 		if v.Bus == "unused" {
 			all = append(all, v)
@@ -173,7 +173,7 @@ func (s *sending) nets() error {
 	if err != nil {
 		return err
 	}
-	for _, n := range config.Nets(s.Kind, s.p.config.Main) {
+	for _, n := range guest.Nets(s.Kind, s.p.config.Main) {
 		if n.Bridge == "" {
 			continue
 		}

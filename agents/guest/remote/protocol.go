@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -89,7 +89,7 @@ func (p *startParams) check() error {
 		if value == "" {
 			continue
 		}
-		if err := config.Keys(layout.QEMU)[key].Check(value); err != nil {
+		if err := guest.Keys(layout.QEMU)[key].Check(value); err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}
 	}
@@ -153,7 +153,7 @@ const (
 // A number may be written as a text, as Perl does now and then.
 type number int64
 
-// UnmarshalJSON reads a number, the text of one, a truth value or null.
+// UnmarshalJSON reads a number, the text of one, a boolean or null.
 func (n *number) UnmarshalJSON(text []byte) error {
 	switch s := strings.Trim(string(text), `"`); s {
 	case "null", "", "false":

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -40,7 +40,7 @@ type session struct {
 	job.Job
 	verbs   Verbs
 	caller  string
-	config  *config.Config   // what it will be; nil until it was told
+	config  *guest.Config    // what it will be; nil until it was told
 	made    map[string]bool  // volumes that have come, or will
 	fills   map[string]drive // drives that QEMU fills
 	sockets map[string]bool  // to which the caller may connect
@@ -53,8 +53,8 @@ type session struct {
 // receive takes a guest from another cluster.
 func (v Verbs) receive(ctx context.Context, j job.Job) error {
 	s := &session{Job: j, verbs: v, caller: j.Text(KeyCaller), made: map[string]bool{}, fills: map[string]drive{}, sockets: map[string]bool{}, run: power.Stopped}
-	empty := config.New(j.Kind, j.VMID)
-	empty.Main.Set("lock", guest.LockCreate)
+	empty := guest.New(j.Kind, j.VMID)
+	empty.Main.Set("lock", guestkit.LockCreate)
 	if err := j.Create(ctx, empty); err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (v Verbs) receive(ctx context.Context, j job.Job) error {
 	if j.Text(keyArrived) != "" {
 		return nil // whatever has become of the connection
 	}
-	return errors.Join(fmt.Errorf("the %s did not come", guest.Noun(j.Kind)), err)
+	return errors.Join(fmt.Errorf("the %s did not come", guestkit.Noun(j.Kind)), err)
 }
 
 // socket is where this task listens for the API to connect the other cluster.
@@ -160,9 +160,9 @@ func (s *session) answer(ctx context.Context, c command) (reply, error) {
 	case s.verbs.Live == nil && s.arrived && c.Cmd == cmdStart:
 		return reply{}, s.Guest.Start(ctx, s.VMID)
 	case s.verbs.Live == nil && slices.Contains([]string{cmdDisk, cmdStart, cmdCloseDisk, cmdResume, cmdTrim}, c.Cmd):
-		return reply{}, fmt.Errorf("a %s does not support live migration", guest.Noun(s.Kind))
+		return reply{}, fmt.Errorf("a %s does not support live migration", guestkit.Noun(s.Kind))
 	case s.arrived && !slices.Contains([]string{cmdVersion, cmdTrim, cmdStop, cmdUnlock, cmdQuit}, c.Cmd):
-		return reply{}, fmt.Errorf("the %s is here already", guest.Noun(s.Kind))
+		return reply{}, fmt.Errorf("the %s is here already", guestkit.Noun(s.Kind))
 	}
 	switch c.Cmd {
 	case cmdVersion:
@@ -274,16 +274,16 @@ func settle(ctx context.Context, v Verbs, j job.Job) error {
 		if err := forgetRules(ctx, j); err != nil {
 			return err
 		}
-		return verbs.Work{Job: j}.UndoNew(ctx, j.VMID, guest.LockCreate)
+		return verbs.Work{Job: j}.UndoNew(ctx, j.VMID, guestkit.LockCreate)
 	}
 	c, err := j.Load(ctx, j.VMID)
-	if err != nil || c.Main.Get("lock") != guest.LockCreate {
+	if err != nil || c.Main.Get("lock") != guestkit.LockCreate {
 		return job.Gone(err)
 	}
 	if err := j.Patiently(ctx, func() error { return power.Write(j.Tree, j.VMID, power.State(arrived)) }); err != nil {
 		return err
 	}
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		c.Main.Delete("lock")
 		return nil
 	})
@@ -293,7 +293,7 @@ func settle(ctx context.Context, v Verbs, j job.Job) error {
 // whose it is: the next one of that VMID would have it.
 func forgetRules(ctx context.Context, j job.Job) error {
 	c, err := j.Load(ctx, j.VMID)
-	if err != nil || c.Main.Get("lock") != guest.LockCreate || j.Text(keyRules) != "1" {
+	if err != nil || c.Main.Get("lock") != guestkit.LockCreate || j.Text(keyRules) != "1" {
 		return job.Gone(err)
 	}
 	return j.Remove(ctx, layout.FirewallPath(j.VMID))

@@ -17,7 +17,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 	"etcpve/plugins/storage/dir"
 )
@@ -35,7 +35,7 @@ func newSession(t *testing.T) *session {
 	as := func(caller string) (*method.Call, error) {
 		return &method.Call{Caller: method.Caller{User: caller}, Rights: sender{}}, nil
 	}
-	v := Verbs{Kind: layout.QEMU, Job: at.Job, RunDir: at.RunDir, Live: noQEMU{}, Local: func(*config.Config) []string { return nil }, As: as}
+	v := Verbs{Kind: layout.QEMU, Job: at.Job, RunDir: at.RunDir, Live: noQEMU{}, Local: func(*guest.Config) []string { return nil }, As: as}
 	s := &session{verbs: v, caller: "ann@pve", made: map[string]bool{"store:500/vm-500-disk-0.raw": true}, fills: map[string]drive{}, sockets: map[string]bool{}, run: "stopped"}
 	s.Job = at.Job(500, map[string]string{KeyBridges: "vmbr0"}, &task.Log{})
 	s.write(t, "nodes/n1/qemu-server/500.conf", "lock: create\n")
@@ -142,7 +142,7 @@ func TestQEMUIsToldOfMachinesOnly(t *testing.T) {
 		{startParams{HostMTU: "net0=1500,romfile=/etc/shadow"}, false},
 	} {
 		s := newSession(t)
-		s.config = config.New(layout.QEMU, 500)
+		s.config = guest.New(layout.QEMU, 500)
 		if err := p.check(); (err == nil) != p.fine {
 			t.Errorf("%+v: %v", p.startParams, err)
 		}
@@ -215,7 +215,7 @@ func TestNobodyFillsTheLog(t *testing.T) {
 // run it, or has not given it away.
 func TestNeverTwoOfOneVM(t *testing.T) {
 	s := newSession(t)
-	s.config = config.New(layout.QEMU, 500)
+	s.config = guest.New(layout.QEMU, 500)
 	looked := errors.New("looked")
 	agent, err := task.New(task.Options{Tree: s.Tree, Node: "n1", LogDir: t.TempDir(), Log: node.Of(s.Job).Log, Handlers: map[string]task.Handler{
 		"qmtunnel": func(ctx context.Context, _ task.Request, log *task.Log) error {
@@ -263,7 +263,7 @@ func TestOneTaskDoesNotUnlockForAnother(t *testing.T) {
 	const path = "nodes/n1/qemu-server/500.conf"
 	s := newSession(t)
 	s.write(t, path, "memory: 64\n")
-	second := &sending{Job: s.Job, p: plan{digest: config.Digest("memory: 64\n")}}
+	second := &sending{Job: s.Job, p: plan{digest: guest.Digest("memory: 64\n")}}
 	first := &sending{Job: s.Job, p: second.p}
 	first.Params = map[string]string{}
 	must(t, first.lock(t.Context()))
@@ -297,7 +297,7 @@ func TestTokensDoNotLieAbout(t *testing.T) {
 func TestProtectedVMsStay(t *testing.T) {
 	for remove, want := range map[string]string{"0": "<nil>", "1": "can't remove VM 500 - protection mode enabled"} {
 		s := newSession(t)
-		c, _ := config.Parse(layout.QEMU, 500, "protection: 1\n")
+		c, _ := guest.Parse(layout.QEMU, 500, "protection: 1\n")
 		s.Params["delete"] = remove
 		if err := (&sending{Job: s.Job, verbs: s.verbs, p: plan{config: c}}).fit(t.Context()); fmt.Sprint(err) != want {
 			t.Errorf("delete=%s: %v", remove, err)

@@ -1,18 +1,16 @@
-// Package remote moves guests between clusters, as Proxmox VE does: the old cluster
-// sends, the new one takes.
+// Package remote migrates guests between clusters, with the protocol of Proxmox VE.
 //
-// Two tasks do it. One runs where the guest is and asks the API of the other
-// cluster for a tunnel; behind that waits the other, which makes volumes and a
-// configuration, receives the state of a running VM, and undoes all of it unless
-// it is told that the guest has come. Commands are lines of JSON on one connection;
-// volumes, disks and memory have connections of their own, each with a ticket.
+// The source task requests a tunnel from the other cluster's API. The target task behind it creates
+// the volumes and the configuration, receives the state of a running VM, and undoes everything
+// unless it is told that the guest has arrived. Commands are JSON lines on one connection; volumes,
+// disks and memory have their own connections, each with a ticket.
 //
-// The old cluster keeps what it had, stopped and locked, unless it is told to remove
-// it. When the connection breaks at a moment at which the guest may have begun to run
-// there, it stays stopped here: two of it would be worse than none.
+// The source keeps its copy, stopped and locked, unless it is told to delete it. If the connection
+// breaks when the guest may already run on the target, it stays stopped on the source, so that it
+// never runs twice.
 //
-// It owns these tasks and what they say to each other. It never lets a caller from
-// outside name a volume that was not made for this guest, or a setting that is root's.
+// A remote caller cannot name a volume that was not created for this guest, or a setting that is
+// reserved for root.
 package remote
 
 import (
@@ -21,12 +19,12 @@ import (
 	"maps"
 	"net"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -48,7 +46,7 @@ type Verbs struct {
 	Live   Live
 
 	// Local names the settings of a guest that use what only its node has.
-	Local func(*config.Config) []string
+	Local func(*guest.Config) []string
 
 	// As returns a call with the name and the rights of a caller.
 	As func(caller string) (*method.Call, error)
@@ -66,7 +64,7 @@ type Live interface {
 // A Source is the end that a running guest leaves.
 type Source interface {
 	// Hardware returns what the state of a guest needs, and adapts its configuration to that.
-	Hardware(ctx context.Context, j job.Job, c *config.Config) (guest.Hardware, error)
+	Hardware(ctx context.Context, j job.Job, c *guest.Config) (guestkit.Hardware, error)
 	// Paused reports whether a guest is paused, and refuses one that is in no state to move.
 	Paused(ctx context.Context, j job.Job) (bool, error)
 	// Send copies disks and memory. When it returns, the guest stands still here.
@@ -78,7 +76,7 @@ type Source interface {
 // A Target is the end at which a running guest arrives.
 type Target interface {
 	// Start starts the process that waits for the state of a guest and for its drives.
-	Start(ctx context.Context, j job.Job, c *config.Config, on guest.Hardware, drives []string) (Sockets, error)
+	Start(ctx context.Context, j job.Job, c *guest.Config, on guestkit.Hardware, drives []string) (Sockets, error)
 	// Loaded fails unless the state has arrived.
 	Loaded(ctx context.Context, j job.Job) error
 	// Resume lets the guest go on that has arrived.
@@ -91,7 +89,7 @@ type Target interface {
 
 // A Transfer is the state of a running guest on its way out.
 type Transfer struct {
-	Config *config.Config
+	Config *guest.Config
 	Drives []string // keys of those that are mirrored
 	Limit  int64    // bytes per second; 0 for none
 
@@ -136,7 +134,7 @@ func (v Verbs) Repairs(within map[string]task.Handler) map[string]task.Handler {
 
 func (v Verbs) choose(within map[string]task.Handler, send, receive func(context.Context, job.Job) error) map[string]task.Handler {
 	all := maps.Clone(within)
-	sends, receives := guest.TaskType(v.Kind, "migrate"), guest.TaskType(v.Kind, "tunnel")
+	sends, receives := guestkit.TaskType(v.Kind, "migrate"), guestkit.TaskType(v.Kind, "tunnel")
 	all[sends] = v.either(KeyEndpoint, send, within[sends])
 	all[receives] = v.either(KeyCaller, receive, within[receives])
 	return all

@@ -11,14 +11,14 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/websocket"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // What the task notes in its file: how far it is, and whether the guest ran before.
@@ -185,7 +185,7 @@ func (s *sending) dial(ctx context.Context, socket string) (*websocket.Conn, err
 
 // lock keeps everybody else from the guest, if nobody has changed it since.
 func (s *sending) lock(ctx context.Context) error {
-	return s.Edit(ctx, s.VMID, func(c *config.Config) error {
+	return s.Edit(ctx, s.VMID, func(c *guest.Config) error {
 		if c.Digest != s.p.digest {
 			return job.ErrModified
 		}
@@ -193,7 +193,7 @@ func (s *sending) lock(ctx context.Context) error {
 		if err := s.Keep(keyPhase, leaving); err != nil {
 			return err
 		}
-		c.Main.Set("lock", guest.LockMigrate)
+		c.Main.Set("lock", guestkit.LockMigrate)
 		return nil
 	})
 }
@@ -258,21 +258,21 @@ func (s *sending) abort(ctx context.Context) {
 // repeated.
 func (v Verbs) repairSend(ctx context.Context, j job.Job) error {
 	c, err := j.Load(ctx, j.VMID)
-	if err != nil || c.Main.Get("lock") != guest.LockMigrate {
+	if err != nil || c.Main.Get("lock") != guestkit.LockMigrate {
 		return job.Gone(err)
 	}
 	switch j.Text(keyPhase) {
 	case leaving:
 		return v.stay(ctx, j)
 	case handed:
-		j.Log.Warnf("it is not known whether %s has arrived in the target cluster: check there. On this cluster it is stopped and locked; run '%s unlock %d' to unlock it", j.Name(), guest.Tool(j.Kind), j.VMID)
+		j.Log.Warnf("it is not known whether %s has arrived in the target cluster: check there. On this cluster it is stopped and locked; run '%s unlock %d' to unlock it", j.Name(), guestkit.Tool(j.Kind), j.VMID)
 		return j.Guest.Stop(ctx, j.VMID, j.Log.Printf)
 	case there:
 		if err := j.Guest.Stop(ctx, j.VMID, j.Log.Printf); err != nil {
 			return err
 		}
-		if !j.Truth("delete") {
-			j.Log.Printf("%s is kept on this cluster, stopped and locked; run '%s unlock %d' to unlock it", j.Name(), guest.Tool(j.Kind), j.VMID)
+		if !j.Bool("delete") {
+			j.Log.Printf("%s is kept on this cluster, stopped and locked; run '%s unlock %d' to unlock it", j.Name(), guestkit.Tool(j.Kind), j.VMID)
 			return nil
 		}
 		j.Params["skiplock"] = "1"
@@ -296,7 +296,7 @@ func (v Verbs) stay(ctx context.Context, j job.Job) error {
 			return err
 		}
 	}
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		c.Main.Delete("lock")
 		return nil
 	})

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 	"etcpve/fixtures/golden"
@@ -128,7 +128,7 @@ type world struct {
 	fails                      map[string]error // by action, or action and volume
 	taken, deleted, rolledBack map[string]string
 	log                        []string
-	resumed                    book.Hardware
+	resumed                    guestkit.Hardware
 }
 
 func newWorld(kind layout.Kind, content string) *world {
@@ -280,7 +280,7 @@ func (m *memory) Remove(_ context.Context, _ uint32, volume string) error {
 	return (*world)(m).do("remove " + volume)
 }
 
-func (m *memory) Resume(_ context.Context, _ uint32, _ string, as book.Hardware) error {
+func (m *memory) Resume(_ context.Context, _ uint32, _ string, as guestkit.Hardware) error {
 	m.resumed = as
 	return (*world)(m).do("resume")
 }

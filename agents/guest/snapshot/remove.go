@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/guest"
 )
 
@@ -37,7 +37,7 @@ func (s *Snapshots) remove(ctx context.Context, vmid uint32, name string, how re
 		if err != nil {
 			return err
 		}
-		c.Main.Set("lock", book.LockSnapshotDelete)
+		c.Main.Set("lock", guestkit.LockSnapshotDelete)
 		snap.Set("snapstate", "delete")
 		snap = snap.Clone()
 		return nil
@@ -67,7 +67,7 @@ func (s *Snapshots) activate(ctx context.Context, vmid uint32, name string) erro
 
 // removable makes the checks before a snapshot is removed.
 func removable(c *guest.Config) error {
-	if err := book.CheckLock(c); err != nil {
+	if err := guestkit.CheckLock(c); err != nil {
 		return err
 	}
 	if isTemplate(c) {
@@ -135,7 +135,7 @@ func moveToUnused(c *guest.Config, name, key string) error {
 	if err != nil {
 		return err
 	}
-	return book.AddUnused(snap, v.Volume)
+	return guestkit.AddUnused(snap, v.Volume)
 }
 
 // unlink takes a snapshot out of the tree: what came from it now comes from
@@ -154,7 +154,7 @@ func unlink(c *guest.Config, name string, volumes []string) error {
 	c.Main.Delete("lock")
 	for _, volume := range volumes {
 		if !inUse(c, volume) {
-			if err := book.AddUnused(c.Main, volume); err != nil {
+			if err := guestkit.AddUnused(c.Main, volume); err != nil {
 				return err
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -29,7 +29,7 @@ func (s *Snapshots) Rollback(ctx context.Context, vmid uint32, name string) erro
 			return err
 		}
 		volumes = disks(c.Kind, snap)
-		c.Main.Set("lock", book.LockRollback)
+		c.Main.Set("lock", guestkit.LockRollback)
 		return nil
 	})
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *Snapshots) rollBack(ctx context.Context, vmid uint32, name string, volu
 		}
 	}
 	var state string
-	var on book.Hardware
+	var on guestkit.Hardware
 	err := s.Files.Edit(ctx, vmid, func(c *guest.Config) (err error) {
 		if state, on, err = apply(c, name); err == nil && s.Returned != nil {
 			err = s.Returned()
@@ -118,17 +118,17 @@ func returnable(c *guest.Config, name string) (*guest.Section, error) {
 	if state := snap.Get("snapstate"); state != "" {
 		return nil, fmt.Errorf("unable to rollback to incomplete snapshot (snapstate = %s)", state)
 	}
-	return snap, book.CheckLock(c)
+	return snap, guestkit.CheckLock(c)
 }
 
 // apply makes the running part a copy of a snapshot. It returns the saved
 // state, if there is one, and what it must be resumed on.
-func apply(c *guest.Config, name string) (state string, on book.Hardware, err error) {
+func apply(c *guest.Config, name string) (state string, on guestkit.Hardware, err error) {
 	snap, err := snapshotOf(c, name)
 	if err != nil {
 		return "", on, err
 	}
-	if c.Main.Get("lock") != book.LockRollback {
+	if c.Main.Get("lock") != guestkit.LockRollback {
 		return "", on, errors.New("got wrong lock")
 	}
 	old := c.Main
@@ -147,7 +147,7 @@ func apply(c *guest.Config, name string) (state string, on book.Hardware, err er
 	delete(c.Special, "cloudinit")
 	for _, v := range disks(c.Kind, old) {
 		if !names(c.Kind, snap, v.Volume) {
-			if err := book.AddUnused(c.Main, v.Volume); err != nil {
+			if err := guestkit.AddUnused(c.Main, v.Volume); err != nil {
 				return "", on, err
 			}
 		}
@@ -175,8 +175,8 @@ const oldestMachine = "pc-i440fx-1.4"
 // takeHardware moves the record of the hardware that ran from the settings
 // to the result. Snapshots without that record carry it as their machine
 // type, which is taken away unless the guest had set one.
-func takeHardware(main *guest.Section, resumed, hadMachine bool) book.Hardware {
-	on := book.Recorded(main)
+func takeHardware(main *guest.Section, resumed, hadMachine bool) guestkit.Hardware {
+	on := guestkit.Recorded(main)
 	if on.Machine == "" {
 		machine, err := main.Values(layout.QEMU, "machine")
 		if on.Machine = machine["type"]; err != nil || on.Machine == "" {

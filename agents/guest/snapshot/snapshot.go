@@ -1,8 +1,5 @@
-// Package snapshot makes, removes and returns to snapshots of guests.
-//
-// It owns the steps, in which the configuration, the volumes and the guest come to
-// agree, the repair of what a crash left, and the tree that users see. It never speaks
-// to QEMU or liblxc: what only they can do, a driver of the kind of guest does.
+// Package snapshot creates, deletes and rolls back guest snapshots, repairs them after a crash, and
+// lists their tree. A driver of the guest type does the parts that need QEMU or liblxc.
 package snapshot
 
 import (
@@ -12,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -60,7 +57,7 @@ type Memory interface {
 	End(ctx context.Context, vmid uint32, snap *guest.Section) error
 	Remove(ctx context.Context, vmid uint32, volume string) error
 	// Resume starts the machine from a saved state on a machine type.
-	Resume(ctx context.Context, vmid uint32, volume string, as book.Hardware) error
+	Resume(ctx context.Context, vmid uint32, volume string, as guestkit.Hardware) error
 }
 
 // Snapshots makes, removes and returns to snapshots of guests.
@@ -147,13 +144,13 @@ func (s *Snapshots) Repair(ctx context.Context, vmid uint32, name string) error 
 	}
 	snap := c.Snapshots[name]
 	switch lock := c.Main.Get("lock"); {
-	case lock == book.LockRollback && snap != nil:
+	case lock == guestkit.LockRollback && snap != nil:
 		if err := s.stop(ctx, vmid); err != nil {
 			return err
 		}
 		return s.rollBack(ctx, vmid, name, disks(c.Kind, snap))
-	case lock == book.LockSnapshot && snap != nil && snap.Get("snapstate") == "prepare",
-		lock == book.LockSnapshotDelete && snap != nil && snap.Get("snapstate") == "delete":
+	case lock == guestkit.LockSnapshot && snap != nil && snap.Get("snapstate") == "prepare",
+		lock == guestkit.LockSnapshotDelete && snap != nil && snap.Get("snapstate") == "delete":
 		return s.remove(ctx, vmid, name, removal{again: true})
 	}
 	return nil // it had not begun, or was done
@@ -203,7 +200,7 @@ func (s *Snapshots) Prepare(ctx context.Context, vmid uint32, name string, memor
 			snap.Set("description", comment)
 		}
 		c.Snapshots[name] = snap
-		c.Main.Set("lock", book.LockSnapshot)
+		c.Main.Set("lock", guestkit.LockSnapshot)
 		return nil
 	})
 	if volume := state.Get("vmstate"); err != nil && volume != "" {
@@ -217,7 +214,7 @@ func creatable(c *guest.Config, name string) error {
 	if isTemplate(c) {
 		return errors.New("you can't take a snapshot if it's a template")
 	}
-	if err := book.CheckLock(c); err != nil {
+	if err := guestkit.CheckLock(c); err != nil {
 		return err
 	}
 	if c.Snapshots[name] != nil {
@@ -255,14 +252,14 @@ func (s *Snapshots) kept(c *guest.Config, memory bool) (*guest.Config, error) {
 	}
 	behind, err := s.Behind(c)
 	c = c.Clone()
-	book.Postpone(c, behind)
+	guestkit.Postpone(c, behind)
 	return c, err
 }
 
 // Commit completes a prepared snapshot and unlocks the guest.
 func (s *Snapshots) Commit(ctx context.Context, vmid uint32, name string) error {
 	return s.Files.Edit(ctx, vmid, func(c *guest.Config) error {
-		if c.Main.Get("lock") != book.LockSnapshot {
+		if c.Main.Get("lock") != guestkit.LockSnapshot {
 			return errors.New("missing snapshot lock")
 		}
 		snap, err := snapshotOf(c, name)

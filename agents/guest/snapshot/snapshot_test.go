@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -116,7 +116,7 @@ func TestRollbackKeepsUnusedVolumesAndUnknownLines(t *testing.T) {
 	if got := strings.Join(lines[:len(lines)-1], "\n"); got != want {
 		t.Errorf("main part\n%s\nwant\n%s", got, want)
 	}
-	if w.resumed != (book.Hardware{Machine: "pc-i440fx-9.0+pve0", CPU: "qemu64"}) {
+	if w.resumed != (guestkit.Hardware{Machine: "pc-i440fx-9.0+pve0", CPU: "qemu64"}) {
 		t.Errorf("resumed as %+v", w.resumed)
 	}
 	if strings.Contains(w.content, "[PENDING]") {

@@ -7,18 +7,18 @@ import (
 	"strings"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // Live is what a kind of guest does for the volumes that its running guests have open.
 type Live interface {
 	// Snapshot keeps the state of a volume. It returns false if the storage has to.
-	Snapshot(ctx context.Context, v config.Volume, name string) (bool, error)
+	Snapshot(ctx context.Context, v guest.Volume, name string) (bool, error)
 	// Delete forgets one, likewise.
-	Delete(ctx context.Context, v config.Volume, name string) (bool, error)
+	Delete(ctx context.Context, v guest.Volume, name string) (bool, error)
 	// Recover lets a guest go on whose snapshot nobody is making any more.
 	Recover(ctx context.Context) error
 }
@@ -30,13 +30,13 @@ type Work struct {
 	Memory Memory // nil: the memory of such guests cannot be saved
 
 	// Behind is that of Snapshots.
-	Behind func(c *config.Config) (map[string]string, error)
+	Behind func(c *guest.Config) (map[string]string, error)
 
 	// Returned is told of a volume that was returned to a snapshot; nil tells nobody.
 	Returned func(ctx context.Context, volume string) error
 }
 
-func (j Work) book() *Snapshots {
+func (j Work) snapshots() *Snapshots {
 	return &Snapshots{
 		Files: j.Files, Volumes: volumes{j}, Runner: runner{j}, Memory: j.Memory, Behind: j.Behind, Now: time.Now, Warn: j.Log.Warnf,
 		Returned: func() error { return j.Keep(job.BegunKey, "1") },
@@ -60,15 +60,15 @@ func (j Work) Create(ctx context.Context) error {
 	if name == Current || strings.EqualFold(name, "pending") || name == "vzdump" && j.Kind == layout.LXC {
 		return fmt.Errorf("unable to use snapshot name '%s' (reserved name)", name)
 	}
-	if j.Truth("vmstate") {
+	if j.Bool("vmstate") {
 		j.CatchUp(ctx, j.VMID)
 	}
-	return j.book().Create(ctx, j.VMID, name, j.Truth("vmstate"), j.Text("description"))
+	return j.snapshots().Create(ctx, j.VMID, name, j.Bool("vmstate"), j.Text("description"))
 }
 
 // Delete removes a snapshot.
 func (j Work) Delete(ctx context.Context) error {
-	return j.book().Delete(ctx, j.VMID, j.Text("snapname"), j.Truth("force"))
+	return j.snapshots().Delete(ctx, j.VMID, j.Text("snapname"), j.Bool("force"))
 }
 
 // Rollback returns a guest to a snapshot, and starts it if that is asked for.
@@ -88,7 +88,7 @@ func (j Work) Rollback(ctx context.Context) error {
 		}
 		j.LogHostPaths(snap, "is not rolled back")
 	}
-	if err := j.book().Rollback(ctx, j.VMID, j.Text("snapname")); err != nil || !j.Truth("start") {
+	if err := j.snapshots().Rollback(ctx, j.VMID, j.Text("snapname")); err != nil || !j.Bool("start") {
 		return err
 	}
 	if running, err := j.Running(ctx, j.VMID); err != nil || running {
@@ -99,12 +99,12 @@ func (j Work) Rollback(ctx context.Context) error {
 
 // resume starts a guest in the memory of the snapshot that it was returned to, if
 // the agent that did so came no further.
-func (j Work) resume(ctx context.Context, c *config.Config, running bool) error {
+func (j Work) resume(ctx context.Context, c *guest.Config, running bool) error {
 	snap := c.Snapshots[j.Text("snapname")]
-	if running || snap == nil || j.Memory == nil || !j.Truth(job.BegunKey) || c.Main.Has("lock") || c.Main.Get("parent") != j.Text("snapname") || !snap.Has("runningmachine") {
+	if running || snap == nil || j.Memory == nil || !j.Bool(job.BegunKey) || c.Main.Has("lock") || c.Main.Get("parent") != j.Text("snapname") || !snap.Has("runningmachine") {
 		return nil
 	}
-	return j.Memory.Resume(ctx, j.VMID, snap.Get("vmstate"), book.Recorded(snap))
+	return j.Memory.Resume(ctx, j.VMID, snap.Get("vmstate"), guestkit.Recorded(snap))
 }
 
 // Repair brings to an end what a dead agent began with a snapshot.
@@ -117,7 +117,7 @@ func (j Work) Repair(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if running && c.Main.Get("lock") == book.LockSnapshot && j.Live != nil {
+	if running && c.Main.Get("lock") == guestkit.LockSnapshot && j.Live != nil {
 		if err := j.Live.Recover(ctx); err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func (j Work) Repair(ctx context.Context) error {
 	if err := j.resume(ctx, c, running); err != nil {
 		return err
 	}
-	if err := j.book().Repair(ctx, j.VMID, j.Text("snapname")); err != nil {
+	if err := j.snapshots().Repair(ctx, j.VMID, j.Text("snapname")); err != nil {
 		return err
 	}
 	return j.Discard(ctx)

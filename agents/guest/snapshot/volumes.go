@@ -10,7 +10,7 @@ import (
 
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -18,7 +18,7 @@ import (
 type volumes struct{ Work }
 
 // Activate makes the paths of volumes exist.
-func (j volumes) Activate(ctx context.Context, all []config.Volume) error {
+func (j volumes) Activate(ctx context.Context, all []guest.Volume) error {
 	for _, v := range all {
 		if err := j.Catalog.ActivateVolumes(ctx, "", v.Volume); err != nil {
 			return err
@@ -28,7 +28,7 @@ func (j volumes) Activate(ctx context.Context, all []config.Volume) error {
 }
 
 // Snapshot keeps the state of a volume.
-func (j volumes) Snapshot(ctx context.Context, v config.Volume, name string) error {
+func (j volumes) Snapshot(ctx context.Context, v guest.Volume, name string) error {
 	j.Log.Printf("snapshotting 'drive-%s' (%s)", v.Key, v.Volume)
 	if j.Live != nil {
 		if done, err := j.Live.Snapshot(ctx, v, name); err != nil || done {
@@ -39,7 +39,7 @@ func (j volumes) Snapshot(ctx context.Context, v config.Volume, name string) err
 }
 
 // DeleteSnapshot forgets a state; one that is not there is gone already.
-func (j volumes) DeleteSnapshot(ctx context.Context, v config.Volume, name string) (err error) {
+func (j volumes) DeleteSnapshot(ctx context.Context, v guest.Volume, name string) (err error) {
 	if err := j.Catalog.CheckSnapshotOwner(ctx, v.Volume, name); errors.Is(err, storage.ErrNotOwner) {
 		j.Log.Printf("%s and is kept", err)
 		return nil
@@ -61,7 +61,7 @@ func (j volumes) DeleteSnapshot(ctx context.Context, v config.Volume, name strin
 }
 
 // RollbackPossible refuses a volume that cannot return to the snapshot.
-func (j volumes) RollbackPossible(ctx context.Context, v config.Volume, name string) error {
+func (j volumes) RollbackPossible(ctx context.Context, v guest.Volume, name string) error {
 	if foreign, err := j.isSharedByAnother(ctx, v); err != nil || foreign {
 		return err
 	}
@@ -69,7 +69,7 @@ func (j volumes) RollbackPossible(ctx context.Context, v config.Volume, name str
 }
 
 // isSharedByAnother reports whether a drive is a shared or read-only disk that another guest owns.
-func (j volumes) isSharedByAnother(ctx context.Context, v config.Volume) (bool, error) {
+func (j volumes) isSharedByAnother(ctx context.Context, v guest.Volume) (bool, error) {
 	if m, _ := inventory.MentionOf(v); !m.Shares {
 		return false, nil
 	}
@@ -78,7 +78,7 @@ func (j volumes) isSharedByAnother(ctx context.Context, v config.Volume) (bool, 
 }
 
 // Rollback returns a volume to the snapshot.
-func (j volumes) Rollback(ctx context.Context, v config.Volume, name string) error {
+func (j volumes) Rollback(ctx context.Context, v guest.Volume, name string) error {
 	if foreign, err := j.isSharedByAnother(ctx, v); err != nil {
 		return err
 	} else if foreign {
@@ -101,7 +101,7 @@ func (j runner) Stop(ctx context.Context, vmid uint32) error {
 }
 
 // CanSnapshot reports whether all volumes of the guest can have snapshots.
-func (j runner) CanSnapshot(ctx context.Context, c *config.Config) (bool, error) {
+func (j runner) CanSnapshot(ctx context.Context, c *guest.Config) (bool, error) {
 	if err := j.CheckRootOnStorage(c.Main, "snapshot"); err != nil {
 		return false, err
 	}
@@ -123,7 +123,7 @@ func (j runner) CanSnapshot(ctx context.Context, c *config.Config) (bool, error)
 
 // Freeze stops writing in the guest. That a VM could not be asked to is no reason to
 // make no snapshot: its file systems have a journal. A container's are the node's.
-func (j runner) Freeze(ctx context.Context, c *config.Config) error {
+func (j runner) Freeze(ctx context.Context, c *guest.Config) error {
 	if c.Kind == layout.LXC {
 		unix.Sync() // most of it, while the container goes on
 	}
@@ -139,6 +139,6 @@ func (j runner) Freeze(ctx context.Context, c *config.Config) error {
 }
 
 // Thaw lets the guest write again.
-func (j runner) Thaw(ctx context.Context, c *config.Config) error {
+func (j runner) Thaw(ctx context.Context, c *guest.Config) error {
 	return j.Guest.Freeze(ctx, c.VMID, true)
 }

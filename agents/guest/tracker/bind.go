@@ -6,7 +6,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 )
 
@@ -15,7 +15,7 @@ var contentOptions = []string{"efitype", "ms-cert", "pre-enrolled-keys", "versio
 
 // bindVolumes completes each request for a volume whose key has had one. It forgets earlier
 // volumes that are gone or belong to another guest.
-func (t Tracker) bindVolumes(ctx context.Context, c *config.Config, r *inventory.Record) (bound bool, err error) {
+func (t Tracker) bindVolumes(ctx context.Context, c *guest.Config, r *inventory.Record) (bound bool, err error) {
 	for all := job.Rebindable(c, *r); len(all) > 0; all = job.Rebindable(c, *r) {
 		b := all[0]
 		users, err := t.Catalog.Users(ctx, b.Earlier.Volume)
@@ -57,7 +57,7 @@ func isAttached(places []inventory.Mention) bool {
 // larger request is written as size=, and so grows the volume.
 func completed(b job.Rebinding, bytes int64) string {
 	v := b.Wish.Volume
-	_, size, _ := config.NewVolume(v.Volume)
+	_, size, _ := guest.NewVolume(v.Volume)
 	v.Volume = b.Earlier.Volume
 	delete(v.Options, "format")
 	for _, option := range contentOptions {
@@ -78,7 +78,7 @@ func completed(b job.Rebinding, bytes int64) string {
 }
 
 // IsResizable reports whether size= of a drive or mount point is the user's to choose.
-func IsResizable(v config.Volume) bool {
+func IsResizable(v guest.Volume) bool {
 	_, _, onStorage := v.Storage()
 	return onStorage && !v.IsCDROM() && v.Bus != "efidisk" && v.Bus != "tpmstate"
 }

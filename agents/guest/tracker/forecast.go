@@ -9,13 +9,13 @@ import (
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 )
 
 // Forecast returns a configuration that is not saved yet as Update would complete it: its requests
 // have the volumes and addresses that they already have in the tree.
-func Forecast(tree *view.View, file *config.Config) *config.Config {
+func Forecast(tree *view.View, file *guest.Config) *guest.Config {
 	if file.Main.Has("lock") || len(Requests(file)) == 0 && file.Main.Get("vmgenid") != "1" {
 		return file
 	}
@@ -35,13 +35,13 @@ func Forecast(tree *view.View, file *config.Config) *config.Config {
 
 // WithPlaceholders returns a configuration as if its requests were fulfilled, with made-up names
 // and addresses. It is for plans only.
-func WithPlaceholders(file *config.Config) *config.Config {
+func WithPlaceholders(file *guest.Config) *guest.Config {
 	if file.Main.Has("lock") {
 		return file
 	}
 	c := file.Clone()
-	for key, value := range job.Wishes(c.Kind, c.Main) {
-		w, _ := job.ParseWish(c.Kind, key, value) // Wishes has parsed it
+	for key, value := range job.VolumeRequests(c.Kind, c.Main) {
+		w, _ := job.ParseWish(c.Kind, key, value) // VolumeRequests has parsed it
 		storage, size, _ := strings.Cut(w.Volume.Volume, ":")
 		if size == "cloudinit" {
 			w.Volume.Volume = fmt.Sprintf("%s:vm-%d-cloudinit", storage, c.VMID)
@@ -59,7 +59,7 @@ func WithPlaceholders(file *config.Config) *config.Config {
 }
 
 // Detached returns the guest's disks that have left its settings, and are to be listed as unused.
-func Detached(c *config.Config, r inventory.Record, offline map[string]bool) []string {
+func Detached(c *guest.Config, r inventory.Record, offline map[string]bool) []string {
 	named, returning := inventory.Summarize(c).Volumes, map[string]bool{}
 	for _, b := range job.Rebindable(c, r) {
 		returning[b.Earlier.Volume] = true

@@ -7,20 +7,20 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Predict returns the main section of a file as Update would complete it if it were saved over a
 // guest's current configuration. It asks no storage, so it binds only volumes that the current
 // configuration names. Other requests stay as they are.
-func Predict(file, current *config.Config, r inventory.Record) *config.Section {
+func Predict(file, current *guest.Config, r inventory.Record) *guest.Section {
 	now := inventory.Summarize(current)
 	r.Made, r.Drives, r.Identity = maps.Clone(r.Made), maps.Clone(r.Drives), now.Identity
 	maps.Copy(r.Drives, now.Drives)
 	for _, values := range []map[string]string{r.Made, r.Drives} {
 		maps.DeleteFunc(values, func(_, value string) bool { return !now.Volumes[inventory.VolumeOf(value)].Current })
 	}
-	c := config.New(file.Kind, file.VMID)
+	c := guest.New(file.Kind, file.VMID)
 	c.Main = file.Main.Clone()
 	if key := c.Main.SourceKey(c.Kind); key != "" && current.Main.SourceKey(c.Kind) == "" && hasSystem(c, r) {
 		inherit(c.Main, inheritedSettings(c, r), now.Drives)
@@ -44,16 +44,16 @@ func Predict(file, current *config.Config, r inventory.Record) *config.Section {
 }
 
 // inherit adds the settings of a guest's system that its file lacks, except for deleted disks.
-func inherit(file, inherited *config.Section, drives map[string]string) {
+func inherit(file, inherited *guest.Section, drives map[string]string) {
 	for _, key := range inherited.Keys() {
-		_, _, isDisk := config.NewVolume(inventory.VolumeOf(inherited.Get(key)))
+		_, _, isDisk := guest.NewVolume(inventory.VolumeOf(inherited.Get(key)))
 		if !file.Has(key) && (!isDisk || drives[key] != "") {
 			file.Set(key, inherited.Get(key))
 		}
 	}
 	own := slices.Clone(file.Raw)
 	for _, raw := range inherited.Raw {
-		if !slices.ContainsFunc(own, func(r config.Raw) bool { return r.Key == raw.Key }) {
+		if !slices.ContainsFunc(own, func(r guest.Raw) bool { return r.Key == raw.Key }) {
 			file.Raw = append(file.Raw, raw)
 		}
 	}
@@ -61,8 +61,8 @@ func inherit(file, inherited *config.Section, drives map[string]string) {
 
 // followMovedVolumes replaces a volume that a migration, a disk move or the conversion to a
 // template has given another name.
-func followMovedVolumes(c *config.Config, r inventory.Record, now inventory.Summary) {
-	for _, v := range config.Volumes(c.Kind, c.Main) {
+func followMovedVolumes(c *guest.Config, r inventory.Record, now inventory.Summary) {
+	for _, v := range guest.Volumes(c.Kind, c.Main) {
 		storage, _, _ := v.Storage()
 		successor := inventory.VolumeOf(r.Made[inventory.MadeKey(v.Key, storage)])
 		renamed := !strings.HasPrefix(successor, storage+":") || successor == strings.Replace(v.Volume, "vm-", "base-", 1)

@@ -25,7 +25,7 @@ func (t Tracker) Conclude(ctx context.Context, vmid uint32, grown inventory.Ment
 			bytes = has
 		}
 	}
-	return t.Files.Alone(ctx, vmid, func(held conf.Files) error {
+	return t.Files.WithLock(ctx, vmid, func(held conf.Files) error {
 		if _, err := held.Read(ctx, held.Path(vmid)); err != nil {
 			return job.Gone(err)
 		}

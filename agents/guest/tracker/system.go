@@ -7,13 +7,13 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // hasSystem reports whether a configuration has ostemplate or clone-from although the guest has
 // had a system: from that line, or from a tool before the file was first saved.
-func hasSystem(c *config.Config, r inventory.Record) bool {
+func hasSystem(c *guest.Config, r inventory.Record) bool {
 	if c.Main.SourceKey(c.Kind) == "" {
 		return false
 	}
@@ -26,9 +26,9 @@ func hasSystem(c *config.Config, r inventory.Record) bool {
 }
 
 // isComplete reports whether one of some keys names a disk, and does not just ask for one.
-func isComplete(c *config.Config, keys []string) bool {
+func isComplete(c *guest.Config, keys []string) bool {
 	return slices.ContainsFunc(keys, func(key string) bool {
-		v, err := config.ParseVolume(c.Kind, key, c.Main.Get(key))
+		v, err := guest.ParseVolume(c.Kind, key, c.Main.Get(key))
 		_, names := inventory.MentionOf(v)
 		return err == nil && names && !v.IsCloudInit()
 	})
@@ -36,11 +36,11 @@ func isComplete(c *config.Config, keys []string) bool {
 
 // absentDisks returns, by key, a request for each of the guest's own disks that a file with
 // clone-from does not mention. Such a file leaves the disks to its template.
-func absentDisks(c *config.Config, r inventory.Record) map[string]string {
+func absentDisks(c *guest.Config, r inventory.Record) map[string]string {
 	requests, named := map[string]string{}, inventory.Summarize(c).Volumes
 	for key, value := range r.Drives {
-		v, err := config.ParseVolume(c.Kind, key, value)
-		if err == nil && c.Main.Has(config.CloneFrom) && !c.Main.Has(key) && !v.IsCDROM() && inventory.NamedAfter(v.Volume) == c.VMID && !named[v.Volume].Current {
+		v, err := guest.ParseVolume(c.Kind, key, value)
+		if err == nil && c.Main.Has(guest.CloneFrom) && !c.Main.Has(key) && !v.IsCDROM() && inventory.NamedAfter(v.Volume) == c.VMID && !named[v.Volume].Current {
 			requests[key] = job.AsRequest(v)
 		}
 	}
@@ -50,7 +50,7 @@ func absentDisks(c *config.Config, r inventory.Record) map[string]string {
 // restoreSystem replaces ostemplate or clone-from by the volumes and settings that the guest got
 // from it. The file's own lines take precedence. If the volumes are gone, the line stays, and a
 // task creates the system again.
-func (t Tracker) restoreSystem(ctx context.Context, c *config.Config, r *inventory.Record) (restored bool, err error) {
+func (t Tracker) restoreSystem(ctx context.Context, c *guest.Config, r *inventory.Record) (restored bool, err error) {
 	if !hasSystem(c, *r) {
 		return false, nil
 	}
@@ -61,7 +61,7 @@ func (t Tracker) restoreSystem(ctx context.Context, c *config.Config, r *invento
 		}
 	}
 	for _, raw := range inherited.Raw {
-		if !slices.ContainsFunc(c.Main.Raw, func(own config.Raw) bool { return own.Key == raw.Key }) {
+		if !slices.ContainsFunc(c.Main.Raw, func(own guest.Raw) bool { return own.Key == raw.Key }) {
 			whole.Main.Raw = append(whole.Main.Raw, raw)
 		}
 	}
@@ -70,7 +70,7 @@ func (t Tracker) restoreSystem(ctx context.Context, c *config.Config, r *invento
 	}
 	disks := r.System.Disks
 	if r.System.Source == "" { // a tool has created the guest
-		disks = slices.Concat(inherited.Keys(), slices.Collect(maps.Keys(job.Wishes(c.Kind, c.Main))))
+		disks = slices.Concat(inherited.Keys(), slices.Collect(maps.Keys(job.VolumeRequests(c.Kind, c.Main))))
 	}
 	intact := isComplete(whole, disks) || r.System.Source != "" && len(disks) == 0
 	if c.Kind == layout.LXC {
@@ -83,8 +83,8 @@ func (t Tracker) restoreSystem(ctx context.Context, c *config.Config, r *invento
 		}
 		return false, nil
 	}
-	for key, value := range job.Wishes(c.Kind, whole.Main) { // a disk that was deleted does not come back empty
-		if !c.Main.Has(key) && !(config.Volume{Volume: inventory.VolumeOf(value)}).IsCloudInit() {
+	for key, value := range job.VolumeRequests(c.Kind, whole.Main) { // a disk that was deleted does not come back empty
+		if !c.Main.Has(key) && !(guest.Volume{Volume: inventory.VolumeOf(value)}).IsCloudInit() {
 			whole.Main.Delete(key)
 		}
 	}
@@ -95,8 +95,8 @@ func (t Tracker) restoreSystem(ctx context.Context, c *config.Config, r *invento
 
 // inheritedSettings returns what the system has added to the guest's file. Of a system that a tool
 // has created without a note, the record knows only the disks and how they are owned.
-func inheritedSettings(c *config.Config, r inventory.Record) *config.Section {
-	recorded, _ := config.Parse(c.Kind, c.VMID, r.System.Settings)
+func inheritedSettings(c *guest.Config, r inventory.Record) *guest.Section {
+	recorded, _ := guest.Parse(c.Kind, c.VMID, r.System.Settings)
 	inherited := recorded.Main
 	for key, request := range absentDisks(c, r) {
 		if !inherited.Has(key) && (r.System.Source == "" || slices.Contains(r.System.Disks, key)) {

@@ -14,13 +14,13 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -34,13 +34,13 @@ type Tracker struct {
 
 // Requests returns the lines that ask for a new volume or a MAC address, by key. A line that asks
 // for a system comes first, and alone.
-func Requests(c *config.Config) map[string]string {
+func Requests(c *guest.Config) map[string]string {
 	if key := c.Main.SourceKey(c.Kind); key != "" {
 		return map[string]string{key: c.Main.Get(key)}
 	}
 	all := map[string]string{}
-	for _, s := range []*config.Section{c.Pending, c.Main} {
-		maps.Copy(all, job.Wishes(c.Kind, s))
+	for _, s := range []*guest.Section{c.Pending, c.Main} {
+		maps.Copy(all, job.VolumeRequests(c.Kind, s))
 		for _, key := range s.Series("net") {
 			if identity.Nameless(c.Kind, key, s.Get(key)) {
 				all[key] = s.Get(key)
@@ -64,7 +64,7 @@ func Offline(catalog storage.Catalog, r inventory.Record) map[string]bool {
 }
 
 // Outdated reports whether Update has something to do.
-func Outdated(c *config.Config, r inventory.Record, offline map[string]bool) bool {
+func Outdated(c *guest.Config, r inventory.Record, offline map[string]bool) bool {
 	now, growth := inventory.Summarize(c), Growth(c, r)
 	for volume := range r.Volumes {
 		if _, named := now.Volumes[volume]; !named && !offline[volume] {
@@ -92,8 +92,8 @@ func Outdated(c *config.Config, r inventory.Record, offline map[string]bool) boo
 }
 
 // Growth returns the drives whose size= was raised above the size of their volume.
-func Growth(c *config.Config, r inventory.Record) (all []inventory.Mention) {
-	for _, v := range config.Volumes(c.Kind, c.Main) {
+func Growth(c *guest.Config, r inventory.Record) (all []inventory.Mention) {
+	for _, v := range guest.Volumes(c.Kind, c.Main) {
 		m, _ := inventory.MentionOf(v)
 		known, isKnown := r.Volumes[v.Volume]
 		if isKnown && IsResizable(v) && inventory.VolumeOf(r.Drives[v.Key]) == v.Volume && m.Size > max(known.Listed, known.Bytes) {
@@ -110,7 +110,7 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 	if err != nil {
 		return job.Gone(err)
 	}
-	c, _ := config.Parse(t.Files.Kind, vmid, string(text))
+	c, _ := guest.Parse(t.Files.Kind, vmid, string(text))
 	r, err := inventory.Load(t.Files.Tree, vmid)
 	if err != nil || c.Main.Has("lock") {
 		return err
@@ -127,16 +127,16 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 	}
 	updated := string(text)
 	if err == nil && edited {
-		updated, err = config.Update(updated, c)
+		updated, err = guest.Update(updated, c)
 	}
 	if err != nil {
 		return err
 	}
-	return t.Files.Alone(ctx, vmid, func(conf.Files) error { return t.save(ctx, vmid, string(text), updated, r) })
+	return t.Files.WithLock(ctx, vmid, func(conf.Files) error { return t.save(ctx, vmid, string(text), updated, r) })
 }
 
 // complete gives requests what their keys had, and lists the volumes that have left as unused.
-func (t Tracker) complete(ctx context.Context, c *config.Config, r *inventory.Record) (edited bool, err error) {
+func (t Tracker) complete(ctx context.Context, c *guest.Config, r *inventory.Record) (edited bool, err error) {
 	before := c.Text()
 	restored, err := t.restoreSystem(ctx, c, r)
 	if err != nil {
@@ -176,7 +176,7 @@ func (t Tracker) save(ctx context.Context, vmid uint32, read, updated string, r 
 
 // restoreIdentity gives NICs without an address, and vmgenid: 1, the values that they had. A file
 // that is saved again as it was before it was completed also gets back the UUIDs that it lacks.
-func restoreIdentity(c *config.Config, r inventory.Record, savedAgain bool) (changed bool) {
+func restoreIdentity(c *guest.Config, r inventory.Record, savedAgain bool) (changed bool) {
 	changed = r.RestoreAddresses(c)
 	if c.Kind != layout.QEMU {
 		return changed
@@ -193,7 +193,7 @@ func restoreIdentity(c *config.Config, r inventory.Record, savedAgain bool) (cha
 	if uuid := r.Identity["smbios1"]; err == nil && uuid != "" && values["uuid"] == "" && (savedAgain || len(values) > 0) {
 		all := map[string]string{"uuid": uuid}
 		maps.Copy(all, values)
-		c.Main.Set("smbios1", config.Keys(c.Kind)["smbios1"].Format.Keys.Print(all))
+		c.Main.Set("smbios1", guest.Keys(c.Kind)["smbios1"].Format.Keys.Print(all))
 		changed = true
 	}
 	return changed
@@ -201,12 +201,12 @@ func restoreIdentity(c *config.Config, r inventory.Record, savedAgain bool) (cha
 
 // ListDetached lists the volumes that have left a configuration as unused, without saving anything. A
 // migration does that first, or it would leave them behind on this node.
-func (t Tracker) ListDetached(ctx context.Context, c *config.Config, r inventory.Record) error {
+func (t Tracker) ListDetached(ctx context.Context, c *guest.Config, r inventory.Record) error {
 	t.Catalog = t.Catalog.For(c.VMID)
 	for _, volume := range Detached(c, r, Offline(t.Catalog, r)) {
 		keep, err := t.isKept(ctx, c, volume)
 		if err == nil && keep {
-			err = guest.AddUnused(c.Main, volume)
+			err = guestkit.AddUnused(c.Main, volume)
 		}
 		if err != nil {
 			return fmt.Errorf("volume '%s' has left the file: %w", volume, err)
@@ -217,7 +217,7 @@ func (t Tracker) ListDetached(ctx context.Context, c *config.Config, r inventory
 
 // listUnused adds an unusedN for each recorded volume that has left the guest's settings, and
 // forgets those that are gone or have been given to another guest.
-func (t Tracker) listUnused(ctx context.Context, c *config.Config, r *inventory.Record) error {
+func (t Tracker) listUnused(ctx context.Context, c *guest.Config, r *inventory.Record) error {
 	offline := Offline(t.Catalog, *r)
 	for _, volume := range slices.Sorted(maps.Keys(r.Volumes)) {
 		now, named := inventory.Summarize(c).Volumes[volume]
@@ -226,7 +226,7 @@ func (t Tracker) listUnused(ctx context.Context, c *config.Config, r *inventory.
 		}
 		keep, err := t.isKept(ctx, c, volume)
 		if err == nil && keep {
-			err = guest.AddUnused(c.Main, volume)
+			err = guestkit.AddUnused(c.Main, volume)
 		}
 		if err != nil {
 			return fmt.Errorf("volume '%s' was removed from the configuration: %w", volume, err)
@@ -239,7 +239,7 @@ func (t Tracker) listUnused(ctx context.Context, c *config.Config, r *inventory.
 }
 
 // isKept reports whether a volume that has left a configuration is still the guest's to list.
-func (t Tracker) isKept(ctx context.Context, c *config.Config, volume string) (bool, error) {
+func (t Tracker) isKept(ctx context.Context, c *guest.Config, volume string) (bool, error) {
 	at, err := t.Catalog.Locate(volume)
 	if err != nil || at.Volume.Content != storage.Images || at.Volume.VMID == 0 {
 		return false, nil // a path, an ISO image, a LUN or a typing error
@@ -276,7 +276,7 @@ func (t Tracker) lookUp(ctx context.Context, volume string, wait time.Duration) 
 }
 
 // note makes a record agree with a configuration, but for sizes that are still to be reached.
-func (t Tracker) note(ctx context.Context, c *config.Config, r *inventory.Record) error {
+func (t Tracker) note(ctx context.Context, c *guest.Config, r *inventory.Record) error {
 	now, growth := inventory.Summarize(c), Growth(c, *r)
 	for volume, v := range now.Volumes {
 		known, isKnown := r.Volumes[volume]
@@ -307,7 +307,7 @@ func (t Tracker) note(ctx context.Context, c *config.Config, r *inventory.Record
 }
 
 // noteIdentity records addresses and UUIDs, apart from those that were copied from another guest.
-func (t Tracker) noteIdentity(c *config.Config, now map[string]string, r *inventory.Record) error {
+func (t Tracker) noteIdentity(c *guest.Config, now map[string]string, r *inventory.Record) error {
 	x, err := inventory.Recent(t.Files.Tree, c)
 	if err != nil {
 		return err

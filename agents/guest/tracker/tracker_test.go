@@ -10,7 +10,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 	"etcpve/plugins"
 )
@@ -60,7 +60,7 @@ func TestSavesAreFollowedWithoutAHistory(t *testing.T) {
 			if string(text) != spell(c.want)+"\n" {
 				t.Errorf("got\n%swant\n%s", text, spell(c.want))
 			}
-			now, _ := config.Parse(layout.QEMU, 100, string(text))
+			now, _ := guest.Parse(layout.QEMU, 100, string(text))
 			r, err := inventory.Load(tr.Files.Tree, 100)
 			if outdated, growth := Outdated(now, r, nil), Growth(now, r); err != nil || outdated || len(growth) > 0 != c.grows {
 				t.Errorf("%v, outdated: %v, growth %v; want growth: %v", err, outdated, growth, c.grows)

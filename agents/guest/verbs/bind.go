@@ -6,7 +6,7 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // FromFile is the parameter of a change that completes lines of the guest's own file, such as
@@ -15,8 +15,8 @@ const FromFile = "from-file"
 
 // stillAsked refuses to complete lines that somebody has changed or removed in the meantime, or
 // that another task has completed before they were saved again.
-func (j Work) stillAsked(c *config.Config) error {
-	if !j.Truth(FromFile) {
+func (j Work) stillAsked(c *guest.Config) error {
+	if !j.Bool(FromFile) {
 		return nil
 	}
 	r, err := inventory.Load(j.Tree, j.VMID)
@@ -24,7 +24,7 @@ func (j Work) stillAsked(c *config.Config) error {
 		return err
 	}
 	for key, value := range j.Params {
-		if config.Keys(j.Kind)[key] != nil && c.Main.Get(key) != value && c.Pending.Get(key) != value {
+		if guest.Keys(j.Kind)[key] != nil && c.Main.Get(key) != value && c.Pending.Get(key) != value {
 			return job.ErrModified
 		}
 	}
@@ -36,8 +36,8 @@ func (j Work) stillAsked(c *config.Config) error {
 
 // completePending completes the lines that the file has under [PENDING], where they stay. It
 // returns the rest of the change.
-func (j Work) completePending(c *config.Config, change edit.Change) edit.Change {
-	if !j.Truth(FromFile) {
+func (j Work) completePending(c *guest.Config, change edit.Change) edit.Change {
+	if !j.Bool(FromFile) {
 		return change
 	}
 	change.Set = change.Set.Clone()

@@ -8,12 +8,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -27,7 +27,7 @@ type Copy struct {
 type Cloner interface {
 	// Renew gives the settings of a clone what must not be there twice, and takes from
 	// them what was true of the original only.
-	Renew(ctx context.Context, made *config.Section)
+	Renew(ctx context.Context, made *guest.Section)
 	// Copy copies disks that a running guest has open, all as they are now.
 	Copy(ctx context.Context, disks []Copy) error
 	// Abandon ends copying that a dead agent began.
@@ -37,21 +37,21 @@ type Cloner interface {
 // A Renewer is a Cloner that gives the files of a clone an identity of their own too, when
 // its disks are there.
 type Renewer interface {
-	RenewFiles(ctx context.Context, made *config.Section) error
+	RenewFiles(ctx context.Context, made *guest.Section) error
 }
 
 // A cloning is one clone while it is made.
 type cloning struct {
 	Work
 	newID  uint32
-	source *config.Section // of the VM, or of its snapshot
+	source *guest.Section // of the VM, or of its snapshot
 	full   bool
 	runs   bool   // the source runs, and not a snapshot of it is meant
 	target string // another node, which is to have the clone
 }
 
 // cloning makes all checks.
-func (j Work) cloning(ctx context.Context, c *config.Config) (k *cloning, err error) {
+func (j Work) cloning(ctx context.Context, c *guest.Config) (k *cloning, err error) {
 	k = &cloning{Work: j, source: c.Main}
 	if k.newID, err = conf.VMID(j.Text("newid")); err != nil {
 		return nil, fmt.Errorf("newid: %q is not a VMID", j.Text("newid"))
@@ -69,7 +69,7 @@ func (j Work) cloning(ctx context.Context, c *config.Config) (k *cloning, err er
 	}
 	template := c.Main.Bool(k.Kind, "template")
 	if k.full = !template; j.Text("full") != "" {
-		k.full = j.Truth("full")
+		k.full = j.Bool("full")
 	}
 	running, err := j.Running(ctx, j.VMID)
 	k.runs = running && name == ""
@@ -99,14 +99,14 @@ func (k *cloning) sharedWith(node string) error {
 		return fmt.Errorf("no such cluster node '%s'", node)
 	}
 	k.target = node
-	for _, v := range config.Volumes(k.Kind, k.source) {
+	for _, v := range guest.Volumes(k.Kind, k.source) {
 		id, _, ok := v.Storage()
 		if !ok || v.IsCDROM() && !v.IsCloudInit() {
 			continue
 		}
 		s, _, err := k.Catalog.Find(id)
 		if err == nil && !s.Shared() {
-			err = fmt.Errorf("can't clone %s to node '%s' (%[1]s uses local storage)", guest.Noun(k.Kind), node)
+			err = fmt.Errorf("can't clone %s to node '%s' (%[1]s uses local storage)", guestkit.Noun(k.Kind), node)
 		}
 		if err != nil {
 			return err
@@ -158,7 +158,7 @@ func (j Work) Clone(ctx context.Context) error {
 		err = cmp.Or(k.firewall(ctx), k.recordClone(ctx, made))
 	}
 	if err == nil {
-		err = j.Edit(ctx, k.newID, func(now *config.Config) error {
+		err = j.Edit(ctx, k.newID, func(now *guest.Config) error {
 			now.Main = With(made, now.Main)
 			return job.CheckText(now)
 		})
@@ -178,9 +178,9 @@ func (j Work) Clone(ctx context.Context) error {
 // cloneLock is what a clone is locked for until it is complete: containers know no "clone".
 func (j Work) cloneLock() string {
 	if j.Kind == layout.LXC {
-		return guest.LockCreate
+		return guestkit.LockCreate
 	}
-	return guest.LockClone
+	return guestkit.LockClone
 }
 
 // firewall gives the clone the rules of its original, before it can run.
@@ -199,7 +199,7 @@ func (k *cloning) firewall(ctx context.Context) error {
 func (k *cloning) linkable() error { return Linkable(k.Catalog, k.Kind, k.source, k.Text("snapname")) }
 
 // Linkable refuses a guest or snapshot with a disk that cannot have a linked clone.
-func Linkable(storages storage.Catalog, kind layout.Kind, source *config.Section, snapshot string) error {
+func Linkable(storages storage.Catalog, kind layout.Kind, source *guest.Section, snapshot string) error {
 	for _, v := range clonedDisks(kind, source) {
 		can, err := storages.Can("clone", v.Volume, snapshot)
 		if err == nil && !can { // clients know both spellings
@@ -213,10 +213,10 @@ func Linkable(storages storage.Catalog, kind layout.Kind, source *config.Section
 }
 
 // disks are the volumes that a clone gets copies of.
-func (k *cloning) disks() []config.Volume { return clonedDisks(k.Kind, k.source) }
+func (k *cloning) disks() []guest.Volume { return clonedDisks(k.Kind, k.source) }
 
-func clonedDisks(kind layout.Kind, source *config.Section) (all []config.Volume) {
-	for _, v := range config.Volumes(kind, source) {
+func clonedDisks(kind layout.Kind, source *guest.Section) (all []guest.Volume) {
+	for _, v := range guest.Volumes(kind, source) {
 		if _, _, ok := v.Storage(); ok && !v.IsCDROM() {
 			all = append(all, v)
 		}
@@ -225,7 +225,7 @@ func clonedDisks(kind layout.Kind, source *config.Section) (all []config.Volume)
 }
 
 // volumes makes the disks of the clone and returns its settings.
-func (k *cloning) volumes(ctx context.Context) (*config.Section, error) {
+func (k *cloning) volumes(ctx context.Context) (*guest.Section, error) {
 	made := k.settings(ctx)
 	var copies []Copy
 	for _, v := range k.disks() {
@@ -243,7 +243,7 @@ func (k *cloning) volumes(ctx context.Context) (*config.Section, error) {
 			return nil, err
 		}
 	}
-	for _, v := range config.Volumes(k.Kind, k.source) {
+	for _, v := range guest.Volumes(k.Kind, k.source) {
 		if !v.IsCloudInit() {
 			continue
 		}
@@ -259,7 +259,7 @@ func (k *cloning) volumes(ctx context.Context) (*config.Section, error) {
 }
 
 // settings are those of the clone, with the source's disks.
-func (k *cloning) settings(ctx context.Context) *config.Section {
+func (k *cloning) settings(ctx context.Context) *guest.Section {
 	made := k.source.Clone()
 	for _, key := range made.Series("unused") {
 		made.Delete(key)
@@ -274,7 +274,7 @@ func (k *cloning) settings(ctx context.Context) *config.Section {
 }
 
 // disk makes one disk. What a running guest has open is returned, to be copied by it.
-func (k *cloning) disk(ctx context.Context, v *config.Volume) (*Copy, error) {
+func (k *cloning) disk(ctx context.Context, v *guest.Volume) (*Copy, error) {
 	if !k.full {
 		k.Log.Printf("create linked clone of drive %s (%s)", v.Key, v.Volume)
 		made, err := k.CloneVolume(ctx, v.Volume, k.newID, k.Text("snapname"))

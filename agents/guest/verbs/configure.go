@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"strings"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Configure changes settings, with the volumes that this makes and gives up.
@@ -24,8 +24,8 @@ func (j Work) Configure(ctx context.Context) error {
 		return err
 	}
 	unlocks, joined := j.Shape.Join(ctx, &change, c)
-	if !unlocks && !j.Truth("skiplock") {
-		err = guest.CheckLock(c)
+	if !unlocks && !j.Bool("skiplock") {
+		err = guestkit.CheckLock(c)
 	}
 	if err == nil {
 		err = j.Fresh(c)
@@ -41,7 +41,7 @@ func (j Work) Configure(ctx context.Context) error {
 }
 
 // ChangeAndApply is Change, and fails if a running guest cannot take the change.
-func (j Work) ChangeAndApply(ctx context.Context, checked *config.Config, change edit.Change) error {
+func (j Work) ChangeAndApply(ctx context.Context, checked *guest.Config, change edit.Change) error {
 	if err := j.Change(ctx, checked, change); err != nil {
 		return err
 	}
@@ -53,15 +53,15 @@ func (j Work) ChangeAndApply(ctx context.Context, checked *config.Config, change
 
 // Change makes a change of settings that has passed its checks on a configuration, with
 // the volumes that this makes and gives up. A guest that was locked since is refused.
-func (j Work) Change(ctx context.Context, checked *config.Config, change edit.Change) error {
+func (j Work) Change(ctx context.Context, checked *guest.Config, change edit.Change) error {
 	change.Complete(j.Datacenter(ctx))
 	if err := j.Fill(ctx, j.VMID, change.Set, change.Set.Keys()); err != nil {
 		return errors.Join(err, j.Discard(context.WithoutCancel(ctx)))
 	}
 	var doomed, warnings []string
-	err := j.Edit(ctx, j.VMID, func(c *config.Config) (err error) {
+	err := j.Edit(ctx, j.VMID, func(c *guest.Config) (err error) {
 		if err = j.Fresh(c); err == nil && c.Main.Get("lock") != checked.Main.Get("lock") {
-			err = guest.CheckLock(c)
+			err = guestkit.CheckLock(c)
 		}
 		if err = cmp.Or(err, j.stillAsked(c)); err != nil {
 			return err
@@ -82,10 +82,10 @@ func (j Work) Change(ctx context.Context, checked *config.Config, change edit.Ch
 }
 
 // assign changes a configuration and returns the volumes that are to be removed.
-func (j Work) assign(c *config.Config, change edit.Change) (doomed, warnings []string, err error) {
+func (j Work) assign(c *guest.Config, change edit.Change) (doomed, warnings []string, err error) {
 	warnings, err = change.Apply(c, func(key, old string) error {
 		gone, err := j.GiveUp(c, key, old)
-		if !change.Set.Has(key) || (config.Volume{Volume: strings.Join(gone, "")}).IsCloudInit() {
+		if !change.Set.Has(key) || (guest.Volume{Volume: strings.Join(gone, "")}).IsCloudInit() {
 			doomed = append(doomed, gone...)
 		}
 		return err
@@ -138,11 +138,11 @@ func (j Work) RepairDoomed(ctx context.Context) error {
 // GiveUp lists the volume of a setting that is no more as unused, or returns it
 // to be removed: one that was unused already, holds a state that is given up or
 // data for cloud-init, or of which this is wanted.
-func (j Work) GiveUp(c *config.Config, key, old string) (doomed []string, err error) {
+func (j Work) GiveUp(c *guest.Config, key, old string) (doomed []string, err error) {
 	volume := strings.TrimPrefix(old, "file=")
 	plain := strings.HasPrefix(key, "unused") || key == "vmstate"
 	if !plain {
-		v, err := config.ParseVolume(j.Kind, key, old)
+		v, err := guest.ParseVolume(j.Kind, key, old)
 		if _, _, ok := v.Storage(); err != nil || !ok || v.IsCDROM() && !v.IsCloudInit() {
 			return nil, nil
 		}
@@ -151,7 +151,7 @@ func (j Work) GiveUp(c *config.Config, key, old string) (doomed []string, err er
 		}
 	}
 	owner, err := j.Catalog.Locate(volume)
-	removes := plain || j.Truth("force")
+	removes := plain || j.Bool("force")
 	switch {
 	case old == "" || err != nil || owner.Volume.VMID != j.VMID || job.VolumesIn(j.Kind, c.Main, c.Pending)[volume]:
 		return nil, nil
@@ -160,7 +160,7 @@ func (j Work) GiveUp(c *config.Config, key, old string) (doomed []string, err er
 	case removes:
 		return []string{volume}, nil
 	}
-	return nil, guest.AddUnused(c.Main, volume)
+	return nil, guestkit.AddUnused(c.Main, volume)
 }
 
 // freeUnused removes a volume that was given up. While QEMU still has it, it
@@ -171,7 +171,7 @@ func (j Work) freeUnused(ctx context.Context, volume string) error {
 			return err
 		}
 		j.Log.Warnf("'%s' is still in use, and kept as unused", volume)
-		return j.Edit(ctx, j.VMID, func(c *config.Config) error { return guest.AddUnused(c.Main, volume) })
+		return j.Edit(ctx, j.VMID, func(c *guest.Config) error { return guestkit.AddUnused(c.Main, volume) })
 	}
 	return j.Dismiss(ctx, volume)
 }

@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -21,12 +21,12 @@ type Shaper interface {
 	// Read reads the change that the parameters of a task ask for.
 	Read(params map[string]string) (edit.Change, error)
 	// Begin gives a new guest what nobody has to say.
-	Begin(ctx context.Context, c *config.Config) error
+	Begin(ctx context.Context, c *guest.Config) error
 	// End adds what is known only when its volumes are there.
-	End(s *config.Section)
+	End(s *guest.Section)
 	// Join adds to a change what comes with it. It reports whether the lock of the guest
 	// goes too.
-	Join(ctx context.Context, ch *edit.Change, now *config.Config) (unlocks bool, err error)
+	Join(ctx context.Context, ch *edit.Change, now *guest.Config) (unlocks bool, err error)
 }
 
 // Create makes a guest with the volumes it asks for.
@@ -42,7 +42,7 @@ func (j Work) Create(ctx context.Context) error {
 		return err
 	}
 	change.Complete(j.Datacenter(ctx))
-	c := config.New(j.Kind, j.VMID)
+	c := guest.New(j.Kind, j.VMID)
 	c.Main = change.Set
 	if err := j.ApplyProfile(c.Main); err != nil {
 		return err
@@ -51,7 +51,7 @@ func (j Work) Create(ctx context.Context) error {
 		return err
 	}
 	lock := c.Main.Get("lock")
-	if err := j.Reserve(ctx, c.VMID, guest.LockCreate); err != nil {
+	if err := j.Reserve(ctx, c.VMID, guestkit.LockCreate); err != nil {
 		return err
 	}
 	err = j.Fill(ctx, j.VMID, c.Main, c.Main.Keys())
@@ -66,7 +66,7 @@ func (j Work) Create(ctx context.Context) error {
 		if c.Main.Delete("lock"); lock != "" {
 			c.Main.Set("lock", lock)
 		}
-		err = j.Edit(ctx, j.VMID, func(now *config.Config) error { now.Main = With(c.Main, now.Main); return nil })
+		err = j.Edit(ctx, j.VMID, func(now *guest.Config) error { now.Main = With(c.Main, now.Main); return nil })
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("unable to create %s - %w", j.Name(), err), j.UndoCreate(context.WithoutCancel(ctx)))
@@ -76,13 +76,13 @@ func (j Work) Create(ctx context.Context) error {
 
 // Reserve creates an empty configuration that is locked for the task.
 func (j Work) Reserve(ctx context.Context, vmid uint32, lock string) error {
-	c := config.New(j.Kind, vmid)
+	c := guest.New(j.Kind, vmid)
 	c.Main.Set("lock", lock)
 	return j.Files.Create(ctx, c)
 }
 
 // With adds to the settings of a new guest what others have said of it while it was made.
-func With(made, said *config.Section) *config.Section {
+func With(made, said *guest.Section) *guest.Section {
 	all := made.Clone()
 	for _, key := range append(said.Keys(), "description") {
 		if value, there := said.Lookup(key); there && key != "lock" && !all.Has(key) {
@@ -158,7 +158,7 @@ func (j Work) Incomplete(ctx context.Context) error {
 	if err = job.Gone(err); err != nil || j.Text(completeKey) == "" {
 		return err
 	}
-	if c != nil && c.Main.Get("lock") != guest.LockCreate {
+	if c != nil && c.Main.Get("lock") != guestkit.LockCreate {
 		return nil
 	}
 	return j.Keep(completeKey, "")
@@ -189,8 +189,8 @@ func (j Work) JoinAndStart(ctx context.Context) error {
 	if err := j.JoinPool(ctx, j.Text("pool"), j.VMID); err != nil {
 		return err
 	}
-	starts := j.Truth("start")
-	if j.Truth("ha-managed") {
+	starts := j.Bool("start")
+	if j.Bool("ha-managed") {
 		if err := j.Manage(ctx, map[bool]string{true: "started", false: "stopped"}[starts]); err != nil {
 			return err
 		}
@@ -209,7 +209,7 @@ func (j Work) UndoCreate(ctx context.Context) error {
 	if err := j.Incomplete(ctx); err != nil {
 		return err
 	}
-	return j.UndoNew(ctx, j.VMID, guest.LockCreate)
+	return j.UndoNew(ctx, j.VMID, guestkit.LockCreate)
 }
 
 // RepairCreate removes a guest that is not complete, and goes on with one that is.

@@ -8,7 +8,7 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
@@ -36,7 +36,7 @@ func (j Work) Destroy(ctx context.Context) error {
 		return fmt.Errorf("can't remove %s - protection mode enabled", j.Name())
 	}
 	running, err := j.Running(ctx, j.VMID)
-	if err == nil && running && !j.Truth("force") {
+	if err == nil && running && !j.Bool("force") {
 		err = StillRunning(j.Kind, j.VMID)
 	}
 	if err != nil {
@@ -46,10 +46,10 @@ func (j Work) Destroy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if managed && !j.Truth("purge") {
+	if managed && !j.Bool("purge") {
 		return fmt.Errorf("unable to remove %s - used in HA resources and purge parameter not set", j.Name())
 	}
-	if !j.Truth("purge") {
+	if !j.Bool("purge") {
 		if err := j.Replicated(ctx); err != nil {
 			return err
 		}
@@ -69,7 +69,7 @@ func (j Work) Destroy(ctx context.Context) error {
 }
 
 // remove frees all volumes and then forgets the guest, or moves both to the trash. It may be repeated.
-func (j Work) remove(ctx context.Context, c *config.Config) error {
+func (j Work) remove(ctx context.Context, c *guest.Config) error {
 	if days, err := trash.Dir(ctx, j.Tree).Days(); err != nil {
 		return err
 	} else if days > 0 {
@@ -101,7 +101,7 @@ func (j Work) remove(ctx context.Context, c *config.Config) error {
 
 // removeFiles removes a guest's own files, and its name from the others.
 func (j Work) removeFiles(ctx context.Context) error {
-	if j.Truth("purge") {
+	if j.Bool("purge") {
 		if err := j.purge(ctx); err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (j Work) removeFiles(ctx context.Context) error {
 
 // basesFree refuses to remove a template that linked clones stand on, before
 // anything of it is gone.
-func (j Work) basesFree(ctx context.Context, c *config.Config) error {
+func (j Work) basesFree(ctx context.Context, c *guest.Config) error {
 	for volume := range job.VolumesOf(c) {
 		at, err := j.Catalog.Locate(volume)
 		if err != nil {
@@ -134,8 +134,8 @@ func (j Work) basesFree(ctx context.Context, c *config.Config) error {
 
 // unreferenced returns the volumes of the VMID that are neither in its configuration nor in the
 // trash, if those are to be destroyed too.
-func (j Work) unreferenced(ctx context.Context, c *config.Config) (volumes []string, err error) {
-	if !j.Truth("destroy-unreferenced-disks") {
+func (j Work) unreferenced(ctx context.Context, c *guest.Config) (volumes []string, err error) {
+	if !j.Bool("destroy-unreferenced-disks") {
 		return nil, nil
 	}
 	storages, err := j.Catalog.Configs()
@@ -166,7 +166,7 @@ func (j Work) RepairDestroy(ctx context.Context) error {
 	}
 	defer allow()
 	c, err := j.Load(ctx, j.VMID)
-	if err != nil || !j.Truth(job.BegunKey) {
+	if err != nil || !j.Bool(job.BegunKey) {
 		return job.Gone(err)
 	}
 	if running, err := j.Running(ctx, j.VMID); err != nil || running || c.Main.Bool(j.Kind, "protection") {

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 )
 
@@ -17,13 +17,13 @@ func (j Work) ImportDisk(ctx context.Context) error {
 	if _, err := j.Unlocked(ctx); err != nil {
 		return err
 	}
-	w := job.Wish{Volume: config.Volume{Kind: j.Kind, Key: "unused0", Bus: "unused", Options: schema.Values{}}, From: j.Text("source")}
+	w := job.Wish{Volume: guest.Volume{Kind: j.Kind, Key: "unused0", Bus: "unused", Options: schema.Values{}}, From: j.Text("source")}
 	if format := j.Text("format"); format != "" {
 		w.Options["format"] = format
 	}
 	target := j.Text("target-disk")
 	if target != "" {
-		v, err := config.ParseVolume(j.Kind, target, j.Text("storage")+":0")
+		v, err := guest.ParseVolume(j.Kind, target, j.Text("storage")+":0")
 		if err != nil {
 			return err
 		}
@@ -34,9 +34,9 @@ func (j Work) ImportDisk(ctx context.Context) error {
 	err := j.FillFrom(ctx, j.VMID, &w, j.Text("storage"))
 	key := target
 	if err == nil {
-		err = j.Edit(ctx, j.VMID, func(c *config.Config) error {
+		err = j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 			if target == "" {
-				if err := guest.AddUnused(c.Main, w.Volume.Volume); err != nil {
+				if err := guestkit.AddUnused(c.Main, w.Volume.Volume); err != nil {
 					return err
 				}
 				key = unusedOf(c, w.Volume.Volume)
@@ -56,7 +56,7 @@ func (j Work) ImportDisk(ctx context.Context) error {
 	return nil
 }
 
-func unusedOf(c *config.Config, volume string) string {
+func unusedOf(c *guest.Config, volume string) string {
 	for _, key := range c.Main.Series("unused") {
 		if strings.TrimPrefix(c.Main.Get(key), "file=") == volume {
 			return key

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
@@ -39,7 +39,7 @@ func (j Work) HasPool(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return guest.HasPool(text, name)
+	return guestkit.HasPool(text, name)
 }
 
 // JoinPool makes a guest a member of a pool, and of no other.

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"strings"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Move gives a disk to another storage or to another guest.
@@ -57,7 +57,7 @@ func (j Work) relocate(ctx context.Context) error {
 	if v.Bus == "unused" {
 		return errors.New("you can't move an unused disk to another storage")
 	}
-	if j.Catalog.CheckDrive(config.Volume{Volume: v.Volume}) != nil { // a move may delete its source
+	if j.Catalog.CheckDrive(guest.Volume{Volume: v.Volume}) != nil { // a move may delete its source
 		return fmt.Errorf("can't move '%s': it is not a disk image", v.Volume)
 	}
 	if err := j.free(ctx, v); err != nil {
@@ -78,7 +78,7 @@ func (j Work) relocate(ctx context.Context) error {
 	if format := j.Text("format"); id == target && (format == "" || format == now) {
 		return errors.New("you can't move to the same storage with same format")
 	}
-	if j.Truth("delete") && j.snapshotted(c, v.Volume) {
+	if j.Bool("delete") && j.snapshotted(c, v.Volume) {
 		return errors.New("you can't move a disk with snapshots and delete the source")
 	}
 	bytes, err := j.Catalog.Size(ctx, v.Volume)
@@ -105,7 +105,7 @@ func (j Work) relocate(ctx context.Context) error {
 
 // free refuses the state of a TPM while its VM runs: the emulator would go on writing
 // to the old volume, and what the guest keeps there be lost.
-func (j Work) free(ctx context.Context, v config.Volume) error {
+func (j Work) free(ctx context.Context, v guest.Volume) error {
 	if v.Bus != "tpmstate" {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (j Work) free(ctx context.Context, v config.Volume) error {
 }
 
 // moveTo fills the new volume and switches over to it.
-func (j Work) moveTo(ctx context.Context, v config.Volume, made string, bytes int64) error {
+func (j Work) moveTo(ctx context.Context, v guest.Volume, made string, bytes int64) error {
 	moved := job.Wish{Volume: v}
 	from := v.Volume
 	moved.Put(made, bytes)
@@ -138,17 +138,17 @@ func (j Work) moveTo(ctx context.Context, v config.Volume, made string, bytes in
 			return err
 		}
 	}
-	switchOver := func(c *config.Config) (string, string, error) {
+	switchOver := func(c *guest.Config) (string, string, error) {
 		if now, err := drive(c, v.Key); err != nil || now.Volume != from {
 			return "", "", cmp.Or(err, errors.New("the configuration was changed during the migration"))
 		}
-		if err := guest.AddUnused(c.Main, from); err != nil {
+		if err := guestkit.AddUnused(c.Main, from); err != nil {
 			return "", "", err
 		}
 		return v.Key, moved.String(), nil
 	}
 	if !open {
-		return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+		return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 			key, value, err := switchOver(c)
 			if err == nil {
 				c.Main.Set(key, value)
@@ -163,7 +163,7 @@ func (j Work) moveTo(ctx context.Context, v config.Volume, made string, bytes in
 	}
 	// It does so under the lock of the guest, so that the agent never sees a
 	// configuration that the guest does not follow.
-	return j.Alone(ctx, j.VMID, func(held conf.Files) error {
+	return j.WithLock(ctx, j.VMID, func(held conf.Files) error {
 		c, err := held.Load(ctx, j.VMID)
 		if err == nil {
 			_, _, err = switchOver(c)
@@ -180,7 +180,7 @@ func (j Work) moveTo(ctx context.Context, v config.Volume, made string, bytes in
 
 // leave removes the volume that was moved, if that is wanted.
 func (j Work) leave(ctx context.Context, volume string) error {
-	if !j.Truth("delete") {
+	if !j.Bool("delete") {
 		return nil
 	}
 	return j.dropUnused(ctx, volume)
@@ -210,7 +210,7 @@ func (j Work) dropUnused(ctx context.Context, volume string) error {
 }
 
 func (j Work) forgetUnused(ctx context.Context, volume string) error {
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		for _, key := range c.Main.Series("unused") {
 			if strings.TrimPrefix(c.Main.Get(key), "file=") == volume {
 				c.Main.Delete(key)

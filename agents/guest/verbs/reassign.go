@@ -7,10 +7,10 @@ import (
 	"os"
 	"strings"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -50,7 +50,7 @@ func (j Work) reassign(ctx context.Context) error {
 	if err := j.free(ctx, v); err != nil {
 		return err
 	}
-	noun := guest.Noun(j.Kind)
+	noun := guestkit.Noun(j.Kind)
 	_, open, err := j.Open(ctx, v.Volume)
 	switch {
 	case err != nil:
@@ -77,17 +77,17 @@ func (j Work) reassign(ctx context.Context) error {
 }
 
 // give writes down that a disk, under its new name, is another guest's.
-func (j Work) give(ctx context.Context, v config.Volume, target uint32, key, made string) error {
+func (j Work) give(ctx context.Context, v guest.Volume, target uint32, key, made string) error {
 	v.Volume = made
 	value := v.Volume
 	if !strings.HasPrefix(key, "unused") && v.Bus != "unused" {
 		value = v.String()
 	}
-	err := j.Edit(ctx, target, func(c *config.Config) error { c.Main.Set(key, value); return job.CheckText(c) })
+	err := j.Edit(ctx, target, func(c *guest.Config) error { c.Main.Set(key, value); return job.CheckText(c) })
 	if err != nil {
 		return err
 	}
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		return j.Take(c, j.Text("disk")) // it leaves the boot order too
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
@@ -42,7 +42,7 @@ func (j Work) Renumber(ctx context.Context) error {
 	if err := j.Keep(job.BegunKey, "1"); err != nil {
 		return err
 	}
-	if err := j.Edit(ctx, j.VMID, func(c *config.Config) error { c.Main.Set("lock", renumberLock); return nil }); err != nil {
+	if err := j.Edit(ctx, j.VMID, func(c *guest.Config) error { c.Main.Set("lock", renumberLock); return nil }); err != nil {
 		return err
 	}
 	if to.VMID != j.VMID {
@@ -115,7 +115,7 @@ func (j Work) checkVacant(ctx context.Context, newID uint32) error {
 
 // volumesToRename returns the guest's volumes that are not named after newID. A volume of another
 // guest that still exists, or that is in the trash for another reason, keeps its name.
-func (j Work) volumesToRename(ctx context.Context, c *config.Config, newID uint32) (all []string, err error) {
+func (j Work) volumesToRename(ctx context.Context, c *guest.Config, newID uint32) (all []string, err error) {
 	bin := trash.Dir(ctx, j.Tree)
 	left, err := bin.LeftBehind(j.VMID)
 	for _, volume := range slices.Sorted(maps.Keys(job.VolumesOf(c))) {
@@ -159,7 +159,7 @@ func (j Work) completeRenumber(ctx context.Context) error {
 }
 
 func (j Work) unlockRenumber(ctx context.Context) error {
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		if c.Main.Get("lock") == renumberLock {
 			c.Main.Delete("lock")
 		}
@@ -235,7 +235,7 @@ func (j Work) recordRenames(ctx context.Context) error {
 // RepairRenumber goes on if the guest's file has its new name, and else only unlocks the guest.
 func (j Work) RepairRenumber(ctx context.Context) error {
 	to, err := j.renumbered()
-	if err != nil || !j.Truth(job.BegunKey) {
+	if err != nil || !j.Bool(job.BegunKey) {
 		return nil // it was refused
 	}
 	c, err := to.Load(ctx, to.VMID)

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"os"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // RepairMove brings a move to its end whose agent died.
@@ -53,9 +53,9 @@ func (j Work) settle(ctx context.Context, key string) (moved bool, err error) {
 // catchUp makes the configuration name the copy that the guest uses: as unused, if the
 // drive was taken from it meanwhile.
 func (j Work) catchUp(ctx context.Context, key, made string) error {
-	return j.adopt(ctx, true, func(c *config.Config) (string, string, error) {
+	return j.adopt(ctx, true, func(c *guest.Config) (string, string, error) {
 		if !c.Main.Has(key) {
-			err := guest.AddUnused(c.Main, made)
+			err := guestkit.AddUnused(c.Main, made)
 			unused := unusedOf(c, made)
 			return unused, c.Main.Get(unused), err
 		}
@@ -63,7 +63,7 @@ func (j Work) catchUp(ctx context.Context, key, made string) error {
 		if err != nil || v.Volume == made {
 			return key, c.Main.Get(key), err
 		}
-		if err := guest.AddUnused(c.Main, v.Volume); err != nil {
+		if err := guestkit.AddUnused(c.Main, v.Volume); err != nil {
 			return "", "", err
 		}
 		bytes, err := j.Catalog.Size(ctx, made)

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // replacesKey is where a task notes that the guest was there before.
@@ -35,13 +35,13 @@ func (j Work) Claim(ctx context.Context) error {
 	case err != nil:
 		return err
 	case !exists:
-		return j.Reserve(ctx, j.VMID, guest.LockCreate)
-	case !j.Truth("force") || g.Kind != j.Kind || g.Node != j.Node:
-		return fmt.Errorf("%s %s %d already exists on node '%s'", emsg, guest.Noun(g.Kind), j.VMID, g.Node)
+		return j.Reserve(ctx, j.VMID, guestkit.LockCreate)
+	case !j.Bool("force") || g.Kind != j.Kind || g.Node != j.Node:
+		return fmt.Errorf("%s %s %d already exists on node '%s'", emsg, guestkit.Noun(g.Kind), j.VMID, g.Node)
 	}
 	running, err := j.Running(ctx, j.VMID)
 	if err == nil && running {
-		err = fmt.Errorf("%s %s is running", emsg, strings.ToLower(guest.Noun(j.Kind)))
+		err = fmt.Errorf("%s %s is running", emsg, strings.ToLower(guestkit.Noun(j.Kind)))
 	}
 	if err == nil {
 		err = j.Keep(replacesKey, "1")
@@ -49,14 +49,14 @@ func (j Work) Claim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		switch lock := c.Main.Get("lock"); {
 		case c.Main.Bool(j.Kind, "protection"):
 			return fmt.Errorf("%s protection mode enabled", emsg)
 		case lock != "":
-			return fmt.Errorf("%s %s is locked (%s)", emsg, guest.Noun(j.Kind), lock)
+			return fmt.Errorf("%s %s is locked (%s)", emsg, guestkit.Noun(j.Kind), lock)
 		}
-		c.Main.Set("lock", guest.LockCreate)
+		c.Main.Set("lock", guestkit.LockCreate)
 		return nil
 	})
 }
@@ -65,15 +65,15 @@ func (j Work) Claim(ctx context.Context) error {
 // whose data the backup had, as the backup's configuration lists them. Only their counterparts in
 // the old guest are deleted; its other volumes stay as unusedN, because their data may exist
 // nowhere else. While the new configuration is still locked, nothing is deleted yet.
-func (j Work) ReplaceBy(ctx context.Context, c *config.Config, contained []config.Volume) error {
+func (j Work) ReplaceBy(ctx context.Context, c *guest.Config, contained []guest.Volume) error {
 	var doomed, kept []string
-	err := j.Edit(ctx, j.VMID, func(now *config.Config) error {
+	err := j.Edit(ctx, j.VMID, func(now *guest.Config) error {
 		doomed, kept = j.splitOldVolumes(ctx, now, c, contained)
 		now.Main, now.Pending = c.Main.Clone(), c.Pending
 		clear(now.Snapshots)
 		clear(now.Special)
 		for _, volume := range kept {
-			if err := guest.AddUnused(now.Main, volume); err != nil {
+			if err := guestkit.AddUnused(now.Main, volume); err != nil {
 				return err
 			}
 		}
@@ -94,16 +94,16 @@ func (j Work) ReplaceBy(ctx context.Context, c *config.Config, contained []confi
 // splitOldVolumes sorts the volumes of a guest that is being replaced into those to delete and
 // those to list as unused. ISO images, other guests' volumes and volumes that the restored
 // configuration names again are in neither list.
-func (j Work) splitOldVolumes(ctx context.Context, old, restored *config.Config, contained []config.Volume) (doomed, kept []string) {
+func (j Work) splitOldVolumes(ctx context.Context, old, restored *guest.Config, contained []guest.Volume) (doomed, kept []string) {
 	replaced := map[string]bool{}
 	for _, s := range append(slices.Collect(maps.Values(old.Snapshots)), old.Main, old.Pending) {
 		replaced[s.Get("vmstate")] = true // saved memory is useless without its snapshot
-		for _, v := range config.Volumes(j.Kind, s) {
+		for _, v := range guest.Volumes(j.Kind, s) {
 			replaced[v.Volume] = replaced[v.Volume] || v.IsCloudInit()
 		}
 	}
-	for _, v := range config.BackupVolumes(j.Kind, old.Main) {
-		if v.Included && slices.ContainsFunc(contained, func(c config.Volume) bool {
+	for _, v := range guest.BackupVolumes(j.Kind, old.Main) {
+		if v.Included && slices.ContainsFunc(contained, func(c guest.Volume) bool {
 			return c.Key == v.Key && c.Options["mp"] == v.Options["mp"]
 		}) {
 			replaced[v.Volume.Volume] = true
@@ -125,8 +125,8 @@ func (j Work) splitOldVolumes(ctx context.Context, old, restored *config.Config,
 	return doomed, kept
 }
 
-func isCDROM(c *config.Config, volume string) bool {
-	return slices.ContainsFunc(config.Volumes(c.Kind, c.Main), func(v config.Volume) bool { return v.Volume == volume && v.IsCDROM() })
+func isCDROM(c *guest.Config, volume string) bool {
+	return slices.ContainsFunc(guest.Volumes(c.Kind, c.Main), func(v guest.Volume) bool { return v.Volume == volume && v.IsCDROM() })
 }
 
 // UndoReplace takes back a guest that could not be made of a backup. One that was to be
@@ -136,10 +136,10 @@ func (j Work) UndoReplace(ctx context.Context) error {
 		return err
 	}
 	if !j.Replaces() {
-		return j.UndoNew(ctx, j.VMID, guest.LockCreate)
+		return j.UndoNew(ctx, j.VMID, guestkit.LockCreate)
 	}
-	err := j.Edit(ctx, j.VMID, func(c *config.Config) error {
-		if c.Main.Get("lock") == guest.LockCreate {
+	err := j.Edit(ctx, j.VMID, func(c *guest.Config) error {
+		if c.Main.Get("lock") == guestkit.LockCreate {
 			c.Main.Delete("lock")
 		}
 		return nil

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Rescan notes the sizes that volumes have, and lists as unused what belongs to
@@ -23,8 +23,8 @@ func (j Work) Rescan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	change := func(c *config.Config) error {
-		for _, v := range config.Volumes(j.Kind, c.Main) {
+	change := func(c *guest.Config) error {
+		for _, v := range guest.Volumes(j.Kind, c.Main) {
 			if v.IsCDROM() {
 				continue
 			}
@@ -39,14 +39,14 @@ func (j Work) Rescan(ctx context.Context) error {
 			}
 		}
 		for _, volume := range found {
-			if err := guest.AddUnused(c.Main, volume); err != nil {
+			if err := guestkit.AddUnused(c.Main, volume); err != nil {
 				return err
 			}
 			j.Log.Printf("%s: add unreferenced volume '%s' as '%s' to config", j.Name(), volume, unusedOf(c, volume))
 		}
 		return nil
 	}
-	if j.Truth("dryrun") {
+	if j.Bool("dryrun") {
 		return change(c)
 	}
 	if err := j.Edit(ctx, j.VMID, change); err != nil {
@@ -57,7 +57,7 @@ func (j Work) Rescan(ctx context.Context) error {
 
 // acceptFile makes the guest's record agree with the sizes, and the unprivileged setting, in its file.
 func (j Work) acceptFile(ctx context.Context) error {
-	return j.Alone(ctx, j.VMID, func(held conf.Files) error {
+	return j.WithLock(ctx, j.VMID, func(held conf.Files) error {
 		c, err := held.Load(ctx, j.VMID)
 		if err != nil {
 			return err

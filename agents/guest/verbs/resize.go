@@ -9,7 +9,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 )
 
@@ -67,8 +67,8 @@ func (j Work) Resize(ctx context.Context) error {
 }
 
 // noteSize writes the size of a disk into the configuration.
-func (j Work) noteSize(ctx context.Context, v config.Volume, bytes int64) error {
-	return j.adopt(ctx, false, func(c *config.Config) (key, value string, err error) {
+func (j Work) noteSize(ctx context.Context, v guest.Volume, bytes int64) error {
+	return j.adopt(ctx, false, func(c *guest.Config) (key, value string, err error) {
 		now, err := drive(c, v.Key)
 		if err != nil || now.Volume != v.Volume {
 			return "", "", cmp.Or(err, errors.New("the configuration was changed during the migration"))
@@ -104,7 +104,7 @@ func (j Work) RepairResize(ctx context.Context) error {
 
 // canResizeWith reports whether a volume with snapshots may grow: qcow2 images
 // keep the size of each snapshot.
-func (j Work) canResizeWith(v config.Volume) bool {
+func (j Work) canResizeWith(v guest.Volume) bool {
 	b, err := j.Catalog.Blockdev(v.Volume, "")
 	return err != nil || b.Format == "qcow2" || b.Path == ""
 }

@@ -7,20 +7,20 @@ import (
 	"fmt"
 	"slices"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // A Builder creates the volumes of a guest's system. It returns the settings of the complete
 // guest, which start from those of its file.
-type Builder func(ctx context.Context, file *config.Config) (*config.Section, error)
+type Builder func(ctx context.Context, file *guest.Config) (*guest.Section, error)
 
 // CreateSystem does what ostemplate or clone-from in a guest's file asks for. It takes no lock
 // and notes the result in the guest's record, from which the tracker completes the file. So the
@@ -35,7 +35,7 @@ func (j Work) CreateSystem(ctx context.Context, build Builder) error {
 	}
 	made, err := build(ctx, c.Clone())
 	if err == nil {
-		err = j.Alone(ctx, j.VMID, func(conf.Files) error { return j.recordSystem(ctx, c, made) })
+		err = j.WithLock(ctx, j.VMID, func(conf.Files) error { return j.recordSystem(ctx, c, made) })
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("%s: %w", c.Main.SourceKey(j.Kind), err), j.RepairSystem(context.WithoutCancel(ctx)))
@@ -44,7 +44,7 @@ func (j Work) CreateSystem(ctx context.Context, build Builder) error {
 }
 
 // systemWanted returns the configuration, if it still asks for the task's system.
-func (j Work) systemWanted(ctx context.Context) (*config.Config, error) {
+func (j Work) systemWanted(ctx context.Context) (*guest.Config, error) {
 	c, err := j.Unlocked(ctx)
 	if err != nil {
 		return nil, err
@@ -57,13 +57,13 @@ func (j Work) systemWanted(ctx context.Context) (*config.Config, error) {
 }
 
 // recordSystem notes the new volumes, and the settings that the file did not have.
-func (j Work) recordSystem(ctx context.Context, file *config.Config, made *config.Section) error {
+func (j Work) recordSystem(ctx context.Context, file *guest.Config, made *guest.Section) error {
 	now, err := j.systemWanted(ctx)
 	created, err2 := j.Made()
 	if err := cmp.Or(err, err2); err != nil {
 		return err
 	}
-	disks := slices.DeleteFunc(config.Volumes(j.Kind, made), func(v config.Volume) bool { return !slices.Contains(created, v.Volume) })
+	disks := slices.DeleteFunc(guest.Volumes(j.Kind, made), func(v guest.Volume) bool { return !slices.Contains(created, v.Volume) })
 	system := describeSystem(file, made, disks)
 	for _, key := range append([]string{"unprivileged"}, system.Disks...) {
 		if now.Main.Get(key) != file.Main.Get(key) {
@@ -82,8 +82,8 @@ func (j Work) recordSystem(ctx context.Context, file *config.Config, made *confi
 }
 
 // describeSystem returns the record of a system with some new volumes.
-func describeSystem(file *config.Config, made *config.Section, volumes []config.Volume) inventory.System {
-	system, added := inventory.System{Source: job.SourceOf(file)}, config.New(file.Kind, file.VMID)
+func describeSystem(file *guest.Config, made *guest.Section, volumes []guest.Volume) inventory.System {
+	system, added := inventory.System{Source: job.SourceOf(file)}, guest.New(file.Kind, file.VMID)
 	added.Main = inheritedPart(file, made)
 	for _, v := range volumes {
 		if !v.IsCloudInit() {
@@ -99,23 +99,23 @@ func describeSystem(file *config.Config, made *config.Section, volumes []config.
 
 // recordClone notes a clone of a template as clone-from would, so that a file with that line
 // describes it from now on.
-func (k *cloning) recordClone(ctx context.Context, made *config.Section) error {
+func (k *cloning) recordClone(ctx context.Context, made *guest.Section) error {
 	if !k.source.Bool(k.Kind, "template") {
 		return nil
 	}
-	file := config.New(k.Kind, k.newID)
-	file.Main.Set(config.CloneFrom, fmt.Sprint(k.VMID))
-	own := slices.DeleteFunc(config.Volumes(k.Kind, made), func(v config.Volume) bool { return inventory.NamedAfter(v.Volume) != k.newID })
+	file := guest.New(k.Kind, k.newID)
+	file.Main.Set(guest.CloneFrom, fmt.Sprint(k.VMID))
+	own := slices.DeleteFunc(guest.Volumes(k.Kind, made), func(v guest.Volume) bool { return inventory.NamedAfter(v.Volume) != k.newID })
 	return inventory.Update(ctx, k.Tree, k.newID, func(r *inventory.Record) { r.System = describeSystem(file, made, own) })
 }
 
 // inheritedPart returns the settings of a complete guest that its file does not have. MAC
 // addresses and the generation ID are left to the guest's record.
-func inheritedPart(file *config.Config, made *config.Section) *config.Section {
+func inheritedPart(file *guest.Config, made *guest.Section) *guest.Section {
 	part := made.Own()
 	part.Delete(append(file.Main.Keys(), "description")...)
-	part.Raw = slices.DeleteFunc(part.Raw, func(raw config.Raw) bool { return slices.Contains(file.Main.Raw, raw) })
-	for _, nic := range config.Nets(file.Kind, part) {
+	part.Raw = slices.DeleteFunc(part.Raw, func(raw guest.Raw) bool { return slices.Contains(file.Main.Raw, raw) })
+	for _, nic := range guest.Nets(file.Kind, part) {
 		delete(nic.Options, "macaddr")
 		delete(nic.Options, "hwaddr")
 		part.Set(nic.Key, nic.String())
@@ -142,8 +142,8 @@ func (j Work) RepairSystem(ctx context.Context) error {
 }
 
 // CloneInPlace is the Builder for clone-from: it clones a template's disks for the task's own guest.
-func (j Work) CloneInPlace(ctx context.Context, file *config.Config) (*config.Section, error) {
-	options, err := file.Main.Values(j.Kind, config.CloneFrom)
+func (j Work) CloneInPlace(ctx context.Context, file *guest.Config) (*guest.Section, error) {
+	options, err := file.Main.Values(j.Kind, guest.CloneFrom)
 	if err != nil {
 		return nil, err
 	}
@@ -165,8 +165,8 @@ func (j Work) CloneInPlace(ctx context.Context, file *config.Config) (*config.Se
 	for _, key := range file.Main.Keys() {
 		made.Set(key, file.Main.Get(key))
 	}
-	copied := config.NewSection() // the clone's own volumes, without others that its file names
-	for _, v := range config.Volumes(j.Kind, source.Main) {
+	copied := guest.NewSection() // the clone's own volumes, without others that its file names
+	for _, v := range guest.Volumes(j.Kind, source.Main) {
 		if id, _, _ := v.Storage(); v.IsCloudInit() && !file.Main.Has(v.Key) {
 			v.Volume = cmp.Or(options["storage"], id) + ":cloudinit"
 			made.Set(v.Key, job.AsRequest(v))
@@ -191,14 +191,14 @@ func (j Work) CloneInPlace(ctx context.Context, file *config.Config) (*config.Se
 }
 
 // template reads a template of any node whose disks this node can use.
-func (j Work) template(ctx context.Context, id string) (*config.Config, error) {
+func (j Work) template(ctx context.Context, id string) (*guest.Config, error) {
 	vmid, err := conf.VMID(id)
 	if err != nil {
 		return nil, err
 	}
 	g, found, err := j.Find(ctx, vmid)
 	if err != nil || !found || g.Kind != j.Kind {
-		return nil, cmp.Or(err, fmt.Errorf("%s %d does not exist", guest.Noun(j.Kind), vmid))
+		return nil, cmp.Or(err, fmt.Errorf("%s %d does not exist", guestkit.Noun(j.Kind), vmid))
 	}
 	files := j.Files
 	files.Node = g.Node
@@ -207,8 +207,8 @@ func (j Work) template(ctx context.Context, id string) (*config.Config, error) {
 	case err != nil:
 		return nil, err
 	case !c.Main.Bool(j.Kind, "template"):
-		return nil, fmt.Errorf("%s %d is not a template", guest.Noun(j.Kind), vmid)
-	case c.Main.SourceKey(j.Kind) != "" || len(job.Wishes(j.Kind, c.Main)) > 0:
+		return nil, fmt.Errorf("%s %d is not a template", guestkit.Noun(j.Kind), vmid)
+	case c.Main.SourceKey(j.Kind) != "" || len(job.VolumeRequests(j.Kind, c.Main)) > 0:
 		return nil, fmt.Errorf("template %d is not complete yet", vmid)
 	}
 	for _, v := range clonedDisks(j.Kind, c.Main) {
@@ -217,23 +217,23 @@ func (j Work) template(ctx context.Context, id string) (*config.Config, error) {
 			return nil, cmp.Or(err, fmt.Errorf("template %d is on node '%s', and its storage '%s' is not shared", vmid, g.Node, id))
 		}
 	}
-	return c, cmp.Or(guest.CheckLock(c), j.CheckRootOnStorage(c.Main, "clone"))
+	return c, cmp.Or(guestkit.CheckLock(c), j.CheckRootOnStorage(c.Main, "clone"))
 }
 
 // cloneForFile clones one disk of a template. A request for a new volume under the same key in
 // the file chooses its storage and size. The clone is linked where that is possible, unless told.
-func (k cloning) cloneForFile(ctx context.Context, v *config.Volume, file *config.Section, options map[string]string) error {
+func (k cloning) cloneForFile(ctx context.Context, v *guest.Volume, file *guest.Section, options map[string]string) error {
 	from, _, _ := v.Storage()
 	to, format, gib := cmp.Or(options["storage"], from), "", "0"
 	if file.Has(v.Key) {
 		w, err := job.ParseWish(k.Kind, v.Key, file.Get(v.Key))
-		id, size, isNew := config.NewVolume(w.Volume.Volume)
+		id, size, isNew := guest.NewVolume(w.Volume.Volume)
 		if err != nil || !isNew || w.From != "" {
 			return errors.New("the template has a disk under this key; remove the line, or request a new disk with STORAGE:SIZE")
 		}
 		to, format, gib = id, w.Options["format"], size
 	}
-	one := config.NewSection()
+	one := guest.NewSection()
 	one.Set(v.Key, v.String())
 	unlinkable := Linkable(k.Catalog, k.Kind, one, "")
 	if is, _ := k.Catalog.Format(v.Volume); unlinkable == nil && (to != from || format != "" || k.Kind == layout.LXC && is == "raw" && k.linksAsQcow2(from)) {

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Template makes the disks of a stopped guest bases that clones stand on.
@@ -32,9 +32,9 @@ func (j Work) Template(ctx context.Context) error {
 	case c.Main.Bool(j.Kind, "template") && j.Text("disk") == "":
 		return errors.New("you can't convert a template to a template")
 	case len(c.Snapshots) > 0:
-		return fmt.Errorf("you can't convert a %s to template if %[1]s has snapshots", guest.Noun(j.Kind))
+		return fmt.Errorf("you can't convert a %s to template if %[1]s has snapshots", guestkit.Noun(j.Kind))
 	case running:
-		return fmt.Errorf("you can't convert a %s to template if %[1]s is running", guest.Noun(j.Kind))
+		return fmt.Errorf("you can't convert a %s to template if %[1]s is running", guestkit.Noun(j.Kind))
 	}
 	if err := j.CheckRootOnStorage(c.Main, "make a template of"); err != nil {
 		return err
@@ -49,8 +49,8 @@ func (j Work) Template(ctx context.Context) error {
 }
 
 // toConvert returns the disks that a task is about.
-func (j Work) toConvert(c *config.Config) []config.Volume {
-	return slices.DeleteFunc(config.Volumes(j.Kind, c.Main), func(v config.Volume) bool {
+func (j Work) toConvert(c *guest.Config) []guest.Volume {
+	return slices.DeleteFunc(guest.Volumes(j.Kind, c.Main), func(v guest.Volume) bool {
 		_, _, ok := v.Storage()
 		return !ok || v.IsCDROM() || j.Text("disk") != "" && j.Text("disk") != v.Key
 	})
@@ -59,7 +59,7 @@ func (j Work) toConvert(c *config.Config) []config.Volume {
 // toTemplate converts disk by disk. It may be repeated: a disk of which only the
 // name in the configuration is left to be changed is found under its new one.
 func (j Work) toTemplate(ctx context.Context) error {
-	err := j.Edit(ctx, j.VMID, func(c *config.Config) error { c.Main.Set("template", "1"); return nil })
+	err := j.Edit(ctx, j.VMID, func(c *guest.Config) error { c.Main.Set("template", "1"); return nil })
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (j Work) toTemplate(ctx context.Context) error {
 		if v.Volume, err = j.base(ctx, v.Volume); err != nil {
 			return fmt.Errorf("%s: %w", v.Key, err)
 		}
-		err = j.Edit(ctx, j.VMID, func(c *config.Config) error { c.Main.Set(v.Key, v.String()); return nil })
+		err = j.Edit(ctx, j.VMID, func(c *guest.Config) error { c.Main.Set(v.Key, v.String()); return nil })
 		if err != nil {
 			return err
 		}

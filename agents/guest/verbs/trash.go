@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
 
 // moveToTrash destroys a guest so that it can be restored. It may be repeated.
-func (j Work) moveToTrash(ctx context.Context, c *config.Config, days int) error {
+func (j Work) moveToTrash(ctx context.Context, c *guest.Config, days int) error {
 	bin := trash.Dir(ctx, j.Tree)
 	text, err := j.Read(ctx, j.Path(j.VMID))
 	if err != nil {
@@ -26,7 +26,7 @@ func (j Work) moveToTrash(ctx context.Context, c *config.Config, days int) error
 		g := layout.Guest{VMID: j.VMID, Node: j.Node, Kind: j.Kind}
 		e, err := bin.KeepDestroyed(g, text, trash.Author{Name: j.User(), Time: time.Now()}, func(e *trash.Entry) {
 			e.Volumes = slices.Compact(slices.Sorted(slices.Values(append(e.Volumes, unreferenced...))))
-			if !j.Truth("purge") { // jobs keep the VMID, as they do without the trash
+			if !j.Bool("purge") { // jobs keep the VMID, as they do without the trash
 				e.Memberships = slices.DeleteFunc(e.Memberships, func(m trash.Membership) bool { return m.File != user.File })
 			}
 		})

@@ -1,10 +1,8 @@
-// Package verbs is what can be done with a guest once, whatever runs it: make and remove
-// it, make a template of it, grow its disks, move them, give them to another guest,
-// import images, note what is there.
+// Package verbs implements the tasks that VMs and containers share: create, destroy, convert to a
+// template, and resize, move, reassign, import and rescan disks.
 //
-// It owns the order of steps by which configuration, volumes and a running guest come to
-// agree, and their repair after a crash. Which disks a guest shall have is decided by its
-// configuration, never here, and what only QEMU or liblxc can do is done by a driver.
+// It orders the steps so that configuration, volumes and a running guest stay consistent, and
+// repairs them after a crash. A driver does the parts that need QEMU or liblxc.
 package verbs
 
 import (
@@ -15,7 +13,7 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -49,18 +47,18 @@ type Work struct {
 	Shape  Shaper // required to make a guest, and to change its settings
 
 	// Take takes a disk from the settings of a guest, with what depends on it.
-	Take func(c *config.Config, key string) error
+	Take func(c *guest.Config, key string) error
 }
 
 // drive returns a disk of a guest by its key.
-func drive(c *config.Config, key string) (config.Volume, error) {
+func drive(c *guest.Config, key string) (guest.Volume, error) {
 	if !c.Main.Has(key) {
-		return config.Volume{}, fmt.Errorf("disk '%s' does not exist", key)
+		return guest.Volume{}, fmt.Errorf("disk '%s' does not exist", key)
 	}
 	if strings.HasPrefix(key, "unused") {
-		return config.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(c.Main.Get(key), "file=")}, nil
+		return guest.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(c.Main.Get(key), "file=")}, nil
 	}
-	v, err := config.ParseVolume(c.Kind, key, c.Main.Get(key))
+	v, err := guest.ParseVolume(c.Kind, key, c.Main.Get(key))
 	if err != nil {
 		return v, err
 	}
@@ -73,8 +71,8 @@ func drive(c *config.Config, key string) (config.Volume, error) {
 	return v, nil
 }
 
-func volumeIn(kind layout.Kind, s *config.Section, key string) string {
-	v, err := config.ParseVolume(kind, key, s.Get(key))
+func volumeIn(kind layout.Kind, s *guest.Section, key string) string {
+	v, err := guest.ParseVolume(kind, key, s.Get(key))
 	if err != nil {
 		return ""
 	}
@@ -82,7 +80,7 @@ func volumeIn(kind layout.Kind, s *config.Section, key string) string {
 }
 
 // snapshotted reports whether a snapshot names a volume.
-func (j Work) snapshotted(c *config.Config, volume string) bool {
+func (j Work) snapshotted(c *guest.Config, volume string) bool {
 	for _, snap := range c.Snapshots {
 		for _, v := range job.Owned(j.Kind, snap) {
 			if v.Volume == volume {
@@ -95,13 +93,13 @@ func (j Work) snapshotted(c *config.Config, volume string) bool {
 
 // adopt saves the setting of a drive whose volume a verb has enlarged, or has exchanged under
 // the running guest, so that the agent has nothing left to do for that.
-func (j Work) adopt(ctx context.Context, exchanged bool, change func(*config.Config) (key, value string, err error)) error {
-	return j.Alone(ctx, j.VMID, func(held conf.Files) error { return j.adoptWithin(ctx, held, exchanged, change) })
+func (j Work) adopt(ctx context.Context, exchanged bool, change func(*guest.Config) (key, value string, err error)) error {
+	return j.WithLock(ctx, j.VMID, func(held conf.Files) error { return j.adoptWithin(ctx, held, exchanged, change) })
 }
 
-func (j Work) adoptWithin(ctx context.Context, held conf.Files, exchanged bool, change func(*config.Config) (key, value string, err error)) error {
+func (j Work) adoptWithin(ctx context.Context, held conf.Files, exchanged bool, change func(*guest.Config) (key, value string, err error)) error {
 	var key, value string
-	err := held.Edit(ctx, j.VMID, func(c *config.Config) (err error) {
+	err := held.Edit(ctx, j.VMID, func(c *guest.Config) (err error) {
 		if key, value, err = change(c); err == nil {
 			c.Main.Set(key, value)
 		}
@@ -110,13 +108,13 @@ func (j Work) adoptWithin(ctx context.Context, held conf.Files, exchanged bool, 
 	if err != nil || strings.HasPrefix(key, "unused") {
 		return err
 	}
-	saved, err := config.ParseVolume(j.Kind, key, value)
+	saved, err := guest.ParseVolume(j.Kind, key, value)
 	if err != nil {
 		return err
 	}
 	// Whatever else the setting says may wait for a restart, and goes on doing so.
 	return j.Live.Adopt(j.VMID, key, func(inEffect string) string {
-		v, err := config.ParseVolume(j.Kind, key, inEffect)
+		v, err := guest.ParseVolume(j.Kind, key, inEffect)
 		if err != nil || !exchanged && v.Volume != saved.Volume {
 			return inEffect
 		}

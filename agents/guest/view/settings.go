@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	book "etcpve/agents/guest"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -49,7 +49,7 @@ func (g Guest) Snapshot(name string) (*guest.Section, error) {
 }
 
 // Wanted are the settings with pending changes in effect.
-func (g Guest) Wanted() *guest.Section { return book.AsStarted(g.Config).Main }
+func (g Guest) Wanted() *guest.Section { return guestkit.AsStarted(g.Config).Main }
 
 // An Entry is a setting with what waits to take its place.
 type Entry struct {

@@ -1,8 +1,5 @@
-// Package view is a guest as people are shown it: its configuration, what waits for
-// a restart, and the figures that every kind of guest has.
-//
-// It owns how that is found out, by the files of the cluster and what the agents say
-// in them; what runs a guest adds what it does now. It never changes anything.
+// Package view reads a guest's configuration, pending changes and common metrics for display. It
+// uses the cluster's files and the agents' status, and changes nothing.
 package view
 
 import (

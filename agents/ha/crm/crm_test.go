@@ -335,21 +335,21 @@ func TestVersionsThatKnowRules(t *testing.T) {
 	}
 }
 
-// alone is a healthy cluster of one, with all its locks and watchdogs.
-type alone struct{ closed int }
+// singleNode is a healthy cluster of one, with all its locks and watchdogs.
+type singleNode struct{ closed int }
 
-func (*alone) Quorate() bool       { return true }
-func (*alone) Consistent() bool    { return true }
-func (*alone) Try(string) ha.Grip  { return ha.Renewed }
-func (*alone) Release(string) bool { return true }
-func (*alone) Open() error         { return nil }
-func (*alone) Update()             {}
-func (a *alone) Close()            { a.closed++ }
+func (*singleNode) Quorate() bool       { return true }
+func (*singleNode) Consistent() bool    { return true }
+func (*singleNode) Try(string) ha.Grip  { return ha.Renewed }
+func (*singleNode) Release(string) bool { return true }
+func (*singleNode) Open() error         { return nil }
+func (*singleNode) Update()             {}
+func (a *singleNode) Close()            { a.closed++ }
 
 func TestAFailedCommitIsToldAndTriedAgain(t *testing.T) {
 	var log []string
 	record := func(_ ha.Level, text string) { log = append(log, text) }
-	a := &alone{}
+	a := &singleNode{}
 	w := newWorld(1, ha.DefaultSettings)
 	w.Resources["vm:1"] = ha.DefaultResource
 	store := &flaky{view: w.View, err: errors.New("disk full")}

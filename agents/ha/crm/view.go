@@ -1,10 +1,9 @@
-// Package crm decides: which node is alive, which service runs where, who is
-// fenced.
+// Package crm implements the HA cluster resource manager, which decides which nodes are alive, where
+// each service runs and which node is fenced.
 //
-// It owns the manager's round, a function from what one node sees of the
-// cluster to a new manager status, a list of changes and the lines to log; and
-// the CRM around it, which seeks the manager lock and guards it by a watchdog.
-// It never touches a guest: the LRMs do what the manager status says.
+// A round is a function from one node's view of the cluster to a new manager status, a list of
+// changes and log lines. The CRM around it acquires the manager lock and guards it with a watchdog.
+// The LRMs act on the manager status.
 package crm
 
 import (

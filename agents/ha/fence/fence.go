@@ -1,13 +1,11 @@
-// Package fence shares the node's one watchdog among all who need it.
+// Package fence multiplexes the node's watchdog device among several clients.
 //
-// It owns the watchdog device: while every client keeps saying that it is well,
-// the device is kept quiet; when one falls silent for 60 seconds, or is gone
-// without a word, the device is left alone and resets the node. It never resets
-// anything by itself, except through a Substitute on nodes without a device, and
-// it gives up the device only when no client is left.
+// The device is fed while every client sends heartbeats. When one is silent for 60 seconds or
+// disconnects without notice, feeding stops and the device resets the node; on nodes without a
+// device a Substitute does that. The device is released only when no client is left.
 //
-// A client connects to a unix socket. Any byte it sends is a sign of life; the
-// byte V, as for the device itself, says that it ends in order.
+// A client connects to a Unix socket. Any byte is a heartbeat; the byte V announces an orderly exit,
+// as it does for the device.
 package fence
 
 import (

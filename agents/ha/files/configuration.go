@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/ha"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/property"
@@ -63,7 +63,7 @@ func (t Tree) guests() ([]layout.Guest, error) {
 	if t.View != nil {
 		return t.View.Guests()
 	}
-	return guest.All(t.Root)
+	return guestkit.All(t.Root)
 }
 
 // Configured returns the configured resources whose guest exists. An option
@@ -184,7 +184,7 @@ func word(to *string, value string, known ...string) bool {
 }
 
 func truth(to *bool, value string) bool {
-	b, ok := schema.Bool(value)
+	b, ok := schema.ParseBool(value)
 	if ok {
 		*to = b
 	}

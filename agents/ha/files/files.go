@@ -1,8 +1,6 @@
-// Package files is the way of high availability to the files under /etc/pve.
-//
-// It owns the reading and writing of ha/*, of nodes/NODE/lrm_status and of the
-// HA settings in datacenter.cfg, in the form Proxmox VE gives them, and that a change
-// is made on what a file says then. It decides nothing and starts nothing.
+// Package files reads and writes the HA files in the formats of Proxmox VE: ha/*,
+// nodes/NODE/lrm_status and the HA settings of datacenter.cfg. An edit applies to the file's content
+// at the moment of the save.
 package files
 
 import (

@@ -1,9 +1,8 @@
-// Package lrm executes what the CRM decided, on one node.
+// Package lrm implements the HA local resource manager, which executes the CRM's decisions on one
+// node.
 //
-// It owns the LRM: its way to the agent lock and back, the queue of jobs, the
-// restart policy, and leaving the node in order when it is shut down. It never
-// decides where a service runs, and it touches guests only through Guests and
-// only while it holds its node's agent lock.
+// It handles the agent lock, the job queue, the restart policy and an orderly shutdown. It acts on
+// guests only through Guests, and only while it holds the node's agent lock.
 package lrm
 
 import (

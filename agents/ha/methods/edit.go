@@ -70,7 +70,7 @@ func (d domain) remove(ctx context.Context, c *method.Call) error {
 	if err == nil && kind == "" { // some clients know the first words, others the last
 		return fmt.Errorf("cannot delete service '%s', not HA managed: no such resource", c.Values["sid"])
 	}
-	if err != nil || c.Values["purge"] != "" && !c.Truth("purge") {
+	if err != nil || c.Values["purge"] != "" && !c.Bool("purge") {
 		return err
 	}
 	_, err = refs.Remove(ctx, d.Root, format.Object{Kind: format.HAResource, ID: id})
@@ -173,7 +173,7 @@ func put(file *section.Document, id string, c *method.Call, name string) error {
 		}
 		var values []string
 		// A rule that has the key at all is switched off.
-		if key != "disable" || c.Truth(key) {
+		if key != "disable" || c.Bool(key) {
 			values = append(values, c.Values[key])
 		}
 		if err := file.Set(id, key, values...); err != nil {

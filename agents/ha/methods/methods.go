@@ -1,8 +1,5 @@
-// Package methods is what can be asked about high availability: resources, groups,
-// rules, and orders to the master.
-//
-// It owns the table of these methods, and edits or reads the files below ha. It never
-// touches a guest: what is done about the files is up to the CRM.
+// Package methods defines the API methods for HA resources, groups, rules and CRM commands. They
+// read and edit the files below ha, on which the CRM acts.
 package methods
 
 import (
@@ -27,18 +24,18 @@ func newDomain(root, node string) domain { return domain{files.Tree{Root: root},
 func Table(root, node string) []method.Method {
 	d := newDomain(root, node)
 	audit, console := method.On("/", "Sys.Audit"), method.On("/", "Sys.Console")
-	kind := schema.Keys{"type": schema.Choice("ct", "vm").Says("List only HA resources of this type.")}
+	kind := schema.Keys{"type": schema.Choice("ct", "vm").Help("List only HA resources of this type.")}
 	return method.Table(names(), []method.Method{
 		{At: "GET /cluster/ha", Text: "List the API paths for high availability (HA).", Below: "id", Needs: audit},
 
 		{At: "GET /cluster/ha/resources", Tool: "ha-manager config", Text: "List the HA resources: the guests that high availability manages.", Do: d.sections(files.Resources, ""), Needs: audit, Below: "sid", Keys: kind},
 		{At: "POST /cluster/ha/resources", Tool: "ha-manager add <sid>", Text: "Add a guest as an HA resource, so that high availability manages it.", Do: method.Silent(d.add), Needs: console,
-			Keys: resource().With(name("sid")).With(schema.Keys{"type": schema.Choice("ct", "vm").Says("Type of the resource. It is detected automatically if omitted.")})},
+			Keys: resource().With(name("sid")).With(schema.Keys{"type": schema.Choice("ct", "vm").Help("Type of the resource. It is detected automatically if omitted.")})},
 		{At: "GET /cluster/ha/resources/{sid}", Text: "Show the configuration of an HA resource.", Do: d.sections(files.Resources, "sid"), Needs: audit},
 		{At: "PUT /cluster/ha/resources/{sid}", Tool: "ha-manager set <sid>", Text: "Change the configuration of an HA resource.", Do: method.Silent(d.set), Needs: console,
 			Keys: deletable(resource())},
 		{At: "DELETE /cluster/ha/resources/{sid}", Tool: "ha-manager remove <sid>", Text: "Remove a guest from HA management. The guest itself is not deleted.", Do: method.Silent(d.remove), Needs: console,
-			Keys: schema.Keys{"purge": schema.Truth().Else(1).Says("Also remove the resource from all HA rules.")}},
+			Keys: schema.Keys{"purge": schema.Bool().Else(1).Help("Also remove the resource from all HA rules.")}},
 		{At: "POST /cluster/ha/resources/{sid}/migrate", Tool: "ha-manager crm-command migrate <sid> <node>", Text: "Request the migration of an HA resource to another node.",
 			Do: d.motion("migrate"), Needs: console, Keys: name("node")},
 		{At: "POST /cluster/ha/resources/{sid}/relocate", Tool: "ha-manager crm-command relocate <sid> <node>", Do: d.motion("relocate"), Needs: console, Keys: name("node"),
@@ -46,15 +43,15 @@ func Table(root, node string) []method.Method {
 
 		{At: "GET /cluster/ha/groups", Tool: "ha-manager groupconfig", Text: "List the HA groups, the predecessor of node affinity rules.", Do: d.sections(files.Groups, ""), Needs: audit, Below: "group"},
 		{At: "POST /cluster/ha/groups", Tool: "ha-manager groupadd <group>", Text: "Create an HA group.", Do: method.Silent(d.addGroup), Needs: console, Keys: group().With(name("group")).With(schema.Keys{
-			"nodes": nodes().Must(), "type": schema.Choice("group").Says("The section type, which is always group.")})},
+			"nodes": nodes().Must(), "type": schema.Choice("group").Help("The section type, which is always group.")})},
 		{At: "GET /cluster/ha/groups/{group}", Text: "Show an HA group.", Do: d.sections(files.Groups, "group"), Needs: audit},
 		{At: "PUT /cluster/ha/groups/{group}", Tool: "ha-manager groupset <group>", Text: "Change an HA group.", Do: method.Silent(d.setGroup), Needs: console, Keys: deletable(group())},
 		{At: "DELETE /cluster/ha/groups/{group}", Tool: "ha-manager groupremove <group>", Text: "Delete an HA group that no resource uses.", Do: method.Silent(d.removeGroup), Needs: console},
 
 		{At: "GET /cluster/ha/rules", Tool: "ha-manager rules config", Text: "List the HA rules, with any conflicts that keep them from being applied.", Do: d.listRules, Needs: audit, Below: "rule",
 			Columns: "enabled state rule type resources comment", Keys: schema.Keys{
-				"resource": schema.Text().Says("List only the rules that refer to this HA resource."),
-				"type":     ruleKind().Says("List only rules of this type."),
+				"resource": schema.Text().Help("List only the rules that refer to this HA resource."),
+				"type":     ruleKind().Help("List only rules of this type."),
 			}},
 		{At: "POST /cluster/ha/rules", Tool: "ha-manager rules add <type> <rule>", Text: "Create an HA rule for node affinity or resource affinity.", Do: method.Silent(d.addRule), Needs: console, Keys: definitions.HARules.Sorted(rule(), false).With(name("rule"))},
 		{At: "GET /cluster/ha/rules/{rule}", Text: "Show an HA rule.", Do: d.oneRule, Needs: audit},
@@ -66,7 +63,7 @@ func Table(root, node string) []method.Method {
 		{At: "GET /cluster/ha/status/manager_status", Text: "Show the full status that the HA master and the local resource managers (LRMs) last wrote.", Do: d.managerStatus, Needs: audit},
 		{At: "POST /cluster/ha/status/disarm-ha", Tool: "ha-manager crm-command disarm-ha <resource-mode>", Do: method.Silent(d.order("disarm-ha", "resource-mode")), Needs: console,
 			Text: "Disarm (turn off) HA for the whole cluster. With the mode freeze, resources stay in their current state; with ignore, you can manage them by hand.",
-			Keys: schema.Keys{"resource-mode": schema.Choice("freeze", "ignore").Must().Says("How HA resources are treated while HA is disarmed: freeze keeps their state, ignore lets you manage them by hand.")}},
+			Keys: schema.Keys{"resource-mode": schema.Choice("freeze", "ignore").Must().Help("How HA resources are treated while HA is disarmed: freeze keeps their state, ignore lets you manage them by hand.")}},
 		{At: "POST /cluster/ha/status/arm-ha", Tool: "ha-manager crm-command arm-ha", Text: "Arm HA again after it was disarmed.", Do: method.Silent(d.order("arm-ha")), Needs: console},
 	}...)
 }
@@ -76,7 +73,7 @@ func Orders(root string) []method.Method {
 	d := newDomain(root, "")
 	return []method.Method{
 		{Tool: "ha-manager crm-command stop <sid> <timeout>", Text: "Request that an HA resource is shut down. With a timeout of 0, it is stopped immediately.",
-			Do: method.Silent(d.order("stop", "sid", "timeout")), Keys: name("sid").With(schema.Keys{"timeout": schema.Integer().Min(0).Must().Says("Seconds to wait for a clean shutdown; 0 stops the guest immediately.")})},
+			Do: method.Silent(d.order("stop", "sid", "timeout")), Keys: name("sid").With(schema.Keys{"timeout": schema.Integer().Min(0).Must().Help("Seconds to wait for a clean shutdown; 0 stops the guest immediately.")})},
 		{Tool: "ha-manager crm-command node-maintenance enable <node>", Text: "Put a node into maintenance mode. HA moves its resources to other nodes.",
 			Do: method.Silent(d.order("enable-node-maintenance", "node")), Keys: name("node")},
 		{Tool: "ha-manager crm-command node-maintenance disable <node>", Text: "Take a node out of maintenance mode, so that HA uses it again.",
@@ -98,10 +95,10 @@ func Along(verb string, answer any) string {
 // names are the rules of what stands in paths.
 func names() schema.Keys {
 	return schema.Keys{
-		"sid":   schema.Named("pve-ha-resource-or-vm-id").Must().Says("ID of the HA resource, such as vm:100 or ct:101, or just the VMID."),
-		"rule":  schema.Named("pve-configid").Must().Says("ID of the HA rule."),
-		"group": schema.Named("pve-configid").Must().Says("ID of the HA group."),
-		"node":  method.Node().Must().Says("Name of the node."),
+		"sid":   schema.Named("pve-ha-resource-or-vm-id").Must().Help("ID of the HA resource, such as vm:100 or ct:101, or just the VMID."),
+		"rule":  schema.Named("pve-configid").Must().Help("ID of the HA rule."),
+		"group": schema.Named("pve-configid").Must().Help("ID of the HA group."),
+		"node":  method.Node().Must().Help("Name of the node."),
 	}
 }
 
@@ -111,26 +108,26 @@ func name(key string) schema.Keys { return schema.Keys{key: names()[key]} }
 // resource is the settings of a resource.
 func resource() schema.Keys {
 	return schema.Keys{
-		"state":        schema.Choice("started", "stopped", "enabled", "disabled", "ignored").Else("started").Says("The state in which HA should keep the resource."),
-		"failback":     schema.Truth().Else(1).Says("Move the resource back when a node with a higher priority in its rules becomes available."),
-		"group":        schema.Named("pve-configid").Says("The HA group of the resource. Only for clusters that do not use HA rules yet."),
-		"max_restart":  schema.Integer().Min(0).Else(1).Says("Maximum number of restart attempts on the same node after a failed start."),
-		"max_relocate": schema.Integer().Min(0).Else(1).Says("Maximum number of attempts to relocate the resource to another node after a failed start."),
-		"comment":      schema.Text().Long(4096).Says("A free-form comment."),
+		"state":        schema.Choice("started", "stopped", "enabled", "disabled", "ignored").Else("started").Help("The state in which HA should keep the resource."),
+		"failback":     schema.Bool().Else(1).Help("Move the resource back when a node with a higher priority in its rules becomes available."),
+		"group":        schema.Named("pve-configid").Help("The HA group of the resource. Only for clusters that do not use HA rules yet."),
+		"max_restart":  schema.Integer().Min(0).Else(1).Help("Maximum number of restart attempts on the same node after a failed start."),
+		"max_relocate": schema.Integer().Min(0).Else(1).Help("Maximum number of attempts to relocate the resource to another node after a failed start."),
+		"comment":      schema.Text().Long(4096).Help("A free-form comment."),
 	}
 }
 
 func nodes() *schema.Property {
-	return schema.Named("pve-ha-node-list").Says("The nodes, each with an optional priority, such as n1:2,n2. Higher priorities are preferred.")
+	return schema.Named("pve-ha-node-list").Help("The nodes, each with an optional priority, such as n1:2,n2. Higher priorities are preferred.")
 }
 
 // group is the settings of a group.
 func group() schema.Keys {
 	return schema.Keys{
 		"nodes":      nodes(),
-		"nofailback": schema.Truth().Says("Do not move resources back when a node with a higher priority becomes available."),
-		"restricted": schema.Truth().Says("Run the group's resources only on the listed nodes."),
-		"comment":    schema.Text().Long(4096).Says("A free-form comment."),
+		"nofailback": schema.Bool().Help("Do not move resources back when a node with a higher priority becomes available."),
+		"restricted": schema.Bool().Help("Run the group's resources only on the listed nodes."),
+		"comment":    schema.Text().Long(4096).Help("A free-form comment."),
 	}
 }
 
@@ -139,19 +136,19 @@ func ruleKind() *schema.Property { return schema.Choice("node-affinity", "resour
 // rule is the settings of a rule.
 func rule() schema.Keys {
 	return schema.Keys{
-		"type":      ruleKind().Must().Says("Type of the HA rule."),
-		"resources": schema.Named("pve-ha-resource-id-list").Says("The HA resources that the rule applies to, separated by commas, such as vm:100,ct:101."),
-		"nodes":     nodes().Says("For node affinity: the nodes, each with an optional priority, such as n1:2,n2. Higher priorities are preferred."),
-		"strict":    schema.Truth().Says("For node affinity: run the resources only on the listed nodes."),
-		"affinity":  schema.Choice("positive", "negative").Says("For resource affinity: positive keeps the resources on the same node, negative keeps them on different nodes."),
-		"disable":   schema.Truth().Says("Disable the rule."),
-		"comment":   schema.Text().Long(4096).Says("A free-form comment."),
+		"type":      ruleKind().Must().Help("Type of the HA rule."),
+		"resources": schema.Named("pve-ha-resource-id-list").Help("The HA resources that the rule applies to, separated by commas, such as vm:100,ct:101."),
+		"nodes":     nodes().Help("For node affinity: the nodes, each with an optional priority, such as n1:2,n2. Higher priorities are preferred."),
+		"strict":    schema.Bool().Help("For node affinity: run the resources only on the listed nodes."),
+		"affinity":  schema.Choice("positive", "negative").Help("For resource affinity: positive keeps the resources on the same node, negative keeps them on different nodes."),
+		"disable":   schema.Bool().Help("Disable the rule."),
+		"comment":   schema.Text().Long(4096).Help("A free-form comment."),
 	}
 }
 
 func deletable(keys schema.Keys) schema.Keys {
 	return keys.With(schema.Keys{
-		"delete": schema.Named("pve-configid-list").Long(4096).Says("Names of the settings to delete, separated by commas."),
-		"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
+		"delete": schema.Named("pve-configid-list").Long(4096).Help("Names of the settings to delete, separated by commas."),
+		"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
 	})
 }

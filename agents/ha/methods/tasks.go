@@ -5,7 +5,7 @@ import (
 	"context"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
@@ -31,9 +31,9 @@ func Tasks(root string) map[string]task.Handler {
 			if err != nil {
 				return err
 			}
-			noun := guest.Noun(layout.QEMU)
+			noun := guestkit.Noun(layout.QEMU)
 			if strings.HasPrefix(sid, "ct:") {
-				noun = guest.Noun(layout.LXC)
+				noun = guestkit.Noun(layout.LXC)
 			}
 			log.Printf("Requesting HA %s for %s %s", what, noun, r.ID)
 			asked["sid"] = sid

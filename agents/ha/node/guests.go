@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
@@ -198,7 +198,7 @@ func (g guests) migrate(from layout.Guest, target string, online, restart bool) 
 	if online {
 		params["online"], params["with-local-disks"] = "1", "1"
 	}
-	return task.Ask(g.ctx, g.files.Root, g.node, task.Request{Type: guest.TaskType(from.Kind, "migrate"), ID: strconv.FormatUint(uint64(from.VMID), 10), Params: params})
+	return task.Ask(g.ctx, g.files.Root, g.node, task.Request{Type: guestkit.TaskType(from.Kind, "migrate"), ID: strconv.FormatUint(uint64(from.VMID), 10), Params: params})
 }
 
 // await polls until done, at most for limit.
@@ -228,7 +228,7 @@ func (g guests) killAll(sids []string) {
 
 func (g guests) kill(at layout.Guest) {
 	if err := g.runners[at.Kind].Kill(at.VMID); err != nil {
-		g.log.Err("%s %d: kill: %v", strings.ToLower(guest.Noun(at.Kind)), at.VMID, err)
+		g.log.Err("%s %d: kill: %v", strings.ToLower(guestkit.Noun(at.Kind)), at.VMID, err)
 	}
 }
 

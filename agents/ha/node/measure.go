@@ -14,7 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
-	guestfile "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -131,7 +131,7 @@ func (s crmStore) configured(sid string, r ha.Resource) (use schedule.Service, e
 	if at.Kind == layout.QEMU {
 		use.MaxCPU = number("vcpus", number("cores", 1)*number("sockets", 1))
 	}
-	use.MaxMem = int64(guestfile.Memory(at.Kind, c.Main)) << 20
+	use.MaxMem = int64(guest.Memory(at.Kind, c.Main)) << 20
 	use.CPU, use.Mem = use.MaxCPU, use.MaxMem
 	if r.Request == ha.WantStarted {
 		use.On = r.Node

@@ -1,14 +1,11 @@
-// Package node runs the CRM and the LRM of a real node.
+// Package node runs the CRM and the LRM on a real node.
 //
-// It owns what stands behind their seams there: cluster locks as directories,
-// quorum from .members, the files below /etc/pve/ha, guests by their power files
-// and the status their agents publish, and the node's watchdog or what stands in
-// for one. It never decides what runs where: that is up to crm and lrm, which
-// the simulator runs just the same.
+// It implements their interfaces: cluster locks as directories, quorum from .members, the files
+// below /etc/pve/ha, guests through their power files and status, and the watchdog. The simulator
+// runs the same crm and lrm.
 //
-// A guest is moved by renaming its configuration. Before that its power file
-// says stopped, so that it runs on its new node only when the LRM there, which
-// holds the node's lock, says so.
+// A guest is moved by renaming its configuration. Its power file is set to stopped first, so it
+// starts on the new node only when the LRM there holds its lock and starts it.
 package node
 
 import (

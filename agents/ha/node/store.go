@@ -19,7 +19,7 @@ import (
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/ha/files"
 	"etcpve/agents/ha/lrm"
-	guestfile "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 )
@@ -88,7 +88,7 @@ func (s crmStore) GuestLock(sid string) string {
 	if err != nil {
 		return ""
 	}
-	c, _ := guestfile.Parse(g.Kind, g.VMID, text)
+	c, _ := guest.Parse(g.Kind, g.VMID, text)
 	return c.Main.Get("lock")
 }
 
@@ -205,7 +205,7 @@ func (s crmStore) steal(c crm.Steal) error {
 		return err
 	}
 	guests := conf.Files{Tree: s.files.Root, Node: to.Node, Kind: to.Kind, Patience: conf.Impatient}
-	return guests.Edit(s.ctx, to.VMID, func(now *guestfile.Config) error {
+	return guests.Edit(s.ctx, to.VMID, func(now *guest.Config) error {
 		now.Main.Delete("lock")
 		return nil
 	})

@@ -1,9 +1,6 @@
-// Package rules knows where services may, should and must not run together.
-//
-// It owns ha/rules.cfg and the older ha/groups.cfg: reading them, finding rules
-// that contradict each other, and turning what remains into Constraints, which
-// answer for one service at a time. It never looks at the state of a cluster
-// and never chooses a node.
+// Package rules parses the HA affinity rules in ha/rules.cfg and the older ha/groups.cfg, detects
+// conflicts among them, and turns the rest into Constraints for each service. It does not choose
+// nodes.
 package rules
 
 import (

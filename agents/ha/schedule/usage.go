@@ -1,9 +1,5 @@
-// Package schedule measures how loaded the nodes of a cluster are and how
-// loaded they would be.
-//
-// It owns the three ways to count (basic, static, dynamic), the score of a node
-// for one more service, and the search for a move that evens out the load. It
-// is arithmetic: it knows no rules and no states, and moves nothing.
+// Package schedule computes the load of nodes for the HA scheduler, in basic, static or dynamic
+// mode. It scores a node for one more service and searches for a migration that balances the load.
 package schedule
 
 import (

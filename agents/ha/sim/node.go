@@ -89,7 +89,7 @@ func (n *node) powerOff() {
 }
 
 func (n *node) startCRM() {
-	e := door{n, "crm"}
+	e := nodeAccess{n, "crm"}
 	n.dogs.crm = dog{now: &n.cluster.now}
 	n.crmStopped = false
 	log := n.logger("crm")
@@ -97,7 +97,7 @@ func (n *node) startCRM() {
 }
 
 func (n *node) startLRM() {
-	e := door{n, "lrm"}
+	e := nodeAccess{n, "lrm"}
 	n.dogs.lrm = dog{now: &n.cluster.now}
 	log := n.logger("lrm")
 	n.lrm = lrm.New(lrm.Config{
@@ -111,20 +111,20 @@ func (n *node) startLRM() {
 	})
 }
 
-// door is a daemon's way to the simulated world: the cluster, its locks, and
+// nodeAccess is a daemon's way to the simulated world: the cluster, its locks, and
 // the hands of a round.
-type door struct {
+type nodeAccess struct {
 	*node
 	daemon string
 }
 
-func (d door) Quorate() bool          { return d.cluster.connected(d.node) }
-func (d door) Consistent() bool       { return !d.faults.update }
-func (d door) ShutdownPolicy() string { return d.cluster.scenario.Settings.ShutdownPolicy }
-func (d door) Now() int64             { return d.clock.of(d.daemon) }
+func (d nodeAccess) Quorate() bool          { return d.cluster.connected(d.node) }
+func (d nodeAccess) Consistent() bool       { return !d.faults.update }
+func (d nodeAccess) ShutdownPolicy() string { return d.cluster.scenario.Settings.ShutdownPolicy }
+func (d nodeAccess) Now() int64             { return d.clock.of(d.daemon) }
 
 // Try takes a lock that is free, expired or the node's own.
-func (d door) Try(name string) ha.Grip {
+func (d nodeAccess) Try(name string) ha.Grip {
 	if !d.Quorate() {
 		return ha.Refused
 	}
@@ -143,7 +143,7 @@ func (d door) Try(name string) ha.Grip {
 }
 
 // Release gives back a lock of the node's own.
-func (d door) Release(name string) bool {
+func (d nodeAccess) Release(name string) bool {
 	held, found := d.cluster.locks[name]
 	if !d.Quorate() || !found || held.node != d.name || d.Now()-held.at > lockLifetime {
 		return false
@@ -152,17 +152,17 @@ func (d door) Release(name string) bool {
 	return true
 }
 
-func (d door) AgentLock(node string) ha.Grip { return d.Try(ha.AgentLock(node)) }
+func (d nodeAccess) AgentLock(node string) ha.Grip { return d.Try(ha.AgentLock(node)) }
 
-func (d door) GuestLock(sid string) string { return d.cluster.guestLocks[sid] }
+func (d nodeAccess) GuestLock(sid string) string { return d.cluster.guestLocks[sid] }
 
-func (d door) NewUID() string {
+func (d nodeAccess) NewUID() string {
 	d.cluster.uids++
 	return fmt.Sprintf("simulated-%d", d.cluster.uids)
 }
 
 // reach reports whether the files can be accessed from here.
-func (d door) reach() error {
+func (d nodeAccess) reach() error {
 	if d.faults.mount {
 		return errMount
 	}
@@ -170,7 +170,7 @@ func (d door) reach() error {
 }
 
 // crmStore is the CRM's way to the files.
-type crmStore struct{ door }
+type crmStore struct{ nodeAccess }
 
 func (s crmStore) View() (crm.View, error) {
 	c := s.cluster
@@ -235,7 +235,7 @@ func (c *Cluster) change(change crm.Change) {
 }
 
 // lrmStore is the LRM's way to the files.
-type lrmStore struct{ door }
+type lrmStore struct{ nodeAccess }
 
 func (s lrmStore) Status() (ha.ManagerStatus, error) {
 	if err := s.reach(); err != nil {

@@ -1,8 +1,6 @@
-// Package collection makes the methods by which things are listed, shown, added, changed
-// and removed that have a section each in a file.
-//
-// It owns what is the same for all of them: digests, lists, and what is refused. The rules
-// of a file are in its definition. It never decides who may use a method.
+// Package collection builds the list, read, create, update and delete methods for objects that are
+// sections of a file. It handles digests and common errors; the file's definition supplies the rules
+// and the caller the permissions.
 package collection
 
 import (
@@ -57,7 +55,7 @@ func (k Collection) Keys(update bool) schema.Keys {
 	for key, rule := range keys {
 		if rule.Description == "" {
 			rule := *rule
-			keys[key] = rule.Says("See etcpve-section(5).")
+			keys[key] = rule.Help("See etcpve-section(5).")
 		}
 	}
 	return keys
@@ -65,7 +63,7 @@ func (k Collection) Keys(update bool) schema.Keys {
 
 // Named adds the parameter that names a thing where no path does.
 func (k Collection) Named(keys schema.Keys) schema.Keys {
-	return keys.With(schema.Keys{k.ID: schema.Named("pve-configid").Must().Says("The ID of this configuration entry.")})
+	return keys.With(schema.Keys{k.ID: schema.Named("pve-configid").Must().Help("The ID of this configuration entry.")})
 }
 
 func (k Collection) path() string { return filepath.Join(k.Tree, k.File) }
@@ -239,9 +237,9 @@ func (k Collection) put(file *section.Document, kind string, c *method.Call) err
 		switch option, takes := k.Of.Types[kind].Options[key]; {
 		case !takes && c.Emptied(key): // forms send the fields of other types too
 		case !takes && k.Of.Types[kind].Properties[key] == nil:
-			return method.Unfit(map[string]string{"delete": fmt.Sprintf("no such option '%s'", key)})
+			return method.BadParameter(map[string]string{"delete": fmt.Sprintf("no such option '%s'", key)})
 		case takes && !bool(option.Optional):
-			return method.Unfit(map[string]string{"delete": fmt.Sprintf("unable to delete required option '%s'", key)})
+			return method.BadParameter(map[string]string{"delete": fmt.Sprintf("unable to delete required option '%s'", key)})
 		}
 		if err := file.Set(id, key); err != nil {
 			return err
@@ -253,7 +251,7 @@ func (k Collection) put(file *section.Document, kind string, c *method.Call) err
 			continue
 		}
 		if !takes {
-			return method.Unfit(map[string]string{key: fmt.Sprintf("%ss of type '%s' do not have this", k.Noun, kind)})
+			return method.BadParameter(map[string]string{key: fmt.Sprintf("%ss of type '%s' do not have this", k.Noun, kind)})
 		}
 		values := []string{c.Values[key]}
 		if rule.Type == "array" {
@@ -273,7 +271,7 @@ func (k Collection) verify(file *section.Document, id string) error {
 	parsed := section.Parse(k.Of, k.File, file.String(), true)
 	for _, r := range parsed.Rejected {
 		if r.Section == id {
-			return method.Unfit(map[string]string{r.Key: r.Err})
+			return method.BadParameter(map[string]string{r.Key: r.Err})
 		}
 	}
 	for _, s := range parsed.Sections {
@@ -285,7 +283,7 @@ func (k Collection) verify(file *section.Document, id string) error {
 				}
 			}
 			if len(missing) > 0 {
-				return method.Unfit(missing)
+				return method.BadParameter(missing)
 			}
 			return &method.Refusal{Status: http.StatusBadRequest, Text: fmt.Sprintf("%s '%s' has an invalid section in %s", k.Noun, id, k.File)}
 		}

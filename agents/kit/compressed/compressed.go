@@ -1,6 +1,5 @@
-// Package compressed reads files whose first bytes tell how they are compressed.
-//
-// It owns which compressions there are, and what undoes each. It never goes by a file's name.
+// Package compressed decompresses files, recognizing the compression by their first bytes instead of
+// their name.
 package compressed
 
 import (

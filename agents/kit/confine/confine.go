@@ -1,7 +1,5 @@
-// Package confine restricts a program to the files that it is given, with Landlock.
-//
-// It owns what every program needs of the system (libraries, name resolution, /dev/null) and how
-// the kernel is told. It never decides which other files a program gets.
+// Package confine restricts a program with Landlock to the files that it is given, plus those that
+// every program needs: libraries, name resolution and /dev/null.
 package confine
 
 import (

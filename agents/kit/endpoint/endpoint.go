@@ -1,9 +1,5 @@
-// Package endpoint talks to the API of another machine: of another cluster, or of a
-// backup server.
-//
-// It owns who is trusted there, by a fingerprint or else by the authorities of the
-// node, the forms of questions and answers, and their limits. It never keeps a
-// secret longer than a Client, and never asks a server it does not trust.
+// Package endpoint calls the HTTPS API of another cluster or of a backup server. It verifies the
+// server by a fingerprint or else by the node's CAs, and limits the size of responses.
 package endpoint
 
 import (

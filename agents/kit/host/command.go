@@ -1,10 +1,7 @@
-// Package host is an agent's door to its machine: run a command, start a
-// process that outlives the agent, ask /proc.
+// Package host runs commands, starts processes that outlive the agent, and reads /proc.
 //
-// It owns how commands are run (an argument vector, limits, an error that tells
-// what the command said) and how a process is told from a later one with the
-// same number. It never passes anything through a shell, and never decides what
-// to run.
+// Commands are argument vectors and never pass through a shell; errors include the command's output.
+// A process is distinguished from a later one with the same PID.
 package host
 
 import (

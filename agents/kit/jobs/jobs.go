@@ -1,8 +1,6 @@
-// Package jobs has done what jobs.cfg lists, when it is due.
+// Package jobs runs the jobs of jobs.cfg on schedule, handles missed runs and records the last ones.
 //
-// It owns when that is, what becomes of times that were missed, and the notes of the
-// last runs. Each node looks after its own part of every job. What a job means is known
-// to the domain of its type, and a task does it: this package never does the work.
+// Each node runs its own part of every job. The domain of the job's type turns it into a task.
 package jobs
 
 import (

@@ -1,9 +1,8 @@
-// Package lock takes the cluster's locks: a lock is a directory below priv/lock,
-// held by whoever could create it.
+// Package lock takes cluster locks. A lock is a directory below priv/lock, held by the process that
+// created it.
 //
-// It owns the protocol, which is that of the Proxmox VE tools, so that they and
-// the agents keep each other out. It never breaks a lock: it only asks the file
-// system to, which does so once the lock was not renewed for its lifetime.
+// The protocol is that of the Proxmox VE tools, so they and the agents exclude each other. Only the
+// file system breaks a lock, on request, after it was not renewed for its lifetime.
 package lock
 
 import (

@@ -1,7 +1,5 @@
-// Package lru caches the few blocks that were used last.
-//
-// It owns which of them stay, and that concurrent readers of one block share one load. It
-// never caches an error.
+// Package lru caches the most recently used blocks. Concurrent readers of a block share one load,
+// and errors are not cached.
 package lru
 
 import (

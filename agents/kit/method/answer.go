@@ -71,7 +71,7 @@ func Typed(rule *schema.Property, value string) any {
 	switch {
 	case rule == nil:
 	case rule.Type == "boolean":
-		truth, _ := schema.Bool(value)
+		truth, _ := schema.ParseBool(value)
 		return Flag(truth)
 	case rule.Type == "integer" || rule.Type == "number":
 		if json.Valid([]byte(value)) {

@@ -106,9 +106,9 @@ func (c *Call) Parts(name string) []string {
 	return nil
 }
 
-// Truth returns a truth value, false if it was not given.
-func (c *Call) Truth(name string) bool {
-	truth, _ := schema.Bool(c.Values[name])
+// Bool returns a boolean, false if it was not given.
+func (c *Call) Bool(name string) bool {
+	truth, _ := schema.ParseBool(c.Values[name])
 	return truth
 }
 
@@ -178,17 +178,17 @@ func (m *Method) Accept(c *Call) error {
 		if rule := m.Keys[name]; rule != nil && rule.Type == "array" && len(parts) > 0 {
 			for _, part := range parts[1:] {
 				if err := rule.Check(part); err != nil {
-					return Unfit(map[string]string{name: err.Error()})
+					return BadParameter(map[string]string{name: err.Error()})
 				}
 			}
 			values[name] = parts[0]
 		}
 	}
 	if wrong := m.Keys.Refusals(values); len(wrong) > 0 {
-		return Unfit(wrong)
+		return BadParameter(wrong)
 	}
 	for name, value := range c.Values {
-		if truth, ok := schema.Bool(value); ok && m.Keys[name].Type == "boolean" {
+		if truth, ok := schema.ParseBool(value); ok && m.Keys[name].Type == "boolean" {
 			c.Values[name] = map[bool]string{true: "1", false: "0"}[truth]
 		}
 	}
@@ -219,8 +219,8 @@ func (m *Method) Refuse(c *Call) error {
 			return err
 		}
 	}
-	if m.Judge != nil {
-		return m.Judge(c)
+	if m.Authorize != nil {
+		return m.Authorize(c)
 	}
 	return nil
 }
@@ -242,8 +242,8 @@ var Unknown = &Refusal{Status: http.StatusUnauthorized, Text: "authentication fa
 // it has to be asked. A method without that parameter sets it.
 var ErrElsewhere = errors.New("only the node itself can answer this request")
 
-// Unfit refuses parameters, each with its reason.
-func Unfit(errors map[string]string) error {
+// BadParameter refuses parameters, each with its reason.
+func BadParameter(errors map[string]string) error {
 	return &Refusal{http.StatusBadRequest, "Parameter verification failed.\n", errors}
 }
 
@@ -251,7 +251,7 @@ func Unfit(errors map[string]string) error {
 func Misplaced(err error) error {
 	var wrong *text.Error
 	if errors.As(err, &wrong) && wrong.Key != "" {
-		return Unfit(map[string]string{wrong.Key: wrong.Message})
+		return BadParameter(map[string]string{wrong.Key: wrong.Message})
 	}
 	return err
 }

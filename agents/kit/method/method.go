@@ -1,10 +1,8 @@
-// Package method is the shape of what can be asked of a domain.
+// Package method defines the rows of the method tables: a method's path, parameters, permissions and
+// handler, and the caller that the handler sees.
 //
-// Each domain has a table of its methods: what they are called, what they take, who
-// may use them and what they do. The API, the tools with their completion and man
-// pages, and pvesh are derived from these tables. This package owns the shape, and
-// what a method is told of who asks. It has no method itself, knows no domain, and
-// never speaks with anybody.
+// Each domain has one table. The API, pvesh, and the tools with their completion and man pages are
+// derived from the tables.
 package method
 
 import (
@@ -33,9 +31,9 @@ type Method struct {
 	Text string      // what it does, in a sentence with its full stop
 	Keys schema.Keys // parameters; Table adds those of the path
 
-	Needs []Need            // privileges, all of them
-	Judge func(*Call) error // refuses callers for what Needs cannot say
-	For   Audience
+	Needs     []Need            // privileges, all of them
+	Authorize func(*Call) error // refuses callers for what Needs cannot say
+	For       Audience
 
 	OnNode    bool // only {node} itself can answer: whoever is asked passes it on
 	LocalOnly bool // {node} has to be the one that is asked
@@ -79,7 +77,7 @@ func (m *Method) Verb() string { return m.At[:strings.IndexByte(m.At, ' ')] }
 func (m *Method) Path() string { return m.At[strings.IndexByte(m.At, ' ')+1:] }
 
 // Node is the rule of the name of a node.
-func Node() *schema.Property { return schema.Named("pve-node").Says("Name of the node.") }
+func Node() *schema.Property { return schema.Named("pve-node").Help("Name of the node.") }
 
 // VMID is the rule of the number of a guest.
 func VMID() *schema.Property { return tasks.VMID() }

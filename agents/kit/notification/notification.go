@@ -1,6 +1,5 @@
-// Package notification is the form in which a domain reports an event to people.
-//
-// It owns what an event consists of. It never sends one: agents/notify does.
+// Package notification defines the event that a domain reports to users. Package agents/notify sends
+// it.
 package notification
 
 import (

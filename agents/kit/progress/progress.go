@@ -1,7 +1,5 @@
-// Package progress says how far a long copy is.
-//
-// It owns when that is worth a line of a task's log, the form of the line, and how it is
-// read back by whoever draws it. It never copies anything, and never draws.
+// Package progress writes and parses the progress lines of a long copy in a task log, and limits how
+// often they appear.
 package progress
 
 import (

@@ -1,9 +1,5 @@
-// Package proxy reaches servers outside the cluster by the way that the cluster's
-// network has for it.
-//
-// It owns the meaning of http_proxy in datacenter.cfg, and how long a server may keep
-// silent. It is for whatever people name by a URL. It is never between nodes, which talk to
-// each other directly.
+// Package proxy connects to URLs outside the cluster through the http_proxy of datacenter.cfg, with
+// an idle timeout. Nodes talk to each other directly.
 package proxy
 
 import (

@@ -1,9 +1,7 @@
-// Package reading keeps what was read of files, for as long as they are as they were.
+// Package reading caches parsed files until they change, which it detects without opening them.
 //
-// It owns the question whether a file has changed, which it answers without opening
-// it. The cluster file system puts the number of a file's last change into the
-// fraction of its change time, so two saves within a second are told apart, too. It
-// never watches anything, and keeps nothing of a file that nobody asks for.
+// The cluster file system puts the number of a file's last change into the fraction of its ctime, so
+// two saves within one second are distinguished. Unused entries are dropped.
 package reading
 
 import (

@@ -1,10 +1,8 @@
-// Package reconcile is the kit every agent runs on: watch the files, find the
-// keys they concern, observe, plan, apply, and publish what came of it.
+// Package reconcile provides the loop on which every agent runs: watch the files, find the affected
+// keys, observe, plan, apply, and publish the status.
 //
-// It owns the loop, the one worker of each key, the back-off of a key that
-// fails, and the documents under .status. An event carries a key and nothing
-// else: whatever it was about is read again. It never decides what a machine
-// should look like (an Agent does), and it never writes outside .status.
+// Each key has one worker and backs off after a failure. An event carries only a key, and all state
+// is read again. An Agent supplies the desired state; the loop writes only below .status.
 package reconcile
 
 import (

@@ -17,12 +17,12 @@ const Since = "since"
 // RowKeys are the parameters that ask for rows, with further time frames than a year.
 func RowKeys(frames ...string) schema.Keys {
 	return schema.Keys{
-		"timeframe": schema.Choice(append([]string{"hour", "day", "week", "month", "year"}, frames...)...).Must().Says("The time span to show, ending now."),
-		"cf":        schema.Choice("AVERAGE", "MAX").Says("Consolidation function: show the average or the maximum of each interval."),
+		"timeframe": schema.Choice(append([]string{"hour", "day", "week", "month", "year"}, frames...)...).Must().Help("The time span to show, ending now."),
+		"cf":        schema.Choice("AVERAGE", "MAX").Help("Consolidation function: show the average or the maximum of each interval."),
 	}
 }
 
 // GraphKeys are the parameters that ask for a graph.
 func GraphKeys(frames ...string) schema.Keys {
-	return RowKeys(frames...).With(schema.Keys{"ds": schema.Named("pve-configid-list").Must().Says("The data sources to draw, by their names in rrddata.")})
+	return RowKeys(frames...).With(schema.Keys{"ds": schema.Named("pve-configid-list").Must().Help("The data sources to draw, by their names in rrddata.")})
 }

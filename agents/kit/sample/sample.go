@@ -1,8 +1,5 @@
-// Package sample is the form in which agents say what they measured: of a node,
-// a guest or a storage, one line of .rrd each.
-//
-// It owns the order of the values, which is Proxmox VE's, and the way of a line
-// into the file. It never measures anything.
+// Package sample encodes the metrics of a node, guest or storage as a line of .rrd, in the column
+// order of Proxmox VE.
 package sample
 
 import (

@@ -1,7 +1,5 @@
-// Package spill holds tables that grow with a disk in a fixed amount of memory.
-//
-// It owns a write-back cache of pages, and the unnamed file for those that do not fit into it.
-// A table that fits never touches a disk.
+// Package spill stores tables that grow with a disk's size in a fixed amount of memory, with a
+// write-back page cache over an unnamed file. A table that fits in the cache causes no I/O.
 package spill
 
 import (

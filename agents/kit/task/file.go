@@ -65,7 +65,7 @@ func parseFile(name, text string) File {
 		case "endtime":
 			f.Ended, _ = strconv.ParseInt(value, 10, 64) // 0, as while it runs, for what is no number
 		case "stop":
-			truth, known := schema.Bool(value)
+			truth, known := schema.ParseBool(value)
 			f.Stop = truth || !known && value != ""
 		case "time-limit":
 			f.Limit, _ = strconv.Atoi(value) // 0, which is none, for what is no number

@@ -1,14 +1,8 @@
-// Package tunnel carries what moves between two nodes of a cluster: disks, the
-// memory of a machine, requests and answers.
+// Package tunnel carries disks, memory and messages between two nodes of a cluster over mutual TLS.
 //
-// Both ends show the certificate of their node, and each lets in only the one
-// node it expects, under the authority of the cluster and with the certificate
-// that lies in the tree: a node that was removed has none. A listener lives no
-// longer than the work it is for.
-//
-// It owns the ports, the handshake and the form of what is sent: messages of
-// limited size, streams whose end cannot be mistaken, and bytes as they come. It
-// never knows what they mean, and never starts a program.
+// Each end accepts only the node that it expects, with the certificate that is in the tree and
+// signed by the cluster CA, so a removed node is rejected. A listener lives only as long as its
+// task. The package provides size-limited messages, streams with an explicit end, and raw bytes.
 package tunnel
 
 import (

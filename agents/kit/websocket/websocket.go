@@ -1,9 +1,5 @@
-// Package websocket carries bytes over connections of the API, as between two
-// clusters.
-//
-// It owns the upgrade of a request and the form of what travels: binary frames,
-// no larger than Proxmox VE takes them. It never knows whose bytes they are, and
-// never decides who may connect.
+// Package websocket carries byte streams over upgraded API connections, for example between two
+// clusters, in binary frames no larger than Proxmox VE accepts.
 package websocket
 
 import (

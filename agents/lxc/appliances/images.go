@@ -25,7 +25,7 @@ const pull = "ocipull"
 func (s Store) images(c storage.Catalog, logs string) []method.Method {
 	return []method.Method{
 		{At: "GET /nodes/{node}/query-oci-repo-tags", Text: "List the tags of an OCI image in its registry.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.AccessNetwork"),
-			Keys: schema.Keys{"reference": schema.Matching(tasks.ImageName).Must().Says("The image, as HOST/NAME. A NAME without a host refers to docker.io.")},
+			Keys: schema.Keys{"reference": schema.Matching(tasks.ImageName).Must().Help("The image, as HOST/NAME. A NAME without a host refers to docker.io.")},
 			Do: func(ctx context.Context, call *method.Call) (any, error) {
 				r, err := template.Find(s.Tree, call.Values["reference"])
 				if err != nil {

@@ -1,9 +1,8 @@
-// Package appliances knows which templates there are to download, and downloads them.
+// Package appliances lists and downloads container templates.
 //
-// It owns the list of sources, aplinfo.cfg: a source is a directory of the node or an
-// HTTP server with an index and the templates that it names. The index of a
-// server counts only if it is signed by a key that the administrator has named, and a
-// template only if its checksum is in an index. It never unpacks a template.
+// aplinfo.cfg names the sources: local directories or HTTP servers with an index. A server's index
+// must be signed by a key that the administrator has configured, and a template must match the
+// checksum in an index.
 package appliances
 
 import (

@@ -16,11 +16,11 @@ const Fetch = "aplinfo"
 // Methods are what can be asked of a node about templates. Logs is where its tasks have
 // theirs.
 func (s Store) Methods(c storage.Catalog, logs string) []method.Method {
-	return method.Table(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Says("The storage to download the template to.")}, append(s.images(c, logs),
+	return method.Table(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Help("The storage to download the template to.")}, append(s.images(c, logs),
 		method.Method{At: "GET /nodes/{node}/aplinfo", Text: "List the container templates that are available for download.", OnNode: true, Do: s.show},
 		method.Method{At: "POST /nodes/{node}/aplinfo", Tool: "pveam download <storage> <template>", Text: "Download a container template to a storage.", OnNode: true,
 			Needs: method.On("/storage/{storage}", "Datastore.AllocateTemplate"),
-			Keys:  tasks.Parameters(Fetch).With(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Says("The storage to download the template to.")}),
+			Keys:  tasks.Parameters(Fetch).With(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Help("The storage to download the template to.")}),
 			Do: func(ctx context.Context, call *method.Call) (any, error) {
 				r := task.Request{Type: Fetch, ID: call.Values["storage"], User: call.Caller.String(), Params: map[string]string{"template": call.Values["template"]}}
 				return task.Asking{Tree: c.Tree, Node: c.Node, LogDir: logs, Line: call.Line}.Answer(ctx, r)

@@ -1,10 +1,8 @@
-// Package cgroup is a container's share of its node: memory, CPUs, devices.
+// Package cgroup translates a container's memory, CPU and device limits into cgroup files, for
+// cgroup v1, v2 and hybrid nodes.
 //
-// It owns which files of the control groups say what a setting means, on version 1,
-// on version 2 and where a node has some controllers of each; the same files are set
-// when a container starts and while it runs. It also removes the groups that a
-// killed container leaves, which would be in the way of its next start. It never
-// makes a group: liblxc does.
+// The same files are written at the start and while the container runs. It also removes the groups
+// that a killed container leaves behind; liblxc creates them.
 package cgroup
 
 import (

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/lxc/inside"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -17,7 +17,7 @@ type newDisks []*os.File
 
 // openNewDisks is called before anything is unpacked. Asked are the settings as they were before
 // the volumes were made.
-func (w work) openNewDisks(root *inside.Root, asked, made *config.Section) (disks newDisks) {
+func (w work) openNewDisks(root *inside.Root, asked, made *guest.Section) (disks newDisks) {
 	if w.reusesVolumes(asked) { // a path might lead to a file system that is not ours
 		return nil
 	}
@@ -25,7 +25,7 @@ func (w work) openNewDisks(root *inside.Root, asked, made *config.Section) (disk
 	if unix.Stat(filepath.Dir(w.dir), &around) != nil {
 		return nil
 	}
-	volumes := config.Volumes(layout.LXC, w.filledVolumes(made))
+	volumes := guest.Volumes(layout.LXC, w.filledVolumes(made))
 	for _, v := range volumes {
 		path, err := w.Catalog.Path(v.Volume)
 		if info, statErr := os.Stat(path); err != nil || statErr != nil || info.IsDir() { // on a file system of the node

@@ -14,7 +14,7 @@ import (
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -22,8 +22,8 @@ import (
 // that are asked for, or for those in its backup. It notes in params which backup it has seen.
 func (m Maker) authorize(ctx context.Context, c *method.Call, vmid uint32, params map[string]string) error {
 	d := guests.Domain{Tree: m.At.Tree, Node: m.At.Node, Kind: layout.LXC, Storages: m.At.Catalog}
-	a := d.For(c, view.Guest{Config: config.New(layout.LXC, vmid)})
-	j, replaced, err := a.MayCreate(ctx, c.Truth("restore"))
+	a := d.For(c, view.Guest{Config: guest.New(layout.LXC, vmid)})
+	j, replaced, err := a.MayCreate(ctx, c.Bool("restore"))
 	if err != nil || c.Root() {
 		return err
 	}

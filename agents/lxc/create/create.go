@@ -1,9 +1,7 @@
-// Package create makes containers: from a template, from an image, or from a backup.
+// Package create creates containers from a template, an OCI image or a backup.
 //
-// It owns the order in which configuration, volumes and the root's content come
-// about, and what is taken over of an image or a backup. While it works, the
-// configuration is locked; what fails is taken back, by the next agent if need be. It
-// never starts a container: that is the agent's, whom a power file tells.
+// The configuration is locked during the work, and a failure is undone, after a crash by the next
+// agent. The container agent does the starting.
 package create
 
 import (
@@ -14,9 +12,9 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/verbs"
@@ -24,7 +22,7 @@ import (
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/setup"
 	"etcpve/agents/lxc/template"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -88,8 +86,8 @@ func (w work) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	claim := func(ctx context.Context) error { return w.Reserve(ctx, w.VMID, guest.LockCreate) }
-	if w.Truth("restore") && w.Truth("force") {
+	claim := func(ctx context.Context) error { return w.Reserve(ctx, w.VMID, guestkit.LockCreate) }
+	if w.Bool("restore") && w.Bool("force") {
 		claim = w.Claim
 	}
 	if err := claim(ctx); err != nil {
@@ -120,14 +118,14 @@ func (w work) create(ctx context.Context) error {
 }
 
 // complete puts the settings of a container into effect whose volumes are filled.
-func (w work) complete(ctx context.Context, c *config.Config, contained []config.Volume) error {
+func (w work) complete(ctx context.Context, c *guest.Config, contained []guest.Volume) error {
 	if w.Replaces() {
 		return w.ReplaceBy(ctx, c, contained)
 	}
 	if err := w.Completing(); err != nil {
 		return err
 	}
-	return w.Edit(ctx, w.VMID, func(now *config.Config) error {
+	return w.Edit(ctx, w.VMID, func(now *guest.Config) error {
 		now.Main = verbs.With(c.Main, now.Main)
 		now.Main.Delete("lock")
 		return nil
@@ -135,7 +133,7 @@ func (w work) complete(ctx context.Context, c *config.Config, contained []config
 }
 
 // restores reports whether the container is one that there was before.
-func (w work) restores() bool { return w.Truth("restore") || w.Text("archive") != "" }
+func (w work) restores() bool { return w.Bool("restore") || w.Text("archive") != "" }
 
 func (w work) repair(ctx context.Context) error {
 	if err := w.unmount(ctx); err != nil {
@@ -145,7 +143,7 @@ func (w work) repair(ctx context.Context) error {
 }
 
 // defaults are the settings of a new container that says nothing else.
-func (w work) defaults(s *config.Section) {
+func (w work) defaults(s *guest.Section) {
 	for key, value := range map[string]string{
 		"hostname": fmt.Sprintf("CT%d", w.VMID), "memory": "512", "swap": "512", "unprivileged": "1",
 		"rootfs": fmt.Sprintf("%s:%d", cmp.Or(w.Text("storage"), "local"), defaultSize),
@@ -158,12 +156,12 @@ func (w work) defaults(s *config.Section) {
 
 // wanted is the configuration as it was asked for, with volumes that are yet to be made.
 // Contained are the volumes whose files the backup has.
-func (w work) wanted(ctx context.Context, from origin) (c *config.Config, contained []config.Volume, err error) {
+func (w work) wanted(ctx context.Context, from origin) (c *guest.Config, contained []guest.Volume, err error) {
 	ch, err := edit.Read(edit.Rules{Kind: layout.LXC}, w.Params)
 	if err != nil {
 		return nil, nil, err
 	}
-	c = config.New(layout.LXC, w.VMID)
+	c = guest.New(layout.LXC, w.VMID)
 	c.Main = ch.Set
 	for _, key := range c.Main.Series("unused") {
 		w.Log.Warnf("ignoring %s: a new container has no unused volumes", key)
@@ -177,8 +175,8 @@ func (w work) wanted(ctx context.Context, from origin) (c *config.Config, contai
 		if err := w.takeOver(text, c.Main); err != nil {
 			return nil, nil, err
 		}
-		archived, _ := config.Parse(layout.LXC, w.VMID, text)
-		for _, v := range config.BackupVolumes(layout.LXC, archived.Main) {
+		archived, _ := guest.Parse(layout.LXC, w.VMID, text)
+		for _, v := range guest.BackupVolumes(layout.LXC, archived.Main) {
 			if v.Included {
 				contained = append(contained, v.Volume)
 			}
@@ -189,7 +187,7 @@ func (w work) wanted(ctx context.Context, from origin) (c *config.Config, contai
 	}
 	w.defaults(c.Main)
 	cluster := w.Datacenter(ctx)
-	if w.Truth("unique") {
+	if w.Bool("unique") {
 		identity.Address(layout.LXC, c.Main, cluster.Get("mac_prefix"), true)
 	}
 	ch.Complete(cluster)
@@ -197,14 +195,14 @@ func (w work) wanted(ctx context.Context, from origin) (c *config.Config, contai
 }
 
 // fill makes the volumes, and the container's files in them.
-func (w work) fill(ctx context.Context, c *config.Config, from origin) (err error) {
-	maps, err := config.IDMaps(c.Main)
+func (w work) fill(ctx context.Context, c *guest.Config, from origin) (err error) {
+	maps, err := guest.IDMaps(c.Main)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.unmount(context.WithoutCancel(ctx))) }()
 	asked := c.Main.Clone()
-	keep := w.reusesVolumes(asked) && !(w.Truth("restore") && w.Truth("force"))
+	keep := w.reusesVolumes(asked) && !(w.Bool("restore") && w.Bool("force"))
 	root, err := w.volumes(ctx, c.Main, maps)
 	if root != nil {
 		defer root.Close() // while it is open, it cannot be unmounted
@@ -222,7 +220,7 @@ func (w work) fill(ctx context.Context, c *config.Config, from origin) (err erro
 	w.Log.Printf("extracting archive '%s'", from)
 	to := &template.Target{Root: root, Maps: maps, Init: c.Main.Get("entrypoint"), Keep: keep, Projects: len(maps) == 0 || w.byRoot,
 		Limit: w.Limit(ctx, "restore", c.Main.Get("rootfs")) << 10}
-	if w.Truth("ignore-unpack-errors") {
+	if w.Bool("ignore-unpack-errors") {
 		to.Skipped = func(err error) { w.Log.Warnf("%s", err) }
 	}
 	image, err := from.fill(ctx, to)
@@ -251,7 +249,7 @@ func (w work) fill(ctx context.Context, c *config.Config, from origin) (err erro
 }
 
 // setUp has the distribution in the root know the container's settings.
-func (w work) setUp(s *config.Section) error {
+func (w work) setUp(s *guest.Section) error {
 	ct, err := setup.Open(w.dir, s)
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
@@ -33,7 +33,7 @@ func placeVolumes(values schema.Values) {
 	for key, value := range values {
 		size, _, _ := strings.Cut(value, ",")
 		id := cmp.Or(values["storage"], "local")
-		if _, _, isNew := config.NewVolume(id + ":" + size); isNew && config.IsVolume(layout.LXC, key) {
+		if _, _, isNew := guest.NewVolume(id + ":" + size); isNew && guest.IsVolume(layout.LXC, key) {
 			values[key] = id + ":" + value
 		}
 	}
@@ -47,15 +47,15 @@ func (m Maker) ask(ctx context.Context, c *method.Call, logs string) (any, error
 	delete(params, "node")
 	delete(params, "vmid")
 	if _, err := edit.Read(edit.Rules{Kind: layout.LXC}, params); err != nil {
-		return nil, guests.Unfit(err)
+		return nil, guests.BadSetting(err)
 	}
 	if err := CheckSSHKeys(params["ssh-public-keys"]); err != nil {
-		return nil, method.Unfit(map[string]string{"ssh-public-keys": err.Error()})
+		return nil, method.BadParameter(map[string]string{"ssh-public-keys": err.Error()})
 	}
 	if err := m.authorize(ctx, c, vmid, params); err != nil {
 		return nil, err
 	}
-	if g, there, err := m.At.Find(ctx, vmid); err != nil || there && !(c.Truth("restore") && c.Truth("force")) {
+	if g, there, err := m.At.Find(ctx, vmid); err != nil || there && !(c.Bool("restore") && c.Bool("force")) {
 		return nil, errors.Join(err, fmt.Errorf("unable to create CT %d: it already exists on node '%s'", vmid, g.Node))
 	}
 	// Others can read the file of a task.
@@ -67,7 +67,7 @@ func (m Maker) ask(ctx context.Context, c *method.Call, logs string) (any, error
 		params["password"] = hash
 	}
 	r := task.Request{Type: Create, ID: fmt.Sprint(vmid), User: c.Caller.String(), Params: params}
-	if c.Truth("restore") {
+	if c.Bool("restore") {
 		r.Type = Restore
 	}
 	return task.Asking{Tree: m.At.Tree, Node: m.At.Node, LogDir: logs, Line: c.Line}.Answer(ctx, r)

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -18,8 +18,8 @@ const defaultSize = 4 // GiB
 // takeOverVolumes rewrites the root and the mount points in the settings of a backup for the new
 // container. Volumes are made anew, as large as they were; bind and device mount points stay. If
 // the caller has named a rootfs, only the caller's volumes are made, as on Proxmox VE.
-func (w work) takeOverVolumes(backup, given *config.Section) error {
-	for _, v := range config.BackupVolumes(layout.LXC, backup) {
+func (w work) takeOverVolumes(backup, given *guest.Section) error {
+	for _, v := range guest.BackupVolumes(layout.LXC, backup) {
 		backup.Delete(v.Key)
 		original, _, owned := v.Storage()
 		switch place := v.Options["mp"]; {
@@ -67,9 +67,9 @@ func (w work) restoreStorage(original string) string {
 
 // filledVolumes returns the settings without the mount points that nothing is unpacked into: paths
 // of the node, and those of a backup that does not contain their files.
-func (w work) filledVolumes(s *config.Section) *config.Section {
+func (w work) filledVolumes(s *guest.Section) *guest.Section {
 	filled := s.Clone()
-	for _, v := range config.BackupVolumes(layout.LXC, s) {
+	for _, v := range guest.BackupVolumes(layout.LXC, s) {
 		if _, _, owned := v.Storage(); !v.Included && (!owned || w.Text(v.Key) == "") {
 			filled.Delete(v.Key)
 		}
@@ -78,9 +78,9 @@ func (w work) filledVolumes(s *config.Section) *config.Section {
 }
 
 // reusesVolumes reports whether files are unpacked into a volume or directory that exists already.
-func (w work) reusesVolumes(s *config.Section) bool {
-	return slices.ContainsFunc(config.Volumes(layout.LXC, w.filledVolumes(s)), func(v config.Volume) bool {
-		_, _, fresh := config.NewVolume(v.Volume)
+func (w work) reusesVolumes(s *guest.Section) bool {
+	return slices.ContainsFunc(guest.Volumes(layout.LXC, w.filledVolumes(s)), func(v guest.Volume) bool {
+		_, _, fresh := guest.NewVolume(v.Volume)
 		return !fresh
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -14,7 +14,7 @@ import (
 const Provision = "vzprovision"
 
 func (w work) provision(ctx context.Context) error {
-	if w.Text(config.CloneFrom) != "" {
+	if w.Text(guest.CloneFrom) != "" {
 		clone := w.cloning(w.Job)
 		return clone.CreateSystem(ctx, clone.CloneInPlace)
 	}
@@ -24,8 +24,8 @@ func (w work) provision(ctx context.Context) error {
 
 // unpackInPlace unpacks the template into the new volumes that a container's file asks for.
 // Mount points that exist already are left alone.
-func (w work) unpackInPlace(ctx context.Context, file *config.Config) (*config.Section, error) {
-	requests := job.Wishes(layout.LXC, file.Main)
+func (w work) unpackInPlace(ctx context.Context, file *guest.Config) (*guest.Section, error) {
+	requests := job.VolumeRequests(layout.LXC, file.Main)
 	if requests["rootfs"] == "" {
 		return nil, errors.New("requires a line rootfs: STORAGE:SIZE")
 	}
@@ -39,7 +39,7 @@ func (w work) unpackInPlace(ctx context.Context, file *config.Config) (*config.S
 		return nil, err
 	}
 	defer from.Close()
-	file.Main.Delete(config.OSTemplate)
+	file.Main.Delete(guest.OSTemplate)
 	w.defaults(file.Main)
 	return file.Main, w.fill(ctx, file, from)
 }

@@ -10,18 +10,18 @@ import (
 
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/lxc/template"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // takeOver adds the settings of a backup to those that were given.
-func (w work) takeOver(text string, s *config.Section) error {
-	old, _ := config.Parse(layout.LXC, w.VMID, text)
+func (w work) takeOver(text string, s *guest.Section) error {
+	old, _ := guest.Parse(layout.LXC, w.VMID, text)
 	if err := w.takeOverVolumes(old.Main, s); err != nil {
 		return err
 	}
 	for _, key := range old.Main.Keys() {
-		if series, _, _ := config.Series(key); !s.Has(key) && series != "unused" && key != "parent" && key != "lock" {
+		if series, _, _ := guest.Series(key); !s.Has(key) && series != "unused" && key != "parent" && key != "lock" {
 			s.Set(key, old.Main.Get(key))
 		}
 	}
@@ -37,7 +37,7 @@ func (w work) takeOver(text string, s *config.Section) error {
 
 // takeImage makes the settings of an image those of a container that consists of its
 // program.
-func takeImage(root *inside.Root, image *template.Image, s *config.Section) error {
+func takeImage(root *inside.Root, image *template.Image, s *guest.Section) error {
 	if !s.Has("entrypoint") {
 		var words []string
 		for _, word := range image.Command() {
@@ -56,7 +56,7 @@ func takeImage(root *inside.Root, image *template.Image, s *config.Section) erro
 	s.Set("ostype", "unmanaged")
 	raw := func(key, value string) {
 		if value != "" {
-			s.Raw = append(s.Raw, config.Raw{Key: key, Value: value})
+			s.Raw = append(s.Raw, guest.Raw{Key: key, Value: value})
 		}
 	}
 	for _, v := range append(image.Config.Env, strings.Split(s.Get("env"), "\x00")...) { // the last one counts
@@ -86,7 +86,7 @@ func takeImage(root *inside.Root, image *template.Image, s *config.Section) erro
 	return nil
 }
 
-func values(all []config.Raw) (texts []string) {
+func values(all []guest.Raw) (texts []string) {
 	for _, r := range all {
 		texts = append(texts, r.Value)
 	}

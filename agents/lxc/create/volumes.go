@@ -9,7 +9,7 @@ import (
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/lxc/mounted"
 	"etcpve/agents/lxc/node"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -17,11 +17,11 @@ func (w work) tree() mounted.Tree { return mounted.Tree{Catalog: w.Catalog, Dir:
 
 // volumes makes the volumes that a container asks for, and mounts them as it will see
 // them. The caller closes the root and calls unmount, also after an error.
-func (w work) volumes(ctx context.Context, s *config.Section, maps []config.IDMap) (root *inside.Root, err error) {
-	owner := fmt.Sprintf("%d:%d", config.HostID(maps, "u"), config.HostID(maps, "g"))
+func (w work) volumes(ctx context.Context, s *guest.Section, maps []guest.IDMap) (root *inside.Root, err error) {
+	owner := fmt.Sprintf("%d:%d", guest.HostID(maps, "u"), guest.HostID(maps, "g"))
 	keys := slices.DeleteFunc(append([]string{"rootfs"}, s.Series("mp")...), func(key string) bool { return !s.Has(key) })
 	filled := w.filledVolumes(s)
-	c := config.New(layout.LXC, w.VMID)
+	c := guest.New(layout.LXC, w.VMID)
 	c.Main = filled
 	refused, err := w.Catalog.CheckDrives(ctx, c, true)
 	if err != nil {
@@ -38,7 +38,7 @@ func (w work) volumes(ctx context.Context, s *config.Section, maps []config.IDMa
 		if _, _, ok := wish.Storage(); !ok && key != "rootfs" {
 			continue // of the node's own: nothing is unpacked into those
 		}
-		if _, _, fresh := config.NewVolume(wish.Volume.Volume); fresh {
+		if _, _, fresh := guest.NewVolume(wish.Volume.Volume); fresh {
 			err = w.Guest.(node.Node).Volume(ctx, w.Job, w.VMID, &wish, owner)
 		}
 		if err == nil && filled.Has(key) {

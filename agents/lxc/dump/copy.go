@@ -17,16 +17,16 @@ import (
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage/datastore/pxar"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // mounted refuses to take files from a container that has other volumes in their places than
 // the configuration names. A volume that is only yet to come holds nothing that it uses.
-func (w *work) mounted(inEffect *config.Section) error {
-	has := config.Volumes(layout.LXC, inEffect)
+func (w *work) mounted(inEffect *guest.Section) error {
+	has := guest.Volumes(layout.LXC, inEffect)
 	for _, v := range w.volumes {
-		i := slices.IndexFunc(has, func(h config.Volume) bool { return h.Volume == v.Volume || h.Options["mp"] == v.Options["mp"] })
+		i := slices.IndexFunc(has, func(h guest.Volume) bool { return h.Volume == v.Volume || h.Options["mp"] == v.Options["mp"] })
 		switch {
 		case i < 0:
 			w.Log.Warnf("%s: '%s' is not mounted yet: its files are not in the backup", v.Key, v.Volume)
@@ -56,7 +56,7 @@ func (w *work) fromCopy(ctx context.Context) error {
 	}
 	stage := hold.Stage{Dir: filepath.Join(w.dir, "root"), Beside: dir, Process: r.Init.PID, Maps: w.maps, Gently: w.how.Gently, Argv: w.rsync()}
 	for _, v := range w.volumes {
-		if slices.ContainsFunc(config.Volumes(layout.LXC, r.Section()), func(in config.Volume) bool { return in.Volume == v.Volume }) {
+		if slices.ContainsFunc(guest.Volumes(layout.LXC, r.Section()), func(in guest.Volume) bool { return in.Volume == v.Volume }) {
 			stage.Mounts = append(stage.Mounts, hold.Mount{Key: v.Key, Target: v.Options["mp"]})
 		}
 	}

@@ -1,10 +1,8 @@
-// Package dump writes a container into an archive of tar or a datastore, as it is at one moment.
+// Package dump writes a consistent backup of a container into a tar archive or a datastore.
 //
-// It owns which volumes are in it, the configuration that goes along, and how the
-// container is treated: it goes on while its storages keep the moment, stands still for
-// the end of a copy, or is switched off before. The files are read by a program that is
-// the container's root and no more. It never names or compresses an archive, and takes no
-// lock.
+// It selects the volumes and implements the modes: snapshot, suspend for the end of a copy, and
+// stop. The files are read with the rights of the container's root user. The caller names and
+// compresses the archive and takes the lock.
 package dump
 
 import (
@@ -17,11 +15,11 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/node"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -32,8 +30,8 @@ type work struct {
 	at      node.Node
 	program string // that plays stages
 	dir     string // for stages, and for what goes along
-	maps    []config.IDMap
-	volumes []config.Volume
+	maps    []guest.IDMap
+	volumes []guest.Volume
 	form    form
 }
 
@@ -63,7 +61,7 @@ func (w *work) write(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if w.maps, err = config.IDMaps(c.Main); err != nil {
+	if w.maps, err = guest.IDMaps(c.Main); err != nil {
 		return err
 	}
 	if len(w.maps) > 0 {
@@ -78,7 +76,7 @@ func (w *work) write(ctx context.Context) (err error) {
 	if err := os.MkdirAll(filepath.Join(w.dir, "root"), 0o700); err != nil {
 		return err
 	}
-	if err := w.form.about(config.BackupText(c), string(firewall)); err != nil {
+	if err := w.form.about(guest.BackupText(c), string(firewall)); err != nil {
 		return err
 	}
 	running, err := w.runs(ctx)
@@ -134,8 +132,8 @@ func (w *work) runs(ctx context.Context) (running bool, err error) {
 }
 
 // choose finds the volumes that are backed up.
-func (w *work) choose(c *config.Config) {
-	for _, v := range config.BackupVolumes(w.Kind, c.Main) {
+func (w *work) choose(c *guest.Config) {
+	for _, v := range guest.BackupVolumes(w.Kind, c.Main) {
 		place := v.Options["mp"]
 		if v.Key == "rootfs" {
 			place = "/"
@@ -151,7 +149,7 @@ func (w *work) choose(c *config.Config) {
 
 // give gives a directory of the node to the container's root.
 func (w *work) give(dir string) error {
-	uid, gid := int(config.HostID(w.maps, "u")), int(config.HostID(w.maps, "g"))
+	uid, gid := int(guest.HostID(w.maps, "u")), int(guest.HostID(w.maps, "g"))
 	return filepath.WalkDir(dir, func(path string, _ os.DirEntry, err error) error {
 		return errors.Join(err, os.Lchown(path, uid, gid))
 	})
@@ -215,8 +213,8 @@ func (w *work) restart(ctx context.Context) error {
 // starts a container that is locked.
 func (w *work) unlocked(ctx context.Context, do func() error) (err error) {
 	set := func(ctx context.Context, lock string) error {
-		return w.Edit(ctx, w.VMID, func(c *config.Config) error {
-			if err := guest.CheckLock(c); lock != "" && err != nil {
+		return w.Edit(ctx, w.VMID, func(c *guest.Config) error {
+			if err := guestkit.CheckLock(c); lock != "" && err != nil {
 				return err // somebody else's by now
 			}
 			if c.Main.Delete("lock"); lock != "" {
@@ -228,6 +226,6 @@ func (w *work) unlocked(ctx context.Context, do func() error) (err error) {
 	if err := set(ctx, ""); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, set(context.WithoutCancel(ctx), guest.LockBackup)) }()
+	defer func() { err = errors.Join(err, set(context.WithoutCancel(ctx), guestkit.LockBackup)) }()
 	return do()
 }

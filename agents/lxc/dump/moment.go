@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // What a task notes of a container that is not as it was, for whoever has to repair it.
@@ -30,7 +30,7 @@ const snapshotName = "vzdump"
 const copyName = "vzdump-"
 
 // unable says why the storages cannot keep the moment, "" if they can.
-func (w *work) unable(c *config.Config) string {
+func (w *work) unable(c *guest.Config) string {
 	if c.Snapshots[snapshotName] != nil { // which a backup would delete
 		return "the container has a snapshot called '" + snapshotName + "'"
 	}
@@ -128,7 +128,7 @@ func Repair(ctx context.Context, j job.Job) error {
 	if err != nil {
 		return job.Gone(err)
 	}
-	for _, v := range config.BackupVolumes(w.Kind, c.Main) {
+	for _, v := range guest.BackupVolumes(w.Kind, c.Main) {
 		if v.Included {
 			w.volumes = append(w.volumes, v.Volume)
 		}

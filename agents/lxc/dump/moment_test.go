@@ -7,14 +7,14 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/task"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 func TestFilesAreNotTakenFromOtherVolumesThanConfigured(t *testing.T) {
 	const root, a, b = "rootfs: s:1/vm-1-disk-0.raw\n", "s:1/vm-1-disk-1.raw", "s:1/vm-1-disk-2.raw"
-	section := func(text string) *config.Section {
-		c, _ := config.Parse(layout.LXC, 100, text)
+	section := func(text string) *guest.Section {
+		c, _ := guest.Parse(layout.LXC, 100, text)
 		return c.Main
 	}
 	for configured, want := range map[string]string{
@@ -25,7 +25,7 @@ func TestFilesAreNotTakenFromOtherVolumesThanConfigured(t *testing.T) {
 		root + "mp0: " + a + ",mp=/other":                          "mp0: the container still has '" + a + "' at /data",
 		"rootfs: " + b:                                             "rootfs: the container still has 's:1/vm-1-disk-0.raw' at /:",
 	} {
-		w := work{Job: job.Job{Log: new(task.Log)}, volumes: config.Volumes(layout.LXC, section(configured))}
+		w := work{Job: job.Job{Log: new(task.Log)}, volumes: guest.Volumes(layout.LXC, section(configured))}
 		if got := fmt.Sprint(w.mounted(section(root + "mp0: " + a + ",mp=/data"))); !strings.HasPrefix(got, want) {
 			t.Errorf("%q: %s, want %s", configured, got, want)
 		}

@@ -1,10 +1,8 @@
-// Package hold is what has to be done inside the namespaces of a container: its root is
-// mounted where only its holder sees it, mount points and devices are put into it, as
-// it begins and while it runs.
+// Package hold does the work inside a container's namespaces: it mounts the root privately and adds
+// mount points and devices, at the start and while the container runs.
 //
-// It owns the order that the agent writes for the program that does this, and how a path
-// is found in a root that nobody may trust: no link of it is ever followed. It never
-// decides what a container has.
+// It defines the instructions that the agent writes for the helper program. Paths in the untrusted
+// root are resolved without following symbolic links.
 package hold
 
 import (

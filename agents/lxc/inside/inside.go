@@ -1,13 +1,9 @@
-// Package inside works on the files of a container's root from the node, without
-// ever leaving that root.
+// Package inside reads and writes files in a container's root from the node, without escaping that
+// root.
 //
-// A container's root belongs to somebody who is not trusted: any path in it may
-// be a link that leads out of it, a device, or a pipe that nobody writes to.
-// Here every access resolves its path anew, with the root of the container as
-// its root, so that links lead where they would lead in the container. Only
-// regular files are read, and a file is written beside its name and moved over
-// it, so that a link there is replaced. It knows no file of any distribution and
-// never opens a device or a pipe.
+// The root is untrusted: any path may be a link that points outside, a device, or a pipe without a
+// writer. Every access resolves its path again relative to the container's root. Only regular files
+// are read, and files are written by rename, so that a link at the destination is replaced.
 package inside
 
 import (

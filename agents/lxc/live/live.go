@@ -1,7 +1,5 @@
-// Package live decides what of a change a running container can take at once.
-//
-// It owns which keys take effect where, and the reasons why others wait. It is pure, and
-// never touches a container.
+// Package live decides which configuration changes a running container can take at once, and why the
+// others stay pending. It is pure.
 package live
 
 import (

@@ -1,6 +1,5 @@
-// Package loop mounts volumes, which may be files.
-//
-// It owns the loop devices of such files. It never unmounts: a device goes with its last mount.
+// Package loop mounts volumes, through a loop device if they are files. The kernel frees the device
+// with its last mount.
 package loop
 
 import (

@@ -1,7 +1,5 @@
-// Package methods is what can be asked about containers.
-//
-// It owns what containers add to the methods that all guests have, which are in
-// agents/guest/methods. It never changes a container that runs: the tasks of its node do.
+// Package methods defines the API methods that only containers have, and extends those of
+// agents/guest/methods. Tasks on the container's node make the changes.
 package methods
 
 import (
@@ -20,7 +18,7 @@ import (
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/verbs"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
@@ -132,13 +130,13 @@ func (d driver) Figures(ctx context.Context, node string, g view.Guest, sample v
 }
 
 // Change reads the change that parameters ask for.
-func (driver) Change(params map[string]string, _ *config.Config) (ch edit.Change, unlocks bool, err error) {
+func (driver) Change(params map[string]string, _ *guest.Config) (ch edit.Change, unlocks bool, err error) {
 	ch, err = verbs.Read(params)
 	return ch, false, err
 }
 
 // Devices are the settings by which a container uses what only its node has.
-func (driver) Devices(c *config.Config) []string { return verbs.Local(c) }
+func (driver) Devices(c *guest.Config) []string { return verbs.Local(c) }
 
 // Abilities are none that a page has to know of.
 func (driver) Abilities(view.Guest) method.Record { return method.Record{} }

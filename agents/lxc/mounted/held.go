@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/lxc/loop"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -17,7 +17,7 @@ import (
 // have ended. It unmounts behind them: until then their last words may be missing in the
 // volume, and whoever copies or checks it finds half of them.
 func Held(c storage.Catalog, s *guest.Section) bool {
-	if s.Get("lock") == book.LockMounted { // they stay mounted until "pct unmount"
+	if s.Get("lock") == guestkit.LockMounted { // they stay mounted until "pct unmount"
 		return false
 	}
 	for _, v := range guest.Volumes(layout.LXC, s) {

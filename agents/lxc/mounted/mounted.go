@@ -1,8 +1,6 @@
-// Package mounted shows the node the files of a container that is off.
-//
-// It owns how the volumes of a container are mounted below a directory, in the way in
-// which the container will see them, and how all that goes again, also when whoever
-// mounted them has died. It never changes a file, and trusts no path in a container.
+// Package mounted mounts the volumes of a stopped container below a directory of the node, laid out
+// as the container sees them, and unmounts them again, also after a crash. It trusts no path in the
+// container.
 package mounted
 
 import (

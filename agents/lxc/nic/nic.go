@@ -1,10 +1,8 @@
-// Package nic gives containers their network cards: a pair of links, one on the node
-// and one in the network of the container.
+// Package nic creates a container's NICs as veth pairs, before its first process starts or while it
+// runs.
 //
-// It owns both ends from when they are made, while the container runs as well as before
-// its first process begins. How the node's end is connected with a bridge is for
-// agents/network/bridgeport. It never configures a network that the container looks
-// after itself, except for what is changed while it runs, of which nobody tells it.
+// Package agents/network/bridgeport connects the host end to a bridge. Addresses are left to the
+// container's own system, except for changes made while it runs.
 package nic
 
 import (
@@ -50,8 +48,8 @@ func Of(vmid uint32, key, value string) (n NIC, err error) {
 	o := parsed.Options
 	n = NIC{Port: bridgeport.Of(layout.LXC, vmid, key, o), Name: o["name"], MAC: parsed.MAC}
 	n.MTU, _ = strconv.Atoi(o["mtu"])
-	n.Down, _ = schema.Bool(o["link_down"])
-	n.Managed, _ = schema.Bool(o["host-managed"])
+	n.Down, _ = schema.ParseBool(o["link_down"])
+	n.Managed, _ = schema.ParseBool(o["host-managed"])
 	for _, family := range []struct{ ip, gw string }{{"ip", "gw"}, {"ip6", "gw6"}} {
 		switch address := o[family.ip]; address {
 		case "", "manual", "auto": // for which the kernel of both does all

@@ -57,7 +57,7 @@ func (n Node) owner(ctx context.Context, j job.Job, vmid uint32) (string, error)
 	s := guest.NewSection()
 	if c, err := n.Load(ctx, vmid); err == nil {
 		s = c.Main
-	} else if j.Truth("unprivileged") || j.Text("unprivileged") == "" { // it is yet to be made
+	} else if j.Bool("unprivileged") || j.Text("unprivileged") == "" { // it is yet to be made
 		s.Set("unprivileged", "1")
 	}
 	maps, err := guest.IDMaps(s)

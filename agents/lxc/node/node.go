@@ -1,8 +1,5 @@
-// Package node is what the tasks of containers know of a node: configuration, power
-// file and processes of a container, all by VMID.
-//
-// It owns how a container is reached by them. It never decides anything about a container
-// and starts none: that is the agent's.
+// Package node gives container tasks access to a container's configuration, power file and processes
+// by VMID.
 package node
 
 import (

@@ -1,9 +1,8 @@
-// Command pvecontainer does what only works inside the namespaces of a container, or by
-// liblxc: the agent of containers, and liblxc itself, run it for one step at a time.
+// Command pvecontainer runs single steps that need liblxc or a container's namespaces. The container
+// agent and liblxc call it; operators use pct.
 //
-// It owns the link to liblxc, so that the agents run on nodes without it. It never
-// stays: what holds a container is liblxc's own program, which it starts. It is not for
-// people, who have pct.
+// Only this program links liblxc, so the agents also run on nodes without it. It exits after each
+// step; liblxc's own program monitors a running container.
 package main
 
 import (

@@ -1,8 +1,5 @@
-// Package record is what a node remembers of a container that it started, in the run
-// directory and so until the node is booted.
-//
-// It owns the form of these files and how they are replaced. It never decides what is
-// in them: that is the agent's.
+// Package record stores the node's record of a container that it started. Records are in the run
+// directory and last until the node reboots.
 package record
 
 import (
@@ -15,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/guest"
 )
@@ -94,7 +91,7 @@ const Debug = "debug"
 const ext = "json"
 
 // VMIDs are the containers that have a record.
-func (d Dir) VMIDs() ([]uint32, error) { return book.Filed(string(d), "."+ext) }
+func (d Dir) VMIDs() ([]uint32, error) { return guestkit.Filed(string(d), "."+ext) }
 
 // Load returns the record of a container; ok is false if it has none.
 func (d Dir) Load(vmid uint32) (r Record, ok bool, err error) {

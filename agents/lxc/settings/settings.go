@@ -1,9 +1,8 @@
-// Package settings turns the configuration of a container into liblxc's.
+// Package settings translates a container's configuration into that of liblxc, and checks the raw
+// lxc keys.
 //
-// It owns what each key means to liblxc, in which order, and which raw keys may be
-// given. It is pure: what the node has comes from a Node, no file is read and nothing
-// runs. It says nothing of storage and NICs, which come to a container from outside
-// when its first process is about to begin.
+// It is pure: facts about the node come from a Node. Volumes and NICs are added from outside just
+// before the first process starts.
 package settings
 
 import (
@@ -179,7 +178,7 @@ func Build(c Container, n Node) (o Out, err error) {
 	}
 	o.devices(c, n)
 	if Single(s) {
-		o.alone(truth(features, "nesting"))
+		o.addApplicationMounts(truth(features, "nesting"))
 	}
 	if !hasRaw(s, "lxc.idmap") {
 		for _, m := range maps {
@@ -216,8 +215,8 @@ func (o *Out) devices(c Container, n Node) {
 	}
 }
 
-// alone adds what a system would mount by itself: a program that is alone does not.
-func (o *Out) alone(nesting bool) {
+// addApplicationMounts adds what a system would mount by itself: a program that is alone does not.
+func (o *Out) addApplicationMounts(nesting bool) {
 	o.add("lxc.mount.entry", "shm dev/shm tmpfs rw,nosuid,nodev,create=dir 0 0")
 	how := "ro"
 	if nesting {
@@ -234,7 +233,7 @@ func arch(s *guest.Section) string {
 }
 
 func truth(values schema.Values, key string) bool {
-	on, _ := schema.Bool(values[key])
+	on, _ := schema.ParseBool(values[key])
 	return on
 }
 

@@ -18,22 +18,22 @@ var (
 	endLine   = regexp.MustCompile(`(?i)^#\s*---\s*END\s*PVE`)
 )
 
-// A place is where our block goes in a file that has none yet.
-type place int
+// A position is where our block goes in a file that has none yet.
+type position int
 
 const (
-	atEnd   place = iota
-	atStart       // what comes first counts
-	alone         // instead of the file's text
+	atEnd     position = iota
+	atStart            // what comes first counts
+	wholeFile          // instead of the file's text
 )
 
 // block puts our text into a file: over the block that is there, else at its place.
-func (c *Container) block(name, text string, where place) error {
+func (c *Container) block(name, text string, where position) error {
 	return c.blockAs(name, text, where, 0o644)
 }
 
 // blockAs does the same; a file that it has to make gets these permissions.
-func (c *Container) blockAs(name, text string, where place, perm fs.FileMode) error {
+func (c *Container) blockAs(name, text string, where position, perm fs.FileMode) error {
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
@@ -62,7 +62,7 @@ func (c *Container) blockAs(name, text string, where place, perm fs.FileMode) er
 		return c.put(name, joined(all))
 	case text == "":
 		return nil
-	case where == alone:
+	case where == wholeFile:
 		return c.put(name, ours)
 	case where == atStart:
 		return c.put(name, ours+joined(all))

@@ -66,7 +66,7 @@ func (c *Container) resolver() error {
 	for _, server := range c.Nameservers {
 		text += "nameserver " + server + "\n"
 	}
-	return c.block("/etc/resolv.conf", text, alone)
+	return c.block("/etc/resolv.conf", text, wholeFile)
 }
 
 // imageName is a line that some images have in /etc/hosts from where they were made.

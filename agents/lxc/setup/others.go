@@ -85,7 +85,7 @@ func (c *Container) gentooNetwork() (err error) {
 			err = errors.Join(err, c.link("net.lo", "/etc/init.d/net."+n.Name))
 		}
 	}
-	return errors.Join(err, c.block("/etc/conf.d/net", text, alone))
+	return errors.Join(err, c.block("/etc/conf.d/net", text, wholeFile))
 }
 
 func (c *Container) gentooHostname() error {

@@ -1,12 +1,9 @@
-// Package setup makes a container's root what its configuration says: host name,
-// name servers, addresses, terminals, time zone, and once after the root has
-// been unpacked the password and keys of its administrator.
+// Package setup configures the operating system in a container's root: host name, name servers,
+// addresses, terminals, time zone and, once after unpacking, root's password and SSH keys.
 //
-// It owns which distribution wants what in which file, and how a distribution is
-// told from another. Whatever it does may be done again without a change. Text
-// in files that belong to the distribution stands between "# --- BEGIN PVE ---"
-// and "# --- END PVE ---", and a file with ".pve-ignore.NAME" beside it is left
-// alone. It never runs anything that is in the root, and reaches it only through
+// It detects the distribution and knows its files. Every step is idempotent. In the distribution's
+// own files it writes between "# --- BEGIN PVE ---" and "# --- END PVE ---", and it skips a file
+// with ".pve-ignore.NAME" beside it. It runs no program of the root, and accesses it only through
 // package inside.
 package setup
 

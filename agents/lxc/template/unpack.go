@@ -1,11 +1,8 @@
-// Package template fills the root of a container from an archive: a template, a
-// backup, or an image in the form of the Open Container Initiative.
+// Package template unpacks a template, a backup or an OCI image into a container's root.
 //
-// It owns what is taken from an archive and as whose: users and groups are those
-// that the container will see, moved to the node's by its id maps; permissions,
-// extended attributes, ACLs, file flags, project IDs and holes are kept. Neither archive
-// nor root is trusted, so each path is resolved by package inside. It never runs anything
-// that it has unpacked.
+// Owners are shifted by the container's ID maps. Permissions, extended attributes, ACLs, file flags,
+// project IDs and holes are kept. Archive and root are untrusted, so package inside resolves every
+// path.
 package template
 
 import (

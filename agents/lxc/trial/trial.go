@@ -1,7 +1,5 @@
-// Package trial knows what it takes to try a container's backup.
-//
-// It owns which settings a container does without that is started only to see whether it
-// boots, and by which signs it shows that it has. It makes, starts and ends no container.
+// Package trial supports boot tests of container backups: it removes the settings that a test must
+// not use, and detects that the container has booted.
 package trial
 
 import (
@@ -17,7 +15,7 @@ import (
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -32,7 +30,7 @@ var harmless = []string{"lxc.environment", "lxc.idmap", "lxc.init.", "lxc.signal
 
 // Seal takes from the settings of a container what would lead out of it, and names that.
 // It gets memory MiB at most.
-func Seal(c *config.Config, memory int) (left []string) {
+func Seal(c *guest.Config, memory int) (left []string) {
 	s := c.Main
 	for _, key := range s.Keys() {
 		name := strings.TrimRight(key, "0123456789")
@@ -43,13 +41,13 @@ func Seal(c *config.Config, memory int) (left []string) {
 			s.Delete(key)
 		}
 	}
-	for _, v := range config.Volumes(layout.LXC, s) {
+	for _, v := range guest.Volumes(layout.LXC, s) {
 		if _, _, owned := v.Storage(); !owned && v.Key != "rootfs" { // a directory or device of the node
 			left = append(left, fmt.Sprintf("%s: %s", v.Key, s.Get(v.Key)))
 			s.Delete(v.Key)
 		}
 	}
-	s.Raw = slices.DeleteFunc(slices.Clone(s.Raw), func(r config.Raw) bool {
+	s.Raw = slices.DeleteFunc(slices.Clone(s.Raw), func(r guest.Raw) bool {
 		leads := !slices.ContainsFunc(harmless, func(prefix string) bool { return strings.HasPrefix(r.Key, prefix) })
 		if leads {
 			left = append(left, fmt.Sprintf("%s: %s", r.Key, r.Value))

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"testing"
 
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 func TestATriedContainerHasNothingOfOthers(t *testing.T) {
-	c, _ := config.Parse(layout.LXC, 100, `dev0: /dev/ttyS0
+	c, _ := guest.Parse(layout.LXC, 100, `dev0: /dev/ttyS0
 hostname: box
 memory: 4096
 mp0: /srv/media,mp=/media

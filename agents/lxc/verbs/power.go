@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	want "etcpve/agents/guest/power"
 	"etcpve/agents/lxc/node"
@@ -22,8 +22,8 @@ type power struct {
 func (j power) start(ctx context.Context) error {
 	j.AwaitArrival(ctx)
 	c, err := j.Load(ctx, j.VMID)
-	if err == nil && !j.Truth("skiplock") && c.Main.Get("lock") != guest.LockMounted { // whose files are only looked at
-		err = guest.CheckLock(c)
+	if err == nil && !j.Bool("skiplock") && c.Main.Get("lock") != guestkit.LockMounted { // whose files are only looked at
+		err = guestkit.CheckLock(c)
 	}
 	if err != nil {
 		return err
@@ -37,12 +37,12 @@ func (j power) start(ctx context.Context) error {
 	if c.Main.Bool(layout.LXC, "template") {
 		return job.Wording("you can't start a CT if it's a template")
 	}
-	if j.Truth("debug") {
+	if j.Bool("debug") {
 		if err := record.Replace(record.Dir(j.at.RunDir).File(j.VMID, record.Debug), nil); err != nil {
 			return err
 		}
 	}
-	if j.Truth("skiplock") {
+	if j.Bool("skiplock") {
 		done, err := j.at.SkipLock(j.VMID, want.Running)
 		if err != nil {
 			return err
@@ -73,7 +73,7 @@ func (j power) lives(ctx context.Context) error {
 func (j power) isOn(ctx context.Context) error {
 	if want.IsOn(j.Tree, j.VMID) {
 		c, err := j.Unlocked(ctx)
-		if c != nil && c.Main.Get("lock") == guest.LockMounted { // which only keeps its volumes from being changed
+		if c != nil && c.Main.Get("lock") == guestkit.LockMounted { // which only keeps its volumes from being changed
 			return nil
 		}
 		return err
@@ -112,7 +112,7 @@ func (j power) shutDownHere(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err = j.ShutDown(ctx, j.at, timeout, j.Truth("forceStop")); err == nil || ctx.Err() != nil {
+	if err = j.ShutDown(ctx, j.at, timeout, j.Bool("forceStop")); err == nil || ctx.Err() != nil {
 		return err
 	}
 	return fmt.Errorf("container did not stop: %w", err)
@@ -146,7 +146,7 @@ func (j power) reboot(ctx context.Context) error {
 
 // repairReboot does not leave a container off that was to come back.
 func (j power) repairReboot(context.Context) error {
-	if !j.Truth(job.BegunKey) {
+	if !j.Bool(job.BegunKey) {
 		return nil
 	}
 	return want.Write(j.Tree, j.VMID, want.Running)

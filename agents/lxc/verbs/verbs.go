@@ -1,9 +1,8 @@
-// Package verbs is what can be done with a container once. Each verb is a task.
+// Package verbs implements the tasks of containers.
 //
-// It owns what only containers need for that: how they start and stop by a task, that a
-// file system grows with its volume, what a copy may not have twice. Snapshots, clones,
-// templates, removal and moves are those of all guests. It never starts a container: that
-// is the agent's, whom a power file tells.
+// It has the parts that only containers need: start and stop, growing a file system with its volume,
+// and resetting the identity of a clone. Snapshots, clones, templates, removal and migration are
+// shared with VMs. To start a container it writes the power file for the agent.
 package verbs
 
 import (
@@ -13,9 +12,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
@@ -27,14 +26,14 @@ import (
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/setup"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // Of is the work of all guests on a container.
 func Of(j job.Job) verbs.Work {
 	at := node.Disks{Node: j.Guest.(node.Node), VMID: j.VMID}
-	return verbs.Work{Job: j, Live: at, Cloner: cloner{j}, Take: func(c *config.Config, key string) error {
+	return verbs.Work{Job: j, Live: at, Cloner: cloner{j}, Take: func(c *guest.Config, key string) error {
 		c.Main.Delete(key)
 		return nil
 	}}
@@ -48,10 +47,10 @@ const (
 
 // Tasks are those of the containers of a node.
 func Tasks(at node.Node) kinds.Tasks {
-	is := func(what string) string { return guest.TaskType(layout.LXC, what) }
+	is := func(what string) string { return guestkit.TaskType(layout.LXC, what) }
 	run := func(do func(power, context.Context) error) kinds.Verb {
 		return func(ctx context.Context, j job.Job) error {
-			return j.WithHookOutput(ctx, guest.HookOutput(at.RunDir), func() error { return do(power{j, at}, ctx) })
+			return j.WithHookOutput(ctx, guestkit.HookOutput(at.RunDir), func() error { return do(power{j, at}, ctx) })
 		}
 	}
 	tasks := kinds.Work{Kind: layout.LXC, Job: at.Job, Guest: Of, Snapshots: func(j job.Job) snapshot.Work { return snapshot.Work{Job: j, Returned: at.Release} }}.Tasks(
@@ -94,7 +93,7 @@ func forgetting(at node.Node, destroy task.Handler) task.Handler {
 
 // required are settings that no container can do without, and one that is for good: the
 // files would belong to others.
-func required(ch edit.Change, before, _ *config.Section) error {
+func required(ch edit.Change, before, _ *guest.Section) error {
 	for _, key := range []string{"memory", "rootfs", "ostype"} {
 		if slices.Contains(ch.Delete, key) {
 			return edit.Refusal{Key: "delete", Reason: "unable to delete required option '" + key + "'"}
@@ -107,7 +106,7 @@ func required(ch edit.Change, before, _ *config.Section) error {
 }
 
 // environment takes the variables away that are to go, which the file has as raw settings.
-func environment(ch edit.Change, c *config.Config) {
+func environment(ch edit.Change, c *guest.Config) {
 	if !slices.Contains(ch.Delete, "env") {
 		return
 	}
@@ -160,7 +159,7 @@ func resize(ctx context.Context, j job.Job) error {
 
 // repairResize grows the file system too. What stands in the way of that is for a person to look at.
 func repairResize(ctx context.Context, j job.Job) error {
-	if err := Of(j).RepairResize(ctx); err != nil || !j.Truth(job.BegunKey) {
+	if err := Of(j).RepairResize(ctx); err != nil || !j.Bool(job.BegunKey) {
 		return err
 	}
 	if err := fit(ctx, j, true); err != nil {
@@ -176,12 +175,12 @@ func fit(ctx context.Context, j job.Job, killed bool) error {
 	if err != nil {
 		return err
 	}
-	v, err := config.ParseVolume(layout.LXC, j.Text("disk"), c.Main.Get(j.Text("disk")))
+	v, err := guest.ParseVolume(layout.LXC, j.Text("disk"), c.Main.Get(j.Text("disk")))
 	if err != nil {
 		return err
 	}
 	disks := node.Disks{Node: j.Guest.(node.Node), VMID: j.VMID}
-	return j.Alone(ctx, j.VMID, func(conf.Files) error { // the agent does not start it meanwhile
+	return j.WithLock(ctx, j.VMID, func(conf.Files) error { // the agent does not start it meanwhile
 		if _, open, err := j.Open(ctx, v.Volume); err != nil || open {
 			return err
 		}
@@ -198,7 +197,7 @@ func fit(ctx context.Context, j job.Job, killed bool) error {
 type cloner struct{ job.Job }
 
 // Renew gives the settings of a clone an identity of their own.
-func (j cloner) Renew(ctx context.Context, made *config.Section) {
+func (j cloner) Renew(ctx context.Context, made *guest.Section) {
 	identity.Address(layout.LXC, made, j.Datacenter(ctx).Get("mac_prefix"), true)
 	if name := j.Text("hostname"); name != "" {
 		made.Set("hostname", name)
@@ -212,8 +211,8 @@ func (j cloner) tree() mounted.Tree {
 
 // RenewFiles has the clone find a machine-id of its own: some DHCP servers would give it the
 // address of its original.
-func (j cloner) RenewFiles(ctx context.Context, made *config.Section) error {
-	for _, v := range config.Volumes(layout.LXC, made) {
+func (j cloner) RenewFiles(ctx context.Context, made *guest.Section) error {
+	for _, v := range guest.Volumes(layout.LXC, made) {
 		if _, _, owned := v.Storage(); owned { // and may be a copy of what was in use
 			if err := j.Guest.(node.Node).Release(ctx, v.Volume); err != nil {
 				return err
@@ -246,7 +245,7 @@ func (j cloner) Abandon(ctx context.Context) error {
 type still struct{}
 
 // Local names the settings of a container that use what only its node has.
-func (still) Local(c *config.Config) []string { return Local(c) }
+func (still) Local(c *guest.Config) []string { return Local(c) }
 
 // Live refuses: nothing carries the processes of a container.
 func (still) Live(context.Context, job.Job) (move.Live, error) {
@@ -260,9 +259,9 @@ func (still) Stay(context.Context, job.Job, bool) error { return nil }
 func (still) Discard(context.Context, uint32) error { return nil }
 
 // Local names the settings of a container that use what only its node has.
-func Local(c *config.Config) (local []string) {
+func Local(c *guest.Config) (local []string) {
 	local = c.Main.Series("dev")
-	for _, v := range config.Volumes(layout.LXC, c.Main) {
+	for _, v := range guest.Volumes(layout.LXC, c.Main) {
 		if _, _, ok := v.Storage(); !ok && v.Options["shared"] != "1" {
 			local = append(local, v.Key)
 		}

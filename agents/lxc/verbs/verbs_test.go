@@ -25,15 +25,15 @@ import (
 	"etcpve/plugins/storage/dir"
 )
 
-// A place is a node with the agents of containers and of tasks, and two storages.
-type place struct {
+// A testNode is a node with the agents of containers and of tasks, and two storages.
+type testNode struct {
 	testing.TB
 	node.Node
 	root  string
 	first uint32
 }
 
-func newPlace(t *testing.T) place {
+func newPlace(t *testing.T) testNode {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("containers need root")
@@ -61,7 +61,7 @@ func newPlace(t *testing.T) place {
 	if err := os.WriteFile(filepath.Join(tree, "storage.cfg"), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p := place{TB: t, root: root, first: 100000 + uint32(os.Getpid())*4%800000}
+	p := testNode{TB: t, root: root, first: 100000 + uint32(os.Getpid())*4%800000}
 	p.Node = node.Node{
 		Files: conf.Files{Tree: tree, Node: "n1", Kind: layout.LXC, Locks: filepath.Join(root, "lock")}, RunDir: run,
 		Catalog: storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "lock"), Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}},
@@ -73,7 +73,7 @@ func newPlace(t *testing.T) place {
 }
 
 // begin runs the agents until the test ends, and ends its containers then.
-func (p place) begin() {
+func (p testNode) begin() {
 	log := slog.New(slog.DiscardHandler)
 	agent, err := lxc.New(lxc.Options{
 		Tree: p.Tree, Node: "n1", RunDir: p.RunDir, Locks: p.Locks, Path: filepath.Join(p.root, "lxc"), Program: filepath.Join(p.root, "pvecontainer"), Storages: p.Catalog, Log: log,
@@ -113,7 +113,7 @@ func (p place) begin() {
 	})
 }
 
-func (p place) command(argv ...string) string {
+func (p testNode) command(argv ...string) string {
 	p.Helper()
 	out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
 	if err != nil {
@@ -123,23 +123,23 @@ func (p place) command(argv ...string) string {
 }
 
 // ask has a task done with a container, counted from the first.
-func (p place) ask(what string, ct uint32, params map[string]string) error {
+func (p testNode) ask(what string, ct uint32, params map[string]string) error {
 	return task.Ask(context.Background(), p.Tree, "n1", task.Request{Type: what, ID: fmt.Sprint(p.first + ct), User: "root@pam", Params: params})
 }
 
-func (p place) do(what string, ct uint32, params map[string]string) {
+func (p testNode) do(what string, ct uint32, params map[string]string) {
 	p.Helper()
 	if err := p.ask(what, ct, params); err != nil {
 		p.Fatalf("%s %d: %v", what, ct, err)
 	}
 }
 
-func (p place) in(ct uint32, command string) string {
+func (p testNode) in(ct uint32, command string) string {
 	p.Helper()
 	return p.command("lxc-attach", "--lxcpath", filepath.Join(p.root, "lxc"), "--name", fmt.Sprint(p.first+ct), "--clear-env", "--", "sh", "-c", command)
 }
 
-func (p place) config(ct uint32, key string) string {
+func (p testNode) config(ct uint32, key string) string {
 	p.Helper()
 	c, err := p.Load(context.Background(), p.first+ct)
 	if err != nil {

@@ -45,7 +45,7 @@ func Name(kind layout.Kind, vmid uint32, key string) string {
 // for every kind of guest.
 func Of(kind layout.Kind, vmid uint32, key string, options map[string]string) Port {
 	p := Port{Name: Name(kind, vmid, key), Bridge: options["bridge"], Key: key, Trunks: options["trunks"]}
-	p.Firewall, _ = schema.Bool(options["firewall"])
+	p.Firewall, _ = schema.ParseBool(options["firewall"])
 	p.Tag, _ = strconv.Atoi(options["tag"])
 	if rate, err := strconv.ParseFloat(options["rate"], 64); err == nil && rate > 0 {
 		p.Rate = int64(rate * (1 << 20))

@@ -54,7 +54,7 @@ func (d domain) reload(ctx context.Context, log *task.Log) error {
 			return err
 		}
 	}
-	release, err := d.alone(ctx, "reload", time.Minute)
+	release, err := d.lockNetwork(ctx, "reload", time.Minute)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (d domain) reload(ctx context.Context, log *task.Log) error {
 // activate makes what waits the file that counts, and returns what that said before. If
 // nothing waits, somebody has edited the file itself.
 func (d domain) activate(ctx context.Context) (before []byte, err error) {
-	release, err := d.alone(ctx, "", lockWait)
+	release, err := d.lockNetwork(ctx, "", lockWait)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +131,7 @@ func (d domain) run(ctx context.Context, log *task.Log) error {
 func (d domain) back(ctx context.Context, log *task.Log, before []byte) error {
 	log.Warnf("rolling back to the previous network configuration; the change is kept in %s", d.staged())
 	ctx = context.WithoutCancel(ctx)
-	release, err := d.alone(ctx, "", lockWait)
+	release, err := d.lockNetwork(ctx, "", lockWait)
 	if err != nil {
 		return err
 	}

@@ -22,8 +22,8 @@ import (
 // lockWait is how long to wait for somebody else who changes the network.
 const lockWait = 10 * time.Second
 
-// alone waits until nobody else does the same to the network.
-func (d domain) alone(ctx context.Context, what string, patience time.Duration) (release func(), err error) {
+// lockNetwork waits until nobody else does the same to the network.
+func (d domain) lockNetwork(ctx context.Context, what string, patience time.Duration) (release func(), err error) {
 	if err := host.MakeShared(filepath.Dir(d.current())); err != nil { // a machine may have had no ifupdown
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (d domain) mode() os.FileMode { return host.SharedMode(d.current()) }
 
 // edit changes the network that waits to be applied.
 func (d domain) edit(ctx context.Context, change func(*interfaces.File) error) error {
-	release, err := d.alone(ctx, "", lockWait)
+	release, err := d.lockNetwork(ctx, "", lockWait)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (d domain) create(ctx context.Context, c *method.Call) error {
 	return d.edit(ctx, func(f *interfaces.File) error {
 		name := c.Values["iface"]
 		if f.Interfaces[name] != nil {
-			return method.Unfit(map[string]string{"iface": "interface already exists"})
+			return method.BadParameter(map[string]string{"iface": "interface already exists"})
 		}
 		i := interfaces.New(c.Values["type"])
 		f.Interfaces[name] = i
@@ -92,7 +92,7 @@ func (d domain) update(ctx context.Context, c *method.Call) error {
 		}
 		for _, key := range schema.SplitList(c.Values["delete"]) {
 			if settings()[key] == nil {
-				return method.Unfit(map[string]string{"delete": fmt.Sprintf("unknown option '%s'", key)})
+				return method.BadParameter(map[string]string{"delete": fmt.Sprintf("unknown option '%s'", key)})
 			}
 			delete(i.Set, key)
 			if key == "autostart" {
@@ -126,7 +126,7 @@ func set(f *interfaces.File, name string, values schema.Values) error {
 	i := f.Interfaces[name]
 	if strings.HasPrefix(i.Type, "OVS") {
 		if _, err := exec.LookPath("ovs-vsctl"); err != nil {
-			return method.Unfit(map[string]string{"type": "Open vSwitch is not installed: install the package openvswitch-switch"})
+			return method.BadParameter(map[string]string{"type": "Open vSwitch is not installed: install the package openvswitch-switch"})
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -170,7 +170,7 @@ func set(f *interfaces.File, name string, values schema.Values) error {
 func only(f *interfaces.File, name, key string) error {
 	for _, other := range slices.Sorted(maps.Keys(f.Interfaces)) {
 		if other != name && f.Interfaces[other].Set[key] != "" {
-			return method.Unfit(map[string]string{key: fmt.Sprintf("Default gateway already exists on interface '%s'.", other)})
+			return method.BadParameter(map[string]string{key: fmt.Sprintf("Default gateway already exists on interface '%s'.", other)})
 		}
 	}
 	return nil
@@ -182,7 +182,7 @@ func address(i *interfaces.Interface, end string, values schema.Values) (given b
 	if plain := values["address"+end]; plain != "" {
 		joined := plain + "/" + interfaces.Length(strings.TrimPrefix(values["netmask"+end], "/"))
 		if whole != "" && whole != joined {
-			return false, method.Unfit(map[string]string{"address" + end: "address conflicts with cidr"})
+			return false, method.BadParameter(map[string]string{"address" + end: "address conflicts with cidr"})
 		}
 		whole = joined
 	}

@@ -1,8 +1,7 @@
-// Package methods is what can be asked and changed about the network of a node.
+// Package methods defines the API methods for a node's network.
 //
-// It owns the table of these methods, the file in which changes wait until they are
-// applied, and how that is done: ifupdown2 does it, and what cuts the node off from its
-// cluster is taken back. It never touches an interface itself.
+// Changes wait in a pending file until they are applied with ifupdown2. A change that cuts the node
+// off from its cluster is reverted.
 package methods
 
 import (
@@ -61,54 +60,54 @@ var types = []string{interfaces.Bridge, interfaces.Bond, interfaces.Ethernet, in
 func Table(o Options) []method.Method {
 	d := domain{o}
 	modify := method.On("/nodes/{node}", "Sys.Modify")
-	names := schema.Keys{"iface": schema.Named("pve-iface").Short(2).Long(20).Must().Says("Name of the network interface.")}
-	change := settings().With(schema.Keys{"type": schema.Choice(append(slices.Clone(types), interfaces.Unknown)...).Must().Says("Type of the network interface.")})
+	names := schema.Keys{"iface": schema.Named("pve-iface").Short(2).Long(20).Must().Help("Name of the network interface.")}
+	change := settings().With(schema.Keys{"type": schema.Choice(append(slices.Clone(types), interfaces.Unknown)...).Must().Help("Type of the network interface.")})
 	return method.Table(names,
 		method.Method{At: "GET /nodes/{node}/network", Text: "List the network interfaces of a node, including pending changes.", OnNode: true, Do: d.list, Below: "iface",
 			Columns: "iface type active autostart method cidr gateway bridge_ports comments",
-			Keys:    schema.Keys{"type": schema.Choice(append(slices.Clone(types), "any_bridge", "any_local_bridge", "include_sdn")...).Says("List only interfaces of this type.")}},
+			Keys:    schema.Keys{"type": schema.Choice(append(slices.Clone(types), "any_bridge", "any_local_bridge", "include_sdn")...).Help("List only interfaces of this type.")}},
 		method.Method{At: "POST /nodes/{node}/network", Text: "Add a network interface to the node's configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.create),
 			Keys: change.With(names)},
 		method.Method{At: "PUT /nodes/{node}/network", Text: "Apply the pending changes to the node's network configuration.", OnNode: true, Needs: modify, Do: d.apply,
-			Keys: schema.Keys{"regenerate-frr": schema.Truth().Else(0).Says("Accepted for compatibility; has no effect.")}},
+			Keys: schema.Keys{"regenerate-frr": schema.Bool().Else(0).Help("Accepted for compatibility; has no effect.")}},
 		method.Method{At: "DELETE /nodes/{node}/network", Text: "Discard the pending changes to the node's network configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.revert)},
 		method.Method{At: "GET /nodes/{node}/network/{iface}", Text: "Show the configuration of a network interface.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: d.one},
 		method.Method{At: "PUT /nodes/{node}/network/{iface}", Text: "Change the configuration of a network interface. An IP address that is omitted from the request is removed.", OnNode: true, Needs: modify, Do: method.Silent(d.update),
-			Keys: change.With(schema.Keys{"delete": schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas.")})},
+			Keys: change.With(schema.Keys{"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas.")})},
 		method.Method{At: "DELETE /nodes/{node}/network/{iface}", Text: "Delete a network interface from the node's configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.remove)},
 	)
 }
 
 // settings are the parameters that an interface is made of.
 func settings() schema.Keys {
-	iface := func(text string) *schema.Property { return schema.Named("pve-iface").Says(text) }
-	list := func(text string) *schema.Property { return schema.Named("pve-iface-list").Says(text) }
+	iface := func(text string) *schema.Property { return schema.Named("pve-iface").Help(text) }
+	list := func(text string) *schema.Property { return schema.Named("pve-iface-list").Help(text) }
 	return schema.Keys{
-		"autostart": schema.Truth().Says("Bring the interface up at boot."),
-		"cidr":      schema.Named("CIDRv4").Says("IPv4 address with prefix length (CIDR notation), such as 192.0.2.10/24."),
-		"address":   schema.Named("ipv4").Needs("netmask").Says("IPv4 address."),
-		"netmask":   schema.Named("ipv4mask").Needs("address").Says("IPv4 netmask, such as 255.255.255.0."),
-		"gateway":   schema.Named("ipv4").Says("IPv4 address of the default gateway."),
-		"cidr6":     schema.Named("CIDRv6").Says("IPv6 address with prefix length (CIDR notation), such as 2001:db8::10/64."),
-		"address6":  schema.Named("ipv6").Needs("netmask6").Says("IPv6 address."),
-		"netmask6":  schema.Integer().Min(0).Max(128).Needs("address6").Says("IPv6 prefix length, in bits."),
-		"gateway6":  schema.Named("ipv6").Says("IPv6 address of the default gateway."),
-		"mtu":       schema.Integer().Min(1280).Max(65520).Says("Maximum transmission unit (MTU), in bytes."),
-		"comments":  schema.Text().Says("Comment for the interface."), "comments6": schema.Text().Says("Comment for the IPv6 configuration."),
+		"autostart": schema.Bool().Help("Bring the interface up at boot."),
+		"cidr":      schema.Named("CIDRv4").Help("IPv4 address with prefix length (CIDR notation), such as 192.0.2.10/24."),
+		"address":   schema.Named("ipv4").Needs("netmask").Help("IPv4 address."),
+		"netmask":   schema.Named("ipv4mask").Needs("address").Help("IPv4 netmask, such as 255.255.255.0."),
+		"gateway":   schema.Named("ipv4").Help("IPv4 address of the default gateway."),
+		"cidr6":     schema.Named("CIDRv6").Help("IPv6 address with prefix length (CIDR notation), such as 2001:db8::10/64."),
+		"address6":  schema.Named("ipv6").Needs("netmask6").Help("IPv6 address."),
+		"netmask6":  schema.Integer().Min(0).Max(128).Needs("address6").Help("IPv6 prefix length, in bits."),
+		"gateway6":  schema.Named("ipv6").Help("IPv6 address of the default gateway."),
+		"mtu":       schema.Integer().Min(1280).Max(65520).Help("Maximum transmission unit (MTU), in bytes."),
+		"comments":  schema.Text().Help("Comment for the interface."), "comments6": schema.Text().Help("Comment for the IPv6 configuration."),
 		"bridge_ports":          list("The interfaces that are ports of the bridge."),
-		"bridge_vlan_aware":     schema.Truth().Says("Make the bridge VLAN aware (enable VLAN filtering)."),
-		"bridge_vids":           schema.Named("pve-vlan-id-or-range-list").Says("The VLAN IDs or ranges that a VLAN-aware bridge allows."),
+		"bridge_vlan_aware":     schema.Bool().Help("Make the bridge VLAN aware (enable VLAN filtering)."),
+		"bridge_vids":           schema.Named("pve-vlan-id-or-range-list").Help("The VLAN IDs or ranges that a VLAN-aware bridge allows."),
 		"slaves":                list("The member interfaces of the bond."),
-		"bond_mode":             schema.Choice("balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb", "balance-slb", "lacp-balance-slb", "lacp-balance-tcp").Says("The bonding mode, which determines load balancing and failover."),
+		"bond_mode":             schema.Choice("balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb", "balance-slb", "lacp-balance-slb", "lacp-balance-tcp").Help("The bonding mode, which determines load balancing and failover."),
 		"bond-primary":          iface("The preferred member interface of a bond in active-backup mode."),
-		"bond_xmit_hash_policy": schema.Choice("layer2", "layer2+3", "layer3+4").Says("The hash policy that selects the member interface for each packet, in the modes balance-xor and 802.3ad."),
+		"bond_xmit_hash_policy": schema.Choice("layer2", "layer2+3", "layer3+4").Help("The hash policy that selects the member interface for each packet, in the modes balance-xor and 802.3ad."),
 		"vlan-raw-device":       iface("The parent interface of the VLAN."),
-		"vlan-id":               schema.Integer().Min(1).Max(4094).Says("The VLAN ID (tag)."),
+		"vlan-id":               schema.Integer().Min(1).Max(4094).Help("The VLAN ID (tag)."),
 		"ovs_ports":             list("The interfaces that are ports of the Open vSwitch bridge."),
 		"ovs_bonds":             list("The member interfaces of the Open vSwitch bond."),
 		"ovs_bridge":            iface("The Open vSwitch bridge that the interface belongs to."),
-		"ovs_tag":               schema.Integer().Min(1).Max(4094).Says("VLAN tag of the Open vSwitch port."),
-		"ovs_options":           schema.Text().Long(1024).Says("Additional Open vSwitch options for the interface."),
+		"ovs_tag":               schema.Integer().Min(1).Max(4094).Help("VLAN tag of the Open vSwitch port."),
+		"ovs_options":           schema.Text().Long(1024).Help("Additional Open vSwitch options for the interface."),
 	}
 }
 
@@ -199,7 +198,7 @@ func (d domain) one(_ context.Context, c *method.Call) (any, error) {
 	return record(i), nil
 }
 
-var absent = method.Unfit(map[string]string{"iface": "interface does not exist"})
+var absent = method.BadParameter(map[string]string{"iface": "interface does not exist"})
 
 // record is an interface as the API shows it.
 func record(i *interfaces.Interface) method.Record {

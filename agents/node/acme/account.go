@@ -68,7 +68,7 @@ func (d domain) account(name string) (*account, error) {
 // asked is the account that a parameter names.
 func (d domain) asked(name string) (*account, error) {
 	if _, err := os.Stat(d.path(name)); errors.Is(err, fs.ErrNotExist) {
-		return nil, method.Unfit(map[string]string{"name": fmt.Sprintf("ACME account config file '%s' does not exist.", name)})
+		return nil, method.BadParameter(map[string]string{"name": fmt.Sprintf("ACME account config file '%s' does not exist.", name)})
 	}
 	return d.account(name)
 }

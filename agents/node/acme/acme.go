@@ -1,10 +1,8 @@
-// Package acme gets certificates for nodes from an authority that speaks ACME (RFC 8555),
-// such as Let's Encrypt, and renews them in time.
+// Package acme orders and renews node certificates from an ACME CA (RFC 8555), such as Let's
+// Encrypt.
 //
-// It owns the accounts with authorities, how a node shows that a name is its own, and when
-// a certificate is due. The files are those of Proxmox VE. What becomes of a certificate is
-// the business of the method that takes one of the administrator's. It never touches a
-// certificate unless it was asked for one, or has to renew it.
+// It manages ACME accounts, answers challenges and decides when renewal is due, with the files of
+// Proxmox VE. The method for custom certificates installs the result.
 package acme
 
 import (

@@ -33,20 +33,20 @@ const (
 // Table returns all methods.
 func Table(o Options) []method.Method {
 	d := domain{o}
-	return method.Table(schema.Keys{"name": accountName(), "id": schema.Named("pve-configid").Must().Says("ID of the ACME challenge plugin.")},
+	return method.Table(schema.Keys{"name": accountName(), "id": schema.Named("pve-configid").Must().Help("ID of the ACME challenge plugin.")},
 		slices.Concat(d.aboutAccounts(), d.aboutPlugins(), d.aboutCertificates())...)
 }
 
 func accountName() *schema.Property {
-	return schema.Named("pve-configid").Else("default").Says("Name of the ACME account.")
+	return schema.Named("pve-configid").Else("default").Help("Name of the ACME account.")
 }
 
 func directoryURL() *schema.Property {
-	return schema.Matching("https?://.*").Else(directory).Says("URL of the certificate authority's ACME directory.")
+	return schema.Matching("https?://.*").Else(directory).Help("URL of the certificate authority's ACME directory.")
 }
 
 func contact() *schema.Property {
-	return schema.Named("email-list").Says("Contact email addresses for the ACME account.")
+	return schema.Named("email-list").Help("Contact email addresses for the ACME account.")
 }
 
 func (d domain) aboutAccounts() []method.Method {
@@ -56,9 +56,9 @@ func (d domain) aboutAccounts() []method.Method {
 		{At: "GET" + at + "/account", Tool: "pvenode acme account list", Text: "List ACME accounts.", Do: d.list, Below: "name", Columns: "name"},
 		{At: "POST" + at + "/account", Tool: "pvenode acme account register <name> <contact>", Text: "Register an ACME account with a certificate authority (CA).", Do: d.begin, For: method.Root, Keys: schema.Keys{
 			"name": accountName(), "contact": contact().Must(), "directory": directoryURL(),
-			"tos_url":      schema.Text().Says("URL of the CA's terms of service. By giving it, you agree to them."),
-			"eab-kid":      schema.Text().Needs("eab-hmac-key").Says("Key ID for external account binding (EAB), provided by the CA."),
-			"eab-hmac-key": schema.Text().Needs("eab-kid").Says("HMAC key for external account binding (EAB), provided by the CA."),
+			"tos_url":      schema.Text().Help("URL of the CA's terms of service. By giving it, you agree to them."),
+			"eab-kid":      schema.Text().Needs("eab-hmac-key").Help("Key ID for external account binding (EAB), provided by the CA."),
+			"eab-hmac-key": schema.Text().Needs("eab-kid").Help("HMAC key for external account binding (EAB), provided by the CA."),
 		}},
 		{At: "GET" + at + "/account/{name}", Tool: "pvenode acme account info <name>", Text: "Show an ACME account.", Do: d.info, For: method.Root, Columns: "account directory location tos"},
 		{At: "PUT" + at + "/account/{name}", Tool: "pvenode acme account update <name>", Text: "Change the contact addresses of an ACME account. Without contact, refresh the account data from the CA.", For: method.Root, Do: func(ctx context.Context, c *method.Call) (any, error) {
@@ -117,13 +117,13 @@ func (d domain) info(_ context.Context, c *method.Call) (any, error) {
 func (d domain) begin(ctx context.Context, c *method.Call) (any, error) {
 	name := cmp.Or(c.Values["name"], "default")
 	if _, err := os.Stat(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.Join(err, method.Unfit(map[string]string{"name": fmt.Sprintf("ACME account config file '%s' already exists.", name)}))
+		return nil, errors.Join(err, method.BadParameter(map[string]string{"name": fmt.Sprintf("ACME account config file '%s' already exists.", name)}))
 	}
 	a := &account{Directory: cmp.Or(c.Values["directory"], directory), Terms: c.Values["tos_url"]}
 	if id := c.Values["eab-kid"]; id != "" {
 		key := strings.TrimRight(c.Values["eab-hmac-key"], "=")
 		if _, err := base64.RawURLEncoding.DecodeString(key); err != nil {
-			return nil, method.Unfit(map[string]string{"eab-hmac-key": "expected the key in base64, as provided by the CA"})
+			return nil, method.BadParameter(map[string]string{"eab-hmac-key": "expected the key in base64, as provided by the CA"})
 		}
 		a.Binding = &binding{ID: id, Key: key}
 	}
@@ -233,7 +233,7 @@ func (d domain) aboutPlugins() []method.Method {
 	changed.Builtin = []section.Parsed{{ID: standalone, Type: standalone}}
 	return []method.Method{
 		{At: "GET" + at, Tool: "pvenode acme plugin list", Text: "List the ACME challenge plugins, which prove control of a domain to the CA.", Needs: modify, Below: "plugin", Columns: "plugin type api disable nodes validation-delay",
-			Keys: schema.Keys{"type": schema.Choice("dns", standalone).Says("List only plugins of this type.")},
+			Keys: schema.Keys{"type": schema.Choice("dns", standalone).Help("List only plugins of this type.")},
 			Do: method.Completed(func(ctx context.Context, c *method.Call) (any, error) {
 				answer, err := k.List(nil)(ctx, c)
 				all, _ := answer.([]method.Record)
@@ -254,7 +254,7 @@ func (d domain) aboutPlugins() []method.Method {
 func (d domain) aboutCertificates() []method.Method {
 	const at = " /nodes/{node}/certificates/acme"
 	modify := method.On("/nodes/{node}", "Sys.Modify")
-	force := func(text string) schema.Keys { return schema.Keys{"force": schema.Truth().Else(0).Says(text)} }
+	force := func(text string) schema.Keys { return schema.Keys{"force": schema.Bool().Else(0).Help(text)} }
 	return []method.Method{
 		{At: "GET" + at, Text: "List the API paths for the node's ACME certificate.", Below: "name"},
 		{At: "POST" + at + "/certificate", Tool: "pvenode acme cert order", Text: "Order a certificate through ACME for the domains in the node's configuration.", OnNode: true, Do: d.certificate(orderTask), Needs: modify, Keys: force("Overwrite the node's existing custom certificate.")},
@@ -270,17 +270,17 @@ var errNone = errors.New("no current (custom) certificate found, please order a 
 func (d domain) certificate(kind string) func(context.Context, *method.Call) (any, error) {
 	return func(ctx context.Context, c *method.Call) (any, error) {
 		is, err := d.current()
-		force := c.Truth("force")
+		force := c.Bool("force")
 		switch {
 		case kind == orderTask && !force && (is != nil || err != nil):
-			return nil, method.Unfit(map[string]string{"force": "Custom certificate exists but 'force' is not set."})
+			return nil, method.BadParameter(map[string]string{"force": "Custom certificate exists but 'force' is not set."})
 		case kind == orderTask: // whatever is there is replaced
 		case err != nil:
 			return nil, err
 		case is == nil:
 			return nil, errNone
 		case kind == renewTask && !force && time.Now().Before(due(is)):
-			return nil, method.Unfit(map[string]string{"force": fmt.Sprintf("Certificate is not due before %s, and 'force' is not set.", due(is).Format(time.DateOnly))})
+			return nil, method.BadParameter(map[string]string{"force": fmt.Sprintf("Certificate is not due before %s, and 'force' is not set.", due(is).Format(time.DateOnly))})
 		}
 		w, err := d.wish()
 		if err != nil {

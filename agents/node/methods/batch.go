@@ -21,7 +21,7 @@ type command struct {
 // batch is the method that uses others.
 func (d domain) batch() []method.Method {
 	return []method.Method{{At: "POST /nodes/{node}/execute", Text: "Run several API calls on a node, one after the other.", OnNode: true, For: method.Root, Do: d.execute,
-		Keys: schema.Keys{"commands": schema.Named("pve-command-batch").Must().Says(`A JSON list of {"path": …, "method": …, "args": {…}}.`)}}}
+		Keys: schema.Keys{"commands": schema.Named("pve-command-batch").Must().Help(`A JSON list of {"path": …, "method": …, "args": {…}}.`)}}}
 }
 
 // execute goes on after a failure, and says of each how it went.
@@ -30,7 +30,7 @@ func (d domain) execute(ctx context.Context, c *method.Call) (any, error) {
 	decoder := json.NewDecoder(strings.NewReader(c.Values["commands"]))
 	decoder.UseNumber() // a float would print VMID 1000000 as 1e+06
 	if err := decoder.Decode(&commands); err != nil {
-		return nil, method.Unfit(map[string]string{"commands": err.Error()})
+		return nil, method.BadParameter(map[string]string{"commands": err.Error()})
 	}
 	answers := []method.Record{}
 	for _, one := range commands {

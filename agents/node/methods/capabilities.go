@@ -10,7 +10,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
@@ -19,7 +19,7 @@ import (
 // capabilities are the methods about what VMs of a node can be.
 func (d domain) capabilities() []method.Method {
 	const at = "GET /nodes/{node}/capabilities"
-	arch := schema.Keys{"arch": schema.Choice("x86_64", "aarch64").Says("CPU architecture of the guest; by default, that of the node.")}
+	arch := schema.Keys{"arch": schema.Choice("x86_64", "aarch64").Help("CPU architecture of the guest; by default, that of the node.")}
 	return []method.Method{
 		{At: at, Text: "List the API paths for the node's capabilities.", OnNode: true, Below: "name"},
 		{At: at + "/qemu", Text: "List the API paths for the node's QEMU capabilities.", OnNode: true, Below: "name"},
@@ -27,7 +27,7 @@ func (d domain) capabilities() []method.Method {
 		{At: at + "/qemu/cpu-flags", Text: "List the CPU flags that can be set on a VM's CPU model.", Do: func(ctx context.Context, c *method.Call) (any, error) {
 			delete(c.Values, "node")
 			return d.Use(ctx, "GET", "/cluster/qemu/cpu-flags", &method.Call{Caller: c.Caller, Rights: method.All{}, Values: c.Values})
-		}, Keys: arch.With(schema.Keys{"accel": schema.Choice("kvm", "tcg").Else("kvm").Says("Accepted for compatibility; has no effect.")})},
+		}, Keys: arch.With(schema.Keys{"accel": schema.Choice("kvm", "tcg").Else("kvm").Help("Accepted for compatibility; has no effect.")})},
 		{At: at + "/qemu/machines", Text: "List the QEMU machine types that VMs can use.", OnNode: true, Columns: "id type version", Do: d.machineTypes, Keys: arch},
 		{At: at + "/qemu/migration", Text: "Show which live migration features the node supports.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: func(context.Context, *method.Call) (any, error) {
 			return method.Record{"has-dbus-vmstate": true}, nil // one of the few truths that Proxmox VE does not write as 1
@@ -39,7 +39,7 @@ func (d domain) capabilities() []method.Method {
 func (d domain) cpus(_ context.Context, c *method.Call) (any, error) {
 	all := []method.Record{}
 	arm := c.Values["arch"] == "aarch64"
-	for _, name := range config.Keys(layout.QEMU)["cpu"].Format.Keys["reported-model"].Enum {
+	for _, name := range guest.Keys(layout.QEMU)["cpu"].Format.Keys["reported-model"].Enum {
 		if isARM := strings.HasPrefix(name, "cortex") || strings.HasPrefix(name, "neoverse") || name == "a64fx"; isARM != arm && name != "host" && name != "max" {
 			continue
 		}

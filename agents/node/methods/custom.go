@@ -24,13 +24,13 @@ func (d domain) custom() []method.Method {
 	return []method.Method{
 		{At: "POST" + at, Tool: "pvenode cert set <certificates> <key>", Text: "Upload a custom TLS certificate for a node.", OnNode: true, Do: d.setCertificate, Needs: modify,
 			Columns: "filename fingerprint subject issuer notafter", Keys: schema.Keys{
-				"certificates": schema.Named("pem-certificate-chain").Must().Says("The certificate in PEM format, followed by its chain of intermediate certificates."),
-				"key":          schema.Named("pem-string").Says("The private key in PEM format. Omit it to keep the current key."),
-				"force":        schema.Truth().Else(0).Says("Overwrite the node's existing custom certificate."),
-				"restart":      schema.Truth().Else(0).Says("Accepted for compatibility; no restart is needed."),
+				"certificates": schema.Named("pem-certificate-chain").Must().Help("The certificate in PEM format, followed by its chain of intermediate certificates."),
+				"key":          schema.Named("pem-string").Help("The private key in PEM format. Omit it to keep the current key."),
+				"force":        schema.Bool().Else(0).Help("Overwrite the node's existing custom certificate."),
+				"restart":      schema.Bool().Else(0).Help("Accepted for compatibility; no restart is needed."),
 			}},
 		{At: "DELETE" + at, Tool: "pvenode cert delete <restart>", Text: "Delete the node's custom certificate. The node then uses the certificate from the cluster's CA again.", OnNode: true, Do: method.Silent(d.dropCertificate), Needs: modify,
-			Keys: schema.Keys{"restart": schema.Truth().Else(0).Says("Accepted for compatibility; no restart is needed.")}},
+			Keys: schema.Keys{"restart": schema.Bool().Else(0).Help("Accepted for compatibility; no restart is needed.")}},
 	}
 }
 
@@ -41,13 +41,13 @@ func (d domain) own(ending string) string {
 
 func (d domain) setCertificate(_ context.Context, c *method.Call) (any, error) {
 	certificates, key := strings.TrimSpace(c.Values["certificates"])+"\n", c.Values["key"]
-	if _, err := os.Stat(d.own(".pem")); err == nil && !c.Truth("force") {
-		return nil, method.Unfit(map[string]string{"force": "Custom certificate exists but 'force' is not set."})
+	if _, err := os.Stat(d.own(".pem")); err == nil && !c.Bool("force") {
+		return nil, method.BadParameter(map[string]string{"force": "Custom certificate exists but 'force' is not set."})
 	}
 	if key == "" {
 		text, err := os.ReadFile(d.own(".key"))
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, method.Unfit(map[string]string{"key": "a key is required, because the node has no custom certificate yet"})
+			return nil, method.BadParameter(map[string]string{"key": "a key is required, because the node has no custom certificate yet"})
 		}
 		if err != nil {
 			return nil, err
@@ -56,7 +56,7 @@ func (d domain) setCertificate(_ context.Context, c *method.Call) (any, error) {
 	}
 	key = strings.TrimSpace(key) + "\n"
 	if _, err := tls.X509KeyPair([]byte(certificates), []byte(key)); err != nil {
-		return nil, method.Unfit(map[string]string{"certificates": strings.TrimPrefix(err.Error(), "tls: ")})
+		return nil, method.BadParameter(map[string]string{"certificates": strings.TrimPrefix(err.Error(), "tls: ")})
 	}
 	// Whoever connects between the two is served with the certificate of the cluster.
 	if err := os.Remove(d.own(".pem")); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -27,7 +27,7 @@ const (
 func (d domain) directories() []method.Method {
 	const at = " /nodes/{node}/disks/directory"
 	modify := method.On("/", "Sys.Modify")
-	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("Name of the mount point below " + mounts + ", and of the storage on it.")}
+	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Help("Name of the mount point below " + mounts + ", and of the storage on it.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List the disks that are mounted for directory storages.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Columns: "path device type options", Do: func(context.Context, *method.Call) (any, error) {
 			return d.mountUnits()
@@ -74,7 +74,7 @@ func (d domain) makeDirectory(ctx context.Context, c *method.Call) (any, error) 
 		return nil, err
 	}
 	if _, err := os.Stat(d.unit(c.Values["name"])); err == nil {
-		return nil, method.Unfit(map[string]string{"name": "a disk is mounted under this name already"})
+		return nil, method.BadParameter(map[string]string{"name": "a disk is mounted under this name already"})
 	}
 	return d.occupy(mountTask)(ctx, c)
 }

@@ -42,12 +42,12 @@ func (d domain) disks() []method.Method {
 		{At: "GET" + at, Text: "List the API paths for the node's disks.", Below: "name"},
 		{At: "GET" + at + "/list", Text: "List the physical disks of a node and how they are used.", OnNode: true, Do: d.listDisks, Columns: "devpath type size used model serial health",
 			Needs: []method.Need{{Or: append(method.On("/", "Sys.Audit"), method.On("/nodes/{node}", "Sys.Audit")...)}}, Keys: schema.Keys{
-				"include-partitions": schema.Truth().Else(0).Says("List partitions too."),
-				"skipsmart":          schema.Truth().Else(0).Says("Skip the SMART health check."),
-				"type":               schema.Choice("unused", "journal_disks").Says("List only unused disks, or only disks that can hold a journal (unused or with a GPT)."),
+				"include-partitions": schema.Bool().Else(0).Help("List partitions too."),
+				"skipsmart":          schema.Bool().Else(0).Help("Skip the SMART health check."),
+				"type":               schema.Choice("unused", "journal_disks").Help("List only unused disks, or only disks that can hold a journal (unused or with a GPT)."),
 			}},
 		{At: "GET" + at + "/smart", Text: "Show the SMART health data of a disk.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.smart,
-			Keys: device.With(schema.Keys{"healthonly": schema.Truth().Says("Return only the overall health status.")})},
+			Keys: device.With(schema.Keys{"healthonly": schema.Bool().Help("Return only the overall health status.")})},
 		{At: "PUT" + at + "/wipedisk", Text: "Wipe a disk or partition. All data on it is lost.", OnNode: true, For: method.Root, Do: begin(wipeTask), Keys: device},
 		{At: "POST" + at + "/initgpt", Text: "Initialize an unused disk with a GPT partition table.", OnNode: true, Needs: method.On("/", "Sys.Modify"), Do: begin(initTask),
 			Keys: tasks.Parameters(initTask)},
@@ -124,7 +124,7 @@ func (d domain) device(ctx context.Context, path string) (block, error) {
 			}
 		}
 	}
-	return block{}, method.Unfit(map[string]string{"disk": fmt.Sprintf("'%s' is not a disk of this node", path)})
+	return block{}, method.BadParameter(map[string]string{"disk": fmt.Sprintf("'%s' is not a disk of this node", path)})
 }
 
 // mounted reports whether something on it is mounted.
@@ -175,7 +175,7 @@ func (d domain) listDisks(ctx context.Context, c *method.Call) (any, error) {
 		}
 		r := b.record()
 		r["health"], r["wearout"] = "UNKNOWN", "N/A"
-		if !c.Truth("skipsmart") && b.Type == "disk" {
+		if !c.Bool("skipsmart") && b.Type == "disk" {
 			if s, err := d.ask(ctx, b.Path); err == nil { // which a virtual disk has no answer to
 				r["health"] = s.health()
 				if s.NVMe.Used != nil {
@@ -184,7 +184,7 @@ func (d domain) listDisks(ctx context.Context, c *method.Call) (any, error) {
 			}
 		}
 		all = append(all, r)
-		if !c.Truth("include-partitions") {
+		if !c.Bool("include-partitions") {
 			continue
 		}
 		for _, part := range b.Children {

@@ -26,7 +26,7 @@ const (
 func (d domain) groups() []method.Method {
 	const at = " /nodes/{node}/disks/lvm"
 	modify := method.On("/", "Sys.Modify")
-	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("Name of the LVM volume group, and of the storage on it.")}
+	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Help("Name of the LVM volume group, and of the storage on it.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List the LVM volume groups with their physical volumes.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listGroups},
 		{At: "POST" + at, Text: "Create an LVM volume group on an unused disk.", OnNode: true, Needs: modify, Do: d.occupy(groupTask), Keys: name.With(tasks.Parameters(groupTask))},

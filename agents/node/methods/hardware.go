@@ -21,8 +21,8 @@ func (d domain) hardware() []method.Method {
 	return []method.Method{
 		{At: "GET /nodes/{node}/hardware", Text: "List the API paths for the node's hardware.", Below: "type"},
 		{At: "GET /nodes/{node}/hardware/pci", Text: "List the PCI devices of a node.", OnNode: true, Do: listPCI, Needs: see, Below: "id", Columns: "id class vendor_name device_name iommugroup", Keys: schema.Keys{
-			"pci-class-blacklist": schema.Named("string-list").Else("05;06;0b").Says("Omit devices whose PCI class code starts with one of these prefixes."),
-			"verbose":             schema.Truth().Else(1).Says("Include details such as vendor and device names, not only the IDs."),
+			"pci-class-blacklist": schema.Named("string-list").Else("05;06;0b").Help("Omit devices whose PCI class code starts with one of these prefixes."),
+			"verbose":             schema.Bool().Else(1).Help("Include details such as vendor and device names, not only the IDs."),
 		}},
 		{At: one, Text: "List the API paths for a PCI device.", Below: "method"},
 		{At: one + "/mdev", Text: "List the mediated device (mdev) types that a PCI device offers.", OnNode: true, Do: d.mediated, Needs: see},
@@ -68,7 +68,7 @@ func listPCI(_ context.Context, c *method.Call) (any, error) {
 	if !c.Has("pci-class-blacklist") {
 		hidden = []string{"05", "06", "0b"}
 	}
-	verbose := !c.Has("verbose") || c.Truth("verbose")
+	verbose := !c.Has("verbose") || c.Bool("verbose")
 	names := map[string]string{}
 	if verbose {
 		names = pciNames()
@@ -125,7 +125,7 @@ func (d domain) mediated(_ context.Context, c *method.Call) (any, error) {
 	all := []method.Record{}
 	for _, device := range devices {
 		if !filepath.IsLocal(device) {
-			return nil, method.Unfit(map[string]string{"pci-id-or-mapping": "no device"})
+			return nil, method.BadParameter(map[string]string{"pci-id-or-mapping": "no device"})
 		}
 		types := filepath.Join(pciDevices, device, "mdev_supported_types")
 		entries, err := os.ReadDir(types)

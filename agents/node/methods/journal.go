@@ -21,25 +21,25 @@ func (d domain) journals() []method.Method {
 	needs := method.On("/nodes/{node}", "Sys.Syslog")
 	return []method.Method{
 		{At: "GET /nodes/{node}/syslog", Text: "Read the system log of a node.", OnNode: true, Do: d.syslog, Needs: needs, Keys: schema.Keys{
-			"limit":   schema.Integer().Min(0).Says("Maximum number of lines to return."),
-			"start":   schema.Integer().Min(0).Says("Number of lines to skip."),
-			"service": schema.Text().Long(128).Says("Return only the lines of this service."),
-			"since":   schema.Matching(day).Says("Return only lines logged at or after this time, given as YYYY-MM-DD with an optional HH:MM:SS."),
-			"until":   schema.Matching(day).Says("Return only lines logged up to this time, given as YYYY-MM-DD with an optional HH:MM:SS."),
+			"limit":   schema.Integer().Min(0).Help("Maximum number of lines to return."),
+			"start":   schema.Integer().Min(0).Help("Number of lines to skip."),
+			"service": schema.Text().Long(128).Help("Return only the lines of this service."),
+			"since":   schema.Matching(day).Help("Return only lines logged at or after this time, given as YYYY-MM-DD with an optional HH:MM:SS."),
+			"until":   schema.Matching(day).Help("Return only lines logged up to this time, given as YYYY-MM-DD with an optional HH:MM:SS."),
 		}},
 		{At: "GET /nodes/{node}/journal", Text: "Read the systemd journal of a node.", OnNode: true, Do: d.journal, Needs: needs, Keys: schema.Keys{
-			"endcursor":   schema.Text().Says("Stop before this journal cursor."),
-			"identifiers": schema.Truth().Else(0).Says("List the syslog identifiers in the journal instead of its lines."),
-			"kernel":      schema.Truth().Else(0).Says("Return only kernel messages."),
-			"lastentries": schema.Integer().Min(0).Says("Return only this many of the most recent lines."),
-			"priority":    schema.Matching(`^([0-7](\.\.[0-7])?)?$`).Says("Return only lines of this syslog priority or a more severe one (0 is emergency, 7 is debug), or of a range such as 0..3."),
-			"service":     schema.Matching(`^[A-Za-z0-9_.@:*?!\[\]\/-]+$`).Long(128).Says("Return only lines with this syslog identifier (program name)."),
-			"since":       schema.Integer().Min(0).Says("Return only lines logged at or after this time, in seconds since the Unix epoch."),
-			"startcursor": schema.Text().Says("Start after this journal cursor."),
-			"structured":  schema.Truth().Else(0).Says("Return each line as an object with its time, source and priority."),
-			"unit":        schema.Matching(`^[A-Za-z0-9_.@:-]+$`).Long(256).Says("Return only the lines of this systemd unit."),
-			"units":       schema.Truth().Else(0).Says("List the systemd units in the journal instead of its lines."),
-			"until":       schema.Integer().Min(0).Says("Return only lines logged up to this time, in seconds since the Unix epoch."),
+			"endcursor":   schema.Text().Help("Stop before this journal cursor."),
+			"identifiers": schema.Bool().Else(0).Help("List the syslog identifiers in the journal instead of its lines."),
+			"kernel":      schema.Bool().Else(0).Help("Return only kernel messages."),
+			"lastentries": schema.Integer().Min(0).Help("Return only this many of the most recent lines."),
+			"priority":    schema.Matching(`^([0-7](\.\.[0-7])?)?$`).Help("Return only lines of this syslog priority or a more severe one (0 is emergency, 7 is debug), or of a range such as 0..3."),
+			"service":     schema.Matching(`^[A-Za-z0-9_.@:*?!\[\]\/-]+$`).Long(128).Help("Return only lines with this syslog identifier (program name)."),
+			"since":       schema.Integer().Min(0).Help("Return only lines logged at or after this time, in seconds since the Unix epoch."),
+			"startcursor": schema.Text().Help("Start after this journal cursor."),
+			"structured":  schema.Bool().Else(0).Help("Return each line as an object with its time, source and priority."),
+			"unit":        schema.Matching(`^[A-Za-z0-9_.@:-]+$`).Long(256).Help("Return only the lines of this systemd unit."),
+			"units":       schema.Bool().Else(0).Help("List the systemd units in the journal instead of its lines."),
+			"until":       schema.Integer().Min(0).Help("Return only lines logged up to this time, in seconds since the Unix epoch."),
 		}},
 	}
 }
@@ -96,10 +96,10 @@ func numbered(lines []string, v schema.Values) method.Part {
 
 // journal shows lines between two that say where they are, by which a reader goes on.
 func (d domain) journal(ctx context.Context, c *method.Call) (any, error) {
-	if c.Truth("units") {
+	if c.Bool("units") {
 		return d.journalctl(ctx, "--field=_SYSTEMD_UNIT")
 	}
-	if c.Truth("identifiers") {
+	if c.Bool("identifiers") {
 		return d.journalctl(ctx, "--field=SYSLOG_IDENTIFIER")
 	}
 	arguments := []string{"--output=json"}
@@ -110,7 +110,7 @@ func (d domain) journal(ctx context.Context, c *method.Call) (any, error) {
 		}
 	}
 	slices.Sort(arguments)
-	if c.Truth("kernel") {
+	if c.Bool("kernel") {
 		arguments = append(arguments, "--dmesg")
 	}
 	last := c.Values["lastentries"]
@@ -121,7 +121,7 @@ func (d domain) journal(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return told(lines, c.Values["endcursor"], c.Truth("structured")), nil
+	return told(lines, c.Values["endcursor"], c.Bool("structured")), nil
 }
 
 // told reads entries of the journal up to a place.

@@ -1,8 +1,5 @@
-// Package methods is what can be asked about nodes and their tasks.
-//
-// It owns the table of these methods and the shapes of their answers. What one node alone
-// can say, such as its time, that node is asked for; tasks of all nodes can be followed
-// and stopped by the tree. It never runs a task by itself.
+// Package methods defines the API methods for nodes and their tasks. Local facts, such as the time,
+// are answered by the node itself; tasks of any node are followed and stopped through the tree.
 package methods
 
 import (
@@ -78,8 +75,8 @@ type domain struct{ Options }
 func Table(o Options) []method.Method {
 	d := domain{o}
 	audit := method.On("/nodes/{node}", "Sys.Audit")
-	names := schema.Keys{"storage": schema.Named("pve-storage-id").Must().Says("Name of the storage."), "upid": schema.Text().Must().Says("The ID of the task (UPID)."), "service": service(),
-		"pci-id-or-mapping": schema.Matching(`(?:[0-9a-fA-F]{4,}:)?[0-9a-fA-F]{2}:[0-9a-fA-F]{2}\.[0-9a-fA-F]|[a-zA-Z][a-zA-Z0-9_-]+`).Must().Says("The PCI address of a device, such as 0000:01:00.0, or the name of a PCI mapping.")}
+	names := schema.Keys{"storage": schema.Named("pve-storage-id").Must().Help("Name of the storage."), "upid": schema.Text().Must().Help("The ID of the task (UPID)."), "service": service(),
+		"pci-id-or-mapping": schema.Matching(`(?:[0-9a-fA-F]{4,}:)?[0-9a-fA-F]{2}:[0-9a-fA-F]{2}\.[0-9a-fA-F]|[a-zA-Z][a-zA-Z0-9_-]+`).Must().Help("The PCI address of a device, such as 0000:01:00.0, or the name of a PCI mapping.")}
 	return method.Table(names, append(slices.Concat(d.settings(), d.journals(), d.services(), d.figures(), d.machines(), d.batch(), d.custom(), d.packages(), d.repositories(), d.disks(), d.groups(), d.thinPools(), d.zpools(), d.directories(), d.hardware(), d.capabilities()), []method.Method{
 		{At: "GET /version", Text: "Show the version of the API.", Do: version},
 		{At: "GET /nodes", Text: "List the nodes of the cluster.", Do: d.list, Below: "node", Columns: "node status cpu level maxcpu maxmem mem ssl_fingerprint uptime"},
@@ -92,24 +89,24 @@ func Table(o Options) []method.Method {
 
 		{At: "GET /cluster/tasks", Text: "List the running and recent tasks of all nodes.", Do: d.recent, Columns: "upid type id user starttime endtime status"},
 		{At: "GET /nodes/{node}/tasks", Tool: "pvenode task list", Text: "List the tasks of a node.", Do: d.tasks, Below: "upid", Columns: "upid type id user starttime endtime status", Keys: schema.Keys{
-			"errors":       schema.Truth().Else(0).Says("List only tasks that did not end with OK."),
-			"limit":        schema.Integer().Min(0).Else(50).Says("Maximum number of tasks to return; 0 means no limit."),
-			"start":        schema.Integer().Min(0).Else(0).Says("Number of tasks to skip."),
-			"since":        schema.Integer().Says("List only tasks started at or after this time, in seconds since the Unix epoch."),
-			"until":        schema.Integer().Says("List only tasks started up to this time, in seconds since the Unix epoch."),
-			"vmid":         method.VMID().Says("List only the tasks of the guest with this VMID."),
-			"typefilter":   schema.Text().Says("List only tasks of this type, such as vzdump."),
-			"userfilter":   schema.Text().Says("List only the tasks of users whose name contains this text."),
-			"source":       schema.Choice("archive", "active", "all").Else("archive").Says("List finished tasks (archive), running tasks (active) or both (all)."),
-			"statusfilter": schema.Named("pve-task-status-type-list").Says("List only tasks that ended with one of these statuses: ok, warning, error or unknown."),
+			"errors":       schema.Bool().Else(0).Help("List only tasks that did not end with OK."),
+			"limit":        schema.Integer().Min(0).Else(50).Help("Maximum number of tasks to return; 0 means no limit."),
+			"start":        schema.Integer().Min(0).Else(0).Help("Number of tasks to skip."),
+			"since":        schema.Integer().Help("List only tasks started at or after this time, in seconds since the Unix epoch."),
+			"until":        schema.Integer().Help("List only tasks started up to this time, in seconds since the Unix epoch."),
+			"vmid":         method.VMID().Help("List only the tasks of the guest with this VMID."),
+			"typefilter":   schema.Text().Help("List only tasks of this type, such as vzdump."),
+			"userfilter":   schema.Text().Help("List only the tasks of users whose name contains this text."),
+			"source":       schema.Choice("archive", "active", "all").Else("archive").Help("List finished tasks (archive), running tasks (active) or both (all)."),
+			"statusfilter": schema.Named("pve-task-status-type-list").Help("List only tasks that ended with one of these statuses: ok, warning, error or unknown."),
 		}},
 		{At: "GET /nodes/{node}/tasks/{upid}", Text: "List the API paths for a task.", Below: "name"},
 		{At: "DELETE /nodes/{node}/tasks/{upid}", Text: "Stop a running task.", Do: d.stop},
 		{At: "GET /nodes/{node}/tasks/{upid}/status", Tool: "pvenode task status <upid>", Columns: "upid type id user status exitstatus", Text: "Show whether a task is running, or its exit status.", Do: d.outcome},
 		{At: "GET /nodes/{node}/tasks/{upid}/log", Tool: "pvenode task log <upid>", Text: "Read the log of a task.", Do: d.log, Keys: schema.Keys{
-			"download": schema.Truth().Says("Download the whole log as a text file."),
-			"limit":    schema.Integer().Min(0).Else(50).Says("Maximum number of lines to return; 0 means no limit."),
-			"start":    schema.Integer().Min(0).Else(0).Says("Number of lines to skip."),
+			"download": schema.Bool().Help("Download the whole log as a text file."),
+			"limit":    schema.Integer().Min(0).Else(50).Help("Maximum number of lines to return; 0 means no limit."),
+			"start":    schema.Integer().Min(0).Else(0).Help("Number of lines to skip."),
 		}},
 	}...)...)
 }

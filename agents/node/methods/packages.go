@@ -30,8 +30,8 @@ func (d domain) packages() []method.Method {
 			return d.hand(ctx, c, task.Request{Type: updateTask, Params: map[string]string{"notify": c.Values["notify"]}})
 		}, Keys: tasks.Parameters(updateTask)},
 		{At: "GET /nodes/{node}/apt/changelog", Text: "Show the changelog of a package.", OnNode: true, Do: d.changelog, Needs: modify, Keys: schema.Keys{
-			"name":    schema.Matching("[a-z0-9][-+.a-z0-9:]+").Must().Says("Name of the package."),
-			"version": schema.Text().Says("Version of the package; by default, the newest."),
+			"name":    schema.Matching("[a-z0-9][-+.a-z0-9:]+").Must().Help("Name of the package."),
+			"version": schema.Text().Help("Version of the package; by default, the newest."),
 		}},
 		{At: "GET /nodes/{node}/apt/versions", Text: "Show the versions of the packages that are relevant to virtualization and the cluster.", OnNode: true, Do: d.versions, Needs: audit, Columns: "Package Version CurrentState"},
 	}

@@ -23,13 +23,13 @@ func (d domain) machines() []method.Method {
 	accept := func(context.Context, *method.Call) (any, error) { return nil, nil }
 	return []method.Method{
 		{At: "POST /nodes/{node}/status", Text: "Reboot or shut down a node. Its guests are shut down first.", OnNode: true, Do: method.Silent(d.leave),
-			Needs: method.On("/nodes/{node}", "Sys.PowerMgmt"), Keys: schema.Keys{"command": schema.Choice("reboot", "shutdown").Must().Says("Whether to reboot or shut down the node.")}},
+			Needs: method.On("/nodes/{node}", "Sys.PowerMgmt"), Keys: schema.Keys{"command": schema.Choice("reboot", "shutdown").Must().Help("Whether to reboot or shut down the node.")}},
 		{At: "POST /nodes/{node}/wakeonlan", Tool: "pvenode wakeonlan <node>", Text: "Power on a node by sending it a Wake-on-LAN packet from this node.", Do: d.wake, Needs: method.On("/nodes/{node}", "Sys.PowerMgmt")},
 		{At: "GET /nodes/{node}/subscription", Text: "Show the subscription status, for clients that query it. No subscription is needed.", OnNode: true, Do: subscription},
 		{At: "PUT /nodes/{node}/subscription", Text: "Accept a subscription key for compatibility. No subscription is needed, and the key is not stored.", OnNode: true, Do: accept, Needs: modify,
-			Keys: schema.Keys{"key": schema.Matching(`\s*pve([1248])([cbsp])-(arm-)?[0-9a-f]{10}\s*`).Long(32).Must().Says("The subscription key. It is not stored.")}},
+			Keys: schema.Keys{"key": schema.Matching(`\s*pve([1248])([cbsp])-(arm-)?[0-9a-f]{10}\s*`).Long(32).Must().Help("The subscription key. It is not stored.")}},
 		{At: "POST /nodes/{node}/subscription", Text: "Accept a subscription check for compatibility. No subscription is needed.", OnNode: true, Do: accept, Needs: modify,
-			Keys: schema.Keys{"force": schema.Truth().Else(0).Says("Accepted for compatibility; has no effect.")}},
+			Keys: schema.Keys{"force": schema.Bool().Else(0).Help("Accepted for compatibility; has no effect.")}},
 		{At: "DELETE /nodes/{node}/subscription", Text: "Accept the removal of the subscription key for compatibility. No subscription is needed.", OnNode: true, Do: accept, Needs: modify},
 	}
 }

@@ -24,17 +24,17 @@ import (
 // repositories are the methods about where packages come from.
 func (d domain) repositories() []method.Method {
 	const at = " /nodes/{node}/apt/repositories"
-	digest := schema.Keys{"digest": schema.Text().Long(80).Says("Refuse the change if the current digest of the repository files differs from this one. This detects concurrent edits.")}
+	digest := schema.Keys{"digest": schema.Text().Long(80).Help("Refuse the change if the current digest of the repository files differs from this one. This detects concurrent edits.")}
 	modify := method.On("/nodes/{node}", "Sys.Modify")
 	return []method.Method{
 		{At: "GET" + at, Text: "List the APT repositories of a node.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: d.showRepositories},
 		{At: "POST" + at, Text: "Enable or disable an APT repository.", OnNode: true, Needs: modify, Do: method.Silent(d.switchRepository), Keys: digest.With(schema.Keys{
-			"path":    schema.Text().Must().Says("Path of the file that defines the repository."),
-			"index":   schema.Integer().Must().Says("Position of the repository in that file, counted from 0."),
-			"enabled": schema.Truth().Says("Enable (1) or disable (0) the repository."),
+			"path":    schema.Text().Must().Help("Path of the file that defines the repository."),
+			"index":   schema.Integer().Must().Help("Position of the repository in that file, counted from 0."),
+			"enabled": schema.Bool().Help("Enable (1) or disable (0) the repository."),
 		})},
 		{At: "PUT" + at, Text: "Add one of Debian's standard APT repositories, or enable it again.", OnNode: true, Needs: modify, Do: method.Silent(d.addRepository),
-			Keys: digest.With(schema.Keys{"handle": schema.Text().Must().Says("The handle of the standard repository, as shown in the repository list.")})},
+			Keys: digest.With(schema.Keys{"handle": schema.Text().Must().Help("The handle of the standard repository, as shown in the repository list.")})},
 	}
 }
 
@@ -205,19 +205,19 @@ func (d domain) switchRepository(_ context.Context, c *method.Call) error {
 	}
 	i := slices.IndexFunc(all, func(f sourceFile) bool { return f.path == c.Values["path"] })
 	if i < 0 {
-		return method.Unfit(map[string]string{"path": "this is not one of APT's repository files"})
+		return method.BadParameter(map[string]string{"path": "this is not one of APT's repository files"})
 	}
 	if all[i].err != nil {
 		return fmt.Errorf("%s: %w", all[i].path, all[i].err)
 	}
 	index, err := strconv.Atoi(c.Values["index"])
 	if err != nil || index < 0 || index >= len(all[i].sources) {
-		return method.Unfit(map[string]string{"index": fmt.Sprintf("the file has only %d repositories", len(all[i].sources))})
+		return method.BadParameter(map[string]string{"index": fmt.Sprintf("the file has only %d repositories", len(all[i].sources))})
 	}
 	if !c.Has("enabled") {
 		return nil
 	}
-	return all[i].turn(index, c.Truth("enabled"))
+	return all[i].turn(index, c.Bool("enabled"))
 }
 
 // turn has a source used, or not.
@@ -240,5 +240,5 @@ func (d domain) addRepository(_ context.Context, c *method.Call) error {
 		text := fmt.Sprintf("Types: deb\nURIs: http://%s%s\nSuites: %s\nComponents: main\nSigned-By: /usr/share/keyrings/debian-archive-keyring.gpg\n", w.host, w.path, strings.Join(w.suites, " "))
 		return draft.SaveOver(filepath.Join(d.etc("apt/sources.list.d"), w.handle+".sources"), nil, []byte(text), 0o644)
 	}
-	return method.Unfit(map[string]string{"handle": "expected debian, debian-security or debian-backports"})
+	return method.BadParameter(map[string]string{"handle": "expected debian, debian-security or debian-backports"})
 }

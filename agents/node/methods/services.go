@@ -31,7 +31,7 @@ const agents = "pveagent.service"
 var verbs = map[string]string{"start": "srvstart", "stop": "srvstop", "restart": "srvrestart", "reload": "srvreload"}
 
 func service() *schema.Property {
-	return schema.Choice(slices.Sorted(maps.Keys(units))...).Must().Says("Name of the service.")
+	return schema.Choice(slices.Sorted(maps.Keys(units))...).Must().Help("Name of the service.")
 }
 
 // services are the methods about what systemd runs.

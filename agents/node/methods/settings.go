@@ -25,30 +25,30 @@ import (
 func (d domain) settings() []method.Method {
 	audit, modify := method.On("/nodes/{node}", "Sys.Audit"), method.On("/nodes/{node}", "Sys.Modify")
 	digest := func(longest int) *schema.Property {
-		return schema.Text().Long(longest).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
+		return schema.Text().Long(longest).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
 	}
 	return []method.Method{
 		{At: "GET /nodes/{node}/config", Tool: "pvenode config get", Text: "Show the configuration of a node.", OnNode: true, Do: d.config, Needs: method.On("/", "Sys.Audit"),
-			Keys: schema.Keys{"property": schema.Choice(slices.Sorted(maps.Keys(definitions.Node))...).Else("all").Says("Return only this setting.")}},
+			Keys: schema.Keys{"property": schema.Choice(slices.Sorted(maps.Keys(definitions.Node))...).Else("all").Help("Return only this setting.")}},
 		{At: "PUT /nodes/{node}/config", Tool: "pvenode config set", Text: "Change the configuration of a node.", OnNode: true, Do: method.Silent(d.setConfig), Needs: method.On("/", "Sys.Modify"),
 			Keys: nodeKeys().With(schema.Keys{
-				"delete": schema.Named("pve-configid-list").Says("Names of the settings to delete, separated by commas."),
+				"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
 				"digest": digest(40),
 			})},
 		{At: "GET /nodes/{node}/dns", Text: "Show the DNS servers and the search domain of a node.", OnNode: true, Do: d.dns, Needs: audit},
 		{At: "PUT /nodes/{node}/dns", Text: "Set the DNS servers and the search domain of a node.", OnNode: true, Do: method.Silent(d.setDNS), Needs: modify, Keys: schema.Keys{
-			"dns1":   schema.Named("ip").Says("IP address of the first DNS server."),
-			"dns2":   schema.Named("ip").Says("IP address of the second DNS server."),
-			"dns3":   schema.Named("ip").Says("IP address of the third DNS server."),
-			"search": schema.Text().Must().Says("The DNS search domain, which is appended to short host names."),
+			"dns1":   schema.Named("ip").Help("IP address of the first DNS server."),
+			"dns2":   schema.Named("ip").Help("IP address of the second DNS server."),
+			"dns3":   schema.Named("ip").Help("IP address of the third DNS server."),
+			"search": schema.Text().Must().Help("The DNS search domain, which is appended to short host names."),
 		}},
 		{At: "GET /nodes/{node}/hosts", Text: "Read the /etc/hosts file of a node.", OnNode: true, Do: d.hosts, Needs: method.On("/", "Sys.Audit")},
 		{At: "POST /nodes/{node}/hosts", Text: "Replace the /etc/hosts file of a node.", OnNode: true, Do: method.Silent(d.setHosts), Needs: modify, Keys: schema.Keys{
-			"data":   schema.Text().Must().Says("The whole content of /etc/hosts."),
+			"data":   schema.Text().Must().Help("The whole content of /etc/hosts."),
 			"digest": digest(64),
 		}},
 		{At: "PUT /nodes/{node}/time", Text: "Set the time zone of a node.", OnNode: true, Do: method.Silent(d.setZone), Needs: modify, Keys: schema.Keys{
-			"timezone": schema.Text().Must().Says("Name of the time zone, such as Europe/Vienna."),
+			"timezone": schema.Text().Must().Help("Name of the time zone, such as Europe/Vienna."),
 		}},
 	}
 }
@@ -96,7 +96,7 @@ func (d domain) setConfig(ctx context.Context, c *method.Call) error {
 		file := settings.Parse(text)
 		for _, key := range schema.SplitList(c.Values["delete"]) {
 			if definitions.Node[key] == nil {
-				return "", method.Unfit(map[string]string{"delete": fmt.Sprintf("unknown option '%s'", key)})
+				return "", method.BadParameter(map[string]string{"delete": fmt.Sprintf("unknown option '%s'", key)})
 			}
 			if key == "description" {
 				file.Describe("")
@@ -149,7 +149,7 @@ func (d domain) dns(context.Context, *method.Call) (any, error) {
 // setDNS replaces the servers and the domain, and keeps all other lines.
 func (d domain) setDNS(_ context.Context, c *method.Call) error {
 	if strings.ContainsAny(c.Values["search"], "\r\n") {
-		return method.Unfit(map[string]string{"search": "expected one domain"})
+		return method.BadParameter(map[string]string{"search": "expected one domain"})
 	}
 	name := d.etc("resolv.conf")
 	text, err := os.ReadFile(name)
@@ -195,7 +195,7 @@ func (d domain) setZone(_ context.Context, c *method.Call) error {
 	zone := c.Values["timezone"]
 	info, err := os.Stat(filepath.Join(zones, zone))
 	if err != nil || !info.Mode().IsRegular() || !filepath.IsLocal(zone) {
-		return method.Unfit(map[string]string{"timezone": fmt.Sprintf("no such time zone '%s'", zone)})
+		return method.BadParameter(map[string]string{"timezone": fmt.Sprintf("no such time zone '%s'", zone)})
 	}
 	next := d.etc("localtime.new")
 	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -75,7 +75,7 @@ func (d domain) smart(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	r := method.Record{"health": s.health()}
-	if c.Truth("healthonly") {
+	if c.Bool("healthonly") {
 		return r, nil
 	}
 	if len(s.Attributes.Table) == 0 { // only disks of ATA have them in one form

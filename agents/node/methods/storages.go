@@ -17,7 +17,7 @@ import (
 
 // owner refuses who may not define storages, where that is asked for.
 func owner(c *method.Call, asked string) error {
-	if !c.Truth(asked) {
+	if !c.Bool(asked) {
 		return nil
 	}
 	return c.May(method.On("/storage", "Datastore.Allocate")[0])
@@ -78,8 +78,8 @@ func (d domain) occupy(kind string) func(context.Context, *method.Call) (any, er
 		if _, err := d.emptyDisks(ctx, c.Values); err != nil {
 			return nil, err
 		}
-		if _, err := d.storage(ctx, "GET", c.Values["name"], nil); err == nil && c.Truth("add_storage") {
-			return nil, method.Unfit(map[string]string{"name": fmt.Sprintf("storage ID '%s' already defined", c.Values["name"])})
+		if _, err := d.storage(ctx, "GET", c.Values["name"], nil); err == nil && c.Bool("add_storage") {
+			return nil, method.BadParameter(map[string]string{"name": fmt.Sprintf("storage ID '%s' already defined", c.Values["name"])})
 		}
 		return d.hand(ctx, c, task.Request{Type: kind, ID: c.Values["name"], Params: c.Values})
 	}

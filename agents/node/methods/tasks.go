@@ -127,7 +127,7 @@ func asked(v schema.Values, f task.File) bool {
 		return err != nil || holds(n)
 	}
 	kind, kinds := kindOf(f.Status), schema.SplitList(strings.ToLower(v["statusfilter"]))
-	if wrong, _ := schema.Bool(v["errors"]); wrong {
+	if wrong, _ := schema.ParseBool(v["errors"]); wrong {
 		kinds = []string{"warning", "error", "unknown"}
 	}
 	return (v["vmid"] == "" || v["vmid"] == id.ID) && (v["typefilter"] == "" || v["typefilter"] == id.Type) &&
@@ -154,14 +154,14 @@ func kindOf(status string) string {
 func (d domain) find(c *method.Call, privilege string) (task.File, error) {
 	id, err := upid.Parse(c.Values["upid"])
 	if err != nil {
-		return task.File{}, method.Unfit(map[string]string{"upid": "unable to parse worker upid"})
+		return task.File{}, method.BadParameter(map[string]string{"upid": "unable to parse worker upid"})
 	}
 	if !owns(c, id) {
 		if err := c.May(method.Need{Path: "/nodes/{node}", Privileges: []string{privilege}}); err != nil {
 			return task.File{}, err
 		}
 	}
-	unknown := method.Unfit(map[string]string{"upid": "no such task"})
+	unknown := method.BadParameter(map[string]string{"upid": "no such task"})
 	if id.Node != c.Values["node"] {
 		return task.File{}, unknown
 	}
@@ -233,7 +233,7 @@ func (d domain) log(_ context.Context, c *method.Call) (any, error) {
 	if len(lines) == 0 || len(lines) == 1 && lines[0] == "" {
 		lines = []string{"no content"}
 	}
-	if c.Truth("download") {
+	if c.Bool("download") {
 		return method.Download{Name: fmt.Sprintf("task-%s-%s.log", f.UPID.Node, f.UPID.Type), Text: strings.Join(lines, "\n") + "\n"}, nil
 	}
 	type line struct {

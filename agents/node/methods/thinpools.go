@@ -24,7 +24,7 @@ const (
 func (d domain) thinPools() []method.Method {
 	const at = " /nodes/{node}/disks/lvmthin"
 	modify := method.On("/", "Sys.Modify")
-	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("Name of the LVM thin pool, and of the storage on it.")}
+	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Help("Name of the LVM thin pool, and of the storage on it.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List the LVM thin pools.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.listThinPools, Columns: "lv vg lv_size used metadata_size metadata_used"},
 		{At: "POST" + at, Text: "Create an LVM thin pool on an unused disk, in a new volume group of the same name.", OnNode: true, Needs: modify, Do: d.occupy(thinCreateTask), Keys: name.With(tasks.Parameters(thinCreateTask))},

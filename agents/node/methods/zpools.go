@@ -29,7 +29,7 @@ const (
 func (d domain) zpools() []method.Method {
 	const at = " /nodes/{node}/disks/zfs"
 	audit, modify := method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")
-	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Says("Name of the ZFS pool, and of the storage on it.")}
+	name := schema.Keys{"name": schema.Named("pve-storage-id").Must().Help("Name of the ZFS pool, and of the storage on it.")}
 	return []method.Method{
 		{At: "GET" + at, Text: "List ZFS pools.", OnNode: true, Needs: audit, Do: d.listZpools, Below: "name", Columns: zpoolColumns},
 		{At: "GET" + at + "/{name}", Text: "Show the state of a ZFS pool and its disks.", OnNode: true, Needs: audit, Do: d.zpoolStatus, Keys: name},
@@ -91,7 +91,7 @@ func vdevs(asked map[string]string, disks []string) (words []string, err error) 
 
 func (d domain) askZpool(ctx context.Context, c *method.Call) (any, error) {
 	if _, err := vdevs(c.Values, schema.SplitList(c.Values["devices"])); err != nil {
-		return nil, method.Unfit(map[string]string{"raidlevel": err.Error()})
+		return nil, method.BadParameter(map[string]string{"raidlevel": err.Error()})
 	}
 	return d.occupy(zpoolCreateTask)(ctx, c)
 }

@@ -1,7 +1,5 @@
-// Package systemd is the client of the node's service manager, over D-Bus.
-//
-// It owns the connection, which lasts for one call, and the error on a machine without
-// systemd. It never decides what is done to a unit, and never writes a unit file.
+// Package systemd calls the node's systemd over D-Bus, with one connection per call, and reports a
+// clear error on a machine without systemd.
 package systemd
 
 import (

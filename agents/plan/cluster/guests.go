@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/plan"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
@@ -16,7 +16,7 @@ import (
 
 // objectOf names a guest as its agent does.
 func objectOf(g layout.Guest) string {
-	return fmt.Sprint(strings.ToLower(guest.Noun(g.Kind)), " ", g.VMID)
+	return fmt.Sprint(strings.ToLower(guestkit.Noun(g.Kind)), " ", g.VMID)
 }
 
 // leavingGuests returns the guests whose files a change removes: those that it deletes, and those

@@ -12,7 +12,7 @@ import (
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/verbs/blockjob"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -30,8 +30,8 @@ type disk struct {
 }
 
 // choose returns the disks that are backed up.
-func (w *work) choose(c *config.Config) (chosen []disk, err error) {
-	for _, v := range config.BackupVolumes(layout.QEMU, c.Main) {
+func (w *work) choose(c *guest.Config) (chosen []disk, err error) {
+	for _, v := range guest.BackupVolumes(layout.QEMU, c.Main) {
 		if !v.Included {
 			w.Log.Printf("exclude disk '%s' '%s' (%s)", v.Key, v.Volume.Volume, v.Reason)
 			continue
@@ -60,7 +60,7 @@ func (w *work) choose(c *config.Config) (chosen []disk, err error) {
 // unseen returns the disks that the VM's QEMU does not have open at their moment, and notes under
 // which keys it has the others. The state of a TPM is read by the TPM, and a change of the
 // configuration may wait for a restart.
-func (w *work) unseen(has []config.Volume) (all []disk) {
+func (w *work) unseen(has []guest.Volume) (all []disk) {
 	for i := range w.disks {
 		d := &w.disks[i]
 		for _, v := range has {
@@ -76,10 +76,10 @@ func (w *work) unseen(has []config.Volume) (all []disk) {
 }
 
 // warnOfGone names the disks that the guest still writes to, and that are no longer the VM's.
-func (w *work) warnOfGone(c *config.Config, has []config.Volume) {
-	configured := config.Volumes(layout.QEMU, c.Main)
+func (w *work) warnOfGone(c *guest.Config, has []guest.Volume) {
+	configured := guest.Volumes(layout.QEMU, c.Main)
 	for _, v := range has {
-		if !v.IsCDROM() && !slices.ContainsFunc(configured, func(other config.Volume) bool { return other.Volume == v.Volume }) {
+		if !v.IsCDROM() && !slices.ContainsFunc(configured, func(other guest.Volume) bool { return other.Volume == v.Volume }) {
 			w.Log.Warnf("%s: the VM runs with '%s', which is not configured any more: it is not in the backup", v.Key, v.Volume)
 		}
 	}
@@ -132,9 +132,9 @@ func (w *work) open(ctx context.Context, volumes []disk) error {
 
 // archived is the configuration in the archive: what the VM is, and by which name each
 // disk is there.
-func archived(c *config.Config, disks []disk) string {
+func archived(c *guest.Config, disks []disk) string {
 	var b strings.Builder
-	b.WriteString(config.BackupText(c))
+	b.WriteString(guest.BackupText(c))
 	for _, d := range disks {
 		fmt.Fprintf(&b, "#qmdump#map:%s:%s:%s:%s:\n", d.Key, d.device, d.storage, d.format)
 	}

@@ -1,9 +1,8 @@
-// Package dump writes a VM into an archive, as it is at one moment.
+// Package dump writes a consistent backup of a VM into an archive.
 //
-// It owns which disks are in it, the configuration that goes along, and how the guest
-// is treated: it goes on, stands still for a moment, or is switched off before. A disk
-// is read by the QEMU that has it open, and by a process of its own where none has. It
-// never names or compresses an archive, and takes no lock.
+// It selects the disks and implements the modes snapshot, suspend and stop. A disk is read by the
+// QEMU that has it open, or else by a separate process. The caller names and compresses the archive
+// and takes the lock.
 package dump
 
 import (
@@ -28,7 +27,7 @@ import (
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/qemu/verbs/power"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -56,7 +55,7 @@ func start(j job.Job, o job.Backup) *work {
 // the moment is kept, whatever becomes of the archive.
 func Write(ctx context.Context, j job.Job, o job.Backup, to io.Writer) (err error) {
 	w := start(j, o)
-	return w.do(ctx, nil, func(ctx context.Context, c *config.Config) error {
+	return w.do(ctx, nil, func(ctx context.Context, c *guest.Config) error {
 		archive, err := w.create(ctx, c, to)
 		if err != nil {
 			return err
@@ -70,7 +69,7 @@ func Write(ctx context.Context, j job.Job, o job.Backup, to io.Writer) (err erro
 
 // do keeps a moment of the disks while write copies them. Prepare may be nil: it sees the
 // disks before.
-func (w *work) do(ctx context.Context, prepare func(*disk), write func(context.Context, *config.Config) error) (err error) {
+func (w *work) do(ctx context.Context, prepare func(*disk), write func(context.Context, *guest.Config) error) (err error) {
 	c, err := w.Load(ctx, w.VMID)
 	if err != nil {
 		return err
@@ -129,7 +128,7 @@ func Repair(ctx context.Context, j job.Job) error {
 }
 
 // keep makes the disks readable as they are at one moment.
-func (w *work) keep(ctx context.Context, c *config.Config) error {
+func (w *work) keep(ctx context.Context, c *guest.Config) error {
 	running, err := w.Running(ctx, w.VMID)
 	if err != nil {
 		return err
@@ -166,7 +165,7 @@ func (w *work) keep(ctx context.Context, c *config.Config) error {
 }
 
 // freeze has the guest's own agent bring its file systems to rest.
-func (w *work) freeze(ctx context.Context, c *config.Config) error {
+func (w *work) freeze(ctx context.Context, c *guest.Config) error {
 	if !agentchannel.Freezes(c.Main.Get("agent")) {
 		return nil
 	}
@@ -263,7 +262,7 @@ func (w *work) resume(ctx context.Context) (err error) {
 
 // prepare returns the disks that the VM's QEMU has open, ready for their moment.
 // The others are opened beside it.
-func (w *work) prepare(ctx context.Context, c *config.Config) ([]*fleece.Disk, error) {
+func (w *work) prepare(ctx context.Context, c *guest.Config) ([]*fleece.Disk, error) {
 	running, _, err := w.vm.Record(w.VMID)
 	if err != nil {
 		return nil, err
@@ -293,7 +292,7 @@ func (w *work) prepare(ctx context.Context, c *config.Config) ([]*fleece.Disk, e
 }
 
 // create begins the archive.
-func (w *work) create(ctx context.Context, c *config.Config, to io.Writer) (*vma.Writer, error) {
+func (w *work) create(ctx context.Context, c *guest.Config, to io.Writer) (*vma.Writer, error) {
 	files := map[string]string{"qemu-server.conf": archived(c, w.disks)}
 	firewall, err := w.firewall(ctx)
 	if err != nil {

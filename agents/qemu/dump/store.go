@@ -18,7 +18,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/index"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
 )
 
@@ -32,7 +32,7 @@ func Store(ctx context.Context, j job.Job, o job.Backup, to *datastore.Backup) e
 			d.Since = last.String()
 		}
 	}
-	return w.do(ctx, prepare, func(ctx context.Context, c *config.Config) error {
+	return w.do(ctx, prepare, func(ctx context.Context, c *guest.Config) error {
 		firewall, err := w.firewall(ctx)
 		if err == nil && firewall != nil {
 			err = to.Blob(ctx, "fw.conf", firewall)

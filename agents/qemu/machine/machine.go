@@ -1,8 +1,6 @@
-// Package machine reads machine types: the board a guest has and the version of
-// QEMU whose hardware it was promised.
-//
-// It owns their names, the rules between the options of the machine key, and
-// what this QEMU calls them. It never starts one.
+// Package machine parses machine types, which select the guest's chipset and the version of QEMU's
+// virtual hardware. It checks the options of the machine key and finds the name that the installed
+// QEMU uses.
 package machine
 
 import (

@@ -53,36 +53,36 @@ const maxRead = 16 << 20
 // agents are the methods that ask the agent in a guest. Only the VM's node can.
 func (d domain) agents() []method.Method {
 	const below = one + "/agent"
-	text := func(says string) *schema.Property { return schema.Text().Must().Says(says) }
+	text := func(says string) *schema.Property { return schema.Text().Must().Help(says) }
 	one := func(privileges ...string) []method.Need { return method.OneOn("/vms/{vmid}", privileges...) }
 	all := []method.Method{
 		{At: "POST" + below, Tool: "qm guest cmd <vmid> <command>", Text: "Run a QEMU guest agent command and show its result.", Needs: one(anything),
 			Do: d.agent(func(ctx context.Context, a *guests.Asked, c *agentchannel.Channel) (any, error) {
 				return result(ctx, c, a.Values["command"])
 			}),
-			Keys: schema.Keys{"command": schema.Choice(commands()...).Must().Says("The guest agent command to run.")}},
+			Keys: schema.Keys{"command": schema.Choice(commands()...).Must().Help("The guest agent command to run.")}},
 		{At: "POST" + below + "/exec", Text: "Run a program in the guest through the QEMU guest agent.", Needs: method.On("/vms/{vmid}", anything), Do: d.agent(run), Keys: schema.Keys{
 			"command":    text("The program and its arguments, as a list."),
-			"input-data": schema.Text().Long(64 << 10).Says("Data to pass to the program's standard input."),
+			"input-data": schema.Text().Long(64 << 10).Help("Data to pass to the program's standard input."),
 		}},
 		{At: "GET" + below + "/exec-status", Tool: "qm guest exec-status <vmid> <pid>", Text: "Show the exit status and output of a program that was started through the guest agent.", Needs: method.On("/vms/{vmid}", anything),
-			Do: d.agent(outcome), Keys: schema.Keys{"pid": schema.Integer().Must().Says("The process ID that guest exec returned.")}},
+			Do: d.agent(outcome), Keys: schema.Keys{"pid": schema.Integer().Must().Help("The process ID that guest exec returned.")}},
 		{At: "POST" + below + "/set-user-password", Tool: "qm guest passwd <vmid> <username>", Text: "Set the password of a user in the guest.", Needs: method.On("/vms/{vmid}", anything),
 			Do: d.agent(setPassword), Keys: schema.Keys{
 				"username": text("Name of the user in the guest."),
 				"password": text("The new password. If it is omitted on the command line, the first line of standard input is used.").Short(5).Long(1024),
-				"crypted":  schema.Truth().Else(0).Says("The password is already hashed."),
+				"crypted":  schema.Bool().Else(0).Help("The password is already hashed."),
 			}},
 		{At: "GET" + below + "/file-read", Text: "Read a file in the guest through the QEMU guest agent.", Needs: one("VM.GuestAgent.FileRead", anything), Do: d.agent(readFile), Keys: schema.Keys{
 			"file":   text("Path of the file in the guest."),
-			"count":  schema.Integer().Min(1).Max(maxRead).Else(maxRead).Says("Maximum number of bytes to read."),
-			"offset": schema.Integer().Min(0).Else(0).Says("Byte offset at which to start reading."),
-			"decode": schema.Truth().Else(1).Says("Return the content as is; with 0, it is returned base64-encoded."),
+			"count":  schema.Integer().Min(1).Max(maxRead).Else(maxRead).Help("Maximum number of bytes to read."),
+			"offset": schema.Integer().Min(0).Else(0).Help("Byte offset at which to start reading."),
+			"decode": schema.Bool().Else(1).Help("Return the content as is; with 0, it is returned base64-encoded."),
 		}},
 		{At: "POST" + below + "/file-write", Text: "Write a file in the guest through the QEMU guest agent.", Needs: one("VM.GuestAgent.FileWrite", anything), Do: d.agent(writeFile), Keys: schema.Keys{
 			"file":    text("Path of the file in the guest."),
 			"content": text("The complete new content of the file.").Long(60 << 10),
-			"encode":  schema.Truth().Else(1).Says("Encode the content as base64 for the guest agent. Set it to 0 if the content is already base64-encoded."),
+			"encode":  schema.Bool().Else(1).Help("Encode the content as base64 for the guest agent. Set it to 0 if the content is already base64-encoded."),
 		}},
 	}
 	for _, group := range plain {
@@ -132,7 +132,7 @@ func run(ctx context.Context, a *guests.Asked, c *agentchannel.Channel) (any, er
 	}
 	argv := a.Lists["command"]
 	if len(argv) == 0 {
-		return nil, method.Unfit(map[string]string{"command": "no program given"})
+		return nil, method.BadParameter(map[string]string{"command": "no program given"})
 	}
 	pid, err := c.Exec(ctx, argv, input)
 	return method.Record{"pid": pid}, err

@@ -30,7 +30,7 @@ func (d domain) cloudInit() []method.Method {
 				return nil, a.Finish(ctx)
 			})},
 		{At: "GET" + one + "/cloudinit/dump", Tool: "qm cloudinit dump <vmid> <type>", Text: "Show the cloud-init data that is generated from the VM's current settings.",
-			Needs: audit, OnNode: true, Do: d.About(d.dump), Keys: schema.Keys{"type": schema.Choice("user", "network", "meta").Must().Says("The part of the cloud-init data to show.")}},
+			Needs: audit, OnNode: true, Do: d.About(d.dump), Keys: schema.Keys{"type": schema.Choice("user", "network", "meta").Must().Help("The part of the cloud-init data to show.")}},
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/agents/qemu/verbs/provision"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
@@ -30,15 +30,15 @@ func (d domain) creation() []method.Method {
 
 func (d domain) create(ctx context.Context, c *method.Call) (any, error) {
 	vmid := guests.VMIDOf(c, "vmid")
-	a := d.For(c, view.Guest{Config: config.New(layout.QEMU, vmid)})
+	a := d.For(c, view.Guest{Config: guest.New(layout.QEMU, vmid)})
 	a.Task = verbs.Create
 	change, _, err := d.Driver.Change(a.Params, a.Guest.Config)
 	wanted := a.Wanted()
 	if c.Values["archive"] != "" {
 		a.Task = verbs.Restore
 		for key := range wanted {
-			if config.IsVolume(layout.QEMU, key) {
-				return nil, method.Unfit(map[string]string{key: "option conflicts with option 'archive'"})
+			if guest.IsVolume(layout.QEMU, key) {
+				return nil, method.BadParameter(map[string]string{key: "option conflicts with option 'archive'"})
 			}
 		}
 	}
@@ -46,12 +46,12 @@ func (d domain) create(ctx context.Context, c *method.Call) (any, error) {
 		err = change.CheckValues(change.Set)
 	}
 	if err != nil {
-		return nil, guests.Unfit(err)
+		return nil, guests.BadSetting(err)
 	}
 	if err := d.authorizeCreate(ctx, a, change.Set); err != nil {
 		return nil, err
 	}
-	if !c.Truth("force") {
+	if !c.Bool("force") {
 		if err := d.Vacant(vmid); err != nil {
 			return nil, err
 		}
@@ -61,18 +61,18 @@ func (d domain) create(ctx context.Context, c *method.Call) (any, error) {
 
 // authorizeCreate authorizes the VM that would result from the given settings and the backup, if
 // there is one.
-func (d domain) authorizeCreate(ctx context.Context, a *guests.Asked, given *config.Section) error {
+func (d domain) authorizeCreate(ctx context.Context, a *guests.Asked, given *guest.Section) error {
 	archive := a.Values["archive"]
 	j, replaced, err := a.MayCreate(ctx, archive != "")
 	if err != nil {
 		return err
 	}
-	change := privilege.Change{Before: replaced, After: config.New(layout.QEMU, j.VMID), WorkingStorage: a.Values["import-working-storage"]}
+	change := privilege.Change{Before: replaced, After: guest.New(layout.QEMU, j.VMID), WorkingStorage: a.Values["import-working-storage"]}
 	if archive == "-" {
 		return errors.New("pipe requires cli environment")
 	}
 	if archive != "" {
-		if err := a.Judge().Volume(archive, "backup"); err != nil {
+		if err := a.Authorizer().Volume(archive, "backup"); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,7 @@ import (
 // extras are what QEMU adds to methods that all guests have.
 func extras() map[string]guests.Extra {
 	return map[string]guests.Extra{
-		"list":     {Keys: schema.Keys{"full": schema.Truth().Says("Also query each running VM for its QEMU run state, such as paused or prelaunch.")}},
+		"list":     {Keys: schema.Keys{"full": schema.Bool().Help("Also query each running VM for its QEMU run state, such as paused or prelaunch.")}},
 		"start":    starting(),
 		"stop":     stopping(),
 		"shutdown": {Root: "keepActive"},

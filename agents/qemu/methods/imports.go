@@ -23,8 +23,8 @@ func Imports(storages storage.Catalog) []method.Method {
 		At: "GET /nodes/{node}/storage/{storage}/import-metadata", Text: "Read an OVF or OVA file and show the parameters for creating a VM from it.", OnNode: true,
 		Do: func(ctx context.Context, c *method.Call) (any, error) { return importMetadata(ctx, storages, c) },
 		Keys: schema.Keys{
-			"storage": schema.Named("pve-storage-id").Must().Says("Name of the storage."),
-			"volume":  schema.Text().Must().Says("The OVF or OVA file, such as import/web.ova."),
+			"storage": schema.Named("pve-storage-id").Must().Help("Name of the storage."),
+			"volume":  schema.Text().Must().Help("The OVF or OVA file, such as import/web.ova."),
 		}})
 }
 
@@ -39,7 +39,7 @@ func importMetadata(ctx context.Context, storages storage.Catalog, c *method.Cal
 		return nil, err
 	}
 	if at.Volume.Format != "ova" && at.Volume.Format != "ovf" {
-		return nil, method.Unfit(map[string]string{"volume": "expected an OVF or OVA file"})
+		return nil, method.BadParameter(map[string]string{"volume": "expected an OVF or OVA file"})
 	}
 	if _, _, err := storages.Activate(ctx, at.ID.Storage); err != nil {
 		return nil, err

@@ -1,8 +1,5 @@
-// Package methods is what can be asked about VMs.
-//
-// It owns the table of the methods that no other kind of guest has, and what QEMU adds to
-// those that all have, which are in agents/guest/methods. It never changes a VM that runs:
-// the tasks of its node do.
+// Package methods defines the API methods that only VMs have, and extends those of
+// agents/guest/methods. Tasks on the VM's node make the changes.
 package methods
 
 import (
@@ -19,7 +16,7 @@ import (
 	"etcpve/agents/qemu/live/figures"
 	"etcpve/agents/qemu/machine/rules"
 	"etcpve/agents/qemu/migrate"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -65,7 +62,7 @@ func (d driver) Figures(ctx context.Context, node string, g view.Guest, sample v
 }
 
 // Change also wakes a VM whose saved state is given up.
-func (driver) Change(params map[string]string, now *config.Config) (ch edit.Change, unlocks bool, err error) {
+func (driver) Change(params map[string]string, now *guest.Config) (ch edit.Change, unlocks bool, err error) {
 	write(params, now.Main)
 	if ch, err = rules.Read(params); err == nil {
 		unlocks = rules.Awakes(&ch, now)
@@ -75,7 +72,7 @@ func (driver) Change(params map[string]string, now *config.Config) (ch edit.Chan
 
 // write makes of parameters what the file of a task may have: the hash of a password. Users
 // know ide2 as "cdrom", too.
-func write(params map[string]string, now *config.Section) {
+func write(params map[string]string, now *guest.Section) {
 	if password := params["cipassword"]; password != "" {
 		params["cipassword"] = rules.Password(password, cmp.Or(params["ostype"], now.Get("ostype")))
 	}
@@ -87,7 +84,7 @@ func write(params map[string]string, now *config.Section) {
 	}
 }
 
-func (driver) Devices(c *config.Config) []string { return migrate.LocalDevices(c) }
+func (driver) Devices(c *guest.Config) []string { return migrate.LocalDevices(c) }
 
 // Abilities are an agent in the guest, and what its display can.
 func (driver) Abilities(g view.Guest) method.Record {

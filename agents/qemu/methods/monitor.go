@@ -20,11 +20,11 @@ import (
 func (d domain) monitors() []method.Method {
 	return []method.Method{
 		{At: "POST" + one + "/monitor", Text: "Run a command in the QEMU monitor of a VM.", Needs: method.OneOn("/vms/{vmid}", "Sys.Audit", "Sys.Modify"), OnNode: true, Do: d.About(d.command),
-			Keys: schema.Keys{"command": schema.Text().Must().Says("The QEMU monitor command.")}},
+			Keys: schema.Keys{"command": schema.Text().Must().Help("The QEMU monitor command.")}},
 		{At: "PUT" + one + "/sendkey", Tool: "qm sendkey <vmid> <key>", Text: "Send a key combination to a VM, such as ctrl-alt-delete.", Needs: method.On("/vms/{vmid}", "VM.Console"), OnNode: true, Do: d.About(d.sendKey),
-			Keys: schema.Keys{"key": schema.Text().Must().Says("The key combination, in QEMU's key names, such as ctrl-alt-delete."), "skiplock": tasks.SkipLock()}},
+			Keys: schema.Keys{"key": schema.Text().Must().Help("The key combination, in QEMU's key names, such as ctrl-alt-delete."), "skiplock": tasks.SkipLock()}},
 		{At: "POST" + one + "/dbus-vmstate", Text: "Choose whether the next live migration of a running VM transfers its connection tracking (conntrack) state.", Needs: method.On("/vms/{vmid}", "VM.Migrate"), OnNode: true, Do: d.About(d.conntrack),
-			Keys: schema.Keys{"action": schema.Choice("start", "stop").Must().Says("Use start to transfer the connection tracking state with the VM, and stop to leave it behind.")}},
+			Keys: schema.Keys{"action": schema.Choice("start", "stop").Must().Help("Use start to transfer the connection tracking state with the VM, and stop to leave it behind.")}},
 	}
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
@@ -36,9 +36,9 @@ func starting() guests.Extra {
 // arriving judges the parameters of a VM that comes from elsewhere.
 func arriving(_ context.Context, a *guests.Asked) error {
 	if a.Values["targetstorage"] != "" && a.Values["migratedfrom"] == "" {
-		return method.Unfit(map[string]string{"targetstorage": "targetstorage can only by used with migratedfrom."})
+		return method.BadParameter(map[string]string{"targetstorage": "targetstorage can only by used with migratedfrom."})
 	}
-	a.Alone = a.Values["stateuri"] != ""
+	a.BypassHA = a.Values["stateuri"] != ""
 	return nil
 }
 
@@ -46,14 +46,14 @@ func arriving(_ context.Context, a *guests.Asked) error {
 func stopping() guests.Extra {
 	return guests.Extra{Root: "skiplock keepActive migratedfrom",
 		Check: func(_ context.Context, a *guests.Asked) error {
-			a.Alone = a.Values["migratedfrom"] != "" && a.Values["migratedfrom"] != a.Node
+			a.BypassHA = a.Values["migratedfrom"] != "" && a.Values["migratedfrom"] != a.Node
 			return nil
 		}}
 }
 
 // resume also starts a VM that was suspended to a volume.
 func resume(ctx context.Context, a *guests.Asked) error {
-	if a.Guest.Main.Get("lock") == guest.LockSuspended || a.Truth("nocheck") {
+	if a.Guest.Main.Get("lock") == guestkit.LockSuspended || a.Bool("nocheck") {
 		return nil
 	}
 	if err := guests.Unlocked(ctx, a); err != nil {
@@ -64,7 +64,7 @@ func resume(ctx context.Context, a *guests.Asked) error {
 
 // suspend needs more if the state is saved: that is a volume of the VM.
 func suspend(_ context.Context, a *guests.Asked) error {
-	if !a.Truth("todisk") {
+	if !a.Bool("todisk") {
 		return nil
 	}
 	managed, err := a.Managed()
@@ -76,7 +76,7 @@ func suspend(_ context.Context, a *guests.Asked) error {
 	case len(a.Guest.Main.Series("hostpci")) > 0:
 		return errors.New("cannot suspend VM to disk due to passed-through PCI device(s), which lack the possibility to save/restore their internal state")
 	}
-	j := a.Judge()
+	j := a.Authorizer()
 	if err := j.Has(false, "VM.Config.Disk"); err != nil {
 		return err
 	}

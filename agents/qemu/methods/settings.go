@@ -19,13 +19,13 @@ func (d domain) settings() []method.Method {
 	return []method.Method{
 		{At: "POST" + one + "/config", Text: "Change the configuration of a VM asynchronously, in a task.", Needs: guests.Changers(layout.QEMU), Do: d.About(setLater), TakesEmpty: true,
 			Keys: tasks.Parameters(verbs.Configure).With(schema.Keys{
-				"background_delay":       schema.Integer().Min(1).Max(30).Says("Seconds to wait for the task to finish before returning its ID."),
+				"background_delay":       schema.Integer().Min(1).Max(30).Help("Seconds to wait for the task to finish before returning its ID."),
 				"import-working-storage": tasks.WorkingStorage(),
 			})},
 		{At: "PUT" + one + "/unlink", Tool: "qm disk unlink <vmid>", Text: "Detach disks from a VM. An attached disk becomes an unused disk; an unused disk is deleted with its data.", Needs: disks, Do: d.About(unlink),
 			Keys: schema.Keys{
-				"idlist": schema.Named("pve-configid-list").Must().Says("Configuration keys of the disks, such as scsi1 or unused0."),
-				"force":  schema.Truth().Says("Delete the disks' data instead of keeping them as unused disks."),
+				"idlist": schema.Named("pve-configid-list").Must().Help("Configuration keys of the disks, such as scsi1 or unused0."),
+				"force":  schema.Bool().Help("Delete the disks' data instead of keeping them as unused disks."),
 			}},
 		{At: "POST" + one + "/move_disk", Tool: "qm disk move <vmid> <disk> <storage>", Text: "Move a disk to another storage or format, or to another VM.",
 			Needs: disks, Do: d.Task("move", guests.Unlocked, guests.MoveDisk, moving), Keys: tasks.Parameters(verbs.Move)},

@@ -9,21 +9,21 @@ import (
 	"strings"
 	"sync"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/livecopy"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // A live is a VM that moves while it runs.
 type live struct {
-	effect   cmdline.Config // what its QEMU has
-	hardware guest.Hardware // what its state needs
+	effect   cmdline.Config    // what its QEMU has
+	hardware guestkit.Hardware // what its state needs
 	accel    string
 
 	conntrack bool // its tracked connections move too
@@ -142,10 +142,10 @@ func (l live) wake(ctx context.Context, m *move.Move, disks []string) error {
 	effect := cmdline.Config{}
 	for key, value := range l.effect {
 		effect[key] = value
-		if !config.IsVolume(layout.QEMU, key) {
+		if !guest.IsVolume(layout.QEMU, key) {
 			continue
 		}
-		v, err := config.ParseVolume(layout.QEMU, key, value)
+		v, err := guest.ParseVolume(layout.QEMU, key, value)
 		if err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}

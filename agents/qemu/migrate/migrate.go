@@ -1,8 +1,6 @@
-// Package migrate is what QEMU adds to the move of a guest to another node: memory,
-// devices and disks of a VM that runs.
-//
-// It owns what both QEMUs have to agree on, and which settings a VM cannot take along.
-// It never decides whether a VM moves, and never changes a configuration.
+// Package migrate implements QEMU's part of a live migration: memory, devices and disks. It
+// negotiates the parameters of both QEMU processes and reports the settings that prevent a
+// migration.
 package migrate
 
 import (
@@ -17,7 +15,7 @@ import (
 	"etcpve/agents/qemu/live/livecopy"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Types of tasks, as Proxmox VE calls them.
@@ -54,7 +52,7 @@ func machine(j job.Job) livecopy.End {
 }
 
 // Local names the settings of a VM that use what only its node has.
-func (vms) Local(c *config.Config) []string { return LocalDevices(c) }
+func (vms) Local(c *guest.Config) []string { return LocalDevices(c) }
 
 // Live learns what the QEMU of a running VM is.
 func (vms) Live(ctx context.Context, j job.Job) (move.Live, error) {
@@ -67,7 +65,7 @@ func (vms) Live(ctx context.Context, j job.Job) (move.Live, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := live{effect: r.Config, conntrack: r.Conntrack || j.Truth("with-conntrack-state")}
+	l := live{effect: r.Config, conntrack: r.Conntrack || j.Bool("with-conntrack-state")}
 	l.accel, _, _ = strings.Cut(r.Accel, " ")
 	l.hardware, err = at.Hardware(ctx, j.VMID)
 	return l, err
@@ -77,11 +75,11 @@ func (vms) Live(ctx context.Context, j job.Job) (move.Live, error) {
 func (vms) Stay(ctx context.Context, j job.Job, ran bool) error { return machine(j).Keep(ctx, ran) }
 
 // LocalDevices names the settings of a VM that use what only its node has.
-func LocalDevices(c *config.Config) []string { return localDevices(qemu.Settings(c)) }
+func LocalDevices(c *guest.Config) []string { return localDevices(qemu.Settings(c)) }
 
 func localDevices(c cmdline.Config) (local []string) {
 	for key, value := range c {
-		series, _, _ := config.Series(key)
+		series, _, _ := guest.Series(key)
 		switch series {
 		case "hostpci", "parallel", "virtiofs", "ivshmem":
 			local = append(local, key)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/remote"
 	"etcpve/agents/qemu"
@@ -16,7 +16,7 @@ import (
 	"etcpve/agents/qemu/live/livecopy"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Remote is QEMU's part in the move of a running VM between clusters.
@@ -39,10 +39,10 @@ func (Remote) accel(j job.Job) (string, error) {
 
 // Hardware returns the machine and CPU of a running VM. An emulated VM stays emulated: KVM
 // cannot load its state.
-func (r Remote) Hardware(ctx context.Context, j job.Job, c *config.Config) (guest.Hardware, error) {
+func (r Remote) Hardware(ctx context.Context, j job.Job, c *guest.Config) (guestkit.Hardware, error) {
 	accel, err := r.accel(j)
 	if err != nil {
-		return guest.Hardware{}, err
+		return guestkit.Hardware{}, err
 	}
 	if accel == "tcg" {
 		c.Main.Set("kvm", "0")
@@ -84,7 +84,7 @@ func (r Remote) Stay(ctx context.Context, j job.Job, ran bool) error {
 }
 
 // Start starts a QEMU that waits for the state of the VM, and exports its drives.
-func (r Remote) Start(ctx context.Context, j job.Job, c *config.Config, on guest.Hardware, drives []string) (remote.Sockets, error) {
+func (r Remote) Start(ctx context.Context, j job.Job, c *guest.Config, on guestkit.Hardware, drives []string) (remote.Sockets, error) {
 	settings := qemu.Settings(c)
 	delete(settings, "lock")
 	if err := r.Arrivals.Receive(ctx, qemu.Arrival{VMID: j.VMID, Config: settings, On: on}); err != nil {

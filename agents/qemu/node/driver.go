@@ -14,7 +14,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 var (
@@ -93,7 +93,7 @@ func (p Node) Make(ctx context.Context, j job.Job, vmid uint32, w *job.Wish) (bo
 		}
 		return true, err
 	}
-	storageID, _, isNew := config.NewVolume(w.Volume.Volume)
+	storageID, _, isNew := guest.NewVolume(w.Volume.Volume)
 	if isNew && w.Bus == "efidisk" && w.Options["efitype"] == "" && firmware.OnlyLarge(firmware.Dir) {
 		w.Options["efitype"] = "4m"
 	}
@@ -135,7 +135,7 @@ func cloudInitOn(ctx context.Context, j job.Job, storageID string, vmid uint32, 
 		return "", err
 	}
 	for _, i := range there {
-		if volume := storageID + ":" + i.Name; (config.Volume{Volume: volume}).IsCloudInit() {
+		if volume := storageID + ":" + i.Name; (guest.Volume{Volume: volume}).IsCloudInit() {
 			if has, err := j.Catalog.Format(volume); format == "" || err == nil && has == format {
 				return volume, nil
 			}

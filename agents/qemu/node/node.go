@@ -1,9 +1,5 @@
-// Package node is what the verbs of VMs know of a node: its configuration,
-// its power file, its process and its monitor, all by VMID.
-//
-// It owns how process and monitor are reached: a monitor is held no longer than a
-// conversation takes. It never decides anything about a VM and starts none: that
-// is the agent's.
+// Package node gives VM tasks access to a VM's configuration, power file, process and monitor by
+// VMID. A monitor connection is held only for one exchange.
 package node
 
 import (

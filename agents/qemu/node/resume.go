@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
@@ -20,13 +20,13 @@ import (
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Hardware returns what a running VM's state can be resumed on: its machine
 // type with the version, the CPU as given to QEMU, and the MTU that each NIC
 // offers, without which QEMU refuses the state of the NIC.
-func (p Node) Hardware(ctx context.Context, vmid uint32) (on book.Hardware, err error) {
+func (p Node) Hardware(ctx context.Context, vmid uint32) (on guestkit.Hardware, err error) {
 	err = p.Command(ctx, vmid, "qom-get", map[string]any{"path": "/machine", "property": "type"}, &on.Machine)
 	if err != nil {
 		return on, err
@@ -49,7 +49,7 @@ func (p Node) Hardware(ctx context.Context, vmid uint32) (on book.Hardware, err 
 
 // Behind returns the settings that a running VM has otherwise than its configuration, with
 // the values in effect.
-func (p Node) Behind(c *config.Config) (map[string]string, error) {
+func (p Node) Behind(c *guest.Config) (map[string]string, error) {
 	r, ok, err := p.Record(c.VMID)
 	if err != nil || !ok {
 		return nil, err

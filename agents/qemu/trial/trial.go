@@ -1,7 +1,5 @@
-// Package trial knows what it takes to try a VM's backup.
-//
-// It owns which settings a VM does without that is started only to see whether it boots,
-// and by which signs it shows that it has. It makes, starts and ends no VM.
+// Package trial supports boot tests of VM backups: it removes the settings that a test must not use,
+// and detects that the VM has booted.
 package trial
 
 import (
@@ -10,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -24,7 +22,7 @@ var aside = []string{
 
 // Seal takes from the settings of a VM what would lead out of it, and names that. It gets
 // memory MiB at most.
-func Seal(c *config.Config, memory int) (left []string) {
+func Seal(c *guest.Config, memory int) (left []string) {
 	s := c.Main
 	for _, key := range s.Keys() {
 		name := strings.TrimRight(key, "0123456789")
@@ -45,7 +43,7 @@ func Seal(c *config.Config, memory int) (left []string) {
 			s.Set("memory", strconv.Itoa(memory))
 		}
 	}
-	for _, v := range config.Volumes(layout.QEMU, s) {
+	for _, v := range guest.Volumes(layout.QEMU, s) {
 		switch {
 		case !v.IsCDROM():
 			s.Set(v.Key, without(s.Get(v.Key), "cache")+",cache=unsafe")

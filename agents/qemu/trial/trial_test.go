@@ -4,12 +4,12 @@ import (
 	"slices"
 	"testing"
 
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 func TestATriedVMHasNothingOfOthers(t *testing.T) {
-	c, _ := config.Parse(layout.QEMU, 100, `agent: 1
+	c, _ := guest.Parse(layout.QEMU, 100, `agent: 1
 boot: order=scsi0
 hostpci0: 0000:01:00.0
 hugepages: 1024

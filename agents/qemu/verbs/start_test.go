@@ -10,7 +10,7 @@ import (
 
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // argv is the command line of a VM's QEMU.
@@ -227,7 +227,7 @@ func TestStartFromAState(t *testing.T) {
 	n.must(err)
 	state := filepath.Join(t.TempDir(), "state")
 	n.must(os.Rename(path, state))
-	n.must(n.Edit(t.Context(), 100, func(c *config.Config) error {
+	n.must(n.Edit(t.Context(), 100, func(c *guest.Config) error {
 		c.Main.Delete("lock", "vmstate", "runningmachine", "runningcpu", "running-nets-host-mtu")
 		return nil
 	}))

@@ -1,17 +1,15 @@
-// Package verbs is what can be done with a VM once: start and stop it, make
-// snapshots, move and copy its disks, create and remove it. Each verb is a task.
+// Package verbs registers the handlers and repairs of VM tasks: power, snapshots, disks, creation
+// and removal. The packages below it do the work.
 //
-// It owns the tables of handlers and of repairs; the work itself is done in the
-// packages below, by what it is about. A verb takes the guest's "lock" where PVE does, undoes
-// what it made when it fails, and notes in its task's file what it makes, so
-// that after a crash of the agent its repair can undo or finish the rest.
-// It never starts QEMU: that is the agent's, whom a power file tells.
+// A task sets the guest's "lock" where Proxmox VE does, and undoes its work when it fails. It notes
+// its progress in its file, so that its repair can undo or finish the work after a crash of the
+// agent.
 package verbs
 
 import (
 	"context"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/verbs"
@@ -43,7 +41,7 @@ type Verbs struct{ node.Node }
 func run(do func(power.Work, context.Context) error) kinds.Verb {
 	return func(ctx context.Context, j job.Job) error {
 		w := power.Of(j)
-		return j.WithHookOutput(ctx, guest.HookOutput(w.VM.RunDir), func() error { return do(w, ctx) })
+		return j.WithHookOutput(ctx, guestkit.HookOutput(w.VM.RunDir), func() error { return do(w, ctx) })
 	}
 }
 

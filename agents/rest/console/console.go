@@ -1,9 +1,8 @@
-// Package console lets people see and type into guests and nodes, from a browser or from
-// any other program that knows how Proxmox VE does it.
+// Package console serves the consoles of guests and nodes to browsers and other clients of the
+// Proxmox VE API.
 //
-// It owns the numbers by which consoles are known, who may connect to one, and the protocol
-// of terminals. A console is a task, which ends with its connection. It never has more than
-// one client at a console, and never keeps what was typed.
+// It allocates console ports, authenticates the one client of each, and implements the terminal
+// protocol. A console is a task that ends with its connection. Input is never recorded.
 package console
 
 import (

@@ -19,7 +19,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/kit/websocket"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -30,27 +30,27 @@ func (o Options) Table() []method.Method {
 	const vm, container, node = " /nodes/{node}/qemu/{vmid}", " /nodes/{node}/lxc/{vmid}", " /nodes/{node}"
 	guest, host := method.On("/vms/{vmid}", "VM.Console"), method.On("/nodes/{node}", "Sys.Console")
 	joining := schema.Keys{
-		"port":      schema.Integer().Min(firstPort).Max(lastPort).Must().Says("The port number that was returned when the console was opened."),
-		"vncticket": schema.Text().Long(512).Must().Says("The console ticket that was returned when the console was opened."),
+		"port":      schema.Integer().Min(firstPort).Max(lastPort).Must().Help("The port number that was returned when the console was opened."),
+		"vncticket": schema.Text().Long(512).Must().Help("The console ticket that was returned when the console was opened."),
 	}
 	shell := schema.Keys{
-		"cmd":      schema.Choice("ceph_install", "login", "upgrade").Else("login").Says("The command to run in the node's shell."),
-		"cmd-opts": schema.Text().Else("").Needs("cmd").Says("Accepted for compatibility; has no effect."),
+		"cmd":      schema.Choice("ceph_install", "login", "upgrade").Else("login").Help("The command to run in the node's shell."),
+		"cmd-opts": schema.Text().Else("").Needs("cmd").Help("Accepted for compatibility; has no effect."),
 	}
-	websocket := schema.Truth().Says("Accepted for compatibility; consoles always use a WebSocket.")
+	websocket := schema.Bool().Help("Accepted for compatibility; consoles always use a WebSocket.")
 	vnc := schema.Keys{
-		"width":     schema.Integer().Min(16).Max(maxWidth).Says("Width of the screen in pixels."),
-		"height":    schema.Integer().Min(16).Max(maxHeight).Says("Height of the screen in pixels."),
+		"width":     schema.Integer().Min(16).Max(maxWidth).Help("Width of the screen in pixels."),
+		"height":    schema.Integer().Min(16).Max(maxHeight).Help("Height of the screen in pixels."),
 		"websocket": websocket,
 	}
-	spice := schema.Keys{"proxy": schema.Named("address").Says("The host that the SPICE client connects to as its proxy. Any node of the cluster works.")}
+	spice := schema.Keys{"proxy": schema.Named("address").Help("The host that the SPICE client connects to as its proxy. Any node of the cluster works.")}
 	return method.Table(schema.Keys{"vmid": method.VMID().Must()}, []method.Method{
 		{At: "POST" + vm + "/vncproxy", Text: "Open a VNC console for a VM's display, for use in a browser.", Needs: guest, OnNode: true, Do: o.openScreen, Keys: schema.Keys{
 			"websocket":         websocket,
-			"generate-password": schema.Truth().Else(0).Says("Generate a separate VNC password instead of using the start of the ticket."),
+			"generate-password": schema.Bool().Else(0).Help("Generate a separate VNC password instead of using the start of the ticket."),
 		}},
 		{At: "POST" + vm + "/termproxy", Text: "Open a serial console of a VM, for a terminal in a browser.", Needs: guest, OnNode: true, Do: o.openLine, Keys: schema.Keys{
-			"serial": schema.Choice("serial0", "serial1", "serial2", "serial3").Says("The serial port to open, if the VM's display is not a serial port."),
+			"serial": schema.Choice("serial0", "serial1", "serial2", "serial3").Help("The serial port to open, if the VM's display is not a serial port."),
 		}},
 		{At: "POST" + vm + "/spiceproxy", Text: "Open a SPICE console for a VM's display, for a client such as remote-viewer.", Needs: guest, OnNode: true, Do: o.openSPICE, Keys: spice},
 		{At: "GET" + vm + "/vncwebsocket", Text: "Connect to an opened VM console over a WebSocket.", Needs: guest, OnNode: true, Upgrade: o.enter, Keys: joining},
@@ -105,7 +105,7 @@ func (o Options) openScreen(ctx context.Context, c *method.Call) (any, error) {
 }
 
 // serialDisplay is the serial port that a VM has instead of a display, "" if none.
-func serialDisplay(vm *config.Section) string {
+func serialDisplay(vm *guest.Section) string {
 	if kind, _, _ := strings.Cut(strings.TrimPrefix(vm.Get("vga"), "type="), ","); strings.HasPrefix(kind, "serial") {
 		return kind
 	}
@@ -119,7 +119,7 @@ func (o Options) openVNC(ctx context.Context, c *method.Call, r task.Request) (m
 	// may connect was judged before that.
 	r.Params[keyPassword] = fmt.Sprintf("%s:%08X", access.Console, time.Now().Unix())[:password]
 	own := ""
-	if c.Truth("generate-password") {
+	if c.Bool("generate-password") {
 		own = rand.Text()[:password]
 		r.Params[keyPassword] = own
 	}
@@ -159,10 +159,10 @@ func (o Options) openContainer(kind string, open opener) func(context.Context, *
 }
 
 // guest reads the settings of a guest of this node.
-func (o Options) guest(c *method.Call, kind layout.Kind) (*config.Section, error) {
+func (o Options) guest(c *method.Call, kind layout.Kind) (*guest.Section, error) {
 	vmid, ok := layout.ParseVMID(c.Values["vmid"])
 	if !ok {
-		return nil, method.Unfit(map[string]string{"vmid": "no VMID"})
+		return nil, method.BadParameter(map[string]string{"vmid": "no VMID"})
 	}
 	g := layout.Guest{VMID: vmid, Node: o.Node, Kind: kind}
 	text, err := os.ReadFile(filepath.Join(o.Tree, g.Path()))
@@ -180,7 +180,7 @@ func (o Options) openShell(kind string, open opener) func(context.Context, *meth
 	return func(ctx context.Context, c *method.Call) (any, error) {
 		command := c.Values["cmd"]
 		if command == "ceph_install" {
-			return nil, method.Unfit(map[string]string{"cmd": "installing Ceph from here is not supported"})
+			return nil, method.BadParameter(map[string]string{"cmd": "installing Ceph from here is not supported"})
 		}
 		if command == "upgrade" && !c.Root() {
 			return nil, &method.Refusal{Status: http.StatusForbidden, Text: "Permission check failed (user != root@pam)"}

@@ -1,7 +1,4 @@
-// Package resttest serves methods of the API, over TLS, to the requests of a test.
-//
-// It owns a tree with people who have some privileges. It never serves anybody but the
-// test.
+// Package resttest serves API methods over TLS to a test, on a tree with a few users and privileges.
 package resttest
 
 import (

@@ -47,11 +47,11 @@ func (f *Files) History(ctx context.Context, key string, asked schema.Values) (a
 	form, _, _ := strings.Cut(key, "/")
 	lines := slices.Compact(slices.Sorted(slices.Values(schema.SplitList(names))))
 	if len(lines) == 0 {
-		return nil, method.Unfit(map[string]string{"ds": "no data source was specified"})
+		return nil, method.BadParameter(map[string]string{"ds": "no data source was specified"})
 	}
 	for i, line := range lines {
 		if !slices.ContainsFunc(columns[form], func(c column) bool { return c.name == line }) {
-			return nil, method.Unfit(map[string]string{"ds": fmt.Sprintf("there is no data source '%s'", line)})
+			return nil, method.BadParameter(map[string]string{"ds": fmt.Sprintf("there is no data source '%s'", line)})
 		}
 		argv = append(argv, fmt.Sprintf("DEF:all%s=%s:%[1]s:%[3]s", line, filepath.Base(name), cmp.Or(asked["cf"], "AVERAGE")),
 			fmt.Sprintf("CDEF:%s=TIME,%d,LT,UNKN,all%[1]s,IF", line, first),

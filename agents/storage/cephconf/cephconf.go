@@ -1,6 +1,5 @@
-// Package cephconf finds the files that librbd reads to reach a cluster.
-//
-// It owns the little of ceph.conf(5) that says where the key is. It never talks to Ceph.
+// Package cephconf finds the configuration and keyring files that librbd needs, parsing just enough
+// of ceph.conf(5).
 package cephconf
 
 import (

@@ -1,12 +1,8 @@
-// Package datastore is the contract of what keeps deduplicated backups, in the
-// formats and with the words of Proxmox Backup Server: a datastore has snapshots,
-// a snapshot has files, and the large ones among them are indexes of chunks that
-// many snapshots share.
+// Package datastore defines the interface of a deduplicating backup store, in the formats and terms
+// of Proxmox Backup Server: a datastore has snapshots, a snapshot has files, and large files are
+// indexes of shared chunks.
 //
-// It owns the names of snapshots; what a place of backups has to do, be it a
-// directory of this node or a server; and how one is written to any place and read
-// back: Create and Read. It never looks into a guest, and never knows where a
-// datastore is.
+// Create and Read write and read a snapshot on any implementation, local or remote.
 package datastore
 
 import (

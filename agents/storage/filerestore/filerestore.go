@@ -1,8 +1,5 @@
-// Package filerestore reads single files out of backups.
-//
-// It owns how a backup is read, from its beginning where there is no other way and as far as
-// is needed, and in which forms files leave it: as they are, or a directory packed. It never
-// writes a file of the node, and mounts nothing: the disks of a VM are read by a small guest.
+// Package filerestore extracts single files and directories from backups, reading no more of a
+// backup than needed. It mounts nothing on the node: a helper VM reads the disks of VMs.
 package filerestore
 
 import (

@@ -1,10 +1,7 @@
-// Package image reads the head of a disk image: its format, its virtual size and
-// the image it stands on.
+// Package image reads a disk image's header: its format, virtual size and backing file.
 //
-// It owns the little that a listing needs of qcow2 and vmdk, so that listing a
-// thousand images starts no process and opens no image but the one asked for. It
-// says which other files an image may name. The format of a guest's disk is what its storage
-// says, never what its content looks like; Detect is for images that people bring.
+// It parses just enough of qcow2 and vmdk that listing a thousand images starts no process. The
+// format of a guest's disk always comes from its storage; Detect is only for imported images.
 package image
 
 import (

@@ -31,19 +31,19 @@ import (
 func (d domain) arrivals() []method.Method {
 	const one = " /nodes/{node}/storage/{storage}"
 	file := schema.Keys{
-		"content":  schema.Choice("iso", "vztmpl", "import").Must().Says("Content type of the file: ISO image, container template or file to import."),
-		"filename": schema.Text().Long(255).Must().Says("Name of the file on the storage. Characters that are not allowed are replaced with underscores."),
+		"content":  schema.Choice("iso", "vztmpl", "import").Must().Help("Content type of the file: ISO image, container template or file to import."),
+		"filename": schema.Text().Long(255).Must().Help("Name of the file on the storage. Characters that are not allowed are replaced with underscores."),
 	}.With(tasks.ChecksumKeys())
 	file["content"].Format.Name = "pve-storage-content"
 	network := method.Need{Or: []method.Need{{Path: "/", Privileges: []string{"Sys.Audit", "Sys.Modify"}}, {Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}}}}
 	certificates := tasks.Parameters(downloadTask)[keyTrust]
 	return []method.Method{
 		{At: "POST" + one + "/upload", Text: "Upload a file to a storage.", OnNode: true, Take: d.upload, Needs: method.On("/storage/{storage}", "Datastore.AllocateTemplate"),
-			Keys: file.With(schema.Keys{"tmpfilename": schema.Matching("/var/tmp/pveupload-[0-9a-f]+").Says("Accepted for compatibility; has no effect.")})},
+			Keys: file.With(schema.Keys{"tmpfilename": schema.Matching("/var/tmp/pveupload-[0-9a-f]+").Help("Accepted for compatibility; has no effect.")})},
 		{At: "POST" + one + "/download-url", Text: "Download a file from a URL to a storage. The node does the download.", OnNode: true, Do: d.download,
 			Needs: append(method.On("/storage/{storage}", "Datastore.AllocateTemplate"), network), Keys: file.With(tasks.Parameters(downloadTask))},
 		{At: "GET /nodes/{node}/query-url-metadata", Text: "Show the file name, MIME type and size of the file at a URL.", OnNode: true, Do: d.query, Needs: []method.Need{network}, Keys: schema.Keys{
-			"url": schema.Matching("https?://.*").Must().Says("The URL to query."), "verify-certificates": certificates,
+			"url": schema.Matching("https?://.*").Must().Help("The URL to query."), "verify-certificates": certificates,
 		}},
 		{At: "GET" + one + "/identity", Text: "Show an ID for the location behind a storage. A shared storage has the same ID on every node.", OnNode: true, Do: d.identity, Needs: method.OneOn("/storage/{storage}", seers...)},
 	}
@@ -52,8 +52,8 @@ func (d domain) arrivals() []method.Method {
 // strange are signs that names should not have.
 var strange = regexp.MustCompile(`[^-a-zA-Z0-9_.]`)
 
-// place returns the volume that a file is to become, and its path.
-func (d domain) place(ctx context.Context, c *method.Call) (id, path string, err error) {
+// targetVolume returns the volume that a file is to become, and its path.
+func (d domain) targetVolume(ctx context.Context, c *method.Call) (id, path string, err error) {
 	content, name := c.Values["content"], c.Values["filename"]
 	name = strange.ReplaceAllString(name[strings.LastIndexAny(name, `/\`)+1:], "_")
 	s, _, err := d.Activate(ctx, c.Values["storage"])
@@ -65,7 +65,7 @@ func (d domain) place(ctx context.Context, c *method.Call) (id, path string, err
 	}
 	id = storage.ID{Storage: s.ID, Name: content + "/" + name}.String()
 	if path, err = d.Path(id); err != nil || strings.HasPrefix(name, ".") {
-		return "", "", method.Unfit(map[string]string{"filename": "wrong file extension"})
+		return "", "", method.BadParameter(map[string]string{"filename": "wrong file extension"})
 	}
 	return id, path, os.MkdirAll(filepath.Dir(path), 0o755)
 }
@@ -106,7 +106,7 @@ const (
 
 // upload keeps a file as it comes. The task gives it its name, if it is what it should be.
 func (d domain) upload(ctx context.Context, c *method.Call, file io.Reader) (any, error) {
-	id, path, err := d.place(ctx, c)
+	id, path, err := d.targetVolume(ctx, c)
 	if err != nil {
 		return nil, err
 	}

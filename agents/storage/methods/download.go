@@ -44,7 +44,7 @@ func (d domain) ask(ctx context.Context, verb, at string, trust bool) (*http.Res
 
 // query asks a server what it has at a URL.
 func (d domain) query(ctx context.Context, c *method.Call) (any, error) {
-	answer, err := d.ask(ctx, http.MethodHead, c.Values[keyURL], !c.Has(keyTrust) || c.Truth(keyTrust))
+	answer, err := d.ask(ctx, http.MethodHead, c.Values[keyURL], !c.Has(keyTrust) || c.Bool(keyTrust))
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (d domain) query(ctx context.Context, c *method.Call) (any, error) {
 
 // download has a task fetch a file.
 func (d domain) download(ctx context.Context, c *method.Call) (any, error) {
-	id, at, err := d.place(ctx, c)
+	id, at, err := d.targetVolume(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -73,10 +73,10 @@ func (d domain) download(ctx context.Context, c *method.Call) (any, error) {
 		return nil, fmt.Errorf("refusing to override existing file '%s'", path.Base(at))
 	}
 	if packed := c.Values[keyPacked]; packed != "" && !slices.Contains(compressed.Endings(), packed) {
-		return nil, method.Unfit(map[string]string{keyPacked: "expected one of " + strings.Join(compressed.Endings(), ", ")})
+		return nil, method.BadParameter(map[string]string{keyPacked: "expected one of " + strings.Join(compressed.Endings(), ", ")})
 	}
 	trust := "1"
-	if c.Has(keyTrust) && !c.Truth(keyTrust) {
+	if c.Has(keyTrust) && !c.Bool(keyTrust) {
 		trust = "0"
 	}
 	return d.hand(ctx, c, downloadTask, map[string]string{storage.KeyVolume: id, keyURL: c.Values[keyURL], keyPacked: c.Values[keyPacked], keyTrust: trust})

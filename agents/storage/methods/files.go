@@ -21,13 +21,13 @@ import (
 func (d domain) files() []method.Method {
 	const at = "GET /nodes/{node}/storage/{storage}/file-restore"
 	named := schema.Keys{
-		"filepath": schema.Text().Must().Says("The base64-encoded path inside the backup, or / for its root directory."),
-		"volume":   schema.Text().Must().Says("Volume ID or name of the backup."),
+		"filepath": schema.Text().Must().Help("The base64-encoded path inside the backup, or / for its root directory."),
+		"volume":   schema.Text().Must().Help("Volume ID or name of the backup."),
 	}
 	return []method.Method{
 		{At: at + "/list", Text: "List the files in a directory of a backup.", OnNode: true, Do: d.filesOf, Columns: "text type size mtime", Keys: named},
 		{At: at + "/download", Text: "Download a single file from a backup, or a directory as a zip archive.", OnNode: true, Upgrade: d.sendFile,
-			Keys: named.With(schema.Keys{"tar": schema.Truth().Else(0).Says("Download a directory as tar.zst instead of zip.")})},
+			Keys: named.With(schema.Keys{"tar": schema.Bool().Else(0).Help("Download a directory as tar.zst instead of zip.")})},
 	}
 }
 
@@ -36,7 +36,7 @@ func (d domain) backed(c *method.Call) (a filerestore.Backup, file string, err e
 	if file = c.Values["filepath"]; file != "/" {
 		text, err := base64.StdEncoding.DecodeString(file)
 		if err != nil {
-			return a, "", method.Unfit(map[string]string{"filepath": "expected / or a path in base64"})
+			return a, "", method.BadParameter(map[string]string{"filepath": "expected / or a path in base64"})
 		}
 		file = string(text)
 	}
@@ -52,7 +52,7 @@ func (d domain) backed(c *method.Call) (a filerestore.Backup, file string, err e
 		return a, "", err
 	}
 	if at.Volume.Content != storage.Backup {
-		return a, "", method.Unfit(map[string]string{"volume": fmt.Sprintf("'%s' is not a backup", id)})
+		return a, "", method.BadParameter(map[string]string{"volume": fmt.Sprintf("'%s' is not a backup", id)})
 	}
 	a, err = d.index.Volume(d.Catalog, id)
 	return a, file, err
@@ -98,7 +98,7 @@ func (d domain) sendFile(w http.ResponseWriter, r *http.Request, c *method.Call)
 		return err
 	}
 	begun := false
-	err = filerestore.Extract(r.Context(), a, file, c.Truth("tar"), func(name string) io.Writer {
+	err = filerestore.Extract(r.Context(), a, file, c.Bool("tar"), func(name string) io.Writer {
 		begun = true
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))

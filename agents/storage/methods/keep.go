@@ -32,7 +32,7 @@ func (d domain) keeps() []method.Method {
 		{At: at + "check", Tool: "pvesm check <storage>", OnNode: true, Needs: needs,
 			Text: "Verify the backups in a datastore by reading them, to detect corruption.",
 			Do:   func(ctx context.Context, c *method.Call) (any, error) { return d.order(ctx, c, verifyTask) },
-			Keys: schema.Keys{keyVolume: schema.Text().Says("Verify only this backup, given as STORAGE:NAME or NAME.")}},
+			Keys: schema.Keys{keyVolume: schema.Text().Help("Verify only this backup, given as STORAGE:NAME or NAME.")}},
 	}
 }
 

@@ -1,8 +1,5 @@
-// Package methods is what can be asked about storages and their volumes.
-//
-// It owns the table of these methods, who may see and remove which volume, and how a
-// definition is changed. Volumes are made and removed by the catalog of the node, or by
-// its tasks. It never mounts anything by itself.
+// Package methods defines the API methods for storages and volumes, and checks who may see or delete
+// a volume. The node's catalog or its tasks allocate and free volumes.
 package methods
 
 import (
@@ -37,11 +34,11 @@ func Table(c storage.Catalog, disks filerestore.Looker) []method.Method {
 	d := domain{c, new(storage.Calls), &filerestore.Index{Disks: disks}}
 	return method.Table(schema.Keys{
 		"storage": id().Must(),
-		"volume":  schema.Text().Must().Says("Volume ID, in the form STORAGE:NAME."),
+		"volume":  schema.Text().Must().Help("Volume ID, in the form STORAGE:NAME."),
 	}, slices.Concat(d.definitions(), d.volumes(), d.arrivals(), d.files(), d.prunes(), d.pulls(), d.keeps(), d.scans())...)
 }
 
-func id() *schema.Property { return schema.Named("pve-storage-id").Says("Name of the storage.") }
+func id() *schema.Property { return schema.Named("pve-storage-id").Help("Name of the storage.") }
 
 // seers are the privileges of which one lets a caller see a storage.
 var seers = []string{"Datastore.Audit", "Datastore.AllocateSpace"}
@@ -54,16 +51,16 @@ func (d domain) definitions() []method.Method {
 	})
 	return []method.Method{
 		{At: "GET /storage", Text: "List the configured storages.", Do: d.list, Below: "storage", Columns: "storage type content",
-			Keys: schema.Keys{"type": schema.Choice(kinds...).Says("List only storages of this type.")}},
+			Keys: schema.Keys{"type": schema.Choice(kinds...).Help("List only storages of this type.")}},
 		{At: "POST /storage", Tool: "pvesm add <type> <storage>", Text: "Add a storage to the cluster's configuration.", Do: d.add, Needs: allocate, Keys: offered().With(schema.Keys{
-			"authsupported": schema.Text().Says("Obsolete; no storage type accepts this option."),
+			"authsupported": schema.Text().Help("Obsolete; no storage type accepts this option."),
 			"storage":       id().Must(),
-			"type":          schema.Choice(kinds...).Must().Says("Type of the storage."),
+			"type":          schema.Choice(kinds...).Must().Help("Type of the storage."),
 		})},
 		{At: "GET /storage/{storage}", Text: "Show the configuration of a storage.", Do: d.read, Needs: method.On("/storage/{storage}", "Datastore.Allocate")},
 		{At: "PUT /storage/{storage}", Tool: "pvesm set <storage>", Text: "Change the configuration of a storage.", Do: d.set, Needs: allocate, Keys: definitions.Storage.Sorted(changeable(), true).With(schema.Keys{
-			"delete": schema.Named("pve-configid-list").Long(4096).Says("Names of the settings to delete, separated by commas."),
-			"digest": schema.Text().Long(64).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
+			"delete": schema.Named("pve-configid-list").Long(4096).Help("Names of the settings to delete, separated by commas."),
+			"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
 		})},
 		{At: "DELETE /storage/{storage}", Tool: "pvesm remove <storage>", Text: "Remove a storage from the cluster's configuration. Its volumes are not deleted.", Do: d.remove, Needs: allocate},
 	}
@@ -73,41 +70,41 @@ func (d domain) definitions() []method.Method {
 func (d domain) volumes() []method.Method {
 	const one = " /nodes/{node}/storage/{storage}"
 	see := method.OneOn("/storage/{storage}", seers...)
-	named := schema.Keys{"storage": id().Says("Name of the storage. It is only needed if the volume is given without STORAGE: in front.")}
+	named := schema.Keys{"storage": id().Help("Name of the storage. It is only needed if the volume is given without STORAGE: in front.")}
 	return []method.Method{
 		{At: "GET /nodes/{node}/storage", Tool: "pvesm status", Text: "List the storages of a node with their status and space usage.", OnNode: true, Do: d.statuses, Below: "storage",
 			Keys: schema.Keys{
-				"content": schema.Named("pve-storage-content-list").Says("List only storages that support these content types."),
-				"enabled": schema.Truth().Else(0).Says("List only enabled storages."),
-				"format":  schema.Truth().Else(0).Says("Include the image formats that each storage supports."),
-				"storage": id().Says("List only this storage."),
-				"target":  method.Node().Says("List only storages that are also available on this target node."),
+				"content": schema.Named("pve-storage-content-list").Help("List only storages that support these content types."),
+				"enabled": schema.Bool().Else(0).Help("List only enabled storages."),
+				"format":  schema.Bool().Else(0).Help("Include the image formats that each storage supports."),
+				"storage": id().Help("List only this storage."),
+				"target":  method.Node().Help("List only storages that are also available on this target node."),
 			}},
 		{At: "GET" + one, Text: "List the API paths for a storage.", Below: "subdir", Needs: see},
 		{At: "GET" + one + "/status", Text: "Show the status and space usage of a storage.", OnNode: true, Do: d.status, Needs: see},
 		{At: "GET" + one + "/content", Tool: "pvesm list <storage>", Text: "List the volumes of a storage.", OnNode: true, Do: d.content, Needs: see, Below: "volid",
 			Keys: schema.Keys{
-				"content": schema.Named("pve-storage-content").Says("List only volumes of this content type."),
-				"vmid":    method.VMID().Says("List only the volumes of the guest with this VMID."),
+				"content": schema.Named("pve-storage-content").Help("List only volumes of this content type."),
+				"vmid":    method.VMID().Help("List only the volumes of the guest with this VMID."),
 			}},
 		{At: "POST" + one + "/content", Tool: "pvesm alloc <storage> <vmid> <filename> <size>", Text: "Allocate a new disk image on a storage.", OnNode: true, Do: d.alloc,
 			Needs: method.On("/storage/{storage}", "Datastore.AllocateSpace"), Keys: schema.Keys{
-				"vmid":     method.VMID().Must().Says("VMID of the guest that owns the new volume."),
-				"filename": schema.Text().Must().Says("Name of the new volume. Give an empty string ('') to use the next free name."),
-				"size":     schema.Matching(`\d+[MG]?`).Must().Says("Size in KiB, or with the suffix M for MiB or G for GiB."),
-				"format":   schema.Choice("raw", "qcow2", "subvol", "vmdk").Needs("size").Says("Format of the disk image."),
+				"vmid":     method.VMID().Must().Help("VMID of the guest that owns the new volume."),
+				"filename": schema.Text().Must().Help("Name of the new volume. Give an empty string ('') to use the next free name."),
+				"size":     schema.Matching(`\d+[MG]?`).Must().Help("Size in KiB, or with the suffix M for MiB or G for GiB."),
+				"format":   schema.Choice("raw", "qcow2", "subvol", "vmdk").Needs("size").Help("Format of the disk image."),
 			}},
 		{At: "GET" + one + "/content/{volume...}", Text: "Show the path, size and format of a volume.", OnNode: true, Do: d.volume, Keys: named},
 		{At: "POST" + one + "/content/{volume...}", Text: "Copy a disk image. A raw image can be copied while its VM runs.", OnNode: true, For: method.Root, Do: d.copy, Keys: named.With(schema.Keys{
-			keyTarget:     schema.Text().Must().Says("Volume ID of the copy, which must not exist."),
-			keyTargetNode: method.Node().Says("The node to copy the volume to; by default, this node."),
+			keyTarget:     schema.Text().Must().Help("Volume ID of the copy, which must not exist."),
+			keyTargetNode: method.Node().Help("The node to copy the volume to; by default, this node."),
 		})},
 		{At: "PUT" + one + "/content/{volume...}", Text: "Change the notes or the protection of a backup.", OnNode: true, Do: d.annotate, Keys: named.With(schema.Keys{
-			"notes":     schema.Text().Says("Notes for the backup. They may have several lines."),
-			"protected": schema.Truth().Says("Protect the backup from deletion and pruning."),
+			"notes":     schema.Text().Help("Notes for the backup. They may have several lines."),
+			"protected": schema.Bool().Help("Protect the backup from deletion and pruning."),
 		})},
 		{At: "DELETE" + one + "/content/{volume...}", Tool: "pvesm free <volume>", Text: "Delete a volume.", OnNode: true, Do: d.free, Keys: named.With(schema.Keys{
-			"delay": schema.Integer().Min(1).Max(30).Says("Seconds to wait for the task to finish before returning its ID. The command-line tool always waits until the end."),
+			"delay": schema.Integer().Min(1).Max(30).Help("Seconds to wait for the task to finish before returning its ID. The command-line tool always waits until the end."),
 		})},
 	}
 }

@@ -23,10 +23,10 @@ const keyKeep = "prune-backups"
 // prunes are the methods that apply rules of retention.
 func (d domain) prunes() []method.Method {
 	const at = " /nodes/{node}/storage/{storage}/prunebackups"
-	keys := tasks.Parameters(pruneTask).With(schema.Keys{"type": schema.Choice("qemu", "lxc").Says("Consider only backups of VMs (qemu) or of containers (lxc).")})
+	keys := tasks.Parameters(pruneTask).With(schema.Keys{"type": schema.Choice("qemu", "lxc").Help("Consider only backups of VMs (qemu) or of containers (lxc).")})
 	return []method.Method{
 		{At: "GET" + at, Text: "Preview pruning: show which backups the retention settings would keep and which they would delete.", OnNode: true, Do: d.foresee, Needs: method.OneOn("/storage/{storage}", seers...), Keys: keys},
-		{At: "DELETE" + at, Text: "Prune backups: delete those that the retention settings do not keep.", OnNode: true, Judge: mayPrune, Do: d.prune, Keys: keys},
+		{At: "DELETE" + at, Text: "Prune backups: delete those that the retention settings do not keep.", OnNode: true, Authorize: mayPrune, Do: d.prune, Keys: keys},
 	}
 }
 
@@ -59,7 +59,7 @@ func (d domain) decide(ctx context.Context, values map[string]string) ([]storage
 	}
 	keep, err := storage.ParseRetention(rule)
 	if err != nil {
-		return nil, method.Unfit(map[string]string{keyKeep: err.Error()})
+		return nil, method.BadParameter(map[string]string{keyKeep: err.Error()})
 	}
 	vmid, _ := strconv.ParseUint(values["vmid"], 10, 32) // 0 if it was not given
 	return d.Decide(ctx, id, keep, values["type"], uint32(vmid))

@@ -27,8 +27,8 @@ func (d domain) pulls() []method.Method {
 			Text:  "Pull backups from another datastore. Only backups newer than the existing ones are copied.",
 			Needs: slices.Concat(method.On("/storage/{storage}", "Datastore.Allocate"), method.On("/storage/{from}", "Datastore.Allocate")),
 			Keys: schema.Keys{
-				keyFrom: id().Must().Says("The source storage, of type pbs or datastore."),
-				"vmid":  schema.Named("pve-vmid-list").Says("Pull only the backups of these VMIDs."),
+				keyFrom: id().Must().Help("The source storage, of type pbs or datastore."),
+				"vmid":  schema.Named("pve-vmid-list").Help("Pull only the backups of these VMIDs."),
 			}},
 	}
 }
@@ -38,7 +38,7 @@ func (d domain) pull(ctx context.Context, c *method.Call) (any, error) {
 		if _, p, err := d.Find(c.Values[name]); err != nil {
 			return nil, err
 		} else if _, ok := p.(storage.Depot); !ok {
-			return nil, method.Unfit(map[string]string{name: "the storage keeps its backups as archive files, not in a datastore"})
+			return nil, method.BadParameter(map[string]string{name: "the storage keeps its backups as archive files, not in a datastore"})
 		}
 	}
 	r := pulling(c.Values["storage"], c.Values[keyFrom], c.Values["vmid"])

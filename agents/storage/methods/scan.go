@@ -27,24 +27,24 @@ type scan struct {
 // scanTable is all that can be looked for by a command. The words before the parameter
 // are fixed, so that none is taken for an option.
 func scanTable() []scan {
-	server := schema.Keys{"server": schema.Named("pve-storage-server").Must().Says("Host name or IP address of the server.")}
+	server := schema.Keys{"server": schema.Named("pve-storage-server").Must().Help("Host name or IP address of the server.")}
 	first := func(line string) (string, string) { return strings.TrimSpace(line), "" }
 	return []scan{
 		{kind: "nfs <server>", text: "List the exports of an NFS server.", names: [2]string{"path", "options"}, keys: server,
 			argv: []string{"showmount", "--no-headers", "--exports"}, fields: words},
 		{kind: "cifs <server>", text: "List the shares of a CIFS server.", names: [2]string{"share", "description"}, fields: share, command: smbclient,
 			keys: server.With(schema.Keys{
-				"username": schema.Text().Says("User name for the CIFS server. Without it, the server is queried anonymously."),
-				"password": schema.Text().Says("Password for the CIFS server. If the option is given without a value, the command prompts for it."),
-				"domain":   schema.Text().Says("The SMB domain of the user."),
+				"username": schema.Text().Help("User name for the CIFS server. Without it, the server is queried anonymously."),
+				"password": schema.Text().Help("Password for the CIFS server. If the option is given without a value, the command prompts for it."),
+				"domain":   schema.Text().Help("The SMB domain of the user."),
 			})},
 		{kind: "iscsi <portal>", text: "List the targets of an iSCSI portal.", names: [2]string{"target", "portal"}, fields: target,
-			keys: schema.Keys{"portal": schema.Named("pve-storage-portal-dns").Must().Says("Host name or IP address of the iSCSI portal, with an optional port.")},
+			keys: schema.Keys{"portal": schema.Named("pve-storage-portal-dns").Must().Help("Host name or IP address of the iSCSI portal, with an optional port.")},
 			argv: []string{"iscsiadm", "--mode", "discovery", "--type", "sendtargets", "--portal"}},
 		{kind: "lvm", text: "List the LVM volume groups of this node.", names: [2]string{"vg", ""},
 			argv: []string{"vgs", "--noheadings", "--options", "vg_name"}, fields: first},
 		{kind: "lvmthin <vg>", text: "List the thin pools of an LVM volume group.", names: [2]string{"lv", ""}, fields: first,
-			keys: schema.Keys{"vg": schema.Matching(`[a-zA-Z0-9.+_][a-zA-Z0-9.+_\-]+`).Long(100).Must().Says("Name of the LVM volume group.")},
+			keys: schema.Keys{"vg": schema.Matching(`[a-zA-Z0-9.+_][a-zA-Z0-9.+_\-]+`).Long(100).Must().Help("Name of the LVM volume group.")},
 			argv: []string{"lvs", "--noheadings", "--options", "lv_name", "--select", "segtype=thin-pool"}},
 		{kind: "zfs", text: "List the ZFS pools and datasets of this node.", names: [2]string{"pool", ""},
 			argv: []string{"zfs", "list", "-H", "-t", "filesystem", "-o", "name"}, fields: pool},
@@ -92,11 +92,11 @@ func (d domain) scans() []method.Method {
 		{At: "GET /nodes/{node}/scan", Text: "List the storage types that can be scanned.", Below: "method"},
 		{At: "GET /nodes/{node}/scan/pbs", Tool: "pvesm scan pbs <server> <username>", Text: "List the datastores of a backup server.", OnNode: true,
 			Do: d.datastores, Needs: allocate, Columns: "store comment", Keys: schema.Keys{
-				"server":      schema.Named("pve-storage-server").Must().Says("Host name or IP address of the server."),
-				"username":    schema.Text().Must().Says("User ID (name@realm) or API token ID on the backup server."),
-				"fingerprint": schema.Matching(`([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}`).Says("SHA-256 fingerprint of the server's TLS certificate."),
-				"password":    schema.Text().Must().Says("The user's password, or the secret of the API token."),
-				"port":        schema.Integer().Min(1).Max(65535).Else(8007).Says("Port of the server."),
+				"server":      schema.Named("pve-storage-server").Must().Help("Host name or IP address of the server."),
+				"username":    schema.Text().Must().Help("User ID (name@realm) or API token ID on the backup server."),
+				"fingerprint": schema.Matching(`([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}`).Help("SHA-256 fingerprint of the server's TLS certificate."),
+				"password":    schema.Text().Must().Help("The user's password, or the secret of the API token."),
+				"port":        schema.Integer().Min(1).Max(65535).Else(8007).Help("Port of the server."),
 			}},
 	}
 	for _, s := range scanTable() {

@@ -47,7 +47,7 @@ func secretOf(kind, key string) (secret, bool) {
 	return all[i], true
 }
 
-func (s secret) place(id string) string { return filepath.Join(s.dir, id+s.end) }
+func (s secret) filePath(id string) string { return filepath.Join(s.dir, id+s.end) }
 
 // keep writes a secret to its file and returns what storage.cfg says of it.
 func (d domain) keep(ctx context.Context, s secret, id, value string) (shown string, err error) {
@@ -61,7 +61,7 @@ func (d domain) keep(ctx context.Context, s secret, id, value string) (shown str
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", s.key, err)
 	}
-	path := filepath.Join(d.Tree, s.place(id))
+	path := filepath.Join(d.Tree, s.filePath(id))
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}
@@ -94,7 +94,7 @@ func (d domain) forget(kind, id, key string) error {
 		if !slices.Contains(s.types, kind) || key != "" && key != s.key {
 			continue
 		}
-		path := filepath.Join(d.Tree, s.place(id))
+		path := filepath.Join(d.Tree, s.filePath(id))
 		if err := s.retire(path); err != nil {
 			return err
 		}

@@ -43,7 +43,7 @@ func (d domain) look(ctx context.Context, s *storage.Config) (method.Record, err
 func (d domain) status(ctx context.Context, c *method.Call) (any, error) {
 	s, _, err := d.config(c.Values["storage"])
 	if err != nil {
-		return nil, method.Unfit(map[string]string{"storage": "No such storage."})
+		return nil, method.BadParameter(map[string]string{"storage": "No such storage."})
 	}
 	r, err := d.look(ctx, s)
 	if err != nil {
@@ -61,7 +61,7 @@ func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
 	only := c.Values["storage"]
 	configs = slices.DeleteFunc(configs, func(s *storage.Config) bool { return only != "" && s.ID != only || !d.asked(s, c.Values) })
 	if only != "" && len(configs) == 0 {
-		return nil, method.Unfit(map[string]string{"storage": "No such storage."})
+		return nil, method.BadParameter(map[string]string{"storage": "No such storage."})
 	}
 	configs = slices.DeleteFunc(configs, func(s *storage.Config) bool { return !c.Can("/storage/"+s.ID, seers...) })
 	slices.SortFunc(configs, func(a, b *storage.Config) int { return cmp.Compare(a.ID, b.ID) })
@@ -71,7 +71,7 @@ func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
 		looks.Go(func() {
 			all[i], failures[i] = d.look(ctx, s)
 			all[i]["storage"] = s.ID
-			if c.Truth("format") {
+			if c.Bool("format") {
 				d.addFormats(all[i], s)
 			}
 			if total := all[i]["total"].(int64); total > 0 {

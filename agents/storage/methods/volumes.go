@@ -18,12 +18,12 @@ func name(c *method.Call) (string, error) {
 	volume, id := c.Values["volume"], c.Values["storage"]
 	if !strings.Contains(volume, ":") {
 		if id == "" {
-			return "", method.Unfit(map[string]string{"volume": "no storage specified - incomplete volume ID"})
+			return "", method.BadParameter(map[string]string{"volume": "no storage specified - incomplete volume ID"})
 		}
 		return id + ":" + volume, nil
 	}
 	if at, _, _ := strings.Cut(volume, ":"); id != "" && at != id {
-		return "", method.Unfit(map[string]string{"volume": fmt.Sprintf("storage ID mismatch (%s != %s)", at, id)})
+		return "", method.BadParameter(map[string]string{"volume": fmt.Sprintf("storage ID mismatch (%s != %s)", at, id)})
 	}
 	return volume, nil
 }
@@ -120,7 +120,7 @@ func (d domain) annotate(ctx context.Context, c *method.Call) (any, error) {
 	if err == nil {
 		err = at.Usable(c)
 	}
-	if c.Truth("protected") && err == nil {
+	if c.Bool("protected") && err == nil {
 		err = d.MayProtect(ctx, at.ID.Storage, at.Volume.VMID, at.Volume.Name, c.Shell() || c.Can("/storage/"+at.ID.Storage, "Datastore.Allocate"))
 	}
 	if notes, given := c.Values["notes"]; given && err == nil {
@@ -162,7 +162,7 @@ func request(v schema.Values) (r storage.Request, err error) {
 			continue
 		}
 		if r.Format != "" && r.Format != format {
-			return r, method.Unfit(map[string]string{"format": fmt.Sprintf("different storage formats (%s != %s)", r.Format, format)})
+			return r, method.BadParameter(map[string]string{"format": fmt.Sprintf("different storage formats (%s != %s)", r.Format, format)})
 		}
 		r.Format = format
 	}
@@ -181,7 +181,7 @@ func sizeOf(text string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(strings.TrimRight(text, "MG"), 10, 64)
 	if err != nil || n > 1<<62>>shift {
-		return 0, method.Unfit(map[string]string{"size": fmt.Sprintf("'%s' is too large", text)})
+		return 0, method.BadParameter(map[string]string{"size": fmt.Sprintf("'%s' is too large", text)})
 	}
 	return n << shift, nil
 }

@@ -80,11 +80,11 @@ func (m *Memory) List(_ context.Context, _ *storage.Config, q storage.Query) (al
 
 // Alloc creates a volume.
 func (m *Memory) Alloc(_ context.Context, _ *storage.Config, r storage.Request) (string, error) {
-	return m.place(r, &memoryVolume{bytes: r.Bytes})
+	return m.addVolume(r, &memoryVolume{bytes: r.Bytes})
 }
 
-// place makes a volume under a free name, which may stand on another.
-func (m *Memory) place(r storage.Request, made *memoryVolume) (string, error) {
+// addVolume makes a volume under a free name, which may stand on another.
+func (m *Memory) addVolume(r storage.Request, made *memoryVolume) (string, error) {
 	v, err := m.vacant(r)
 	if err != nil {
 		return "", err
@@ -226,7 +226,7 @@ func (m *Memory) Clone(_ context.Context, _ *storage.Config, v storage.Volume, r
 	if err != nil {
 		return "", err
 	}
-	return m.place(r, clone)
+	return m.addVolume(r, clone)
 }
 
 // Content returns the content of the volume at a path, and SetContent changes it.

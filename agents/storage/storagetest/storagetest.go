@@ -1,9 +1,5 @@
-// Package storagetest is the conformance suite of storage plugins, and a plugin
-// that keeps everything in memory.
-//
-// It owns what every type of storage promises, ability by ability: a type that
-// lacks one is not asked for it. It never looks behind the contract, so a type
-// passes with real disks, in memory or in a simulation alike.
+// Package storagetest provides the conformance suite for storage plugins, and an in-memory plugin.
+// The suite tests each capability that a type declares, through the interface only.
 package storagetest
 
 import (

@@ -1,8 +1,5 @@
-// Package transfer copies a volume to a storage of another node.
-//
-// It owns what the sender and the task that receives say to each other: an offer, the format
-// that was chosen, the stream, and a verdict. It never touches the configuration of a guest,
-// and never replaces a volume.
+// Package transfer copies a volume to a storage on another node. The protocol is an offer of
+// formats, the chosen format, the stream and a result. It never overwrites a volume.
 package transfer
 
 import (

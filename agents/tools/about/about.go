@@ -1,8 +1,5 @@
-// Package about is the two command line tools that say what a node is: pveversion and pvereport.
-//
-// It owns their output, which is that of Proxmox VE's, as scripts look there for the release
-// whose commands they may use. What they say is known by agents/node/methods. It never
-// changes anything.
+// Package about implements pveversion and pvereport. Their output follows Proxmox VE, because
+// scripts parse it for the version. The data comes from agents/node/methods.
 package about
 
 import (
@@ -31,7 +28,7 @@ func (n Node) ask(ctx context.Context, c *cli.Call, below string) (any, error) {
 func Version(n Node) *cli.Tool {
 	return &cli.Tool{Name: "pveversion", Summary: "show the version of a node", Commands: []cli.Command{{
 		Summary: "Show the Proxmox VE release that this node is compatible with, the etcpve build and the running kernel.", Run: n.version,
-		Options: schema.Keys{"verbose": schema.Truth().Says("Also list the versions of related packages.")},
+		Options: schema.Keys{"verbose": schema.Bool().Help("Also list the versions of related packages.")},
 	}}}
 }
 

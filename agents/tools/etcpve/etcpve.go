@@ -1,8 +1,8 @@
-// Package etcpve is the command line tool for the history of the configuration, and for
-// planning, applying and undoing changes.
+// Package etcpve implements the etcpve tool, which shows the configuration history and plans,
+// applies and undoes changes.
 //
-// It owns the output for people, the exit codes, and reading and writing the directory that a
-// command names. The methods of agents/files decide everything else; it never writes to the tree.
+// It formats output, sets exit codes, and reads and writes the directory that a command names. The
+// methods of agents/files do the rest.
 package etcpve
 
 import (
@@ -43,7 +43,7 @@ func New(tree string, methods []method.Method) *cli.Tool {
 			methods[i].Columns = "-" // so that the functions below print JSON too, and set the exit code
 		}
 	}
-	dir := schema.Keys{"dir": schema.Text().Must().Says("The directory, which is laid out like /etc/pve.")}
+	dir := schema.Keys{"dir": schema.Text().Must().Help("The directory, which is laid out like /etc/pve.")}
 	undo := method.Find(methods, "POST /etcpve/changes/{id}/undo")
 	apply := method.Find(methods, "POST /etcpve/apply")
 	apply.Tool, apply.Keys = "etcpve apply <dir>", apply.Keys.Without("files").With(dir)
@@ -60,12 +60,12 @@ func New(tree string, methods []method.Method) *cli.Tool {
 		"plan":    {Of: "apply", Text: "Show what applying a directory would change, and what the agents would then do.", Set: schema.Values{"dry-run": "1"}, Before: readDir, Print: printOutcome},
 		"export":  {Print: func(c *cli.Call, answer any) error { return writeDir(c, tree, answer.(method.Record)) }},
 	}}.Tool()
-	exitCode := schema.Keys{"exit-code": schema.Truth().Says("Exit with 2 if there are changes.")}
+	exitCode := schema.Keys{"exit-code": schema.Bool().Help("Exit with 2 if there are changes.")}
 	own := map[string]schema.Keys{
 		"diff":   exitCode,
-		"plan":   exitCode.With(schema.Keys{"fail": schema.Named("pve-node-list").Says("Instead of a directory, plan for the failure of these nodes.")}),
-		"undo":   {"yes": schema.Truth().Says("Do not ask before the change is reverted.")},
-		"export": {"prune": schema.Truth().Says("Also remove the directory's configuration files that the cluster does not have.")},
+		"plan":   exitCode.With(schema.Keys{"fail": schema.Named("pve-node-list").Help("Instead of a directory, plan for the failure of these nodes.")}),
+		"undo":   {"yes": schema.Bool().Help("Do not ask before the change is reverted.")},
+		"export": {"prune": schema.Bool().Help("Also remove the directory's configuration files that the cluster does not have.")},
 	}
 	for i := range t.Commands {
 		c := &t.Commands[i]

@@ -1,8 +1,5 @@
-// Package firewall is the command line tool pve-firewall.
-//
-// It owns its table of commands and their output, which is that of Proxmox VE's
-// pve-firewall, and "test", which runs the packets of a directory. It never
-// decides what a rule means: agents/firewall compiles, applies and simulates.
+// Package firewall implements the pve-firewall tool, with the output of Proxmox VE's, and its
+// command "test", which simulates the packets of a scenario directory.
 package firewall
 
 import (
@@ -34,28 +31,28 @@ func New(p Node) *cli.Tool {
 		{Words: "restart", Summary: "Reload the firewall configuration and correct any rules in the kernel that differ from it.", Run: p.start},
 		{Words: "simulate", Summary: "Simulate a packet and show whether the configured rules accept or block it.", Run: p.simulate, Options: packetOptions()},
 		{Words: "start", Summary: "Start the firewall after it was stopped.", Run: p.start, Options: schema.Keys{
-			"debug": schema.Truth().Else(0).Says("Run in the foreground and keep the kernel's rules in sync with the configuration, as the firewall agent does."),
+			"debug": schema.Bool().Else(0).Help("Run in the foreground and keep the kernel's rules in sync with the configuration, as the firewall agent does."),
 		}},
 		{Words: "status", Summary: "Print whether the firewall is enabled and running.", Run: p.status},
 		{Words: "stop", Summary: "Stop the firewall: remove all of its rules until it is started again or the node reboots.", Run: p.stop},
 		{Words: "test", Summary: "Run the test packets in a directory against the firewall configuration in that directory.", Run: test,
-			Args: []cli.Param{{Name: "directory", Rule: schema.Text().Must().Says("A directory that contains cluster.fw, host.fw, VMID.fw and the file tests.")}}},
+			Args: []cli.Param{{Name: "directory", Rule: schema.Text().Must().Help("A directory that contains cluster.fw, host.fw, VMID.fw and the file tests.")}}},
 	}}
 }
 
 func packetOptions() schema.Keys {
 	port := func(whose string) *schema.Property {
-		return schema.Integer().Min(1).Max(65535).Says(whose + " port.")
+		return schema.Integer().Min(1).Max(65535).Help(whose + " port.")
 	}
 	return schema.Keys{
-		"dest":     schema.Named("ip").Says("Destination IP address."),
-		"source":   schema.Named("ip").Says("Source IP address."),
+		"dest":     schema.Named("ip").Help("Destination IP address."),
+		"source":   schema.Named("ip").Help("Source IP address."),
 		"dport":    port("Destination"),
 		"sport":    port("Source"),
-		"from":     schema.Matching(zoneForm).Else("outside").Says("The zone that the packet comes from, such as outside, host or vm100."),
-		"to":       schema.Matching(zoneForm).Else("host").Says("The zone that the packet goes to, such as outside, host or vm100."),
-		"protocol": schema.Matching(`(tcp|udp)`).Else("tcp").Says("IP protocol of the packet."),
-		"verbose":  schema.Truth().Else(0).Says("Print each rule that the packet matches."),
+		"from":     schema.Matching(zoneForm).Else("outside").Help("The zone that the packet comes from, such as outside, host or vm100."),
+		"to":       schema.Matching(zoneForm).Else("host").Help("The zone that the packet goes to, such as outside, host or vm100."),
+		"protocol": schema.Matching(`(tcp|udp)`).Else("tcp").Help("IP protocol of the packet."),
+		"verbose":  schema.Bool().Else(0).Help("Print each rule that the packet matches."),
 	}
 }
 

@@ -1,8 +1,5 @@
-// Package hamanager is the command line tool for high availability.
-//
-// It owns what its output looks like, which is that of Proxmox VE's ha-manager. Its
-// commands are the methods of agents/ha/methods; it never touches a guest: what is done
-// about the files is up to the CRM.
+// Package hamanager implements the ha-manager tool, with the output of Proxmox VE's. Its commands
+// are the methods of agents/ha/methods.
 package hamanager
 
 import (
@@ -26,7 +23,7 @@ func New(root string) *cli.Tool {
 	t := tool{files.Tree{Root: root}}
 	return tools.Face{Name: "ha-manager", Summary: "manage high availability", Methods: append(methods.Table(root, ""), methods.Orders(root)...),
 		Own: []cli.Command{{Words: "status", Summary: "Show the HA status: quorum, the master, the local resource manager (LRM) of each node, and the resources.", Run: t.status,
-			Options: schema.Keys{"verbose": schema.Truth().Says("Also print the full status files of the master and the LRMs.")}}},
+			Options: schema.Keys{"verbose": schema.Bool().Help("Also print the full status files of the master and the LRMs.")}}},
 		Aliases: map[string]string{"migrate": "crm-command migrate", "relocate": "crm-command relocate"},
 		Ways: map[string]tools.Way{
 			"config":               {Print: sections("sid", "")},

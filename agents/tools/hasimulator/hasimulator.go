@@ -1,8 +1,5 @@
-// Package hasimulator is the command pve-ha-simulator: a cluster of simulated
-// nodes run by the real CRM and LRM.
-//
-// It owns the command line, the full-screen view and the keys. What happens is
-// decided by agents/ha/sim; nothing here touches a real cluster.
+// Package hasimulator implements pve-ha-simulator, the command line and full-screen view of the
+// simulated cluster in agents/ha/sim.
 package hasimulator
 
 import (

@@ -1,9 +1,6 @@
-// Package known lists what there is in a cluster, for the completion of shells.
-//
-// It owns which things a value can name: nodes, guests and what they have, storages and
-// their volumes, users and what they are given. It goes by the format of the value, so
-// that a new command needs nothing here. It never changes anything, and what it cannot
-// read is not there.
+// Package known lists nodes, guests, storages, volumes, users and other objects for shell
+// completion. It selects the list by a parameter's format, so a new command needs no code here. Read
+// errors give an empty list.
 package known
 
 import (
@@ -18,10 +15,10 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/storage"
 	"etcpve/cfs/cli"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
@@ -39,21 +36,21 @@ type Cluster struct{ storage.Catalog }
 func (c Cluster) Values(ctx context.Context, b cli.Blank) []cli.Candidate {
 	switch {
 	case b.Name == "snapname" || b.Name == "snapshot":
-		return c.ofGuest(b, func(g *config.Config) (all []cli.Candidate) {
+		return c.ofGuest(b, func(g *guest.Config) (all []cli.Candidate) {
 			for _, name := range slices.Sorted(maps.Keys(g.Snapshots)) {
 				all = append(all, cli.Candidate{Word: name, Meaning: g.Snapshots[name].Get("description")})
 			}
 			return all
 		})
 	case b.Name == "disk":
-		return c.ofGuest(b, func(g *config.Config) (all []cli.Candidate) {
-			for _, v := range config.Volumes(g.Kind, g.Main) {
+		return c.ofGuest(b, func(g *guest.Config) (all []cli.Candidate) {
+			for _, v := range guest.Volumes(g.Kind, g.Main) {
 				all = append(all, cli.Candidate{Word: v.Key, Meaning: v.Volume})
 			}
 			return all
 		})
 	case b.Name == "delete" && b.Given["vmid"] != "":
-		return c.ofGuest(b, func(g *config.Config) []cli.Candidate { return plain(g.Main.Keys()) })
+		return c.ofGuest(b, func(g *guest.Config) []cli.Candidate { return plain(g.Main.Keys()) })
 	}
 	switch b.Format {
 	case "pve-node", "pve-ha-node":
@@ -87,7 +84,7 @@ func (c Cluster) nodes() (all []cli.Candidate) {
 
 // guests are those there are, or the next free VMID for a new one.
 func (c Cluster) guests(b cli.Blank) (all []cli.Candidate) {
-	guests, _ := guest.All(c.Tree)
+	guests, _ := guestkit.All(c.Tree)
 	slices.SortFunc(guests, func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) })
 	if b.Name == "newid" || slices.Contains([]string{"", "create", "import", "importovf"}, b.Command) {
 		free := uint32(100) // no guest has a lower one
@@ -99,7 +96,7 @@ func (c Cluster) guests(b cli.Blank) (all []cli.Candidate) {
 		return []cli.Candidate{{Word: strconv.FormatUint(uint64(free), 10), Meaning: "the next free one"}}
 	}
 	for _, g := range guests {
-		meaning := guest.Noun(g.Kind) + " on " + g.Node
+		meaning := guestkit.Noun(g.Kind) + " on " + g.Node
 		if len(guests) <= maxNamed {
 			if one, err := c.load(g); err == nil {
 				meaning = strings.TrimSpace(cmp.Or(one.Main.Get("name"), one.Main.Get("hostname")) + " on " + g.Node)
@@ -112,25 +109,25 @@ func (c Cluster) guests(b cli.Blank) (all []cli.Candidate) {
 
 // resources are the guests as high availability calls them.
 func (c Cluster) resources() (all []cli.Candidate) {
-	guests, _ := guest.All(c.Tree)
+	guests, _ := guestkit.All(c.Tree)
 	for _, g := range guests {
-		all = append(all, cli.Candidate{Word: fmt.Sprintf("%s:%d", strings.ToLower(guest.Noun(g.Kind)), g.VMID), Meaning: "on " + g.Node})
+		all = append(all, cli.Candidate{Word: fmt.Sprintf("%s:%d", strings.ToLower(guestkit.Noun(g.Kind)), g.VMID), Meaning: "on " + g.Node})
 	}
 	return all
 }
 
-func (c Cluster) load(g layout.Guest) (*config.Config, error) {
+func (c Cluster) load(g layout.Guest) (*guest.Config, error) {
 	text, err := os.ReadFile(filepath.Join(c.Tree, g.Path()))
 	if err != nil {
 		return nil, err
 	}
-	one, _ := config.Parse(g.Kind, g.VMID, string(text)) // as far as it can be read
+	one, _ := guest.Parse(g.Kind, g.VMID, string(text)) // as far as it can be read
 	return one, nil
 }
 
 // ofGuest lists something of the guest whose VMID was given.
-func (c Cluster) ofGuest(b cli.Blank, list func(*config.Config) []cli.Candidate) []cli.Candidate {
-	guests, _ := guest.All(c.Tree)
+func (c Cluster) ofGuest(b cli.Blank, list func(*guest.Config) []cli.Candidate) []cli.Candidate {
+	guests, _ := guestkit.All(c.Tree)
 	for _, g := range guests {
 		if strconv.FormatUint(uint64(g.VMID), 10) == b.Given["vmid"] {
 			if one, err := c.load(g); err == nil {

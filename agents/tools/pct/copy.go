@@ -15,7 +15,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/lxc/hold"
 	"etcpve/cfs/cli"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // parsePerms returns the option perms, or nil if it is not given.
@@ -46,7 +46,7 @@ func (p Node) copyFile(ctx context.Context, c *cli.Call, what hold.FileCopy, in 
 	case !runs:
 		return job.Wording("can only pull files from a running CT")
 	}
-	maps, err := config.IDMaps(r.Section())
+	maps, err := guest.IDMaps(r.Section())
 	if err != nil {
 		return err
 	}

@@ -30,27 +30,27 @@ func vmid(more ...cli.Param) []cli.Param {
 
 // own are the commands that go into a container.
 func (p Node) own() []cli.Command {
-	keep := schema.Keys{"keep-env": schema.Truth().Else(1).Says("Pass the caller's environment variables into the container.")}
+	keep := schema.Keys{"keep-env": schema.Bool().Else(1).Help("Pass the caller's environment variables into the container.")}
 	file := schema.Keys{
-		"user":  schema.Text().Says("Owner of the copied file: a numeric ID, or a user name that exists at the destination."),
-		"group": schema.Text().Says("Group of the copied file: a numeric ID, or a group name that exists at the destination."),
-		"perms": schema.Text().Says("Permissions of the copied file: an octal number, or a hexadecimal one with the prefix 0x."),
+		"user":  schema.Text().Help("Owner of the copied file: a numeric ID, or a user name that exists at the destination."),
+		"group": schema.Text().Help("Group of the copied file: a numeric ID, or a group name that exists at the destination."),
+		"perms": schema.Text().Help("Permissions of the copied file: an octal number, or a hexadecimal one with the prefix 0x."),
 	}
 	return []cli.Command{
 		{Words: "status", Summary: "Show whether a container is running.", Run: p.status, Args: vmid(),
-			Options: schema.Keys{"verbose": schema.Truth().Says("Also show CPU, memory, disk and network usage.")}},
+			Options: schema.Keys{"verbose": schema.Bool().Help("Also show CPU, memory, disk and network usage.")}},
 		{Words: "cpusets", Summary: "Show which CPUs the running containers of this node may use.", Run: p.cpusets},
 		{Words: "enter", Summary: "Open a shell in a container.", Run: p.enter, Args: vmid(), Options: keep},
 		{Words: "exec", Summary: "Run a program in a container and exit with its exit status.", Run: p.exec, Options: keep,
-			Args: vmid(cli.Param{Name: "extra-args", Rule: schema.Text().Says("The program and its arguments."), Rest: true})},
+			Args: vmid(cli.Param{Name: "extra-args", Rule: schema.Text().Help("The program and its arguments."), Rest: true})},
 		{Words: "console", Summary: "Attach to the login console of a container. Press Ctrl+a q to detach.", Run: p.console, Args: vmid(),
-			Options: schema.Keys{"escape": schema.Matching(`\^?[a-z]`).Else("^a").Says("The escape character. Press it and then q to detach.")}},
+			Options: schema.Keys{"escape": schema.Matching(`\^?[a-z]`).Else("^a").Help("The escape character. Press it and then q to detach.")}},
 		{Words: "log", Summary: "Show the output of an application container, such as one created from an OCI image.", Run: p.log, Args: vmid(),
-			Options: schema.Keys{"follow": schema.Truth().Says("Keep printing new output as it appears.")}},
+			Options: schema.Keys{"follow": schema.Bool().Help("Keep printing new output as it appears.")}},
 		{Words: "push", Summary: "Copy a file from this node into a container.", Run: p.push, Options: file,
-			Args: vmid(cli.Param{Name: "file", Rule: schema.Text().Must().Says("Path of the source file on this node.")}, cli.Param{Name: "destination", Rule: schema.Text().Must().Says("Destination path in the container.")})},
+			Args: vmid(cli.Param{Name: "file", Rule: schema.Text().Must().Help("Path of the source file on this node.")}, cli.Param{Name: "destination", Rule: schema.Text().Must().Help("Destination path in the container.")})},
 		{Words: "pull", Summary: "Copy a file from a container to this node.", Run: p.pull, Options: file,
-			Args: vmid(cli.Param{Name: "path", Rule: schema.Text().Must().Says("Path of the source file in the container.")}, cli.Param{Name: "destination", Rule: schema.Text().Must().Says("Destination path on this node.")})},
+			Args: vmid(cli.Param{Name: "path", Rule: schema.Text().Must().Help("Path of the source file in the container.")}, cli.Param{Name: "destination", Rule: schema.Text().Must().Help("Destination path on this node.")})},
 	}
 }
 

@@ -1,8 +1,5 @@
-// Package pct is the command line tool for containers.
-//
-// It owns what its output looks like, which is that of Proxmox VE's pct, and the commands
-// that are about this terminal or files of this machine. All others are the methods of
-// agents/lxc/methods. It never changes a container by itself.
+// Package pct implements the pct tool for containers, with the output of Proxmox VE's. Commands that
+// need the terminal or local files are here; the others are the methods of agents/lxc/methods.
 package pct
 
 import (

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
@@ -24,7 +24,7 @@ import (
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/verbs"
 	"etcpve/cfs/cli"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
@@ -38,21 +38,21 @@ func (p Node) volumes() []cli.Command {
 		{Words: "unmount", Summary: "Unmount the volumes that pct mount has mounted, and unlock the container.", Run: p.using(p.unmount), Args: vmid()},
 		{Words: "unlock", Summary: "Remove the lock of a container, for example after an interrupted task.", Run: p.unlock, Args: vmid()},
 		{Words: "rescan", Summary: "Rescan the storages: update the volume sizes in container configurations, and add unreferenced volumes as unused.", Run: p.rescan, Options: schema.Keys{
-			"vmid":   method.VMID().Says("Rescan only the container with this VMID."),
-			"dryrun": schema.Truth().Else(0).Says("Only show what would be done; change nothing."),
+			"vmid":   method.VMID().Help("Rescan only the container with this VMID."),
+			"dryrun": schema.Bool().Else(0).Help("Only show what would be done; change nothing."),
 		}},
 		{Words: "df", Summary: "Show the disk usage of a container's volumes.", Run: p.deferring(p.df), Args: vmid()},
 		{Words: "fstrim", Summary: "Run fstrim on a container's file systems, so that the storage can reclaim unused blocks.", Run: p.deferring(p.fstrim), Args: vmid(),
-			Options: schema.Keys{"ignore-mountpoints": schema.Truth().Says("Trim only the root file system and skip the mount points.")}},
+			Options: schema.Keys{"ignore-mountpoints": schema.Bool().Help("Trim only the root file system and skip the mount points.")}},
 		{Words: "fsck", Summary: "Run a file system check (fsck) on a volume of a stopped container.", Run: p.deferring(p.fsck), Args: vmid(), Options: schema.Keys{
-			"device": schema.Choice(tasks.Drives(layout.LXC)...).Else("rootfs").Says("Configuration key of the volume, such as rootfs or mp0."),
-			"force":  schema.Truth().Else(0).Says("Check the file system even if it is marked clean."),
+			"device": schema.Choice(tasks.Drives(layout.LXC)...).Else("rootfs").Help("Configuration key of the volume, such as rootfs or mp0."),
+			"force":  schema.Bool().Else(0).Help("Check the file system even if it is marked clean."),
 		}},
 	}
 }
 
 // load reads the configuration of a container of this node.
-func (p Node) load(ctx context.Context, c *cli.Call) (uint32, *config.Config, bool, error) {
+func (p Node) load(ctx context.Context, c *cli.Call) (uint32, *guest.Config, bool, error) {
 	n, _ := layout.ParseVMID(id(c))
 	_, runs, err := p.process(c)
 	if err != nil {
@@ -93,7 +93,7 @@ func (p Node) using(run func(context.Context, *cli.Call) error) func(context.Con
 			if is, _ := p.tree(n).Is(); err != nil || !is && !runs { // the command says what is wrong
 				return nil
 			}
-			for _, v := range config.Volumes(layout.LXC, file.Main) {
+			for _, v := range guest.Volumes(layout.LXC, file.Main) {
 				all = append(all, v.Volume)
 			}
 			return all
@@ -120,9 +120,9 @@ func (p Node) mount(ctx context.Context, c *cli.Call) error {
 		}
 		volumes = r.Section()
 	}
-	lock := func(now *config.Config) error {
-		err := guest.CheckLock(now)
-		now.Main.Set("lock", guest.LockMounted)
+	lock := func(now *guest.Config) error {
+		err := guestkit.CheckLock(now)
+		now.Main.Set("lock", guestkit.LockMounted)
 		return err
 	}
 	if err := p.node().Edit(ctx, n, lock); err != nil {
@@ -138,8 +138,8 @@ func (p Node) mount(ctx context.Context, c *cli.Call) error {
 
 // release takes the lock off that mount has set.
 func (p Node) release(ctx context.Context, vmid uint32) error {
-	return p.node().Edit(ctx, vmid, func(now *config.Config) error {
-		if now.Main.Get("lock") == guest.LockMounted {
+	return p.node().Edit(ctx, vmid, func(now *guest.Config) error {
+		if now.Main.Get("lock") == guestkit.LockMounted {
 			now.Main.Delete("lock")
 		}
 		return nil
@@ -152,7 +152,7 @@ func (p Node) unmount(ctx context.Context, c *cli.Call) error {
 		return err
 	}
 	is, err := p.tree(n).Is()
-	if err == nil && !is && file.Main.Get("lock") != guest.LockMounted {
+	if err == nil && !is && file.Main.Get("lock") != guestkit.LockMounted {
 		err = fmt.Errorf("container %d is not mounted", n)
 	}
 	if err == nil {
@@ -169,7 +169,7 @@ func (p Node) unlock(ctx context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	return p.node().Edit(ctx, n, func(now *config.Config) error {
+	return p.node().Edit(ctx, n, func(now *guest.Config) error {
 		now.Main.Delete("lock")
 		return nil
 	})
@@ -196,7 +196,7 @@ func (p Node) rescan(ctx context.Context, c *cli.Call) (failures error) {
 
 // within shows the files of a container: those that it sees if it runs, else its volumes,
 // mounted for that long.
-func (p Node) within(ctx context.Context, c *cli.Call, do func(*inside.Root, *config.Config) error) error {
+func (p Node) within(ctx context.Context, c *cli.Call, do func(*inside.Root, *guest.Config) error) error {
 	n, file, runs, err := p.load(ctx, c)
 	if err != nil {
 		return err
@@ -213,11 +213,11 @@ func (p Node) within(ctx context.Context, c *cli.Call, do func(*inside.Root, *co
 		defer root.Close()
 		return do(root, file)
 	}
-	if err := guest.CheckLock(file); err != nil {
+	if err := guestkit.CheckLock(file); err != nil {
 		return err
 	}
 	// Its agent does not start it in the meantime.
-	return p.node().Alone(ctx, n, func(conf.Files) (err error) {
+	return p.node().WithLock(ctx, n, func(conf.Files) (err error) {
 		root, err := p.tree(n).Open(ctx, file.Main)
 		if err != nil {
 			return err
@@ -233,9 +233,9 @@ func human(bytes uint64) string {
 }
 
 func (p Node) df(ctx context.Context, c *cli.Call) error {
-	return p.within(ctx, c, func(root *inside.Root, file *config.Config) error {
+	return p.within(ctx, c, func(root *inside.Root, file *guest.Config) error {
 		rows := [][]string{{"MP", "Volume", "Size", "Used", "Avail", "Use%", "Path"}}
-		for _, v := range config.Volumes(layout.LXC, file.Main) {
+		for _, v := range guest.Volumes(layout.LXC, file.Main) {
 			path := cmp.Or(v.Options["mp"], "/")
 			fs, err := root.Space(path)
 			if filepath.IsAbs(v.Volume) && isDir(v.Volume) { // a bind mount, which a stopped container lacks
@@ -269,8 +269,8 @@ func (p Node) df(ctx context.Context, c *cli.Call) error {
 }
 
 func (p Node) fstrim(ctx context.Context, c *cli.Call) error {
-	return p.within(ctx, c, func(root *inside.Root, file *config.Config) (failures error) {
-		for _, v := range config.Volumes(layout.LXC, file.Main) {
+	return p.within(ctx, c, func(root *inside.Root, file *guest.Config) (failures error) {
+		for _, v := range guest.Volumes(layout.LXC, file.Main) {
 			_, _, owned := v.Storage()
 			if !owned || schema.IsTrue(v.Options["ro"], false) || v.Key != "rootfs" && c.Bool("ignore-mountpoints") {
 				continue
@@ -301,13 +301,13 @@ func (p Node) fsck(ctx context.Context, c *cli.Call) error {
 		err = errors.New("cannot run fsck on active container")
 	}
 	if err == nil {
-		err = guest.CheckLock(file)
+		err = guestkit.CheckLock(file)
 	}
 	if err != nil {
 		return err
 	}
 	key := cmp.Or(c.Value("device"), "rootfs")
-	v, err := config.ParseVolume(layout.LXC, key, file.Main.Get(key))
+	v, err := guest.ParseVolume(layout.LXC, key, file.Main.Get(key))
 	if err != nil {
 		return err
 	}
@@ -322,7 +322,7 @@ func (p Node) fsck(ctx context.Context, c *cli.Call) error {
 	if c.Bool("force") {
 		argv = append(argv, "-f")
 	}
-	return p.node().Alone(ctx, n, func(conf.Files) error {
+	return p.node().WithLock(ctx, n, func(conf.Files) error {
 		said, err := host.System{}.Run(ctx, node.OnFileSystem(path, argv...))
 		fmt.Fprintf(c.Out, "%s", said)
 		var exit *host.ExitError

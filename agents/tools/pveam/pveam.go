@@ -1,8 +1,5 @@
-// Package pveam is the command line tool for templates of containers.
-//
-// It owns what its output looks like, which is that of Proxmox VE's pveam. What there is
-// to download is known by agents/lxc/appliances, what a storage has by the storage. It
-// never reads a template.
+// Package pveam implements the pveam tool for container templates, with the output of Proxmox VE's.
+// Package agents/lxc/appliances lists and downloads them.
 package pveam
 
 import (
@@ -26,17 +23,17 @@ type Node struct {
 
 // New returns the tool for a place.
 func New(n Node) *cli.Tool {
-	storageID := cli.Param{Name: "storage", Rule: schema.Named("pve-storage-id").Must().Says("Name of the storage.")}
+	storageID := cli.Param{Name: "storage", Rule: schema.Named("pve-storage-id").Must().Help("Name of the storage.")}
 	return tools.Face{Name: "pveam", Summary: "manage container templates", Node: n.Catalog.Node, Methods: n.Templates.Methods(n.Catalog, n.TaskLogs), Own: []cli.Command{
 		{Words: "available", Summary: "List the container templates that are available for download.", Run: n.available, Options: schema.Keys{
-			"section": schema.Choice("system", "mail", "turnkeylinux").Says("List only the templates in this section."),
+			"section": schema.Choice("system", "mail", "turnkeylinux").Help("List only the templates in this section."),
 		}},
 		{Words: "update", Summary: "Update the index of container templates that are available for download.", Run: func(ctx context.Context, c *cli.Call) error {
 			return n.Templates.Update(ctx, func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) })
 		}},
 		{Words: "list", Summary: "List the container templates on a storage.", Args: []cli.Param{storageID}, Run: n.list},
 		{Words: "remove", Summary: "Delete a container template from its storage.", Run: n.remove, Args: []cli.Param{
-			{Name: "template_path", Rule: schema.Text().Long(255).Must().Says("Volume ID of the template, in the form STORAGE:vztmpl/NAME.")},
+			{Name: "template_path", Rule: schema.Text().Long(255).Must().Help("Volume ID of the template, in the form STORAGE:vztmpl/NAME.")},
 		}},
 	}}.Tool()
 }

@@ -1,9 +1,6 @@
-// Package pvenode is the command line tool for one node: its settings, its tasks, its
-// certificates, and all of its guests at once.
-//
-// It owns what its output looks like, which is that of Proxmox VE's pvenode. Its commands
-// are the methods about nodes. Like every tool it is for root, and it never asks whether
-// somebody may do what they ask for.
+// Package pvenode implements the pvenode tool for a node's settings, tasks, certificates and bulk
+// actions, with the output of Proxmox VE's. Like every tool it runs as root and checks no
+// permissions.
 package pvenode
 
 import (

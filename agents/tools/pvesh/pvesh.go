@@ -1,9 +1,6 @@
-// Package pvesh is the command line tool for the whole API: whatever can be asked of it
-// can be asked in a shell of root's.
-//
-// It owns how a path becomes a command, and how any answer is printed. What is asked is
-// done here, by the functions that the API has; for what only another node can answer,
-// that node's API is asked. It never decides what a method does.
+// Package pvesh implements pvesh, which calls any API method from root's shell and prints the
+// response. It runs methods in its own process, and calls another node's API for those that must run
+// there.
 package pvesh
 
 import (
@@ -43,15 +40,15 @@ var verbs = []struct{ command, verb, letter, text string }{
 
 // New returns the tool for a place.
 func New(p Node) *cli.Tool {
-	path := []cli.Param{{Name: "api_path", Rule: schema.Text().Must().Says("The API path, such as /nodes.")}}
-	options := cli.OutputKeys().With(schema.Keys{"noproxy": schema.Truth().Says("Run the call on this node instead of forwarding it to the node in the path.")})
+	path := []cli.Param{{Name: "api_path", Rule: schema.Text().Must().Help("The API path, such as /nodes.")}}
+	options := cli.OutputKeys().With(schema.Keys{"noproxy": schema.Bool().Help("Run the call on this node instead of forwarding it to the node in the path.")})
 	t := &cli.Tool{Name: "pvesh", Summary: "use the API from a shell", Known: p.known, Commands: []cli.Command{
 		{Words: "ls", Summary: "List the children of an API path with the operations they support: D has children, r get, w set, c create, d delete.",
 			Run: p.list, Args: path, Options: options},
 		{Words: "usage", Summary: "Show the commands and parameters of an API path.", Run: p.usage, Args: path, Options: schema.Keys{
-			"command": schema.Choice("get", "set", "create", "delete").Says("Show only the usage of this command."),
-			"returns": schema.Truth().Says("Also show the schema of the response."),
-			"verbose": schema.Truth().Says("Show all options with their descriptions."),
+			"command": schema.Choice("get", "set", "create", "delete").Help("Show only the usage of this command."),
+			"returns": schema.Bool().Help("Also show the schema of the response."),
+			"verbose": schema.Bool().Help("Show all options with their descriptions."),
 		}},
 	}}
 	for _, v := range verbs {

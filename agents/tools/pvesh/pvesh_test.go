@@ -22,7 +22,7 @@ func table() []method.Method {
 	return method.Table(schema.Keys{"id": schema.Text().Must()}, []method.Method{
 		{At: "GET /", Below: "subdir", Text: "List all."},
 		{At: "GET /things", Below: "id", Columns: "id size", Text: "List things.", Do: func(context.Context, *method.Call) (any, error) { return list, nil }},
-		{At: "POST /things", Text: "Make a thing.", Do: echo, Keys: schema.Keys{"id": schema.Text().Must(), "size": schema.Integer().Min(1).Says("Its size.")}},
+		{At: "POST /things", Text: "Make a thing.", Do: echo, Keys: schema.Keys{"id": schema.Text().Must(), "size": schema.Integer().Min(1).Help("Its size.")}},
 		{At: "GET /things/{id}", Text: "Show a thing.", Do: echo},
 		{At: "DELETE /things/{id}", Text: "Remove a thing.", Do: method.Silent(func(context.Context, *method.Call) error { return fmt.Errorf("it stays") })},
 		{At: "GET /things/all", Text: "Count things.", Do: func(context.Context, *method.Call) (any, error) { return 2, nil }},

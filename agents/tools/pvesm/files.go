@@ -23,12 +23,12 @@ func (p Node) files(volume cli.Param) []cli.Command {
 	param := func(name string, rule *schema.Property) cli.Param { return cli.Param{Name: name, Rule: rule} }
 	return []cli.Command{
 		{Words: "file-restore list", Summary: "List the files in a directory of a backup.", Run: withIndex(p.listFiles),
-			Args: []cli.Param{volume, param("path", schema.Text().Says("A directory in the backup; by default, its root directory."))}},
+			Args: []cli.Param{volume, param("path", schema.Text().Help("A directory in the backup; by default, its root directory."))}},
 		{Words: "file-restore extract", Summary: "Extract a file from a backup to standard output. A directory is written as a zip archive.", Run: withIndex(p.extractFile),
-			Args:    []cli.Param{volume, param("path", schema.Text().Must().Says("File or directory in the backup."))},
-			Options: schema.Keys{"tar": schema.Truth().Else(0).Says("Write a directory as tar.zst instead of zip, which preserves owners and permissions.")}},
+			Args:    []cli.Param{volume, param("path", schema.Text().Must().Help("File or directory in the backup."))},
+			Options: schema.Keys{"tar": schema.Bool().Else(0).Help("Write a directory as tar.zst instead of zip, which preserves owners and permissions.")}},
 		{Words: "file-restore mount", Summary: "Mount a backup, or all backups of a storage, as a read-only directory tree. The command runs until the tree is unmounted.", Run: withIndex(p.mountFiles),
-			Args: []cli.Param{param("source", schema.Text().Must().Says("Volume ID of a backup, or the name of a storage.")), param("directory", schema.Text().Must().Says("The mount point."))}},
+			Args: []cli.Param{param("source", schema.Text().Must().Help("Volume ID of a backup, or the name of a storage.")), param("directory", schema.Text().Must().Help("The mount point."))}},
 	}
 }
 

@@ -20,10 +20,10 @@ import (
 
 // keys are the commands about the encryption keys of backups.
 func (p Node) keys(id, volume cli.Param) []cli.Command {
-	master := cli.Param{Name: "master-key", Rule: schema.Text().Must().Says("File with the private master key, in PEM format and without a passphrase.")}
+	master := cli.Param{Name: "master-key", Rule: schema.Text().Must().Help("File with the private master key, in PEM format and without a passphrase.")}
 	return []cli.Command{
 		{Words: "key export", Summary: "Print the encryption key of a storage, protected by a passphrase, so that you can keep a copy elsewhere.", Run: p.exportKey, Args: []cli.Param{id},
-			Options: schema.Keys{"hint": schema.Text().Long(64).Says("A hint for the passphrase. It is stored unencrypted.")}},
+			Options: schema.Keys{"hint": schema.Text().Long(64).Help("A hint for the passphrase. It is stored unencrypted.")}},
 		{Words: "key recover", Summary: "Recover the encryption key of a backup with the master key, and print it.", Run: p.recoverKey, Args: []cli.Param{volume, master}},
 	}
 }

@@ -1,9 +1,5 @@
-// Package pvesm is the command line tool for storages.
-//
-// It owns what its output looks like, which is that of Proxmox VE's pvesm, and the
-// commands that read or write streams and files of this machine. All others are the
-// methods of agents/storage/methods; storages are sections of storage.cfg, which an
-// editor can change as well. It never mounts, makes or removes anything by itself.
+// Package pvesm implements the pvesm tool for storages, with the output of Proxmox VE's. Commands
+// that use streams or local files are here; the others are the methods of agents/storage/methods.
 package pvesm
 
 import (
@@ -62,32 +58,32 @@ func New(p Node) *cli.Tool {
 
 // own are the commands that no method of the API is behind.
 func (p Node) own() []cli.Command {
-	volume := cli.Param{Name: "volume", Rule: schema.Text().Must().Says("Volume ID, in the form STORAGE:NAME.")}
-	located := cli.Param{Name: "volume", Rule: schema.Named("pve-volume-id").Must().Says("Volume ID, in the form STORAGE:NAME.")}
-	id := cli.Param{Name: "storage", Rule: schema.Named("pve-storage-id").Must().Says("Name of the storage.")}
+	volume := cli.Param{Name: "volume", Rule: schema.Text().Must().Help("Volume ID, in the form STORAGE:NAME.")}
+	located := cli.Param{Name: "volume", Rule: schema.Named("pve-volume-id").Must().Help("Volume ID, in the form STORAGE:NAME.")}
+	id := cli.Param{Name: "storage", Rule: schema.Named("pve-storage-id").Must().Help("Name of the storage.")}
 	snapshot := func() *schema.Property { return schema.Matching(`(?i)[a-z0-9_\-]{1,40}`).Long(40) }
 	stream := []cli.Param{volume,
-		{Name: "format", Rule: schema.Choice(storage.StreamFormats...).Must().Says("Format of the stream.")},
-		{Name: "filename", Rule: schema.Text().Must().Says("The stream file, or - for standard input or output.")}}
+		{Name: "format", Rule: schema.Choice(storage.StreamFormats...).Must().Help("Format of the stream.")},
+		{Name: "filename", Rule: schema.Text().Must().Help("The stream file, or - for standard input or output.")}}
 	arriving := slices.Clone(stream)
-	arriving[2].Rule = schema.Text().Must().Says("The stream file, or - for standard input. With tcp://ADDRESS, tcp://NETWORK or unix://PATH, the command prints where it listens and reads the stream from the first connection.")
+	arriving[2].Rule = schema.Text().Must().Help("The stream file, or - for standard input. With tcp://ADDRESS, tcp://NETWORK or unix://PATH, the command prints where it listens and reads the stream from the first connection.")
 	return slices.Concat(p.keys(id, volume), p.files(volume), []cli.Command{
 		{Words: "apiinfo", Summary: "Show the version of the storage plugin API.", Run: apiinfo},
 		{Words: "path", Summary: "Show the file system path or device of a volume.", Run: p.path, Args: []cli.Param{located}},
 		{Words: "prune-backups", Summary: "Prune backups: delete those that the retention settings do not keep.", Run: p.prune, Args: []cli.Param{id}, Options: pruning()},
 		{Words: "extractconfig", Summary: "Show the guest configuration that is stored in a backup.", Run: p.extract, Args: []cli.Param{volume}},
 		{Words: "export", Summary: "Export a volume as a stream.", Run: p.export, Args: stream, Options: schema.Keys{
-			"base":           snapshot().Says("Write an incremental stream with only the changes since this snapshot."),
-			"snapshot":       snapshot().Says("The snapshot to export."),
-			"snapshot-list":  schema.Named("string-list").Says("Accepted for compatibility; all snapshots up to the exported one are included."),
-			"with-snapshots": schema.Truth().Else(0).Says("Include earlier snapshots in the stream. The format qcow2+size always includes them."),
+			"base":           snapshot().Help("Write an incremental stream with only the changes since this snapshot."),
+			"snapshot":       snapshot().Help("The snapshot to export."),
+			"snapshot-list":  schema.Named("string-list").Help("Accepted for compatibility; all snapshots up to the exported one are included."),
+			"with-snapshots": schema.Bool().Else(0).Help("Include earlier snapshots in the stream. The format qcow2+size always includes them."),
 		}},
 		{Words: "import", Summary: "Import a volume from a stream.", Run: p.load, Args: arriving, Options: schema.Keys{
-			"allow-rename":    schema.Truth().Else(0).Says("Choose another name if the volume already exists."),
-			"base":            snapshot().Says("For an incremental stream: the existing snapshot of the volume that the stream is based on."),
-			"delete-snapshot": schema.Matching(`(?i)[a-z0-9_\-]{1,80}`).Long(80).Says("A snapshot to delete after the import."),
-			"snapshot":        snapshot().Says("The last snapshot in the stream."),
-			"with-snapshots":  schema.Truth().Else(0).Says("Also import the snapshots in the stream. The format qcow2+size always includes them."),
+			"allow-rename":    schema.Bool().Else(0).Help("Choose another name if the volume already exists."),
+			"base":            snapshot().Help("For an incremental stream: the existing snapshot of the volume that the stream is based on."),
+			"delete-snapshot": schema.Matching(`(?i)[a-z0-9_\-]{1,80}`).Long(80).Help("A snapshot to delete after the import."),
+			"snapshot":        snapshot().Help("The last snapshot in the stream."),
+			"with-snapshots":  schema.Bool().Else(0).Help("Also import the snapshots in the stream. The format qcow2+size always includes them."),
 		}},
 	})
 }
@@ -104,13 +100,13 @@ func (p Node) extract(ctx context.Context, c *cli.Call) error {
 // pruning are the options of prune-backups.
 func pruning() schema.Keys {
 	options := schema.Keys{
-		"dry-run":  schema.Truth().Says("Only show what would be done; change nothing."),
-		"type":     schema.Choice("qemu", "lxc").Says("Consider only backups of VMs (qemu) or of containers (lxc)."),
-		"vmid":     method.VMID().Says("Consider only the backups of the guest with this VMID."),
-		"keep-all": schema.Truth().Says("Keep all backups."),
+		"dry-run":  schema.Bool().Help("Only show what would be done; change nothing."),
+		"type":     schema.Choice("qemu", "lxc").Help("Consider only backups of VMs (qemu) or of containers (lxc)."),
+		"vmid":     method.VMID().Help("Consider only the backups of the guest with this VMID."),
+		"keep-all": schema.Bool().Help("Keep all backups."),
 	}
 	for _, rule := range []string{"last", "hourly", "daily", "weekly", "monthly", "yearly"} {
-		options["keep-"+rule] = schema.Integer().Min(0).Says("Number of backups to keep under this retention rule.")
+		options["keep-"+rule] = schema.Integer().Min(0).Help("Number of backups to keep under this retention rule.")
 	}
 	return options
 }

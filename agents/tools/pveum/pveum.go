@@ -1,8 +1,5 @@
-// Package pveum is the command line tool for users and what they may do.
-//
-// It owns what its output looks like, which is that of Proxmox VE's pveum. Its commands
-// are the methods of agents/access/methods; user.cfg can be edited as well. Like every
-// tool it is for root, and it never asks whether somebody may do what they ask for.
+// Package pveum implements the pveum tool for users and permissions, with the output of Proxmox
+// VE's. Its commands are the methods of agents/access/methods.
 package pveum
 
 import (
@@ -46,9 +43,9 @@ func New(tree string, methods []method.Method) *cli.Tool {
 
 // own are the commands that no method of the API is behind.
 func own(tree string, methods []method.Method) []cli.Command {
-	id := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Must().Says("User ID, in the form name@realm.")}
-	anybody := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Says("User ID, in the form name@realm."), Optional: true}
-	token := cli.Param{Name: "tokenid", Rule: schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Says("Name of the API token. It only has to be unique for this user.")}
+	id := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Must().Help("User ID, in the form name@realm.")}
+	anybody := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Help("User ID, in the form name@realm."), Optional: true}
+	token := cli.Param{Name: "tokenid", Rule: schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Help("Name of the API token. It only has to be unique for this user.")}
 	permissions := method.Find(methods, "GET /access/permissions")
 	return []cli.Command{
 		{Words: "user token permissions", Summary: "Show the effective permissions of an API token.", Args: []cli.Param{id, token},
@@ -67,7 +64,7 @@ func own(tree string, methods []method.Method) []cli.Command {
 		{Words: "user tfa list", Summary: "List the second factors of one user, or of all users.", Args: []cli.Param{anybody},
 			Run: func(_ context.Context, c *cli.Call) error { return listFactors(tree, c) }},
 		{Words: "user tfa delete", Summary: "Delete one or all of a user's second factors.", Args: []cli.Param{id},
-			Options: schema.Keys{"id": schema.Text().Says("Delete only the second factor with this ID.")},
+			Options: schema.Keys{"id": schema.Text().Help("Delete only the second factor with this ID.")},
 			Run: func(ctx context.Context, c *cli.Call) error {
 				return accounts.Accounts{Tree: tree}.DeleteFactor(ctx, c.Value("userid"), c.Value("id"))
 			}},

@@ -22,15 +22,15 @@ import (
 func (p Node) consoles() []cli.Command {
 	return []cli.Command{
 		{Words: "guest exec", Summary: "Run a program in the guest through the QEMU guest agent, and show its exit status and output.", Run: p.agentExec,
-			Args: and(cli.Param{Name: "extra-args", Rule: schema.Text().Says("The program and its arguments."), Rest: true}), Options: schema.Keys{
-				"synchronous": schema.Truth().Else(1).Says("Wait for the program to exit. With 0, print its process ID and return."),
-				"timeout":     schema.Integer().Min(0).Says("Seconds to wait for the program to exit; 30 by default, and 0 means no timeout."),
-				"pass-stdin":  schema.Truth().Else(0).Says("Forward standard input to the program, up to 1 MiB."),
+			Args: and(cli.Param{Name: "extra-args", Rule: schema.Text().Help("The program and its arguments."), Rest: true}), Options: schema.Keys{
+				"synchronous": schema.Bool().Else(1).Help("Wait for the program to exit. With 0, print its process ID and return."),
+				"timeout":     schema.Integer().Min(0).Help("Seconds to wait for the program to exit; 30 by default, and 0 means no timeout."),
+				"pass-stdin":  schema.Bool().Else(0).Help("Forward standard input to the program, up to 1 MiB."),
 			}},
 		{Words: "monitor", Summary: "Open the interactive QEMU monitor of a VM.", Run: p.monitor, Args: vmid()},
 		{Words: "terminal", Summary: "Connect to a serial port of a VM. Press Ctrl+O to disconnect.", Run: p.terminal, Args: vmid(), Options: schema.Keys{
-			"iface":  schema.Choice("serial0", "serial1", "serial2", "serial3").Says("The serial port; by default, the first one that is configured."),
-			"escape": schema.Text().Says("The escape character that disconnects, such as ^O."),
+			"iface":  schema.Choice("serial0", "serial1", "serial2", "serial3").Help("The serial port; by default, the first one that is configured."),
+			"escape": schema.Text().Help("The escape character that disconnects, such as ^O."),
 		}},
 		{Words: "vncproxy", Summary: "Proxy a VM's VNC traffic over standard input and output. The password is read from the environment variable LC_PVE_TICKET.", Run: p.vncProxy, Args: vmid()},
 		{Words: "nbdstop", Summary: "Stop the NBD server of a VM.", Run: p.nbdStop, Args: vmid()},

@@ -27,23 +27,23 @@ import (
 
 // images are the commands that make VMs of what is on this machine.
 func (p Node) images() []cli.Command {
-	format := schema.Choice("raw", "qcow2", "vmdk").Says("Format of the disk image.")
+	format := schema.Choice("raw", "qcow2", "vmdk").Help("Format of the disk image.")
 	storages := func() *schema.Property {
-		return schema.Named("pve-storage-id").Must().Says("The target storage for the VM's disks.")
+		return schema.Named("pve-storage-id").Must().Help("The target storage for the VM's disks.")
 	}
 	return []cli.Command{
 		{Words: "import", Summary: "Create a VM from an appliance (OVA), an OVF manifest or a disk image. Options on the command line override the settings found in the source.", Run: p.importVM,
-			Args: and(cli.Param{Name: "source", Rule: schema.Text().Must().Says("A volume with the content type import, or a file path.")}),
+			Args: and(cli.Param{Name: "source", Rule: schema.Text().Must().Help("A volume with the content type import, or a file path.")}),
 			Options: tasks.Settable(layout.QEMU).With(schema.Keys{
 				"storage":     storages(),
 				"format":      format,
-				"delete":      schema.Named("pve-configid-list").Says("Settings found in the source that should not be imported."),
-				"dryrun":      schema.Truth().Else(0).Says("Only show the VM that would be created; change nothing."),
-				"live-import": schema.Truth().Else(0).Says("Not supported. Start the VM after its disks have been imported."),
+				"delete":      schema.Named("pve-configid-list").Help("Settings found in the source that should not be imported."),
+				"dryrun":      schema.Bool().Else(0).Help("Only show the VM that would be created; change nothing."),
+				"live-import": schema.Bool().Else(0).Help("Not supported. Start the VM after its disks have been imported."),
 			})},
 		{Words: "importovf", Summary: "Create a VM from an OVF manifest and the disk images in the same directory.", Run: p.importOVF,
-			Args:    and(cli.Param{Name: "manifest", Rule: schema.Text().Must().Says("Path of the OVF manifest.")}, cli.Param{Name: "storage", Rule: storages()}),
-			Options: schema.Keys{"format": format, "dryrun": schema.Truth().Says("Only show the settings found in the manifest; create nothing.")}},
+			Args:    and(cli.Param{Name: "manifest", Rule: schema.Text().Must().Help("Path of the OVF manifest.")}, cli.Param{Name: "storage", Rule: storages()}),
+			Options: schema.Keys{"format": format, "dryrun": schema.Bool().Help("Only show the settings found in the manifest; create nothing.")}},
 	}
 }
 

@@ -1,8 +1,6 @@
-// Package qm is the command line tool for virtual machines.
-//
-// It owns what its output looks like, which is that of Proxmox VE's qm, and the commands
-// that are about this terminal, files of this machine or the process of a VM. All others
-// are the methods of agents/qemu/methods. It never changes a VM by itself.
+// Package qm implements the qm tool for VMs, with the output of Proxmox VE's. Commands that need the
+// terminal, local files or the VM's process are here; the others are the methods of
+// agents/qemu/methods.
 package qm
 
 import (

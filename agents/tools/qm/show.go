@@ -17,18 +17,18 @@ import (
 func (p Node) states() []cli.Command {
 	return []cli.Command{
 		{Words: "status", Summary: "Show whether a VM is running.", Run: p.status, Args: vmid(),
-			Options: schema.Keys{"verbose": schema.Truth().Says("Also show CPU, memory, disk and network usage.")}},
+			Options: schema.Keys{"verbose": schema.Bool().Help("Also show CPU, memory, disk and network usage.")}},
 		{Words: "showcmd", Summary: "Show the QEMU command line that would start a VM.", Run: p.showcmd, Args: vmid(), Options: schema.Keys{
-			"pretty":   schema.Truth().Says("Print each option on its own line."),
-			"snapshot": schema.Named("pve-configid").Long(40).Says("Use the configuration stored in this snapshot."),
+			"pretty":   schema.Bool().Help("Print each option on its own line."),
+			"snapshot": schema.Named("pve-configid").Long(40).Help("Use the configuration stored in this snapshot."),
 		}},
 		{Words: "wait", Summary: "Wait until a VM has stopped.", Run: p.wait, Args: vmid(),
-			Options: schema.Keys{"timeout": schema.Integer().Min(1).Says("Timeout in seconds.")}},
+			Options: schema.Keys{"timeout": schema.Integer().Min(1).Help("Timeout in seconds.")}},
 		{Words: "cleanup", Summary: "Wait until the agent has cleaned up after a VM that has stopped.", Run: p.cleanup,
-			Args: and(cli.Param{Name: "clean-shutdown", Rule: schema.Truth().Must()}, cli.Param{Name: "guest-requested", Rule: schema.Truth().Must()})},
+			Args: and(cli.Param{Name: "clean-shutdown", Rule: schema.Bool().Must()}, cli.Param{Name: "guest-requested", Rule: schema.Bool().Must()})},
 		{Words: "disk rescan", Summary: "Rescan the storages: update the disk sizes in VM configurations, and add unreferenced volumes as unused disks.", Run: p.rescan, Options: schema.Keys{
-			"vmid":   method.VMID().Says("Rescan only the VM with this VMID."),
-			"dryrun": schema.Truth().Says("Only show what would be done; change nothing."),
+			"vmid":   method.VMID().Help("Rescan only the VM with this VMID."),
+			"dryrun": schema.Bool().Help("Only show what would be done; change nothing."),
 		}},
 		{Words: "mtunnel", Summary: "Serve migration tunnel commands from another node on standard input. Migrations between etcpve nodes do not use this command.", Run: p.mtunnel},
 	}

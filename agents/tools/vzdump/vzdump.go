@@ -1,7 +1,5 @@
-// Package vzdump is the command line tool that backs up guests.
-//
-// Its only command is a method of agents/backup/methods. It owns how an archive gets to
-// the standard output. It never reads a disk.
+// Package vzdump implements the vzdump tool, which calls the backup method of agents/backup/methods
+// and can write the archive to standard output.
 package vzdump
 
 import (
@@ -20,7 +18,7 @@ import (
 func New(node string, methods []method.Method) *cli.Tool {
 	t := tools.Face{Name: "vzdump", Summary: "back up guests", Node: node, Methods: methods}.Tool()
 	c := &t.Commands[0]
-	c.Options["node"] = method.Node().Says("The node whose guests are backed up; by default, this node.")
+	c.Options["node"] = method.Node().Help("The node whose guests are backed up; by default, this node.")
 	run := c.Run
 	c.Run = func(ctx context.Context, c *cli.Call) error {
 		if !c.Bool("stdout") {

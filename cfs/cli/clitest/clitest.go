@@ -1,8 +1,5 @@
-// Package clitest compares the table of commands of a tool with the facts that
-// are published of the tool of the same name in Proxmox VE.
-//
-// It owns what has to agree: the commands and their other names, the order of
-// arguments, the options, and what each of them accepts. It never runs a command.
+// Package clitest compares a tool's command table with the published interface of the Proxmox VE
+// tool of the same name: commands, aliases, arguments and options.
 package clitest
 
 import (

@@ -1,9 +1,8 @@
-// Package home keeps what a node needs to speak to its cluster before it has the
-// tree, in a directory for root alone.
+// Package home stores, in a directory that only root can read, what a node needs to reach its
+// cluster before it has the tree.
 //
-// It owns the definition as the node knew it last, its certificate and key, the
-// authority, the secret of its group, and the groups that it has left. A crash leaves
-// the node in one group or the other, never in between. It decides nothing.
+// That is the last known corosync.conf, the node's certificate and key, the CA, the group's secret
+// and the groups that it has left. Switching groups is atomic across a crash.
 package home
 
 import (

@@ -1,6 +1,5 @@
-// Package presence remembers which nodes of a cluster answer, and since when.
-//
-// It owns the times of their coming and going. It never asks: it is told who answers.
+// Package presence records which nodes of a cluster are reachable, and since when. Its caller
+// reports the changes.
 package presence
 
 import (

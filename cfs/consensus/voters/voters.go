@@ -1,12 +1,8 @@
-// Package voters chooses which nodes of a cluster vote on the log and which
-// only listen.
+// Package voters chooses which nodes are Raft voters and which are learners, one step at a time.
 //
-// It owns the choice, one step at a time: nodes of the definition that are not
-// in the group yet begin as listeners (learners); as many as are wanted vote,
-// the ones that have answered for longest first; a voter that stays dead is
-// replaced by a listener that is alive and has caught up. It never takes a step
-// after which the voters that are alive would be no majority, and it never
-// carries a step out.
+// New nodes start as learners. The nodes that have been reachable longest become voters, and a dead
+// voter is replaced by a learner that has caught up. No step leaves the live voters without a
+// majority. The caller carries out the steps.
 package voters
 
 import (

@@ -1,10 +1,8 @@
-// Package mark keeps beside a database how far its log was durable.
+// Package mark records, in a small memory-mapped file beside the database, how far the log was
+// durable.
 //
-// It owns one small file, mapped into memory: a store costs no call of the kernel. A
-// copy of the database does not carry the file along, so a node notices that an older
-// copy was put back, or that the end of its log is gone. After a kill the kernel still
-// has the last store; after a power cut an older one may be there, which makes it a
-// lower bound. It never decides what follows from that.
+// A copy of the database lacks this file, so a node notices a restored older copy or a truncated
+// log. After a kill the mark is exact; after a power cut it is a lower bound.
 package mark
 
 import (

@@ -99,7 +99,7 @@ func cronOptions(words []string) (map[string][]string, error) {
 		if i+1 < len(words) {
 			next = words[i+1]
 		}
-		_, isTruth := schema.Bool(next)
+		_, isTruth := schema.ParseBool(next)
 		switch {
 		case attached:
 		case rule != nil && rule.Type == "boolean" && !isTruth:

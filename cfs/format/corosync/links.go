@@ -12,7 +12,7 @@ func Linked(keys schema.Keys) schema.Keys {
 		keys["link"+strconv.Itoa(i)] = schema.Nested(schema.Keys{
 			"address":  schema.Named("address").Must().Bare(),
 			"priority": schema.Integer().Min(0).Max(255).Else(0),
-		}).Says("The node's IP address on this cluster link, and optionally the link's priority.")
+		}).Help("The node's IP address on this cluster link, and optionally the link's priority.")
 	}
 	return keys
 }

@@ -1,8 +1,5 @@
-// Package datacenter says what datacenter.cfg sets for the whole cluster.
-//
-// It owns the reading of its values, for every domain that has one there. It
-// never opens a file; what cannot be read counts as not set, as the check before
-// a save has refused it.
+// Package datacenter reads the cluster-wide options from the text of datacenter.cfg. A value that
+// cannot be parsed counts as unset.
 package datacenter
 
 import (
@@ -26,11 +23,11 @@ func (c Config) Get(key string) string {
 	return value
 }
 
-// IsTrue returns a truth value, false if it is not set.
+// IsTrue returns a boolean, false if it is not set.
 func (c Config) IsTrue(key string) bool { return schema.IsTrue(c.Get(key), false) }
 
 // Values returns the parts of a value such as "secure,network=10.0.0.0/24".
-// Truth values are "0" and "1".
+// Booleans are "0" and "1".
 func (c Config) Values(key string) schema.Values {
 	p, value := definitions.Datacenter[key], c.Get(key)
 	if p == nil || p.Format.Keys == nil || value == "" {

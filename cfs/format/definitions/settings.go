@@ -29,7 +29,7 @@ var Datacenter = schema.Keys{
 	"http_proxy":  matches("http://.*"),
 	"keyboard":    oneOf("de de-ch da en-gb en-us es fi fr fr-be fr-ca fr-ch hu is it ja lt mk nl no pl pt pt-br sv sl tr"),
 	"language":    oneOf("ar ca da de en es eu fa fr hr he it ja ka kr nb nl nn pl pt_BR ru sl sv tr ukr zh_CN zh_TW"),
-	"location":    properties(place),
+	"location":    properties(locationKeys),
 	"mac_prefix":  named("mac-prefix"),
 	"max_workers": integer(1),
 	"migration": properties(schema.Keys{
@@ -91,7 +91,7 @@ var Node = withSeries("acmedomain", 6, properties(schema.Keys{
 	}),
 	"ballooning-target":     integer(0, 100),
 	"description":           text(65536),
-	"location":              properties(place),
+	"location":              properties(locationKeys),
 	"startall-onboot-delay": integer(0, 300),
 	"wakeonlan": properties(schema.Keys{
 		"bind-interface":    named("pve-iface"),
@@ -100,8 +100,8 @@ var Node = withSeries("acmedomain", 6, properties(schema.Keys{
 	}),
 })
 
-// place is where a machine stands.
-var place = schema.Keys{
+// locationKeys is where a machine stands.
+var locationKeys = schema.Keys{
 	"latitude":  required(number(-90, 90)),
 	"longitude": required(number(-180, 180)),
 	"name":      text(128),

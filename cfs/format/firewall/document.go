@@ -164,7 +164,7 @@ func (d *Document) Option(name string) (string, bool) {
 	return "", false
 }
 
-// Enabled reads a truth value or count among the options.
+// Enabled reads a boolean or count among the options.
 func (d *Document) Enabled(name string, preset bool) bool {
 	value, ok := d.Option(name)
 	if !ok {

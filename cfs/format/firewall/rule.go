@@ -35,8 +35,8 @@ type Rule struct {
 // ruleValues are what of a rule can be wrong; the empty name stands for the begin of the rule.
 var ruleValues = [...]string{"", "action", "i", "p", "proto", "dport", "sport", "source", "dest", "log", "icmp-type"}
 
-// place notes where a value stands in the line.
-func (u *Rule) place(name string, column int) {
+// recordColumn notes where a value stands in the line.
+func (u *Rule) recordColumn(name string, column int) {
 	u.columns[slices.Index(ruleValues[:], name)] = int32(column)
 }
 
@@ -101,7 +101,7 @@ func (r *Reader) rule(p piece, rules *[]Rule) {
 	whole := p
 	p, comment := p.uncomment()
 	u := Rule{Line: p.line, Enabled: true, Comment: comment}
-	u.place("", p.column)
+	u.recordColumn("", p.column)
 	body, off := strings.CutPrefix(p.text, "|")
 	if off {
 		u.Enabled = false
@@ -114,7 +114,7 @@ func (r *Reader) rule(p piece, rules *[]Rule) {
 		return
 	}
 	u.Type, u.Action = strings.ToLower(body[:typeEnd]), body[action:end]
-	u.place("action", p.column+start+action)
+	u.recordColumn("action", p.column+start+action)
 	if !contains([]string{"in", "out", "forward", "group"}, u.Type) {
 		r.refuse(p, start, body[:typeEnd], "unknown type of rule; expected IN, OUT, FORWARD or GROUP")
 		return
@@ -165,7 +165,7 @@ func (r *Reader) ruleOptions(p piece, at int, u *Rule) bool {
 			r.refuse(p, at, name, "option is given twice")
 		}
 		*place = value
-		u.place(name, p.column+valueAt)
+		u.recordColumn(name, p.column+valueAt)
 		at = next
 	}
 	return true

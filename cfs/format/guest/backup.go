@@ -50,10 +50,10 @@ var notArchived = regexp.MustCompile(`^(?:lock|parent|unused\d+):`)
 // BackupText is the configuration in a backup: what the guest is, without its snapshots and
 // with the values of its profile.
 func BackupText(c *Config) string {
-	alone := New(c.Kind, c.VMID)
-	alone.Main = c.Main.Detached()
+	stripped := New(c.Kind, c.VMID)
+	stripped.Main = c.Main.Detached()
 	var b strings.Builder
-	for line := range strings.Lines(alone.Text()) {
+	for line := range strings.Lines(stripped.Text()) {
 		if !notArchived.MatchString(line) {
 			b.WriteString(line)
 		}

@@ -12,7 +12,7 @@ var volumeKeys = s.Keys{
 // diskKeys are the settings that drives on every bus have.
 var diskKeys = with(volumeKeys, s.Keys{
 	"aio":                s.Choice("native", "threads", "io_uring"),
-	"backup":             s.Truth(),
+	"backup":             s.Bool(),
 	"bps":                s.Integer(),
 	"bps_max_length":     s.Integer().Min(1),
 	"bps_rd":             s.Integer(),
@@ -22,7 +22,7 @@ var diskKeys = with(volumeKeys, s.Keys{
 	"bps_wr_length":      s.Same("bps_wr_max_length", ""),
 	"bps_wr_max_length":  s.Integer().Min(1),
 	"cache":              s.Choice("none", "writethrough", "writeback", "unsafe", "directsync"),
-	"detect_zeroes":      s.Truth(),
+	"detect_zeroes":      s.Bool(),
 	"discard":            s.Choice("ignore", "on"),
 	"format":             s.Choice("raw", "qcow", "qed", "qcow2", "vmdk", "cloop"),
 	"iops":               s.Integer(),
@@ -43,11 +43,11 @@ var diskKeys = with(volumeKeys, s.Keys{
 	"mbps_wr":            s.Number(),
 	"mbps_wr_max":        s.Number(),
 	"media":              s.Choice("cdrom", "disk").Else("disk"),
-	"replicate":          s.Truth().Else(1),
+	"replicate":          s.Bool().Else(1),
 	"rerror":             s.Choice("ignore", "report", "stop"),
 	"serial":             s.Named("urlencoded").Long(60),
-	"shared":             s.Truth().Else(0),
-	"snapshot":           s.Truth(),
+	"shared":             s.Bool().Else(0),
+	"snapshot":           s.Bool(),
 	"werror":             s.Choice("enospc", "ignore", "report", "stop"),
 })
 
@@ -55,24 +55,24 @@ var wwn = s.Matching(`(0x)[0-9a-fA-F]{16}`)
 
 // What each bus adds.
 var (
-	ideKeys  = with(diskKeys, s.Keys{"model": s.Named("urlencoded").Long(120), "ssd": s.Truth(), "wwn": wwn})
-	sataKeys = with(diskKeys, s.Keys{"ssd": s.Truth(), "wwn": wwn})
+	ideKeys  = with(diskKeys, s.Keys{"model": s.Named("urlencoded").Long(120), "ssd": s.Bool(), "wwn": wwn})
+	sataKeys = with(diskKeys, s.Keys{"ssd": s.Bool(), "wwn": wwn})
 	scsiKeys = with(diskKeys, s.Keys{
-		"iothread":  s.Truth(),
+		"iothread":  s.Bool(),
 		"product":   s.Matching(`[A-Za-z0-9\-_\s]{0,16}`),
 		"queues":    s.Integer().Min(2),
-		"ro":        s.Truth(),
-		"scsiblock": s.Truth().Else(0),
-		"ssd":       s.Truth(),
+		"ro":        s.Bool(),
+		"scsiblock": s.Bool().Else(0),
+		"ssd":       s.Bool(),
 		"vendor":    s.Matching(`[A-Za-z0-9\-_\s]{0,8}`),
 		"wwn":       wwn,
 	})
-	virtioKeys  = with(diskKeys, s.Keys{"iothread": s.Truth(), "ro": s.Truth()})
+	virtioKeys  = with(diskKeys, s.Keys{"iothread": s.Bool(), "ro": s.Bool()})
 	efidiskKeys = with(volumeKeys, s.Keys{
 		"efitype":           s.Choice("2m", "4m").Else("2m"),
 		"format":            diskKeys["format"],
 		"ms-cert":           s.Choice("2011", "2023", "2023w", "2023k").Else("2011"),
-		"pre-enrolled-keys": s.Truth().Else(0),
+		"pre-enrolled-keys": s.Bool().Else(0),
 	})
 	tpmstateKeys = with(volumeKeys, s.Keys{
 		"format":  s.Choice("raw", "qcow2", "vmdk"),

@@ -203,7 +203,7 @@ func readValue(p *schema.Property, key, value string) (string, *schema.Error) {
 	switch p.Type {
 	case "boolean":
 		var truth bool
-		truth, ok = schema.Bool(value)
+		truth, ok = schema.ParseBool(value)
 		if ok {
 			value = orElse(truth, "1", "0")
 		}

@@ -67,11 +67,11 @@ func (s *Section) ProfileError() error { return s.profile.err }
 // Detached returns a copy that has all values as its own and names no profile, for use outside
 // the cluster. An incomplete section keeps the name, so that it is not taken for a complete one.
 func (s *Section) Detached() *Section {
-	alone := s.Clone()
-	if alone.profile = (inheritance{}); s.profile.err == nil {
-		alone.Delete(Use)
+	own := s.Clone()
+	if own.profile = (inheritance{}); s.profile.err == nil {
+		own.Delete(Use)
 	}
-	return alone
+	return own
 }
 
 // FitProfile removes the profile from the settings of a snapshot unless it adds nothing to them.

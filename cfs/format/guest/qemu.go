@@ -15,15 +15,15 @@ const (
 
 // qemuTable are the settings of a virtual machine.
 var qemuTable = s.Keys{
-	"acpi":                  s.Truth().Else(1),
+	"acpi":                  s.Bool().Else(1),
 	"affinity":              s.Named("pve-cpuset"),
 	"agent":                 s.Nested(agentKeys),
-	"allow-ksm":             s.Truth().Else(1),
+	"allow-ksm":             s.Bool().Else(1),
 	"amd-sev":               s.Nested(sevKeys),
 	"arch":                  s.Choice("x86_64", "aarch64"),
 	"args":                  s.Text(),
 	"audio0":                s.Nested(audioKeys),
-	"autostart":             s.Truth().Else(0),
+	"autostart":             s.Bool().Else(0),
 	"balloon":               s.Integer().Min(0),
 	"bios":                  s.Choice("seabios", "ovmf").Else("seabios"),
 	"boot":                  s.Nested(bootKeys),
@@ -32,7 +32,7 @@ var qemuTable = s.Keys{
 	"cicustom":              s.Nested(cicustomKeys),
 	"cipassword":            s.Text(),
 	"citype":                s.Choice("configdrive2", "nocloud", "opennebula"),
-	"ciupgrade":             s.Truth().Else(1),
+	"ciupgrade":             s.Bool().Else(1),
 	"ciuser":                s.Text(),
 	"cores":                 s.Integer().Min(1).Else(1),
 	"cpu":                   s.Nested(cpuKeys),
@@ -40,7 +40,7 @@ var qemuTable = s.Keys{
 	"cpuunits":              s.Integer().Min(1).Max(262144),
 	"description":           s.Text().Long(8192),
 	"efidisk0":              s.Nested(efidiskKeys),
-	"freeze":                s.Truth(),
+	"freeze":                s.Bool(),
 	"hookscript":            s.Named("pve-volume-id"),
 	"hostpci[0-15]":         s.Nested(hostpciKeys),
 	"hotplug":               s.Named("pve-hotplug-features").Else("network,disk,usb"),
@@ -49,10 +49,10 @@ var qemuTable = s.Keys{
 	"intel-tdx":             s.Nested(tdxKeys),
 	"ipconfig[0-31]":        s.Nested(ipconfigKeys),
 	"ivshmem":               s.Nested(ivshmemKeys),
-	"keephugepages":         s.Truth().Else(0),
+	"keephugepages":         s.Bool().Else(0),
 	"keyboard":              s.Choice("de", "de-ch", "da", "en-gb", "en-us", "es", "fi", "fr", "fr-be", "fr-ca", "fr-ch", "hu", "is", "it", "ja", "lt", "mk", "nl", "no", "pl", "pt", "pt-br", "sv", "sl", "tr"),
-	"kvm":                   s.Truth().Else(1),
-	"localtime":             s.Truth(),
+	"kvm":                   s.Bool().Else(1),
+	"localtime":             s.Bool(),
 	"lock":                  s.Choice("backup", "clone", "create", "migrate", "rollback", "snapshot", "snapshot-delete", "suspending", "suspended"),
 	"machine":               s.Nested(machineKeys),
 	"memory":                s.Nested(memoryKeys),
@@ -62,14 +62,14 @@ var qemuTable = s.Keys{
 	"name":                  s.Named("dns-name"),
 	"nameserver":            s.Named("address-list"),
 	"net[0-31]":             s.Nested(netKeys),
-	"numa":                  s.Truth().Else(0),
+	"numa":                  s.Bool().Else(0),
 	"numa[0-7]":             s.Nested(numaKeys),
-	"onboot":                s.Truth().Else(0),
+	"onboot":                s.Bool().Else(0),
 	"ostype":                s.Choice("other", "wxp", "w2k", "w2k3", "w2k8", "wvista", "win7", "win8", "win10", "win11", "l24", "l26", "solaris").Else("other"),
 	"parallel[0-2]":         s.Matching(`/dev/parport\d+|/dev/usb/lp\d+`),
 	"parent":                s.Named("pve-configid").Long(40),
-	"protection":            s.Truth().Else(0),
-	"reboot":                s.Truth().Else(1),
+	"protection":            s.Bool().Else(0),
+	"reboot":                s.Bool().Else(1),
 	"rng0":                  s.Nested(rngKeys),
 	"running-nets-host-mtu": s.Matching(`net\d+=\d+(,net\d+=\d+)*`),
 	"runningcpu":            s.Matching(`([+-]?[\w\-._=]+,?)+`),
@@ -88,10 +88,10 @@ var qemuTable = s.Keys{
 	"sshkeys":               s.Named("urlencoded"),
 	"startdate":             s.Matching(`(now|\d{4}-\d{1,2}-\d{1,2}(T\d{1,2}:\d{1,2}:\d{1,2})?)`).Else("now"),
 	"startup":               s.Named("pve-startup-order"),
-	"tablet":                s.Truth().Else(1),
+	"tablet":                s.Bool().Else(1),
 	"tags":                  s.Named("pve-tag-list"),
-	"tdf":                   s.Truth().Else(0),
-	"template":              s.Truth().Else(0),
+	"tdf":                   s.Bool().Else(0),
+	"template":              s.Bool().Else(0),
 	"tpmstate0":             s.Nested(tpmstateKeys),
 	"unused[0-255]":         s.Nested(unusedKeys),
 	"usb[0-13]":             s.Nested(usbKeys),
@@ -112,18 +112,18 @@ var fleecingKeys = s.Keys{"fleecing-images": s.Named("pve-volume-id-list")}
 // The property strings of a virtual machine, in the order of its settings.
 var (
 	agentKeys = s.Keys{
-		"enabled":             s.Truth().Else(0).Bare().Must(),
-		"freeze-fs":           s.Truth().Else(1),
+		"enabled":             s.Bool().Else(0).Bare().Must(),
+		"freeze-fs":           s.Bool().Else(1),
 		"freeze-fs-on-backup": s.Same("freeze-fs", ""),
-		"fstrim_cloned_disks": s.Truth().Else(0),
+		"fstrim_cloned_disks": s.Bool().Else(0),
 		"guest-fsfreeze":      s.Same("freeze-fs", ""),
 		"type":                s.Choice("virtio", "isa").Else("virtio"),
 	}
 	sevKeys = s.Keys{
-		"allow-smt":      s.Truth().Else(1),
-		"kernel-hashes":  s.Truth().Else(0),
-		"no-debug":       s.Truth().Else(0),
-		"no-key-sharing": s.Truth().Else(0),
+		"allow-smt":      s.Bool().Else(1),
+		"kernel-hashes":  s.Bool().Else(0),
+		"no-debug":       s.Bool().Else(0),
+		"no-key-sharing": s.Bool().Else(0),
 		"type":           s.Choice("std", "es", "snp").Long(3).Bare().Must(),
 	}
 	audioKeys = s.Keys{
@@ -144,7 +144,7 @@ var (
 		"cputype":         s.Text().Else("kvm64").Bare(),
 		"flags":           s.Matching(`[+-][a-zA-Z0-9\-_.]+(;[+-][a-zA-Z0-9\-_.]+)*`),
 		"guest-phys-bits": s.Integer().Min(32).Max(64),
-		"hidden":          s.Truth().Else(0),
+		"hidden":          s.Bool().Else(0),
 		"hv-vendor-id":    s.Matching(`[a-zA-Z0-9]{1,12}`),
 		"level":           s.Integer().Min(0).Max(4294967295),
 		"phys-bits":       s.Named("pve-phys-bits"),
@@ -154,19 +154,19 @@ var (
 		"device-id":     s.Matching(hexWord),
 		"driver":        s.Choice("vfio", "keep").Else("vfio"),
 		"host":          s.Matching(pciAddr + `(;` + pciAddr + `)*`).Bare(),
-		"legacy-igd":    s.Truth().Else(0),
+		"legacy-igd":    s.Bool().Else(0),
 		"mapping":       s.Named("pve-configid"),
 		"mdev":          s.Matching(`[^/.:]+`),
-		"pcie":          s.Truth().Else(0),
-		"rombar":        s.Truth().Else(1),
+		"pcie":          s.Bool().Else(0),
+		"rombar":        s.Bool().Else(1),
 		"romfile":       s.Matching(`[^,;]+`),
 		"sub-device-id": s.Matching(hexWord),
 		"sub-vendor-id": s.Matching(hexWord),
 		"vendor-id":     s.Matching(hexWord),
-		"x-vga":         s.Truth().Else(0),
+		"x-vga":         s.Bool().Else(0),
 	}
 	tdxKeys = s.Keys{
-		"attestation": s.Truth().Else(1).Must(),
+		"attestation": s.Bool().Else(1).Must(),
 		"type":        s.Choice("tdx").Bare().Must(),
 		"vsock-cid":   s.Integer().Min(2).Else(2),
 		"vsock-port":  s.Integer().Min(0).Else(4050),
@@ -183,8 +183,8 @@ var (
 	}
 	machineKeys = s.Keys{
 		"aw-bits":   s.Number().Min(32).Max(64),
-		"enable-s3": s.Truth(),
-		"enable-s4": s.Truth(),
+		"enable-s3": s.Bool(),
+		"enable-s4": s.Bool(),
 		"type":      s.Matching(machine).Long(40).Bare(),
 		"viommu":    s.Choice("intel", "virtio"),
 	}
@@ -205,7 +205,7 @@ var (
 		"source":    s.Choice("/dev/urandom", "/dev/random", "/dev/hwrng").Bare().Must(),
 	}
 	smbiosKeys = s.Keys{
-		"base64":       s.Truth(),
+		"base64":       s.Bool(),
 		"family":       s.Matching(base64),
 		"manufacturer": s.Matching(base64),
 		"product":      s.Matching(base64),
@@ -215,13 +215,13 @@ var (
 		"version":      s.Matching(base64),
 	}
 	spiceKeys = s.Keys{
-		"foldersharing":  s.Truth().Else(0),
+		"foldersharing":  s.Bool().Else(0),
 		"videostreaming": s.Choice("off", "all", "filter").Else("off"),
 	}
 	usbKeys = s.Keys{
 		"host":    s.Matching(usbHost).Bare(),
 		"mapping": s.Named("pve-configid"),
-		"usb3":    s.Truth().Else(0),
+		"usb3":    s.Bool().Else(0),
 	}
 	vgaKeys = s.Keys{
 		"clipboard": s.Choice("vnc"),
@@ -230,10 +230,10 @@ var (
 	}
 	virtiofsKeys = s.Keys{
 		"cache":        s.Choice("auto", "always", "metadata", "never").Else("auto"),
-		"direct-io":    s.Truth().Else(0),
+		"direct-io":    s.Bool().Else(0),
 		"dirid":        s.Named("pve-configid").Bare().Must(),
-		"expose-acl":   s.Truth().Else(0),
-		"expose-xattr": s.Truth().Else(0),
+		"expose-acl":   s.Bool().Else(0),
+		"expose-xattr": s.Bool().Else(0),
 	}
 	watchdogKeys = s.Keys{
 		"action": s.Choice("reset", "shutdown", "poweroff", "pause", "debug", "none"),
@@ -247,9 +247,9 @@ var netKeys = func() s.Keys {
 	models := []string{"e1000", "e1000-82540em", "e1000-82544gc", "e1000-82545em", "e1000e", "i82551", "i82557b", "i82559er", "ne2k_isa", "ne2k_pci", "pcnet", "rtl8139", "virtio", "vmxnet3"}
 	keys := s.Keys{
 		"bridge":      s.Named("pve-bridge-id"),
-		"firewall":    s.Truth(),
-		"host-tunnel": s.Truth(),
-		"link_down":   s.Truth(),
+		"firewall":    s.Bool(),
+		"host-tunnel": s.Bool(),
+		"link_down":   s.Bool(),
 		"macaddr":     s.Named("mac-addr"),
 		"model":       s.Choice(models...).Bare().Must(),
 		"mtu":         s.Integer().Min(1).Max(65520),

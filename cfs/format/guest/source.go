@@ -22,12 +22,12 @@ const (
 func SourceKeys(kind layout.Kind) s.Keys {
 	clone := s.Keys{
 		"vmid":    s.Integer().Min(1).Max(999999999).Bare().Must(),
-		"full":    s.Truth(),
+		"full":    s.Bool(),
 		"storage": s.Named("pve-storage-id"),
 	}
-	keys := s.Keys{CloneFrom: s.Nested(clone).Says("The template to clone.")}
+	keys := s.Keys{CloneFrom: s.Nested(clone).Help("The template to clone.")}
 	if kind == layout.LXC {
-		keys[OSTemplate] = s.Named("pve-volume-id-or-absolute-path").Long(255).Says("The template archive or image to unpack.")
+		keys[OSTemplate] = s.Named("pve-volume-id-or-absolute-path").Long(255).Help("The template archive or image to unpack.")
 	}
 	return keys
 }

@@ -169,13 +169,13 @@ func (s *Section) Int(kind layout.Kind, key string) int {
 	return n
 }
 
-// Bool returns a truth value, or its default, or false.
+// Bool returns a boolean, or its default, or false.
 func (s *Section) Bool(kind layout.Kind, key string) bool {
 	text, ok := s.Lookup(key)
 	if !ok {
 		text = defaultOf(kind, key)
 	}
-	truth, _ := schema.Bool(text)
+	truth, _ := schema.ParseBool(text)
 	return truth
 }
 

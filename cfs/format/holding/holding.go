@@ -1,7 +1,8 @@
-// Package holding reads and formats the files .holders/VMID, which record the node that runs a guest.
+// Package holding reads and formats the files .holders/VMID, which record the node that runs a
+// guest.
 //
-// A record is written before its guest starts and stays until it is released on purpose, so a
-// node that is silent still holds its guests. The package never writes a file.
+// A record is written before its guest starts and stays until it is explicitly released, so an
+// unreachable node still holds its guests.
 package holding
 
 import (

@@ -1,10 +1,8 @@
-// Package interfaces reads and writes /etc/network/interfaces, the network of a
-// node, as Proxmox VE's interface shows and changes it.
+// Package interfaces reads and writes /etc/network/interfaces as Proxmox VE does.
 //
-// It owns the settings that have a name there, the order of stanzas, and what may
-// not stand in one file together. Options it does not know are kept, and so are
-// lines between stanzas; comments there are not, as in Proxmox VE. It never looks
-// at the kernel: what that has is told to it.
+// It knows the named settings, the order of stanzas and the invalid combinations. Unknown options
+// and lines between stanzas are kept; comments between stanzas are not. The caller supplies the
+// kernel's list of interfaces.
 package interfaces
 
 import (

@@ -1,7 +1,4 @@
-// Package members reads .members: who is in the cluster, and who answers.
-//
-// It owns the form of that file. It never writes it, which the file system does, and
-// never opens one.
+// Package members parses .members, which lists the cluster's nodes and whether they are online.
 package members
 
 import (

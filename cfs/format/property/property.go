@@ -1,8 +1,5 @@
-// Package property reads and writes property strings: the comma separated
-// "value,key=value,…" lists that many settings hold.
-//
-// It owns their grammar and keeps the order in which parts were written. It
-// never knows which keys exist or what they mean; package schema does.
+// Package property reads and writes property strings, the comma-separated "value,key=value,…" lists
+// of many settings, keeping their order. Package schema knows the keys.
 package property
 
 import (

@@ -1,8 +1,5 @@
-// Package render writes numbers the way the tools show them: times, durations,
-// percentages and bytes.
-//
-// It owns those texts. It never looks at the clock or the machine's time zone;
-// callers pass both.
+// Package render formats times, durations, percentages and sizes as the tools show them. Callers
+// pass the time and the time zone.
 package render
 
 import (

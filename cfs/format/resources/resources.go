@@ -1,8 +1,5 @@
-// Package resources says which guests the HA manager looks after, by
-// ha/resources.cfg.
-//
-// It owns that answer for everybody who must leave such guests alone. It never
-// opens a file, and knows nothing of the options that only the manager needs.
+// Package resources lists the guests that ha/resources.cfg puts under HA management, for code that
+// must leave them alone.
 package resources
 
 import (

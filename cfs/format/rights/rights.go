@@ -1,8 +1,5 @@
-// Package rights is the language in which the cluster file system and the agents of its
-// node speak about what users of that node may do with files.
-//
-// It owns the lines that go through the virtual file .rights, one JSON object each. The
-// file system knows no roles, and the agents answer no system call: it asks, and they judge.
+// Package rights defines the JSON lines of the virtual file .rights, through which the cluster file
+// system asks its node's agents whether a local user may access a file.
 package rights
 
 // File is the virtual file. Whoever has it open for writing is the judge.

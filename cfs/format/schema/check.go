@@ -51,7 +51,7 @@ func checkType(kind, value string) *Error {
 	ok := true
 	switch kind {
 	case "boolean":
-		_, ok = Bool(value)
+		_, ok = ParseBool(value)
 	case "integer":
 		ok = integerForm.MatchString(value)
 	case "number":
@@ -105,8 +105,8 @@ func (p *Property) checkRange(value string) *Error {
 
 func formatNumber(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
-// Bool reads a truth value as users may write it.
-func Bool(value string) (truth, ok bool) {
+// ParseBool reads a boolean as users may write it.
+func ParseBool(value string) (truth, ok bool) {
 	switch strings.ToLower(value) {
 	case "1", "on", "yes", "true":
 		return true, true
@@ -116,13 +116,13 @@ func Bool(value string) (truth, ok bool) {
 	return false, false
 }
 
-// IsTrue reads a truth value that was checked when it was saved; an absent one is
+// IsTrue reads a boolean that was checked when it was saved; an absent one is
 // preset.
 func IsTrue(value string, preset bool) bool {
 	if value == "" {
 		return preset
 	}
-	truth, _ := Bool(value)
+	truth, _ := ParseBool(value)
 	return truth
 }
 

@@ -29,8 +29,8 @@ func Choice(words ...string) *Property {
 	return &Property{Type: "string", Enum: words, Optional: true}
 }
 
-// Truth is a truth value.
-func Truth() *Property { return &Property{Type: "boolean", Optional: true} }
+// Bool is a boolean.
+func Bool() *Property { return &Property{Type: "boolean", Optional: true} }
 
 // Integer is a whole number.
 func Integer() *Property { return &Property{Type: "integer", Optional: true} }
@@ -62,8 +62,8 @@ func (p *Property) Else(value any) *Property { p.Default = value; return p }
 // Needs names another key that must be set too.
 func (p *Property) Needs(key string) *Property { p.Requires = key; return p }
 
-// Says describes the setting in a sentence, for people who ask what it is.
-func (p *Property) Says(text string) *Property { p.Description = text; return p }
+// Help describes the setting in a sentence, for people who ask what it is.
+func (p *Property) Help(text string) *Property { p.Description = text; return p }
 
 // Same makes the setting another way to write key. With keyAlias the name
 // written is itself the value of that key.
@@ -72,7 +72,7 @@ func Same(key, keyAlias string) *Property { return &Property{Alias: key, KeyAlia
 // named are the property strings that several files share.
 var named = map[string]Keys{
 	"backup-fleecing": {
-		"enabled": Truth().Bare().Else(0),
+		"enabled": Bool().Bare().Else(0),
 		"storage": Named("pve-storage-id"),
 	},
 	"backup-performance": {
@@ -104,9 +104,9 @@ var named = map[string]Keys{
 		"url":    Text(),
 	},
 	"realm-sync-options": {
-		"enable-new":      Truth().Else(1),
-		"full":            Truth(),
-		"purge":           Truth(),
+		"enable-new":      Bool().Else(1),
+		"full":            Bool(),
+		"purge":           Bool(),
 		"remove-vanished": Matching(`(?:(?:(?:acl|properties|entry);)*(?:acl|properties|entry))|none`).Else("none"),
 		"scope":           Choice("users", "groups", "both"),
 	},
@@ -117,7 +117,7 @@ var named = map[string]Keys{
 		"port":        Integer(),
 	},
 	"prune-backups": {
-		"keep-all":     Truth(),
+		"keep-all":     Bool(),
 		"keep-daily":   Integer().Min(0),
 		"keep-hourly":  Integer().Min(0),
 		"keep-last":    Integer().Min(0),

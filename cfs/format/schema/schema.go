@@ -1,9 +1,6 @@
-// Package schema says what the value of a setting may be: its type, its
-// limits, its named format, or the keys of the property string it holds.
-//
-// It owns those rules, the wording of a refusal, and the reading and canonical
-// writing of property strings against them. It never reads a file and knows
-// no setting by name; the formats' own packages hold the tables.
+// Package schema validates setting values by type, limits, named format or the keys of a property
+// string, and writes property strings in canonical form. The packages of the file formats hold the
+// tables of settings.
 package schema
 
 import (
@@ -75,10 +72,10 @@ func (k Keys) Without(names ...string) Keys {
 	return all
 }
 
-// A Flag is a truth value, written 0, 1, false or true in JSON.
+// A Flag is a boolean, written 0, 1, false or true in JSON.
 type Flag bool
 
-// UnmarshalJSON accepts numbers, truth values and their texts.
+// UnmarshalJSON accepts numbers, booleans and their texts.
 func (f *Flag) UnmarshalJSON(text []byte) error {
 	switch string(text) {
 	case "1", "true", `"1"`:

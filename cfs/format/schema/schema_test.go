@@ -17,8 +17,8 @@ func TestCheckSaysWhatIsExpected(t *testing.T) {
 		p           *Property
 		value, want string
 	}{
-		{Truth(), "yes", ""},
-		{Truth(), "2", "type check ('boolean') failed - got '2'"},
+		{Bool(), "yes", ""},
+		{Bool(), "2", "type check ('boolean') failed - got '2'"},
 		{Integer(), "-3", ""},
 		{Integer(), "1.5", "type check ('integer') failed - got '1.5'"},
 		{Number(), ".5", ""},
@@ -65,7 +65,7 @@ func TestRefusalNamesInnerKeyAndColumn(t *testing.T) {
 
 func TestAliasesAreOneKey(t *testing.T) {
 	keys := Keys{
-		"model": Choice("virtio", "e1000").Bare().Must(), "macaddr": Named("mac-addr"), "on": Truth(),
+		"model": Choice("virtio", "e1000").Bare().Must(), "macaddr": Named("mac-addr"), "on": Bool(),
 		"virtio": Same("macaddr", "model"), "e1000": Same("macaddr", "model"), "address": Same("macaddr", ""),
 	}
 	tests := []struct{ text, canonical, err string }{
@@ -214,7 +214,7 @@ func TestFormatsAreKnown(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	f.Add("virtio=BC:24:11:00:00:01,on=1")
-	keys := Keys{"m": Text().Bare(), "a": Text(), "v": Same("a", "m"), "on": Truth(), "s": Named("disk-size"), "n": Named("ipv4-list")}
+	keys := Keys{"m": Text().Bare(), "a": Text(), "v": Same("a", "m"), "on": Bool(), "s": Named("disk-size"), "n": Named("ipv4-list")}
 	f.Fuzz(func(t *testing.T, text string) {
 		values, err := keys.Parse(text)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"etcpve/cfs/format/property"
 )
 
-// Values are the settings of a property string by key. Truth values are "0"
+// Values are the settings of a property string by key. Booleans are "0"
 // and "1".
 type Values map[string]string
 
@@ -87,7 +87,7 @@ func (k Keys) take(part property.Part, values Values) *Error {
 	}
 	values[key] = part.Value
 	if p.Type == "boolean" {
-		if truth, ok := Bool(part.Value); ok {
+		if truth, ok := ParseBool(part.Value); ok {
 			values[key] = map[bool]string{true: "1", false: "0"}[truth]
 		}
 	}

@@ -168,7 +168,7 @@ func (d *Definition) Property(kind, key string) (*schema.Property, bool) {
 	return p, takes && p != nil
 }
 
-// value judges one value and returns it in canonical form. A truth value may
+// value judges one value and returns it in canonical form. A boolean may
 // have been written without a value.
 func (d *Definition) value(kind, key, value string, given bool) (string, error) {
 	p := d.property(kind, key)
@@ -198,11 +198,11 @@ func (d *Definition) value(kind, key, value string, given bool) (string, error) 
 	return canonical(p.Type, value), nil
 }
 
-// canonical writes numbers and truth values in the one way they are stored.
+// canonical writes numbers and booleans in the one way they are stored.
 func canonical(kind, value string) string {
 	switch kind {
 	case "boolean":
-		if truth, ok := schema.Bool(value); ok {
+		if truth, ok := schema.ParseBool(value); ok {
 			return map[bool]string{true: "1", false: "0"}[truth]
 		}
 	case "integer":

@@ -102,7 +102,7 @@ func (s Section) Get(key string) (string, bool) {
 	return "", false
 }
 
-// IsTrue reads a truth value; a key without a value says yes.
+// IsTrue reads a boolean; a key without a value says yes.
 func (s Section) IsTrue(key string) bool {
 	value, ok := s.Get(key)
 	return ok && schema.IsTrue(value, true)

@@ -1,7 +1,5 @@
-// Package size converts amounts of storage between units.
-//
-// It owns the units b, kb, mb, gb, tb and pb as powers of 1024 and the wording
-// of a refusal. It never rounds in floating point.
+// Package size converts sizes between the units b, kb, mb, gb, tb and pb, as powers of 1024 and
+// without floating point.
 package size
 
 import (

@@ -9,7 +9,7 @@ import (
 
 func containerTypes() []Type {
 	migrations := migrateTypes(layout.LXC, "vzmigrate", "vztunnel", schema.Keys{
-		"target-storage": schema.Named("storage-pair-list").Says("Target storages for the volumes: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names."),
+		"target-storage": schema.Named("storage-pair-list").Help("Target storages for the volumes: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names."),
 	})
 	return forGuests(slices.Concat(containerPowerTypes(), containerCreateTypes(), containerChangeTypes(), snapshotTypes("vz", nil), migrations)...)
 }
@@ -19,7 +19,7 @@ func containerPowerTypes() []Type {
 	return []Type{
 		{Name: "vzstart", Text: "Start a container.", UndoneBy: "vzstop vzshutdown vzrollback vzdestroy", Extra: wait, Keys: schema.Keys{
 			"skiplock": SkipLock(),
-			"debug":    schema.Truth().Else(0).Says("Write a detailed LXC debug log to /run/pve-lxc/VMID.log."),
+			"debug":    schema.Bool().Else(0).Help("Write a detailed LXC debug log to /run/pve-lxc/VMID.log."),
 		}},
 		{Name: "vzstop", Text: "Stop a container immediately.", UndoneBy: "vzstart", Keys: stopKeys(), Extra: wait},
 		{Name: "vzshutdown", Text: "Shut a container down.", UndoneBy: "vzstart", Keys: shutdownKeys()},
@@ -33,26 +33,26 @@ func containerPowerTypes() []Type {
 func containerCreateTypes() []Type {
 	create := Type{Name: "vzcreate", Text: "Create a container from a template or an image.", UndoneBy: "vzdestroy",
 		Keys: createKeys(layout.LXC).With(schema.Keys{
-			"ostemplate":           schema.Text().Long(255).Must().Says("The container template, OCI image or backup: a volume ID, a path, or docker://HOST/NAME:TAG."),
-			"restore":              schema.Truth().Says("Treat ostemplate as a backup, and restore the container with its settings."),
-			"force":                schema.Truth().Says("With restore: overwrite an existing stopped container. It is replaced only after the restore has completed."),
-			"unique":               schema.Truth().Needs("restore").Says("Assign new MAC addresses to the restored guest."),
+			"ostemplate":           schema.Text().Long(255).Must().Help("The container template, OCI image or backup: a volume ID, a path, or docker://HOST/NAME:TAG."),
+			"restore":              schema.Bool().Help("Treat ostemplate as a backup, and restore the container with its settings."),
+			"force":                schema.Bool().Help("With restore: overwrite an existing stopped container. It is replaced only after the restore has completed."),
+			"unique":               schema.Bool().Needs("restore").Help("Assign new MAC addresses to the restored guest."),
 			"storage":              storageID("The default storage for volumes that do not specify one.").Else("local"),
-			"password":             schema.Text().Short(5).Says("The root password in the container, in plain text or as a hash."),
-			"ssh-public-keys":      schema.Text().Says("Public SSH keys that may log in as root, one per line."),
-			"ignore-unpack-errors": schema.Truth().Says("Skip files that cannot be extracted, with a warning, instead of failing."),
+			"password":             schema.Text().Short(5).Help("The root password in the container, in plain text or as a hash."),
+			"ssh-public-keys":      schema.Text().Help("Public SSH keys that may log in as root, one per line."),
+			"ignore-unpack-errors": schema.Bool().Help("Skip files that cannot be extracted, with a warning, instead of failing."),
 		}),
-		Extra:   internal("authorized-backup").With(schema.Keys{"archive": schema.Text().Says("The backup to restore, instead of ostemplate and restore.")}),
+		Extra:   internal("authorized-backup").With(schema.Keys{"archive": schema.Text().Help("The backup to restore, instead of ostemplate and restore.")}),
 		Aliases: map[string]string{"archive": "ostemplate"},
 	}
 	restore := create
 	restore.Name, restore.Text = "vzrestore", "Restore a container from the backup given in archive."
 	return []Type{create, restore,
 		{Name: "vzclone", Text: "Clone a container, a template or a snapshot.", UndoneBy: "vzdestroy",
-			Keys: cloneKeys(layout.LXC).With(schema.Keys{"hostname": schema.Named("dns-name").Says("Host name of the clone.")})},
+			Keys: cloneKeys(layout.LXC).With(schema.Keys{"hostname": schema.Named("dns-name").Help("Host name of the clone.")})},
 		{Name: "vztemplate", Text: "Convert a container to a template.", UndoneBy: "vzdestroy"},
 		{Name: "vzdestroy", Text: "Destroy a container and its volumes.", UndoneBy: "vzcreate vzrestore vzclone",
-			Keys: destroyKeys().With(schema.Keys{"force": schema.Truth().Else(0).Says("Stop the container first if it is running.")})},
+			Keys: destroyKeys().With(schema.Keys{"force": schema.Bool().Else(0).Help("Stop the container first if it is running.")})},
 	}
 }
 
@@ -62,19 +62,19 @@ func containerChangeTypes() []Type {
 		{Name: "vzconfig", Text: "Change the configuration of a container.", UndoneBy: "vzconfig", Keys: changeKeys(layout.LXC), Extra: fromFile()},
 		{Name: "move_volume", Text: "Move a volume of a stopped container to another storage or container.", UndoneBy: "move_volume",
 			Keys: schema.Keys{
-				"volume":        schema.Choice(volumes...).Must().Says("Configuration key of the volume, such as rootfs or mp0."),
+				"volume":        schema.Choice(volumes...).Must().Help("Configuration key of the volume, such as rootfs or mp0."),
 				"storage":       storageID("The target storage."),
-				"delete":        schema.Truth().Else(0).Says("Delete the source volume after the move. By default, it is kept as an unused volume."),
+				"delete":        schema.Bool().Else(0).Help("Delete the source volume after the move. By default, it is kept as an unused volume."),
 				"digest":        digest(),
 				"bwlimit":       bandwidth(layout.LXC),
-				"target-vmid":   VMID().Says("VMID of the container to reassign the volume to."),
-				"target-volume": schema.Choice(volumes...).Says("Configuration key of the volume in the target container, such as mp1."),
-				"target-digest": digest().Says("Refuse the change if the digest of the target container's configuration differs from this one."),
+				"target-vmid":   VMID().Help("VMID of the container to reassign the volume to."),
+				"target-volume": schema.Choice(volumes...).Help("Configuration key of the volume in the target container, such as mp1."),
+				"target-digest": digest().Help("Refuse the change if the digest of the target container's configuration differs from this one."),
 			},
 			Extra: schema.Keys{
-				"volume":      schema.Choice(volumes...).Says("An alias for disk."),
-				"disk":        schema.Choice(volumes...).Must().Says("Configuration key of the volume, such as rootfs or mp0."),
-				"target-disk": schema.Choice(volumes...).Says("An alias for target-volume."),
+				"volume":      schema.Choice(volumes...).Help("An alias for disk."),
+				"disk":        schema.Choice(volumes...).Must().Help("Configuration key of the volume, such as rootfs or mp0."),
+				"target-disk": schema.Choice(volumes...).Help("An alias for target-volume."),
 			},
 			Aliases: map[string]string{"volume": "disk", "target-volume": "target-disk"}},
 		provisionType("vzprovision", layout.LXC),

@@ -22,21 +22,21 @@ func guestTypes() []Type {
 	disks := slices.Concat(Drives(layout.QEMU), Drives(layout.LXC))
 	return forGuests(
 		Type{Name: "resize", Text: "Increase the size of a VM's disk or a container's volume.", Keys: ResizeKeys(layout.QEMU),
-			Extra: schema.Keys{"disk": schema.Choice(disks...).Must().Says("Configuration key of the disk, such as scsi0 for a VM or rootfs for a container.")}},
+			Extra: schema.Keys{"disk": schema.Choice(disks...).Must().Help("Configuration key of the disk, such as scsi0 for a VM or rootfs for a container.")}},
 		Type{Name: "hastart", Text: "Ask HA to start a guest that it manages.", UndoneBy: "hastop"},
 		Type{Name: "hastop", Text: "Ask HA to stop a guest that it manages.", UndoneBy: "hastart",
-			Extra: schema.Keys{"timeout": schema.Integer().Min(0).Else(0).Says("Seconds to wait for a clean shutdown.")}},
+			Extra: schema.Keys{"timeout": schema.Integer().Min(0).Else(0).Help("Seconds to wait for a clean shutdown.")}},
 		Type{Name: "hamigrate", Text: "Ask HA to migrate a guest that it manages.", UndoneBy: "hamigrate qmtunnel vztunnel", Extra: schema.Keys{"target": targetNode()}},
 	)
 }
 
-func targetNode() *schema.Property { return schema.Named("pve-node").Must().Says("The target node.") }
+func targetNode() *schema.Property { return schema.Named("pve-node").Must().Help("The target node.") }
 
 // ResizeKeys returns the parameters of the method that grows a disk of a kind of guest.
 func ResizeKeys(kind layout.Kind) schema.Keys {
 	keys := schema.Keys{
-		"disk":   schema.Choice(Drives(kind)...).Must().Says("Configuration key of the disk, such as scsi0 for a VM or rootfs for a container."),
-		"size":   schema.Matching(`\+?\d+(\.\d+)?[KMGT]?`).Must().Says("The new size, such as 32G, or the amount to add, such as +8G."),
+		"disk":   schema.Choice(Drives(kind)...).Must().Help("Configuration key of the disk, such as scsi0 for a VM or rootfs for a container."),
+		"size":   schema.Matching(`\+?\d+(\.\d+)?[KMGT]?`).Must().Help("The new size, such as 32G, or the amount to add, such as +8G."),
 		"digest": digest(),
 	}
 	if kind == layout.QEMU {
@@ -48,12 +48,12 @@ func ResizeKeys(kind layout.Kind) schema.Keys {
 func stopKeys() schema.Keys {
 	return schema.Keys{
 		"skiplock":          SkipLock(),
-		"overrule-shutdown": schema.Truth().Else(0).Says("First abort any running shutdown tasks of this guest."),
+		"overrule-shutdown": schema.Bool().Else(0).Help("First abort any running shutdown tasks of this guest."),
 	}
 }
 
 func shutdownKeys() schema.Keys {
-	return schema.Keys{"timeout": timeout(), "forceStop": schema.Truth().Else(0).Says("Stop the guest forcibly if it has not shut down when the timeout expires.")}
+	return schema.Keys{"timeout": timeout(), "forceStop": schema.Bool().Else(0).Help("Stop the guest forcibly if it has not shut down when the timeout expires.")}
 }
 
 // fromFile marks a change that the agent asks for, to complete lines of the guest's own file.
@@ -61,37 +61,37 @@ func fromFile() schema.Keys { return internal("from-file") }
 
 func changeKeys(kind layout.Kind) schema.Keys {
 	return Settable(kind).With(schema.Keys{
-		"delete": schema.Named("pve-configid-list").Says("Names of the settings to delete. A deleted disk becomes an unused disk; deleting an unused disk deletes its data."),
-		"revert": schema.Named("pve-configid-list").Says("Names of the settings whose pending changes are discarded."),
+		"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete. A deleted disk becomes an unused disk; deleting an unused disk deletes its data."),
+		"revert": schema.Named("pve-configid-list").Help("Names of the settings whose pending changes are discarded."),
 		"digest": digest(),
 	})
 }
 
 func createKeys(kind layout.Kind) schema.Keys {
 	return Settable(kind).With(schema.Keys{
-		"start":      schema.Truth().Else(0).Says("Start the guest after it has been created."),
+		"start":      schema.Bool().Else(0).Help("Start the guest after it has been created."),
 		"bwlimit":    bandwidth(kind),
 		"pool":       pool(),
-		"ha-managed": schema.Truth().Else(0).Says("Add the guest as an HA resource."),
+		"ha-managed": schema.Bool().Else(0).Help("Add the guest as an HA resource."),
 	})
 }
 
 func destroyKeys() schema.Keys {
 	return schema.Keys{
-		"purge":                      schema.Truth().Says("Also remove the guest from HA and from backup jobs."),
-		"destroy-unreferenced-disks": schema.Truth().Says("Also delete volumes that belong to this VMID but are not referenced in the configuration."),
+		"purge":                      schema.Bool().Help("Also remove the guest from HA and from backup jobs."),
+		"destroy-unreferenced-disks": schema.Bool().Help("Also delete volumes that belong to this VMID but are not referenced in the configuration."),
 	}
 }
 
 func cloneKeys(kind layout.Kind) schema.Keys {
 	return schema.Keys{
-		"newid":       VMID().Must().Says("VMID of the clone."),
-		"description": schema.Text().Says("Description of the clone."),
-		"snapname":    SnapshotName().Says("Clone the guest as it was in this snapshot."),
-		"full":        schema.Truth().Says("Create a full clone, which copies all disks, instead of a linked clone."),
+		"newid":       VMID().Must().Help("VMID of the clone."),
+		"description": schema.Text().Help("Description of the clone."),
+		"snapname":    SnapshotName().Help("Clone the guest as it was in this snapshot."),
+		"full":        schema.Bool().Help("Create a full clone, which copies all disks, instead of a linked clone."),
 		"storage":     storageID("The target storage for a full clone."),
 		"pool":        pool(),
-		"target":      schema.Named("pve-node").Says("The node to create the clone on. All of its disks must be on shared storage."),
+		"target":      schema.Named("pve-node").Help("The node to create the clone on. All of its disks must be on shared storage."),
 		"bwlimit":     bandwidth(kind),
 	}
 }
@@ -101,19 +101,19 @@ func snapshotTypes(prefix string, own schema.Keys) []Type {
 	name := schema.Keys{"snapname": SnapshotName().Must()}
 	return []Type{
 		{Name: prefix + "snapshot", Text: "Create a snapshot.", UndoneBy: prefix + "delsnapshot",
-			Keys: name.With(own).With(schema.Keys{"description": schema.Text().Says("A description of the snapshot.")})},
+			Keys: name.With(own).With(schema.Keys{"description": schema.Text().Help("A description of the snapshot.")})},
 		{Name: prefix + "delsnapshot", Text: "Delete a snapshot.", UndoneBy: prefix + "snapshot",
-			Keys: name.With(schema.Keys{"force": schema.Truth().Says("Remove the snapshot from the configuration even if deleting a disk's snapshot fails.")})},
+			Keys: name.With(schema.Keys{"force": schema.Bool().Help("Remove the snapshot from the configuration even if deleting a disk's snapshot fails.")})},
 		{Name: prefix + "rollback", Text: "Roll back to a snapshot.", UndoneBy: prefix + "start " + prefix + "snapshot",
-			Keys: name.With(schema.Keys{"start": schema.Truth().Says("Start the guest after the rollback.")})},
+			Keys: name.With(schema.Keys{"start": schema.Bool().Help("Start the guest after the rollback.")})},
 	}
 }
 
 func migrateKeys(kind layout.Kind) schema.Keys {
-	keys := schema.Keys{"online": schema.Truth().Says("Migrate the guest while it is running (live migration)."), "bwlimit": bandwidth(kind)}
+	keys := schema.Keys{"online": schema.Bool().Help("Migrate the guest while it is running (live migration)."), "bwlimit": bandwidth(kind)}
 	if kind == layout.LXC {
-		keys["restart"] = schema.Truth().Says("Restart migration: shut down a running container, migrate it, and start it on the target node.")
-		keys["timeout"] = schema.Integer().Else(180).Says("Seconds to wait for the container to shut down in a restart migration.")
+		keys["restart"] = schema.Bool().Help("Restart migration: shut down a running container, migrate it, and start it on the target node.")
+		keys["timeout"] = schema.Integer().Else(180).Help("Seconds to wait for the container to shut down in a restart migration.")
 	}
 	return keys
 }
@@ -121,19 +121,19 @@ func migrateKeys(kind layout.Kind) schema.Keys {
 // RemoteMigrateKeys returns the parameters of the method that migrates a guest to another cluster.
 func RemoteMigrateKeys(kind layout.Kind) schema.Keys {
 	return migrateKeys(kind).With(schema.Keys{
-		"target-vmid":     VMID().Says("VMID of the guest on the target cluster."),
-		"target-endpoint": schema.Named("proxmox-remote").Must().Says("Connection to the target cluster, with the keys host, apitoken, fingerprint and port."),
-		"target-bridge":   schema.Named("bridge-pair-list").Must().Says("Bridges on the target cluster: SOURCE:TARGET pairs, a single bridge for all remaining interfaces, or 1 to keep the same bridge names."),
-		"target-storage":  schema.Named("storage-pair-list").Must().Says("Storages on the target cluster: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names."),
-		"delete":          schema.Truth().Else(0).Says("Delete the guest from this cluster after a successful migration."),
+		"target-vmid":     VMID().Help("VMID of the guest on the target cluster."),
+		"target-endpoint": schema.Named("proxmox-remote").Must().Help("Connection to the target cluster, with the keys host, apitoken, fingerprint and port."),
+		"target-bridge":   schema.Named("bridge-pair-list").Must().Help("Bridges on the target cluster: SOURCE:TARGET pairs, a single bridge for all remaining interfaces, or 1 to keep the same bridge names."),
+		"target-storage":  schema.Named("storage-pair-list").Must().Help("Storages on the target cluster: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names."),
+		"delete":          schema.Bool().Else(0).Help("Delete the guest from this cluster after a successful migration."),
 	})
 }
 
 // migrateTypes are the sending and the receiving half of a migration, within the cluster or to another one.
 func migrateTypes(kind layout.Kind, send, receive string, own schema.Keys) []Type {
 	remote := optional(RemoteMigrateKeys(kind).Without("target-endpoint")).With(internal("endpoint"))
-	remote["target"] = schema.Named("pve-node").Says("The target node. Required within the cluster.")
-	remote["targetstorage"] = schema.Named("storage-pair-list").Says("Target storages for the volumes: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names.")
+	remote["target"] = schema.Named("pve-node").Help("The target node. Required within the cluster.")
+	remote["targetstorage"] = schema.Named("storage-pair-list").Help("Target storages for the volumes: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names.")
 	return []Type{
 		{Name: send, Text: "Migrate a guest. Save the request on the node that has the guest.", UndoneBy: receive,
 			Keys:  migrateKeys(kind).With(own).With(schema.Keys{"target": targetNode()}),
@@ -149,16 +149,16 @@ func provisionType(name string, kind layout.Kind) Type {
 
 func rescanType(name string) Type {
 	return Type{Name: name, Text: "Update disk sizes, and list the guest's unreferenced volumes as unused.",
-		Extra: schema.Keys{"dryrun": schema.Truth().Says("Only log the changes; do not save them.")}}
+		Extra: schema.Keys{"dryrun": schema.Bool().Help("Only log the changes; do not save them.")}}
 }
 
 // bulkTypes are the types that act on many guests: of one node, and with the prefix "bulk" of the cluster.
 func bulkTypes() (all []Type) {
-	workers := schema.Keys{"max-workers": schema.Integer().Min(1).Max(64).Says("Maximum number of guests to process in parallel.")}
-	older := schema.Keys{"maxworkers": schema.Integer().Min(1).Max(64).Says("A deprecated alias for max-workers.")}
-	vms := schema.Keys{"vms": schema.Named("pve-vmid-list").Says("Act only on the guests with these VMIDs.")}
+	workers := schema.Keys{"max-workers": schema.Integer().Min(1).Max(64).Help("Maximum number of guests to process in parallel.")}
+	older := schema.Keys{"maxworkers": schema.Integer().Min(1).Max(64).Help("A deprecated alias for max-workers.")}
+	vms := schema.Keys{"vms": schema.Named("pve-vmid-list").Help("Act only on the guests with these VMIDs.")}
 	list := schema.Keys{"vms": {Type: "array", Items: schema.Named("pve-vmid"), Optional: true, Description: "The VMIDs of the guests to act on."}}
-	forceStop := schema.Truth().Else(1).Says("Forcibly stop guests that have not shut down when the timeout expires.")
+	forceStop := schema.Bool().Else(1).Help("Forcibly stop guests that have not shut down when the timeout expires.")
 	add := func(name, verb, undoneBy string, node, cluster schema.Keys) {
 		node, cluster = node.With(workers).With(vms), cluster.With(workers).With(older).With(list)
 		both := node.With(cluster).With(vms) // the cluster's task passes its keys on to each node
@@ -167,19 +167,19 @@ func bulkTypes() (all []Type) {
 			Type{Name: "bulk" + name, Text: verb + " guests on all nodes.", Keys: cluster, Extra: both, Aliases: aliases, UndoneBy: undoneBy})
 	}
 	add("startall", "Start", "stopall suspendall bulkstopall bulksuspendall",
-		schema.Keys{"force": schema.Truth().Else("off").Says("Also start guests that do not have onboot set.")},
-		schema.Keys{"timeout": schema.Integer().Says("Accepted for compatibility; has no effect.")})
+		schema.Keys{"force": schema.Bool().Else("off").Help("Also start guests that do not have onboot set.")},
+		schema.Keys{"timeout": schema.Integer().Help("Accepted for compatibility; has no effect.")})
 	add("stopall", "Shut down", "startall bulkstartall",
-		schema.Keys{"force-stop": forceStop, "timeout": schema.Integer().Min(0).Max(7200).Else(180).Says("Seconds to wait for each guest to shut down.")},
-		schema.Keys{"force-stop": forceStop, "timeout": schema.Integer().Else(180).Says("Seconds to wait for each guest to shut down.")})
+		schema.Keys{"force-stop": forceStop, "timeout": schema.Integer().Min(0).Max(7200).Else(180).Help("Seconds to wait for each guest to shut down.")},
+		schema.Keys{"force-stop": forceStop, "timeout": schema.Integer().Else(180).Help("Seconds to wait for each guest to shut down.")})
 	add("suspendall", "Suspend", "startall bulkstartall", nil, schema.Keys{
-		"to-disk":      schema.Truth().Else(0).Says("Hibernate the VMs: save their state to disk and stop them."),
+		"to-disk":      schema.Bool().Else(0).Help("Hibernate the VMs: save their state to disk and stop them."),
 		"statestorage": storageID("The storage for the saved VM states.").Needs("to-disk")})
 	add("migrateall", "Migrate", "", older.With(schema.Keys{
-		"target":           targetNode().Says("The target node."),
-		"with-local-disks": schema.Truth().Says("Also live-migrate VMs that have local disks, by copying the disks.")}), schema.Keys{
+		"target":           targetNode().Help("The target node."),
+		"with-local-disks": schema.Bool().Help("Also live-migrate VMs that have local disks, by copying the disks.")}), schema.Keys{
 		"target":           targetNode(),
-		"online":           schema.Truth().Says("Accepted for compatibility; running VMs are always migrated live."),
-		"with-local-disks": schema.Truth().Says("Also live-migrate VMs that have local disks, by copying the disks.")})
+		"online":           schema.Bool().Help("Accepted for compatibility; running VMs are always migrated live."),
+		"with-local-disks": schema.Bool().Help("Also live-migrate VMs that have local disks, by copying the disks.")})
 	return all
 }

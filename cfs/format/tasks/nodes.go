@@ -9,44 +9,44 @@ import (
 // DraidKeys returns the keys of the layout of a distributed RAID.
 func DraidKeys() schema.Keys {
 	return schema.Keys{
-		"data":   schema.Integer().Min(1).Must().Says("Number of data disks in each dRAID redundancy group."),
-		"spares": schema.Integer().Min(0).Must().Says("Number of distributed spares in the dRAID."),
+		"data":   schema.Integer().Min(1).Must().Help("Number of data disks in each dRAID redundancy group."),
+		"spares": schema.Integer().Min(0).Must().Help("Number of distributed spares in the dRAID."),
 	}
 }
 
 // diskTypes set up and release the physical disks of a node.
 func diskTypes() []Type {
 	occupy := schema.Keys{
-		"device":      schema.Text().Must().Says("The block device to use, such as /dev/sdb."),
-		"add_storage": schema.Truth().Else(0).Says("Also add a storage for it to storage.cfg."),
+		"device":      schema.Text().Must().Help("The block device to use, such as /dev/sdb."),
+		"add_storage": schema.Bool().Else(0).Help("Also add a storage for it to storage.cfg."),
 	}
 	vacate := schema.Keys{
-		"cleanup-config": schema.Truth().Else(0).Says("Also remove the storages that use it from this node's configuration."),
-		"cleanup-disks":  schema.Truth().Else(0).Says("Also wipe the underlying disks."),
+		"cleanup-config": schema.Bool().Else(0).Help("Also remove the storages that use it from this node's configuration."),
+		"cleanup-disks":  schema.Bool().Else(0).Help("Also wipe the underlying disks."),
 	}
 	// The methods pass all their parameters on. The handlers take the name from the id.
 	named := func(name, text string, keys schema.Keys) Type {
 		return Type{Name: name, Text: text, ID: storageID("Name of the volume group, pool or directory.").Must(), Keys: keys, Extra: internal("name", "node")}
 	}
-	disk := schema.Keys{"disk": schema.Matching(`^/dev/[a-zA-Z0-9\/]+$`).Must().Says("The block device, such as /dev/sdb.")}
-	resolved := schema.Keys{"disk": schema.Matching(`/dev/\S+`).Must().Says("The block device, such as /dev/sdb.")}
+	disk := schema.Keys{"disk": schema.Matching(`^/dev/[a-zA-Z0-9\/]+$`).Must().Help("The block device, such as /dev/sdb.")}
+	resolved := schema.Keys{"disk": schema.Matching(`/dev/\S+`).Must().Help("The block device, such as /dev/sdb.")}
 	return []Type{
 		{Name: "wipedisk", Text: "Wipe a disk or partition.", Keys: disk, Extra: resolved.With(internal("uuid"))},
 		{Name: "diskinit", Text: "Write a GPT to an empty disk.", Extra: resolved,
-			Keys: disk.With(schema.Keys{"uuid": schema.Matching(`[a-fA-F0-9\-]+`).Long(36).Says("The GUID of the new partition table.")})},
+			Keys: disk.With(schema.Keys{"uuid": schema.Matching(`[a-fA-F0-9\-]+`).Long(36).Help("The GUID of the new partition table.")})},
 		named("lvmcreate", "Create a volume group on an empty disk.", occupy),
 		named("lvmremove", "Remove an empty volume group.", vacate),
 		named("lvmthincreate", "Create a thin pool on an empty disk.", occupy),
 		named("lvmthinremove", "Remove an empty thin pool.", vacate.With(schema.Keys{"volume-group": storageID("The LVM volume group that contains the thin pool.").Must()})),
 		named("dircreate", "Format an empty disk and mount it below /mnt/pve.",
-			occupy.With(schema.Keys{"filesystem": schema.Choice("ext4", "xfs").Else("ext4").Says("The file system to create on the disk.")})),
+			occupy.With(schema.Keys{"filesystem": schema.Choice("ext4", "xfs").Else("ext4").Help("The file system to create on the disk.")})),
 		named("dirremove", "Unmount a disk below /mnt/pve.", vacate),
 		named("zfscreate", "Create a ZFS pool on empty disks.", occupy.Without("device").With(schema.Keys{
-			"devices":      schema.Named("string-list").Must().Says("The block devices to use, separated by commas."),
-			"raidlevel":    schema.Choice("single", "mirror", "raid10", "raidz", "raidz2", "raidz3", "draid", "draid2", "draid3").Must().Says("The RAID level of the ZFS pool."),
-			"ashift":       schema.Integer().Min(9).Max(16).Else(12).Says("Sector size of the pool as a power of two; 12 means 4096 bytes."),
-			"compression":  schema.Choice("on", "off", "gzip", "lz4", "lzjb", "zle", "zstd").Else("on").Says("The compression algorithm of the pool."),
-			"draid-config": schema.Nested(DraidKeys()).Says("Layout of a distributed RAID (dRAID): the numbers of data disks and spares."),
+			"devices":      schema.Named("string-list").Must().Help("The block devices to use, separated by commas."),
+			"raidlevel":    schema.Choice("single", "mirror", "raid10", "raidz", "raidz2", "raidz3", "draid", "draid2", "draid3").Must().Help("The RAID level of the ZFS pool."),
+			"ashift":       schema.Integer().Min(9).Max(16).Else(12).Help("Sector size of the pool as a power of two; 12 means 4096 bytes."),
+			"compression":  schema.Choice("on", "off", "gzip", "lz4", "lzjb", "zle", "zstd").Else("on").Help("The compression algorithm of the pool."),
+			"draid-config": schema.Nested(DraidKeys()).Help("Layout of a distributed RAID (dRAID): the numbers of data disks and spares."),
 		})),
 		named("zfsremove", "Destroy a ZFS pool that has no datasets.", vacate),
 	}
@@ -55,23 +55,23 @@ func diskTypes() []Type {
 // MemberKeys returns the keys that describe a node of the cluster, which has at least so many votes.
 func MemberKeys(votes float64) schema.Keys {
 	return corosync.Linked(schema.Keys{
-		"nodeid": schema.Integer().Min(1).Says("The cluster node ID; by default, the next free one."),
-		"votes":  schema.Integer().Min(votes).Says("Number of quorum votes of the node."),
+		"nodeid": schema.Integer().Min(1).Help("The cluster node ID; by default, the next free one."),
+		"votes":  schema.Integer().Min(votes).Help("Number of quorum votes of the node."),
 	})
 }
 
 // nodeTypes are about a node's services, certificates, consoles and membership, and about realms.
 func nodeTypes() []Type {
-	service := schema.Text().Must().Says("Name of the service.")
-	account := schema.Keys{"account": schema.Text().Must().Says("The name of the ACME account."), "contact": schema.Text().Says("Contact email addresses for the ACME account.")}
+	service := schema.Text().Must().Help("Name of the service.")
+	account := schema.Keys{"account": schema.Text().Must().Help("The name of the ACME account."), "contact": schema.Text().Help("Contact email addresses for the ACME account.")}
 	all := []Type{
 		{Name: "srvstart", Text: "Start a service.", ID: service, UndoneBy: "srvstop"},
 		{Name: "srvstop", Text: "Stop a service.", ID: service, UndoneBy: "srvstart srvrestart"},
 		{Name: "srvrestart", Text: "Restart a service.", ID: service},
 		{Name: "srvreload", Text: "Reload a service. The id networking applies the network configuration.", ID: service},
 		{Name: "aptupdate", Text: "Update the package index.", Keys: schema.Keys{
-			"notify": schema.Truth().Else(0).Says("Send a notification if package updates are available."),
-			"quiet":  schema.Truth().Else(0).Says("Accepted for compatibility; has no effect."),
+			"notify": schema.Bool().Else(0).Help("Send a notification if package updates are available."),
+			"quiet":  schema.Bool().Else(0).Help("Accepted for compatibility; has no effect."),
 		}},
 		{Name: "acmeregister", Text: "Register an ACME account.", Internal: true, Extra: account},
 		{Name: "acmeupdate", Text: "Change the contact of an ACME account.", Extra: account},
@@ -81,11 +81,11 @@ func nodeTypes() []Type {
 		{Name: "acmerenew", Text: "Renew the node's certificate."},
 		{Name: "acmerevoke", Text: "Revoke the node's certificate."},
 		{Name: "clustercreate", Text: "Create a cluster on this node.", Aliases: map[string]string{"id": "clustername"}, Keys: MemberKeys(1).With(schema.Keys{
-			"clustername":       schema.Named("pve-node").Long(15).Must().Says("The name of the cluster."),
-			"token-coefficient": schema.Integer().Min(0).Else(125).Says("Stored in corosync.conf for compatibility; it does not affect failure detection."),
+			"clustername":       schema.Named("pve-node").Long(15).Must().Help("The name of the cluster."),
+			"token-coefficient": schema.Integer().Min(0).Else(125).Help("Stored in corosync.conf for compatibility; it does not affect failure detection."),
 		})},
 		{Name: "clusterjoin", Text: "Join a cluster.", Internal: true, Extra: internal("secret", "hostname"),
-			Keys: MemberKeys(0).With(schema.Keys{"force": schema.Truth().Says("Do not refuse if the node has guests or is already in the cluster configuration.")})},
+			Keys: MemberKeys(0).With(schema.Keys{"force": schema.Bool().Help("Do not refuse if the node has guests or is already in the cluster configuration.")})},
 	}
 	for _, name := range []string{"vncproxy", "termproxy", "spiceproxy", "vncshell", "spiceshell"} {
 		all = append(all, Type{Name: name, Text: "Serve a console.", Internal: true,
@@ -96,13 +96,13 @@ func nodeTypes() []Type {
 
 func realmTypes() []Type {
 	vanished := *definitions.Realms.Base["sync-defaults-options"].Format.Keys["remove-vanished"]
-	sync := Type{Name: "auth-realm-sync", Text: "Synchronize users and groups from a realm's directory.", ID: schema.Text().Must().Says("Name of the authentication realm."), Keys: schema.Keys{
-		"dry-run":         schema.Truth().Else(0).Says("Only show what would be changed; save nothing."),
-		"enable-new":      schema.Truth().Else(1).Says("Enable newly synchronized users, so that they can log in."),
-		"full":            schema.Truth().Says("Accepted for compatibility; has no effect."),
-		"purge":           schema.Truth().Says("Accepted for compatibility; has no effect."),
+	sync := Type{Name: "auth-realm-sync", Text: "Synchronize users and groups from a realm's directory.", ID: schema.Text().Must().Help("Name of the authentication realm."), Keys: schema.Keys{
+		"dry-run":         schema.Bool().Else(0).Help("Only show what would be changed; save nothing."),
+		"enable-new":      schema.Bool().Else(1).Help("Enable newly synchronized users, so that they can log in."),
+		"full":            schema.Bool().Help("Accepted for compatibility; has no effect."),
+		"purge":           schema.Bool().Help("Accepted for compatibility; has no effect."),
 		"remove-vanished": vanished.Else("none"),
-		"scope":           schema.Choice("users", "groups", "both").Says("Whether to synchronize users, groups or both."),
+		"scope":           schema.Choice("users", "groups", "both").Help("Whether to synchronize users, groups or both."),
 	}}
 	preview := sync
 	preview.Name, preview.Text, preview.Internal = "auth-realm-sync-test", "Preview the synchronization of a realm without saving anything.", true

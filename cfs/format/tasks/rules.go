@@ -30,53 +30,53 @@ func Drives(kind layout.Kind, more ...string) (keys []string) {
 
 // VMID is the rule of the number of a guest.
 func VMID() *schema.Property {
-	p := schema.Integer().Min(100).Max(999999999).Says("The guest's ID (VMID).")
+	p := schema.Integer().Min(100).Max(999999999).Help("The guest's ID (VMID).")
 	p.Format.Name = "pve-vmid"
 	return p
 }
 
 // guestID is the rule of the id of a task about a guest. An editor can create a guest below 100.
-func guestID() *schema.Property { return schema.Integer().Min(1).Must().Says("The guest's ID (VMID).") }
+func guestID() *schema.Property { return schema.Integer().Min(1).Must().Help("The guest's ID (VMID).") }
 
 // SkipLock is the rule of skiplock.
-func SkipLock() *schema.Property { return schema.Truth().Says("Proceed even if the guest is locked.") }
+func SkipLock() *schema.Property { return schema.Bool().Help("Proceed even if the guest is locked.") }
 
 // SnapshotName is the rule of the name of a snapshot.
 func SnapshotName() *schema.Property {
-	return schema.Named("pve-configid").Long(40).Says("Name of the snapshot.")
+	return schema.Named("pve-configid").Long(40).Help("Name of the snapshot.")
 }
 
 func timeout() *schema.Property {
-	return schema.Integer().Min(0).Says("Timeout in seconds.")
+	return schema.Integer().Min(0).Help("Timeout in seconds.")
 }
 
 func digest() *schema.Property {
-	return schema.Text().Long(40).Says("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
+	return schema.Text().Long(40).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
 }
 
 // bandwidth is the rule of how fast volumes are copied. The methods of containers take a fraction.
 func bandwidth(kind layout.Kind) *schema.Property {
 	if kind == layout.LXC {
-		return schema.Number().Min(0).Says("Bandwidth limit in KiB/s.")
+		return schema.Number().Min(0).Help("Bandwidth limit in KiB/s.")
 	}
-	return schema.Integer().Min(0).Says("Bandwidth limit in KiB/s.")
+	return schema.Integer().Min(0).Help("Bandwidth limit in KiB/s.")
 }
 
 func pool() *schema.Property {
-	return schema.Named("pve-poolid").Says("Add the guest to this pool.")
+	return schema.Named("pve-poolid").Help("Add the guest to this pool.")
 }
 
-func storageID(help string) *schema.Property { return schema.Named("pve-storage-id").Says(help) }
+func storageID(help string) *schema.Property { return schema.Named("pve-storage-id").Help(help) }
 
 func imageFormat() *schema.Property {
-	return schema.Choice("raw", "qcow2", "vmdk").Says("Format of the disk image.")
+	return schema.Choice("raw", "qcow2", "vmdk").Help("Format of the disk image.")
 }
 
 // internal returns keys that one program writes for another.
 func internal(names ...string) schema.Keys {
 	keys := schema.Keys{}
 	for _, name := range names {
-		keys[name] = schema.Text().Says("Internal.")
+		keys[name] = schema.Text().Help("Internal.")
 	}
 	return keys
 }

@@ -12,23 +12,23 @@ const ImageName = `(?:(?:[a-zA-Z\d]|[a-zA-Z\d][a-zA-Z\d-]*[a-zA-Z\d])(?:\.(?:[a-
 // ChecksumKeys returns the keys by which an uploaded or downloaded file is verified.
 func ChecksumKeys() schema.Keys {
 	return schema.Keys{
-		"checksum":           schema.Text().Needs("checksum-algorithm").Says("The expected checksum of the file, in hexadecimal."),
-		"checksum-algorithm": schema.Choice("md5", "sha1", "sha224", "sha256", "sha384", "sha512").Needs("checksum").Says("The algorithm of the checksum."),
+		"checksum":           schema.Text().Needs("checksum-algorithm").Help("The expected checksum of the file, in hexadecimal."),
+		"checksum-algorithm": schema.Choice("md5", "sha1", "sha224", "sha256", "sha384", "sha512").Needs("checksum").Help("The algorithm of the checksum."),
 	}
 }
 
 // storageTypes create, copy and delete volumes.
 func storageTypes() []Type {
 	importDisk := schema.Keys{
-		"source":      schema.Text().Must().Says("Path of the disk image to import."),
+		"source":      schema.Text().Must().Help("Path of the disk image to import."),
 		"storage":     storageID("Name of the storage.").Must(),
 		"format":      imageFormat(),
-		"target-disk": schema.Choice(Drives(layout.QEMU, "unused")...).Says("Attach the imported disk under this configuration key, such as scsi1."),
+		"target-disk": schema.Choice(Drives(layout.QEMU, "unused")...).Help("Attach the imported disk under this configuration key, such as scsi1."),
 	}
 	copyVolume := internal("from", "sum").With(ChecksumKeys()).With(schema.Keys{
-		"volume":      schema.Text().Says("The volume to copy."),
-		"target":      schema.Text().Says("Volume ID of the copy."),
-		"target_node": schema.Named("pve-node").Says("The node to copy the volume to."),
+		"volume":      schema.Text().Help("The volume to copy."),
+		"target":      schema.Text().Help("Volume ID of the copy."),
+		"target_node": schema.Named("pve-node").Help("The node to copy the volume to."),
 		"skiplock":    SkipLock(),
 		"bwlimit":     bandwidth(layout.QEMU),
 	})
@@ -37,25 +37,25 @@ func storageTypes() []Type {
 			Keys: importDisk, Extra: optional(importDisk).With(copyVolume)},
 		{Name: "imgalloc", Text: "Create an empty volume.", Extra: schema.Keys{
 			"storage": storageID("Name of the storage.").Must(),
-			"vmid":    schema.Integer().Min(0).Must().Says("The guest that owns the volume."),
-			"bytes":   schema.Integer().Min(0).Must().Says("The size in bytes."),
-			"name":    schema.Text().Says("The name of the volume; by default the next free one."),
-			"format":  schema.Text().Says("The image format; by default, the storage's default format."),
+			"vmid":    schema.Integer().Min(0).Must().Help("The guest that owns the volume."),
+			"bytes":   schema.Integer().Min(0).Must().Help("The size in bytes."),
+			"name":    schema.Text().Help("The name of the volume; by default the next free one."),
+			"format":  schema.Text().Help("The image format; by default, the storage's default format."),
 		}},
-		{Name: "imgdel", Text: "Delete a volume.", Extra: schema.Keys{"volume": schema.Text().Must().Says("Volume ID, in the form STORAGE:NAME.")}},
+		{Name: "imgdel", Text: "Delete a volume.", Extra: schema.Keys{"volume": schema.Text().Must().Help("Volume ID, in the form STORAGE:NAME.")}},
 		{Name: "imgreceive", Text: "Receive volumes from another node.", Internal: true, Extra: internal("source", "network")},
 		{Name: "download", Text: "Download a file to a storage.",
 			Keys: ChecksumKeys().With(schema.Keys{
-				"url":                 schema.Matching("https?://.*").Must().Says("The URL to download the file from."),
-				"compression":         schema.Text().Says("Decompress the downloaded file with this algorithm: gz, zst, bz2, lzo or xz."),
-				"verify-certificates": schema.Truth().Else(1).Says("Verify the server's TLS certificate."),
+				"url":                 schema.Matching("https?://.*").Must().Help("The URL to download the file from."),
+				"compression":         schema.Text().Help("Decompress the downloaded file with this algorithm: gz, zst, bz2, lzo or xz."),
+				"verify-certificates": schema.Bool().Else(1).Help("Verify the server's TLS certificate."),
 			}),
-			Extra: schema.Keys{"volume": schema.Text().Must().Says("The new volume, such as local:iso/debian.iso.")}},
+			Extra: schema.Keys{"volume": schema.Text().Must().Help("The new volume, such as local:iso/debian.iso.")}},
 		{Name: "aplinfo", Text: "Download a container template from the appliance index.", ID: storageID("Name of the storage.").Must(),
-			Keys: schema.Keys{"template": schema.Text().Long(255).Must().Says("Name of the template, as listed by pveam available.")}},
+			Keys: schema.Keys{"template": schema.Text().Long(255).Must().Help("Name of the template, as listed by pveam available.")}},
 		{Name: "ocipull", Text: "Pull an OCI image as a container template.", ID: storageID("Name of the storage.").Must(), Keys: schema.Keys{
-			"reference": schema.Matching(ImageName + `(?::\w[\w.-]{0,127}|(?::\w[\w.-]{0,127})?@sha256:[0-9a-f]{64})`).Must().Says("The image, as HOST/NAME:TAG. A NAME without a host refers to docker.io."),
-			"filename":  schema.Text().Short(1).Long(255).Says("File name of the template, without the extension."),
+			"reference": schema.Matching(ImageName + `(?::\w[\w.-]{0,127}|(?::\w[\w.-]{0,127})?@sha256:[0-9a-f]{64})`).Must().Help("The image, as HOST/NAME:TAG. A NAME without a host refers to docker.io."),
+			"filename":  schema.Text().Short(1).Long(255).Help("File name of the template, without the extension."),
 		}},
 	}
 }
@@ -65,29 +65,29 @@ func backupTypes() []Type {
 	backup, retention := BackupKeys(), *definitions.Storage.Base["prune-backups"]
 	store, byID := schema.Keys{"storage": storageID("Name of the storage; by default, the value of id.").Must()}, map[string]string{"id": "storage"}
 	return []Type{
-		{Name: "vzdump", Text: "Back up guests of the node.", ID: schema.Text().Says("The VMID of a single guest to back up, as an alternative to vmid."),
+		{Name: "vzdump", Text: "Back up guests of the node.", ID: schema.Text().Help("The VMID of a single guest to back up, as an alternative to vmid."),
 			Keys: backup.With(schema.Keys{
-				"job-id": schema.Matching(`\S+`).Long(50).Says("ID of the backup job that started this backup."),
-				"stdout": schema.Truth().Says("Write the backup of a single guest to standard output. This only works on the command line."),
+				"job-id": schema.Matching(`\S+`).Long(50).Help("ID of the backup job that started this backup."),
+				"stdout": schema.Bool().Help("Write the backup of a single guest to standard output. This only works on the command line."),
 			}),
 			Extra: internal("stdout", "privileged").With(schema.Keys{
 				"stop":        nil, // in a request it stops the task itself
-				"stop-others": schema.Truth().Says("First stop any backups that are running on this node."),
+				"stop-others": schema.Bool().Help("First stop any backups that are running on this node."),
 			}),
 			Aliases: map[string]string{"id": "vmid"}, FromJob: "job-id"},
 		{Name: "vzverify", Text: "Test a backup: restore the guest in isolation, boot it, and delete it.",
-			Keys:  schema.Keys{"volume": schema.Text().Must().Says("Volume ID of the backup, in the form STORAGE:NAME."), "verify": backup["verify"]},
-			Extra: schema.Keys{"tmpdir": schema.Text().Says("The directory for the restored guest.")}},
+			Keys:  schema.Keys{"volume": schema.Text().Must().Help("Volume ID of the backup, in the form STORAGE:NAME."), "verify": backup["verify"]},
+			Extra: schema.Keys{"tmpdir": schema.Text().Help("The directory for the restored guest.")}},
 		{Name: "prunebackups", Text: "Delete the backups that the retention rule does not keep.", Extra: store, Aliases: byID, Keys: schema.Keys{
-			"prune-backups": retention.Says("Retention settings, such as keep-last=3,keep-weekly=4. They override the retention settings of the storage."),
-			"vmid":          VMID().Says("Consider only the backups of the guest with this VMID."),
+			"prune-backups": retention.Help("Retention settings, such as keep-last=3,keep-weekly=4. They override the retention settings of the storage."),
+			"vmid":          VMID().Help("Consider only the backups of the guest with this VMID."),
 		}},
 		{Name: "garbage_collection", Text: "Delete the chunks of a datastore that no backup uses.", Extra: store, Aliases: byID},
 		{Name: "verify", Text: "Verify the chunks of a datastore.", Aliases: byID,
-			Extra: store.With(schema.Keys{"volume": schema.Text().Says("Verify only this backup, given without the storage name.")})},
+			Extra: store.With(schema.Keys{"volume": schema.Text().Help("Verify only this backup, given without the storage name.")})},
 		{Name: "syncjob", Text: "Copy backups from another datastore.", Aliases: byID, Extra: store.With(schema.Keys{
-			"from": schema.Text().Must().Says("The storage to copy from."),
-			"vmid": schema.Text().Says("Pull only the backups of these VMIDs."),
+			"from": schema.Text().Must().Help("The storage to copy from."),
+			"vmid": schema.Text().Help("Pull only the backups of these VMIDs."),
 		})},
 	}
 }

@@ -74,13 +74,13 @@ func (t Type) RequestKeys() schema.Keys {
 // CommonKeys returns the keys that every request may have.
 func CommonKeys() schema.Keys {
 	return schema.Keys{
-		"type":       schema.Text().Must().Says("The task type."),
-		"id":         schema.Matching(`[^:/\s]*`).Says("The object of the task, usually a VMID. It is part of the UPID."),
-		"user":       schema.Matching(`[^:/\s]+`).Else("root@pam").Says("The user or API token in whose name the task runs."),
-		"run":        schema.Text().Says("Any text. Change it to run an otherwise identical request again."),
-		"request":    schema.Text().Says("Any text by which a program finds the task's file. The request file is removed when the task starts."),
-		"time-limit": schema.Integer().Min(0).Says("Stop the task after this many seconds."),
-		"stop":       schema.Truth().Says("Stop the running task."),
+		"type":       schema.Text().Must().Help("The task type."),
+		"id":         schema.Matching(`[^:/\s]*`).Help("The object of the task, usually a VMID. It is part of the UPID."),
+		"user":       schema.Matching(`[^:/\s]+`).Else("root@pam").Help("The user or API token in whose name the task runs."),
+		"run":        schema.Text().Help("Any text. Change it to run an otherwise identical request again."),
+		"request":    schema.Text().Help("Any text by which a program finds the task's file. The request file is removed when the task starts."),
+		"time-limit": schema.Integer().Min(0).Help("Stop the task after this many seconds."),
+		"stop":       schema.Bool().Help("Stop the running task."),
 	}
 }
 
@@ -93,7 +93,7 @@ func Normalize(name, id string, params map[string]string) map[string]string {
 	}
 	all, keys := map[string]string{}, t.RequestKeys()
 	for key, value := range params {
-		if truth, ok := schema.Bool(value); ok && keys[key] != nil && keys[key].Type == "boolean" {
+		if truth, ok := schema.ParseBool(value); ok && keys[key] != nil && keys[key].Type == "boolean" {
 			value = map[bool]string{true: "1", false: "0"}[truth]
 		}
 		all[key] = value

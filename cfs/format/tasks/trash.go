@@ -4,8 +4,8 @@ import "etcpve/cfs/format/schema"
 
 // trashTypes change a guest's VMID and empty the trash.
 func trashTypes() []Type {
-	renumber := schema.Keys{"newid": VMID().Says("The new VMID. Without it, complete the renumbering of a guest whose file was renamed.")}
-	entry := schema.Keys{"entry": schema.Matching(`\d{8}-\d{6}(-\d+)?`).Says("Name of the trash entry, if the VMID has several.")}
+	renumber := schema.Keys{"newid": VMID().Help("The new VMID. Without it, complete the renumbering of a guest whose file was renamed.")}
+	entry := schema.Keys{"entry": schema.Matching(`\d{8}-\d{6}(-\d+)?`).Help("Name of the trash entry, if the VMID has several.")}
 	return append(forGuests(
 		Type{Name: "qmrenumber", Text: "Change the VMID of a stopped VM, with its volumes, firewall and memberships.", UndoneBy: "qmrenumber qmcreate qmrestore", Keys: renumber},
 		Type{Name: "vzrenumber", Text: "Change the VMID of a stopped container, with its volumes, firewall and memberships.", UndoneBy: "vzrenumber vzcreate vzrestore", Keys: renumber},

@@ -1,9 +1,5 @@
-// Package text holds what all file formats below /etc/pve share lexically:
-// lines as people's editors write them, the reasons for which a file is no
-// text, the position of an error, and the percent encoding of free text.
-//
-// It owns no format: it never knows what a key means. Every format takes its
-// lines from here.
+// Package text provides the lexical basics of all formats below /etc/pve: splitting lines, rejecting
+// binary content, error positions and percent encoding.
 package text
 
 import (

@@ -61,27 +61,27 @@ func (r *Reader) Line(l text.Line) {
 	}
 	if name := rec.Kind + ":" + rec.Field(0); rec.Kind != "acl" {
 		if first := r.seen[name]; first > 0 {
-			r.refused = append(r.refused, r.place(rec, 0, fmt.Sprintf("%s '%s' is on line %d already", rec.Kind, rec.Field(0), first)))
+			r.refused = append(r.refused, r.errorAt(rec, 0, fmt.Sprintf("%s '%s' is on line %d already", rec.Kind, rec.Field(0), first)))
 		}
 		r.seen[name] = rec.Line
 	}
 	take(rec)
 }
 
-func (r *Reader) place(rec Record, field int, message string) text.Error {
+func (r *Reader) errorAt(rec Record, field int, message string) text.Error {
 	return text.Error{File: r.file, Line: rec.Line, Column: rec.column(field), Key: rec.Kind, Message: message}
 }
 
 // refuse notes a mistake: why a save is refused, and the warning it is in a Config.
 func (r *Reader) refuse(rec Record, field int, reason, warning string, args ...any) {
-	r.refused = append(r.refused, r.place(rec, field, reason))
+	r.refused = append(r.refused, r.errorAt(rec, field, reason))
 	r.c.Warnings = append(r.c.Warnings, "user config - "+fmt.Sprintf(warning, args...))
 }
 
 // doubt notes what may be right elsewhere, or soon.
 func (r *Reader) doubt(rec Record, field int, warning string, args ...any) {
 	message := fmt.Sprintf(warning, args...)
-	r.doubtful = append(r.doubtful, r.place(rec, field, message))
+	r.doubtful = append(r.doubtful, r.errorAt(rec, field, message))
 	r.c.Warnings = append(r.c.Warnings, "user config - "+message)
 }
 

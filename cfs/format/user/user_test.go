@@ -135,7 +135,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// tree is a Config in the shape of golden data: truth values are numbers,
+// tree is a Config in the shape of golden data: booleans are numbers,
 // empty parts are left out.
 func tree(c *Config) map[string]any {
 	users, groups, roles, pools, vms := map[string]any{}, map[string]any{}, map[string]any{}, map[string]any{}, map[string]any{}

@@ -1,9 +1,5 @@
-// Package vmlist reads .vmlist and .vmlabels: which guests the cluster has, and where each is at one
-// moment. Who lists the directories of the nodes one after the other instead may see
-// a guest that moves meanwhile twice, or nowhere.
-//
-// It owns the form of these files. It never writes them, which the file system does, and
-// never opens one.
+// Package vmlist parses .vmlist and .vmlabels, which list all guests and their nodes at one instant.
+// Listing the node directories instead can miss a migrating guest or see it twice.
 package vmlist
 
 import (

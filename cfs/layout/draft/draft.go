@@ -1,9 +1,6 @@
-// Package draft replaces files of the tree as a whole.
-//
-// It owns the name through which that is done: one that the cluster file system
-// keeps on this node until it is renamed. A program that writes to a file itself
-// empties it first, and when it is killed before it has written, the file stays
-// empty. The package never makes a directory.
+// Package draft replaces files of the tree atomically, through a temporary name that stays local to
+// the node until it is renamed. Writing in place would leave an empty file if the writer were
+// killed.
 package draft
 
 import (
@@ -36,7 +33,7 @@ func Save(path string, content []byte, mode os.FileMode) error {
 // compares at the moment of the change, whichever node the others write on; on any
 // other one this function does, while no other call of it writes into the directory.
 func SaveOver(path string, read, content []byte, mode os.FileMode) error {
-	release, err := alone(filepath.Dir(path))
+	release, err := lockDir(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
@@ -86,9 +83,9 @@ func Edit[Text ~string | ~[]byte](ctx context.Context, path string, mode os.File
 // fuseMagic is the type of a mounted cluster file system, as statfs(2) has it.
 const fuseMagic = 0x65735546
 
-// alone keeps other calls of SaveOver from a directory that is on no cluster file
+// lockDir keeps other calls of SaveOver from a directory that is on no cluster file
 // system.
-func alone(dir string) (release func(), err error) {
+func lockDir(dir string) (release func(), err error) {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); err != nil || fs.Type == fuseMagic {
 		return func() {}, err

@@ -1,20 +1,12 @@
-// Package bell makes changes that did not pass through this machine's kernel
-// visible to inotify.
+// Package bell raises inotify events for changes that did not pass through this node's kernel.
 //
-// The kernel raises an event only for what a process does below the mount, so
-// a small process of its own repeats each change there: it creates, touches,
-// removes and renames by the name alone, and the file system recognises the
-// requests by their thread and answers them without effect. The process is
-// separate because a file system that works below its own mount cannot be
-// killed: its threads would wait for themselves.
+// The kernel raises events only for system calls below the mount, so a small helper process repeats
+// each change there. The file system recognizes its requests by their thread and answers them
+// without effect. It is a separate process because a file system that works below its own mount
+// cannot be killed: its threads would wait for each other.
 //
-// It also has the kernel ask again for names that it remembers. A file system
-// can tell it so by itself, but is then made to wait for whoever works in the
-// directory, who waits for an answer of the file system: killed at that moment,
-// it would never end.
-//
-// The package owns the process, the pipe to it and the calls it makes. It
-// never decides what to ring and never looks at content.
+// The helper also makes the kernel look up cached names again. A FUSE notification could do that,
+// but it waits for the directory's lock, whose holder may be waiting for the file system.
 package bell
 
 import (

@@ -1,5 +1,4 @@
-// Package content is what write and truncate do to the bytes of a file, within
-// the limit of a file's size. It never knows files, nor who has them open.
+// Package content applies write and truncate to a file's bytes, within the size limit.
 package content
 
 import (

@@ -1,11 +1,9 @@
-// Package holder tells who has a file open, and what a thread is allowed.
+// Package holder finds the processes that have a file open, and a thread's credentials.
 //
-// It reads /proc/PID/fdinfo, mountinfo, status and the names below task, nothing else there,
-// because its callers answer the kernel: links of descriptors, command lines and much
-// more cannot be read while a process is being replaced by another program (exec), and
-// the kernel closes files in the middle of that. Whoever read them while such a close
-// waits for the answer would wait for ever, and so would ps. The package never
-// follows a name, so it never asks the file system that wants to know.
+// It reads only fdinfo, mountinfo, status and the names below task in /proc/PID, because its callers
+// are answering the kernel. Descriptor links and command lines block during an exec, in the middle
+// of which the kernel closes files; reading them while that close waits for our answer would
+// deadlock.
 package holder
 
 import (

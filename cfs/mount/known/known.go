@@ -1,12 +1,8 @@
-// Package known keeps which directories the kernel knows.
+// Package known counts the kernel's lookups of directories.
 //
-// The kernel remembers a name, or watches one, only in a directory that it has
-// looked up and not forgotten. A change in any other directory needs no telling:
-// the kernel can have nothing of it that is old. On a node of a large cluster
-// that is most of what the others write.
-//
-// The package owns the counts of lookups. It never asks the kernel, and knows
-// nothing of what is in a directory.
+// The kernel caches or watches names only in directories that it has looked up and not forgotten, so
+// changes elsewhere need no notification. In a large cluster that covers most of the other nodes'
+// writes.
 package known
 
 import "sync"

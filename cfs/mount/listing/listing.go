@@ -1,6 +1,5 @@
-// Package listing keeps the directories that are open, and knows which of the
-// kernel's own copies of a listing are still true. It never knows what a
-// listing shows.
+// Package listing tracks open directories, and which of the kernel's cached listings are still
+// valid.
 package listing
 
 import "sync"

@@ -1,9 +1,5 @@
-// Package local keeps the files that exist on this node only: the temporaries
-// that editors save through, new files that have not been saved yet, and what is
-// known of files that a program has renamed to a temporary name.
-//
-// It owns their names, their content in memory and its bounds. It proposes
-// nothing and knows nothing of the kernel but that it counts lookups.
+// Package local holds, in bounded memory, the files that exist only on this node: editors' temporary
+// files, new files that are not saved yet, and files renamed to a temporary name.
 package local
 
 import (

@@ -1,8 +1,5 @@
-// Package origin tells changes that the local kernel asked for from those of
-// strangers.
-//
-// It remembers the commands that are being proposed here. It decides nothing
-// about what follows from a change's origin.
+// Package origin remembers the commands proposed on this node, to distinguish local changes from
+// those of other nodes.
 package origin
 
 import (

@@ -1,8 +1,5 @@
-// Package review decides whether what somebody saves may be saved.
-//
-// It owns the order of the steps: the format that owns a path judges the content,
-// warnings go to the log, reasons for a refusal there and to the list of rejected saves.
-// It knows no format, and never changes what it judges.
+// Package review checks a file before it is saved. It calls the check of the path's format, logs
+// warnings, and records a refusal in the log and in the list of rejected saves.
 package review
 
 import (
@@ -26,8 +23,8 @@ type Checker interface {
 	End() (refused, warnings []text.Error)
 }
 
-// A Judge decides on the saves of a node.
-type Judge struct {
+// A Reviewer decides on the saves of a node.
+type Reviewer struct {
 	Check    func(path string) Checker // for the file at path; nil lets everything pass
 	Rejected *virtual.Rejected
 	Log      *slog.Logger
@@ -42,7 +39,7 @@ const (
 )
 
 // feed has a checker take content, and returns what is wrong if there is more than before.
-func (j Judge) feed(c Checker, content []byte) (refused []text.Error) {
+func (j Reviewer) feed(c Checker, content []byte) (refused []text.Error) {
 	if len(content) >= large && j.Busy != nil {
 		j.Busy()
 	}
@@ -58,18 +55,18 @@ func (j Judge) feed(c Checker, content []byte) (refused []text.Error) {
 }
 
 // Save judges the whole content of a file.
-func (j Judge) Save(path string, content []byte, uid uint32) error {
+func (j Reviewer) Save(path string, content []byte, uid uint32) error {
 	refused, warnings := j.ask(path, content)
 	return j.decide(path, uid, refused, warnings)
 }
 
 // Problems returns why Save would refuse a file, and records nothing.
-func (j Judge) Problems(path string, content []byte) []text.Error {
+func (j Reviewer) Problems(path string, content []byte) []text.Error {
 	refused, _ := j.ask(path, content)
 	return refused
 }
 
-func (j Judge) decide(path string, uid uint32, refused, warnings []text.Error) error {
+func (j Reviewer) decide(path string, uid uint32, refused, warnings []text.Error) error {
 	j.warn(path, warnings)
 	return j.Refuse(path, uid, refused)
 }
@@ -77,7 +74,7 @@ func (j Judge) decide(path string, uid uint32, refused, warnings []text.Error) e
 // Rename judges the content of a file that takes another name, by the format that owns
 // the new one, and returns what is wrong. What the owner of the old name refuses already
 // may move: a guest that is older than a rule still changes nodes.
-func (j Judge) Rename(from, to string, content []byte) (refused []text.Error) {
+func (j Reviewer) Rename(from, to string, content []byte) (refused []text.Error) {
 	refused, warnings := j.ask(to, content)
 	if len(refused) > 0 {
 		if before, _ := j.ask(from, content); len(before) > 0 {
@@ -89,7 +86,7 @@ func (j Judge) Rename(from, to string, content []byte) (refused []text.Error) {
 }
 
 // Refuse reports why a save is refused, if there is a reason.
-func (j Judge) Refuse(path string, uid uint32, reasons []text.Error) error {
+func (j Reviewer) Refuse(path string, uid uint32, reasons []text.Error) error {
 	if len(reasons) == 0 {
 		return nil
 	}
@@ -100,7 +97,7 @@ func (j Judge) Refuse(path string, uid uint32, reasons []text.Error) error {
 	return ErrRefused
 }
 
-func (j Judge) ask(path string, content []byte) (refused, warnings []text.Error) {
+func (j Reviewer) ask(path string, content []byte) (refused, warnings []text.Error) {
 	if j.Check == nil {
 		return nil, nil
 	}
@@ -109,7 +106,7 @@ func (j Judge) ask(path string, content []byte) (refused, warnings []text.Error)
 	return c.End()
 }
 
-func (j Judge) warn(path string, warnings []text.Error) {
+func (j Reviewer) warn(path string, warnings []text.Error) {
 	for _, w := range warnings {
 		j.Log.Warn("save accepted with a warning", "path", path, "line", w.Line, "column", w.Column, "key", w.Key, "err", w.Message)
 	}
@@ -127,7 +124,7 @@ type Lines struct {
 
 // Write judges a part that was written at off. before is what the file holds up to
 // there at the first write, which is not this writer's fault.
-func (l *Lines) Write(j Judge, path string, before []byte, off uint64, part []byte) (refused []text.Error) {
+func (l *Lines) Write(j Reviewer, path string, before []byte, off uint64, part []byte) (refused []text.Error) {
 	if l.checker == nil {
 		l.path, l.checker = path, j.Check(path)
 		j.feed(l.checker, before)
@@ -145,7 +142,7 @@ func (l *Lines) Stop() { l.stopped = true }
 
 // Save judges the whole content of a file, of which the lines may be judged already, and
 // begins anew.
-func (l *Lines) Save(j Judge, path string, content []byte, uid uint32) error {
+func (l *Lines) Save(j Reviewer, path string, content []byte, uid uint32) error {
 	seen := *l
 	*l = Lines{}
 	if seen.checker == nil || seen.stopped || seen.path != path || seen.fed != uint64(len(content)) {

@@ -30,7 +30,7 @@ func TestALargeFileLeavesOthersTheirTurns(t *testing.T) {
 	}()
 	runtime.Gosched()
 	before := others
-	j := Judge{Check: func(string) Checker { return &counter{} }, Busy: func() { busy++ }}
+	j := Reviewer{Check: func(string) Checker { return &counter{} }, Busy: func() { busy++ }}
 	if err := j.Save("f", make([]byte, turns*turn), 0); err != nil {
 		t.Fatal(err)
 	}
@@ -45,18 +45,21 @@ func TestALargeFileLeavesOthersTheirTurns(t *testing.T) {
 func TestWhatWasJudgedIsNotJudgedAgain(t *testing.T) {
 	content := []byte(strings.Repeat("text\n", 100))
 	for name, c := range map[string]struct {
-		write func(l *Lines, j Judge)
+		write func(l *Lines, j Reviewer)
 		bytes int
 	}{
-		"in order":       {func(l *Lines, j Judge) { l.Write(j, "f", nil, 0, content[:50]); l.Write(j, "f", nil, 50, content[50:]) }, 500},
-		"other path":     {func(l *Lines, j Judge) { l.Write(j, "g", nil, 0, content) }, 1000},
-		"cut since":      {func(l *Lines, j Judge) { l.Write(j, "f", nil, 0, content); l.Stop() }, 1000},
-		"back and forth": {func(l *Lines, j Judge) { l.Write(j, "f", nil, 0, content); l.Write(j, "f", nil, 9, content[9:10]) }, 1000},
-		"not written":    {func(*Lines, Judge) {}, 500},
+		"in order": {func(l *Lines, j Reviewer) {
+			l.Write(j, "f", nil, 0, content[:50])
+			l.Write(j, "f", nil, 50, content[50:])
+		}, 500},
+		"other path":     {func(l *Lines, j Reviewer) { l.Write(j, "g", nil, 0, content) }, 1000},
+		"cut since":      {func(l *Lines, j Reviewer) { l.Write(j, "f", nil, 0, content); l.Stop() }, 1000},
+		"back and forth": {func(l *Lines, j Reviewer) { l.Write(j, "f", nil, 0, content); l.Write(j, "f", nil, 9, content[9:10]) }, 1000},
+		"not written":    {func(*Lines, Reviewer) {}, 500},
 	} {
 		bytes, ends := 0, 0
 		var all []*counter
-		j := Judge{Check: func(string) Checker { all = append(all, &counter{}); return all[len(all)-1] }}
+		j := Reviewer{Check: func(string) Checker { all = append(all, &counter{}); return all[len(all)-1] }}
 		l := &Lines{}
 		c.write(l, j)
 		if err := l.Save(j, "f", content, 0); err != nil {

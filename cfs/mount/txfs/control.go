@@ -35,7 +35,7 @@ func rendered(render func() []byte) (control, bool) {
 }
 
 // controlAt returns the control file at a place, if there is one.
-func (f *FS) controlAt(p place) (control, bool) {
+func (f *FS) controlAt(p txPath) (control, bool) {
 	t := p.tx
 	if t == nil {
 		return f.topControl(p)
@@ -74,7 +74,7 @@ func (f *FS) controlAt(p place) (control, bool) {
 }
 
 // topControl returns a file of .tx itself.
-func (f *FS) topControl(p place) (control, bool) {
+func (f *FS) topControl(p txPath) (control, bool) {
 	switch name, isPending := strings.CutSuffix(p.path, txdir.PendingEnding); {
 	case p.readOnly:
 	case isPending && f.cfg.Store.IsPending(name):

@@ -79,7 +79,7 @@ func (f *FS) ReleaseDir(in *fuse.ReleaseIn) {
 }
 
 // target returns the place of a name that is to be created, removed or renamed.
-func (f *FS) target(dir uint64, name string) (place, error) {
+func (f *FS) target(dir uint64, name string) (txPath, error) {
 	p, err := f.child(dir, name)
 	if err == nil && p.readOnly {
 		err = syscall.EROFS
@@ -88,7 +88,7 @@ func (f *FS) target(dir uint64, name string) (place, error) {
 }
 
 // isFixed reports whether a place has a control file or a link, or is outside any transaction.
-func (f *FS) isFixed(p place) bool {
+func (f *FS) isFixed(p txPath) bool {
 	_, isControl := f.controlAt(p)
 	return isControl || p.tx == nil || f.linkAt(p) != ""
 }
@@ -141,7 +141,7 @@ func (f *FS) remove(dir uint64, name string) error {
 		err = p.tx.Remove(p.path)
 	}
 	if err == nil {
-		f.move(place{}, p)
+		f.move(txPath{}, p)
 	}
 	return err
 }
@@ -177,7 +177,7 @@ func (f *FS) Rename(cancel <-chan struct{}, in *fuse.RenameIn, oldName, newName 
 }
 
 // finish does what the new name of a transaction asks for.
-func (f *FS) finish(cancel <-chan struct{}, in *fuse.InHeader, from place, newName string) error {
+func (f *FS) finish(cancel <-chan struct{}, in *fuse.InHeader, from txPath, newName string) error {
 	by := f.cfg.Caller(in)
 	by.Cancel = cancel
 	switch pending, isPending := strings.CutSuffix(from.path, txdir.PendingEnding); {

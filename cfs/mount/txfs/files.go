@@ -32,7 +32,7 @@ func snapshot(data []byte, err error) (*handle, error) {
 }
 
 // open opens a place. The file is that of the transaction, if it was opened for writing.
-func (f *FS) open(cancel <-chan struct{}, in *fuse.InHeader, p place, flags uint32) (h *handle, file *transaction.File, err error) {
+func (f *FS) open(cancel <-chan struct{}, in *fuse.InHeader, p txPath, flags uint32) (h *handle, file *transaction.File, err error) {
 	writes := flags&unix.O_ACCMODE != unix.O_RDONLY || flags&(unix.O_TRUNC|unix.O_CREAT) != 0
 	c, isControl := f.controlAt(p)
 	switch {
@@ -89,7 +89,7 @@ func (f *FS) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fu
 	if err != nil || n.isUnlinked {
 		return fuse.Status(syscall.ESTALE)
 	}
-	h, file, err := f.open(cancel, &in.InHeader, n.place, in.Flags&^(unix.O_CREAT|unix.O_EXCL))
+	h, file, err := f.open(cancel, &in.InHeader, n.txPath, in.Flags&^(unix.O_CREAT|unix.O_EXCL))
 	if err != nil {
 		return f.status(err)
 	}
@@ -189,7 +189,7 @@ func (f *FS) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrO
 	if err == nil && n.readOnly {
 		err = syscall.EROFS
 	}
-	if err == nil && !n.dir && !f.isFixed(n.place) {
+	if err == nil && !n.dir && !f.isFixed(n.txPath) {
 		err = setSizeAndTime(n, in)
 	}
 	if err == nil {

@@ -42,29 +42,29 @@ type FS struct {
 	mu      sync.Mutex // guards what follows, and the nodes
 	nextID  uint64
 	byID    map[uint64]*node
-	byPlace map[place]*node
+	byPlace map[txPath]*node
 	handles map[uint64]*handle
 }
 
 // New returns a file system that adds transactions to another.
 func New(rest fuse.RawFileSystem, cfg Config) *FS {
 	return &FS{RawFileSystem: rest, cfg: cfg, listings: listing.New[fuse.DirEntry](), plans: plans{requests: make(chan string)}, nextID: cfg.FirstID,
-		byID: map[uint64]*node{}, byPlace: map[place]*node{}, handles: map[uint64]*handle{}}
+		byID: map[uint64]*node{}, byPlace: map[txPath]*node{}, handles: map[uint64]*handle{}}
 }
 
-// A place is a path in a transaction, or without one in .tx itself.
-type place struct {
+// A txPath is a path in a transaction, or without one in .tx itself.
+type txPath struct {
 	tx       *transaction.Transaction
 	path     string
 	dir      bool // the kernel cannot change the type of a node
 	readOnly bool // below .committing
 }
 
-func (p place) isTop() bool { return p.tx == nil && p.path == "" }
+func (p txPath) isTop() bool { return p.tx == nil && p.path == "" }
 
 // A node is a place that the kernel knows.
 type node struct {
-	place
+	txPath
 	id, lookups uint64
 	file        *transaction.File // the last one that was opened for writing
 	isUnlinked  bool
@@ -82,23 +82,23 @@ func (f *FS) node(id uint64) (node, error) {
 }
 
 // child returns the place of a name in a directory.
-func (f *FS) child(dir uint64, name string) (place, error) {
+func (f *FS) child(dir uint64, name string) (txPath, error) {
 	parent, err := f.node(dir)
 	switch {
 	case err != nil:
-		return place{}, err
+		return txPath{}, err
 	case len(name) > layout.MaxName:
-		return place{}, syscall.ENAMETOOLONG
+		return txPath{}, syscall.ENAMETOOLONG
 	case parent.isTop():
 		if t := f.cfg.Store.Find(name); t != nil {
-			return place{tx: t, readOnly: parent.readOnly}, nil
+			return txPath{tx: t, readOnly: parent.readOnly}, nil
 		}
 	}
-	return place{tx: parent.tx, path: layout.Join(parent.path, name), readOnly: parent.readOnly}, nil
+	return txPath{tx: parent.tx, path: layout.Join(parent.path, name), readOnly: parent.readOnly}, nil
 }
 
 // move tells the nodes that a place was renamed to another, or with a zero from that it was removed.
-func (f *FS) move(from, to place) {
+func (f *FS) move(from, to txPath) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, dir := range []bool{false, true} {
@@ -109,7 +109,7 @@ func (f *FS) move(from, to place) {
 		}
 		if n := f.byPlace[from]; n != nil && from.tx != nil {
 			delete(f.byPlace, from)
-			n.place, f.byPlace[to] = to, n
+			n.txPath, f.byPlace[to] = to, n
 		}
 	}
 }
@@ -126,7 +126,7 @@ func (f *FS) Forget(id, lookups uint64) {
 		if n.lookups -= min(lookups, n.lookups); n.lookups == 0 {
 			delete(f.byID, id)
 			if !n.isUnlinked {
-				delete(f.byPlace, n.place)
+				delete(f.byPlace, n.txPath)
 			}
 		}
 	}
@@ -140,7 +140,7 @@ func (f *FS) status(err error) fuse.Status {
 }
 
 // linkAt returns the target of the link at a place, such as qemu-server.
-func (f *FS) linkAt(p place) string {
+func (f *FS) linkAt(p txPath) string {
 	if p.tx == nil || strings.Contains(p.path, "/") {
 		return ""
 	}
@@ -152,7 +152,7 @@ func (f *FS) linkAt(p place) string {
 }
 
 // stat fills in the attributes of a place.
-func (f *FS) stat(p place, out *fuse.Attr) (err error) {
+func (f *FS) stat(p txPath, out *fuse.Attr) (err error) {
 	info := transaction.Info{Mtime: f.cfg.Store.Now().Unix()}
 	var mode uint32
 	if c, isControl := f.controlAt(p); isControl {
@@ -188,7 +188,7 @@ func (f *FS) fill(out *fuse.Attr, mode uint32, info transaction.Info) {
 const dirValidity = time.Second
 
 // enter answers with a place, and counts a lookup of it.
-func (f *FS) enter(p place, file *transaction.File, out *fuse.EntryOut) error {
+func (f *FS) enter(p txPath, file *transaction.File, out *fuse.EntryOut) error {
 	if err := f.stat(p, &out.Attr); err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (f *FS) enter(p place, file *transaction.File, out *fuse.EntryOut) error {
 	defer f.mu.Unlock()
 	n := f.byPlace[p]
 	if n == nil {
-		n = &node{place: p, id: f.nextID}
+		n = &node{txPath: p, id: f.nextID}
 		f.nextID++
 		f.byID[n.id], f.byPlace[p] = n, n
 	}
@@ -216,7 +216,7 @@ func (f *FS) enter(p place, file *transaction.File, out *fuse.EntryOut) error {
 // Lookup finds a name in a directory.
 func (f *FS) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	if in.NodeId == fuse.FUSE_ROOT_ID && (name == txdir.Dir || name == txdir.Committing) {
-		return f.status(f.enter(place{readOnly: name == txdir.Committing}, nil, out))
+		return f.status(f.enter(txPath{readOnly: name == txdir.Committing}, nil, out))
 	}
 	if !f.owns(in.NodeId) {
 		return f.RawFileSystem.Lookup(cancel, in, name, out)
@@ -246,7 +246,7 @@ func (f *FS) attributes(id uint64, out *fuse.AttrOut) error {
 	case n.isUnlinked && !n.dir:
 		f.fill(&out.Attr, fuse.S_IFREG|layout.Mode(n.path, false), transaction.Info{})
 	default:
-		if err = f.stat(n.place, &out.Attr); err == nil && out.IsDir() != n.dir {
+		if err = f.stat(n.txPath, &out.Attr); err == nil && out.IsDir() != n.dir {
 			err = syscall.ESTALE
 		}
 	}
@@ -262,5 +262,5 @@ func (f *FS) Readlink(cancel <-chan struct{}, in *fuse.InHeader) ([]byte, fuse.S
 		return f.RawFileSystem.Readlink(cancel, in)
 	}
 	n, err := f.node(in.NodeId)
-	return []byte(f.linkAt(n.place)), f.status(err)
+	return []byte(f.linkAt(n.txPath)), f.status(err)
 }

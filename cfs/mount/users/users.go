@@ -1,9 +1,8 @@
-// Package users knows what users of this node, other than root, may do with files of the
-// tree beyond what everybody may.
+// Package users caches which files local users other than root may access, and queues the open
+// questions for the Authorizer.
 //
-// It owns what a judge has told about that, and the questions that wait for one. The judge
-// is a program of root's; it is believed as long as it has its file open, and without one
-// nobody may do anything. The package never decides, and never touches the tree.
+// The Authorizer is a root process, trusted while it keeps its file open. Without one, no extra
+// access is granted.
 package users
 
 import (
@@ -41,7 +40,7 @@ type Users struct {
 	told  func(paths []string)  // hears of paths with which somebody may do something else now
 
 	mu      sync.Mutex // guards what follows
-	judge   *Judge
+	judge   *Authorizer
 	last    uint64 // number of a question
 	waiting map[uint64]chan string
 }
@@ -165,8 +164,8 @@ func (u *Users) Changed() {
 	}
 }
 
-// A Judge is a program that has the file open.
-type Judge struct {
+// An Authorizer is a program that has the file open.
+type Authorizer struct {
 	of   *Users
 	more chan struct{} // has room for one: there is something to read
 
@@ -179,16 +178,16 @@ type Judge struct {
 	partial []byte     // the beginning of an answer
 }
 
-// Judge makes whoever has just opened the file the judge, instead of any other.
-func (u *Users) Judge() *Judge {
+// NewAuthorizer makes whoever has just opened the file the judge, instead of any other.
+func (u *Users) NewAuthorizer() *Authorizer {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.judge = &Judge{of: u, more: make(chan struct{}, 1), stale: true}
+	u.judge = &Authorizer{of: u, more: make(chan struct{}, 1), stale: true}
 	u.judge.wake()
 	return u.judge
 }
 
-func (j *Judge) wake() {
+func (j *Authorizer) wake() {
 	select {
 	case j.more <- struct{}{}:
 	default:
@@ -196,14 +195,14 @@ func (j *Judge) wake() {
 }
 
 // put adds a question. The caller holds the lock of the users.
-func (j *Judge) put(q rights.Question) {
+func (j *Authorizer) put(q rights.Question) {
 	line, _ := json.Marshal(q) // of strings and bytes
 	j.questions = append(append(j.questions, line...), '\n')
 	j.wake()
 }
 
 // Read fills b with questions, and with an empty line if there is none for a while.
-func (j *Judge) Read(cancel <-chan struct{}, b []byte) (n int, ok bool) {
+func (j *Authorizer) Read(cancel <-chan struct{}, b []byte) (n int, ok bool) {
 	quiet := time.NewTimer(beat)
 	defer quiet.Stop()
 	for {
@@ -236,7 +235,7 @@ func (j *Judge) Read(cancel <-chan struct{}, b []byte) (n int, ok bool) {
 const maxAnswer = 64 << 20
 
 // Write takes answers, which may come in parts.
-func (j *Judge) Write(part []byte) error {
+func (j *Authorizer) Write(part []byte) error {
 	j.ahead.Lock()
 	defer j.ahead.Unlock()
 	j.partial = append(j.partial, part...)
@@ -257,7 +256,7 @@ func (j *Judge) Write(part []byte) error {
 	}
 }
 
-func (j *Judge) take(a rights.Answer) {
+func (j *Authorizer) take(a rights.Answer) {
 	j.of.mu.Lock()
 	isJudge, answer := j.of.judge == j, j.of.waiting[a.ID]
 	j.of.mu.Unlock()
@@ -274,7 +273,7 @@ func (j *Judge) take(a rights.Answer) {
 }
 
 // Close ends the judge's time: what it has said does not count any more.
-func (j *Judge) Close() {
+func (j *Authorizer) Close() {
 	j.of.mu.Lock()
 	was := j.of.judge == j
 	if was {

@@ -14,10 +14,10 @@ import (
 )
 
 // reader reads what a judge is asked.
-type reader struct{ *Judge }
+type reader struct{ *Authorizer }
 
 func (r reader) Read(b []byte) (int, error) {
-	n, ok := r.Judge.Read(nil, b)
+	n, ok := r.Authorizer.Read(nil, b)
 	if !ok {
 		return 0, io.EOF
 	}
@@ -46,7 +46,7 @@ const table = `{"users":[{"names":{"7":"joe@pam"},"read":["a/f","priv/k"],"write
 func TestAJudgeIsBelievedWhileItIsThere(t *testing.T) {
 	var told []string
 	u := New(func(paths []string) { told = append(told, paths...) })
-	old, j := u.Judge(), u.Judge()
+	old, j := u.NewAuthorizer(), u.NewAuthorizer()
 	for _, part := range []string{table[:20], table[20:]} {
 		if err := j.Write([]byte(part)); err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func TestAJudgeIsBelievedWhileItIsThere(t *testing.T) {
 func TestManyChangesAreToldOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := New(func([]string) {})
-		j, begun, told, b := u.Judge(), time.Now(), 0, make([]byte, 100)
+		j, begun, told, b := u.NewAuthorizer(), time.Now(), 0, make([]byte, 100)
 		go func() {
 			for range 1000 {
 				u.Changed()
@@ -98,7 +98,7 @@ func TestManyChangesAreToldOnce(t *testing.T) {
 func TestAQuestionHasAnAnswerOrIsDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := New(func([]string) {})
-		j := u.Judge()
+		j := u.NewAuthorizer()
 		if err := j.Write([]byte(table)); err != nil {
 			t.Fatal(err)
 		}

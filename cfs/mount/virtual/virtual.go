@@ -1,9 +1,5 @@
-// Package virtual makes the content of the files that nobody stores: the
-// state of the cluster as text, the agents' documents, the history, the
-// refused saves and the stream of commits.
-//
-// It owns their names and their forms. It never talks to the kernel and it
-// never changes the tree.
+// Package virtual generates the content of the virtual files: cluster state, agent status, history,
+// rejected saves and the commit stream.
 package virtual
 
 import (

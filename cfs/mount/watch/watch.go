@@ -1,9 +1,7 @@
-// Package watch tells which files of a file system programs watch.
+// Package watch finds the files that programs watch with inotify or fanotify, from /proc/PID/fdinfo.
 //
-// The kernel says so below /proc/PID/fdinfo, for inotify and fanotify. To look there takes
-// milliseconds, so the package is for callers who ask for many changes at once. It reads
-// nothing else of a process, as its callers answer the kernel (see cfs/mount/holder), and
-// never opens what is watched.
+// A scan takes milliseconds, so callers batch their questions. It reads nothing else of a process;
+// cfs/mount/holder explains why.
 package watch
 
 import (

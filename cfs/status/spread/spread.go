@@ -1,10 +1,8 @@
-// Package spread carries what nodes say about themselves between them.
+// Package spread distributes node status between the nodes.
 //
-// It owns the messages: a small value or log entry travels as gossip, a large
-// one is announced and asked for, and every few seconds two nodes compare what
-// they know, so that a newcomer, or a node that missed something, asks for what
-// it lacks. It keeps nothing (package status does), orders nothing and never
-// blocks the gossip.
+// Small values and log entries travel by gossip; large ones are announced and then fetched. Every
+// few seconds two nodes compare their state and fetch what they lack. Package status stores the
+// values.
 package spread
 
 import (

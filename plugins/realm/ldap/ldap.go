@@ -1,8 +1,5 @@
-// Package ldap is the realms whose users an LDAP server or an Active Directory knows.
-//
-// It owns how such a server is found, trusted and asked, and says in its errors which
-// setting of the realm is wrong. It never changes anything there, and never decides who
-// may log in: it knows passwords, and lists who there is.
+// Package ldap authenticates and lists the users of an LDAP or Active Directory realm. It only reads
+// from the server, and its errors name the realm setting that is wrong.
 package ldap
 
 import (

@@ -1,7 +1,5 @@
-// Package openid is the realms whose users log in on the pages of an OpenID provider.
-//
-// It owns what is said to the provider, and which of its answers are believed. It never
-// sees a password, and never decides who somebody is here.
+// Package openid authenticates users through an OpenID Connect provider, and verifies the provider's
+// responses.
 package openid
 
 import (

@@ -1,9 +1,5 @@
-// Package pam is the realm of the users of the machine that is asked.
-//
-// It owns how they are asked about: by a program of its own that asks PAM, so that
-// users count wherever the machine has them from, and may come in when the machine
-// says so. Where that program was not built, only local users are known. The package
-// never reads a hash itself, and never adds or removes a user of the system.
+// Package pam authenticates the node's system users through the helper program pvepam, which calls
+// PAM. Without that program only local users are known. The package reads no password hash itself.
 package pam
 
 import (

@@ -1,9 +1,5 @@
-// Package pve is the realm whose passwords the cluster keeps itself, as hashes in
-// priv/shadow.cfg.
-//
-// It owns the forms of those hashes, which are those of crypt(3): new ones are
-// made by yescrypt, and older ones by SHA-2 are understood. It never sees who
-// may log in, only whether a password is right.
+// Package pve authenticates users against the crypt(3) hashes in priv/shadow.cfg. New hashes use
+// yescrypt; older SHA-2 hashes are accepted.
 package pve
 
 import (

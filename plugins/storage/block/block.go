@@ -1,9 +1,6 @@
-// Package block is what the types of storage have in common whose volumes are
-// block devices: lists, free names, and streams of raw content.
-//
-// It owns the form of those streams, the size as 64 bits little-endian and then
-// the content, which is that of plugins/storage/dir. It never creates or removes
-// a volume by itself: the type it works for does.
+// Package block provides the code shared by storage types whose volumes are block devices: listing,
+// free names and raw streams. A stream is the size as 64 bits little-endian and then the content, as
+// in plugins/storage/dir.
 package block
 
 import (

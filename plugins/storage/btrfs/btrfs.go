@@ -1,14 +1,10 @@
-// Package btrfs is the storage type "btrfs": a directory as plugins/storage/dir
-// has it, in which volumes of the formats raw and subvol are subvolumes of Btrfs
-// with snapshots and clones.
+// Package btrfs implements the storage type "btrfs": a directory storage whose raw and subvol
+// volumes are Btrfs subvolumes, with snapshots and clones.
 //
-// A volume 100/vm-100-disk-0.raw is the file disk.raw in the subvolume
-// images/100/vm-100-disk-0, and its state "one" the subvolume
-// images/100/vm-100-disk-0@one; a directory of a container is the subvolume
-// images/100/subvol-100-disk-0.subvol.
-//
-// It owns those subvolumes. Everything else in the directory is that of
-// plugins/storage/dir. It never creates a file system.
+// The volume 100/vm-100-disk-0.raw is the file disk.raw in the subvolume images/100/vm-100-disk-0,
+// and its snapshot "one" is the subvolume images/100/vm-100-disk-0@one. A container's directory is
+// the subvolume images/100/subvol-100-disk-0.subvol. Package plugins/storage/dir handles all other
+// content.
 package btrfs
 
 import (
@@ -166,8 +162,8 @@ func escape(path string) string {
 	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(path)
 }
 
-// place chooses the name of a new volume and makes sure that it is vacant.
-func (p Plugin) place(ctx context.Context, c *storage.Config, r storage.Request) (v storage.Volume, path string, err error) {
+// chooseName chooses the name of a new volume and makes sure that it is vacant.
+func (p Plugin) chooseName(ctx context.Context, c *storage.Config, r storage.Request) (v storage.Volume, path string, err error) {
 	if r.Name == "" {
 		if r.Name, err = p.freeName(ctx, c, r); err != nil {
 			return v, "", err
@@ -211,7 +207,7 @@ func (p Plugin) Alloc(ctx context.Context, c *storage.Config, r storage.Request)
 	if r.Format == "subvol" && r.Bytes != 0 {
 		return "", errors.New("storage does not support subvol quotas")
 	}
-	v, path, err := p.place(ctx, c, r)
+	v, path, err := p.chooseName(ctx, c, r)
 	if err == nil {
 		err = r.Choose(v.Name)
 	}
@@ -344,7 +340,7 @@ func (p Plugin) Rename(ctx context.Context, c *storage.Config, v storage.Volume,
 		return "", fmt.Errorf("'%s' cannot have another owner", v.Name)
 	}
 	r.Format = v.Format
-	renamed, to, err := p.place(ctx, c, r)
+	renamed, to, err := p.chooseName(ctx, c, r)
 	if err == nil {
 		err = r.Choose(renamed.Name)
 	}

@@ -131,7 +131,7 @@ func (p Plugin) Clone(ctx context.Context, c *storage.Config, v storage.Volume, 
 		return "", err
 	}
 	r.Format = v.Format
-	clone, to, err := p.place(ctx, c, r)
+	clone, to, err := p.chooseName(ctx, c, r)
 	if err == nil {
 		err = r.Choose(clone.Name)
 	}

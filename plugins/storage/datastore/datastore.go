@@ -1,8 +1,5 @@
-// Package datastore is the storage type "datastore": deduplicated backups in a directory,
-// in the form of Proxmox Backup Server's, without a server.
-//
-// It owns which directory that is. Backups of a disk or stream have their chunks in common,
-// whichever guest they are of. It never makes or restores one.
+// Package datastore implements the storage type "datastore": deduplicated backups in a local
+// directory, in the format of Proxmox Backup Server. Backups share chunks across guests.
 package datastore
 
 import (

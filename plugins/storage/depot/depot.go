@@ -1,8 +1,5 @@
-// Package depot is what types of storage have in common that keep deduplicated backups,
-// wherever their datastore is.
-//
-// It owns the names of these backups as volumes, backup/vm/100/2026-11-20T03:00:00Z, and
-// what can be done with one that is there. It never makes or restores one.
+// Package depot provides the code shared by the storage types for deduplicated backups. It presents
+// snapshots as volumes such as backup/vm/100/2026-11-20T03:00:00Z, and manages existing ones.
 package depot
 
 import (

@@ -1,9 +1,6 @@
-// Package dir is the storage type "dir": volumes are files below a directory.
+// Package dir implements the storage type "dir", whose volumes are files below a directory.
 //
-// It owns the layout of such a directory and the work on the files in it, which
-// the types that mount something first (nfs, cifs, cephfs) and btrfs build upon:
-// they embed Plugin and replace what differs. It never mounts anything and never
-// writes an image itself: images are created and changed with
+// The types nfs, cifs, cephfs and btrfs embed its Plugin. Images are created and changed with
 // qemu-img, and listed without it.
 package dir
 

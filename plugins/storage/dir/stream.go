@@ -182,9 +182,9 @@ func (p Plugin) Unpack(ctx context.Context, archive io.Reader, path string) erro
 	return err
 }
 
-// alone refuses an image that takes content from another file. Export writes none,
+// checkSelfContained refuses an image that takes content from another file. Export writes none,
 // and QEMU would show the guest whatever file of this node its head names.
-func alone(format, path string) error {
+func checkSelfContained(format, path string) error {
 	info, err := image.Read(path, format)
 	if err == nil && info.Backing != "" {
 		err = fmt.Errorf("the image has the backing file '%s'", info.Backing)
@@ -216,7 +216,7 @@ func (p Plugin) receive(ctx context.Context, f *os.File, kind string, size int64
 		return err
 	}
 	if kind != "raw" {
-		if err := alone(kind, f.Name()); err != nil {
+		if err := checkSelfContained(kind, f.Name()); err != nil {
 			return err
 		}
 		return p.check(ctx, kind, f.Name())

@@ -1,10 +1,9 @@
-// Package iscsi is the storage type "iscsi": volumes are the LUNs of a target
-// that the kernel is logged in to.
+// Package iscsi implements the storage type "iscsi", whose volumes are the LUNs of a target that the
+// kernel logs in to.
 //
-// It owns the login, and how a LUN is named: host, channel, number of the target
-// and of the LUN, then the name of the device below /dev/disk/by-id, which alone
-// identifies it, as in 0.0.1.scsi-360000000000000000e00000000010001. It never
-// changes anything on the target.
+// A volume name has the channel, target and LUN numbers and then the device name below
+// /dev/disk/by-id, which alone identifies it: 0.0.1.scsi-360000000000000000e00000000010001. Nothing
+// is changed on the target.
 package iscsi
 
 import (

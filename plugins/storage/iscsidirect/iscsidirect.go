@@ -1,8 +1,5 @@
-// Package iscsidirect is the storage type "iscsidirect": volumes are the LUNs of
-// an iSCSI target that QEMU reaches by itself, without the kernel.
-//
-// It owns the names of LUNs, lun1, and how QEMU opens them. It never logs in
-// anywhere but to look, and never changes anything on the target.
+// Package iscsidirect implements the storage type "iscsidirect", whose volumes (lun1, …) are LUNs
+// that QEMU opens itself, without the kernel. Nothing is changed on the target.
 package iscsidirect
 
 import (

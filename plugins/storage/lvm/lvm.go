@@ -1,10 +1,8 @@
-// Package lvm is the types of storage whose volumes are logical volumes: "lvm",
-// where each has its space from the start, and "lvmthin", where they share a
-// pool and have snapshots and clones.
+// Package lvm implements the storage types "lvm", with fully allocated volumes, and "lvmthin", with
+// a shared pool, snapshots and clones.
 //
-// It owns their names and the commands that make, change and remove them. Only
-// volumes with the name or tag of a guest are ever listed or removed: a group
-// may hold the system as well. It never creates volume groups or pools.
+// Only logical volumes with a guest's name or tag are listed or removed, because the volume group
+// may also hold the system. It creates no volume groups or pools.
 package lvm
 
 import (
@@ -175,7 +173,7 @@ func (p LVM) discard(ctx context.Context, c *storage.Config, file string) error 
 	if err := p.do(ctx, "lvchange", "-aly", vg+"/"+doomed); err != nil {
 		return err
 	}
-	if err := storage.Aside(ctx, func() error { return p.do(ctx, wipe(c, device(c, doomed))...) }); err != nil {
+	if err := storage.WithoutLock(ctx, func() error { return p.do(ctx, wipe(c, device(c, doomed))...) }); err != nil {
 		return err
 	}
 	return p.do(ctx, "lvremove", "-f", vg+"/"+doomed)

@@ -1,11 +1,8 @@
-// Package mount is the types of storage that are a directory once something is
-// mounted on it: "nfs", "cifs", "cephfs" and "glusterfs".
+// Package mount implements the storage types that mount a file system and then behave like
+// plugins/storage/dir: "nfs", "cifs", "cephfs" and "glusterfs".
 //
-// It owns what is mounted and with which options, and how to tell that a server
-// does not answer. A server is asked before its file system is touched, by
-// commands that are killed when the time is over, so nothing waits for a dead
-// one. Everything else is plugins/storage/dir. It never puts a password on a
-// command line.
+// The server is probed with a timeout before its file system is touched, so nothing hangs on a dead
+// one. Passwords never appear on a command line.
 package mount
 
 import (

@@ -1,8 +1,6 @@
-// Package pbs is the storage type "pbs": backups on a Proxmox Backup Server, or on a node
-// that serves its datastores as one does.
-//
-// It owns which server that is for a storage, and who this cluster is there. It never makes
-// or restores a backup: what does so uses the Store.
+// Package pbs implements the storage type "pbs": backups on a Proxmox Backup Server, or on a node
+// that serves its datastores. It supplies the server's address and the credentials; backup and
+// restore use the Store.
 package pbs
 
 import (

@@ -1,11 +1,8 @@
-// Package rbd is the storage type "rbd": volumes are the images of a pool of a
-// Ceph cluster, reached by QEMU's own librbd, or by the kernel: with "krbd", and for
-// whoever needs a device.
+// Package rbd implements the storage type "rbd", whose volumes are images in a Ceph pool, opened by
+// QEMU's librbd or mapped by the kernel ("krbd", or when a device is needed).
 //
-// It owns the names of images, the commands of rbd and ceph that work on them,
-// and where the key of an external cluster is: priv/ceph/ID.keyring. A base has
-// the protected snapshot __base__, which clones stand on. It never changes pools
-// or the cluster.
+// The key of an external cluster is in priv/ceph/ID.keyring. Linked clones use the protected
+// snapshot __base__ of a base volume. Pools and the cluster are never changed.
 package rbd
 
 import (

@@ -1,8 +1,5 @@
-// Package target is what the types of storage have in common that use the LUNs
-// of an iSCSI target: their names, whether its portals answer, and that nobody creates
-// LUNs from here.
-//
-// It owns nothing on the machine and keeps no connection.
+// Package target provides the code shared by the iSCSI storage types: LUN names, portal probes, and
+// the refusal to create LUNs.
 package target
 
 import (

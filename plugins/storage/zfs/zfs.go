@@ -1,12 +1,9 @@
-// Package zfs is the storage type "zfs": volumes are block devices of a ZFS pool
-// on a server, which QEMU reaches as LUNs of an iSCSI target there.
+// Package zfs implements the storage type "zfs" (ZFS over iSCSI): zvols on a server, which QEMU
+// opens as LUNs.
 //
-// It owns the way to the server, by SSH with the key priv/zfs/PORTAL_id_rsa, and
-// that each volume has a LUN. The commands for the pool are those of
-// plugins/storage/zfspool, carried out on the server; every word of them is
-// quoted for its shell. Which LUN a volume has is asked when it is activated and
-// kept below a directory of the node. It never logs in
-// to the target itself.
+// It runs the commands of plugins/storage/zfspool on the server, quoted, over SSH with the key
+// priv/zfs/PORTAL_id_rsa, and exports each volume as a LUN. The LUN number is looked up at
+// activation and cached on the node.
 package zfs
 
 import (

@@ -1,9 +1,8 @@
-// Package zfspool is the storage type "zfspool": volumes are data sets of a
-// local ZFS pool, block devices for VMs and file systems for containers.
+// Package zfspool implements the storage type "zfspool", whose volumes are datasets of a local ZFS
+// pool: zvols for VMs and file systems for containers.
 //
-// It owns their names and the commands that make, change and remove them. A base
-// has the snapshot __base__, which clones stand on. It never creates pools, and
-// never destroys what is not named as a guest's volume.
+// Linked clones use the snapshot __base__ of a base volume. It creates no pools, and destroys only
+// datasets that are named as guest volumes.
 package zfspool
 
 import (

@@ -19,8 +19,8 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/tracker"
@@ -233,7 +233,7 @@ func obstacle(v *view.View, g layout.Guest) string {
 	case !member.Online:
 		return fmt.Sprintf("node '%s' is not online", g.Node)
 	case !upgraded:
-		return fmt.Sprintf("node '%s' runs an older release or no agent; move the file back and use '%s migrate'", g.Node, guest.Tool(g.Kind))
+		return fmt.Sprintf("node '%s' runs an older release or no agent; move the file back and use '%s migrate'", g.Node, guestkit.Tool(g.Kind))
 	}
 	return ""
 }
@@ -278,7 +278,7 @@ func (k *Keeper) Observe(_ context.Context, _ string, d desired) (o observed, er
 func (k *Keeper) isReceiving(vmid uint32) bool {
 	all, err := task.Recent(k.files.Tree, k.files.Node)
 	return err != nil || slices.ContainsFunc(all, func(f task.File) bool {
-		return f.IsUnfinished() && f.UPID.Type == guest.TaskType(k.files.Kind, "tunnel") && f.UPID.ID == fmt.Sprint(vmid)
+		return f.IsUnfinished() && f.UPID.Type == guestkit.TaskType(k.files.Kind, "tunnel") && f.UPID.ID == fmt.Sprint(vmid)
 	})
 }
 
@@ -316,7 +316,7 @@ func (k *Keeper) Plan(d desired, o observed) []action {
 	if v == "" || d.forecast && v != migrate {
 		return nil
 	}
-	return []action{{verb: v, desired: d, volumes: o.Volumes, object: fmt.Sprintf("%s %d", strings.ToLower(guest.Noun(k.files.Kind)), d.vmid)}}
+	return []action{{verb: v, desired: d, volumes: o.Volumes, object: fmt.Sprintf("%s %d", strings.ToLower(guestkit.Noun(k.files.Kind)), d.vmid)}}
 }
 
 // Apply carries out one step. It changes the record only if that is still the version that was planned with.

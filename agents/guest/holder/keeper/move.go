@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/holding"
@@ -102,7 +102,7 @@ func (k *Keeper) move(ctx context.Context, d desired) error {
 	if s, err := k.files.Standing(d.vmid); err != nil || s.File != d.file {
 		return err // the file has moved again
 	}
-	r := task.Request{Type: guest.TaskType(d.file.Kind, "migrate"), ID: fmt.Sprint(d.vmid), User: "root@pam", Params: map[string]string{"target": d.file.Node}}
+	r := task.Request{Type: guestkit.TaskType(d.file.Kind, "migrate"), ID: fmt.Sprint(d.vmid), User: "root@pam", Params: map[string]string{"target": d.file.Node}}
 	switch {
 	case d.managed:
 		r.Type = "hamigrate"

@@ -3,7 +3,7 @@ package keeper
 import (
 	"slices"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/holding"
 )
 
@@ -58,7 +58,7 @@ func rivalVerb(node string, d desired, o observed) verb {
 // holderVerb is for a guest that this node holds.
 func holderVerb(d desired, o observed) verb {
 	r := d.record
-	migrating := d.lock == guest.LockMigrate && (d.displaced || o.taskAtWork) || d.displaced && (o.taskAtWork || o.moving)
+	migrating := d.lock == guestkit.LockMigrate && (d.displaced || o.taskAtWork) || d.displaced && (o.taskAtWork || o.moving)
 	switch {
 	case o.Alive && r.Rival != "" && !r.Confirmed:
 		return confirm

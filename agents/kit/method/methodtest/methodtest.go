@@ -1,9 +1,5 @@
-// Package methodtest compares tables of methods with the API that is published of
-// Proxmox VE.
-//
-// It owns what has to agree: paths and verbs, parameters and what each of them accepts,
-// who may use a method, what is below it, and the types in its answer. It never
-// uses a method.
+// Package methodtest compares method tables with the published API of Proxmox VE: paths, HTTP verbs,
+// parameters, permissions, children and response types.
 package methodtest
 
 import (
@@ -98,7 +94,7 @@ func (f fact) differ(m *method.Method) (lines []string) {
 	if !reflect.DeepEqual(m.Needs, needs) {
 		say("needs %v, want %v", m.Needs, needs)
 	}
-	if others && m.Judge == nil {
+	if others && m.Authorize == nil {
 		say("nothing judges %v", f.Permissions.Check)
 	}
 	if m.For != f.audience() {

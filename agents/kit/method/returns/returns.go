@@ -1,7 +1,5 @@
-// Package returns describes the answers of methods, for those who read about the API.
-//
-// It owns returns.txt and its notation. It never checks or changes an answer: tests compare the
-// descriptions with the published API and with the answers of a real cluster.
+// Package returns parses returns.txt, which documents the responses of API methods. Tests compare it
+// with the published API and with the responses of a real cluster.
 package returns
 
 import (

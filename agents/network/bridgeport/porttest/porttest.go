@@ -1,9 +1,5 @@
-// Package porttest gives a test an Open vSwitch of its own.
-//
-// It owns the two daemons, their database and their sockets, which end with the
-// test. The switch moves frames by itself, with VLANs, and needs nothing of the
-// kernel but taps. It never meets one that the machine runs: its bridges are
-// links of the network namespace that the test is in.
+// Package porttest runs a private Open vSwitch for a test. It uses the userspace datapath, so it
+// needs only tap devices, and its bridges are links in the test's network namespace.
 package porttest
 
 import (

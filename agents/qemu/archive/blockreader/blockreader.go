@@ -1,8 +1,5 @@
-// Package blockreader reads a disk that a QEMU exports, at many places at a time.
-//
-// It owns the client's side of the NBD protocol, with structured answers: what is a hole
-// comes without its zeros, and the areas that a context marks (what is allocated, what a
-// dirty bitmap has) can be asked for. It never writes.
+// Package blockreader reads a disk that QEMU exports over NBD, with many requests in flight. It uses
+// structured replies, so holes are not transferred, and it queries allocation and dirty bitmaps.
 package blockreader
 
 import (

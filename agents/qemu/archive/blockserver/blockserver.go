@@ -1,8 +1,5 @@
-// Package blockserver has disks that a QEMU writes or reads, piece by piece.
-//
-// It owns the server's side of the NBD protocol, as far as QEMU needs it: exports by
-// name, no structured answers. A disk is for writing or for reading. Of one that is
-// written, zeros are passed on only where asked for. It keeps nothing.
+// Package blockserver serves disks over NBD for QEMU to read or write, with named exports and simple
+// replies. It passes zero writes on only when asked to, and stores nothing itself.
 package blockserver
 
 import (

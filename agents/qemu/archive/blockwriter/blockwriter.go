@@ -1,9 +1,5 @@
-// Package blockwriter writes into a volume of any format and at any place, piece
-// by piece.
-//
-// It owns a qemu-nbd with the volume and its side of the NBD protocol: the fixed
-// new style without options but the one that names the export, with several writes
-// on the way at once. It never creates or resizes a volume, and never reads one.
+// Package blockwriter writes to a volume of any format through qemu-nbd, with several NBD writes in
+// flight. It does not create or resize volumes.
 package blockwriter
 
 import (

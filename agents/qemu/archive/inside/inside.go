@@ -1,8 +1,5 @@
-// Package inside shows what is on the disks of a VM's backup.
-//
-// It owns the small guest that reads them, for as long as somebody asks about the same
-// backup. What is on a guest's disk is never for the node's own kernel. It never changes a
-// backup, and does not know what its answers are for.
+// Package inside reads the file systems in a VM's backup through a small helper VM, which runs while
+// requests for that backup arrive. The node's kernel never mounts a guest's disk.
 package inside
 
 import (

@@ -1,10 +1,7 @@
-// Package ovf reads the manifest of a virtual machine that another system has
-// exported, in the Open Virtualization Format.
+// Package ovf parses the OVF manifest of an exported VM into settings, disks and NICs.
 //
-// It owns what becomes of the manifest's items: settings, disks and network
-// cards. Namespaces and their prefixes do not matter, as exporters differ in
-// them. It resolves no entity, opens no file the manifest names, and takes none
-// for granted that does not lie beside the manifest.
+// It ignores XML namespaces, in which exporters differ. It resolves no entities, opens no referenced
+// file, and accepts only files beside the manifest.
 package ovf
 
 import (

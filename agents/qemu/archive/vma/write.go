@@ -25,7 +25,7 @@ type Writer struct {
 	uuid    [16]byte
 	devices []*Device
 
-	partial map[place]*part
+	partial map[clusterRef]*part
 	head    []byte // of the extent that is being filled
 	count   int    // clusters in it
 	data    []byte // and their blocks
@@ -34,8 +34,8 @@ type Writer struct {
 	written int64
 }
 
-// A place is a cluster of a device.
-type place struct {
+// A clusterRef is a cluster of a device.
+type clusterRef struct {
 	device int
 	number uint32
 }
@@ -48,7 +48,7 @@ type part struct {
 
 // Create begins an archive with its configuration files and devices.
 func Create(to io.Writer, uuid [16]byte, now time.Time, files map[string]string, devices []Device) (*Writer, error) {
-	w := &Writer{to: to, uuid: uuid, partial: map[place]*part{}}
+	w := &Writer{to: to, uuid: uuid, partial: map[clusterRef]*part{}}
 	head, texts := make([]byte, headerSize), []byte{0} // where a text at 0 is none
 	text := func(s string) (uint32, error) {
 		if len(s) > math.MaxUint16 {
@@ -121,7 +121,7 @@ func (w *Writer) WriteAt(device int, data []byte, offset int64) error {
 		return fmt.Errorf("vma: '%s': %d bytes at offset %d are out of range", d.Name, len(data), offset)
 	}
 	for len(data) > 0 {
-		at, n := place{device, uint32(offset / ClusterSize)}, min(int(ClusterSize-offset%ClusterSize), len(data))
+		at, n := clusterRef{device, uint32(offset / ClusterSize)}, min(int(ClusterSize-offset%ClusterSize), len(data))
 		var err error
 		if n == ClusterSize {
 			err = w.cluster(at, data[:n])
@@ -137,7 +137,7 @@ func (w *Writer) WriteAt(device int, data []byte, offset int64) error {
 }
 
 // piece keeps a part of a cluster until all of it is there.
-func (w *Writer) piece(at place, data []byte, offset int) error {
+func (w *Writer) piece(at clusterRef, data []byte, offset int) error {
 	p := w.partial[at]
 	if p == nil {
 		if len(w.partial) == maxPartial {
@@ -158,7 +158,7 @@ func (w *Writer) piece(at place, data []byte, offset int) error {
 var zeros [blockSize]byte
 
 // cluster adds one to the extent; nil is one of zeros.
-func (w *Writer) cluster(at place, content []byte) error {
+func (w *Writer) cluster(at clusterRef, content []byte) error {
 	if err := w.devices[at.device].take(at.number); err != nil {
 		return fmt.Errorf("vma: %w", err)
 	}
@@ -224,7 +224,7 @@ func (w *Writer) Close() error {
 				return err
 			}
 			for missing := ^seen; missing != 0 && d.missing > 0; missing &= missing - 1 {
-				if err := w.cluster(place{i, uint32(word)*64 + uint32(bits.TrailingZeros64(missing))}, nil); err != nil {
+				if err := w.cluster(clusterRef{i, uint32(word)*64 + uint32(bits.TrailingZeros64(missing))}, nil); err != nil {
 					return err
 				}
 			}

@@ -1,9 +1,7 @@
-// Package agentchannel speaks with the agent inside a guest, the QEMU guest
-// agent, through the socket of its serial port.
+// Package agentchannel talks to the QEMU guest agent through the socket of its serial port.
 //
-// It owns a conversation: it begins with a handshake that skips what an earlier
-// one left in the line, and each command has a limit, because the guest may not
-// answer, ever. It never takes anything from the guest for more than data.
+// A handshake skips stale data from earlier sessions, and every command has a timeout because the
+// guest may never answer. Responses are untrusted data.
 package agentchannel
 
 import (

@@ -1,7 +1,5 @@
-// Package figures tells what a VM does, takes and gives.
-//
-// It owns how that is found out: of the VMs of this node by their process and their
-// QEMU, of others by what their nodes show of them. It never changes anything.
+// Package figures collects a VM's status and its CPU, memory, disk and network usage: from the
+// process and QEMU on this node, and from the published status for other nodes.
 package figures
 
 import (

@@ -1,10 +1,8 @@
-// Package fleece keeps a moment of a running VM's disks, to be read while the guest
-// goes on writing.
+// Package fleece preserves a point-in-time image of a running VM's disks for a backup (fleecing).
 //
-// Before a write of the guest's reaches a disk, QEMU puts what was there into a file of
-// this node's. So a reader that is slow, or gone, holds no guest up. The files have no
-// names: their room is free when QEMU lets go of them. It owns the names of the nodes
-// and jobs, by which a repair finds them. It never decides when the guest stands still.
+// Before a guest write reaches a disk, QEMU copies the old data into a local file, so a slow or dead
+// reader does not block the guest. The files are unnamed and vanish when QEMU closes them. Block
+// nodes and jobs have fixed names, by which a repair finds them.
 package fleece
 
 import (

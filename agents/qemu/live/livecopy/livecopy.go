@@ -1,13 +1,8 @@
-// Package livecopy lets one QEMU take over a running VM from another: first its
-// disks, then its memory and devices.
+// Package livecopy drives a live migration between two QEMU processes: first the disks, then memory
+// and device state.
 //
-// Each QEMU knows sockets of its own machine only, and whoever hands a VM over
-// joins these. The old one copies its disks to a server of the new one, which
-// goes on until the guest stands still; so the two are the same at that moment.
-//
-// It owns what both are told, and the names of sockets and exports, which are
-// those of Proxmox VE. It never knows where the other QEMU is, never starts one,
-// and never touches a configuration.
+// Each QEMU uses local sockets only, which the caller connects. The source mirrors its disks to the
+// target's NBD server until the guest is paused. Socket and export names are those of Proxmox VE.
 package livecopy
 
 import (

@@ -16,7 +16,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/verbs/blockjob"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // out is where this agent listens, for the old QEMU to reach the new one.
@@ -178,7 +178,7 @@ const emulated = "tcg"
 // Send sends memory and devices, at most limit bytes a second, 0 for any number.
 // Its last part is sent when the copies of disks are the same. Accel is what runs
 // the guest, c its configuration.
-func (e End) Send(ctx context.Context, c *config.Config, accel string, limit int64) error {
+func (e End) Send(ctx context.Context, c *guest.Config, accel string, limit int64) error {
 	if err := e.settings(ctx, true); err != nil {
 		return err
 	}

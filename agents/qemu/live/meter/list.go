@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout"
 )
@@ -17,7 +17,7 @@ import (
 func (m *Meter) list() (vms []VM, err error) {
 	vmids, all := m.Rota.Next()
 	if all {
-		vmids, err = guest.Filed(filepath.Join(m.Tree, m.Dir), ".conf")
+		vmids, err = guestkit.Filed(filepath.Join(m.Tree, m.Dir), ".conf")
 	}
 	if m.configs.Parse == nil {
 		m.configs.Parse = func(path string, content []byte) cmdline.Config {

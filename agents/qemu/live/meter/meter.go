@@ -1,9 +1,5 @@
-// Package meter says how the VMs of a node fare, and moves their balloons so
-// that the node's memory is used but not exhausted.
-//
-// It owns the rounds, what is asked of a QEMU, and how much memory is to be
-// handed out. It never starts or stops a VM, and never changes how much memory
-// a configuration says.
+// Package meter collects the metrics of a node's VMs, and adjusts their balloons so that the node's
+// memory is used but not exhausted.
 package meter
 
 import (

@@ -1,9 +1,7 @@
-// Package record is what a node remembers of a VM that it started, in the run
-// directory and so until the node is booted.
+// Package record stores the node's record of a VM that it started. Records are in the run directory
+// and last until the node reboots.
 //
-// It owns the form of these files and how they are replaced. It never decides
-// what is in them: that is the agent's, and, under the lock of the guest, that of
-// the tasks that change a running VM in its place.
+// The agent writes them, and so do tasks that change a running VM while they hold the guest's lock.
 package record
 
 import (

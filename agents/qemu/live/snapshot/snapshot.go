@@ -1,9 +1,7 @@
-// Package snapshot is the part of a VM's snapshots that QEMU does; agents/guest/snapshot
-// has the steps.
+// Package snapshot implements QEMU's part of VM snapshots; agents/guest/snapshot orders the steps.
 //
-// Volumes that a running QEMU has open and snapshots itself are left to it. The state of
-// a running machine goes into a volume of its own. It never edits a configuration, and
-// starts a VM only to resume it.
+// A running QEMU snapshots the image files that it has open, and the VM's state is saved to a
+// separate volume.
 package snapshot
 
 import (
@@ -12,7 +10,7 @@ import (
 	"fmt"
 	"time"
 
-	book "etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/snapshot"
@@ -160,7 +158,7 @@ func (d memory) Remove(ctx context.Context, vmid uint32, volume string) error {
 const resumeWait = 10 * time.Minute
 
 // Resume starts the guest in a saved state.
-func (d memory) Resume(ctx context.Context, vmid uint32, volume string, on book.Hardware) error {
+func (d memory) Resume(ctx context.Context, vmid uint32, volume string, on guestkit.Hardware) error {
 	if err := d.ResumeFrom(vmid, state.Resumption{Volume: volume, Machine: on.Machine, CPU: on.CPU, HostMTU: on.HostMTU}); err != nil {
 		return err
 	}

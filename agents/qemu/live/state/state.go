@@ -1,13 +1,8 @@
-// Package state moves the state of a running machine, its memory and devices,
-// into a volume and back.
+// Package state saves a running VM's memory and device state into a volume, and loads it again.
 //
-// It is QEMU's migration stream, through a socket that this package serves, so
-// that any file or device can take it. The guest runs on while its memory is
-// copied and stops for the last pages only; at that point, with disks still at
-// hand and nothing running, whatever belongs to the same moment can be done.
-//
-// It owns the stream and the settings of migration. It never allocates a volume,
-// and never decides whether a guest goes on afterwards.
+// It serves QEMU's migration stream on a socket, so any file or device can hold it. The guest runs
+// while its memory is copied and pauses only for the last pages; at that point the caller can
+// snapshot the disks.
 package state
 
 import (

@@ -1,8 +1,6 @@
-// Package storagedaemon has volumes opened by a process that is no guest.
-//
-// It owns how qemu-storage-daemon is started, spoken to and ended, by the socket that
-// takes its commands. Such a process ends with the agent that started it. It never
-// decides which volumes may be opened: a guest may have them open, too.
+// Package storagedaemon starts, controls and stops qemu-storage-daemon, which opens volumes without
+// a guest. The process ends with its agent. The caller must make sure that no guest has the volumes
+// open.
 package storagedaemon
 
 import (

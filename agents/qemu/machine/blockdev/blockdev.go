@@ -1,8 +1,5 @@
-// Package blockdev stacks the block nodes of a drive: a protocol node that
-// reaches the bytes, a format node that reads them, a throttle node on top.
-//
-// It owns the names of the nodes and what the options of a drive mean for each.
-// It never opens anything.
+// Package blockdev builds the QEMU block nodes of a drive from its options: a protocol node, a
+// format node and a throttle node. It opens nothing.
 package blockdev
 
 import (

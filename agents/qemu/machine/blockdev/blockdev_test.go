@@ -2,7 +2,7 @@ package blockdev
 
 import "testing"
 
-// TestReadOnlyIsMeantHoweverItIsWritten has the truth values that files may hold.
+// TestReadOnlyIsMeantHoweverItIsWritten has the booleans that files may hold.
 func TestReadOnlyIsMeantHoweverItIsWritten(t *testing.T) {
 	for value, want := range map[string]bool{"1": true, "on": true, "On": true, "TRUE": true, "Yes": true, "": false, "0": false, "Off": false} {
 		nodes := Stack(Drive{Key: "scsi0", Options: map[string]string{"ro": value}}, Volume{Path: "/x", Format: "raw"})

@@ -23,11 +23,11 @@ func (b *builder) pci(id string) ([]any, error) {
 		}
 		b.add(d)
 	}
-	return b.place(at), nil
+	return b.slotOptions(at), nil
 }
 
-// place names a slot. The first bus of an aarch64 machine is PCI Express.
-func (b *builder) place(at pcibus.Slot) []any {
+// slotOptions names a slot. The first bus of an aarch64 machine is PCI Express.
+func (b *builder) slotOptions(at pcibus.Slot) []any {
 	bus := at.String()
 	if b.machine.ARM && at.Bus == 0 {
 		bus = "pcie.0"

@@ -1,8 +1,5 @@
-// Package confidential encrypts the memory of guests with what the node's CPU
-// has for it.
-//
-// It owns the objects of QEMU for AMD's SEV and Intel's TDX and the bits of
-// their policies. It never starts a guest in the clear that asked for more.
+// Package confidential builds QEMU's objects and policy bits for memory encryption with AMD SEV and
+// Intel TDX. A guest that asks for encryption is never started without it.
 package confidential
 
 import (

@@ -1,8 +1,5 @@
-// Package config reads what the configuration of a VM says, without knowing how
-// QEMU says it.
-//
-// It owns the defaults of the keys and the rules between them. It never reads a
-// file; its text comes from cfs/format/guest.
+// Package config interprets a VM's configuration independently of QEMU's syntax: it applies defaults
+// and the rules between keys. Package cfs/format/guest parses the file.
 package config
 
 import (
@@ -52,10 +49,10 @@ func (c Config) Options(key, bare string) (Options, error) {
 	return o, nil
 }
 
-// Bool reads a truth value; an absent key is def.
+// Bool reads a boolean; an absent key is def.
 func (c Config) Bool(key string, def bool) bool { return schema.IsTrue(c[key], def) }
 
-// Bool reads a truth value; an absent option is def.
+// Bool reads a boolean; an absent option is def.
 func (o Options) Bool(key string, def bool) bool { return schema.IsTrue(o[key], def) }
 
 // Int reads a whole number; an absent key is def.

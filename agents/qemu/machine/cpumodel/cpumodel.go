@@ -1,10 +1,7 @@
-// Package cpumodel writes what a guest's CPU is for QEMU: a model, the flags on
-// top of it, and how much memory it can address.
+// Package cpumodel builds QEMU's CPU option: the model, its flags and the physical address width.
 //
-// It owns the models that are the cluster's own or a level of x86-64, and the
-// flags a guest gets without asking: the enlightenments of Windows, and
-// "enforce", so that a guest never finds less than it was promised. It never
-// asks what the node's CPU can do; QEMU refuses what it cannot.
+// It resolves custom models and x86-64 levels, and adds the Hyper-V enlightenments for Windows and
+// "enforce", with which QEMU refuses a CPU that lacks a flag.
 package cpumodel
 
 import (

@@ -1,7 +1,5 @@
-// Package pcibus knows where on the guest's PCI buses each device lies.
-//
-// The places are those of Proxmox VE, so that a guest finds its hardware where
-// it was. The package owns the table and never knows what the devices are.
+// Package pcibus assigns PCI buses and slots to a guest's devices. The addresses are those of
+// Proxmox VE, so a guest finds its hardware where it was.
 package pcibus
 
 import (

@@ -1,7 +1,5 @@
-// Package qdev writes the parts of a virtual machine the two ways QEMU takes
-// them: as an argument of its command line and as arguments of a QMP command.
-//
-// It owns the notation and never knows what a driver or property means.
+// Package qdev formats devices and objects in both of QEMU's notations: as command line arguments
+// and as QMP arguments.
 package qdev
 
 import (
@@ -17,7 +15,7 @@ type Device struct {
 	Props  []Prop
 }
 
-// A Prop is one property: a string, a whole number or a truth value.
+// A Prop is one property: a string, a whole number or a boolean.
 type Prop struct {
 	Name  string
 	Value any
@@ -91,7 +89,7 @@ func (d Device) Arguments() map[string]any {
 // Escape doubles commas, which separate the options of QEMU.
 func Escape(s string) string { return strings.ReplaceAll(s, ",", ",,") }
 
-// OnOff is how QEMU writes a truth value.
+// OnOff is how QEMU writes a boolean.
 func OnOff(v bool) string {
 	if v {
 		return "on"

@@ -1,7 +1,5 @@
-// Package rules is what QEMU adds to a change of a guest's settings.
-//
-// It owns the rules between keys that only VMs have, and what many may read of a
-// password and of SSH's keys. It never reads or writes a file and never makes a volume.
+// Package rules checks and completes edits of VM settings: the rules between keys that only VMs
+// have, and the stored form of passwords and SSH keys. It does no I/O.
 package rules
 
 import (

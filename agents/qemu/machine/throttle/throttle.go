@@ -1,9 +1,7 @@
-// Package throttle reads how fast a drive may be used and says it to QEMU.
+// Package throttle translates a drive's I/O limits for QEMU.
 //
-// It owns the names of the limits in the configuration, in a throttle group
-// and in block_set_io_throttle. A drive has its limit in both places with the
-// same numbers: the group is there from the command line on, and query-block
-// shows the other. It never talks to QEMU itself.
+// The same limits are set in the throttle group, which exists from the command line on, and with
+// block_set_io_throttle, which query-block shows.
 package throttle
 
 import (

@@ -1,8 +1,6 @@
-// Package cgroup gives each VM its share of the node's CPUs.
-//
-// It owns one group for each running VM, qemu.slice/VMID.scope as on Proxmox
-// VE, in the hierarchy of cgroup v2 or, on older nodes, of v1's cpu controller.
-// It never limits memory: QEMU would be killed for what its guest does.
+// Package cgroup limits and weights each VM's CPU use, in the cgroup qemu.slice/VMID.scope as on
+// Proxmox VE, with cgroup v2 or v1's cpu controller. It sets no memory limit, which would get QEMU
+// killed for its guest's behaviour.
 package cgroup
 
 import (
@@ -81,12 +79,12 @@ func (g Groups) Place(vmid uint32, pid int, s Share) error {
 	if err := os.MkdirAll(slice, 0o755); err != nil {
 		return err
 	}
-	return alone(slice, func() error { return g.place(scope(slice, vmid), v2, pid, s) })
+	return withSliceLock(slice, func() error { return g.addProcess(scope(slice, vmid), v2, pid, s) })
 }
 
-// alone changes the groups of a slice while nobody else on this machine does: a group that
+// withSliceLock changes the groups of a slice while nobody else on this machine does: a group that
 // is new and empty yet would be removed by a node that has just lost its VM.
-func alone(slice string, change func() error) error {
+func withSliceLock(slice string, change func() error) error {
 	dir, err := os.Open(slice)
 	if err != nil {
 		return err
@@ -101,7 +99,7 @@ func alone(slice string, change func() error) error {
 	return change()
 }
 
-func (g Groups) place(dir string, v2 bool, pid int, s Share) error {
+func (g Groups) addProcess(dir string, v2 bool, pid int, s Share) error {
 	err := os.MkdirAll(dir, 0o755)
 	if err != nil {
 		return err
@@ -162,7 +160,7 @@ func (g Groups) Remove(vmid uint32) error {
 	}
 	dir := scope(slice, vmid)
 	for range 50 { // the kernel counts a process for a moment after its end
-		if err = alone(slice, func() error { return syscall.Rmdir(dir) }); err != syscall.EBUSY {
+		if err = withSliceLock(slice, func() error { return syscall.Rmdir(dir) }); err != syscall.EBUSY {
 			break
 		}
 		time.Sleep(10 * time.Millisecond)

@@ -18,7 +18,7 @@ import (
 	"strings"
 
 	"etcpve/agents/qemu/machine/config"
-	guestfile "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // A Node is what the data takes from the node where the guest says nothing.
@@ -40,7 +40,7 @@ type Data struct {
 func Drive(c config.Config) string {
 	for _, key := range c.DriveKeys() {
 		o, err := c.Options(key, "file")
-		if err == nil && (guestfile.Volume{Volume: o["file"]}).IsCloudInit() {
+		if err == nil && (guest.Volume{Volume: o["file"]}).IsCloudInit() {
 			return key
 		}
 	}
@@ -136,8 +136,8 @@ func custom(d *Data, c config.Config, n Node) error {
 	return nil
 }
 
-// A guest is the data before it is written in one of the forms.
-type guest struct {
+// guestData is the data before it is written in one of the forms.
+type guestData struct {
 	host, domain   string
 	user, password string
 	keys           []string
@@ -147,8 +147,8 @@ type guest struct {
 	search         []string
 }
 
-func read(vmid uint32, c config.Config, n Node) (guest, error) {
-	g := guest{user: c["ciuser"], password: c["cipassword"], upgrade: c.Bool("ciupgrade", true)}
+func read(vmid uint32, c config.Config, n Node) (guestData, error) {
+	g := guestData{user: c["ciuser"], password: c["cipassword"], upgrade: c.Bool("ciupgrade", true)}
 	g.host, g.domain, _ = strings.Cut(c["name"], ".")
 	if g.host == "" {
 		g.host = fmt.Sprintf("VM%d", vmid)
@@ -182,7 +182,7 @@ func read(vmid uint32, c config.Config, n Node) (guest, error) {
 }
 
 // fqdn is the full name of the guest.
-func (g guest) fqdn() string {
+func (g guestData) fqdn() string {
 	if g.domain == "" {
 		return g.host
 	}
@@ -190,7 +190,7 @@ func (g guest) fqdn() string {
 }
 
 // userData is the part that both forms share.
-func (g guest) userData() []byte {
+func (g guestData) userData() []byte {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("#cloud-config")
@@ -245,7 +245,7 @@ func instance(parts ...[]byte) string {
 	return fmt.Sprintf("%x", sha1.Sum(slices.Concat(parts...)))
 }
 
-func (g guest) noCloud() Data {
+func (g guestData) noCloud() Data {
 	d := Data{User: g.userData(), Network: g.networkConfig()}
 	d.Meta = fmt.Appendf(nil, "instance-id: %s\n", instance(d.User, d.Network))
 	return d
@@ -253,7 +253,7 @@ func (g guest) noCloud() Data {
 
 // configDrive is the form that Windows reads, too. There, the password is in
 // the meta data.
-func (g guest) configDrive(windows bool) (Data, error) {
+func (g guestData) configDrive(windows bool) (Data, error) {
 	d := Data{User: g.userData(), Network: g.interfaces(windows)}
 	meta := map[string]any{
 		"uuid":           instance(d.User, d.Network),

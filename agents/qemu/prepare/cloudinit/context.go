@@ -3,7 +3,7 @@ package cloudinit
 import "strings"
 
 // context is the form of OpenNebula: variables for a shell of the guest's.
-func (g guest) context() Data {
+func (g guestData) context() Data {
 	var b strings.Builder
 	set := func(name, value string) {
 		if value == "" {

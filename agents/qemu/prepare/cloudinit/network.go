@@ -66,7 +66,7 @@ func split(prefix string) (address, mask string) {
 }
 
 // networkConfig is version 1 of cloud-init's own form.
-func (g guest) networkConfig() []byte {
+func (g guestData) networkConfig() []byte {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("version: 1")
@@ -125,7 +125,7 @@ func (n nic) subnets(line func(format string, args ...any)) {
 
 // interfaces is the form of Debian's /etc/network/interfaces, which a config
 // drive has. Windows reads the name servers of each card, and knows no lo.
-func (g guest) interfaces(windows bool) []byte {
+func (g guestData) interfaces(windows bool) []byte {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	servers := strings.Join(g.nameservers, " ")

@@ -1,8 +1,5 @@
-// Package firmware picks the build of UEFI for a guest and makes the store of
-// its variables.
-//
-// It owns the names that Debian gives the builds. It never touches a store that
-// a guest has written to.
+// Package firmware selects the UEFI firmware build for a guest from those that Debian ships, and
+// creates its variable store. It leaves a store alone once a guest has written to it.
 package firmware
 
 import (

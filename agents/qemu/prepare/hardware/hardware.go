@@ -1,7 +1,5 @@
-// Package hardware knows the devices of the node that a guest may get: its CPU,
-// its PCI and USB devices, and what the cluster calls them in mapping/.
-//
-// It reads /proc, /sys and the tree and never changes anything.
+// Package hardware finds the host devices that a guest may use: the CPU, PCI and USB devices, and
+// their cluster-wide names in mapping/. It only reads /proc, /sys and the tree.
 package hardware
 
 import (

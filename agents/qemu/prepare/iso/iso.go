@@ -161,7 +161,7 @@ func record(at, size int, dir bool, name []byte) []byte {
 	return out
 }
 
-func (m *image) place(n naming, dir string) int { return n.first + slices.Index(m.dirs, dir) }
+func (m *image) sectorOf(n naming, dir string) int { return n.first + slices.Index(m.dirs, dir) }
 
 // view writes one view of the tree: its descriptor, path tables and directories.
 func (m *image) view(out []byte, n naming) error {
@@ -176,7 +176,7 @@ func (m *image) view(out []byte, n naming) error {
 		if len(content) > sector {
 			return fmt.Errorf("iso: %q has too many entries", dir)
 		}
-		copy(out[m.place(n, dir)*sector:], content)
+		copy(out[m.sectorOf(n, dir)*sector:], content)
 	}
 	at := primaryAt
 	if n.joliet {
@@ -187,13 +187,13 @@ func (m *image) view(out []byte, n naming) error {
 }
 
 func (m *image) directory(n naming, dir string) []byte {
-	out := record(m.place(n, dir), sector, true, []byte{0})
-	out = append(out, record(m.place(n, parent(dir)), sector, true, []byte{1})...)
+	out := record(m.sectorOf(n, dir), sector, true, []byte{0})
+	out = append(out, record(m.sectorOf(n, parent(dir)), sector, true, []byte{1})...)
 	entries := map[string][]byte{}
 	for _, sub := range m.dirs {
 		if sub != "" && parent(sub) == dir {
 			name := n.name(path.Base(sub), false)
-			entries[string(name)] = record(m.place(n, sub), sector, true, name)
+			entries[string(name)] = record(m.sectorOf(n, sub), sector, true, name)
 		}
 	}
 	for file, content := range m.files {
@@ -217,7 +217,7 @@ func (m *image) paths(n naming, order interface {
 			name = n.name(path.Base(dir), false)
 		}
 		out = append(out, byte(len(name)), 0)
-		out = order.AppendUint32(out, uint32(m.place(n, dir)))
+		out = order.AppendUint32(out, uint32(m.sectorOf(n, dir)))
 		out = order.AppendUint16(out, uint16(slices.Index(m.dirs, parent(dir))+1))
 		out = append(out, name...)
 		if len(name)%2 == 1 {
@@ -254,7 +254,7 @@ func (m *image) descriptor(n naming, paths int) []byte {
 	out = binary.LittleEndian.AppendUint32(out, 0)
 	out = binary.BigEndian.AppendUint32(out, uint32(n.paths+1))
 	out = binary.BigEndian.AppendUint32(out, 0)
-	out = append(out, record(m.place(n, ""), sector, true, []byte{0})...)
+	out = append(out, record(m.sectorOf(n, ""), sector, true, []byte{0})...)
 	for _, width := range []int{128, 128, 128, 128, 37, 37, 37} {
 		out = append(out, text("", width)...)
 	}

@@ -1,7 +1,5 @@
-// Package storages finds the volumes of VMs on storages of every type.
-//
-// It owns how what a storage says of a volume becomes what QEMU's command line
-// needs of it. It never creates, changes or removes a volume.
+// Package storages resolves a VM's volumes, on any storage type, to the paths and options that
+// QEMU's command line needs. It changes no volume.
 package storages
 
 import (

@@ -1,8 +1,5 @@
-// Package blockjob lets a running QEMU copy disks for a task.
-//
-// It owns the names of the block jobs and of the nodes they write to, which tell
-// a repair what is whose, and their end: a task that fails leaves none. It never
-// changes which volume a guest uses.
+// Package blockjob copies the disks of a running VM with QEMU block jobs. Jobs and target nodes are
+// named so that a repair finds them, and a failed task leaves none behind.
 package blockjob
 
 import (

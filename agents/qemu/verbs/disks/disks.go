@@ -1,8 +1,5 @@
-// Package disks is what QEMU does with the disks of a VM that runs: grow them, and copy
-// them to other volumes.
-//
-// It owns the QMP commands for that. When they are given, and what the configuration says
-// then, is never decided here but in agents/guest/verbs.
+// Package disks resizes and copies the disks of a running VM with QMP. Package agents/guest/verbs
+// orders the steps and edits the configuration.
 package disks
 
 import (
@@ -21,7 +18,7 @@ import (
 	"etcpve/agents/qemu/machine/rules"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Disks are those of one task's VM.
@@ -39,7 +36,7 @@ func Of(j job.Job) verbs.Work {
 }
 
 // take takes a disk from the settings of a VM. It leaves the boot order too.
-func take(c *config.Config, key string) error {
+func take(c *guest.Config, key string) error {
 	gone, err := rules.Read(map[string]string{"delete": key})
 	if err == nil {
 		_, err = gone.Apply(c, func(string, string) error { return nil })

@@ -5,16 +5,16 @@ import (
 	"errors"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/qemu/live/snapshot"
 	"etcpve/agents/qemu/live/state"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // hibernate saves the state of a VM into a volume and ends it. The next start
 // goes on from there.
-func (j Work) hibernate(ctx context.Context, c *config.Config) error {
+func (j Work) hibernate(ctx context.Context, c *guest.Config) error {
 	if storage := j.Text("statestorage"); storage != "" {
 		c.Main.Set("vmstatestorage", storage)
 	}
@@ -28,8 +28,8 @@ func (j Work) hibernate(ctx context.Context, c *config.Config) error {
 	if err == nil {
 		// From here on the VM is suspended, whatever happens: the disks stay as the
 		// state knows them.
-		err = j.Edit(context.WithoutCancel(ctx), j.VMID, func(c *config.Config) error {
-			c.Main.Set("lock", guest.LockSuspended)
+		err = j.Edit(context.WithoutCancel(ctx), j.VMID, func(c *guest.Config) error {
+			c.Main.Set("lock", guestkit.LockSuspended)
 			return nil
 		})
 	}
@@ -44,7 +44,7 @@ func (j Work) hibernate(ctx context.Context, c *config.Config) error {
 }
 
 // beginHibernate locks the VM and allocates the volume.
-func (j Work) beginHibernate(ctx context.Context, chosen *config.Config) (volume string, err error) {
+func (j Work) beginHibernate(ctx context.Context, chosen *guest.Config) (volume string, err error) {
 	on, err := j.VM.Hardware(ctx, j.VMID)
 	if err != nil {
 		return "", err
@@ -53,14 +53,14 @@ func (j Work) beginHibernate(ctx context.Context, chosen *config.Config) (volume
 	if err != nil {
 		return "", err
 	}
-	guest.Postpone(chosen, behind) // the memory that it has decides on the room
+	guestkit.Postpone(chosen, behind) // the memory that it has decides on the room
 	volume, err = snapshot.AllocState(ctx, j.Catalog, j.Alloc, chosen, "suspend-"+time.Now().Format("2006-01-02"))
 	if err != nil {
 		return "", err
 	}
-	err = j.Edit(ctx, j.VMID, func(c *config.Config) error {
-		if !j.Truth("skiplock") {
-			if err := guest.CheckLock(c); err != nil {
+	err = j.Edit(ctx, j.VMID, func(c *guest.Config) error {
+		if !j.Bool("skiplock") {
+			if err := guestkit.CheckLock(c); err != nil {
 				return err
 			}
 		}
@@ -68,8 +68,8 @@ func (j Work) beginHibernate(ctx context.Context, chosen *config.Config) (volume
 		if err != nil {
 			return err
 		}
-		guest.Postpone(c, behind)
-		c.Main.Set("lock", guest.LockSuspending)
+		guestkit.Postpone(c, behind)
+		c.Main.Set("lock", guestkit.LockSuspending)
 		c.Main.Set("vmstate", volume)
 		on.Note(c.Main)
 		return nil
@@ -99,8 +99,8 @@ func (j Work) undoHibernate(ctx context.Context) error {
 		failures = errors.Join(failures, r)
 	}
 	volume := ""
-	err := j.Edit(ctx, j.VMID, func(c *config.Config) error {
-		if c.Main.Get("lock") != guest.LockSuspending {
+	err := j.Edit(ctx, j.VMID, func(c *guest.Config) error {
+		if c.Main.Get("lock") != guestkit.LockSuspending {
 			return nil
 		}
 		volume = c.Main.Get("vmstate")
@@ -116,14 +116,14 @@ func (j Work) undoHibernate(ctx context.Context) error {
 // RepairSuspend finishes or undoes a suspension to disk.
 func (j Work) RepairSuspend(ctx context.Context) error {
 	c, err := j.Load(ctx, j.VMID)
-	if err != nil || !j.Truth("todisk") {
+	if err != nil || !j.Bool("todisk") {
 		return job.Gone(err)
 	}
 	switch c.Main.Get("lock") {
-	case guest.LockSuspending:
+	case guestkit.LockSuspending:
 		j.Log.Printf("undo suspension of VM %d", j.VMID)
 		err = j.undoHibernate(ctx)
-	case guest.LockSuspended:
+	case guestkit.LockSuspended:
 		err = j.VM.Stop(ctx, j.VMID, j.Log.Printf)
 	}
 	return errors.Join(err, j.Discard(ctx))

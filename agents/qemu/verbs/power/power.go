@@ -1,7 +1,5 @@
-// Package power starts and stops a VM, and suspends it to memory or to a volume.
-//
-// It owns how long each may take and what is said of it. It starts no QEMU
-// itself: it writes the power file and waits for what the agent makes of it.
+// Package power starts and stops a VM, and suspends it to memory or to disk, with timeouts. It
+// writes the power file and waits for the VM agent.
 package power
 
 import (
@@ -36,7 +34,7 @@ func (j Work) Become(ctx context.Context, s power.State, limit time.Duration, wa
 
 // skippingLock lets the agent ignore the VM's lock during do, if the task has skiplock.
 func (j Work) skippingLock(limit time.Duration, do func() error) (err error) {
-	if j.Truth("skiplock") {
+	if j.Bool("skiplock") {
 		undo, err := j.VM.SkipLock(j.VMID, limit)
 		if err != nil {
 			return err
@@ -59,7 +57,7 @@ func (j Work) Start(ctx context.Context) (failure error) {
 		return err
 	}
 	// A start is what ends the lock of a suspended VM.
-	if lock := c.Main.Get("lock"); lock != "" && lock != "suspended" && !j.Truth("skiplock") {
+	if lock := c.Main.Get("lock"); lock != "" && lock != "suspended" && !j.Bool("skiplock") {
 		return fmt.Errorf("VM is locked (%s)", lock)
 	}
 	otherwise, err := j.otherwise()
@@ -141,7 +139,7 @@ func (j Work) shutDownHere(ctx context.Context) error {
 		return err
 	}
 	timeout := j.Seconds("timeout", power.DownTime(c.Main.Get("startup")))
-	err = j.skippingLock(timeout+power.StartTimeout, func() error { return j.ShutDown(ctx, j.VM, timeout, j.Truth("forceStop")) })
+	err = j.skippingLock(timeout+power.StartTimeout, func() error { return j.ShutDown(ctx, j.VM, timeout, j.Bool("forceStop")) })
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
@@ -170,7 +168,7 @@ func (j Work) Suspend(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if j.Truth("todisk") {
+	if j.Bool("todisk") {
 		return j.hibernate(ctx, c)
 	}
 	return j.Become(ctx, power.Paused, power.StartTimeout, "paused")
@@ -178,7 +176,7 @@ func (j Work) Suspend(ctx context.Context) error {
 
 func (j Work) Resume(ctx context.Context) error {
 	c, err := j.Load(ctx, j.VMID)
-	if errors.Is(err, os.ErrNotExist) && j.Truth("nocheck") {
+	if errors.Is(err, os.ErrNotExist) && j.Bool("nocheck") {
 		return j.VM.Command(ctx, j.VMID, "cont", nil, nil)
 	}
 	if err != nil {

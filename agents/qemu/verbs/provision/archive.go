@@ -13,7 +13,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // An archive is a backup of a VM that is being read.
@@ -77,7 +77,7 @@ func (j Work) readArchive(ctx context.Context) (*archive, error) {
 // backup's configuration go to. It is 0 for none.
 func (j Work) restoreLimit(ctx context.Context, text string) int64 {
 	var storages []string
-	for _, d := range config.BackupDrives(text) {
+	for _, d := range guest.BackupDrives(text) {
 		storages = append(storages, j.restoreStorage(d))
 	}
 	if storages == nil {

@@ -9,13 +9,13 @@ import (
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/verbs/blockjob"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
 // Renew gives the settings of a clone an identity of their own.
-func (j Work) Renew(ctx context.Context, made *config.Section) {
+func (j Work) Renew(ctx context.Context, made *guest.Section) {
 	made.Delete("vmstate", "runningmachine", "runningcpu", cmdline.RunningMTU)
 	if id := made.Get("vmgenid"); id != "" && id != "0" {
 		made.Set("vmgenid", identity.UUID())
@@ -25,7 +25,7 @@ func (j Work) Renew(ctx context.Context, made *config.Section) {
 			values = schema.Values{}
 		}
 		values["uuid"] = identity.UUID()
-		made.Set("smbios1", config.Keys(layout.QEMU)["smbios1"].Format.Keys.Print(values))
+		made.Set("smbios1", guest.Keys(layout.QEMU)["smbios1"].Format.Keys.Print(values))
 	}
 	identity.Address(layout.QEMU, made, j.Datacenter(ctx).Get("mac_prefix"), true)
 	original := cmp.Or(made.Get("name"), strconv.FormatUint(uint64(j.VMID), 10))

@@ -47,7 +47,7 @@ func (j Work) updateCloudInit(ctx context.Context) error {
 // RepairCloudInit does it once more: the drive of a guest that runs may be open
 // and empty. At the next start of any other it is made anyhow.
 func (j Work) RepairCloudInit(ctx context.Context) error {
-	if !j.Truth(job.BegunKey) {
+	if !j.Bool(job.BegunKey) {
 		return nil
 	}
 	if running, err := j.Running(ctx, j.VMID); err != nil || !running {

@@ -9,7 +9,7 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/qemu/machine/rules"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 var _ verbs.Shaper = Work{}
@@ -18,7 +18,7 @@ var _ verbs.Shaper = Work{}
 func (Work) Read(params map[string]string) (edit.Change, error) { return rules.Read(params) }
 
 // Begin gives a new VM its identity, and one of Windows its machine version.
-func (j Work) Begin(ctx context.Context, c *config.Config) error {
+func (j Work) Begin(ctx context.Context, c *guest.Config) error {
 	release := j.release(ctx, c.Main.Get("arch"))
 	complete(c, release)
 	hashPassword(c.Main, c.Main)
@@ -26,15 +26,15 @@ func (j Work) Begin(ctx context.Context, c *config.Config) error {
 }
 
 // hashPassword hashes a new cloud-init password that a hand-written task gives in clear text.
-func hashPassword(set, now *config.Section) {
+func hashPassword(set, now *guest.Section) {
 	if password := set.Get("cipassword"); password != "" {
 		set.Set("cipassword", rules.Password(password, cmp.Or(set.Get("ostype"), now.Get("ostype"))))
 	}
 }
 
 // End sets the boot order: now it is known which drives are CD-ROMs.
-func (Work) End(s *config.Section) {
-	if devices := config.DefaultBoot(s); !s.Has("boot") && devices != nil {
+func (Work) End(s *guest.Section) {
+	if devices := guest.DefaultBoot(s); !s.Has("boot") && devices != nil {
 		s.Set("boot", "order="+strings.Join(devices, ";"))
 	} else if !s.Has("boot") {
 		s.Set("boot", " ") // as Proxmox VE writes an order without devices
@@ -43,13 +43,13 @@ func (Work) End(s *config.Section) {
 
 // Join wakes a VM whose saved state is given up, and pins the machine of one that becomes
 // one of Windows, unless that is said.
-func (j Work) Join(ctx context.Context, change *edit.Change, now *config.Config) (unlocks bool, err error) {
+func (j Work) Join(ctx context.Context, change *edit.Change, now *guest.Config) (unlocks bool, err error) {
 	unlocks = rules.Awakes(change, now)
 	hashPassword(change.Set, now.Main)
 	if !change.Set.Has("ostype") || change.Set.Has("machine") || slices.Contains(change.Delete, "machine") {
 		return unlocks, nil
 	}
-	after := config.NewSection()
+	after := guest.NewSection()
 	for _, key := range []string{"arch", "machine"} {
 		if now.Main.Has(key) {
 			after.Set(key, now.Main.Get(key))

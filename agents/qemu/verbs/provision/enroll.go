@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
@@ -19,7 +19,7 @@ import (
 	"etcpve/agents/qemu/prepare/firmware/mscert"
 	"etcpve/agents/qemu/prepare/firmware/varstore"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -29,10 +29,10 @@ func (j Work) Enroll(ctx context.Context) error {
 	if err := j.Keep(job.BegunKey, "1"); err != nil {
 		return err
 	}
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		running, err := j.Running(ctx, j.VMID)
 		if err == nil {
-			err = guest.CheckLock(c)
+			err = guestkit.CheckLock(c)
 		}
 		switch {
 		case err != nil:
@@ -44,7 +44,7 @@ func (j Work) Enroll(ctx context.Context) error {
 		case !c.Main.Has("efidisk0"):
 			return fmt.Errorf("VM %d has no EFI disk", j.VMID)
 		}
-		v, err := config.ParseVolume(layout.QEMU, "efidisk0", c.Main.Get("efidisk0"))
+		v, err := guest.ParseVolume(layout.QEMU, "efidisk0", c.Main.Get("efidisk0"))
 		if err == nil && v.Options["pre-enrolled-keys"] != "1" {
 			err = errors.New("pre-enrolled-keys is not set, so Microsoft's keys are not enrolled")
 		}
@@ -65,7 +65,7 @@ func (j Work) Enroll(ctx context.Context) error {
 // RepairEnroll does it once more: what a dead agent has left is the old store or
 // the new one, and the setting may not say which.
 func (j Work) RepairEnroll(ctx context.Context) error {
-	if !j.Truth(job.BegunKey) {
+	if !j.Bool(job.BegunKey) {
 		return nil
 	}
 	if running, err := j.Running(ctx, j.VMID); err != nil || running {
@@ -75,7 +75,7 @@ func (j Work) RepairEnroll(ctx context.Context) error {
 }
 
 // enroll changes the store on a volume, and "ms-cert" to what is in it.
-func (j Work) enroll(ctx context.Context, v *config.Volume) error {
+func (j Work) enroll(ctx context.Context, v *guest.Volume) error {
 	if !filepath.IsAbs(v.Volume) {
 		if err := j.Catalog.ActivateVolumes(ctx, "", v.Volume); err != nil {
 			return err

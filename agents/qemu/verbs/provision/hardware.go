@@ -7,7 +7,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -26,7 +26,7 @@ func (j Work) release(ctx context.Context, arch string) string {
 
 // pinWindows gives a new Windows guest the machine version of today for good: it
 // takes the one of a later QEMU for new hardware.
-func (j Work) pinWindows(s *config.Section, release string) error {
+func (j Work) pinWindows(s *guest.Section, release string) error {
 	names := map[string]string{"": "pc-i440fx", "pc": "pc-i440fx", "q35": "pc-q35", "virt": "virt"}
 	options, err := s.Values(layout.QEMU, "machine")
 	if err != nil {
@@ -41,7 +41,7 @@ func (j Work) pinWindows(s *config.Section, release string) error {
 		options = schema.Values{}
 	}
 	options["type"] = name + "-" + machine.VersionOf(release).String()
-	s.Set("machine", config.Keys(layout.QEMU)["machine"].Format.Keys.Print(options))
+	s.Set("machine", guest.Keys(layout.QEMU)["machine"].Format.Keys.Print(options))
 	j.Log.Printf("pinning machine type to '%s' for Windows guest OS", options["type"])
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
@@ -23,7 +23,7 @@ import (
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/qemu/verbs/disks"
 	"etcpve/agents/storage/image"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // liveKey is where a task notes, before the VM is in effect, that it runs on its backup: from
@@ -44,7 +44,7 @@ func (j Work) restoreLive(ctx context.Context) error {
 		return err
 	}
 	defer s.close()
-	if c, _ := config.Parse(j.Kind, j.VMID, s.configs[archivedConfig]); c.Main.Bool(j.Kind, "template") {
+	if c, _ := guest.Parse(j.Kind, j.VMID, s.configs[archivedConfig]); c.Main.Bool(j.Kind, "template") {
 		return errors.New("live-restore: the backup is of a template, which cannot run")
 	}
 	if err := j.Claim(ctx); err != nil {
@@ -66,7 +66,7 @@ func (j Work) standOn(ctx context.Context, s *source) error {
 		return err
 	}
 	volumes := map[string]string{}
-	for _, d := range config.BackupDrives(text) {
+	for _, d := range guest.BackupDrives(text) {
 		disk, there := s.disks[d.Device]
 		if !there {
 			return fmt.Errorf("%s: the archive has no device '%s'", d.Key, d.Device)
@@ -91,7 +91,7 @@ func (j Work) standOn(ctx context.Context, s *source) error {
 	if err := j.Keep(liveKey, "1"); err != nil {
 		return err
 	}
-	return j.putIntoEffect(ctx, text, s.configs[archivedFirewall], volumes, guest.LockCreate)
+	return j.putIntoEffect(ctx, text, s.configs[archivedFirewall], volumes, guestkit.LockCreate)
 }
 
 // copyWhole fills a volume with all of a disk.
@@ -124,7 +124,7 @@ func (j Work) linkSocket() (target string, err error) {
 
 // standOnDisk makes an image anew that shows a disk of the backup until it is written to.
 // It returns what the VM starts on: the volume, or its overlay.
-func (j Work) standOnDisk(ctx context.Context, volume string, d config.BackupDrive) (string, error) {
+func (j Work) standOnDisk(ctx context.Context, volume string, d guest.BackupDrive) (string, error) {
 	b, err := j.Catalog.Blockdev(volume, "")
 	if err != nil {
 		return "", err
@@ -216,8 +216,8 @@ func (j Work) undoLive(ctx context.Context) error {
 }
 
 func (j Work) unlockRestored(ctx context.Context) error {
-	return j.Edit(ctx, j.VMID, func(c *config.Config) error {
-		if c.Main.Get("lock") == guest.LockCreate {
+	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
+		if c.Main.Get("lock") == guestkit.LockCreate {
 			c.Main.Delete("lock")
 		}
 		return nil
@@ -236,7 +236,7 @@ func (j Work) copyBelow(ctx context.Context) error {
 		return err
 	}
 	volumes := map[string]string{}
-	for _, v := range config.Volumes(c.Kind, c.Main) {
+	for _, v := range guest.Volumes(c.Kind, c.Main) {
 		if slices.Contains(made, v.Volume) && !v.IsCDROM() && v.Key != "efidisk0" && v.Key != "tpmstate0" {
 			volumes[v.Key] = v.Volume
 		}
@@ -333,7 +333,7 @@ func (j Work) repairLive(ctx context.Context) (done bool, err error) {
 	if err != nil || !onOverlay && !slices.ContainsFunc(made, func(volume string) bool { return inEffect[volume] }) {
 		return false, err
 	}
-	if c.Main.Get("lock") != guest.LockCreate {
+	if c.Main.Get("lock") != guestkit.LockCreate {
 		return true, nil
 	}
 	s, err := j.openSource(ctx)

@@ -13,7 +13,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/verbs/disks"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 )
 
 // Only a qcow2 file can have the backup as its backing image. For any other volume the VM starts
@@ -48,13 +48,13 @@ func (j Work) overlays() (all []overlay) {
 }
 
 // drive returns the drive of a configuration that is on the overlay.
-func (o overlay) drive(c *config.Config) (v config.Volume, inUse bool) {
-	v, err := config.ParseVolume(c.Kind, o.key, c.Main.Get(o.key))
+func (o overlay) drive(c *guest.Config) (v guest.Volume, inUse bool) {
+	v, err := guest.ParseVolume(c.Kind, o.key, c.Main.Get(o.key))
 	return v, err == nil && v.Volume == o.path
 }
 
 // leave makes a configuration name the volume.
-func (o overlay) leave(c *config.Config) error {
+func (o overlay) leave(c *guest.Config) error {
 	if v, inUse := o.drive(c); inUse {
 		v.Volume = o.volume
 		c.Main.Set(o.key, v.String())
@@ -120,7 +120,7 @@ func (j Work) mirror(ctx context.Context, o overlay) error {
 	if err := j.Patiently(ctx, func() error { return j.Keep(job.BegunKey, "1") }); err != nil {
 		return err
 	}
-	return j.Alone(ctx, j.VMID, func(held conf.Files) error {
+	return j.WithLock(ctx, j.VMID, func(held conf.Files) error {
 		if !moved {
 			if err := d.Pivot(ctx, o.key); err != nil {
 				return err

@@ -6,13 +6,13 @@ import (
 	"errors"
 
 	"etcpve/agents/guest/job"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // A Preview is what a restore would write, for the check of the user's privileges.
 type Preview struct {
-	Config   *config.Config // volumes that are to be allocated stand in it as STORAGE:SIZE
+	Config   *guest.Config // volumes that are to be allocated stand in it as STORAGE:SIZE
 	Firewall string
 	Digest   string // see job.AuthorizedKey
 }
@@ -28,22 +28,22 @@ func (j Work) PreviewRestore(ctx context.Context) (Preview, error) {
 		err = errors.New("the archive has no configuration of a VM")
 	}
 	volumes := map[string]string{}
-	for _, d := range config.BackupDrives(text) {
-		if volumes[d.Key] != "" || !config.IsVolume(layout.QEMU, d.Key) {
+	for _, d := range guest.BackupDrives(text) {
+		if volumes[d.Key] != "" || !guest.IsVolume(layout.QEMU, d.Key) {
 			err = errors.New("the archive maps '" + d.Key + "' twice, or it is not a drive")
 		}
 		volumes[d.Key] = j.restoreStorage(d) + ":1"
 	}
-	archived, _ := config.Parse(layout.QEMU, j.VMID, text)
-	for _, v := range config.Volumes(layout.QEMU, archived.Main) {
+	archived, _ := guest.Parse(layout.QEMU, j.VMID, text)
+	for _, v := range guest.Volumes(layout.QEMU, archived.Main) {
 		if id, _, _ := v.Storage(); v.IsCloudInit() && volumes[v.Key] == "" {
 			volumes[v.Key] = cmp.Or(j.Text("storage"), id) + ":cloudinit"
 		}
 	}
 	p := Preview{Firewall: a.Configs[archivedFirewall], Digest: job.BackupDigest(text, a.Configs[archivedFirewall])}
-	p.Config, _ = config.Parse(layout.QEMU, j.VMID, config.Restore(text, volumes)) // as the task reads it
-	for _, d := range config.BackupDrives(text) {
-		if v, e := config.ParseVolume(layout.QEMU, d.Key, p.Config.Main.Get(d.Key)); err == nil && (e != nil || v.Volume != volumes[d.Key]) {
+	p.Config, _ = guest.Parse(layout.QEMU, j.VMID, guest.Restore(text, volumes)) // as the task reads it
+	for _, d := range guest.BackupDrives(text) {
+		if v, e := guest.ParseVolume(layout.QEMU, d.Key, p.Config.Main.Get(d.Key)); err == nil && (e != nil || v.Volume != volumes[d.Key]) {
 			err = errors.New("the archive has data for '" + d.Key + "', but its configuration does not use them")
 		}
 	}

@@ -1,8 +1,5 @@
-// Package provision makes VMs, changes what they are made of, and removes them.
-//
-// It owns what a new VM gets without being told (identity, addresses), the lock
-// under which it is incomplete, and the undoing of one that could not be
-// completed. It never starts a QEMU and never touches a volume of another VM.
+// Package provision creates, reconfigures and destroys VMs. It generates a new VM's UUIDs and MAC
+// addresses, keeps the VM locked while it is incomplete, and undoes a failed creation.
 package provision
 
 import (
@@ -15,7 +12,7 @@ import (
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/verbs/blockjob"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -37,7 +34,7 @@ func Of(j job.Job) Work {
 
 // settings are the parameters that are keys of a configuration.
 func (j Work) settings() (keys []string) {
-	table := config.Keys(layout.QEMU)
+	table := guest.Keys(layout.QEMU)
 	for key, value := range j.Params {
 		if table[key] != nil && value != "" {
 			keys = append(keys, key)
@@ -49,7 +46,7 @@ func (j Work) settings() (keys []string) {
 
 // complete sets what every new VM has. Release is that of the QEMU its hardware is
 // for, "" if that is not known.
-func complete(c *config.Config, release string) {
+func complete(c *guest.Config, release string) {
 	if !c.Main.Has("smbios1") {
 		c.Main.Set("smbios1", "uuid="+identity.UUID())
 	}
@@ -61,6 +58,6 @@ func complete(c *config.Config, release string) {
 		if release != "" {
 			meta["creation-qemu"] = release
 		}
-		c.Main.Set("meta", config.Keys(layout.QEMU)["meta"].Format.Keys.Print(meta))
+		c.Main.Set("meta", guest.Keys(layout.QEMU)["meta"].Format.Keys.Print(meta))
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage"
-	config "etcpve/cfs/format/guest"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -31,7 +31,7 @@ func (j Work) Restore(ctx context.Context) error {
 	if err := j.MayCreate(ctx); err != nil {
 		return err
 	}
-	if j.Truth("live-restore") {
+	if j.Bool("live-restore") {
 		if err := j.restoreLive(ctx); err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (j Work) restoreFrom(ctx context.Context, a *archive) error {
 
 // putIntoEffect completes the configuration of an archive, and makes it that of the VM.
 func (j Work) putIntoEffect(ctx context.Context, text, firewall string, volumes map[string]string, lock string) error {
-	c, _ := config.Parse(layout.QEMU, j.VMID, config.Restore(text, volumes)) // what cannot be used is refused below
+	c, _ := guest.Parse(layout.QEMU, j.VMID, guest.Restore(text, volumes)) // what cannot be used is refused below
 	if c.Main.Delete("lock"); lock != "" {
 		c.Main.Set("lock", lock)
 	}
@@ -98,7 +98,7 @@ func (j Work) putIntoEffect(ctx context.Context, text, firewall string, volumes 
 			return err
 		}
 	}
-	contained := slices.DeleteFunc(config.Volumes(layout.QEMU, c.Main), func(v config.Volume) bool { return volumes[v.Key] == "" })
+	contained := slices.DeleteFunc(guest.Volumes(layout.QEMU, c.Main), func(v guest.Volume) bool { return volumes[v.Key] == "" })
 	return j.ReplaceBy(ctx, c, contained)
 }
 
@@ -107,9 +107,9 @@ const stateDevice = "vmstate"
 
 // checkMapped refuses a backup with a disk that a restore would have to throw away.
 func checkMapped(text string, devices []string) error {
-	drives := config.BackupDrives(text)
+	drives := guest.BackupDrives(text)
 	for _, name := range devices {
-		if name != stateDevice && !slices.ContainsFunc(drives, func(d config.BackupDrive) bool { return d.Device == name }) {
+		if name != stateDevice && !slices.ContainsFunc(drives, func(d guest.BackupDrive) bool { return d.Device == name }) {
 			return fmt.Errorf("found no device mapping information for device '%s': the backup's configuration has no '#qmdump#map' line for it", name)
 		}
 	}
@@ -117,17 +117,17 @@ func checkMapped(text string, devices []string) error {
 }
 
 // renew gives a VM that is restored what must not be there twice.
-func (j Work) renew(ctx context.Context, c *config.Config) {
+func (j Work) renew(ctx context.Context, c *guest.Config) {
 	if id := c.Main.Get("vmgenid"); id != "" && id != "0" {
 		c.Main.Set("vmgenid", identity.UUID())
 	}
-	if !j.Truth("unique") {
+	if !j.Bool("unique") {
 		return
 	}
 	identity.Address(layout.QEMU, c.Main, j.Datacenter(ctx).Get("mac_prefix"), true)
 	if values, err := c.Main.Values(layout.QEMU, "smbios1"); err == nil && values != nil {
 		values["uuid"] = identity.UUID()
-		c.Main.Set("smbios1", config.Keys(layout.QEMU)["smbios1"].Format.Keys.Print(values))
+		c.Main.Set("smbios1", guest.Keys(layout.QEMU)["smbios1"].Format.Keys.Print(values))
 	}
 }
 
@@ -140,7 +140,7 @@ func (j Work) restoreVolumes(ctx context.Context, a *archive, text string) (volu
 			err = errors.Join(err, t.Close())
 		}
 	}()
-	for _, d := range config.BackupDrives(text) {
+	for _, d := range guest.BackupDrives(text) {
 		i := slices.IndexFunc(a.Devices, func(device *vma.Device) bool { return device.Name == d.Device })
 		if i < 0 {
 			return nil, fmt.Errorf("%s: the archive has no device '%s'", d.Key, d.Device)
@@ -177,12 +177,12 @@ func (j Work) restoreVolumes(ctx context.Context, a *archive, text string) (volu
 
 // restoreStorage returns the storage that gets a drive of the backup. The check of the user's
 // privileges and the restore itself must agree on it.
-func (j Work) restoreStorage(d config.BackupDrive) string {
+func (j Work) restoreStorage(d guest.BackupDrive) string {
 	return cmp.Or(j.Text("storage"), d.Storage, "local")
 }
 
 // restoreVolume makes the volume of one drive.
-func (j Work) restoreVolume(ctx context.Context, d config.BackupDrive, bytes int64) (string, error) {
+func (j Work) restoreVolume(ctx context.Context, d guest.BackupDrive, bytes int64) (string, error) {
 	id := j.restoreStorage(d)
 	s, plugin, err := j.Catalog.Find(id)
 	if err == nil {
@@ -204,8 +204,8 @@ func (j Work) restoreVolume(ctx context.Context, d config.BackupDrive, bytes int
 
 // restoreCloudInit makes new cloud-init drives, which no archive has.
 func (j Work) restoreCloudInit(ctx context.Context, text string, volumes map[string]string) error {
-	c, _ := config.Parse(layout.QEMU, j.VMID, text)
-	for _, v := range config.Volumes(layout.QEMU, c.Main) {
+	c, _ := guest.Parse(layout.QEMU, j.VMID, text)
+	for _, v := range guest.Volumes(layout.QEMU, c.Main) {
 		if !v.IsCloudInit() {
 			continue
 		}

@@ -72,7 +72,7 @@ func (j Work) openSnapshot(ctx context.Context) (*archive, error) {
 
 // lost decides whether a restore goes on without a chunk. A VM with holes replaces no other.
 func (j Work) lost(err error) error {
-	if !j.Truth("salvage") || j.Replaces() {
+	if !j.Bool("salvage") || j.Replaces() {
 		return fmt.Errorf("%w: use 'qmrestore --salvage' with a free VMID to restore the undamaged data", err)
 	}
 	j.Log.Warnf("%s: restored as zeros", err)

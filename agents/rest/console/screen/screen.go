@@ -1,7 +1,5 @@
-// Package screen is a terminal as a picture with a keyboard, for clients of VNC and SPICE.
-//
-// It owns the font, the colours and what keys send. The output of a guest is not trusted.
-// It never speaks a protocol, and keeps no lines that have scrolled away.
+// Package screen emulates a terminal as a bitmap and a keyboard, for VNC and SPICE clients. It
+// treats guest output as untrusted and keeps no scrollback.
 package screen
 
 import (

@@ -27,24 +27,24 @@ const (
 	denied     = 7
 )
 
-// A door asks each connection for the password.
-type door struct {
+// An authenticator asks each connection for the password.
+type authenticator struct {
 	key    *rsa.PrivateKey
 	public []byte
 	accept func(password string) bool
 }
 
-func newDoor(accept func(string) bool) (door, error) {
+func newDoor(accept func(string) bool) (authenticator, error) {
 	key, err := rsa.GenerateKey(rand.Reader, keyBits)
 	if err != nil {
-		return door{}, err
+		return authenticator{}, err
 	}
 	public, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
-	return door{key, public, accept}, err
+	return authenticator{key, public, accept}, err
 }
 
 // link is the handshake of a connection. It returns the type of its channel.
-func (d door) link(c net.Conn) (channel uint8, err error) {
+func (d authenticator) link(c net.Conn) (channel uint8, err error) {
 	if err := c.SetDeadline(time.Now().Add(linkWait)); err != nil {
 		return 0, err
 	}

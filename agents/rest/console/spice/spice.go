@@ -30,7 +30,7 @@ const (
 // Serve shows a screen to the client whose password is accepted, until it leaves or ctx
 // ends. A deadline of the listener ends the wait for that client, and not its session.
 func Serve(ctx context.Context, l net.Listener, s *screen.Screen, accept func(password string) bool) error {
-	door, err := newDoor(accept)
+	auth, err := newDoor(accept)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func Serve(ctx context.Context, l net.Listener, s *screen.Screen, accept func(pa
 		all.Go(func() error {
 			defer c.Close()
 			defer context.AfterFunc(ctx, func() { c.Close() })()
-			kind, err := door.link(c)
+			kind, err := auth.link(c)
 			if err != nil || channels[kind] == nil || taken[kind].Swap(true) {
 				return nil // a stranger does not end the session
 			}

@@ -1,9 +1,5 @@
-// Package blob is the container of everything that a datastore keeps: small files
-// and chunks, each compressed where that helps, encrypted where there is a key,
-// with a checksum in front.
-//
-// It owns the container, the digests that name chunks, and the keys with their
-// files. It never stores anything.
+// Package blob encodes the blobs and chunks of a datastore, with a checksum and optional compression
+// and encryption. It also computes chunk digests and reads and writes key files.
 package blob
 
 import (

@@ -1,7 +1,5 @@
-// Package chunker cuts a stream where its content says so: what was inserted or
-// removed changes the chunks around it, and all others are those of the last time.
-//
-// It owns the rolling hash that decides. It never reads or copies the stream.
+// Package chunker splits a stream into content-defined chunks with a rolling hash, so an insertion
+// or deletion changes only the chunks around it.
 package chunker
 
 import "math/bits"

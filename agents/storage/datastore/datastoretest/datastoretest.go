@@ -1,7 +1,5 @@
-// Package datastoretest is what every datastore has to pass, wherever it keeps its
-// backups.
-//
-// It owns that suite, and no datastore.
+// Package datastoretest provides the conformance suite that every datastore implementation must
+// pass.
 package datastoretest
 
 import (

@@ -1,8 +1,5 @@
-// Package index is the list of the chunks that a large file of a snapshot is made
-// of: a disk's, all of one size (NAME.fidx), or a stream's, cut by content
-// (NAME.didx).
-//
-// It owns the format of both. It never loads a chunk.
+// Package index reads and writes the chunk indexes of a snapshot: fixed-size for disks (NAME.fidx)
+// and content-defined for streams (NAME.didx).
 package index
 
 import (

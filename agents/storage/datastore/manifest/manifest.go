@@ -1,8 +1,5 @@
-// Package manifest is the list of a snapshot's files, with their checksums, and with
-// the signature of whoever has the key: index.json.blob.
-//
-// It owns the text inside that blob. What it does not know there, it keeps. It never
-// reads one of the files.
+// Package manifest reads and writes index.json.blob, the signed list of a snapshot's files and
+// checksums. It preserves unknown fields.
 package manifest
 
 import (

@@ -1,9 +1,5 @@
-// Package pull copies backups from one datastore to another, as they are: nobody needs a
-// key for it.
-//
-// It owns which snapshots are copied, and that no chunk comes twice: what the last snapshot
-// of a group has, or an attempt before that was cut off, is not fetched again. It never
-// removes anything.
+// Package pull copies snapshots between datastores without decrypting them. It skips the chunks of a
+// group's last snapshot and those of an interrupted attempt, and deletes nothing.
 package pull
 
 import (

@@ -1,10 +1,7 @@
-// Package pxar writes and reads the archives of files that Proxmox Backup Server has, and
-// their catalogs.
+// Package pxar reads and writes the pxar file archives of Proxmox Backup Server, and their catalogs.
 //
-// It owns the formats: what a directory looks like in them, in full and as an index that
-// finds one file without reading the others. Archives are read with the words of package
-// archive/tar, so that whoever takes files from the one takes them from the other. It
-// never makes a file, and trusts nothing that it reads.
+// A single file can be found without reading the others. The reader uses the types of archive/tar,
+// so callers handle both formats alike, and it treats all input as untrusted.
 package pxar
 
 import (

@@ -1,9 +1,5 @@
-// Package remote is a datastore on a backup server, by the protocol of Proxmox Backup
-// Server.
-//
-// It owns how this protocol is spoken by whoever makes, reads or manages backups: who
-// asks, the questions about what there is, and the connections on which one snapshot is
-// written or read. It never looks into a container, and keeps nothing on this node.
+// Package remote implements a client of the Proxmox Backup Server protocol: authentication,
+// management calls, and the connections that write or read one snapshot.
 package remote
 
 import (

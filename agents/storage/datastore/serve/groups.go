@@ -14,7 +14,7 @@ type group struct {
 	Owner string   `json:"owner,omitempty"`
 }
 
-func (p *place) groups() (any, error) {
+func (p *openStore) groups() (any, error) {
 	found, err := p.list()
 	groups, places := []*group{}, map[string]*group{}
 	for _, i := range found {
@@ -35,7 +35,7 @@ func (p *place) groups() (any, error) {
 	return groups, err
 }
 
-func (p *place) groupManager() (datastore.GroupManager, error) {
+func (p *openStore) groupManager() (datastore.GroupManager, error) {
 	groups, ok := p.store.(datastore.GroupManager)
 	if !ok {
 		return nil, bad("the groups of datastore '%s' cannot be changed here", p.name)
@@ -44,7 +44,7 @@ func (p *place) groupManager() (datastore.GroupManager, error) {
 }
 
 // openGroup checks that the caller may change a group.
-func (p *place) openGroup(n datastore.Snapshot) (datastore.GroupManager, error) {
+func (p *openStore) openGroup(n datastore.Snapshot) (datastore.GroupManager, error) {
 	groups, err := p.groupManager()
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (p *place) openGroup(n datastore.Snapshot) (datastore.GroupManager, error) 
 	return groups, p.touch(p.name, owner)
 }
 
-func (p *place) forgetGroup() (any, error) {
+func (p *openStore) forgetGroup() (any, error) {
 	n := groupOf(p.values)
 	groups, err := p.openGroup(n)
 	if err != nil {
@@ -67,7 +67,7 @@ func (p *place) forgetGroup() (any, error) {
 
 // changeOwner gives a group away. Users without the privilege for all backups can only pass
 // their groups between themselves and their tokens.
-func (p *place) changeOwner() (any, error) {
+func (p *openStore) changeOwner() (any, error) {
 	n, owner := groupOf(p.values), p.values.Get("new-owner")
 	groups, err := p.openGroup(n)
 	if err != nil {
@@ -83,7 +83,7 @@ func (p *place) changeOwner() (any, error) {
 }
 
 // forgetAllGroups removes the groups of a namespace.
-func (p *place) forgetAllGroups(namespace string) error {
+func (p *openStore) forgetAllGroups(namespace string) error {
 	groups, err := p.groupManager()
 	if err != nil {
 		return err

@@ -16,8 +16,8 @@ import (
 // base is where the methods are by which backups are managed.
 const base = "/api2/json/"
 
-// A place is a datastore that somebody uses.
-type place struct {
+// An openStore is a datastore that somebody uses.
+type openStore struct {
 	*plea
 	name       string
 	store      datastore.Store
@@ -25,24 +25,24 @@ type place struct {
 }
 
 // managing are the methods of a datastore.
-var managing = map[string]func(*place) (any, error){
-	"GET status":             (*place).status,
-	"GET snapshots":          (*place).snapshots,
-	"DELETE snapshots":       (*place).forget,
-	"GET groups":             (*place).groups,
-	"DELETE groups":          (*place).forgetGroup,
-	"POST change-owner":      (*place).changeOwner,
-	"POST gc":                (*place).collectGarbage,
-	"GET files":              (*place).files,
-	"GET notes":              (*place).notes,
-	"PUT notes":              (*place).setNotes,
-	"GET protected":          (*place).protected,
-	"PUT protected":          (*place).protect,
-	"POST upload-backup-log": (*place).keepLog,
-	"POST prune":             (*place).prune,
-	"GET namespace":          (*place).namespaces,
-	"POST namespace":         (*place).makeNamespace,
-	"DELETE namespace":       (*place).removeNamespace,
+var managing = map[string]func(*openStore) (any, error){
+	"GET status":             (*openStore).status,
+	"GET snapshots":          (*openStore).snapshots,
+	"DELETE snapshots":       (*openStore).forget,
+	"GET groups":             (*openStore).groups,
+	"DELETE groups":          (*openStore).forgetGroup,
+	"POST change-owner":      (*openStore).changeOwner,
+	"POST gc":                (*openStore).collectGarbage,
+	"GET files":              (*openStore).files,
+	"GET notes":              (*openStore).notes,
+	"PUT notes":              (*openStore).setNotes,
+	"GET protected":          (*openStore).protected,
+	"PUT protected":          (*openStore).protect,
+	"POST upload-backup-log": (*openStore).keepLog,
+	"POST prune":             (*openStore).prune,
+	"GET namespace":          (*openStore).namespaces,
+	"POST namespace":         (*openStore).makeNamespace,
+	"DELETE namespace":       (*openStore).removeNamespace,
 }
 
 // handler answers all requests. Sessions have the life of ctx.
@@ -116,12 +116,12 @@ func (a *Agent) ticket(w http.ResponseWriter, r *http.Request) {
 
 // enter opens a datastore for somebody who may do something there. Others do not learn
 // whether there is one of that name.
-func (a *Agent) enter(p *plea, name string) (*place, error) {
+func (a *Agent) enter(p *plea, name string) (*openStore, error) {
 	if !p.may(name, all, own, audit) {
 		return nil, forbidden("permission check failed (/storage/%s, %s)", name, own)
 	}
 	store, err := a.Open(name, p.caller.String())
-	return &place{p, name, store, a.CheckOwner}, err
+	return &openStore{p, name, store, a.CheckOwner}, err
 }
 
 type listedStore struct {
@@ -139,13 +139,13 @@ func (a *Agent) datastores(p *plea) (any, error) {
 	return seen, err
 }
 
-func (p *place) status() (any, error) {
+func (p *openStore) status() (any, error) {
 	total, used, available, err := p.store.Space(p.Context())
 	return map[string]int64{"total": total, "used": used, "avail": available}, err
 }
 
 // list returns what the caller may see of a namespace, of one type or group if that is said.
-func (p *place) list() (found []datastore.Info, err error) {
+func (p *openStore) list() (found []datastore.Info, err error) {
 	all, err := p.store.Snapshots(p.Context(), p.values.Get("ns"), p.values.Get("backup-id"))
 	for _, i := range p.visible(p.name, all) {
 		if kind := p.values.Get("backup-type"); kind == "" || kind == i.Type {
@@ -193,11 +193,11 @@ func showFiles(listed []manifest.File) (files []shownFile) {
 }
 
 // collectGarbage refuses "proxmox-backup-client garbage-collect" and names the command to use instead.
-func (p *place) collectGarbage() (any, error) {
+func (p *openStore) collectGarbage() (any, error) {
 	return nil, &refusal{http.StatusNotImplemented, errors.New("garbage is collected daily by the node; to do it now, run 'pvesm collect " + p.name + "' there")}
 }
 
-func (p *place) snapshots() (any, error) {
+func (p *openStore) snapshots() (any, error) {
 	found, err := p.list()
 	seen := []shown{}
 	for _, i := range found {
@@ -207,7 +207,7 @@ func (p *place) snapshots() (any, error) {
 }
 
 // one returns the snapshot that is meant, if the caller may do with it what is asked for.
-func (p *place) one() (datastore.Snapshot, error) {
+func (p *openStore) one() (datastore.Snapshot, error) {
 	n, err := snapshot(p.values)
 	if err != nil {
 		return n, err
@@ -220,7 +220,7 @@ func (p *place) one() (datastore.Snapshot, error) {
 }
 
 // about reads the manifest of a snapshot.
-func (p *place) about() (*manifest.Manifest, datastore.Snapshot, error) {
+func (p *openStore) about() (*manifest.Manifest, datastore.Snapshot, error) {
 	n, err := p.one()
 	if err != nil {
 		return nil, n, err
@@ -243,7 +243,7 @@ func (p *place) about() (*manifest.Manifest, datastore.Snapshot, error) {
 	return m, n, err
 }
 
-func (p *place) files() (any, error) {
+func (p *openStore) files() (any, error) {
 	m, _, err := p.about()
 	if err != nil {
 		return nil, err
@@ -251,7 +251,7 @@ func (p *place) files() (any, error) {
 	return showFiles(m.Files), nil
 }
 
-func (p *place) notes() (any, error) {
+func (p *openStore) notes() (any, error) {
 	m, _, err := p.about()
 	if err != nil {
 		return nil, err
@@ -259,7 +259,7 @@ func (p *place) notes() (any, error) {
 	return m.Unprotected.Notes, nil
 }
 
-func (p *place) setNotes() (any, error) {
+func (p *openStore) setNotes() (any, error) {
 	n, err := p.one()
 	if err == nil {
 		err = p.store.SetNotes(p.Context(), n, p.values.Get("notes"))
@@ -267,7 +267,7 @@ func (p *place) setNotes() (any, error) {
 	return nil, err
 }
 
-func (p *place) protect() (any, error) {
+func (p *openStore) protect() (any, error) {
 	n, err := p.one()
 	if err != nil {
 		return nil, err
@@ -279,7 +279,7 @@ func (p *place) protect() (any, error) {
 	return nil, p.store.Protect(p.Context(), n, protected)
 }
 
-func (p *place) forget() (any, error) {
+func (p *openStore) forget() (any, error) {
 	n, err := p.one()
 	if err == nil {
 		err = p.store.Forget(p.Context(), n)
@@ -288,7 +288,7 @@ func (p *place) forget() (any, error) {
 }
 
 // protected and owner look at what is listed.
-func (p *place) info(n datastore.Snapshot) (datastore.Info, error) {
+func (p *openStore) info(n datastore.Snapshot) (datastore.Info, error) {
 	all, err := p.store.Snapshots(p.Context(), n.Namespace, n.ID)
 	if err != nil {
 		return datastore.Info{}, err
@@ -301,7 +301,7 @@ func (p *place) info(n datastore.Snapshot) (datastore.Info, error) {
 	return datastore.Info{}, &refusal{http.StatusNotFound, errors.New("there is no snapshot " + n.String())}
 }
 
-func (p *place) protected() (any, error) {
+func (p *openStore) protected() (any, error) {
 	n, err := p.one()
 	if err != nil {
 		return nil, err
@@ -310,7 +310,7 @@ func (p *place) protected() (any, error) {
 	return i.Protected, err
 }
 
-func (p *place) owner(n datastore.Snapshot) (string, error) {
+func (p *openStore) owner(n datastore.Snapshot) (string, error) {
 	if o, ok := p.store.(datastore.GroupManager); ok {
 		return o.Owner(p.Context(), n)
 	}
@@ -318,7 +318,7 @@ func (p *place) owner(n datastore.Snapshot) (string, error) {
 	return i.Owner, err
 }
 
-func (p *place) keepLog() (any, error) {
+func (p *openStore) keepLog() (any, error) {
 	n, err := p.one()
 	if err != nil {
 		return nil, err

@@ -10,7 +10,7 @@ import (
 )
 
 // spaces returns what knows namespaces.
-func (p *place) spaces() (datastore.Namespacer, error) {
+func (p *openStore) spaces() (datastore.Namespacer, error) {
 	n, ok := p.store.(datastore.Namespacer)
 	if !ok {
 		return nil, bad("datastore '%s' has no namespaces", p.name)
@@ -24,7 +24,7 @@ type namespace struct {
 }
 
 // namespaces returns those in a parent, and the parent itself, down to a depth below it.
-func (p *place) namespaces() (any, error) {
+func (p *openStore) namespaces() (any, error) {
 	spaces, err := p.spaces()
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func levels(name string) int64 {
 	return int64(strings.Count(name, "/")) + 1
 }
 
-func (p *place) makeNamespace() (any, error) {
+func (p *openStore) makeNamespace() (any, error) {
 	name := p.values.Get("name")
 	if parent := p.values.Get("parent"); parent != "" {
 		name = parent + "/" + name
@@ -68,7 +68,7 @@ func (p *place) makeNamespace() (any, error) {
 	return name, err
 }
 
-func (p *place) removeNamespace() (any, error) {
+func (p *openStore) removeNamespace() (any, error) {
 	name := p.values.Get("ns")
 	spaces, err := p.changeable(name)
 	if err != nil {
@@ -99,7 +99,7 @@ func (p *place) removeNamespace() (any, error) {
 }
 
 // changeable lets those change namespaces who may do so with all that is in them.
-func (p *place) changeable(name string) (datastore.Namespacer, error) {
+func (p *openStore) changeable(name string) (datastore.Namespacer, error) {
 	if !p.may(p.name, all) {
 		return nil, forbidden("permission check failed (/storage/%s, %s)", p.name, all)
 	}
@@ -110,7 +110,7 @@ func (p *place) changeable(name string) (datastore.Namespacer, error) {
 }
 
 // checkNamespace refuses a namespace that does not exist, so that a typing error creates none.
-func (p *place) checkNamespace(name string) error {
+func (p *openStore) checkNamespace(name string) error {
 	if name == "" {
 		return nil
 	}

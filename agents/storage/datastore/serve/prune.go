@@ -20,7 +20,7 @@ type decided struct {
 
 // prune applies a rule to the snapshots of a group, in the time zone of this node, and
 // removes those that are not kept. One that cannot be removed saves no other.
-func (p *place) prune() (any, error) {
+func (p *openStore) prune() (any, error) {
 	keep := storage.Retention{}
 	for name := range p.values {
 		if strings.HasPrefix(name, "keep-") {
@@ -58,7 +58,7 @@ func (p *place) prune() (any, error) {
 	return p.remove(found, all, preview)
 }
 
-func (p *place) remove(found []datastore.Info, marks []storage.Candidate, preview bool) (all []decided, err error) {
+func (p *openStore) remove(found []datastore.Info, marks []storage.Candidate, preview bool) (all []decided, err error) {
 	all = []decided{}
 	for n, i := range found {
 		goes := marks[n].Mark == storage.Remove

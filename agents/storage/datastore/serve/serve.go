@@ -1,9 +1,6 @@
-// Package serve lets others keep their backups in the datastores of this node, by the
-// protocol of Proxmox Backup Server: other nodes, other clusters, and its own client.
-//
-// It owns the listener, who is let in, what each may do with whose backups, and the rules
-// and limits of the protocol. It never knows where a datastore keeps its files, and never
-// decides which are served.
+// Package serve serves this node's datastores with the Proxmox Backup Server protocol, to other
+// nodes, other clusters and the official client. It authenticates them, checks permissions and
+// ownership, and enforces the protocol's limits.
 package serve
 
 import (

@@ -71,9 +71,9 @@ func (a *Agent) prepare(r *http.Request, protocol string) (handler http.Handler,
 	default:
 		return nil, nil, &refusal{http.StatusServiceUnavailable, errors.New("too many backup and restore sessions are running at the moment: try again later")}
 	}
-	begin := (*place).read
+	begin := (*openStore).read
 	if protocol == backing {
-		begin = (*place).write
+		begin = (*openStore).write
 	}
 	handler, done, err := begin(at)
 	if err != nil {
@@ -86,7 +86,7 @@ func (a *Agent) prepare(r *http.Request, protocol string) (handler http.Handler,
 	}, nil
 }
 
-func (p *place) write() (http.Handler, func(context.Context) error, error) {
+func (p *openStore) write() (http.Handler, func(context.Context) error, error) {
 	n, err := snapshot(p.values)
 	if err != nil {
 		return nil, nil, err
@@ -110,7 +110,7 @@ func (p *place) write() (http.Handler, func(context.Context) error, error) {
 	return w.handler(), w.end, nil
 }
 
-func (p *place) read() (http.Handler, func(context.Context) error, error) {
+func (p *openStore) read() (http.Handler, func(context.Context) error, error) {
 	n, err := p.one()
 	if err != nil {
 		return nil, nil, err

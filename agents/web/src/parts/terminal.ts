@@ -3,7 +3,7 @@
 import { ask, type Values } from "../api";
 import type { Connect } from "./console";
 
-type Door = { port: string; ticket: string; user: string };
+type ConsoleTicket = { port: string; ticket: string; user: string };
 
 /** How often something is said so that nobody on the way takes the connection for dead, in milliseconds. */
 const beat = 30_000;
@@ -13,7 +13,7 @@ export const terminal =
 	(path: string, values: Values = {}): Connect =>
 	async (place, on) => {
 		const { Terminal, FitAddon } = await import("./xterm");
-		const door = await ask<Door>("POST", `${path}/termproxy`, values);
+		const door = await ask<ConsoleTicket>("POST", `${path}/termproxy`, values);
 		const shown = new Terminal({ fontFamily: "monospace", fontSize: 14, scrollback: 10_000 });
 		const fit = new FitAddon();
 		shown.loadAddon(fit);

@@ -58,7 +58,7 @@ export function Shell({ path, values, children }: { path: string; values?: Value
 	);
 }
 
-type Door = { port: string; ticket: string; password: string };
+type ConsoleTicket = { port: string; ticket: string; password: string };
 
 const keysyms = { enter: 0xff0d, shift: 0xffe1 };
 
@@ -78,7 +78,7 @@ function VMScreen({ path, children }: { path: string; children: ComponentChildre
 	const connect = useMemo<Connect>(
 		() => async (place, on) => {
 			const { default: RFB } = await import("@novnc/novnc");
-			const door = await ask<Door>("POST", `${path}/vncproxy`, { websocket: 1, "generate-password": 1 });
+			const door = await ask<ConsoleTicket>("POST", `${path}/vncproxy`, { websocket: 1, "generate-password": 1 });
 			const way = new URLSearchParams({ port: door.port, vncticket: door.ticket });
 			const shown = new RFB(place, `wss://${location.host}/api2/json${path}/vncwebsocket?${way}`, {
 				credentials: { password: door.password },

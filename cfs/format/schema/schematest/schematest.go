@@ -1,8 +1,5 @@
-// Package schematest compares rules of ours with those that are published.
-//
-// It owns the shape in which keys are published, with numbered ones as one, and
-// what of a rule has to agree: all that decides whether a value is accepted. It
-// never judges a value.
+// Package schematest compares our schemas with the published ones of Proxmox VE, in everything that
+// decides whether a value is accepted.
 package schematest
 
 import (

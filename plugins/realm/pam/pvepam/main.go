@@ -1,9 +1,7 @@
-// Command pvepam asks the machine's PAM whether a password is a user's, and whether the user
-// may come in.
+// Command pvepam checks a user's password and account with PAM.
 //
-// It owns the conversation with PAM's library, whose modules may do anything to a process:
-// so the agents have it ask, and stay what they are. It opens no session, and changes no
-// password. The library is loaded when it runs; to build it takes a C compiler and no more.
+// It is a separate process because PAM modules can do anything to their caller. It opens no session
+// and changes no password. The library is loaded at run time, so building needs only a C compiler.
 package main
 
 /*

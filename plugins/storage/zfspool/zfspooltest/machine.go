@@ -1,8 +1,5 @@
-// Package zfspooltest stands in for a machine with a ZFS pool, for the tests of
-// the types of storage that use one.
-//
-// It owns what the commands of ZFS do as far as they are used, and refuses what
-// it does not know. It never runs a command.
+// Package zfspooltest simulates the ZFS commands that the storage plugins use, for tests, and
+// rejects all others.
 package zfspooltest
 
 import (

@@ -1,8 +1,5 @@
-// Package vmatest makes VMA archives for tests.
-//
-// It owns nothing but the other direction of the form that vma reads, and is
-// written from its description, not from the reader. It never checks what it is
-// given.
+// Package vmatest builds VMA archives for tests. It is written from the format's description,
+// independently of the reader, and does not validate its input.
 package vmatest
 
 import (

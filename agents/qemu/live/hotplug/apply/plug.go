@@ -1,9 +1,5 @@
-// Package apply carries changes of the hardware out on a running VM.
-//
-// It owns the order of QMP commands that a change takes and how they are taken
-// back when one fails. Every change may be repeated: what an agent before this
-// one did already is found and kept. The package never decides what to change,
-// and never remembers what is in effect.
+// Package apply hot-plugs hardware changes into a running VM with QMP, and rolls a change back when
+// a step fails. Every change is idempotent, so a new agent can finish what an earlier one began.
 package apply
 
 import (

@@ -1,9 +1,8 @@
-// Package mscert puts Microsoft's certificates of 2023 for Secure Boot into the
-// variables of UEFI firmware, beside those of 2011.
+// Package mscert enrolls Microsoft's 2023 Secure Boot certificates in a UEFI variable store, beside
+// those of 2011.
 //
-// It owns which they are and where a node may have them: it brings none along. One
-// is known by its fingerprint, never by its name or by where it was found, so that
-// nobody becomes trusted by putting a file there.
+// It looks for the certificates on the node and identifies them by fingerprint only, so that placing
+// a file there makes nobody trusted.
 package mscert
 
 import (

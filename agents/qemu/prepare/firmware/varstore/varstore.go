@@ -1,10 +1,8 @@
-// Package varstore edits the store in which firmware of the EDK II, as OVMF and
-// AAVMF are, keeps its variables, while no firmware runs on it.
+// Package varstore edits the UEFI variable store of EDK II firmware (OVMF, AAVMF) offline, in
+// memory.
 //
-// It owns the layout: the firmware volume, the authenticated variables in it with
-// their states, the lists of certificates in those of Secure Boot, and the journal
-// by which a changed store takes the place of the old one at once. It never reads
-// or writes a volume, and no certificate means anything to it.
+// It implements the firmware volume, authenticated variables, Secure Boot signature lists, and the
+// journal that replaces a store atomically.
 package varstore
 
 import (

@@ -1,6 +1,4 @@
-// Package servetest serves a datastore to the clients of a test, over TLS.
-//
-// It owns who may do what there. It never serves anybody but the test.
+// Package servetest serves a datastore over TLS to the clients of a test.
 package servetest
 
 import (

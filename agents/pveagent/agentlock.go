@@ -16,9 +16,9 @@ import (
 // keeps its locks and ports until its last thread has come back from the kernel.
 const dyingPatience = 20 * time.Second
 
-// sole makes this process the only one that runs the named agents on its node, until release is
+// lockAgents makes this process the only one that runs the named agents on its node, until release is
 // called. Two would start the same guests, and take each other's sockets.
-func (p place) sole(ctx context.Context, names []string) (release func(), err error) {
+func (p env) lockAgents(ctx context.Context, names []string) (release func(), err error) {
 	var held []func()
 	release = func() {
 		for _, unlock := range held {

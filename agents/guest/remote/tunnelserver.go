@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"etcpve/agents/guest"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
@@ -29,9 +29,9 @@ type Keys interface {
 	VerifyTunnelTicket(ticket, caller, socket string) error
 }
 
-// A Door is where guests of other clusters come in: it has the methods by which another
+// A TunnelServer is where guests of other clusters come in: it has the methods by which another
 // cluster begins a task of this package, and is connected with it.
-type Door struct {
+type TunnelServer struct {
 	Tree     string // the cluster file system
 	Node     string // the local node
 	Kind     layout.Kind
@@ -42,24 +42,24 @@ type Door struct {
 }
 
 // Methods let another cluster send a guest.
-func (p Door) Methods() []method.Method {
+func (p TunnelServer) Methods() []method.Method {
 	one := pathOf(p.Kind)
 	return method.Table(methods.Names(), []method.Method{
 		{At: "POST" + one + "/mtunnel", Text: "Open a tunnel for receiving a guest that migrates from another cluster.", Do: p.openTunnel, LocalOnly: true,
 			Needs: append(method.On("/vms/{vmid}", "VM.Allocate"), method.On("/", "Sys.Incoming")...), Keys: schema.Keys{
-				"storages": schema.Named("pve-storage-id-list").Says("The target storages that the incoming guest may use."),
-				"bridges":  schema.Named("pve-bridge-id-list").Says("The target bridges that the incoming guest may use."),
+				"storages": schema.Named("pve-storage-id-list").Help("The target storages that the incoming guest may use."),
+				"bridges":  schema.Named("pve-bridge-id-list").Help("The target bridges that the incoming guest may use."),
 			}},
 		{At: "GET" + one + "/mtunnelwebsocket", Text: "Open a WebSocket connection to the tunnel of an incoming remote migration.", Upgrade: p.joinTunnel, LocalOnly: true, Keys: schema.Keys{
-			"socket": schema.Text().Must().Says("Path of the tunnel's Unix socket."),
-			"ticket": schema.Text().Must().Says("The ticket that grants access to the socket."),
+			"socket": schema.Text().Must().Help("Path of the tunnel's Unix socket."),
+			"ticket": schema.Text().Must().Help("The ticket that grants access to the socket."),
 		}},
 	}...)
 }
 
 // openTunnel begins the task that takes a guest from another cluster. It may use the
 // storages that are named here, and no other.
-func (p Door) openTunnel(ctx context.Context, c *method.Call) (any, error) {
+func (p TunnelServer) openTunnel(ctx context.Context, c *method.Call) (any, error) {
 	for _, id := range schema.SplitList(c.Values["storages"]) {
 		if err := c.May(method.Need{Path: "/storage/" + id, Privileges: []string{"Datastore.AllocateSpace"}}); err != nil {
 			return nil, err
@@ -81,7 +81,7 @@ func (p Door) openTunnel(ctx context.Context, c *method.Call) (any, error) {
 		}
 	}
 	f, err := task.Asking{Tree: p.Tree, Node: p.Node}.Begin(ctx, task.Request{
-		Type: guest.TaskType(p.Kind, "tunnel"), ID: c.Values["vmid"], User: c.Caller.String(),
+		Type: guestkit.TaskType(p.Kind, "tunnel"), ID: c.Values["vmid"], User: c.Caller.String(),
 		Params: map[string]string{KeyCaller: c.Caller.String(), KeyStorages: c.Values["storages"], KeyBridges: c.Values["bridges"]},
 	}, KeySocket)
 	if err != nil {
@@ -97,7 +97,7 @@ func (p Door) openTunnel(ctx context.Context, c *method.Call) (any, error) {
 
 // joinTunnel connects another cluster with a socket of a migration. The ticket says
 // which one: it was made by whoever listens there.
-func (p Door) joinTunnel(w http.ResponseWriter, r *http.Request, c *method.Call) error {
+func (p TunnelServer) joinTunnel(w http.ResponseWriter, r *http.Request, c *method.Call) error {
 	socket := c.Values["socket"]
 	if err := p.Keys.VerifyTunnelTicket(c.Values["ticket"], c.Caller.String(), socket); err != nil {
 		return &method.Refusal{Status: http.StatusForbidden, Text: err.Error()}
@@ -105,7 +105,7 @@ func (p Door) joinTunnel(w http.ResponseWriter, r *http.Request, c *method.Call)
 	vmid := c.Values["vmid"]
 	name := filepath.Base(socket)
 	if filepath.Dir(socket) != filepath.Clean(p.Guests) || !strings.HasPrefix(name, vmid+".") && !strings.HasPrefix(name, vmid+"_") {
-		return &method.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("'%s' is no socket of %s %s", socket, guest.Noun(p.Kind), vmid)}
+		return &method.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("'%s' is no socket of %s %s", socket, guestkit.Noun(p.Kind), vmid)}
 	}
 	local, err := (&net.Dialer{}).DialContext(r.Context(), "unix", socket)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	book "etcpve/agents/guest"
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/guest/verbs"
@@ -33,13 +33,13 @@ import (
 // user is in whose name the tasks are: who may write the file may have its disks.
 const user = "root@pam"
 
-// Wishes provides what the configurations of guests ask for, so that an editor alone can add a disk
+// Allocator provides what the configurations of guests ask for, so that an editor alone can add a disk
 // or a NIC, or grow a disk: "scsi1: local:32" asks for 32 GiB on the storage local, and a NIC
 // without a MAC address asks for one. It keeps each guest's record up to date, and starts a task for
 // what the guest has not had before. It leaves locked guests alone.
 //
 // It looks after the guests of one node. All exported fields are required.
-type Wishes struct {
+type Allocator struct {
 	Tree    string // where the cluster file system is mounted
 	Node    string // the local node
 	Kinds   []layout.Kind
@@ -52,13 +52,13 @@ type Wishes struct {
 	loop  *reconcile.Loop
 }
 
-// A Wish is one step for a guest. With neither Wishes nor Grow, it updates the guest's record.
+// A Wish is one step for a guest. With neither Requests nor Grow, it updates the guest's record.
 type Wish struct {
-	Kind   layout.Kind
-	VMID   uint32
-	Wishes map[string]string // lines that ask for something, by key
-	Grow   inventory.Mention // the drive whose size= was raised
-	Files  string            // as in Tracked
+	Kind     layout.Kind
+	VMID     uint32
+	Requests map[string]string // lines that ask for something, by key
+	Grow     inventory.Mention // the drive whose size= was raised
+	Files    string            // as in Tracked
 
 	Detached []string // the disks that an update of the record lists as unused
 }
@@ -70,24 +70,24 @@ func (a Wish) String() string {
 		return "grow " + a.Grow.Key + " to " + schema.FormatSize(a.Grow.Size)
 	case len(a.Detached) > 0:
 		return "keep " + strings.Join(a.Detached, ", ") + " as unused"
-	case a.Wishes == nil:
+	case a.Requests == nil:
 		return "record the guest's volumes and addresses"
 	}
-	return "create " + describeRequests(a.Kind, a.Wishes)
+	return "create " + describeRequests(a.Kind, a.Requests)
 }
 
 // Describe returns the step as data.
 func (a Wish) Describe() reconcile.Step {
-	step := reconcile.Step{Object: strings.ToLower(book.Noun(a.Kind)) + " " + fmt.Sprint(a.VMID)}
+	step := reconcile.Step{Object: strings.ToLower(guestkit.Noun(a.Kind)) + " " + fmt.Sprint(a.VMID)}
 	switch {
 	case a.Grow.Key != "":
 		step.Verb, step.Reason = "grow", "the size of "+a.Grow.Key+" was raised"
 	case len(a.Detached) > 0:
 		step.Verb, step.Reason = "detach", "a disk has left the file; its data is not deleted"
-	case a.Wishes == nil:
+	case a.Requests == nil:
 		step.Verb, step.Reason = "record", "the file's volumes or addresses differ from the guest's record"
 	default:
-		step.Verb, step.Reason = "allocate", "a volume or an address is requested in "+strings.Join(slices.Sorted(maps.Keys(a.Wishes)), ", ")
+		step.Verb, step.Reason = "allocate", "a volume or an address is requested in "+strings.Join(slices.Sorted(maps.Keys(a.Requests)), ", ")
 	}
 	return step
 }
@@ -113,7 +113,7 @@ type Tracked struct {
 }
 
 // Loop returns the loop of the agent.
-func (a *Wishes) Loop() *reconcile.Loop {
+func (a *Allocator) Loop() *reconcile.Loop {
 	a.once.Do(func() {
 		var watches []reconcile.Watch
 		for _, kind := range a.Kinds {
@@ -125,10 +125,10 @@ func (a *Wishes) Loop() *reconcile.Loop {
 }
 
 // Run works until ctx ends.
-func (a *Wishes) Run(ctx context.Context) error { return a.Loop().Run(ctx) }
+func (a *Allocator) Run(ctx context.Context) error { return a.Loop().Run(ctx) }
 
 // Desired reads the configuration of a guest.
-func (a *Wishes) Desired(v *view.View, key string) (w Wanted, err error) {
+func (a *Allocator) Desired(v *view.View, key string) (w Wanted, err error) {
 	vmid, ok := layout.ParseVMID(key)
 	if !ok {
 		return w, fmt.Errorf("guest %s: not a VMID", key)
@@ -157,12 +157,12 @@ func (a *Wishes) Desired(v *view.View, key string) (w Wanted, err error) {
 	return w, nil
 }
 
-func (a *Wishes) tracker(kind layout.Kind) tracker.Tracker {
+func (a *Allocator) tracker(kind layout.Kind) tracker.Tracker {
 	return tracker.Tracker{Files: conf.Files{Tree: a.Tree, Node: a.Node, Kind: kind, Locks: a.Locks, Patience: conf.Impatient}, Catalog: a.Catalog, Calls: &a.calls}
 }
 
 // Observe reads the guest's record.
-func (a *Wishes) Observe(_ context.Context, key string, w Wanted) (t Tracked, err error) {
+func (a *Allocator) Observe(_ context.Context, key string, w Wanted) (t Tracked, err error) {
 	vmid, _ := layout.ParseVMID(key) // Desired has checked it
 	paths := []string{storage.File}
 	for _, kind := range a.Kinds {
@@ -198,7 +198,7 @@ func (t Tracked) retryIn() time.Duration {
 }
 
 // Plan is pure. The record comes first: a task creates only what the guest has not had.
-func (a *Wishes) Plan(w Wanted, t Tracked) []Wish {
+func (a *Allocator) Plan(w Wanted, t Tracked) []Wish {
 	c := w.Config
 	if c == nil || c.Main.Has("lock") {
 		return nil
@@ -214,11 +214,11 @@ func (a *Wishes) Plan(w Wanted, t Tracked) []Wish {
 	case t.retryIn() > 0:
 		return nil
 	case len(requests) > 0:
-		step.Wishes = requests
+		step.Requests = requests
 	case len(growth) > 0:
 		var steps []Wish
 		for _, step.Grow = range growth {
-			step.Wishes = map[string]string{step.Grow.Key: c.Main.Get(step.Grow.Key)}
+			step.Requests = map[string]string{step.Grow.Key: c.Main.Get(step.Grow.Key)}
 			steps = append(steps, step)
 		}
 		return steps
@@ -229,22 +229,22 @@ func (a *Wishes) Plan(w Wanted, t Tracked) []Wish {
 }
 
 // Apply waits until the task has ended, and records why it has failed.
-func (a *Wishes) Apply(ctx context.Context, _ string, action Wish) error {
+func (a *Allocator) Apply(ctx context.Context, _ string, action Wish) error {
 	t := a.tracker(action.Kind)
-	if action.Wishes == nil {
+	if action.Requests == nil {
 		if err := t.Update(ctx, action.VMID); err != nil {
 			return fmt.Errorf("guest %d: %w", action.VMID, err)
 		}
 		return nil
 	}
-	request := task.Request{Type: book.TaskType(action.Kind, "config"), ID: fmt.Sprint(action.VMID), User: user, Params: maps.Clone(action.Wishes)}
+	request := task.Request{Type: guestkit.TaskType(action.Kind, "config"), ID: fmt.Sprint(action.VMID), User: user, Params: maps.Clone(action.Requests)}
 	request.Params[verbs.FromFile] = "1"
-	if action.Wishes[guest.CloneFrom]+action.Wishes[guest.OSTemplate] != "" {
-		request.Type = book.TaskType(action.Kind, "provision")
+	if action.Requests[guest.CloneFrom]+action.Requests[guest.OSTemplate] != "" {
+		request.Type = guestkit.TaskType(action.Kind, "provision")
 	}
 	if action.Grow.Key != "" {
 		c, err := t.Files.Load(ctx, action.VMID)
-		if err != nil || c.Main.Get(action.Grow.Key) != action.Wishes[action.Grow.Key] {
+		if err != nil || c.Main.Get(action.Grow.Key) != action.Requests[action.Grow.Key] {
 			return job.Gone(err)
 		}
 		request.Type, request.Params = "resize", map[string]string{"disk": action.Grow.Key, "size": fmt.Sprint(action.Grow.Size), "digest": c.Digest}
@@ -256,11 +256,11 @@ func (a *Wishes) Apply(ctx context.Context, _ string, action Wish) error {
 	if ctx.Err() != nil || failure != nil && strings.Contains(failure.Error(), string(job.ErrModified)) {
 		return ctx.Err() // the next round plans with the newer save
 	}
-	return t.Conclude(ctx, action.VMID, action.Grow, inventory.Failure{Lines: action.Wishes, Files: action.Files}, failure)
+	return t.Conclude(ctx, action.VMID, action.Grow, inventory.Failure{Lines: action.Requests, Files: action.Files}, failure)
 }
 
 // Report publishes nothing: the agent that runs a guest reports the failure in its record.
-func (a *Wishes) Report(_ string, w Wanted, t Tracked, _ error) reconcile.Report {
+func (a *Allocator) Report(_ string, w Wanted, t Tracked, _ error) reconcile.Report {
 	if w.forecast {
 		return reconcile.Report{Path: layout.Guest{VMID: w.Config.VMID, Node: a.Node, Kind: w.Config.Kind}.Path(), Errors: t.Unusable}
 	}
