@@ -2,13 +2,13 @@ package files
 
 import (
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"etcpve/fixtures/generated"
 )
 
-// TestManPageHasTheMethods: the page says what the table does.
 func TestManPageHasTheMethods(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(".Bl -tag -width Ds\n")
@@ -24,14 +24,8 @@ func TestManPageHasTheMethods(t *testing.T) {
 				}
 			}
 		}
-		b.WriteString("\n" + m.Text + "\n")
+		b.WriteString("\n" + strings.ReplaceAll(m.Text, ". ", ".\n") + "\n")
 	}
 	b.WriteString(".El\n")
-	page, err := os.ReadFile("../../man/pveagent.8")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(string(page), b.String()) {
-		t.Errorf("man/pveagent.8 has not this list:\n%s", b.String())
-	}
+	generated.ManPart(t, "pveagent.8", "file methods", b.String())
 }

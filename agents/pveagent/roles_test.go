@@ -1,14 +1,14 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"etcpve/fixtures/generated"
 )
 
 func TestEveryAgentHasItsRole(t *testing.T) {
@@ -27,27 +27,12 @@ func TestEveryAgentHasItsRole(t *testing.T) {
 }
 
 func TestTheManualListsEveryAgent(t *testing.T) {
-	const page, begin, end = "../../man/pveagent.8", ".\\\" begin agents\n", ".\\\" end agents\n"
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	head, rest, _ := strings.Cut(string(text), begin)
-	_, tail, _ := strings.Cut(rest, end)
-	want := head + begin
+	var want string
 	for _, name := range slices.Sorted(maps.Keys(roles)) {
 		want += fmt.Sprintf(".It Cm %s\n%s\n", name, strings.ReplaceAll(roles[name].text, ". ", ".\n"))
 		if roles[name].page != "" {
 			want += fmt.Sprintf("See\n.Xr %s .\n", roles[name].page)
 		}
 	}
-	want += end + tail
-	if flag.Lookup("update").Value.String() == "true" {
-		err = os.WriteFile(page, []byte(want), 0o644)
-	} else if string(text) != want {
-		t.Errorf("%s differs from the table of roles; go test -update writes it", page)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	generated.ManPart(t, "pveagent.8", "agents", want)
 }

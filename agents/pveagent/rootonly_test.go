@@ -272,7 +272,8 @@ func TestNoWayInGivesAUserWhatIsRoots(t *testing.T) {
 				reset()
 				err := way.try(line)
 				main, _, _ := strings.Cut(d.people.Read(u.path), "[")
-				if _, absent := os.Stat(other); err == nil || absent == nil || name != "clone" && strings.Contains(main, line) {
+				dropped := name == "undo" && slices.Contains(inheritedLines[kind], line) // undo leaves out locks and snapshot state
+				if _, absent := os.Stat(other); err == nil && !dropped || absent == nil || name != "clone" && strings.Contains(main, line) {
 					t.Errorf("%s, %s: %q is let through (%v); the file says\n%s", kind, name, line, err, d.people.Read(u.path))
 				}
 			}

@@ -25,7 +25,7 @@ func TestFewerVotesAreExpected(t *testing.T) {
 		}
 	}
 	expect(b, 1, "") // all answer: nothing happens
-	expect(b, 6, "all nodes of corosync.conf have 5")
+	expect(b, 6, "all nodes of corosync.conf have only 5")
 	a.eventually("having all votes", a.votes(5))
 	d.stop()
 	e.stop()

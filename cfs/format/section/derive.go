@@ -53,9 +53,9 @@ func updateKeys() schema.Keys {
 	limit := func(n int) *int { return &n }
 	return schema.Keys{
 		"delete": {Type: "string", Format: schema.Format{Name: "pve-configid-list"}, MaxLength: limit(4096), Optional: true,
-			Description: "Names of the settings to delete, separated by commas."},
+			Description: "A list of settings you want to delete."},
 		"digest": {Type: "string", MaxLength: limit(64), Optional: true,
-			Description: "Refuse the change if the file's current digest differs from this one. This detects concurrent edits."},
+			Description: "Prevent changes if current configuration file has a different digest. This can be used to prevent concurrent modifications."},
 	}
 }
 

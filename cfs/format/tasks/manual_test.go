@@ -1,10 +1,8 @@
 package tasks
 
 import (
-	"flag"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,27 +10,13 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/generated"
 )
 
-var update = flag.Bool("update", false, "rewrite the generated part of etcpve-tasks(5)")
-
 func TestManualPageListsAllTypesAndKeys(t *testing.T) {
-	const page, begin, end = "../../../man/etcpve-tasks.5", ".\\\" begin types\n", ".\\\" end types\n"
-	text, err := os.ReadFile(page)
-	head, rest, ok1 := strings.Cut(string(text), begin)
-	got, tail, ok2 := strings.Cut(rest, end)
-	if err != nil || !ok1 || !ok2 {
-		t.Fatalf("%s has no place for the types: %v", page, err)
-	}
 	want := ".Sh COMMON KEYS\n" + keyList(CommonKeys()) + ".Sh TYPES\n" + typeList(false) +
 		".Sh INTERNAL TYPES\nTools and agents write these requests; they are of no use alone.\n" + typeList(true)
-	if *update {
-		if err := os.WriteFile(page, []byte(head+begin+want+end+tail), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	} else if got != want {
-		t.Errorf("%s differs from the table of types; go test ./cfs/format/tasks -update rewrites it", page)
-	}
+	generated.ManPart(t, "etcpve-tasks.5", "types", want)
 }
 
 func typeList(internal bool) string {
