@@ -27,3 +27,21 @@ func TestALineAppendedToASnapshotGetsAWarning(t *testing.T) {
 		a.Note(101, []byte(step.text), c)
 	}
 }
+
+func TestALineAppendedToTheCloudInitSectionGetsAWarning(t *testing.T) {
+	const started = "ciuser: joe\nide2: local:100/vm-100-cloudinit.qcow2,media=cdrom\nname: web\n\n[special:cloudinit]\nciuser: joe\n"
+	var a Appends
+	for _, step := range []struct{ name, text, want string }{
+		{"the VM has started", started, ""},
+		{"the agent notes another value", started + "name: web\n", ""},
+		{"a line is appended", started + "name: web\ncores: 4\n",
+			"100.conf:8: cores: appended to section [special:cloudinit], where it does not change the guest; move the line above the first [section]"},
+		{"the line is moved", "cores: 4\n" + started, ""},
+	} {
+		c, _ := guest.Parse(layout.QEMU, 100, step.text)
+		if got := strings.Join(a.Warnings(100, "100.conf", []byte(step.text), c), "\n"); got != step.want {
+			t.Errorf("%s: got %q, want %q", step.name, got, step.want)
+		}
+		a.Note(100, []byte(step.text), c)
+	}
+}
