@@ -218,7 +218,7 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 		if errors.As(err, &unwritable) {
 			err = method.BadParameter(map[string]string{unwritable.Key: unwritable.Reason})
 		}
-		status, body.Message = http.StatusInternalServerError, err.Error()
+		status, body, content = http.StatusInternalServerError, reply{Message: err.Error()}, nil
 		var limit *quota.Error
 		if errors.As(err, &limit) {
 			status = map[bool]int{false: http.StatusBadRequest, true: http.StatusTooManyRequests}[limit.Retry]

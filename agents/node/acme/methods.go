@@ -203,7 +203,8 @@ func (d domain) ways(context.Context, *method.Call) (any, error) {
 
 // plugins are the ways to show names, as their file has them.
 func (d domain) plugins() collection.Collection {
-	return collection.Collection{Tree: d.Tree, File: "priv/acme/plugins.cfg", Of: definitions.ACMEPlugins, ID: "id", Noun: "ACME plugin"}
+	return collection.Collection{Tree: d.Tree, File: "priv/acme/plugins.cfg", Of: definitions.ACMEPlugins, ID: "id", Noun: "ACME plugin",
+		AbsentText: "ACME plugin '%s' not defined: it does not exist"} // Ansible matches the first words, Terraform the last
 }
 
 // plugin finds one. The standalone way is there without a section, too.
