@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/tx"
 	"etcpve/agents/treesync"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -222,13 +223,13 @@ func (d domain) mayRemoveGuest(c *method.Call, g layout.Guest) error {
 	}
 	tree := view.Dir(d.Tree)
 	config, _, e1 := tree.Guest(g)
-	power, e2 := tree.Power(g.VMID)
+	isActive, e2 := holding.IsActive(tree, g.VMID)
 	switch {
 	case e1 != nil || e2 != nil:
 		return errors.Join(e1, e2)
 	case config.Main.Has("lock"):
 		return &method.Refusal{Status: http.StatusConflict, Text: fmt.Sprintf("%s: the guest is locked (%s)", g.Path(), config.Main.Get("lock"))}
-	case power != "" && power != "stopped":
+	case isActive:
 		return &method.Refusal{Status: http.StatusConflict, Text: g.Path() + ": the guest is running; stop it first"}
 	}
 	return nil

@@ -12,7 +12,9 @@ import (
 	"testing/fstest"
 
 	"etcpve/agents/treesync"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/journal"
+	"etcpve/cfs/layout"
 )
 
 const (
@@ -239,6 +241,11 @@ func TestUndoOfSeveralFilesAndOfTasks(t *testing.T) {
 	created := m.save("root", "nodes/n1/lxc/101.conf", "memory: 16\n", "power/101", "running\n")
 	if got, err := m.undo(t, created); err == nil || !strings.Contains(err.Error(), "stop it first") {
 		t.Errorf("the undo of a guest that runs is %q (%v), want a refusal", got, err)
+	}
+	created = m.save("root", "nodes/n1/lxc/102.conf", "memory: 16\n")
+	m.save("root", holding.Path(102), string(holding.Record{Node: "n1", Kind: layout.LXC}.Format(nil)))
+	if got, err := m.undo(t, created); err == nil || !strings.Contains(err.Error(), "stop it first") {
+		t.Errorf("the undo of a guest that runs without a power file is %q (%v), want a refusal", got, err)
 	}
 	if _, err := Open(fstest.MapFS{}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a tree without a journal gives %v", err)

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/trash"
@@ -180,7 +181,7 @@ func (u *undoing) addGuest(f File, before, after []byte) error {
 	if err != nil {
 		return err
 	}
-	power, err := u.tree.Power(g.VMID)
+	isActive, err := holding.IsActive(u.tree, g.VMID)
 	if err != nil {
 		return err
 	}
@@ -190,7 +191,7 @@ func (u *undoing) addGuest(f File, before, after []byte) error {
 		return &UndoError{at.Path(), fmt.Sprintf("the guest is locked (%s)", now.Main.Get("lock")), true}
 	case before == nil && len(now.Snapshots) > 0:
 		return &UndoError{at.Path(), "the guest has snapshots, which would go with it; delete them first, or destroy the guest", true}
-	case before == nil && power != "" && power != "stopped":
+	case before == nil && isActive:
 		return &UndoError{at.Path(), "the guest would keep running without its configuration; stop it first", true}
 	case before == nil:
 		u.removed[g.VMID] = true

@@ -175,3 +175,13 @@ func All(tree fs.FS) (map[uint32]Record, error) {
 	}
 	return all, nil
 }
+
+// IsActive reports whether a guest runs, by its record, or is to run, by its power file.
+func IsActive(v *view.View, vmid uint32) (bool, error) {
+	r, err := Read(v, vmid)
+	if err != nil || r.Runs() {
+		return r.Runs(), err
+	}
+	power, err := v.Power(vmid)
+	return power != "" && power != "stopped", err
+}
