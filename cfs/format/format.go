@@ -117,6 +117,9 @@ func (c *Checker) End() (refused, warnings []text.Error) {
 
 // isText reports whether the file is text so far, up to the end of a line.
 func (c *Checker) isText(l text.Line) bool {
+	if _, ok := c.reader.(*request); ok {
+		l.Text = withoutListSeparators(l.Text)
+	}
 	if reason := l.Foreign(); c.foreign == nil && reason != "" {
 		c.foreign = []text.Error{{File: c.path, Line: l.Number, Message: reason}}
 	}

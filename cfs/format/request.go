@@ -1,6 +1,8 @@
 package format
 
 import (
+	"strings"
+
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/text"
 )
@@ -22,4 +24,14 @@ func (r *request) Problems() []text.Error {
 		problems[i].File = r.file
 	}
 	return problems
+}
+
+// withoutListSeparators replaces the NUL bytes in the value of a request's line. API clients separate
+// the items of a list with them, such as a container's environment variables.
+func withoutListSeparators(line string) string {
+	key, value, ok := strings.Cut(line, ": ")
+	if !ok {
+		return line
+	}
+	return key + ": " + strings.ReplaceAll(value, "\x00", " ")
 }
