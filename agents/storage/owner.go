@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // An Act is a kind of thing that is done to a volume.
@@ -129,6 +130,16 @@ func (g claimant) has(key string) bool {
 	return slices.ContainsFunc(g.places, func(m inventory.Mention) bool { return m.Attached && m.Key == key })
 }
 
+// root returns a container's root volume, or "" if it has none yet.
+func (g claimant) root() string {
+	for _, m := range g.Mentions {
+		if m.Attached && m.Key == "rootfs" {
+			return m.Volume
+		}
+	}
+	return ""
+}
+
 // mayBorrow tells a disk that was attached to a second guest on purpose, as to repair it, from
 // one that a copy of the owner's configuration names.
 func mayBorrow(me, owner claimant) bool {
@@ -140,6 +151,8 @@ func mayBorrow(me, owner claimant) bool {
 		return !owner.has("rootfs") && (len(theirs) == 0 || !owner.namedAfter)
 	case !owner.namedAfter && me.Identity["smbios1"] != "" && owner.Identity["smbios1"] != "":
 		return true // two VMs that take turns on a disk of the node
+	case me.Kind == layout.LXC && len(me.Identity) > 0 && len(owner.Identity) > 0 && me.root() != owner.root():
+		return true // two containers, each with its own root and MAC addresses, that take turns on a mount point
 	}
 	return !slices.ContainsFunc(theirs, func(m inventory.Mention) bool { return me.has(m.Key) })
 }

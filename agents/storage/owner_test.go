@@ -44,6 +44,9 @@ func TestWhoMayDoWhatToAVolume(t *testing.T) {
 		far          = "nodes/n2/qemu-server/101.conf"
 		has          = "scsi0: " + disk + "\n"
 		nic          = "net0: virtio=BC:24:11:00:00:01\n"
+		data         = "mp0: " + disk + ",mp=/a\n"
+		root0, root1 = "rootfs: one:100/vm-100-disk-2.raw\n", "rootfs: one:101/vm-101-disk-2.raw\n"
+		eth0, eth1   = "net0: name=eth0,hwaddr=BC:24:11:00:00:02\n", "net0: name=eth0,hwaddr=BC:24:11:00:00:03\n"
 		runs         = "node: n1\nkind: qemu\nstate: running\nvolume: " + disk + "\n"
 	)
 	type files = map[string]string
@@ -77,6 +80,11 @@ func TestWhoMayDoWhatToAVolume(t *testing.T) {
 		{"the operator and an unused volume", files{vm0: "unused0: " + disk}, 0, disk, "WGRD"},
 		{"a second container on a root", files{ct0: "rootfs: " + subvol, ct1: "rootfs: " + subvol + ",shared=1"}, 101, subvol, "----"},
 		{"a directory as a mount point of two", files{ct0: "mp0: " + subvol + ",mp=/a", ct1: "mp0: " + subvol + ",mp=/a"}, 101, subvol, "W---"},
+		{"another container's mount point", files{ct0: root0 + eth0 + data, ct1: root1 + eth1 + data}, 101, disk, "W---"},
+		{"the same while its owner runs", files{ct0: root0 + eth0 + data, ct1: root1 + eth1 + data, ".holders/100": runs}, 101, disk, "----"},
+		{"a container's copy with another root", files{ct0: root0 + eth0 + data, ct1: root1 + eth0 + data}, 101, disk, "----"},
+		{"the same without a NIC", files{ct0: root0 + data, ct1: root1 + data}, 101, disk, "----"},
+		{"a container's copy with another MAC address", files{ct0: root0 + eth0 + data, ct1: root0 + eth1 + data}, 101, disk, "----"},
 		{"a bind mount from inside of a volume", files{ct0: "rootfs: " + subvol, ct1: "mp0: $D/images/100/subvol-100-disk-1.subvol/etc,mp=/a"}, 100, subvol, "WGR-"},
 	} {
 		catalog, got := newCluster(t, c.files).For(c.guest), ""
