@@ -102,6 +102,18 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
+func TestHelpOptionPrintsTheHelp(t *testing.T) {
+	tool := lampTool(func(*Call) error { t.Error("the command was run"); return nil })
+	for asked, same := range map[string]string{"--help": "help", "-h": "help", "set --help": "help set", "set 1 --help": "help set"} {
+		var got, want, err strings.Builder
+		code := tool.Run(t.Context(), strings.Fields(asked), nil, &got, &err)
+		tool.Run(t.Context(), strings.Fields(same), nil, &want, &err)
+		if code != ExitOK || got.String() != want.String() || err.Len() > 0 {
+			t.Errorf("%s: exit code %d and\n%s%s\nwant 0 and\n%s", asked, code, &got, &err, &want)
+		}
+	}
+}
+
 func TestTextsComeFromTheTable(t *testing.T) {
 	tool := lampTool(func(*Call) error { return nil })
 	var out, err strings.Builder

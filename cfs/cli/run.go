@@ -39,6 +39,8 @@ func (t *Tool) Run(ctx context.Context, args []string, in io.Reader, out, err io
 		return ExitOK
 	case len(args) > 0 && args[0] == "help":
 		return t.help(args[1:], out, err)
+	case command == nil && asksHelp(args):
+		return t.help(args, out, err)
 	case command == nil && len(args) == 0:
 		fmt.Fprintf(err, "ERROR: no command specified\n%s", t.usage())
 		return ExitFailure
@@ -50,11 +52,19 @@ func (t *Tool) Run(ctx context.Context, args []string, in io.Reader, out, err io
 		return ExitFailure
 	}
 	call, e := command.parse(args[n:])
+	if e != nil && asksHelp(args) { // a command line that parses has it as a value
+		fmt.Fprint(out, t.manual(command))
+		return ExitOK
+	}
 	if e == nil {
 		call.In, call.Out, call.Err = in, out, err
 		e = lacksQuorum(command.Run(ctx, call))
 	}
 	return t.answer(command, e, err)
+}
+
+func asksHelp(args []string) bool {
+	return slices.Contains(args, "--help") || slices.Equal(args, []string{"-h"})
 }
 
 // answer prints an error as the tools do and returns the exit code.
