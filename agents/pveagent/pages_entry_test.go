@@ -28,7 +28,7 @@ func TestWaysIntoThePages(t *testing.T) {
 	v.press(visitorName)
 	v.press("My account")
 	v.enroll("Security key or passkey", "description=stick")
-	v.press("Second factor: + Code of the app")
+	v.press("Second factor: + Authenticator app")
 	v.until(`document.querySelector("dialog svg path")`)
 	secret, err := browser.Run(v.at, browser.Evaluate[string](`document.querySelector("dialog code").textContent`))
 	v.must(err)

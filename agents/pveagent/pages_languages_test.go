@@ -16,8 +16,6 @@ var (
 	// formless matches the methods for which the pages have no form.
 	formless = regexp.MustCompile(`^GET |/agent|proxy$|shell$|/status/(st|re|s[hu])|bulk-action|all$|/etcpve/|/ticket$|/openid/|vncticket|` +
 		`remote.migrate|mtunnel|/ha/groups|/execute$|/sendkey$|/unlink$|/upload$|/subscription$|/sdn|/ceph`)
-	// unshown matches descriptions that are empty or only name a manual page.
-	unshown     = regexp.MustCompile(`^(See \S+\.)?$`)
 	placeholder = regexp.MustCompile(`\{\d\}`)
 )
 
@@ -60,7 +58,7 @@ func catalogOf(t *testing.T, language string) (sections map[string]map[string]st
 func collectHelp(keys schema.Keys, help map[string]string) {
 	for _, rule := range keys {
 		for ; rule != nil; rule = rule.Items {
-			if !unshown.MatchString(rule.Description) {
+			if rule.Description != "" {
 				help[rule.Description] = rule.Description
 			}
 			collectHelp(rule.Format.Keys, help)

@@ -19,7 +19,7 @@ func (v *visitor) goesBack() {
 	then := time.Now()
 	v.await("the next second", func() bool { return time.Now().Unix() > then.Unix() })
 	v.does("#/settings", "Options: Edit", "keyboard=fr", "Save", ".")
-	v.does("#/past", "moment="+then.Format("2006-01-02T15:04:05"), "?Then", "!user.cfg", "@datacenter.cfg", "?-keyboard: de", "?+keyboard: fr", "Restore this version", ".")
+	v.does("#/past", "moment="+then.Format("2006-01-02T15:04:05"), "?Earlier version", "!user.cfg", "@datacenter.cfg", "?-keyboard: de", "?+keyboard: fr", "Restore this version", ".")
 	v.saved("datacenter.cfg", "keyboard: de\n")
 }
 

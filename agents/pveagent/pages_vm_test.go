@@ -100,7 +100,7 @@ func (v *visitor) keepsTheConsole() {
 	v.script(`window.first = document.querySelector(".screen canvas"); 0`)
 	other.does("@second", "Console")
 	other.sees(blue)
-	other.press("Keyboard to guest")
+	other.press("Send keys to the guest")
 	other.types("2")
 	v.sees(green)
 	v.until(`first.isConnected`)
@@ -108,7 +108,7 @@ func (v *visitor) keepsTheConsole() {
 	v.does("More", "Migrate", "target=n2", "Migrate", ".")
 	v.until(`all(".heading a")[0].textContent === "n2" && !first.isConnected`)
 	v.sees(green) // so it has not booted again
-	v.press("Keyboard to guest")
+	v.press("Send keys to the guest")
 	v.types("4")
 	other.sees(red)
 	other.do(browser.Navigate("about:blank"))

@@ -18,30 +18,52 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 	switch kind {
 	case firewall.Cluster:
 		keys = schema.Keys{
-			"ebtables": schema.Bool().Else(1), "enable": schema.Integer().Min(0).Else(0),
-			"policy_in": policy().Else("DROP"), "policy_out": policy().Else("ACCEPT"), "policy_forward": schema.Choice("ACCEPT", "DROP"),
+			"ebtables":       schema.Bool().Else(1).Help("Enable layer 2 filtering with ebtables."),
+			"enable":         schema.Integer().Min(0).Else(0).Help("Enable the firewall at this level. Nothing is filtered unless it is also enabled for the cluster."),
+			"policy_in":      policy().Else("DROP").Help("Action for incoming packets that match no rule."),
+			"policy_out":     policy().Else("ACCEPT").Help("Action for outgoing packets that match no rule."),
+			"policy_forward": schema.Choice("ACCEPT", "DROP").Help("Action for forwarded packets that match no rule."),
 			"log_ratelimit": schema.Nested(schema.Keys{
-				"burst": schema.Integer().Min(0).Else(5), "enable": schema.Bool().Else(1).Must().Bare(),
-				"rate": schema.Matching(`[1-9][0-9]*\/(second|minute|hour|day)`).Else("1/second"),
-			}),
+				"burst":  schema.Integer().Min(0).Else(5).Help("Number of packets that are logged before the rate limit applies."),
+				"enable": schema.Bool().Else(1).Must().Bare().Help("Limit the rate of log messages."),
+				"rate":   schema.Matching(`[1-9][0-9]*\/(second|minute|hour|day)`).Else("1/second").Help("Maximum rate of log messages, such as 1/second."),
+			}).Help("Rate limit for the firewall's log messages."),
 		}
 	case firewall.Host:
 		keys = schema.Keys{
-			"enable": schema.Bool().Else(1), "log_level_forward": level(), "log_level_in": level(), "log_level_out": level(), "log_nf_conntrack": schema.Bool().Else(0),
-			"ndp": schema.Bool().Else(1), "nf_conntrack_allow_invalid": schema.Bool().Else(0), "nf_conntrack_helpers": schema.Named("pve-fw-conntrack-helper").Else(""),
-			"nf_conntrack_max": schema.Integer().Min(32768).Else(262144), "nf_conntrack_tcp_timeout_established": schema.Integer().Min(7875).Else(432000),
-			"nf_conntrack_tcp_timeout_syn_recv": schema.Integer().Min(30).Max(60).Else(60), "nftables": schema.Bool().Else(0), "nosmurfs": schema.Bool(),
-			"protection_synflood": schema.Bool().Else(0), "protection_synflood_burst": schema.Integer().Else(1000), "protection_synflood_rate": schema.Integer().Else(200),
-			"smurf_log_level": level(), "tcp_flags_log_level": level(), "tcpflags": schema.Bool().Else(0),
+			"enable":                               schema.Bool().Else(1).Help("Enable the firewall at this level. Nothing is filtered unless it is also enabled for the cluster."),
+			"log_level_forward":                    level().Help("Log level for forwarded packets that the default policy drops; the default is nolog."),
+			"log_level_in":                         level().Help("Log level for incoming packets that the default policy blocks; the default is nolog."),
+			"log_level_out":                        level().Help("Log level for outgoing packets that the default policy blocks; the default is nolog."),
+			"log_nf_conntrack":                     schema.Bool().Else(0).Help("Not supported: only packets are logged, not connections."),
+			"ndp":                                  schema.Bool().Else(1).Help("Allow IPv6 neighbor discovery (NDP)."),
+			"nf_conntrack_allow_invalid":           schema.Bool().Else(0).Help("Allow packets that connection tracking considers invalid."),
+			"nf_conntrack_helpers":                 schema.Named("pve-fw-conntrack-helper").Else("").Help("Connection tracking helpers to enable, such as ftp."),
+			"nf_conntrack_max":                     schema.Integer().Min(32768).Else(262144).Help("Maximum number of tracked connections."),
+			"nf_conntrack_tcp_timeout_established": schema.Integer().Min(7875).Else(432000).Help("Seconds after which an idle TCP connection is no longer tracked."),
+			"nf_conntrack_tcp_timeout_syn_recv":    schema.Integer().Min(30).Max(60).Else(60).Help("Seconds after which a half-open TCP connection is no longer tracked."),
+			"nftables":                             schema.Bool().Else(0).Help("Not supported: the rules are always applied with iptables."),
+			"nosmurfs":                             schema.Bool().Help("Drop packets with a broadcast or multicast source address; the default is 1."),
+			"protection_synflood":                  schema.Bool().Else(0).Help("Limit the rate of TCP SYN packets from each source address."),
+			"protection_synflood_burst":            schema.Integer().Else(1000).Help("Number of SYN packets that a source may send before the rate limit applies."),
+			"protection_synflood_rate":             schema.Integer().Else(200).Help("Maximum SYN packets per second from each source address."),
+			"smurf_log_level":                      level().Help("Log level for packets that nosmurfs drops."),
+			"tcp_flags_log_level":                  level().Help("Log level for packets that tcpflags drops."),
+			"tcpflags":                             schema.Bool().Else(0).Help("Drop packets with illegal combinations of TCP flags."),
 		}
 	case firewall.Guest:
 		keys = schema.Keys{
-			"dhcp": schema.Bool().Else(0), "enable": schema.Bool().Else(0), "ipfilter": schema.Bool(), "log_level_in": level(), "log_level_out": level(),
-			"macfilter": schema.Bool().Else(1), "ndp": schema.Bool().Else(1), "policy_in": policy().Else("DROP"), "policy_out": policy().Else("ACCEPT"), "radv": schema.Bool(),
+			"dhcp":          schema.Bool().Else(0).Help("Allow the guest to use DHCP."),
+			"enable":        schema.Bool().Else(0).Help("Enable the firewall at this level. Nothing is filtered unless it is also enabled for the cluster."),
+			"ipfilter":      schema.Bool().Help("Prevent IP spoofing: allow only the guest's own source addresses, as listed in its ipfilter-netN IP sets."),
+			"log_level_in":  level().Help("Log level for incoming packets that the default policy blocks; the default is nolog."),
+			"log_level_out": level().Help("Log level for outgoing packets that the default policy blocks; the default is nolog."),
+			"macfilter":     schema.Bool().Else(1).Help("Prevent MAC spoofing: drop the guest's frames with another source MAC address."),
+			"ndp":           schema.Bool().Else(1).Help("Allow IPv6 neighbor discovery (NDP)."),
+			"policy_in":     policy().Else("DROP").Help("Action for incoming packets that match no rule."),
+			"policy_out":    policy().Else("ACCEPT").Help("Action for outgoing packets that match no rule."),
+			"radv":          schema.Bool().Help("Allow the guest to send IPv6 router advertisements."),
 		}
-	}
-	for _, rule := range keys {
-		rule.Help("See firewall(5).")
 	}
 	return keys
 }

@@ -52,12 +52,6 @@ func (k Collection) Keys(update bool) schema.Keys {
 	for _, part := range append(s.AllOf, s) {
 		keys = keys.With(part.Properties)
 	}
-	for key, rule := range keys {
-		if rule.Description == "" {
-			rule := *rule
-			keys[key] = rule.Help("See etcpve-section(5).")
-		}
-	}
 	return keys
 }
 
@@ -251,7 +245,7 @@ func (k Collection) put(file *section.Document, kind string, c *method.Call) err
 			continue
 		}
 		if !takes {
-			return method.BadParameter(map[string]string{key: fmt.Sprintf("%ss of type '%s' do not have this", k.Noun, kind)})
+			return method.BadParameter(map[string]string{key: fmt.Sprintf("%ss of type '%s' do not have this option", k.Noun, kind)})
 		}
 		values := []string{c.Values[key]}
 		if rule.Type == "array" {

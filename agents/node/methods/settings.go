@@ -31,7 +31,7 @@ func (d domain) settings() []method.Method {
 		{At: "GET /nodes/{node}/config", Tool: "pvenode config get", Text: "Show the configuration of a node.", OnNode: true, Do: d.config, Needs: method.On("/", "Sys.Audit"),
 			Keys: schema.Keys{"property": schema.Choice(slices.Sorted(maps.Keys(definitions.Node))...).Else("all").Help("Return only this setting.")}},
 		{At: "PUT /nodes/{node}/config", Tool: "pvenode config set", Text: "Change the configuration of a node.", OnNode: true, Do: method.Silent(d.setConfig), Needs: method.On("/", "Sys.Modify"),
-			Keys: nodeKeys().With(schema.Keys{
+			Keys: definitions.Node.With(schema.Keys{
 				"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
 				"digest": digest(40),
 			})},
@@ -51,19 +51,6 @@ func (d domain) settings() []method.Method {
 			"timezone": schema.Text().Must().Help("Name of the time zone, such as Europe/Vienna."),
 		}},
 	}
-}
-
-// nodeKeys are the settings of a node as parameters.
-func nodeKeys() schema.Keys {
-	keys := schema.Keys{}
-	for key, rule := range definitions.Node {
-		rule := *rule
-		if rule.Description == "" {
-			rule.Description = "See pvenode(1)."
-		}
-		keys[key] = &rule
-	}
-	return keys
 }
 
 // errModified refuses a change of what somebody else has changed.
@@ -149,7 +136,7 @@ func (d domain) dns(context.Context, *method.Call) (any, error) {
 // setDNS replaces the servers and the domain, and keeps all other lines.
 func (d domain) setDNS(_ context.Context, c *method.Call) error {
 	if strings.ContainsAny(c.Values["search"], "\r\n") {
-		return method.BadParameter(map[string]string{"search": "expected one domain"})
+		return method.BadParameter(map[string]string{"search": "expected a single domain name"})
 	}
 	name := d.etc("resolv.conf")
 	text, err := os.ReadFile(name)

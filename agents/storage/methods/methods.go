@@ -3,7 +3,6 @@
 package methods
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -140,7 +139,6 @@ func settings() schema.Keys {
 	for key, rule := range definitions.Storage.Base {
 		rule := *rule
 		rule.Optional = true
-		rule.Description = cmp.Or(rule.Description, "See storage.cfg(5).")
 		keys[key] = &rule
 	}
 	return keys

@@ -43,8 +43,8 @@ export const labelOf = (key: string) => lookUp(catalog.parameters, key) ?? lookU
 /** The name of a type of task. Those of VMs and containers differ by a prefix only. */
 export const taskName = (type: string) => lookUp(catalog.tasks, type) ?? lookUp(catalog.tasks, type.replace(/^(qm|vz|ha|srv)/, "")) ?? type;
 
-/** The API's description of a parameter, unless it only refers to a manual page. */
-export const helpOf = (description = "") => (/^See \S+\.$/.test(description) ? "" : (lookUp(catalog.help ?? {}, description) ?? description));
+/** The API's description of a parameter, in the page's language. */
+export const helpOf = (description = "") => lookUp(catalog.help ?? {}, description) ?? description;
 
 export function speak(chosen: string) {
 	localStorage.setItem("language", chosen);

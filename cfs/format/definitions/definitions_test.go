@@ -178,7 +178,7 @@ func TestWhatInstallationsHavePasses(t *testing.T) {
 func TestWhatIsRefused(t *testing.T) {
 	for _, c := range []struct{ path, content, reason string }{
 		{"storage.cfg", "dir: ab\n\tpath /x\n\tcontent films\n", "films"},
-		{"storage.cfg", "lvm: ab\n\tvgname v\n\tcontent iso\n", "'iso' is not for type 'lvm'"},
+		{"storage.cfg", "lvm: ab\n\tvgname v\n\tcontent iso\n", "'iso' is not supported by type 'lvm'"},
 		{"storage.cfg", "dir: ab\n\tcontent iso\n", "path: section 'ab' of type 'dir' lacks"},
 		{"storage.cfg", "dir: ab\n\tpath relative\n", "path"},
 		{"storage.cfg", "dir: ab\n\tpath /x\n\tprune-backups keep-most=1\n", "keep-most"},

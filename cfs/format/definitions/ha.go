@@ -10,12 +10,12 @@ var HAResources = &section.Definition{
 	ID:        named("pve-vmid"), // of the guest
 	IDsByType: true,
 	Base: schema.Keys{
-		"comment":      text(4096),
-		"failback":     boolean(),
-		"group":        named("pve-configid"),
-		"max_relocate": integer(0),
-		"max_restart":  integer(0),
-		"state":        oneOf("started stopped enabled disabled ignored"),
+		"comment":      text(4096).Help("Free-form comment."),
+		"failback":     boolean().Help("Move the guest back when a node with a higher priority comes online; the default is 1."),
+		"group":        named("pve-configid").Help("HA group of the resource; the legacy form of a node affinity rule."),
+		"max_relocate": integer(0).Help("How often HA tries another node after the guest has failed to start; the default is 1."),
+		"max_restart":  integer(0).Help("How often HA retries a failed start on the same node; the default is 1."),
+		"state":        oneOf("started stopped enabled disabled ignored").Help("Requested state: started (the default), stopped, disabled (stopped and not recovered), or ignored (left alone by HA)."),
 	},
 	Types: kinds(map[string]string{
 		"ct": "comment? failback? group? max_relocate? max_restart? state?",
@@ -27,18 +27,18 @@ var HAResources = &section.Definition{
 var HARules = &section.Definition{
 	ID: named("pve-configid"),
 	Base: schema.Keys{
-		"comment":   text(4096),
-		"disable":   boolean(),
-		"resources": required(named("pve-ha-resource-id-list")),
+		"comment":   text(4096).Help("Free-form comment."),
+		"disable":   boolean().Help("Disable this entry without deleting it. The default is 0."),
+		"resources": required(named("pve-ha-resource-id-list")).Help("HA resources to which the rule applies, such as vm:100,ct:101."),
 	},
 	Isolated: true,
 	Types: map[string]*section.Type{
 		"node-affinity": {
-			Properties: schema.Keys{"nodes": required(named("pve-ha-node-list")), "strict": boolean()},
+			Properties: schema.Keys{"nodes": required(named("pve-ha-node-list")).Help("Nodes on which the resources should run, each with an optional priority, such as n1:2,n2:1. Higher is preferred."), "strict": boolean().Help("Run the resources only on the listed nodes, even if none of them is online.")},
 			Options:    takes("comment? disable? resources"),
 		},
 		"resource-affinity": {
-			Properties: schema.Keys{"affinity": required(oneOf("positive negative"))},
+			Properties: schema.Keys{"affinity": required(oneOf("positive negative")).Help("Keep the resources on the same node (positive) or on different nodes (negative).")},
 			Options:    takes("comment? disable? resources"),
 		},
 	},
@@ -48,10 +48,10 @@ var HARules = &section.Definition{
 var HAGroups = &section.Definition{
 	ID: named("pve-configid"),
 	Base: schema.Keys{
-		"comment":    text(4096),
-		"nodes":      named("pve-ha-node-list"),
-		"nofailback": boolean(),
-		"restricted": boolean(),
+		"comment":    text(4096).Help("Free-form comment."),
+		"nodes":      named("pve-ha-node-list").Help("Nodes on which the resources should run, each with an optional priority, such as n1:2,n2:1. Higher is preferred."),
+		"nofailback": boolean().Help("Do not move resources back when a node with a higher priority comes online."),
+		"restricted": boolean().Help("Run the resources only on the listed nodes, even if none of them is online."),
 	},
 	Types: kinds(map[string]string{
 		"group": "comment? nodes nofailback? restricted?",

@@ -10,17 +10,17 @@ var PCIMappings = &section.Definition{
 	ID:   named("pve-configid"),
 	Bare: "pci",
 	Base: schema.Keys{
-		"description":            text(4096),
-		"live-migration-capable": boolean(),
+		"description":            text(4096).Help("Free-form description."),
+		"live-migration-capable": boolean().Help("Has no effect: a VM with a PCI device migrates only while it is stopped."),
 		"map": many(properties(schema.Keys{
-			"description":  text(4096),
-			"id":           required(matches("^[0-9A-Fa-f]{4}:[0-9A-Fa-f]{4}$")),
-			"iommugroup":   integer(),
-			"node":         required(named("pve-node")),
-			"path":         required(matches("(?:[a-f0-9]{4,}:[a-f0-9]{2}:[a-f0-9]{2}(?:.[a-f0-9])?;)*[a-f0-9]{4,}:[a-f0-9]{2}:[a-f0-9]{2}(?:.[a-f0-9])?")),
-			"subsystem-id": matches("^[0-9A-Fa-f]{4}:[0-9A-Fa-f]{4}$"),
-		})),
-		"mdev": boolean(),
+			"description":  text(4096).Help("Free-form description."),
+			"id":           required(matches("^[0-9A-Fa-f]{4}:[0-9A-Fa-f]{4}$")).Help("Vendor and device ID in hexadecimal, such as 10de:2204."),
+			"iommugroup":   integer().Help("IOMMU group in which the device is expected."),
+			"node":         required(named("pve-node")).Help("Node that has the device or directory."),
+			"path":         required(matches("(?:[a-f0-9]{4,}:[a-f0-9]{2}:[a-f0-9]{2}(?:.[a-f0-9])?;)*[a-f0-9]{4,}:[a-f0-9]{2}:[a-f0-9]{2}(?:.[a-f0-9])?")).Help("PCI address, such as 0000:01:00.0. Without the function number it means all functions."),
+			"subsystem-id": matches("^[0-9A-Fa-f]{4}:[0-9A-Fa-f]{4}$").Help("Expected subsystem vendor and device ID in hexadecimal."),
+		})).Help("The device or directory that the mapping stands for on one node. Repeat it for each node."),
+		"mdev": boolean().Help("Give VMs mediated devices, such as virtual GPUs, instead of the whole device."),
 	},
 	Types: kinds(map[string]string{
 		"pci": "description? live-migration-capable? map mdev?",
@@ -32,13 +32,13 @@ var USBMappings = &section.Definition{
 	ID:   named("pve-configid"),
 	Bare: "usb",
 	Base: schema.Keys{
-		"description": text(4096),
+		"description": text(4096).Help("Free-form description."),
 		"map": required(many(properties(schema.Keys{
-			"description": text(4096),
-			"id":          required(matches("^[0-9A-Fa-f]{4}:[0-9A-Fa-f]{4}$")),
-			"node":        required(named("pve-node")),
-			"path":        matches(`^(\d+)\-(\d+(\.\d+)*)$`),
-		}))),
+			"description": text(4096).Help("Free-form description."),
+			"id":          required(matches("^[0-9A-Fa-f]{4}:[0-9A-Fa-f]{4}$")).Help("Vendor and device ID in hexadecimal, such as 10de:2204."),
+			"node":        required(named("pve-node")).Help("Node that has the device or directory."),
+			"path":        matches(`^(\d+)\-(\d+(\.\d+)*)$`).Help("USB port as BUS-PORT, such as 1-2.3. Without it, the device is found by its ID."),
+		}))).Help("The device or directory that the mapping stands for on one node. Repeat it for each node."),
 	},
 	Types: kinds(map[string]string{
 		"usb": "description? map",
@@ -50,11 +50,11 @@ var DirectoryMappings = &section.Definition{
 	ID:   named("pve-configid"),
 	Bare: "dir",
 	Base: schema.Keys{
-		"description": text(4096),
+		"description": text(4096).Help("Free-form description."),
 		"map": many(properties(schema.Keys{
-			"node": required(named("pve-node")),
-			"path": required(named("pve-storage-path-in-property-string")),
-		})),
+			"node": required(named("pve-node")).Help("Node that has the device or directory."),
+			"path": required(named("pve-storage-path-in-property-string")).Help("Absolute path of the directory on the node."),
+		})).Help("The device or directory that the mapping stands for on one node. Repeat it for each node."),
 	},
 	Types: kinds(map[string]string{
 		"dir": "description? map",

@@ -1,6 +1,8 @@
 package definitions_test
 
 import (
+	"cmp"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +11,9 @@ import (
 
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
+	"etcpve/fixtures/generated"
 )
 
 // page returns a man page of the project.
@@ -28,17 +33,14 @@ func TestPagesNameEveryKey(t *testing.T) {
 			t.Errorf("storage.cfg(5) lacks the key %s", key)
 		}
 	}
-	datacenter := page(t, "datacenter.cfg.5")
-	for key := range definitions.Datacenter {
-		if !strings.Contains(datacenter, "\n.It Ic "+key+" : ") {
-			t.Errorf("datacenter.cfg(5) lacks the key %s", key)
-		}
-	}
-	for key := range definitions.Node {
-		if !strings.Contains(datacenter, "\n.It Ic "+strings.TrimRight(key, "012345")) {
-			t.Errorf("datacenter.cfg(5) lacks the key %s", key)
-		}
-	}
+}
+
+func TestManualHasTheSettings(t *testing.T) {
+	node := maps.Clone(definitions.Node)
+	maps.DeleteFunc(node, func(key string, _ *schema.Property) bool { return strings.HasPrefix(key, "acmedomain") })
+	node["acmedomain[0-5]"] = definitions.Node["acmedomain0"]
+	generated.ManPart(t, "datacenter.cfg.5", "datacenter", generated.KeyList(definitions.Datacenter))
+	generated.ManPart(t, "datacenter.cfg.5", "node", generated.KeyList(node))
 }
 
 func TestPagesNameEveryKeyOfBackups(t *testing.T) {
@@ -55,25 +57,50 @@ func TestPagesNameEveryKeyOfBackups(t *testing.T) {
 	}
 }
 
-func TestPagesNameEveryFileAndType(t *testing.T) {
-	text := page(t, "etcpve-section.5")
+// withOwnPage are the section files whose keys another page describes.
+var withOwnPage = []string{"storage.cfg", "jobs.cfg", "domains.cfg", "status.cfg", "notifications.cfg",
+	"mapping/pci.cfg", "mapping/usb.cfg", "mapping/directory.cfg"}
+
+func TestManualHasTheSectionFiles(t *testing.T) {
 	for _, f := range format.Files() {
-		path, d := f.Pattern, f.Sections
-		if d == nil {
+		d := f.Sections
+		if d == nil || f.Pattern == "priv/notifications.cfg" {
 			continue
 		}
-		if path != "priv/notifications.cfg" && !strings.Contains(text, "\n.Ss "+path+"\n") {
-			t.Errorf("etcpve-section(5) lacks the file %s", path)
+		text, all := ".Bl -tag -width Ds -compact\n", d.Base
+		for _, name := range slices.Sorted(maps.Keys(d.Types)) {
+			text += ".It Ic " + name + "\n" + keysOfType(d.Types[name]) + "\n"
+			all = all.With(d.Types[name].Properties)
 		}
-		for kind, typ := range d.Types {
-			if !strings.Contains(text, "\n.It Ic "+kind+"\n") {
-				t.Errorf("etcpve-section(5) lacks the type %s of %s", kind, path)
-			}
-			for key := range typ.Options {
-				if !strings.Contains(text, key) {
-					t.Errorf("etcpve-section(5) lacks the key %s of %s", key, path)
-				}
-			}
+		text += ".El\n"
+		if !slices.Contains(withOwnPage, f.Pattern) {
+			text += generated.KeyList(all)
+		}
+		generated.ManPart(t, "etcpve-section.5", f.Pattern, text)
+	}
+}
+
+// keysOfType lists the required keys of a section type, and then its optional ones in brackets.
+func keysOfType(kind *section.Type) string {
+	options := map[string]section.Option{}
+	for key, rule := range kind.Properties {
+		options[key] = section.Option{Optional: rule.Optional}
+	}
+	maps.Copy(options, kind.Options)
+	var required, optional []string
+	for _, key := range slices.Sorted(maps.Keys(options)) {
+		option := options[key]
+		if option.Fixed {
+			key += "!"
+		}
+		if option.Optional {
+			optional = append(optional, key)
+		} else {
+			required = append(required, key)
 		}
 	}
+	if optional != nil {
+		required = append(required, "["+strings.Join(optional, " ")+"]")
+	}
+	return cmp.Or(strings.Join(required, " "), "no keys")
 }

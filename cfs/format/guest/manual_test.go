@@ -1,38 +1,26 @@
 package guest
 
 import (
-	"os"
-	"path/filepath"
-	"strings"
+	"maps"
+	"slices"
 	"testing"
 
-	"etcpve/cfs/format/schema"
+	"etcpve/fixtures/generated"
 )
 
-// TestManualNamesEveryKey keeps the pages in step with the tables.
-func TestManualNamesEveryKey(t *testing.T) {
-	for page, table := range map[string]schema.Keys{"qm.conf.5": qemuTable, "pct.conf.5": lxcTable} {
-		content, err := os.ReadFile(filepath.Join("..", "..", "..", "man", page))
-		if err != nil {
-			t.Fatal(err)
-		}
-		items := map[string]bool{}
-		for line := range strings.SplitSeq(string(content), "\n") {
-			if item, ok := strings.CutPrefix(line, ".It Cm "); ok {
-				items[item] = true
-			}
-		}
-		for key, p := range table {
-			if !items[key] {
-				t.Errorf("%s: %s is missing", page, key)
-			}
-			for inner, option := range p.Format.Keys {
-				if !items[inner] && option.KeyAlias == "" {
-					t.Errorf("%s: %s: option %s is missing", page, key, inner)
-				}
-			}
+func TestManualHasTheKeys(t *testing.T) {
+	vmKeys := maps.Clone(qemuTable)
+	for key, rule := range vmKeys {
+		if rule.Format.Keys["aio"] == diskKeys["aio"] {
+			drive := *rule
+			drive.Format.Keys = rule.Format.Keys.Without(slices.Collect(maps.Keys(diskKeys))...)
+			drive.Description += " It takes the OPTIONS OF DRIVES, and these:"
+			vmKeys[key] = &drive
 		}
 	}
+	generated.ManPart(t, "qm.conf.5", "keys", generated.KeyList(vmKeys))
+	generated.ManPart(t, "qm.conf.5", "drive options", generated.KeyList(diskKeys))
+	generated.ManPart(t, "pct.conf.5", "keys", generated.KeyList(lxcTable))
 }
 
 func BenchmarkCheck(b *testing.B) {

@@ -26,7 +26,7 @@ func typeList(internal bool) string {
 		if t.Internal != internal {
 			continue
 		}
-		fmt.Fprintf(&b, ".Ss %s\n%s", name, sentences(t.Text))
+		fmt.Fprintf(&b, ".Ss %s\n%s", name, generated.Sentences(t.Text))
 		keys := t.RequestKeys()
 		for kind, page := range map[layout.Kind]string{layout.QEMU: "qm.conf", layout.LXC: "pct.conf"} {
 			if keys["memory"] != nil && strings.HasPrefix(name, "qm") == (kind == layout.QEMU) {
@@ -56,7 +56,7 @@ func keyList(keys schema.Keys) string {
 			internal = append(internal, key)
 			continue
 		}
-		item := fmt.Sprintf(".It Li %s : Ar \\&%s\n%s", key, valueForm(rule), sentences(rule.Description))
+		item := fmt.Sprintf(".It Li %s : Ar \\&%s\n%s", key, valueForm(rule), generated.Sentences(rule.Description))
 		switch {
 		case !bool(rule.Optional):
 			required += item + "Required.\n"
@@ -88,12 +88,4 @@ func valueForm(rule *schema.Property) string {
 		return "list"
 	}
 	return rule.Type
-}
-
-// sentences puts each sentence on a line of its own, as mdoc wants it.
-func sentences(text string) string {
-	if text == "" {
-		return ""
-	}
-	return strings.ReplaceAll(text, ". ", ".\n") + "\n"
 }

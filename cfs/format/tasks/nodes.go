@@ -32,7 +32,7 @@ func diskTypes() []Type {
 	resolved := schema.Keys{"disk": schema.Matching(`/dev/\S+`).Must().Help("The block device, such as /dev/sdb.")}
 	return []Type{
 		{Name: "wipedisk", Text: "Wipe a disk or partition.", Keys: disk, Extra: resolved.With(internal("uuid"))},
-		{Name: "diskinit", Text: "Write a GPT to an empty disk.", Extra: resolved,
+		{Name: "diskinit", Text: "Initialize an empty disk with a GPT partition table.", Extra: resolved,
 			Keys: disk.With(schema.Keys{"uuid": schema.Matching(`[a-fA-F0-9\-]+`).Long(36).Help("The GUID of the new partition table.")})},
 		named("lvmcreate", "Create a volume group on an empty disk.", occupy),
 		named("lvmremove", "Remove an empty volume group.", vacate),
@@ -75,7 +75,7 @@ func nodeTypes() []Type {
 		}},
 		{Name: "acmeregister", Text: "Register an ACME account.", Internal: true, Extra: account},
 		{Name: "acmeupdate", Text: "Change the contact of an ACME account.", Extra: account},
-		{Name: "acmerefresh", Text: "Read an ACME account from its CA again.", Extra: account},
+		{Name: "acmerefresh", Text: "Refresh an ACME account's details from its CA.", Extra: account},
 		{Name: "acmedeactivate", Text: "Deactivate an ACME account.", Extra: account},
 		{Name: "acmenewcert", Text: "Order the node's certificate."},
 		{Name: "acmerenew", Text: "Renew the node's certificate."},

@@ -77,7 +77,7 @@ func backupTypes() []Type {
 			Aliases: map[string]string{"id": "vmid"}, FromJob: "job-id"},
 		{Name: "vzverify", Text: "Test a backup: restore the guest in isolation, boot it, and delete it.",
 			Keys:  schema.Keys{"volume": schema.Text().Must().Help("Volume ID of the backup, in the form STORAGE:NAME."), "verify": backup["verify"]},
-			Extra: schema.Keys{"tmpdir": schema.Text().Help("The directory for the restored guest.")}},
+			Extra: schema.Keys{"tmpdir": schema.Text().Help("Temporary directory for the disks of the restored guest.")}},
 		{Name: "prunebackups", Text: "Delete the backups that the retention rule does not keep.", Extra: store, Aliases: byID, Keys: schema.Keys{
 			"prune-backups": retention.Help("Retention settings, such as keep-last=3,keep-weekly=4. They override the retention settings of the storage."),
 			"vmid":          VMID().Help("Consider only the backups of the guest with this VMID."),

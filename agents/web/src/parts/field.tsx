@@ -22,7 +22,7 @@ type Props = {
 
 export const isSecret = (name: string) => /password|secret|^(client-key|eab-hmac-key|encryption-key|token|key|data)$/.test(name);
 /** Fields whose description adds nothing to their label, or is about the encoded value. */
-const obvious = /^(node|vmid|newid|comments?|expire|enable|firstname|lastname|users|groups|roles|tokens)$/;
+const obvious = /^(node|vmid|newid|comments?|description|sshkeys|expire|enable|firstname|lastname|users|groups|roles|tokens)$/;
 const isLong = (name: string) => /^(description|notes|ssh-public-keys|sshkeys|certificates|key|data|body)$/.test(name);
 const isSwitch = (name: string, rule: Property) => rule.type === "boolean" || name === "enable";
 export const isOn = (value: unknown) => /^(1|on|yes|true)$/i.test(String(value));
