@@ -66,7 +66,7 @@ type Pair struct {
 // A Replacement is the one thing that the agent does.
 type Replacement struct{ Reason string }
 
-func (Replacement) String() string { return "replace the key that signs tickets" }
+func (Replacement) String() string { return "rotate the ticket signing key" }
 
 // Describe returns the replacement as data.
 func (r Replacement) Describe() reconcile.Step {

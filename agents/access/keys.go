@@ -36,7 +36,7 @@ func readPublicKey(tree, name string) (key *rsa.PublicKey, written time.Time, er
 func parsePublicKey(name string, text []byte) (*rsa.PublicKey, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, fmt.Errorf("%s: no key in PEM form", name)
+		return nil, fmt.Errorf("%s: the file contains no PEM-encoded key", name)
 	}
 	key, err := x509.ParsePKIXPublicKey(block.Bytes)
 	if err != nil {
@@ -60,7 +60,7 @@ func readPrivateKey(tree string) (*rsa.PrivateKey, error) {
 func parsePrivateKey(text []byte) (*rsa.PrivateKey, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, fmt.Errorf("%s: no key in PEM form", privateKey)
+		return nil, fmt.Errorf("%s: the file contains no PEM-encoded key", privateKey)
 	}
 	if key, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
 		return key, nil

@@ -113,7 +113,7 @@ func readRealm(s section.Parsed) RealmConfig {
 func (r Realms) RealmOf(tree, id string) (realm Realm, config RealmConfig, name string, err error) {
 	at := strings.LastIndex(id, "@")
 	if at < 0 {
-		return nil, config, "", fmt.Errorf("'%s' is no user 'name@realm'", id)
+		return nil, config, "", fmt.Errorf("'%s' is not a valid user ID: expected name@realm", id)
 	}
 	realm, config, err = r.Named(tree, id[at+1:])
 	return realm, config, id[:at], err

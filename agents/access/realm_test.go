@@ -33,7 +33,7 @@ func TestPasswords(t *testing.T) {
 		"dan@pam dan":  "no such user ('dan@pam')",
 		"ann@corp ann": "by type 'ldap' is not supported",
 		"ann@gone ann": "auth domain 'gone' does not exist",
-		"ann ann":      "no user 'name@realm'",
+		"ann ann":      "not a valid user ID",
 	} {
 		name, password, _ := strings.Cut(who, " ")
 		c, _, err := a.CheckPassword(t.Context(), realms, name, password)

@@ -94,7 +94,7 @@ func (r *report) news(jobID string, err error) News {
 	}
 	took, logs := time.Since(r.begin).Seconds(), r.log.String()
 	if len(logs) > longest {
-		logs = "The log is too long for this message: it is with the task.\n"
+		logs = "The log is too long for this message; see the task log.\n"
 	}
 	n.Title = "vzdump backup status (" + notification.FQDN(r.node) + "): " + status
 	n.Text = r.table.String() + "\nTotal running time: " + render.Duration(took) + "\n\n" + logs

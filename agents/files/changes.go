@@ -16,28 +16,30 @@ func (d domain) changeMethods() []method.Method {
 		return schema.Text().Long(64).Help(text + " A log index or a time such as 2026-12-18T14:05, -1h or yesterday.")
 	}
 	path := schema.Text().Long(4096).Help("Only this file, the files in this directory, or the files of the guest with this VMID.")
-	id := func() *schema.Property { return schema.Integer().Min(1).Help("The number of a change in the log.") }
+	id := func() *schema.Property {
+		return schema.Integer().Min(1).Help("Number of the change, as 'etcpve log' lists it.")
+	}
 	name := func() *schema.Property { return schema.Matching(fmt.Sprintf(`[A-Za-z0-9_-]{1,%d}`, txdir.MaxName)) }
 	pending := schema.Keys{"name": name().Must().Help("The name of the transaction.")}
 	commit := schema.Keys{
-		"dry-run": schema.Bool().Help("Only check the change and show its plan."),
+		"dry-run": schema.Bool().Help("Only check the change and show its plan, without saving anything."),
 		"digest":  schema.Text().Long(64).Help("Refuse unless the change is the one for which a dry run returned this digest."),
-		"message": schema.Text().Long(1024).Help("The message for the log."),
+		"message": schema.Text().Long(1024).Help("Message to record with the change in the configuration history."),
 		"confirm": schema.Integer().Min(1).Max(86400).Help("Roll the change back unless it is confirmed within this many seconds."),
-		"name":    name().Help("The name by which the transaction is confirmed. By default it is random."),
+		"name":    name().Help("Name of the transaction, which is needed to confirm it. The default is a random name."),
 	}
 	return []method.Method{
 		{At: "GET" + at + "/changes", Tool: "etcpve log <path>", Text: "List the changes of the configuration, newest first.", Do: d.log, Columns: "id time user node task message",
 			Keys: schema.Keys{
 				"path":  path,
 				"user":  schema.Text().Long(128).Help("Only the changes of this user and of the user's tokens."),
-				"since": moment("Only changes after this moment."),
-				"until": moment("Only changes up to this moment."),
+				"since": moment("Only list changes made after this point in the history."),
+				"until": moment("Only list changes made up to this point in the history."),
 				"limit": schema.Integer().Min(1).Max(10000).Else(defaultLogLength).Help("The maximum number of changes."),
 				"patch": schema.Bool().Help("Include the diff of each file."),
 			}},
-		{At: "GET" + at + "/diff", Tool: "etcpve diff <id>", Text: "Show the diff of one change, by default the latest, or between two moments.", Do: d.diff,
-			Keys: schema.Keys{"id": id(), "path": path, "from": moment("The older moment."), "to": moment("The newer moment, by default now.")}},
+		{At: "GET" + at + "/diff", Tool: "etcpve diff <id>", Text: "Show the diff of one change (by default the latest), or between two points in the history.", Do: d.diff,
+			Keys: schema.Keys{"id": id(), "path": path, "from": moment("Start of the diff."), "to": moment("End of the diff; the default is now.")}},
 		{At: "GET" + at + "/blame", Tool: "etcpve blame <path>", Text: "Show which change wrote each line of a file.", Do: d.blame, Columns: "line id time user text",
 			Keys: schema.Keys{"path": schema.Text().Long(4096).Must().Help("The file, or the VMID of a guest.")}},
 		{At: "POST" + at + "/changes/{id}/undo", Tool: "etcpve undo <id>", Text: "Revert one change and keep all later ones.", Do: d.revert,
@@ -49,7 +51,7 @@ func (d domain) changeMethods() []method.Method {
 				"prune": schema.Bool().Help("Also remove the configuration files that are not given. Guests go to the trash."),
 			})},
 		{At: "GET" + at + "/transactions", Tool: "etcpve pending", Text: "List the transactions that wait for confirmation.", Do: d.pending, Columns: "name user node deadline"},
-		{At: "POST" + at + "/transactions/{name}/confirm", Tool: "etcpve confirm <name>", Text: "Keep a transaction that waits for confirmation.", Do: d.ending(tx.Confirm), Keys: pending},
-		{At: "POST" + at + "/transactions/{name}/rollback", Tool: "etcpve rollback <name>", Text: "Revert a transaction that waits for confirmation.", Do: d.ending(tx.RollBack), Keys: pending},
+		{At: "POST" + at + "/transactions/{name}/confirm", Tool: "etcpve confirm <name>", Text: "Confirm a transaction that is waiting for confirmation, so that it is not rolled back.", Do: d.ending(tx.Confirm), Keys: pending},
+		{At: "POST" + at + "/transactions/{name}/rollback", Tool: "etcpve rollback <name>", Text: "Roll back a transaction that is waiting for confirmation.", Do: d.ending(tx.RollBack), Keys: pending},
 	}
 }

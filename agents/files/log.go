@@ -204,7 +204,7 @@ func (r logReader) list(ctx context.Context, limit int, withDiff bool) ([]method
 func (r logReader) action() (*actions.Action, method.Record, error) {
 	id, err := strconv.ParseUint(strings.TrimPrefix(r.call.Values["id"], "+"), 10, 63)
 	if err != nil {
-		return nil, nil, method.BadParameter(map[string]string{"id": "expected the number of a change"})
+		return nil, nil, method.BadParameter(map[string]string{"id": "expected a change number, as 'etcpve log' lists it"})
 	}
 	a, err := r.Find(id)
 	var record method.Record
@@ -212,7 +212,7 @@ func (r logReader) action() (*actions.Action, method.Record, error) {
 		record, err = r.describeAction(a, true)
 	}
 	if err == nil && record == nil {
-		err = &method.Refusal{Status: http.StatusNotFound, Text: fmt.Sprintf("there is no change %d", id)}
+		err = &method.Refusal{Status: http.StatusNotFound, Text: fmt.Sprintf("there is no change %d in the history", id)}
 	}
 	return a, record, outOfReach(err)
 }
@@ -240,7 +240,7 @@ func (d domain) diff(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	if from > to {
-		return nil, method.BadParameter(map[string]string{"from": "is later than 'to'"})
+		return nil, method.BadParameter(map[string]string{"from": "must not be later than 'to'"})
 	}
 	files, err := r.Between(ctx, from, to, func(e journal.Edit) bool { return r.isOfThisGuest(e.Path, e.Index) })
 	if err != nil {

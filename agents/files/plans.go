@@ -23,7 +23,7 @@ var (
 		"files": schema.Text().Must().Help("A JSON object with the new text of each path, or null to remove the file."),
 		"local": schema.Bool().Help("Ask only the agents of the node that receives the request."),
 	}
-	failureKeys = schema.Keys{"node": schema.Named("pve-node-list").Must().Help("The nodes that fail.")}
+	failureKeys = schema.Keys{"node": schema.Named("pve-node-list").Must().Help("Nodes whose failure is simulated.")}
 )
 
 func (d domain) planFiles(ctx context.Context, c *method.Call) (any, error) {

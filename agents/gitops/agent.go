@@ -93,7 +93,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	for lastErr := ""; ; {
 		if err := f.look(ctx); fmt.Sprint(err) != lastErr {
 			if lastErr = fmt.Sprint(err); err != nil {
-				a.Log.Warn("the git repository is not followed", "agent", "gitops", "err", err)
+				a.Log.Warn("the git repository cannot be synchronized", "agent", "gitops", "err", err)
 			}
 		}
 		var result chan reconcile.Report

@@ -19,7 +19,7 @@ func TestAProgramComesBackByItsPolicy(t *testing.T) {
 	conf := "ostype: unmanaged\nmemory: 64\nunprivileged: 1\nrootfs: " + n.busybox("box", true) + "\n"
 	n.conf(conf + "restart: on-failure\nentrypoint: sh -c 'echo run; [ -e /etc/was ] && exit 0; touch /etc/was; exit 3'\n")
 	n.power(power.Running)
-	n.await("reason: its first program has ended with status 3")
+	n.await("reason: its init process exited with status 3")
 	n.until("it is off for good", func() bool {
 		text, err := os.ReadFile(power.Path(n.tree, n.vmid))
 		return err == nil && string(text) == "stopped\n"

@@ -56,7 +56,7 @@ func TestACopyOfFilesNoticesAFullStorage(t *testing.T) {
 	n.must(syscall.Mount("tmpfs", small, "tmpfs", 0, "size=2m"))
 	t.Cleanup(func() { n.must(syscall.Unmount(small, syscall.MNT_DETACH)) })
 	to, _ := n.allocate(at.Catalog, 999, storage.Request{Format: "raw", Bytes: 64 << 20})
-	if err := at.Copy(t.Context(), storage.Copying{From: from}, to); err == nil || !strings.Contains(err.Error(), "it may be full") {
+	if err := at.Copy(t.Context(), storage.Copying{From: from}, to); err == nil || !strings.Contains(err.Error(), "which may be full") {
 		t.Errorf("4 MiB went to a storage of 2 MiB: %v", err)
 	}
 }

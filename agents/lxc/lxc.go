@@ -141,7 +141,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.mu.Unlock()
 	var aside sync.WaitGroup
 	if l, err := mknod.Listen(a.proxy()); err != nil {
-		a.Log.Warn("containers cannot make device nodes", "err", err)
+		a.Log.Warn("mknod is not available to containers", "err", err)
 	} else {
 		aside.Go(func() { mknod.Serve(ctx, l) })
 	}

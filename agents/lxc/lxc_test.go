@@ -342,8 +342,8 @@ func TestWhyAContainerCannotStart(t *testing.T) {
 	n.must(os.WriteFile(filepath.Join(foreign, "sbin/init"), header, 0o755))
 	for _, c := range []struct{ conf, want string }{
 		{"rootfs: " + root + "\nnet0: name=eth0,bridge=nobridge,hwaddr=BC:24:11:00:00:01\n", "nodes/n1/lxc/%d.conf:3: net0: bridge 'nobridge' does not exist"},
-		{"rootfs: " + filepath.Join(n.images, "empty") + "\n", "rootfs: there is no /sbin/init in it: it is empty, or not the root of a system"},
-		{"rootfs: " + foreign + "\n", "rootfs: /sbin/init is for another processor (S390)"},
+		{"rootfs: " + filepath.Join(n.images, "empty") + "\n", "rootfs: /sbin/init is missing: the volume is empty or does not contain an operating system"},
+		{"rootfs: " + foreign + "\n", "rootfs: /sbin/init is built for another CPU architecture (S390)"},
 		{"rootfs: " + filepath.Join(n.images, "gone") + "\n", "nodes/n1/lxc/%d.conf:2: rootfs: stat "},
 		{"rootfs: " + root + "\nmp0: " + n.images + ",mp=/bin/busybox/x\n", "mp0: '/bin/busybox' is not a directory in the container, or is a symbolic link"},
 		{"rootfs: " + root + "\nlxc.hook.pre-start: /bin/false\n", "Script exited with status 1"},

@@ -40,7 +40,7 @@ func (a *Agent) measure(ctx context.Context) {
 		}
 		failed = err != nil
 		if err := a.balance(); err != nil {
-			a.Log.Debug("CPUs of containers are not balanced", "err", err) // one may have ended meanwhile
+			a.Log.Debug("cannot balance containers across CPUs", "err", err) // one may have ended meanwhile
 		}
 		select {
 		case <-ctx.Done():

@@ -67,7 +67,7 @@ func TestALinkOfAContainerIsNotMounted(t *testing.T) {
 	n.must(os.Lchown(link, 100000, 100000))
 	n.conf("rootfs: " + n.busybox("box", true) + "\nunprivileged: 1\nmp0: " + link + ",mp=/data\n")
 	n.power(power.Running)
-	n.await("'sub' is a symbolic link of UID 100000")
+	n.await("'sub' is a symbolic link owned by UID 100000")
 }
 
 func TestThePreStartHookComesFirstAndNotAtAReboot(t *testing.T) {

@@ -102,7 +102,7 @@ func planUpkeep(d Desired, s State) (actions []Action) {
 		add(power.DoAdopt, "", "")
 	}
 	for _, key := range s.DHCP.Stale {
-		add(StopDHCP, key, key+" has changed, or the container has ended")
+		add(StopDHCP, key, key+" has changed, or the container has stopped")
 	}
 	for _, key := range s.DHCP.Missing {
 		add(StartDHCP, key, "the node manages the address of "+key)
@@ -136,7 +136,7 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 		case c.Do != live.Adopt && d.Config["lock"] != "":
 			wait(c.Key, "CT is locked ("+d.Config["lock"]+")")
 		case s.Frozen && (c.Do == live.Plug || c.Do == live.Unplug):
-			wait(c.Key, "waits until the container goes on")
+			wait(c.Key, "waits until the container is resumed")
 		default:
 			actions = append(actions, Action{Transition: power.Transition{Verb: Change}, Desired: d, Change: c})
 		}
@@ -182,7 +182,7 @@ func (s State) runStatus() power.Status {
 	case s.Ended != "":
 		status.Phase = power.PhaseEnded
 	case r.Begun && r.Crash == "":
-		status.Phase, status.Failure = power.PhaseVanished, "its holder is gone"
+		status.Phase, status.Failure = power.PhaseVanished, "its monitor process has exited"
 	default:
 		status.Phase = power.PhaseLeftover
 	}
@@ -190,7 +190,7 @@ func (s State) runStatus() power.Status {
 }
 
 // notMade is why a mount point waits whose volume is asked for by its size.
-const notMade = "its volume is not made yet"
+const notMade = "its volume has not been created yet"
 
 func isUnmade(key, value string) bool {
 	v, err := guest.ParseVolume(layout.LXC, key, value)

@@ -146,7 +146,7 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 		Owner: hold.Owner{UID: int(guest.HostID(maps, "u")), GID: int(guest.HostID(maps, "g"))},
 	}
 	if !d.Main.Has("rootfs") {
-		return o, out, errors.New("rootfs: a container needs one")
+		return o, out, errors.New("rootfs: the container has no root volume")
 	}
 	if o.Root, o.Mounts, err = a.mounts(ctx, d.Main, maps); err != nil {
 		return o, out, err
@@ -216,7 +216,7 @@ const shared = "/usr/share/lxc/config"
 // node is what this one has for a container.
 func (a *Agent) node(ctx context.Context, vmid uint32) (n settings.Node, err error) {
 	if !isThere(a.Program) {
-		return n, fmt.Errorf("%s is missing: it is built where the package lxc-dev is installed", a.Program)
+		return n, fmt.Errorf("%s is missing: it is only built on a machine with the package lxc-dev", a.Program)
 	}
 	version, err := a.liblxc(ctx)
 	if err != nil {

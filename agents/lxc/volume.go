@@ -48,7 +48,7 @@ func (a *Agent) mount(ctx context.Context, v guest.Volume, maps []guest.IDMap) (
 		return m, err
 	}
 	if m.Directory = info.IsDir(); !m.Directory && !info.Mode().IsRegular() && info.Mode()&os.ModeDevice == 0 {
-		return m, fmt.Errorf("%s: neither a directory nor a file system", m.Source)
+		return m, fmt.Errorf("%s: not a directory, an image file or a block device", m.Source)
 	}
 	on := func(key string) bool {
 		truth, _ := schema.ParseBool(v.Options[key])

@@ -49,7 +49,7 @@ func checkValue(key, value string) (err error) {
 		}
 	case "body":
 		if _, err := base64.StdEncoding.DecodeString(value); err != nil {
-			return errors.New("expected a text in base64")
+			return errors.New("expected base64-encoded text")
 		}
 	}
 	return err

@@ -169,7 +169,7 @@ func (s Service) send(ctx context.Context, t target, e notification.Event) error
 	defer cancel()
 	how := map[string]func(context.Context, target, notification.Event) error{"sendmail": s.mail, "smtp": s.smtp, "gotify": s.gotify, "webhook": s.webhook}[t.kind]
 	if how == nil {
-		return fmt.Errorf("notification target '%s': type '%s' is not known here", t.id, t.kind)
+		return fmt.Errorf("notification target '%s': type '%s' is not supported", t.id, t.kind)
 	}
 	if err := how(ctx, t, s.worded(e)); err != nil {
 		return fmt.Errorf("could not notify via target `%s`: %w", t.id, err)

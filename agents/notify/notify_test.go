@@ -169,7 +169,7 @@ func TestTheBuiltinMatcherIsChanged(t *testing.T) {
 		{"PUT" + hooks + "/hook secret=name=key", "null}"},
 		{"PUT" + hooks + "/hook secret=abc", refused + `"secret":"expected name=NAME,value=BASE64"`},
 		{"PUT" + hooks + "/hook header=name=A,value=*", refused + `"header":"expected name=NAME,value=BASE64"`},
-		{"PUT" + hooks + "/hook body={{title}}", refused + `"body":"expected a text in base64"`},
+		{"PUT" + hooks + "/hook body={{title}}", refused + `"body":"expected base64-encoded text"`},
 		{"POST /cluster/notifications/matchers name=typo&match-severity=eror", refused + `"match-severity":"unknown severity 'eror'`},
 		{"POST /cluster/notifications/matchers name=typo&match-field=vzdump", refused + `"match-field"`},
 		{"POST /cluster/notifications/matchers name=typo&match-calendar=daily", refused + `"match-calendar"`},

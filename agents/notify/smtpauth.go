@@ -34,7 +34,7 @@ func (a *passwordAuth) Next(_ []byte, more bool) ([]byte, error) {
 		return nil, nil
 	}
 	if len(a.answers) == 0 {
-		return nil, errors.New("the server asks for more than a user name and a password")
+		return nil, errors.New("the SMTP server asks for more than a user name and a password")
 	}
 	answer := a.answers[0]
 	a.answers = a.answers[1:]

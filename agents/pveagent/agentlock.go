@@ -33,7 +33,7 @@ func (p env) lockAgents(ctx context.Context, names []string) (release func(), er
 			return release, nil // a user who tries agents on a directory disturbs none of root's
 		case errors.Is(err, host.ErrLocked):
 			release()
-			return nil, fmt.Errorf("%s: another pveagent runs this agent on node %s", name, p.Node)
+			return nil, fmt.Errorf("%s: another pveagent process is already running this agent on node %s", name, p.Node)
 		case err != nil:
 			release()
 			return nil, err

@@ -46,7 +46,7 @@ func (p env) sees(tool, words string, call *cli.Call) error {
 		tool == "pvesh" && slices.Contains([]string{"qemu", "lxc", "current"}, path.Base(call.Value("api_path")))
 	for _, dir := range []string{p.guestRun(), p.containerRun()} {
 		if _, err := os.Stat(dir + "/."); asks && errors.Is(err, fs.ErrPermission) {
-			return fmt.Errorf("look into %s: %w", dir, fs.ErrPermission)
+			return fmt.Errorf("access %s: %w", dir, fs.ErrPermission)
 		}
 	}
 	return nil

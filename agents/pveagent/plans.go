@@ -46,7 +46,7 @@ func (p env) servePlans(ctx context.Context, name string, a agent, log *slog.Log
 	}
 	l, err := planner.Listen(p.planSocket(name))
 	if err != nil {
-		log.Warn("the agent cannot be asked for plans", "agent", name, "err", err)
+		log.Warn("the agent's plan socket is not available", "agent", name, "err", err)
 		return
 	}
 	planner.Serve(ctx, l, plans)

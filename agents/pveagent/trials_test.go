@@ -44,7 +44,7 @@ func TestABackupIsTried(t *testing.T) {
 
 	asked := map[string]string{"vmid": "100", "storage": "local", "tmpdir": scratch, "prune-backups": "keep-last=1", "verify": "boot,memory=256,timeout=120"}
 	log, err := n.do(backup.Task, asked)
-	if err != nil || !strings.Contains(log, "tried without hostpci0: 0000:99:00.0\n") || !strings.Contains(log, "the backup has booted: serial0 asks for a login") {
+	if err != nil || !strings.Contains(log, "tried without hostpci0: 0000:99:00.0\n") || !strings.Contains(log, "the backup has booted: serial0 shows a login prompt") {
 		t.Fatalf("%v\n%s", err, log)
 	}
 	n.untouched(scratch, conf)

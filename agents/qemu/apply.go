@@ -190,7 +190,7 @@ func (a *Agent) reap(ctx context.Context, vmid uint32, action Action) error {
 
 // blame records that QEMU is gone though nobody asked it to go.
 func (a *Agent) blame(_ context.Context, vmid uint32, action Action) error {
-	reason := fmt.Sprintf("QEMU (process %d) is gone", mustPID(a, vmid))
+	reason := fmt.Sprintf("QEMU (process %d) has exited", mustPID(a, vmid))
 	if said := a.lastLog(vmid); said != "" {
 		reason += ": " + said
 	}

@@ -33,7 +33,7 @@ func TestCloudInitDriveIsMadeAtStartAndAnewWhileTheGuestRuns(t *testing.T) {
 	}
 
 	n.conf(append(base, "ciuser: bob", "nameserver: 1.1.1.1")...)
-	n.awaitStatus("pending", "ciuser: the cloud-init drive is made anew at the next start; nameserver: the cloud-init drive is made anew at the next start")
+	n.awaitStatus("pending", "ciuser: the cloud-init drive is regenerated at the next start; nameserver: the cloud-init drive is regenerated at the next start")
 	n.conf(append(base, "ciuser: bob", "nameserver: 1.1.1.1", "hotplug: cloudinit,disk")...)
 	n.await("the new drive", func() bool { return holds("user: bob\n") && holds("'1.1.1.1'") })
 	n.settled()

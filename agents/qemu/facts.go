@@ -91,7 +91,7 @@ func (a *Agent) hostFor(ctx context.Context, c cmdline.Config) (cmdline.Host, st
 	case !c.Bool("kvm", true):
 		return h, "tcg (kvm: 0)", nil
 	case h.Binary != a.Binary:
-		return h, "tcg (the guest's CPU is not of the node's kind)", nil
+		return h, "tcg (the guest's CPU architecture differs from the node's)", nil
 	case a.NoKVM:
 		return h, "tcg (KVM is disabled for this agent)", nil
 	}

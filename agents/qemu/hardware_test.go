@@ -143,7 +143,7 @@ func TestOtherArchitectureRunsBesides(t *testing.T) {
 	n.awaitStatus("guest", "paused")
 	var target struct{ Arch string }
 	n.qmp("query-target", nil, &target)
-	if target.Arch != "aarch64" || !strings.Contains(n.status("accel"), "not of the node's kind") {
+	if target.Arch != "aarch64" || !strings.Contains(n.status("accel"), "differs from the node's") {
 		t.Errorf("a guest for %s, %s", target.Arch, n.status("accel"))
 	}
 }

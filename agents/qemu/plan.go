@@ -110,7 +110,7 @@ func (s State) runStatus() power.Status {
 	case s.Ended != "":
 		status.Phase = power.PhaseEnded
 	case r.Process.PID != 0 && r.Crash == "":
-		status.Phase, status.Failure = power.PhaseVanished, "QEMU is gone"
+		status.Phase, status.Failure = power.PhaseVanished, "QEMU has exited"
 	default:
 		status.Phase = power.PhaseLeftover
 	}

@@ -33,7 +33,7 @@ func (a *Agent) Receive(ctx context.Context, v Arrival) error {
 	defer unlock()
 	if r, ok, err := a.records().Load(v.VMID); err != nil || ok && host.Proc.Alive(r.Process) {
 		if err == nil {
-			err = fmt.Errorf("vm %d: runs here as process %d", v.VMID, r.Process.PID)
+			err = fmt.Errorf("vm %d: already runs on this node as process %d", v.VMID, r.Process.PID)
 		}
 		return err
 	}

@@ -89,7 +89,7 @@ func TestFailedNICChangesAreTakenBack(t *testing.T) {
 	n.conf(append(small, nic, "net1: virtio=BC:24:11:00:00:02,bridge=vmbr0,tag=5")...)
 	n.awaitError("hot-plug NIC net1")
 	n.conf(append(small, nic+",tag=5")...)
-	n.awaitError("move port of net0")
+	n.awaitError("change bridge port of net0")
 	n.conf(append(small, nic)...)
 	n.settled()
 	if left, _ := filepath.Glob("/sys/class/net/*100[ip]1"); n.devices()["net1"] || len(left) > 0 {

@@ -261,7 +261,7 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 		}
 	}
 	if err != nil {
-		a.Log.Debug("answer not sent", "err", err)
+		a.Log.Debug("cannot send the response", "err", err)
 	}
 }
 
@@ -288,7 +288,7 @@ func (a *Agent) file(w http.ResponseWriter, r *http.Request, data any) bool {
 	w.Header().Set("Content-Type", kind)
 	w.Header().Set("Cache-Control", "no-store")
 	if err := send(w, r, http.StatusOK, content); err != nil {
-		a.Log.Debug("answer not sent", "err", err)
+		a.Log.Debug("cannot send the response", "err", err)
 	}
 	return true
 }

@@ -29,7 +29,7 @@ func (a *Agent) forward(w http.ResponseWriter, r *http.Request, node string, pag
 		a.answer(w, r, page, nil, &method.Refusal{Status: status, Text: err.Error()})
 	}
 	if r.Header.Get(forwarded) != "" {
-		fail(http.StatusNotImplemented, fmt.Errorf("this is node '%s', and not '%s'", a.Node, node))
+		fail(http.StatusNotImplemented, fmt.Errorf("the request reached node '%s', but is meant for node '%s'", a.Node, node))
 		return
 	}
 	if _, err := a.who(r); err != nil { // an upload has no token against forgery

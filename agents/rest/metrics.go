@@ -161,7 +161,7 @@ func (a *Agent) agents(add func(s series, value any, labels ...string)) error {
 		for _, path := range paths {
 			state := reconcile.Read(a.Tree, path).State
 			if counts[state]++; state == reconcile.Failed {
-				add(series{"etcpve_agent_failure", "gauge", "A file that its agent could not apply."}, 1, label("path", path))
+				add(series{"etcpve_agent_failure", "gauge", "A configuration file that its agent could not apply."}, 1, label("path", path))
 			}
 		}
 	}

@@ -95,7 +95,7 @@ func scalar(raw json.RawMessage) (text string, err error) {
 		err = json.Unmarshal(raw, &text)
 		return text, err
 	case '{', '[', 'n':
-		return "", errors.New("expected a text or a number")
+		return "", errors.New("expected a string or a number")
 	}
 	return string(raw), nil
 }

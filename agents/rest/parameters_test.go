@@ -11,7 +11,7 @@ func TestParametersComeInThreeWays(t *testing.T) {
 		{"application/x-www-form-urlencoded", "a=1&_dc=9", "b=2%2C3&b=4", "a=1 b=2,3,4"},
 		{"application/json; charset=utf-8", "", `{"a":true,"b":"x","c":[1,"2"],"d":1.5,"e":false}`, "a=1 b=x c=1,2 d=1.5 e=0"},
 		{"application/json", "", "", ""},
-		{"application/json", "", `{"a":{}}`, "body: a: expected a text or a number"},
+		{"application/json", "", `{"a":{}}`, "body: a: expected a string or a number"},
 		{"application/json", "", `{`, "body: unexpected end of JSON input"},
 	} {
 		r, err := http.NewRequest("PUT", "/?"+c.query, strings.NewReader(c.body))

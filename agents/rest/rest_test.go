@@ -168,7 +168,7 @@ func TestOtherNodesAreAsked(t *testing.T) {
 	go func() { done <- other.Serve(ctx, l) }()
 	ask(resttest.Ann, 200, `{"data":{"node":"n2","text":"a,b"}}`)
 	ask(resttest.Ann+"0", 401, "authentication failure")
-	ask(resttest.Ann+"\nPVEDisableProxy: 1", 501, "this is node 'n1'")
+	ask(resttest.Ann+"\nPVEDisableProxy: 1", 501, "the request reached node 'n1'")
 	cancel()
 	tree.Must(<-done)
 	ask(resttest.Ann, 595, "node 'n2'")

@@ -69,7 +69,7 @@ func fields(parts *multipart.Reader, c *method.Call) (io.Reader, error) {
 	for {
 		part, err := parts.NextPart()
 		if errors.Is(err, io.EOF) {
-			return nil, method.BadParameter(map[string]string{"filename": "there is no file"})
+			return nil, method.BadParameter(map[string]string{"filename": "the upload contains no file"})
 		}
 		if err != nil {
 			return nil, &method.Refusal{Status: http.StatusBadRequest, Text: err.Error()}

@@ -73,7 +73,7 @@ func (a *Agent) push(ctx context.Context, content []byte) {
 			ctx, cancel := context.WithTimeout(ctx, time.Duration(positive(cmp.Or(get("otel-timeout"), get("timeout")), serverWait))*time.Second)
 			defer cancel()
 			if err := a.send(ctx, s, get, points); err != nil {
-				a.Log.Warn("metric server not reached", "server", s.ID, "err", err)
+				a.Log.Warn("cannot reach the metric server", "server", s.ID, "err", err)
 			}
 		})
 	}

@@ -132,7 +132,7 @@ func (a *Agent) askStorages(ctx context.Context, now time.Time) {
 			}
 			s := sample.Storage{Node: a.Node, ID: c.ID, Time: now, Total: sample.Count(status.Total), Used: sample.Count(status.Used)}
 			if err := a.publish([]string{s.Line()}); err != nil {
-				a.Log.Debug("sample of a storage not published", "storage", c.ID, "err", err)
+				a.Log.Debug("cannot publish the usage of a storage", "storage", c.ID, "err", err)
 			}
 		})
 	}

@@ -36,6 +36,6 @@ func (a *Agent) saveActive() {
 		err = os.Rename(a.Record+".new", a.Record)
 	}
 	if err != nil {
-		a.Log.Warn("active storages not recorded", "path", a.Record, "err", err)
+		a.Log.Warn("cannot record the active storages", "path", a.Record, "err", err)
 	}
 }

@@ -123,7 +123,7 @@ func (at Located) blockdev(snapshot string) (Blockdev, error) {
 		format = "raw" // a medium has no format of its own
 	}
 	if format == "subvol" {
-		return Blockdev{}, errors.New("a directory cannot be a disk")
+		return Blockdev{}, errors.New("a directory volume cannot be used as a VM disk")
 	}
 	if p, ok := at.Plugin.(Blockdever); ok {
 		node, err := p.Blockdev(at.Config, at.Volume, snapshot)
@@ -235,7 +235,7 @@ func (c Catalog) Size(ctx context.Context, text string) (int64, error) {
 	}
 	s, ok := at.Plugin.(Sizer)
 	if !ok {
-		return 0, at.unsupported("sizes of volumes")
+		return 0, at.unsupported("volume size queries")
 	}
 	bytes, err := s.Size(ctx, at.Config, at.Volume)
 	if err != nil {

@@ -61,7 +61,7 @@ func (c Catalog) Find(id string) (*Config, Plugin, error) {
 	case !s.OnNode(c.Node):
 		return nil, nil, fmt.Errorf("storage '%s' is not available on node '%s'", id, c.Node)
 	case p == nil:
-		return nil, nil, fmt.Errorf("storage '%s': type '%s' is not known here", id, s.Type)
+		return nil, nil, fmt.Errorf("storage '%s': type '%s' is not supported", id, s.Type)
 	default:
 		return s, p, nil
 	}

@@ -79,7 +79,7 @@ func (c *Config) MasterKey(tree string) (*rsa.PublicKey, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, fmt.Errorf("storage '%s': master-pubkey: no key in PEM form", c.ID)
+		return nil, fmt.Errorf("storage '%s': master-pubkey: not a PEM-encoded key", c.ID)
 	}
 	key, err := x509.ParsePKIXPublicKey(block.Bytes)
 	if public, ok := key.(*rsa.PublicKey); ok {

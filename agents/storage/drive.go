@@ -23,7 +23,7 @@ func (v Volume) CheckDrive(d guest.Volume) error {
 	case v.Content != ISO || d.Kind == layout.LXC:
 		return fmt.Errorf("volume '%s' has the content type '%s' and cannot be used as a disk", d.Volume, v.Content)
 	case d.Bus == "efidisk" || d.Bus == "tpmstate" || d.IsCloudInit():
-		return fmt.Errorf("volume '%s' is an ISO image and may only be read", d.Volume)
+		return fmt.Errorf("volume '%s' is an ISO image and can only be attached read-only", d.Volume)
 	case !d.IsCDROM() && !schema.IsTrue(d.Options["ro"], false) && !schema.IsTrue(d.Options["snapshot"], false):
 		return errors.New("explicit 'media=cdrom' is required for iso images")
 	}

@@ -123,7 +123,7 @@ func (c Catalog) Unchain(ctx context.Context, text, name string) error {
 	if err := c.guard(ctx, text, Write); err != nil {
 		return err
 	}
-	return with(ctx, c, text, "chains of snapshots", func(ctx context.Context, at Located, p Chainer) error {
+	return with(ctx, c, text, "snapshot chains", func(ctx context.Context, at Located, p Chainer) error {
 		return p.Unchain(ctx, at.Config, at.Volume, name)
 	})
 }
@@ -164,7 +164,7 @@ func (c Catalog) RollbackPossible(ctx context.Context, text, name string) error 
 		return at.unsupported("snapshots")
 	}
 	if _, says := at.Plugin.(Featured); says && !at.can("snapshot", "") {
-		return fmt.Errorf("can't rollback, '%s' has no snapshots: its format or storage has none", text)
+		return fmt.Errorf("can't rollback, the format or storage of '%s' does not support snapshots", text)
 	}
 	if names, err := c.InternalSnapshots(text); err == nil && !slices.Contains(names, name) {
 		return fmt.Errorf("can't rollback, snapshot '%s' does not exist on '%s'", name, text)
@@ -200,7 +200,7 @@ func (c Catalog) Resize(ctx context.Context, text string, bytes int64) error {
 	if err := c.guard(ctx, text, Grow); err != nil {
 		return err
 	}
-	return with(ctx, c, text, "other sizes", func(ctx context.Context, at Located, p Resizer) error {
+	return with(ctx, c, text, "size changes", func(ctx context.Context, at Located, p Resizer) error {
 		return p.Resize(ctx, at.Config, at.Volume, bytes)
 	})
 }
@@ -212,7 +212,7 @@ func (c Catalog) CreateBase(ctx context.Context, text string) (made ID, err erro
 	}
 	err = with(ctx, c, text, "bases", func(ctx context.Context, at Located, p Cloner) error {
 		if !at.can("template", "") {
-			return fmt.Errorf("bases are %w", ErrUnsupported)
+			return fmt.Errorf("base volumes are %w", ErrUnsupported)
 		}
 		name, err := p.CreateBase(ctx, at.Config, at.Volume)
 		made = ID{at.ID.Storage, name}
@@ -256,7 +256,7 @@ func (c Catalog) Rename(ctx context.Context, text string, r Request) (made ID, e
 	if err := c.guard(ctx, text, Delete); err != nil {
 		return ID{}, err
 	}
-	err = with(ctx, c, text, "other names", func(ctx context.Context, at Located, p Renamer) error {
+	err = with(ctx, c, text, "renames", func(ctx context.Context, at Located, p Renamer) error {
 		if !at.can("rename", "") {
 			return fmt.Errorf("renaming volumes is %w", ErrUnsupported)
 		}

@@ -18,7 +18,7 @@ func (c Catalog) CheckRename(ctx context.Context, volume string) error {
 		return fmt.Errorf("volume '%s' is the base image of a template and cannot be renamed: clone the template instead", volume)
 	}
 	if _, renames := at.Plugin.(Renamer); !renames || !at.can("rename", "") {
-		return fmt.Errorf("volume '%s': its storage cannot rename it: move it to another storage first", volume)
+		return fmt.Errorf("volume '%s': its storage cannot rename volumes: move it to another storage first", volume)
 	}
 	return c.guard(ctx, volume, Delete)
 }

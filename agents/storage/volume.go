@@ -135,7 +135,7 @@ func parseImage(file string) (Volume, error) {
 // the guest has there would be lost.
 func (v Volume) Grows(size, bytes int64) error {
 	if bytes < size {
-		return fmt.Errorf("'%s' has %d bytes: volumes cannot shrink", v.Name, size)
+		return fmt.Errorf("'%s' already has %d bytes: volumes cannot shrink", v.Name, size)
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func meaning(err error) string {
 	}
 	switch err {
 	case context.DeadlineExceeded:
-		return "it took too long"
+		return "timed out"
 	case context.Canceled:
 		return "it was stopped"
 	}
@@ -95,13 +95,13 @@ func unreached(e *net.OpError) string {
 	refused := errors.Is(e.Err, syscall.ECONNREFUSED)
 	switch local := e.Addr.Network() == "unix"; {
 	case local && (refused || errors.Is(e.Err, syscall.ENOENT)):
-		return "nobody answers at " + at + ": the program behind it has ended, or was not started"
+		return "no response from " + at + ": the service is not running"
 	case local && errors.Is(e.Err, syscall.EACCES):
 		return "no permission to use " + at + ": use sudo"
 	case local:
 		return ""
 	case refused:
-		return "nobody answers at " + at + ": is the service started there, and the port right?"
+		return "no response from " + at + ": is the service running there, and is the port correct?"
 	case e.Timeout() || errors.Is(e.Err, syscall.EHOSTUNREACH) || errors.Is(e.Err, syscall.ENETUNREACH):
 		return at + " cannot be reached: check that the host is up and that there is a network route to it"
 	}

@@ -43,12 +43,12 @@ func TestCausesAreSaidInWords(t *testing.T) {
 	<-late.Done()
 	for want, err := range map[string]error{
 		"vm 100: " + gone + " does not exist":                                                                                       fmt.Errorf("vm 100: %w", missing),
-		"nobody answers at " + gone + ": the program behind it has ended, or was not started":                                       silent,
-		"nobody answers at " + closed + ": is the service started there, and the port right?":                                       refused,
-		"nobody answers at " + closed + ": is the service started there, and the port right?":                                       get(http.DefaultClient, "https://"+closed+"/api2/json/nodes"),
+		"no response from " + gone + ": the service is not running":                                                                 silent,
+		"no response from " + closed + ": is the service running there, and is the port correct?":                                   refused,
+		"no response from " + closed + ": is the service running there, and is the port correct?":                                   get(http.DefaultClient, "https://"+closed+"/api2/json/nodes"),
 		"the server's certificate is not signed by a CA that this node trusts: verify its fingerprint and pass it with the request": get(&http.Client{}, server.URL),
 		"no-such-program is not installed":                                                                                          exec.Command("no-such-program").Run(),
-		"task qmstart: it took too long":                                                                                            fmt.Errorf("task qmstart: %w", late.Err()),
+		"task qmstart: timed out":                                                                                                   fmt.Errorf("task qmstart: %w", late.Err()),
 		"a: it was stopped\nb: " + gone + " does not exist":                                                                         errors.Join(fmt.Errorf("a: %w", context.Canceled), fmt.Errorf("b: %w", missing)),
 		"plain": errors.New("plain"),
 	} {

@@ -111,11 +111,11 @@ func (c *Cluster) trust(authority *join.Authority) error {
 func ends(cert *x509.Certificate, now time.Time) string {
 	switch {
 	case now.Before(cert.NotBefore):
-		return "begins on " + cert.NotBefore.UTC().Format(time.DateTime) + " UTC"
+		return "is not valid before " + cert.NotBefore.UTC().Format(time.DateTime) + " UTC"
 	case now.After(cert.NotAfter):
-		return "ended on " + cert.NotAfter.UTC().Format(time.DateTime) + " UTC"
+		return "expired on " + cert.NotAfter.UTC().Format(time.DateTime) + " UTC"
 	}
-	return "ends on " + cert.NotAfter.UTC().Format(time.DateTime) + " UTC"
+	return "expires on " + cert.NotAfter.UTC().Format(time.DateTime) + " UTC"
 }
 
 // renewShown renews the certificate that this node shows to users, for the same key: who
@@ -184,7 +184,7 @@ func (e enrolment) Vouch(node string, old *x509.Certificate) ([]byte, error) {
 		return nil, err
 	}
 	if !identity.Signed(old) {
-		return nil, fmt.Errorf("renewal: the certificate of node %s is not of this cluster", node)
+		return nil, fmt.Errorf("renewal: the certificate of node %s was not issued by this cluster", node)
 	}
 	n, member := d.Node(node)
 	// The name may have become that of another machine.

@@ -124,7 +124,7 @@ func TestAWrongClockIsToldFromAnEndedCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.cluster.Join(t.Context(), Entry{Information: i, Force: true}); err == nil || !strings.Contains(err.Error(), "ended on") {
+	if err := c.cluster.Join(t.Context(), Entry{Information: i, Force: true}); err == nil || !strings.Contains(err.Error(), "expired on") {
 		t.Errorf("pvecm add --force says %v", err)
 	}
 	before, err := os.ReadFile(filepath.Join(c.dir, "cluster", "pve-ssl.pem"))
@@ -134,7 +134,7 @@ func TestAWrongClockIsToldFromAnEndedCertificate(t *testing.T) {
 	if _, err := c.cluster.renewOwn(t.Context(), false); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("renewed by a wrong clock: %v", err)
 	}
-	if expired := c.cluster.Report().Expired; !strings.Contains(expired, "ended on") || !strings.Contains(expired, "but "+want) {
+	if expired := c.cluster.Report().Expired; !strings.Contains(expired, "expired on") || !strings.Contains(expired, "but "+want) {
 		t.Errorf("status says %q", expired)
 	}
 	if now, err := os.ReadFile(filepath.Join(c.dir, "cluster", "pve-ssl.pem")); err != nil || string(now) != string(before) {

@@ -314,7 +314,7 @@ func (c *Cluster) mark(gossip *membership.Gossip) {
 	c.noteFormats(gossip)
 	came, gone := c.seen.Update(gossip.Members())
 	for _, node := range gone {
-		c.log.Warn("node does not answer", "node", node)
+		c.log.Warn("node is not responding", "node", node)
 		c.config.Store.DropNode(node)
 	}
 	for _, node := range came {

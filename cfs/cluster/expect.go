@@ -41,7 +41,7 @@ func (c *Cluster) expect(ctx context.Context, expected uint32) error {
 		r, s, alive := c.Report(), c.order.Status(), c.Alive()
 		switch {
 		case s.Leader != s.ID || !s.Quorate:
-			return fmt.Errorf("node %s is not the leader any more", c.config.Node)
+			return fmt.Errorf("node %s is no longer the Raft leader", c.config.Node)
 		case expected > r.Highest:
 			return fmt.Errorf("cannot expect %d votes: all nodes of corosync.conf have only %d together", expected, r.Highest)
 		case expected > r.Expected:

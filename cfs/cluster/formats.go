@@ -37,7 +37,7 @@ func (c *Cluster) noteFormats(gossip *membership.Gossip) {
 	c.formats = now
 	c.mu.Unlock()
 	if err := c.config.Home.NoteFormats(now); err != nil {
-		c.log.Warn("the members' log formats are not saved", "err", err)
+		c.log.Warn("cannot save the log formats of the members", "err", err)
 	}
 }
 

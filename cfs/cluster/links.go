@@ -102,11 +102,11 @@ func resolve(ctx context.Context, name, ipVersion string) (netip.Addr, error) {
 	}
 	list, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("cluster: own address %s: %w", name, err)
+		return netip.Addr{}, fmt.Errorf("cluster: this node's address %s: %w", name, err)
 	}
 	a, ok := corosync.Pick(list, ipVersion)
 	if !ok {
-		return a, fmt.Errorf("cluster: own address %s: none that %s allows", name, ipVersion)
+		return a, fmt.Errorf("cluster: this node's address %s: resolves to no address that %s allows", name, ipVersion)
 	}
 	return a, nil
 }

@@ -89,7 +89,7 @@ func follows(old, d corosync.Definition, node string, alive, lost []string) erro
 		return objection("totem: config_version", "%d must be raised above %d", d.Version, old.Version)
 	}
 	if d.Cluster != old.Cluster {
-		return objection("totem: cluster_name", "%s cannot become %s", old.Cluster, d.Cluster)
+		return objection("totem: cluster_name", "%s cannot be changed to %s", old.Cluster, d.Cluster)
 	}
 	if _, stays := d.Node(node); !stays {
 		return objection("nodelist", "node %s cannot remove itself: save this change on another node", node)
@@ -98,9 +98,9 @@ func follows(old, d corosync.Definition, node string, alive, lost []string) erro
 		for _, o := range old.Nodes {
 			switch {
 			case o.Name == n.Name && o.ID != n.ID:
-				return objection("node "+n.Name+": nodeid", "%d cannot become %d", o.ID, n.ID)
+				return objection("node "+n.Name+": nodeid", "%d cannot be changed to %d", o.ID, n.ID)
 			case o.Name != n.Name && o.ID == n.ID:
-				return objection("node "+n.Name+": nodeid", "%d was that of node %s", n.ID, o.Name)
+				return objection("node "+n.Name+": nodeid", "%d was assigned to node %s", n.ID, o.Name)
 			}
 		}
 	}
@@ -125,7 +125,7 @@ func quorate(d corosync.Definition, alive, lost []string) error {
 		}
 	}
 	if 2*answering <= voting {
-		return fmt.Errorf("only %d of %d votes would answer: no quorum", answering, voting)
+		return fmt.Errorf("only %d of %d votes would be online: no quorum", answering, voting)
 	}
 	return nil
 }

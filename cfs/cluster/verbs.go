@@ -174,7 +174,7 @@ func (c *Cluster) mayJoin(e Entry) error {
 	}
 	only := len(d.Nodes) == 1 // nobody else relies on it
 	if len(d.Nodes) > 0 && c.order.Status().Quorate && !((same || only) && e.Force) {
-		return fmt.Errorf("this node is in cluster %s already%s", d.Cluster, map[bool]string{true: ": it is the only node of that cluster, so --force lets it leave"}[only])
+		return fmt.Errorf("this node is already in cluster %s%s", d.Cluster, map[bool]string{true: ": it is the only node of that cluster, so --force lets it leave"}[only])
 	}
 	if same || c.config.Witness {
 		return nil

@@ -43,7 +43,7 @@ type summons struct {
 func (c *Cluster) Recruit(ctx context.Context, r Recruit) error {
 	d := c.Definition()
 	if _, has := d.Node(corosync.Witness); has {
-		return errors.New("the cluster has a quorum device already: 'pvecm qdevice remove' removes it")
+		return errors.New("the cluster already has a quorum device: remove it with 'pvecm qdevice remove'")
 	}
 	if len(d.Nodes)%2 == 1 && !r.Force {
 		return fmt.Errorf("the cluster has %d nodes, an odd number: a quorum device would not let it survive any additional failure", len(d.Nodes))

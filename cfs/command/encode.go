@@ -49,7 +49,7 @@ const (
 const MaxSize = 5 << 19
 
 // ErrMalformed is the cause of every failed Unmarshal.
-var ErrMalformed = errors.New("malformed command")
+var ErrMalformed = errors.New("malformed entry in the cluster log")
 
 // Both are safe for concurrent EncodeAll and DecodeAll; they are built at first
 // use because each holds some memory.
@@ -184,7 +184,7 @@ func (r *reader) fail(why string) {
 
 func (r *reader) take(n int) []byte {
 	if n > len(r.rest) {
-		r.fail("cut short")
+		r.fail("truncated")
 		return nil
 	}
 	head := r.rest[:n]

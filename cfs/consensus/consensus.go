@@ -46,7 +46,7 @@ const (
 // Reasons for which a proposal has no result.
 var (
 	ErrNoQuorum = errors.New("no quorum")
-	ErrStopped  = errors.New("consensus has stopped")
+	ErrStopped  = errors.New("the node's Raft service has stopped")
 	// ErrBroken ends Run when nothing is left to rely on: the log cannot be read, or
 	// a member has broken the protocol.
 	ErrBroken = errors.New("the node cannot continue")
@@ -234,7 +234,7 @@ func New(opt Options) (*Node, error) {
 	}
 	if opt.Storage.Recovered().Base == 0 && !opt.Join {
 		if err := opt.Applier.Bootstrap(encodeMembers(&raftpb.ConfState{Voters: []uint64{opt.ID}})); err != nil {
-			return nil, fmt.Errorf("consensus: form a group: %w", err)
+			return nil, fmt.Errorf("consensus: create the Raft group: %w", err)
 		}
 	}
 	r := opt.Storage.Recovered()
@@ -379,7 +379,7 @@ func (n *Node) Step(ctx context.Context, message []byte) error {
 // take hands a message to the goroutine of Run.
 func (n *Node) take(ctx context.Context, m *raftpb.Message) error {
 	if _, known := raftpb.MessageType_name[int32(m.GetType())]; !known || raft.IsLocalMsg(m.GetType()) {
-		return fmt.Errorf("consensus: message of type %v is not for others", m.GetType())
+		return fmt.Errorf("consensus: a message of type %v is local and cannot come from another node", m.GetType())
 	}
 	select {
 	case n.messages <- m:

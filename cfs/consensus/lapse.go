@@ -80,7 +80,7 @@ func (n *Node) recall(m *raftpb.Message) (refuse bool) {
 	case n.saved == 0 && n.hasLost(m): // on its way since before this node began anew
 		return true
 	case n.hasLost(m):
-		n.forget(m.GetTerm(), fmt.Sprintf("node %d has seen entry %d, the log ends at %d", m.GetFrom(), m.GetCommit(), n.saved))
+		n.forget(m.GetTerm(), fmt.Sprintf("node %d has seen entry %d, but this node's log ends at %d", m.GetFrom(), m.GetCommit(), n.saved))
 		return true
 	case asksForVotes(m) && n.saved == 0: // all was lost, or nothing has come yet
 		return from.voters != 2
@@ -89,7 +89,7 @@ func (n *Node) recall(m *raftpb.Message) (refuse bool) {
 	case !lasts:
 		return false
 	case n.lapse.vague && isLeaders(m):
-		n.forget(m.GetTerm(), fmt.Sprintf("node %d leads, perhaps no more", m.GetFrom()))
+		n.forget(m.GetTerm(), fmt.Sprintf("node %d may no longer be the leader", m.GetFrom()))
 		return true
 	case asksForVotes(m):
 		return m.GetLogTerm() < n.lapse.since && from.voters != 2
@@ -111,6 +111,6 @@ func (n *Node) catchUp() error {
 		return nil
 	}
 	n.lapse = lapse{}
-	n.log.Info("caught up with what this node had confirmed: it votes again", "index", n.saved)
+	n.log.Info("this node has recovered the entries that it had confirmed, and votes again", "index", n.saved)
 	return n.opt.Storage.CaughtUp()
 }

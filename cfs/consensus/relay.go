@@ -16,7 +16,7 @@ import (
 const relayBytes = 1 << 20
 
 // errRelay says that entries cannot be passed on, or taken.
-var errRelay = errors.New("entries cannot be relayed")
+var errRelay = errors.New("Raft log entries cannot be relayed")
 
 // Committed returns entries after an index that are committed, in the form that
 // Feed takes; nil if this node knows of none. Any member can tell them, so that
@@ -92,9 +92,9 @@ func (n *Node) acceptable(m *raftpb.Message) error {
 	case m.GetType() != raftpb.MsgApp || m.GetFrom() == raft.None || m.GetFrom() == n.opt.ID || m.GetCommit() != last:
 		return fmt.Errorf("%w: malformed", errRelay)
 	case m.GetTerm() < b.GetTerm() || m.GetTerm() == b.GetTerm() && b.Lead != raft.None && b.Lead != m.GetFrom():
-		return fmt.Errorf("%w: of another term", errRelay)
+		return fmt.Errorf("%w: they are from another term", errRelay)
 	case m.GetIndex() > b.GetCommit():
-		return fmt.Errorf("%w: after entry %d, this node knows %d", errRelay, m.GetIndex(), b.GetCommit())
+		return fmt.Errorf("%w: they start after entry %d, but this node only knows entries up to %d", errRelay, m.GetIndex(), b.GetCommit())
 	}
 	for i, e := range m.Entries {
 		if e.GetIndex() != m.GetIndex()+uint64(i)+1 || e.GetTerm() > m.GetTerm() {
@@ -108,7 +108,7 @@ func (n *Node) acceptable(m *raftpb.Message) error {
 		}
 	}
 	if term, err := n.window.Term(m.GetIndex()); err != nil || term != m.GetLogTerm() {
-		return fmt.Errorf("%w: entry %d is of another term here", errRelay, m.GetIndex())
+		return fmt.Errorf("%w: entry %d has another term on this node", errRelay, m.GetIndex())
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (n *Node) StepFrom(ctx context.Context, from uint64, message []byte) error 
 		return fmt.Errorf("consensus: message: %w", err)
 	}
 	if m.GetFrom() != from || m.GetTo() != n.opt.ID {
-		return fmt.Errorf("consensus: message of node %d to %d came from %d", m.GetFrom(), m.GetTo(), from)
+		return fmt.Errorf("consensus: a message from node %d to node %d was sent by node %d", m.GetFrom(), m.GetTo(), from)
 	}
 	return n.take(ctx, m)
 }

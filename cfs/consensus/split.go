@@ -10,7 +10,7 @@ import (
 
 // ErrSplit is the reason for which a node takes no part any more: a majority has agreed on
 // another log than the one that this node knows to be agreed on.
-var ErrSplit = fmt.Errorf("a majority has another history: %w", ErrNoQuorum)
+var ErrSplit = fmt.Errorf("split brain: the majority of the nodes has a different history: %w", ErrNoQuorum)
 
 // Two logs that were agreed on contradict each other when a majority has forgotten what
 // it had confirmed. Raft cannot see it. It would confirm entries that it does not have,

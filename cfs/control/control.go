@@ -50,7 +50,7 @@ func Listen(path string) (net.Listener, error) {
 	}
 	if conn, err := net.Dial("unix", path); err == nil {
 		conn.Close()
-		return nil, fmt.Errorf("control socket %s: another daemon answers", path)
+		return nil, fmt.Errorf("control socket %s: another pmxcfs is already running", path)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("control socket: %w", err)

@@ -30,7 +30,7 @@ const (
 )
 
 // ErrOutOfReach is the cause when the journal cannot tell how the tree was.
-var ErrOutOfReach = errors.New("the history does not reach that far")
+var ErrOutOfReach = errors.New("the history does not go back that far")
 
 // An EditKind says what happened to a path. The numbers are stored.
 type EditKind uint8

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrMissing is the cause when an entry is not in the log.
-var ErrMissing = errors.New("entry is not in the log")
+var ErrMissing = errors.New("the entry is not in the Raft log")
 
 // Recovered returns where the node stands after Open.
 func (d *Database) Recovered() command.Recovered {

@@ -16,7 +16,7 @@ var (
 	// ErrDamaged says that something is not as it was written.
 	ErrDamaged = errors.New("damaged")
 	// ErrLost says that saves are missing that were acknowledged, and nobody else has.
-	ErrLost = errors.New("saves are lost")
+	ErrLost = errors.New("committed changes are lost")
 )
 
 // checkedAtOnce is up to which size in bytes a file is checked as a whole before it is
@@ -58,9 +58,9 @@ func (d *Database) look() (f found, err error) {
 		}
 		switch {
 		case f.log > 0:
-			return f, fmt.Errorf("%w: the file is %s beside its write-ahead log %s-wal", ErrDamaged, state, d.path)
+			return f, fmt.Errorf("%w: the file is %s, but has a write-ahead log %s-wal", ErrDamaged, state, d.path)
 		case d.opt.ForceSingleNode && f.markErr == nil && f.mark.Now.Last > 1:
-			return f, fmt.Errorf("%w: the file is %s, and had saves up to %d", ErrLost, state, f.mark.Now.Last)
+			return f, fmt.Errorf("%w: the file is %s, but had changes up to index %d", ErrLost, state, f.mark.Now.Last)
 		}
 		return f, nil
 	}
@@ -133,7 +133,7 @@ func (d *Database) judge(f found) error {
 	if f.isReplaced() {
 		return nil
 	}
-	return fmt.Errorf("%w: the log ends at %d, and had saves up to %d; %s-wal is missing, cut or damaged", ErrLost, own.Last, former.Last, d.path)
+	return fmt.Errorf("%w: the log ends at index %d, but had changes up to %d; %s-wal is missing, truncated or damaged", ErrLost, own.Last, former.Last, d.path)
 }
 
 // check has SQLite look at the structure of the whole file.

@@ -69,11 +69,11 @@ func (d *Database) openMark(f found) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		d.forgot.Reason = "cannot read up to which index the log was durable: " + err.Error()
 	case number != 0:
-		d.forgot.Reason = "it was brought here from another place or time"
+		d.forgot.Reason = "it was copied from another node or restored from a backup"
 	}
 	if d.forgot.Reason != "" {
 		root, _ := d.tree.Get(tree.Root)
-		d.opt.Log.Warn("the database is a copy or an older one: going on with what it has", "path", d.path,
+		d.opt.Log.Warn("the database is a copy or an older version: continuing with its content", "path", d.path,
 			"index", d.logged.last, "saved", time.Unix(root.Mtime, 0).Format(time.DateTime), "err", d.forgot.Reason)
 	}
 	known := number
@@ -112,15 +112,15 @@ func (d *Database) compare(s mark.State, number uint64, logLost bool) (f command
 	case number != 0 && number != s.Number:
 		f.Reason = "it is not the database that this node used before"
 	case own.Last < s.Now.Last && own.LastTerm <= s.Now.LastTerm:
-		f.Reason = fmt.Sprintf("its log ends at %d, and was durable up to %d", own.Last, s.Now.Last)
+		f.Reason = fmt.Sprintf("its log ends at index %d, but had been written up to %d", own.Last, s.Now.Last)
 	case !own.Keeps(s.Now):
-		f.Reason = fmt.Sprintf("it does not know of term %d, in which this node has voted", s.Now.Term)
+		f.Reason = fmt.Sprintf("it lacks Raft term %d, in which this node has voted", s.Now.Term)
 	case logLost:
 		f.Reason = "its write-ahead log is missing, after a power cut"
 	case !s.Owes:
 		return command.Forgotten{}
 	default:
-		f.Reason = "the node has not caught up since an older copy was put back"
+		f.Reason = "the node has not caught up since an older copy was restored"
 	}
 	if s.Owes {
 		f.Promise = f.Promise.Join(s.Owed)

@@ -58,7 +58,7 @@ func TestAnOlderCopyIsNoticed(t *testing.T) {
 
 	put(t, b.path, old)
 	b.open()
-	expect("older copy", "was durable up to", last)
+	expect("older copy", "had been written up to", last)
 	b.save("b", "more")
 	b.reopen()
 	expect("older copy, second start", "has not caught up", last)
@@ -76,12 +76,12 @@ func TestAnOlderCopyIsNoticed(t *testing.T) {
 	killed["-wal"] = nil
 	put(t, b.path, killed)
 	b.open()
-	expect("without its write-ahead log", "was durable up to", last)
+	expect("without its write-ahead log", "had been written up to", last)
 	b.check(b.d.Abandon())
 
 	b.opt.Mark = filepath.Join(t.TempDir(), "durable")
 	b.open()
-	expect("at another place", "brought here", 0)
+	expect("at another place", "copied from another node", 0)
 	b.check(b.d.Abandon())
 	put(t, b.path, map[string][]byte{"": nil, "-wal": nil, "-shm": nil})
 	b.open()

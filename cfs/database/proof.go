@@ -56,7 +56,7 @@ func (a applied) isProved(version uint64, proof driver.Value) (bool, error) {
 	case !ok || stored>>32 != want>>32:
 		return false, nil
 	case stored != want:
-		return false, damaged("where the tree stands, at index %d", a.index)
+		return false, damaged("the tree's state at index %d", a.index)
 	}
 	return true, nil
 }

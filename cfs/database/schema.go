@@ -144,7 +144,7 @@ func (d *Database) load(f *found) error {
 // disown notes that another daemon has changed the tree's rows since: the log no
 // longer says how they came to be, so nobody may get them by replaying it.
 func (d *Database) disown() error {
-	d.opt.Log.Warn("database was changed by another daemon", "path", d.path)
+	d.opt.Log.Warn("the database was changed by another pmxcfs", "path", d.path)
 	if err := d.inline(func(int64) bool { return true }); err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (d *Database) loadTree() (s tree.State, err error) {
 		switch kind := number(v[5]); {
 		case e.Inode == tree.Root:
 			if e.Name != versionName {
-				return shape("root row is called %q", e.Name)
+				return shape("the database's root entry has the unexpected name %q", e.Name)
 			}
 			// The field keeps the tree's version in the root's row; the root itself
 			// has none, as it is never changed.

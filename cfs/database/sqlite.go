@@ -165,7 +165,7 @@ func blob(v driver.Value) []byte {
 }
 
 // errShape is the cause when a file is SQLite's but not ours.
-var errShape = errors.New("not a database of this file system")
+var errShape = errors.New("not a pmxcfs database")
 
 func shape(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errShape, fmt.Sprintf(format, args...))

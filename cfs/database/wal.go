@@ -108,7 +108,7 @@ func lookAtLog(path string) error {
 			bad = n // or this log has started over, and what follows is of the one before
 		case bad > 0 && whole && own && r.commits():
 			if commits++; commits > 1 {
-				return damaged("frame %d of the write-ahead log %s, which goes on after it", bad, path)
+				return damaged("frame %d of the write-ahead log %s, which has valid frames after it", bad, path)
 			}
 		}
 	}

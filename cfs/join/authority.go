@@ -75,7 +75,7 @@ func LoadAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 		return nil, fmt.Errorf("pve-root-ca.key: %w", err)
 	}
 	if own, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !own.Equal(cert.PublicKey) {
-		return nil, errors.New("pve-root-ca.key: does not belong to pve-root-ca.pem")
+		return nil, errors.New("pve-root-ca.key: does not match the certificate pve-root-ca.pem")
 	}
 	return &Authority{cert, key}, nil
 }
@@ -228,7 +228,7 @@ func NewKey() (crypto.Signer, []byte, error) {
 func ParseCertificate(text []byte) (*x509.Certificate, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, errors.New("no certificate in PEM form")
+		return nil, errors.New("no PEM-encoded certificate found")
 	}
 	return x509.ParseCertificate(block.Bytes)
 }
@@ -246,7 +246,7 @@ func ParseCertificates(text []byte) (list []*x509.Certificate, err error) {
 		list = append(list, cert)
 	}
 	if len(list) == 0 {
-		err = errors.New("no certificate in PEM form")
+		err = errors.New("no PEM-encoded certificate found")
 	}
 	return list, err
 }
@@ -275,7 +275,7 @@ func keyPEM(key crypto.Signer) ([]byte, error) {
 func parseKey(text []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, errors.New("no key in PEM form")
+		return nil, errors.New("no PEM-encoded key found")
 	}
 	if key, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
 		return key, nil
@@ -289,7 +289,7 @@ func parseKey(text []byte) (crypto.Signer, error) {
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("a %T cannot sign", key)
+		return nil, fmt.Errorf("a key of type %T cannot be used for signing", key)
 	}
 	return signer, nil
 }

@@ -134,7 +134,7 @@ func (r Request) Check() error {
 	case !nodeName.MatchString(r.Node):
 		return fmt.Errorf("join request: %q is not a valid node name", r.Node)
 	case len(r.Addresses) == 0 || len(r.Addresses) > corosync.MaxLinks:
-		return fmt.Errorf("join request: %d addresses, want 1 to %d", len(r.Addresses), corosync.MaxLinks)
+		return fmt.Errorf("join request: it has %d addresses, expected 1 to %d", len(r.Addresses), corosync.MaxLinks)
 	}
 	for _, a := range r.Addresses {
 		if !a.IsValid() || a.IsUnspecified() || a.IsMulticast() {
@@ -150,7 +150,7 @@ func (r Request) check() (crypto.PublicKey, error) {
 	case r.Version != Version:
 		return nil, fmt.Errorf("join request: the request has version %d, but this node supports %d", r.Version, Version)
 	case r.Port == 0:
-		return nil, errors.New("join request: no port")
+		return nil, errors.New("join request: the port is missing")
 	}
 	if err := r.Check(); err != nil {
 		return nil, err

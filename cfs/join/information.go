@@ -41,11 +41,11 @@ func (i Information) String() string {
 // what mail and terminals add.
 func ParseInformation(printed string) (i Information, err error) {
 	if len(printed) > maxInformation {
-		return i, fmt.Errorf("join information: %d bytes, more than %d", len(printed), maxInformation)
+		return i, fmt.Errorf("join information: %d bytes exceed the limit of %d", len(printed), maxInformation)
 	}
 	text, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(printed), ""))
 	if err != nil {
-		return i, errors.New("join information: not in base64")
+		return i, errors.New("join information: not valid base64")
 	}
 	if err := json.Unmarshal(text, &i); err != nil {
 		return i, fmt.Errorf("join information: %w", err)
@@ -78,7 +78,7 @@ func CheckToken(secret []byte, token string, now time.Time) error {
 	}
 	head, mac := token[:end], token[end+1:]
 	if !hmac.Equal([]byte(mac), []byte(tokenMAC(secret, head))) {
-		return errors.New("join token: not made by this cluster")
+		return errors.New("join token: not issued by this cluster")
 	}
 	expiry, _, _ := strings.Cut(head, ".")
 	until, err := strconv.ParseInt(expiry, 16, 64)

@@ -232,7 +232,7 @@ func (w *wire) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	address := w.all()[0].listener.Addr()
 	own, ok := address.(*net.TCPAddr)
 	if !ok {
-		return nil, 0, fmt.Errorf("gossip: %v is no address", address)
+		return nil, 0, fmt.Errorf("gossip: %v is not a valid address", address)
 	}
 	return own.IP, own.Port, nil
 }

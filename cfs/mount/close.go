@@ -27,7 +27,7 @@ func (m *Mount) Failed() <-chan error { return m.broken }
 // serve answers the kernel until the connection has ended.
 func (m *Mount) serve() {
 	if err := m.device.Serve(); err != nil {
-		m.cfg.Log.Error("the kernel's requests cannot be read", "path", m.cfg.Dir, "err", err)
+		m.cfg.Log.Error("cannot read FUSE requests from the kernel", "path", m.cfg.Dir, "err", err)
 	}
 	m.events.Close()
 	close(m.served)
@@ -114,7 +114,7 @@ func within(limit time.Duration, wait func()) bool {
 func (m *Mount) watch() {
 	table, err := unix.Open("/proc/self/mountinfo", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		m.cfg.Log.Error("the table of mounts cannot be watched", "err", err)
+		m.cfg.Log.Error("cannot watch the mount table", "err", err)
 		return
 	}
 	defer unix.Close(table)

@@ -18,9 +18,9 @@ import (
 // Reasons that have their origin here.
 var (
 	errNoQuorum    = errors.New("no quorum")
-	errUncertain   = errors.New("the quorum was lost before the result was known")
+	errUncertain   = errors.New("quorum was lost during the save, so it may or may not have been committed")
 	errInterrupted = errors.New("interrupted")
-	errVirtual     = errors.New("virtual file")
+	errVirtual     = errors.New("virtual files cannot be changed")
 	errReadOnly    = errors.New("this virtual file is read-only")
 	errClosing     = errors.New("the file system is being unmounted")
 	errHeld        = errors.New("still mounted in another namespace")

@@ -17,9 +17,9 @@ type Untimely struct {
 }
 
 func (e *Untimely) Error() string {
-	text := fmt.Sprintf("the certificate of node %s ended on %s UTC", e.Node, e.Until.UTC().Format(time.DateTime))
+	text := fmt.Sprintf("the certificate of node %s expired on %s UTC", e.Node, e.Until.UTC().Format(time.DateTime))
 	if e.Now.Before(e.From) {
-		text = fmt.Sprintf("the certificate of node %s begins on %s UTC", e.Node, e.From.UTC().Format(time.DateTime))
+		text = fmt.Sprintf("the certificate of node %s is not valid before %s UTC", e.Node, e.From.UTC().Format(time.DateTime))
 	}
 	if e.Doubt != "" {
 		text += ", but " + e.Doubt
@@ -31,7 +31,7 @@ func (e *Untimely) Error() string {
 // made for: its common name up to the first dot, as PVE names nodes.
 func (i Identity) nodeOf(chain [][]byte) (string, error) {
 	if len(chain) == 0 {
-		return "", errors.New("no certificate")
+		return "", errors.New("the peer sent no certificate")
 	}
 	cert, err := x509.ParseCertificate(chain[0])
 	if err != nil {

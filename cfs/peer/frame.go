@@ -35,12 +35,12 @@ type frame struct {
 	body []byte
 }
 
-var errFrame = errors.New("malformed frame")
+var errFrame = errors.New("malformed frame from a peer")
 
 // write appends the frame to w without flushing it.
 func (f frame) write(w *bufio.Writer) error {
 	if len(f.body) > MaxBody {
-		return fmt.Errorf("message of %d bytes, more than %d", len(f.body), MaxBody)
+		return fmt.Errorf("a peer's message of %d bytes exceeds the limit of %d", len(f.body), MaxBody)
 	}
 	var h [header]byte
 	binary.BigEndian.PutUint32(h[:], uint32(len(f.body)))

@@ -193,7 +193,7 @@ func (l *link) stream(ctx context.Context, messages bool, use func(context.Conte
 	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	if before := l.way.use(address); before != "" && before != address {
-		l.peers.log.Warn("node is reached by another link", "node", l.to, "address", address, "before", before)
+		l.peers.log.Warn("node is now reached over another link", "node", l.to, "address", address, "before", before)
 	}
 	if messages && address != addresses[0] {
 		probing, stop := context.WithCancel(ctx)

@@ -63,7 +63,7 @@ type Identity struct {
 func (i Identity) protocol() string { return "etcpve-peer/1 " + i.Group }
 
 // errGroup refuses a peer of another group, or one that names none.
-var errGroup = errors.New("peer of another group")
+var errGroup = errors.New("the peer belongs to another cluster")
 
 // A Directory says who belongs to the cluster.
 type Directory interface {
@@ -280,7 +280,7 @@ func (p *Peers) accept(ctx context.Context, l net.Listener) error {
 			case known && strings.HasPrefix(conn.ConnectionState().NegotiatedProtocol, summons("")):
 				err = p.obey(ctx, conn, from)
 				conn.Close()
-				p.log.Debug("summons ended", "node", from, "err", err)
+				p.log.Debug("rejoin connection ended", "node", from, "err", err)
 			case known:
 				p.came(from, raw.RemoteAddr())
 				p.serve(ctx, conn, from)
@@ -337,7 +337,7 @@ func (p *Peers) welcome(ctx context.Context, raw net.Conn) (*tls.Conn, string, e
 func (p *Peers) dial(ctx context.Context, to string, addresses []string) (*tls.Conn, string, error) {
 	identity, err := p.directory.Identity()
 	if err == nil && len(addresses) == 0 {
-		err = errors.New("no member")
+		err = errors.New("the peer is not a cluster member")
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("peer %s: dial: %w", to, err)

@@ -38,11 +38,11 @@ func (d *daemon) settleLocal() error {
 	switch {
 	case d.o.local && member && !isHeld:
 		if err := d.hold(); err != nil {
-			return fmt.Errorf("local mode: keep what this node is: %w", err)
+			return fmt.Errorf("local mode: save this node's cluster identity: %w", err)
 		}
 	case !d.o.local && isHeld:
 		if err := d.endLocal(); err != nil {
-			return fmt.Errorf("end of local mode: %w", err)
+			return fmt.Errorf("leave local mode: %w", err)
 		}
 	}
 	d.o.singleNode = d.o.singleNode || d.o.local
@@ -86,7 +86,7 @@ func (d *daemon) endLocal() error {
 			return err
 		}
 		if singleNode {
-			d.log.Warn("corosync.conf was removed in local mode: this node is in no cluster any more", "node", d.o.node)
+			d.log.Warn("corosync.conf was removed in local mode: this node no longer belongs to a cluster", "node", d.o.node)
 			return errors.Join(d.home().Leave(), os.RemoveAll(d.held()))
 		}
 		d.log.Warn("local mode has ended: this node is in its cluster again, and the changes made in local mode are kept only as a backup",

@@ -156,12 +156,12 @@ func foreground(o options) error {
 	ready := sync.OnceFunc(func() { mounted = true; parent.ready() })
 	err := run(ctx, o, log, level, ready)
 	for (errors.Is(err, errRejoin) || errors.Is(err, errAlone)) && ctx.Err() == nil {
-		log.Info("starting again", "node", o.node, "err", err)
+		log.Info("restarting", "node", o.node, "err", err)
 		o.singleNode = errors.Is(err, errAlone)
 		err = run(ctx, o, log, level, ready)
 	}
 	if err != nil && mounted { // before that, the terminal is told, and once
-		log.Error("stepping out", "node", o.node, "err", err)
+		log.Error("shutting down", "node", o.node, "err", err)
 	}
 	return advise(err)
 }

@@ -181,6 +181,6 @@ func group(log *slog.Logger) uint32 {
 			return uint32(id)
 		}
 	}
-	log.Warn("group is missing, using its usual number", "group", layout.Group, "gid", groupWithoutName, "err", err)
+	log.Warn("the Unix group does not exist, using its default GID", "group", layout.Group, "gid", groupWithoutName, "err", err)
 	return groupWithoutName
 }

@@ -30,7 +30,7 @@ func keepPrivate(database string, log *slog.Logger) error {
 	}
 	for _, place := range places {
 		if err := conceal(place); err != nil {
-			log.Warn("others may be able to read secrets", "path", place, "err", err)
+			log.Warn("other users may be able to read secrets", "path", place, "err", err)
 		}
 	}
 	return nil

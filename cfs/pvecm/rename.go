@@ -50,7 +50,7 @@ func rename(ctx context.Context, c *cli.Call) error {
 		}
 	}
 	if err := p.removeNodeDirs(ctx, old); err != nil {
-		p.say("nodes/%s is left over: %v", old, err)
+		p.say("could not remove nodes/%s: %v", old, err)
 	}
 	fmt.Fprintf(c.Out, "node %s was renamed to %s: change the machine's host name to match, and start pmxcfs on it\n", old, name)
 	for _, line := range paused {

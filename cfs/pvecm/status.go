@@ -78,7 +78,7 @@ func printStatus(out io.Writer, r cluster.Report, now time.Time) {
 	field(out, "Learners", orNone(named(r, "learner")))
 	switch {
 	case r.Decider != "":
-		field(out, "Votes", r.Decider+" decides alone, it has more than half")
+		field(out, "Votes", r.Decider+" has quorum alone, with more than half of the votes")
 	case r.Preferred:
 		field(out, "Votes", "each voting node counts once; nodes with more votes are preferred as voters")
 	}

@@ -210,7 +210,7 @@ func (p mountedTree) authority() (*join.Authority, error) {
 		}
 	}
 	if certErr == nil || keyErr == nil { // making another would invalidate every node
-		return nil, fmt.Errorf("one of %s and %s is missing: restore it, or remove the other", certName, keyName)
+		return nil, fmt.Errorf("one of %s and %s is missing: restore it, or remove the other to generate a new pair", certName, keyName)
 	}
 	authority, err := join.NewAuthority(p.now)
 	if err != nil {

@@ -73,8 +73,8 @@ func (v Value) line() int {
 
 // Refusals of Set.
 var (
-	ErrTooBig = errors.New("value is too big")
-	ErrFull   = errors.New("too many values")
+	ErrTooBig = errors.New("the status value is too large")
+	ErrFull   = errors.New("too many status values")
 )
 
 // Store holds the values of all nodes. Its methods are safe for concurrent use.

@@ -12,7 +12,7 @@ import (
 const stateFormat = 1
 
 // ErrMalformed is the cause of every failed UnmarshalState.
-var ErrMalformed = errors.New("malformed tree")
+var ErrMalformed = errors.New("malformed snapshot of the configuration tree")
 
 // Marshal returns the binary form in which a State travels between nodes.
 func (s State) Marshal() []byte {

@@ -9,7 +9,7 @@ import (
 // each of them becomes.
 var (
 	ErrNotExist = errors.New("does not exist")
-	ErrExist    = errors.New("exists already")
+	ErrExist    = errors.New("already exists")
 	ErrNotDir   = errors.New("not a directory")
 	ErrIsDir    = errors.New("is a directory")
 	ErrNotEmpty = errors.New("directory is not empty")

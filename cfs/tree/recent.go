@@ -55,7 +55,7 @@ func (r *recent) restore(saved []Remembered) error {
 	newest := Remembered{}
 	for _, m := range saved {
 		if int(m.Slot) >= len(saved) || len(saved) > maxRecent {
-			return fmt.Errorf("memory of commands: slot %d of %d", m.Slot, len(saved))
+			return fmt.Errorf("recent commands: invalid slot %d of %d", m.Slot, len(saved))
 		}
 		r.slots[m.Slot] = m
 		r.byID[m.ID] = m.Slot

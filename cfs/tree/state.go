@@ -85,7 +85,7 @@ func (t *Tree) add(e Entry) error {
 		return fmt.Errorf("inode %d: exists twice", e.Inode)
 	}
 	if other, ok := t.children[e.Parent][e.Name]; ok {
-		return fmt.Errorf("inode %d: has the name of inode %d, %q", e.Inode, other, e.Name)
+		return fmt.Errorf("inode %d: has the same name as inode %d, %q", e.Inode, other, e.Name)
 	}
 	e.Children, e.Dirs = 0, 0
 	t.entries[e.Inode] = &e

@@ -90,7 +90,7 @@ func (c credential) public() ([]byte, error) {
 		e := []byte{byte(key.RSA.E[0]), byte(key.RSA.E[1]), byte(key.RSA.E[2])}
 		return webauthncbor.Marshal(map[int]any{1: 3, 3: algorithm, -1: []byte(key.RSA.N), -2: e})
 	}
-	return nil, fmt.Errorf("a key of type '%s' is not understood", c.Key.Type)
+	return nil, fmt.Errorf("WebAuthn keys of type '%s' are not supported", c.Key.Type)
 }
 
 // newCredential is the entry of a key that was just shown.
@@ -114,5 +114,5 @@ func newCredential(c *webauthn.Credential) (entry credential, err error) {
 			return entry, nil
 		}
 	}
-	return entry, fmt.Errorf("a key of this kind (%T) cannot be kept", public)
+	return entry, fmt.Errorf("WebAuthn keys of this type (%T) cannot be stored", public)
 }

@@ -53,7 +53,7 @@ func (k Keeper) Add(ctx context.Context, name string, realm access.RealmConfig, 
 	case "webauthn":
 		entry, added.Question, err = k.enrollKey(ctx, name, w)
 	default:
-		err = ParameterError{"type", fmt.Sprintf("'%s' cannot be added", w.Type)}
+		err = ParameterError{"type", fmt.Sprintf("second factors of type '%s' cannot be added", w.Type)}
 	}
 	var unfit ParameterError
 	if err != nil && !errors.As(err, &unfit) {

@@ -60,7 +60,7 @@ func (d domain) prove(ctx context.Context, c *method.Call, name string) (who acc
 	holder, err := d.Who.VerifyTicket(password)
 	if err == nil {
 		if holder != access.Root && holder != who {
-			return who, "", fmt.Errorf("that is a ticket of '%s'", holder)
+			return who, "", fmt.Errorf("the ticket belongs to another user, '%s'", holder)
 		}
 		rules, err := d.Who.Rules()
 		if err != nil {

@@ -72,7 +72,7 @@ func (d domain) tryRealm(ctx context.Context, id string, s accounts.Settings) er
 	maps.Copy(config.Values, s)
 	defined, ok := d.Realms[config.Type].(access.Defined)
 	if !ok {
-		return fmt.Errorf("a realm of type '%s' has no server", config.Type)
+		return fmt.Errorf("a realm of type '%s' has no server to check", config.Type)
 	}
 	return check(ctx, defined.With(config))
 }
@@ -130,7 +130,7 @@ func (d domain) sync(values map[string]string) (s accounts.Sync, from access.Dir
 	}
 	from, ok := realm.(access.Directory)
 	if !ok {
-		return s, nil, fmt.Errorf("realm '%s' of type '%s' has no directory", config.ID, config.Type)
+		return s, nil, fmt.Errorf("realm '%s' of type '%s' has no LDAP directory to synchronize with", config.ID, config.Type)
 	}
 	all, err := access.ReadRealms(d.Tree)
 	if err != nil {

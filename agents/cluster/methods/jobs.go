@@ -83,7 +83,7 @@ func analyze(_ context.Context, c *method.Call) (any, error) {
 		all, at = append(all, method.Record{"timestamp": next.Unix(), "utc": next.UTC().Format("Mon Jan _2 15:04:05 2006")}), next.In(at.Location())
 	}
 	if len(all) == 0 {
-		return nil, &method.Refusal{Status: http.StatusInternalServerError, Text: "there is no next event"}
+		return nil, &method.Refusal{Status: http.StatusInternalServerError, Text: "the schedule has no future run"}
 	}
 	return all, nil
 }

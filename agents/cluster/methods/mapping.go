@@ -110,7 +110,7 @@ func (d domain) listMappings(k collection.Collection) func(context.Context, *met
 			}
 			for _, entry := range entries {
 				if at := placeOf(entry); at["node"] == node && !there(k.Kind, at) {
-					checks = append(checks, method.Record{"severity": "error", "message": fmt.Sprintf("'%s' is not on node %s", at["path"]+at["id"], node)})
+					checks = append(checks, method.Record{"severity": "error", "message": fmt.Sprintf("device or directory '%s' does not exist on node %s", at["path"]+at["id"], node)})
 				}
 			}
 			r["checks"] = checks

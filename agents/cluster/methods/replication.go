@@ -99,7 +99,7 @@ func addReplication(k collection.Collection) func(context.Context, *method.Call)
 func copiesOnce(s section.Section) error {
 	source, _ := s.Get("source")
 	if target, _ := s.Get("target"); target == source {
-		return method.BadParameter(map[string]string{"target": "the guest is on this node"})
+		return method.BadParameter(map[string]string{"target": "the target is the node that the guest is already on"})
 	}
 	return nil
 }

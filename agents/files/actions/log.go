@@ -98,7 +98,7 @@ type OutOfReachError struct {
 }
 
 func (e *OutOfReachError) Error() string {
-	return fmt.Sprintf("the history of this node does not reach %s: it goes from %s (index %d) to now (index %d)", e.Moment, e.Span.Since, e.Span.First, e.Span.Last)
+	return fmt.Sprintf("this node's history does not go back to %s: it covers %s (index %d) to now (index %d)", e.Moment, e.Span.Since, e.Span.First, e.Span.Last)
 }
 
 // IndexOf returns the log index of a moment, which is written as in .at.

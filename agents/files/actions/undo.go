@@ -49,7 +49,7 @@ var insteadOfUndo = map[string]string{
 	"renumber":    "renumber the guest again instead",
 	"suspend":     "resume the guest instead",
 	"resume":      "suspend the guest instead",
-	"enrollkeys":  "the keys are on the EFI disk",
+	"enrollkeys":  "the keys were written to the EFI disk",
 }
 
 // UndoneFiles returns the files of an action that its undo is about. The file system itself
@@ -190,7 +190,7 @@ func (u *undoing) addGuest(f File, before, after []byte) error {
 	case now.Main.Has("lock"):
 		return &UndoError{at.Path(), fmt.Sprintf("the guest is locked (%s)", now.Main.Get("lock")), true}
 	case before == nil && len(now.Snapshots) > 0:
-		return &UndoError{at.Path(), "the guest has snapshots, which would go with it; delete them first, or destroy the guest", true}
+		return &UndoError{at.Path(), "the guest has snapshots, which would be lost with it; delete them first, or destroy the guest", true}
 	case before == nil && isActive:
 		return &UndoError{at.Path(), "the guest would keep running without its configuration; stop it first", true}
 	case before == nil:

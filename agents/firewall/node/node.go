@@ -147,7 +147,7 @@ const logRetry = 30 * time.Second
 func (a *Agent) logPackets(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := (nflog.Logger{File: a.LogFile}).Run(ctx); err != nil {
-			a.Log.Warn("packets are not logged", "path", a.LogFile, "err", err)
+			a.Log.Warn("firewall packet logging is not available", "path", a.LogFile, "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -227,7 +227,7 @@ type Observed struct {
 // Observe compiles the rules and looks at the kernel, unless what it holds is known.
 func (a *Agent) Observe(ctx context.Context, _ string, texts facts.Texts) (o Observed, err error) {
 	if texts.Content == nil {
-		return o, errors.New("the rule files were not read")
+		return o, errors.New("the firewall rule files could not be read")
 	}
 	if o.Compiled, err = a.compile(texts); err != nil {
 		return o, err

@@ -71,7 +71,7 @@ func parseTests(content string) (tests []Test, err error) {
 		tests, open = append(tests, t), nil
 	}
 	if len(open) > 0 {
-		return nil, fmt.Errorf("line %d: not closed", begin)
+		return nil, fmt.Errorf("line %d: the closing brace is missing", begin)
 	}
 	return tests, nil
 }
@@ -86,7 +86,7 @@ func parseTest(text string) (t Test, err error) {
 	for strings.TrimSpace(body) != "" {
 		m := fieldForm.FindStringSubmatch(body)
 		if m == nil {
-			return t, fmt.Errorf("cannot read '%s'", strings.TrimSpace(body))
+			return t, fmt.Errorf("cannot parse '%s'", strings.TrimSpace(body))
 		}
 		field, ok := fields[m[1]]
 		if !ok {
@@ -99,7 +99,7 @@ func parseTest(text string) (t Test, err error) {
 	case t.Action != firewall.Accept && t.Action != firewall.Drop && t.Action != firewall.Reject:
 		return t, fmt.Errorf("action '%s' is not ACCEPT, DROP or REJECT", t.Action)
 	case t.From == "" && t.To == "":
-		return t, fmt.Errorf("neither from nor to is given")
+		return t, fmt.Errorf("the test needs 'from' or 'to'")
 	}
 	return t, nil
 }

@@ -56,7 +56,7 @@ const maxPacks = 200
 
 func run(r gitcall.Request) (answer any, err error) {
 	if !filepath.IsAbs(r.Cache) {
-		return nil, errors.New("the request names no directory for the local copy")
+		return nil, errors.New("the request does not name a directory for the local clone")
 	}
 	if err := os.MkdirAll(r.Cache, 0o700); err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ func (f Files) DeferStart(ctx context.Context, vmid uint32) (allow func(), err e
 // WhyDeferred says what the start of a guest that does not run waits for; "" if for nothing.
 func (f Files) WhyDeferred(vmid uint32, text []byte) string {
 	if f.StartDeferred(vmid) {
-		return "waits for a task that works on the guest's volumes"
+		return "waiting for a task that is working on the guest's volumes"
 	}
 	return f.whyStray(vmid, text)
 }

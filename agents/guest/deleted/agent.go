@@ -161,7 +161,7 @@ func (a Action) Describe() reconcile.Step {
 func (a *Agent) Plan(d Desired, o Observed) []Action {
 	plan := o.Usage.plan()
 	if d.Stale {
-		plan = append(plan, Action{tidy, trash.Entry{Guest: layout.Guest{VMID: d.VMID}}, fmt.Sprintf("nothing is left of guest %d", d.VMID)})
+		plan = append(plan, Action{tidy, trash.Entry{Guest: layout.Guest{VMID: d.VMID}}, fmt.Sprintf("nothing of guest %d is left to restore", d.VMID)})
 	}
 	for _, e := range d.Entries {
 		expiry, expires := e.Expires(d.Days)

@@ -72,7 +72,7 @@ func (u Usage) plan() (plan []Action) {
 	}
 	for _, l := range u.Entries {
 		if u.Bytes > maxBytes && l.State == trash.Stored && l.Shrinkable > 0 {
-			plan = append(plan, Action{shrink, l.Entry, fmt.Sprintf("the trash takes more than %d MiB", maxBytes>>20)})
+			plan = append(plan, Action{shrink, l.Entry, fmt.Sprintf("the trash uses more than %d MiB", maxBytes>>20)})
 			u.Bytes -= l.Shrinkable
 		}
 	}

@@ -52,7 +52,7 @@ func (h Hooks) Ask(ctx context.Context, vmid uint32, script string, p Phase) err
 	var out lastBytes
 	_, err = h.Run(ctx, host.Command{Argv: []string{path, strconv.FormatUint(uint64(vmid), 10), string(p)}, Foreign: true, Output: &out, MergeStderr: true})
 	if err := h.Output.add(vmid, out); err != nil {
-		h.Log.Warn("the output of a hookscript is not shown", "vmid", vmid, "err", err)
+		h.Log.Warn("the hookscript's output cannot be added to the task log", "vmid", vmid, "err", err)
 	}
 	var exit *host.ExitError
 	if errors.As(err, &exit) && exit.Stderr == "" {

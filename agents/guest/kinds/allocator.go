@@ -83,7 +83,7 @@ func (a Wish) Describe() reconcile.Step {
 	case a.Grow.Key != "":
 		step.Verb, step.Reason = "grow", "the size of "+a.Grow.Key+" was raised"
 	case len(a.Detached) > 0:
-		step.Verb, step.Reason = "detach", "a disk has left the file; its data is not deleted"
+		step.Verb, step.Reason = "detach", "a disk's line was removed from the file; its data is not deleted"
 	case a.Requests == nil:
 		step.Verb, step.Reason = "record", "the file's volumes or addresses differ from the guest's record"
 	default:

@@ -59,7 +59,7 @@ func describeRequests(kind layout.Kind, lines map[string]string) string {
 	for _, key := range slices.Sorted(maps.Keys(lines)) {
 		text := "a MAC address for " + key
 		if guest.IsSource(kind, key) {
-			text = "the system from " + key + " " + lines[key]
+			text = "the operating system from " + key + " " + lines[key]
 		} else if w, err := job.ParseWish(kind, key, lines[key]); guest.IsVolume(kind, key) && err == nil {
 			if text = key + " as " + w.Volume.Volume; w.From != "" {
 				text += " from " + w.From

@@ -36,7 +36,7 @@ func (m *Move) awaitStart(ctx context.Context) {
 		case said.Value("guest") == "running":
 			return
 		case said.State == reconcile.Failed:
-			m.Log.Warnf("%s does not start: %s", m.name(), strings.Join(said.Errors, "; "))
+			m.Log.Warnf("%s failed to start: %s", m.name(), strings.Join(said.Errors, "; "))
 			return
 		}
 		select {

@@ -286,7 +286,7 @@ func (m *Move) give(ctx context.Context) error {
 	if node, _, e := m.where(ctx); e == nil && node == m.Target {
 		return nil
 	}
-	return fmt.Errorf("move of the configuration: %w", err)
+	return fmt.Errorf("move the configuration file: %w", err)
 }
 
 // await waits for the end of the other node's task.

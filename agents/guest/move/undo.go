@@ -26,9 +26,9 @@ func (j transfer) persist(ctx context.Context) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("not cleaned up: %w", err)
+			return fmt.Errorf("cleanup of the migration failed: %w", err)
 		}
-		j.Log.Printf("not cleaned up yet: %s", err)
+		j.Log.Printf("cleanup of the migration is not complete yet: %s", err)
 	}
 }
 

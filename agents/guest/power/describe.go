@@ -14,15 +14,15 @@ const DoAdopt Verb = "adopt"
 
 // usualReasons explain the steps whose Transition has no reason of its own.
 var usualReasons = map[Verb]string{
-	DoStart:         "the power file asks for it",
-	DoShutdown:      "the power file says stopped, or the node goes down",
-	DoPause:         "the power file says paused",
-	DoResume:        "the power file says running",
-	DoCleanUp:       "the guest has ended",
-	DoRestartLater:  "the guest has ended and has a restart policy",
-	DoRecordIOError: "a disk has refused a write",
-	DoRetryIO:       "a file of the guest was written after the I/O error",
-	DoAdopt:         "an earlier agent has started the guest",
+	DoStart:         "the power file requests it",
+	DoShutdown:      "the power file requests 'stopped', or the node is shutting down",
+	DoPause:         "the power file requests 'paused'",
+	DoResume:        "the power file requests 'running'",
+	DoCleanUp:       "the guest's process has exited",
+	DoRestartLater:  "the guest's process has exited, and the guest has a restart policy",
+	DoRecordIOError: "a write to one of the guest's disks failed",
+	DoRetryIO:       "the guest's configuration or power file was saved after the I/O error",
+	DoAdopt:         "the guest was started before this agent was restarted",
 }
 
 // Describe returns a step of a guest as data.

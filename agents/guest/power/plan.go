@@ -27,7 +27,7 @@ const (
 	DoRecordCrash    Verb = "record crash"
 	DoRestartLater   Verb = "schedule a restart"
 	DoRecordIOError  Verb = "record I/O error"
-	DoRetryIO        Verb = "retry what failed"
+	DoRetryIO        Verb = "retry the failed step"
 )
 
 // A Transition is one step and the reason for it, if that is not obvious.
@@ -136,7 +136,7 @@ func Plan(g Goal, s Status) Decision {
 		p.planRun()
 	}
 	if g.Source != "" { // the disks and NICs that the file lacks must not be unplugged
-		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: g.Source, Reason: "the guest's system is not complete yet"})
+		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: g.Source, Reason: "the guest's operating system is still being installed"})
 	}
 	if g.Profile != nil { // nor must the defaults replace the profile's values
 		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: edit.NextStart, Reason: guest.Use + ": " + g.Profile.Error()})
@@ -190,7 +190,7 @@ func (p *planner) planOff() {
 		}
 	case p.Departing:
 		if unexpected && !restarts && p.Phase == PhaseEnded {
-			p.do(DoWriteOff, "the "+p.noun()+" has switched itself off")
+			p.do(DoWriteOff, "the "+p.noun()+" has shut itself down")
 		}
 		if p.Phase != PhaseAbsent {
 			p.do(DoCleanUp, "")
@@ -199,7 +199,7 @@ func (p *planner) planOff() {
 		p.do(DoRestartLater, p.Failure)
 	case p.Phase == PhaseEnded || p.Phase == PhaseRebooting:
 		if unexpected {
-			p.do(DoWriteOff, "the "+p.noun()+" has switched itself off")
+			p.do(DoWriteOff, "the "+p.noun()+" has shut itself down")
 		}
 		p.do(DoCleanUp, "")
 	case unexpected && p.Phase == PhaseVanished:
@@ -219,10 +219,10 @@ func (p *planner) startWaits() bool {
 	unchanged := p.CrashMark == p.Mark
 	switch {
 	case unchanged && p.Now.Before(p.RestartAt):
-		p.wait("the " + p.noun() + " starts again at " + p.RestartAt.Format(time.TimeOnly))
+		p.wait("the " + p.noun() + " will be restarted at " + p.RestartAt.Format(time.TimeOnly))
 		p.Again = p.RestartAt.Sub(p.Now)
 	case unchanged && p.Crashed && p.RestartAt.IsZero():
-		p.wait("the " + p.noun() + " crashed; write power or configuration to start it again")
+		p.wait("the " + p.noun() + " crashed; save its power file or configuration to start it again")
 	case p.StartLock != "":
 		p.wait(guestkit.Noun(p.Kind) + " is locked (" + p.StartLock + ")")
 	case p.deferStart():
@@ -248,7 +248,7 @@ func (p *planner) planStop() {
 	if p.Deaf {
 		p.wait("the container's first process does not handle the shutdown signal")
 	} else {
-		p.wait("waits for the " + p.noun() + " to switch off")
+		p.wait("waiting for the " + p.noun() + " to shut down")
 	}
 	deadline := p.FirstAsked.Add(p.DownTime)
 	if p.Shutdown != nil || p.Phase == PhaseSilent {
@@ -261,13 +261,13 @@ func (p *planner) planStop() {
 	case p.Shutdown != nil && p.Phase != PhasePrelaunch:
 		p.planShutdownTask()
 	case p.Phase == PhaseSilent || p.Phase == PhasePrelaunch:
-		p.do(DoKill, "it cannot be asked to switch off")
+		p.do(DoKill, "a clean shutdown cannot be requested")
 	case p.NoACPI:
 		p.do(DoKill, "the guest has no ACPI")
 	case p.FirstAsked.IsZero(), p.Unsent && p.Now.Before(deadline):
 		p.askToShutDown()
 	case !p.Now.Before(deadline):
-		p.do(DoKill, fmt.Sprintf("it did not switch off within %s", p.DownTime))
+		p.do(DoKill, fmt.Sprintf("the guest did not shut down within %s", p.DownTime))
 	default:
 		p.repeatRequest()
 	}
@@ -278,9 +278,9 @@ func (p *planner) planStop() {
 func (p *planner) planShutdownTask() {
 	switch task := p.Shutdown; {
 	case task.Abandoned(p.Now) && task.Force:
-		p.do(DoKill, "it did not switch off within the timeout of the shutdown")
+		p.do(DoKill, "the guest did not shut down within the shutdown timeout")
 	case task.Abandoned(p.Now):
-		p.do(DoCancelShutdown, "it did not switch off within the timeout")
+		p.do(DoCancelShutdown, "the guest did not shut down within the timeout")
 	case p.Phase == PhaseSilent:
 	case p.LastAsked.Before(task.Begun.Truncate(time.Second)), p.Unsent && !p.Deaf:
 		p.askToShutDown()
@@ -291,7 +291,7 @@ func (p *planner) planShutdownTask() {
 
 func (p *planner) askToShutDown() {
 	if p.Phase == PhasePaused || p.Phase == PhaseHalfPaused {
-		p.do(DoResume, "to switch off")
+		p.do(DoResume, "to shut down")
 	}
 	p.do(DoShutdown, "")
 }
@@ -318,7 +318,7 @@ func (p *planner) planRun() {
 	case run && p.Phase == PhaseIOError && p.ErrorMark != p.Mark:
 		p.do(DoRetryIO, "")
 	case p.Phase == PhaseIncoming:
-		p.do(DoKill, "its state was not loaded")
+		p.do(DoKill, "its saved state could not be loaded")
 	}
 	if p.Steady = len(p.Steps) == 0; p.Steady && p.Phase == PhaseIOError {
 		p.wait("an I/O error, such as a full storage, has paused the guest; fix the cause, then resume the guest or save its power file")

@@ -52,7 +52,7 @@ func TestPlan(t *testing.T) {
 		return Status{Phase: PhaseRunning, FirstAsked: now.Add(-ago), LastAsked: now.Add(-ago), Unsent: true, Deaf: deaf}
 	}
 	crashed := Status{Phase: PhaseLeftover, Crashed: true, CrashMark: "m"}
-	const waits = "pending power: waits for the guest to switch off"
+	const waits = "pending power: waiting for the guest to shut down"
 
 	for _, c := range []struct {
 		name   string
@@ -67,8 +67,8 @@ func TestPlan(t *testing.T) {
 		{"start after a failed start", goal(Running), Status{Phase: PhaseLeftover}, "start"},
 		{"start while locked", goal(Running, locked), Status{}, "pending power: VM is locked (backup)"},
 		{"start deferred", goal(Running, deferred), Status{}, "pending power: a task"},
-		{"start without a system", goal(Running, func(g *Goal) { g.Source = "clone-from" }), Status{}, "pending clone-from: the guest's system is not complete yet"},
-		{"running, saved again", goal(Running, func(g *Goal) { g.Source = "clone-from" }), Status{Phase: PhaseRunning}, "pending clone-from: the guest's system is not complete yet"},
+		{"start without a system", goal(Running, func(g *Goal) { g.Source = "clone-from" }), Status{}, "pending clone-from: the guest's operating system is still being installed"},
+		{"running, saved again", goal(Running, func(g *Goal) { g.Source = "clone-from" }), Status{Phase: PhaseRunning}, "pending clone-from: the guest's operating system is still being installed"},
 		{"start without a volume", goal(Running, func(g *Goal) { g.Unmade = reconcile.Pending{Key: "mp0", Reason: "unmade"} }), Status{}, "pending mp0: unmade"},
 
 		{"held elsewhere", goal(Running, elsewhere), Status{}, "pending power: on n2"},
@@ -78,7 +78,7 @@ func TestPlan(t *testing.T) {
 		{"file moved, off", goal(Running, departing), Status{}, ""},
 		{"file moved, running", goal(Running, departing), Status{Phase: PhaseRunning}, "steady"},
 		{"file moved, stop", goal(Stopped, departing), Status{Phase: PhaseRunning}, "shut down"},
-		{"file moved, off by itself", goal(Running, departing), Status{Phase: PhaseEnded}, "write power: stopped: the guest has switched itself off | clean up"},
+		{"file moved, off by itself", goal(Running, departing), Status{Phase: PhaseEnded}, "write power: stopped: the guest has shut itself down | clean up"},
 		{"file moved, crash", goal(Running, departing), Status{Phase: PhaseVanished}, "clean up"},
 
 		{"running", goal(Running), Status{Phase: PhaseRunning}, "steady"},
@@ -92,34 +92,34 @@ func TestPlan(t *testing.T) {
 		{"half paused, wanted running", goal(Running), Status{Phase: PhaseHalfPaused}, "resume"},
 		{"interrupted start", goal(Running), Status{Phase: PhasePrelaunch}, "resume"},
 		{"frozen start", goal(Running, func(g *Goal) { g.Freeze = true }), Status{Phase: PhasePrelaunch}, "steady"},
-		{"state never loaded", goal(Running), Status{Phase: PhaseIncoming}, "kill: its state was not loaded"},
+		{"state never loaded", goal(Running), Status{Phase: PhaseIncoming}, "kill: its saved state could not be loaded"},
 		{"I/O error", goal(Running), Status{Phase: PhaseIOError}, "record I/O error"},
 		{"I/O error, recorded", goal(Running), Status{Phase: PhaseIOError, ErrorMark: "m"},
 			"pending power: an I/O error, such as a full storage, has paused the guest; fix the cause, then resume the guest or save its power file | steady"},
-		{"I/O error, written since", goal(Running, written), Status{Phase: PhaseIOError, ErrorMark: "m"}, "retry what failed"},
+		{"I/O error, written since", goal(Running, written), Status{Phase: PhaseIOError, ErrorMark: "m"}, "retry the failed step"},
 
 		{"stop", goal(Stopped), Status{Phase: PhaseRunning}, "shut down"},
-		{"stop while paused", goal(Stopped), Status{Phase: PhasePaused}, "resume: to switch off | shut down"},
+		{"stop while paused", goal(Stopped), Status{Phase: PhasePaused}, "resume: to shut down | shut down"},
 		{"stop while locked", goal(Stopped, locked), Status{Phase: PhaseRunning}, waits},
 		{"stop without ACPI", goal(Stopped, func(g *Goal) { g.NoACPI = true }), Status{Phase: PhaseRunning}, "kill: the guest has no ACPI"},
-		{"stop before it ever ran", goal(Stopped), Status{Phase: PhasePrelaunch}, "kill: it cannot be asked to switch off"},
-		{"stop while silent", goal(Stopped), Status{Phase: PhaseSilent}, "kill: it cannot be asked to switch off"},
+		{"stop before it ever ran", goal(Stopped), Status{Phase: PhasePrelaunch}, "kill: a clean shutdown cannot be requested"},
+		{"stop while silent", goal(Stopped), Status{Phase: PhaseSilent}, "kill: a clean shutdown cannot be requested"},
 		{"time left", goal(Stopped), asked(PhaseRunning, 179*time.Second, 9*time.Second), waits},
 		{"ask again", goal(Stopped), asked(PhaseRunning, time.Minute, 10*time.Second), "shut down: once more"},
 		{"a signal is sent once", goal(Stopped), Status{Phase: PhaseRunning, FirstAsked: now.Add(-time.Minute), LastAsked: now.Add(-time.Minute)}, waits},
-		{"out of time", goal(Stopped), asked(PhaseRunning, 3*time.Minute, 0), "kill: it did not switch off within 3m0s"},
+		{"out of time", goal(Stopped), asked(PhaseRunning, 3*time.Minute, 0), "kill: the guest did not shut down within 3m0s"},
 		{"unsent signal", goal(Stopped), unsent(0, false), "shut down"},
-		{"unsent signal, out of time", goal(Stopped), unsent(time.Hour, false), "kill: it did not switch off within 3m0s"},
+		{"unsent signal, out of time", goal(Stopped), unsent(time.Hour, false), "kill: the guest did not shut down within 3m0s"},
 
 		{"task begins", task(time.Hour, true), Status{Phase: PhaseRunning}, "shut down"},
 		{"task waits", task(time.Second, true), asked(PhaseRunning, time.Hour, 0), waits},
 		{"task waits for a silent guest", task(time.Second, false), Status{Phase: PhaseSilent}, waits},
 		{"task waits for a deaf container", task(time.Second, false), unsent(0, true), "pending power: the container's first process does not handle the shutdown signal"},
-		{"task has died", task(-time.Minute, false), asked(PhaseRunning, time.Hour, 0), "cancel the shutdown: it did not switch off within the timeout"},
-		{"forcing task has died", task(-time.Minute, true), asked(PhaseRunning, time.Hour, 0), "kill: it did not switch off within the timeout of the shutdown"},
+		{"task has died", task(-time.Minute, false), asked(PhaseRunning, time.Hour, 0), "cancel the shutdown: the guest did not shut down within the timeout"},
+		{"forcing task has died", task(-time.Minute, true), asked(PhaseRunning, time.Hour, 0), "kill: the guest did not shut down within the shutdown timeout"},
 
-		{"off by itself", goal(Running), Status{Phase: PhaseEnded}, "write power: stopped: the guest has switched itself off | clean up"},
-		{"off by itself long after an ignored request", goal(Running, container("")), asked(PhaseEnded, time.Hour, time.Hour), "write power: stopped: the container has switched itself off | clean up"},
+		{"off by itself", goal(Running), Status{Phase: PhaseEnded}, "write power: stopped: the guest has shut itself down | clean up"},
+		{"off by itself long after an ignored request", goal(Running, container("")), asked(PhaseEnded, time.Hour, time.Hour), "write power: stopped: the container has shut itself down | clean up"},
 		{"off as asked", goal(Stopped), asked(PhaseEnded, 0, 0), "clean up"},
 		{"off as asked, wanted again", goal(Running), asked(PhaseEnded, 0, 0), "clean up"},
 		{"reboot", goal(Running, container("")), Status{Phase: PhaseRebooting}, "start: it boots again"},
@@ -127,13 +127,13 @@ func TestPlan(t *testing.T) {
 		{"reboot, wanted off", goal(Stopped, container("")), Status{Phase: PhaseRebooting}, "clean up"},
 		{"crash", goal(Running), Status{Phase: PhaseVanished, Failure: "gone"}, "record crash: gone"},
 		{"crash, wanted off", goal(Stopped), Status{Phase: PhaseVanished}, "clean up"},
-		{"crashed", goal(Running), crashed, "pending power: the guest crashed; write power or configuration to start it again"},
+		{"crashed", goal(Running), crashed, "pending power: the guest crashed; save its power file or configuration to start it again"},
 		{"crashed, written since", goal(Running, written), crashed, "start"},
 		{"crashed, wanted off", goal(Stopped), crashed, "clean up"},
 		{"restart always", goal(Running, container("always")), Status{Phase: PhaseEnded}, "schedule a restart"},
 		{"restart on failure", goal(Running, container("on-failure")), Status{Phase: PhaseEnded, Failure: "exit 1"}, "schedule a restart: exit 1"},
-		{"no restart without failure", goal(Running, container("on-failure")), Status{Phase: PhaseEnded}, "write power: stopped: the container has switched itself off | clean up"},
-		{"restart not due", goal(Running, container("always")), Status{Phase: PhaseLeftover, CrashMark: "m", RestartAt: now.Add(time.Second)}, "pending power: the container starts again at 12:00:01"},
+		{"no restart without failure", goal(Running, container("on-failure")), Status{Phase: PhaseEnded}, "write power: stopped: the container has shut itself down | clean up"},
+		{"restart not due", goal(Running, container("always")), Status{Phase: PhaseLeftover, CrashMark: "m", RestartAt: now.Add(time.Second)}, "pending power: the container will be restarted at 12:00:01"},
 		{"restart due", goal(Running, container("always")), Status{Phase: PhaseLeftover, Crashed: true, CrashMark: "m", RestartAt: now}, "start"},
 	} {
 		c.status.Now = now

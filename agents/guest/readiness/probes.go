@@ -24,7 +24,7 @@ type probes struct {
 
 // run calls probe, and returns its result or that the place does not answer.
 func (p *probes) run(ctx context.Context, place string, probe func(context.Context) error) error {
-	silent := fmt.Errorf("'%s' does not answer", place)
+	silent := fmt.Errorf("'%s' is not responding", place)
 	if p.isSilent(place) {
 		return silent
 	}

@@ -63,9 +63,9 @@ func checkSizes(c *guest.Config, files Files, f *Findings) {
 		case !tracker.IsResizable(v) || !known.Contradicts(m.Size) || files.Planned && slices.Contains(growth, m):
 			continue
 		case slices.Contains(growth, m):
-			reason = fmt.Sprintf("the volume has %s and is to grow to %s", has, asked)
+			reason = fmt.Sprintf("the volume is %s and will be grown to %s", has, asked)
 		case m.Size < known.Bytes:
-			reason = fmt.Sprintf("size=%s changes nothing: the volume has %s, and volumes cannot shrink", asked, has)
+			reason = fmt.Sprintf("size=%s has no effect: the volume is %s, and volumes cannot shrink", asked, has)
 		default:
 			reason = fmt.Sprintf("size=%s does not match the attached volume, which has %s; correct it, or run '%s resize %d %s %[1]s'", asked, has, guestkit.Tool(c.Kind), c.VMID, v.Key)
 		}
@@ -99,7 +99,7 @@ func checkSections(c *guest.Config, f *Findings) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Snapshots)) {
 		for _, key := range slices.Sorted(maps.Keys(job.VolumeRequests(c.Kind, c.Snapshots[name]))) {
-			f.warn("%s: is in snapshot '%s', where no volume is created for it; move the line above the first [section]", key, name)
+			f.warn("%s: this line is in snapshot '%s', where no volume is created for it; move the line above the first [section]", key, name)
 		}
 	}
 }

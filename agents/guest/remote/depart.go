@@ -28,7 +28,7 @@ func (s *sending) copy(ctx context.Context, c cargo) (string, error) {
 	}
 	forms, err := s.Catalog.Streams(c.volume, storage.Stream{})
 	if err == nil && len(forms) == 0 {
-		err = errors.New("it cannot be sent")
+		err = errors.New("its storage cannot export it in a format that the target can import")
 	}
 	if err == nil {
 		err = s.Catalog.ActivateVolumes(ctx, "", c.volume)

@@ -33,7 +33,7 @@ func TestTunnelsAreForWhoMay(t *testing.T) {
 		{"POST /mtunnel?bridges=nosuch0", resttest.Root, 500, "bridge 'nosuch0' does not exist"},
 		{"GET /mtunnelwebsocket?socket=/etc/passwd&ticket=PVETUNNEL:1::x", resttest.Root, 403, "invalid ticket"},
 		{ticket(tree.Dir + "/100.mtunnel"), resttest.Ann, 403, "invalid ticket"},
-		{ticket("/etc/passwd"), resttest.Root, 403, "'/etc/passwd' is no socket of VM 100"},
+		{ticket("/etc/passwd"), resttest.Root, 403, "'/etc/passwd' is not a migration socket of VM 100"},
 		{ticket(tree.Dir + "/100.mtunnel"), resttest.Root, 500, "connection refused"},
 	} {
 		method, path, _ := strings.Cut(c.request, " ")

@@ -105,7 +105,7 @@ func (s *sending) inEffect(ctx context.Context) (err error) {
 		return p.Key == edit.NextStart || p.Key == edit.Size || p.Key == edit.Snapshot
 	}
 	if waiting := slices.DeleteFunc(s.Said(s.VMID).Pending, isNote); len(waiting) > 0 {
-		return fmt.Errorf("can't migrate running VM to another cluster while a change waits: %s: %s", waiting[0].Key, waiting[0].Reason)
+		return fmt.Errorf("can't migrate running VM to another cluster while a change is pending: %s: %s", waiting[0].Key, waiting[0].Reason)
 	}
 	s.p.hardware, err = s.verbs.Live.Hardware(ctx, s.Job, s.p.config)
 	return err

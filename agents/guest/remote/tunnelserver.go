@@ -105,7 +105,7 @@ func (p TunnelServer) joinTunnel(w http.ResponseWriter, r *http.Request, c *meth
 	vmid := c.Values["vmid"]
 	name := filepath.Base(socket)
 	if filepath.Dir(socket) != filepath.Clean(p.Guests) || !strings.HasPrefix(name, vmid+".") && !strings.HasPrefix(name, vmid+"_") {
-		return &method.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("'%s' is no socket of %s %s", socket, guestkit.Noun(p.Kind), vmid)}
+		return &method.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("'%s' is not a migration socket of %s %s", socket, guestkit.Noun(p.Kind), vmid)}
 	}
 	local, err := (&net.Dialer{}).DialContext(r.Context(), "unix", socket)
 	if err != nil {
@@ -114,13 +114,13 @@ func (p TunnelServer) joinTunnel(w http.ResponseWriter, r *http.Request, c *meth
 	defer local.Close()
 	conn, err := websocket.Accept(r.Context(), w, r)
 	if err != nil {
-		p.Log.Info("connection of a migration refused", "vmid", vmid, "err", err)
+		p.Log.Info("remote migration connection refused", "vmid", vmid, "err", err)
 		return nil // it was told
 	}
 	defer conn.Close()
 	defer context.AfterFunc(r.Context(), func() { local.Close() })()
 	if err := tunnel.Join(conn, local); err != nil {
-		p.Log.Debug("connection of a migration", "vmid", vmid, "path", socket, "err", err)
+		p.Log.Debug("remote migration connection", "vmid", vmid, "path", socket, "err", err)
 	}
 	return nil
 }

@@ -108,13 +108,13 @@ func (j runner) CanSnapshot(ctx context.Context, c *guest.Config) (bool, error) 
 	for _, v := range disks(c.Kind, c.Main) {
 		can, err := j.Catalog.Can("snapshot", v.Volume, "")
 		if err == nil && !can {
-			err = fmt.Errorf("%s: no snapshots of '%s': its format or storage has none", v.Key, v.Volume)
+			err = fmt.Errorf("%s: cannot snapshot '%s': its format or storage does not support snapshots", v.Key, v.Volume)
 		}
 		if err != nil {
 			return false, err
 		}
 		if err := j.CheckOwner(ctx, v.Volume, storage.Write); err != nil {
-			return false, fmt.Errorf("%s: no snapshot of '%s': %w", v.Key, v.Volume, err)
+			return false, fmt.Errorf("%s: cannot snapshot '%s': %w", v.Key, v.Volume, err)
 		}
 	}
 	j.LogHostPaths(c.Main, "is left out of the snapshot")

@@ -209,7 +209,7 @@ func (t Tracker) ListDetached(ctx context.Context, c *guest.Config, r inventory.
 			err = guestkit.AddUnused(c.Main, volume)
 		}
 		if err != nil {
-			return fmt.Errorf("volume '%s' has left the file: %w", volume, err)
+			return fmt.Errorf("volume '%s' was removed from the file: %w", volume, err)
 		}
 	}
 	return nil

@@ -42,7 +42,7 @@ func (j Work) Template(ctx context.Context) error {
 	j.LogHostPaths(c.Main, "will be shared by all clones")
 	for _, v := range j.toConvert(c) {
 		if err := j.CheckOwner(ctx, v.Volume, storage.Delete); err != nil {
-			return fmt.Errorf("%s: can't make a base of '%s': %w", v.Key, v.Volume, err)
+			return fmt.Errorf("%s: can't convert '%s' to a base volume: %w", v.Key, v.Volume, err)
 		}
 	}
 	return j.toTemplate(ctx)

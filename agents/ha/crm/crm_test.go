@@ -263,7 +263,7 @@ func TestBrokenRulesKeepTheOldOnes(t *testing.T) {
 		t.Fatal(got)
 	}
 	w.Rules = "node-affinity: a\n\tresources vm:1\n\tnodes n3:high\n"
-	want := "keeping the rules known before - ha/rules.cfg: rule 'a': line 3: nodes: 'high' is not a priority"
+	want := "keeping the previous HA rules - ha/rules.cfg: rule 'a': line 3: nodes: 'high' is not a valid priority"
 	if got := w.round(); !slices.Contains(got, want) {
 		t.Errorf("%q", got)
 	}
@@ -278,7 +278,7 @@ func TestNewMasterLeavesOutABrokenRule(t *testing.T) {
 	w := newWorld(3, ha.DefaultSettings)
 	w.Rules = "node-affinity: bad\n\tresources vm:1\n\tnodes n3:high\n\nnode-affinity: good\n\tresources vm:1\n\tnodes n2\n"
 	w.add("vm:1", "n1", nil)
-	want := "ignoring a rule - ha/rules.cfg: rule 'bad': line 3: nodes: 'high' is not a priority"
+	want := "ignoring a rule - ha/rules.cfg: rule 'bad': line 3: nodes: 'high' is not a valid priority"
 	if got := w.round(); !slices.Contains(got, want) {
 		t.Errorf("%q", got)
 	}

@@ -113,7 +113,7 @@ func (r *round) against(p position, node string) string {
 	if scores := r.usage.Scores(p.sid); scores[node] > scores[p.chosen] {
 		return "it has a higher load"
 	}
-	return "nothing asks for it"
+	return "no rule or request requires a move"
 }
 
 // residents are those of the services that count on a node.

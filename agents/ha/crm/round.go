@@ -234,8 +234,8 @@ func (r *round) deriveConstraints(groups []rules.Group) {
 	r.bound = now
 	all, mistakes := rules.Parse(r.view.Rules)
 	if mistakes != nil && before.derived {
-		r.log.Err("keeping the rules known before - %v", mistakes[0])
-		r.ignored = []Ignored{{Reason: "the rules known before hold: " + mistakes[0].Error()}}
+		r.log.Err("keeping the previous HA rules - %v", mistakes[0])
+		r.ignored = []Ignored{{Reason: "the previous HA rules stay in force: " + mistakes[0].Error()}}
 		return
 	}
 	all = append(all, rules.FromGroups(groups, members)...)

@@ -91,7 +91,7 @@ func (t Tree) Configured() (map[string]ha.Resource, error) {
 		r := ha.DefaultResource
 		for _, e := range s.Entries {
 			if set := options[e.Key]; set != nil && !set(&r, e.Value) {
-				mistakes = append(mistakes, fmt.Sprintf("%s: line %d: %s: %s: '%s' is not understood, the default holds",
+				mistakes = append(mistakes, fmt.Sprintf("%s: line %d: %s: %s: '%s' is not valid, using the default",
 					Resources, e.Line, sid, e.Key, e.Value))
 			}
 		}
@@ -146,11 +146,11 @@ func (t Tree) Settings() (ha.Settings, error) {
 		}
 		parts, err := property.Split(line.Value)
 		if err != nil {
-			mistakes = append(mistakes, fmt.Sprintf("datacenter.cfg: line %d: %s: %v, the defaults hold", line.Line, line.Key, err))
+			mistakes = append(mistakes, fmt.Sprintf("datacenter.cfg: line %d: %s: %v, using the defaults", line.Line, line.Key, err))
 		}
 		for _, p := range parts {
 			if set := choices[line.Key+"."+p.Key]; set != nil && !set(&s, p.Value) {
-				mistakes = append(mistakes, fmt.Sprintf("datacenter.cfg: line %d: %s: %s: '%s' is not understood, the default holds",
+				mistakes = append(mistakes, fmt.Sprintf("datacenter.cfg: line %d: %s: %s: '%s' is not valid, using the default",
 					line.Line, line.Key, p.Key, p.Value))
 			}
 		}

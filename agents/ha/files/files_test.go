@@ -74,8 +74,8 @@ func TestMistakesLeaveTheRest(t *testing.T) {
 	})
 	all, err := tree.Configured()
 	checkMistakes(t, err,
-		"ha/resources.cfg: line 2: vm:100: state: 'asleep' is not understood, the default holds",
-		"ha/resources.cfg: line 3: vm:100: max_restart: 'often' is not understood, the default holds")
+		"ha/resources.cfg: line 2: vm:100: state: 'asleep' is not valid, using the default",
+		"ha/resources.cfg: line 3: vm:100: max_restart: 'often' is not valid, using the default")
 	want := map[string]ha.Resource{
 		"vm:100": {Node: "n1", Request: ha.WantStarted, MaxRestart: 1, MaxRelocate: 1},
 		"vm:101": {Node: "n1", Request: ha.WantStopped, Failback: true, MaxRestart: 1, MaxRelocate: 1},
@@ -85,9 +85,9 @@ func TestMistakesLeaveTheRest(t *testing.T) {
 	}
 	s, err := tree.Settings()
 	checkMistakes(t, err,
-		"datacenter.cfg: line 2: crs: ha: 'lazy' is not understood, the default holds",
-		"datacenter.cfg: line 2: crs: ha-auto-rebalance-margin: 'wide' is not understood, the default holds",
-		"datacenter.cfg: line 3: ha: missing key in comma-separated list property, the defaults hold")
+		"datacenter.cfg: line 2: crs: ha: 'lazy' is not valid, using the default",
+		"datacenter.cfg: line 2: crs: ha-auto-rebalance-margin: 'wide' is not valid, using the default",
+		"datacenter.cfg: line 3: ha: missing key in comma-separated list property, using the defaults")
 	good := ha.DefaultSettings
 	good.ShutdownPolicy, good.Rebalance.Enabled = "freeze", true
 	if s != good {

@@ -46,7 +46,7 @@ func (d domain) add(ctx context.Context, c *method.Call) error {
 	}
 	return d.edit(ctx, files.Resources, func(file *section.Document) error {
 		if err := file.Add(kind, id); err != nil {
-			return fmt.Errorf("service '%s' is a resource already", sid)
+			return fmt.Errorf("service '%s' is already an HA resource", sid)
 		}
 		return put(file, id, c, "sid")
 	})

@@ -62,7 +62,7 @@ func lines(all []crm.Verdict, room int) (said []reconcile.Line) {
 			said[i].Value = v.Brief()
 		}
 		if room -= lengthOf(said[i]); room < 0 {
-			return append(said[:i], reconcile.Line{Key: "more", Value: fmt.Sprintf("%d services are left out here", len(all)-i)})
+			return append(said[:i], reconcile.Line{Key: "more", Value: fmt.Sprintf("%d more services are omitted", len(all)-i)})
 		}
 	}
 	return said

@@ -53,7 +53,7 @@ func PlanRecovery(tree string, failed []string) (map[string]Recovery, error) {
 		case s.State == ha.Recovery:
 			all[sid] = Recovery{Obstacle: "no other node is online and allowed by the rules"}
 		default:
-			all[sid] = Recovery{Obstacle: "it is in the state " + string(s.State)}
+			all[sid] = Recovery{Obstacle: "its HA state is " + string(s.State)}
 		}
 	}
 	return all, nil

@@ -274,7 +274,7 @@ func TestReasonsFit(t *testing.T) {
 	for room, want := range map[int]string{
 		1000: "vm:100=started on n1; not n2, n3: so vm:101=started on n1; not n2, n3: so vm:102=started on n1; not n2, n3: so",
 		90:   "vm:100=started on n1 vm:101=started on n1; not n2, n3: so vm:102=started on n1",
-		40:   "vm:100=started on n1 more=2 services are left out here",
+		40:   "vm:100=started on n1 more=2 more services are omitted",
 	} {
 		var got []string
 		for _, l := range lines(all, room) {

@@ -110,9 +110,9 @@ func servicePlan(tree *view.View, sid string, usual, planned *ha.Service) reconc
 	case planned.Target != "":
 		add(planned, cmp.Or(verb, "move"), " to "+planned.Target, "the rules or the scheduler choose that node")
 	case verb != "":
-		add(planned, verb, " on "+planned.Node, "its requested state asks for it")
+		add(planned, verb, " on "+planned.Node, "its requested state requires it")
 	default:
-		add(planned, "mark", " as "+string(planned.State), "the manager's next round decides so")
+		add(planned, "mark", " as "+string(planned.State), "the HA manager would decide this in its next round")
 	}
 	return p
 }

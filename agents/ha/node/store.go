@@ -215,7 +215,7 @@ func (s crmStore) steal(c crm.Steal) error {
 func (s crmStore) convert(c crm.ConvertGroups) error {
 	err := s.files.Change(s.ctx, files.Rules, func(text string) (string, error) {
 		if text != c.Read && text != c.Rules {
-			return "", errors.New(files.Rules + " was changed meanwhile")
+			return "", errors.New(files.Rules + " was changed by someone else at the same time")
 		}
 		return c.Rules, nil
 	})

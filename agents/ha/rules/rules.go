@@ -64,7 +64,7 @@ func parseRule(s section.Section) (r Rule, err error) {
 		case "affinity":
 			r.Positive = e.Value == "positive"
 			if !r.Positive && e.Value != "negative" {
-				err = fmt.Errorf("affinity: neither positive nor negative: '%s'", e.Value)
+				err = fmt.Errorf("affinity: expected 'positive' or 'negative', got '%s'", e.Value)
 			}
 		case "disable":
 			r.Disabled = true // whatever its value, as in Proxmox VE
@@ -85,7 +85,7 @@ func parseNodes(value string) (map[string]int, error) {
 		if given {
 			var err error
 			if priority, err = strconv.Atoi(text); err != nil || priority < 0 {
-				return nil, fmt.Errorf("nodes: '%s' is not a priority", text)
+				return nil, fmt.Errorf("nodes: '%s' is not a valid priority", text)
 			}
 		}
 		nodes[name] = priority

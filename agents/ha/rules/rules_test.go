@@ -136,8 +136,8 @@ func TestListsAreReadAsTheyAreChecked(t *testing.T) {
 func TestOneMistakeLeavesTheOthers(t *testing.T) {
 	good := place("good", "vm:1", "n1")
 	for text, want := range map[string]string{
-		"resource-affinity: a\n\tresources vm:1\n\taffinity neutral\n\n": "ha/rules.cfg: rule 'a': line 3: affinity: neither positive nor negative: 'neutral'",
-		"node-affinity: a\n\tnodes n1:-1\n\n":                            "ha/rules.cfg: rule 'a': line 2: nodes: '-1' is not a priority",
+		"resource-affinity: a\n\tresources vm:1\n\taffinity neutral\n\n": "ha/rules.cfg: rule 'a': line 3: affinity: expected 'positive' or 'negative', got 'neutral'",
+		"node-affinity: a\n\tnodes n1:-1\n\n":                            "ha/rules.cfg: rule 'a': line 2: nodes: '-1' is not a valid priority",
 	} {
 		all, mistakes := Parse(text + good)
 		if len(mistakes) != 1 || mistakes[0].Error() != want || len(all) != 1 || all[0].ID != "good" {
@@ -145,7 +145,7 @@ func TestOneMistakeLeavesTheOthers(t *testing.T) {
 		}
 	}
 	groups, mistakes := ParseGroups("\n\ngroup: g\n\tnodes n:x\n\ngroup: good\n\tnodes n1\n")
-	if len(mistakes) != 1 || mistakes[0].Error() != "ha/groups.cfg: line 3: group 'g': nodes: 'x' is not a priority" ||
+	if len(mistakes) != 1 || mistakes[0].Error() != "ha/groups.cfg: line 3: group 'g': nodes: 'x' is not a valid priority" ||
 		len(groups) != 1 || groups[0].ID != "good" {
 		t.Error(groups, mistakes)
 	}

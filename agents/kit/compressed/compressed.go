@@ -87,7 +87,7 @@ func open(ctx context.Context, from io.Reader, large bool) (plain io.Reader, sto
 		return host.ReaderUntil(ctx, plain), func() {}, err
 	}
 	if _, err := exec.LookPath(c.program); err != nil {
-		return nil, nil, fmt.Errorf("is compressed, and program '%s' is not there to unpack it: install the package %[1]s", c.program)
+		return nil, nil, fmt.Errorf("is compressed, but the program '%s' to unpack it is missing: install the package %[1]s", c.program)
 	}
 	plain, stop = host.Pipe(ctx, blaming{}, host.Command{Argv: []string{c.program, "-d", "-c"}, Input: file})
 	return plain, stop, nil
@@ -100,7 +100,7 @@ type blaming struct{ host.System }
 func (b blaming) Run(ctx context.Context, c host.Command) ([]byte, error) {
 	out, err := b.System.Run(ctx, c)
 	if exit, ok := errors.AsType[*host.ExitError](err); ok && exit.Code > 0 {
-		err = fmt.Errorf("it is cut off or damaged: %w", err)
+		err = fmt.Errorf("the compressed file is truncated or damaged: %w", err)
 	}
 	return out, err
 }

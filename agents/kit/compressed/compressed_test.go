@@ -44,7 +44,7 @@ func TestEveryCompressionIsReadWholeOrNotAtAll(t *testing.T) {
 				continue
 			}
 			_, err := readAll(t, open, file[:len(file)/2])
-			if err == nil || name == "OpenLarge" && ending != "xz" && !strings.Contains(err.Error(), "it is cut off or damaged: "+program) {
+			if err == nil || name == "OpenLarge" && ending != "xz" && !strings.Contains(err.Error(), "the compressed file is truncated or damaged: "+program) {
 				t.Errorf("%s of half of %s: %v", name, program, err)
 			}
 		}
@@ -66,7 +66,7 @@ func TestAMissingProgramIsNamed(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	for mark, program := range map[string]string{"\x28\xb5\x2f\xfd": "zstd", "\x1f\x8b\x08\x00": "gzip", "\x89LZO": "lzop"} {
 		_, err := readAll(t, OpenLarge, []byte(mark+"more"))
-		if want := "is compressed, and program '" + program + "' is not there to unpack it: install the package " + program; err == nil || err.Error() != want {
+		if want := "is compressed, but the program '" + program + "' to unpack it is missing: install the package " + program; err == nil || err.Error() != want {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}

@@ -92,7 +92,7 @@ func Unavailable() error {
 	case errors.Is(err, unix.EOPNOTSUPP):
 		return errors.New("the kernel was booted without Landlock: add it to lsm=")
 	case err != nil:
-		return fmt.Errorf("the kernel refuses Landlock: %w", err)
+		return fmt.Errorf("the kernel does not allow Landlock: %w", err)
 	}
 	return nil
 }

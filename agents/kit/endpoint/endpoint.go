@@ -164,7 +164,7 @@ func (c *Client) Send(ctx context.Context, method, path, kind string, body io.Re
 		return err
 	}
 	if int64(len(text)) > c.MaxReply {
-		return fmt.Errorf("%s: the answer is longer than %d bytes", path, c.MaxReply)
+		return fmt.Errorf("%s: the response is longer than %d bytes", path, c.MaxReply)
 	}
 	if reply.StatusCode != http.StatusOK {
 		return refusal(path, reply, text)

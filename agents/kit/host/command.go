@@ -164,7 +164,7 @@ type Detached struct {
 // called, else the process stays a zombie when it ends.
 func (System) Start(c Command, log string) (*Detached, error) {
 	if len(c.Env) > 0 || c.Foreign {
-		return nil, fmt.Errorf("%s: an environment or umask of its own: %w", c.Argv[0], errors.ErrUnsupported)
+		return nil, fmt.Errorf("%s: setting an environment or umask for this command: %w", c.Argv[0], errors.ErrUnsupported)
 	}
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
 	if err != nil {

@@ -21,7 +21,7 @@ const clockTicks = 100
 const exitPoll = 20 * time.Millisecond
 
 // ErrGone says that a process has ended, even if another has its number now.
-var ErrGone = errors.New("process has ended")
+var ErrGone = errors.New("the process has exited")
 
 // A ProcFS is a mounted proc file system.
 type ProcFS string

@@ -268,7 +268,7 @@ func TestPlanThatNeverEmptiesIsAnError(t *testing.T) {
 	write(t, o.Tree, "power/1", "x!")
 	start(t, a, o)
 	eventually(t, "the error", func() bool {
-		return slices.Equal(Read(o.Tree, "power/1").Errors, []string{"1: still to do after 5 rounds: light x!, light x!!"})
+		return slices.Equal(Read(o.Tree, "power/1").Errors, []string{"1: steps remain after 5 attempts: light x!, light x!!"})
 	})
 }
 

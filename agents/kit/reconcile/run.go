@@ -54,7 +54,7 @@ func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher) (d
 			return desired, observed, err
 		}
 		if round == maxRounds {
-			return desired, observed, fmt.Errorf("%s: still to do after %d rounds: %s", key, maxRounds, strings.Join(texts(plan), ", "))
+			return desired, observed, fmt.Errorf("%s: steps remain after %d attempts: %s", key, maxRounds, strings.Join(texts(plan), ", "))
 		}
 		if err = r.apply(ctx, key, plan); err != nil {
 			// What did succeed shows in the next observation, which the report needs.

@@ -84,6 +84,6 @@ func (a *Agent) note(e entry) {
 		err = os.Rename(name+".tmp", name)
 	}
 	if err != nil {
-		a.Log.Warn("list of active tasks not written", "err", err)
+		a.Log.Warn("cannot write the list of active tasks", "err", err)
 	}
 }

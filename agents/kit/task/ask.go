@@ -206,7 +206,7 @@ func (a Asking) drop(ctx context.Context, r Request) (string, error) {
 	}
 	for key, own := range map[string]string{"type": r.Type, "id": r.ID, "user": r.User, "status": "", "endtime": ""} {
 		if value := r.Params[key]; value != "" && value != own { // its line would be read as the task's own
-			return "", fmt.Errorf("'%s' cannot be a parameter of a task", key)
+			return "", fmt.Errorf("'%s' is not a valid task parameter", key)
 		}
 	}
 	r.Params[requestKey] = name

@@ -18,10 +18,10 @@ const (
 )
 
 var stepReasons = map[Step]string{
-	Claim:     "a request was saved",
-	Begin:     "this agent has claimed it",
-	Record:    "it has ended",
-	Interrupt: "its agent has ended",
+	Claim:     "a task request was saved",
+	Begin:     "this agent has claimed the task",
+	Record:    "the task has ended",
+	Interrupt: "the agent that ran the task has exited",
 	Restore:   "its file was replaced by an older copy",
 	Limit:     "its request was changed",
 	Remove:    "its result has expired",

@@ -93,9 +93,9 @@ func (a *Agent) giveUpOn(node string) {
 		}
 		status := fmt.Sprintf("%snode '%s' does not answer", unknown, node)
 		if err := appendTo(path, fmt.Sprintf("status: %s\nendtime: %d\n", status, time.Now().Unix())); err != nil {
-			a.Log.Warn("task of a silent node", "node", node, "upid", e.Name(), "err", err)
+			a.Log.Warn("cannot update a task of an unreachable node", "node", node, "upid", e.Name(), "err", err)
 			continue
 		}
-		a.Log.Info("task of a silent node", "node", node, "upid", e.Name())
+		a.Log.Info("cannot update a task of an unreachable node", "node", node, "upid", e.Name())
 	}
 }

@@ -144,11 +144,11 @@ const (
 	Begin     Step = "run"
 	Record    Step = "record the end of"
 	Interrupt Step = "record as interrupted"
-	Restore   Step = "write again the outcome of"
-	Limit     Step = "pass stop or time-limit on to"
+	Restore   Step = "rewrite the result of"
+	Limit     Step = "forward stop or time-limit to"
 	Refuse    Step = "refuse"
 	Remove    Step = "remove"
-	Forget    Step = "forget a removed request"
+	Forget    Step = "discard a removed request"
 )
 
 // An Action is one step of one task.
@@ -297,7 +297,7 @@ func (a *Agent) refusal(f File) string {
 	r := f.Request
 	switch {
 	case r.Type == "":
-		return "no type given"
+		return "the request has no 'type' line"
 	case a.Handlers[r.Type] == nil:
 		return "type: " + tasks.UnknownType(r.Type)
 	}
@@ -305,7 +305,7 @@ func (a *Agent) refusal(f File) string {
 		return err.Error()
 	}
 	if _, err := upid.Parse(a.identify(r, 0).String()); err != nil {
-		return "id or user cannot be part of a task identifier"
+		return "the id or user contains characters that are not allowed in a task ID (UPID)"
 	}
 	return ""
 }

@@ -109,7 +109,7 @@ func TestOutcomesReachWhoAsked(t *testing.T) {
 	o := newNode(t)
 	defer begin(t, o)()
 	for kind, want := range map[string]string{
-		"fail": "vm 100: no", "warn": "", "dance": `type: no task is called "dance"`, "": "no type given",
+		"fail": "vm 100: no", "warn": "", "dance": `type: no task is called "dance"`, "": "the request has no 'type' line",
 	} {
 		err := ask(t, o, Request{Type: kind, ID: "100"})
 		if want == "" && err != nil || want != "" && (err == nil || err.Error() != want) {

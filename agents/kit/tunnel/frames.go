@@ -20,7 +20,7 @@ const broken = ^uint32(0)
 var ErrBroken = errors.New("the other node has given up on the transfer")
 
 // ErrTooLong says that more came than may.
-var ErrTooLong = errors.New("more data than was announced")
+var ErrTooLong = errors.New("received more data than was announced")
 
 func writeFrame(w io.Writer, p []byte) error {
 	// In one piece: the other end sees a length with what belongs to it.
@@ -40,7 +40,7 @@ func readLength(r io.Reader) (int, error) {
 	case n == broken:
 		return 0, ErrBroken
 	case n > maxFrame:
-		return 0, fmt.Errorf("a piece of %d bytes: %w", n, ErrTooLong)
+		return 0, fmt.Errorf("a data frame of %d bytes: %w", n, ErrTooLong)
 	default:
 		return int(n), nil
 	}

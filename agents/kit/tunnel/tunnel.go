@@ -47,7 +47,7 @@ func (n Node) config(peer string) (*tls.Config, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(authority) {
-		return nil, errors.New("pve-root-ca.pem: no certificate in PEM form")
+		return nil, errors.New("pve-root-ca.pem: the file contains no PEM-encoded certificate")
 	}
 	own, err := tls.LoadX509KeyPair(n.certificate(n.Name), filepath.Join(n.Tree, "nodes", n.Name, "pve-ssl.key"))
 	if err != nil {
@@ -67,7 +67,7 @@ func (n Node) config(peer string) (*tls.Config, error) {
 func (n Node) expect(peer string, s tls.ConnectionState) error {
 	shown := s.PeerCertificates[0]
 	if name, _, _ := strings.Cut(shown.Subject.CommonName, "."); name != peer {
-		return fmt.Errorf("certificate of node '%s', not of '%s'", name, peer)
+		return fmt.Errorf("the peer presented the certificate of node '%s', expected node '%s'", name, peer)
 	}
 	text, err := os.ReadFile(n.certificate(peer))
 	if err != nil {

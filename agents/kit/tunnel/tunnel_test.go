@@ -102,7 +102,7 @@ func TestOnlyTheExpectedNodeComesIn(t *testing.T) {
 	if err := talk(Node{tree, "n3"}); err == nil {
 		t.Error("n3 came in")
 	}
-	if err := <-refused; !strings.Contains(err.Error(), "certificate of node 'n3', not of 'n2'") {
+	if err := <-refused; !strings.Contains(err.Error(), "certificate of node 'n3', expected node 'n2'") {
 		t.Error(err)
 	}
 

@@ -113,7 +113,7 @@ func TestServersSign(t *testing.T) {
 	server := httptest.NewServer(http.FileServer(http.Dir(at)))
 	t.Cleanup(server.Close)
 	s, _, _ := node(t, server.URL+" "+home+"/keys.gpg\n")
-	if err := s.Update(t.Context(), t.Logf); err == nil || !strings.Contains(err.Error(), "not signed") {
+	if err := s.Update(t.Context(), t.Logf); err == nil || !strings.Contains(err.Error(), "no valid signature") {
 		t.Errorf("without a signature: %v", err)
 	}
 	gpg("--armor", "--detach-sign", at+"/aplinfo.dat")
@@ -131,7 +131,7 @@ func TestServersSign(t *testing.T) {
 
 func TestBadSourcesAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
-		"\nftp://a/b\n": "aplinfo.cfg:2: ftp://a/b is neither", "http://a\n": "needs the file of the keys", "/a b c\n": "more than a place", "": "no source of templates",
+		"\nftp://a/b\n": "aplinfo.cfg:2: ftp://a/b is neither", "http://a\n": "followed by the keyring file", "/a b c\n": "at most one keyring file", "": "no source of templates",
 	} {
 		s, _, _ := node(t, text)
 		if err := s.Update(t.Context(), t.Logf); err == nil || !strings.Contains(err.Error(), want) {

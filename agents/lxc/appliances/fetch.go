@@ -65,7 +65,7 @@ func (s Store) whole(ctx context.Context, at string) ([]byte, error) {
 func limited(from io.Reader) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(from, largest+1))
 	if err == nil && len(text) > largest {
-		err = errors.New("the index is too large")
+		err = errors.New("the template index is too large")
 	}
 	return text, err
 }
@@ -119,7 +119,7 @@ func (s Store) update(ctx context.Context, one Source) error {
 	if one.Keyring != "" {
 		signature, err := s.whole(ctx, one.At+"/"+index+".asc")
 		if err != nil {
-			return fmt.Errorf("the index is not signed: %w", err)
+			return fmt.Errorf("the template index has no valid signature: %w", err)
 		}
 		if err := signed(ctx, text, signature, one.Keyring); err != nil {
 			return err
@@ -226,7 +226,7 @@ func (a Appliance) check(file string) error {
 	case a.MD5 != "":
 		sum, want = md5.New(), a.MD5
 	default:
-		return fmt.Errorf("%s: the index has no checksum", a.Name())
+		return fmt.Errorf("%s: the template index has no checksum for it", a.Name())
 	}
 	f, err := os.Open(file)
 	if err != nil {

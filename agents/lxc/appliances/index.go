@@ -131,12 +131,12 @@ func (s Store) Sources() (all []Source, err error) {
 		}
 		switch {
 		case len(words) > 2:
-			err = fmt.Errorf("%s:%d: more than a place and a keyring", File, n)
+			err = fmt.Errorf("%s:%d: expected a directory or URL, followed by at most one keyring file", File, n)
 		case filepath.IsAbs(one.At):
 		case !strings.HasPrefix(one.At, "http://") && !strings.HasPrefix(one.At, "https://"):
 			err = fmt.Errorf("%s:%d: %s is neither a directory nor a URL", File, n, one.At)
 		case !filepath.IsAbs(one.Keyring):
-			err = fmt.Errorf("%s:%d: a server needs the file of the keys that sign its index", File, n)
+			err = fmt.Errorf("%s:%d: a URL must be followed by the keyring file that verifies its index", File, n)
 		}
 		if err != nil {
 			return nil, err

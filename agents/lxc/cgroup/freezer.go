@@ -58,7 +58,7 @@ func (n Node) Freeze(ctx context.Context, v Versions, vmid uint32) error {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("freeze: a process does not stop: %w", ctx.Err()), n.Thaw(v, vmid))
+			return errors.Join(fmt.Errorf("cannot freeze the container: a process does not stop: %w", ctx.Err()), n.Thaw(v, vmid))
 		}
 	}
 }

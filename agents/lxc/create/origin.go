@@ -38,7 +38,7 @@ func (w work) source(ctx context.Context) (origin, error) {
 	name := cmp.Or(w.Text("ostemplate"), w.Text("archive"))
 	switch {
 	case name == "":
-		return nil, errors.New("ostemplate: a container needs a template")
+		return nil, errors.New("ostemplate: required to create a container")
 	case strings.HasPrefix(name, template.Scheme):
 		w.Log.Printf("pulling '%s'", name)
 		image, err := template.PullFile(ctx, w.Catalog.Tree, name)

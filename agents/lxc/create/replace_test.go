@@ -88,7 +88,7 @@ func fillUp(t *testing.T, limit string, meanwhile func(scene)) {
 	others.Go(func() { meanwhile(s) })
 	defer others.Wait()
 	err := s.ask("107", map[string]string{"ostemplate": s.template, "rootfs": "local:0.1", "bwlimit": limit})
-	if err == nil || !strings.Contains(err.Error(), "CT 107 - rootfs: its storage has not taken all that was written, it may be full") {
+	if err == nil || !strings.Contains(err.Error(), "CT 107 - rootfs: not all data could be written to the storage, which may be full") {
 		t.Errorf("%v", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(images, "*/*")); len(left) > 0 {

@@ -31,7 +31,7 @@ func (w *work) mounted(inEffect *guest.Section) error {
 		case i < 0:
 			w.Log.Warnf("%s: '%s' is not mounted yet: its files are not in the backup", v.Key, v.Volume)
 		case has[i].Volume != v.Volume || has[i].Options["mp"] != v.Options["mp"]:
-			return fmt.Errorf("%s: the container still has '%s' at %s: restart it, or back it up in mode 'stop'", v.Key, has[i].Volume, cmp.Or(has[i].Options["mp"], "/"))
+			return fmt.Errorf("%s: the running container still has '%s' mounted at %s: restart it, or back it up in mode 'stop'", v.Key, has[i].Volume, cmp.Or(has[i].Options["mp"], "/"))
 		}
 	}
 	return nil
@@ -88,7 +88,7 @@ func (w *work) fromCopy(ctx context.Context) error {
 	switch {
 	case err == nil:
 	case strings.Contains(err.Error(), "No space left") || strings.Contains(err.Error(), "quota exceeded"):
-		return fmt.Errorf("copy to %s: %w: name a tmpdir with more room, or use mode stop", w.how.Scratch, err)
+		return fmt.Errorf("copy to %s: %w: set a tmpdir with more free space, or use mode stop", w.how.Scratch, err)
 	default:
 		return fmt.Errorf("copy to %s: %w", w.how.Scratch, err)
 	}

@@ -36,7 +36,7 @@ func (w *work) unable(c *guest.Config) string {
 	}
 	for _, v := range w.volumes {
 		if can, err := w.Catalog.Can("snapshot", v.Volume, ""); err != nil || !can {
-			return fmt.Sprintf("%s: no snapshots of '%s'", v.Key, v.Volume)
+			return fmt.Sprintf("%s: '%s' does not support snapshots", v.Key, v.Volume)
 		}
 	}
 	return ""

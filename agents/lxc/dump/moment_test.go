@@ -21,9 +21,9 @@ func TestFilesAreNotTakenFromOtherVolumesThanConfigured(t *testing.T) {
 		root + "mp0: " + a + ",mp=/data":                           "<nil>",
 		root + "mp1: " + a + ",mp=/data":                           "<nil>",
 		root + "mp0: " + a + ",mp=/data\nmp1: " + b + ",mp=/other": "<nil>",
-		root + "mp0: " + b + ",mp=/data":                           "mp0: the container still has '" + a + "' at /data",
-		root + "mp0: " + a + ",mp=/other":                          "mp0: the container still has '" + a + "' at /data",
-		"rootfs: " + b:                                             "rootfs: the container still has 's:1/vm-1-disk-0.raw' at /:",
+		root + "mp0: " + b + ",mp=/data":                           "mp0: the running container still has '" + a + "' mounted at /data",
+		root + "mp0: " + a + ",mp=/other":                          "mp0: the running container still has '" + a + "' mounted at /data",
+		"rootfs: " + b:                                             "rootfs: the running container still has 's:1/vm-1-disk-0.raw' mounted at /:",
 	} {
 		w := work{Job: job.Job{Log: new(task.Log)}, volumes: guest.Volumes(layout.LXC, section(configured))}
 		if got := fmt.Sprint(w.mounted(section(root + "mp0: " + a + ",mp=/data"))); !strings.HasPrefix(got, want) {

@@ -78,7 +78,7 @@ func (m Mount) isolate(dir string) error {
 		return private(dir)
 	}
 	if err := unix.Mount("", dir, "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("mount %s: make it a slave: %w", dir, err)
+		return fmt.Errorf("mount %s: set slave propagation: %w", dir, err)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (m Mount) isolate(dir string) error {
 // private keeps what is mounted below from the rest of the node.
 func private(dir string) error {
 	if err := unix.Mount("", dir, "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		return fmt.Errorf("mount %s: make it private: %w", dir, err)
+		return fmt.Errorf("mount %s: set private propagation: %w", dir, err)
 	}
 	return nil
 }

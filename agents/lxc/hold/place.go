@@ -46,14 +46,14 @@ func (p Place) Close() {
 func mountsOf(pid int) (int, error) {
 	fd, err := unix.Open(fmt.Sprintf("/proc/%d/ns/mnt", pid), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return -1, fmt.Errorf("process %d: its mounts: %w", pid, err)
+		return -1, fmt.Errorf("process %d: open its mount namespace: %w", pid, err)
 	}
 	return fd, nil
 }
 
 func enter(ns int) error {
 	if err := unix.Setns(ns, unix.CLONE_NEWNS); err != nil {
-		return fmt.Errorf("enter the container's mounts: %w", err)
+		return fmt.Errorf("enter the container's mount namespace: %w", err)
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func readTrustedLink(dir int, name string) (string, error) {
 		return "", fmt.Errorf("'%s' is not a directory", name)
 	}
 	if _, err := user.LookupId(strconv.Itoa(int(info.Uid))); err != nil && info.Uid != 0 {
-		return "", fmt.Errorf("'%s' is a symbolic link of UID %d, who is not a user of this node: a container may have made it", name, info.Uid)
+		return "", fmt.Errorf("'%s' is a symbolic link owned by UID %d, which is not a user of this node; it is not followed, because a container may have created it", name, info.Uid)
 	}
 	target := make([]byte, unix.PathMax)
 	n, err := unix.Readlinkat(link, "", target)

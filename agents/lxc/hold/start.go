@@ -102,7 +102,7 @@ func (o Order) launch(ctx context.Context, command []string, log *os.File) error
 }
 
 // errEnded says that liblxc has given up. Its log has the reason.
-var errEnded = errors.New("liblxc has ended")
+var errEnded = errors.New("liblxc exited unexpectedly")
 
 // socketPair returns an end whose reads can be interrupted, and one for another program.
 func socketPair() (ours, theirs *os.File, err error) {
@@ -312,7 +312,7 @@ func checkInit(root, program string) error {
 	defer in.Close()
 	file, err := in.Open(program)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
-		return fmt.Errorf("rootfs: there is no %s in it: it is empty, or not the root of a system", program)
+		return fmt.Errorf("rootfs: %s is missing: the volume is empty or does not contain an operating system", program)
 	}
 	if err != nil {
 		return fmt.Errorf("rootfs: %w", err)
@@ -333,7 +333,7 @@ func checkInit(root, program string) error {
 		}
 	}
 	if len(runs) > 0 {
-		return fmt.Errorf("rootfs: %s is for another processor (%s)", program, strings.TrimPrefix(binary.Machine.String(), "EM_"))
+		return fmt.Errorf("rootfs: %s is built for another CPU architecture (%s)", program, strings.TrimPrefix(binary.Machine.String(), "EM_"))
 	}
 	return nil
 }
@@ -371,11 +371,11 @@ func (o Order) failure() string {
 	}
 	kind, number := string(all[len(all)-1][1]), string(all[len(all)-1][2])
 	if kind == "error" {
-		return "its first program has ended with status " + number
+		return "its init process exited with status " + number
 	}
 	n, err := strconv.Atoi(number)
 	if signal := syscall.Signal(n); err != nil || signal == syscall.SIGINT || signal == syscall.SIGHUP {
 		return ""
 	}
-	return "its first program was ended by signal " + number
+	return "its init process was killed by signal " + number
 }

@@ -105,7 +105,7 @@ func (s *Starter) open() (*session, error) {
 		defer s.mu.Unlock()
 		s.retire(run)
 		for _, done := range run.waiting {
-			done <- fmt.Errorf("%s has ended: %w", program, err)
+			done <- fmt.Errorf("%s has exited: %w", program, err)
 		}
 	})
 	return run, nil

@@ -59,7 +59,7 @@ func Flush(dir *os.File) error {
 		err = unix.EROFS
 	}
 	if err != nil {
-		return fmt.Errorf("its storage has not taken all that was written, it may be full: %w", err)
+		return fmt.Errorf("not all data could be written to the storage, which may be full: %w", err)
 	}
 	return nil
 }

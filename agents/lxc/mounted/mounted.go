@@ -46,7 +46,7 @@ func (t Tree) Open(ctx context.Context, s *guest.Section) (root *inside.Root, er
 		}
 	}
 	if root == nil {
-		return nil, errors.New("rootfs: a container needs one")
+		return nil, errors.New("rootfs: the container has no root volume")
 	}
 	return root, nil
 }

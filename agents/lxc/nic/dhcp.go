@@ -48,7 +48,7 @@ func (r Request) Send(ctx context.Context, pid int) (*Lease, error) {
 	defer client.Close()
 	got, err := r.exchange(ctx, client)
 	if errors.Is(err, nclient4.ErrNoResponse) {
-		err = errors.New("no DHCP server answers")
+		err = errors.New("no response from a DHCP server")
 	}
 	if err != nil {
 		return nil, err

@@ -105,7 +105,7 @@ func (n NIC) Add(ctx context.Context, pid int) error {
 		}
 	}
 	if err := netlink.LinkAdd(pair); err != nil {
-		return fmt.Errorf("link %s: make it with '%s' in the container: %w", n.Port.Name, n.Name, err)
+		return fmt.Errorf("link %s: create it with peer '%s' in the container: %w", n.Port.Name, n.Name, err)
 	}
 	// The node is not to take part in what the container says.
 	_ = os.WriteFile(filepath.Join("/proc/sys/net/ipv6/conf", n.Port.Name, "disable_ipv6"), []byte("1"), 0) // a kernel may have no IPv6

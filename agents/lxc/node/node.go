@@ -178,7 +178,7 @@ func (n Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 	}
 	for _, p := range []host.Process{r.Init, r.Holder} {
 		if p == r.Holder {
-			say("the container has not ended: killing its monitor (process %d)", p.PID)
+			say("the container has not stopped: killing its monitor (process %d)", p.PID)
 		}
 		if err := host.Proc.Signal(p, syscall.SIGKILL); err != nil && !errors.Is(err, host.ErrGone) {
 			return err

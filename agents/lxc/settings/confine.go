@@ -56,7 +56,7 @@ func (o *Out) rules(c Container, n Node, features schema.Values) string {
 	rules = append(rules, "ioctl errno 1 [1,0x9400,SCMP_CMP_MASKED_EQ,0xff00]", "socket errno 97 [0,38,SCMP_CMP_EQ]")
 	if truth(features, "mknod") {
 		if !n.Has(n.Proxy) {
-			o.Warnings = append(o.Warnings, "features: mknod: nothing on this node makes device nodes for containers, "+n.Proxy+" is missing")
+			o.Warnings = append(o.Warnings, "features: mknod: the node's service that creates device nodes for containers is not running, "+n.Proxy+" is missing")
 			return strings.Join(rules, "\n") + "\n"
 		}
 		o.add("lxc.seccomp.notify.proxy", "unix:"+n.Proxy)

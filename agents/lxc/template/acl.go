@@ -72,7 +72,7 @@ func (t *Target) readACL(m member, text, attribute string) (mapped []aclEntry, e
 		entry, err := parseACLEntry(line)
 		switch {
 		case errors.Is(err, errUnknownName):
-			t.lose(m.name, "ACL entry left out: "+err.Error())
+			t.lose(m.name, "ACL entry skipped: "+err.Error())
 		case err != nil:
 			return nil, err
 		default:
@@ -83,7 +83,7 @@ func (t *Target) readACL(m member, text, attribute string) (mapped []aclEntry, e
 		if kind, named := aclIDKinds[entry.Tag]; named {
 			id, err := t.owner(kind, int(entry.ID))
 			if err != nil {
-				t.lose(m.name, "ACL entry left out: "+err.Error())
+				t.lose(m.name, "ACL entry skipped: "+err.Error())
 				continue
 			}
 			entry.ID = uint32(id)

@@ -112,7 +112,7 @@ func (t *Target) check(image *Image) error {
 	root := t.Root
 	arch := Architecture(root)
 	if arch != "" && !slices.Contains(runs[runtime.GOARCH], arch) {
-		return fmt.Errorf("its programs are for another processor, %s; this node has %s", arch, runtime.GOARCH)
+		return fmt.Errorf("its programs are built for the CPU architecture %s, but this node has %s", arch, runtime.GOARCH)
 	}
 	if image != nil {
 		if len(image.Command()) == 0 {
@@ -147,7 +147,7 @@ func Settings(ctx context.Context, backup io.Reader) (string, error) {
 			return "", errors.New("the archive is not a backup of a container: it has no " + settingsMember)
 		}
 		if errors.Is(err, io.ErrUnexpectedEOF) {
-			return "", fmt.Errorf("it is cut off before %s: %w", settingsMember, err)
+			return "", fmt.Errorf("the archive is truncated before %s: %w", settingsMember, err)
 		}
 		if err != nil {
 			return "", err

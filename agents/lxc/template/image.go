@@ -52,7 +52,7 @@ func (m Manifest) Choose() (oci.Descriptor, error) {
 			others = append(others, p.OS+"/"+p.Architecture)
 		}
 	}
-	return oci.Descriptor{}, fmt.Errorf("the image is not for this node's processor, %s, but for %s", runtime.GOARCH, strings.Join(others, ", "))
+	return oci.Descriptor{}, fmt.Errorf("the image is not available for this node's CPU architecture, %s, only for %s", runtime.GOARCH, strings.Join(others, ", "))
 }
 
 func clean(name string) string { return strings.TrimPrefix(path.Clean("/"+name), "/") }
@@ -104,7 +104,7 @@ func (b *blobs) open(name string) (io.Reader, error) {
 // blob opens a part by what its content adds up to; done checks that, once it is read.
 func (b *blobs) blob(d oci.Descriptor) (from io.Reader, done func() error, err error) {
 	if err := d.Digest.Validate(); err != nil {
-		return nil, nil, fmt.Errorf("the image has a part with the digest %q: %w", d.Digest, err)
+		return nil, nil, fmt.Errorf("the image refers to a blob with the digest %q: %w", d.Digest, err)
 	}
 	if from, err = b.open(blobName(d)); err != nil {
 		return nil, nil, err
@@ -116,7 +116,7 @@ func (b *blobs) blob(d oci.Descriptor) (from io.Reader, done func() error, err e
 			return err
 		}
 		if !verifier.Verified() {
-			return fmt.Errorf("the image is damaged: part %s does not match its digest", d.Digest)
+			return fmt.Errorf("the image is damaged: blob %s does not match its digest", d.Digest)
 		}
 		return nil
 	}, nil
@@ -177,7 +177,7 @@ func (t *Target) image(ctx context.Context, f *os.File) (*Image, error) {
 		return nil, err
 	}
 	if image.Architecture != "" && image.Architecture != runtime.GOARCH {
-		return nil, fmt.Errorf("the image is for another processor, %s; this node has %s", image.Architecture, runtime.GOARCH)
+		return nil, fmt.Errorf("the image is built for the CPU architecture %s, but this node has %s", image.Architecture, runtime.GOARCH)
 	}
 	t.Keep = false // layers replace each other's files
 	for i, layer := range m.Layers {

@@ -43,7 +43,7 @@ func parseReference(name string) (registry.Reference, error) {
 	}
 	ref, err := registry.ParseReference(host + "/" + path)
 	if err != nil {
-		return ref, fmt.Errorf("%s: an image of a registry is named %sHOST/NAME:TAG, with @sha256:DIGEST to pin it: %w", name, Scheme, err)
+		return ref, fmt.Errorf("%s: expected a registry image as %sHOST/NAME:TAG, optionally with @sha256:DIGEST: %w", name, Scheme, err)
 	}
 	ref.Reference = cmp.Or(ref.Reference, "latest")
 	return ref, nil

@@ -103,9 +103,9 @@ func TestWhatCannotBeRestoredIsNamed(t *testing.T) {
 	}
 	got, err := to.Finish(t.Context())
 	if want := []string{
-		`"/a" and 1 more: ACL entry left out: user "olduser" is unknown on this node`,
-		`"/chroot/null": device node left out, because the container is unprivileged`,
-		`"/null": hard link left out with its target`,
+		`"/a" and 1 more: ACL entry skipped: user "olduser" is unknown on this node`,
+		`"/chroot/null": device node skipped, because the container is unprivileged`,
+		`"/null": hard link skipped, because its target was skipped`,
 		`"/c": project ID not set: only root@pam can restore it into an unprivileged container`,
 		`"/c": trusted.* or security.* attribute not set, because the container is unprivileged`,
 	}; err != nil || !slices.Equal(got, want) {

@@ -152,7 +152,7 @@ func TestRefusesWhatIsNoContainer(t *testing.T) {
 		{"text", "not a tar archive", []byte(strings.Repeat("hello world\n", 100))},
 		{"nothing", "not an archive", nil},
 		{"documents", "not a container template", packed(t, tar.Header{Name: "a.txt", Linkname: "x"})},
-		{"processor", "another processor", packed(t, tar.Header{Name: "bin/sh", Linkname: other}, tar.Header{Name: "sbin/init", Linkname: other})},
+		{"processor", "CPU architecture", packed(t, tar.Header{Name: "bin/sh", Linkname: other}, tar.Header{Name: "sbin/init", Linkname: other})},
 		{"stranger", "uid 70000", packed(t, tar.Header{Name: "a", Linkname: "x", Uid: 70000})},
 		{"cut off", "", packed(t, tar.Header{Name: "a", Linkname: strings.Repeat("x", 9000)})[:4000]},
 	} {
@@ -252,7 +252,7 @@ func TestImageLayersCoverEachOther(t *testing.T) {
 func TestImageForAnotherProcessor(t *testing.T) {
 	to, _ := target(t, nil)
 	content := image(t, `{"architecture":"s390x","config":{"Cmd":["/a"]}}`, packed(t, tar.Header{Name: "a", Linkname: "x"}))
-	if _, err := to.Fill(t.Context(), save(t, content)); err == nil || !strings.Contains(err.Error(), "another processor, s390x") {
+	if _, err := to.Fill(t.Context(), save(t, content)); err == nil || !strings.Contains(err.Error(), "CPU architecture s390x") {
 		t.Errorf("%v", err)
 	}
 }
@@ -278,7 +278,7 @@ func TestFullVolumeIsSaid(t *testing.T) {
 // TestAnArchiveThatWasCutOffIsNotWhole cuts one off in a file, and between two.
 func TestAnArchiveThatWasCutOffIsNotWhole(t *testing.T) {
 	whole := packed(t, tar.Header{Name: "a", Linkname: "x"}, tar.Header{Name: "b", Linkname: strings.Repeat("x", 600)})
-	for size, want := range map[int]string{len(whole): "", 1024: "cut off", 2000: "cut off", len(whole) - 1024: "cut off"} {
+	for size, want := range map[int]string{len(whole): "", 1024: "truncated", 2000: "truncated", len(whole) - 1024: "truncated"} {
 		to, _ := target(t, nil)
 		if err := to.Unpack(t.Context(), newTar(bytes.NewReader(whole[:size]))); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%d of %d bytes: %v", size, len(whole), err)

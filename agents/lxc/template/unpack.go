@@ -85,7 +85,7 @@ func (t *Target) Unpack(ctx context.Context, from Files) error {
 	})
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("the archive is cut off: %w", err)
+		return fmt.Errorf("the archive is truncated: %w", err)
 	case err != nil:
 		return err
 	case files == 0:
@@ -151,18 +151,18 @@ func (t *Target) put(ctx context.Context, m member, data Files) error {
 	m.name = cmp.Or(m.name, ".")
 	switch target := clean(m.Linkname); {
 	case m.name == "." && m.Typeflag != tar.TypeDir:
-		return errors.New("the root has to be a directory")
+		return errors.New("the archive's root entry must be a directory")
 	case m.Typeflag == tar.TypeLink && target == m.name:
 		return nil // tar writes this for what it was told to pack twice
 	case m.Typeflag == tar.TypeLink && (t.leftOut[target] || strings.HasPrefix(target, "dev/")):
-		t.lose(m.name, "hard link left out with its target")
+		t.lose(m.name, "hard link skipped, because its target was skipped")
 		return nil
 	case (m.Typeflag == tar.TypeChar || m.Typeflag == tar.TypeBlock) && !t.mayHaveDevice(m):
 		if t.leftOut == nil {
 			t.leftOut = map[string]bool{}
 		}
 		t.leftOut[m.name] = true
-		t.lose(m.name, "device node left out, because the container is unprivileged")
+		t.lose(m.name, "device node skipped, because the container is unprivileged")
 		return nil
 	}
 	dir, err := t.openParent(m.name)

@@ -240,7 +240,7 @@ func TestSnapshotsOfAContainerInAFile(t *testing.T) {
 	}
 	p.do("vzdelsnapshot", 0, map[string]string{"snapname": "one"})
 	p.do("vzcreate", 1, map[string]string{"ostemplate": "here:vztmpl/box.tar.gz", "rootfs": "btrfs:0"})
-	if err := p.ask("vzsnapshot", 1, map[string]string{"snapname": "one"}); err == nil || !strings.Contains(err.Error(), "rootfs: no snapshots of") {
+	if err := p.ask("vzsnapshot", 1, map[string]string{"snapname": "one"}); err == nil || !strings.Contains(err.Error(), "does not support snapshots") {
 		t.Errorf("of a directory: %v", err)
 	}
 	p.do("vzdestroy", 0, map[string]string{"force": "1"})

@@ -129,7 +129,7 @@ func target(bridge *netlink.Bridge, p Port) (*netlink.Bridge, error) {
 		return bridge, nil
 	}
 	if p.Trunks != "" {
-		return nil, fmt.Errorf("bridge '%s' does not filter VLANs, trunks cannot be set", p.Bridge)
+		return nil, fmt.Errorf("bridge '%s' is not VLAN-aware, so trunks cannot be set", p.Bridge)
 	}
 	all, err := netlink.LinkList()
 	if err != nil {
@@ -137,7 +137,7 @@ func target(bridge *netlink.Bridge, p Port) (*netlink.Bridge, error) {
 	}
 	out := uplinks(all, bridge.Index)
 	if len(out) == 0 {
-		return nil, fmt.Errorf("bridge '%s' neither filters VLANs nor has a physical port, tag %d cannot be set", p.Bridge, p.Tag)
+		return nil, fmt.Errorf("bridge '%s' is not VLAN-aware and has no physical port, so tag %d cannot be set", p.Bridge, p.Tag)
 	}
 	tag := strconv.Itoa(p.Tag)
 	link, err := ensure(&netlink.Bridge{LinkAttrs: named(p.Bridge + "v" + tag)})

@@ -79,8 +79,8 @@ func TestABridgeThatDoesNotFilterHasOthersForItsVLANs(t *testing.T) {
 		port Port
 		want string
 	}{
-		{Port{Trunks: "5"}, "bridge 'vmbr0' does not filter VLANs, trunks cannot be set"},
-		{Port{Tag: 20}, "bridge 'vmbr0' neither filters VLANs nor has a physical port, tag 20 cannot be set"},
+		{Port{Trunks: "5"}, "bridge 'vmbr0' is not VLAN-aware, so trunks cannot be set"},
+		{Port{Tag: 20}, "bridge 'vmbr0' is not VLAN-aware and has no physical port, so tag 20 cannot be set"},
 	} {
 		c.port.Name, c.port.Bridge = tagged.name, "vmbr0"
 		if err := b.Plug(t.Context(), c.port); fmt.Sprint(err) != c.want {

@@ -57,7 +57,7 @@ func leaveKernel(link netlink.Link) error {
 		err = netlink.LinkSetNoMaster(link)
 	}
 	if err != nil {
-		return fmt.Errorf("link %s: take it out of its bridge: %w", a.Name, err)
+		return fmt.Errorf("link %s: remove it from its bridge: %w", a.Name, err)
 	}
 	return nil
 }
@@ -109,12 +109,12 @@ func (b Bridges) leaveSwitch(ctx context.Context, n names) error {
 // switched fails unless a link is a bridge of Open vSwitch.
 func (b Bridges) switched(ctx context.Context, link string) error {
 	if !b.switches(ctx) {
-		return fmt.Errorf("'%s' is not a bridge of the kernel, and no Open vSwitch answers", link)
+		return fmt.Errorf("'%s' is not a Linux bridge, and Open vSwitch is not responding", link)
 	}
 	_, err := b.vsctl(ctx, "br-exists", link)
 	var exit *host.ExitError
 	if errors.As(err, &exit) && exit.Code == 2 {
-		return fmt.Errorf("'%s' is a bridge neither of the kernel nor of Open vSwitch", link)
+		return fmt.Errorf("'%s' is neither a Linux bridge nor an Open vSwitch bridge", link)
 	}
 	return err
 }

@@ -64,7 +64,7 @@ $ ovs-vsctl get Interface fwln100o0 error
 > []`, ""},
 		{"a tap that cannot be opened", Port{}, strings.Replace(plugged(""), "[]", `"could not open network device tap100i0 (No such device)"`, 1),
 			"bridge 'switch1': add port tap100i0: could not open network device tap100i0 (No such device)"},
-		{"no bridge", Port{}, "$ ovs-vsctl br-exists switch1\n= 2", "'switch1' is a bridge neither of the kernel nor of Open vSwitch"},
+		{"no bridge", Port{}, "$ ovs-vsctl br-exists switch1\n= 2", "'switch1' is neither a Linux bridge nor an Open vSwitch bridge"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.tap.Name, c.tap.Bridge = "tap100i0", "switch1"
@@ -100,7 +100,7 @@ $ ovs-vsctl --if-exists del-port tap100i0 -- --if-exists del-port fwln100o0
 		t.Error(err)
 	}
 	err := b.Plug(t.Context(), Port{Name: "tap100i0", Bridge: "lo"})
-	if err == nil || err.Error() != "'lo' is not a bridge of the kernel, and no Open vSwitch answers" {
+	if err == nil || err.Error() != "'lo' is not a Linux bridge, and Open vSwitch is not responding" {
 		t.Error(err)
 	}
 }

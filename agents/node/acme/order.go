@@ -181,7 +181,7 @@ func (d domain) certificateIn(v *view.View) (*x509.Certificate, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, fmt.Errorf("%s: no certificate in PEM form", path)
+		return nil, fmt.Errorf("%s: the file contains no PEM-encoded certificate", path)
 	}
 	c, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {

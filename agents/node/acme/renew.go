@@ -137,7 +137,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, err error) reconcile.Report {
 		return r
 	}
 	next := nextRenewal(w, s)
-	r.Lines = []reconcile.Line{{Key: "certificate", Value: fmt.Sprintf("is renewed on %s", next.Format(time.RFC3339))}}
+	r.Lines = []reconcile.Line{{Key: "certificate", Value: fmt.Sprintf("will be renewed on %s", next.Format(time.RFC3339))}}
 	if s.Failed != nil {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: fmt.Sprintf("the certificate was not renewed: %s", cli.InWords(s.Failed))})
 	}

@@ -152,7 +152,7 @@ func (p *proof) record(ctx context.Context, step, text string) error {
 	} else {
 		script := p.scripts("proxmox-acme")
 		if _, err := os.Stat(script); errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("'%s' needs %s, of Proxmox's package libproxmox-acme-plugins", api, script)
+			return fmt.Errorf("'%s' requires %s from Proxmox's package libproxmox-acme-plugins", api, script)
 		}
 		argv, input = []string{"/bin/bash", script, step, api, p.at}, text+"\n"
 		if data != "" {

@@ -45,7 +45,7 @@ func (d domain) certificates(_ context.Context, c *method.Call) (any, error) {
 func examine(text []byte) (method.Record, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, errors.New("no certificate in PEM form")
+		return nil, errors.New("no PEM-encoded certificate found")
 	}
 	x, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {

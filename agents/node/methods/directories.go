@@ -74,7 +74,7 @@ func (d domain) makeDirectory(ctx context.Context, c *method.Call) (any, error) 
 		return nil, err
 	}
 	if _, err := os.Stat(d.unit(c.Values["name"])); err == nil {
-		return nil, method.BadParameter(map[string]string{"name": "a disk is mounted under this name already"})
+		return nil, method.BadParameter(map[string]string{"name": "a disk is already mounted under this name"})
 	}
 	return d.occupy(mountTask)(ctx, c)
 }

@@ -121,9 +121,9 @@ func TestDisksAreArrangedByRAIDLevel(t *testing.T) {
 		{"raid10", "", "a b c d", "[mirror a b mirror c d] <nil>"},
 		{"raid10", "", "a b c d e", "[] raid10 needs an even number of disks"},
 		{"raidz2", "", "a b c", "[] raidz2 needs at least 4 disks"},
-		{"single", "", "a b", "[] single takes one disk"},
+		{"single", "", "a b", "[] the RAID level 'single' requires exactly one disk"},
 		{"draid", "data=2,spares=1", "a b c d", "[draid:2d:1s a b c d] <nil>"},
-		{"mirror", "data=2,spares=1", "a b", "[] mirror takes no draid-config"},
+		{"mirror", "data=2,spares=1", "a b", "[] the RAID level mirror does not accept draid-config"},
 	} {
 		if got := fmt.Sprint(vdevs(map[string]string{"raidlevel": c[0], "draid-config": c[1]}, strings.Fields(c[2]))); got != c[3] {
 			t.Errorf("%v: %s", c, got)

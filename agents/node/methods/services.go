@@ -100,7 +100,7 @@ func (d domain) serve(verb string) task.Handler {
 		essential := unit == agents || unit == units["pve-cluster"] // this task ends with either
 		switch {
 		case unit == "":
-			return fmt.Errorf("there is no service '%s' here", r.ID)
+			return fmt.Errorf("there is no service '%s' on this node", r.ID)
 		case essential && verb == "stop":
 			return fmt.Errorf("'%s' is essential for the API: use 'systemctl stop %s' on the node", r.ID, unit)
 		}

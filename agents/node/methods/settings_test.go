@@ -23,7 +23,7 @@ func TestSettingsOfANode(t *testing.T) {
 	s.Want([][3]string{
 		{"GET /nodes/n1/dns", `{"dns1":"10.0.0.1","search":"old"}}`, `null,"message":"Permission check failed (/nodes/n1, Sys.Audit)"`},
 		{"PUT /nodes/n1/dns search=new&dns1=10.0.0.2&dns2=10.0.0.3", `null}`, ""},
-		{"PUT /nodes/n1/dns search=a%0Ab", `null,"message":"Parameter verification failed.\n","errors":{"search":"expected one domain"}`, ""},
+		{"PUT /nodes/n1/dns search=a%0Ab", `null,"message":"Parameter verification failed.\n","errors":{"search":"expected a single domain name"}`, ""},
 		{"GET /nodes/n1/hosts", `{"data":"127.0.0.1 localhost\n","digest":"`, ""},
 		{"POST /nodes/n1/hosts data=x&digest=0", `null,"message":"detected modified configuration - file changed by other user? Try again"}`, ""},
 		{"POST /nodes/n1/hosts data=127.0.0.1+me%0A", `null}`, ""},

@@ -70,11 +70,11 @@ func vdevs(asked map[string]string, disks []string) (words []string, err error) 
 	case len(disks) < least:
 		return nil, fmt.Errorf("%s needs at least %d disks", level, least)
 	case level == "single" && len(disks) > 1:
-		return nil, errors.New("single takes one disk")
+		return nil, errors.New("the RAID level 'single' requires exactly one disk")
 	case level == "raid10" && len(disks)%2 != 0:
 		return nil, errors.New("raid10 needs an even number of disks")
 	case draid != "" && !strings.HasPrefix(level, "draid"):
-		return nil, fmt.Errorf("%s takes no draid-config", level)
+		return nil, fmt.Errorf("the RAID level %s does not accept draid-config", level)
 	case draid != "":
 		v, err := tasks.DraidKeys().Parse(draid)
 		return append([]string{fmt.Sprintf("%s:%sd:%ss", level, v["data"], v["spares"])}, disks...), err

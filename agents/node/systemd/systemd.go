@@ -98,7 +98,7 @@ func (m Manager) Run(ctx context.Context, j Job) error {
 		select {
 		case result := <-ended:
 			if result != "done" {
-				return fmt.Errorf("the job's result is '%s': see 'journalctl -u %s'", result, j.Unit)
+				return fmt.Errorf("the systemd job ended with '%s': see 'journalctl -u %s'", result, j.Unit)
 			}
 			return nil
 		case <-ctx.Done():

@@ -35,7 +35,7 @@ func (w *work) push(ctx context.Context, image *datastore.Image, d disk, workers
 		return err
 	}
 	if len(a.partial) > 0 {
-		return fmt.Errorf("QEMU has written only parts of %d chunks", len(a.partial))
+		return fmt.Errorf("the backup is incomplete: QEMU has written only parts of %d chunks", len(a.partial))
 	}
 	w.sayDirty(image, d, a.received)
 	return nil
@@ -60,7 +60,7 @@ type partial struct {
 // put takes a piece; data is nil for zeros.
 func (a *assembler) put(data []byte, offset int64, size int) error {
 	if offset < 0 || offset > a.size-int64(size) {
-		return fmt.Errorf("the disk has no %d bytes at %d", size, offset)
+		return fmt.Errorf("%d bytes at offset %d are beyond the end of the disk", size, offset)
 	}
 	a.received += int64(size)
 	for size > 0 {

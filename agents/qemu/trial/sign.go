@@ -62,7 +62,7 @@ func (w *Watch) Sign(ctx context.Context) (sign string, err error) {
 	for {
 		if waits {
 			if c, err := agentchannel.Dial(ctx, cmdline.RunFile(w.At.RunDir, w.VMID, "qga")); err == nil {
-				return "its guest agent answers", c.Close()
+				return "its guest agent responds", c.Close()
 			}
 		}
 		if sign, err = w.console(sign); err == nil {
@@ -81,7 +81,7 @@ func (w *Watch) Sign(ctx context.Context) (sign string, err error) {
 		case <-time.After(poll):
 		case <-ctx.Done():
 			if sign != "" {
-				return sign + ", but its guest agent does not answer", nil
+				return sign + ", but its guest agent does not respond", nil
 			}
 			return "", errors.New("no sign of it booting: no guest agent response, no login prompt on a console, and no network packet" + w.last())
 		}
@@ -131,7 +131,7 @@ func (w *Watch) console(sign string) (string, error) {
 			return "", fmt.Errorf("%s says: %s", key, found)
 		}
 		if asks.MatchString(text) {
-			sign = key + " asks for a login"
+			sign = key + " shows a login prompt"
 		}
 	}
 	return sign, nil

@@ -194,7 +194,7 @@ func TestFullScratchEndsTheBackupAlone(t *testing.T) {
 	n.until("the moment", func() bool { return strings.Contains(n.logged(backup.Task), "started backup task") })
 	n.shell(100, "[ -e /w ] || { touch /w; (tr '\\0' x </dev/zero | head -c 16777216 >/dev/sda; sync) & }; echo beg''un", "begun")
 	n.until("the end", func() bool { return strings.Contains(n.claimed(backup.Task), "\nstatus: ") })
-	if log := n.logged(backup.Task); !strings.Contains(log, "name a tmpdir with more room") {
+	if log := n.logged(backup.Task); !strings.Contains(log, "set a tmpdir with more free space") {
 		t.Errorf("the log does not say what to do:\n%s", log)
 	}
 	if left := n.archives(); len(left) != 0 {

@@ -244,7 +244,7 @@ func TestImportBecomesADrive(t *testing.T) {
 func TestSnapshotSaysWhichDiskHasNone(t *testing.T) {
 	n := newNode(t)
 	n.do(Create, 100, blank("scsi0", "local:0.01,format=raw")...)
-	n.refuse("snapshot feature is not available - scsi0: no snapshots of 'local:100/vm-100-disk-0.raw': its format or storage has none", Snapshot, 100, "snapname", "xx")
+	n.refuse("snapshot feature is not available - scsi0: cannot snapshot 'local:100/vm-100-disk-0.raw': its format or storage does not support snapshots", Snapshot, 100, "snapname", "xx")
 	n.refuse("unable to use snapshot name 'Pending' (reserved name)", Snapshot, 100, "snapname", "Pending")
 }
 
@@ -327,7 +327,7 @@ func TestACopiedFileCostsTheOriginalNoDisk(t *testing.T) {
 	n.do(Create, 102, blank()...)
 	n.fillDisk(disk, "x")
 	n.must(n.Node.Write(n.Context(), n.Path(101), n.conf(100)))
-	n.refuse("scsi0: can't make a base of '"+disk+"': "+shared, Template, 101)
+	n.refuse("scsi0: can't convert '"+disk+"' to a base volume: "+shared, Template, 101)
 	n.refuse("can't move '"+disk+"' to another VM: "+shared, Move, 101, "disk", "scsi0", "target-vmid", "102")
 	n.do(Move, 101, "disk", "scsi0", "storage", "other", "delete", "1")
 	n.has(101, "scsi0: other:101/", "!unused0:", "!template:")

@@ -96,7 +96,7 @@ func TestEnrollRefuses(t *testing.T) {
 		"pre-enrolled-keys=1|pre-enrolled-keys=0": "efidisk0: pre-enrolled-keys is not set, so Microsoft's keys are not enrolled",
 		"efidisk0: |#":             "VM 100 has no EFI disk",
 		"memory: 128|lock: backup": "VM is locked (backup)",
-		"memory: 128|template: 1":  "VM 100 is a template, whose disks do not change",
+		"memory: 128|template: 1":  "VM 100 is a template, so its disks cannot be changed",
 	} {
 		old, now, _ := strings.Cut(change, "|")
 		n.must(n.Node.Write(n.Context(), n.Path(100), strings.Replace(whole, old, now, 1)))
@@ -106,7 +106,7 @@ func TestEnrollRefuses(t *testing.T) {
 	path, err := n.Catalog.Path("local:100/vm-100-disk-0.raw")
 	n.must(err)
 	n.must(os.WriteFile(path, make([]byte, 528<<10), 0o600))
-	n.refuse("efidisk0: there are no variables yet: the first start makes them, with the certificates that ms-cert asks for", Enroll, 100)
+	n.refuse("efidisk0: the EFI disk is still empty: the first start initializes it with the certificates that ms-cert selects", Enroll, 100)
 }
 
 // TestEnrollThatIsKilled lets the next agent do it.

@@ -38,7 +38,7 @@ func TestAVMRunsWhileItIsRestored(t *testing.T) {
 	archive := "local:backup/" + n.archives()[0]
 
 	n.drop(Restore, 101, "archive", archive, "storage", "other", "live-restore", "1", "bwlimit", "64")
-	n.until("the guest", func() bool { return strings.Contains(n.logged(Restore), "VM 101 runs, after ") })
+	n.until("the guest", func() bool { return strings.Contains(n.logged(Restore), "VM 101 is running after ") })
 	n.shell(101, "[ -b /dev/sda ] && dd if=/dev/sda bs=1M skip=60 count=1 2>/dev/null | head -c 15; echo", "0123456789abcde")
 	n.has(101, "lock: create", "scsi0: other:101/vm-101-disk-0.qcow2")
 	kill()

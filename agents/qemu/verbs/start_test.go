@@ -55,8 +55,8 @@ func TestStartDoesOnceWhatItIsTold(t *testing.T) {
 		t.Errorf("%q", argv)
 	}
 	n.do(Stop, 100)
-	n.refuse("migratedfrom: a VM that arrives needs no start: use 'qm migrate' on the node it is on", Start, 100, "migratedfrom", "n2")
-	n.refuse("stateuri: 'tcp' is what a migration uses: use 'qm migrate' on the node the VM is on", Start, 100, "stateuri", "tcp")
+	n.refuse("migratedfrom: a VM cannot be started as a migration target by hand: run 'qm migrate' on its current node", Start, 100, "migratedfrom", "n2")
+	n.refuse("stateuri: 'tcp' is reserved for migrations: run 'qm migrate' on the VM's current node", Start, 100, "stateuri", "tcp")
 }
 
 // TestSkipLockStartsAndStops has a locked VM started, paused, resumed and shut

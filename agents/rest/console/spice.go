@@ -119,7 +119,7 @@ func (o Options) subject() (string, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return "", fmt.Errorf("%s: no certificate in PEM form", o.certificate(".pem"))
+		return "", fmt.Errorf("%s: the file contains no PEM-encoded certificate", o.certificate(".pem"))
 	}
 	is, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {

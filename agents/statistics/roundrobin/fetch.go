@@ -26,7 +26,7 @@ var spans = map[string]span{
 func (f *Files) locate(key, frame string) (string, span, error) {
 	s, ok := spans[frame]
 	if !ok || !keyForm.MatchString(key) {
-		return "", s, fmt.Errorf("round-robin files: no %s of '%s'", frame, key)
+		return "", s, fmt.Errorf("RRD statistics: no %s for '%s'", frame, key)
 	}
 	return filepath.Join(f.dir(), key), s, nil
 }
@@ -49,7 +49,7 @@ func (f *Files) Fetch(ctx context.Context, key, frame, how string, now time.Time
 	out, err := f.runner().Run(ctx, host.Command{Argv: []string{"rrdtool", "fetch", name, how, "-r", strconv.FormatInt(s.seconds, 10),
 		"-s", strconv.FormatInt(end-s.seconds*s.rows, 10), "-e", strconv.FormatInt(end-1, 10)}})
 	if err != nil {
-		return nil, fmt.Errorf("round-robin files: %w", err)
+		return nil, fmt.Errorf("RRD statistics: %w", err)
 	}
 	return fetched(string(out)), nil
 }

@@ -51,7 +51,7 @@ func (f *Files) History(ctx context.Context, key string, asked schema.Values) (a
 	}
 	for i, line := range lines {
 		if !slices.ContainsFunc(columns[form], func(c column) bool { return c.name == line }) {
-			return nil, method.BadParameter(map[string]string{"ds": fmt.Sprintf("there is no data source '%s'", line)})
+			return nil, method.BadParameter(map[string]string{"ds": fmt.Sprintf("the statistics have no data source '%s'", line)})
 		}
 		argv = append(argv, fmt.Sprintf("DEF:all%s=%s:%[1]s:%[3]s", line, filepath.Base(name), cmp.Or(asked["cf"], "AVERAGE")),
 			fmt.Sprintf("CDEF:%s=TIME,%d,LT,UNKN,all%[1]s,IF", line, first),
@@ -62,7 +62,7 @@ func (f *Files) History(ctx context.Context, key string, asked schema.Values) (a
 	}
 	picture, err := f.runner().Run(ctx, host.Command{Argv: argv, Dir: filepath.Dir(name)})
 	if err != nil {
-		return nil, fmt.Errorf("round-robin files: %w", err)
+		return nil, fmt.Errorf("RRD statistics: %w", err)
 	}
 	return method.Record{"filename": filepath.Base(name) + "_" + strings.Join(lines, "_") + ".png", "image": method.PNG(picture)}, nil
 }

@@ -142,7 +142,7 @@ func (f *Files) Flush(ctx context.Context) error {
 		Argv: []string{"rrdtool", "-"}, Stdin: []byte(strings.Join(script, "\n") + "\n"), Dir: f.dir(),
 	})
 	if err != nil {
-		return fmt.Errorf("round-robin files: %w", err)
+		return fmt.Errorf("RRD statistics: %w", err)
 	}
 	return failures(script, string(out))
 }
@@ -169,7 +169,7 @@ func (f *Files) create(key string, begin int64) ([]string, error) {
 		return nil, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		return nil, fmt.Errorf("round-robin files: %w", err)
+		return nil, fmt.Errorf("RRD statistics: %w", err)
 	}
 	form, _, _ := strings.Cut(key, "/")
 	return []string{fmt.Sprintf("create %s --start %d --step %d %s", key, begin-step, step, strings.Join(layout(form), " "))}, nil
@@ -205,10 +205,10 @@ func failures(script []string, out string) (err error) {
 			continue
 		}
 		key, _, _ := strings.Cut(strings.TrimPrefix(script[i], "update "), " ")
-		err = errors.Join(err, fmt.Errorf("round-robin files: %s: %s", key, answer))
+		err = errors.Join(err, fmt.Errorf("RRD statistics: %s: %s", key, answer))
 	}
 	if len(answers) < len(script) {
-		err = errors.Join(err, fmt.Errorf("round-robin files: rrdtool answered %d of %d commands", len(answers), len(script)))
+		err = errors.Join(err, fmt.Errorf("RRD statistics: rrdtool answered only %d of %d commands", len(answers), len(script)))
 	}
 	return err
 }

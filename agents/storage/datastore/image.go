@@ -55,7 +55,7 @@ func (i *Image) Len() int { return i.index.Len() }
 // Write stores the nth chunk.
 func (i *Image) Write(ctx context.Context, n int, content []byte) error {
 	if size := i.index.Bounds(n).Size(); len(content) != size {
-		return fmt.Errorf("%s: chunk %d has %d bytes, not %d", i.name, n, len(content), size)
+		return fmt.Errorf("%s: chunk %d has %d bytes, expected %d", i.name, n, len(content), size)
 	}
 	return i.store(ctx, n, content, i.backup.digests(content)[0])
 }

@@ -63,7 +63,7 @@ func (r *Reader) find(name string, endings ...string) (manifest.File, *blob.Key,
 	case f.Crypt != manifest.Encrypt:
 		key = nil
 	case key == nil:
-		return f, nil, fmt.Errorf("%s: it is encrypted with the key %.23s, and there is no key", name, r.Unprotected.Fingerprint)
+		return f, nil, fmt.Errorf("%s: the backup is encrypted with the key %.23s, but the storage has no encryption key", name, r.Unprotected.Fingerprint)
 	}
 	return f, key, nil
 }

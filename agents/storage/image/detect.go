@@ -80,10 +80,10 @@ func detect(f file) (string, error) {
 		return formats[i].kind, nil
 	}
 	if i := slices.IndexFunc(packings, has); i >= 0 {
-		return "", fmt.Errorf("packed with %s: unpack it first", packings[i].kind)
+		return "", fmt.Errorf("compressed with %s: decompress it first", packings[i].kind)
 	}
 	if bytes.HasPrefix(head, []byte("COWD")) {
-		return "", errors.New("a disk of an old ESX: convert it with qemu-img first")
+		return "", errors.New("the image is in an old ESX format: convert it with qemu-img first")
 	}
 	if bytes.HasPrefix(head, []byte("# Disk DescriptorFile")) {
 		return "", fmt.Errorf("%w: import that file instead, usually named '…-flat.vmdk'", ErrElsewhere)

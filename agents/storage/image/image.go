@@ -24,11 +24,11 @@ type Info struct {
 const maxBacking = 1023
 
 // ErrFormat says that a file is not in the format its name claims.
-var ErrFormat = errors.New("not in the format that the name says")
+var ErrFormat = errors.New("the image's content does not match the format in its name")
 
 // ErrElsewhere says that the content of an image is in another file, which its
 // head names. Nothing here makes such images.
-var ErrElsewhere = errors.New("its content is in another file")
+var ErrElsewhere = errors.New("the image keeps its data in another file")
 
 // Read reads the head of an image of a format: raw, qcow2 or vmdk, or one of these
 // in an archive, as in ova+vmdk.
@@ -50,7 +50,7 @@ func Read(path, format string) (Info, error) {
 	case "vmdk":
 		return decorated(path)(vmdk(f))
 	}
-	return Info{}, fmt.Errorf("%s: image format '%s' is not known", path, format)
+	return Info{}, fmt.Errorf("%s: image format '%s' is not supported", path, format)
 }
 
 func decorated(path string) func(Info, error) (Info, error) {

@@ -68,7 +68,7 @@ func Manifest(path string, limit int64) ([]byte, error) {
 	}
 	defer f.Close()
 	if f.size > limit {
-		return nil, fmt.Errorf("%s: a manifest of %d bytes is too large", path, f.size)
+		return nil, fmt.Errorf("%s: the OVF manifest of %d bytes is too large", path, f.size)
 	}
 	return io.ReadAll(io.NewSectionReader(f, 0, f.size))
 }
@@ -107,5 +107,5 @@ func readPart(path, format string) (Info, error) {
 	case "vmdk":
 		return decorated(path)(vmdk(f))
 	}
-	return Info{}, fmt.Errorf("%s: image format '%s' is not known", path, format)
+	return Info{}, fmt.Errorf("%s: image format '%s' is not supported", path, format)
 }

@@ -105,7 +105,7 @@ func TestFilesAreDownloaded(t *testing.T) {
 		{"content=iso&filename=y.iso&url=" + server.URL + "/y.iso", "invalid server response: '404 Not Found'"},
 		{"content=iso&filename=z.iso&url=" + server.URL + "/x.iso&checksum=0&checksum-algorithm=md5", "checksum mismatch"},
 		{"content=iso&filename=unpacked.iso&url=" + server.URL + "/x.iso.lzo&compression=lzo", "OK"},
-		{"content=iso&filename=z.iso&url=" + server.URL + "/x.iso&compression=gz", "it is not compressed as gz"},
+		{"content=iso&filename=z.iso&url=" + server.URL + "/x.iso&compression=gz", "the file is not compressed with gz"},
 	} {
 		_, body := s.Send("POST", "/api2/json"+at, resttest.Root+"\nContent-Type: application/x-www-form-urlencoded", strings.NewReader(c[0]))
 		if got := await(t, tree, body); !strings.Contains(got, c[1]) {

@@ -127,7 +127,7 @@ func unpack(ctx context.Context, name, at, packed string) (string, error) {
 	defer f.Close()
 	head := make([]byte, compressed.HeadSize)
 	if n, _ := f.ReadAt(head, 0); compressed.Ending(head[:n]) != packed {
-		return "", errors.Join(fmt.Errorf("it is not compressed as %s", packed), os.Remove(name))
+		return "", errors.Join(fmt.Errorf("the file is not compressed with %s", packed), os.Remove(name))
 	}
 	plain, stop, err := compressed.Open(ctx, f)
 	if err == nil {

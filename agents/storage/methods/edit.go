@@ -29,7 +29,7 @@ func (d domain) set(ctx context.Context, c *method.Call) (any, error) {
 		}
 		kind := definitions.Storage.Types[s.Type]
 		if kind == nil {
-			return fmt.Errorf("storage '%s': type '%s' is not known here", id, s.Type)
+			return fmt.Errorf("storage '%s': type '%s' is not supported", id, s.Type)
 		}
 		if err := suits(c, s.Type, &s); err != nil {
 			return err

@@ -36,7 +36,7 @@ func (d domain) backed(c *method.Call) (a filerestore.Backup, file string, err e
 	if file = c.Values["filepath"]; file != "/" {
 		text, err := base64.StdEncoding.DecodeString(file)
 		if err != nil {
-			return a, "", method.BadParameter(map[string]string{"filepath": "expected / or a path in base64"})
+			return a, "", method.BadParameter(map[string]string{"filepath": "expected / or a base64-encoded path"})
 		}
 		file = string(text)
 	}
@@ -74,7 +74,7 @@ func (d domain) filesOf(ctx context.Context, c *method.Call) (any, error) {
 	}
 	entries, err := a.List(ctx, dir)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = &method.Refusal{Status: http.StatusServiceUnavailable, Text: "the backup is still being read: ask again"}
+		err = &method.Refusal{Status: http.StatusServiceUnavailable, Text: "the backup is still being read: try again shortly"}
 	}
 	if err != nil {
 		return nil, err

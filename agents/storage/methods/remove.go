@@ -19,7 +19,7 @@ func (d domain) remove(ctx context.Context, c *method.Call) (any, error) {
 	err := d.edit(ctx, c, func(file *section.Document) error {
 		s, exists := file.Section(id)
 		if !exists && id == storage.Local().ID {
-			return fmt.Errorf("every node has the storage '%s': disable it instead", id)
+			return fmt.Errorf("storage '%s' is built in and cannot be removed: disable it instead", id)
 		} else if !exists {
 			return fmt.Errorf("storage '%s' does not exist", id)
 		}

@@ -31,7 +31,7 @@ const (
 )
 
 // ErrNoTable says that a file is not in the form that a Writer gives it.
-var ErrNoTable = errors.New("no seek table")
+var ErrNoTable = errors.New("the zstd file has no seek table")
 
 // ErrDamaged says that a frame cannot be decompressed.
 var ErrDamaged = errors.New("damaged")
@@ -131,7 +131,7 @@ func (r *Reader) frame(start, end position) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if size := end.plain - start.plain; int64(len(content)) != size {
-		return nil, fmt.Errorf("%w: it has %d bytes, not %d", ErrDamaged, len(content), size)
+		return nil, fmt.Errorf("%w: it has %d bytes, expected %d", ErrDamaged, len(content), size)
 	}
 	return content, nil
 }

@@ -57,7 +57,7 @@ func (n Node) version(ctx context.Context, c *cli.Call) error {
 // Report returns pvereport.
 func Report(n Node) *cli.Tool {
 	return &cli.Tool{Name: "pvereport", Summary: "print a report of a node's configuration", Commands: []cli.Command{{
-		Summary: "Show how this node is set up, as text for others who help.",
+		Summary: "Print a report of this node's setup, to attach to a support request.",
 		Run: func(ctx context.Context, c *cli.Call) error {
 			text, err := n.ask(ctx, c, "report")
 			if err == nil {

@@ -60,11 +60,11 @@ func New(tree string, methods []method.Method) *cli.Tool {
 		"plan":    {Of: "apply", Text: "Show what applying a directory would change, and what the agents would then do.", Set: schema.Values{"dry-run": "1"}, Before: readDir, Print: printOutcome},
 		"export":  {Print: func(c *cli.Call, answer any) error { return writeDir(c, tree, answer.(method.Record)) }},
 	}}.Tool()
-	exitCode := schema.Keys{"exit-code": schema.Bool().Help("Exit with 2 if there are changes.")}
+	exitCode := schema.Keys{"exit-code": schema.Bool().Help("Exit with status 2 if there are changes.")}
 	own := map[string]schema.Keys{
 		"diff":   exitCode,
 		"plan":   exitCode.With(schema.Keys{"fail": schema.Named("pve-node-list").Help("Instead of a directory, plan for the failure of these nodes.")}),
-		"undo":   {"yes": schema.Bool().Help("Do not ask before the change is reverted.")},
+		"undo":   {"yes": schema.Bool().Help("Do not ask for confirmation before the change is reverted.")},
 		"export": {"prune": schema.Bool().Help("Also remove the directory's configuration files that the cluster does not have.")},
 	}
 	for i := range t.Commands {

@@ -81,7 +81,7 @@ func TestCommandsRefuse(t *testing.T) {
 		"groupadd far":     "255: 400 Parameter verification failed.",
 		"groupset near --restricted 1 --digest 00": "255: ha/groups.cfg: detected modified configuration - file changed by other user? Try again",
 		"add ct:102 --type vm":                     "255: service 'ct:102' is not of type 'vm'",
-		"add 100":                                  "255: ha/resources.cfg: service 'vm:100' is a resource already",
+		"add 100":                                  "255: ha/resources.cfg: service 'vm:100' is already an HA resource",
 		"add vm:999":                               "255: service 'vm:999': no such guest",
 		"remove 102":                               "255: cannot delete service '102', not HA managed: no such resource",
 		"crm-command migrate 999 n1":               "255: service '999': no such guest",
@@ -96,7 +96,7 @@ func TestCommandsRefuse(t *testing.T) {
 		"crm-command relocate 100 n9":            "255: no such cluster node 'n9'",
 		"crm-command node-maintenance enable n9": "255: no such cluster node 'n9'",
 		"crm-command disarm-ha thaw":             "255: 400 Parameter verification failed.",
-		"rules add resource-affinity apart --resources vm:100,vm:101 --affinity negative": "255: ha/rules.cfg: section: 'apart' exists already",
+		"rules add resource-affinity apart --resources vm:100,vm:101 --affinity negative": "255: ha/rules.cfg: section: 'apart' already exists",
 	} {
 		if got := call(t, tr, line); got != want {
 			t.Errorf("%s\n got %s\nwant %s", line, got, want)

@@ -67,7 +67,7 @@ func (p Node) process(c *cli.Call) (r record.Record, runs bool, err error) {
 		return r, false, err
 	}
 	if node != p.Node {
-		return r, false, fmt.Errorf("container %d is on node '%s': this works only there", n, node)
+		return r, false, fmt.Errorf("container %d is on node '%s': run this command there", n, node)
 	}
 	r, ok, err := record.Dir(p.RunDir).Load(n)
 	return r, ok && host.Proc.Alive(r.Holder), err

@@ -57,7 +57,7 @@ func TestContainersAreShownAsUsersKnow(t *testing.T) {
 		"list":             "VMID       Status     Lock         Name                \n101        stopped    backup       web                 \n",
 		"status 101":       "status: stopped\n",
 		"exec 101 -- true": "container '101' not running!\n",
-		"exec 102 -- true": "container 102 is on node 'n2': this works only there\n",
+		"exec 102 -- true": "container 102 is on node 'n2': run this command there\n",
 		"status 103":       "Configuration file 'nodes/n1/lxc/103.conf' does not exist\n",
 		"config 101":       "hostname: web\nlock: backup\nmemory: 64\nostype: debian\nrootfs: /nowhere\nlxc.environment.runtime: A=b\nlxc.tty.max: 1\n",
 		"cpusets":          "no running containers\n",

@@ -313,7 +313,7 @@ func (p Node) fsck(ctx context.Context, c *cli.Call) error {
 	}
 	path, err := p.Storages.ActivePath(ctx, v.Volume, "")
 	if err == nil && isDir(path) {
-		err = fmt.Errorf("%s: '%s' is a directory, which has no file system of its own", key, v.Volume)
+		err = fmt.Errorf("%s: '%s' is a directory volume, which has no file system to check", key, v.Volume)
 	}
 	if err != nil {
 		return err

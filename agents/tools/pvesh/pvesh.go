@@ -133,7 +133,7 @@ func (p Node) list(ctx context.Context, c *cli.Call) error {
 		return err
 	}
 	if m.Below == "" {
-		return fmt.Errorf("nothing is below '%s'", path)
+		return fmt.Errorf("'%s' has no child paths", path)
 	}
 	var names []string
 	for _, r := range records(answer) {

@@ -45,7 +45,7 @@ func TestPathsAreUsed(t *testing.T) {
 	for _, c := range [][2]string{
 		{"ls /", "Dr---        nodes\nDr-c-        things\n"},
 		{"ls things", "-r--d        a\n-r--d        bb\n"},
-		{"ls /things/a", "nothing is below '/things/a'\n255"},
+		{"ls /things/a", "'/things/a' has no child paths\n255"},
 		{"get /things --noborder", "id size\na     7\nbb   12\n"},
 		{"get /things --output-format json", `[{"id":"a","more":"x","size":7},{"id":"bb","size":12}]` + "\n"},
 		{"get /things/all", "2\n"},

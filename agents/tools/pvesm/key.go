@@ -58,7 +58,7 @@ func (p Node) exportKey(_ context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	if again, err := c.Secret("passphrase", "Once more"); again != passphrase {
+	if again, err := c.Secret("passphrase", "Retype new passphrase"); again != passphrase {
 		return cmp.Or(err, errors.New("the passphrases differ"))
 	}
 	text, err := key.ProtectedFile(passphrase, c.Value("hint"))

@@ -184,7 +184,7 @@ func TestTheStorageWithoutASectionCanBeChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.play(t, [][2]string{
-		{"remove local", "delete storage failed: every node has the storage 'local': disable it instead\n255"},
+		{"remove local", "delete storage failed: storage 'local' is built in and cannot be removed: disable it instead\n255"},
 		{"set local --content iso,snippets", "0"},
 	})
 	const want = "dir: local\n\tcontent iso,snippets\n\tpath /var/lib/vz\n\tprune-backups keep-all=1\n"

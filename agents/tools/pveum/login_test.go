@@ -30,7 +30,7 @@ func TestPasswordsOpen(t *testing.T) {
 		{"user add cat@corp --password long-enough", "", "auth domain 'corp' does not exist\n"},
 		{"passwd ann@pve", "second-one\nsecond-one\n", asked},
 		{"passwd ann@pve", "third-one\nthird-two\n", asked + "passwords do not match\n"},
-		{"passwd ann@pve", "short\nshort\n", asked + "password: 8 to 64 bytes are needed\n"},
+		{"passwd ann@pve", "short\nshort\n", asked + "password: must be 8 to 64 bytes long\n"},
 		{"passwd eve@pve", "", "no such user ('eve@pve')\n"},
 		{"ticket ann@pve --password first-one", "", "authentication failure: invalid credentials\n"},
 		{"ticket bob@pve --password first-one", "", "authentication failure: invalid credentials\n"},
@@ -50,7 +50,7 @@ func TestPasswordsOpen(t *testing.T) {
 	if got := typed(t, tree, "ticket ann@pve --password "+ticket, ""); !strings.HasPrefix(got, "PVE:ann@pve:") {
 		t.Errorf("a ticket for a ticket: %s", got)
 	}
-	if got := typed(t, tree, "ticket bob@pve --password "+ticket, ""); got != "authentication failure: that is a ticket of 'ann@pve'\n" {
+	if got := typed(t, tree, "ticket bob@pve --password "+ticket, ""); got != "authentication failure: the ticket belongs to another user, 'ann@pve'\n" {
 		t.Error(got)
 	}
 	pveum(t, tree, "user delete ann@pve")
@@ -71,7 +71,7 @@ func TestSecondFactors(t *testing.T) {
 	for _, c := range [][2]string{
 		{"user tfa list", "ann@pve:\n    totp:     a1\n        phone\n\n    totp:     a2\n        key\n"},
 		{"user add ann@pve --password long-enough", ""},
-		{"ticket ann@pve --password long-enough", "the user has to show a second factor too: say --otp TYPE:VALUE\n255"},
+		{"ticket ann@pve --password long-enough", "the user also needs a second factor: add --otp TYPE:VALUE\n255"},
 		{"user tfa unlock ann@pve", ""},
 		{"user tfa delete ann@pve --id a1", ""},
 		{"user tfa delete ann@pve --id a1", "user 'ann@pve' has no second factor 'a1'\n255"},

@@ -95,7 +95,7 @@ func newPassword(ctx context.Context, c *cli.Call, v schema.Values, user *method
 	case again != v["password"]:
 		return errors.New("passwords do not match")
 	case len(again) < 8 || len(again) > 64:
-		return errors.New("password: 8 to 64 bytes are needed")
+		return errors.New("password: must be 8 to 64 bytes long")
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func newPassword(ctx context.Context, c *cli.Call, v schema.Values, user *method
 func printTicket(c *cli.Call, answer any) error {
 	ticket, half := answer.(method.Record)["ticket"], answer.(method.Record)["NeedTFA"]
 	if half != nil {
-		return errors.New("the user has to show a second factor too: say --otp TYPE:VALUE")
+		return errors.New("the user also needs a second factor: add --otp TYPE:VALUE")
 	}
 	if ticket == nil { // it was about privileges
 		return nil

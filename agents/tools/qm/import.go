@@ -70,7 +70,7 @@ func (p Node) origin(source string) (origin, error) {
 	}
 	v, err := storage.ParseFile(id.Name)
 	if err == nil && v.Content != storage.Import {
-		err = fmt.Errorf("'%s' is a volume of content '%s', not import", source, v.Content)
+		err = fmt.Errorf("'%s' has the content type '%s', expected 'import'", source, v.Content)
 	}
 	if err == nil {
 		err = all[i].Keeps(storage.Import)

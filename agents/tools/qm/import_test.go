@@ -123,12 +123,12 @@ func TestImportTakesNothingFromElsewhere(t *testing.T) {
 	must(t, os.Symlink("base.qcow2", filepath.Join(dir, "link.qcow2")))
 	for source, want := range map[string]string{
 		dir + "/above.qcow2":     "has the backing file 'base.qcow2'",
-		dir + "/outside.qcow2":   "its content is in another file",
+		dir + "/outside.qcow2":   "the image keeps its data in another file",
 		dir + "/link.qcow2":      "is not a file",
-		dir + "/empty.ova":       "not in the format that the name says",
+		dir + "/empty.ova":       "the image's content does not match the format in its name",
 		dir + "/none.ova":        "does not exist",
 		dir + "/x.zip":           "does not exist",
-		"local:400/a.raw":        "is a volume of content 'images', not import",
+		"local:400/a.raw":        "has the content type 'images', expected 'import'",
 		"nowhere:import/box.ova": "storage 'nowhere' does not exist",
 		"local:import/box.ova":   "does not support content-type 'import'",
 	} {

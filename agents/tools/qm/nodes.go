@@ -30,7 +30,7 @@ func anywhere(p Node) []cli.Command {
 			case !remote:
 				return command.Run(ctx, c)
 			case !observes:
-				return fmt.Errorf("VM %d is on node '%s': qm %s works only there", vmidOf(c), there.Node, command.Words)
+				return fmt.Errorf("VM %d is on node '%s': run qm %s there", vmidOf(c), there.Node, command.Words)
 			}
 			return there.own()[i].Run(ctx, c)
 		}

@@ -82,7 +82,7 @@ func (p Node) home(m *method.Method, v schema.Values) (string, error) {
 	there, remote := p.of(vmid)
 	if remote && m.OnNode {
 		words, _, _ := strings.Cut(m.Tool, " <")
-		return "", fmt.Errorf("VM %d is on node '%s': %s works only there", vmid, there.Node, words)
+		return "", fmt.Errorf("VM %d is on node '%s': run %s there", vmid, there.Node, words)
 	}
 	_, err := there.load(vmid)
 	return there.Node, err

@@ -122,7 +122,7 @@ func TestOutput(t *testing.T) {
 		"status 200":                 "status: stopped\n0",
 		"config 200":                 "cipassword: **********\ncores: 1\n0",
 		"pending 200":                "cur cipassword: **********\ncur cores: 1\n0",
-		"terminal 200":               "VM 200 is on node 'n2': qm terminal works only there\n255",
+		"terminal 200":               "VM 200 is on node 'n2': run qm terminal there\n255",
 		"status 300":                 "Configuration file 'nodes/n1/qemu-server/300.conf' does not exist\n2",
 		"config 100":                 "description: F%C3%BCrst%3A a%3Ab\nmemory: 2048\nscsi0: local:100/a.raw,size=2G\n0",
 		"config 100 --current":       "description: F%C3%BCrst%3A a%3Ab\nmemory: 1024\nname: web\nscsi0: local:100/a.raw,size=2G\n0",

@@ -25,7 +25,7 @@ func New(node string, methods []method.Method) *cli.Tool {
 			return run(ctx, c)
 		}
 		if other := c.Value("node"); other != "" && other != node {
-			return cli.Refused("stdout", "only for guests of this node")
+			return cli.Refused("stdout", "only possible for guests on this node")
 		}
 		return piped(ctx, c, run)
 	}

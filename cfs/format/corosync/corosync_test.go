@@ -192,9 +192,9 @@ func TestAWitnessComesAndGoes(t *testing.T) {
 	}
 	for old, mistake := range map[string][2]string{
 		"nodeid: 7":    {"nodeid: 1", "device: nodeid: 1 is also the id of node n1"},
-		"host: 10":     {"host_: 10", "device: model: must be net, with a section net that names the host"},
-		"    votes: 1": {"    votes: x", `device: votes: "x" is no number from 0 on`},
-		"name: n1":     {"name: qdevice", "node qdevice: name: is that of the quorum device"},
+		"host: 10":     {"host_: 10", "device: model: must be 'net', with a section 'net' that names the host"},
+		"    votes: 1": {"    votes: x", `device: votes: "x" is not a non-negative integer`},
+		"name: n1":     {"name: qdevice", "node qdevice: name: is reserved for the quorum device"},
 		"10.0.0.9":     {"10.0.0.1", "device: ring0_addr: 10.0.0.1 is also an address of node n1"},
 	} {
 		root, err := Parse(strings.Replace(text, old, mistake[0], 1))
@@ -217,8 +217,8 @@ func TestMistakesAreNamedWithTheirPlace(t *testing.T) {
 		"totem { }\ntotem { }":                "corosync.conf:2:1: totem: section given twice",
 		"nodelist { node { } }":               "corosync.conf:1:12: node: has neither name nor ring0_addr",
 		"nodelist { }":                        "corosync.conf: totem: section is missing",
-		"totem {\n config_version: x }":       `corosync.conf:2: totem: config_version: "x" is no number from 0 on`,
-		"totem { config_version: 1 }":         "corosync.conf: nodelist: no node in it",
+		"totem {\n config_version: x }":       `corosync.conf:2: totem: config_version: "x" is not a non-negative integer`,
+		"totem { config_version: 1 }":         "corosync.conf: nodelist: lists no node",
 		one("n1", "0", "a") + "}":             "corosync.conf:3: node n1: nodeid: must not be 0",
 		one("n1", "1", "a") + one2("n2", "1"): "corosync.conf:8: node n2: nodeid: 1 is also the id of node n1",
 		one("n1", "1", "fd00::1") + one3("n2", "fd00:0:0::1"): "corosync.conf:9: node n2: ring0_addr: fd00::1 is also an address of node n1",
@@ -360,7 +360,7 @@ func TestMostVoters(t *testing.T) {
 		"max_voters: 7": {7, ""},
 		"max_voters: 0": {0, "corosync.conf:8: quorum: max_voters: must be 1 to 7"},
 		"max_voters: 8": {0, "corosync.conf:8: quorum: max_voters: must be 1 to 7"},
-		"max_voters: x": {0, `corosync.conf:8: quorum: max_voters: "x" is no number from 0 on`},
+		"max_voters: x": {0, `corosync.conf:8: quorum: max_voters: "x" is not a non-negative integer`},
 	} {
 		root, err := Parse(one("n1", "1", "10.0.0.1") + "}\nquorum {\n" + text + "\n}\n")
 		if err != nil {
@@ -401,7 +401,7 @@ func TestTheLinkOfTheHighestPriorityIsPreferred(t *testing.T) {
 		"interface { linknumber: 1 knet_link_priority: 5 } interface { ringnumber: 3 knet_link_priority: 200 }": "b3 b0|a3 a1 a0",
 		"interface { linknumber: 0 } interface { linknumber: 7 knet_link_priority: 9 }":                         "b0 b3|a0 a1 a3",
 		"interface { linknumber: 3 knet_link_priority: 256 }":                                                   "interface 3: knet_link_priority: must be 0 to 255",
-		"interface { linknumber: 0 knet_link_priority: high }":                                                  "is no number",
+		"interface { linknumber: 0 knet_link_priority: high }":                                                  "is not a non-negative integer",
 	} {
 		root, err := Parse("totem { cluster_name: lab config_version: 1 " + totem + " }\n" + nodes)
 		if err != nil {

@@ -111,7 +111,7 @@ func Define(root *Section) (d Definition, err error) {
 	}
 	list := root.Sections["nodelist"]
 	if list == nil || len(list.Repeated["node"]) == 0 {
-		return d, &text.Error{File: File, Key: "nodelist", Message: "no node in it"}
+		return d, &text.Error{File: File, Key: "nodelist", Message: "lists no node"}
 	}
 	for name, block := range list.Repeated["node"] {
 		n, err := node(name, block)
@@ -196,7 +196,7 @@ func witness(root *Section) (n Node, ok bool, err error) {
 	}
 	net := block.Sections["net"]
 	if block.Entries["model"] != "net" || net == nil || net.Entries["host"] == "" {
-		return n, false, block.wrong("device", "model", "must be net, with a section net that names the host")
+		return n, false, block.wrong("device", "model", "must be 'net', with a section 'net' that names the host")
 	}
 	n = Node{Name: Witness, Votes: 1, Addresses: map[int]string{0: canonical(net.Entries["host"])}, Witness: true}
 	if n.ID, err = number[uint32](block, "device", "nodeid", 32); err != nil {
@@ -250,7 +250,7 @@ func (d Definition) distinct(root *Section) error {
 		block := nodes[n.Name]
 		if n.Witness {
 			if block != nil {
-				return block.wrong("node "+n.Name, "name", "is that of the quorum device")
+				return block.wrong("node "+n.Name, "name", "is reserved for the quorum device")
 			}
 			block = root.device()
 		}
@@ -301,7 +301,7 @@ func number[T uint32 | uint64](s *Section, block, key string, bits int) (T, erro
 	}
 	n, err := strconv.ParseUint(v, 10, bits)
 	if err != nil {
-		return 0, s.wrong(block, key, fmt.Sprintf("%q is no number from 0 on", v))
+		return 0, s.wrong(block, key, fmt.Sprintf("%q is not a non-negative integer", v))
 	}
 	return T(n), nil
 }

@@ -126,7 +126,7 @@ func ParseAddress(spec string) (Address, error) {
 	}
 	for _, r := range a.Ranges {
 		if len(a.Ranges) > 1 && !r.Prefix.IsValid() {
-			return Address{}, errors.New("a range cannot be part of a list")
+			return Address{}, errors.New("an address range cannot be part of a list")
 		}
 	}
 	return a, nil

@@ -139,7 +139,7 @@ func TestRefusedLines(t *testing.T) {
 		{Guest, "[RULES]\nIN ACCEPT -source +guest/none", 19, "no such IP set"},
 		{Guest, "[GROUP ok]\n", 2, "cannot have"},
 		{Host, "[ALIASES]\n", 2, "cannot have"},
-		{Host, "[RULES]\nIN ACCEPT -source guest/abc", 19, "only the rules of a guest"},
+		{Host, "[RULES]\nIN ACCEPT -source guest/abc", 19, "only a guest's rules"},
 		{Host, "[OPTIONS]\nnf_conntrack_max: 1000", 19, "at least 32768"},
 		{Host, "[OPTIONS]\nnf_conntrack_tcp_timeout_established: 7874", 39, "at least 7875"},
 		{Host, "[OPTIONS]\nnf_conntrack_tcp_timeout_syn_recv: 61", 36, "from 30 to 60"},

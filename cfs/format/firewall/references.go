@@ -77,7 +77,7 @@ func (d *Document) missing(u Rule, name, reason string) {
 func (d *Document) unresolved(a Address, inGroup bool) string {
 	switch {
 	case a.Where == InGuest && (d.Scope != Guest || inGroup):
-		return "only the rules of a guest can refer to names of a guest"
+		return "only a guest's rules can refer to a guest's aliases and IP sets"
 	case d.definedAt(a) > 0 || d.elsewhere(a.Where) || a.Set != "" && contains(ownSets, a.Set):
 		return ""
 	case isLocalNetwork(a):

@@ -65,9 +65,9 @@ func (u *Rule) checkType(scope Scope, inGroup bool) error {
 	case inGroup && u.Type == "group":
 		return errors.New("a group cannot contain another group")
 	case scope == Guest && u.Type == "forward":
-		return errors.New("a guest has rules of type IN, OUT and GROUP only")
+		return errors.New("a guest's firewall can only have rules of type IN, OUT and GROUP")
 	case scope == VNet && (u.Type == "in" || u.Type == "out"):
-		return errors.New("a network has rules of type FORWARD and GROUP only")
+		return errors.New("a VNet's firewall can only have rules of type FORWARD and GROUP")
 	}
 	return nil
 }
@@ -98,9 +98,9 @@ func (u *Rule) checkIface(scope Scope, inGroup bool) error {
 	case u.Iface == "":
 		return nil
 	case inGroup:
-		return errors.New("a rule of a group cannot name an interface")
+		return errors.New("a rule in a security group cannot name an interface")
 	case scope == VNet:
-		return errors.New("a rule of a network cannot name an interface")
+		return errors.New("a rule of a VNet cannot name an interface")
 	case scope == Guest && !guestIface.MatchString(u.Iface):
 		return fmt.Errorf("unknown interface '%s'; expected net0, net1, … of the guest", u.Iface)
 	case !ifaceForm.MatchString(u.Iface):
@@ -151,7 +151,7 @@ func (u *Rule) checkICMPType() error {
 	case icmpFamily(u.Proto) == 0:
 		return errors.New("an ICMP type needs -p icmp or -p ipv6-icmp")
 	case u.Dport != "":
-		return errors.New("the ICMP type is given by -dport already")
+		return errors.New("the ICMP type is already given by -dport")
 	}
 	return checkICMPName(u.Proto, u.ICMPType)
 }

@@ -61,7 +61,7 @@ func checkLines(kind layout.Kind, content string, known map[int]bool) (refusals,
 			clear(seen)
 		case settingLine:
 			if first := seen[parsed.key]; first > 0 && parsed.key != "description" {
-				warnings = append(warnings, &text.Error{Line: line.Number, Column: 1, Key: parsed.key, Message: "set again; only the last one counts"})
+				warnings = append(warnings, &text.Error{Line: line.Number, Column: 1, Key: parsed.key, Message: "this key is set more than once; only the last value is used"})
 			}
 			seen[parsed.key] = line.Number
 			if name.kind == specialSection || name.kind == unknownSection || parsed.key == "description" {

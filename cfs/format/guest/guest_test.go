@@ -126,7 +126,7 @@ func TestCheckWarnsOfWhatIsKept(t *testing.T) {
 	if len(refusals) != 0 || len(warnings) != 2 {
 		t.Fatalf("refusals %v, warnings %v", refusals, warnings)
 	}
-	if got := warnings[0].Error() + "; " + warnings[1].Error(); got != "3:1: new-thing: unknown setting 'new-thing'; 2:1: memory: set again; only the last one counts" {
+	if got := warnings[0].Error() + "; " + warnings[1].Error(); got != "3:1: new-thing: unknown setting 'new-thing'; 2:1: memory: this key is set more than once; only the last value is used" {
 		t.Errorf("warnings %q", got)
 	}
 }
@@ -229,7 +229,7 @@ func TestVolumes(t *testing.T) {
 		{"ide2", "local:iso/a.iso,media=cdrom,size=4K", "local:iso/a.iso", "local:iso/a.iso,media=cdrom,size=4K", ""},
 		{"sata0", "local:a,bps=1048576", "local:a", "local:a,mbps=1.000", ""},
 		{"sata0", "local:a,mbps=1,mbps_rd=2", "", "", "sata0: mbps excludes separate limits for reading and writing"},
-		{"virtio0", "none,media=cdrom", "", "", "virtio0: a CD-ROM drive has no snapshot or format option and no virtio bus"},
+		{"virtio0", "none,media=cdrom", "", "", "virtio0: a CD-ROM drive cannot have the options snapshot or format, or be on the virtio bus"},
 		{"scsi31", "local:a", "", "", "scsi31: not a volume"},
 		{"net0", "virtio", "", "", "net0: not a volume"},
 		{"efidisk0", "local:a,efitype=4m,pre-enrolled-keys=on,size=0", "local:a", "local:a,efitype=4m,pre-enrolled-keys=1,size=0T", ""},

@@ -120,7 +120,7 @@ func (r *reader) takeRaw(parsed parsedLine) {
 		r.report(1, parsed.key, parsed.key+": "+reason+"\n", reason)
 		return
 	}
-	r.report(1, parsed.key, "unable to parse config: "+r.line.Text+"\n", "this raw setting is not allowed")
+	r.report(1, parsed.key, "unable to parse config: "+r.line.Text+"\n", "this lxc.* setting is not allowed")
 }
 
 func (r *reader) takeSetting(parsed parsedLine) {

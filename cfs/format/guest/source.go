@@ -99,7 +99,7 @@ func checkSource(kind layout.Kind, in sectionName, parsed parsedLine, seen map[s
 	var err error
 	switch {
 	case (IsSource(kind, parsed.key) || parsed.key == Use) && in.kind == pendingSection:
-		err = errors.New("belongs in the main section")
+		err = errors.New("must be in the main section, above the first [section]")
 	case IsSource(kind, parsed.key) && kind == layout.LXC && seen[CloneFrom] > 0 && seen[OSTemplate] > 0:
 		err = errors.New("ostemplate and clone-from exclude each other")
 	case strings.Contains(parsed.value, "import-from=") || strings.Contains(parsed.value, "checksum="):

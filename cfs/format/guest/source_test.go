@@ -22,7 +22,7 @@ func TestLinesThatAskForASystemAreChecked(t *testing.T) {
 		{layout.QEMU, "scsi0: local:0,import-from=https://joe:x@example.org/a.img" + sum, "must not contain a user or password"},
 		{layout.QEMU, "scsi0: local:0,import-from=/a.img" + sum, "checksum is only for import-from with a URL"},
 		{layout.QEMU, "scsi0: local:100/vm-100-disk-0.raw,import-from=/a.img", "import-from requires a new disk"},
-		{layout.QEMU, "[PENDING]\nclone-from: 900", "2:13: clone-from: belongs in the main section"},
+		{layout.QEMU, "[PENDING]\nclone-from: 900", "2:13: clone-from: must be in the main section, above the first [section]"},
 		{layout.LXC, "clone-from: 900\nostemplate: /a.tar", "2:13: ostemplate: ostemplate and clone-from exclude each other"},
 	} {
 		refusals, warnings := Check(c.kind, 100, c.text+"\n")

@@ -132,7 +132,7 @@ func (v *Volume) checkDrive() error {
 		}
 	}
 	if v.IsCDROM() && (v.Options["snapshot"] == "1" || v.has("format") || v.Bus == "virtio") {
-		return errors.New("a CD-ROM drive has no snapshot or format option and no virtio bus")
+		return errors.New("a CD-ROM drive cannot have the options snapshot or format, or be on the virtio bus")
 	}
 	return nil
 }

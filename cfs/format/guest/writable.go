@@ -44,7 +44,7 @@ func checkLine(key, value string) error {
 func (c *Config) checkWritable(old *Config) error {
 	for _, name := range c.sections() {
 		if header := name.header(c.Kind); header != "" && sectionOf(c.Kind, header[1:len(header)-1]) != name {
-			return &text.ValueError{Key: "snapname", Reason: strconv.Quote(name.name) + " is not the name of a section"}
+			return &text.ValueError{Key: "snapname", Reason: strconv.Quote(name.name) + " is not a valid section name"}
 		}
 		s, was := c.section(name), old.section(name)
 		if was == nil {
@@ -63,7 +63,7 @@ func (c *Config) checkWritable(old *Config) error {
 		}
 		for _, raw := range s.Raw {
 			if parsed := readLine(c.Kind, raw.Key+": x"); parsed.kind != rawLine || parsed.key != raw.Key {
-				return &text.ValueError{Key: strconv.Quote(raw.Key), Reason: "not the name of a raw setting"}
+				return &text.ValueError{Key: strconv.Quote(raw.Key), Reason: "not a valid lxc.* key"}
 			}
 			if err := text.CheckValue(raw.Key, raw.Value, ""); err != nil {
 				return err

@@ -62,15 +62,15 @@ func (f *File) port(name, key, port string) error {
 	switch key {
 	case "bridge_ports":
 		if inner < outer {
-			return &Error{name, "mtu", fmt.Sprintf("%d is more than the %d of its port %s", outer, inner, port)}
+			return &Error{name, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its port %s", outer, inner, port)}
 		}
 	case "ovs_ports":
 		if outer < inner {
-			return &Error{port, "mtu", fmt.Sprintf("%d is more than the %d of its bridge %s", inner, outer, name)}
+			return &Error{port, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its bridge %s", inner, outer, name)}
 		}
 	case "slaves":
 		if f.Interfaces[name].Set["mtu"] != "" && outer < inner && p.Set["mtu"] != "" {
-			return &Error{port, "mtu", fmt.Sprintf("%d is more than the %d of its bond %s", inner, outer, name)}
+			return &Error{port, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its bond %s", inner, outer, name)}
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ func (f *File) vlan(name string) error {
 		raw, id = c[1], c[3]
 	}
 	if n, err := strconv.Atoi(id); id != "" && (err != nil || n < 1 || n > 4094) {
-		return &Error{name, "vlan-id", fmt.Sprintf("%s is not from 1 to 4094", id)}
+		return &Error{name, "vlan-id", fmt.Sprintf("%s is not between 1 and 4094", id)}
 	}
 	parent := f.Interfaces[raw]
 	if parent == nil {
@@ -102,7 +102,7 @@ func (f *File) vlan(name string) error {
 		return &Error{name, "vlan-raw-device", fmt.Sprintf("%s is of type %s, which does not support VLANs", raw, parent.Type)}
 	}
 	if inner, outer := mtu(i), mtu(parent); inner > outer && i.Set["mtu"] != "" {
-		return &Error{name, "mtu", fmt.Sprintf("%d is more than the %d of %s", inner, outer, raw)}
+		return &Error{name, "mtu", fmt.Sprintf("%d exceeds the MTU %d of %s", inner, outer, raw)}
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func (i *Interface) vxlan(name string, networks map[string]string) error {
 		said = key
 	}
 	if i.Set["vxlan-svcnodeip"] != "" && i.Set["vxlan-physdev"] == "" {
-		return &Error{name, "vxlan-physdev", "is needed for vxlan-svcnodeip"}
+		return &Error{name, "vxlan-physdev", "is required with vxlan-svcnodeip"}
 	}
 	return nil
 }

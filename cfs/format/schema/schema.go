@@ -83,7 +83,7 @@ func (f *Flag) UnmarshalJSON(text []byte) error {
 	case "0", "false", `"0"`, "null", `""`:
 		*f = false
 	default:
-		return fmt.Errorf("schema: %s is not a truth value", text)
+		return fmt.Errorf("schema: %s is not a boolean", text)
 	}
 	return nil
 }

@@ -190,7 +190,7 @@ func (d *Definition) value(kind, key, value string, given bool) (string, error) 
 	if words := d.Types[kind].Words[key]; words != nil {
 		for _, word := range schema.SplitList(value) {
 			if !slices.Contains(words, word) {
-				reason := fmt.Sprintf("'%s' is not for type '%s'; expected some of %s", word, kind, strings.Join(words, ", "))
+				reason := fmt.Sprintf("'%s' is not supported by type '%s'; expected some of %s", word, kind, strings.Join(words, ", "))
 				return "", &schema.Error{Message: reason, Reason: reason}
 			}
 		}

@@ -164,7 +164,7 @@ func (d *Document) Add(kind, id string) error {
 		return err
 	}
 	if _, ok := d.Section(id); ok {
-		return fmt.Errorf("section: '%s' exists already", id)
+		return fmt.Errorf("section: '%s' already exists", id)
 	}
 	head := kind + ": " + id
 	if d.bare != "" {

@@ -94,7 +94,7 @@ func (r *Reader) heading(l text.Line, kind, id string) {
 		name = kind + ":" + id
 	}
 	if first := r.ids[name]; first > 0 {
-		r.refuse(r.at(l.Number, column, "", "section '%s' exists already on line %d", id, first))
+		r.refuse(r.at(l.Number, column, "", "section '%s' already exists on line %d", id, first))
 		return
 	}
 	r.ids[name] = l.Number

@@ -127,7 +127,7 @@ func TestReaderRefuses(t *testing.T) {
 		{"wood: aa\n\twidth\n", 2, 2, "width", "no value"},
 		{"wood: aa\n\n", 1, 1, "width", "required"},
 		{"wood: aa\n\twidth 1\n\twidth 2\n", 3, 2, "width", "twice"},
-		{"wood: aa\n\twidth 1\n\nwood: aa\n\twidth 1\n", 4, 7, "", "already on line 1"},
+		{"wood: aa\n\twidth 1\n\nwood: aa\n\twidth 1\n", 4, 7, "", "already exists on line 1"},
 		{"wood: aa\n\twidth 1\n\tnodes ok,_\n", 3, 8, "nodes", "node name"},
 		{"wood: 1a\n\twidth 1\n", 1, 7, "", "invalid configuration ID"},
 		{"steel: aa\n  grade c\n", 2, 9, "grade", "enumeration"},

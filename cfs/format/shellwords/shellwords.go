@@ -33,7 +33,7 @@ func Split(line string) (words []string, err error) {
 		case '\\':
 			i++
 			if i == len(line) {
-				return nil, errors.New("a backslash ends the line")
+				return nil, errors.New("the line ends with a backslash")
 			}
 			fallthrough
 		default:

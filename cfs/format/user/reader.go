@@ -61,7 +61,7 @@ func (r *Reader) Line(l text.Line) {
 	}
 	if name := rec.Kind + ":" + rec.Field(0); rec.Kind != "acl" {
 		if first := r.seen[name]; first > 0 {
-			r.refused = append(r.refused, r.errorAt(rec, 0, fmt.Sprintf("%s '%s' is on line %d already", rec.Kind, rec.Field(0), first)))
+			r.refused = append(r.refused, r.errorAt(rec, 0, fmt.Sprintf("%s '%s' is already defined on line %d", rec.Kind, rec.Field(0), first)))
 		}
 		r.seen[name] = rec.Line
 	}
@@ -124,7 +124,7 @@ func (r *Reader) user(rec Record) {
 		r.refuse(rec, 0, "expected a user name 'name@realm'", "ignore user '%s' - invalid user name", name)
 		return
 	case !ok:
-		r.refuse(rec, 2, "expected the time of expiry as a number", "ignore user '%s' - (illegal characters in expire '%s')", name, rec.Field(2))
+		r.refuse(rec, 2, "expected the expiry time as seconds since 1970", "ignore user '%s' - (illegal characters in expire '%s')", name, rec.Field(2))
 		return
 	}
 	u := newUser(truthy(rec.Field(1)))
@@ -142,7 +142,7 @@ func (r *Reader) token(rec Record) {
 	}
 	expire, ok := expiry(rec.Field(1))
 	if !ok {
-		r.refuse(rec, 1, "expected the time of expiry as a number", "ignore token '%s' - (illegal characters in expire '%s')", id, rec.Field(1))
+		r.refuse(rec, 1, "expected the expiry time as seconds since 1970", "ignore token '%s' - (illegal characters in expire '%s')", id, rec.Field(1))
 		return
 	}
 	u := r.c.Users[owner]
@@ -218,7 +218,7 @@ func (r *Reader) pool(rec Record) {
 		case err != nil || !digits.MatchString(id):
 			r.refuse(rec, 2, "'"+id+"' is not a VMID", "ignore invalid vmid '%s' in pool '%s'", id, name)
 		case r.c.VMs[vmid] != "":
-			r.refuse(rec, 2, fmt.Sprintf("guest %d is in pool '%s' already", vmid, r.c.VMs[vmid]), "ignore duplicate vmid '%d' in pool '%s'", vmid, name)
+			r.refuse(rec, 2, fmt.Sprintf("guest %d is already in pool '%s'", vmid, r.c.VMs[vmid]), "ignore duplicate vmid '%d' in pool '%s'", vmid, name)
 		default:
 			p.VMs[vmid] = true
 			r.c.VMs[vmid] = name

@@ -101,7 +101,7 @@ func decode(r *bufio.Reader, do func(Ring)) error {
 	for range binary.LittleEndian.Uint32(n[:]) {
 		ring, err := decodeRing(r)
 		if err != nil {
-			return fmt.Errorf("bell: read ring: %w", err)
+			return fmt.Errorf("inotify helper: read request: %w", err)
 		}
 		do(ring)
 	}

@@ -47,12 +47,12 @@ func (m Mount) open() (int, error) {
 func openAt(dir string) (fd int, device uint64, err error) {
 	fd, err = unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return -1, 0, fmt.Errorf("bell: open %s: %w", dir, err)
+		return -1, 0, fmt.Errorf("inotify helper: open %s: %w", dir, err)
 	}
 	var s unix.Statx_t
 	if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &s); err != nil {
 		unix.Close(fd)
-		return -1, 0, fmt.Errorf("bell: stat %s: %w", dir, err)
+		return -1, 0, fmt.Errorf("inotify helper: stat %s: %w", dir, err)
 	}
 	return fd, unix.Mkdev(s.Dev_major, s.Dev_minor), nil
 }

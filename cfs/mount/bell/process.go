@@ -21,7 +21,7 @@ func Run(in io.Reader, out io.Writer, m Mount) error {
 	// The file system knows the bell by the thread its requests come from.
 	runtime.LockOSThread()
 	if err := binary.Write(out, binary.LittleEndian, uint32(unix.Gettid())); err != nil {
-		return fmt.Errorf("bell: report thread: %w", err)
+		return fmt.Errorf("inotify helper: report thread ID: %w", err)
 	}
 	r := bufio.NewReader(in)
 	for {
@@ -33,7 +33,7 @@ func Run(in io.Reader, out io.Writer, m Mount) error {
 			return err
 		}
 		if _, err := out.Write([]byte{done}); err != nil {
-			return fmt.Errorf("bell: answer: %w", err)
+			return fmt.Errorf("inotify helper: write response: %w", err)
 		}
 	}
 }

@@ -25,11 +25,11 @@ const Argument = "--bell"
 // Main runs a bell process on the descriptors and arguments Start gave it.
 func Main(args []string) error {
 	if len(args) != 2 {
-		return fmt.Errorf("bell: %d arguments, expected 2", len(args))
+		return fmt.Errorf("inotify helper: %d arguments, expected 2", len(args))
 	}
 	device, err := strconv.ParseUint(args[1], 10, 64)
 	if err != nil {
-		return fmt.Errorf("bell: device: %w", err)
+		return fmt.Errorf("inotify helper: device: %w", err)
 	}
 	return Run(os.NewFile(ringsFD, "rings"), os.NewFile(answersFD, "answers"), Mount{args[0], device})
 }
@@ -48,13 +48,13 @@ type Bell struct {
 func Start(executable string, m Mount) (*Bell, error) {
 	ringsOut, ringsIn, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("bell: pipe: %w", err)
+		return nil, fmt.Errorf("inotify helper: pipe: %w", err)
 	}
 	defer ringsOut.Close()
 	answersOut, answersIn, err := os.Pipe()
 	if err != nil {
 		ringsIn.Close()
-		return nil, fmt.Errorf("bell: pipe: %w", err)
+		return nil, fmt.Errorf("inotify helper: pipe: %w", err)
 	}
 	defer answersIn.Close()
 
@@ -66,12 +66,12 @@ func Start(executable string, m Mount) (*Bell, error) {
 	b.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a ^C at the terminal is for the daemon
 	if err := b.cmd.Start(); err != nil {
 		b.closeFiles()
-		return nil, fmt.Errorf("bell: start: %w", err)
+		return nil, fmt.Errorf("inotify helper: start: %w", err)
 	}
 	var thread uint32
 	if err := binary.Read(b.answers, binary.LittleEndian, &thread); err != nil {
 		b.Stop()
-		return nil, fmt.Errorf("bell: wait for thread: %w", err)
+		return nil, fmt.Errorf("inotify helper: wait for its thread ID: %w", err)
 	}
 	b.thread.Store(thread)
 	return b, nil
@@ -83,13 +83,13 @@ func (b *Bell) Thread() uint32 { return b.thread.Load() }
 // Ring repeats the changes in order and returns when the last one is done.
 func (b *Bell) Ring(rings ...Ring) error {
 	if _, err := b.rings.Write(encode(rings)); err != nil {
-		return fmt.Errorf("bell: ring: %w", err)
+		return fmt.Errorf("inotify helper: send request: %w", err)
 	}
 	if _, err := b.answers.ReadByte(); err != nil {
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
-		return fmt.Errorf("bell: wait for the ring: %w", err)
+		return fmt.Errorf("inotify helper: wait for the response: %w", err)
 	}
 	return nil
 }

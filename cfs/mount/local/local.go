@@ -20,7 +20,7 @@ const (
 )
 
 // ErrBecame tells that a local file has become an entry of the tree meanwhile.
-var ErrBecame = errors.New("no longer local")
+var ErrBecame = errors.New("the temporary file was already saved or removed")
 
 // Place is where a name hangs.
 type Place struct {

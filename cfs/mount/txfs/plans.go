@@ -75,7 +75,7 @@ func (p *plans) openAnswer(serial string) *handle {
 			if answer, ok := p.waiting.LoadAndDelete(serial); ok {
 				plan := b.get()
 				if len(plan) == 0 {
-					plan = []byte("unknown: pveagent has ended before it answered\n")
+					plan = []byte("unknown: pveagent exited before it answered\n")
 				}
 				answer.(chan []byte) <- plan
 			}

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrOutOfReach is the reason to refuse a moment that the history does not reach.
-var ErrOutOfReach = errors.New("the history does not reach that far")
+var ErrOutOfReach = errors.New("the history does not go back that far")
 
 // Journal is a History that also knows the order of all changes.
 type Journal interface {

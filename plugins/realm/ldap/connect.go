@@ -179,11 +179,11 @@ func explain(err error) error {
 		return errors.New("it does not use TLS on this port: check 'mode' and 'port'")
 	case errors.As(err, &network) && network.Timeout(), strings.Contains(err.Error(), os.ErrDeadlineExceeded.Error()),
 		strings.Contains(err.Error(), "ldap: connection timed out"): // the library's own limit has no type
-		return errors.New("it does not answer")
+		return errors.New("it is not responding")
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultStrongAuthRequired), ldap.IsErrorWithCode(err, ldap.LDAPResultConfidentialityRequired):
 		return errors.New("it does not accept passwords without TLS: set 'mode' to ldaps or ldap+starttls")
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject):
-		return errors.New("there is no such entry")
+		return errors.New("the LDAP entry does not exist")
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultSizeLimitExceeded):
 		return errors.New("the search exceeded its size limit: raise the limit for the bind_dn on the server")
 	}

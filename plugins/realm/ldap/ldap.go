@@ -38,7 +38,7 @@ func (r Realm) Authenticate(ctx context.Context, name, password string) error {
 	defer cancel()
 	err := r.bind(ctx, name, password)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("realm '%s': its server does not answer in time: %w", r.ID, err)
+		return fmt.Errorf("realm '%s': the LDAP server did not respond in time: %w", r.ID, err)
 	}
 	return err
 }
@@ -92,7 +92,7 @@ func (r Realm) introduce(c *connection) error {
 	}
 	err = c.Bind(dn, password)
 	if ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) {
-		return fmt.Errorf("server '%s' refuses the bind_dn '%s' or its password", c.server, dn)
+		return fmt.Errorf("server '%s' rejected the bind_dn '%s' or its password", c.server, dn)
 	}
 	if err != nil {
 		return fmt.Errorf("bind_dn '%s': %w", dn, c.explain(err))
@@ -115,7 +115,7 @@ func (r Realm) password() (string, error) {
 			return "", err
 		}
 	}
-	return "", fmt.Errorf("realm '%s' has a bind_dn and no password for it: see pveum realm modify %s --password", r.ID, r.ID)
+	return "", fmt.Errorf("realm '%s' has a bind_dn but no password: set it with pveum realm modify %s --password", r.ID, r.ID)
 }
 
 // SetPassword refuses: passwords are changed where they are known.

@@ -88,9 +88,9 @@ func TestWhatIsWrongIsNamed(t *testing.T) {
 		"mode=ldap+starttls|verify=1":         "a CA that this node does not trust",
 		"mode=ldaps|port=" + directory.Port:   "server '" + s.Address + "'",
 		"mode=ldaps|verify=1|capath=" + other: "capath: ",
-		"bind_dn=cn=none," + directory.Base:   "refuses the bind_dn 'cn=none," + directory.Base + "' or its password",
+		"bind_dn=cn=none," + directory.Base:   "rejected the bind_dn 'cn=none," + directory.Base + "' or its password",
 		"password=wrong":                      "or its password",
-		"base_dn=dc=none," + directory.Base:   "base_dn 'dc=none," + directory.Base + "': server '" + s.Address + "': there is no such entry",
+		"base_dn=dc=none," + directory.Base:   "base_dn 'dc=none," + directory.Base + "': server '" + s.Address + "': the LDAP entry does not exist",
 	} {
 		err := realm(t, s, strings.Split(settings, "|")...).Check(t.Context())
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
@@ -129,7 +129,7 @@ func TestAServerThatIsAwayTakesNobodyAlong(t *testing.T) {
 			err := Realm{patience: patience}.With(c).Authenticate(t.Context(), "ann", "hers")
 			if took := time.Since(begun); err == nil || took < patience/2 || took > 20*patience {
 				t.Errorf("%s, %s: %v after %v", kind, mode, err, took)
-			} else if !strings.Contains(err.Error(), "does not answer") {
+			} else if !strings.Contains(err.Error(), "respond") {
 				t.Errorf("%s, %s: %v", kind, mode, err)
 			}
 		}

@@ -337,7 +337,7 @@ func (p Plugin) Rename(ctx context.Context, c *storage.Config, v storage.Volume,
 		return p.Plugin.Rename(ctx, c, v, r)
 	}
 	if v.IsBase {
-		return "", fmt.Errorf("'%s' cannot have another owner", v.Name)
+		return "", fmt.Errorf("'%s' is a base volume and cannot be reassigned to another guest", v.Name)
 	}
 	r.Format = v.Format
 	renamed, to, err := p.chooseName(ctx, c, r)

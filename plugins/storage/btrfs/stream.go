@@ -102,7 +102,7 @@ func (p Plugin) Import(ctx context.Context, c *storage.Config, v storage.Volume,
 	case exists && s.Base == "":
 		return fmt.Errorf("volume '%s' already exists", v.Name)
 	case !exists && s.Base != "":
-		return fmt.Errorf("volume '%s' does not exist: its state '%s' is missing", v.Name, s.Base)
+		return fmt.Errorf("volume '%s' does not exist: its snapshot '%s' is missing", v.Name, s.Base)
 	}
 	return p.receive(ctx, path, s, from)
 }
@@ -195,7 +195,7 @@ func incoming(r *bufio.Reader) (string, error) {
 	}
 	name := string(text[head:])
 	if name != filepath.Base(name) || name == "." || name == ".." {
-		return "", fmt.Errorf("a stream for the subvolume '%s'", name)
+		return "", fmt.Errorf("the stream has the invalid subvolume name '%s'", name)
 	}
 	return name, nil
 }

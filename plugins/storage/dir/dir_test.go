@@ -209,7 +209,7 @@ func TestStreamsBringTheirContent(t *testing.T) {
 	for want, options := range map[string][]string{
 		"<nil>":                                 nil,
 		"has the backing file '" + secret + "'": {"-F", "raw", "-b", secret},
-		"its content is in another file":        {"-o", "data_file=" + secret + ",data_file_raw=on"},
+		"the image keeps its data in another file": {"-o", "data_file=" + secret + ",data_file_raw=on"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			p, c := newStorage(t)

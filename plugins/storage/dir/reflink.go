@@ -51,7 +51,7 @@ func share(from, to string) error {
 	}
 	err = unix.IoctlFileClone(int(target.Fd()), int(source.Fd()))
 	if err != nil {
-		err = fmt.Errorf("copy %s by sharing its blocks: %w", from, err)
+		err = fmt.Errorf("copy %s by reflink: %w", from, err)
 	}
 	if err := errors.Join(err, target.Sync(), target.Close()); err != nil {
 		return err

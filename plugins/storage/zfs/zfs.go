@@ -75,7 +75,7 @@ func (p Plugin) pool(c *storage.Config) zfspool.Plugin { return zfspool.New(p.se
 // luns returns what knows the LUNs of a storage.
 func (p Plugin) luns(c *storage.Config) (lio, error) {
 	if provider := c.Value("iscsiprovider"); provider != "LIO" {
-		return lio{}, fmt.Errorf("storage '%s': iscsiprovider '%s' is not known here, only LIO", c.ID, provider)
+		return lio{}, fmt.Errorf("storage '%s': iscsiprovider '%s' is not supported, only LIO", c.ID, provider)
 	}
 	return lio{p.server(c), c}, nil
 }

@@ -421,7 +421,7 @@ func (p Plugin) Import(ctx context.Context, c *storage.Config, v storage.Volume,
 			return err
 		}
 	case s.Base != "":
-		return fmt.Errorf("volume '%s' does not exist: its state '%s' is missing", v.Name, s.Base)
+		return fmt.Errorf("volume '%s' does not exist: its snapshot '%s' is missing", v.Name, s.Base)
 	}
 	if _, err := p.run.Run(ctx, host.Command{Argv: []string{"zfs", "recv", "-F", "--", set(c, v.File)}, Input: from}); err != nil {
 		if !exists {

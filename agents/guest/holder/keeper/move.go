@@ -74,7 +74,7 @@ func (k *Keeper) beginMove(ctx context.Context, d desired) {
 	k.moves.Go(func() {
 		err := k.move(ctx, d)
 		if err == nil && d.managed && failures > 0 {
-			err = errors.New("HA has not moved it; see 'ha-manager status'")
+			err = errors.New("HA has not migrated the guest; see 'ha-manager status'")
 		}
 		if err != nil && ctx.Err() == nil {
 			k.noteProblem(ctx, d, err)

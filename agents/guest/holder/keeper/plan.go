@@ -11,14 +11,14 @@ import (
 type verb string
 
 const (
-	hold      verb = "record the running guest"
+	hold      verb = "record that this node runs the guest"
 	park      verb = "record that the stopped guest has not moved yet"
 	release   verb = "release"
-	challenge verb = "tell the holder that the guest also runs here"
+	challenge verb = "report to the node that holds the guest that it also runs here"
 	confirm   verb = "confirm that the guest runs here"
 	yield     verb = "kill the guest, because another node holds it"
 	explain   verb = "record why the guest cannot be migrated"
-	migrate   verb = "migrate the guest to its file"
+	migrate   verb = "migrate the guest to the node that has its configuration file"
 )
 
 // nextVerb returns what the keeper of a node does next about a guest, or "". It is pure.

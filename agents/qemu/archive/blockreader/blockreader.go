@@ -176,7 +176,7 @@ func (c *conn) negotiate(name, about string) error {
 			return err
 		}
 		if !known {
-			return fmt.Errorf("it does not know %s", about)
+			return fmt.Errorf("the NBD server does not support %s", about)
 		}
 	}
 	return c.option(optGo, append(named, 0, 0), func(kind uint32, data []byte) {

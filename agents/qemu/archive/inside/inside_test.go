@@ -155,7 +155,7 @@ func TestUnpackingWithoutRoomSaysSo(t *testing.T) {
 		}
 		return err
 	}
-	if err := unpack(4 << 20); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "a.vma.gz: it has to be unpacked") || !strings.Contains(err.Error(), g.scratch) {
+	if err := unpack(4 << 20); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "a.vma.gz: the backup must be decompressed") || !strings.Contains(err.Error(), g.scratch) {
 		t.Errorf("a disk that would take all the room: %v", err)
 	}
 	if err := unpack(3 << 20); err != nil {

@@ -30,7 +30,7 @@ func (g *Guest) Unpack(ctx context.Context, file string) (disks []filerestore.Di
 	if disks, err = inPlace(f); errors.Is(err, vma.ErrSequential) {
 		disks, open, err = extract(ctx, f, g.scratch, open)
 		if errors.Is(err, syscall.ENOSPC) {
-			err = fmt.Errorf("it has to be unpacked to be read: %w: make room, or decompress it on its storage", err)
+			err = fmt.Errorf("the backup must be decompressed before it can be read: %w: free some space, or decompress it on its storage", err)
 		}
 	}
 	if err != nil {

@@ -97,7 +97,7 @@ func read(manifest io.Reader) (*element, error) {
 				above.children = append(above.children, e)
 			}
 			if open = append(open, e); len(open) > maxDepth {
-				return nil, errors.New("elements are nested too deeply")
+				return nil, errors.New("the manifest's XML elements are nested too deeply")
 			}
 		case xml.EndElement:
 			open = open[:len(open)-1]

@@ -86,7 +86,7 @@ func Open(from io.Reader) (*Archive, error) {
 	case err != nil:
 		return nil, fmt.Errorf("vma: header: %w", noEnd(err))
 	case version != 1:
-		return nil, fmt.Errorf("vma: its version %d is newer than what can be read here", version)
+		return nil, fmt.Errorf("vma: archive format version %d is newer than this release can read", version)
 	}
 	size := int64(binary.BigEndian.Uint32(head[56:]))
 	if size < headerSize || size > maxHeader {
@@ -97,7 +97,7 @@ func Open(from io.Reader) (*Archive, error) {
 		return nil, fmt.Errorf("vma: header: %w", noEnd(err))
 	}
 	if !sound(head, sumAt) {
-		return nil, errors.New("vma: header: the checksum does not fit")
+		return nil, errors.New("vma: header: checksum mismatch")
 	}
 	a := &Archive{from: from, uuid: head[8:24], Configs: map[string]string{}, byID: map[byte]*Device{}}
 	a.Time = time.Unix(int64(binary.BigEndian.Uint64(head[24:])), 0)
@@ -195,7 +195,7 @@ func (a *Archive) Extract(write func(d *Device, offset int64, data []byte, lengt
 func (a *Archive) complete() error {
 	for _, d := range a.Devices {
 		if d.missing > 0 {
-			return fmt.Errorf("vma: the archive ends early: %d clusters of '%s' are missing", d.missing, d.Name)
+			return fmt.Errorf("vma: the archive is truncated: %d clusters of '%s' are missing", d.missing, d.Name)
 		}
 	}
 	return nil
@@ -211,11 +211,11 @@ func (a *Archive) extent(head []byte, write func(*Device, int64, []byte, int) er
 func (a *Archive) clusters(head []byte, do func(d *Device, number uint32, mask uint16) (blocks int, err error)) error {
 	switch {
 	case !bytes.HasPrefix(head, extentMagic):
-		return errors.New("extent: there is none where one should begin")
+		return errors.New("extent: header not found; the archive is damaged")
 	case !bytes.Equal(head[8:24], a.uuid):
-		return errors.New("extent: it belongs to another archive")
+		return errors.New("extent: its UUID belongs to another archive")
 	case !sound(head, extentSumAt):
-		return errors.New("extent: the checksum does not fit")
+		return errors.New("extent: checksum mismatch")
 	}
 	blocks := int(binary.BigEndian.Uint16(head[6:]))
 	for i := range perExtent {
@@ -226,7 +226,7 @@ func (a *Archive) clusters(head []byte, do func(d *Device, number uint32, mask u
 		}
 		d := a.byID[number]
 		if d == nil {
-			return fmt.Errorf("extent: there is no device %d", number)
+			return fmt.Errorf("extent: refers to the unknown device %d", number)
 		}
 		cluster := binary.BigEndian.Uint32(entry[4:])
 		if err := d.take(cluster); err != nil {
@@ -252,7 +252,7 @@ func (d *Device) take(number uint32) error {
 		return err
 	}
 	if int64(number)*ClusterSize >= d.Size || seen&bit != 0 {
-		return fmt.Errorf("'%s' has no cluster %d, or it came twice", d.Name, number)
+		return fmt.Errorf("the archive is damaged: '%s' has no cluster %d, or the cluster appears twice", d.Name, number)
 	}
 	d.missing--
 	return d.seen.SetWord(word, seen|bit)
@@ -288,7 +288,7 @@ func (a *Archive) cluster(d *Device, number uint32, mask uint16, write func(*Dev
 // noEnd is an end in the middle of something.
 func noEnd(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("the archive is cut off: %w", io.ErrUnexpectedEOF)
+		return fmt.Errorf("the archive is truncated: %w", io.ErrUnexpectedEOF)
 	}
 	return err
 }

@@ -69,15 +69,15 @@ func TestDamageIsSeen(t *testing.T) {
 		"nothing":            {nil, "vma: header: the archive is cut off: unexpected EOF"},
 		"half a header":      {whole[:5000], "vma: header: the archive is cut off: unexpected EOF"},
 		"something else":     {bytes.Repeat([]byte("text"), 9999), "vma: not a VMA archive"},
-		"a version to come":  {change(whole, 7, 2), "vma: its version 2 is newer than what can be read here"},
-		"a changed header":   {change(whole, 100, 1), "vma: header: the checksum does not fit"},
-		"a changed text":     {change(whole, 12300, 'x'), "vma: header: the checksum does not fit"},
-		"a changed extent":   {change(whole, head+41, 0xff), "vma: extent: the checksum does not fit"},
-		"another's extent":   {change(whole, head+8, 'x'), "vma: extent: it belongs to another archive"},
-		"no extent":          {change(whole, head, 'x'), "vma: extent: there is none where one should begin"},
-		"no extents":         {whole[:head], "vma: the archive ends early: 161 clusters of 'drive-scsi0' are missing"},
+		"a version to come":  {change(whole, 7, 2), "vma: archive format version 2 is newer than this release can read"},
+		"a changed header":   {change(whole, 100, 1), "vma: header: checksum mismatch"},
+		"a changed text":     {change(whole, 12300, 'x'), "vma: header: checksum mismatch"},
+		"a changed extent":   {change(whole, head+41, 0xff), "vma: extent: checksum mismatch"},
+		"another's extent":   {change(whole, head+8, 'x'), "vma: extent: its UUID belongs to another archive"},
+		"no extent":          {change(whole, head, 'x'), "vma: extent: header not found; the archive is damaged"},
+		"no extents":         {whole[:head], "vma: the archive is truncated: 161 clusters of 'drive-scsi0' are missing"},
 		"half an extent":     {whole[:head+600], ": unexpected EOF"},
-		"an extent too much": {append(slices.Clone(whole), whole[head:]...), "or it came twice"},
+		"an extent too much": {append(slices.Clone(whole), whole[head:]...), "or the cluster appears twice"},
 	} {
 		if _, _, err := extract(c.archive); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)

@@ -52,7 +52,7 @@ func Create(to io.Writer, uuid [16]byte, now time.Time, files map[string]string,
 	head, texts := make([]byte, headerSize), []byte{0} // where a text at 0 is none
 	text := func(s string) (uint32, error) {
 		if len(s) > math.MaxUint16 {
-			return 0, fmt.Errorf("vma: a text of %d bytes is longer than %d", len(s), math.MaxUint16)
+			return 0, fmt.Errorf("vma: a name or file of %d bytes exceeds the limit of %d", len(s), math.MaxUint16)
 		}
 		at := uint32(len(texts))
 		texts = binary.LittleEndian.AppendUint16(texts, uint16(len(s)))
@@ -73,7 +73,7 @@ func Create(to io.Writer, uuid [16]byte, now time.Time, files map[string]string,
 		binary.BigEndian.PutUint32(head[configDataAt+4*i:], data)
 	}
 	if len(devices) > maxDevices-2 {
-		return nil, fmt.Errorf("vma: %d devices are too many", len(devices))
+		return nil, fmt.Errorf("vma: an archive cannot hold %d devices", len(devices))
 	}
 	total := int64(0)
 	for i, d := range devices {

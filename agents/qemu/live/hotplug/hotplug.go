@@ -34,15 +34,15 @@ const (
 	Medium     Verb = "change medium of"
 	Balloon    Verb = "set balloon to"
 	Link       Verb = "set link of"
-	Port       Verb = "move port of" // to another bridge or VLAN
+	Port       Verb = "change bridge port of" // to another bridge or VLAN
 	CPUs       Verb = "set number of CPUs to"
 	Memory     Verb = "set memory to"
 	PlugUSB    Verb = "hot-plug USB device"
 	UnplugUSB  Verb = "hot-unplug USB device"
 	Tablet     Verb = "set tablet to"
 	Boot       Verb = "set boot order"
-	CloudInit  Verb = "make cloud-init drive"
-	Shares     Verb = "set share of the node's CPUs"
+	CloudInit  Verb = "generate cloud-init drive"
+	Shares     Verb = "set CPU limit and weight"
 	Adopt      Verb = "take over" // a setting that the machine does not notice
 )
 
@@ -113,7 +113,7 @@ func Plan(running, desired cmdline.Config, live Live) (actions []Action, pending
 		switch {
 		case running[key] == desired[key]:
 		case slices.Contains(live.Moving, key):
-			p.wait(key, "a task exchanges its volume")
+			p.wait(key, "a task is replacing its volume")
 		default:
 			p.key(key)
 		}
@@ -287,9 +287,9 @@ func (p *planner) pluggable(key string, o cmdline.Options) (reason string) {
 	case !p.classes["disk"]:
 		return "needs restart, hotplug does not include disk"
 	case bus == "virtio" && p.fixed(key):
-		return needsRestart + ", the first bus of an aarch64 machine is fixed"
+		return needsRestart + ", the root PCIe bus of an aarch64 VM does not support hot-plug"
 	case o.Bool("snapshot", false):
-		return "needs restart, snapshot is only made at start"
+		return "needs restart, the snapshot option only takes effect at start"
 	case bus == "ide" || bus == "sata":
 		return "needs restart, " + strings.ToUpper(bus) + " drives cannot be hot-plugged"
 	case bus == "scsi" && !strings.HasPrefix(scsihw, "virtio-scsi"):
@@ -297,7 +297,7 @@ func (p *planner) pluggable(key string, o cmdline.Options) (reason string) {
 	case bus == "virtio" && o["media"] == "cdrom":
 		return "a virtio disk cannot be a CD-ROM drive"
 	case bus == "scsi" && scsihw == "virtio-scsi-single" && !p.live.Devices["pci.3"]:
-		return needsRestart + ", the machine has no bus for the controller of scsi" + strconv.Itoa(n)
+		return needsRestart + ", the VM has no free bus for the controller of scsi" + strconv.Itoa(n)
 	}
 	return ""
 }
@@ -357,7 +357,7 @@ func (p *planner) nic(key string) {
 	case !p.classes["network"]:
 		p.wait(key, "needs restart, hotplug does not include network")
 	case p.fixed(key):
-		p.wait(key, "needs restart, the first bus of an aarch64 machine is fixed")
+		p.wait(key, "needs restart, the root PCIe bus of an aarch64 VM does not support hot-plug")
 	case len(was) == 0:
 		p.do(PlugNIC, key)
 	case p.live.Releasing[key] && p.live.Devices[key]:
@@ -369,12 +369,12 @@ func (p *planner) nic(key string) {
 
 // unaddressed is why a NIC waits whose address is yet to be drawn: with QEMU's own,
 // all guests would have the same.
-const unaddressed = "an address is to be made for it"
+const unaddressed = "waits for a MAC address to be generated"
 
 // Unmade returns a setting for which something is yet to be made, and why it waits.
 func Unmade(c cmdline.Config) (p Pending, ok bool) {
 	if c["vmgenid"] == "1" {
-		return Pending{"vmgenid", "a UUID is to be made for it"}, true
+		return Pending{"vmgenid", "waits for a UUID to be generated"}, true
 	}
 	for _, key := range slices.Sorted(maps.Keys(c)) {
 		if identity.Nameless(layout.QEMU, key, c[key]) {
@@ -394,10 +394,10 @@ func Unmade(c cmdline.Config) (p Pending, ok bool) {
 // unmadeVolume says why a drive waits that asks for a volume, "" for any other.
 func unmadeVolume(volume string) string {
 	if _, gib, unmade := guest.NewVolume(volume); unmade {
-		return "a volume of " + gib + " GiB is to be made for it"
+		return "waits for a volume of " + gib + " GiB to be created"
 	}
 	if strings.HasSuffix(volume, ":cloudinit") {
-		return "a volume for cloud-init is to be made for it"
+		return "waits for the cloud-init volume to be created"
 	}
 	return ""
 }

@@ -124,7 +124,7 @@ func (p *planner) cloudInit(key string) {
 	case drive == "" && cloudinit.Drive(p.desired) == "":
 		p.do(Adopt, key)
 	case drive == "" || !p.classes["cloudinit"]:
-		p.wait(key, "the cloud-init drive is made anew at the next start")
+		p.wait(key, "the cloud-init drive is regenerated at the next start")
 	case !slices.ContainsFunc(p.actions, func(a Action) bool { return a.Do == CloudInit }):
 		p.do(CloudInit, key)
 	}

@@ -119,7 +119,7 @@ func (e End) awaitCopies(ctx context.Context, status string) error {
 		case p.Error != "":
 			return false, fmt.Errorf("%s: %s", all.Name(p), p.Error)
 		case p.Status == "concluded" && status == "ready":
-			return false, fmt.Errorf("%s: the copy has ended", all.Name(p))
+			return false, fmt.Errorf("%s: the disk mirror job ended unexpectedly", all.Name(p))
 		}
 		return p.Status == status, nil
 	}
@@ -236,10 +236,10 @@ func (e End) awaitState(ctx context.Context, wanted string, still int64) error {
 		}
 		switch {
 		case p.Status == wanted:
-			e.Log.Printf("state: %s, %d of %d bytes sent", p.Status, p.RAM.Transferred, p.RAM.Total)
+			e.Log.Printf("VM state: %s, %d of %d bytes sent", p.Status, p.RAM.Transferred, p.RAM.Total)
 			return nil
 		case p.Status == "failed" || p.Status == "cancelled" || p.Status == "cancelling":
-			return fmt.Errorf("state not sent: %s %s", p.Status, p.Error)
+			return fmt.Errorf("sending the VM state failed: %s %s", p.Status, p.Error)
 		case p.Status == "active" && p.RAM.Rounds > rounds && still < maxDowntime:
 			rounds, still = p.RAM.Rounds+roundsEach, still*2
 			e.Log.Printf("memory changes faster than it can be sent: raising the allowed downtime to %d ms", still)

@@ -43,7 +43,7 @@ const (
 )
 
 // ErrClosed says that QEMU, or Close, has ended the connection.
-var ErrClosed = errors.New("monitor closed")
+var ErrClosed = errors.New("the QEMU monitor connection is closed")
 
 // An Error is QEMU's refusal of a command.
 type Error struct{ Command, Class, Desc string }

@@ -222,7 +222,7 @@ func (c *chainedDisk) stream(ctx context.Context, args map[string]any) error {
 		n := slices.IndexFunc(jobs, func(j blockJob) bool { return j.ID == id })
 		switch {
 		case n < 0:
-			return fmt.Errorf("block job %s is gone", id)
+			return fmt.Errorf("block job %s no longer exists", id)
 		case jobs[n].Status == "concluded":
 			err := c.command(ctx, "job-dismiss", map[string]any{"id": id})
 			if jobs[n].Error != "" {

@@ -28,7 +28,7 @@ const (
 
 // errMute says that a new daemon does not answer. The monitor of QEMU 7.2 can hang when a client
 // connects while it is being set up, and nothing tells when that is over.
-var errMute = errors.New("qemu-storage-daemon does not answer")
+var errMute = errors.New("qemu-storage-daemon is not responding")
 
 // A Daemon is known by the socket that takes its commands.
 type Daemon struct {
@@ -77,9 +77,9 @@ func (d Daemon) start(ctx context.Context, files confine.Files, args []string) e
 		}
 		select {
 		case err := <-ended:
-			return errors.Join(errors.New("qemu-storage-daemon has ended"), err)
+			return errors.Join(errors.New("qemu-storage-daemon has exited"), err)
 		case <-late:
-			return errors.New("qemu-storage-daemon does not open the volumes")
+			return errors.New("qemu-storage-daemon could not open the volumes")
 		case <-time.After(poll):
 		}
 	}

@@ -252,7 +252,7 @@ func (b *builder) chipset() error {
 			id = "auto"
 		}
 		if b.machine.ARM && !b.host.QEMU.AtLeast(11, 0) {
-			b.warn("vmgenid", "this QEMU has the device for x86_64 guests only")
+			b.warn("vmgenid", "the installed QEMU supports this device only for x86_64 guests")
 			return nil
 		}
 		b.add(qdev.New("vmgenid", "guid", id))

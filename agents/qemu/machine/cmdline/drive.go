@@ -342,7 +342,7 @@ func (b *builder) blockdev(key string, o Options, cdrom bool) (map[string]any, e
 		b.cmd.Overlays = append(b.cmd.Overlays, Overlay{Path: d.Overlay, Base: base})
 	}
 	if v.Unwritable != nil && d.Overlay == "" && !d.Reads() {
-		return nil, config.Errorf(key, "%v: it may only be read", v.Unwritable)
+		return nil, config.Errorf(key, "%v: the volume is read-only", v.Unwritable)
 	}
 	if b.running && v.Format == "vmdk" && slices.ContainsFunc(v.Dependencies, func(d image.Dependency) bool { return !d.Backing }) {
 		return nil, config.Errorf(key, "a VMDK image with extents in other files cannot be hot-plugged: restart the VM")

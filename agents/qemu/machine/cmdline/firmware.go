@@ -32,7 +32,7 @@ func (b *builder) firmware() error {
 	switch bios := b.config["bios"]; bios {
 	case "", "seabios":
 		if b.machine.ARM {
-			return config.Errorf("bios", "an aarch64 guest needs bios: ovmf")
+			return config.Errorf("bios", "an aarch64 guest requires 'bios: ovmf'")
 		}
 		return nil
 	case "ovmf":

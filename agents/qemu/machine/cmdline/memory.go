@@ -43,14 +43,14 @@ func (b *builder) memory() error {
 		}
 		static = config.StaticMB(huge, t)
 		if size < static {
-			return config.Errorf("memory", "with memory hotplug at least %d MiB are needed", static)
+			return config.Errorf("memory", "memory hotplug requires at least %d MiB", static)
 		}
 		most, err := b.mostMemory()
 		if err != nil {
 			return err
 		}
 		if size > most {
-			return config.Errorf("memory", "with memory hotplug and this CPU there can be no more than %d MiB", most)
+			return config.Errorf("memory", "with memory hotplug, this CPU supports at most %d MiB", most)
 		}
 		b.arg("-m", fmt.Sprintf("size=%d,slots=%d,maxmem=%dM", static, dimmSlots, most))
 	} else {

@@ -93,9 +93,9 @@ func (b *builder) nic(key string) (n NIC, err error) {
 		}
 		switch own, _ := strconv.Atoi(o["mtu"]); {
 		case own > mtu && mtu > 0:
-			return n, config.Errorf(key, "mtu %d is more than the %d of bridge '%s'", own, mtu, bridge)
+			return n, config.Errorf(key, "mtu %d exceeds the MTU %d of bridge '%s'", own, mtu, bridge)
 		case own > 1 && own < leastMTU:
-			return n, config.Errorf(key, "mtu %d is less than the %d that IP needs", own, leastMTU)
+			return n, config.Errorf(key, "mtu %d is below the minimum of %d for IP", own, leastMTU)
 		}
 		tap := bridgeport.Of(layout.QEMU, b.VMID, key, o)
 		n.Tap = &tap

@@ -33,7 +33,7 @@ func (g Guest) Kind() string {
 	return g.TDX["type"]
 }
 
-var errCannot = errors.New("this node cannot encrypt the memory of guests")
+var errCannot = errors.New("this node does not support guest memory encryption")
 
 // Object returns the identifier of the object that encrypts a guest's memory
 // and the argument that makes it; nothing for a guest that wants none. An error

@@ -23,7 +23,7 @@ func TestObjects(t *testing.T) {
 		{"tdx", Guest{TDX: map[string]string{"type": "tdx"}, UEFI: true, Q35: true}, all,
 			`{"id":"tdx0","qom-type":"tdx-guest","quote-generation-socket":{"cid":"2","port":"4050","type":"vsock"}}`},
 		{"tdx, alone", Guest{TDX: map[string]string{"type": "tdx", "attestation": "0"}, UEFI: true, Q35: true}, all, `{"id":"tdx0","qom-type":"tdx-guest"}`},
-		{"a node without", Guest{SEV: map[string]string{"type": "es"}, UEFI: true}, Encryption{SEV: true}, "this node cannot encrypt the memory of guests"},
+		{"a node without", Guest{SEV: map[string]string{"type": "es"}, UEFI: true}, Encryption{SEV: true}, "this node does not support guest memory encryption"},
 		{"without UEFI", Guest{SEV: map[string]string{"type": "es"}}, all, "needs bios: ovmf"},
 	} {
 		_, got, _, err := Object(c.guest, c.node)

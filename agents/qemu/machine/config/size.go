@@ -105,7 +105,7 @@ func (c Config) NUMANodes(static int, t Topology) (nodes []NUMANode, err error) 
 			n.HostNodes = strings.Split(o["hostnodes"], ";")
 		}
 		if n.Size, err = strconv.Atoi(o["memory"]); err != nil || o["cpus"] == "" {
-			return nil, Errorf(key, "cpus and memory are needed")
+			return nil, Errorf(key, "'cpus' and 'memory' are required")
 		}
 		if n.Policy == "" {
 			n.Policy = "preferred"
@@ -115,12 +115,12 @@ func (c Config) NUMANodes(static int, t Topology) (nodes []NUMANode, err error) 
 	}
 	if len(nodes) > 0 {
 		if total != static {
-			return nil, Errorf("memory", "the NUMA nodes have %d MiB together, not %d", total, static)
+			return nil, Errorf("memory", "the memory of the NUMA nodes adds up to %d MiB, but the VM has %d", total, static)
 		}
 		return nodes, nil
 	}
 	if static%t.Sockets != 0 {
-		return nil, Errorf("memory", "cannot be shared equally by %d sockets", t.Sockets)
+		return nil, Errorf("memory", "cannot be divided equally among %d sockets", t.Sockets)
 	}
 	for i := range t.Sockets {
 		cpus := strconv.Itoa(i * t.Cores)

@@ -57,7 +57,7 @@ func Parse(key string, options map[string]string) (Limit, error) {
 		}
 		n, err := strconv.ParseFloat(value, 64)
 		if err != nil || n < 0 || n*scale > math.MaxInt64/2 {
-			return l, fmt.Errorf("%s: %q is not a limit", option, value)
+			return l, fmt.Errorf("%s: %q is not a valid I/O limit", option, value)
 		}
 		if n > 0 {
 			l.Values[name] = int64(n * scale)

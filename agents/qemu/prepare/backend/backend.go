@@ -167,7 +167,7 @@ func Stop(ctx context.Context, socket string) error {
 		err := host.Proc.WaitExit(wait, p)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("%s: process %d does not end: %w", socket, p.PID, err)
+			return fmt.Errorf("%s: process %d does not exit: %w", socket, p.PID, err)
 		}
 	}
 	for _, file := range []string{socket, socket + ".pid"} { // which a confined program may not remove

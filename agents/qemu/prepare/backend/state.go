@@ -54,7 +54,7 @@ func manufacture(ctx context.Context, run Runner, t cmdline.TPM) (err error) {
 	}
 	content, err := os.ReadFile(made)
 	if err == nil && len(content) < headSize {
-		err = errors.New("swtpm_setup: the state that it made is cut off")
+		err = errors.New("swtpm_setup: the TPM state that it created is truncated")
 	}
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func Parse(limit, units string) (s Share, err error) {
 	}
 	if units != "" {
 		if s.Units, err = strconv.Atoi(units); err != nil || s.Units < 0 {
-			return s, fmt.Errorf("cpuunits: %q is not a weight", units)
+			return s, fmt.Errorf("cpuunits: %q is not a valid CPU weight", units)
 		}
 	}
 	return s, nil
@@ -62,7 +62,7 @@ func (g Groups) where() (slice string, v2 bool, err error) {
 	if _, err := os.Stat(filepath.Join(old, "cgroup.procs")); err == nil {
 		return filepath.Join(old, g.Slice), false, nil
 	}
-	return "", false, fmt.Errorf("%s: no CPU controller", g.Root)
+	return "", false, fmt.Errorf("%s: the cgroup has no CPU controller", g.Root)
 }
 
 func scope(slice string, vmid uint32) string {

@@ -111,7 +111,7 @@ func (t Template) fillRaw(store blockdev.Volume) (warning string, err error) {
 	case !blank(now[:n]):
 		return "", nil
 	case n < len(now) && store.Device:
-		return "", fmt.Errorf("%s has %d bytes, the variables need %d", store.Path, n, len(now))
+		return "", fmt.Errorf("%s has %d bytes, but the UEFI variables need %d", store.Path, n, len(now))
 	}
 	content, warning, err := t.content()
 	if err != nil {

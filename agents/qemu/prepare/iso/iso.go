@@ -167,7 +167,7 @@ func (m *image) sectorOf(n naming, dir string) int { return n.first + slices.Ind
 func (m *image) view(out []byte, n naming) error {
 	little, big := m.paths(n, binary.LittleEndian), m.paths(n, binary.BigEndian)
 	if len(little) > sector {
-		return fmt.Errorf("iso: %d directories are too many", len(m.dirs))
+		return fmt.Errorf("iso: an image cannot hold %d directories", len(m.dirs))
 	}
 	copy(out[n.paths*sector:], little)
 	copy(out[(n.paths+1)*sector:], big)

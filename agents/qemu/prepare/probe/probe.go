@@ -108,7 +108,7 @@ func (p *Prober) boot(ctx context.Context) Answer {
 	if kernel == "" {
 		kernels, _ := filepath.Glob("/boot/vmlinuz*")
 		if len(kernels) == 0 {
-			return Answer{Reason: "no kernel in /boot to probe KVM with"}
+			return Answer{Reason: "there is no kernel in /boot with which to test KVM"}
 		}
 		kernel = newest(kernels)
 	}
@@ -119,7 +119,7 @@ func (p *Prober) boot(ctx context.Context) Answer {
 	case errors.Is(err, context.DeadlineExceeded):
 		return Answer{Reason: "a Linux guest hangs under KVM on this node"}
 	}
-	return Answer{Reason: fmt.Sprintf("no guest runs under KVM on this node: %v", err)}
+	return Answer{Reason: fmt.Sprintf("KVM does not work on this node: %v", err)}
 }
 
 func newest(files []string) string {

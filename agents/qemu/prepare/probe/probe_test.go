@@ -64,7 +64,7 @@ func TestHangingGuestMeansNoKVM(t *testing.T) {
 	}{
 		"hangs":  {"exec sleep 600", "hangs", 300 * time.Millisecond},
 		"fails":  {"echo could not access KVM kernel module >&2; exit 1", "could not access", time.Minute},
-		"silent": {"exit 0", "no guest runs", time.Minute},
+		"silent": {"exit 0", "KVM does not work", time.Minute},
 	} {
 		binary, _ := fake(t, c.script)
 		p := &Prober{Binary: binary, Device: os.DevNull, Kernel: "/boot/vmlinuz", Cache: filepath.Join(t.TempDir(), "kvm"), Timeout: c.timeout}

@@ -84,13 +84,13 @@ var arriving = []string{"migratedfrom", "migration_network", "migration_type", "
 func (j Work) otherwise() (*state.Resumption, error) {
 	for _, key := range arriving {
 		if j.Text(key) != "" && j.Text(key) != "0" {
-			return nil, fmt.Errorf("%s: a VM that arrives needs no start: use 'qm migrate' on the node it is on", key)
+			return nil, fmt.Errorf("%s: a VM cannot be started as a migration target by hand: run 'qm migrate' on its current node", key)
 		}
 	}
 	r := state.Resumption{Volume: j.Text("stateuri"), Machine: j.Text("machine"), CPU: j.Text("force-cpu"), HostMTU: j.Text("nets-host-mtu")}
 	switch {
 	case slices.Contains([]string{"tcp", "unix"}, r.Volume):
-		return nil, fmt.Errorf("stateuri: '%s' is what a migration uses: use 'qm migrate' on the node the VM is on", r.Volume)
+		return nil, fmt.Errorf("stateuri: '%s' is reserved for migrations: run 'qm migrate' on the VM's current node", r.Volume)
 	case r.Volume == "" && r.Machine == "" && r.CPU == "" && r.HostMTU == "":
 		return nil, nil
 	}

@@ -40,7 +40,7 @@ func (j Work) Enroll(ctx context.Context) error {
 		case running:
 			return fmt.Errorf("VM %d is running", j.VMID)
 		case c.Main.Bool(layout.QEMU, "template"):
-			return fmt.Errorf("VM %d is a template, whose disks do not change", j.VMID)
+			return fmt.Errorf("VM %d is a template, so its disks cannot be changed", j.VMID)
 		case !c.Main.Has("efidisk0"):
 			return fmt.Errorf("VM %d has no EFI disk", j.VMID)
 		}
@@ -99,13 +99,13 @@ func (j Work) enroll(ctx context.Context, v *guest.Volume) error {
 	}
 	before := cmp.Or(v.Options["ms-cert"], "2011")
 	if len(done.Added) == 0 && done.Mark == before && done.Mark != mscert.Newest {
-		return fmt.Errorf("this node has no certificate that is not enrolled yet: %s", done.Advice())
+		return fmt.Errorf("all certificates that this node has are already enrolled: %s", done.Advice())
 	}
 	for _, c := range done.Added {
 		j.Log.Printf("efidisk0: enrolling '%s' into %s", c.Name, c.Variable)
 	}
 	for _, c := range done.Missing {
-		j.Log.Warnf("efidisk0: '%s' is not enrolled: this node does not have it", c.Name)
+		j.Log.Warnf("efidisk0: certificate '%s' was not enrolled, because it is not installed on this node", c.Name)
 	}
 	if done.Mark != mscert.Newest {
 		j.Log.Printf("efidisk0: to get the missing certificates, %s", done.Advice())
@@ -137,7 +137,7 @@ func (j Work) variables(ctx context.Context, b storage.Blockdev) (*varstore.Stor
 	defer f.Close()
 	content, err := io.ReadAll(io.LimitReader(f, varstore.MaxSize))
 	if err == nil && len(bytes.Trim(content, "\x00")) == 0 {
-		err = errors.New("there are no variables yet: the first start makes them, with the certificates that ms-cert asks for")
+		err = errors.New("the EFI disk is still empty: the first start initializes it with the certificates that ms-cert selects")
 	}
 	if err != nil {
 		return nil, err

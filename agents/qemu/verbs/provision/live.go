@@ -60,7 +60,7 @@ func (j Work) restoreLive(ctx context.Context) error {
 func (j Work) standOn(ctx context.Context, s *source) error {
 	text, there := s.configs[archivedConfig]
 	if !there {
-		return errors.New("the archive has no configuration of a VM")
+		return errors.New("the archive contains no VM configuration")
 	}
 	if err := checkMapped(text, slices.Sorted(maps.Keys(s.disks))); err != nil {
 		return err
@@ -198,7 +198,7 @@ func (j Work) startLocked(ctx context.Context) error {
 	began := time.Now()
 	err = errors.Join(j.Guest.Start(ctx, j.VMID), undo())
 	if err == nil {
-		j.Log.Printf("VM %d runs, after %.1f s; its disks are copied meanwhile", j.VMID, time.Since(began).Seconds())
+		j.Log.Printf("VM %d is running after %.1f s; its disks are restored in the background", j.VMID, time.Since(began).Seconds())
 	}
 	return err
 }
@@ -341,6 +341,6 @@ func (j Work) repairLive(ctx context.Context) (done bool, err error) {
 		return true, err
 	}
 	defer s.close()
-	j.Log.Printf("going on with the copying of the disks")
+	j.Log.Printf("resuming the restore of the disks")
 	return true, j.catchUp(ctx, s, false)
 }

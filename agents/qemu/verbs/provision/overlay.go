@@ -83,7 +83,7 @@ func (j Work) merge(ctx context.Context, o overlay) error {
 	if _, inUse := o.drive(c); !inUse {
 		return nil
 	}
-	j.Log.Printf("VM %d is off: %s is copied", j.VMID, o.key)
+	j.Log.Printf("VM %d is stopped: copying %s", j.VMID, o.key)
 	if err := j.Catalog.ActivateVolumes(ctx, "", o.volume); err != nil {
 		return err
 	}

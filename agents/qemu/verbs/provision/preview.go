@@ -25,7 +25,7 @@ func (j Work) PreviewRestore(ctx context.Context) (Preview, error) {
 	}
 	text, ok := a.Configs[archivedConfig]
 	if !ok {
-		err = errors.New("the archive has no configuration of a VM")
+		err = errors.New("the archive contains no VM configuration")
 	}
 	volumes := map[string]string{}
 	for _, d := range guest.BackupDrives(text) {

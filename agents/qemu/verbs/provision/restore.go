@@ -61,7 +61,7 @@ func (j Work) Restore(ctx context.Context) error {
 func (j Work) restoreFrom(ctx context.Context, a *archive) error {
 	text, there := a.Configs[archivedConfig]
 	if !there {
-		return errors.New("the archive has no configuration of a VM")
+		return errors.New("the archive contains no VM configuration")
 	}
 	var devices []string
 	for _, d := range a.Devices {

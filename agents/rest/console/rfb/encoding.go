@@ -24,7 +24,7 @@ var native = pixelFormat{Bits: 32, Depth: 24, TrueColour: 1, Max: [3]uint16{255,
 
 func (f pixelFormat) check() error {
 	if f.TrueColour == 0 || f.Bits != 8 && f.Bits != 16 && f.Bits != 32 {
-		return errors.New("VNC: only true colour of 8, 16 or 32 bits is served")
+		return errors.New("VNC: only true colour with 8, 16 or 32 bits per pixel is supported")
 	}
 	return nil
 }

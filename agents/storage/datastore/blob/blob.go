@@ -151,7 +151,7 @@ func open(encoded []byte) (m magic, body []byte, err error) {
 		return m, nil, fmt.Errorf("%w: the blob header is truncated", ErrDamaged)
 	}
 	if said, is := binary.LittleEndian.Uint32(encoded[8:]), crc32.ChecksumIEEE(encoded[header:]); said != is {
-		return m, nil, fmt.Errorf("%w: its checksum is %08x, not %08x", ErrDamaged, is, said)
+		return m, nil, fmt.Errorf("%w: its checksum is %08x, expected %08x", ErrDamaged, is, said)
 	}
 	return m, encoded[header:], nil
 }
@@ -180,7 +180,7 @@ func Check(encoded []byte, digest Digest, size int) error {
 		return err
 	}
 	if size != 0 && len(content) != size {
-		return fmt.Errorf("%w: it has %d bytes, not %d", ErrDamaged, len(content), size)
+		return fmt.Errorf("%w: it has %d bytes, expected %d", ErrDamaged, len(content), size)
 	}
 	if is := none.Digest(content); is != digest {
 		return fmt.Errorf("%w: its content has the digest %s", ErrDamaged, is)

@@ -35,7 +35,7 @@ var (
 )
 
 // ErrDamaged is what every error about an index's bytes is.
-var ErrDamaged = errors.New("damaged index")
+var ErrDamaged = errors.New("the backup's chunk index is damaged")
 
 // An Index is a list of chunks. That of a large disk has millions, so it is never in memory as a
 // whole. Several goroutines may use it at a time, except for Append and Grow.
@@ -184,7 +184,7 @@ func (i *Index) copyEntries(to io.Writer) error {
 // unreadable keeps the end of an index that has shrunk from passing for the end of its content.
 func unreadable(err error) error {
 	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: it was cut off", ErrDamaged)
+		return fmt.Errorf("%w: it is truncated", ErrDamaged)
 	}
 	return err
 }
@@ -208,7 +208,7 @@ func (i *Index) decode(n int, start int64, stored []byte) Chunk {
 // Chunk returns the nth chunk.
 func (i *Index) Chunk(n int) (Chunk, error) {
 	if n < 0 || n >= i.count {
-		return Chunk{}, fmt.Errorf("an index of %d chunks has no chunk %d", i.count, n)
+		return Chunk{}, fmt.Errorf("the backup's index has %d chunks, so chunk %d does not exist", i.count, n)
 	}
 	pair := make([]byte, 2*i.width()) // a stream's chunk starts where the one before ends
 	if _, err := i.file.ReadAt(pair, i.offset(n-1)); err != nil {

@@ -105,7 +105,7 @@ func (i *indexing) Add(_ context.Context, entries []datastore.Entry) error {
 	for _, e := range entries {
 		if !i.index.Fixed() {
 			if e.Offset != i.index.Size() || e.Size <= 0 || e.Size > blob.MaxSize {
-				return fmt.Errorf("%s: %d bytes at %d, where it ends at %d", i.name, e.Size, e.Offset, i.index.Size())
+				return fmt.Errorf("%s: cannot add %d bytes at offset %d, the index ends at offset %d", i.name, e.Size, e.Offset, i.index.Size())
 			}
 			if err := i.index.Append(e.Size, e.Digest); err != nil {
 				return err
@@ -135,7 +135,7 @@ func (i *indexing) Close(_ context.Context, size int64, checksum datastore.Diges
 		return err
 	}
 	if size != i.index.Size() || checksum != sum {
-		return fmt.Errorf("%s: %d bytes with the checksum %s were written, not %d with %s", i.name, i.index.Size(), sum, size, checksum)
+		return fmt.Errorf("%s: received %d bytes with the checksum %s, but the client announced %d bytes with %s", i.name, i.index.Size(), sum, size, checksum)
 	}
 	return writeFrom(filepath.Join(i.session.dir, i.name), i.index.Stored())
 }

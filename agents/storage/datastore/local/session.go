@@ -164,7 +164,7 @@ func (w *session) Blob(_ context.Context, name string, encoded []byte) error {
 		return fmt.Errorf("%q is not a valid blob name", name)
 	}
 	if len(encoded) > blob.MaxEncoded {
-		return fmt.Errorf("%d bytes are too many for a blob", len(encoded))
+		return fmt.Errorf("a blob of %d bytes exceeds the size limit", len(encoded))
 	}
 	if name == manifest.Name {
 		w.manifest = encoded
@@ -176,10 +176,10 @@ func (w *session) Blob(_ context.Context, name string, encoded []byte) error {
 // Finish has the disk keep everything, and then lists the snapshot.
 func (w *session) Finish(context.Context) error {
 	if w.ended {
-		return errors.New("the session has ended")
+		return errors.New("the backup session has already ended")
 	}
 	if w.manifest == nil {
-		return errors.New("the snapshot has no manifest")
+		return errors.New("the backup snapshot has no manifest (index.json.blob)")
 	}
 	if err := flush(w.dir, unix.Syncfs); err != nil {
 		return err

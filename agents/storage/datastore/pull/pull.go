@@ -145,7 +145,7 @@ func (c *copying) file(ctx context.Context, f manifest.File) error {
 			return err
 		}
 		if sum := blob.Digest(sha256.Sum256(data)).String(); sum != f.Sum {
-			return fmt.Errorf("%w: its checksum is %s, not %s", blob.ErrDamaged, sum, f.Sum)
+			return fmt.Errorf("%w: its checksum is %s, expected %s", blob.ErrDamaged, sum, f.Sum)
 		}
 		c.count.Fetched += int64(len(data))
 		return c.session.Blob(ctx, f.Name, data)

@@ -159,7 +159,7 @@ func number(from io.ByteReader) (int64, error) {
 func List(catalog io.ReaderAt, size int64, dir string) ([]Entry, error) {
 	var b [8]byte
 	if _, err := catalog.ReadAt(b[:], 0); err != nil || string(b[:]) != catalogMagic {
-		return nil, damage("it has no catalog")
+		return nil, damage("the backup has no file catalog")
 	}
 	if _, err := catalog.ReadAt(b[:], size-8); err != nil && !errors.Is(err, io.EOF) {
 		return nil, whole(err)

@@ -44,7 +44,7 @@ func (r *Reader) describe(h *tar.Header) error {
 			break
 		}
 		if all += size + headSize; all > 8*largest {
-			return damage("more attributes than a file can have")
+			return damage("a file has too many extended attributes")
 		}
 		b, err := r.take(size)
 		if err != nil {
@@ -54,14 +54,14 @@ func (r *Reader) describe(h *tar.Header) error {
 		case itemXattr:
 			name, value, ok := bytes.Cut(b, []byte{0})
 			if !ok || len(name) == 0 {
-				return damage("an attribute without a name")
+				return damage("an extended attribute has no name")
 			}
 			h.PAXRecords[XattrKey+string(name)] = string(value)
 		case itemCapability:
 			h.PAXRecords[XattrKey+"security.capability"] = string(b)
 		case itemProject:
 			if len(b) != 8 {
-				return damage("a project ID of %d bytes", len(b))
+				return damage("invalid project ID record of %d bytes", len(b))
 			}
 			h.PAXRecords[ProjectKey] = strconv.FormatUint(binary.LittleEndian.Uint64(b), 10)
 		default:
@@ -99,7 +99,7 @@ func (l *accessLists) add(kind uint64, b []byte) error {
 		size = 2
 	}
 	if len(b) != 8*size {
-		return damage("an access list with an entry of %d bytes", len(b))
+		return damage("invalid ACL entry of %d bytes", len(b))
 	}
 	for i := range size {
 		n[i] = binary.LittleEndian.Uint64(b[8*i:])

@@ -138,7 +138,7 @@ func (p *packer) list(dir *os.File) (names []string, _ error) {
 			return nil, err
 		}
 		if names = append(names, more...); p.maxEntries > 0 && p.entries+len(names) > p.maxEntries {
-			return nil, fmt.Errorf("more than %d entries in it and the directories above: exclude it, or raise pbs-entries-max", p.maxEntries)
+			return nil, fmt.Errorf("this directory and its parents have more than %d entries: exclude it, or raise pbs-entries-max", p.maxEntries)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func damage(format string, values ...any) error {
 // whole tells of an end before the end.
 func whole(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return damage("it is cut off")
+		return damage("it is truncated")
 	}
 	return err
 }

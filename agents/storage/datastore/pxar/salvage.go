@@ -66,7 +66,7 @@ func (s *Salvage) step() (*tar.Header, error) {
 		if s.scan = err == nil; s.scan || errors.Is(err, io.EOF) {
 			return h, nil
 		}
-		return nil, fmt.Errorf("what follows %s: %w", s.name, err)
+		return nil, fmt.Errorf("the entries after %s: %w", s.name, err)
 	}
 	next := s.todo[len(s.todo)-1]
 	s.todo = s.todo[:len(s.todo)-1]

@@ -91,7 +91,7 @@ func (c *connection) do(ctx context.Context, method, what string, values url.Val
 	case err != nil:
 		return nil, c.lost(ctx, what, err)
 	case int64(len(text)) > most:
-		return nil, fmt.Errorf("%s: the answer is longer than %d bytes", what, most)
+		return nil, fmt.Errorf("%s: the response is longer than %d bytes", what, most)
 	}
 	return text, nil
 }

@@ -84,7 +84,7 @@ func (w *writer) guard(path string, do func() error) error {
 		defer w.busy.RUnlock()
 	}
 	if w.ended {
-		return bad("the backup is finished")
+		return bad("the backup is already finished")
 	}
 	return do()
 }
@@ -189,7 +189,7 @@ func (w *writer) find(values url.Values) (int64, *writing, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.indexes[id] == nil {
-		return 0, nil, bad("there is no index %d being written", id)
+		return 0, nil, bad("index writer %d is not open", id)
 	}
 	return id, w.indexes[id], nil
 }
@@ -234,12 +234,12 @@ func (i *writing) fits(size int64) error {
 		most = index.ChunkSize
 	}
 	if size == 0 || size > most {
-		return bad("%s: a chunk has 1 to %d bytes, and not %d", i.name, most, size)
+		return bad("%s: a chunk must have 1 to %d bytes, got %d", i.name, most, size)
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.fixed && i.short && size < most {
-		return bad("%s: only the last chunk is shorter than the others", i.name)
+		return bad("%s: only the last chunk may be shorter than the others", i.name)
 	}
 	return nil
 }
@@ -267,7 +267,7 @@ func (w *writer) add(r *http.Request, values url.Values) (any, error) {
 			return nil, err
 		}
 		if size == 0 {
-			return nil, bad("%s: no such chunk: %s was neither sent nor read before", i.name, text)
+			return nil, bad("%s: no such chunk: %s was not uploaded and is not in the previous backup", i.name, text)
 		}
 		if i.fixed && offsets[n] >= maxDisk {
 			return nil, bad("%s: a disk of more than %d bytes is too large", i.name, offsets[n])
@@ -305,7 +305,7 @@ func (w *writer) close(r *http.Request, values url.Values) (any, error) {
 		return nil, err
 	}
 	if i.count != count {
-		return nil, bad("%s: %d chunks were added, and not %d", i.name, i.count, count)
+		return nil, bad("%s: %d chunks were added, but the client announced %d", i.name, i.count, count)
 	}
 	if i.based {
 		size = i.size // callers say how much they have sent
@@ -323,9 +323,9 @@ func (w *writer) close(r *http.Request, values url.Values) (any, error) {
 func (w *writer) finish(r *http.Request, _ url.Values) (any, error) {
 	switch {
 	case len(w.indexes) > 0:
-		return nil, bad("%d indexes are still being written", len(w.indexes))
+		return nil, bad("cannot finish the backup: %d indexes are still being written", len(w.indexes))
 	case w.files == 0:
-		return nil, bad("the backup has no file")
+		return nil, bad("cannot finish the backup: it contains no files")
 	}
 	if err := w.session.Finish(r.Context()); err != nil {
 		return nil, err

@@ -38,7 +38,7 @@ func (p *openStore) groups() (any, error) {
 func (p *openStore) groupManager() (datastore.GroupManager, error) {
 	groups, ok := p.store.(datastore.GroupManager)
 	if !ok {
-		return nil, bad("the groups of datastore '%s' cannot be changed here", p.name)
+		return nil, bad("this server cannot change the backup groups of datastore '%s'", p.name)
 	}
 	return groups, nil
 }
@@ -74,7 +74,7 @@ func (p *openStore) changeOwner() (any, error) {
 		return nil, err
 	}
 	if !p.may(p.name, all) && !owns(p.caller, owner) {
-		return nil, forbidden("permission check failed: giving a group to %q needs %s on /storage/%s", owner, all, p.name)
+		return nil, forbidden("permission check failed: changing a group's owner to %q requires %s on /storage/%s", owner, all, p.name)
 	}
 	if err := p.checkOwner(owner); err != nil {
 		return nil, bad("new-owner %q: %w", owner, err)

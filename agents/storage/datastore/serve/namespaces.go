@@ -13,7 +13,7 @@ import (
 func (p *openStore) spaces() (datastore.Namespacer, error) {
 	n, ok := p.store.(datastore.Namespacer)
 	if !ok {
-		return nil, bad("datastore '%s' has no namespaces", p.name)
+		return nil, bad("datastore '%s' does not support namespaces", p.name)
 	}
 	return n, nil
 }

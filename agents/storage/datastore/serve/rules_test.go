@@ -133,7 +133,7 @@ func TestRulesOfABackup(t *testing.T) {
 	s.expect(fmt.Sprintf("POST fixed_index?archive-name=a.fidx&size=%d", 2*index.ChunkSize+100), nil, "200 1")
 
 	// What is sent has to be what it is said to be.
-	s.expect(whole.to("fixed", 9), whole.encoded, "400 there is no index 9")
+	s.expect(whole.to("fixed", 9), whole.encoded, "400 index writer 9 is not open")
 	s.expect(whole.to("fixed", 1), whole.encoded[1:], "400 ")
 	s.expect(whole.to("fixed", 1), append(slices.Clone(whole.encoded), 0), "400 ")
 	damaged := slices.Clone(whole.encoded)
@@ -153,7 +153,7 @@ func TestRulesOfABackup(t *testing.T) {
 	s.expect(short.to("fixed", 1), short.encoded, "200 ")
 	s.expect(other.to("fixed", 1), other.encoded, "400 a.fidx: only the last chunk")
 	s.expect("POST fixed_close?wid=1&chunk-count=3&size=9&csum="+other.digest, nil, "400 a.fidx: 2 chunks")
-	s.expect("POST fixed_close?wid=1&chunk-count=2&size=9&csum="+other.digest, nil, "400 there is no index 1")
+	s.expect("POST fixed_close?wid=1&chunk-count=2&size=9&csum="+other.digest, nil, "400 index writer 1 is not open")
 
 	// A stream has no gaps.
 	s.expect("POST dynamic_index?archive-name=b.didx", nil, "200 2")
@@ -161,17 +161,17 @@ func TestRulesOfABackup(t *testing.T) {
 	s.expect("PUT dynamic_index", list(2, 1, short.digest), "400 ")
 	s.expect("PUT dynamic_index", list(2, 0, short.digest), "200 ")
 	s.expect("PUT dynamic_index", list(2, 0, short.digest), "400 ")
-	s.expect("POST finish", nil, "400 1 indexes are still being written")
+	s.expect("POST finish", nil, "400 cannot finish the backup: 1 indexes are still being written")
 	s.expect("POST dynamic_close?wid=2&chunk-count=1&size=100&csum="+streamSum(t, short.digest), nil, "200 ")
 
 	s.expect(blobs("a.conf", short.encoded), short.encoded, "400 ")
 	s.expect(blobs("a.conf.blob", damaged), damaged, "400 damaged")
 	s.expect(blobs("a.conf.blob", short.encoded), short.encoded, "200 ")
-	s.expect("POST finish", nil, "400 the snapshot has no manifest")
+	s.expect("POST finish", nil, "400 the backup snapshot has no manifest")
 	m := everybody.Encode([]byte(`{"backup-type":"vm","backup-id":"100","backup-time":1767323045,"files":[],"unprotected":{}}`))
 	s.expect(blobs("index.json.blob", m), m, "200 ")
 	s.expect("POST finish", nil, "200 ")
-	s.expect("POST finish", nil, "400 the backup is finished")
+	s.expect("POST finish", nil, "400 the backup is already finished")
 	s.expect("GET previous_backup_time", nil, "400 ")
 	s.Close()
 

@@ -233,7 +233,7 @@ func container(r *http.Request, values url.Values) ([]byte, error) {
 	if err == nil {
 		var more int
 		if more, err = r.Body.Read(make([]byte, 1)); more > 0 {
-			return nil, bad("there are more than the %d bytes that were announced", said)
+			return nil, bad("received more than the %d bytes that were announced", said)
 		}
 	}
 	if err != nil && !errors.Is(err, io.EOF) {

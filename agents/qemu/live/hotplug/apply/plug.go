@@ -185,7 +185,7 @@ func (u *undoer) back(ctx context.Context) error {
 	}
 	for _, undo := range slices.Backward(u.done) {
 		if err := undo(ctx); err != nil {
-			u.Log.Warn("not undone", "vmid", u.VMID, "err", err)
+			u.Log.Warn("could not be reverted", "vmid", u.VMID, "err", err)
 		}
 	}
 	return u.err

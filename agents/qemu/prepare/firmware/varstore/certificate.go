@@ -17,7 +17,7 @@ const (
 func Certificates(lists []byte) (all [][]byte, err error) {
 	for len(lists) > 0 {
 		if len(lists) < listHeader {
-			return nil, errors.New("a list of signatures is cut off")
+			return nil, errors.New("a UEFI signature list is truncated")
 		}
 		size := uint64(binary.LittleEndian.Uint32(lists[16:]))
 		header := uint64(binary.LittleEndian.Uint32(lists[20:]))

@@ -47,7 +47,7 @@ func (s *Store) variables() (all []variable, free int, err error) {
 			name, data = 0, 0 // the firmware looks behind the header, too
 		}
 		if end := uint64(at) + variableHeader + uint64(name) + uint64(data); end > uint64(s.end) {
-			return nil, 0, fmt.Errorf("variables of UEFI firmware: the one at %#x has no end", at)
+			return nil, 0, fmt.Errorf("UEFI variable store: the variable at offset %#x is truncated", at)
 		}
 		v := variable{at: at, data: at + variableHeader + int(name)}
 		v.end = v.data + int(data)
@@ -104,7 +104,7 @@ func (s *Store) Get(vendor, name string) ([]byte, error) {
 func (s *Store) Set(vendor, name string, data []byte) error {
 	old, ok, err := s.find(vendor, name)
 	if !ok {
-		return errors.Join(err, fmt.Errorf("variable %s: there is none", name))
+		return errors.Join(err, fmt.Errorf("UEFI variable %s does not exist", name))
 	}
 	updated := append(bytes.Clone(s.image[old.at:old.data]), data...)
 	updated[offsetState] = added
@@ -119,7 +119,7 @@ func (s *Store) Set(vendor, name string, data []byte) error {
 		return err
 	}
 	if free+len(updated) > s.end {
-		return fmt.Errorf("variable %s: the store has no room for %d bytes", name, len(data))
+		return fmt.Errorf("UEFI variable %s: the store has no space for %d bytes", name, len(data))
 	}
 	for _, v := range all {
 		if state := s.state(v); s.name(v) == string(updated[offsetVendor:old.data-old.at]) && (state == added || state == leaving) {

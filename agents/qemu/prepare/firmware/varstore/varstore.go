@@ -101,7 +101,7 @@ func align(at int) int { return (at + 3) &^ 3 }
 func (s *Store) number(at int) (int, error) {
 	n := binary.LittleEndian.Uint64(s.image[at:])
 	if n > uint64(len(s.image)) {
-		return 0, fmt.Errorf("variables of UEFI firmware: %d at %#x is out of range", n, at)
+		return 0, fmt.Errorf("UEFI variable store: the value %d at offset %#x is out of range", n, at)
 	}
 	return int(n), nil
 }
