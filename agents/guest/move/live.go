@@ -50,3 +50,4 @@ var errOff = errors.New("this guest type does not support live migration")
 func (off) Start(context.Context, job.Job, Request) error             { return errOff }
 func (off) Join(context.Context, job.Job, *tunnel.Conn, string) error { return errOff }
 func (off) Loaded(context.Context, job.Job) error                     { return errOff }
+func (off) TakeDisks(context.Context, job.Job) error                  { return errOff }

@@ -72,6 +72,8 @@ type Arrivals interface {
 	Join(ctx context.Context, j job.Job, c *tunnel.Conn, ask string) error
 	// Loaded fails unless the state of a guest is there.
 	Loaded(ctx context.Context, j job.Job) error
+	// TakeDisks activates the disks of a guest that stays paused after its hand-over.
+	TakeDisks(ctx context.Context, j job.Job) error
 }
 
 // Verbs move guests from and to a node. Only Arrivals may be nil, for a kind that does

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/conntrack"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -216,6 +218,7 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 			if err := j.bringFile(ctx, j.Text("source"), j.Node); err != nil {
 				return true, err
 			}
+			j.takeDisksIfPaused(ctx)
 			return true, j.unlock(ctx)
 		case node == j.Node:
 			return true, nil
@@ -231,6 +234,20 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 		case <-ctx.Done():
 			return false, fmt.Errorf("it is not known whether the migration of %s will complete; the volumes created for it are kept: %w", j.name(), ctx.Err())
 		}
+	}
+}
+
+// takeDisksIfPaused does for a guest that stays paused what resuming does for the others.
+func (j transfer) takeDisksIfPaused(ctx context.Context) {
+	if j.Text(keyStarted) != "1" {
+		return
+	}
+	state, err := view.Dir(j.Tree).Power(j.VMID)
+	if err == nil && power.State(state) == power.Paused {
+		err = j.arrivals.TakeDisks(ctx, j.Job)
+	}
+	if err != nil {
+		j.Log.Warnf("%s", err)
 	}
 }
 

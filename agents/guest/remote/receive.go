@@ -280,6 +280,11 @@ func settle(ctx context.Context, v Verbs, j job.Job) error {
 	if err != nil || c.Main.Get("lock") != guestkit.LockCreate {
 		return job.Gone(err)
 	}
+	if power.State(arrived) == power.Paused && j.Text(keyStarted) == "1" {
+		if err := v.Live.TakeDisks(ctx, j); err != nil {
+			j.Log.Warnf("%s", err)
+		}
+	}
 	if err := j.Patiently(ctx, func() error { return power.Write(j.Tree, j.VMID, power.State(arrived)) }); err != nil {
 		return err
 	}

@@ -170,6 +170,12 @@ func TestRunningVMMovesWithItsMemory(t *testing.T) {
 	if after := c.memory(1); !bytes.Equal(before, after) {
 		t.Error("its memory is another one")
 	}
+	// QEMU would abort if it did not have its disks yet.
+	for _, drive := range []string{"drive-scsi0", "drive-scsi1"} {
+		if err := c.place(1).Command(t.Context(), 100, "block_resize", map[string]any{"node-name": drive, "size": 8 << 20}, nil); err != nil {
+			t.Fatalf("%s of the paused VM: %v", drive, err)
+		}
+	}
 	c.holds(1, "other:100/vm-100-disk-0.qcow2", "one")
 	c.do(1, verbs.Resume)
 	c.status(1, "running")

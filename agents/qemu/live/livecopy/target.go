@@ -53,3 +53,27 @@ func (e End) Loaded(ctx context.Context) error {
 		}
 	}
 }
+
+// TakeDisks activates the disks of a VM that stays paused after its hand-over. QEMU would do that
+// only when the guest runs, and until then aborts at a resize or another migration.
+func (e End) TakeDisks(ctx context.Context) error {
+	if e.talk(ctx, "blockdev-set-active", map[string]any{"active": true}, nil) == nil {
+		return nil
+	}
+	var drives []struct {
+		Inserted struct {
+			Node string `json:"node-name"`
+		}
+	}
+	if err := e.talk(ctx, "query-block", nil, &drives); err != nil {
+		return fmt.Errorf("activate the disks: %w", err)
+	}
+	for _, d := range drives {
+		// Before version 10, an export is the only way that does not run the guest. QEMU activates
+		// the disk, and then refuses the export because it has no NBD server.
+		if d.Inserted.Node != "" {
+			_ = e.talk(ctx, "block-export-add", map[string]any{"type": "nbd", "id": "activate", "node-name": d.Inserted.Node}, nil)
+		}
+	}
+	return ctx.Err()
+}
