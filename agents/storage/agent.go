@@ -140,7 +140,7 @@ func (a *Agent) Plan(w Wanted, seen map[string]Seen) (plan []Action) {
 		switch was := seen[id].Config; {
 		case w.Configs[id] == nil:
 			plan = append(plan, Action{Config: was, Reason: "it is removed, disabled or restricted to other nodes"})
-		case !equal(w.Configs[id], was):
+		case !isSameConnection(w.Configs[id], was):
 			plan = append(plan, Action{Config: was, Reason: "its settings have changed"})
 		}
 	}
@@ -162,6 +162,20 @@ func (a *Agent) Plan(w Wanted, seen map[string]Seen) (plan []Action) {
 }
 
 func equal(a, b *Config) bool { return a.Type == b.Type && maps.Equal(a.Values, b.Values) }
+
+// usageKeys are the settings that say how a storage is used, and not how a node reaches it.
+var usageKeys = []string{"bwlimit", "content", "content-dirs", "disable", "format", "max-protected-backups", "maxfiles", "nodes", "preallocation", "prune-backups", "shared"}
+
+// isSameConnection reports whether a storage can stay mounted or logged in, as running guests need
+// it to, when its settings change from a to b.
+func isSameConnection(a, b *Config) bool {
+	connection := func(c *Config) *Config {
+		values := maps.Clone(c.Values)
+		maps.DeleteFunc(values, func(key, _ string) bool { return slices.Contains(usageKeys, key) })
+		return &Config{Type: c.Type, Values: values}
+	}
+	return equal(connection(a), connection(b))
+}
 
 // Apply carries out one step.
 func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {

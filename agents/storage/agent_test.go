@@ -95,6 +95,8 @@ func TestPlanTouchesOnlyWhatDiffers(t *testing.T) {
 		{wanted(one), map[string]storage.Seen{"one": {Config: one}}, "[]"},
 		{wanted(one), map[string]storage.Seen{"one": {Config: one, Err: storage.ErrOffline}}, "[activate storage one]"},
 		{wanted(other), map[string]storage.Seen{"one": {Config: one}}, "[deactivate storage one activate storage one]"},
+		{wanted(&storage.Config{ID: one.ID, Type: one.Type, Values: map[string]string{"content": "iso"}}),
+			map[string]storage.Seen{"one": {Config: &storage.Config{ID: one.ID, Type: one.Type}}}, "[activate storage one]"},
 		{wanted(), map[string]storage.Seen{"one": {Config: one}}, "[deactivate storage one]"},
 	} {
 		if got := fmt.Sprint(a.Plan(c.wanted, c.seen)); got != c.want {
