@@ -90,7 +90,7 @@ func (d domain) planningNodes(only string) (map[string]bool, error) {
 // planOn returns the plans of one node's agents.
 func (d domain) planOn(ctx context.Context, node string, online bool, name, text string) (all []method.Record) {
 	if node == d.Node {
-		for _, p := range d.Planner.AskAgents(ctx, map[string][]byte{name: []byte(text)}) {
+		for _, p := range d.Planner.AgentPlans(ctx, map[string][]byte{name: []byte(text)}) {
 			all = append(all, planRecord(node, p))
 		}
 		return all

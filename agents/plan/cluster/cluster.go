@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/plan"
@@ -74,16 +75,49 @@ func Members(tree *view.View, self string) (map[string]bool, error) {
 }
 
 func (p Planner) planOn(ctx context.Context, node string, online bool, files plan.Files) (r plan.Result) {
-	err := errors.New("the node is offline")
+	err := errOffline
 	if node == p.Node {
 		r, err = p.PlanNode(ctx, files)
 	} else if online {
-		r, err = p.AskNode(ctx, node, files)
+		r, err = p.askWhileOnline(ctx, node, files)
 	}
 	if err != nil {
 		return plan.Result{Unknown: []plan.Note{{Source: plan.Source{Node: node, Agent: "all"}, Text: err.Error()}}}
 	}
 	return r
+}
+
+var errOffline = errors.New("the node is offline")
+
+// membersPoll is how often a plan looks whether a node that has not answered yet is still online.
+const membersPoll = 250 * time.Millisecond
+
+// askWhileOnline is AskNode, but does not wait for a node that has just failed.
+func (p Planner) askWhileOnline(ctx context.Context, node string, files plan.Files) (plan.Result, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel(nil)
+	watching.Go(func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(membersPoll):
+			}
+			if online, err := Members(view.Dir(p.Tree), p.Node); err == nil && !online[node] {
+				cancel(errOffline)
+			}
+		}
+	})
+	r, err := p.AskNode(ctx, node, files)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		err = context.Cause(ctx)
+	case errors.Is(err, context.DeadlineExceeded):
+		err = errors.New("the node is online, but its API has not answered in time")
+	}
+	return r, err
 }
 
 // withoutUnchanged returns the files that differ from the tree.

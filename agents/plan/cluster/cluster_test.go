@@ -81,6 +81,26 @@ func TestPlanOfAChange(t *testing.T) {
 	}
 }
 
+func TestAPlanDoesNotWaitForANodeThatFails(t *testing.T) {
+	p := plannerWith(t, map[string]string{".members": members(1)})
+	p.AskAgents = func(context.Context, plan.Files) []AgentPlan { return nil }
+	p.AskNode = func(ctx context.Context, node string, _ plan.Files) (plan.Result, error) {
+		if node == "n2" {
+			return plan.Result{}, nil
+		}
+		next := filepath.Join(p.Tree, "next")
+		if err := errors.Join(os.WriteFile(next, []byte(members(0)), 0o644), os.Rename(next, filepath.Join(p.Tree, ".members"))); err != nil {
+			return plan.Result{}, err
+		}
+		<-ctx.Done()
+		return plan.Result{}, ctx.Err()
+	}
+	const want = "unknown: n3: all: the node is offline\n"
+	if r, err := p.Plan(t.Context(), plan.Files{"datacenter.cfg": []byte("max_workers: 2\n")}); withoutSummary(r) != want || err != nil {
+		t.Errorf("got %v and\n%s\nwant\n%s", err, r, want)
+	}
+}
+
 func TestFilesSurviveTheAPI(t *testing.T) {
 	for _, size := range []int{1, 1 << 20} {
 		files := plan.Files{"removed": nil, "empty": {}, "text": []byte(strings.Repeat("ä\n", size))}

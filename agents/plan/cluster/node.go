@@ -34,7 +34,7 @@ func (p Planner) PlanNode(ctx context.Context, files plan.Files) (plan.Result, e
 	if err != nil || len(files) == 0 {
 		return r, err
 	}
-	plans := p.AskAgents(ctx, files)
+	plans := p.AgentPlans(ctx, files)
 	slices.SortStableFunc(plans, func(a, b AgentPlan) int { return rank(a.Agent) - rank(b.Agent) })
 	for _, a := range plans {
 		at := plan.Source{Node: p.Node, Agent: a.Agent, Path: a.Path}

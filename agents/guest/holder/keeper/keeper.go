@@ -77,14 +77,23 @@ func New(files conf.Files, guests Guests, log *slog.Logger) *Keeper {
 		files: files, guests: guests, log: log, events: make(chan string, 1024), slots: make(chan struct{}, maxMoves),
 		straysChanged: make(chan struct{}, 1), attempts: map[uint32]*attempt{}, strays: map[uint32]bool{},
 	}
-	runsHere := func(vmid uint32) bool { l, _ := guests.Local(vmid); return l.Alive }
-	records := holder.Watch(files.Tree, files.Node, runsHere)
+	records := holder.Watch(files.Tree, files.Node, k.isHere)
 	records.Unlisted = false // a record may outlive all traces of its guest on the node
 	k.loop = reconcile.NewLoop(k, reconcile.Options{
 		Name: "holder-" + string(files.Kind), Tree: files.Tree, Node: files.Node, Log: log, Events: k.events, Keys: k.keys, Parallel: 64,
 		Watches: []reconcile.Watch{records},
 	})
 	return k
+}
+
+// isHere reports whether a guest runs on this node or has its file here. The file counts for the
+// plan of a move, whose record is not saved yet.
+func (k *Keeper) isHere(vmid uint32) bool {
+	if l, _ := k.guests.Local(vmid); l.Alive {
+		return true
+	}
+	_, err := os.Stat(filepath.Join(k.files.Tree, k.files.Guest(vmid).Path()))
+	return err == nil
 }
 
 // Loop returns the loop of the keeper.
