@@ -172,7 +172,8 @@ func New(cfg Config) (*Mount, error) {
 	m.claims.init()
 	m.watchers.init(cfg.look)
 	m.views = m.newViews()
-	m.views.Hide(txdir.Dir, virtual.File{}) // txfs answers for these two
+	m.views.Hide(txdir.Dir, virtual.File{}) // txfs answers for these three
+	m.views.Hide(txdir.Methods, virtual.File{})
 	m.views.Hide(txdir.Committing, virtual.File{})
 	m.send, m.invalidate = m.order, func(inode uint64) { m.device.Invalidate(m.number(inode)) }
 	m.transactions = m.newTransactions()

@@ -80,7 +80,7 @@ new: conflict: somebody else has created this file meanwhile
 nodes/n1/qemu-server/100.conf: conflict: somebody else has changed this file meanwhile
 nodes/n1/qemu-server/101.conf: conflict: somebody else has changed this file meanwhile"
 		test ! -e other; grep -q 'new: conflict' .rejected
-		cut -d: -f1 .tx/a/.errors > .tx/a/.reset
+		echo qemu-server/101.conf > .tx/a/.reset; cut -d: -f1 .tx/a/.check > $SCRATCH/others; cp $SCRATCH/others .tx/a/.reset
 		sed -i 's/cores: 1/cores: 2/' .tx/a/qemu-server/100.conf; touch qemu-server/100.conf; commit a
 		same "$(cat other new; head -2 qemu-server/100.conf)" "$(printf 'mine\ntheirs\ncores: 2\nmemory: 64')"`,
 
@@ -131,6 +131,21 @@ nodes/n1/qemu-server/101.conf: conflict: somebody else has changed this file mea
 		fill b 8; fill c 8; fill d 8; mkdir .tx/e; refused 'No space left' dd if=/dev/zero of=.tx/e/x bs=1 count=1
 		commit a; commit b; commit c; refused 'No space left' commit d; grep -q 'at most 30 MiB' .tx/d/.errors; test ! -e d1; rmdir .tx/d .tx/e
 		fill r 3 /dev/urandom; grep -q 'split it' .tx/r/.check; refused 'File too large' commit r; test ! -e r1`,
+
+	"a file that was cut off is not committed": `
+		echo old > notes; mkdir .tx/a; refused 'File too large' sh -c 'head -c 2M /dev/zero > .tx/a/notes'
+		refused 'File too large' commit a; grep -q '^notes: the file is incomplete' .tx/a/.errors; same "$(cat notes)" old
+		echo new > .tx/a/notes; commit a; same "$(cat notes)" new
+		mkdir .tx/t{1..256}; refused 'No space left' mkdir .tx/a; grep -q 'limit of 256 open transactions' .tx/.errors`,
+
+	"an editor's backup of a policy check is not run": `
+		mkdir -p priv/policy .tx/a; printf '#!/bin/sh\nexit 1\n' > priv/policy/never; echo new > .tx/a/notes; refused 'not permitted' commit a
+		cp priv/policy/never priv/policy/never~; rm priv/policy/never; commit a`,
+
+	"a method does not wait for the checks of another commit": `
+		mkdir -p priv/policy .tx/a; echo new > .tx/a/notes
+		printf '#!/bin/sh\nmkdir $PVE_BEFORE/.methods/m\n' > priv/policy/meanwhile; commit a
+		echo destroy > .methods/m/.method; echo newer > .methods/m/notes; echo > .methods/m/.commit; same "$(cat notes)" newer`,
 
 	"confirm or roll back": `
 		mkdir $SCRATCH/before; cp -a * $SCRATCH/before

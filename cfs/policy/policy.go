@@ -52,7 +52,7 @@ func Installed(t *tree.Tree) (checks []Check) {
 		return nil
 	}
 	for _, e := range t.List(dir.Inode) {
-		if file, _ := t.Lookup(layout.Join(Dir, e.Name)); len(file.Data) > 0 && !strings.HasPrefix(e.Name, ".") {
+		if file, _ := t.Lookup(layout.Join(Dir, e.Name)); len(file.Data) > 0 && !strings.HasPrefix(e.Name, ".") && !layout.IsTemporary(e.Name) {
 			checks = append(checks, Check{e.Name, file.Data})
 		}
 	}

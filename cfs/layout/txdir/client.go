@@ -41,12 +41,18 @@ func Begin(tree, name string, settings map[string]string) (dir string, err error
 	if name = cmp.Or(name, "tx-"+strings.ToLower(rand.Text()[:10])); !IsName(name) {
 		return "", fmt.Errorf("transaction name %q: expected at most %d letters, digits, hyphens and underscores", name, MaxName)
 	}
-	dir = filepath.Join(tree, Dir, name)
+	parent := Dir
+	if settings[Method] != "" {
+		parent = Methods
+	}
+	dir = filepath.Join(tree, parent, name)
 	switch err := os.Mkdir(dir, 0o755); {
 	case errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("%w: %s has no directory %s", ErrUnsupported, tree, Dir)
+		return "", fmt.Errorf("%w: %s has no directory %s", ErrUnsupported, tree, parent)
 	case errors.Is(err, syscall.EOPNOTSUPP):
 		return "", fmt.Errorf("%w: %s", ErrUnsupported, cmp.Or(reasonsIn(filepath.Dir(dir)), err.Error()))
+	case errors.Is(err, syscall.ENOSPC):
+		return "", Explain(filepath.Dir(dir), err)
 	case err != nil:
 		return "", fmt.Errorf("open a transaction: %w", err)
 	}

@@ -8,6 +8,7 @@ import "strings"
 const (
 	Dir        = ".tx"         // a directory for each open transaction
 	Committing = ".committing" // the same trees, read-only, for policy checks
+	Methods    = ".methods"    // the same trees, for built-in methods: mv locks Dir while policy checks run
 )
 
 // Files in the directory of a transaction. No listing shows them.

@@ -123,7 +123,7 @@ func (t *Transaction) newCommit(by Caller) *commit {
 // stage makes all checks, and carries the changes out on a stage.
 func (c *commit) stage(ctx context.Context, s *staging) error {
 	edits, conflicts := c.compare(s.Tree)
-	if err := cmp.Or(refuse(syscall.EPERM, c.settings.problems()...), refuse(syscall.EAGAIN, conflicts...)); err != nil || len(edits) == 0 {
+	if err := cmp.Or(refuse(syscall.EPERM, c.settings.problems()...), refuse(syscall.EFBIG, c.cutFiles()...), refuse(syscall.EAGAIN, conflicts...)); err != nil || len(edits) == 0 {
 		return err
 	}
 	isMethod := c.settings[txdir.Method] != ""

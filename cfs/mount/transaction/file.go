@@ -2,9 +2,16 @@ package transaction
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"syscall"
 
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/content"
+	"etcpve/cfs/tree"
 )
 
 // A File is a changed file of a transaction. It can still be used after it has lost its name.
@@ -16,6 +23,7 @@ type File struct {
 	mtime    int64
 	version  uint64
 	from     string // the file of the tree that was renamed to it
+	isCut    bool   // a write has failed since it was last emptied
 }
 
 func (f *File) info() Info { return Info{Size: len(f.data), Mtime: f.mtime, Version: f.version} }
@@ -35,6 +43,7 @@ func (f *File) set(data []byte) error {
 		}
 	}
 	f.of.edits++
+	f.isCut = f.isCut && len(data) > 0
 	f.data, f.isShared, f.mtime, f.version = data, false, f.of.store.Now().Unix(), f.of.edits
 	return nil
 }
@@ -58,9 +67,10 @@ func (f *File) Content() []byte {
 	return f.share()
 }
 
-// Write writes at an offset, or with appends at the end.
+// Write writes at an offset, or with appends at the end. A write that exceeds a limit stops the
+// commit: a script that ignores the error must not replace a file by its first part.
 func (f *File) Write(offset uint64, chunk []byte, appends bool) error {
-	return f.update(func(data []byte) ([]byte, error) {
+	err := f.update(func(data []byte) ([]byte, error) {
 		if appends {
 			offset = uint64(len(data))
 		}
@@ -69,6 +79,26 @@ func (f *File) Write(offset uint64, chunk []byte, appends bool) error {
 		}
 		return content.Splice(data, offset, chunk)
 	})
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, tree.ErrTooBig) {
+		f.of.mu.Lock()
+		defer f.of.mu.Unlock()
+		f.isCut = true
+	}
+	return err
+}
+
+// cutFiles returns the files that lack a part of what was written to them.
+func (t *Transaction) cutFiles() (problems []text.Error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, path := range slices.Sorted(maps.Keys(t.changes)) {
+		if _, name := layout.Split(path); t.changes[path].file != nil && t.changes[path].file.isCut && !layout.IsTemporary(name) {
+			problems = append(problems, text.Error{File: path, Message: fmt.Sprintf(
+				"the file is incomplete, because a write exceeded the limit of %d MiB for a file, %d MiB for a transaction or %d MiB for all; write it again or reset it",
+				layout.MaxFile>>20, MaxBytes>>20, MaxTotalBytes>>20)})
+		}
+	}
+	return problems
 }
 
 // Resize cuts the file or extends it with zeros.

@@ -61,7 +61,7 @@ func (s *Store) addRecord(stage *staging, name string, timeout time.Duration, ed
 	h := header{Format: recordFormat, Node: s.Node, Author: stage.author, Timeout: timeout, Deadline: s.Now().Add(timeout).UTC()}
 	err := json.NewEncoder(&record).Encode(h)
 	packer := gzip.NewWriter(&record)
-	if err := errors.Join(err, json.NewEncoder(packer).Encode(edits), packer.Close()); err != nil {
+	if err := errors.Join(err, json.NewEncoder(packer).Encode(withPowerBefore(s.Tree, edits)), packer.Close()); err != nil {
 		return err
 	}
 	problems := obstaclesToRollback(stage.Tree, name, filesOf(edits))

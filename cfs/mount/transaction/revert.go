@@ -2,11 +2,13 @@ package transaction
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"
@@ -40,6 +42,9 @@ func (s *Store) reverse(t *tree.Tree, committed []edit) (edits []edit, left []te
 		if e.From != "" && path == e.Path && back.Old != nil {
 			back.Path, back.From = e.From, path
 		}
+		if isGuest && e.Old == nil && back.Old != nil {
+			edits = append(edits, s.stopRequest(t, g)...)
+		}
 		if !isWhole {
 			left = append(left, text.Error{File: path, Message: "a later change of the same lines was kept"})
 		}
@@ -49,6 +54,38 @@ func (s *Store) reverse(t *tree.Tree, committed []edit) (edits []edit, left []te
 	}
 	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.Path, b.Path) })
 	return edits, left
+}
+
+// holderOf returns the record of the node that runs a guest.
+func holderOf(t *tree.Tree, vmid uint32) holding.Record {
+	return holding.Parse(contentOf(t.Lookup(holding.Path(vmid))))
+}
+
+// withPowerBefore returns edits in which a stopped guest that gets its first power file had one
+// that says so. The removal of the file would leave the guest running.
+func withPowerBefore(before *tree.Tree, edits []edit) []edit {
+	edits = slices.Clone(edits)
+	for i, e := range edits {
+		vmid, isPower := layout.PowerOf(e.Path)
+		if _, exists := before.Guest(vmid); isPower && exists && e.Old == nil && e.New != nil && !holderOf(before, vmid).Runs() {
+			edits[i].Old = []byte("stopped\n")
+		}
+	}
+	return edits
+}
+
+// stopRequest returns the task that stops a guest whose file a rollback removes, if the guest runs.
+// Its name is of the kind that agents remove when they take the request.
+func (s *Store) stopRequest(t *tree.Tree, g layout.Guest) []edit {
+	holder := holderOf(t, g.VMID)
+	if !holder.Runs() {
+		return nil
+	}
+	kind := map[layout.Kind]string{layout.QEMU: "qmstop", layout.LXC: "vzstop"}[g.Kind]
+	return []edit{{
+		Path: fmt.Sprintf("nodes/%s/tasks/request-rollback-%d-%d", holder.Node, g.VMID, s.Now().UnixNano()),
+		New:  fmt.Appendf(nil, "type: %s\nid: %d\n", kind, g.VMID),
+	}}
 }
 
 // revertLines takes the change from before to after out of now, except where now has changed the same lines.

@@ -2,6 +2,7 @@ package transaction
 
 import (
 	"context"
+	"fmt"
 	"hash/maphash"
 	"maps"
 	"slices"
@@ -92,6 +93,14 @@ func (s *Store) Begin(name string) (*Transaction, error) {
 	t := &Transaction{Name: name, store: s, changes: map[string]*change{}, seen: map[uint64]fingerprint{}, settings: settings{}, used: s.Now()}
 	s.open[name] = t
 	return t, nil
+}
+
+// Obstacle returns why no transaction can be opened now, or nil.
+func (s *Store) Obstacle() error {
+	if err := s.Supported(); err != nil || len(s.Names()) < MaxOpen {
+		return err
+	}
+	return fmt.Errorf("this node has reached its limit of %d open transactions; discard some with 'rmdir %s/NAME'", MaxOpen, txdir.Dir)
 }
 
 // Find returns an open transaction, or nil.

@@ -338,6 +338,11 @@ func (t *Transaction) Reset(list []byte) error {
 	defer t.mu.Unlock()
 	for line := range bytes.Lines(list) {
 		path := string(bytes.TrimSpace(line))
+		for _, link := range layout.Links(t.store.Node) {
+			if rest, ok := strings.CutPrefix(path, link.Name+"/"); ok {
+				path = layout.Join(link.Target, rest)
+			}
+		}
 		if err := t.mayChange(path); err != nil {
 			return err
 		}

@@ -83,7 +83,7 @@ func (f *FS) topControl(p txPath) (control, bool) {
 		return control{mode: 0o400, open: func(transaction.Caller, uint32) (*handle, error) { return f.plans.openRequests(), nil }}, true
 	case p.path == txdir.Errors:
 		return rendered(func() []byte {
-			if err := f.cfg.Store.Supported(); err != nil {
+			if err := f.cfg.Store.Obstacle(); err != nil {
 				return fmt.Appendln(nil, err)
 			}
 			return nil

@@ -1,4 +1,4 @@
-// Package txfs shows transactions to the kernel as the directories .tx and .committing.
+// Package txfs shows transactions to the kernel as the directories .tx, .committing and .methods.
 //
 // It owns their node ids and open files, and passes every other request on to the mount. It never
 // decides what a transaction may contain. The kernel checks the permission bits, which are those of
@@ -58,6 +58,7 @@ type txPath struct {
 	path     string
 	dir      bool // the kernel cannot change the type of a node
 	readOnly bool // below .committing
+	ofMethod bool // below .methods; the kernel must not find one directory in two places
 }
 
 func (p txPath) isTop() bool { return p.tx == nil && p.path == "" }
@@ -91,10 +92,10 @@ func (f *FS) child(dir uint64, name string) (txPath, error) {
 		return txPath{}, syscall.ENAMETOOLONG
 	case parent.isTop():
 		if t := f.cfg.Store.Find(name); t != nil {
-			return txPath{tx: t, readOnly: parent.readOnly}, nil
+			return txPath{tx: t, readOnly: parent.readOnly, ofMethod: parent.ofMethod}, nil
 		}
 	}
-	return txPath{tx: parent.tx, path: layout.Join(parent.path, name), readOnly: parent.readOnly}, nil
+	return txPath{tx: parent.tx, path: layout.Join(parent.path, name), readOnly: parent.readOnly, ofMethod: parent.ofMethod}, nil
 }
 
 // move tells the nodes that a place was renamed to another, or with a zero from that it was removed.
@@ -215,8 +216,8 @@ func (f *FS) enter(p txPath, file *transaction.File, out *fuse.EntryOut) error {
 
 // Lookup finds a name in a directory.
 func (f *FS) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
-	if in.NodeId == fuse.FUSE_ROOT_ID && (name == txdir.Dir || name == txdir.Committing) {
-		return f.status(f.enter(txPath{readOnly: name == txdir.Committing}, nil, out))
+	if in.NodeId == fuse.FUSE_ROOT_ID && (name == txdir.Dir || name == txdir.Committing || name == txdir.Methods) {
+		return f.status(f.enter(txPath{readOnly: name == txdir.Committing, ofMethod: name == txdir.Methods}, nil, out))
 	}
 	if !f.owns(in.NodeId) {
 		return f.RawFileSystem.Lookup(cancel, in, name, out)
