@@ -74,6 +74,7 @@ func newSite(t *testing.T, programs ...string) *site {
 		},
 	}
 	s.sh("mkdir -p ../pve/priv/gitops ../pve/.status; git init -q --bare -b main ../origin.git; git init -q -b main .; git remote add origin ../origin.git")
+	s.sh("git config maintenance.auto false; git -C ../origin.git config receive.autogc false") // no git outlives the test
 	s.must(s.saveState(&state{Node: "n1"}))
 	s.configure("")
 	return s

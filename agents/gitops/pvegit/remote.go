@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -77,9 +78,12 @@ func (c clone) sshLogin(endpoint *transport.Endpoint) (transport.AuthMethod, err
 		return nil, fmt.Errorf("%s: %w", filepath.Join(c.Secrets, gitcall.KeyFile), err)
 	}
 	file := filepath.Join(c.Secrets, gitcall.KnownHostsFile)
+	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("the server's host key has to be in %s; 'ssh-keyscan %s' prints it", file, endpoint.Host)
+	}
 	hosts, err := gitssh.NewKnownHostsDb(file)
 	if err != nil {
-		return nil, fmt.Errorf("the server's host key has to be in %s: %w", file, err)
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	check := func(host string, address net.Addr, key ssh.PublicKey) error {
 		err := hosts.HostKeyCallback()(host, address, key)
