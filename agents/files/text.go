@@ -97,7 +97,7 @@ func (d domain) replace(c *method.Call, name string, strict strictness, change f
 		return nil, moved(name)
 	case errors.Is(err, fs.ErrNotExist):
 		dir, _ := layout.Split(name)
-		return nil, method.BadParameter(map[string]string{"path": fmt.Sprintf("there is no directory '%s'", dir)})
+		return nil, method.BadParameter(map[string]string{"path": fmt.Sprintf("the directory '%s' does not exist", dir)})
 	case err != nil:
 		return nil, fmt.Errorf("%s: not saved: %w", name, err)
 	}

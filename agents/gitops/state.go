@@ -56,7 +56,7 @@ func (a *Agent) readState() (s state, err error) {
 		return s, err
 	}
 	if err := json.Unmarshal(s.text, &s); err != nil {
-		return s, fmt.Errorf("%s: %w; remove the file to start again", stateFile, err)
+		return s, fmt.Errorf("%s: %w; remove the file to reset the GitOps state", stateFile, err)
 	}
 	if s.Format != stateFormat {
 		return s, fmt.Errorf("%s has format %d, and this version reads format %d", stateFile, s.Format, stateFormat)

@@ -150,7 +150,7 @@ func (c *Command) UnmarshalJSON(text []byte) error {
 		return fmt.Errorf("queued command: %w", err)
 	}
 	if len(words) != 2 {
-		return fmt.Errorf("queued command: %d words instead of 2", len(words))
+		return fmt.Errorf("queued HA command: it has %d words, expected 2", len(words))
 	}
 	c.Verb, c.Argument = fmt.Sprint(words[0]), fmt.Sprint(words[1])
 	return nil

@@ -152,7 +152,7 @@ func (a *Agent) Plan(w Wanted, seen map[string]Seen) (plan []Action) {
 		case !equal(w.Configs[id], s.Config):
 			action.Reason = "its settings have changed"
 		case s.Err != nil:
-			action.Reason = "it does not answer: " + s.Err.Error()
+			action.Reason = "it is not responding: " + s.Err.Error()
 		default:
 			continue
 		}
@@ -182,7 +182,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	c := action.Config
 	p := a.Plugins[c.Type]
 	if p == nil {
-		return fmt.Errorf("storage '%s': type '%s' is not known here", c.ID, c.Type)
+		return fmt.Errorf("storage '%s': type '%s' is not supported", c.ID, c.Type)
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -207,7 +207,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	}
 	if err != nil {
 		// A storage somebody still works on stays mounted; nothing depends on it.
-		a.Log.Warn("storage not deactivated", "storage", c.ID, "err", err)
+		a.Log.Warn("cannot deactivate the storage", "storage", c.ID, "err", err)
 	}
 	return nil
 }

@@ -130,7 +130,7 @@ func TestCatalog(t *testing.T) {
 		"none:vm-100-disk-0":  "storage 'none' does not exist",
 		"local:100/a.raw":     "storage 'local' is disabled",
 		"nas:100/a.raw":       "storage 'nas' is not available on node 'n1'",
-		"odd:x":               "storage 'odd': type 'future' is not known here",
+		"odd:x":               "storage 'odd': type 'future' is not supported",
 		"thin:vm-100-disk-0":  "no such volume 'vm-100-disk-0'",
 		"thin:../../etc/x":    "unable to parse memory volume name '../../etc/x'",
 		"not a volume at all": "unable to parse volume ID 'not a volume at all'",

@@ -113,7 +113,7 @@ func (c *Cluster) takeOver(ctx context.Context, peers *peer.Peers, node string, 
 			return errors.New("the request is not from a cluster that this node has left")
 		}
 		if has, err := c.has(ctx, partings[i], m); err != nil || !has {
-			return errors.Join(err, fmt.Errorf("change %d of term %d: %w", m.Index, m.Term, errAhead))
+			return errors.Join(err, fmt.Errorf("Raft log entry %d of term %d: %w", m.Index, m.Term, errAhead))
 		}
 		t := takeover{Deed: m}
 		if t.Secret, err = c.config.Home.Secret(); err != nil {

@@ -33,7 +33,7 @@ type Read struct {
 
 func (c *Command) checkBatch() error {
 	if len(c.Data) > 0 || len(c.Message) > MaxMessage {
-		return fmt.Errorf("%w: batch with content or a long message", ErrMalformed)
+		return fmt.Errorf("%w: a transaction entry has content or too long a message", ErrMalformed)
 	}
 	for _, r := range c.Reads {
 		if len(r.Path) > maxPath {
@@ -42,11 +42,11 @@ func (c *Command) checkBatch() error {
 	}
 	for _, s := range c.Steps {
 		if s.Op < Write || s.Op > Rename || len(s.Path) > maxPath || len(s.To) > maxPath || len(s.Data) > layout.MaxFile {
-			return fmt.Errorf("%w: step %v of a batch", ErrMalformed, s.Op)
+			return fmt.Errorf("%w: invalid step %v in a transaction", ErrMalformed, s.Op)
 		}
 	}
 	if c.BatchSize() > MaxBatch {
-		return fmt.Errorf("%w: batch of %d bytes", ErrMalformed, c.BatchSize())
+		return fmt.Errorf("%w: a transaction of %d bytes is too large", ErrMalformed, c.BatchSize())
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func (c *Command) unmarshalBatch(body []byte) error {
 		c.Steps = append(c.Steps, s)
 	}
 	if len(r.rest) > 0 {
-		r.fail("bytes after the last step")
+		r.fail("unexpected bytes after the last step")
 	}
 	if r.err != nil {
 		return r.err

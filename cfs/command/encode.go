@@ -115,7 +115,7 @@ func (c *Command) Marshal() []byte {
 func (c *Command) Check() error {
 	switch {
 	case len(c.Data) > layout.MaxFile:
-		return fmt.Errorf("%w: %d bytes of content", ErrMalformed, len(c.Data))
+		return fmt.Errorf("%w: its content of %d bytes is too large", ErrMalformed, len(c.Data))
 	case len(c.Path) > maxPath, len(c.To) > maxPath, len(c.Node) > maxNode:
 		return fmt.Errorf("%w: name too long", ErrMalformed)
 	case c.Op >= opEnd:

@@ -242,7 +242,7 @@ func New(opt Options) (*Node, error) {
 	n.hard.Commit = max(n.hard.Commit, r.Applied)
 	n.members = &raftpb.ConfState{}
 	if err := proto.Unmarshal(r.Members, n.members); err != nil {
-		return nil, fmt.Errorf("consensus: stored members: %w", err)
+		return nil, fmt.Errorf("consensus: read the stored list of members: %w", err)
 	}
 	if opt.ForceSingleNode {
 		n.members = &raftpb.ConfState{Voters: []uint64{opt.ID}}
@@ -254,7 +254,7 @@ func New(opt Options) (*Node, error) {
 	var err error
 	if r.Last > 0 {
 		if n.savedTerm, err = n.window.Term(r.Last); err != nil {
-			return nil, fmt.Errorf("consensus: last entry: %w", err)
+			return nil, fmt.Errorf("consensus: read the last log entry: %w", err)
 		}
 	}
 	n.raft, err = raft.NewRawNode(&raft.Config{
@@ -371,7 +371,7 @@ func (p *proposal) outcomeOr(err error) (tree.Result, error) {
 func (n *Node) Step(ctx context.Context, message []byte) error {
 	m := &raftpb.Message{}
 	if err := proto.Unmarshal(message, m); err != nil {
-		return fmt.Errorf("consensus: message: %w", err)
+		return fmt.Errorf("consensus: decode a peer's message: %w", err)
 	}
 	return n.take(ctx, m)
 }

@@ -22,7 +22,7 @@ const quorumTicks = 2 * electionTicks
 // ErrUncertain is the reason for which a change has no result although it was
 // proposed: it may still happen. It is a kind of ErrNoQuorum, which by itself
 // says that the change does not happen.
-var ErrUncertain = fmt.Errorf("result unknown: %w", ErrNoQuorum)
+var ErrUncertain = fmt.Errorf("the change may or may not have been committed: %w", ErrNoQuorum)
 
 // hear notes a message as a sign of its sender, and of a majority if the sender
 // leads one.
@@ -135,7 +135,7 @@ func (n *Node) attempt(p *proposal) {
 	case err == nil:
 		p.handed = true
 	case !errors.Is(err, raft.ErrProposalDropped):
-		n.finish(p.id, outcome{err: fmt.Errorf("consensus: propose: %w", err)})
+		n.finish(p.id, outcome{err: fmt.Errorf("consensus: propose a change: %w", err)})
 	}
 }
 

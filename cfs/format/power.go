@@ -38,7 +38,7 @@ func (p *power) Line(l text.Line) {
 	case word == "" && p.said:
 		return
 	case p.said:
-		message = "expected a single line"
+		message = "expected a single line with the run state"
 	case !slices.Contains(PowerStates, word):
 		message = fmt.Sprintf("'%s' is not a run state; expected one of %s", l.Text, strings.Join(PowerStates, ", "))
 	case l.End == "":

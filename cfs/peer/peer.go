@@ -157,7 +157,7 @@ func (p *Peers) Listen(ctx context.Context, l net.Listener) (stop func(), err er
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ctx == nil {
-		return nil, errors.Join(errors.New("peer streams: not running"), l.Close())
+		return nil, errors.Join(errors.New("the connections to other nodes are not running"), l.Close())
 	}
 	ctx, cancel := context.WithCancel(p.ctx)
 	ended := p.ended

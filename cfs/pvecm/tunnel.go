@@ -24,7 +24,7 @@ func mtunnel(ctx context.Context, c *cli.Call) error {
 		return migrationAddress(c)
 	case c.Bool("run-command"):
 		if len(c.Rest) == 0 {
-			return errors.New("mtunnel: no command")
+			return errors.New("mtunnel: no command was given")
 		}
 		cmd := exec.CommandContext(ctx, c.Rest[0], c.Rest[1:]...)
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = c.In, c.Out, c.Err

@@ -188,7 +188,7 @@ func (p mountedTree) hostKeys() error {
 	}
 	fields := strings.Fields(string(public))
 	if err != nil || len(fields) < 2 {
-		return errors.Join(fmt.Errorf("%s: no public key", hostKey), err)
+		return errors.Join(fmt.Errorf("%s: the file contains no public key", hostKey), err)
 	}
 	name, line := "nodes/"+p.node+"/ssh_known_hosts", p.node+" "+fields[0]+" "+fields[1]+"\n"
 	if old, err := os.ReadFile(p.path(name)); err == nil && string(old) == line {

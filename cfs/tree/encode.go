@@ -65,7 +65,7 @@ func UnmarshalState(b []byte) (s State, err error) {
 		s.Recent = append(s.Recent, Remembered{uint32(r.number()), r.number(), r.number(), r.number(), uint8(r.number())})
 	}
 	if r.err == nil && len(r.rest) > 0 {
-		r.err = fmt.Errorf("%w: %d bytes too many", ErrMalformed, len(r.rest))
+		r.err = fmt.Errorf("%w: %d unexpected bytes at the end", ErrMalformed, len(r.rest))
 	}
 	return s, r.err
 }
@@ -79,7 +79,7 @@ type stateReader struct {
 func (r *stateReader) number() uint64 {
 	v, n := binary.Uvarint(r.rest)
 	if n <= 0 {
-		r.err, r.rest = fmt.Errorf("%w: bad number", ErrMalformed), nil
+		r.err, r.rest = fmt.Errorf("%w: invalid number", ErrMalformed), nil
 		return 0
 	}
 	r.rest = r.rest[n:]
@@ -89,7 +89,7 @@ func (r *stateReader) number() uint64 {
 func (r *stateReader) bytes(limit uint64) []byte {
 	n := r.number()
 	if n > uint64(len(r.rest)) || n > limit {
-		r.err, r.rest = fmt.Errorf("%w: bad length", ErrMalformed), nil
+		r.err, r.rest = fmt.Errorf("%w: invalid length", ErrMalformed), nil
 		return nil
 	}
 	if n == 0 {

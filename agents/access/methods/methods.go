@@ -63,9 +63,10 @@ func Table(o Options) []method.Method {
 // names are the rules of what stands in paths.
 func names() schema.Keys {
 	return schema.Keys{
+		"id":      schema.Text().Must().Help("ID of the second factor."),
 		"userid":  schema.Named("pve-userid").Long(64).Must().Help("User ID, in the form name@realm."),
 		"tokenid": schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Help("Name of the API token. It only has to be unique for this user."),
-		"groupid": schema.Named("pve-groupid").Must().Help("Name of the security group."),
+		"groupid": schema.Named("pve-groupid").Must().Help("Name of the user group."),
 		"roleid":  schema.Named("pve-roleid").Must().Help("Name of the role."),
 		"realm":   schema.Named("pve-realm").Long(32).Must().Help("Name of the authentication realm."),
 		"poolid":  schema.Named("pve-poolid").Must().Help("Name of the pool. Nested pools are separated by slashes, as in parent/child."),

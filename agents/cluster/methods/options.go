@@ -30,7 +30,7 @@ func optionKeys() schema.Keys {
 	keys := maps.Clone(definitions.Datacenter)
 	delete(keys, "restore-power")
 	delete(keys, "trash-days")
-	keys["delete"] = schema.Named("pve-configid-list")
+	keys["delete"] = schema.Named("pve-configid-list").Help("Names of the options to delete, separated by commas.")
 	return keys
 }
 

@@ -48,7 +48,7 @@ func revertLines(before, after, now string) (string, error) {
 		for _, l := range later {
 			if l.Start < u.End && u.Start < l.End || changesHeading(after, u, l) {
 				line := 1 + strings.Count(after[:max(u.Start, l.Start)], "\n")
-				return "", fmt.Errorf("line %d of that version was changed again since", line)
+				return "", fmt.Errorf("line %d of that version has been changed again since then, so the change cannot be undone", line)
 			}
 		}
 		all = append(all, u)
@@ -84,7 +84,7 @@ func revertSections(before, after, now *section.Document) (*section.Document, er
 		case old.Type == changed.Type && old.Type == current.Type:
 			err = revertKeys(now, old, changed, current)
 		case !isSameSection(changed, current):
-			err = fmt.Errorf("section '%s' was changed again since", id)
+			err = fmt.Errorf("section '%s' has been changed again since then", id)
 		default:
 			if isThere {
 				err = now.Remove(id)
@@ -107,7 +107,7 @@ func revertKeys(now *section.Document, old, changed, current section.Section) er
 			continue
 		}
 		if !slices.Equal(became, is) {
-			return fmt.Errorf("'%s' of section '%s' was changed again since", e.Key, old.ID)
+			return fmt.Errorf("'%s' of section '%s' has been changed again since then", e.Key, old.ID)
 		}
 		if err := now.Set(old.ID, e.Key, was...); err != nil {
 			return err

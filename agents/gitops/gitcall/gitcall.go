@@ -113,7 +113,7 @@ func (r Repository) Push(ctx context.Context, commit string) error {
 const timeLimit = 5 * time.Minute
 
 func call[Answer any](ctx context.Context, r Request) (answer Answer, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeLimit, fmt.Errorf("not finished within %s", timeLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeLimit, fmt.Errorf("git did not finish within %s", timeLimit))
 	defer cancel()
 	request, err := json.Marshal(r)
 	if err != nil {

@@ -79,7 +79,7 @@ func (s signers) verify(commit *object.Commit) error {
 		return s.verifySSH(block.Bytes, payload)
 	}
 	if _, err := openpgp.CheckArmoredDetachedSignature(s.pgp, payload, strings.NewReader(commit.PGPSignature), nil); err != nil {
-		return fmt.Errorf("the signature is not accepted: %w", err)
+		return fmt.Errorf("the commit's signature is not accepted: %w", err)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ const lockWait = 10 * time.Second
 func VMID(id string) (uint32, error) {
 	vmid, ok := layout.ParseVMID(id)
 	if !ok {
-		return 0, fmt.Errorf("id: %q is not a VMID", id)
+		return 0, fmt.Errorf("id: %q is not a valid VMID", id)
 	}
 	return vmid, nil
 }

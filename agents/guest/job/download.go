@@ -76,7 +76,7 @@ func (j Job) fetch(ctx context.Context, url, checksum, path string) error {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("the server answered '%s'", response.Status)
+		return fmt.Errorf("the download server answered '%s'", response.Status)
 	}
 	algorithm, want, _ := strings.Cut(strings.ToLower(checksum), ":")
 	sum := sha256.New()

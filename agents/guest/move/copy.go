@@ -31,9 +31,9 @@ func (m *Move) describe(ctx context.Context, ask string, c Cargo) (Request, erro
 	}
 	q.Streams, err = m.Catalog.Streams(c.Volume, storage.Stream{Snapshots: c.Snapshots})
 	if err == nil && len(q.Streams) == 0 {
-		err = errors.New("it cannot be sent")
+		err = errors.New("its storage cannot export it in a format that the target can import")
 		if c.Snapshots {
-			err = errors.New("it cannot be sent with its snapshots")
+			err = errors.New("its storage cannot export it with snapshots in a format that the target can import")
 		}
 	}
 	return q, err

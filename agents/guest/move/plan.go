@@ -205,7 +205,7 @@ func Mapping(parameter, list string) (func(string) string, error) {
 		from, other, pair := strings.Cut(item, ":")
 		switch {
 		case pair && pairs[from] != "":
-			return nil, fmt.Errorf("%s: '%s' is mapped twice", parameter, from)
+			return nil, fmt.Errorf("%s: '%s' appears twice in the mapping", parameter, from)
 		case pair:
 			pairs[from] = other
 		case to != "":

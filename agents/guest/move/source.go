@@ -155,7 +155,7 @@ func (m *Move) connect(work, asked context.Context, lost context.CancelCauseFunc
 	}
 	go func() {
 		if err := c.Hold(work); err != nil {
-			lost(fmt.Errorf("connection to node '%s' lost: %w", m.Target, err))
+			lost(fmt.Errorf("the connection to node '%s' was lost: %w", m.Target, err))
 		}
 	}()
 	return nil
@@ -237,7 +237,7 @@ func (m *Move) commit(ctx context.Context) error {
 	}
 	_, err = m.remote.ask(ctx, Request{Ask: askFinish})
 	if err != nil {
-		m.Log.Printf("node '%s' did not confirm: %s", m.Target, err)
+		m.Log.Printf("node '%s' did not confirm the migration: %s", m.Target, err)
 	}
 	if err := m.leave(ctx, m.Target); err != nil {
 		m.Log.Printf("%s", err)

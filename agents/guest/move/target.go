@@ -161,7 +161,7 @@ func (s *session) serve(ctx context.Context, c *tunnel.Conn) {
 // hold ends the session when the other node lets go, or is gone.
 func (s *session) hold(ctx context.Context, c *tunnel.Conn) {
 	if s.come.Swap(true) {
-		s.Log.Printf("held twice")
+		s.Log.Printf("the source node announced the handover twice")
 		return
 	}
 	close(s.held)
@@ -194,7 +194,7 @@ func (s *session) work(ctx context.Context, c *tunnel.Conn, q Request) (answer, 
 		return answer{}, err
 	case askAbort:
 		if node, _, err := s.where(ctx); err == nil && node == s.Node {
-			return answer{}, fmt.Errorf("%s has been handed over already", s.name())
+			return answer{}, fmt.Errorf("%s has already been handed over to the target node", s.name())
 		}
 		if err := s.Keep(keyCommit, nothing); err != nil {
 			return answer{}, err

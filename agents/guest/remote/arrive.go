@@ -165,7 +165,7 @@ func readDrive(options map[string]any) (v guest.Volume, bytes int64, err error) 
 // configure writes the configuration. The guest stays locked.
 func (s *session) configure(ctx context.Context, c command) error {
 	if s.Text(keyStarted) == "1" {
-		return errors.New("it runs already")
+		return errors.New("the guest is already running")
 	}
 	told, problems := guest.Parse(s.Kind, s.VMID, c.Conf)
 	for _, problem := range problems {

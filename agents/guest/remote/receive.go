@@ -70,7 +70,7 @@ func (v Verbs) receive(ctx context.Context, j job.Job) error {
 	if j.Text(keyArrived) != "" {
 		return nil // whatever has become of the connection
 	}
-	return errors.Join(fmt.Errorf("the %s did not come", guestkit.Noun(j.Kind)), err)
+	return errors.Join(fmt.Errorf("the migration ended before the %s was transferred", guestkit.Noun(j.Kind)), err)
 }
 
 // socket is where this task listens for the API to connect the other cluster.
@@ -154,7 +154,7 @@ func (s *session) serve(ctx context.Context, conn net.Conn) error {
 func (s *session) answer(ctx context.Context, c command) (reply, error) {
 	switch {
 	case s.ended:
-		return reply{}, errors.New("the tunnel is closed")
+		return reply{}, errors.New("the migration tunnel is closed")
 	case s.intake != nil && !slices.Contains([]string{cmdTicket, cmdImported, cmdQuit}, c.Cmd):
 		return reply{}, errors.New("a volume transfer is still in progress")
 	case s.verbs.Live == nil && s.arrived && c.Cmd == cmdStart:
@@ -162,7 +162,7 @@ func (s *session) answer(ctx context.Context, c command) (reply, error) {
 	case s.verbs.Live == nil && slices.Contains([]string{cmdDisk, cmdStart, cmdCloseDisk, cmdResume, cmdTrim}, c.Cmd):
 		return reply{}, fmt.Errorf("a %s does not support live migration", guestkit.Noun(s.Kind))
 	case s.arrived && !slices.Contains([]string{cmdVersion, cmdTrim, cmdStop, cmdUnlock, cmdQuit}, c.Cmd):
-		return reply{}, fmt.Errorf("the %s is here already", guestkit.Noun(s.Kind))
+		return reply{}, fmt.Errorf("the %s has already been transferred to this cluster", guestkit.Noun(s.Kind))
 	}
 	switch c.Cmd {
 	case cmdVersion:
@@ -226,7 +226,7 @@ func (s *session) may(parameter, name string) error {
 	if slices.Contains(s.List(parameter), name) {
 		return nil
 	}
-	return fmt.Errorf("'%s' is not one of the %s that were named when the tunnel was opened", name, parameter)
+	return fmt.Errorf("'%s' is not one of the %s that were declared when the migration tunnel was opened", name, parameter)
 }
 
 // errUnsure ends the connection without an answer.

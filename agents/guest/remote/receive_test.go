@@ -90,17 +90,17 @@ func TestStrangersGetNothingElse(t *testing.T) {
 		"usb0: host=1-1":                         "only root can set 'usb0' config",
 		"parallel0: /dev/parport0":               "only root can set 'parallel0' config",
 		"ivshmem: size=1,name=other":             "only root can set 'ivshmem' config",
-		"efidisk0: /dev/sda":                     "efidisk0: '/dev/sda' did not come with this VM",
+		"efidisk0: /dev/sda":                     "efidisk0: volume '/dev/sda' was not transferred with this VM",
 		"hugepages: 1024":                        "only root can set 'hugepages' config",
 		"affinity: 0":                            "only root can set 'affinity' config",
 		"startup: order=1":                       "no [Sys.Modify] on /",
 		"rng0: source=/dev/hwrng":                "no [Mapping.Use] on /mapping/hwrng",
 		"cicustom: user=store:snippets/secret":   "missing privileges to access store:snippets/secret",
 		"vmstatestorage: store":                  "no [Datastore.AllocateSpace] on /storage/store",
-		"scsi0: store:100/vm-100-disk-0.raw":     "scsi0: 'store:100/vm-100-disk-0.raw' did not come with this VM",
-		"scsi0: /dev/sda":                        "scsi0: '/dev/sda' did not come with this VM",
-		"ide2: store:iso/secret.iso,media=cdrom": "ide2: 'store:iso/secret.iso' did not come with this VM",
-		"unused0: store:100/vm-100-disk-1.raw":   "unused0: 'store:100/vm-100-disk-1.raw' did not come with this VM",
+		"scsi0: store:100/vm-100-disk-0.raw":     "scsi0: volume 'store:100/vm-100-disk-0.raw' was not transferred with this VM",
+		"scsi0: /dev/sda":                        "scsi0: volume '/dev/sda' was not transferred with this VM",
+		"ide2: store:iso/secret.iso,media=cdrom": "ide2: volume 'store:iso/secret.iso' was not transferred with this VM",
+		"unused0: store:100/vm-100-disk-1.raw":   "unused0: volume 'store:100/vm-100-disk-1.raw' was not transferred with this VM",
 		"net0: virtio,bridge=vmbr1":              "net0: 'vmbr1' is not one of the bridges",
 		"net0: virtio,bridge=vmbr0,tag=7":        "no [SDN.Use] on /sdn/zones/localnet/vmbr0/7",
 		"net0: virtio,bridge=vmbr0,trunks=2;9":   "no [SDN.Use] on /sdn/zones/localnet/vmbr0/2",
@@ -181,7 +181,7 @@ func TestNothingIsTakenAfterwards(t *testing.T) {
 		must(t, err)
 	}
 	for _, c := range []command{{Cmd: cmdConfig, Conf: "memory: 1\n"}, {Cmd: cmdStart, Start: &startParams{}}, {Cmd: cmdDisk}} {
-		if _, err := s.answer(t.Context(), c); err == nil || err.Error() != "the VM is here already" {
+		if _, err := s.answer(t.Context(), c); err == nil || err.Error() != "the VM has already been transferred to this cluster" {
 			t.Errorf("%s: %v", c.Cmd, err)
 		}
 	}

@@ -209,7 +209,7 @@ func (j Work) template(ctx context.Context, id string) (*guest.Config, error) {
 	case !c.Main.Bool(j.Kind, "template"):
 		return nil, fmt.Errorf("%s %d is not a template", guestkit.Noun(j.Kind), vmid)
 	case c.Main.SourceKey(j.Kind) != "" || len(job.VolumeRequests(j.Kind, c.Main)) > 0:
-		return nil, fmt.Errorf("template %d is not complete yet", vmid)
+		return nil, fmt.Errorf("template %d is still being created", vmid)
 	}
 	for _, v := range clonedDisks(j.Kind, c.Main) {
 		id, _, _ := v.Storage()

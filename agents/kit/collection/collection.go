@@ -52,6 +52,9 @@ func (k Collection) Keys(update bool) schema.Keys {
 	for _, part := range append(s.AllOf, s) {
 		keys = keys.With(part.Properties)
 	}
+	if kind := keys["type"]; kind != nil {
+		kind.Help("Type of the entry, which determines its other options.")
+	}
 	return keys
 }
 

@@ -38,7 +38,7 @@ func Dump(vmid uint32) (entries []Entry, err error) {
 	r.AddData(nl.NewRtAttr(nl.CTA_MARK, nl.BEUint32Attr(vmid)))
 	messages, err := r.Execute(unix.NETLINK_NETFILTER, 0)
 	if err != nil && !errors.Is(err, nl.ErrDumpInterrupted) { // by changes to the connections of others
-		return nil, fmt.Errorf("read connection tracking: %w", err)
+		return nil, fmt.Errorf("read the connection tracking table: %w", err)
 	}
 	for _, m := range messages {
 		if e := portable(m); e != nil {
@@ -89,7 +89,7 @@ func attributes(encoded []byte) map[uint16][]byte {
 func Restore(entries []Entry) error {
 	socket, err := nl.GetNetlinkSocketAt(netns.None(), netns.None(), unix.NETLINK_NETFILTER)
 	if err != nil {
-		return fmt.Errorf("open connection tracking: %w", err)
+		return fmt.Errorf("open the connection tracking table: %w", err)
 	}
 	defer socket.Close()
 	sockets, refused := map[int]*nl.SocketHandle{unix.NETLINK_NETFILTER: {Socket: socket}}, 0
@@ -102,7 +102,7 @@ func Restore(entries []Entry) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the kernel refused %d of %d connections: %w", refused, len(entries), err)
+		return fmt.Errorf("the kernel refused %d of %d connection tracking entries: %w", refused, len(entries), err)
 	}
 	return nil
 }

@@ -108,7 +108,7 @@ func (System) Run(ctx context.Context, c Command) ([]byte, error) {
 	case err != nil:
 		return stdout.kept, lacks(c.Argv[0], err)
 	case stdout.over:
-		return stdout.kept, fmt.Errorf("%s: more than %d bytes of output", c.Argv[0], maxOutput)
+		return stdout.kept, fmt.Errorf("%s: its output exceeds the limit of %d bytes", c.Argv[0], maxOutput)
 	}
 	return stdout.kept, nil
 }

@@ -209,7 +209,7 @@ func parseStat(text string) (s stat, err error) {
 	// The name before the last parenthesis may hold anything, blanks included.
 	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 	if len(fields) <= fieldPages {
-		return stat{}, fmt.Errorf("stat: only %d fields", len(fields))
+		return stat{}, fmt.Errorf("the process's stat file in /proc has only %d fields", len(fields))
 	}
 	if fields[fieldState] == "Z" || fields[fieldState] == "X" {
 		return stat{}, ErrGone

@@ -81,7 +81,7 @@ func renew(path string, stop <-chan struct{}) error {
 		}
 		now := time.Now()
 		if now.Sub(renewed) > holdLimit {
-			return errors.New("it could not be renewed")
+			return errors.New("the lock could not be renewed")
 		}
 		if os.Chtimes(path, now, now) == nil {
 			renewed = now

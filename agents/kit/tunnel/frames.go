@@ -50,7 +50,7 @@ func readLength(r io.Reader) (int, error) {
 func (c *Conn) Send(message any) error {
 	text, err := json.Marshal(message)
 	if err == nil && len(text) > maxFrame {
-		err = fmt.Errorf("a message of %d bytes: %w", len(text), ErrTooLong)
+		err = fmt.Errorf("a tunnel message of %d bytes: %w", len(text), ErrTooLong)
 	}
 	if err != nil {
 		return err

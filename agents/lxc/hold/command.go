@@ -34,7 +34,7 @@ func Words(command string) (words []string, err error) {
 		}
 	}
 	if quote != 0 || escaped {
-		return nil, errors.New("entrypoint: a quote is not closed")
+		return nil, errors.New("entrypoint: a closing quote is missing")
 	}
 	if inWord {
 		words = append(words, word.String())

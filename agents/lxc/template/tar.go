@@ -54,7 +54,7 @@ func (r *tarReader) Next() (*tar.Header, error) {
 		case err == io.EOF && r.openEnd:
 			return nil, io.EOF
 		case err == io.EOF:
-			return nil, fmt.Errorf("files are missing: %w", io.ErrUnexpectedEOF)
+			return nil, fmt.Errorf("files are missing from the archive: %w", io.ErrUnexpectedEOF)
 		case err != nil:
 			return nil, err
 		case b == [block]byte{}:

@@ -125,7 +125,7 @@ func (d domain) mediated(_ context.Context, c *method.Call) (any, error) {
 	all := []method.Record{}
 	for _, device := range devices {
 		if !filepath.IsLocal(device) {
-			return nil, method.BadParameter(map[string]string{"pci-id-or-mapping": "no device"})
+			return nil, method.BadParameter(map[string]string{"pci-id-or-mapping": "no such device"})
 		}
 		types := filepath.Join(pciDevices, device, "mdev_supported_types")
 		entries, err := os.ReadDir(types)

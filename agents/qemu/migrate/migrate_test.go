@@ -90,7 +90,7 @@ func TestWhatCannotMoveIsRefused(t *testing.T) {
 	c.refuse("node 'n3' is not online", "target", "n3")
 	c.refuse("storage 'nowhere' does not exist", "target", "n2", "targetstorage", "nowhere")
 	c.refuse("storage 'first' is not available on node 'n2'", "target", "n2", "targetstorage", "local:first")
-	c.refuse("'local' is mapped twice", "target", "n2", "targetstorage", "local:other,local:shared")
+	c.refuse("'local' appears twice in the mapping", "target", "n2", "targetstorage", "local:other,local:shared")
 	c.refuse("has no address in network '198.18.99.0/24'", "target", "n2", "migration_network", "198.18.99.0/24")
 	for line, want := range map[string]string{
 		"usb0: host=1234:5678":                "can't migrate VM which uses local devices: usb0",
@@ -101,7 +101,7 @@ func TestWhatCannotMoveIsRefused(t *testing.T) {
 		"lock: backup":                        "VM is locked (backup)",
 		"scsi1: local:101/vm-101-disk-0.raw":  "can't migrate 'local:101/vm-101-disk-0.raw': it belongs to guest 101",
 		"scsi1: first:100/vm-100-disk-0.raw":  "storage 'first' is not available on node 'n2'",
-		"[snap]\nscsi0: " + disk + ",size=8M": "it cannot be sent with its snapshots",
+		"[snap]\nscsi0: " + disk + ",size=8M": "its storage cannot export it with snapshots in a format that the target can import",
 	} {
 		c.vm("scsi0: "+disk, line)
 		c.refuse(want, "target", "n2")

@@ -122,7 +122,7 @@ func parseEntry(vmid uint32, name, text string) (Entry, error) {
 		}
 	}
 	if e.Time.IsZero() || !layout.IsNodeName(e.Node) || e.Kind != layout.QEMU && e.Kind != layout.LXC && e.Reason != VolumeRemoved {
-		return e, fmt.Errorf("%s: time, node or type is missing or invalid", e.file(infoEnding))
+		return e, fmt.Errorf("%s: the trash entry's time, node or type is missing or invalid", e.file(infoEnding))
 	}
 	return e, nil
 }

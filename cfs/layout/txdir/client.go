@@ -19,7 +19,7 @@ import (
 
 // The causes of a failure that callers act on.
 var (
-	ErrConflict    = errors.New("changed by somebody else meanwhile")
+	ErrConflict    = errors.New("changed by someone else in the meantime")
 	ErrRefused     = errors.New("the change is refused")
 	ErrUnsupported = errors.New("transactions are not available")
 )
@@ -80,7 +80,7 @@ func Apply(dir string) (index uint64, err error) {
 	}
 	answer, err := io.ReadAll(io.NewSectionReader(f, 0, 32))
 	if err != nil {
-		return 0, fmt.Errorf("%s is committed, but its index is not known: %w", dir, err)
+		return 0, fmt.Errorf("transaction %s was committed, but its change number could not be read: %w", dir, err)
 	}
 	return strconv.ParseUint(strings.TrimSpace(string(answer)), 10, 64)
 }

@@ -128,7 +128,7 @@ func (f File) isOn(mount uint64, process string) bool {
 	return true
 }
 
-var errDevice = errors.New("device is not of the form MAJOR:MINOR")
+var errDevice = errors.New("the device number is not of the form MAJOR:MINOR")
 
 func parseDevice(s string) (uint64, error) {
 	a, b, ok := strings.Cut(s, ":")

@@ -38,7 +38,7 @@ type header struct {
 func parseHeader(record []byte) (h header, rest []byte, err error) {
 	line, rest, _ := bytes.Cut(record, []byte("\n"))
 	if err = json.Unmarshal(line, &h); err == nil && h.Format != recordFormat {
-		err = fmt.Errorf("format %d is not known", h.Format)
+		err = fmt.Errorf("the record has the unknown format %d; a newer release may have written it", h.Format)
 	}
 	return h, rest, err
 }

@@ -145,7 +145,7 @@ func authorities(path string) (*x509.CertPool, error) {
 		found = pool.AppendCertsFromPEM(text) || found
 	}
 	if !found {
-		return nil, fmt.Errorf("no certificate in '%s'", path)
+		return nil, fmt.Errorf("no PEM-encoded certificate in '%s'", path)
 	}
 	return pool, nil
 }

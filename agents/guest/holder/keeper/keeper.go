@@ -310,7 +310,7 @@ func (a action) Describe() reconcile.Step {
 func (a action) describe() (text string, step reconcile.Step) {
 	text, step = string(a.verb), reconcile.Step{Object: a.object, Verb: string(a.verb), Interrupts: a.verb == yield}
 	if a.verb == migrate {
-		step.Verb, step.Reason = "migrate", "its file is moved to node "+a.desired.file.Node
+		step.Verb, step.Reason = "migrate", "its configuration file was moved to node "+a.desired.file.Node
 		text, step.Interrupts = a.desired.migration()
 	}
 	return text, step
@@ -354,7 +354,7 @@ func (k *Keeper) Apply(ctx context.Context, _ string, a action) error {
 	if err != nil || !changed || a.verb != yield {
 		return err
 	}
-	k.log.Warn("guest is killed, because another node has taken it over", "vmid", d.vmid, "holder", d.record.Node)
+	k.log.Warn("killing the guest, because another node has taken it over", "vmid", d.vmid, "holder", d.record.Node)
 	return k.guests.Kill(ctx, d.vmid)
 }
 

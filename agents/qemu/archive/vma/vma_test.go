@@ -66,8 +66,8 @@ func TestDamageIsSeen(t *testing.T) {
 		archive []byte
 		want    string
 	}{
-		"nothing":            {nil, "vma: header: the archive is cut off: unexpected EOF"},
-		"half a header":      {whole[:5000], "vma: header: the archive is cut off: unexpected EOF"},
+		"nothing":            {nil, "vma: header: the archive is truncated: unexpected EOF"},
+		"half a header":      {whole[:5000], "vma: header: the archive is truncated: unexpected EOF"},
 		"something else":     {bytes.Repeat([]byte("text"), 9999), "vma: not a VMA archive"},
 		"a version to come":  {change(whole, 7, 2), "vma: archive format version 2 is newer than this release can read"},
 		"a changed header":   {change(whole, 100, 1), "vma: header: checksum mismatch"},

@@ -24,7 +24,7 @@ func (e End) Open(ctx context.Context, config cmdline.Config, drives []string) e
 			return err
 		}
 	}
-	e.Log.Printf("QEMU waits for the state of VM %d", e.VMID)
+	e.Log.Printf("QEMU is waiting for the state of VM %d", e.VMID)
 	return e.Command(ctx, e.VMID, "migrate-incoming", map[string]any{"uri": "unix:" + e.Socket(Memory)}, nil)
 }
 
@@ -44,7 +44,7 @@ func (e End) Loaded(ctx context.Context) error {
 		case "completed":
 			return e.CloseDisks(ctx)
 		case "failed":
-			return fmt.Errorf("the state was not loaded: %s", p.Error)
+			return fmt.Errorf("loading the VM state failed: %s", p.Error)
 		}
 		select {
 		case <-time.After(poll):

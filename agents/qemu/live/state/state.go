@@ -135,7 +135,7 @@ func (s *Saving) await(ctx context.Context, wanted string) error {
 		case p.Status == wanted:
 			return nil
 		case p.Status == "failed" || p.Status == "cancelled":
-			return fmt.Errorf("state not saved: %w", s.reason(ctx, p))
+			return fmt.Errorf("saving the VM state failed: %w", s.reason(ctx, p))
 		case p.Status == "active" && p.RAM.Rounds > maxRounds && s.ran && !s.stopped:
 			s.stopped = true
 			if err := s.talk(ctx, "stop", nil, nil); err != nil {
@@ -146,7 +146,7 @@ func (s *Saving) await(ctx context.Context, wanted string) error {
 		case err := <-s.copied:
 			s.copied <- err
 			if err != nil { // such as a volume that is full
-				return fmt.Errorf("state not saved: %w", err)
+				return fmt.Errorf("saving the VM state failed: %w", err)
 			}
 			<-time.After(poll) // QEMU has sent all and is about to say so
 		case <-time.After(poll):
@@ -238,7 +238,7 @@ func Abort(ctx context.Context, talk Talker, run bool) error {
 		select {
 		case <-time.After(poll):
 		case <-ctx.Done():
-			return fmt.Errorf("saving of the state not cancelled: %w", ctx.Err())
+			return fmt.Errorf("cannot cancel saving the VM state: %w", ctx.Err())
 		}
 	}
 }
@@ -298,7 +298,7 @@ func Load(ctx context.Context, talk Talker, socket, from string) error {
 			<-sent
 			return nil
 		case p.Status == "failed":
-			return fmt.Errorf("saved state not loaded: %s", p.Error)
+			return fmt.Errorf("loading the saved VM state failed: %s", p.Error)
 		}
 		select {
 		case <-time.After(poll):

@@ -16,7 +16,7 @@ func (b *builder) cpus() error {
 		return err
 	}
 	if b.cmd.CPUs = b.config["affinity"]; strings.Trim(b.cmd.CPUs, "0123456789,-") != "" {
-		return config.Errorf("affinity", "%q is not a list of CPUs", b.cmd.CPUs)
+		return config.Errorf("affinity", "%q is not a valid list of CPUs, such as 0-3,8", b.cmd.CPUs)
 	}
 	now := t.VCPUs
 	if b.hotCPUs() {

@@ -102,7 +102,7 @@ func DriveOf(g Guest, h Host, key string) (Drive, error) {
 func (b *builder) drive(key string) (d Drive, err error) {
 	bus, _, ok := DriveBus(key)
 	if !ok {
-		return d, config.Errorf(key, "no such drive")
+		return d, config.Errorf(key, "the VM has no such drive")
 	}
 	o, err := b.config.Options(key, "file")
 	if err != nil {

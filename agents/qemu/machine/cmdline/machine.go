@@ -116,7 +116,7 @@ func (b *builder) iommu(kind string) error {
 	case kind == "intel" || b.host.QEMU.AtLeast(9, 0):
 		d = d.With("aw-bits", bits)
 	default:
-		b.warn("machine", "aw-bits of a virtio vIOMMU needs QEMU 9.0")
+		b.warn("machine", "the option aw-bits of a virtio vIOMMU requires QEMU 9.0")
 	}
 	b.add(d)
 	return nil

@@ -108,7 +108,7 @@ func (b *builder) nic(key string) (n NIC, err error) {
 	virtio := o["model"] == "virtio"
 	n.Device = qdev.New(nicDrivers[o["model"]], "netdev", key).With(at...).With("id", key)
 	if o["model"] == "ne2k_isa" && b.machine.ARM {
-		return n, config.Errorf(key, "an aarch64 guest has no ISA bus")
+		return n, config.Errorf(key, "this NIC model needs an ISA bus, which an aarch64 guest does not have")
 	}
 	if o["model"] == "ne2k_isa" {
 		n.Device = qdev.New("ne2k_isa", "netdev", key, "id", key)

@@ -61,7 +61,7 @@ func (c Config) MemoryMB() (int, error) {
 	}
 	n, err := strconv.Atoi(o["current"])
 	if err != nil || n < 16 {
-		return 0, Errorf("memory", "%q is not a size in MiB of at least 16", o["current"])
+		return 0, Errorf("memory", "%q is not a valid memory size: expected a number of MiB, at least 16", o["current"])
 	}
 	return n, nil
 }

@@ -115,10 +115,10 @@ func parse(file io.ReaderAt, length int64) (*Index, error) {
 
 func parseFixed(file io.ReaderAt, size, chunk, body int64) (*Index, error) {
 	if size < 0 || chunk <= 0 || chunk > blob.MaxSize || chunk&(chunk-1) != 0 {
-		return nil, fmt.Errorf("%w: %d bytes in chunks of %d", ErrDamaged, size, chunk)
+		return nil, fmt.Errorf("%w: a size of %d bytes is invalid with chunks of %d bytes", ErrDamaged, size, chunk)
 	}
 	if n := (size + chunk - 1) / chunk; body%digest != 0 || body/digest != n {
-		return nil, fmt.Errorf("%w: %d bytes for %d chunks", ErrDamaged, body, n)
+		return nil, fmt.Errorf("%w: %d bytes of digests do not match %d chunks", ErrDamaged, body, n)
 	}
 	return &Index{size: size, chunk: chunk, count: int(body / digest), file: file}, nil
 }
@@ -130,7 +130,7 @@ func parseDynamic(file io.ReaderAt, body int64) (*Index, error) {
 	i := &Index{count: int(body / entry), file: file}
 	err := i.Each(func(c Chunk) error {
 		if c.End <= c.Start || c.End-c.Start > blob.MaxSize {
-			return fmt.Errorf("%w: chunk %d reaches from %d to %d", ErrDamaged, c.N, c.Start, c.End)
+			return fmt.Errorf("%w: chunk %d has the invalid range %d to %d", ErrDamaged, c.N, c.Start, c.End)
 		}
 		i.size = c.End
 		return nil

@@ -72,7 +72,7 @@ func (w *session) Index(ctx context.Context, name string, size int64, reuse *dat
 	case size == datastore.UnknownSize && reuse == nil:
 		i.grows, size = true, 0
 	case size < 0:
-		return nil, fmt.Errorf("%s: %d bytes", name, size)
+		return nil, fmt.Errorf("%s: invalid size of %d bytes", name, size)
 	}
 	i.index = index.NewFixed(size)
 	if reuse == nil {

@@ -174,7 +174,7 @@ func payload(in io.Reader, place uint64, size int64, payloads Payloads) (at int6
 		_, err = io.CopyN(payloads, in, size)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("payload of %d bytes: %w", size, whole(err))
+		return 0, fmt.Errorf("file content of %d bytes: %w", size, whole(err))
 	}
 	return at, nil
 }

@@ -159,7 +159,7 @@ func (r *Reader) root() (*tar.Header, error) {
 	}
 	h, err := r.object(".")
 	if err == nil && h.Typeflag != tar.TypeDir {
-		err = damage("it does not begin with a directory")
+		err = damage("the archive does not begin with a directory")
 	}
 	return h, err
 }

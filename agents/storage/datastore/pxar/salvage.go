@@ -88,7 +88,7 @@ func (s *Salvage) step() (*tar.Header, error) {
 	if name == "." {
 		mode = 0o755
 	}
-	return &tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: mode, ModTime: time.Now()}, fmt.Errorf("name and attributes of the directory %s: %w", name, err)
+	return &tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: mode, ModTime: time.Now()}, fmt.Errorf("cannot read the name and attributes of the directory %s: %w", name, err)
 }
 
 // enter queues what is in a directory, and reports whether its index could be read.

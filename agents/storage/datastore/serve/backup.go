@@ -254,7 +254,7 @@ func (w *writer) add(r *http.Request, values url.Values) (any, error) {
 	var offsets []int64
 	err = errors.Join(json.Unmarshal([]byte(values.Get("digest-list")), &digests), json.Unmarshal([]byte(values.Get("offset-list")), &offsets))
 	if err != nil || len(digests) != len(offsets) {
-		return nil, bad("%d digests and %d offsets: %w", len(digests), len(offsets), err)
+		return nil, bad("got %d digests and %d offsets, which must be equally many: %w", len(digests), len(offsets), err)
 	}
 	entries := make([]datastore.Entry, len(digests))
 	for n, text := range digests {
