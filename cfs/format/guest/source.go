@@ -27,14 +27,14 @@ func SourceKeys(kind layout.Kind) s.Keys {
 	}
 	keys := s.Keys{CloneFrom: s.Nested(clone).Help("The template to clone.")}
 	if kind == layout.LXC {
-		keys[OSTemplate] = s.Named("pve-volume-id-or-absolute-path").Help("Disk image to copy into the new volume: a volume ID, a URL, or a path on the node (root only).").Long(255).Help("The template archive or image to unpack.")
+		keys[OSTemplate] = s.Named("pve-volume-id-or-absolute-path").Long(255).Help("The template archive or image to unpack.")
 	}
 	return keys
 }
 
 // importKeys are the options of a drive that asks for a copy of an image.
 var importKeys = s.Keys{
-	"import-from": s.Named("pve-volume-id-or-absolute-path"),
+	"import-from": s.Named("pve-volume-id-or-absolute-path").Help("Disk image to copy into the new volume: a volume ID, a URL, or a path on the node (root only)."),
 	"checksum":    s.Matching(`sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128}`).Help("Checksum of an image that import-from downloads, as sha256:HEX or sha512:HEX."),
 }
 

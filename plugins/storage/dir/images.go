@@ -376,7 +376,7 @@ func (p Plugin) Clone(ctx context.Context, c *storage.Config, v storage.Volume, 
 // found: the directories of guests lie side by side.
 func (p Plugin) Rename(ctx context.Context, c *storage.Config, v storage.Volume, r storage.Request) (string, error) {
 	if v.Content != storage.Images || v.IsBase {
-		return "", fmt.Errorf("'%s' is a base volume and cannot be reassigned to another guest", v.Name)
+		return "", fmt.Errorf("'%s' cannot be reassigned to another guest: it is a base volume or not a disk image", v.Name)
 	}
 	from, err := p.Path(c, v, "")
 	if err != nil {

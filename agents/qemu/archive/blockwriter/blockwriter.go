@@ -95,7 +95,7 @@ func (w *Writer) connect(ctx context.Context, socket string) (err error) {
 		select {
 		case err := <-w.ended:
 			w.ended <- err // for abandon
-			return errors.New("it has ended")
+			return errors.New("qemu-nbd has exited")
 		case <-time.After(10 * time.Millisecond):
 		case <-ctx.Done():
 			return ctx.Err()
