@@ -196,7 +196,7 @@ func (c *Cluster) startGossip(a netip.Addr) (*membership.Gossip, error) {
 		return nil, err
 	}
 	return membership.Start(membership.Config{
-		Node: c.config.Node, Listen: []netip.AddrPort{netip.AddrPortFrom(a, c.gossipPort())}, Key: secret, Timing: c.config.Timing, Log: c.log, Now: c.config.Now,
+		Node: c.config.Node, Listen: []netip.AddrPort{netip.AddrPortFrom(a, c.gossipPort())}, Key: secret, Timing: c.gossipTiming(), Log: c.log, Now: c.config.Now,
 		Announce: []byte{command.NewestFormat},
 		Allowed:  func(node string) bool { _, ok := c.Definition().Node(node); return ok },
 		Routes:   func(to netip.AddrPort) []membership.Route { return (*c.routes.Load())[to] },

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/cfs/membership"
 	"etcpve/cfs/peer"
 )
 
@@ -29,6 +30,15 @@ func (c *Cluster) closeIdleStreams(peers *peer.Peers) {
 	voters := c.voterNames()
 	votes := slices.Contains(voters, c.config.Node)
 	peers.CloseIdle(streamsIdle, func(node string) bool { return votes && slices.Contains(voters, node) })
+}
+
+// gossipTiming is slower on a node that does not vote because the cluster has enough voters. The
+// timing cannot change while gossip runs, so it follows the node's role at its start.
+func (c *Cluster) gossipTiming() membership.Timing {
+	if d := c.Definition(); len(d.Nodes) > mostVoters(d) && !slices.Contains(c.voterNames(), c.config.Node) {
+		return c.config.Timing.Slower()
+	}
+	return c.config.Timing
 }
 
 // statusSource returns the node to ask for the status values of one that has come online. Voters

@@ -1,6 +1,9 @@
 package consensus
 
 import (
+	"slices"
+	"time"
+
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
@@ -40,6 +43,40 @@ func (n *Node) spared(messages []*raftpb.Message) map[uint64]bool {
 		}
 	})
 	return spared
+}
+
+// learnerHeartbeatTicks is how far apart the heartbeats to a punctual learner are. With more, the
+// learner could run out of quorumTicks while the voters elect a new leader.
+const learnerHeartbeatTicks = 2
+
+// thinHeartbeats drops the heartbeats that punctual learners do not need in this tick.
+func (n *Node) thinHeartbeats(messages []*raftpb.Message) []*raftpb.Message {
+	isHeartbeat := func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgHeartbeat }
+	if len(n.members.GetLearners()) == 0 || !slices.ContainsFunc(messages, isHeartbeat) {
+		return messages
+	}
+	skipped := map[uint64]bool{}
+	n.raft.WithProgress(func(id uint64, kind raft.ProgressType, pr tracker.Progress) {
+		skipped[id] = kind == raft.ProgressTypeLearner && n.learners.isPunctual(pr) && (n.ticks+id)%learnerHeartbeatTicks != 0
+	})
+	return slices.DeleteFunc(slices.Clone(messages), func(m *raftpb.Message) bool { return isHeartbeat(m) && skipped[m.GetTo()] })
+}
+
+// pauseIfIdle keeps an idle learner from waking up between two messages of its leader. It needs its
+// ticks only to count the leader's silence, and gets them late if no further message comes.
+func (n *Node) pauseIfIdle(m *raftpb.Message) {
+	if n.pulse == nil || !isLeaders(m) || n.silent > 0 {
+		return
+	}
+	switch {
+	case len(n.pending) == 0 && n.Quorate() && slices.Contains(n.members.GetLearners(), n.opt.ID):
+		n.pulse.pause()
+		if m.GetType() == raftpb.MsgHeartbeat {
+			n.ticks++ // isEcho lets a confirmation be repeated in the next tick
+		}
+	case n.pulse.paused:
+		n.pulse.start(time.Now())
+	}
 }
 
 // hasTeller reports whether there is another voter, which can tell the learners.

@@ -9,7 +9,11 @@ type pulse struct {
 	id     uint64
 	ticker *time.Ticker
 	phased bool // the next tick is a whole TickEvery after the last
+	paused bool // the next tick stands for pauseTicks
 }
+
+// pauseTicks is how many ticks a pause lasts. It must exceed learnerHeartbeatTicks.
+const pauseTicks = 4
 
 func newPulse(id uint64) *pulse {
 	p := &pulse{id: id, ticker: time.NewTicker(TickEvery)}
@@ -21,7 +25,7 @@ func newPulse(id uint64) *pulse {
 // milliseconds, and if they do not, their phases are as good as random.
 func (p *pulse) start(now time.Time) {
 	p.ticker.Reset(1 + (p.phase()+TickEvery-time.Duration(now.UnixNano())%TickEvery)%TickEvery)
-	p.phased = false
+	p.phased, p.paused = false, false
 }
 
 // phase is the moment of a node's ticks within TickEvery. Multiples of the golden
@@ -43,10 +47,21 @@ func (p *pulse) rest(onlyMember bool) {
 	}
 }
 
-// beat takes a tick.
-func (p *pulse) beat() {
-	if p != nil && !p.phased {
-		p.phased = true
-		p.ticker.Reset(TickEvery)
+// pause leaves out the next ticks, which then come together, unless pause is called again in time.
+func (p *pulse) pause() {
+	p.ticker.Reset(pauseTicks * TickEvery)
+	p.phased, p.paused = false, true
+}
+
+// beat takes a tick, and returns for how many it stands.
+func (p *pulse) beat() (ticks int) {
+	if p == nil || p.phased {
+		return 1
 	}
+	if ticks = 1; p.paused {
+		ticks = pauseTicks
+	}
+	p.phased, p.paused = true, false
+	p.ticker.Reset(TickEvery)
+	return ticks
 }

@@ -85,7 +85,9 @@ func (n *Node) drive() error {
 		case <-n.streak.due:
 			n.transmit(n.streak.release())
 		case <-n.clock:
-			n.tick()
+			for range n.pulse.beat() {
+				n.tick()
+			}
 		}
 	}
 }
@@ -161,6 +163,7 @@ func (n *Node) step(m *raftpb.Message) {
 		n.log.Debug("message refused", "node", m.GetFrom(), "err", err)
 	}
 	n.hear(m)
+	n.pauseIfIdle(m)
 	if m.GetType() == raftpb.MsgProp {
 		n.streak.asked[m.GetFrom()] = n.ticks
 	}
@@ -202,7 +205,6 @@ func (n *Node) tell(r report) {
 }
 
 func (n *Node) tick() {
-	n.pulse.beat()
 	n.ticks++
 	if n.split > 0 {
 		return
@@ -399,6 +401,7 @@ func (n *Node) notice(rd raft.Ready) {
 func (n *Node) send(round []*raftpb.Message) { n.transmit(n.pressing(round)) }
 
 func (n *Node) transmit(messages []*raftpb.Message) {
+	messages = n.thinHeartbeats(messages)
 	spared := n.spared(messages)
 	for _, m := range messages {
 		silent := n.opt.Transport == nil || n.split > 0 || asksForVotes(m) && !n.mayAsk()

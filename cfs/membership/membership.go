@@ -75,6 +75,13 @@ func LAN() Timing {
 	return Timing{300 * time.Millisecond, 150 * time.Millisecond, 3, 100 * time.Millisecond, 10 * time.Second}
 }
 
+// Slower returns the timing of a node that probes and gossips a third as often. It may be mixed
+// with t: a dead node is then missed by the quicker nodes, which tell the others.
+func (t Timing) Slower() Timing {
+	t.Probe, t.Timeout, t.Gossip = 3*t.Probe, 3*t.Timeout, 3*t.Gossip
+	return t
+}
+
 // Gossip is a node's part in the protocol.
 type Gossip struct {
 	list    *memberlist.Memberlist

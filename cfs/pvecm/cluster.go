@@ -193,7 +193,7 @@ func add(ctx context.Context, c *cli.Call) (err error) {
 	if err := d.joinInTurn(ctx, e, c.Out); err != nil {
 		return err
 	}
-	return d.settle(or(c, "mount", defaultMount), before, c.Out)
+	return d.settle(ctx, or(c, "mount", defaultMount), before, c.Out)
 }
 
 // joinInTurn repeats the request to join while the member is too busy to answer.
@@ -243,7 +243,7 @@ func addnode(_ context.Context, c *cli.Call) (err error) {
 
 // settle waits until the joined node has started again and has the cluster's tree, and
 // makes the node's directories in it. It may have had quorum before, in another group.
-func (d *daemon) settle(mount string, before cluster.Report, out io.Writer) error {
+func (d *daemon) settle(ctx context.Context, mount string, before cluster.Report, out io.Writer) error {
 	node := ""
 	err := d.await(out, func(r cluster.Report) bool {
 		node = r.Node
@@ -252,12 +252,31 @@ func (d *daemon) settle(mount string, before cluster.Report, out io.Writer) erro
 	if err != nil {
 		return fmt.Errorf("the node was added to the cluster configuration, but the join did not complete: %w", err)
 	}
-	if err := complete(mountedTree{mount: mount, node: node, now: time.Now(), say: func(string, ...any) {}}); err != nil {
-		return err
+	err = retryWithoutQuorum(ctx, func() error {
+		return complete(mountedTree{mount: mount, node: node, now: time.Now(), say: func(string, ...any) {}})
+	})
+	if err != nil {
+		return fmt.Errorf("the node has joined, but its files were not created; run 'pvecm updatecerts': %w", err)
 	}
 	d.awaitVotes()
 	fmt.Fprintf(out, "successfully added node '%s' to cluster.\n", node)
 	return nil
+}
+
+// retryWithoutQuorum repeats saves that the mount refuses, or leaves open, for lack of quorum. A
+// cluster that many nodes join may be without it for a moment.
+func retryWithoutQuorum(ctx context.Context, save func() error) error {
+	for deadline := time.Now().Add(quorateWithin); ; {
+		err := save()
+		if !errors.Is(err, unix.EACCES) && !errors.Is(err, unix.EINPROGRESS) || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return errors.Join(err, ctx.Err())
+		case <-time.After(rand.N(2 * time.Second)):
+		}
+	}
 }
 
 // settleAlone waits until a node that has gone on as the only one of a cluster has started
