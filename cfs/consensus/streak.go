@@ -18,6 +18,8 @@ const (
 	// streakRests is for how long there is none after a message has stayed back in vain: somebody
 	// may wait for each save to show on another node before making the next.
 	streakRests = 100 * time.Millisecond
+	// streakRestsMost limits the rest, which is eight times as long each time it happens again in a row.
+	streakRestsMost = 64 * streakRests
 )
 
 // A streak is saves that follow each other closely, as when a directory is copied. Meanwhile a
@@ -27,6 +29,7 @@ type streak struct {
 	rounds int
 	last   time.Time // of those
 	resume time.Time
+	rest   time.Duration     // the last one; 0 if messages have stayed back with success since
 	asked  map[uint64]uint64 // tick of the last proposal of each other node
 
 	kept  []*raftpb.Message
@@ -45,8 +48,11 @@ func (s *streak) count() {
 
 // release returns what was kept, when it is due.
 func (s *streak) release() (kept []*raftpb.Message) {
-	if !s.last.After(s.since) {
-		s.rounds, s.resume = 0, time.Now().Add(streakRests)
+	if s.last.After(s.since) {
+		s.rest = 0
+	} else {
+		s.rest = min(max(8*s.rest, streakRests), streakRestsMost)
+		s.rounds, s.resume = 0, time.Now().Add(s.rest)
 	}
 	kept, s.kept, s.due = s.kept, nil, nil
 	return kept

@@ -83,3 +83,21 @@ func TestWhoWaitsForEachSaveElsewhereSeldomMeetsAStreak(t *testing.T) {
 		})
 	}
 }
+
+func TestFewerThanOneInAHundredWhoWaitElsewhereMeetAStreak(t *testing.T) {
+	inGroup(t, 3, func(g *group) {
+		var times []time.Duration
+		for range 4 {
+			began := time.Now()
+			g.saveInARow(g.nodes[1], func(int) {
+				for min(g.nodes[2].Status().Applied, g.nodes[3].Status().Applied) < g.nodes[1].Status().Applied {
+					time.Sleep(delay / 10)
+				}
+				times, began = append(times, time.Since(began)), time.Now()
+			})
+		}
+		if slow := longerThan(streakGap, times); len(slow) >= len(times)/100 {
+			t.Errorf("%d of %d saves took long to show on all nodes: %v", len(slow), len(times), slow)
+		}
+	})
+}

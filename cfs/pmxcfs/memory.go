@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"math"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -14,6 +15,14 @@ import (
 const (
 	collectAt    = 25
 	leastGarbage = 3 << 20
+)
+
+// Requests are slower while the collector runs, and with leastGarbage it runs every few hundred
+// reads. So a small heap may grow to burstHeap bytes while the daemon allocates
+// leastGarbage in less than burstWithin.
+const (
+	burstHeap   = 16 << 20
+	burstWithin = time.Second
 )
 
 // A full tree of files of the usual size leaves some 44 MB alive, and many saves at
@@ -31,15 +40,22 @@ const (
 func boundMemory(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
-	alive := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	for limit, percent := int64(-1), 0; ; {
-		metrics.Read(alive)
-		if want := max(collectAt, int(100*leastGarbage/max(alive[0].Value.Uint64(), leastGarbage))); want != percent {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	collected := nextCollection()
+	looked, allocated := time.Time{}, uint64(0)
+	for limit, percent, isBurst := int64(-1), 0, false; ; {
+		metrics.Read(samples)
+		alive := samples[0].Value.Uint64()
+		if bytes := samples[1].Value.Uint64() - allocated; bytes > leastGarbage/2 || time.Since(looked) > burstWithin {
+			isBurst = float64(bytes)/time.Since(looked).Seconds() > leastGarbage/burstWithin.Seconds()
+			looked, allocated = time.Now(), allocated+bytes
+		}
+		if want := collectPercent(alive, isBurst); want != percent {
 			debug.SetGCPercent(want)
 			percent = want
 		}
 		want := int64(memoryLimit)
-		if alive[0].Value.Uint64() > mostAlive {
+		if alive > mostAlive {
 			want = math.MaxInt64
 		}
 		if want != limit {
@@ -50,6 +66,24 @@ func boundMemory(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		case <-collected:
+			collected = nextCollection()
 		}
 	}
+}
+
+// collectPercent returns the value of GOGC for a heap in which so many bytes are alive.
+func collectPercent(alive uint64, isBurst bool) int {
+	garbage := uint64(leastGarbage)
+	if isBurst && alive < burstHeap {
+		garbage = max(garbage, burstHeap-alive)
+	}
+	return max(collectAt, int(100*garbage/max(alive, leastGarbage)))
+}
+
+// nextCollection returns a channel that is closed after the next garbage collection.
+func nextCollection() <-chan struct{} {
+	done := make(chan struct{})
+	runtime.AddCleanup(new(*int), func(done chan struct{}) { close(done) }, done)
+	return done
 }
