@@ -56,8 +56,11 @@ func (e enrolment) Enroll(ctx context.Context, r join.Request) (id uint32, defin
 	if err := e.checkReadsLog(r); err != nil {
 		return 0, nil, err
 	}
+	if old, known := e.Definition().Node(n.Name); known && old.Key == n.Key { // it has had its turn
+		return e.enter(ctx, n, r.Force)
+	}
 	err = e.inTurn(ctx, n.Name, func() (err error) {
-		id, definition, err = e.enter(ctx, n, r.Force)
+		id, definition, err = e.enter(context.WithoutCancel(ctx), n, r.Force) // a save has its own timeout
 		return err
 	})
 	return id, definition, err

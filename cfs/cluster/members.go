@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -17,10 +19,11 @@ import (
 // How often the leader compares the group with the definition, and how much of
 // the log a node may lack and still count as caught up.
 const (
-	reconcileEvery = time.Second
-	nearlyAll      = 256 // entries
-	askTimeout     = 500 * time.Millisecond
-	freshEvery     = 200 * time.Millisecond
+	reconcileEvery  = time.Second
+	nearlyAll       = 256 // entries
+	askTimeout      = 500 * time.Millisecond
+	freshEvery      = 200 * time.Millisecond
+	leaderlessEvery = 2 * time.Second
 )
 
 // reconcile lets the leader make the group what the definition asks for, one
@@ -142,26 +145,66 @@ func where(ctx context.Context, peers *peer.Peers, node string) (uint64, error) 
 // it comes in like a new node.
 func (c *Cluster) begin(ctx context.Context, peers *peer.Peers) {
 	for c.fresh.Load() {
-		for _, n := range c.Definition().Nodes {
-			if n.Name == c.config.Node {
-				continue
-			}
-			if err := call(ctx, peers, n.Name, kindFresh, nil); err == nil {
-				c.fresh.Store(false)
-				return
-			}
-		}
-		if len(c.Definition().Nodes) == 2 {
-			// The other one has all that was agreed on, and leads only with this node's vote.
+		done, wait := c.requestRenewal(ctx, peers)
+		// Of two nodes, the other one has all that was agreed on, and leads only with this node's vote.
+		if done || len(c.Definition().Nodes) == 2 {
 			c.fresh.Store(false)
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if sleep(ctx, wait) != nil {
 			return
-		case <-time.After(freshEvery):
 		}
 	}
+}
+
+// requestRenewal asks the leader to call renew, or says when to try again. It finds the leader by
+// asking a few nodes, likely voters first: connecting to all would overload a busy cluster further.
+func (c *Cluster) requestRenewal(ctx context.Context, peers *peer.Peers) (done bool, wait time.Duration) {
+	d, leaderless := c.Definition(), 0
+	nodes := slices.DeleteFunc(slices.Clone(d.Nodes), func(n corosync.Node) bool { return n.Name == c.config.Node })
+	slices.SortFunc(nodes, func(a, b corosync.Node) int { return cmp.Compare(a.ID, b.ID) })
+	shuffle(nodes[min(len(nodes), mostVoters(d)):])
+	for _, n := range nodes {
+		asking, cancel := context.WithTimeout(ctx, relayCall)
+		leader, err := peers.Call(asking, n.Name, kindLeader, nil)
+		cancel()
+		switch {
+		case err == nil && len(leader) > 0:
+			return call(ctx, peers, string(leader), kindFresh, nil) == nil, freshEvery
+		case err == nil:
+			if leaderless++; leaderless > mostVoters(d) {
+				return false, leaderlessEvery
+			}
+		case !errors.Is(err, peer.ErrUnreachable): // an older version, which may be the leader
+			if call(ctx, peers, n.Name, kindFresh, nil) == nil {
+				return true, 0
+			}
+		}
+	}
+	return false, freshEvery
+}
+
+func shuffle[T any](list []T) {
+	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+}
+
+// leaderName returns "" unless this node has quorum.
+func (c *Cluster) leaderName() (name string) {
+	if s := c.order.Status(); s.Quorate {
+		_, name = c.route(s.Leader)
+	}
+	return name
+}
+
+// renewInTurn waits for other changes of the group, of which there are many while nodes join.
+func (c *Cluster) renewInTurn(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, pieceTimeout/2)
+	defer cancel()
+	err := c.renew(ctx, node)
+	for errors.Is(err, consensus.ErrMembersChanged) && sleep(ctx, queuePoll) == nil {
+		err = c.renew(ctx, node)
+	}
+	return err
 }
 
 // renew takes a node out of the group that has lost its log. Only the leader can.
@@ -174,8 +217,10 @@ func (c *Cluster) renew(ctx context.Context, node string) error {
 	case !defined:
 		return fmt.Errorf("node %s is not in the cluster", node)
 	case slices.Contains(s.Voters, id), slices.Contains(s.Learners, id):
+		if err := c.order.SetMember(ctx, s, id, consensus.Gone); err != nil {
+			return err
+		}
 		c.log.Warn("node has lost its log and starts again from an empty one", "node", node)
-		return c.order.SetMember(ctx, s, id, consensus.Gone)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"time"
 
 	"etcpve/cfs/consensus"
@@ -16,10 +15,10 @@ const (
 	// newcomer loads the whole tree and makes every member connect to it.
 	maxArriving = 3
 	// arriveWithin is how long a node that was let in holds up the queue.
-	arriveWithin = 15 * time.Second
+	arriveWithin = time.Minute
 	// quorumWithin is how long a join waits for a quorum that is lost, as during an election.
 	quorumWithin = 10 * time.Second
-	queuePoll    = 50 * time.Millisecond
+	queuePoll    = 100 * time.Millisecond
 )
 
 // A joinQueue lets nodes in one at a time, and no faster than they arrive in the group.
@@ -41,10 +40,13 @@ func (c *Cluster) inTurn(ctx context.Context, node string, enter func() error) e
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	for c.countArriving() >= maxArriving {
+	for c.countArriving(ctx) >= maxArriving {
 		if err := sleep(ctx, queuePoll); err != nil {
 			return err
 		}
+	}
+	if err := ctx.Err(); err != nil {
+		return err
 	}
 	err := enter()
 	for began := time.Now(); errors.Is(err, consensus.ErrNoQuorum) && time.Since(began) < quorumWithin && sleep(ctx, queuePoll) == nil; {
@@ -57,12 +59,12 @@ func (c *Cluster) inTurn(ctx context.Context, node string, enter func() error) e
 }
 
 // countArriving returns how many of the nodes that this member has let in are still on their way.
-func (c *Cluster) countArriving() int {
+func (c *Cluster) countArriving(ctx context.Context) int {
 	s, d := c.order.Status(), c.Definition()
 	maps.DeleteFunc(c.joins.arriving, func(node string, since time.Time) bool {
 		n, _ := d.Node(node)
-		inGroup := slices.Contains(s.Learners, uint64(n.ID)) || slices.Contains(s.Voters, uint64(n.ID))
-		return inGroup && c.seen.IsAlive(node) || time.Since(since) > arriveWithin
+		peers, _ := c.route(uint64(n.ID))
+		return peers == nil || time.Since(since) > arriveWithin || c.seen.IsAlive(node) && c.caughtUp(ctx, peers, node, s.Commit)
 	})
 	return len(c.joins.arriving)
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -81,4 +82,20 @@ func TestAJoinWhoseAnswerWasLostCanBeRepeated(t *testing.T) {
 	}
 	b.restartEmpty()
 	a.eventually("two votes", a.votes(2))
+}
+
+func TestEachMemberWithQuorumNamesTheLeader(t *testing.T) {
+	a, b, c := three(t)
+	for _, m := range []*machine{a, b, c} {
+		m.eventually("naming the leader", func() bool {
+			name, err := m.cluster.Answer(t.Context(), "n1", kindLeader, nil)
+			return err == nil && string(name) == fmt.Sprint("n", a.order.Status().Leader)
+		})
+	}
+	b.stop()
+	c.stop()
+	a.eventually("naming no leader without quorum", func() bool {
+		name, err := a.cluster.Answer(t.Context(), "n2", kindLeader, nil)
+		return err == nil && len(name) == 0
+	})
 }

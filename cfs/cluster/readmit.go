@@ -22,6 +22,9 @@ import (
 const (
 	readmitWithin = 5 * time.Second
 	readmitAsked  = 16 // members
+	// readmitStagger is the head start of each member over the next. All nodes of an overloaded
+	// cluster ask, because they have no quorum, and each request costs a TLS handshake.
+	readmitStagger = 300 * time.Millisecond
 )
 
 // An applicant is a node with what it can prove.
@@ -72,14 +75,19 @@ func Readmit(ctx context.Context, h home.Home, node string, port uint16) error {
 	ctx, cancel := context.WithTimeout(ctx, readmitWithin)
 	defer cancel()
 	answers, asked := make(chan answer, readmitAsked), 0
+	shuffle(d.Nodes)
 	for _, n := range d.Nodes {
 		if n.Witness || n.Name == node || n.Name == join.NodeOf(a.old) || asked == readmitAsked {
 			continue
 		}
+		delay := time.Duration(asked) * readmitStagger
 		asked++
 		address := net.JoinHostPort(n.Address(), strconv.Itoa(int(cmp.Or(port, Port))))
 		asking.Go(func() {
 			w, err := join.AskRenewal(node, a.old, a.key, a.secret, func(body []byte) ([]byte, error) {
+				if err := sleep(ctx, delay); err != nil {
+					return nil, err
+				}
 				return peer.ContactAnybody(ctx, address, body)
 			})
 			answers <- answer{w, err} // there is room for all

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -156,8 +157,8 @@ func (c *Cluster) catchUp(ctx context.Context, peers *peer.Peers) {
 
 var errNothing = errors.New("no member has told more")
 
-// teller chooses a member to ask by lot. The leader, who would have told by
-// itself, comes last.
+// teller chooses a member to ask at random. Voters come first, so that the learners of a busy
+// cluster do not all connect to each other. The leader, who would have told by itself, comes last.
 func (c *Cluster) teller(useless map[string]bool) string {
 	_, leader := c.route(c.order.Status().Leader)
 	var others []string
@@ -165,6 +166,10 @@ func (c *Cluster) teller(useless map[string]bool) string {
 		if node != c.config.Node && node != leader && !useless[node] {
 			others = append(others, node)
 		}
+	}
+	voters := c.voterNames()
+	if voting := slices.DeleteFunc(slices.Clone(others), func(node string) bool { return !slices.Contains(voters, node) }); len(voting) > 0 {
+		others = voting
 	}
 	if len(others) == 0 && leader != c.config.Node && !useless[leader] {
 		return leader

@@ -24,6 +24,7 @@ const (
 	kindTold                     // committed entries, told to a learner
 	kindExpect                   // has the leader lower the votes that are expected
 	kindSplit                    // says that the sender has another history
+	kindLeader                   // asks for the name of the leader
 )
 
 // Bounds of messages of consensus. A whole tree is one message.
@@ -163,7 +164,9 @@ func (c *Cluster) Lost(to string) {
 func (c *Cluster) Answer(ctx context.Context, from string, kind uint8, body []byte) ([]byte, error) {
 	switch kind {
 	case kindFresh:
-		return nil, c.renew(ctx, from)
+		return nil, c.renewInTurn(ctx, from)
+	case kindLeader:
+		return []byte(c.leaderName()), nil
 	case kindPiece:
 		whole, err := c.pieces.add(from, body)
 		if err != nil || whole == nil || c.fresh.Load() {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -41,6 +42,10 @@ type change struct {
 	tried bool   // and not seen in the log yet
 }
 
+// changeWithin limits the wait for a change. The next leader may drop it from the log, which nobody
+// reports, and no other change is accepted on this node while it is awaited.
+const changeWithin = 15 * time.Second
+
 // SetMember gives a node of the group a role, or takes it out. Only the leader can,
 // and only as long as the members are those of the status by which it was decided.
 // A leader never takes its own vote: it hands its duty over, and its successor may.
@@ -53,6 +58,8 @@ func (n *Node) SetMember(ctx context.Context, seen Status, id uint64, role Role)
 	c := &change{seen: seen, own: id == n.opt.ID && role != Voter}
 	c.Changes = []*raftpb.ConfChangeSingle{{Type: &kind, NodeId: &id}}
 	c.Context = binary.LittleEndian.AppendUint64(nil, key)
+	ctx, cancel := context.WithTimeoutCause(ctx, changeWithin, ErrUncertain)
+	defer cancel()
 	_, err := n.await(ctx, &proposal{id: key, change: c})
 	return err
 }

@@ -262,3 +262,15 @@ func TestASnapshotNamesTheMembersThatCameBySnapshot(t *testing.T) {
 		}
 	})
 }
+
+func TestAChangeThatTheNextLeaderDropsIsNotAwaitedForEver(t *testing.T) {
+	inGroup(t, 3, func(g *group) {
+		old := g.nodes[1]
+		g.hamper(func(m *raftpb.Message) bool { return m.GetFrom() == 1 && old.Status().Leader == 1 }, nil)
+		began := time.Now()
+		err := old.SetMember(g.within(time.Hour), old.Status(), 4, Learner)
+		if took := time.Since(began); !errors.Is(err, ErrUncertain) || took != changeWithin {
+			t.Errorf("got %v after %v, want ErrUncertain after %v", err, took, changeWithin)
+		}
+	})
+}

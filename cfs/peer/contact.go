@@ -26,6 +26,8 @@ const contactProtocol = "etcpve-join/1"
 const (
 	maxContact     = 64 << 10 // bytes a stranger may send
 	contactTimeout = 30 * time.Second
+	// admitWithin leaves time to send the answer before the stranger gives up.
+	admitWithin = 20 * time.Second
 )
 
 // ErrNoAnswer says that a member took the connection and ended it without an answer, as it does
@@ -146,24 +148,31 @@ func (p *Peers) greet(ctx context.Context, conn *tls.Conn) error {
 	if f.role != request || len(f.body) > maxContact {
 		return errFrame
 	}
+	waiting, giveUp := context.WithTimeout(ctx, admitWithin)
+	defer giveUp()
+	p.running.Go(func() {
+		_, _ = conn.Read(make([]byte, 1)) // returns when either side closes: nobody is left to answer
+		giveUp()
+	})
 	select {
 	case p.lobby.admitting <- struct{}{}:
 		defer func() { <-p.lobby.admitting }()
-	case <-ctx.Done():
-		return ctx.Err()
+	case <-waiting.Done():
+		return waiting.Err()
 	}
+	p.lobby.leave(conn.NetConn()) // or the next stranger would push out the one who is being served
 	answer := frame{role: response}
-	answer.body, err = p.doorman.Admit(ctx, conn.RemoteAddr().String(), f.body)
-	if ctx.Err() != nil {
-		return ctx.Err() // no refusal: the stranger may ask again
-	}
-	if err != nil {
-		p.log.Info("refused a connection from an unknown peer", "address", conn.RemoteAddr().String(), "err", err)
-		answer = frame{role: failure, body: []byte(err.Error())}
+	answer.body, err = p.doorman.Admit(waiting, conn.RemoteAddr().String(), f.body)
+	if ended := waiting.Err(); err != nil {
 		select {
-		case <-time.After(refuseAfter):
+		case <-time.After(refuseAfter): // also after a hang-up, or passwords could be tried faster
 		case <-ctx.Done():
 		}
+		if ended != nil {
+			return ended // no refusal: the stranger may ask again
+		}
+		p.log.Info("refused a connection from an unknown peer", "address", conn.RemoteAddr().String(), "err", err)
+		answer = frame{role: failure, body: []byte(err.Error())}
 	}
 	w := bufio.NewWriter(conn)
 	return errors.Join(put(conn, w, answer), w.Flush())

@@ -111,7 +111,7 @@ func agreed(in *bufio.Reader) bool {
 func (d *daemon) await(out io.Writer, hoped func(cluster.Report) bool) error {
 	fmt.Fprint(out, "waiting for quorum...")
 	var err error
-	for deadline := time.Now().Add(quorateWithin); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < quorateWithin; time.Sleep(max(100*time.Millisecond, time.Since(began)/10)) {
 		var r cluster.Report
 		if err = d.ask("status", nil, &r); err == nil && hoped(r) {
 			fmt.Fprintln(out, "OK")
