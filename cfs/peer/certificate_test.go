@@ -48,7 +48,7 @@ func TestAnEndedCertificateIsNamed(t *testing.T) {
 	c.set("old", at)
 	c.set("n1", own)
 	send(t, p, "old", "x")
-	want := "the certificate of node old ended on " + end.UTC().Format(time.DateTime) + " UTC, but the clock of old is wrong"
+	want := "the certificate of node old expired on " + end.UTC().Format(time.DateTime) + " UTC, but the clock of old is wrong"
 	for deadline := time.Now().Add(patience); !strings.Contains(log.String(), want); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("log has %q, want %q", log.String(), want)
