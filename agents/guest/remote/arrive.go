@@ -254,7 +254,7 @@ func (s *session) resume(ctx context.Context) error {
 	if err := s.own(power.Running); err != nil {
 		return err
 	}
-	if err := s.verbs.Live.Resume(ctx, s.Job); err != nil {
+	if err := s.verbs.Live.TakeOver(ctx, s.Job, true); err != nil {
 		s.Log.Warnf("%s", err) // the agent will do it
 	}
 	return nil

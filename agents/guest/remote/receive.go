@@ -281,7 +281,7 @@ func settle(ctx context.Context, v Verbs, j job.Job) error {
 		return job.Gone(err)
 	}
 	if power.State(arrived) == power.Paused && j.Text(keyStarted) == "1" {
-		if err := v.Live.TakeDisks(ctx, j); err != nil {
+		if err := v.Live.TakeOver(ctx, j, false); err != nil {
 			j.Log.Warnf("%s", err)
 		}
 	}

@@ -79,10 +79,8 @@ type Target interface {
 	Start(ctx context.Context, j job.Job, c *guest.Config, on guestkit.Hardware, drives []string) (Sockets, error)
 	// Loaded fails unless the state has arrived.
 	Loaded(ctx context.Context, j job.Job) error
-	// TakeDisks activates the disks of a guest that stays paused after its hand-over.
-	TakeDisks(ctx context.Context, j job.Job) error
-	// Resume lets the guest go on that has arrived.
-	Resume(ctx context.Context, j job.Job) error
+	// TakeOver activates the disks of the guest that has arrived, and with run resumes it.
+	TakeOver(ctx context.Context, j job.Job, run bool) error
 	// Trim asks the guest to discard unused blocks.
 	Trim(ctx context.Context, j job.Job)
 	// Discard ends the process that waits.

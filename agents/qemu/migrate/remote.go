@@ -101,11 +101,11 @@ func (r Remote) Start(ctx context.Context, j job.Job, c *guest.Config, on guestk
 // Loaded fails unless QEMU has the state.
 func (r Remote) Loaded(ctx context.Context, j job.Job) error { return machine(j).Loaded(ctx) }
 
-// TakeDisks activates the disks of a VM that stays paused.
-func (Remote) TakeDisks(ctx context.Context, j job.Job) error { return machine(j).TakeDisks(ctx) }
-
-// Resume lets the VM run.
-func (Remote) Resume(ctx context.Context, j job.Job) error {
+// TakeOver activates the disks of the VM, and with run resumes it.
+func (Remote) TakeOver(ctx context.Context, j job.Job, run bool) error {
+	if !run {
+		return machine(j).TakeDisks(ctx)
+	}
 	return node.Of(j).Command(ctx, j.VMID, "cont", nil, nil)
 }
 
