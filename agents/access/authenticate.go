@@ -161,7 +161,7 @@ func (a *Authenticator) sign(t ticket) (string, error) {
 }
 
 // ErrNoKey says that no ticket can be judged, as it is while the tree is not mounted.
-var ErrNoKey = errors.New("the key that signs tickets cannot be read")
+var ErrNoKey = errors.New("the key that signs login tickets (priv/authkey.key) cannot be read")
 
 // open reads a ticket that was signed with the present key, or with the one
 // before while that was in use.

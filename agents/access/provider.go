@@ -58,7 +58,7 @@ func (a *Authenticator) BeginVisit(realm, redirect string) (Visit, error) {
 func (a *Authenticator) EndVisit(state, redirect string) (v Visit, realm string, err error) {
 	var p passage
 	if err := json.Unmarshal([]byte(state), &p); err != nil {
-		return v, "", errors.New("the OpenID state parameter was not issued by this cluster")
+		return v, "", errors.New("the OpenID login was not started on this cluster (its state parameter is unknown): log in again")
 	}
 	at := max(strings.LastIndex(p.Token, "."), 0)
 	token, proof := p.Token[:at], strings.TrimPrefix(p.Token[at:], ".")
@@ -69,7 +69,7 @@ func (a *Authenticator) EndVisit(state, redirect string) (v Visit, realm string,
 	begun, _, _ := strings.Cut(token, ".")
 	made, err := strconv.ParseInt(begun, 16, 64)
 	if err != nil || !hmac.Equal([]byte(want), []byte(proof)) {
-		return v, "", errors.New("the OpenID state parameter was not issued by this cluster")
+		return v, "", errors.New("the OpenID login was not started on this cluster (its state parameter is unknown): log in again")
 	}
 	if age := a.now().Sub(time.Unix(made, 0)); age >= visitLife || age <= -clockSkew {
 		return v, "", errors.New("the OpenID login has timed out: log in again")

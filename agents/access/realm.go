@@ -182,7 +182,7 @@ func (r Rules) spelling(realm RealmConfig, name string) (string, error) {
 	for id := range r.Users {
 		if strings.EqualFold(id, name+"@"+realm.ID) {
 			if found != name {
-				return "", fmt.Errorf("the user names '%s' and '%s' differ only in case", found, id)
+				return "", fmt.Errorf("the user names '%s' and '%s' differ only in case, and this realm ignores case; remove one of them", found, id)
 			}
 			found = id[:strings.LastIndex(id, "@")]
 		}

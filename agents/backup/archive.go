@@ -167,7 +167,7 @@ func (o options) packed(ctx context.Context, f *os.File, fill func(io.Writer) er
 	done := make(chan error, 1)
 	go func() {
 		_, err := host.System{}.Run(ctx, host.Command{Argv: slices.Concat(o.Gently, o.packer), Input: read, Output: f})
-		read.CloseWithError(errors.Join(errors.New("the compression program has ended unexpectedly"), err))
+		read.CloseWithError(errors.Join(errors.New("the program that compresses the backup has exited before the backup was complete"), err))
 		done <- err
 	}()
 	out := bufio.NewWriterSize(write, 1<<20)

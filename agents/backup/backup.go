@@ -269,7 +269,7 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 	if kind, ok := b.Kinds[g.Kind]; ok {
 		err = b.backUp(ctx, o, kind.Job(g.VMID, params, log), kind, began)
 	} else {
-		err = errors.New("backups of this guest type are not supported on this node")
+		err = errors.New("this node cannot back up guests of this type, because their agent is not running here")
 	}
 	if err != nil {
 		log.Errorf("Backup of %s %d failed - %s", noun, g.VMID, err)

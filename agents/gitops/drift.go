@@ -101,7 +101,7 @@ func (r *round) overwrite(ctx context.Context, files treesync.Files) error {
 		err = r.commit(ctx, changes, r.state.Commit, r.applied, tx.Options{Author: agentAuthor, Message: "Overwrite local changes (git " + short(r.state.Commit) + ")"})
 	}
 	if err != nil {
-		return fmt.Errorf("overwrite local changes: %w", err)
+		return fmt.Errorf("cannot overwrite local changes with the files from git: %w", err)
 	}
 	return nil
 }

@@ -147,7 +147,7 @@ func (r *round) readCommit(ctx context.Context, c gitcall.Commit) (gitcall.Snaps
 	switch {
 	case err != nil:
 	case s.Missing:
-		err = errors.New("the commit is missing from the local clone")
+		err = errors.New("the commit is missing from this node's clone of the repository")
 	case s.Invalid != "":
 		err = refusal{errors.New(s.Invalid)}
 	case len(s.Files) == 0:

@@ -174,7 +174,7 @@ func (a *Agent) clean(ctx context.Context, vmid uint32) error {
 		return err
 	}
 	if r.Holder.PID != 0 && host.Proc.Alive(r.Holder) {
-		return fmt.Errorf("the container's monitor (process %d) is still running", r.Holder.PID)
+		return fmt.Errorf("the process that supervises the container (%d) has not exited yet", r.Holder.PID)
 	}
 	a.groups.LetDie(vmid)
 	for end := time.Now().Add(killWait); r.Begun && mounted.Held(a.Storages, r.Section()); time.Sleep(heldPoll) {

@@ -258,7 +258,7 @@ func (a *Agent) liblxc(ctx context.Context) (int, error) {
 	text, _, _ := strings.Cut(strings.TrimSpace(string(said)), ".")
 	major, err := strconv.Atoi(text)
 	if err != nil {
-		return 0, fmt.Errorf("lxc-start --version: %q", said)
+		return 0, fmt.Errorf("cannot find the LXC version in the output of 'lxc-start --version': %q", said)
 	}
 	a.version.of, a.version.major = info, major
 	return major, nil

@@ -131,5 +131,5 @@ func onNode(maps []guest.IDMap, kind, text string) (int, error) {
 			return int(m.Host + id - m.Container), nil
 		}
 	}
-	return 0, fmt.Errorf("%sid %d is not mapped in this container", kind, id)
+	return 0, fmt.Errorf("%sid %d is not in this container's ID map (lxc.idmap)", kind, id)
 }

@@ -59,7 +59,7 @@ func newDatastores(p env, log *slog.Logger) (agent, error) {
 		Open: func(name, user string) (datastore.Store, error) {
 			c, plugin, err := storages.Find(name)
 			if err != nil || !c.Bool("serve") {
-				return nil, errors.Join(fmt.Errorf("datastore '%s' is not served by this node", name), err)
+				return nil, errors.Join(fmt.Errorf("datastore '%s' is not served by this node; set 'serve 1' for it in storage.cfg", name), err)
 			}
 			depot, ok := plugin.(storage.Depot)
 			if !ok {

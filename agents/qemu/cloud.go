@@ -56,7 +56,7 @@ func (a *Agent) UpdateCloudInit(ctx context.Context, vmid uint32, talk func(ctx 
 		machine.QMP = talk
 		err = a.changeOn(ctx, vmid, machine, Action{Desired: d, Change: hotplug.Action{Do: hotplug.CloudInit, Key: cloudinit.Drive(r.Config)}})
 	case begun:
-		err = errors.New("QEMU is being started")
+		err = errors.New("QEMU is still starting; try again in a moment")
 	default:
 		if err = a.cloud(vmid).fill(ctx, d.Config); err == nil {
 			err = a.cloud(vmid).note(ctx, d.Config)

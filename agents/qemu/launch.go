@@ -183,7 +183,7 @@ func (a *Agent) launch(ctx context.Context, vmid uint32, command *cmdline.Comman
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(content)))
 	if err != nil {
-		return p, fmt.Errorf("start: pid file: %w", err)
+		return p, fmt.Errorf("start: cannot read or write QEMU's pid file: %w", err)
 	}
 	return host.Proc.Find(pid)
 }

@@ -84,7 +84,7 @@ func (a *Agent) loadState(ctx context.Context, vmid uint32, r state.Resumption) 
 		if said := a.lastLog(vmid); said != "" {
 			err = fmt.Errorf("%w: %s", err, said)
 		}
-		return fmt.Errorf("resume from '%s': %w", r.Volume, err)
+		return fmt.Errorf("cannot resume the VM from its saved memory '%s': %w", r.Volume, err)
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func fields(parts *multipart.Reader, c *method.Call) (io.Reader, error) {
 		}
 		text, err := io.ReadAll(io.LimitReader(part, maxField+1))
 		if err == nil && len(text) > maxField {
-			err = fmt.Errorf("the upload's field %s is too long", part.FormName())
+			err = fmt.Errorf("the form field %s of the upload is too long", part.FormName())
 		}
 		if err != nil {
 			return nil, &method.Refusal{Status: http.StatusBadRequest, Text: err.Error()}

@@ -64,7 +64,7 @@ func (c Catalog) Discard(ctx context.Context, log *task.Log, volume string, name
 		return nil
 	}
 	if err := at.Plugin.Activate(ctx, at.Config); err != nil {
-		return fmt.Errorf("volume '%s' was left behind: %w", volume, err)
+		return fmt.Errorf("volume '%s' could not be deleted and is left on its storage: %w", volume, err)
 	}
 	return c.locked(ctx, at.Config, func(ctx context.Context) error {
 		// Only now nobody else can be making a volume of this name.

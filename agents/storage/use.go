@@ -100,7 +100,7 @@ func (c Catalog) use(ctx context.Context, at Located, snapshot string) (err erro
 		select {
 		case <-time.After(usePoll):
 		case <-ctx.Done():
-			return fmt.Errorf("volume '%s' is being deactivated: %w", at.ID, ctx.Err())
+			return fmt.Errorf("volume '%s' is being deactivated; try again: %w", at.ID, ctx.Err())
 		}
 	}
 	u.volumes = append(u.volumes, v)

@@ -221,5 +221,5 @@ func Print(c *cli.Call, columns []string, answer any) error {
 		}
 		return c.Print(columns, records)
 	}
-	return fmt.Errorf("no table has a place for %T", answer)
+	return fmt.Errorf("internal error: cannot print a value of the type %T", answer)
 }

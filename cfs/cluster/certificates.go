@@ -184,7 +184,7 @@ func (e enrolment) Vouch(node string, old *x509.Certificate) ([]byte, error) {
 		return nil, err
 	}
 	if !identity.Signed(old) {
-		return nil, fmt.Errorf("renewal: the certificate of node %s was not issued by this cluster", node)
+		return nil, fmt.Errorf("cannot renew the certificate of node %s: it was not issued by this cluster", node)
 	}
 	n, member := d.Node(node)
 	// The name may have become that of another machine.

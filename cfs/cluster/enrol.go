@@ -82,7 +82,7 @@ func (c *Cluster) enter(ctx context.Context, n corosync.Node, force bool) (id ui
 		case known && force && slices.Contains(c.Alive(), n.Name):
 			return fmt.Errorf("node %s is already a member and is online: run 'pvecm status' on it to see why it does not take part", n.Name)
 		case known && force && n.ID != 0 && n.ID != old.ID:
-			return fmt.Errorf("node %s: nodeid %d cannot become %d", n.Name, old.ID, n.ID)
+			return fmt.Errorf("node %s: its nodeid %d cannot be changed to %d", n.Name, old.ID, n.ID)
 		case known && force:
 			n.ID = old.ID
 			d.Nodes = slices.DeleteFunc(slices.Clone(d.Nodes), func(o corosync.Node) bool { return o.ID == old.ID })
@@ -243,7 +243,7 @@ func (c *Cluster) Create(ctx context.Context, f Founding) (anew bool, err error)
 	case exists && c.estranged() == "":
 		return false, errors.New("this node is in a cluster already")
 	case len(f.Addresses) == 0:
-		return false, errors.New("create: no address for link 0")
+		return false, errors.New("cannot create the cluster: this node's address is unknown; give it with --link0")
 	}
 	private, key, err := join.NewKey()
 	if err != nil {

@@ -41,7 +41,7 @@ func (c *Cluster) expect(ctx context.Context, expected uint32) error {
 		r, s, alive := c.Report(), c.order.Status(), c.Alive()
 		switch {
 		case s.Leader != s.ID || !s.Quorate:
-			return fmt.Errorf("node %s is no longer the Raft leader", c.config.Node)
+			return fmt.Errorf("node %s is no longer the cluster's leader: try again", c.config.Node)
 		case expected > r.Highest:
 			return fmt.Errorf("cannot expect %d votes: all nodes of corosync.conf have only %d together", expected, r.Highest)
 		case expected > r.Expected:
@@ -69,7 +69,7 @@ func (c *Cluster) expect(ctx context.Context, expected uint32) error {
 // expectFor answers another member's Expect.
 func (c *Cluster) expectFor(ctx context.Context, body []byte) error {
 	if len(body) != 4 {
-		return fmt.Errorf("malformed query of %d bytes", len(body))
+		return fmt.Errorf("another node has sent a malformed query of %d bytes", len(body))
 	}
 	return c.expect(ctx, binary.BigEndian.Uint32(body))
 }

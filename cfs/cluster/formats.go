@@ -77,5 +77,5 @@ func (c *Cluster) CheckBatches() error {
 	if reasons == nil {
 		return nil
 	}
-	return fmt.Errorf("transactions need log format %d on every node: %s", command.BatchFormat, strings.Join(reasons, "; "))
+	return fmt.Errorf("transactions need a newer release of etcpve (log format %d) on every node: %s", command.BatchFormat, strings.Join(reasons, "; "))
 }

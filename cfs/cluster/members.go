@@ -213,7 +213,7 @@ func (c *Cluster) renew(ctx context.Context, node string) error {
 	n, defined := c.Definition().Node(node)
 	switch id := uint64(n.ID); {
 	case s.Leader != s.ID || !s.Quorate:
-		return fmt.Errorf("node %s is not the leader", c.config.Node)
+		return fmt.Errorf("node %s is not the cluster's leader: try again", c.config.Node)
 	case !defined:
 		return fmt.Errorf("node %s is not in the cluster", node)
 	case slices.Contains(s.Voters, id), slices.Contains(s.Learners, id):

@@ -47,7 +47,7 @@ func apply(h home.Home) (a applicant, err error) {
 	}
 	ok := false
 	if a.key, ok = identity.Certificate.PrivateKey.(crypto.Signer); !ok {
-		err = errors.New("renewal: the key of this node cannot sign")
+		err = errors.New("cannot renew this node's certificate: its private key is of a type that cannot sign")
 	}
 	return a, err
 }
@@ -93,7 +93,7 @@ func Readmit(ctx context.Context, h home.Home, node string, port uint16) error {
 			answers <- answer{w, err} // there is room for all
 		})
 	}
-	err = errors.New("there is no other member to ask")
+	err = errors.New("cannot renew this node's certificate: there is no other cluster member to ask")
 	for i := range asked {
 		got := <-answers
 		if got.err == nil {

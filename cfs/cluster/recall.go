@@ -110,7 +110,7 @@ func (c *Cluster) takeOver(ctx context.Context, peers *peer.Peers, node string, 
 		}
 		i := slices.IndexFunc(partings, func(p home.Parting) bool { return p.Group == group })
 		if i < 0 {
-			return errors.New("the request is not from a cluster that this node has left")
+			return errors.New("a node asks to rejoin, but it was never in one cluster with this node")
 		}
 		if has, err := c.has(ctx, partings[i], m); err != nil || !has {
 			return errors.Join(err, fmt.Errorf("Raft log entry %d of term %d: %w", m.Index, m.Term, errAhead))
@@ -160,14 +160,14 @@ func (c *Cluster) Summoned(ctx context.Context, from string, kind uint8, body []
 			return nil, fmt.Errorf("summons: %w", err)
 		}
 		if _, member := d.Node(c.config.Node); !member || d.Cluster != c.Definition().Cluster {
-			return nil, errors.New("rejoin request: it is from another cluster")
+			return nil, errors.New("a node that asks to rejoin belongs to another cluster, and is refused")
 		}
 		p, err := c.order.Position(ctx)
 		if err != nil {
 			return nil, err
 		}
 		if p.Deed != t.Deed {
-			return nil, errors.New("rejoin request: the configuration was changed in the meantime")
+			return nil, errors.New("a node cannot rejoin yet: the cluster's configuration was changed in the meantime")
 		}
 		if err := c.config.Home.Follow(t.Secret, t.Definition); err != nil {
 			return nil, err
@@ -176,5 +176,5 @@ func (c *Cluster) Summoned(ctx context.Context, from string, kind uint8, body []
 		c.config.Restart.Empty()
 		return nil, nil
 	}
-	return nil, fmt.Errorf("rejoin request of unknown kind %d", kind)
+	return nil, fmt.Errorf("another node has sent a rejoin request of the unknown kind %d; its release may be newer", kind)
 }

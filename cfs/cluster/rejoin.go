@@ -172,7 +172,7 @@ func (c *Cluster) accuse(ctx context.Context, peers *peer.Peers) {
 // accused answers a member that has another history.
 func (c *Cluster) accused(node string, body []byte) error {
 	if len(body) != 8 {
-		return fmt.Errorf("malformed query of %d bytes", len(body))
+		return fmt.Errorf("another node has sent a malformed query of %d bytes", len(body))
 	}
 	c.log.Error("SPLIT: a node has another history than this cluster and takes no part any more", "node", node, "index", binary.BigEndian.Uint64(body), "remedy", "pvecm rejoin, on "+node)
 	return nil

@@ -176,7 +176,7 @@ func (c *Cluster) listen(ctx context.Context, a netip.Addr) (net.Listener, error
 	}
 	l, err := config.Listen(ctx, "tcp", netip.AddrPortFrom(a, c.config.Port).String())
 	if err != nil {
-		return nil, fmt.Errorf("cluster: listen for members: %w", err)
+		return nil, fmt.Errorf("cannot listen for connections from the other nodes: %w", err)
 	}
 	return l, nil
 }

@@ -92,7 +92,7 @@ func (c *Cluster) mostAdvanced(ctx context.Context, alive []string, own consensu
 func askDeed(ask peer.Ask) (m consensus.Mark, err error) {
 	answer, err := ask(kindDeed, nil)
 	if err == nil && len(answer) != 16 {
-		err = fmt.Errorf("malformed response of %d bytes", len(answer))
+		err = fmt.Errorf("another node has sent a malformed response of %d bytes", len(answer))
 	}
 	if err != nil {
 		return m, err

@@ -104,7 +104,7 @@ type pieces struct {
 	parts map[string][]byte
 }
 
-var errPiece = errors.New("snapshot chunk out of order")
+var errPiece = errors.New("a part of the configuration's copy from the leader arrived out of order; it will be sent again")
 
 // add takes the next piece from a sender and returns the message when it is whole.
 func (p *pieces) add(from string, body []byte) ([]byte, error) {
@@ -187,5 +187,5 @@ func (c *Cluster) Answer(ctx context.Context, from string, kind uint8, body []by
 	case kindStatus:
 		return c.spread.Answer(body)
 	}
-	return nil, fmt.Errorf("request of unknown kind %d", kind)
+	return nil, fmt.Errorf("another node has sent a request of the unknown kind %d; its release may be newer", kind)
 }

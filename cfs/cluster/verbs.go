@@ -80,7 +80,7 @@ func verb[T any](f func(context.Context, T) (any, error)) control.Verb {
 	return func(ctx context.Context, in json.RawMessage) (any, error) {
 		var arg T
 		if err := json.Unmarshal(in, &arg); err != nil {
-			return nil, fmt.Errorf("malformed request: %w", err)
+			return nil, fmt.Errorf("another node or pvecm has sent a malformed request: %w", err)
 		}
 		return f(ctx, arg)
 	}

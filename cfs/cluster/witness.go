@@ -81,7 +81,7 @@ func inside(network netip.Prefix, n corosync.Node) (string, error) {
 			return a.String(), nil
 		}
 	}
-	return "", fmt.Errorf("this node has no link in %s", network)
+	return "", fmt.Errorf("none of this node's cluster addresses (links) is in %s", network)
 }
 
 // A reception is the doorman of a witness: whoever knows the password of root
@@ -92,7 +92,7 @@ type reception struct{ *Cluster }
 func (r reception) Admit(ctx context.Context, address string, body []byte) ([]byte, error) {
 	var in summons
 	if err := json.Unmarshal(body, &in); err != nil {
-		return nil, fmt.Errorf("invitation for the witness: %w", err)
+		return nil, fmt.Errorf("the witness cannot use the cluster's invitation: %w", err)
 	}
 	if in.Version != recruitVersion {
 		return nil, fmt.Errorf("invitation for the witness has protocol version %d, but this witness supports %d", in.Version, recruitVersion)
@@ -123,7 +123,7 @@ func (c *Cluster) awaitSetup(ctx context.Context) error {
 	}
 	listener, err := net.Listen("tcp", ":"+strconv.Itoa(int(c.config.Port)))
 	if err != nil {
-		return fmt.Errorf("witness: listen: %w", err)
+		return fmt.Errorf("the witness cannot listen on its port: %w", err)
 	}
 	c.log.Info("witness waits for 'pvecm qdevice setup'", "address", listener.Addr().String(), "fingerprint", fingerprint)
 	return peer.New(c.config.Node, stranger{c.config.Home}, nil, reception{c}, c.log).Run(ctx, listener)

@@ -46,7 +46,7 @@ const (
 // Reasons for which a proposal has no result.
 var (
 	ErrNoQuorum = errors.New("no quorum")
-	ErrStopped  = errors.New("the node's Raft service has stopped")
+	ErrStopped  = errors.New("this node's pmxcfs is stopping, and takes no more changes")
 	// ErrBroken ends Run when nothing is left to rely on: the log cannot be read, or
 	// a member has broken the protocol.
 	ErrBroken = errors.New("the node cannot continue")
@@ -234,7 +234,7 @@ func New(opt Options) (*Node, error) {
 	}
 	if opt.Storage.Recovered().Base == 0 && !opt.Join {
 		if err := opt.Applier.Bootstrap(encodeMembers(&raftpb.ConfState{Voters: []uint64{opt.ID}})); err != nil {
-			return nil, fmt.Errorf("consensus: create the Raft group: %w", err)
+			return nil, fmt.Errorf("cannot start the cluster's replication (Raft): %w", err)
 		}
 	}
 	r := opt.Storage.Recovered()
@@ -242,7 +242,7 @@ func New(opt Options) (*Node, error) {
 	n.hard.Commit = max(n.hard.Commit, r.Applied)
 	n.members = &raftpb.ConfState{}
 	if err := proto.Unmarshal(r.Members, n.members); err != nil {
-		return nil, fmt.Errorf("consensus: read the stored list of members: %w", err)
+		return nil, fmt.Errorf("cannot read the list of cluster members from this node's database: %w", err)
 	}
 	if opt.ForceSingleNode {
 		n.members = &raftpb.ConfState{Voters: []uint64{opt.ID}}
@@ -254,7 +254,7 @@ func New(opt Options) (*Node, error) {
 	var err error
 	if r.Last > 0 {
 		if n.savedTerm, err = n.window.Term(r.Last); err != nil {
-			return nil, fmt.Errorf("consensus: read the last log entry: %w", err)
+			return nil, fmt.Errorf("cannot read the last log entry from this node's database: %w", err)
 		}
 	}
 	n.raft, err = raft.NewRawNode(&raft.Config{
@@ -371,7 +371,7 @@ func (p *proposal) outcomeOr(err error) (tree.Result, error) {
 func (n *Node) Step(ctx context.Context, message []byte) error {
 	m := &raftpb.Message{}
 	if err := proto.Unmarshal(message, m); err != nil {
-		return fmt.Errorf("consensus: decode a peer's message: %w", err)
+		return fmt.Errorf("cannot decode a replication message from another node: %w", err)
 	}
 	return n.take(ctx, m)
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // errEnded says that Run was asked to end while there was no room.
-var errEnded = errors.New("stopped because the disk is full")
+var errEnded = errors.New("this node has stopped taking changes, because the disk with its database is full")
 
 // append makes a round durable. While the disk has no room for it, the node stands still:
 // the others go on without it, its tree can be read, and it goes on by itself.

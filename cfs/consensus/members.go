@@ -28,7 +28,7 @@ var (
 	ErrNotLeader = errors.New("only the leader can change the cluster membership")
 	// ErrMembersChanged says that the change was decided on by looking at members
 	// that are others by now, or that another change is under way.
-	ErrMembersChanged = errors.New("the cluster membership has changed in the meantime")
+	ErrMembersChanged = errors.New("the cluster's membership has changed in the meantime: try again")
 )
 
 // change is a change of the members. It was decided on by the leader of a term who
@@ -88,7 +88,7 @@ func (n *Node) attemptChange(p *proposal) {
 		err := n.raft.ProposeConfChange(&p.change.ConfChangeV2)
 		p.change.tried = err == nil
 		if err != nil && !errors.Is(err, raft.ErrProposalDropped) {
-			n.finish(p.id, outcome{err: fmt.Errorf("consensus: change members: %w", err)})
+			n.finish(p.id, outcome{err: fmt.Errorf("cannot change the cluster's members: %w", err)})
 		}
 	}
 }

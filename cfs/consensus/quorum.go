@@ -135,7 +135,7 @@ func (n *Node) attempt(p *proposal) {
 	case err == nil:
 		p.handed = true
 	case !errors.Is(err, raft.ErrProposalDropped):
-		n.finish(p.id, outcome{err: fmt.Errorf("consensus: propose a change: %w", err)})
+		n.finish(p.id, outcome{err: fmt.Errorf("cannot commit the change to the cluster: %w", err)})
 	}
 }
 

@@ -118,7 +118,7 @@ func (n *Node) acceptable(m *raftpb.Message) error {
 func (n *Node) StepFrom(ctx context.Context, from uint64, message []byte) error {
 	m := &raftpb.Message{}
 	if err := proto.Unmarshal(message, m); err != nil {
-		return fmt.Errorf("consensus: decode a peer's message: %w", err)
+		return fmt.Errorf("cannot decode a replication message from another node: %w", err)
 	}
 	if m.GetFrom() != from || m.GetTo() != n.opt.ID {
 		return fmt.Errorf("consensus: a message from node %d to node %d was sent by node %d", m.GetFrom(), m.GetTo(), from)

@@ -46,22 +46,22 @@ type answer struct {
 // behind when it was killed is replaced; one that is answered is not.
 func Listen(path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("control socket: %w", err)
+		return nil, fmt.Errorf("cannot use pmxcfs's control socket: %w", err)
 	}
 	if conn, err := net.Dial("unix", path); err == nil {
 		conn.Close()
 		return nil, fmt.Errorf("control socket %s: another pmxcfs is already running", path)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("control socket: %w", err)
+		return nil, fmt.Errorf("cannot use pmxcfs's control socket: %w", err)
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
-		return nil, fmt.Errorf("control socket: %w", err)
+		return nil, fmt.Errorf("cannot use pmxcfs's control socket: %w", err)
 	}
 	if err := os.Chmod(path, 0o600); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("control socket: %w", err)
+		return nil, fmt.Errorf("cannot use pmxcfs's control socket: %w", err)
 	}
 	return l, nil
 }
@@ -79,7 +79,7 @@ func Serve(ctx context.Context, l net.Listener, verbs map[string]Verb, log *slog
 			if ctx.Err() != nil {
 				return nil
 			}
-			return fmt.Errorf("control socket: accept: %w", err)
+			return fmt.Errorf("cannot accept a connection on pmxcfs's control socket: %w", err)
 		}
 		serving.Go(func() {
 			defer conn.Close()

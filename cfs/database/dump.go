@@ -98,7 +98,7 @@ func readBackup(from, to string) (*tree.Tree, error) {
 		}
 	}
 	if len(t.State().Entries) == 0 {
-		return nil, errors.Join(errors.New("it contains no configuration tree"), d.Abandon())
+		return nil, errors.Join(errors.New("the database contains no configuration tree"), d.Abandon())
 	}
 	return t, d.Close()
 }

@@ -166,7 +166,7 @@ func (a *Authority) Renewed(now time.Time) (*Authority, error) {
 	template.ExtraExtensions, template.SignatureAlgorithm = nil, x509.UnknownSignatureAlgorithm
 	der, err := a.sign(&template, a.key.Public())
 	if err != nil {
-		return nil, fmt.Errorf("pve-root-ca.pem: renew: %w", err)
+		return nil, fmt.Errorf("cannot renew the cluster CA's certificate (pve-root-ca.pem) with its key (priv/pve-root-ca.key): %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	return &Authority{cert, a.key}, err
@@ -254,7 +254,7 @@ func ParseCertificates(text []byte) (list []*x509.Certificate, err error) {
 func newKey() (crypto.Signer, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("new key: %w", err)
+		return nil, fmt.Errorf("cannot generate a new private key: %w", err)
 	}
 	return key, nil
 }

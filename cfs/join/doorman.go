@@ -85,7 +85,7 @@ func (d *Doorman) Admit(ctx context.Context, address string, body []byte) ([]byt
 		Renewal *Renewal `json:"renewal"`
 	}
 	if err := json.Unmarshal(body, &in); err != nil {
-		return nil, fmt.Errorf("join request: %w", err)
+		return nil, fmt.Errorf("the joining node has sent an invalid request: %w", err)
 	}
 	if in.Renewal != nil {
 		w, err := d.renew(*in.Renewal)
@@ -150,14 +150,14 @@ func (r Request) check() (crypto.PublicKey, error) {
 	case r.Version != Version:
 		return nil, fmt.Errorf("join request: the request has version %d, but this node supports %d", r.Version, Version)
 	case r.Port == 0:
-		return nil, errors.New("join request: the port is missing")
+		return nil, errors.New("the joining node did not say on which port it listens")
 	}
 	if err := r.Check(); err != nil {
 		return nil, err
 	}
 	public, err := x509.ParsePKIXPublicKey(r.PublicKey)
 	if err != nil {
-		return nil, fmt.Errorf("join request: public key: %w", err)
+		return nil, fmt.Errorf("the joining node has sent an invalid public key: %w", err)
 	}
 	return public, nil
 }
@@ -213,25 +213,25 @@ func Ask(ctx context.Context, r Request, private crypto.Signer, contact Contact,
 func (w Welcome) check(r Request, public crypto.PublicKey, now time.Time) error {
 	root, err := ParseCertificate(w.Authority)
 	if err != nil {
-		return fmt.Errorf("join response: CA: %w", err)
+		return fmt.Errorf("the cluster has answered the join with an invalid CA certificate: %w", err)
 	}
 	cert, err := ParseCertificate(w.Certificate)
 	if err != nil {
-		return fmt.Errorf("join response: certificate: %w", err)
+		return fmt.Errorf("the cluster has answered the join with an invalid node certificate: %w", err)
 	}
 	if a := (&Authority{cert: root}); !a.Signed(cert) || NodeOf(cert) != r.Node || IsDue(cert, now) {
 		return fmt.Errorf("join response: the certificate for node %s was not issued by this cluster, or the clocks differ by more than %s", r.Node, clockSlack)
 	}
 	got, err := x509.MarshalPKIXPublicKey(cert.PublicKey)
 	if err != nil {
-		return fmt.Errorf("join response: certificate: %w", err)
+		return fmt.Errorf("the cluster has answered the join with an invalid node certificate: %w", err)
 	}
 	want, err := x509.MarshalPKIXPublicKey(public)
 	if err != nil || !bytes.Equal(got, want) {
-		return errors.New("join response: the certificate is for another key")
+		return errors.New("the cluster has answered the join with a certificate for another key")
 	}
 	if len(w.Definition) == 0 || w.NodeID == 0 || len(w.GossipKey) < 16 {
-		return errors.New("join response: incomplete")
+		return errors.New("the cluster's answer to the join is incomplete; try again")
 	}
 	return nil
 }

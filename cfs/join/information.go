@@ -74,16 +74,16 @@ func NewToken(secret []byte, until time.Time) (string, error) {
 func CheckToken(secret []byte, token string, now time.Time) error {
 	end := strings.LastIndexByte(token, '.')
 	if end < 0 || len(token) > 256 {
-		return errors.New("join token: malformed")
+		return errors.New("the join token is malformed: copy the whole output of 'pvecm joininfo'")
 	}
 	head, mac := token[:end], token[end+1:]
 	if !hmac.Equal([]byte(mac), []byte(tokenMAC(secret, head))) {
-		return errors.New("join token: not issued by this cluster")
+		return errors.New("the join token was not issued by this cluster: run 'pvecm joininfo' on one of its members")
 	}
 	expiry, _, _ := strings.Cut(head, ".")
 	until, err := strconv.ParseInt(expiry, 16, 64)
 	if err != nil || !now.Before(time.Unix(until, 0)) {
-		return errors.New("join token: expired")
+		return errors.New("the join token has expired: get a new one with 'pvecm joininfo'")
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func CheckPassword(ctx context.Context, user, password string) error {
 	case errors.As(err, &exit):
 		return fmt.Errorf("user %s: wrong password", user)
 	case err != nil:
-		return fmt.Errorf("user %s: check password: %w", user, err)
+		return fmt.Errorf("cannot check the password of user %s: %w", user, err)
 	}
 	return nil
 }

@@ -77,14 +77,14 @@ func (d *Doorman) renew(r Renewal) (w Renewed, err error) {
 		return w, err
 	}
 	if !hmac.Equal(r.MAC, proof(secret, "renewal", []byte(r.Node), r.Certificate, r.Nonce)) {
-		return w, errors.New("renewal: the other node does not have the cluster's secret")
+		return w, errors.New("cannot renew the certificate: the other node does not have this cluster's secret")
 	}
 	old, err := x509.ParseCertificate(r.Certificate)
 	if err != nil {
 		return w, fmt.Errorf("renewal: %w", err)
 	}
 	if _, ok := old.PublicKey.(*ecdsa.PublicKey); !ok || old.CheckSignature(x509.ECDSAWithSHA256, r.MAC, r.Signature) != nil {
-		return w, errors.New("renewal: the certificate's private key is missing")
+		return w, errors.New("cannot renew the certificate: its private key is missing")
 	}
 	if w.Definition, err = d.Cluster.Vouch(r.Node, old); errors.Is(err, ErrNoMember) {
 		w.MAC = proof(secret, "renewed", r.Nonce, nil, nil, w.Definition)

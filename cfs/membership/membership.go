@@ -28,7 +28,7 @@ import (
 const MaxNews = 1200
 
 // ErrTooLarge says that news has more than MaxNews bytes.
-var ErrTooLarge = errors.New("too large for gossip")
+var ErrTooLarge = errors.New("the status message is too large to be sent to the other nodes")
 
 // A Carrier gives and takes what gossip carries. Its methods are called from
 // the protocol's goroutines, must not block and must not keep their arguments.
@@ -122,13 +122,13 @@ func Start(config Config, carrier Carrier) (*Gossip, error) {
 	if c.Transport == nil {
 		wire, err := newWire(config.Listen, config.Routes)
 		if err != nil {
-			return nil, fmt.Errorf("gossip: listen: %w", err)
+			return nil, fmt.Errorf("cannot listen on the cluster's membership (gossip) port: %w", err)
 		}
 		c.Transport, g.wire = wire, wire
 	}
 	list, err := memberlist.Create(c)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("gossip: start: %w", err), c.Transport.Shutdown())
+		return nil, errors.Join(fmt.Errorf("cannot start the cluster's membership (gossip) service: %w", err), c.Transport.Shutdown())
 	}
 	g.list = list
 	return g, nil
@@ -144,7 +144,7 @@ func (g *Gossip) Relink(listen []netip.AddrPort) error {
 		return fmt.Errorf("gossip: %s: not listening on this address, under which the other nodes know this node", first)
 	}
 	if err := g.wire.relink(append([]netip.AddrPort{first}, slices.Delete(slices.Clone(listen), i, i+1)...)); err != nil {
-		return fmt.Errorf("gossip: listen: %w", err)
+		return fmt.Errorf("cannot listen on the cluster's membership (gossip) port: %w", err)
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (g *Gossip) Join(addresses ...string) error {
 		return nil
 	}
 	if _, err := g.list.Join(addresses); err != nil {
-		return fmt.Errorf("gossip: join: %w", err)
+		return fmt.Errorf("cannot contact the other nodes on their membership (gossip) port: %w", err)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ type frame struct {
 	body []byte
 }
 
-var errFrame = errors.New("malformed frame from a peer")
+var errFrame = errors.New("another node has sent malformed data")
 
 // write appends the frame to w without flushing it.
 func (f frame) write(w *bufio.Writer) error {

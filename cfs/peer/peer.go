@@ -63,7 +63,7 @@ type Identity struct {
 func (i Identity) protocol() string { return "etcpve-peer/1 " + i.Group }
 
 // errGroup refuses a peer of another group, or one that names none.
-var errGroup = errors.New("the peer belongs to another cluster")
+var errGroup = errors.New("the node at that address belongs to another cluster")
 
 // A Directory says who belongs to the cluster.
 type Directory interface {
@@ -157,7 +157,7 @@ func (p *Peers) Listen(ctx context.Context, l net.Listener) (stop func(), err er
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ctx == nil {
-		return nil, errors.Join(errors.New("the connections to other nodes are not running"), l.Close())
+		return nil, errors.Join(errors.New("this node's pmxcfs is starting or stopping, and has no connections to other nodes"), l.Close())
 	}
 	ctx, cancel := context.WithCancel(p.ctx)
 	ended := p.ended
@@ -262,7 +262,7 @@ func (p *Peers) accept(ctx context.Context, l net.Listener) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			return fmt.Errorf("peer streams: accept: %w", err)
+			return fmt.Errorf("cannot accept a connection from another node: %w", err)
 		}
 		p.lobby.enter(raw)
 		p.running.Go(func() {
@@ -337,7 +337,7 @@ func (p *Peers) welcome(ctx context.Context, raw net.Conn) (*tls.Conn, string, e
 func (p *Peers) dial(ctx context.Context, to string, addresses []string) (*tls.Conn, string, error) {
 	identity, err := p.directory.Identity()
 	if err == nil && len(addresses) == 0 {
-		err = errors.New("the peer is not a cluster member")
+		err = errors.New("the node that connects is not a member of this cluster")
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("peer %s: dial: %w", to, err)
@@ -363,7 +363,7 @@ func (i Identity) config(to string) *tls.Config {
 		VerifyPeerCertificate: func(chain [][]byte, _ [][]*x509.Certificate) error {
 			node, err := i.nodeOf(chain)
 			if err == nil && node != to {
-				err = fmt.Errorf("certificate of node %q", node)
+				err = fmt.Errorf("the node at that address has the certificate of another node, %q", node)
 			}
 			return err
 		},

@@ -29,7 +29,7 @@ func (p *Peers) Summon(ctx context.Context, to string, groups []string, say func
 	defer cancel()
 	identity, err := p.directory.Identity()
 	if err != nil {
-		return fmt.Errorf("peer %s: summon: %w", to, err)
+		return fmt.Errorf("cannot ask node %s to connect to this node: %w", to, err)
 	}
 	addresses, _ := p.directory.Addresses(to)
 	protocols := make(map[string]string, len(groups))
@@ -43,7 +43,7 @@ func (p *Peers) Summon(ctx context.Context, to string, groups []string, say func
 		return open(ctx, address, config, false)
 	})
 	if err != nil {
-		return fmt.Errorf("peer %s: summon: %w", to, err)
+		return fmt.Errorf("cannot ask node %s to connect to this node: %w", to, err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()

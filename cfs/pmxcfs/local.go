@@ -38,11 +38,11 @@ func (d *daemon) settleLocal() error {
 	switch {
 	case d.o.local && member && !isHeld:
 		if err := d.hold(); err != nil {
-			return fmt.Errorf("local mode: save this node's cluster identity: %w", err)
+			return fmt.Errorf("cannot enter local mode (pmxcfs -l): saving this node's cluster keys in /var/lib/pve-cluster failed: %w", err)
 		}
 	case !d.o.local && isHeld:
 		if err := d.endLocal(); err != nil {
-			return fmt.Errorf("leave local mode: %w", err)
+			return fmt.Errorf("cannot return from local mode (pmxcfs -l) to the cluster: %w", err)
 		}
 	}
 	d.o.singleNode = d.o.singleNode || d.o.local

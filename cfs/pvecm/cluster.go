@@ -204,7 +204,7 @@ func (d *daemon) joinInTurn(ctx context.Context, e cluster.Entry, out io.Writer)
 			return err
 		}
 		if time.Since(began) > joinWithin {
-			return fmt.Errorf("not joined within %s: %s", joinWithin, result.Unanswered)
+			return fmt.Errorf("this node has not joined the cluster within %s: %s", joinWithin, result.Unanswered)
 		}
 		if attempt == 1 {
 			fmt.Fprintf(out, "waiting for %s, which may be busy with other nodes that join (%s)\n", e.Information.Address, result.Unanswered)
@@ -221,7 +221,7 @@ func (d *daemon) joinInTurn(ctx context.Context, e cluster.Entry, out io.Writer)
 func addnode(_ context.Context, c *cli.Call) (err error) {
 	r := join.Request{Node: c.Value("node"), NodeID: count(c, "nodeid"), Votes: votesOf(c), Force: c.Bool("force")}
 	if v := c.Value("apiversion"); v != "" && v != strconv.Itoa(join.Version) {
-		return fmt.Errorf("the new node uses join API version %s, but this node uses %d", v, join.Version)
+		return fmt.Errorf("the new node uses join API version %s, but this node uses %d: upgrade the older one", v, join.Version)
 	}
 	if r.Addresses, _, err = links(c); err != nil {
 		return err

@@ -73,8 +73,8 @@ func (v Value) line() int {
 
 // Refusals of Set.
 var (
-	ErrTooBig = errors.New("the status value is too large")
-	ErrFull   = errors.New("too many status values")
+	ErrTooBig = errors.New("the status report is too large to be shared with the other nodes")
+	ErrFull   = errors.New("this node publishes too many status reports")
 )
 
 // Store holds the values of all nodes. Its methods are safe for concurrent use.

@@ -12,7 +12,7 @@ import (
 const stateFormat = 1
 
 // ErrMalformed is the cause of every failed UnmarshalState.
-var ErrMalformed = errors.New("malformed snapshot of the configuration tree")
+var ErrMalformed = errors.New("the copy of the configuration tree from another node or from the database is malformed")
 
 // Marshal returns the binary form in which a State travels between nodes.
 func (s State) Marshal() []byte {

@@ -26,7 +26,7 @@ func UserOf(r access.RealmConfig, claims map[string]any) (string, error) {
 	case name == "":
 		return "", fmt.Errorf("username-claim: the provider did not send a string claim named '%s'", claim)
 	case !user.IsUser(id):
-		return "", fmt.Errorf("username-claim: '%s' is not a valid user name", id)
+		return "", fmt.Errorf("username-claim: the OpenID provider sent '%s', which is not a valid user name", id)
 	}
 	return id, nil
 }
@@ -57,7 +57,7 @@ func (a Accounts) Arrive(ctx context.Context, r access.RealmConfig, id string, c
 		}
 		groups, ok := claims[claim].([]any)
 		if !ok {
-			return errors.New("groups-claim: the provider did not send the claim as a list")
+			return errors.New("groups-claim: the OpenID provider did not send this claim as a list of groups; check the claim's name")
 		}
 		if r.Values["groups-overwrite"] == "1" {
 			leaveGroups(c, id)

@@ -61,7 +61,7 @@ func (k Keeper) askYubico(ctx context.Context, realm access.RealmConfig, otp str
 	}
 	key, err := base64.StdEncoding.DecodeString(settings["key"])
 	if err != nil || settings["id"] == "" || len(key) == 0 {
-		return "", fmt.Errorf("realm '%s': tfa: a Yubico API id and key are required", realm.ID)
+		return "", fmt.Errorf("realm '%s': tfa: set the Yubico API id and key in the realm's configuration", realm.ID)
 	}
 	asked := map[string]string{"id": settings["id"], "nonce": rand.Text(), "otp": otp, "timestamp": "1"}
 	query := url.Values{"h": {signature(asked, key)}}
@@ -78,7 +78,7 @@ func (k Keeper) askYubico(ctx context.Context, realm access.RealmConfig, otp str
 	case !hmac.Equal([]byte(signed), []byte(signature(said, key))):
 		return "", errors.New("the Yubico server's response is not signed with the realm's API key")
 	case said["nonce"] != asked["nonce"] || said["otp"] != otp:
-		return "", errors.New("the Yubico server's response does not match the request")
+		return "", errors.New("the Yubico validation server's response does not match the request, so the login is refused")
 	case said["status"] != "OK":
 		return "", fmt.Errorf("%w: %s", errWrong, said["status"])
 	}

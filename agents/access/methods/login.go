@@ -122,7 +122,7 @@ func (d domain) verifyConsole(who access.Caller, c *method.Call) error {
 		return err
 	}
 	if len(privileges) == 0 {
-		return errors.New("no privileges were given to check")
+		return errors.New("no privileges were given to check: list them in 'privs'")
 	}
 	rules, err := d.Who.Rules()
 	if err != nil {

@@ -77,7 +77,7 @@ func (d domain) prove(ctx context.Context, c *method.Call, name string) (who acc
 	case err != nil || otp == "":
 		return who, challenge, err
 	case challenge == "":
-		return who, "", errors.New("an otp was given, but the user has no second factor")
+		return who, "", errors.New("a one-time password (otp) was given, but the user has no second factor; log in without it")
 	}
 	return who, "", d.answer(ctx, c, who, otp)
 }
@@ -124,7 +124,7 @@ func (d domain) confirm(ctx context.Context, c *method.Call, key string) error {
 		return method.BadParameter(map[string]string{key: "password is required to modify user"})
 	}
 	if _, _, err := d.checkPassword(ctx, c, c.Caller.User, own); err != nil {
-		return d.refuse(ctx, c, c.Caller.User, fmt.Errorf("password not confirmed: %w", err))
+		return d.refuse(ctx, c, c.Caller.User, fmt.Errorf("your own password is needed for this change, and was not accepted: %w", err))
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (d domain) tryRealm(ctx context.Context, id string, s accounts.Settings) er
 func check(ctx context.Context, r access.Realm) error {
 	c, ok := r.(checker)
 	if !ok {
-		return errors.New("the realm has no server")
+		return errors.New("the realm has no LDAP server: set 'server1'")
 	}
 	return c.Check(ctx)
 }

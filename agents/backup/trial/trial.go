@@ -220,7 +220,7 @@ func (t Trials) clear(ctx context.Context, scratch string) error {
 			err = os.RemoveAll(t.Dir)
 		}
 		if err != nil {
-			return fmt.Errorf("clean up after the boot test: %w", err)
+			return fmt.Errorf("cannot remove the temporary guest after the backup's boot test: %w", err)
 		}
 	}
 	if !strings.HasPrefix(filepath.Base(scratch), scratchName) {

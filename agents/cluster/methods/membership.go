@@ -120,7 +120,7 @@ func takeInvitation(ctx context.Context, name string) ([]byte, error) {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("no join information was returned: %w", ctx.Err())
+			return nil, fmt.Errorf("the cluster member did not return the information needed to join: %w", ctx.Err())
 		}
 	}
 }

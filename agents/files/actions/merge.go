@@ -84,7 +84,7 @@ func revertSections(before, after, now *section.Document) (*section.Document, er
 		case old.Type == changed.Type && old.Type == current.Type:
 			err = revertKeys(now, old, changed, current)
 		case !isSameSection(changed, current):
-			err = fmt.Errorf("section '%s' has been changed again since then", id)
+			err = fmt.Errorf("section '%s' has been changed again since then; undo the later change first", id)
 		default:
 			if isThere {
 				err = now.Remove(id)
@@ -107,7 +107,7 @@ func revertKeys(now *section.Document, old, changed, current section.Section) er
 			continue
 		}
 		if !slices.Equal(became, is) {
-			return fmt.Errorf("'%s' of section '%s' has been changed again since then", e.Key, old.ID)
+			return fmt.Errorf("'%s' of section '%s' has been changed again since then; undo the later change first", e.Key, old.ID)
 		}
 		if err := now.Set(old.ID, e.Key, was...); err != nil {
 			return err

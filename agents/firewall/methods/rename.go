@@ -39,7 +39,7 @@ func (s scope) editAndRename(ctx context.Context, c *method.Call, kind format.Ki
 	return s.edit(ctx, &method.Call{}, func(d *firewall.Document) (string, error) {
 		line, definition := definitionOf(d, o)
 		if line == 0 {
-			return "", fmt.Errorf("%s was removed by someone else during this change", o)
+			return "", fmt.Errorf("%s was removed by someone else during this change; read the configuration again and retry", o)
 		}
 		return d.Splice(line, len(definition))
 	})

@@ -125,7 +125,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	release, err := a.Switch.take(waiting, "agent")
 	stop()
 	if err != nil {
-		return fmt.Errorf("another firewall agent is running: %w", err)
+		return fmt.Errorf("another firewall agent is already running on this node: %w", err)
 	}
 	defer release()
 	ctx, cancel := context.WithCancel(ctx)

@@ -50,7 +50,7 @@ func (m Map) Zone(name string) (Zone, error) {
 	}
 	f := guestForm.FindStringSubmatch(name)
 	if f == nil {
-		return Zone{}, fmt.Errorf("'%s' is not a valid zone", name)
+		return Zone{}, fmt.Errorf("'%s' is not a valid source or destination; see pve-firewall(8) for the zones, such as host, outside or vm100", name)
 	}
 	vmid, _ := strconv.ParseUint(f[2], 10, 32)
 	number, _ := strconv.Atoi(f[3])

@@ -49,7 +49,7 @@ type clone struct {
 }
 
 // errDamaged marks a failure that a new clone may cure.
-var errDamaged = errors.New("the local copy is damaged and will be fetched again")
+var errDamaged = errors.New("this node's clone of the git repository is damaged and will be fetched again")
 
 // maxPacks bounds the pack files of a clone, of which each fetch adds one.
 const maxPacks = 200

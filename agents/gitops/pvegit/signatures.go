@@ -65,7 +65,7 @@ func (c clone) loadSigners() (s signers, err error) {
 
 func (s signers) verify(commit *object.Commit) error {
 	if commit.PGPSignature == "" {
-		return errors.New("the commit is not signed")
+		return errors.New("the commit is not signed, but gitops.cfg sets signed-only")
 	}
 	unsigned := &plumbing.MemoryObject{}
 	if err := commit.EncodeWithoutSignature(unsigned); err != nil {
@@ -97,7 +97,7 @@ func (s signers) verifySSH(blob []byte, payload io.Reader) error {
 	var signature ssh.Signature
 	blob, hasMagic := bytes.CutPrefix(blob, []byte(sshMagic))
 	if !hasMagic || ssh.Unmarshal(blob, &envelope) != nil || envelope.Version != 1 || ssh.Unmarshal(envelope.Signature, &signature) != nil {
-		return errors.New("the SSH signature is malformed")
+		return errors.New("the commit's SSH signature is malformed")
 	}
 	key, err := ssh.ParsePublicKey(envelope.Key)
 	if err != nil {

@@ -64,7 +64,7 @@ type emptying struct {
 func (x emptying) run(ctx context.Context) error {
 	e := x.entry
 	if isUnsettled(e) && x.bin.Runs(e.VMID) {
-		return fmt.Errorf("guest %d is still running: restore it and stop it first", e.VMID)
+		return fmt.Errorf("guest %d is still running: restore it from the trash and stop it first", e.VMID)
 	}
 	err := x.bin.Store(e)
 	if err != nil {
@@ -89,7 +89,7 @@ func (x emptying) free(ctx context.Context, volume string) error {
 		return err
 	}
 	if !at.Config.Shared() && x.entry.Node != x.storages.Node {
-		return fmt.Errorf("the trash entry is on node %s", x.entry.Node)
+		return fmt.Errorf("the trash entry is on node %s: run this command there", x.entry.Node)
 	}
 	if _, err = x.storages.LookUp(ctx, volume); errors.Is(err, storage.ErrNoVolume) {
 		return nil

@@ -29,7 +29,7 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*holding.
 			err = makeDir(tree)
 		}
 		if err != nil {
-			return false, fmt.Errorf("record of the node that runs the guest: %w", err)
+			return false, fmt.Errorf("cannot read or write the record in .holders that says which node runs the guest: %w", err)
 		}
 		r, err := holding.Parse(before).InForce(view.Dir(tree))
 		if err != nil || !change(&r) {
@@ -42,7 +42,7 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*holding.
 			return true, nil
 		}
 		if now, _ := os.ReadFile(path); !errors.Is(err, draft.ErrChanged) && (now == nil || bytes.Equal(now, before)) {
-			return false, fmt.Errorf("record of the node that runs the guest: %w", err)
+			return false, fmt.Errorf("cannot read or write the record in .holders that says which node runs the guest: %w", err)
 		}
 	}
 	return false, ctx.Err()

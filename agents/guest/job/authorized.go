@@ -18,7 +18,7 @@ func BackupDigest(settings, firewall string) string {
 // CheckAuthorized refuses a backup that was replaced after the restore was authorized.
 func (j Job) CheckAuthorized(settings, firewall string) error {
 	if want := j.Text(AuthorizedKey); want != "" && want != BackupDigest(settings, firewall) {
-		return errors.New("the backup has changed since the restore was requested")
+		return errors.New("the backup has changed since the restore was requested; request the restore again")
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func RunPreStop(ctx context.Context, c storage.Catalog, runDir string, vmid uint
 func CheckHook(c storage.Catalog, volume string) error {
 	at, err := c.Locate(volume)
 	if err == nil && at.Volume.Content != storage.Snippets {
-		err = fmt.Errorf("'%s' is not in the snippets directory", volume)
+		err = fmt.Errorf("hook script '%s' is not in a storage's snippets directory", volume)
 	}
 	if err != nil {
 		return err

@@ -64,7 +64,7 @@ func (j Job) ShutDown(ctx context.Context, guest Stopper, timeout time.Duration,
 		err = ErrTimeout
 	}
 	if e := j.cancelShutdown(context.WithoutCancel(ctx), guest, s); e != nil {
-		return errors.Join(err, fmt.Errorf("restore the power file: %w", e))
+		return errors.Join(err, fmt.Errorf("cannot put the guest's power file back after the failed shutdown: %w", e))
 	}
 	return err
 }

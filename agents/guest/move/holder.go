@@ -71,7 +71,7 @@ func (m *Move) handOver(ctx context.Context) error {
 	if node, _, e := m.where(ctx); e == nil && node == m.Target {
 		return nil
 	}
-	return fmt.Errorf("hand-over: %w", err)
+	return fmt.Errorf("cannot hand the guest over to the target node: %w", err)
 }
 
 // bringFile renames the file of a guest that was handed over, if it is still locked where the migration found it.
@@ -104,7 +104,7 @@ func (m *Move) checkFile(ctx context.Context) error {
 		}
 	}
 	if at, found, err := m.Find(ctx, m.VMID); err == nil && found && at.Node != m.Target && at.Node != m.fileNode {
-		return fmt.Errorf("the configuration was moved to node '%s'", at.Node)
+		return fmt.Errorf("the migration is aborted, because the guest's configuration was moved to node '%s' meanwhile", at.Node)
 	}
 	return nil
 }

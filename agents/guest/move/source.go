@@ -73,7 +73,7 @@ func (j transfer) migrate(ctx context.Context) error {
 			return err
 		}
 		if c.Digest != p.Config.Digest {
-			return errors.New("the configuration was changed during the migration")
+			return errors.New("the guest's configuration was changed during the migration; migrate again")
 		}
 		c.Main.Set("lock", guestkit.LockMigrate)
 		return nil
@@ -286,7 +286,7 @@ func (m *Move) give(ctx context.Context) error {
 	if node, _, e := m.where(ctx); e == nil && node == m.Target {
 		return nil
 	}
-	return fmt.Errorf("move the configuration file: %w", err)
+	return fmt.Errorf("cannot move the guest's configuration file to the target node: %w", err)
 }
 
 // await waits for the end of the other node's task.

@@ -53,7 +53,7 @@ func (s *session) volume(ctx context.Context, c *tunnel.Conn, q Request) (answer
 func (s *session) owns(volume string) error {
 	claims, err := s.Log.Claims()
 	if err == nil && claims[volume] != made {
-		err = fmt.Errorf("volume '%s' was not created by this migration", volume)
+		err = fmt.Errorf("volume '%s' was not created by this migration, so the migration may not change it", volume)
 	}
 	return err
 }

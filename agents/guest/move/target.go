@@ -95,7 +95,7 @@ func (j transfer) session(ctx context.Context) (*session, error) {
 	case node != s.source:
 		return nil, fmt.Errorf("%s is not on node '%s'", j.name(), s.source)
 	case c.Main.Get("lock") != guestkit.LockMigrate:
-		return nil, fmt.Errorf("%s is not locked for a migration", j.name())
+		return nil, fmt.Errorf("%s is not locked for a migration: the migration was aborted, or the guest was unlocked", j.name())
 	}
 	return s, nil
 }

@@ -83,7 +83,7 @@ func firstDifference(was, is []guest.Raw) string {
 // mountPoint leaves bind mounts, devices and id maps to root: they expose files and users of the node.
 func (j Authorizer) mountPoint(v guest.Volume) error {
 	if !j.Root() && (filepath.IsAbs(v.Volume) || v.Options["idmap"] != "") {
-		return method.Forbid(fmt.Errorf("%s: only root can set paths of the node and ID maps", v.Key))
+		return method.Forbid(fmt.Errorf("%s: only root can set a host path or an ID map here", v.Key))
 	}
 	return nil
 }

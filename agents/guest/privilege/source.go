@@ -44,7 +44,7 @@ func (j Authorizer) system(key string, after *guest.Section) error {
 		return err
 	}
 	if !found || source.Kind != j.Kind || !source.Main.Bool(j.Kind, "template") || source.Main.SourceKey(j.Kind) != "" {
-		return fmt.Errorf("%s: %d is not a complete template of this guest type", key, vmid)
+		return fmt.Errorf("%s: guest %d is not a template of the same type (VM or container), or is still being created", key, vmid)
 	}
 	return j.Clone(source.Main, options["storage"])
 }

@@ -22,7 +22,7 @@ func (s *session) allowed(c *guest.Config) error {
 	rest := c.Main.Clone()
 	for _, v := range append(guest.Volumes(s.Kind, c.Main), unused(c)...) {
 		if v.Volume != "none" && !s.made[v.Volume] {
-			return fmt.Errorf("%s: volume '%s' was not transferred with this %s", v.Key, v.Volume, guestkit.Noun(s.Kind))
+			return fmt.Errorf("%s: the incoming configuration names volume '%s', which the source cluster did not send with this %s; the migration is refused", v.Key, v.Volume, guestkit.Noun(s.Kind))
 		}
 		if err := judge.Disk(v); err != nil {
 			return err

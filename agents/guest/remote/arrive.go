@@ -81,7 +81,7 @@ func plain(kind layout.Kind, forms []string) []string {
 func (s *session) imported(ctx context.Context) (reply, error) {
 	in := s.intake
 	if in == nil {
-		return reply{}, errors.New("no volume transfer is in progress")
+		return reply{}, errors.New("the source cluster sent volume data, but no volume transfer is in progress")
 	}
 	select {
 	case <-in.done:
@@ -165,7 +165,7 @@ func readDrive(options map[string]any) (v guest.Volume, bytes int64, err error) 
 // configure writes the configuration. The guest stays locked.
 func (s *session) configure(ctx context.Context, c command) error {
 	if s.Text(keyStarted) == "1" {
-		return errors.New("the guest is already running")
+		return errors.New("the incoming guest is already running on the target node")
 	}
 	told, problems := guest.Parse(s.Kind, s.VMID, c.Conf)
 	for _, problem := range problems {
@@ -220,7 +220,7 @@ func strip(c *guest.Config) {
 // start starts a QEMU that waits for the state of the guest.
 func (s *session) start(ctx context.Context, c command) (reply, error) {
 	if s.config == nil || c.Start == nil {
-		return reply{}, errors.New("the incoming guest has no configuration yet")
+		return reply{}, errors.New("the source cluster has not sent the incoming guest's configuration yet")
 	}
 	if err := c.Start.check(); err != nil {
 		return reply{}, err

@@ -197,7 +197,7 @@ func (l *line) read(into any) error {
 }
 
 // errClosed says that the other end has hung up.
-var errClosed = errors.New("the other end of the migration closed the connection")
+var errClosed = errors.New("the other cluster closed the connection during the migration; see the task log there")
 
 func (l *line) write(value any) error {
 	text, err := json.Marshal(value)

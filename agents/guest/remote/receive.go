@@ -95,7 +95,7 @@ func accept(ctx context.Context, l net.Listener, limit time.Duration) (net.Conn,
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	c, err := l.Accept()
 	if err != nil && ctx.Err() != nil {
-		err = errors.New("the source cluster did not connect")
+		err = errors.New("the source cluster did not connect to this node in time for the migration")
 	}
 	return c, err
 }
@@ -138,7 +138,7 @@ func (s *session) serve(ctx context.Context, conn net.Conn) error {
 		}
 		if err != nil {
 			if refused++; refused > maxRefused {
-				return errors.New("the source cluster has sent too many failing commands")
+				return errors.New("the migration is aborted, because too many commands from the source cluster have failed")
 			}
 			s.Log.Printf("%.20s: %.1000s", c.Cmd, err)
 			r = reply{Message: err.Error()}
@@ -230,7 +230,7 @@ func (s *session) may(parameter, name string) error {
 }
 
 // errUnsure ends the connection without an answer.
-var errUnsure = errors.New("it is not known whether the guest was registered in this cluster")
+var errUnsure = errors.New("the migration ended without an answer from the target: check there whether the guest has arrived before you start it here")
 
 // own notes that the guest is this cluster's. What could not be noted may be noted all the
 // same, and then the guest goes on here: so the other cluster must not hear a no, after
@@ -246,7 +246,7 @@ func (s *session) own(run power.State) error {
 // arrive makes the guest this cluster's. It shall do here what it did there.
 func (s *session) arrive(ctx context.Context) error {
 	if s.config == nil {
-		return errors.New("the incoming guest has no configuration yet")
+		return errors.New("the source cluster has not sent the incoming guest's configuration yet")
 	}
 	if s.run == power.Stopped && s.Text(keyStarted) == "1" {
 		s.run = power.Paused // nobody has let it go on: it was paused there

@@ -76,7 +76,7 @@ func (v Verbs) send(ctx context.Context, j job.Job) error {
 	defer s.line.close()
 	go func() {
 		<-s.line.gone
-		cancel(errors.New("the target cluster has closed the connection"))
+		cancel(errors.New("the target cluster has closed the migration's connection; see the task log there"))
 	}()
 	err = s.lock(ctx)
 	if err == nil {
@@ -126,7 +126,7 @@ func (s *sending) connect(ctx context.Context) error {
 	s.line = newAsker(conn)
 	r, err := s.line.ask(ctx, command{Cmd: cmdVersion})
 	if err == nil && (version < r.API-r.Age || version > r.API) {
-		err = fmt.Errorf("the remote tunnel endpoint has version %d, but this node has %d", r.API, version)
+		err = fmt.Errorf("the target cluster uses version %d of the migration protocol, but this node uses %d; upgrade the older side", r.API, version)
 	}
 	if err == nil {
 		s.sparse, err = r.Sparse, s.speed(ctx)

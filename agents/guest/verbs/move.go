@@ -140,7 +140,7 @@ func (j Work) moveTo(ctx context.Context, v guest.Volume, made string, bytes int
 	}
 	switchOver := func(c *guest.Config) (string, string, error) {
 		if now, err := drive(c, v.Key); err != nil || now.Volume != from {
-			return "", "", cmp.Or(err, errors.New("the configuration was changed during the migration"))
+			return "", "", cmp.Or(err, errors.New("the guest's configuration was changed during the migration; migrate again"))
 		}
 		if err := guestkit.AddUnused(c.Main, from); err != nil {
 			return "", "", err

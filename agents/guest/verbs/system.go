@@ -209,7 +209,7 @@ func (j Work) template(ctx context.Context, id string) (*guest.Config, error) {
 	case !c.Main.Bool(j.Kind, "template"):
 		return nil, fmt.Errorf("%s %d is not a template", guestkit.Noun(j.Kind), vmid)
 	case c.Main.SourceKey(j.Kind) != "" || len(job.VolumeRequests(j.Kind, c.Main)) > 0:
-		return nil, fmt.Errorf("template %d is still being created", vmid)
+		return nil, fmt.Errorf("template %d is still being created; try again when its task has ended", vmid)
 	}
 	for _, v := range clonedDisks(j.Kind, c.Main) {
 		id, _, _ := v.Storage()
@@ -237,7 +237,7 @@ func (k cloning) cloneForFile(ctx context.Context, v *guest.Volume, file *guest.
 	one.Set(v.Key, v.String())
 	unlinkable := Linkable(k.Catalog, k.Kind, one, "")
 	if is, _ := k.Catalog.Format(v.Volume); unlinkable == nil && (to != from || format != "" || k.Kind == layout.LXC && is == "raw" && k.linksAsQcow2(from)) {
-		unlinkable = errors.New("a linked clone is not possible with this storage or format")
+		unlinkable = errors.New("a linked clone is not possible with this storage or format; make a full clone instead")
 	}
 	if options["full"] == "0" && unlinkable != nil {
 		return unlinkable

@@ -66,7 +66,7 @@ func drive(c *guest.Config, key string) (guest.Volume, error) {
 		return v, errors.New("you can't move or resize a cdrom")
 	}
 	if _, _, ok := v.Storage(); !ok {
-		return v, fmt.Errorf("disk '%s' is not a volume on a storage", key)
+		return v, fmt.Errorf("disk '%s' is a device or a path, not a volume on a storage, so this operation does not apply to it", key)
 	}
 	return v, nil
 }

@@ -172,7 +172,7 @@ func (s *Substitute) Write(message []byte) (int, error) {
 			close(s.over)
 		})
 	case !s.timer.Stop():
-		return 0, fmt.Errorf("the software substitute for the watchdog has expired")
+		return 0, fmt.Errorf("the software watchdog has expired, because the HA agent did not reset it in time")
 	case over:
 		s.timer = nil
 	default:

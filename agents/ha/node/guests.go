@@ -266,7 +266,7 @@ func guestOf(sid, node string) (layout.Guest, error) {
 	kind, known := stacks[ha.TypeOf(sid)]
 	vmid, valid := layout.ParseVMID(idOf(sid))
 	if !known || !valid || node == "" {
-		return layout.Guest{}, fmt.Errorf("service '%s': not a guest on node '%s'", sid, node)
+		return layout.Guest{}, fmt.Errorf("service '%s': the guest's configuration is not on node '%s'", sid, node)
 	}
 	return layout.Guest{VMID: vmid, Node: node, Kind: kind}, nil
 }

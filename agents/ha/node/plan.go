@@ -35,7 +35,7 @@ func (a *Agent) PlanFiles(_ context.Context, changed map[string][]byte) (plans [
 	}
 	usual, planned := dryRound(before, a.dryStore(tree)), dryRound(after, store)
 	if usual.Offline || planned.Offline {
-		return nil, fmt.Errorf("node %s cannot act as the HA master now", a.Node)
+		return nil, fmt.Errorf("node %s cannot act as the HA master now, so the effect on HA is unknown", a.Node)
 	}
 	for _, sid := range slices.Compact(slices.Sorted(slices.Values(append(usual.Status.SIDs(), planned.Status.SIDs()...)))) {
 		if p := servicePlan(tree, sid, usual.Status.Services[sid], planned.Status.Services[sid]); len(p.Steps) > 0 {

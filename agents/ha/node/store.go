@@ -177,7 +177,7 @@ func (s crmStore) change(change crm.Change) error {
 	case crm.ConvertGroups:
 		return s.convert(c)
 	}
-	return errors.New("unknown kind of change from the HA manager")
+	return errors.New("internal error: the HA manager asked for a change of an unknown kind")
 }
 
 // steal takes the configuration of a guest off a fenced node by one rename. The

@@ -73,7 +73,7 @@ func open(ctx context.Context, from io.Reader, large bool) (plain io.Reader, sto
 	file := bufio.NewReaderSize(from, 1<<16)
 	head, err := file.Peek(HeadSize)
 	if errors.Is(err, io.EOF) {
-		err = errors.New("the file is empty or too short")
+		err = errors.New("the file is empty, or too short to be an archive or an image")
 	}
 	if err != nil {
 		return nil, nil, err

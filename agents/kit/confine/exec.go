@@ -31,7 +31,7 @@ func Exec(argv []string) error {
 		return fmt.Errorf("%s: %w", variable, err)
 	}
 	if len(argv) == 0 {
-		return fmt.Errorf("%s: no program to run", variable)
+		return fmt.Errorf("%s: internal error: no program was given to run in the sandbox", variable)
 	}
 	path, err := exec.LookPath(argv[0])
 	if err == nil {

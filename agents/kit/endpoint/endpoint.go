@@ -123,7 +123,7 @@ func trust(fingerprint string) *tls.Config {
 		InsecureSkipVerify: true, // the fingerprint says more than any authority
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if err != nil || len(s.PeerCertificates) == 0 {
-				return errors.New("no fingerprint was given to verify the server's certificate")
+				return errors.New("no fingerprint was given to verify the server's certificate; pass the SHA-256 fingerprint of that certificate")
 			}
 			if sum := sha256.Sum256(s.PeerCertificates[0].Raw); subtle.ConstantTimeCompare(sum[:], want) != 1 {
 				return errors.New("the fingerprint does not match the server's certificate")

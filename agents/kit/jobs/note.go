@@ -105,7 +105,7 @@ func readNotes(dir string) (map[string]Note, error) {
 		}
 		text, err := os.ReadFile(filepath.Join(dir, e.Name()))
 		if err != nil {
-			return nil, fmt.Errorf("job state file: %w", err)
+			return nil, fmt.Errorf("cannot read or write the file that records a scheduled job's last run: %w", err)
 		}
 		var n Note
 		if json.Unmarshal(text, &n) == nil && n.Type+"-"+n.ID == name {

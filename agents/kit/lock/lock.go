@@ -81,7 +81,7 @@ func renew(path string, stop <-chan struct{}) error {
 		}
 		now := time.Now()
 		if now.Sub(renewed) > holdLimit {
-			return errors.New("the lock could not be renewed")
+			return errors.New("the cluster-wide lock could not be renewed; check that this node has quorum")
 		}
 		if os.Chtimes(path, now, now) == nil {
 			renewed = now

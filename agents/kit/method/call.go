@@ -240,7 +240,7 @@ var Unknown = &Refusal{Status: http.StatusUnauthorized, Text: "authentication fa
 
 // ErrElsewhere is returned by methods for what only the node that {node} names can say:
 // it has to be asked. A method without that parameter sets it.
-var ErrElsewhere = errors.New("only the node itself can answer this request")
+var ErrElsewhere = errors.New("only the node that this request is about can answer it, and the request reached another node")
 
 // BadParameter refuses parameters, each with its reason.
 func BadParameter(errors map[string]string) error {

@@ -13,7 +13,7 @@ import (
 const maxRecord = 1 << 30
 
 // ErrTooLong says that a stream holds more than its reader's limit.
-var ErrTooLong = errors.New("received more data than was announced")
+var ErrTooLong = errors.New("the sender has sent more disk data than it announced")
 
 // An Encoder replaces the runs of zeros in what is written to it by their lengths.
 type Encoder struct {

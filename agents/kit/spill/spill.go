@@ -74,7 +74,7 @@ func (b *Buffer) transfer(p []byte, offset int64, write bool) (n int, err error)
 		cached, err := b.page(at - at%pageSize)
 		if err != nil {
 			// The cause is not wrapped: callers must not take it for one about their own files.
-			return n, fmt.Errorf("cannot store an index in %s: %v", Dir, err)
+			return n, fmt.Errorf("cannot store a temporary index in %s: %v", Dir, err)
 		}
 		if part := cached.data[at%pageSize:]; write {
 			n += copy(part, p[n:])

@@ -139,21 +139,21 @@ const maxIndex = 50 << 10
 // appendIndex records the end of a task: UPID, end time in hex, outcome.
 func appendIndex(dir string, id upid.UPID, end int64, status string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("task index: %w", err)
+		return fmt.Errorf("cannot read or write this node's list of finished tasks: %w", err)
 	}
 	path := filepath.Join(dir, "index")
 	if info, err := os.Stat(path); err == nil && info.Size() > maxIndex {
 		if err := os.Rename(path, path+".1"); err != nil {
-			return fmt.Errorf("task index: %w", err)
+			return fmt.Errorf("cannot read or write this node's list of finished tasks: %w", err)
 		}
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
 	if err != nil {
-		return fmt.Errorf("task index: %w", err)
+		return fmt.Errorf("cannot read or write this node's list of finished tasks: %w", err)
 	}
 	defer f.Close()
 	if _, err := fmt.Fprintf(f, "%s %08X %s\n", id, end, status); err != nil {
-		return fmt.Errorf("task index: %w", err)
+		return fmt.Errorf("cannot read or write this node's list of finished tasks: %w", err)
 	}
 	return nil
 }

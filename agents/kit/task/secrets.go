@@ -29,7 +29,7 @@ func seal(tree, text string) (string, error) {
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("encrypt the secrets of the request: %w", err)
+		return "", fmt.Errorf("cannot encrypt the passwords in the task's request: %w", err)
 	}
 	return secret.SealTask(text, key), nil
 }

@@ -30,7 +30,7 @@ var (
 
 // ErrUnfinished is in the error of a task that has done what cannot be taken back, and
 // could not do the rest: its repair does, before the task ends.
-var ErrUnfinished = errors.New("the remaining steps are still being completed")
+var ErrUnfinished = errors.New("the task's remaining steps are still being completed in the background")
 
 // stopPoll is how often the file of a running task is looked at.
 const stopPoll = 500 * time.Millisecond

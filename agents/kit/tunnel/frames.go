@@ -20,7 +20,7 @@ const broken = ^uint32(0)
 var ErrBroken = errors.New("the other node has given up on the transfer")
 
 // ErrTooLong says that more came than may.
-var ErrTooLong = errors.New("received more data than was announced")
+var ErrTooLong = errors.New("the sender has sent more disk data than it announced")
 
 func writeFrame(w io.Writer, p []byte) error {
 	// In one piece: the other end sees a length with what belongs to it.
@@ -40,7 +40,7 @@ func readLength(r io.Reader) (int, error) {
 	case n == broken:
 		return 0, ErrBroken
 	case n > maxFrame:
-		return 0, fmt.Errorf("a data frame of %d bytes: %w", n, ErrTooLong)
+		return 0, fmt.Errorf("cannot transfer %d bytes of data to or from the other node: %w", n, ErrTooLong)
 	default:
 		return int(n), nil
 	}
@@ -50,7 +50,7 @@ func readLength(r io.Reader) (int, error) {
 func (c *Conn) Send(message any) error {
 	text, err := json.Marshal(message)
 	if err == nil && len(text) > maxFrame {
-		err = fmt.Errorf("a tunnel message of %d bytes: %w", len(text), ErrTooLong)
+		err = fmt.Errorf("cannot transfer a message of %d bytes to or from the other node: %w", len(text), ErrTooLong)
 	}
 	if err != nil {
 		return err

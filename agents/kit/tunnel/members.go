@@ -60,5 +60,5 @@ func (m Members) address(node string) (string, error) {
 	if at := m.Nodes[node]; at.IP != "" {
 		return at.IP, nil
 	}
-	return "", fmt.Errorf(".members: no address of node '%s'", node)
+	return "", fmt.Errorf("the address of node '%s' is unknown (it is not in .members); check that the node is online", node)
 }

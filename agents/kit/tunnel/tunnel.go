@@ -116,7 +116,7 @@ func ListenAt(ip string) (tcp net.Listener, err error) {
 			return tcp, nil
 		}
 	}
-	return nil, fmt.Errorf("no port from %d to %d is free: %w", firstPort, lastPort, err)
+	return nil, fmt.Errorf("all migration ports from %d to %d are in use: %w", firstPort, lastPort, err)
 }
 
 // Close stops listening. Connections go on.

@@ -65,7 +65,7 @@ func (s Store) whole(ctx context.Context, at string) ([]byte, error) {
 func limited(from io.Reader) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(from, largest+1))
 	if err == nil && len(text) > largest {
-		err = errors.New("the template index is too large")
+		err = errors.New("the list of container templates from the server is too large")
 	}
 	return text, err
 }
@@ -226,7 +226,7 @@ func (a Appliance) check(file string) error {
 	case a.MD5 != "":
 		sum, want = md5.New(), a.MD5
 	default:
-		return fmt.Errorf("%s: the template index has no checksum for it", a.Name())
+		return fmt.Errorf("%s: the list of templates has no checksum for this template, so it cannot be verified", a.Name())
 	}
 	f, err := os.Open(file)
 	if err != nil {

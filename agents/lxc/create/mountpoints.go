@@ -40,7 +40,7 @@ func (w work) takeOverVolumes(backup, given *guest.Section) error {
 		}
 		bytes, ok := schema.ParseSize(v.Options["size"])
 		if !ok && v.Included {
-			return fmt.Errorf("the backup does not record the size of %s: specify rootfs", v.Key)
+			return fmt.Errorf("the backup does not record the size of %s: give the size with the option rootfs, such as local:8", v.Key)
 		}
 		if !ok {
 			bytes = defaultSize << 30

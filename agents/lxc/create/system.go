@@ -27,7 +27,7 @@ func (w work) provision(ctx context.Context) error {
 func (w work) unpackInPlace(ctx context.Context, file *guest.Config) (*guest.Section, error) {
 	requests := job.VolumeRequests(layout.LXC, file.Main)
 	if requests["rootfs"] == "" {
-		return nil, errors.New("requires a line rootfs: STORAGE:SIZE")
+		return nil, errors.New("a new system needs a new root volume: add a line rootfs: STORAGE:SIZE")
 	}
 	for _, key := range file.Main.Series("mp") {
 		if w.Params[key] = requests[key]; requests[key] == "" {

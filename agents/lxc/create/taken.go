@@ -80,7 +80,7 @@ func takeImage(root *inside.Root, image *template.Image, s *guest.Section) error
 	}
 	for _, text := range append([]string{s.Get("entrypoint")}, values(s.Raw)...) {
 		if strings.ContainsFunc(text, unicode.IsControl) {
-			return errors.New("the image has control characters in its settings")
+			return errors.New("the OCI image has control characters in its settings (such as its environment or command), so it is refused")
 		}
 	}
 	return nil

@@ -29,7 +29,7 @@ func cloneLockedTree(dir string) (tree int, err error) {
 	defer unix.Close(own)
 	copied, err := newNamespace("mnt", &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER | syscall.CLONE_NEWNS})
 	if err != nil {
-		return -1, fmt.Errorf("lock the mount options: %w", err)
+		return -1, fmt.Errorf("cannot protect the mount's options against changes from inside the container: %w", err)
 	}
 	defer copied.Close()
 	if err := enter(int(copied.Fd())); err != nil {

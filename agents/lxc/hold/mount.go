@@ -149,7 +149,7 @@ func walkBelow(root, path string, file bool, owner Owner) (fd int, err error) {
 	for i, part := range parts {
 		if part == ".." {
 			_ = unix.Close(fd)
-			return -1, fmt.Errorf("'%s' points outside of its directory", path)
+			return -1, fmt.Errorf("'%s' is a link that points outside of its directory, which is not allowed", path)
 		}
 		next, err := step(fd, part, file && i == len(parts)-1, owner)
 		_ = unix.Close(fd) // only a place was open

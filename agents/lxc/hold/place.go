@@ -32,7 +32,7 @@ func (o Order) Enter(holder, first int) (p Place, err error) {
 	// The kernel lets no thread change that shares its directory with others.
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {
 		p.Close()
-		return p, fmt.Errorf("enter the container: %w", err)
+		return p, fmt.Errorf("cannot enter the container's namespaces: %w", err)
 	}
 	return p, nil
 }

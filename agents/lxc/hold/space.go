@@ -61,7 +61,7 @@ func enlarge(pid int, path string, bytes int64) error {
 	}
 	blocks := uint64(bytes / fs.Bsize)
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(dir), resizeFS, uintptr(unsafe.Pointer(&blocks))); errno != 0 {
-		return fmt.Errorf("grow the file system: %w", errno)
+		return fmt.Errorf("cannot grow the volume's file system: %w", errno)
 	}
 	return nil
 }

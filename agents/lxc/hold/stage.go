@@ -67,10 +67,10 @@ func Play(ctx context.Context, from io.Reader) error {
 		return err
 	}
 	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_FS); err != nil {
-		return fmt.Errorf("create a private mount namespace: %w", err)
+		return fmt.Errorf("cannot create a private mount namespace: %w", err)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("create a private mount namespace: %w", err)
+		return fmt.Errorf("cannot create a private mount namespace: %w", err)
 	}
 	for _, m := range s.Mounts {
 		if err := s.mount(ctx, m); err != nil {

@@ -29,11 +29,11 @@ const startPoll = time.Millisecond
 // what is wrong. The process outlives the caller, whose thread is of no use afterwards.
 func (o Order) Start(ctx context.Context) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_FS); err != nil {
-		return fmt.Errorf("create a private mount namespace: %w", err)
+		return fmt.Errorf("cannot create a private mount namespace: %w", err)
 	}
 	// What the node unmounts goes here too, what is mounted here is nobody else's.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("create a private mount namespace: %w", err)
+		return fmt.Errorf("cannot create a private mount namespace: %w", err)
 	}
 	if err := writeMaps(); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (o Order) launch(ctx context.Context, command []string, log *os.File) error
 }
 
 // errEnded says that liblxc has given up. Its log has the reason.
-var errEnded = errors.New("liblxc exited unexpectedly")
+var errEnded = errors.New("the container runtime (liblxc) exited unexpectedly; see 'pct log'")
 
 // socketPair returns an end whose reads can be interrupted, and one for another program.
 func socketPair() (ours, theirs *os.File, err error) {
@@ -350,7 +350,7 @@ func (o Order) Finish() error {
 		return err
 	}
 	if how == "reboot" {
-		return errors.New("the container is rebooting")
+		return errors.New("the container is rebooting; try again in a moment")
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func answer(c *net.UnixConn) error {
 	return binary.Write(c, binary.NativeEndian, m)
 }
 
-var errMalformed = errors.New("received a malformed message from liblxc")
+var errMalformed = errors.New("received a malformed request from the container runtime (liblxc)")
 
 // plainMknod has the number of mknod(2) for the architectures that have it beside mknodat(2).
 var plainMknod = map[uint32]uint32{unix.AUDIT_ARCH_X86_64: 133, unix.AUDIT_ARCH_I386: 14, unix.AUDIT_ARCH_ARM: 14}

@@ -66,7 +66,7 @@ func (n Node) copyFiles(ctx context.Context, r storage.Copying, disk hold.Mount,
 		return err
 	}
 	if err := s.Play(ctx, cmp.Or(n.Program, hold.Program()), io.Discard); err != nil {
-		return fmt.Errorf("copy files: %w", err)
+		return fmt.Errorf("cannot copy the container's files: %w", err)
 	}
 	return nil
 }

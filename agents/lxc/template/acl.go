@@ -102,7 +102,7 @@ func parseACLEntry(text string) (entry aclEntry, err error) {
 	parts := strings.Split(strings.TrimSpace(text), ":")
 	tags, ok := aclTags[parts[0]]
 	if !ok || len(parts) < 3 {
-		return entry, fmt.Errorf("invalid entry %q", text)
+		return entry, fmt.Errorf("the archive has the invalid ACL entry %q", text)
 	}
 	entry = aclEntry{Tag: tags[0], ID: math.MaxUint32}
 	for i, right := range "rwx" {

@@ -113,7 +113,7 @@ func (t *Target) mapCapabilities(value []byte) ([]byte, error) {
 	case len(value) == capabilitySize+4: // of a container inside the container
 		root = int(binary.LittleEndian.Uint32(value[capabilitySize:]))
 	case len(value) != capabilitySize:
-		return nil, errors.New("unknown format of file capabilities")
+		return nil, errors.New("the archive has file capabilities (security.capability) in an unknown format")
 	}
 	root, err := t.owner("u", root)
 	first := binary.LittleEndian.Uint32(value)&^uint32(capabilityRevision) | capabilityOwned

@@ -116,7 +116,7 @@ func (t *Target) check(image *Image) error {
 	}
 	if image != nil {
 		if len(image.Command()) == 0 {
-			return errors.New("the image defines no entrypoint or command")
+			return errors.New("the OCI image defines no entrypoint or command; set 'entrypoint' in the container's configuration")
 		}
 		return nil
 	}

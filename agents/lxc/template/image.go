@@ -96,7 +96,7 @@ func openBlobs(f *os.File) (*blobs, error) {
 func (b *blobs) open(name string) (io.Reader, error) {
 	p, ok := b.parts[name]
 	if !ok {
-		return nil, fmt.Errorf("the image has no %s", name)
+		return nil, fmt.Errorf("the OCI image is incomplete: it has no %s", name)
 	}
 	return io.NewSectionReader(b.f, p.at, p.size), nil
 }
@@ -104,7 +104,7 @@ func (b *blobs) open(name string) (io.Reader, error) {
 // blob opens a part by what its content adds up to; done checks that, once it is read.
 func (b *blobs) blob(d oci.Descriptor) (from io.Reader, done func() error, err error) {
 	if err := d.Digest.Validate(); err != nil {
-		return nil, nil, fmt.Errorf("the image refers to a blob with the digest %q: %w", d.Digest, err)
+		return nil, nil, fmt.Errorf("the OCI image refers to a layer or file with the digest %q: %w", d.Digest, err)
 	}
 	if from, err = b.open(blobName(d)); err != nil {
 		return nil, nil, err
@@ -116,7 +116,7 @@ func (b *blobs) blob(d oci.Descriptor) (from io.Reader, done func() error, err e
 			return err
 		}
 		if !verifier.Verified() {
-			return fmt.Errorf("the image is damaged: blob %s does not match its digest", d.Digest)
+			return fmt.Errorf("the OCI image is damaged: its part %s does not match its checksum; download it again", d.Digest)
 		}
 		return nil
 	}, nil
@@ -157,7 +157,7 @@ func (b *blobs) manifest() (m Manifest, err error) {
 		}
 	}
 	if m.Config == nil {
-		return m, errors.New("the image has no configuration")
+		return m, errors.New("the OCI image is incomplete: it has no configuration")
 	}
 	return m, nil
 }

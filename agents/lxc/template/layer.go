@@ -44,7 +44,7 @@ func (t *Target) layer(ctx context.Context, from io.Reader) error {
 func (t *Target) applyWhiteout(dir, last string, made map[string]bool) error {
 	hidden := strings.TrimPrefix(last, whiteout)
 	if hidden == "" || hidden == "." || hidden == ".." {
-		return errors.New("the image layer has an invalid whiteout entry")
+		return errors.New("a layer of the OCI image has an invalid entry for a deleted file (whiteout)")
 	}
 	for above := dir; above != "."; above = path.Dir(above) {
 		if !t.isRealDir(above) { // the target of a link is not what this layer means

@@ -97,7 +97,7 @@ func (r *Registry) manifest(ctx context.Context) (m Manifest, text []byte, err e
 			}
 			defer body.Close()
 			if d.Size > largestText {
-				return errors.New("the registry's response is too large")
+				return errors.New("the container registry's response is too large")
 			}
 			text, err = content.ReadAll(body, d)
 			return err

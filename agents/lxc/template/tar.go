@@ -154,7 +154,7 @@ func (r *tarReader) readHeader(b []byte, records map[string]string) (*tar.Header
 	}
 	r.padding = padding(r.stored)
 	if err := r.readExtents(h, b); err != nil {
-		return nil, fmt.Errorf("%s: sparse map: %w", h.Name, err)
+		return nil, fmt.Errorf("%s: the archive's list of the file's holes is invalid: %w", h.Name, err)
 	}
 	if h.Typeflag == tar.TypeGNUSparse || h.Typeflag == tar.TypeCont {
 		h.Typeflag = tar.TypeReg

@@ -151,7 +151,7 @@ func (t *Target) put(ctx context.Context, m member, data Files) error {
 	m.name = cmp.Or(m.name, ".")
 	switch target := clean(m.Linkname); {
 	case m.name == "." && m.Typeflag != tar.TypeDir:
-		return errors.New("the archive's root entry must be a directory")
+		return errors.New("the archive cannot be unpacked: its top entry '.' is not a directory")
 	case m.Typeflag == tar.TypeLink && target == m.name:
 		return nil // tar writes this for what it was told to pack twice
 	case m.Typeflag == tar.TypeLink && (t.leftOut[target] || strings.HasPrefix(target, "dev/")):
@@ -229,7 +229,7 @@ func (t *Target) create(ctx context.Context, dir int, m member, data Files) (err
 	case tar.TypeBlock:
 		err = unix.Mknodat(dir, last, unix.S_IFBLK|0o600, m.device())
 	default:
-		err = fmt.Errorf("archive entry of the unknown type %q", m.Typeflag)
+		err = fmt.Errorf("the archive has an entry of the unsupported tar type %q", m.Typeflag)
 	}
 	if err != nil {
 		return err

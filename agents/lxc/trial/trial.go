@@ -82,14 +82,14 @@ func Sign(ctx context.Context, at node.Node, vmid uint32) (sign string, err erro
 		case word == "running" || word == "degraded":
 			return "systemd says: " + word, nil
 		case word == "maintenance":
-			return "", errors.New("systemd says: maintenance")
+			return "", errors.New("systemd in the container has stopped in emergency or rescue mode")
 		case word == "" && time.Since(began) >= lasts:
 			return fmt.Sprintf("it has kept running for %.0f seconds", time.Since(began).Seconds()), nil
 		}
 		select {
 		case <-time.After(poll):
 		case <-ctx.Done():
-			return "", errors.New("systemd did not finish booting")
+			return "", errors.New("systemd in the container did not finish booting in time")
 		}
 	}
 }

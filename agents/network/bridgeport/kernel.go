@@ -146,7 +146,7 @@ func target(bridge *netlink.Bridge, p Port) (*netlink.Bridge, error) {
 	}
 	own, ok := link.(*netlink.Bridge)
 	if !ok {
-		return nil, fmt.Errorf("the existing link %s prevents creating the bridge for VLAN %s", link.Attrs().Name, tag)
+		return nil, fmt.Errorf("a network interface named %s already exists, so the bridge for VLAN %s cannot be created; remove or rename it", link.Attrs().Name, tag)
 	}
 	for _, uplink := range out {
 		attributes := named(uplink.Attrs().Name + "." + tag)

@@ -92,7 +92,7 @@ func (d domain) accounts() ([]string, error) {
 func (d domain) client(name string, a *account) (*acme.Client, error) {
 	block, _ := pem.Decode([]byte(a.Key))
 	if block == nil || a.Location == "" {
-		return nil, fmt.Errorf("priv/acme/%s: the account was not registered", name)
+		return nil, fmt.Errorf("priv/acme/%s: the ACME account is not registered with the CA; register it again", name)
 	}
 	c := d.ask(a.Directory)
 	c.KID = acme.KeyID(a.Location)

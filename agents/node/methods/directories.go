@@ -118,7 +118,7 @@ func (d domain) unmount(ctx context.Context, r task.Request, log *task.Log) erro
 	unit, at := d.unit(r.ID), filepath.Join(mounts, r.ID)
 	text, err := os.ReadFile(unit)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("no disk is mounted as '%s'", r.ID)
+		err = fmt.Errorf("no disk is mounted at /mnt/pve/%s on this node", r.ID)
 	}
 	if err == nil {
 		err = d.Systemd.Run(ctx, systemd.Job{Verb: "stop", Unit: filepath.Base(unit)})

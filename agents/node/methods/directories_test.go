@@ -39,7 +39,7 @@ func TestDisksAreMountedForStorages(t *testing.T) {
 		t.Errorf("%d %s", status, body)
 	}
 	tree.Must(do(unmountTask, map[string]string{"cleanup-config": "1", "cleanup-disks": "1"}))
-	if err := do(unmountTask, nil); err == nil || !strings.Contains(err.Error(), "no disk is mounted as 'a-b'") {
+	if err := do(unmountTask, nil); err == nil || !strings.Contains(err.Error(), "no disk is mounted at /mnt/pve/a-b") {
 		t.Errorf("twice: %v", err)
 	}
 	const unit = `mnt-pve-a\x2db.mount`

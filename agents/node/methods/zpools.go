@@ -49,7 +49,7 @@ func (d domain) listZpools(ctx context.Context, _ *method.Call) (any, error) {
 	for line := range strings.Lines(string(out)) {
 		fields := strings.Split(strings.TrimSpace(line), "\t")
 		if len(fields) != len(columns) {
-			return nil, fmt.Errorf("zpool list: unexpected line %q", line)
+			return nil, fmt.Errorf("cannot understand this line from 'zpool list': %q", line)
 		}
 		r := method.Record{"name": fields[0], "health": fields[6]}
 		for i := 1; i < 6; i++ {

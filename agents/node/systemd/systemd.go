@@ -57,7 +57,7 @@ func (m Manager) call(ctx context.Context, limit time.Duration, do func(context.
 	defer cancel()
 	conn, err := dbus.NewWithContext(ctx)
 	if err != nil {
-		return fmt.Errorf("connect to systemd: %w", err)
+		return fmt.Errorf("cannot connect to systemd: %w", err)
 	}
 	defer conn.Close()
 	return do(ctx, conn)

@@ -60,7 +60,7 @@ func (vms) Live(ctx context.Context, j job.Job) (move.Live, error) {
 	at := node.Of(j)
 	r, ok, err := at.Record(j.VMID)
 	if err == nil && !ok {
-		err = errors.New("there is no record of how the VM was started")
+		err = errors.New("there is no record of how the VM was started, so it cannot migrate live; restart it first")
 	}
 	if err != nil {
 		return nil, err

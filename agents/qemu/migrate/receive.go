@@ -21,7 +21,7 @@ type arrivals struct{ Receiver }
 func (a arrivals) Start(ctx context.Context, j job.Job, q move.Request) error {
 	var v qemu.Arrival
 	if err := json.Unmarshal(q.Arrival, &v); err != nil {
-		return fmt.Errorf("parameters of the incoming VM: %w", err)
+		return fmt.Errorf("the source node has sent invalid parameters for the incoming VM: %w", err)
 	}
 	v.VMID = j.VMID
 	if err := a.Receive(ctx, v); err != nil {

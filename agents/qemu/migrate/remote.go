@@ -31,7 +31,7 @@ func (Remote) accel(j job.Job) (string, error) {
 		return "", err
 	}
 	if !ok {
-		return "", errors.New("there is no record of how the VM was started")
+		return "", errors.New("there is no record of how the VM was started, so it cannot migrate live; restart it first")
 	}
 	accel, _, _ := strings.Cut(r.Accel, " ")
 	return accel, nil

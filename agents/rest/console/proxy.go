@@ -104,7 +104,7 @@ func (p Proxy) lead(ctx context.Context, c net.Conn) error {
 	}
 	words := strings.Fields(line)
 	if len(words) < 2 || words[0] != "CONNECT" || from.Buffered() > 0 {
-		return errors.New("expected CONNECT TICKET:PORT")
+		return errors.New("invalid request to the SPICE proxy: expected CONNECT TICKET:PORT")
 	}
 	ticket := words[1][:max(0, strings.LastIndexByte(words[1], ':'))]
 	server, err := p.Who.VerifySpiceTicket(ticket)

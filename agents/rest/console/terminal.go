@@ -32,7 +32,7 @@ func (o Options) terminal(ctx context.Context, r task.Request, log *task.Log, to
 	from := bufio.NewReaderSize(c, maxLine)
 	hello, err := from.ReadSlice('\n')
 	if err != nil {
-		return fmt.Errorf("no ticket was received: %w", err)
+		return fmt.Errorf("the console's client did not send its ticket: %w", err)
 	}
 	user, ticket, _ := strings.Cut(strings.TrimSpace(string(hello)), ":")
 	who, err := access.ParseCaller(user)
@@ -86,7 +86,7 @@ func typed(from *bufio.Reader, to io.Writer, resize func(columns, rows int) erro
 				return err
 			}
 			if length < 0 {
-				return fmt.Errorf("terminal: invalid input length %d", length)
+				return fmt.Errorf("the console's client has sent input with the invalid length %d", length)
 			}
 			if _, err := io.CopyN(to, from, int64(length)); err != nil {
 				return err
@@ -107,7 +107,7 @@ func typed(from *bufio.Reader, to io.Writer, resize func(columns, rows int) erro
 			}
 		case '2':
 		default:
-			return fmt.Errorf("terminal: %q is not a valid message", kind)
+			return fmt.Errorf("the console's client has sent the invalid message %q", kind)
 		}
 	}
 }

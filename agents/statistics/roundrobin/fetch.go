@@ -26,7 +26,7 @@ var spans = map[string]span{
 func (f *Files) locate(key, frame string) (string, span, error) {
 	s, ok := spans[frame]
 	if !ok || !keyForm.MatchString(key) {
-		return "", s, fmt.Errorf("RRD statistics: no %s for '%s'", frame, key)
+		return "", s, fmt.Errorf("there are no statistics with the time frame %s for '%s'", frame, key)
 	}
 	return filepath.Join(f.dir(), key), s, nil
 }

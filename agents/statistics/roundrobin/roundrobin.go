@@ -205,10 +205,10 @@ func failures(script []string, out string) (err error) {
 			continue
 		}
 		key, _, _ := strings.Cut(strings.TrimPrefix(script[i], "update "), " ")
-		err = errors.Join(err, fmt.Errorf("RRD statistics: %s: %s", key, answer))
+		err = errors.Join(err, fmt.Errorf("cannot read or write the statistics (rrdtool): %s: %s", key, answer))
 	}
 	if len(answers) < len(script) {
-		err = errors.Join(err, fmt.Errorf("RRD statistics: rrdtool answered only %d of %d commands", len(answers), len(script)))
+		err = errors.Join(err, fmt.Errorf("cannot write all statistics: rrdtool answered only %d of %d commands", len(answers), len(script)))
 	}
 	return err
 }

@@ -106,7 +106,7 @@ func (i *Image) Copy(ctx context.Context, from io.ReaderAt, chunks iter.Seq[int]
 func (i *Image) Close(ctx context.Context) (Digest, error) {
 	err := i.index.Each(func(c index.Chunk) error {
 		if c.Digest == (Digest{}) {
-			return fmt.Errorf("chunk %d of the disk image was not written", c.N)
+			return fmt.Errorf("the backup is incomplete: chunk %d of the disk image was not written", c.N)
 		}
 		return nil
 	})

@@ -92,7 +92,7 @@ func (r *Reader) Blob(ctx context.Context, name string) ([]byte, error) {
 // RecoverKey returns the key of a snapshot that was opened without it.
 func (r *Reader) RecoverKey(ctx context.Context, master *rsa.PrivateKey) (*blob.Key, error) {
 	if _, listed := r.File(sealedKey + ".blob"); !listed {
-		return nil, errors.New("the backup was made without a master key")
+		return nil, errors.New("the backup was made without a master key, so it can only be decrypted with its own encryption key")
 	}
 	data, err := r.source.File(ctx, sealedKey+".blob")
 	if err == nil {

@@ -154,7 +154,7 @@ func (s snapshot) Each(ctx context.Context, paths []string, do visit) error {
 	for _, name := range paths {
 		file, rest := split(name)
 		if file == "" {
-			return errors.New("specify one of the backup's archives or disks")
+			return errors.New("the path must start with one of the backup's archives or disks; list the backup to see them")
 		}
 		from, err := archiveAt(ctx, r, file, rest)
 		if err != nil {

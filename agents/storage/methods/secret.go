@@ -127,7 +127,7 @@ func encryptionKey(text []byte) ([]byte, string, error) {
 
 func publicKey(text []byte) ([]byte, string, error) {
 	if !bytes.Contains(text, []byte("-----BEGIN PUBLIC KEY-----")) {
-		return nil, "", errors.New("the file is not a public key in PEM format")
+		return nil, "", errors.New("the file is not a public key in PEM format (-----BEGIN PUBLIC KEY-----)")
 	}
 	return text, "1", nil
 }

@@ -31,7 +31,7 @@ const (
 )
 
 // ErrNoTable says that a file is not in the form that a Writer gives it.
-var ErrNoTable = errors.New("the zstd file has no seek table")
+var ErrNoTable = errors.New("the zstd file was compressed without a seek table, so it can only be read from start to end")
 
 // ErrDamaged says that a frame cannot be decompressed.
 var ErrDamaged = errors.New("damaged")

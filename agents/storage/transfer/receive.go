@@ -38,7 +38,7 @@ func Receiver(c storage.Catalog) task.Handler {
 		}
 		ctx, end := context.WithCancelCause(ctx)
 		defer end(nil)
-		patience := time.AfterFunc(dialWait, func() { end(fmt.Errorf("node '%s' did not connect", r.Params[keySource])) })
+		patience := time.AfterFunc(dialWait, func() { end(fmt.Errorf("node '%s' did not connect in time to send the volume", r.Params[keySource])) })
 		defer patience.Stop()
 		l.Serve(ctx, func(ctx context.Context, conn *tunnel.Conn) {
 			patience.Stop()

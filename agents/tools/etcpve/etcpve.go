@@ -157,7 +157,7 @@ func showUndo(ctx context.Context, undo *method.Method, c *cli.Call, values sche
 		}
 	case <-ctx.Done():
 	}
-	return &cli.Coded{Code: exitChanges, Err: errors.New("nothing was changed")}
+	return &cli.Coded{Code: exitChanges, Err: errors.New("the undo was not confirmed, so nothing was changed")}
 }
 
 // planShown marks a call whose plan is on the screen already.

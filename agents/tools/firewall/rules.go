@@ -203,7 +203,7 @@ func test(_ context.Context, c *cli.Call) error {
 	}
 	fmt.Fprintf(c.Out, "%d passed, %d failed\n", passed, failed)
 	if failed > 0 {
-		return &cli.Coded{Code: 1, Err: fmt.Errorf("%d tests failed", failed)}
+		return &cli.Coded{Code: 1, Err: fmt.Errorf("%d of the firewall tests have failed", failed)}
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func run(dir string, batch bool, stdin io.Reader, stdout io.Writer) error {
 	in, inOK := stdin.(*os.File)
 	out, outOK := stdout.(*os.File)
 	if !inOK || !outOK {
-		return errors.New("the view needs a terminal; use --batch DIR to print a log")
+		return errors.New("the simulator's interactive view needs a terminal; use --batch DIR to print a log")
 	}
 	return play(scenario, in, out)
 }

@@ -29,7 +29,7 @@ const (
 func play(scenario sim.Scenario, in, out *os.File) (err error) {
 	restore, err := rawMode(int(in.Fd()))
 	if err != nil {
-		return fmt.Errorf("the view needs a terminal: %w", err)
+		return fmt.Errorf("the simulator's interactive view needs a terminal: %w", err)
 	}
 	defer func() {
 		_, werr := io.WriteString(out, leaveScreen)

@@ -87,7 +87,7 @@ func (p Node) rescan(ctx context.Context, c *cli.Call) (failures error) {
 	}
 	if c.Has("vmid") {
 		if vmids = []uint32{vmidOf(c)}; vmids[0] == 0 {
-			return errors.New("vmid: not a VMID")
+			return errors.New("vmid: expected a VMID, a number from 100 to 999999999")
 		}
 		if _, err := p.load(vmids[0]); err != nil {
 			return err

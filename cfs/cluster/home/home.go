@@ -62,7 +62,7 @@ func (h Home) Identity() (peer.Identity, error) {
 	}
 	cert, err := tls.LoadX509KeyPair(h.path(homeCertificate), h.path(homeKey))
 	if err != nil {
-		return peer.Identity{}, fmt.Errorf("cluster identity: %w", err)
+		return peer.Identity{}, fmt.Errorf("cannot read or write this node's cluster keys in /var/lib/pve-cluster: %w", err)
 	}
 	authorities, err := join.ParseCertificates(authority)
 	if err != nil {
@@ -116,7 +116,7 @@ func (h Home) Renew(certificate, authority []byte) error {
 func (h Home) Trust(authority []byte) error {
 	now, err := join.ParseCertificate(authority)
 	if err != nil {
-		return fmt.Errorf("cluster identity: CA certificate: %w", err)
+		return fmt.Errorf("this node's stored copy of the cluster's CA certificate is invalid: %w", err)
 	}
 	text, err := h.read(homeAuthority)
 	if err != nil {
@@ -153,7 +153,7 @@ func (h Home) Found(w join.Welcome, key []byte) error {
 // forget drops what this node has left behind.
 func (h Home) forget() error {
 	if err := os.Remove(h.path(homeParted)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("cluster identity: %w", err)
+		return fmt.Errorf("cannot read or write this node's cluster keys in /var/lib/pve-cluster: %w", err)
 	}
 	return nil
 }
@@ -170,7 +170,7 @@ func (h Home) Settle(w join.Welcome, key []byte) error {
 // Follow makes this node one of the group that has another secret, with an empty tree.
 func (h Home) Follow(secret, definition []byte) error {
 	if len(secret) != secretLen {
-		return fmt.Errorf("cluster identity: the secret has an invalid length of %d bytes", len(secret))
+		return fmt.Errorf("this node's stored cluster secret is damaged: it has %d bytes", len(secret))
 	}
 	if err := h.write(homeSecret, secret); err != nil {
 		return err
@@ -219,7 +219,7 @@ func sumOf(definition []byte) []byte {
 // settle writes everything but the definition.
 func (h Home) settle(w join.Welcome, key []byte) error {
 	if err := os.MkdirAll(string(h), 0o700); err != nil {
-		return fmt.Errorf("cluster identity: %w", err)
+		return fmt.Errorf("cannot read or write this node's cluster keys in /var/lib/pve-cluster: %w", err)
 	}
 	for _, f := range []struct {
 		name string
@@ -239,7 +239,7 @@ const secretLen = 32
 func NewSecret() ([]byte, error) {
 	secret := make([]byte, secretLen)
 	if _, err := rand.Read(secret); err != nil {
-		return nil, fmt.Errorf("cluster secret: %w", err)
+		return nil, fmt.Errorf("cannot read or write the cluster's shared secret: %w", err)
 	}
 	return secret, nil
 }
@@ -261,7 +261,7 @@ func (h Home) path(name string) string { return filepath.Join(string(h), name) }
 func (h Home) read(name string) ([]byte, error) {
 	text, err := os.ReadFile(h.path(name))
 	if err != nil {
-		return nil, fmt.Errorf("cluster identity: %w", err)
+		return nil, fmt.Errorf("cannot read or write this node's cluster keys in /var/lib/pve-cluster: %w", err)
 	}
 	return text, nil
 }
@@ -270,7 +270,7 @@ func (h Home) read(name string) ([]byte, error) {
 func (h Home) write(name string, text []byte) (err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("cluster identity: %w", err)
+			err = fmt.Errorf("cannot read or write this node's cluster keys in /var/lib/pve-cluster: %w", err)
 		}
 	}()
 	f, err := os.CreateTemp(string(h), name+".*")

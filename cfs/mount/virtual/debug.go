@@ -6,7 +6,7 @@ import (
 )
 
 // ErrSwitch refuses what is neither "0" nor "1" and a line feed.
-var ErrSwitch = errors.New("not 0 or 1 on a line")
+var ErrSwitch = errors.New("the file .debug takes only 0 (debug log off) or 1 (on)")
 
 // Debug is the file that shows whether debug messages are logged, and switches
 // them.

@@ -23,7 +23,7 @@ const (
 	maxCount = 64 << 10 // elements of a list
 )
 
-var errMalformed = errors.New("malformed status message")
+var errMalformed = errors.New("another node has sent a malformed status message")
 
 // A writer appends fields to a message.
 type writer struct{ b []byte }

@@ -36,7 +36,7 @@ func (r Realm) reach(ctx context.Context) (context.Context, context.CancelFunc) 
 	return context.WithTimeout(oidc.ClientContext(ctx, proxy.Client(r.Tree)), patience)
 }
 
-var errNoPassword = errors.New("users of an OpenID realm must log in on the provider's login page")
+var errNoPassword = errors.New("users of an OpenID realm must log in on the provider's login page, not with a password")
 
 // Authenticate refuses: nobody tells their password here.
 func (Realm) Authenticate(context.Context, string, string) error { return errNoPassword }
@@ -103,7 +103,7 @@ func (r Realm) Claims(ctx context.Context, v access.Visit, code string) (map[str
 	}
 	text, ok := token.Extra("id_token").(string)
 	if !ok {
-		return nil, errors.New("the provider's response contains no ID token")
+		return nil, errors.New("the OpenID provider's response contains no ID token; check that the scope 'openid' is allowed")
 	}
 	said, err := p.Verifier(&oidc.Config{ClientID: c.ClientID}).Verify(ctx, text)
 	var expired *oidc.TokenExpiredError
@@ -113,7 +113,7 @@ func (r Realm) Claims(ctx context.Context, v access.Visit, code string) (map[str
 	case err != nil:
 		return nil, err
 	case said.Nonce != v.Nonce:
-		return nil, errors.New("the ID token belongs to another login attempt")
+		return nil, errors.New("the OpenID provider's ID token belongs to another login attempt: log in again")
 	}
 	for _, audience := range said.Audience {
 		if audience != c.ClientID && !slices.Contains(schema.SplitList(r.Values["audiences"]), audience) {

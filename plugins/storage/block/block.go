@@ -76,7 +76,7 @@ func Export(ctx context.Context, run storage.Runner, path string, bytes int64, t
 // zeros, so that zeros need not be written.
 func Import(ctx context.Context, run storage.Runner, p storage.Plugin, c *storage.Config, v storage.Volume, sparse bool, from io.Reader) error {
 	if v.Base != "" || v.IsBase {
-		return fmt.Errorf("cannot import into '%s'", v.Name)
+		return fmt.Errorf("cannot import data into volume '%s'", v.Name)
 	}
 	var bytes int64
 	if err := binary.Read(from, binary.LittleEndian, &bytes); err != nil {
@@ -89,7 +89,7 @@ func Import(ctx context.Context, run storage.Runner, p storage.Plugin, c *storag
 	counted := &counter{from: io.LimitReader(from, bytes)}
 	err = fill(ctx, run, p, c, v, sparse, counted)
 	if err == nil && counted.bytes != bytes {
-		err = fmt.Errorf("the stream ends after %d of %d bytes", counted.bytes, bytes)
+		err = fmt.Errorf("the imported data ends after %d of %d bytes", counted.bytes, bytes)
 	}
 	if err != nil {
 		// Also after ctx has ended: half a volume is none.

@@ -188,7 +188,7 @@ func incoming(r *bufio.Reader) (string, error) {
 	attribute, length := binary.LittleEndian.Uint16(text[head-4:]), binary.LittleEndian.Uint16(text[head-2:])
 	const subvolume, snapshot, path = 1, 2, 15
 	if command != subvolume && command != snapshot || attribute != path || head+int(length) > peeked {
-		return "", errors.New("the Btrfs send stream does not begin with a subvolume")
+		return "", errors.New("the Btrfs send stream is invalid: it does not begin with a subvolume")
 	}
 	if text, err = r.Peek(head + int(length)); err != nil {
 		return "", err

@@ -222,7 +222,7 @@ func (p Plugin) receive(ctx context.Context, f *os.File, kind string, size int64
 		return p.check(ctx, kind, f.Name())
 	}
 	if n != size {
-		return fmt.Errorf("the stream ends after %d of %d bytes", n, size)
+		return fmt.Errorf("the imported data ends after %d of %d bytes", n, size)
 	}
 	return allocateFirstBlock(f.Name())
 }

@@ -68,7 +68,7 @@ func (p Plugin) ActivateVolume(ctx context.Context, c *storage.Config, v storage
 	own, foreign, err := p.devices(ctx, c, v)
 	wanted := func(m mapped) bool { return m.is(snapshot) }
 	if slices.ContainsFunc(foreign, wanted) { // both would have one path
-		return fmt.Errorf("this node has already mapped an image '%s' of another Ceph cluster", image(c, v.File, snapshot))
+		return fmt.Errorf("this node has already mapped an image '%s' of another Ceph cluster; unmap it, or use another name", image(c, v.File, snapshot))
 	}
 	if err != nil || slices.ContainsFunc(own, wanted) {
 		return err

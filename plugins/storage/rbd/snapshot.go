@@ -171,7 +171,7 @@ func (p Plugin) Import(ctx context.Context, c *storage.Config, v storage.Volume,
 		// Of a stream that was cut short, rbd makes a smaller image.
 		var size int64
 		if size, err = p.Size(ctx, c, v); err == nil && size < bytes {
-			err = errors.Join(fmt.Errorf("the stream ends after %d of %d bytes", size, bytes), p.Free(context.WithoutCancel(ctx), c, v))
+			err = errors.Join(fmt.Errorf("the imported data ends after %d of %d bytes", size, bytes), p.Free(context.WithoutCancel(ctx), c, v))
 		}
 	}
 	return err

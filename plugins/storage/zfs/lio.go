@@ -75,7 +75,7 @@ func (l lio) of(ctx context.Context, file string) (string, error) {
 	}
 	var c configuration
 	if err := json.Unmarshal(text, &c); err != nil {
-		return "", fmt.Errorf("iSCSI target configuration: %w", err)
+		return "", fmt.Errorf("cannot read the iSCSI target's configuration: %w", err)
 	}
 	for _, t := range c.Targets {
 		for _, g := range t.TPGs {

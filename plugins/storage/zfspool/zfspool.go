@@ -131,7 +131,7 @@ func (p Plugin) Status(ctx context.Context, c *storage.Config) (s storage.Status
 		return s, err
 	}
 	if len(rows) != 2 {
-		return s, fmt.Errorf("zfs get: unexpected output %q", rows)
+		return s, fmt.Errorf("cannot understand this output of 'zfs get': %q", rows)
 	}
 	s.Available, s.Used = number(rows[0][0]), number(rows[1][0])
 	s.Total = s.Available + s.Used
@@ -273,7 +273,7 @@ func (p Plugin) Size(ctx context.Context, c *storage.Config, v storage.Volume) (
 		return 0, err
 	}
 	if len(rows) != 1 {
-		return 0, fmt.Errorf("zfs get: unexpected output %q", rows)
+		return 0, fmt.Errorf("cannot understand this output of 'zfs get': %q", rows)
 	}
 	return number(rows[0][0]), nil
 }

@@ -116,7 +116,7 @@ func (d *Disk) Areas(about string, tell func(offset, size int64, flags uint32)) 
 		for ; len(areas) >= 8 && offset < d.Size; areas = areas[8:] {
 			size := min(int64(binary.BigEndian.Uint32(areas)), d.Size-offset)
 			if size == 0 {
-				return fmt.Errorf("%s: %s at %d: the NBD server returned no data", d.name, about, offset)
+				return fmt.Errorf("%s: %s at offset %d: QEMU's disk server (NBD) returned no data", d.name, about, offset)
 			}
 			tell(offset, size, binary.BigEndian.Uint32(areas[4:]))
 			offset += size
@@ -160,7 +160,7 @@ func (c *conn) negotiate(name, about string) error {
 		return err
 	}
 	if string(greeting[:16]) != serverMagic || binary.BigEndian.Uint16(greeting[16:])&(fixedStyle|noZeroes) != fixedStyle|noZeroes {
-		return errors.New("the server uses an unsupported NBD protocol version")
+		return errors.New("QEMU's disk server uses an unsupported version of the NBD protocol")
 	}
 	if _, err := c.Write(binary.BigEndian.AppendUint32(nil, fixedStyle|noZeroes)); err != nil {
 		return err
@@ -200,7 +200,7 @@ func (c *conn) option(option uint32, data []byte, take func(kind uint32, data []
 		}
 		kind, size := binary.BigEndian.Uint32(answer[12:]), binary.BigEndian.Uint32(answer[16:])
 		if binary.BigEndian.Uint64(answer[:]) != answerMagic || size > 1<<16 {
-			return errors.New("the server uses an unsupported NBD protocol version")
+			return errors.New("QEMU's disk server uses an unsupported version of the NBD protocol")
 		}
 		text := make([]byte, size)
 		if _, err := io.ReadFull(c.in, text); err != nil {
@@ -242,7 +242,7 @@ func (c *conn) parts(take func(kind uint16, size int) error) error {
 		}
 		flags, kind, size := binary.BigEndian.Uint16(head[4:]), binary.BigEndian.Uint16(head[6:]), binary.BigEndian.Uint32(head[16:])
 		if size > maxPart {
-			return errors.New("the NBD reply is too long")
+			return errors.New("cannot read the disk: the NBD server's reply is too long")
 		}
 		if kind&partError != 0 {
 			text := make([]byte, size)
@@ -276,7 +276,7 @@ func (c *conn) read(p []byte, offset int64) error {
 			head = at[:]
 		}
 		if size < len(head) {
-			return errors.New("the NBD reply is too short")
+			return errors.New("cannot read the disk: the NBD server's reply is too short")
 		}
 		if _, err := io.ReadFull(c.in, head); err != nil {
 			return err
@@ -286,7 +286,7 @@ func (c *conn) read(p []byte, offset int64) error {
 			length = int64(binary.BigEndian.Uint32(at[8:]))
 		}
 		if from < 0 || from > int64(len(p))-length {
-			return errors.New("the NBD reply is for another offset")
+			return errors.New("cannot read the disk: the NBD server's reply is for another offset")
 		}
 		part := p[from : from+length]
 		if kind == partHole {
@@ -314,7 +314,7 @@ func (c *conn) status(offset, size int64) (areas []byte, err error) {
 		return nil
 	})
 	if err == nil && len(areas) < 8 {
-		err = errors.New("the NBD server returned no data")
+		err = errors.New("cannot read the disk: the NBD server returned no data")
 	}
 	return areas, err
 }

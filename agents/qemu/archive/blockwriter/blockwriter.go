@@ -95,7 +95,7 @@ func (w *Writer) connect(ctx context.Context, socket string) (err error) {
 		select {
 		case err := <-w.ended:
 			w.ended <- err // for abandon
-			return errors.New("qemu-nbd has exited")
+			return errors.New("qemu-nbd, which writes the disk image, has exited unexpectedly")
 		case <-time.After(10 * time.Millisecond):
 		case <-ctx.Done():
 			return ctx.Err()
@@ -122,7 +122,7 @@ func (w *Writer) negotiate() error {
 	}
 	flags := binary.BigEndian.Uint16(greeting[16:])
 	if string(greeting[:16]) != serverMagic || flags&(fixedStyle|noZeroes) != fixedStyle|noZeroes {
-		return errors.New("the server uses an unsupported NBD protocol version")
+		return errors.New("QEMU's disk server uses an unsupported version of the NBD protocol")
 	}
 	answer := binary.BigEndian.AppendUint32(nil, fixedStyle|noZeroes)
 	answer = append(answer, optionMagic...)

@@ -70,7 +70,7 @@ func (g *Guest) Ask(ctx context.Context, backup string, open filerestore.Opener,
 	select {
 	case g.turn <- struct{}{}:
 	case <-ctx.Done():
-		return nil, nil, fmt.Errorf("another backup is being read: %w", ctx.Err())
+		return nil, nil, fmt.Errorf("files are being restored from another backup; wait for that to end: %w", ctx.Err())
 	}
 	if g.now != nil && g.now.backup != backup {
 		g.end()

@@ -97,7 +97,7 @@ func read(manifest io.Reader) (*element, error) {
 				above.children = append(above.children, e)
 			}
 			if open = append(open, e); len(open) > maxDepth {
-				return nil, errors.New("the manifest's XML elements are nested too deeply")
+				return nil, errors.New("the OVF manifest is refused: its XML elements are nested too deeply")
 			}
 		case xml.EndElement:
 			open = open[:len(open)-1]
@@ -108,7 +108,7 @@ func read(manifest io.Reader) (*element, error) {
 		}
 	}
 	if root == nil {
-		return nil, errors.New("the manifest is empty")
+		return nil, errors.New("the OVF manifest is empty")
 	}
 	return root, nil
 }

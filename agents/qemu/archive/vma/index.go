@@ -84,7 +84,7 @@ func index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
 // ReadAt reads what was on the disk.
 func (d *Disk) ReadAt(p []byte, offset int64) (n int, err error) {
 	if offset < 0 {
-		return 0, fmt.Errorf("vma: '%s' has no data at offset %d", d.Name, offset)
+		return 0, fmt.Errorf("vma: the backup has no data for disk '%s' at offset %d", d.Name, offset)
 	}
 	short := int64(len(p)) > d.Size-offset
 	if short {

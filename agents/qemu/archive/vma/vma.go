@@ -90,7 +90,7 @@ func Open(from io.Reader) (*Archive, error) {
 	}
 	size := int64(binary.BigEndian.Uint32(head[56:]))
 	if size < headerSize || size > maxHeader {
-		return nil, fmt.Errorf("vma: header: invalid header size %d", size)
+		return nil, fmt.Errorf("vma: the backup is damaged: its header has the invalid size %d", size)
 	}
 	head = append(head, make([]byte, size-headerSize)...)
 	if _, err := io.ReadFull(from, head[headerSize:]); err != nil {
@@ -116,7 +116,7 @@ func sound(part []byte, at int) bool {
 func (a *Archive) read(head []byte) error {
 	at, size := binary.BigEndian.Uint32(head[48:]), binary.BigEndian.Uint32(head[52:])
 	if uint64(at)+uint64(size) > uint64(len(head)) {
-		return errors.New("vma: header: the blob buffer has an invalid size")
+		return errors.New("vma: the backup is damaged: its header's list of names and files has an invalid size")
 	}
 	texts := blob(head[at : at+size])
 	for i := range maxConfigs {
@@ -141,7 +141,7 @@ func (a *Archive) read(head []byte) error {
 			continue
 		}
 		if size < 0 || size > maxSize-total {
-			return fmt.Errorf("vma: device %d: invalid disk size %d", i, size)
+			return fmt.Errorf("vma: the backup is damaged: disk %d has the invalid size %d", i, size)
 		}
 		total += size
 		d := newDevice(trimmed(name), size)
@@ -165,11 +165,11 @@ func (b blob) at(offset uint32) (string, error) {
 		return "", nil
 	}
 	if uint64(offset)+2 > uint64(len(b)) {
-		return "", errors.New("its blob offset is outside of the blob buffer")
+		return "", errors.New("the backup is damaged: its header points outside of itself")
 	}
 	end := uint64(offset) + 2 + uint64(binary.LittleEndian.Uint16(b[offset:]))
 	if end > uint64(len(b)) {
-		return "", errors.New("its blob extends beyond the blob buffer")
+		return "", errors.New("the backup is damaged: an entry in its header is longer than the header")
 	}
 	return string(b[offset+2 : end]), nil
 }
@@ -226,7 +226,7 @@ func (a *Archive) clusters(head []byte, do func(d *Device, number uint32, mask u
 		}
 		d := a.byID[number]
 		if d == nil {
-			return fmt.Errorf("extent: refers to the unknown device %d", number)
+			return fmt.Errorf("the backup is damaged: a block of data refers to the unknown disk %d", number)
 		}
 		cluster := binary.BigEndian.Uint32(entry[4:])
 		if err := d.take(cluster); err != nil {
@@ -239,7 +239,7 @@ func (a *Archive) clusters(head []byte, do func(d *Device, number uint32, mask u
 		blocks -= n
 	}
 	if blocks != 0 {
-		return errors.New("extent: its length does not match its header")
+		return errors.New("the backup is damaged: a block of data has another length than its header says")
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func Create(to io.Writer, uuid [16]byte, now time.Time, files map[string]string,
 		binary.BigEndian.PutUint32(head[configDataAt+4*i:], data)
 	}
 	if len(devices) > maxDevices-2 {
-		return nil, fmt.Errorf("vma: an archive cannot hold %d devices", len(devices))
+		return nil, fmt.Errorf("vma: a backup archive cannot hold %d disks", len(devices))
 	}
 	total := int64(0)
 	for i, d := range devices {
@@ -118,7 +118,7 @@ func (w *Writer) WriteAt(device int, data []byte, offset int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if d := w.devices[device]; offset < 0 || offset+int64(len(data)) > d.Size {
-		return fmt.Errorf("vma: '%s': %d bytes at offset %d are out of range", d.Name, len(data), offset)
+		return fmt.Errorf("vma: cannot back up disk '%s': %d bytes at offset %d are beyond its end", d.Name, len(data), offset)
 	}
 	for len(data) > 0 {
 		at, n := clusterRef{device, uint32(offset / ClusterSize)}, min(int(ClusterSize-offset%ClusterSize), len(data))
@@ -141,7 +141,7 @@ func (w *Writer) piece(at clusterRef, data []byte, offset int) error {
 	p := w.partial[at]
 	if p == nil {
 		if len(w.partial) == maxPartial {
-			return errors.New("vma: too many clusters are only partially written")
+			return errors.New("vma: cannot write the backup: QEMU has delivered too many blocks only in part")
 		}
 		p = new(part)
 		w.partial[at] = p

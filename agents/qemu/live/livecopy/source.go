@@ -119,7 +119,7 @@ func (e End) awaitCopies(ctx context.Context, status string) error {
 		case p.Error != "":
 			return false, fmt.Errorf("%s: %s", all.Name(p), p.Error)
 		case p.Status == "concluded" && status == "ready":
-			return false, fmt.Errorf("%s: the disk mirror job ended unexpectedly", all.Name(p))
+			return false, fmt.Errorf("%s: copying the running VM's disk has ended before it was complete; check the target storage", all.Name(p))
 		}
 		return p.Status == status, nil
 	}

@@ -66,7 +66,7 @@ func (e End) TakeDisks(ctx context.Context) error {
 		}
 	}
 	if err := e.talk(ctx, "query-block", nil, &drives); err != nil {
-		return fmt.Errorf("activate the disks: %w", err)
+		return fmt.Errorf("the migrated VM cannot take over its disks: %w", err)
 	}
 	for _, d := range drives {
 		// Before version 10, an export is the only way that does not run the guest. QEMU activates

@@ -96,7 +96,7 @@ func (d Dir) Update(vmid uint32, change func(*Record)) error {
 func (d Dir) Must(vmid uint32) (Record, error) {
 	r, ok, err := d.Load(vmid)
 	if err == nil && !ok {
-		err = fmt.Errorf("vm %d: no runtime record exists", vmid)
+		err = fmt.Errorf("vm %d: there is no record of how the VM was started; restart the VM", vmid)
 	}
 	return r, err
 }

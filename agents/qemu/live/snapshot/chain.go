@@ -81,7 +81,7 @@ func (c *chainedDisk) below(i int) (node, backing string, err error) {
 		path = filepath.Join(filepath.Dir(c.files[i]), path)
 	}
 	if node = c.node(path); node == "" {
-		err = fmt.Errorf("QEMU has no block node for %s", path)
+		err = fmt.Errorf("the running VM does not have %s open", path)
 	}
 	return node, head.Backing, err
 }
@@ -100,7 +100,7 @@ func (c *chainedDisk) extend(ctx context.Context, name string) error {
 	current := c.files[0]
 	top := c.node(current)
 	if top == "" {
-		return fmt.Errorf("QEMU has no block node for %s", current)
+		return fmt.Errorf("the running VM does not have %s open", current)
 	}
 	below, _, err := c.below(0)
 	if err != nil {
@@ -174,7 +174,7 @@ func (c *chainedDisk) shorten(ctx context.Context, name string) error {
 		return c.back(ctx, node, name, below)
 	}
 	if above == "" || node == "" {
-		return fmt.Errorf("QEMU has no block node for %s", state.Path)
+		return fmt.Errorf("the running VM does not have %s open", state.Path)
 	}
 	if err := c.merge(ctx, i, above, node); err != nil {
 		return err
@@ -222,7 +222,7 @@ func (c *chainedDisk) stream(ctx context.Context, args map[string]any) error {
 		n := slices.IndexFunc(jobs, func(j blockJob) bool { return j.ID == id })
 		switch {
 		case n < 0:
-			return fmt.Errorf("block job %s no longer exists", id)
+			return fmt.Errorf("QEMU's disk job %s has disappeared before it was complete", id)
 		case jobs[n].Status == "concluded":
 			err := c.command(ctx, "job-dismiss", map[string]any{"id": id})
 			if jobs[n].Error != "" {

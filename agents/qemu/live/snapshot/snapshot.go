@@ -95,7 +95,7 @@ func (d live) Recover(ctx context.Context) error {
 func (d memory) Save(ctx context.Context, c *guest.Config, snap *guest.Section, name string) error {
 	volume, err := AllocState(ctx, d.Catalog, d.Driver.Alloc, c, name)
 	if err != nil {
-		return fmt.Errorf("save state: %w", err)
+		return fmt.Errorf("cannot save the VM's memory: %w", err)
 	}
 	snap.Set("vmstate", volume)
 	on, err := d.Hardware(ctx, c.VMID)

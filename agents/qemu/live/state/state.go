@@ -290,7 +290,7 @@ func Load(ctx context.Context, talk Talker, socket, from string) error {
 		var p progress
 		switch err := talk(ctx, "query-migrate", nil, &p); {
 		case errors.Is(err, monitor.ErrClosed):
-			return fmt.Errorf("QEMU does not accept the saved state: %w", err)
+			return fmt.Errorf("QEMU cannot load the VM's saved memory: %w", err)
 		case err != nil:
 			return err
 		case p.Status == "completed":

@@ -57,7 +57,7 @@ func (b *builder) graphics() error {
 	}
 	if strings.HasPrefix(kind, "serial") {
 		if b.config[kind] == "" {
-			return config.Errorf("vga", "the VM has no %s", kind)
+			return config.Errorf("vga", "the display is a serial port, but the VM has no %s; add it", kind)
 		}
 		return nil
 	}

@@ -253,7 +253,7 @@ var scsiHardware = map[string]struct {
 func (b *builder) attachSCSI(d *Drive, o Options, cdrom bool) error {
 	hw, ok := scsiHardware[b.config["scsihw"]]
 	if !ok {
-		return config.Errorf("scsihw", "unknown controller %q", b.config["scsihw"])
+		return config.Errorf("scsihw", "unknown SCSI controller %q", b.config["scsihw"])
 	}
 	_, n, _ := DriveBus(d.Key)
 	controller, target := "scsihw0", n

@@ -35,7 +35,7 @@ func (b *builder) nodeDevices(key string, o Options) ([]qdev.Device, error) {
 		return b.mapped(key, o)
 	}
 	if o["host"] == "" {
-		return nil, errors.New("neither host nor mapping is given")
+		return nil, errors.New("a passed-through device needs either 'host' or 'mapping'")
 	}
 	if o["mdev"] != "" {
 		return []qdev.Device{b.mediated(key)}, nil
@@ -81,7 +81,7 @@ func (b *builder) mapped(key string, o Options) ([]qdev.Device, error) {
 			return devices, nil
 		}
 	}
-	return nil, fmt.Errorf("no device of the mapping '%s' is still free", o["mapping"])
+	return nil, fmt.Errorf("all devices of the mapping '%s' are in use by other VMs", o["mapping"])
 }
 
 // mediated is the device of a card that many guests share, under the name that
@@ -150,7 +150,7 @@ func (b *builder) legacyIGD(o Options, functions int) error {
 	case b.config["vga"] != "none":
 		return errors.New("legacy-igd needs vga: none")
 	case !o.Bool("rombar", true):
-		return errors.New("legacy-igd needs rombar")
+		return errors.New("legacy-igd needs the device's ROM: remove rombar=0")
 	case o.Bool("x-vga", false) || o["mdev"] != "" || functions > 1:
 		return errors.New("legacy-igd cannot be combined with x-vga, mdev or multiple functions")
 	case b.machine.Q35 || b.config["bios"] == "ovmf":

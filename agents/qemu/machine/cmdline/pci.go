@@ -13,7 +13,7 @@ import (
 func (b *builder) pci(id string) ([]any, error) {
 	at, ok := pcibus.Of(id)
 	if !ok {
-		return nil, config.Errorf(id, "no PCI address is reserved for this device")
+		return nil, config.Errorf(id, "QEMU's machine has no PCI slot for this device")
 	}
 	if at.Bus > 2 && !b.buses[at.Bus] {
 		b.buses[at.Bus] = true

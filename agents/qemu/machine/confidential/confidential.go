@@ -55,7 +55,7 @@ func tdx(g Guest, e Encryption) (string, error) {
 		return "", errCannot
 	}
 	if !g.UEFI || !g.Q35 {
-		return "", errors.New("needs bios: ovmf and the machine type q35")
+		return "", errors.New("this memory encryption needs bios: ovmf and the machine type q35")
 	}
 	o := map[string]any{"qom-type": "tdx-guest", "id": "tdx0"}
 	if schema.IsTrue(g.TDX["attestation"], true) {

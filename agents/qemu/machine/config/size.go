@@ -73,7 +73,7 @@ func (c Config) HugePageMB() (int, error) {
 		return 0, nil
 	case "any", "2", "1024":
 		if !c.Bool("numa", false) {
-			return 0, Errorf("hugepages", "needs numa: 1")
+			return 0, Errorf("hugepages", "this setting needs numa: 1")
 		}
 		if v == "any" {
 			v = "2"
@@ -105,7 +105,7 @@ func (c Config) NUMANodes(static int, t Topology) (nodes []NUMANode, err error) 
 			n.HostNodes = strings.Split(o["hostnodes"], ";")
 		}
 		if n.Size, err = strconv.Atoi(o["memory"]); err != nil || o["cpus"] == "" {
-			return nil, Errorf(key, "'cpus' and 'memory' are required")
+			return nil, Errorf(key, "a NUMA node needs both 'cpus' and 'memory'")
 		}
 		if n.Policy == "" {
 			n.Policy = "preferred"
@@ -120,7 +120,7 @@ func (c Config) NUMANodes(static int, t Topology) (nodes []NUMANode, err error) 
 		return nodes, nil
 	}
 	if static%t.Sockets != 0 {
-		return nil, Errorf("memory", "cannot be divided equally among %d sockets", t.Sockets)
+		return nil, Errorf("memory", "the memory cannot be divided equally among %d sockets", t.Sockets)
 	}
 	for i := range t.Sockets {
 		cpus := strconv.Itoa(i * t.Cores)

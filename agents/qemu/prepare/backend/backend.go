@@ -147,7 +147,7 @@ func listens(ctx context.Context, socket string) error {
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%s: no process is listening: %w", socket, ctx.Err())
+			return fmt.Errorf("the helper program %s did not open its socket: %w", socket, ctx.Err())
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (g Groups) where() (slice string, v2 bool, err error) {
 	if _, err := os.Stat(filepath.Join(old, "cgroup.procs")); err == nil {
 		return filepath.Join(old, g.Slice), false, nil
 	}
-	return "", false, fmt.Errorf("%s: the cgroup has no CPU controller", g.Root)
+	return "", false, fmt.Errorf("%s: cannot limit the VM's CPU use, because the control group has no cpu controller", g.Root)
 }
 
 func scope(slice string, vmid uint32) string {

@@ -54,7 +54,7 @@ func (t Template) Fill(ctx context.Context, run Runner, store blockdev.Volume, d
 	case err != nil:
 		return "", err
 	case len(now) < len(content):
-		return "", fmt.Errorf("%d bytes are too small for %s, which needs %d", len(now), t.Path, len(content))
+		return "", fmt.Errorf("a volume of %d bytes is too small for %s, which needs %d bytes", len(now), t.Path, len(content))
 	}
 	if err := os.WriteFile(seen, content, 0o600); err != nil {
 		return "", err

@@ -72,7 +72,7 @@ func (m Mappings) USB(id string) (string, error) {
 		return path, nil
 	}
 	if here[0]["id"] == "" {
-		return "", fmt.Errorf("mapping '%s' has neither path nor id", id)
+		return "", fmt.Errorf("mapping '%s' has neither 'path' nor 'id' for this node, so it names no device", id)
 	}
 	return here[0]["id"], nil
 }

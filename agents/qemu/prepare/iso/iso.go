@@ -167,14 +167,14 @@ func (m *image) sectorOf(n naming, dir string) int { return n.first + slices.Ind
 func (m *image) view(out []byte, n naming) error {
 	little, big := m.paths(n, binary.LittleEndian), m.paths(n, binary.BigEndian)
 	if len(little) > sector {
-		return fmt.Errorf("iso: an image cannot hold %d directories", len(m.dirs))
+		return fmt.Errorf("the cloud-init drive cannot hold %d directories", len(m.dirs))
 	}
 	copy(out[n.paths*sector:], little)
 	copy(out[(n.paths+1)*sector:], big)
 	for _, dir := range m.dirs {
 		content := m.directory(n, dir)
 		if len(content) > sector {
-			return fmt.Errorf("iso: %q has too many entries", dir)
+			return fmt.Errorf("the cloud-init drive cannot hold so many files in %q", dir)
 		}
 		copy(out[m.sectorOf(n, dir)*sector:], content)
 	}

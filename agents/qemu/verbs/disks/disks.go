@@ -120,7 +120,7 @@ func (j Disks) Format(ctx context.Context, m *monitor.Monitor, node, volume stri
 			return n.Name, nil
 		}
 	}
-	return "", fmt.Errorf("QEMU has no block node for '%s'", volume)
+	return "", fmt.Errorf("the running VM does not have '%s' open", volume)
 }
 
 // leadsTo reports whether the file that QEMU names for a node is a volume.

@@ -43,7 +43,7 @@ func (j Disks) removeSizeLimit(ctx context.Context, m *monitor.Monitor, key, vol
 				}}}, nil)
 			}
 		}
-		return fmt.Errorf("QEMU has no block node for '%s'", volume)
+		return fmt.Errorf("the running VM does not have '%s' open", volume)
 	}
 	return nil
 }

@@ -152,7 +152,7 @@ func listen(ctx context.Context, w *wire, s *screen.Screen, requests chan reques
 			w.read(&flag, &count, &number)
 			w.skip(int64(number))
 		default:
-			return fmt.Errorf("VNC: unknown message %d", kind)
+			return fmt.Errorf("the VNC client has sent a message of the unsupported type %d", kind)
 		}
 	}
 	return w.err

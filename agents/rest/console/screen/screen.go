@@ -87,7 +87,7 @@ func (s *Screen) touch() {
 func (s *Screen) Feed(output io.Reader) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
-			err = fmt.Errorf("terminal emulator: %v", fault)
+			err = fmt.Errorf("the console's terminal emulator has failed: %v", fault)
 		}
 	}()
 	from, limit := bufio.NewReader(output), limiter{}

@@ -78,7 +78,7 @@ func readFrame(from io.Reader, bytes int) (head, body []byte, err error) {
 	}
 	size := binary.LittleEndian.Uint32(head[bytes:])
 	if size > maxMessage {
-		return nil, nil, fmt.Errorf("SPICE: a message of %d bytes is too large", size)
+		return nil, nil, fmt.Errorf("the SPICE client has sent a message of %d bytes, which is too large; the connection is closed", size)
 	}
 	body = make([]byte, size)
 	_, err = io.ReadFull(from, body)

@@ -117,7 +117,7 @@ func (k *Key) Decode(encoded []byte) ([]byte, error) {
 	}
 	if m == sealed || m == compressedSealed {
 		if k == nil {
-			return nil, errors.New("the data is encrypted, but there is no key")
+			return nil, errors.New("the backup is encrypted, but the storage has no encryption key")
 		}
 		if body, err = k.unseal(encoded); err != nil {
 			return nil, err
@@ -136,7 +136,7 @@ func (k *Key) Decode(encoded []byte) ([]byte, error) {
 // open proves the checksum of a container.
 func open(encoded []byte) (m magic, body []byte, err error) {
 	if len(encoded) < plainHeader || len(encoded) > MaxEncoded {
-		return m, nil, fmt.Errorf("%w: %d bytes is not a valid size for a blob", ErrDamaged, len(encoded))
+		return m, nil, fmt.Errorf("%w: a backup file or chunk cannot have %d bytes", ErrDamaged, len(encoded))
 	}
 	copy(m[:], encoded)
 	header := plainHeader
@@ -145,10 +145,10 @@ func open(encoded []byte) (m magic, body []byte, err error) {
 	case sealed, compressedSealed:
 		header = sealedHeader
 	default:
-		return m, nil, fmt.Errorf("%w: unknown blob magic number %x", ErrDamaged, m)
+		return m, nil, fmt.Errorf("%w: a backup file or chunk starts with the unknown type %x", ErrDamaged, m)
 	}
 	if len(encoded) < header {
-		return m, nil, fmt.Errorf("%w: the blob header is truncated", ErrDamaged)
+		return m, nil, fmt.Errorf("%w: a backup file or chunk is truncated", ErrDamaged)
 	}
 	if said, is := binary.LittleEndian.Uint32(encoded[8:]), crc32.ChecksumIEEE(encoded[header:]); said != is {
 		return m, nil, fmt.Errorf("%w: its checksum is %08x, expected %08x", ErrDamaged, is, said)

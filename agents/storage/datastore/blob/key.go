@@ -129,7 +129,7 @@ func UnlockKey(text []byte, ask func(hint string) (string, error)) (*Key, error)
 		}
 	}
 	if len(f.Data) != 32 {
-		return nil, fmt.Errorf("key file: the key has %d bytes, expected 32", len(f.Data))
+		return nil, fmt.Errorf("the encryption key file is invalid: its key has %d bytes, expected 32", len(f.Data))
 	}
 	k, err := NewKey([32]byte(f.Data))
 	if err == nil && f.Fingerprint != "" && f.Fingerprint != k.Fingerprint() {

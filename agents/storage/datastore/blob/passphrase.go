@@ -50,7 +50,7 @@ func (f *kdf) derive(passphrase string) (*Key, error) {
 // behind its plain header.
 func (f *kdf) unwrap(data []byte, passphrase string) ([]byte, error) {
 	if len(data) < nonceSize+tagSize {
-		return nil, fmt.Errorf("%d bytes are not a valid encrypted key", len(data))
+		return nil, fmt.Errorf("the encryption key file is damaged: its encrypted key has only %d bytes", len(data))
 	}
 	wrapper, err := f.derive(passphrase)
 	if err != nil {

@@ -62,7 +62,7 @@ func (s Store) Collect(ctx context.Context, say func(format string, args ...any)
 	defer cancel()
 	release, err := host.Flock(soon, filepath.Join(s.dir, ".gc-lock"))
 	if err != nil {
-		return fmt.Errorf("garbage collection is already running: %w", errors.Join(datastore.ErrBusy, err))
+		return fmt.Errorf("garbage collection is already running on this datastore: %w", errors.Join(datastore.ErrBusy, err))
 	}
 	defer release()
 	if err := s.marks(); err != nil {

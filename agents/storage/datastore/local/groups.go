@@ -68,7 +68,7 @@ func (s Store) claimGroup(group string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		// The owner can read all snapshots, so only root gets those that were copied in without one.
 		if found, err := snapshotDirs(group); err != nil || len(found) > 0 && s.user != user.Root {
-			return errors.Join(err, fmt.Errorf("the backup group has snapshots but no owner: %w", fs.ErrPermission))
+			return errors.Join(err, fmt.Errorf("the backup group has backups, but its file 'owner' is missing: %w", fs.ErrPermission))
 		}
 		return writeOwner(group, s.user)
 	}

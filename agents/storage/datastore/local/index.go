@@ -26,7 +26,7 @@ type indexFiles struct {
 
 func (o *indexFiles) open(dir, name string) (*index.Index, error) {
 	if !datastore.ValidFile(name, ".fidx", ".didx") {
-		return nil, fmt.Errorf("%q is not a valid index name", name)
+		return nil, fmt.Errorf("%q is not a valid name for a backup's disk or archive index", name)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -68,11 +68,11 @@ func (w *session) Index(ctx context.Context, name string, size int64, reuse *dat
 	case datastore.ValidFile(name, ".didx"):
 		return i, nil
 	case !datastore.ValidFile(name, ".fidx"):
-		return nil, fmt.Errorf("%q is not a valid index name", name)
+		return nil, fmt.Errorf("%q is not a valid name for a backup's disk or archive index", name)
 	case size == datastore.UnknownSize && reuse == nil:
 		i.grows, size = true, 0
 	case size < 0:
-		return nil, fmt.Errorf("%s: invalid size of %d bytes", name, size)
+		return nil, fmt.Errorf("%s: the backup client announced the invalid size of %d bytes", name, size)
 	}
 	i.index = index.NewFixed(size)
 	if reuse == nil {
@@ -87,7 +87,7 @@ func (w *session) Index(ctx context.Context, name string, size int64, reuse *dat
 		return nil, err
 	}
 	if sum != *reuse || before.Size() != size {
-		return nil, fmt.Errorf("%s: the previous snapshot has a different index, of %d bytes", name, before.Size())
+		return nil, fmt.Errorf("%s: cannot back up incrementally: the previous backup has another size, %d bytes", name, before.Size())
 	}
 	i.index, err = before.Clone()
 	return i, err

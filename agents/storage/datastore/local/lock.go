@@ -49,7 +49,7 @@ func (s Store) writing() (*os.File, error) {
 	if err != nil {
 		f.Close()
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
-			err = fmt.Errorf("a backup server is running garbage collection: %w", datastore.ErrBusy)
+			err = fmt.Errorf("cannot lock the datastore, because another backup server that shares its directory is running garbage collection; try again later: %w", datastore.ErrBusy)
 		}
 		return nil, err
 	}

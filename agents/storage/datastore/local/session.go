@@ -58,7 +58,7 @@ func (w *session) begin(n datastore.Snapshot) error {
 		return err
 	}
 	if last != "" && last >= filepath.Base(w.dir) {
-		return fmt.Errorf("the backup group already has a newer snapshot, %s", last)
+		return fmt.Errorf("the backup group already has a newer backup, %s; check the client's clock", last)
 	}
 	if last != "" {
 		if err := w.base(n, filepath.Join(group, last)); err != nil {
@@ -161,10 +161,10 @@ func (w *session) PreviousIndex(_ context.Context, name string) (*index.Index, e
 // Blob stores a small file. The manifest comes last, whenever it is given.
 func (w *session) Blob(_ context.Context, name string, encoded []byte) error {
 	if !datastore.ValidFile(name, ".blob") {
-		return fmt.Errorf("%q is not a valid blob name", name)
+		return fmt.Errorf("%q is not a valid name for a file in a backup", name)
 	}
 	if len(encoded) > blob.MaxEncoded {
-		return fmt.Errorf("a blob of %d bytes exceeds the size limit", len(encoded))
+		return fmt.Errorf("a small file of the backup, such as its configuration or log, has %d bytes and exceeds the size limit", len(encoded))
 	}
 	if name == manifest.Name {
 		w.manifest = encoded
@@ -176,7 +176,7 @@ func (w *session) Blob(_ context.Context, name string, encoded []byte) error {
 // Finish has the disk keep everything, and then lists the snapshot.
 func (w *session) Finish(context.Context) error {
 	if w.ended {
-		return errors.New("the backup session has already ended")
+		return errors.New("the backup client sent more data after its backup had ended")
 	}
 	if w.manifest == nil {
 		return errors.New("the backup snapshot has no manifest (index.json.blob)")

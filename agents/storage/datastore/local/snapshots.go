@@ -193,7 +193,7 @@ func (s Store) Log(_ context.Context, n datastore.Snapshot, encoded []byte) erro
 		return err
 	}
 	if _, err := os.Lstat(filepath.Join(dir, logName)); err == nil {
-		return fmt.Errorf("snapshot %s already has a log", n)
+		return fmt.Errorf("backup %s already has a log, which cannot be replaced", n)
 	}
 	return write(filepath.Join(dir, logName), encoded)
 }

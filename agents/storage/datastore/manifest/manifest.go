@@ -121,7 +121,7 @@ func Parse(text []byte, key *blob.Key) (*Manifest, error) {
 	}
 	signature, err := sign(text, key)
 	if err == nil && signature != *m.Signature {
-		err = errors.New("the signature is wrong: the manifest was modified")
+		err = errors.New("the backup's signature is wrong: its manifest (index.json.blob) was modified, or the encryption key is another one")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("manifest: %w", err)

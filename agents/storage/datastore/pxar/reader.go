@@ -154,7 +154,7 @@ func (r *Reader) root() (*tar.Header, error) {
 			return nil, err
 		}
 		if kind == itemVersion && (len(b) != 8 || binary.LittleEndian.Uint64(b) != 2) {
-			return nil, fmt.Errorf("the archive has the unsupported version %x", b)
+			return nil, fmt.Errorf("the backup's file archive has the unsupported format version %x", b)
 		}
 	}
 	h, err := r.object(".")
@@ -317,4 +317,6 @@ func (r *Reader) Read(p []byte) (int, error) {
 // missing is a payload that the reader was not given.
 type missing struct{}
 
-func (missing) Read([]byte) (int, error) { return 0, errors.New("the payload archive is missing") }
+func (missing) Read([]byte) (int, error) {
+	return 0, errors.New("the backup is incomplete: the archive with the files' contents (ppxar) is missing")
+}

@@ -122,7 +122,7 @@ func (w *writer) previous(r *http.Request, values url.Values) (any, error) {
 func (w *writer) blob(r *http.Request, values url.Values) (any, error) {
 	name := values.Get("file-name")
 	if !datastore.ValidFile(name, ".blob") {
-		return nil, bad("%q is not a valid blob name", name)
+		return nil, bad("%q is not a valid name for a file in a backup", name)
 	}
 	encoded, err := container(r, values)
 	if err == nil {
@@ -169,7 +169,7 @@ func (w *writer) begin(r *http.Request, values url.Values) (any, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.last == maxIndexes {
-		return nil, bad("a backup can have at most %d indexes", maxIndexes)
+		return nil, bad("a backup can have at most %d disks and archives", maxIndexes)
 	}
 	var err error
 	if i.Index, err = w.session.Index(r.Context(), i.name, i.size, reuse); err != nil {

@@ -33,7 +33,7 @@ func (s *reader) chunk(r *http.Request, values url.Values) (any, error) {
 		return nil, err
 	}
 	if size == 0 {
-		return nil, &refusal{http.StatusUnauthorized, bad("chunk %s is not in any index that this session has downloaded", sum)}
+		return nil, &refusal{http.StatusUnauthorized, bad("the client may not read chunk %s: it belongs to no backup index that the client has downloaded", sum)}
 	}
 	data, err := s.source.Chunk(r.Context(), sum)
 	return bytes.NewReader(data), err

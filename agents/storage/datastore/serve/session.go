@@ -226,14 +226,14 @@ func container(r *http.Request, values url.Values) ([]byte, error) {
 		return nil, err
 	}
 	if said > blob.MaxEncoded || r.ContentLength > said {
-		return nil, bad("a size of %d bytes is too large", max(said, r.ContentLength))
+		return nil, bad("the backup client's upload of %d bytes is too large", max(said, r.ContentLength))
 	}
 	encoded := make([]byte, said)
 	n, err := io.ReadFull(r.Body, encoded)
 	if err == nil {
 		var more int
 		if more, err = r.Body.Read(make([]byte, 1)); more > 0 {
-			return nil, bad("received more than the %d bytes that were announced", said)
+			return nil, bad("the backup client has sent more than the %d bytes that it announced", said)
 		}
 	}
 	if err != nil && !errors.Is(err, io.EOF) {

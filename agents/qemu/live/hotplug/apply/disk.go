@@ -182,7 +182,7 @@ func (m Machine) changeCloudInit(ctx context.Context, c hotplug.Action) (bool, e
 	}
 	key := cloudinit.Drive(g.Config)
 	if key == "" {
-		return false, errors.New("the VM runs without a cloud-init drive")
+		return false, errors.New("the VM was started without a cloud-init drive; restart it to add the drive")
 	}
 	// The drive may be about to get another volume: that one, then.
 	_, config, err := m.driveOf(ctx, key)

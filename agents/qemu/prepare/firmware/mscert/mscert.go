@@ -61,7 +61,7 @@ func Places() []string {
 }
 
 // ErrNoKeys says that the firmware of a store checks no signatures.
-var ErrNoKeys = errors.New("the EFI disk has no Secure Boot keys")
+var ErrNoKeys = errors.New("the EFI disk has no Secure Boot keys; create it with pre-enrolled-keys=1")
 
 // An Enrolment is what came of it.
 type Enrolment struct {

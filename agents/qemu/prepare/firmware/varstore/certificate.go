@@ -17,13 +17,13 @@ const (
 func Certificates(lists []byte) (all [][]byte, err error) {
 	for len(lists) > 0 {
 		if len(lists) < listHeader {
-			return nil, errors.New("a UEFI signature list is truncated")
+			return nil, errors.New("the EFI disk is damaged: a list of Secure Boot signatures is truncated")
 		}
 		size := uint64(binary.LittleEndian.Uint32(lists[16:]))
 		header := uint64(binary.LittleEndian.Uint32(lists[20:]))
 		each := uint64(binary.LittleEndian.Uint32(lists[24:]))
 		if size > uint64(len(lists)) || listHeader+header > size || each <= ownerSize {
-			return nil, errors.New("a signature list has inconsistent sizes")
+			return nil, errors.New("the EFI disk is damaged: a list of Secure Boot signatures has inconsistent sizes")
 		}
 		signatures := lists[listHeader+header : size]
 		for ; string(lists[:16]) == certificateKind && uint64(len(signatures)) >= each; signatures = signatures[each:] {
