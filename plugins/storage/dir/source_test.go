@@ -67,7 +67,7 @@ func TestWhatIsNoImageIsRefusedByItsName(t *testing.T) {
 		steps{t}.must("write", os.WriteFile(filepath.Join(brought, name), []byte(content), 0o600))
 	}
 	for name, want := range map[string]string{
-		"disk.img.xz": "packed with xz: unpack it first", "disk.gz": "compressed with gzip", "page.qcow2": "the image's content does not match the format in its name",
+		"disk.img.xz": "compressed with xz: decompress it first", "disk.gz": "compressed with gzip", "page.qcow2": "the image's content does not match the format in its name",
 		"esx.vmdk": "-flat.vmdk", "above.img": "has the backing file", "none.img": "no such file",
 	} {
 		if _, _, err := c.Source(t.Context(), filepath.Join(brought, name)); err == nil || !strings.Contains(err.Error(), want) {
