@@ -85,7 +85,7 @@ func TestAnOlderCopyIsNoticed(t *testing.T) {
 	b.check(b.d.Abandon())
 	put(t, b.path, map[string][]byte{"": nil, "-wal": nil, "-shm": nil})
 	b.open()
-	expect("gone", "ends at 0", last-1)
+	expect("gone", "ends at index 0", last-1)
 }
 
 func TestAVoteIsNotForgotten(t *testing.T) {
