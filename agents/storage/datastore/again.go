@@ -35,7 +35,7 @@ func (a *Archive) Again(at, size int64) (int64, error) {
 		return 0, a.err
 	}
 	if a.before == nil || at < 0 || size <= 0 || at+size > a.before.Size() {
-		return 0, fmt.Errorf("%s: reuse %d bytes at offset %d from the previous backup: %w", a.name, size, at, fs.ErrNotExist)
+		return 0, fmt.Errorf("%s: %d bytes at %d of the last snapshot: %w", a.name, size, at, fs.ErrNotExist)
 	}
 	if a.endHole(); len(a.buffer) > 0 {
 		if a.err = a.send(a.buffer); a.err != nil {

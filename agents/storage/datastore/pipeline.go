@@ -69,7 +69,7 @@ func (p *Pipeline) Add(n int, from io.ReaderAt, offset int64) error {
 	g.numbers, g.contents = append(g.numbers, n), append(g.contents, content)
 	g.reading.Go(func() error {
 		if got, err := from.ReadAt(content, offset); got < len(content) {
-			return fmt.Errorf("%s: read at offset %d: %w", p.image.name, place.Start, err)
+			return fmt.Errorf("%s: read at %d: %w", p.image.name, place.Start, err)
 		}
 		return nil
 	})

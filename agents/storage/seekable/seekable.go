@@ -102,7 +102,7 @@ func (r *Reader) ReadAt(p []byte, offset int64) (n int, err error) {
 		}
 		content, err := r.cache.Get(start, func() ([]byte, error) { return r.frame(start, end) })
 		if err != nil {
-			return n, fmt.Errorf("zstd frame at offset %d: %w", start.compressed, err)
+			return n, fmt.Errorf("zstd frame at %d: %w", start.compressed, err)
 		}
 		n += copy(p[n:], content[at-start.plain:])
 	}

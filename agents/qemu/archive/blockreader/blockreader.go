@@ -96,7 +96,7 @@ func (d *Disk) ReadAt(p []byte, offset int64) (n int, err error) {
 	if err := c.read(p, offset); err != nil {
 		c.end()
 		c = nil
-		return 0, fmt.Errorf("%s: read %d bytes at offset %d: %w", d.name, len(p), offset, errors.Join(err, d.ctx.Err()))
+		return 0, fmt.Errorf("%s: read %d bytes at %d: %w", d.name, len(p), offset, errors.Join(err, d.ctx.Err()))
 	}
 	return len(p), nil
 }

@@ -293,7 +293,7 @@ func (c *client) read(d Disk, r request) error {
 	}
 	data := make([]byte, r.size)
 	if n, err := d.Content.ReadAt(data, r.offset); n < len(data) {
-		c.fail(fmt.Errorf("read %d bytes at offset %d: %w", r.size, r.offset, err))
+		c.fail(fmt.Errorf("read %d bytes at %d: %w", r.size, r.offset, err))
 		return c.reply(r, errIO, nil)
 	}
 	return c.reply(r, 0, data)

@@ -107,7 +107,7 @@ func (p *proof) chunks(ctx context.Context, i *index.Index) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if bad++; first == nil {
-				first = fmt.Errorf("%d bytes at offset %d: chunk %s: %w", c.Size(), c.Start, c.Digest, err)
+				first = fmt.Errorf("%d bytes at %d: chunk %s: %w", c.Size(), c.Start, c.Digest, err)
 			}
 			return nil
 		})

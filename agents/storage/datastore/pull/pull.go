@@ -218,7 +218,7 @@ func (c *copying) chunk(ctx context.Context, to datastore.Index, part index.Chun
 		err = blob.Check(encoded, part.Digest, part.Size())
 	}
 	if err != nil {
-		return fmt.Errorf("%d bytes at offset %d: %w", part.Size(), part.Start, err)
+		return fmt.Errorf("%d bytes at %d: %w", part.Size(), part.Start, err)
 	}
 	atomic.AddInt64(&c.count.Fetched, int64(len(encoded)))
 	return to.Chunk(ctx, part.Digest, part.Size(), encoded)
