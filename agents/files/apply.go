@@ -95,7 +95,7 @@ func (d domain) revert(ctx context.Context, c *method.Call) (any, error) {
 	}
 	for _, f := range a.UndoneFiles() {
 		if _, _, ok, err := r.visible(f); !ok {
-			return nil, cmp.Or(err, method.Forbid(fmt.Errorf("Permission check failed (change %d includes files that you cannot read)", a.ID)))
+			return nil, cmp.Or(err, error(&method.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("Permission check failed (change %d includes files that you cannot read)", a.ID)}))
 		}
 	}
 	changes, err := d.undoOf(ctx, r.Log, a)

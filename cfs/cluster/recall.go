@@ -113,7 +113,7 @@ func (c *Cluster) takeOver(ctx context.Context, peers *peer.Peers, node string, 
 			return errors.New("a node asks to rejoin, but it was never in one cluster with this node")
 		}
 		if has, err := c.has(ctx, partings[i], m); err != nil || !has {
-			return errors.Join(err, fmt.Errorf("Raft log entry %d of term %d: %w", m.Index, m.Term, errAhead))
+			return errors.Join(err, fmt.Errorf("log entry %d of term %d: %w", m.Index, m.Term, errAhead))
 		}
 		t := takeover{Deed: m}
 		if t.Secret, err = c.config.Home.Secret(); err != nil {

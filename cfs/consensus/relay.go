@@ -16,7 +16,7 @@ import (
 const relayBytes = 1 << 20
 
 // errRelay says that entries cannot be passed on, or taken.
-var errRelay = errors.New("Raft log entries cannot be relayed")
+var errRelay = errors.New("log entries cannot be relayed")
 
 // Committed returns entries after an index that are committed, in the form that
 // Feed takes; nil if this node knows of none. Any member can tell them, so that

@@ -84,7 +84,7 @@ func (d *Database) replaceTree(s command.Snapshot) ([]tree.Change, error) {
 	}
 	changes, err := d.tree.Restore(state)
 	if err != nil {
-		return nil, fmt.Errorf("Raft snapshot at index %d: %w", s.Index, err)
+		return nil, fmt.Errorf("snapshot of the database at index %d: %w", s.Index, err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
