@@ -89,7 +89,7 @@ func TestSSH(t *testing.T) {
 	}
 	s.configure(fmt.Sprintf("url: ssh://root@127.0.0.1:%d%s/origin.git\nlocal-changes: push\n", port, s.dir))
 	s.push(vm100, "memory: 32\n")
-	s.syncs("failed", "host key must be listed in")
+	s.syncs("failed", "host key has to be in")
 	trust("other")
 	s.syncs("failed", "the host key of ")
 	trust("host-ed25519")

@@ -20,7 +20,7 @@ func TestThingsWithASectionEach(t *testing.T) {
 		{"GET /cluster/mapping/dir/share", `{"digest":"`, `null,"message":"Permission check failed`},
 		{"DELETE /cluster/mapping/dir/none", `null,"message":"directory mapping 'none' does not exist"}`, ""},
 		{"POST /cluster/metrics/server/one type=influxdb&server=10.0.0.1&port=8089", `null}`, ""},
-		{"PUT /cluster/metrics/server/one server=10.0.0.1&port=8090&path=x", `null,"message":"Parameter verification failed.\n","errors":{"path":"metric servers of type 'influxdb' do not have this"}`, ""},
+		{"PUT /cluster/metrics/server/one server=10.0.0.1&port=8090&path=x", `null,"message":"Parameter verification failed.\n","errors":{"path":"metric servers of type 'influxdb' do not have this option"}`, ""},
 		{"GET /cluster/metrics/server/one", `{"digest":"`, ""},
 		{"POST /cluster/replication id=100-0&type=local&target=n2&schedule=*%2F5", `null}`, ""},
 		{"POST /cluster/replication id=101-0&type=local&target=n2", "", `null,"message":"Permission check failed (/vms/101, VM.Replicate)"`},
