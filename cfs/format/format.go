@@ -184,6 +184,9 @@ type whole struct {
 	check   func(content string) (refused, warnings []text.Error)
 	early   bool // what is wrong with the first lines stays wrong
 	content strings.Builder
+
+	checked           int // bytes of content that the results are for
+	refused, warnings []text.Error
 }
 
 // longestEarly bounds the content that is judged again with every write.
@@ -201,18 +204,18 @@ func (w *whole) Problems() []text.Error {
 	return refused
 }
 
-// End judges the file.
+// End checks the file, unless Problems has just checked the same content.
 func (w *whole) End() (refused, warnings []text.Error) {
-	if w.content.Len() == 0 {
-		return nil, nil
-	}
-	refused, warnings = w.check(w.content.String())
-	for _, list := range [][]text.Error{refused, warnings} {
-		for i := range list {
-			list[i].File = w.file
+	if w.content.Len() != w.checked {
+		w.checked = w.content.Len()
+		w.refused, w.warnings = w.check(w.content.String())
+		for _, list := range [][]text.Error{w.refused, w.warnings} {
+			for i := range list {
+				list[i].File = w.file
+			}
 		}
 	}
-	return refused, warnings
+	return w.refused, w.warnings
 }
 
 func checkGuest(g layout.Guest) func(string) (refused, warnings []text.Error) {

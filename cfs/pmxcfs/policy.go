@@ -9,7 +9,11 @@ import (
 
 // checkPolicies runs the installed policy checks on a transaction.
 func (d *daemon) checkPolicies(ctx context.Context, r transaction.Review) error {
-	return policy.Run(ctx, policy.Installed(d.tree), policy.Transaction{
-		Author: r.Author, Message: r.Message, Before: d.o.mount, After: r.Dir, Files: r.Files, Changes: r.Changes, Diff: r.Diff,
+	checks := policy.Installed(d.tree)
+	if len(checks) == 0 { // the diff of a large transaction takes time
+		return nil
+	}
+	return policy.Run(ctx, checks, policy.Transaction{
+		Author: r.Author, Message: r.Message, Before: d.o.mount, After: r.Dir, Files: r.Files(), Changes: r.Changes(), Diff: r.Diff(),
 	})
 }

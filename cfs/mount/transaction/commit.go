@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 
 	"etcpve/cfs/command"
@@ -23,11 +24,19 @@ import (
 // A Review is what a policy check learns of a transaction.
 type Review struct {
 	Name, Author, Message string
+	Dir                   string // shows the whole tree after the change, to other processes
 
-	Dir           string            // shows the whole tree after the change, to other processes
-	Files         map[string][]byte // the new content of the changed files; nil if removed
-	Changes, Diff string            // as in .changes and .diff
+	edits []edit
 }
+
+// Files returns the new content of the changed files; nil for a removed one.
+func (r Review) Files() map[string][]byte { return filesOf(r.edits) }
+
+// Changes returns the text of .changes.
+func (r Review) Changes() string { return string(listOf(r.edits)) }
+
+// Diff returns the text of .diff.
+func (r Review) Diff() string { return string(diffOf(r.edits)) }
 
 // A refusal says why nothing was committed.
 type refusal struct {
@@ -127,15 +136,7 @@ func (c *commit) stage(ctx context.Context, s *staging) error {
 		return err
 	}
 	isMethod := c.settings[txdir.Method] != ""
-	var problems []text.Error
-	for i := 0; i < len(edits) && !c.isReviewed; i++ {
-		problems = append(problems, c.store.syntaxOf(edits[i])...)
-	}
-	if problems == nil && !isMethod {
-		found, err := checkReferences(s.Tree, edits)
-		problems = append(found.Refused, reasonsOf(err)...)
-	}
-	if problems != nil {
+	if problems := c.problemsOf(s.Tree, edits, isMethod); problems != nil {
 		return refuse(syscall.EPERM, problems...)
 	}
 	s.author, s.message = c.author, c.settings[txdir.Message]
@@ -149,12 +150,32 @@ func (c *commit) stage(ctx context.Context, s *staging) error {
 	}
 	if !c.isReviewed && !isMethod && c.store.Policy != nil {
 		if err := c.store.Policy(ctx, Review{Name: c.Name, Author: c.author, Message: s.message, Dir: filepath.Join(c.store.Dir, txdir.Committing, c.Name),
-			Files: filesOf(edits), Changes: string(listOf(edits)), Diff: string(diffOf(edits))}); err != nil {
+			edits: edits}); err != nil {
 			return refuse(syscall.EPERM, reasonsOf(err)...)
 		}
 	}
 	c.isReviewed = true
 	return nil
+}
+
+// problemsOf returns the syntax errors in edits, or else the references that they break. Both checks
+// parse every file, so they run side by side. Methods have checked their references themselves.
+func (c *commit) problemsOf(stage *tree.Tree, edits []edit, isMethod bool) (broken []text.Error) {
+	var syntax []text.Error
+	var checking sync.WaitGroup
+	checking.Go(func() {
+		for i := 0; i < len(edits) && !c.isReviewed; i++ {
+			syntax = append(syntax, c.store.syntaxOf(edits[i])...)
+		}
+	})
+	if !isMethod {
+		found, err := checkReferences(stage, edits)
+		broken = append(found.Refused, reasonsOf(err)...)
+	}
+	if checking.Wait(); syntax != nil {
+		return syntax
+	}
+	return broken
 }
 
 func (s *Store) syntaxOf(e edit) (problems []text.Error) {
