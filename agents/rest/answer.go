@@ -226,6 +226,9 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 		var refusal *method.Refusal
 		if errors.As(err, &refusal) {
 			status, body.Errors = refusal.Status, refusal.Errors
+			if refusal.Errors != nil { // a refused file comes with the places of its mistakes
+				content = data
+			}
 		}
 		if !page {
 			explain(r, body.Message)
