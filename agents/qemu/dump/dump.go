@@ -381,7 +381,7 @@ func (w *work) listen(ctx context.Context, server *blockserver.Server, name stri
 func (w *work) watch(ctx context.Context, tell func(int64) error) func(int64) error {
 	return func(done int64) error {
 		if status, err := w.vm.Status(ctx, w.VMID); err == nil && status == "io-error" {
-			return fmt.Errorf("the guest is paused for lack of space, in %s or on its own storage: name a tmpdir with more room", w.how.Scratch)
+			return fmt.Errorf("the guest is paused for lack of space, in %s or on its own storage: set a tmpdir with more free space", w.how.Scratch)
 		}
 		return tell(done)
 	}

@@ -95,11 +95,11 @@ func TestReaderRefuses(t *testing.T) {
 		{"pool:a/b/c/d:\n", 6, "pool name"},
 		{"pool:a::x1:\n", 9, "not a VMID"},
 		{"pool:a::1:-:\n", 11, "not a storage"},
-		{"pool:a::1:\npool:b::1:\n", 9, "in pool 'a' already"},
+		{"pool:a::1:\npool:b::1:\n", 9, "is already in pool 'a'"},
 		{"acl:1:/x y:root@pam:NoAccess:\n", 7, "path"},
 		{"acl:1:/:root:NoAccess:\n", 9, "expected users"},
 		{"acl:1:/:root@pam:a/b:\n", 18, "not a role name"},
-		{"group:a::\ngroup:a::\n", 7, "line 1 already"},
+		{"group:a::\ngroup:a::\n", 7, "already defined on line 1"},
 	} {
 		r := NewReader("f")
 		for _, l := range text.Lines(c.content) {

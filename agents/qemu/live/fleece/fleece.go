@@ -113,7 +113,7 @@ func (m Moment) Whole(ctx context.Context) error {
 	all, err := m.set().List(ctx)
 	for _, p := range all {
 		if p.Error != "" {
-			err = errors.Join(err, fmt.Errorf("%s cannot store the old data of blocks that the guest overwrites: %s: name a tmpdir with more room", m.Dir, p.Error))
+			err = errors.Join(err, fmt.Errorf("%s cannot store the old data of blocks that the guest overwrites: %s: set a tmpdir with more free space", m.Dir, p.Error))
 		}
 	}
 	return err

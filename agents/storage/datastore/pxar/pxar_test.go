@@ -313,7 +313,7 @@ func TestMaxEntriesCountsOnePathAtATime(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for most, want := range map[int]string{4: "/b: more than 4 entries", 5: "<nil>"} {
+	for most, want := range map[int]string{4: "/b: this directory and its parents have more than 4 entries", 5: "<nil>"} {
 		root, err := os.Open(dir)
 		if err != nil {
 			t.Fatal(err)
