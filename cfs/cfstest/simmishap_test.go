@@ -57,7 +57,8 @@ func (m *memory) CaughtUp() error {
 
 // seesMishaps says in which worlds people and old age do harm, too.
 func (w *world) seesMishaps() bool {
-	return w.engine == nil && slices.Contains([]uint64{2, 3, 6}, w.seed%7)
+	onlyMishapsShowIt := w.broken == forgetsPromises || w.broken == tellsNothing
+	return w.engine == nil && (onlyMishapsShowIt || slices.Contains([]uint64{2, 3, 6}, w.seed%7))
 }
 
 // mishap does harm as people and old age do, and more a moment later.

@@ -380,7 +380,7 @@ func TestTheSimulationNoticesBrokenPromises(t *testing.T) {
 	} {
 		t.Run(lie.name, func(t *testing.T) {
 			t.Parallel()
-			for seed := range uint64(300) {
+			for seed := range uint64(1000) {
 				for _, f := range simulate(t, scenario{seed: seed, broken: lie.broken}).failures {
 					if strings.Contains(f, lie.notice) {
 						t.Logf("seed %d: %s", seed, f)
