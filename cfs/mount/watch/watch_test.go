@@ -76,8 +76,11 @@ func TestLook(t *testing.T) {
 			t.Errorf("inode %d: %v, want %v", inode, !isWatched, isWatched)
 		}
 	}
-	if !Watched(nil).Has(1) || Look(device + 1)[s.Ino] {
-		t.Error("watches of nobody")
+	if !Watched(nil).Has(1) {
+		t.Error("a file counts as not watched although the watches are unknown")
+	}
+	if found := Look(unix.Mkdev(0xfff, 0xfffff)); len(found) > 0 { // the next device may be another test's mount
+		t.Errorf("a device that does not exist has the watches %v", found)
 	}
 }
 
