@@ -24,11 +24,13 @@ const (
 // keepCertificates renews in good time what the cluster has issued to this node, and the
 // authority, until ctx ends. What somebody else has made is left alone.
 func (c *Cluster) keepCertificates(ctx context.Context) {
-	said := ""
+	said, soon := "", certificatesSoon
 	for {
 		wait := certificatesEvery
-		if !c.order.Status().Quorate {
-			wait = certificatesSoon
+		if c.order.Status().Quorate {
+			soon = certificatesSoon
+		} else { // the nodes of an overloaded cluster all ask, and must do so less and less often
+			wait, soon = soon, min(soon+certificatesSoon/2, certificatesEvery/2)
 		}
 		_, own := c.renewOwn(ctx, false)
 		err := errors.Join(own, c.renewShown(ctx), c.renewAuthority(ctx))

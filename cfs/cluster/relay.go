@@ -21,6 +21,8 @@ const (
 	relayRetry  = 250 * time.Millisecond
 	relayTries  = 40 // then it waits for the next announcement
 	relayCall   = 2 * time.Second
+
+	relayPauseMost = 8 * time.Second
 )
 
 // What gossip carries for the relay begins with one of these; all else is of
@@ -150,9 +152,19 @@ func (c *Cluster) catchUp(ctx context.Context, peers *peer.Peers) {
 			if err := c.fetch(ctx, peers, node); err != nil {
 				c.log.Debug("cannot fetch log entries", "node", node, "err", err)
 				useless[node] = true
+				wait = relayPause(len(useless) - mostVoters(c.Definition()))
 			}
 		}
 	}
+}
+
+// relayPause returns the wait before the next member is asked, when so many more have failed than
+// there are voters. In an overloaded cluster all fail, and each new connection adds to the load.
+func relayPause(failed int) time.Duration {
+	if failed < 0 {
+		return 0
+	}
+	return min(relayRetry<<min(failed, 8), relayPauseMost)
 }
 
 var errNothing = errors.New("no member has told more")
