@@ -147,7 +147,7 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 // goal translates a container's configuration for the run-state machine.
 func (d Desired) goal() power.Goal {
 	g := power.Goal{Request: d.Request, Kind: layout.LXC, Configured: d.Text != nil, DownTime: power.DownTime(d.Config["startup"]), Restart: d.Config["restart"]}
-	g.Elsewhere, g.Departing = d.Standing.Why, d.Standing.IsDeparting()
+	g.Elsewhere, g.Departing, g.Planned = d.Standing.Why, d.Standing.IsDeparting(), d.inputs.Planned
 	if lock := d.Config["lock"]; lock != guestkit.LockMounted && !d.SkipLock {
 		g.StartLock, g.StopLock = lock, lock
 	}

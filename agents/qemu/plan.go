@@ -65,7 +65,7 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 func (d Desired) goal() power.Goal {
 	g := power.Goal{
 		Request: d.Request, Kind: layout.QEMU, Configured: d.Text != nil, DownTime: power.DownTime(d.Config["startup"]),
-		NoACPI: !d.Config.Bool("acpi", true), Freeze: d.Config.Bool("freeze", false),
+		NoACPI: !d.Config.Bool("acpi", true), Freeze: d.Config.Bool("freeze", false), Planned: d.inputs.Planned,
 	}
 	g.Elsewhere, g.Departing = d.Standing.Why, d.Standing.IsDeparting()
 	if !d.SkipLock {

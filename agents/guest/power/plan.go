@@ -86,6 +86,7 @@ type Goal struct {
 	Restart  string            // "always" or "on-failure" restart a guest that ends by itself
 	NoACPI   bool              // the guest cannot be asked to shut down
 	Freeze   bool              // a start leaves the CPUs halted
+	Planned  bool              // the files are not saved, and the steps are only shown
 }
 
 // A Status is what a node observes and remembers of a guest.
@@ -320,7 +321,8 @@ func (p *planner) planRun() {
 	case p.Phase == PhaseIncoming:
 		p.do(DoKill, "its saved state could not be loaded")
 	}
-	if p.Steady = len(p.Steps) == 0; p.Steady && p.Phase == PhaseIOError {
+	showsNextRound := p.Planned && len(p.Steps) == 1 && (p.Steps[0].Verb == DoPause || p.Steps[0].Verb == DoResume)
+	if p.Steady = len(p.Steps) == 0 || showsNextRound; p.Steady && p.Phase == PhaseIOError {
 		p.wait("an I/O error, such as a full storage, has paused the guest; fix the cause, then resume the guest or save its power file")
 	}
 }

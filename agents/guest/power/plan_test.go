@@ -142,3 +142,14 @@ func TestPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestAPlanShowsTheChangesThatFollowAPauseOrResume(t *testing.T) {
+	for wanted, phase := range map[State]Phase{Running: PhasePaused, Paused: PhaseRunning} {
+		for _, planned := range []bool{false, true} {
+			g := Goal{Request: Request{Power: wanted}, Configured: true, Planned: planned}
+			if d := Plan(g, Status{Phase: phase}); len(d.Steps) != 1 || d.Steady != planned {
+				t.Errorf("%s, planned %v: got the steps %v and steady %v, want one step and steady %v", wanted, planned, d.Steps, d.Steady, planned)
+			}
+		}
+	}
+}
