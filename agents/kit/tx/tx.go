@@ -85,12 +85,6 @@ func Open(tree string, o Options) (*Transaction, error) {
 	return &Transaction{Dir: dir, expect: o.Expect}, nil
 }
 
-// Diff returns the changes as a unified diff.
-func (t *Transaction) Diff() (string, error) {
-	diff, err := os.ReadFile(filepath.Join(t.Dir, txdir.Diff))
-	return string(diff), err
-}
-
 // Changes returns the files that a commit would change.
 func (t *Transaction) Changes() (map[string][]byte, error) {
 	list, err := os.ReadFile(filepath.Join(t.Dir, txdir.Changes))
