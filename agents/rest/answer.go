@@ -205,6 +205,24 @@ type reply struct {
 // again gives a request the body that was read from it.
 func again(r *http.Request, body []byte) { r.Body = io.NopCloser(bytes.NewReader(body)) }
 
+// replyTo returns the status and the message for an error.
+func replyTo(err error) (status int, body reply) {
+	var unwritable *format.ValueError
+	if errors.As(err, &unwritable) {
+		err = method.BadParameter(map[string]string{unwritable.Key: unwritable.Reason})
+	}
+	status, body = http.StatusInternalServerError, reply{Message: err.Error()}
+	var limit *quota.Error
+	if errors.As(err, &limit) {
+		status = map[bool]int{false: http.StatusBadRequest, true: http.StatusTooManyRequests}[limit.Retry]
+	}
+	var refusal *method.Refusal
+	if errors.As(err, &refusal) {
+		status, body.Errors = refusal.Status, refusal.Errors
+	}
+	return status, body
+}
+
 func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data any, err error) {
 	status, body, content := http.StatusOK, reply{}, data
 	switch d := data.(type) {
@@ -214,21 +232,8 @@ func (a *Agent) answer(w http.ResponseWriter, r *http.Request, page bool, data a
 		content, body.Changes = d.Data, d.Changes
 	}
 	if err != nil {
-		var unwritable *format.ValueError
-		if errors.As(err, &unwritable) {
-			err = method.BadParameter(map[string]string{unwritable.Key: unwritable.Reason})
-		}
-		status, body, content = http.StatusInternalServerError, reply{Message: err.Error()}, nil
-		var limit *quota.Error
-		if errors.As(err, &limit) {
-			status = map[bool]int{false: http.StatusBadRequest, true: http.StatusTooManyRequests}[limit.Retry]
-		}
-		var refusal *method.Refusal
-		if errors.As(err, &refusal) {
-			status, body.Errors = refusal.Status, refusal.Errors
-			if refusal.Errors != nil { // a refused file comes with the places of its mistakes
-				content = data
-			}
+		if status, body = replyTo(err); body.Errors == nil { // a refused file comes with the places of its mistakes
+			content = nil
 		}
 		if !page {
 			explain(r, body.Message)
