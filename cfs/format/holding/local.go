@@ -30,14 +30,15 @@ func IsBound(c *guest.Config, storages *section.Document) bool {
 				ids = append(ids, v.Volume)
 			}
 		}
-		if slices.ContainsFunc(ids, func(id string) bool { return isLocal(id, storages) }) {
+		if slices.ContainsFunc(ids, func(id string) bool { return IsLocal(id, storages) }) {
 			return true
 		}
 	}
 	return false
 }
 
-func isLocal(volume string, storages *section.Document) bool {
+// IsLocal reports whether a volume is only on the node that has it.
+func IsLocal(volume string, storages *section.Document) bool {
 	id, _, onStorage := guest.Volume{Volume: volume}.Storage()
 	if _, _, unmade := guest.NewVolume(volume); !onStorage || unmade {
 		return false
