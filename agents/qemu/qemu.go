@@ -253,6 +253,9 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 	}
 	d.Standing.Report(&r, o.alive())
 	if d.Config == nil {
+		if o.alive() && r.Again == 0 {
+			r.Again = strayPoll
+		}
 		return r
 	}
 	d.Request = o.Request
@@ -295,3 +298,7 @@ func changes(d Desired, o State) ([]hotplug.Action, []hotplug.Pending) {
 	}
 	return actions, pending
 }
+
+// strayPoll is how often a VM without a file is looked at. A migration ends such a VM and removes
+// its record, after which no resync would find it, and its status would say "running" for good.
+const strayPoll = 2 * time.Second
