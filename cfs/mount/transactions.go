@@ -76,7 +76,7 @@ func (m *Mount) rulesOn(stage *tree.Stage) transaction.Rules {
 	var warnings []clusterlog.Entry
 	r := &rules{isStaged: true, rejected: virtual.NewRejected(), invalidate: func(uint64) {}, cfg: Config{
 		Node: m.cfg.Node, Writer: m.cfg.Writer, Tree: stage.Tree, Now: m.cfg.Now, Proposer: g.Proposer, Protect: g.Protect, Keeper: g.Keeper,
-		Log: slog.New(slog.DiscardHandler), Audit: func(e clusterlog.Entry) { warnings = append(warnings, e) },
+		History: m.cfg.History, Log: slog.New(slog.DiscardHandler), Audit: func(e clusterlog.Entry) { warnings = append(warnings, e) },
 	}}
 	r.send = func(_ <-chan struct{}, c *command.Command, _ origin.Origin) (tree.Result, error) {
 		result, err := g.Proposer.Propose(m.ctx, c)

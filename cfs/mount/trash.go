@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/holder"
 	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
 )
 
@@ -88,7 +89,7 @@ type trashing struct {
 }
 
 func (t *trashing) bin() trash.Bin {
-	return trash.Bin{View: view.New(t.cfg.Tree.FS()), Files: t, Warn: t.warn, Batched: t.isStaged}
+	return trash.Bin{View: view.New(t.cfg.Tree.FS()), Files: t, History: virtual.LastContents(t.cfg.History), Warn: t.warn, Batched: t.isStaged}
 }
 
 func (t *trashing) author() trash.Author {

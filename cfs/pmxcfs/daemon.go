@@ -165,7 +165,7 @@ func (d *daemon) startMount(ctx context.Context, writer uint32, level *slog.Leve
 	}
 	d.startAuditor(ctx)
 	keeper := d.newKeeper(ctx, writer)
-	moves := &guestMoves{Proposer: d.node, tree: d.tree, isOnline: d.isOnline, offline: &sync.Map{}}
+	moves := &guestMoves{Proposer: d.node, tree: d.tree, history: past{d.db}, isOnline: d.isOnline, offline: &sync.Map{}}
 	d.mount, err = mount.New(mount.Config{
 		Dir: d.o.mount, Node: d.o.node, Writer: writer, GID: group(d.log), Tree: d.tree, Locks: d.locks, Cluster: d.members,
 		Proposer: moves, Batches: d.cluster.CheckBatches, GuardsOn: d.guardsOn(ctx, *moves, keeper),

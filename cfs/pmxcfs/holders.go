@@ -47,11 +47,12 @@ func (d *daemon) isOnline(node string) bool {
 	return node == d.o.node || slices.ContainsFunc(d.members().Nodes, func(m virtual.Member) bool { return m.Name == node && m.Online })
 }
 
-// guestMoves updates holder records when a guest's file is renamed. Only here is it known whether
+// guestMoves updates holder records when a guest's file changes its place. Only here is it known whether
 // the guest's node was online at that moment.
 type guestMoves struct {
 	mount.Proposer
 	tree     *tree.Tree
+	history  virtual.History
 	isOnline func(node string) bool
 
 	offline *sync.Map // node name to the time at which it was last confirmed to be offline
@@ -60,6 +61,11 @@ type guestMoves struct {
 // Propose passes a command on. A record that restricts is written before the rename, and a release
 // after it, so a crash in between never lets a guest start twice.
 func (m *guestMoves) Propose(ctx context.Context, c *command.Command) (tree.Result, error) {
+	if old, returns := m.returnsOnAnotherNode(c); returns {
+		if err := m.noteLeaving(ctx, c, old); err != nil {
+			return tree.Result{}, err
+		}
+	}
 	if c.Op != command.Rename {
 		return m.Proposer.Propose(ctx, c)
 	}
@@ -122,14 +128,52 @@ func (m *guestMoves) staysOffline(ctx context.Context, node string) bool {
 
 // leavesSomethingBehind reports whether a guest has local volumes or a task on a node that can send them on.
 func (m *guestMoves) leavesSomethingBehind(g layout.Guest) bool {
-	if _, keepsRecords := m.tree.Lookup(holding.MarkerPath(g.Node, g.Kind)); !keepsRecords || !m.isOnline(g.Node) {
+	if !m.canSend(g) {
 		return false
 	}
 	file, _ := m.tree.Lookup(g.Path())
-	storages, _ := m.tree.Lookup("storage.cfg")
 	c, _ := guest.Parse(g.Kind, g.VMID, string(file.Data))
-	return holding.IsBound(c, section.ParseDocument(string(storages.Data), "")) ||
-		trash.Bin{View: view.New(m.tree.FS())}.HasUnlistedVolumes(c)
+	return holding.IsBound(c, m.storages()) || m.bin().HasUnlistedVolumes(c)
+}
+
+// returnsOnAnotherNode reports whether a command brings a deleted guest back on another node than the
+// one that has its local volumes and can send them on. That is how git and rsync move a file.
+func (m *guestMoves) returnsOnAnotherNode(c *command.Command) (old layout.Guest, returns bool) {
+	g, isGuest := layout.GuestOf(c.Path)
+	if c.Op == command.Rename && !isGuest {
+		g, isGuest = layout.GuestOf(c.To)
+	} else if c.Op != command.Write || len(c.Data) == 0 {
+		return old, false
+	}
+	if !isGuest {
+		return old, false
+	}
+	if file, _ := m.tree.Lookup(g.Path()); len(file.Data) > 0 {
+		return old, false
+	}
+	entries, _ := m.bin().Entries(g.VMID) // the trash has refused the command if one is unreadable
+	for _, e := range entries {
+		isRestored := e.State != trash.Stored && e.Kind == g.Kind // the trash has stored all others by now
+		if isRestored && e.Node != g.Node && m.canSend(e.Guest) {
+			return e.Guest, slices.ContainsFunc(e.Volumes, func(volume string) bool { return holding.IsLocal(volume, m.storages()) })
+		}
+	}
+	return old, false
+}
+
+// canSend reports whether a guest's node is online and has an agent that follows holder records.
+func (m *guestMoves) canSend(g layout.Guest) bool {
+	_, keepsRecords := m.tree.Lookup(holding.MarkerPath(g.Node, g.Kind))
+	return keepsRecords && m.isOnline(g.Node)
+}
+
+func (m *guestMoves) storages() *section.Document {
+	file, _ := m.tree.Lookup("storage.cfg")
+	return section.ParseDocument(string(file.Data), "")
+}
+
+func (m *guestMoves) bin() trash.Bin {
+	return trash.Bin{View: view.New(m.tree.FS()), History: virtual.LastContents(m.history)}
 }
 
 // noteLeaving makes the old node the holder, so that the guest does not start without its disks.

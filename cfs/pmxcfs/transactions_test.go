@@ -115,6 +115,17 @@ nodes/n1/qemu-server/101.conf: conflict: somebody else has changed this file mea
 		echo stopped > power/101; mkdir .tx/a; cp qemu-server/101.conf .tx/a/nodes/n2/qemu-server/; rm .tx/a/qemu-server/101.conf; commit a
 		test -e nodes/n2/qemu-server/101.conf; test -e power/101; test ! -e .trash/101`,
 
+	"the trash reads the newest record of volumes, although an older one was put back": `
+		mkdir priv/inventory
+		for id in 100 101; do
+			echo '{"serial":2,"volumes":{"data:'$id/vm-$id'-disk-7.raw":{}}}' > priv/inventory/$id; echo '{"serial":1}' > priv/inventory/$id
+		done
+		rm qemu-server/100.conf; mkdir .tx/a; rm .tx/a/qemu-server/101.conf; commit a
+		for id in 100 101; do
+			echo 'lock: create' > qemu-server/$id.conf
+			grep -q vm-$id-disk-7 .trash/$id/*.info; grep -q vm-$id-disk-7 .trash/$id/*.inventory
+		done`,
+
 	"secrets keep their permissions": `
 		mkdir .tx/a; echo secret > .tx/a/priv/new; echo public > .tx/a/new; chmod 644 .tx/a/priv/new
 		web="setpriv --reuid 65534 --regid $(stat -c %g .) --clear-groups"

@@ -17,15 +17,16 @@ import (
 
 	"etcpve/agents/kit/history"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )
 
 // Dir holds the records, relative to the tree.
-const Dir = "priv/inventory"
+const Dir = inventoryfile.Dir
 
 // Path returns the file of a guest's record, relative to the tree.
-func Path(vmid uint32) string { return fmt.Sprintf("%s/%d", Dir, vmid) }
+func Path(vmid uint32) string { return inventoryfile.Path(vmid) }
 
 // A Record is what a guest had when its configuration was last looked at.
 type Record struct {
@@ -126,9 +127,6 @@ func (r Record) encode() []byte {
 	return append(text, '\n')
 }
 
-// lookBack is how many of the last versions of a record's file are searched for the newest one.
-const lookBack = 3
-
 // Load returns the record of a guest; it is empty if there is none. If an older copy of the tree
 // has replaced or deleted the file, the newer record is taken from the history.
 func Load(tree string, vmid uint32) (Record, error) {
@@ -146,17 +144,15 @@ func Read(v *view.View, vmid uint32) (Record, error) {
 }
 
 func newest(tree string, vmid uint32, text []byte) (Record, error) {
-	r := parse(text)
 	versions, err := history.Log(tree, Path(vmid))
 	versions = slices.DeleteFunc(versions, func(v history.Version) bool { return v.Removed })
-	for _, v := range versions[max(0, len(versions)-lookBack):] {
+	var earlier [][]byte
+	for _, v := range versions[max(0, len(versions)-inventoryfile.LookBack):] {
 		if old, err := history.Content(tree, v); err == nil { // else it has been trimmed
-			if earlier := parse([]byte(old)); earlier.Serial > r.Serial {
-				r = earlier
-			}
+			earlier = append(earlier, []byte(old))
 		}
 	}
-	return r, err
+	return parse(inventoryfile.Newest(text, earlier)), err
 }
 
 // Update changes the record of a guest. It writes nothing if the record stays the same. The

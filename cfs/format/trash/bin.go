@@ -30,6 +30,8 @@ type Bin struct {
 	View  *view.View
 	Files Writer
 
+	// History returns the contents of up to count of a file's last versions. It may be nil.
+	History func(path string, count int) [][]byte
 	// Warn is told what could not be restored. It may be nil.
 	Warn func(text string)
 	// Batched says that all changes become one commit, so the history gets only the last version of each file.

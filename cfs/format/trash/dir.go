@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
@@ -13,12 +15,32 @@ import (
 
 // Dir returns the trash of the tree in a directory, such as /etc/pve.
 func Dir(ctx context.Context, tree string) Bin {
-	return Bin{View: view.Dir(tree), Files: directory{ctx, tree}}
+	d := directory{ctx, tree}
+	return Bin{View: view.Dir(tree), Files: d, History: d.lastVersions}
 }
 
 type directory struct {
 	ctx  context.Context
 	root string
+}
+
+// lastVersions reads .history, in which a version is named after its index in the log.
+func (d directory) lastVersions(path string, count int) (contents [][]byte) {
+	dir := filepath.Join(d.root, ".history", path)
+	entries, _ := os.ReadDir(dir) // a plain directory has no history
+	var indexes []uint64
+	for _, e := range entries {
+		if index, err := strconv.ParseUint(e.Name(), 10, 64); err == nil {
+			indexes = append(indexes, index)
+		}
+	}
+	slices.Sort(indexes)
+	for _, index := range indexes[max(0, len(indexes)-count):] {
+		if content, err := os.ReadFile(filepath.Join(dir, strconv.FormatUint(index, 10))); err == nil { // else it has been trimmed
+			contents = append(contents, content)
+		}
+	}
+	return contents
 }
 
 // Edit saves a file over the content that change was given.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"
 )
 
@@ -16,7 +17,7 @@ func TestAnEntryListsVolumesThatHaveLeftALockedFile(t *testing.T) {
 		t.Error("a file that only reserves its VMID needs an entry")
 	}
 	const record = `{"serial": 1, "volumes": {"local:100/vm-100-disk-0.raw": {"current": true}, "local:101/vm-101-disk-0.raw": {}}}`
-	path := filepath.Join(tree, inventoryOf(100))
+	path := filepath.Join(tree, inventoryfile.Path(100))
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}

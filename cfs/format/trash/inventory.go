@@ -8,12 +8,17 @@ import (
 	"time"
 
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/layout"
+	"etcpve/cfs/format/inventoryfile"
 )
 
-// inventoryOf is the agents' record of the volumes and addresses that a guest's keys have had.
-// Of all versions of that file, also deleted ones, the one with the highest serial counts.
-func inventoryOf(vmid uint32) string { return fmt.Sprintf("priv/inventory/%d", vmid) }
+// inventory returns the agents' record of the volumes and addresses that a guest's keys have had.
+func (b Bin) inventory(vmid uint32) ([]byte, error) {
+	record, err := b.View.Read(inventoryfile.Path(vmid))
+	if b.History != nil {
+		record = inventoryfile.Newest(record, b.History(inventoryfile.Path(vmid), inventoryfile.LookBack))
+	}
+	return record, unlessMissing(err)
+}
 
 // recordedVolumes returns the volumes in a guest's record that are named after it. The record still
 // has those whose lines were removed while the agent could not list them as unused, as under a lock.
@@ -21,7 +26,7 @@ func (b Bin) recordedVolumes(vmid uint32) (own []string) {
 	var record struct {
 		Volumes map[string]struct{ Borrowed bool }
 	}
-	text, _ := b.View.Read(inventoryOf(vmid))
+	text, _ := b.inventory(vmid)
 	_ = json.Unmarshal(text, &record) // a missing or damaged record counts as empty
 	for volume, v := range record.Volumes {
 		if OwnerOf(volume) == vmid && !v.Borrowed {
@@ -40,33 +45,34 @@ func (b Bin) HasUnlistedVolumes(c *guest.Config) bool {
 // withNewSerial returns a record with a serial above its own and above all that were only counted up.
 func withNewSerial(record []byte, keepContent bool) []byte {
 	var fields map[string]json.RawMessage
-	var serial int64
-	if json.Unmarshal(record, &fields) == nil {
-		_ = json.Unmarshal(fields["serial"], &serial) // a damaged record counts as empty
-	}
-	if !keepContent || fields == nil {
+	if json.Unmarshal(record, &fields) != nil || !keepContent || fields == nil { // a damaged record counts as empty
 		fields = map[string]json.RawMessage{}
 	}
-	fields["serial"] = fmt.Append(nil, max(serial+1, time.Now().UnixMicro()))
+	fields["serial"] = fmt.Append(nil, max(inventoryfile.Serial(record)+1, uint64(time.Now().UnixMicro())))
 	text, _ := json.Marshal(fields) // of valid parts
 	return append(text, '\n')
+}
+
+// isEmptied reports whether a record has nothing but its serial.
+func isEmptied(record []byte) bool {
+	var fields map[string]json.RawMessage
+	return json.Unmarshal(record, &fields) != nil || len(fields) <= 1
 }
 
 // storeInventory moves the record into an entry, so that a new guest's "scsi0: local:8" does not
 // get the old guest's disk.
 func (b Bin) storeInventory(e Entry) error {
-	path := inventoryOf(e.VMID)
-	dir, _ := layout.Split(path)
-	record, err := b.View.Text(path)
-	if inUse, _ := b.View.Exists(dir); err != nil || !inUse {
+	path := inventoryfile.Path(e.VMID)
+	record, err := b.inventory(e.VMID)
+	if inUse, _ := b.View.Exists(inventoryfile.Dir); err != nil || !inUse {
 		return err
 	}
-	if record != "" {
-		if err := b.createIfMissing(e.file(inventoryEnding), []byte(record)); err != nil {
+	if !isEmptied(record) {
+		if err := b.createIfMissing(e.file(inventoryEnding), record); err != nil {
 			return err
 		}
 	}
-	if err := b.Files.Edit(path, func(old []byte) ([]byte, error) { return withNewSerial(old, false), nil }); err != nil || b.Batched {
+	if err := b.Files.Edit(path, func([]byte) ([]byte, error) { return withNewSerial(record, false), nil }); err != nil || b.Batched {
 		return err // without the emptied version in the history, the old one would count again
 	}
 	return b.Files.Remove(path)
@@ -77,6 +83,5 @@ func (b Bin) restoreInventory(e Entry) error {
 	if err != nil {
 		return unlessMissing(err)
 	}
-	dir, _ := layout.Split(inventoryOf(e.VMID))
-	return errors.Join(b.Files.MakeDir(dir), b.replace(inventoryOf(e.VMID), withNewSerial(record, true)))
+	return errors.Join(b.Files.MakeDir(inventoryfile.Dir), b.replace(inventoryfile.Path(e.VMID), withNewSerial(record, true)))
 }

@@ -37,6 +37,27 @@ type History interface {
 	Names(dir string) ([]Item, error)
 }
 
+// LastContents returns a function that reads up to count of a file's last versions, or nil without a history.
+func LastContents(h History) func(path string, count int) [][]byte {
+	if h == nil {
+		return nil
+	}
+	return func(path string, count int) (contents [][]byte) {
+		for upTo := uint64(math.MaxUint64); len(contents) < count && upTo > 0; {
+			v, ok, err := h.Last(path, upTo)
+			if err != nil || !ok {
+				break
+			}
+			if !v.Removed {
+				content, _ := h.Content(path, v.Index) // it may have been trimmed
+				contents = append(contents, content)
+			}
+			upTo = max(v.Index, 1) - 1
+		}
+		return contents
+	}
+}
+
 // logName is the entry of a file's history that lists the others.
 const logName = "log"
 
