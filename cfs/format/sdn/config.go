@@ -1,0 +1,318 @@
+package sdn
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/cfs/format/property"
+)
+
+// A Config is the saved or the applied configuration. Every list is sorted by ID. A value that
+// is missing or cannot be read is the zero value of its field. Callers must not change a Config.
+type Config struct {
+	Version     int // counts the applies; 0 in the saved configuration
+	Zones       []Zone
+	VNets       []VNet
+	Subnets     []Subnet
+	Controllers []Controller
+	Fabrics     []Fabric
+
+	sections map[string][]Section       // by file
+	foreign  map[string]json.RawMessage // parts of the applied configuration that this version does not know
+}
+
+// A Zone is a group of VNets that use one technique. Its Type is simple, vlan, qinq, vxlan, evpn,
+// faucet, or bridge for bridges that the nodes already have.
+type Zone struct {
+	Section
+	Nodes        []string // empty for all nodes
+	MTU          int
+	Bridge       string // vlan, qinq
+	Tag          int    // qinq: the service VLAN
+	VLANProtocol string // qinq
+
+	Peers     []netip.Addr // vxlan
+	Fabric    string       // vxlan
+	VXLANPort int          // vxlan, evpn
+
+	Controller              string // this and the following are for evpn
+	VRFVXLAN                int
+	ExitNodes               []string
+	PrimaryExitNode         string
+	ExitNodesLocalRouting   bool
+	AdvertiseSubnets        bool
+	DisableARPNDSuppression bool
+	RouteTargetImports      []string
+
+	DisableMACLearning bool
+	AnycastGateway     bool   // vlan, qinq, vxlan
+	MAC                string // of the gateway
+	IPAM               string // the built-in one if the zone has DHCP and names none
+	DHCP               string
+	DNS, ReverseDNS    string // names of DNS servers
+	DNSZone            string
+}
+
+// IsOn reports whether the zone exists on a node.
+func (z Zone) IsOn(node string) bool { return len(z.Nodes) == 0 || slices.Contains(z.Nodes, node) }
+
+// HoldsGateways reports whether the nodes have the gateway addresses of the zone's subnets.
+func (z Zone) HoldsGateways() bool {
+	return z.Type == "simple" || z.Type == "evpn" || z.Type == "bridge" || z.AnycastGateway
+}
+
+// A VNet is a bridge to which guests connect.
+type VNet struct {
+	Section
+	Zone, Alias             string
+	Tag                     int
+	VLANAware, IsolatePorts bool
+}
+
+// A Subnet is an IP network on a VNet. Its ID is ZONE-NETWORK-LENGTH.
+type Subnet struct {
+	Section
+	Zone, VNet    string
+	Prefix        netip.Prefix
+	Gateway       netip.Addr
+	SNAT          bool
+	DHCPRanges    []Range
+	DHCPDNSServer netip.Addr
+	DHCPServer    netip.Addr // the nodes' address if the gateway is an external router
+	DNSZonePrefix string
+	PortForwards  []PortForward
+}
+
+// A PortForward passes connections to a port of the nodes on to a guest or to an address.
+type PortForward struct {
+	Protocol     string     // tcp or udp
+	Listen       netip.Addr // invalid for all addresses of the node
+	Port, ToPort int
+	Guest        uint32 // 0 if Address is set
+	Address      netip.Addr
+}
+
+// A Range is the addresses from Start to End, including both.
+type Range struct{ Start, End netip.Addr }
+
+// Contains reports whether an address is in the range.
+func (r Range) Contains(a netip.Addr) bool { return r.Start.Compare(a) <= 0 && a.Compare(r.End) <= 0 }
+
+// A Controller configures routing. Its Type is evpn, bgp, isis or faucet.
+type Controller struct {
+	Section
+	ASN                  uint32
+	Peers                []netip.Addr
+	Fabric               string // evpn
+	Node, Loopback       string // bgp, isis
+	EBGP, MultipathRelax bool
+	EBGPMultihop         int
+	ISISDomain, ISISNet  string
+	ISISInterfaces       []string
+}
+
+// A Fabric is a routed network between nodes.
+type Fabric struct {
+	Section
+	Protocol                    string // openfabric or ospf
+	Prefix, Prefix6             netip.Prefix
+	Area                        string
+	HelloInterval, CSNPInterval int // seconds
+	Nodes                       []FabricNode
+}
+
+// A FabricNode is a node's part in a fabric. Its ID is FABRIC_NODE.
+type FabricNode struct {
+	Section
+	Fabric, Node string
+	IP, IP6      netip.Addr
+	Interfaces   []FabricInterface
+}
+
+// A FabricInterface is an interface on which a node runs the fabric's protocol.
+type FabricInterface struct {
+	Name            string
+	IP, IP6         netip.Prefix
+	HelloMultiplier int
+}
+
+// NewConfig returns the configuration that consists of the sections of each file, sorted by ID.
+func NewConfig(sections map[string][]Section) *Config {
+	c := &Config{sections: sections}
+	for _, s := range sections[ZonesFile] {
+		c.Zones = append(c.Zones, zoneOf(s))
+	}
+	for _, s := range sections[VNetsFile] {
+		c.VNets = append(c.VNets, VNet{s, s.Get("zone"), s.Get("alias"), number(s.Get("tag")), s.Bool("vlanaware"), s.Bool("isolate-ports")})
+	}
+	for _, s := range sections[SubnetsFile] {
+		c.Subnets = append(c.Subnets, subnetOf(s))
+	}
+	for _, s := range sections[ControllersFile] {
+		c.Controllers = append(c.Controllers, controllerOf(s))
+	}
+	for _, s := range sections[FabricsFile] {
+		if protocol, ok := strings.CutSuffix(s.Type, "_fabric"); ok {
+			c.Fabrics = append(c.Fabrics, fabricOf(s, protocol, sections[FabricsFile]))
+		}
+	}
+	return c
+}
+
+// Sections returns the sections of one of the StagedFiles.
+func (c *Config) Sections(file string) []Section { return c.sections[file] }
+
+// Section returns a section of one of the StagedFiles.
+func (c *Config) Section(file, id string) (Section, bool) { return find(c.sections[file], id) }
+
+// Zone returns a zone by its name.
+func (c *Config) Zone(id string) (Zone, bool) { return find(c.Zones, id) }
+
+// VNet returns a VNet by its name.
+func (c *Config) VNet(id string) (VNet, bool) { return find(c.VNets, id) }
+
+// Controller returns a controller by its name.
+func (c *Config) Controller(id string) (Controller, bool) { return find(c.Controllers, id) }
+
+// Fabric returns a fabric by its name.
+func (c *Config) Fabric(id string) (Fabric, bool) { return find(c.Fabrics, id) }
+
+// VNetsOf returns the VNets of a zone.
+func (c *Config) VNetsOf(zone string) []VNet {
+	return slices.DeleteFunc(slices.Clone(c.VNets), func(v VNet) bool { return v.Zone != zone })
+}
+
+// SubnetsOf returns the subnets of a VNet.
+func (c *Config) SubnetsOf(vnet string) (subnets []Subnet) {
+	for i := range c.Subnets {
+		if c.Subnets[i].VNet == vnet {
+			subnets = append(subnets, c.Subnets[i])
+		}
+	}
+	return subnets
+}
+
+func (s Section) id() string { return s.ID }
+
+func find[T interface{ id() string }](sorted []T, id string) (found T, ok bool) {
+	i, ok := slices.BinarySearchFunc(sorted, id, func(o T, id string) int { return strings.Compare(o.id(), id) })
+	if ok {
+		found = sorted[i]
+	}
+	return found, ok
+}
+
+func zoneOf(s Section) Zone {
+	z := Zone{
+		Section: s, Nodes: s.List("nodes"), MTU: number(s.Get("mtu")),
+		Bridge: s.Get("bridge"), Tag: number(s.Get("tag")), VLANProtocol: s.Get("vlan-protocol"),
+		Peers: addresses(s.List("peers")), Fabric: s.Get("fabric"), VXLANPort: number(s.Get("vxlan-port")),
+		Controller: s.Get("controller"), VRFVXLAN: number(s.Get("vrf-vxlan")), MAC: s.Get("mac"),
+		ExitNodes: s.List("exitnodes"), PrimaryExitNode: s.Get("exitnodes-primary"),
+		ExitNodesLocalRouting: s.Bool("exitnodes-local-routing"), AdvertiseSubnets: s.Bool("advertise-subnets"),
+		DisableARPNDSuppression: s.Bool("disable-arp-nd-suppression"), RouteTargetImports: s.List("rt-import"),
+		DisableMACLearning: s.Bool("bridge-disable-mac-learning"),
+		IPAM:               s.Get("ipam"), DHCP: s.Get("dhcp"), DNS: s.Get("dns"), ReverseDNS: s.Get("reversedns"), DNSZone: s.Get("dnszone"),
+		AnycastGateway: s.Bool("anycast-gateway"),
+	}
+	if z.DHCP != "" && z.IPAM == "" {
+		z.IPAM = BuiltinIPAM
+	}
+	return z
+}
+
+// SubnetID returns the ID of a zone's subnet.
+func SubnetID(zone string, p netip.Prefix) string {
+	return zone + "-" + p.Addr().String() + "-" + strconv.Itoa(p.Bits())
+}
+
+// SplitSubnetID returns the zone and the network in a subnet's ID. The network is invalid if the ID is.
+func SplitSubnetID(id string) (zone string, p netip.Prefix) {
+	zone, network, _ := strings.Cut(id, "-")
+	return zone, prefix(strings.Replace(network, "-", "/", 1))
+}
+
+func subnetOf(s Section) Subnet {
+	n := Subnet{
+		Section: s, VNet: s.Get("vnet"), Gateway: address(s.Get("gateway")), SNAT: s.Bool("snat"),
+		DHCPDNSServer: address(s.Get("dhcp-dns-server")), DHCPServer: address(s.Get("dhcp-server")), DNSZonePrefix: s.Get("dnszoneprefix"),
+	}
+	n.Zone, n.Prefix = SplitSubnetID(s.ID)
+	for _, value := range s.Values["dhcp-range"] {
+		n.DHCPRanges = append(n.DHCPRanges, Range{address(option(value, "start-address")), address(option(value, "end-address"))})
+	}
+	for _, value := range s.Values["port-forward"] {
+		port := number(option(value, "port"))
+		n.PortForwards = append(n.PortForwards, PortForward{
+			Protocol: cmp.Or(option(value, "proto"), "tcp"), Listen: address(option(value, "listen")),
+			Port: port, ToPort: cmp.Or(number(option(value, "to-port")), port),
+			Guest: uint32(number(option(value, "guest"))), Address: address(option(value, "address")),
+		})
+	}
+	return n
+}
+
+func controllerOf(s Section) Controller {
+	asn, _ := strconv.ParseUint(s.Get("asn"), 10, 32)
+	return Controller{
+		Section: s, ASN: uint32(asn), Peers: addresses(s.List("peers")), Fabric: s.Get("fabric"),
+		Node: s.Get("node"), Loopback: s.Get("loopback"),
+		EBGP: s.Bool("ebgp"), MultipathRelax: s.Bool("bgp-multipath-as-path-relax"), EBGPMultihop: number(s.Get("ebgp-multihop")),
+		ISISDomain: s.Get("isis-domain"), ISISNet: s.Get("isis-net"), ISISInterfaces: s.List("isis-ifaces"),
+	}
+}
+
+func fabricOf(s Section, protocol string, all []Section) Fabric {
+	f := Fabric{
+		Section: s, Protocol: protocol, Prefix: prefix(s.Get("ip_prefix")), Prefix6: prefix(s.Get("ip6_prefix")),
+		Area: s.Get("area"), HelloInterval: number(s.Get("hello_interval")), CSNPInterval: number(s.Get("csnp_interval")),
+	}
+	for _, other := range all {
+		node, ok := strings.CutPrefix(other.ID, s.ID+"_")
+		if !ok || other.Type != protocol+"_node" {
+			continue
+		}
+		n := FabricNode{Section: other, Fabric: s.ID, Node: node, IP: address(other.Get("ip")), IP6: address(other.Get("ip6"))}
+		for _, value := range other.Values["interfaces"] {
+			n.Interfaces = append(n.Interfaces, FabricInterface{
+				option(value, "name"), prefix(option(value, "ip")), prefix(option(value, "ip6")), number(option(value, "hello_multiplier")),
+			})
+		}
+		f.Nodes = append(f.Nodes, n)
+	}
+	return f
+}
+
+func option(properties, key string) string {
+	parsed, _ := property.Split(properties)
+	value, _ := parsed.Get(key)
+	return value
+}
+
+func number(text string) int {
+	n, _ := strconv.Atoi(text)
+	return n
+}
+
+func address(text string) netip.Addr {
+	a, _ := netip.ParseAddr(text)
+	return a
+}
+
+func addresses(texts []string) (all []netip.Addr) {
+	for _, text := range texts {
+		if a := address(text); a.IsValid() {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+func prefix(text string) netip.Prefix {
+	p, _ := netip.ParsePrefix(text)
+	return p
+}
