@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/lxc/settings"
 	"etcpve/agents/lxc/setup"
+	"etcpve/agents/network/sdn/guestport"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -126,6 +127,14 @@ func (a *Agent) let(ctx context.Context, vmid uint32, c hold.Change) (busy bool,
 	return false, err
 }
 
+// admit checks that a NIC can be connected, and gives it the port flags of its VNet.
+func (a *Agent) admit(ctx context.Context, n *nic.NIC) (err error) {
+	if n.Port, err = guestport.New(a.Tree, a.Node).Admit(ctx, n.Port); err != nil {
+		return err
+	}
+	return n.Check()
+}
+
 // card plugs, unplugs or changes a NIC.
 func (a *Agent) card(ctx context.Context, vmid uint32, r record.Record, c live.Change) error {
 	before, err := nic.Of(vmid, c.Key, r.Config[c.Key])
@@ -138,7 +147,7 @@ func (a *Agent) card(ctx context.Context, vmid uint32, r record.Record, c live.C
 	}
 	n, err := nic.Of(vmid, c.Key, c.Value)
 	if err == nil {
-		err = n.Check()
+		err = a.admit(ctx, &n)
 	}
 	switch {
 	case err != nil:
@@ -155,7 +164,7 @@ func (a *Agent) card(ctx context.Context, vmid uint32, r record.Record, c live.C
 		}
 	}
 	if err := n.Connect(ctx); err != nil {
-		return errors.Join(err, before.Connect(ctx)) // as it was
+		return errors.Join(err, a.admit(ctx, &before), before.Connect(ctx)) // as it was
 	}
 	return a.inside(ctx, vmid, hold.Change{First: r.Init.PID, NIC: &n, Before: before.Routes})
 }

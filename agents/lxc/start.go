@@ -154,7 +154,7 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	for _, key := range d.Main.Series("net") {
 		n, err := nic.Of(vmid, key, d.Main.Get(key))
 		if err == nil {
-			err = n.Check()
+			err = a.admit(ctx, &n)
 		}
 		if err != nil {
 			return o, out, &settings.KeyError{Key: key, Err: err}

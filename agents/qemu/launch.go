@@ -69,6 +69,9 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 
 // raise starts the QEMU of a VM, with nothing in it running, and remembers it.
 func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired, from state.Resumption, before func() error) (cmdline.Command, error) {
+	if err := a.admitNICs(ctx, vmid, d); err != nil {
+		return cmdline.Command{}, err
+	}
 	command, accel, err := a.build(ctx, vmid, d, from)
 	if err != nil {
 		return command, err

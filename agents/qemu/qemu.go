@@ -29,7 +29,7 @@ import (
 	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/network/sdn/guestport"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/record"
@@ -117,7 +117,7 @@ func New(o Options) (*Agent, error) {
 		}
 	}
 	if o.Ports == nil {
-		o.Ports = bridgeport.New()
+		o.Ports = guestport.New(o.Tree, o.Node)
 	}
 	a := &Agent{
 		Options: o,

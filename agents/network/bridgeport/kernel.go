@@ -3,7 +3,6 @@ package bridgeport
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -45,7 +44,10 @@ func (k kernelBridge) add(name string, p Port) error {
 	if err != nil {
 		return err
 	}
-	if err := set(link, k.mtu(), k.link); err != nil || !filters(k.link) {
+	if err = set(link, k.mtu(), k.link); err == nil && p.Flags != (Flags{}) {
+		err = p.Flags.Set(name)
+	}
+	if err != nil || !filters(k.link) {
 		return err
 	}
 	carried, err := vlans(p)
@@ -169,7 +171,7 @@ var guestPorts = []string{"tap", "veth", "fwpr", "fwln"}
 func uplinks(all []netlink.Link, bridge int) (ports []netlink.Link) {
 	for _, l := range all {
 		a := l.Attrs()
-		if a.MasterIndex == bridge && !slices.ContainsFunc(guestPorts, func(p string) bool { return strings.HasPrefix(a.Name, p) }) {
+		if a.MasterIndex == bridge && !IsGuestPort(a.Name) {
 			ports = append(ports, l)
 		}
 	}

@@ -30,6 +30,9 @@ type Port struct {
 	Trunks            string // VLANs let through, as in the configuration
 	Firewall          bool
 	Rate              int64 // bytes a second, 0: no limit
+	VMID              uint32
+	MAC               string
+	Flags             Flags // that its VNet asks for
 }
 
 // Name is the link that the NIC of a key such as net0 has on the node.
@@ -44,7 +47,7 @@ func Name(kind layout.Kind, vmid uint32, key string) string {
 // Of reads the options of a NIC's key that are about its bridge. They are the same
 // for every kind of guest.
 func Of(kind layout.Kind, vmid uint32, key string, options map[string]string) Port {
-	p := Port{Name: Name(kind, vmid, key), Bridge: options["bridge"], Key: key, Trunks: options["trunks"]}
+	p := Port{Name: Name(kind, vmid, key), Bridge: options["bridge"], Key: key, Trunks: options["trunks"], VMID: vmid, MAC: options["macaddr"] + options["hwaddr"]}
 	p.Firewall, _ = schema.ParseBool(options["firewall"])
 	p.Tag, _ = strconv.Atoi(options["tag"])
 	if rate, err := strconv.ParseFloat(options["rate"], 64); err == nil && rate > 0 {

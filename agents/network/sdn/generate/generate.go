@@ -1,0 +1,236 @@
+// Package generate computes what one node needs for an SDN configuration: stanzas in the format of
+// /etc/network/interfaces, and the configuration of FRR. Both are the texts that Proxmox VE writes.
+//
+// It reads neither files nor the kernel; the caller describes the node in a Host.
+package generate
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"etcpve/cfs/format/sdn"
+)
+
+// A Host describes a node.
+type Host struct {
+	Node     string
+	Members  map[string]netip.Addr // the cluster address of each node
+	Links    map[string]Link
+	Route    func(to netip.Addr) Route // the zero Route if there is none
+	LocalFRR string                    // the text of frr.conf.local
+}
+
+// A Link is a network interface of the node.
+type Link struct {
+	Index, MTU        int
+	MAC               net.HardwareAddr
+	Addresses         []netip.Prefix // without loopback and link-local ones
+	Master            string
+	Bridge, VLANAware bool     // of Linux
+	OVS               bool     // it can be a bridge of Open vSwitch
+	Ports             []string // sorted, without those of guests
+	GuestPorts        []string
+}
+
+// A Route is how the node reaches an address.
+type Route struct {
+	Interfaces []string // several for a multipath route
+	Source     netip.Addr
+}
+
+// DefaultRoute returns how the node reaches the Internet in the family of an address. It looks up
+// the same addresses as Proxmox VE does; no packet is sent to them.
+func (h Host) DefaultRoute(family netip.Addr) Route {
+	if family.Is6() {
+		return h.Route(netip.MustParseAddr("2001:4860:4860::8888"))
+	}
+	return h.Route(netip.MustParseAddr("8.8.8.8"))
+}
+
+// A Result is the part of the configuration that concerns one node.
+type Result struct {
+	Version  int
+	Networks []Network // sorted by name
+	Fabrics  []Stanza
+	FRR      string   // empty if the node needs no routing daemon
+	Daemons  []string // of FRR, besides zebra and staticd
+	Problems []string // of controllers and fabrics
+	Warnings []string
+}
+
+// A Network is a VNet on this node.
+type Network struct {
+	VNet    sdn.VNet
+	Zone    sdn.Zone
+	Subnets []sdn.Subnet
+	Stanzas []Stanza // of its bridge and of all that the bridge needs; VNets of a zone can share some
+	Uplink  string   // the port of its bridge that leads to other nodes
+	Problem string   // why it has no stanzas
+}
+
+// Name returns the name of the VNet and of its bridge.
+func (n Network) Name() string { return n.VNet.ID }
+
+// For returns what a node needs for a configuration. A part that cannot be generated is named in
+// Problems or in its Network, and leaves the others intact.
+func For(c *sdn.Config, h Host) *Result {
+	g := &generator{Config: c, host: h, subnets: map[string][]sdn.Subnet{}}
+	for _, s := range c.Subnets {
+		g.subnets[s.VNet] = append(g.subnets[s.VNet], s)
+	}
+	r := &Result{Version: c.Version, Fabrics: g.fabricStanzas()}
+	for _, v := range c.VNets {
+		z, ok := c.Zone(v.Zone)
+		if !ok || !z.IsOn(h.Node) {
+			continue
+		}
+		n := Network{VNet: v, Zone: z, Subnets: g.subnets[v.ID]}
+		if err := g.addStanzas(&n); err != nil {
+			n.Stanzas, n.Problem = nil, err.Error()
+		}
+		r.Networks = append(r.Networks, n)
+	}
+	g.addRouting(r)
+	return r
+}
+
+// A generator holds the inputs of For.
+type generator struct {
+	*sdn.Config
+	host    Host
+	subnets map[string][]sdn.Subnet // by VNet
+}
+
+// IsAnycast reports whether all nodes have the same addresses on a VNet that joins them at layer 2,
+// so that the node's own frames have to be kept off the uplink.
+func (n Network) IsAnycast() bool {
+	return n.Zone.Type != "evpn" && n.Uplink != "" && slices.ContainsFunc(n.Subnets, func(s sdn.Subnet) bool { return n.NodeAddress(s).IsValid() })
+}
+
+// NodeAddress returns the address that SDN gives the node in a subnet, if any.
+func (n Network) NodeAddress(s sdn.Subnet) netip.Addr {
+	switch {
+	case n.Zone.Type == "bridge":
+		return netip.Addr{}
+	case n.Zone.HoldsGateways() && s.Gateway.IsValid():
+		return s.Gateway
+	case n.Zone.DHCP != "":
+		return s.DHCPServer
+	}
+	return netip.Addr{}
+}
+
+// Routes reports whether a node forwards the traffic of a subnet to other networks.
+func (n Network) Routes(node string) bool {
+	return n.Zone.HoldsGateways() && (n.Zone.Type != "evpn" || slices.Contains(n.Zone.ExitNodes, node))
+}
+
+// GatewayMAC returns the MAC address of the VNet's bridge, which is the same on all nodes.
+func (n Network) GatewayMAC() string {
+	if n.Zone.MAC != "" {
+		return n.Zone.MAC
+	}
+	return DerivedMAC("zone " + n.Zone.ID)
+}
+
+// DerivedMAC returns a locally administered MAC address that depends only on a name.
+func DerivedMAC(name string) string {
+	sum := sha256.Sum256([]byte(name))
+	return net.HardwareAddr(append([]byte{0x02}, sum[:5]...)).String()
+}
+
+// An underlay is how the node reaches the other ends of its tunnels or BGP sessions.
+type underlay struct {
+	peers    []netip.Addr // without the node itself
+	local    netip.Addr
+	link     string // that has the local address; empty in a fabric
+	loopback string
+}
+
+// underlayTo finds the node's own address: that of the loopback interface, else the one among the
+// peers, else the source of the route to the first peer.
+func (g *generator) underlayTo(peers []netip.Addr, loopback string) underlay {
+	u := underlay{loopback: loopback}
+	if own := g.host.Links[loopback].Addresses; len(own) > 0 {
+		u.local, u.link = own[max(0, slices.IndexFunc(own, func(p netip.Prefix) bool { return p.Addr().Is4() }))].Addr(), loopback
+	}
+	for i := 0; i < len(peers) && u.link == ""; i++ {
+		if u.link = g.linkWith(peers[i]); u.link != "" {
+			u.local = peers[i]
+		}
+	}
+	for i := 0; i < len(peers) && u.link == ""; i++ {
+		if r := g.host.Route(peers[i]); len(r.Interfaces) > 0 {
+			u.local, u.link = r.Source, r.Interfaces[0]
+		}
+	}
+	u.peers = without(peers, u.local)
+	return u
+}
+
+func (g *generator) linkWith(a netip.Addr) (first string) {
+	for name, l := range g.host.Links {
+		if slices.ContainsFunc(l.Addresses, func(p netip.Prefix) bool { return p.Addr() == a }) && (first == "" || name < first) {
+			first = name
+		}
+	}
+	return first
+}
+
+func without(all []netip.Addr, a netip.Addr) []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(all), func(b netip.Addr) bool { return a == b })
+}
+
+func (g *generator) fabricUnderlay(name string) (u underlay, err error) {
+	f, _ := g.Fabric(name)
+	own, _ := nodeIn(f, g.host.Node)
+	if !own.IP.IsValid() {
+		return u, fmt.Errorf("node %s has no IPv4 address in fabric %s", g.host.Node, name)
+	}
+	return underlay{peers: without(fabricAddresses(f), own.IP), local: own.IP, loopback: dummyOf(f)}, nil
+}
+
+// zonePeers returns the tunnel endpoints of a VXLAN zone. They default to the cluster addresses of its nodes.
+func zonePeers(c *sdn.Config, z sdn.Zone, members map[string]netip.Addr) (peers []netip.Addr) {
+	if f, ok := c.Fabric(z.Fabric); ok {
+		return fabricAddresses(f)
+	}
+	if len(z.Peers) > 0 {
+		return z.Peers
+	}
+	for _, node := range slices.Sorted(maps.Keys(members)) {
+		if z.IsOn(node) && members[node].IsValid() {
+			peers = append(peers, members[node])
+		}
+	}
+	return peers
+}
+
+// evpnUnderlay returns the underlay of an EVPN controller. The node's BGP or IS-IS controller can name the loopback interface.
+func (g *generator) evpnUnderlay(c sdn.Controller) (underlay, error) {
+	if c.Fabric != "" {
+		return g.fabricUnderlay(c.Fabric)
+	}
+	own, ok := g.ownController("bgp")
+	if !ok || own.Loopback == "" {
+		own, _ = g.ownController("isis")
+	}
+	u := g.underlayTo(c.Peers, own.Loopback)
+	if u.link == "" {
+		return u, fmt.Errorf("the node has no route to the peers of controller %s", c.ID)
+	}
+	return u, nil
+}
+
+func (g *generator) ownController(kind string) (sdn.Controller, bool) {
+	for _, c := range g.Controllers {
+		if c.Type == kind && c.Node == g.host.Node {
+			return c, true
+		}
+	}
+	return sdn.Controller{}, false
+}

@@ -1,0 +1,127 @@
+// Package probe describes the local node for package generate, by asking the kernel. It therefore
+// works whichever program manages the node's own network.
+package probe
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+
+	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/network/sdn/generate"
+	"etcpve/cfs/format/view"
+)
+
+// LocalFRR is the file with the operator's additions to the configuration of FRR.
+const LocalFRR = "/etc/frr/frr.conf.local"
+
+// Members returns the cluster address of each node. A tree that is not the mount has none.
+func Members(v *view.View) (map[string]netip.Addr, error) {
+	m, err := v.Members()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	addresses := map[string]netip.Addr{}
+	for name, node := range m.Nodes {
+		addresses[name], _ = netip.ParseAddr(node.IP) // invalid while it is not known
+	}
+	return addresses, err
+}
+
+// Host describes the network namespace of the calling thread.
+func Host(node string, members map[string]netip.Addr) (generate.Host, error) {
+	h := generate.Host{Node: node, Members: members}
+	all, err := Retry(netlink.LinkList)
+	if err != nil {
+		return h, fmt.Errorf("list the network interfaces: %w", err)
+	}
+	addresses, err := Retry(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	if err != nil {
+		return h, fmt.Errorf("list the IP addresses: %w", err)
+	}
+	local, err := os.ReadFile(LocalFRR)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+		return h, err
+	}
+	names := map[int]string{}
+	for _, l := range all {
+		names[l.Attrs().Index] = l.Attrs().Name
+	}
+	routes := map[netip.Addr]generate.Route{}
+	h.LocalFRR, h.Links = string(local), describe(all, addresses, names)
+	h.Route = func(to netip.Addr) generate.Route {
+		if _, known := routes[to]; !known {
+			routes[to] = routeTo(to, names)
+		}
+		return routes[to]
+	}
+	return h, nil
+}
+
+// Retry repeats a netlink dump that a concurrent change has interrupted.
+func Retry[T any](dump func() (T, error)) (result T, err error) {
+	for range 20 {
+		if result, err = dump(); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			break
+		}
+	}
+	return result, err
+}
+
+func describe(all []netlink.Link, addresses []netlink.Addr, names map[int]string) map[string]generate.Link {
+	byLink := map[int][]netip.Prefix{}
+	for _, a := range addresses {
+		ip, _ := netip.AddrFromSlice(a.IP)
+		if bits, _ := a.Mask.Size(); ip.Unmap().IsGlobalUnicast() {
+			byLink[a.LinkIndex] = append(byLink[a.LinkIndex], netip.PrefixFrom(ip.Unmap(), bits))
+		}
+	}
+	links := map[string]generate.Link{}
+	for _, l := range all {
+		a := l.Attrs()
+		bridge, isBridge := l.(*netlink.Bridge)
+		links[a.Name] = generate.Link{
+			Index: a.Index, MTU: a.MTU, MAC: a.HardwareAddr, Addresses: byLink[a.Index], Master: names[a.MasterIndex],
+			Bridge: isBridge, VLANAware: isBridge && bridge.VlanFiltering != nil && *bridge.VlanFiltering,
+			OVS: l.Type() == "openvswitch" || l.Type() == "tuntap", // the latter with its userspace datapath
+		}
+	}
+	for _, l := range all {
+		name, masterName := l.Attrs().Name, names[l.Attrs().MasterIndex]
+		master, ok := links[masterName]
+		if !ok {
+			continue
+		}
+		if bridgeport.IsGuestPort(name) {
+			master.GuestPorts = append(master.GuestPorts, name)
+		} else {
+			master.Ports = append(master.Ports, name)
+			slices.Sort(master.Ports)
+		}
+		links[masterName] = master
+	}
+	return links
+}
+
+func routeTo(to netip.Addr, names map[int]string) (r generate.Route) {
+	chosen, err := netlink.RouteGet(to.AsSlice())
+	if err != nil || len(chosen) == 0 {
+		return r
+	}
+	source, _ := netip.AddrFromSlice(chosen[0].Src)
+	r = generate.Route{Source: source.Unmap(), Interfaces: []string{names[chosen[0].LinkIndex]}}
+	whole, _ := netlink.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true}) // the chosen path is enough without it
+	for _, route := range whole {
+		for _, hop := range route.MultiPath {
+			r.Interfaces = append(r.Interfaces, names[hop.LinkIndex])
+		}
+	}
+	slices.Sort(r.Interfaces)
+	r.Interfaces = slices.Compact(r.Interfaces)
+	return r
+}
