@@ -10,12 +10,7 @@ func (b *builder) forward() {
 	b.known(&c, option(b.in.Host, "nf_conntrack_allow_invalid", "0") != "0")
 	c.add(jump("PVEFW-FWBR-IN"), bridged{in: "fwln+"})
 	c.add(jump("PVEFW-FWBR-OUT"), bridged{out: "fwln+"})
-	for _, v := range b.in.VNets {
-		if name := "PVEFW-VNET-" + v.Name; option(v.Rules, "enable", "0") != "0" {
-			c.add(jump(name), inInterface(v.Name), bridged{})
-			b.vnet(name, v)
-		}
-	}
+	b.vnets(&c)
 	if option(b.in.Host, "enable", "1") != "0" {
 		c.add(jump("PVEFW-HOST-FWD"), routed{})
 		b.hostForward()
@@ -29,18 +24,5 @@ func (b *builder) hostForward() {
 	var c Chain
 	b.hostRules(&c, p)
 	b.policy(&c, p, option(b.in.Cluster, "policy_forward", "ACCEPT"))
-	b.chains[p.chain] = c
-}
-
-// vnet decides packets that pass through a virtual network's bridge.
-func (b *builder) vnet(name string, v VNet) {
-	p := passage{
-		chain: name, way: "forward", accept: giveWay, marked: giveWay,
-		level: option(v.Rules, "log_level_forward", noLog),
-		scope: clusterScope(b.in), only: anyInterface,
-	}
-	var c Chain
-	b.rules(&c, p, v.Rules, v.Rules.Rules)
-	b.policy(&c, p, option(v.Rules, "policy_forward", "ACCEPT"))
 	b.chains[p.chain] = c
 }

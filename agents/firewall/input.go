@@ -37,17 +37,19 @@ type NIC struct {
 
 // A VNet is a virtual network with rules of its own for what passes through it.
 type VNet struct {
-	Name  string
-	Rules *fw.Document
+	Name    string
+	Rules   *fw.Document
+	Applied bool // it is in the applied SDN configuration; of another bridge, only bridged packets are filtered
 }
 
 // A Node is what the firewall has to know of the machine it protects.
 type Node struct {
-	LocalNetworks []netip.Prefix            // what cluster.fw's alias local_network overrides
-	Transport     string                    // of corosync.conf: udp, udpu, knet
-	Rings         []Ring                    // networks on which cluster members reach each other
-	Services      []Service                 // of the cluster itself, open between its members
-	SDN           map[string][]netip.Prefix // sets of the software defined network, by name
+	LocalNetworks []netip.Prefix      // what cluster.fw's alias local_network overrides
+	Transport     string              // of corosync.conf: udp, udpu, knet
+	Rings         []Ring              // networks on which cluster members reach each other
+	Services      []Service           // of the cluster itself, open between its members
+	SDN           map[string][]Member // the SDN's IP sets that rules name
+	Openings      []Opening
 }
 
 // A Ring is one network of the cluster, as one node sees it.

@@ -101,7 +101,10 @@ func (s scope) alias(a fw.Address) (fw.Range, error) {
 // set returns the file that defines an IP set, if one does, and the set's name in the kernel.
 func (s scope) set(a fw.Address) (in document, name string, err error) {
 	if a.Where == fw.SDN {
-		if _, ok := s.node.SDN[a.Set]; ok {
+		if members, ok := s.node.SDN[a.Set]; ok {
+			if len(members) == 0 && IsGuestSet(a.Set) {
+				s.note("the IP set '" + a.String() + "' is empty, because that guest has no address from the IPAM")
+			}
 			return document{}, sdnPrefix + a.Set, nil
 		}
 		return document{}, "", missingName{"IP set", a.String()}

@@ -38,7 +38,7 @@ func compileSets(in *Input, p *problems) (sets []Set) {
 		add(0, vanishedPrefix+s.Name, cluster.members(in.Vanished, s, nil))
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.Node.SDN)) {
-		add(0, sdnPrefix+name, membersOf(in.Node.SDN[name]))
+		add(0, sdnPrefix+name, in.Node.SDN[name])
 	}
 	return sets
 }

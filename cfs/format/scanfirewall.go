@@ -72,8 +72,15 @@ func (s *scanner) rules(d *firewall.Document, rules []firewall.Rule) {
 	}
 }
 
-// address notes an alias or IP set of cluster.fw, which is the first word of rest.
+// address notes an alias or IP set of cluster.fw, or the VNet of an SDN set, which is the first word of rest.
 func (s *scanner) address(d *firewall.Document, rest span, a firewall.Address, onDelete OnDelete, need Need) {
+	if a.Where == firewall.SDN {
+		if vnet, ending, _ := strings.Cut(a.Set, "-"); ending != "" && !strings.HasPrefix(a.Set, "guest-ipam-") {
+			_, rest, _ = rest.cut("/")
+			s.refer(VNet, firstWord(rest, vnet), Warn, min(need, Needed), removal{})
+		}
+		return
+	}
 	kind, name := Alias, a.Alias
 	_, local := d.Alias(name)
 	if a.Set != "" {
@@ -81,7 +88,7 @@ func (s *scanner) address(d *firewall.Document, rest span, a firewall.Address, o
 		_, local = d.IPSet(name)
 	}
 	ownName := a.Where == firewall.Anywhere && local && d.Scope != firewall.Cluster
-	if name == "" || ownName || a.Where == firewall.InGuest || a.Where == firewall.SDN {
+	if name == "" || ownName || a.Where == firewall.InGuest {
 		return
 	}
 	if a.Where == firewall.Datacenter {

@@ -155,7 +155,7 @@ func guestFile(kind layout.Kind) *File {
 func firewallFile(pattern string, scope firewall.Scope, owner ...Kind) *File {
 	named := []Kind{SecurityGroup, IPSet, Alias}
 	f := &File{
-		Pattern: pattern, Refers: slices.Concat(named, owner), Blocks: named, HasAgent: true,
+		Pattern: pattern, Refers: slices.Concat(named, owner, []Kind{VNet}), Blocks: named, HasAgent: true,
 		reader: func(path string) reader { return &rules{firewall.NewReader(scope, path)} },
 		scan:   func(s *scanner) { s.firewall(scope) },
 	}

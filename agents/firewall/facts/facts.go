@@ -1,4 +1,4 @@
-// Package facts collects the input of a node's firewall: the rule files, corosync.conf, the node's
+// Package facts collects the input of a node's firewall: the rule files, corosync.conf, the SDN, the node's
 // guests and its management networks.
 //
 // While the newest version of a file cannot be parsed, it selects the version that stays in force.
@@ -48,6 +48,7 @@ type Reader struct {
 	ruled    map[uint32]bool         // the guests of the cluster that had a rule file then
 	lost     map[string]lostNames    // by the path of their rule file
 	removed  removals
+	sdn      appliedSDN
 	names    map[[2]string]resolved // addresses of machines by name and ip_version
 	texts    Texts                  // of the last look
 	linked   map[string]bool        // the machine's interfaces at that look; nil until they are needed
@@ -138,6 +139,7 @@ func (r *Reader) gather() (f Facts, err error) {
 	}
 	f.Waiting = r.removed.waiting
 	f.Input.Node, e = r.node()
+	r.addSDN(&f)
 	return f, errors.Join(err, e)
 }
 

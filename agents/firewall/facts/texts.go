@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -27,7 +28,7 @@ func ReadTexts(v *view.View, node string, onlyRuled bool) (t Texts, err error) {
 		err = errors.Join(err, e)
 		return names
 	}
-	paths := []string{layout.ClusterFirewall, layout.HostFirewallPath(node), corosync.File}
+	paths := []string{layout.ClusterFirewall, layout.HostFirewallPath(node), corosync.File, sdn.RunningFile, sdn.AddressesFile}
 	for _, name := range list("sdn/firewall") {
 		if networkFile.MatchString(name) {
 			t.VNets, paths = append(t.VNets, name), append(paths, "sdn/firewall/"+name)

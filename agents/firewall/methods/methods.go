@@ -1,5 +1,5 @@
 // Package methods defines the API methods for firewall rules, security groups, IP sets, aliases and
-// options of the cluster, nodes and guests.
+// options of the cluster, nodes, guests and VNets.
 //
 // They edit only the affected lines of the rule files. The firewall agent updates the kernel.
 package methods
@@ -7,6 +7,7 @@ package methods
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,7 +44,8 @@ func Table(o Options) []method.Method {
 	d := domain{o}
 	cluster := scope{d, firewall.Cluster, "", "/cluster/firewall", method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")}
 	node := scope{d, firewall.Host, "", "/nodes/{node}/firewall", method.On("/nodes/{node}", "Sys.Audit"), method.On("/nodes/{node}", "Sys.Modify")}
-	methods := slices.Concat(cluster.common(), cluster.named(), cluster.groups(), node.common(), []method.Method{
+	vnet := scope{domain: d, kind: firewall.VNet, at: "/cluster/sdn/vnets/{vnet}/firewall"} // file checks the privileges
+	methods := slices.Concat(cluster.common(), cluster.named(), cluster.groups(), node.common(), vnet.common(), []method.Method{
 		{At: "GET /cluster/firewall/macros", Text: "List the firewall macros: predefined sets of protocols and ports that rules can use.", Do: macros, Columns: "macro descr"},
 		node.log(method.On("/nodes/{node}", "Sys.Syslog")),
 	})
@@ -53,6 +55,7 @@ func Table(o Options) []method.Method {
 	}
 	return method.Table(schema.Keys{
 		"vmid":  method.VMID().Must(),
+		"vnet":  schema.Matching(`[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]`).Short(2).Long(8).Must().Help("Name of the VNet."),
 		"pos":   schema.Integer().Min(0).Help("Position of the rule in the list, counted from 0."),
 		"name":  called(64).Must().Help("Name of the alias or IP set."),
 		"group": called(18).Must().Help("Name of the security group."),
@@ -77,6 +80,9 @@ func (s scope) common() []method.Method {
 		{At: "PUT " + s.at + "/options", Text: "Change the firewall options.", Do: method.Silent(s.setOptions), Needs: s.modify, Keys: optionKeys(s.kind).With(digest()).With(schema.Keys{
 			"delete": schema.Named("pve-configid-list").Help("Names of the options to delete, separated by commas."),
 		})},
+	}
+	if s.kind == firewall.VNet {
+		all[0].For = method.Root // as in Proxmox VE
 	}
 	return append(all, s.rules("/rules")...)
 }
@@ -164,9 +170,11 @@ func describe(m firewall.Macro) (text string) {
 	return text
 }
 
-// file is where the rules of a scope are.
-func (s scope) file(c *method.Call) (string, error) {
+// file is where the rules of a scope are. For a VNet the caller needs one of the privileges.
+func (s scope) file(c *method.Call, onVNet ...string) (string, error) {
 	switch s.kind {
+	case firewall.VNet:
+		return s.vnetFile(c, onVNet...)
 	case firewall.Cluster:
 		return layout.ClusterFirewall, nil
 	case firewall.Host:
@@ -182,7 +190,7 @@ func (s scope) file(c *method.Call) (string, error) {
 
 // read returns the rules of a scope, and the digest of their file.
 func (s scope) read(c *method.Call) (*firewall.Document, string, error) {
-	name, err := s.file(c)
+	name, err := s.file(c, "SDN.Audit", "SDN.Allocate")
 	if err != nil {
 		return nil, "", err
 	}
@@ -193,9 +201,14 @@ func (s scope) read(c *method.Call) (*firewall.Document, string, error) {
 // edit changes the rules of a scope, and refuses what makes something wrong that was not
 // wrong before.
 func (s scope) edit(ctx context.Context, c *method.Call, change func(*firewall.Document) (string, error)) error {
-	name, err := s.file(c)
+	name, err := s.file(c, "SDN.Allocate")
 	if err != nil {
 		return err
+	}
+	if s.kind == firewall.VNet {
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(s.Tree, name)), 0o755); err != nil {
+			return err
+		}
 	}
 	// A value is one word of a line, and no line of its own.
 	for name, value := range c.Values {

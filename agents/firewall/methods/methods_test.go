@@ -140,3 +140,29 @@ func TestLogOfAGuest(t *testing.T) {
 		{"GET /nodes/n1/qemu/100/firewall/log?since=1797590000", `[{"n":1,"t":"100 6 tap100i0-IN 18/Dec/2026:11:00:01 +0000 DROP: two"}],"total":1}`, ""},
 	})
 }
+
+func TestVNetRulesNeedRightsOnTheAppliedZone(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put("sdn/.running-config", `{"vnets": {"ids": {"mine": {"type": "vnet", "zone": "z1"}, "other": {"type": "vnet", "zone": "z2"}}}}`)
+	tree.Put("sdn/vnets.cfg", "vnet: mine\n\tzone z1\n\nvnet: other\n\tzone z1\n\nvnet: fresh\n\tzone z1\n")
+	tree.Put("user.cfg", tree.Read("user.cfg")+"acl:1:/sdn/zones/z1:ann@pve:PVESDNAdmin:\n")
+	const at, denied = "/cluster/sdn/vnets/", `null,"message":"Permission check failed (/sdn/zones`
+	s.Want([][3]string{
+		{"PUT " + at + "mine/firewall/options enable=1&policy_forward=DROP", "", "null}"},
+		{"POST " + at + "mine/firewall/rules type=forward&action=ACCEPT&enable=1&source=%2Bsdn/mine-all", "", "null}"},
+		{"POST " + at + "mine/firewall/rules type=in&action=ACCEPT&enable=1", `null,"message":"`, ""},
+		{"GET " + at + "mine/firewall/rules/0", `{"action":"ACCEPT"`, `{"action":"ACCEPT"`},
+		{"GET " + at + "fresh/firewall/rules", "[]}", "[]}"},
+		{"GET " + at + "other/firewall/rules", "[]}", denied},
+		{"PUT " + at + "other/firewall/options enable=1", "null}", denied},
+		{"GET " + at + "nowhere/firewall/options", `null,"message":"sdn vnet 'nowhere' does not exist`, denied},
+	})
+	if got, want := tree.Read("sdn/firewall/mine.fw"), "[OPTIONS]\nenable: 1\npolicy_forward: DROP\n\n[RULES]\nFORWARD ACCEPT -source +sdn/mine-all\n"; got != want {
+		t.Errorf("the file is\n%s\nwant\n%s", got, want)
+	}
+	for who, want := range map[string]int{resttest.Root: 8, resttest.Ann: 4} {
+		if _, body := s.Ask("GET", "/api2/json/nodes/n1/qemu/100/firewall/refs", who, nil); strings.Count(body, `"scope":"sdn"`) != want {
+			t.Errorf("got %s, want %d sets of the SDN", body, want)
+		}
+	}
+}

@@ -187,7 +187,7 @@ func (s scope) removeSection(kind, parameter string) func(context.Context, *meth
 	}
 }
 
-// references lists what rules can name: that of the guest, and that of the cluster.
+// references lists what rules can name: the names of the guest, of the cluster and of the SDN.
 func (s scope) references(_ context.Context, c *method.Call) (any, error) {
 	all := []method.Record{}
 	add := func(kind, scope, name, ref, comment string) {
@@ -215,5 +215,9 @@ func (s scope) references(_ context.Context, c *method.Call) (any, error) {
 			add("ipset", from.name, set.Name, "+"+from.name+"/"+set.Name, set.Comment)
 		}
 	}
-	return all, nil
+	sets, err := s.visibleSDNSets(c)
+	for _, set := range sets {
+		add("ipset", "sdn", set.Name, "+sdn/"+set.Name, set.Comment)
+	}
+	return all, err
 }

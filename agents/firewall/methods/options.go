@@ -51,6 +51,12 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 			"tcp_flags_log_level":                  level().Help("Log level for packets that tcpflags drops."),
 			"tcpflags":                             schema.Bool().Else(0).Help("Drop packets with illegal combinations of TCP flags."),
 		}
+	case firewall.VNet:
+		keys = schema.Keys{
+			"enable":            schema.Bool().Else(0).Help("Enable the firewall at this level. Nothing is filtered unless it is also enabled for the cluster."),
+			"log_level_forward": optionKeys(firewall.Host)["log_level_forward"],
+			"policy_forward":    optionKeys(firewall.Cluster)["policy_forward"],
+		}
 	case firewall.Guest:
 		keys = schema.Keys{
 			"dhcp":          schema.Bool().Else(0).Help("Allow the guest to use DHCP."),

@@ -1,0 +1,204 @@
+package firewall
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	fw "etcpve/cfs/format/firewall"
+	"etcpve/cfs/format/sdn"
+)
+
+// An SDNSet is an IP set that follows from the applied SDN configuration. Rules name it +sdn/NAME.
+type SDNSet struct {
+	Name    string
+	VNet    sdn.VNet // zero for the set of a guest
+	VMID    uint32
+	Comment string
+	Members []Member
+}
+
+// guestSetPrefix stands before the VMID in the name of the set of a guest's addresses.
+const guestSetPrefix = "guest-ipam-"
+
+// SDNSets returns four sets for each VNet, and one for each guest that has addresses.
+func SDNSets(c *sdn.Config, addresses []sdn.Address) (sets []SDNSet) {
+	for _, v := range c.VNets {
+		var all, gateways, exceptGateways, dhcp []Member
+		for _, s := range c.SubnetsOf(v.ID) {
+			if !s.Prefix.IsValid() {
+				continue
+			}
+			if s.Gateway.IsValid() {
+				gateways = append(gateways, Member{Prefix: single(s.Gateway)})
+				exceptGateways = append(exceptGateways, Member{Prefix: single(s.Gateway), Not: true})
+			}
+			all = append(all, Member{Prefix: s.Prefix.Masked()})
+			for _, r := range s.DHCPRanges {
+				if r.Start.BitLen() == r.End.BitLen() {
+					dhcp = append(dhcp, membersOf(fw.Range{First: r.Start, Last: r.End}.Networks())...)
+				}
+			}
+		}
+		add := func(ending, comment string, members []Member) {
+			sets = append(sets, SDNSet{Name: v.ID + ending, VNet: v, Comment: comment + " of VNet " + v.ID, Members: members})
+		}
+		add("-all", "The subnets", all)
+		add("-dhcp", "The DHCP ranges", dhcp)
+		add("-gateway", "The gateways", gateways)
+		add("-no-gateway", "The subnets, without the gateways,", append(exceptGateways, all...))
+	}
+	return append(sets, guestAddressSets(addresses)...)
+}
+
+func guestAddressSets(addresses []sdn.Address) (sets []SDNSet) {
+	for _, a := range slices.SortedStableFunc(slices.Values(addresses), func(a, b sdn.Address) int { return cmp.Compare(a.VMID, b.VMID) }) {
+		if a.VMID == 0 {
+			continue
+		}
+		if len(sets) == 0 || sets[len(sets)-1].VMID != a.VMID {
+			sets = append(sets, SDNSet{Name: fmt.Sprint(guestSetPrefix, a.VMID), VMID: a.VMID, Comment: fmt.Sprint("The addresses of guest ", a.VMID)})
+		}
+		last := &sets[len(sets)-1]
+		last.Members = append(last.Members, Member{Prefix: single(a.IP)})
+	}
+	return sets
+}
+
+// IsGuestSet reports whether the name of an SDN set is that of a guest's addresses.
+func IsGuestSet(name string) bool { return strings.HasPrefix(name, guestSetPrefix) }
+
+// An Opening is a service of the node that the SDN needs. Zero values match everything.
+type Opening struct {
+	Interface string
+	Peer      netip.Prefix
+	Own       netip.Addr
+	Family    Family
+	Protocol  string
+	Port      int // on the node
+	PeerPort  int // to which the node sends on its own; 0 if it only answers
+}
+
+// Ports and protocols of the SDN.
+const (
+	dnsPort      = 53
+	bgpPort      = 179
+	bfdPort      = 3784
+	bfdFarPort   = 4784 // for peers more than one hop away
+	vxlanPort    = 4789
+	ospfProtocol = "89"
+)
+
+// SDNOpenings returns the services that a node offers to guests and peers because of the SDN.
+func SDNOpenings(c *sdn.Config, node string) (all []Opening) {
+	between := func(peers []netip.Prefix, protocol string, ports ...int) {
+		for _, peer := range peers {
+			for _, port := range ports {
+				if o := (Opening{Peer: peer, Protocol: protocol, Port: port, PeerPort: port}); !slices.Contains(all, o) {
+					all = append(all, o)
+				}
+			}
+		}
+	}
+	for _, z := range c.Zones {
+		if !z.IsOn(node) {
+			continue
+		}
+		if controller, _ := c.Controller(z.Controller); z.Type == "evpn" {
+			between(peersOf(c, controller.Peers, controller.Fabric), "udp", cmp.Or(z.VXLANPort, vxlanPort))
+		} else if z.Type == "vxlan" {
+			between(peersOf(c, z.Peers, z.Fabric), "udp", cmp.Or(z.VXLANPort, vxlanPort))
+		}
+		all = append(all, guestServices(c, z)...)
+	}
+	for _, k := range c.Controllers {
+		if k.Type == "evpn" || k.Type == "bgp" && k.Node == node {
+			between(peersOf(c, k.Peers, k.Fabric), "tcp", bgpPort)
+			between(peersOf(c, k.Peers, k.Fabric), "udp", bfdPort, bfdFarPort)
+		}
+	}
+	for _, f := range c.Fabrics {
+		for _, n := range f.Nodes {
+			for _, i := range n.Interfaces {
+				if f.Protocol == "ospf" && n.Node == node && len(i.Name) <= longestInterface {
+					all = append(all, Opening{Interface: i.Name, Family: IPv4, Protocol: ospfProtocol})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// peersOf returns the listed peers and the nodes of a fabric.
+func peersOf(c *sdn.Config, listed []netip.Addr, fabric string) (peers []netip.Prefix) {
+	f, _ := c.Fabric(fabric) // there may be none
+	addresses := slices.Clone(listed)
+	for _, n := range f.Nodes {
+		addresses = append(addresses, n.IP, n.IP6)
+	}
+	for _, a := range addresses {
+		if a.IsValid() {
+			peers = append(peers, single(a))
+		}
+	}
+	return peers
+}
+
+// guestServices returns DHCP and DNS for the VNets of a zone that has them.
+func guestServices(c *sdn.Config, z sdn.Zone) (all []Opening) {
+	if z.DHCP == "" {
+		return nil
+	}
+	for _, v := range c.VNetsOf(z.ID) {
+		for _, name := range nodeInterfacesOf(v.ID, z) {
+			for _, family := range []Family{IPv4, IPv6} {
+				all = append(all, Opening{Interface: name, Family: family, Protocol: "udp", Port: dhcpPorts[family][0], PeerPort: dhcpPorts[family][1]})
+			}
+			for _, s := range c.SubnetsOf(v.ID) {
+				if own := cmp.Or(s.DHCPServer, s.Gateway); own.IsValid() {
+					all = append(all, Opening{Interface: name, Own: own, Protocol: "udp", Port: dnsPort}, Opening{Interface: name, Own: own, Protocol: "tcp", Port: dnsPort})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// nodeInterfacesOf returns the interfaces on which the node sees a VNet's packets: in an EVPN zone also the VRF.
+func nodeInterfacesOf(vnet string, z sdn.Zone) []string {
+	names := []string{vnet}
+	if z.Type == "evpn" {
+		names = append(names, "vrf_"+z.ID)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return len(name) > longestInterface })
+}
+
+// openings lets the SDN's services pass on the way "in" or "out".
+func (b *builder) openings(c *Chain, pass Target, way string) {
+	for _, o := range b.in.Node.Openings {
+		peer, own, port, on := source, dest, o.Port, Condition(inInterface(o.Interface))
+		if way == "out" {
+			peer, own, port, on = dest, source, o.PeerPort, outInterface(o.Interface)
+		}
+		otherFamily := o.Family != 0 && o.Family != b.family || o.Peer.IsValid() && !b.speaks(o.Peer.Addr()) || o.Own.IsValid() && !b.speaks(o.Own)
+		if otherFamily || port == 0 && o.Port != 0 {
+			continue
+		}
+		var conditions []Condition
+		if o.Interface != "" {
+			conditions = append(conditions, on)
+		}
+		if o.Peer.IsValid() {
+			conditions = append(conditions, within{peer, o.Peer})
+		}
+		if o.Own.IsValid() {
+			conditions = append(conditions, within{own, single(o.Own)})
+		}
+		if conditions = append(conditions, protocol(o.Protocol)); port != 0 {
+			conditions = append(conditions, portsAt(dest, portRange{port, port}))
+		}
+		c.add(pass, conditions...)
+	}
+}
