@@ -139,18 +139,9 @@ func (c *Config) Keeps(content string) error {
 	return fmt.Errorf("storage '%s' does not support content-type '%s'", c.ID, content)
 }
 
-// mountedTypes are mounted by the node itself, below /mnt/pve unless they say where.
-var mountedTypes = []string{"nfs", "cifs", "cephfs", "glusterfs"}
-
 // Path returns the directory of a storage that keeps files, "" for others.
 func (c *Config) Path() string {
-	switch {
-	case c.Value("path") != "":
-		return c.Value("path")
-	case slices.Contains(mountedTypes, c.Type):
-		return "/mnt/pve/" + c.ID
-	}
-	return ""
+	return cmp.Or(c.Value("path"), definitions.DefaultStoragePath(c.Type, c.ID))
 }
 
 // subdirs are where each content type lies below the path.

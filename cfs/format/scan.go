@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/text"
@@ -168,6 +169,8 @@ func (s *scanner) fixedOptions(t *section.Type, kind Kind, sec section.Section) 
 		f := Fixed{Place: Place{s.at.File, sec.Line, name, sec.ID}, Of: sec.Type + " " + Object{kind, sec.ID}.String()}
 		if i := slices.IndexFunc(sec.Entries, func(e section.Entry) bool { return e.Key == name }); i >= 0 {
 			f.Line, f.Value = sec.Entries[i].Line, sec.Entries[i].Value
+		} else if kind == Storage && name == "path" { // writing the default down changes nothing
+			f.Value = definitions.DefaultStoragePath(sec.Type, sec.ID)
 		}
 		s.Fixed = append(s.Fixed, f)
 	}

@@ -27,8 +27,8 @@ func (d domain) add(ctx context.Context, c *method.Call) (any, error) {
 		if err := file.Add(kind, id); err != nil {
 			return err
 		}
-		// Types that are mounted have a path of their own choice.
-		if path := (&storage.Config{ID: id, Type: kind}).Path(); path != "" && !c.Has("path") {
+		// Proxmox VE and older releases need the path in the file.
+		if path := definitions.DefaultStoragePath(kind, id); path != "" && !c.Has("path") {
 			if err := file.Set(id, "path", path); err != nil {
 				return err
 			}
@@ -130,7 +130,7 @@ func suits(c *method.Call, kind string, current *section.Section) error {
 	}
 	var missing []string
 	for key, option := range options {
-		if !bool(option.Optional) && !c.Has(key) && !(key == "path" && (&storage.Config{ID: "x", Type: kind}).Path() != "") {
+		if !bool(option.Optional) && !c.Has(key) {
 			missing = append(missing, key)
 		}
 	}

@@ -44,14 +44,11 @@ var seers = []string{"Datastore.Audit", "Datastore.AllocateSpace"}
 
 func (d domain) definitions() []method.Method {
 	allocate := method.On("/storage", "Datastore.Allocate")
-	// Types with keys of their own are for the editor: those are no parameters here.
-	kinds := slices.DeleteFunc(slices.Sorted(maps.Keys(definitions.Storage.Types)), func(kind string) bool {
-		return definitions.Storage.Types[kind].Properties != nil
-	})
+	kinds := definitions.Storage.TypeNames()
 	return []method.Method{
 		{At: "GET /storage", Text: "List the configured storages.", Do: d.list, Below: "storage", Columns: "storage type content",
 			Keys: schema.Keys{"type": schema.Choice(kinds...).Help("List only storages of this type.")}},
-		{At: "POST /storage", Tool: "pvesm add <type> <storage>", Text: "Add a storage to the cluster's configuration.", Do: d.add, Needs: allocate, Keys: offered().With(schema.Keys{
+		{At: "POST /storage", Tool: "pvesm add <type> <storage>", Text: "Add a storage to the cluster's configuration.", Do: d.add, Needs: allocate, Keys: definitions.Storage.Sorted(settings(), false).With(schema.Keys{
 			"authsupported": schema.Text().Help("Obsolete; no storage type accepts this option."),
 			"storage":       id().Must(),
 			"type":          schema.Choice(kinds...).Must().Help("Type of the storage."),
@@ -108,17 +105,6 @@ func (d domain) volumes() []method.Method {
 	}
 }
 
-// offered are the keys that a new storage may have.
-func offered() schema.Keys {
-	keys := definitions.Storage.Sorted(settings(), false)
-	for kind := range keys["path"].Types {
-		if (&storage.Config{ID: "x", Type: kind}).Path() != "" {
-			keys["path"].Types[kind] = false // it has one of its own choice
-		}
-	}
-	return keys
-}
-
 // changeable are the keys of storage.cfg that some type lets change.
 func changeable() schema.Keys {
 	keys := settings()
@@ -135,8 +121,11 @@ func changeable() schema.Keys {
 
 // settings are the keys of storage.cfg.
 func settings() schema.Keys {
-	keys := schema.Keys{}
-	for key, rule := range definitions.Storage.Base {
+	keys := maps.Clone(definitions.Storage.Base)
+	for _, kind := range definitions.Storage.Types {
+		maps.Copy(keys, kind.Properties)
+	}
+	for key, rule := range keys {
 		rule := *rule
 		rule.Optional = true
 		keys[key] = &rule
@@ -188,6 +177,7 @@ func describe(s *storage.Config, digest string) method.Record {
 		r[key] = method.Typed(rule, value)
 	}
 	r["storage"], r["type"], r["digest"], r["content"] = s.ID, s.Type, digest, strings.Join(s.Content(), ",")
+	r.Put("path", s.Path())
 	return r
 }
 

@@ -28,6 +28,12 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 		"GET /storage: type":  "datastore is a type of our own",
 		"POST /storage: type": "datastore is a type of our own",
 
+		"POST /storage: server2":            "of glusterfs, which Proxmox VE 8 has",
+		"POST /storage: transport":          "of glusterfs",
+		"POST /storage: volume":             "of glusterfs",
+		"PUT /storage/{storage}: server2":   "of glusterfs",
+		"PUT /storage/{storage}: transport": "of glusterfs",
+
 		"POST /storage: serve":                             "datastores are served",
 		"PUT /storage/{storage}: serve":                    "datastores are served",
 		"POST /etcpve/nodes/{node}/storage/{storage}/pull": "datastores are copied",

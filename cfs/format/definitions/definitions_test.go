@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	lines "etcpve/cfs/format/text"
 	"etcpve/fixtures/golden"
@@ -234,6 +235,9 @@ func TestTypesTakeTheKeysOfTheReference(t *testing.T) {
 				got := maps.Clone(d.Types[kind].Options)
 				for key, p := range d.Types[kind].Properties {
 					got[key] = section.Option{Optional: p.Optional}
+				}
+				if definitions.DefaultStoragePath(kind, "x") != "" {
+					got["path"] = section.Option{Fixed: true} // we have a default for it
 				}
 				if kind == "vzdump" {
 					delete(got, "verify") // a setting of our own

@@ -9,3 +9,14 @@ var networked = []string{"nfs", "cifs", "cephfs", "glusterfs", "rbd", "iscsi", "
 func IsSharedStorage(storageType string, flagged bool) bool {
 	return flagged || slices.Contains(networked, storageType)
 }
+
+// mounted are the types of storage that a node mounts itself.
+var mounted = []string{"nfs", "cifs", "cephfs", "glusterfs"}
+
+// DefaultStoragePath returns the mount point of a storage whose section names none, or "" if its type has no default.
+func DefaultStoragePath(storageType, id string) string {
+	if !slices.Contains(mounted, storageType) {
+		return ""
+	}
+	return "/mnt/pve/" + id
+}

@@ -75,9 +75,9 @@ var Storage = &section.Definition{
 		"btrfs": storage("backup images import iso none rootdir snippets vztmpl",
 			"content? create-base-path? create-subdirs? disable? format? is_mountpoint? max-protected-backups? mkdir? nocow? nodes? path! preallocation? prune-backups? shared?"),
 		"cephfs": storage("backup import iso snippets vztmpl",
-			"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? format? fs-name? fuse? keyring? max-protected-backups? mkdir? monhost? nodes? options? path! prune-backups? subdir? username?"),
+			"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? format? fs-name? fuse? keyring? max-protected-backups? mkdir? monhost? nodes? options? path?! prune-backups? subdir? username?"),
 		"cifs": storage("backup images import iso rootdir snippets vztmpl",
-			"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? domain? format? max-protected-backups? mkdir? nodes? options? password? path! preallocation? prune-backups? server! share! smbversion? snapshot-as-volume-chain?! subdir? username?"),
+			"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? domain? format? max-protected-backups? mkdir? nodes? options? password? path?! preallocation? prune-backups? server! share! smbversion? snapshot-as-volume-chain?! subdir? username?"),
 		"datastore": storage("backup none",
 			"content? create-base-path? disable? encryption-key? is_mountpoint? master-pubkey? max-protected-backups? namespace? nodes? path! prune-backups? serve? shared?"),
 		"dir": storage("backup images import iso none rootdir snippets vztmpl",
@@ -94,7 +94,7 @@ var Storage = &section.Definition{
 		"lvmthin": storage("images rootdir",
 			"bwlimit? content? disable? nodes? thinpool! vgname!"),
 		"nfs": storage("backup images import iso rootdir snippets vztmpl",
-			"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? export! format? max-protected-backups? mkdir? nodes? options? path! preallocation? prune-backups? server! snapshot-as-volume-chain?!"),
+			"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? export! format? max-protected-backups? mkdir? nodes? options? path?! preallocation? prune-backups? server! snapshot-as-volume-chain?!"),
 		"pbs": storage("backup none",
 			"content? datastore! disable? encryption-key? fingerprint? master-pubkey? max-protected-backups? namespace? nodes? password? port? prune-backups? server! username?"),
 		"rbd": storage("images rootdir",
@@ -111,10 +111,10 @@ func storage(content, keys string) *section.Type {
 	return &section.Type{Options: takes(keys), Words: map[string][]string{"content": strings.Fields(content)}}
 }
 
-// glusterfs is a type that Proxmox VE 9 has no more: its keys are its own.
+// glusterfs is a type that Proxmox VE dropped in version 9.
 func glusterfs() *section.Type {
 	kind := storage("backup images import iso rootdir snippets vztmpl",
-		"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? format? max-protected-backups? mkdir? nodes? options? path! preallocation? prune-backups? server! server2? transport? volume!")
+		"bwlimit? content? content-dirs? create-base-path? create-subdirs? disable? format? max-protected-backups? mkdir? nodes? options? path?! preallocation? prune-backups? server! server2? transport? volume!")
 	kind.Properties = schema.Keys{
 		"server2":   named("pve-storage-server").Help("Fallback Gluster server, used if the first does not respond."),
 		"transport": oneOf("tcp rdma unix").Help("Transport to the Gluster server."),

@@ -29,7 +29,7 @@ type Plugin struct {
 	tree  string // with the secrets of storages below it
 	mount func(p Plugin, c *storage.Config) (source string, options []string)
 	probe func(p Plugin, c *storage.Config) []string // a command that fails if the server does not answer; nil for none
-	port  func(c *storage.Config) string             // an address where the server takes connections; nil for none
+	ports func(c *storage.Config) []string           // addresses of which one has to take connections; nil for none
 
 	mountinfo string // default dir.Mountinfo
 }
@@ -54,8 +54,8 @@ func (p Plugin) Activate(ctx context.Context, c *storage.Config) error {
 			return err
 		}
 	}
-	if p.port != nil {
-		if err := call(ctx, p.port(c)); err != nil {
+	if p.ports != nil {
+		if err := dialAny(ctx, p.ports(c)); err != nil {
 			return err
 		}
 	}
@@ -94,13 +94,17 @@ func (p Plugin) ask(ctx context.Context, argv []string) error {
 	return nil
 }
 
-// call connects to a server and hangs up.
-func call(ctx context.Context, address string) error {
-	conn, err := (&net.Dialer{Timeout: patience}).DialContext(ctx, "tcp", address)
-	if err != nil {
-		return fmt.Errorf("%w: %w", storage.ErrOffline, err)
+// dialAny connects to the first server that answers, and hangs up.
+func dialAny(ctx context.Context, addresses []string) error {
+	var failures error
+	for _, address := range addresses {
+		conn, err := (&net.Dialer{Timeout: patience}).DialContext(ctx, "tcp", address)
+		if err == nil {
+			return conn.Close()
+		}
+		failures = errors.Join(failures, err)
 	}
-	return conn.Close()
+	return fmt.Errorf("%w: %w", storage.ErrOffline, failures)
 }
 
 // Deactivate unmounts a storage.
@@ -158,7 +162,7 @@ func NFS(run storage.Runner) Plugin {
 		mount: func(_ Plugin, c *storage.Config) (string, []string) {
 			return bracketed(c.Value("server")) + ":" + c.Value("export"), nil
 		},
-		port: nfsPort,
+		ports: func(c *storage.Config) []string { return []string{nfsPort(c)} },
 	}
 }
 
@@ -255,6 +259,9 @@ func (p Plugin) ceph(c *storage.Config) (string, []string) {
 	return "none", options
 }
 
+// glusterPort is where glusterd hands out the description of a volume.
+const glusterPort = "24007"
+
 // GlusterFS mounts volumes of Gluster servers.
 func GlusterFS(run storage.Runner) Plugin {
 	return Plugin{
@@ -269,8 +276,11 @@ func GlusterFS(run storage.Runner) Plugin {
 			}
 			return bracketed(c.Value("server")) + ":" + c.Value("volume"), options
 		},
-		probe: func(_ Plugin, c *storage.Config) []string {
-			return []string{"gluster", "--remote-host=" + c.Value("server"), "peer", "status"}
+		ports: func(c *storage.Config) (addresses []string) {
+			for _, server := range append(list(c.Value("server")), list(c.Value("server2"))...) {
+				addresses = append(addresses, net.JoinHostPort(strings.Trim(server, "[]"), glusterPort))
+			}
+			return addresses
 		},
 	}
 }
