@@ -1,0 +1,206 @@
+package plan
+
+import (
+	"maps"
+	"slices"
+
+	"etcpve/agents/network/links/spec"
+)
+
+// A Record is what an owner has created or adopted. While steps are applied it has both the old and
+// the new configuration, so that the next plan can finish or undo an interrupted one.
+type Record struct {
+	Links   map[string]*spec.Link `json:",omitempty"`
+	Raised  map[string]bool       `json:",omitempty"` // existing links that were down until the owner brought them up
+	History map[string]*History   `json:",omitempty"`
+	Carried Carried               `json:",omitzero"`
+}
+
+// A History has the state of a link's commands.
+type History struct {
+	Index int            `json:",omitempty"` // of the link for which they ran; 0 before it existed
+	Done  []spec.Command `json:",omitempty"` // up commands that have run
+	Due   []spec.Command `json:",omitempty"` // down commands that have yet to run
+}
+
+// Carried is what belongs to somebody else and is to be put back after the steps that destroy it.
+type Carried struct {
+	Guests    []Guest          `json:",omitempty"`
+	Addresses []CarriedAddress `json:",omitempty"`
+	Routes    []CarriedRoute   `json:",omitempty"`
+}
+
+// A Guest is the port of a guest on a bridge.
+type Guest struct {
+	Name, Bridge string
+	Index        int
+	VLANs        *spec.VLANs       `json:",omitempty"` // nil if the bridge does not filter
+	Settings     map[string]string `json:",omitempty"` // of a port
+}
+
+// A CarriedAddress is an address with the link that is to have it.
+type CarriedAddress struct {
+	Link, From string
+	spec.Address
+}
+
+// A CarriedRoute is a route with the link through which it led before.
+type CarriedRoute struct {
+	From string
+	spec.Route
+}
+
+// Ran notes that a command of a link has run. Index is the link's number, or 0.
+func (r *Record) Ran(link string, index int, c spec.Command) {
+	if r.History == nil {
+		r.History = map[string]*History{}
+	}
+	h := r.History[link]
+	if h == nil {
+		h = &History{}
+		r.History[link] = h
+	}
+	if !c.Phase.IsUp() {
+		h.Due = withoutEach(h.Due, []spec.Command{c})
+		return
+	}
+	if h.Done = append(slices.Clip(h.Done), c); c.Phase == spec.PostUp {
+		h.Index = index
+	}
+}
+
+// withoutEach returns list without one occurrence of each of others.
+func withoutEach(list, others []spec.Command) []spec.Command {
+	list = slices.Clone(list)
+	for _, c := range others {
+		if n := slices.IndexFunc(list, c.Same); n >= 0 {
+			list = slices.Delete(list, n, n+1)
+		}
+	}
+	return list
+}
+
+// Settle returns the record after the steps of a plan. A link in failed keeps what the intent has of
+// it, so that the next plan still removes what this one could not.
+func (r Record) Settle(goal map[string]*spec.Link, failed map[string]bool, index func(name string) int) Record {
+	settled := Record{Links: maps.Clone(goal), Raised: map[string]bool{}, History: map[string]*History{}}
+	if settled.Links == nil {
+		settled.Links = map[string]*spec.Link{}
+	}
+	for name := range failed {
+		if l := r.Links[name]; l != nil {
+			settled.Links[name] = l
+		}
+	}
+	for name, l := range settled.Links {
+		if r.Raised[name] {
+			settled.Raised[name] = true
+		}
+		h := History{}
+		if r.History[name] != nil {
+			h = *r.History[name]
+		}
+		if h.Index == 0 {
+			h.Index = index(name)
+		}
+		if len(l.Commands)+len(h.Done)+len(h.Due) > 0 {
+			settled.History[name] = &h
+		}
+	}
+	return settled
+}
+
+// Adopted returns the record of an owner whose links another program has configured.
+func Adopted(in Input) Record {
+	in.Record = Record{}
+	p := &planner{Input: in}
+	p.simulate()
+	p.selectLinks()
+	r := Record{Links: map[string]*spec.Link{}, History: map[string]*History{}}
+	for name, l := range p.want {
+		if have := p.links[name]; have != nil && have.Up && len(l.Commands) > 0 {
+			done := slices.DeleteFunc(slices.Clone(l.Commands), func(c spec.Command) bool { return !c.Phase.IsUp() })
+			r.History[name] = &History{Index: have.Index, Done: done}
+		}
+		if p.exists(name) {
+			r.Links[name] = l
+		}
+	}
+	return r
+}
+
+// beginIntent sets the record for the time in which the steps are applied.
+func (p *planner) beginIntent() {
+	p.Intent.Links, p.Goal = maps.Clone(p.old), maps.Clone(p.want)
+	p.Intent.Raised, p.Intent.History = map[string]bool{}, map[string]*History{}
+	maps.Copy(p.Intent.Raised, p.Record.Raised)
+	for name, l := range p.want {
+		if old := p.old[name]; old != nil {
+			l = spec.Merge(old, l)
+		}
+		p.Intent.Links[name] = l
+	}
+	for name := range p.frozen {
+		if old := p.old[name]; old != nil {
+			p.Goal[name] = old
+		}
+	}
+	for name, h := range p.Record.History {
+		p.Intent.History[name] = p.nextHistory(name, *h)
+	}
+}
+
+// nextHistory forgets the up commands that no longer apply, and schedules the down commands that undo
+// them: all of them if the link goes away or was replaced, else those that left the file with them.
+func (p *planner) nextHistory(name string, h History) *History {
+	if p.frozen[name] {
+		return &h
+	}
+	downs := slices.DeleteFunc(slices.Clone(orNone(p.old[name]).Commands), func(c spec.Command) bool { return c.Phase.IsUp() })
+	have, want := p.links[name], p.want[name]
+	replaced := h.Index != 0 && (have == nil || have.Index != h.Index || p.doomed[name])
+	switch {
+	case h.Index == 0 && len(h.Done) == 0:
+	case want == nil || replaced:
+		h = History{Due: slices.Concat(h.Due, downs)}
+	default:
+		if vanished := withoutEach(h.Done, want.Commands); len(vanished) > 0 {
+			h.Done, h.Due = withoutEach(h.Done, vanished), slices.Concat(h.Due, withoutEach(downs, want.Commands))
+		}
+	}
+	return &h
+}
+
+// runDue runs the scheduled down commands of a phase. Those of a link that is still wanted all run
+// in the first phase, before its new up commands.
+func (p *planner) runDue(phase spec.Phase) {
+	for _, name := range sortedKeys(p.Intent.History) {
+		for _, of := range []spec.Phase{spec.PreDown, spec.PostDown} {
+			when := of
+			if p.want[name] != nil {
+				when = spec.PreDown
+			}
+			for _, c := range p.Intent.History[name].Due {
+				if c.Phase == of && when == phase && !p.frozen[name] {
+					p.run(name, c)
+				}
+			}
+		}
+	}
+}
+
+func (p *planner) runUp(l *spec.Link, phase spec.Phase) {
+	pending := l.Commands
+	if h := p.Intent.History[l.Name]; h != nil {
+		pending = withoutEach(pending, h.Done)
+	}
+	for _, c := range pending {
+		if c.Phase == phase && !l.Down {
+			p.run(l.Name, c)
+		}
+	}
+}
+
+func (p *planner) run(link string, c spec.Command) {
+	p.add(Step{Link: link, Action: Run, Detail: string(c.Phase) + " " + c.Text, Operands: Operands{Command: c}})
+}

@@ -1,0 +1,363 @@
+package spec
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/agents/network/links/option"
+	"etcpve/cfs/format/interfaces"
+)
+
+// longestName is the kernel's limit for the name of a link. An altname may be longer.
+const longestName = 15
+
+// A converter has the links that it made of a file so far.
+type converter struct {
+	file    *interfaces.File
+	links   map[string]*Link
+	stanzas map[string]*stanza
+	members map[string][]string // that name their bond or Open vSwitch bridge themselves
+}
+
+// FromInterfaces returns the links of the stanzas that start automatically, and the links that those
+// need. The error joins an *interfaces.Error for each wrong option. The Config can be used
+// even then: it lists the interfaces with errors as Invalid.
+func FromInterfaces(f *interfaces.File) (Config, error) {
+	c := &converter{file: f, links: map[string]*Link{}, stanzas: map[string]*stanza{}, members: map[string][]string{}}
+	names := slices.Sorted(maps.Keys(f.Interfaces))
+	for _, name := range names {
+		s := newStanza(name, f.Interfaces[name])
+		c.stanzas[name] = s
+		if master := cmp.Or(s.get("bond-master"), s.get("ovs-bridge")); master != "" {
+			c.members[master] = append(c.members[master], name)
+		}
+	}
+	for _, name := range names {
+		if s := c.stanzas[name]; s.Autostart && s.Type != interfaces.Alias {
+			c.link(name)
+		}
+	}
+	for _, name := range names {
+		if s := c.stanzas[name]; s.Autostart && s.Type == interfaces.Alias {
+			c.addressing(s, c.link(baseName(name)))
+		}
+	}
+	c.finishPorts()
+	c.finishRoutes()
+	c.checkLoops()
+	return c.config()
+}
+
+// baseName returns the link of an alias such as eth0:1.
+func baseName(name string) string {
+	base, _, _ := strings.Cut(name, ":")
+	return base
+}
+
+func (c *converter) config() (Config, error) {
+	config := Config{Links: c.links, Invalid: map[string]string{}}
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(c.stanzas)) {
+		s := c.stanzas[name]
+		if c.links[name] == nil && !s.Autostart {
+			continue
+		}
+		for _, err := range s.errs {
+			config.Invalid[baseName(name)] = cmp.Or(config.Invalid[baseName(name)], err.Key+": "+err.Message)
+			errs = append(errs, err)
+		}
+		config.Ignored = append(config.Ignored, s.unused()...)
+	}
+	return config, errors.Join(errs...)
+}
+
+// link returns the link with a name, and converts its stanza on first use.
+func (c *converter) link(name string) *Link {
+	if l := c.links[name]; l != nil {
+		return l
+	}
+	s := c.stanzas[name]
+	if s == nil {
+		s = newStanza(name, interfaces.New(interfaces.Unknown))
+		c.stanzas[name] = s
+	}
+	l := &Link{Name: name, Settings: map[string]string{}}
+	c.links[name] = l
+	l.Kind, l.Implied = c.kind(s)
+	if strings.ContainsAny(name, "/:") || name == "." || name == ".." || l.Kind != Existing && l.Kind.HasDevice() && len(name) > longestName {
+		s.failf("iface", "the name of an interface has at most %d characters, and neither '/' nor ':'", longestName)
+	}
+	s.settings(l, option.General, option.IPv4, option.IPv6, option.Scope(l.Kind))
+	if value := s.get("link-down"); value != "" {
+		var err error
+		l.Down, err = option.ParseFlag(value)
+		s.check("link-down", err)
+	}
+	c.lowerLinks(s, l)
+	c.openVSwitch(s, l)
+	if vrf := s.get("vrf"); vrf != "" {
+		c.enslave(c.stanzas[name], "vrf", name, vrf, 0)
+		c.link(vrf)
+	}
+	c.addressing(s, l)
+	return l
+}
+
+var (
+	dotted   = regexp.MustCompile(`^(.+)\.(\d+)$`)
+	numbered = regexp.MustCompile(`^vlan(\d+)$`)
+)
+
+// kind returns the type of a link, and whether nothing but its name says so.
+func (c *converter) kind(s *stanza) (kind Kind, implied bool) {
+	if kind, is := ovsKinds[s.get("ovs-type")]; is && kind != Existing {
+		return kind, false
+	}
+	switch linkType := s.get("link-type"); {
+	case linkType == string(Veth), linkType == string(Dummy):
+		return Kind(linkType), false
+	case linkType != "":
+		s.failf("link-type", "'%s' is neither veth nor dummy", linkType)
+	case s.has("ovs-ports"):
+	case s.has(option.Table):
+		return VRF, false
+	case s.has(option.VNI):
+		return VXLAN, false
+	case s.has("bond-slaves"), s.has(option.BondMode) && !s.has("bond-master"), len(c.members[s.name]) > 0:
+		return Bond, false
+	case s.Type == interfaces.Bridge:
+		return Bridge, s.Set["bridge_ports"] == "" && strings.HasPrefix(s.name, "vmbr")
+	case dotted.MatchString(s.name):
+		return VLAN, true
+	case s.has("vlan-raw-device"):
+		return VLAN, false
+	case s.Type == interfaces.Dummy:
+		return Dummy, true
+	}
+	return Existing, false
+}
+
+// settings takes the options of some scopes.
+func (s *stanza) settings(l *Link, scopes ...option.Scope) {
+	for n, line := range s.lines {
+		if o := option.Named(line.key); o != nil && !line.used && slices.Contains(scopes, o.Scope) && !strings.Contains(line.value, "=") || line.key == "alias" {
+			s.lines[n].used = true
+			s.set(l, o, line.value)
+		}
+	}
+}
+
+func (s *stanza) set(l *Link, o *option.Option, value string) {
+	if canonical, err := o.Canonical(value); s.check(o.Name, err) {
+		l.Settings[o.Name] = canonical
+	}
+}
+
+// lowerLinks converts what is special to the link's kind, and the links that it stands on.
+func (c *converter) lowerLinks(s *stanza, l *Link) {
+	switch l.Kind {
+	case Bridge:
+		for n, port := range s.list("bridge-ports") {
+			c.enslave(s, "bridge-ports", port, l.Name, n)
+		}
+		if delay := Number(l.Settings, option.ForwardDelay); l.Settings[option.STP] == option.On && (delay < 2 || delay > 30) {
+			l.Settings[option.ForwardDelay] = option.Named(option.ForwardDelay).Default
+		}
+	case Bond:
+		c.bond(s, l)
+	case VLAN:
+		c.vlan(s, l)
+	case VXLAN:
+		c.vxlan(s, l)
+	case Veth:
+		c.veth(s, l)
+	}
+}
+
+func (c *converter) enslave(s *stanza, key, port, master string, position int) {
+	p := c.link(port)
+	if other := cmp.Or(p.Master, p.Switch()); other != "" && other != master {
+		s.failf(key, "%s is already used on interface '%s'", port, other)
+		return
+	}
+	p.Master, p.Position = master, position
+}
+
+func (c *converter) bond(s *stanza, l *Link) {
+	set := l.Settings
+	set[option.BondMode] = cmp.Or(set[option.BondMode], option.BondModes[0])
+	if Number(set, option.ARPInterval) > 0 && option.Named(option.ARPInterval).Fits(set) {
+		set[option.MIIMon] = "0" // the kernel has one monitor at a time
+	}
+	set[option.MIIMon] = cmp.Or(set[option.MIIMon], "100")
+	for _, o := range option.In(option.Bond) {
+		if !o.Fits(set) {
+			delete(set, o.Name)
+		} else if delay := Number(set, o.Name); o.IsDelay() && delay > 0 {
+			set[o.Name] = strconv.Itoa(delay - delay%max(1, Number(set, option.MIIMon)))
+		}
+	}
+	members := union(s.list("bond-slaves"), c.members[l.Name])
+	for n, member := range members {
+		c.enslave(s, "bond-slaves", member, l.Name, n)
+		if mtu := c.links[member].Settings[option.MTU]; mtu != "" { // a bond gives its MTU to its members
+			set[option.MTU] = cmp.Or(set[option.MTU], mtu)
+		}
+	}
+	if primary := set[option.Primary]; primary != "" && !slices.Contains(members, primary) {
+		s.failf(option.Primary, "%s is not a member of the bond", primary)
+	}
+}
+
+func (c *converter) vlan(s *stanza, l *Link) {
+	l.Parent = s.get("vlan-raw-device")
+	if m := dotted.FindStringSubmatch(l.Name); m != nil {
+		l.Parent = cmp.Or(l.Parent, m[1])
+		if !s.has(option.VLANID) {
+			s.set(l, option.Named(option.VLANID), m[2])
+		}
+	} else if m := numbered.FindStringSubmatch(l.Name); m != nil && !s.has(option.VLANID) {
+		s.set(l, option.Named(option.VLANID), m[1])
+	} else if !s.has(option.VLANID) {
+		s.failf(option.VLANID, "is required, because the name does not contain the VLAN")
+	}
+	if l.Parent == "" {
+		s.failf("vlan-raw-device", "needs the name of an interface")
+		return
+	}
+	if protocol := c.link(l.Parent).Settings[option.BridgeProtocol]; protocol != "" {
+		l.Settings[option.VLANProtocol] = cmp.Or(l.Settings[option.VLANProtocol], protocol)
+	}
+}
+
+func (c *converter) vxlan(s *stanza, l *Link) {
+	l.Settings[option.VXLANPort] = cmp.Or(l.Settings[option.VXLANPort], option.Named(option.VXLANPort).Default)
+	for _, word := range s.list("vxlan-remoteip") {
+		if remote, err := parseAddr(word); s.check("vxlan-remoteip", err) && !slices.Contains(l.Remotes, remote) {
+			l.Remotes = append(l.Remotes, remote)
+		}
+	}
+	if l.Parent = s.get("vxlan-physdev"); l.Parent != "" {
+		c.link(l.Parent)
+	}
+}
+
+func (c *converter) veth(s *stanza, l *Link) {
+	l.Parent = cmp.Or(s.get("veth-peer-name"), l.Parent)
+	if l.Parent == "" || l.Parent == l.Name || len(l.Parent) > longestName {
+		s.failf("veth-peer-name", "needs the name of the other end, of at most %d characters", longestName)
+		return
+	}
+	peer := c.link(l.Parent)
+	if peer.Kind == Existing {
+		peer.Kind, peer.Parent = Veth, l.Name
+	}
+	if peer.Kind != Veth || peer.Parent != l.Name {
+		s.failf("veth-peer-name", "%s is not the other end of this veth", l.Parent)
+	}
+}
+
+// finishPorts gives the ports of Linux bridges their options and VLANs.
+func (c *converter) finishPorts() {
+	for name, ports := range Ports(c.links) {
+		bridge, s := c.links[name], c.stanzas[name]
+		if bridge.Kind != Bridge {
+			continue
+		}
+		c.portLists(s, name)
+		for _, port := range ports {
+			p := c.links[port]
+			c.stanzas[port].settings(p, option.Port)
+			if learning := p.Settings[option.PortLearning]; p.Kind == VXLAN && learning != "" {
+				p.Settings[option.VXLANLearning] = cmp.Or(p.Settings[option.VXLANLearning], learning)
+			}
+		}
+	}
+	for name, l := range c.links {
+		s := c.stanzas[name]
+		if l.Settings[option.VLANAware] == option.On {
+			s.all("bridge-vids") // also without ports
+			s.all("bridge-pvid")
+		}
+		if master := c.links[l.Master]; master != nil && master.Settings[option.VLANAware] == option.On {
+			l.VLANs = portVLANs(c.stanzas[l.Master], s)
+		}
+	}
+}
+
+// portLists takes the options of ports from their bridge: "bridge-pathcosts eth0=10 eth1=20".
+func (c *converter) portLists(s *stanza, bridge string) {
+	for _, o := range option.In(option.Port) {
+		for _, word := range s.list(o.Name) {
+			port, value, _ := strings.Cut(word, "=")
+			if p := c.links[port]; p != nil && p.Master == bridge {
+				s.set(p, o, value)
+			} else if value != "" {
+				s.failf(o.Name, "%s is not a port of the bridge", port)
+			}
+		}
+	}
+}
+
+// portVLANs returns the VLANs of a port: its own, or else those of its bridge.
+func portVLANs(bridge, port *stanza) *VLANs {
+	single := func(s *stanza, key string) int {
+		value := s.get(key)
+		if value == "" {
+			return 0
+		}
+		canonical, err := option.Named(option.VLANID).Canonical(value)
+		s.check(key, err)
+		n, _ := strconv.Atoi(canonical)
+		return n
+	}
+	if vid := single(port, "bridge-access"); vid != 0 {
+		return Access(vid)
+	}
+	from := bridge
+	if port.has("bridge-vids") {
+		from = port
+	}
+	v := &VLANs{}
+	if err := v.Member.UnmarshalText([]byte(cmp.Or(strings.Join(from.all("bridge-vids"), " "), "2-4094"))); len(from.errs) == 0 {
+		from.check("bridge-vids", err)
+	}
+	untagged, err := option.ParseFlag(cmp.Or(port.get("bridge-allow-untagged"), option.On))
+	if port.check("bridge-allow-untagged", err) && untagged {
+		v.PVID = cmp.Or(single(port, "bridge-pvid"), single(bridge, "bridge-pvid"), 1)
+		v.Member.Add(v.PVID, v.PVID)
+		v.Untagged.Add(v.PVID, v.PVID)
+	}
+	return v
+}
+
+// checkLoops refuses links that stand on themselves.
+func (c *converter) checkLoops() {
+	ports, state := Ports(c.links), map[string]int{}
+	const visiting, visited = 1, 2
+	var visit func(name string)
+	visit = func(name string) {
+		if state[name] == visiting {
+			c.stanzas[name].failf("iface", "%s depends on itself through its ports or its parent", name)
+		}
+		if state[name] != 0 {
+			return
+		}
+		state[name] = visiting
+		if l := c.links[name]; l.Kind != Veth && l.Parent != "" {
+			visit(l.Parent)
+		}
+		for _, port := range ports[name] {
+			visit(port)
+		}
+		state[name] = visited
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.links)) {
+		visit(name)
+	}
+}
