@@ -68,7 +68,7 @@ const (
 
 // Tasks are the handlers of consoles.
 func (o Options) Tasks() map[string]task.Handler {
-	return map[string]task.Handler{"vncproxy": o.screen, "termproxy": o.line, "spiceproxy": o.line, "vncshell": o.shell, "spiceshell": o.shell}
+	return map[string]task.Handler{"vncproxy": o.screen, "termproxy": o.line, "spiceproxy": o.line, "vncshell": o.shell, "spiceshell": o.shell, upgradeTask: o.upgrade}
 }
 
 // socket is where a console waits. Each owner has numbers of their own: a ticket outlives

@@ -185,6 +185,11 @@ func (o Options) openShell(kind string, open opener) func(context.Context, *meth
 		if command == "upgrade" && !c.Root() {
 			return nil, &method.Refusal{Status: http.StatusForbidden, Text: "Permission check failed (user != root@pam)"}
 		}
+		if command == "upgrade" {
+			if err := o.ensureUpgrade(ctx, c.Caller.String()); err != nil {
+				return nil, err
+			}
+		}
 		return open(ctx, c, task.Request{Type: kind, Params: map[string]string{keyCommand: command}})
 	}
 }

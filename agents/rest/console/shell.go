@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/user"
 )
@@ -23,21 +22,17 @@ const hangUp = 5 * time.Second
 
 // shell lets somebody log in on the node.
 func (o Options) shell(ctx context.Context, r task.Request, log *task.Log) error {
-	argv, way := []string{"login"}, []string(nil)
+	if r.Params[keyCommand] == "upgrade" {
+		return o.showUpgrade(ctx, r, log)
+	}
+	argv := []string{"login"}
 	if r.User == user.Root { // in person, who has shown that already
 		argv = []string{"login", "-f", "root"}
-	}
-	if r.Params[keyCommand] == "upgrade" {
-		var err error
-		if way, err = proxy.Environment(o.Tree); err != nil {
-			return err
-		}
-		argv = []string{"apt-get", "dist-upgrade"}
 	}
 	if o.Login != nil {
 		argv = o.Login
 	}
-	return o.program(ctx, r, log, argv, way...)
+	return o.program(ctx, r, log, argv)
 }
 
 // inside is what leads into a container, as its cmode says: where it asks for a login, to
@@ -53,8 +48,8 @@ func (o Options) inside(mode string, vmid uint32) []string {
 	return append([]string{"lxc-console", "--escape", "-1"}, to...) // no key leaves it
 }
 
-// program lets somebody use one at a terminal of its own, with more in its environment.
-func (o Options) program(ctx context.Context, r task.Request, log *task.Log, argv []string, way ...string) error {
+// program lets somebody use one at a terminal of its own.
+func (o Options) program(ctx context.Context, r task.Request, log *task.Log, argv []string) error {
 	master, name, err := pseudoterminal()
 	if err != nil {
 		return err
@@ -64,7 +59,7 @@ func (o Options) program(ctx context.Context, r task.Request, log *task.Log, arg
 	if err != nil {
 		return err
 	}
-	cmd, release, err := host.Command{Argv: argv, Env: append(way, "TERM=xterm-256color")}.Terminal(ctx, slave)
+	cmd, release, err := host.Command{Argv: argv, Env: []string{"TERM=xterm-256color"}}.Terminal(ctx, slave)
 	slave.Close() // it has its own
 	if err != nil {
 		return fmt.Errorf("%s: %w", strings.Join(argv, " "), err)
