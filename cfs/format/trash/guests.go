@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
 )
 
@@ -25,7 +26,22 @@ type Author struct {
 func (b Bin) Keep(g layout.Guest, config []byte, by Author) (Entry, error) {
 	return b.keep(g, config, by, func(e *Entry) {
 		e.Volumes = slices.Compact(slices.Sorted(slices.Values(append(e.Volumes, b.recordedVolumes(g.VMID)...))))
+		e.Node = b.nodeOfVolumes(*e)
 	})
+}
+
+// nodeOfVolumes returns the node that has a guest's local volumes. That is still its holder if the
+// file was moved and the guest has not followed yet.
+func (b Bin) nodeOfVolumes(e Entry) string {
+	held, e1 := holding.Read(b.View, e.VMID)
+	if e1 != nil || held.Node == "" || held.Node == e.Node || held.Kind != e.Kind {
+		return e.Node
+	}
+	storages, e2 := b.View.Storages()
+	if e2 == nil && !slices.ContainsFunc(e.Volumes, func(volume string) bool { return holding.IsLocal(volume, storages) }) {
+		return e.Node
+	}
+	return held.Node
 }
 
 // KeepDestroyed is Keep for a task that destroys a guest, and that may change the entry before it

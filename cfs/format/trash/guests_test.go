@@ -1,12 +1,14 @@
 package trash
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"
 )
@@ -31,5 +33,25 @@ func TestAnEntryListsVolumesThatHaveLeftALockedFile(t *testing.T) {
 	e, err := bin.Keep(g, []byte("lock: migrate\nscsi1: local:100/vm-100-disk-1.raw\n"), Author{Name: "root@pam", Time: time.Now()})
 	if want := []string{"local:100/vm-100-disk-0.raw", "local:100/vm-100-disk-1.raw"}; err != nil || !slices.Equal(e.Volumes, want) {
 		t.Errorf("got %q, %v, want %q", e.Volumes, err, want)
+	}
+}
+
+func TestAnEntryNamesTheNodeThatHasTheVolumes(t *testing.T) {
+	tree, moved := t.TempDir(), layout.Guest{VMID: 100, Node: "n2", Kind: layout.QEMU}
+	bin := Dir(t.Context(), tree)
+	held := holding.Record{Node: "n1", Kind: layout.QEMU, State: holding.Stopped}
+	err := errors.Join(bin.Files.MakeDir(holding.Dir), bin.replace(holding.Path(100), held.Format(nil)),
+		bin.replace("storage.cfg", []byte("dir: own\n\tpath /own\n\nnfs: nas\n\tserver nas\n\texport /x\n")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for storage, want := range map[string]string{"own": "n1", "nas": "n2"} {
+		e, err := bin.Keep(moved, []byte("scsi0: "+storage+":100/vm-100-disk-0.raw\n"), Author{Name: "root@pam", Time: time.Now()})
+		if err != nil || e.Node != want {
+			t.Errorf("with a volume on %s: got node %s, %v, want %s", storage, e.Node, err, want)
+		}
+	}
+	if holders, err := bin.Holding("own:100/vm-100-disk-0.raw", "n1"); err != nil || len(holders) != 1 {
+		t.Errorf("got %v, %v, want one entry that protects the volume on n1", holders, err)
 	}
 }
