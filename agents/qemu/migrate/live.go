@@ -13,7 +13,9 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/qemu"
+	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/livecopy"
+	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
 	"etcpve/cfs/format/guest"
@@ -89,6 +91,10 @@ func (l live) Send(ctx context.Context, m *move.Move) error {
 		return err
 	}
 	if err := m.Ran(!paused); err != nil {
+		return err
+	}
+	err = node.Of(m.Job).QMP(ctx, m.VMID, func(q *monitor.Monitor) error { return apply.Machine{QMP: q.Run}.RemoveStrays(ctx, l.effect) })
+	if err != nil {
 		return err
 	}
 	disks, err := blanks(ctx, m)

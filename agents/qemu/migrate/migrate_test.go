@@ -185,6 +185,19 @@ func TestRunningVMMovesWithItsMemory(t *testing.T) {
 }
 
 // TestWhatIsStillInUseIsNotLeftBehind edits the devices of a VM in ways that wait for its restart.
+// A controller stays after its last disk is unplugged. The other node would start QEMU without it.
+func TestAControllerThatTheGuestKeepsIsNamed(t *testing.T) {
+	c := newCluster(t)
+	c.vm()
+	c.do(1, verbs.Start)
+	c.must(c.place(1).Command(t.Context(), 100, "device_add", map[string]any{"driver": "virtio-scsi-pci", "id": "scsihw0"}, nil))
+	if _, err := c.task(1, Migrate, "target", "n2", "online", "1"); err == nil || !strings.Contains(err.Error(), "the guest has not released the device scsihw0") {
+		t.Errorf("got %v, want the device that prevents the migration", err)
+	}
+	c.here(1)
+	c.status(1, "running")
+}
+
 func TestWhatIsStillInUseIsNotLeftBehind(t *testing.T) {
 	c := newCluster(t)
 	disk := c.volume("local", "raw", "one")
