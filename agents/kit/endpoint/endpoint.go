@@ -59,13 +59,13 @@ type Client struct {
 // New returns a client of a server. Without a fingerprint, the SHA-256 of its
 // certificate in hexadecimal digits, the node's own authorities have to vouch for it.
 func New(host, port, fingerprint string) *Client {
-	return to(host, port, trust(fingerprint))
+	return to(host, port, Trust(fingerprint))
 }
 
 // NewVouched is New for a server whose fingerprint counts only where no authority vouches
 // for it: one that has its certificate from an authority may renew it.
 func NewVouched(host, port, fingerprint string) *Client {
-	config := trust(fingerprint)
+	config := Trust(fingerprint)
 	if same := config.VerifyConnection; same != nil {
 		config.VerifyConnection = func(s tls.ConnectionState) error {
 			if vouched(s, host) {
@@ -114,7 +114,8 @@ func Fingerprint(certificate []byte) string {
 	return strings.ToUpper(strings.ReplaceAll(fmt.Sprintf("% x", sum), " ", ":"))
 }
 
-func trust(fingerprint string) *tls.Config {
+// Trust accepts only the certificate with a SHA-256 fingerprint, or without one those of trusted CAs.
+func Trust(fingerprint string) *tls.Config {
 	if fingerprint == "" {
 		return &tls.Config{}
 	}

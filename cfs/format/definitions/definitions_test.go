@@ -242,6 +242,11 @@ func TestTypesTakeTheKeysOfTheReference(t *testing.T) {
 				if kind == "vzdump" {
 					delete(got, "verify") // a setting of our own
 				}
+				for _, key := range []string{"anycast-gateway", "dhcp", "dhcp-server", "mac", "port-forward"} {
+					if _, published := want.Options[key]; !published && strings.HasPrefix(file.File, "sdn/") {
+						delete(got, key) // DHCP in every type of zone, and port forwarding
+					}
+				}
 				if !maps.Equal(got, want.Options) {
 					t.Errorf("%s: type %s takes %v; want %v", file.File, kind, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want.Options)))
 				}

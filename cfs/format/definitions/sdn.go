@@ -10,6 +10,7 @@ var Zones = &section.Definition{
 	ID: length(2, 8, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
 	Base: schema.Keys{
 		"advertise-subnets":           boolean().Help("Advertise the zone's subnets as EVPN routes."),
+		"anycast-gateway":             boolean().Help("Make every node the gateway of the zone's subnets for its own guests."),
 		"bridge":                      text().Help("Bridge on which the zone is built."),
 		"bridge-disable-mac-learning": boolean().Help("Disable MAC address learning on the guests' bridge ports."),
 		"controller":                  text().Help("Name of the zone's routing controller."),
@@ -35,12 +36,13 @@ var Zones = &section.Definition{
 		"vxlan-port":                  integer(1, 65536).Help("UDP port of the VXLAN tunnels."),
 	},
 	Types: kinds(map[string]string{
-		"evpn":   "advertise-subnets? bridge-disable-mac-learning? controller disable-arp-nd-suppression? dns? dnszone? exitnodes? exitnodes-local-routing? exitnodes-primary? ipam? mac? mtu? nodes? reversedns? rt-import? vrf-vxlan vxlan-port?",
+		"bridge": "dhcp? dns? dnszone? ipam? nodes? reversedns?",
+		"evpn":   "advertise-subnets? bridge-disable-mac-learning? controller dhcp? disable-arp-nd-suppression? dns? dnszone? exitnodes? exitnodes-local-routing? exitnodes-primary? ipam? mac? mtu? nodes? reversedns? rt-import? vrf-vxlan vxlan-port?",
 		"faucet": "controller dns? dnszone? dp-id ipam? nodes? reversedns?",
-		"qinq":   "bridge bridge-disable-mac-learning? dns? dnszone? ipam? mtu? nodes? reversedns? tag vlan-protocol?",
+		"qinq":   "anycast-gateway? bridge bridge-disable-mac-learning? dhcp? dns? dnszone? ipam? mac? mtu? nodes? reversedns? tag vlan-protocol?",
 		"simple": "dhcp? dns? dnszone? ipam? mtu? nodes? reversedns?",
-		"vlan":   "bridge bridge-disable-mac-learning? dns? dnszone? ipam? mtu? nodes? reversedns?",
-		"vxlan":  "dns? dnszone? fabric? ipam? mtu? nodes? peers? reversedns? vxlan-port?",
+		"vlan":   "anycast-gateway? bridge bridge-disable-mac-learning? dhcp? dns? dnszone? ipam? mac? mtu? nodes? reversedns?",
+		"vxlan":  "anycast-gateway? dhcp? dns? dnszone? fabric? ipam? mac? mtu? nodes? peers? reversedns? vxlan-port?",
 	}),
 }
 
@@ -68,13 +70,22 @@ var Subnets = &section.Definition{
 			"end-address":   required(named("ip")).Help("Last address of the DHCP range."),
 			"start-address": required(named("ip")).Help("First address of the DHCP range."),
 		})).Help("Range of addresses that DHCP hands out. Can be repeated."),
+		"dhcp-server":   named("ip").Help("Address from which every node answers DHCP and DNS requests if the gateway is an external router."),
 		"dnszoneprefix": named("dns-name").Help("Subdomain under which the subnet's guests are registered."),
 		"gateway":       named("ip").Help("Gateway address of the subnet."),
-		"snat":          boolean().Help("Masquerade the subnet's outgoing traffic (source NAT)."),
-		"vnet":          text().Help("VNet to which the subnet belongs."),
+		"port-forward": many(properties(schema.Keys{
+			"address": named("ip").Help("Address in the subnet that receives the connections, instead of a guest."),
+			"guest":   integer(100, 999999999).Help("VMID of the guest that receives the connections."),
+			"listen":  named("ip").Help("Address of the node on which connections are accepted. The default is all addresses."),
+			"port":    required(integer(1, 65535)).Help("Port of the node."),
+			"proto":   oneOf("tcp udp").Help("Protocol of the port. The default is tcp."),
+			"to-port": integer(1, 65535).Help("Port of the guest. The default is the port of the node."),
+		})).Help("Forward a port of the nodes to a guest. Can be repeated."),
+		"snat": boolean().Help("Masquerade the subnet's outgoing traffic (source NAT)."),
+		"vnet": text().Help("VNet to which the subnet belongs."),
 	},
 	Types: kinds(map[string]string{
-		"subnet": "dhcp-dns-server? dhcp-range? dnszoneprefix? gateway? snat? vnet",
+		"subnet": "dhcp-dns-server? dhcp-range? dhcp-server? dnszoneprefix? gateway? port-forward? snat? vnet",
 	}),
 }
 

@@ -55,6 +55,7 @@ var Datacenter = schema.Keys{
 		"type":    required(preset(oneOf("secure insecure"))).Help("Has no effect: replication jobs are stored but not run."),
 	}).Help("Has no effect: replication jobs are stored but not run."),
 	"restore-power": boolean().Help("When a node boots, start all guests that were running, not only those with onboot."),
+	"sdn-apply":     oneOf("manual auto").Help("When saved changes of the SDN configuration take effect: manual (the default) waits for the next apply, and auto applies every valid change."),
 	"tag-style": properties(schema.Keys{
 		"case-sensitive": boolean().Help("Treat tags that differ only in case as different tags."),
 		"color-map":      matches(`(?:(?^i:[a-z0-9_][a-z0-9_\-\+\.]*):[0-9a-fA-F]{6}(?::[0-9a-fA-F]{6})?)(?:;(?:(?^i:[a-z0-9_][a-z0-9_\-\+\.]*):[0-9a-fA-F]{6}(?::[0-9a-fA-F]{6})?))*`).Help("Colours of tags, as TAG:BACKGROUND or TAG:BACKGROUND:TEXT in hexadecimal RGB, separated by semicolons."),
