@@ -8,9 +8,8 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/aymanbagabas/go-udiff"
-
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/linemerge"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -146,9 +145,9 @@ func (c *comparison) update(path string) (change Change, err error) {
 		return change, nil
 	}
 	if base := c.base[path]; base != nil && !isSame(path, change.Old, base) {
-		merged, ok := mergeLines(base, withoutSecrets(path, change.Old), change.New)
-		if refused, _ := format.Check(path, merged); ok && refused == nil {
-			change.New = merged
+		merged, conflictLine := linemerge.Merge(string(base), string(withoutSecrets(path, change.Old)), string(change.New))
+		if refused, _ := format.Check(path, []byte(merged)); conflictLine == 0 && refused == nil {
+			change.New = []byte(merged)
 		} else {
 			change.Conflict = true
 		}
@@ -163,16 +162,6 @@ func isSame(path string, current, copied []byte) bool {
 		return format.PowerState(string(current)) == format.PowerState(string(copied))
 	}
 	return bytes.Equal(current, copied) || bytes.Equal(withoutSecrets(path, current), copied) || bytes.Equal(current, withSecrets(path, copied, current))
-}
-
-// mergeLines applies two sets of edits to a common base. It returns false if they overlap.
-func mergeLines(base, ours, theirs []byte) ([]byte, bool) {
-	edits, ok := udiff.Merge(udiff.Lines(string(base), string(ours)), udiff.Lines(string(base), string(theirs)))
-	if !ok {
-		return nil, false
-	}
-	merged, err := udiff.Apply(string(base), edits)
-	return []byte(merged), err == nil
 }
 
 // LocalChanges returns the changes that bring a source to the state of a tree, sorted by path: the

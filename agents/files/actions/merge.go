@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aymanbagabas/go-udiff"
-
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/linemerge"
 	"etcpve/cfs/format/section"
 )
 
@@ -39,31 +38,11 @@ func revertText(path, before, after, now string) (string, error) {
 
 // revertLines fails if the lines of the change were edited since.
 func revertLines(before, after, now string) (string, error) {
-	later, undoing := udiff.Lines(after, now), udiff.Lines(after, before)
-	all := slices.Clone(later)
-	for _, u := range undoing {
-		if slices.Contains(later, u) { // somebody has reverted that by hand
-			continue
-		}
-		for _, l := range later {
-			if l.Start < u.End && u.Start < l.End || changesHeading(after, u, l) {
-				line := 1 + strings.Count(after[:max(u.Start, l.Start)], "\n")
-				return "", fmt.Errorf("line %d of that version has been changed again since then, so the change cannot be undone", line)
-			}
-		}
-		all = append(all, u)
+	reverted, line := linemerge.Merge(after, now, before)
+	if line != 0 {
+		return "", fmt.Errorf("line %d of that version has been changed again since then, so the change cannot be undone", line)
 	}
-	// At one place, an insertion comes before a replacement, and later lines before restored ones.
-	slices.SortStableFunc(all, func(a, b udiff.Edit) int { return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.End, b.End)) })
-	return udiff.Apply(after, all)
-}
-
-// changesHeading reports whether an undoing edit removes the [HEADING] that later lines were added under.
-func changesHeading(after string, undoing, later udiff.Edit) bool {
-	hasHeading := func(text string) bool { return strings.Contains("\n"+text, "\n[") }
-	added := strings.TrimSpace(later.New)
-	return later.Start >= undoing.End && added != "" && added[0] != '[' &&
-		hasHeading(after[undoing.Start:undoing.End]) && !hasHeading(after[undoing.End:later.Start])
+	return reverted, nil
 }
 
 // revertSections edits now, key by key.

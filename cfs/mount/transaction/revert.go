@@ -9,11 +9,10 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/linemerge"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"
-
-	"github.com/aymanbagabas/go-udiff"
 )
 
 // reverse returns the edits that take committed ones back in the present tree, and what must stay
@@ -34,7 +33,8 @@ func (s *Store) reverse(t *tree.Tree, committed []edit) (edits []edit, left []te
 		case isGuest:
 			back.New, isWhole = revertKeys(g, string(e.Old), string(e.New), string(back.Old))
 		default:
-			back.New, isWhole = revertLines(string(e.Old), string(e.New), string(back.Old))
+			merged, conflictLine := linemerge.Merge(string(e.New), string(back.Old), string(e.Old))
+			back.New, isWhole = []byte(merged), conflictLine == 0
 		}
 		if isMerged := !isSame(back.New, e.Old); isMerged && s.syntaxOf(back) != nil {
 			back.New, isWhole = back.Old, false
@@ -88,26 +88,6 @@ func (s *Store) stopRequest(t *tree.Tree, g layout.Guest) []edit {
 	}}
 }
 
-// revertLines takes the change from before to after out of now, except where now has changed the same lines.
-func revertLines(before, after, now string) (reverted []byte, isWhole bool) {
-	later := udiff.Lines(after, now)
-	all, isWhole := slices.Clone(later), true
-	for _, back := range udiff.Lines(after, before) {
-		switch {
-		case slices.Contains(later, back):
-		case slices.ContainsFunc(later, func(e udiff.Edit) bool { return e.Start < back.End && back.Start < e.End }):
-			isWhole = false
-		default:
-			all = append(all, back)
-		}
-	}
-	merged, err := udiff.Apply(after, all)
-	if err != nil {
-		return []byte(now), false
-	}
-	return []byte(merged), isWhole
-}
-
 // A keyedConfig is a guest's file: the lines of its main section by key, and the other sections.
 type keyedConfig struct {
 	keys     []string
@@ -135,7 +115,7 @@ func splitByKeys(config string) keyedConfig {
 	return c
 }
 
-// revertKeys is revertLines for a guest's file, which agents sort and complete with MAC addresses and
+// revertKeys takes a change out of a guest's file, which agents sort and complete with MAC addresses and
 // volume names. Each key that the change has touched gets its old value again. Only a disk that was
 // replaced or resized since keeps its line, and neither the lock nor snapshots go back.
 func revertKeys(g layout.Guest, before, after, now string) (reverted []byte, isWhole bool) {
