@@ -138,6 +138,10 @@ func (j Work) unreferenced(ctx context.Context, c *guest.Config) (volumes []stri
 	if !j.Bool("destroy-unreferenced-disks") {
 		return nil, nil
 	}
+	borrowed, err := trash.Dir(ctx, j.Tree).Borrowed(j.VMID)
+	if err != nil {
+		return nil, err
+	}
 	storages, err := j.Catalog.Configs()
 	named := job.VolumesOf(c)
 	for _, s := range storages {
@@ -150,7 +154,7 @@ func (j Work) unreferenced(ctx context.Context, c *guest.Config) (volumes []stri
 			continue
 		}
 		for _, i := range all {
-			if volume := s.ID + ":" + i.Name; !named[volume] && !j.Catalog.IsInTrash(volume) {
+			if volume := s.ID + ":" + i.Name; !named[volume] && !borrowed[volume] && !j.Catalog.IsInTrash(volume) {
 				volumes = append(volumes, volume)
 			}
 		}

@@ -13,6 +13,8 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/qemu/verbs/disks"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/layout"
 )
 
 // blank is a guest without a system, which starts at once.
@@ -86,6 +88,17 @@ func TestCreateMakesVolumesAndDestroyRemovesThem(t *testing.T) {
 	if n.conf(100)+n.conf(101) != "" {
 		t.Error("configurations are left")
 	}
+}
+
+func TestAVolumeThatADeletedGuestHasBorrowedIsNotUnreferenced(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank()...)
+	borrowed := n.disk(100, "raw")
+	deleted := layout.Guest{VMID: 101, Node: "n1", Kind: layout.QEMU}
+	_, err := trash.Dir(t.Context(), n.Tree).Keep(deleted, []byte("scsi0: "+borrowed+"\n"), trash.Author{Name: "root@pam", Time: time.Now()})
+	n.must(err)
+	n.do(Destroy, 100, "destroy-unreferenced-disks", "1")
+	n.volumes("local", 100, strings.TrimPrefix(borrowed, "local:"))
 }
 
 func TestDestroyPurges(t *testing.T) {

@@ -90,6 +90,30 @@ func (b Bin) Holding(volume, node string) ([]Entry, error) {
 	}), err
 }
 
+// Borrowed returns the volumes that are named after a VMID and that deleted guests with other VMIDs
+// have used. No entry lists them, because emptying it must not delete them, but an undo needs them.
+func (b Bin) Borrowed(owner uint32) (volumes map[string]bool, err error) {
+	vmids, err := b.VMIDs()
+	volumes = map[string]bool{}
+	for _, vmid := range slices.DeleteFunc(vmids, func(vmid uint32) bool { return vmid == owner }) {
+		entries, failure := b.Entries(vmid)
+		err = errors.Join(err, failure)
+		for _, e := range entries {
+			text, failure := b.View.Text(e.ConfigPath())
+			if err = errors.Join(err, failure); text == "" {
+				continue
+			}
+			c, _ := guest.Parse(e.Kind, vmid, text)
+			for _, volume := range volumesOf(c) {
+				if OwnerOf(volume) == owner {
+					volumes[volume] = true
+				}
+			}
+		}
+	}
+	return volumes, err
+}
+
 // isSameVolume compares two volumes of one owner. A linked clone may be spelled without its base.
 func isSameVolume(a, b string) bool {
 	last := func(volume string) string { return volume[strings.LastIndexAny(volume, ":/")+1:] }
