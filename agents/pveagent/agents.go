@@ -171,6 +171,7 @@ var others = map[string]newAgent{
 	},
 	"jobs": newJobs,
 	"rest": func(p env, log *slog.Logger) (agent, error) { return p.newREST(log), nil },
+	"sdn":  newSDN,
 	"spice": func(p env, log *slog.Logger) (agent, error) {
 		return console.Proxy{Options: p.consoles(access.NewAuthenticator(p.Tree), log)}, nil
 	},
@@ -235,6 +236,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 	return slices.Concat(
 		clustermethods.Table(p.clusterMethods(who)),
 		p.aboutNodes(who, log),
+		p.sdnOnNode().Table(),
 		hamethods.Table(p.Tree, p.Node),
 		p.creationMethods(),
 		firewallmethods.Table(firewallmethods.Options{Tree: p.Tree, Log: firewall.LogFile(p.firewallRun())}),
@@ -251,7 +253,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 // clusterMethods are where methods about the cluster find what they need.
 func (p env) clusterMethods(who *access.Authenticator) clustermethods.Options {
 	return clustermethods.Options{Tree: p.Tree, Node: p.Node, Who: who, Run: host.System{}, Logs: p.taskLogs(), Recent: p.recentSamples(),
-		Secrets: filepath.Join(p.ownRun(), "secrets")}
+		Secrets: filepath.Join(p.ownRun(), "secrets"), Networks: p.sdnOnNode().Resources}
 }
 
 // aboutGuests are the methods of all kinds of guest.

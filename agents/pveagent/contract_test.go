@@ -60,6 +60,7 @@ func (n *node) edits() map[string]edit {
 		"jobs":        {files: files("jobs.cfg", "vzdump: nightly\n\tschedule 2099-01-01\n\tall 1\n")},
 		"lxc":         {files: files("nodes/n1/lxc/200.conf", "rootfs: local:200/vm-200-disk-0.raw\n", "power/200", "running\n"), fails: true},
 		"qemu":        {files: files(example, "memory: 32\nacpi: 0\n", "power/100", "paused\n")},
+		"sdn":         {files: files("sdn/.running-config", `{"zones":{"ids":{"z1":{"type":"simple"}}},"vnets":{"ids":{"lan":{"type":"vnet","zone":"z1"}}}}`)},
 		"storage":     {files: files("storage.cfg", n.localStorage()+"dir: more\n\tpath "+n.dir+"/more\n\tcontent iso\n")},
 		"task":        {files: files("nodes/n1/tasks/describe", "type: qmconfig\nid: 111\nname: renamed\n")},
 		"trash":       {files: files(oldEntry+".info", oldEntryInfo, "datacenter.cfg", "trash-days: 1\n")},
@@ -98,7 +99,7 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	t.Cleanup(n.end)
 	n.must(exec.Command("go", "build", "-o", n.dir+"/pveagent", ".").Run())
 	n.plain()
-	for _, dir := range []string{"priv/lock", "firewall", "ha", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
+	for _, dir := range []string{"priv/lock", "firewall", "ha", "sdn", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
 	}
 	for path, text := range map[string]string{

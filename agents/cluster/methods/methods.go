@@ -30,6 +30,9 @@ type Options struct {
 	Recent  sample.Recent
 	Logs    string // of tasks
 	Secrets string // a directory for what tasks are told and nobody may read
+
+	// Networks returns the resources of SDN on some nodes. It may be nil.
+	Networks func(c *method.Call, nodes []string) []method.Record
 }
 
 // A Runner runs programs, as host.System does.

@@ -56,6 +56,9 @@ func (d domain) resources(ctx context.Context, c *method.Call) (any, error) {
 				"network": "localnetwork", "node": node, "status": "ok"})
 		}
 	}
+	if (only == "" || only == "sdn") && d.Networks != nil {
+		all = append(all, d.Networks(c, have.Nodes)...)
+	}
 	return listed.With(all)
 }
 

@@ -111,3 +111,20 @@ func mergeShared(into, more Stanza, oneLine bool) Stanza {
 	}
 	return into
 }
+
+// WithoutAnycast returns a copy in which the bridges of anycast gateways have no addresses.
+func (r *Result) WithoutAnycast() *Result {
+	c := *r
+	c.Networks = slices.Clone(r.Networks)
+	for i, n := range c.Networks {
+		c.Networks[i].Stanzas = slices.Clone(n.Stanzas)
+		for j, s := range n.Stanzas {
+			if n.IsAnycast() && s.Name == n.Name() {
+				c.Networks[i].Stanzas[j].Lines = slices.DeleteFunc(slices.Clone(s.Lines), func(line string) bool {
+					return strings.HasPrefix(line, "address ") || strings.HasPrefix(line, "hwaddress ")
+				})
+			}
+		}
+	}
+	return &c
+}

@@ -3,6 +3,7 @@ package generate
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -14,6 +15,9 @@ import (
 const usualMTU, vxlanHeaders = 1500, 50
 
 func (g *generator) addStanzas(n *Network) error {
+	if err := g.checkClusterAddresses(*n); err != nil {
+		return err
+	}
 	switch n.Zone.Type {
 	case "simple":
 		n.put(g.vnetBridge(n, n.Zone.MTU))
@@ -31,6 +35,21 @@ func (g *generator) addStanzas(n *Network) error {
 		return g.addEVPN(n)
 	}
 	return fmt.Errorf("zones of type %s are not supported", n.Zone.Type)
+}
+
+// checkClusterAddresses refuses a subnet whose route on the VNet could cut the node off from its cluster.
+func (g *generator) checkClusterAddresses(n Network) error {
+	for _, s := range n.Subnets {
+		if n.Zone.Type == "evpn" || !n.NodeAddress(s).IsValid() {
+			continue
+		}
+		for _, node := range slices.Sorted(maps.Keys(g.host.Members)) {
+			if s.Prefix.Contains(g.host.Members[node]) {
+				return fmt.Errorf("subnet %s contains the cluster address of node %s", s.Prefix, node)
+			}
+		}
+	}
+	return nil
 }
 
 func (n *Network) put(stanzas ...*Stanza) {

@@ -56,6 +56,9 @@ func ReadFor(tree, node string, applied []byte) Node {
 // Zone returns the state of a zone that is on the node.
 func (n Node) Zone(id string) State { return n.stateOf("zone "+id, Pending) }
 
+// Fabric returns the state of a fabric that has the node. Available says that it is set up, not that it has neighbors.
+func (n Node) Fabric(id string) State { return n.stateOf("fabric "+id, Pending) }
+
 // VNet returns the state of a VNet that is on the node.
 func (n Node) VNet(id string) State {
 	if !slices.ContainsFunc(n.document.Lines(), func(l reconcile.Line) bool { return strings.HasPrefix(l.Key, "zone ") }) {

@@ -1,0 +1,177 @@
+// Package nat computes and loads the packet filter rules of SDN: source NAT, port forwarding, and
+// the rules that keep an anycast gateway's frames on their node.
+//
+// All rules are in chains named ETCPVE-SDN-*, which are replaced as a whole. Other rules are left alone.
+package nat
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"etcpve/agents/network/sdn/generate"
+	"etcpve/cfs/format/sdn"
+)
+
+// chainPrefix begins the names of our chains. The rest is the built-in chain that leads there, if one does.
+const chainPrefix = "ETCPVE-SDN-"
+
+// A Table is our part of one table of the kernel.
+type Table struct {
+	Tool, Name string              // such as iptables and nat
+	Chains     map[string][]string // the rules, by the name of their chain without chainPrefix
+	VNets      []string            // that need it
+}
+
+func (t Table) String() string { return t.Tool + " " + t.Name }
+
+// Input is what the rules depend on.
+type Input struct {
+	Host       generate.Host
+	Networks   []generate.Network
+	Addresses  []sdn.Address
+	GuestNodes map[uint32]string // needed only for port forwarding
+}
+
+// A Wait is a setting that has no rule yet, and why.
+type Wait struct{ Subnet, Reason string }
+
+// Rules returns all tables that can have rules of SDN, including those that need none.
+func Rules(in Input) ([]Table, []Wait) {
+	b := &builder{Input: in}
+	for _, t := range [][2]string{{"ebtables", "filter"}, {"ebtables", "nat"}, {"iptables", "nat"}, {"iptables", "raw"}, {"ip6tables", "nat"}, {"ip6tables", "raw"}} {
+		b.tables = append(b.tables, Table{Tool: t[0], Name: t[1], Chains: map[string][]string{}})
+	}
+	b.added = map[[4]string]bool{}
+	for _, b.network = range in.Networks {
+		n := b.network
+		if n.IsAnycast() {
+			b.addAnycast()
+		}
+		if n.Zone.Type == "bridge" && n.Zone.DHCP != "" {
+			b.addDNSGuard()
+		}
+		for _, s := range n.Subnets {
+			if n.Routes(in.Host.Node) && (s.SNAT || len(s.PortForwards) > 0) {
+				b.addNAT(s)
+			}
+		}
+	}
+	return b.tables, b.waits
+}
+
+type builder struct {
+	Input
+	network generate.Network // whose rules are being added
+	tables  []Table
+	added   map[[4]string]bool
+	waits   []Wait
+}
+
+// add appends a rule to a chain, unless it is there.
+func (b *builder) add(tool, table, chain, format string, args ...any) {
+	rule := fmt.Sprintf(format, args...)
+	t := &b.tables[slices.IndexFunc(b.tables, func(t Table) bool { return t.Tool == tool && t.Name == table })]
+	if name := b.network.Name(); len(t.VNets) == 0 || t.VNets[len(t.VNets)-1] != name {
+		t.VNets = append(t.VNets, name)
+	}
+	if key := [4]string{tool, table, chain, rule}; !b.added[key] {
+		b.added[key], t.Chains[chain] = true, append(t.Chains[chain], rule)
+	}
+}
+
+func toolFor(a netip.Addr) string {
+	if a.Is6() {
+		return "ip6tables"
+	}
+	return "iptables"
+}
+
+// addAnycast lets the node talk only to its own guests. What it routes to a guest on another node
+// leaves with a MAC address of the node, so that the gateway's is never learned on the uplink.
+func (b *builder) addAnycast() {
+	uplink := b.network.Uplink
+	b.add("ebtables", "filter", "INPUT", "-i %s -j DROP", uplink)
+	b.add("ebtables", "nat", "POSTROUTING", "-s %s -j %sGATEWAY", b.network.GatewayMAC(), chainPrefix)
+	b.add("ebtables", "nat", "GATEWAY", "-o %s -d Multicast -j DROP", uplink)
+	b.add("ebtables", "nat", "GATEWAY", "-o %s -p ARP -j DROP", uplink)
+	b.add("ebtables", "nat", "GATEWAY", "-o %s -j snat --to-src %s", uplink, generate.DerivedMAC("node "+b.Host.Node))
+}
+
+// addDNSGuard keeps dnsmasq from being an open resolver on a bridge that also leads to other networks.
+func (b *builder) addDNSGuard() {
+	bridge := b.network.Name()
+	for _, tool := range []string{"iptables", "ip6tables"} {
+		for _, protocol := range []string{"udp", "tcp"} {
+			b.add(tool, "raw", "PREROUTING", "-i %s -p %s --dport 53 -m addrtype --dst-type LOCAL -j %sDNS", bridge, protocol, chainPrefix)
+		}
+		for _, s := range b.network.Subnets {
+			if toolFor(s.Prefix.Addr()) == tool {
+				b.add(tool, "raw", "DNS", "-i %s -s %s -j RETURN", bridge, s.Prefix)
+			}
+		}
+		b.add(tool, "raw", "DNS", "-i %s -j DROP", bridge)
+	}
+}
+
+func (b *builder) addNAT(s sdn.Subnet) {
+	tool := toolFor(s.Prefix.Addr())
+	// A guest's packets are first tracked on its firewall bridge, where NAT would be decided too early.
+	b.add(tool, "raw", "PREROUTING", "-i fwbr+ -s %s -j CT --zone 1", s.Prefix)
+	b.add(tool, "raw", "PREROUTING", "-i fwbr+ -d %s -j CT --zone 1", s.Prefix)
+	for _, f := range s.PortForwards {
+		b.addForward(s, f)
+	}
+	if !s.SNAT {
+		return
+	}
+	uplinks := b.Host.DefaultRoute(s.Prefix.Addr()).Interfaces
+	if len(uplinks) == 0 {
+		b.waits = append(b.waits, Wait{s.ID, "snat: the node has no default route"})
+	}
+	for _, uplink := range uplinks {
+		routed := ""
+		if uplink == b.network.Name() {
+			routed = " -m physdev ! --physdev-is-bridged"
+		}
+		b.add(tool, "nat", "POSTROUTING", "-s %s ! -d %[1]s -o %s%s -j MASQUERADE", s.Prefix, uplink, routed)
+	}
+}
+
+// addForward passes connections to a guest. For a guest on another node it passes them to the same
+// port of that node, because the guest's replies go to the gateway there.
+func (b *builder) addForward(s sdn.Subnet, f sdn.PortForward) {
+	target, vmid := b.targetOf(s, f)
+	if !target.IsValid() {
+		b.waits = append(b.waits, Wait{s.ID, fmt.Sprintf("port-forward %d: guest %d has no address in this subnet", f.Port, f.Guest)})
+		return
+	}
+	tool, to := toolFor(target), netip.AddrPortFrom(target, uint16(f.ToPort))
+	if node := b.GuestNodes[vmid]; node != "" && node != b.Host.Node && b.network.Zone.Type != "evpn" {
+		relay := b.Host.Members[node]
+		if f.Listen.IsValid() || !relay.IsValid() || relay.Is6() != target.Is6() {
+			return
+		}
+		to = netip.AddrPortFrom(relay, uint16(f.Port))
+		b.add(tool, "nat", "POSTROUTING", "-d %s -p %s --dport %d -m conntrack --ctstate DNAT -j MASQUERADE", relay, f.Protocol, f.Port)
+	} else { // a neighbor of the target would get the reply directly, from an address that it has not asked
+		b.add(tool, "nat", "POSTROUTING", "-s %s -d %s -m conntrack --ctstate DNAT -j MASQUERADE", s.Prefix, target)
+	}
+	destination := map[string]string{"iptables": "! -d 127.0.0.0/8", "ip6tables": "! -d ::1"}[tool]
+	if f.Listen.IsValid() {
+		destination = "-d " + f.Listen.String()
+	}
+	for _, chain := range []string{"PREROUTING", "OUTPUT"} {
+		b.add(tool, "nat", chain, "%s -p %s --dport %d -m addrtype --dst-type LOCAL -j DNAT --to-destination %s", destination, f.Protocol, f.Port, to)
+	}
+}
+
+// targetOf returns the address to which a port is forwarded, and the guest that has it, if that is known.
+func (b *builder) targetOf(s sdn.Subnet, f sdn.PortForward) (netip.Addr, uint32) {
+	for _, a := range b.Addresses {
+		if a.Zone == s.Zone && s.Prefix.Contains(a.IP) && (a.IP == f.Address || f.Guest != 0 && a.VMID == f.Guest) {
+			return a.IP, a.VMID
+		}
+	}
+	return f.Address, 0
+}

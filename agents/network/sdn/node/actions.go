@@ -1,0 +1,152 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/network/sdn/generate"
+	"etcpve/cfs/format/report"
+)
+
+// An Action brings one part of the node up to date.
+type Action struct {
+	reconcile.Step
+	vnets  []string // that do not work while it fails
+	digest string   // of its input: with another one it is tried again at once
+	do     func(context.Context) error
+}
+
+func (a Action) String() string { return a.Verb + " " + a.Object }
+
+// Describe implements reconcile.Action.
+func (a Action) Describe() reconcile.Step { return a.Step }
+
+// A failure is remembered by the agent instead of being returned to the loop. The loop would delay the
+// whole key, and a kernel without VRFs must not delay the DHCP reservations of another zone.
+type failure struct {
+	digest string
+	err    error
+	delay  time.Duration
+	retry  time.Time
+}
+
+const firstDelay, longestDelay = 2 * time.Second, 2 * time.Minute
+
+// linksObject is that of the action that sets all interfaces.
+const linksObject = "SDN interfaces"
+
+// Plan implements reconcile.Agent. It leaves out the actions that have failed and wait for their next attempt.
+func (a *Agent) Plan(_ Desired, o Observed) []Action {
+	return slices.DeleteFunc(a.dueActions(o), func(action Action) bool {
+		f, hasFailed := o.Failures[action.Object]
+		return hasFailed && f.digest == action.digest && o.Now.Before(f.retry)
+	})
+}
+
+// dueActions returns an action for each difference. Rules come before interfaces, so that no frame
+// of an anycast gateway leaves the node.
+func (a *Agent) dueActions(o Observed) (all []Action) {
+	add := func(verb, object, reason string, vnets []string, input any, do func(context.Context) error) {
+		step := reconcile.Step{Object: object, Verb: verb, Reason: reason}
+		all = append(all, Action{step, vnets, report.Digest(fmt.Append(nil, input)), do})
+	}
+	for _, vnet := range o.OldServers {
+		add("stop", "dnsmasq of "+vnet, "the VNet has no DHCP on this node", nil, nil, func(ctx context.Context) error { return a.servers.Remove(ctx, vnet) })
+	}
+	for _, t := range o.Tables {
+		add("load", t.String()+" rules", "the rules for SNAT, port forwarding or an anycast gateway differ", t.VNets, t.Digest(), func(ctx context.Context) error { return a.filter.Load(ctx, t) })
+	}
+	if len(o.Links.Steps) > 0 || o.RecordIsOld {
+		all = append(all, a.linksAction(o))
+	}
+	for _, version := range o.Forwarding {
+		add("enable", fmt.Sprintf("IPv%d forwarding", version), "the node routes for a VNet or fabric", nil, nil, func(context.Context) error { return enableForwarding(version, o.Result.Networks) })
+	}
+	for _, c := range o.Ports {
+		add("set", "flags of port "+c.Port, "isolation or MAC learning differs from that of vnet "+c.VNet, []string{c.VNet}, c, func(context.Context) error { return c.Flags.Set(c.Port) })
+	}
+	for _, c := range o.Neighbors {
+		add("set", "neighbor entries of "+c.VNet, "the reserved addresses have changed", []string{c.VNet}, c, func(context.Context) error { return c.apply() })
+	}
+	for _, c := range o.Servers {
+		add("load", "dnsmasq of "+c.VNet, "it does not run with the current subnets, reservations and names", []string{c.VNet}, c, func(ctx context.Context) error { return a.servers.Set(ctx, c) })
+	}
+	if o.FRRDiffers {
+		var routed []string
+		for _, n := range o.Result.Networks {
+			if n.Zone.Type == "evpn" || n.Zone.Fabric != "" {
+				routed = append(routed, n.Name())
+			}
+		}
+		add("load", "FRR", "it does not run with the current controllers and fabrics", routed, o.Result.FRR, func(ctx context.Context) error { return a.FRR.Load(ctx, frrConfig(o.Result)) })
+	}
+	return all
+}
+
+func (a *Agent) linksAction(o Observed) Action {
+	const mostShown = 12
+	step, steps := reconcile.Step{Object: linksObject, Verb: "set", Reason: "the settings of VNets have changed"}, []string{}
+	for _, s := range o.Links.Steps {
+		steps, step.Interrupts = append(steps, s.String()), step.Interrupts || s.Interrupts
+	}
+	digest := report.Digest(fmt.Append(encodeRecord(o.Result.Networks), o.Result.Fabrics, steps))
+	if len(steps) > mostShown {
+		steps = append(steps[:mostShown], fmt.Sprintf("and %d more", len(steps)-mostShown))
+	}
+	if len(steps) > 0 {
+		step.Reason = strings.Join(steps, "; ")
+	}
+	return Action{Step: step, digest: digest, do: func(ctx context.Context) error { return a.setLinks(ctx, o.Result) }}
+}
+
+func (a *Agent) setLinks(ctx context.Context, r *generate.Result) error {
+	if err := a.writeRecord(r.Networks); err != nil {
+		return err
+	}
+	a.mu.Lock()
+	unfiltered := a.failures["ebtables nat rules"].err != nil || a.failures["ebtables filter rules"].err != nil
+	a.mu.Unlock()
+	if unfiltered {
+		r = r.WithoutAnycast()
+	}
+	result, err := a.Links.Set(ctx, linkConfig(r))
+	if err != nil {
+		return err
+	}
+	var problems []error
+	for _, p := range result.Problems {
+		if !p.Kept {
+			problems = append(problems, p)
+		}
+	}
+	if unfiltered {
+		problems = append(problems, errors.New("anycast gateways stay off until their ebtables rules are loaded"))
+	}
+	return errors.Join(problems...)
+}
+
+// Apply implements reconcile.Agent.
+func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
+	err := action.do(ctx)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err == nil {
+		delete(a.failures, action.Object)
+		return nil
+	}
+	delay := firstDelay
+	if last := a.failures[action.Object]; last.digest == action.digest {
+		delay = min(2*last.delay, longestDelay)
+	}
+	a.failures[action.Object] = failure{action.digest, err, delay, time.Now().Add(delay)}
+	a.Log.Error("action failed", "agent", "sdn", "action", action.String(), "retry", delay, "err", err)
+	return nil
+}

@@ -1,0 +1,188 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/network/sdn/generate"
+	"etcpve/agents/network/sdn/guestport"
+	"etcpve/agents/network/sdn/probe"
+	"etcpve/cfs/format/sdn"
+)
+
+func forwardingFile(version int) string {
+	return fmt.Sprintf("/proc/sys/net/ipv%d/conf/all/forwarding", version)
+}
+
+func hasValue(file, value string) bool {
+	text, _ := os.ReadFile(file) // an unreadable setting has no value
+	return strings.TrimSpace(string(text)) == value
+}
+
+// missingForwarding returns the IP versions for which the node is a router and does not forward yet.
+// The setting of the VNet's bridge alone would let requests out but no reply in.
+func missingForwarding(networks []generate.Network, fabrics []generate.Stanza) (versions []int) {
+	needs := map[int]bool{6: slices.ContainsFunc(fabrics, func(s generate.Stanza) bool { return strings.HasPrefix(s.Method, "inet6") })}
+	for _, n := range networks {
+		for _, s := range n.Subnets {
+			isGateway := s.Gateway.IsValid() && n.NodeAddress(s) == s.Gateway
+			if isGateway || n.Zone.Type == "bridge" && (s.SNAT || len(s.PortForwards) > 0) {
+				needs[map[bool]int{true: 4, false: 6}[s.Prefix.Addr().Is4()]] = true
+			}
+		}
+	}
+	return slices.DeleteFunc([]int{4, 6}, func(version int) bool { return !needs[version] || hasValue(forwardingFile(version), "1") })
+}
+
+// enableForwarding makes the node a router. An interface that has its IPv6 default route from router
+// advertisements keeps accepting them, which it would not by default.
+func enableForwarding(version int, vnets []generate.Network) error {
+	if version == 6 {
+		files, _ := filepath.Glob("/proc/sys/net/ipv6/conf/*/accept_ra") // the pattern is well formed
+		ours := byName(vnets)
+		for _, file := range files {
+			dir := filepath.Dir(file)
+			name := filepath.Base(dir)
+			isUplink := name != "all" && name != "default" && len(ours[name].Stanzas) == 0 && hasAdvertisedRoute(name)
+			if isUplink && hasValue(file, "1") {
+				if err := os.WriteFile(file, []byte("2"), 0); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return os.WriteFile(forwardingFile(version), []byte("1"), 0)
+}
+
+func hasAdvertisedRoute(name string) bool {
+	link, err := netlink.LinkByName(name)
+	if err != nil {
+		return false
+	}
+	filter := &netlink.Route{LinkIndex: link.Attrs().Index, Protocol: unix.RTPROT_RA}
+	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V6, filter, netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL)
+	return err != nil || len(routes) > 0
+}
+
+// A portChange gives the port of a running guest the flags of its VNet.
+type portChange struct {
+	VNet, Port string
+	Flags      bridgeport.Flags
+}
+
+func portChanges(networks []generate.Network, h generate.Host, macs map[string]string) (changes []portChange, err error) {
+	var have map[string]netlink.Protinfo
+	for _, n := range networks {
+		for _, port := range h.Links[n.Name()].GuestPorts {
+			if have == nil {
+				if have, err = probe.Retry(portFlags); err != nil {
+					return nil, fmt.Errorf("list the flags of bridge ports: %w", err)
+				}
+			}
+			mac, isOwn := macs[port]
+			want := guestport.FlagsOf(n.Zone, n.VNet, mac)
+			flags, isPort := have[port]
+			// The port of a guest that is migrating is left as it was plugged.
+			learningDiffers := flags.Learning != (want.OnlyMAC == "") && (isOwn || !n.Zone.DisableMACLearning)
+			if isPort && (flags.Isolated != want.Isolated || learningDiffers) {
+				changes = append(changes, portChange{n.Name(), port, want})
+			}
+		}
+	}
+	return changes, nil
+}
+
+// portFlags returns the flags of all ports of Linux bridges, in one request.
+func portFlags() (map[string]netlink.Protinfo, error) {
+	request := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
+	request.AddData(nl.NewIfInfomsg(unix.AF_BRIDGE))
+	messages, err := request.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWLINK)
+	all := map[string]netlink.Protinfo{}
+	for _, m := range messages {
+		if link, err := netlink.LinkDeserialize(nil, m); err == nil && link.Attrs().Protinfo != nil {
+			all[link.Attrs().Name] = *link.Attrs().Protinfo
+		}
+	}
+	return all, err
+}
+
+// A neighborChange is the permanent ARP and NDP entries that a VNet needs. An anycast gateway cannot
+// ask for the MAC address of a guest on another node, because that node's gateway would get the answer.
+type neighborChange struct {
+	VNet string
+	Set  map[netip.Addr]string // "" removes an entry
+}
+
+func neighborChanges(networks []generate.Network, h generate.Host, addresses []sdn.Address) (changes []neighborChange, err error) {
+	if !slices.ContainsFunc(networks, generate.Network.IsAnycast) {
+		return nil, nil
+	}
+	entries, err := probe.Retry(func() ([]netlink.Neigh, error) { return netlink.NeighList(0, netlink.FAMILY_ALL) })
+	if err != nil {
+		return nil, fmt.Errorf("list the neighbors: %w", err)
+	}
+	for _, n := range networks {
+		if !n.IsAnycast() {
+			continue
+		}
+		set := reservedMACs(n, addresses)
+		for _, e := range entries {
+			ip, ok := netip.AddrFromSlice(e.IP)
+			if ip = ip.Unmap(); !ok || e.LinkIndex != h.Links[n.Name()].Index || e.State != netlink.NUD_PERMANENT {
+				continue
+			}
+			if mac := set[ip]; mac == e.HardwareAddr.String() {
+				delete(set, ip)
+			} else {
+				set[ip] = mac
+			}
+		}
+		if len(set) > 0 {
+			changes = append(changes, neighborChange{n.Name(), set})
+		}
+	}
+	return changes, nil
+}
+
+func reservedMACs(n generate.Network, addresses []sdn.Address) map[netip.Addr]string {
+	macs := map[netip.Addr]string{}
+	for _, a := range addresses {
+		if a.Zone != n.Zone.ID || !slices.ContainsFunc(n.Subnets, func(s sdn.Subnet) bool { return s.Prefix.Contains(a.IP) && n.NodeAddress(s).IsValid() }) {
+			continue
+		}
+		if mac, err := net.ParseMAC(a.MAC); err == nil {
+			macs[a.IP] = mac.String()
+		}
+	}
+	return macs
+}
+
+func (c neighborChange) apply() error {
+	link, err := netlink.LinkByName(c.VNet)
+	if err != nil {
+		return fmt.Errorf("bridge %s: %w", c.VNet, err)
+	}
+	for ip, mac := range c.Set {
+		entry := &netlink.Neigh{LinkIndex: link.Attrs().Index, IP: ip.AsSlice(), State: netlink.NUD_PERMANENT}
+		if entry.HardwareAddr, _ = net.ParseMAC(mac); mac != "" {
+			err = netlink.NeighSet(entry)
+		} else if err = netlink.NeighDel(entry); errors.Is(err, unix.ENOENT) {
+			err = nil
+		}
+		if err != nil {
+			return fmt.Errorf("neighbor entry for %s: %w", ip, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,144 @@
+// Package node is the SDN agent of a node. It applies sdn/.running-config to the node's interfaces,
+// packet filter, DHCP servers and routing daemons, and reports the state of each zone.
+package node
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/network/links"
+	"etcpve/agents/network/sdn/dnsmasq"
+	"etcpve/agents/network/sdn/frr"
+	"etcpve/agents/network/sdn/nat"
+	"etcpve/agents/network/sdn/probe"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/view"
+)
+
+// Options say where the agent works. All are required.
+type Options struct {
+	Tree, Node string
+	RunDir     string // for what lasts until the node is booted; everybody must be able to enter it
+	Links      *links.Engine
+	FRR        frr.Suite
+	Log        *slog.Logger
+}
+
+// key is the agent's only one.
+const key = "sdn"
+
+// resync is how soon a daemon that has ended, or a rule that was deleted, is noticed.
+const resync = 15 * time.Second
+
+// An Agent applies the SDN configuration on one node.
+type Agent struct {
+	Options
+	loop    *reconcile.Loop
+	events  chan string
+	servers dnsmasq.Servers
+	filter  nat.Driver
+
+	isInUse atomic.Bool // the node has an SDN configuration, so that changes of its network matter
+
+	mu       sync.Mutex         // guards failures
+	failures map[string]failure // by the object of the action
+}
+
+// New returns the agent of a node.
+func New(o Options) *Agent {
+	a := &Agent{Options: o, events: make(chan string), servers: dnsmasq.Servers{Dir: o.RunDir}, filter: nat.Driver{Dir: o.RunDir}, failures: map[string]failure{}}
+	a.loop = reconcile.NewLoop(a, reconcile.Options{Name: "sdn", Tree: o.Tree, Node: o.Node, Keys: reconcile.OneKey(key), Events: a.events, Resync: resync, Log: o.Log})
+	return a
+}
+
+// Loop answers for the agent's plans.
+func (a *Agent) Loop() *reconcile.Loop { return a.loop }
+
+// Run works until ctx ends. Interfaces, rules and daemons stay as they are then.
+func (a *Agent) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() { a.watchMachine(ctx) })
+	return a.loop.Run(ctx)
+}
+
+// Desired is what the files ask of the node.
+type Desired struct {
+	Content      []byte // of the applied configuration; nil before the first apply
+	Config       *sdn.Config
+	Addresses    []sdn.Address
+	AddressError string // why the addresses cannot be read; the VNets work without them
+	Members      map[string]netip.Addr
+	GuestNodes   map[uint32]string // read only if ports are forwarded
+	PortMACs     map[string]string // of the node's guests, by the name of their port; read only if a zone disables learning
+}
+
+// Desired implements reconcile.Agent.
+func (a *Agent) Desired(v *view.View, _ string) (d Desired, err error) {
+	if d.Content, err = v.Read(sdn.RunningFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return d, err
+	}
+	if d.Config, err = sdn.ParseRunning(string(d.Content)); err != nil || d.Content == nil {
+		return d, err
+	}
+	if addresses, err := sdn.ReadAddresses(v); err != nil {
+		d.AddressError = err.Error()
+	} else {
+		d.Addresses = addresses.All()
+	}
+	if _, err := v.Exists("corosync.conf"); err != nil { // it changes with the members, whose own file cannot be watched
+		return d, err
+	}
+	if d.Members, err = probe.Members(v); err != nil {
+		return d, err
+	}
+	return d, a.readGuests(v, &d)
+}
+
+func (a *Agent) readGuests(v *view.View, d *Desired) error {
+	forwards := slices.ContainsFunc(d.Config.Subnets, func(s sdn.Subnet) bool { return len(s.PortForwards) > 0 })
+	fixesMACs := slices.ContainsFunc(d.Config.Zones, func(z sdn.Zone) bool { return z.DisableMACLearning })
+	if !forwards && !fixesMACs {
+		return nil
+	}
+	guests, err := v.Guests()
+	d.GuestNodes, d.PortMACs = map[uint32]string{}, map[string]string{}
+	for _, g := range guests {
+		if d.GuestNodes[g.VMID] = g.Node; !fixesMACs || g.Node != a.Node {
+			continue
+		}
+		c, _, err := v.Guest(g)
+		if err != nil {
+			continue // it has just moved, or its own agent reports the error
+		}
+		for _, nic := range guest.Nets(g.Kind, c.Main) {
+			d.PortMACs[bridgeport.Of(g.Kind, g.VMID, nic.Key, nic.Options).OnBridge()] = nic.MAC
+		}
+	}
+	return err
+}
+
+// Track implements reconcile.Tracker.
+func (a *Agent) Track(_ string, d Desired, o Observed) {
+	a.isInUse.Store(d.Content != nil || o.Result != nil && len(o.Result.Networks) > 0)
+	due := a.dueActions(o)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for object := range a.failures {
+		if !slices.ContainsFunc(due, func(action Action) bool { return action.Object == object }) {
+			delete(a.failures, object)
+		}
+	}
+}
