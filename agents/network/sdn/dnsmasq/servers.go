@@ -117,6 +117,12 @@ func (s Servers) start(ctx context.Context, state State) error {
 	if _, err := exec.LookPath("dnsmasq"); err != nil {
 		return errors.New("dnsmasq is not installed: apt install dnsmasq-base")
 	}
+	// It would start all the same, and then know no reservations.
+	for dir := s.Dir; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if info, err := os.Stat(dir); err == nil && info.Mode()&0o001 == 0 {
+			return fmt.Errorf("dnsmasq runs as the user nobody, and cannot enter %s: chmod o+x %[1]s", dir)
+		}
+	}
 	file := func(name string) string { return s.file(state.VNet, name) }
 	argv := []string{
 		"dnsmasq", "--conf-file=" + file("dnsmasq.conf"), "-x", file("dnsmasq.pid"),

@@ -47,7 +47,7 @@ func (d Driver) Load(ctx context.Context, t Table) error {
 		return err
 	}
 	// The empty record makes the next agent look at the table, should this one end now.
-	if err := errors.Join(os.MkdirAll(d.Dir, 0o755), os.WriteFile(d.recordFile(t), nil, 0o600)); err != nil {
+	if err := errors.Join(host.MakeShared(d.Dir), os.WriteFile(d.recordFile(t), nil, 0o600)); err != nil {
 		return err
 	}
 	argv := []string{t.Tool + "-restore", "--noflush"}

@@ -1,0 +1,94 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"etcpve/agents/network/sdn/generate"
+	"etcpve/cfs/format/sdn"
+)
+
+func network(name, problem string) generate.Network {
+	n := generate.Network{VNet: sdn.VNet{Section: sdn.Section{ID: name}}, Uplink: "vxlan_" + name, Problem: problem}
+	if problem == "" {
+		n.Stanzas = []generate.Stanza{{Name: name}}
+	}
+	return n
+}
+
+// setUp returns the names of the VNets that have stanzas.
+func setUp(r *generate.Result) (names []string) {
+	for _, n := range r.Networks {
+		if len(n.Stanzas) > 0 {
+			names = append(names, n.Name())
+		}
+	}
+	return names
+}
+
+func TestAVNetStaysForItsGuestsAndDuringAProblem(t *testing.T) {
+	a := New(Options{RunDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)})
+	if err := a.writeRecord([]generate.Network{network("broken", ""), network("empty", ""), network("used", "")}); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := a.readRecord()
+	r := &generate.Result{Networks: []generate.Network{network("broken", "no bridge"), network("new", "no bridge")}}
+	kept := keepInUse(r, before, generate.Host{Links: map[string]generate.Link{"used": {GuestPorts: []string{"tap100i0"}}, "empty": {}}})
+	if got, want := setUp(r), []string{"broken", "used"}; !slices.Equal(got, want) || !slices.Equal(kept, []string{"used"}) || r.Networks[0].Problem != "no bridge" {
+		t.Errorf("got %q with %q kept and the problem %q; want %q, the latter kept, and the problem still shown", got, kept, r.Networks[0].Problem, want)
+	}
+}
+
+func TestTheNodesOwnInterfacesAreNotTakenOver(t *testing.T) {
+	h := generate.Host{Links: map[string]generate.Link{
+		"eth0":  {},
+		"left":  {Bridge: true, Ports: []string{"vxlan_left"}, GuestPorts: []string{"tap100i0"}},
+		"ours":  {Bridge: true, Ports: []string{"added"}},
+		"vmbr0": {Bridge: true, Ports: []string{"eth0"}},
+		"vmbr1": {Bridge: true, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/24")}},
+	}}
+	r := &generate.Result{}
+	for _, name := range []string{"eth0", "left", "new", "ours", "vmbr0", "vmbr1"} {
+		r.Networks = append(r.Networks, network(name, ""))
+	}
+	refuseHostInterfaces(r, []generate.Network{network("ours", "")}, h)
+	if got, want := setUp(r), []string{"left", "new", "ours"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAFailedActionWaitsAlone(t *testing.T) {
+	a := New(Options{Log: slog.New(slog.DiscardHandler)})
+	o := Observed{Result: &generate.Result{FRR: "first"}, FRRDiffers: true, OldServers: []string{"lan"}, Failures: a.failures, Now: time.Now()}
+	planned := func() (texts []string) {
+		for _, action := range a.Plan(Desired{}, o) {
+			texts = append(texts, action.String())
+		}
+		return texts
+	}
+	failing := a.Plan(Desired{}, o)[1]
+	failing.do = func(context.Context) error { return errors.New("frr is not installed") }
+	if err := a.Apply(t.Context(), key, failing); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := planned(), []string{"stop dnsmasq of lan"}; !slices.Equal(got, want) {
+		t.Errorf("got the plan %q, want %q", got, want)
+	}
+	r := a.Report(key, Desired{Config: sdn.NewConfig(nil)}, o, nil)
+	if want := []string{"FRR: frr is not installed"}; !slices.Equal(r.Errors, want) || r.Again <= 0 {
+		t.Errorf("got the errors %q and another run after %s, want %q and a run", r.Errors, r.Again, want)
+	}
+	o.Result.FRR = "second"
+	if got := planned(); len(got) != 2 {
+		t.Errorf("got the plan %q for another configuration, want FRR in it", got)
+	}
+	o.Result.FRR, o.Now = "first", time.Now().Add(firstDelay)
+	if got := planned(); len(got) != 2 {
+		t.Errorf("got the plan %q after the delay, want FRR in it", got)
+	}
+}
