@@ -210,7 +210,7 @@ func (s *session) converge(ctx context.Context, c Config, final map[string]*spec
 		if in, err = s.observe(ctx, c); err != nil {
 			return Result{Steps: a.done}, err
 		}
-		in.Refused = a.refused
+		in.Refused, in.Final = a.refused, final
 		p = plan.New(in)
 		s.record, a.problems = p.Intent, nil
 		lasting = append(lasting, aboutGuests(p.Problems)...)
@@ -233,10 +233,7 @@ func (s *session) converge(ctx context.Context, c Config, final map[string]*spec
 	for _, problem := range a.problems {
 		failed[problem.Link] = true
 	}
-	if final == nil {
-		final = p.Goal
-	}
-	err := s.store.save(s.record.Settle(final, failed, func(name string) int {
+	err := s.store.save(s.record.Settle(p.Goal, failed, func(name string) int {
 		if l := in.Kernel.Links[name]; l != nil {
 			return l.Index
 		}

@@ -126,14 +126,19 @@ func (s *Snapshot) addAddresses(in plan.Input, l *spec.Link) {
 	}
 }
 
-// addRoutes takes the routes through the links of the snapshot. Routes through other links are only
-// carried, in case the next configuration replaces one of them.
+// addRoutes takes the routes through the links of the snapshot. Routes through other links are
+// carried if the next configuration replaces them.
 func (s *Snapshot) addRoutes(in plan.Input) {
-	seen := map[spec.RouteKey]bool{}
+	seen, replaced := map[spec.RouteKey]bool{}, map[spec.RouteKey]bool{}
+	for _, l := range in.Desired.Links {
+		for _, r := range l.Routes {
+			replaced[r.Key()] = true
+		}
+	}
 	for _, r := range in.Kernel.Routes {
 		if l := s.Live[r.Link]; l != nil && !seen[r.Key()] {
 			l.Routes = append(l.Routes, r)
-		} else if r.Link != "" && !seen[r.Key()] {
+		} else if r.Link != "" && replaced[r.Key()] && !seen[r.Key()] {
 			s.Carried.Routes = append(s.Carried.Routes, plan.CarriedRoute{From: r.Link, Route: r})
 		}
 		seen[r.Key()] = true

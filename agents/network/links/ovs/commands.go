@@ -27,7 +27,7 @@ func (p *Port) Delete() []string {
 }
 
 // Add returns the arguments that create a bridge or a port with its settings.
-func Add(owner string, l *spec.Link, userspace bool) []string {
+func Add(m Mark, l *spec.Link, userspace bool) []string {
 	args := []string{"--", "add-port", l.OVS.Bridge, l.Name}
 	switch l.Kind {
 	case spec.OVSBridge:
@@ -38,12 +38,12 @@ func Add(owner string, l *spec.Link, userspace bool) []string {
 		args = append([]string{"--", "add-bond", l.OVS.Bridge, l.Name}, l.OVS.Members...)
 	}
 	changes, _ := (&Port{Members: l.OVS.Members}).changes(l, &spec.OVS{})
-	return slices.Concat(args, changes, mark(owner, l))
+	return slices.Concat(args, changes, m.args(l.Name))
 }
 
 // Update returns the arguments that give an existing port the settings of l, with a description of
 // each change; none if it has them. Previous is what the owner's record has, or nil.
-func (p *Port) Update(owner string, l *spec.Link, previous *spec.OVS) (args, described []string) {
+func (p *Port) Update(m Mark, l *spec.Link, previous *spec.OVS) (args, described []string) {
 	if p.Applied != nil {
 		previous = p.Applied
 	} else if previous == nil {
@@ -52,15 +52,21 @@ func (p *Port) Update(owner string, l *spec.Link, previous *spec.OVS) (args, des
 	if args, described = p.changes(l, previous); args == nil {
 		return nil, nil
 	}
-	return append(args, mark(owner, l)...), described
+	return append(args, m.args(l.Name)...), described
 }
 
-func mark(owner string, l *spec.Link) []string {
-	if owner == "" {
-		return nil
+// A Mark says in the database who has a port, and with which settings. Without settings, nobody has it.
+type Mark struct {
+	Owner   string
+	Applied *spec.OVS
+}
+
+func (m Mark) args(port string) []string {
+	if m.Applied == nil {
+		return []string{"--", "remove", spec.PortTable, port, "external_ids", strings.TrimPrefix(ownerKey, "external_ids:"), strings.TrimPrefix(appliedKey, "external_ids:")}
 	}
-	applied, _ := json.Marshal(l.OVS) // only strings
-	return []string{"--", "set", spec.PortTable, l.Name, ownerKey + "=" + quote(owner), appliedKey + "=" + quote(string(applied))}
+	applied, _ := json.Marshal(m.Applied) // only strings
+	return []string{"--", "set", spec.PortTable, port, ownerKey + "=" + quote(m.Owner), appliedKey + "=" + quote(string(applied))}
 }
 
 func quote(s string) string {
@@ -170,7 +176,7 @@ func (p *Port) Spec() *spec.OVS {
 		for _, column := range slices.Sorted(maps.Keys(p.rows[table])) {
 			name, _, _ := strings.Cut(column, ":")
 			value := p.rows[table].value(column)
-			if !slices.Contains(describing[table], name) || value == "" || value == "false" && name == column {
+			if !slices.Contains(describing[table], name) || value == "" || value == "false" && name == column || name == "type" && p.Kind == spec.OVSBridge {
 				continue
 			}
 			if name != column || name == "mac" {

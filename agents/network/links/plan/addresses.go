@@ -176,7 +176,7 @@ func (p *planner) addAddress(l *spec.Link, a spec.Address, optional bool) {
 		return
 	}
 	step := Step{Link: l.Name, Action: AddAddress, Detail: a.Prefix.String(), Operands: Operands{Address: a, Optional: optional, Provides: hasAddresses(l.Name, a.Family())}}
-	if l.Master != "" && !p.isPort(l) { // outside its VRF, the address would be in the node's own routing table
+	if p.needsVRF(l) {
 		if step.Needs = []Need{{l.Name, attached}}; have.Master != l.Master {
 			return
 		}

@@ -95,14 +95,17 @@ func (p *planner) build(l *spec.Link) {
 	case spec.VXLAN:
 		p.syncSettings(l, option.VXLAN)
 		p.syncRemotes(l, have)
-	case spec.Bridge:
+	}
+	if have.Kind == spec.Bridge {
 		p.syncSettings(l, option.Bridge)
 	}
 	p.syncSettings(l, option.General)
-	p.syncSettings(l, option.IPv4)
-	p.syncSettings(l, option.IPv6)
 	if master := p.kindOf(l.Master); master == spec.VRF || p.kindOf(have.Master) == spec.VRF && master != spec.Bond {
 		p.syncMaster(l) // before its addresses, which it would lose
+	}
+	if !p.needsVRF(l) || have.Master == l.Master {
+		p.syncSettings(l, option.IPv4)
+		p.syncSettings(l, option.IPv6)
 	}
 	if orNone(p.want[l.Master]).Kind != spec.Bond { // the bond brings it up
 		p.syncUp(l)
@@ -298,7 +301,7 @@ func (p *planner) syncOption(l *spec.Link, o *option.Option) {
 func (p *planner) set(have *kernel.Link, o *option.Option, value string) {
 	interrupts := have.Index != 0 && (o.Name == option.MAC || o.Name == option.STP && value == option.On || o.Name == option.BridgeProtocol)
 	step := Step{Link: have.Name, Action: Set, Detail: o.Name + " " + cmp.Or(value, "to none"), Interrupts: interrupts, Operands: Operands{Option: o, Value: value}}
-	if o.Scope == option.Port {
+	if o.Scope == option.Port || o.Sysctl != "" && p.needsVRF(orNone(p.want[have.Name])) {
 		step.Needs = []Need{{have.Name, attached}}
 	}
 	p.add(step)
@@ -398,6 +401,9 @@ func (p *planner) removeGone() {
 		}
 		for _, scope := range []option.Scope{option.General, option.IPv4, option.IPv6} {
 			p.syncSettings(&spec.Link{Name: name}, scope)
+		}
+		if have.Kind == spec.Bridge && p.old[name].Kind == spec.Existing {
+			p.syncSettings(&spec.Link{Name: name}, option.Bridge)
 		}
 	}
 	for _, name := range sortedKeys(p.doomed) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/network/bridgeport"
 	"etcpve/agents/network/links/option"
 	"etcpve/agents/network/links/ovs"
 	"etcpve/agents/network/links/spec"
@@ -82,7 +83,9 @@ func (p *planner) borrowExisting() {
 	for name, l := range p.want {
 		if l.Implied && p.links[name] != nil && orNone(p.old[name]).Kind == spec.Existing {
 			l = l.Clone()
-			maps.DeleteFunc(l.Settings, func(name, _ string) bool { return option.Named(name).Scope == option.Scope(l.Kind) })
+			for _, derived := range []string{option.STP, option.ForwardDelay, option.VLANID, option.VLANProtocol} {
+				delete(l.Settings, derived)
+			}
 			l.Kind, l.Parent = spec.Existing, ""
 			p.want[name] = l
 		}
@@ -119,7 +122,7 @@ func (p *planner) keepBridgesInUse() {
 // guestsOf returns the ports of a bridge that lead to guests.
 func (p *planner) guestsOf(bridge string) []string {
 	return slices.DeleteFunc(slices.Clone(p.members[bridge]), func(port string) bool {
-		return !spec.IsGuestPort(port) || p.links[port] == nil || p.old[port] != nil || orNone(p.want[port]).Master != ""
+		return !bridgeport.IsGuestPort(port) || p.links[port] == nil || p.old[port] != nil || orNone(p.want[port]).Master != ""
 	})
 }
 

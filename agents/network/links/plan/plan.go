@@ -22,7 +22,8 @@ type Input struct {
 	Owner   string
 	AddsOn  bool // the owner adds to a network that somebody else configures
 	Desired spec.Config
-	Skipped map[string]string // the reason, for links that must not be touched
+	Final   map[string]*spec.Link // if not nil, what the owner is to have afterwards, instead of Desired
+	Skipped map[string]string     // the reason, for links that must not be touched
 	Record  Record
 	Others  map[string]Record // by owner
 	Kernel  kernel.State

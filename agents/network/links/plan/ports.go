@@ -51,6 +51,10 @@ func (p *planner) isPort(l *spec.Link) bool {
 	return l.Switch() != "" && !l.Kind.IsOVS() || p.ovsBondOf(l.Name) != ""
 }
 
+// needsVRF reports whether a link belongs into a VRF. Outside of it, the link must neither have
+// addresses nor forward, or its traffic would use the node's own routing table.
+func (p *planner) needsVRF(l *spec.Link) bool { return l.Master != "" && !p.isPort(l) }
+
 func (p *planner) ovsBondOf(name string) string {
 	if p.ovsMembers == nil {
 		p.ovsMembers = map[string]string{}
@@ -250,7 +254,7 @@ func (p *planner) returnGuests() {
 				Message: fmt.Sprintf("the guest port %s is deleted with Open vSwitch's bridge: restart the guest", guest.Name)})
 		case have == nil || have.Index != guest.Index || p.switched[guest.Name] != nil || have.Master != "" && have.Master != guest.Bridge:
 		case bridge.Kind == spec.OVSBridge:
-			p.addToSwitch(&spec.Link{Name: guest.Name, OVS: ovs.GuestPort(guest.Bridge, guest.VLANs)}, "")
+			p.addToSwitch(&spec.Link{Name: guest.Name, OVS: ovs.GuestPort(guest.Bridge, guest.VLANs)}, ovs.Mark{})
 		case tagged && bridge.Settings[option.VLANAware] != option.On && have.Master == "":
 			p.problemf(guest.Bridge, "is not VLAN-aware, so the guest port %s of VLAN %d is left disconnected: restart the guest", guest.Name, guest.VLANs.PVID)
 		default:
@@ -293,24 +297,24 @@ func (p *planner) syncOVSBond(l *spec.Link) {
 }
 
 func (p *planner) syncOVSPort(l *spec.Link) {
-	port := p.switched[l.Name]
+	port, mark := p.switched[l.Name], ovs.Mark{Owner: p.Owner, Applied: orNone(p.Goal[l.Name]).OVS}
 	if l.Kind != spec.OVSBridge && p.kindOf(l.Switch()) != spec.OVSBridge {
 		p.problemf(l.Name, "%s is not an Open vSwitch bridge", l.Switch())
 		return
 	}
 	if port == nil || !port.Fits(l) {
-		p.addToSwitch(l, p.Owner)
+		p.addToSwitch(l, mark)
 		return
 	}
-	if args, described := port.Update(p.Owner, l, orNone(p.old[l.Name]).OVS); args != nil {
+	if args, described := port.Update(mark, l, orNone(p.old[l.Name]).OVS); args != nil {
 		p.add(Step{Link: l.Name, Action: Set, Detail: "in Open vSwitch: " + strings.Join(described, "; "), Interrupts: l.Kind != spec.OVSBridge, Operands: Operands{OVS: args}})
 	} else if port.Error != "" {
 		p.problemf(l.Name, "Open vSwitch: %s", port.Error)
 	}
 }
 
-func (p *planner) addToSwitch(l *spec.Link, owner string) {
-	step := Step{Link: l.Name, Action: Create, Detail: string(l.Kind), Operands: Operands{OVS: ovs.Add(owner, l, p.OVS.Userspace), Provides: Need{l.Name, Exists}}}
+func (p *planner) addToSwitch(l *spec.Link, mark ovs.Mark) {
+	step := Step{Link: l.Name, Action: Create, Detail: string(l.Kind), Operands: Operands{OVS: ovs.Add(mark, l, p.OVS.Userspace), Provides: Need{l.Name, Exists}}}
 	port := &ovs.Port{Name: l.Name, Kind: l.Kind, Bridge: l.Switch(), Members: l.OVS.Members}
 	switch have := p.links[l.Name]; {
 	case l.Kind == spec.OVSBridge && p.OVS.Userspace:

@@ -92,6 +92,11 @@ func (r Record) Settle(goal map[string]*spec.Link, failed map[string]bool, index
 			settled.Links[name] = l
 		}
 	}
+	for _, guest := range r.Carried.Guests {
+		if settled.Links[guest.Bridge] != nil && index(guest.Bridge) == 0 { // it could not be created again
+			settled.Carried.Guests = append(settled.Carried.Guests, guest)
+		}
+	}
 	for name, l := range settled.Links {
 		if r.Raised[name] {
 			settled.Raised[name] = true
@@ -144,6 +149,9 @@ func (p *planner) beginIntent() {
 		if old := p.old[name]; old != nil {
 			p.Goal[name] = old
 		}
+	}
+	if p.Final != nil {
+		p.Goal = p.Final
 	}
 	for name, h := range p.Record.History {
 		p.Intent.History[name] = p.nextHistory(name, *h)

@@ -93,6 +93,9 @@ func (c *converter) link(name string) *Link {
 		s.failf("iface", "the name of an interface has at most %d characters, and neither '/' nor ':'", longestName)
 	}
 	s.settings(l, option.General, option.IPv4, option.IPv6, option.Scope(l.Kind))
+	if l.Kind == Existing && s.has(option.BridgeProtocol) { // for a bridge that somebody else creates
+		s.set(l, option.Named(option.BridgeProtocol), s.get(option.BridgeProtocol))
+	}
 	if value := s.get("link-down"); value != "" {
 		var err error
 		l.Down, err = option.ParseFlag(value)
@@ -181,7 +184,11 @@ func (c *converter) lowerLinks(s *stanza, l *Link) {
 
 func (c *converter) enslave(s *stanza, key, port, master string, position int) {
 	p := c.link(port)
-	if other := cmp.Or(p.Master, p.Switch()); other != "" && other != master {
+	other := p.Master
+	if p.Kind != OVSInternal { // which connects the switch with a Linux bridge
+		other = cmp.Or(other, p.Switch())
+	}
+	if other != "" && other != master {
 		s.failf(key, "%s is already used on interface '%s'", port, other)
 		return
 	}

@@ -79,7 +79,11 @@ func (c *converter) openVSwitch(s *stanza, l *Link) {
 
 func (c *converter) ovsPort(bridge *stanza, name string, position int) {
 	p := c.link(name)
-	if other := cmp.Or(p.Master, p.Switch()); other != "" && other != bridge.name || p.Kind == OVSBridge {
+	other := p.Switch()
+	if p.Kind != OVSInternal {
+		other = cmp.Or(p.Master, other)
+	}
+	if other != "" && other != bridge.name || p.Kind == OVSBridge {
 		bridge.failf("ovs_ports", "%s is already used on interface '%s'", name, cmp.Or(other, name))
 		return
 	}

@@ -159,8 +159,10 @@ func (l *Link) Switch() string {
 func Ports(links map[string]*Link) map[string][]string {
 	ports := map[string][]string{}
 	for name, l := range links {
-		if master := cmp.Or(l.Master, l.Switch()); master != "" {
-			ports[master] = append(ports[master], name)
+		for _, master := range []string{l.Master, l.Switch()} {
+			if master != "" {
+				ports[master] = append(ports[master], name)
+			}
 		}
 	}
 	for _, list := range ports {
@@ -240,9 +242,4 @@ func union[T comparable](list, more []T) []T {
 		}
 	}
 	return list
-}
-
-// IsGuestPort reports whether a port's name says that it leads to a guest.
-func IsGuestPort(name string) bool {
-	return slices.ContainsFunc([]string{"tap", "veth", "fwpr", "fwln"}, func(p string) bool { return strings.HasPrefix(name, p) })
 }

@@ -97,6 +97,9 @@ func (s *stanza) method(family string) string {
 }
 
 func (s *stanza) failf(key, format string, args ...any) {
+	if strings.HasPrefix(key, "ovs-") { // as files usually spell them
+		key = strings.ReplaceAll(key, "-", "_")
+	}
 	s.errs = append(s.errs, &interfaces.Error{Interface: s.name, Key: key, Message: fmt.Sprintf(format, args...)})
 }
 

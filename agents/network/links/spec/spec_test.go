@@ -1,0 +1,114 @@
+package spec
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"etcpve/cfs/format/interfaces"
+)
+
+// convert reads a file whose lines are separated by semicolons. Every stanza starts automatically.
+func convert(short string) (Config, error) {
+	f := interfaces.Parse(strings.ReplaceAll(short, "; ", "\n"), nil)
+	for _, i := range f.Interfaces {
+		i.Autostart = true
+	}
+	return FromInterfaces(f)
+}
+
+func TestWrongOptionsNameTheirInterfaceAndKey(t *testing.T) {
+	for text, want := range map[string]string{
+		"iface eth0; address 10.0.0.300/24":                              "eth0: address: '10.0.0.300/24' is not an IP address with a prefix length",
+		"iface eth0; gateway router":                                     "eth0: gateway: 'router' is not an IP address",
+		"iface eth0; hwaddress ether 01:00:00:00:00:01":                  "eth0: hwaddress: '01:00:00:00:00:01' is not a unicast MAC address",
+		"iface ppp0 inet ppp":                                            "ppp0: iface: the method 'ppp' is not supported",
+		"iface eth0.4095":                                                "eth0.4095: vlan-id: '4095' is not a number between 1 and 4094",
+		"iface lan; vlan-raw-device eth0":                                "lan: vlan-id: is required, because the name does not contain the VLAN",
+		"iface vmbr0; bridge-ports enp10s0f1np1.1000":                    "enp10s0f1np1.1000: iface: the name of an interface has at most 15 characters, and neither '/' nor ':'",
+		"iface a; bridge-ports eth0; iface b; bridge-ports eth0":         "b: bridge-ports: eth0 is already used on interface 'a'",
+		"iface a; bridge-ports a.5":                                      "a: iface: a depends on itself through its ports or its parent",
+		"iface a; bridge-ports x; bridge-vlan-aware 1; bridge-vids 5000": "a: bridge-vids: '5000' is not a VLAN or a range of VLANs between 1 and 4094",
+		"iface bond0; bond-slaves x; bond-mode fast":                     "bond0: bond-mode: 'fast' is not one of balance-rr, active-backup, balance-xor, broadcast, 802.3ad, balance-tlb, balance-alb",
+		"iface bond0; bond-slaves x; bond-mode 1; bond-primary y":        "bond0: bond-primary: y is not a member of the bond",
+		"iface ln; link-type veth":                                       "ln: veth-peer-name: needs the name of the other end, of at most 15 characters",
+		"iface in; ovs_type OVSIntPort":                                  "in: ovs_bridge: is required",
+		"iface a; ovs_type OVSBridge; ovs_options rstp":                  "a: ovs_options: 'rstp' is not of the form COLUMN=VALUE",
+	} {
+		c, err := convert(text)
+		if name, reason, _ := strings.Cut(want, ": "); fmt.Sprint(err) != want || c.Invalid[name] != reason {
+			t.Errorf("%s: %v, invalid %v\nwant %s", text, err, c.Invalid, want)
+		}
+	}
+}
+
+func TestOnlyPlainRouteCommandsBecomeRoutes(t *testing.T) {
+	for command, want := range map[string]string{
+		"ip route add 10.1.0.0/16 via 10.0.0.9":                              "10.1.0.0/16 via 10.0.0.9 dev eth0",
+		"/sbin/ip r replace 10.1.0.1 dev $IFACE src 10.0.0.1 || true":        "10.1.0.1/32 dev eth0 src 10.0.0.1",
+		"ip route add default via fe80::1 dev eth0 table 7 metric 5":         "::/0 via fe80::1 dev eth0 table 7 metric 5",
+		"ip -6 route add vrf red unreachable default metric 4278198272":      "unreachable ::/0 vrf red metric 4278198272",
+		"ip route add 10.1.0.0/16 via 10.0.0.9 table office":                 "",
+		"ip route add 10.1.0.0/16 via 10.0.0.9 dev eth1":                     "",
+		"ip route add 10.1.0.0/16 via 10.0.0.9 && logger done":               "",
+		"ip route add 10.1.0.0/16 nexthop via 10.0.0.9 nexthop via 10.0.0.8": "",
+		"ip route add 10.1.0.1/16 via 10.0.0.9":                              "",
+		"ip rule add from 10.0.0.1 table 7":                                  "",
+		"ip -6 route":                                                        "",
+	} {
+		c, err := convert("iface eth0; address 10.0.0.1/24; up " + command)
+		l := c.Links["eth0"]
+		if got := strings.Trim(fmt.Sprint(l.Routes), "[]"); err != nil || got != want || len(l.Routes)+len(l.Commands) != 1 {
+			t.Errorf("%s: the route %q, the commands %v, %v; want the route %q", command, got, l.Commands, err, want)
+		}
+	}
+}
+
+func TestOnlyAutomaticInterfacesAndWhatTheyNeedAreConverted(t *testing.T) {
+	c, err := FromInterfaces(interfaces.Parse(`iface eth0 inet manual
+iface eth1 inet static
+	address wrong
+auto vmbr0
+iface vmbr0 inet manual
+	bridge-ports eth0.5
+	offload-tso off
+	bridge-vids 5
+`, nil))
+	const want = "[vmbr0: bridge-vids: is not supported on this interface, and is ignored vmbr0: offload-tso: is not supported on this interface, and is ignored]"
+	if err != nil || len(c.Links) != 4 || c.Links["eth0.5"].Parent != "eth0" || fmt.Sprint(c.Ignored) != want {
+		t.Errorf("got %v, %v, ignored %v", c.Links, err, c.Ignored)
+	}
+}
+
+func TestVLANsAreStoredAsRanges(t *testing.T) {
+	for text, want := range map[string]string{"": "", "2-4096": "2-4094", "63 64,65;128-191 5": "5,63-65,128-191", "1-63 65": "1-63,65"} {
+		var set VIDs
+		if err := set.UnmarshalText([]byte(text)); err != nil || set.String() != want {
+			t.Errorf("%q: %q, %v; want %q", text, set, err, want)
+		}
+	}
+}
+
+// TestEveryOptionOfTheGeneratedSDNFilesHasAnEffect also checks that a configuration survives the record.
+func TestEveryOptionOfTheGeneratedSDNFilesHasAnEffect(t *testing.T) {
+	files, _ := filepath.Glob("../../../../../shared/golden/sdn/zones/*/*/expected_sdn_interfaces")
+	if len(files) == 0 {
+		t.Skip("no ../shared")
+	}
+	for _, name := range files {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := FromInterfaces(interfaces.Parse(string(text), nil))
+		stored, _ := json.Marshal(c)
+		var read Config
+		err2 := json.Unmarshal(stored, &read)
+		if again, _ := json.Marshal(read); err != nil || err2 != nil || len(c.Ignored) > 0 || string(again) != string(stored) {
+			t.Errorf("%s: %v, %v, ignored %v", name, err, err2, c.Ignored)
+		}
+	}
+}
