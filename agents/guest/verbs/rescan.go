@@ -2,6 +2,7 @@ package verbs
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/trash"
 )
 
 // Rescan notes the sizes that volumes have, and lists as unused what belongs to
@@ -77,8 +79,9 @@ func (j Work) acceptFile(ctx context.Context) error {
 
 // unnamed are the volumes of the guest that no configuration names.
 func (j Work) unnamed(ctx context.Context) (all []string, err error) {
-	storages, err := j.Catalog.Configs()
-	if err != nil {
+	storages, e1 := j.Catalog.Configs()
+	borrowed, e2 := trash.Dir(ctx, j.Tree).Borrowed(j.VMID)
+	if err := errors.Join(e1, e2); err != nil {
 		return nil, err
 	}
 	for _, s := range storages {
@@ -96,7 +99,7 @@ func (j Work) unnamed(ctx context.Context) (all []string, err error) {
 			if err != nil {
 				return nil, err
 			}
-			if !named && !strings.Contains(i.Name, "-cloudinit") && !strings.Contains(i.Name, "-state-") {
+			if !named && !borrowed[volume] && !strings.Contains(i.Name, "-cloudinit") && !strings.Contains(i.Name, "-state-") {
 				all = append(all, volume)
 			}
 		}

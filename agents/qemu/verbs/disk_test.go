@@ -97,6 +97,8 @@ func TestAVolumeThatADeletedGuestHasBorrowedIsNotUnreferenced(t *testing.T) {
 	deleted := layout.Guest{VMID: 101, Node: "n1", Kind: layout.QEMU}
 	_, err := trash.Dir(t.Context(), n.Tree).Keep(deleted, []byte("scsi0: "+borrowed+"\n"), trash.Author{Name: "root@pam", Time: time.Now()})
 	n.must(err)
+	n.do(Rescan, 100)
+	n.has(100, "!unused0")
 	n.do(Destroy, 100, "destroy-unreferenced-disks", "1")
 	n.volumes("local", 100, strings.TrimPrefix(borrowed, "local:"))
 }
