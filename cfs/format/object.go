@@ -98,7 +98,7 @@ type Need uint8
 
 // The needs, from the lowest.
 const (
-	Unchecked Need = iota // not reported: another reference reports it, or the tree cannot tell
+	Unchecked Need = iota // not reported, unless it prevents a deletion: another reference reports it, or the tree cannot tell
 	Optional              // a warning in the status
 	Needed                // the file cannot be applied, but tools may add the reference before its object
 	Required              // the file cannot be applied, and tools refuse to add the reference

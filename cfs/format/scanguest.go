@@ -31,8 +31,12 @@ func (s *scanner) guest() {
 			s.volume(value, Optional)
 		case guest.IsVolume(g.Kind, setting.Key):
 			s.volume(value, highest)
-		case name == "net" && setting.Current:
-			s.mac(value)
+		case name == "net" && setting.Snapshot == "":
+			if setting.Current {
+				s.mac(value)
+			}
+			bridge, _ := value.option("bridge", false)
+			s.refer(VNet, bridge, Refuse, Unchecked, removal{}) // it may be a bridge of the node
 		case name == "smbios" && setting.Current:
 			if uuid, ok := value.option("uuid", false); ok {
 				s.define(UUID, strings.ToLower(uuid.text))

@@ -30,6 +30,8 @@ type File struct {
 	// HasAgent says that the file takes effect only through an agent, which writes its
 	// status. Other files take effect when they are saved.
 	HasAgent bool
+	// Group has the rules that the file shares with others, beyond references. It may be nil.
+	Group *RuleGroup
 
 	only   func(path string) bool   // narrows the pattern; may be nil
 	reader func(path string) reader // nil if any content may be saved
@@ -106,7 +108,7 @@ var table = []*File{
 	sectioned("status.cfg", definitions.MetricServers, MetricServer),
 	sectioned("priv/acme/plugins.cfg", definitions.ACMEPlugins, ACMEPlugin, key{name: "nodes", to: Node, need: Optional}),
 
-	withAgent(sectioned("sdn/zones.cfg", definitions.Zones, Zone,
+	sdnFile(sectioned("sdn/zones.cfg", definitions.Zones, Zone,
 		key{name: "nodes", to: Node, need: Optional},
 		key{name: "exitnodes", to: Node, need: Optional},
 		key{name: "exitnodes-primary", to: Node, need: Optional},
@@ -115,14 +117,14 @@ var table = []*File{
 		key{name: "dns", to: DNSServer, onDelete: Refuse, need: Required},
 		key{name: "reversedns", to: DNSServer, onDelete: Refuse, need: Required},
 		key{name: "fabric", to: Fabric, onDelete: Refuse, need: Required})),
-	withAgent(sectioned("sdn/vnets.cfg", definitions.VNets, VNet, key{name: "zone", to: Zone, onDelete: Refuse, need: Required})),
-	withAgent(sectioned("sdn/subnets.cfg", definitions.Subnets, Subnet, key{name: "vnet", to: VNet, onDelete: Refuse, need: Required})),
-	withAgent(sectioned("sdn/controllers.cfg", definitions.Controllers, Controller,
+	sdnFile(sectioned("sdn/vnets.cfg", definitions.VNets, VNet, key{name: "zone", to: Zone, onDelete: Refuse, need: Required})),
+	sdnFile(sectioned("sdn/subnets.cfg", definitions.Subnets, Subnet, key{name: "vnet", to: VNet, onDelete: Refuse, need: Required})),
+	sdnFile(sectioned("sdn/controllers.cfg", definitions.Controllers, Controller,
 		key{name: "node", to: Node, need: Optional},
 		key{name: "fabric", to: Fabric, onDelete: Refuse, need: Required})),
-	withAgent(sectioned("sdn/ipams.cfg", definitions.IPAMs, IPAM)),
-	withAgent(sectioned("sdn/dns.cfg", definitions.DNSServers, DNSServer)),
-	withAgent(sectioned("sdn/fabrics.cfg", definitions.Fabrics, Fabric)),
+	sdnFile(sectioned("sdn/ipams.cfg", definitions.IPAMs, IPAM)),
+	sdnFile(sectioned("sdn/dns.cfg", definitions.DNSServers, DNSServer)),
+	sdnFile(sectioned("sdn/fabrics.cfg", definitions.Fabrics, Fabric)),
 }
 
 var mappedNode = key{name: "map", option: "node", to: Node, need: Optional}
@@ -146,7 +148,7 @@ var guestKeys = []key{
 func guestFile(kind layout.Kind) *File {
 	return &File{
 		Pattern: "nodes/{node}/" + kind.Dir() + "/{vmid}.conf", HasAgent: true,
-		Defines: []Kind{Guest, MAC, UUID}, Refers: append(kindsOf(guestKeys), Node, Volume, profileKinds[kind]), Blocks: []Kind{profileKinds[kind]},
+		Defines: []Kind{Guest, MAC, UUID}, Refers: append(kindsOf(guestKeys), Node, Volume, VNet, profileKinds[kind]), Blocks: []Kind{VNet, profileKinds[kind]},
 		reader: newGuestReader, scan: (*scanner).guest,
 	}
 }

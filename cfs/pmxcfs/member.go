@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/join"
 	"etcpve/cfs/membership"
 	"etcpve/cfs/mount/review"
@@ -147,7 +148,7 @@ func (d *daemon) members() virtual.Cluster {
 // check returns what judges a save: the format of the file, and for the
 // cluster's definition also the cluster.
 func (d *daemon) check(path string) review.Checker {
-	c := format.NewChecker(path)
+	c := format.NewChecker(path).In(view.New(d.tree.FS()))
 	if path != corosync.File || d.o.local {
 		return c
 	}

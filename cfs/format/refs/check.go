@@ -60,12 +60,35 @@ func check(before, after *view.View, kinds func(*format.File) []format.Kind) (p 
 	if err := p.addNewReferences(after, old, now); err != nil {
 		return p, err
 	}
-	if err := p.addDeletions(after, old, now, kinds); err != nil {
+	if err := p.addDeletions(before, after, old, now, kinds); err != nil {
 		return p, err
 	}
 	p.Refused = append(p.Refused, changedOptions(valuesOf(old.Fixed), now.Fixed)...)
 	p.addProtected(old, now)
-	return p, nil
+	return p, p.addGroupProblems(before, after)
+}
+
+// addGroupProblems applies the rules of each group of files of which one has changed.
+func (p *Problems) addGroupProblems(before, after *view.View) error {
+	checked := map[*format.RuleGroup]bool{nil: true}
+	for _, path := range after.Replaced() {
+		f, ok := format.FileOf(path)
+		if !ok || checked[f.Group] {
+			continue
+		}
+		checked[f.Group] = true
+		problems, err := f.Group.Check(before, after)
+		if err != nil {
+			return err
+		}
+		references := p.Refused
+		for _, e := range problems {
+			if !slices.ContainsFunc(references, func(r text.Error) bool { return r.File == e.File && r.Line == e.Line }) {
+				p.Refused = append(p.Refused, e)
+			}
+		}
+	}
+	return nil
 }
 
 func addContents(all *format.Contents, v *view.View, path string) error {
@@ -126,7 +149,7 @@ func (p *Problems) addNewReferences(after *view.View, old, now format.Contents) 
 	return nil
 }
 
-func (p *Problems) addDeletions(after *view.View, old, now format.Contents, kinds func(*format.File) []format.Kind) error {
+func (p *Problems) addDeletions(before, after *view.View, old, now format.Contents, kinds func(*format.File) []format.Kind) error {
 	deleted, listed := map[format.Object]bool{}, map[format.Kind]bool{}
 	for _, d := range old.Defines {
 		deleted[d.Object] = !d.IsBuiltin()
@@ -136,6 +159,9 @@ func (p *Problems) addDeletions(after *view.View, old, now format.Contents, kind
 	}
 	var paths []string
 	for o, gone := range deleted {
+		if gone && format.Outlives(before, o) {
+			deleted[o], gone = false, false
+		}
 		if !gone || listed[o.Kind] {
 			continue
 		}
@@ -154,7 +180,7 @@ func (p *Problems) addDeletions(after *view.View, old, now format.Contents, kind
 		}
 	}
 	for _, r := range all.Refers {
-		if deleted[r.To] && r.Need != format.Unchecked {
+		if deleted[r.To] && (r.Need != format.Unchecked || r.OnDelete == format.Refuse) {
 			p.add(r.OnDelete == format.Refuse, problemAt(r.Place, r.To.String()+" is still in use"))
 		}
 	}

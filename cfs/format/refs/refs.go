@@ -65,7 +65,19 @@ func isSingleNode(v *view.View, name string) (bool, error) {
 
 // To returns all references to an object, file by file. For objects that guests can name, such as
 // storages, it reads every guest's file.
-func To(v *view.View, o format.Object) (all []format.Reference, err error) {
+func To(v *view.View, o format.Object) ([]format.Reference, error) {
+	return search(v, o, func(c format.Contents) []format.Reference { return c.ReferencesTo(o) })
+}
+
+// ToKind returns the references to all objects of a kind other than guests and nodes.
+func ToKind(v *view.View, kind format.Kind) ([]format.Reference, error) {
+	return search(v, format.Object{Kind: kind}, func(c format.Contents) []format.Reference {
+		return slices.DeleteFunc(c.Refers, func(r format.Reference) bool { return r.To.Kind != kind })
+	})
+}
+
+// search returns the references that pick selects in the files that may refer to an object.
+func search(v *view.View, o format.Object, pick func(format.Contents) []format.Reference) (all []format.Reference, err error) {
 	paths, err := candidates(v, o, func(f *format.File) []format.Kind { return f.Refers })
 	if err != nil {
 		return nil, err
@@ -77,7 +89,7 @@ func To(v *view.View, o format.Object) (all []format.Reference, err error) {
 		} else if err != nil {
 			return nil, err
 		}
-		all = append(all, format.Scan(path, string(content)).ReferencesTo(o)...)
+		all = append(all, pick(format.Scan(path, string(content)))...)
 	}
 	return all, nil
 }

@@ -71,7 +71,8 @@ func TestTheSampleIsWhole(t *testing.T) {
 		f, _ := format.FileOf(path)
 		contents := format.Scan(path, text)
 		for _, r := range contents.Refers {
-			if ok, err := Exists(v, r.To); !ok || err != nil || !slices.Contains(f.Refers, r.To.Kind) {
+			mayBeBridge := r.To.Kind == format.VNet && r.Need == format.Unchecked
+			if ok, err := Exists(v, r.To); !ok && !mayBeBridge || err != nil || !slices.Contains(f.Refers, r.To.Kind) {
 				t.Errorf("%s:%d: %s exists: %v, %v; the table lists %v", path, r.Line, r.To, ok, err, f.Refers)
 			}
 		}

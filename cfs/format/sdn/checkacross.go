@@ -39,7 +39,7 @@ func CheckChange(before, after Tree) ([]text.Error, error) {
 			_, had := old.Section(SubnetsFile, n.ID)
 			return had && n.Zone == z.ID
 		}
-		if existed && was.IPAM != "" && was.IPAM != z.IPAM && slices.ContainsFunc(now.Subnets, keepsSubnet) {
+		if existed && was.Get("ipam") != "" && was.IPAM != z.IPAM && slices.ContainsFunc(now.Subnets, keepsSubnet) {
 			c.at(z.Section, "ipam", 0, "can't change ipam if a subnet is already defined in this zone")
 		}
 	}

@@ -51,7 +51,7 @@ type Zone struct {
 	DisableMACLearning bool
 	AnycastGateway     bool   // vlan, qinq, vxlan
 	MAC                string // of the gateway
-	IPAM               string // the built-in one if the zone has DHCP and names none
+	IPAM               string // the built-in one if the zone has DHCP or a DNS server and names none
 	DHCP               string
 	DNS, ReverseDNS    string // names of DNS servers
 	DNSZone            string
@@ -219,7 +219,7 @@ func zoneOf(s Section) Zone {
 		IPAM:               s.Get("ipam"), DHCP: s.Get("dhcp"), DNS: s.Get("dns"), ReverseDNS: s.Get("reversedns"), DNSZone: s.Get("dnszone"),
 		AnycastGateway: s.Bool("anycast-gateway"),
 	}
-	if z.DHCP != "" && z.IPAM == "" {
+	if (z.DHCP != "" || z.DNS != "") && z.IPAM == "" {
 		z.IPAM = BuiltinIPAM
 	}
 	return z

@@ -180,7 +180,9 @@ func (c *Checked) document(path string) (document []byte, time int64, ok bool) {
 	}
 	document, time, published := c.published(path)
 	f, formatWarnings := c.findings(path, e, exists)
-	if !published {
+	if staged, isSDN := c.sdnStatus(path, e, exists); isSDN {
+		document, time = staged, e.Mtime
+	} else if !published {
 		// Tasks take the first status of a guest as a sign that its agent runs.
 		_, isGuest := layout.GuestOf(path)
 		if len(f.Blocking)+len(f.Warnings) == 0 && (isGuest || !exists) {

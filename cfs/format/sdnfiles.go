@@ -1,0 +1,71 @@
+package format
+
+import (
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/text"
+)
+
+// A Tree is a read-only configuration tree, such as a view. A missing file has the text "".
+type Tree = sdn.Tree
+
+// A RuleGroup is the rules between the values in several files.
+type RuleGroup struct {
+	// Check returns the problems that a change adds.
+	Check func(before, after Tree) ([]text.Error, error)
+}
+
+var sdnRules = &RuleGroup{Check: sdn.CheckChange}
+
+// Outlives reports whether an object of a tree is still there after its definition is deleted.
+func Outlives(t Tree, o Object) bool { return o.Kind == VNet && sdn.IsHostBridge(t, o.ID) }
+
+// sdnFile adds the rules of package sdn to the row of a sectioned file.
+func sdnFile(f *File) *File {
+	f.reader = func(path string) reader { return &sdnReader{Reader: section.NewReader(f.Sections, path), file: path} }
+	if slices.Contains(sdn.StagedFiles, f.Pattern) {
+		f.HasAgent, f.Group = true, sdnRules
+	}
+	return f
+}
+
+// In lets the checker read the tree into which the file is saved, so that it also refuses a
+// value that is out of range for the type of an object in another file. It returns c.
+func (c *Checker) In(t Tree) *Checker {
+	if r, ok := c.reader.(*sdnReader); ok && r.file == sdn.VNetsFile {
+		r.zones, _ = t.Text(sdn.ZonesFile) // without it, the problem shows in the status
+	}
+	return c
+}
+
+// An sdnReader checks each value, and then the values together.
+type sdnReader struct {
+	*section.Reader
+	file, zones string
+	content     strings.Builder
+}
+
+// Line takes the next line.
+func (r *sdnReader) Line(l text.Line) {
+	r.Reader.Line(l)
+	r.content.WriteString(l.Raw())
+}
+
+// Problems returns what is wrong with the lines read so far.
+func (r *sdnReader) Problems() []text.Error {
+	if problems := r.Reader.Problems(); len(problems) > 0 || r.content.Len() > longestEarly {
+		return problems
+	}
+	return sdn.CheckFile(r.file, r.content.String(), r.zones, true)
+}
+
+// End returns everything that is wrong, and what is only doubtful.
+func (r *sdnReader) End() (refused, warnings []text.Error) {
+	if refused, warnings = r.Reader.End(); len(refused) > 0 {
+		return refused, warnings
+	}
+	return sdn.CheckFile(r.file, r.content.String(), r.zones, false), warnings
+}

@@ -1,0 +1,92 @@
+package format_test
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/view"
+)
+
+func sdnTree(files map[string]string) *view.View {
+	tree := fstest.MapFS{"nodes/n1/config": {}}
+	for path, content := range files {
+		tree[path] = &fstest.MapFile{Data: []byte(content)}
+	}
+	return view.New(tree)
+}
+
+func TestBadSDNValuesAreRefusedAtTheSave(t *testing.T) {
+	const subnet, fabric = "subnet: z1-10.0.0.0-24\n\tvnet v1\n", "ospf_fabric: f1\n\tarea 0\n\tip_prefix 10.9.0.0/24\n\n"
+	tree := sdnTree(map[string]string{sdn.ZonesFile: "vlan: z1\n\tbridge vmbr0\n\nvxlan: z2\n"})
+	for _, c := range []struct{ file, content, want string }{
+		{sdn.SubnetsFile, subnet + "\nsubnet: z1-10.0.0.0-16\n\tvnet v2\n", "4: subnet 10.0.0.0/16 overlaps subnet 10.0.0.0/24 in zone z1"},
+		{sdn.SubnetsFile, subnet + "\nsubnet: z2-10.0.0.0-24\n\tvnet v2\n", ""},
+		{sdn.SubnetsFile, "subnet: z1-10.0.0.1-24\n\tvnet v1\n", "1: 10.0.0.1/24 is not a network address; did you mean z1-10.0.0.0-24?"},
+		{sdn.SubnetsFile, "subnet: 10.0.0.0/24\n\tvnet v1\n", "1: '10.0.0.0/24' is not a subnet ID"},
+		{sdn.SubnetsFile, subnet + "\tgateway 10.0.1.1\n", "3: gateway: 10.0.1.1 is not in subnet 10.0.0.0/24"},
+		{sdn.SubnetsFile, "subnet: z1-192.0.2.7-32\n\tvnet v1\n\tgateway 10.0.1.1\n", ""},
+		{sdn.SubnetsFile, subnet + "\tdhcp-range start-address=10.0.0.9,end-address=10.0.1.9\n", "3: dhcp-range: end-address 10.0.1.9 is not in subnet"},
+		{sdn.SubnetsFile, subnet + "\tdhcp-range start-address=10.0.0.9,end-address=10.0.0.8\n", "3: dhcp-range: start-address 10.0.0.9 is above"},
+		{sdn.SubnetsFile, subnet + "\tdhcp-range start-address=10.0.0.5,end-address=10.0.0.8\n\tdhcp-range start-address=10.0.0.2,end-address=10.0.0.5\n", "4: dhcp-range: the range from 10.0.0.2 to 10.0.0.5 overlaps"},
+		{sdn.SubnetsFile, subnet + "\tport-forward port=8006,guest=100\n", "3: port-forward: the nodes need port 8006"},
+		{sdn.SubnetsFile, subnet + "\tport-forward port=80\n", "3: port-forward: port 80 needs either a guest or an address"},
+		{sdn.SubnetsFile, subnet + "\tport-forward port=80,guest=100\n\tport-forward port=80,guest=101\n", "4: port-forward: tcp port 80 is already forwarded"},
+		{sdn.VNetsFile, "vnet: v1\n\tzone z1\n\ttag 4095\n", "3: tag: VLAN ID 4095 of vnet v1 is above 4094"},
+		{sdn.VNetsFile, "vnet: v1\n\tzone z2\n\ttag 4095\n", ""},
+		{sdn.VNetsFile, "vnet: v2\n\tzone z1\n\ttag 7\n\nvnet: v1\n\tzone z1\n\ttag 7\n", "7: tag: tag 7 already exist in vnet v2 of zone z1"},
+		{sdn.ZonesFile, "qinq: z1\n\tbridge vmbr0\n\ttag 4095\n", "3: tag: VLAN ID 4095 of zone z1 is not between 1 and 4094"},
+		{sdn.ZonesFile, "vxlan: z1\n\tpeers 192.0.2.1\n\tfabric f1\n", "3: fabric: zone z1 must have either peers or a fabric"},
+		{sdn.ZonesFile, "evpn: z1\n\tcontroller c1\n\tvrf-vxlan 9\n\nevpn: z2\n\tcontroller c1\n\tvrf-vxlan 9\n", "7: vrf-vxlan: vrf-vxlan 9 is already declared in zone z1"},
+		{sdn.ControllersFile, "evpn: c1\n\tasn 1\n", "1: peers: controller c1 must have either peers or a fabric"},
+		{sdn.FabricsFile, fabric + "ospf_node: f1_n1\n\tip 10.9.1.1\n", "6: ip: 10.9.1.1 is not in prefix 10.9.0.0/24 of fabric f1"},
+		{sdn.FabricsFile, fabric + "ospf_node: f1_n1\n\tip 10.9.0.1\n\nospf_node: f1_n2\n\tip 10.9.0.1\n", "9: ip: 10.9.0.1 is already the address of node n1"},
+		{sdn.FabricsFile, "ospf_node: f1_n1\n\tip 10.9.0.1\n\n" + fabric, ""},
+		{sdn.FabricsFile, fabric + "openfabric_fabric: f2\n\tip_prefix 10.0.0.0/8\n", "6: ip_prefix: prefix 10.0.0.0/8 overlaps prefix 10.9.0.0/24 of fabric f1"},
+		{sdn.IPAMsFile, "netbox: nb\n\ttoken t\n\turl netbox.example.org\n", "3: url: expected the http:// or https:// URL"},
+	} {
+		checker := format.NewChecker(c.file).In(tree)
+		for line := range strings.Lines(c.content) {
+			if early := checker.Write([]byte(line)); early != nil && c.want == "" {
+				t.Errorf("%q: got %v before the end, want nothing", c.content, early)
+			}
+		}
+		refused, _ := checker.End()
+		if c.want == "" && len(refused) > 0 || c.want != "" && (len(refused) != 1 || !strings.HasPrefix(refused[0].Error(), c.file+":"+c.want)) {
+			t.Errorf("%q: got %v, want %q", c.content, refused, c.want)
+		}
+	}
+}
+
+func TestRulesBetweenSDNFiles(t *testing.T) {
+	const zones = "simple: z1\n\tipam pve\n\nvxlan: z2\n\nvxlan: z3\n\nbridge: z4\n\nsimple: z5\n"
+	const v1, others = "vnet: v1\n\tzone z1\n\n", "vnet: v2\n\tzone z2\n\ttag 5\n\nvnet: v5\n\tzone z5\n\nvnet: old\n\tzone z3\n\n"
+	const v6, vmbr1, subnets = "vnet: v6\n\tzone z5\n\n", "vnet: vmbr1\n\tzone z4\n\n", "subnet: z1-10.0.0.0-24\n\tvnet v1\n\tgateway 10.0.0.1\n\n"
+	const vnets = v1 + others + v6 + vmbr1
+	before := sdnTree(map[string]string{
+		sdn.ZonesFile: zones, sdn.VNetsFile: vnets, sdn.SubnetsFile: subnets, sdn.IPAMsFile: "netbox: nb\n\ttoken t\n\turl http://nb\n",
+		"nodes/n1/lxc/100.conf": "net0: name=eth0,bridge=v6\nnet1: name=eth1,bridge=vmbr1\n\n[snap]\nnet0: name=eth0,bridge=v5\n",
+	})
+	for _, c := range []struct{ file, content, want string }{
+		{sdn.VNetsFile, "# the VNet 'old' lacks its tag, and blocks nothing\n" + vnets, ""},
+		{sdn.VNetsFile, v1 + others + vmbr1, "nodes/n1/lxc/100.conf:1: net0: VNet 'v6' is still in use"},
+		{sdn.VNetsFile, v1 + others + v6, ""},
+		{sdn.VNetsFile, strings.Replace(vnets, "vnet: v5", "vnet: v7", 1), ""},
+		{sdn.VNetsFile, vnets + "vnet: v3\n\tzone z3\n\ttag 5\n", "tag: vxlan tag 5 already exist in vnet v2 of zone z2"},
+		{sdn.VNetsFile, vnets + "vnet: v3\n\tzone z1\n\ttag 6\n", "tag: vlan tag is not allowed on vnet v3"},
+		{sdn.VNetsFile, vnets + "vnet: v3\n\tzone z9\n", "zone: SDN zone 'z9' does not exist"},
+		{sdn.VNetsFile, "vnet: v1\n\tzone z5\n\n" + others + v6, "vnet: subnet 10.0.0.0/24 belongs to zone z1, but vnet v1 is in zone z5"},
+		{sdn.SubnetsFile, subnets + "subnet: z5-10.0.0.0-16\n\tvnet v5\n\tgateway 10.0.0.2\n", "overlap, and the same nodes are the gateway of both"},
+		{sdn.SubnetsFile, subnets + "subnet: z2-10.0.0.0-16\n\tvnet v2\n\tgateway 10.0.0.2\n", ""},
+		{sdn.ZonesFile, strings.Replace(zones, "ipam pve", "ipam nb", 1), "ipam: can't change ipam if a subnet is already defined"},
+		{"nodes/n1/lxc/101.conf", "net0: name=eth0,bridge=vmbr7\n", ""},
+	} {
+		p, err := refs.Check(before, before.With(map[string][]byte{c.file: []byte(c.content)}))
+		if err != nil || len(p.Warnings) > 0 || c.want == "" && len(p.Refused) > 0 || c.want != "" && (len(p.Refused) != 1 || !strings.Contains(p.Refused[0].Error(), c.want)) {
+			t.Errorf("%q: got %v, %v; want %q", c.content, p, err, c.want)
+		}
+	}
+}
