@@ -35,6 +35,7 @@ func who(tree *resttest.Tree, grants []string) Authorizer {
 func newTree(t *testing.T) *resttest.Tree {
 	tree := resttest.NewTree(t)
 	tree.Put("storage.cfg", "dir: local\n\tpath /nowhere\n\tcontent images,iso,snippets,import\n")
+	tree.Put("sdn/.running-config", `{"vnets":{"ids":{"gone":{"type":"vnet","zone":"applied"}}}}`)
 	tree.Put("sdn/vnets.cfg", "vnet: red\n\tzone colours\n\n")
 	tree.Put("datacenter.cfg", "registered-tags: gold\nuser-tag-access: user-allow=list,user-allow-list=dev;test\n")
 	return tree
@@ -61,6 +62,9 @@ func TestChangesNeedTheirPrivileges(t *testing.T) {
 		{"", "net0: virtio,bridge=vmbr0", "/vms VM.Config.Network", "(/sdn/zones/localnet/vmbr0, SDN.Use)"},
 		{"", "net0: virtio,bridge=vmbr0,tag=5", "/vms VM.Config.Network;/sdn/zones/localnet/vmbr0/5 SDN.Use", ""},
 		{"", "net0: virtio,bridge=red", "/vms VM.Config.Network;/sdn/zones/localnet SDN.Use", "(/sdn/zones/colours/red, SDN.Use)"},
+		{"", "net0: virtio,bridge=red", "/vms VM.Config.Network;/sdn/zones/colours/red SDN.Use", ""},
+		{"", "net0: virtio,bridge=vmbr0", "/vms VM.Config.Network;/sdn/zones/localnetwork/vmbr0 SDN.Use", ""},
+		{"", "net0: virtio,bridge=gone", "/vms VM.Config.Network;/sdn/zones/localnetwork SDN.Use", "(/sdn/zones/applied/gone, SDN.Use)"},
 		{"net0: virtio,bridge=vmbr0", "net0", "/vms VM.Config.Network", "SDN.Use"},
 		{"", "serial0: socket", "/vms VM.Config.HWType", ""},
 		{"", "serial0: /dev/ttyS0", "/vms VM.Config.HWType", "for real devices"},

@@ -3,15 +3,16 @@ package privilege
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"net"
+	"reflect"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -57,7 +58,7 @@ func (a authorization) resources(key string, before, after *guest.Section) error
 func (j Authorizer) usesAlready(s *guest.Section, need method.Need) bool {
 	return slices.ContainsFunc(s.Keys(), func(key string) bool {
 		needs, _ := j.needsOf(key, s.Get(key)) // a setting that is for root alone needs none
-		return slices.ContainsFunc(needs, func(n method.Need) bool { return n.Path == need.Path })
+		return slices.ContainsFunc(needs, func(n method.Need) bool { return n.Path == need.Path && reflect.DeepEqual(n.Or, need.Or) })
 	})
 }
 
@@ -160,39 +161,57 @@ func (j Authorizer) network(key, value string) (needs []method.Need, err error) 
 	if err != nil || n.Bridge == "" {
 		return nil, err
 	}
-	zone, err := j.zone(n.Bridge)
-	if err != nil {
-		return nil, err
-	}
-	path := "/sdn/zones/" + zone + "/" + n.Bridge
 	tags := strings.FieldsFunc(n.Options["trunks"], func(r rune) bool { return r == ';' })
 	if tag := n.Options["tag"]; tag != "" {
 		tags = append(tags, tag)
 	}
 	if len(tags) == 0 {
-		return method.On(path, "SDN.Use"), nil
+		tags = []string{""}
 	}
 	for _, tag := range tags {
 		if strings.Contains(tag, "-") { // a range: whoever may use all of them
 			tag = ""
 		}
-		needs = append(needs, method.On(strings.TrimSuffix(path+"/"+tag, "/"), "SDN.Use")...)
+		need, err := UseOfBridge(j.Tree, n.Bridge, tag)
+		if err != nil {
+			return nil, err
+		}
+		needs = append(needs, need)
 	}
 	return needs, nil
 }
 
-// zone is that of a virtual network; bridges of the node are in one of their own.
-func (j Authorizer) zone(bridge string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(j.Tree, "sdn/vnets.cfg"))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", err
+func isInterface(name string) bool {
+	_, err := net.InterfaceByName(name)
+	return err == nil
+}
+
+// UseOfBridge returns the privilege to connect a guest to a VNet or bridge, or to one VLAN of it.
+// A VNet that is only saved counts unless an interface has its name. The nodes' own bridges are in
+// the zone localnetwork, for which localnet is another name unless a real zone has it.
+func UseOfBridge(tree, bridge, tag string) (method.Need, error) {
+	v := view.Dir(tree)
+	running, e1 := sdn.Running(v)
+	saved, e2 := sdn.Saved(v)
+	if err := errors.Join(e1, e2); err != nil {
+		return method.Need{}, err
 	}
-	for _, s := range section.ParseDocument(string(text), "").Sections {
-		for _, e := range s.Entries {
-			if s.ID == bridge && e.Key == "zone" {
-				return e.Value, nil
+	zones := []string{"localnet", "localnetwork"}
+	if _, isReal := running.Zone("localnet"); isReal {
+		zones = zones[1:]
+	}
+	for _, c := range []*sdn.Config{running, saved} {
+		if vnet, ok := c.VNet(bridge); ok && (c == running || !isInterface(bridge)) {
+			if z, _ := c.Zone(vnet.Zone); z.Type != "bridge" {
+				zones = nil
 			}
+			zones = append(zones, vnet.Zone)
+			break
 		}
 	}
-	return "localnet", nil
+	var need method.Need
+	for _, zone := range zones {
+		need.Or = append(need.Or, method.On(strings.TrimSuffix("/sdn/zones/"+zone+"/"+bridge+"/"+tag, "/"), "SDN.Use")...)
+	}
+	return need, nil
 }

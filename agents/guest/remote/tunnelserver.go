@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/methods"
+	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
@@ -73,7 +74,11 @@ func (p TunnelServer) openTunnel(ctx context.Context, c *method.Call) (any, erro
 		}
 	}
 	for _, bridge := range schema.SplitList(c.Values["bridges"]) {
-		if err := c.May(method.Need{Path: "/sdn/zones/localnet/" + bridge, Privileges: []string{"SDN.Use"}}); err != nil {
+		need, err := privilege.UseOfBridge(p.Tree, bridge, "")
+		if err == nil {
+			err = c.May(need)
+		}
+		if err != nil {
 			return nil, err
 		}
 		if _, err := net.InterfaceByName(bridge); err != nil {
