@@ -169,9 +169,10 @@ var others = map[string]newAgent{
 	"ha": func(p env, log *slog.Logger) (agent, error) {
 		return ha.New(ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Keeper: p.keeper(), Device: p.dog, Speed: p.speed, Log: log, Notify: p.notify().Tell}), nil
 	},
-	"jobs": newJobs,
-	"rest": func(p env, log *slog.Logger) (agent, error) { return p.newREST(log), nil },
-	"sdn":  newSDN,
+	"jobs":        newJobs,
+	"rest":        func(p env, log *slog.Logger) (agent, error) { return p.newREST(log), nil },
+	"sdn":         newSDN,
+	"sdn-cluster": newSDNCluster,
 	"spice": func(p env, log *slog.Logger) (agent, error) {
 		return console.Proxy{Options: p.consoles(access.NewAuthenticator(p.Tree), log)}, nil
 	},
@@ -246,6 +247,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		p.aboutGuests(log),
 		p.backupMethods(),
 		p.trashMethods(),
+		p.sdnClusterMethods(),
 		p.aboutFiles(who, log),
 	)
 }

@@ -61,6 +61,7 @@ func (n *node) edits() map[string]edit {
 		"lxc":         {files: files("nodes/n1/lxc/200.conf", "rootfs: local:200/vm-200-disk-0.raw\n", "power/200", "running\n"), fails: true},
 		"qemu":        {files: files(example, "memory: 32\nacpi: 0\n", "power/100", "paused\n")},
 		"sdn":         {files: files("sdn/.running-config", `{"zones":{"ids":{"z1":{"type":"simple"}}},"vnets":{"ids":{"lan":{"type":"vnet","zone":"z1"}}}}`)},
+		"sdn-cluster": {files: files("sdn/subnets.cfg", "subnet: saved-10.0.0.0-24\n\tvnet saved\n\tgateway 10.0.0.1\n")},
 		"storage":     {files: files("storage.cfg", n.localStorage()+"dir: more\n\tpath "+n.dir+"/more\n\tcontent iso\n")},
 		"task":        {files: files("nodes/n1/tasks/describe", "type: qmconfig\nid: 111\nname: renamed\n")},
 		"trash":       {files: files(oldEntry+".info", oldEntryInfo, "datacenter.cfg", "trash-days: 1\n")},
@@ -99,12 +100,13 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	t.Cleanup(n.end)
 	n.must(exec.Command("go", "build", "-o", n.dir+"/pveagent", ".").Run())
 	n.plain()
-	for _, dir := range []string{"priv/lock", "firewall", "ha", "sdn", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
+	for _, dir := range []string{"priv/lock", "firewall", "ha", "sdn", "sdn", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
 	}
 	for path, text := range map[string]string{
 		".members": `{"nodename":"n1"}`, "storage.cfg": n.localStorage(), "nodes/n1/qemu-server/110.conf": "memory: 32\n", "nodes/n1/qemu-server/111.conf": "memory: 32\n",
 		oldEntry + ".info": oldEntryInfo, oldEntry + ".conf": "memory: 32\n",
+		"sdn/zones.cfg": "simple: saved\n\tipam pve\n", "sdn/vnets.cfg": "vnet: saved\n\tzone saved\n",
 		"notifications.cfg": "matcher: default-matcher\n\tdisable 1\n", // the renewal of the certificate fails
 	} {
 		n.write(path, text)

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/guest/view"
 	hamethods "etcpve/agents/ha/methods"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/network/sdn/apply"
 	vmverbs "etcpve/agents/qemu/verbs"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout"
@@ -32,6 +33,7 @@ func newTasks(p env, log *slog.Logger) (agent, error) {
 	importDisk := o.Handlers[vmverbs.ImportDisk] // storages call their copies and uploads the same
 	delete(o.Handlers, vmverbs.ImportDisk)
 	task.Register(o.Handlers, hamethods.Tasks(p.Tree))
+	task.Register(o.Handlers, apply.Tasks(p.Tree))
 	p.makesContainers(&o)
 	p.backs(&o, log)
 	task.Register(o.Handlers, accessmethods.Tasks(p.accounts(log)))

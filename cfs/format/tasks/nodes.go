@@ -69,6 +69,9 @@ func nodeTypes() []Type {
 		{Name: "srvstop", Text: "Stop a service.", ID: service, UndoneBy: "srvstart srvrestart"},
 		{Name: "srvrestart", Text: "Restart a service.", ID: service},
 		{Name: "srvreload", Text: "Reload a service. The id networking applies the network configuration.", ID: service},
+		{Name: "reloadnetworkall", Text: "Apply the saved SDN configuration, and wait until all nodes have reported.", Extra: schema.Keys{
+			"version": schema.Integer().Min(1).Help("Only wait for this version of the applied configuration."),
+		}},
 		{Name: "aptupdate", Text: "Update the package index.", Keys: schema.Keys{
 			"notify": schema.Bool().Else(0).Help("Send a notification if package updates are available."),
 			"quiet":  schema.Bool().Else(0).Help("Accepted for compatibility; has no effect."),

@@ -1,0 +1,109 @@
+// Package apply makes the saved SDN configuration the applied one, or takes it back, and guards
+// both with the lock token. Nodes follow the applied configuration by themselves.
+package apply
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"etcpve/agents/kit/lock"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/sdn/staged"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/draft"
+)
+
+// clusterLock keeps two changes of the SDN files from running at the same time. The name is that of Proxmox VE.
+const clusterLock = "domain-sdn"
+
+// ErrLocked refuses a caller who lacks the token of the lock.
+var ErrLocked = errors.New("invalid lock token provided! The SDN configuration is locked; 'pvesh delete /cluster/sdn/lock --force 1' breaks the lock")
+
+// WithToken runs a change of the SDN files, unless they are locked with another token.
+func WithToken(ctx context.Context, tree, token string, change func(context.Context) error) error {
+	return lock.With(ctx, tree, clusterLock, func(ctx context.Context) error {
+		held, err := view.Dir(tree).Text(sdn.LockFile)
+		if held = strings.TrimSpace(held); held != "" && subtle.ConstantTimeCompare([]byte(held), []byte(token)) != 1 {
+			return ErrLocked
+		}
+		if err := errors.Join(err, os.MkdirAll(filepath.Join(tree, "sdn"), 0o755)); err != nil {
+			return err
+		}
+		return change(ctx)
+	})
+}
+
+// Lock locks the configuration and returns the token that every change needs from then on.
+func Lock(ctx context.Context, tree string, allowPending bool) (token string, err error) {
+	err = WithToken(ctx, tree, "", func(context.Context) error {
+		s, err := staged.Read(view.Dir(tree))
+		if err != nil {
+			return err
+		}
+		if len(s.Changes) > 0 && !allowPending {
+			return errors.New("configuration has pending changes")
+		}
+		token = newToken()
+		return draft.Save(filepath.Join(tree, sdn.LockFile), []byte(token), 0o640)
+	})
+	if errors.Is(err, ErrLocked) {
+		return "", errors.New("could not acquire the SDN lock: the configuration is already locked")
+	}
+	return token, err
+}
+
+// newToken returns a version 7 UUID.
+func newToken() string {
+	b := make([]byte, 16)
+	binary.BigEndian.PutUint64(b, uint64(time.Now().UnixMilli())<<16)
+	rand.Read(b[6:])
+	b[6], b[8] = b[6]&0x0f|0x70, b[8]&0x3f|0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+// Unlock removes the lock, whoever holds it.
+func Unlock(tree string) error {
+	if err := os.Remove(filepath.Join(tree, sdn.LockFile)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Commit replaces the applied configuration by the saved one and returns its version. The version
+// rises even without changes, so that all nodes apply it again. It must run within WithToken.
+func Commit(tree string) (version int, err error) {
+	s, err := readSettled(view.Dir(tree))
+	if err != nil {
+		return 0, err
+	}
+	if len(s.Problems) > 0 {
+		return 0, fmt.Errorf("the SDN configuration was not applied: %w", &refs.RefusedError{Problems: s.Problems})
+	}
+	content, err := s.Saved.Applied(s.Running)
+	if err != nil {
+		return 0, err
+	}
+	return s.Running.Version + 1, draft.Save(filepath.Join(tree, sdn.RunningFile), content, 0o640)
+}
+
+// readSettled reads the files until two readings agree, because a transaction may commit between two files.
+func readSettled(v *view.View) (staged.State, error) {
+	for range 10 {
+		s, e1 := staged.Read(v)
+		again, e2 := sdn.Saved(v)
+		if err := errors.Join(e1, e2); err != nil || len(sdn.Changes(s.Saved, again)) == 0 {
+			return s, err
+		}
+	}
+	return staged.State{}, errors.New("the SDN files keep changing; try again")
+}

@@ -1,0 +1,116 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/view"
+)
+
+// Task is the type of the task that applies the configuration, as in Proxmox VE.
+const Task = "reloadnetworkall"
+
+const (
+	nodeTimeout = 2 * time.Minute // for all nodes to report
+	statusPoll  = 100 * time.Millisecond
+)
+
+// Tasks returns the handler of Task. A request with a version only waits for the nodes, because
+// the API method has applied the configuration already.
+func Tasks(tree string) map[string]task.Handler {
+	return map[string]task.Handler{Task: func(ctx context.Context, r task.Request, log *task.Log) error {
+		version := r.Params["version"]
+		if version == "" {
+			err := WithToken(ctx, tree, "", func(context.Context) error {
+				n, err := Commit(tree)
+				version = fmt.Sprint(n)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+		log.Printf("waiting for the nodes to apply version %s of the SDN configuration", version)
+		status, err := awaitNodes(ctx, tree)
+		if err != nil {
+			return err
+		}
+		return logOutcome(status, log)
+	}}
+}
+
+const offline = string(reconcile.Unknown) + ": the node is offline"
+
+// nodeLines returns the state of each node in a merged status.
+func nodeLines(status reconcile.Document) (lines []reconcile.Line) {
+	for _, l := range status.Lines() {
+		if node, ok := strings.CutPrefix(l.Key, "node "); ok {
+			lines = append(lines, reconcile.Line{Key: node, Value: l.Value})
+		}
+	}
+	return lines
+}
+
+func isSilent(node reconcile.Line) bool {
+	return node.Value != offline && strings.HasPrefix(node.Value, string(reconcile.Unknown))
+}
+
+// awaitNodes returns the status of the applied configuration when every online node has
+// reported on it, or after the timeout.
+func awaitNodes(ctx context.Context, tree string) (reconcile.Document, error) {
+	timeout := time.After(nodeTimeout)
+	for {
+		content, err := view.Dir(tree).Read(sdn.RunningFile)
+		status := reconcile.Read(tree, sdn.RunningFile)
+		if err != nil || status.IsOf(content) && !slices.ContainsFunc(nodeLines(status), isSilent) {
+			return status, err
+		}
+		select {
+		case <-ctx.Done():
+			return status, ctx.Err()
+		case <-timeout:
+			if !status.IsOf(content) {
+				err = fmt.Errorf("no node has reported on the SDN configuration within %s; check that pveagent is running", nodeTimeout)
+			}
+			return status, err
+		case <-time.After(statusPoll):
+		}
+	}
+}
+
+// logOutcome fails for a node that has failed or is silent, and warns of one that is offline.
+func logOutcome(status reconcile.Document, log *task.Log) error {
+	var failed []string
+	for _, node := range nodeLines(status) {
+		if node.Value == offline {
+			log.Warnf("%s: the node is offline, and applies the configuration when it is back", node.Key)
+			continue
+		}
+		log.Printf("%s: %s", node.Key, node.Value)
+		if isSilent(node) || node.Value == string(reconcile.Failed) {
+			failed = append(failed, node.Key)
+		}
+	}
+	for _, p := range status.Pending {
+		log.Warnf("%s: %s", p.Key, p.Reason)
+	}
+	reason := "the node has not reported in time"
+	for i, text := range status.Errors {
+		if log.Errorf("%s", text); i == 0 {
+			reason = text
+		}
+	}
+	if failed == nil && status.Errors == nil {
+		return nil
+	}
+	if failed == nil { // a status that is not merged
+		failed = []string{status.Value("node")}
+	}
+	return fmt.Errorf("the SDN configuration is not complete on %s: %s", strings.Join(failed, ", "), reason)
+}
