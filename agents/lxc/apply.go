@@ -17,6 +17,8 @@ import (
 	"etcpve/agents/lxc/mounted"
 	"etcpve/agents/lxc/nic"
 	"etcpve/agents/lxc/record"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // killWait is how long a killed container may take to be gone.
@@ -37,6 +39,10 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	case StopDHCP:
 		a.stopDHCP(vmid, action.NIC)
 		return nil
+	}
+	if action.Verb != Change || guest.IsVolume(layout.LXC, action.Change.Key) { // a replication run gives way
+		resume, _ := a.locking().PauseReplication(ctx, vmid) // a run that hangs must not keep the guest from its change
+		defer resume()
 	}
 	unlock, err := a.locking().Lock(ctx, vmid)
 	if err != nil {

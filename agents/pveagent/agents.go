@@ -33,6 +33,8 @@ import (
 	"etcpve/agents/node/acme"
 	"etcpve/agents/qemu/archive/inside"
 	qemumethods "etcpve/agents/qemu/methods"
+	"etcpve/agents/replication"
+	replicationmethods "etcpve/agents/replication/methods"
 	"etcpve/agents/rest"
 	"etcpve/agents/rest/console"
 	"etcpve/agents/statistics"
@@ -169,7 +171,10 @@ var others = map[string]newAgent{
 	"ha": func(p env, log *slog.Logger) (agent, error) {
 		return ha.New(ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Keeper: p.keeper(), Device: p.dog, Speed: p.speed, Log: log, Notify: p.notify().Tell}), nil
 	},
-	"jobs":        newJobs,
+	"jobs": newJobs,
+	"replication": func(p env, log *slog.Logger) (agent, error) {
+		return replication.NewAgent(p.replication(log), log), nil
+	},
 	"rest":        func(p env, log *slog.Logger) (agent, error) { return p.newREST(log), nil },
 	"sdn":         newSDN,
 	"sdn-cluster": newSDNCluster,
@@ -246,6 +251,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		p.accessMethods(log),
 		p.aboutGuests(log),
 		p.backupMethods(),
+		replicationmethods.Table(p.replication(log)),
 		p.trashMethods(),
 		p.sdnClusterMethods(),
 		p.aboutFiles(who, log),

@@ -62,6 +62,7 @@ func (n *node) edits() map[string]edit {
 		"qemu":        {files: files(example, "memory: 32\nacpi: 0\n", "power/100", "paused\n")},
 		"sdn":         {files: files("sdn/.running-config", `{"zones":{"ids":{"z1":{"type":"simple"}}},"vnets":{"ids":{"lan":{"type":"vnet","zone":"z1"}}}}`)},
 		"sdn-cluster": {files: files("sdn/subnets.cfg", "subnet: saved-10.0.0.0-24\n\tvnet saved\n\tgateway 10.0.0.1\n")},
+		"replication": {files: files("replication.cfg", "local: 110-0\n\ttarget n2\n")},
 		"storage":     {files: files("storage.cfg", n.localStorage()+"dir: more\n\tpath "+n.dir+"/more\n\tcontent iso\n")},
 		"task":        {files: files("nodes/n1/tasks/describe", "type: qmconfig\nid: 111\nname: renamed\n")},
 		"trash":       {files: files(oldEntry+".info", oldEntryInfo, "datacenter.cfg", "trash-days: 1\n")},

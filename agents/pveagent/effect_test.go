@@ -36,7 +36,7 @@ var readersOfFiles = map[string]string{
 	"datacenter.cfg":                "agents",
 	"storage.cfg":                   "agents/storage plugins/storage agents/backup agents/guest agents/qemu agents/pveagent",
 	"jobs.cfg":                      "agents/backup agents/kit/jobs agents/access agents/storage agents/lxc/dump agents/qemu/dump agents/guest/job",
-	"replication.cfg":               "agents/replication agents/cluster",
+	"replication.cfg":               "agents/replication agents/guest/replica",
 	"domains.cfg":                   "agents/access plugins/realm",
 	"status.cfg":                    "agents/statistics",
 	"ha/resources.cfg":              "agents/ha",
@@ -75,8 +75,7 @@ var readIndirectly = map[string][2]string{
 	`consent-text`:         {"agents/web/src/views/login.tsx", `consent`},
 	`link0|address|priority|votes|apiversion|new_node_ip`: {"agents/cluster/methods/membership.go", `"--"+name+"="+value`},
 	`timeframe|cf|ds`: {"agents/statistics/roundrobin/graph.go", `"timeframe"`},
-	`replicate`:       {"agents/replication/volumes.go", `"replicate"`}, // each job says that it is not run
-
+	`replicate`:       {"agents/replication/volumes.go", `"replicate"`},
 }
 
 func isReadIndirectly(key string) bool {

@@ -29,6 +29,7 @@ import (
 	"etcpve/agents/tools/pvenode"
 	"etcpve/agents/tools/pvesh"
 	"etcpve/agents/tools/pvesm"
+	"etcpve/agents/tools/pvesr"
 	"etcpve/agents/tools/pveum"
 	"etcpve/agents/tools/qm"
 	"etcpve/agents/tools/vzdump"
@@ -69,6 +70,7 @@ var tools = map[string]func(env) *cli.Tool{
 	"pvenode": func(p env) *cli.Tool {
 		return pvenode.New(p.Node, p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)))
 	},
+	"pvesr":      func(p env) *cli.Tool { return pvesr.New(p.replication(slog.New(slog.DiscardHandler))) },
 	"pveum":      func(p env) *cli.Tool { return pveum.New(p.Tree, p.accessMethods(slog.New(slog.DiscardHandler))) },
 	"qm":         func(p env) *cli.Tool { return qm.New(p.qm()) },
 	"vzdump":     func(p env) *cli.Tool { return vzdump.New(p.Node, p.backupMethods()) },

@@ -23,6 +23,7 @@ var roles = map[string]role{
 	"jobs":         {true, "Starts the backup, pull and realm sync jobs of jobs.cfg and vzdump.cron when they are due.", "jobs.cfg 5"},
 	"lxc":          {true, "Starts, stops and changes containers according to nodes/NODE/lxc/ and power/.", "pct.conf 5"},
 	"qemu":         {true, "Starts, stops and changes virtual machines according to nodes/NODE/qemu-server/ and power/.", "qm.conf 5"},
+	"replication":  {true, "Runs the jobs of replication.cfg for the node's guests, receives the copies of other guests, and activates a copy when its guest is recovered.", "pvesr 1"},
 	"rest":         {false, "Serves the API and the web interface on port 8006 of all addresses, with the certificate nodes/NODE/pveproxy-ssl.pem, or else pve-ssl.pem.", ""},
 	"sdn":          {true, "Sets up the node's part of the applied SDN configuration: VNets, NAT, DHCP and DNS servers, and routing daemons.", ""},
 	"sdn-cluster":  {true, "Assigns the IP addresses of guests and gateways in SDN zones, registers them in external IPAM and DNS servers, and applies saved SDN changes if sdn-apply is auto.", "sdn.cfg 5"},

@@ -34,6 +34,9 @@ func newTasks(p env, log *slog.Logger) (agent, error) {
 	delete(o.Handlers, vmverbs.ImportDisk)
 	task.Register(o.Handlers, hamethods.Tasks(p.Tree))
 	task.Register(o.Handlers, apply.Tasks(p.Tree))
+	for _, name := range []string{"qmigrate", "vzmigrate"} {
+		o.Handlers[name] = p.withReplication(o.Handlers[name], log)
+	}
 	p.makesContainers(&o)
 	p.backs(&o, log)
 	task.Register(o.Handlers, accessmethods.Tasks(p.accounts(log)))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -14,9 +15,11 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cgroup"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -30,6 +33,10 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	vmid, err := vmidOf(key)
 	if err != nil {
 		return err
+	}
+	if action.changesDisks() { // a replication run gives way
+		resume, _ := a.locking().PauseReplication(ctx, vmid) // a run that hangs must not keep the guest from its change
+		defer resume()
 	}
 	unlock, err := a.locking().Lock(ctx, vmid)
 	if err != nil {
@@ -79,6 +86,22 @@ func (a *Agent) command(ctx context.Context, vmid uint32, name string, args, res
 	return m.Run(ctx, name, args, result)
 }
 
+// talker returns command for one VM.
+func (a *Agent) talker(vmid uint32) bitmaps.Talk {
+	return func(ctx context.Context, name string, args map[string]any, result any) error {
+		if args == nil {
+			return a.command(ctx, vmid, name, nil, result)
+		}
+		return a.command(ctx, vmid, name, args, result)
+	}
+}
+
+// changesDisks reports whether an action opens, closes or drains the disks of a VM.
+func (a Action) changesDisks() bool {
+	return slices.Contains([]power.Verb{power.DoStart, power.DoKill, power.DoCleanUp, power.DoPause}, a.Verb) ||
+		a.Verb == Change && guest.IsVolume(layout.QEMU, a.Change.Key)
+}
+
 func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {
 	if r, _, err := a.records().Load(vmid); err == nil && r.Stopping.IsZero() {
 		a.told(ctx, vmid, r.Config, guestkit.PreStop)
@@ -114,6 +137,7 @@ func (a *Agent) kill(ctx context.Context, vmid uint32, _ Action) error {
 			return err
 		}
 	}
+	seal := a.Bitmaps.For(vmid).Save(ctx, a.talker(vmid), r.Config)
 	tries := []func() error{
 		func() error { return a.command(ctx, vmid, "quit", nil, nil) },
 		func() error { return host.Proc.Signal(r.Process, syscall.SIGTERM) },
@@ -127,6 +151,7 @@ func (a *Agent) kill(ctx context.Context, vmid uint32, _ Action) error {
 		err = host.Proc.WaitExit(wait, r.Process)
 		cancel()
 		if err == nil {
+			seal()
 			return nil
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/hotplug"
@@ -41,7 +42,12 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err := checkOwner(ctx, a.Volumes, vmid, d.Config); err != nil {
 		return err
 	}
-	command, err := a.raise(ctx, vmid, action, d, from, func() error { return a.before(ctx, vmid, d, from.Waits()) })
+	var marks map[string]replica.Marks
+	command, err := a.raise(ctx, vmid, action, d, from, func() error {
+		err := a.before(ctx, vmid, d, from.Waits())
+		marks = a.Bitmaps.For(vmid).Take(d.Config) // after the hookscript, which may write to a volume
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -57,6 +63,9 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 		if err := a.loadState(ctx, vmid, from); err != nil {
 			return a.failStart(ctx, vmid, action, err)
 		}
+	}
+	if err := a.Bitmaps.For(vmid).Restore(ctx, a.talker(vmid), d.Config, marks); err != nil {
+		a.Log.Warn("cannot restore the dirty bitmaps, so the next replication run compares the disks", "vmid", vmid, "err", err)
 	}
 	if d.Power == power.Paused || d.Config.Bool("freeze", false) {
 		if err := a.prepare(ctx, vmid, d); err != nil {

@@ -30,6 +30,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/sdn/guestport"
+	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/record"
@@ -76,6 +77,7 @@ type Options struct {
 	Ports   apply.Ports           // default: those of the node
 	Log     *slog.Logger
 
+	Bitmaps   bitmaps.Keeper     // of replicated VMs
 	Readiness *readiness.Checker // finds what a start would miss; nil does not look
 }
 

@@ -3,6 +3,7 @@ package replication_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -12,8 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
 	"etcpve/fixtures/golden"
 )
@@ -60,44 +63,69 @@ type world struct {
 	Syncs []map[string]any `json:"expected_syncs"`
 	Error string
 
+	EverySync string `json:"every_sync"`
+
 	snapshots map[string][]string
-	received  map[string]string // by node and volume
+	received  map[string]map[string]string // by node and volume
+	states    map[string]replication.State
 	log       []string
 	syncs     []map[string]any
 	now       int64
-	fail      error // of whoever asks for volumes
-	s         *replication.Scheduler
+	s         replication.Scheduler
 }
 
-func (w *world) jobs() (all []replication.Job, err error) {
+// jobs returns those of the local node's guests.
+func (w *world) jobs(t *testing.T) (all []replication.Job) {
 	for _, id := range slices.Sorted(maps.Keys(w.Jobs)) {
 		var j jobCase
 		text, _ := json.Marshal(w.Jobs[id])
 		if err := json.Unmarshal(text, &j); err != nil {
-			return nil, err
+			t.Fatal(err)
 		}
-		if g, ok := w.Guests[j.Guest]; ok {
-			all = append(all, replication.Job{ID: id, Target: j.Target, Schedule: j.Schedule, Rate: j.Rate.String(), Remove: j.Remove,
-				Disabled: j.Disable != nil && fmt.Sprint(j.Disable) != "0" && j.Disable != false,
-				Guest:    layout.Guest{VMID: j.Guest, Node: g.Node, Kind: layout.Kind(g.Type)}})
+		if g, ok := w.Guests[j.Guest]; ok && g.Node == w.Node {
+			all = append(all, replication.Job{Kind: layout.Kind(g.Type), Job: replica.Job{ID: id, VMID: j.Guest, Target: j.Target, Schedule: j.Schedule,
+				Rate: j.Rate.String(), Remove: j.Remove, Disabled: j.Disable != nil && fmt.Sprint(j.Disable) != "0" && j.Disable != false}})
 		}
 	}
-	return all, nil
+	return all
 }
 
-// Of, and what follows, is a node whose storages of ZFS can replicate, as that of a
-// fresh installation.
-func (w *world) Of(_ context.Context, vmid uint32) ([]string, int, error) {
-	if w.fail != nil {
-		return nil, 0, w.fail
-	}
+// volumesOf returns the replicated volumes of a guest.
+func (w *world) volumesOf(vmid uint32) (ids []string, err error) {
 	g := w.Guests[vmid]
-	var text strings.Builder
+	var text, storages strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(g.Config)) {
 		fmt.Fprintf(&text, "%s: %v\n", key, g.Config[key])
 	}
+	for id, s := range w.Storage {
+		fmt.Fprintf(&storages, "%s: %s\n\n", s.Type, id)
+	}
 	c, _ := guest.Parse(layout.Kind(g.Type), vmid, text.String())
-	return replication.Chosen(c.Kind, c.Main, func(id string) bool { return w.Storage[id].Type == "zfspool" }), 0, nil
+	selection, err := replication.Select(c, section.ParseDocument(storages.String(), ""), func(string) error { return nil })
+	for _, v := range selection.Drives {
+		ids = append(ids, v.Volume)
+	}
+	return ids, err
+}
+
+// sync runs the steps of a run on volumes in memory, unless every_sync stands in for them.
+func (w *world) sync(ctx context.Context, j replication.Job, now int64, say replication.Say) (done replication.Outcome, err error) {
+	w.syncs = append(w.syncs, map[string]any{"job": j.ID, "guest": j.VMID, "vmtype": j.Kind, "start": now, "last_sync_before": w.states[j.ID].LastSync})
+	if message, fails := strings.CutPrefix(w.EverySync, "fails with the message "); fails {
+		return done, errors.New(strings.Trim(message, `"`))
+	}
+	if w.EverySync == "succeeds at once" {
+		return done, nil
+	}
+	volumes, err := w.volumesOf(j.VMID)
+	if err != nil {
+		return done, err
+	}
+	if w.received[j.Target] == nil {
+		w.received[j.Target] = map[string]string{}
+	}
+	return replication.Run{Job: j, Volumes: volumes, Source: w, Target: &copies{w.received[j.Target], nil}, Say: say,
+		Drop: func() error { delete(w.Jobs, j.ID); return nil }}.Do(ctx, now)
 }
 
 func (w *world) Snapshots(_ context.Context, id string) ([]string, error) {
@@ -117,27 +145,55 @@ func (w *world) DeleteSnapshot(_ context.Context, id, name string) error {
 	return nil
 }
 
-func (w *world) Received(_ context.Context, node, id string) ([]string, error) {
-	return []string{w.received[node+" "+id]}, nil
+func (w *world) Hold(_ context.Context, _ map[string]string, take func() error) error { return take() }
+
+// copies is a target that remembers the last snapshot of each volume.
+type copies struct {
+	has  map[string]string
+	sent []string
 }
 
-func (w *world) Send(_ context.Context, node, id, _, name, _ string) error {
-	w.received[node+" "+id] = name
+func (c *copies) Prepare(context.Context) (map[string]string, error) { return maps.Clone(c.has), nil }
+func (c *copies) Purge(context.Context) error                        { clear(c.has); return nil }
+
+func (c *copies) Send(_ context.Context, volume, _, _ string) error {
+	c.sent = append(c.sent, volume)
 	return nil
 }
 
+func (c *copies) Commit(_ context.Context, name string) error {
+	for _, volume := range c.sent {
+		c.has[volume] = name
+	}
+	return nil
+}
+
+func (w *world) Load(id string) replication.State          { return w.states[id] }
+func (w *world) Save(id string, s replication.State) error { w.states[id] = s; return nil }
+func (w *world) Forget(id string) error                    { delete(w.states, id); return nil }
+
+func (w *world) OpenLog(id string) (replication.Say, func()) {
+	return func(format string, args ...any) { w.note(id, format, args...) }, func() {}
+}
+
+// begin gives the world a scheduler without any state.
+func (w *world) begin() {
+	w.snapshots, w.received, w.states = map[string][]string{}, map[string]map[string]string{}, map[string]replication.State{}
+	w.s = replication.Scheduler{Node: w.Node, Zone: time.UTC, States: w, Sync: w.sync, Online: func(node string) bool { return slices.Contains(w.Online, node) }}
+}
+
 // run lets the scheduler run, and notes what has changed.
-func (w *world) run(t *testing.T, r runs, before map[string]replication.Due, states map[string]replication.State) map[string]replication.Due {
+func (w *world) run(t *testing.T, r runs, before map[string]int64, states map[string]replication.State) map[string]int64 {
 	for i := range r.Count {
 		w.now = r.First + i*r.Interval
 		if before == nil {
 			before = w.due(t)
 			for _, id := range slices.Sorted(maps.Keys(before)) {
-				w.note(id, "new job next_sync => %d", before[id].Next)
+				w.note(id, "new job next_sync => %d", before[id])
 			}
 		}
-		if err := w.s.Run(t.Context(), w.now); err != nil {
-			t.Fatal(err)
+		for _, j := range w.s.Due(w.jobs(t), w.Load, w.now) {
+			_ = w.s.Run(t.Context(), j, w.now) // it is in the state
 		}
 		after := w.due(t)
 		for _, id := range slices.Sorted(maps.Keys(before)) {
@@ -146,11 +202,11 @@ func (w *world) run(t *testing.T, r runs, before map[string]replication.Due, sta
 			}
 		}
 		for _, id := range slices.Sorted(maps.Keys(after)) {
-			w.compare(id, before, after, states[id], w.s.States[id])
+			w.compare(id, before, after, states[id], w.states[id])
 		}
 		before = after
 		clear(states)
-		maps.Copy(states, w.s.States)
+		maps.Copy(states, w.states)
 	}
 	return before
 }
@@ -159,23 +215,25 @@ func (w *world) note(id, format string, args ...any) {
 	w.log = append(w.log, fmt.Sprintf("%d %s: %s", w.now, id, fmt.Sprintf(format, args...)))
 }
 
-func (w *world) due(t *testing.T) map[string]replication.Due {
-	t.Helper()
-	all, err := w.s.Due()
-	if err != nil {
-		t.Fatal(err)
+// due returns when each job is to run.
+func (w *world) due(t *testing.T) map[string]int64 {
+	all := map[string]int64{}
+	for _, j := range w.jobs(t) {
+		if w.s.IsScheduled(j) {
+			all[j.ID] = w.s.Next(j, w.states[j.ID])
+		}
 	}
 	return all
 }
 
-func (w *world) compare(id string, before, after map[string]replication.Due, old, now replication.State) {
+func (w *world) compare(id string, before, after map[string]int64, old, now replication.State) {
 	was, ok := before[id]
 	if !ok {
-		w.note(id, "new job next_sync => %d", after[id].Next)
+		w.note(id, "new job next_sync => %d", after[id])
 		return
 	}
-	if was.Next != after[id].Next {
-		w.note(id, "changed config next_sync => %d", after[id].Next)
+	if was != after[id] {
+		w.note(id, "changed config next_sync => %d", after[id])
 	}
 	var changes []string
 	for _, c := range []struct {
@@ -192,11 +250,6 @@ func (w *world) compare(id string, before, after map[string]replication.Due, old
 	}
 	if !slices.Equal(old.Storages, now.Storages) {
 		w.note(id, "changed storeid list %s", strings.Join(now.Storages, ","))
-	}
-	if now.LastSync != old.LastSync {
-		j := after[id]
-		w.syncs = append(w.syncs, map[string]any{"id": id, "job": id, "guest": j.Guest.VMID, "vmtype": j.Guest.Kind, "type": j.Guest.Kind,
-			"target": j.Target, "start": w.now, "time": w.now, "at": w.now, "now": w.now, "last_sync": old.LastSync})
 	}
 }
 
@@ -219,19 +272,16 @@ func TestGoldenReplication(t *testing.T) {
 	dir := filepath.Join(golden.Dir(t, suite), "replication")
 	for _, w := range golden.Cases[*world](t, suite, "replication") {
 		golden.Case(t, suite, w.Name, func(t *testing.T) {
-			w.snapshots, w.received = map[string][]string{}, map[string]string{}
+			w.begin()
 			if w.Volumes == nil { // those that guests have
 				for vmid := range w.Guests {
-					ids, _, _ := w.Of(t.Context(), vmid)
+					ids, _ := w.volumesOf(vmid)
 					w.Volumes = append(w.Volumes, ids...)
 				}
 			}
-			w.s = &replication.Scheduler{Node: w.Node, Jobs: w.jobs, Volumes: w, Of: w.Of, Zone: time.UTC, States: map[string]replication.State{},
-				Online: func(node string) bool { return slices.Contains(w.Online, node) },
-				Drop:   func(id string) error { delete(w.Jobs, id); return nil },
-				Log:    func(id, text string) { w.note(id, "%s", text) }}
 			if w.Single != nil {
-				err := w.s.RunOne(t.Context(), w.Single.Job, w.Single.Now)
+				jobs := w.jobs(t)
+				err := w.s.Run(t.Context(), jobs[slices.IndexFunc(jobs, func(j replication.Job) bool { return j.ID == w.Single.Job })], w.Single.Now)
 				if err == nil || strings.TrimSpace(err.Error()) != strings.TrimSpace(w.Error) {
 					t.Errorf("error %v, want %q", err, w.Error)
 				}
@@ -240,7 +290,7 @@ func TestGoldenReplication(t *testing.T) {
 			if w.Runs != nil {
 				w.Timeline = append(w.Timeline, change{Runs: w.Runs})
 			}
-			var before map[string]replication.Due
+			var before map[string]int64
 			states := map[string]replication.State{}
 			for _, c := range w.Timeline {
 				w.apply(c)

@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,179 +8,176 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/replica"
 )
 
-// Volumes are those of guests, here and on the targets.
-type Volumes interface {
-	// Snapshots are those that a volume has; one that does not exist has none.
-	Snapshots(ctx context.Context, id string) ([]string, error)
-	Snapshot(ctx context.Context, id, name string) error
-	DeleteSnapshot(ctx context.Context, id, name string) error
-	// Received are the snapshots of a volume that another node has.
-	Received(ctx context.Context, node, id string) ([]string, error)
-	// Send brings a snapshot to another node: what has changed since base, or all.
-	Send(ctx context.Context, node, id, base, name, rate string) error
+// A Source is a guest's volumes on its own node. A snapshot is whatever tells the changes since a
+// run: one of the storage, or a dirty bitmap.
+type Source interface {
+	// Snapshots returns those of a volume; one that does not exist has none.
+	Snapshots(ctx context.Context, volume string) ([]string, error)
+	Snapshot(ctx context.Context, volume, name string) error
+	DeleteSnapshot(ctx context.Context, volume, name string) error
+	// Hold makes the snapshots that take creates show one moment. bases has the snapshot of each
+	// volume from which its changes are known.
+	Hold(ctx context.Context, bases map[string]string, take func() error) error
 }
 
-// A run is one run of a job.
-type run struct {
-	*Scheduler
-	job     Job
-	volumes []string
+// A Target is the node that gets the copy.
+type Target interface {
+	// Prepare returns, by volume, the snapshot whose content the copy has.
+	Prepare(ctx context.Context) (map[string]string, error)
+	// Send transfers a snapshot: the changes since base, or whatever differs for "".
+	Send(ctx context.Context, volume, base, name string) error
+	// Commit makes all that was sent the new copy.
+	Commit(ctx context.Context, name string) error
+	// Purge deletes the copy.
+	Purge(ctx context.Context) error
 }
 
-func (r run) say(format string, args ...any) { r.Log(r.job.ID, fmt.Sprintf(format, args...)) }
-
-// prefix begins the names of a job's snapshots.
-func (r run) prefix() string { return "__replicate_" + r.job.ID + "_" }
-
-// replicate runs a job and notes how it ended.
-func (s *Scheduler) replicate(ctx context.Context, j Job, now int64) error {
-	r := run{Scheduler: s, job: j}
-	state := s.States[j.ID]
-	state.LastNode, state.LastTry = s.Node, now
-	r.say("start replication job")
-	err := r.begin(ctx)
-	if err == nil && j.Remove != "" {
-		if err = r.remove(ctx); err == nil {
-			r.say("end replication job")
-			delete(s.States, j.ID)
-			return nil
-		}
-	}
-	if err == nil {
-		state.Storages = r.storages()
-		err = r.sync(ctx, now)
-	}
-	if err != nil {
-		r.say("end replication job with error: %s", err)
-		state.Failures, state.Error = state.Failures+1, err.Error()
-	} else {
-		r.say("end replication job")
-		state.LastSync, state.Failures, state.Error = now, 0, ""
-	}
-	s.States[j.ID] = state
-	return err
+// A Run is one run of a job.
+type Run struct {
+	Job     Job
+	Volumes []string // sorted
+	PID     int      // of the guest, 0 if it is stopped
+	Source  Source
+	Target  Target
+	Drop    func() error // removes the job from replication.cfg
+	Say     Say
 }
 
-// begin finds out what there is to do.
-func (r *run) begin(ctx context.Context) error {
-	volumes, pid, err := r.Of(ctx, r.job.Guest.VMID)
-	if err != nil {
-		return err
+// Do brings the copy up to date, or removes the job. now names the snapshots.
+func (r Run) Do(ctx context.Context, now int64) (Outcome, error) {
+	r.Say("guest => %s %d, running => %d", guestkit.Noun(r.Job.Kind), r.Job.VMID, r.PID)
+	r.Say("volumes => %s", strings.Join(r.Volumes, ","))
+	if r.Job.Remove != "" {
+		return Outcome{}, r.remove(ctx)
 	}
-	r.volumes = volumes
-	r.say("guest => %s %d, running => %d", guestkit.Noun(r.job.Guest.Kind), r.job.Guest.VMID, pid)
-	r.say("volumes => %s", strings.Join(volumes, ","))
-	return nil
-}
-
-func (r run) storages() []string {
-	var ids []string
-	for _, volume := range r.volumes {
+	var storages []string
+	for _, volume := range r.Volumes {
 		id, _, _ := strings.Cut(volume, ":")
-		ids = append(ids, id)
+		storages = append(storages, id)
 	}
-	slices.Sort(ids)
-	return slices.Compact(ids)
+	return Outcome{Storages: slices.Compact(storages)}, r.sync(ctx, now)
 }
 
-// remove ends a job for good.
-func (r run) remove(ctx context.Context) error {
-	r.say("start job removal - mode '%s'", r.job.Remove)
-	for _, volume := range r.volumes {
-		if _, err := r.tidy(ctx, volume, nil); err != nil {
+// statePrefix begins the names of a job's snapshots.
+func statePrefix(id string) string { return replica.StatePrefix + id + "_" }
+
+func (r Run) remove(ctx context.Context) error {
+	r.Say("start job removal - mode '%s'", r.Job.Remove)
+	if r.Job.Remove == "full" {
+		if err := r.Target.Purge(ctx); err != nil {
 			return err
 		}
 	}
-	if err := r.Drop(r.job.ID); err != nil {
+	for _, volume := range r.Volumes {
+		if _, err := r.deleteStale(ctx, volume, ""); err != nil {
+			return err
+		}
+	}
+	if err := r.Drop(); err != nil {
 		return err
 	}
-	r.say("job removed")
+	r.Say("job removed")
 	return nil
 }
 
-// tidy deletes the job's snapshots of a volume but for the newest one that is among
-// those to keep, which it returns.
-func (r run) tidy(ctx context.Context, volume string, keep []string) (newest string, err error) {
-	all, err := r.Volumes.Snapshots(ctx, volume)
+// deleteStale deletes the job's snapshots of a volume except for one, which it returns if it exists.
+func (r Run) deleteStale(ctx context.Context, volume, keep string) (kept string, err error) {
+	all, err := r.Source.Snapshots(ctx, volume)
 	if err != nil {
 		return "", err
 	}
-	all = slices.DeleteFunc(slices.Clone(all), func(name string) bool { return !strings.HasPrefix(name, r.prefix()) })
-	for _, name := range all {
-		// A later time is no shorter a number.
-		if slices.Contains(keep, name) && cmp.Or(cmp.Compare(len(name), len(newest)), strings.Compare(name, newest)) > 0 {
-			newest = name
+	for _, name := range slices.Clone(all) {
+		switch {
+		case name == keep:
+			kept = name
+		case strings.HasPrefix(name, statePrefix(r.Job.ID)):
+			r.Say("delete stale replication snapshot '%s' on %s", name, volume)
+			if err := r.Source.DeleteSnapshot(ctx, volume, name); err != nil {
+				return "", err
+			}
 		}
 	}
-	for _, name := range all {
-		if name == newest {
-			continue
-		}
-		r.say("delete stale replication snapshot '%s' on %s", name, volume)
-		if err := r.Volumes.DeleteSnapshot(ctx, volume, name); err != nil {
-			return "", err
-		}
-	}
-	return newest, nil
+	return kept, nil
 }
 
-// sync brings the volumes, all as they are now, to the target.
-func (r run) sync(ctx context.Context, now int64) (err error) {
+func (r Run) sync(ctx context.Context, now int64) error {
+	received, err := r.Target.Prepare(ctx)
+	if err != nil {
+		return err
+	}
 	bases := map[string]string{}
-	for _, volume := range r.volumes {
-		there, err := r.Volumes.Received(ctx, r.job.Target, volume)
-		if err != nil {
-			return err
-		}
-		if bases[volume], err = r.tidy(ctx, volume, there); err != nil {
+	for _, volume := range r.Volumes {
+		if bases[volume], err = r.deleteStale(ctx, volume, received[volume]); err != nil {
 			return err
 		}
 	}
-	name := fmt.Sprintf("%s%d__", r.prefix(), now)
-	var made []string
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, r.drop(context.WithoutCancel(ctx), made, func(string) string { return name }))
+	name := newState(r.Job.ID, now, received)
+	made := map[string]string{}
+	err = r.Source.Hold(ctx, bases, func() error {
+		for _, volume := range r.Volumes {
+			r.Say("create snapshot '%s' on %s", name, volume)
+			if err := r.Source.Snapshot(ctx, volume, name); err != nil {
+				return err
+			}
+			made[volume] = name
 		}
-	}()
-	for _, volume := range r.volumes {
-		r.say("create snapshot '%s' on %s", name, volume)
-		if err := r.Volumes.Snapshot(ctx, volume, name); err != nil {
-			return err
-		}
-		made = append(made, volume)
+		return nil
+	})
+	if err == nil {
+		err = r.send(ctx, bases, name)
 	}
-	r.say("using secure transmission, rate limit: %s", limit(r.job.Rate))
-	for _, volume := range r.volumes {
-		if base := bases[volume]; base != "" {
-			r.say("incremental sync '%s' (%s => %s)", volume, base, name)
-		} else {
-			r.say("full sync '%s' (%s)", volume, name)
-		}
-		if err := r.Volumes.Send(ctx, r.job.Target, volume, bases[volume], name, r.job.Rate); err != nil {
-			return err
-		}
+	if err != nil {
+		return errors.Join(err, r.deletePrevious(context.WithoutCancel(ctx), made))
 	}
-	made = nil // they are the next run's bases
-	return r.drop(ctx, r.volumes, func(volume string) string { return bases[volume] })
+	// If the commit fails, only its answer may be lost. Both snapshots stay, and the next run asks the target.
+	if err := r.Target.Commit(ctx, name); err != nil {
+		return err
+	}
+	return r.deletePrevious(context.WithoutCancel(ctx), bases)
 }
 
-// drop deletes a snapshot of each volume that has one to be deleted.
-func (r run) drop(ctx context.Context, volumes []string, name func(volume string) string) (err error) {
-	for _, volume := range volumes {
-		if name := name(volume); name != "" {
-			r.say("delete previous replication snapshot '%s' on %s", name, volume)
-			err = errors.Join(err, r.Volumes.DeleteSnapshot(ctx, volume, name))
+// newState names the snapshots of a run. It differs from those of the copy, even within one second.
+func newState(id string, now int64, received map[string]string) string {
+	for ; ; now++ {
+		name, taken := fmt.Sprintf("%s%d__", statePrefix(id), now), false
+		for _, other := range received {
+			taken = taken || other == name
+		}
+		if !taken {
+			return name
+		}
+	}
+}
+
+func (r Run) send(ctx context.Context, bases map[string]string, name string) error {
+	limit := "none"
+	if r.Job.Rate != "" {
+		limit = r.Job.Rate + " MByte/s"
+	}
+	r.Say("using secure transmission, rate limit: %s", limit)
+	for _, volume := range r.Volumes {
+		if base := bases[volume]; base != "" {
+			r.Say("incremental sync '%s' (%s => %s)", volume, base, name)
+		} else {
+			r.Say("full sync '%s' (%s)", volume, name)
+		}
+		if err := r.Target.Send(ctx, volume, bases[volume], name); err != nil {
+			return fmt.Errorf("volume '%s': %w", volume, err)
+		}
+	}
+	return nil
+}
+
+// deletePrevious deletes the job's snapshot that is named for each volume.
+func (r Run) deletePrevious(ctx context.Context, names map[string]string) (err error) {
+	for _, volume := range r.Volumes {
+		if name := names[volume]; strings.HasPrefix(name, statePrefix(r.Job.ID)) {
+			r.Say("delete previous replication snapshot '%s' on %s", name, volume)
+			err = errors.Join(err, r.Source.DeleteSnapshot(ctx, volume, name))
 		}
 	}
 	return err
-}
-
-func limit(rate string) string {
-	if rate == "" {
-		return "none"
-	}
-	return rate + " MByte/s"
 }

@@ -1,5 +1,7 @@
-// Package replication schedules and runs the jobs that copy guest volumes to other nodes, and
-// records their state. Volumes takes and sends the snapshots.
+// Package replication keeps copies of guests' volumes on other nodes, and activates a copy when its
+// guest's node has failed.
+//
+// DESIGN.md explains the steps of a run, and why each crash leaves the last complete copy intact.
 package replication
 
 import (
@@ -10,139 +12,164 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/calendar"
 	"etcpve/cfs/layout"
 )
 
-// A Job is a section of replication.cfg, with the guest as it is now.
+// A Job is a section of replication.cfg whose guest is on this node, in its present direction.
 type Job struct {
-	ID       string
-	Guest    layout.Guest
-	Target   string // node
-	Schedule string // "" is every 15 minutes
-	Rate     string // MByte/s, "" for any
-	Disabled bool
-	Remove   string // local or full: the job is to go
+	replica.Job
+	Kind      layout.Kind
+	Requested bool // somebody has asked for a run now
 }
 
 // defaultSchedule is that of jobs without one.
 const defaultSchedule = "*/15"
 
-// A State is what is known of a job from its runs. Times are seconds since 1970.
+// A State is what a node knows of a job from its runs. Times are seconds since 1970.
 type State struct {
-	LastNode string
-	LastTry  int64
-	LastSync int64 // the last that succeeded
-	Failures int   // since then
-	Error    string
-	Storages []string
+	Version  int      `json:"version"`
+	LastNode string   `json:"last_node,omitempty"`
+	LastTry  int64    `json:"last_try,omitempty"`
+	LastSync int64    `json:"last_sync,omitempty"`  // the start of the last run that succeeded
+	Failures int      `json:"fail_count,omitempty"` // since then
+	Error    string   `json:"error,omitempty"`
+	Duration float64  `json:"duration,omitempty"` // seconds
+	Storages []string `json:"storeid_list,omitempty"`
+	Sent     int64    `json:"sent,omitempty"` // bytes
+
+	Postponed string       `json:"postponed,omitempty"` // why the job is due and does not run
+	Process   host.Process `json:"process,omitzero"`    // that runs the job now
 }
 
-// A Scheduler runs the jobs of a node's guests.
+// States keep the state and the log of each job.
+type States interface {
+	Load(id string) State
+	Save(id string, s State) error
+	Forget(id string) error
+	// OpenLog replaces the log of a job.
+	OpenLog(id string) (say Say, end func())
+}
+
+// Say adds a line to a log.
+type Say func(format string, args ...any)
+
+// An Outcome is what a run has done.
+type Outcome struct {
+	Storages []string // of the guest's volumes; nil if they are not known
+	Sent     int64    // bytes
+}
+
+// A postponement is the error of a run that could not take place, and counts as no failure.
+type postponement struct{ error }
+
+func (p postponement) Unwrap() error { return p.error }
+
+// A Scheduler decides when the jobs of a node run, and records how they end.
 type Scheduler struct {
-	Node    string
-	Jobs    func() ([]Job, error)
-	Online  func(node string) bool
-	Drop    func(id string) error // removes a job from replication.cfg
-	Volumes Volumes
-	// Of returns the volumes of a guest that are replicated, by their names, and the
-	// process that has them open, 0 for none.
-	Of     func(ctx context.Context, vmid uint32) (ids []string, pid int, err error)
-	Log    func(id, text string)
+	Node   string
+	Online func(node string) bool
 	Zone   *time.Location
-	States map[string]State // by job; kept between runs
+	States States
+
+	// Sync brings the copy up to date, or removes a job that is marked for that.
+	Sync func(ctx context.Context, j Job, now int64, say Say) (Outcome, error)
+	// Notify hears of failures, but less and less often. It may be nil.
+	Notify func(ctx context.Context, j Job, s State)
 }
 
-// A Due is a job with the time of its next run; 0 is not for now.
-type Due struct {
-	Job
-	Next int64
+// IsScheduled reports whether a job runs by itself.
+func (s Scheduler) IsScheduled(j Job) bool {
+	return j.Remove != "" || !j.Disabled && j.Target != s.Node
 }
 
-// Due returns the jobs of this node, by their IDs.
-func (s *Scheduler) Due() (map[string]Due, error) {
-	jobs, err := s.Jobs()
-	if err != nil {
-		return nil, err
-	}
-	all := map[string]Due{}
-	for _, j := range jobs {
-		if j.Guest.Node != s.Node || j.Remove == "" && (j.Disabled || j.Target == s.Node) {
-			continue
-		}
-		next, err := s.next(j)
-		if err != nil {
-			return nil, fmt.Errorf("%s: schedule: %w", j.ID, err)
-		}
-		all[j.ID] = Due{j, next}
-	}
-	return all, nil
-}
-
-// next is when a job is to run. One that has failed waits longer each time, up to half
-// an hour, and for its target.
-func (s *Scheduler) next(j Job) (int64, error) {
+// Next returns when a job is to run, 0 for not in the foreseeable future. One that has failed waits
+// longer each time, up to half an hour, and for its target to be online.
+func (s Scheduler) Next(j Job, state State) int64 {
 	const each, most = 5 * 60, 30 * 60 // seconds
-	state := s.States[j.ID]
 	switch n := int64(state.Failures); {
+	case !s.IsScheduled(j):
+		return 0
+	case j.Requested, j.Remove != "" && n == 0:
+		return 1
+	case n > 0 && j.Remove != "local" && !s.Online(j.Target):
+		return 0
 	case j.Remove != "":
-		return 1, nil
-	case n > 0 && !s.Online(j.Target):
-		return 0, nil
+		return state.LastTry + 60
 	case n > 3:
-		return state.LastTry + most, nil
+		return state.LastTry + most
 	case n > 0:
-		return state.LastTry + n*each, nil
+		return state.LastTry + n*each
 	}
 	event, err := calendar.Parse(cmp.Or(j.Schedule, defaultSchedule))
 	if err != nil {
-		return 0, err
+		return 0 // the file's definition refuses such a schedule
 	}
-	next, ok := event.Next(time.Unix(state.LastTry, 0).In(s.Zone))
-	if !ok {
-		return 0, nil
+	if next, ok := event.Next(time.Unix(state.LastTry, 0).In(s.Zone)); ok {
+		return next.Unix()
 	}
-	return next.Unix(), nil
+	return 0
 }
 
-// Run runs each job that is due, the longest due one first. What fails is in its state.
-func (s *Scheduler) Run(ctx context.Context, now int64) error {
-	done := map[string]bool{}
-	for ctx.Err() == nil {
-		all, err := s.Due()
-		if err != nil {
-			return err
-		}
-		var waiting []Due
-		for id, d := range all {
-			if !done[id] && d.Next > 0 && d.Next <= now {
-				waiting = append(waiting, d)
-			}
-		}
-		if len(waiting) == 0 {
-			return nil
-		}
-		first := slices.MinFunc(waiting, func(a, b Due) int {
-			return cmp.Or(cmp.Compare(a.Next, b.Next), cmp.Compare(a.Guest.VMID, b.Guest.VMID), cmp.Compare(a.ID, b.ID))
-		})
-		done[first.ID] = true
-		_ = s.replicate(ctx, first.Job, now) // it is noted
+// Due returns the jobs that are to run now, the longest due one first.
+func (s Scheduler) Due(jobs []Job, state func(id string) State, now int64) []Job {
+	next := map[string]int64{}
+	for _, j := range jobs {
+		next[j.ID] = s.Next(j, state(j.ID))
 	}
-	return ctx.Err()
+	due := slices.DeleteFunc(slices.Clone(jobs), func(j Job) bool { return next[j.ID] == 0 || next[j.ID] > now })
+	slices.SortFunc(due, func(a, b Job) int {
+		return cmp.Or(cmp.Compare(next[a.ID], next[b.ID]), cmp.Compare(a.VMID, b.VMID), cmp.Compare(a.ID, b.ID))
+	})
+	return due
 }
 
-// RunOne runs a job that somebody asks for, due or not.
-func (s *Scheduler) RunOne(ctx context.Context, id string, now int64) error {
-	jobs, err := s.Jobs()
-	if err != nil {
-		return err
-	}
-	i := slices.IndexFunc(jobs, func(j Job) bool { return j.ID == id })
-	switch {
-	case i < 0:
-		return fmt.Errorf("no such replication job '%s'", id)
-	case jobs[i].Target == s.Node && jobs[i].Remove == "":
+// Run runs a job, due or not, and records how it ends.
+func (s Scheduler) Run(ctx context.Context, j Job, now int64) error {
+	if j.Target == s.Node && j.Remove == "" {
 		return errors.New("unable to sync to local node")
 	}
-	return s.replicate(ctx, jobs[i], now)
+	before, began := s.States.Load(j.ID), time.Now()
+	state := before
+	state.LastNode, state.LastTry, state.Postponed, state.Process = s.Node, now, "", ownProcess()
+	if err := s.States.Save(j.ID, state); err != nil {
+		return fmt.Errorf("cannot save the state of job %s: %w", j.ID, err)
+	}
+	say, end := s.States.OpenLog(j.ID)
+	defer end()
+	say("start replication job")
+	done, err := s.Sync(ctx, j, now, say)
+	state.Process, state.Duration, state.Sent = host.Process{}, time.Since(began).Seconds(), done.Sent
+	if done.Storages != nil {
+		state.Storages = done.Storages
+	}
+	_, postponed := errors.AsType[postponement](err)
+	switch {
+	case err == nil && j.Remove != "":
+		say("end replication job")
+		return s.States.Forget(j.ID)
+	case err == nil:
+		say("end replication job")
+		state.LastSync, state.Failures, state.Error = now, 0, ""
+	case postponed:
+		say("replication job postponed: %s", err)
+		state = before
+		state.Postponed, state.Process = err.Error(), host.Process{}
+	default:
+		say("end replication job with error: %s", err)
+		state.Failures, state.Error = state.Failures+1, err.Error()
+	}
+	saved := s.States.Save(j.ID, state)
+	if err != nil && !postponed && s.Notify != nil && isWorthNotifying(state.Failures) {
+		s.Notify(ctx, j, state)
+	}
+	return errors.Join(err, saved)
+}
+
+// isWorthNotifying holds for the first three failures in a row, and then for the 48th, 96th, 192nd and so on.
+func isWorthNotifying(failures int) bool {
+	days := failures / 48
+	return failures <= 3 || failures%48 == 0 && days&(days-1) == 0
 }

@@ -1,22 +1,120 @@
 package replication
 
 import (
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout"
+	"etcpve/cfs/format/section"
 )
 
-// Chosen returns the volumes of a guest that are replicated, by their names: those on
-// storages that can, unless the guest says otherwise.
-func Chosen(kind layout.Kind, c *guest.Section, can func(storage string) bool) (ids []string) {
-	for _, v := range guest.Volumes(kind, c) {
-		id, _, ok := v.Storage()
-		if ok && !v.IsCDROM() && v.Bus != "unused" && can(id) && schema.IsTrue(v.Options["replicate"], true) {
-			ids = append(ids, v.Volume)
+// A Selection is what a job copies of a guest.
+type Selection struct {
+	Drives  []guest.Volume // sorted by volume, each volume once
+	Omitted []string       // what the copy will lack, each with the reason
+}
+
+// drivesOf returns the drives, mount points and unused volumes of a section.
+func drivesOf(c *guest.Config, s *guest.Section) []guest.Volume {
+	all := guest.Volumes(c.Kind, s)
+	for _, key := range s.Series("unused") {
+		all = append(all, guest.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(s.Get(key), "file=")})
+	}
+	return all
+}
+
+// isLocal reports whether a drive is a volume of the guest that only its node has.
+func isLocal(v guest.Volume, storages *section.Document) bool {
+	return holding.IsLocal(v.Volume, storages) && (!v.IsCDROM() || v.IsCloudInit()) && !strings.HasSuffix(v.Volume, ":cloudinit") &&
+		!schema.IsTrue(v.Options["shared"], false)
+}
+
+// lineOf returns the value of a drive's key with another volume.
+func lineOf(v guest.Volume, volume string) string {
+	if v.Bus == "unused" {
+		return volume
+	}
+	if volume != v.Volume {
+		v.Volume, v.Options = volume, maps.Clone(v.Options)
+		delete(v.Options, "format") // the name tells
+	}
+	return v.String()
+}
+
+// Select returns the volumes of a guest that are replicated. It fails for one that cannot be, unless
+// that has replicate=0. check refuses the volumes that the node's storages cannot copy.
+func Select(c *guest.Config, storages *section.Document, check func(volume string) error) (s Selection, err error) {
+	keys := map[string]string{}
+	for _, v := range drivesOf(c, c.Main) {
+		path := strings.HasPrefix(v.Volume, "/") && !v.IsCDROM() && !schema.IsTrue(v.Options["shared"], false)
+		switch {
+		case !path && !isLocal(v, storages):
+			continue
+		case !schema.IsTrue(v.Options["replicate"], true):
+			s.Omitted = append(s.Omitted, fmt.Sprintf("%s (%s): replicate=0", v.Key, v.Volume))
+			continue
+		case path:
+			err = errors.New("it is a path of the node, not a volume on a storage")
+		case keys[v.Volume] != "":
+			err = fmt.Errorf("it is also used as %s", keys[v.Volume])
+		default:
+			err = check(v.Volume)
+		}
+		if err != nil && v.Bus == "unused" {
+			s.Omitted, err = append(s.Omitted, fmt.Sprintf("%s (%s): %s", v.Key, v.Volume, err)), nil
+			continue
+		}
+		if err != nil {
+			return s, fmt.Errorf("cannot replicate %s (%s): %w; set replicate=0 to leave it out", v.Key, v.Volume, err)
+		}
+		keys[v.Volume], s.Drives = v.Key, append(s.Drives, v)
+	}
+	slices.SortFunc(s.Drives, func(a, b guest.Volume) int { return strings.Compare(a.Volume, b.Volume) })
+	for _, v := range drivesOf(c, c.Pending) {
+		if isLocal(v, storages) && keys[v.Volume] == "" {
+			s.Omitted = append(s.Omitted, fmt.Sprintf("%s (%s): it is a pending change", v.Key, v.Volume))
 		}
 	}
-	slices.Sort(ids)
-	return slices.Compact(ids)
+	for _, name := range localSnapshots(c, storages) {
+		s.Omitted = append(s.Omitted, fmt.Sprintf("snapshot %s: a copy has only the current state", name))
+	}
+	if state := c.Main.Get("vmstate"); holding.IsLocal(state, storages) {
+		s.Omitted = append(s.Omitted, fmt.Sprintf("vmstate (%s): saved memory is not replicated", state))
+	}
+	return s, nil
+}
+
+// localSnapshots returns the snapshots of a guest that need volumes of its node.
+func localSnapshots(c *guest.Config, storages *section.Document) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(c.Snapshots)) {
+		s := c.Snapshots[name]
+		if holding.IsLocal(s.Get("vmstate"), storages) || slices.ContainsFunc(drivesOf(c, s), func(v guest.Volume) bool { return isLocal(v, storages) }) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// checkVolume refuses a volume that cannot be replicated for a guest.
+func checkVolume(catalog storage.Catalog, vmid uint32, volume string) error {
+	at, err := catalog.Locate(volume)
+	switch {
+	case err != nil:
+		return err
+	case at.Volume.Content != storage.Images:
+		return errors.New("it is not a disk image")
+	case at.Volume.VMID != vmid:
+		return fmt.Errorf("it belongs to guest %d", at.Volume.VMID)
+	case at.Volume.IsBase:
+		return errors.New("it is the base volume of a template")
+	case at.Volume.Format == storage.Subvol:
+		return errors.New("it is a directory, not an image")
+	}
+	return nil
 }

@@ -22,15 +22,9 @@ func TestThingsWithASectionEach(t *testing.T) {
 		{"POST /cluster/metrics/server/one type=influxdb&server=10.0.0.1&port=8089", `null}`, ""},
 		{"PUT /cluster/metrics/server/one server=10.0.0.1&port=8090&path=x", `null,"message":"Parameter verification failed.\n","errors":{"path":"metric servers of type 'influxdb' do not have this option"}`, ""},
 		{"GET /cluster/metrics/server/one", `{"digest":"`, ""},
-		{"POST /cluster/replication id=100-0&type=local&target=n2&schedule=*%2F5", `null}`, ""},
-		{"POST /cluster/replication id=101-0&type=local&target=n2", "", `null,"message":"Permission check failed (/vms/101, VM.Replicate)"`},
-		{"GET /cluster/replication", `[{"digest":"`, `[{"digest":"`},
 		{"GET /cluster/jobs/schedule-analyze?schedule=2026-12-24%2018:00&starttime=1700000000&iterations=1", `[{"timestamp":`, ""},
 		{"GET /cluster/jobs/schedule-analyze?schedule=never", `null,"message":"Parameter verification failed.`, ""},
 	})
-	if _, got := s.Ask("GET", "/api2/json/nodes/n1/replication", resttest.Root, nil); !strings.Contains(got, `"fail_count":1`) {
-		t.Errorf("a replication job that is not run: got %s, want a fail_count of 1", got)
-	}
 	if got, want := tree.Read("mapping/directory.cfg"), "share\n\tmap node=n1,path=/srv\n\tmap node=n2,path=/data\n\n"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

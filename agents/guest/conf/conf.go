@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
@@ -217,7 +218,7 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 // ForgetVolumes removes the record of what an earlier guest with a VMID had.
 func (f Files) ForgetVolumes(ctx context.Context, vmid uint32) error {
 	return f.WithLock(ctx, vmid, func(Files) error {
-		return f.Patiently(ctx, func() error { return inventory.Forget(ctx, f.Tree, vmid) })
+		return f.Patiently(ctx, func() error { return errors.Join(inventory.Forget(ctx, f.Tree, vmid), replica.Forget(f.Tree, vmid)) })
 	})
 }
 

@@ -2,22 +2,33 @@ package conf
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/cfs/format/view"
 )
 
 // DeferStart waits for a start of the guest that is under way, and keeps its agent from beginning
 // one until allow is called or the process ends. Without it, a guest that was found stopped may run
 // a moment later. Several callers may defer a start at once. It fails for a guest that another node holds.
+// It also pauses the replication of the guest.
 func (f Files) DeferStart(ctx context.Context, vmid uint32) (allow func(), err error) {
 	if f.Locks == "" {
 		return func() {}, nil
 	}
 	if err := f.RefuseHeldElsewhere(ctx, vmid); err != nil {
+		return nil, err
+	}
+	resume, err := f.PauseReplication(ctx, vmid)
+	if err != nil {
+		resume()
 		return nil, err
 	}
 	err = f.WithLock(ctx, vmid, func(Files) error {
@@ -30,10 +41,28 @@ func (f Files) DeferStart(ctx context.Context, vmid uint32) (allow func(), err e
 			file.Close()
 			return fmt.Errorf("lock %s: %w", file.Name(), err)
 		}
-		allow = func() { file.Close() }
+		allow = func() { file.Close(); resume() }
 		return nil
 	})
+	if err != nil {
+		resume()
+	}
 	return allow, err
+}
+
+// PauseReplication ends the replication run of a guest, and keeps others from beginning until resume
+// is called, which is never nil. Whoever opens the guest's volumes or changes their snapshots calls it.
+func (f Files) PauseReplication(ctx context.Context, vmid uint32) (resume func(), err error) {
+	return replica.Turns(f.Locks).Pause(ctx, vmid)
+}
+
+// whyNotLive says why this node's volumes of a replicated guest are not those that it may run with.
+func (f Files) whyNotLive(vmid uint32) string {
+	r, err := replica.Read(view.Dir(f.Tree), vmid)
+	if err != nil && !f.away(err) && !errors.Is(err, os.ErrPermission) {
+		return err.Error()
+	}
+	return r.WhyNotLive(f.Node)
 }
 
 // WhyDeferred says what the start of a guest that does not run waits for; "" if for nothing.
@@ -41,7 +70,7 @@ func (f Files) WhyDeferred(vmid uint32, text []byte) string {
 	if f.StartDeferred(vmid) {
 		return "waiting for a task that is working on the guest's volumes"
 	}
-	return f.whyStray(vmid, text)
+	return cmp.Or(f.whyNotLive(vmid), f.whyStray(vmid, text))
 }
 
 // StartDeferred reports whether somebody defers the start of a guest.
@@ -58,7 +87,7 @@ func (f Files) StartDeferred(vmid uint32) bool {
 // MayStart reports whether a start still holds that was planned for a text of the configuration.
 // The agent asks with the node's lock of the guest, which a task may have had since the plan.
 func (f Files) MayStart(vmid uint32, planned []byte) bool {
-	if f.StartDeferred(vmid) { // first: a task changes the file before it allows the start
+	if f.StartDeferred(vmid) || f.whyNotLive(vmid) != "" { // first: a task changes the file before it allows the start
 		return false
 	}
 	now, err := os.ReadFile(filepath.Join(f.Tree, f.CurrentPath(vmid)))

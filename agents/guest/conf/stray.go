@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
@@ -84,7 +85,22 @@ func (f Files) AwaitRelease(ctx context.Context, vmid uint32, blocks func(holdin
 // RefuseHeldElsewhere fails for a guest that another node runs or whose volumes it has. The guest
 // looks stopped from here, so a task would work on disks that are in use.
 func (f Files) RefuseHeldElsewhere(ctx context.Context, vmid uint32) error {
-	return f.AwaitRelease(ctx, vmid, func(r holding.Record) bool { return r.IsElsewhere(f.Node) })
+	if err := f.AwaitRelease(ctx, vmid, func(r holding.Record) bool { return r.IsElsewhere(f.Node) }); err != nil {
+		return err
+	}
+	for late := time.After(releaseWait); ; { // a replicated copy is not the guest's until it is activated
+		r, _ := replica.Read(view.Dir(f.Tree), vmid) // the start reports a record that cannot be read
+		if r.IsLiveOn(f.Node) || len(r.Copies[f.Node].Volumes()) == 0 {
+			return nil
+		}
+		select {
+		case <-time.After(releasePoll):
+		case <-late:
+			return errors.New(r.WhyNotLive(f.Node))
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 // owners finds the guests for which the volumes of a configuration were made.

@@ -34,7 +34,14 @@ func (w Work) Tasks(own, repairs map[string]Verb) Tasks {
 		return func(ctx context.Context, j job.Job) error { return do(w.Guest(j), ctx) }
 	}
 	keep := func(do func(snapshot.Work, context.Context) error) Verb {
-		return func(ctx context.Context, j job.Job) error { return do(w.Snapshots(j), ctx) }
+		return func(ctx context.Context, j job.Job) error {
+			resume, err := j.PauseReplication(ctx, j.VMID)
+			defer resume()
+			if err != nil {
+				return err
+			}
+			return do(w.Snapshots(j), ctx)
+		}
 	}
 	is := func(what string) string { return guestkit.TaskType(w.Kind, what) }
 	all := map[string]Verb{

@@ -18,7 +18,7 @@ const aheadState = "__ahead__"
 // volume that the other node cannot take is refused here, before the guest is shut down.
 func (m *Move) sendAhead(ctx context.Context) error {
 	for _, c := range m.Cargo {
-		if c.Open || !c.Snapshots && !m.restart {
+		if c.Open || c.Replicated || !c.Snapshots && !m.restart {
 			continue
 		}
 		if err := m.sendSnapshots(ctx, c); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/datacenter"
@@ -31,6 +32,9 @@ type Plan struct {
 	live     Live   // nil for a guest that is off
 	restart  bool   // the guest runs, and is shut down for the move
 	network  string // CIDR, "" for the cluster's
+
+	mapping     string       // the Mapping of the volumes' storages
+	replication *replica.Job // that brings the replicated cargo; nil if there is none
 }
 
 // A Cargo is a volume that the other node cannot see and so gets a copy of.
@@ -41,6 +45,8 @@ type Cargo struct {
 	Open      bool   // what runs the guest has it open and makes the copy
 	State     bool   // it holds saved memory or the state of a TPM
 	storage   string // where the copy goes
+
+	Replicated bool // a replication job keeps its copy, so only the changes travel
 }
 
 // plan checks whether the guest can go, and what has to go with it. It changes nothing.
@@ -106,7 +112,10 @@ func (j transfer) fixedParts(p *Plan, running bool) error {
 
 // volumes finds those that have to be copied.
 func (j transfer) volumes(ctx context.Context, p *Plan) error {
-	target, err := Mapping("targetstorage", j.Text("targetstorage"))
+	if err := j.findReplication(ctx, p); err != nil {
+		return err
+	}
+	target, err := Mapping("targetstorage", p.mapping)
 	if err != nil {
 		return err
 	}
@@ -137,7 +146,7 @@ func (j transfer) volumes(ctx context.Context, p *Plan) error {
 			p.Cargo = append(p.Cargo, *c)
 		}
 	}
-	if p.live == nil {
+	if p.markReplicated(); p.live == nil {
 		return nil
 	}
 	return p.live.Check(p, j.Bool("with-local-disks"))

@@ -68,7 +68,8 @@ type answer struct {
 	Sparse bool   `json:",omitempty"` // runs of zeros are to be encoded
 	Volume string `json:",omitempty"` // what was made
 
-	Holders bool `json:",omitempty"` // the node goes by the holder record; older releases go by the configuration
+	Holders  bool `json:",omitempty"` // the node goes by the holder record; older releases go by the configuration
+	Replicas bool `json:",omitempty"` // the node keeps the records of replicated guests
 }
 
 // A remote is the node that takes a guest.

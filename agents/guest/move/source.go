@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
@@ -47,6 +48,7 @@ type Move struct {
 	ended  chan error // of the other node's task
 	moved  map[string]string
 	bases  map[string]string // by volume, the last snapshot that the other node has
+	copied replica.Copy      // by the last replication run
 }
 
 // migrate sends the guest to another node.
@@ -183,14 +185,22 @@ func (m *Move) findAddress(ctx context.Context, session string) (string, error) 
 
 // carry brings over whatever the configuration needs there.
 func (m *Move) carry(ctx context.Context) error {
+	if err := m.Replicate(ctx); err != nil {
+		return err
+	}
 	if err := m.sendAhead(ctx); err != nil {
 		return err
 	}
 	if err := m.shutdown(ctx); err != nil {
 		return err
 	}
+	if m.restart {
+		if err := m.Replicate(ctx); err != nil {
+			return err
+		}
+	}
 	for _, c := range m.Cargo {
-		if c.Open {
+		if c.Open || c.Replicated {
 			continue
 		}
 		if err := m.copy(ctx, c, ""); err != nil {
@@ -225,6 +235,9 @@ func (m *Move) commit(ctx context.Context) error {
 	// From here on it cannot be stopped: half of it would be the guest's end.
 	ctx = context.WithoutCancel(ctx)
 	if err := m.rewrite(ctx); err != nil {
+		return err
+	}
+	if err := m.noteDeparture(ctx, there.Replicas); err != nil {
 		return err
 	}
 	if there.Holders {

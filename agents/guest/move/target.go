@@ -185,7 +185,7 @@ func (s *session) work(ctx context.Context, c *tunnel.Conn, q Request) (answer, 
 	case askConnections:
 		return answer{}, conntrack.Restore(q.Connections)
 	case askCommit:
-		return answer{Holders: true}, s.Keep(keyCommit, "1")
+		return answer{Holders: true, Replicas: true}, s.Keep(keyCommit, "1")
 	case askFinish:
 		came, err := s.settle(ctx)
 		if err == nil && !came {
@@ -216,6 +216,9 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 			return false, err
 		case node == j.Node && locked:
 			if err := j.bringFile(ctx, j.Text("source"), j.Node); err != nil {
+				return true, err
+			}
+			if err := j.handOverCopies(ctx, j.Text("source"), j.Node, c); err != nil {
 				return true, err
 			}
 			j.takeDisksIfPaused(ctx)

@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/replica"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/view"
 )
 
 // undoWait is how long a repair is tried that fails, if the place says nothing else of
@@ -64,6 +67,9 @@ func (j transfer) stay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := j.cancelDeparture(ctx); err != nil {
+		return err
+	}
 	for _, volume := range j.words(keyAhead) {
 		j.dropAhead(ctx, volume)
 	}
@@ -109,9 +115,14 @@ func (j transfer) leave(ctx context.Context, node string) error {
 	if err := j.bringFile(ctx, cmp.Or(j.Text(keyFrom), j.Node), node); err != nil {
 		return err
 	}
-	if c, err := j.on(node).Load(ctx, j.VMID); err == nil && c.Main.Get("lock") == guestkit.LockMigrate {
-		if err := j.unlock(ctx); err != nil {
+	if c, err := j.on(node).Load(ctx, j.VMID); err == nil {
+		if err := j.handOverCopies(ctx, j.Node, node, c); err != nil {
 			return err
+		}
+		if c.Main.Get("lock") == guestkit.LockMigrate {
+			if err := j.unlock(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	if err := j.guests.Discard(ctx, j.VMID); err != nil {
@@ -120,9 +131,15 @@ func (j transfer) leave(ctx context.Context, node string) error {
 	if err := holder.Release(ctx, j.Tree, j.VMID, j.Node); err != nil { // if the other node keeps no records
 		return err
 	}
+	r, err := replica.Read(view.Dir(j.Tree), j.VMID)
+	if err != nil {
+		return err
+	}
 	var old []string
 	for volume := range j.pairs() {
-		old = append(old, volume)
+		if !slices.Contains(r.Copies[j.Node].Volumes(), volume) { // else it is the copy now
+			old = append(old, volume)
+		}
 	}
 	if err := j.free(ctx, old); err != nil {
 		j.Log.Printf("%s", err)

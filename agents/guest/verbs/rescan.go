@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
@@ -99,7 +100,7 @@ func (j Work) unnamed(ctx context.Context) (all []string, err error) {
 			if err != nil {
 				return nil, err
 			}
-			if !named && !borrowed[volume] && !strings.Contains(i.Name, "-cloudinit") && !strings.Contains(i.Name, "-state-") {
+			if !named && !borrowed[volume] && !strings.Contains(i.Name, "-cloudinit") && !strings.Contains(i.Name, "-state-") && !strings.Contains(i.Name, replica.KeptMark) {
 				all = append(all, volume)
 			}
 		}

@@ -92,5 +92,5 @@ func (r *round) bundle(sid string) []string {
 func (r *round) targets(sid, here string) []string {
 	_, preferred := r.candidates(sid)
 	_, apart := r.company(sid)
-	return keep(preferred, func(node string) bool { return !apart[node] && node != here })
+	return r.preferCopies(sid, keep(preferred, func(node string) bool { return !apart[node] && node != here }))
 }

@@ -42,7 +42,7 @@ func (r *round) choose(t task, p preference) string {
 	if p == stay && slices.Contains(preferred, here) {
 		return here
 	}
-	order := r.byScore(t.sid, preferred)
+	order := r.byScore(t.sid, r.preferCopies(t.sid, preferred))
 	if len(order) == 0 {
 		return ""
 	}
@@ -56,12 +56,16 @@ func (r *round) choose(t task, p preference) string {
 // with the highest priority, both by name. The slices are not to be changed.
 func (r *round) candidates(sid string) (allowed, preferred []string) {
 	const unnamed = -1 // the priority of nodes a rule allows without naming them
+	nodes := r.onlineNodes
+	if r.view.Copies[sid] != nil && r.isRecovering(sid) {
+		nodes = r.withCopy(sid, nodes)
+	}
 	place, bound := r.constraints.Affinity(sid)
 	if !bound {
-		return r.onlineNodes, r.onlineNodes
+		return nodes, nodes
 	}
 	best := unnamed
-	for _, node := range r.onlineNodes {
+	for _, node := range nodes {
 		priority, named := place.Nodes[node]
 		if !named {
 			if place.Strict {

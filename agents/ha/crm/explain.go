@@ -50,7 +50,7 @@ func (r *round) explain() (all []Verdict) {
 	for _, sid := range r.sids {
 		p := r.position(sid)
 		v := Verdict{SID: sid, State: p.s.State, Node: p.chosen, Rejected: make([]Rejection, 0, len(nodes))}
-		v.Free = (v.State == ha.Started || v.State == ha.Stopped) && !p.bound && p.together == nil && len(p.s.FailedNodes) == 0
+		v.Free = (v.State == ha.Started || v.State == ha.Stopped) && !p.bound && p.together == nil && len(p.s.FailedNodes) == 0 && r.view.Copies[sid] == nil
 		for _, node := range nodes {
 			if node != p.chosen {
 				v.Rejected = append(v.Rejected, Rejection{node, r.against(p, node)})
@@ -93,6 +93,8 @@ func (r *round) against(p position, node string) string {
 		return fmt.Sprintf("it is not online (%s)", r.status.Nodes[node])
 	case p.bound && p.place.Strict && !named:
 		return "node affinity allows it only on " + join(slices.Sorted(maps.Keys(p.place.Nodes))) + r.by(rules.NodeAffinity, false, p.group)
+	case r.view.Copies[p.sid][node].Obstacle != "":
+		return r.view.Copies[p.sid][node].Obstacle
 	case p.apart[node]:
 		rivals := r.constraints.Apart(p.sid)
 		return "resource affinity keeps it apart from " + join(r.residents(rivals, node)) + " there" +

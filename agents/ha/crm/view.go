@@ -26,6 +26,9 @@ type View struct {
 	Groups    string // text of ha/groups.cfg
 	Settings  ha.Settings
 	Commands  []string // lines of ha/crm_commands
+
+	// Copies has, by service and node, the local volumes of replicated guests.
+	Copies map[string]map[string]Copy
 }
 
 // A Member is one node as the cluster sees it.

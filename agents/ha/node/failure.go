@@ -50,6 +50,8 @@ func PlanRecovery(tree string, failed []string) (map[string]Recovery, error) {
 		case r.Request == ha.WantDisabled:
 		case out.Status.Disarm != nil || s == nil:
 			all[sid] = Recovery{Obstacle: "HA is disarmed or has no master"}
+		case s.State == ha.Recovery && v.Copies[sid] != nil:
+			all[sid] = Recovery{Obstacle: "no other node is online, allowed by the rules, and has a usable copy of its local volumes"}
 		case s.State == ha.Recovery:
 			all[sid] = Recovery{Obstacle: "no other node is online and allowed by the rules"}
 		default:

@@ -115,6 +115,9 @@ func (s crmStore) View() (v crm.View, err error) {
 		return v, err
 	}
 	s.noted.take(found, s.log)
+	if err := s.readCopies(&v); err != nil {
+		return v, err
+	}
 	if v.Settings.Scheduler != ha.DefaultSettings.Scheduler {
 		err = s.measure(&v)
 	}

@@ -1,8 +1,8 @@
 // Package tunnel carries disks, memory and messages between two nodes of a cluster over mutual TLS.
 //
 // Each end accepts only the node that it expects, with the certificate that is in the tree and
-// signed by the cluster CA, so a removed node is rejected. A listener lives only as long as its
-// task. The package provides size-limited messages, streams with an explicit end, and raw bytes.
+// signed by the cluster CA, so a removed node is rejected. A listener lives only as long as it
+// is needed. The package provides size-limited messages, streams with an explicit end, and raw bytes.
 package tunnel
 
 import (
@@ -66,7 +66,14 @@ func (n Node) config(peer string) (*tls.Config, error) {
 // certificate has the same key: what was begun with the one before goes on.
 func (n Node) expect(peer string, s tls.ConnectionState) error {
 	shown := s.PeerCertificates[0]
-	if name, _, _ := strings.Cut(shown.Subject.CommonName, "."); name != peer {
+	if peer == AnyMember {
+		peer = nodeOf(s)
+		members, err := ReadMembers(n.Tree)
+		if _, member := members.Nodes[peer]; !member {
+			return errors.Join(fmt.Errorf("'%s' is not a node of the cluster", peer), err)
+		}
+	}
+	if name := nodeOf(s); name != peer {
 		return fmt.Errorf("the peer presented the certificate of node '%s', expected node '%s'", name, peer)
 	}
 	text, err := os.ReadFile(n.certificate(peer))
@@ -83,6 +90,17 @@ func (n Node) expect(peer string, s tls.ConnectionState) error {
 	}
 	return nil
 }
+
+// AnyMember as the peer of a listener admits every node of the cluster.
+const AnyMember = "*"
+
+func nodeOf(s tls.ConnectionState) string {
+	name, _, _ := strings.Cut(s.PeerCertificates[0].Subject.CommonName, ".")
+	return name
+}
+
+// Peer returns the name of the other node.
+func (c *Conn) Peer() string { return nodeOf(c.ConnectionState()) }
 
 // A Listener takes the connections of one node.
 type Listener struct {

@@ -57,6 +57,11 @@ func Write(ctx context.Context, j job.Job, o job.Backup, to io.Writer) error {
 }
 
 func (w *work) write(ctx context.Context) (err error) {
+	resume, err := w.PauseReplication(ctx, w.VMID)
+	defer resume()
+	if err != nil {
+		return err
+	}
 	c, err := w.Load(ctx, w.VMID)
 	if err != nil {
 		return err

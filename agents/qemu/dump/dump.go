@@ -70,6 +70,11 @@ func Write(ctx context.Context, j job.Job, o job.Backup, to io.Writer) (err erro
 // do keeps a moment of the disks while write copies them. Prepare may be nil: it sees the
 // disks before.
 func (w *work) do(ctx context.Context, prepare func(*disk), write func(context.Context, *guest.Config) error) (err error) {
+	resume, err := w.PauseReplication(ctx, w.VMID)
+	defer resume()
+	if err != nil {
+		return err
+	}
 	c, err := w.Load(ctx, w.VMID)
 	if err != nil {
 		return err

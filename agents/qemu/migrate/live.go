@@ -116,7 +116,7 @@ func (l live) Send(ctx context.Context, m *move.Move) error {
 	if err := machine(m.Job).Mirror(ctx, disks, m.Limit); err != nil {
 		return err
 	}
-	if err := machine(m.Job).Send(ctx, m.Config, l.accel, m.Limit); err != nil {
+	if err := machine(m.Job).Send(ctx, m.Config, l.accel, m.Limit, m.Replicate); err != nil {
 		return err
 	}
 	if l.conntrack {
@@ -129,7 +129,7 @@ func (l live) Send(ctx context.Context, m *move.Move) error {
 // the drives that have to be filled.
 func blanks(ctx context.Context, m *move.Move) (disks []string, err error) {
 	for _, c := range m.Cargo {
-		if !c.Open {
+		if !c.Open || c.Replicated {
 			continue
 		}
 		if err := m.Blank(ctx, c); err != nil {

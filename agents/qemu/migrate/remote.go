@@ -75,7 +75,7 @@ func (r Remote) Send(ctx context.Context, j job.Job, t remote.Transfer) error {
 	if err := vm.Mirror(ctx, t.Drives, t.Limit); err != nil {
 		return err
 	}
-	return vm.Send(ctx, t.Config, accel, t.Limit)
+	return vm.Send(ctx, t.Config, accel, t.Limit, nil)
 }
 
 // Stay cancels the migration and lets the VM go on as before.

@@ -8,6 +8,29 @@ import (
 	"etcpve/agents/kit/host"
 )
 
+// end ends the QEMU of a VM, and keeps the dirty bitmaps of one that is replicated.
+func (p Node) end(ctx context.Context, vmid uint32, process host.Process, say func(format string, args ...any)) error {
+	if !p.Bitmaps.For(vmid).IsReplicated() {
+		return endProcess(ctx, process, say)
+	}
+	resume, e1 := p.PauseReplication(ctx, vmid)
+	defer resume()
+	unlock, e2 := p.Lock(ctx, vmid)
+	if e2 == nil {
+		defer unlock()
+	}
+	r, _, e3 := p.Record(vmid)
+	if errors.Join(e1, e2, e3) != nil || !host.Proc.Alive(process) {
+		return endProcess(ctx, process, say)
+	}
+	seal := p.Bitmaps.For(vmid).Save(ctx, (&Line{Node: p, VMID: vmid}).Command, r.Config)
+	err := endProcess(ctx, process, say)
+	if err == nil {
+		seal()
+	}
+	return err
+}
+
 // endProcess ends a QEMU with signals, the polite one first.
 func endProcess(ctx context.Context, process host.Process, say func(format string, args ...any)) (err error) {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {

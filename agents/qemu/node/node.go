@@ -15,18 +15,20 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/storage"
 )
 
-// A Node is one node's VMs. All fields but Patience are required; Catalog runs the
+// A Node is one node's VMs. All fields but Patience and Bitmaps are required; Catalog runs the
 // commands.
 type Node struct {
 	conf.Files
 	RunDir  string // of the node's VMs
 	Catalog storage.Catalog
+	Bitmaps bitmaps.Keeper // of replicated VMs
 	Log     *slog.Logger
 }
 

@@ -162,7 +162,7 @@ func (p Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 	if err := p.ForgetResume(vmid); err != nil || !running {
 		return err
 	}
-	return endProcess(ctx, process, say)
+	return p.end(ctx, vmid, process, say)
 }
 
 // noteStop notes when a VM was made to stop. An agent that holds the lock for too

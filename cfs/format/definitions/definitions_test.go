@@ -239,6 +239,10 @@ func TestTypesTakeTheKeysOfTheReference(t *testing.T) {
 				if definitions.DefaultStoragePath(kind, "x") != "" {
 					got["path"] = section.Option{Fixed: true} // we have a default for it
 				}
+				if file.File == "replication.cfg" { // settings of our own
+					delete(got, "max-age")
+					delete(got, "target-storage")
+				}
 				if kind == "vzdump" {
 					delete(got, "verify") // a setting of our own
 				}

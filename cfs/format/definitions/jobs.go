@@ -72,15 +72,17 @@ var Jobs = &section.Definition{
 var Replication = &section.Definition{
 	ID: matches(`[1-9][0-9]{2,8}-\d{1,9}`),
 	Base: schema.Keys{
-		"comment":    text(4096).Help("Free-form comment."),
-		"disable":    boolean().Help("Disable this entry without deleting it. The default is 0."),
-		"rate":       number(1).Help("Has no effect: replication jobs are stored but not run."),
-		"remove_job": oneOf("local full").Help("Has no effect: replication jobs are stored but not run."),
-		"schedule":   length(0, 128, named("pve-calendar-event")).Help("Schedule of the replication job, as a calendar event. The job is stored but not run."),
-		"source":     named("pve-node").Help("Node from which the guest's volumes are replicated."),
-		"target":     named("pve-node").Help("Node to which the guest's volumes are replicated."),
+		"comment":        text(4096).Help("Free-form comment."),
+		"disable":        boolean().Help("Disable this entry without deleting it. The default is 0."),
+		"max-age":        integer(1).Help("Maximum age of the copy, in minutes, at which HA still recovers the guest from it. By default there is no limit."),
+		"rate":           number(1).Help("Bandwidth limit of the job, in MB/s."),
+		"remove_job":     oneOf("local full").Help("Remove the job: with full its copy is deleted, and with local the copy is kept."),
+		"schedule":       length(0, 128, named("pve-calendar-event")).Help("Schedule of the replication job, as a calendar event. The default is */15, every 15 minutes."),
+		"source":         named("pve-node").Help("Node from which the guest's volumes are replicated."),
+		"target":         named("pve-node").Help("Node to which the guest's volumes are replicated."),
+		"target-storage": named("pve-storage-id").Help("Storage for the copy on the target node. By default, each volume is copied to the storage with the same ID."),
 	},
 	Types: kinds(map[string]string{
-		"local": "comment? disable? rate? remove_job? schedule? source? target!",
+		"local": "comment? disable? max-age? rate? remove_job? schedule? source? target! target-storage?",
 	}),
 }

@@ -39,6 +39,8 @@ var deliberate = map[string]string{
 	"jobs purge: is missing":            "no type takes it",
 	"jobs verify":                       "a setting of our own",
 	"jobs from":                         "copies of backups are jobs of our own",
+	"replication max-age":               "a setting of our own",
+	"replication target-storage":        "a setting of our own",
 	"storage serve: ":                   "datastores are served",
 	"acme-plugins api":                  "the list grows with every release of acme.sh",
 	"cpu-models reported-model":         "the list grows with every release of QEMU",

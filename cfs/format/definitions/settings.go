@@ -51,9 +51,9 @@ var Datacenter = schema.Keys{
 	}).Help("Has no effect: the matchers in notifications.cfg decide who is notified."),
 	"registered-tags": matches(`(?:(?^i:[a-z0-9_][a-z0-9_\-\+\.]*);)*(?^i:[a-z0-9_][a-z0-9_\-\+\.]*)`).Help("Tags that only users with Sys.Modify on / may set, separated by semicolons."),
 	"replication": properties(schema.Keys{
-		"network": named("CIDR").Help("Has no effect: replication jobs are stored but not run."),
-		"type":    required(preset(oneOf("secure insecure"))).Help("Has no effect: replication jobs are stored but not run."),
-	}).Help("Has no effect: replication jobs are stored but not run."),
+		"network": named("CIDR").Help("Network for replication traffic, in CIDR notation. The default is the migration network."),
+		"type":    required(preset(oneOf("secure insecure"))).Help("Has no effect: traffic between nodes is always encrypted."),
+	}).Help("Settings for storage replication."),
 	"restore-power": boolean().Help("When a node boots, start all guests that were running, not only those with onboot."),
 	"sdn-apply":     oneOf("manual auto").Help("When saved changes of the SDN configuration take effect: manual (the default) waits for the next apply, and auto applies every valid change."),
 	"tag-style": properties(schema.Keys{

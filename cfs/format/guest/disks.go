@@ -43,7 +43,7 @@ var diskKeys = with(volumeKeys, s.Keys{
 	"mbps_wr":            s.Number().Help("Limit for writes, in MB/s. The default is no limit."),
 	"mbps_wr_max":        s.Number().Help("Higher limit for short bursts of writes, in MB/s."),
 	"media":              s.Choice("cdrom", "disk").Else("disk").Help("Whether the drive is a hard disk or a CD-ROM drive."),
-	"replicate":          s.Bool().Else(1).Help("Include the volume in replication jobs, which are stored but not run."),
+	"replicate":          s.Bool().Else(1).Help("Include the volume in replication jobs."),
 	"rerror":             s.Choice("ignore", "report", "stop").Help("Action on a read error: ignore it, report it to the guest, or stop (pause) the VM."),
 	"serial":             s.Named("urlencoded").Long(60).Help("Serial number that the drive reports, percent-encoded."),
 	"shared":             s.Bool().Else(0).Help("Declare that the volume is available on all nodes, so that a migration does not copy it."),

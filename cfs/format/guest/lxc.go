@@ -69,7 +69,7 @@ var (
 		"idmap":        s.Matching(`(?:passthrough|[ug]:[0-9]+:[0-9]+:[1-9][0-9]*(?:;[ug]:[0-9]+:[0-9]+:[1-9][0-9]*)*)`).Help("User and group ID mapping for this mount: passthrough, or entries such as u:1000:1000:1, separated by semicolons."),
 		"mountoptions": s.Matching(`(discard|lazytime|noatime|nodev|noexec|nosuid)(;(discard|lazytime|noatime|nodev|noexec|nosuid))*`).Help("Extra mount options, such as noatime, separated by semicolons."),
 		"quota":        s.Bool().Help("Enable user and group quotas on the volume. Only for privileged containers."),
-		"replicate":    s.Bool().Else(1).Help("Include the volume in replication jobs, which are stored but not run."),
+		"replicate":    s.Bool().Else(1).Help("Include the volume in replication jobs."),
 		"ro":           s.Bool().Help("Attach the volume read-only."),
 		"shared":       s.Bool().Else(0).Help("Declare that the volume is available on all nodes, so that a migration does not copy it."),
 		"size":         s.Named("disk-size").Help("Size of the volume, such as 32G. Raising it grows the volume."),

@@ -17,9 +17,11 @@ var taskLocks = []string{"backup", "disk", "fstrim", "rollback", "snapshot", "sn
 // IsBound reports whether a stopped guest needs more than its file to change nodes: it has volumes
 // on a storage that is not shared, or a task works on it.
 func IsBound(c *guest.Config, storages *section.Document) bool {
-	if slices.Contains(taskLocks, c.Main.Get("lock")) {
-		return true
-	}
+	return slices.Contains(taskLocks, c.Main.Get("lock")) || HasLocalVolumes(c, storages)
+}
+
+// HasLocalVolumes reports whether a guest has volumes on a storage that is not shared.
+func HasLocalVolumes(c *guest.Config, storages *section.Document) bool {
 	for _, s := range append(slices.Collect(maps.Values(c.Snapshots)), c.Main, c.Pending) {
 		ids := []string{s.Get("vmstate")}
 		for _, key := range s.Series("unused") {

@@ -2,22 +2,20 @@ package noeffect
 
 // Places that take the keys of a file.
 const (
-	vm          = VM + "|POST /nodes/*/qemu|P* /nodes/*/qemu/*/config"
-	node        = Node + "|PUT /nodes/*/config"
-	datacenter  = "datacenter.cfg|PUT /cluster/options"
-	storage     = "storage.cfg|POST /storage|PUT /storage/*"
-	realm       = "domains.cfg|POST /access/domains|PUT /access/domains/*"
-	pciMapping  = "mapping/pci.cfg|POST /cluster/mapping/pci|PUT /cluster/mapping/pci/*"
-	replication = "replication.cfg|POST /cluster/replication|PUT /cluster/replication/*"
+	vm         = VM + "|POST /nodes/*/qemu|P* /nodes/*/qemu/*/config"
+	node       = Node + "|PUT /nodes/*/config"
+	datacenter = "datacenter.cfg|PUT /cluster/options"
+	storage    = "storage.cfg|POST /storage|PUT /storage/*"
+	realm      = "domains.cfg|POST /access/domains|PUT /access/domains/*"
+	pciMapping = "mapping/pci.cfg|POST /cluster/mapping/pci|PUT /cluster/mapping/pci/*"
 )
 
 // Reasons that several options share.
 const (
-	encrypted     = "traffic between nodes is always encrypted"
-	notReplicated = "replication jobs are stored but not run"
-	noComstar     = "LIO is the only iSCSI provider for ZFS"
-	notShown      = "the web interface does not use it"
-	noLicence     = "no subscription is needed"
+	encrypted = "traffic between nodes is always encrypted"
+	noComstar = "LIO is the only iSCSI provider for ZFS"
+	notShown  = "the web interface does not use it"
+	noLicence = "no subscription is needed"
 )
 
 // off are the ways to write "no".
@@ -35,7 +33,7 @@ var Options = []Option{
 	{In: datacenter, Key: "migration.type", Values: "secure", Reason: encrypted},
 	{In: datacenter, Key: "migration_unsecure", Values: off, Reason: encrypted},
 	{In: datacenter, Key: "notify", Reason: "the matchers in notifications.cfg decide who is notified"},
-	{In: datacenter, Key: "replication", Reason: notReplicated},
+	{In: datacenter, Key: "replication.type", Values: "secure", Reason: encrypted},
 	{In: datacenter, Key: "tag-style.shape", Reason: notShown},
 	{In: datacenter, Key: "u2f", Reason: "security keys are used through WebAuthn"},
 	{In: storage, Key: "comstar_hg", Reason: noComstar},
@@ -48,11 +46,7 @@ var Options = []Option{
 	{In: realm, Key: "tfa.step", Values: "30", Reason: "the time step is taken from each user's TOTP key"},
 	{In: "sdn/zones.cfg|POST /cluster/sdn/zones|PUT /cluster/sdn/zones/*", Key: "dp-id", Reason: "Faucet zones are not supported"},
 	{In: pciMapping, Key: "live-migration-capable", Values: off, Reason: "a VM with a PCI device migrates only while it is stopped"},
-	{In: replication, Key: "rate", Reason: notReplicated},
-	{In: replication, Key: "remove_job", Reason: notReplicated},
 
-	{In: "DELETE /cluster/replication/*", Key: "force", Values: off, Reason: notReplicated},
-	{In: "DELETE /cluster/replication/*", Key: "keep", Values: off, Reason: notReplicated},
 	{In: "GET /cluster/qemu/cpu-flags|GET /nodes/*/capabilities/qemu/cpu-flags", Key: "accel", Values: "kvm", Reason: "the flags are the same with and without KVM"},
 	{In: "POST /cluster/bulk-action/guest/start", Key: "timeout", Reason: "each guest has its own start timeout"},
 	{In: "POST /cluster/bulk-action/guest/migrate", Key: "online", Values: "1", Reason: "running VMs are always migrated live"},

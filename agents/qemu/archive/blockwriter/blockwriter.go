@@ -33,6 +33,7 @@ const (
 	cmdWrite     = 1
 	cmdEnd       = 2
 	cmdFlush     = 3
+	cmdZeroes    = 6
 )
 
 const (
@@ -148,6 +149,20 @@ func (w *Writer) WriteAt(data []byte, offset int64) (int, error) {
 	return len(data), nil
 }
 
+// ZeroAt makes a range read as zeros, and frees its space if the format can.
+func (w *Writer) ZeroAt(offset, length int64) error {
+	err := w.push()
+	for end := offset + length; offset < end && err == nil; offset += 1 << 30 {
+		if err = w.settle(atOnce - 1); err == nil {
+			err = w.send(cmdZeroes, offset, min(end-offset, 1<<30), nil, fmt.Sprintf("zero the range at %d", offset))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("qemu-nbd: %w", err)
+	}
+	return nil
+}
+
 // push sends the piece that is to be written next.
 func (w *Writer) push() error {
 	if len(w.piece) == 0 {
@@ -185,13 +200,17 @@ func (w *Writer) flush() error {
 
 // request sends one.
 func (w *Writer) request(command uint16, offset int64, data []byte, what string) error {
+	return w.send(command, offset, int64(len(data)), data, what)
+}
+
+func (w *Writer) send(command uint16, offset, length int64, data []byte, what string) error {
 	w.id++
 	head := binary.BigEndian.AppendUint32(nil, requestMagic)
 	head = binary.BigEndian.AppendUint16(head, 0)
 	head = binary.BigEndian.AppendUint16(head, command)
 	head = binary.BigEndian.AppendUint64(head, w.id)
 	head = binary.BigEndian.AppendUint64(head, uint64(offset))
-	head = binary.BigEndian.AppendUint32(head, uint32(len(data)))
+	head = binary.BigEndian.AppendUint32(head, uint32(length))
 	if _, err := (&net.Buffers{head, data}).WriteTo(w.conn); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}

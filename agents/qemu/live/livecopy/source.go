@@ -177,8 +177,8 @@ const emulated = "tcg"
 
 // Send sends memory and devices, at most limit bytes a second, 0 for any number.
 // Its last part is sent when the copies of disks are the same. Accel is what runs
-// the guest, c its configuration.
-func (e End) Send(ctx context.Context, c *guest.Config, accel string, limit int64) error {
+// the guest, c its configuration. last, which may be nil, is called when the guest has stopped for good.
+func (e End) Send(ctx context.Context, c *guest.Config, accel string, limit int64, last func(context.Context) error) error {
 	if err := e.settings(ctx, true); err != nil {
 		return err
 	}
@@ -209,6 +209,11 @@ func (e End) Send(ctx context.Context, c *guest.Config, accel string, limit int6
 	}
 	if err := e.finishCopies(ctx); err != nil {
 		return err
+	}
+	if last != nil {
+		if err := last(ctx); err != nil {
+			return err
+		}
 	}
 	if err := e.talk(ctx, "migrate-continue", map[string]any{"state": "pre-switchover"}, nil); err != nil {
 		return err

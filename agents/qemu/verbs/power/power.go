@@ -164,6 +164,11 @@ func (j Work) Reset(ctx context.Context) error {
 }
 
 func (j Work) Suspend(ctx context.Context) error {
+	resume, err := j.PauseReplication(ctx, j.VMID)
+	defer resume()
+	if err != nil {
+		return err
+	}
 	c, err := j.Live(ctx)
 	if err != nil {
 		return err

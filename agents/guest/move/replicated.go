@@ -1,0 +1,154 @@
+package move
+
+import (
+	"context"
+	"errors"
+
+	"slices"
+	"strconv"
+	"time"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
+)
+
+// A Replicator runs a replication job for the task that migrates its guest, and returns the copy.
+type Replicator func(ctx context.Context, j job.Job, run replica.Job) (replica.Copy, error)
+
+type replicatorKey struct{}
+
+// WithReplication lets the migrations of a context use the copies that replication jobs keep.
+func WithReplication(ctx context.Context, r Replicator) context.Context {
+	return context.WithValue(ctx, replicatorKey{}, r)
+}
+
+// findReplication notes the job that keeps a copy on the target, unless the migration names other storages.
+func (j transfer) findReplication(ctx context.Context, p *Plan) error {
+	v := view.Dir(j.Tree)
+	jobs, e1 := replica.ReadJobs(v)
+	r, e2 := replica.Read(v, j.VMID)
+	if err := errors.Join(e1, e2); err != nil {
+		return err
+	}
+	p.mapping = j.Text("targetstorage")
+	run, found := replica.To(jobs.Of(j.VMID, j.Node, r), p.Target)
+	if !found || ctx.Value(replicatorKey{}) == nil || !r.Copies[p.Target].IsComplete() {
+		return nil
+	}
+	if p.mapping == "" || p.mapping == run.Storage || p.mapping == Same && run.Storage == "" {
+		p.replication, p.mapping = &run, run.Storage
+	}
+	return nil
+}
+
+// markReplicated finds the volumes that travel by a replication run. The copy has no snapshots, and
+// a running TPM brings its state itself.
+func (p *Plan) markReplicated() {
+	for _, u := range uses(p.Config) {
+		for i, c := range p.Cargo {
+			if p.replication != nil && u.main && c.Volume == u.Volume.Volume && schema.IsTrue(u.Options["replicate"], true) && !c.Snapshots && !(c.State && c.Open) {
+				p.Cargo[i].Replicated = true
+			}
+		}
+	}
+	if !slices.ContainsFunc(p.Cargo, func(c Cargo) bool { return c.Replicated }) {
+		p.replication = nil
+	}
+}
+
+// Replicate brings the copy on the target up to date, if the guest moves by it. The last call has to
+// be made while the guest stands still.
+func (m *Move) Replicate(ctx context.Context) (err error) {
+	if m.replication == nil {
+		return nil
+	}
+	run := *m.replication
+	run.Rate = rateOf(m.Limit)
+	if m.copied, err = ctx.Value(replicatorKey{}).(Replicator)(ctx, m.Job, run); err != nil {
+		return err
+	}
+	copies := map[string]string{}
+	for _, d := range m.copied.Disks {
+		copies[d.Source] = d.Volume
+	}
+	for i, c := range m.Cargo {
+		switch before, now := m.moved[c.Volume], copies[c.Volume]; {
+		case !c.Replicated:
+		case before != "" && now != before:
+			return errors.New("the copy of '" + c.Volume + "' was replaced during the migration")
+		case now == "":
+			m.Cargo[i].Replicated = false
+		default:
+			m.moved[c.Volume] = now
+		}
+	}
+	return nil
+}
+
+// noteDeparture records what the guest's old volumes become once it is handed over: the copy for the
+// job in the other direction. A node with an older release would not keep the record true, so it is removed.
+func (m *Move) noteDeparture(ctx context.Context, keepsRecords bool) error {
+	if !keepsRecords {
+		return replica.Forget(m.Tree, m.VMID)
+	}
+	left := m.leftBehind()
+	_, err := replica.Update(ctx, m.Tree, m.VMID, func(r *replica.Record) error {
+		if r.Node != m.Node {
+			return replica.ErrUnchanged
+		}
+		r.Departure = &replica.Departure{To: m.Target, Left: left}
+		return nil
+	})
+	return err
+}
+
+// leftBehind describes the replicated volumes of this node as a copy. It is incomplete if one of them
+// has snapshots, and so is deleted.
+func (m *Move) leftBehind() replica.Copy {
+	if m.replication == nil {
+		return replica.Copy{}
+	}
+	left := replica.Copy{Job: m.replication.ID, Time: time.Now().Unix(), Omitted: m.copied.Omitted, Disks: map[string]replica.Disk{}}
+	for key, d := range m.copied.Disks {
+		if !slices.ContainsFunc(m.Cargo, func(c Cargo) bool { return c.Volume == d.Source && c.Snapshots }) {
+			left.Disks[key] = replica.Disk{Volume: d.Source, Source: m.moved[d.Source], Line: m.Config.Main.Get(key)}
+		}
+	}
+	if len(left.Disks) < len(m.copied.Disks) {
+		left.Unfinished = map[string]string{}
+		for key, d := range left.Disks {
+			left.Unfinished[key] = d.Volume
+		}
+		left.Time, left.Disks = 0, nil
+	}
+	return left
+}
+
+// handOverCopies records that the guest's live volumes are on the node that it has moved to. It has
+// to happen before the guest is unlocked there.
+func (j transfer) handOverCopies(ctx context.Context, from, to string, c *guest.Config) error {
+	return replica.HandOver(ctx, j.Tree, j.VMID, from, to, Volumes(c))
+}
+
+// cancelDeparture takes noteDeparture back.
+func (j transfer) cancelDeparture(ctx context.Context) error {
+	_, err := replica.Update(ctx, j.Tree, j.VMID, func(r *replica.Record) error {
+		if r.Departure == nil {
+			return replica.ErrUnchanged
+		}
+		r.Departure = nil
+		return nil
+	})
+	return err
+}
+
+// rateOf turns bytes per second into the rate of a job.
+func rateOf(limit int64) string {
+	if limit == 0 {
+		return ""
+	}
+	return strconv.FormatFloat(float64(limit)/1e6, 'f', -1, 64)
+}

@@ -1,0 +1,124 @@
+package replica
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// File has the jobs, relative to the tree.
+const File = "replication.cfg"
+
+// A Job is a section of replication.cfg.
+type Job struct {
+	ID       string
+	VMID     uint32
+	Source   string // node
+	Target   string // node
+	Schedule string // "" is every 15 minutes
+	Rate     string // MB/s, "" for no limit
+	Storage  string // of the copies; "" for the storage that each volume has
+	MaxAge   int64  // seconds; 0 for no limit
+	Disabled bool
+	Remove   string // local or full: the job is to be removed
+}
+
+// Jobs are the content of replication.cfg.
+type Jobs struct {
+	All      []Job    // in the order of the file
+	Problems []string // sections that are not run, and why
+}
+
+// ReadJobs returns the jobs. The caller must not change them.
+func ReadJobs(v *view.View) (Jobs, error) { return view.Parsed(v, File, parseJobs) }
+
+func parseJobs(text string) (jobs Jobs) {
+	c := section.Parse(definitions.Replication, File, text, true)
+	slices.SortFunc(c.Sections, func(a, b section.Parsed) int { return a.Order - b.Order })
+	first := map[string]string{}
+	for _, s := range c.Sections {
+		get := func(key string) string { return strings.Join(s.Values[key], "") }
+		guest, _, _ := strings.Cut(s.ID, "-")
+		vmid, ok := layout.ParseVMID(guest)
+		minutes, _ := strconv.ParseInt(get("max-age"), 10, 64) // the definition has checked it
+		j := Job{ID: s.ID, VMID: vmid, Source: get("source"), Target: get("target"), Schedule: get("schedule"), Rate: get("rate"),
+			Storage: get("target-storage"), MaxAge: minutes * 60, Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")}
+		switch pair := guest + " " + j.Target; {
+		case s.Broken || !ok || s.Type != "local":
+			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: its section is invalid or lacks a target", s.ID))
+		case first[pair] != "":
+			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: job %s already replicates guest %s to node %s", s.ID, first[pair], guest, j.Target))
+		default:
+			first[pair], jobs.All = s.ID, append(jobs.All, j)
+		}
+	}
+	return jobs
+}
+
+// Of returns the jobs of a guest whose live volumes are on a node, each in its present direction.
+func (jobs Jobs) Of(vmid uint32, node string, r Record) (own []Job) {
+	for _, j := range jobs.All {
+		if j.VMID == vmid {
+			own = append(own, j.turned(node, r))
+		}
+	}
+	return own
+}
+
+// turned returns a job with node as its source. If that was its target, it now leads back to the
+// node that the guest came from.
+func (j Job) turned(node string, r Record) Job {
+	if j.Target != node {
+		if j.Source != "" {
+			j.Source = node
+		}
+		return j
+	}
+	back := j.Source
+	for _, other := range slices.Sorted(maps.Keys(r.Copies)) {
+		c := r.Copies[other]
+		if other == node || c.Job != j.ID {
+			continue
+		}
+		if back = other; j.Storage != "" && len(c.Volumes()) > 0 {
+			j.Storage, _, _ = strings.Cut(c.Volumes()[0], ":")
+		}
+	}
+	if back != "" {
+		j.Source, j.Target = node, back
+	}
+	return j
+}
+
+// To returns the job that replicates to a node, unless it is being removed.
+func To(jobs []Job, node string) (Job, bool) {
+	i := slices.IndexFunc(jobs, func(j Job) bool { return j.Target == node && j.Remove == "" })
+	if i < 0 {
+		return Job{}, false
+	}
+	return jobs[i], true
+}
+
+// WhyUnusable says why HA may not recover a guest to a node after the guest's own node has failed at
+// a time; it is "" if HA may. jobs are the guest's.
+func WhyUnusable(r Record, jobs []Job, node string, failed int64) string {
+	c := r.Copies[node]
+	j, scheduled := To(jobs, node)
+	switch {
+	case !c.IsComplete():
+		return "it has no complete copy of the guest's local volumes"
+	case !scheduled:
+		return "no replication job keeps its copy up to date"
+	case j.MaxAge > 0 && failed-c.Time > j.MaxAge:
+		return fmt.Sprintf("its copy of %s is older than the max-age of job %s", FormatTime(c.Time), j.ID)
+	}
+	return ""
+}

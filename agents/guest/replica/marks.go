@@ -1,0 +1,142 @@
+package replica
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"etcpve/cfs/layout/draft"
+)
+
+// StatePrefix begins the names of the snapshots and dirty bitmaps of all jobs.
+const StatePrefix = "__replicate_"
+
+// BlockSize is the unit in which changes are tracked, compared and sent, in bytes.
+const BlockSize = 64 << 10
+
+// A Sink takes the content of a volume, in pieces and in any order.
+type Sink interface {
+	WriteAt(data []byte, offset int64) (int, error)
+	ZeroAt(offset, length int64) error
+}
+
+// A Reader is a volume that is open for reading.
+type Reader interface {
+	io.ReaderAt
+	io.Closer
+	// Data names, in order, the ranges that may hold something other than zeros.
+	Data(tell func(offset, length int64) error) error
+}
+
+// A SinkCloser is a volume that is open for writing. Close makes the writes durable.
+type SinkCloser interface {
+	Sink
+	Close() error
+}
+
+// A Tracker is a running guest that knows which blocks it has written since each of its marks.
+type Tracker interface {
+	// Volumes returns the volumes that the guest has open for writing.
+	Volumes(ctx context.Context) (map[string]Tracked, error)
+	// SetMark begins or ends the tracking of a volume's writes under a name.
+	SetMark(ctx context.Context, volume, name string, on bool) error
+	// Hold keeps all volumes readable as they are at one moment, while the guest goes on.
+	Hold(ctx context.Context, volumes []string) error
+	// Read passes on a held volume: the blocks written since a mark, or all for "".
+	Read(ctx context.Context, volume, since string, to Sink) error
+}
+
+// Tracked is what a Tracker knows of a volume.
+type Tracked struct {
+	Size  int64
+	Marks []string
+}
+
+// A Stamp changes whenever a file is written or replaced. Devices have none.
+type Stamp string
+
+// StampOf returns the stamp of a volume's file, or "".
+func StampOf(path string) Stamp {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	s := info.Sys().(*syscall.Stat_t)
+	return Stamp(fmt.Sprintf("%d %d %d %d", s.Ino, s.Size, s.Mtim.Nano(), s.Ctim.Nano()))
+}
+
+// Marks say what has changed in a volume that no guest has open. They hold only as long as the volume
+// has their stamp, so a rollback, a mount or any other writer invalidates them without knowing of them.
+type Marks struct {
+	Version int      `json:"version"`
+	Stamp   Stamp    `json:"stamp"`
+	Clean   []string `json:"clean,omitempty"` // states since which nothing was written
+	Dirty   []string `json:"dirty,omitempty"` // states that have a dirty bitmap in the volume's bitmap file
+}
+
+// A Store is the directory on a node for what replication keeps of one guest.
+type Store string
+
+// StoreOf returns the store of a guest below the node's replication directory.
+func StoreOf(dir string, vmid uint32) Store { return Store(filepath.Join(dir, fmt.Sprint(vmid))) }
+
+// Path returns the place of a file in the store.
+func (s Store) Path(name string) string { return filepath.Join(string(s), name) }
+
+// Bitmaps returns the path of the qcow2 file that has the saved dirty bitmaps of a volume.
+func (s Store) Bitmaps(volume string) string { return s.Path(url.QueryEscape(volume) + ".bitmaps") }
+
+func marksFile(volume string) string { return url.QueryEscape(volume) + ".marks" }
+
+// Marks returns the marks of a volume that has a stamp now. Without valid ones they are empty.
+func (s Store) Marks(volume string, now Stamp) (m Marks) {
+	if s.Load(marksFile(volume), &m) != nil || m.Version != 1 || now == "" || m.Stamp != now {
+		return Marks{Stamp: now}
+	}
+	return m
+}
+
+// SaveMarks replaces the marks of a volume.
+func (s Store) SaveMarks(volume string, m Marks) error {
+	if m.Stamp == "" || len(m.Clean)+len(m.Dirty) == 0 {
+		return s.Remove(marksFile(volume))
+	}
+	m.Version = 1
+	return s.Save(marksFile(volume), m)
+}
+
+// Load reads a JSON file of the store.
+func (s Store) Load(name string, into any) error {
+	text, err := os.ReadFile(s.Path(name))
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, into)
+}
+
+// Save replaces a JSON file of the store.
+func (s Store) Save(name string, value any) error {
+	text, err := json.Marshal(value)
+	if err == nil {
+		err = os.MkdirAll(string(s), 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	return draft.Save(s.Path(name), append(text, '\n'), 0o600)
+}
+
+// Remove deletes a file of the store, if it exists.
+func (s Store) Remove(name string) error {
+	if err := os.Remove(s.Path(name)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

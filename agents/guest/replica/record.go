@@ -1,0 +1,226 @@
+// Package replica defines what all agents know about replicated guests: the jobs, the record of each
+// guest's copies, and the lock that keeps a replication run apart from other work on the guest.
+//
+// It copies nothing; agents/replication does.
+package replica
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/draft"
+)
+
+// Dir holds the records, relative to the tree.
+const Dir = "priv/replication"
+
+// Path returns the place of a guest's record.
+func Path(vmid uint32) string { return fmt.Sprintf("%s/%d", Dir, vmid) }
+
+// KeptMark is part of the names of the volumes that are kept after a takeover.
+const KeptMark = "-diverged-"
+
+// version is the number of the record's format.
+const version = 1
+
+// A Record says which node has a guest's live volumes, and which copies other nodes have. The zero
+// Record is that of a guest without copies.
+type Record struct {
+	Version int    `json:"version"`
+	Serial  uint64 `json:"serial"` // rises with each write
+	Node    string `json:"node"`   // has the live volumes
+
+	Copies map[string]Copy     `json:"copies,omitempty"` // by node
+	Kept   map[string][]string `json:"kept,omitempty"`   // by node: volumes as the guest left them there before a takeover
+
+	Departure *Departure `json:"departure,omitempty"`
+	Takeover  *Takeover  `json:"takeover,omitempty"` // the last one
+}
+
+// A Copy is what one node has of a guest.
+type Copy struct {
+	Job   string          `json:"job,omitempty"`
+	Time  int64           `json:"time,omitempty"`  // of the data, in seconds since 1970; 0 while the copy is incomplete
+	State string          `json:"state,omitempty"` // the name of the run that made it
+	Disks map[string]Disk `json:"disks,omitempty"` // by key of the configuration
+
+	// Omitted names what the guest has and the copy lacks, each with the reason.
+	Omitted []string `json:"omitted,omitempty"`
+
+	// Diverged says that these are the volumes on which the guest ran until a takeover. They may hold
+	// writes that exist nowhere else.
+	Diverged bool `json:"diverged,omitempty"`
+
+	Unfinished map[string]string `json:"unfinished,omitempty"` // by key: volumes that a run has begun to fill
+	Obsolete   []string          `json:"obsolete,omitempty"`   // volumes that their node is to delete
+}
+
+// A Disk is one volume of a copy.
+type Disk struct {
+	Volume string `json:"volume"`           // on the node of the copy
+	Source string `json:"source,omitempty"` // the volume that it was copied from
+	Line   string `json:"line"`             // the value of its key at the time of the copy, naming Volume
+}
+
+// A Departure is a migration that is about to hand the guest over.
+type Departure struct {
+	To   string `json:"to"`
+	Left Copy   `json:"left"` // what the old volumes become
+}
+
+// A Takeover is the activation of a copy.
+type Takeover struct {
+	From     string   `json:"from"`
+	To       string   `json:"to"`
+	Time     int64    `json:"time"`
+	CopyTime int64    `json:"copy-time"`
+	Removed  []string `json:"removed,omitempty"` // from the configuration, because the copy lacked it
+}
+
+// String says how old the copy was.
+func (t Takeover) String() string {
+	return fmt.Sprintf("node %s took over from node %s at %s with the copy of %s, which was %s old",
+		t.To, t.From, FormatTime(t.Time), FormatTime(t.CopyTime), time.Duration(max(t.Time-t.CopyTime, 0))*time.Second)
+}
+
+// FormatTime shows seconds since 1970 in UTC.
+func FormatTime(t int64) string { return time.Unix(t, 0).UTC().Format(time.RFC3339) }
+
+// IsComplete reports whether the guest can be started from the copy.
+func (c Copy) IsComplete() bool { return c.Time != 0 }
+
+// IsEmpty reports whether the copy has no volume at all.
+func (c Copy) IsEmpty() bool { return len(c.Disks)+len(c.Unfinished)+len(c.Obsolete) == 0 }
+
+// Volumes returns the volumes of the copy, complete or not, sorted.
+func (c Copy) Volumes() []string {
+	all := slices.Collect(maps.Values(c.Unfinished))
+	for _, d := range c.Disks {
+		all = append(all, d.Volume)
+	}
+	slices.Sort(all)
+	return all
+}
+
+// Abandoned returns a copy all of whose volumes are to be deleted, except for those in keep.
+func (c Copy) Abandoned(keep map[string]bool) Copy {
+	return Copy{Obsolete: slices.DeleteFunc(slices.Concat(c.Obsolete, c.Volumes()), func(v string) bool { return keep[v] })}
+}
+
+// IsLiveOn reports whether a guest may run with the volumes that a node has.
+func (r Record) IsLiveOn(node string) bool {
+	return r.Node == "" || r.Node == node && !r.Copies[node].IsComplete()
+}
+
+// WhyNotLive explains why a guest cannot start on a node; it is "" if it can.
+func (r Record) WhyNotLive(node string) string {
+	switch {
+	case r.IsLiveOn(node):
+		return ""
+	case r.Copies[node].IsComplete():
+		return "waiting for the replication agent to activate this node's copy of the guest; see /etc/pve/.status/replication.cfg"
+	}
+	return fmt.Sprintf("the guest's volumes are on node %s, and this node has no complete copy of them", r.Node)
+}
+
+func parse(vmid uint32, text string) (r Record, err error) {
+	if text != "" {
+		if err := json.Unmarshal([]byte(text), &r); err != nil {
+			return Record{}, fmt.Errorf("%s: %w", Path(vmid), err)
+		}
+	}
+	if r.Version > version {
+		return Record{}, fmt.Errorf("%s: format %d is that of a newer release; upgrade this node", Path(vmid), r.Version)
+	}
+	if r.Copies == nil {
+		r.Copies = map[string]Copy{}
+	}
+	if r.Kept == nil {
+		r.Kept = map[string][]string{}
+	}
+	return r, nil
+}
+
+// Read returns the record of a guest.
+func Read(v *view.View, vmid uint32) (Record, error) {
+	text, err := v.Text(Path(vmid))
+	if err != nil {
+		return Record{}, err
+	}
+	return parse(vmid, text)
+}
+
+// ErrUnchanged is returned by the function given to Update to have nothing written.
+var ErrUnchanged = errors.New("the record needs no change")
+
+// Update changes a record by compare-and-swap and returns the result, which the write proves to be
+// current. change may be called more than once.
+func Update(ctx context.Context, tree string, vmid uint32, change func(*Record) error) (r Record, err error) {
+	err = draft.Edit(ctx, filepath.Join(tree, Path(vmid)), 0o600, func(old []byte) (_ []byte, err error) {
+		if r, err = parse(vmid, string(old)); err != nil {
+			return nil, err
+		}
+		if err := change(&r); err != nil {
+			return nil, err
+		}
+		maps.DeleteFunc(r.Copies, func(_ string, c Copy) bool { return c.IsEmpty() })
+		maps.DeleteFunc(r.Kept, func(_ string, volumes []string) bool { return len(volumes) == 0 })
+		r.Version, r.Serial = version, r.Serial+1
+		text, _ := json.MarshalIndent(r, "", " ") // strings and numbers always encode
+		return append(text, '\n'), MakeDir(tree)
+	})
+	if errors.Is(err, ErrUnchanged) {
+		err = nil
+	}
+	return r, err
+}
+
+// MakeDir creates the directory of the records, but never the tree itself.
+func MakeDir(tree string) error {
+	for _, dir := range []string{filepath.Dir(Dir), Dir} {
+		if _, err := os.Stat(filepath.Join(tree, dir)); err == nil {
+			continue
+		}
+		if err := os.Mkdir(filepath.Join(tree, dir), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Forget removes the record of a guest that is gone, so that the next guest with its VMID inherits no copy.
+func Forget(tree string, vmid uint32) error {
+	path := filepath.Join(tree, Path(vmid))
+	if _, err := os.Stat(path); err != nil {
+		return nil // there is none, or only root could tell
+	}
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// HandOver records that a migration has moved the live volumes of a guest. named are the volumes
+// of its configuration on the new node. It may be repeated.
+func HandOver(ctx context.Context, tree string, vmid uint32, from, to string, named map[string]bool) error {
+	_, err := Update(ctx, tree, vmid, func(r *Record) error {
+		if r.Node != from || r.Departure == nil || r.Departure.To != to {
+			return ErrUnchanged
+		}
+		left := r.Departure.Left
+		left.Obsolete = r.Copies[from].Obsolete
+		r.Copies[from] = left
+		r.Node, r.Departure, r.Copies[to] = to, nil, r.Copies[to].Abandoned(named)
+		return nil
+	})
+	return err
+}

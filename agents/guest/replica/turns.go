@@ -1,0 +1,145 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Turns is the directory of a node's guest locks. A replication run works on a guest only while
+// nobody else wants to, and ends as soon as somebody does. The locks are the kernel's, so the end of a
+// process releases them.
+type Turns string
+
+// Each guest has two bytes in the lock file.
+const (
+	wanted  = 0 // shared by all who keep runs away
+	running = 1 // held by the run
+)
+
+const (
+	turnPoll  = 20 * time.Millisecond
+	yieldWait = 30 * time.Second // for a run to end
+)
+
+// ErrBusy says that a run had to give way to other work on its guest.
+var ErrBusy = errors.New("another operation is working on the guest")
+
+type turnFile struct {
+	*os.File
+	vmid uint32
+}
+
+func (t Turns) open(vmid uint32) (turnFile, error) {
+	if err := os.MkdirAll(string(t), 0o755); err != nil {
+		return turnFile{}, err
+	}
+	f, err := os.OpenFile(filepath.Join(string(t), "replication.lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	return turnFile{f, vmid}, err
+}
+
+func (f turnFile) lock(at int64, kind int16) error {
+	return unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: kind, Start: 2*int64(f.vmid) + at, Len: 1})
+}
+
+func (f turnFile) isLocked(at int64) bool {
+	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: 2*int64(f.vmid) + at, Len: 1}
+	return unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+}
+
+// release does not wait for a child that is being started, and still shares the descriptor.
+func (f turnFile) release() {
+	_, _ = f.lock(wanted, unix.F_UNLCK), f.lock(running, unix.F_UNLCK) // closing does it too
+	f.Close()
+}
+
+// Pause ends the replication run of a guest, if there is one, and keeps others from beginning until
+// resume is called. Several callers may pause a guest at once. resume is never nil.
+func (t Turns) Pause(ctx context.Context, vmid uint32) (resume func(), err error) {
+	if t == "" {
+		return func() {}, nil
+	}
+	f, err := t.open(vmid)
+	if err != nil {
+		return func() {}, err
+	}
+	resume = sync.OnceFunc(f.release)
+	if err := f.lock(wanted, unix.F_RDLCK); err != nil {
+		return resume, err
+	}
+	for late := time.After(yieldWait); f.isLocked(running); {
+		select {
+		case <-time.After(turnPoll):
+		case <-late:
+			return resume, fmt.Errorf("the replication run of guest %d has not ended within %s", vmid, yieldWait)
+		case <-ctx.Done():
+			return resume, ctx.Err()
+		}
+	}
+	return resume, nil
+}
+
+// Take begins a run, or fails with ErrBusy. The context ends with the cause ErrBusy when somebody
+// pauses the guest.
+func (t Turns) Take(ctx context.Context, vmid uint32) (_ context.Context, release func(), err error) {
+	f, err := t.open(vmid)
+	if err != nil {
+		return nil, nil, err
+	}
+	if f.lock(running, unix.F_WRLCK) != nil || f.isLocked(wanted) {
+		f.release()
+		return nil, nil, ErrBusy
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for !f.isLocked(wanted) {
+			select {
+			case <-time.After(turnPoll):
+			case <-ctx.Done():
+				return
+			}
+		}
+		cancel(ErrBusy)
+	})
+	return ctx, func() {
+		cancel(nil)
+		watching.Wait()
+		f.release()
+	}, nil
+}
+
+// Seize ends the run of a guest and takes its place. Unlike a run, the caller gives way to nobody.
+func (t Turns) Seize(ctx context.Context, vmid uint32) (release func(), err error) {
+	resume, err := t.Pause(ctx, vmid)
+	defer resume()
+	if err != nil {
+		return nil, err
+	}
+	f, err := t.open(vmid)
+	if err != nil {
+		return nil, err
+	}
+	if f.lock(running, unix.F_WRLCK) != nil {
+		f.release()
+		return nil, ErrBusy
+	}
+	return f.release, nil
+}
+
+// IsBusy reports whether Take would fail now. It creates nothing.
+func (t Turns) IsBusy(vmid uint32) bool {
+	file, err := os.Open(filepath.Join(string(t), "replication.lock"))
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	f := turnFile{file, vmid}
+	return f.isLocked(wanted) || f.isLocked(running)
+}

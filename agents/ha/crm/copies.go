@@ -1,0 +1,42 @@
+package crm
+
+import (
+	"cmp"
+	"slices"
+
+	"etcpve/agents/ha"
+)
+
+// A Copy is what one node has of the local volumes of a replicated guest.
+type Copy struct {
+	Time     int64  // of its data, in seconds since 1970
+	Obstacle string // why the guest cannot be recovered there; "" if it can
+}
+
+// withCopy returns those of the nodes to which a service can be recovered.
+func (r *round) withCopy(sid string, nodes []string) []string {
+	copies, replicated := r.view.Copies[sid]
+	if !replicated {
+		return nodes
+	}
+	return keep(nodes, func(node string) bool { c, known := copies[node]; return known && c.Obstacle == "" })
+}
+
+func (r *round) isRecovering(sid string) bool {
+	s := r.status.Services[sid]
+	return s != nil && s.State == ha.Recovery
+}
+
+// preferCopies narrows nodes of equal priority to those with a copy, if there are any. A recovery
+// takes the newest copy.
+func (r *round) preferCopies(sid string, nodes []string) []string {
+	copies, having := r.view.Copies[sid], r.withCopy(sid, nodes)
+	if copies == nil || len(having) == 0 {
+		return nodes
+	}
+	if !r.isRecovering(sid) {
+		return having
+	}
+	newest := slices.MaxFunc(having, func(a, b string) int { return cmp.Compare(copies[a].Time, copies[b].Time) })
+	return keep(having, func(node string) bool { return copies[node].Time == copies[newest].Time })
+}

@@ -1,0 +1,40 @@
+package crm
+
+import (
+	"testing"
+
+	"etcpve/agents/ha"
+)
+
+func TestAReplicatedGuestIsRecoveredOnlyToTheNewestUsableCopy(t *testing.T) {
+	const none = "it has no complete copy"
+	for name, c := range map[string]struct {
+		copies map[string]Copy
+		rules  string
+		want   string
+	}{
+		"one copy":   {copies: map[string]Copy{"n1": {Obstacle: none}, "n2": {Obstacle: none}, "n3": {Time: 5}}, want: "n3"},
+		"two copies": {copies: map[string]Copy{"n1": {Time: 4}, "n2": {Time: 5}, "n3": {Time: 6, Obstacle: "no job"}}, want: "n2"},
+		"no copy":    {copies: map[string]Copy{"n1": {Obstacle: none}}, want: "n4"},
+		"a rule prefers a node without one": {
+			copies: map[string]Copy{"n3": {Time: 5}}, rules: "node-affinity: home\n\tresources vm:100\n\tnodes n4:3,n1:2\n", want: "n3",
+		},
+	} {
+		w := newWorld(4, ha.DefaultSettings)
+		w.add("vm:100", "n4", nil)
+		c.copies["n4"] = Copy{Time: 9}
+		w.Copies, w.Rules = map[string]map[string]Copy{"vm:100": c.copies}, c.rules
+		for range 3 {
+			w.round()
+		}
+		w.Members["n4"], w.fenceable["n4"] = Member{}, true
+		for range 20 {
+			if w.round(); w.outcome.Status.Services["vm:100"].Node != "n4" {
+				break
+			}
+		}
+		if s := w.outcome.Status.Services["vm:100"]; s.Node != c.want || c.want == "n4" && s.State != ha.Recovery {
+			t.Errorf("%s: the service is %s on %s, want it on %s", name, s.State, s.Node, c.want)
+		}
+	}
+}

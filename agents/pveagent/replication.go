@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+
+	"etcpve/agents/guest/move"
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/task"
+	ctreplicate "etcpve/agents/lxc/replicate"
+	"etcpve/agents/qemu/live/bitmaps"
+	"etcpve/agents/qemu/live/fleece"
+	vmreplicate "etcpve/agents/qemu/replicate"
+	"etcpve/agents/replication"
+	"etcpve/cfs/layout"
+)
+
+// replicationDirs are where the node keeps the state and the logs of replication.
+func (p env) replicationDirs() (state, logs string) {
+	if p.Run == "" {
+		return replication.DefaultDir, replication.DefaultLogs
+	}
+	return filepath.Join(p.Run, "replication"), filepath.Join(p.Run, "replicate")
+}
+
+// bitmaps keeps the dirty bitmaps of replicated VMs while they are stopped.
+func (p env) bitmaps() bitmaps.Keeper {
+	dir, _ := p.replicationDirs()
+	return bitmaps.Keeper{Dir: dir, Path: p.catalog().Path, Create: fleece.CreateEmpty}
+}
+
+// replication describes how this node replicates its guests.
+func (p env) replication(log *slog.Logger) replication.Node {
+	dir, logs := p.replicationDirs()
+	return replication.Node{
+		Tree: p.Tree, Name: p.Node, Dir: dir, Logs: logs, Turns: replica.Turns(p.guestLocks()), Catalog: p.catalog(), Images: vmreplicate.Images{}, Notify: p.notify().Tell,
+		Kinds: map[layout.Kind]replication.Kind{
+			layout.QEMU: {Job: vms{p, log}.node().Job, PID: vmreplicate.PID, Track: vmreplicate.Track, Release: vmreplicate.Release},
+			layout.LXC:  {Job: containers{p, log}.node().Job, PID: ctreplicate.PID, Freeze: ctreplicate.Freeze, Release: ctreplicate.Release, Activate: ctreplicate.Activate},
+		},
+	}
+}
+
+// withReplication lets a task migrate a guest by way of its copy.
+func (p env) withReplication(h task.Handler, log *slog.Logger) task.Handler {
+	sync := p.replication(log).SyncForMigration
+	return func(ctx context.Context, r task.Request, log *task.Log) error {
+		return h(move.WithReplication(ctx, sync), r, log)
+	}
+}

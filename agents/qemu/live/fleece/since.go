@@ -1,0 +1,38 @@
+package fleece
+
+import (
+	"context"
+	"errors"
+	"os"
+)
+
+// PushSince writes a disk to a server as Push does. With the name of one of the disk's dirty bitmaps,
+// which has a bit for each granularity bytes, it writes only what that has marked.
+func (m Moment) PushSince(ctx context.Context, d Disk, bitmap string, granularity int, socket string, tell func(done int64) error) error {
+	from := Shown(d.Key)
+	// Few requests are under way at once, because a reset of the guest waits for them.
+	args := map[string]any{"device": from, "sync": "full", "x-perf": map[string]any{"max-workers": 4}}
+	if bitmap != "" {
+		if err := m.Talk(ctx, addBitmap, map[string]any{"node": from, "name": changed, "granularity": granularity}, nil); err != nil {
+			return err
+		}
+		merge := map[string]any{"node": from, "target": changed, "bitmaps": []any{map[string]any{"node": d.Node, "name": bitmap}}}
+		if err := m.Talk(ctx, "block-dirty-bitmap-merge", merge, nil); err != nil {
+			return err
+		}
+		args["sync"], args["bitmap"], args["bitmap-mode"] = "bitmap", changed, "never"
+	}
+	return m.copy(ctx, d, socket, "blockdev-backup", args, tell)
+}
+
+// CreateEmpty replaces a file by an empty qcow2 image of a size.
+func CreateEmpty(path string, size int64) error {
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(writeEmpty(f, size), f.Close())
+}

@@ -1,0 +1,186 @@
+// Package replicate implements the VM-specific parts of replication: dirty bitmaps that tell what a
+// guest has written, a point-in-time view of its disks, and access to images that are not raw.
+package replicate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/qemu/archive/blockserver"
+	"etcpve/agents/qemu/live/agentchannel"
+	"etcpve/agents/qemu/live/bitmaps"
+	"etcpve/agents/qemu/live/fleece"
+	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/node"
+)
+
+type tracker struct {
+	vm      node.Node
+	vmid    uint32
+	talk    bitmaps.Talk
+	scratch func(volume string) string
+	say     func(format string, args ...any)
+	disks   map[string]*fleece.Disk // by volume
+}
+
+// Track returns a running VM as the source of a replication run. scratch returns the directory for
+// the old data of the blocks that the guest overwrites meanwhile.
+func Track(j job.Job, scratch func(volume string) string, say func(format string, args ...any)) replica.Tracker {
+	vm := node.Of(j)
+	return &tracker{vm: vm, vmid: j.VMID, talk: (&node.Line{Node: vm, VMID: j.VMID}).Command, scratch: scratch, say: say, disks: map[string]*fleece.Disk{}}
+}
+
+// PID returns the process of a running VM.
+func PID(j job.Job) int {
+	p, _, _ := node.Of(j).Process(j.VMID) // it is only logged
+	return p.PID
+}
+
+func (t *tracker) Volumes(ctx context.Context) (map[string]replica.Tracked, error) {
+	r, _, err := t.vm.Record(t.vmid)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := bitmaps.List(ctx, t.talk)
+	all := map[string]replica.Tracked{}
+	for volume, key := range bitmaps.Drives(r.Config) {
+		name := cmdline.NodeName(key)
+		if tracked, ok := nodes[name]; ok {
+			all[volume], t.disks[volume] = tracked, &fleece.Disk{Key: key, Node: name, Size: tracked.Size}
+		} else if err == nil {
+			err = fmt.Errorf("%s: QEMU does not have '%s' as a block device that can be replicated", key, volume)
+		}
+	}
+	return all, err
+}
+
+func (t *tracker) SetMark(ctx context.Context, volume, name string, on bool) error {
+	if on {
+		return bitmaps.Add(ctx, t.talk, t.disks[volume].Node, name)
+	}
+	return t.talk(ctx, "block-dirty-bitmap-remove", map[string]any{"node": t.disks[volume].Node, "name": name}, nil)
+}
+
+// frozenFile exists in the VM's run directory while a run may have its file systems frozen.
+func frozenFile(vm node.Node, vmid uint32) string { return cmdline.RunFile(vm.RunDir, vmid, "frozen") }
+
+func (t *tracker) Hold(ctx context.Context, volumes []string) error {
+	var disks []*fleece.Disk
+	for _, volume := range volumes {
+		m := fleece.Moment{Talk: t.talk, Dir: t.scratch(volume)}
+		disks = append(disks, t.disks[volume])
+		if err := errors.Join(os.MkdirAll(m.Dir, 0o700), m.Prepare(ctx, disks[len(disks)-1:])); err != nil {
+			return err
+		}
+	}
+	if err := t.freeze(ctx); err != nil {
+		return err
+	}
+	err := fleece.Moment{Talk: t.talk}.Begin(ctx, disks)
+	return errors.Join(err, thaw(context.WithoutCancel(ctx), t.vm, t.vmid))
+}
+
+// freeze has the guest agent flush and freeze the file systems, if the VM has one.
+func (t *tracker) freeze(ctx context.Context) error {
+	r, _, err := t.vm.Record(t.vmid)
+	if err != nil || !agentchannel.Freezes(r.Config["agent"]) {
+		return err
+	}
+	if status, err := t.vm.Status(ctx, t.vmid); err != nil || status != "running" {
+		return err
+	}
+	if err := os.WriteFile(frozenFile(t.vm, t.vmid), nil, 0o600); err != nil {
+		return err
+	}
+	t.say("freeze guest filesystem")
+	if err := t.vm.Freeze(ctx, t.vmid, false); err != nil {
+		t.say("the guest's file systems are not frozen, so the copy is as after a power failure: %s", err)
+	}
+	return nil
+}
+
+func thaw(ctx context.Context, vm node.Node, vmid uint32) error {
+	if _, err := os.Stat(frozenFile(vm, vmid)); err != nil {
+		return nil
+	}
+	_ = vm.Freeze(ctx, vmid, true) // it fails for a guest whose agent did not answer the freeze either
+	return os.Remove(frozenFile(vm, vmid))
+}
+
+// Release lets go of the moment that a run has held, also one whose process has died.
+func Release(ctx context.Context, j job.Job) error {
+	vm := node.Of(j)
+	if running, err := vm.Running(ctx, j.VMID); err != nil || !running {
+		_ = os.Remove(frozenFile(vm, j.VMID)) // if there is one
+		return err
+	}
+	talk := (&node.Line{Node: vm, VMID: j.VMID}).Command
+	err := errors.Join(thaw(ctx, vm, j.VMID), fleece.Moment{Talk: talk}.End(ctx))
+	status, _ := vm.Status(ctx, j.VMID)
+	switch {
+	case status == "stopped":
+		return nil
+	case status == "io-error" && err == nil: // the old data of a block had no room; the write is repeated now
+		return talk(ctx, "cont", nil, nil)
+	}
+	return err
+}
+
+// Read has QEMU write the disk to the agent. That also works for a disk with an I/O thread, whose
+// NBD export makes QEMU 7.2 abort.
+func (t *tracker) Read(ctx context.Context, volume, since string, to replica.Sink) error {
+	d := *t.disks[volume]
+	socket, err := t.vm.PrivateFile(t.vmid, "replicate")
+	if err != nil {
+		return err
+	}
+	_ = os.Remove(socket) // of an earlier run; Serve reports one that stays
+	server := &blockserver.Server{Disks: map[string]blockserver.Disk{cmdline.NodeName(d.Key): {
+		Size:  d.Size,
+		Write: func(data []byte, offset int64) error { _, err := to.WriteAt(data, offset); return err },
+		Zero:  func(offset int64, size int) error { return to.ZeroAt(offset, int64(size)) },
+	}}}
+	serving, stop := context.WithCancel(ctx)
+	var served sync.WaitGroup
+	defer served.Wait()
+	defer stop()
+	ready := make(chan error, 2)
+	served.Go(func() { ready <- server.Serve(serving, socket, func() { ready <- nil }) })
+	if err := <-ready; err != nil {
+		return err
+	}
+	m := fleece.Moment{Talk: t.talk, Dir: t.scratch(volume)}
+	err = m.PushSince(ctx, d, since, replica.BlockSize, socket, t.watch(ctx, m.Dir))
+	if cause := server.Err(); cause != nil {
+		return cause
+	}
+	if err == nil {
+		err = m.Whole(ctx)
+	}
+	if err != nil && strings.Contains(err.Error(), "tmpdir") {
+		err = errors.New(strings.TrimSuffix(err.Error(), ": set a tmpdir with more free space"))
+	}
+	return err
+}
+
+// watch ends a run for which the guest has to wait: QEMU pauses a guest if the old data of a block has no room.
+func (t *tracker) watch(ctx context.Context, dir string) func(int64) error {
+	last := time.Now()
+	return func(int64) error {
+		if time.Since(last) < 250*time.Millisecond {
+			return nil
+		}
+		last = time.Now()
+		if status, err := t.vm.Status(ctx, t.vmid); err == nil && status == "io-error" {
+			return fmt.Errorf("the guest is paused for lack of space, in %s or on its own storage", dir)
+		}
+		return nil
+	}
+}

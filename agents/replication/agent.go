@@ -1,0 +1,425 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/tunnel"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
+)
+
+// An Agent runs the jobs of its node's guests, receives the copies of other guests, and activates them.
+type Agent struct {
+	node   Node
+	log    *slog.Logger
+	events chan string
+	loop   func() *reconcile.Loop
+	work   sync.WaitGroup
+
+	mu        sync.Mutex         // guards what follows
+	busy      map[uint32]Action  // what is being done to each guest
+	setbacks  map[string]setback // by the text of an action
+	listening *listener
+}
+
+// A setback is the last failure of an action that is tried again.
+type setback struct {
+	err   error
+	retry time.Time
+}
+
+type listener struct {
+	network, address string
+	stop             context.CancelFunc
+}
+
+// NewAgent prepares the agent of a node.
+func NewAgent(n Node, log *slog.Logger) *Agent {
+	a := &Agent{node: n, log: log.With("agent", "replication"), events: make(chan string, 1), busy: map[uint32]Action{}, setbacks: map[string]setback{}}
+	a.loop = sync.OnceValue(func() *reconcile.Loop {
+		return reconcile.NewLoop(a, reconcile.Options{Name: "replication", Tree: n.Tree, Node: n.Name, Log: log, Keys: reconcile.OneKey(replica.File),
+			Events: a.events, Settle: 50 * time.Millisecond})
+	})
+	return a
+}
+
+// Loop returns the loop of the agent.
+func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
+
+// Run works until ctx ends, which also ends all runs.
+func (a *Agent) Run(ctx context.Context) error {
+	defer a.work.Wait()
+	return a.Loop().Run(ctx)
+}
+
+// Desired reads the jobs, their guests and the records of the copies.
+func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) { return a.node.read(v) }
+
+// Seen is what the node shows of replication.
+type Seen struct {
+	Now       time.Time
+	Scheduler Scheduler
+	States    map[string]State
+	Busy      map[uint32]Action
+	Taken     map[uint32]bool // guests on which another process or task works
+	Leftovers []uint32        // guests with a hold or journals that no run is using
+	Stale     []uint32        // guests with a store but no record
+	Lost      map[uint32]bool // guests with kept volumes that no longer exist
+	Setbacks  map[string]setback
+	Listening *listener
+}
+
+// Observe reads the states of the jobs, and looks for what interrupted runs have left.
+func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
+	n := a.node
+	s := Seen{Now: time.Now(), Scheduler: n.scheduler(nil), States: map[string]State{}, Taken: map[uint32]bool{}, Lost: map[uint32]bool{}}
+	a.mu.Lock()
+	s.Busy, s.Setbacks, s.Listening = maps.Clone(a.busy), maps.Clone(a.setbacks), a.listening
+	a.mu.Unlock()
+	for _, id := range n.states().IDs() {
+		s.States[id] = n.states().Load(id)
+	}
+	for _, j := range w.Jobs {
+		s.Taken[j.VMID] = n.Turns.IsBusy(j.VMID)
+	}
+	entries, _ := os.ReadDir(n.Dir) // without the directory there is nothing
+	for _, e := range entries {
+		switch vmid, ok := layout.ParseVMID(e.Name()); {
+		case !ok:
+		case n.has(vmid, holdFile) || n.has(vmid, pendingFile):
+			s.Leftovers, s.Taken[vmid] = append(s.Leftovers, vmid), n.Turns.IsBusy(vmid)
+		case w.Guests[vmid] == nil:
+			s.Stale = append(s.Stale, vmid)
+		}
+	}
+	for vmid, g := range w.Guests {
+		s.Lost[vmid] = len(n.lostKept(ctx, g.Record)) > 0
+	}
+	return s, nil
+}
+
+// lostKept returns the kept volumes of this node that somebody has deleted.
+func (n Node) lostKept(ctx context.Context, r replica.Record) []string {
+	return slices.DeleteFunc(slices.Clone(r.Kept[n.Name]), func(volume string) bool {
+		_, err := n.Catalog.Size(ctx, volume)
+		if err == nil {
+			return true
+		}
+		there, err := exists(ctx, n.Catalog, volume)
+		return there || err != nil
+	})
+}
+
+// A Verb is one kind of action.
+type Verb string
+
+// The verbs.
+const (
+	Listen      Verb = "listen for"
+	Unlisten    Verb = "stop listening for"
+	Repair      Verb = "clean up after"
+	Activate    Verb = "activate"
+	FreeCopies  Verb = "delete"
+	Turn        Verb = "redirect"
+	Replicate   Verb = "run"
+	RemoveJob   Verb = "remove"
+	ForgetJob   Verb = "forget"
+	ForgetGuest Verb = "forget the copies of"
+	Tidy        Verb = "update the record of"
+)
+
+// An Action is one step of the agent.
+type Action struct {
+	Verb   Verb
+	Guest  layout.Guest
+	Job    Job
+	Reason string
+
+	first   bool   // the run has no complete copy to update
+	network string // to listen in
+}
+
+// String is the action as it is printed and logged.
+func (a Action) String() string { return string(a.Verb) + " " + a.Describe().Object }
+
+// Describe returns the action as data.
+func (a Action) Describe() reconcile.Step {
+	guest := fmt.Sprintf("guest %d", a.Guest.VMID)
+	step := reconcile.Step{Verb: string(a.Verb), Object: "replication job " + a.Job.ID, Reason: a.Reason}
+	switch a.Verb {
+	case Listen, Unlisten:
+		step.Object = "replication runs"
+	case Repair:
+		step.Object = "the replication of " + guest
+	case Activate:
+		step.Object = "the copy of " + guest
+	case FreeCopies:
+		step.Object, step.Destroys = "obsolete copies of "+guest, true
+	case ForgetGuest, Tidy:
+		step.Object = guest
+	case RemoveJob:
+		step.Destroys = a.Job.Remove == "full"
+	}
+	return step
+}
+
+// How many runs a node has at once. First copies have places of their own, so they hold up no other job.
+const (
+	maxFirstCopies = 4
+	maxUpdates     = 8
+)
+
+// Plan is pure. It has at most one action for a guest, because each works in the background.
+func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
+	switch {
+	case w.Receives && (s.Listening == nil || s.Listening.network != w.Network || s.Listening.address != w.Address):
+		plan = append(plan, Action{Verb: Listen, Reason: "this node is the target of a job", network: w.Network})
+	case !w.Receives && (s.Listening != nil || w.Address != ""):
+		plan = append(plan, Action{Verb: Unlisten, Reason: "this node is the target of no job"})
+	}
+	busy, room := maps.Clone(s.Taken), map[bool]int{true: maxFirstCopies, false: maxUpdates}
+	for vmid, action := range s.Busy {
+		if busy[vmid] = true; action.Verb == Replicate {
+			room[action.first]--
+		}
+	}
+	for _, action := range slices.Concat(a.planCopies(w, s), a.planJobs(w, s)) {
+		switch {
+		case action.Verb == ForgetJob || action.Verb == Turn:
+		case busy[action.Guest.VMID], s.Now.Before(s.Setbacks[action.String()].retry), action.Verb == Replicate && room[action.first] <= 0:
+			continue
+		case action.Verb == Replicate:
+			room[action.first]--
+			fallthrough
+		default:
+			busy[action.Guest.VMID] = true
+		}
+		plan = append(plan, action)
+	}
+	return plan
+}
+
+func (a *Agent) planCopies(w Wanted, s Seen) (plan []Action) {
+	for _, vmid := range s.Leftovers {
+		g := layout.Guest{VMID: vmid, Kind: layout.QEMU}
+		if known := w.Guests[vmid]; known != nil && known.Exists {
+			g = known.Guest
+		}
+		plan = append(plan, Action{Verb: Repair, Guest: g, Reason: "a run was interrupted"})
+	}
+	for _, vmid := range s.Stale {
+		plan = append(plan, Action{Verb: ForgetGuest, Guest: layout.Guest{VMID: vmid}, Reason: "it is no longer replicated"})
+	}
+	for _, vmid := range slices.Sorted(maps.Keys(w.Guests)) {
+		g := w.Guests[vmid]
+		own := g.Record.Copies[a.node.Name]
+		add := func(verb Verb, reason string) {
+			plan = append(plan, Action{Verb: verb, Guest: g.Guest, Reason: reason})
+		}
+		switch {
+		case !g.Exists && g.Record.Node != "":
+			add(ForgetGuest, "the guest no longer exists; its copies stay on their storages")
+		case g.IsHere && !g.Record.IsLiveOn(a.node.Name) && g.Lock != guestkit.LockMigrate && own.IsComplete():
+			add(Activate, "its file was moved here without a migration; the copy is of "+replica.FormatTime(own.Time))
+		case g.IsHere && !g.Record.IsLiveOn(a.node.Name) && g.Lock == "":
+			add(Activate, "its file was moved here without a migration, and this node has no complete copy")
+		case len(own.Obsolete) > 0 && g.Lock != guestkit.LockMigrate:
+			add(FreeCopies, "no copy needs "+strings.Join(own.Obsolete, ", ")+" any more")
+		case s.Lost[vmid]:
+			add(Tidy, "a volume that was kept after a takeover has been deleted")
+		case g.IsHere && g.Record.Node != "" && len(g.Jobs)+len(g.Record.Copies)+len(g.Record.Kept) == 0:
+			add(Tidy, "it has no job and no copy")
+		}
+	}
+	return plan
+}
+
+func (a *Agent) planJobs(w Wanted, s Seen) (plan []Action) {
+	for _, id := range slices.Sorted(maps.Keys(s.States)) {
+		if !slices.ContainsFunc(w.Jobs, func(j Job) bool { return j.ID == id }) && !s.States[id].IsRunning() {
+			plan = append(plan, Action{Verb: ForgetJob, Job: Job{Job: replica.Job{ID: id}}, Reason: "the job was removed, or its guest has left this node"})
+		}
+	}
+	for _, j := range w.Turned {
+		plan = append(plan, Action{Verb: Turn, Job: j, Reason: "its guest is now on this node, and is replicated to node " + j.Target})
+	}
+	for _, j := range s.Scheduler.Due(w.Jobs, func(id string) State { return s.States[id] }, s.Now.Unix()) {
+		g := w.Guests[j.VMID]
+		action := Action{Verb: Replicate, Guest: g.Guest, Job: j, Reason: "the job is due", first: g.Record.Copies[j.Target].State == ""}
+		if action.first {
+			action.Reason = "node " + j.Target + " has no copy to update yet"
+		}
+		if j.Remove != "" {
+			action.Verb, action.Reason = RemoveJob, "it has remove_job "+j.Remove
+		}
+		if !g.IsLocked() {
+			plan = append(plan, action)
+		}
+	}
+	return plan
+}
+
+// Apply carries out an action, or begins it in the background if it works on a guest.
+func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
+	switch action.Verb {
+	case Listen:
+		return a.listen(ctx, action.network)
+	case Unlisten:
+		a.setListener(nil)
+		return ignoreMissing(os.Remove(filepath.Join(a.node.Tree, addressPath(a.node.Name))))
+	case ForgetJob:
+		return a.node.states().Forget(action.Job.ID)
+	case Turn:
+		return a.node.turn(ctx, action.Job)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.busy[action.Guest.VMID] = action
+	a.work.Go(func() { a.finish(action, a.node.perform(ctx, action)) })
+	return nil
+}
+
+// retryWait is the pause before an action that has failed is tried again.
+const retryWait = 5 * time.Second
+
+func (a *Agent) finish(action Action, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.busy, action.Guest.VMID)
+	before := a.setbacks[action.String()].err
+	maps.DeleteFunc(a.setbacks, func(text string, s setback) bool { return text == action.String() || time.Since(s.retry) > time.Hour })
+	if errors.Is(err, replica.ErrBusy) {
+		a.setbacks[action.String()] = setback{nil, time.Now().Add(busyPoll)}
+	} else if err != nil {
+		a.setbacks[action.String()] = setback{err, time.Now().Add(retryWait)}
+		if before == nil || before.Error() != err.Error() {
+			a.log.Warn("cannot "+action.String(), "err", err)
+		}
+	}
+	select {
+	case a.events <- replica.File:
+	default:
+	}
+}
+
+// perform carries out an action on a guest.
+func (n Node) perform(ctx context.Context, action Action) error {
+	vmid := action.Guest.VMID
+	if action.Verb == Replicate || action.Verb == RemoveJob {
+		return n.run(ctx, n.scheduler(nil), action.Job)
+	}
+	k := &keeper{node: n, guest: n.guest(cmp.Or(action.Guest.Kind, layout.QEMU), vmid)}
+	if action.Verb == Activate {
+		release, err := n.Turns.Seize(ctx, vmid)
+		if err != nil {
+			return err
+		}
+		defer release()
+		return k.takeOver(ctx)
+	}
+	ctx, release, err := n.Turns.Take(ctx, vmid)
+	if err != nil {
+		return err
+	}
+	defer release()
+	switch action.Verb {
+	case Repair:
+		return errors.Join(n.release(ctx, vmid), k.settle(ctx))
+	case FreeCopies:
+		return k.freeObsolete(ctx)
+	case Tidy:
+		return n.tidyRecord(ctx, vmid)
+	}
+	if _, found, err := ownerOf(view.Dir(n.Tree), vmid); err != nil {
+		return err
+	} else if !found {
+		return errors.Join(replica.Forget(n.Tree, vmid), os.RemoveAll(string(n.store(vmid))))
+	}
+	return os.RemoveAll(string(n.store(vmid)))
+}
+
+// tidyRecord forgets the kept volumes that are gone, and a record that says nothing.
+func (n Node) tidyRecord(ctx context.Context, vmid uint32) error {
+	r, err := replica.Update(ctx, n.Tree, vmid, func(r *replica.Record) error {
+		if r.Node == "" {
+			return replica.ErrUnchanged
+		}
+		lost := n.lostKept(ctx, *r)
+		r.Kept[n.Name] = slices.DeleteFunc(r.Kept[n.Name], func(volume string) bool { return slices.Contains(lost, volume) })
+		return nil
+	})
+	jobs, e := replica.ReadJobs(view.Dir(n.Tree))
+	if err = errors.Join(err, e); err != nil || r.Node != n.Name || len(r.Copies)+len(r.Kept)+len(jobs.Of(vmid, n.Name, r)) > 0 {
+		return err
+	}
+	return replica.Forget(n.Tree, vmid)
+}
+
+// turn writes the present direction of a job into replication.cfg.
+func (n Node) turn(ctx context.Context, j Job) error {
+	return n.editJobs(ctx, func(file *section.Document) error {
+		if _, there := file.Section(j.ID); !there {
+			return nil
+		}
+		err := errors.Join(file.Set(j.ID, "target", j.Target), file.Set(j.ID, "source", j.Source))
+		if j.Storage != "" {
+			err = errors.Join(err, file.Set(j.ID, "target-storage", j.Storage))
+		}
+		return err
+	})
+}
+
+func (a *Agent) setListener(l *listener) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.listening != nil {
+		a.listening.stop()
+	}
+	a.listening = l
+}
+
+// listen accepts the runs of other nodes, and publishes the address for that.
+func (a *Agent) listen(ctx context.Context, network string) error {
+	a.mu.Lock()
+	l := a.listening
+	a.mu.Unlock()
+	if l == nil || l.network != network {
+		socket, err := a.node.tunnel().Listen(tunnel.AnyMember, network)
+		if err != nil {
+			return err
+		}
+		serving, stop := context.WithCancel(ctx)
+		l = &listener{network: network, address: socket.Address, stop: stop}
+		a.setListener(l)
+		a.work.Go(func() {
+			socket.Serve(serving, a.node.serve, func(err error) { a.log.Warn("refused a connection", "err", err) })
+		})
+	}
+	if err := replica.MakeDir(a.node.Tree); err != nil {
+		return err
+	}
+	return draft.Save(filepath.Join(a.node.Tree, addressPath(a.node.Name)), []byte(l.address+"\n"), 0o600)
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,257 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/blocks"
+	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/render"
+	"etcpve/cfs/format/view"
+)
+
+// Files in the store of a guest on the node of its copy.
+const (
+	pendingFile = "pending.json" // the journals that are not applied yet
+	appliedFile = "applied.json" // the state that the volumes have
+)
+
+type pending struct {
+	Version  int                `json:"version"`
+	State    string             `json:"state,omitempty"` // "" until all journals are complete
+	Journals map[string]journal `json:"journals"`        // by volume
+}
+
+// A journal is a file with the changes that lead from the complete copy of a volume to the next one.
+type journal struct {
+	Path string `json:"path"`
+	Size int64  `json:"size"` // of the volume afterwards, in bytes
+}
+
+type applied struct {
+	State  string                   `json:"state"`
+	Stamps map[string]replica.Stamp `json:"stamps"` // by volume
+}
+
+func (k *keeper) store() replica.Store { return k.node.store(k.guest.VMID) }
+
+// loadPending returns version 0 if nothing is pending.
+func (k *keeper) loadPending() (pending, error) {
+	p := pending{Journals: map[string]journal{}}
+	err := k.store().Load(pendingFile, &p)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		err = nil
+	case err == nil && p.Version != 1:
+		err = fmt.Errorf("%s has the unknown format %d", k.store().Path(pendingFile), p.Version)
+	}
+	return p, err
+}
+
+func (k *keeper) savePending(p pending) error {
+	p.Version = 1
+	return errors.Join(k.store().Save(pendingFile, p), syncDir(string(k.store())))
+}
+
+func syncDir(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// isUntouched reports whether a volume of the copy has a state, and nobody has written to it since.
+func (k *keeper) isUntouched(state, volume string) bool {
+	var a applied
+	if k.store().Load(appliedFile, &a) != nil {
+		return false
+	}
+	stamp, known := a.Stamps[volume]
+	return known && a.State == state && stamp == stampOf(k.guest.Catalog, volume)
+}
+
+// A journalWriter appends to a journal.
+type journalWriter struct {
+	*blocks.Encoder
+	file *os.File
+}
+
+func (w journalWriter) Close() error {
+	return errors.Join(w.Flush(), w.file.Sync(), w.file.Close(), syncDir(filepath.Dir(w.file.Name())))
+}
+
+// openJournal begins or continues the journal of a volume.
+func (s *session) openJournal(at *slot) (replica.SinkCloser, error) {
+	p, err := s.loadPending()
+	if err != nil {
+		return nil, err
+	}
+	volume, flags := at.placement.Volume, os.O_WRONLY|os.O_APPEND
+	j, begun := p.Journals[volume]
+	if !begun {
+		j = journal{Path: filepath.Join(s.node.scratchDir(s.guest.VMID, volume), at.Key+".journal"), Size: at.Size}
+		p.Journals[volume], flags = j, flags|os.O_CREATE|os.O_TRUNC
+		if err := errors.Join(os.MkdirAll(filepath.Dir(j.Path), 0o700), s.savePending(p)); err != nil {
+			return nil, err
+		}
+	}
+	file, err := os.OpenFile(j.Path, flags, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	w := journalWriter{blocks.NewEncoder(file), file}
+	if !begun && at.has < at.Size {
+		_ = w.ZeroAt(at.has, at.Size-at.has) // into the buffer; a grown device may have old data there
+	}
+	return w, nil
+}
+
+// seal makes sure that there is room to apply the journals, and gives them the name of their state.
+func (s *session) seal(ctx context.Context, state string) error {
+	p, err := s.loadPending()
+	if err != nil {
+		return err
+	}
+	needed := map[string]int64{}
+	for volume, j := range p.Journals {
+		if err := s.reserve(ctx, volume, j, needed); err != nil {
+			return fmt.Errorf("no room to update the copy '%s': %w", volume, err)
+		}
+	}
+	p.State = state
+	return s.savePending(p)
+}
+
+// reserve allocates the blocks that a journal writes. Where that is impossible, it checks the free
+// space; needed sums that up by storage.
+func (s *session) reserve(ctx context.Context, volume string, j journal, needed map[string]int64) error {
+	info, err := os.Stat(j.Path)
+	at, e := s.guest.Catalog.Locate(volume)
+	if err = errors.Join(err, e); err != nil || info.Size() == 0 || at.Config.Type == "lvm" {
+		return err
+	}
+	if sharesBlocks, _ := s.guest.Catalog.Can("snapshot", volume, ""); at.Config.Path() != "" && at.Volume.Format == "raw" && !sharesBlocks {
+		path, err := s.guest.Catalog.Path(volume)
+		if err != nil {
+			return err
+		}
+		file, err := blocks.OpenFile(path, true)
+		if err != nil {
+			return err
+		}
+		return errors.Join(j.play(blocks.Extents(file.Reserve)), file.File.Close())
+	}
+	const metadata = 1 << 20 // bytes
+	needed[at.ID.Storage] += info.Size() + info.Size()/16 + metadata
+	status, err := at.Plugin.Status(ctx, at.Config)
+	if err == nil && status.Available < needed[at.ID.Storage] {
+		err = fmt.Errorf("storage '%s' has %s free, and %s are needed", at.ID.Storage, render.Bytes(float64(status.Available), 1), render.Bytes(float64(needed[at.ID.Storage]), 1))
+	}
+	return err
+}
+
+func (j journal) play(to replica.Sink) error {
+	file, err := os.Open(j.Path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return blocks.Decode(to, file, j.Size)
+}
+
+// settle applies or discards the journals that a run has left.
+func (k *keeper) settle(ctx context.Context) error {
+	p, err := k.loadPending()
+	if err != nil || p.Version == 0 {
+		return err
+	}
+	if p.State == "" {
+		return k.discard(p)
+	}
+	// The write proves that no commit is still on its way through the log.
+	r, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
+		if r.Node == "" {
+			return replica.ErrUnchanged
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if r.Copies[k.node.Name].State != p.State {
+		return k.discard(p)
+	}
+	return k.apply(ctx)
+}
+
+func (k *keeper) discard(p pending) error {
+	if p.State != "" { // without a state, nothing looks for the files
+		p.State = ""
+		if k.savePending(p) != nil {
+			if err := k.store().Remove(pendingFile); err != nil {
+				return err
+			}
+		}
+	}
+	for _, j := range p.Journals {
+		if err := os.Remove(j.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return k.store().Remove(pendingFile)
+}
+
+// apply writes the journals of the committed state into the volumes. It may be repeated.
+func (k *keeper) apply(ctx context.Context) error {
+	v := view.Dir(k.node.Tree)
+	p, e1 := k.loadPending()
+	r, e2 := replica.Read(v, k.guest.VMID)
+	held, e3 := holding.Read(v, k.guest.VMID)
+	if err := errors.Join(e1, e2, e3); err != nil {
+		return err
+	}
+	own := r.Copies[k.node.Name]
+	if own.State != p.State || held.Node == k.node.Name && held.Runs() {
+		return errors.Join(fmt.Errorf("the volumes of %s on this node are no longer a copy", k.guest.Name()), k.discard(p))
+	}
+	for _, volume := range slices.Sorted(maps.Keys(p.Journals)) {
+		if err := k.applyJournal(ctx, volume, p.Journals[volume]); err != nil {
+			return fmt.Errorf("cannot update the copy '%s' from its journal: %w", volume, err)
+		}
+	}
+	done := applied{State: p.State, Stamps: map[string]replica.Stamp{}}
+	for _, d := range own.Disks {
+		done.Stamps[d.Volume] = stampOf(k.guest.Catalog, d.Volume)
+	}
+	if err := k.store().Save(appliedFile, done); err != nil {
+		return err
+	}
+	return k.discard(p)
+}
+
+func (k *keeper) applyJournal(ctx context.Context, volume string, j journal) error {
+	info, err := os.Stat(j.Path)
+	if err != nil || info.Size() == 0 {
+		return err
+	}
+	size, err := k.guest.Catalog.LookUp(ctx, volume)
+	if err == nil && size < j.Size {
+		err = k.guest.Catalog.Resize(ctx, volume, j.Size)
+	}
+	if err != nil {
+		return err
+	}
+	to, err := k.node.openWriter(ctx, k.guest.Catalog, volume)
+	if err != nil {
+		return err
+	}
+	return errors.Join(j.play(to), to.Close())
+}

@@ -1,0 +1,299 @@
+// Package methods defines the API methods for replication jobs and the copies that they keep.
+package methods
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/collection"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/replication"
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+type domain struct {
+	replication.Node
+	jobs collection.Collection
+	list func(context.Context, *method.Call) (any, error)
+}
+
+// JobID is the rule of a job's ID.
+func JobID() *schema.Property {
+	id := schema.Matching(`[1-9][0-9]{2,8}-\d{1,9}`).Help("ID of the replication job: the guest's VMID and a job number, as in 100-0.")
+	id.Format.Name = "pve-replication-job-id"
+	return id
+}
+
+// Table returns the methods of a node.
+func Table(n replication.Node) []method.Method {
+	k := collection.Collection{Tree: n.Tree, File: replica.File, Of: definitions.Replication, ID: "id", Noun: "replication job", Check: checkDirection}
+	d := domain{n, k, method.Completed(k.List(func(c *method.Call, id string) bool { return c.Can("/vms/"+guestOf(id), "VM.Audit") }), numbered)}
+	const at, onNode = " /cluster/replication", " /nodes/{node}/replication"
+	id := JobID().Must()
+	add := k.Keys(false).With(schema.Keys{"id": id, "type": schema.Choice("local").Must().Help("Type of the replication job; local replicates to another node of this cluster.")})
+	see, change := onGuestOfJob("VM.Audit"), onGuestOfJob("VM.Replicate")
+	guest := schema.Keys{"guest": method.VMID().Help("List only the jobs of the guest with this VMID.")}
+	return method.Table(schema.Keys{"id": id}, []method.Method{
+		{At: "GET" + at, Tool: "pvesr list", Text: "List the replication jobs.", Below: "id", Columns: "id target schedule disable", Do: d.list},
+		{At: "POST" + at, Tool: "pvesr create-local-job <id> <target>", Text: "Create a replication job.", Authorize: change, Do: method.Silent(d.add), Keys: add},
+		{At: "GET" + at + "/{id}", Tool: "pvesr read <id>", Text: "Show a replication job.", Authorize: see, Do: method.Completed(k.Show, numbered)},
+		{At: "PUT" + at + "/{id}", Tool: "pvesr update <id>", Text: "Change a replication job.", Authorize: change, Do: method.Silent(d.set), Keys: k.Keys(true)},
+		{At: "DELETE" + at + "/{id}", Tool: "pvesr delete <id>", Text: "Remove a replication job and delete its copy. The guest's node does that in the background.", Authorize: change, Do: method.Silent(d.remove), Keys: schema.Keys{
+			"force": schema.Bool().Else(0).Help("Remove the job from replication.cfg at once, and leave the copy and the job's snapshots behind."),
+			"keep":  schema.Bool().Else(0).Help("Keep the copy on the target node."),
+		}},
+		{At: "GET" + onNode, Tool: "pvesr status", Text: "List the replication jobs of a node's guests with their state.", OnNode: true, Below: "id", Columns: "id target last_sync error", Do: d.statuses, Keys: guest},
+		{At: "GET" + onNode + "/{id}", Text: "List the API paths for a replication job.", Below: "name"},
+		{At: "GET" + onNode + "/{id}/status", Text: "Show the state of a replication job.", OnNode: true, Authorize: see, Do: d.status},
+		{At: "GET" + onNode + "/{id}/log", Tool: "pvesr log <id>", Text: "Read the log of a replication job's last run.", OnNode: true, Authorize: mayReadLog, Do: d.log, Keys: schema.Keys{
+			"start": schema.Integer().Min(0).Help("Skip this many lines."), "limit": schema.Integer().Min(0).Help("Return at most this many lines."),
+		}},
+		{At: "POST" + onNode + "/{id}/schedule_now", Tool: "pvesr schedule-now <id>", Text: "Run a replication job as soon as possible.", Authorize: change, Do: d.scheduleNow},
+		{At: "GET /etcpve/replicas", Tool: "pvesr copies", Text: "List the copies of replicated guests on all nodes, with their age. This also works while a node is down.",
+			Columns: "guest node state time age", Do: d.copies, Keys: guest},
+	}...)
+}
+
+func guestOf(job string) string {
+	vmid, _, _ := strings.Cut(job, "-")
+	return vmid
+}
+
+func vmidOf(c *method.Call) uint32 {
+	vmid, _ := layout.ParseVMID(guestOf(c.Values["id"])) // 0, which no guest has
+	return vmid
+}
+
+func onGuestOfJob(privilege string) func(*method.Call) error {
+	return func(c *method.Call) error { return c.May(method.On("/vms/"+guestOf(c.Values["id"]), privilege)[0]) }
+}
+
+func mayReadLog(c *method.Call) error {
+	if c.Can("/nodes/"+c.Values["node"], "Sys.Audit") {
+		return nil
+	}
+	return onGuestOfJob("VM.Audit")(c)
+}
+
+// numbered adds the two parts of its ID to a job.
+func numbered(r method.Record) {
+	var vmid, number int
+	if _, err := fmt.Sscanf(r["id"].(string), "%d-%d", &vmid, &number); err == nil {
+		r["guest"], r["jobnum"] = vmid, number
+	}
+}
+
+// mayUseStorage refuses a caller who may not create volumes on the storage that a call names.
+func mayUseStorage(c *method.Call) error {
+	if id := c.Values["target-storage"]; id != "" {
+		return c.May(method.On("/storage/"+id, "Datastore.AllocateSpace")[0])
+	}
+	return nil
+}
+
+// add refuses a job without a guest or a target, and notes its source.
+func (d domain) add(ctx context.Context, c *method.Call) error {
+	v, target := view.Dir(d.Tree), c.Values["target"]
+	g, found, e1 := v.Locate(vmidOf(c))
+	nodes, e2 := v.List("nodes")
+	jobs, e3 := replica.ReadJobs(v)
+	if err := cmp.Or(mayUseStorage(c), errors.Join(e1, e2, e3)); err != nil {
+		return err
+	}
+	members, _ := v.Members() // a plain directory has none
+	if _, member := members.Nodes[target]; !found {
+		return fmt.Errorf("guest '%s' does not exist", guestOf(c.Values["id"]))
+	} else if !member && !slices.Contains(nodes, target) {
+		return fmt.Errorf("target '%s' does not exist", target)
+	}
+	for _, j := range jobs.All {
+		if j.VMID == g.VMID && j.Target == target && j.ID != c.Values["id"] {
+			return fmt.Errorf("replication job for guest '%d' to target 'local/%s' already exists", g.VMID, target)
+		}
+	}
+	c.Values["source"] = g.Node
+	return d.jobs.Add(ctx, c)
+}
+
+func (d domain) set(ctx context.Context, c *method.Call) error {
+	if err := mayUseStorage(c); err != nil {
+		return err
+	}
+	return d.jobs.Set(ctx, c)
+}
+
+// checkDirection refuses a job whose target is its source.
+func checkDirection(s section.Section) error {
+	source, _ := s.Get("source")
+	if target, _ := s.Get("target"); target == source {
+		return method.BadParameter(map[string]string{"target": "the target is the node that the guest is already on"})
+	}
+	return nil
+}
+
+// remove marks a job for removal. One that has never run is removed at once.
+func (d domain) remove(ctx context.Context, c *method.Call) error {
+	k := d.jobs
+	k.AbsentText, k.Check = "no such job '%s'", nil
+	r, err := replica.Read(view.Dir(d.Tree), vmidOf(c))
+	if c.Bool("force") || err == nil && r.Node == "" {
+		return k.Remove(ctx, c)
+	}
+	mode := "full"
+	if c.Bool("keep") {
+		mode = "local"
+	}
+	mark := *c
+	mark.Values, mark.Given = schema.Values{"id": c.Values["id"], "remove_job": mode}, nil
+	return k.Set(ctx, &mark)
+}
+
+func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
+	defined, e1 := d.list(ctx, c)
+	known, e2 := d.Statuses()
+	if err := errors.Join(e1, e2); err != nil {
+		return nil, err
+	}
+	byID := map[any]replication.Status{}
+	for _, s := range known {
+		byID[s.ID] = s
+	}
+	all := []method.Record{}
+	for _, r := range defined.([]method.Record) {
+		if s, here := byID[r["id"]]; here && (!c.Has("guest") || c.Values["guest"] == guestOf(s.ID)) {
+			d.describe(r, s)
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}
+
+// describe adds the state of a job to its record.
+func (d domain) describe(r method.Record, s replication.Status) {
+	maps.Copy(r, method.Record{"source": d.Name, "target": s.Target, "vmtype": string(s.Kind), "last_sync": s.SyncTime(), "last_try": s.LastTry,
+		"next_sync": s.Next, "fail_count": s.Failures})
+	if problem := s.Problem(d.Name, time.Now()); problem != "" {
+		r["error"], r["fail_count"] = problem, max(s.Failures, 1) // monitors look at the count alone
+	}
+	if s.LastTry > 0 {
+		r["duration"], r["sent"] = s.Duration, s.Sent
+	}
+	if s.IsRunning() {
+		r["pid"] = s.Process.PID
+	}
+	if s.SyncTime() > 0 {
+		r["age"] = max(time.Now().Unix()-s.SyncTime(), 0)
+	}
+	setText(r, "postponed", s.Postponed)
+	setText(r, "omitted", strings.Join(s.Copy().Omitted, "; "))
+}
+
+func setText(r method.Record, key, text string) {
+	if text != "" {
+		r[key] = text
+	}
+}
+
+func noSuchJob(c *method.Call) error {
+	return fmt.Errorf("no such replication job '%s'", c.Values["id"])
+}
+
+func (d domain) status(ctx context.Context, c *method.Call) (any, error) {
+	all, err := d.statuses(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range all.([]method.Record) {
+		if r["id"] == c.Values["id"] {
+			return r, nil
+		}
+	}
+	return nil, noSuchJob(c)
+}
+
+func (d domain) log(_ context.Context, c *method.Call) (any, error) {
+	if _, err := d.jobs.Find(c.Values["id"]); err != nil {
+		return nil, noSuchJob(c)
+	}
+	lines, err := d.Log(c.Values["id"])
+	start, _ := strconv.Atoi(c.Values["start"]) // without them, all lines
+	limit, _ := strconv.Atoi(c.Values["limit"])
+	part := []method.Record{}
+	for i := start; i < len(lines) && (limit == 0 || i-start < limit); i++ {
+		part = append(part, method.Record{"n": i + 1, "t": lines[i]})
+	}
+	return method.Part{Data: part, Total: len(lines)}, err
+}
+
+func (d domain) scheduleNow(_ context.Context, c *method.Call) (any, error) {
+	job, err := d.jobs.Find(c.Values["id"])
+	if err != nil {
+		return nil, noSuchJob(c)
+	}
+	if fmt.Sprint(job["disable"]) == "1" && job["remove_job"] == nil {
+		return nil, fmt.Errorf("replication job '%s' is disabled", c.Values["id"])
+	}
+	return "", replication.Request(d.Tree, c.Values["id"])
+}
+
+// copies lists each node that has volumes of a replicated guest, or is to get them.
+func (d domain) copies(_ context.Context, c *method.Call) (any, error) {
+	guests, err := d.Guests()
+	all := []method.Record{}
+	for _, g := range guests {
+		if !c.Can(fmt.Sprint("/vms/", g.VMID), "VM.Audit") || c.Has("guest") && c.Values["guest"] != fmt.Sprint(g.VMID) {
+			continue
+		}
+		live := cmp.Or(g.Record.Node, g.Node)
+		nodes := slices.Concat([]string{live}, slices.Collect(maps.Keys(g.Record.Copies)), slices.Collect(maps.Keys(g.Record.Kept)))
+		for _, j := range g.Jobs {
+			nodes = append(nodes, j.Target)
+		}
+		slices.Sort(nodes)
+		for _, node := range slices.Compact(nodes) {
+			all = append(all, describeCopy(g, node, node == live))
+		}
+	}
+	return all, err
+}
+
+func describeCopy(g replication.Guest, node string, live bool) method.Record {
+	r := method.Record{"guest": g.VMID, "vmtype": string(g.Kind), "node": node, "state": "incomplete"}
+	setText(r, "kept", strings.Join(g.Record.Kept[node], ", "))
+	if live {
+		if r["state"] = "live"; g.Record.Takeover != nil && g.Record.Takeover.To == node {
+			t := g.Record.Takeover
+			r["takeover"], r["takeover_time"], r["takeover_age"] = t.String(), t.Time, max(t.Time-t.CopyTime, 0)
+			setText(r, "removed", strings.Join(t.Removed, ", "))
+		}
+		return r
+	}
+	own := g.Record.Copies[node]
+	j, scheduled := replica.To(g.Jobs, node)
+	if r["ha"] = 0; scheduled {
+		r["job"] = j.ID
+	}
+	if !own.IsComplete() {
+		return r
+	}
+	age := max(time.Now().Unix()-own.Time, 0)
+	maps.Copy(r, method.Record{"state": "complete", "time": own.Time, "age": age, "volumes": strings.Join(own.Volumes(), ", "),
+		"ha": method.Flag(replica.WhyUnusable(g.Record, g.Jobs, node, time.Now().Unix()) == "")})
+	if own.Diverged {
+		r["state"] = "diverged"
+	}
+	setText(r, "omitted", strings.Join(own.Omitted, "; "))
+	return r
+}

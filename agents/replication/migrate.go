@@ -1,0 +1,23 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
+)
+
+// SyncForMigration runs the job that replicates a guest to a node, for the task that has locked the
+// guest to migrate it there. It returns the copy.
+func (n Node) SyncForMigration(ctx context.Context, j job.Job, run replica.Job) (replica.Copy, error) {
+	say := func(format string, args ...any) { j.Log.Printf("replication: %s", fmt.Sprintf(format, args...)) }
+	if _, err := n.replicate(ctx, Job{Job: run, Kind: j.Kind}, time.Now().Unix(), say, guestkit.LockMigrate); err != nil {
+		return replica.Copy{}, fmt.Errorf("replication job %s: %w", run.ID, err)
+	}
+	// The target has written the record, and this node may not have seen that yet.
+	r, err := replica.Update(ctx, n.Tree, j.VMID, func(*replica.Record) error { return nil })
+	return r.Copies[run.Target], err
+}

@@ -1,0 +1,246 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/notification"
+	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/replication/blocks"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
+)
+
+// A Kind is what replication needs of a kind of guest. It has either Track or Freeze.
+type Kind struct {
+	Job func(vmid uint32, params map[string]string, log *task.Log) job.Job
+	PID func(j job.Job) int // of a running guest
+
+	// Track returns a running guest that tracks its writes. scratch returns the directory for a volume's temporary files.
+	Track func(j job.Job, scratch func(volume string) string, say func(format string, args ...any)) replica.Tracker
+	// Freeze blocks the writes of a running guest to its volumes until Release.
+	Freeze func(ctx context.Context, j job.Job, volumes []string) error
+	// Release undoes Freeze and a Tracker's Hold, also those of a process that has died.
+	Release func(ctx context.Context, j job.Job) error
+	// Activate prepares the copy of a volume that was in use for the guest's start. It may be nil.
+	Activate func(ctx context.Context, j job.Job, volume string) error
+}
+
+// Images opens the volumes that are not raw files or devices.
+type Images interface {
+	Read(ctx context.Context, b storage.Blockdev) (replica.Reader, error)
+	Write(ctx context.Context, b storage.Blockdev) (replica.SinkCloser, error)
+	// Changes names the ranges that a dirty bitmap in a qcow2 file has marked.
+	Changes(ctx context.Context, file, bitmap string, tell func(offset, length int64) error) error
+}
+
+// A Node is replication on one node. All fields but Notify are required.
+type Node struct {
+	Tree, Name string
+	Dir        string // for states, saved bitmaps and temporary files
+	Logs       string
+	Turns      replica.Turns
+	Catalog    storage.Catalog
+	Kinds      map[layout.Kind]Kind
+	Images     Images
+	Notify     func(context.Context, notification.Event) error
+}
+
+func (n Node) tunnel() tunnel.Node { return tunnel.Node{Tree: n.Tree, Name: n.Name} }
+
+func (n Node) store(vmid uint32) replica.Store { return replica.StoreOf(n.Dir, vmid) }
+
+func (n Node) states() stateFiles { return stateFiles{store: replica.Store(n.Dir), logs: n.Logs} }
+
+// guest returns the context for work on a guest, which reads its file wherever that was moved.
+func (n Node) guest(kind layout.Kind, vmid uint32) job.Job {
+	j := n.Kinds[kind].Job(vmid, nil, nil)
+	j.Follow = true
+	return j
+}
+
+// scheduler returns the scheduler of the node. line gets the lines of the logs too, and may be nil.
+func (n Node) scheduler(line func(string)) Scheduler {
+	members, _ := tunnel.ReadMembers(n.Tree) // then no other node is online
+	states := n.states()
+	states.also = line
+	return Scheduler{Node: n.Name, Zone: host.Location(), States: states, Sync: n.sync, Notify: n.notifyFailure,
+		Online: func(node string) bool { return node == n.Name || members.Online(node) == nil }}
+}
+
+func (n Node) notify(ctx context.Context, severity, id, title, text string) {
+	if n.Notify != nil {
+		_ = n.Notify(context.WithoutCancel(ctx), notification.Event{Severity: severity, Time: time.Now(), Title: title, Text: text, // the status has it too
+			Fields: map[string]string{"type": "replication", "job-id": id, "hostname": n.Name}})
+	}
+}
+
+func (n Node) notifyFailure(ctx context.Context, j Job, s State) {
+	last := "never"
+	if r, _ := replica.Read(view.Dir(n.Tree), j.VMID); r.Copies[j.Target].IsComplete() {
+		last = replica.FormatTime(r.Copies[j.Target].Time)
+	}
+	n.notify(ctx, "error", j.ID, fmt.Sprintf("Replication Job: '%s' failed", j.ID),
+		fmt.Sprintf("Replication job '%s' with target '%s' failed.\n\nLast successful sync: %s\nFailure count: %d\n\nError:\n%s\n", j.ID, j.Target, last, s.Failures, s.Error))
+}
+
+// ownerOf returns the guest with the node that it belongs to: its holder, or else the node of its file.
+func ownerOf(v *view.View, vmid uint32) (g layout.Guest, found bool, err error) {
+	if g, found, err = v.Locate(vmid); err != nil || !found {
+		return g, false, err
+	}
+	held, err := holding.Read(v, vmid)
+	if held.Node != "" {
+		g.Node = held.Node
+	}
+	return g, true, err
+}
+
+// requestPath is the file that asks for a run of a job.
+func requestPath(id string) string { return replica.Dir + "/" + id + ".now" }
+
+// Request has a job run as soon as possible, by whichever node has its guest.
+func Request(tree, id string) error {
+	if err := replica.MakeDir(tree); err != nil {
+		return err
+	}
+	return draft.Save(filepath.Join(tree, requestPath(id)), []byte(replica.FormatTime(time.Now().Unix())+"\n"), 0o600)
+}
+
+// editJobs changes replication.cfg.
+func (n Node) editJobs(ctx context.Context, change func(*section.Document) error) error {
+	return draft.Edit(ctx, filepath.Join(n.Tree, replica.File), 0o640, func(text string) (string, error) {
+		file := section.ParseDocument(text, definitions.Replication.Bare)
+		err := change(file)
+		return file.String(), err
+	})
+}
+
+// RunNow runs a job in this process, or all jobs of the node that are due for the ID "". line gets
+// the lines of the logs, and may be nil.
+func (n Node) RunNow(ctx context.Context, id string, line func(string)) (failures error) {
+	w, err := n.read(view.Dir(n.Tree))
+	if err != nil {
+		return err
+	}
+	s := n.scheduler(line)
+	jobs := s.Due(w.Jobs, s.States.Load, time.Now().Unix())
+	if id != "" {
+		jobs = slices.DeleteFunc(w.Jobs, func(j Job) bool { return j.ID != id })
+		if len(jobs) == 0 {
+			return fmt.Errorf("no such replication job '%s' for a guest of node '%s'", id, n.Name)
+		}
+	}
+	for _, j := range jobs {
+		err := n.run(ctx, s, j)
+		for ; errors.Is(err, replica.ErrBusy) && ctx.Err() == nil; err = n.run(ctx, s, j) {
+			select {
+			case <-time.After(busyPoll):
+			case <-ctx.Done():
+			}
+		}
+		failures = errors.Join(failures, err)
+	}
+	return failures
+}
+
+// busyPoll is how often a job is tried whose guest is busy.
+const busyPoll = 500 * time.Millisecond
+
+// run runs a job while nobody else works on its guest.
+func (n Node) run(ctx context.Context, s Scheduler, j Job) error {
+	ctx, release, err := n.Turns.Take(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if j.Requested {
+		if err := os.Remove(filepath.Join(n.Tree, requestPath(j.ID))); err != nil && !os.IsNotExist(err) {
+			return err
+		}
+	}
+	err = s.Run(ctx, j, time.Now().Unix())
+	if _, postponed := errors.AsType[postponement](err); postponed && j.Requested {
+		err = errors.Join(err, Request(n.Tree, j.ID))
+	}
+	return err
+}
+
+// openReader opens a volume of this node, or a snapshot of it.
+func (n Node) openReader(ctx context.Context, catalog storage.Catalog, volume, snapshot string) (replica.Reader, error) {
+	b, err := activate(ctx, catalog, volume, snapshot)
+	if err != nil {
+		return nil, err
+	}
+	if b.Format == "raw" && b.Path != "" {
+		return blocks.OpenFile(b.Path, false)
+	}
+	return n.Images.Read(ctx, b)
+}
+
+func (n Node) openWriter(ctx context.Context, catalog storage.Catalog, volume string) (replica.SinkCloser, error) {
+	b, err := activate(ctx, catalog, volume, "")
+	if err != nil {
+		return nil, err
+	}
+	if b.Format == "raw" && b.Path != "" {
+		return blocks.OpenFile(b.Path, true)
+	}
+	return n.Images.Write(ctx, b)
+}
+
+func activate(ctx context.Context, catalog storage.Catalog, volume, snapshot string) (storage.Blockdev, error) {
+	if err := catalog.ActivateVolumes(ctx, snapshot, volume); err != nil {
+		return storage.Blockdev{}, err
+	}
+	return catalog.Blockdev(volume, snapshot)
+}
+
+func stampOf(catalog storage.Catalog, volume string) replica.Stamp {
+	path, _ := catalog.Path(volume) // no path has no stamp
+	return replica.StampOf(path)
+}
+
+// exists reports whether a storage of this node has a volume.
+func exists(ctx context.Context, catalog storage.Catalog, volume string) (bool, error) {
+	_, err := catalog.LookUp(ctx, volume)
+	if errors.Is(err, storage.ErrNoVolume) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// scratchDir returns a directory for a guest's large temporary files: on the storage of a volume if
+// that keeps files, and else in the node's own directory.
+func (n Node) scratchDir(vmid uint32, volume string) string {
+	if at, err := n.Catalog.Locate(volume); err == nil && at.Config.Path() != "" {
+		return filepath.Join(at.Config.Path(), "replication", fmt.Sprint(vmid))
+	}
+	return string(n.store(vmid))
+}
+
+// tempFile returns a file without a name in a directory.
+func tempFile(dir string) (*os.File, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	f, err := os.CreateTemp(dir, "temp-")
+	if err != nil {
+		return nil, err
+	}
+	return f, os.Remove(f.Name())
+}

@@ -1,0 +1,273 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/blocks"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
+)
+
+// prepare finds or creates the volume for each offer.
+func (s *session) prepare(ctx context.Context, offers []offer) (map[string]placement, error) {
+	if err := errors.Join(s.settle(ctx), s.freeObsolete(ctx)); err != nil {
+		return nil, err
+	}
+	own, err := s.keepDiverged(ctx)
+	if err != nil {
+		return nil, err
+	}
+	disks := match(offers, own.Disks)
+	placements := map[string]placement{}
+	for _, o := range offers {
+		at := &slot{offer: o}
+		if err := s.place(ctx, at, own, disks[o.Key]); err != nil {
+			return nil, fmt.Errorf("%s: %w", o.Key, err)
+		}
+		s.slots[o.Key], placements[o.Key] = at, at.placement
+	}
+	return placements, nil
+}
+
+// match returns, by the key of each offer, the disk of the copy that was made from the same volume,
+// or else the one that had its key.
+func match(offers []offer, disks map[string]replica.Disk) map[string]replica.Disk {
+	matched, left := map[string]replica.Disk{}, maps.Clone(disks)
+	for _, o := range offers {
+		for key, d := range left {
+			if d.Source == o.Volume {
+				matched[o.Key] = d
+				delete(left, key)
+			}
+		}
+	}
+	for _, o := range offers {
+		if _, found := matched[o.Key]; !found && isCloudInit(left[o.Key].Volume) == isCloudInit(o.Volume) {
+			matched[o.Key] = left[o.Key]
+		}
+	}
+	return matched
+}
+
+func isCloudInit(volume string) bool { return guest.Volume{Volume: volume}.IsCloudInit() }
+
+// rounding is by how many bytes a block storage may make a volume larger than asked.
+const rounding = 4 << 20
+
+// fits returns the size of a volume if it can hold an offer, grown if necessary, and else 0.
+func (s *session) fits(ctx context.Context, volume string, o offer) (int64, error) {
+	if !strings.HasPrefix(volume, o.Storage+":") {
+		return 0, nil
+	}
+	size, err := s.guest.Catalog.LookUp(ctx, volume)
+	if errors.Is(err, storage.ErrNoVolume) {
+		return 0, nil
+	}
+	at, e := s.guest.Catalog.Locate(volume)
+	if err = errors.Join(err, e); err != nil {
+		return 0, err
+	}
+	if size > at.Config.Fit(at.Volume.Format, o.Size) && (at.Config.Path() != "" || size >= o.Size+rounding) {
+		return 0, nil
+	}
+	if users, err := s.guest.Catalog.Users(ctx, volume); err != nil || users.Others {
+		return 0, errors.Join(err, fmt.Errorf("another guest uses the copy '%s'", volume))
+	}
+	return size, nil
+}
+
+func (s *session) place(ctx context.Context, at *slot, own replica.Copy, d replica.Disk) (err error) {
+	if at.has, err = s.fits(ctx, d.Volume, at.offer); err != nil {
+		return err
+	}
+	if at.has > 0 {
+		at.placement.Volume, at.complete = d.Volume, true
+		if d.Source == at.offer.Volume && at.has >= at.Size && s.isUntouched(own.State, d.Volume) {
+			at.Base = own.State
+		}
+		return nil
+	}
+	at.placement.Volume = own.Unfinished[at.Key]
+	if at.has, err = s.fits(ctx, at.placement.Volume, at.offer); err != nil {
+		return err
+	}
+	if at.has == 0 {
+		return s.create(ctx, at)
+	}
+	if at.has < at.Size {
+		at.has, err = at.Size, s.guest.Catalog.Resize(ctx, at.placement.Volume, at.Size)
+	}
+	return err
+}
+
+// claim records a volume as this job's before it exists. The one that had its key becomes obsolete.
+func (s *session) claim(ctx context.Context, key, volume string) error {
+	_, err := s.update(ctx, func(_ *replica.Record, c *replica.Copy) {
+		if old := c.Unfinished[key]; old != "" && old != volume {
+			c.Obsolete = append(c.Obsolete, old)
+		}
+		maps.DeleteFunc(c.Unfinished, func(_, other string) bool { return other == volume })
+		for _, d := range c.Disks {
+			if d.Volume == volume { // somebody has deleted it, so the copy is incomplete
+				c.Time, c.State = 0, ""
+			}
+		}
+		c.Unfinished[key] = volume
+	})
+	return err
+}
+
+// nameFor returns the volume ID that a file of the guest has on a storage, and the name to ask for it.
+func (k *keeper) nameFor(storageID, stem, format string) (volume, name string, err error) {
+	_, plugin, err := k.guest.Catalog.Find(storageID)
+	if err != nil {
+		return "", "", err
+	}
+	inDir := fmt.Sprintf("%d/%s.%s", k.guest.VMID, stem, format)
+	if _, err := plugin.Parse(inDir); err == nil {
+		return storageID + ":" + inDir, path.Base(inDir), nil
+	}
+	return storageID + ":" + stem, stem, nil
+}
+
+// create allocates the copy of a volume, under the same name if that is free.
+func (s *session) create(ctx context.Context, at *slot) error {
+	catalog := s.guest.Catalog
+	config, _, err := catalog.Find(at.Storage)
+	if err == nil {
+		err = config.Keeps(job.Content(s.guest.Kind))
+	}
+	if err == nil && config.Shared() {
+		err = fmt.Errorf("storage '%s' is shared, and so cannot hold a node's own copy", at.Storage)
+	}
+	if err != nil {
+		return err
+	}
+	r := storage.Request{VMID: s.guest.VMID, Format: "raw", Bytes: at.Size, Chosen: func(name string) error { return s.claim(ctx, at.Key, at.Storage+":"+name) }}
+	if formats, _ := catalog.Formats(config); slices.Contains(formats, at.Format) {
+		r.Format = at.Format
+	}
+	same, name, err := s.nameFor(at.Storage, strings.TrimSuffix(at.File, path.Ext(at.File)), r.Format)
+	if err != nil {
+		return err
+	}
+	taken, err := exists(ctx, catalog, same)
+	switch {
+	case taken && isCloudInit(same): // which has a fixed name, and holds only generated data
+		at.placement.Volume, at.has = same, at.Size
+		return s.claim(ctx, at.Key, same)
+	case err == nil && !taken:
+		r.Name = name
+	}
+	made, err := catalog.Alloc(ctx, at.Storage, r)
+	if err != nil {
+		return err
+	}
+	at.placement.Volume, at.has = made.String(), at.Size
+	at.Empty, _ = catalog.Can("sparseinit", made.String(), "") // if not, it is compared
+	s.note("created volume '%s' for %s", made, at.Key)
+	return s.seed(ctx, at)
+}
+
+// seed fills a new volume from the one on which the guest ran here before a takeover, so that only
+// the differences have to cross the network.
+func (s *session) seed(ctx context.Context, at *slot) error {
+	r, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	if err != nil || !at.Empty {
+		return err
+	}
+	for _, kept := range slices.Backward(r.Kept[s.node.Name]) {
+		size, err := s.guest.Catalog.LookUp(ctx, kept)
+		if err != nil || !strings.HasSuffix(strings.TrimSuffix(kept, path.Ext(kept)), "-"+at.Key) {
+			continue
+		}
+		from, err := s.node.openReader(ctx, s.guest.Catalog, kept, "")
+		if err != nil {
+			return nil // then all is sent
+		}
+		defer from.Close()
+		to, err := s.node.openWriter(ctx, s.guest.Catalog, at.placement.Volume)
+		if err != nil {
+			return err
+		}
+		at.Empty = false
+		err = errors.Join(blocks.Copy(ctx, blocks.WithoutZeros{To: to}, from, min(size, at.Size)), to.Close())
+		if err != nil {
+			return fmt.Errorf("cannot copy '%s', which is kept from before the takeover (delete it with 'pvesm free' if space is short): %w", kept, err)
+		}
+		return nil
+	}
+	return nil
+}
+
+// keepDiverged renames the volumes on which the guest ran here until a takeover, so that nothing
+// overwrites or mistakes them. It returns what is left of the copy, and may be repeated.
+func (s *session) keepDiverged(ctx context.Context) (replica.Copy, error) {
+	r, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	if err == nil {
+		err = s.checkSource(r)
+	}
+	own := r.Copies[s.node.Name]
+	if err != nil || !own.Diverged {
+		return own, err
+	}
+	if running, err := s.guest.Guest.Running(ctx, s.guest.VMID); err != nil || running {
+		return own, errors.Join(err, fmt.Errorf("%s still runs on this node", s.guest.Name()))
+	}
+	if own, err = s.update(ctx, func(_ *replica.Record, c *replica.Copy) {
+		if c.IsComplete() {
+			c.State, c.Time = time.Unix(c.Time, 0).UTC().Format("20060102-150405"), 0
+		}
+	}); err != nil {
+		return own, err
+	}
+	var kept []string
+	for _, key := range slices.Sorted(maps.Keys(own.Disks)) {
+		volume, err := s.rename(ctx, own.Disks[key].Volume, fmt.Sprintf("%d%s%s-%s", s.guest.VMID, replica.KeptMark, own.State, key))
+		if err != nil {
+			return own, fmt.Errorf("cannot keep '%s', on which the guest ran before the takeover: %w", own.Disks[key].Volume, err)
+		}
+		if volume != "" {
+			kept = append(kept, volume)
+			s.note("keeping what the guest wrote to %s before the takeover as '%s'", key, volume)
+		}
+	}
+	return s.update(ctx, func(r *replica.Record, c *replica.Copy) {
+		r.Kept[s.node.Name] = append(r.Kept[s.node.Name], kept...)
+		c.Diverged, c.Disks, c.State = false, nil, ""
+	})
+}
+
+// rename gives a volume a name that ends with stem, and returns its new ID; "" if there is nothing to keep.
+func (s *session) rename(ctx context.Context, volume, stem string) (string, error) {
+	at, err := s.guest.Catalog.Locate(volume)
+	if err != nil || isCloudInit(volume) || at.Volume.IsBase || at.Volume.VMID != s.guest.VMID {
+		return "", err
+	}
+	prefix := "vm-"
+	if at.Volume.Format == storage.Subvol {
+		prefix = "subvol-"
+	}
+	renamed, name, err := s.nameFor(at.ID.Storage, prefix+stem, at.Volume.Format)
+	if err != nil {
+		return "", err
+	}
+	if there, err := exists(ctx, s.guest.Catalog, renamed); err != nil || there {
+		return renamed, err
+	}
+	if there, err := exists(ctx, s.guest.Catalog, volume); err != nil || !there {
+		return "", err
+	}
+	made, err := s.guest.Catalog.Rename(ctx, volume, storage.Request{VMID: s.guest.VMID, Name: name})
+	return made.String(), err
+}

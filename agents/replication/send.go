@@ -1,0 +1,198 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/blocks"
+	"etcpve/cfs/format/render"
+	"etcpve/cfs/format/view"
+)
+
+// Prepare connects to the target, which makes room for each volume.
+func (s *source) Prepare(ctx context.Context) (received map[string]string, err error) {
+	q := request{Ask: askPrepare, Job: s.job.ID, VMID: s.job.VMID}
+	for _, name := range slices.Sorted(maps.Keys(s.volumes)) {
+		at, err := s.guest.Catalog.Locate(name)
+		if err != nil {
+			return nil, err
+		}
+		v := s.volumes[name]
+		q.Offers = append(q.Offers, offer{Key: v.drive.Key, Volume: name, Storage: cmp.Or(s.job.Storage, at.ID.Storage), File: at.Volume.File, Format: at.Volume.Format, Size: v.size})
+	}
+	if s.link, err = s.node.dial(ctx, s.job.Target, s.say); err != nil {
+		return nil, err
+	}
+	a, err := s.link.ask(q)
+	received = map[string]string{}
+	for name, v := range s.volumes {
+		v.placement = a.Placements[v.drive.Key]
+		received[name] = v.placement.Base
+	}
+	for _, omitted := range s.omitted {
+		s.say("not replicated: %s", omitted)
+	}
+	return received, err
+}
+
+// fetchHashes gets the hashes of the copy's blocks.
+func (s *source) fetchHashes(v *volume) (err error) {
+	if v.hashes, err = tempFile(string(s.store)); err != nil || v.placement.Empty {
+		return err
+	}
+	if _, err := s.link.ask(request{Ask: askHashes, Key: v.drive.Key}); err != nil {
+		return err
+	}
+	from := s.link.conn.Reader((v.size/replica.BlockSize + 1) * blocks.HashLength)
+	if _, err = io.Copy(v.hashes, deadlineReader{from, s.link}); err != nil {
+		if _, refusal := s.link.hear(); refusal != nil {
+			return refusal
+		}
+		return err
+	}
+	_, err = s.link.hear()
+	return err
+}
+
+// differing passes on the blocks of a volume that its copy lacks.
+func (v *volume) differing(to replica.Sink) replica.Sink {
+	return blocks.Filter{Hashes: v.hashes, Length: v.size, To: to}
+}
+
+// compare reads a volume, or a snapshot of it, and passes on what differs from its copy.
+func (s *source) compare(ctx context.Context, v *volume, snapshot string, to replica.Sink) error {
+	from, err := s.node.openReader(ctx, s.guest.Catalog, v.drive.Volume, snapshot)
+	if err != nil {
+		return err
+	}
+	return errors.Join(blocks.Copy(ctx, v.differing(to), from, v.size), from.Close())
+}
+
+// upload sends the changes that write produces.
+func (s *source) upload(ctx context.Context, v *volume, write func(context.Context, io.Writer) error) error {
+	rate, _ := strconv.ParseFloat(s.job.Rate, 64) // none is no limit
+	sent, err := s.link.upload(ctx, request{Ask: askBlocks, Key: v.drive.Key}, int64(rate*1e6), write)
+	s.sent += sent
+	return err
+}
+
+// encoded turns the producer of blocks into one of a stream.
+func encoded(produce func(context.Context, replica.Sink) error) func(context.Context, io.Writer) error {
+	return func(ctx context.Context, to io.Writer) error {
+		e := blocks.NewEncoder(to)
+		if err := produce(ctx, e); err != nil {
+			return err
+		}
+		return e.Flush()
+	}
+}
+
+// sendAhead sends the spooled volumes while the guest still writes to them, so that the spool only
+// gets what changes meanwhile.
+func (s *source) sendAhead(ctx context.Context) error {
+	for _, name := range s.having(spooled) {
+		v := s.volumes[name]
+		s.say("pre-copying '%s' while the guest is running", name)
+		if err := s.upload(ctx, v, encoded(func(ctx context.Context, to replica.Sink) error { return s.compare(ctx, v, "", to) })); err != nil {
+			return fmt.Errorf("volume '%s': %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (s *source) fillSpool(ctx context.Context, v *volume) (err error) {
+	if v.spool, err = tempFile(s.node.scratchDir(s.job.VMID, v.drive.Volume)); err != nil {
+		return err
+	}
+	return encoded(func(ctx context.Context, to replica.Sink) error { return s.compare(ctx, v, "", to) })(ctx, v.spool)
+}
+
+// Send transfers a volume as it was at the moment.
+func (s *source) Send(ctx context.Context, name, base, state string) error {
+	v, before, began := s.volumes[name], s.sent, time.Now()
+	write := encoded(func(ctx context.Context, to replica.Sink) error { return s.read(ctx, v, base, state, to) })
+	if v.access == spooled {
+		write = func(_ context.Context, to io.Writer) error {
+			_, err := io.Copy(to, io.NewSectionReader(v.spool, 0, 1<<62))
+			return err
+		}
+	}
+	if err := s.upload(ctx, v, write); err != nil {
+		return err
+	}
+	how := "the changed blocks"
+	if base == "" && v.placement.Empty {
+		how = "all data"
+	} else if base == "" {
+		how = "the blocks whose hashes differ"
+	}
+	s.say("sent %s in %.2f seconds to '%s' (%s)", render.Bytes(float64(s.sent-before), 1), time.Since(began).Seconds(), v.placement.Volume, how)
+	return nil
+}
+
+func (s *source) read(ctx context.Context, v *volume, base, state string, to replica.Sink) (err error) {
+	name := v.drive.Volume
+	switch {
+	case v.access == tracked && base == "":
+		return s.tracker.Read(ctx, name, "", v.differing(to))
+	case v.access == tracked:
+		return s.tracker.Read(ctx, name, base, to)
+	case v.access == snapshotted:
+		return s.compare(ctx, v, state, to)
+	case base == "":
+		err = s.compare(ctx, v, "", to)
+	case !slices.Contains(s.store.Marks(name, v.stamp).Clean, base):
+		err = s.readSavedChanges(ctx, v, base, to)
+	}
+	if err == nil && stampOf(s.guest.Catalog, name) != v.stamp {
+		err = errors.New("another program has written to the volume while it was copied")
+	}
+	return err
+}
+
+// readSavedChanges passes on what the guest had written when it was stopped.
+func (s *source) readSavedChanges(ctx context.Context, v *volume, base string, to replica.Sink) error {
+	from, err := s.node.openReader(ctx, s.guest.Catalog, v.drive.Volume, "")
+	if err != nil {
+		return err
+	}
+	err = blocks.CopyExtents(ctx, to, from, v.size, func(tell func(offset, length int64) error) error {
+		return s.node.Images.Changes(ctx, s.store.Bitmaps(v.drive.Volume), base, tell)
+	}, nil)
+	if err != nil && ctx.Err() == nil {
+		_ = s.store.SaveMarks(v.drive.Volume, replica.Marks{}) // the bitmaps may be damaged: the next run compares instead
+	}
+	return errors.Join(err, from.Close())
+}
+
+// Commit lets go of the guest, and has the target record and apply the new state.
+func (s *source) Commit(ctx context.Context, state string) error {
+	s.release(ctx)
+	c := &replica.Copy{Job: s.job.ID, Time: s.moment.Unix(), State: state, Disks: map[string]replica.Disk{}, Omitted: s.omitted}
+	for name, v := range s.volumes {
+		c.Disks[v.drive.Key] = replica.Disk{Volume: v.placement.Volume, Source: name, Line: lineOf(v.drive, v.placement.Volume)}
+	}
+	_, err := s.link.ask(request{Ask: askCommit, Copy: c})
+	return err
+}
+
+// Purge has the target delete its copy, if it has one.
+func (s *source) Purge(ctx context.Context) error {
+	r, err := replica.Read(view.Dir(s.node.Tree), s.job.VMID)
+	if err != nil || s.job.Target == s.node.Name || r.Copies[s.job.Target].IsEmpty() {
+		return err
+	}
+	if s.link, err = s.node.dial(ctx, s.job.Target, s.say); err != nil {
+		return err
+	}
+	_, err = s.link.ask(request{Ask: askPurge, Job: s.job.ID, VMID: s.job.VMID})
+	return err
+}

@@ -1,0 +1,282 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
+)
+
+// An access is the way in which a volume is read as it was at one moment.
+type access int
+
+const (
+	closed      access = iota // nobody writes to it
+	tracked                   // the running guest holds the moment, and knows what it has changed
+	snapshotted               // a running guest has it, and its storage takes a snapshot
+	spooled                   // a running guest has it: its differences go to a local file while it is frozen
+)
+
+// A volume is one that a run copies.
+type volume struct {
+	drive  guest.Volume
+	access access
+	size   int64
+	marks  []string      // of a tracked volume
+	stamp  replica.Stamp // of a closed volume, when the run began
+
+	placement placement
+	hashes    *os.File // of the copy's blocks, if the volume is compared
+	spool     *os.File
+}
+
+// A source is this node's part of a run. It is the run's Source, and its way to the Target.
+type source struct {
+	node    Node
+	job     Job
+	guest   job.Job
+	kind    Kind
+	store   replica.Store
+	say     Say
+	pid     int
+	tracker replica.Tracker // nil unless the guest runs and tracks its writes
+
+	volumes map[string]*volume
+	omitted []string
+	link    *link
+	moment  time.Time
+	sent    int64
+}
+
+// sync is the Sync of the node's scheduler.
+func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (Outcome, error) {
+	done, err := n.replicate(ctx, j, now, say, "")
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, replica.ErrBusy) {
+		err = postponement{cause}
+	} else if err != nil && cause != nil {
+		err = postponement{errors.New("the run was cancelled")}
+	}
+	return done, err
+}
+
+// replicate runs a job while nobody else works on its guest. ownLock is the lock that the caller
+// has put on the guest, or "".
+func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, ownLock string) (done Outcome, err error) {
+	s := &source{node: n, job: j, guest: n.guest(j.Kind, j.VMID), kind: n.Kinds[j.Kind], store: n.store(j.VMID), say: say, volumes: map[string]*volume{}}
+	if err := n.release(ctx, j.VMID); err != nil {
+		return done, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer func() {
+		cancel()
+		s.closeFiles()
+		err = errors.Join(err, n.release(ctx, j.VMID))
+	}()
+	names, err := s.open(ctx, ownLock)
+	if err != nil {
+		return done, err
+	}
+	run := Run{Job: j, Volumes: names, PID: s.pid, Source: s, Target: s, Say: say, Drop: func() error {
+		return n.editJobs(ctx, func(file *section.Document) error { return file.Remove(j.ID) })
+	}}
+	done, err = run.Do(ctx, now)
+	done.Sent = s.sent
+	return done, err
+}
+
+// open finds the guest's volumes, and how each is read.
+func (s *source) open(ctx context.Context, ownLock string) (names []string, err error) {
+	c, err := s.guest.Load(ctx, s.job.VMID)
+	if err != nil {
+		return nil, err
+	}
+	if lock := c.Main.Get("lock"); lock != ownLock && lock != "suspended" {
+		return nil, postponement{fmt.Errorf("%s is locked (%s)", s.guest.Name(), lock)}
+	}
+	selection, err := s.node.Select(view.Dir(s.node.Tree), c)
+	if err == nil && len(selection.Drives) == 0 {
+		err = errors.New("the guest has no volume on a local storage to replicate")
+	}
+	if err != nil && s.job.Remove == "" {
+		return nil, err
+	}
+	open, err := s.observeGuest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.omitted = selection.Omitted
+	for _, drive := range selection.Drives {
+		v, err := s.openVolume(ctx, drive, open)
+		if err != nil && s.job.Remove == "" {
+			return nil, fmt.Errorf("%s: %w", drive.Key, err)
+		}
+		s.volumes[drive.Volume], names = v, append(names, drive.Volume)
+	}
+	return names, nil
+}
+
+// Select returns what is replicated of a guest of this node.
+func (n Node) Select(v *view.View, c *guest.Config) (Selection, error) {
+	storages, err := v.Storages()
+	if err != nil {
+		return Selection{}, err
+	}
+	return Select(c, storages, func(volume string) error { return checkVolume(n.Catalog, c.VMID, volume) })
+}
+
+// observeGuest returns the volumes that the guest has open.
+func (s *source) observeGuest(ctx context.Context) (map[string]replica.Tracked, error) {
+	if running, err := s.guest.Running(ctx, s.job.VMID); err != nil || !running {
+		return nil, err
+	}
+	if s.pid = s.kind.PID(s.guest); s.kind.Track != nil {
+		s.tracker = s.kind.Track(s.guest, func(volume string) string { return s.node.scratchDir(s.job.VMID, volume) }, s.say)
+		return s.tracker.Volumes(ctx)
+	}
+	devices, err := s.guest.Guest.Devices(ctx, s.job.VMID)
+	open := map[string]replica.Tracked{}
+	for _, volume := range devices {
+		open[volume] = replica.Tracked{}
+	}
+	return open, err
+}
+
+func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[string]replica.Tracked) (v *volume, err error) {
+	v = &volume{drive: drive}
+	t, isOpen := open[drive.Volume]
+	canSnapshot, _ := s.guest.Catalog.Can("snapshot", drive.Volume, "") // LookUp reports an unknown volume
+	switch {
+	case isOpen && s.tracker != nil:
+		v.access, v.size, v.marks = tracked, t.Size, t.Marks
+		return v, nil
+	case isOpen && canSnapshot:
+		v.access = snapshotted
+	case isOpen, s.pid != 0 && drive.Bus == "tpmstate":
+		v.access = spooled
+	}
+	if v.size, err = s.guest.Catalog.LookUp(ctx, drive.Volume); err == nil && v.size == 0 {
+		err = fmt.Errorf("the size of volume '%s' is unknown", drive.Volume)
+	}
+	v.stamp = stampOf(s.guest.Catalog, drive.Volume)
+	return v, err
+}
+
+func (s *source) closeFiles() {
+	for _, v := range s.volumes {
+		v.hashes.Close() // either may be nil
+		v.spool.Close()
+	}
+}
+
+func (s *source) having(a access) (names []string) {
+	for name, v := range s.volumes {
+		if v.access == a {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Snapshots returns the states since which the changes of a volume are known.
+func (s *source) Snapshots(_ context.Context, name string) ([]string, error) {
+	switch v := s.volumes[name]; v.access {
+	case tracked:
+		return v.marks, nil
+	case closed:
+		marks := s.store.Marks(name, v.stamp)
+		return slices.Concat(marks.Clean, marks.Dirty), nil
+	}
+	return nil, nil
+}
+
+// Snapshot begins to track the changes of a volume, or has its storage keep its state for this run.
+func (s *source) Snapshot(ctx context.Context, name, state string) error {
+	switch v := s.volumes[name]; v.access {
+	case tracked:
+		return s.tracker.SetMark(ctx, name, state, true)
+	case closed:
+		marks := s.store.Marks(name, v.stamp)
+		marks.Clean = append(marks.Clean, state)
+		return s.store.SaveMarks(name, marks)
+	case snapshotted:
+		if err := s.noteHold(func(h *hold) { h.Snapshots[name] = state }); err != nil {
+			return err
+		}
+		return s.guest.Catalog.Snapshot(ctx, name, state)
+	}
+	return nil
+}
+
+// DeleteSnapshot ends the tracking since a state. The snapshots of storages go with the hold.
+func (s *source) DeleteSnapshot(ctx context.Context, name, state string) error {
+	switch v := s.volumes[name]; v.access {
+	case tracked:
+		s.release(ctx)
+		return s.tracker.SetMark(ctx, name, state, false)
+	case closed:
+		marks, is := s.store.Marks(name, v.stamp), func(other string) bool { return other == state }
+		marks.Clean, marks.Dirty = slices.DeleteFunc(marks.Clean, is), slices.DeleteFunc(marks.Dirty, is)
+		return s.store.SaveMarks(name, marks)
+	}
+	return nil
+}
+
+// Hold first does everything that needs the target, so that the guest never waits for that.
+func (s *source) Hold(ctx context.Context, bases map[string]string, take func() error) error {
+	for name, v := range s.volumes {
+		if bases[name] != "" {
+			continue
+		}
+		if err := s.fetchHashes(v); err != nil {
+			return fmt.Errorf("volume '%s': %w", name, err)
+		}
+	}
+	frozen := slices.Concat(s.having(snapshotted), s.having(spooled))
+	if s.tracker != nil {
+		frozen = nil
+	} else if err := s.sendAhead(ctx); err != nil {
+		return err
+	}
+	if err := s.noteHold(func(*hold) {}); err != nil {
+		return err
+	}
+	if s.moment = time.Now(); len(frozen) == 0 {
+		return s.takeMoment(ctx, take)
+	}
+	err := s.kind.Freeze(ctx, s.guest, frozen)
+	if err == nil {
+		err = s.takeMoment(ctx, take)
+	}
+	err = errors.Join(err, s.kind.Release(context.WithoutCancel(ctx), s.guest))
+	s.say("the guest's writes were blocked for %.2f seconds", time.Since(s.moment).Seconds())
+	return err
+}
+
+func (s *source) takeMoment(ctx context.Context, take func() error) error {
+	if err := take(); err != nil {
+		return err
+	}
+	if held := s.having(tracked); len(held) > 0 {
+		if err := s.tracker.Hold(ctx, held); err != nil {
+			return err
+		}
+	}
+	for _, name := range s.having(spooled) {
+		if err := s.fillSpool(ctx, s.volumes[name]); err != nil {
+			return fmt.Errorf("volume '%s': %w", name, err)
+		}
+	}
+	return nil
+}
+
+// release lets go of the moment early. The end of the run tries again, and reports a failure.
+func (s *source) release(ctx context.Context) { _ = s.node.release(ctx, s.job.VMID) }

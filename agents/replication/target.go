@@ -1,0 +1,302 @@
+package replication
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/replication/blocks"
+	"etcpve/cfs/format/view"
+)
+
+// A session is the target's part of a run.
+type session struct {
+	keeper
+	conn   *tunnel.Conn
+	source string // node
+	job    string
+	slots  map[string]*slot // by key
+}
+
+// A keeper works on this node's copy of a guest. Nobody else may do so meanwhile.
+type keeper struct {
+	node  Node
+	guest job.Job
+	notes []string // for the log of the run
+}
+
+func (k *keeper) note(format string, args ...any) {
+	k.notes = append(k.notes, fmt.Sprintf(format, args...))
+}
+
+// A slot is a volume of the copy during a run.
+type slot struct {
+	offer
+	placement
+	has      int64 // its size before the run, in bytes
+	complete bool  // it belongs to the complete copy, so its changes go to a journal
+}
+
+// serve answers the requests of one run.
+func (n Node) serve(ctx context.Context, c *tunnel.Conn) {
+	var q request
+	if errors.Join(c.SetReadDeadline(time.Now().Add(silence)), c.Receive(&q), c.SetReadDeadline(time.Time{})) != nil {
+		return // the source reports it
+	}
+	s := &session{conn: c, source: c.Peer(), job: q.Job, slots: map[string]*slot{}}
+	s.node = n
+	var turn context.Context
+	var release func()
+	err := whileWorking(c, func() (err error) {
+		turn, release, err = s.begin(ctx, q)
+		return err
+	})
+	if err != nil {
+		_ = c.Send(answer{Error: err.Error()})
+		return
+	}
+	release = sync.OnceFunc(release)
+	defer release()
+	defer context.AfterFunc(turn, func() { _ = c.SetReadDeadline(time.Now()) })()
+	for {
+		a, err := s.answer(turn, q)
+		last := err != nil || q.Ask == askCommit || q.Ask == askPurge
+		if a.Notes, s.notes = s.notes, nil; err != nil {
+			a.Error = err.Error()
+		}
+		if last {
+			s.tidy(turn)
+			release() // before the answer, after which the source may come again
+		}
+		if c.Send(a) == nil && err != nil {
+			drain(c)
+		}
+		if last {
+			return
+		}
+		if q = (request{}); c.Receive(&q) != nil {
+			s.tidy(turn)
+			return
+		}
+	}
+}
+
+// tidy deletes the journals of a run that was not committed. If that fails, the agent does it later.
+func (s *session) tidy(ctx context.Context) {
+	if ctx.Err() == nil {
+		_ = s.settle(ctx)
+	}
+}
+
+// drain reads what is on its way, so that the source can read the answer.
+func drain(c *tunnel.Conn) {
+	if c.SetReadDeadline(time.Now().Add(silence)) == nil {
+		_, _ = io.Copy(io.Discard, c)
+	}
+}
+
+// begin ends an earlier session for the same guest, whose source may be gone.
+func (s *session) begin(ctx context.Context, q request) (context.Context, func(), error) {
+	if q.Protocol != protocol || q.Ask != askPrepare && q.Ask != askPurge {
+		return nil, nil, fmt.Errorf("unknown request '%s' of replication protocol %d; upgrade this node", q.Ask, q.Protocol)
+	}
+	g, found, err := ownerOf(view.Dir(s.node.Tree), q.VMID)
+	if err != nil || !found {
+		return nil, nil, errors.Join(err, fmt.Errorf("guest %d does not exist", q.VMID))
+	}
+	if s.guest = s.node.guest(g.Kind, g.VMID); g.Node == s.node.Name {
+		return nil, nil, s.checkSource(replica.Record{})
+	}
+	resume, err := s.node.Turns.Pause(ctx, q.VMID)
+	if resume(); err != nil {
+		return nil, nil, err
+	}
+	return s.node.Turns.Take(ctx, q.VMID)
+}
+
+// checkSource refuses a node that does not have the guest's live volumes.
+func (s *session) checkSource(r replica.Record) error {
+	g, found, err := ownerOf(view.Dir(s.node.Tree), s.guest.VMID)
+	switch {
+	case err != nil:
+		return err
+	case !found || g.Node != s.source || s.source == s.node.Name:
+		return fmt.Errorf("%s is not on node '%s'", s.guest.Name(), s.source)
+	case !r.IsLiveOn(s.source):
+		return fmt.Errorf("node '%s' does not have the live volumes of %s", s.source, s.guest.Name())
+	}
+	return nil
+}
+
+// update changes this node's copy in the record, if the source still has the guest.
+func (s *session) update(ctx context.Context, change func(*replica.Record, *replica.Copy)) (replica.Copy, error) {
+	r, err := replica.Update(ctx, s.node.Tree, s.guest.VMID, func(r *replica.Record) error {
+		if err := s.checkSource(*r); err != nil {
+			return err
+		}
+		c := r.Copies[s.node.Name]
+		if r.Node, c.Job = s.source, s.job; c.Unfinished == nil {
+			c.Unfinished = map[string]string{}
+		}
+		change(r, &c)
+		r.Copies[s.node.Name] = c
+		return nil
+	})
+	return r.Copies[s.node.Name], err
+}
+
+func (s *session) answer(ctx context.Context, q request) (a answer, err error) {
+	at := s.slots[q.Key]
+	if q.Ask == askHashes && at != nil {
+		return a, s.sendHashes(ctx, at)
+	}
+	err = whileWorking(s.conn, func() (err error) {
+		switch {
+		case q.Ask == askPrepare:
+			a.Placements, err = s.prepare(ctx, q.Offers)
+		case q.Ask == askBlocks && at != nil:
+			err = s.receive(ctx, at)
+		case q.Ask == askCommit && q.Copy != nil:
+			err = s.commit(ctx, *q.Copy)
+		case q.Ask == askPurge:
+			err = s.purge(ctx)
+		default:
+			err = fmt.Errorf("invalid replication request '%s'", q.Ask)
+		}
+		return err
+	})
+	return a, err
+}
+
+// hashesAtOnce is for how many blocks hashes are sent together. The source waits for them.
+const hashesAtOnce = 512
+
+func (s *session) sendHashes(ctx context.Context, at *slot) error {
+	from, err := s.node.openReader(ctx, s.guest.Catalog, at.placement.Volume, "")
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	if err := s.conn.Send(answer{}); err != nil {
+		return err
+	}
+	stream := s.conn.Stream(ctx, 0)
+	to := bufio.NewWriterSize(stream, hashesAtOnce*blocks.HashLength)
+	if err = blocks.Copy(ctx, blocks.Hasher{To: to}, from, min(at.has, at.Size)); err == nil {
+		err = to.Flush()
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("volume '%s': %w", at.placement.Volume, err), stream.Abandon())
+	}
+	return stream.Close()
+}
+
+// receive writes a stream of changes into a journal, or straight into a volume that no complete copy has.
+func (s *session) receive(ctx context.Context, at *slot) error {
+	from := s.conn.Reader(math.MaxInt64)
+	var to replica.SinkCloser
+	var err error
+	if at.complete {
+		to, err = s.openJournal(at)
+	} else {
+		to, err = s.node.openWriter(ctx, s.guest.Catalog, at.placement.Volume)
+	}
+	if err == nil {
+		err = errors.Join(blocks.Decode(to, from, at.Size), to.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("cannot store the data for '%s': %w", at.placement.Volume, err)
+	}
+	return nil
+}
+
+// commit makes the received state the copy. The write of the record decides: before it the journals
+// are discarded after a crash, and after it they are applied.
+func (s *session) commit(ctx context.Context, next replica.Copy) error {
+	keep := map[string]bool{}
+	for key, d := range next.Disks {
+		if at := s.slots[key]; at == nil || at.placement.Volume != d.Volume {
+			return fmt.Errorf("%s: '%s' is not a volume of this run", key, d.Volume)
+		}
+		keep[d.Volume] = true
+	}
+	if len(next.Disks) != len(s.slots) || next.State == "" || !next.IsComplete() {
+		return errors.New("the source has committed an incomplete copy")
+	}
+	if err := s.seal(ctx, next.State); err != nil {
+		return err
+	}
+	if _, err := s.update(ctx, func(_ *replica.Record, c *replica.Copy) {
+		next.Obsolete = c.Abandoned(keep).Obsolete
+		*c = next
+	}); err != nil {
+		return err
+	}
+	if err := s.apply(ctx); err != nil {
+		return err
+	}
+	return s.freeObsolete(ctx)
+}
+
+// purge deletes the copy. Volumes that may have writes of their own are kept.
+func (s *session) purge(ctx context.Context) error {
+	if _, err := s.keepDiverged(ctx); err != nil {
+		return err
+	}
+	if _, err := s.update(ctx, func(_ *replica.Record, c *replica.Copy) { *c = c.Abandoned(nil) }); err != nil {
+		return err
+	}
+	return errors.Join(s.settle(ctx), s.freeObsolete(ctx))
+}
+
+// freeObsolete deletes the volumes that this node's copy no longer needs.
+func (k *keeper) freeObsolete(ctx context.Context) error {
+	r, err := replica.Read(view.Dir(k.node.Tree), k.guest.VMID)
+	own := r.Copies[k.node.Name]
+	if err != nil || len(own.Obsolete) == 0 {
+		return err
+	}
+	var done []string
+	for _, volume := range own.Obsolete {
+		if e := k.free(ctx, volume, own); e != nil {
+			err = errors.Join(err, fmt.Errorf("cannot delete the obsolete copy '%s': %w", volume, e))
+			continue
+		}
+		done = append(done, volume)
+	}
+	_, e := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
+		c := r.Copies[k.node.Name]
+		if len(c.Obsolete) == 0 || len(done) == 0 {
+			return replica.ErrUnchanged
+		}
+		c.Obsolete = slices.DeleteFunc(c.Obsolete, func(v string) bool { return slices.Contains(done, v) })
+		r.Copies[k.node.Name] = c
+		return nil
+	})
+	return errors.Join(err, e)
+}
+
+// free deletes a volume, unless its name has been given to one that is needed.
+func (k *keeper) free(ctx context.Context, volume string, own replica.Copy) error {
+	if there, err := exists(ctx, k.guest.Catalog, volume); err != nil || !there || slices.Contains(own.Volumes(), volume) {
+		return err
+	}
+	users, err := k.guest.Catalog.Users(ctx, volume)
+	if err != nil || users.Others {
+		return err
+	}
+	if r, err := replica.Read(view.Dir(k.node.Tree), k.guest.VMID); err != nil || len(users.Own) > 0 && r.IsLiveOn(k.node.Name) {
+		return err
+	}
+	k.note("deleting the obsolete copy '%s'", volume)
+	return k.guest.Catalog.Free(ctx, volume)
+}

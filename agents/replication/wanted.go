@@ -1,0 +1,123 @@
+package replication
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// Wanted is what the tree says about replication to one node.
+type Wanted struct {
+	Content  []byte // of replication.cfg; nil without the file
+	Problems []string
+	Guests   map[uint32]*Guest // those with a job or a record
+	Jobs     []Job             // of the guests whose live volumes are here
+	Turned   []Job             // those of them whose direction in the file is outdated
+
+	Receives bool   // the node is the target of a job, or has a copy
+	Network  string // CIDR to listen in; "" for the cluster's
+	Address  string // that the node has published
+}
+
+// A Guest is one with a job or a record.
+type Guest struct {
+	layout.Guest // with the node that it belongs to
+	Exists       bool
+	IsHere       bool // this node has its file, and no other holds it
+	Lock         string
+	Record       replica.Record
+	Jobs         []replica.Job
+}
+
+// IsLocked reports whether the guest's lock keeps its jobs from running.
+func (g Guest) IsLocked() bool { return g.Lock != "" && g.Lock != "suspended" }
+
+// read returns what the tree says. A cluster without jobs and copies costs three lookups.
+func (n Node) read(v *view.View) (w Wanted, err error) {
+	if w.Content, err = v.Read(replica.File); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return w, err
+	}
+	jobs, e1 := replica.ReadJobs(v)
+	names, e2 := v.List(replica.Dir)
+	if err := errors.Join(e1, e2); err != nil {
+		return w, err
+	}
+	w.Problems, w.Guests = slices.Clone(jobs.Problems), map[uint32]*Guest{}
+	for _, j := range jobs.All {
+		w.Guests[j.VMID] = &Guest{}
+	}
+	for _, name := range names {
+		if vmid, ok := layout.ParseVMID(name); ok {
+			w.Guests[vmid] = &Guest{}
+		}
+	}
+	if len(names)+len(jobs.All) == 0 {
+		return w, nil
+	}
+	all, e1 := v.Guests()
+	cluster, e2 := v.Datacenter()
+	address, e3 := v.Text(addressPath(n.Name))
+	if err := errors.Join(e1, e2, e3); err != nil {
+		return w, err
+	}
+	w.Network, w.Address = cmp.Or(cluster.Values("replication")["network"], cluster.Values("migration")["network"]), strings.TrimSpace(address)
+	for _, vmid := range slices.Sorted(maps.Keys(w.Guests)) {
+		g := w.Guests[vmid]
+		i, found := slices.BinarySearchFunc(all, vmid, func(g layout.Guest, vmid uint32) int { return cmp.Compare(g.VMID, vmid) })
+		if g.VMID, g.Exists = vmid, found; found {
+			g.Guest = all[i]
+		}
+		if err := n.readGuest(v, g, jobs); err != nil {
+			w.Problems, g.Exists, g.IsHere, g.Record = append(w.Problems, fmt.Sprintf("guest %d: %s", vmid, err)), true, false, replica.Record{}
+			continue
+		}
+		w.add(n.Name, g, jobs, names)
+	}
+	return w, nil
+}
+
+func (n Node) readGuest(v *view.View, g *Guest, jobs replica.Jobs) (err error) {
+	if g.Record, err = replica.Read(v, g.VMID); err != nil || !g.Exists {
+		return err
+	}
+	file := g.Guest
+	if file.Node == n.Name || len(g.Record.Copies[n.Name].Obsolete) > 0 || g.Record.Node == n.Name {
+		c, _, err := v.Guest(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // it has just moved, and the loop looks again
+		}
+		held, e := holding.Read(v, g.VMID)
+		if err = errors.Join(err, e); err != nil {
+			return err
+		}
+		g.Node, g.Lock = cmp.Or(held.Node, g.Node), c.Main.Get("lock")
+		g.IsHere = file.Node == n.Name && !held.IsElsewhere(n.Name)
+	}
+	g.Jobs = jobs.Of(g.VMID, cmp.Or(g.Record.Node, g.Node), g.Record)
+	return nil
+}
+
+// add takes the jobs of a guest. names are those in the directory of the records.
+func (w *Wanted) add(node string, g *Guest, jobs replica.Jobs, names []string) {
+	here := g.Exists && g.Node == node && g.Record.IsLiveOn(node)
+	w.Receives = w.Receives || !here && !g.Record.Copies[node].IsEmpty()
+	for _, j := range g.Jobs {
+		if !here {
+			w.Receives = w.Receives || j.Target == node
+			continue
+		}
+		own := Job{Job: j, Kind: g.Kind, Requested: slices.Contains(names, j.ID+".now")}
+		if w.Jobs = append(w.Jobs, own); !slices.Contains(jobs.All, j) && !g.IsLocked() {
+			w.Turned = append(w.Turned, own)
+		}
+	}
+}

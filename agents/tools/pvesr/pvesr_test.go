@@ -1,0 +1,70 @@
+package pvesr
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication"
+	"etcpve/cfs/cli/clitest"
+)
+
+func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New(replication.Node{})) }
+
+func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
+	const internal, limit, storage = "Proxmox VE's nodes call it on each other over SSH", "HA checks the age of a copy", "the storages of both nodes may differ"
+	clitest.Check(t, New(replication.Node{}), map[string]string{
+		"finalize-local-job: is missing": internal, "prepare-local-job: is missing": internal, "set-state: is missing": internal,
+		"copies: is no command of Proxmox VE": "the copies are recorded in the cluster", "log: is no command of Proxmox VE": "it is only a method of the API there",
+		"create-local-job: --max-age is no option of Proxmox VE": limit, "update: --max-age is no option of Proxmox VE": limit,
+		"create-local-job: --target-storage is no option of Proxmox VE": storage, "update: --target-storage is no option of Proxmox VE": storage,
+	})
+}
+
+func TestCommandsEditTheFile(t *testing.T) {
+	n := replication.Node{Tree: t.TempDir(), Name: "n1", Dir: t.TempDir(), Logs: t.TempDir()}
+	for _, name := range []string{"nodes/n1/qemu-server/100.conf", "nodes/n2/qemu-server/101.conf"} {
+		if err := os.MkdirAll(filepath.Join(n.Tree, filepath.Dir(name)), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(n.Tree, name), []byte("memory: 64\n"), 0o640); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(line, want string) {
+		t.Helper()
+		var out strings.Builder
+		New(n).Run(t.Context(), strings.Fields(line), nil, &out, &out)
+		file, _ := os.ReadFile(filepath.Join(n.Tree, replica.File))
+		if got := strings.Join(strings.Fields(out.String()+" | "+string(file)+" |"), " "); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want it to contain %q", line, got, want)
+		}
+	}
+	expect("create-local-job 999-0 n2", "guest '999' does not exist")
+	expect("create-local-job 100-0 n9", "target 'n9' does not exist")
+	expect("create-local-job 100-0 n1", "the guest is already on")
+	expect("create-local-job 100-0 n2 --rate 5", "| local: 100-0 rate 5 source n1 target n2 |")
+	expect("create-local-job 100-1 n2", "to target 'local/n2' already exists")
+	expect("list", "JobID Target Schedule Rate Enabled 100-0 local/n2 */15 5 Yes |")
+	expect("status", "100-0 Yes local/n2 - pending - 0 no copy yet |")
+	expect("copies", "100 n1 live - - - - 100 n2 incomplete 100-0 - - no |")
+	expect("disable 100-0", "disable 1")
+	expect("schedule-now 100-0", "is disabled")
+	expect("enable 100-0", "| local: 100-0 rate 5 source n1 target n2 |")
+	expect("delete 100-0", "| |")
+
+	expect("create-local-job 100-0 n2 --max-age 10", "max-age 10")
+	if _, err := replica.Update(t.Context(), n.Tree, 100, func(r *replica.Record) error {
+		r.Node, r.Copies["n2"] = "n1", replica.Copy{Job: "100-0", Time: 86400, Disks: map[string]replica.Disk{"scsi0": {Volume: "a:b"}}}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	expect("status", "1 the copy of 1970-01-02T00:00:00Z is older than max-age")
+	expect("copies", "s no |")
+	expect("delete 100-0 --keep", "remove_job local")
+	expect("delete 100-0", "remove_job full")
+	expect("delete 100-0 --force", "| |")
+}
