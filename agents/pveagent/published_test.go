@@ -65,7 +65,6 @@ func group(path string) string {
 // awaited names the system that a method needs and that is not built, "" if there is none.
 func awaited(path string) string {
 	for pattern, system := range map[string]string{
-		`/sdn\b`:  "SDN",
 		`/ceph\b`: "Ceph",
 	} {
 		if regexp.MustCompile(pattern).MatchString(path) {

@@ -69,20 +69,26 @@ type planner struct {
 	zonePlan
 	Zone
 	Observed
-	guests map[uint32]Guest // of this node
-	nics   []NIC            // of these guests, on the zone's VNets
-	byIP   map[netip.Addr]sdn.Address
-	byMAC  map[string][]sdn.Address // in lower case
+	guests     map[uint32]Guest // of this node
+	nics       []NIC            // of these guests, on the zone's VNets
+	byIP       map[netip.Addr]sdn.Address
+	byMAC      map[string][]sdn.Address // in lower case
+	byVNet     map[string][]Network
+	isAssigned map[[2]string]bool // by VNet and MAC address in lower case
 }
 
 // planZone is pure. Every node plans subnets and gateways, and the addresses of its own guests and of deleted ones.
 func planZone(z Zone, guests map[uint32]Guest, o Observed) zonePlan {
 	p := planner{Zone: z, Observed: o, guests: guests, byIP: map[netip.Addr]sdn.Address{}, byMAC: map[string][]sdn.Address{}}
+	p.byVNet, p.isAssigned = map[string][]Network{}, map[[2]string]bool{}
+	for _, n := range z.Networks {
+		p.byVNet[n.VNet] = append(p.byVNet[n.VNet], n)
+	}
 	p.addresses = slices.DeleteFunc(slices.Clone(o.addresses), func(a sdn.Address) bool { return a.Zone != z.Name })
 	p.subnets = slices.DeleteFunc(slices.Clone(o.subnets), func(s sdn.ManagedSubnet) bool { return s.Zone != z.Name })
 	for _, vmid := range slices.Sorted(maps.Keys(guests)) {
 		for _, nic := range guests[vmid].NICs {
-			if slices.ContainsFunc(z.Networks, func(n Network) bool { return n.VNet == nic.Bridge }) {
+			if p.byVNet[nic.Bridge] != nil {
 				p.nics = append(p.nics, nic)
 			}
 		}
@@ -133,12 +139,15 @@ func (p *planner) planNetworks() {
 }
 
 func (p *planner) planOldSubnets() {
+	isUsed := map[netip.Prefix]bool{}
+	for _, n := range p.Networks {
+		isUsed[n.Prefix] = true
+	}
+	for _, a := range p.byIP {
+		isUsed[a.Subnet] = true
+	}
 	for _, s := range p.subnets {
-		isUsed := slices.ContainsFunc(p.Networks, func(n Network) bool { return n.Prefix == s.Prefix })
-		for _, a := range p.byIP {
-			isUsed = isUsed || a.Subnet == s.Prefix
-		}
-		if !isUsed {
+		if !isUsed[s.Prefix] {
 			p.add(Action{verb: removeSubnet, object: "subnet " + s.Prefix.String(), reason: "it is no longer configured", subnet: s})
 		}
 	}
@@ -269,8 +278,8 @@ func (p *planner) planStatic(nic NIC) {
 func (p *planner) planDynamic(nic NIC) {
 	var versions []int
 	for _, version := range []int{4, 6} {
-		offered := slices.DeleteFunc(slices.Clone(p.Networks), func(n Network) bool {
-			return n.VNet != nic.Bridge || n.Settings.DHCP == "" || versionOf(n.Prefix.Addr()) != version
+		offered := slices.DeleteFunc(slices.Clone(p.byVNet[nic.Bridge]), func(n Network) bool {
+			return n.Settings.DHCP == "" || versionOf(n.Prefix.Addr()) != version
 		})
 		_, isStatic := staticOf(nic, version)
 		switch known := p.addressesOf(nic, version); {
@@ -285,8 +294,8 @@ func (p *planner) planDynamic(nic NIC) {
 			versions = append(versions, version)
 		}
 	}
-	isPlanned := func(a Action) bool { return a.nic.Bridge == nic.Bridge && strings.EqualFold(a.nic.MAC, nic.MAC) }
-	if versions != nil && !slices.ContainsFunc(p.actions, isPlanned) {
+	if key := [2]string{nic.Bridge, strings.ToLower(nic.MAC)}; versions != nil && !p.isAssigned[key] {
+		p.isAssigned[key] = true
 		p.add(Action{verb: assign, object: "an address to " + nic.String(), reason: "VNet " + nic.Bridge + " has DHCP", nic: nic, versions: versions})
 	}
 }

@@ -90,11 +90,12 @@ func (z *Zone) addNetwork(n Network) {
 
 // NetworkOf returns the network that contains an address.
 func (z Zone) NetworkOf(ip netip.Addr) (Network, bool) {
-	i := slices.IndexFunc(z.Networks, func(n Network) bool { return n.Prefix.Contains(ip) })
-	if i < 0 {
-		return Network{}, false
+	for i := range z.Networks {
+		if z.Networks[i].Prefix.Contains(ip) {
+			return z.Networks[i], true
+		}
 	}
-	return z.Networks[i], true
+	return Network{}, false
 }
 
 // externalIPAM returns the name of the network's IPAM, or "" for the built-in one.
