@@ -14,7 +14,7 @@ SUDO    := $(if $(filter 0,$(shell id -u)),,sudo)
 ASROOT  := $(if $(SUDO),-exec "sudo -E")
 FUZZTIME ?= 10m
 
-TOOLS   := etcpve qm qmrestore pct vzdump pvesh pvenode pveversion pvereport pvesm pvesr pveam pveum ha-manager pve-ha-simulator pve-firewall
+TOOLS   := etcpve qm qmrestore pct vzdump pvesh pvenode pveversion pvereport pvesm pvesr pveam pveum ha-manager pve-ha-simulator pve-firewall pve-network-interface-pinning
 
 .PHONY: help run go build test check golden emulated bench lab man stage writable install uninstall deb fuzz clean
 
@@ -125,7 +125,7 @@ writable:
 
 ## uninstall: remove what "install" put below PREFIX; the tree is kept
 uninstall: writable
-	@for unit in pve-guests pveagent pve-cluster; do \
+	@for unit in pve-guests pveagent pve-cluster pve-network; do \
 		file=$$(systemctl show --property=FragmentPath --value $$unit 2>/dev/null); \
 		[ "$$file" != "$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit.service" ] || { \
 			[ ! -d /run/pve-ha ] || echo shutdown > /run/pve-ha/leave; \

@@ -3,6 +3,7 @@ package files
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -10,6 +11,8 @@ import (
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/hostfiles"
+	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
@@ -32,6 +35,9 @@ func (d domain) mayWrite(c *method.Call, name string, before *string, after stri
 		old = *before
 	}
 	o, err := d.mayWhole(c, name)
+	if err == nil && path.Base(name) == hostfiles.Interfaces {
+		return method.Forbid(interfaces.CheckUnprivileged(name, old, after))
+	}
 	if o == nil {
 		return err
 	}

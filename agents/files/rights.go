@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
@@ -65,6 +66,13 @@ func objectOf(name string) (o object, ok bool) {
 	}
 	parts := strings.Split(name, "/")
 	if len(parts) == 3 && parts[0] == "nodes" {
+		if slices.Contains(hostfiles.Names, parts[2]) {
+			audit := method.On("/nodes/{node}", "Sys.Audit")
+			if parts[2] == hostfiles.Hosts { // as its method
+				audit = method.On("/", "Sys.Audit")
+			}
+			return object{values: schema.Values{"node": parts[1]}, read: audit, write: method.On("/nodes/{node}", "Sys.Modify")}, true
+		}
 		at, ok := map[string]string{"config": "/nodes/{node}/config", "host.fw": "/nodes/{node}/firewall/options"}[parts[2]]
 		return object{at: at, values: schema.Values{"node": parts[1]}}, ok
 	}

@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -251,6 +252,9 @@ func (d domain) shared() (texts map[string]string, err error) {
 	}
 	for _, n := range nodes {
 		texts["nodes/"+n.Name()+"/config"], texts[layout.HostFirewallPath(n.Name())] = "", ""
+		for _, name := range hostfiles.Names {
+			texts[hostfiles.Path(n.Name(), name)] = ""
+		}
 	}
 	for name := range objects {
 		if texts[name], _, err = d.read(name); err != nil {

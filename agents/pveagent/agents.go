@@ -171,7 +171,9 @@ var others = map[string]newAgent{
 	"ha": func(p env, log *slog.Logger) (agent, error) {
 		return ha.New(ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Keeper: p.keeper(), Device: p.dog, Speed: p.speed, Log: log, Notify: p.notify().Tell}), nil
 	},
-	"jobs": newJobs,
+	"host":    newHost,
+	"jobs":    newJobs,
+	"network": newNetwork,
 	"replication": func(p env, log *slog.Logger) (agent, error) {
 		return replication.NewAgent(p.replication(log), log), nil
 	},
@@ -283,7 +285,7 @@ func (p env) guestMethods(log *slog.Logger) guestmethods.Domain {
 // newREST makes the server of the API.
 func (p env) newREST(log *slog.Logger) *rest.Agent {
 	who := access.NewAuthenticator(p.Tree)
-	return rest.New(rest.Options{Tree: p.Tree, Node: p.Node, Who: who, Log: log, Methods: p.methods(who, log)})
+	return rest.New(rest.Options{Tree: p.Tree, Node: p.Node, Who: who, Log: log, Methods: p.notingClients(p.methods(who, log), log)})
 }
 
 func newFlags(p *env) *flag.FlagSet {
@@ -302,7 +304,7 @@ func newFlags(p *env) *flag.FlagSet {
 
 func usage() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "usage: pveagent [FLAGS] all|AGENT[,AGENT] [FLAGS]\n       pveagent [FLAGS] TOOL ARGUMENTS...\n       pveagent completion TOOL [bash|zsh]\n       pveagent guests start|stop\n\n"+
+	fmt.Fprintf(&b, "usage: pveagent [FLAGS] all|AGENT[,AGENT] [FLAGS]\n       pveagent [FLAGS] TOOL ARGUMENTS...\n       pveagent completion TOOL [bash|zsh]\n       pveagent guests start|stop\n       pveagent network-boot\n\n"+
 		"agents: %s\ntools:  %s pve-ha-simulator\n\n",
 		strings.Join(slices.Sorted(maps.Keys(agents())), " "), strings.Join(slices.Sorted(maps.Keys(tools)), " "))
 	var p env

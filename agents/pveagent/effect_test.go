@@ -32,7 +32,7 @@ import (
 var readersOfFiles = map[string]string{
 	noeffect.VM:                     "agents/qemu agents/guest agents/rest/console agents/firewall agents/network agents/ha cfs/format/guest",
 	noeffect.Container:              "agents/lxc agents/guest agents/rest/console agents/firewall agents/network cfs/format/guest",
-	noeffect.Node:                   "agents/node agents/guest agents/qemu",
+	noeffect.Node:                   "agents/node agents/guest agents/qemu agents/network",
 	"datacenter.cfg":                "agents",
 	"storage.cfg":                   "agents/storage plugins/storage agents/backup agents/guest agents/qemu agents/pveagent",
 	"jobs.cfg":                      "agents/backup agents/kit/jobs agents/access agents/storage agents/lxc/dump agents/qemu/dump agents/guest/job",

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/ha/fence"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
+	network "etcpve/agents/network/methods"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/tools/about"
 	"etcpve/agents/tools/etcpve"
@@ -26,6 +27,7 @@ import (
 	"etcpve/agents/tools/hasimulator"
 	"etcpve/agents/tools/known"
 	"etcpve/agents/tools/pct"
+	"etcpve/agents/tools/pinning"
 	"etcpve/agents/tools/pvenode"
 	"etcpve/agents/tools/pvesh"
 	"etcpve/agents/tools/pvesm"
@@ -70,7 +72,10 @@ var tools = map[string]func(env) *cli.Tool{
 	"pvenode": func(p env) *cli.Tool {
 		return pvenode.New(p.Node, p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)))
 	},
-	"pvesr":      func(p env) *cli.Tool { return pvesr.New(p.replication(slog.New(slog.DiscardHandler))) },
+	"pvesr": func(p env) *cli.Tool { return pvesr.New(p.replication(slog.New(slog.DiscardHandler))) },
+	pinning.Name: func(p env) *cli.Tool {
+		return pinning.New(p.Node, network.Table(p.network(slog.New(slog.DiscardHandler))))
+	},
 	"pveum":      func(p env) *cli.Tool { return pveum.New(p.Tree, p.accessMethods(slog.New(slog.DiscardHandler))) },
 	"qm":         func(p env) *cli.Tool { return qm.New(p.qm()) },
 	"vzdump":     func(p env) *cli.Tool { return vzdump.New(p.Node, p.backupMethods()) },
@@ -121,6 +126,9 @@ func run(name string, args []string) int {
 	if name == keeperCommand {
 		fmt.Fprintln(os.Stderr, fence.Keep(os.NewFile(3, "watchdog"))) // it ends only by an error
 		return 1
+	}
+	if name == networkBootCommand || name == networkGuardCommand {
+		return runNetworkCommand(ctx, p, name)
 	}
 	if name == "guests" {
 		return guests(ctx, p, args)

@@ -23,7 +23,7 @@ import (
 
 // aboutNodes are the methods about nodes, their consoles, and all of their guests at once.
 func (p env) aboutNodes(who *access.Authenticator, log *slog.Logger) []method.Method {
-	return slices.Concat(nodemethods.Table(p.nodeMethods(who, log)), bulk.Table(p.bulk(who, log)), notify.Table(p.notify()), p.consoles(who, log).Table(), acme.Table(p.authorities(who, log)), network.Table(p.network()))
+	return slices.Concat(nodemethods.Table(p.nodeMethods(who, log)), bulk.Table(p.bulk(who, log)), notify.Table(p.notify()), p.consoles(who, log).Table(), acme.Table(p.authorities(who, log)), network.Table(p.network(log)))
 }
 
 // nodeTasks are the tasks that these methods ask for, and those by which files come.
@@ -33,7 +33,7 @@ func (p env) nodeTasks(who *access.Authenticator, log *slog.Logger) map[string]t
 	task.Register(all, bulk.Tasks(p.bulk(who, log)))
 	task.Register(all, p.consoles(who, log).Tasks())
 	task.Register(all, acme.Tasks(p.authorities(who, log)))
-	all[network.Task] = network.Reload(p.network(), all[network.Task])
+	all[network.Task] = network.Reload(p.network(log), all[network.Task])
 	return all
 }
 
@@ -49,18 +49,13 @@ func (p env) use(who *access.Authenticator, log *slog.Logger) func(context.Conte
 func (p env) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemethods.Options {
 	samples := p.roundRobin()
 	return nodemethods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log),
-		Systemd: systemd.Manager{}, History: samples.History, Cache: p.ownRun(),
+		Systemd: systemd.Manager{}, History: samples.History, Cache: p.ownRun(), HostState: p.hostState(),
 		Tell: p.notify().Tell}
 }
 
 // authorities are where certificates come from.
 func (p env) authorities(who *access.Authenticator, log *slog.Logger) acme.Options {
 	return acme.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log), Tell: p.notify().Tell}
-}
-
-// network is the node's own.
-func (p env) network() network.Options {
-	return network.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}}
 }
 
 // bulk does the same to many guests.

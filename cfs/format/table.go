@@ -10,11 +10,14 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/hostfiles"
+	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
@@ -52,6 +55,11 @@ var table = []*File{
 	{Pattern: datacenter.File, reader: settingsReader(definitions.Datacenter)},
 	{Pattern: definitions.GitOpsFile, HasAgent: true, reader: settingsReader(definitions.GitOps)},
 	{Pattern: "nodes/{node}/config", Refers: []Kind{Node, ACMEPlugin}, reader: settingsReader(definitions.Node), scan: (*scanner).nodeConfig},
+	hostFile(hostfiles.Interfaces, interfaces.Check),
+	hostFile(hostfiles.NICNames, hostfiles.CheckNICNames),
+	hostFile(hostfiles.Resolver, hostfiles.CheckResolver),
+	hostFile(hostfiles.Hosts, hostfiles.CheckHosts),
+	hostFile(hostfiles.Timezone, hostfiles.CheckTimezone),
 	withAgent(sectioned("storage.cfg", definitions.Storage, Storage,
 		key{name: "nodes", to: Node, need: Optional},
 		key{name: "base", to: Storage, onDelete: Refuse, need: Needed})),
@@ -150,6 +158,14 @@ func guestFile(kind layout.Kind) *File {
 		Pattern: "nodes/{node}/" + kind.Dir() + "/{vmid}.conf", HasAgent: true,
 		Defines: []Kind{Guest, MAC, UUID}, Refers: append(kindsOf(guestKeys), Node, Volume, VNet, profileKinds[kind]), Blocks: []Kind{VNet, profileKinds[kind]},
 		reader: newGuestReader, scan: (*scanner).guest,
+	}
+}
+
+// hostFile returns the row of a file that configures the operating system of one node.
+func hostFile(name string, check func(content string) (refused, warnings []text.Error)) *File {
+	return &File{
+		Pattern: hostfiles.Path("{node}", name), Refers: []Kind{Node}, HasAgent: true,
+		reader: func(path string) reader { return &whole{file: path, check: check} }, scan: (*scanner).onNode,
 	}
 }
 

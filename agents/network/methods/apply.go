@@ -1,7 +1,6 @@
 package methods
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +13,8 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/network/hostnet"
 	"etcpve/cfs/format/interfaces"
-	"etcpve/cfs/format/members"
-	"etcpve/cfs/layout/draft"
 )
 
 // The task that applies the network is, as in Proxmox VE, that which reloads a service.
@@ -35,140 +33,130 @@ func Reload(o Options, others task.Handler) task.Handler {
 	}
 }
 
-// guests keeps the links of guests in their bridges. ifupdown2 as Debian has it would take
-// out every port that the file does not name.
-const guests = "bridge-ports-condone-regex ^(tap|veth|fwpr|fwln)"
+// reloadWait is how long a reload waits for earlier ones.
+const reloadWait = 10 * time.Minute
 
-// needed are directories that ifupdown2 fails without, and does not make: that of its lock is there
-// only when the node has started with it, and that of routing tables not at all on Debian 13.
-var needed = []string{"run/network", "etc/iproute2/rt_tables.d"}
-
-// reload applies what waits. If the node then does not find its cluster again, it goes back
-// to what was.
+// reload saves what the API shows in the tree, and waits until it is confirmed or rolled back.
+// Staged changes stay until they are confirmed, so that they can be corrected after a rollback.
 func (d domain) reload(ctx context.Context, log *task.Log) error {
-	if _, err := d.Run.Run(ctx, host.Command{Argv: []string{"ifreload", "--help"}}); err != nil {
-		return fmt.Errorf("applying network changes without a reboot requires ifupdown2: install the package, or move %s over interfaces and restart the node: %w", d.staged(), err)
+	release, err := d.lockNetwork(ctx, "reload", reloadWait)
+	if err != nil {
+		return err
 	}
-	for _, dir := range needed {
-		if err := host.MakeShared(filepath.Join(cmp.Or(d.Root, "/"), dir)); err != nil {
+	defer release()
+	var text, saved string
+	err = d.withStaged(ctx, func() (err error) {
+		text, saved, err = d.saveInTree(ctx)
+		return err
+	})
+	if err != nil || saved == "" {
+		return err
+	}
+	err = d.Host.ApplyNow(ctx, saved, log.Printf)
+	if err != nil && !errors.Is(err, hostnet.ErrIncomplete) {
+		return err
+	}
+	return errors.Join(err, d.upSourced(ctx, saved, log), d.withStaged(ctx, func() error {
+		if staged, err := os.ReadFile(d.staged()); err != nil || string(staged) != text { // more was staged meanwhile
+			return nil
+		}
+		return d.unstage()
+	}))
+}
+
+// saveInTree returns the text that the API shows, and what it has saved for it: nothing, if there
+// is no configuration at all.
+func (d domain) saveInTree(ctx context.Context) (text, saved string, err error) {
+	text, isStaged, err := d.text()
+	if err != nil || interfaces.IsEmpty(text) {
+		return text, "", err
+	}
+	origin := d.current()
+	if isStaged {
+		origin, err = d.staged(), d.checkBase()
+	} else {
+		err = d.Host.AllowCommandsAgain(ctx)
+	}
+	if err != nil {
+		return text, "", err
+	}
+	if saved, err = d.Host.Save(origin, text); err != nil || !isStaged {
+		return text, saved, err
+	}
+	return text, saved, d.noteBase()
+}
+
+// upSourced has ifupdown2, if it is installed, apply the files that a text sources. The agent reads none of them.
+func (d domain) upSourced(ctx context.Context, text string, log *task.Log) error {
+	if !d.Host.HasIfupdown2() {
+		return nil
+	}
+	main := interfaces.Parse(text, nil)
+	var names []string
+	for _, line := range main.Lines {
+		words := strings.Fields(line.Text)
+		if len(words) != 2 || words[0] != "source" {
+			continue
+		}
+		pattern := filepath.Join(d.Host.Root, words[1])
+		if !filepath.IsAbs(words[1]) {
+			pattern = filepath.Join(filepath.Dir(d.current()), words[1])
+		}
+		files, _ := filepath.Glob(pattern) // a malformed pattern matches nothing
+		for _, file := range slices.DeleteFunc(files, func(file string) bool { return filepath.Base(file) == "sdn" }) {
+			content, _ := os.ReadFile(file) // ifup reports a file that cannot be read
+			for name, i := range interfaces.Parse(string(content), nil).Interfaces {
+				if i.Autostart && main.Interfaces[name] == nil {
+					names = append(names, name)
+				}
+			}
+		}
+	}
+	if slices.Sort(names); len(names) == 0 {
+		return nil
+	}
+	for _, dir := range []string{"run/network", "etc/iproute2/rt_tables.d"} { // ifupdown2 fails without them
+		if err := host.MakeShared(filepath.Join(d.Host.Root, dir)); err != nil {
 			return err
 		}
 	}
-	release, err := d.lockNetwork(ctx, "reload", time.Minute)
-	if err != nil {
-		return err
-	}
-	defer release()
-	before, err := d.activate(ctx)
-	if err != nil {
-		return err
-	}
-	had := d.quorate()
-	if err := d.run(ctx, log); err != nil {
-		return errors.Join(err, d.back(ctx, log, before))
-	}
-	if had && !d.returns(ctx) {
-		return errors.Join(errors.New("the node could not reach its cluster with the new network configuration"), d.back(ctx, log, before))
-	}
-	return nil
+	log.Printf("running ifup for the interfaces of sourced files: %s", strings.Join(names, " "))
+	_, err := d.Run.Run(ctx, host.Command{Argv: append([]string{"ifup", "--"}, names...), Foreign: true})
+	return err
 }
 
-// activate makes what waits the file that counts, and returns what that said before. If
-// nothing waits, somebody has edited the file itself.
-func (d domain) activate(ctx context.Context) (before []byte, err error) {
-	release, err := d.lockNetwork(ctx, "", lockWait)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	if before, err = os.ReadFile(d.current()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	next, err := os.ReadFile(d.staged())
+// base is a file with the tree's text from which the staged changes were made.
+func (d domain) base() string {
+	return filepath.Join(filepath.Dir(d.current()), ".interfaces.new.base")
+}
+
+func (d domain) treeText() ([]byte, error) {
+	content, err := os.ReadFile(filepath.Join(d.Host.Tree, d.Host.Path()))
 	if errors.Is(err, fs.ErrNotExist) {
-		next, err = before, nil
+		return nil, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	if text := keeping(string(next)); text != string(before) {
-		if err := draft.Save(d.current(), []byte(text), d.mode()); err != nil {
-			return nil, err
-		}
-	}
-	return before, d.revert(ctx, nil)
+	return content, err
 }
 
-// keeping adds the option by which bridges keep their guests, where it is missing.
-func keeping(text string) string {
-	f := interfaces.Parse(text, nil)
-	changed := false
-	for _, i := range f.Interfaces {
-		if i.Type == interfaces.Bridge && !slices.ContainsFunc(i.Options, func(line string) bool { return strings.HasPrefix(line, "bridge-ports-condone-regex") }) {
-			i.Options, changed = append(i.Options, guests), true
-		}
-	}
-	if !changed {
-		return text
-	}
-	whole, err := f.Encode()
+func (d domain) noteBase() error {
+	content, err := d.treeText()
 	if err != nil {
-		return text // the tools say what is wrong with it
+		return err
 	}
-	return whole
+	return os.WriteFile(d.base(), content, 0o600)
 }
 
-// run has the tools do what the file says.
-func (d domain) run(ctx context.Context, log *task.Log) error {
-	out, err := d.Run.Run(ctx, host.Command{Argv: []string{"ifreload", "-a"}, Foreign: true})
-	for line := range strings.Lines(string(out)) {
-		log.Printf("%s", strings.TrimRight(line, "\n"))
+// checkBase refuses staged changes that would undo a later edit of the tree's file.
+func (d domain) checkBase() error {
+	base, err := os.ReadFile(d.base())
+	if err != nil { // the staged file was written by hand
+		return nil
+	}
+	now, err := d.treeText()
+	if err == nil && len(now) > 0 && string(now) != string(base) {
+		return fmt.Errorf("%s was changed after the pending changes were made; revert them and make them again", d.Host.Path())
 	}
 	return err
 }
 
-// back takes a change back, and keeps it for whoever wants to mend it.
-func (d domain) back(ctx context.Context, log *task.Log, before []byte) error {
-	log.Warnf("rolling back to the previous network configuration; the change is kept in %s", d.staged())
-	ctx = context.WithoutCancel(ctx)
-	release, err := d.lockNetwork(ctx, "", lockWait)
-	if err != nil {
-		return err
-	}
-	defer release()
-	mode := d.mode()
-	if _, e := os.Stat(d.staged()); errors.Is(e, fs.ErrNotExist) { // nobody has changed more since
-		err = os.Rename(d.current(), d.staged())
-	}
-	return errors.Join(err, draft.Save(d.current(), before, mode), d.run(ctx, log))
-}
-
-func (d domain) quorate() bool {
-	text, err := os.ReadFile(filepath.Join(d.Tree, ".members"))
-	if err != nil {
-		return false
-	}
-	m, err := members.Parse(text)
-	return err == nil && m.Cluster && m.Quorate
-}
-
-// returns reports whether the node belongs to the majority after a change, for long enough
-// that it would have noticed if not. A break of some seconds is nothing unusual.
-func (d domain) returns(ctx context.Context) bool {
-	patience := cmp.Or(d.Patience, 30*time.Second)
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	since := time.Now()
-	for {
-		if !d.quorate() {
-			since = time.Now()
-		} else if time.Since(since) > patience/3 {
-			return true
-		}
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(patience / 300):
-		}
-	}
-}
+func (d domain) unstage() error { return errors.Join(os.RemoveAll(d.staged()), os.RemoveAll(d.base())) }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -32,32 +31,63 @@ func (d domain) lockNetwork(ctx context.Context, what string, patience time.Dura
 	return host.Flock(wait, filepath.Join(filepath.Dir(d.current()), ".pve-interfaces"+what+".lock"))
 }
 
-// mode is that of the file that counts, and of what is to replace it.
-func (d domain) mode() os.FileMode { return host.SharedMode(d.current()) }
-
-// edit changes the network that waits to be applied.
-func (d domain) edit(ctx context.Context, change func(*interfaces.File) error) error {
+// withStaged calls do while nobody else changes the staged file.
+func (d domain) withStaged(ctx context.Context, do func() error) error {
 	release, err := d.lockNetwork(ctx, "", lockWait)
 	if err != nil {
 		return err
 	}
 	defer release()
-	f, err := d.read()
-	if err != nil {
-		return err
+	return do()
+}
+
+// edit changes the network that waits to be applied.
+func (d domain) edit(ctx context.Context, c *method.Call, change func(*interfaces.File) error) error {
+	return d.withStaged(ctx, func() error {
+		before, isStaged, err := d.text()
+		if err != nil {
+			return err
+		}
+		f, err := d.parse(before)
+		if err != nil {
+			return err
+		}
+		if err := change(f); err != nil {
+			return err
+		}
+		f.KeepLayout = true
+		text, err := f.Encode()
+		if err != nil {
+			return refusal(err)
+		}
+		if err := checkCommands(c); err != nil {
+			return err
+		}
+		if !isStaged {
+			if err := d.noteBase(); err != nil {
+				return err
+			}
+		}
+		return draft.Save(d.staged(), []byte(text), host.SharedMode(d.current()))
+	})
+}
+
+// checkCommands refuses free text of others than root that ifupdown would run.
+func checkCommands(c *method.Call) error {
+	if c.Root() || c.Shell() {
+		return nil
 	}
-	if err := change(f); err != nil {
-		return err
+	for _, key := range []string{"comments", "comments6", "ovs_options"} {
+		prefix := map[bool]string{true: "ovs_options ", false: "#"}[key == "ovs_options"]
+		if interfaces.CheckUnprivileged("", "", "iface x\n"+prefix+strings.NewReplacer("\r", " ", "\n", " ").Replace(c.Values[key])) != nil {
+			return method.Forbid(fmt.Errorf("%s: only root can use characters that ifupdown interprets as a command", key))
+		}
 	}
-	text, err := f.Encode()
-	if err != nil {
-		return refusal(err)
-	}
-	return draft.Save(d.staged(), []byte(text), d.mode())
+	return nil
 }
 
 func (d domain) create(ctx context.Context, c *method.Call) error {
-	return d.edit(ctx, func(f *interfaces.File) error {
+	return d.edit(ctx, c, func(f *interfaces.File) error {
 		name := c.Values["iface"]
 		if f.Interfaces[name] != nil {
 			return method.BadParameter(map[string]string{"iface": "interface already exists"})
@@ -84,7 +114,7 @@ func join(f *interfaces.File, name string, i *interfaces.Interface) {
 }
 
 func (d domain) update(ctx context.Context, c *method.Call) error {
-	return d.edit(ctx, func(f *interfaces.File) error {
+	return d.edit(ctx, c, func(f *interfaces.File) error {
 		name := c.Values["iface"]
 		i := f.Interfaces[name]
 		if i == nil {
@@ -105,7 +135,7 @@ func (d domain) update(ctx context.Context, c *method.Call) error {
 }
 
 func (d domain) remove(ctx context.Context, c *method.Call) error {
-	return d.edit(ctx, func(f *interfaces.File) error {
+	return d.edit(ctx, c, func(f *interfaces.File) error {
 		name := c.Values["iface"]
 		i := f.Interfaces[name]
 		if i == nil {

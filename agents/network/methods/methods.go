@@ -1,41 +1,37 @@
 // Package methods defines the API methods for a node's network.
 //
-// Changes wait in a pending file until they are applied with ifupdown2. A change that cuts the node
-// off from its cluster is reverted.
+// Changes are staged in a file on the node. Applying them saves them as nodes/NODE/interfaces,
+// and package hostnet takes over as it does for an editor.
 package methods
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"maps"
-	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
-	"time"
-
-	"github.com/vishvananda/netlink"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/network/hostnet"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/schema"
 )
 
 // Options say where the answers come from.
 type Options struct {
-	Tree, Node, Logs string
-	Run              Runner
-	Etc              string        // default /etc/network
-	Root             string        // below which ifupdown2 has its directories; default /
-	Patience         time.Duration // for the cluster after a change; default half a minute
+	Host hostnet.Node
+	Logs string // of tasks
+	Run  Runner
 
-	// Links is what the kernel has; default the kernel of this machine.
-	Links func() (map[string]interfaces.Link, error)
+	// Links is what the kernel has; default hostnet.ListLinks.
+	Links func() ([]hostnet.Link, error)
+
+	// VNets returns the records of the node's VNets that a caller may see. It may be nil.
+	VNets func(*method.Call) ([]method.Record, error)
 }
 
 // A Runner runs programs, as host.System does.
@@ -62,7 +58,7 @@ func Table(o Options) []method.Method {
 	modify := method.On("/nodes/{node}", "Sys.Modify")
 	names := schema.Keys{"iface": schema.Named("pve-iface").Short(2).Long(20).Must().Help("Name of the network interface.")}
 	change := settings().With(schema.Keys{"type": schema.Choice(append(slices.Clone(types), interfaces.Unknown)...).Must().Help("Type of the network interface.")})
-	return method.Table(names,
+	return append(method.Table(names, d.ownMethods()...), method.Table(names,
 		method.Method{At: "GET /nodes/{node}/network", Text: "List the network interfaces of a node, including pending changes.", OnNode: true, Do: d.list, Below: "iface",
 			Columns: "iface type active autostart method cidr gateway bridge_ports comments",
 			Keys:    schema.Keys{"type": schema.Choice(append(slices.Clone(types), "any_bridge", "any_local_bridge", "include_sdn")...).Help("List only interfaces of this type.")}},
@@ -75,7 +71,7 @@ func Table(o Options) []method.Method {
 		method.Method{At: "PUT /nodes/{node}/network/{iface}", Text: "Change the configuration of a network interface. An IP address that is omitted from the request is removed.", OnNode: true, Needs: modify, Do: method.Silent(d.update),
 			Keys: change.With(schema.Keys{"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas.")})},
 		method.Method{At: "DELETE /nodes/{node}/network/{iface}", Text: "Delete a network interface from the node's configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.remove)},
-	)
+	)...)
 }
 
 // settings are the parameters that an interface is made of.
@@ -111,42 +107,36 @@ func settings() schema.Keys {
 	}
 }
 
-// Links asks the kernel.
-func links() (map[string]interfaces.Link, error) {
-	all, err := netlink.LinkList()
-	if err != nil {
-		return nil, err
-	}
-	found := map[string]interfaces.Link{}
-	for _, l := range all {
-		a := l.Attrs()
-		found[a.Name] = interfaces.Link{Hardware: l.Type() == "device" && a.EncapType == "ether", Names: a.AltNames, Active: a.Flags&net.FlagUp != 0}
-	}
-	return found, nil
-}
-
-// current and staged are the files: what is applied, and what waits.
-func (d domain) current() string { return filepath.Join(cmp.Or(d.Etc, "/etc/network"), "interfaces") }
+// current and staged are the machine's files: what is confirmed, and what waits.
+func (d domain) current() string { return d.Host.LocalFile() }
 func (d domain) staged() string  { return d.current() + ".new" }
 
-// read returns the network as it is going to be.
+// text returns the network as it is going to be.
+func (d domain) text() (text string, isStaged bool, err error) {
+	content, err := os.ReadFile(d.staged())
+	if !errors.Is(err, fs.ErrNotExist) {
+		return string(content), true, err
+	}
+	text, err = d.Host.Current()
+	return text, false, err
+}
+
+// parse joins a text and the kernel's interfaces.
+func (d domain) parse(text string) (*interfaces.File, error) {
+	list := d.Links
+	if list == nil {
+		list = hostnet.ListLinks
+	}
+	all, err := list()
+	return interfaces.Parse(text, d.Host.KnownLinks(all)), err
+}
+
 func (d domain) read() (*interfaces.File, error) {
-	text, err := os.ReadFile(d.staged())
-	if errors.Is(err, fs.ErrNotExist) {
-		text, err = os.ReadFile(d.current())
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	look := d.Links
-	if look == nil {
-		look = links
-	}
-	have, err := look()
+	text, _, err := d.text()
 	if err != nil {
 		return nil, err
 	}
-	return interfaces.Parse(string(text), have), nil
+	return d.parse(text)
 }
 
 // list shows the interfaces. Bridges are for those who may use them.
@@ -170,6 +160,13 @@ func (d domain) list(ctx context.Context, c *method.Call) (any, error) {
 		r["iface"] = name
 		all = append(all, r)
 	}
+	if d.VNets != nil && slices.Contains([]string{"any_bridge", "vnet", "include_sdn"}, given) {
+		vnets, err := d.VNets(c)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, vnets...)
+	}
 	changes, err := d.changes(ctx)
 	return method.Staged{Data: all, Changes: changes}, err
 }
@@ -179,7 +176,11 @@ func (d domain) changes(ctx context.Context) (string, error) {
 	if _, err := os.Stat(d.staged()); errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	out, err := d.Run.Run(ctx, host.Command{Argv: []string{"diff", "-b", "-N", "-u", d.current(), d.staged()}})
+	text, err := d.Host.Current()
+	if err != nil {
+		return "", err
+	}
+	out, err := d.Run.Run(ctx, host.Command{Argv: []string{"diff", "-b", "-N", "-u", "--label", d.current(), "-", d.staged()}, Stdin: []byte(text)})
 	if len(out) > 0 {
 		err = nil // the program calls a difference one
 	}
@@ -224,14 +225,11 @@ func record(i *interfaces.Interface) method.Record {
 }
 
 func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
-	return task.Asking{Tree: d.Tree, Node: d.Node, LogDir: d.Logs, Line: c.Line}.Answer(ctx, task.Request{Type: Task, ID: networking, User: c.Caller.String()})
+	return task.Asking{Tree: d.Host.Tree, Node: d.Host.Name, LogDir: d.Logs, Line: c.Line}.Answer(ctx, task.Request{Type: Task, ID: networking, User: c.Caller.String()})
 }
 
-func (d domain) revert(context.Context, *method.Call) error {
-	if err := os.Remove(d.staged()); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+func (d domain) revert(ctx context.Context, _ *method.Call) error {
+	return d.withStaged(ctx, d.unstage)
 }
 
 // refusal says which parameter of a change is at fault.

@@ -1,22 +1,22 @@
 package methods
 
 import (
-	"context"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/host/hosttest"
+	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/method/methodtest"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/network/hostnet"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/interfaces"
 )
 
-func TestMethodsAreThoseOfProxmoxVE(t *testing.T) { methodtest.Check(t, Table(Options{}), nil) }
+func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
+	methodtest.Check(t, slices.DeleteFunc(Table(Options{}), func(m method.Method) bool { return strings.HasPrefix(m.Path(), "/etcpve/") }), nil)
+}
 
 const before = `auto lo
 iface lo inet loopback
@@ -35,19 +35,19 @@ iface vmbr0 inet static
 source /etc/network/interfaces.d/*
 `
 
-func options(t *testing.T, tree *resttest.Tree, transcript string) Options {
-	return Options{Tree: tree.Dir, Node: "n1", Etc: filepath.Join(tree.Dir, "network"), Root: t.TempDir(), Run: hosttest.New(t, transcript), Patience: 300 * time.Millisecond,
-		Links: func() (map[string]interfaces.Link, error) {
-			return map[string]interfaces.Link{"lo": {}, "eth0": {Hardware: true, Active: true}, "eth1": {Hardware: true}, "vmbr0": {Active: true}}, nil
+func options(t *testing.T, tree *resttest.Tree) Options {
+	return Options{Host: hostnet.Node{Tree: tree.Dir, Name: "n1", Root: tree.Dir, StateDir: t.TempDir(), RunDir: t.TempDir()}, Run: host.System{},
+		Links: func() ([]hostnet.Link, error) {
+			return []hostnet.Link{{Name: "lo"}, {Name: "eth0", Link: interfaces.Link{Hardware: true, Active: true}},
+				{Name: "eth1", Link: interfaces.Link{Hardware: true}}, {Name: "vmbr0", Link: interfaces.Link{Active: true}}}, nil
 		}}
 }
 
 // TestChangesWait until they are applied or forgotten.
 func TestChangesWait(t *testing.T) {
 	tree := resttest.NewTree(t)
-	tree.Put("network/interfaces", before)
-	diff := "$ diff -b -N -u " + tree.Dir + "/network/interfaces " + tree.Dir + "/network/interfaces.new\n> +auto vmbr1\n= 1\n"
-	s := tree.Serve(Table(options(t, tree, diff)))
+	tree.Put("etc/network/interfaces", before)
+	s := tree.Serve(Table(options(t, tree)))
 	vmbr1 := "iface=vmbr1&type=bridge&autostart=1&bridge_ports=eth1&cidr=10.1.0.1/24&comments=for+guests%0Awith+care"
 	s.Want([][3]string{
 		{"GET /nodes/n1/network?type=any_bridge", `[{"active":1,"address":"10.0.0.2","autostart":1,"bridge_fd":"0","bridge_ports":"eth0","bridge_stp":"off","cidr":"10.0.0.2/24",` +
@@ -61,14 +61,14 @@ func TestChangesWait(t *testing.T) {
 		{"PUT /nodes/n1/network/vmbr1 type=bridge&autostart=1&bridge_ports=eth1&cidr6=fd00::1/64&delete=comments", `null}`, ""},
 		{"PUT /nodes/n1/network/vmbr7 type=bridge", `null,"message":"Parameter verification failed.\n","errors":{"iface":"interface does not exist"}`, ""},
 		{"GET /nodes/n1/network/vmbr1", `{"address6":"fd00::1","autostart":1,"bridge_fd":"0","bridge_ports":"eth1","bridge_stp":"off","cidr6":"fd00::1/64","families":["inet6"]`, ""},
-		{"GET /nodes/n1/network?type=bond", `[],"changes":"+auto vmbr1\n"}`, ""},
+		{"GET /nodes/n1/network?type=bond", `[],"changes":"--- ` + tree.Dir + `/etc/network/interfaces\n+++ `, ""},
 	})
-	if got := tree.Read("network/interfaces"); got != before {
+	if got := tree.Read("etc/network/interfaces"); got != before {
 		t.Errorf("changed before it is applied:\n%s", got)
 	}
 	for _, kept := range []string{"\tpost-up echo 1 > /proc/sys/net/ipv4/ip_forward\n", "\nsource /etc/network/interfaces.d/*\n",
 		"auto vmbr1\niface vmbr1 inet6 static\n\taddress fd00::1/64\n\tbridge-ports eth1\n\tbridge-stp off\n\tbridge-fd 0\n\n"} {
-		if got := tree.Read("network/interfaces.new"); !strings.Contains(got, kept) {
+		if got := tree.Read("etc/network/interfaces.new"); !strings.Contains(got, kept) {
 			t.Errorf("%q is missing in\n%s", kept, got)
 		}
 	}
@@ -80,61 +80,32 @@ func TestChangesWait(t *testing.T) {
 	})
 }
 
-// cutting loses the cluster with each reload.
-type cutting struct {
-	Runner
-	cut func()
-}
-
-func (c cutting) Run(ctx context.Context, command host.Command) ([]byte, error) {
-	if command.Argv[1] == "-a" {
-		c.cut()
+// TestStagedChangesStartFromTheTree keeps an editor's comments, and never undoes a later edit.
+func TestStagedChangesStartFromTheTree(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put("nodes/n1/interfaces", "# rack 4\n"+before)
+	o := options(t, tree)
+	s := tree.Serve(Table(o))
+	s.Want([][3]string{
+		{"POST /nodes/n1/network iface=vmbr1&type=bridge", `null}`, ""},
+		{"GET /etcpve/nodes/n1/network", `{"managed":1,"state":"pending"}}`, `null,"message":"Permission check failed (/nodes/n1, Sys.Audit)"`},
+		{"POST /etcpve/nodes/n1/network/confirm", `null,"message":"no network change is waiting for confirmation"`, `null,"message":"Permission check failed (/nodes/n1, Sys.Modify)"`},
+	})
+	if got := tree.Read("etc/network/interfaces.new"); !strings.Contains(got, "# rack 4\n") || !strings.Contains(got, "10.0.0.2/24") {
+		t.Errorf("the staged file lacks the tree's comment or address:\n%s", got)
 	}
-	return c.Runner.Run(ctx, command)
+	tree.Put("nodes/n1/interfaces", before+"iface vmbr2 inet manual\n")
+	err := Reload(o, nil)(t.Context(), task.Request{Type: Task, ID: networking}, &task.Log{})
+	if want := "nodes/n1/interfaces was changed after the pending changes were made"; err == nil || !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("got %v, want %s", err, want)
+	}
 }
 
-// TestApplied: what cuts the node off from its cluster is taken back.
-func TestApplied(t *testing.T) {
-	member := `{"nodename":"n1","version":3,"cluster":{"name":"c","version":1,"nodes":2,"quorate":1},"nodelist":{"n1":{"id":1,"online":1,"ip":"10.0.0.2"}}}`
-	for name, c := range map[string]struct {
-		transcript, want string
-		cut              bool
-	}{
-		"fine":    {"$ ifreload --help\n$ ifreload -a\n> up\n", "", false},
-		"missing": {"$ ifreload --help\n! not found\n= 127\n", "requires ifupdown2", false},
-		"refused": {"$ ifreload --help\n$ ifreload -a\n! no such device\n= 1\n$ ifreload -a\n", "no such device", false},
-		"cut off": {"$ ifreload --help\n$ ifreload -a\n$ ifreload -a\n", "could not reach its cluster", true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			tree := resttest.NewTree(t)
-			tree.Put(".members", member)
-			tree.Put("network/interfaces", before)
-			next := strings.Replace(before, "10.0.0.2/24", "10.0.0.3/24", 1)
-			tree.Put("network/interfaces.new", next)
-			o := options(t, tree, c.transcript)
-			if c.cut {
-				o.Run = cutting{o.Run, func() { tree.Put(".members", strings.Replace(member, `"quorate":1`, `"quorate":0`, 1)) }}
-			}
-			err := Reload(o, nil)(t.Context(), task.Request{Type: Task, ID: networking}, &task.Log{})
-			if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
-				t.Errorf("%v, want %q", err, c.want)
-			}
-			is, waits := tree.Read("network/interfaces"), ""
-			if text, err := os.ReadFile(filepath.Join(tree.Dir, "network/interfaces.new")); err == nil {
-				waits = string(text)
-			}
-			if c.want == "" {
-				for _, dir := range []string{"run/network", "etc/iproute2/rt_tables.d"} {
-					if _, err := os.Stat(filepath.Join(o.Root, dir)); err != nil {
-						t.Errorf("ifupdown2 would fail: %v", err)
-					}
-				}
-				if !strings.Contains(is, "10.0.0.3/24") || !strings.Contains(is, guests) || waits != "" {
-					t.Errorf("%s\nwaits: %s", is, waits)
-				}
-			} else if is != before || !strings.Contains(waits, "10.0.0.3/24") {
-				t.Errorf("%s\nwaits: %s", is, waits)
-			}
-		})
+func TestOnlyRootPassesCommandsToIfupdown(t *testing.T) {
+	c := &method.Call{Caller: method.Caller{User: "admin@pve"}, From: "192.0.2.1"}
+	for value, allowed := range map[string]bool{"tag=5 trunks=[1,2]": true, "tag=$(id)": false} {
+		if c.Values = map[string]string{"ovs_options": value, "comments": "costs $5; (old)"}; (checkCommands(c) == nil) != allowed {
+			t.Errorf("%s: got %v, want allowed = %v", value, checkCommands(c), allowed)
+		}
 	}
 }

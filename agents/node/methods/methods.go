@@ -38,6 +38,8 @@ type Options struct {
 	Cache   string // a directory for answers that are slow to compute; "" keeps none
 	Etc     string // default /etc
 	Systemd ServiceManager
+
+	HostState string // the StateDir of hostconfig.Files
 }
 
 // A ServiceManager runs units, as systemd.Manager does.

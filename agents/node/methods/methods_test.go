@@ -9,7 +9,13 @@ import (
 	"etcpve/agents/rest/resttest"
 )
 
-func TestMethodsAreThoseOfProxmoxVE(t *testing.T) { methodtest.Check(t, Table(Options{}), nil) }
+func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
+	const rollback = "Proxmox VE rolls no network change back"
+	methodtest.Check(t, Table(Options{}), map[string]string{
+		"PUT /nodes/{node}/config: network-confirm": rollback, "PUT /nodes/{node}/config: network-timeout": rollback,
+		"GET /nodes/{node}/config: property": rollback,
+	})
+}
 
 func serve(t *testing.T) (*resttest.Tree, *resttest.Server) {
 	t.Helper()

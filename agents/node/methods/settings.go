@@ -11,9 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/node/hostconfig"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/settings"
@@ -106,16 +107,15 @@ func (d domain) setConfig(ctx context.Context, c *method.Call) error {
 }
 
 // etc is the place of a file of the machine's own.
-func (d domain) etc(name string) string {
-	if d.Etc == "" {
-		return filepath.Join("/etc", name)
-	}
-	return filepath.Join(d.Etc, name)
+func (d domain) etc(name string) string { return d.files().Local(name) }
+
+func (d domain) files() hostconfig.Files {
+	return hostconfig.Files{Tree: d.Tree, Node: d.Node, Etc: d.Etc, StateDir: d.HostState}
 }
 
 // dns reads resolv.conf(5).
 func (d domain) dns(context.Context, *method.Call) (any, error) {
-	text, err := os.ReadFile(d.etc("resolv.conf"))
+	text, err := os.ReadFile(d.etc(hostfiles.Resolver))
 	if err != nil {
 		return nil, err
 	}
@@ -134,62 +134,47 @@ func (d domain) dns(context.Context, *method.Call) (any, error) {
 }
 
 // setDNS replaces the servers and the domain, and keeps all other lines.
-func (d domain) setDNS(_ context.Context, c *method.Call) error {
+func (d domain) setDNS(ctx context.Context, c *method.Call) error {
 	if strings.ContainsAny(c.Values["search"], "\r\n") {
 		return method.BadParameter(map[string]string{"search": "expected a single domain name"})
 	}
-	name := d.etc("resolv.conf")
-	text, err := os.ReadFile(name)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "search %s\n", c.Values["search"])
-	for _, key := range []string{"dns1", "dns2", "dns3"} {
-		if c.Values[key] != "" {
-			fmt.Fprintf(&b, "nameserver %s\n", c.Values[key])
+	return d.files().Edit(ctx, hostfiles.Resolver, func(text string) (string, error) {
+		var b strings.Builder
+		fmt.Fprintf(&b, "search %s\n", c.Values["search"])
+		for _, key := range []string{"dns1", "dns2", "dns3"} {
+			if c.Values[key] != "" {
+				fmt.Fprintf(&b, "nameserver %s\n", c.Values[key])
+			}
 		}
-	}
-	for line := range strings.Lines(string(text)) {
-		if words := strings.Fields(line); len(words) > 0 && !slices.Contains([]string{"search", "domain", "nameserver"}, words[0]) {
-			b.WriteString(strings.TrimSuffix(line, "\n") + "\n")
+		for line := range strings.Lines(text) {
+			if words := strings.Fields(line); len(words) > 0 && !slices.Contains([]string{"search", "domain", "nameserver"}, words[0]) {
+				b.WriteString(strings.TrimSuffix(line, "\n") + "\n")
+			}
 		}
-	}
-	return host.WriteShared(name, []byte(b.String())) // it may be a link, or mounted: not replaced
+		return b.String(), nil
+	}, c.Warnf)
 }
 
 func (d domain) hosts(context.Context, *method.Call) (any, error) {
-	text, err := os.ReadFile(d.etc("hosts"))
+	text, err := os.ReadFile(d.etc(hostfiles.Hosts))
 	return method.Record{"data": string(text), "digest": section.Digest(string(text))}, err
 }
 
-func (d domain) setHosts(_ context.Context, c *method.Call) error {
-	name := d.etc("hosts")
-	text, err := os.ReadFile(name)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if digest := c.Values["digest"]; digest != "" && digest != section.Digest(string(text)) {
-		return errModified
-	}
-	return host.WriteShared(name, []byte(c.Values["data"]))
+func (d domain) setHosts(ctx context.Context, c *method.Call) error {
+	return d.files().Edit(ctx, hostfiles.Hosts, func(text string) (string, error) {
+		if digest := c.Values["digest"]; digest != "" && digest != section.Digest(text) {
+			return "", errModified
+		}
+		if refused, _ := hostfiles.CheckHosts(c.Values["data"]); len(refused) > 0 {
+			return "", method.BadParameter(map[string]string{"data": fmt.Sprintf("line %d: %s", refused[0].Line, refused[0].Message)})
+		}
+		return c.Values["data"], nil
+	}, c.Warnf)
 }
 
-// zones is where the rules of time zones are.
-const zones = "/usr/share/zoneinfo"
-
-func (d domain) setZone(_ context.Context, c *method.Call) error {
-	zone := c.Values["timezone"]
-	info, err := os.Stat(filepath.Join(zones, zone))
-	if err != nil || !info.Mode().IsRegular() || !filepath.IsLocal(zone) {
-		return method.BadParameter(map[string]string{"timezone": fmt.Sprintf("no such time zone '%s'", zone)})
+func (d domain) setZone(ctx context.Context, c *method.Call) error {
+	if err := hostconfig.CheckZone(c.Values["timezone"]); err != nil {
+		return method.BadParameter(map[string]string{"timezone": err.Error()})
 	}
-	next := d.etc("localtime.new")
-	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := os.Symlink(filepath.Join(zones, zone), next); err != nil {
-		return err
-	}
-	return errors.Join(os.Rename(next, d.etc("localtime")), host.WriteShared(d.etc("timezone"), []byte(zone+"\n")))
+	return d.files().Edit(ctx, hostfiles.Timezone, func(string) (string, error) { return c.Values["timezone"] + "\n", nil }, c.Warnf)
 }

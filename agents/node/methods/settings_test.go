@@ -13,9 +13,10 @@ import (
 func settled(t *testing.T, transcript string) (*resttest.Tree, *resttest.Server) {
 	t.Helper()
 	tree := resttest.NewTree(t)
+	tree.Put("nodes/n1/hosts", "")
 	tree.Put("etc/hosts", "127.0.0.1 localhost\n")
 	tree.Put("etc/resolv.conf", "# by hand\nsearch old\nnameserver 10.0.0.1\noptions rotate\n")
-	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Etc: filepath.Join(tree.Dir, "etc"), Run: hosttest.New(t, transcript)}))
+	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Etc: filepath.Join(tree.Dir, "etc"), HostState: t.TempDir(), Run: hosttest.New(t, transcript)}))
 }
 
 func TestSettingsOfANode(t *testing.T) {
@@ -26,6 +27,8 @@ func TestSettingsOfANode(t *testing.T) {
 		{"PUT /nodes/n1/dns search=a%0Ab", `null,"message":"Parameter verification failed.\n","errors":{"search":"expected a single domain name"}`, ""},
 		{"GET /nodes/n1/hosts", `{"data":"127.0.0.1 localhost\n","digest":"`, ""},
 		{"POST /nodes/n1/hosts data=x&digest=0", `null,"message":"detected modified configuration - file changed by other user? Try again"}`, ""},
+		{"POST /nodes/n1/hosts data=me+127.0.0.1", `null,"message":"Parameter verification failed.\n","errors":{"data":"line 1: 'me' is not an IP address"}`, ""},
+		{"PUT /nodes/n1/time timezone=Asia%2FTokyo", `null}`, ""},
 		{"POST /nodes/n1/hosts data=127.0.0.1+me%0A", `null}`, ""},
 		{"PUT /nodes/n1/time timezone=Europe%2FNowhere", `null,"message":"Parameter verification failed.\n","errors":{"timezone"`, ""},
 		{"GET /nodes/n1/config", `{"digest":"da39a3ee5e6b4b0d3255bfef95601890afd80709"}}`, ""},
@@ -35,11 +38,16 @@ func TestSettingsOfANode(t *testing.T) {
 		{"PUT /nodes/n1/config delete=startall-onboot-delay,description", `null}`, ""},
 		{"GET /nodes/n1/subscription", `{"message":"no subscription is needed"`, `{"message":"no subscription is needed"`},
 		{"POST /nodes/n1/wakeonlan", `null,"message":"`, `null,"message":"Permission check failed (/nodes/n1, Sys.PowerMgmt)"`},
-	}[:13])
+	}[:15])
 	for name, want := range map[string]string{
 		"etc/resolv.conf": "search new\nnameserver 10.0.0.2\nnameserver 10.0.0.3\n# by hand\noptions rotate\n",
 		"etc/hosts":       "127.0.0.1 me\n",
-		"nodes/n1/config": "wakeonlan: 00:11:22:33:44:56\n",
+		"etc/timezone":    "Asia/Tokyo\n",
+
+		"nodes/n1/resolv.conf": "search new\nnameserver 10.0.0.2\nnameserver 10.0.0.3\n# by hand\noptions rotate\n",
+		"nodes/n1/hosts":       "127.0.0.1 me\n",
+		"nodes/n1/timezone":    "Asia/Tokyo\n",
+		"nodes/n1/config":      "wakeonlan: 00:11:22:33:44:56\n",
 	} {
 		if got := tree.Read(name); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)

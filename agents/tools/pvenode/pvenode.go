@@ -1,4 +1,4 @@
-// Package pvenode implements the pvenode tool for a node's settings, tasks, certificates and bulk
+// Package pvenode implements the pvenode tool for a node's settings, network, tasks, certificates and bulk
 // actions, with the output of Proxmox VE's. Like every tool it runs as root and checks no
 // permissions.
 package pvenode
@@ -24,10 +24,11 @@ func New(node string, methods []method.Method) *cli.Tool {
 		"acme plugin add":       {Before: encode},
 		"acme plugin set":       {Before: encode},
 
-		"cert set":   {Content: []string{"certificates", "key"}},
-		"config get": {Print: printSettings},
-		"task log":   {Set: schema.Values{"limit": "0"}, Print: printLines},
-		"wakeonlan":  {Print: func(c *cli.Call, answer any) error { return c.Say(answer) }},
+		"cert set":       {Content: []string{"certificates", "key"}},
+		"config get":     {Print: printSettings},
+		"network status": {Print: printSettings},
+		"task log":       {Set: schema.Values{"limit": "0"}, Print: printLines},
+		"wakeonlan":      {Print: func(c *cli.Call, answer any) error { return c.Say(answer) }},
 	}}.Tool()
 }
 

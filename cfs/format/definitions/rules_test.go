@@ -54,6 +54,8 @@ var deliberate = map[string]string{
 	"datacenter next-id lower=":         "an ID that no guest can have helps nobody",
 	"datacenter next-id upper=":         "an ID that no guest can have helps nobody",
 	"datacenter trash-days":             "a setting of our own",
+	"node network-confirm":              "a setting of our own",
+	"node network-timeout":              "a setting of our own",
 	"datacenter restore-power":          "a setting of our own",
 }
 

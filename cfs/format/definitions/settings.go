@@ -93,6 +93,8 @@ var Node = withSeries("acmedomain", 6, properties(schema.Keys{
 	"ballooning-target":     integer(0, 100).Help("The node's memory usage, in percent, that automatic ballooning aims for; the default is 80."),
 	"description":           text(65536).Help("Free-form description."),
 	"location":              properties(locationKeys).Help("Geographic location. It is stored and has no effect."),
+	"network-confirm":       oneOf("auto manual").Help("How a change of the node's network is confirmed: by the node itself once its cluster and clients answer (auto, the default), or only by an administrator (manual)."),
+	"network-timeout":       integer(1, 3600).Help("Seconds after which an unconfirmed change of the node's network is rolled back; the default is 60, or 30 if the cluster has HA resources."),
 	"startall-onboot-delay": integer(0, 300).Help("Seconds to wait after boot before guests are started; the default is 0."),
 	"wakeonlan": properties(schema.Keys{
 		"bind-interface":    named("pve-iface").Help("Interface from which the Wake-on-LAN packet is sent."),

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // An Error says which setting of which interface is wrong.
@@ -42,12 +43,85 @@ func (f *File) check() error {
 			return err
 		}
 	}
+	return f.checkRelations(users)
+}
+
+// portOptions are the settings that only a port of a bridge can have.
+var portOptions = []string{"bridge-access", "bridge-learning", "bridge-arp-nd-suppress", "bridge-unicast-flood", "bridge-multicast-flood"}
+
+// checkRelations checks what depends on all interfaces. Users has the bridge or bond of each port.
+func (f *File) checkRelations(users map[string]string) error {
+	uplinks := map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(f.Interfaces)) {
+		i, user := f.Interfaces[name], f.Interfaces[users[name]]
+		for _, key := range portOptions {
+			if i.Set[key] != "" && i.Type != Bridge && (user == nil || user.Type != Bridge) {
+				return &Error{name, key, "is only allowed on a port of a bridge"}
+			}
+		}
+		if i.Set["bridge-access"] != "" && user != nil && user.Set["bridge_vlan_aware"] == "" {
+			return &Error{name, "bridge-access", fmt.Sprintf("requires that the bridge %s is VLAN aware", users[name])}
+		}
+		if primary := i.Set["bond-primary"]; primary != "" && i.Set["bond_mode"] == "active-backup" && users[primary] != name {
+			return &Error{name, "bond-primary", fmt.Sprintf("%s is not a member of the bond", primary)}
+		}
+		if id := i.Set["uplink-id"]; id != "" {
+			if i.Type != Ethernet && i.Type != Bond {
+				return &Error{name, "uplink-id", "is only allowed on physical network cards and bonds"}
+			} else if uplinks[id] != "" {
+				return &Error{name, "uplink-id", fmt.Sprintf("%s is already used by %s", id, uplinks[id])}
+			}
+			uplinks[id] = name
+		}
+		if key := f.selfReference(name, name, map[string]bool{}); key != "" {
+			return &Error{name, key, fmt.Sprintf("%s is built on itself", name)}
+		}
+	}
 	return nil
+}
+
+// lowerKeys are the settings that name the interfaces on which another one is built.
+var lowerKeys = []string{"bridge_ports", "slaves", "ovs_ports", "ovs_bonds", "vlan-raw-device"}
+
+// Lower returns the interfaces on which an interface is built: its ports, members or parent.
+func (f *File) Lower(name string) (all []string) {
+	for _, key := range lowerKeys {
+		all = append(all, f.lowerBy(name, key)...)
+	}
+	return all
+}
+
+func (f *File) lowerBy(name, key string) []string {
+	if i := f.Interfaces[name]; i != nil && i.Set[key] != "" {
+		return List(i.Set[key])
+	}
+	if key == "vlan-raw-device" && strings.ContainsAny(name, ".:") {
+		if c := children.FindStringSubmatch(name); c != nil {
+			return c[1:2]
+		}
+	}
+	return nil
+}
+
+// selfReference returns the setting of name that leads to target, or "".
+func (f *File) selfReference(name, target string, seen map[string]bool) string {
+	seen[name] = true
+	for _, key := range lowerKeys {
+		for _, lower := range f.lowerBy(name, key) {
+			if lower == target || !seen[lower] && f.selfReference(lower, target, seen) != "" {
+				return key
+			}
+		}
+	}
+	return ""
 }
 
 // port checks a port or slave of an interface.
 func (f *File) port(name, key, port string) error {
 	p := f.Interfaces[port]
+	if c := children.FindStringSubmatch(port); c != nil && !isBetween(c[3], 1, 4094) {
+		return &Error{name, key, fmt.Sprintf("the VLAN ID of %s is not between 1 and 4094", port)}
+	}
 	switch {
 	case p == nil && key == "bridge_ports" && (children.MatchString(port) || slices.Contains(f.links, port)):
 		return nil // the tools make it, or somebody else has
@@ -61,11 +135,11 @@ func (f *File) port(name, key, port string) error {
 	outer, inner := mtu(f.Interfaces[name]), mtu(p)
 	switch key {
 	case "bridge_ports":
-		if inner < outer {
+		if inner < outer && hasMTU(f.Interfaces[name]) && (p.Type != Bond || hasMTU(p)) {
 			return &Error{name, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its port %s", outer, inner, port)}
 		}
 	case "ovs_ports":
-		if outer < inner {
+		if outer < inner && hasMTU(p) {
 			return &Error{port, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its bridge %s", inner, outer, name)}
 		}
 	case "slaves":
@@ -75,6 +149,14 @@ func (f *File) port(name, key, port string) error {
 	}
 	return nil
 }
+
+func isBetween(number string, least, most int) bool {
+	n, err := strconv.Atoi(number)
+	return err == nil && least <= n && n <= most
+}
+
+// hasMTU reports whether the MTU is set. A bond without one takes what the others need.
+func hasMTU(i *Interface) bool { return i.Set["mtu"]+i.Set["ovs_mtu"] != "" }
 
 // mtu returns what holds where none is set.
 func mtu(i *Interface) int {
@@ -91,7 +173,7 @@ func (f *File) vlan(name string) error {
 	if c := children.FindStringSubmatch(name); c != nil {
 		raw, id = c[1], c[3]
 	}
-	if n, err := strconv.Atoi(id); id != "" && (err != nil || n < 1 || n > 4094) {
+	if id != "" && !isBetween(id, 1, 4094) {
 		return &Error{name, "vlan-id", fmt.Sprintf("%s is not between 1 and 4094", id)}
 	}
 	parent := f.Interfaces[raw]
@@ -101,7 +183,10 @@ func (f *File) vlan(name string) error {
 	if !slices.Contains([]string{Ethernet, Bond, Bridge, VLAN, Unknown}, parent.Type) {
 		return &Error{name, "vlan-raw-device", fmt.Sprintf("%s is of type %s, which does not support VLANs", raw, parent.Type)}
 	}
-	if inner, outer := mtu(i), mtu(parent); inner > outer && i.Set["mtu"] != "" {
+	if id == "" && !numbered.MatchString(name) {
+		return &Error{name, "vlan-id", "is required, because the name does not contain the VLAN ID"}
+	}
+	if inner, outer := mtu(i), mtu(parent); inner > outer && hasMTU(i) && (parent.Type != Bond || hasMTU(parent)) {
 		return &Error{name, "mtu", fmt.Sprintf("%d exceeds the MTU %d of %s", inner, outer, raw)}
 	}
 	return nil

@@ -1,8 +1,8 @@
 // Package interfaces reads and writes /etc/network/interfaces as Proxmox VE does.
 //
 // It knows the named settings, the order of stanzas and the invalid combinations. Unknown options
-// and lines between stanzas are kept; comments between stanzas are not. The caller supplies the
-// kernel's list of interfaces.
+// and lines between stanzas are kept; comments between stanzas only with File.KeepLayout. The caller
+// supplies the kernel's list of interfaces. The same format is used for nodes/NODE/interfaces.
 package interfaces
 
 import (
@@ -64,7 +64,13 @@ type File struct {
 	Interfaces map[string]*Interface
 	Lines      []Line
 
-	links []string // the kernel has, whoever made them
+	// KeepLayout makes Encode keep the comments between stanzas and CRLF line ends, which
+	// Proxmox VE drops.
+	KeepLayout bool
+
+	links  []string          // the kernel has, whoever made them
+	above  map[string]string // the comment lines before each interface; under "" those at the end
+	isCRLF bool
 }
 
 // A Link is what the kernel says of a link.
@@ -81,7 +87,7 @@ func New(kind string) *Interface {
 
 // Clone returns a copy that shares nothing.
 func (f *File) Clone() *File {
-	c := &File{Interfaces: map[string]*Interface{}, Lines: slices.Clone(f.Lines), links: f.links}
+	c := &File{Interfaces: map[string]*Interface{}, Lines: slices.Clone(f.Lines), KeepLayout: f.KeepLayout, links: f.links, above: f.above, isCRLF: f.isCRLF}
 	for name, i := range f.Interfaces {
 		n := *i
 		n.Families, n.Set = slices.Clone(i.Families), maps.Clone(i.Set)

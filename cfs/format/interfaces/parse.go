@@ -38,24 +38,74 @@ type parser struct {
 	place  int        // of the stanza or line that was last
 	at     *Interface // the stanza it is in, or nil
 	family string
-	starts []string // names after "auto"
+	starts map[string]bool // names after "auto"
+
+	comments string // between stanzas, since the last interface
+}
+
+// A statement is a line with the lines that continue it, without blanks around it.
+type statement struct {
+	number     int // of its first line
+	text       string
+	word, rest string
+}
+
+func statements(content string) (all []statement) {
+	before, first := "", 0
+	end := func(line string) {
+		word, rest, _ := strings.Cut(strings.ReplaceAll(line, "\t", " "), " ")
+		all = append(all, statement{first, line, word, strings.TrimSpace(rest)})
+		before, first = "", 0
+	}
+	for _, line := range text.Lines(content) {
+		first = cmp.Or(first, line.Number)
+		words := before + strings.TrimSpace(line.Words())
+		if rest, goesOn := strings.CutSuffix(words, `\`); goesOn && !strings.HasPrefix(words, "#") {
+			before = rest
+		} else {
+			end(words)
+		}
+	}
+	end(strings.TrimSpace(before))
+	return all
+}
+
+func (s statement) isComment() bool { return strings.HasPrefix(s.text, "#") }
+
+// startsInterfaces reports whether the statement lists interfaces to bring up.
+func (s statement) startsInterfaces() bool {
+	return s.word == "auto" || strings.HasPrefix(s.word, "allow-")
+}
+
+// endsStanza reports whether the statement cannot be a part of the stanza before it.
+func (s statement) endsStanza() bool {
+	return s.text == "" || s.startsInterfaces() || slices.Contains([]string{"iface", "mapping", "source", "source-directory"}, s.word)
+}
+
+// option returns the first word in the spelling with hyphens.
+func (s statement) option() string { return strings.ReplaceAll(s.word, "_", "-") }
+
+// eachStatement calls visit with each statement and the interface whose stanza it is in, or "".
+func eachStatement(content string, visit func(name string, s statement)) {
+	name := ""
+	for _, s := range statements(content) {
+		if s.word == "iface" {
+			name, _, _ = strings.Cut(s.rest, " ")
+		} else if s.endsStanza() {
+			name = ""
+		}
+		visit(name, s)
+	}
 }
 
 // Parse reads the file, and joins what the kernel has. A line that is neither known nor an
 // option of a stanza is kept where it is.
 func Parse(content string, links map[string]Link) *File {
-	p := &parser{File: &File{Interfaces: map[string]*Interface{}}, place: 1}
-	before := ""
-	for _, line := range text.Lines(content) {
-		words := before + strings.TrimSpace(line.Words())
-		if rest, goesOn := strings.CutSuffix(words, `\`); goesOn && !strings.HasPrefix(words, "#") {
-			before = rest
-			continue
-		}
-		before = ""
-		p.line(words)
+	p := &parser{File: &File{Interfaces: map[string]*Interface{}, above: map[string]string{}, isCRLF: strings.Contains(content, "\r\n")}, place: 1, starts: map[string]bool{}}
+	for _, s := range statements(content) {
+		p.line(s)
 	}
-	p.line(strings.TrimSpace(before))
+	p.above[""] = p.comments
 	p.join(links)
 	for _, name := range slices.Sorted(maps.Keys(p.Interfaces)) {
 		settle(name, p.Interfaces[name])
@@ -65,7 +115,7 @@ func Parse(content string, links map[string]Link) *File {
 			parent := p.Interfaces[i.Set["vlan-raw-device"]]
 			i.Exists = parent != nil && parent.Exists
 		}
-		i.Autostart = slices.Contains(p.starts, name)
+		i.Autostart = p.starts[name]
 	}
 	p.Lines = slices.DeleteFunc(p.Lines, p.implied)
 	if p.Interfaces["lo"] == nil {
@@ -76,10 +126,9 @@ func Parse(content string, links map[string]Link) *File {
 	return p.File
 }
 
-// line takes a line without blanks around it.
-func (p *parser) line(line string) {
-	word, rest, _ := strings.Cut(strings.ReplaceAll(line, "\t", " "), " ")
-	rest = strings.TrimSpace(rest)
+// line takes the next statement.
+func (p *parser) line(s statement) {
+	line, word, rest := s.text, s.word, s.rest
 	class, allowed := strings.CutPrefix(word, "allow-")
 	switch {
 	case line == "":
@@ -87,10 +136,14 @@ func (p *parser) line(line string) {
 	case strings.HasPrefix(line, "#"):
 		if p.at != nil {
 			p.at.Set["comments"+p.second()] += strings.TrimRight(line[1:], " \t") + "\n"
+		} else if line == "#" && p.comments != "" || !strings.Contains(header, line+"\n") {
+			p.comments += line + "\n"
 		}
 	case word == "auto", allowed && slices.Contains([]string{"auto", "ovs", "hotplug"}, class):
 		p.at = nil
-		p.starts = append(p.starts, strings.Fields(rest)...)
+		for name := range strings.FieldsSeq(rest) {
+			p.starts[name] = true
+		}
 	case word == "iface" && rest != "":
 		p.stanza(strings.Fields(rest))
 	case word == "mapping", word == "source", word == "source-directory", allowed, p.at == nil:
@@ -131,6 +184,7 @@ func (p *parser) stanza(words []string) {
 		p.Interfaces[words[0]] = i
 	}
 	p.at, p.family = i, Any
+	p.above[words[0]], p.comments = p.above[words[0]]+p.comments, ""
 	if len(words) > 1 {
 		p.family = words[1]
 	}

@@ -47,10 +47,20 @@ func (f *File) Encode() (string, error) {
 			b.WriteString("\n")
 			lines = lines[before:]
 		}
+		if f.KeepLayout {
+			b.WriteString(f.above[name])
+		}
 		i.write(&b, name)
 	}
 	for _, l := range lines {
 		b.WriteString(l.Text + "\n")
+	}
+	if !f.KeepLayout {
+		return b.String(), nil
+	}
+	b.WriteString(f.above[""])
+	if f.isCRLF {
+		return strings.ReplaceAll(b.String(), "\n", "\r\n"), nil
 	}
 	return b.String(), nil
 }

@@ -1,0 +1,59 @@
+package hostnet
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"etcpve/cfs/format/interfaces"
+)
+
+// Boot brings the network up from the node's own disk, with a hand edit of the local file if there
+// is a valid one. It leaves a node alone whose network was never in the tree.
+func (n Node) Boot(ctx context.Context) error {
+	if s, err := n.load(); err != nil {
+		return errors.Join(err, n.bootWith(ctx, &s))
+	} else if s.Good == nil && s.Trial == nil {
+		return nil
+	}
+	return n.withState(ctx, func(s *state) error {
+		if s.Trial != nil && s.Trial.Boot == bootID() {
+			return errors.New("a network change is being tested; confirm it or roll it back first")
+		}
+		err := n.advance(ctx, s)
+		if s.Good == nil {
+			return err
+		}
+		return errors.Join(err, n.bootWith(ctx, s), n.save(s))
+	})
+}
+
+// bootWith applies the good version or the local file. Without a state, that file is all there is.
+func (n Node) bootWith(ctx context.Context, s *state) error {
+	if enabled, _ := filepath.Glob(n.machine("etc/systemd/system/*.wants/networking.service")); len(enabled) > 0 && n.ifupdown() == ifupdown2 {
+		n.Log.Info("ifupdown2 brings the network up; the agent adds what it leaves out")
+		return nil
+	}
+	local, err := n.readLocal()
+	if err != nil {
+		n.Log.Warn("cannot read the local file", "err", err)
+	}
+	v := s.withText(local)
+	if s.Good != nil {
+		if !s.hasDrift(local) {
+			v = *s.Good
+		} else if err := Check(n.LocalFile(), local); err != nil {
+			n.Log.Warn("the local file has errors, so the last confirmed version is used", "err", err)
+			v = *s.Good
+		}
+	}
+	t, err := n.targetOf(v)
+	if err != nil {
+		return err
+	}
+	s.Problems, err = t.set(ctx, n.Log)
+	for _, text := range append(t.warnings, s.Problems...) {
+		n.Log.Warn(text)
+	}
+	return errors.Join(err, n.markConfigured(v.Text, &interfaces.File{}))
+}

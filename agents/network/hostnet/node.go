@@ -1,0 +1,150 @@
+// Package hostnet applies nodes/NODE/interfaces to the node's network, and rolls back a change
+// that cuts the node off.
+//
+// Everything that a rollback or a boot needs is on the node's own disk. The agent, tasks, tools and
+// the guard process share it under one lock. Package links changes the kernel, and package reach
+// decides whether the node is cut off.
+package hostnet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"etcpve/agents/kit/host"
+	"etcpve/agents/network/links"
+	"etcpve/agents/network/reach"
+	"etcpve/cfs/format/hostfiles"
+	"etcpve/cfs/format/interfaces"
+)
+
+// A Node is the network of the local machine.
+type Node struct {
+	Tree, Name string
+	Root       string // has the machine's etc, run and usr
+	StateDir   string // survives a reboot
+	RunDir     string // does not
+	LinksDir   string // of the engine, shared with the SDN
+	Log        *slog.Logger
+
+	// Guard is a command that calls RunGuard in a process of its own. Without it, only a
+	// running agent or task rolls back.
+	Guard []string
+}
+
+// Path returns the node's file, relative to the tree.
+func (n Node) Path() string { return hostfiles.Path(n.Name, hostfiles.Interfaces) }
+
+// LocalFile returns the machine's own file, from which it boots.
+func (n Node) LocalFile() string { return n.machine("etc/network/interfaces") }
+
+func (n Node) machine(path string) string { return filepath.Join(n.Root, path) }
+
+// Clients returns where the API notes who has requested a change.
+func (n Node) Clients() reach.Clients { return reach.Clients(filepath.Join(n.RunDir, "clients")) }
+
+func (n Node) reachOptions() reach.Options {
+	return reach.Options{Tree: n.Tree, SSH: n.machine("etc/ssh"), API: n.Clients()}
+}
+
+// A Version is one state of the node's files.
+type Version struct {
+	Text string            // of interfaces
+	Pins map[string]string `json:",omitempty"` // the MAC address of each pinned name
+}
+
+func (v Version) is(other *Version) bool {
+	return other != nil && v.Text == other.Text && maps.Equal(v.Pins, other.Pins)
+}
+
+// A target is a version as it applies to the hardware that the machine has now.
+type target struct {
+	engine   *links.Engine
+	config   links.Config
+	warnings []string
+}
+
+func (n Node) targetOf(v Version) (target, error) {
+	nics, err := ListLinks()
+	if err != nil {
+		return target{}, err
+	}
+	f := interfaces.Parse(interfaces.Rename(v.Text, kernelNames(v.Pins, nics)), nil)
+	t := target{warnings: missingNICs(f, v.Pins, nics)}
+	t.config, _ = links.FromInterfaces(f) // the engine reports the invalid interfaces as problems
+	for _, ignored := range t.config.Ignored {
+		t.warnings = append(t.warnings, ignored.Error())
+	}
+	foreign := n.foreignInterfaces(f, nics)
+	t.engine = &links.Engine{Owner: links.Host, Dir: n.LinksDir, Skip: func(name string) string { return foreign[name] }}
+	return t, nil
+}
+
+// set brings the kernel to the target, and returns what could not be applied.
+func (t target) set(ctx context.Context, log *slog.Logger) (problems []string, err error) {
+	result, err := t.engine.Set(ctx, t.config)
+	for _, step := range result.Steps {
+		log.Debug("network changed", "step", step.String())
+	}
+	return problemsOf(result), err
+}
+
+func problemsOf(result links.Result) (texts []string) {
+	for _, p := range result.Problems {
+		texts = append(texts, p.Error())
+	}
+	return texts
+}
+
+// joined makes one error of several texts, and nil of none.
+func joined(texts []string) (err error) {
+	for _, text := range texts {
+		err = errors.Join(err, errors.New(text))
+	}
+	return err
+}
+
+// Check returns why a text cannot be applied.
+func Check(path, text string) (err error) {
+	refused, _ := interfaces.Check(text)
+	for _, e := range refused {
+		e.File = path
+		err = errors.Join(err, &e)
+	}
+	return err
+}
+
+// WithMissingStanzas appends a stanza for each port that the kernel has and a text lacks. ifupdown
+// needs none, but the tree does, so that a mistyped name is refused on any node.
+func WithMissingStanzas(text string, all []Link) string {
+	f := interfaces.Parse(text, nil)
+	var used []string
+	for name := range f.Interfaces {
+		used = append(used, f.Lower(name)...)
+	}
+	for _, l := range all {
+		for _, name := range append([]string{l.Name}, l.Names...) {
+			if f.Interfaces[name] == nil && slices.Contains(used, name) {
+				text += fmt.Sprintf("\niface %s inet manual\n", name)
+			}
+		}
+	}
+	return text
+}
+
+// startGuard starts a process that outlives the caller.
+func (n Node) startGuard() error {
+	if n.Guard == nil {
+		return nil
+	}
+	guard, err := host.System{}.Start(host.Command{Argv: n.Guard}, filepath.Join(n.StateDir, "guard.log"))
+	if err != nil {
+		return fmt.Errorf("start the rollback timer: %w", err)
+	}
+	go func() { _ = guard.Wait() }() // only reaps it; it ends with the trial
+	return nil
+}

@@ -1,0 +1,152 @@
+package hostnet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/draft"
+)
+
+// Current returns the text that the API shows and edits: the tree's, unless that was rolled back or
+// the local file was edited since.
+func (n Node) Current() (string, error) {
+	w, _ := n.wanted(view.Dir(n.Tree)) // a file with errors can be corrected through the API
+	s, e1 := n.load()
+	local, e2 := n.readLocal()
+	switch state := statusOf(w, s, local).State; {
+	case !w.isManaged() || state == Drift:
+		return local, errors.Join(e1, e2)
+	case state != RolledBack:
+		return string(w.Content), e1
+	case s.Good != nil && !s.hasDrift(local):
+		return s.Good.Text, e2
+	}
+	return local, e2
+}
+
+// Save checks a text from the machine or the API and saves it in the tree, completed by
+// WithMissingStanzas. Origin names it in errors.
+func (n Node) Save(origin, text string) (saved string, err error) {
+	all, err := ListLinks()
+	if err != nil {
+		return "", err
+	}
+	text = WithMissingStanzas(text, all)
+	if err := Check(origin, text); err != nil || n.isSaved(text) {
+		return text, err
+	}
+	return text, draft.Explain(draft.Save(filepath.Join(n.Tree, n.Path()), []byte(text), 0o640))
+}
+
+// Adopt saves the local file in the tree.
+func (n Node) Adopt() error {
+	local, err := n.readLocal()
+	if err != nil {
+		return err
+	} else if interfaces.IsEmpty(local) {
+		return fmt.Errorf("%s is missing or has no interface; write %s instead", n.LocalFile(), n.Path())
+	}
+	_, err = n.Save(n.LocalFile(), local)
+	return err
+}
+
+// Retry has the agent try the version again that was rolled back.
+func (n Node) Retry(ctx context.Context) error {
+	return n.withState(ctx, func(s *state) error {
+		if s.Rejected == nil {
+			return errors.New("no network change was rolled back")
+		}
+		s.Rejected = nil
+		return n.save(s)
+	})
+}
+
+// ErrIncomplete is in the error of an apply that is confirmed, although a part of it has failed.
+var ErrIncomplete = errors.New("a part of the configuration could not be applied")
+
+// ApplyNow applies the text that the caller has saved in the tree, even if it was rolled back before.
+// It returns when the change is confirmed or rolled back, and needs no running agent.
+func (n Node) ApplyNow(ctx context.Context, text string, logf func(format string, a ...any)) error {
+	w, err := n.wanted(view.Dir(n.Tree))
+	if err != nil {
+		return err
+	}
+	var v Version
+	for isBegun := false; !isBegun; {
+		err := n.withState(ctx, func(s *state) error {
+			if !n.isSaved(text) || string(w.Content) != text {
+				return fmt.Errorf("%s: %w", n.Path(), draft.ErrChanged)
+			}
+			v = w.version(*s)
+			if isBegun = s.Trial == nil || s.isTrying(v); s.Trial != nil {
+				return nil
+			}
+			return n.begin(ctx, s, v, w)
+		})
+		if err != nil {
+			return err
+		}
+		if err := n.followTrial(ctx, isBegun, logf); err != nil {
+			return err
+		}
+	}
+	s, err := n.load()
+	switch {
+	case err != nil:
+		return err
+	case s.rejects(v):
+		return fmt.Errorf("the network change was rolled back: %s", s.Rejected.Reason)
+	case !v.is(s.Good):
+		return fmt.Errorf("%s: %w", n.Path(), draft.ErrChanged)
+	case len(s.Problems) > 0:
+		return fmt.Errorf("%w: %w", ErrIncomplete, joined(s.Problems))
+	}
+	return nil
+}
+
+// followTrial decides the open trial, and logs what it waits for.
+func (n Node) followTrial(ctx context.Context, isOwn bool, logf func(format string, a ...any)) error {
+	if s, err := n.load(); err != nil || s.Trial == nil {
+		return err
+	} else if isOwn {
+		logf("testing the change; it is rolled back in %d s unless it is confirmed", int(s.Trial.remaining().Round(time.Second).Seconds()))
+	} else {
+		logf("waiting for an earlier change to be confirmed or rolled back")
+	}
+	last := ""
+	return n.decide(ctx, func(reason string) {
+		if reason != last && reason != "" {
+			logf("%s", reason)
+		}
+		last = reason
+	})
+}
+
+// AllowCommandsAgain has the next apply run the commands of a local file that was edited since the
+// boot, as ifreload would. It matters only before the first apply, when nothing tells which have run.
+func (n Node) AllowCommandsAgain(ctx context.Context) error {
+	info, err := os.Stat(n.LocalFile())
+	if err != nil || time.Since(info.ModTime()) > sinceBoot() {
+		return nil
+	}
+	return n.withState(ctx, func(s *state) error {
+		local, err := n.readLocal()
+		if err != nil || s.Good != nil {
+			return err
+		}
+		t, err := n.targetOf(Version{Text: local})
+		if err != nil {
+			return err
+		}
+		for _, l := range t.config.Links {
+			l.Commands = nil
+		}
+		return t.engine.Adopt(ctx, t.config)
+	})
+}

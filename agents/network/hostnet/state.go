@@ -1,0 +1,138 @@
+package hostnet
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"etcpve/agents/kit/host"
+	"etcpve/agents/network/links"
+	"etcpve/agents/network/reach"
+)
+
+// stateFormat is the number of the format of state.json.
+const stateFormat = 1
+
+// A state is what the node keeps on its own disk.
+type state struct {
+	Format   int
+	Good     *Version   `json:",omitempty"` // the last confirmed version
+	Written  string     `json:",omitempty"` // the digest of the local file as it was written for Good
+	Kept     string     `json:",omitempty"` // the last copy of a local file that was replaced
+	Problems []string   `json:",omitempty"` // what the last apply could not do
+	Trial    *trial     `json:",omitempty"`
+	Rejected *rejection `json:",omitempty"`
+}
+
+// A trial is a version that is applied and not confirmed yet.
+type trial struct {
+	Version
+	Boot     string        // the kernel's boot ID
+	Deadline time.Duration // since that boot, so that setting the clock changes nothing
+	Timeout  time.Duration
+	IsManual bool // only an administrator confirms it
+	Snapshot links.Snapshot
+	Baseline reach.Baseline
+
+	IsApplied  bool   // otherwise the apply is running, or was interrupted
+	WaitingFor string `json:",omitempty"` // why the last check has failed
+	Undoing    string `json:",omitempty"` // why it is being rolled back
+}
+
+// A rejection is a version that was rolled back.
+type rejection struct {
+	Version
+	Reason string
+	Time   time.Time
+}
+
+func (s state) rejects(v Version) bool { return s.Rejected != nil && v.is(&s.Rejected.Version) }
+
+func (s state) isTrying(v Version) bool { return s.Trial != nil && v.is(&s.Trial.Version) }
+
+func (t *trial) remaining() time.Duration { return max(0, t.Deadline-sinceBoot()) }
+
+func sinceBoot() time.Duration {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // every supported kernel has this clock
+	return time.Duration(now.Nano())
+}
+
+func bootID() string {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return strings.TrimSpace(string(id))
+}
+
+func (n Node) statePath() string { return filepath.Join(n.StateDir, "state.json") }
+
+// load needs no lock, because the file is replaced atomically.
+func (n Node) load() (s state, err error) {
+	content, err := os.ReadFile(n.statePath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	} else if err != nil {
+		return s, err
+	}
+	if err = json.Unmarshal(content, &s); err == nil && s.Format != stateFormat {
+		err = fmt.Errorf("the format %d is not supported by this release", s.Format)
+	}
+	if err != nil {
+		return state{}, fmt.Errorf("%s: %w; remove the file to start again from the node's present network", n.statePath(), err)
+	}
+	return s, nil
+}
+
+func (n Node) save(s *state) error {
+	s.Format = stateFormat
+	content, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return saveDurably(n.statePath(), content, 0o600)
+}
+
+// saveDurably replaces a file so that a power failure leaves the old or the new content.
+func saveDurably(path string, content []byte, mode os.FileMode) error {
+	next := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".next") // only the holder of the lock writes it
+	f, err := os.OpenFile(next, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(next, path); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// withState calls do while no other goroutine or process changes the network. Do saves what it changes.
+func (n Node) withState(ctx context.Context, do func(*state) error) error {
+	if err := os.MkdirAll(n.StateDir, 0o700); err != nil {
+		return err
+	}
+	release, err := host.Flock(ctx, filepath.Join(n.StateDir, "lock"))
+	if err != nil {
+		return err
+	}
+	defer release()
+	s, err := n.load()
+	if err != nil {
+		return err
+	}
+	return do(&s)
+}

@@ -1,0 +1,244 @@
+package hostnet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"etcpve/agents/kit/audit"
+	"etcpve/agents/network/links"
+	"etcpve/agents/network/reach"
+	"etcpve/cfs/format/clusterlog"
+)
+
+// ErrNoTrial says that there is nothing to confirm or roll back.
+var ErrNoTrial = errors.New("no network change is waiting for confirmation")
+
+// begin applies a version and starts its timer. The timer is on the disk before the kernel changes.
+// A version that changes nothing in the kernel is accepted at once.
+func (n Node) begin(ctx context.Context, s *state, v Version, w Wanted) error {
+	t, err := n.targetOf(v)
+	if err != nil {
+		return err
+	}
+	if err := n.takeOverFromIfupdown(ctx, s); err != nil {
+		return err
+	}
+	planned, err := t.engine.Plan(ctx, t.config)
+	if err != nil {
+		return err
+	}
+	if len(planned.Steps) == 0 {
+		if s.Problems, err = t.set(ctx, n.Log); err != nil { // records what the file now owns
+			return err
+		}
+		return n.accept(s, v)
+	}
+	next := &trial{Version: v, Boot: bootID(), Timeout: w.Timeout, IsManual: w.IsManual}
+	if next.Baseline, err = reach.Survey(ctx, n.reachOptions()); err != nil {
+		return err
+	}
+	if next.Snapshot, err = t.engine.Snapshot(ctx, t.config); err != nil {
+		return err
+	}
+	next.Deadline = sinceBoot() + w.Timeout
+	s.Trial, s.Rejected, s.Problems = next, nil, nil
+	if err := n.save(s); err != nil {
+		return err
+	}
+	if err := n.startGuard(); err != nil {
+		n.Log.Warn("the change is rolled back only while the agent runs", "err", err)
+	}
+	return n.applyTrial(ctx, s, t)
+}
+
+// applyTrial changes the kernel. A command that hangs is ended at the deadline.
+func (n Node) applyTrial(ctx context.Context, s *state, t target) (err error) {
+	limited, cancel := context.WithTimeout(ctx, s.Trial.remaining())
+	defer cancel()
+	if s.Problems, err = t.set(limited, n.Log); ctx.Err() != nil {
+		return ctx.Err() // the next agent finishes it
+	} else if err != nil || limited.Err() != nil {
+		return n.rollBack(ctx, s, fmt.Sprintf("the change could not be applied within %d s: %v", int(s.Trial.Timeout.Seconds()), cmp.Or(err, limited.Err())))
+	}
+	s.Trial.IsApplied = true
+	return n.save(s)
+}
+
+// accept makes a version the one with which the node boots.
+func (n Node) accept(s *state, v Version) error {
+	if err := n.install(s, v); err != nil {
+		return err
+	}
+	s.Good, s.Trial, s.Rejected = &v, nil, nil
+	return n.save(s)
+}
+
+// undoTimeout ends a down command that hangs during a rollback.
+const undoTimeout = 2 * time.Minute
+
+// rollBack restores the kernel's state from before the trial. A full disk does not prevent that.
+func (n Node) rollBack(ctx context.Context, s *state, reason string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	undone := s.Trial
+	undone.Undoing = cmp.Or(undone.Undoing, reason)
+	unsaved := n.save(s)
+	t, err := n.targetOf(undone.Version)
+	if err != nil {
+		return errors.Join(unsaved, err)
+	}
+	result, err := t.engine.Restore(ctx, undone.Snapshot)
+	if err != nil && !errors.Is(err, links.ErrOtherBoot) { // after a boot there is nothing to undo
+		return errors.Join(unsaved, err)
+	}
+	s.Trial, s.Problems, s.Rejected = nil, problemsOf(result), &rejection{undone.Version, undone.Undoing, time.Now()}
+	if local, err := n.readLocal(); err == nil && local == undone.Text && s.Good != nil { // a hand edit must not come back at boot
+		if err := n.install(s, *s.Good); err != nil {
+			n.Log.Warn("cannot restore the local file", "path", n.LocalFile(), "err", err)
+		}
+	}
+	n.Log.Warn("network change rolled back", "reason", undone.Undoing)
+	return n.save(s)
+}
+
+// Confirm keeps the change that is being tested.
+func (n Node) Confirm(ctx context.Context) error {
+	return n.withState(ctx, func(s *state) error {
+		switch {
+		case s.Trial == nil && s.Rejected != nil:
+			return fmt.Errorf("%w; the last one was rolled back: %s", ErrNoTrial, s.Rejected.Reason)
+		case s.Trial == nil:
+			return ErrNoTrial
+		case !s.Trial.IsApplied || s.Trial.Undoing != "":
+			return errors.New("the network change is not completely applied; check that pveagent runs")
+		}
+		return n.accept(s, s.Trial.Version)
+	})
+}
+
+// RollBack undoes the change that is being tested, without waiting for its deadline.
+func (n Node) RollBack(ctx context.Context, reason string) error {
+	return n.withState(ctx, func(s *state) error {
+		if s.Trial == nil {
+			return ErrNoTrial
+		}
+		return n.rollBack(ctx, s, reason)
+	})
+}
+
+// advance does what is due without a probe: it rolls back after the deadline or a reboot, and
+// finishes an interrupted apply or rollback.
+func (n Node) advance(ctx context.Context, s *state) error {
+	switch t := s.Trial; {
+	case t == nil:
+	case t.Boot != bootID():
+		return n.rollBack(ctx, s, "the node rebooted before the change was confirmed")
+	case t.Undoing != "" || t.remaining() == 0:
+		return n.rollBack(ctx, s, cmp.Or(t.WaitingFor, fmt.Sprintf("the change was not confirmed within %d s", int(t.Timeout.Seconds()))))
+	case !t.IsApplied:
+		target, err := n.targetOf(t.Version)
+		if err != nil {
+			return err
+		}
+		return n.applyTrial(ctx, s, target)
+	}
+	return nil
+}
+
+// onTrial calls do with the lock if the trial with a deadline is still open, and reports whether it is afterwards.
+func (n Node) onTrial(ctx context.Context, deadline time.Duration, do func(*state) error) (isOpen bool, err error) {
+	err = n.withState(ctx, func(s *state) error {
+		if s.Trial == nil || s.Trial.Deadline != deadline {
+			return nil
+		}
+		err := do(s)
+		isOpen = s.Trial != nil
+		return err
+	})
+	return isOpen, err
+}
+
+// decide probes until the open trial, if there is one, is confirmed or rolled back. The checks must
+// pass for a twentieth of the timeout, so that a loss of quorum has time to show.
+func (n Node) decide(ctx context.Context, onWait func(reason string)) error {
+	s, err := n.load()
+	if err != nil || s.Trial == nil {
+		return err
+	}
+	t := s.Trial
+	verifier := reach.Verifier{Options: n.reachOptions(), Baseline: t.Baseline}
+	defer verifier.Close()
+	probation := min(t.Timeout/20, 10*time.Second)
+	if t.Baseline.IsEmpty() {
+		probation = 0
+	}
+	var fineSince time.Time
+	for {
+		if isOpen, err := n.onTrial(ctx, t.Deadline, func(s *state) error { return n.advance(ctx, s) }); err != nil || !isOpen {
+			return err
+		}
+		began, reason := time.Now(), ""
+		if err := verifier.Check(ctx); ctx.Err() != nil {
+			return ctx.Err()
+		} else if err != nil {
+			fineSince, reason = time.Time{}, err.Error()
+		} else if fineSince.IsZero() {
+			fineSince = began
+		}
+		isOpen, err := n.onTrial(ctx, t.Deadline, func(s *state) error {
+			if reason == "" && !t.IsManual && s.Trial.Undoing == "" && began.Sub(fineSince) >= probation {
+				return n.accept(s, t.Version)
+			} else if s.Trial.WaitingFor == reason {
+				return nil
+			}
+			s.Trial.WaitingFor = reason
+			return n.save(s)
+		})
+		if err != nil || !isOpen {
+			return err
+		}
+		onWait(reason)
+		if err := sleep(ctx, min(t.Timeout/60, 500*time.Millisecond, t.remaining())); err != nil {
+			return err
+		}
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
+
+// RunGuard rolls the open trial back at its deadline, unless it ends before. It covers an agent that
+// was killed or hangs, and so does not touch the cluster file system.
+func (n Node) RunGuard(ctx context.Context) error {
+	s, err := n.load()
+	if err != nil || s.Trial == nil {
+		return err
+	}
+	for t := s.Trial; s.Trial != nil && s.Trial.Deadline == t.Deadline; {
+		if t.remaining() == 0 {
+			_, err := n.onTrial(ctx, t.Deadline, func(s *state) error { return n.advance(ctx, s) })
+			return err
+		}
+		if err := sleep(ctx, min(time.Second, t.remaining())); err != nil {
+			return err
+		}
+		if s, err = n.load(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// logRollback tells the cluster log of a rollback.
+func (n Node) logRollback(r *rejection) {
+	audit.Log(n.Tree, "pve-network", clusterlog.Warning, "root@pam", "a change of "+n.Path()+" was rolled back: "+r.Reason)
+}
