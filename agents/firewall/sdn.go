@@ -74,6 +74,7 @@ func IsGuestSet(name string) bool { return strings.HasPrefix(name, guestSetPrefi
 type Opening struct {
 	Interface string
 	Peer      netip.Prefix
+	Members   bool // the peers are the other nodes of the cluster
 	Own       netip.Addr
 	Family    Family
 	Protocol  string
@@ -108,6 +109,11 @@ func SDNOpenings(c *sdn.Config, node string) (all []Opening) {
 		}
 		if controller, _ := c.Controller(z.Controller); z.Type == "evpn" {
 			between(peersOf(c, controller.Peers, controller.Fabric), "udp", cmp.Or(z.VXLANPort, vxlanPort))
+		} else if z.Type == "vxlan" && len(z.Peers) == 0 && z.Fabric == "" {
+			port := cmp.Or(z.VXLANPort, vxlanPort)
+			if o := (Opening{Members: true, Protocol: "udp", Port: port, PeerPort: port}); !slices.Contains(all, o) {
+				all = append(all, o)
+			}
 		} else if z.Type == "vxlan" {
 			between(peersOf(c, z.Peers, z.Fabric), "udp", cmp.Or(z.VXLANPort, vxlanPort))
 		}
@@ -157,7 +163,9 @@ func guestServices(c *sdn.Config, z sdn.Zone) (all []Opening) {
 				all = append(all, Opening{Interface: name, Family: family, Protocol: "udp", Port: dhcpPorts[family][0], PeerPort: dhcpPorts[family][1]})
 			}
 			for _, s := range c.SubnetsOf(v.ID) {
-				if own := cmp.Or(s.DHCPServer, s.Gateway); own.IsValid() {
+				if z.Type == "bridge" { // the node has an address of its own in the subnet
+					all = append(all, Opening{Interface: name, Peer: s.Prefix.Masked(), Protocol: "udp", Port: dnsPort}, Opening{Interface: name, Peer: s.Prefix.Masked(), Protocol: "tcp", Port: dnsPort})
+				} else if own := cmp.Or(s.DHCPServer, s.Gateway); own.IsValid() {
 					all = append(all, Opening{Interface: name, Own: own, Protocol: "udp", Port: dnsPort}, Opening{Interface: name, Own: own, Protocol: "tcp", Port: dnsPort})
 				}
 			}
@@ -175,9 +183,26 @@ func nodeInterfacesOf(vnet string, z sdn.Zone) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return len(name) > longestInterface })
 }
 
+// openingsByPeer returns the node's openings, with one for each other node in place of those for all members.
+func (n Node) openingsByPeer() (all []Opening) {
+	for _, o := range n.Openings {
+		if !o.Members {
+			all = append(all, o)
+			continue
+		}
+		for _, ring := range n.Rings {
+			for _, peer := range ring.Peers {
+				o.Peer = single(peer)
+				all = append(all, o)
+			}
+		}
+	}
+	return all
+}
+
 // openings lets the SDN's services pass on the way "in" or "out".
 func (b *builder) openings(c *Chain, pass Target, way string) {
-	for _, o := range b.in.Node.Openings {
+	for _, o := range b.in.Node.openingsByPeer() {
 		peer, own, port, on := source, dest, o.Port, Condition(inInterface(o.Interface))
 		if way == "out" {
 			peer, own, port, on = dest, source, o.PeerPort, outInterface(o.Interface)

@@ -101,6 +101,10 @@ func (b Bridges) between(ctx context.Context, to bridge, n names, p Port) error 
 	if err != nil {
 		return err
 	}
+	// It would answer for the node's addresses, and the guest's packets for those would bypass its firewall.
+	if err := netlink.LinkSetARPOff(own); err != nil {
+		return fmt.Errorf("link %s: turn ARP off: %w", n.fwbr, err)
+	}
 	if err := set(own, to.mtu(), nil); err != nil {
 		return err
 	}

@@ -129,6 +129,11 @@ func (n Network) Routes(node string) bool {
 	return n.Zone.HoldsGateways() && (n.Zone.Type != "evpn" || slices.Contains(n.Zone.ExitNodes, node))
 }
 
+// NeedsForwarding reports whether a subnet needs the node to forward IP packets.
+func (n Network) NeedsForwarding(s sdn.Subnet) bool {
+	return s.Gateway.IsValid() && n.NodeAddress(s) == s.Gateway || n.Zone.Type == "bridge" && (s.SNAT || len(s.PortForwards) > 0)
+}
+
 // GatewayMAC returns the MAC address of the VNet's bridge, which is the same on all nodes.
 func (n Network) GatewayMAC() string {
 	if n.Zone.MAC != "" {

@@ -19,7 +19,7 @@ import (
 // it records in Dir what it has loaded and how the tool printed that.
 type Driver struct{ Dir string }
 
-var builtinChains = []string{"PREROUTING", "INPUT", "OUTPUT", "POSTROUTING"}
+var builtinChains = []string{"PREROUTING", "INPUT", "FORWARD", "OUTPUT", "POSTROUTING"}
 
 func (d Driver) recordFile(t Table) string { return filepath.Join(d.Dir, t.Tool+"."+t.Name) }
 

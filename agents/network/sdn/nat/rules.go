@@ -39,7 +39,8 @@ type Wait struct{ Subnet, Reason string }
 // Rules returns all tables that can have rules of SDN, including those that need none.
 func Rules(in Input) ([]Table, []Wait) {
 	b := &builder{Input: in}
-	for _, t := range [][2]string{{"ebtables", "filter"}, {"ebtables", "nat"}, {"iptables", "nat"}, {"iptables", "raw"}, {"ip6tables", "nat"}, {"ip6tables", "raw"}} {
+	for _, t := range [][2]string{{"ebtables", "filter"}, {"ebtables", "nat"}, {"iptables", "nat"}, {"iptables", "raw"}, {"iptables", "mangle"},
+		{"ip6tables", "nat"}, {"ip6tables", "raw"}, {"ip6tables", "mangle"}} {
 		b.tables = append(b.tables, Table{Tool: t[0], Name: t[1], Chains: map[string][]string{}})
 	}
 	b.added = map[[4]string]bool{}
@@ -52,6 +53,9 @@ func Rules(in Input) ([]Table, []Wait) {
 			b.addDNSGuard()
 		}
 		for _, s := range n.Subnets {
+			if n.NeedsForwarding(s) { // else a guest could have its firewall bridge route for it, past its rules
+				b.add(toolFor(s.Prefix.Addr()), "mangle", "FORWARD", "-i fwbr+ -m physdev ! --physdev-is-bridged -j DROP")
+			}
 			if n.Routes(in.Host.Node) && (s.SNAT || len(s.PortForwards) > 0) {
 				b.addNAT(s)
 			}
@@ -161,9 +165,9 @@ func (b *builder) addForward(s sdn.Subnet, f sdn.PortForward) {
 	if f.Listen.IsValid() {
 		destination = "-d " + f.Listen.String()
 	}
-	for _, chain := range []string{"PREROUTING", "OUTPUT"} {
-		b.add(tool, "nat", chain, "%s -p %s --dport %d -m addrtype --dst-type LOCAL -j DNAT --to-destination %s", destination, f.Protocol, f.Port, to)
-	}
+	rule := fmt.Sprintf("%s -p %s --dport %d -m addrtype --dst-type LOCAL -j DNAT --to-destination %s", destination, f.Protocol, f.Port, to)
+	b.add(tool, "nat", "PREROUTING", "! -i fwbr+ %s", rule) // a guest's packet has to pass its firewall first
+	b.add(tool, "nat", "OUTPUT", "%s", rule)
 }
 
 // targetOf returns the address to which a port is forwarded, and the guest that has it, if that is known.

@@ -36,8 +36,7 @@ func missingForwarding(networks []generate.Network, fabrics []generate.Stanza) (
 	needs := map[int]bool{6: slices.ContainsFunc(fabrics, func(s generate.Stanza) bool { return strings.HasPrefix(s.Method, "inet6") })}
 	for _, n := range networks {
 		for _, s := range n.Subnets {
-			isGateway := s.Gateway.IsValid() && n.NodeAddress(s) == s.Gateway
-			if isGateway || n.Zone.Type == "bridge" && (s.SNAT || len(s.PortForwards) > 0) {
+			if n.NeedsForwarding(s) {
 				needs[map[bool]int{true: 4, false: 6}[s.Prefix.Addr().Is4()]] = true
 			}
 		}
@@ -110,7 +109,7 @@ func portFlags() (map[string]netlink.Protinfo, error) {
 	messages, err := request.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWLINK)
 	all := map[string]netlink.Protinfo{}
 	for _, m := range messages {
-		if link, err := netlink.LinkDeserialize(nil, m); err == nil && link.Attrs().Protinfo != nil {
+		if link, err := netlink.LinkDeserialize(&unix.NlMsghdr{Type: unix.RTM_NEWLINK}, m); err == nil && link.Attrs().Protinfo != nil {
 			all[link.Attrs().Name] = *link.Attrs().Protinfo
 		}
 	}
