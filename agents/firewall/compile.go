@@ -80,8 +80,8 @@ func newBuilder(in *Input, family Family, p *problems) *builder {
 func (b *builder) filter(parts []part) map[string]Chain {
 	b.intake()
 	b.groups()
-	b.host()
 	b.guests(parts)
+	b.host()
 	b.forward()
 	return b.chains
 }

@@ -10,6 +10,9 @@ func (b *builder) forward() {
 	b.known(&c, option(b.in.Host, "nf_conntrack_allow_invalid", "0") != "0")
 	c.add(jump("PVEFW-FWBR-IN"), bridged{in: "fwln+"})
 	c.add(jump("PVEFW-FWBR-OUT"), bridged{out: "fwln+"})
+	if b.chains[chainLocal] != nil {
+		c.add(jump(chainLocal), inInterface("fwbr+"), routed{})
+	}
 	b.vnets(&c)
 	if option(b.in.Host, "enable", "1") != "0" {
 		c.add(jump("PVEFW-HOST-FWD"), routed{})

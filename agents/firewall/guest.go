@@ -12,13 +12,14 @@ var dhcpPorts = map[Family][2]int{IPv4: {67, 68}, IPv6: {547, 546}}
 
 // guests adds the chains of the guests' NICs, and those that lead to them.
 func (b *builder) guests(parts []part) {
-	var in, out, watched Chain
+	var in, out, local, watched Chain
 	b.filters(&in)
 	for _, p := range parts {
 		for _, n := range p.guest.ports() {
 			port := p.guest.Port(n)
 			in.add(jump(port+"-IN"), bridged{out: port})
 			out.add(jump(port+"-OUT"), bridged{in: port})
+			local.add(jump(port+"-OUT"), inInterface(p.guest.Bridge(n)))
 			if pass := p.guest.pass(); pass != accept {
 				watched.add(pass, bridged{out: port})
 			}
@@ -26,10 +27,17 @@ func (b *builder) guests(parts []part) {
 		maps.Copy(b.chains, p.chains[b.family])
 	}
 	b.chains["PVEFW-FWBR-IN"], b.chains["PVEFW-FWBR-OUT"] = in, out
+	if len(local) > 0 {
+		b.chains[chainLocal] = local
+	}
 	if len(watched) > 0 {
 		b.chains[chainWatched] = watched
 	}
 }
+
+// chainLocal applies a guest's outgoing rules to packets that the node takes straight from the NIC's own
+// bridge, to route or to receive them. A guest can ask for that by sending to the bridge's MAC address.
+const chainLocal = "PVEFW-FWBR-LOCAL"
 
 // chainWatched hands packets of known connections to an intrusion prevention system.
 const chainWatched = "PVEFW-IPS"

@@ -25,10 +25,13 @@ var (
 func (b *builder) host() {
 	b.chains["PVEFW-INPUT"] = nil
 	b.chains["PVEFW-OUTPUT"] = nil
+	if b.chains[chainLocal] != nil {
+		b.chains["PVEFW-INPUT"] = Chain{rule(jump(chainLocal), inInterface("fwbr+"), state("INVALID,NEW"))}
+	}
 	if option(b.in.Host, "enable", "1") == "0" {
 		return
 	}
-	b.chains["PVEFW-INPUT"] = Chain{rule(jump("PVEFW-HOST-IN"))}
+	b.chains["PVEFW-INPUT"] = append(b.chains["PVEFW-INPUT"], rule(jump("PVEFW-HOST-IN")))
 	b.chains["PVEFW-OUTPUT"] = Chain{rule(jump("PVEFW-HOST-OUT"))}
 	b.hostIn()
 	b.hostOut()

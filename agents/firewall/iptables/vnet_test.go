@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/firewall/facts"
 	"etcpve/agents/firewall/firewalltest"
 	"etcpve/agents/kit/host"
+	fw "etcpve/cfs/format/firewall"
 )
 
 // vnetTree has a VNet with DHCP, on which the guests 100 and 101 have an address.
@@ -96,6 +97,31 @@ func TestAVNetFiltersBridgedRoutedAndLocalPackets(t *testing.T) {
 		}
 		if got := send(t, firewall.Packet{Source: at[c.from]}, c.from, c.to, c.address, wait); got != c.want {
 			t.Errorf("from %s to %s/%s: got %s, want %s", c.from, c.address, c.protocol, got, c.want)
+		}
+	}
+}
+
+func TestAGuestCannotAvoidItsRulesThroughItsOwnBridge(t *testing.T) {
+	if !firewalltest.InNamespace(t) {
+		return
+	}
+	at := buildVNet(t)
+	// The NIC's bridge takes the gateway's address, so that the guest sends everything to it.
+	bridge(t, "fwbr100i0")
+	for _, line := range []string{"ip addr flush dev v1", "ip link set g100 master fwbr100i0", "ip addr add 10.1.0.1/24 dev fwbr100i0"} {
+		sh(t, line)
+	}
+	rules, _ := firewall.Compile(firewall.Input{
+		Cluster: fw.Parse(fw.Cluster, "cluster.fw", "[OPTIONS]\nenable: 1\npolicy_in: ACCEPT\n"),
+		Guests: []firewall.Guest{{VMID: 100, NICs: []firewall.NIC{{Firewall: true}},
+			Rules: fw.Parse(fw.Guest, "100.fw", "[OPTIONS]\nenable: 1\npolicy_out: DROP\n[RULES]\nOUT ACCEPT -p tcp -dport 80\n")}},
+	})
+	reach(t, &Driver{Runner: host.System{}}, rules)
+	for _, to := range []string{"host", "outside"} {
+		from := firewall.Packet{Source: at["g100"]}
+		allowed := deliverTCP(t, from, "g100", to, at[to].String()+":80", morePatience)
+		if other := deliverTCP(t, from, "g100", to, at[to].String()+":81", patience); allowed != firewall.Accept || other != firewall.Drop {
+			t.Errorf("to %s: got %s and %s, want ACCEPT and DROP", to, allowed, other)
 		}
 	}
 }

@@ -52,11 +52,7 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 			"tcpflags":                             schema.Bool().Else(0).Help("Drop packets with illegal combinations of TCP flags."),
 		}
 	case firewall.VNet:
-		keys = schema.Keys{
-			"enable":            schema.Bool().Else(0).Help("Enable the firewall at this level. Nothing is filtered unless it is also enabled for the cluster."),
-			"log_level_forward": optionKeys(firewall.Host)["log_level_forward"],
-			"policy_forward":    optionKeys(firewall.Cluster)["policy_forward"],
-		}
+		keys = vnetOptionKeys()
 	case firewall.Guest:
 		keys = schema.Keys{
 			"dhcp":          schema.Bool().Else(0).Help("Allow the guest to use DHCP."),
@@ -72,6 +68,14 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 		}
 	}
 	return keys
+}
+
+func vnetOptionKeys() schema.Keys {
+	return schema.Keys{
+		"enable":            optionKeys(firewall.Guest)["enable"],
+		"log_level_forward": optionKeys(firewall.Host)["log_level_forward"],
+		"policy_forward":    optionKeys(firewall.Cluster)["policy_forward"],
+	}
 }
 
 func (s scope) options(_ context.Context, c *method.Call) (any, error) {
