@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,10 +73,15 @@ func (c addressCall) refuseGateway() error {
 	return nil
 }
 
-// addressOfMAC returns the address of the same IP version that the call's MAC address has on the VNet.
-func (c addressCall) addressOfMAC() (old sdn.Address) {
-	for _, a := range c.stored.OfMAC(c.zone.Name, c.address.MAC) {
-		if n, _ := c.zone.NetworkOf(a.IP); a.MAC != "" && n.VNet == c.network.VNet && a.IP.Is4() == c.address.IP.Is4() {
+// currentAddress returns the address of the same IP version that the call's MAC address has on
+// the VNet, or its guest if the call has no MAC address.
+func (c addressCall) currentAddress() (old sdn.Address) {
+	candidates := c.stored.OfMAC(c.zone.Name, c.address.MAC)
+	if vmid, ok := layout.ParseVMID(c.Values["vmid"]); ok && c.address.MAC == "" {
+		candidates = c.stored.OfGuest(vmid)
+	}
+	for _, a := range candidates {
+		if n, _ := c.zone.NetworkOf(a.IP); a.MAC != "" && a.Zone == c.zone.Name && n.VNet == c.network.VNet && a.IP.Is4() == c.address.IP.Is4() {
 			old = a
 		}
 	}
@@ -86,7 +92,7 @@ func (d domain) reserveAddress(ctx context.Context, c addressCall) error {
 	if err := c.refuseGateway(); err != nil {
 		return err
 	}
-	if old := c.addressOfMAC(); old.IP.IsValid() && old.IP != c.address.IP && old.VMID == 0 {
+	if old := c.currentAddress(); old.IP.IsValid() && old.IP != c.address.IP && old.VMID == 0 {
 		return method.BadParameter(map[string]string{"mac": fmt.Sprintf("%s is already reserved for this MAC address", old.IP)})
 	}
 	return d.registry().Add(ctx, c.zone, c.address)
@@ -96,16 +102,19 @@ func (d domain) changeAddress(ctx context.Context, c addressCall) error {
 	if err := c.refuseGateway(); err != nil {
 		return err
 	}
-	old := c.addressOfMAC()
+	old := c.currentAddress()
 	if !old.IP.IsValid() {
 		old, _ = c.stored.Find(c.zone.Name, c.network.Prefix, c.address.IP)
 		if old.MAC != "" || old.VMID != 0 {
 			return &ipam.TakenError{IP: c.address.IP}
 		}
 	}
-	c.address.VMID, c.address.Hostname = old.VMID, old.Hostname
+	c.address.VMID, c.address.Hostname, c.address.MAC = old.VMID, old.Hostname, cmp.Or(c.address.MAC, old.MAC)
 	if vmid, ok := layout.ParseVMID(c.Values["vmid"]); ok {
 		c.address.VMID = vmid
+	}
+	if c.address.MAC == "" {
+		return method.BadParameter(map[string]string{"mac": "a MAC address is required, unless vmid names a guest that has an address on this VNet"})
 	}
 	return d.registry().Replace(ctx, c.zone, ipam.Replacement{Old: old, New: c.zone.Place(c.network, c.address)})
 }

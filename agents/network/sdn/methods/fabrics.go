@@ -68,7 +68,7 @@ func (d domain) fabricMethods() []method.Method {
 		{At: "GET" + all, Text: "List the SDN fabrics.", Below: "id", Keys: viewKeys(), Do: o.list(isVisibleFabric)},
 		{At: "POST" + all, Text: "Create an SDN fabric.", Needs: method.On("/sdn/fabrics", allocate), Do: d.locked(o.asSection(fabricSuffix, o.create)),
 			Keys: o.fabricKeys(false, names...).With(schema.Keys{"id": pathKeys()["id"]})},
-		{At: "GET" + one, Text: "Show an SDN fabric.", Needs: method.OneOn("/sdn/fabrics/{id}", audit, allocate), Do: o.show},
+		{At: "GET" + one, Text: "Show an SDN fabric.", Needs: method.OneOn("/sdn/fabrics/{id}", audit, allocate), Keys: stateKey(), Do: d.showFabric},
 		{At: "PUT" + one, Text: "Change an SDN fabric.", Needs: own, Keys: o.fabricKeys(true, names...), Do: d.locked(o.asSection(fabricSuffix, o.Set))},
 		{At: "DELETE" + one, Text: "Delete an SDN fabric with its nodes.", Needs: own, Keys: tokenKey(), Do: d.locked(d.deleteFabric)},
 	}
@@ -84,7 +84,7 @@ func (d domain) fabricNodeMethods() []method.Method {
 		{At: "GET" + all, Text: "List the nodes of an SDN fabric.", Below: "node_id", Needs: method.On("/sdn/fabrics/{fabric_id}", audit), Keys: viewKeys(), Do: o.list(isVisibleFabricNode)},
 		{At: "POST" + all, Text: "Add a node to an SDN fabric.", Needs: mayWrite, Do: d.locked(o.asSection(nodeSuffix, o.create)),
 			Keys: o.fabricKeys(false, names...).With(schema.Keys{"node_id": pathKeys()["node_id"]})},
-		{At: "GET" + one, Text: "Show a node of an SDN fabric.", Needs: mayRead, Do: d.showFabricNode},
+		{At: "GET" + one, Text: "Show a node of an SDN fabric.", Needs: mayRead, Keys: stateKey(), Do: d.showFabricNode},
 		{At: "PUT" + one, Text: "Change a node of an SDN fabric.", Needs: mayWrite, Keys: o.fabricKeys(true, names...), Do: d.locked(o.asSection(nodeSuffix, o.Set))},
 		{At: "DELETE" + one, Text: "Remove a node from an SDN fabric.", Needs: mayWrite, Keys: tokenKey(), Do: d.locked(o.asSection(nodeSuffix, o.Remove))},
 	}
@@ -109,9 +109,28 @@ func (o objects) asSection(suffix string, edit change) change {
 	}
 }
 
+func stateKey() schema.Keys { return viewKeys().Without("running") }
+
+// showSaved returns the saved values even if the caller asks for pending changes, as clients of
+// fabrics expect. The changes are then added.
+func (o objects) showSaved(c *method.Call, id string) (any, error) {
+	saved, err := o.find(&method.Call{}, id)
+	if err != nil || !c.Bool("pending") {
+		return saved.record, err
+	}
+	changed, err := o.find(c, id)
+	if changed.record["state"] != nil {
+		saved.record["state"], saved.record["pending"] = changed.record["state"], changed.record["pending"]
+	}
+	return saved.record, err
+}
+
+func (d domain) showFabric(_ context.Context, c *method.Call) (any, error) {
+	return d.fabrics().showSaved(c, c.Values["id"])
+}
+
 func (d domain) showFabricNode(_ context.Context, c *method.Call) (any, error) {
-	one, err := d.fabricNodes().find(c, fabricNodeID(c))
-	return one.record, err
+	return d.fabricNodes().showSaved(c, fabricNodeID(c))
 }
 
 func (d domain) listFabricsAndNodes(_ context.Context, c *method.Call) (any, error) {

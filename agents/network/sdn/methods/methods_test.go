@@ -38,6 +38,7 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 		"it is optional for each protocol": {
 			"PUT /fabrics/fabric/{id}: delete is optional", "POST /fabrics/node/{fabric_id}: interfaces is optional", "PUT /fabrics/node/{fabric_id}/{node_id}: interfaces is optional",
 		},
+		"the Terraform provider sends it":       {"GET /fabrics/fabric/{id}: pending", "GET /fabrics/node/{fabric_id}/{node_id}: pending"},
 		"the holder of the lock can delete too": {"DELETE /fabrics/fabric/{id}: lock-token", "DELETE /fabrics/node/{fabric_id}/{node_id}: lock-token"},
 	} {
 		for _, d := range differences {
@@ -143,6 +144,14 @@ func TestZonesVNetsAndSubnets(t *testing.T) {
 	a.commit()
 	a.Put("nodes/n1/qemu-server/100.conf", "net0: virtio,bridge=v1\n")
 	a.Want([][3]string{{"DELETE /cluster/sdn/vnets/v1", failed + "nodes/n1/qemu-server/100.conf:1: net0: VNet 'v1' is still in use", ""}})
+	a.Put(sdn.AddressesFile, `{"zones":{"z1":{"subnets":{"10.3.0.0/24":{"ips":{"10.3.0.2":{"vmid":"100","mac":"BC:24:11:00:00:07"}}}}}}}`)
+	a.Put(sdn.SubnetsFile, a.Read(sdn.SubnetsFile)+"subnet: z1-10.3.0.0-24\n\tvnet v1\n")
+	a.Want([][3]string{
+		{"PUT /cluster/sdn/vnets/v1/ips zone=z1&ip=10.3.0.7&vmid=101", invalid + `mac"`, ""},
+		{"PUT /cluster/sdn/vnets/v1/ips zone=z1&ip=10.3.0.7&vmid=100", ok, ""},
+		{"GET /cluster/sdn/ipams/pve/status", `[{"ip":"10.3.0.7","mac":"BC:24:11:00:00:07","subnet":"10.3.0.0/24","vmid":100,"vnet":"v1","zone":"z1"}]`, ""},
+	})
+	a.Put(sdn.SubnetsFile, "")
 	a.Put(sdn.VNetsFile, "vnet: v2\n\tzone z2\n\ttag 7\n")
 	a.Want([][3]string{{"PUT /cluster/sdn", failed + "the SDN configuration was not applied: sdn/vnets.cfg: VNet 'v1' cannot be removed: it is still used by net0 in nodes/n1/qemu-server/100.conf", denied}})
 }
@@ -204,6 +213,7 @@ func TestServersControllersAndFabrics(t *testing.T) {
 		{"DELETE /cluster/sdn/fabrics/fabric/f1", failed + "sdn/controllers.cfg:3: fabric: SDN fabric 'f1' is still in use", denied},
 	})
 	a.wantData("/fabrics/node/f1/n1", `{"fabric_id":"f1","interfaces":["name=eth1","name=eth2"],"ip":"10.9.0.1","node_id":"n1","protocol":"ospf"}`)
+	a.wantData("/fabrics/fabric/f1?pending=1", `{"area":"0","id":"f1","ip_prefix":"10.9.0.0/24","pending":{"area":"0","ip_prefix":"10.9.0.0/24"},"protocol":"ospf","state":"new"}`)
 	a.wantData("/dns", `[{"dns":"pd","key":"s3cret","reversemaskv6":48,"type":"powerdns","url":"http://pd.test"}]`)
 	for _, path := range []string{"ipams", "dns"} {
 		if _, body := a.Ask("GET", "/api2/json/cluster/sdn/"+path, resttest.Ann, nil); strings.Contains(body, "s3cret") || strings.Contains(body, "pw@") || !strings.Contains(body, ".test") {
