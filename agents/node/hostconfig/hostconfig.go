@@ -73,6 +73,9 @@ func CheckZone(zone string) error {
 }
 
 func (f Files) write(name, value string) error {
+	if err := host.MakeShared(f.Local("")); err != nil {
+		return err
+	}
 	if name != hostfiles.Timezone {
 		return host.WriteShared(f.Local(name), []byte(value)) // it may be a link, or mounted: not replaced
 	}
