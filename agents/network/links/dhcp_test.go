@@ -6,8 +6,18 @@ import (
 	"testing"
 )
 
-func TestTheLeaseMovesWithTheAddress(t *testing.T) {
-	for _, program := range []string{"dhclient", "dnsmasq"} {
+func TestTheLeaseOfDhclientMovesWithTheAddress(t *testing.T) {
+	checkLeaseMoves(t, "dhclient", "/run/dhclient.eth0.pid", "dhclient -4 -i -pf /run/dhclient.eth0.pid -lf /var/lib/dhcp/dhclient.eth0.leases eth0")
+}
+
+func TestTheLeaseOfDhcpcdMovesWithTheAddress(t *testing.T) {
+	checkLeaseMoves(t, "dhcpcd", "/run/dhcpcd/eth0.pid", `if other=$(command -v dhclient); then mount --bind /dev/null $other; fi
+		printf '%s\n' noarp nodelay >>/etc/dhcpcd.conf; dhcpcd --waitip=4 eth0`)
+}
+
+// checkLeaseMoves begins with a client that a script has started as ifupdown does.
+func checkLeaseMoves(t *testing.T, client, pidFile, start string) {
+	for _, program := range []string{client, "dnsmasq"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
 		}
@@ -19,15 +29,17 @@ func TestTheLeaseMovesWithTheAddress(t *testing.T) {
 	m.neighbour("router", "eth0", "10.0.0.254/24", "192.0.2.1/32")
 	m.sh(`ip netns exec router dnsmasq --conf-file=/dev/null --port=0 --no-ping --dhcp-range=10.0.0.10,10.0.0.200,1h --dhcp-authoritative \
 		--dhcp-leasefile=/run/leases --pid-file=/run/dnsmasq --log-facility=/run/dnsmasq.log >/dev/null 2>&1
-		ip link set eth0 up; dhclient -4 -i -pf /run/dhclient.eth0.pid -lf /var/lib/dhcp/dhclient.eth0.leases eth0 >/dev/null 2>&1`) // as ifupdown does
-	m.eventually("dhclient runs", func() bool { return m.sh("cat /run/dhclient.eth0.pid || true") != "" })
+		ip link set eth0 up; { %s; } >/dev/null 2>&1`, start)
+	m.eventually("the client runs", func() bool { return m.sh("cat %s 2>/dev/null || true", pidFile) != "" })
 	lease := m.sh("cut -d' ' -f3 /run/leases")
 	connection := m.connect("router", "192.0.2.1", lease)
 	check := func(link, clients string) {
 		t.Helper()
 		connection()
 		m.equal("the addresses", m.sh("ip -o -4 address show scope global | awk '{ print $2, $4 }'"), link+" "+lease+"/24")
-		m.equal("the clients", m.sh(`for p in /proc/[0-9]*; do cat $p/cmdline 2>/dev/null | tr '\0' ' '; echo; done | awk '$1 == "dhclient" { print $NF }' | sort -u`), clients)
+		m.eventually("the clients are "+clients, func() bool {
+			return m.sh(`ps -eo args | grep '^%s' | grep -ow 'eth0\|vmbr0' | sort -u`, client) == clients
+		})
 		m.equal("the server's leases", m.sh("cut -d' ' -f3 /run/leases"), lease)
 	}
 	const onNIC, onBridge = "eth0 inet dhcp:", "vmbr0 inet dhcp: bridge-ports eth0"

@@ -99,7 +99,9 @@ func (p *planner) attach(have *kernel.Link, master string) {
 			p.Steps[len(p.Steps)-1].Needs = needs
 		}
 	}
-	p.add(Step{Link: have.Name, Action: Attach, Detail: "to " + master, Interrupts: have.Master != "" && p.heirs[have.Master] == "",
+	waitsForSTP := p.links[master].Settings[option.STP] == option.On && p.heirs[have.Name]+p.heirs[have.Master] != ""
+	interrupts := waitsForSTP || have.Master != "" && p.heirs[have.Master] == ""
+	p.add(Step{Link: have.Name, Action: Attach, Detail: "to " + master, Interrupts: interrupts,
 		Operands: Operands{Value: master, Provides: Need{have.Name, attached}, Needs: needs}})
 	p.joinMaster(have, master)
 }
