@@ -13,7 +13,7 @@ func TestOnDebiansKernel(t *testing.T) {
 	if !debiankernel.Running() {
 		t.Parallel()
 	}
-	if !debiankernel.Enter(t, "LINKS_ROUNDS") {
+	if !debiankernel.Enter(t, "LINKS_ROUNDS", "LINKS_SEED") {
 		return
 	}
 	for _, c := range []struct {

@@ -138,7 +138,7 @@ func (g *generator) file() string {
 	return strings.Join(lines, "\n")
 }
 
-// rounds returns how many random cases to run. LINKS_ROUNDS asks for more.
+// rounds returns how many random cases to run. LINKS_ROUNDS asks for more, and LINKS_SEED sets the first.
 func rounds(usual int) int {
 	if n, err := strconv.Atoi(os.Getenv("LINKS_ROUNDS")); err == nil {
 		return n
@@ -172,7 +172,8 @@ func (m *machine) interrupt(short string, after int) bool {
 // was nothing, another file, or half of one. A snapshot leads back, and an empty file leaves nothing.
 func (m *machine) checkRandomPairs(g generator, rounds int, state func() string) {
 	empty := state()
-	for seed := range rounds {
+	first, _ := strconv.Atoi(os.Getenv("LINKS_SEED"))
+	for seed := first; seed < first+rounds; seed++ {
 		g.Rand = rand.New(rand.NewPCG(uint64(seed), 30))
 		a, b, c := g.file(), g.file(), g.file()
 		same := func(what, want string) {
@@ -215,6 +216,20 @@ func TestRandomFilesConverge(t *testing.T) {
 	if m := enter(t); m != nil {
 		m.fourNICs()
 		m.checkRandomPairs(generator{}, rounds(8), m.state)
+	}
+}
+
+func TestABridgeFollowsTheMTUOfItsPortsAfterAnInterruption(t *testing.T) {
+	m := enter(t)
+	if m == nil {
+		return
+	}
+	m.fourNICs()
+	for after, more := 1, true; more; after++ {
+		more = m.interrupt("vmbr0: bridge-ports eth0\neth0: mtu 1450", after)
+		m.set("vmbr0: bridge-ports eth1")
+		m.equal(fmt.Sprint("the MTU after step ", after), m.sh("cat /sys/class/net/vmbr0/mtu"), "1500")
+		m.set("")
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"etcpve/agents/network/links/option"
 	"etcpve/agents/network/links/spec"
 )
 
@@ -142,6 +143,10 @@ func (p *planner) beginIntent() {
 	for name, l := range p.want {
 		if old := p.old[name]; old != nil {
 			l = spec.Merge(old, l)
+		}
+		if l.Settings[option.MTU] == "" && p.followsMTU(l) { // it goes on following while the links below it change
+			l = l.Clone()
+			l.Settings[option.MTU] = option.Auto
 		}
 		p.Intent.Links[name] = l
 	}
