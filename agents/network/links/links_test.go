@@ -281,6 +281,20 @@ func TestSDNWorksBesideTheHost(t *testing.T) {
 	m.equal("the state without SDN", m.state(), before)
 }
 
+func TestTheTimesOfTheSpanningTreeAreNotTakenForDrift(t *testing.T) {
+	m := enter(t)
+	if m == nil {
+		return
+	}
+	m.neighbour("root", "eth0")
+	m.ip("root", "link add switch up type bridge stp_state 1 priority 0 forward_delay 300 hello_time 100; link set eth0 master switch")
+	const stp = "vmbr0: bridge-ports eth0; bridge-stp on; bridge-fd 9"
+	m.set(stp + "; bridge-maxage 10")
+	m.eventually("the bridge has the delay of its root", func() bool { return m.sh("cat /sys/class/net/vmbr0/bridge/forward_delay") == "300" })
+	m.equal("the steps", steps(m.set(stp+"; bridge-maxage 10")), "")
+	m.equal("the steps without an option", steps(m.set(stp)), "vmbr0: set bridge-maxage 20")
+}
+
 func TestSetEndsWithItsContext(t *testing.T) {
 	m := enter(t)
 	if m == nil {

@@ -290,7 +290,7 @@ func (m *machine) state() string {
 	var lines []string
 	for _, l := range all {
 		line := fmt.Sprint(l.Ifname, " ", l.Linkinfo.Kind, " link=", l.Link, " up=", slices.Contains(l.Flags, "UP"), " mtu=", l.MTU, " master=", l.Master, " alias=", l.Ifalias)
-		for _, key := range strings.Fields("id local port learning stp_state ageing_time mcast_snooping vlan_filtering mode miimon xmit_hash_policy protocol neigh_suppress isolated") {
+		for _, key := range strings.Fields("id local port learning stp_state priority mcast_snooping vlan_filtering mode miimon xmit_hash_policy protocol neigh_suppress isolated") {
 			for _, data := range []map[string]any{l.Linkinfo.Data, l.Linkinfo.Slave} {
 				if value, is := data[key]; is && (key != "id" || l.Linkinfo.Kind != "bridge" && fmt.Sprint(value)[0] != '0') {
 					line += fmt.Sprint(" ", key, "=", value)

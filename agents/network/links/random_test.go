@@ -81,7 +81,7 @@ func (g *generator) bridge(name string) {
 		return
 	}
 	g.add(name, "bridge-ports "+strings.Join(append(ports, "none")[:max(1, len(ports))], " "))
-	g.maybe(name, "bridge-stp on; bridge-fd 4", "bridge-ageing 60", "bridge-mcsnoop no", "mtu 1400")
+	g.maybe(name, "bridge-stp on; bridge-fd 4", "bridge-bridgeprio 4096", "bridge-mcsnoop no", "mtu 1400")
 	aware := g.full && g.IntN(2) == 0
 	for _, port := range ports {
 		g.maybe(port, "bridge-learning off", "bridge-arp-nd-suppress on", "bridge-port-isolation on")

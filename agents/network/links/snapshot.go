@@ -57,6 +57,11 @@ func liveLink(in plan.Input, managed *spec.Link) *spec.Link {
 	have, port := in.Kernel.Links[l.Name], in.OVS.Ports[l.Name]
 	if old := in.Record.Links[l.Name]; old != nil {
 		l.Commands, l.Position, l.Implied = old.Commands, old.Position, old.Implied
+		for name, value := range old.Settings {
+			if have != nil && have.Settings[name] == option.Unknown {
+				l.Settings[name] = value
+			}
+		}
 	}
 	if port != nil && (managed.OVS != nil || managed.Master != "" || managed.Kind != spec.Existing) {
 		l.Kind, l.OVS = port.Kind, port.Spec()

@@ -183,11 +183,13 @@ func (l *Link) decodeInfo(info []byte) {
 
 // decodeData reads the attributes of the link's kind.
 func (l *Link) decodeData(data []byte) {
-	hasRootPort := false
+	hasRootPort, topologyChanges := false, false
 	for attr, value := range attributes(data) {
 		switch {
 		case l.Kind == spec.Bridge && attr == unix.IFLA_BR_ROOT_PORT:
 			hasRootPort = binary.NativeEndian.Uint16(value) != 0
+		case l.Kind == spec.Bridge && attr == unix.IFLA_BR_TOPOLOGY_CHANGE:
+			topologyChanges = value[0] != 0
 		case l.Kind == spec.Bond && attr == unix.IFLA_BOND_PRIMARY:
 			l.primary = uint32At(value)
 		case l.Kind == spec.VXLAN && attr == unix.IFLA_VXLAN_LINK:
@@ -195,6 +197,9 @@ func (l *Link) decodeData(data []byte) {
 		default:
 			l.decodeOption(option.Scope(l.Kind), attr, value)
 		}
+	}
+	if topologyChanges { // the kernel shortens it meanwhile
+		l.Settings["bridge-ageing"] = option.Unknown
 	}
 	if hasRootPort { // the kernel shows the times of the spanning tree's root
 		for _, name := range []string{option.ForwardDelay, "bridge-hello", "bridge-maxage"} {

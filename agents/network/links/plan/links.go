@@ -262,8 +262,10 @@ func (p *planner) target(l *spec.Link, o *option.Option) (value string, matters 
 	switch {
 	case o.Name == option.MTU && (removed || p.followsMTU(l)):
 		return p.naturalMTU(have), true
-	case !removed || have.Settings[o.Name] == option.Unknown:
+	case !removed:
 		return "", false
+	case have.Settings[o.Name] == option.Unknown:
+		return o.Default, old.Settings[o.Name] != o.Default
 	case o.Name == option.MAC:
 		value = have.PermanentMAC
 		if l.Kind == spec.Bridge {
@@ -305,6 +307,10 @@ func (p *planner) set(have *kernel.Link, o *option.Option, value string) {
 		step.Needs = []Need{{have.Name, attached}}
 	}
 	p.add(step)
+	if intent := p.Intent.Links[have.Name]; intent != nil && have.Settings[o.Name] == option.Unknown { // only the record can tell the next plan
+		intent = intent.Clone()
+		intent.Settings[o.Name], p.Intent.Links[have.Name] = value, intent
+	}
 	setValue(have, o.Name, value)
 	if o.Name == option.STP && value == option.On && spec.Number(have.Settings, option.ForwardDelay) < 2 {
 		have.Settings[option.ForwardDelay] = "2"
