@@ -155,6 +155,16 @@ func TestCommandsRunOnceAndAreUndone(t *testing.T) {
 		m.equal(c.name, m.sh("cat %s", log), c.want)
 	}
 
+	for _, c := range [][2]string{{stanza("up a"), "a vmbr0 1"}, {stanza("up a", "down b"), "a vmbr0 1\nb vmbr0 1\na vmbr0 1"}} {
+		m.set("")
+		m.sh(": >%s", log)
+		m.set(c[0])
+		restore := m.snapshot(stanza())
+		m.set(stanza())
+		restore()
+		m.equal("a restore repeats only what was undone", m.sh("cat %s", log), c[1])
+	}
+
 	m.CommandTimeout = time.Second
 	m.equal("a command that hangs", m.try("vmbr0: up sleep 600").Err(), "vmbr0: run post-up sleep 600: did not finish within 1s, and was killed")
 	m.CommandTimeout = 0

@@ -22,6 +22,9 @@ type History struct {
 	Index int            `json:",omitempty"` // of the link for which they ran; 0 before it existed
 	Done  []spec.Command `json:",omitempty"` // up commands that have run
 	Due   []spec.Command `json:",omitempty"` // down commands that have yet to run
+
+	// Dropped are up commands that left the file and were not undone. A restore does not repeat them.
+	Dropped []spec.Command `json:",omitempty"`
 }
 
 // Carried is what belongs to somebody else and is to be put back after the steps that destroy it.
@@ -65,6 +68,7 @@ func (r *Record) Ran(link string, index int, c spec.Command) {
 		h.Due = withoutEach(h.Due, []spec.Command{c})
 		return
 	}
+	h.Dropped = withoutEach(h.Dropped, []spec.Command{c})
 	if h.Done = append(slices.Clip(h.Done), c); c.Phase == spec.PostUp {
 		h.Index = index
 	}
@@ -109,7 +113,7 @@ func (r Record) Settle(goal map[string]*spec.Link, failed map[string]bool, index
 		if h.Index == 0 {
 			h.Index = index(name)
 		}
-		if len(l.Commands)+len(h.Done)+len(h.Due) > 0 {
+		if len(l.Commands)+len(h.Done)+len(h.Due)+len(h.Dropped) > 0 {
 			settled.History[name] = &h
 		}
 	}
@@ -178,7 +182,15 @@ func (p *planner) nextHistory(name string, h History) *History {
 		h = History{Due: slices.Concat(h.Due, downs)}
 	default:
 		if vanished := withoutEach(h.Done, want.Commands); len(vanished) > 0 {
-			h.Done, h.Due = withoutEach(h.Done, vanished), slices.Concat(h.Due, withoutEach(downs, want.Commands))
+			undo := withoutEach(downs, want.Commands)
+			if h.Done, h.Due = withoutEach(h.Done, vanished), slices.Concat(h.Due, undo); len(undo) == 0 {
+				h.Dropped = slices.Concat(h.Dropped, vanished)
+			}
+		}
+		if p.Final != nil {
+			pending := withoutEach(want.Commands, h.Done)
+			back := withoutEach(pending, withoutEach(pending, h.Dropped))
+			h.Done, h.Dropped = slices.Concat(h.Done, back), withoutEach(h.Dropped, back)
 		}
 	}
 	return &h
