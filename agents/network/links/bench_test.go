@@ -53,9 +53,10 @@ func BenchmarkThousandPorts(b *testing.B) {
 	if m == nil {
 		return
 	}
+	program := "ifreload"
 	if unpacked != "" {
-		m.sh("mount -t overlay -o lowerdir=%s/usr/share:/usr/share share /usr/share; cp -r %[1]s/etc/network /etc; ln -s /usr/share/ifupdown2/ifupdown2 /run/ifreload", unpacked)
-		b.Setenv("PATH", "/run:"+os.Getenv("PATH"))
+		m.sh("mount -t overlay -o lowerdir=%s/usr/share:/usr/share share /usr/share; cp -r %[1]s/etc/network /etc; ln -s /usr/share/ifupdown2/__main__.py /run/ifreload", unpacked)
+		program = "/usr/bin/python3 /run/ifreload"
 	}
 	m.sh("mkdir -p /run/network /etc/network; for dir in /var/tmp /var/log; do mount -t tmpfs state $dir; done; for dir in /etc/network/if-*.d; do rm -f $dir/*; done")
 	var ports []string
@@ -74,7 +75,7 @@ func BenchmarkThousandPorts(b *testing.B) {
 			b.Fatal(err)
 		}
 		start := time.Now()
-		m.sh("ifreload -a")
+		m.sh("%s -a", program)
 		return time.Since(start)
 	}
 	best := func(measure func(n int) time.Duration) float64 {
@@ -105,7 +106,7 @@ func BenchmarkBridges(b *testing.B) {
 	}
 	text := file(short.String())
 	b.ReportMetric(m.timeSet(text, 4*4094).Seconds(), "s-created")
-	m.equal("the bridges", m.sh("ip -o -4 address show up type bridge | wc -l"), "4094")
+	m.equal("the bridges", m.sh("ip -o -4 address show up | grep -c vnet"), "4094")
 	b.ReportMetric(m.timeSet(text, 0).Seconds(), "s-unchanged")
 	b.ReportMetric(m.timeSet("", 4094).Seconds(), "s-deleted")
 }
