@@ -78,15 +78,14 @@ func BenchmarkThousandPorts(b *testing.B) {
 		m.sh("%s -a", program)
 		return time.Since(start)
 	}
-	best := func(measure func(n int) time.Duration) float64 {
-		return min(measure(2), measure(3), measure(1)).Seconds()
+	mean := func(measure func(n int) time.Duration) float64 {
+		return (measure(2) + measure(3) + measure(1)).Seconds() / 3
 	}
 	m.timeSet(version(1), -1)
-	same := best(func(int) time.Duration { return m.timeSet(version(1), 0) })
-	changed := best(func(n int) time.Duration { return m.timeSet(version(n), 2) })
-	ifreload(version(1))
-	theirSame := best(func(int) time.Duration { return ifreload(version(1)) })
-	theirChanged := best(func(n int) time.Duration { return ifreload(version(n + 3)) })
+	same := mean(func(int) time.Duration { return m.timeSet(version(1), 0) })
+	changed := mean(func(n int) time.Duration { return m.timeSet(version(n), 2) })
+	ifreload(version(1)) // it records its state
+	theirSame, theirChanged := ifreload(version(1)).Seconds(), ifreload(version(4)).Seconds()
 	m.equal("what ifreload did", m.sh("ip -o -4 address show vmbr0 | awk '{ print $4 }'; ls /sys/class/net/vmbr0/brif | wc -l"), "10.0.0.4/24\n1000")
 	b.ReportMetric(1000*same, "ms-unchanged")
 	b.ReportMetric(1000*changed, "ms-changed")
