@@ -57,7 +57,7 @@ var Options = []Option{
 	{In: "POST /storage", Key: "authsupported", Reason: "no storage type uses it"},
 	{In: "POST /nodes/*/apt/update", Key: "quiet", Values: off, Reason: "the task's log has no progress display"},
 	{In: "* /nodes/*/certificates/custom", Key: "restart", Values: "1", Reason: "the API server always uses a new certificate at once"},
-	{In: "PUT /nodes/*/network", Key: "regenerate-frr", Values: off, Reason: "FRR is not configured"},
+	{In: "PUT /nodes/*/network", Key: "regenerate-frr", Values: off, Reason: "the SDN agent always keeps the configuration of FRR current"},
 	{In: "POST /nodes/*/storage/*/upload", Key: "tmpfilename", Reason: "an upload is written straight to the storage"},
 	{In: "PUT /nodes/*/subscription", Key: "key", Reason: noLicence},
 	{In: "POST /nodes/*/subscription", Key: "force", Values: off, Reason: noLicence},
