@@ -97,7 +97,7 @@ func (d domain) addresses(ctx context.Context, c *method.Call) (any, error) {
 }
 
 func addressesOf(g layout.Guest, s *guest.Section) method.Record {
-	macs, ips := []string{}, []string{}
+	macs, ips, bridges := []string{}, []string{}, []string{}
 	for _, key := range s.Keys() {
 		if series, _, _ := guest.Series(key); series != "net" && series != "ipconfig" {
 			continue
@@ -106,6 +106,9 @@ func addressesOf(g layout.Guest, s *guest.Section) method.Record {
 		if mac := values["macaddr"] + values["hwaddr"]; mac != "" {
 			macs = append(macs, mac)
 		}
+		if values["bridge"] != "" {
+			bridges = append(bridges, values["bridge"])
+		}
 		for _, cidr := range []string{values["ip"], values["ip6"]} {
 			if ip, _, isStatic := strings.Cut(cidr, "/"); isStatic {
 				ips = append(ips, ip)
@@ -113,5 +116,5 @@ func addressesOf(g layout.Guest, s *guest.Section) method.Record {
 		}
 	}
 	agent, _ := s.Values(g.Kind, "agent")
-	return method.Record{"vmid": int64(g.VMID), "macs": macs, "ips": ips, "agent": method.Flag(schema.IsTrue(agent["enabled"], false))}
+	return method.Record{"vmid": int64(g.VMID), "macs": macs, "ips": ips, "bridges": bridges, "agent": method.Flag(schema.IsTrue(agent["enabled"], false))}
 }

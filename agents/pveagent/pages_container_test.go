@@ -30,7 +30,7 @@ func TestLifeOfAContainerInTheBrowser(t *testing.T) {
 
 	// Control groups are the machine's, whatever else runs on it.
 	vmid := fmt.Sprint(100000 + os.Getpid()*8%800000)
-	v.does("#/guests", "Create", "Create container", "vmid="+vmid, "hostname=box", "memory=64", "diskSize=0.05", "medium=local:vztmpl/busybox-1_amd64.tar.gz", "Create", ".")
+	v.does("#/guests", "Create", "Create container", "vmid="+vmid, "hostname=box", "memory=64", "rootfs:size=0.05", "ostemplate=local:vztmpl/busybox-1_amd64.tar.gz", "Create", ".")
 	v.does("Resource tree", vmid+" box", "Options", "@Console mode", "cmode=shell", "Save", ".", "Console", "Start")
 	v.shell(`printf '\033[38;2;1;2;3mis %d\n' $((6*7)); hostname | tee /mark`, `is\s42\s+box`)
 	v.until(`all(".xterm-rows span").some((s) => s.style.color === "rgb(1, 2, 3)")`)
@@ -39,11 +39,13 @@ func TestLifeOfAContainerInTheBrowser(t *testing.T) {
 	v.shell("echo was $(cat /mark)", `was\sbox`)
 
 	file := "nodes/n2/lxc/" + vmid + ".conf"
-	v.does("Hardware", "@Memory", "memory=96", "Save", ".", "File", "?+memory: 96", "Restore this version")
+	v.does("Hardware", "@Memory", "memory=96", "Save", ".", "File", "?+memory: 96", "Undo this change", "?What would happen?", "Undo this change", ".")
 	v.saved(file, "memory: 64\n")
 	v.does("Stop", "Stop", ".", "More", "Take snapshot", "snapname=before", "Take snapshot", ".")
-	v.does("Network", "Add", "Network device (net0)", "net0.bridge=vmbr0", "Save", ".", "?name=eth0")
-	v.does("Snapshots", "before: More", "Roll back", "Roll back", ".", "Network", "?Host name", "!name=eth0")
+	v.does("Network", "Add", "Network device", "?Bridge")
+	v.until(`all('input[name="net0.bridge"]').length`) // the node has no bridge to choose
+	v.does("net0.bridge=vmbr0", "Add", ".", "?vmbr0, DHCP")
+	v.does("Snapshots", "before: More", "Roll back", "Roll back", ".", "Network", "?Host name", "!vmbr0")
 	v.does("More", "Clone", "newid=100", "hostname=other", "Clone", ".")
 	v.saved("nodes/n2/lxc/100.conf", "hostname: other\n")
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -30,7 +31,11 @@ func (v *visitor) preparesDisk() {
 	v.does("#/node/n1/disks")
 	for _, step := range []struct{ action, gpt string }{{"Initialize with GPT", "yes"}, {"Wipe", "no"}} {
 		v.acts(loop, step.action)
-		v.does("?n1: "+loop+",", step.action, ".")
+		v.says("n1: " + loop + ",")
+		if step.action == "Wipe" {
+			v.set("proof", filepath.Base(loop))
+		}
+		v.does(step.action, ".")
 		v.until(`all("tbody tr").some(({ cells }) => cells[0]?.textContent === %q && cells[3].textContent === %q)`, loop, step.gpt)
 	}
 }
@@ -44,7 +49,7 @@ func (v *visitor) fetchesAppliance() {
 	v.must(os.WriteFile(source+"/"+name, []byte(content), 0o644))
 	v.write("aplinfo.cfg", source+"\n")
 	v.onNode(1, "exec -a pveam pveagent update")
-	v.does("#/storage/n1/local", "Download", "Container templates", "template="+name, "Download", ".", "?vztmpl/"+name)
+	v.does("#/storage/n1/local", "Download", "Container templates", name+": Download", ".", "?vztmpl/"+name)
 }
 
 // formsCluster makes a cluster of two new nodes.

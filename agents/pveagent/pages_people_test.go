@@ -15,12 +15,12 @@ import (
 
 // goesBack finds what has changed since a moment, and restores it.
 func (v *visitor) goesBack() {
-	v.write("datacenter.cfg", "keyboard: de\n")
+	v.write("datacenter.cfg", "max_workers: 2\n")
 	then := time.Now()
 	v.await("the next second", func() bool { return time.Now().Unix() > then.Unix() })
-	v.does("#/settings", "Options: Edit", "keyboard=fr", "Save", ".")
-	v.does("#/past", "moment="+then.Format("2006-01-02T15:04:05"), "?Earlier version", "!user.cfg", "@datacenter.cfg", "?-keyboard: de", "?+keyboard: fr", "Restore this version", ".")
-	v.saved("datacenter.cfg", "keyboard: de\n")
+	v.does("#/settings", "Options: Edit", "max_workers=3", "Save", ".")
+	v.does("#/past/files", "moment="+then.Format("2006-01-02T15:04:05"), "?Earlier version", "!user.cfg", "@datacenter.cfg", "?-max_workers: 3", "?+max_workers: 2", "Restore this version", ".")
+	v.saved("datacenter.cfg", "max_workers: 2\n")
 }
 
 // readsGraphs points at the middle of each period, on a storage that was measured for more than a year.
@@ -105,6 +105,7 @@ func (v *visitor) hasFewRights() {
 	for _, route := range v.routes("guests", "guest/100", "node/n1") {
 		v.opens(route)
 	}
+	v.does("#/guest/100/hardware", "?64 MiB", "!Edit")
 	v.does("#/guest/100/file", "memory=128", "Save lines: 1", "?You lack a privilege", "Cancel", "More", "?Back up now", "!Migrate")
 	v.does("#/guest/101", "?you may not see it")
 }
@@ -115,7 +116,7 @@ func (v *visitor) routes(objects ...string) (all []string) {
 	v.Helper()
 	for _, object := range objects {
 		v.opens("#/" + object)
-		found, err := browser.Run(v.at, browser.Evaluate[[]string](`[...document.querySelectorAll(".tabs a")].map((a) => a.hash).filter((to) => !/n1.(console|updates)/.test(to))`))
+		found, err := browser.Run(v.at, browser.Evaluate[[]string](`[...document.querySelectorAll(".tabs a")].map((a) => a.hash).filter((to) => !/n1.console|updates|maintenance/.test(to))`))
 		v.must(err)
 		all = append(all, found...)
 	}
@@ -132,13 +133,21 @@ func (v *visitor) opens(route string) {
 	}
 }
 
+// designedForms are the steps that open the forms with a layout of their own.
+var designedForms = []string{
+	"#/node/n1|More|Create VM", "#/node/n1|More|Create container", "#/guest/100/hardware|Add|Hard disk", "#/guest/100/options|@Boot order",
+	"#/storages|Definitions: Add|content:backup=1", "#/backupJobs|Backup jobs: Add|selection=these", "#/firewall|Rules: Add", "#/permissions/users|Users: Add",
+	"#/node/n1/network|Interfaces: Add", "#/highAvailability|Rules: Add",
+}
+
 // checksViews has axe check the views for WCAG 2.2 AA, on a phone in the dark and on a desk by
 // day. Unless it is thorough, each view has its turn on one of them.
 func (v *visitor) checksViews(thorough bool) {
 	rules, err := os.ReadFile("../web/vendor/axe-core/axe.min.js")
 	v.must(err)
 	v.script(string(rules))
-	routes := append(v.routes("guests", "guest/100", "node/n1", "storage/n1/local"), "#/guest/102/network", "#/account", "#/file/storage.cfg")
+	routes := append(v.routes("guests", "guest/100", "node/n1", "storage/n1/local"), "#/guest/102/network", "#/account", "#/file/storage.cfg",
+		"#/manual/qm.conf.5", "#/past/files", "#/past/transaction", "#/permissions/permissions", "#/permissions/tokens", "#/permissions/realms", "#/sdn/vnets")
 	for turn, theme := range []string{"dark", "light"} {
 		v.do(browser.EmulateViewport([]int64{360, 1440}[turn], 740))
 		v.script(fmt.Sprintf("document.documentElement.style.colorScheme = %q", theme))
@@ -152,9 +161,17 @@ func (v *visitor) checksViews(thorough bool) {
 		v.checks("the frame", "html")
 		v.does("Add")
 		v.checks("a menu", "dialog")
-		v.does("Network device (net0)", "net0.tag=1")
+		v.does("Network device", "net0.tag=1")
 		v.checks("a form", "dialog")
 		v.press("Cancel")
+		for i, steps := range designedForms {
+			if thorough || i%2 == turn {
+				v.does(strings.Split(steps, "|")...)
+				v.until(`all("form").some((form) => form.closest("dialog")?.scrollWidth <= innerWidth) /* %s */`, steps)
+				v.checks(steps+" "+theme, "dialog")
+				v.press("Cancel")
+			}
+		}
 	}
 	v.Logf("axe has checked %d views", len(routes))
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -16,18 +17,18 @@ type thing struct {
 }
 
 var things = []thing{
-	{"permissions", "Groups", "ops", "groupid=ops", "comment=keeps things running", "user.cfg", "group:ops::keeps"},
-	{"permissions", "Users", "eve@pve", "userid=eve@pve|password=open-sesame|expire=2040-01-01", "email=eve@example.org", "user.cfg", "2208988800:::eve@example.org"},
-	{"permissions", "Roles", "Looker", "roleid=Looker|privs=VM.Audit", "privs=VM.Console", "user.cfg", "role:Looker:VM.Audit,VM.Console:"},
-	{"permissions", "Permissions", "/vms admin@pve PVEVMUser", "path=/vms|users=admin@pve|roles=PVEVMUser", "", "user.cfg", "acl:1:/vms:admin@pve:PVEVMUser:"},
-	{"permissions", "Realms", "sso", "realm=sso|type=openid|issuer-url=https://127.0.0.1:1/|client-id=page", "comment=one way in", "domains.cfg", "comment one way in"},
+	{"permissions/groups", "Groups", "ops", "groupid=ops", "comment=keeps things running", "user.cfg", "group:ops::keeps"},
+	{"permissions/users", "Users", "eve@pve", "login=eve|password=open-sesame|password-again=open-sesame|expire=2040-01-01", "email=eve@example.org", "user.cfg", "2208988800:::eve@example.org"},
+	{"permissions/roles", "Roles", "Looker", "roleid=Looker|privs=VM.Audit", "privs=VM.Console", "user.cfg", "role:Looker:VM.Audit,VM.Console:"},
+	{"permissions/permissions", "Permissions", "/vms admin@pve PVEVMUser", "path=/vms|who=admin@pve|roles=PVEVMUser", "", "user.cfg", "acl:1:/vms:admin@pve:PVEVMUser:"},
+	{"permissions/realms", "Realms", "sso", "realm=sso|type=openid|issuer-url=https://127.0.0.1:1/|client-id=page", "comment=one way in", "domains.cfg", "comment one way in"},
 	{"highAvailability", "Guests", "vm:100", "sid=vm:100|state=ignored", "comment=matters", "ha/resources.cfg", "comment matters"},
-	{"highAvailability", "Rules", "here", "rule=here|type=node-affinity|resources=vm:101|nodes=n1", "comment=near", "ha/rules.cfg", "comment near"},
-	{"storages", "Definitions", "more", "storage=more|type=dir|path=/run/etcpve/more|content=iso", "content=images", "storage.cfg", "content iso,images"},
+	{"highAvailability", "Rules", "here", "rule=here|type=node-affinity|Select vm:101|nodes:n1=1", "comment=near", "ha/rules.cfg", "comment near"},
+	{"storages", "Definitions", "more", "storage=more|type=dir|path=/run/etcpve/more|content:rootdir=0", "content:snippets=1", "storage.cfg", "content images,snippets"},
 	{"firewall", "Rules", "0", "macro=SSH", "comment=from outside", "firewall/cluster.fw", "IN SSH(ACCEPT) # from outside"},
 	{"firewall", "Security groups", "web", "group=web", "comment=sites", "firewall/cluster.fw", "[group web] # sites"},
 	{"guest/100/firewall", "Aliases", "office", "name=office|cidr=10.1.0.0/16", "comment=desks", "firewall/100.fw", "office 10.1.0.0/16 # desks"},
-	{"backupJobs", "Backup jobs", "nightly", "schedule=2099-01-01|storage=local|vmid=100|All settings|id=nightly", "comment=sleep well", "jobs.cfg", "comment sleep well"},
+	{"backupJobs", "Backup jobs", "nightly", "schedule=2099-01-01|storage=local|selection=these|Select 100|All settings|id=nightly", "comment=sleep well", "jobs.cfg", "comment sleep well"},
 	{"pools", "Pools", "web", "poolid=web", "comment=sites", "user.cfg", "pool:web:sites:"},
 	{"settings", "Metric servers", "graph", "id=graph|type=graphite|server=127.0.0.1|port=2003|disable=1", "port=2004", "status.cfg", "port 2004"},
 	{"mappings", "USB devices", "stick", "id=stick|map.node=n1|map.id=1234:5678", "map.id=1234:9999", "mapping/usb.cfg", "id=1234:9999"},
@@ -36,6 +37,9 @@ var things = []thing{
 	{"notifications", "Matchers", "errors", "name=errors|target=mail-to-root", "match-severity=error", "notifications.cfg", "match-severity error"},
 	{"node/n1/network", "Interfaces", "vmbr7", "iface=vmbr7|cidr=10.7.0.1/24", "comments=inner", "../network/interfaces.new", "10.7.0.1/24"},
 }
+
+// shownAs are the changes that a list shows in other words.
+var shownAs = map[string]string{"content:snippets=1": "Snippet"}
 
 // TestRegistersInTheBrowser adds, changes and removes one of everything that is kept in lists,
 // and then looks at the pages as different people do.
@@ -54,7 +58,7 @@ func TestRegistersInTheBrowser(t *testing.T) {
 		v.part(one.at+" "+one.list, one.lives)
 	}
 	v.part("why HA chose a node", func(v *visitor) {
-		v.does("#/guest/101", "?Why this node", "?stopped on n1", "#/highAvailability", "?Default (1)")
+		v.does("#/guest/101", "?Why this node", "?stopped on n1", "#/highAvailability", "?Armed:", "?101 kept", "#/guest/101", "More", "High availability", "?Requested state", "Cancel")
 	})
 	v.part("a rule on a phone", (*visitor).readsRule)
 	v.part("a moment", (*visitor).goesBack)
@@ -77,7 +81,7 @@ func (one thing) lives(v *visitor) {
 	if _, value, ok := strings.Cut(one.change, "="); ok {
 		v.acts(one.name, "Edit")
 		v.does(one.change, "Save", ".")
-		v.until(`all('table[aria-label=%q]')[0].textContent.includes(%q)`, one.list, value)
+		v.until(`all('table[aria-label=%q]')[0].textContent.includes(%q)`, one.list, cmp.Or(shownAs[one.change], value))
 	}
 	v.saved(one.file, one.says)
 	v.acts(one.name, "Remove")

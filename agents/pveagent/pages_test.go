@@ -106,14 +106,14 @@ func (v *visitor) open(address string) {
 
 var expectedComplaint = regexp.MustCompile(`^Failed to load resource|^WebSocket connection to|^Failed (when|while) connect`)
 
-// part runs a subtest at the same browser. One that fails leaves no dialog to the next.
+// part runs a subtest at the same browser. One that fails leaves no dialog or note to the next.
 func (v *visitor) part(name string, test func(*visitor)) {
 	if !v.TB.(*testing.T).Run(name, func(t *testing.T) {
 		own := *v
 		own.TB = t
 		test(&own)
 	}) {
-		v.script(`document.querySelectorAll("dialog").forEach((d) => d.close())`)
+		v.script(`document.querySelectorAll("dialog").forEach((d) => d.close()); document.querySelectorAll(".note button:last-child").forEach((b) => b.click())`)
 	}
 }
 
@@ -230,11 +230,12 @@ func (v *visitor) press(name string) {
 	})`, end, loose)
 }
 
-// set fills in a field, ticks it, or chooses from its list.
+// set fills in a field, ticks it, or chooses from its list or its radio buttons.
 func (v *visitor) set(name, value string) {
 	v.Helper()
-	v.until(`all('[name=%q]').slice(0, 1).some((field) => {
-		const value = %q;
+	v.until(`all('[name=%q]').filter((field) => field.type !== "radio" || field.value === %q).slice(0, 1).some((field) => {
+		const value = %[2]q;
+		if (field.type === "radio") return !field.click();
 		if (field.options && ![...field.options].some((o) => o.value === value)) return false;
 		if (field.type === "checkbox") return field.checked === (value === "1") || !field.click();
 		field.value = value;
@@ -263,7 +264,7 @@ func (v *visitor) uploads(file string) {
 	v.Helper()
 	v.does("#/storage/n2/local", "?Upload")
 	v.do(browser.SetUploadFiles(browser.CSS("input[type=file]"), []string{file}))
-	v.says("/" + filepath.Base(file))
+	v.until(`all("tbody")[0]?.innerText.includes(%q)`, "/"+filepath.Base(file))
 }
 
 // downloads presses a button, and returns the text of the file that the browser saves.

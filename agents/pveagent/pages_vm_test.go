@@ -47,8 +47,10 @@ func TestLifeOfAVMInTheBrowser(t *testing.T) {
 	}
 	v.part("file and undo", (*visitor).edits)
 	v.part("console", (*visitor).keepsTheConsole)
+	v.part("maintenance", (*visitor).maintains)
 	v.part("snapshot and clone", (*visitor).multiplies)
 	v.part("serial port, SPICE and pause", (*visitor).usesOtherConsoles)
+	v.part("replication", (*visitor).replicates)
 	v.part("failures", (*visitor).outlastsFailures)
 }
 
@@ -62,9 +64,10 @@ func (v *visitor) uploadsImage(name string, code []byte) {
 
 func (v *visitor) installs() {
 	v.uploadsImage("painter", painter)
-	v.does("Create VM", "name=no name", "memory=32", "cores=1", "diskSize=1", "medium=local:iso/painter.iso", "Create")
+	v.does("Create VM", "name=no name", "memory:unit=1", "memory=32", "cores=1", "scsi0:size=1", "ide2.file=local:iso/painter.iso", "Create")
 	v.until(`all("[name=name][aria-invalid=true]").length`)
-	v.does("name=first", "As a command", "?pvesh create /nodes/n1/qemu --", "Create", ".", "100 first", "Console", "Start")
+	v.does("name=first", "As a command", "?pvesh create /nodes/n1/qemu --", "Create", ".")
+	chore{"start with a console", 3, "100 first|Console|Start"}.costs(v)
 	v.sees(blue)
 }
 
@@ -83,10 +86,10 @@ func (v *visitor) edits() {
 	v.does("text="+strings.Replace(v.read(example), "name: second", "name: third", 1), "Tasks", "?Only failed", "File", "?+name: third", "Save lines: 1")
 	v.saved(example, "name: third\n")
 	v.until(`/%s[^]*\+name: third/.test(all(".history li")[0].innerText)`, visitorName)
-	v.press("Restore this version")
+	v.does("Undo this change", "?What would happen?", "Undo this change", ".")
 	v.saved(example, "name: second\n")
 	v.does("cores=2", "What would happen?", "?cores: needs restart", "Cancel")
-	v.does("Hardware", "cores: Edit", "cores=2", "?+cores: 2", "Save", ".", "?pending 1 → 2", "cores: More", "Revert", "!pending")
+	v.does("Hardware", "cores: Edit", "cores=2", "?+cores: 2", "Save", ".", "?pending 1 → 2", "cores: Revert", "!pending")
 }
 
 // keepsTheConsole watches the screen beside a second viewer, through a migration and a restart.
@@ -105,11 +108,10 @@ func (v *visitor) keepsTheConsole() {
 	v.sees(green)
 	v.until(`first.isConnected`)
 
-	v.does("More", "Migrate", "target=n2", "Migrate", ".")
+	chore{"migrate", 3, "100 second|Migrate|?Target node|Migrate|."}.costs(v)
 	v.until(`all(".heading a")[0].textContent === "n2" && !first.isConnected`)
 	v.sees(green) // so it has not booted again
-	v.press("Send keys to the guest")
-	v.types("4")
+	v.does("Clipboard", "clipboard=4", "Type it")
 	other.sees(red)
 	other.do(browser.Navigate("about:blank"))
 	v.does("Stop", "Stop", ".", "?not running", "Start")
@@ -119,14 +121,14 @@ func (v *visitor) keepsTheConsole() {
 // multiplies takes the guest back to a snapshot, clones it, and removes it.
 func (v *visitor) multiplies() {
 	const file = "nodes/n2/qemu-server/100.conf"
-	v.does("File", "?+name: third") // from before the migration
-	v.does("Snapshots", "Snapshots: Take snapshot", "snapname=before", "Take snapshot", ".", "?you are here")
+	v.does("#/guest/100/file", "?+name: third") // from before the migration
+	v.does("Snapshots", "Snapshots: Take snapshot", "snapname=before", "vmstate=0", "Take snapshot", ".", "?you are here")
 	v.does("Options", "name: Edit", "name=mistake", "Save", ".", "?100 mistake")
 	v.does("Snapshots", "before: Roll back", "Roll back", ".", "?100 second")
 	v.does("More", "Clone", "name=other", "target=n3", "Clone", ".")
 	v.saved("nodes/n3/qemu-server/101.conf", "name: other\n")
 	v.does("#/guests", "?101 other", "Select all", "More", "Take snapshot", "snapname=before", "Take snapshot", "?1 of 2 · failed: 1", "Close")
-	v.does("Recent tasks", "@Snapshot 101", "?n3 · "+visitorName+" · OK", "Close", "Recent tasks")
+	v.does("Recent tasks", "@Snapshot 101 other", "?n3 · "+visitorName+" · OK", "Close", "Recent tasks")
 	v.removes("100", file)
 }
 
@@ -154,9 +156,29 @@ func (v *visitor) usesOtherConsoles() {
 	v.does("Stop", ".")
 }
 
+// replicates copies a VM's local disk to another node, and sees the age of the copy.
+func (v *visitor) replicates() {
+	v.write("storage.cfg", v.read("storage.cfg")+"\ndir: own\n\tpath /run/etcpve/own\n\tcontent images\n")
+	v.write("nodes/n1/qemu-server/103.conf", "name: copied\nmemory: 32\nscsi0: own:0.001\n")
+	v.saved("nodes/n1/qemu-server/103.conf", "vm-103-disk-0")
+	v.does("#/guest/103/replication", "Replication: Add", "target=n2", "schedule=2099-01-01", "Add", ".", "103-0: Run now")
+	v.until(`all('[aria-label="Copies"] tbody tr').some((row) => /copied on n2\s+\d+ (s|min).*complete/s.test(row.innerText))`)
+	v.onNode(2, "ls /run/etcpve/own/images/103/*disk-0*")
+}
+
+// maintains empties a node by a task on the nodes, and brings its running VM back.
+func (v *visitor) maintains() {
+	v.does("#/node/n2/maintenance", "?Running here: 100 second", "target=n1", "Move the guests away: Migrate", "Migrate", ".", "?No guest is running")
+	v.saved(example, "name: second\n")
+	v.does("Bring the guests back: Migrate", "Migrate", ".", "?Running here: 100 second")
+	v.saved("nodes/n2/qemu-server/100.conf", "name: second\n")
+}
+
 func (v *visitor) removes(vmid, file string) {
 	v.Helper()
-	v.does("#/guest/"+vmid, "More", "Remove", "?removed for good", "Remove", ".")
+	v.does("#/guest/"+vmid, "More", "Remove", "?removed for good", "?-disk-0", "proof=1", "Remove")
+	v.until(`all("[name=proof]:invalid").length`)
+	v.does("proof="+vmid, "Remove", ".")
 	v.await("the end of "+file, func() bool { return v.read(file) == "" })
 }
 

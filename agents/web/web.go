@@ -34,6 +34,9 @@ func Handler(other http.Handler) http.Handler {
 		if part, ok := strings.CutPrefix(r.URL.Path, Below); ok {
 			name, cache = part, "public, max-age=31536000, immutable"
 		}
+		if path.Ext(name) == ".txt" { // a man page keeps its name when it changes
+			cache = "no-cache"
+		}
 		text, err := fs.ReadFile(built, path.Join("dist", path.Clean("/"+name)+".gz"))
 		switch {
 		case err != nil && name == "index.html":
@@ -58,5 +61,6 @@ var kinds = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
 	".js":   "text/javascript; charset=utf-8",
+	".txt":  "text/plain; charset=utf-8",
 	".svg":  "image/svg+xml",
 }

@@ -52,7 +52,26 @@ func bundle() error {
 		index = bytes.ReplaceAll(index, []byte("{"+entry+filepath.Ext(name)+"}"), []byte(name))
 	}
 	files["index.html"] = index
+	if err := addManual(files); err != nil {
+		return err
+	}
 	return write(files)
+}
+
+// addManual adds the sources of the man pages, and a list of them.
+func addManual(files map[string][]byte) error {
+	pages, err := filepath.Glob("man/*.[1-8]")
+	if err != nil {
+		return err
+	}
+	for i, page := range pages {
+		pages[i] = filepath.Base(page)
+		if files["manual-"+pages[i]+".txt"], err = os.ReadFile(page); err != nil {
+			return err
+		}
+	}
+	files["manual-index.txt"] = []byte(strings.Join(pages, "\n"))
+	return nil
 }
 
 func write(files map[string][]byte) error {

@@ -128,6 +128,8 @@ export type Property = {
 	format?: string | Properties;
 	items?: Property;
 	default_key?: number;
+	/** It is the default key, but is written with its name. */
+	named?: boolean;
 	alias?: string;
 	keyAlias?: string;
 	/** Another parameter that has to come with it. */

@@ -3,7 +3,7 @@
 
 import { nameOf, type Resource } from "./store";
 
-const fields = ["name", "vmid", "node", "status", "tags", "pool", "type", "storage"] as const;
+const fields = ["name", "vmid", "node", "status", "tags", "pool", "type", "storage", "ips", "macs"] as const;
 
 /** What can be found of an object, in lower case: its name, its ID, and a line for each field. */
 type Entry = { of: Resource; name: string; id: string; text: string };
@@ -16,7 +16,7 @@ function entryOf(r: Resource): Entry {
 	return { of: r, name: (r.name ?? nameOf(r)).toLowerCase(), id: String(r.vmid ?? ""), text: text.toLowerCase() };
 }
 
-const aliases: Record<string, string> = { tag: "tags", id: "vmid", state: "status" };
+const aliases: Record<string, string> = { tag: "tags", id: "vmid", state: "status", ip: "ips", mac: "macs" };
 
 function testsOf(words: string): ((e: Entry) => boolean)[] {
 	return words
@@ -25,8 +25,8 @@ function testsOf(words: string): ((e: Entry) => boolean)[] {
 		.map((word) => {
 			const not = word.startsWith("-");
 			const whole = not ? word.slice(1) : word;
-			const [field, wanted = ""] = whole.split(":", 2) as [string, string?];
-			const line = whole.includes(":") ? fields.map(String).indexOf(aliases[field] ?? field) : -1;
+			const [, field = "", wanted = ""] = /^([^:]*):(.*)/.exec(whole) ?? [];
+			const line = field ? fields.map(String).indexOf(aliases[field] ?? field) : -1;
 			return (e) => (line < 0 ? e.text.includes(whole) : !!e.text.split("\n", line + 1)[line]?.includes(wanted)) !== not;
 		});
 }
@@ -39,7 +39,7 @@ export function search(all: Resource[], words: string): Resource[] {
 	indexes.set(all, index);
 	const ranks: Resource[][] = [[], [], []];
 	for (const { of, name, id } of testsOf(wanted).reduce((left, test) => left.filter(test), index)) {
-		ranks[name === wanted || id === wanted ? 0 : name.startsWith(wanted) || id.startsWith(wanted) ? 1 : 2]?.push(of);
+		ranks[name === wanted || id === wanted || of.ips?.split(", ").includes(wanted) ? 0 : name.startsWith(wanted) || id.startsWith(wanted) ? 1 : 2]?.push(of);
 	}
 	return ranks.reduce((best, next) => best.concat(next));
 }

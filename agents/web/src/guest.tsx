@@ -1,20 +1,23 @@
 // The actions on guests: one table for the heading of a guest, its context menu, and many guests at once.
 
 import { useState } from "preact/hooks";
-import { ask, at, type Values } from "./api";
-import { bytes } from "./numbers";
+import { ask, at, Refusal, type Values } from "./api";
+import { ago, bytes, sizeOf } from "./numbers";
 import type { Offers } from "./parts/actions";
 import { many } from "./parts/bulk";
-import { choice, FormSubject, storagesFor } from "./parts/choices";
-import { confirm, Dialog, DialogForm, Failure, show } from "./parts/dialog";
-import { Field } from "./parts/field";
-import { type Form, openForm, type Typed } from "./parts/form";
-import { useLoad } from "./parts/load";
-import { run, sure } from "./parts/task";
-import { may } from "./rights";
-import { go, routeOf } from "./router";
-import { diskContent, guestMethod, guestPath, nameOf, onlineNodes, type Resource, serviceID, snapshot, tagsOf } from "./store";
-import { type Text, t } from "./texts";
+import { choice, FormSubject, listOf, storagesFor } from "./parts/choices";
+import { change, settings } from "./parts/configuration";
+import { confirm, Dialog, DialogForm, Failure, Proof, show, useAttempt } from "./parts/dialog";
+import { Field, isOn } from "./parts/field";
+import { type Editor, type Form, openForm, Part, Setting, Settings, type Typed } from "./parts/form";
+import { once, useLoad } from "./parts/load";
+import { configFile } from "./parts/status";
+import { begun, run, sure } from "./parts/task";
+import { useVolumes } from "./parts/volumes";
+import { isRoot, may } from "./rights";
+import { go, openWindow, routeOf } from "./router";
+import { type Draft, diskContent, guestMethod, guestPath, keepDraft, nameOf, onlineNodes, type Resource, serviceID, snapshot } from "./store";
+import { labelOf, type Text, t } from "./texts";
 
 type Power = {
 	name: Text;
@@ -26,6 +29,8 @@ type Power = {
 	daily?: boolean;
 	/** What is lost, if something is. */
 	loses?: Text;
+	/** The parameters of the cluster's bulk action of this name, if there is one. */
+	bulk?: Values;
 };
 
 const runs = (g: Resource) => g.status === "running";
@@ -36,9 +41,9 @@ export const isUp = (g: Resource) => runs(g) || g.status === "paused";
 export const hidesMemory = (g: Resource) => g.type === "qemu" && isUp(g) && !!g.memhost && g.mem === g.memhost;
 
 const powers: Power[] = [
-	{ name: "start", fits: (g) => g.status === "stopped" && !g.template, daily: true },
+	{ name: "start", fits: (g) => g.status === "stopped" && !g.template, daily: true, bulk: {} },
 	{ name: "resume", fits: (g) => g.status === "paused", daily: true },
-	{ name: "shutdown", fits: runs, daily: true, loses: "sureInterrupt" },
+	{ name: "shutdown", fits: runs, bulk: { "force-stop": 0 }, daily: true, loses: "sureInterrupt" },
 	{ name: "reboot", fits: runs, daily: true, loses: "sureInterrupt" },
 	{ name: "stop", values: { "overrule-shutdown": 1 }, fits: isUp, daily: true, loses: "sureStop" },
 	{ name: "suspend", fits: runsAsVM },
@@ -56,15 +61,27 @@ const forEach = (title: string, guests: Resource[], act: (g: Resource) => Promis
 		guests.map((g) => ({ name: nameOf(g), act: () => act(g) })),
 	);
 
+/** Has the nodes do something to guests, in their start order. That goes on without the page. */
+export const onNodes = async (title: string, action: string, vmids: unknown[], values: Values = {}) =>
+	begun(`${title} (${vmids.length})`, await ask("POST", `/cluster/bulk-action/guest/${action}`, { ...values, vms: vmids.map(String) }));
+
 /** Changes the power state of guests, after a question if they can lose by it. */
-function switchPower({ name, verb = name, values, fits, loses }: Power, chosen: Resource[]) {
+function switchPower({ name, verb = name, values, fits, loses, bulk }: Power, chosen: Resource[]) {
 	const guests = chosen.filter(fits);
 	// A shutdown that high availability has asked for cannot be overruled.
 	const call = (g: Resource): ["POST", string, Values?] => ["POST", `${guestPath(g)}/status/${verb}`, g.hastate && name === "stop" ? {} : values];
 	const text = loses && t(loses, namesOf(guests));
 	const [only, other] = guests;
 	if (only && !other) return text ? sure({ to: nameOf(only), name: t(name), text, call: call(only) }) : run(`${nameOf(only)}: ${t(name)}`, ...call(only));
-	const act = async () => forEach(t(name), guests, (g) => ask(...call(g)));
+	const act = async () =>
+		bulk
+			? onNodes(
+					t(name),
+					name,
+					guests.map((g) => g.vmid),
+					bulk,
+				)
+			: forEach(t(name), guests, (g) => ask(...call(g)));
 	return text ? confirm({ title: t(name), text, verb: t(name), act }) : act();
 }
 
@@ -85,14 +102,59 @@ export const guestForm = (g: Resource, name: Text, method: string, form: Omit<Fo
 		...form,
 	});
 
-async function clone(g: Resource) {
-	const [newid, snapshots] = await Promise.all([ask("GET", "/cluster/nextid"), ask<{ name: string }[]>("GET", `${guestPath(g)}/snapshot`)]);
-	await guestForm(g, "clone", "POST /clone", {
-		fields: ["newid", "name", "hostname", "target", "storage", "pool", g.template ? "full" : "snapname"],
-		choices: { snapname: snapshots.filter((s) => s.name !== "current").map((s) => choice(s.name)) },
-		begin: { newid: String(newid) },
-	});
+export const readConfig = (g: Resource) => ask<Record<string, unknown>>("GET", `${guestPath(g)}/config`);
+
+/** Writes changed settings into the draft of a guest's file. */
+async function collect(g: Resource, changes: Typed) {
+	const path = configFile(g);
+	const base = snapshot().drafts[path]?.base ?? (await ask<NonNullable<Draft["base"]>>("GET", "/etcpve/file", { path }));
+	const text = snapshot().drafts[path]?.text ?? base.text;
+	const pending = settings(text.split(/^\[PENDING\]$/im)[1] ?? "").map((s) => s.key);
+	const drafted = (key: string) => settings(text).find((s) => s.key === key)?.value !== settings(base.text).find((s) => s.key === key)?.value;
+	// A password is hashed by the API, a pending value would win over the draft's, and a drafted one is not what the form has shown.
+	const refused = Object.keys(changes).find((key) => /^(cipassword|description)$/.test(key) || pending.includes(key) || drafted(key));
+	if (refused) throw new Refusal(0, t("notCollectable", labelOf(refused, g.type)));
+	keepDraft(path, { base, text: Object.entries(changes).reduce((now, [key, value]) => change(now, key, value), text) });
 }
+
+/** Opens a form that changes some of a guest's settings, which were just read. */
+export const configure = (g: Resource, values: Record<string, unknown>, form: Partial<Form>) =>
+	openForm({
+		method: `${g.type === "lxc" ? "PUT" : "POST"} ${guestMethod(g)}/config`,
+		of: g,
+		content: diskContent(g.type),
+		brief: true,
+		values,
+		reread: () => readConfig(g),
+		collect: (changes) => collect(g, changes),
+		...form,
+		title: `${nameOf(g)}: ${form.title}`,
+	});
+
+export async function clone(g: Resource) {
+	const [newid, snapshots] = await Promise.all([ask("GET", "/cluster/nextid"), ask<{ name: string }[]>("GET", `${guestPath(g)}/snapshot`)]);
+	const states = snapshots.map(({ name }) => (name === "current" ? { value: "", text: t("presentState") } : choice(name)));
+	// A linked clone stays on the storage of its template.
+	const body = ({ values, set }: Editor) => (
+		<Part>
+			<Settings names="name hostname newid" />
+			<Setting name="target" help="" choices={onlineNodes().map((node) => (node === g.node ? { value: "", text: node } : choice(node)))} />
+			<Setting name="pool" help="" />
+			{!!g.template && <Setting name="full" help={t("fullCloneHelp")} set={(full) => set({ full, storage: "" })} />}
+			{states.length > 1 && <Setting name="snapname" help="" choices={states} />}
+			{(!g.template || isOn(values.full)) && (
+				<Setting name="storage" label={labelOf("targetstorage")} help="" choices={storagesOn(g, values.target || g.node)} />
+			)}
+		</Part>
+	);
+	const offers = (name: string) => /^(description|bwlimit|format)$/.test(name);
+	await guestForm(g, "clone", "POST /clone", { body, offers, begin: { newid: String(newid) } });
+}
+
+const storagesOn = (g: Resource, node?: string) => [
+	{ value: "", text: t("sameStorage") },
+	...storagesFor(snapshot().resources ?? [], { node, content: diskContent(g.type) }),
+];
 
 /** The parameters that move a guest as it is: a VM runs on, a container starts anew. */
 const moving = (g: Resource): Values => (!isUp(g) ? {} : g.type === "lxc" ? { restart: 1 } : { online: 1, "with-local-disks": 1 });
@@ -101,8 +163,18 @@ function migrate(g: Resource) {
 	const others = onlineNodes().filter((node) => node !== g.node);
 	return guestForm(g, "migrate", "POST /migrate", {
 		text: t(!isUp(g) ? "movesOffline" : g.type === "lxc" ? "movesByRestart" : "movesLive"),
-		fields: ["target", "targetstorage", "target-storage"],
-		choices: { target: others.map((node) => choice(node)) },
+		body: ({ values }) => (
+			<Part>
+				<Setting name="target" help="" choices={others.map((node) => choice(node))} />
+				<Setting
+					name={g.type === "lxc" ? "target-storage" : "targetstorage"}
+					rule={{ format: undefined }}
+					help={t("targetStorageHelp")}
+					choices={storagesOn(g, values.target)}
+					typable
+				/>
+			</Part>
+		),
 		begin: { target: others[0] ?? "" },
 		fixed: moving(g),
 		extra: ({ target = "" }) => <Obstacles of={g} target={target} />,
@@ -154,22 +226,34 @@ export async function backUp(g: Resource) {
 	});
 }
 
-export const takeSnapshot = (g: Resource) =>
-	guestForm(g, "take", "POST /snapshot", {
-		fields: ["snapname", "description", ...(isUp(g) ? ["vmstate"] : [])],
+export async function takeSnapshot(g: Resource) {
+	const { hasFeature } = await ask<{ hasFeature: number }>("GET", `${guestPath(g)}/feature`, { feature: "snapshot" });
+	if (!hasFeature) throw new Refusal(0, t("noSnapshots"));
+	const withMemory = isUp(g) && g.type === "qemu";
+	await guestForm(g, "take", "POST /snapshot", {
+		fields: ["snapname", "description", ...(withMemory ? ["vmstate"] : [])],
 		labels: { snapname: t("name") },
+		begin: withMemory ? { vmstate: "1" } : {},
 		brief: true,
 	});
+}
 
-const editTags = (g: Resource) => guestForm(g, "tags", "PUT /config", { fields: ["tags"], values: { tags: g.tags }, brief: true, verb: t("save") });
+/** Whether all disks of a guest can have snapshots. Until that is known, they can. */
+export const useHasSnapshots = (g: Resource) =>
+	useLoad<{ hasFeature: number }>(may("VM.Snapshot", g) && !g.unreachable ? `${guestPath(g)}/feature` : "", { feature: "snapshot" }, once).data?.hasFeature !==
+	0;
 
-const manage = (g: Resource) =>
-	openForm({
-		title: `${nameOf(g)}: ${t("highAvailability")}`,
-		method: "POST /cluster/ha/resources",
-		fields: ["state", "max_restart", "max_relocate"],
-		fixed: { sid: serviceID(g) },
-		verb: t("add"),
+const editTags = async (g: Resource) => configure(g, await readConfig(g), { title: t("tags"), fields: ["tags"] });
+
+const manage = async (g: Resource) => (await import("./views/ha")).editResource(serviceID(g), !!g.hastate);
+
+/** Lifts the lock that an interrupted task has left. */
+const unlock = (g: Resource) =>
+	sure({
+		to: nameOf(g),
+		name: t("unlock"),
+		text: t("sureUnlock", nameOf(g), g.lock ?? ""),
+		call: ["PUT", `${guestPath(g)}/config`, { delete: "lock", skiplock: g.type === "qemu" ? 1 : undefined }],
 	});
 
 const makeTemplate = (g: Resource) =>
@@ -178,25 +262,59 @@ const makeTemplate = (g: Resource) =>
 const destroy = (g: Resource) =>
 	guestForm(g, "remove", "DELETE ", {
 		text: t("sureRemove", nameOf(g)),
-		fields: ["purge", "destroy-unreferenced-disks"],
+		body: () => (
+			<>
+				<Losses of={g} />
+				<Proof of={String(g.vmid)} />
+				<Settings names="purge destroy-unreferenced-disks" />
+			</>
+		),
 		begin: { purge: "1" },
 		brief: true,
 		bad: true,
 		done: () => go("guests"),
 	});
 
+/** The volumes that go with a guest, and the backup that it could come back from. */
+function Losses({ of: g }: { of: Resource }) {
+	const config = useLoad<Typed>(`${guestPath(g)}/config`).data ?? {};
+	const { volumes, failure } = useVolumes(g.node, "backup", g.vmid);
+	const disks = Object.entries(config).filter(
+		([key, value]) => /^((scsi|sata|ide|virtio|mp|unused|efidisk|tpmstate)\d+|rootfs)$/.test(key) && /^[\w.-]+:/.test(value) && !value.includes("media=cdrom"),
+	);
+	const last = Math.max(0, ...(volumes ?? []).map((b) => b.ctime ?? 0));
+	return (
+		<>
+			<ul class="losses">
+				{disks.map(([key, value]) => (
+					<li key={key}>
+						{value.split(",")[0]} {value.includes("size=") && `(${bytes(sizeOf(/size=([^,]+)/.exec(value)?.[1]))})`}
+					</li>
+				))}
+			</ul>
+			<p class={last || !(volumes || failure) ? "" : "alert warn"}>
+				{last ? `${t("lastBackup")}: ${ago(last)}` : t(volumes || failure ? "noBackupFound" : "loading")}
+			</p>
+		</>
+	);
+}
+
+export const migration = (g: Resource) =>
+	may("VM.Migrate", g) && onlineNodes().length > 1 && { name: t("migrate"), icon: "replication", off: g.unreachable, roomy: true, act: () => migrate(g) };
+
 /** The actions on one guest that have no button of their own. */
-export function otherOffers(g: Resource): Offers {
+export function otherOffers(g: Resource, hasSnapshots = true): Offers {
 	const offer = (name: Text, needs: string, act: (g: Resource) => unknown, off = false) =>
 		may(needs, g) && { name: t(name), act: () => act(g), off: off || g.unreachable };
 	return [
 		...powerOffers([g], false),
-		offer("take", "VM.Snapshot", takeSnapshot, !!g.template),
+		offer("take", "VM.Snapshot", takeSnapshot, !!g.template || !hasSnapshots),
 		offer("backUp", "VM.Backup", backUp),
 		offer("clone", "VM.Clone", clone),
 		offer("migrate", "VM.Migrate", migrate, onlineNodes().length < 2),
 		offer("tags", "VM.Config.Options", editTags),
-		!g.hastate && offer("highAvailability", "Sys.Console", manage, !!g.template),
+		offer("highAvailability", "Sys.Console", manage, !!g.template),
+		!!g.lock && isRoot() && offer("unlock", "", unlock),
 		offer("toTemplate", "VM.Allocate", makeTemplate, isUp(g) || !!g.template),
 		offer("remove", "VM.Allocate", destroy, isUp(g)),
 	];
@@ -204,15 +322,24 @@ export function otherOffers(g: Resource): Offers {
 
 export const guestMenu = (g: Resource): Offers => [
 	may("VM.Console", g) && { name: t("console"), act: () => go(...routeOf(g), "console") },
+	may("VM.Console", g) && { name: t("consoleWindow"), act: () => openWindow(routeOf(g)) },
 	...powerOffers([g], true),
 	...otherOffers(g),
 ];
 
 /** An action on many guests that needs one value. */
-type Bulk = { name: Text; needs: string; field: string; format?: string; act: (g: Resource, value: string) => Promise<unknown> };
+type Bulk = { name: Text; needs: string; field: string; format?: string } & (
+	| { act: (g: Resource, value: string) => Promise<unknown> }
+	| { all: (guests: Resource[], value: string) => Promise<unknown> }
+);
 
-const setTags = (g: Resource, tags: string[]) =>
-	ask("PUT", `${guestPath(g)}/config`, tags.length > 0 ? { tags: [...new Set(tags)].join(";") } : { delete: "tags" });
+async function changeTags(g: Resource, edit: (tags: string[]) => string[]) {
+	const { tags, digest } = (await readConfig(g)) as Typed;
+	const now = [...new Set(edit(listOf(tags)))].join(";");
+	return ask("PUT", `${guestPath(g)}/config`, { digest, ...(now ? { tags: now } : { delete: "tags" }) });
+}
+
+export const migrateAll = (vmids: unknown[], target: string) => onNodes(`${t("migrate")}: ${target}`, "migrate", vmids, { target, "with-local-disks": 1 });
 
 const bulks: Bulk[] = [
 	{
@@ -220,7 +347,11 @@ const bulks: Bulk[] = [
 		needs: "VM.Migrate",
 		field: "target",
 		format: "pve-node",
-		act: async (g, target) => g.node === target || ask("POST", `${guestPath(g)}/migrate`, { target, ...moving(g) }),
+		all: (guests, target) =>
+			migrateAll(
+				guests.map((g) => g.vmid),
+				target,
+			),
 	},
 	{ name: "take", needs: "VM.Snapshot", field: "snapname", act: (g, snapname) => ask("POST", `${guestPath(g)}/snapshot`, { snapname }) },
 	{
@@ -230,16 +361,19 @@ const bulks: Bulk[] = [
 		format: "pve-storage-id",
 		act: (g, storage) => ask("POST", at`/nodes/${g.node}/vzdump`, { vmid: g.vmid, storage, compress: "zstd" }),
 	},
-	{ name: "addTag", needs: "VM.Config.Options", field: "tags", act: (g, tag) => setTags(g, [...tagsOf(g), tag]) },
+	{
+		name: "addTag",
+		needs: "VM.Config.Options",
+		field: "tags",
+		format: "pve-tag-list",
+		act: (g, added) => changeTags(g, (tags) => [...tags, ...listOf(added)]),
+	},
 	{
 		name: "removeTag",
 		needs: "VM.Config.Options",
 		field: "tags",
-		act: (g, tag) =>
-			setTags(
-				g,
-				tagsOf(g).filter((one) => one !== tag),
-			),
+		format: "pve-tag-list",
+		act: (g, gone) => changeTags(g, (tags) => tags.filter((tag) => !listOf(gone).includes(tag))),
 	},
 ];
 
@@ -250,13 +384,11 @@ export const bulkOffers = (guests: Resource[]): Offers => [
 
 function BulkDialog({ bulk, guests, close }: { bulk: Bulk; guests: Resource[]; close: () => void }) {
 	const [value, set] = useState("");
-	const send = () => {
-		close();
-		forEach(`${t(bulk.name)}: ${value}`, guests, (g) => bulk.act(g, value));
-	};
+	const { busy, failure, attempt } = useAttempt(close);
+	const send = () => attempt(async () => ("all" in bulk ? bulk.all(guests, value) : forEach(`${t(bulk.name)}: ${value}`, guests, (g) => bulk.act(g, value))));
 	return (
 		<Dialog title={t(bulk.name)} close={close}>
-			<DialogForm verb={t(bulk.name)} busy={false} send={send} close={close}>
+			<DialogForm verb={t(bulk.name)} busy={busy} failure={failure} send={send} close={close}>
 				<p>{namesOf(guests)}</p>
 				<FormSubject.Provider value={{ content: "backup" }}>
 					<Field name={bulk.field} rule={{ format: bulk.format }} value={value} set={set} />

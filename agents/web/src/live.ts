@@ -2,6 +2,7 @@
 
 import { ask, refusal, session } from "./api";
 import { coalesce } from "./coalesce";
+import { isRoot, may } from "./rights";
 import { guestPath, isActive, isGuest, put, type Resource, snapshot } from "./store";
 
 /** How often nodes sample their guests, and so how often the list is read, in milliseconds. */
@@ -28,12 +29,19 @@ let interrupted = false;
 const observed = new Map<number | undefined, { time: number; fields: Partial<Resource> }>();
 const followed = new Map<number, { look: () => void; timers: ReturnType<typeof setTimeout>[] }>();
 
+let addresses = new Map<number | undefined, Partial<Resource>>();
+
+export function setAddresses(known: typeof addresses) {
+	addresses = known;
+	publish();
+}
+
 function publish() {
 	const offline = new Set(listed.filter((r) => r.type === "node" && r.status !== "online").map((r) => r.node));
 	const resources = listed.map((r) => {
 		if (offline.has(r.node)) return { ...r, unreachable: true, uptime: 0, status: r.type === "node" ? r.status : "unknown" };
-		const own = observed.get(r.vmid);
-		return own ? { ...r, ...own.fields } : r;
+		const [own, known] = [observed.get(r.vmid), addresses.get(r.vmid)];
+		return own || known ? { ...r, ...known, ...own?.fields } : r;
 	});
 	if (isActive()) put({ resources });
 }
@@ -85,6 +93,12 @@ export function reload() {
 	put({ changes: snapshot().changes + 1 });
 }
 
+/** The list of tasks follows their files by a moment. */
+const noteTaskChange = coalesce(async () => {
+	await new Promise((then) => setTimeout(then, 1500));
+	put({ taskChanges: snapshot().taskChanges + 1 });
+});
+
 function listen() {
 	events?.close();
 	events = new EventSource("/events");
@@ -94,6 +108,7 @@ function listen() {
 		if (interrupted) renew();
 		interrupted = false;
 		readTagColours();
+		readAllocations();
 	};
 	events.onerror = () => {
 		interrupted = true;
@@ -104,6 +119,7 @@ function listen() {
 		if (heartbeat.test(path)) return;
 		const vmid = aboutGuest.exec(path)?.slice(1).find(Boolean);
 		if (vmid) followGuest(Number(vmid));
+		if (!path || path.includes("/UPID:")) noteTaskChange();
 		// An event without a path stands for some that were missed.
 		if (!path || path === "user.cfg" || path === "corosync.conf") renew();
 		if (!path || path === "datacenter.cfg") readTagColours();
@@ -121,6 +137,15 @@ const readTagColours = coalesce(async () => {
 export const renew = coalesce(async () => {
 	const known = await session.resume().catch(() => undefined); // the next request tells why
 	if (known && known.username === snapshot().session?.username) put({ session: known });
+	readAllocations();
+});
+
+/** Finds out where a user may create guests: the ticket only tells whether there is any such place. */
+const readAllocations = coalesce(async () => {
+	if (isRoot() || !may("VM.Allocate")) return put({ allocates: undefined });
+	const held = await ask<Record<string, Record<string, number>>>("GET", "/access/permissions").catch(() => undefined);
+	const paths = Object.keys(held ?? {}).filter((path) => held?.[path]?.["VM.Allocate"] !== undefined);
+	if (held) put({ allocates: paths.some((path) => /^\/(vms|pool)?$/.test(path)) ? undefined : paths.filter((path) => /^\/(vms|pool)\//.test(path)) });
 });
 
 /** Follows the cluster until the returned function is called. A hidden tab asks for nothing and holds no connection. */

@@ -8,7 +8,9 @@ import { Content } from "./frame/content";
 import { Header } from "./frame/header";
 import { Tree } from "./frame/tree";
 import { follow, renew } from "./live";
+import { lazy } from "./parts/lazy";
 import { Notes } from "./parts/task";
+import { useRoute } from "./router";
 import { put, snapshot, useStore } from "./store";
 import { t } from "./texts";
 import { paint, theme } from "./theme";
@@ -17,6 +19,8 @@ import { TaskPanel } from "./views/tasks";
 
 /** A ticket lasts two hours; the browser's is made anew well before. */
 const renewal = 15 * 60 * 1000;
+
+const ConsoleWindow = lazy(() => import("./views/console"), "ConsoleWindow");
 
 function Page() {
 	const user = useStore((s) => s.session);
@@ -31,11 +35,21 @@ function Page() {
 			clearInterval(timer);
 		};
 	}, [admitted]);
+	const [view] = useRoute();
 	if (!user)
 		return (
 			<main class="login">
 				<Login />
 			</main>
+		);
+	if (view === "window")
+		return (
+			<>
+				<Alerts />
+				<ConsoleWindow />
+				<Notes />
+				{expired && <LoginAgain />}
+			</>
 		);
 	return (
 		<>

@@ -40,3 +40,25 @@ export function span(seconds = 0): string {
 }
 
 export const moment = (unix?: number) => (unix ? dates.format(unix * 1000) : "–");
+
+const relative = new Intl.RelativeTimeFormat(language);
+
+/** How long ago a moment was, by its largest unit: "3 hours ago". */
+export function ago(unix: number): string {
+	const seconds = unix - Date.now() / 1000;
+	const [unit, length] =
+		(
+			[
+				["day", 86400],
+				["hour", 3600],
+				["minute", 60],
+			] as const
+		).find(([, one]) => Math.abs(seconds) >= one) ?? (["second", 1] as const);
+	return relative.format(Math.trunc(seconds / length), unit);
+}
+
+/** The bytes of a size in a configuration, such as 32G. */
+export function sizeOf(text = ""): number | undefined {
+	const [, n, unit = ""] = /^([\d.]+)([KMGT]?)$/.exec(text) ?? [];
+	return n ? Number(n) * 1024 ** (unit ? "KMGT".indexOf(unit) + 1 : 0) : undefined;
+}

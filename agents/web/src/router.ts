@@ -35,3 +35,6 @@ export function objectAt(all: Resource[] | undefined, route: string[]): Resource
 	const [kind, vmid] = [route[0], Number(route[1])];
 	return all?.find((r) => (kind === "guest" ? r.vmid === vmid : r.type === kind && routeOf(r).every((part, i) => part === route[i])));
 }
+
+/** Opens the console of an object in a window of its own, or shows the one that is open. */
+export const openWindow = (route: string[]) => window.open(link("window", ...route), route.join("-"), "popup,width=1024,height=768");

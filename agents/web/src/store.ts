@@ -29,6 +29,9 @@ export type Resource = {
 	plugintype?: string;
 	content?: string;
 	shared?: number;
+	/** A guest's IP and MAC addresses, once they are asked for. */
+	ips?: string;
+	macs?: string;
 	/** Its node is offline. */
 	unreachable?: boolean;
 	/** The user's privileges on it, known once it is open. */
@@ -50,19 +53,40 @@ type State = {
 	theme?: string;
 	/** The colours that the datacenter gives to tags. */
 	tagColours?: string;
+	/** The paths on which the user may create a guest, unless that is all. */
+	allocates?: string[];
+	/** Edits of files that are not saved yet, by path. */
+	drafts: Record<string, Draft>;
+	/** The shells that stay connected while other views are open. */
+	shells: { name: string; href: string; end: () => void }[];
 	notes: Note[];
 	/** What is searched for. */
 	words: string;
 	/** Counts the changes that were seen, for views that show a file's contents. */
 	changes: number;
+	/** Counts those of them that were about tasks. */
+	taskChanges: number;
 	/** Counts the user's actions that have ended. */
 	actions: number;
 };
 
 /** Something to tell the user: a task that runs, or a failure. */
-export type Note = { id: number; text: string; upid?: string; node?: string; bad?: boolean };
+export type Note = {
+	id: number;
+	text: string;
+	upid?: string;
+	node?: string;
+	bad?: boolean;
+	/** Opens the form again that has begun the task. */
+	retry?: () => unknown;
+	/** How much of an upload is sent, from 0 to 1, and what ends it. */
+	upload?: { sent: number; cancel: () => void };
+};
 
-let state: State = { notes: [], words: "", changes: 0, actions: 0 };
+/** An edit that is not saved, with the version that it began from: a save names that, so that nobody else's gets lost. */
+export type Draft = { text: string; base?: { text: string; digest: string } };
+
+let state: State = { drafts: {}, shells: [], notes: [], words: "", changes: 0, taskChanges: 0, actions: 0 };
 const subscribers = new Set<() => void>();
 
 export function put(change: Partial<State>) {
@@ -109,9 +133,19 @@ export const diskContent = (kind: string) => (kind === "lxc" ? "rootdir" : "imag
 
 let last = 0;
 
-export function tell(note: Omit<Note, "id">) {
-	put({ notes: [...state.notes.slice(-4), { ...note, id: ++last }] });
+/** Shows a note, and returns its ID. Old ones give way, except for those of uploads. */
+export function tell(note: Omit<Note, "id">): number {
+	put({ notes: [...state.notes.filter((n, i) => n.upload || i >= state.notes.length - 4), { ...note, id: ++last }] });
+	return last;
 }
+
+/** Keeps the draft of a file, or drops it. */
+export function keepDraft(path: string, draft?: Draft) {
+	const { [path]: _, ...others } = state.drafts;
+	put({ drafts: draft && draft.text !== draft.base?.text ? { ...others, [path]: draft } : others });
+}
+
+addEventListener("beforeunload", (e) => (Object.keys(state.drafts).length > 0 || state.notes.some((n) => n.upload)) && e.preventDefault());
 
 export function forget(id: number) {
 	put({ notes: state.notes.filter((n) => n.id !== id) });

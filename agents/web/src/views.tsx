@@ -2,66 +2,67 @@
 // new view is a file in views and a row here.
 
 import type { JSX } from "preact";
+import { lazy } from "./parts/lazy";
 import { Heading } from "./parts/state";
 import type { Resource } from "./store";
 import type { Text } from "./texts";
-import { Account } from "./views/account";
-import { BackupJobs } from "./views/backup-jobs";
-import { ACME, Certificates } from "./views/certificates";
-import { Cluster } from "./views/cluster";
-import { GuestConsole, Monitor, NodeConsole } from "./views/console";
-import { AnyFile, GuestFile } from "./views/file";
-import { ClusterFirewall, GuestFirewall, NodeFirewall } from "./views/firewall";
-import { GuestBackups } from "./views/guest-backups";
-import { GuestCloudInit, GuestHardware, GuestNetwork, GuestOptions } from "./views/guest-settings";
-import { GuestSnapshots } from "./views/guest-snapshots";
 import { GuestHead, GuestSummary } from "./views/guest-summary";
 import { Guests, GuestsOf } from "./views/guests";
-import { HA } from "./views/ha";
-import { Mappings } from "./views/mappings";
-import { NodeDisks } from "./views/node-disks";
-import { NodeNetwork } from "./views/node-network";
-import { NodeJournal, NodeServices, NodeSettings, NodeSubscription, NodeUpdates } from "./views/node-system";
 import { NodeHead, NodeSummary, Nodes } from "./views/nodes";
-import { Notifications } from "./views/notifications";
-import { Past } from "./views/past";
-import { Grants, Permissions } from "./views/permissions";
-import { PoolMembers, Pools } from "./views/pools";
-import { Replication, ReplicationJobs } from "./views/replication";
-import { Settings } from "./views/settings";
-import { StorageContent } from "./views/storage-content";
-import { StorageSummary, Storages } from "./views/storages";
 import { ClusterTasks, TasksOf } from "./views/tasks";
 
-/** A view, and the privileges of which a user needs one to be offered it. */
-type Place = { name: Text; show: () => JSX.Element; needs?: string };
+// All other views are fetched when they are opened.
+const certificates = () => import("./views/certificates");
+const cluster = () => import("./views/cluster");
+const consoles = () => import("./views/console");
+const file = () => import("./views/file");
+const firewall = () => import("./views/firewall");
+const permissions = () => import("./views/permissions");
+const pools = () => import("./views/pools");
+const replication = () => import("./views/replication");
+const settings = () => import("./views/guest-settings");
+const storages = () => import("./views/storages");
+const system = () => import("./views/node-system");
+
+/** A view, and the privileges of which a user needs one to be offered it. The search finds its sections too. */
+type Place = { name: Text; show: (props: object) => JSX.Element; needs?: string; sections?: Text[] };
 
 export const home: Place = { name: "guests", show: Guests };
 
 /** Views of the whole cluster: #/guests. */
 export const places: Place[] = [
-	{ name: "cluster", show: Cluster, needs: "Sys.Audit" },
+	{ name: "cluster", show: lazy(cluster, "Cluster"), needs: "Sys.Audit" },
 	home,
 	{ name: "nodes", show: Nodes, needs: "Sys.Audit" },
-	{ name: "storages", show: Storages, needs: "Datastore" },
+	{ name: "storages", show: lazy(storages, "Storages"), needs: "Datastore" },
 	{ name: "tasks", show: ClusterTasks },
-	{ name: "backupJobs", show: BackupJobs, needs: "Sys.Audit" },
-	{ name: "replication", show: ReplicationJobs, needs: "Sys.Audit" },
-	{ name: "highAvailability", show: HA, needs: "Sys.Audit" },
-	{ name: "firewall", show: ClusterFirewall, needs: "Sys.Audit" },
-	{ name: "permissions", show: Permissions, needs: "Sys.Audit User Group Permissions" },
-	{ name: "pools", show: Pools, needs: "Sys.Audit" },
-	{ name: "mappings", show: Mappings, needs: "Mapping" },
-	{ name: "acme", show: ACME, needs: "Sys.Modify" },
-	{ name: "notifications", show: Notifications, needs: "Mapping.Audit Mapping.Modify" },
-	{ name: "settings", show: Settings, needs: "Sys.Audit" },
-	{ name: "past", show: Past },
+	{ name: "backupJobs", show: lazy(() => import("./views/backup-jobs"), "BackupJobs"), needs: "Sys.Audit" },
+	{ name: "replication", show: lazy(replication, "Replication"), needs: "Sys.Audit" },
+	{ name: "highAvailability", show: lazy(() => import("./views/ha"), "HA"), needs: "Sys.Audit" },
+	{ name: "sdn", show: lazy(() => import("./views/sdn"), "SDN"), needs: "SDN.Audit SDN.Allocate", sections: ["zones", "vnets", "addresses"] },
+	{ name: "firewall", show: lazy(firewall, "ClusterFirewall"), needs: "Sys.Audit" },
+	{
+		name: "permissions",
+		show: lazy(permissions, "Permissions"),
+		needs: "Sys.Audit User Group Permissions",
+		sections: ["users", "groups", "roles", "tokens", "secondFactor", "realms"],
+	},
+	{ name: "pools", show: lazy(pools, "Pools"), needs: "Sys.Audit" },
+	{ name: "mappings", show: lazy(() => import("./views/mappings"), "Mappings"), needs: "Mapping" },
+	{ name: "acme", show: lazy(certificates, "ACME"), needs: "Sys.Modify" },
+	{ name: "notifications", show: lazy(() => import("./views/notifications"), "Notifications"), needs: "Mapping.Audit Mapping.Modify" },
+	{ name: "updates", show: lazy(system, "ClusterUpdates"), needs: "Sys.Modify" },
+	{ name: "settings", show: lazy(() => import("./views/settings"), "Settings"), needs: "Sys.Audit" },
+	{ name: "past", show: lazy(() => import("./views/past"), "Past"), sections: ["transaction", "refusedSaves"] },
+	{ name: "git", show: lazy(() => import("./views/git"), "Git"), needs: "Sys.Audit" },
+	{ name: "trash", show: lazy(() => import("./views/trash"), "Trash"), needs: "Sys.Audit" },
 ];
 
 /** Views that other things lead to than the menu. */
 export const hidden: Place[] = [
-	{ name: "account", show: Account },
-	{ name: "file", show: AnyFile },
+	{ name: "account", show: lazy(() => import("./views/account"), "Account") },
+	{ name: "file", show: lazy(file, "AnyFile") },
+	{ name: "manual", show: lazy(() => import("./views/manual"), "Manual") },
 ];
 
 type Of = (props: { of: Resource }) => JSX.Element;
@@ -75,7 +76,7 @@ export type Kind = {
 	views: { name: Text; show: Of; needs?: string; only?: "qemu" | "lxc"; anywhere?: boolean }[];
 };
 
-const grants = { name: "permissions", show: Grants, needs: "Permissions.Modify", anywhere: true } as const;
+const grants = { name: "permissions", show: lazy(permissions, "Grants"), needs: "Permissions.Modify", anywhere: true } as const;
 
 export const kinds: Record<string, Kind> = {
 	guest: {
@@ -83,18 +84,18 @@ export const kinds: Record<string, Kind> = {
 		head: GuestHead,
 		views: [
 			{ name: "summary", show: GuestSummary },
-			{ name: "console", show: GuestConsole, needs: "VM.Console" },
-			{ name: "hardware", show: GuestHardware },
-			{ name: "network", show: GuestNetwork, only: "lxc" },
-			{ name: "cloudInit", show: GuestCloudInit, only: "qemu" },
-			{ name: "options", show: GuestOptions },
-			{ name: "snapshots", show: GuestSnapshots },
-			{ name: "backups", show: GuestBackups, needs: "VM.Backup" },
-			{ name: "replication", show: Replication, needs: "VM.Replicate" },
-			{ name: "firewall", show: GuestFirewall },
-			{ name: "monitor", show: Monitor, needs: "Sys.Audit Sys.Modify", only: "qemu" },
+			{ name: "console", show: lazy(consoles, "GuestConsole"), needs: "VM.Console" },
+			{ name: "hardware", show: lazy(settings, "GuestHardware") },
+			{ name: "network", show: lazy(settings, "GuestNetwork"), only: "lxc" },
+			{ name: "cloudInit", show: lazy(settings, "GuestCloudInit"), only: "qemu" },
+			{ name: "options", show: lazy(settings, "GuestOptions") },
+			{ name: "snapshots", show: lazy(() => import("./views/guest-snapshots"), "GuestSnapshots") },
+			{ name: "backups", show: lazy(() => import("./views/guest-backups"), "GuestBackups"), needs: "VM.Backup" },
+			{ name: "replication", show: lazy(replication, "Replication"), needs: "VM.Replicate" },
+			{ name: "firewall", show: lazy(firewall, "GuestFirewall") },
+			{ name: "monitor", show: lazy(consoles, "Monitor"), needs: "Sys.Audit Sys.Modify", only: "qemu" },
 			grants,
-			{ name: "file", show: GuestFile, anywhere: true },
+			{ name: "file", show: lazy(file, "GuestFile"), anywhere: true },
 			{ name: "tasks", show: TasksOf },
 		],
 	},
@@ -104,20 +105,38 @@ export const kinds: Record<string, Kind> = {
 		views: [
 			{ name: "summary", show: NodeSummary, needs: "Sys.Audit" },
 			{ name: "guests", show: GuestsOf, anywhere: true },
-			{ name: "console", show: NodeConsole, needs: "Sys.Console" },
-			{ name: "network", show: NodeNetwork, needs: "Sys.Audit" },
-			{ name: "disks", show: NodeDisks, needs: "Sys.Audit" },
-			{ name: "settings", show: NodeSettings, needs: "Sys.Audit" },
-			{ name: "certificates", show: Certificates, needs: "Sys.Audit" },
-			{ name: "services", show: NodeServices, needs: "Sys.Audit" },
-			{ name: "updates", show: NodeUpdates, needs: "Sys.Modify" },
-			{ name: "firewall", show: NodeFirewall, needs: "Sys.Audit" },
-			{ name: "replication", show: Replication, needs: "Sys.Audit" },
-			{ name: "journal", show: NodeJournal, needs: "Sys.Syslog" },
+			{ name: "console", show: lazy(consoles, "NodeConsole"), needs: "Sys.Console" },
+			{ name: "network", show: lazy(() => import("./views/node-network"), "NodeNetwork"), needs: "Sys.Audit" },
+			{ name: "disks", show: lazy(() => import("./views/node-disks"), "NodeDisks"), needs: "Sys.Audit" },
+			{ name: "settings", show: lazy(system, "NodeSettings"), needs: "Sys.Audit" },
+			{ name: "certificates", show: lazy(certificates, "Certificates"), needs: "Sys.Audit" },
+			{ name: "services", show: lazy(system, "NodeServices"), needs: "Sys.Audit" },
+			{ name: "updates", show: lazy(system, "NodeUpdates"), needs: "Sys.Modify" },
+			{ name: "maintenance", show: lazy(() => import("./views/node-maintenance"), "NodeMaintenance"), needs: "Sys.Modify" },
+			{ name: "firewall", show: lazy(firewall, "NodeFirewall"), needs: "Sys.Audit" },
+			{ name: "replication", show: lazy(replication, "Replication"), needs: "Sys.Audit" },
+			{ name: "journal", show: lazy(system, "NodeJournal"), needs: "Sys.Syslog" },
 			{ name: "tasks", show: TasksOf },
-			{ name: "subscription", show: NodeSubscription, needs: "Sys.Audit" },
+			{ name: "subscription", show: lazy(system, "NodeSubscription"), needs: "Sys.Audit" },
 		],
 	},
-	storage: { names: 2, head: Heading, views: [{ name: "content", show: StorageContent }, { name: "summary", show: StorageSummary }, grants] },
-	pool: { names: 1, head: Heading, views: [{ name: "guests", show: GuestsOf }, { name: "members", show: PoolMembers }, grants] },
+	storage: {
+		names: 2,
+		head: Heading,
+		views: [
+			{ name: "content", show: lazy(() => import("./views/storage-content"), "StorageContent") },
+			{ name: "summary", show: lazy(storages, "StorageSummary") },
+			grants,
+		],
+	},
+	pool: {
+		names: 1,
+		head: Heading,
+		views: [
+			{ name: "guests", show: GuestsOf },
+			{ name: "summary", show: lazy(cluster, "PoolSummary") },
+			{ name: "members", show: lazy(pools, "PoolMembers") },
+			grants,
+		],
+	},
 };

@@ -1,6 +1,8 @@
 // Failures that concern every view: the connection, the quorum and nodes that are offline.
 
+import { at } from "../api";
 import { moment } from "../numbers";
+import { Countdown } from "../parts/countdown";
 import { useLoad } from "../parts/load";
 import { snapshot, useStore } from "../store";
 import { t } from "../texts";
@@ -13,6 +15,7 @@ export function Alerts() {
 		.map((n) => n.node)
 		.join(", ");
 	const status = useLoad<{ quorate: number }>(offline && "/etcpve/quorum", {}, 5).data;
+	const waiting = useLoad<{ name: string; user: string; deadline: number }[]>("/etcpve/transactions").data;
 	const alert = (level: string, title: string, advice: string) => (
 		<p class={`alert ${level}`}>
 			<b>{title}</b> {advice}
@@ -24,6 +27,15 @@ export function Alerts() {
 			{failure && alert("bad", failure.message || t("connectionLost", location.hostname), t("connectionAdvice", since))}
 			{!failure && status?.quorate === 0 && alert("bad", t("noQuorum"), t("quorumAdvice"))}
 			{!failure && offline && alert("warn", t("nodesOffline", offline), t("offlineAdvice"))}
+			{waiting?.map(({ name, user, deadline }) => (
+				<Countdown
+					key={name}
+					what={t("transactionOf", user)}
+					deadline={deadline}
+					confirm={at`/etcpve/transactions/${name}/confirm`}
+					rollback={at`/etcpve/transactions/${name}/rollback`}
+				/>
+			))}
 		</div>
 	);
 }

@@ -2,18 +2,18 @@
 
 import { useEffect } from "preact/hooks";
 import { session } from "../api";
-import { search } from "../filter";
+import { create, creations } from "../creations";
 import { Buttons, MenuButton, perform } from "../parts/actions";
 import { Options } from "../parts/choices";
 import { showPanel } from "../parts/dialog";
 import { Facts } from "../parts/facts";
 import { Icon } from "../parts/icon";
-import { go, link, routeOf } from "../router";
-import { put, snapshot, useStore } from "../store";
+import { go, link } from "../router";
+import { put, useStore } from "../store";
 import { type Text, t } from "../texts";
 import { paint, theme, themes } from "../theme";
-import { create, creations } from "../views/create";
 import { Brand, LanguageField } from "../views/login";
+import { Search } from "./search";
 
 const focus = (selector: string) => document.querySelector<HTMLElement>(selector)?.focus();
 
@@ -48,6 +48,7 @@ export function Header({ user }: { user: string }) {
 	const own = [
 		{ name: t("account"), act: () => go("account") },
 		{ name: t("preferences"), act: () => showPanel(t("preferences"), <Preferences />) },
+		{ name: t("manual"), act: () => go("manual") },
 		{ name: t("logout"), act: logOut },
 	];
 	return (
@@ -64,36 +65,6 @@ export function Header({ user }: { user: string }) {
 			</span>
 			<MenuButton name={user} of={own} />
 		</header>
-	);
-}
-
-/** The search filters the list of guests; Enter opens the best match of all objects. */
-function Search() {
-	const words = useStore((s) => s.words);
-	const open = (e: Event) => {
-		e.preventDefault();
-		const [best] = search(snapshot().resources?.filter((r) => r.type !== "network") ?? [], words);
-		if (!words || !best) return;
-		go(...routeOf(best));
-		put({ words: "" });
-		focus("#content");
-	};
-	const type = (now: string) => {
-		put({ words: now });
-		go("guests");
-	};
-	return (
-		<form class="search" onSubmit={open}>
-			<input
-				type="search"
-				name="words"
-				aria-label={t("search")}
-				placeholder={t("searchHint")}
-				value={words}
-				onInput={(e) => type(e.currentTarget.value)}
-				onKeyDown={(e) => e.key === "ArrowDown" && focus("main tbody [tabindex='0']")}
-			/>
-		</form>
 	);
 }
 

@@ -1,20 +1,20 @@
 // The tree of all objects, grouped by node, kind, pool or tag.
 
 import { useEffect, useMemo, useState } from "preact/hooks";
+import { creations } from "../creations";
 import { guestMenu } from "../guest";
 import { collator } from "../numbers";
 import { contextMenu } from "../parts/actions";
 import { Options } from "../parts/choices";
 import { Icon } from "../parts/icon";
 import { useKept } from "../parts/kept";
-import { stateColours } from "../parts/state";
+import { stateColours, Tags } from "../parts/state";
 import { useWindow } from "../parts/window";
 import { may } from "../rights";
 import { go, objectAt, routeOf, useRoute } from "../router";
 import { isGuest, nameOf, put, type Resource, tagsOf, useStore } from "../store";
 import { type Text, t, word } from "../texts";
 import { kinds } from "../views";
-import { creations } from "../views/create";
 
 /** A row: an object, a folder, or an object that is a folder. */
 type Item = { of?: Resource; folder?: string; parent?: string; level: number; size: number; position: number };
@@ -120,6 +120,7 @@ function Label({ item: { of, folder }, by }: { item: Item; by: string }) {
 				{of ? nameOf(of) : (folder ?? t("datacenter"))}
 				{of?.storage && by !== "byNode" && ` (${of.node})`}
 			</span>
+			{of?.tags && <Tags of={of} dots />}
 			{marked && <span class={`state ${stateColours[status] ?? ""}`} role="img" aria-label={word(status)} title={word(status)} />}
 		</>
 	);

@@ -8,7 +8,14 @@ import { show } from "./dialog";
 import { Icon } from "./icon";
 import type { Column } from "./table";
 
-export type Offer = { name: string; act: () => unknown; off?: boolean; main?: boolean; icon?: string };
+export type Offer = {
+	name: string;
+	act: () => unknown;
+	off?: boolean;
+	main?: boolean;
+	icon?: string /** Its button shows only where there is room. */;
+	roomy?: boolean;
+};
 
 /** A list of actions, in which false stands for one that is not offered. */
 export type Offers = (Offer | false | undefined)[];
@@ -31,7 +38,7 @@ export const Buttons = ({ of, about }: { of: Offers; about?: string }) => (
 					<button
 						type="button"
 						key={a.name}
-						class={a.main ? "main" : undefined}
+						class={a.main ? "main" : a.roomy ? "room1" : undefined}
 						aria-label={about && `${about}: ${a.name}`}
 						disabled={a.off}
 						onClick={() => perform(a)}

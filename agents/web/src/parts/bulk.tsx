@@ -2,11 +2,10 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { explain } from "../api";
-import { reload } from "../live";
 import { type Text, t } from "../texts";
 import { Dialog, show } from "./dialog";
 import { type Column, Table } from "./table";
-import { ended } from "./task";
+import { begun, ended } from "./task";
 
 /** One of many: its name, and what is done to it, which may answer the name of a task. */
 export type Item = { name: string; act: () => Promise<unknown> };
@@ -49,7 +48,7 @@ function Many({ title, items, close }: { title: string; items: Item[]; close: ()
 		addEventListener("beforeunload", warn);
 		void Promise.all(Array.from({ length: workers }, work)).then(() => {
 			removeEventListener("beforeunload", warn);
-			reload();
+			begun(title, undefined);
 		});
 	}, []);
 	const count = (result: Text) => rows.filter((r) => r.result === result).length;

@@ -5,15 +5,20 @@ import { useContext, useEffect, useState } from "preact/hooks";
 import { ask, fill, type Property, type Values } from "../api";
 import { bytes } from "../numbers";
 import { isGuest, nameOf, type Resource, serviceID, useStore } from "../store";
-import { t, word } from "../texts";
+import { t, valueName, word } from "../texts";
 
 export type Choice = { value: string; text: string };
 
-/** What a form is about: a node, the kind of content that its storages must take, and the values of its fields. */
-export type Subject = { node?: string; content?: string; values?: Record<string, string> };
+/** What a form is about: a node, the kind of content that its storages must take, the values of its fields, and its area of the API. */
+export type Subject = { node?: string; content?: string; values?: Record<string, string>; scope?: string };
 export const FormSubject = createContext<Subject>({});
 
 export const choice = (value: string, about?: string): Choice => ({ value, text: about ? `${value} – ${about}` : value });
+
+/** Values under the names that people know them by: named("ostype", "l26 win11"). */
+export const named = (name: string, values: string): Choice[] => values.split(" ").map((value) => ({ value, text: valueName(name, value) }));
+
+export const listOf = (value = "") => value.split(/[,; ]+/).filter(Boolean);
 
 const guests = (all: Resource[], value: (g: Resource) => string) => all.filter(isGuest).map((g) => ({ value: value(g), text: nameOf(g) }));
 const nodes = (all: Resource[]) => all.filter((r) => r.type === "node").map((r) => choice(r.node));
@@ -32,8 +37,7 @@ const stored: Record<string, (all: Resource[], subject: Subject) => Choice[]> = 
 	"pve-node-list": nodes,
 	"pve-storage-id": storagesFor,
 	"pve-storage-id-list": storagesFor,
-	"pve-storage-content-list": () => ["images", "rootdir", "iso", "vztmpl", "backup", "snippets", "import"].map((kind) => choice(kind, word(kind))),
-	"pve-vmid-list": (all) => guests(all, (g) => String(g.vmid)),
+	"pve-storage-content-list": () => ["images", "rootdir", "iso", "vztmpl", "backup", "snippets", "import"].map((value) => ({ value, text: word(value) })),
 	"pve-ha-resource-or-vm-id": (all) => guests(all, serviceID),
 	"pve-ha-resource-id-list": (all) => guests(all, serviceID),
 };
@@ -61,26 +65,44 @@ const fetched: Record<string, Source> = {
 			.map((name) => choice(name));
 	},
 	"pve-poolid": listed("/pools", "poolid", "comment"),
-	macro: listed("/cluster/firewall/macros", "macro"),
+	macro: listed("/cluster/firewall/macros", "macro", "descr"),
+	bridge: listed("/nodes/{node}/network", "iface", "comments", () => ({ type: "any_bridge" })),
+	cputype: listed("/nodes/{node}/capabilities/qemu/cpu", "name"),
 };
+
+const sourceOf = (name: string, rule: Property) =>
+	/^(net\d+\.)?bridge$/.test(name)
+		? "bridge"
+		: name === "cpu.cputype"
+			? "cputype"
+			: typeof rule.format === "string"
+				? rule.format
+				: name.replace(/^cputype$/, "");
+
+/** Whether a parameter can have a value that the cluster does not list. */
+export const isTypable = (name: string) => /(^|\.)(bridge|cputype)$/.test(name);
 
 /** The choices for a parameter; undefined where anything can be typed. */
 export function useChoices(name: string, rule: Property): Choice[] | undefined {
 	const subject = useContext(FormSubject);
-	const key = typeof rule.format === "string" ? rule.format : name;
+	const key = sourceOf(name, rule);
 	const all = useStore((s) => stored[key] && s.resources);
 	const [found, set] = useState<Choice[] | undefined>(fetched[key] && []);
 	// A user who may not see the list can still type.
-	useEffect(() => void fetched[key]?.(subject).then(set, () => set(undefined)), [key]);
-	return rule.enum?.map((value) => choice(value)) ?? stored[key]?.(all ?? [], subject) ?? found;
+	const keep = (list: Choice[]) => set(list.length === 0 && isTypable(name) ? undefined : list);
+	useEffect(() => void fetched[key]?.(subject).then(keep, () => set(undefined)), [key, subject.node]);
+	if (rule.type === "boolean")
+		return [
+			{ value: "1", text: t("yes") },
+			{ value: "0", text: t("no") },
+		];
+	return rule.enum?.map((value) => ({ value: String(value), text: valueName(name, String(value)) })) ?? stored[key]?.(all ?? [], subject) ?? found;
 }
 
 const usbID = (e: Entry) => `${e.vendid}:${e.prodid}`;
 
 /** Suggestions for text fields, by the field's name; a key of a property string is "net0.bridge". */
 const suggested: [RegExp, Source][] = [
-	[/(^|\.)bridge$/, listed("/nodes/{node}/network", "iface", "comments", () => ({ type: "any_bridge" }))],
-	[/^cpu\.cputype$/, listed("/nodes/{node}/capabilities/qemu/cpu", "name", "vendor")],
 	[/^machine\.type$/, listed("/nodes/{node}/capabilities/qemu/machines", "id")],
 	[/^hostpci\d+\.host$/, listed("/nodes/{node}/hardware/pci", "id", "device_name")],
 	[/^hostpci\d+\.mapping$/, listed("/cluster/mapping/pci", "id", "description")],
@@ -91,14 +113,14 @@ const suggested: [RegExp, Source][] = [
 	[/^directory$/, listed("/cluster/acme/directories", "url", "name")],
 	[/^acme\.account$/, listed("/cluster/acme/account", "name")],
 	[/\.plugin$/, listed("/cluster/acme/plugins", "plugin")],
-	[/^(source|dest)$/, listed("/cluster/firewall/refs", "ref", "comment")],
 	[/^api$/, listed("/cluster/acme/challenge-schema", "id", "name")],
 	[/^match-field$/, listed("/cluster/notifications/matcher-field-values", (e) => `exact:${e.field}=${e.value}`, "comment")],
 	[/^vgname$/, listed("/nodes/{node}/scan/lvm", "vg")],
 	[/^thinpool$/, listed("/nodes/{node}/scan/lvmthin", "lv", "", ({ vgname }) => ({ vg: vgname }))],
 	[/^export$/, listed("/nodes/{node}/scan/nfs", "path", "", ({ server }) => ({ server }))],
-	[/^action$/, async () => ["ACCEPT", "DROP", "REJECT"].map((action) => choice(action))],
-	[/^schedule$/, async () => ["*/15", "hourly", "21:00", "mon..fri 02:00", "sun 01:00", "monthly"].map((event) => choice(event))],
+	[/^pool$/, listed("/nodes/{node}/scan/zfs", "pool")],
+	[/^target$/, async (subject) => (subject.values?.portal ? listed("/nodes/{node}/scan/iscsi", "target", "", ({ portal }) => ({ portal }))(subject) : [])],
+	[/^schedule$/, async () => ["*/15", "hourly", "21:00", "mon..fri 02:00", "sun 01:00", "monthly"].map((event) => choice(event, valueName("schedule", event)))],
 	[/^timezone$/, async () => Intl.supportedValuesOf("timeZone").map((zone) => choice(zone))],
 ];
 
@@ -112,22 +134,38 @@ export function useSuggestions(name: string): [Choice[] | undefined, () => void]
 
 export const isList = (rule: Property) => typeof rule.format === "string" && rule.format.endsWith("-list");
 
-type Props = { common: { id: string; name: string; required: boolean }; from: Choice[]; value: string; set: (value: string) => void };
+export type ControlProps = {
+	common: { id: string; name: string; required: boolean; disabled?: boolean; "aria-describedby"?: string };
+	value: string;
+	set: (value: string) => void;
+	/** The value that is in effect while there is none. */
+	usual: string;
+	from: Choice[];
+};
+
+/** The value of the choice that turns the list into a text field. */
+const typeOwn = "\n";
 
 /** One of what there is. What is set already can stay, known or not. */
-export function One({ common, from, value, set, usual }: Props & { usual: string }) {
+export function One({ common, from, value, set, usual, typable }: ControlProps & { typable?: boolean }) {
+	const [typing, setTyping] = useState(false);
+	if (typing) return <input type="text" {...common} ref={focusOnce} autocomplete="off" value={value} onInput={(e) => set(e.currentTarget.value)} />;
+	const preset = from.find((one) => one.value === usual)?.text ?? (typable ? usual : "");
 	return (
-		<select {...common} value={value} onChange={(e) => set(e.currentTarget.value)}>
-			{(!common.required || !value) && <option value="">{usual && `(${usual})`}</option>}
+		<select {...common} value={value} onChange={({ currentTarget: at }) => (at.value === typeOwn ? setTyping(true) : set(at.value))}>
+			{(!common.required || !value) && !from.some((one) => one.value === "") && <option value="">{preset && `${t("preset")} (${preset})`}</option>}
 			{value && !from.some((one) => one.value === value) && <option>{value}</option>}
 			<Options of={from} />
+			{typable && <option value={typeOwn}>{t("other")} …</option>}
 		</select>
 	);
 }
 
+const focusOnce = (input: HTMLInputElement | null) => input?.focus();
+
 /** Several of what there is: each that is chosen can be taken away again. */
-export function Several({ common, from, value, set }: Props) {
-	const chosen = value.split(/[,; ]+/).filter(Boolean);
+export function Several({ common, from, value, set }: ControlProps) {
+	const chosen = listOf(value);
 	return (
 		<>
 			{chosen.length > 0 && (

@@ -1,6 +1,6 @@
 // The notes of a guest, a node or the datacenter.
 
-import { fill } from "../api";
+import { ask, fill } from "../api";
 import { may } from "../rights";
 import type { Resource } from "../store";
 import { t } from "../texts";
@@ -13,7 +13,16 @@ import { Markdown } from "./markdown";
 export function Description({ at: path, of, needs }: { at: string; of?: Resource; needs: string }) {
 	const { data } = useLoad<{ description?: string }>(fill(path, of));
 	const edit = () =>
-		openForm({ title: t("notes"), method: `PUT ${path}`, of, fields: ["description"], labels: { description: "Markdown" }, brief: true, values: data });
+		openForm({
+			title: t("notes"),
+			method: `PUT ${path}`,
+			of,
+			fields: ["description"],
+			labels: { description: "Markdown" },
+			brief: true,
+			values: data,
+			reread: () => ask("GET", fill(path, of)),
+		});
 	return (
 		<section class="card about">
 			<header class="bar">

@@ -3,24 +3,74 @@
 import { type ComponentChildren, render } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { explain, type Refusal, refusal } from "../api";
+import { link } from "../router";
 import { t } from "../texts";
 
-type Props = { title: string; children: ComponentChildren; close: () => void; wide?: boolean };
+type Props = {
+	title: string;
+	children: ComponentChildren;
+	close: () => void;
+	wide?: boolean;
+	/** The manual page about it: "qm.conf.5". */
+	manual?: string;
+	/** Its form has changes, also if nothing was typed. */
+	filled?: boolean;
+};
 
-export function Dialog({ title, children, close, wide }: Props) {
+/** A dialog in which something was entered asks before Escape or ✕ closes it. */
+export function Dialog({ title, children, close, wide, manual, filled }: Props) {
 	const own = useRef<HTMLDialogElement>(null);
+	const typed = useRef(false);
+	const [asking, setAsking] = useState(false);
 	useLayoutEffect(() => {
 		own.current?.showModal();
-		own.current?.querySelector<HTMLElement>("form input, form select, form textarea, footer .main")?.focus();
+		const first = (selector: string) => own.current?.querySelector<HTMLElement>(selector);
+		(first("form :is(input, select, textarea):is(:enabled)") ?? first("footer .main"))?.focus();
 	}, []);
+	useEffect(() => void (asking && own.current?.querySelector(".alert.asks")?.scrollIntoView({ block: "nearest" })), [asking]);
+	const leave = (e: Event) => {
+		e.preventDefault();
+		if (filled || typed.current) setAsking(true);
+		else close();
+	};
+	const note = (e: Event) => {
+		typed.current ||= (e.target as Element).matches("form :not([type=search])");
+		setAsking(false);
+	};
 	return (
-		<dialog ref={own} class={wide ? "wide" : undefined} aria-label={title} onClose={close}>
+		<dialog
+			ref={own}
+			class={wide ? "wide" : undefined}
+			aria-label={title}
+			onClose={close}
+			onCancel={(e) => e.target === own.current && leave(e)}
+			onKeyDown={(e) => e.key === "Escape" && leave(e)}
+			onInput={note}
+		>
 			<header>
 				<h2>{title}</h2>
-				<button type="button" class="plain" aria-label={t("close")} onClick={() => own.current?.close()}>
+				{manual && (
+					<a href={link("manual", manual)} target="_blank" rel="noreferrer">
+						{t("manual")}
+					</a>
+				)}
+				<button type="button" class="plain" aria-label={t("close")} onClick={leave}>
 					✕
 				</button>
 			</header>
+			{asking && (
+				<p class="alert warn asks bar" role="alert">
+					{t("unsavedEntries")}
+					<span class="buttons">
+						<button type="button" onClick={() => setAsking(false)}>
+							{t("keepEditing")}
+						</button>
+						<button type="button" onClick={close}>
+							{t("discard")}
+						</button>
+					</span>
+				</p>
+			)}
 			{children}
 		</dialog>
 	);
@@ -46,22 +96,39 @@ export const showPanel = (title: string, content: ComponentChildren) =>
 		</Dialog>
 	));
 
-type Asked = { title: string; text: string; verb: string; act: () => Promise<unknown>; more?: ComponentChildren };
+type Asked = {
+	title: string;
+	text: string;
+	verb: string;
+	act: () => Promise<unknown>;
+	more?: ComponentChildren /** What has to be typed first, such as the VMID. */;
+	proof?: string /** Nothing is lost by it. */;
+	mild?: boolean;
+};
 
 /** Asks before something is done, and names what it is done to. */
 export const confirm = (asked: Asked) => show((close) => <Question {...asked} close={close} />);
 
-function Question({ title, text, verb, act, more, close }: Asked & { close: () => void }) {
+function Question({ title, text, verb, act, more, proof, mild, close }: Asked & { close: () => void }) {
 	const { busy, failure, attempt } = useAttempt(close);
 	return (
 		<Dialog title={title} close={close}>
-			<DialogForm verb={verb} bad busy={busy} failure={failure} send={() => attempt(act)} close={close}>
+			<DialogForm verb={verb} bad={!mild} busy={busy} failure={failure} send={() => attempt(act)} close={close}>
 				<p>{text}</p>
+				{proof && <Proof of={proof} />}
 				{more}
 			</DialogForm>
 		</Dialog>
 	);
 }
+
+/** A field that keeps its form from being sent until a name is typed into it. */
+export const Proof = ({ of }: { of: string }) => (
+	<label class="field">
+		{t("typeToConfirm", of)}
+		<input name="proof" required autocomplete="off" pattern={of.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&")} title={of} />
+	</label>
+);
 
 type FormProps = {
 	/** What the button says that sends it. */
@@ -73,13 +140,16 @@ type FormProps = {
 	failure?: Refusal;
 	/** Fields that show their own reasons for a refusal. */
 	fields?: string[];
+	label?: (name: string) => string;
+	/** Another way to end the dialog. */
+	other?: { name: string; off?: boolean; act: () => void };
 	send: () => void;
 	close: () => void;
 	children: ComponentChildren;
 };
 
 /** What a dialog asks, above why it was refused and the buttons. */
-export function DialogForm({ verb, bad, off, busy, failure, fields, send, close, children }: FormProps) {
+export function DialogForm({ verb, bad, off, busy, failure, fields, label, other, send, close, children }: FormProps) {
 	const own = useRef<HTMLFormElement>(null);
 	useEffect(() => own.current?.querySelector(".wrong, .failure")?.scrollIntoView({ block: "center" }), [failure]);
 	return (
@@ -91,11 +161,16 @@ export function DialogForm({ verb, bad, off, busy, failure, fields, send, close,
 			}}
 		>
 			{children}
-			<Failure of={failure} fields={fields} />
+			<Failure of={failure} fields={fields} label={label} />
 			<footer>
 				<button type="button" onClick={close}>
 					{t("cancel")}
 				</button>
+				{other && (
+					<button type="button" disabled={other.off} onClick={other.act}>
+						{other.name}
+					</button>
+				)}
 				<button type="submit" class={bad ? "main bad" : "main"} disabled={busy || off}>
 					{verb}
 				</button>
@@ -123,7 +198,7 @@ export function useAttempt(done?: () => void) {
 }
 
 /** Why something was refused. Reasons that belong to a field are shown there. */
-export function Failure({ of, fields = [] }: { of?: Refusal; fields?: string[] }) {
+export function Failure({ of, fields = [], label = String }: { of?: Refusal; fields?: string[]; label?: (name: string) => string }) {
 	if (!of) return null;
 	const others = Object.entries(of.errors).filter(([name]) => !fields.includes(name));
 	return (
@@ -131,7 +206,7 @@ export function Failure({ of, fields = [] }: { of?: Refusal; fields?: string[] }
 			{Object.keys(of.errors).length > 0 ? t("refused") : explain(of)}
 			{others.map(([name, reason]) => (
 				<div key={name}>
-					{name}: {reason}
+					{label(name)}: {reason}
 				</div>
 			))}
 		</div>

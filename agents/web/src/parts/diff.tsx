@@ -48,7 +48,7 @@ function common(a: string[], b: string[]): [number, number][] {
 export const Diff = ({ lines }: { lines: string[] }) => (
 	<pre class="diff">
 		{lines.map((line, i) => (
-			<div key={`${i}${line}`} class={line.startsWith("+") ? "come" : "gone"}>
+			<div key={`${i}${line}`} class={{ "+": "come", "-": "gone" }[line[0] ?? ""]}>
 				{line}
 			</div>
 		))}

@@ -1,81 +1,128 @@
 // A field of a form, made from what the API's schema says of a parameter. Values are texts; an array has a line for each item.
 
 import type { ComponentChildren } from "preact";
-import { useId, useState } from "preact/hooks";
+import { useContext, useId, useState } from "preact/hooks";
 import type { Properties, Property } from "../api";
 import { collator } from "../numbers";
-import { helpOf, labelOf, t } from "../texts";
-import { type Choice, isList, One, Options, Several, useChoices, useSuggestions } from "./choices";
+import { helpOf, labelOf, t, valueName } from "../texts";
+import { type Choice, type ControlProps, FormSubject, isList, isTypable, One, Options, Several, useChoices, useSuggestions } from "./choices";
 import { codecOf } from "./codec";
-import { join, split } from "./propertystring";
+import { type Control, Filter, GuestPicker, Mebibytes, TagEditor, Ticks } from "./controls";
+import { split, withKey } from "./propertystring";
 
-type Props = {
+export type FieldProps = {
+	/** The parameter; "net0.bridge" is a key of a property string. */
 	name: string;
 	label?: string;
+	/** A line below the field, in place of the parameter's description. */
+	help?: string;
 	rule: Property;
 	value: string;
 	set: (value: string) => void;
 	error?: string;
 	/** Choices in place of the rule's own, by the name of the field or of a key in it. */
 	choices?: Record<string, Choice[] | undefined>;
+	/** Something else than the choices can be typed. */
+	typable?: boolean;
+	suggestions?: Choice[];
+	control?: Control;
+	/** It takes the whole width of the form. */
+	long?: boolean;
+	/** It is shown and cannot be changed. */
+	fixed?: boolean;
+	/** The key is shown beside the label, as it is written in the file. */
+	keyed?: boolean;
+	/** Keys of its property string that have a field elsewhere in the form. */
+	isPlaced?: (name: string) => boolean;
 };
 
-export const isSecret = (name: string) => /password|secret|^(client-key|eab-hmac-key|encryption-key|token|key|data)$/.test(name);
+export const isSecret = (name: string) => /password|secret|^(client-key|eab-hmac-key|encryption-key|keyring|token|key|data)$/.test(name);
 /** Fields whose description adds nothing to their label, or is about the encoded value. */
-const obvious = /^(node|vmid|newid|comments?|description|sshkeys|expire|enable|firstname|lastname|users|groups|roles|tokens)$/;
-const isLong = (name: string) => /^(description|notes|ssh-public-keys|sshkeys|certificates|key|data|body)$/.test(name);
-const isSwitch = (name: string, rule: Property) => rule.type === "boolean" || name === "enable";
+const obvious = /^(node|vmid|newid|comments?|description|sshkeys|expire|enable|disable|firstname|lastname|email|users|groups|roles|tokens)$/;
+const isLong = (name: string) => /^(description|notes|ssh-public-keys|sshkeys|certificates|key|keyring|data|body)$/.test(name);
 export const isOn = (value: unknown) => /^(1|on|yes|true)$/i.test(String(value));
 
-export function Field(props: Props) {
+/** Switches whose default depends on more than the form knows. They offer the default as a third choice. */
+export const threeWay = /^(acl|enable-s[34]|localtime)$/;
+
+/** The value that is in effect while a parameter is not set. Some have it only in their description. */
+export function defaultOf(rule: Property = {}): string {
+	const stated = /\bthe default(?: is|,) ([\w/-]+)[.,](?: |$)/i.exec(rule.description ?? "")?.[1];
+	const fits = rule.type === "boolean" ? /^[01]$/.test(stated ?? "") : rule.enum?.includes(stated ?? "");
+	return String(rule.default ?? (fits ? stated : ""));
+}
+
+/** What the schema has as a plain text, although it is a property string or a switch. */
+export function refined(name: string, rule: Property): Property {
+	const seconds = { type: "integer", minimum: 0, optional: 1 };
+	if (rule.format === "pve-startup-order")
+		return { ...rule, description: t("startupHelp"), format: { order: { ...seconds, default_key: 1, named: true }, up: seconds, down: seconds } };
+	return name === "enable" ? { ...rule, type: "boolean" } : rule;
+}
+
+const Hotplug: Control = (props) => (
+	<Ticks
+		{...props}
+		from={["disk", "network", "usb", "memory", "cpu", "cloudinit"].map((value) => ({ value, text: valueName("hotplug", value) }))}
+		value={props.value === "0" ? "" : props.value === "" || props.value === "1" ? props.usual : props.value}
+		set={(value) => props.set(value || "0")}
+	/>
+);
+
+function controlOf(name: string, rule: Property): Control | undefined {
+	if (/^(memory|balloon|swap)$/.test(name)) return Mebibytes;
+	const byFormat: Record<string, Control> = { "pve-tag-list": TagEditor, "pve-hotplug-features": Hotplug, "pve-vmid-list": GuestPicker };
+	return typeof rule.format === "string" ? byFormat[rule.format] : undefined;
+}
+
+export function Field(props: FieldProps) {
 	const id = useId();
+	const { scope } = useContext(FormSubject);
 	const { name, error, value } = props;
 	const key = name.replace(/.*\./, "");
-	const label = props.label ?? (value.includes("media=cdrom") ? t("cdDrive") : labelOf(key));
-	let { rule } = props;
-	if (rule.type === "array") return <Items {...props} label={label} />;
-	if (typeof rule.format === "object") {
+	const label = props.label ?? (value.includes("media=cdrom") ? t("cdDrive") : labelOf(name, scope));
+	let rule = refined(key, props.rule);
+	if (rule.type === "array" && !props.control) return <Items {...props} label={label} />;
+	if (typeof rule.format === "object" && !props.control) {
 		const [only, other] = Object.values(rule.format);
-		if (other || !only?.default_key || value.includes("=")) return <Group {...props} label={label} keys={rule.format} />;
+		if (other || !only?.default_key || value.includes("=")) return <Group {...props} rule={rule} label={label} keys={rule.format} />;
 		rule = { ...only, description: rule.description, optional: rule.optional };
 	}
-	const help = error ?? (obvious.test(name) ? "" : helpOf(rule.description));
-	const common = { id, name, required: !rule.optional, "aria-describedby": help ? `${id}-help` : undefined, "aria-invalid": !!error };
+	const help = error ?? props.help ?? (obvious.test(name) ? "" : helpOf(rule.description));
+	const isSwitch = rule.type === "boolean" && !threeWay.test(key);
+	const Own = props.control ?? controlOf(name, rule);
+	const required = !rule.optional && !isSwitch;
+	const common = { id, name, required, disabled: props.fixed, "aria-describedby": help ? `${id}-help` : undefined, "aria-invalid": !!error };
+	const control = { common, value, set: props.set, usual: defaultOf(rule), from: props.choices?.[name] ?? [] };
 	return (
-		<div class={`field ${error ? "wrong" : ""} ${isSwitch(key, rule) ? "switch" : isLong(name) ? "long" : ""}`}>
-			<label for={id}>
+		<div class={`field ${error ? "wrong" : ""} ${isSwitch ? "switch" : ""} ${props.long || isLong(name) || Own === GuestPicker ? "long" : ""}`}>
+			<label for={id} id={`${id}-label`}>
 				{label}
-				{!rule.optional && <span aria-hidden="true"> *</span>}
-				{!props.label && label.toLowerCase() !== key && <code>{key}</code>}
+				{required && !props.fixed && <span aria-hidden="true"> *</span>}
+				{props.keyed && label.toLowerCase() !== key && <code>{key}</code>}
 			</label>
-			{isSwitch(key, rule) ? (
-				<input
-					type="checkbox"
-					{...common}
-					required={false}
-					checked={isOn(value || rule.default)}
-					onChange={(e) => props.set(e.currentTarget.checked ? "1" : "0")}
-				/>
-			) : (
-				<Input {...props} rule={rule} common={common} />
-			)}
+			{Own ? <Own {...control} /> : isSwitch ? <Switch {...control} /> : <Input field={{ ...props, rule }} {...control} />}
 			{help && <small id={`${id}-help`}>{help}</small>}
 		</div>
 	);
 }
 
+/** Shows the value in effect. Switching there and back leaves the setting as it was written, or unset. */
+export function Switch({ common, value, set, usual, on = "1", off = "0" }: ControlProps & { on?: string; off?: string }) {
+	const [first] = useState(value);
+	const change = (checked: boolean) => set(checked === isOn(first || usual) ? first : checked ? on : off);
+	return <input type="checkbox" {...common} checked={isOn(value || usual)} onChange={(e) => change(e.currentTarget.checked)} />;
+}
+
 /** The control that fits a rule. */
-function Input({ name, rule, value, set, choices, common }: Props & { common: { id: string; name: string; required: boolean } }) {
+function Input({ field, ...control }: ControlProps & { field: FieldProps }) {
+	const { name, rule } = field;
+	const { common, value, set, usual } = control;
 	const own = useChoices(name, rule);
-	const [suggestions, suggest] = useSuggestions(name);
-	const from = choices?.[name] ?? own;
-	const usual = String(rule.default ?? "");
-	if (from)
-		return isList(rule) ? (
-			<Several common={common} from={from} value={value} set={set} />
-		) : (
-			<One common={common} from={from} value={value} set={set} usual={usual} />
-		);
+	const [suggested, suggest] = useSuggestions(name);
+	const from = field.choices?.[name] ?? own;
+	if (from && isList(rule)) return <Several {...control} from={from} />;
+	if (from) return <One {...control} from={from} typable={field.typable ?? isTypable(name)} />;
 	const codec = codecOf(name, rule);
 	const text = {
 		...common,
@@ -83,15 +130,16 @@ function Input({ name, rule, value, set, choices, common }: Props & { common: { 
 		value: codec.read(value),
 		onInput: (e: { currentTarget: { value: string } }) => set(codec.write(e.currentTarget.value)),
 	};
-	if (isLong(name)) return <textarea {...text} rows={4} />;
+	if (isLong(name)) return <textarea {...text} rows={3} />;
 	if (name === "expire") return <input type="date" {...text} />;
 	if (rule.type === "integer" || rule.type === "number")
 		return <input type="number" {...text} step={rule.type === "number" ? "any" : undefined} min={rule.minimum} max={rule.maximum} />;
 	if (isSecret(name)) return <input type="password" {...text} autocomplete="new-password" />;
+	const suggestions = field.suggestions ?? suggested;
 	if (!suggestions) return <input type="text" {...text} maxLength={rule.maxLength} autocomplete="off" />;
 	return (
 		<>
-			<input type="text" {...text} list={`${common.id}-list`} onFocus={suggest} autocomplete="off" />
+			<input type="text" {...text} list={`${common.id}-list`} onFocus={field.suggestions ? undefined : suggest} autocomplete="off" />
 			<datalist id={`${common.id}-list`}>
 				<Options of={suggestions} />
 			</datalist>
@@ -99,42 +147,52 @@ function Input({ name, rule, value, set, choices, common }: Props & { common: { 
 	);
 }
 
-/** Keys of property strings that show without unfolding, set or not. */
-const popular =
-	/^(net\d+\.(bridge|tag|firewall|ip|gw)|ipconfig\d+\.|prune-backups\.keep-(last|daily|weekly|monthly)|boot\.order|acme|(usb|hostpci)\d+\.(host|mapping)|cpu\.cputype|(vga|machine)\.type|dev\d+\.path)/;
+/** Keys of property strings that show without unfolding, set or not, in this order. */
+const popular = `bridge tag firewall ip gw ip6 gw6 keep-last keep-daily keep-weekly keep-monthly keep-yearly order up down host mapping cputype type path
+	nesting keyctl fuse mknod`.split(/\s+/);
+
+/** Whether a key of a property string gets a field. A volume's size only reports what it is, so changing it would resize nothing. */
+function isEditable(keys: Properties, key: string, value?: string): boolean {
+	const rule = keys[key] ?? {};
+	if (rule.alias || rule.keyAlias || (key === "size" && (keys.file || keys.volume))) return false;
+	return !!value || (key !== "legacy" && !rule.description?.startsWith("Has no effect"));
+}
 
 /** The keys of a property string, such as those of a disk, as fields of their own. */
-function Group({ name: parent, label, keys, rule, value, set, error, choices }: Props & { keys: Properties }) {
+function Group({ name: parent, label, keys, rule, value, set, error, choices, keyed, isPlaced }: FieldProps & { keys: Properties }) {
 	const values = split(keys, value);
-	const names = Object.keys(keys).filter((name) => !keys[name]?.alias && !keys[name]?.keyAlias);
-	names.sort((a, b) => Number(keys[a]?.optional ?? 0) - Number(keys[b]?.optional ?? 0) || a.localeCompare(b));
-	const [first] = useState(names.filter((name) => names.length <= 4 || !keys[name]?.optional || values[name] || popular.test(`${parent}.${name}`)));
-	const field = (name: string) => (
+	const rank = (key: string) => (!keys[key]?.optional ? -1 : popular.includes(key) ? popular.indexOf(key) : popular.length);
+	const all = Object.keys(keys).filter((key) => isEditable(keys, key, values[key]));
+	const names = all.filter((key) => !isPlaced?.(`${parent}.${key}`)).sort((a, b) => rank(a) - rank(b));
+	const [first] = useState(names.filter((key) => names.length <= 4 || values[key] || rank(key) < popular.length));
+	const field = (key: string) => (
 		<Field
-			key={name}
-			name={`${parent}.${name}`}
-			rule={rule.optional && value === "" ? { ...keys[name], optional: 1 } : (keys[name] ?? {})}
-			value={values[name] ?? ""}
-			set={(one) => set(join(keys, { ...values, [name]: one.replaceAll(",", ";") }))}
+			key={key}
+			name={`${parent}.${key}`}
+			rule={rule.optional && value === "" ? { ...keys[key], optional: 1 } : (keys[key] ?? {})}
+			value={values[key] ?? ""}
+			set={(one) => set(withKey(keys, value, key, one.replaceAll(",", ";")))}
 			choices={choices}
+			keyed={keyed}
 		/>
 	);
-	const help = error ?? helpOf(rule.description);
+	const help = error ?? (names.length < all.length ? "" : helpOf(rule.description));
+	if (names.length === 0) return null;
 	return (
 		<fieldset class={error ? "fields wrong" : "fields"}>
 			<legend>
 				{label}
-				{label !== parent && <code>{parent}</code>}
+				{keyed && <code>{parent}</code>}
 			</legend>
 			{help && <small>{help}</small>}
 			{first.map(field)}
-			<Others title={t("more")} names={names.filter((name) => !first.includes(name))} field={field} />
+			<Others title={t("more")} names={() => names.filter((key) => !first.includes(key))} field={field} />
 		</fieldset>
 	);
 }
 
 /** An array: a field for each item, and an empty one for the next. Items that are left empty are not sent. */
-function Items({ name, label, rule, value, set, error, choices }: Props) {
+function Items({ name, label, rule, value, set, error, choices }: FieldProps) {
 	const items = value.split("\n");
 	if (items.at(-1) !== "") items.push("");
 	return (
@@ -155,31 +213,28 @@ function Items({ name, label, rule, value, set, error, choices }: Props) {
 	);
 }
 
-/** How many folded fields are drawn at a time. */
-const page = 40;
+type OthersProps = { title: string; unfolded?: boolean; names: () => string[]; field: (name: string) => ComponentChildren };
 
-/** Folded fields. Of numbered ones such as net0 to net31 the first shows, until they are searched for. */
-export function Others({ title, unfolded, names, field }: { title: string; unfolded?: boolean; names: string[]; field: (name: string) => ComponentChildren }) {
+/** Folded fields, in the order of their labels. Of numbered ones such as net0 to net31 the first shows, until they are searched for. */
+export function Others({ title, unfolded, names: list, field }: OthersProps) {
+	const { scope } = useContext(FormSubject);
 	const [open, setOpen] = useState(unfolded);
 	const [text, setText] = useState("");
+	const names = list();
 	if (names.length === 0) return null;
+	const label = (name: string) => `${labelOf(name, scope)} ${name}`;
 	const repeats = (name: string) => /\d$/.test(name) && names.includes(name.replace(/\d+$/, (n) => String(Number(n) - 1)));
-	const fits = (name: string) => (text ? `${name} ${labelOf(name)}`.toLowerCase().includes(text.toLowerCase()) : names.length <= page || !repeats(name));
-	const found = open ? names.filter(fits).sort(collator.compare) : [];
+	const fits = (name: string) => (text ? label(name).toLowerCase().includes(text.toLowerCase()) : names.length <= 40 || !repeats(name));
+	const found = open ? names.filter(fits).sort((a, b) => collator.compare(label(a), label(b))) : [];
 	return (
 		<details open={open} onToggle={(e) => setOpen(e.currentTarget.open)}>
 			<summary>{title}</summary>
 			{open && (
 				<div class="fields">
 					{names.length > 12 && <Filter value={text} set={setText} />}
-					{found.slice(0, page).map(field)}
-					{found.length > page && <small>{t("searchForMore", found.length - page)}</small>}
+					{found.map(field)}
 				</div>
 			)}
 		</details>
 	);
 }
-
-export const Filter = ({ value, set }: { value: string; set: (value: string) => void }) => (
-	<input type="search" aria-label={t("filter")} placeholder={t("filter")} value={value} onInput={(e) => set(e.currentTarget.value)} />
-);

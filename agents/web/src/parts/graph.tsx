@@ -17,6 +17,8 @@ const graphs: Graph[] = [
 	{ title: "memory", lines: { mem: "used", memused: "used", maxmem: "size", memtotal: "size" }, unit: bytes },
 	{ title: "network", lines: { netin: "received", netout: "sent" }, unit: (n) => `${bytes(n)}/s` },
 	{ title: "disk", lines: { diskread: "read", diskwrite: "written" }, unit: (n) => `${bytes(n)}/s` },
+	{ title: "loadAverage", lines: { loadavg: "loadAverage" }, unit: (n) => n.toFixed(2) },
+	{ title: "pressure", lines: { pressurecpusome: "cpu", pressureiosome: "disk", pressurememorysome: "memory" }, unit: (n) => percent(n / 100) },
 	{ title: "used", lines: { used: "used", total: "size" }, unit: bytes },
 ];
 
@@ -83,14 +85,14 @@ function Lines({ graph, samples }: { graph: Graph; samples: Sample[] }) {
 				scales: { y: { range: (_, __, max) => [0, 1.05 * max || 1] } },
 				axes: [
 					{ ...axis, size: 30, space: 70, values: (_, all, __, ___, step) => all.map((time) => tick(time, step)) },
-					{ ...axis, size: 76, ...(graph.unit !== percent && { incrs: powersOfTwo }), values: (_, all) => all.map(graph.unit) },
+					{ ...axis, size: 76, ...(graph.unit(1).includes("B") && { incrs: powersOfTwo }), values: (_, all) => all.map(graph.unit) },
 				],
 				series: [
 					{ label: t("time"), value: (_, time) => moment(time) },
 					...keys.map((line, i) => ({
 						label: word(graph.lines[line]),
 						value: (_: unknown, n: number | null) => (n === null ? "–" : graph.unit(n)),
-						stroke: colour(at, i === 0 ? "--accent" : "--second"),
+						stroke: colour(at, ["--accent", "--second"][i] ?? "--good"),
 						fill: i === 0 ? colour(at, "--area") : undefined,
 						width: 1.5,
 					})),

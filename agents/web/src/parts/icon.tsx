@@ -63,6 +63,11 @@ const shapes: Record<string, string> = {
 	resume: play,
 	shutdown: "M8 2v6M5 4.5a5 5 0 1 0 6 0",
 	stop: "M4 4h8v8H4z",
+	git: "M4.5 2v12M4.5 10c0-3 7-1 7-4.5M11.5 2.5a1.5 1.5 0 1 0 .01 0",
+	trash: "M2.5 4h11M6 4V2h4v2M4 4l.5 10h7L12 4",
+	manual: sheet,
+	maintenance: "M2 14l6-6M8 8a3.5 3.5 0 0 1 3-6L9.5 4.5l2 2L14 5a3.5 3.5 0 0 1-6 3",
+	sdn: "M8 2a6 6 0 1 0 .01 0M2 8h12M8 2c-3.5 3-3.5 9 0 12 3.5-3 3.5-9 0-12",
 	menu: "M2 4h12M2 8h12M2 12h12",
 	chevron: "M6 4l4 4-4 4",
 };

@@ -43,3 +43,30 @@ export function useLoad<T>(path: string, values: Values = {}, seconds = 0): Load
 	}, [key, seconds]);
 	return { ...(loaded.key === key ? loaded : {}), again: () => again.current() };
 }
+
+/** The result of a job that takes several requests. It runs now, when the key changes, and when one of the user's actions has ended. */
+export function useResult<T>(job: (() => Promise<T>) | false | undefined, key: unknown = ""): Loaded<T> {
+	const [loaded, set] = useState<{ data?: T; failure?: Refusal }>({});
+	const latest = useRef({ job, again: () => {} }).current;
+	latest.job = job;
+	useLayoutEffect(() => {
+		let closed = false;
+		latest.again = coalesce(async () => {
+			const now =
+				latest.job &&
+				!closed &&
+				(await latest.job().then(
+					(data) => ({ data }),
+					(e) => ({ failure: refusal(e) }),
+				));
+			if (now && !closed) set(now);
+		});
+		latest.again();
+		const unsubscribe = subscribe((s) => s.actions, latest.again);
+		return () => {
+			closed = true;
+			unsubscribe();
+		};
+	}, [key, !job]);
+	return { ...loaded, again: () => latest.again() };
+}

@@ -4,8 +4,8 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { Values } from "../api";
 import { t } from "../texts";
 import { Buttons } from "./actions";
+import { Filter } from "./controls";
 import { Failure, showPanel } from "./dialog";
-import { Filter } from "./field";
 import { useLoad } from "./load";
 
 /** Lines that scroll, by the keyboard too. With tail, the end stays in sight until the reader scrolls up. */

@@ -6,21 +6,26 @@ import { bytes, moment } from "../numbers";
 import { may } from "../rights";
 import { link } from "../router";
 import type { Resource } from "../store";
-import { labelOf, type Text, t } from "../texts";
+import { inSentence, labelOf, type Text, t, valueName } from "../texts";
 import { actionColumn, Buttons, type Offer, type Offers, perform } from "./actions";
 import { codecOf, textOf } from "./codec";
 import { Failure } from "./dialog";
 import { Facts } from "./facts";
-import { isOn } from "./field";
-import { type Form, openForm, useRules } from "./form";
+import { defaultOf, isOn, threeWay } from "./field";
+import { type Form, openForm, scopeOf, useRules } from "./form";
 import { useLoad } from "./load";
 import { type Column, Table } from "./table";
 import { sure } from "./task";
 
 export type Row = Record<string, unknown>;
 
-type Props = {
+export type RegisterProps = {
 	name: Text;
+	/** What one of them is called, and what its removal does; {0} in that text is its name. */
+	noun?: Text;
+	removal?: Text;
+	/** The name of one, if that is not its ID. */
+	describe?: (row: Row) => string;
 	/** The path of the list as the table of methods has it, the names in it, and the query. */
 	at: string;
 	of?: Names;
@@ -37,7 +42,7 @@ type Props = {
 	cells?: Record<string, (row: Row) => ComponentChildren>;
 	/** The columns that show their default where nothing is set. */
 	presets?: string[];
-	/** The fields that most people fill in. Without them nothing is added, edited or removed. */
+	/** The fields that most people fill in. Without them or a form's body nothing is added, edited or removed. */
 	fields?: string[];
 	/** What is special about both forms, about adding, and about editing; false if there is no such thing. */
 	form?: Partial<Form>;
@@ -52,6 +57,10 @@ type Props = {
 	remove?: (row: Row) => unknown;
 	actions?: (row: Row) => Offers;
 	buttons?: Offers;
+	/** Moves a row that was dragged onto another. */
+	move?: (row: Row, onto: Row) => void;
+	/** What is said while there is none. */
+	none?: Text;
 };
 
 /** A value as its key suggests: a switch, a size, a moment or a text. */
@@ -87,27 +96,38 @@ export function Section({ name, file, offers = [], children }: { name: Text; fil
 	);
 }
 
-export function Register(props: Props) {
+export function Register(props: RegisterProps) {
 	const { name, at: list, of, id, fields = [] } = props;
 	const { data, failure } = useLoad<never>(fill(list, of), props.query, props.seconds);
 	const rows: Row[] | undefined = data && props.rows ? props.rows(data) : data;
-	const changes = fields.length > 0 && may(props.needs, of as Resource);
+	const changes = (fields.length > 0 || !!props.form?.body) && may(props.needs, of as Resource);
 	const item = `${list}/{${id}}`;
+	const scope = scopeOf(list);
 	const key = (row: Row) => textOf(row[id]);
 	const names = (row: Row) => ({ ...of, [id]: key(row) });
-	const add = () => openForm({ title: `${t(name)}: ${t("add")}`, method: `POST ${list}`, of, fields, verb: t("add"), ...props.form, ...props.add });
+	const describe = props.describe ?? key;
+	const title = (row: Row) => `${t(props.noun ?? name)} ${describe(row)}`;
+	const add = () =>
+		openForm({ title: t("addOne", inSentence(t(props.noun ?? name))), method: `POST ${list}`, of, fields, verb: t("add"), ...props.form, ...props.add });
+	const withDetail = async (row: Row) => ({ ...row, ...(props.detail && (await ask<Row>("GET", fill(item, names(row))))) });
+	const reread = async (old: Row) => {
+		const answer = await ask<never>("GET", fill(list, of), props.query);
+		const now = (props.rows?.(answer) ?? (answer as Row[])).find((row) => key(row) === key(old));
+		return now && withDetail(now);
+	};
+	// Where things go by their position, only the digest of the list tells that a row is still the same.
 	const edit = (row: Row): Offer => ({
 		name: t("edit"),
 		act: async () => {
-			const values = { ...row, ...(props.detail && (await ask<Row>("GET", fill(item, names(row))))) };
-			await openForm({ title: `${t(name)}: ${key(row)}`, method: `PUT ${item}`, of: names(row), fields, values, ...props.form, ...props.edit });
+			const form = { values: await withDetail(row), reread: id === "pos" ? undefined : () => reread(row), ...props.form, ...props.edit };
+			await openForm({ title: title(row), method: `PUT ${item}`, of: names(row), fields, ...form });
 		},
 	});
-	// Where things go by their position, the digest guards against a list that has changed.
 	const remove = (row: Row) =>
 		sure({
-			to: `${t(name)}: ${key(row)}`,
+			to: title(row),
 			name: t("remove"),
+			text: t(props.removal ?? "sureRemoveEntry", describe(row)),
 			call: ["DELETE", fill(item, names(row)), id === "pos" ? { digest: textOf(row.digest) || undefined } : {}],
 		});
 	const rules = useRules(props.presets ? `POST ${list}` : "");
@@ -115,13 +135,14 @@ export function Register(props: Props) {
 		props.presets?.includes(column) ? <SettingValue name={column} rule={rules?.[column]} value={row[column]} /> : display(column, row[column]);
 	const editable = changes && props.edit !== false;
 	const offers = (row: Row) => [
+		editable && !!props.move && edit(row),
 		...(props.actions?.(row) ?? []),
-		editable && edit(row),
+		editable && !props.move && edit(row),
 		changes && { name: t("remove"), off: props.builtIn?.(row), act: () => (props.remove ?? remove)(row) },
 	];
 	const columns = props.columns.map(
 		(column, i): Column<Row> => ({
-			head: props.form?.labels?.[column] ?? labelOf(column),
+			head: props.form?.labels?.[column] ?? labelOf(column, scope),
 			cell: props.cells?.[column] ?? ((row) => (i === 0 ? <b>{display(column, row[column])}</b> : value(column, row))),
 			sort: (row) => (typeof row[column] === "number" ? row[column] : textOf(row[column])),
 			room: i < 2 ? undefined : i < 4 ? 1 : 2,
@@ -136,14 +157,16 @@ export function Register(props: Props) {
 				failure={failure}
 				columns={columns}
 				id={key}
-				ordered={fields.length === 0}
+				ordered={!changes}
+				move={changes ? props.move : undefined}
+				none={props.none && t(props.none)}
 				open={editable ? (row) => perform(edit(row)) : undefined}
 			/>
 		</Section>
 	);
 }
 
-type SheetProps = Pick<Props, "name" | "at" | "of" | "file" | "form" | "needs" | "buttons"> & { fields: string[] };
+type SheetProps = Pick<RegisterProps, "name" | "at" | "of" | "file" | "form" | "needs" | "buttons"> & { fields: string[] };
 
 /** Settings that are read and saved at one path. Fields always show, and others once they are set, unless the form is brief. */
 export function Sheet({ name, at: path, of, file, fields, form, needs, buttons = [] }: SheetProps) {
@@ -152,14 +175,17 @@ export function Sheet({ name, at: path, of, file, fields, form, needs, buttons =
 	const rules = useRules(method);
 	const others = form?.brief ? [] : Object.keys(data ?? {}).filter((key) => key !== "digest" && key !== "description" && textOf(data?.[key]));
 	const keys = [...new Set([...fields, ...others])].filter((key) => rules?.[key]);
-	const edit = () => openForm({ title: t(name), method, of, fields: keys, values: data, ...form });
+	const edit = () => openForm({ title: t(name), method, of, fields: keys, values: data, reread: () => ask("GET", fill(path, of)), ...form });
 	return (
 		<Section name={name} file={file} offers={[...buttons, may(needs, of as Resource) && { name: t("edit"), off: !data || !rules, act: edit }]}>
 			<Failure of={failure} />
 			{data && (
 				<Facts
 					of={Object.fromEntries(
-						keys.map((key) => [form?.labels?.[key] ?? labelOf(key), <SettingValue key={key} name={key} rule={rules?.[key]} value={data[key]} />]),
+						keys.map((key) => [
+							form?.labels?.[key] ?? labelOf(key, scopeOf(path)),
+							<SettingValue key={key} name={key} rule={rules?.[key]} value={data[key]} />,
+						]),
 					)}
 				/>
 			)}
@@ -169,7 +195,8 @@ export function Sheet({ name, at: path, of, file, fields, form, needs, buttons =
 
 /** The value of a setting, or else its default. */
 export function SettingValue({ name, rule = {}, value }: { name: string; rule?: Property; value: unknown }) {
-	const shown = (one: unknown) => (rule.type === "boolean" ? t(isOn(one) ? "yes" : "no") : codecOf(name, rule).read(display(name, one)));
+	const shown = (one: unknown) => (rule.type === "boolean" ? t(isOn(one) ? "yes" : "no") : valueName(name, codecOf(name, rule).read(display(name, one))));
 	if (textOf(value) !== "") return <>{shown(value)}</>;
-	return <span class="quiet">{rule.default === undefined ? t("preset") : `${t("preset")} (${shown(rule.default)})`}</span>;
+	const usual = defaultOf(rule) || (rule.type === "boolean" && !threeWay.test(name) ? "0" : "");
+	return <span class="quiet">{usual === "" ? t("preset") : `${t("preset")} (${shown(usual)})`}</span>;
 }

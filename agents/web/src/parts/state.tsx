@@ -13,6 +13,9 @@ export const stateColours: Record<string, string> = {
 	available: "good",
 	active: "good",
 	applied: "good",
+	started: "good",
+	fence: "bad",
+	recovery: "bad",
 	pending: "warn",
 	failed: "bad",
 	error: "bad",
@@ -64,13 +67,24 @@ function tagStyle(tag: string, colours = "") {
 
 const tagColours = (s: { tagColours?: string }) => s.tagColours;
 
-export function Tags({ of }: { of: Resource }) {
+export function Tag({ name, colours, children }: { name: string; colours?: string; children?: ComponentChildren }) {
+	const saved = useStore(tagColours);
+	return (
+		<span class="tag" style={tagStyle(name, colours ?? saved)}>
+			{name}
+			{children}
+		</span>
+	);
+}
+
+/** The tags of an object; as dots where there is no room for their names. */
+export function Tags({ of, dots }: { of: Resource; dots?: boolean }) {
 	const colours = useStore(tagColours);
 	return (
 		<>
 			{tagsOf(of).map((tag) => (
-				<span class="tag" key={tag} style={tagStyle(tag, colours)}>
-					{tag}
+				<span class={dots ? "tag dot" : "tag"} key={tag} title={dots ? tag : undefined} style={tagStyle(tag, colours)}>
+					{!dots && tag}
 				</span>
 			))}
 		</>

@@ -2,7 +2,7 @@
 // rows open by a click or Enter, and arrow keys go from row to row.
 
 import type { ComponentChildren } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useMemo, useRef, useState } from "preact/hooks";
 import type { Refusal } from "../api";
 import { collator } from "../numbers";
 import { t } from "../texts";
@@ -45,6 +45,8 @@ type Props<Row> = {
 	ordered?: boolean;
 	/** The context menu of a row. */
 	menu?: (row: Row) => Offers;
+	/** Moves a row that was dragged to the place of another one. */
+	move?: (row: Row, onto: Row) => void;
 };
 
 const height = 36; // of a row, in pixels, as in the style sheet
@@ -92,16 +94,34 @@ function useSorted<Row>({ rows = [], among = rows, columns }: Props<Row>, by: Or
 }
 
 export function Table<Row>(props: Props<Row>) {
-	const { label, rows, columns, id, open, chosen, choose, none, failure, ordered, menu } = props;
+	const { label, rows, columns, id, open, chosen, choose, none, failure, ordered, menu, move } = props;
 	const [by, setBy] = useState<Order>(ordered ? {} : { head: columns[0]?.head, down: columns[0]?.falling });
 	const sorted = useSorted(props, by);
 	const view = useWindow(sorted.length, height);
 	const long = view.above + view.below > 0;
-	const toggle = (row: Row) => {
+	const last = useRef<{ ticked?: string; dragged?: Row }>({}).current;
+	/** Ticks a row or unticks it; with range, all rows since the last one too. */
+	const toggle = (row: Row, range?: boolean) => {
 		const next = new Set(chosen);
-		if (!next.delete(id(row))) next.add(id(row));
+		const ends = [sorted.indexOf(row), range ? sorted.findIndex((one) => id(one) === last.ticked) : -1].filter((i) => i >= 0);
+		for (const one of sorted.slice(Math.min(...ends), Math.max(...ends) + 1)) next[chosen?.has(id(row)) ? "delete" : "add"](id(one));
+		last.ticked = id(row);
 		choose?.(next);
 	};
+	const dragging = (row: Row) => ({
+		draggable: true,
+		onDragStart: () => {
+			last.dragged = row;
+		},
+		onDragOver: (e: DragEvent) => last.dragged && e.preventDefault(),
+		onDrop: (e: DragEvent) => {
+			e.preventDefault();
+			if (last.dragged && id(last.dragged) !== id(row)) move?.(last.dragged, row);
+		},
+		onDragEnd: () => {
+			last.dragged = undefined;
+		},
+	});
 	const press = (e: KeyboardEvent, row: Row, i: number) => {
 		if (e.target !== e.currentTarget) return;
 		if (e.key !== "Enter" && e.key !== " ") return view.move(e, i);
@@ -115,13 +135,20 @@ export function Table<Row>(props: Props<Row>) {
 			aria-rowindex={i + 2}
 			tabIndex={i === view.tabStop ? 0 : -1}
 			class={open && "opens"}
-			onClick={(e) => !(e.target as Element).closest("button, a, .tick") && open?.(row)}
+			onClick={(e) => !(e.target as Element).closest("button, a, input, .tick") && open?.(row)}
 			onKeyDown={(e) => press(e, row, i)}
 			onContextMenu={menu && ((e) => contextMenu(e, id(row), menu(row)))}
+			{...(move && dragging(row))}
 		>
 			{choose && (
 				<td class="tick">
-					<input type="checkbox" tabIndex={-1} aria-label={`${t("select")} ${id(row)}`} checked={chosen?.has(id(row))} onChange={() => toggle(row)} />
+					<input
+						type="checkbox"
+						tabIndex={-1}
+						aria-label={`${t("select")} ${id(row)}`}
+						checked={chosen?.has(id(row))}
+						onClick={(e) => toggle(row, e.shiftKey)}
+					/>
 				</td>
 			)}
 			{columns.map((c) => (
@@ -151,12 +178,18 @@ export function Table<Row>(props: Props<Row>) {
 
 function Head<Row>({ rows = [], columns, id, chosen, choose, by, setBy }: Props<Row> & { by: Order; setBy: (by: Order) => void }) {
 	const all = rows.every((row) => chosen?.has(id(row)));
+	// Rows that a filter hides stay as they are.
+	const toggleAll = () => {
+		const next = new Set(chosen);
+		for (const row of rows) next[all ? "delete" : "add"](id(row));
+		choose?.(next);
+	};
 	return (
 		<thead>
 			<tr aria-rowindex={1}>
 				{choose && (
 					<th class="tick">
-						<input type="checkbox" aria-label={t("selectAll")} checked={all} onChange={() => choose(new Set(all ? [] : rows.map(id)))} />
+						<input type="checkbox" aria-label={t("selectAll")} checked={all} onChange={toggleAll} />
 					</th>
 				)}
 				{columns.map((c) => (

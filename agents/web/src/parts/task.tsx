@@ -28,8 +28,8 @@ export type Status = {
 const isTask = (answer: unknown): answer is string => typeof answer === "string" && answer.startsWith("UPID:");
 
 /** Says what was begun, if an answer names a task; what is done already is shown anew. */
-export function begun(text: string, answer: unknown) {
-	if (isTask(answer)) tell({ text, upid: answer, node: answer.split(":")[1] });
+export function begun(text: string, answer: unknown, retry?: () => unknown) {
+	if (isTask(answer)) tell({ text, upid: answer, node: answer.split(":")[1], retry });
 	settle();
 }
 
@@ -52,30 +52,56 @@ type Deed = {
 	/** What it is done to, and what the button says that does it. */
 	to: string;
 	name: string;
-	/** What is lost by it; without that, it is only asked. */
-	text?: string;
+	/** What happens, and what is lost by it. */
+	text: string;
 	call: [Verb, string, Values?];
+	/** What has to be typed first. */
+	proof?: string;
+	/** Nothing is lost by it. */
+	mild?: boolean;
 	done?: () => void;
 };
 
 /** Uses a method after a question. A refusal stands in the dialog. */
-export function sure({ to, name, text = t("sure", name, to), call: [verb, path, values = {}], done }: Deed) {
+export function sure({ to, name, call: [verb, path, values = {}], done, ...asked }: Deed) {
 	const act = async () => {
 		begun(`${to}: ${name}`, await ask(verb, path, values));
 		done?.();
 	};
-	confirm({ title: `${to}: ${name}`, text, verb: name, act, more: <Command of={command(verb, path, values)} /> });
+	confirm({ title: `${to}: ${name}`, verb: name, act, more: <Command of={command(verb, path, values)} />, ...asked });
 }
 
-/** Waits for the end of what was begun, and returns why it failed, if it did. */
-export async function ended(answer: unknown): Promise<string | undefined> {
+/** Waits for the end of what was begun, or until a time, and returns why it failed, if it did. */
+export async function ended(answer: unknown, pause = 1000, until = Infinity): Promise<string | undefined> {
 	if (!isTask(answer)) return;
 	const path = at`/nodes/${answer.split(":")[1] ?? ""}/tasks/${answer}/status`;
-	for (;;) {
+	while (Date.now() < until) {
 		const now = await ask<Status>("GET", path);
 		if (now.status === "stopped") return good(now.exitstatus) ? undefined : now.exitstatus;
-		await new Promise((then) => setTimeout(then, 1000));
+		await new Promise((then) => setTimeout(then, pause));
 	}
+}
+
+/** Returns why a task has failed within its first moment. The task runs on if its state cannot be read. */
+export const earlyFailure = (answer: unknown) => ended(answer, 150, Date.now() + 700).catch(() => undefined);
+
+/** How far a running task is, by the last percentage in its log. */
+export function Progress({ node, upid }: { node: string; upid: string }) {
+	const [percent, set] = useState<number>();
+	useEffect(() => {
+		let start = 0;
+		const look = coalesce(async () => {
+			const lines = isActive()
+				? await ask<{ n: number; t: string }[]>("GET", at`/nodes/${node}/tasks/${upid}/log`, { start, limit: chunk }).catch(() => [])
+				: [];
+			start = Math.max(start, (lines.at(-1)?.n ?? 0) - 1);
+			const found = lines.map((line) => /(?:\(|\s|^)(\d{1,3}(?:\.\d+)?) ?%/.exec(line.t)?.[1]).findLast(Boolean);
+			if (found) set(Number(found));
+		});
+		const timer = setInterval(look, 2000);
+		return () => clearInterval(timer);
+	}, [upid]);
+	return percent === undefined ? null : <> {Math.round(percent)}%</>;
 }
 
 export const good = (exit = "") => /^(OK|WARNINGS)/.test(exit);
@@ -116,7 +142,7 @@ export function Notes() {
 
 function One({ note }: { note: Note }) {
 	const status = useTask(note.node, note.upid);
-	const ended = !note.upid || status?.status === "stopped";
+	const ended = (!note.upid && !note.upload) || status?.status === "stopped";
 	const failed = note.bad || (ended && note.upid !== undefined && !good(status?.exitstatus));
 	useEffect(() => {
 		if (!ended || failed) return;
@@ -128,15 +154,28 @@ function One({ note }: { note: Note }) {
 			<span>
 				{note.text}
 				{note.upid && ` – ${!ended ? t("isRunning") : failed ? status?.exitstatus : t("isDone")}`}
+				{note.upid && !ended && <Progress node={note.node ?? ""} upid={note.upid} />}
+				{note.upload && <progress aria-label={note.text} value={note.upload.sent} />}
 			</span>
+			{failed && note.retry && (
+				<button type="button" class="plain" onClick={() => [forget(note.id), note.retry?.()]}>
+					{t("editAgain")}
+				</button>
+			)}
 			{note.upid && (
 				<button type="button" class="plain" onClick={() => showLog(note.node ?? "", note.upid ?? "", note.text)}>
 					{t("log")}
 				</button>
 			)}
-			<button type="button" class="plain" aria-label={t("close")} onClick={() => forget(note.id)}>
-				✕
-			</button>
+			{note.upload ? (
+				<button type="button" class="plain" onClick={note.upload.cancel}>
+					{t("cancel")}
+				</button>
+			) : (
+				<button type="button" class="plain" aria-label={t("close")} onClick={() => forget(note.id)}>
+					✕
+				</button>
+			)}
 		</div>
 	);
 }

@@ -8,6 +8,8 @@ type ConsoleTicket = { port: string; ticket: string; user: string };
 /** How often something is said so that nobody on the way takes the connection for dead, in milliseconds. */
 const beat = 30_000;
 
+const keys = { "Ctrl+C": "\x03", "Ctrl+D": "\x04", "Ctrl+W": "\x17", "Ctrl+Z": "\x1a", Tab: "\t", Esc: "\x1b", "↑": "\x1b[A", "↓": "\x1b[B" };
+
 /** Connects with the terminal of a node or guest, whose path it gets. */
 export const terminal =
 	(path: string, values: Values = {}): Connect =>
@@ -32,7 +34,12 @@ export const terminal =
 				fit.fit();
 				size();
 				shown.focus();
-				on.open();
+				on.open({
+					keys: Object.fromEntries(Object.entries(keys).map(([name, sent]) => [name, () => shown.input(sent)])),
+					type: (text) => shown.paste(text),
+					copied: () => shown.getSelection(),
+					focus: () => shown.focus(),
+				});
 			}
 			const skip = Math.min(greeting, data.byteLength);
 			greeting -= skip;
@@ -42,7 +49,7 @@ export const terminal =
 		shown.onData((text) => say(`0:${utf8.encode(text).length}:${text}`));
 		shown.onBinary((text) => say(`0:${utf8.encode(text).length}:${text}`));
 		shown.onResize(size);
-		const watch = new ResizeObserver(() => fit.fit());
+		const watch = new ResizeObserver(() => place.isConnected && fit.fit());
 		watch.observe(place);
 		const timer = setInterval(() => say("2"), beat);
 		return () => {

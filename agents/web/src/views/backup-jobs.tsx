@@ -1,17 +1,24 @@
 // Backups that are made by themselves, and the guests that none of them has.
 
+import { useLayoutEffect } from "preact/hooks";
 import { ask, at, fill, schema } from "../api";
-import { moment } from "../numbers";
+import { ago, span } from "../numbers";
 import { many } from "../parts/bulk";
+import { choice, listOf, named, storagesFor } from "../parts/choices";
 import { textOf } from "../parts/codec";
+import { Radios } from "../parts/controls";
 import { confirm } from "../parts/dialog";
 import { isOn } from "../parts/field";
-import type { Typed } from "../parts/form";
+import { type Editor, Part, Setting, Settings, type Typed, usePlaced } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { showText } from "../parts/log";
 import { display, Register, type Row } from "../parts/register";
+import { Retention } from "../parts/retention";
+import { NextRuns } from "../parts/schedule";
+import { type Fact, useStatus } from "../parts/status";
+import { good, type Status, showLog } from "../parts/task";
 import { may } from "../rights";
-import { snapshot } from "../store";
+import { onlineNodes, snapshot } from "../store";
 import { labelOf, t } from "../texts";
 
 /** Runs a job now, on each node that has guests of it. */
@@ -34,13 +41,13 @@ async function runJob(job: Row) {
 				.join(","),
 	});
 	const nodes = [...new Set(guests.map((g) => g.node))];
-	const title = `${job.id}: ${t("runNow")}`;
+	const title = `${jobName(job)}: ${t("runNow")}`;
 	const act = async () =>
 		many(
 			title,
 			nodes.map((node) => ({ name: node, act: () => ask("POST", at`/nodes/${node}/vzdump`, on(node)) })),
 		);
-	confirm({ title, text: t("sureJob", guests.length), verb: t("runNow"), act });
+	confirm({ title, text: t("sureJob", guests.length), verb: t("runNow"), mild: true, act });
 }
 
 type Included = { id: number; name?: string; children?: { name: string; included: number; reason: string }[] };
@@ -52,43 +59,137 @@ async function showIncluded(job: Row) {
 		`${g.id} ${g.name ?? ""}`,
 		...(g.children ?? []).map((v) => `  ${v.included ? "✓" : "✗"} ${v.name} (${v.reason})`),
 	]);
-	showText(`${job.id}: ${t("content")}`, lines.join("\n"));
+	showText(`${jobName(job)}: ${t("content")}`, lines.join("\n"));
 }
 
-/** The next times of a schedule, while it is typed. */
-export function NextRuns({ schedule }: Typed) {
-	const { data, failure } = useLoad<{ timestamp: number }[]>(schedule ? "/cluster/jobs/schedule-analyze" : "", { schedule, iterations: 3 }, once);
+const jobName = (job: Row) => textOf(job.comment ?? job.id);
+
+/** How a job selects its guests. As on the nodes, a pool counts more than a list, and a list more than all. */
+const selectionOf = (job: Row) => (job.pool ? "pool" : job.vmid ? "these" : !isOn(job.all ?? Number(!!job.exclude)) ? "these" : job.exclude ? "except" : "all");
+
+/** The selection of a job, with the number of guests that the cluster finds for it. */
+function Covered({ job }: { job: Row }) {
+	const { data } = useLoad<{ children: Included[] }>(fill("/cluster/backup/{id}/included_volumes", job));
+	const list = (key: string) => listOf(textOf(job[key])).join(", ");
+	const text = { pool: `${t("pool")} ${job.pool}`, these: list("vmid"), except: t("allExcept", list("exclude")), all: labelOf("all") }[selectionOf(job)];
 	return (
-		<small>
-			{labelOf("next-run")}: {data?.map((one) => moment(one.timestamp)).join(" · ") ?? failure?.errors.schedule ?? "–"}
-		</small>
+		<>
+			{text} {!!job.node && t("onNode", textOf(job.node))} {data && <small>{t("inTotal", data.children.length)}</small>}
+		</>
 	);
 }
 
-export const BackupJobs = () => (
-	<>
-		<Register
-			name="backupJobs"
-			at="/cluster/backup"
-			file="jobs.cfg"
-			id="id"
-			needs="Sys.Modify"
-			columns={["id", "schedule", "storage", "vmid", "next-run", "comment"]}
-			cells={{
-				vmid: (job) => (isOn(job.all) ? labelOf("all") : textOf(job.pool ?? job.vmid)),
-				"next-run": (job) => (isOn(job.enabled ?? 1) ? display("next-run", job["next-run"]) : t("off")),
-			}}
-			fields={["schedule", "storage", "vmid", "pool", "all", "enabled", "mode", "comment", "prune-backups"]}
-			form={{ content: "backup", labels: { vmid: t("guests") }, rules: { pool: { format: "pve-poolid" } }, extra: (values) => <NextRuns {...values} /> }}
-			add={{ begin: { schedule: "21:00", compress: "zstd" } }}
-			actions={(job) => [may("VM.Backup") && { name: t("runNow"), act: () => runJob(job) }, { name: t("content"), act: () => showIncluded(job) }]}
-		/>
-		<Register
-			name="notBackedUp"
-			at="/cluster/backup-info/not-backed-up"
-			id="vmid"
-			columns={["vmid", "name", "type"]}
-			cells={{ type: (g) => t(g.type === "lxc" ? "container" : "vm") }}
-		/>
-	</>
-);
+/** The last run of a job on one node. */
+function Run({ upid, result }: { upid: string; result: string }) {
+	const [, node = "", , , begin = ""] = upid.split(":");
+	const time = Number.parseInt(begin, 16);
+	const end = useLoad<Status[]>(result === "running" ? "" : at`/nodes/${node}/tasks`, { typefilter: "vzdump", since: time, until: time }, once).data?.find(
+		(s) => s.upid === upid,
+	)?.endtime;
+	return (
+		<button type="button" class="plain" title={result} onClick={() => showLog(node, upid, t("backup"))}>
+			<span class={`state ${result === "running" ? "busy" : good(result) ? "good" : "bad"}`}>
+				{result === "running" ? t("isRunning") : good(result) ? ago(time) : t("failed")} {end && <small>({span(Math.max(1, end - time))})</small>}
+			</span>
+		</button>
+	);
+}
+
+/** The last run of a job; of several nodes, the one with the worst result. */
+function LastRun({ job, facts = [] }: { job: Row; facts?: Fact[] }) {
+	const runs = facts
+		.filter((f) => f.key.startsWith(`last ${job.id} on `))
+		.map((f) => ({ upid: f.value, result: facts.find((r) => r.key === f.key.replace("last", "result"))?.value ?? "" }));
+	const blocked = facts.find((f) => f.key.startsWith(`cannot run ${job.id} on `));
+	const worst = runs.find((r) => !good(r.result)) ?? runs[0];
+	return blocked ? <span class="state bad">{blocked.value}</span> : worst ? <Run {...worst} /> : "–";
+}
+
+function JobFields({ values, before, set }: Editor) {
+	const selection = values.selection ?? selectionOf(values);
+	const select = (now: string) => set({ selection: now, all: now === "all" || now === "except" ? "1" : "", pool: "", vmid: "", exclude: "" });
+	const storages = storagesFor(snapshot().resources ?? [], { node: values.node, content: "backup" });
+	usePlaced("all", "pool", "vmid", "exclude", "dow", "starttime");
+	useLayoutEffect(() => void (!before.id && set({ storage: storages[0]?.value ?? "" })), []);
+	return (
+		<>
+			<Part>
+				<Setting name="comment" label={t("name")} />
+				<Setting name="storage" help={storages.length === 0 ? t("noBackupStorage") : ""} required={!values.dumpdir} choices={storages} />
+				<div class="field">
+					<Setting name="schedule" required help="" />
+					<NextRuns {...values} />
+				</div>
+				<Setting name="enabled" help="" />
+			</Part>
+			<Part title="guests">
+				<Setting
+					name="selection"
+					label={t("selection")}
+					rule={{}}
+					control={Radios}
+					choices={named("selection", "all except pool these")}
+					value={selection}
+					set={select}
+					long
+				/>
+				{selection === "pool" && <Setting name="pool" help={t("poolJobHelp")} rule={{ format: "pve-poolid" }} required />}
+				{selection === "these" && <Setting name="vmid" label={t("guests")} />}
+				{selection === "except" && <Setting name="exclude" help="" />}
+				{(onlineNodes().length > 1 || values.node) && (
+					<Setting name="node" label={t("onlyOnNode")} choices={[{ value: "", text: t("all") }, ...onlineNodes().map((n) => choice(n))]} />
+				)}
+			</Part>
+			<Retention help={t("retentionOfJob")} />
+			<Part title="options">
+				<Setting name="mode" help="" />
+				<Setting name="compress" help="" />
+				<Settings names="notes-template repeat-missed" />
+			</Part>
+		</>
+	);
+}
+
+const checkJob = (job: Typed) => ({ vmid: (job.selection ?? selectionOf(job)) === "these" && !job.vmid && t("chooseGuests") });
+
+export function BackupJobs() {
+	const facts = useStatus("jobs.cfg", 10)?.facts;
+	return (
+		<>
+			<Register
+				name="backupJobs"
+				noun="backupJob"
+				removal="sureRemoveJob"
+				describe={jobName}
+				at="/cluster/backup"
+				file="jobs.cfg"
+				id="id"
+				needs="Sys.Modify"
+				columns={["comment", "vmid", "result", "schedule", "storage", "next-run"]}
+				cells={{
+					comment: (job) => <b>{jobName(job)}</b>,
+					vmid: (job) => <Covered job={job} />,
+					result: (job) => <LastRun job={job} facts={facts} />,
+					schedule: (job) => (isOn(job.enabled ?? 1) ? textOf(job.schedule) : t("off")),
+					"next-run": (job) => isOn(job.enabled ?? 1) && display("next-run", job["next-run"]),
+				}}
+				form={{
+					content: "backup",
+					labels: { comment: t("name"), vmid: t("guests"), result: labelOf("last_sync") },
+					body: (editor) => <JobFields {...editor} />,
+					check: checkJob,
+				}}
+				add={{ begin: { schedule: "21:00", compress: "zstd", all: "1", "notes-template": "{{guestname}}" } }}
+				actions={(job) => [may("VM.Backup") && { name: t("runNow"), act: () => runJob(job) }, { name: t("content"), act: () => showIncluded(job) }]}
+			/>
+			<Register
+				name="notBackedUp"
+				none="allCovered"
+				at="/cluster/backup-info/not-backed-up"
+				id="vmid"
+				columns={["vmid", "name", "type"]}
+				cells={{ type: (g) => t(g.type === "lxc" ? "container" : "vm") }}
+			/>
+		</>
+	);
+}

@@ -14,7 +14,7 @@ import { sure } from "../parts/task";
 import { may } from "../rights";
 import type { Resource } from "../store";
 import { labelOf, t } from "../texts";
-import { freeKey } from "./guest-devices";
+import { freeKey } from "./device-fields";
 
 /** The terms of an authority. They are fetched on request, as that is the first contact with it. */
 function Terms({ values, set }: { values: Typed; set: (change: Typed) => void }) {
@@ -55,6 +55,8 @@ export const ACME = () => (
 	<>
 		<Register
 			name="accounts"
+			noun="acmeAccount"
+			removal="sureRemoveAccount"
 			at="/cluster/acme/account"
 			id="name"
 			columns={["name"]}
@@ -64,6 +66,7 @@ export const ACME = () => (
 		/>
 		<Register
 			name="challengePlugins"
+			noun="challengePlugin"
 			at="/cluster/acme/plugins"
 			id="id"
 			rows={(all: Row[]) => all.map((p) => ({ ...p, id: p.plugin }))}
@@ -90,8 +93,21 @@ export function Certificates({ of: n }: { of: Resource }) {
 			fixed: { force: 1, restart: 1 },
 			verb: t("upload"),
 		});
-	const remove = () => sure({ to: `${n.node}: pveproxy-ssl.pem`, name: t("remove"), call: ["DELETE", fill(`${base}/custom`, n), { restart: 1 }] });
-	const order = () => sure({ to: n.node, name: t("orderCertificate"), call: ["POST", fill(`${base}/acme/certificate`, n), { force: 1 }] });
+	const remove = () =>
+		sure({
+			to: `${n.node}: pveproxy-ssl.pem`,
+			name: t("remove"),
+			text: t("sureRemoveCertificate", n.node),
+			call: ["DELETE", fill(`${base}/custom`, n), { restart: 1 }],
+		});
+	const order = () =>
+		sure({
+			to: n.node,
+			name: t("orderCertificate"),
+			text: t("sureOrder", n.node),
+			mild: true,
+			call: ["POST", fill(`${base}/acme/certificate`, n), { force: 1 }],
+		});
 	return (
 		<>
 			<Register

@@ -1,122 +1,301 @@
-// The dialog that makes a guest: one page with what everybody chooses, and all other settings of the API folded below.
+// The dialogs that create a VM or a container: one page with what everybody chooses, and all other settings folded below.
 
 import { useLayoutEffect } from "preact/hooks";
-import { ask, at, type Properties, type Property, pairs, schema, type Values } from "../api";
-import type { Offers } from "../parts/actions";
-import { choice, storagesFor } from "../parts/choices";
-import { Field } from "../parts/field";
-import { openForm, type Typed } from "../parts/form";
-import { once, useLoad } from "../parts/load";
-import { newDisk, useVolumes } from "../parts/volumes";
-import { may } from "../rights";
-import { diskContent, onlineNodes, useStore } from "../store";
-import { labelOf, t } from "../texts";
+import { ask, at, schema, type Values } from "../api";
+import { freePaths } from "../creations";
+import { clone } from "../guest";
+import { collator } from "../numbers";
+import { Buttons } from "../parts/actions";
+import { choice, named, storagesFor } from "../parts/choices";
+import { Radios } from "../parts/controls";
+import { isOn } from "../parts/field";
+import { type Editor, openForm, Part, Setting, type Typed, useEditor, usePlaced } from "../parts/form";
+import { useResult } from "../parts/load";
+import { checkPassword, NewPassword } from "../parts/password";
+import { newDisk } from "../parts/volumes";
+import { go } from "../router";
+import { diskContent, nameOf, onlineNodes, snapshot } from "../store";
+import { t } from "../texts";
+import { Addresses, Bus, Card, DiskSwitches, freeKey, isCD, isDrive, Medium, NewVolume, onBus, VolumeSetting } from "./device-fields";
 
-type GuestType = "qemu" | "lxc";
+const firstStorage = (kind: string, node = "") => storagesFor(snapshot().resources ?? [], { node, content: diskContent(kind) })[0]?.value ?? "";
 
-export const creations = (node?: string): Offers =>
-	may("VM.Allocate")
-		? [
-				{ name: t("createVM"), icon: "qemu", act: () => create("qemu", node) },
-				{ name: t("createCT"), icon: "lxc", act: () => create("lxc", node) },
-			]
-		: [];
+const vmDisk = (storage: string, size: string) => `${newDisk("qemu", storage, size)},discard=on,iothread=1`;
+const efiDisk = (storage: string) => `${newDisk("qemu", storage, "1")},efitype=4m,pre-enrolled-keys=1`;
+const tpmState = (storage: string) => `${storage}:1,version=v2.0`;
+const emptyDrive = "none,media=cdrom";
 
-const presets: Record<GuestType, Typed> = {
-	qemu: { cores: "2", memory: "2048", ostype: "l26", diskSize: "32" },
-	lxc: { cores: "1", memory: "512", unprivileged: "1", diskSize: "8", ip: "dhcp" },
-};
+const cards = { qemu: "virtio", lxc: "name=eth0,ip=dhcp" };
 
-const fields = {
-	qemu: ["node", "vmid", "name", "pool", "ostype", "bios", "cores", "memory"],
-	lxc: ["node", "vmid", "hostname", "pool", "cores", "memory", "password", "unprivileged", "ssh-public-keys"],
-};
+/** The bridges and VNets of a node. A user who may not list them can type one. */
+const bridgesOn = async (node: string) =>
+	(await ask<{ iface: string }[]>("GET", at`/nodes/${node}/network`, { type: "any_bridge" }).catch(() => []))
+		.map((b) => b.iface)
+		.sort((a, b) => Number(b.startsWith("vmbr")) - Number(a.startsWith("vmbr")) || collator.compare(a, b));
 
-/** Fields that are no parameters, but from which those of the first devices are made. */
-const own: Properties = { medium: {}, diskStorage: {}, diskSize: {}, bridge: {}, tag: {}, ip: {}, gw: {} };
-
-const systems = {
-	l26: "Linux",
-	win11: "Windows 11/2022/2025",
-	win10: "Windows 10/2016/2019",
-	win8: "Windows 8/2012",
-	win7: "Windows 7/2008 R2",
-	solaris: "Solaris",
-	other: t("other"),
-};
-
-export async function create(kind: GuestType, node = onlineNodes()[0] ?? "") {
-	const method = `POST /nodes/{node}/${kind}`;
-	const [vmid] = await Promise.all([ask("GET", "/cluster/nextid"), schema(method)]);
-	await openForm({
-		title: t(kind === "lxc" ? "createCT" : "createVM"),
-		method,
-		fields: fields[kind],
-		rules: own,
-		placed: [...Object.keys(own), "ostemplate", "start"],
-		choices: {
-			node: onlineNodes().map((n) => choice(n)),
-			ostype: kind === "qemu" ? Object.entries(systems).map(([value, text]) => ({ value, text })) : undefined,
-		},
-		begin: { ...presets[kind], node, vmid: String(vmid) },
-		extra: (values, set) => <Devices key={values.node} kind={kind} values={values} set={set} />,
-		prepare: (values) => parameters(kind, values as Typed),
-		verb: t("create"),
-	});
-}
-
-/** The parameters of a new guest. One that the user has set counts more than one that is derived. */
-function parameters(kind: GuestType, { medium, diskStorage, diskSize = "", bridge, tag, ip, gw, ...rest }: Typed): Values {
-	const disk = diskStorage && newDisk(kind, diskStorage, diskSize);
-	const card = (first: string) => bridge && [first, ...pairs({ bridge, tag, ip, gw }).map((pair) => pair.join("="))].join(",");
-	if (kind === "lxc") return { ostemplate: medium, rootfs: disk, net0: card("name=eth0"), ...rest };
-	// The installer of Windows has no virtio drivers, and from version 11 on it insists on UEFI and a TPM.
-	const [slot, model] = rest.ostype?.startsWith("win") ? ["sata0", "e1000"] : ["scsi0", "virtio"];
-	const firmware: Values = rest.ostype === "win11" ? { bios: "ovmf", machine: "q35", tpmstate0: diskStorage && `${diskStorage}:1,version=v2.0` } : {};
-	if (diskStorage && (rest.bios ?? firmware.bios) === "ovmf") firmware.efidisk0 = `${newDisk(kind, diskStorage, "1")},efitype=4m`;
-	const order = [disk && slot, "ide2", bridge && "net0"].filter(Boolean).join(";");
+function presets(kind: string, storage: string): Typed {
+	if (kind === "lxc") return { cores: "1", memory: "512", swap: "512", unprivileged: "1", features: "nesting=1", rootfs: `${storage}:8` };
 	return {
+		source: "iso",
+		cores: "2",
+		memory: "2048",
+		ostype: "l26",
 		cpu: "x86-64-v2-AES",
 		scsihw: "virtio-scsi-single",
-		[slot]: disk,
-		ide2: `${medium ?? "none"},media=cdrom`,
-		net0: card(model),
-		boot: `order=${order}`,
-		...firmware,
-		...rest,
+		ide2: emptyDrive,
+		scsi0: storage && vmDisk(storage, "32"),
 	};
 }
 
-/** The medium, the first disk and the first network card, from what the chosen node has. */
-function Devices({ kind, values, set }: { kind: GuestType; values: Typed; set: (change: Typed) => void }) {
-	const { node = "" } = values;
-	const container = kind === "lxc";
-	const storages = storagesFor(useStore((s) => s.resources) ?? [], { node, content: diskContent(kind) });
-	const media = useVolumes(node, container ? "vztmpl" : "iso").volumes?.map((v) => choice(v.volid));
-	const bridges = useLoad<{ iface: string }[]>(at`/nodes/${node}/network`, { type: "any_bridge" }, once).data;
-	useLayoutEffect(() => set({ diskStorage: storages[0]?.value ?? "", medium: "" }), []);
-	useLayoutEffect(() => bridges && set({ bridge: values.bridge ?? bridges[0]?.iface ?? "" }), [bridges]);
-	const field = (name: string, rule: Property = {}, label = labelOf(name)) => (
-		<Field
-			name={name}
-			label={label}
-			rule={{ optional: 1, ...rule }}
-			value={values[name] ?? ""}
-			set={(value) => set({ [name]: value })}
-			choices={{ medium: media ?? [], diskStorage: storages }}
-		/>
-	);
-	const optional = Number(!container);
+export async function create(kind: "qemu" | "lxc", node = onlineNodes()[0] ?? "") {
+	const method = `POST /nodes/{node}/${kind}`;
+	const [next, [bridge]] = await Promise.all([ask("GET", "/cluster/nextid"), bridgesOn(node), schema(method)]);
+	// A user who may create guests only in a pool, or only one VMID, begins with that.
+	const [, place, allowed = ""] = /^\/(vms|pool)\/(.+)/.exec(freePaths()?.[0] ?? "") ?? [];
+	await openForm({
+		title: t(kind === "lxc" ? "createCT" : "createVM"),
+		method,
+		body: (editor) => (kind === "lxc" ? <Container {...editor} /> : <VM {...editor} />),
+		offers: (name) => !/^(archive|restore|force|unique|live-restore|lock|cdrom|bootdisk|smp|storage|unused\d+)$/.test(name),
+		begin: {
+			...presets(kind, firstStorage(kind, node)),
+			net0: bridge ? `${cards[kind]},bridge=${bridge},firewall=1` : "",
+			node,
+			vmid: place === "vms" ? allowed : String(next),
+			pool: place === "pool" ? allowed : "",
+		},
+		check: checkPassword,
+		prepare: kind === "qemu" ? withBootOrder : undefined,
+		verb: t("create"),
+		done: (_, { vmid = "" }) => go("guest", vmid),
+	});
+}
+
+const disksOf = (values: Values) => Object.keys(values).filter((key) => isDrive(key) && values[key] && !/media=cdrom|:cloudinit/.test(String(values[key])));
+
+/** The first disk boots before the installer, which starts only as long as that disk is empty. */
+function withBootOrder(values: Values): Values {
+	const order = [disksOf(values).sort()[0], isCD(String(values.ide2)) && "ide2", values.net0 && "net0"].filter(Boolean);
+	return { boot: order.length > 0 ? `order=${order.join(";")}` : undefined, ...values };
+}
+
+const General = ({ name }: { name: string }) => (
+	<Part title="general">
+		<Setting name={name} help="" />
+		<Setting name="vmid" />
+		<Setting name="node" choices={onlineNodes().map((n) => choice(n))} />
+		<Setting name="pool" help="" />
+		<Setting name="tags" help="" long />
+	</Part>
+);
+
+/** The first network device, on the node's first bridge. A guest on a node without a bridge has none until one is typed. */
+function Network({ kind, card }: { kind: string; card: string }) {
+	const { values, set, get } = useEditor();
+	const node = values.node ?? "";
+	const bridges = useResult(() => bridgesOn(node), node).data;
+	const connect = () => set({ net0: values.net0 || `${card},firewall=1`, "net0.bridge": bridges?.[0] ?? "vmbr0" });
+	useLayoutEffect(() => void (values.net0 && bridges?.length && !bridges.includes(get("net0.bridge")) && connect()), [bridges?.join()]);
+	usePlaced(values.net0 ? "" : "net0");
 	return (
-		<div class="fields">
-			{field("medium", { optional, description: media?.length === 0 ? t("noMedium") : "" }, t(container ? "template" : "iso"))}
-			{field("start", { type: "boolean" })}
-			{field("diskStorage", { optional, description: storages.length === 0 ? t("noStorage") : "" })}
-			{field("diskSize", { type: "number", minimum: 0, optional: 0 })}
-			{field("bridge")}
-			{field("tag", { type: "integer", minimum: 1, maximum: 4094 })}
-			{container && field("ip")}
-			{container && field("gw")}
+		<Part title="network">
+			{values.net0 ? <Card name="net0" kind={kind} /> : <p class="quiet">{t("noNetworkDevice")}</p>}
+			<div class="bar">
+				<Buttons of={[values.net0 ? { name: t("withoutNetwork"), act: () => set({ net0: "" }) } : { name: t("addNetworkDevice"), act: connect }]} />
+			</div>
+		</Part>
+	);
+}
+
+const Start = () => (
+	<Part title="starting">
+		<Setting name="onboot" />
+		<Setting name="start" help="" />
+	</Part>
+);
+
+function Container({ values, set }: Editor) {
+	const node = values.node ?? "";
+	useLayoutEffect(() => set({ ostemplate: "" }), [node]);
+	// Only root may let a privileged container nest, and it would be unsafe.
+	const confine = (unprivileged: string) => set({ unprivileged, "features.nesting": isOn(unprivileged) ? "1" : "" });
+	return (
+		<>
+			<General name="hostname" />
+			<Part title="system">
+				<VolumeSetting name="ostemplate" label={t("template")} node={node} content="vztmpl" required />
+				<span />
+				<NewPassword label={t("rootPassword")} />
+				<Setting name="ssh-public-keys" help="" />
+				<Setting name="unprivileged" set={confine} help={t("unprivilegedHelp")} />
+				<Setting name="features.nesting" />
+			</Part>
+			<Part title="resources">
+				<NewVolume name="rootfs" kind="lxc" node={node} />
+				<Setting name="cores" help="" />
+				<Setting name="memory" help="" />
+				<Setting name="swap" help="" />
+			</Part>
+			<Network kind="lxc" card={cards.lxc} />
+			<Start />
+		</>
+	);
+}
+
+const isWindows = (ostype = "") => ostype.startsWith("w");
+
+/** Windows' installer has no VirtIO drivers, unless they are in a second drive. */
+function chooseDrivers(editor: Editor, virtio: boolean) {
+	const [disk] = disksOf(editor.values);
+	editor.set({ ...(disk && onBus(editor, disk, virtio ? "scsi" : "sata")), ...(editor.values.net0 && { "net0.model": virtio ? "virtio" : "e1000" }) });
+}
+
+function VM(editor: Editor) {
+	const { values, set, get } = editor;
+	const { node = "", source } = values;
+	const where = { kind: "qemu", node };
+	const disks = disksOf(values);
+	const storage = get(`${disks[0]}.file`).split(":")[0] || firstStorage("qemu", node);
+	const hasDrivers = isCD(values.ide0);
+	useLayoutEffect(() => void (source === "iso" && set({ ide2: emptyDrive, ...(hasDrivers && { ide0: "" }) })), [node]);
+	const firmware = (bios: string) => set({ bios, efidisk0: bios === "ovmf" && storage ? values.efidisk0 || efiDisk(storage) : "" });
+	// From version 11 on, Windows insists on UEFI and a TPM.
+	const system = (ostype: string) => {
+		const needsUEFI = ostype === "win11";
+		set({ ostype, ...(!isWindows(ostype) && hasDrivers && { ide0: "" }) });
+		if (isWindows(ostype) !== isWindows(values.ostype)) chooseDrivers(editor, !isWindows(ostype));
+		if (needsUEFI === (values.ostype === "win11")) return;
+		firmware(needsUEFI ? "ovmf" : "");
+		set({ machine: needsUEFI ? "q35" : "", tpmstate0: needsUEFI && storage ? tpmState(storage) : "" });
+	};
+	const drivers = (volid: string) => {
+		set({ ide0: volid && `${volid},media=cdrom` });
+		chooseDrivers(editor, !!volid);
+	};
+	const disk = (key: string, i: number) => (
+		<div class="fields device" key={i}>
+			<NewVolume name={key} {...where} sized={!get(`${key}.import-from`)} />
+			<Bus name={key} />
+			<DiskSwitches name={key} />
 		</div>
+	);
+	usePlaced("scsi0", "sata0", "virtio0", "ide0", "ide2", "efidisk0", "tpmstate0");
+	return (
+		<>
+			<General name="name" />
+			<Part title="system">
+				<Source disk={disks[0]} storage={storage} />
+				<Setting name="ostype" help="" required set={system} choices={named("ostype", "l26 win11 win10 win8 win7 solaris other")} />
+				{isWindows(values.ostype) && source === "iso" && (
+					<VolumeSetting
+						name="drivers"
+						label={t("driversCD")}
+						help={t("driversHelp")}
+						node={node}
+						content="iso"
+						value={hasDrivers ? get("ide0.file") : ""}
+						set={drivers}
+					/>
+				)}
+				<Setting name="bios" help="" set={firmware} />
+				<Setting name="machine.type" label={t("chipset")} help="" choices={[{ value: "", text: `${t("preset")} (i440fx)` }, choice("q35")]} typable />
+				{values.efidisk0 && <NewVolume name="efidisk0" {...where} sized={false} label={t("efiStorage")} />}
+				{values.tpmstate0 && <NewVolume name="tpmstate0" {...where} sized={false} label={t("tpmStorage")} />}
+				<div class="switches">
+					<Setting name="agent.enabled" label={t("guestAgent")} help={t("agentHelp")} />
+					{storage && (
+						<Setting
+							name="tpm"
+							label="TPM"
+							help={t("tpmHelp")}
+							rule={{ type: "boolean" }}
+							value={values.tpmstate0 ? "1" : "0"}
+							set={(on) => set({ tpmstate0: isOn(on) ? tpmState(storage) : "" })}
+							key={values.ostype}
+						/>
+					)}
+				</div>
+			</Part>
+			{source === "image" && (
+				<Part title="cloudInit">
+					<Setting name="ciuser" />
+					<Setting name="cipassword" help="" />
+					<Addresses name="ipconfig0" />
+					<Setting name="sshkeys" />
+				</Part>
+			)}
+			<Part title="cpuAndMemory">
+				<Setting name="cores" help="" />
+				<Setting name="memory" help="" />
+				<Setting name="cpu.cputype" help={t("cpuTypeHelp")} />
+			</Part>
+			<Part title="disks">
+				{disks.map(disk)}
+				<div class="bar">
+					{!storage && <span class="quiet">{t("noStorage")}</span>}
+					<Buttons
+						of={[
+							{ name: t("addDisk"), off: !storage, act: () => set({ [freeKey(values, "scsi")]: vmDisk(storage, "32") }) },
+							disks.length > Number(source === "image") && { name: t("removeLastDisk"), act: () => set({ [disks.at(-1) ?? ""]: "" }) },
+						]}
+					/>
+				</div>
+			</Part>
+			<Network kind="qemu" card={isWindows(values.ostype) && !hasDrivers ? "e1000" : "virtio"} />
+			<Start />
+		</>
+	);
+}
+
+/** What the VM begins with: an installer, a disk image that cloud-init sets up, or a template. */
+function Source({ disk, storage }: { disk?: string; storage: string }) {
+	const { values, set, get, close } = useEditor();
+	const templates = snapshot().resources?.filter((r) => r.type === "qemu" && r.template) ?? [];
+	const sources = named("source", ["iso", disk && "image", templates.length > 0 && "template"].filter(Boolean).join(" "));
+	const importFrom = (volid: string) => disk && set({ [`${disk}.file`]: `${storage}:${volid ? 0 : 32}`, [`${disk}.import-from`]: volid });
+	const choose = (source: string) => {
+		const cloud = source === "image";
+		importFrom("");
+		set({
+			source,
+			ide2: cloud ? `${storage}:cloudinit` : emptyDrive,
+			ipconfig0: cloud ? "ip=dhcp" : "",
+			serial0: cloud ? "socket" : "",
+			ciuser: "",
+			cipassword: "",
+			sshkeys: "",
+		});
+	};
+	const cloneOf = (id: string) => {
+		close();
+		for (const g of templates) if (g.id === id) void clone(g);
+	};
+	return (
+		<>
+			<Setting name="source" rule={{}} long set={choose} control={Radios} choices={sources} />
+			{values.source === "iso" && <Medium name="ide2" node={values.node ?? ""} />}
+			{values.source === "image" && (
+				<VolumeSetting
+					name="image"
+					label={t("diskImage")}
+					node={values.node ?? ""}
+					content="import"
+					required
+					value={get(`${disk}.import-from`)}
+					set={importFrom}
+				/>
+			)}
+			{values.source === "template" && (
+				<Setting
+					name="original"
+					label={t("template")}
+					help={t("templateHelp")}
+					rule={{}}
+					required
+					choices={templates.map((g) => ({ value: g.id, text: nameOf(g) }))}
+					set={cloneOf}
+				/>
+			)}
+		</>
 	);
 }

@@ -2,10 +2,11 @@
 // which can be brought back. The settings of a guest stand beside it as a form.
 
 import { useState } from "preact/hooks";
-import { ask, explain } from "../api";
+import { ask } from "../api";
 import { reload } from "../live";
-import { collator, moment } from "../numbers";
+import { collator } from "../numbers";
 import { Buttons } from "../parts/actions";
+import { Feed } from "../parts/changes";
 import { choice, Options } from "../parts/choices";
 import { change, settings } from "../parts/configuration";
 import { Failure, useAttempt } from "../parts/dialog";
@@ -14,17 +15,13 @@ import { Field } from "../parts/field";
 import { type Typed, useRules } from "../parts/form";
 import { useLoad } from "../parts/load";
 import { State } from "../parts/state";
-import { useRoute } from "../router";
-import { guestMethod, type Resource } from "../store";
+import { type Complaint, Complaints, configFile, useStatus } from "../parts/status";
+import { go, useRoute } from "../router";
+import { type Draft, guestMethod, keepDraft, type Resource, useStore } from "../store";
 import { t } from "../texts";
 
-type Complaint = { line?: number; key?: string; reason: string };
 type Stored = { path: string; text: string; digest: string };
-export type FileStatus = { state: string; facts?: { key: string; value: string }[]; pending?: Complaint[]; errors?: Complaint[] };
-type Version = { version: number; time: number; user: string; node: string; gone?: number; lines?: string[] };
 type Plan = { node: string; key?: string; agent: string; steps: string[]; pending: Complaint[]; errors?: Complaint[] };
-
-export const configFile = (g: Resource) => `nodes/${g.node}/${g.type === "lxc" ? "lxc" : "qemu-server"}/${g.vmid}.conf`;
 
 export const GuestFile = ({ of: g }: { of: Resource }) => <File key={g.node} path={configFile(g)} method={`PUT ${guestMethod(g)}/config`} />;
 
@@ -34,29 +31,20 @@ export function AnyFile() {
 	return <File key={path} path={path} />;
 }
 
-/** An edit that is not saved, with the version that it began from: a save names that, so that nobody else's gets lost. */
-type Draft = { text: string; base?: Stored };
-
-/** Drafts by path. They outlast a look at another view. */
-const drafts = new Map<string, Draft>();
-addEventListener("beforeunload", (e) => drafts.size > 0 && e.preventDefault());
-
 function File({ path, method }: { path: string; method?: string }) {
 	const file = useLoad<Stored>("/etcpve/file", { path });
-	const status = useLoad<FileStatus>("/etcpve/status", { path }, 5).data;
-	const [draft, setDraft] = useState(drafts.get(path));
+	const status = useStatus(path);
+	const draft = useStore((s) => s.drafts)[path];
 	const [plans, setPlans] = useState<Plan[]>();
 	const { busy, failure, attempt } = useAttempt();
 	const base = draft ? draft.base : file.data;
 	const text = draft?.text ?? base?.text ?? "";
 	const changed = draft ? difference(base?.text ?? "", text) : [];
 	const keep = (now?: Draft) => {
-		if (now) drafts.set(path, now);
-		else drafts.delete(path);
-		setDraft(now);
+		keepDraft(path, now);
 		setPlans(undefined);
 	};
-	const write = (now: string) => keep(now === base?.text ? undefined : { text: now, base });
+	const write = (now: string) => keep({ text: now, base });
 	const save = async () => {
 		await ask("POST", "/etcpve/file", { path, text, digest: base?.digest ?? "" });
 		keep();
@@ -68,6 +56,7 @@ function File({ path, method }: { path: string; method?: string }) {
 		{ name: draft ? t("saveLines", new Set(changed.map((line) => line.at)).size) : t("save"), main: true, off: busy || !draft, act: () => attempt(save) },
 		{ name: t("plan"), off: busy || !draft, act: () => attempt(plan) },
 		overtaken && { name: t("compareWithNew"), act: () => keep({ text, base: file.data }) },
+		draft && { name: t("saveWithOthers"), act: () => go("past", "transaction") },
 		draft && { name: t("cancel"), act: () => keep() },
 	];
 	return (
@@ -89,7 +78,7 @@ function File({ path, method }: { path: string; method?: string }) {
 					/>
 					<Complaints of={status?.errors} />
 					<Complaints of={status?.pending} mild />
-					<Failure of={(draft && failure) ?? file.failure} />
+					<Failure of={(draft && failure) ?? (file.failure?.status === 404 ? undefined : file.failure)} />
 					{overtaken && <p class="alert warn">{t("overtaken")}</p>}
 					{changed.length > 0 && <Diff lines={changed.map((line) => line.sign + line.text)} />}
 					<div class="bar">
@@ -97,7 +86,10 @@ function File({ path, method }: { path: string; method?: string }) {
 					</div>
 					{plans && <Plans of={plans} />}
 				</section>
-				<History path={path} then={file.again} />
+				<section class="card">
+					<h2>{t("history")}</h2>
+					<Feed path={path} />
+				</section>
 			</div>
 			{method && <Fields text={text} saved={base?.text ?? ""} write={write} method={method} refused={draft && failure?.errors.text} />}
 		</div>
@@ -133,6 +125,7 @@ function Fields({ text, saved, write, method, refused }: FieldsProps) {
 				<div key={key} class={before[key] === now[key] ? undefined : "changed"}>
 					<Field
 						name={key}
+						keyed
 						rule={{ ...rules?.[key], optional: 1 }}
 						value={now[key] ?? ""}
 						set={(value) => write(change(text, key, value))}
@@ -144,53 +137,6 @@ function Fields({ text, saved, write, method, refused }: FieldsProps) {
 				<option value="">{t("add")} …</option>
 				<Options of={others.sort(collator.compare).map((key) => choice(key))} />
 			</select>
-		</section>
-	);
-}
-
-export function Complaints({ of = [], mild }: { of?: Complaint[]; mild?: boolean }) {
-	return (
-		<>
-			{of.map((c) => (
-				<p class={mild ? "alert warn" : "failure"} key={`${c.line}${c.key}${c.reason}`}>
-					{[c.line, c.key, c.reason].filter(Boolean).join(": ")}
-				</p>
-			))}
-		</>
-	);
-}
-
-/** Who changed the file, when and how. */
-function History({ path, then }: { path: string; then: () => void }) {
-	const { data, again, failure: unread } = useLoad<Version[]>("/etcpve/history", { path });
-	const { busy, failure, attempt } = useAttempt();
-	const undo = async (version: number) => {
-		await ask("POST", "/etcpve/undo", { path, version });
-		again();
-		then();
-	};
-	return (
-		<section class="card">
-			<h2>{t("history")}</h2>
-			<Failure of={failure} />
-			{!data && <p class="quiet">{unread ? explain(unread) : t("loading")}</p>}
-			<ol class="history">
-				{data?.map((v, i) => (
-					<li key={v.version}>
-						<header class="bar">
-							<span>
-								{moment(v.time)} · <b>{v.user}</b> · {v.node}
-							</span>
-							{i > 0 && !v.gone && (
-								<button type="button" disabled={busy} onClick={() => attempt(() => undo(v.version))}>
-									{t("asThen")}
-								</button>
-							)}
-						</header>
-						{!!v.lines?.length && <Diff lines={v.lines} />}
-					</li>
-				))}
-			</ol>
 		</section>
 	);
 }

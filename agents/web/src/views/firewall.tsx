@@ -1,56 +1,24 @@
 // The firewall of the cluster, a node or a guest: options, rules, aliases, IP sets, security groups and log.
 
 import type { ComponentChildren, JSX } from "preact";
-import { fill, type Names } from "../api";
-import type { Offer } from "../parts/actions";
+import { fill } from "../api";
+import { readConfig } from "../guest";
+import { Buttons, type Offer } from "../parts/actions";
 import { textOf } from "../parts/codec";
 import { showPanel } from "../parts/dialog";
-import { isOn } from "../parts/field";
+import { useLoad } from "../parts/load";
 import { LogView } from "../parts/log";
+import { withKey } from "../parts/propertystring";
 import { Register, type Row, Sheet } from "../parts/register";
-import { run } from "../parts/task";
+import { Complaints, useStatus } from "../parts/status";
+import { run, sure } from "../parts/task";
 import { may } from "../rights";
-import { guestMethod, type Resource } from "../store";
+import { guestMethod, guestPath, nameOf, type Resource } from "../store";
 import { type Text, t } from "../texts";
-
-type Scope = { at: string; of?: Names; file?: string; needs: string };
-
-const words = (...all: unknown[]) => all.filter(Boolean).join(" ");
-const service = (rule: Row) => words(rule.macro, rule.proto, rule.dport);
-
-function Rules(scope: Scope) {
-	// The API inserts before a position, so one down is before the rule after the next.
-	const move = (rule: Row, name: Text, by: number): Offer => ({
-		name: t(name),
-		off: Number(rule.pos) + by < 0,
-		act: () => run(t(name), "PUT", `${fill(scope.at, scope.of)}/${rule.pos}`, { moveto: Number(rule.pos) + by, digest: textOf(rule.digest) || undefined }),
-	});
-	return (
-		<Register
-			{...scope}
-			name="rules"
-			id="pos"
-			columns={["pos", "action", "dport", "source", "dest", "comment"]}
-			cells={{
-				action: (r) => (
-					<>
-						<span class={`state ${isOn(r.enable) ? "good" : ""}`}>{`${r.type} ${r.action}${isOn(r.enable) ? "" : ` (${t("off")})`}`}</span>
-						<small class="cramped1"> {words(service(r), r.source)}</small>
-						<small class="cramped2"> {words(r.dest && "→", r.dest)}</small>
-					</>
-				),
-				dport: service,
-			}}
-			fields={["type", "action", "macro", "iface", "source", "dest", "proto", "dport", "enable", "comment"]}
-			form={{ labels: { type: t("direction") } }}
-			add={{ begin: { type: "in", action: "ACCEPT", enable: "1" } }}
-			actions={may(scope.needs, scope.of as Resource) ? (rule) => [move(rule, "moveUp", -1), move(rule, "moveDown", 2)] : undefined}
-		/>
-	);
-}
+import { Rules, type Scope } from "./firewall-rules";
 
 /** Lists whose items hold lists themselves. The method that adds one also changes its comment, as a rename to the same name. */
-function Nested({ name, id, inner, ...scope }: Scope & { name: Text; id: string; inner: (scope: Scope) => JSX.Element }) {
+function Nested({ name, id, inner, ...scope }: Scope & { name: Text; noun: Text; id: string; inner: (scope: Scope) => JSX.Element }) {
 	const open = (row: Row) => showPanel(textOf(row[id]), inner({ at: `${scope.at}/{${id}}`, of: { ...scope.of, [id]: row[id] }, needs: scope.needs }));
 	return (
 		<Register
@@ -70,6 +38,7 @@ const Addresses = ({ at: base, of, needs }: Scope) => (
 	<>
 		<Register
 			name="aliases"
+			noun="alias"
 			at={`${base}/aliases`}
 			of={of}
 			needs={needs}
@@ -80,50 +49,144 @@ const Addresses = ({ at: base, of, needs }: Scope) => (
 		/>
 		<Nested
 			name="ipSets"
+			noun="ipSet"
 			at={`${base}/ipset`}
 			of={of}
 			needs={needs}
 			id="name"
 			inner={(scope) => (
-				<Register {...scope} name="members" id="cidr" columns={["cidr", "nomatch", "comment"]} fields={["cidr", "nomatch", "comment"]} edit={{ whole: true }} />
+				<Register
+					{...scope}
+					name="members"
+					noun="address"
+					id="cidr"
+					columns={["cidr", "nomatch", "comment"]}
+					fields={["cidr", "nomatch", "comment"]}
+					edit={{ whole: true }}
+				/>
 			)}
 		/>
 	</>
 );
 
-function Firewall({ children, ...scope }: Scope & { children?: ComponentChildren }) {
+/** A reason why packets are not filtered, and what takes it away. Partial is one that leaves other devices filtered. */
+type Gap = { text: string; mend?: Offer | false; partial?: boolean };
+
+/** Known is undefined while the switch is being read, and false if it cannot be read. */
+type Switch = { known?: boolean; gaps: Gap[] };
+
+const clusterOptions = "/cluster/firewall/options";
+
+/** The gap of a switch that is off. */
+function useSwitch(path: string, usual: number, text: Text, mend: (digest: string) => Offer | false): Switch {
+	const { data, failure } = useLoad<Row>(path);
+	return {
+		known: data ? true : failure || !path ? false : undefined,
+		gaps: data && !Number(data.enable ?? usual) ? [{ text: t(text), mend: mend(textOf(data.digest)) }] : [],
+	};
+}
+
+const turnOn = (to: string, name: Text, text: string, path: string, digest: string): Offer => ({
+	name: t(name),
+	act: () => sure({ to, name: t("switchOn"), text, mild: true, call: ["PUT", path, { enable: 1, digest: digest || undefined }] }),
+});
+
+const useDatacenterSwitch = () =>
+	useSwitch(
+		may("Sys.Audit") ? clusterOptions : "",
+		0,
+		"offForDatacenter",
+		(digest) => may("Sys.Modify") && turnOn(t("firewall"), "enableForDatacenter", t("sureFirewall"), clusterOptions, digest),
+	);
+
+type FirewallProps = Scope & { switches: Switch[]; fields: string[]; children?: ComponentChildren };
+
+/** A firewall begins with what is in effect. */
+function Firewall({ switches, fields, children, ...scope }: FirewallProps) {
+	const status = useStatus(scope.file ?? "", 10);
+	const gaps = switches.flatMap((s) => s.gaps);
+	const filtering = gaps.every((gap) => gap.partial);
+	const isKnown = switches.every((s) => s.known);
 	const log = () =>
 		showPanel(t("log"), <LogView path={`${fill(scope.at, scope.of)}/log`} query={{ limit: 5000, since: Math.floor(Date.now() / 1000) - 3600 }} />);
 	return (
 		<>
-			<Sheet
-				{...scope}
-				name="options"
-				at={`${scope.at}/options`}
-				fields={["enable", "policy_in", "policy_out", "log_level_in"]}
-				buttons={[scope.of && { name: t("log"), act: log }]}
-			/>
-			<Rules {...scope} at={`${scope.at}/rules`} />
+			<div class="register" role="status">
+				{gaps.map((gap) => (
+					<p class="alert warn bar" key={gap.text}>
+						<b>{t(filtering ? "partlyFiltering" : "notFiltering")}</b> {gap.text}
+						<span class="buttons">
+							<Buttons of={[gap.mend]} />
+						</span>
+					</p>
+				))}
+				{gaps.length === 0 && !status?.errors?.length && (
+					<p class={isKnown ? "alert good" : "alert plain"}>
+						{t(isKnown ? "filtering" : switches.some((s) => s.known === undefined) ? "loading" : "filteringUnknown")}
+					</p>
+				)}
+				<Complaints of={status?.errors} />
+			</div>
+			<Rules {...scope} at={`${scope.at}/rules`} filtering={filtering && isKnown} />
+			<Sheet {...scope} name="options" at={`${scope.at}/options`} fields={fields} buttons={[scope.of && { name: t("log"), act: log }]} />
 			{children}
 		</>
 	);
 }
 
 export const ClusterFirewall = () => (
-	<Firewall at="/cluster/firewall" file="firewall/cluster.fw" needs="Sys.Modify">
-		<Nested name="securityGroups" at="/cluster/firewall/groups" needs="Sys.Modify" id="group" inner={(scope) => <Rules {...scope} />} />
+	<Firewall
+		at="/cluster/firewall"
+		file="firewall/cluster.fw"
+		needs="Sys.Modify"
+		switches={[useDatacenterSwitch()]}
+		fields={["enable", "policy_in", "policy_out", "policy_forward"]}
+	>
+		<Nested name="securityGroups" noun="securityGroup" at="/cluster/firewall/groups" needs="Sys.Modify" id="group" inner={(scope) => <Rules {...scope} />} />
 		<Addresses at="/cluster/firewall" needs="Sys.Modify" />
 	</Firewall>
 );
 
-export const NodeFirewall = ({ of: n }: { of: Resource }) => (
-	<Firewall at="/nodes/{node}/firewall" of={n} file={`nodes/${n.node}/host.fw`} needs="Sys.Modify" />
-);
+export function NodeFirewall({ of: n }: { of: Resource }) {
+	const scope = { at: "/nodes/{node}/firewall", of: n, needs: "Sys.Modify" };
+	const options = fill(`${scope.at}/options`, n);
+	const own = useSwitch(options, 1, "offForNode", (digest) => may(scope.needs, n) && turnOn(n.node, "enableForNode", t("sureFirewall"), options, digest));
+	return <Firewall {...scope} file={`nodes/${n.node}/host.fw`} switches={[useDatacenterSwitch(), own]} fields={["enable", "log_level_in", "log_level_out"]} />;
+}
+
+/** The network devices of a guest that bypass its firewall. */
+function useCardSwitches(g: Resource): Switch {
+	const { data, failure } = useLoad<Row>(`${guestPath(g)}/config`, { current: 1 });
+	const cards = Object.keys(data ?? {}).filter((key) => /^net\d+$/.test(key));
+	const open = cards.filter((key) => !/(^|,)firewall=(1|on|yes|true)(,|$)/.test(textOf(data?.[key])));
+	const filter = async (key: string) => {
+		const config = await readConfig(g);
+		await run(nameOf(g), "PUT", `${guestPath(g)}/config`, { [key]: withKey({}, textOf(config[key]), "firewall", "1"), digest: textOf(config.digest) });
+	};
+	const gap = (key: string) => ({
+		text: t("offForCard", key),
+		partial: open.length < cards.length,
+		mend: may("VM.Config.Network", g) && { name: t("enableForCard", key), act: () => filter(key) },
+	});
+	return { known: data ? true : failure && false, gaps: data && cards.length === 0 ? [{ text: t("noNetworkDevice") }] : open.map(gap) };
+}
 
 export function GuestFirewall({ of: g }: { of: Resource }) {
 	const scope = { at: `${guestMethod(g)}/firewall`, of: g, needs: "VM.Config.Network" };
+	const options = fill(`${scope.at}/options`, g);
+	const own = useSwitch(
+		options,
+		0,
+		"offForGuest",
+		(digest) => may(scope.needs, g) && turnOn(nameOf(g), "enableForGuest", t("sureGuestFirewall", nameOf(g)), options, digest),
+	);
 	return (
-		<Firewall {...scope} file={`firewall/${g.vmid}.fw`}>
+		<Firewall
+			{...scope}
+			file={`firewall/${g.vmid}.fw`}
+			switches={[useDatacenterSwitch(), own, useCardSwitches(g)]}
+			fields={["enable", "policy_in", "policy_out", "dhcp", "ipfilter", "log_level_in"]}
+		>
 			<Addresses {...scope} />
 		</Firewall>
 	);

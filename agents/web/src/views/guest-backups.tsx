@@ -1,10 +1,11 @@
 // The backups of a guest on all storages, and the actions on a backup wherever it is listed.
 
 import { ask, at, fill } from "../api";
-import { backUp, isUp } from "../guest";
+import { backUp, isUp, readConfig } from "../guest";
 import { bytes, moment } from "../numbers";
 import { actionColumn, type Offers } from "../parts/actions";
 import { BackupFiles } from "../parts/backup-files";
+import { storagesFor } from "../parts/choices";
 import { show } from "../parts/dialog";
 import { openForm } from "../parts/form";
 import { showText } from "../parts/log";
@@ -13,14 +14,20 @@ import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
 import { useVolumes, type Volume } from "../parts/volumes";
 import { may } from "../rights";
-import { diskContent, nameOf, type Resource } from "../store";
+import { diskContent, nameOf, type Resource, snapshot } from "../store";
 import { labelOf, t } from "../texts";
 
 /** Restores a backup over a guest, or as a new one. */
 async function restore(node: string, b: Volume, over?: Resource) {
 	const kind = b.subtype ?? (/vzdump-lxc-|backup\/ct\//.test(b.volid) ? "lxc" : "qemu");
 	const source = kind === "lxc" ? { ostemplate: b.volid, restore: 1 } : { archive: b.volid };
+	const storages = storagesFor(snapshot().resources ?? [], { node, content: diskContent(kind) });
+	// A container goes to "local" unless it is told otherwise, and that may take no containers.
+	const own = over && kind === "lxc" && String((await readConfig(over)).rootfs).split(":")[0];
+	const storage = kind === "lxc" ? ((storages.find((s) => s.value === own) ?? storages[0])?.value ?? "") : "";
 	await openForm({
+		choices: { storage: kind === "lxc" ? storages : [{ value: "", text: t("asInBackup") }, ...storages] },
+		rules: { storage: { optional: Number(kind !== "lxc") } },
 		title: `${over ? nameOf(over) : b.volid}: ${t("restore")}`,
 		method: `POST /nodes/{node}/${kind}`,
 		of: { node },
@@ -28,7 +35,7 @@ async function restore(node: string, b: Volume, over?: Resource) {
 		text: over && t("sureRollback", nameOf(over), moment(b.ctime)),
 		fields: ["vmid", "storage", "unique", "start", "live-restore"],
 		fixed: over ? { ...source, vmid: over.vmid, force: 1 } : source,
-		begin: over ? {} : { vmid: String(await ask("GET", "/cluster/nextid")), unique: "1" },
+		begin: over ? { storage } : { storage, vmid: String(await ask("GET", "/cluster/nextid")), unique: "1" },
 		verb: t("restore"),
 		bad: !!over,
 	});
@@ -57,14 +64,30 @@ export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers 
 	];
 }
 
+/** What there is to know about backups besides their time and size. */
+export const backupColumns: Column<Volume>[] = [
+	{ head: labelOf("protected"), cell: (b) => b.content === "backup" && t(b.protected ? "yes" : "no"), sort: (b) => b.protected, room: 2 },
+	{
+		head: t("verified"),
+		cell: (b) =>
+			b.verification ? (
+				<span class={`state ${b.verification.state === "ok" ? "good" : "bad"}`}>{t(b.verification.state === "ok" ? "yes" : "failed")}</span>
+			) : (
+				b.content === "backup" && t("no")
+			),
+		sort: (b) => b.verification?.state,
+		room: 2,
+	},
+	{ head: t("notes"), cell: (b) => b.notes, room: 1 },
+];
+
 export function GuestBackups({ of: g }: { of: Resource }) {
 	const { places, volumes, failure } = useVolumes(g.node, "backup", g.vmid);
 	const columns: Column<Volume>[] = [
 		{ head: t("created"), cell: (b) => moment(b.ctime), sort: (b) => b.ctime ?? 0, falling: true },
 		{ head: t("storage"), cell: (b) => b.volid.split(":")[0], room: 1 },
 		{ head: t("size"), cell: (b) => bytes(b.size), sort: (b) => b.size, number: true, room: 1 },
-		{ head: labelOf("protected"), cell: (b) => t(b.protected ? "yes" : "no"), room: 2 },
-		{ head: t("notes"), cell: (b) => b.notes, room: 2 },
+		...backupColumns,
 		actionColumn(
 			(b) => b.volid,
 			(b) => volumeOffers(g.node, b, g),

@@ -1,92 +1,258 @@
 // The forms of a guest's devices and single settings.
 
+import type { ComponentChildren } from "preact";
 import { ask, at } from "../api";
+import { configure, guestForm, readConfig } from "../guest";
+import { bytes, sizeOf } from "../numbers";
 import type { Offers } from "../parts/actions";
 import { choice, storagesFor } from "../parts/choices";
-import { type Form, openForm } from "../parts/form";
-import type { Row } from "../parts/register";
-import { newDisk, volumesOn } from "../parts/volumes";
-import { diskContent, guestMethod, nameOf, type Resource, snapshot } from "../store";
-import { labelOf, type Text, t } from "../texts";
+import { Ordered } from "../parts/controls";
+import { type Editor, type Form, Part, Setting, Settings, type Typed } from "../parts/form";
+import { newDisk } from "../parts/volumes";
+import { diskContent, nameOf, type Resource, snapshot } from "../store";
+import { labelOf, t } from "../texts";
+import { Addresses, Bus, Card, DiskSwitches, DiskTuning, ExistingVolume, freeKey, isCD, isDrive, Medium, NewVolume, VolumeSetting } from "./device-fields";
 
-/** The first key of a kind of device that a guest does not use. */
-export function freeKey(values: Row, device: string): string {
-	let n = 0;
-	while (`${device}${n}` in values) n++;
-	return `${device}${n}`;
+const memoryKeys = ["memory", "balloon", "swap", "shares", "hugepages", "allow-ksm"];
+const cpuKeys = ["cores", "sockets", "cpu", "cpulimit", "cpuunits", "vcpus", "numa", "affinity"];
+
+export const isMount = (key: string) => /^(mp\d+|rootfs)$/.test(key);
+
+export const deviceName = (key: string, value = "", kind?: string) =>
+	!isDrive(key) ? labelOf(key, kind) : value.includes("cloudinit") ? t("cloudInitDrive") : isCD(value) ? t("cdDrive") : labelOf(key);
+
+/** The form of some keys, whose rare options are folded away. */
+const layout = (keys: string[], body: (editor: Editor) => ComponentChildren): Partial<Form> => ({ body, brief: false, offers: (name) => keys.includes(name) });
+
+function BootOrder({ values, set }: Editor) {
+	const devices = Object.keys(values).filter((key) => /^(scsi|ide|sata|virtio|net|usb|hostpci)\d/.test(key) && !values[key]?.includes("cloudinit"));
+	const from = devices.sort().map((key) => choice(key, deviceName(key, values[key])));
+	return (
+		<Setting
+			name="boot.order"
+			label={t("bootDevices")}
+			help={t(values.boot?.includes("order=") ? "bootOrderHelp" : "bootOrderUnset")}
+			control={Ordered}
+			choices={from}
+			set={(order) => set({ boot: order && `order=${order}` })}
+		/>
+	);
 }
 
-/** Settings that are edited together. */
-const related = [
-	["memory", "balloon", "swap"],
-	["cores", "sockets", "cpu", "cpulimit"],
-];
+const MountOptions = ({ name }: { name: string }) => <Settings of={name} names="mp mountoptions backup ro replicate quota acl" />;
 
-const configure = (g: Resource, key: string, form: Omit<Form, "title" | "method">) =>
-	openForm({
-		title: `${nameOf(g)}: ${key}`,
-		method: `${g.type === "lxc" ? "PUT" : "POST"} ${guestMethod(g)}/config`,
-		of: g,
-		content: diskContent(g.type),
-		brief: true,
-		...form,
-	});
-
-/** Edits a setting, or adds it from a draft. A CD drive offers the node's ISO images. */
-export async function editSetting(g: Resource, values: Row, key: string, draft?: string) {
-	const form = { fields: related.find((keys) => keys.includes(key)) ?? [key], values, begin: draft ? { [key]: draft } : {} };
-	if (key === "boot") {
-		const devices = Object.keys(values).filter((name) => /^(scsi|ide|sata|virtio|net|usb|hostpci)\d/.test(name));
-		return configure(g, key, { ...form, choices: { "boot.order": devices.map((name) => choice(name, String(values[name]).split(",")[0])) } });
-	}
-	if (!String(draft ?? values[key]).includes("media=cdrom")) return configure(g, key, form);
-	const images = await volumesOn(g.node, await ask("GET", at`/nodes/${g.node}/storage`, { content: "iso" }), "iso");
-	return configure(g, key, {
-		...form,
-
-		choices: { [`${key}.file`]: [{ value: "none", text: t("noDisc") }, ...images.map((v) => choice(v.volid))] },
-	});
+function formOf(g: Resource, key: string, value: string): Partial<Form> {
+	const part = (fields: ComponentChildren) => layout([key], () => <Part>{fields}</Part>);
+	if (memoryKeys.slice(0, 3).includes(key))
+		return {
+			...layout(memoryKeys, () => (
+				<Part>
+					<Setting name="memory" help="" />
+					<Setting name="balloon" help={t("balloonHelp")} />
+					<Setting name="swap" help="" />
+				</Part>
+			)),
+			title: t("memory"),
+		};
+	if (cpuKeys.slice(0, 5).includes(key))
+		return {
+			...layout(cpuKeys, () => (
+				<Part>
+					<Settings names="cores sockets" />
+					<Setting name="cpu.cputype" help={t("cpuTypeHelp")} />
+					<Settings names="cpulimit cpuunits" />
+				</Part>
+			)),
+			title: t("processors"),
+		};
+	if (key === "boot") return { body: (editor) => <BootOrder {...editor} /> };
+	if (/^ipconfig\d/.test(key))
+		return {
+			body: () => (
+				<Part>
+					<Addresses name={key} />
+				</Part>
+			),
+			wide: true,
+		};
+	if (/^net\d/.test(key))
+		return layout([key], () => (
+			<>
+				<Part title="connection">
+					<Card name={key} kind={g.type} />
+				</Part>
+				<Part title="device">
+					<Settings of={key} names="name macaddr hwaddr rate mtu link_down" />
+				</Part>
+			</>
+		));
+	if (isMount(key))
+		return part(
+			<>
+				<ExistingVolume name={key} />
+				<MountOptions name={key} />
+			</>,
+		);
+	if (isDrive(key) && isCD(value) && !value.includes("cloudinit")) return { body: () => <Medium name={key} node={g.node} /> };
+	if (isDrive(key) && !isCD(value))
+		return layout([key], () => (
+			<>
+				<ExistingVolume name={key} />
+				<DiskSwitches name={key} />
+				<Part title="advanced">
+					<DiskTuning name={key} />
+				</Part>
+			</>
+		));
+	return { fields: [key] };
 }
 
-/** Adds a device that needs a new volume; size is given where it is not the user's choice. */
-function allocate(g: Resource, key: string, size?: string, options?: string) {
-	const [first] = storagesFor(snapshot().resources ?? [], { node: g.node, content: diskContent(g.type) });
-	const raw = key.startsWith("tpm") || size === "cloudinit";
-	return configure(g, key, {
-		fields: ["diskStorage", ...(size ? [] : ["diskSize"]), ...(g.type === "lxc" ? ["mp"] : [])],
-		labels: { diskStorage: t("storage"), diskSize: labelOf("diskSize") },
-		rules: { diskStorage: { format: "pve-storage-id" }, diskSize: { type: "number", minimum: 0 }, mp: {} },
-		begin: { diskStorage: first?.value ?? "", diskSize: size ?? "8" },
-		prepare: ({ diskStorage, diskSize, mp }) => {
-			const volume = raw ? `${diskStorage}:${diskSize}` : newDisk(g.type, String(diskStorage), String(diskSize));
-			return { [key]: [volume, mp && `mp=${mp},backup=1`, options].filter(Boolean).join(",") };
-		},
+/** Edits a setting, or adds it from a draft. */
+export async function editSetting(g: Resource, key: string, draft?: string) {
+	const values = await readConfig(g);
+	const value = draft ?? String(values[key] ?? "");
+	const title = /\d$/.test(key) ? `${deviceName(key, value)} (${key})` : labelOf(key, g.type);
+	await configure(g, values, { title, ...formOf(g, key, value), ...(draft !== undefined && { begin: { [key]: draft }, verb: t("add") }) });
+}
+
+const firstStorage = (g: Resource) => storagesFor(snapshot().resources ?? [], { node: g.node, content: diskContent(g.type) })[0]?.value ?? "";
+
+/** Adds a VM's disk: an empty one, or a copy of an image. */
+async function addDisk(g: Resource) {
+	const values = await readConfig(g);
+	const options = values.scsihw === "virtio-scsi-single" ? ",discard=on,iothread=1" : ",discard=on";
+	const body = ({ values: now, before, get, set }: Editor) => {
+		const key = Object.keys(now).find((name) => isDrive(name) && now[name] && !before[name]) ?? freeKey(before, "scsi");
+		const image = get(`${key}.import-from`);
+		const importFrom = (volid: string) => set({ [`${key}.file`]: `${get(`${key}.file`).split(":")[0]}:${volid ? 0 : 32}`, [`${key}.import-from`]: volid });
+		return (
+			<>
+				<Part>
+					<NewVolume name={key} kind="qemu" node={g.node} sized={!image} />
+					<Bus name={key} />
+					<VolumeSetting
+						name="image"
+						label={t("content")}
+						node={g.node}
+						content="import"
+						first={[{ value: "", text: t("emptyDisk") }]}
+						value={image}
+						set={importFrom}
+					/>
+					<DiskSwitches name={key} />
+				</Part>
+				<Part title="advanced">
+					<DiskTuning name={key} />
+				</Part>
+			</>
+		);
+	};
+	await configure(g, values, {
+		title: labelOf("scsi0"),
+		body,
+		wide: true,
+		begin: { [freeKey(values, "scsi")]: newDisk("qemu", firstStorage(g), "32") + options },
 		verb: t("add"),
 	});
 }
 
-async function addCard(g: Resource, values: Row, key: string) {
-	const [bridge] = await ask<{ iface: string }[]>("GET", at`/nodes/${g.node}/network`, { type: "any_bridge" });
+/** Adds another device that needs a new volume. */
+async function allocate(g: Resource, key: string, volume: string, options = "") {
+	const body = () => (
+		<Part>
+			<NewVolume name={key} kind={g.type} node={g.node} sized={isMount(key)} />
+			{isMount(key) ? <MountOptions name={key} /> : <Settings of={key} names="efitype pre-enrolled-keys version" />}
+		</Part>
+	);
+	await configure(g, await readConfig(g), {
+		title: `${deviceName(key, volume)} (${key})`,
+		body,
+		wide: isMount(key),
+		begin: { [key]: volume + options },
+		verb: t("add"),
+	});
+}
+
+async function addCard(g: Resource, key: string) {
+	const [bridge] = await ask<{ iface: string }[]>("GET", at`/nodes/${g.node}/network`, { type: "any_bridge" }).catch(() => []);
 	const card = g.type === "lxc" ? `name=${key.replace("net", "eth")},ip=dhcp` : "virtio";
-	await editSetting(g, values, key, bridge ? `${card},bridge=${bridge.iface}` : card);
+	await editSetting(g, key, `${card}${bridge ? `,bridge=${bridge.iface}` : ""},firewall=1`);
 }
 
 /** How devices without a volume begin. */
 const drafts = { usb: "", hostpci: "", serial: "socket", audio: "device=ich9-intel-hda", rng: "/dev/urandom", virtiofs: "", dev: "", ipconfig: "ip=dhcp" };
 
 /** The devices that can be added to a guest, of those whose key fits. */
-export function additions(g: Resource, values: Row, fits: (key: string) => boolean): Offers {
-	const offer = (device: string, act: (key: string) => unknown, name?: Text) => {
+export function additions(g: Resource, values: Typed, fits: (key: string) => boolean): Offers {
+	const offer = (device: string, act: (key: string) => unknown, name = labelOf(`${device}0`)) => {
 		const key = freeKey(values, device);
-		return fits(key) && { name: `${name ? t(name) : labelOf(key)} (${key})`, act: () => act(key) };
+		return fits(key) && { name, act: () => act(key) };
 	};
+	const storage = firstStorage(g);
 	return [
-		...["scsi", "virtio", "sata", "ide", "mp"].map((bus) => offer(bus, (key) => allocate(g, key))),
-		offer("ide", (key) => editSetting(g, values, key, "none,media=cdrom"), "cdDrive"),
-		offer("net", (key) => addCard(g, values, key)),
-		offer("ide", (key) => allocate(g, key, "cloudinit"), "cloudInit"),
-		offer("efidisk", (key) => allocate(g, key, "1", "efitype=4m")),
-		offer("tpmstate", (key) => allocate(g, key, "1", "version=v2.0")),
-		...Object.entries(drafts).map(([device, draft]) => offer(device, (key) => editSetting(g, values, key, draft))),
+		offer("scsi", () => addDisk(g)),
+		offer("mp", (key) => allocate(g, key, `${storage}:8`, ",backup=1")),
+		offer("ide", (key) => editSetting(g, key, "none,media=cdrom"), t("cdDrive")),
+		offer("net", (key) => addCard(g, key)),
+		!Object.values(values).join().includes("cloudinit,") && offer("ide", (key) => allocate(g, key, `${storage}:cloudinit`), t("cloudInitDrive")),
+		offer("efidisk", (key) => allocate(g, key, newDisk("qemu", storage, "1"), ",efitype=4m,pre-enrolled-keys=1")),
+		offer("tpmstate", (key) => allocate(g, key, `${storage}:1`, ",version=v2.0")),
+		...Object.entries(drafts).map(([device, draft]) => offer(device, (key) => editSetting(g, key, draft))),
 	];
+}
+
+/** Grows a disk by a number of GiB, and shows the size that it will have. */
+export async function resize(g: Resource, disk: string) {
+	const config = await readConfig(g);
+	const size = sizeOf(/size=([^,]+)/.exec(String(config[disk]))?.[1]);
+	const body = ({ values }: Editor) => (
+		<Setting
+			name="growth"
+			label={t("growBy")}
+			rule={{ type: "number", minimum: 0.001 }}
+			required
+			help={size === undefined ? "" : t("growsTo", bytes(size), bytes(size + Number(values.growth || 0) * 2 ** 30))}
+		/>
+	);
+	await guestForm(g, "resize", "PUT /resize", {
+		text: t("resizeHelp", disk),
+		body,
+		fixed: { disk, digest: String(config.digest) },
+		prepare: (values, { growth }) => ({ ...values, size: `+${growth}G` }),
+		brief: true,
+	});
+}
+
+const moving = (g: Resource) => (g.type === "lxc" ? "volume" : "disk");
+
+export async function moveDisk(g: Resource, disk: string) {
+	const config = await readConfig(g);
+	const body = () => (
+		<Part>
+			<Setting name="storage" label={labelOf("targetstorage")} required help="" />
+			<Settings names="format bwlimit" />
+			<Setting name="delete" label={t("deleteSource")} help={t("deleteSourceHelp")} />
+		</Part>
+	);
+	await guestForm(g, "moveDisk", `POST /move_${moving(g)}`, { body, brief: true, fixed: { [moving(g)]: disk, digest: String(config.digest) } });
+}
+
+/** Gives a disk to another guest of the same kind on the node, as an unused disk or in a free slot. */
+export async function reassign(g: Resource, disk: string) {
+	const others = snapshot().resources?.filter((r) => r.type === g.type && r.node === g.node && r.vmid !== g.vmid && !r.template) ?? [];
+	const slot = `target-${moving(g)}`;
+	const body = ({ set }: Editor) => {
+		const choose = async (vmid: string) => {
+			set({ "target-vmid": vmid });
+			const other = others.find((r) => String(r.vmid) === vmid);
+			if (other) set({ [slot]: freeKey(await readConfig(other).catch(() => ({})), disk === "rootfs" ? "mp" : disk.replace(/\d+$/, "")) });
+		};
+		return (
+			<Part>
+				<Setting name="target-vmid" required help="" choices={others.map((r) => ({ value: String(r.vmid), text: nameOf(r) }))} set={choose} />
+				<Setting name={slot} required help="" />
+			</Part>
+		);
+	};
+	await guestForm(g, "reassign", `POST /move_${moving(g)}`, { body, brief: true, fixed: { [moving(g)]: disk, digest: String((await readConfig(g)).digest) } });
 }

@@ -1,20 +1,21 @@
 // The settings of a guest, in four views. Each setting is shown as it is asked for and as it is in effect.
 
-import type { Property } from "../api";
-import { guestForm } from "../guest";
+import type { Properties } from "../api";
+import { configure, readConfig } from "../guest";
 import { collator } from "../numbers";
 import { actionColumn, Buttons, MenuButton, type Offer, type Offers, perform } from "../parts/actions";
-import { useRules } from "../parts/form";
+import { type Typed, useRules } from "../parts/form";
 import { useLoad } from "../parts/load";
-import { type Row, SettingValue } from "../parts/register";
 import { State } from "../parts/state";
+import { Complaints, configFile, type FileStatus, useStatus } from "../parts/status";
 import { type Column, Table } from "../parts/table";
 import { run, sure } from "../parts/task";
 import { may } from "../rights";
 import { guestMethod, guestPath, nameOf, type Resource } from "../store";
-import { labelOf, t } from "../texts";
-import { Complaints, configFile, type FileStatus } from "./file";
-import { additions, editSetting, freeKey } from "./guest-devices";
+import { t } from "../texts";
+import { freeKey, isCD, isDrive } from "./device-fields";
+import { additions, deviceName, editSetting, isMount, moveDisk, reassign, resize } from "./guest-devices";
+import { GuestValue } from "./guest-values";
 
 type Entry = { key: string; value?: string | number; pending?: string | number; delete?: number };
 type Part = "hardware" | "network" | "cloudInit" | "options";
@@ -45,7 +46,19 @@ const usual: Record<Part, string[]> = {
 
 const internal = /^(digest|description|vmgenid|meta|lock|parent|snaptime)$/;
 const hardware = /^(balloon|shares|vcpus|cpulimit|cpuunits|numa|rootfs|(?!smbios)[a-z]+\d+)$/;
-const disk = /^(scsi|ide|sata|virtio|mp)\d+$|^rootfs$/;
+
+/** The privileges of which a change of a setting takes one. */
+function privilegesFor(g: Resource, key: string, value?: string): string {
+	if (isCD(value)) return "VM.Config.CDROM";
+	if (/^(memory|balloon|swap|shares|allow-ksm)$/.test(key)) return "VM.Config.Memory";
+	if (/^(cores|sockets|cpu|cpulimit|cpuunits|vcpus|numa\d*)$/.test(key)) return "VM.Config.CPU";
+	if (isDrive(key) || isMount(key) || /^(unused|efidisk|tpmstate|virtiofs|boot|vmstatestorage)/.test(key)) return "VM.Config.Disk";
+	if (partOf(g, key) === "network" || /^net\d/.test(key)) return "VM.Config.Network";
+	if (partOf(g, key) === "cloudInit") return "VM.Config.Cloudinit VM.Config.Network";
+	return /^(acpi|audio0|hotplug|kvm|machine|rng0|scsihw|smbios1|tablet|vga|watchdog|(usb|serial|hostpci)\d+)$/.test(key)
+		? "VM.Config.HWType"
+		: "VM.Config.Options";
+}
 
 function partOf(g: Resource, key: string): Part {
 	if (g.type === "lxc" && (usual.network.includes(key) || /^net\d/.test(key))) return "network";
@@ -58,14 +71,13 @@ export const GuestNetwork = ({ of }: { of: Resource }) => <Entries of={of} part=
 export const GuestCloudInit = ({ of }: { of: Resource }) => <Entries of={of} part="cloudInit" />;
 export const GuestOptions = ({ of }: { of: Resource }) => <Entries of={of} part="options" />;
 
-const isCD = (s: Entry) => /media=cdrom/.test(String(s.pending ?? s.value));
 const waits = (s: Entry) => s.pending !== undefined || !!s.delete;
 
 function Entries({ of: g, part }: { of: Resource; part: Part }) {
 	const { data, failure } = useLoad<Entry[]>(`${guestPath(g)}/pending`);
-	const status = useLoad<FileStatus>("/etcpve/status", { path: configFile(g) }, 5).data;
+	const status = useStatus(configFile(g));
 	const rules = useRules(`PUT ${guestMethod(g)}/config`);
-	const values = Object.fromEntries((data ?? []).map((s) => [s.key, s.pending ?? s.value]));
+	const values: Typed = Object.fromEntries((data ?? []).map((s) => [s.key, String(s.pending ?? s.value)]));
 	const keys = new Set([
 		...usual[part].filter((key) => rules?.[key]),
 		...Object.keys(values)
@@ -73,74 +85,82 @@ function Entries({ of: g, part }: { of: Resource; part: Part }) {
 			.sort(collator.compare),
 	]);
 	const rows = data && rules && [...keys].map((key) => data.find((s) => s.key === key) ?? { key });
-	const changes = may("VM.Config", g);
-	const edit = (s: Entry): Offer => ({ name: t("edit"), act: () => editSetting(g, values, s.key) });
+	const mayChange = (key: string) => may(privilegesFor(g, key, values[key]), g);
+	const changes = [...keys].some(mayChange);
+	const edit = (s: Entry): Offer | false =>
+		mayChange(s.key) && !!rules?.[s.key] && !s.key.startsWith("unused") && { name: t("edit"), act: () => editSetting(g, s.key) };
 	const columns: Column<Entry>[] = [
 		{
 			head: t("setting"),
 			cell: (s) => (
 				<>
-					<b>{isCD(s) ? t("cdDrive") : labelOf(s.key)}</b> <code>{s.key}</code>
+					<b>{deviceName(s.key, values[s.key], g.type)}</b> {/\d$/.test(s.key) && <code>{s.key}</code>}
 				</>
 			),
 			sort: (s) => s.key,
 		},
-		{ head: t("value"), cell: (s) => <Value of={s} rule={rules?.[s.key]} status={status} />, sort: (s) => String(s.value ?? "") },
+		{ head: t("value"), cell: (s) => <Value of={s} rules={rules ?? {}} status={status} />, sort: (s) => String(s.value ?? "") },
 	];
 	if (changes)
 		columns.push(
 			actionColumn(
 				(s) => s.key,
-				(s) => [edit(s), ...offersFor(g, s, values)],
+				(s) => (mayChange(s.key) ? [edit(s), ...offersFor(g, s, values, !rules?.[s.key])] : []),
 			),
 		);
-	const everything = () => guestForm(g, "allSettings", "PUT /config", { fields: [], values, verb: t("save") });
+	const everything = async () =>
+		configure(g, await readConfig(g), { title: t("allSettings"), brief: false, offers: (key) => partOf(g, key) === part && mayChange(key) });
 	const regenerate = () => run(`${nameOf(g)}: ${t("regenerate")}`, "PUT", `${guestPath(g)}/cloudinit`);
+	const open = (s: Entry) => {
+		const offer = edit(s);
+		if (offer) void perform(offer);
+	};
 	return (
 		<section class="whole">
 			{changes && (
 				<div class="bar">
-					<MenuButton name={t("add")} of={rows ? additions(g, values, (key) => !!rules?.[key] && partOf(g, key) === part) : []} />
+					<MenuButton name={t("add")} of={rows ? additions(g, values, (key) => !!rules?.[key] && partOf(g, key) === part && mayChange(key)) : []} />
 					<Buttons of={[{ name: t("allSettings"), off: !data, act: everything }, part === "cloudInit" && { name: t("regenerate"), act: regenerate }]} />
 				</div>
 			)}
+			{part === "cloudInit" && data && !Object.values(values).some((value) => /cloudinit(\.\w+)?(,|$)/.test(value) && value.includes(":")) && (
+				<p class="alert warn">{t("noCloudInitDrive")}</p>
+			)}
 			<Complaints of={status?.errors ?? []} />
-			<Table label={t(part)} rows={rows} failure={failure} columns={columns} id={(s) => s.key} open={changes ? (s) => perform(edit(s)) : undefined} ordered />
+			<Table label={t(part)} rows={rows} failure={failure} columns={columns} id={(s) => s.key} open={changes ? open : undefined} ordered />
 		</section>
 	);
 }
 
-/** The actions on a setting besides editing it. */
-function offersFor(g: Resource, s: Entry, values: Row): Offers {
+/** The actions on a setting besides editing it. Only devices are removed, and settings that have no effect. */
+function offersFor(g: Resource, s: Entry, values: Typed, ignored: boolean): Offers {
 	const config = `${guestPath(g)}/config`;
-	const to = `${nameOf(g)}: ${s.key}`;
-	const isDisk = disk.test(s.key) && !isCD(s);
+	const value = values[s.key] ?? "";
+	const device = `${deviceName(s.key, value, g.type)} (${s.key})`;
+	const to = `${nameOf(g)}: ${device}`;
+	const isDisk = (isDrive(s.key) || isMount(s.key)) && !isCD(value);
 	const unused = s.key.startsWith("unused");
-	const what = g.type === "lxc" ? "volume" : "disk";
-	const name = t(isDisk ? "detach" : "remove");
+	const hasVolume = isDisk || /^(efidisk|tpmstate)/.test(s.key);
+	const name = t(hasVolume ? "detach" : "remove");
+	const remove = async () => {
+		const now = await readConfig(g);
+		const volume = String(now[s.key]).split(",")[0] ?? "";
+		const text = unused ? t("sureErase", volume) : hasVolume ? t("sureDetach", volume) : t("sureRemoveDevice", device, String(now[s.key]));
+		sure({ to, name, text, call: ["PUT", config, { delete: s.key, digest: String(now.digest) }] });
+	};
 	return [
-		isDisk && {
-			name: t("resize"),
-			act: () => guestForm(g, "resize", "PUT /resize", { fields: ["size"], begin: { size: "+1G" }, fixed: { disk: s.key }, brief: true }),
-		},
-		isDisk && {
-			name: t("moveDisk"),
-			act: () => guestForm(g, "moveDisk", `POST /move_${what}`, { fields: ["storage", "format", "delete"], fixed: { [what]: s.key } }),
-		},
-		unused && { name: t("attach"), act: () => editSetting(g, values, freeKey(values, g.type === "lxc" ? "mp" : "scsi"), String(s.value)) },
+		isDisk && { name: t("resize"), act: () => resize(g, s.key) },
+		unused && { name: t("attach"), act: () => editSetting(g, freeKey(values, g.type === "lxc" ? "mp" : "scsi"), value) },
+		hasVolume && { name: t("moveDisk"), act: () => moveDisk(g, s.key) },
+		(isDisk || unused) && { name: t("reassign"), act: () => reassign(g, s.key) },
 		waits(s) && { name: t("revert"), act: () => run(to, "PUT", config, { revert: s.key }) },
-		s.value !== undefined &&
-			!s.delete &&
-			s.key !== "rootfs" && {
-				name,
-				act: () => sure({ to, name, text: unused ? t("sureErase", String(s.value)) : undefined, call: ["PUT", config, { delete: s.key }] }),
-			},
+		s.value !== undefined && !s.delete && (ignored || /^(?!smbios)[a-z]+\d+$/.test(s.key)) && { name, act: remove },
 	];
 }
 
 /** A value, what comes in its place, and why that is not in effect. */
-function Value({ of: s, rule, status }: { of: Entry; rule?: Property; status?: FileStatus }) {
-	const value = (one: unknown) => <SettingValue name={s.key} rule={rule} value={one} />;
+function Value({ of: s, rules, status }: { of: Entry; rules: Properties; status?: FileStatus }) {
+	const value = (one?: string | number) => <GuestValue name={s.key} rules={rules} value={one} />;
 	const error = status?.errors?.find((c) => c.key === s.key);
 	const reason = status?.pending?.find((c) => c.key === s.key)?.reason;
 	return (

@@ -1,6 +1,7 @@
 // The heading and the summary of a guest: what it takes of its node, its addresses, its notes.
 
-import { hidesMemory, isUp, otherOffers, powerOffers } from "../guest";
+import { addressesIn, type Interfaces, interfacesPath } from "../addresses";
+import { hidesMemory, isUp, migration, otherOffers, powerOffers, useHasSnapshots } from "../guest";
 import { bytes, span } from "../numbers";
 import { Buttons, MenuButton } from "../parts/actions";
 import { Description } from "../parts/description";
@@ -8,34 +9,38 @@ import { Facts } from "../parts/facts";
 import { Graphs } from "../parts/graph";
 import { useLoad } from "../parts/load";
 import { Heading, Meter } from "../parts/state";
+import { Complaints, configFile, usePlacement, useStatus } from "../parts/status";
 import { may } from "../rights";
 import { guestMethod, guestPath, type Resource, serviceID } from "../store";
 import { t, word } from "../texts";
-import { usePlacement } from "./ha";
 
-export const GuestHead = ({ of: g }: { of: Resource }) => (
-	<Heading of={g}>
-		<Buttons of={powerOffers([g], true)} />
-		<MenuButton name={t("more")} of={otherOffers(g)} />
-	</Heading>
-);
-
-type Interface = { inet?: string; inet6?: string; "ip-addresses"?: { "ip-address": string }[] };
+export function GuestHead({ of: g }: { of: Resource }) {
+	return (
+		<Heading of={g}>
+			<Buttons of={[...powerOffers([g], true), migration(g)]} />
+			<MenuButton name={t("more")} of={otherOffers(g, useHasSnapshots(g))} />
+		</Heading>
+	);
+}
 
 /** The addresses that a container has, or that the agent in a VM reports. */
 function useAddresses(g: Resource): string {
 	const config = useLoad<{ agent?: string }>(g.type === "qemu" ? `${guestPath(g)}/config` : "").data;
-	const source = g.type === "lxc" ? "interfaces" : /(^|,|enabled=)1/.test(String(config?.agent)) && "agent/network-get-interfaces";
-	const { data } = useLoad<Interface[] | { result: Interface[] }>(g.status === "running" && source ? `${guestPath(g)}/${source}` : "", {}, 30);
-	const all = (Array.isArray(data) ? data : (data?.result ?? [])).flatMap((i) => i["ip-addresses"]?.map((a) => a["ip-address"]) ?? [i.inet, i.inet6]);
-	return all.filter((address) => address && !/^(127\.|::1|fe80:)/.test(address)).join(", ");
+	return addressesIn(useLoad<Interfaces>(interfacesPath(g, /(^|enabled=)1/.test(String(config?.agent))), {}, 30).data).join(", ");
 }
 
 export function GuestSummary({ of: g }: { of: Resource }) {
 	const addresses = useAddresses(g);
 	const reasons = usePlacement(!!g.hastate && may("Sys.Audit"));
+	const status = useStatus(configFile(g), 30);
 	return (
 		<div class="cards">
+			{!!(status?.errors?.length || status?.pending?.length) && (
+				<div class="stack across">
+					<Complaints of={status.errors} />
+					<Complaints of={status.pending} mild />
+				</div>
+			)}
 			<section class="card">
 				<h2>{t("state")}</h2>
 				<Meter label={t("cpu")} part={isUp(g) ? g.cpu : 0} whole={1} share />

@@ -1,31 +1,38 @@
 // Lists of guests: all of them, found by words, or those of a node or pool; and the actions on many at once.
 
 import { useMemo, useState } from "preact/hooks";
+import { learnAddresses } from "../addresses";
+import { creations } from "../creations";
 import { search } from "../filter";
 import { bulkOffers, guestMenu, hidesMemory, isUp, powerOffers } from "../guest";
-import { bytes, percent, span } from "../numbers";
+import { ago, bytes, percent, span } from "../numbers";
 import { Buttons, MenuButton } from "../parts/actions";
 import { csv, saveFile } from "../parts/download";
 import { Icon } from "../parts/icon";
 import { useKept } from "../parts/kept";
+import { useResult } from "../parts/load";
 import { Gauge, State, Tags } from "../parts/state";
 import { type Column, Table } from "../parts/table";
-import { go, link, routeOf } from "../router";
-import { isGuest, type Resource, useStore } from "../store";
+import { lastBackups } from "../parts/volumes";
+import { go, routeOf } from "../router";
+import { isGuest, type Resource, snapshot, useStore } from "../store";
 import { t } from "../texts";
-import { creations } from "./create";
 
 const memory = (g: Resource) =>
 	hidesMemory(g) ? (
 		<span class="quiet" title={t("hostMemory")}>
 			{bytes(g.mem)}
 		</span>
+	) : isUp(g) ? (
+		<Gauge text={bytes(g.mem)} part={g.mem} whole={g.maxmem} />
 	) : (
-		isUp(g) && <Gauge text={bytes(g.mem)} part={g.mem} whole={g.maxmem} />
+		!!g.maxmem && <span class="quiet">{bytes(g.maxmem)}</span>
 	);
 
+type Key = keyof Resource | "backup";
+
 /** The columns by the field that they show, which is what the CSV file has. */
-const columns: Partial<Record<keyof Resource, Column<Resource>>> = {
+const columns: Partial<Record<Key, Column<Resource>>> = {
 	vmid: {
 		head: t("number"),
 		width: 7,
@@ -46,6 +53,8 @@ const columns: Partial<Record<keyof Resource, Column<Resource>>> = {
 	uptime: { head: t("uptime"), width: 8, cell: (g) => !!g.uptime && span(g.uptime), number: true, room: 2 },
 	pool: { head: t("pool"), width: 7, cell: (g) => g.pool, room: 1 },
 	hastate: { head: t("highAvailability"), width: 10, cell: (g) => g.hastate, room: 1 },
+	ips: { head: t("address"), width: 9, cell: (g) => g.ips, room: 2 },
+	backup: { head: t("lastBackup"), width: 8, cell: () => "", room: 2 },
 	tags: { head: t("tags"), width: 10, cell: (g) => <Tags of={g} />, room: 2 },
 };
 
@@ -53,24 +62,8 @@ export function Guests() {
 	const resources = useStore((s) => s.resources);
 	const words = useStore((s) => s.words);
 	const all = useMemo(() => resources?.filter(isGuest), [resources]);
-	const rest = useMemo(() => resources?.filter((r) => !isGuest(r) && r.type !== "network") ?? [], [resources]);
 	const guests = useMemo(() => all && search(all, words), [all, words]);
-	const others = words ? search(rest, words).slice(0, 12) : [];
-	return (
-		<>
-			{others.length > 0 && (
-				<div class="bar">
-					{others.map((r) => (
-						<a class="button" key={r.id} href={link(...routeOf(r))}>
-							<Icon name={r.type} />
-							{routeOf(r).slice(1).join(" / ")}
-						</a>
-					))}
-				</div>
-			)}
-			<List guests={guests} among={all} none={words ? t("noMatch") : undefined} />
-		</>
-	);
+	return <List guests={guests} among={all} none={words ? t("noMatch") : undefined} />;
 }
 
 export function GuestsOf({ of }: { of: Resource }) {
@@ -80,8 +73,13 @@ export function GuestsOf({ of }: { of: Resource }) {
 
 function List({ guests, among, none }: { guests?: Resource[]; among?: Resource[]; none?: string }) {
 	const [chosen, choose] = useState(new Set<string>());
-	const [kept, keep] = useKept("columns", "vmid name status node cpu mem uptime tags");
-	const all = Object.entries(columns) as [keyof Resource, Column<Resource>][];
+	const [kept, keep] = useKept("columns", "vmid name status node cpu mem ips backup tags");
+	const wants = (key: Key) => !!guests && kept.split(" ").includes(key) && matchMedia("(min-width: 70rem)").matches;
+	useResult(wants("ips") && learnAddresses);
+	const backups = useResult(wants("backup") && (() => lastBackups(snapshot().resources ?? []))).data;
+	const value = (g: Resource, key: Key) => (key === "backup" ? backups?.times.get(g.vmid ?? 0) : g[key]);
+	const backup = (g: Resource) => (value(g, "backup") ? ago(Number(value(g, "backup"))) : <span class="quiet">{backups && "–"}</span>);
+	const all = Object.entries({ ...columns, backup: { ...columns.backup, cell: backup } }) as [Key, Column<Resource>][];
 	const shown = all.filter(([key]) => kept.split(" ").includes(key));
 	const keys = shown.map(([key]) => key);
 	const picked = (chosen.size > 0 && guests?.filter((g) => chosen.has(g.id))) || [];
@@ -89,7 +87,7 @@ function List({ guests, among, none }: { guests?: Resource[]; among?: Resource[]
 		name: `${c.head}${keys.includes(key) ? " ✓" : ""}`,
 		act: () => keep((keys.includes(key) ? keys.filter((k) => k !== key) : [...keys, key]).join(" ")),
 	}));
-	const save = () => saveFile("guests.csv", csv([keys, ...(guests ?? []).map((g) => keys.map((key) => g[key]))]), "text/csv");
+	const save = () => saveFile("guests.csv", csv([keys, ...(guests ?? []).map((g) => keys.map((key) => value(g, key)))]), "text/csv");
 	return (
 		<section class="whole">
 			<header class="bar">
@@ -118,7 +116,7 @@ function List({ guests, among, none }: { guests?: Resource[]; among?: Resource[]
 				label={t("guests")}
 				rows={guests}
 				among={among}
-				columns={shown.map(([key, c]) => ({ ...c, sort: (g: Resource) => (g[key] as string | number) ?? (c.number ? 0 : "") }))}
+				columns={shown.map(([key, c]) => ({ ...c, sort: (g: Resource) => (value(g, key) as string | number) ?? (c.number ? 0 : "") }))}
 				id={(g) => g.id}
 				open={(g) => go(...routeOf(g))}
 				menu={guestMenu}

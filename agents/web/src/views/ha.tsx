@@ -1,70 +1,193 @@
-// High availability: its state, its guests and rules, and why each guest is where it is.
+// High availability: whether it is armed, its guests with the reasons for their places, and its rules.
 
+import { ask, at } from "../api";
 import type { Offers } from "../parts/actions";
+import { type ControlProps, listOf, named } from "../parts/choices";
+import { textOf } from "../parts/codec";
+import { GuestPicker, groupOf, Radios } from "../parts/controls";
+import { Failure } from "../parts/dialog";
 import { Facts } from "../parts/facts";
-import { openForm, type Typed } from "../parts/form";
+import { type Editor, type Form, openForm, Part, Setting, Settings, type Typed } from "../parts/form";
 import { useLoad } from "../parts/load";
-import { Register, Section } from "../parts/register";
+import { Register, type Row, Section } from "../parts/register";
+import { State } from "../parts/state";
+import { usePlacement } from "../parts/status";
 import { sure } from "../parts/task";
 import { may } from "../rights";
-import { t } from "../texts";
-import type { FileStatus } from "./file";
+import { link } from "../router";
+import { isGuest, nameOf, serviceID, snapshot, useStore } from "../store";
+import { t, valueName } from "../texts";
 
-/** For each service, where the manager has put it and what speaks against the other nodes. */
-export function usePlacement(wanted = true): Typed {
-	const { data } = useLoad<FileStatus>(wanted ? "/etcpve/status" : "", { path: "ha/resources.cfg" }, 10);
-	const reasons: Typed = {};
-	for (const { key, value } of data?.facts ?? []) {
-		if (/^(vm|ct):/.test(key)) reasons[key] = [reasons[key], value].filter(Boolean).join("\n");
-	}
-	return reasons;
+const guestOf = (sid: unknown) => snapshot().resources?.find((r) => isGuest(r) && serviceID(r) === sid);
+
+function guestName(sid: unknown): string {
+	const g = guestOf(sid);
+	return g ? nameOf(g) : textOf(sid);
 }
 
-const arming = (): Offers => [
-	{ name: t("arm"), act: () => sure({ to: t("highAvailability"), name: t("arm"), call: ["POST", "/cluster/ha/status/arm-ha"] }) },
-	{
-		name: t("disarm"),
-		act: () =>
-			openForm({
-				title: t("disarm"),
-				method: "POST /cluster/ha/status/disarm-ha",
-				text: t("sureDisarm"),
-				fields: ["resource-mode"],
-				verb: t("disarm"),
-				bad: true,
-			}),
-	},
-];
+const resourceForm: Partial<Form> = {
+	body: ({ before, values }) => (
+		<Part>
+			{!before.sid && !values.guest && (
+				<Setting
+					name="sid"
+					help=""
+					choices={snapshot()
+						.resources?.filter((g) => isGuest(g) && !g.hastate && !g.template)
+						.map((g) => ({ value: serviceID(g), text: nameOf(g) }))}
+				/>
+			)}
+			<Setting name="state" label={t("requestedState")} help="" choices={named("ha.state", "started stopped disabled ignored")} />
+			<Settings names="max_restart max_relocate comment failback" />
+		</Part>
+	),
+	brief: true,
+	wide: true,
+};
+
+/** Puts a guest under high availability, or changes what is asked of it. */
+export async function editResource(sid: string, managed: boolean) {
+	const title = `${guestName(sid)}: ${t("highAvailability")}`;
+	const reread = () => ask<Row>("GET", at`/cluster/ha/resources/${sid}`);
+	if (managed) return openForm({ ...resourceForm, title, method: "PUT /cluster/ha/resources/{sid}", of: { sid }, values: await reread(), reread });
+	// Managing a guest does not start or stop it, unless the user says so.
+	const state = guestOf(sid)?.status === "stopped" ? "stopped" : "";
+	return openForm({ ...resourceForm, title, method: "POST /cluster/ha/resources", fixed: { sid }, begin: { guest: sid, state }, verb: t("add") });
+}
+
+/** Nodes to tick, each with a priority: "n1:2,n2". */
+function NodePriorities({ common, value, set }: ControlProps) {
+	const chosen = new Map(listOf(value).map((entry) => entry.split(":") as [string, string]));
+	const nodes = new Set([...(snapshot().resources ?? []).filter((r) => r.type === "node").map((r) => r.node), ...chosen.keys()]);
+	const change = (node: string, priority?: string) => {
+		if (priority === undefined) chosen.delete(node);
+		else chosen.set(node, priority);
+		set([...chosen].map((entry) => entry.filter(Boolean).join(":")).join(","));
+	};
+	const row = (node: string) => (
+		<div class="bar" key={node}>
+			<label>
+				<input type="checkbox" name={`${common.name}:${node}`} checked={chosen.has(node)} onChange={() => change(node, chosen.has(node) ? undefined : "")} />
+				{node}
+			</label>
+			<span class="buttons">
+				<input
+					type="number"
+					name={`${common.name}:${node}:priority`}
+					aria-label={`${node}: ${t("priority")}`}
+					placeholder={t("priority")}
+					min={0}
+					max={1000}
+					value={chosen.get(node) ?? ""}
+					onInput={(e) => change(node, e.currentTarget.value)}
+				/>
+			</span>
+		</div>
+	);
+	return (
+		<div class="ordered" {...groupOf(common)}>
+			{[...nodes].map(row)}
+		</div>
+	);
+}
+
+const ManagedGuests = (props: ControlProps) => (
+	<GuestPicker {...props} id={serviceID} only={(g) => !!g.hastate || listOf(props.value).includes(serviceID(g))} />
+);
+
+const RuleFields = ({ before }: Editor) => (
+	<Part>
+		{!before.rule && <Setting name="rule" help="" />}
+		{!before.rule && <Setting name="type" help="" control={Radios} choices={named("ha.type", "node-affinity resource-affinity")} />}
+		<Setting name="resources" help={t("haGuestsHelp")} long control={ManagedGuests} />
+		<Setting name="nodes" help={t("priorityHelp")} control={NodePriorities} />
+		<Setting name="affinity" help="" control={Radios} choices={named("affinity", "positive negative")} />
+		<Settings names="strict comment disable" />
+	</Part>
+);
+
+const arm = () => sure({ to: t("highAvailability"), name: t("arm"), text: t("sureArm"), mild: true, call: ["POST", "/cluster/ha/status/arm-ha"] });
+const disarm = () =>
+	openForm({ title: t("disarm"), method: "POST /cluster/ha/status/disarm-ha", text: t("sureDisarm"), fields: ["resource-mode"], verb: t("disarm"), bad: true });
 
 export function HA() {
 	const reasons = usePlacement();
+	const { data, failure } = useLoad<Typed[]>("/cluster/ha/status/current", {}, 5);
+	useStore((s) => s.resources);
+	const ofType = (type: string) => data?.filter((part) => part.type === type) ?? [];
+	const [disarmed] = ofType("fencing").filter((f) => f["armed-state"] !== "armed");
+	const [master] = ofType("master");
+	const isSilent = (part?: Typed) => !part?.status?.includes("(active");
+	const service = (r: Row) => ofType("service").find((s) => s.sid === r.sid);
+	const offers: Offers = [may("Sys.Console") && data && (disarmed ? { name: t("arm"), main: true, act: arm } : { name: t("disarm"), act: disarm })];
+	const [colour, text] = disarmed
+		? (["warn", "haDisarmed"] as const)
+		: ofType("service").length === 0
+			? (["", "haIdle"] as const)
+			: isSilent(master)
+				? (["bad", "haNoManager"] as const)
+				: (["good", "haArmed"] as const);
 	return (
 		<>
-			<Register name="state" at="/cluster/ha/status/current" seconds={5} id="id" columns={["id", "status"]} buttons={may("Sys.Console") ? arming() : []} />
-			{Object.keys(reasons).length > 0 && (
-				<Section name="whyThere">
-					<Facts of={reasons} />
-				</Section>
-			)}
+			<Section name="state" offers={offers}>
+				<Failure of={failure} />
+				{data && (
+					<Facts
+						of={{
+							[t("highAvailability")]: <span class={`state ${colour}`}>{t(text)}</span>,
+							[t("quorum")]: ofType("quorum")[0]?.status,
+							[t("haManager")]: master?.node,
+							[t("nodes")]: ofType("lrm")
+								.map((lrm) => lrm.status?.replace(/, [^,]*\)$/, ")"))
+								.join("\n"),
+						}}
+					/>
+				)}
+			</Section>
 			<Register
 				name="guests"
+				noun="haGuest"
+				removal="sureUnmanage"
+				describe={(r) => guestName(r.sid)}
 				at="/cluster/ha/resources"
 				file="ha/resources.cfg"
 				id="sid"
 				needs="Sys.Console"
-				columns={["sid", "state", "max_restart", "max_relocate", "comment"]}
-				presets={["state", "max_restart", "max_relocate"]}
-				fields={["sid", "state", "max_restart", "max_relocate", "failback", "comment"]}
+				columns={["sid", "status", "node", "state", "why", "comment"]}
+				cells={{
+					sid: (r) => <a href={link("guest", textOf(r.sid).slice(3))}>{guestName(r.sid)}</a>,
+					status: (r) => <State of={service(r)?.state} />,
+					node: (r) => service(r)?.node,
+					state: (r) => valueName("ha.state", textOf(r.state ?? "started").replace("enabled", "started")),
+					why: (r) => reasons[textOf(r.sid)],
+				}}
+				form={{ ...resourceForm, labels: { state: t("requestedState"), why: t("whyThere") } }}
 			/>
 			<Register
 				name="rules"
+				noun="haRule"
+				removal="sureRemoveHARule"
 				at="/cluster/ha/rules"
 				file="ha/rules.cfg"
 				id="rule"
 				needs="Sys.Console"
-				columns={["rule", "type", "resources", "nodes", "comment"]}
-				fields={["rule", "type", "resources", "nodes", "affinity", "strict", "comment"]}
-				form={{ labels: { affinity: t("affinity") } }}
+				columns={["rule", "resources", "nodes", "state", "comment"]}
+				cells={{
+					resources: (r) => listOf(textOf(r.resources)).map(guestName).join(", "),
+					nodes: (r) =>
+						r.affinity
+							? valueName("affinity", textOf(r.affinity))
+							: textOf(r.nodes)
+									.replace(/:(\d+)/g, " ($1)")
+									.replaceAll(",", ", "),
+					state: (r) => (
+						<span class={`state ${r.errors ? "bad" : r.state === "in use" ? "good" : ""}`}>
+							{r.errors ? textOf(r.errors, "; ") : t(r.state === "in use" ? "active" : "off")}
+						</span>
+					),
+				}}
+				form={{ body: (editor) => <RuleFields {...editor} />, brief: true, wide: true, labels: { nodes: t("placement") } }}
+				add={{ begin: { type: "node-affinity", affinity: "positive" } }}
 			/>
 		</>
 	);

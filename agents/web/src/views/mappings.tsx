@@ -43,7 +43,19 @@ function DevicePicker({ bus, add }: { bus: keyof typeof entries; add: (entry: st
 function Mapping({ name, type }: { name: Text; type: "pci" | "usb" | "dir" }) {
 	const extra: Form["extra"] = ({ map }, set) => type !== "dir" && <DevicePicker bus={type} add={(entry) => set({ map: map ? `${map}\n${entry}` : entry })} />;
 	const keys = ["id", "map", "description"];
-	return <Register name={name} at={`/cluster/mapping/${type}`} id="id" needs="Mapping.Modify" columns={keys} fields={keys} form={{ extra }} />;
+	return (
+		<Register
+			name={name}
+			noun="mapping"
+			removal="sureRemoveMapping"
+			at={`/cluster/mapping/${type}`}
+			id="id"
+			needs="Mapping.Modify"
+			columns={keys}
+			fields={keys}
+			form={{ extra }}
+		/>
+	);
 }
 
 export const Mappings = () => (
@@ -53,6 +65,7 @@ export const Mappings = () => (
 		<Mapping name="directories" type="dir" />
 		<Register
 			name="cpuModels"
+			noun="cpuModel"
 			at="/cluster/qemu/custom-cpu-models"
 			id="cputype"
 			needs="Mapping.Modify"

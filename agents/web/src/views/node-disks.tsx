@@ -4,6 +4,7 @@ import { ask, fill } from "../api";
 import { bytes } from "../numbers";
 import type { Offers } from "../parts/actions";
 import { textOf } from "../parts/codec";
+import { Proof } from "../parts/dialog";
 import { isOn } from "../parts/field";
 import { openForm } from "../parts/form";
 import { once } from "../parts/load";
@@ -29,11 +30,16 @@ function diskOffers(n: Resource, d: Row): Offers {
 	return [
 		!d.parent && { name: "S.M.A.R.T.", act: smart },
 		may("Sys.Modify", n) &&
-			!d.parent && { name: t("initGPT"), off: !empty, act: () => sure({ to, name: t("initGPT"), call: ["POST", fill(`${base}/initgpt`, n), { disk }] }) },
+			!d.parent && {
+				name: t("initGPT"),
+				off: !empty,
+				act: () => sure({ to, name: t("initGPT"), text: t("sureGPT", to), call: ["POST", fill(`${base}/initgpt`, n), { disk }] }),
+			},
 		isRoot() && {
 			name: t("wipe"),
 			off: isOn(d.mounted),
-			act: () => sure({ to, name: t("wipe"), text: t("sureErase", to), call: ["PUT", fill(`${base}/wipedisk`, n), { disk }] }),
+			act: () =>
+				sure({ to, name: t("wipe"), text: t("sureErase", to), proof: disk.replace("/dev/", ""), call: ["PUT", fill(`${base}/wipedisk`, n), { disk }] }),
 		},
 	];
 }
@@ -63,6 +69,7 @@ export function NodeDisks({ of: n }: { of: Resource }) {
 			of: { node: n.node, name: lv ?? name },
 			text: t("sureErase", textOf(name)),
 			fields: ["cleanup-config", "cleanup-disks"],
+			extra: () => <Proof of={textOf(lv ?? name)} />,
 			fixed: vg ? { "volume-group": textOf(vg) } : {},
 			verb: t("remove"),
 			bad: true,

@@ -1,43 +1,188 @@
-// The interfaces of a node. What is changed waits, and is applied all at once.
+// The interfaces of a node. Changes wait, are applied all at once, and are rolled back unless they are confirmed.
 
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { at, beside } from "../api";
+import { moment } from "../numbers";
+import { Buttons } from "../parts/actions";
+import { choice, listOf, named } from "../parts/choices";
+import { textOf } from "../parts/codec";
+import { Ticks } from "../parts/controls";
+import { Countdown } from "../parts/countdown";
 import { Diff } from "../parts/diff";
-import { Register } from "../parts/register";
+import { isOn } from "../parts/field";
+import { type Editor, Part, Setting, Settings, type Typed } from "../parts/form";
+import { once, useLoad } from "../parts/load";
+import { Register, type Row } from "../parts/register";
+import { Complaints } from "../parts/status";
 import { sure } from "../parts/task";
+import { may } from "../rights";
 import { type Resource, useStore } from "../store";
-import { t } from "../texts";
+import { type Text, t, valueName } from "../texts";
+
+/** For each type that can be created: the beginning of its names, the key with its ports, and its own settings. */
+const types: Record<string, [prefix: string, ports: string, settings: string]> = {
+	bridge: ["vmbr", "bridge_ports", "bridge_vlan_aware"],
+	bond: ["bond", "slaves", "bond_mode"],
+	vlan: ["vlan", "", "vlan-id"],
+	OVSBridge: ["vmbr", "ovs_ports", "ovs_options"],
+	OVSBond: ["bond", "ovs_bonds", "bond_mode ovs_tag ovs_options"],
+	OVSIntPort: ["int", "", "ovs_tag ovs_options"],
+};
+
+const portsOf = (i: Row) => listOf(textOf(i.bridge_ports ?? i.slaves ?? i.ovs_ports ?? i.ovs_bonds ?? i["vlan-raw-device"]));
+
+function InterfaceFields({ node, values, before, set }: Editor & { node: string }) {
+	const all = useLoad<Typed[]>(at`/nodes/${node}/network`, {}, once).data;
+	const { type = "", iface } = values;
+	const [, ports, settings = type === "OVSPort" ? "ovs_tag ovs_options" : ""] = types[type] ?? [];
+	const others = all?.filter((i) => i.iface !== iface).sort((a, b) => textOf(a.iface).localeCompare(textOf(b.iface))) ?? [];
+	const ofType = (pattern: RegExp) => others.filter((i) => pattern.test(i.type ?? "")).map((i) => choice(i.iface ?? "", i.comments?.trim()));
+	const taken = others.filter((i) => i.type !== "vlan").flatMap(portsOf);
+	const retype = (now: string) => {
+		let n = Number(now === "vlan");
+		while (all?.some((i) => i.iface === `${types[now]?.[0]}${n}`)) n++;
+		const own = `${ports} ${settings} bridge_vids bond-primary bond_xmit_hash_policy vlan-raw-device ovs_bridge`;
+		set({
+			...Object.fromEntries(listOf(own).map((key) => [key, ""])),
+			type: now,
+			iface: `${types[now]?.[0]}${n}`,
+			bond_mode: /bond$/i.test(now) ? "active-backup" : "",
+		});
+	};
+	useEffect(() => void (all && !iface && retype(type)), [!all]);
+	const modes =
+		type === "bond"
+			? "active-backup 802.3ad balance-rr balance-xor balance-tlb balance-alb broadcast"
+			: "active-backup balance-slb lacp-balance-slb lacp-balance-tcp";
+	return (
+		<>
+			<Part>
+				{!before.iface && <Setting name="type" help="" choices={named("network.type", Object.keys(types).join(" "))} set={retype} />}
+				{!before.iface && <Setting name="iface" label={t("name")} help="" />}
+				{ports && (
+					<Setting
+						name={ports}
+						help=""
+						long
+						control={Ticks}
+						choices={ofType(/bond$/i.test(type) ? /^eth$/ : /^(eth|bond|vlan|OVS(Bond|Port|IntPort))$/).filter((c) => !taken.includes(c.value))}
+						set={(list) => set({ [ports]: list.replaceAll(",", " ") })}
+					/>
+				)}
+				{type === "vlan" && <Setting name="vlan-raw-device" help="" choices={ofType(/^(eth|bond|bridge)$/)} />}
+				{/^OVS(Bond|IntPort|Port)$/.test(type) && <Setting name="ovs_bridge" help="" required choices={ofType(/^OVSBridge$/)} />}
+				{listOf(settings).map((name) => (
+					<Setting key={name} name={name} choices={name === "bond_mode" ? named(name, modes) : undefined} />
+				))}
+				{isOn(values.bridge_vlan_aware) && <Setting name="bridge_vids" />}
+				{type === "bond" && values.bond_mode === "active-backup" && <Setting name="bond-primary" choices={listOf(values.slaves).map((port) => choice(port))} />}
+				{type === "bond" && /802|xor/.test(values.bond_mode ?? "") && <Setting name="bond_xmit_hash_policy" />}
+			</Part>
+			{!/^OVS(Bond|Port)$/.test(type) && (
+				<Part title="address">
+					<Settings names="cidr gateway cidr6 gateway6" />
+				</Part>
+			)}
+			<Part title="options">
+				<Settings names="mtu comments autostart" />
+			</Part>
+		</>
+	);
+}
+
+/** The changed lines of a unified diff, each group after the interface that it belongs to. Comments of the file are left out. */
+function byInterface(diff: string): string[] {
+	const lines: string[] = [];
+	let [current, named] = ["", ""];
+	for (const line of diff.split("\n").slice(2)) {
+		current = line.startsWith("@@") ? "" : (/^.(?:auto|iface|allow-\w+) (\S+)/.exec(line)?.[1] ?? current);
+		if (!/^[-+]\s*\S/.test(line) || (!current && /^.#/.test(line))) continue;
+		if (current !== named) lines.push(current ? `${current}:` : "…");
+		named = current;
+		lines.push(line);
+	}
+	return lines;
+}
+
+type Trial = { state: string; remaining?: number; "waiting-for"?: string; reason?: string; time?: number; errors?: string };
+
+/** What has become of the last change: being tested, rolled back, or overtaken by an edit on the node itself. */
+function NetworkState({ of: n }: { of: Resource }) {
+	const path = at`/etcpve/nodes/${n.node}/network`;
+	const { data } = useLoad<Trial>(path, {}, 2);
+	// It goes on counting while the change has cut the page off.
+	const deadline = useMemo(() => Date.now() / 1000 + (data?.remaining ?? 0), [data]);
+	const to = `${n.node}: ${t("network")}`;
+	const alert = (text: string, name: Text, about: Text, verb: string) => (
+		<p class="alert warn bar">
+			{text}
+			<span class="buttons">
+				<Buttons
+					of={[may("Sys.Modify", n) && { name: t(name), act: () => sure({ to, name: t(name), text: t(about, n.node), call: ["POST", `${path}/${verb}`] }) }]}
+				/>
+			</span>
+		</p>
+	);
+	return (
+		<>
+			{data?.state === "testing" && (
+				<Countdown
+					what={[t("networkOnTrial"), data["waiting-for"]].filter(Boolean).join(": ")}
+					deadline={deadline}
+					confirm={`${path}/confirm`}
+					rollback={`${path}/rollback`}
+				/>
+			)}
+			{data?.state === "rolled-back" && alert(t("networkRolledBack", moment(data.time), data.reason ?? ""), "tryAgain", "sureNetwork", "retry")}
+			{data?.state === "drift" && alert(t("networkDrift"), "adopt", "sureAdopt", "adopt")}
+			<Complaints of={data?.errors ? [{ reason: data.errors }] : []} />
+		</>
+	);
+}
 
 export function NodeNetwork({ of: n }: { of: Resource }) {
 	const path = at`/nodes/${n.node}/network`;
 	const turn = useStore((s) => s.changes);
 	const [changes, set] = useState<string>();
 	useEffect(() => void beside(path, "changes").then(set, () => set(undefined)), [turn]);
-	const act = (name: string, verb: "PUT" | "DELETE", text?: string) => sure({ to: `${n.node}: ${t("network")}`, name, text, call: [verb, path] });
+	const offer = (name: Text, verb: "PUT" | "DELETE", text: Text) =>
+		may("Sys.Modify", n) && {
+			name: t(name),
+			main: verb === "PUT",
+			act: () => sure({ to: `${n.node}: ${t("network")}`, name: t(name), text: t(text, n.node), call: [verb, path] }),
+		};
 	return (
 		<section class="stack">
+			<NetworkState of={n} />
 			{changes && (
 				<section class="card">
 					<p>{t("staged")}</p>
-					<Diff lines={changes.split("\n").filter((line) => /^[-+](?![-+]{2} )/.test(line))} />
+					<Diff lines={byInterface(changes)} />
 					<div class="bar">
-						<button type="button" class="main" onClick={() => act(t("apply"), "PUT", t("sureNetwork", n.node))}>
-							{t("apply")}
-						</button>
-						<button type="button" onClick={() => act(t("discard"), "DELETE")}>
-							{t("discard")}
-						</button>
+						<Buttons of={[offer("apply", "PUT", "sureNetwork"), offer("discard", "DELETE", "sureDiscard")]} />
 					</div>
 				</section>
 			)}
 			<Register
 				name="interfaces"
+				noun="interface"
+				removal="sureRemoveInterface"
 				at="/nodes/{node}/network"
 				of={n}
 				id="iface"
 				needs="Sys.Modify"
-				columns={["iface", "type", "cidr", "bridge_ports", "active", "gateway", "comments"]}
-				fields={["iface", "type", "cidr", "gateway", "cidr6", "gateway6", "bridge_ports", "slaves", "autostart", "bridge_vlan_aware", "comments"]}
+				columns={["iface", "type", "cidr", "bridge_ports", "gateway", "comments"]}
+				cells={{
+					iface: (i) => (
+						<b class={i.active ? "state good" : "state"} title={t(i.active ? "active" : "inactive")}>
+							{textOf(i.iface)}
+						</b>
+					),
+					type: (i) => [valueName("network.type", textOf(i.type)), i.bond_mode, isOn(i.bridge_vlan_aware) && "VLAN"].filter(Boolean).join(", "),
+					cidr: (i) => [i.cidr ?? (i.method === "dhcp" && "DHCP"), i.cidr6].filter(Boolean).join(", "),
+					bridge_ports: (i) => portsOf(i).join(", "),
+				}}
+				form={{ body: (editor) => <InterfaceFields node={n.node} {...editor} />, brief: true, wide: true, labels: { bridge_ports: t("ports") } }}
 				add={{ begin: { type: "bridge", autostart: "1" } }}
 				edit={{ whole: true }}
 			/>

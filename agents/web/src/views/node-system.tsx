@@ -1,20 +1,24 @@
 // The system below a node: its settings, services, packages and journal.
 
-import { ask, at } from "../api";
+import { ask, at, explain } from "../api";
 import type { Offer } from "../parts/actions";
+import { many } from "../parts/bulk";
 import { choice } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { Failure, showPanel } from "../parts/dialog";
 import { Facts } from "../parts/facts";
 import { isOn } from "../parts/field";
 import { openForm } from "../parts/form";
-import { once, useLoad } from "../parts/load";
+import { once, useLoad, useResult } from "../parts/load";
 import { LogView, showText } from "../parts/log";
 import { Register, type Row, Section, Sheet } from "../parts/register";
 import { State } from "../parts/state";
+import { Complaints } from "../parts/status";
+import { type Column, Table } from "../parts/table";
 import { run, sure } from "../parts/task";
 import { isRoot, may } from "../rights";
-import type { Resource } from "../store";
+import { link } from "../router";
+import { type Resource, useStore } from "../store";
 import { type Text, t } from "../texts";
 import { Shell } from "./console";
 import { showReport } from "./nodes";
@@ -45,7 +49,14 @@ export const NodeSettings = ({ of: n }: { of: Resource }) => (
 export function NodeServices({ of: n }: { of: Resource }) {
 	const order = ({ service }: Row, verb: Text): Offer => ({
 		name: t(verb),
-		act: () => sure({ to: `${n.node}: ${service}`, name: t(verb), call: ["POST", at`/nodes/${n.node}/services/${textOf(service)}/${verb}`] }),
+		act: () =>
+			sure({
+				to: `${n.node}: ${service}`,
+				name: t(verb),
+				text: t(verb === "start" ? "sureStartService" : "sureInterrupt", textOf(service)),
+				mild: verb === "start",
+				call: ["POST", at`/nodes/${n.node}/services/${textOf(service)}/${verb}`],
+			}),
 	});
 	return (
 		<Register
@@ -66,6 +77,60 @@ type Sources = { digest: string; files: { path: string; repositories: Row[] }[];
 
 const repositories = ({ files, digest }: Sources) =>
 	files.flatMap(({ path, repositories }) => repositories.map((r, index) => ({ ...r, enabled: r.Enabled, path, index, digest, id: `${path}:${index + 1}` })));
+
+/** The action that starts an upgrade, or shows the one that is running. */
+export function useUpgrade(n: Resource): Offer | false {
+	const node = at`/nodes/${n.node}`;
+	const running = useLoad<unknown[]>(isRoot() ? `${node}/tasks` : "", { source: "active", typefilter: "aptupgrade" }, 10).data?.length;
+	const open = () =>
+		showPanel(
+			`${n.node}: ${t("upgrade")}`,
+			<>
+				<p class="quiet">{t("upgradeHelp")}</p>
+				<Shell path={node} values={{ cmd: "upgrade" }} />
+			</>,
+		);
+	return isRoot() && { name: t(running ? "showUpgrade" : "upgrade"), main: !!running, act: open };
+}
+
+type Update = { Package: string; OldVersion?: string; Version: string; nodes: string[] };
+
+/** The updates of all nodes in one list. */
+export function ClusterUpdates() {
+	const nodes = useStore((s) => s.resources)?.filter((r) => r.type === "node") ?? [];
+	const read = (n: Resource) =>
+		ask<Update[]>("GET", at`/nodes/${n.node}/apt/update`).then(
+			(list) => ({ n, list, why: "" }),
+			(e) => ({ n, list: [], why: explain(e) }),
+		);
+	const { data } = useResult(() => Promise.all(nodes.map(read)), nodes.length);
+	const updates = new Map<string, Update>();
+	for (const { n, list } of data ?? [])
+		for (const u of list) updates.set(u.Package + u.Version, { ...u, nodes: [...(updates.get(u.Package + u.Version)?.nodes ?? []), n.node] });
+	const columns: Column<Update>[] = [
+		{ head: t("name"), cell: (u) => <b>{u.Package}</b>, sort: (u) => u.Package },
+		{ head: t("version"), cell: (u) => u.Version, room: 1 },
+		{ head: t("nodes"), cell: (u) => u.nodes.join(", ") },
+	];
+	const refresh = () =>
+		many(
+			t("look"),
+			nodes.map((n) => ({ name: n.node, act: () => ask("POST", at`/nodes/${n.node}/apt/update`) })),
+		);
+	return (
+		<Section name="updates" offers={[{ name: t("look"), act: refresh }]}>
+			<div class="bar">
+				{data?.map(({ n, list, why }) => (
+					<a class="button" key={n.node} href={link("node", n.node, "maintenance")}>
+						<span class={`state ${why ? "bad" : list.length > 0 ? "warn" : "good"}`}>{`${n.node}: ${why ? t("unknown") : list.length}`}</span>
+					</a>
+				))}
+			</div>
+			<Complaints of={data?.filter(({ why }) => why).map(({ n, why }) => ({ key: n.node, reason: why }))} />
+			<Table label={t("updates")} rows={data && [...updates.values()]} columns={columns} id={(u) => u.Package + u.Version} />
+		</Section>
+	);
+}
 
 export function NodeUpdates({ of: n }: { of: Resource }) {
 	const node = at`/nodes/${n.node}`;
@@ -96,13 +161,7 @@ export function NodeUpdates({ of: n }: { of: Resource }) {
 				columns={["Package", "version", "Title"]}
 				cells={{ version: (u) => `${u.OldVersion ?? "–"} → ${u.Version}` }}
 				actions={(u) => [{ name: t("changelog"), act: () => changelog(u) }]}
-				buttons={[
-					{ name: t("look"), act: () => run(`${n.node}: ${t("look")}`, "POST", `${node}/apt/update`) },
-					isRoot() && {
-						name: t("upgrade"),
-						act: () => showPanel(`${n.node}: ${t("upgrade")}`, <Shell path={node} values={{ cmd: "upgrade" }} />),
-					},
-				]}
+				buttons={[{ name: t("look"), act: () => run(`${n.node}: ${t("look")}`, "POST", `${node}/apt/update`) }, useUpgrade(n)]}
 			/>
 			<Register
 				name="repositories"

@@ -1,6 +1,7 @@
 // The nodes of the cluster, and the frame and summary of one.
 
 import { ask, at } from "../api";
+import { creations } from "../creations";
 import { bytes, percent, span } from "../numbers";
 import { Buttons, MenuButton, type Offer } from "../parts/actions";
 import { Description } from "../parts/description";
@@ -16,9 +17,8 @@ import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
 import { isRoot, may } from "../rights";
 import { go } from "../router";
-import { type Resource, tell, useStore } from "../store";
+import { isGuest, type Resource, snapshot, tell, useStore } from "../store";
 import { type Text, t } from "../texts";
-import { creations } from "./create";
 
 const columns: Column<Resource>[] = [
 	{ head: t("name"), cell: (n) => <b>{n.node}</b>, sort: (n) => n.node },
@@ -99,20 +99,24 @@ export function Nodes() {
 
 export const showReport = async (n: Resource) => showText(`${n.node}: ${t("report")}`, await ask("GET", at`/nodes/${n.node}/report`));
 
-export function NodeHead({ of: n }: { of: Resource }) {
-	const path = at`/nodes/${n.node}`;
-	const power = (name: Text): Offer => ({
+export function powerOffer(n: Resource, name: Text): Offer {
+	const running = () => snapshot().resources?.filter((g) => isGuest(g) && g.node === n.node && g.status === "running").length ?? 0;
+	return {
 		name: t(name),
 		icon: name,
-		act: () => sure({ to: n.node, name: t(name), call: ["POST", `${path}/status`, { command: name }] }),
-	});
+		act: () => sure({ to: n.node, name: t(name), text: t("sureNodeDown", n.node, running()), call: ["POST", at`/nodes/${n.node}/status`, { command: name }] }),
+	};
+}
+
+export function NodeHead({ of: n }: { of: Resource }) {
+	const path = at`/nodes/${n.node}`;
 	const wake = { name: t("wake"), act: async () => tell({ text: `${t("wake")}: ${await ask("POST", `${path}/wakeonlan`)}` }) };
 	const versions = () =>
 		showPanel(n.node, <Register name="packages" at={`${path}/apt/versions`} seconds={once} id="Package" columns={["Package", "OldVersion", "Title"]} />);
 	const audits = may("Sys.Audit", n);
 	return (
 		<Heading of={n}>
-			{may("Sys.PowerMgmt", n) && <Buttons of={n.unreachable ? [wake] : [power("reboot"), power("shutdown")]} />}
+			{may("Sys.PowerMgmt", n) && <Buttons of={n.unreachable ? [wake] : [powerOffer(n, "reboot"), powerOffer(n, "shutdown")]} />}
 			{!n.unreachable && (
 				<MenuButton
 					name={t("more")}

@@ -29,6 +29,7 @@ export function Notifications() {
 		<>
 			<Register
 				name="matchers"
+				noun="matcher"
 				at="/cluster/notifications/matchers"
 				file="notifications.cfg"
 				id="name"
@@ -41,6 +42,7 @@ export function Notifications() {
 				<Register
 					key={type}
 					name={name}
+					noun="notificationTarget"
 					at={`/cluster/notifications/endpoints/${type}`}
 					id="name"
 					needs="Mapping.Modify"

@@ -1,21 +1,23 @@
-// The configuration as it was at a moment: which files were different, who has changed them
-// since, and the way back for each.
+// The history of the configuration: a feed of its changes, its files as they were at a moment, and the edits that wait to be saved.
 
 import { useState } from "preact/hooks";
 import { ask } from "../api";
 import { moment } from "../numbers";
-import { Buttons } from "../parts/actions";
+import { Feed } from "../parts/changes";
+import { choice, Options } from "../parts/choices";
 import { Command, command } from "../parts/command";
-import { Dialog, DialogForm, Failure, show, showPanel, useAttempt } from "../parts/dialog";
+import { Dialog, DialogForm, Failure, show, useAttempt } from "../parts/dialog";
 import { Diff, difference } from "../parts/diff";
 import { Field } from "../parts/field";
-import { useLoad } from "../parts/load";
+import { once, useLoad } from "../parts/load";
 import { Output } from "../parts/log";
 import type { Row } from "../parts/register";
+import { Sections } from "../parts/sections";
 import { type Column, Table } from "../parts/table";
 import { go } from "../router";
-import { onlineNodes } from "../store";
+import { isGuest, nameOf, onlineNodes, useStore } from "../store";
 import { t } from "../texts";
+import { Transaction } from "./transaction";
 
 type Version = { version?: number; time?: number; user?: string };
 type File = Version & { path: string; changed: number; now: Version & { gone?: number } };
@@ -25,7 +27,29 @@ const written = (at: Date) => new Date(at.getTime() - at.getTimezoneOffset() * 6
 
 const hour = 3600_000;
 
-export function Past() {
+export const Past = () => <Sections at="past" of={{ changes: Changes, files: Files, transaction: Transaction, refusedSaves: Refused }} />;
+
+function Changes() {
+	const [user, setUser] = useState("");
+	const [vmid, setVMID] = useState("");
+	const guests = useStore((s) => s.resources)?.filter(isGuest) ?? [];
+	const users = useLoad<{ userid: string }[]>("/access/users", {}, once).data ?? [];
+	return (
+		<section class="card">
+			<div class="bar">
+				<select name="guest" aria-label={t("guest")} value={vmid} onChange={(e) => setVMID(e.currentTarget.value)}>
+					<Options of={[{ value: "", text: t("allFiles") }, ...guests.map((g) => ({ value: String(g.vmid), text: nameOf(g) }))]} />
+				</select>
+				<select name="user" aria-label={t("user")} value={user} onChange={(e) => setUser(e.currentTarget.value)}>
+					<Options of={[{ value: "", text: t("allUsers") }, ...users.map((u) => choice(u.userid))]} />
+				</select>
+			</div>
+			<Feed key={`${vmid} ${user}`} path={vmid || undefined} user={user || undefined} />
+		</section>
+	);
+}
+
+function Files() {
 	const [at, setAt] = useState("");
 	const time = Math.floor((at ? new Date(at).getTime() : Date.now() + 24 * hour) / 1000);
 	// Without a moment the answer is the same all day, so it is asked for by the day.
@@ -59,9 +83,6 @@ export function Past() {
 						{t("now")}
 					</button>
 				)}
-				<span class="buttons">
-					<Buttons of={[{ name: t("refusedSaves"), act: () => showPanel(t("refusedSaves"), <Refused />) }]} />
-				</span>
 			</header>
 			<Table
 				label={t("past")}
@@ -79,10 +100,10 @@ export function Past() {
 /** What has become of a file since. */
 function Since({ file: f, then, close }: { file: File; then: () => void; close: () => void }) {
 	const past = useLoad<{ text: string }>(f.version === undefined ? "" : "/etcpve/history", { path: f.path, version: f.version });
-	const now = useLoad<{ text: string }>(f.now.gone ? "" : "/etcpve/file", { path: f.path });
+	const now = useLoad<{ text: string; digest: string }>(f.now.gone ? "" : "/etcpve/file", { path: f.path });
 	const { busy, failure, attempt } = useAttempt(close);
 	const known = (past.data || f.version === undefined) && (now.data || f.now.gone);
-	const lines = known ? difference(past.data?.text ?? "", now.data?.text ?? "") : [];
+	const lines = known ? difference(now.data?.text ?? "", past.data?.text ?? "") : [];
 	return (
 		<Dialog title={f.path} close={close} wide>
 			<DialogForm
@@ -90,9 +111,10 @@ function Since({ file: f, then, close }: { file: File; then: () => void; close: 
 				off={f.version === undefined}
 				busy={busy}
 				failure={failure ?? past.failure ?? now.failure}
-				send={() => attempt(() => ask("POST", "/etcpve/undo", { path: f.path, version: f.version }).then(then))}
+				send={() => attempt(() => ask("POST", "/etcpve/undo", { path: f.path, version: f.version, digest: now.data?.digest }).then(then))}
 				close={close}
 			>
+				<p>{t("restoringDoes")}</p>
 				<Diff lines={lines.map((line) => line.sign + line.text)} />
 				{past.data && (
 					<details>

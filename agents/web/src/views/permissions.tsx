@@ -4,13 +4,16 @@ import { ask, at } from "../api";
 import type { Offers } from "../parts/actions";
 import { textOf } from "../parts/codec";
 import { showPanel } from "../parts/dialog";
-import { openForm } from "../parts/form";
+import { openForm, Setting } from "../parts/form";
 import { showText } from "../parts/log";
+import { checkPassword, NewPassword } from "../parts/password";
 import { Register, type Row } from "../parts/register";
-import { sure } from "../parts/task";
-import { aclPath } from "../rights";
+import { Sections } from "../parts/sections";
+import { run, sure } from "../parts/task";
+import { aclPath, isRoot } from "../rights";
 import type { Resource } from "../store";
-import { t } from "../texts";
+import { t, valueName, word } from "../texts";
+import { GrantFields, RealmFields, UserFields } from "./access-forms";
 
 function userOffers(user: Row): Offers {
 	const userid = textOf(user.userid);
@@ -27,7 +30,13 @@ function userOffers(user: Row): Offers {
 				openForm({
 					title: `${userid}: ${t("changePassword")}`,
 					method: "PUT /access/password",
-					fields: ["password", "confirmation-password"],
+					body: () => (
+						<>
+							<NewPassword label={t("newPassword")} />
+							{!isRoot() && <Setting name="confirmation-password" help="" required />}
+						</>
+					),
+					check: checkPassword,
 					fixed: { userid },
 					brief: true,
 				}),
@@ -36,37 +45,71 @@ function userOffers(user: Row): Offers {
 	];
 }
 
-/** The second factors of another user, who may have lost one or be locked out. */
-function Factors({ userid }: { userid: string }) {
-	const remove = ({ id }: Row) =>
-		openForm({
-			title: `${userid}: ${t("remove")}`,
-			method: "DELETE /access/tfa/{userid}/{id}",
-			of: { userid, id },
-			fields: ["password"],
-			labels: { password: t("oldPassword") },
-			verb: t("remove"),
-			bad: true,
-		});
-	return (
-		<Register
-			name="secondFactor"
-			at="/access/tfa/{userid}"
-			of={{ userid }}
-			id="id"
-			columns={["type", "description", "created"]}
-			actions={(row) => [{ name: t("remove"), act: () => remove(row) }]}
-			buttons={[{ name: t("unlock"), act: () => sure({ to: userid, name: t("unlock"), call: ["PUT", at`/access/users/${userid}/unlock-tfa`] }) }]}
-		/>
-	);
-}
+const removeFactor = ({ userid, id, description, type }: Row) =>
+	openForm({
+		title: `${userid}: ${t("remove")}`,
+		method: "DELETE /access/tfa/{userid}/{id}",
+		of: { userid, id },
+		text: t("sureRemoveFactor", textOf(description || type), textOf(userid)),
+		fields: isRoot() ? [] : ["password"],
+		labels: { password: t("oldPassword") },
+		verb: t("remove"),
+		brief: true,
+		bad: true,
+	});
+
+const unlock = (userid: string) =>
+	sure({ to: userid, name: t("unlock"), text: t("sureUnlockUser", userid), mild: true, call: ["PUT", at`/access/users/${userid}/unlock-tfa`] });
+
+/** The second factors of all users or of one, who may have lost one or be locked out. */
+const Factors = ({ userid }: { userid?: string }) => (
+	<Register
+		name="secondFactor"
+		at="/access/tfa"
+		id="key"
+		rows={(all: { userid: string; entries: Row[] }[]) =>
+			all.filter((u) => !userid || u.userid === userid).flatMap((u) => u.entries.map((e) => ({ ...e, userid: u.userid, key: `${u.userid} ${e.id}` })))
+		}
+		columns={["userid", "type", "description", "created"]}
+		cells={{ type: (f) => word(textOf(f.type)) }}
+		actions={(row) => [
+			{ name: t("unlock"), act: () => unlock(textOf(row.userid)) },
+			{ name: t("remove"), act: () => removeFactor(row) },
+		]}
+	/>
+);
+
+const AllTokens = () => (
+	<Register
+		name="tokens"
+		none="noTokens"
+		at="/access/users"
+		query={{ full: 1 }}
+		id="id"
+		rows={(users: { userid: string; tokens?: Row[] }[]) =>
+			users.flatMap(({ userid, tokens }) => (tokens ?? []).map((token) => ({ ...token, userid, id: `${userid}!${token.tokenid}` })))
+		}
+		columns={["id", "comment", "expire", "privsep"]}
+		actions={({ userid }) => [{ name: t("edit"), act: () => showPanel(textOf(userid), <Tokens userid={textOf(userid)} />) }]}
+	/>
+);
 
 export function Tokens({ userid }: { userid: string }) {
 	const list = "/access/users/{userid}/token";
 	const reveal = (made: unknown) => showText(t("tokens"), `${(made as Row)["full-tokenid"]}=${(made as Row).value}`, t("keepSecret"));
 	const keys = ["tokenid", "comment", "expire", "privsep"];
 	return (
-		<Register name="tokens" at={list} of={{ userid }} id="tokenid" columns={keys} fields={keys} add={{ method: `POST ${list}/{tokenid}`, done: reveal }} />
+		<Register
+			name="tokens"
+			noun="token"
+			removal="sureRemoveToken"
+			at={list}
+			of={{ userid }}
+			id="tokenid"
+			columns={keys}
+			fields={keys}
+			add={{ method: `POST ${list}/{tokenid}`, done: reveal }}
+		/>
 	);
 }
 
@@ -79,35 +122,78 @@ const synchronise = (realm: Row) =>
 		verb: t("sync"),
 	});
 
-export const Permissions = () => (
+const Users = () => (
+	<Register
+		name="users"
+		noun="user"
+		removal="sureRemoveUser"
+		at="/access/users"
+		query={{ full: 1 }}
+		file="user.cfg"
+		id="userid"
+		needs="User.Modify"
+		columns={["userid", "enable", "name", "groups", "email", "expire"]}
+		cells={{ name: (u) => [u.firstname, u.lastname].filter(Boolean).join(" ") || textOf(u.comment) }}
+		form={{ body: (editor) => <UserFields {...editor} />, brief: true, wide: true }}
+		add={{
+			begin: { realm: "pve" },
+			check: checkPassword,
+			done: (_, { userid, path, role }) => path && run(t("permissions"), "PUT", "/access/acl", { path, roles: role, users: userid }),
+		}}
+		builtIn={(u) => u.userid === "root@pam"}
+		actions={userOffers}
+	/>
+);
+
+const Groups = () => (
+	<Register
+		name="groups"
+		noun="group"
+		removal="sureRemoveGroup"
+		at="/access/groups"
+		id="groupid"
+		needs="Group.Allocate"
+		columns={["groupid", "comment", "users"]}
+		fields={["groupid", "comment"]}
+	/>
+);
+
+const Roles = () => (
+	<Register
+		name="roles"
+		noun="role"
+		removal="sureRemoveRole"
+		at="/access/roles"
+		id="roleid"
+		needs="Sys.Modify"
+		columns={["roleid", "privs"]}
+		cells={{ privs: (r) => textOf(r.privs).replaceAll(",", ", ") }}
+		fields={["roleid", "privs"]}
+		form={{ brief: true, wide: true }}
+		builtIn={(r) => Boolean(r.special)}
+	/>
+);
+
+const Realms = () => (
 	<>
-		<Grants />
-		<Register
-			name="users"
-			at="/access/users"
-			query={{ full: 1 }}
-			file="user.cfg"
-			id="userid"
-			needs="User.Modify"
-			columns={["userid", "enable", "groups", "email", "expire", "comment"]}
-			fields={["userid", "password", "firstname", "lastname", "groups", "email", "expire", "enable", "comment"]}
-			builtIn={(u) => u.userid === "root@pam"}
-			actions={userOffers}
-		/>
-		<Register name="groups" at="/access/groups" id="groupid" needs="Group.Allocate" columns={["groupid", "comment", "users"]} fields={["groupid", "comment"]} />
 		<Register
 			name="realms"
+			noun="realm"
+			removal="sureRemoveRealm"
 			at="/access/domains"
 			file="domains.cfg"
 			id="realm"
 			detail
 			columns={["realm", "type", "comment"]}
-			fields={["realm", "type", "comment", "default"]}
+			cells={{ type: (r) => valueName("realm.type", textOf(r.type)) }}
+			form={{ body: (editor) => <RealmFields {...editor} /> }}
+			add={{ begin: { type: "ldap" } }}
 			builtIn={(r) => r.type === "pam" || r.type === "pve"}
 			actions={(r) => [(r.type === "ldap" || r.type === "ad") && { name: t("sync"), act: () => synchronise(r) }]}
 		/>
 		<Register
 			name="syncJobs"
+			noun="syncJob"
 			at="/cluster/jobs/realm-sync"
 			id="id"
 			needs="User.Modify"
@@ -115,16 +201,14 @@ export const Permissions = () => (
 			fields={["id", "realm", "schedule", "scope", "enabled", "comment"]}
 			add={{ method: "POST /cluster/jobs/realm-sync/{id}" }}
 		/>
-		<Register
-			name="roles"
-			at="/access/roles"
-			id="roleid"
-			needs="Sys.Modify"
-			columns={["roleid", "privs"]}
-			fields={["roleid", "privs"]}
-			builtIn={(r) => Boolean(r.special)}
-		/>
 	</>
+);
+
+export const Permissions = () => (
+	<Sections
+		at="permissions"
+		of={{ users: Users, permissions: Grants, groups: Groups, roles: Roles, tokens: AllTokens, secondFactor: Factors, realms: Realms }}
+	/>
 );
 
 /** Roles on paths: all of them, or those on one object. They have no names: one is taken away by saying it again. */
@@ -132,8 +216,9 @@ export function Grants({ of }: { of?: Resource }) {
 	const path = of && aclPath(of);
 	const remove = (g: Row) =>
 		sure({
-			to: textOf(g.id),
+			to: t("permission"),
 			name: t("remove"),
+			text: t("sureRevoke", textOf(g.ugid), textOf(g.roleid), textOf(g.path)),
 			call: ["PUT", "/access/acl", { path: textOf(g.path), roles: textOf(g.roleid), [`${g.type}s`]: textOf(g.ugid), delete: 1 }],
 		});
 	return (
@@ -144,7 +229,8 @@ export function Grants({ of }: { of?: Resource }) {
 			columns={["path", "ugid", "roleid", "propagate"]}
 			cells={{ ugid: (g) => `${g.type === "group" ? "@" : ""}${g.ugid}` }}
 			rows={(all: Row[]) => all.filter((g) => !path || g.path === path).map((g) => ({ ...g, id: `${g.path} ${g.ugid} ${g.roleid}` }))}
-			fields={["path", "roles", "users", "groups", "tokens", "propagate"]}
+			noun="permission"
+			form={{ body: (editor) => <GrantFields {...editor} fixedPath={!!path} /> }}
 			add={{ method: "PUT /access/acl", brief: true, fixed: path ? { path } : {} }}
 			edit={false}
 			remove={remove}

@@ -10,6 +10,7 @@ import { t } from "../texts";
 export const Pools = () => (
 	<Register
 		name="pools"
+		noun="pool"
 		at="/pools"
 		file="user.cfg"
 		id="poolid"
@@ -17,7 +18,9 @@ export const Pools = () => (
 		fields={["poolid", "comment"]}
 		add={{ rules: { poolid: { format: undefined } } }}
 		edit={{ method: "PUT /pools", fields: ["comment"], brief: true }}
-		remove={({ poolid }) => sure({ to: textOf(poolid), name: t("remove"), call: ["DELETE", "/pools", { poolid: textOf(poolid) }] })}
+		remove={({ poolid }) =>
+			sure({ to: textOf(poolid), name: t("remove"), text: t("sureRemovePool", textOf(poolid)), call: ["DELETE", "/pools", { poolid: textOf(poolid) }] })
+		}
 		actions={({ poolid }) => [{ name: t("members"), act: () => go("pool", textOf(poolid), "members") }]}
 	/>
 );
@@ -34,6 +37,7 @@ export function PoolMembers({ of }: { of: Resource }) {
 	return (
 		<Register
 			name="members"
+			noun="member"
 			at="/pools"
 			of={of}
 			query={{ poolid }}

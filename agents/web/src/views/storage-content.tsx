@@ -1,23 +1,26 @@
 // The volumes on a storage, and the ways to get more: upload, URL, appliances, OCI images, import.
 
 import { useState } from "preact/hooks";
-import { ask, at, explain, fill, Refusal } from "../api";
+import { ask, at, explain, fill } from "../api";
 import { bytes, moment } from "../numbers";
 import { actionColumn, Buttons, MenuButton } from "../parts/actions";
-import { choice, Options } from "../parts/choices";
+import { Options } from "../parts/choices";
 import { textOf, unescaped } from "../parts/codec";
+import { Filter } from "../parts/controls";
+import { Dialog, DialogForm, show } from "../parts/dialog";
 import { Diff } from "../parts/diff";
-import { Filter } from "../parts/field";
+import { Field } from "../parts/field";
 import { type Form, openForm, type Typed } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import type { Row } from "../parts/register";
 import { type Column, Table } from "../parts/table";
-import { begun } from "../parts/task";
+import { run } from "../parts/task";
+import { upload } from "../parts/upload";
 import type { Volume } from "../parts/volumes";
 import { may } from "../rights";
-import { type Resource, tell } from "../store";
+import { type Resource, snapshot } from "../store";
 import { type Text, t, word } from "../texts";
-import { volumeOffers } from "./guest-backups";
+import { backupColumns, volumeOffers } from "./guest-backups";
 
 const base = "/nodes/{node}/storage/{storage}";
 
@@ -44,14 +47,39 @@ const download = (s: Resource) =>
 		},
 	});
 
-async function appliance(s: Resource) {
-	const template = (await ask<Typed[]>("GET", at`/nodes/${s.node}/aplinfo`)).map((a) => choice(a.template ?? "", a.headline));
-	await storageForm(s, "appliances", "POST /nodes/{node}/aplinfo", {
-		text: template.length > 0 ? undefined : t("noAppliances"),
-		fields: ["template"],
-		choices: { template },
-		fixed: { storage: s.storage },
-	});
+/** The templates that the node's sources offer, to search in. */
+function Appliances({ of: s, close }: { of: Resource; close: () => void }) {
+	const { data, failure } = useLoad<Typed[]>(at`/nodes/${s.node}/aplinfo`, {}, once);
+	const [words, setWords] = useState("");
+	const fetchOne = ({ template = "" }: Typed) => {
+		close();
+		return run(`${t("download")}: ${template}`, "POST", at`/nodes/${s.node}/aplinfo`, { storage: s.storage, template });
+	};
+	const columns: Column<Typed>[] = [
+		{ head: t("name"), cell: (a) => <b>{a.package ?? a.template}</b>, sort: (a) => a.template },
+		{ head: t("version"), cell: (a) => a.version, room: 1 },
+		{ head: t("description"), cell: (a) => a.headline, room: 1 },
+		actionColumn(
+			(a) => a.template ?? "",
+			(a) => [{ name: t("download"), act: () => fetchOne(a) }],
+		),
+	];
+	const fits = (a: Typed) => `${a.template} ${a.headline} ${a.section}`.toLowerCase().includes(words.toLowerCase());
+	return (
+		<Dialog title={`${s.storage}: ${t("appliances")}`} close={close} wide>
+			<div class="stack">
+				<Filter value={words} set={setWords} />
+				<Table
+					label={t("appliances")}
+					rows={data?.filter(fits)}
+					failure={failure}
+					columns={columns}
+					id={(a) => a.template ?? ""}
+					none={t(data?.length ? "noMatch" : "noAppliances")}
+				/>
+			</div>
+		</Dialog>
+	);
 }
 
 const prune = (s: Resource) =>
@@ -87,7 +115,7 @@ async function importGuest(s: Resource, v: Volume) {
 		prepare: ({ diskStorage, bridge, ...values }) => {
 			for (const [key, disk] of Object.entries(found.disks ?? {}))
 				values[key] ??= disk === 1 ? `${diskStorage}:1,efitype=4m` : `${diskStorage}:0,import-from=${disk.volid}`;
-			for (const [key, card] of Object.entries(found.net ?? {})) values[key] ??= bridge && `${card.model ?? "e1000"},bridge=${bridge}`;
+			for (const [key, card] of Object.entries(found.net ?? {})) values[key] ??= bridge && `${card.model ?? "e1000"},bridge=${bridge},firewall=1`;
 			return values;
 		},
 		verb: t("import"),
@@ -99,12 +127,18 @@ export function StorageContent({ of: s }: { of: Resource }) {
 	const [kind, setKind] = useState("");
 	const [words, setWords] = useState("");
 	const takes = s.content?.split(",") ?? [];
+	const shown = kind || (data?.length && data.every((v) => v.content === "backup") ? "backup" : "");
+	const guests = new Map(snapshot().resources?.map((r) => [r.vmid, r]));
+	const guestName = (vmid?: number) => (vmid ? `${vmid} ${guests.get(vmid)?.name ?? ""}`.trim() : "");
 	const fetches = (...wanted: string[]) => may("Datastore.AllocateTemplate", s) && wanted.some((one) => takes.includes(one));
 	const columns: Column<Volume>[] = [
 		{ head: t("name"), cell: (v) => <b>{v.volid.replace(/^[^:]*:/, "")}</b>, sort: (v) => v.volid },
-		{ head: t("content"), cell: (v) => word(v.content), room: 2 },
+		shown === "backup"
+			? { head: t("guest"), cell: (v) => guestName(v.vmid), sort: (v) => v.vmid, room: 2 }
+			: { head: t("content"), cell: (v) => [word(v.content), guestName(v.vmid)].filter(Boolean).join(": "), room: 2 },
 		{ head: t("size"), cell: (v) => bytes(v.size), sort: (v) => v.size, number: true, room: 1 },
 		{ head: t("created"), cell: (v) => moment(v.ctime), sort: (v) => v.ctime, room: 2 },
+		...(shown === "backup" ? backupColumns : []),
 		actionColumn(
 			(v) => v.volid,
 			(v) => [/\.ov[af]$/.test(v.volid) && { name: t("import"), act: () => importGuest(s, v) }, ...volumeOffers(s.node, v)],
@@ -113,17 +147,26 @@ export function StorageContent({ of: s }: { of: Resource }) {
 	return (
 		<section class="whole">
 			<div class="bar">
-				<select aria-label={t("content")} value={kind} onChange={(e) => setKind(e.currentTarget.value)}>
+				<select name="content" aria-label={t("content")} value={kind} onChange={(e) => setKind(e.currentTarget.value)}>
 					<Options of={["", ...takes].map((value) => ({ value, text: value ? word(value) : t("everything") }))} />
 				</select>
 				<Filter value={words} set={setWords} />
 				<span class="buttons">
 					{fetches("iso", "vztmpl", "import") && <Upload path={fill(`${base}/upload`, s)} />}
+					<Buttons
+						of={[
+							fetches("iso", "vztmpl", "import") && {
+								name: t("uploadChecked"),
+								roomy: true,
+								act: () => show((close) => <CheckedUpload path={fill(`${base}/upload`, s)} close={close} />),
+							},
+						]}
+					/>
 					<MenuButton
 						name={t("download")}
 						of={[
 							fetches("iso", "vztmpl", "import") && { name: t("fromURL"), act: () => download(s) },
-							fetches("vztmpl") && { name: t("appliances"), act: () => appliance(s) },
+							fetches("vztmpl") && { name: t("appliances"), act: () => show((close) => <Appliances of={s} close={close} />) },
 							fetches("vztmpl") && {
 								name: t("ociImage"),
 								act: () => storageForm(s, "ociImage", `POST ${base}/oci-registry-pull`, { fields: ["reference", "filename"] }),
@@ -144,36 +187,37 @@ export function StorageContent({ of: s }: { of: Resource }) {
 	);
 }
 
-/** Sends a file of the user's; only XMLHttpRequest tells how far it has come. */
-function Upload({ path }: { path: string }) {
-	const [running, set] = useState<{ request: XMLHttpRequest; sent: number }>();
-	const send = (file?: File) => {
-		if (!file) return;
-		const form = new FormData();
-		form.set("content", contentOf(file.name));
-		form.set("filename", file);
-		const request = new XMLHttpRequest();
-		const fail = () =>
-			tell({ text: `${file.name}: ${textOf(request.response?.errors) || explain(new Refusal(request.status, request.response?.message ?? ""))}`, bad: true });
-		request.open("POST", `/api2/json${path}`);
-		request.responseType = "json";
-		request.upload.onprogress = (e) => set({ request, sent: e.loaded / e.total });
-		request.onload = () => (request.status === 200 ? begun(`${t("upload")}: ${file.name}`, request.response.data) : fail());
-		request.onerror = fail;
-		request.onloadend = () => set(undefined);
-		request.send(form);
+/** Uploads a file that the node checks against a checksum. The algorithm follows from its length. */
+function CheckedUpload({ path, close }: { path: string; close: () => void }) {
+	const [file, setFile] = useState<File>();
+	const [checksum, setChecksum] = useState("");
+	const algorithm = { 32: "md5", 40: "sha1", 56: "sha224", 64: "sha256", 96: "sha384", 128: "sha512" }[/^[\da-f]*$/i.test(checksum) ? checksum.length : 0];
+	const send = () => {
+		if (file && algorithm) upload(path, file, { content: contentOf(file.name), "checksum-algorithm": algorithm, checksum });
+		close();
 	};
-	if (running)
-		return (
-			<>
-				<progress aria-label={t("upload")} value={running.sent} />
-				<Buttons of={[{ name: t("cancel"), act: () => running.request.abort() }]} />
-			</>
-		);
+	return (
+		<Dialog title={t("uploadChecked")} close={close}>
+			<DialogForm verb={t("upload")} busy={false} off={!algorithm} send={send} close={close}>
+				<label class="field">
+					{t("file")}
+					<input type="file" required onChange={(e) => setFile(e.currentTarget.files?.[0])} />
+				</label>
+				<Field name="checksum" help={algorithm?.toUpperCase() ?? t("checksumHelp")} rule={{}} value={checksum} set={(now) => setChecksum(now.trim())} />
+			</DialogForm>
+		</Dialog>
+	);
+}
+
+function Upload({ path }: { path: string }) {
+	const send = (input: HTMLInputElement) => {
+		for (const file of input.files ?? []) upload(path, file, { content: contentOf(file.name) });
+		input.value = "";
+	};
 	return (
 		<label class="button">
 			{t("upload")}
-			<input type="file" onChange={(e) => send(e.currentTarget.files?.[0])} />
+			<input type="file" multiple onChange={(e) => send(e.currentTarget)} />
 		</label>
 	);
 }

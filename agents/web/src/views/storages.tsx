@@ -2,14 +2,23 @@
 
 import { fill } from "../api";
 import { bytes } from "../numbers";
+import { listOf } from "../parts/choices";
+import { textOf } from "../parts/codec";
 import { Facts } from "../parts/facts";
+import { isOn } from "../parts/field";
 import { Graphs } from "../parts/graph";
 import { Register, Section } from "../parts/register";
 import { Gauge, Meter, State } from "../parts/state";
 import { type Column, Table } from "../parts/table";
 import { go, routeOf } from "../router";
 import { type Resource, useStore } from "../store";
-import { labelOf, t } from "../texts";
+import { labelOf, t, valueName, word } from "../texts";
+import { StorageFields, usualContent } from "./storage-form";
+
+const contentNames = (list?: string) =>
+	listOf(list)
+		.map((kind) => word(kind))
+		.join(", ");
 
 const columns: Column<Resource>[] = [
 	{ head: t("name"), cell: (s) => <b>{s.storage}</b>, sort: (s) => s.storage },
@@ -23,8 +32,7 @@ const columns: Column<Resource>[] = [
 		room: 1,
 	},
 	{ head: t("size"), cell: (s) => bytes(s.maxdisk), sort: (s) => s.maxdisk, number: true, room: 1 },
-	{ head: t("kind"), cell: (s) => s.plugintype, room: 2 },
-	{ head: t("content"), cell: (s) => s.content, room: 2 },
+	{ head: t("kind"), cell: (s) => valueName("storage.type", s.plugintype ?? ""), room: 2 },
 ];
 
 export function Storages() {
@@ -36,13 +44,22 @@ export function Storages() {
 			</Section>
 			<Register
 				name="definitions"
+				noun="storage"
+				removal="sureRemoveStorage"
 				at="/storage"
 				file="storage.cfg"
 				id="storage"
 				needs="Datastore.Allocate"
-				columns={["storage", "type", "content", "nodes", "disable"]}
-				fields={["storage", "type", "content", "nodes", "shared", "disable"]}
-				add={{ rules: { storage: { format: undefined } } }}
+				columns={["storage", "type", "content", "nodes", "path"]}
+				cells={{
+					type: (s) => `${valueName("storage.type", textOf(s.type))}${isOn(s.disable) ? ` (${t("off")})` : ""}`,
+					content: (s) => contentNames(textOf(s.content) || usualContent(textOf(s.type))),
+					nodes: (s) => textOf(s.nodes) || t("all"),
+					path: (s) =>
+						[s.server ?? s.portal, s.export ?? s.share ?? s.datastore ?? s.pool ?? s.vgname ?? s.target ?? s.path, s.thinpool].filter(Boolean).join(" "),
+				}}
+				form={{ labels: { path: t("location") }, body: (editor) => <StorageFields {...editor} /> }}
+				add={{ begin: { type: "dir", content: usualContent("dir") } }}
 			/>
 		</>
 	);
@@ -54,7 +71,13 @@ export function StorageSummary({ of: s }: { of: Resource }) {
 			<section class="card">
 				<h2>{t("state")}</h2>
 				<Meter label={t("used")} part={s.disk} whole={s.maxdisk} />
-				<Facts of={{ [t("kind")]: s.plugintype, [t("content")]: s.content, [labelOf("shared")]: t(s.shared ? "yes" : "no") }} />
+				<Facts
+					of={{
+						[t("kind")]: valueName("storage.type", s.plugintype ?? ""),
+						[t("content")]: contentNames(s.content),
+						[labelOf("shared")]: t(s.shared ? "yes" : "no"),
+					}}
+				/>
 			</section>
 			<Graphs path={fill("/nodes/{node}/storage/{storage}/rrddata", s)} />
 		</div>

@@ -1,25 +1,44 @@
 // What was done: in the cluster, on a node or to a guest. A row opens the task's log.
 
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { at, type Values } from "../api";
 import { moment, span } from "../numbers";
-import { Filter } from "../parts/field";
+import { Filter } from "../parts/controls";
 import { Icon } from "../parts/icon";
 import { useKept } from "../parts/kept";
-import { useLoad } from "../parts/load";
+import { once, useLoad } from "../parts/load";
 import { type Column, Table } from "../parts/table";
-import { good, type Status, showLog } from "../parts/task";
-import type { Resource } from "../store";
+import { good, Progress, type Status, showLog } from "../parts/task";
+import { link } from "../router";
+import { type Resource, snapshot, subscribe, useStore } from "../store";
 import { t, taskName } from "../texts";
 
 /** Tasks that run have no end, and no result yet. */
 const result = (s: Status) => (s.endtime ? (s.exitstatus ?? s.status) : undefined);
 
-const titleOf = (s: Status) => `${taskName(s.type)} ${s.id ?? ""}`;
+/** The names of guests by VMID, made once for each list of resources. */
+const names = new WeakMap<Resource[], Map<string, string | undefined>>();
+
+export function titleOf(s: Status): string {
+	const all = snapshot().resources ?? [];
+	if (!names.has(all)) names.set(all, new Map(all.map((r) => [String(r.vmid), r.name])));
+	return [taskName(s.type), s.id, s.id && names.get(all)?.get(s.id)].filter(Boolean).join(" ");
+}
+
+/** Consoles, and the other end of a migration, are tasks that nobody waits for. */
+const isPlumbing = (s: Status) => /tunnel$|proxy$|shell$/.test(s.type);
 
 const columns: Column<Status>[] = [
 	{ head: t("begin"), cell: (s) => moment(s.starttime), sort: (s) => s.starttime, falling: true, room: 1 },
-	{ head: t("task"), cell: (s) => <b>{titleOf(s)}</b>, sort: titleOf },
+	{
+		head: t("task"),
+		cell: (s) => (
+			<>
+				<b>{titleOf(s)}</b> <small class="cramped1">{moment(s.starttime)}</small>
+			</>
+		),
+		sort: titleOf,
+	},
 	{ head: t("result"), cell: (s) => <Result of={s} />, sort: (s) => result(s) ?? "" },
 	{ head: t("node"), cell: (s) => s.node, room: 1 },
 	{ head: t("user"), cell: (s) => s.user, room: 2 },
@@ -34,7 +53,12 @@ const columns: Column<Status>[] = [
 
 function Result({ of: s }: { of: Status }) {
 	const ended = result(s);
-	return <span class={`state ${!ended ? "busy" : ended.startsWith("WARNINGS") ? "warn" : good(ended) ? "good" : "bad"}`}>{ended ?? t("isRunning")}</span>;
+	return (
+		<span class={`state ${!ended ? "busy" : ended.startsWith("WARNINGS") ? "warn" : good(ended) ? "good" : "bad"}`}>
+			{ended ?? t("isRunning")}
+			{!ended && <Progress key={s.upid} node={s.node} upid={s.upid} />}
+		</span>
+	);
 }
 
 export const ClusterTasks = () => (
@@ -52,7 +76,9 @@ export const TasksOf = ({ of }: { of: Resource }) => <Tasks path={at`/nodes/${of
 function Tasks({ path, query }: { path: string; query?: Values }) {
 	const [words, setWords] = useState("");
 	const [failed, setFailed] = useState(false);
-	const fits = (s: Status) => (!failed || !good(result(s) ?? "OK")) && `${titleOf(s)} ${s.upid} ${s.status}`.toLowerCase().includes(words.toLowerCase());
+	const [consoles, setConsoles] = useState(false);
+	const fits = (s: Status) =>
+		(consoles || !isPlumbing(s)) && (!failed || !good(result(s) ?? "OK")) && `${titleOf(s)} ${s.upid} ${s.status}`.toLowerCase().includes(words.toLowerCase());
 	return (
 		<section class="whole">
 			<header class="bar">
@@ -62,6 +88,9 @@ function Tasks({ path, query }: { path: string; query?: Values }) {
 					<button type="button" aria-pressed={failed} onClick={() => setFailed(!failed)}>
 						{t("onlyFailed")}
 					</button>
+					<button type="button" aria-pressed={consoles} onClick={() => setConsoles(!consoles)}>
+						{t("withConsoles")}
+					</button>
 				</span>
 			</header>
 			<TaskTable path={path} query={query} fits={fits} />
@@ -69,7 +98,7 @@ function Tasks({ path, query }: { path: string; query?: Values }) {
 	);
 }
 
-function TaskTable({ path, query, fits = () => true }: { path: string; query?: Values; fits?: (s: Status) => boolean }) {
+function TaskTable({ path, query, fits = (s) => !isPlumbing(s) }: { path: string; query?: Values; fits?: (s: Status) => boolean }) {
 	const { data, failure } = useLoad<Status[]>(path, query, 30);
 	return (
 		<Table
@@ -83,18 +112,40 @@ function TaskTable({ path, query, fits = () => true }: { path: string; query?: V
 	);
 }
 
+/** How many tasks are running. The list is read only after a task's file has changed. */
+function useRunning(): number {
+	const { data, again } = useLoad<Status[]>("/cluster/tasks", {}, once);
+	useEffect(() => subscribe((s) => s.taskChanges, again), []);
+	return data?.filter((s) => !s.endtime && !isPlumbing(s)).length ?? 0;
+}
+
 /** The tasks or the log of the cluster, below every view. */
 export function TaskPanel() {
 	const [open, set] = useKept("panel", "");
+	const shells = useStore((s) => s.shells);
+	const edits = Object.keys(useStore((s) => s.drafts)).length;
+	const running = useRunning();
 	return (
-		<aside class={open ? "panel open room1" : "panel room1"} aria-label={t("recentTasks")}>
+		<aside class={`panel ${open ? "open" : ""} ${edits + shells.length > 0 ? "held" : ""}`} aria-label={t("recentTasks")}>
 			<div class="bar">
 				{(["recentTasks", "clusterLog"] as const).map((name) => (
-					<button type="button" class="plain" key={name} aria-expanded={open === name} onClick={() => set(open === name ? "" : name)}>
+					<button type="button" class="plain room1" key={name} aria-expanded={open === name} onClick={() => set(open === name ? "" : name)}>
 						<Icon name="chevron" />
 						{t(name)}
 					</button>
 				))}
+				{running > 0 && <span class="state busy room1">{t("runningTasks", running)}</span>}
+				<span class="buttons">
+					{shells.map((shell) => (
+						<span key={shell.href}>
+							<a href={shell.href}>{`${t("console")}: ${shell.name}`}</a>
+							<button type="button" class="plain" aria-label={`${shell.name}: ${t("close")}`} onClick={shell.end}>
+								✕
+							</button>
+						</span>
+					))}
+					{edits > 0 && <a href={link("past", "transaction")}>{t("collectedEdits", edits)}</a>}
+				</span>
 			</div>
 			{open === "recentTasks" && <TaskTable path="/cluster/tasks" />}
 			{open === "clusterLog" && <ClusterLog />}

@@ -1,0 +1,198 @@
+// The fields of a guest's disks, drives and network devices. Creating a guest and changing its hardware use the same ones.
+
+import { useLayoutEffect, useState } from "preact/hooks";
+import { bytes, sizeOf } from "../numbers";
+import { type Choice, type ControlProps, named, Options, storagesFor } from "../parts/choices";
+import { Field, Switch } from "../parts/field";
+import { type Editor, keysOf, Setting, Settings, type Typed, useEditor, usePlaced } from "../parts/form";
+import { split, withKey } from "../parts/propertystring";
+import { formatOn, useVolumes, type Volume } from "../parts/volumes";
+import { diskContent, useStore } from "../store";
+import { labelOf, t } from "../texts";
+
+export type Where = { kind: string; node: string };
+
+export const isDrive = (key: string) => /^(scsi|virtio|sata|ide)\d+$/.test(key);
+export const isCD = (value = "") => value.includes("media=cdrom");
+
+/** The first key of a kind of device that a guest does not use. */
+export function freeKey(values: Record<string, unknown>, device: string): string {
+	let n = 0;
+	while (values[`${device}${n}`]) n++;
+	return `${device}${n}`;
+}
+
+/** The change that moves a disk to another bus, without the options which that bus lacks. */
+export function onBus({ values, rules }: Editor, key: string, bus: string): Typed {
+	const to = freeKey(values, bus);
+	if (key.startsWith(bus) || !rules[to]) return {};
+	const [from, keys] = [keysOf(rules, key), keysOf(rules, to)];
+	const value = Object.keys(split(from, values[key] ?? "")).reduce(
+		(text, option) => (keys[option] ? text : withKey(from, text, option, "")),
+		values[key] ?? "",
+	);
+	return { [key]: "", [to]: value };
+}
+
+/** The storage and the size of a volume that is to be allocated. Sized is false where the size is not the user's choice. */
+export function NewVolume({ name, kind, node, sized = true, label }: Where & { name: string; sized?: boolean; label?: string }) {
+	const { get, set, errors } = useEditor();
+	const path = `${name}.${kind === "lxc" ? "volume" : "file"}`;
+	usePlaced(path, `${name}.import-from`);
+	const storages = storagesFor(useStore((s) => s.resources) ?? [], { node, content: diskContent(kind) });
+	const [storage = "", size = ""] = get(path).split(":");
+	const hasFormat = kind === "qemu" && !name.startsWith("tpm") && size !== "cloudinit";
+	const choose = (id: string) => set({ [path]: `${id}:${size}`, ...(hasFormat && { [`${name}.format`]: formatOn(id) }) });
+	useLayoutEffect(() => {
+		if (storages[0] && !storages.some((s) => s.value === storage)) choose(storages[0].value);
+	}, [node, name]);
+	return (
+		<>
+			<Field
+				name={`${name}:storage`}
+				label={label ?? t("storage")}
+				help={storages.length === 0 ? t("noStorage") : ""}
+				error={errors[name]}
+				rule={{}}
+				choices={{ [`${name}:storage`]: storages }}
+				value={storage}
+				set={choose}
+			/>
+			{sized && (
+				<Field
+					name={`${name}:size`}
+					label={labelOf("diskSize")}
+					rule={{ type: "number", minimum: 0.001 }}
+					value={size}
+					set={(now) => set({ [path]: `${storage}:${now}` })}
+				/>
+			)}
+		</>
+	);
+}
+
+const volumeChoice = (v: Volume): Choice => ({ value: v.volid, text: `${v.volid.replace(/^[^/]*\//, "")} – ${v.volid.split(":")[0]}, ${bytes(v.size)}` });
+
+type VolumeProps = {
+	name: string;
+	label: string;
+	node: string;
+	content: string;
+	first?: Choice[];
+	required?: boolean;
+	help?: string;
+	set?: (value: string) => void;
+	value?: string;
+};
+
+/** One of the files of a kind on a node's storages. */
+export function VolumeSetting({ node, content, first = [], help = "", ...setting }: VolumeProps) {
+	const volumes = useVolumes(node, content).volumes?.filter((v) => !/\.ov[af]$/.test(v.volid));
+	return <Setting {...setting} rule={{}} choices={[...first, ...(volumes ?? []).map(volumeChoice)]} help={volumes?.length === 0 ? t("noMedium") : help} />;
+}
+
+export const Medium = ({ name, node }: { name: string; node: string }) => (
+	<VolumeSetting name={`${name}.file`} label={t("iso")} node={node} content="iso" first={[{ value: "none", text: t("noDisc") }]} required />
+);
+
+const Discard = (props: ControlProps) => <Switch {...props} on="on" off="ignore" />;
+
+export function Bus({ name }: { name: string }) {
+	const editor = useEditor();
+	const id = `${name}:bus`;
+	return (
+		<Field
+			name={id}
+			label={t("bus")}
+			rule={{}}
+			choices={{ [id]: named("bus", "scsi virtio sata ide") }}
+			value={name.replace(/\d+$/, "")}
+			set={(bus) => editor.set(onBus(editor, name, bus))}
+		/>
+	);
+}
+
+/** The switches of a VM's disk that most people look at. */
+export const DiskSwitches = ({ name }: { name: string }) => (
+	<div class="switches">
+		<Setting name={`${name}.discard`} rule={{ type: "boolean" }} control={Discard} help={t("discardHelp")} />
+		<Setting name={`${name}.ssd`} />
+		<Setting name={`${name}.iothread`} help={t("iothreadHelp")} />
+		<Setting name={`${name}.backup`} help={t("diskBackupHelp")} />
+	</div>
+);
+
+export const DiskTuning = ({ name }: { name: string }) => <Settings of={name} names="cache aio mbps_rd mbps_wr iops_rd iops_wr replicate ro" />;
+
+/** A volume that exists: its size and place, which other actions change. */
+export function ExistingVolume({ name }: { name: string }) {
+	const { get } = useEditor();
+	usePlaced(...["file", "volume", "media", "format", "import-from", "checksum"].map((key) => `${name}.${key}`));
+	const size = sizeOf(get(`${name}.size`));
+	return (
+		<p>
+			<b>{get(`${name}.file`) || get(`${name}.volume`)}</b> {size !== undefined && `· ${bytes(size)}`} <small>{t("resizeElsewhere")}</small>
+		</p>
+	);
+}
+
+/** An address that is given by the network, typed, or left out. */
+function Address({ common, value, set }: ControlProps) {
+	const modes = common.name.endsWith("6") ? "auto dhcp" : "dhcp";
+	const [typing, setTyping] = useState(false);
+	const isStatic = typing || value.includes("/");
+	const choose = (mode: string) => {
+		setTyping(mode === "static");
+		set(mode === "static" ? "" : mode);
+	};
+	return (
+		<span class="joined">
+			<select
+				id={common.id}
+				name={`${common.name}:mode`}
+				value={isStatic ? "static" : value === "manual" ? "" : value}
+				onChange={(e) => choose(e.currentTarget.value)}
+			>
+				<Options of={[...named("ip", `${modes} static`), { value: "", text: t("notConfigured") }]} />
+			</select>
+			{isStatic && (
+				<input
+					type="text"
+					name={common.name}
+					aria-label={t("address")}
+					required
+					placeholder={common.name.endsWith("6") ? "2001:db8::10/64" : "192.0.2.10/24"}
+					value={value}
+					onInput={(e) => [setTyping(true), set(e.currentTarget.value)]}
+				/>
+			)}
+		</span>
+	);
+}
+
+/** The addresses of a container's network device, or those that cloud-init gives a VM. */
+export function Addresses({ name }: { name: string }) {
+	const { get, set } = useEditor();
+	return (
+		<>
+			{["", "6"].map((family) => {
+				const [ip, gateway] = [`${name}.ip${family}`, `${name}.gw${family}`];
+				const change = (value: string) => set({ [ip]: value, ...(/^(dhcp|auto)$/.test(value) && { [gateway]: "" }) });
+				return [
+					<Setting key={ip} name={ip} label={family ? "IPv6" : "IPv4"} help="" control={Address} set={change} />,
+					(get(ip).includes("/") || get(gateway)) && <Setting key={gateway} name={gateway} help="" />,
+				];
+			})}
+		</>
+	);
+}
+
+/** What a network device is connected to. */
+export const Card = ({ name, kind }: { name: string; kind: string }) => (
+	<>
+		<Setting name={`${name}.bridge`} help={t("bridgeHelp")} />
+		<Setting name={`${name}.tag`} help={t("vlanHelp")} />
+		{kind === "lxc" ? <Addresses name={name} /> : <Setting name={`${name}.model`} help={t("modelHelp")} />}
+		<Setting name={`${name}.firewall`} help={t("cardFirewallHelp")} />
+	</>
+);

@@ -1,0 +1,351 @@
+// The software-defined network: zones, VNets and subnets, whose changes wait and are applied together; and the addresses in them.
+
+import { ask, at, type Names } from "../api";
+import { Buttons } from "../parts/actions";
+import { choice, named } from "../parts/choices";
+import { textOf } from "../parts/codec";
+import { Ticks } from "../parts/controls";
+import { showPanel } from "../parts/dialog";
+import { type Editor, openForm, Part, Setting, Settings, type Typed } from "../parts/form";
+import { once, useLoad, useResult } from "../parts/load";
+import { Register, type RegisterProps, type Row, Sheet } from "../parts/register";
+import { Sections } from "../parts/sections";
+import { Complaints, useStatus } from "../parts/status";
+import { sure } from "../parts/task";
+import { isRoot, may } from "../rights";
+import { link } from "../router";
+import { nameOf, snapshot, useStore } from "../store";
+import { t, valueName } from "../texts";
+import { Rules } from "./firewall-rules";
+import { type Network, Topology } from "./sdn-topology";
+
+const base = "/cluster/sdn";
+
+/** Objects with their saved values in place of the applied ones. */
+const asSaved = (all: Row[]): Row[] =>
+	all.map(({ pending, ...applied }) =>
+		Object.fromEntries(Object.entries({ ...applied, ...(pending as Row) }).filter(([key, value]) => key === "state" || value !== "deleted")),
+	);
+
+const readSaved = async (path: string) => asSaved(await ask<Row[]>("GET", base + path, { pending: 1 }));
+
+async function readNetwork(): Promise<Network & { others: Row[] }> {
+	const optional = (path: string) => readSaved(path).catch(() => []); // a user may see zones and nothing else
+	const [zones, vnets, ...others] = await Promise.all([
+		readSaved("/zones"),
+		readSaved("/vnets"),
+		...["/controllers", "/fabrics/fabric", "/fabrics/node"].map(optional),
+	]);
+	const subnets = await Promise.all(vnets.map((v) => optional(at`/vnets/${textOf(v.vnet)}/subnets`)));
+	return { zones, vnets, subnets: subnets.flat(), others: others.flat() };
+}
+
+const useNetwork = () =>
+	useResult(
+		readNetwork,
+		useStore((s) => s.changes),
+	);
+
+/** A list whose rows say whether they are applied. */
+const Staged = (props: RegisterProps) => (
+	<Register
+		query={{ pending: 1 }}
+		rows={asSaved}
+		removal="sureRemoveSDN"
+		needs="SDN.Allocate"
+		builtIn={(row) => row.state === "deleted"}
+		{...props}
+		columns={props.columns.toSpliced(1, 0, "state")}
+		cells={{
+			...props.cells,
+			state: (row) => <span class={`state ${row.state ? "warn" : "good"}`}>{row.state ? valueName("sdn.state", textOf(row.state)) : t("applied")}</span>,
+		}}
+		form={{ offers: (name) => name !== "lock-token", ...props.form }}
+	/>
+);
+
+/** A parameter that names an object of a list. */
+function Reference({ name, list, id = name, type, help = "" }: { name: string; list: string; id?: string; type?: string; help?: string }) {
+	const all = useLoad<Typed[]>(base + list, {}, once).data;
+	return (
+		<Setting
+			name={name}
+			help={help}
+			choices={all?.filter((one) => !type || one.type === type).map((one) => choice(one[id] ?? "", one.type ?? one.protocol)) ?? []}
+		/>
+	);
+}
+
+const nodeChoices = () =>
+	snapshot()
+		.resources?.filter((r) => r.type === "node")
+		.map((r) => choice(r.node)) ?? [];
+
+const ZoneFields = ({ before, values }: Editor) => (
+	<>
+		<Part>
+			{!before.zone && <Setting name="zone" label={t("name")} help={t("sdnNameHelp")} />}
+			{!before.zone && (
+				<Setting name="type" help={valueName("zone.help", values.type ?? "")} choices={named("zone.type", "simple vlan qinq vxlan evpn bridge")} />
+			)}
+			<Settings key={values.type} names="bridge tag vlan-protocol peers vrf-vxlan" />
+			<Reference name="controller" list="/controllers" type="evpn" />
+			<Reference name="fabric" list="/fabrics/fabric" id="id" />
+			<Setting name="exitnodes" control={Ticks} choices={nodeChoices()} />
+			<Setting name="nodes" help={t("zoneNodesHelp")} control={Ticks} choices={nodeChoices()} />
+			<Setting name="mtu" />
+		</Part>
+		<Part title="addresses">
+			<Setting name="dhcp" label={t("dhcpServer")} />
+			<Reference name="ipam" list="/ipams" />
+			<Setting name="dnszone" />
+			<Reference name="dns" list="/dns" />
+			<Setting name="anycast-gateway" />
+		</Part>
+	</>
+);
+
+const Zones = () => (
+	<Staged
+		name="zones"
+		noun="zone"
+		at={`${base}/zones`}
+		file="sdn/zones.cfg"
+		id="zone"
+		columns={["zone", "type", "nodes", "dhcp", "mtu"]}
+		cells={{ type: (z) => valueName("zone.type", textOf(z.type)), nodes: (z) => textOf(z.nodes) || t("all") }}
+		form={{ body: (editor) => <ZoneFields {...editor} /> }}
+		add={{ begin: { type: "simple" } }}
+	/>
+);
+
+const VNetFields = ({ before }: Editor) => (
+	<Part>
+		{!before.vnet && <Setting name="vnet" label={t("name")} help={t("sdnNameHelp")} />}
+		<Reference name="zone" list="/zones" />
+		<Settings names="alias tag vlanaware isolate-ports" />
+	</Part>
+);
+
+const SubnetFields = ({ before }: Editor) => (
+	<>
+		<Part>
+			{!before.subnet && <Setting name="subnet" />}
+			<Settings names="gateway snat" />
+		</Part>
+		<Part title="dhcpServer">
+			<Settings names="dhcp-range dhcp-dns-server" />
+		</Part>
+	</>
+);
+
+const Subnets = ({ of }: { of: Names }) => (
+	<Staged
+		name="subnets"
+		noun="subnet"
+		describe={(s) => textOf(s.cidr)}
+		at={`${base}/vnets/{vnet}/subnets`}
+		of={of}
+		id="subnet"
+		columns={["cidr", "gateway", "snat", "dhcp-range"]}
+		cells={{
+			snat: (s) => t(Number(s.snat) ? "yes" : "no"),
+			"dhcp-range": (s) =>
+				textOf(s["dhcp-range"], "\n")
+					.split("\n")
+					.map((range) =>
+						[/start-address=([^,]+)/, /end-address=([^,]+)/]
+							.map((end) => end.exec(range)?.[1])
+							.filter(Boolean)
+							.join(" – "),
+					)
+					.join(", "),
+		}}
+		form={{ body: (editor) => <SubnetFields {...editor} /> }}
+		add={{ fixed: { type: "subnet" } }}
+	/>
+);
+
+const VNetFirewall = ({ of }: { of: Names }) => (
+	<>
+		<Rules at={`${base}/vnets/{vnet}/firewall/rules`} of={of} needs="SDN.Allocate" />
+		<Sheet
+			name="options"
+			at={`${base}/vnets/{vnet}/firewall/options`}
+			of={of}
+			needs="SDN.Allocate"
+			fields={["enable", "policy_forward", "log_level_forward"]}
+		/>
+	</>
+);
+
+function VNets() {
+	const subnets = useNetwork().data?.subnets;
+	const panel = (vnet: unknown, name: string, Panel: typeof Subnets) => ({ name, act: () => showPanel(`${vnet}: ${name}`, <Panel of={{ vnet }} />) });
+	return (
+		<Staged
+			name="vnets"
+			noun="vnet"
+			at={`${base}/vnets`}
+			file="sdn/vnets.cfg"
+			id="vnet"
+			columns={["vnet", "zone", "subnets", "tag", "alias"]}
+			cells={{
+				subnets: (v) =>
+					subnets
+						?.filter((s) => s.vnet === v.vnet)
+						.map((s) => s.cidr)
+						.join(", "),
+			}}
+			form={{ body: (editor) => <VNetFields {...editor} />, brief: true, wide: true }}
+			actions={({ vnet }) => [panel(vnet, t("subnets"), Subnets), panel(vnet, t("firewall"), VNetFirewall)]}
+		/>
+	);
+}
+
+/** The addresses that the built-in IPAM has handed out, and whether their guests have taken them by DHCP. */
+function Addresses() {
+	const leases = useLoad<Row[]>("/etcpve/leases", {}, 10).data;
+	const vnets = useLoad<Typed[]>(`${base}/vnets`).data ?? [];
+	const guest = (a: Row) => snapshot().resources?.find((r) => r.vmid === Number(a.vmid));
+	const ips = `${base}/vnets/{vnet}/ips`;
+	const withZone = (values: Typed) => ({ zone: vnets.find((v) => v.vnet === values.vnet)?.zone });
+	const reserve = () =>
+		openForm({
+			title: t("reserveAddress"),
+			method: `POST ${ips}`,
+			fields: ["vnet", "ip", "mac"],
+			labels: { ip: t("address") },
+			choices: { vnet: vnets.map((v) => choice(v.vnet ?? "")) },
+			brief: true,
+			prepare: (values, shown) => ({ ...values, ...withZone(shown) }),
+			verb: t("add"),
+		});
+	const release = (a: Row) =>
+		sure({
+			to: textOf(a.ip),
+			name: t("release"),
+			text: t("sureRelease", textOf(a.ip)),
+			call: ["DELETE", at`/cluster/sdn/vnets/${textOf(a.vnet)}/ips`, { zone: textOf(a.zone), ip: textOf(a.ip), mac: textOf(a.mac) || undefined }],
+		});
+	return (
+		<Register
+			name="addresses"
+			at={`${base}/ipams/pve/status`}
+			id="id"
+			rows={(all: Row[]) => all.map((a) => ({ ...a, id: `${a.vnet} ${a.ip}` }))}
+			columns={["ip", "guest", "lease", "vnet", "mac"]}
+			cells={{
+				guest: (a) => {
+					const g = guest(a);
+					return g ? <a href={link("guest", g.vmid ?? "")}>{nameOf(g)}</a> : a.gateway ? t("gateway") : textOf(a.hostname);
+				},
+				lease: (a) => {
+					const lease = leases?.find((l) => l.vnet === a.vnet && l.ip === a.ip);
+					return lease ? <span class="state good">{t("onNode", textOf(lease.node))}</span> : "–";
+				},
+			}}
+			form={{ labels: { ip: t("address"), lease: t("dhcpLease") } }}
+			buttons={[may("SDN.Allocate") && { name: t("reserveAddress"), act: reserve }]}
+			actions={(a) => [may("SDN.Allocate") && !a.gateway && { name: t("release"), act: () => release(a) }]}
+		/>
+	);
+}
+
+const FabricNodes = ({ of: f }: { of: Row }) => (
+	<Staged
+		name="nodes"
+		noun="node"
+		at={`${base}/fabrics/node/{fabric_id}`}
+		of={{ fabric_id: f.id }}
+		id="node_id"
+		columns={["node_id", "ip", "interfaces"]}
+		fields={["node_id", "ip", "ip6", "interfaces"]}
+		form={{ fixed: { protocol: textOf(f.protocol) }, choices: { node_id: nodeChoices() }, brief: true }}
+	/>
+);
+
+const Routing = () => (
+	<>
+		<Staged
+			name="controllers"
+			noun="controller"
+			at={`${base}/controllers`}
+			id="controller"
+			columns={["controller", "type", "asn", "peers", "node"]}
+			fields={["controller", "type", "asn", "peers", "fabric"]}
+			add={{ begin: { type: "evpn", asn: "65000" } }}
+		/>
+		<Staged
+			name="fabrics"
+			noun="fabric"
+			at={`${base}/fabrics/fabric`}
+			id="id"
+			columns={["id", "protocol", "ip_prefix", "area"]}
+			fields={["id", "protocol", "ip_prefix", "ip6_prefix", "area"]}
+			actions={(f) => [{ name: t("nodes"), act: () => showPanel(textOf(f.id), <FabricNodes of={f} />) }]}
+		/>
+	</>
+);
+
+const Servers = () => (
+	<>
+		<Register
+			name="ipams"
+			noun="ipam"
+			at={`${base}/ipams`}
+			id="ipam"
+			needs="SDN.Allocate"
+			detail
+			columns={["ipam", "type", "url"]}
+			fields={["ipam", "type"]}
+			builtIn={(i) => i.ipam === "pve"}
+			add={{ begin: { type: "netbox" } }}
+		/>
+		<Register
+			name="dnsServers"
+			noun="dnsServer"
+			at={`${base}/dns`}
+			id="dns"
+			needs="SDN.Allocate"
+			detail
+			columns={["dns", "type", "url"]}
+			fields={["dns", "type", "ttl"]}
+			form={{ labels: { dns: t("name") } }}
+			add={{ begin: { type: "powerdns" } }}
+		/>
+	</>
+);
+
+const Overview = () => <Topology {...useNetwork()} />;
+
+export function SDN() {
+	const { data } = useNetwork();
+	const status = useStatus(isRoot() && data?.zones.length ? "sdn/zones.cfg" : "", 10);
+	const waiting = data
+		? Object.values(data)
+				.flat()
+				.filter((one) => one.state)
+		: [];
+	const names = waiting
+		.map((one) => `${one.cidr ?? one.vnet ?? one.zone ?? one.controller ?? one.id ?? one.node_id} (${valueName("sdn.state", textOf(one.state))})`)
+		.join(", ");
+	const offers = [
+		{ name: t("apply"), main: true, act: () => sure({ to: "SDN", name: t("apply"), text: t("sureApplySDN", names), call: ["PUT", base] }) },
+		{ name: t("discard"), act: () => sure({ to: "SDN", name: t("discard"), text: t("sureDiscardSDN", names), call: ["POST", `${base}/rollback`] }) },
+	];
+	return (
+		<>
+			{waiting.length > 0 && (
+				<p class="alert warn bar">
+					{t("staged")} {names}
+					<span class="buttons">
+						<Buttons of={may("SDN.Allocate") ? offers : []} />
+					</span>
+				</p>
+			)}
+			<Complaints of={status?.errors} />
+			<Sections at="sdn" of={{ topology: Overview, zones: Zones, vnets: VNets, addresses: Addresses, routing: Routing, ipamAndDNS: Servers }} />
+		</>
+	);
+}
