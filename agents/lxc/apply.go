@@ -40,7 +40,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		a.stopDHCP(vmid, action.NIC)
 		return nil
 	}
-	if action.Verb != Change || guest.IsVolume(layout.LXC, action.Change.Key) { // a replication run gives way
+	if action.Verb != Change && action.Verb != power.DoResume || action.Verb == Change && guest.IsVolume(layout.LXC, action.Change.Key) { // a replication run gives way
 		resume, _ := a.locking().PauseReplication(ctx, vmid) // a run that hangs must not keep the guest from its change
 		defer resume()
 	}

@@ -9,6 +9,7 @@ import (
 	accessmethods "etcpve/agents/access/methods"
 	"etcpve/agents/backup"
 	"etcpve/agents/backup/methods"
+	"etcpve/agents/guest/autosnap"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/notification"
@@ -72,6 +73,7 @@ func newJobs(p env, log *slog.Logger) (agent, error) {
 	return jobs.New(jobs.Options{Tree: p.Tree, Node: p.Node, Dir: dir, Logs: p.taskLogs(), Log: log, Kinds: map[string]jobs.Kind{
 		"pull":       storagemethods.Jobs(p.catalog()),
 		"realm-sync": accessmethods.Jobs(p.Tree, p.Node),
+		"snapshot":   autosnap.Node{Tree: p.Tree, Name: p.Node}.Jobs(),
 		"vzdump":     p.backups(log).Jobs(),
 	}}), nil
 }

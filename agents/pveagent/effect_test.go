@@ -35,7 +35,7 @@ var readersOfFiles = map[string]string{
 	noeffect.Node:                   "agents/node agents/guest agents/qemu agents/network",
 	"datacenter.cfg":                "agents",
 	"storage.cfg":                   "agents/storage plugins/storage agents/backup agents/guest agents/qemu agents/pveagent",
-	"jobs.cfg":                      "agents/backup agents/kit/jobs agents/access agents/storage agents/lxc/dump agents/qemu/dump agents/guest/job",
+	"jobs.cfg":                      "agents/backup agents/guest/autosnap agents/kit/jobs agents/access agents/storage agents/lxc/dump agents/qemu/dump agents/guest/job",
 	"replication.cfg":               "agents/replication agents/guest/replica",
 	"domains.cfg":                   "agents/access plugins/realm",
 	"status.cfg":                    "agents/statistics",

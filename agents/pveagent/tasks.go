@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/access"
 	accessmethods "etcpve/agents/access/methods"
 	clustermethods "etcpve/agents/cluster/methods"
+	"etcpve/agents/guest/autosnap"
 	"etcpve/agents/guest/deleted"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/view"
@@ -37,6 +38,7 @@ func newTasks(p env, log *slog.Logger) (agent, error) {
 	for _, name := range []string{"qmigrate", "vzmigrate"} {
 		o.Handlers[name] = p.withReplication(o.Handlers[name], log)
 	}
+	task.Register(o.Handlers, autosnap.Node{Tree: p.Tree, Name: p.Node}.Handlers())
 	p.makesContainers(&o)
 	p.backs(&o, log)
 	task.Register(o.Handlers, accessmethods.Tasks(p.accounts(log)))

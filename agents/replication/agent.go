@@ -117,10 +117,6 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 // lostKept returns the kept volumes of this node that somebody has deleted.
 func (n Node) lostKept(ctx context.Context, r replica.Record) []string {
 	return slices.DeleteFunc(slices.Clone(r.Kept[n.Name]), func(volume string) bool {
-		_, err := n.Catalog.Size(ctx, volume)
-		if err == nil {
-			return true
-		}
 		there, err := exists(ctx, n.Catalog, volume)
 		return there || err != nil
 	})

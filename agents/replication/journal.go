@@ -227,6 +227,9 @@ func (k *keeper) apply(ctx context.Context) error {
 			return fmt.Errorf("cannot update the copy '%s' from its journal: %w", volume, err)
 		}
 	}
+	if err := k.revert(ctx, own); err != nil {
+		return err
+	}
 	done := applied{State: p.State, Stamps: map[string]replica.Stamp{}}
 	for _, d := range own.Disks {
 		done.Stamps[d.Volume] = stampOf(k.guest.Catalog, d.Volume)

@@ -32,9 +32,9 @@ type Kind struct {
 
 	// Track returns a running guest that tracks its writes. scratch returns the directory for a volume's temporary files.
 	Track func(j job.Job, scratch func(volume string) string, say func(format string, args ...any)) replica.Tracker
-	// Freeze blocks the writes of a running guest to its volumes until Release.
-	Freeze func(ctx context.Context, j job.Job, volumes []string) error
-	// Release undoes Freeze and a Tracker's Hold, also those of a process that has died.
+	// Freeze blocks the writes of a running guest to its volumes while do runs.
+	Freeze func(ctx context.Context, j job.Job, volumes []string, do func() error) error
+	// Release undoes a Tracker's Hold, and the Freeze of a process that has died.
 	Release func(ctx context.Context, j job.Job) error
 	// Activate prepares the copy of a volume that was in use for the guest's start. It may be nil.
 	Activate func(ctx context.Context, j job.Job, volume string) error
@@ -217,11 +217,28 @@ func stampOf(catalog storage.Catalog, volume string) replica.Stamp {
 
 // exists reports whether a storage of this node has a volume.
 func exists(ctx context.Context, catalog storage.Catalog, volume string) (bool, error) {
-	_, err := catalog.LookUp(ctx, volume)
+	size, err := catalog.LookUp(ctx, volume)
 	if errors.Is(err, storage.ErrNoVolume) {
 		return false, nil
 	}
-	return err == nil, err
+	if err != nil || size > 0 {
+		return err == nil, err
+	}
+	at, err := catalog.Locate(volume) // a directory has the size 0 even if it is missing
+	if err != nil {
+		return false, err
+	}
+	all, err := at.Plugin.List(ctx, at.Config, storage.Query{Content: storage.Images, VMID: at.Volume.VMID})
+	return slices.ContainsFunc(all, func(i storage.Info) bool { return filepath.Base(i.Name) == at.Volume.File }), err
+}
+
+// mustExist fails for a volume that this node does not have.
+func mustExist(ctx context.Context, catalog storage.Catalog, volume string) error {
+	there, err := exists(ctx, catalog, volume)
+	if err == nil && !there {
+		err = fmt.Errorf("volume '%s' %w", volume, storage.ErrNoVolume)
+	}
+	return err
 }
 
 // scratchDir returns a directory for a guest's large temporary files: on the storage of a volume if

@@ -31,7 +31,11 @@ func (s *session) prepare(ctx context.Context, offers []offer) (map[string]place
 	placements := map[string]placement{}
 	for _, o := range offers {
 		at := &slot{offer: o}
-		if err := s.place(ctx, at, own, disks[o.Key]); err != nil {
+		place := s.place
+		if o.Streamed {
+			place = s.placeStream
+		}
+		if err := place(ctx, at, own, disks[o.Key]); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.Key, err)
 		}
 		s.slots[o.Key], placements[o.Key] = at, at.placement
@@ -140,16 +144,22 @@ func (k *keeper) nameFor(storageID, stem, format string) (volume, name string, e
 	return storageID + ":" + stem, stem, nil
 }
 
-// create allocates the copy of a volume, under the same name if that is free.
-func (s *session) create(ctx context.Context, at *slot) error {
-	catalog := s.guest.Catalog
-	config, _, err := catalog.Find(at.Storage)
+// storageFor activates the storage for the copy of a volume.
+func (s *session) storageFor(ctx context.Context, o offer) (*storage.Config, storage.Plugin, error) {
+	config, plugin, err := s.guest.Catalog.Activate(ctx, o.Storage)
 	if err == nil {
 		err = config.Keeps(job.Content(s.guest.Kind))
 	}
 	if err == nil && config.Shared() {
-		err = fmt.Errorf("storage '%s' is shared, and so cannot hold a node's own copy", at.Storage)
+		err = fmt.Errorf("storage '%s' is shared, and so cannot hold a node's own copy", o.Storage)
 	}
+	return config, plugin, err
+}
+
+// create allocates the copy of a volume, under the same name if that is free.
+func (s *session) create(ctx context.Context, at *slot) error {
+	catalog := s.guest.Catalog
+	config, _, err := s.storageFor(ctx, at.offer)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/view"
 )
 
@@ -20,6 +21,7 @@ const (
 	askPrepare = "prepare" // first: which volumes the guest has
 	askHashes  = "hashes"  // the answer is followed by the hashes of a volume's blocks
 	askBlocks  = "blocks"  // a stream of changed blocks follows
+	askStream  = "stream"  // a storage's own stream of a snapshot follows
 	askCommit  = "commit"  // last: all that was sent is the new copy
 	askPurge   = "purge"   // alone: delete the copy
 )
@@ -35,6 +37,8 @@ type request struct {
 	Offers   []offer `json:",omitempty"`
 	Key      string  `json:",omitempty"`
 
+	Base, Snapshot string `json:",omitempty"` // of a stream
+
 	Copy *replica.Copy `json:",omitempty"` // to commit
 }
 
@@ -46,6 +50,9 @@ type offer struct {
 	File    string // the name of the copy, if that is free
 	Format  string
 	Size    int64 // bytes
+
+	Streamed  bool                 `json:",omitempty"`
+	Snapshots []storage.SnapshotID `json:",omitempty"` // of a streamed volume
 }
 
 // A placement is where the target keeps a volume.

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"etcpve/agents/guest/replica"
@@ -26,7 +27,8 @@ func (s *source) Prepare(ctx context.Context) (received map[string]string, err e
 			return nil, err
 		}
 		v := s.volumes[name]
-		q.Offers = append(q.Offers, offer{Key: v.drive.Key, Volume: name, Storage: cmp.Or(s.job.Storage, at.ID.Storage), File: at.Volume.File, Format: at.Volume.Format, Size: v.size})
+		q.Offers = append(q.Offers, offer{Key: v.drive.Key, Volume: name, Storage: cmp.Or(s.job.Storage, at.ID.Storage), File: at.Volume.File, Format: at.Volume.Format, Size: v.size,
+			Streamed: v.access == streamed, Snapshots: v.snapshots})
 	}
 	if s.link, err = s.node.dial(ctx, s.job.Target, s.say); err != nil {
 		return nil, err
@@ -36,6 +38,16 @@ func (s *source) Prepare(ctx context.Context) (received map[string]string, err e
 	for name, v := range s.volumes {
 		v.placement = a.Placements[v.drive.Key]
 		received[name] = v.placement.Base
+	}
+	storages, e := view.Dir(s.node.Tree).Storages()
+	if err = errors.Join(err, e); err != nil {
+		return nil, err
+	}
+	for _, name := range lostSnapshots(s.config, storages, func(volume, name string) bool {
+		v := s.volumes[volume]
+		return v != nil && v.placement.Volume == volume && slices.Contains(namesOf(v.snapshots), name)
+	}) {
+		s.omitted = append(s.omitted, "snapshot "+name+": the copy has only the current state")
 	}
 	for _, omitted := range s.omitted {
 		s.say("not replicated: %s", omitted)
@@ -78,8 +90,12 @@ func (s *source) compare(ctx context.Context, v *volume, snapshot string, to rep
 
 // upload sends the changes that write produces.
 func (s *source) upload(ctx context.Context, v *volume, write func(context.Context, io.Writer) error) error {
+	return s.uploadFor(ctx, request{Ask: askBlocks, Key: v.drive.Key}, write)
+}
+
+func (s *source) uploadFor(ctx context.Context, q request, write func(context.Context, io.Writer) error) error {
 	rate, _ := strconv.ParseFloat(s.job.Rate, 64) // none is no limit
-	sent, err := s.link.upload(ctx, request{Ask: askBlocks, Key: v.drive.Key}, int64(rate*1e6), write)
+	sent, err := s.link.upload(ctx, q, int64(rate*1e6), write)
 	s.sent += sent
 	return err
 }
@@ -125,10 +141,16 @@ func (s *source) Send(ctx context.Context, name, base, state string) error {
 			return err
 		}
 	}
-	if err := s.upload(ctx, v, write); err != nil {
+	how := "the changed blocks"
+	var err error
+	if v.access == streamed {
+		how, err = "the changes between snapshots", s.sendStreams(ctx, v, base, state)
+	} else {
+		err = s.upload(ctx, v, write)
+	}
+	if err != nil {
 		return err
 	}
-	how := "the changed blocks"
 	if base == "" && v.placement.Empty {
 		how = "all data"
 	} else if base == "" {
@@ -178,7 +200,10 @@ func (s *source) Commit(ctx context.Context, state string) error {
 	s.release(ctx)
 	c := &replica.Copy{Job: s.job.ID, Time: s.moment.Unix(), State: state, Disks: map[string]replica.Disk{}, Omitted: s.omitted}
 	for name, v := range s.volumes {
-		c.Disks[v.drive.Key] = replica.Disk{Volume: v.placement.Volume, Source: name, Line: lineOf(v.drive, v.placement.Volume)}
+		c.Disks[v.drive.Key] = replica.Disk{Volume: v.placement.Volume, Source: name, Line: lineOf(v.drive, v.placement.Volume),
+			Snapshots: slices.DeleteFunc(namesOf(v.snapshots), func(name string) bool {
+				return v.access == streamed && name != state && strings.HasPrefix(name, statePrefix(s.job.ID))
+			})}
 	}
 	_, err := s.link.ask(request{Ask: askCommit, Copy: c})
 	return err

@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
@@ -23,6 +24,7 @@ const (
 	tracked                   // the running guest holds the moment, and knows what it has changed
 	snapshotted               // a running guest has it, and its storage takes a snapshot
 	spooled                   // a running guest has it: its differences go to a local file while it is frozen
+	streamed                  // its storage takes a snapshot, and sends the changes since an earlier one
 )
 
 // A volume is one that a run copies.
@@ -33,6 +35,9 @@ type volume struct {
 	marks  []string      // of a tracked volume
 	stamp  replica.Stamp // of a closed volume, when the run began
 
+	isOpen    bool                 // by the running guest
+	snapshots []storage.SnapshotID // of a streamed volume
+
 	placement placement
 	hashes    *os.File // of the copy's blocks, if the volume is compared
 	spool     *os.File
@@ -40,6 +45,7 @@ type volume struct {
 
 // A source is this node's part of a run. It is the run's Source, and its way to the Target.
 type source struct {
+	purpose
 	node    Node
 	job     Job
 	guest   job.Job
@@ -50,6 +56,7 @@ type source struct {
 	tracker replica.Tracker // nil unless the guest runs and tracks its writes
 
 	volumes map[string]*volume
+	config  *guest.Config
 	omitted []string
 	link    *link
 	moment  time.Time
@@ -58,7 +65,7 @@ type source struct {
 
 // sync is the Sync of the node's scheduler.
 func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (Outcome, error) {
-	done, err := n.replicate(ctx, j, now, say, "")
+	done, err := n.replicate(ctx, j, now, say, purpose{})
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, replica.ErrBusy) {
 		err = postponement{cause}
 	} else if err != nil && cause != nil {
@@ -67,10 +74,15 @@ func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (Outcome, err
 	return done, err
 }
 
-// replicate runs a job while nobody else works on its guest. ownLock is the lock that the caller
-// has put on the guest, or "".
-func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, ownLock string) (done Outcome, err error) {
-	s := &source{node: n, job: j, guest: n.guest(j.Kind, j.VMID), kind: n.Kinds[j.Kind], store: n.store(j.VMID), say: say, volumes: map[string]*volume{}}
+// A purpose is what a migration asks of a run. That of a scheduled run is zero.
+type purpose struct {
+	lock    string // that the caller has put on the guest
+	inPlace bool   // the volumes that the guest has open are updated by blocks, never replaced by a snapshot
+}
+
+// replicate runs a job while nobody else works on its guest.
+func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpose) (done Outcome, err error) {
+	s := &source{purpose: p, node: n, job: j, guest: n.guest(j.Kind, j.VMID), kind: n.Kinds[j.Kind], store: n.store(j.VMID), say: say, volumes: map[string]*volume{}}
 	if err := n.release(ctx, j.VMID); err != nil {
 		return done, err
 	}
@@ -80,7 +92,7 @@ func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, ownLock 
 		s.closeFiles()
 		err = errors.Join(err, n.release(ctx, j.VMID))
 	}()
-	names, err := s.open(ctx, ownLock)
+	names, err := s.open(ctx)
 	if err != nil {
 		return done, err
 	}
@@ -93,15 +105,15 @@ func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, ownLock 
 }
 
 // open finds the guest's volumes, and how each is read.
-func (s *source) open(ctx context.Context, ownLock string) (names []string, err error) {
+func (s *source) open(ctx context.Context) (names []string, err error) {
 	c, err := s.guest.Load(ctx, s.job.VMID)
 	if err != nil {
 		return nil, err
 	}
-	if lock := c.Main.Get("lock"); lock != ownLock && lock != "suspended" {
+	if lock := c.Main.Get("lock"); lock != s.lock && lock != "suspended" {
 		return nil, postponement{fmt.Errorf("%s is locked (%s)", s.guest.Name(), lock)}
 	}
-	selection, err := s.node.Select(view.Dir(s.node.Tree), c)
+	selection, err := s.choose(c)
 	if err == nil && len(selection.Drives) == 0 {
 		err = errors.New("the guest has no volume on a local storage to replicate")
 	}
@@ -112,7 +124,7 @@ func (s *source) open(ctx context.Context, ownLock string) (names []string, err 
 	if err != nil {
 		return nil, err
 	}
-	s.omitted = selection.Omitted
+	s.config, s.omitted = c, selection.Omitted
 	for _, drive := range selection.Drives {
 		v, err := s.openVolume(ctx, drive, open)
 		if err != nil && s.job.Remove == "" {
@@ -123,13 +135,13 @@ func (s *source) open(ctx context.Context, ownLock string) (names []string, err 
 	return names, nil
 }
 
-// Select returns what is replicated of a guest of this node.
-func (n Node) Select(v *view.View, c *guest.Config) (Selection, error) {
-	storages, err := v.Storages()
+// choose returns what is replicated of the guest.
+func (s *source) choose(c *guest.Config) (Selection, error) {
+	storages, err := view.Dir(s.node.Tree).Storages()
 	if err != nil {
 		return Selection{}, err
 	}
-	return Select(c, storages, func(volume string) error { return checkVolume(n.Catalog, c.VMID, volume) })
+	return Select(c, storages, func(volume string) error { return checkVolume(s.guest.Catalog, s.job.Job, volume) })
 }
 
 // observeGuest returns the volumes that the guest has open.
@@ -153,7 +165,16 @@ func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[st
 	v = &volume{drive: drive}
 	t, isOpen := open[drive.Volume]
 	canSnapshot, _ := s.guest.Catalog.Can("snapshot", drive.Volume, "") // LookUp reports an unknown volume
-	switch {
+	switch v.isOpen = isOpen; {
+	case isStreamed(s.guest.Catalog, drive.Volume, s.job.Job):
+		v.access = streamed
+		if err = mustExist(ctx, s.guest.Catalog, drive.Volume); err == nil {
+			v.snapshots, err = snapshotIDs(ctx, s.guest.Catalog, drive.Volume)
+		}
+		if isOpen && s.inPlace {
+			v.access, v.size, v.marks = tracked, t.Size, t.Marks
+		}
+		return v, err
 	case isOpen && s.tracker != nil:
 		v.access, v.size, v.marks = tracked, t.Size, t.Marks
 		return v, nil
@@ -191,6 +212,8 @@ func (s *source) Snapshots(_ context.Context, name string) ([]string, error) {
 	switch v := s.volumes[name]; v.access {
 	case tracked:
 		return v.marks, nil
+	case streamed:
+		return namesOf(v.snapshots), nil
 	case closed:
 		marks := s.store.Marks(name, v.stamp)
 		return slices.Concat(marks.Clean, marks.Dirty), nil
@@ -203,6 +226,11 @@ func (s *source) Snapshot(ctx context.Context, name, state string) error {
 	switch v := s.volumes[name]; v.access {
 	case tracked:
 		return s.tracker.SetMark(ctx, name, state, true)
+	case streamed:
+		if v.isOpen && s.tracker != nil && s.lock != "" {
+			_ = s.tracker.SetMark(ctx, name, state, true) // for the last run of the migration, which otherwise compares
+		}
+		return s.guest.Catalog.Snapshot(ctx, name, state)
 	case closed:
 		marks := s.store.Marks(name, v.stamp)
 		marks.Clean = append(marks.Clean, state)
@@ -216,12 +244,14 @@ func (s *source) Snapshot(ctx context.Context, name, state string) error {
 	return nil
 }
 
-// DeleteSnapshot ends the tracking since a state. The snapshots of storages go with the hold.
+// DeleteSnapshot ends the tracking since a state. The snapshot of a volume that is compared goes with the hold.
 func (s *source) DeleteSnapshot(ctx context.Context, name, state string) error {
 	switch v := s.volumes[name]; v.access {
 	case tracked:
 		s.release(ctx)
 		return s.tracker.SetMark(ctx, name, state, false)
+	case streamed:
+		return s.guest.Catalog.DeleteSnapshot(ctx, name, state)
 	case closed:
 		marks, is := s.store.Marks(name, v.stamp), func(other string) bool { return other == state }
 		marks.Clean, marks.Dirty = slices.DeleteFunc(marks.Clean, is), slices.DeleteFunc(marks.Dirty, is)
@@ -233,42 +263,51 @@ func (s *source) DeleteSnapshot(ctx context.Context, name, state string) error {
 // Hold first does everything that needs the target, so that the guest never waits for that.
 func (s *source) Hold(ctx context.Context, bases map[string]string, take func() error) error {
 	for name, v := range s.volumes {
-		if bases[name] != "" {
+		if bases[name] != "" || v.access == streamed {
 			continue
 		}
 		if err := s.fetchHashes(v); err != nil {
 			return fmt.Errorf("volume '%s': %w", name, err)
 		}
 	}
-	frozen := slices.Concat(s.having(snapshotted), s.having(spooled))
-	if s.tracker != nil {
-		frozen = nil
-	} else if err := s.sendAhead(ctx); err != nil {
-		return err
+	if s.tracker == nil {
+		if err := s.sendAhead(ctx); err != nil {
+			return err
+		}
 	}
 	if err := s.noteHold(func(*hold) {}); err != nil {
 		return err
 	}
-	if s.moment = time.Now(); len(frozen) == 0 {
-		return s.takeMoment(ctx, take)
+	var open []string
+	pause := false // a storage takes the snapshots of several volumes one after the other
+	for name, v := range s.volumes {
+		if v.isOpen {
+			open, pause = append(open, name), pause || v.access == streamed
+		}
 	}
-	err := s.kind.Freeze(ctx, s.guest, frozen)
-	if err == nil {
-		err = s.takeMoment(ctx, take)
+	switch s.moment = time.Now(); {
+	case len(open) == 0:
+		return s.spoolAfter(ctx, take)
+	case s.tracker != nil:
+		return s.spoolAfter(ctx, func() error { return s.tracker.Hold(ctx, s.having(tracked), pause && len(open) > 1, take) })
 	}
+	if pause { // the guest's agent would resume it
+		unlock, err := s.guest.Lock(ctx, s.job.VMID)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+	}
+	err := s.kind.Freeze(ctx, s.guest, open, func() error { return s.spoolAfter(ctx, take) })
 	err = errors.Join(err, s.kind.Release(context.WithoutCancel(ctx), s.guest))
-	s.say("the guest's writes were blocked for %.2f seconds", time.Since(s.moment).Seconds())
+	s.say("the guest's writes were blocked for at most %.2f seconds", time.Since(s.moment).Seconds())
 	return err
 }
 
-func (s *source) takeMoment(ctx context.Context, take func() error) error {
+// spoolAfter reads the spooled volumes right after the moment of the others is taken.
+func (s *source) spoolAfter(ctx context.Context, take func() error) error {
 	if err := take(); err != nil {
 		return err
-	}
-	if held := s.having(tracked); len(held) > 0 {
-		if err := s.tracker.Hold(ctx, held); err != nil {
-			return err
-		}
 	}
 	for _, name := range s.having(spooled) {
 		if err := s.fillSpool(ctx, s.volumes[name]); err != nil {

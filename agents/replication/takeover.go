@@ -37,9 +37,12 @@ func (k *keeper) takeOver(ctx context.Context) error {
 		return k.adopt(ctx, c, storages, running)
 	}
 	for _, d := range own.Disks {
-		if _, err := k.guest.Catalog.LookUp(ctx, d.Volume); err != nil {
+		if err := mustExist(ctx, k.guest.Catalog, d.Volume); err != nil {
 			return fmt.Errorf("the copy is damaged: %w", err)
 		}
+	}
+	if err := k.revert(ctx, own); err != nil {
+		return err
 	}
 	if err := k.recordDivergence(ctx, c, storages); err != nil {
 		return err
@@ -113,7 +116,11 @@ func useCopy(c *guest.Config, own replica.Copy, storages *section.Document) (rem
 		}
 		c.Main.Set(key, own.Disks[key].Line)
 	}
-	for _, name := range localSnapshots(c, storages) {
+	for _, name := range lostSnapshots(c, storages, func(volume, name string) bool {
+		return int64(c.Snapshots[name].Int(c.Kind, "snaptime")) <= own.Time && slices.ContainsFunc(slices.Collect(maps.Values(own.Disks)), func(d replica.Disk) bool {
+			return d.Source == volume && d.Volume == volume && slices.Contains(d.Snapshots, name)
+		})
+	}) {
 		removeSnapshot(c, name)
 		removed = append(removed, "snapshot "+name)
 	}
@@ -177,7 +184,7 @@ func (k *keeper) adopt(ctx context.Context, c *guest.Config, storages *section.D
 		return err
 	}
 	for _, d := range localDisks(c, storages) {
-		if _, err := k.guest.Catalog.LookUp(ctx, d.Volume); err != nil {
+		if err := mustExist(ctx, k.guest.Catalog, d.Volume); err != nil {
 			return fmt.Errorf("%s cannot start, because this node has no complete copy of it and %w; move its file back to node %s, or restore it from a backup", k.guest.Name(), err, r.Node)
 		}
 	}

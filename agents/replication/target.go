@@ -165,6 +165,8 @@ func (s *session) answer(ctx context.Context, q request) (a answer, err error) {
 			a.Placements, err = s.prepare(ctx, q.Offers)
 		case q.Ask == askBlocks && at != nil:
 			err = s.receive(ctx, at)
+		case q.Ask == askStream && at != nil:
+			err = s.receiveStream(ctx, at, q.Base, q.Snapshot)
 		case q.Ask == askCommit && q.Copy != nil:
 			err = s.commit(ctx, *q.Copy)
 		case q.Ask == askPurge:
@@ -224,7 +226,7 @@ func (s *session) receive(ctx context.Context, at *slot) error {
 func (s *session) commit(ctx context.Context, next replica.Copy) error {
 	keep := map[string]bool{}
 	for key, d := range next.Disks {
-		if at := s.slots[key]; at == nil || at.placement.Volume != d.Volume {
+		if at := s.slots[key]; at == nil || at.placement.Volume != d.Volume || at.Streamed && at.Base != next.State {
 			return fmt.Errorf("%s: '%s' is not a volume of this run", key, d.Volume)
 		}
 		keep[d.Volume] = true

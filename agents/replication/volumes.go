@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
@@ -81,40 +82,39 @@ func Select(c *guest.Config, storages *section.Document, check func(volume strin
 			s.Omitted = append(s.Omitted, fmt.Sprintf("%s (%s): it is a pending change", v.Key, v.Volume))
 		}
 	}
-	for _, name := range localSnapshots(c, storages) {
-		s.Omitted = append(s.Omitted, fmt.Sprintf("snapshot %s: a copy has only the current state", name))
-	}
 	if state := c.Main.Get("vmstate"); holding.IsLocal(state, storages) {
 		s.Omitted = append(s.Omitted, fmt.Sprintf("vmstate (%s): saved memory is not replicated", state))
 	}
 	return s, nil
 }
 
-// localSnapshots returns the snapshots of a guest that need volumes of its node.
-func localSnapshots(c *guest.Config, storages *section.Document) (names []string) {
+// lostSnapshots returns the snapshots of a guest that need something of its node which a copy lacks.
+func lostSnapshots(c *guest.Config, storages *section.Document, has func(volume, snapshot string) bool) (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(c.Snapshots)) {
 		s := c.Snapshots[name]
-		if holding.IsLocal(s.Get("vmstate"), storages) || slices.ContainsFunc(drivesOf(c, s), func(v guest.Volume) bool { return isLocal(v, storages) }) {
+		if holding.IsLocal(s.Get("vmstate"), storages) || slices.ContainsFunc(drivesOf(c, s), func(v guest.Volume) bool {
+			return isLocal(v, storages) && v.Bus != "unused" && !v.IsCDROM() && !has(v.Volume, name)
+		}) {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// checkVolume refuses a volume that cannot be replicated for a guest.
-func checkVolume(catalog storage.Catalog, vmid uint32, volume string) error {
+// checkVolume refuses a volume that cannot be replicated by a job.
+func checkVolume(catalog storage.Catalog, j replica.Job, volume string) error {
 	at, err := catalog.Locate(volume)
 	switch {
 	case err != nil:
 		return err
 	case at.Volume.Content != storage.Images:
 		return errors.New("it is not a disk image")
-	case at.Volume.VMID != vmid:
+	case at.Volume.VMID != j.VMID:
 		return fmt.Errorf("it belongs to guest %d", at.Volume.VMID)
 	case at.Volume.IsBase:
 		return errors.New("it is the base volume of a template")
-	case at.Volume.Format == storage.Subvol:
-		return errors.New("it is a directory, not an image")
+	case at.Volume.Format == storage.Subvol && !isStreamed(catalog, volume, j):
+		return errors.New("a directory can only be replicated from ZFS to ZFS, or from Btrfs to Btrfs")
 	}
 	return nil
 }

@@ -16,7 +16,8 @@ import (
 )
 
 // A Replicator runs a replication job for the task that migrates its guest, and returns the copy.
-type Replicator func(ctx context.Context, j job.Job, run replica.Job) (replica.Copy, error)
+// inPlace says that the target has the copies of the running guest's volumes open, so they must not be replaced.
+type Replicator func(ctx context.Context, j job.Job, run replica.Job, inPlace bool) (replica.Copy, error)
 
 type replicatorKey struct{}
 
@@ -39,17 +40,17 @@ func (j transfer) findReplication(ctx context.Context, p *Plan) error {
 		return nil
 	}
 	if p.mapping == "" || p.mapping == run.Storage || p.mapping == Same && run.Storage == "" {
-		p.replication, p.mapping = &run, run.Storage
+		p.replication, p.mapping, p.copied = &run, run.Storage, r.Copies[p.Target]
 	}
 	return nil
 }
 
-// markReplicated finds the volumes that travel by a replication run. The copy has no snapshots, and
-// a running TPM brings its state itself.
+// markReplicated finds the volumes that travel by a replication run. Only a copy that came as snapshot
+// streams has snapshots, and a running TPM brings its state itself.
 func (p *Plan) markReplicated() {
 	for _, u := range uses(p.Config) {
 		for i, c := range p.Cargo {
-			if p.replication != nil && u.main && c.Volume == u.Volume.Volume && schema.IsTrue(u.Options["replicate"], true) && !c.Snapshots && !(c.State && c.Open) {
+			if p.replication != nil && u.main && c.Volume == u.Volume.Volume && schema.IsTrue(u.Options["replicate"], true) && (!c.Snapshots || p.hasSnapshots(c.Volume)) && !(c.State && c.Open) {
 				p.Cargo[i].Replicated = true
 			}
 		}
@@ -57,6 +58,16 @@ func (p *Plan) markReplicated() {
 	if !slices.ContainsFunc(p.Cargo, func(c Cargo) bool { return c.Replicated }) {
 		p.replication = nil
 	}
+}
+
+// hasSnapshots reports whether the copy of a volume has its snapshots.
+func (p *Plan) hasSnapshots(volume string) bool {
+	for _, d := range p.copied.Disks {
+		if d.Source == volume && len(d.Snapshots) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Replicate brings the copy on the target up to date, if the guest moves by it. The last call has to
@@ -67,7 +78,8 @@ func (m *Move) Replicate(ctx context.Context) (err error) {
 	}
 	run := *m.replication
 	run.Rate = rateOf(m.Limit)
-	if m.copied, err = ctx.Value(replicatorKey{}).(Replicator)(ctx, m.Job, run); err != nil {
+	defer func() { m.isAwaited = m.live != nil }()
+	if m.copied, err = ctx.Value(replicatorKey{}).(Replicator)(ctx, m.Job, run, m.isAwaited); err != nil {
 		return err
 	}
 	copies := map[string]string{}
@@ -77,7 +89,7 @@ func (m *Move) Replicate(ctx context.Context) (err error) {
 	for i, c := range m.Cargo {
 		switch before, now := m.moved[c.Volume], copies[c.Volume]; {
 		case !c.Replicated:
-		case before != "" && now != before:
+		case before != "" && now != before, c.Snapshots && !m.hasSnapshots(c.Volume):
 			return errors.New("the copy of '" + c.Volume + "' was replaced during the migration")
 		case now == "":
 			m.Cargo[i].Replicated = false
@@ -106,23 +118,25 @@ func (m *Move) noteDeparture(ctx context.Context, keepsRecords bool) error {
 }
 
 // leftBehind describes the replicated volumes of this node as a copy. It is incomplete if one of them
-// has snapshots, and so is deleted.
+// has snapshots that the copy lacked, and so is deleted.
 func (m *Move) leftBehind() replica.Copy {
 	if m.replication == nil {
 		return replica.Copy{}
 	}
-	left := replica.Copy{Job: m.replication.ID, Time: time.Now().Unix(), Omitted: m.copied.Omitted, Disks: map[string]replica.Disk{}}
+	left := replica.Copy{Job: m.replication.ID, Time: time.Now().Unix(), State: m.copied.State, Omitted: m.copied.Omitted, Disks: map[string]replica.Disk{}}
 	for key, d := range m.copied.Disks {
-		if !slices.ContainsFunc(m.Cargo, func(c Cargo) bool { return c.Volume == d.Source && c.Snapshots }) {
-			left.Disks[key] = replica.Disk{Volume: d.Source, Source: m.moved[d.Source], Line: m.Config.Main.Get(key)}
+		if !slices.ContainsFunc(m.Cargo, func(c Cargo) bool { return c.Volume == d.Source && c.Snapshots && !c.Replicated }) {
+			left.Disks[key] = replica.Disk{Volume: d.Source, Source: m.moved[d.Source], Line: m.Config.Main.Get(key), Snapshots: d.Snapshots}
 		}
 	}
-	if len(left.Disks) < len(m.copied.Disks) {
+	// After a live migration, a volume that came as snapshot streams is newer than its last snapshot.
+	ahead := m.live != nil && slices.ContainsFunc(m.Cargo, func(c Cargo) bool { return m.hasSnapshots(c.Volume) })
+	if ahead || len(left.Disks) < len(m.copied.Disks) {
 		left.Unfinished = map[string]string{}
 		for key, d := range left.Disks {
 			left.Unfinished[key] = d.Volume
 		}
-		left.Time, left.Disks = 0, nil
+		left.Time, left.State, left.Disks = 0, "", nil
 	}
 	return left
 }

@@ -13,7 +13,6 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
-	"etcpve/agents/guest/replica"
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
@@ -48,7 +47,8 @@ type Move struct {
 	ended  chan error // of the other node's task
 	moved  map[string]string
 	bases  map[string]string // by volume, the last snapshot that the other node has
-	copied replica.Copy      // by the last replication run
+
+	isAwaited bool // the first replication run is over, and the other node is about to open the copies
 }
 
 // migrate sends the guest to another node.

@@ -47,8 +47,9 @@ type Tracker interface {
 	Volumes(ctx context.Context) (map[string]Tracked, error)
 	// SetMark begins or ends the tracking of a volume's writes under a name.
 	SetMark(ctx context.Context, volume, name string, on bool) error
-	// Hold keeps all volumes readable as they are at one moment, while the guest goes on.
-	Hold(ctx context.Context, volumes []string) error
+	// Hold keeps volumes readable as they are at one moment, while the guest goes on. It calls before
+	// just ahead of that moment; with pause, the guest does not run in between.
+	Hold(ctx context.Context, volumes []string, pause bool, before func() error) error
 	// Read passes on a held volume: the blocks written since a mark, or all for "".
 	Read(ctx context.Context, volume, since string, to Sink) error
 }

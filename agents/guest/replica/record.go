@@ -69,6 +69,9 @@ type Disk struct {
 	Volume string `json:"volume"`           // on the node of the copy
 	Source string `json:"source,omitempty"` // the volume that it was copied from
 	Line   string `json:"line"`             // the value of its key at the time of the copy, naming Volume
+
+	// Snapshots are those that the volume has, if it came as snapshot streams.
+	Snapshots []string `json:"snapshots,omitempty"`
 }
 
 // A Departure is a migration that is about to hand the guest over.

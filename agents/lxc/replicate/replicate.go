@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -36,15 +37,21 @@ func PID(j job.Job) int {
 	return r.Init.PID
 }
 
-// Freeze flushes the file systems of volumes, and blocks writes to them until Release. Reads go on.
-func Freeze(_ context.Context, j job.Job, volumes []string) error {
+// Freeze flushes the file systems of volumes, and blocks writes to them while do runs. Reads go on.
+// A directory has no file system of its own, so beside other volumes it needs the processes frozen.
+func Freeze(ctx context.Context, j job.Job, volumes []string, do func() error) error {
 	r, err := recordOf(j)
 	if err != nil {
 		return err
 	}
 	var mounts []*os.File
+	processes := false
 	for _, v := range guest.Volumes(layout.LXC, r.Section()) {
 		if !slices.Contains(volumes, v.Volume) {
+			continue
+		}
+		if format, _ := j.Catalog.Format(v.Volume); format == storage.Subvol { // openMount reports an unknown volume
+			processes = len(volumes) > 1
 			continue
 		}
 		mount, err := openMount(j, r.Init.PID, v)
@@ -55,12 +62,19 @@ func Freeze(_ context.Context, j job.Job, volumes []string) error {
 		mounts = append(mounts, mount)
 		_ = unix.Syncfs(int(mount.Fd())) // most of it, while the container goes on
 	}
+	if processes {
+		if err := freezeProcesses(ctx, j); err != nil {
+			return err
+		}
+	}
 	for _, mount := range mounts {
 		if err := unix.IoctlSetInt(int(mount.Fd()), freeze, 0); err != nil {
 			return fmt.Errorf("cannot freeze the file system at %s: %w", mount.Name(), err)
 		}
+		// The descriptor also works if the container ends meanwhile. Release reports a failure.
+		defer func() { _ = unix.IoctlSetInt(int(mount.Fd()), thaw, 0) }()
 	}
-	return nil
+	return do()
 }
 
 // Release thaws all file systems of a container, also those that a process has frozen which has died.
@@ -79,7 +93,25 @@ func Release(ctx context.Context, j job.Job) error {
 		}
 		mount.Close()
 	}
-	return errors.Join(err, ctx.Err())
+	if _, e := os.Stat(frozenFile(j)); e == nil && err == nil {
+		err = errors.Join(j.Guest.Freeze(ctx, j.VMID, true), os.Remove(frozenFile(j)))
+	}
+	return err
+}
+
+// frozenFile exists while a run may have the container's processes frozen.
+func frozenFile(j job.Job) string {
+	return record.Dir(j.Guest.(node.Node).RunDir).File(j.VMID, "frozen")
+}
+
+func freezeProcesses(ctx context.Context, j job.Job) error {
+	if status, err := j.Guest.(node.Node).Status(ctx, j.VMID); err != nil || status != "running" {
+		return err
+	}
+	if err := os.WriteFile(frozenFile(j), nil, 0o600); err != nil {
+		return err
+	}
+	return j.Guest.Freeze(ctx, j.VMID, false)
 }
 
 // openMount opens the mount point of a volume in a running container. The container controls its

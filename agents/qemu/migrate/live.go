@@ -61,7 +61,7 @@ func (l live) Check(p *move.Plan, localDisks bool) error {
 		case !c.Open && !c.Snapshots:
 		case !localDisks:
 			return fmt.Errorf("can't live migrate attached local disks without with-local-disks option ('%s')", c.Volume)
-		case c.Snapshots:
+		case c.Snapshots && !c.Replicated:
 			return fmt.Errorf("online storage migration not possible if snapshot exists ('%s')", c.Volume)
 		case o.Bool("snapshot", false):
 			return fmt.Errorf("can't live migrate '%s': with snapshot=1, the guest's writes are not stored in its volume", c.Key)

@@ -71,7 +71,7 @@ func (t *tracker) SetMark(ctx context.Context, volume, name string, on bool) err
 // frozenFile exists in the VM's run directory while a run may have its file systems frozen.
 func frozenFile(vm node.Node, vmid uint32) string { return cmdline.RunFile(vm.RunDir, vmid, "frozen") }
 
-func (t *tracker) Hold(ctx context.Context, volumes []string) error {
+func (t *tracker) Hold(ctx context.Context, volumes []string, pause bool, before func() error) error {
 	var disks []*fleece.Disk
 	for _, volume := range volumes {
 		m := fleece.Moment{Talk: t.talk, Dir: t.scratch(volume)}
@@ -83,8 +83,40 @@ func (t *tracker) Hold(ctx context.Context, volumes []string) error {
 	if err := t.freeze(ctx); err != nil {
 		return err
 	}
-	err := fleece.Moment{Talk: t.talk}.Begin(ctx, disks)
+	begin := func() error {
+		if err := before(); err != nil || len(disks) == 0 {
+			return err
+		}
+		return fleece.Moment{Talk: t.talk}.Begin(ctx, disks)
+	}
+	var err error
+	if pause {
+		err = t.whilePaused(ctx, begin)
+	} else {
+		err = begin()
+	}
 	return errors.Join(err, thaw(context.WithoutCancel(ctx), t.vm, t.vmid))
+}
+
+// whilePaused stops the CPUs of a VM that runs. If this process dies meanwhile, the VM's agent resumes it.
+func (t *tracker) whilePaused(ctx context.Context, do func() error) error {
+	unlock, err := t.vm.Lock(ctx, t.vmid)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if status, err := t.vm.Status(ctx, t.vmid); err != nil {
+		return err
+	} else if status != "running" {
+		return do()
+	}
+	began := time.Now()
+	if err = t.talk(ctx, "stop", nil, nil); err == nil {
+		err = do()
+	}
+	err = errors.Join(err, t.talk(context.WithoutCancel(ctx), "cont", nil, nil))
+	t.say("the guest was paused for %.2f seconds", time.Since(began).Seconds())
+	return err
 }
 
 // freeze has the guest agent flush and freeze the file systems, if the VM has one.

@@ -5,7 +5,7 @@ import (
 	"etcpve/cfs/format/section"
 )
 
-// Jobs is jobs.cfg: backups and realm synchronisations on a schedule.
+// Jobs is jobs.cfg: backups, snapshots and realm synchronisations on a schedule.
 var Jobs = &section.Definition{
 	ID: length(0, 64, named("pve-configid")),
 	Base: schema.Keys{
@@ -40,6 +40,7 @@ var Jobs = &section.Definition{
 		"pool":            text().Help("Back up all guests in this pool."),
 		"protected":       needs("storage", boolean()).Help("Protect the backup from deletion and pruning."),
 		"prune-backups":   properties(pruneBackups).Help("Retention settings, such as keep-last=3,keep-weekly=4. They override the retention settings of the storage."),
+		"prune-snapshots": properties(pruneBackups).Help("Which of its snapshots a snapshot job keeps, such as keep-last=24,keep-daily=7. By default it keeps all."),
 		"quiet":           boolean().Help("Do not print the backup's log on the terminal."),
 		"realm":           length(0, 32, named("pve-realm")).Help("The LDAP or Active Directory realm to synchronize."),
 		"remove":          boolean().Help("Prune old backups according to the retention settings. With 0, nothing is pruned, and a backup that would exceed the limit is refused."),
@@ -64,6 +65,7 @@ var Jobs = &section.Definition{
 	Types: kinds(map[string]string{
 		"pull":       "comment? enabled? from node? repeat-missed? schedule storage vmid?",
 		"realm-sync": "comment? enable-new? enabled? realm! remove-vanished? schedule scope",
+		"snapshot":   "comment? enabled? prune-snapshots? repeat-missed? schedule vmid",
 		"vzdump":     "all? bwlimit? comment? compress? dumpdir? enabled? exclude? exclude-path? fleecing? ionice? lockwait? mailnotification? mailto? mode? node? notes-template? notification-mode? pbs-change-detection-mode? performance? pigz? pool? protected? prune-backups? quiet? remove? repeat-missed? schedule script? stdexcludes? stop? stopwait? storage? tmpdir? verify? vmid? zstd?",
 	}),
 }

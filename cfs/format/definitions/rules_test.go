@@ -38,6 +38,7 @@ var deliberate = map[string]string{
 	"jobs full: is missing":             "no type takes it",
 	"jobs purge: is missing":            "no type takes it",
 	"jobs verify":                       "a setting of our own",
+	"jobs prune-snapshots":              "snapshot jobs are our own",
 	"jobs from":                         "copies of backups are jobs of our own",
 	"replication max-age":               "a setting of our own",
 	"replication target-storage":        "a setting of our own",

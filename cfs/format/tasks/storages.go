@@ -82,6 +82,10 @@ func backupTypes() []Type {
 			"prune-backups": retention.Help("Retention settings, such as keep-last=3,keep-weekly=4. They override the retention settings of the storage."),
 			"vmid":          VMID().Help("Consider only the backups of the guest with this VMID."),
 		}},
+		{Name: "snapshotjob", Text: "Snapshot guests of the node, and delete the job's snapshots that its retention rule does not keep.",
+			ID: schema.Named("pve-configid").Must().Help("ID of the snapshot job."), Extra: schema.Keys{
+				"vmid": schema.Named("pve-vmid-list").Must().Help("The guests; those on other nodes are skipped."), "prune-snapshots": definitions.Jobs.Base["prune-snapshots"],
+			}},
 		{Name: "garbage_collection", Text: "Delete the chunks of a datastore that no backup uses.", Extra: store, Aliases: byID},
 		{Name: "verify", Text: "Verify the chunks of a datastore.", Aliases: byID,
 			Extra: store.With(schema.Keys{"volume": schema.Text().Help("Verify only this backup, given without the storage name.")})},

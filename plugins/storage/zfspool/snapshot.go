@@ -34,12 +34,17 @@ func (p Plugin) snapshots(ctx context.Context, c *storage.Config, v storage.Volu
 	return names, err
 }
 
-// RollbackPossible names the newer states that ZFS would have to destroy.
+// RollbackPossible names the newer states that ZFS would have to destroy, except for those of replication jobs.
 func (p Plugin) RollbackPossible(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
 	names, err := p.snapshots(ctx, c, v)
 	if err != nil {
 		return err
 	}
+	return rollbackPossible(v, names, name)
+}
+
+func rollbackPossible(v storage.Volume, names []string, name string) error {
+	names = slices.DeleteFunc(names, func(other string) bool { return other != name && strings.HasPrefix(other, storage.ReplicationPrefix) })
 	i := slices.Index(names, name)
 	switch {
 	case i < 0:
@@ -52,8 +57,17 @@ func (p Plugin) RollbackPossible(ctx context.Context, c *storage.Config, v stora
 
 // Rollback returns a volume to its newest state.
 func (p Plugin) Rollback(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
-	if err := p.RollbackPossible(ctx, c, v, name); err != nil {
+	names, err := p.snapshots(ctx, c, v)
+	if err == nil {
+		err = rollbackPossible(v, slices.Clone(names), name)
+	}
+	if err != nil {
 		return err
+	}
+	for _, newer := range names[slices.Index(names, name)+1:] { // of replication jobs
+		if err := p.DeleteSnapshot(ctx, c, v, newer); err != nil {
+			return err
+		}
 	}
 	if err := p.do(ctx, "zfs", "rollback", set(c, v.File)+"@"+name); err != nil || v.Format != "subvol" {
 		return err

@@ -161,7 +161,7 @@ func (m Moment) copy(ctx context.Context, d Disk, socket, command string, args m
 	if err := m.Talk(ctx, command, args, nil); err != nil {
 		return err
 	}
-	for {
+	for wait := 2 * time.Millisecond; ; wait = min(2*wait, poll) { // a copy of few changes ends at once
 		all, err := m.set().List(ctx)
 		if err != nil {
 			return err
@@ -187,7 +187,7 @@ func (m Moment) copy(ctx context.Context, d Disk, socket, command string, args m
 			return m.Talk(ctx, "job-dismiss", map[string]any{"id": name}, nil)
 		}
 		select {
-		case <-time.After(poll):
+		case <-time.After(wait):
 		case <-ctx.Done():
 			return ctx.Err()
 		}

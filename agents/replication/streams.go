@@ -1,0 +1,231 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"path"
+	"slices"
+	"strings"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/view"
+)
+
+// isStreamed reports whether a volume travels as its storage's own snapshot streams: on ZFS and
+// Btrfs, to a storage of the same type.
+func isStreamed(catalog storage.Catalog, volume string, j replica.Job) bool {
+	at, r := catalog.Replicator(volume)
+	if r == nil || j.Storage == "" {
+		return r != nil
+	}
+	catalog.Node = j.Target
+	there, _, err := catalog.Find(j.Storage)
+	return err == nil && there.Type == at.Config.Type
+}
+
+// snapshotIDs returns the snapshots of a volume; none if it does not exist, or its storage has no streams.
+func snapshotIDs(ctx context.Context, catalog storage.Catalog, volume string) ([]storage.SnapshotID, error) {
+	at, r := catalog.Replicator(volume)
+	if r == nil {
+		return nil, nil
+	}
+	if there, err := exists(ctx, catalog, volume); err != nil || !there {
+		return nil, err
+	}
+	return r.SnapshotIDs(ctx, at.Config, at.Volume)
+}
+
+func namesOf(snapshots []storage.SnapshotID) (names []string) {
+	for _, s := range snapshots {
+		names = append(names, s.Name)
+	}
+	return names
+}
+
+// sendStreams sends the snapshots of a volume that follow base, one after the other, up to that of the run.
+func (s *source) sendStreams(ctx context.Context, v *volume, base, state string) (err error) {
+	at, r := s.guest.Catalog.Replicator(v.drive.Volume)
+	if v.snapshots, err = snapshotIDs(ctx, s.guest.Catalog, v.drive.Volume); err != nil {
+		return err
+	}
+	names := namesOf(v.snapshots)
+	for _, name := range names[slices.Index(names, base)+1:] {
+		q := request{Ask: askStream, Key: v.drive.Key, Base: base, Snapshot: name}
+		if err := s.uploadFor(ctx, q, func(ctx context.Context, to io.Writer) error {
+			return r.SendSnapshot(ctx, at.Config, at.Volume, q.Base, name, to)
+		}); err != nil {
+			return fmt.Errorf("snapshot '%s': %w", name, err)
+		}
+		if base = name; name == state {
+			return nil
+		}
+	}
+	return fmt.Errorf("the snapshot '%s' has disappeared", state)
+}
+
+// common returns the snapshots of a volume of this node that the source has too, in the source's order.
+func (s *session) common(ctx context.Context, volume string, o offer) ([]string, error) {
+	if !strings.HasPrefix(volume, o.Storage+":") {
+		return nil, nil
+	}
+	own, err := snapshotIDs(ctx, s.guest.Catalog, volume)
+	if err != nil || len(own) == 0 {
+		return nil, err
+	}
+	if users, err := s.guest.Catalog.Users(ctx, volume); err != nil || users.Others {
+		return nil, errors.Join(err, fmt.Errorf("another guest uses the copy '%s'", volume))
+	}
+	return namesOf(slices.DeleteFunc(slices.Clone(o.Snapshots), func(id storage.SnapshotID) bool { return !slices.Contains(own, id) })), nil
+}
+
+// placeStream finds a volume that shares a snapshot with the source's, or else the name for a new one.
+func (s *session) placeStream(ctx context.Context, at *slot, own replica.Copy, d replica.Disk) error {
+	same, _, err := s.nameFor(at.Storage, strings.TrimSuffix(at.File, path.Ext(at.File)), at.Format)
+	if err != nil {
+		return err
+	}
+	for _, volume := range []string{d.Volume, own.Unfinished[at.Key], same} {
+		common, err := s.common(ctx, volume, at.offer)
+		if err != nil {
+			return err
+		}
+		_, r := s.guest.Catalog.Replicator(volume)
+		switch {
+		case len(common) == 0:
+		case volume == d.Volume && slices.Contains(common, own.State):
+			at.placement = placement{Volume: volume, Base: own.State}
+			return nil
+		case volume == d.Volume && r.IsLinear(): // an older base would destroy the complete copy
+		case volume == d.Volume || volume == own.Unfinished[at.Key]:
+			at.placement = placement{Volume: volume, Base: common[len(common)-1]}
+			return nil
+		case !slices.Contains(slices.Concat(own.Volumes(), own.Obsolete), volume) && strings.HasPrefix(common[len(common)-1], storage.ReplicationPrefix):
+			s.note("continuing the copy '%s', which an earlier job has made", volume)
+			at.placement = placement{Volume: volume, Base: common[len(common)-1]}
+			return s.claim(ctx, at.Key, volume)
+		}
+	}
+	if at.placement.Volume, err = s.freeName(ctx, at.offer, same); err != nil {
+		return err
+	}
+	at.Empty = true
+	if err := s.claim(ctx, at.Key, at.placement.Volume); err != nil {
+		return err
+	}
+	return s.seedStream(ctx, at)
+}
+
+// freeName returns a volume ID that neither exists nor is promised to another volume, preferably same.
+func (s *session) freeName(ctx context.Context, o offer, same string) (string, error) {
+	config, plugin, err := s.storageFor(ctx, o)
+	if err != nil {
+		return "", err
+	}
+	all, err := plugin.List(ctx, config, storage.Query{Content: storage.Images, VMID: s.guest.VMID})
+	var taken []string
+	for _, i := range all {
+		taken = append(taken, path.Base(i.Name))
+	}
+	for _, other := range s.slots {
+		_, name, _ := strings.Cut(other.placement.Volume, ":")
+		taken = append(taken, path.Base(name))
+	}
+	if _, name, _ := strings.Cut(same, ":"); err != nil || !slices.Contains(taken, path.Base(name)) {
+		return same, err
+	}
+	if isCloudInit(same) { // which has a fixed name, and holds only generated data
+		return same, s.guest.Catalog.Free(ctx, same)
+	}
+	prefix, _, _ := strings.Cut(o.File, "-")
+	stem, err := storage.FreeName(prefix, s.guest.VMID, "", taken)
+	if err != nil {
+		return "", err
+	}
+	volume, _, err := s.nameFor(o.Storage, stem, o.Format)
+	return volume, err
+}
+
+// seedStream fills a new volume with the snapshots that the source shares with the volume on which
+// the guest ran here before a takeover.
+func (s *session) seedStream(ctx context.Context, at *slot) error {
+	record, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	if err != nil {
+		return err
+	}
+	for _, kept := range slices.Backward(record.Kept[s.node.Name]) {
+		common, _ := s.common(ctx, kept, at.offer) // if it cannot be used, all is sent
+		from, r := s.guest.Catalog.Replicator(kept)
+		to, _ := s.guest.Catalog.Replicator(at.placement.Volume)
+		for _, name := range common {
+			in, out := io.Pipe()
+			sent := make(chan error, 1)
+			go func() {
+				err := r.SendSnapshot(ctx, from.Config, from.Volume, at.Base, name, out)
+				out.CloseWithError(err)
+				sent <- err
+			}()
+			err := r.ReceiveSnapshot(ctx, to.Config, to.Volume, at.Base, name, in)
+			if in.Close(); errors.Join(err, <-sent) != nil {
+				return fmt.Errorf("cannot copy '%s', which is kept from before the takeover (delete it with 'pvesm free' if space is short): %w", kept, errors.Join(err, ctx.Err()))
+			}
+			at.Base, at.Empty = name, false
+		}
+		if len(common) > 0 {
+			return nil
+		}
+	}
+	return nil
+}
+
+// receiveStream adds a snapshot to a volume of the copy. The snapshot of the complete copy stays.
+func (s *session) receiveStream(ctx context.Context, at *slot, base, name string) error {
+	to, r := s.guest.Catalog.Replicator(at.placement.Volume)
+	if r == nil || base != at.Base || strings.ContainsAny(name, "/@") || name == "" {
+		return fmt.Errorf("'%s' cannot take the snapshot '%s' on top of '%s'", at.placement.Volume, name, base)
+	}
+	if base != "" {
+		own, err := snapshotIDs(ctx, s.guest.Catalog, at.placement.Volume)
+		if err == nil && name != base && slices.Contains(namesOf(own), name) { // of an interrupted run, or another one of that name
+			err = s.guest.Catalog.DeleteSnapshot(ctx, at.placement.Volume, name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	from := s.conn.Reader(math.MaxInt64)
+	if err := r.ReceiveSnapshot(ctx, to.Config, to.Volume, base, name, from); err != nil {
+		return fmt.Errorf("cannot store the data for '%s': %w", at.placement.Volume, err)
+	}
+	at.Base = name
+	_, err := io.Copy(io.Discard, from) // the stream's end
+	return err
+}
+
+// revert gives the streamed volumes of a complete copy the content of its state, and deletes the
+// snapshots that their sources did not have then. It may be repeated.
+func (k *keeper) revert(ctx context.Context, own replica.Copy) error {
+	for _, d := range own.Disks {
+		at, r := k.guest.Catalog.Replicator(d.Volume)
+		if r == nil || !slices.Contains(d.Snapshots, own.State) {
+			continue
+		}
+		err := at.Plugin.Activate(ctx, at.Config)
+		if err == nil {
+			err = r.Revert(ctx, at.Config, at.Volume, own.State)
+		}
+		all, e := snapshotIDs(ctx, k.guest.Catalog, d.Volume)
+		for _, name := range namesOf(all) {
+			if err == nil && name != own.State && !slices.Contains(d.Snapshots, name) {
+				err = k.guest.Catalog.DeleteSnapshot(ctx, d.Volume, name)
+			}
+		}
+		if err = errors.Join(err, e); err != nil {
+			return fmt.Errorf("cannot return the copy '%s' to its snapshot '%s': %w", d.Volume, own.State, err)
+		}
+	}
+	return nil
+}

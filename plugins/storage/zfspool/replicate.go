@@ -1,0 +1,61 @@
+package zfspool
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"etcpve/agents/kit/host"
+	"etcpve/agents/storage"
+)
+
+var _ storage.Replicator = Plugin{}
+
+// Replicates holds for all volumes of guests.
+func (Plugin) Replicates(v storage.Volume) bool { return v.Content == storage.Images }
+
+// IsLinear holds, because a dataset has one line of snapshots.
+func (Plugin) IsLinear() bool { return true }
+
+// SnapshotIDs returns the snapshots of a volume with their GUIDs.
+func (p Plugin) SnapshotIDs(ctx context.Context, c *storage.Config, v storage.Volume) (all []storage.SnapshotID, err error) {
+	rows, err := p.ask(ctx, "zfs", "list", "-Hp", "-d", "1", "-t", "snapshot", "-s", "createtxg", "-o", "name,guid", set(c, v.File))
+	for _, row := range rows {
+		_, name, ok := strings.Cut(row[0], "@")
+		if !ok || len(row) != 2 {
+			return nil, fmt.Errorf("cannot understand this output of 'zfs list': %q", row)
+		}
+		all = append(all, storage.SnapshotID{Name: name, ID: row[1]})
+	}
+	return all, err
+}
+
+// SendSnapshot sends a snapshot with the properties of its dataset, such as the quota.
+func (p Plugin) SendSnapshot(ctx context.Context, c *storage.Config, v storage.Volume, base, name string, to io.Writer) error {
+	argv := []string{"zfs", "send", "-p"}
+	if base != "" {
+		argv = append(argv, "-i", set(c, v.File)+"@"+base)
+	}
+	_, err := p.run.Run(ctx, host.Command{Argv: append(argv, set(c, v.File)+"@"+name), Output: to})
+	return err
+}
+
+// ReceiveSnapshot first deletes the snapshots that are newer than base. Without a base, ZFS refuses
+// a dataset that exists.
+func (p Plugin) ReceiveSnapshot(ctx context.Context, c *storage.Config, v storage.Volume, base, _ string, from io.Reader) error {
+	argv := []string{"zfs", "recv", "-u"}
+	if base != "" {
+		if err := p.do(ctx, "zfs", "rollback", "-r", set(c, v.File)+"@"+base); err != nil {
+			return err
+		}
+		argv = append(argv, "-F")
+	}
+	_, err := p.run.Run(ctx, host.Command{Argv: append(argv, set(c, v.File)), Input: from})
+	return err
+}
+
+// Revert rolls a volume back, and deletes the newer snapshots.
+func (p Plugin) Revert(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
+	return p.do(ctx, "zfs", "rollback", "-r", set(c, v.File)+"@"+name)
+}
