@@ -103,7 +103,7 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	t.Cleanup(n.end)
 	n.must(exec.Command("go", "build", "-o", n.dir+"/pveagent", ".").Run())
 	n.plain()
-	for _, dir := range []string{"priv/lock", "firewall", "ha", "sdn", "sdn", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
+	for _, dir := range []string{"priv/lock", "firewall", "ha", "sdn", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
 	}
 	for path, text := range map[string]string{

@@ -33,7 +33,7 @@ var readersOfFiles = map[string]string{
 	noeffect.VM:                     "agents/qemu agents/guest agents/rest/console agents/firewall agents/network agents/ha cfs/format/guest",
 	noeffect.Container:              "agents/lxc agents/guest agents/rest/console agents/firewall agents/network cfs/format/guest",
 	noeffect.Node:                   "agents/node agents/guest agents/qemu agents/network",
-	"datacenter.cfg":                "agents",
+	"datacenter.cfg":                "cfs/format/sdn agents",
 	"storage.cfg":                   "agents/storage plugins/storage agents/backup agents/guest agents/qemu agents/pveagent",
 	"jobs.cfg":                      "agents/backup agents/guest/autosnap agents/kit/jobs agents/access agents/storage agents/lxc/dump agents/qemu/dump agents/guest/job",
 	"replication.cfg":               "agents/replication agents/guest/replica",
@@ -58,7 +58,7 @@ var partners = map[string]string{
 	"agents/storage":  "plugins/storage",
 	"agents/backup":   "agents/lxc/dump agents/qemu/dump agents/guest/job",
 	"agents/access":   "plugins/realm",
-	"agents/network":  "cfs/format/interfaces",
+	"agents/network":  "cfs/format/sdn plugins/ipam plugins/dns cfs/format/interfaces",
 	"agents/firewall": "cfs/format/firewall",
 	"agents/node":     "agents/guest/bulk",
 }
