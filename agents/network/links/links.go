@@ -7,7 +7,6 @@ package links
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -64,15 +63,6 @@ type Engine struct {
 type Result struct {
 	Steps    []Step
 	Problems []Problem
-}
-
-// Err joins the problems.
-func (r Result) Err() error {
-	var errs []error
-	for _, p := range r.Problems {
-		errs = append(errs, p)
-	}
-	return errors.Join(errs...)
 }
 
 // A session is an engine at work.

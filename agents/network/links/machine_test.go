@@ -3,6 +3,7 @@ package links
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -160,6 +161,15 @@ func (m *machine) set(short string) Result {
 		m.Fatalf("the second plan has %v, %v\n%s\nafter\n%s\nfor\n%s", err, again.Err(), steps(again), steps(r), short)
 	}
 	return r
+}
+
+// Err joins the problems.
+func (r Result) Err() error {
+	var errs []error
+	for _, p := range r.Problems {
+		errs = append(errs, p)
+	}
+	return errors.Join(errs...)
 }
 
 func steps(r Result) string {
