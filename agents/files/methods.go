@@ -66,6 +66,7 @@ func Table(o Options) []method.Method {
 		{At: "GET" + at + "/drift", Text: "List where the git repository, the files and the machines differ, with the agents' warnings and the status of GitOps.", Do: d.drift,
 			Needs: append(method.On("/", "Sys.Audit"), method.On("/vms", "VM.Audit")...)},
 		{At: "GET" + at + "/addresses", Text: "List the MAC addresses and static IP addresses in the configurations of guests.", Do: d.addresses, Columns: "vmid macs ips"},
+		{At: "GET" + at + "/leases", Text: "List the addresses that guests have taken from the DHCP servers of the SDN.", Do: d.leases, Needs: method.On("/sdn", "SDN.Audit"), Columns: "vnet ip mac node"},
 		{At: "GET" + at + "/rejected", Text: "List the saves that a node recently rejected, with the reasons.", Do: d.rejected, Columns: "time user file line key reason",
 			Keys: schema.Keys{"node": schema.Named("pve-node").Help("The node to query; by default, the node that receives the request.")}},
 		{At: "GET" + at + "/quorum", Text: "Show whether this node has quorum, which is required to save files. Every user may call this method.", Do: d.quorum},

@@ -118,3 +118,16 @@ func addressesOf(g layout.Guest, s *guest.Section) method.Record {
 	agent, _ := s.Values(g.Kind, "agent")
 	return method.Record{"vmid": int64(g.VMID), "macs": macs, "ips": ips, "bridges": bridges, "agent": method.Flag(schema.IsTrue(agent["enabled"], false))}
 }
+
+// leases lists the addresses that guests have taken from the DHCP servers of the SDN.
+func (d domain) leases(context.Context, *method.Call) (any, error) {
+	lines, err := d.statusLines("sdn/dhcp-leases")
+	all := []method.Record{}
+	for _, l := range lines {
+		node, isLease := strings.CutPrefix(fmt.Sprint(l["key"]), "lease on ")
+		if fields := strings.Fields(fmt.Sprint(l["value"])); isLease && len(fields) >= 3 {
+			all = append(all, method.Record{"node": node, "vnet": fields[0], "ip": fields[1], "mac": fields[2]})
+		}
+	}
+	return all, err
+}

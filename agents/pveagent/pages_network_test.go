@@ -8,6 +8,7 @@ func (v *visitor) hasLink(name string) bool {
 
 // appliesSDN builds a zone with a VNet and a subnet, which the node gets only when they are applied.
 func (v *visitor) appliesSDN() {
+	v.write("nodes/n1/qemu-server/140.conf", "name: routed\nmemory: 16\n")
 	v.does("#/sdn/zones", "Zones: Add", "zone=lab", "ipam=pve", "Add", ".", "VNets", "VNets: Add", "vnet=inner", "zone=lab", "Add", ".")
 	v.does("inner: Subnets", "Subnets: Add", "subnet=10.98.0.0/24", "gateway=10.98.0.1", "Add", "?10.98.0.1", "Close", "?10.98.0.0/24 (new)")
 	if v.hasLink("inner") {
@@ -15,10 +16,10 @@ func (v *visitor) appliesSDN() {
 	}
 	v.does("Apply", "Apply", ".", "!(new)")
 	v.await("the VNet's bridge", func() bool { return v.hasLink("inner") })
-	v.does("#/guest/200/hardware", "Add", "Network device", "net0.bridge=inner", "Add", ".", "#/sdn/topology")
-	v.until(`["n1", "lab", "inner", "200"].every((name) => all(".topology text").some((text) => text.textContent === name))`)
+	v.does("#/guest/140/hardware", "Add", "Network device", "net0.bridge=inner", "Add", ".", "#/sdn/topology")
+	v.until(`["n1", "lab", "inner", "140 routed"].every((name) => all(".topology text").some((text) => text.textContent === name))`)
 	v.does("Addresses", "?10.98.0.2")
-	v.until(`all("tbody a").some((guest) => guest.hash === "#/guest/200")`)
+	v.until(`all("tbody a").some((guest) => guest.hash === "#/guest/140")`)
 }
 
 // rollsNetworkBack adds a bridge, watches the countdown and rolls the change back; then it applies it again and keeps it.
