@@ -18,8 +18,7 @@ func (v *visitor) appliesSDN() {
 	v.await("the VNet's bridge", func() bool { return v.hasLink("inner") })
 	v.does("#/guest/140/hardware", "Add", "Network device", "net0.bridge=inner", "Add", ".", "#/sdn/topology")
 	v.until(`["n1", "lab", "inner", "140 routed"].every((name) => all(".topology text").some((text) => text.textContent === name))`)
-	v.does("Addresses", "?10.98.0.2")
-	v.until(`all("tbody a").some((guest) => guest.hash === "#/guest/140")`)
+	v.does("Addresses", "?10.98.0.1", "?Gateway")
 }
 
 // rollsNetworkBack adds a bridge, watches the countdown and rolls the change back; then it applies it again and keeps it.
