@@ -77,10 +77,10 @@ func runAgent(t *testing.T, name string) {
 	t.Fatal(a.Run(context.Background()))
 }
 
-func startAgent(t *testing.T, name string) {
+func startAgent(t *testing.T, name, config, addresses string) {
 	tree := "/run/" + name + "/tree"
 	shell(t, fmt.Sprintf("mkdir -p %s/sdn %[1]s/nodes/%s", tree, name))
-	for file, text := range map[string]string{".running-config": evpnConfig, "pve-ipam-state.json": evpnAddresses} {
+	for file, text := range map[string]string{".running-config": config, "pve-ipam-state.json": addresses} {
 		if err := os.WriteFile(filepath.Join(tree, "sdn", file), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +108,7 @@ func TestEVPNRoutesBetweenNodes(t *testing.T) {
 	// The first start of a program is slow here, and would use up the time that the agent gives FRR.
 	shell(t, "for program in /usr/lib/frr/zebra /usr/lib/frr/staticd /usr/lib/frr/bfdd /usr/lib/frr/bgpd vtysh; do $program --help; done")
 	for _, name := range []string{"n1", "n2"} {
-		startAgent(t, name)
+		startAgent(t, name, evpnConfig, evpnAddresses)
 		shell(t, "timeout 600 sh -c 'until [ -s /run/"+name+"/sdn/frr/loaded ]; do sleep 1; done'")
 	}
 	for n, g := range []struct{ name, node, vnet string }{{"web", "n1", "red1"}, {"db", "n2", "red2"}, {"stranger", "n2", "blue1"}} {
