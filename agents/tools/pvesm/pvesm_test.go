@@ -398,8 +398,13 @@ func TestGeneratedTextsAreCurrent(t *testing.T) {
 // of Proxmox VE's, and which of its commands are missing.
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 	clitest.Check(t, New(newPlace(t, "")), map[string]string{
-		"add: --serve is no option of Proxmox VE": "datastores are served",
-		"set: --serve is no option of Proxmox VE": "datastores are served",
+		"add: --serve is no option of Proxmox VE":     "datastores are served",
+		"set: --serve is no option of Proxmox VE":     "datastores are served",
+		"add: --server2 is no option of Proxmox VE":   "of glusterfs",
+		"add: --transport is no option of Proxmox VE": "of glusterfs",
+		"add: --volume is no option of Proxmox VE":    "of glusterfs",
+		"set: --server2 is no option of Proxmox VE":   "of glusterfs",
+		"set: --transport is no option of Proxmox VE": "of glusterfs",
 		"key export":           "the backup client has it there",
 		"key recover":          "the backup client has it there",
 		"file-restore list":    "the backup client has it there",
@@ -408,7 +413,7 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 		"pull":                 "datastores are copied",
 		"collect":              "datastores have no server that does it",
 		"check":                "datastores have no server that does it",
-		`add: <type> accepts string ["btrfs" "cephfs" "cifs" "datastore" "dir" "esxi" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "zfs" "zfspool"]; ` +
-			`want string ["btrfs" "cephfs" "cifs" "dir" "esxi" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "zfs" "zfspool"]`: "datastore is a type of our own",
+		`add: <type> accepts string ["btrfs" "cephfs" "cifs" "datastore" "dir" "esxi" "glusterfs" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "zfs" "zfspool"]; ` +
+			`want string ["btrfs" "cephfs" "cifs" "dir" "esxi" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "zfs" "zfspool"]`: "datastore is a type of our own, and Proxmox VE 9 has dropped glusterfs",
 	})
 }
