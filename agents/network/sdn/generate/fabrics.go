@@ -66,7 +66,7 @@ func (g *generator) fabricStanzas() (all []Stanza) {
 			switch {
 			case i.IP.IsValid() || i.IP6.IsValid():
 				addressed(i.Name, false, i.IP, i.IP6)
-			case f.Protocol == "ospf": // an unnumbered link borrows the node's address
+			case own.IP.IsValid(): // an unnumbered link borrows the node's address, without which FRR finds no IPv4 neighbor
 				addressed(i.Name, false, hostPrefix(own.IP))
 			default:
 				all = append(all, *shared(i.Name).add("ip-forward 1"))

@@ -86,6 +86,9 @@ func TestSecondaryExitNodeOverOpenFabric(t *testing.T) {
 			t.Errorf("got\n%s\nwant in it\n%s", r.FRR, want)
 		}
 	}
+	if want := "iface eth1 inet static\n\taddress 10.9.0.2/32\n"; !strings.Contains(r.Interfaces(), want) {
+		t.Errorf("got\n%s\nwant in it\n%s", r.Interfaces(), want)
+	}
 	if want := []string{"bfdd", "bgpd", "fabricd"}; !slices.Equal(r.Daemons, want) {
 		t.Errorf("got the daemons %q, want %q", r.Daemons, want)
 	}
