@@ -36,7 +36,7 @@ func (b *builder) vnets(forward *Chain) {
 }
 
 // hostVNets sends the packets between the node and a VNet through the VNet's rules. Management and
-// the SDN's own services are exempt: whoever administers a VNet must not be able to lock the node out.
+// the SDN's own services are exempt: a VNet's rules must not block SSH and the API of the node.
 func (b *builder) hostVNets(host *Chain, p passage, on func(name string) Condition) {
 	var jumps, c Chain
 	for _, v := range b.filteredVNets() {

@@ -107,7 +107,7 @@ func settings() schema.Keys {
 	}
 }
 
-// current and staged are the machine's files: what is confirmed, and what waits.
+// current and staged are the paths of the node's confirmed interfaces file and of its staged changes.
 func (d domain) current() string { return d.Host.LocalFile() }
 func (d domain) staged() string  { return d.current() + ".new" }
 

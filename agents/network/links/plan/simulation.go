@@ -95,8 +95,8 @@ func (p *planner) vlansOn(name string) (vlans []*kernel.Link) {
 	return vlans
 }
 
-// flush removes what a link and its VLANs lose by going down: all routes, and the IPv6 addresses. What
-// the owner did not configure is carried, to be put back.
+// flush simulates taking a link and its VLANs down, which removes all their routes and IPv6 addresses.
+// Those that the owner did not configure are recorded, so that they can be restored.
 func (p *planner) flush(name string) {
 	l := p.links[name]
 	if l == nil {

@@ -91,8 +91,8 @@ func toolFor(a netip.Addr) string {
 	return "iptables"
 }
 
-// addAnycast lets the node talk only to its own guests. What it routes to a guest on another node
-// leaves with a MAC address of the node, so that the gateway's is never learned on the uplink.
+// addAnycast restricts the node's gateway to the guests on this node. Packets that it routes to a guest on
+// another node get a MAC address of the node, so that the uplink never learns the shared gateway's address.
 func (b *builder) addAnycast() {
 	uplink := b.network.Uplink
 	b.add("ebtables", "filter", "INPUT", "-i %s -j DROP", uplink)

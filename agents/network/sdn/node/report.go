@@ -79,7 +79,7 @@ func (a *Agent) fabricLines(d Desired, o Observed) (lines []reconcile.Line) {
 	return lines
 }
 
-// problems returns what keeps each VNet from working, what concerns no VNet, and when an action is next tried again.
+// problems returns the errors of each VNet, the errors that belong to no VNet, and the time of the next retry.
 func (a *Agent) problems(o Observed) (byVNet map[string][]string, general []string, retry time.Time) {
 	byVNet, users := map[string][]string{}, map[string][]string{}
 	for _, n := range o.Result.Networks {

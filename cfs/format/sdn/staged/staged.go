@@ -1,5 +1,5 @@
-// Package staged compares the saved SDN configuration with the applied one: which changes are
-// waiting, what prevents them from being applied, and what the status of each file is.
+// Package staged compares the saved SDN configuration with the applied one. It lists the pending
+// changes and the errors that block them, and derives the status of each SDN file.
 package staged
 
 import (
