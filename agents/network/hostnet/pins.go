@@ -17,6 +17,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/tx"
+	"etcpve/agents/network/netdump"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/view"
@@ -32,10 +33,7 @@ type Link struct {
 
 // ListLinks returns the kernel's interfaces in the order of their indexes.
 func ListLinks() (all []Link, err error) {
-	found, err := netlink.LinkList()
-	for try := 0; errors.Is(err, netlink.ErrDumpInterrupted) && try < 20; try++ {
-		found, err = netlink.LinkList()
-	}
+	found, err := netdump.Retry(netdump.Tries, netlink.LinkList)
 	for _, l := range found {
 		a := l.Attrs()
 		one := Link{Name: a.Name, Index: a.Index, Link: interfaces.Link{Hardware: l.Type() == "device" && a.EncapType == "ether", Names: a.AltNames, Active: a.Flags&net.FlagUp != 0}}

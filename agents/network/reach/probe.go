@@ -15,6 +15,8 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/network/netdump"
 )
 
 // A probe is repeated until it is answered or its time is over.
@@ -41,14 +43,13 @@ func familyOf(a netip.Addr) int {
 	return netlink.FAMILY_V6
 }
 
-// dump repeats a listing that the kernel has interrupted because its table changed.
-func dump[T any](list func() ([]T, error)) (all []T, err error) {
-	for range 5 {
-		if all, err = list(); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			return all, err
-		}
+// dump lists a table of the kernel. If the table keeps changing, the last, incomplete listing is enough.
+func dump[T any](list func() ([]T, error)) ([]T, error) {
+	all, err := netdump.Retry(5, list)
+	if errors.Is(err, netlink.ErrDumpInterrupted) {
+		err = nil
 	}
-	return all, nil
+	return all, err
 }
 
 var errLocal = errors.New("the address is the node's own")

@@ -7,7 +7,6 @@ package kernel
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"iter"
 	"os"
@@ -17,6 +16,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/network/netdump"
 )
 
 // A Conn is a connection to the kernel, for one goroutine.
@@ -116,11 +117,7 @@ func attributes(b []byte) iter.Seq2[int, []byte] {
 }
 
 // untilConsistent repeats a dump that the kernel interrupted because something changed meanwhile.
-func untilConsistent(dump func() error) (err error) {
-	for range 50 {
-		if err = dump(); !errors.Is(err, nl.ErrDumpInterrupted) {
-			break
-		}
-	}
+func untilConsistent(dump func() error) error {
+	_, err := netdump.Retry(50, func() (struct{}, error) { return struct{}{}, dump() })
 	return err
 }

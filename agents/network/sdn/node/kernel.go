@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/network/netdump"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/agents/network/sdn/guestport"
-	"etcpve/agents/network/sdn/probe"
 	"etcpve/cfs/format/sdn"
 )
 
@@ -85,7 +85,7 @@ func portChanges(networks []generate.Network, h generate.Host, macs map[string]s
 	for _, n := range networks {
 		for _, port := range h.Links[n.Name()].GuestPorts {
 			if have == nil {
-				if have, err = probe.Retry(portFlags); err != nil {
+				if have, err = netdump.Retry(netdump.Tries, portFlags); err != nil {
 					return nil, fmt.Errorf("list the flags of bridge ports: %w", err)
 				}
 			}
@@ -127,7 +127,7 @@ func neighborChanges(networks []generate.Network, h generate.Host, addresses []s
 	if !slices.ContainsFunc(networks, generate.Network.IsAnycast) {
 		return nil, nil
 	}
-	entries, err := probe.Retry(func() ([]netlink.Neigh, error) { return netlink.NeighList(0, netlink.FAMILY_ALL) })
+	entries, err := netdump.Retry(netdump.Tries, func() ([]netlink.Neigh, error) { return netlink.NeighList(0, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, fmt.Errorf("list the neighbors: %w", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 
 	"etcpve/agents/kit/method"
+	"etcpve/agents/network/netdump"
 	"etcpve/agents/network/sdn/probe"
 )
 
@@ -43,7 +44,7 @@ func (d Domain) bridges(_ context.Context, c *method.Call) (any, error) {
 			continue
 		}
 		if bridge.VLANAware && vlans == nil {
-			if vlans, err = probe.Retry(netlink.BridgeVlanList); err != nil {
+			if vlans, err = netdump.Retry(netdump.Tries, netlink.BridgeVlanList); err != nil {
 				return nil, fmt.Errorf("list the VLANs of bridge ports: %w", err)
 			}
 		}

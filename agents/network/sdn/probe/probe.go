@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/network/netdump"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/cfs/format/view"
 )
@@ -36,11 +37,11 @@ func Members(v *view.View) (map[string]netip.Addr, error) {
 // Host describes the network namespace of the calling thread.
 func Host(node string, members map[string]netip.Addr) (generate.Host, error) {
 	h := generate.Host{Node: node, Members: members}
-	all, err := Retry(netlink.LinkList)
+	all, err := netdump.Retry(netdump.Tries, netlink.LinkList)
 	if err != nil {
 		return h, fmt.Errorf("list the network interfaces: %w", err)
 	}
-	addresses, err := Retry(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	addresses, err := netdump.Retry(netdump.Tries, func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return h, fmt.Errorf("list the IP addresses: %w", err)
 	}
@@ -61,16 +62,6 @@ func Host(node string, members map[string]netip.Addr) (generate.Host, error) {
 		return routes[to]
 	}
 	return h, nil
-}
-
-// Retry repeats a netlink dump that a concurrent change has interrupted.
-func Retry[T any](dump func() (T, error)) (result T, err error) {
-	for range 20 {
-		if result, err = dump(); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
-	return result, err
 }
 
 func describe(all []netlink.Link, addresses []netlink.Addr, names map[int]string) map[string]generate.Link {
