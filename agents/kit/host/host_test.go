@@ -171,6 +171,25 @@ func TestDetachedProcess(t *testing.T) {
 	}
 }
 
+func TestTerminateEndsAProcessThatDiscardsASignal(t *testing.T) {
+	log := filepath.Join(t.TempDir(), "log")
+	script := `trap 'echo discarded; trap - TERM' TERM; echo ready; while :; do sleep 0.1; done`
+	p, err := host.System{}.Start(host.Command{Argv: []string{"sh", "-c", script}}, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = host.Proc.Signal(p.Process, syscall.SIGKILL); _ = p.Wait() }()
+	output := func() string { text, _ := os.ReadFile(log); return string(text) }
+	for deadline := time.Now().Add(time.Minute); output() == "" && time.Now().Before(deadline); {
+		time.Sleep(10 * time.Millisecond)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := host.Proc.Terminate(ctx, p.Process); err != nil || output() != "ready\ndiscarded\n" {
+		t.Errorf("got %v and the output %q, want the process to end after it has discarded one signal", err, output())
+	}
+}
+
 func TestProcReadsNamesWithBlanks(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "7"), 0o755); err != nil {

@@ -20,6 +20,9 @@ const clockTicks = 100
 // exitPoll is how often a process that is waited for is looked at.
 const exitPoll = 20 * time.Millisecond
 
+// signalRepeat is how long a process has to exit before Terminate signals it again.
+const signalRepeat = time.Second
+
 // ErrGone says that a process has ended, even if another has its number now.
 var ErrGone = errors.New("the process has exited")
 
@@ -143,6 +146,12 @@ func (fs ProcFS) Memory() (Memory, error) {
 	return Memory{values["MemTotal:"], values["MemAvailable:"], values["SwapTotal:"], values["SwapFree:"]}, nil
 }
 
+// BootID returns the random ID that the kernel chose at boot.
+func (fs ProcFS) BootID() (string, error) {
+	id, err := os.ReadFile(filepath.Join(string(fs), "sys/kernel/random/boot_id"))
+	return strings.TrimSpace(string(id)), err
+}
+
 // Signal sends sig to p, and to no other process that may have its number by now.
 func (fs ProcFS) Signal(p Process, sig syscall.Signal) error {
 	// FindProcess holds a pidfd: once the start matches, it stays the right one.
@@ -160,6 +169,22 @@ func (fs ProcFS) Signal(p Process, sig syscall.Signal) error {
 		return fmt.Errorf("process %d: %s: %w", p.PID, sig, err)
 	}
 	return nil
+}
+
+// Terminate sends SIGTERM to p until it has ended, or returns the error of ctx. One signal is not
+// enough: dhcpcd, for example, discards those that arrive while it waits for its helper process.
+func (fs ProcFS) Terminate(ctx context.Context, p Process) error {
+	for {
+		if err := fs.Signal(p, syscall.SIGTERM); err != nil && !errors.Is(err, ErrGone) {
+			return err
+		}
+		wait, cancel := context.WithTimeout(ctx, signalRepeat)
+		err := fs.WaitExit(wait, p)
+		cancel()
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+	}
 }
 
 // WaitExit returns nil when p has ended, or the error of ctx.

@@ -81,10 +81,7 @@ func (c Client) Stop(ctx context.Context) error {
 	if !runs {
 		return nil
 	}
-	if err := host.Proc.Signal(p, syscall.SIGTERM); err != nil && !errors.Is(err, host.ErrGone) {
-		return err
-	}
-	return host.Proc.WaitExit(ctx, p)
+	return host.Proc.Terminate(ctx, p)
 }
 
 // Start starts the client in the background, with its messages in the file log. If the lease comes

@@ -166,10 +166,7 @@ func (s Servers) stop(ctx context.Context, vnet string) error {
 	if !isRunning {
 		return nil
 	}
-	if err := host.Proc.Signal(p, syscall.SIGTERM); err != nil && !errors.Is(err, host.ErrGone) {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	return host.Proc.WaitExit(ctx, p)
+	return host.Proc.Terminate(ctx, p)
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"etcpve/agents/kit/host"
 )
@@ -80,10 +79,7 @@ func (s Suite) stopOwn(ctx context.Context, keep []string) error {
 		if !isRunning || slices.Contains(keep, name) {
 			continue
 		}
-		if err := host.Proc.Signal(p, syscall.SIGTERM); err != nil && !errors.Is(err, host.ErrGone) {
-			return err
-		}
-		if err := host.Proc.WaitExit(ctx, p); err != nil {
+		if err := host.Proc.Terminate(ctx, p); err != nil {
 			return fmt.Errorf("stop %s: %w", name, err)
 		}
 	}

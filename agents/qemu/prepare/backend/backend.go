@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"etcpve/agents/kit/confine"
@@ -160,11 +159,8 @@ func Stop(ctx context.Context, socket string) error {
 		if !ok {
 			continue
 		}
-		if err := host.Proc.Signal(p, syscall.SIGTERM); err != nil && !errors.Is(err, host.ErrGone) {
-			return err
-		}
 		wait, cancel := context.WithTimeout(ctx, endWait)
-		err := host.Proc.WaitExit(wait, p)
+		err := host.Proc.Terminate(wait, p)
 		cancel()
 		if err != nil {
 			return fmt.Errorf("%s: process %d does not exit: %w", socket, p.PID, err)
