@@ -20,9 +20,6 @@ type SDNSet struct {
 	Members []Member
 }
 
-// guestSetPrefix stands before the VMID in the name of the set of a guest's addresses.
-const guestSetPrefix = "guest-ipam-"
-
 // SDNSets returns four sets for each VNet, and one for each guest that has addresses.
 func SDNSets(c *sdn.Config, addresses []sdn.Address) (sets []SDNSet) {
 	for _, v := range c.VNets {
@@ -59,7 +56,7 @@ func guestAddressSets(addresses []sdn.Address) (sets []SDNSet) {
 			continue
 		}
 		if len(sets) == 0 || sets[len(sets)-1].VMID != a.VMID {
-			sets = append(sets, SDNSet{Name: fmt.Sprint(guestSetPrefix, a.VMID), VMID: a.VMID, Comment: fmt.Sprint("The addresses of guest ", a.VMID)})
+			sets = append(sets, SDNSet{Name: fmt.Sprint(sdn.GuestSetPrefix, a.VMID), VMID: a.VMID, Comment: fmt.Sprint("The addresses of guest ", a.VMID)})
 		}
 		last := &sets[len(sets)-1]
 		last.Members = append(last.Members, Member{Prefix: single(a.IP)})
@@ -68,7 +65,7 @@ func guestAddressSets(addresses []sdn.Address) (sets []SDNSet) {
 }
 
 // IsGuestSet reports whether the name of an SDN set is that of a guest's addresses.
-func IsGuestSet(name string) bool { return strings.HasPrefix(name, guestSetPrefix) }
+func IsGuestSet(name string) bool { return strings.HasPrefix(name, sdn.GuestSetPrefix) }
 
 // An Opening is a service of the node that the SDN needs. Zero values match everything.
 type Opening struct {
@@ -178,7 +175,7 @@ func guestServices(c *sdn.Config, z sdn.Zone) (all []Opening) {
 func nodeInterfacesOf(vnet string, z sdn.Zone) []string {
 	names := []string{vnet}
 	if z.Type == "evpn" {
-		names = append(names, "vrf_"+z.ID)
+		names = append(names, sdn.VRF(z.ID))
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return len(name) > longestInterface })
 }

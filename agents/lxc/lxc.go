@@ -105,7 +105,7 @@ func New(o Options) (*Agent, error) {
 	if o.Boot == nil {
 		o.Boot = &power.Boot{Tree: o.Tree, Node: o.Node, Kind: layout.LXC, Kinds: []layout.Kind{layout.LXC}, File: filepath.Join(o.RunDir, "boot-id"), Began: time.Now().Truncate(time.Second), Log: o.Log}
 	}
-	id, err := power.KernelBoot()
+	id, err := host.Proc.BootID()
 	if err != nil {
 		return nil, fmt.Errorf("lxc: %w", err)
 	}

@@ -107,7 +107,7 @@ func New(o Options) (*Agent, error) {
 	defaultTo(&o.KVMCache, "/run/etcpve/kvm-probe")
 	defaultTo(&o.Slice, cgroup.Slice)
 	if o.BootID == "" {
-		id, err := power.KernelBoot()
+		id, err := host.Proc.BootID()
 		if err != nil {
 			return nil, fmt.Errorf("qemu: %w", err)
 		}

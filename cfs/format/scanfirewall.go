@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/firewall"
+	"etcpve/cfs/format/sdn"
 )
 
 func (s *scanner) firewall(scope firewall.Scope) {
@@ -75,7 +76,7 @@ func (s *scanner) rules(d *firewall.Document, rules []firewall.Rule) {
 // address notes an alias or IP set of cluster.fw, or the VNet of an SDN set, which is the first word of rest.
 func (s *scanner) address(d *firewall.Document, rest span, a firewall.Address, onDelete OnDelete, need Need) {
 	if a.Where == firewall.SDN {
-		if vnet, ending, _ := strings.Cut(a.Set, "-"); ending != "" && !strings.HasPrefix(a.Set, "guest-ipam-") {
+		if vnet, ending, _ := strings.Cut(a.Set, "-"); ending != "" && !strings.HasPrefix(a.Set, sdn.GuestSetPrefix) {
 			_, rest, _ = rest.cut("/")
 			s.refer(VNet, firstWord(rest, vnet), Warn, min(need, Needed), removal{})
 		}

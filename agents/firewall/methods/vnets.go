@@ -10,8 +10,6 @@ import (
 	"etcpve/cfs/format/view"
 )
 
-func vnetPath(v sdn.VNet) string { return "/sdn/zones/" + v.Zone + "/" + v.ID }
-
 // vnetFile returns the rule file of the call's VNet, if the caller has one of the privileges on it.
 // The applied zone counts: a move to another zone that is only saved must not grant anything yet.
 func (s scope) vnetFile(c *method.Call, privileges ...string) (string, error) {
@@ -22,7 +20,7 @@ func (s scope) vnetFile(c *method.Call, privileges ...string) (string, error) {
 			return "", err
 		}
 		if v, exists := config.VNet(name); exists {
-			return "sdn/firewall/" + name + ".fw", c.May(method.Need{Path: vnetPath(v), Privileges: privileges, Any: true})
+			return "sdn/firewall/" + name + ".fw", c.May(method.Need{Path: sdn.VNetPath(v.Zone, v.ID), Privileges: privileges, Any: true})
 		}
 	}
 	return "", cmp.Or(c.May(method.Need{Path: "/sdn/zones", Privileges: privileges, Any: true}), fmt.Errorf("sdn vnet '%s' does not exist", name))
@@ -40,7 +38,7 @@ func (s scope) visibleSDNSets(c *method.Call) (visible []firewall.SDNSet, err er
 		return nil, err
 	}
 	for _, set := range firewall.SDNSets(config, addresses.All()) {
-		if set.VMID != 0 && c.Can(fmt.Sprint("/vms/", set.VMID), "VM.Audit") || set.VMID == 0 && c.Can(vnetPath(set.VNet), "SDN.Audit", "SDN.Allocate") {
+		if set.VMID != 0 && c.Can(fmt.Sprint("/vms/", set.VMID), "VM.Audit") || set.VMID == 0 && c.Can(sdn.VNetPath(set.VNet.Zone, set.VNet.ID), "SDN.Audit", "SDN.Allocate") {
 			visible = append(visible, set)
 		}
 	}

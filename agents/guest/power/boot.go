@@ -36,7 +36,7 @@ type Boot struct {
 	Kind  layout.Kind   // of the guests that whoever asks looks after
 	Kinds []layout.Kind // all that start and stop in one order
 	File  string        // remembers the boot for which this was done, for all kinds
-	ID    string        // of this boot: see KernelBoot
+	ID    string        // of this boot: see host.Proc.BootID
 	Log   *slog.Logger
 
 	Began time.Time // of whoever asks
@@ -53,12 +53,6 @@ func (b *Boot) stale(path string) bool {
 	}
 	info, err := os.Stat(path)
 	return err == nil && info.ModTime().Before(since)
-}
-
-// KernelBoot returns the ID of the node's boot.
-func KernelBoot() (string, error) {
-	text, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	return strings.TrimSpace(string(text)), err
 }
 
 // kernelStart is when the node was booted.

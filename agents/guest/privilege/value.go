@@ -211,7 +211,7 @@ func UseOfBridge(tree, bridge, tag string) (method.Need, error) {
 	}
 	var need method.Need
 	for _, zone := range zones {
-		need.Or = append(need.Or, method.On(strings.TrimSuffix("/sdn/zones/"+zone+"/"+bridge+"/"+tag, "/"), "SDN.Use")...)
+		need.Or = append(need.Or, method.On(strings.TrimSuffix(sdn.VNetPath(zone, bridge)+"/"+tag, "/"), "SDN.Use")...)
 	}
 	return need, nil
 }

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -67,8 +66,8 @@ func sinceBoot() time.Duration {
 }
 
 func bootID() string {
-	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	return strings.TrimSpace(string(id))
+	id, _ := host.Proc.BootID() // without /proc, a reboot is not noticed
+	return id
 }
 
 func (n Node) statePath() string { return filepath.Join(n.StateDir, "state.json") }

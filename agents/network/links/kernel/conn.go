@@ -9,14 +9,13 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
-	"os"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/network/netdump"
 )
 
@@ -50,12 +49,12 @@ func (c *Conn) Close() {
 
 // Identity returns a text that differs after a reboot and in another network namespace.
 func (c *Conn) Identity() (string, error) {
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	boot, err := host.Proc.BootID()
 	if err != nil {
 		return "", err
 	}
 	cookie, _ := unix.GetsockoptUint64(c.socket.Socket.GetFd(), unix.SOL_SOCKET, unix.SO_NETNS_COOKIE) // 0 before Linux 5.14
-	return fmt.Sprintf("%s/%d", strings.TrimSpace(string(boot)), cookie), nil
+	return fmt.Sprintf("%s/%d", boot, cookie), nil
 }
 
 // HasOVSDatapath reports whether the kernel has the module of Open vSwitch, and loads it.

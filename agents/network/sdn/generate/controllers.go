@@ -147,7 +147,7 @@ func addISISController(f *frrConfig, c sdn.Controller) {
 }
 
 func (g *generator) addEVPNZone(f *frrConfig, z sdn.Zone, c sdn.Controller) {
-	vrf, asn := VRF(z.ID), g.ownASN(c)
+	vrf, asn := sdn.VRF(z.ID), g.ownASN(c)
 	u, _ := g.evpnUnderlay(c) // the controller has been added with it
 	id, err := g.routerID(u)
 	if err != nil || z.VRFVXLAN == 0 {
@@ -188,7 +188,7 @@ func (g *generator) addExitNode(f *frrConfig, z sdn.Zone) {
 	}
 	slices.SortStableFunc(foreign, func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
 	for _, p := range slices.Compact(foreign) {
-		f.vrfs.at("vrf "+VRF(z.ID)).add(" %s route %s null0", ipWord(p.Addr().Is6()), p)
+		f.vrfs.at("vrf "+sdn.VRF(z.ID)).add(" %s route %s null0", ipWord(p.Addr().Is6()), p)
 	}
 	preferPrimaryExit(f, z.PrimaryExitNode == "" || z.PrimaryExitNode == g.host.Node)
 	if !z.ExitNodesLocalRouting {
@@ -198,7 +198,7 @@ func (g *generator) addExitNode(f *frrConfig, z sdn.Zone) {
 			if at < 0 {
 				at = len(*imports)
 			}
-			*imports = slices.Insert(*imports, at, "  import vrf "+VRF(z.ID))
+			*imports = slices.Insert(*imports, at, "  import vrf "+sdn.VRF(z.ID))
 		}
 		return
 	}

@@ -190,11 +190,8 @@ func (g *generator) addVXLAN(n *Network) (err error) {
 	return nil
 }
 
-// VRF returns the name of the VRF of an EVPN zone.
-func VRF(zone string) string { return "vrf_" + zone }
-
 func (g *generator) addEVPN(n *Network) error {
-	z, vrf := n.Zone, VRF(n.Zone.ID)
+	z, vrf := n.Zone, sdn.VRF(n.Zone.ID)
 	controller, ok := g.Controller(z.Controller)
 	if !ok {
 		return fmt.Errorf("controller '%s' does not exist", z.Controller)

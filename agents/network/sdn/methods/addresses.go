@@ -146,7 +146,7 @@ func (d domain) listAddresses(_ context.Context, c *method.Call) (any, error) {
 	records := []method.Record{}
 	for _, a := range stored.All() {
 		n, _ := zones.Zone(a.Zone).NetworkOf(a.IP)
-		if n.Settings.IPAM != c.Values["ipam"] || !c.Can(vnetPath(a.Zone, n.VNet), audit, allocate) {
+		if n.Settings.IPAM != c.Values["ipam"] || !c.Can(sdn.VNetPath(a.Zone, n.VNet), audit, allocate) {
 			continue
 		}
 		r := method.Record{"zone": a.Zone, "vnet": n.VNet, "subnet": a.Subnet.String(), "ip": a.IP.String()}

@@ -23,7 +23,9 @@ func (d domain) vnets() objects {
 func (d domain) vnetMethods() []method.Method {
 	o := d.vnets()
 	create := o.writeKeys(false).With(schema.Keys{"type": schema.Choice("vnet").Help("Type of the entry, which determines its other options.")})
-	isVisible := func(c *method.Call, s sdn.Section) bool { return c.Can(vnetPath(s.Get("zone"), s.ID), audit, allocate) }
+	isVisible := func(c *method.Call, s sdn.Section) bool {
+		return c.Can(sdn.VNetPath(s.Get("zone"), s.ID), audit, allocate)
+	}
 	return []method.Method{
 		{At: "GET /cluster/sdn/vnets", Text: "List the VNets.", Below: "vnet", Keys: viewKeys(), Do: o.list(isVisible)},
 		{At: "POST /cluster/sdn/vnets", Text: "Create a VNet.", Needs: method.On("/sdn/zones/{zone}", allocate), Keys: create, Do: d.locked(d.placeVNet(o.create))},
@@ -32,8 +34,6 @@ func (d domain) vnetMethods() []method.Method {
 		{At: "DELETE /cluster/sdn/vnets/{vnet}", Text: "Delete a VNet that has no subnets and no guests.", Authorize: d.onVNet(allocate), Keys: tokenKey(), Do: d.locked(d.deleteVNet)},
 	}
 }
-
-func vnetPath(zone, vnet string) string { return "/sdn/zones/" + zone + "/" + vnet }
 
 // findVNet returns a saved VNet, or an applied one whose deletion is pending.
 func (d domain) findVNet(name string) (sdn.VNet, error) {
@@ -56,7 +56,7 @@ func (d domain) onVNet(privileges ...string) func(*method.Call) error {
 		if err != nil {
 			return err
 		}
-		return c.May(method.Need{Path: vnetPath(v.Zone, v.ID), Privileges: privileges, Any: true})
+		return c.May(method.Need{Path: sdn.VNetPath(v.Zone, v.ID), Privileges: privileges, Any: true})
 	}
 }
 
@@ -72,13 +72,13 @@ func (d domain) placeVNet(edit change) change {
 		if now, _ := saved.VNet(name); zone == "" || zone == now.Zone {
 			return edit(ctx, c)
 		}
-		paths := []string{"/sdn/zones/" + zone}
+		paths := []string{sdn.ZonePath(zone)}
 		applied, isApplied := running.VNet(name)
 		if isApplied {
-			paths = append(paths, vnetPath(applied.Zone, name))
+			paths = append(paths, sdn.VNetPath(applied.Zone, name))
 		}
 		if z, _ := saved.Zone(zone); z.Type == "bridge" {
-			paths = append(paths, vnetPath("localnetwork", name))
+			paths = append(paths, sdn.VNetPath("localnetwork", name))
 		} else if isTaken, err := d.isHostInterface(name); err != nil {
 			return err
 		} else if isTaken && !isApplied {

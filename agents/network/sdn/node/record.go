@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/draft"
 )
 
 // A record lists the VNets that the agent has set up since the node was booted.
@@ -43,11 +43,10 @@ func encodeRecord(networks []generate.Network) []byte {
 func sameNetworks(a, b []generate.Network) bool { return bytes.Equal(encodeRecord(a), encodeRecord(b)) }
 
 func (a *Agent) writeRecord(networks []generate.Network) error {
-	next := a.recordFile() + ".new"
-	if err := errors.Join(host.MakeShared(a.RunDir), os.WriteFile(next, encodeRecord(networks), 0o600)); err != nil {
+	if err := host.MakeShared(a.RunDir); err != nil {
 		return err
 	}
-	return os.Rename(next, a.recordFile())
+	return draft.Save(a.recordFile(), encodeRecord(networks), 0o600)
 }
 
 func byName(networks []generate.Network) map[string]generate.Network {

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/network/netdump"
 	"etcpve/agents/network/sdn/probe"
+	"etcpve/cfs/format/sdn"
 )
 
 var (
@@ -40,7 +41,7 @@ func (d Domain) bridges(_ context.Context, c *method.Call) (any, error) {
 		bridge := h.Links[name]
 		v, isVNet := a.VNet(name)
 		isInZone := v.Zone == zone || zone == localZone && !isVNet && !generatedBridge.MatchString(name)
-		if !bridge.Bridge || !isInZone || !c.Can("/sdn/zones/"+zone+"/"+name, "SDN.Audit", "SDN.Allocate") {
+		if !bridge.Bridge || !isInZone || !c.Can(sdn.VNetPath(zone, name), "SDN.Audit", "SDN.Allocate") {
 			continue
 		}
 		if bridge.VLANAware && vlans == nil {

@@ -4,6 +4,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/agents/network/sdn/status"
+	"etcpve/cfs/format/sdn"
 )
 
 // Resources returns the entries of /cluster/resources for the zones and fabrics of some nodes. With
@@ -26,7 +27,7 @@ func (d Domain) Resources(c *method.Call, nodes []string) (all []method.Record) 
 			return method.Record{"id": "network/" + node + "/" + kind + "/" + id, "type": "network", "network-type": kind, "network": id, "node": node, "status": state.Name}
 		}
 		for _, z := range a.Zones {
-			if z.IsOn(node) && c.Can("/sdn/zones/"+z.ID, "SDN.Audit") {
+			if z.IsOn(node) && c.Can(sdn.ZonePath(z.ID), "SDN.Audit") {
 				r := entry("zone", z.ID, report.Zone(z.ID))
 				r["zone-type"] = z.Type
 				all = append(all, r)
@@ -52,7 +53,7 @@ func (d Domain) VNets(c *method.Call) (all []method.Record, err error) {
 	}
 	for _, v := range a.VNets {
 		z, ok := a.Zone(v.Zone)
-		if !ok || !z.IsOn(d.node) || z.Type == "bridge" || !c.Can("/sdn/zones/"+z.ID+"/"+v.ID, "SDN.Audit", "SDN.Use", "SDN.Allocate") {
+		if !ok || !z.IsOn(d.node) || z.Type == "bridge" || !c.Can(sdn.VNetPath(z.ID, v.ID), "SDN.Audit", "SDN.Use", "SDN.Allocate") {
 			continue
 		}
 		r := method.Record{"iface": v.ID, "type": "vnet", "active": 1}

@@ -98,7 +98,7 @@ func (d Domain) zones(_ context.Context, c *method.Call) (any, error) {
 	}
 	all, node := []method.Record{}, status.ReadFor(d.tree, d.node, a.content)
 	for _, z := range a.Zones {
-		if z.IsOn(d.node) && c.Can("/sdn/zones/"+z.ID, "SDN.Audit") {
+		if z.IsOn(d.node) && c.Can(sdn.ZonePath(z.ID), "SDN.Audit") {
 			all = append(all, method.Record{"zone": z.ID, "status": node.Zone(z.ID).Name})
 		}
 	}

@@ -69,7 +69,7 @@ func (d Domain) ipVRF(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	routes, err := d.routes(ctx, "vrf "+generate.VRF(c.Values["zone"]), "ip", "ipv6")
+	routes, err := d.routes(ctx, "vrf "+sdn.VRF(c.Values["zone"]), "ip", "ipv6")
 	all := []method.Record{}
 	for _, r := range routes {
 		all = append(all, method.Record{"ip": r.Prefix, "protocol": r.Protocol, "metric": r.Metric, "nexthops": r.via()})
