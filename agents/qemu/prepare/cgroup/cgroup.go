@@ -150,9 +150,9 @@ func put(dir, name, value string) error {
 	return os.WriteFile(filepath.Join(dir, name), []byte(value), 0o644)
 }
 
-// Remove takes the group of a VM away, whose process has ended. A group that another
-// process is in stays: on a machine that plays several nodes, a VM that moved from one
-// to the other is still in it, and whoever ends it removes it.
+// Remove deletes the group of a VM whose process has ended. A group that is still busy stays, and
+// the next start uses it again: on a machine that plays several nodes, another node's VM with this
+// VMID may be in it, or may be exiting.
 func (g Groups) Remove(vmid uint32) error {
 	slice, _, err := g.where()
 	if err != nil {
@@ -165,10 +165,7 @@ func (g Groups) Remove(vmid uint32) error {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if inside, unread := os.ReadFile(filepath.Join(dir, "cgroup.procs")); unread == nil && len(inside) > 0 {
+	if err == nil || err == syscall.EBUSY || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", dir, err)
