@@ -3,6 +3,7 @@ package qemu
 import (
 	"context"
 	"slices"
+	"syscall"
 
 	"etcpve/agents/guest/holder/keeper"
 	"etcpve/agents/kit/host"
@@ -21,7 +22,9 @@ func (h held) Local(vmid uint32) (keeper.Local, error) {
 	}, err
 }
 
-func (h held) Kill(ctx context.Context, vmid uint32) error { return h.end(ctx, vmid) }
+func (h held) Kill(ctx context.Context, vmid uint32) error {
+	return h.endBySignals(ctx, vmid, syscall.SIGKILL)
+}
 
 // disksOf returns the sorted volumes of a configuration that a VM writes to.
 func disksOf(c cmdline.Config) (all []string) {

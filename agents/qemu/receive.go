@@ -59,30 +59,38 @@ func (a *Agent) Receive(ctx context.Context, v Arrival) error {
 	return errors.Join(a.shareAtStart(ctx, v.VMID, v.Config), a.records().Update(v.VMID, func(r *record.Record) { r.Hooked = true }))
 }
 
-// Discard ends a QEMU that waited for a state which does not come.
+// Discard ends a QEMU in which no guest runs: the source of a finished migration, or the target of a failed one.
 func (a *Agent) Discard(ctx context.Context, vmid uint32) error {
 	unlock, err := a.locking().Lock(ctx, vmid)
 	if err != nil {
 		return fmt.Errorf("vm %d: %w", vmid, err)
 	}
 	defer unlock()
-	if err := a.end(ctx, vmid); err != nil {
+	// SIGTERM lets QEMU close its disks. A killed QEMU keeps its lock on a Ceph image until the lock
+	// times out, and the guest's first write on the other node would wait 30 seconds for that.
+	if err := a.endBySignals(ctx, vmid, syscall.SIGTERM, syscall.SIGKILL); err != nil {
 		return fmt.Errorf("vm %d: %w", vmid, err)
 	}
 	return a.reap(ctx, vmid, Action{})
 }
 
-// end ends a QEMU without a farewell: nothing runs in it, and whoever holds its
-// monitor need not be asked.
-func (a *Agent) end(ctx context.Context, vmid uint32) error {
+// endBySignals sends a VM's QEMU one signal after the other until it has exited. It does not use
+// the monitor, which a task may hold.
+func (a *Agent) endBySignals(ctx context.Context, vmid uint32, signals ...syscall.Signal) error {
 	r, ok, err := a.records().Load(vmid)
-	if err != nil || !ok || !host.Proc.Alive(r.Process) {
+	if err != nil || !ok {
 		return err
 	}
-	if err := host.Proc.Signal(r.Process, syscall.SIGKILL); err != nil && !errors.Is(err, host.ErrGone) {
-		return err
+	for _, signal := range signals {
+		if !host.Proc.Alive(r.Process) {
+			return nil
+		}
+		if err := host.Proc.Signal(r.Process, signal); err != nil && !errors.Is(err, host.ErrGone) {
+			return err
+		}
+		wait, cancel := context.WithTimeout(ctx, quitWait)
+		err = host.Proc.WaitExit(wait, r.Process)
+		cancel()
 	}
-	ctx, cancel := context.WithTimeout(ctx, quitWait)
-	defer cancel()
-	return host.Proc.WaitExit(ctx, r.Process)
+	return err
 }
