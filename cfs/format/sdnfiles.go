@@ -38,6 +38,9 @@ func (c *Checker) In(t Tree) *Checker {
 	if r, ok := c.reader.(*sdnReader); ok && r.file == sdn.VNetsFile {
 		r.zones, _ = t.Text(sdn.ZonesFile) // without it, the problem shows in the status
 	}
+	if r, ok := c.reader.(*cephReader); ok {
+		r.before, _ = t.Text(c.path) // without it, the agent reports the change
+	}
 	return c
 }
 

@@ -63,6 +63,7 @@ var table = []*File{
 	withAgent(sectioned("storage.cfg", definitions.Storage, Storage,
 		key{name: "nodes", to: Node, need: Optional},
 		key{name: "base", to: Storage, onDelete: Refuse, need: Needed})),
+	cephClusterFile(),
 
 	{
 		Pattern: user.File, Defines: []Kind{User, Token, Group, Role, Pool},

@@ -159,6 +159,7 @@ openid: sso
 	"virtual-guest/cpu-models.conf": "cpu-model: web\n\tflags +aes;-pcid\n\thv-vendor-id proxmox\n\tphys-bits host\n\treported-model EPYC-Rome\n",
 	"priv/acme/plugins.cfg":         "dns: cf\n\tapi cf\n\tdata Q0ZfVG9rZW49YWJj\n\tvalidation-delay 30\n\nstandalone: standalone\n",
 	"mapping/directory.cfg":         "share\n\tmap node=n1,path=/srv/share\n",
+	"ceph/cluster.cfg":              "cluster: ceph\n\tnetwork 192.0.2.0/24\n\nnode: n1\n\tservices mon,mgr\n\nosd: n1-a\n\tnode n1\n\tfile 4G\n",
 }
 
 func TestWhatInstallationsHavePasses(t *testing.T) {

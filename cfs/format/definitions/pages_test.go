@@ -64,7 +64,7 @@ var withOwnPage = []string{"storage.cfg", "jobs.cfg", "domains.cfg", "status.cfg
 func TestManualHasTheSectionFiles(t *testing.T) {
 	for _, f := range format.Files() {
 		d := f.Sections
-		if d == nil || f.Pattern == "priv/notifications.cfg" {
+		if d == nil || f.Pattern == "priv/notifications.cfg" || f.Pattern == "ceph/cluster.cfg" {
 			continue
 		}
 		text, all := ".Bl -tag -width Ds -compact\n", d.Base

@@ -122,12 +122,17 @@ func (s Section) All(key string) []string {
 // Set gives a key of a section these values, one line each, in the place of
 // its old ones or at the section's end. Without values the key is removed.
 func (d *Document) Set(id, key string, values ...string) error {
-	if err := checkEntry(key, values); err != nil {
-		return err
-	}
 	s, ok := d.Section(id)
 	if !ok {
-		return fmt.Errorf("section: no section '%s'", id)
+		return cmp.Or(checkEntry(key, values), fmt.Errorf("section: no section '%s'", id))
+	}
+	return d.SetIn(s, key, values...)
+}
+
+// SetIn is Set for one of the document's current Sections, whose id need not be unique.
+func (d *Document) SetIn(s Section, key string, values ...string) error {
+	if err := checkEntry(key, values); err != nil {
+		return err
 	}
 	at, removed := s.last, map[int]bool{}
 	for _, e := range slices.Backward(s.Entries) {
@@ -160,11 +165,16 @@ func checkHeader(kind, id string) error {
 
 // Add appends a section. Its keys follow by Set.
 func (d *Document) Add(kind, id string) error {
-	if err := checkHeader(kind, id); err != nil {
-		return err
-	}
 	if _, ok := d.Section(id); ok {
 		return fmt.Errorf("section: '%s' already exists", id)
+	}
+	return d.Append(kind, id)
+}
+
+// Append is Add for files in which sections of different types may have the same id.
+func (d *Document) Append(kind, id string) error {
+	if err := checkHeader(kind, id); err != nil {
+		return err
 	}
 	head := kind + ": " + id
 	if d.bare != "" {
