@@ -42,7 +42,7 @@ go:
 ## build: executables into bin/
 build: go
 	$(GO) run ./agents/web/bundle
-	$(GO) build -buildvcs=auto $(STAMP) -o bin/ ./cfs/pmxcfs ./agents/pveagent ./plugins/realm/pam/pvepam ./agents/gitops/pvegit
+	$(GO) build -buildvcs=auto $(STAMP) -o bin/ ./cfs/pmxcfs ./agents/pveagent ./plugins/realm/pam/pvepam ./agents/gitops/pvegit ./agents/ceph/pverados
 	@if pkg-config --exists lxc 2>/dev/null; then set -x; $(GO) build -buildvcs=auto $(STAMP) -o bin/ ./agents/lxc/pvecontainer; \
 	else echo "without containers: pkg-config and lxc-dev are not installed"; fi
 	ln -sf pmxcfs bin/pvecm
@@ -97,7 +97,7 @@ stage:
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/share/man
 	install bin/pmxcfs bin/pveagent $(DESTDIR)$(PREFIX)/bin
 	install -d $(DESTDIR)$(PREFIX)/lib/etcpve
-	install bin/pvepam bin/pvegit $(DESTDIR)$(PREFIX)/lib/etcpve
+	install bin/pvepam bin/pvegit bin/pverados $(DESTDIR)$(PREFIX)/lib/etcpve
 	if [ -e bin/pvecontainer ]; then install bin/pvecontainer $(DESTDIR)$(PREFIX)/lib/etcpve; fi
 	ln -sf pmxcfs $(DESTDIR)$(PREFIX)/bin/pvecm
 	for tool in $(TOOLS); do ln -sf pveagent $(DESTDIR)$(PREFIX)/bin/$$tool; done
@@ -132,7 +132,7 @@ uninstall: writable
 			systemctl disable --now $$unit; rm -f /run/pve-ha/leave; \
 		}; \
 	done # high availability would leave its guests running, were it no shutdown
-	@mkdir -p bin; for file in pmxcfs pveagent pvepam pvegit pvecontainer; do [ -e bin/$$file ] || touch bin/$$file; done # they are only listed
+	@mkdir -p bin; for file in pmxcfs pveagent pvepam pvegit pverados pvecontainer; do [ -e bin/$$file ] || touch bin/$$file; done # they are only listed
 	@list=$$(mktemp -d) && $(MAKE) -s --no-print-directory stage DESTDIR=$$list && cd $(DESTDIR)$(PREFIX) && \
 		(cd $$list$(PREFIX) && find . ! -type d -printf '%P\n') | xargs rm -fv && \
 		(cd $$list$(PREFIX) && find . -depth $(if $(filter /usr%,$(PREFIX)),-mindepth 2 ! -path ./share/man) -type d) | \

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/cephconf"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/refs"
@@ -29,8 +30,8 @@ type Files map[string][]byte
 func (f Files) Paths() []string { return slices.Sorted(maps.Keys(f)) }
 
 // notConfig are files with a format that a copy of the tree must not change: the membership of
-// the cluster, and the settings that say which copy is trusted.
-var notConfig = []string{corosync.File, corosync.File + ".new", definitions.GitOpsFile}
+// the cluster and of Ceph's monitors, and the settings that say which copy is trusted.
+var notConfig = []string{corosync.File, corosync.File + ".new", cephconf.Path, definitions.GitOpsFile}
 
 // IsConfig reports whether a path is configuration: a file with a format that is neither a secret
 // nor state that the cluster keeps for itself.

@@ -24,7 +24,7 @@ func TestEachPathHasItsFormat(t *testing.T) {
 			t.Errorf("%s: an empty file: %v, %v", path, refused, warnings)
 		}
 	}
-	for _, path := range []string{"", "x", "ceph.conf", "nodes/n1/pve-ssl.pem", "ha/manager_status", "power/x", "priv/user.cfg", "a/storage.cfg", "firewall/x.fw"} {
+	for _, path := range []string{"", "x", "nodes/n1/pve-ssl.pem", "ha/manager_status", "power/x", "priv/user.cfg", "a/storage.cfg", "firewall/x.fw"} {
 		if refused, _ := Check(path, []byte("any\x00thing\n{")); Known(path) || len(refused) > 0 {
 			t.Errorf("%s has a format: %v", path, refused)
 		}

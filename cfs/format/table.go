@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/backupcron"
+	"etcpve/cfs/format/cephconf"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/definitions"
@@ -52,6 +53,7 @@ var table = []*File{
 
 	{Pattern: corosync.File, Defines: []Kind{Node}, reader: newCorosyncReader, scan: (*scanner).corosync},
 	{Pattern: corosync.File + ".new", reader: newCorosyncReader},
+	{Pattern: cephconf.Path, reader: func(path string) reader { return &whole{file: path, check: cephconf.Check} }},
 	{Pattern: datacenter.File, reader: settingsReader(definitions.Datacenter)},
 	{Pattern: definitions.GitOpsFile, HasAgent: true, reader: settingsReader(definitions.GitOps)},
 	{Pattern: "nodes/{node}/config", Refers: []Kind{Node, ACMEPlugin}, reader: settingsReader(definitions.Node), scan: (*scanner).nodeConfig},

@@ -1,15 +1,13 @@
-// Package cephconf finds the configuration and keyring files that librbd needs, parsing just enough
-// of ceph.conf(5).
+// Package cephconf finds the configuration and keyring files that librbd needs.
 package cephconf
 
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
-)
 
-var keyringLine = regexp.MustCompile(`(?m)^[ \t]*keyring[ \t]*=[ \t]*(.*)$`)
+	"etcpve/cfs/format/cephconf"
+)
 
 // defaultKeyrings are where Ceph looks if the configuration names none.
 const defaultKeyrings = "/etc/ceph/$cluster.$name.keyring,/etc/ceph/$cluster.keyring,/etc/ceph/keyring"
@@ -17,9 +15,11 @@ const defaultKeyrings = "/etc/ceph/$cluster.$name.keyring,/etc/ceph/$cluster.key
 // Keyrings returns the existing keyring files that a configuration offers a client.
 func Keyrings(conf, user string) (paths []string) {
 	text, _ := os.ReadFile(conf) // librbd reports one that cannot be read
-	lists := []string{}
-	for _, line := range keyringLine.FindAllSubmatch(text, -1) {
-		lists = append(lists, strings.Trim(string(line[1]), "\" \t\r"))
+	var lists []string
+	for _, option := range cephconf.Parse(string(text)).Options() {
+		if option.Key == "keyring" {
+			lists = append(lists, option.Value)
+		}
 	}
 	if len(lists) == 0 {
 		lists = []string{defaultKeyrings}
@@ -54,11 +54,7 @@ func Copy(conf, user, dir string) (string, error) {
 	if err := os.WriteFile(keyring, keys, 0o600); err != nil {
 		return "", err
 	}
-	setting := "keyring = " + keyring
-	if keyringLine.Match(text) {
-		text = keyringLine.ReplaceAllLiteral(text, []byte(setting))
-	} else {
-		text = append(text, "\n[client."+user+"]\n"+setting+"\n"...)
-	}
-	return copied, os.WriteFile(copied, text, 0o600)
+	file := cephconf.Parse(string(text))
+	file.Set("client."+user, "keyring", keyring) // the most specific section wins
+	return copied, os.WriteFile(copied, []byte(file.String()), 0o600)
 }

@@ -20,7 +20,7 @@ func TestCopyNamesACopyOfTheKey(t *testing.T) {
 	copied, err := Copy(conf, "admin", to)
 	text, _ := os.ReadFile(copied)
 	secret, _ := os.ReadFile(to + "/ceph.conf.admin.keyring")
-	if want := global + "keyring = " + to + "/ceph.conf.admin.keyring\n"; err != nil || string(text) != want || string(secret) != "key\n" {
+	if want := global + "\tkeyring = " + from + "/$cluster.$name.keyring\n\n[client.admin]\n\tkeyring = " + to + "/ceph.conf.admin.keyring\n"; err != nil || string(text) != want || string(secret) != "key\n" {
 		t.Errorf("copy %q with the key %q, %v; want %q", text, secret, err, want)
 	}
 }

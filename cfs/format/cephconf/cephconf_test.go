@@ -1,0 +1,94 @@
+package cephconf
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const sample = `# our cluster
+[global]
+  fsid = 1 ; do not change
+  mon host = 10.0.0.1 \
+10.0.0.2
+  public-network = "10.0.0.0/24"
+  hash = a\#b
+  quoted = "a\;b"
+  twice = 1
+  twice = 2
+
+# the first monitor
+[mon.n1]
+	public_addr = 10.0.0.1
+`
+
+var sampleValues = map[string]string{"fsid": "1", "mon_host": "10.0.0.1 10.0.0.2", "public_network": "10.0.0.0/24", "hash": "a#b", "quoted": "a;b", "twice": "2"}
+
+func TestValuesAreReadFromEveryKindOfFile(t *testing.T) {
+	for _, content := range []string{sample, "\ufeff" + sample, strings.ReplaceAll(sample, "\n", "\r\n")} {
+		f := Parse(content)
+		for key, want := range sampleValues {
+			if got := f.Get("global", key); got != want {
+				t.Errorf("%s = %q, want %q", key, got, want)
+			}
+		}
+		if got, want := f.String(), strings.TrimPrefix(content, "\ufeff"); got != want {
+			t.Errorf("written back as %q, want %q", got, want)
+		}
+	}
+}
+
+func TestEditsChangeOnlyTheirOwnLines(t *testing.T) {
+	f := Parse(sample)
+	f.Set("global", "fsid", "2")
+	f.Set("global", "public network", "10.0.0.0/24")
+	f.Set("global", "mon_host", "10.0.0.3")
+	f.Set("global", "new", "x\n[osd]")
+	f.Delete("global", "twice")
+	f.DeleteSection("mon.n1")
+	f.Set("mon.n3", "public_addr", "10.0.0.3")
+	want := `# our cluster
+[global]
+	fsid = 2 ; do not change
+	mon_host = 10.0.0.3
+  public-network = "10.0.0.0/24"
+  hash = a\#b
+  quoted = "a\;b"
+	new = x [osd]
+
+# the first monitor
+
+[mon.n3]
+	public_addr = 10.0.0.3
+`
+	if got := f.String(); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestMalformedLinesAreWarnings(t *testing.T) {
+	refused, warnings := Check("early = 1\n[global]\n\tfine = 1\n\tnonsense\n")
+	if len(refused) != 0 || len(warnings) != 2 || warnings[0].Line != 1 || warnings[1].Line != 4 {
+		t.Errorf("refused %v, warnings %v; want warnings for lines 1 and 4", refused, warnings)
+	}
+}
+
+func TestCephReadsTheSameValues(t *testing.T) {
+	if _, err := exec.LookPath("ceph-conf"); err != nil {
+		t.Skip("needs ceph-conf")
+	}
+	f := Parse(sample)
+	f.Set("global", "written", `a#b;c\d`)
+	path := filepath.Join(t.TempDir(), "ceph.conf")
+	if err := os.WriteFile(path, []byte(f.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"mon_host", "hash", "quoted", "twice", "written"} {
+		out, err := exec.Command("ceph-conf", "-c", path, "-s", "global", "--lookup", key).Output()
+		if got, want := strings.TrimSpace(string(out)), Parse(f.String()).Get("global", key); err != nil || got != want {
+			t.Errorf("%s: Ceph reads %q, %v; want %q", key, got, err, want)
+		}
+	}
+}
