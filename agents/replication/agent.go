@@ -228,18 +228,19 @@ func (a *Agent) planCopies(w Wanted, s Seen) (plan []Action) {
 		add := func(verb Verb, reason string) {
 			plan = append(plan, Action{Verb: verb, Guest: g.Guest, Reason: reason})
 		}
+		moved := g.IsHere && !g.Record.IsLiveOn(a.node.Name) && !g.Record.IsStandby()
 		switch {
 		case !g.Exists && g.Record.Node != "":
 			add(ForgetGuest, "the guest no longer exists; its copies stay on their storages")
-		case g.IsHere && !g.Record.IsLiveOn(a.node.Name) && g.Lock != guestkit.LockMigrate && own.IsComplete():
+		case moved && g.Lock != guestkit.LockMigrate && own.IsComplete():
 			add(Activate, "its file was moved here without a migration; the copy is of "+replica.FormatTime(own.Time))
-		case g.IsHere && !g.Record.IsLiveOn(a.node.Name) && g.Lock == "":
+		case moved && g.Lock == "":
 			add(Activate, "its file was moved here without a migration, and this node has no complete copy")
 		case len(own.Obsolete) > 0 && g.Lock != guestkit.LockMigrate:
 			add(FreeCopies, "no copy needs "+strings.Join(own.Obsolete, ", ")+" any more")
 		case s.Lost[vmid]:
 			add(Tidy, "a volume that was kept after a takeover has been deleted")
-		case g.IsHere && g.Record.Node != "" && len(g.Jobs)+len(g.Record.Copies)+len(g.Record.Kept) == 0:
+		case g.IsHere && g.Record.Node != "" && !g.Record.IsStandby() && len(g.Jobs)+len(g.Record.Copies)+len(g.Record.Kept) == 0:
 			add(Tidy, "it has no job and no copy")
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // guest to migrate it there. It returns the copy.
 func (n Node) SyncForMigration(ctx context.Context, j job.Job, run replica.Job, inPlace bool) (replica.Copy, error) {
 	say := func(format string, args ...any) { j.Log.Printf("replication: %s", fmt.Sprintf(format, args...)) }
-	if _, err := n.replicate(ctx, Job{Job: run, Kind: j.Kind}, time.Now().Unix(), say, purpose{guestkit.LockMigrate, inPlace}); err != nil {
+	if _, err := n.replicate(ctx, Job{Job: run, Kind: j.Kind}, time.Now().Unix(), say, purpose{lock: guestkit.LockMigrate, inPlace: inPlace}); err != nil {
 		return replica.Copy{}, fmt.Errorf("replication job %s: %w", run.ID, err)
 	}
 	// The target has written the record, and this node may not have seen that yet.

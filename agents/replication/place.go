@@ -150,7 +150,7 @@ func (s *session) storageFor(ctx context.Context, o offer) (*storage.Config, sto
 	if err == nil {
 		err = config.Keeps(job.Content(s.guest.Kind))
 	}
-	if err == nil && config.Shared() {
+	if err == nil && config.Shared() && s.source != replica.Remote {
 		err = fmt.Errorf("storage '%s' is shared, and so cannot hold a node's own copy", o.Storage)
 	}
 	return config, plugin, err

@@ -30,7 +30,7 @@ func (s *source) Prepare(ctx context.Context) (received map[string]string, err e
 		q.Offers = append(q.Offers, offer{Key: v.drive.Key, Volume: name, Storage: cmp.Or(s.job.Storage, at.ID.Storage), File: at.Volume.File, Format: at.Volume.Format, Size: v.size,
 			Streamed: v.access == streamed, Snapshots: v.snapshots})
 	}
-	if s.link, err = s.node.dial(ctx, s.job.Target, s.say); err != nil {
+	if s.link, err = s.connect(ctx); err != nil {
 		return nil, err
 	}
 	a, err := s.link.ask(q)

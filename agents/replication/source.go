@@ -78,6 +78,8 @@ func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (Outcome, err
 type purpose struct {
 	lock    string // that the caller has put on the guest
 	inPlace bool   // the volumes that the guest has open are updated by blocks, never replaced by a snapshot
+
+	remote *RemoteTarget // nil within the cluster
 }
 
 // replicate runs a job while nobody else works on its guest.
@@ -97,6 +99,9 @@ func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpos
 		return done, err
 	}
 	run := Run{Job: j, Volumes: names, PID: s.pid, Source: s, Target: s, Say: say, Drop: func() error {
+		if p.remote != nil {
+			return nil // the job is in another file
+		}
 		return n.editJobs(ctx, func(file *section.Document) error { return file.Remove(j.ID) })
 	}}
 	done, err = run.Do(ctx, now)
@@ -140,6 +145,9 @@ func (s *source) choose(c *guest.Config) (Selection, error) {
 	storages, err := view.Dir(s.node.Tree).Storages()
 	if err != nil {
 		return Selection{}, err
+	}
+	if s.remote != nil {
+		storages = withoutSharing(storages)
 	}
 	return Select(c, storages, func(volume string) error { return checkVolume(s.guest.Catalog, s.job.Job, volume) })
 }

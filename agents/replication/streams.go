@@ -20,7 +20,7 @@ import (
 func isStreamed(catalog storage.Catalog, volume string, j replica.Job) bool {
 	at, r := catalog.Replicator(volume)
 	if r == nil || j.Storage == "" {
-		return r != nil
+		return r != nil && j.Target != replica.Remote // which does not trust a storage's stream
 	}
 	catalog.Node = j.Target
 	there, _, err := catalog.Find(j.Storage)

@@ -29,7 +29,7 @@ func (k *keeper) takeOver(ctx context.Context) error {
 	c, e2 := k.guest.Load(ctx, k.guest.VMID)
 	storages, e3 := v.Storages()
 	running, e4 := k.guest.Guest.Running(ctx, k.guest.VMID)
-	if err := errors.Join(e1, e2, e3, e4); err != nil || r.IsLiveOn(k.node.Name) {
+	if err := errors.Join(e1, e2, e3, e4); err != nil || r.IsLiveOn(k.node.Name) || r.IsStandby() {
 		return err
 	}
 	own := r.Copies[k.node.Name]

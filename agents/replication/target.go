@@ -48,9 +48,14 @@ type slot struct {
 
 // serve answers the requests of one run.
 func (n Node) serve(ctx context.Context, c *tunnel.Conn) {
+	_ = n.receiveRun(ctx, c, func(q *request) error { return c.Receive(q) }) // the source reports it
+}
+
+// receiveRun answers the requests that next reads from a connection.
+func (n Node) receiveRun(ctx context.Context, c *tunnel.Conn, next func(*request) error) error {
 	var q request
-	if errors.Join(c.SetReadDeadline(time.Now().Add(silence)), c.Receive(&q), c.SetReadDeadline(time.Time{})) != nil {
-		return // the source reports it
+	if err := errors.Join(c.SetReadDeadline(time.Now().Add(silence)), next(&q), c.SetReadDeadline(time.Time{})); err != nil {
+		return err
 	}
 	s := &session{conn: c, source: c.Peer(), job: q.Job, slots: map[string]*slot{}}
 	s.node = n
@@ -62,7 +67,7 @@ func (n Node) serve(ctx context.Context, c *tunnel.Conn) {
 	})
 	if err != nil {
 		_ = c.Send(answer{Error: err.Error()})
-		return
+		return err
 	}
 	release = sync.OnceFunc(release)
 	defer release()
@@ -81,11 +86,12 @@ func (n Node) serve(ctx context.Context, c *tunnel.Conn) {
 			drain(c)
 		}
 		if last {
-			return
+			return err
 		}
-		if q = (request{}); c.Receive(&q) != nil {
+		q = request{}
+		if err := next(&q); err != nil {
 			s.tidy(turn)
-			return
+			return err
 		}
 	}
 }
@@ -113,7 +119,7 @@ func (s *session) begin(ctx context.Context, q request) (context.Context, func()
 	if err != nil || !found {
 		return nil, nil, errors.Join(err, fmt.Errorf("guest %d does not exist", q.VMID))
 	}
-	if s.guest = s.node.guest(g.Kind, g.VMID); g.Node == s.node.Name {
+	if s.guest = s.node.guest(g.Kind, g.VMID); g.Node == s.node.Name && s.source != replica.Remote {
 		return nil, nil, s.checkSource(replica.Record{})
 	}
 	resume, err := s.node.Turns.Pause(ctx, q.VMID)
@@ -129,6 +135,9 @@ func (s *session) checkSource(r replica.Record) error {
 	switch {
 	case err != nil:
 		return err
+	case s.source == replica.Remote && (!found || g.Node != s.node.Name || !r.IsStandby()):
+		return fmt.Errorf("%s is not a standby on node '%s'", s.guest.Name(), s.node.Name)
+	case s.source == replica.Remote:
 	case !found || g.Node != s.source || s.source == s.node.Name:
 		return fmt.Errorf("%s is not on node '%s'", s.guest.Name(), s.source)
 	case !r.IsLiveOn(s.source):

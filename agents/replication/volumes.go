@@ -114,7 +114,7 @@ func checkVolume(catalog storage.Catalog, j replica.Job, volume string) error {
 	case at.Volume.IsBase:
 		return errors.New("it is the base volume of a template")
 	case at.Volume.Format == storage.Subvol && !isStreamed(catalog, volume, j):
-		return errors.New("a directory can only be replicated from ZFS to ZFS, or from Btrfs to Btrfs")
+		return errors.New("a directory can only be replicated from ZFS to ZFS, or from Btrfs to Btrfs, within the cluster")
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func (n Node) read(v *view.View) (w Wanted, err error) {
 		w.Guests[j.VMID] = &Guest{}
 	}
 	for _, name := range names {
-		if vmid, ok := layout.ParseVMID(name); ok {
+		if vmid, ok := layout.ParseVMID(strings.TrimSuffix(name, replica.PairSuffix)); ok {
 			w.Guests[vmid] = &Guest{}
 		}
 	}
@@ -109,7 +109,7 @@ func (n Node) readGuest(v *view.View, g *Guest, jobs replica.Jobs) (err error) {
 // add takes the jobs of a guest. names are those in the directory of the records.
 func (w *Wanted) add(node string, g *Guest, jobs replica.Jobs, names []string) {
 	here := g.Exists && g.Node == node && g.Record.IsLiveOn(node)
-	w.Receives = w.Receives || !here && !g.Record.Copies[node].IsEmpty()
+	w.Receives = w.Receives || !here && !g.Record.Copies[node].IsEmpty() && !g.Record.IsStandby()
 	for _, j := range g.Jobs {
 		if !here {
 			w.Receives = w.Receives || j.Target == node

@@ -56,6 +56,10 @@ type Copy struct {
 	// Omitted names what the guest has and the copy lacks, each with the reason.
 	Omitted []string `json:"omitted,omitempty"`
 
+	// Config and Firewall are the files that came with a copy from another cluster.
+	Config   string `json:"config,omitempty"`
+	Firewall string `json:"firewall,omitempty"`
+
 	// Diverged says that these are the volumes on which the guest ran until a takeover. They may hold
 	// writes that exist nowhere else.
 	Diverged bool `json:"diverged,omitempty"`
@@ -129,6 +133,8 @@ func (r Record) WhyNotLive(node string) string {
 	switch {
 	case r.IsLiveOn(node):
 		return ""
+	case r.IsStandby():
+		return "the guest is a standby copy of a guest in another cluster; see etcpve-remote-replication(7)"
 	case r.Copies[node].IsComplete():
 		return "waiting for the replication agent to activate this node's copy of the guest; see /etc/pve/.status/replication.cfg"
 	}

@@ -100,7 +100,7 @@ func nodeOf(s tls.ConnectionState) string {
 }
 
 // Peer returns the name of the other node.
-func (c *Conn) Peer() string { return nodeOf(c.ConnectionState()) }
+func (c *Conn) Peer() string { return c.peer }
 
 // A Listener takes the connections of one node.
 type Listener struct {
@@ -198,8 +198,23 @@ func (n Node) Dial(ctx context.Context, peer, address string) (*Conn, error) {
 
 // A Conn is a connection to another node.
 type Conn struct {
-	*tls.Conn
-	raw net.Conn
+	net.Conn
+	raw  net.Conn
+	peer string
+}
+
+// Over carries messages and streams on a connection whose other end the caller has authenticated.
+func Over(conn net.Conn, peer string) *Conn { return &Conn{Conn: conn, raw: conn, peer: peer} }
+
+// NetConn returns the connection below the encryption. Closing it never blocks.
+func (c *Conn) NetConn() net.Conn { return c.raw }
+
+// CloseWrite ends the sending direction, or the connection if it cannot end one direction.
+func (c *Conn) CloseWrite() error {
+	if secured, ok := c.Conn.(*tls.Conn); ok {
+		return secured.CloseWrite()
+	}
+	return c.Close()
 }
 
 // attach closes the connection when ctx ends; the function returned closes it too.
@@ -224,7 +239,12 @@ func (c *Conn) handshake(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeWait)
 	defer cancel()
-	return c.HandshakeContext(ctx)
+	secured := c.Conn.(*tls.Conn)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		return err
+	}
+	c.peer = nodeOf(secured.ConnectionState())
+	return nil
 }
 
 // address returns where this node listens for others.

@@ -1,0 +1,115 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/tunnel"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout"
+)
+
+// This file lets replication/remote use both ends of a run across two clusters.
+
+// A RemoteTarget is the node of another cluster that gets the copy.
+type RemoteTarget struct {
+	Name    string // for messages
+	Connect func(context.Context) (*tunnel.Conn, error)
+}
+
+// connect opens the connection of a run.
+func (s *source) connect(ctx context.Context) (*link, error) {
+	if s.remote == nil {
+		return s.node.dial(ctx, s.job.Target, s.say)
+	}
+	conn, err := s.remote.Connect(ctx)
+	return &link{conn: conn, node: s.remote.Name, say: s.say}, err
+}
+
+// withoutSharing returns the storages as if all were local: another cluster has none of them.
+func withoutSharing(storages *section.Document) *section.Document {
+	local := &section.Document{}
+	for _, s := range storages.Sections {
+		local.Sections = append(local.Sections, section.Section{Type: "dir", ID: s.ID})
+	}
+	return local
+}
+
+// SendRemote runs a job whose target is replica.Remote. The caller keeps other runs away from the guest.
+func (n Node) SendRemote(ctx context.Context, j Job, to RemoteTarget, now int64, say Say) (Outcome, error) {
+	return n.replicate(ctx, j, now, say, purpose{remote: &to})
+}
+
+// An Offer is a volume that the source of a run wants copied.
+type Offer = offer
+
+// A RemoteSource is another cluster that sends a guest. Nothing that it sends is trusted.
+type RemoteSource struct {
+	VMID uint32 // of the standby
+	Job  string
+
+	// Place returns where and how an offered volume is stored, or refuses it.
+	Place func(Offer) (Offer, error)
+	// Admit returns what is recorded of a state that the source commits, or refuses it.
+	Admit func(replica.Copy) (replica.Copy, error)
+}
+
+// ReceiveRemote takes one run from another cluster into the copy of a standby on this node.
+func (n Node) ReceiveRemote(ctx context.Context, c *tunnel.Conn, from RemoteSource) error {
+	prepared := false
+	return n.receiveRun(ctx, c, func(q *request) error {
+		var sent request
+		if err := c.Receive(&sent); err != nil {
+			return fmt.Errorf("the connection to the other cluster was lost: %w", err)
+		}
+		*q = request{Protocol: sent.Protocol, Ask: sent.Ask, Job: from.Job, VMID: from.VMID, Key: sent.Key}
+		err := from.admit(sent, q, prepared)
+		if prepared = true; err != nil {
+			_ = c.Send(answer{Error: err.Error()}) // the caller reports it too
+		}
+		return err
+	})
+}
+
+// admit copies into q what a request of another cluster may ask for.
+func (from RemoteSource) admit(sent request, q *request, prepared bool) error {
+	switch {
+	case sent.Ask == askPrepare && !prepared:
+		keys := map[string]bool{}
+		for _, o := range sent.Offers {
+			placed, err := from.Place(o)
+			if err == nil && keys[placed.Key] {
+				err = errors.New("the source has offered it twice")
+			}
+			if err != nil {
+				return fmt.Errorf("%.20s: %w", o.Key, err)
+			}
+			keys[placed.Key], q.Offers = true, append(q.Offers, placed)
+		}
+	case sent.Ask == askCommit && prepared && sent.Copy != nil:
+		admitted, err := from.Admit(*sent.Copy)
+		q.Copy = &admitted
+		return err
+	case !prepared || sent.Ask != askHashes && sent.Ask != askBlocks:
+		return fmt.Errorf("another cluster may not send the replication request '%.20s'", sent.Ask)
+	}
+	return nil
+}
+
+// Settle applies or discards the journals that an interrupted run has left for this node's copy of a
+// guest. The caller has the guest's turn.
+func (n Node) Settle(ctx context.Context, g job.Job) error {
+	return (&keeper{node: n, guest: g}).settle(ctx)
+}
+
+// Guest returns the context for work on a guest outside of a task.
+func (n Node) Guest(kind layout.Kind, vmid uint32) job.Job { return n.guest(kind, vmid) }
+
+// Scheduler returns a scheduler that keeps the logs of its jobs on this node. line gets their lines too, and may be nil.
+func (n Node) Scheduler(line func(string)) Scheduler { return n.scheduler(line) }
+
+// Postponed marks the error of a run that could not take place, and counts as no failure.
+func Postponed(err error) error { return postponement{err} }
