@@ -239,7 +239,7 @@ func (a *Agent) planCopies(w Wanted, s Seen) (plan []Action) {
 		case len(own.Obsolete) > 0 && g.Lock != guestkit.LockMigrate:
 			add(FreeCopies, "no copy needs "+strings.Join(own.Obsolete, ", ")+" any more")
 		case s.Lost[vmid]:
-			add(Tidy, "a volume that was kept after a takeover has been deleted")
+			add(Tidy, "a kept volume has been deleted")
 		case g.IsHere && g.Record.Node != "" && !g.Record.IsStandby() && len(g.Jobs)+len(g.Record.Copies)+len(g.Record.Kept) == 0:
 			add(Tidy, "it has no job and no copy")
 		}

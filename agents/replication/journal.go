@@ -38,6 +38,8 @@ type journal struct {
 type applied struct {
 	State  string                   `json:"state"`
 	Stamps map[string]replica.Stamp `json:"stamps"` // by volume
+
+	Identities map[string]string `json:"identities,omitempty"` // by volume
 }
 
 func (k *keeper) store() replica.Store { return k.node.store(k.guest.VMID) }
@@ -76,6 +78,29 @@ func (k *keeper) isUntouched(state, volume string) bool {
 	}
 	stamp, known := a.Stamps[volume]
 	return known && a.State == state && stamp == stampOf(k.guest.Catalog, volume)
+}
+
+// isReplaced reports whether a volume of the copy is known to be another file than the one that got a state.
+func (k *keeper) isReplaced(state, volume string) bool {
+	var a applied
+	if k.store().Load(appliedFile, &a) != nil || a.State != state || a.Identities[volume] == "" {
+		return false
+	}
+	path, _ := k.guest.Catalog.Path(volume) // no path has no identity
+	now := replica.IdentityOf(path)
+	return now != "" && now != a.Identities[volume]
+}
+
+// noteApplied remembers that the volumes now hold the state of a copy.
+func (k *keeper) noteApplied(own replica.Copy) error {
+	done := applied{State: own.State, Stamps: map[string]replica.Stamp{}, Identities: map[string]string{}}
+	for _, d := range own.Disks {
+		path, _ := k.guest.Catalog.Path(d.Volume)                                 // no path has no stamp
+		if done.Stamps[d.Volume] = replica.StampOf(path); len(d.Snapshots) == 0 { // snapshots have identities of their own
+			done.Identities[d.Volume] = replica.IdentityOf(path)
+		}
+	}
+	return k.store().Save(appliedFile, done)
 }
 
 // A journalWriter appends to a journal.
@@ -230,11 +255,7 @@ func (k *keeper) apply(ctx context.Context) error {
 	if err := k.revert(ctx, own); err != nil {
 		return err
 	}
-	done := applied{State: p.State, Stamps: map[string]replica.Stamp{}}
-	for _, d := range own.Disks {
-		done.Stamps[d.Volume] = stampOf(k.guest.Catalog, d.Volume)
-	}
-	if err := k.store().Save(appliedFile, done); err != nil {
+	if err := k.noteApplied(own); err != nil {
 		return err
 	}
 	return k.discard(p)

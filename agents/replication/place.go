@@ -20,7 +20,7 @@ import (
 
 // prepare finds or creates the volume for each offer.
 func (s *session) prepare(ctx context.Context, offers []offer) (map[string]placement, error) {
-	if err := errors.Join(s.settle(ctx), s.freeObsolete(ctx)); err != nil {
+	if err := errors.Join(s.settle(ctx), s.disown(ctx), s.freeObsolete(ctx)); err != nil {
 		return nil, err
 	}
 	own, err := s.keepDiverged(ctx)
@@ -41,6 +41,37 @@ func (s *session) prepare(ctx context.Context, offers []offer) (map[string]place
 		s.slots[o.Key], placements[o.Key] = at, at.placement
 	}
 	return placements, nil
+}
+
+// disown takes the names out of the record that do not stand for the job's own volumes: one that was
+// claimed and never created, and one that somebody has deleted and used again.
+func (s *session) disown(ctx context.Context) error {
+	r, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	own, foreign := r.Copies[s.node.Name], map[string]bool{}
+	for _, volume := range own.Unfinished {
+		if there, err := exists(ctx, s.guest.Catalog, volume); err == nil && !there {
+			foreign[volume] = true
+		}
+	}
+	for _, d := range own.Disks {
+		if s.isReplaced(own.State, d.Volume) {
+			foreign[d.Volume] = true
+			s.note("leaving '%s' alone: it is not the volume that the job has created", d.Volume)
+		}
+	}
+	if err != nil || len(foreign) == 0 {
+		return err
+	}
+	_, err = s.update(ctx, func(_ *replica.Record, c *replica.Copy) {
+		maps.DeleteFunc(c.Unfinished, func(_, volume string) bool { return foreign[volume] })
+		for key, d := range c.Disks {
+			if foreign[d.Volume] {
+				delete(c.Disks, key)
+				c.Time, c.State = 0, ""
+			}
+		}
+	})
+	return err
 }
 
 // match returns, by the key of each offer, the disk of the copy that was made from the same volume,
@@ -220,7 +251,7 @@ func (s *session) seed(ctx context.Context, at *slot) error {
 	return nil
 }
 
-// keepDiverged renames the volumes on which the guest ran here until a takeover, so that nothing
+// keepDiverged renames the volumes that may hold writes from before a takeover, so that nothing
 // overwrites or mistakes them. It returns what is left of the copy, and may be repeated.
 func (s *session) keepDiverged(ctx context.Context) (replica.Copy, error) {
 	r, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
@@ -234,6 +265,11 @@ func (s *session) keepDiverged(ctx context.Context) (replica.Copy, error) {
 	if running, err := s.guest.Guest.Running(ctx, s.guest.VMID); err != nil || running {
 		return own, errors.Join(err, fmt.Errorf("%s still runs on this node", s.guest.Name()))
 	}
+	if own.IsComplete() { // a newer copy may hold a part of an interrupted run
+		if err := s.revert(ctx, own); err != nil {
+			return own, err
+		}
+	}
 	if own, err = s.update(ctx, func(_ *replica.Record, c *replica.Copy) {
 		if c.IsComplete() {
 			c.State, c.Time = time.Unix(c.Time, 0).UTC().Format("20060102-150405"), 0
@@ -245,7 +281,7 @@ func (s *session) keepDiverged(ctx context.Context) (replica.Copy, error) {
 	for _, key := range slices.Sorted(maps.Keys(own.Disks)) {
 		volume, err := s.rename(ctx, own.Disks[key].Volume, fmt.Sprintf("%d%s%s-%s", s.guest.VMID, replica.KeptMark, own.State, key))
 		if err != nil {
-			return own, fmt.Errorf("cannot keep '%s', on which the guest ran before the takeover: %w", own.Disks[key].Volume, err)
+			return own, fmt.Errorf("cannot keep '%s', which has writes from before the takeover: %w", own.Disks[key].Volume, err)
 		}
 		if volume != "" {
 			kept = append(kept, volume)
@@ -253,31 +289,31 @@ func (s *session) keepDiverged(ctx context.Context) (replica.Copy, error) {
 		}
 	}
 	return s.update(ctx, func(r *replica.Record, c *replica.Copy) {
-		r.Kept[s.node.Name] = append(r.Kept[s.node.Name], kept...)
+		r.Keep(s.node.Name, kept...)
 		c.Diverged, c.Disks, c.State = false, nil, ""
 	})
 }
 
 // rename gives a volume a name that ends with stem, and returns its new ID; "" if there is nothing to keep.
-func (s *session) rename(ctx context.Context, volume, stem string) (string, error) {
-	at, err := s.guest.Catalog.Locate(volume)
-	if err != nil || isCloudInit(volume) || at.Volume.IsBase || at.Volume.VMID != s.guest.VMID {
+func (k *keeper) rename(ctx context.Context, volume, stem string) (string, error) {
+	at, err := k.guest.Catalog.Locate(volume)
+	if err != nil || isCloudInit(volume) || at.Volume.IsBase || at.Volume.VMID != k.guest.VMID {
 		return "", err
 	}
 	prefix := "vm-"
 	if at.Volume.Format == storage.Subvol {
 		prefix = "subvol-"
 	}
-	renamed, name, err := s.nameFor(at.ID.Storage, prefix+stem, at.Volume.Format)
+	renamed, name, err := k.nameFor(at.ID.Storage, prefix+stem, at.Volume.Format)
 	if err != nil {
 		return "", err
 	}
-	if there, err := exists(ctx, s.guest.Catalog, renamed); err != nil || there {
+	if there, err := exists(ctx, k.guest.Catalog, renamed); err != nil || there {
 		return renamed, err
 	}
-	if there, err := exists(ctx, s.guest.Catalog, volume); err != nil || !there {
+	if there, err := exists(ctx, k.guest.Catalog, volume); err != nil || !there {
 		return "", err
 	}
-	made, err := s.guest.Catalog.Rename(ctx, volume, storage.Request{VMID: s.guest.VMID, Name: name})
+	made, err := k.guest.Catalog.Rename(ctx, volume, storage.Request{VMID: k.guest.VMID, Name: name})
 	return made.String(), err
 }

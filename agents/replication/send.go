@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/cfs/format/render"
@@ -209,10 +210,22 @@ func (s *source) Commit(ctx context.Context, state string) error {
 	return err
 }
 
-// Purge has the target delete its copy, if it has one.
+// Purge has the target delete its copy, if this job has made one.
 func (s *source) Purge(ctx context.Context) error {
-	r, err := replica.Read(view.Dir(s.node.Tree), s.job.VMID)
-	if err != nil || s.job.Target == s.node.Name || r.Copies[s.job.Target].IsEmpty() {
+	v := view.Dir(s.node.Tree)
+	r, e1 := replica.Read(v, s.job.VMID)
+	jobs, e2 := replica.ReadJobs(v)
+	c := r.Copies[s.job.Target]
+	if err := errors.Join(e1, e2); err != nil || s.job.Target == s.node.Name || c.IsEmpty() {
+		return err
+	}
+	other, _ := replica.To(jobs.Of(s.job.VMID, s.node.Name, r), s.job.Target)
+	if owner := cmp.Or(other.ID, c.Job, s.job.ID); owner != s.job.ID {
+		s.say("the copy on node '%s' stays, because it belongs to job %s", s.job.Target, owner)
+		return nil
+	}
+	err := s.checkOriginals(ctx, c)
+	if err != nil {
 		return err
 	}
 	if s.link, err = s.node.dial(ctx, s.job.Target, s.say); err != nil {
@@ -220,4 +233,18 @@ func (s *source) Purge(ctx context.Context) error {
 	}
 	_, err = s.link.ask(request{Ask: askPurge, Job: s.job.ID, VMID: s.job.VMID})
 	return err
+}
+
+// checkOriginals refuses to give up a copy while the guest lacks one of the volumes that it was made from.
+func (s *source) checkOriginals(ctx context.Context, c replica.Copy) error {
+	named := job.VolumesOf(s.config)
+	for _, d := range c.Disks {
+		if !named[d.Source] || isCloudInit(d.Source) {
+			continue
+		}
+		if err := mustExist(ctx, s.guest.Catalog, d.Source); err != nil {
+			return fmt.Errorf("the copy on node '%s' may be the only one left (%w); remove the job with 'pvesr delete %s --keep'", s.job.Target, err, s.job.ID)
+		}
+	}
+	return nil
 }

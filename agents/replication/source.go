@@ -143,6 +143,9 @@ func (s *source) open(ctx context.Context) (names []string, err error) {
 // choose returns what is replicated of the guest.
 func (s *source) choose(c *guest.Config) (Selection, error) {
 	storages, err := view.Dir(s.node.Tree).Storages()
+	if err == nil {
+		err = checkStorages(c, storages)
+	}
 	if err != nil {
 		return Selection{}, err
 	}

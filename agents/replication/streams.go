@@ -103,7 +103,7 @@ func (s *session) placeStream(ctx context.Context, at *slot, own replica.Copy, d
 		case volume == d.Volume || volume == own.Unfinished[at.Key]:
 			at.placement = placement{Volume: volume, Base: common[len(common)-1]}
 			return nil
-		case !slices.Contains(slices.Concat(own.Volumes(), own.Obsolete), volume) && strings.HasPrefix(common[len(common)-1], storage.ReplicationPrefix):
+		case s.isEarlierCopy(ctx, volume, common[len(common)-1]):
 			s.note("continuing the copy '%s', which an earlier job has made", volume)
 			at.placement = placement{Volume: volume, Base: common[len(common)-1]}
 			return s.claim(ctx, at.Key, volume)
@@ -117,6 +117,17 @@ func (s *session) placeStream(ctx context.Context, at *slot, own replica.Copy, d
 		return err
 	}
 	return s.seedStream(ctx, at)
+}
+
+// isEarlierCopy reports whether a volume that the record does not list is the copy that an earlier job
+// has left at the snapshot base. One with a newer snapshot of the guest has been in use since.
+func (s *session) isEarlierCopy(ctx context.Context, volume, base string) bool {
+	r, e1 := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	snapshots, e2 := snapshotIDs(ctx, s.guest.Catalog, volume)
+	own, names := r.Copies[s.node.Name], namesOf(snapshots)
+	isOfGuest := func(name string) bool { return !strings.HasPrefix(name, storage.ReplicationPrefix) }
+	return e1 == nil && e2 == nil && !slices.Contains(slices.Concat(own.Volumes(), own.Obsolete, r.Kept[s.node.Name]), volume) &&
+		!isOfGuest(base) && !slices.ContainsFunc(names[slices.Index(names, base)+1:], isOfGuest)
 }
 
 // freeName returns a volume ID that neither exists nor is promised to another volume, preferably same.

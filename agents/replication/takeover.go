@@ -33,12 +33,18 @@ func (k *keeper) takeOver(ctx context.Context) error {
 		return err
 	}
 	own := r.Copies[k.node.Name]
+	if err := checkStorages(c, storages); err != nil {
+		return err
+	}
 	if running || !own.IsComplete() || len(localDisks(c, storages)) == 0 {
 		return k.adopt(ctx, c, storages, running)
 	}
 	for _, d := range own.Disks {
 		if err := mustExist(ctx, k.guest.Catalog, d.Volume); err != nil {
 			return fmt.Errorf("the copy is damaged: %w", err)
+		}
+		if k.isReplaced(own.State, d.Volume) {
+			return fmt.Errorf("the copy is damaged: '%s' has been replaced by another volume", d.Volume)
 		}
 	}
 	if err := k.revert(ctx, own); err != nil {
@@ -83,15 +89,40 @@ func localDisks(c *guest.Config, storages *section.Document) map[string]replica.
 	return disks
 }
 
-// recordDivergence notes the volumes of the old node while the configuration still names them.
+// recordDivergence notes all volumes that may be newer than this node's copy: those of the old node,
+// while the configuration still names them, and newer copies.
 func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages *section.Document) error {
 	_, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
+		own := r.Copies[k.node.Name]
 		if old := r.Copies[r.Node]; r.Node != "" && !old.IsComplete() {
-			r.Copies[r.Node] = replica.Copy{Job: r.Copies[k.node.Name].Job, Time: time.Now().Unix(), Diverged: true, Disks: localDisks(c, storages), Obsolete: old.Obsolete}
+			r.Copies[r.Node] = replica.Copy{Job: own.Job, Time: time.Now().Unix(), Diverged: true, Disks: localDisks(c, storages), Obsolete: old.Obsolete}
+			keepSources(r, own)
+			r.Keep(r.Node, slices.DeleteFunc(slices.Sorted(maps.Keys(job.VolumesOf(c))), func(v string) bool { return !holding.IsLocal(v, storages) })...)
 		}
+		k.protectNewerCopies(r, own.Time)
 		return k.checkOwner()
 	})
 	return err
+}
+
+// keepSources lists as kept the volumes of the old node that a copy was made from. An edit may have
+// taken them out of the configuration since.
+func keepSources(r *replica.Record, own replica.Copy) {
+	for _, key := range slices.Sorted(maps.Keys(own.Disks)) {
+		if source := own.Disks[key].Source; source != "" && !isCloudInit(source) {
+			r.Keep(r.Node, source)
+		}
+	}
+}
+
+// protectNewerCopies keeps the next runs from overwriting the copies that are newer than a time.
+func (k *keeper) protectNewerCopies(r *replica.Record, since int64) {
+	for node, c := range r.Copies {
+		if node != k.node.Name && c.Time > since {
+			c.Diverged = true
+			r.Copies[node] = c
+		}
+	}
 }
 
 // useCopy makes a configuration name the volumes of a copy, and returns what it had to remove.
@@ -151,7 +182,8 @@ func (k *keeper) finishTakeover(ctx context.Context, own replica.Copy, t replica
 		live[d.Volume] = true
 	}
 	_, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
-		r.Node, r.Departure, r.Takeover, r.Copies[k.node.Name] = k.node.Name, nil, &t, r.Copies[k.node.Name].Abandoned(live)
+		r.Spare(k.node.Name, live)
+		r.Node, r.Departure, r.Takeover = k.node.Name, nil, &t
 		return k.checkOwner()
 	})
 	if err != nil {
@@ -166,16 +198,11 @@ func (k *keeper) finishTakeover(ctx context.Context, own replica.Copy, t replica
 }
 
 // adopt is for a guest that needs no copy here: it already runs, or its volumes have come in another
-// way, such as from a backup. The volumes of an incomplete copy are deleted first, so that they
-// cannot be taken for those.
+// way, such as from a backup. The copy may be all that is left of the old node's data, so it is kept.
 func (k *keeper) adopt(ctx context.Context, c *guest.Config, storages *section.Document, running bool) error {
-	named := job.VolumesOf(c)
 	r, err := replica.Read(view.Dir(k.node.Tree), k.guest.VMID)
 	if own := r.Copies[k.node.Name]; err == nil && !running && !own.Diverged && len(own.Volumes()) > 0 {
-		_, err = replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
-			r.Copies[k.node.Name] = r.Copies[k.node.Name].Abandoned(nil)
-			return k.checkOwner()
-		})
+		err = k.setAside(ctx, r, localDisks(c, storages))
 	}
 	if err == nil && !running {
 		err = k.freeObsolete(ctx)
@@ -189,10 +216,36 @@ func (k *keeper) adopt(ctx context.Context, c *guest.Config, storages *section.D
 		}
 	}
 	_, err = replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
-		if own := r.Copies[k.node.Name]; own.Diverged {
-			r.Copies[k.node.Name] = replica.Copy{Obsolete: own.Obsolete}
+		if r.Spare(k.node.Name, job.VolumesOf(c)); !running {
+			k.protectNewerCopies(r, 0)
 		}
-		r.Node, r.Departure, r.Copies[k.node.Name] = k.node.Name, nil, r.Copies[k.node.Name].Abandoned(named)
+		r.Node, r.Departure = k.node.Name, nil
+		return k.checkOwner()
+	})
+	return err
+}
+
+// setAside keeps the volumes of a copy that cannot be activated. Those that have the name of one of the
+// guest's disks are renamed, so that the guest never starts with them.
+func (k *keeper) setAside(ctx context.Context, r replica.Record, disks map[string]replica.Disk) error {
+	var renamed []string
+	gone := map[string]bool{}
+	for _, key := range slices.Sorted(maps.Keys(disks)) {
+		volume := disks[key].Volume
+		if gone[volume] = slices.Contains(r.Copies[k.node.Name].Volumes(), volume); !gone[volume] {
+			continue
+		}
+		kept, err := k.rename(ctx, volume, fmt.Sprintf("%d%sincomplete%d-%s", k.guest.VMID, replica.KeptMark, r.Serial, key))
+		if err != nil {
+			return fmt.Errorf("cannot keep '%s' of the incomplete copy: %w", volume, err)
+		}
+		if kept != "" {
+			renamed = append(renamed, kept)
+		}
+	}
+	_, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
+		r.Spare(k.node.Name, gone)
+		r.Keep(k.node.Name, renamed...)
 		return k.checkOwner()
 	})
 	return err

@@ -96,10 +96,11 @@ func (n Node) receiveRun(ctx context.Context, c *tunnel.Conn, next func(*request
 	}
 }
 
-// tidy deletes the journals of a run that was not committed. If that fails, the agent does it later.
+// tidy deletes the journals of a run that was not committed, and gives up the names that it has not
+// used. If that fails, the agent or the next run does it.
 func (s *session) tidy(ctx context.Context) {
 	if ctx.Err() == nil {
-		_ = s.settle(ctx)
+		_, _ = s.settle(ctx), s.disown(ctx)
 	}
 }
 
@@ -211,16 +212,18 @@ func (s *session) sendHashes(ctx context.Context, at *slot) error {
 	return stream.Close()
 }
 
-// receive writes a stream of changes into a journal, or straight into a volume that no complete copy has.
+// openSlot opens the journal of a volume, or the volume itself if no complete copy has it.
+func (s *session) openSlot(ctx context.Context, at *slot) (replica.SinkCloser, error) {
+	if at.complete {
+		return s.openJournal(at)
+	}
+	return s.node.openWriter(ctx, s.guest.Catalog, at.placement.Volume)
+}
+
+// receive stores a stream of changes.
 func (s *session) receive(ctx context.Context, at *slot) error {
 	from := s.conn.Reader(math.MaxInt64)
-	var to replica.SinkCloser
-	var err error
-	if at.complete {
-		to, err = s.openJournal(at)
-	} else {
-		to, err = s.node.openWriter(ctx, s.guest.Catalog, at.placement.Volume)
-	}
+	to, err := s.openSlot(ctx, at)
 	if err == nil {
 		err = errors.Join(blocks.Decode(to, from, at.Size), to.Close())
 	}
@@ -260,13 +263,16 @@ func (s *session) commit(ctx context.Context, next replica.Copy) error {
 
 // purge deletes the copy. Volumes that may have writes of their own are kept.
 func (s *session) purge(ctx context.Context) error {
+	if err := errors.Join(s.settle(ctx), s.disown(ctx)); err != nil {
+		return err
+	}
 	if _, err := s.keepDiverged(ctx); err != nil {
 		return err
 	}
 	if _, err := s.update(ctx, func(_ *replica.Record, c *replica.Copy) { *c = c.Abandoned(nil) }); err != nil {
 		return err
 	}
-	return errors.Join(s.settle(ctx), s.freeObsolete(ctx))
+	return s.freeObsolete(ctx)
 }
 
 // freeObsolete deletes the volumes that this node's copy no longer needs.
@@ -278,7 +284,7 @@ func (k *keeper) freeObsolete(ctx context.Context) error {
 	}
 	var done []string
 	for _, volume := range own.Obsolete {
-		if e := k.free(ctx, volume, own); e != nil {
+		if e := k.free(ctx, volume, slices.Concat(own.Volumes(), r.Kept[k.node.Name])); e != nil {
 			err = errors.Join(err, fmt.Errorf("cannot delete the obsolete copy '%s': %w", volume, e))
 			continue
 		}
@@ -297,8 +303,8 @@ func (k *keeper) freeObsolete(ctx context.Context) error {
 }
 
 // free deletes a volume, unless its name has been given to one that is needed.
-func (k *keeper) free(ctx context.Context, volume string, own replica.Copy) error {
-	if there, err := exists(ctx, k.guest.Catalog, volume); err != nil || !there || slices.Contains(own.Volumes(), volume) {
+func (k *keeper) free(ctx context.Context, volume string, needed []string) error {
+	if there, err := exists(ctx, k.guest.Catalog, volume); err != nil || !there || slices.Contains(needed, volume) {
 		return err
 	}
 	users, err := k.guest.Catalog.Users(ctx, volume)

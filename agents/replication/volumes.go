@@ -36,6 +36,18 @@ func isLocal(v guest.Volume, storages *section.Document) bool {
 		!schema.IsTrue(v.Options["shared"], false)
 }
 
+// checkStorages refuses a guest with a disk on a storage that is not defined. Nothing tells whether that
+// disk is local, and taking it for shared would drop it from the copy.
+func checkStorages(c *guest.Config, storages *section.Document) error {
+	for _, v := range drivesOf(c, c.Main) {
+		id, _, onStorage := v.Storage()
+		if _, defined := storages.Section(id); onStorage && !defined && id != "local" && !v.IsCDROM() && schema.IsTrue(v.Options["replicate"], true) {
+			return fmt.Errorf("%s (%s): storage '%s' does not exist", v.Key, v.Volume, id)
+		}
+	}
+	return nil
+}
+
 // lineOf returns the value of a drive's key with another volume.
 func lineOf(v guest.Volume, volume string) string {
 	if v.Bus == "unused" {

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"etcpve/cfs/layout/draft"
 )
 
@@ -71,6 +73,16 @@ func StampOf(path string) Stamp {
 	}
 	s := info.Sys().(*syscall.Stat_t)
 	return Stamp(fmt.Sprintf("%d %d %d %d", s.Ino, s.Size, s.Mtim.Nano(), s.Ctim.Nano()))
+}
+
+// IdentityOf tells a file from a later one of the same name. It is "" for devices, and on file systems
+// that do not record when a file was created.
+func IdentityOf(path string) string {
+	var s unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BTIME, &s) != nil || s.Mask&unix.STATX_BTIME == 0 || s.Mode&unix.S_IFMT != unix.S_IFREG {
+		return ""
+	}
+	return fmt.Sprintf("%d %d.%09d", s.Ino, s.Btime.Sec, s.Btime.Nsec)
 }
 
 // Marks say what has changed in a volume that no guest has open. They hold only as long as the volume

@@ -40,7 +40,7 @@ type Record struct {
 	Node    string `json:"node"`   // has the live volumes
 
 	Copies map[string]Copy     `json:"copies,omitempty"` // by node
-	Kept   map[string][]string `json:"kept,omitempty"`   // by node: volumes as the guest left them there before a takeover
+	Kept   map[string][]string `json:"kept,omitempty"`   // by node: volumes that no copy uses, and that only the operator deletes
 
 	Departure *Departure `json:"departure,omitempty"`
 	Takeover  *Takeover  `json:"takeover,omitempty"` // the last one
@@ -60,8 +60,8 @@ type Copy struct {
 	Config   string `json:"config,omitempty"`
 	Firewall string `json:"firewall,omitempty"`
 
-	// Diverged says that these are the volumes on which the guest ran until a takeover. They may hold
-	// writes that exist nowhere else.
+	// Diverged says that the volumes may hold writes that exist nowhere else: the guest ran on them
+	// until a takeover, or they are newer than the copy that was activated.
 	Diverged bool `json:"diverged,omitempty"`
 
 	Unfinished map[string]string `json:"unfinished,omitempty"` // by key: volumes that a run has begun to fill
@@ -123,6 +123,22 @@ func (c Copy) Abandoned(keep map[string]bool) Copy {
 	return Copy{Obsolete: slices.DeleteFunc(slices.Concat(c.Obsolete, c.Volumes()), func(v string) bool { return keep[v] })}
 }
 
+// Keep lists volumes of a node as kept.
+func (r *Record) Keep(node string, volumes ...string) {
+	for _, volume := range volumes {
+		if !slices.Contains(r.Kept[node], volume) {
+			r.Kept[node] = append(r.Kept[node], volume)
+		}
+	}
+}
+
+// Spare ends the copy of a node without deleting it: its volumes are kept, except for the live ones.
+func (r *Record) Spare(node string, live map[string]bool) {
+	c, isLive := r.Copies[node], func(volume string) bool { return live[volume] }
+	r.Keep(node, slices.DeleteFunc(c.Volumes(), isLive)...)
+	r.Copies[node] = Copy{Obsolete: slices.DeleteFunc(c.Obsolete, isLive)}
+}
+
 // IsLiveOn reports whether a guest may run with the volumes that a node has.
 func (r Record) IsLiveOn(node string) bool {
 	return r.Node == "" || r.Node == node && !r.Copies[node].IsComplete()
@@ -182,6 +198,9 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*Record) 
 			return nil, err
 		}
 		maps.DeleteFunc(r.Copies, func(_ string, c Copy) bool { return c.IsEmpty() })
+		for node, kept := range r.Kept { // a guest may have been given a kept volume, which is its copy now
+			r.Kept[node] = slices.DeleteFunc(kept, func(volume string) bool { return slices.Contains(r.Copies[node].Volumes(), volume) })
+		}
 		maps.DeleteFunc(r.Kept, func(_ string, volumes []string) bool { return len(volumes) == 0 })
 		r.Version, r.Serial = version, r.Serial+1
 		text, _ := json.MarshalIndent(r, "", " ") // strings and numbers always encode
@@ -219,16 +238,22 @@ func Forget(tree string, vmid uint32) error {
 }
 
 // HandOver records that a migration has moved the live volumes of a guest. named are the volumes
-// of its configuration on the new node. It may be repeated.
+// of its configuration on the new node. What else the copy there has is deleted only if a job kept
+// it up to date, because the live volumes then supersede it. It may be repeated.
 func HandOver(ctx context.Context, tree string, vmid uint32, from, to string, named map[string]bool) error {
+	jobs, _ := ReadJobs(view.Dir(tree)) // without them, nothing is deleted
 	_, err := Update(ctx, tree, vmid, func(r *Record) error {
 		if r.Node != from || r.Departure == nil || r.Departure.To != to {
 			return ErrUnchanged
 		}
+		j, _ := To(jobs.Of(vmid, from, *r), to)
+		if c := r.Copies[to]; j.ID != "" && j.ID == c.Job && !c.Diverged {
+			r.Copies[to] = c.Abandoned(named)
+		}
+		r.Spare(to, named)
 		left := r.Departure.Left
 		left.Obsolete = r.Copies[from].Obsolete
-		r.Copies[from] = left
-		r.Node, r.Departure, r.Copies[to] = to, nil, r.Copies[to].Abandoned(named)
+		r.Node, r.Departure, r.Copies[from] = to, nil, left
 		return nil
 	})
 	return err

@@ -172,7 +172,7 @@ func printCopies(c *cli.Call, answer any) error {
 		fmt.Fprintf(w, "%v\t%v\t%v\t%s\t%s\t%s\t%s\n", r["guest"], r["node"], r["state"], cmp.Or(text(r, "job"), "-"), timeText(number(r, "time")), age, usable)
 		for _, note := range [][2]string{
 			{"takeover", ""}, {"removed", "removed at the takeover: "}, {"omitted", "not in the copy on " + text(r, "node") + ": "},
-			{"kept", "kept on " + text(r, "node") + " from before a takeover: "},
+			{"kept", "kept on " + text(r, "node") + " until you delete it: "},
 		} {
 			if r[note[0]] != nil {
 				fmt.Fprintf(&notes, "guest %v: %s%v\n", r["guest"], note[1], r[note[0]])

@@ -1,0 +1,165 @@
+package replication
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+func TestARunDeletesOnlyTheCopyOfADiskThatIsGone(t *testing.T) {
+	c := newCluster(t)
+	c.run('a', disk0, disk1)
+	c.run('b', disk0)
+	if got := c.letters(disk0, disk1); got != "b-" {
+		t.Errorf("the volumes hold %q, want b-", got)
+	}
+}
+
+func TestAMigrationDeletesOnlyACopyThatAJobKeptUpToDate(t *testing.T) {
+	for name, test := range map[string]struct {
+		prepare func(*cluster)
+		kept    string
+	}{
+		"with its job":     {func(*cluster) {}, ""},
+		"job removed":      {func(c *cluster) { c.save(replica.File, "") }, "aa"},
+		"of a removed job": {func(c *cluster) { c.save(replica.File, "local: 100-1\n\ttarget n2\n") }, "aa"},
+		"diverged": {func(c *cluster) {
+			c.change(func(r *replica.Record) { own := r.Copies["n2"]; own.Diverged = true; r.Copies["n2"] = own })
+		}, "aa"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.run('a', disk0, disk1)
+			test.prepare(c)
+			c.change(func(r *replica.Record) { r.Departure = &replica.Departure{To: "n2"} })
+			const arrived = "disks:100/vm-100-disk-2.raw"
+			c.putGuest("n2", "scsi0: "+arrived+"\n")
+			c.must(replica.HandOver(t.Context(), c.node.Tree, 100, "n1", "n2", map[string]bool{arrived: true}))
+			c.expectKept(test.kept)
+			if got := c.letters(disk0, disk1); test.kept == "" && got != "--" {
+				t.Errorf("the superseded copy holds %q, want it deleted", got)
+			}
+		})
+	}
+}
+
+func TestATakeoverDeletesNothing(t *testing.T) {
+	t.Run("incomplete copy", func(t *testing.T) {
+		c := newCluster(t)
+		c.send('a', disk0, disk1)
+		c.putGuest("n2", "scsi0: "+disk0+"\nscsi1: "+disk1+"\n")
+		for range 2 {
+			if err := c.keeper().takeOver(t.Context()); err == nil || !strings.Contains(err.Error(), "no complete copy") {
+				t.Fatalf("got %v, want the start refused", err)
+			}
+		}
+		c.expectKept("aa")
+	})
+	t.Run("configuration without disks", func(t *testing.T) {
+		c := newCluster(t)
+		c.run('a', disk0, disk1)
+		c.putGuest("n2", "memory: 64\n")
+		c.must(c.keeper().takeOver(t.Context()))
+		c.expectKept("aa")
+	})
+	t.Run("disk of an interrupted run", func(t *testing.T) {
+		c := newCluster(t)
+		c.run('a', disk0)
+		c.send('b', disk0, disk1)
+		c.putGuest("n2", "scsi0: "+disk0+"\nscsi1: "+disk1+"\n")
+		c.must(c.keeper().takeOver(t.Context()))
+		c.expectKept("b")
+	})
+	t.Run("storage not defined", func(t *testing.T) {
+		c := newCluster(t)
+		c.run('a', disk0, disk1)
+		c.save("storage.cfg", "")
+		c.putGuest("n2", "scsi0: "+disk0+"\n")
+		if err := c.keeper().takeOver(t.Context()); err == nil || !c.record().Copies["n2"].IsComplete() {
+			t.Errorf("got %v and %+v, want an error and the copy", err, c.record())
+		}
+	})
+}
+
+func TestATakeoverProtectsAllThatIsNewer(t *testing.T) {
+	c := newCluster(t)
+	c.run('a', disk0, disk1)
+	c.change(func(r *replica.Record) {
+		disks := r.Copies["n2"].Disks
+		r.Copies["older"], r.Copies["newer"] = replica.Copy{Time: 1, Disks: disks}, replica.Copy{Time: 5000, Disks: disks}
+	})
+	c.putGuest("n2", "scsi0: "+disk0+"\n") // an editor has removed scsi1 since the run
+	c.must(c.keeper().takeOver(t.Context()))
+	r := c.record()
+	if !r.Copies["n1"].Diverged || !r.Copies["newer"].Diverged || r.Copies["older"].Diverged || !slices.Equal(r.Kept["n1"], []string{disk1}) {
+		t.Errorf("got %+v, want n1 and the newer copy diverged, and scsi1 kept on n1", r)
+	}
+}
+
+func TestAVolumeThatTheJobHasNotCreatedIsLeftAlone(t *testing.T) {
+	for name, finish := range map[string]func(*cluster){
+		"run":   func(c *cluster) { c.run('b', disk0, disk1) },
+		"purge": func(c *cluster) { c.must(c.session().purge(c.Context())) },
+	} {
+		t.Run(name+" after the copy was replaced", func(t *testing.T) {
+			c := newCluster(t)
+			c.run('a', disk0, disk1)
+			if replica.IdentityOf(c.path(disk0)) == "" {
+				t.Skip("the file system does not record when a file was created")
+			}
+			c.must(os.WriteFile(c.path(disk0)+".new", []byte(strings.Repeat("x", diskSize)), 0o600))
+			c.must(os.Rename(c.path(disk0)+".new", c.path(disk0)))
+			if finish(c); c.letters(disk0) != "x" {
+				t.Errorf("the volume holds %q, want x", c.letters(disk0))
+			}
+		})
+		t.Run(name+" after a name was claimed in vain", func(t *testing.T) {
+			c := newCluster(t)
+			c.run('a', disk1)
+			s := c.session()
+			c.must(s.claim(t.Context(), "scsi0", disk0))
+			s.tidy(t.Context())
+			c.must(os.WriteFile(c.path(disk0), []byte(strings.Repeat("x", diskSize)), 0o600))
+			if finish(c); c.letters(disk0) != "x" {
+				t.Errorf("the volume holds %q, want x", c.letters(disk0))
+			}
+		})
+	}
+}
+
+// source returns the source of a removal on n2, whose guest has a copy on n3. No node answers.
+func (c *cluster) source(id string) *source {
+	c.putGuest("n2", "scsi0: "+disk0+"\n")
+	c.change(func(r *replica.Record) {
+		r.Node, r.Copies["n3"] = "n2", replica.Copy{Job: "100-0", Time: 1, Disks: map[string]replica.Disk{"scsi0": {Volume: disk0, Source: disk0}}}
+	})
+	s := &source{node: c.node, guest: c.keeper().guest, say: c.Logf, job: Job{Job: replica.Job{ID: id, VMID: 100, Target: "n3", Remove: "full"}}}
+	var err error
+	s.config, err = s.guest.Load(c.Context(), 100)
+	c.must(err)
+	return s
+}
+
+func TestARemovalDeletesNeitherAnotherJobsCopyNorTheLastOne(t *testing.T) {
+	c := newCluster(t)
+	if err := c.source("100-1").Purge(t.Context()); err != nil {
+		t.Errorf("the copy of another job: got %v, want the target left alone", err)
+	}
+	if err := c.source("100-0").Purge(t.Context()); err == nil || !strings.Contains(err.Error(), "may be the only one left") {
+		t.Errorf("the guest has lost its disk: got %v, want a refusal", err)
+	}
+}
+
+func TestADiskOnAnUndefinedStorageFailsTheRun(t *testing.T) {
+	s := newCluster(t).source("100-0")
+	config := &guest.Config{Kind: layout.QEMU, Main: s.config.Main}
+	config.Main.Set("scsi1", "gone:100/vm-100-disk-1.raw")
+	if _, err := s.choose(config); err == nil || !strings.Contains(err.Error(), "storage 'gone' does not exist") {
+		t.Errorf("got %v, want the storage named", err)
+	}
+}
