@@ -162,6 +162,7 @@ var others = map[string]newAgent{
 	"access": func(p env, log *slog.Logger) (agent, error) {
 		return access.NewAgent(access.Options{Tree: p.Tree, Node: p.Node, Log: log}), nil
 	},
+	"ceph": newCeph,
 	"certificate": func(p env, log *slog.Logger) (agent, error) {
 		return acme.NewAgent(p.authorities(access.NewAuthenticator(p.Tree), log), log), nil
 	},
@@ -169,7 +170,7 @@ var others = map[string]newAgent{
 	"firewall":   func(p env, log *slog.Logger) (agent, error) { return p.newFirewall(log), nil },
 	"gitops":     newGitOps,
 	"ha": func(p env, log *slog.Logger) (agent, error) {
-		return ha.New(ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Keeper: p.keeper(), Device: p.dog, Speed: p.speed, Log: log, Notify: p.notify().Tell}), nil
+		return ha.New(ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Keeper: p.keeper(), Device: p.dog, AwaitStorage: p.awaitCeph(log), Speed: p.speed, Log: log, Notify: p.notify().Tell}), nil
 	},
 	"host":    newHost,
 	"jobs":    newJobs,

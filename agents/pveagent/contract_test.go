@@ -54,6 +54,7 @@ func (n *node) edits() map[string]edit {
 	}
 	return map[string]edit{
 		"access":      {files: map[string][]byte{"authkey.pub": nil}},
+		"ceph":        {files: files("ceph/cluster.cfg", "cluster: ceph\n")},
 		"certificate": {files: files("nodes/n1/config", "acme: domains=n1.example.test\n", "nodes/n1/pveproxy-ssl.pem", n.expiredCertificate())},
 		"firewall":    {files: files("firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")},
 		"ha":          {files: files("ha/resources.cfg", "vm: 110\n\tstate stopped\n"), effect: [2]string{"ha/manager_status", `"vm:110":{"state":"`}},
@@ -103,7 +104,7 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	t.Cleanup(n.end)
 	n.must(exec.Command("go", "build", "-o", n.dir+"/pveagent", ".").Run())
 	n.plain()
-	for _, dir := range []string{"priv/lock", "firewall", "ha", "sdn", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
+	for _, dir := range []string{"priv/lock", "ceph", "firewall", "ha", "sdn", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
 	}
 	for path, text := range map[string]string{

@@ -43,7 +43,7 @@ func (p env) kinds(log *slog.Logger) kinds.Table {
 func (p env) boot(kind layout.Kind, log *slog.Logger) *power.Boot {
 	return &power.Boot{
 		Tree: p.Tree, Node: p.Node, Kind: kind, Kinds: p.kinds(log).Names(), File: filepath.Join(p.guestRun(), "boot-id"),
-		Began: time.Now().Truncate(time.Second), Log: log,
+		Began: time.Now().Truncate(time.Second), Log: log, AwaitStorage: p.awaitCeph(log),
 	}
 }
 

@@ -49,7 +49,7 @@ func (p env) use(who *access.Authenticator, log *slog.Logger) func(context.Conte
 func (p env) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemethods.Options {
 	samples := p.roundRobin()
 	return nodemethods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log),
-		Systemd: systemd.Manager{}, History: samples.History, Cache: p.ownRun(), HostState: p.hostState(),
+		Systemd: systemd.Manager{}, History: samples.History, Cache: p.ownRun(), DiskLock: p.diskLock(), HostState: p.hostState(),
 		Tell: p.notify().Tell}
 }
 

@@ -39,6 +39,7 @@ func newTasks(p env, log *slog.Logger) (agent, error) {
 		o.Handlers[name] = p.withReplication(o.Handlers[name], log)
 	}
 	task.Register(o.Handlers, autosnap.Node{Tree: p.Tree, Name: p.Node}.Handlers())
+	task.Register(o.Handlers, p.cephDaemonTasks())
 	p.makesContainers(&o)
 	p.backs(&o, log)
 	task.Register(o.Handlers, accessmethods.Tasks(p.accounts(log)))

@@ -28,8 +28,8 @@ import (
 // could not be, as without quorum.
 const bootRetry = 2 * time.Second
 
-// A Boot is the start-up of a node's guests after a boot of the node. All fields are
-// required.
+// A Boot is the start-up of a node's guests after a boot of the node. All fields but
+// AwaitStorage are required.
 type Boot struct {
 	Tree  string // the cluster file system
 	Node  string
@@ -38,6 +38,9 @@ type Boot struct {
 	File  string        // remembers the boot for which this was done, for all kinds
 	ID    string        // of this boot: see host.Proc.BootID
 	Log   *slog.Logger
+
+	// AwaitStorage returns when the storage of a guest is ready.
+	AwaitStorage func(ctx context.Context, vmid uint32)
 
 	Began time.Time // of whoever asks
 	done  atomic.Bool
@@ -132,11 +135,24 @@ func (b *Boot) writePowers(ctx context.Context) error {
 		return ctx.Err()
 	}
 	starters, err := b.starters()
-	if err != nil || b.restorePower() {
+	if err != nil {
 		return err
+	}
+	if b.restorePower() {
+		for _, s := range starters {
+			if content, _ := os.ReadFile(Path(b.Tree, s.Config.VMID)); format.PowerState(string(content)) == string(Running) {
+				b.awaitStorage(ctx, s.Config.VMID)
+			}
+		}
+		return ctx.Err()
 	}
 	for _, s := range starters {
 		path, onboot := Path(b.Tree, s.Config.VMID), StartsAtBoot(s.Config)
+		if onboot {
+			if b.awaitStorage(ctx, s.Config.VMID); ctx.Err() != nil {
+				return ctx.Err()
+			}
+		}
 		content, err := os.ReadFile(path)
 		switch {
 		case err == nil && !b.stale(path):
@@ -164,6 +180,12 @@ func (b *Boot) writePowers(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (b *Boot) awaitStorage(ctx context.Context, vmid uint32) {
+	if b.AwaitStorage != nil {
+		b.AwaitStorage(ctx, vmid)
+	}
 }
 
 // delay is what is left of the node's startall-onboot-delay.

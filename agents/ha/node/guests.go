@@ -42,6 +42,8 @@ type guests struct {
 	node    string
 	runners map[layout.Kind]kinds.Runner
 	log     ha.Log
+
+	awaitStorage func(ctx context.Context, vmid uint32) // may be nil
 }
 
 var _ lrm.Guests = guests{}
@@ -72,6 +74,9 @@ func (g guests) Start(sid string) error {
 	}
 	if err := g.releaseFenced(at); err != nil {
 		return err
+	}
+	if g.awaitStorage != nil {
+		g.awaitStorage(g.ctx, at.VMID)
 	}
 	asked := time.Now()
 	if err := power.Write(g.files.Root, at.VMID, power.Running); err != nil {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -31,6 +32,12 @@ var targets = []struct {
 // A system runs commands.
 type system interface {
 	Run(ctx context.Context, c host.Command) ([]byte, error)
+}
+
+// NodeGoesDown reports whether the node is being shut down or rebooted. RunDir is that of the Options.
+func NodeGoesDown(ctx context.Context, runDir string) bool {
+	a := Agent{Options: Options{RunDir: cmp.Or(runDir, DefaultRun)}}
+	return a.reason(ctx, host.System{}) != lrm.Restart
 }
 
 // reason tells why the agent is asked to end: with the node, or alone.

@@ -60,6 +60,9 @@ type Options struct {
 	Keeper fence.Keeper // of a watchdog that cannot be switched off
 	Log    *slog.Logger
 
+	// AwaitStorage returns when the storage of a guest is ready after a boot. It may be nil.
+	AwaitStorage func(ctx context.Context, vmid uint32)
+
 	// Notify tells the operators of fencing, within a time limit of its own. It may be nil.
 	Notify func(context.Context, notification.Event) error
 }
@@ -110,7 +113,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	var (
 		at     = cluster{a.clock, files.Tree{Root: a.Tree}, a.Node}
 		store  = &lrmStore{cluster: at}
-		guests = guests{ctx: ctx, files: at.files, node: a.Node, runners: a.Guests, log: a.logger("lrm")}
+		guests = guests{ctx: ctx, files: at.files, node: a.Node, runners: a.Guests, awaitStorage: a.AwaitStorage, log: a.logger("lrm")}
 		all    sync.WaitGroup
 	)
 	defer a.notifying.Wait()

@@ -26,6 +26,7 @@ type runner[D, O any, A Action] struct {
 	tree    tree
 	status  *published
 	log     *slog.Logger
+	rounds  int
 	busy    keyLocks
 }
 
@@ -53,8 +54,8 @@ func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher) (d
 		if err != nil || len(plan) == 0 {
 			return desired, observed, err
 		}
-		if round == maxRounds {
-			return desired, observed, fmt.Errorf("%s: steps remain after %d attempts: %s", key, maxRounds, strings.Join(texts(plan), ", "))
+		if round == r.rounds {
+			return desired, observed, fmt.Errorf("%s: steps remain after %d attempts: %s", key, r.rounds, strings.Join(texts(plan), ", "))
 		}
 		if err = r.apply(ctx, key, plan); err != nil {
 			// What did succeed shows in the next observation, which the report needs.

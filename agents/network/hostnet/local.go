@@ -114,7 +114,7 @@ func (n Node) install(s *state, v Version) error {
 		if err := host.MakeShared(filepath.Dir(n.LocalFile())); err != nil {
 			return err
 		}
-		if err := saveDurably(n.LocalFile(), []byte(text), mode); err != nil {
+		if err := host.SaveDurably(n.LocalFile(), []byte(text), mode); err != nil {
 			return err
 		}
 	}

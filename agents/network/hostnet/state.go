@@ -95,28 +95,7 @@ func (n Node) save(s *state) error {
 	if err != nil {
 		return err
 	}
-	return saveDurably(n.statePath(), content, 0o600)
-}
-
-// saveDurably replaces a file so that a power failure leaves the old or the new content.
-func saveDurably(path string, content []byte, mode os.FileMode) error {
-	next := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".next") // only the holder of the lock writes it
-	f, err := os.OpenFile(next, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(next, path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return host.SaveDurably(n.statePath(), content, 0o600)
 }
 
 // withState calls do while no other goroutine or process changes the network. Do saves what it changes.

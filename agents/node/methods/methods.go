@@ -34,10 +34,11 @@ type Options struct {
 	// Tell tells people what has happened.
 	Tell func(context.Context, notification.Event) error
 
-	Run     Runner
-	Cache   string // a directory for answers that are slow to compute; "" keeps none
-	Etc     string // default /etc
-	Systemd ServiceManager
+	Run      Runner
+	Cache    string // a directory for answers that are slow to compute; "" keeps none
+	DiskLock string // the file that tasks lock while they change disks; "" for none
+	Etc      string // default /etc
+	Systemd  ServiceManager
 
 	HostState string // the StateDir of hostconfig.Files
 }
@@ -67,7 +68,25 @@ func Tasks(o Options) map[string]task.Handler {
 	all[mountTask], all[unmountTask] = domain{o}.mount, domain{o}.unmount
 	all[thinCreateTask], all[thinRemoveTask] = domain{o}.createThinPool, domain{o}.removeThinPool
 	all[zpoolCreateTask], all[zpoolRemoveTask] = domain{o}.createZpool, domain{o}.removeZpool
+	for _, name := range []string{wipeTask, initTask, groupTask, ungroupTask, mountTask, unmountTask, thinCreateTask, thinRemoveTask, zpoolCreateTask, zpoolRemoveTask} {
+		all[name] = o.withDiskLock(all[name])
+	}
 	return all
+}
+
+// withDiskLock keeps other tasks and the Ceph agent from taking a disk that a task has found unused.
+func (o Options) withDiskLock(h task.Handler) task.Handler {
+	if o.DiskLock == "" {
+		return h
+	}
+	return func(ctx context.Context, r task.Request, log *task.Log) error {
+		release, err := host.Flock(ctx, o.DiskLock)
+		if err != nil {
+			return err
+		}
+		defer release()
+		return h(ctx, r, log)
+	}
 }
 
 // A domain is the functions of the methods.

@@ -1,0 +1,141 @@
+// Package ceph runs the agent that makes the Ceph cluster on the nodes match ceph/cluster.cfg.
+//
+// Each node's agent handles its own daemons and disks. One of them, the coordinator, also handles
+// pools, file systems, flags and the sections of offline nodes. DESIGN.md has the safety rules.
+package ceph
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/daemon"
+	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/plan"
+	"etcpve/agents/ceph/safety"
+	"etcpve/agents/ceph/state"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/format/cephconf"
+	"etcpve/cfs/format/view"
+)
+
+// Paths below /etc/pve.
+const (
+	monKeyring   = "priv/ceph.mon.keyring"
+	crashKeyring = "ceph/ceph.client.crash.keyring"
+	// bootstrapFile holds the fsid from the creation of ceph.conf until the first quorum. Only
+	// while it exists may a monitor found the cluster.
+	bootstrapFile = "priv/ceph.bootstrap"
+)
+
+// maxRounds is how often a run plans anew. A new node takes about ten rounds from its first
+// file to its storages.
+const maxRounds = 50
+
+// leaveTimeout is how long a shutdown waits for Ceph to take the flag noout.
+const leaveTimeout = 20 * time.Second
+
+// Options say where the agent works.
+type Options struct {
+	Tree, Node string
+	Machine    *daemon.Machine
+	DiskLock   string
+	// GoesDown reports whether the agents are ending because the node shuts down.
+	GoesDown func(context.Context) bool
+	Log      *slog.Logger
+}
+
+// An Agent is the Ceph agent of one node.
+type Agent struct {
+	Options
+	ceph  *client.Client
+	guard safety.Guard
+	disks osddisk.Store
+	loop  *reconcile.Loop
+
+	attempts     attempts
+	shuttingDown atomic.Bool
+}
+
+// New returns the agent.
+func New(o Options) *Agent {
+	a := &Agent{Options: o, ceph: client.New(o.Tree)}
+	a.guard = safety.Guard{Tree: o.Tree, Ceph: a.ceph}
+	a.disks = osddisk.Store{Machine: o.Machine, Ceph: a.ceph, DiskLock: o.DiskLock}
+	a.loop = reconcile.NewLoop(a, reconcile.Options{Name: "ceph", Tree: o.Tree, Node: o.Node, Keys: reconcile.OneKey("ceph"), MaxRounds: maxRounds, Log: o.Log})
+	return a
+}
+
+// Loop returns the agent's loop.
+func (a *Agent) Loop() *reconcile.Loop { return a.loop }
+
+// Run works until ctx ends. The daemons keep running.
+func (a *Agent) Run(ctx context.Context) error {
+	defer a.Close()
+	return a.loop.Run(ctx)
+}
+
+// Close ends the connection to Ceph.
+func (a *Agent) Close() { a.ceph.Close() }
+
+// Leave sets noout for this node if it is shutting down. A failure does not hold the shutdown up.
+func (a *Agent) Leave(ctx context.Context) error {
+	if records, _ := a.disks.Records(); len(records) == 0 || !a.GoesDown(ctx) {
+		return nil
+	}
+	a.shuttingDown.Store(true)
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	c, err := state.Read(ctx, a.ceph)
+	if err == nil {
+		err = a.run(ctx, safety.SetNoout(c, a.Node, cmp.Or(safety.NooutReason(c, a.Node), safety.Shutdown))...)
+	}
+	if err != nil {
+		a.Log.Warn("noout is not set for the shutdown", "err", err)
+	}
+	return nil
+}
+
+func (a *Agent) path(name string) string { return filepath.Join(a.Tree, name) }
+
+// Desired implements reconcile.Agent.
+func (a *Agent) Desired(v *view.View, _ string) (d plan.Desired, err error) {
+	d.Config = &cephcluster.Config{}
+	content, err := v.Read(cephcluster.File)
+	if err == nil {
+		d.Content = append([]byte{}, content...)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return d, err
+	}
+	refused, _ := cephcluster.Check(string(content))
+	for _, e := range refused {
+		d.Invalid = append(d.Invalid, e.Error())
+	}
+	d.Config = cephcluster.Parse(string(content))
+	if d.Conf, err = v.Text(cephconf.Path); err != nil || d.Config.Cluster == nil {
+		return d, err
+	}
+	admin, errAdmin := v.Exists(cephconf.AdminKeyring)
+	mon, errMon := v.Exists(monKeyring)
+	bootstrap, errBootstrap := v.Text(bootstrapFile) // is created before the keyrings, and so read after them
+	d.Bootstrap, d.HasKeyrings = strings.TrimSpace(bootstrap), admin || mon
+	d.Storages, err = readStorages(v)
+	return d, errors.Join(err, errBootstrap, errAdmin, errMon)
+}
+
+// Plan implements reconcile.Agent.
+func (a *Agent) Plan(d plan.Desired, o plan.Observed) []plan.Action { return plan.Make(d, o).Actions }
+
+// NewMachine returns this node as the home of Ceph's daemons. Run is the agents' run directory.
+func NewMachine(tree, run string, systemd bool) *daemon.Machine {
+	return &daemon.Machine{Conf: filepath.Join(tree, cephconf.Path), RunDir: filepath.Join(run, "ceph"), Systemd: systemd, Runner: host.System{}}
+}

@@ -1,0 +1,115 @@
+package ceph
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"strconv"
+
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/daemon"
+	"etcpve/agents/ceph/keyring"
+	"etcpve/agents/ceph/plan"
+	"etcpve/agents/ceph/state"
+	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/format/cephconf"
+	"etcpve/cfs/layout/draft"
+)
+
+// initialize creates the identity of a new cluster. Each file is written only if it is missing,
+// so an interrupted attempt is completed. The fsid in cluster.cfg comes last.
+func (a *Agent) initialize(ctx context.Context, action plan.Action) error {
+	return a.guard.Locked(ctx, func(ctx context.Context) error {
+		fsid := daemon.ReadLine(a.path(bootstrapFile))
+		if fsid == "" {
+			if _, err := os.Stat(a.path(cephconf.AdminKeyring)); !errors.Is(err, fs.ErrNotExist) {
+				return cmp.Or(err, state.Waitf("another node has created the cluster"))
+			}
+			fsid = keyring.NewUUID()
+			if err := a.save(bootstrapFile, fsid+"\n"); err != nil {
+				return err
+			}
+		}
+		if err := a.createKeyrings(); err != nil {
+			return err
+		}
+		err := draft.Edit(ctx, a.path(cephconf.Path), 0o640, func(content string) (string, error) { return newConf(content, fsid, action.Cluster), nil })
+		if err != nil {
+			return err
+		}
+		return a.editFile(ctx, func(content string) (string, error) {
+			return setExisting(content, cephcluster.TypeCluster, cephcluster.ClusterName, cephcluster.Setting{Key: "fsid", Value: fsid})
+		})
+	})
+}
+
+func (a *Agent) createKeyrings() error {
+	admin := daemon.ReadLine(a.path(cephconf.AdminKeyring)) + "\n"
+	if admin == "\n" {
+		admin = keyring.Format("client.admin", keyring.NewSecret(), []string{"mds", "allow *", "mgr", "allow *", "mon", "allow *", "osd", "allow *"})
+		if err := a.save(cephconf.AdminKeyring, admin); err != nil {
+			return err
+		}
+	}
+	if daemon.ReadLine(a.path(monKeyring)) != "" {
+		return nil
+	}
+	return a.save(monKeyring, keyring.Format("mon.", keyring.NewSecret(), []string{"mon", "allow *"})+admin)
+}
+
+// newConf adds the settings of a new cluster to ceph.conf. What the operator has prepared there stays.
+func newConf(content, fsid string, c cephcluster.Cluster) string {
+	conf, auth := cephconf.Parse(content), "none"
+	if c.Cephx {
+		auth = "cephx"
+	}
+	for _, o := range []cephconf.Option{
+		{Section: "global", Key: "fsid", Value: fsid},
+		{Section: "global", Key: "auth_client_required", Value: auth},
+		{Section: "global", Key: "auth_cluster_required", Value: auth},
+		{Section: "global", Key: "auth_service_required", Value: auth},
+		{Section: "global", Key: "mon_allow_pool_delete", Value: "true"},
+		{Section: "global", Key: "osd_pool_default_size", Value: strconv.Itoa(cmp.Or(c.Size, 3))},
+		{Section: "global", Key: "osd_pool_default_min_size", Value: strconv.Itoa(cmp.Or(c.MinSize, 2))},
+		{Section: "client", Key: "keyring", Value: usualTree + "/priv/$cluster.$name.keyring"},
+		{Section: "client.crash", Key: "keyring", Value: usualTree + "/ceph/$cluster.$name.keyring"},
+	} {
+		if conf.Get(o.Section, o.Key) == "" {
+			conf.Set(o.Section, o.Key, o.Value)
+		}
+	}
+	return plan.SyncedConf(conf.String(), c, nil)
+}
+
+// finishBootstrap makes the settings that need a monitor, and ends the right to found the cluster.
+func (a *Agent) finishBootstrap(ctx context.Context, _ plan.Action) error {
+	err := a.run(ctx, client.Command{Prefix: "config set", Args: client.Args{"who": "mon", "name": "auth_allow_insecure_global_id_reclaim", "value": "false"}})
+	if err != nil {
+		return err
+	}
+	key, err := keyring.Ensure(ctx, a.ceph, "client.crash", "mon", "profile crash", "mgr", "profile crash")
+	if err != nil {
+		return err
+	}
+	if err := a.save(crashKeyring, key.String()); err != nil {
+		return err
+	}
+	return os.RemoveAll(a.path(bootstrapFile))
+}
+
+// syncConf writes the cluster section and the current monitors into ceph.conf.
+func (a *Agent) syncConf(ctx context.Context, action plan.Action) error {
+	return draft.Edit(ctx, a.path(cephconf.Path), 0o640, func(content string) (string, error) {
+		var monitors state.MonMap
+		if content == "" {
+			return "", errors.New("ceph.conf is missing")
+		}
+		if cephconf.Parse(content).Get("global", "mon_host") != "" {
+			// Without an answer, the monitors in the file stay as they are.
+			monitors, _ = client.Query[state.MonMap](ctx, a.ceph, "mon dump", nil)
+		}
+		return plan.SyncedConf(content, action.Cluster, monitors.Mons), nil
+	})
+}

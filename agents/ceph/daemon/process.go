@@ -1,0 +1,117 @@
+package daemon
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/cephcluster"
+)
+
+const (
+	stopTimeout   = 90 * time.Second // as systemd's
+	socketTimeout = 5 * time.Second
+)
+
+func (m *Machine) outputFile(d cephcluster.Daemon) string {
+	return m.Root + "/var/log/ceph/ceph-" + d.String() + ".stderr.log"
+}
+
+func (m *Machine) isOnFile(d cephcluster.Daemon) bool {
+	info, err := os.Stat(filepath.Join(m.Dir(d), "block"))
+	return err == nil && info.Mode().IsRegular()
+}
+
+func (m *Machine) dialAdminSocket(d cephcluster.Daemon) (net.Conn, error) {
+	return net.DialTimeout("unix", m.Root+"/run/ceph/ceph-"+d.String()+".asok", socketTimeout)
+}
+
+// process finds a detached daemon by the record of its start, or else by its admin socket,
+// which appears only once it has reached the monitors.
+func (m *Machine) process(d cephcluster.Daemon) (p host.Process, runs bool) {
+	if _, err := fmt.Sscan(ReadLine(m.runFile(d, ".pid")), &p.PID, &p.Start); err == nil && host.Proc.Alive(p) {
+		return p, true
+	}
+	conn, err := m.dialAdminSocket(d)
+	if err != nil {
+		return p, false
+	}
+	defer conn.Close()
+	raw, err := conn.(*net.UnixConn).SyscallConn()
+	if err != nil {
+		return p, false
+	}
+	var peer *unix.Ucred
+	if raw.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }) != nil || err != nil {
+		return p, false
+	}
+	p, err = host.Proc.Find(int(peer.Pid))
+	return p, err == nil
+}
+
+func (m *Machine) startProcess(ctx context.Context, d cephcluster.Daemon) error {
+	if _, runs := m.process(d); runs {
+		return nil
+	}
+	if err := errors.Join(m.MakeDir(m.Root+"/run/ceph"), m.MakeDir(filepath.Dir(m.outputFile(d)))); err != nil {
+		return err
+	}
+	argv := []string{"ceph-" + d.Type, "-f", "--conf", m.Conf, "--id", d.ID, "--setuser", User, "--setgroup", User}
+	if d.Type == cephcluster.Mgr && m.NeedsManagerWorkaround(ctx) {
+		argv = append([]string{"env", "PYTHONPATH=" + m.Lib(managerPython)}, argv...)
+	}
+	p, err := host.System{}.Start(host.Command{Argv: argv, Dir: "/"}, m.outputFile(d))
+	if err != nil {
+		return err
+	}
+	go p.Wait() // reaps the daemon, and ends with it
+	return os.WriteFile(m.runFile(d, ".pid"), fmt.Appendln(nil, p.PID, p.Start), 0o600)
+}
+
+func (m *Machine) stopProcess(ctx context.Context, d cephcluster.Daemon) error {
+	p, runs := m.process(d)
+	if !runs {
+		return nil
+	}
+	patient, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	if err := host.Proc.Terminate(patient, p); err == nil || ctx.Err() != nil {
+		return err
+	}
+	if err := host.Proc.Signal(p, syscall.SIGKILL); err != nil && !errors.Is(err, host.ErrGone) {
+		return err
+	}
+	killed, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	return host.Proc.WaitExit(killed, p)
+}
+
+// IsServing asks an OSD itself whether it has booted. The monitors' view is not enough: after a
+// cold start they still list the OSDs as up.
+func (m *Machine) IsServing(d cephcluster.Daemon) bool {
+	conn, err := m.dialAdminSocket(d)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	if conn.SetDeadline(time.Now().Add(socketTimeout)) != nil {
+		return false
+	}
+	var length uint32
+	if _, err := io.WriteString(conn, `{"prefix":"status","format":"json"}`+"\x00"); err != nil || binary.Read(conn, binary.BigEndian, &length) != nil {
+		return false
+	}
+	var status struct{ State string }
+	return json.NewDecoder(io.LimitReader(conn, int64(length))).Decode(&status) == nil && status.State == "active"
+}

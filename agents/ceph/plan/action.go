@@ -1,0 +1,87 @@
+package plan
+
+import (
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/cephcluster"
+)
+
+// A Kind says how an action is carried out.
+type Kind int
+
+// The kinds of actions, with the fields that they use.
+const (
+	RunCommands Kind = iota // Commands
+	EditSection             // Section, Settings
+
+	Initialize      // Cluster
+	FinishBootstrap // nothing
+	Adopt           // nothing
+	SyncConf        // Cluster
+	SetUpNode       // nothing
+
+	CreateFirstMonitor // Daemon, Node, Cluster
+	CreateMonitor      // Daemon, Node
+	RemoveMonitor      // Daemon
+	CreateService      // Daemon: a manager or metadata server
+	RemoveService      // Daemon
+	DiscardMonitor     // Daemon: the local data of one that has left the cluster
+	Start              // Daemon, and Record for an OSD
+	Stop               // Daemon
+
+	ClaimOSD    // OSD; Record has the number, and the UUID if the OSD exists already
+	RememberOSD // Record
+	CreateOSD   // OSD, Record
+	StopDrained // OSD
+	DestroyOSD  // OSD
+	EraseOSD    // Record
+
+	DestroyPool   // Pool
+	DestroyFS     // FS
+	AddStorage    // Storage
+	RemoveStorage // Storage
+)
+
+// An Action is one step of the agent.
+type Action struct {
+	Kind Kind
+	reconcile.Step
+
+	Commands []client.Command
+	Section  [2]string // type and ID
+	Settings []cephcluster.Setting
+	Daemon   cephcluster.Daemon
+	Record   osddisk.Record
+	Storage  Storage
+
+	Cluster cephcluster.Cluster
+	Node    cephcluster.Node
+	OSD     cephcluster.OSD
+	Pool    cephcluster.Pool
+	FS      cephcluster.FS
+}
+
+func (a Action) String() string { return a.Verb + " " + a.Object }
+
+// Describe implements reconcile.Action.
+func (a Action) Describe() reconcile.Step { return a.Step }
+
+// Key identifies the action across runs.
+func (a Action) Key() string { return a.String() }
+
+func step(verb, object, reason string) reconcile.Step {
+	return reconcile.Step{Verb: verb, Object: object, Reason: reason}
+}
+
+func destructive(verb, object, reason string) reconcile.Step {
+	return reconcile.Step{Verb: verb, Object: object, Reason: reason, Destroys: true}
+}
+
+func commands(s reconcile.Step, list ...client.Command) Action {
+	return Action{Kind: RunCommands, Step: s, Commands: list}
+}
+
+func command(prefix string, args client.Args) client.Command {
+	return client.Command{Prefix: prefix, Args: args}
+}

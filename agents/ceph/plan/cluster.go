@@ -1,0 +1,157 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/state"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/format/cephconf"
+)
+
+// managedClaim records that the cluster has had a cluster.cfg, so a deleted file is not written again.
+const managedClaim = "managed"
+
+// obstacle returns why nothing may be done, because the files and Ceph disagree about which
+// cluster this is. A cluster that does not answer is never taken for an absent one.
+func (p *planner) obstacle() string {
+	c := p.Config.Cluster
+	switch {
+	case c == nil:
+		return ""
+	case p.fsid == "" && p.Bootstrap == "":
+		if trace := p.traceOfCluster(); trace != "" {
+			return "ceph.conf has no fsid, but " + trace + "; restore ceph.conf from .history, or run pveceph purge"
+		}
+	case p.fsid != "" && c.FSID != "" && c.FSID != p.fsid:
+		return fmt.Sprintf("the file is for the cluster %s, but ceph.conf is for %s", c.FSID, p.fsid)
+	case p.Ceph != nil && p.Ceph.Status.FSID != p.fsid:
+		return fmt.Sprintf("ceph.conf is for the cluster %s, but its monitors belong to %s", p.fsid, p.Ceph.Status.FSID)
+	case p.Bootstrap == "" && p.conf.Get("global", "mon_host") == "":
+		return "ceph.conf has no mon_host; restore it from .history, or run pveceph purge"
+	}
+	return ""
+}
+
+func (p *planner) traceOfCluster() string {
+	switch {
+	case p.Config.Cluster.FSID != "":
+		return "this file has one"
+	case p.HasKeyrings:
+		return "priv has Ceph's keyrings"
+	case p.conf.Get("global", "mon_host") != "":
+		return "it names monitors"
+	case slices.ContainsFunc(p.Config.OSDs, func(o cephcluster.OSD) bool { return o.UUID != "" }):
+		return "an OSD has a uuid"
+	case len(p.Daemons) > 0 || len(p.Records) > 0:
+		return "/var/lib/ceph on " + p.Node + " has data"
+	}
+	for _, d := range p.Disks {
+		if len(d.Volumes) > 0 && d.Volumes[0].Cluster != "" {
+			return d.Path + " has an OSD"
+		}
+	}
+	return ""
+}
+
+func (p *planner) planCluster() {
+	c := *p.Config.Cluster
+	switch {
+	case !p.Quorate:
+		p.answers()
+		return
+	case p.fsid == "" || p.Bootstrap != "" && c.FSID == "":
+		p.do(Action{Kind: Initialize, Cluster: c, Step: step("create", "ceph.conf and the keyrings", "there is no Ceph cluster")})
+		return
+	case p.Bootstrap != "" && p.Ceph != nil:
+		p.do(Action{Kind: FinishBootstrap, Step: step("configure", "the new cluster", "its first monitor answers")})
+	case c.FSID == "" && p.Ceph != nil:
+		p.do(edit(step("record", "the fsid", "the file has none"), cephcluster.TypeCluster, cephcluster.ClusterName, "fsid", p.fsid))
+	}
+	var monitors []state.Monitor
+	if p.Ceph != nil {
+		monitors = p.Ceph.MonMap.Mons
+	}
+	if SyncedConf(p.Conf, c, monitors) != p.Conf {
+		p.do(Action{Kind: SyncConf, Cluster: c, Step: step("update", "ceph.conf", "its monitors, networks or defaults differ")})
+	}
+	if p.conf.Get("global", "mon_host") == "" && len(c.Flags) == 0 || !p.answers() {
+		return
+	}
+	if p.Ceph.Claims[managedClaim] == "" {
+		p.do(commands(step("mark", "the cluster as managed", "it has a file now"), state.Claim(managedClaim, "1")))
+	}
+	p.planFlags(c)
+	p.planOSDMemory(c)
+	p.planInternalPools()
+}
+
+func edit(s reconcile.Step, kind, id, key, value string) Action {
+	return Action{Kind: EditSection, Step: s, Section: [2]string{kind, id}, Settings: []cephcluster.Setting{{Key: key, Value: value}}}
+}
+
+func (p *planner) planFlags(c cephcluster.Cluster) {
+	for _, flag := range cephcluster.Flags {
+		claim, args := "flag/"+flag, client.Args{"key": flag}
+		switch listed, claimed := slices.Contains(c.Flags, flag), p.Ceph.Claims[claim] != ""; {
+		case listed && (!claimed || !p.Ceph.OSDMap.HasFlag(flag)):
+			a := commands(step("set", "flag "+flag, "the file lists it"), state.Claim(claim, "1"), command("osd set", args))
+			a.Interrupts = flag == "pause"
+			p.do(a)
+		case !listed && claimed:
+			p.do(commands(step("unset", "flag "+flag, "the file no longer lists it"), command("osd unset", args), state.Unclaim(claim)))
+		}
+	}
+}
+
+func (p *planner) planOSDMemory(c cephcluster.Cluster) {
+	const claim, option = "osd-memory", "osd_memory_target"
+	switch bytes := strconv.FormatInt(c.OSDMemory, 10); {
+	case c.OSDMemory > 0 && p.Ceph.Option("osd", option) != bytes:
+		p.do(commands(step("set", option, "the file sets osd-memory"),
+			state.Claim(claim, "1"), command("config set", client.Args{"who": "osd", "name": option, "value": bytes})))
+	case c.OSDMemory == 0 && p.Ceph.Claims[claim] != "":
+		p.do(commands(step("unset", option, "the file no longer sets osd-memory"),
+			command("config rm", client.Args{"who": "osd", "name": option}), state.Unclaim(claim)))
+	}
+}
+
+// SyncedConf returns ceph.conf with the settings of the cluster section and, unless that list
+// is empty, with the monitors. All other lines stay as they are.
+func SyncedConf(content string, c cephcluster.Cluster, monitors []state.Monitor) string {
+	conf := cephconf.Parse(content)
+	setList := func(key, separator string, values []string) {
+		words := func(s string) []string {
+			return slices.Sorted(strings.FieldsFuncSeq(s, func(r rune) bool { return strings.ContainsRune(" ,;", r) }))
+		}
+		if joined := strings.Join(values, separator); joined != "" && !slices.Equal(words(joined), words(conf.Get("global", key))) {
+			conf.Set("global", key, joined)
+		}
+	}
+	setList("public_network", ",", c.Networks)
+	setList("cluster_network", ",", c.ClusterNetworks)
+	if c.Size > 0 {
+		conf.Set("global", "osd_pool_default_size", strconv.Itoa(c.Size))
+	}
+	if c.MinSize > 0 {
+		conf.Set("global", "osd_pool_default_min_size", strconv.Itoa(c.MinSize))
+	}
+	var hosts, sections []string
+	for _, m := range monitors {
+		hosts, sections = append(hosts, m.Hosts()...), append(sections, "mon."+m.Name)
+		if conf.Get("mon."+m.Name, "public_addr") == "" {
+			conf.Set("mon."+m.Name, "public_addr", m.IP())
+		}
+	}
+	setList("mon_host", " ", hosts)
+	for _, name := range conf.Sections() {
+		if len(monitors) > 0 && strings.HasPrefix(name, "mon.") && !slices.Contains(sections, name) && conf.Get(name, "public_addr") != "" {
+			conf.DeleteSection(name)
+		}
+	}
+	return conf.String()
+}

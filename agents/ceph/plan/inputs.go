@@ -1,0 +1,76 @@
+// Package plan decides what the Ceph agent of one node does next, and what the status says of each
+// section. It is pure: it compares ceph/cluster.cfg with a snapshot of the cluster and of the node.
+//
+// A plan holds only the steps that are possible now. The steps that stop or erase something ask
+// Ceph again when they are applied; see package safety.
+package plan
+
+import (
+	"etcpve/agents/ceph/daemon"
+	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/state"
+	"etcpve/cfs/format/cephcluster"
+)
+
+// Desired is what the tree says.
+type Desired struct {
+	Content []byte // of cluster.cfg; nil if there is no such file
+	Config  *cephcluster.Config
+	Invalid []string // why the file cannot be applied at all
+
+	Conf        string // the content of ceph.conf
+	HasKeyrings bool   // of the administrator or the monitors
+	Bootstrap   string // the fsid of a cluster that is being created and has never had a quorum
+	Storages    []Storage
+}
+
+// A Storage is a section of storage.cfg.
+type Storage struct {
+	ID, Type       string
+	External       bool // it names its own monitors
+	Pool, DataPool string
+	FS             string
+	LacksKey       bool // it has the agent's user name, and its keyring is missing
+}
+
+// Observed is what the node and the cluster show.
+type Observed struct {
+	Node          string
+	Quorate       bool
+	Coordinator   bool            // this node's agent also looks after the cluster and its offline nodes
+	Online        map[string]bool // has all members
+	InMaintenance map[string]bool // by HA's node-maintenance
+	ShuttingDown  bool
+
+	Ceph     *state.Cluster // nil if it does not answer
+	NoAnswer string         // why
+
+	Supervised    bool              // systemd keeps daemons running
+	Missing       map[string]string // Debian's package for each program that is not installed
+	Release       int               // the major version of the installed daemons; 0 without any
+	OutdatedFiles []string
+	Daemons       map[cephcluster.Daemon]daemon.Local
+	Serving       map[cephcluster.Daemon]bool // the local OSDs that say that they have booted
+	Records       []osddisk.Record
+	Disks         map[string]osddisk.Disk // those of DisksToInspect
+
+	Setbacks map[string]Setback // by Action.Key
+}
+
+// A Setback is the outcome of an action that has not succeeded.
+type Setback struct {
+	Reason    string
+	Temporary bool // the action has to wait, as opposed to having failed
+	Due       bool // it is time to try again
+}
+
+// DisksToInspect returns the disks that a node is about to take.
+func DisksToInspect(d Desired, node string) (paths []string) {
+	for _, o := range d.Config.OSDs {
+		if o.Node == node && o.State != cephcluster.Removed && (o.UUID == "" || o.Condemned()) {
+			devices, _ := osddisk.Devices("", o)
+			paths = append(paths, devices...)
+		}
+	}
+	return paths
+}

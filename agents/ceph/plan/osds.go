@@ -1,0 +1,235 @@
+package plan
+
+import (
+	"slices"
+	"strconv"
+
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/daemon"
+	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/state"
+	"etcpve/cfs/format/cephcluster"
+)
+
+func (p *planner) record(uuid string) (osddisk.Record, bool) {
+	if i := slices.IndexFunc(p.Records, func(r osddisk.Record) bool { return r.UUID == uuid }); i >= 0 {
+		return p.Records[i], true
+	}
+	return osddisk.Record{}, false
+}
+
+func (p *planner) planOSD(s cephcluster.OSD) {
+	p.item.UUID = s.UUID
+	r, remembered := p.record(s.UUID)
+	if p.Ceph == nil {
+		if remembered && !r.Creating {
+			p.planOSDDaemon(s, r)
+		}
+		p.answers()
+		return
+	}
+	o, known := p.Ceph.OSDMap.OSDWithUUID(s.UUID)
+	switch {
+	case known && !r.Creating:
+		p.item.Number = o.Number
+		p.planExistingOSD(s, o)
+	case known && s.Condemned():
+		p.planDestruction(s, o)
+	case s.Condemned() && s.State == cephcluster.Removed:
+		p.planErased(s)
+	case s.State == cephcluster.Removed && (s.UUID == "" || r.Creating):
+	case s.Node != p.Node:
+		p.waitForNode(s.Node)
+	case r.Creating && !s.Condemned():
+		if p.canCreate(s) {
+			p.do(Action{Kind: CreateOSD, OSD: s, Record: r, Step: step("create", "osd "+s.Name, "its UUID is reserved")})
+		}
+	case s.UUID == "" || s.Condemned():
+		p.planClaim(s)
+	default:
+		p.fail("the cluster has no OSD with the uuid %s; delete the section, or its line 'uuid' to create a new OSD", s.UUID)
+	}
+}
+
+// planErased reports on an OSD that has left the cluster for good.
+func (p *planner) planErased(s cephcluster.OSD) {
+	if left, ok := p.Ceph.OSDMap.OSD(s.Number); ok && left.IsDestroyed() { // a replacement was given up
+		p.do(commands(step("free", "the number of "+left.Daemon().String(), "the OSD is not replaced"), osddisk.ReleaseCommand(s.Number, false)))
+	}
+	if r, remembered := p.record(s.UUID); remembered {
+		p.do(erase(r))
+	}
+	p.markDestroyed()
+}
+
+func erase(r osddisk.Record) Action {
+	return Action{Kind: EraseOSD, Record: r, Step: destructive("erase", "the storage of OSD "+r.UUID, "it has left the cluster, and 'destroy' names it")}
+}
+
+// eraseIfConsented frees the disk of an OSD that has been replaced. planErased handles a removed one.
+func (p *planner) eraseIfConsented(r osddisk.Record) {
+	consents := func(s cephcluster.OSD) bool {
+		return s.Node == p.Node && s.Destroy == r.UUID && !(s.Condemned() && s.State == cephcluster.Removed)
+	}
+	if !p.mayBeInCluster(r.UUID) && slices.ContainsFunc(p.Config.OSDs, consents) {
+		p.do(erase(r))
+	}
+}
+
+func (p *planner) canCreate(s cephcluster.OSD) bool {
+	switch {
+	case s.FileSize > 0:
+		return p.canRun("ceph-osd")
+	case s.Disk == "":
+		p.fail("a new OSD needs the key 'disk' or 'file'")
+		return false
+	case s.Encrypted && !p.canRun("cryptsetup"):
+		return false
+	}
+	return p.canRun("ceph-osd", "ceph-volume", "lvcreate", "udevadm")
+}
+
+// disksAreUsable reports whether all disks of a section can be taken, and whether that erases one.
+func (p *planner) disksAreUsable(s cephcluster.OSD) (usable, wipes bool) {
+	paths, uses := osddisk.Devices(p.fsid, s)
+	for i, path := range paths {
+		if err := p.Disks[path].Refusal(uses[i]); err != nil {
+			p.fail("%v", err)
+			return false, false
+		}
+		wipes = wipes || p.Disks[path].NeedsWipe()
+	}
+	return true, wipes
+}
+
+// planClaim gives a section the UUID of its OSD, before any disk is touched.
+func (p *planner) planClaim(s cephcluster.OSD) {
+	a := Action{Kind: ClaimOSD, OSD: s, Record: osddisk.Record{Number: -1}}
+	if existing := p.orphanOf(s); existing != "" {
+		a.Record.UUID, a.Step = existing, step("reconnect", "osd "+s.Name, "OSD "+existing+" belongs to this section")
+		p.do(a)
+		return
+	}
+	reserved, _ := p.Ceph.OSDMap.OSD(s.Number)
+	if reserved.IsDestroyed() {
+		a.Record.Number = s.Number
+	} else if s.Condemned() {
+		p.fail("the OSD %s is gone and has left no number to take over; delete the lines 'uuid' and 'destroy' to create a new OSD", s.UUID)
+		return
+	}
+	if !p.canCreate(s) {
+		return
+	}
+	if usable, wipes := p.disksAreUsable(s); usable {
+		a.Step = step("reserve", "osd "+s.Name, "the section needs a new OSD")
+		a.Destroys = wipes
+		p.do(a)
+	}
+}
+
+// orphanOf returns the UUID of an OSD that no section names and that was made for this one, or is on its disk.
+func (p *planner) orphanOf(s cephcluster.OSD) string {
+	var candidates []string
+	for _, r := range p.Records {
+		if r.Section == s.Name && r.Disk == s.Disk && (r.Creating || p.mayBeInCluster(r.UUID)) {
+			candidates = append(candidates, r.UUID)
+		}
+	}
+	for _, uuid := range p.Disks[s.Disk].OSDs(p.fsid) {
+		if p.mayBeInCluster(uuid) {
+			candidates = append(candidates, uuid)
+		}
+	}
+	for _, uuid := range candidates {
+		if _, taken := p.Config.OSDWithUUID(uuid); !taken {
+			return uuid
+		}
+	}
+	return ""
+}
+
+func (p *planner) planExistingOSD(s cephcluster.OSD, o state.OSD) {
+	d := o.Daemon()
+	p.planMembership(s, o)
+	r, remembered := p.record(s.UUID)
+	switch {
+	case s.Node != p.Node:
+		if o.Up == 0 && !s.Condemned() && s.State != cephcluster.Removed && s.State != cephcluster.Stopped {
+			p.waitForNode(s.Node)
+		}
+	case !remembered && o.Up == 1 && !p.Daemons[d].Running:
+		p.fail("%s runs on %s, not on this node", d, p.Ceph.Crush.HostOf(o.Number))
+		return
+	case !remembered:
+		p.do(Action{Kind: RememberOSD, Record: osddisk.Record{UUID: s.UUID, Section: s.Name, Disk: s.Disk, Number: o.Number},
+			Step: step("record", d.String(), "this node has no record of it")})
+		return
+	case s.Condemned() && p.cannotStart(d): // which is no fault in an OSD that is about to go
+	default:
+		p.planOSDDaemon(s, r)
+	}
+	if s.Condemned() {
+		p.planDestruction(s, o)
+	} else if remembered && r.Disk != "" && s.Disk != r.Disk && s.Disk != "" {
+		p.fail("%s is on %s; to replace that disk, add 'destroy %s'", d, r.Disk, s.UUID)
+	}
+}
+
+// planMembership plans what the monitors alone know of an OSD.
+func (p *planner) planMembership(s cephcluster.OSD, o state.OSD) {
+	name, ids := o.Daemon().String(), client.Args{"ids": []string{o.Daemon().ID}}
+	switch {
+	case o.In == 1 && (s.State == cephcluster.Out || s.State == cephcluster.Removed):
+		p.do(commands(step("mark out", name, "its state is "+s.State+"; this moves data"), command("osd out", ids)))
+	case o.In == 0 && o.Up == 1 && s.State == cephcluster.In:
+		p.do(commands(step("mark in", name, "its state is in; this moves data"), command("osd in", ids)))
+	}
+	if s.Class != "" && o.Up == 1 && !s.Condemned() && p.Ceph.Crush.Class(o.Number) != s.Class {
+		p.do(commands(step("set the class of", name, "the section says "+s.Class+"; this may move data"),
+			command("osd crush rm-device-class", ids), command("osd crush set-device-class", client.Args{"class": s.Class, "ids": ids["ids"]})))
+	}
+}
+
+func (p *planner) planOSDDaemon(s cephcluster.OSD, r osddisk.Record) {
+	d := state.OSDDaemon(r.Number)
+	switch local := p.Daemons[d]; {
+	case s.State == cephcluster.Stopped && !local.Running:
+	case s.State == cephcluster.Removed && !local.Running && local.Held == daemon.HeldDrained:
+	case p.Ceph == nil && local.Running:
+	case s.State == cephcluster.Stopped:
+		p.do(Action{Kind: Stop, Daemon: d, Step: step("stop", d.String(), "its state is stopped")})
+	case s.State == cephcluster.Removed && local.Running && !s.Condemned():
+		p.do(Action{Kind: StopDrained, OSD: s, Step: step("drain and stop", d.String(), "its state is removed")})
+	default:
+		p.keepRunning(d, r)
+	}
+}
+
+// planDestruction takes an OSD that the section condemns out of the cluster.
+func (p *planner) planDestruction(s cephcluster.OSD, o state.OSD) {
+	d, replaces := o.Daemon(), s.State != cephcluster.Removed
+	r, _ := p.record(s.UUID)
+	local := p.Daemons[d]
+	switch {
+	case s.Node != p.Node && (replaces || o.Up == 1):
+		p.waitForNode(s.Node)
+		return
+	case replaces && !p.canCreate(s):
+		return
+	case replaces:
+		if usable, _ := p.disksAreUsable(s); !usable {
+			return
+		}
+	}
+	// An OSD that can run has the chance to hand its data over first.
+	staysDown := s.Node != p.Node || r.Creating || p.cannotStart(d) || s.State == cephcluster.Stopped && !local.Running
+	switch {
+	case o.In == 1 && (s.State == cephcluster.Removed || s.State == cephcluster.Out) && !r.Creating: // planMembership marks it out
+	case !(o.Up == 1 && local.Running || o.Up == 0 && staysDown):
+		p.wait("%s is starting or stopping", d)
+	case replaces && s.Number != o.Number:
+		p.do(edit(step("record", "the number of "+d.String(), "its replacement takes it over"), cephcluster.TypeOSD, s.Name, "number", strconv.Itoa(o.Number)))
+	default:
+		p.do(Action{Kind: DestroyOSD, OSD: s, Step: destructive("destroy", d.String(), "'destroy' names its UUID")})
+	}
+}

@@ -1,0 +1,252 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/state"
+	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/format/schema"
+)
+
+// defaultRule is Ceph's own rule, which spreads replicas over hosts.
+const defaultRule = "replicated_rule"
+
+// A placement says where the replicas of a pool go. Its rule is named after it.
+type placement struct{ domain, class string }
+
+func (pl placement) rule() string {
+	if pl == (placement{domain: "host"}) {
+		return defaultRule
+	}
+	return strings.TrimSuffix("etcpve-"+pl.domain+"-"+pl.class, "-")
+}
+
+// placementOf is the reverse of rule. It fails for a rule that somebody else has made.
+func placementOf(rule string) (pl placement, ok bool) {
+	if rule == defaultRule {
+		return placement{domain: "host"}, true
+	}
+	rest, ok := strings.CutPrefix(rule, "etcpve-")
+	pl.domain, pl.class, _ = strings.Cut(rest, "-")
+	return pl, ok
+}
+
+// newPlacement returns the placement of a pool that is created now.
+func (p *planner) newPlacement(s cephcluster.Pool) placement {
+	if s.FailureDomain == "" && p.Ceph.Crush.CountHosts(s.Class) >= 3 {
+		return placement{"host", s.Class}
+	}
+	return placement{p.Config.FailureDomain(s), s.Class}
+}
+
+// wantedRule returns the rule for an existing pool. By default the failure domain grows from
+// osd to host with the cluster, and never shrinks.
+func (p *planner) wantedRule(s cephcluster.Pool, current string) string {
+	pl, ours := placementOf(current)
+	switch {
+	case s.CrushRule != "":
+		return s.CrushRule
+	case s.FailureDomain != "" || !ours && s.Class != "":
+		return p.newPlacement(s).rule()
+	case !ours:
+		return current
+	case pl.domain == "osd" && p.Ceph.Crush.CountHosts(s.Class) >= 3:
+		pl.domain = "host"
+	}
+	return placement{pl.domain, s.Class}.rule()
+}
+
+// ensureRule returns the commands that create a rule if it is missing, and whether it can be used.
+func (p *planner) ensureRule(rule string) ([]client.Command, bool) {
+	pl, ours := placementOf(rule)
+	switch {
+	case p.Ceph.Crush.HasRule(rule):
+		return nil, true
+	case !ours:
+		p.fail("there is no CRUSH rule %s", rule)
+		return nil, false
+	case !p.hasOSDs(pl.class):
+		return nil, false
+	}
+	args := client.Args{"name": rule, "root": "default", "type": pl.domain}
+	if pl.class != "" {
+		args["class"] = pl.class
+	}
+	return []client.Command{command("osd crush rule create-replicated", args)}, true
+}
+
+func (p *planner) hasOSDs(class string) bool {
+	if p.Ceph.Crush.CountHosts(class) > 0 {
+		return true
+	}
+	if class == "" {
+		p.wait("there is no OSD yet")
+	} else {
+		p.wait("there is no OSD of class %s yet", class)
+	}
+	return false
+}
+
+func poolSet(pool, key, value string) client.Command {
+	return command("osd pool set", client.Args{"pool": pool, "var": key, "val": value})
+}
+
+func (p *planner) planPool(s cephcluster.Pool) {
+	if !p.answers() {
+		return
+	}
+	pool, exists := p.Ceph.OSDMap.Pool(s.Name)
+	switch {
+	case !exists && s.Destroy != 0:
+		p.removeOwnStorage(poolStorage(s))
+		p.markDestroyed()
+		return
+	case !exists:
+		p.createPool(s)
+		return
+	}
+	p.item.Number = pool.Number
+	switch has := p.Ceph.OSDMap.Erasure(pool); {
+	case s.Destroy == pool.Number:
+		p.do(Action{Kind: DestroyPool, Pool: s, Step: destructive("delete", "pool "+s.Name, "'destroy' names its number")})
+	case s.Destroy != 0:
+		p.fail("'destroy' names the pool %d, but this is the pool %d", s.Destroy, pool.Number)
+	case has.K != s.Erasure.K || has.M != s.Erasure.M:
+		p.fail("the pool is %s, which cannot be changed to %s", describeLayout(has), describeLayout(s.Erasure))
+	default:
+		p.updatePool(s, pool)
+		p.planPoolStorage(s)
+	}
+}
+
+func describeLayout(e cephcluster.Erasure) string {
+	if e.K == 0 {
+		return "replicated"
+	}
+	return fmt.Sprintf("erasure-coded with k=%d,m=%d", e.K, e.M)
+}
+
+func (p *planner) createPool(s cephcluster.Pool) {
+	if !p.hasOSDs(s.Class) {
+		return
+	}
+	pgs, _ := strconv.Atoi(cmp.Or(s.Settings["pg_num"], "32"))
+	size, minSize := p.Config.Replication(s)
+	pl, args := p.newPlacement(s), client.Args{"pool": s.Name, "pg_num": pgs, "pgp_num": pgs}
+	if mode := s.Settings["pg_autoscale_mode"]; mode != "" {
+		args["autoscale_mode"] = mode
+	}
+	var list []client.Command
+	if s.Erasure.K > 0 {
+		args["pool_type"], args["erasure_code_profile"] = "erasure", cmp.Or(s.Erasure.Profile, ErasureProfile(s.Name))
+		if s.Erasure.Profile == "" {
+			profile := []string{fmt.Sprint("k=", s.Erasure.K), fmt.Sprint("m=", s.Erasure.M), "crush-failure-domain=" + pl.domain, "crush-device-class=" + pl.class}
+			list = append(list, command("osd erasure-code-profile set", client.Args{"name": ErasureProfile(s.Name), "profile": profile}))
+		}
+	} else {
+		rule, usable := cmp.Or(s.CrushRule, pl.rule()), false
+		if list, usable = p.ensureRule(rule); !usable {
+			return
+		}
+		args["pool_type"], args["rule"], args["size"] = "replicated", rule, size
+	}
+	list = append(list, command("osd pool create", args), poolSet(s.Name, "min_size", strconv.Itoa(minSize)))
+	p.do(commands(step("create", "pool "+s.Name, "it does not exist"), list...))
+}
+
+// ErasureProfile returns the name of the profile that the agent makes for a pool, as Proxmox VE names it.
+func ErasureProfile(pool string) string { return "pve_ec_" + strings.TrimSuffix(pool, "-data") }
+
+func (p *planner) updatePool(s cephcluster.Pool, pool state.Pool) {
+	var list []client.Command
+	var changed []string
+	set := func(key, value string) {
+		list, changed = append(list, poolSet(s.Name, key, value)), append(changed, key)
+	}
+	if !pool.HasFlag("nodelete") {
+		set("nodelete", "true")
+	}
+	if s.Erasure.K > 0 && !pool.HasFlag("ec_overwrites") && s.Application != "rgw" {
+		set("allow_ec_overwrites", "true")
+	}
+	if len(pool.Applications) == 0 {
+		list, changed = append(list, command("osd pool application enable", client.Args{"pool": s.Name, "app": p.application(s)})), append(changed, "application")
+	}
+	if current := p.Ceph.Crush.RuleName(pool.Rule); s.Erasure.K == 0 && p.wantedRule(s, current) != current {
+		if creation, usable := p.ensureRule(p.wantedRule(s, current)); usable {
+			list = append(list, creation...)
+			set("crush_rule", p.wantedRule(s, current))
+		}
+	}
+	for _, setting := range changedSettings(s, pool) {
+		set(setting.Key, setting.Value)
+	}
+	if len(list) == 0 {
+		return
+	}
+	reason := "these differ: " + strings.Join(changed, ", ")
+	if slices.ContainsFunc(changed, func(key string) bool { return key == "crush_rule" || key == "size" || key == "pg_num" }) {
+		reason += "; this moves data"
+	}
+	p.do(commands(step("update", "pool "+s.Name, reason), list...))
+}
+
+func (p *planner) application(s cephcluster.Pool) string {
+	for _, fs := range p.Config.FSs {
+		if slices.Contains(poolNames(fs), s.Name) {
+			return "cephfs"
+		}
+	}
+	return cmp.Or(s.Application, "rbd")
+}
+
+// changedSettings returns the settings of a section that the pool does not have, by Ceph's names.
+func changedSettings(s cephcluster.Pool, pool state.Pool) (changed []cephcluster.Setting) {
+	numbers := map[string]float64{
+		"size": float64(pool.Size), "min_size": float64(pool.MinSize), "pg_num": float64(pool.PGs),
+		"pg_num_min": float64(pool.Options.MinPGs), "target_size_ratio": pool.Options.TargetRatio,
+	}
+	for _, key := range cephcluster.PoolSettings {
+		value, written := s.Settings[key]
+		number, _ := strconv.ParseFloat(value, 64)
+		same := number-numbers[key] < 1e-6 && numbers[key]-number < 1e-6
+		switch key {
+		case "pg_autoscale_mode":
+			same = value == pool.Autoscale
+		case "pg_num":
+			same = same || cmp.Or(s.Settings["pg_autoscale_mode"], pool.Autoscale) == "on"
+		case "target_size":
+			bytes, _ := schema.ParseSize(value)
+			key, value, same = "target_size_bytes", strconv.FormatInt(bytes, 10), bytes == pool.Options.TargetBytes
+		}
+		if written && !same {
+			changed = append(changed, cephcluster.Setting{Key: key, Value: value})
+		}
+	}
+	return changed
+}
+
+// planInternalPools keeps the manager's own pool placeable in a cluster of fewer than three nodes.
+func (p *planner) planInternalPools() {
+	for _, pool := range p.Ceph.OSDMap.Pools {
+		if _, managed := p.Config.Pool(pool.Name); managed || !pool.IsInternal() || len(p.Config.OSDs) == 0 {
+			continue
+		}
+		current := p.Ceph.Crush.RuleName(pool.Rule)
+		rule := p.wantedRule(cephcluster.Pool{}, current)
+		if current == defaultRule {
+			rule = p.newPlacement(cephcluster.Pool{}).rule()
+		} else if pl, _ := placementOf(current); pl.class != "" {
+			continue
+		}
+		if rule != current && p.Ceph.Crush.CountHosts("") > 0 {
+			list, _ := p.ensureRule(rule)
+			p.do(commands(step("update", "pool "+pool.Name, "the number of nodes calls for the rule "+rule), append(list, poolSet(pool.Name, "crush_rule", rule))...))
+		}
+	}
+}

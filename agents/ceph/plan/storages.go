@@ -1,0 +1,62 @@
+package plan
+
+import (
+	"slices"
+
+	"etcpve/cfs/format/cephcluster"
+)
+
+func poolStorage(s cephcluster.Pool) Storage {
+	return Storage{ID: s.Storage, Type: "rbd", Pool: s.Name, DataPool: s.DataPool}
+}
+
+func fsStorage(s cephcluster.FS) Storage { return Storage{ID: s.Storage, Type: "cephfs", FS: s.Name} }
+
+// uses reports whether a storage is on the pool or file system of another.
+func (p *planner) uses(s, other Storage) bool {
+	if s.External || s.Type != other.Type {
+		return false
+	}
+	if all := p.Ceph.FSMap.FileSystems; s.Type == "cephfs" && s.FS == "" && len(all) > 0 {
+		s.FS = all[0].Map.Name // the default one
+	}
+	return s.Pool == other.Pool && s.FS == other.FS
+}
+
+func (p *planner) storage(id string) (Storage, bool) {
+	if i := slices.IndexFunc(p.Storages, func(s Storage) bool { return s.ID == id }); i >= 0 {
+		return p.Storages[i], true
+	}
+	return Storage{}, false
+}
+
+func (p *planner) planPoolStorage(s cephcluster.Pool) {
+	if _, exists := p.Ceph.OSDMap.Pool(s.DataPool); s.DataPool != "" && !exists {
+		p.wait("its data pool %s does not exist", s.DataPool)
+		return
+	}
+	p.planStorage(poolStorage(s))
+}
+
+// planStorage adds the storage of a section. One that exists is the operator's, and is not changed.
+func (p *planner) planStorage(wanted Storage) {
+	switch s, exists := p.storage(wanted.ID); {
+	case wanted.ID == "":
+	case exists && !p.uses(s, wanted):
+		p.fail("storage.cfg already has another storage called %s", wanted.ID)
+	case !exists || s.LacksKey:
+		p.do(Action{Kind: AddStorage, Storage: wanted, Step: step("add", "storage "+wanted.ID, "the section asks for it")})
+	}
+}
+
+// removeOwnStorage removes the storage that a section has added, and reports whether it is still there.
+func (p *planner) removeOwnStorage(own Storage) bool {
+	s, exists := p.storage(own.ID)
+	if !exists || !p.uses(s, own) {
+		return false
+	}
+	a := Action{Kind: RemoveStorage, Storage: own, Step: step("remove", "storage "+own.ID, "'destroy' names what it is on")}
+	a.Interrupts = true
+	p.do(a)
+	return true
+}

@@ -1,0 +1,173 @@
+// Package restart runs the tasks that start, stop and restart Ceph's daemons, on one node or one
+// after the other in the whole cluster.
+package restart
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/daemon"
+	"etcpve/agents/ceph/safety"
+	"etcpve/agents/ceph/state"
+	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/cephcluster"
+)
+
+// upTimeout is how long a daemon may take to come back, unless the task says otherwise.
+const upTimeout = 10 * time.Minute
+
+// askTimeout is how long a single task waits for Ceph's consent. Reports are a few seconds old.
+const askTimeout = 15 * time.Second
+
+// order is that in which daemons are restarted, and so upgraded.
+var order = []string{cephcluster.Mgr, cephcluster.Mon, cephcluster.OSDDaemon, cephcluster.MDS}
+
+// A Node runs the tasks of one node.
+type Node struct {
+	Tree, Name string
+	Machine    *daemon.Machine
+}
+
+// A job is one running task.
+type job struct {
+	Node
+	safety.Guard
+	request task.Request
+	log     *task.Log
+}
+
+// Tasks returns the handlers.
+func (n Node) Tasks() map[string]task.Handler {
+	handler := func(do func(job, context.Context) error) task.Handler {
+		return func(ctx context.Context, r task.Request, log *task.Log) error {
+			ceph := client.New(n.Tree)
+			defer ceph.Close()
+			return do(job{n, safety.Guard{Tree: n.Tree, Ceph: ceph}, r, log}, ctx)
+		}
+	}
+	each := func(do func(job, context.Context, cephcluster.Daemon) error) task.Handler {
+		return handler(func(j job, ctx context.Context) error { return j.forEach(ctx, do) })
+	}
+	return map[string]task.Handler{
+		"cephstart": each(job.start), "cephstop": each(job.stop), "cephrestart": each(job.restart), "cephrestartbulk": handler(job.roll),
+	}
+}
+
+func (j job) flag(key string) bool { return j.request.Params[key] == "1" }
+
+func (j job) timeout(preset time.Duration) time.Duration {
+	seconds, _ := strconv.Atoi(j.request.Params["timeout"])
+	return cmp.Or(time.Duration(seconds)*time.Second, preset)
+}
+
+func byOrder(a, b cephcluster.Daemon) int {
+	return cmp.Or(slices.Index(order, a.Type)-slices.Index(order, b.Type), len(a.ID)-len(b.ID), cmp.Compare(a.ID, b.ID))
+}
+
+// forEach acts on the local daemons that the task's id names.
+func (j job) forEach(ctx context.Context, do func(job, context.Context, cephcluster.Daemon) error) error {
+	local, err := j.Machine.List(ctx)
+	if err != nil {
+		return err
+	}
+	var chosen []cephcluster.Daemon
+	for d := range local {
+		if slices.Contains([]string{d.String(), d.Type, "ceph.target"}, j.request.ID) {
+			chosen = append(chosen, d)
+		}
+	}
+	if len(chosen) == 0 {
+		return fmt.Errorf("node %s has no Ceph daemon '%s'", j.Name, j.request.ID)
+	}
+	slices.SortFunc(chosen, byOrder)
+	if j.request.Type == "cephstop" { // the others need a monitor and a manager to be asked about
+		slices.Reverse(chosen)
+	}
+	for _, d := range chosen {
+		if err := do(j, ctx, d); err != nil {
+			return fmt.Errorf("%s: %w", d, err)
+		}
+	}
+	return nil
+}
+
+func (j job) start(ctx context.Context, d cephcluster.Daemon) error {
+	j.log.Printf("starting %s", d)
+	return j.Machine.Start(ctx, d)
+}
+
+func (j job) stop(ctx context.Context, d cephcluster.Daemon) error {
+	stop := func(ctx context.Context) error {
+		j.log.Printf("stopping %s", d)
+		return j.Machine.Stop(ctx, d, daemon.HeldByTask)
+	}
+	if j.flag("force") {
+		return stop(ctx)
+	}
+	return j.whenSafe(ctx, d, func(ctx context.Context, _ *state.Cluster) error {
+		if err := stop(ctx); err != nil {
+			return err
+		}
+		return j.MarkDown(ctx, d)
+	})
+}
+
+func (j job) restart(ctx context.Context, d cephcluster.Daemon) error {
+	if version, err := j.Machine.Version(ctx, d.Type); err == nil && version == j.request.Params["unless-version"] {
+		j.log.Printf("%s runs the installed version", d)
+		return nil
+	}
+	j.log.Printf("restarting %s", d)
+	if j.flag("force") {
+		return j.Machine.Restart(ctx, d, func() {})
+	}
+	return j.whenSafe(ctx, d, func(ctx context.Context, c *state.Cluster) error {
+		if d.Type == cephcluster.OSDDaemon && j.flag("set-noout") { // the agent takes it back
+			for _, command := range safety.SetNoout(c, j.Name, cmp.Or(safety.NooutReason(c, j.Name), safety.Restart)) {
+				if _, err := j.Ceph.Run(ctx, command); err != nil {
+					return err
+				}
+			}
+		}
+		err := j.Machine.Restart(ctx, d, func() {
+			if err := j.MarkDown(ctx, d); err != nil { // the daemon must be started all the same
+				j.log.Warnf("%s: %v", d, err)
+			}
+		})
+		if err != nil {
+			return err
+		}
+		return j.AwaitUp(ctx, d, j.timeout(upTimeout))
+	})
+}
+
+// whenSafe takes a step under the cluster's lock once Ceph agrees to the daemon's stop.
+func (j job) whenSafe(ctx context.Context, d cephcluster.Daemon, step func(context.Context, *state.Cluster) error) error {
+	var outcome error
+	reason := ""
+	err := state.Await(ctx, j.timeout(askTimeout), func() error {
+		err := j.Step(ctx, func(ctx context.Context, c *state.Cluster) error {
+			// No guest needs a manager, so the only one may be restarted.
+			if err := j.MayStop(ctx, c, d); err != nil && (d.Type != cephcluster.Mgr || j.request.Type == "cephstop") {
+				return err
+			}
+			outcome = step(ctx, c)
+			return nil
+		})
+		if state.IsTemporary(err) && err.Error() != reason {
+			reason = err.Error()
+			j.log.Printf("waiting: %s", reason)
+		}
+		return err
+	})
+	if state.IsTemporary(err) {
+		return fmt.Errorf("it is not safe to stop it: %w; force overrides this", err)
+	}
+	return errors.Join(err, outcome)
+}
