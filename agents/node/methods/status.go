@@ -1,12 +1,15 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -55,7 +58,7 @@ func (d domain) status(context.Context, *method.Call) (any, error) {
 	if _, err := os.Stat("/sys/firmware/efi"); err == nil {
 		mode = "efi"
 	}
-	r["boot-info"] = method.Record{"mode": mode}
+	r["boot-info"] = method.Record{"mode": mode, "reboot-required": method.Flag(needsReboot(filepath.Dir(cmp.Or(d.Etc, "/etc")), time.Now().Add(-up)))}
 	return r, kernel(r)
 }
 
