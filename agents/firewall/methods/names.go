@@ -168,7 +168,7 @@ func named(d *firewall.Document, c *method.Call, kind, parameter string) (string
 	if !found {
 		return "", fmt.Errorf("%s '%s' does not exist", kind, old)
 	}
-	return d.Splice(line, 1, noted("["+kind+" "+name+"]", remark(c, comment)))
+	return d.Splice(line, 1, noted("["+d.Keyword(line)+" "+name+"]", remark(c, comment)))
 }
 
 func (s scope) removeSection(kind, parameter string) func(context.Context, *method.Call) error {

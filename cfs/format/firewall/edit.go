@@ -11,14 +11,16 @@ import (
 var order = []string{"options", "aliases", "ipset", "rules", "group"}
 
 // sectionOf returns the kind of section that a line begins, or "".
-func sectionOf(l text.Line) string {
+func sectionOf(l text.Line) string { return strings.ToLower(keywordOf(l)) }
+
+func keywordOf(l text.Line) string {
 	head, ok := strings.CutPrefix(strings.TrimSpace(l.Text), "[")
 	if !ok {
 		return ""
 	}
 	kind, _, _ := strings.Cut(head, "]")
 	kind, _, _ = strings.Cut(kind, " ")
-	return strings.ToLower(kind)
+	return kind
 }
 
 // Splice returns the text with other lines in place of some: of count lines from one on.
@@ -105,6 +107,16 @@ func (d *Document) Begin(kind string, lines ...string) (string, error) {
 		lines = append([]string{""}, lines...)
 	}
 	return d.Splice(1<<30, 0, lines...)
+}
+
+// Keyword returns the kind of the section that begins with a line, as the file spells it: "IPSET" or "ipset".
+func (d *Document) Keyword(header int) string {
+	for _, l := range d.lines {
+		if l.Number == header {
+			return keywordOf(l)
+		}
+	}
+	return ""
 }
 
 // Body returns the lines of the section that begins with a line, but for that.
