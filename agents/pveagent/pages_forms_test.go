@@ -19,7 +19,7 @@ var editedFiles = [][2]string{
 	{editedVM, "name: edited\nmemory: 96\ncores: 2\ncpu: host,hidden=1\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0,tag=20\nscsi0: local:110/vm-110-disk-0.raw,size=1M,ssd=1\n" +
 		"ide2: none,media=cdrom\nboot: order=scsi0;net0\nstartup: up=30,order=2\ntags: web\nipconfig0: ip=10.0.0.5/24,gw=10.0.0.1\nagent: 1,type=isa\n"},
 	{editedCT, "hostname: edited\nmemory: 64\nunprivileged: 1\nfeatures: nesting=1\nnet0: name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:02,ip=10.0.0.6/24,type=veth\n"},
-	{"firewall/110.fw", "[OPTIONS]\n\npolicy_in: REJECT\n\n[ALIASES]\n\noffice 10.1.0.0/16 # desks\n\n[RULES]\n\nIN DROP -i net0 -p udp -sport 53 -log info # noisy\n"},
+	{"firewall/110.fw", "[OPTIONS]\n\npolicy_in: REJECT\n\n[ALIASES]\n\noffice 10.1.0.0/16 # desks\n\n[IPSET peers] # near\n\n10.3.0.1\n\n[RULES]\n\nIN DROP -i net0 -p udp -sport 53 -log info # noisy\n"},
 	{"jobs.cfg", "vzdump: nightly\n\tstorage local\n\tschedule 2099-01-01\n\tvmid 110\n\tprune-backups keep-daily=7,keep-last=3\n"},
 	{"ha/resources.cfg", "vm: 110\n\tstate ignored\n\tmax_restart 2\n"},
 	{"ha/rules.cfg", "node-affinity: near\n\tresources vm:110\n\tnodes n1:2\n"},
@@ -50,6 +50,7 @@ var formEdits = []formEdit{
 	{"#/guest/110/firewall|?on net0 Log: info|?Port 53|@noisy", "sport=54", "firewall/110.fw", "53", "54"},
 	{"#/guest/110/firewall|Options: Edit", "policy_in=DROP", "firewall/110.fw", "REJECT", "DROP"},
 	{"#/guest/110/firewall|office: Edit", "cidr=10.2.0.0/16", "firewall/110.fw", "10.1.", "10.2."},
+	{"#/guest/110/firewall|@near", "comment=far", "firewall/110.fw", "# near", "# far"},
 	{"#/backupJobs|@nightly", "prune-backups.keep-last=4", "jobs.cfg", "keep-last=3", "keep-last=4"},
 	{"#/highAvailability|vm:110: Edit", "max_restart=3", "ha/resources.cfg", "restart 2", "restart 3"},
 	{"#/highAvailability|near: Edit", "nodes:n1:priority=5", "ha/rules.cfg", "n1:2", "n1:5"},

@@ -19,7 +19,7 @@ type thing struct {
 var things = []thing{
 	{"permissions/groups", "Groups", "ops", "groupid=ops", "comment=keeps things running", "user.cfg", "group:ops::keeps"},
 	{"permissions/users", "Users", "eve@pve", "login=eve|password=open-sesame|password-again=open-sesame|expire=2040-01-01", "email=eve@example.org", "user.cfg", "2208988800:::eve@example.org"},
-	{"permissions/roles", "Roles", "Looker", "roleid=Looker|privs=VM.Audit", "privs=VM.Console", "user.cfg", "role:Looker:VM.Audit,VM.Console:"},
+	{"permissions/roles", "Roles", "Looker", "roleid=Looker|privs:VM.Audit=1", "privs:VM.Console=1", "user.cfg", "role:Looker:VM.Audit,VM.Console:"},
 	{"permissions/permissions", "Permissions", "/vms admin@pve PVEVMUser", "path=/vms|who=admin@pve|roles=PVEVMUser", "", "user.cfg", "acl:1:/vms:admin@pve:PVEVMUser:"},
 	{"permissions/realms", "Realms", "sso", "realm=sso|type=openid|issuer-url=https://127.0.0.1:1/|client-id=page", "comment=one way in", "domains.cfg", "comment one way in"},
 	{"highAvailability", "Guests", "vm:100", "sid=vm:100|state=ignored", "comment=matters", "ha/resources.cfg", "comment matters"},
@@ -39,7 +39,7 @@ var things = []thing{
 }
 
 // shownAs are the changes that a list shows in other words.
-var shownAs = map[string]string{"content:snippets=1": "Snippet"}
+var shownAs = map[string]string{"content:snippets=1": "Snippet", "privs:VM.Console=1": "Guests: Audit, Console"}
 
 // TestRegistersInTheBrowser adds, changes and removes one of everything that is kept in lists,
 // and then looks at the pages as different people do.
@@ -58,7 +58,7 @@ func TestRegistersInTheBrowser(t *testing.T) {
 		v.part(one.at+" "+one.list, one.lives)
 	}
 	v.part("why HA chose a node", func(v *visitor) {
-		v.does("#/guest/101", "?Why this node", "?stopped on n1", "#/highAvailability", "?Armed:", "?101 kept", "#/guest/101", "More", "High availability", "?Requested state", "Cancel")
+		v.does("#/guest/101", "?Why this node", "?stopped on n1", "#/highAvailability", "?Armed:", "?101 kept", "?Watchdog", "#/guest/101", "More", "High availability", "?Requested state", "Cancel")
 	})
 	v.part("a rule on a phone", (*visitor).readsRule)
 	v.part("a moment", (*visitor).goesBack)

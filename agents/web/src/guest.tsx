@@ -6,7 +6,7 @@ import { ago, bytes, sizeOf } from "./numbers";
 import type { Offers } from "./parts/actions";
 import { many } from "./parts/bulk";
 import { choice, FormSubject, listOf, storagesFor } from "./parts/choices";
-import { change, settings } from "./parts/configuration";
+import { collect } from "./parts/collect";
 import { confirm, Dialog, DialogForm, Failure, Proof, show, useAttempt } from "./parts/dialog";
 import { Field, isOn } from "./parts/field";
 import { type Editor, type Form, openForm, Part, Setting, Settings, type Typed } from "./parts/form";
@@ -16,7 +16,7 @@ import { begun, run, sure } from "./parts/task";
 import { useVolumes } from "./parts/volumes";
 import { isRoot, may } from "./rights";
 import { go, openWindow, routeOf } from "./router";
-import { type Draft, diskContent, guestMethod, guestPath, keepDraft, nameOf, onlineNodes, type Resource, serviceID, snapshot } from "./store";
+import { diskContent, guestMethod, guestPath, nameOf, onlineNodes, type Resource, serviceID, snapshot } from "./store";
 import { labelOf, type Text, t } from "./texts";
 
 type Power = {
@@ -104,19 +104,6 @@ export const guestForm = (g: Resource, name: Text, method: string, form: Omit<Fo
 
 export const readConfig = (g: Resource) => ask<Record<string, unknown>>("GET", `${guestPath(g)}/config`);
 
-/** Writes changed settings into the draft of a guest's file. */
-async function collect(g: Resource, changes: Typed) {
-	const path = configFile(g);
-	const base = snapshot().drafts[path]?.base ?? (await ask<NonNullable<Draft["base"]>>("GET", "/etcpve/file", { path }));
-	const text = snapshot().drafts[path]?.text ?? base.text;
-	const pending = settings(text.split(/^\[PENDING\]$/im)[1] ?? "").map((s) => s.key);
-	const drafted = (key: string) => settings(text).find((s) => s.key === key)?.value !== settings(base.text).find((s) => s.key === key)?.value;
-	// A password is hashed by the API, a pending value would win over the draft's, and a drafted one is not what the form has shown.
-	const refused = Object.keys(changes).find((key) => /^(cipassword|description)$/.test(key) || pending.includes(key) || drafted(key));
-	if (refused) throw new Refusal(0, t("notCollectable", labelOf(refused, g.type)));
-	keepDraft(path, { base, text: Object.entries(changes).reduce((now, [key, value]) => change(now, key, value), text) });
-}
-
 /** Opens a form that changes some of a guest's settings, which were just read. */
 export const configure = (g: Resource, values: Record<string, unknown>, form: Partial<Form>) =>
 	openForm({
@@ -126,7 +113,7 @@ export const configure = (g: Resource, values: Record<string, unknown>, form: Pa
 		brief: true,
 		values,
 		reread: () => readConfig(g),
-		collect: (changes) => collect(g, changes),
+		collect: (changes) => collect(configFile(g), changes),
 		...form,
 		title: `${nameOf(g)}: ${form.title}`,
 	});

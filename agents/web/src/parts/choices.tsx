@@ -67,20 +67,15 @@ const fetched: Record<string, Source> = {
 	"pve-poolid": listed("/pools", "poolid", "comment"),
 	macro: listed("/cluster/firewall/macros", "macro", "descr"),
 	bridge: listed("/nodes/{node}/network", "iface", "comments", () => ({ type: "any_bridge" })),
-	cputype: listed("/nodes/{node}/capabilities/qemu/cpu", "name"),
+	"cpu.cputype": listed("/nodes/{node}/capabilities/qemu/cpu", "name"),
+	"machine.type": async (subject) => [...named("machine.type", "q35 pc"), ...(await listed("/nodes/{node}/capabilities/qemu/machines", "id")(subject))],
 };
 
 const sourceOf = (name: string, rule: Property) =>
-	/^(net\d+\.)?bridge$/.test(name)
-		? "bridge"
-		: name === "cpu.cputype"
-			? "cputype"
-			: typeof rule.format === "string"
-				? rule.format
-				: name.replace(/^cputype$/, "");
+	/^(net\d+\.)?bridge$/.test(name) ? "bridge" : typeof rule.format === "string" && !isTypable(name) ? rule.format : name;
 
 /** Whether a parameter can have a value that the cluster does not list. */
-export const isTypable = (name: string) => /(^|\.)(bridge|cputype)$/.test(name);
+export const isTypable = (name: string) => /(^|\.)bridge$|^cpu\.cputype$|^machine\.type$/.test(name);
 
 /** The choices for a parameter; undefined where anything can be typed. */
 export function useChoices(name: string, rule: Property): Choice[] | undefined {
@@ -99,16 +94,9 @@ export function useChoices(name: string, rule: Property): Choice[] | undefined {
 	return rule.enum?.map((value) => ({ value: String(value), text: valueName(name, String(value)) })) ?? stored[key]?.(all ?? [], subject) ?? found;
 }
 
-const usbID = (e: Entry) => `${e.vendid}:${e.prodid}`;
-
 /** Suggestions for text fields, by the field's name; a key of a property string is "net0.bridge". */
 const suggested: [RegExp, Source][] = [
-	[/^machine\.type$/, listed("/nodes/{node}/capabilities/qemu/machines", "id")],
-	[/^hostpci\d+\.host$/, listed("/nodes/{node}/hardware/pci", "id", "device_name")],
-	[/^hostpci\d+\.mapping$/, listed("/cluster/mapping/pci", "id", "description")],
-	[/^usb\d+\.host$/, listed("/nodes/{node}/hardware/usb", usbID, "product")],
-	[/^usb\d+\.mapping$/, listed("/cluster/mapping/usb", "id", "description")],
-	[/\.dirid$/, listed("/cluster/mapping/dir", "id", "description")],
+	[/^serial\d$/, async () => [choice("socket"), choice("/dev/ttyS0")]],
 	[/^devices?$/, listed("/nodes/{node}/disks/list", "devpath", "model", () => ({ type: "unused" }))],
 	[/^directory$/, listed("/cluster/acme/directories", "url", "name")],
 	[/^acme\.account$/, listed("/cluster/acme/account", "name")],

@@ -88,9 +88,7 @@ export function Console({ connect, single, abandon, children }: Props) {
 				{children}
 				<MenuButton name={t("sendKeys")} of={Object.entries(remote?.keys ?? {}).map(([name, press]) => ({ name, act: () => [press(), remote?.focus()] }))} />
 				<Buttons of={[{ name: t("clipboard"), off: !remote, act: () => remote && show((close) => <Clipboard remote={remote} close={close} />) }]} />
-				<button type="button" onClick={() => place.current?.requestFullscreen()}>
-					{t("fullScreen")}
-				</button>
+				<Buttons of={[{ name: t("fullScreen"), act: () => place.current?.requestFullscreen() }]} />
 				<span class={`state ${state ? "warn" : "good"}`} role="status">
 					{state || t("connected")}
 				</span>

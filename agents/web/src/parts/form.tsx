@@ -88,6 +88,7 @@ export async function openForm(form: Form) {
 /** The areas of the API, whose parameters can have labels of their own, with their manual pages. The first that is in a path counts. */
 const manuals: Record<string, string> = {
 	firewall: "firewall.5",
+	ceph: "pveceph.1",
 	sdn: "sdn.cfg.5",
 	qemu: "qm.conf.5",
 	lxc: "pct.conf.5",

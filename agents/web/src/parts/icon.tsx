@@ -24,6 +24,7 @@ const shapes: Record<string, string> = {
 	storage: drum,
 	storages: drum,
 	disks: drum,
+	ceph: "M8 6.5a1.5 1.5 0 1 0 .01 0M4.5 14c2.5-2.5-2.5-3.5-2-7a5.6 5.6 0 0 1 11 0c.5 3.5-4.5 4.5-2 7",
 	folder,
 	pool: folder,
 	pools: folder,

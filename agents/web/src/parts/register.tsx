@@ -9,10 +9,11 @@ import type { Resource } from "../store";
 import { inSentence, labelOf, type Text, t, valueName } from "../texts";
 import { actionColumn, Buttons, type Offer, type Offers, perform } from "./actions";
 import { codecOf, textOf } from "./codec";
+import { collect } from "./collect";
 import { Failure } from "./dialog";
 import { Facts } from "./facts";
 import { defaultOf, isOn, threeWay } from "./field";
-import { type Form, openForm, scopeOf, useRules } from "./form";
+import { type Form, openForm, scopeOf, type Typed, useRules } from "./form";
 import { useLoad } from "./load";
 import { type Column, Table } from "./table";
 import { sure } from "./task";
@@ -54,6 +55,8 @@ export type RegisterProps = {
 	needs?: string;
 	/** Those that come with the product cannot be removed. */
 	builtIn?: (row: Row) => boolean;
+	/** Those that cannot be edited either. */
+	readOnly?: (row: Row) => boolean;
 	remove?: (row: Row) => unknown;
 	actions?: (row: Row) => Offers;
 	buttons?: Offers;
@@ -96,6 +99,9 @@ export function Section({ name, file, offers = [], children }: { name: Text; fil
 	);
 }
 
+/** Whether a file has a section for each row, with the keys that the API takes. */
+const hasSections = (file = "") => file.endsWith(".cfg") && !/^(user|notifications)\.cfg$/.test(file);
+
 export function Register(props: RegisterProps) {
 	const { name, at: list, of, id, fields = [] } = props;
 	const { data, failure } = useLoad<never>(fill(list, of), props.query, props.seconds);
@@ -120,7 +126,8 @@ export function Register(props: RegisterProps) {
 		name: t("edit"),
 		act: async () => {
 			const form = { values: await withDetail(row), reread: id === "pos" ? undefined : () => reread(row), ...props.form, ...props.edit };
-			await openForm({ title: title(row), method: `PUT ${item}`, of: names(row), fields, ...form });
+			const draft = (changes: Typed) => collect(props.file ?? "", changes, key(row));
+			await openForm({ title: title(row), method: `PUT ${item}`, of: names(row), fields, collect: hasSections(props.file) ? draft : undefined, ...form });
 		},
 	});
 	const remove = (row: Row) =>
@@ -134,12 +141,17 @@ export function Register(props: RegisterProps) {
 	const value = (column: string, row: Row) =>
 		props.presets?.includes(column) ? <SettingValue name={column} rule={rules?.[column]} value={row[column]} /> : display(column, row[column]);
 	const editable = changes && props.edit !== false;
+	const isReadOnly = (row: Row) => !!props.readOnly?.(row);
 	const offers = (row: Row) => [
 		editable && !!props.move && edit(row),
 		...(props.actions?.(row) ?? []),
-		editable && !props.move && edit(row),
-		changes && { name: t("remove"), off: props.builtIn?.(row), act: () => (props.remove ?? remove)(row) },
+		editable && !props.move && !isReadOnly(row) && edit(row),
+		changes && !isReadOnly(row) && { name: t("remove"), off: props.builtIn?.(row), act: () => (props.remove ?? remove)(row) },
 	];
+	const open = (row: Row) => {
+		const offer = isReadOnly(row) ? offers(row).find(Boolean) : edit(row);
+		if (offer) void perform(offer);
+	};
 	const columns = props.columns.map(
 		(column, i): Column<Row> => ({
 			head: props.form?.labels?.[column] ?? labelOf(column, scope),
@@ -160,7 +172,7 @@ export function Register(props: RegisterProps) {
 				ordered={!changes}
 				move={changes ? props.move : undefined}
 				none={props.none && t(props.none)}
-				open={editable ? (row) => perform(edit(row)) : undefined}
+				open={editable ? open : undefined}
 			/>
 		</Section>
 	);
@@ -175,7 +187,8 @@ export function Sheet({ name, at: path, of, file, fields, form, needs, buttons =
 	const rules = useRules(method);
 	const others = form?.brief ? [] : Object.keys(data ?? {}).filter((key) => key !== "digest" && key !== "description" && textOf(data?.[key]));
 	const keys = [...new Set([...fields, ...others])].filter((key) => rules?.[key]);
-	const edit = () => openForm({ title: t(name), method, of, fields: keys, values: data, reread: () => ask("GET", fill(path, of)), ...form });
+	const draft = file ? (changes: Typed) => collect(file, changes) : undefined;
+	const edit = () => openForm({ title: t(name), method, of, fields: keys, values: data, reread: () => ask("GET", fill(path, of)), collect: draft, ...form });
 	return (
 		<Section name={name} file={file} offers={[...buttons, may(needs, of as Resource) && { name: t("edit"), off: !data || !rules, act: edit }]}>
 			<Failure of={failure} />

@@ -4,8 +4,8 @@ import type { ComponentType, JSX } from "preact";
 import { link, useRoute } from "../router";
 import { type Text, t } from "../texts";
 
-/** The first section shows unless the address names another one. */
-export function Sections({ at, of }: { at: string; of: Partial<Record<Text, (props: never) => JSX.Element>> }) {
+/** The first section shows unless the address names another one. Each gets the same props. */
+export function Sections({ at, of, props }: { at: string; of: Partial<Record<Text, (props: never) => JSX.Element>>; props?: object }) {
 	const names = Object.keys(of) as Text[];
 	const wanted = useRoute()[1];
 	const current = names.find((name) => name === wanted) ?? (names[0] as Text);
@@ -19,7 +19,7 @@ export function Sections({ at, of }: { at: string; of: Partial<Record<Text, (pro
 					</a>
 				))}
 			</nav>
-			<Shown key={current} />
+			<Shown key={current} {...props} />
 		</>
 	);
 }

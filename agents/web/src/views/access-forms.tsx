@@ -1,11 +1,12 @@
 // The forms of users, permissions and realms.
 
 import { useLayoutEffect } from "preact/hooks";
-import { choice, named } from "../parts/choices";
+import { choice, listOf, named } from "../parts/choices";
 import { Ticks } from "../parts/controls";
 import { type Editor, Part, Setting, Settings, type Typed, usePlaced } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { NewPassword } from "../parts/password";
+import { summaryOf } from "../parts/privileges";
 import { aclPath, may } from "../rights";
 import { isGuest, nameOf, snapshot } from "../store";
 import { t, valueName } from "../texts";
@@ -33,7 +34,7 @@ function RoleSetting({ name, value, required }: { name: string; value?: string; 
 			rule={{ format: undefined }}
 			required={required}
 			choices={roles?.map((r) => choice(r.roleid ?? "")) ?? []}
-			help={roles?.find((r) => r.roleid === value)?.privs?.replaceAll(",", ", ") ?? ""}
+			help={summaryOf(listOf(roles?.find((r) => r.roleid === value)?.privs))}
 		/>
 	);
 }

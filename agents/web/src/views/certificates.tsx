@@ -72,9 +72,13 @@ export const ACME = () => (
 			rows={(all: Row[]) => all.map((p) => ({ ...p, id: p.plugin }))}
 			columns={["id", "type", "api", "validation-delay"]}
 			fields={["id", "api", "validation-delay", "data"]}
-			form={{ labels: { data: t("credentials") }, prepare: (values) => ({ ...values, data: values.data && base64.write(textOf(values.data)) }) }}
+			form={{
+				labels: { data: t("credentials") },
+				rules: { data: { description: t("credentialsHelp") } },
+				prepare: (values) => ({ ...values, data: values.data && base64.write(textOf(values.data)) }),
+			}}
 			add={{ begin: { type: "dns" } }}
-			builtIn={(p) => p.id === "standalone"}
+			readOnly={(p) => p.id === "standalone"}
 		/>
 	</>
 );

@@ -12,6 +12,7 @@ import { newDisk } from "../parts/volumes";
 import { diskContent, nameOf, type Resource, snapshot } from "../store";
 import { labelOf, t } from "../texts";
 import { Addresses, Bus, Card, DiskSwitches, DiskTuning, ExistingVolume, freeKey, isCD, isDrive, Medium, NewVolume, VolumeSetting } from "./device-fields";
+import { Passthrough } from "./passthrough";
 
 const memoryKeys = ["memory", "balloon", "swap", "shares", "hugepages", "allow-ksm"];
 const cpuKeys = ["cores", "sockets", "cpu", "cpulimit", "cpuunits", "vcpus", "numa", "affinity"];
@@ -86,6 +87,7 @@ function formOf(g: Resource, key: string, value: string): Partial<Form> {
 				</Part>
 			</>
 		));
+	if (/^(usb|hostpci|virtiofs)\d/.test(key)) return layout([key], () => <Passthrough name={key} node={g.node} />);
 	if (isMount(key))
 		return part(
 			<>

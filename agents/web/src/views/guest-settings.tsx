@@ -45,6 +45,8 @@ const usual: Record<Part, string[]> = {
 };
 
 const internal = /^(digest|description|vmgenid|meta|lock|parent|snaptime)$/;
+/** Settings that are fixed once they exist. */
+const withoutForm = /^(unused|efidisk|tpmstate|unprivileged)/;
 const hardware = /^(balloon|shares|vcpus|cpulimit|cpuunits|numa|rootfs|(?!smbios)[a-z]+\d+)$/;
 
 /** The privileges of which a change of a setting takes one. */
@@ -88,7 +90,7 @@ function Entries({ of: g, part }: { of: Resource; part: Part }) {
 	const mayChange = (key: string) => may(privilegesFor(g, key, values[key]), g);
 	const changes = [...keys].some(mayChange);
 	const edit = (s: Entry): Offer | false =>
-		mayChange(s.key) && !!rules?.[s.key] && !s.key.startsWith("unused") && { name: t("edit"), act: () => editSetting(g, s.key) };
+		mayChange(s.key) && !!rules?.[s.key] && !withoutForm.test(s.key) && { name: t("edit"), act: () => editSetting(g, s.key) };
 	const columns: Column<Entry>[] = [
 		{
 			head: t("setting"),

@@ -1,6 +1,7 @@
 // High availability: whether it is armed, its guests with the reasons for their places, and its rules.
 
 import { ask, at } from "../api";
+import { ago } from "../numbers";
 import type { Offers } from "../parts/actions";
 import { type ControlProps, listOf, named } from "../parts/choices";
 import { textOf } from "../parts/codec";
@@ -12,11 +13,12 @@ import { useLoad } from "../parts/load";
 import { Register, type Row, Section } from "../parts/register";
 import { State } from "../parts/state";
 import { usePlacement } from "../parts/status";
+import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
 import { may } from "../rights";
 import { link } from "../router";
 import { isGuest, nameOf, serviceID, snapshot, useStore } from "../store";
-import { t, valueName } from "../texts";
+import { type Text, t, valueName } from "../texts";
 
 const guestOf = (sid: unknown) => snapshot().resources?.find((r) => isGuest(r) && serviceID(r) === sid);
 
@@ -110,6 +112,35 @@ const arm = () => sure({ to: t("highAvailability"), name: t("arm"), text: t("sur
 const disarm = () =>
 	openForm({ title: t("disarm"), method: "POST /cluster/ha/status/disarm-ha", text: t("sureDisarm"), fields: ["resource-mode"], verb: t("disarm"), bad: true });
 
+/** For each node, what its local resource manager reports, and whether a loss of quorum would reset it. */
+function Fencing({ parts }: { parts: Typed[] }) {
+	const nodes = useLoad<{ manager_status?: { node_status?: Typed } }>("/cluster/ha/status/manager_status", {}, 5).data?.manager_status?.node_status;
+	const reportOf = (lrm: Typed) => /\(([^,)]*)/.exec(lrm.status ?? "")?.[1] ?? "";
+	const watchdogOf = (lrm: Typed) => watchdogStates[reportOf(lrm)] ?? "unknown";
+	const columns: Column<Typed>[] = [
+		{ head: t("node"), cell: (lrm) => <b>{lrm.node}</b>, sort: (lrm) => lrm.node },
+		{ head: t("state"), cell: (lrm) => <State of={nodes?.[lrm.node ?? ""]} />, sort: (lrm) => nodes?.[lrm.node ?? ""] },
+		{ head: t("watchdog"), cell: (lrm) => t(watchdogOf(lrm)) },
+		{ head: t("guests"), cell: (lrm) => parts.filter((s) => s.type === "service" && s.node === lrm.node).length, number: true, room: 1 },
+		{ head: t("lastReport"), cell: (lrm) => `${reportOf(lrm)}${lrm.timestamp ? `, ${ago(Number(lrm.timestamp))}` : ""}`, room: 1 },
+	];
+	const rows = parts.filter((part) => part.type === "lrm");
+	return rows.length === 0 ? null : (
+		<Section name="fencing">
+			<Table label={t("fencing")} rows={rows} columns={columns} id={(lrm) => lrm.node ?? ""} />
+			<p class="quiet">{t("fencingHelp")}</p>
+		</Section>
+	);
+}
+
+/** The watchdog of a node by the state of its resource manager. Other states do not tell. */
+const watchdogStates: Record<string, Text> = {
+	active: "watchdogArmed",
+	lost_agent_lock: "watchdogExpiring",
+	idle: "watchdogIdle",
+	wait_for_agent_lock: "watchdogIdle",
+};
+
 export function HA() {
 	const reasons = usePlacement();
 	const { data, failure } = useLoad<Typed[]>("/cluster/ha/status/current", {}, 5);
@@ -137,13 +168,11 @@ export function HA() {
 							[t("highAvailability")]: <span class={`state ${colour}`}>{t(text)}</span>,
 							[t("quorum")]: ofType("quorum")[0]?.status,
 							[t("haManager")]: master?.node,
-							[t("nodes")]: ofType("lrm")
-								.map((lrm) => lrm.status?.replace(/, [^,]*\)$/, ")"))
-								.join("\n"),
 						}}
 					/>
 				)}
 			</Section>
+			<Fencing parts={data ?? []} />
 			<Register
 				name="guests"
 				noun="haGuest"

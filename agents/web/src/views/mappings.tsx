@@ -53,7 +53,7 @@ function Mapping({ name, type }: { name: Text; type: "pci" | "usb" | "dir" }) {
 			needs="Mapping.Modify"
 			columns={keys}
 			fields={keys}
-			form={{ extra }}
+			form={{ extra, labels: { id: t("name") }, rules: { id: { description: t("mappingNameHelp") } } }}
 		/>
 	);
 }
@@ -71,6 +71,7 @@ export const Mappings = () => (
 			needs="Mapping.Modify"
 			columns={["cputype", "reported-model", "flags"]}
 			fields={["cputype", "reported-model", "flags"]}
+			form={{ labels: { cputype: t("name") } }}
 		/>
 	</>
 );

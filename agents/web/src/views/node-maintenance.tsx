@@ -1,46 +1,18 @@
 // The maintenance of a node in four steps: empty it, upgrade it, reboot it, and bring its guests back.
 
-import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { at } from "../api";
 import { isUp, migrateAll } from "../guest";
 import { span } from "../numbers";
-import { Buttons, type Offers } from "../parts/actions";
 import { choice, listOf, Options } from "../parts/choices";
 import { confirm } from "../parts/dialog";
 import { useKept } from "../parts/kept";
 import { once, useLoad } from "../parts/load";
+import { Step } from "../parts/step";
 import { isGuest, nameOf, onlineNodes, type Resource, useStore } from "../store";
-import { type Text, t } from "../texts";
+import { t } from "../texts";
 import { useUpgrade } from "./node-system";
 import { powerOffer } from "./nodes";
-
-const Step = ({
-	number,
-	name,
-	text,
-	done,
-	offers,
-	children,
-}: {
-	number: number;
-	name: Text;
-	text: string;
-	done?: boolean;
-	offers: Offers;
-	children?: ComponentChildren;
-}) => (
-	<section class="card">
-		<header class="bar">
-			<h2 class={done ? "state good" : "state"}>{`${number}. ${t(name)}`}</h2>
-			<span class="buttons">
-				{children}
-				<Buttons of={offers} about={t(name)} />
-			</span>
-		</header>
-		<p class="quiet">{text}</p>
-	</section>
-);
 
 export function NodeMaintenance({ of: n }: { of: Resource }) {
 	const guests = useStore((s) => s.resources)?.filter(isGuest) ?? [];

@@ -9,13 +9,16 @@ import { tell } from "../store";
 import { type Text, t } from "../texts";
 
 /** Headers and secrets of webhooks are pairs of a name and a value. */
-const pair: Property = { items: { format: { name: {}, value: { optional: 1 } } } };
+const pairs = (help: Text): Property => ({ description: t(help), items: { format: { name: {}, value: { optional: 1 } } } });
+
+/** The form encodes these values, so their help does not ask for base64. */
+const webhookRules = { header: pairs("headerHelp"), secret: pairs("secretHelp"), body: { description: t("bodyHelp") } };
 
 const targets: { name: Text; type: string; fields: string[]; rules?: Properties }[] = [
 	{ name: "sendmail", type: "sendmail", fields: ["mailto", "mailto-user"] },
 	{ name: "mailServers", type: "smtp", fields: ["server", "mailto", "from-address", "mode", "port", "username", "password"] },
 	{ name: "gotify", type: "gotify", fields: ["server", "token"] },
-	{ name: "webhooks", type: "webhook", fields: ["url", "method", "body", "header", "secret"], rules: { header: pair, secret: pair } },
+	{ name: "webhooks", type: "webhook", fields: ["url", "method", "body", "header", "secret"], rules: webhookRules },
 ];
 
 async function test({ name }: Row) {

@@ -2,11 +2,13 @@
 
 import { ask, at } from "../api";
 import type { Offers } from "../parts/actions";
+import { listOf, useChoices } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { showPanel } from "../parts/dialog";
-import { openForm, Setting } from "../parts/form";
+import { type Editor, openForm, Setting } from "../parts/form";
 import { showText } from "../parts/log";
 import { checkPassword, NewPassword } from "../parts/password";
+import { Privileges, PrivilegeTicks, summaryOf } from "../parts/privileges";
 import { Register, type Row } from "../parts/register";
 import { Sections } from "../parts/sections";
 import { run, sure } from "../parts/task";
@@ -19,7 +21,14 @@ function userOffers(user: Row): Offers {
 	const userid = textOf(user.userid);
 	const privileges = async () => {
 		const paths = Object.entries(await ask<Record<string, object>>("GET", "/access/permissions", { userid }));
-		showText(`${userid}: ${t("privileges")}`, paths.map(([path, held]) => `${path}\n  ${Object.keys(held).join(" ")}`).join("\n"));
+		// Paths with the same privileges share an entry, as most inherit theirs.
+		const shared = new Map<string, string[]>();
+		for (const [path, held] of paths) {
+			const names = Object.keys(held).sort().join();
+			if (names) shared.set(names, [...(shared.get(names) ?? []), path].sort());
+		}
+		const entries = [...shared].map(([names, on]) => [<b key={on}>{on.join(", ")}</b>, <Privileges key={names} of={listOf(names)} />]);
+		showPanel(`${userid}: ${t("privileges")}`, entries.length > 0 ? entries : <p class="nothing">{t("empty")}</p>);
 	};
 	return [
 		{ name: t("tokens"), act: () => showPanel(userid, <Tokens userid={userid} />) },
@@ -158,6 +167,18 @@ const Groups = () => (
 	/>
 );
 
+function RoleFields({ before }: Editor) {
+	const all = useChoices("privs", { format: "pve-priv-list" });
+	return (
+		<>
+			{!before.roleid && <Setting name="roleid" label={t("name")} help="" />}
+			<Setting name="privs" help="" control={PrivilegeTicks} choices={all} />
+		</>
+	);
+}
+
+const privilegesOf = (role: Row) => listOf(textOf(role.privs));
+
 const Roles = () => (
 	<Register
 		name="roles"
@@ -166,11 +187,11 @@ const Roles = () => (
 		at="/access/roles"
 		id="roleid"
 		needs="Sys.Modify"
-		columns={["roleid", "privs"]}
-		cells={{ privs: (r) => textOf(r.privs).replaceAll(",", ", ") }}
-		fields={["roleid", "privs"]}
-		form={{ brief: true, wide: true }}
-		builtIn={(r) => Boolean(r.special)}
+		columns={["roleid", "kind", "privs"]}
+		cells={{ kind: (r) => t(r.special ? "builtInRole" : "customRole"), privs: (r) => summaryOf(privilegesOf(r)) }}
+		form={{ body: (editor) => <RoleFields {...editor} />, brief: true, wide: true }}
+		readOnly={(r) => Boolean(r.special)}
+		actions={(r) => [!!r.special && { name: t("privileges"), act: () => showPanel(`${t("role")} ${r.roleid}`, <Privileges of={privilegesOf(r)} />) }]}
 	/>
 );
 

@@ -299,7 +299,7 @@ const Servers = () => (
 			detail
 			columns={["ipam", "type", "url"]}
 			fields={["ipam", "type"]}
-			builtIn={(i) => i.ipam === "pve"}
+			readOnly={(i) => i.ipam === "pve"}
 			add={{ begin: { type: "netbox" } }}
 		/>
 		<Register

@@ -62,6 +62,7 @@ export const Settings = () => (
 			file="datacenter.cfg"
 			needs="Sys.Modify"
 			fields={["email_from", "http_proxy", "mac_prefix", "max_workers", "migration", "ha", "next-id"]}
+			form={{ rules: { "consent-text": { description: t("consentHelp") } } }}
 		/>
 		<TagColours />
 		<Register

@@ -44,7 +44,11 @@ async function askNode(n: Resource): Promise<Item[]> {
 			ending.map((c) => linkTo(n, "certificates", `${c.filename}, ${ago(c.notafter)}`)),
 		);
 	};
-	return (await Promise.all([check("updates", updates()), check("certificates", certificates())])).flat();
+	const reboot = async () => {
+		const status = await ask<{ "boot-info"?: { "reboot-required"?: number } }>("GET", at`/nodes/${n.node}/status`);
+		return item("warn", t("rebootRequired"), status["boot-info"]?.["reboot-required"] ? [linkTo(n, "maintenance")] : []);
+	};
+	return (await Promise.all([check("updates", updates()), check("summary", reboot()), check("certificates", certificates())])).flat();
 }
 
 function useBackupItems(resources: Resource[]): [Item[], boolean] {
