@@ -143,9 +143,7 @@ var designedForms = []string{
 // checksViews has axe check the views for WCAG 2.2 AA, on a phone in the dark and on a desk by
 // day. Unless it is thorough, each view has its turn on one of them.
 func (v *visitor) checksViews(thorough bool) {
-	rules, err := os.ReadFile("../web/vendor/axe-core/axe.min.js")
-	v.must(err)
-	v.script(string(rules))
+	v.runFile("../web/vendor/axe-core/axe.min.js")
 	routes := append(v.routes("guests", "guest/100", "node/n1", "storage/n1/local"), "#/guest/102/network", "#/account", "#/file/storage.cfg",
 		"#/manual/qm.conf.5", "#/past/files", "#/past/transaction", "#/permissions/permissions", "#/permissions/tokens", "#/permissions/realms", "#/sdn/vnets")
 	for turn, theme := range []string{"dark", "light"} {
@@ -178,10 +176,17 @@ func (v *visitor) checksViews(thorough bool) {
 
 func (v *visitor) checks(what, selector string) {
 	v.Helper()
-	const check = `axe.run(%q, { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"], resultTypes: ["violations"] })
-		.then((r) => r.violations.flatMap((v) => v.nodes.map((n) => v.id + ": " + n.html)).join("\n"))`
-	found, err := browser.Run(v.at, browser.Evaluate[string](fmt.Sprintf(check, selector), browser.EvalAwaitPromise))
-	if v.must(err); found != "" {
-		v.Errorf("%s:\n%s", what, found)
+	if found := v.axeFindings(selector); len(found) > 0 {
+		v.Errorf("%s:\n%s", what, strings.Join(found, "\n"))
 	}
+}
+
+// axeFindings returns the violations of WCAG 2.2 AA in a part of the page.
+func (v *visitor) axeFindings(selector string) []string {
+	v.Helper()
+	const check = `axe.run(%q, { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"], resultTypes: ["violations"] })
+		.then((r) => r.violations.flatMap((v) => v.nodes.map((n) => v.id + ": " + n.html)))`
+	found, err := browser.Run(v.at, browser.Evaluate[[]string](fmt.Sprintf(check, selector), browser.EvalAwaitPromise))
+	v.must(err)
+	return found
 }
