@@ -146,8 +146,22 @@ func (a *Agent) removeMonitor(ctx context.Context, action plan.Action) error {
 	})
 }
 
+// discardMonitor cleans up after a monitor that is not in the map. One that still runs may be about
+// to join, and the quorum may then depend on it, so the map is read again after its stop.
 func (a *Agent) discardMonitor(ctx context.Context, action plan.Action) error {
-	return a.setMonitorAside(ctx, action.Daemon)
+	d := action.Daemon
+	a.attempts.forgetStart(d)
+	if err := a.Machine.Stop(ctx, d, ""); err != nil {
+		return err
+	}
+	monitors, err := client.Query[state.MonMap](ctx, a.ceph, "mon dump", nil)
+	if err != nil {
+		return err
+	}
+	if monitors.Has(d.ID) {
+		return state.Waitf("%s has joined the cluster", d)
+	}
+	return a.setMonitorAside(ctx, d)
 }
 
 // setMonitorAside stops a monitor and moves its data away. The last copy of each monitor is kept.

@@ -13,7 +13,6 @@ import (
 	"etcpve/agents/ceph/keyring"
 	"etcpve/agents/ceph/osddisk"
 	"etcpve/agents/ceph/plan"
-	"etcpve/agents/ceph/safety"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
@@ -119,20 +118,8 @@ func (a *Agent) destroyOSD(ctx context.Context, action plan.Action) error {
 				commands = append(commands, client.Command{Prefix: "config rm", Args: client.Args{"who": option.Section, "name": option.Name}})
 			}
 		}
-		if err := a.run(ctx, append(commands, osddisk.ReleaseCommand(o.Number, s.State != cephcluster.Removed))...); err != nil {
-			return err
-		}
-		return a.removeEmptyHost(ctx, c, o, s)
+		return a.run(ctx, append(commands, osddisk.ReleaseCommand(o.Number, s.State != cephcluster.Removed))...)
 	})
-}
-
-// removeEmptyHost removes a node from the CRUSH map with its last OSD, and with it its flags.
-func (a *Agent) removeEmptyHost(ctx context.Context, c *state.Cluster, o state.OSD, s cephcluster.OSD) error {
-	host, _ := c.Crush.Host(s.Node)
-	if s.State != cephcluster.Removed || len(host.Items) != 1 || host.Items[0].ID != o.Number {
-		return nil
-	}
-	return a.run(ctx, append(safety.ClearNoout(c, s.Node), client.Command{Prefix: "osd crush rm", Args: client.Args{"name": s.Node}})...)
 }
 
 func (a *Agent) eraseOSD(ctx context.Context, action plan.Action) error {

@@ -212,6 +212,10 @@ func (p *planner) isFirstMonitor(d cephcluster.Daemon) bool {
 	if p.Bootstrap == "" || p.Bootstrap != p.Config.Cluster.FSID || !p.Quorate {
 		return false
 	}
+	// An OSD gets its UUID only from a cluster that has answered, so the bootstrap file is an old one.
+	if slices.ContainsFunc(p.Config.OSDs, func(o cephcluster.OSD) bool { return o.UUID != "" }) || len(p.Records) > 0 {
+		return false
+	}
 	if p.conf.Get("global", "mon_host") != "" {
 		return p.conf.Get(d.String(), "public_addr") != ""
 	}

@@ -7,6 +7,7 @@ import (
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/safety"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 )
@@ -59,7 +60,15 @@ func (p *planner) planErased(s cephcluster.OSD) {
 	if r, remembered := p.record(s.UUID); remembered {
 		p.do(erase(r))
 	}
+	if host, exists := p.Ceph.Crush.Host(s.Node); exists && len(host.Items) == 0 && !p.keepsOSDs(s.Node) {
+		p.do(commands(step("remove", "host "+s.Node+" from the CRUSH map", "its last OSD is gone"),
+			append(safety.ClearNoout(p.Ceph, s.Node), command("osd crush rm", client.Args{"name": s.Node}))...))
+	}
 	p.markDestroyed()
+}
+
+func (p *planner) keepsOSDs(node string) bool {
+	return slices.ContainsFunc(p.Config.OSDs, func(o cephcluster.OSD) bool { return o.Node == node && o.State != cephcluster.Removed })
 }
 
 func erase(r osddisk.Record) Action {
@@ -131,7 +140,8 @@ func (p *planner) planClaim(s cephcluster.OSD) {
 func (p *planner) orphanOf(s cephcluster.OSD) string {
 	var candidates []string
 	for _, r := range p.Records {
-		if r.Section == s.Name && r.Disk == s.Disk && (r.Creating || p.mayBeInCluster(r.UUID)) {
+		// The disk may differ: an old version of the file must not bring a replaced disk back.
+		if r.Section == s.Name && (r.Creating && r.Disk == s.Disk || !r.Creating && p.mayBeInCluster(r.UUID)) {
 			candidates = append(candidates, r.UUID)
 		}
 	}
@@ -179,8 +189,10 @@ func (p *planner) planExistingOSD(s cephcluster.OSD, o state.OSD) {
 func (p *planner) planMembership(s cephcluster.OSD, o state.OSD) {
 	name, ids := o.Daemon().String(), client.Args{"ids": []string{o.Daemon().ID}}
 	switch {
-	case o.In == 1 && (s.State == cephcluster.Out || s.State == cephcluster.Removed):
-		p.do(commands(step("mark out", name, "its state is "+s.State+"; this moves data"), command("osd out", ids)))
+	case o.In == 1 && goesOut(s):
+		if o.Up == 0 || p.enoughStayIn() {
+			p.do(commands(step("mark out", name, "its state is "+s.State+"; this moves data"), command("osd out", ids)))
+		}
 	case o.In == 0 && o.Up == 1 && s.State == cephcluster.In:
 		p.do(commands(step("mark in", name, "its state is in; this moves data"), command("osd in", ids)))
 	}
@@ -188,6 +200,28 @@ func (p *planner) planMembership(s cephcluster.OSD, o state.OSD) {
 		p.do(commands(step("set the class of", name, "the section says "+s.Class+"; this may move data"),
 			command("osd crush rm-device-class", ids), command("osd crush set-device-class", client.Args{"class": s.Class, "ids": ids["ids"]})))
 	}
+}
+
+func goesOut(s cephcluster.OSD) bool {
+	return s.State == cephcluster.Out || s.State == cephcluster.Removed
+}
+
+// enoughStayIn reports whether the OSDs that the file leaves in can serve each pool. It counts
+// by the file, so that nodes which act at the same moment come to the same result.
+func (p *planner) enoughStayIn() bool {
+	staying := 0
+	for _, o := range p.Ceph.OSDMap.OSDs {
+		if s, _ := p.Config.OSDWithUUID(o.UUID); o.In == 1 && o.Up == 1 && !goesOut(s) {
+			staying++
+		}
+	}
+	for _, pool := range p.Ceph.OSDMap.Pools {
+		if !pool.IsInternal() && pool.MinSize > staying {
+			p.wait("pool %s needs %d OSDs that are up and in, and the file leaves %d", pool.Name, pool.MinSize, staying)
+			return false
+		}
+	}
+	return true
 }
 
 func (p *planner) planOSDDaemon(s cephcluster.OSD, r osddisk.Record) {
@@ -224,7 +258,7 @@ func (p *planner) planDestruction(s cephcluster.OSD, o state.OSD) {
 	// An OSD that can run has the chance to hand its data over first.
 	staysDown := s.Node != p.Node || r.Creating || p.cannotStart(d) || s.State == cephcluster.Stopped && !local.Running
 	switch {
-	case o.In == 1 && (s.State == cephcluster.Removed || s.State == cephcluster.Out) && !r.Creating: // planMembership marks it out
+	case o.In == 1 && goesOut(s) && !r.Creating: // planMembership marks it out
 	case !(o.Up == 1 && local.Running || o.Up == 0 && staysDown):
 		p.wait("%s is starting or stopping", d)
 	case replaces && s.Number != o.Number:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"etcpve/agents/ceph/daemon"
+	"etcpve/agents/ceph/safety"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
@@ -92,6 +93,10 @@ func (p *planner) planWithoutCluster() {
 	p.Config = &cephcluster.Config{}
 	if p.Ceph == nil {
 		return
+	}
+	// A shutdown and a restart set noout whatever the file says. Maintenance ends only by an edit.
+	if safety.NooutReason(p.Ceph, p.Node) != safety.Maintenance {
+		p.planNoout(cephcluster.Node{Name: p.Node})
 	}
 	ours := slices.ContainsFunc(p.Ceph.MonMap.Mons, func(m state.Monitor) bool { return p.Ceph.NodeOfMonitor(m.Name) == p.Node })
 	if p.Content == nil && ours && p.Ceph.Claims[managedClaim] == "" {

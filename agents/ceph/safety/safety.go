@@ -80,13 +80,18 @@ func (g Guard) MayStop(ctx context.Context, c *state.Cluster, d cephcluster.Daem
 		}
 		return g.ask(ctx, "mds ok-to-stop", ids)
 	}
-	if !c.IsUp(d) { // it serves nothing
+	if !c.IsUp(d) || hasNoData(c) { // it serves nothing
 		return nil
 	}
 	if _, err := g.currentGroups(ctx, c); err != nil {
 		return err
 	}
 	return g.ask(ctx, "osd ok-to-stop", ids)
+}
+
+// hasNoData reports whether the only pool is the manager's own, which must not keep the last OSDs from being removed.
+func hasNoData(c *state.Cluster) bool {
+	return !slices.ContainsFunc(c.OSDMap.Pools, func(p state.Pool) bool { return !p.IsInternal() })
 }
 
 // currentGroups returns the placement groups once their reports reflect the last OSD that stopped or started.
@@ -109,6 +114,9 @@ func (g Guard) MayRemoveMonitor(ctx context.Context, c *state.Cluster, name stri
 // IsDrained returns nil if all data of an OSD is on others. The OSD must be from the map,
 // because Ceph also says yes for a number that does not exist.
 func (g Guard) IsDrained(ctx context.Context, c *state.Cluster, o state.OSD) error {
+	if hasNoData(c) {
+		return nil
+	}
 	if _, err := g.currentGroups(ctx, c); err != nil {
 		return err
 	}
