@@ -1,0 +1,139 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"etcpve/agents/ceph/daemon"
+	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/state"
+	"etcpve/cfs/format/cephcluster"
+)
+
+// A world is what the coordinator n1 knows.
+type world struct {
+	file string
+	Desired
+	Observed
+}
+
+// healthy returns three nodes with a monitor and an OSD each, and the pool vm, all as the file says.
+func healthy() *world {
+	c := &state.Cluster{Claims: map[string]string{managedClaim: "1"}}
+	c.Status.FSID = "f"
+	c.OSDMap.Pools = []state.Pool{{Number: 2, Name: "vm", Size: 3, MinSize: 2, FlagNames: "nodelete", Applications: map[string]any{"rbd": nil}}}
+	c.Crush.Rules = []state.Rule{{Name: defaultRule}}
+	w := &world{file: "cluster: ceph\n\tfsid f\n\npool: vm\n"}
+	w.Conf, w.HasKeyrings = "[global]\nfsid = f\nmon_host = m\n", true
+	w.Observed = Observed{
+		Node: "n1", Quorate: true, Coordinator: true, Online: map[string]bool{}, Ceph: c, Release: 18,
+		Daemons: map[cephcluster.Daemon]daemon.Local{{Type: "mon", ID: "n1"}: {Running: true}, state.OSDDaemon(0): {Running: true}},
+		Serving: map[cephcluster.Daemon]bool{state.OSDDaemon(0): true},
+		Records: []osddisk.Record{{UUID: "u1", Section: "n1-a", Disk: "/dev/d1"}},
+		Disks:   map[string]osddisk.Disk{"/dev/used": {Path: "/dev/used", Signatures: []string{"ext4"}, Fingerprint: "abc"}},
+	}
+	for i := range 3 {
+		node := fmt.Sprint("n", i+1)
+		w.file += fmt.Sprintf("\nnode: %s\n\tservices mon\n\nosd: %[1]s-a\n\tnode %[1]s\n\tdisk /dev/d%d\n\tuuid u%[2]d\n", node, i+1)
+		w.Conf += "[mon." + node + "]\npublic_addr = m\n"
+		w.Online[node], c.Status.Quorum, c.MonMap.Mons = true, append(c.Status.Quorum, node), append(c.MonMap.Mons, state.Monitor{Name: node})
+		c.OSDMap.OSDs = append(c.OSDMap.OSDs, state.OSD{Number: i, UUID: fmt.Sprint("u", i+1), Up: 1, In: 1})
+		c.Crush.Devices = append(c.Crush.Devices, state.Device{ID: i})
+		c.Crush.Buckets = append(c.Crush.Buckets, state.Bucket{ID: -i - 1, Name: node, Type: "host", Items: []struct{ ID int }{{i}}})
+	}
+	return w
+}
+
+func (w *world) hasNoout(reason string) {
+	w.Ceph.OSDMap.HostFlags, w.Ceph.Claims["noout/n1"] = map[string][]string{"n1": {"noout"}}, reason
+}
+
+func TestSafetyRules(t *testing.T) {
+	const replacement = "osd n1-a disk=/dev/new destroy=u1 number=0"
+	replaced := func(w *world) {
+		w.Ceph.OSDMap.OSDs[0].UUID, w.Records[0].UUID, w.Records[0].Disk = "new", "new", "/dev/new"
+	}
+	for _, c := range []struct {
+		name    string
+		edits   string // TYPE ID KEY=VALUE..., separated by semicolons
+		change  func(*world)
+		actions string // all of them; ! marks one that destroys
+		status  string // part of an item's line
+	}{
+		{name: "nothing has changed", status: "pool vm on n1: applied number=2"},
+		{"1 the file is empty", "", func(w *world) { w.file = "" }, "", "pool vm on n1: unmanaged"},
+		{"1 only the cluster section is left", "", func(w *world) { w.file = "cluster: ceph\n\tfsid f\n" }, "", "osd osd.0 on n1: unmanaged"},
+		{"1 the file is invalid", replacement, func(w *world) { w.Invalid = []string{"line 1"} }, "", ""},
+		{"2 removed only drains", "osd n1-a state=removed", nil, "mark out osd.0, drain and stop osd.0", ""},
+		{"2 the consent names another OSD", "osd n1-a destroy=u2", nil, "", ""},
+		{"2 the consent comes back after a replacement", replacement, replaced, "reconnect osd n1-a", ""},
+		{"2 the first version comes back after a replacement", "osd n1-a uuid=", replaced, "reconnect osd n1-a", ""},
+		{"2 a lost UUID is no order", "", replaced, "", "the cluster has no OSD with the uuid u1"},
+		{"2 the consent names an earlier pool", "pool vm destroy=1", nil, "", "but this is the pool 2"},
+		{"3 a blank disk gets its UUID first", "osd b node=n1 disk=/dev/new", nil, "reserve osd b", ""},
+		{"3 a disk has a signature", "osd b node=n1 disk=/dev/used", nil, "", "is not blank (ext4)"},
+		{"3 wipe names another disk", "osd b node=n1 disk=/dev/used wipe=def", nil, "", "is not blank (ext4)"},
+		{"3 wipe names the disk", "osd b node=n1 disk=/dev/used wipe=abc", nil, "reserve osd b!", ""},
+		{"3 a disk is of another cluster", "osd b node=n1 disk=/dev/used wipe=abc", func(w *world) {
+			w.Disks["/dev/used"] = osddisk.Disk{Fingerprint: "abc", Volumes: []osddisk.Volume{{Cluster: "other"}}}
+		}, "", "another Ceph cluster"},
+		{"4 Ceph does not answer", replacement + "; node n1 services=none; pool vm destroy=2", func(w *world) { w.Ceph = nil }, "", "osd n1-a on n1: pending"},
+		{"4 the node has no quorum", replacement, func(w *world) { w.Quorate = false }, "", "no quorum"},
+		{"4 too many OSDs go out", "osd n1-a state=out; osd n2-a state=out", nil, "", "pool vm needs 2 OSDs"},
+		{"5 a monitor is added before one is removed", "node n1 services=none; node n4 services=mon", func(w *world) { w.Online["n4"] = true }, "", "after mon.n4 has been created"},
+		{"5 a dead node is removed", "node n3 services=none; osd n3-a state=removed destroy=u3", func(w *world) {
+			w.Online["n3"], w.Ceph.OSDMap.OSDs[2].Up, w.Ceph.OSDMap.OSDs[2].In = false, 0, 0
+		}, "remove mon.n3, destroy osd.2!", ""},
+		{"5 ceph.conf is lost", "cluster ceph fsid=", func(w *world) { w.Conf, w.Ceph = "", nil }, "", "priv has Ceph's keyrings"},
+		{"5 an old bootstrap file comes back", "", func(w *world) {
+			w.Bootstrap, w.Ceph = "f", nil
+			delete(w.Daemons, cephcluster.Daemon{Type: "mon", ID: "n1"})
+		}, "", ""},
+		{"6 a pool lacks nodelete", "", func(w *world) { w.Ceph.OSDMap.Pools[0].FlagNames = "" }, "update pool vm", ""},
+		{"6 the consent names the pool", "pool vm destroy=2", nil, "delete pool vm!", ""},
+		{"6 a pool cannot change its layout", "pool vm erasure-coding=k=2,m=1", nil, "", "cannot be changed"},
+		{"7 another disk without consent", "osd n1-a disk=/dev/new", nil, "", "add 'destroy u1'"},
+		{"7 another disk with consent", replacement, nil, "destroy osd.0!", ""},
+		{"7 the new disk is not blank", "osd n1-a disk=/dev/used destroy=u1 number=0", nil, "", "is not blank"},
+		{"8 maintenance begins", "node n1 maintenance=1", nil, "set noout for n1", ""},
+		{"8 the operator has set noout", "", func(w *world) { w.hasNoout("") }, "", ""},
+		{"8 only the monitors say that the OSD is back", "", func(w *world) { w.hasNoout("shutdown"); w.Serving = nil }, "", "noout is set until"},
+		{"8 the node is back and the file is empty", "", func(w *world) { w.hasNoout("shutdown"); w.file = "" }, "unset noout for n1", ""},
+		{"9 a storage lacks its key", "pool vm storage=1", func(w *world) { w.Storages = []Storage{{ID: "vm", Type: "rbd", Pool: "vm", LacksKey: true}} }, "add storage vm", ""},
+		{"a daemon is older than its disk", "", func(w *world) { w.Daemons[state.OSDDaemon(0)] = daemon.Local{Release: 19} }, "", "Ceph 18 is older"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := healthy()
+			for edit := range strings.FieldsFuncSeq(c.edits, func(r rune) bool { return r == ';' }) {
+				words := strings.Fields(edit)
+				for _, word := range words[2:] {
+					key, value, _ := strings.Cut(word, "=")
+					var err error
+					if w.file, err = cephcluster.Set(w.file, words[0], words[1], cephcluster.Setting{Key: key, Value: value}); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			if c.change != nil {
+				c.change(w)
+			}
+			w.Content, w.Config = []byte(w.file), cephcluster.Parse(w.file)
+			result := Make(w.Desired, w.Observed)
+			var actions, lines []string
+			for _, a := range result.Actions {
+				actions = append(actions, a.String()+map[bool]string{true: "!"}[a.Destroys])
+			}
+			for _, item := range result.Items {
+				lines = append(lines, item.Line().Key+": "+item.Line().Value)
+			}
+			if got := strings.Join(actions, ", "); got != c.actions {
+				t.Errorf("actions: got %q, want %q", got, c.actions)
+			}
+			if !slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, c.status) }) {
+				t.Errorf("status: got %q, want %q", lines, c.status)
+			}
+		})
+	}
+}
