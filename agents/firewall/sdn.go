@@ -67,7 +67,7 @@ func guestAddressSets(addresses []sdn.Address) (sets []SDNSet) {
 // IsGuestSet reports whether the name of an SDN set is that of a guest's addresses.
 func IsGuestSet(name string) bool { return strings.HasPrefix(name, sdn.GuestSetPrefix) }
 
-// An Opening is a service of the node that the SDN needs. Zero values match everything.
+// An Opening is a service of the node that the SDN or Ceph needs. Zero values match everything.
 type Opening struct {
 	Interface string
 	Peer      netip.Prefix
@@ -77,6 +77,7 @@ type Opening struct {
 	Protocol  string
 	Port      int // on the node
 	PeerPort  int // to which the node sends on its own; 0 if it only answers
+	MorePorts int // how many ports after those are open too
 }
 
 // Ports and protocols of the SDN.
@@ -197,7 +198,7 @@ func (n Node) openingsByPeer() (all []Opening) {
 	return all
 }
 
-// openings lets the SDN's services pass on the way "in" or "out".
+// openings lets the services of the SDN and of Ceph pass on the way "in" or "out".
 func (b *builder) openings(c *Chain, pass Target, way string) {
 	for _, o := range b.in.Node.openingsByPeer() {
 		peer, own, port, on := source, dest, o.Port, Condition(inInterface(o.Interface))
@@ -219,7 +220,7 @@ func (b *builder) openings(c *Chain, pass Target, way string) {
 			conditions = append(conditions, within{own, single(o.Own)})
 		}
 		if conditions = append(conditions, protocol(o.Protocol)); port != 0 {
-			conditions = append(conditions, portsAt(dest, portRange{port, port}))
+			conditions = append(conditions, portsAt(dest, portRange{port, port + o.MorePorts}))
 		}
 		c.add(pass, conditions...)
 	}

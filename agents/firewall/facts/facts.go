@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"etcpve/agents/firewall"
+	"etcpve/cfs/format/cephcluster"
 	fw "etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
@@ -140,6 +141,7 @@ func (r *Reader) gather() (f Facts, err error) {
 	f.Waiting = r.removed.waiting
 	f.Input.Node, e = r.node()
 	r.addSDN(&f)
+	f.Input.Node.Openings = slices.Concat(f.Input.Node.Openings, cephOpenings(string(r.texts.Content[cephcluster.File])))
 	return f, errors.Join(err, e)
 }
 

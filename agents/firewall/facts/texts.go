@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
@@ -28,7 +29,7 @@ func ReadTexts(v *view.View, node string, onlyRuled bool) (t Texts, err error) {
 		err = errors.Join(err, e)
 		return names
 	}
-	paths := []string{layout.ClusterFirewall, layout.HostFirewallPath(node), corosync.File, sdn.RunningFile, sdn.AddressesFile}
+	paths := []string{layout.ClusterFirewall, layout.HostFirewallPath(node), corosync.File, sdn.RunningFile, sdn.AddressesFile, cephcluster.File}
 	for _, name := range list("sdn/firewall") {
 		if networkFile.MatchString(name) {
 			t.VNets, paths = append(t.VNets, name), append(paths, "sdn/firewall/"+name)
