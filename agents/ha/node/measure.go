@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
+	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -49,14 +50,22 @@ const (
 // measure adds what the schedulers other than basic count: what nodes have, as
 // their LRMs say, what services are configured with, and what they use, by the
 // newest samples. Of a service that runs without a sample, say because it has
-// just been started, all that it may use is counted.
+// just been started, all that it may use is counted. The memory of a node's
+// Ceph OSDs is not available to guests.
 func (s crmStore) measure(v *crm.View) error {
+	cephFile, err := s.files.Read(cephcluster.File)
+	if err != nil {
+		return err
+	}
+	ceph := cephcluster.Parse(cephFile)
 	for name, m := range v.Members {
 		text, err := s.files.Read(".status/" + files.LRMStatus(name))
 		if err != nil {
 			return err
 		}
 		m.Node = nodeOf(text)
+		// The schedulers take 0 for unknown, so a little always remains.
+		m.Node.Mem = max(m.Node.Mem-ceph.OSDMemory(name), m.Node.Mem/100)
 		v.Members[name] = m
 	}
 	text, err := s.files.Read(sample.File)
