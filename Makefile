@@ -14,7 +14,7 @@ SUDO    := $(if $(filter 0,$(shell id -u)),,sudo)
 ASROOT  := $(if $(SUDO),-exec "sudo -E")
 FUZZTIME ?= 10m
 
-TOOLS   := etcpve qm qmrestore pct vzdump pvesh pvenode pveversion pvereport pvesm pvesr pveam pveum ha-manager pve-ha-simulator pve-firewall pve-network-interface-pinning
+TOOLS   := etcpve qm qmrestore pct vzdump pvesh pvenode pveversion pvereport pvesm pvesr pveceph pveam pveum ha-manager pve-ha-simulator pve-firewall pve-network-interface-pinning
 
 .PHONY: help run go build test check golden emulated bench lab man stage writable install uninstall deb fuzz clean
 

@@ -18,6 +18,7 @@ import (
 
 	"etcpve/agents/access"
 	accessmethods "etcpve/agents/access/methods"
+	cephmethods "etcpve/agents/ceph/methods"
 	clustermethods "etcpve/agents/cluster/methods"
 	"etcpve/agents/files"
 	firewallmethods "etcpve/agents/firewall/methods"
@@ -188,6 +189,7 @@ var others = map[string]newAgent{
 	"statistics": func(p env, log *slog.Logger) (agent, error) {
 		return statistics.New(statistics.Options{Tree: p.Tree, Node: p.Node, Storages: p.catalog(), Files: p.roundRobin(), Recent: p.recentSamples(), Log: log}), nil
 	},
+	"ceph-health":  newCephHealth,
 	"task":         newTasks,
 	"transactions": newTransactionPlans,
 	"trash":        newTrash,
@@ -256,6 +258,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		p.backupMethods(),
 		replicationmethods.Table(p.replication(log)),
 		p.trashMethods(),
+		cephmethods.Table(p.cephMethods(who, log)),
 		p.sdnClusterMethods(),
 		p.aboutFiles(who, log),
 	)
@@ -264,7 +267,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 // clusterMethods are where methods about the cluster find what they need.
 func (p env) clusterMethods(who *access.Authenticator) clustermethods.Options {
 	return clustermethods.Options{Tree: p.Tree, Node: p.Node, Who: who, Run: host.System{}, Logs: p.taskLogs(), Recent: p.recentSamples(),
-		Secrets: filepath.Join(p.ownRun(), "secrets"), Networks: p.sdnOnNode().Resources}
+		Secrets: filepath.Join(p.ownRun(), "secrets"), Networks: p.sdnOnNode().Resources, Ceph: p.cephMonitoring().Resources}
 }
 
 // aboutGuests are the methods of all kinds of guest.
@@ -286,7 +289,7 @@ func (p env) guestMethods(log *slog.Logger) guestmethods.Domain {
 // newREST makes the server of the API.
 func (p env) newREST(log *slog.Logger) *rest.Agent {
 	who := access.NewAuthenticator(p.Tree)
-	return rest.New(rest.Options{Tree: p.Tree, Node: p.Node, Who: who, Log: log, Methods: p.notingClients(p.methods(who, log), log)})
+	return rest.New(rest.Options{Tree: p.Tree, Node: p.Node, Who: who, Log: log, Gauges: p.cephMonitoring().Gauges, Methods: p.notingClients(p.methods(who, log), log)})
 }
 
 func newFlags(p *env) *flag.FlagSet {

@@ -80,6 +80,7 @@ var tools = map[string]func(env) *cli.Tool{
 	"qm":         func(p env) *cli.Tool { return qm.New(p.qm()) },
 	"vzdump":     func(p env) *cli.Tool { return vzdump.New(p.Node, p.backupMethods()) },
 	"qmrestore":  func(p env) *cli.Tool { return qm.NewRestore(p.qm()) },
+	"pveceph":    env.pveceph,
 	"pveam":      env.pveam,
 	"pveversion": func(p env) *cli.Tool { return about.Version(p.about()) },
 	"pvereport":  func(p env) *cli.Tool { return about.Report(p.about()) },

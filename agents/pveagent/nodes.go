@@ -48,7 +48,7 @@ func (p env) use(who *access.Authenticator, log *slog.Logger) func(context.Conte
 // nodeMethods are where methods about nodes find what they need.
 func (p env) nodeMethods(who *access.Authenticator, log *slog.Logger) nodemethods.Options {
 	samples := p.roundRobin()
-	return nodemethods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log),
+	return nodemethods.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Run: host.System{}, Use: p.use(who, log), OSDs: osdsOnDevices,
 		Systemd: systemd.Manager{}, History: samples.History, Cache: p.ownRun(), DiskLock: p.diskLock(), HostState: p.hostState(),
 		Tell: p.notify().Tell}
 }

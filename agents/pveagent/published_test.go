@@ -6,7 +6,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +16,7 @@ import (
 )
 
 // TestGoldenMethods counts what is answered of all that Proxmox VE publishes, by group.
-// What is missing has to belong to a system that is not built.
+// None may be missing.
 func TestGoldenMethods(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(golden.Dir(t, "api"), "methods.json"))
 	if err != nil {
@@ -32,14 +31,12 @@ func TestGoldenMethods(t *testing.T) {
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
 		answered[strings.ReplaceAll(m.At, "...}", "}")] = true
 	}
-	counts, left := map[string][2]int{}, map[string]int{}
+	counts := map[string][2]int{}
 	for _, m := range published {
 		count := counts[group(m.Path)]
 		count[1]++
 		if at := m.Method + " " + m.Path; answered[at] {
 			count[0]++
-		} else if system := awaited(m.Path); system != "" {
-			left[system]++
 		} else {
 			t.Errorf("missing: %s", at)
 		}
@@ -50,7 +47,7 @@ func TestGoldenMethods(t *testing.T) {
 		total += counts[name][0]
 		t.Logf("%3d of %3d %s", counts[name][0], counts[name][1], name)
 	}
-	t.Logf("%d of %d; the others come with %v", total, len(published), left)
+	t.Logf("%d of %d", total, len(published))
 }
 
 // group is the part of the API that a path belongs to.
@@ -60,18 +57,6 @@ func group(path string) string {
 		return strings.Join(parts[:min(3, len(parts))], "/")
 	}
 	return strings.Join(parts[:min(2, len(parts))], "/")
-}
-
-// awaited names the system that a method needs and that is not built, "" if there is none.
-func awaited(path string) string {
-	for pattern, system := range map[string]string{
-		`/ceph\b`: "Ceph",
-	} {
-		if regexp.MustCompile(pattern).MatchString(path) {
-			return system
-		}
-	}
-	return ""
 }
 
 // TestGoldenReturns compares the documented answers with the published ones: their type, and the

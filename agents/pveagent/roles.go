@@ -17,6 +17,7 @@ var roles = map[string]role{
 	"access":       {true, "Replaces the key that signs tickets (priv/authkey.key and authkey.pub) once a day, on one of the nodes. The previous key stays in authkey.pub.old.", ""},
 	"ceph":         {true, "Creates and runs the Ceph cluster that ceph/cluster.cfg describes: monitors, managers, OSDs, pools and file systems.", "etcpve-ceph 7"},
 	"certificate":  {true, "Renews the node's ACME certificate before it expires, for the domains in nodes/NODE/config.", "pvenode 1"},
+	"ceph-health":  {false, "Sends a notification when the health of the Ceph cluster changes, on one of the nodes.", "pveceph 1"},
 	"datastores":   {false, "Serves the datastores that have the option serve to backup clients, on port 8007 of all addresses.", "storage.cfg 5"},
 	"firewall":     {true, "Applies the rules in firewall/, sdn/firewall/ and nodes/NODE/host.fw to the packet filter of the node and its guests.", "pve-firewall 8"},
 	"gitops":       {false, "Applies the commits of the git repository that gitops.cfg names, on one of the nodes, and reports local changes.", "etcpve-gitops 7"},

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/access"
 	accessmethods "etcpve/agents/access/methods"
+	cephmethods "etcpve/agents/ceph/methods"
 	clustermethods "etcpve/agents/cluster/methods"
 	"etcpve/agents/guest/autosnap"
 	"etcpve/agents/guest/deleted"
@@ -48,6 +49,7 @@ func newTasks(p env, log *slog.Logger) (agent, error) {
 	task.Register(o.Handlers, deleted.Tasks(storages))
 	who := access.NewAuthenticator(p.Tree)
 	task.Register(o.Handlers, p.nodeTasks(who, log))
+	task.Register(o.Handlers, cephmethods.Tasks(p.cephMethods(who, log)))
 	task.Register(o.Handlers, clustermethods.Tasks(p.clusterMethods(who)))
 	o.Handlers[vmverbs.ImportDisk] = ofGuestOr(importDisk, o.Handlers[vmverbs.ImportDisk])
 	for _, table := range []map[string]task.Handler{o.Handlers, o.Repairs} {

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -49,7 +50,7 @@ func (a *Agent) metrics(w http.ResponseWriter, r *http.Request) {
 	err := a.auditor(r)
 	var text string
 	if err == nil {
-		text, err = a.exposition()
+		text, err = a.exposition(r.Context())
 	}
 	if err != nil {
 		a.answer(w, r, false, nil, err)
@@ -75,7 +76,7 @@ func (a *Agent) auditor(r *http.Request) error {
 }
 
 // exposition is what the cluster knows of itself, each series together.
-func (a *Agent) exposition() (string, error) {
+func (a *Agent) exposition(ctx context.Context) (string, error) {
 	have, err := inventory.Look(a.Tree)
 	if err != nil {
 		return "", err
@@ -111,11 +112,26 @@ func (a *Agent) exposition() (string, error) {
 	if err := errors.Join(a.cluster(add), a.fileSystem(add), a.agents(add)); err != nil {
 		return "", err
 	}
+	a.moreGauges(ctx, add)
 	var b strings.Builder
 	for _, s := range slices.SortedFunc(maps.Keys(lines), func(x, y series) int { return strings.Compare(x.name, y.name) }) {
 		fmt.Fprintf(&b, "# HELP %s %s\n# TYPE %s %s\n%s", s.name, s.help, s.name, s.kind, strings.Join(lines[s], ""))
 	}
 	return b.String(), nil
+}
+
+// moreGauges adds the values of Options.Gauges.
+func (a *Agent) moreGauges(ctx context.Context, add func(s series, value any, labels ...string)) {
+	if a.Gauges == nil {
+		return
+	}
+	a.Gauges(ctx, func(name, help string, value int64, pairs ...string) {
+		var labels []string
+		for pair := range slices.Chunk(pairs, 2) {
+			labels = append(labels, label(pair[0], pair[1]))
+		}
+		add(series{name, "gauge", help}, value, labels...)
+	})
 }
 
 // cluster tells how the cluster file system is.

@@ -44,6 +44,9 @@ type Options struct {
 	Methods []method.Method
 	Log     *slog.Logger
 
+	// Gauges adds values to /metrics; labels alternate between name and value. It may be nil.
+	Gauges func(ctx context.Context, add func(name, help string, value int64, labels ...string))
+
 	Address  string        // Port, on all addresses
 	Conns    int           // how many callers are served at the same time
 	BodyWait time.Duration // how long the body of a request may take

@@ -33,6 +33,8 @@ type Options struct {
 
 	// Networks returns the resources of SDN on some nodes. It may be nil.
 	Networks func(c *method.Call, nodes []string) []method.Record
+	// Ceph returns the resource of the Ceph cluster. It may be nil.
+	Ceph func(context.Context, *method.Call) []method.Record
 }
 
 // A Runner runs programs, as host.System does.
@@ -56,7 +58,7 @@ func Table(o Options) []method.Method {
 		{At: "GET /cluster/status", Text: "Show the status of the cluster and its nodes.", Do: d.status, Needs: method.On("/", "Sys.Audit")},
 		{At: "GET /cluster/resources", Text: "List the guests, storages, nodes and pools of the cluster with their resource usage.", Do: d.resources,
 			Columns: "id type node status name vmid cpu maxcpu mem maxmem disk maxdisk uptime",
-			Keys:    schema.Keys{"type": schema.Choice("vm", "storage", "node", "sdn").Help("List only resources of this type.")}},
+			Keys:    schema.Keys{"type": schema.Choice("vm", "storage", "node", "sdn", "ceph").Help("List only resources of this type. The Ceph cluster is listed only on request.")}},
 		{At: "GET /cluster/nextid", Text: "Find a free VMID.", Do: d.nextID, Keys: schema.Keys{"vmid": method.VMID().Help("Check whether this VMID is free, instead of searching for one.")}},
 		{At: "GET /cluster/log", Text: "Show the most recent entries of the cluster log.", Do: d.log, Keys: schema.Keys{"max": schema.Integer().Min(1).Help("Maximum number of log entries to return.")}},
 		{At: "GET /cluster/options", Text: "Show the cluster-wide options (datacenter.cfg).", Do: d.options},

@@ -59,6 +59,9 @@ func (d domain) resources(ctx context.Context, c *method.Call) (any, error) {
 	if (only == "" || only == "sdn") && d.Networks != nil {
 		all = append(all, d.Networks(c, have.Nodes)...)
 	}
+	if only == "ceph" && d.Ceph != nil { // clients refuse a list with a type that they do not know
+		all = d.Ceph(ctx, c)
+	}
 	return listed.With(all)
 }
 

@@ -167,13 +167,14 @@ func (b block) free(empty bool) error {
 
 func (d domain) listDisks(ctx context.Context, c *method.Call) (any, error) {
 	disks, err := d.blocks(ctx)
-	all := []method.Record{}
+	all, osds := []method.Record{}, d.osdParts(ctx, disks)
 	for _, b := range disks {
 		used := b.used()
-		if only := c.Values["type"]; only == "unused" && used != "" || only == "journal_disks" && used != "" && b.PTType != "gpt" {
+		if only := c.Values["type"]; only == "unused" && used != "" || only == "journal_disks" && used != "" && b.PTType != "gpt" && !holdsOnlyJournals(osds[b.Path]) {
 			continue
 		}
 		r := b.record()
+		addOSDs(r, b, osds)
 		r["health"], r["wearout"] = "UNKNOWN", "N/A"
 		if !c.Bool("skipsmart") && b.Type == "disk" {
 			if s, err := d.ask(ctx, b.Path); err == nil { // which a virtual disk has no answer to
@@ -191,6 +192,7 @@ func (d domain) listDisks(ctx context.Context, c *method.Call) (any, error) {
 			if part.Type == "part" {
 				r := part.record()
 				r["parent"] = b.Path
+				addOSDs(r, part, osds)
 				all = append(all, r)
 			}
 		}

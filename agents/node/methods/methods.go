@@ -31,6 +31,9 @@ type Options struct {
 	// Use does what a verb and a path mean.
 	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)
 
+	// OSDs finds the parts of Ceph's OSDs on devices, which come with the type of their signature. It may be nil.
+	OSDs func(ctx context.Context, signatures map[string]string) map[string][]OSDPart
+
 	// Tell tells people what has happened.
 	Tell func(context.Context, notification.Event) error
 

@@ -1,0 +1,321 @@
+package methods
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/format/report"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/draft"
+)
+
+// A change sets keys of one section of ceph/cluster.cfg. An empty value removes a key.
+type change struct {
+	Type, Name string
+	Set        map[string]string
+	Creates    bool
+	Destroys   bool // the section is deleted once its object is gone
+
+	// What it has replaced, filled in when it is saved.
+	Old   map[string]string `json:",omitempty"`
+	Added bool              `json:",omitempty"`
+}
+
+// An edit is what a method has saved and its task follows.
+type edit struct {
+	Changes  []change
+	Patience time.Duration `json:",omitempty"` // default defaultPatience
+	Forced   bool          `json:",omitempty"` // the method has destroyed the object, whatever the agent objects
+
+	// What is removed afterwards.
+	Storages       []string `json:",omitempty"`
+	ErasureProfile string   `json:",omitempty"`
+}
+
+const (
+	defaultPatience = 10 * time.Minute
+	// recoveryPatience is for steps that wait until Ceph has moved data.
+	recoveryPatience = 48 * time.Hour
+	statusInterval   = 200 * time.Millisecond
+)
+
+var errUnmanaged = errors.New("pveceph configuration not initialized - " + cephcluster.File + " has no section 'cluster: ceph'; run 'pveceph init'")
+
+// editFile saves a new content of ceph/cluster.cfg, if the rules of the file accept it.
+func (d domain) editFile(ctx context.Context, change func(content string) (string, error)) error {
+	path := filepath.Join(d.Tree, cephcluster.File)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return draft.Edit(ctx, path, 0o640, func(before string) (string, error) {
+		after, err := change(before)
+		if err != nil {
+			return "", err
+		}
+		refused, _ := cephcluster.Check(after)
+		if refused = append(refused, cephcluster.CheckChange(before, after)...); len(refused) > 0 {
+			return "", &refused[0]
+		}
+		return after, nil
+	})
+}
+
+// save applies the changes that plan derives from the current file.
+func (d domain) save(ctx context.Context, plan func(*cephcluster.Config) ([]change, error)) (changes []change, err error) {
+	err = d.editFile(ctx, func(content string) (_ string, err error) {
+		config := cephcluster.Parse(content)
+		if changes, err = plan(config); err != nil {
+			return "", err
+		}
+		for i := range changes {
+			if config.Cluster == nil && changes[i].Type != cephcluster.TypeCluster {
+				return "", errUnmanaged
+			}
+			if content, err = changes[i].apply(content); err != nil {
+				return "", err
+			}
+		}
+		return content, nil
+	})
+	return changes, err
+}
+
+// saveAndFollow saves changes and starts the task that waits for their effect.
+func (d domain) saveAndFollow(ctx context.Context, c *method.Call, kind, id string, e edit, plan func(*cephcluster.Config) ([]change, error)) (_ any, err error) {
+	if e.Changes, err = d.save(ctx, plan); err != nil {
+		return nil, err
+	}
+	return d.startFollowing(ctx, c, kind, id, e)
+}
+
+func (d domain) startFollowing(ctx context.Context, c *method.Call, kind, id string, e edit) (any, error) {
+	encoded, err := json.Marshal(e)
+	if err != nil {
+		return nil, err
+	}
+	upid, err := d.startTask(ctx, c, kind, id, map[string]string{"edit": string(encoded)})
+	if err != nil && c.Line == nil { // there is no task that could take the edit back
+		err = fmt.Errorf("%w; the change stays in %s", err, cephcluster.File)
+	}
+	return upid, err
+}
+
+func valuesOf(content, kind, name string) map[string]string {
+	values := map[string]string{}
+	for _, s := range cephcluster.Settings(content, kind, name) {
+		values[s.Key] = s.Value
+	}
+	return values
+}
+
+func setValues(content, kind, name string, values map[string]string) (string, error) {
+	var settings []cephcluster.Setting
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		settings = append(settings, cephcluster.Setting{Key: key, Value: values[key]})
+	}
+	return cephcluster.Set(content, kind, name, settings...)
+}
+
+func (c *change) apply(content string) (string, error) {
+	old := valuesOf(content, c.Type, c.Name)
+	c.Added, c.Old = cephcluster.Remove(content, c.Type, c.Name) == content, map[string]string{}
+	for key := range c.Set {
+		c.Old[key] = old[key]
+	}
+	return setValues(content, c.Type, c.Name, c.Set)
+}
+
+// undo takes a change back, except for keys that somebody has changed since. The section of a
+// new object stays if that has come into being.
+func (c change) undo(content string, item cephcluster.Item) (string, error) {
+	now := valuesOf(content, c.Type, c.Name)
+	if c.Added && c.Type != cephcluster.TypeNode {
+		if c.Creates && (item.Number >= 0 || now["uuid"] != "") {
+			return content, nil
+		}
+		return cephcluster.Remove(content, c.Type, c.Name), nil
+	}
+	restored := maps.Clone(c.Old)
+	maps.DeleteFunc(restored, func(key, _ string) bool { return now[key] != c.Set[key] })
+	if len(restored) == 0 {
+		return content, nil
+	}
+	return setValues(content, c.Type, c.Name, restored)
+}
+
+// undo takes changes back that have failed, so that they do not take effect at some later time.
+func (d domain) undo(ctx context.Context, changes []change, status cephcluster.Status) error {
+	return d.editFile(ctx, func(content string) (_ string, err error) {
+		for _, c := range slices.Backward(changes) {
+			item, reported := status.Item(c.Type, c.Name)
+			if !reported {
+				item.Number = -1
+			}
+			if item.State == cephcluster.Destroyed {
+				content = cephcluster.Remove(content, c.Type, c.Name)
+			} else if content, err = c.undo(content, item); err != nil {
+				return "", err
+			}
+		}
+		return content, nil
+	})
+}
+
+// readStatus returns the file and the agents' report, which has no items unless it is about that content.
+func (d domain) readStatus() (content string, status cephcluster.Status, err error) {
+	document, e1 := d.readFile(".status/" + cephcluster.File)
+	content, e2 := d.readFile(cephcluster.File)
+	if status = cephcluster.ParseStatus(document); status.Digest != report.Digest([]byte(content)) {
+		status.Items = nil
+	}
+	return content, status, errors.Join(e1, e2)
+}
+
+// progress returns what an edit still waits for, which is nothing once it has taken effect.
+func (e edit) progress(content string, status cephcluster.Status) (waiting []string, failure error) {
+	for _, c := range e.Changes {
+		subject, goal := c.Type+" "+c.Name, cephcluster.Applied
+		if c.Destroys {
+			goal = cephcluster.Destroyed
+		}
+		switch item, reported := status.Item(c.Type, c.Name); {
+		case cephcluster.Remove(content, c.Type, c.Name) == content:
+			return nil, fmt.Errorf("%s: the section was deleted from %s", subject, cephcluster.File)
+		case !reported:
+			waiting = append(waiting, subject+": waiting for the Ceph agent")
+		case item.State == cephcluster.Failed && !e.Forced:
+			return nil, fmt.Errorf("%s: %s", subject, item.Reason)
+		case item.State != goal:
+			waiting = append(waiting, subject+": "+cmp.Or(item.Reason, item.State))
+		}
+	}
+	return waiting, nil
+}
+
+// follow is the task of an edit. It waits until the agents have applied it, and undoes it if they fail.
+func (d domain) follow(ctx context.Context, r task.Request, log *task.Log) error {
+	var e edit
+	if err := json.Unmarshal([]byte(r.Params["edit"]), &e); err != nil {
+		return fmt.Errorf("edit: %w", err)
+	}
+	patience := cmp.Or(e.Patience, defaultPatience)
+	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("timeout after %s", patience))
+	defer cancel()
+	for logged := map[string]bool{}; ; {
+		content, status, err := d.readStatus()
+		if err != nil {
+			return err
+		}
+		waiting, failure := e.progress(content, status)
+		if failure != nil {
+			return errors.Join(failure, d.undo(ctx, e.Changes, status))
+		} else if len(waiting) == 0 {
+			return d.finish(ctx, e, status, log)
+		}
+		for _, line := range waiting {
+			if !logged[line] {
+				logged[line] = true
+				log.Printf("%s", line)
+			}
+		}
+		select {
+		case <-time.After(statusInterval):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %s; the change stays in %s, and the agent keeps trying", context.Cause(ctx), waiting[0], cephcluster.File)
+		}
+	}
+}
+
+// finish deletes the sections and storages of destroyed objects.
+func (d domain) finish(ctx context.Context, e edit, status cephcluster.Status, log *task.Log) error {
+	for _, c := range e.Changes {
+		item, _ := status.Item(c.Type, c.Name)
+		log.Printf("%s: %s", item.Subject(), item.State)
+		if c.Type == cephcluster.TypeOSD && !c.Destroys {
+			log.Printf("%s is osd.%d", c.Name, item.Number)
+		}
+	}
+	err := d.editFile(ctx, func(content string) (string, error) {
+		for _, c := range e.Changes {
+			if c.Destroys {
+				content = cephcluster.Remove(content, c.Type, c.Name)
+			}
+		}
+		return content, nil
+	})
+	if e.ErasureProfile != "" {
+		if err := d.command(ctx, "osd erasure-code-profile rm", client.Args{"name": e.ErasureProfile}); err != nil {
+			log.Printf("erasure code profile %s stays: %v", e.ErasureProfile, err)
+		}
+	}
+	return errors.Join(err, d.removeStorages(ctx, e.Storages))
+}
+
+// storagesOn returns the storages of a type that use this Ceph cluster and have a value for a key.
+func (d domain) storagesOn(kind, key, value, preset string) (ids []string, err error) {
+	all, err := d.view().Storages()
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range all.Sections {
+		own, _ := s.Get(key)
+		if _, external := s.Get("monhost"); s.Type == kind && !external && cmp.Or(own, preset) == value {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids, nil
+}
+
+// mayAllocate refuses a caller who may not add or remove these storages.
+func mayAllocate(c *method.Call, storages ...string) error {
+	for _, id := range storages {
+		if err := c.May(method.On("/storage/"+id, "Datastore.Allocate")[0]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// requireNewStorage refuses to add a storage that exists or that the caller may not add.
+func (d domain) requireNewStorage(c *method.Call, id string) error {
+	if err := c.May(method.On("/storage", "Datastore.Allocate")[0]); err != nil {
+		return err
+	}
+	all, err := d.view().Storages()
+	if err != nil {
+		return err
+	}
+	if _, exists := all.Section(id); exists {
+		return fmt.Errorf("storage '%s' already exists", id)
+	}
+	return nil
+}
+
+func (d domain) removeStorages(ctx context.Context, ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	all, err := d.view().Storages()
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		if _, exists := all.Section(id); exists { // the agent removes those that it has added
+			_, e := d.Use(ctx, "DELETE", "/storage/"+id, &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: schema.Values{}})
+			err = errors.Join(err, e)
+		}
+	}
+	return err
+}
