@@ -36,7 +36,7 @@ func (p env) replication(log *slog.Logger) replication.Node {
 	return replication.Node{
 		Tree: p.Tree, Name: p.Node, Dir: dir, Logs: logs, Turns: replica.Turns(p.guestLocks()), Catalog: p.catalog(), Images: vmreplicate.Images{}, Notify: p.notify().Tell,
 		Kinds: map[layout.Kind]replication.Kind{
-			layout.QEMU: {Job: vms{p, log}.node().Job, PID: vmreplicate.PID, Track: vmreplicate.Track, Release: vmreplicate.Release},
+			layout.QEMU: {Job: vms{p, log}.node().Job, PID: vmreplicate.PID, Track: vmreplicate.Track, Release: vmreplicate.Release, EndMirror: vmreplicate.EndMirror},
 			layout.LXC:  {Job: containers{p, log}.node().Job, PID: ctreplicate.PID, Freeze: ctreplicate.Freeze, Release: ctreplicate.Release, Activate: ctreplicate.Activate},
 		},
 	}

@@ -32,9 +32,10 @@ type Agent struct {
 	loop   func() *reconcile.Loop
 	work   sync.WaitGroup
 
-	mu        sync.Mutex         // guards what follows
-	busy      map[uint32]Action  // what is being done to each guest
-	setbacks  map[string]setback // by the text of an action
+	mu        sync.Mutex                         // guards what follows
+	busy      map[uint32]Action                  // what is being done to each guest
+	setbacks  map[string]setback                 // by the text of an action
+	mirrors   map[uint32]context.CancelCauseFunc // end the mirror of each guest
 	listening *listener
 }
 
@@ -51,7 +52,8 @@ type listener struct {
 
 // NewAgent prepares the agent of a node.
 func NewAgent(n Node, log *slog.Logger) *Agent {
-	a := &Agent{node: n, log: log.With("agent", "replication"), events: make(chan string, 1), busy: map[uint32]Action{}, setbacks: map[string]setback{}}
+	a := &Agent{node: n, log: log.With("agent", "replication"), events: make(chan string, 1), busy: map[uint32]Action{}, setbacks: map[string]setback{},
+		mirrors: map[uint32]context.CancelCauseFunc{}}
 	a.loop = sync.OnceValue(func() *reconcile.Loop {
 		return reconcile.NewLoop(a, reconcile.Options{Name: "replication", Tree: n.Tree, Node: n.Name, Log: log, Keys: reconcile.OneKey(replica.File),
 			Events: a.events, Settle: 50 * time.Millisecond})
@@ -101,8 +103,8 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 	entries, _ := os.ReadDir(n.Dir) // without the directory there is nothing
 	for _, e := range entries {
 		switch vmid, ok := layout.ParseVMID(e.Name()); {
-		case !ok:
-		case n.has(vmid, holdFile) || n.has(vmid, pendingFile):
+		case !ok, s.Busy[vmid].Verb == Mirror:
+		case n.has(vmid, holdFile) || n.has(vmid, mirrorFile) || n.has(vmid, pendingFile):
 			s.Leftovers, s.Taken[vmid] = append(s.Leftovers, vmid), n.Turns.IsBusy(vmid)
 		case w.Guests[vmid] == nil:
 			s.Stale = append(s.Stale, vmid)
@@ -134,6 +136,8 @@ const (
 	FreeCopies  Verb = "delete"
 	Turn        Verb = "redirect"
 	Replicate   Verb = "run"
+	Mirror      Verb = "synchronize"
+	EndMirror   Verb = "suspend"
 	RemoveJob   Verb = "remove"
 	ForgetJob   Verb = "forget"
 	ForgetGuest Verb = "forget the copies of"
@@ -148,6 +152,7 @@ type Action struct {
 	Reason string
 
 	first   bool   // the run has no complete copy to update
+	ending  bool   // the mirror has been told to end
 	network string // to listen in
 }
 
@@ -191,16 +196,16 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 	}
 	busy, room := maps.Clone(s.Taken), map[bool]int{true: maxFirstCopies, false: maxUpdates}
 	for vmid, action := range s.Busy {
-		if busy[vmid] = true; action.Verb == Replicate {
+		if busy[vmid] = true; action.Verb == Replicate || action.Verb == Mirror && s.States[action.Job.ID].IsRunning() {
 			room[action.first]--
 		}
 	}
 	for _, action := range slices.Concat(a.planCopies(w, s), a.planJobs(w, s)) {
-		switch {
-		case action.Verb == ForgetJob || action.Verb == Turn:
-		case busy[action.Guest.VMID], s.Now.Before(s.Setbacks[action.String()].retry), action.Verb == Replicate && room[action.first] <= 0:
+		switch isRun := action.Verb == Replicate || action.Verb == Mirror; {
+		case slices.Contains([]Verb{ForgetJob, Turn, Tidy, EndMirror}, action.Verb):
+		case busy[action.Guest.VMID], s.Now.Before(s.Setbacks[action.String()].retry), isRun && room[action.first] <= 0:
 			continue
-		case action.Verb == Replicate:
+		case isRun:
 			room[action.first]--
 			fallthrough
 		default:
@@ -233,7 +238,7 @@ func (a *Agent) planCopies(w Wanted, s Seen) (plan []Action) {
 		case !g.Exists && g.Record.Node != "":
 			add(ForgetGuest, "the guest no longer exists; its copies stay on their storages")
 		case moved && g.Lock != guestkit.LockMigrate && own.IsComplete():
-			add(Activate, "its file was moved here without a migration; the copy is of "+replica.FormatTime(own.Time))
+			add(Activate, "its file was moved here without a migration; the copy is of "+replica.FormatTime(own.DataTime()))
 		case moved && g.Lock == "":
 			add(Activate, "its file was moved here without a migration, and this node has no complete copy")
 		case len(own.Obsolete) > 0 && g.Lock != guestkit.LockMigrate:
@@ -256,17 +261,49 @@ func (a *Agent) planJobs(w Wanted, s Seen) (plan []Action) {
 	for _, j := range w.Turned {
 		plan = append(plan, Action{Verb: Turn, Job: j, Reason: "its guest is now on this node, and is replicated to node " + j.Target})
 	}
-	for _, j := range s.Scheduler.Due(w.Jobs, func(id string) State { return s.States[id] }, s.Now.Unix()) {
+	due := s.Scheduler.Due(w.Jobs, func(id string) State { return s.States[id] }, s.Now.Unix())
+	plan = append(plan, planMirrorEnds(w, s, due)...)
+	// A mirror keeps its guest, so the guest's other jobs go first.
+	for _, j := range slices.Concat(slices.DeleteFunc(slices.Clone(due), Job.IsMirrored), slices.DeleteFunc(due, func(j Job) bool { return !j.IsMirrored() })) {
 		g := w.Guests[j.VMID]
 		action := Action{Verb: Replicate, Guest: g.Guest, Job: j, Reason: "the job is due", first: g.Record.Copies[j.Target].State == ""}
 		if action.first {
 			action.Reason = "node " + j.Target + " has no copy to update yet"
+		}
+		if j.IsMirrored() {
+			action.Verb = Mirror
 		}
 		if j.Remove != "" {
 			action.Verb, action.Reason = RemoveJob, "it has remove_job "+j.Remove
 		}
 		if !g.IsLocked() {
 			plan = append(plan, action)
+		}
+	}
+	return plan
+}
+
+// planMirrorEnds ends the mirrors whose job has changed, and those that keep another run from their guest.
+func planMirrorEnds(w Wanted, s Seen, due []Job) (plan []Action) {
+	for _, vmid := range slices.Sorted(maps.Keys(s.Busy)) {
+		was := s.Busy[vmid].Job
+		end := Action{Verb: EndMirror, Guest: s.Busy[vmid].Guest, Job: was}
+		switch {
+		case s.Busy[vmid].Verb != Mirror:
+			continue
+		case !slices.ContainsFunc(w.Jobs, func(j Job) bool {
+			return j.ID == was.ID && j.IsMirrored() && j.Target == was.Target && j.Storage == was.Storage
+		}):
+			end.Reason = "the job has changed"
+		case slices.ContainsFunc(due, func(j Job) bool {
+			return j.VMID == vmid && (j.ID != was.ID || j.Requested) && w.Guests[vmid].Record.InSync() != "" && !w.Guests[vmid].IsLocked()
+		}):
+			end.Reason = "a run of its guest is due"
+		default:
+			continue
+		}
+		if !s.Busy[vmid].ending {
+			plan = append(plan, end)
 		}
 	}
 	return plan
@@ -284,11 +321,27 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 		return a.node.states().Forget(action.Job.ID)
 	case Turn:
 		return a.node.turn(ctx, action.Job)
+	case Tidy:
+		return a.node.tidyRecord(ctx, action.Guest.VMID)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.busy[action.Guest.VMID] = action
-	a.work.Go(func() { a.finish(action, a.node.perform(ctx, action)) })
+	vmid := action.Guest.VMID
+	if running := a.busy[vmid]; action.Verb == EndMirror {
+		if running.ending = true; running.Verb == Mirror {
+			a.busy[vmid] = running
+			a.mirrors[vmid](replica.ErrBusy)
+		}
+		return nil
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	if a.busy[vmid] = action; action.Verb == Mirror {
+		a.mirrors[vmid] = cancel
+	}
+	a.work.Go(func() {
+		defer cancel(nil)
+		a.finish(action, a.node.perform(ctx, action))
+	})
 	return nil
 }
 
@@ -299,6 +352,7 @@ func (a *Agent) finish(action Action, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.busy, action.Guest.VMID)
+	delete(a.mirrors, action.Guest.VMID)
 	before := a.setbacks[action.String()].err
 	maps.DeleteFunc(a.setbacks, func(text string, s setback) bool { return text == action.String() || time.Since(s.retry) > time.Hour })
 	if errors.Is(err, replica.ErrBusy) {
@@ -318,8 +372,11 @@ func (a *Agent) finish(action Action, err error) {
 // perform carries out an action on a guest.
 func (n Node) perform(ctx context.Context, action Action) error {
 	vmid := action.Guest.VMID
-	if action.Verb == Replicate || action.Verb == RemoveJob {
+	switch action.Verb {
+	case Replicate, RemoveJob:
 		return n.run(ctx, n.scheduler(nil), action.Job)
+	case Mirror:
+		return n.runSynchronously(ctx, action.Job)
 	}
 	k := &keeper{node: n, guest: n.guest(cmp.Or(action.Guest.Kind, layout.QEMU), vmid)}
 	if action.Verb == Activate {
@@ -337,11 +394,9 @@ func (n Node) perform(ctx context.Context, action Action) error {
 	defer release()
 	switch action.Verb {
 	case Repair:
-		return errors.Join(n.release(ctx, vmid), k.settle(ctx))
+		return errors.Join(n.endOrphanedMirror(ctx, vmid), n.release(ctx, vmid), k.settle(ctx))
 	case FreeCopies:
 		return k.freeObsolete(ctx)
-	case Tidy:
-		return n.tidyRecord(ctx, vmid)
 	}
 	if _, found, err := ownerOf(view.Dir(n.Tree), vmid); err != nil {
 		return err

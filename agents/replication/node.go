@@ -36,6 +36,8 @@ type Kind struct {
 	Freeze func(ctx context.Context, j job.Job, volumes []string, do func() error) error
 	// Release undoes a Tracker's Hold, and the Freeze of a process that has died.
 	Release func(ctx context.Context, j job.Job) error
+	// EndMirror undoes a Tracker's Mirror. orphans has the sizes of its disks, by key, if it is closed.
+	EndMirror func(ctx context.Context, j job.Job, orphans map[string]int64) error
 	// Activate prepares the copy of a volume that was in use for the guest's start. It may be nil.
 	Activate func(ctx context.Context, j job.Job, volume string) error
 }
@@ -92,7 +94,7 @@ func (n Node) notify(ctx context.Context, severity, id, title, text string) {
 func (n Node) notifyFailure(ctx context.Context, j Job, s State) {
 	last := "never"
 	if r, _ := replica.Read(view.Dir(n.Tree), j.VMID); r.Copies[j.Target].IsComplete() {
-		last = replica.FormatTime(r.Copies[j.Target].Time)
+		last = replica.FormatTime(r.Copies[j.Target].DataTime())
 	}
 	n.notify(ctx, "error", j.ID, fmt.Sprintf("Replication Job: '%s' failed", j.ID),
 		fmt.Sprintf("Replication job '%s' with target '%s' failed.\n\nLast successful sync: %s\nFailure count: %d\n\nError:\n%s\n", j.ID, j.Target, last, s.Failures, s.Error))
@@ -148,6 +150,9 @@ func (n Node) RunNow(ctx context.Context, id string, line func(string)) (failure
 	for _, j := range jobs {
 		err := n.run(ctx, s, j)
 		for ; errors.Is(err, replica.ErrBusy) && ctx.Err() == nil; err = n.run(ctx, s, j) {
+			if r, _ := replica.Read(view.Dir(n.Tree), j.VMID); r.InSync() != "" && !j.IsMirrored() { // the mirror ends for a job that is due
+				return fmt.Errorf("guest %d is mirrored by a job with mode sync; use 'pvesr schedule-now %s'", j.VMID, j.ID)
+			}
 			select {
 			case <-time.After(busyPoll):
 			case <-ctx.Done():
@@ -163,6 +168,14 @@ const busyPoll = 500 * time.Millisecond
 
 // run runs a job while nobody else works on its guest.
 func (n Node) run(ctx context.Context, s Scheduler, j Job) error {
+	if r, err := replica.Read(view.Dir(n.Tree), j.VMID); err == nil && j.IsMirrored() && r.InSync() == j.Target {
+		return nil // it is up to date, and its mirror may have the guest for good
+	}
+	return n.runThen(ctx, s, j, func(_ context.Context, err error) error { return err })
+}
+
+// runThen runs a job, and passes the result to then before it lets others work on the guest.
+func (n Node) runThen(ctx context.Context, s Scheduler, j Job, then func(context.Context, error) error) error {
 	ctx, release, err := n.Turns.Take(ctx, j.VMID)
 	if err != nil {
 		return err
@@ -177,7 +190,7 @@ func (n Node) run(ctx context.Context, s Scheduler, j Job) error {
 	if _, postponed := errors.AsType[postponement](err); postponed && j.Requested {
 		err = errors.Join(err, Request(n.Tree, j.ID))
 	}
-	return err
+	return then(ctx, err)
 }
 
 // openReader opens a volume of this node, or a snapshot of it.

@@ -40,6 +40,9 @@ type request struct {
 	Base, Snapshot string `json:",omitempty"` // of a stream
 
 	Copy *replica.Copy `json:",omitempty"` // to commit
+
+	// Mirror has the keys of the volumes whose writes follow the commit, as package mirror sends them.
+	Mirror []string `json:",omitempty"`
 }
 
 // An offer is a volume that the source wants copied.
@@ -64,6 +67,7 @@ type placement struct {
 
 type answer struct {
 	Working    bool                 `json:",omitempty"` // another answer will follow
+	Mirroring  bool                 `json:",omitempty"` // the target awaits the guest's writes
 	Error      string               `json:",omitempty"`
 	Notes      []string             `json:",omitempty"` // for the log
 	Placements map[string]placement `json:",omitempty"` // by key

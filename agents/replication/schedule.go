@@ -23,6 +23,12 @@ type Job struct {
 	replica.Job
 	Kind      layout.Kind
 	Requested bool // somebody has asked for a run now
+	InSync    bool // its copy is recorded as being in sync
+}
+
+// IsMirrored reports whether the job keeps its copy in sync.
+func (j Job) IsMirrored() bool {
+	return j.Sync && j.Kind == layout.QEMU && j.Remove == "" && !j.Disabled
 }
 
 // defaultSchedule is that of jobs without one.
@@ -98,6 +104,10 @@ func (s Scheduler) Next(j Job, state State) int64 {
 		return 0
 	case j.Remove != "":
 		return state.LastTry + 60
+	case j.IsMirrored() && n > 0: // 5 seconds, and then twice as long each time
+		return state.LastTry + min(int64(5)<<min(n-1, 6), each)
+	case j.IsMirrored() && !j.InSync:
+		return 1
 	case n > 3:
 		return state.LastTry + most
 	case n > 0:
@@ -166,6 +176,17 @@ func (s Scheduler) Run(ctx context.Context, j Job, now int64) error {
 		s.Notify(ctx, j, state)
 	}
 	return errors.Join(err, saved)
+}
+
+// Fail records the failure of a job between its runs.
+func (s Scheduler) Fail(ctx context.Context, j Job, cause error) error {
+	state := s.States.Load(j.ID)
+	state.LastTry, state.Failures, state.Error = time.Now().Unix(), state.Failures+1, cause.Error()
+	err := s.States.Save(j.ID, state)
+	if s.Notify != nil {
+		s.Notify(ctx, j, state)
+	}
+	return err
 }
 
 // isWorthNotifying holds for the first three failures in a row, and then for the 48th, 96th, 192nd and so on.

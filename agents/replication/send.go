@@ -206,6 +206,9 @@ func (s *source) Commit(ctx context.Context, state string) error {
 				return v.access == streamed && name != state && strings.HasPrefix(name, statePrefix(s.job.ID))
 			})}
 	}
+	if s.synchronizer != nil && s.synchronizer.mirror != nil {
+		return s.synchronizer.commit(ctx, s, c)
+	}
 	_, err := s.link.ask(request{Ask: askCommit, Copy: c})
 	return err
 }

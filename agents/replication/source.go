@@ -66,12 +66,17 @@ type source struct {
 // sync is the Sync of the node's scheduler.
 func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (Outcome, error) {
 	done, err := n.replicate(ctx, j, now, say, purpose{})
+	return done, explainInterruption(ctx, err)
+}
+
+// explainInterruption makes a postponement of the error of a run that was told to end.
+func explainInterruption(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, replica.ErrBusy) {
 		err = postponement{cause}
 	} else if err != nil && cause != nil {
 		err = postponement{errors.New("the run was cancelled")}
 	}
-	return done, err
+	return err
 }
 
 // A purpose is what a migration asks of a run. That of a scheduled run is zero.
@@ -79,16 +84,27 @@ type purpose struct {
 	lock    string // that the caller has put on the guest
 	inPlace bool   // the volumes that the guest has open are updated by blocks, never replaced by a snapshot
 
+	synchronizer *synchronizer // whose mirror the run begins; nil for any other run
+
 	remote *RemoteTarget // nil within the cluster
 }
 
 // replicate runs a job while nobody else works on its guest.
 func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpose) (done Outcome, err error) {
 	s := &source{purpose: p, node: n, job: j, guest: n.guest(j.Kind, j.VMID), kind: n.Kinds[j.Kind], store: n.store(j.VMID), say: say, volumes: map[string]*volume{}}
+	if err := n.endOrphanedMirror(ctx, j.VMID); err != nil {
+		return done, err
+	}
 	if err := n.release(ctx, j.VMID); err != nil {
 		return done, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	if r, err := replica.Read(view.Dir(n.Tree), j.VMID); err == nil { // no name of a state is used twice
+		now = max(now, stateNumber(j.ID, r.Copies[j.Target].State)+1)
+	}
+	cancel := func() {}
+	if p.synchronizer == nil { // whose connection outlives the run
+		ctx, cancel = context.WithCancel(ctx)
+	}
 	defer func() {
 		cancel()
 		s.closeFiles()
@@ -174,6 +190,9 @@ func (s *source) observeGuest(ctx context.Context) (map[string]replica.Tracked, 
 
 func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[string]replica.Tracked) (v *volume, err error) {
 	v = &volume{drive: drive}
+	if s.job.Sync {
+		_ = deleteJobSnapshots(ctx, s.guest, drive.Volume, s.job.ID) // the next run tries again
+	}
 	t, isOpen := open[drive.Volume]
 	canSnapshot, _ := s.guest.Catalog.Can("snapshot", drive.Volume, "") // LookUp reports an unknown volume
 	switch v.isOpen = isOpen; {
@@ -299,6 +318,8 @@ func (s *source) Hold(ctx context.Context, bases map[string]string, take func() 
 	switch s.moment = time.Now(); {
 	case len(open) == 0:
 		return s.spoolAfter(ctx, take)
+	case s.tracker != nil && s.synchronizer != nil:
+		return s.spoolAfter(ctx, func() error { return s.synchronizer.begin(ctx, s, take) })
 	case s.tracker != nil:
 		return s.spoolAfter(ctx, func() error { return s.tracker.Hold(ctx, s.having(tracked), pause && len(open) > 1, take) })
 	}

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // A Status is what is known of a job on the node of its guest.
@@ -29,7 +30,7 @@ func (s Status) SyncTime() int64 {
 	if s.Copy().Diverged {
 		return 0
 	}
-	return s.Copy().Time
+	return s.Copy().DataTime()
 }
 
 // Problem says why the job does not protect its guest as configured; "" if it does.
@@ -40,6 +41,8 @@ func (s Status) Problem(node string, now time.Time) string {
 		return s.Error
 	case s.Target == node && s.Remove == "":
 		return "unable to sync to local node"
+	case s.Sync && s.Kind != layout.QEMU && s.Remove == "":
+		return "mode sync works only for VMs, so this container is replicated on the schedule"
 	case s.MaxAge > 0 && s.SyncTime() > 0 && age > s.MaxAge:
 		return fmt.Sprintf("the copy of %s is older than max-age, so HA will not use it", replica.FormatTime(s.SyncTime()))
 	}
@@ -52,6 +55,8 @@ func (w Wanted) statuses(s Scheduler, state func(id string) State, taken func(vm
 		status := Status{Job: j, State: state(j.ID), Record: g.Record}
 		status.Next, status.Postponed = s.Next(j, status.State), ""
 		switch waits := status.Next > 0 && status.Next <= now.Unix() && !status.IsRunning(); {
+		case j.InSync && j.IsMirrored():
+			status.Next = 0
 		case waits && g.IsLocked():
 			status.Postponed = "the guest is locked (" + g.Lock + ")"
 		case waits && taken(j.VMID):
@@ -109,7 +114,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 		}
 		if problem := j.Problem(a.node.Name, s.Now); problem != "" && !j.Disabled {
 			r.Errors = append(r.Errors, "job "+j.ID+": "+problem)
-		} else if !j.Disabled && (j.SyncTime() == 0 || j.Remove != "" || j.Postponed != "") {
+		} else if !j.Disabled && (j.SyncTime() == 0 || j.Remove != "" || j.Postponed != "" || j.IsMirrored() && !j.InSync) {
 			r.Pending = append(r.Pending, reconcile.Pending{Key: "job " + j.ID, Reason: cmp.Or(j.Postponed, j.pendingReason())})
 		}
 		if i < maxJobLines {
@@ -123,12 +128,17 @@ func (s Status) pendingReason() string {
 	if s.Remove != "" {
 		return "the job is being removed"
 	}
+	if s.SyncTime() > 0 {
+		return "the copy on node " + s.Target + " is not in sync"
+	}
 	return "node " + s.Target + " has no complete copy yet"
 }
 
 func (s Status) lines() (lines []reconcile.Line) {
 	line := func(key, value string) { lines = append(lines, reconcile.Line{Key: key + " " + s.ID, Value: value}) }
-	if s.SyncTime() > 0 {
+	if s.InSync {
+		line("copy", "on "+s.Target+", in sync")
+	} else if s.SyncTime() > 0 {
 		line("copy", "on "+s.Target+", of "+replica.FormatTime(s.SyncTime()))
 	}
 	if omitted := s.Copy().Omitted; len(omitted) > 0 {

@@ -16,8 +16,11 @@ import (
 )
 
 // isStreamed reports whether a volume travels as its storage's own snapshot streams: on ZFS and
-// Btrfs, to a storage of the same type.
+// Btrfs, to a storage of the same type. A mirror writes blocks, so never with mode sync.
 func isStreamed(catalog storage.Catalog, volume string, j replica.Job) bool {
+	if j.Sync {
+		return false
+	}
 	at, r := catalog.Replicator(volume)
 	if r == nil || j.Storage == "" {
 		return r != nil && j.Target != replica.Remote // which does not trust a storage's stream
@@ -221,6 +224,9 @@ func (s *session) receiveStream(ctx context.Context, at *slot, base, name string
 func (k *keeper) revert(ctx context.Context, own replica.Copy) error {
 	for _, d := range own.Disks {
 		at, r := k.guest.Catalog.Replicator(d.Volume)
+		if r != nil && len(d.Snapshots) == 0 && !own.Diverged {
+			_ = deleteJobSnapshots(ctx, k.guest, d.Volume, own.Job) // the next run tries again
+		}
 		if r == nil || !slices.Contains(d.Snapshots, own.State) {
 			continue
 		}

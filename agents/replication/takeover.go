@@ -53,7 +53,7 @@ func (k *keeper) takeOver(ctx context.Context) error {
 	if err := k.recordDivergence(ctx, c, storages); err != nil {
 		return err
 	}
-	t := replica.Takeover{From: r.Node, To: k.node.Name, Time: time.Now().Unix(), CopyTime: own.Time}
+	t := replica.Takeover{From: r.Node, To: k.node.Name, Time: time.Now().Unix(), CopyTime: own.DataTime(), InSync: own.InSync}
 	err := k.guest.Edit(ctx, k.guest.VMID, func(c *guest.Config) error {
 		t.Removed = useCopy(c, own, storages)
 		return nil
@@ -99,7 +99,7 @@ func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages
 			keepSources(r, own)
 			r.Keep(r.Node, slices.DeleteFunc(slices.Sorted(maps.Keys(job.VolumesOf(c))), func(v string) bool { return !holding.IsLocal(v, storages) })...)
 		}
-		k.protectNewerCopies(r, own.Time)
+		k.protectNewerCopies(r, own.DataTime())
 		return k.checkOwner()
 	})
 	return err
@@ -118,8 +118,8 @@ func keepSources(r *replica.Record, own replica.Copy) {
 // protectNewerCopies keeps the next runs from overwriting the copies that are newer than a time.
 func (k *keeper) protectNewerCopies(r *replica.Record, since int64) {
 	for node, c := range r.Copies {
-		if node != k.node.Name && c.Time > since {
-			c.Diverged = true
+		if node != k.node.Name && (c.InSync || c.Time > since) {
+			c.Diverged, c.InSync, c.Time = true, false, c.DataTime()
 			r.Copies[node] = c
 		}
 	}
@@ -190,6 +190,9 @@ func (k *keeper) finishTakeover(ctx context.Context, own replica.Copy, t replica
 		return err
 	}
 	text := fmt.Sprintf("%s: %s.\n\nWhat the guest wrote after that is missing. It stays on node %s, and 'pvesr copies' lists the volumes once that node is back.\n", k.guest.Name(), t, t.From)
+	if t.InSync {
+		text = fmt.Sprintf("%s: %s.\n\nNo acknowledged write is missing.\n", k.guest.Name(), t)
+	}
 	if len(t.Removed) > 0 {
 		text += "\nRemoved from the configuration, because the copy lacks it: " + strings.Join(t.Removed, ", ") + "\n"
 	}
@@ -216,9 +219,12 @@ func (k *keeper) adopt(ctx context.Context, c *guest.Config, storages *section.D
 		}
 	}
 	_, err = replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
-		if r.Spare(k.node.Name, job.VolumesOf(c)); !running {
-			k.protectNewerCopies(r, 0)
+		since := int64(0)
+		if running { // on the volumes that the copies were made from
+			since = time.Now().Unix()
 		}
+		r.Spare(k.node.Name, job.VolumesOf(c))
+		k.protectNewerCopies(r, since)
 		r.Node, r.Departure = k.node.Name, nil
 		return k.checkOwner()
 	})

@@ -78,6 +78,9 @@ func (n Node) receiveRun(ctx context.Context, c *tunnel.Conn, next func(*request
 		if a.Notes, s.notes = s.notes, nil; err != nil {
 			a.Error = err.Error()
 		}
+		if err == nil && q.Ask == askCommit && len(q.Mirror) > 0 {
+			return s.receiveMirror(turn, *q.Copy, q.Mirror, a)
+		}
 		if last {
 			s.tidy(turn)
 			release() // before the answer, after which the source may come again
@@ -177,7 +180,7 @@ func (s *session) answer(ctx context.Context, q request) (a answer, err error) {
 			err = s.receive(ctx, at)
 		case q.Ask == askStream && at != nil:
 			err = s.receiveStream(ctx, at, q.Base, q.Snapshot)
-		case q.Ask == askCommit && q.Copy != nil:
+		case q.Ask == askCommit && q.Copy != nil && !slices.ContainsFunc(q.Mirror, func(key string) bool { return s.slots[key] == nil }):
 			err = s.commit(ctx, *q.Copy)
 		case q.Ask == askPurge:
 			err = s.purge(ctx)
@@ -250,7 +253,7 @@ func (s *session) commit(ctx context.Context, next replica.Copy) error {
 		return err
 	}
 	if _, err := s.update(ctx, func(_ *replica.Record, c *replica.Copy) {
-		next.Obsolete = c.Abandoned(keep).Obsolete
+		next.Obsolete, next.InSync = c.Abandoned(keep).Obsolete, false
 		*c = next
 	}); err != nil {
 		return err

@@ -115,7 +115,7 @@ func (w *Wanted) add(node string, g *Guest, jobs replica.Jobs, names []string) {
 			w.Receives = w.Receives || j.Target == node
 			continue
 		}
-		own := Job{Job: j, Kind: g.Kind, Requested: slices.Contains(names, j.ID+".now")}
+		own := Job{Job: j, Kind: g.Kind, Requested: slices.Contains(names, j.ID+".now"), InSync: g.Record.InSync() == j.Target}
 		if w.Jobs = append(w.Jobs, own); !slices.Contains(jobs.All, j) && !g.IsLocked() {
 			w.Turned = append(w.Turned, own)
 		}

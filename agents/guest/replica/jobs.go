@@ -27,6 +27,7 @@ type Job struct {
 	Rate     string // MB/s, "" for no limit
 	Storage  string // of the copies; "" for the storage that each volume has
 	MaxAge   int64  // seconds; 0 for no limit
+	Sync     bool   // the mode is sync
 	Disabled bool
 	Remove   string // local or full: the job is to be removed
 }
@@ -50,14 +51,18 @@ func parseJobs(text string) (jobs Jobs) {
 		vmid, ok := layout.ParseVMID(guest)
 		minutes, _ := strconv.ParseInt(get("max-age"), 10, 64) // the definition has checked it
 		j := Job{ID: s.ID, VMID: vmid, Source: get("source"), Target: get("target"), Schedule: get("schedule"), Rate: get("rate"),
-			Storage: get("target-storage"), MaxAge: minutes * 60, Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")}
+			Storage: get("target-storage"), MaxAge: minutes * 60, Sync: get("mode") == "sync", Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")}
 		switch pair := guest + " " + j.Target; {
 		case s.Broken || !ok || s.Type != "local":
 			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: its section is invalid or lacks a target", s.ID))
 		case first[pair] != "":
 			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: job %s already replicates guest %s to node %s", s.ID, first[pair], guest, j.Target))
+		case j.Sync && first[guest] != "":
+			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: guest %s can have only one job with mode sync, and has job %s", s.ID, guest, first[guest]))
 		default:
-			first[pair], jobs.All = s.ID, append(jobs.All, j)
+			if first[pair], jobs.All = s.ID, append(jobs.All, j); j.Sync {
+				first[guest] = s.ID
+			}
 		}
 	}
 	return jobs
@@ -117,6 +122,9 @@ func WhyUnusable(r Record, jobs []Job, node string, failed int64) string {
 		return "it has no complete copy of the guest's local volumes"
 	case !scheduled:
 		return "no replication job keeps its copy up to date"
+	case c.InSync:
+	case j.MaxAge == 0 && slices.ContainsFunc(jobs, func(j Job) bool { return j.Sync && j.Remove == "" }):
+		return fmt.Sprintf("its copy of %s is not in sync, and job %s has no max-age that allows a loss", FormatTime(c.Time), j.ID)
 	case j.MaxAge > 0 && failed-c.Time > j.MaxAge:
 		return fmt.Sprintf("its copy of %s is older than the max-age of job %s", FormatTime(c.Time), j.ID)
 	}

@@ -52,6 +52,9 @@ type Tracker interface {
 	// Hold keeps volumes readable as they are at one moment, while the guest goes on. It calls before
 	// just ahead of that moment; with pause, the guest does not run in between.
 	Hold(ctx context.Context, volumes []string, pause bool, before func() error) error
+	// Mirror passes all writes to volumes on to sinks, and lets Read read the volumes as they change.
+	// A Mirror that it returns has to be closed, also with an error.
+	Mirror(ctx context.Context, sinks map[string]Sink) (Mirror, error)
 	// Read passes on a held volume: the blocks written since a mark, or all for "".
 	Read(ctx context.Context, volume, since string, to Sink) error
 }

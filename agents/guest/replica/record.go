@@ -53,6 +53,10 @@ type Copy struct {
 	State string          `json:"state,omitempty"` // the name of the run that made it
 	Disks map[string]Disk `json:"disks,omitempty"` // by key of the configuration
 
+	// InSync says that the copy has every write that the guest has seen complete, also those after Time.
+	// Only the node with the live volumes sets it.
+	InSync bool `json:"in-sync,omitempty"`
+
 	// Omitted names what the guest has and the copy lacks, each with the reason.
 	Omitted []string `json:"omitted,omitempty"`
 
@@ -90,11 +94,15 @@ type Takeover struct {
 	To       string   `json:"to"`
 	Time     int64    `json:"time"`
 	CopyTime int64    `json:"copy-time"`
+	InSync   bool     `json:"in-sync,omitempty"`
 	Removed  []string `json:"removed,omitempty"` // from the configuration, because the copy lacked it
 }
 
 // String says how old the copy was.
 func (t Takeover) String() string {
+	if t.InSync {
+		return fmt.Sprintf("node %s took over from node %s at %s with a copy that was in sync", t.To, t.From, FormatTime(t.Time))
+	}
 	return fmt.Sprintf("node %s took over from node %s at %s with the copy of %s, which was %s old",
 		t.To, t.From, FormatTime(t.Time), FormatTime(t.CopyTime), time.Duration(max(t.Time-t.CopyTime, 0))*time.Second)
 }

@@ -58,7 +58,7 @@ func copiesOf(v *crm.View, tree *view.View, g layout.Guest, jobs replica.Jobs) m
 	own := jobs.Of(g.VMID, live, r)
 	copies := map[string]crm.Copy{}
 	for node := range v.Members {
-		copies[node] = crm.Copy{Time: r.Copies[node].Time, Obstacle: replica.WhyUnusable(r, own, node, now)}
+		copies[node] = crm.Copy{Time: r.Copies[node].DataTime(), Obstacle: replica.WhyUnusable(r, own, node, now)}
 	}
 	copies[live] = crm.Copy{Time: time.Now().Unix()}
 	return copies

@@ -175,8 +175,8 @@ func (l *Listener) Serve(ctx context.Context, handle func(context.Context, *Conn
 	}
 }
 
-// maxConns is how many connections of one peer are served at the same time.
-const maxConns = 64
+// maxConns is how many connections are served at the same time. Each mirrored VM keeps one open.
+const maxConns = 1024
 
 // Dial connects to the listener of a node.
 func (n Node) Dial(ctx context.Context, peer, address string) (*Conn, error) {

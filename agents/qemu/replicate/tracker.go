@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"etcpve/agents/guest/job"
@@ -169,25 +168,12 @@ func Release(ctx context.Context, j job.Job) error {
 // NBD export makes QEMU 7.2 abort.
 func (t *tracker) Read(ctx context.Context, volume, since string, to replica.Sink) error {
 	d := *t.disks[volume]
-	socket, err := t.vm.PrivateFile(t.vmid, "replicate")
+	server := &blockserver.Server{Disks: map[string]blockserver.Disk{d.Node: diskOf(d.Size, to)}}
+	socket, stop, err := serveDisks(t.vm, t.vmid, "replicate", server)
 	if err != nil {
 		return err
 	}
-	_ = os.Remove(socket) // of an earlier run; Serve reports one that stays
-	server := &blockserver.Server{Disks: map[string]blockserver.Disk{cmdline.NodeName(d.Key): {
-		Size:  d.Size,
-		Write: func(data []byte, offset int64) error { _, err := to.WriteAt(data, offset); return err },
-		Zero:  func(offset int64, size int) error { return to.ZeroAt(offset, int64(size)) },
-	}}}
-	serving, stop := context.WithCancel(ctx)
-	var served sync.WaitGroup
-	defer served.Wait()
 	defer stop()
-	ready := make(chan error, 2)
-	served.Go(func() { ready <- server.Serve(serving, socket, func() { ready <- nil }) })
-	if err := <-ready; err != nil {
-		return err
-	}
 	m := fleece.Moment{Talk: t.talk, Dir: t.scratch(volume)}
 	err = m.PushSince(ctx, d, since, replica.BlockSize, socket, t.watch(ctx, m.Dir))
 	if cause := server.Err(); cause != nil {

@@ -149,6 +149,9 @@ func (f *File) Reserve(offset, length int64) error {
 	return nil
 }
 
+// Flush makes the writes durable.
+func (f *File) Flush() error { return unix.Fdatasync(int(f.Fd())) }
+
 // Close syncs what was written, and closes the file.
 func (f *File) Close() (err error) {
 	if f.written {

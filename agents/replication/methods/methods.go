@@ -118,6 +118,9 @@ func (d domain) add(ctx context.Context, c *method.Call) error {
 	} else if !member && !slices.Contains(nodes, target) {
 		return fmt.Errorf("target '%s' does not exist", target)
 	}
+	if err := d.checkMode(c); err != nil {
+		return err
+	}
 	for _, j := range jobs.All {
 		if j.VMID == g.VMID && j.Target == target && j.ID != c.Values["id"] {
 			return fmt.Errorf("replication job for guest '%d' to target 'local/%s' already exists", g.VMID, target)
@@ -128,10 +131,26 @@ func (d domain) add(ctx context.Context, c *method.Call) error {
 }
 
 func (d domain) set(ctx context.Context, c *method.Call) error {
-	if err := mayUseStorage(c); err != nil {
+	if err := cmp.Or(mayUseStorage(c), d.checkMode(c)); err != nil {
 		return err
 	}
 	return d.jobs.Set(ctx, c)
+}
+
+// checkMode refuses mode sync for a container, and for a second job of a VM.
+func (d domain) checkMode(c *method.Call) error {
+	v := view.Dir(d.Tree)
+	g, found, e1 := v.Locate(vmidOf(c))
+	jobs, e2 := replica.ReadJobs(v)
+	switch err := errors.Join(e1, e2); {
+	case err != nil || c.Values["mode"] != "sync":
+		return err
+	case found && g.Kind != layout.QEMU:
+		return method.BadParameter(map[string]string{"mode": "mode sync works only for VMs"})
+	case slices.ContainsFunc(jobs.All, func(j replica.Job) bool { return j.VMID == g.VMID && j.Sync && j.ID != c.Values["id"] }):
+		return method.BadParameter(map[string]string{"mode": "a VM can have only one job with mode sync"})
+	}
+	return nil
 }
 
 // checkDirection refuses a job whose target is its source.
@@ -195,6 +214,9 @@ func (d domain) describe(r method.Record, s replication.Status) {
 	}
 	if s.SyncTime() > 0 {
 		r["age"] = max(time.Now().Unix()-s.SyncTime(), 0)
+	}
+	if s.Sync {
+		r["in_sync"] = method.Flag(s.InSync)
 	}
 	setText(r, "postponed", s.Postponed)
 	setText(r, "omitted", strings.Join(s.Copy().Omitted, "; "))
@@ -288,8 +310,11 @@ func describeCopy(g replication.Guest, node string, live bool) method.Record {
 	if !own.IsComplete() {
 		return r
 	}
-	age := max(time.Now().Unix()-own.Time, 0)
-	maps.Copy(r, method.Record{"state": "complete", "time": own.Time, "age": age, "volumes": strings.Join(own.Volumes(), ", "),
+	if j.Sync {
+		r["in_sync"] = method.Flag(own.InSync)
+	}
+	age := max(time.Now().Unix()-own.DataTime(), 0)
+	maps.Copy(r, method.Record{"state": "complete", "time": own.DataTime(), "age": age, "volumes": strings.Join(own.Volumes(), ", "),
 		"ha": method.Flag(replica.WhyUnusable(g.Record, g.Jobs, node, time.Now().Unix()) == "")})
 	if own.Diverged {
 		r["state"] = "diverged"

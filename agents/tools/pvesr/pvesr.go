@@ -136,6 +136,8 @@ func statusRow(r method.Record) []any {
 		state = "postponed: " + text(r, "postponed")
 	case number(r, "last_sync") == 0:
 		state = "no copy yet"
+	case text(r, "in_sync") == "0":
+		state = "not in sync"
 	}
 	return []any{r["id"], enabled(r), "local/" + text(r, "target"), timeText(number(r, "last_sync")), next, duration, text(r, "fail_count"), state}
 }
@@ -167,6 +169,9 @@ func printCopies(c *cli.Call, answer any) error {
 		age := "-"
 		if r["age"] != nil {
 			age = (time.Duration(number(r, "age")) * time.Second).String()
+		}
+		if in := text(r, "in_sync"); in != "" && r["state"] == "complete" {
+			r["state"] = map[string]string{"0": "stale", "1": "in sync"}[in]
 		}
 		usable := map[string]string{"": "-", "0": "no", "1": "yes"}[text(r, "ha")]
 		fmt.Fprintf(w, "%v\t%v\t%v\t%s\t%s\t%s\t%s\n", r["guest"], r["node"], r["state"], cmp.Or(text(r, "job"), "-"), timeText(number(r, "time")), age, usable)

@@ -19,6 +19,7 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 		"finalize-local-job: is missing": internal, "prepare-local-job: is missing": internal, "set-state: is missing": internal,
 		"copies: is no command of Proxmox VE": "the copies are recorded in the cluster", "log: is no command of Proxmox VE": "it is only a method of the API there",
 		"create-local-job: --max-age is no option of Proxmox VE": limit, "update: --max-age is no option of Proxmox VE": limit,
+		"create-local-job: --mode is no option of Proxmox VE": "it has no synchronous replication", "update: --mode is no option of Proxmox VE": "it has no synchronous replication",
 		"create-local-job: --target-storage is no option of Proxmox VE": storage, "update: --target-storage is no option of Proxmox VE": storage,
 	})
 }

@@ -77,6 +77,7 @@ var Replication = &section.Definition{
 		"comment":        text(4096).Help("Free-form comment."),
 		"disable":        boolean().Help("Disable this entry without deleting it. The default is 0."),
 		"max-age":        integer(1).Help("Maximum age of the copy, in minutes, at which HA still recovers the guest from it. By default there is no limit."),
+		"mode":           oneOf("async sync").Help("With sync, a write of the VM completes only when the copy has it too. The default is async, which updates the copy on the schedule."),
 		"rate":           number(1).Help("Bandwidth limit of the job, in MB/s."),
 		"remove_job":     oneOf("local full").Help("Remove the job: with full its copy is deleted, and with local the copy is kept."),
 		"schedule":       length(0, 128, named("pve-calendar-event")).Help("Schedule of the replication job, as a calendar event. The default is */15, every 15 minutes."),
@@ -85,6 +86,6 @@ var Replication = &section.Definition{
 		"target-storage": named("pve-storage-id").Help("Storage for the copy on the target node. By default, each volume is copied to the storage with the same ID."),
 	},
 	Types: kinds(map[string]string{
-		"local": "comment? disable? max-age? rate? remove_job? schedule? source? target! target-storage?",
+		"local": "comment? disable? max-age? mode? rate? remove_job? schedule? source? target! target-storage?",
 	}),
 }

@@ -61,6 +61,11 @@ type Disk struct {
 	Write func(data []byte, offset int64) error // data is used again afterwards
 	Zero  func(offset int64, size int) error    // hears of zeros that are written; may be nil
 
+	// Mirrored makes it the target of a synchronous mirror. Write and Zero are then called by several
+	// goroutines at a time, and discards count as zeros. An error of theirs ends the connection without
+	// an answer, because QEMU acknowledges a write whose mirroring has failed.
+	Mirrored bool
+
 	// Content makes it a disk that is read, by several goroutines at a time.
 	Content io.ReaderAt
 }
@@ -252,6 +257,19 @@ func (c *client) transmit(d Disk) error {
 				_ = c.read(d, r) // the next request tells
 			})
 			continue
+		case d.Mirrored && (r.command == cmdWrite || r.command == cmdZeroes || r.command == cmdTrim):
+			room <- struct{}{}
+			write, err := c.mirroredWrite(d, r)
+			if err != nil {
+				return err
+			}
+			reading.Go(func() {
+				defer func() { <-room }()
+				if write() != nil || c.reply(r, 0, nil) != nil {
+					c.out.Close()
+				}
+			})
+			continue
 		case r.command == cmdWrite:
 			if cap(data) < r.size {
 				data = make([]byte, r.size)
@@ -273,6 +291,16 @@ func (c *client) transmit(d Disk) error {
 			return err
 		}
 	}
+}
+
+// mirroredWrite reads the rest of a request, and returns the function that carries it out.
+func (c *client) mirroredWrite(d Disk, r request) (func() error, error) {
+	if r.command != cmdWrite {
+		return func() error { return d.Zero(r.offset, r.size) }, nil
+	}
+	data := make([]byte, r.size)
+	_, err := io.ReadFull(c.in, data)
+	return func() error { return d.Write(data, r.offset) }, err
 }
 
 func (c *client) write(d Disk, data []byte, offset int64) (code uint32) {

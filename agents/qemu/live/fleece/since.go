@@ -25,6 +25,12 @@ func (m Moment) PushSince(ctx context.Context, d Disk, bitmap string, granularit
 	return m.copy(ctx, d, socket, "blockdev-backup", args, tell)
 }
 
+// ShowLive lets PushSince read a disk as it changes, instead of at a moment. That also works while
+// another job has the disk.
+func (m Moment) ShowLive(ctx context.Context, d Disk) error {
+	return m.layer(ctx, Shown(d.Key), d.Node, d.Size, true)
+}
+
 // CreateEmpty replaces a file by an empty qcow2 image of a size.
 func CreateEmpty(path string, size int64) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
