@@ -106,6 +106,8 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 		case !ok, s.Busy[vmid].Verb == Mirror:
 		case n.has(vmid, holdFile) || n.has(vmid, mirrorFile) || n.has(vmid, pendingFile):
 			s.Leftovers, s.Taken[vmid] = append(s.Leftovers, vmid), n.Turns.IsBusy(vmid)
+		case n.has(vmid, undoFile) && (w.Guests[vmid] == nil || len(w.Guests[vmid].Record.Copies[n.Name].Older) == 0):
+			s.Leftovers, s.Taken[vmid] = append(s.Leftovers, vmid), n.Turns.IsBusy(vmid)
 		case w.Guests[vmid] == nil:
 			s.Stale = append(s.Stale, vmid)
 		}

@@ -28,6 +28,7 @@ type cluster struct {
 	node  Node
 	disks string
 	runs  int64
+	keep  int
 }
 
 const (
@@ -43,7 +44,7 @@ func newCluster(t *testing.T) *cluster {
 	tree := t.TempDir()
 	catalog := storage.Catalog{Tree: tree, Node: "n2", Run: host.System{}, Plugins: plugins.Storage(host.System{}, tree), Locks: t.TempDir()}
 	files := conf.Files{Tree: tree, Node: "n2", Kind: layout.QEMU}
-	c := &cluster{T: t, disks: t.TempDir(), node: Node{Tree: tree, Name: "n2", Dir: t.TempDir(), Catalog: catalog, Kinds: map[layout.Kind]Kind{layout.QEMU: {
+	c := &cluster{T: t, disks: t.TempDir(), node: Node{Tree: tree, Name: "n2", Dir: t.TempDir(), Turns: replica.Turns(t.TempDir()), Catalog: catalog, Kinds: map[layout.Kind]Kind{layout.QEMU: {
 		Job: func(vmid uint32, _ map[string]string, _ *task.Log) job.Job {
 			return job.Job{Files: files, Catalog: catalog.For(vmid), Guest: stoppedGuest{}, VMID: vmid}
 		}}}}}
@@ -121,7 +122,8 @@ func (c *cluster) send(letter byte, volumes ...string) (*session, replica.Copy) 
 func (c *cluster) run(letter byte, volumes ...string) {
 	c.Helper()
 	s, next := c.send(letter, volumes...)
-	c.must(s.commit(c.Context(), next))
+	c.must(s.commit(c.Context(), next, c.keep))
+	s.tidy(c.Context())
 }
 
 // letters returns the letter that each volume is filled with, "-" for a missing one and "?" for a mixture.

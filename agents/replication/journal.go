@@ -80,6 +80,15 @@ func (k *keeper) isUntouched(state, volume string) bool {
 	return known && a.State == state && stamp == stampOf(k.guest.Catalog, volume)
 }
 
+// isModified reports whether somebody is known to have written to a volume since it got a state.
+func (k *keeper) isModified(state, volume string) bool {
+	var a applied
+	if k.store().Load(appliedFile, &a) != nil || a.State != state || a.Identities[volume] == "" {
+		return false
+	}
+	return a.Stamps[volume] != stampOf(k.guest.Catalog, volume)
+}
+
 // isReplaced reports whether a volume of the copy is known to be another file than the one that got a state.
 func (k *keeper) isReplaced(state, volume string) bool {
 	var a applied
@@ -192,8 +201,15 @@ func (j journal) play(to replica.Sink) error {
 	return blocks.Decode(to, file, j.Size)
 }
 
-// settle applies or discards the journals that a run has left.
+// settle applies or discards the journals that a run has left, and deletes the undo logs that are of no use.
 func (k *keeper) settle(ctx context.Context) error {
+	if err := k.settleJournals(ctx); err != nil {
+		return err
+	}
+	return k.pruneUndoLogs()
+}
+
+func (k *keeper) settleJournals(ctx context.Context) error {
 	p, err := k.loadPending()
 	if err != nil || p.Version == 0 {
 		return err

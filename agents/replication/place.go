@@ -64,11 +64,8 @@ func (s *session) disown(ctx context.Context) error {
 	}
 	_, err = s.update(ctx, func(_ *replica.Record, c *replica.Copy) {
 		maps.DeleteFunc(c.Unfinished, func(_, volume string) bool { return foreign[volume] })
-		for key, d := range c.Disks {
-			if foreign[d.Volume] {
-				delete(c.Disks, key)
-				c.Time, c.State = 0, ""
-			}
+		for volume := range foreign {
+			c.Lose(volume)
 		}
 	})
 	return err
@@ -126,7 +123,7 @@ func (s *session) place(ctx context.Context, at *slot, own replica.Copy, d repli
 		return err
 	}
 	if at.has > 0 {
-		at.placement.Volume, at.complete = d.Volume, true
+		at.placement.Volume, at.complete, at.modified = d.Volume, true, s.isModified(own.State, d.Volume)
 		if d.Source == at.offer.Volume && at.has >= at.Size && s.isUntouched(own.State, d.Volume) {
 			at.Base = own.State
 		}
@@ -152,11 +149,7 @@ func (s *session) claim(ctx context.Context, key, volume string) error {
 			c.Obsolete = append(c.Obsolete, old)
 		}
 		maps.DeleteFunc(c.Unfinished, func(_, other string) bool { return other == volume })
-		for _, d := range c.Disks {
-			if d.Volume == volume { // somebody has deleted it, so the copy is incomplete
-				c.Time, c.State = 0, ""
-			}
-		}
+		c.Lose(volume) // if a state has it, somebody has deleted it
 		c.Unfinished[key] = volume
 	})
 	return err
@@ -290,7 +283,14 @@ func (s *session) keepDiverged(ctx context.Context) (replica.Copy, error) {
 	}
 	return s.update(ctx, func(r *replica.Record, c *replica.Copy) {
 		r.Keep(s.node.Name, kept...)
-		c.Diverged, c.Disks, c.State = false, nil, ""
+		for _, older := range c.Older {
+			for _, d := range older.Disks {
+				if !slices.ContainsFunc(slices.Collect(maps.Values(c.Disks)), func(now replica.Disk) bool { return now.Volume == d.Volume }) {
+					r.Keep(s.node.Name, d.Volume)
+				}
+			}
+		}
+		c.Diverged, c.Disks, c.State, c.Older = false, nil, "", nil
 	})
 }
 

@@ -40,6 +40,7 @@ type request struct {
 	Base, Snapshot string `json:",omitempty"` // of a stream
 
 	Copy *replica.Copy `json:",omitempty"` // to commit
+	Keep int           `json:",omitempty"` // how many older states stay
 
 	// Mirror has the keys of the volumes whose writes follow the commit, as package mirror sends them.
 	Mirror []string `json:",omitempty"`

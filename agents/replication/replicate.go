@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
@@ -64,12 +63,6 @@ func (r Run) Do(ctx context.Context, now int64) (Outcome, error) {
 
 // statePrefix begins the names of a job's snapshots.
 func statePrefix(id string) string { return replica.StatePrefix + id + "_" }
-
-// stateNumber returns the time in the name of one of a job's snapshots, or 0.
-func stateNumber(id, name string) int64 {
-	n, _ := strconv.ParseInt(strings.TrimSuffix(strings.TrimPrefix(name, statePrefix(id)), "__"), 10, 64)
-	return n
-}
 
 func (r Run) remove(ctx context.Context) error {
 	r.Say("start job removal - mode '%s'", r.Job.Remove)

@@ -209,7 +209,11 @@ func (s *source) Commit(ctx context.Context, state string) error {
 	if s.synchronizer != nil && s.synchronizer.mirror != nil {
 		return s.synchronizer.commit(ctx, s, c)
 	}
-	_, err := s.link.ask(request{Ask: askCommit, Copy: c})
+	q := request{Ask: askCommit, Copy: c}
+	if !s.job.Sync { // a mirror writes no undo logs
+		q.Keep = s.job.Keep
+	}
+	_, err := s.link.ask(q)
 	return err
 }
 

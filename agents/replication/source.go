@@ -99,7 +99,7 @@ func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpos
 		return done, err
 	}
 	if r, err := replica.Read(view.Dir(n.Tree), j.VMID); err == nil { // no name of a state is used twice
-		now = max(now, stateNumber(j.ID, r.Copies[j.Target].State)+1)
+		now = max(now, replica.StateTime(r.Copies[j.Target].State)+1)
 	}
 	cancel := func() {}
 	if p.synchronizer == nil { // whose connection outlives the run
@@ -199,7 +199,7 @@ func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[st
 	case isStreamed(s.guest.Catalog, drive.Volume, s.job.Job):
 		v.access = streamed
 		if err = mustExist(ctx, s.guest.Catalog, drive.Volume); err == nil {
-			v.snapshots, err = snapshotIDs(ctx, s.guest.Catalog, drive.Volume)
+			v.snapshots, err = SnapshotsOf(ctx, s.guest.Catalog, drive.Volume)
 		}
 		if isOpen && s.inPlace {
 			v.access, v.size, v.marks = tracked, t.Size, t.Marks

@@ -43,6 +43,8 @@ func (s Status) Problem(node string, now time.Time) string {
 		return "unable to sync to local node"
 	case s.Sync && s.Kind != layout.QEMU && s.Remove == "":
 		return "mode sync works only for VMs, so this container is replicated on the schedule"
+	case s.Sync && s.Keep > 0 && s.Remove == "":
+		return "keep has no effect with mode sync"
 	case s.MaxAge > 0 && s.SyncTime() > 0 && age > s.MaxAge:
 		return fmt.Sprintf("the copy of %s is older than max-age, so HA will not use it", replica.FormatTime(s.SyncTime()))
 	}

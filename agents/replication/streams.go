@@ -30,8 +30,8 @@ func isStreamed(catalog storage.Catalog, volume string, j replica.Job) bool {
 	return err == nil && there.Type == at.Config.Type
 }
 
-// snapshotIDs returns the snapshots of a volume; none if it does not exist, or its storage has no streams.
-func snapshotIDs(ctx context.Context, catalog storage.Catalog, volume string) ([]storage.SnapshotID, error) {
+// SnapshotsOf returns the snapshots of a volume; none if it does not exist, or its storage has no streams.
+func SnapshotsOf(ctx context.Context, catalog storage.Catalog, volume string) ([]storage.SnapshotID, error) {
 	at, r := catalog.Replicator(volume)
 	if r == nil {
 		return nil, nil
@@ -52,7 +52,7 @@ func namesOf(snapshots []storage.SnapshotID) (names []string) {
 // sendStreams sends the snapshots of a volume that follow base, one after the other, up to that of the run.
 func (s *source) sendStreams(ctx context.Context, v *volume, base, state string) (err error) {
 	at, r := s.guest.Catalog.Replicator(v.drive.Volume)
-	if v.snapshots, err = snapshotIDs(ctx, s.guest.Catalog, v.drive.Volume); err != nil {
+	if v.snapshots, err = SnapshotsOf(ctx, s.guest.Catalog, v.drive.Volume); err != nil {
 		return err
 	}
 	names := namesOf(v.snapshots)
@@ -75,7 +75,7 @@ func (s *session) common(ctx context.Context, volume string, o offer) ([]string,
 	if !strings.HasPrefix(volume, o.Storage+":") {
 		return nil, nil
 	}
-	own, err := snapshotIDs(ctx, s.guest.Catalog, volume)
+	own, err := SnapshotsOf(ctx, s.guest.Catalog, volume)
 	if err != nil || len(own) == 0 {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (s *session) placeStream(ctx context.Context, at *slot, own replica.Copy, d
 // has left at the snapshot base. One with a newer snapshot of the guest has been in use since.
 func (s *session) isEarlierCopy(ctx context.Context, volume, base string) bool {
 	r, e1 := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
-	snapshots, e2 := snapshotIDs(ctx, s.guest.Catalog, volume)
+	snapshots, e2 := SnapshotsOf(ctx, s.guest.Catalog, volume)
 	own, names := r.Copies[s.node.Name], namesOf(snapshots)
 	isOfGuest := func(name string) bool { return !strings.HasPrefix(name, storage.ReplicationPrefix) }
 	return e1 == nil && e2 == nil && !slices.Contains(slices.Concat(own.Volumes(), own.Obsolete, r.Kept[s.node.Name]), volume) &&
@@ -175,16 +175,8 @@ func (s *session) seedStream(ctx context.Context, at *slot) error {
 		from, r := s.guest.Catalog.Replicator(kept)
 		to, _ := s.guest.Catalog.Replicator(at.placement.Volume)
 		for _, name := range common {
-			in, out := io.Pipe()
-			sent := make(chan error, 1)
-			go func() {
-				err := r.SendSnapshot(ctx, from.Config, from.Volume, at.Base, name, out)
-				out.CloseWithError(err)
-				sent <- err
-			}()
-			err := r.ReceiveSnapshot(ctx, to.Config, to.Volume, at.Base, name, in)
-			if in.Close(); errors.Join(err, <-sent) != nil {
-				return fmt.Errorf("cannot copy '%s', which is kept from before the takeover (delete it with 'pvesm free' if space is short): %w", kept, errors.Join(err, ctx.Err()))
+			if err := copySnapshot(ctx, r, from, to, at.Base, name); err != nil {
+				return fmt.Errorf("cannot copy '%s', which is kept from before the takeover (delete it with 'pvesm free' if space is short): %w", kept, err)
 			}
 			at.Base, at.Empty = name, false
 		}
@@ -195,6 +187,20 @@ func (s *session) seedStream(ctx context.Context, at *slot) error {
 	return nil
 }
 
+// copySnapshot sends a snapshot from one volume of this node to another.
+func copySnapshot(ctx context.Context, r storage.Replicator, from, to storage.Located, base, name string) error {
+	in, out := io.Pipe()
+	sent := make(chan error, 1)
+	go func() {
+		err := r.SendSnapshot(ctx, from.Config, from.Volume, base, name, out)
+		out.CloseWithError(err)
+		sent <- err
+	}()
+	err := r.ReceiveSnapshot(ctx, to.Config, to.Volume, base, name, in)
+	in.Close()
+	return errors.Join(err, <-sent)
+}
+
 // receiveStream adds a snapshot to a volume of the copy. The snapshot of the complete copy stays.
 func (s *session) receiveStream(ctx context.Context, at *slot, base, name string) error {
 	to, r := s.guest.Catalog.Replicator(at.placement.Volume)
@@ -202,7 +208,7 @@ func (s *session) receiveStream(ctx context.Context, at *slot, base, name string
 		return fmt.Errorf("'%s' cannot take the snapshot '%s' on top of '%s'", at.placement.Volume, name, base)
 	}
 	if base != "" {
-		own, err := snapshotIDs(ctx, s.guest.Catalog, at.placement.Volume)
+		own, err := SnapshotsOf(ctx, s.guest.Catalog, at.placement.Volume)
 		if err == nil && name != base && slices.Contains(namesOf(own), name) { // of an interrupted run, or another one of that name
 			err = s.guest.Catalog.DeleteSnapshot(ctx, at.placement.Volume, name)
 		}
@@ -220,7 +226,7 @@ func (s *session) receiveStream(ctx context.Context, at *slot, base, name string
 }
 
 // revert gives the streamed volumes of a complete copy the content of its state, and deletes the
-// snapshots that their sources did not have then. It may be repeated.
+// snapshots that their sources did not have then, except for those of older states. It may be repeated.
 func (k *keeper) revert(ctx context.Context, own replica.Copy) error {
 	for _, d := range own.Disks {
 		at, r := k.guest.Catalog.Replicator(d.Volume)
@@ -234,9 +240,9 @@ func (k *keeper) revert(ctx context.Context, own replica.Copy) error {
 		if err == nil {
 			err = r.Revert(ctx, at.Config, at.Volume, own.State)
 		}
-		all, e := snapshotIDs(ctx, k.guest.Catalog, d.Volume)
+		all, e := SnapshotsOf(ctx, k.guest.Catalog, d.Volume)
 		for _, name := range namesOf(all) {
-			if err == nil && name != own.State && !slices.Contains(d.Snapshots, name) {
+			if err == nil && name != own.State && !slices.Contains(d.Snapshots, name) && !slices.ContainsFunc(own.Older, func(o replica.OlderState) bool { return o.State == name }) {
 				err = k.guest.Catalog.DeleteSnapshot(ctx, d.Volume, name)
 			}
 		}

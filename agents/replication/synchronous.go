@@ -331,7 +331,7 @@ func (s *session) receiveMirror(ctx context.Context, own replica.Copy, keys []st
 
 // deleteJobSnapshots deletes the snapshots that a job has left on a volume that is no longer sent as snapshot streams.
 func deleteJobSnapshots(ctx context.Context, guest job.Job, volume, id string) error {
-	all, err := snapshotIDs(ctx, guest.Catalog, volume)
+	all, err := SnapshotsOf(ctx, guest.Catalog, volume)
 	for _, name := range namesOf(all) {
 		if strings.HasPrefix(name, statePrefix(id)) {
 			err = errors.Join(err, guest.Catalog.DeleteSnapshot(ctx, volume, name))

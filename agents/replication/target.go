@@ -44,6 +44,7 @@ type slot struct {
 	placement
 	has      int64 // its size before the run, in bytes
 	complete bool  // it belongs to the complete copy, so its changes go to a journal
+	modified bool  // another program has written to it since the last run
 }
 
 // serve answers the requests of one run.
@@ -181,7 +182,7 @@ func (s *session) answer(ctx context.Context, q request) (a answer, err error) {
 		case q.Ask == askStream && at != nil:
 			err = s.receiveStream(ctx, at, q.Base, q.Snapshot)
 		case q.Ask == askCommit && q.Copy != nil && !slices.ContainsFunc(q.Mirror, func(key string) bool { return s.slots[key] == nil }):
-			err = s.commit(ctx, *q.Copy)
+			err = s.commit(ctx, *q.Copy, q.Keep)
 		case q.Ask == askPurge:
 			err = s.purge(ctx)
 		default:
@@ -238,16 +239,23 @@ func (s *session) receive(ctx context.Context, at *slot) error {
 
 // commit makes the received state the copy. The write of the record decides: before it the journals
 // are discarded after a crash, and after it they are applied.
-func (s *session) commit(ctx context.Context, next replica.Copy) error {
-	keep := map[string]bool{}
+func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err error) {
 	for key, d := range next.Disks {
 		if at := s.slots[key]; at == nil || at.placement.Volume != d.Volume || at.Streamed && at.Base != next.State {
 			return fmt.Errorf("%s: '%s' is not a volume of this run", key, d.Volume)
 		}
-		keep[d.Volume] = true
+		d.Size, d.Undo = s.slots[key].Size, ""
+		next.Disks[key] = d
 	}
 	if len(next.Disks) != len(s.slots) || next.State == "" || !next.IsComplete() {
 		return errors.New("the source has committed an incomplete copy")
+	}
+	if next.Older, err = s.olderStates(ctx, older); err != nil {
+		return err
+	}
+	keep := map[string]bool{}
+	for _, volume := range next.Volumes() {
+		keep[volume] = true
 	}
 	if err := s.seal(ctx, next.State); err != nil {
 		return err
@@ -275,7 +283,7 @@ func (s *session) purge(ctx context.Context) error {
 	if _, err := s.update(ctx, func(_ *replica.Record, c *replica.Copy) { *c = c.Abandoned(nil) }); err != nil {
 		return err
 	}
-	return s.freeObsolete(ctx)
+	return errors.Join(s.pruneUndoLogs(), s.freeObsolete(ctx))
 }
 
 // freeObsolete deletes the volumes that this node's copy no longer needs.

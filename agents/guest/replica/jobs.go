@@ -28,6 +28,7 @@ type Job struct {
 	Storage  string // of the copies; "" for the storage that each volume has
 	MaxAge   int64  // seconds; 0 for no limit
 	Sync     bool   // the mode is sync
+	Keep     int    // how many older states the copy keeps
 	Disabled bool
 	Remove   string // local or full: the job is to be removed
 }
@@ -50,7 +51,8 @@ func parseJobs(text string) (jobs Jobs) {
 		guest, _, _ := strings.Cut(s.ID, "-")
 		vmid, ok := layout.ParseVMID(guest)
 		minutes, _ := strconv.ParseInt(get("max-age"), 10, 64) // the definition has checked it
-		j := Job{ID: s.ID, VMID: vmid, Source: get("source"), Target: get("target"), Schedule: get("schedule"), Rate: get("rate"),
+		keep, _ := strconv.Atoi(get("keep"))
+		j := Job{ID: s.ID, Keep: keep, VMID: vmid, Source: get("source"), Target: get("target"), Schedule: get("schedule"), Rate: get("rate"),
 			Storage: get("target-storage"), MaxAge: minutes * 60, Sync: get("mode") == "sync", Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")}
 		switch pair := guest + " " + j.Target; {
 		case s.Broken || !ok || s.Type != "local":

@@ -68,6 +68,8 @@ type Copy struct {
 	// until a takeover, or they are newer than the copy that was activated.
 	Diverged bool `json:"diverged,omitempty"`
 
+	Older []OlderState `json:"older,omitempty"` // the newest first
+
 	Unfinished map[string]string `json:"unfinished,omitempty"` // by key: volumes that a run has begun to fill
 	Obsolete   []string          `json:"obsolete,omitempty"`   // volumes that their node is to delete
 }
@@ -77,6 +79,9 @@ type Disk struct {
 	Volume string `json:"volume"`           // on the node of the copy
 	Source string `json:"source,omitempty"` // the volume that it was copied from
 	Line   string `json:"line"`             // the value of its key at the time of the copy, naming Volume
+
+	Size int64  `json:"size,omitempty"` // bytes
+	Undo string `json:"undo,omitempty"` // of an older state: the file with the changes that lead back to it from the next one
 
 	// Snapshots are those that the volume has, if it came as snapshot streams.
 	Snapshots []string `json:"snapshots,omitempty"`
@@ -114,16 +119,18 @@ func FormatTime(t int64) string { return time.Unix(t, 0).UTC().Format(time.RFC33
 func (c Copy) IsComplete() bool { return c.Time != 0 }
 
 // IsEmpty reports whether the copy has no volume at all.
-func (c Copy) IsEmpty() bool { return len(c.Disks)+len(c.Unfinished)+len(c.Obsolete) == 0 }
+func (c Copy) IsEmpty() bool { return len(c.Disks)+len(c.Older)+len(c.Unfinished)+len(c.Obsolete) == 0 }
 
-// Volumes returns the volumes of the copy, complete or not, sorted.
+// Volumes returns the volumes of the copy, complete or not and of any state, sorted.
 func (c Copy) Volumes() []string {
 	all := slices.Collect(maps.Values(c.Unfinished))
-	for _, d := range c.Disks {
-		all = append(all, d.Volume)
+	for _, state := range c.States() {
+		for _, d := range state.Disks {
+			all = append(all, d.Volume)
+		}
 	}
 	slices.Sort(all)
-	return all
+	return slices.Compact(all)
 }
 
 // Abandoned returns a copy all of whose volumes are to be deleted, except for those in keep.

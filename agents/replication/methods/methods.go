@@ -38,7 +38,7 @@ func JobID() *schema.Property {
 
 // Table returns the methods of a node.
 func Table(n replication.Node) []method.Method {
-	k := collection.Collection{Tree: n.Tree, File: replica.File, Of: definitions.Replication, ID: "id", Noun: "replication job", Check: checkDirection}
+	k := collection.Collection{Tree: n.Tree, File: replica.File, Of: definitions.Replication, ID: "id", Noun: "replication job", Check: checkJob}
 	d := domain{n, k, method.Completed(k.List(func(c *method.Call, id string) bool { return c.Can("/vms/"+guestOf(id), "VM.Audit") }), numbered)}
 	const at, onNode = " /cluster/replication", " /nodes/{node}/replication"
 	id := JobID().Must()
@@ -63,6 +63,8 @@ func Table(n replication.Node) []method.Method {
 		{At: "POST" + onNode + "/{id}/schedule_now", Tool: "pvesr schedule-now <id>", Text: "Run a replication job as soon as possible.", Authorize: change, Do: d.scheduleNow},
 		{At: "GET /etcpve/replicas", Tool: "pvesr copies", Text: "List the copies of replicated guests on all nodes, with their age. This also works while a node is down.",
 			Columns: "guest node state time age", Do: d.copies, Keys: guest},
+		{At: "GET /etcpve/replicas/{vmid}", Tool: "pvesr states <vmid>", Text: "List the states that the copies of a guest keep, the newest first.", Columns: "node state time age damaged",
+			Authorize: func(c *method.Call) error { return c.May(method.On("/vms/"+c.Values["vmid"], "VM.Audit")[0]) }, Do: d.states, Keys: schema.Keys{"vmid": method.VMID().Must()}},
 	}...)
 }
 
@@ -153,11 +155,15 @@ func (d domain) checkMode(c *method.Call) error {
 	return nil
 }
 
-// checkDirection refuses a job whose target is its source.
-func checkDirection(s section.Section) error {
+// checkJob refuses a job whose target is its source, and options that exclude each other.
+func checkJob(s section.Section) error {
 	source, _ := s.Get("source")
 	if target, _ := s.Get("target"); target == source {
 		return method.BadParameter(map[string]string{"target": "the target is the node that the guest is already on"})
+	}
+	mode, _ := s.Get("mode")
+	if keep, _ := s.Get("keep"); mode == "sync" && strings.Trim(keep, "0") != "" {
+		return method.BadParameter(map[string]string{"keep": "older states cannot be kept with mode sync"})
 	}
 	return nil
 }
@@ -321,4 +327,19 @@ func describeCopy(g replication.Guest, node string, live bool) method.Record {
 	}
 	setText(r, "omitted", strings.Join(own.Omitted, "; "))
 	return r
+}
+
+func (d domain) states(_ context.Context, c *method.Call) (any, error) {
+	vmid, _ := layout.ParseVMID(c.Values["vmid"]) // the key's rule has checked it
+	r, err := replica.Read(view.Dir(d.Tree), vmid)
+	all := []method.Record{}
+	for _, node := range slices.Sorted(maps.Keys(r.Copies)) {
+		for _, s := range r.Copies[node].States() {
+			if s.Time != 0 {
+				all = append(all, method.Record{"node": node, "state": s.Name(), "time": s.Time, "age": max(time.Now().Unix()-s.Time, 0),
+					"disks": strings.Join(slices.Sorted(maps.Keys(s.Disks)), ", "), "damaged": method.Flag(s.Damaged)})
+			}
+		}
+	}
+	return all, err
 }

@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
 )
 
 // New returns the tool for a node.
@@ -34,7 +35,12 @@ func New(n replication.Node) *cli.Tool {
 		}
 	}
 	return tools.Face{Name: "pvesr", Summary: "manage storage replication", Node: n.Name, Methods: all,
-		Own: []cli.Command{
+		Own: append([]cli.Command{
+			{Words: "restore", Summary: "Create a new guest from a state of the copy that this node has of a guest.", Run: restorer(n), Args: []cli.Param{
+				{Name: "vmid", Rule: method.VMID().Must()},
+				{Name: "state", Rule: schema.Matching(`\d{8}-\d{6}`).Must().Help("Name of the state, as the command states shows it.")},
+				{Name: "newid", Rule: method.VMID().Must().Help("VMID of the new guest.")},
+			}, Options: schema.Keys{"force": schema.Bool().Else(0).Help("Restore the state even if it may be damaged.")}},
 			{Words: "enable", Summary: "Enable a replication job.", Args: id, Run: update(schema.Values{"delete": "disable"})},
 			{Words: "disable", Summary: "Disable a replication job. Its copy stays, and HA may still use it.", Args: id, Run: update(schema.Values{"disable": "1"})},
 			{Words: "run", Summary: "Run the jobs of this node that are due, or one job, and wait for the end.", Run: runner(n), Options: schema.Keys{
@@ -42,13 +48,14 @@ func New(n replication.Node) *cli.Tool {
 				"mail":    schema.Bool().Else(0).Help("Send a notification if a job fails."),
 				"verbose": schema.Bool().Else(0).Help("Print the log of each run."),
 			}},
-		},
+		}, internalCommands(n)...),
 		Ways: map[string]tools.Way{
 			"create-local-job": {Set: schema.Values{"type": "local"}},
 			"list":             {Print: table("%-20s %-20s %10s %5s %8s\n", "JobID Target Schedule Rate Enabled", jobRow)},
 			"status":           {Print: table("%-10s %-10s %-20s %20s %20s %10s %10s %s\n", "JobID Enabled Target LastSync NextSync Duration FailCount State", statusRow)},
 			"read":             {Print: printJSON},
 			"log":              {Print: printLog},
+			"states":           {Print: table("%-12s %-17s %-21s %s\n", "Node State Time Disks", stateRow)},
 			"copies":           {Print: printCopies},
 		}}.Tool()
 }
@@ -64,6 +71,19 @@ func runner(n replication.Node) func(context.Context, *cli.Call) error {
 		}
 		return n.RunNow(ctx, c.Values["id"], line)
 	}
+}
+
+func restorer(n replication.Node) func(context.Context, *cli.Call) error {
+	return func(ctx context.Context, c *cli.Call) error {
+		vmid, _ := layout.ParseVMID(c.Values["vmid"]) // their rule has checked them
+		newID, _ := layout.ParseVMID(c.Values["newid"])
+		return n.Restore(ctx, replication.Restoration{VMID: vmid, NewID: newID, State: c.Values["state"], Force: schema.IsTrue(c.Values["force"], false),
+			Say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }})
+	}
+}
+
+func stateRow(r method.Record) []any {
+	return []any{r["node"], r["state"], timeText(number(r, "time")), text(r, "disks") + map[string]string{"1": " (may be damaged)"}[text(r, "damaged")]}
 }
 
 // text returns a value of a record, or "" if there is none.

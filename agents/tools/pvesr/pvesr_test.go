@@ -14,9 +14,10 @@ import (
 func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New(replication.Node{})) }
 
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
-	const internal, limit, storage = "Proxmox VE's nodes call it on each other over SSH", "HA checks the age of a copy", "the storages of both nodes may differ"
+	const older, limit, storage = "a copy can keep older states", "HA checks the age of a copy", "the storages of both nodes may differ"
 	clitest.Check(t, New(replication.Node{}), map[string]string{
-		"finalize-local-job: is missing": internal, "prepare-local-job: is missing": internal, "set-state: is missing": internal,
+		"states: is no command of Proxmox VE": older, "restore: is no command of Proxmox VE": older,
+		"create-local-job: --keep is no option of Proxmox VE": older, "update: --keep is no option of Proxmox VE": older,
 		"copies: is no command of Proxmox VE": "the copies are recorded in the cluster", "log: is no command of Proxmox VE": "it is only a method of the API there",
 		"create-local-job: --max-age is no option of Proxmox VE": limit, "update: --max-age is no option of Proxmox VE": limit,
 		"create-local-job: --mode is no option of Proxmox VE": "it has no synchronous replication", "update: --mode is no option of Proxmox VE": "it has no synchronous replication",
@@ -25,7 +26,7 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 }
 
 func TestCommandsEditTheFile(t *testing.T) {
-	n := replication.Node{Tree: t.TempDir(), Name: "n1", Dir: t.TempDir(), Logs: t.TempDir()}
+	n := replication.Node{Tree: t.TempDir(), Name: "n1", Dir: t.TempDir(), Logs: t.TempDir(), Turns: replica.Turns(t.TempDir())}
 	for _, name := range []string{"nodes/n1/qemu-server/100.conf", "nodes/n2/qemu-server/101.conf"} {
 		if err := os.MkdirAll(filepath.Join(n.Tree, filepath.Dir(name)), 0o755); err != nil {
 			t.Fatal(err)
@@ -51,6 +52,13 @@ func TestCommandsEditTheFile(t *testing.T) {
 	expect("list", "JobID Target Schedule Rate Enabled 100-0 local/n2 */15 5 Yes |")
 	expect("status", "100-0 Yes local/n2 - pending - 0 no copy yet |")
 	expect("copies", "100 n1 live - - - - 100 n2 incomplete 100-0 - - no |")
+	expect("update 100-0 --mode sync --keep 2", "older states cannot be kept with mode sync")
+	expect(`set-state 100 {"local/n3":{}}`, "has no job with the target 'local/n3'")
+	expect(`set-state 100 {"local/n2":{"last_try":5,"fail_count":2,"error":"lost"}}`, "| local")
+	expect("status", " 2 lost |")
+	expect("prepare-local-job 101-0", "no volumes specified")
+	expect("prepare-local-job 101-0 --force", "{} |")
+	expect("finalize-local-job 100-0 --last_sync 5", "guest '100' is on the local node")
 	expect("disable 100-0", "disable 1")
 	expect("schedule-now 100-0", "is disabled")
 	expect("enable 100-0", "| local: 100-0 rate 5 source n1 target n2 |")
@@ -65,6 +73,8 @@ func TestCommandsEditTheFile(t *testing.T) {
 	}
 	expect("status", "1 the copy of 1970-01-02T00:00:00Z is older than max-age")
 	expect("copies", "s no |")
+	expect("states 100", "Node State Time Disks n2 19700102-000000 1970-01-0")
+	expect("restore 100 19700102-000000 200", "node 'n1' has no complete copy of guest 100")
 	expect("delete 100-0 --keep", "remove_job local")
 	expect("delete 100-0", "remove_job full")
 	expect("delete 100-0 --force", "| |")

@@ -76,6 +76,7 @@ var Replication = &section.Definition{
 	Base: schema.Keys{
 		"comment":        text(4096).Help("Free-form comment."),
 		"disable":        boolean().Help("Disable this entry without deleting it. The default is 0."),
+		"keep":           integer(0, 100).Help("Number of older states of the copy that the target node keeps. The default is 0."),
 		"max-age":        integer(1).Help("Maximum age of the copy, in minutes, at which HA still recovers the guest from it. By default there is no limit."),
 		"mode":           oneOf("async sync").Help("With sync, a write of the VM completes only when the copy has it too. The default is async, which updates the copy on the schedule."),
 		"rate":           number(1).Help("Bandwidth limit of the job, in MB/s."),
@@ -86,6 +87,6 @@ var Replication = &section.Definition{
 		"target-storage": named("pve-storage-id").Help("Storage for the copy on the target node. By default, each volume is copied to the storage with the same ID."),
 	},
 	Types: kinds(map[string]string{
-		"local": "comment? disable? max-age? mode? rate? remove_job? schedule? source? target! target-storage?",
+		"local": "comment? disable? keep? max-age? mode? rate? remove_job? schedule? source? target! target-storage?",
 	}),
 }

@@ -1,0 +1,117 @@
+package replication
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/blocks"
+	"etcpve/cfs/format/view"
+)
+
+// undoFile lists, in a guest's store, the undo logs that this node has written for its older states.
+const undoFile = "undo.json"
+
+type undoLogs struct {
+	Version int      `json:"version"`
+	Paths   []string `json:"paths"`
+}
+
+func (k *keeper) loadUndoLogs() (undoLogs, error) {
+	logs := undoLogs{Version: 1}
+	return logs, ignoreMissing(k.store().Load(undoFile, &logs))
+}
+
+// olderStates returns the states to keep when the copy gets the one that this run has sent, the newest
+// first. It saves the blocks that the journals are going to overwrite.
+func (s *session) olderStates(ctx context.Context, keep int) ([]replica.OlderState, error) {
+	r, e1 := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	p, e2 := s.loadPending()
+	own := r.Copies[s.node.Name]
+	if err := errors.Join(e1, e2); err != nil || keep <= 0 || !own.IsComplete() && len(own.Older) == 0 {
+		return nil, err
+	}
+	last, damaged := replica.OlderState{Time: own.Time, State: own.State, Disks: maps.Clone(own.Disks)}, false
+	for _, at := range s.slots {
+		for key, d := range last.Disks {
+			if d.Volume != at.placement.Volume {
+				continue
+			}
+			damaged = damaged || at.modified || at.Streamed && len(d.Snapshots) == 0
+			if j, changes := p.Journals[d.Volume]; changes {
+				var err error
+				if d.Undo, err = s.writeUndoLog(ctx, at, j); err != nil {
+					return nil, fmt.Errorf("cannot keep the previous state of '%s': %w", d.Volume, err)
+				}
+				last.Disks[key] = d
+			}
+		}
+	}
+	all := append([]replica.OlderState{last}, own.Older...)
+	for i := range all {
+		all[i].Damaged = all[i].Damaged || damaged
+	}
+	return all[:min(len(all), keep)], nil
+}
+
+// writeUndoLog writes the changes that take a journal back, and returns their file.
+func (s *session) writeUndoLog(ctx context.Context, at *slot, j journal) (string, error) {
+	if info, err := os.Stat(j.Path); err != nil || info.Size() == 0 {
+		return "", err
+	}
+	path := filepath.Join(filepath.Dir(j.Path), at.Key+"-"+rand.Text()+".undo")
+	logs, err := s.loadUndoLogs()
+	if logs.Paths = append(logs.Paths, path); err == nil {
+		err = s.store().Save(undoFile, logs)
+	}
+	if err != nil {
+		return "", err
+	}
+	from, err := s.node.openReader(ctx, s.guest.Catalog, at.placement.Volume, "")
+	if err != nil {
+		return "", err
+	}
+	defer from.Close()
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return "", err
+	}
+	to := journalWriter{blocks.NewEncoder(file), file}
+	return path, errors.Join(j.play(blocks.Undo(ctx, to, from, min(at.has, at.Size))), to.Close())
+}
+
+// pruneUndoLogs deletes the undo logs that no recorded state needs.
+func (k *keeper) pruneUndoLogs() error {
+	logs, e1 := k.loadUndoLogs()
+	r, e2 := replica.Read(view.Dir(k.node.Tree), k.guest.VMID)
+	if err := errors.Join(e1, e2); err != nil || len(logs.Paths) == 0 {
+		return err
+	}
+	var needed []string
+	for _, o := range r.Copies[k.node.Name].Older {
+		for _, d := range o.Disks {
+			needed = append(needed, d.Undo)
+		}
+	}
+	var left []string
+	for _, path := range logs.Paths {
+		if slices.Contains(needed, path) {
+			left = append(left, path)
+		} else if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if len(left) == 0 {
+		return k.store().Remove(undoFile)
+	} else if len(left) == len(logs.Paths) {
+		return nil
+	}
+	return k.store().Save(undoFile, undoLogs{Version: 1, Paths: left})
+}
