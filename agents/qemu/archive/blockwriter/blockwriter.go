@@ -50,9 +50,15 @@ type Writer struct {
 	ended chan error // of qemu-nbd
 	stop  func()
 	id    uint64
-	onWay map[uint64]string // requests without an answer, and what they are
-	piece []byte            // is written next
-	at    int64             // where piece begins
+	onWay map[uint64]sent // requests without an answer
+	piece []byte          // is written next
+	at    int64           // where piece begins
+}
+
+// A sent request waits for its answer.
+type sent struct {
+	what       string
+	start, end int64 // in bytes
 }
 
 // Open opens a volume, as --image-opts of QEMU's tools has it, and no file but the given
@@ -65,7 +71,7 @@ func Open(ctx context.Context, run host.System, opts string, files confine.Files
 		return nil, err
 	}
 	server, stop := context.WithCancel(ctx)
-	w := &Writer{ended: make(chan error, 1), stop: stop, onWay: map[uint64]string{}}
+	w := &Writer{ended: make(chan error, 1), stop: stop, onWay: map[uint64]sent{}}
 	socket := filepath.Join(dir, "nbd")
 	argv := []string{"qemu-nbd", "--socket", socket, "--shared=1", "--cache=none", "--aio=threads", "--discard=unmap", "--image-opts", opts}
 	go func() {
@@ -137,7 +143,7 @@ func (w *Writer) negotiate() error {
 }
 
 // WriteAt writes a piece, which has to lie inside of the volume. That it could not may
-// be the error of a later call, the last of which is Close.
+// be the error of a later call, the last of which is Close. Pieces that overlap keep their order.
 func (w *Writer) WriteAt(data []byte, offset int64) (int, error) {
 	if offset != w.at+int64(len(w.piece)) || len(w.piece)+len(data) > most {
 		if err := w.push(); err != nil {
@@ -204,6 +210,13 @@ func (w *Writer) request(command uint16, offset int64, data []byte, what string)
 }
 
 func (w *Writer) send(command uint16, offset, length int64, data []byte, what string) error {
+	for _, other := range w.onWay { // the server carries out requests in any order
+		if other.start < offset+length && offset < other.end {
+			if err := w.settle(0); err != nil {
+				return err
+			}
+		}
+	}
 	w.id++
 	head := binary.BigEndian.AppendUint32(nil, requestMagic)
 	head = binary.BigEndian.AppendUint16(head, 0)
@@ -215,7 +228,7 @@ func (w *Writer) send(command uint16, offset, length int64, data []byte, what st
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	if command != cmdEnd {
-		w.onWay[w.id] = what
+		w.onWay[w.id] = sent{what, offset, offset + length}
 	}
 	return nil
 }
@@ -228,13 +241,13 @@ func (w *Writer) settle(most int) error {
 			return err
 		}
 		id := binary.BigEndian.Uint64(reply[8:])
-		what, known := w.onWay[id]
+		request, known := w.onWay[id]
 		if binary.BigEndian.Uint32(reply[:]) != replyMagic || !known {
 			return errors.New("unexpected reply from the NBD server")
 		}
 		delete(w.onWay, id)
 		if code := binary.BigEndian.Uint32(reply[4:]); code != 0 {
-			return fmt.Errorf("%s: %w", what, syscall.Errno(code)) // the protocol has the numbers of Linux
+			return fmt.Errorf("%s: %w", request.what, syscall.Errno(code)) // the protocol has the numbers of Linux
 		}
 	}
 	return nil

@@ -67,6 +67,31 @@ func TestVolumesOfAnyFormatAreWritten(t *testing.T) {
 	}
 }
 
+func TestOverlappingWritesKeepTheirOrder(t *testing.T) {
+	if _, err := exec.LookPath("qemu-nbd"); err != nil {
+		t.Skip(err)
+	}
+	const places = 32
+	path := filepath.Join(t.TempDir(), "disk")
+	if err := os.WriteFile(path, make([]byte, places*most), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	w, err := Open(t.Context(), host.System{}, "driver=raw,file.driver=file,file.filename="+path, confine.Files{Write: []string{path}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range int64(places) { // a small write tends to overtake a large one
+		_, e1 := w.WriteAt(bytes.Repeat([]byte("a"), most), i*most)
+		_, e2 := w.WriteAt(bytes.Repeat([]byte("b"), 4096), (i+1)*most-4096)
+		err = errors.Join(err, e1, e2)
+	}
+	err = errors.Join(err, w.Close())
+	data, _ := os.ReadFile(path)
+	if got := bytes.Count(data, []byte("b")) / 4096; got != places || err != nil {
+		t.Errorf("%d of %d later writes have survived: %v", got, places, err)
+	}
+}
+
 func TestVolumesThatCannotBeOpened(t *testing.T) {
 	if _, err := exec.LookPath("qemu-nbd"); err != nil {
 		t.Skip(err)
