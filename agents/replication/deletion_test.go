@@ -1,7 +1,9 @@
 package replication
 
 import (
+	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -161,5 +163,32 @@ func TestADiskOnAnUndefinedStorageFailsTheRun(t *testing.T) {
 	config.Main.Set("scsi1", "gone:100/vm-100-disk-1.raw")
 	if _, err := s.choose(config); err == nil || !strings.Contains(err.Error(), "storage 'gone' does not exist") {
 		t.Errorf("got %v, want the storage named", err)
+	}
+}
+
+func TestARestartOfTheFileSystemLosesNothing(t *testing.T) {
+	c := newCluster(t)
+	c.keep = 1
+	c.run('a', disk0)
+	c.run('b', disk0)
+	s, next := c.send('c', disk0)
+	c.must(s.seal(c.Context(), next.State))
+	c.change(func(r *replica.Record) { // the commit, after which the agent dies
+		next.Older = r.Copies["n2"].Older
+		r.Copies["n2"] = next
+	})
+	away := filepath.Join(t.TempDir(), "tree")
+	c.must(errors.Join(os.Rename(c.node.Tree, away), os.Mkdir(c.node.Tree, 0o755)))
+	for name, err := range map[string]error{
+		"settle": c.keeper().settle(c.Context()), "apply": c.keeper().apply(c.Context()), "prune": c.keeper().pruneUndoLogs(),
+		"mark stale": replica.MarkStale(c.Context(), c.node.Tree, 100, "n1"),
+	} {
+		if err == nil {
+			t.Errorf("%s has succeeded without the tree", name)
+		}
+	}
+	c.must(errors.Join(os.Remove(c.node.Tree), os.Rename(away, c.node.Tree), c.keeper().settle(c.Context())))
+	if got := c.letters(disk0); got != "c" || c.undoLogs() != 1 {
+		t.Errorf("the copy holds %q with %d undo logs, want c with 1", got, c.undoLogs())
 	}
 }

@@ -5,6 +5,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -190,9 +191,18 @@ func parse(vmid uint32, text string) (r Record, err error) {
 	return r, nil
 }
 
+// errNotMounted keeps a restart of pmxcfs from looking like a guest without copies.
+var errNotMounted = errors.New("the cluster file system is not mounted")
+
 // Read returns the record of a guest.
 func Read(v *view.View, vmid uint32) (Record, error) {
 	text, err := v.Text(Path(vmid))
+	if err == nil && text == "" {
+		if mounted, e := v.Exists("nodes"); !mounted {
+			return Record{}, cmp.Or(e, errNotMounted)
+		}
+		text, err = v.Text(Path(vmid)) // it may have been mounted just now
+	}
 	if err != nil {
 		return Record{}, err
 	}
@@ -206,7 +216,10 @@ var ErrUnchanged = errors.New("the record needs no change")
 // current. change may be called more than once.
 func Update(ctx context.Context, tree string, vmid uint32, change func(*Record) error) (r Record, err error) {
 	err = draft.Edit(ctx, filepath.Join(tree, Path(vmid)), 0o600, func(old []byte) (_ []byte, err error) {
-		if r, err = parse(vmid, string(old)); err != nil {
+		if r, err = parse(vmid, string(old)); len(old) == 0 {
+			r, err = Read(view.Dir(tree), vmid) // if it finds one, the save is refused and repeated
+		}
+		if err != nil {
 			return nil, err
 		}
 		if err := change(&r); err != nil {
