@@ -403,7 +403,12 @@ func (n Node) perform(ctx context.Context, action Action) error {
 	if _, found, err := ownerOf(view.Dir(n.Tree), vmid); err != nil {
 		return err
 	} else if !found {
-		return errors.Join(replica.Forget(n.Tree, vmid), os.RemoveAll(string(n.store(vmid))))
+		if err := replica.Forget(n.Tree, vmid); err != nil {
+			return err
+		}
+	}
+	if err := k.pruneUndoLogs(); err != nil {
+		return err
 	}
 	return os.RemoveAll(string(n.store(vmid)))
 }

@@ -48,6 +48,7 @@ func newCluster(t *testing.T) *cluster {
 		Job: func(vmid uint32, _ map[string]string, _ *task.Log) job.Job {
 			return job.Job{Files: files, Catalog: catalog.For(vmid), Guest: stoppedGuest{}, VMID: vmid}
 		}}}}}
+	c.must(os.MkdirAll(filepath.Join(tree, "nodes/n2/qemu-server"), 0o755))
 	c.save("storage.cfg", "dir: disks\n\tpath "+c.disks+"\n\tcontent images\n")
 	c.save(replica.File, "local: 100-0\n\ttarget n2\n")
 	c.putGuest("n1", "scsi0: "+disk0+"\nscsi1: "+disk1+"\n")

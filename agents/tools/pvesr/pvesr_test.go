@@ -56,6 +56,7 @@ func TestCommandsEditTheFile(t *testing.T) {
 	expect(`set-state 100 {"local/n3":{}}`, "has no job with the target 'local/n3'")
 	expect(`set-state 100 {"local/n2":{"last_try":5,"fail_count":2,"error":"lost"}}`, "| local")
 	expect("status", " 2 lost |")
+	expect(`set-state 100 {"local/n2":{}}`, "| local")
 	expect("prepare-local-job 101-0", "no volumes specified")
 	expect("prepare-local-job 101-0 --force", "{} |")
 	expect("finalize-local-job 100-0 --last_sync 5", "guest '100' is on the local node")
