@@ -79,13 +79,16 @@ func (t *tracker) Mirror(ctx context.Context, sinks map[string]replica.Sink) (re
 	if err = errors.Join(err, m.Check(ctx), m.drain(ctx)); err != nil {
 		return m, err
 	}
-	for volume := range sinks {
-		moment := fleece.Moment{Talk: t.talk, Dir: t.scratch(volume)}
-		if err := errors.Join(os.MkdirAll(moment.Dir, 0o700), moment.ShowLive(ctx, *t.disks[volume])); err != nil {
-			return m, err
+	// QEMU 7.2 aborts if a node is put on a mirrored disk with an I/O thread while a write is under way.
+	return m, t.whilePaused(ctx, func() error {
+		for volume := range sinks {
+			moment := fleece.Moment{Talk: t.talk, Dir: t.scratch(volume)}
+			if err := errors.Join(os.MkdirAll(moment.Dir, 0o700), moment.ShowLive(ctx, *t.disks[volume])); err != nil {
+				return err
+			}
 		}
-	}
-	return m, nil
+		return nil
+	})
 }
 
 func (m *mirror) begin(ctx context.Context, d *fleece.Disk, socket string) error {
