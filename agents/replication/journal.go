@@ -183,13 +183,31 @@ func (s *session) reserve(ctx context.Context, volume string, j journal, needed 
 		}
 		return errors.Join(j.play(blocks.Extents(file.Reserve)), file.File.Close())
 	}
+	touched, err := j.touchedBytes()
+	if err != nil {
+		return err
+	}
 	const metadata = 1 << 20 // bytes
-	needed[at.ID.Storage] += info.Size() + info.Size()/16 + metadata
+	needed[at.ID.Storage] += touched + touched/16 + metadata
 	status, err := at.Plugin.Status(ctx, at.Config)
 	if err == nil && status.Available < needed[at.ID.Storage] {
 		err = fmt.Errorf("storage '%s' has %s free, and %s are needed", at.ID.Storage, render.Bytes(float64(status.Available), 1), render.Bytes(float64(needed[at.ID.Storage]), 1))
 	}
 	return err
+}
+
+// touchedBytes returns the size of the blocks that a journal writes to: a thin volume allocates them whole.
+func (j journal) touchedBytes() (total int64, err error) {
+	previous := int64(-1)
+	err = j.play(blocks.Extents(func(offset, length int64) error {
+		for block := offset / replica.BlockSize; block*replica.BlockSize < offset+length; block++ {
+			if block != previous {
+				total, previous = total+replica.BlockSize, block
+			}
+		}
+		return nil
+	}))
+	return total, err
 }
 
 func (j journal) play(to replica.Sink) error {

@@ -20,7 +20,7 @@ import (
 // StatePrefix begins the names of the snapshots and dirty bitmaps of all jobs.
 const StatePrefix = "__replicate_"
 
-// BlockSize is the unit in which changes are tracked, compared and sent, in bytes.
+// BlockSize is the unit in which volumes are read and compared, in bytes.
 const BlockSize = 64 << 10
 
 // A Sink takes the content of a volume, in pieces and in any order.
@@ -63,6 +63,8 @@ type Tracker interface {
 type Tracked struct {
 	Size  int64
 	Marks []string
+
+	Written map[string]int64 // bytes, by mark
 }
 
 // A Stamp changes whenever a file is written or replaced. Devices have none.

@@ -141,7 +141,7 @@ func (m *mirror) Trim(ctx context.Context, mark string, isIntact func() bool) er
 		remove := func() { _ = m.talk(context.WithoutCancel(ctx), "block-dirty-bitmap-remove", own, nil) } // if it exists
 		remove()
 		defer remove()
-		if err := bitmaps.Add(ctx, m.talk, d.Node, recent); err != nil {
+		if err := bitmaps.Add(ctx, m.talk, d.Node, recent, d.Size); err != nil {
 			return err
 		}
 		actions = append(actions, map[string]any{"type": "block-dirty-bitmap-clear", "data": map[string]any{"node": d.Node, "name": mark}},

@@ -62,7 +62,7 @@ func (t *tracker) Volumes(ctx context.Context) (map[string]replica.Tracked, erro
 
 func (t *tracker) SetMark(ctx context.Context, volume, name string, on bool) error {
 	if on {
-		return bitmaps.Add(ctx, t.talk, t.disks[volume].Node, name)
+		return bitmaps.Add(ctx, t.talk, t.disks[volume].Node, name, t.disks[volume].Size)
 	}
 	return t.talk(ctx, "block-dirty-bitmap-remove", map[string]any{"node": t.disks[volume].Node, "name": name}, nil)
 }
@@ -167,14 +167,20 @@ func Release(ctx context.Context, j job.Job) error {
 // Read has QEMU write the disk to the agent. That also works for a disk with an I/O thread, whose
 // NBD export makes QEMU 7.2 abort.
 func (t *tracker) Read(ctx context.Context, volume, since string, to replica.Sink) error {
-	d := *t.disks[volume]
+	d, m := *t.disks[volume], fleece.Moment{Talk: t.talk, Dir: t.scratch(volume)}
+	if since != "" {
+		if fine, err := onlyWritten(ctx, m, d, since, to); err == nil {
+			to = fine
+		} else {
+			t.say("%s: sending whole blocks, because its bitmap cannot be read: %s", d.Key, err)
+		}
+	}
 	server := &blockserver.Server{Disks: map[string]blockserver.Disk{d.Node: diskOf(d.Size, to)}}
 	socket, stop, err := serveDisks(t.vm, t.vmid, "replicate", server)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	m := fleece.Moment{Talk: t.talk, Dir: t.scratch(volume)}
 	err = m.PushSince(ctx, d, since, replica.BlockSize, socket, t.watch(ctx, m.Dir))
 	if cause := server.Err(); cause != nil {
 		return cause

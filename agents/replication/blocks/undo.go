@@ -18,7 +18,12 @@ func (save undo) ZeroAt(offset, length int64) error { return save(offset, length
 // Undo returns a Sink that changes nothing. For each change, it passes on the blocks that a volume of
 // a length has in that place now.
 func Undo(ctx context.Context, to replica.Sink, volume io.ReaderAt, length int64) replica.Sink {
+	var start, end int64 // of the blocks that were passed on last
 	return undo(func(offset, n int64) error {
+		if start <= offset && offset+n <= end {
+			return nil
+		}
+		start, end = offset/size*size, (offset+n+size-1)/size*size
 		return CopyExtents(ctx, to, volume, length, func(tell func(offset, n int64) error) error { return tell(offset, n) }, nil)
 	})
 }

@@ -42,15 +42,16 @@ func List(ctx context.Context, talk Talk) (map[string]replica.Tracked, error) {
 		Bitmaps []struct {
 			Name      string
 			Recording bool
+			Count     int64
 		} `json:"dirty-bitmaps"`
 	}
 	err := talk(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes)
 	all := map[string]replica.Tracked{}
 	for _, n := range nodes {
-		t := replica.Tracked{Size: n.Image.Size}
+		t := replica.Tracked{Size: n.Image.Size, Written: map[string]int64{}}
 		for _, b := range n.Bitmaps {
 			if strings.HasPrefix(b.Name, replica.StatePrefix) && b.Recording {
-				t.Marks = append(t.Marks, b.Name)
+				t.Marks, t.Written[b.Name] = append(t.Marks, b.Name), b.Count
 			}
 		}
 		all[n.Name] = t
@@ -58,9 +59,20 @@ func List(ctx context.Context, talk Talk) (map[string]replica.Tracked, error) {
 	return all, err
 }
 
-// Add begins to track the writes to a block node.
-func Add(ctx context.Context, talk Talk, node, name string) error {
-	return talk(ctx, "block-dirty-bitmap-add", map[string]any{"node": node, "name": name, "granularity": replica.BlockSize}, nil)
+// Granularity returns for how many bytes of a disk its bitmaps have one bit: 4 KiB, or up to a whole
+// block if a bitmap would otherwise take more than 8 MiB.
+func Granularity(size int64) int64 {
+	const maxBits = 8 << 23
+	bytes := int64(4 << 10)
+	for bytes < replica.BlockSize && size/bytes > maxBits {
+		bytes *= 2
+	}
+	return bytes
+}
+
+// Add begins to track the writes to a block node of a size.
+func Add(ctx context.Context, talk Talk, node, name string, size int64) error {
+	return talk(ctx, "block-dirty-bitmap-add", map[string]any{"node": node, "name": name, "granularity": Granularity(size)}, nil)
 }
 
 // A Keeper carries the bitmaps of a VM from one QEMU to the next. If anything fails, they are lost,
@@ -102,9 +114,9 @@ func (k Keeper) withFile(ctx context.Context, talk Talk, volume string, readOnly
 }
 
 // copyBitmap gives a node a bitmap of another. Either all of it happens or nothing.
-func copyBitmap(ctx context.Context, talk Talk, from, to, name string) error {
+func copyBitmap(ctx context.Context, talk Talk, from, to, name string, size int64) error {
 	return talk(ctx, "transaction", map[string]any{"actions": []map[string]any{
-		{"type": "block-dirty-bitmap-add", "data": map[string]any{"node": to, "name": name, "granularity": replica.BlockSize, "persistent": to == fileNode}},
+		{"type": "block-dirty-bitmap-add", "data": map[string]any{"node": to, "name": name, "granularity": Granularity(size), "persistent": to == fileNode}},
 		{"type": "block-dirty-bitmap-merge", "data": map[string]any{"node": to, "target": name, "bitmaps": []any{map[string]any{"node": from, "name": name}}}},
 	}}, nil)
 }
@@ -138,7 +150,7 @@ func (k Keeper) Save(ctx context.Context, talk Talk, c cmdline.Config) (seal fun
 		}
 		err := k.withFile(ctx, talk, volume, false, func() (err error) {
 			for _, name := range t.Marks {
-				err = errors.Join(err, copyBitmap(ctx, talk, node, fileNode, name))
+				err = errors.Join(err, copyBitmap(ctx, talk, node, fileNode, name, t.Size))
 			}
 			return err
 		})
@@ -173,18 +185,22 @@ func (k Keeper) Take(c cmdline.Config) map[string]replica.Marks {
 }
 
 // Restore gives a QEMU whose guest has not run yet the bitmaps that Take has returned.
-func (k Keeper) Restore(ctx context.Context, talk Talk, c cmdline.Config, all map[string]replica.Marks) (err error) {
+func (k Keeper) Restore(ctx context.Context, talk Talk, c cmdline.Config, all map[string]replica.Marks) error {
+	if len(all) == 0 {
+		return nil
+	}
+	nodes, err := List(ctx, talk)
 	for volume, marks := range all {
 		node := cmdline.NodeName(Drives(c)[volume])
 		for _, name := range marks.Clean {
-			err = errors.Join(err, Add(ctx, talk, node, name))
+			err = errors.Join(err, Add(ctx, talk, node, name, nodes[node].Size))
 		}
 		if len(marks.Dirty) == 0 {
 			continue
 		}
 		err = errors.Join(err, k.withFile(ctx, talk, volume, true, func() (err error) {
 			for _, name := range marks.Dirty {
-				err = errors.Join(err, copyBitmap(ctx, talk, fileNode, node, name))
+				err = errors.Join(err, copyBitmap(ctx, talk, fileNode, node, name, nodes[node].Size))
 			}
 			return err
 		}))

@@ -7,7 +7,7 @@ import (
 )
 
 // PushSince writes a disk to a server as Push does. With the name of one of the disk's dirty bitmaps,
-// which has a bit for each granularity bytes, it writes only what that has marked.
+// it writes only the blocks of granularity bytes in which that has a mark.
 func (m Moment) PushSince(ctx context.Context, d Disk, bitmap string, granularity int, socket string, tell func(done int64) error) error {
 	from := Shown(d.Key)
 	// Few requests are under way at once, because a reset of the guest waits for them.
@@ -23,6 +23,28 @@ func (m Moment) PushSince(ctx context.Context, d Disk, bitmap string, granularit
 		args["sync"], args["bitmap"], args["bitmap-mode"] = "bitmap", changed, "never"
 	}
 	return m.copy(ctx, d, socket, "blockdev-backup", args, tell)
+}
+
+// SaveBitmap copies a dirty bitmap of a disk into a new, empty qcow2 file, which the caller has to delete.
+func (m Moment) SaveBitmap(ctx context.Context, d Disk, bitmap string, granularity int64) (path string, err error) {
+	if path, err = m.empty(d.Size); err != nil {
+		return "", err
+	}
+	name, cache := prefix+"b-"+d.Key, map[string]any{"no-flush": true}
+	err = m.Talk(ctx, "blockdev-add", map[string]any{
+		"driver": "qcow2", "node-name": name, "cache": cache, "file": map[string]any{"driver": "file", "filename": path, "cache": cache},
+	}, nil)
+	if err == nil {
+		err = m.Talk(ctx, addBitmap, map[string]any{"node": name, "name": bitmap, "granularity": granularity, "persistent": true}, nil)
+		if err == nil {
+			err = m.Talk(ctx, "block-dirty-bitmap-merge", map[string]any{"node": name, "target": bitmap, "bitmaps": []any{map[string]any{"node": d.Node, "name": bitmap}}}, nil)
+		}
+		err = errors.Join(err, m.Talk(ctx, "blockdev-del", map[string]any{"node-name": name}, nil))
+	}
+	if err != nil {
+		return "", errors.Join(err, os.Remove(path))
+	}
+	return path, nil
 }
 
 // ShowLive lets PushSince read a disk as it changes, instead of at a moment. That also works while
