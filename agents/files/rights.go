@@ -48,6 +48,7 @@ var objects = map[string]object{
 	"mapping/usb.cfg":               {kinds: map[string]string{"": "/cluster/mapping/usb/{id}"}},
 	"notifications.cfg":             {kinds: map[string]string{"": "/cluster/notifications/endpoints/{type}/{name}", "matcher": "/cluster/notifications/matchers/{name}"}},
 	"replication.cfg":               {read: method.On("/vms", "VM.Audit"), write: method.On("/vms", "VM.Replicate")},
+	"remote-replication.cfg":        {read: method.On("/vms", "VM.Audit"), write: append(method.On("/vms", "VM.Replicate"), method.On("/", "Sys.Modify")...)},
 	"status.cfg":                    {kinds: map[string]string{"": "/cluster/metrics/server/{id}"}},
 	"storage.cfg":                   {kinds: map[string]string{"": "/storage/{storage}"}, read: method.OneOn("/storage/{storage}", "Datastore.Audit", "Datastore.AllocateSpace")},
 	"user.cfg":                      {read: method.On("/access", "Sys.Audit"), write: method.On("/", "Permissions.Modify")},

@@ -36,6 +36,7 @@ import (
 	qemumethods "etcpve/agents/qemu/methods"
 	"etcpve/agents/replication"
 	replicationmethods "etcpve/agents/replication/methods"
+	"etcpve/agents/replication/remote"
 	"etcpve/agents/rest"
 	"etcpve/agents/rest/console"
 	"etcpve/agents/statistics"
@@ -173,9 +174,10 @@ var others = map[string]newAgent{
 	"ha": func(p env, log *slog.Logger) (agent, error) {
 		return ha.New(ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Keeper: p.keeper(), Device: p.dog, AwaitStorage: p.awaitCeph(log), Speed: p.speed, Log: log, Notify: p.notify().Tell}), nil
 	},
-	"host":    newHost,
-	"jobs":    newJobs,
-	"network": newNetwork,
+	"host":               newHost,
+	"jobs":               newJobs,
+	"network":            newNetwork,
+	"remote-replication": func(p env, log *slog.Logger) (agent, error) { return remote.NewAgent(p.remoteReplication(log)), nil },
 	"replication": func(p env, log *slog.Logger) (agent, error) {
 		return replication.NewAgent(p.replication(log), log), nil
 	},
@@ -257,6 +259,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		p.aboutGuests(log),
 		p.backupMethods(),
 		replicationmethods.Table(p.replication(log)),
+		p.remoteReplication(log).Methods(),
 		p.trashMethods(),
 		cephmethods.Table(p.cephMethods(who, log)),
 		p.sdnClusterMethods(),

@@ -72,7 +72,7 @@ var tools = map[string]func(env) *cli.Tool{
 	"pvenode": func(p env) *cli.Tool {
 		return pvenode.New(p.Node, p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)))
 	},
-	"pvesr": func(p env) *cli.Tool { return pvesr.New(p.replication(slog.New(slog.DiscardHandler))) },
+	"pvesr": func(p env) *cli.Tool { return pvesr.New(p.remoteReplication(slog.New(slog.DiscardHandler))) },
 	pinning.Name: func(p env) *cli.Tool {
 		return pinning.New(p.Node, network.Table(p.network(slog.New(slog.DiscardHandler))))
 	},

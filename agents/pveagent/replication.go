@@ -9,10 +9,14 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/task"
 	ctreplicate "etcpve/agents/lxc/replicate"
+	ctverbs "etcpve/agents/lxc/verbs"
 	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/fleece"
+	"etcpve/agents/qemu/migrate"
 	vmreplicate "etcpve/agents/qemu/replicate"
 	"etcpve/agents/replication"
+	"etcpve/agents/replication/remote"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -40,6 +44,12 @@ func (p env) replication(log *slog.Logger) replication.Node {
 			layout.LXC:  {Job: containers{p, log}.node().Job, PID: ctreplicate.PID, Freeze: ctreplicate.Freeze, Release: ctreplicate.Release, Activate: ctreplicate.Activate},
 		},
 	}
+}
+
+// remoteReplication describes how this node replicates guests to and from other clusters.
+func (p env) remoteReplication(log *slog.Logger) remote.Node {
+	return remote.Node{Node: p.replication(log), TaskLogs: p.taskLogs(), Logger: log,
+		Devices: map[layout.Kind]func(*guest.Config) []string{layout.QEMU: migrate.LocalDevices, layout.LXC: ctverbs.Local}}
 }
 
 // withReplication lets a task migrate a guest by way of its copy.

@@ -41,6 +41,9 @@ func newTasks(p env, log *slog.Logger) (agent, error) {
 	}
 	task.Register(o.Handlers, autosnap.Node{Tree: p.Tree, Name: p.Node}.Handlers())
 	task.Register(o.Handlers, p.cephDaemonTasks())
+	handlers, repairs := p.remoteReplication(log).Tasks()
+	task.Register(o.Handlers, handlers)
+	task.Register(o.Repairs, repairs)
 	p.makesContainers(&o)
 	p.backs(&o, log)
 	task.Register(o.Handlers, accessmethods.Tasks(p.accounts(log)))

@@ -37,6 +37,7 @@ const (
 	HARule           Kind = "HA rule"
 	Job              Kind = "job"
 	ReplicationJob   Kind = "replication job"
+	RemoteJob        Kind = "remote replication job" // the ID is the VMID
 	Target           Kind = "notification target"
 	MetricServer     Kind = "metric server"
 	ACMEPlugin       Kind = "ACME plugin"

@@ -218,7 +218,9 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 // ForgetVolumes removes the record of what an earlier guest with a VMID had.
 func (f Files) ForgetVolumes(ctx context.Context, vmid uint32) error {
 	return f.WithLock(ctx, vmid, func(Files) error {
-		return f.Patiently(ctx, func() error { return errors.Join(inventory.Forget(ctx, f.Tree, vmid), replica.Forget(f.Tree, vmid)) })
+		return f.Patiently(ctx, func() error {
+			return errors.Join(inventory.Forget(ctx, f.Tree, vmid), replica.Forget(f.Tree, vmid), replica.ForgetPair(f.Tree, vmid))
+		})
 	})
 }
 

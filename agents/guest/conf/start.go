@@ -72,7 +72,7 @@ func (f Files) whyNotLive(vmid uint32) string {
 	if err != nil && !f.away(err) && !errors.Is(err, os.ErrPermission) {
 		return err.Error()
 	}
-	return r.WhyNotLive(f.Node)
+	return cmp.Or(r.WhyNotLive(f.Node), replica.Clearances(f.Locks).WhyWait(view.Dir(f.Tree), vmid))
 }
 
 // WhyDeferred says what the start of a guest that does not run waits for; "" if for nothing.

@@ -167,13 +167,10 @@ func (s *session) configure(ctx context.Context, c command) error {
 	if s.Text(keyStarted) == "1" {
 		return errors.New("the incoming guest is already running on the target node")
 	}
-	told, problems := guest.Parse(s.Kind, s.VMID, c.Conf)
-	for _, problem := range problems {
-		if !problem.Unknown {
-			return problem
-		}
+	told, err := ParseIncoming(s.Kind, s.VMID, c.Conf)
+	if err != nil {
+		return err
 	}
-	strip(told)
 	if err := s.allowed(told); err != nil {
 		return err
 	}
@@ -189,7 +186,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 		}
 	}
 	told.Main.Set("lock", guestkit.LockCreate)
-	err := s.Edit(ctx, s.VMID, func(now *guest.Config) error {
+	err = s.Edit(ctx, s.VMID, func(now *guest.Config) error {
 		if now.Main.Get("lock") != guestkit.LockCreate {
 			return errors.New("another task has taken over the guest")
 		}
@@ -200,6 +197,18 @@ func (s *session) configure(ctx context.Context, c command) error {
 		s.config = told
 	}
 	return err
+}
+
+// ParseIncoming reads a configuration that another cluster has sent, without its lock, snapshots and pending changes.
+func ParseIncoming(kind layout.Kind, vmid uint32, text string) (*guest.Config, error) {
+	c, problems := guest.Parse(kind, vmid, text)
+	for _, problem := range problems {
+		if !problem.Unknown {
+			return nil, problem
+		}
+	}
+	strip(c)
+	return c, nil
 }
 
 // strip leaves what a guest is made of. All else was true of it there: states, volumes

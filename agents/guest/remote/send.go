@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/websocket"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 )
 
 // What the task notes in its file: how far it is, and whether the guest ran before.
@@ -96,6 +97,13 @@ func (v Verbs) send(ctx context.Context, j job.Job) error {
 	return nil
 }
 
+// NewClient returns a client of the cluster that the values of a target-endpoint name.
+func NewClient(at schema.Values) *endpoint.Client {
+	client := endpoint.New(at["host"], cmp.Or(at["port"], defaultPort), at["fingerprint"])
+	client.Header.Set("Authorization", at["apitoken"])
+	return client
+}
+
 // connect opens the tunnel to the other cluster.
 func (s *sending) connect(ctx context.Context) error {
 	at, err := s.endpoint(ctx)
@@ -103,8 +111,7 @@ func (s *sending) connect(ctx context.Context) error {
 		return err
 	}
 	s.Log.Printf("establishing API connection with remote at '%s'", at["host"])
-	s.client = endpoint.New(at["host"], cmp.Or(at["port"], defaultPort), at["fingerprint"])
-	s.client.Header.Set("Authorization", at["apitoken"])
+	s.client = NewClient(at)
 	if s.node, err = s.remoteNode(ctx); err != nil {
 		return err
 	}

@@ -62,27 +62,13 @@ func (p TunnelServer) Methods() []method.Method {
 // storages that are named here, and no other.
 func (p TunnelServer) openTunnel(ctx context.Context, c *method.Call) (any, error) {
 	for _, id := range schema.SplitList(c.Values["storages"]) {
-		if err := c.May(method.Need{Path: "/storage/" + id, Privileges: []string{"Datastore.AllocateSpace"}}); err != nil {
-			return nil, err
-		}
-		s, _, err := p.Storages.Find(id)
-		if err == nil {
-			err = s.Keeps(job.Content(p.Kind))
-		}
-		if err != nil {
+		if err := CheckStorage(c, p.Storages, p.Kind, id); err != nil {
 			return nil, err
 		}
 	}
 	for _, bridge := range schema.SplitList(c.Values["bridges"]) {
-		need, err := privilege.UseOfBridge(p.Tree, bridge, "")
-		if err == nil {
-			err = c.May(need)
-		}
-		if err != nil {
+		if err := CheckBridge(c, p.Tree, bridge); err != nil {
 			return nil, err
-		}
-		if _, err := net.InterfaceByName(bridge); err != nil {
-			return nil, fmt.Errorf("bridge '%s' does not exist", bridge)
 		}
 	}
 	f, err := task.Asking{Tree: p.Tree, Node: p.Node}.Begin(ctx, task.Request{
@@ -98,6 +84,33 @@ func (p TunnelServer) openTunnel(ctx context.Context, c *method.Call) (any, erro
 		return nil, err
 	}
 	return map[string]string{"upid": f.Name, "socket": socket, "ticket": ticket}, nil
+}
+
+// CheckStorage refuses a storage on which a caller cannot put the volumes of an incoming guest.
+func CheckStorage(c *method.Call, storages storage.Catalog, kind layout.Kind, id string) error {
+	if err := c.May(method.Need{Path: "/storage/" + id, Privileges: []string{"Datastore.AllocateSpace"}}); err != nil {
+		return err
+	}
+	s, _, err := storages.Find(id)
+	if err != nil {
+		return err
+	}
+	return s.Keeps(job.Content(kind))
+}
+
+// CheckBridge refuses a bridge of this node to which a caller cannot connect an incoming guest.
+func CheckBridge(c *method.Call, tree, bridge string) error {
+	need, err := privilege.UseOfBridge(tree, bridge, "")
+	if err == nil {
+		err = c.May(need)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := net.InterfaceByName(bridge); err != nil {
+		return fmt.Errorf("bridge '%s' does not exist", bridge)
+	}
+	return nil
 }
 
 // joinTunnel connects another cluster with a socket of a migration. The ticket says

@@ -1,5 +1,23 @@
 package replica
 
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
 // Remote stands for another cluster where a record or a job names a node. No node can have this name.
 const Remote = "@remote"
 
@@ -11,3 +29,103 @@ const PairSuffix = ".pair"
 
 // PairPath returns the place of that file.
 func PairPath(vmid uint32) string { return Path(vmid) + PairSuffix }
+
+// ForgetPair ends the pairing of a guest, so that the next guest with its VMID does not inherit it.
+func ForgetPair(tree string, vmid uint32) error {
+	if _, err := os.Stat(filepath.Join(tree, PairPath(vmid))); err != nil {
+		return nil // there is none, or only root could tell
+	}
+	return Store(tree).Remove(PairPath(vmid))
+}
+
+// RemoteFile has the jobs that replicate to other clusters, relative to the tree.
+const RemoteFile = "remote-replication.cfg"
+
+// A RemoteJob is a section of remote-replication.cfg.
+type RemoteJob struct {
+	Job               // with the target Remote
+	Cluster           string
+	TargetVMID        uint32
+	Storages, Bridges string        // mappings
+	StartWait         time.Duration // for the other cluster's answer
+	WaitsForever      bool          // the guest does not start without that answer
+}
+
+// RemoteJobs are the content of remote-replication.cfg.
+type RemoteJobs struct {
+	ByVMID   map[uint32]RemoteJob
+	Problems []string // sections that are not run, and why
+}
+
+// RemoteJobID names the runs of a guest between two clusters, their log and their bitmaps.
+func RemoteJobID(vmid uint32) string { return fmt.Sprintf("%d-remote", vmid) }
+
+// ReadRemoteJobs returns the jobs. The caller must not change them.
+func ReadRemoteJobs(v *view.View) (RemoteJobs, error) {
+	return view.Parsed(v, RemoteFile, parseRemoteJobs)
+}
+
+func parseRemoteJobs(text string) RemoteJobs {
+	jobs := RemoteJobs{ByVMID: map[uint32]RemoteJob{}}
+	for _, s := range section.Parse(definitions.RemoteReplication, RemoteFile, text, true).Sections {
+		get := func(key string) string { return strings.Join(s.Values[key], "") }
+		vmid, ok := layout.ParseVMID(s.ID)
+		if s.Broken || !ok || s.Type != "guest" {
+			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: its section is invalid or lacks a remote", s.ID))
+			continue
+		}
+		target, _ := layout.ParseVMID(cmp.Or(get("target-vmid"), s.ID)) // the definition has checked both
+		wait, _ := strconv.Atoi(cmp.Or(get("start-wait"), "30"))
+		jobs.ByVMID[vmid] = RemoteJob{
+			Job: Job{ID: RemoteJobID(vmid), VMID: vmid, Target: Remote, Schedule: get("schedule"), Rate: get("rate"),
+				Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")},
+			Cluster: get("remote"), TargetVMID: target, Storages: get("target-storage"), Bridges: get("target-bridge"),
+			StartWait: time.Duration(wait) * time.Second, WaitsForever: get("unreachable") == "wait",
+		}
+	}
+	slices.Sort(jobs.Problems)
+	return jobs
+}
+
+// Clearances is the directory in which a node notes that the other cluster has not taken a guest over.
+// A clearance ends with the process that gave it, so a node that returns has to ask again.
+type Clearances string
+
+// ClearanceTime is how long a clearance holds.
+const ClearanceTime = 30 * time.Second
+
+type clearance struct {
+	Process host.Process `json:"process"`
+	Asked   time.Time    `json:"asked"`
+}
+
+func clearanceFile(vmid uint32) string { return fmt.Sprintf("clearance-%d.json", vmid) }
+
+// Grant lets a guest start, on the strength of a question that was sent at a time.
+func (c Clearances) Grant(vmid uint32, asked time.Time) error {
+	p, err := host.Proc.Find(os.Getpid())
+	if err != nil {
+		return err
+	}
+	return Store(c).Save(clearanceFile(vmid), clearance{p, asked})
+}
+
+// Revoke keeps a guest from starting.
+func (c Clearances) Revoke(vmid uint32) error { return Store(c).Remove(clearanceFile(vmid)) }
+
+// WhyWait says why the start of a guest has to wait for another cluster; it is "" if it need not.
+func (c Clearances) WhyWait(v *view.View, vmid uint32) string {
+	if paired, _ := v.Exists(PairPath(vmid)); !paired {
+		return ""
+	}
+	jobs, err := ReadRemoteJobs(v)
+	if err != nil {
+		return err.Error()
+	}
+	j, replicated := jobs.ByVMID[vmid]
+	var given clearance
+	if !replicated || Store(c).Load(clearanceFile(vmid), &given) == nil && time.Since(given.Asked).Abs() < ClearanceTime && host.Proc.Alive(given.Process) {
+		return ""
+	}
+	return fmt.Sprintf("waiting for cluster '%s' to confirm that it has not taken the guest over; see /etc/pve/.status/%s", j.Cluster, RemoteFile)
+}

@@ -45,10 +45,15 @@ func (j Work) removeReferences(ctx context.Context, path string) error {
 
 // Replicated refuses to remove a guest that is replicated.
 func (j Work) Replicated(ctx context.Context) error {
-	path, _ := format.DefinedIn(format.ReplicationJob)
-	text, err := j.read(ctx, path)
-	if jobs := format.Scan(path, text).ReferencesTo(format.GuestObject(j.VMID)); len(jobs) > 0 {
-		return job.Wording(fmt.Sprintf("There is a replication job '%s' for guest '%d' - Please remove that first.", jobs[0].Owner, j.VMID))
+	for _, kind := range []format.Kind{format.ReplicationJob, format.RemoteJob} {
+		path, _ := format.DefinedIn(kind)
+		text, err := j.read(ctx, path)
+		if err != nil {
+			return err
+		}
+		if jobs := format.Scan(path, text).ReferencesTo(format.GuestObject(j.VMID)); len(jobs) > 0 {
+			return job.Wording(fmt.Sprintf("There is a %s '%s' for guest '%d' - Please remove that first.", kind, jobs[0].Owner, j.VMID))
+		}
 	}
-	return err
+	return nil
 }

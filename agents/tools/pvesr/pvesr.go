@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/methods"
+	"etcpve/agents/replication/remote"
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
@@ -24,8 +25,9 @@ import (
 )
 
 // New returns the tool for a node.
-func New(n replication.Node) *cli.Tool {
-	all := methods.Table(n)
+func New(node remote.Node) *cli.Tool {
+	n := node.Node
+	all := append(methods.Table(n), node.Methods()...)
 	id := []cli.Param{{Name: "id", Rule: methods.JobID().Must()}}
 	update := func(values schema.Values) func(context.Context, *cli.Call) error {
 		return func(ctx context.Context, c *cli.Call) error {
@@ -56,6 +58,8 @@ func New(n replication.Node) *cli.Tool {
 			"read":             {Print: printJSON},
 			"log":              {Print: printLog},
 			"states":           {Print: table("%-12s %-17s %-21s %s\n", "Node State Time Disks", stateRow)},
+			"remote-job log":   {Print: printLog},
+			"remote status":    {Print: printRemoteStatus},
 			"copies":           {Print: printCopies},
 		}}.Tool()
 }

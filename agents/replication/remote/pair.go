@@ -1,0 +1,102 @@
+package remote
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/replication"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/draft"
+)
+
+// pairVersion is the number of the format of a pair file.
+const pairVersion = 1
+
+// A pair ties a guest to one in another cluster. Which of the two is live is in the guest's record.
+type pair struct {
+	Version int    `json:"version"`
+	ID      string `json:"id"`               // the same in both clusters, and in no other pair
+	Source  bool   `json:"source,omitempty"` // this cluster has the job
+
+	Forced   bool `json:"forced,omitempty"`   // the guest was failed back without the other cluster
+	Diverged bool `json:"diverged,omitempty"` // the guest became a standby with writes that the other cluster lacks
+
+	Switched string            `json:"switched,omitempty"` // the last change of role, for people
+	State    replication.State `json:"state,omitzero"`     // of the job
+}
+
+func parsePair(vmid uint32, text string) (p pair, err error) {
+	if text == "" {
+		return p, nil
+	}
+	if err = json.Unmarshal([]byte(text), &p); err == nil && p.Version > pairVersion {
+		err = fmt.Errorf("format %d is that of a newer release; upgrade this node", p.Version)
+	}
+	if err != nil {
+		return pair{}, fmt.Errorf("%s: %w", replica.PairPath(vmid), err)
+	}
+	return p, nil
+}
+
+// readPair returns a pair without an ID for a guest that has none.
+func readPair(v *view.View, vmid uint32) (pair, error) {
+	text, err := v.Text(replica.PairPath(vmid))
+	if err != nil {
+		return pair{}, err
+	}
+	return parsePair(vmid, text)
+}
+
+func (s side) pair() (pair, error) { return readPair(view.Dir(s.Tree), s.VMID) }
+
+func (s side) updatePair(ctx context.Context, change func(*pair)) error {
+	return draft.Edit(ctx, filepath.Join(s.Tree, replica.PairPath(s.VMID)), 0o600, func(old []byte) ([]byte, error) {
+		p, err := parsePair(s.VMID, string(old))
+		if err != nil {
+			return nil, err
+		}
+		change(&p)
+		p.Version = pairVersion
+		text, err := json.MarshalIndent(p, "", " ")
+		return append(text, '\n'), errors.Join(err, replica.MakeDir(s.Tree))
+	})
+}
+
+// state returns the state of the job as a node sees it. A run whose process has died is a failure.
+func (p pair) state(node string) replication.State {
+	s := p.State
+	if s.Process.PID != 0 && (s.LastNode != node || !s.IsRunning()) {
+		s.Process, s.Failures, s.Error = host.Process{}, s.Failures+1, "the run was interrupted by the end of its process"
+	}
+	return s
+}
+
+// pairStates keep the state of a job in its pair file, so that it follows the guest to other nodes.
+type pairStates struct {
+	replication.States // for the log
+	ctx                context.Context
+	side               side
+}
+
+func (f pairStates) Load(string) replication.State {
+	p, _ := f.side.pair() // Save reports a file that cannot be read
+	return p.state(f.side.Node)
+}
+
+// Save begins a new pair at the first run of a job.
+func (f pairStates) Save(_ string, state replication.State) error {
+	return f.side.updatePair(f.ctx, func(p *pair) {
+		if !p.Source {
+			*p = pair{ID: rand.Text(), Source: true}
+		}
+		p.State = state
+	})
+}
+
+func (f pairStates) Forget(string) error { return replica.ForgetPair(f.side.Tree, f.side.VMID) }
