@@ -37,6 +37,7 @@ var readersOfFiles = map[string]string{
 	"storage.cfg":                   "agents/storage plugins/storage agents/backup agents/guest agents/qemu agents/pveagent",
 	"jobs.cfg":                      "agents/backup agents/guest/autosnap agents/kit/jobs agents/access agents/storage agents/lxc/dump agents/qemu/dump agents/guest/job",
 	"replication.cfg":               "agents/replication agents/guest/replica",
+	"remote-replication.cfg":        "agents/replication/remote agents/guest/replica",
 	"domains.cfg":                   "agents/access plugins/realm",
 	"status.cfg":                    "agents/statistics",
 	"ha/resources.cfg":              "agents/ha",
@@ -209,7 +210,7 @@ var filesOfMethods = map[string]string{
 	`/cluster/ha/resources`: "ha/resources.cfg", `/cluster/options`: "datacenter.cfg", ` /storage`: "storage.cfg", `/cluster/(backup|jobs)`: "jobs.cfg", `/cluster/replication`: "replication.cfg",
 	`/access/domains(/\{realm\})?$`: "domains.cfg", `/cluster/metrics/server`: "status.cfg", `/cluster/mapping/pci`: "mapping/pci.cfg",
 	`/cluster/mapping/usb`: "mapping/usb.cfg", `/cluster/mapping/dir`: "mapping/directory.cfg", `/cluster/notifications`: "notifications.cfg",
-	`/custom-cpu-models`: "virtual-guest/cpu-models.conf", `/cluster/acme/plugins`: "priv/acme/plugins.cfg",
+	`/custom-cpu-models`: "virtual-guest/cpu-models.conf", `/cluster/acme/plugins`: "priv/acme/plugins.cfg", `/etcpve/replication/jobs(/\{vmid\})?$`: "remote-replication.cfg",
 }
 
 // readersOfMethod are the directories whose code may act on the parameters of a method.

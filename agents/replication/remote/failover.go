@@ -175,7 +175,7 @@ func (s side) failback(ctx context.Context) error {
 		return err
 	case own == live && other != live:
 		return fmt.Errorf("%s is already live in this cluster", s.Name())
-	case own == live && force:
+	case own == live && paired.Forced && force:
 		s.say("stopping the guest in cluster '%s', which keeps its volumes", j.Cluster)
 		return p.do(ctx, command{Name: cmdYield})
 	case own == live && paired.Forced, other == absent:
@@ -186,10 +186,22 @@ func (s side) failback(ctx context.Context) error {
 	if err == nil && other == live {
 		err = s.fetchGuest(ctx, p)
 	}
+	if err == nil {
+		err = p.announceFailback(ctx)
+	}
 	if err != nil {
 		return err
 	}
 	return s.promoteAndStart(ctx, "failback", false)
+}
+
+// announceFailback reports the guest as live before it is, so that the other cluster refuses a failover from now on.
+func (p peer) announceFailback(ctx context.Context) error {
+	other, err := p.askRole(ctx, live)
+	if err == nil && other != standby {
+		err = fmt.Errorf("the guest is no longer a standby in cluster '%s'; repeat the failback", p.job.Cluster)
+	}
+	return err
 }
 
 // releaseWait is how long the other cluster may take to become a standby after its last run.

@@ -47,6 +47,8 @@ func (n Node) roleFor(vmid uint32, id string) (role, error) {
 		return "", err
 	case p.ID == "" && isPlaceholder(c):
 		return absent, nil
+	case p.Former == id:
+		return live, nil
 	case p.ID != id || p.Source:
 		return "", fmt.Errorf("guest %d exists, and is not the standby of this job; choose another target-vmid, or remove that guest", vmid)
 	}
@@ -141,6 +143,9 @@ func (v *visit) serve(ctx context.Context, n Node) error {
 		if err := v.call.May(method.On("/vms/{vmid}", "VM.Migrate")[0]); err != nil {
 			return err
 		}
+		if err := v.resumeFormerPair(ctx); err != nil {
+			return err
+		}
 	}
 	switch c.Name {
 	case cmdPush:
@@ -149,6 +154,26 @@ func (v *visit) serve(ctx context.Context, n Node) error {
 		return v.ifRole(live, func() error { return v.sendRun(ctx) })
 	}
 	return v.exclusively(ctx, func() error { return v.switchRole(ctx) })
+}
+
+// resumeFormerPair lets the cluster from which the guest was taken over have it back, once the guest has no job of its own.
+func (v *visit) resumeFormerPair(ctx context.Context) error {
+	p, err := v.pair()
+	if err != nil || p.Former != v.command.Pair {
+		return err
+	}
+	jobs, e1 := replica.ReadRemoteJobs(view.Dir(v.Tree))
+	r, e2 := v.record()
+	_, hasJob := jobs.ByVMID[v.VMID]
+	switch err := errors.Join(e1, e2); {
+	case err != nil:
+		return err
+	case r.IsStandby():
+		return fmt.Errorf("%s has been failed over to a third cluster; fail back from there first", v.Name())
+	case hasJob:
+		return fmt.Errorf("%s now has a remote replication job of its own; remove that job first", v.Name())
+	}
+	return v.endPair(ctx)
 }
 
 // ifRole calls do if the guest is that of the caller's pair, and has a role.

@@ -24,6 +24,10 @@ type pair struct {
 	ID      string `json:"id"`               // the same in both clusters, and in no other pair
 	Source  bool   `json:"source,omitempty"` // this cluster has the job
 
+	// Former is the ID of the pair from which this cluster took the guest over, before it gave the guest
+	// a job of its own. The source of that pair may still return and ask.
+	Former string `json:"former,omitempty"`
+
 	Forced   bool `json:"forced,omitempty"`   // the guest was failed back without the other cluster
 	Diverged bool `json:"diverged,omitempty"` // the guest became a standby with writes that the other cluster lacks
 
@@ -93,10 +97,22 @@ func (f pairStates) Load(string) replication.State {
 func (f pairStates) Save(_ string, state replication.State) error {
 	return f.side.updatePair(f.ctx, func(p *pair) {
 		if !p.Source {
-			*p = pair{ID: rand.Text(), Source: true}
+			*p = pair{ID: rand.Text(), Source: true, Former: p.ID}
 		}
 		p.State = state
 	})
 }
 
-func (f pairStates) Forget(string) error { return replica.ForgetPair(f.side.Tree, f.side.VMID) }
+func (f pairStates) Forget(string) error { return f.side.endPair(f.ctx) }
+
+// endPair ends the pair of a job that was removed, and returns to the former one.
+func (s side) endPair(ctx context.Context) error {
+	p, err := s.pair()
+	if err != nil {
+		return err
+	}
+	if p.Former == "" {
+		return replica.ForgetPair(s.Tree, s.VMID)
+	}
+	return s.updatePair(ctx, func(now *pair) { *now = pair{ID: p.Former} })
+}

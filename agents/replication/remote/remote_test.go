@@ -178,6 +178,27 @@ func TestAStandbyBelongsToOnePair(t *testing.T) {
 	}
 }
 
+func TestTheOldSourceLearnsOfAFailoverAfterTheGuestGotANewJob(t *testing.T) {
+	s := newSide(t, map[string]string{"nodes/n1/qemu-server/100.conf": "", replica.RemoteFile: "guest: 100\n\tremote third\n",
+		replica.PairPath(100): `{"version": 1, "id": "` + somePair + `"}`})
+	if err := (pairStates{ctx: t.Context(), side: s}).Save("", replication.State{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.node.roleFor(100, somePair); got != live {
+		t.Errorf("the old source is told %q, %v; want live", got, err)
+	}
+	v := &visit{side: s, command: command{Pair: somePair}}
+	if err := v.resumeFormerPair(t.Context()); err == nil || !strings.Contains(err.Error(), "job of its own") {
+		t.Errorf("a failback beside the new job: got %v, want a refusal", err)
+	}
+	if err := errors.Join(os.Remove(filepath.Join(s.Tree, replica.RemoteFile)), v.resumeFormerPair(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.pair(); err != nil || !reflect.DeepEqual(got, pair{Version: 1, ID: somePair}) {
+		t.Errorf("without the new job, the pair is %+v, %v; want the former one", got, err)
+	}
+}
+
 func TestFailbackKeepsTheSettingsAndSnapshotsThatStillHold(t *testing.T) {
 	const (
 		before   = "ide2: disks:iso/a.iso,media=cdrom\nmemory: 64\nparent: one\nscsi0: disks:100/vm-100-disk-0.qcow2,size=1M\nscsi1: disks:100/vm-100-disk-1.raw,replicate=0\n"
