@@ -144,9 +144,9 @@ func TestAnotherClusterMaySendOnlyBlocks(t *testing.T) {
 		go func() {
 			source, answer := tunnel.Over(there, ""), struct{}{}
 			_, _ = source.Send(map[string]any{"Protocol": 1, "Ask": ask}), source.Receive(&answer)
-			there.Close()
 		}()
 		err := in.node.ReceiveRemote(t.Context(), tunnel.Over(here, replica.Remote), in.source())
+		there.Close()
 		if want := "another cluster may not send the replication request '" + ask + "'"; err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}

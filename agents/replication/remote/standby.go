@@ -200,7 +200,7 @@ func (s side) promote(ctx context.Context, how string, forced bool) error {
 // demote makes the live guest a standby, whose copy is its present volumes. If they are diverged, they
 // have writes that the other cluster lacks, and the next run sets them aside.
 func (s side) demote(ctx context.Context, diverged bool) error {
-	resume, err := s.node.Turns.Pause(ctx, s.VMID) // local jobs write the record too
+	resume, err := s.PauseReplication(ctx, s.VMID) // local jobs write the record too
 	defer resume()
 	if err != nil {
 		return err

@@ -8,21 +8,29 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication"
+	"etcpve/agents/replication/remote"
 	"etcpve/cfs/cli/clitest"
 )
 
-func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New(replication.Node{})) }
+func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New(remote.Node{})) }
 
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 	const older, limit, storage = "a copy can keep older states", "HA checks the age of a copy", "the storages of both nodes may differ"
-	clitest.Check(t, New(replication.Node{}), map[string]string{
+	differences := map[string]string{
 		"states: is no command of Proxmox VE": older, "restore: is no command of Proxmox VE": older,
 		"create-local-job: --keep is no option of Proxmox VE": older, "update: --keep is no option of Proxmox VE": older,
 		"copies: is no command of Proxmox VE": "the copies are recorded in the cluster", "log: is no command of Proxmox VE": "it is only a method of the API there",
 		"create-local-job: --max-age is no option of Proxmox VE": limit, "update: --max-age is no option of Proxmox VE": limit,
 		"create-local-job: --mode is no option of Proxmox VE": "it has no synchronous replication", "update: --mode is no option of Proxmox VE": "it has no synchronous replication",
 		"create-local-job: --target-storage is no option of Proxmox VE": storage, "update: --target-storage is no option of Proxmox VE": storage,
-	})
+	}
+	for _, m := range (remote.Node{}).Methods() {
+		if command, ok := strings.CutPrefix(m.Tool, "pvesr "); ok {
+			command, _, _ = strings.Cut(command, " <")
+			differences[command+": is no command of Proxmox VE"] = "it replicates only within a cluster"
+		}
+	}
+	clitest.Check(t, New(remote.Node{}), differences)
 }
 
 func TestCommandsEditTheFile(t *testing.T) {
@@ -38,7 +46,7 @@ func TestCommandsEditTheFile(t *testing.T) {
 	expect := func(line, want string) {
 		t.Helper()
 		var out strings.Builder
-		New(n).Run(t.Context(), strings.Fields(line), nil, &out, &out)
+		New(remote.Node{Node: n}).Run(t.Context(), strings.Fields(line), nil, &out, &out)
 		file, _ := os.ReadFile(filepath.Join(n.Tree, replica.File))
 		if got := strings.Join(strings.Fields(out.String()+" | "+string(file)+" |"), " "); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want it to contain %q", line, got, want)

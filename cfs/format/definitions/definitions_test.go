@@ -101,6 +101,8 @@ cifs: win
 	smbversion 3.11
 `,
 	"replication.cfg": "local: 100-0\n\ttarget n2\n\trate 10\n\tschedule */15\n\tsource n1\n",
+
+	"remote-replication.cfg": "guest: 100\n\tremote dr\n\tschedule */5\n\ttarget-storage tank\n\tunreachable wait\n",
 	"jobs.cfg": `vzdump: backup-1a2b3c4d-5e6f
 	schedule mon..fri 02:30
 	all 1
