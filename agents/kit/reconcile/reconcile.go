@@ -65,8 +65,12 @@ type Options struct {
 
 	Settle    time.Duration // a burst of events on a key ends with this much quiet; default 10 ms
 	MaxRounds int           // how often one run plans anew; default 5
-	Parallel  int           // keys worked on at the same time; default 8
-	Log       *slog.Logger
+
+	// ReportEarly also publishes a report before each plan is applied, for an agent whose actions take
+	// minutes. Its Report must then list what the plan will do as pending.
+	ReportEarly bool
+	Parallel    int // keys worked on at the same time; default 8
+	Log         *slog.Logger
 }
 
 // A Loop runs one agent.
@@ -98,7 +102,7 @@ func NewLoop[D, O any, A Action](agent Agent[D, O, A], o Options) *Loop {
 	log := o.Log.With("agent", o.Name)
 	l := &Loop{Options: o, inputs: newInputs()}
 	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, others: map[string]others{}}
-	r := &runner[D, O, A]{agent: agent, planned: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds)}
+	r := &runner[D, O, A]{agent: agent, planned: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds), early: o.ReportEarly}
 	if l.runner, r.watched = r, r.planned; o.CacheFiles {
 		l.cache = &fileCache{FS: os.DirFS(o.Tree), files: map[string]cachedFile{}}
 		r.watched, r.planned = view.New(l.cache), view.New(cachePeeker{l.cache})

@@ -272,6 +272,34 @@ func TestPlanThatNeverEmptiesIsAnError(t *testing.T) {
 	})
 }
 
+// slowLamp lights only when it is released.
+type slowLamp struct {
+	*lamp
+	began, release chan struct{}
+}
+
+func (a slowLamp) Apply(ctx context.Context, key string, action light) error {
+	if action.text == "on" {
+		close(a.began)
+		<-a.release
+	}
+	return a.lamp.Apply(ctx, key, action)
+}
+
+func TestAnEarlyReportIsVisibleDuringALongAction(t *testing.T) {
+	tree := newTree(t, "power", ".status")
+	write(t, tree, "power/100", "on")
+	l, o := newLamp(tree)
+	l.lit["100"], o.ReportEarly = "dim", true
+	a := slowLamp{l, make(chan struct{}), make(chan struct{})}
+	start(t, a, o)
+	defer close(a.release)
+	<-a.began
+	if text, err := os.ReadFile(filepath.Join(tree, ".status/power/100")); !strings.HasPrefix(string(text), "state: pending\n") {
+		t.Errorf("the status during the action is %q, %v; want pending", text, err)
+	}
+}
+
 func TestStatusIsWrittenOnlyWhenItChanges(t *testing.T) {
 	tree := newTree(t, ".status")
 	p := Publisher{Tree: tree, Node: "n1"}

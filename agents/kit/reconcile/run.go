@@ -27,6 +27,7 @@ type runner[D, O any, A Action] struct {
 	status  *published
 	log     *slog.Logger
 	rounds  int
+	early   bool // see Options.ReportEarly
 	busy    keyLocks
 }
 
@@ -56,6 +57,9 @@ func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher) (d
 		}
 		if round == r.rounds {
 			return desired, observed, fmt.Errorf("%s: steps remain after %d attempts: %s", key, r.rounds, strings.Join(texts(plan), ", "))
+		}
+		if r.early {
+			r.status.publish(key, r.agent.Report(key, desired, observed, nil), nil)
 		}
 		if err = r.apply(ctx, key, plan); err != nil {
 			// What did succeed shows in the next observation, which the report needs.
