@@ -42,14 +42,15 @@ func (r record) writeTo(to replica.Sink) error {
 
 // encode returns the number of records that it has made. The writer keeps any error for its Flush.
 func (r record) encode(to *bufio.Writer) (count uint64) {
-	for count == 0 || len(r.data) > 0 {
-		piece := r.data[:min(len(r.data), maxData)]
+	data, offset, length := r.data, r.offset, r.length
+	for count == 0 || len(data) > 0 {
+		piece := data[:min(len(data), maxData)]
 		if r.kind == dataRecord {
-			r.length = int64(len(piece))
+			length = int64(len(piece))
 		}
-		_, _ = to.Write(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{r.kind, r.disk}, uint64(r.offset)), uint64(r.length)))
+		_, _ = to.Write(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{r.kind, r.disk}, uint64(offset)), uint64(length)))
 		_, _ = to.Write(piece)
-		r.data, r.offset, count = r.data[len(piece):], r.offset+r.length, count+1
+		data, offset, count = data[len(piece):], offset+length, count+1
 	}
 	return count
 }
