@@ -217,35 +217,6 @@ func (p Plugin) Activate(ctx context.Context, c *storage.Config) error {
 // Deactivate has nothing to undo.
 func (Plugin) Deactivate(context.Context, *storage.Config) error { return nil }
 
-// Status asks how full the pool is.
-func (p Plugin) Status(ctx context.Context, c *storage.Config) (s storage.Status, err error) {
-	type usage struct {
-		Pools []struct {
-			Name  string
-			Stats struct {
-				Stored    int64
-				Available int64 `json:"max_avail"`
-			}
-		}
-	}
-	said, err := ask[usage](ctx, p, c, "ceph", "df")
-	if err != nil {
-		return s, err
-	}
-	name, _ := pool(c)
-	if data := c.Value("data-pool"); data != "" {
-		name = data
-	}
-	for _, pool := range said.Pools {
-		if pool.Name == name {
-			s.Used, s.Available = pool.Stats.Stored, pool.Stats.Available
-			s.Total = s.Used + s.Available
-			return s, nil
-		}
-	}
-	return s, fmt.Errorf("no such pool '%s'", name)
-}
-
 // A listed is what "rbd ls -l" says of an image, or of a snapshot of it.
 type listed struct {
 	Image, Snapshot string

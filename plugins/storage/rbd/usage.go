@@ -1,0 +1,72 @@
+package rbd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"sync"
+
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/storage"
+)
+
+// usage is the output of "ceph df".
+type usage struct {
+	Pools []struct {
+		Name  string
+		Stats struct {
+			Stored    int64
+			Available int64 `json:"max_avail"`
+		}
+	}
+}
+
+// Status asks how full the pool is.
+func (p Plugin) Status(ctx context.Context, c *storage.Config) (s storage.Status, err error) {
+	var said usage
+	if ceph := p.access(c).connection(); ceph != nil {
+		said, err = client.Query[usage](ctx, ceph, "df", nil)
+	} else {
+		said, err = ask[usage](ctx, p, c, "ceph", "df")
+	}
+	if err != nil {
+		return s, err
+	}
+	name, _ := pool(c)
+	if data := c.Value("data-pool"); data != "" {
+		name = data
+	}
+	for _, pool := range said.Pools {
+		if pool.Name == name {
+			s.Used, s.Available = pool.Stats.Stored, pool.Stats.Available
+			s.Total = s.Used + s.Available
+			return s, nil
+		}
+	}
+	return s, fmt.Errorf("no such pool '%s'", name)
+}
+
+// connections maps a login to its *client.Client. An unused client closes its connection by itself.
+var connections sync.Map
+
+// A login includes the key, so that a storage whose key has changed does not use the old session.
+type login struct {
+	access
+	key string
+}
+
+// connection returns a lasting connection for a storage of the nodes' own Ceph cluster, and nil for
+// other storages. Usage is polled every few seconds, and each start of the command "ceph" costs
+// almost half a second of CPU time.
+func (a access) connection() *client.Client {
+	if _, installed := host.Own("pverados"); !installed || a.monitors != "" || a.conf == "" {
+		return nil
+	}
+	key, err := os.ReadFile(a.keyring)
+	if err != nil {
+		return nil
+	}
+	known, _ := connections.LoadOrStore(login{a, string(key)}, &client.Client{Conf: a.conf, Keyring: a.keyring, Name: "client." + a.user})
+	return known.(*client.Client)
+}
