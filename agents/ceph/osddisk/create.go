@@ -93,8 +93,11 @@ func (s Store) createOnFile(ctx context.Context, o cephcluster.OSD, r Record) er
 	if err != nil {
 		return err
 	}
-	_, err = s.Exec(ctx, "ceph-osd", "--conf", s.Conf, "--no-mon-config", "--mkfs", "--id", d.ID, "--osd-uuid", r.UUID, "--setuser", daemon.User, "--setgroup", daemon.User)
-	return err
+	// It runs as root: a process that changes its user would outlive a killed agent, and disturb the next attempt.
+	if _, err := s.Exec(ctx, "ceph-osd", "--conf", s.Conf, "--no-mon-config", "--mkfs", "--id", d.ID, "--osd-uuid", r.UUID, "--log-file", "", "--admin-socket", ""); err != nil {
+		return err
+	}
+	return s.Own(dir)
 }
 
 func (s Store) createOnDisk(ctx context.Context, fsid string, o cephcluster.OSD, r *Record) error {
