@@ -119,10 +119,7 @@ func (p *planner) planClaim(s cephcluster.OSD) {
 		p.do(a)
 		return
 	}
-	reserved, _ := p.Ceph.OSDMap.OSD(s.Number)
-	if reserved.IsDestroyed() {
-		a.Record.Number = s.Number
-	} else if s.Condemned() {
+	if a.Record.Number = p.numberKeptFor(s); a.Record.Number < 0 && s.Condemned() {
 		p.fail("the OSD %s is gone and has left no number to take over; delete the lines 'uuid' and 'destroy' to create a new OSD", s.UUID)
 		return
 	}
@@ -134,6 +131,23 @@ func (p *planner) planClaim(s cephcluster.OSD) {
 		a.Destroys = wipes
 		p.do(a)
 	}
+}
+
+// numberKeptFor returns the number that a destroyed OSD has left to a section, or -1. The records
+// still know it if an older version of the file has come back during a replacement.
+func (p *planner) numberKeptFor(s cephcluster.OSD) int {
+	numbers := []int{s.Number}
+	for _, r := range p.Records {
+		if r.Section == s.Name {
+			numbers = append(numbers, r.Number)
+		}
+	}
+	for _, number := range numbers {
+		if o, _ := p.Ceph.OSDMap.OSD(number); o.IsDestroyed() {
+			return number
+		}
+	}
+	return -1
 }
 
 // orphanOf returns the UUID of an OSD that no section names and that was made for this one, or is on its disk.

@@ -97,6 +97,9 @@ func TestSafetyRules(t *testing.T) {
 		{"7 another disk without consent", "osd n1-a disk=/dev/new", nil, "", "add 'destroy u1'"},
 		{"7 another disk with consent", replacement, nil, "destroy osd.0!", ""},
 		{"7 the new disk is not blank", "osd n1-a disk=/dev/used destroy=u1 number=0", nil, "", "is not blank"},
+		{"7 the line with the number is lost during a replacement", "osd n1-a disk=/dev/new destroy=u1", func(w *world) {
+			w.Ceph.OSDMap.OSDs[0] = state.OSD{In: 1, State: []string{"destroyed"}}
+		}, "erase the storage of OSD u1!, reserve osd n1-a", ""},
 		{"8 maintenance begins", "node n1 maintenance=1", nil, "set noout for n1", ""},
 		{"8 the operator has set noout", "", func(w *world) { w.hasNoout("") }, "", ""},
 		{"8 only the monitors say that the OSD is back", "", func(w *world) { w.hasNoout("shutdown"); w.Serving = nil }, "", "noout is set until"},
