@@ -64,6 +64,7 @@ type Agent struct {
 
 	attempts     attempts
 	shuttingDown atomic.Bool
+	snapshot     atomic.Pointer[state.Cluster] // the last one observed
 }
 
 // New returns the agent.

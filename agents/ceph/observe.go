@@ -34,12 +34,23 @@ func (a *Agent) Observe(ctx context.Context, _ string, d plan.Desired) (o plan.O
 	}
 	o.NoAnswer = "there is no monitor yet"
 	if cephconf.Parse(d.Conf).Get("global", "mon_host") != "" {
-		if o.Ceph, err = state.Read(ctx, a.ceph); err != nil {
+		if o.Ceph, err = a.readCeph(ctx); err != nil {
 			o.NoAnswer = err.Error()
 		}
 	}
 	o.Coordinator = a.isCoordinator(o)
 	return o, a.observeMachine(ctx, d, &o)
+}
+
+// readCeph reads all maps after an edit or a step, and otherwise only when they have changed.
+func (a *Agent) readCeph(ctx context.Context) (*state.Cluster, error) {
+	var last *state.Cluster
+	if a.attempts.idleFor() > busyFor {
+		last = a.snapshot.Load()
+	}
+	c, err := state.Refresh(ctx, a.ceph, last)
+	a.snapshot.Store(c)
+	return c, err
 }
 
 func (a *Agent) observeMembers(o *plan.Observed) error {

@@ -23,6 +23,9 @@ const ClaimPrefix = "etcpve/"
 // probeTimeout is how long the monitors may take to answer the first question.
 const probeTimeout = 5 * time.Second
 
+// maxAge is how long Refresh keeps options and claims, whose changes the status does not show.
+const maxAge = 2 * time.Minute
+
 // A Cluster is what the monitors know. None of it needs a manager.
 type Cluster struct {
 	Status   Status
@@ -34,13 +37,26 @@ type Cluster struct {
 	Options  []Option
 	Monitors []Metadata
 	Claims   map[string]string // by key, without ClaimPrefix
+
+	readAt time.Time // of all but Status
 }
 
 // Read asks the monitors for all maps.
 func Read(ctx context.Context, ceph client.Commander) (*Cluster, error) {
-	c := &Cluster{Claims: map[string]string{}}
+	return Refresh(ctx, ceph, nil)
+}
+
+// Refresh is Read for a caller that polls. It asks only for the status if the maps of the last
+// snapshot are still current, because the monitors write each question to their audit log.
+func Refresh(ctx context.Context, ceph client.Commander, last *Cluster) (*Cluster, error) {
+	c := &Cluster{Claims: map[string]string{}, readAt: time.Now()}
 	if err := decode(ctx, ceph, client.Command{Prefix: "status", Timeout: probeTimeout}, &c.Status); err != nil {
 		return nil, err
+	}
+	if last != nil && last.Status.versions == c.Status.versions && time.Since(last.readAt) < maxAge {
+		same := *last
+		same.Status = c.Status
+		return &same, nil
 	}
 	var claims map[string]string
 	queries := []struct {
@@ -91,7 +107,7 @@ func Unclaim(key string) client.Command {
 // Status is the output of "ceph status". After a cold start, its figures about OSDs and
 // placement groups are those from before.
 type Status struct {
-	FSID   string
+	versions
 	Health struct {
 		Status string
 		Checks map[string]struct {
@@ -108,6 +124,17 @@ type Status struct {
 		Misplaced    int64 `json:"misplaced_objects"`
 		Unfound      int64 `json:"unfound_objects"`
 		RecoveryRate int64 `json:"recovering_bytes_per_sec"`
+	}
+}
+
+// versions are the parts of the status that change with the maps.
+type versions struct {
+	FSID                  string
+	Election              int `json:"election_epoch"`
+	MonMap, OSDMap, FSMap struct{ Epoch int }
+	MgrMap                struct {
+		Available bool
+		Standbys  int `json:"num_standbys"`
 	}
 }
 
