@@ -243,7 +243,9 @@ func TestTypesTakeTheKeysOfTheReference(t *testing.T) {
 					got["path"] = section.Option{Fixed: true} // we have a default for it
 				}
 				if file.File == "replication.cfg" { // settings of our own
+					delete(got, "keep")
 					delete(got, "max-age")
+					delete(got, "mode")
 					delete(got, "target-storage")
 				}
 				if kind == "vzdump" {
