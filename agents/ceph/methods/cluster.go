@@ -131,6 +131,8 @@ func (d domain) crushMap(ctx context.Context, _ *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
 	text, err := d.Machine.Runner.Run(ctx, host.Command{Argv: []string{"crushtool", "--decompile", "-"}, Stdin: compiled})
 	return string(text), err
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/plan"
 	"etcpve/agents/ceph/state"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/cephcluster"
@@ -58,6 +59,10 @@ func (d domain) findOSD(ctx context.Context, id string) (state.OSD, error) {
 	if err != nil {
 		return state.OSD{}, err
 	}
+	return osdIn(osds, id)
+}
+
+func osdIn(osds state.OSDMap, id string) (state.OSD, error) {
 	number, err := strconv.Atoi(id)
 	if o, exists := osds.OSD(number); exists && err == nil {
 		return o, nil
@@ -99,15 +104,17 @@ func (d domain) osdSettings(c *method.Call) (set map[string]string, err error) {
 	if c.Bool("encrypted") {
 		set["encrypted"] = "1"
 	}
+	for parameter, key := range map[string]string{"db_dev_size": "db-size", "wal_dev_size": "wal-size"} {
+		if gib, err := strconv.ParseFloat(c.Values[parameter], 64); err == nil {
+			set[key] = schema.FormatSize(int64(math.Ceil(gib*1024)) << 20)
+		}
+	}
 	for parameter, key := range map[string]string{"dev": "disk", "db_dev": "db", "wal_dev": "wal"} {
 		if !c.Has(parameter) {
 			continue
 		}
 		if set[key], err = d.stableName(parameter, c.Values[parameter]); err != nil {
 			return nil, err
-		}
-		if gib, err := strconv.ParseFloat(c.Values[parameter+"_size"], 64); err == nil {
-			set[key+"-size"] = schema.FormatSize(int64(math.Ceil(gib*1024)) << 20)
 		}
 	}
 	return set, nil
@@ -197,11 +204,20 @@ func (d domain) replaceOSD(ctx context.Context, c *method.Call) (any, error) {
 // marks OSDs out by itself and knows those without a section.
 func (d domain) markOSD(wanted string) func(context.Context, *method.Call) error {
 	return func(ctx context.Context, c *method.Call) error {
-		o, err := d.findOSD(ctx, c.Values["osdid"])
+		osds, err := d.osdMap(ctx)
+		if err != nil {
+			return err
+		}
+		o, err := osdIn(osds, c.Values["osdid"])
 		if err != nil {
 			return err
 		}
 		_, err = d.save(ctx, func(config *cephcluster.Config) ([]change, error) {
+			if wanted == cephcluster.Out && o.In == 1 && o.Up == 1 {
+				if err := plan.RequireEnoughIn(config, osds, o.Number); err != nil {
+					return nil, fmt.Errorf("%s cannot be marked out: %w", o.Daemon(), err)
+				}
+			}
 			switch section, managed := config.OSDWithUUID(o.UUID); {
 			case section.Condemned() || section.State == cephcluster.Removed:
 				return nil, fmt.Errorf("%s is being removed or replaced; see section 'osd: %s' of %s", o.Daemon(), section.Name, cephcluster.File)

@@ -13,8 +13,11 @@ import (
 	"etcpve/cfs/format/cephconf"
 )
 
-// clusterFiles are the files below the tree that go with the last monitor.
-var clusterFiles = []string{cephconf.Path, cephconf.AdminKeyring, "priv/ceph.mon.keyring", "ceph/ceph.client.crash.keyring", monitoring.NotifiedFile}
+// clusterFiles match the files below the tree that go with the last monitor.
+var clusterFiles = []string{
+	cephconf.Path, cephconf.AdminKeyring, "priv/ceph.mon.keyring", "priv/ceph.bootstrap", "priv/ceph.client.storage-*.keyring",
+	"ceph/ceph.client.crash.keyring", monitoring.NotifiedFile,
+}
 
 // Purge removes what is left of Ceph on this node, and the cluster's files if no other node has a
 // daemon. It refuses while that could lose data, and if Ceph does not answer.
@@ -39,8 +42,9 @@ func Purge(ctx context.Context, o Options, crashes, logs bool) error {
 		if err := errors.Join(os.RemoveAll(filepath.Join(d.Tree, cephcluster.File)), os.RemoveAll(filepath.Join(d.Tree, cephconf.Path))); err != nil {
 			return err
 		}
-		for _, name := range clusterFiles {
-			paths = append(paths, filepath.Join(d.Tree, name))
+		for _, pattern := range clusterFiles {
+			found, _ := filepath.Glob(filepath.Join(d.Tree, pattern)) // the patterns are valid
+			paths = append(paths, found...)
 		}
 	}
 	for daemon := range local {
@@ -49,7 +53,10 @@ func Purge(ctx context.Context, o Options, crashes, logs bool) error {
 		}
 		paths = append(paths, d.Machine.Dir(daemon))
 	}
-	for pattern, wanted := range map[string]bool{d.Machine.Lib("bootstrap-*", "*"): true, d.Machine.Lib("crash", "*"): crashes, d.Machine.Root + "/var/log/ceph/*": logs} {
+	for pattern, wanted := range map[string]bool{
+		d.Machine.Lib("bootstrap-*", "*"): true, d.Machine.Lib("etcpve", "removed-*"): true, // the data of a removed monitor
+		d.Machine.Lib("crash", "*"): crashes, d.Machine.Root + "/var/log/ceph/*": logs,
+	} {
 		if found, _ := filepath.Glob(pattern); wanted { // the patterns are valid
 			paths = append(paths, found...)
 		}

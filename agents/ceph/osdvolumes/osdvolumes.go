@@ -8,9 +8,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"etcpve/agents/kit/host"
 )
+
+// scanTimeout limits a look at the disks, one of which may have stopped answering.
+const scanTimeout = 20 * time.Second
 
 // A Runner runs programs.
 type Runner interface {
@@ -34,6 +38,8 @@ type Volume struct {
 
 // List returns the logical volumes that ceph-volume has tagged.
 func List(ctx context.Context, run Runner) (volumes []Volume, err error) {
+	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
+	defer cancel()
 	output, err := run.Run(ctx, host.Command{Argv: []string{"lvs", "--reportformat", "json", "--units", "b", "--nosuffix", "--options", "lv_name,lv_path,lv_uuid,vg_name,lv_time,lv_size,lv_tags,devices"}})
 	if err != nil {
 		return nil, err
@@ -75,6 +81,8 @@ func List(ctx context.Context, run Runner) (volumes []Volume, err error) {
 // OnDevices returns the volumes on each of some devices, which are given with the type of their
 // signature. A device that cannot be read has none.
 func OnDevices(ctx context.Context, run Runner, signatures map[string]string) map[string][]Volume {
+	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
+	defer cancel()
 	found, hasLVM := map[string][]Volume{}, false
 	for device, signature := range signatures {
 		hasLVM = hasLVM || signature == "LVM2_member"

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"time"
 
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/state"
@@ -24,12 +25,17 @@ type Release struct {
 // candidate matches the version that apt would install, without its epoch.
 var candidate = regexp.MustCompile(`Candidate: (?:\d+:)?((\d+)\.\d+)`)
 
+// policyTimeout limits a question to apt, which may have to rebuild its cache first.
+const policyTimeout = time.Minute
+
 // Offered returns the release that apt would install. It is empty if apt knows none.
 func Offered(ctx context.Context, run daemon.Runner) (Release, error) {
 	return offered(ctx, run, "ceph-mon")
 }
 
 func offered(ctx context.Context, run daemon.Runner, name string) (Release, error) {
+	ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+	defer cancel()
 	output, err := run.Run(ctx, host.Command{Argv: []string{"apt-cache", "policy", name}, Env: []string{"LC_ALL=C"}})
 	m := candidate.FindStringSubmatch(string(output))
 	if m == nil {

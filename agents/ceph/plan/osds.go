@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -220,22 +221,29 @@ func goesOut(s cephcluster.OSD) bool {
 	return s.State == cephcluster.Out || s.State == cephcluster.Removed
 }
 
-// enoughStayIn reports whether the OSDs that the file leaves in can serve each pool. It counts
-// by the file, so that nodes which act at the same moment come to the same result.
 func (p *planner) enoughStayIn() bool {
+	err := RequireEnoughIn(p.Config, p.Ceph.OSDMap, -1)
+	if err != nil {
+		p.wait("%v", err)
+	}
+	return err == nil
+}
+
+// RequireEnoughIn returns nil if the OSDs that the file leaves in can serve each pool, even without the
+// one numbered leaving. It counts by the file, so that nodes which act at the same moment agree.
+func RequireEnoughIn(config *cephcluster.Config, osds state.OSDMap, leaving int) error {
 	staying := 0
-	for _, o := range p.Ceph.OSDMap.OSDs {
-		if s, _ := p.Config.OSDWithUUID(o.UUID); o.In == 1 && o.Up == 1 && !goesOut(s) {
+	for _, o := range osds.OSDs {
+		if s, _ := config.OSDWithUUID(o.UUID); o.In == 1 && o.Up == 1 && !goesOut(s) && o.Number != leaving {
 			staying++
 		}
 	}
-	for _, pool := range p.Ceph.OSDMap.Pools {
+	for _, pool := range osds.Pools {
 		if !pool.IsInternal() && pool.MinSize > staying {
-			p.wait("pool %s needs %d OSDs that are up and in, and the file leaves %d", pool.Name, pool.MinSize, staying)
-			return false
+			return fmt.Errorf("pool %s needs %d OSDs that are up and in, and the file leaves %d", pool.Name, pool.MinSize, staying)
 		}
 	}
-	return true
+	return nil
 }
 
 func (p *planner) planOSDDaemon(s cephcluster.OSD, r osddisk.Record) {

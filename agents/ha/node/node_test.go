@@ -177,6 +177,26 @@ func TestViewReadsTheClusterAndItsFigures(t *testing.T) {
 	}
 }
 
+func TestTheMemoryOfOSDsIsNotAvailableToGuests(t *testing.T) {
+	const lrm = "state: applied\ncores: 4\nmemory: 10737418240\n"
+	const osd = "\nosd: %s\n\tnode %s\n\tfile 4G\n\tstate %s\n"
+	tree := plant(t, map[string]string{
+		".members":                    `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1}}}`,
+		".status/nodes/n1/lrm_status": lrm,
+		".status/nodes/n2/lrm_status": lrm,
+		"datacenter.cfg":              "crs: ha=static\n",
+		"ceph/cluster.cfg": "cluster: ceph\n\tosd-memory 3G\n" +
+			fmt.Sprintf(osd, "a", "n1", "in") + fmt.Sprintf(osd, "b", "n1", "out") + fmt.Sprintf(osd, "c", "n2", "stopped"),
+	})
+	v, err := storeOf(t, tree).View()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if first, second := v.Members["n1"].Node.Mem, v.Members["n2"].Node.Mem; first != 4<<30 || second != 10<<30 {
+		t.Errorf("the nodes have %d and %d bytes for guests, want 4 and 10 GiB", first, second)
+	}
+}
+
 func TestIdleLRMWritesOnceAMinute(t *testing.T) {
 	tree := plant(t, nil)
 	s := &lrmStore{cluster: cluster{clock{time.Now(), 1}, tree, "n1"}}

@@ -56,6 +56,8 @@ var Options = []Option{
 	{In: "POST /access/domains/*/sync", Key: "purge", Values: off, Reason: "use remove-vanished"},
 	{In: "POST /storage", Key: "authsupported", Reason: "no storage type uses it"},
 	{In: "POST /nodes/*/apt/update", Key: "quiet", Values: off, Reason: "the task's log has no progress display"},
+	{In: "POST /nodes/*/ceph/init", Key: "pg_bits", Values: "6", Reason: "each pool has its own number of placement groups"},
+	{In: "DELETE /nodes/*/ceph/osd/*", Key: "cleanup", Values: "1", Reason: "the disk of a destroyed OSD is always left blank"},
 	{In: "* /nodes/*/certificates/custom", Key: "restart", Values: "1", Reason: "the API server always uses a new certificate at once"},
 	{In: "PUT /nodes/*/network", Key: "regenerate-frr", Values: off, Reason: "the SDN agent always keeps the configuration of FRR current"},
 	{In: "POST /nodes/*/storage/*/upload", Key: "tmpfilename", Reason: "an upload is written straight to the storage"},
