@@ -220,7 +220,9 @@ func (d domain) follow(ctx context.Context, r task.Request, log *task.Log) error
 		}
 		waiting, failure := e.progress(content, status)
 		if failure != nil {
-			return errors.Join(failure, d.undo(ctx, e.Changes, status))
+			err := d.undo(ctx, e.Changes, status)
+			d.warnOfKeptSections(e.Changes, log)
+			return errors.Join(failure, err)
 		} else if len(waiting) == 0 {
 			return d.finish(ctx, e, status, log)
 		}
@@ -234,6 +236,16 @@ func (d domain) follow(ctx context.Context, r task.Request, log *task.Log) error
 		case <-time.After(statusInterval):
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %s; the change stays in %s, and the agent keeps trying", context.Cause(ctx), waiting[0], cephcluster.File)
+		}
+	}
+}
+
+// warnOfKeptSections names the sections that a failed edit has added and could not take back.
+func (d domain) warnOfKeptSections(changes []change, log *task.Log) {
+	content, _ := d.readFile(cephcluster.File) // undo reports a file that cannot be read
+	for _, c := range changes {
+		if c.Creates && cephcluster.Remove(content, c.Type, c.Name) != content {
+			log.Warnf("the section '%s: %s' stays in %s, and the agent keeps trying", c.Type, c.Name, cephcluster.File)
 		}
 	}
 }

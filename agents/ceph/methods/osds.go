@@ -83,7 +83,8 @@ func (d domain) stableName(parameter, path string) (string, error) {
 	if err != nil || !strings.HasPrefix(filepath.Clean(path), "/dev/") {
 		return refuse("'%s' is not a device of this node")
 	}
-	if path = filepath.Clean(path); cephcluster.IsStablePath(path) {
+	path = filepath.Clean(path)
+	if isLink := device != d.Machine.Root+path; isLink && cephcluster.IsStablePath(path) {
 		return path, nil
 	}
 	for _, pattern := range stableDirs {
@@ -94,6 +95,9 @@ func (d domain) stableName(parameter, path string) (string, error) {
 				return strings.TrimPrefix(link, d.Machine.Root), nil
 			}
 		}
+	}
+	if cephcluster.IsStablePath(path) {
+		return path, nil
 	}
 	return refuse("%s has no name below /dev/disk/by-id; give the disk a serial number, or name it by its path below /dev/disk/by-path")
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
@@ -114,12 +115,16 @@ func (s Store) createOnDisk(ctx context.Context, fsid string, o cephcluster.OSD,
 	if err := s.removeVolumes(ctx, r.UUID); err != nil {
 		return err
 	}
+	number, err := s.safeNumber(ctx, fsid, r.Number)
+	if err = errors.Join(err, s.MakeDir(s.Lib(cephcluster.OSDDaemon))); err != nil {
+		return err
+	}
 	argv, err := s.makeVolumes(ctx, fsid, o, r)
 	if err != nil {
 		return err
 	}
-	if r.Number >= 0 {
-		argv = append(argv, "--osd-id", strconv.Itoa(r.Number))
+	if number >= 0 {
+		argv = append(argv, "--osd-id", strconv.Itoa(number))
 	}
 	if o.Class != "" {
 		argv = append(argv, "--crush-device-class", o.Class)
@@ -137,9 +142,43 @@ func (s Store) createOnDisk(ctx context.Context, fsid string, o cephcluster.OSD,
 	return s.cephVolume(ctx, append([]string{"prepare", "--bluestore", "--no-systemd", "--osd-fsid", r.UUID}, argv...)...)
 }
 
+// safeNumber returns the number for a new OSD, or -1 if Ceph may choose it. When ceph-volume fails, it
+// erases every volume of the node that has the OSD's number, even one of another cluster.
+func (s Store) safeNumber(ctx context.Context, fsid string, wanted int) (int, error) {
+	volumes, err := s.volumes(ctx)
+	if err != nil {
+		return 0, err
+	}
+	foreign := map[string]Volume{}
+	for _, v := range volumes {
+		if v.Number != "" && v.Cluster != fsid {
+			foreign[v.Number] = v
+		}
+	}
+	if v, clashes := foreign[strconv.Itoa(wanted)]; clashes {
+		return 0, fmt.Errorf("%s is osd.%d of another Ceph cluster, which ceph-volume would erase after an error; take that disk out of the node first", v.path(), wanted)
+	}
+	if wanted >= 0 || len(foreign) == 0 {
+		return wanted, nil
+	}
+	osds, err := client.Query[state.OSDMap](ctx, s.Ceph, "osd dump", nil)
+	for number := 0; ; number++ {
+		_, taken := osds.OSD(number)
+		if _, clashes := foreign[strconv.Itoa(number)]; !taken && !clashes {
+			return number, err
+		}
+	}
+}
+
 func (s Store) cephVolume(ctx context.Context, args ...string) error {
 	_, err := s.Runner.Run(ctx, host.Command{Argv: append([]string{"ceph-volume", "lvm"}, args...), Foreign: true})
-	return err
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	// It prints every command that it runs. Its last line is the error.
+	text := strings.TrimSpace(err.Error())
+	last := strings.TrimLeft(text[strings.LastIndexByte(text, '\n')+1:], "-> ")
+	return fmt.Errorf("ceph-volume lvm %s: %.300s; see /var/log/ceph/ceph-volume.log", args[0], last)
 }
 
 // Devices returns the disks of a section with what each is wanted for, its data disk first.

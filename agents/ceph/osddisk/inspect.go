@@ -34,6 +34,7 @@ type Volume struct {
 	ID          string // LVM's UUID, after which ceph-volume names the encrypted mapping
 	Cluster     string // the fsid in its tags
 	OSD         string // the UUID of its OSD, from its tags or its name
+	Number      string // of its OSD, from its tags
 	Role        string // block, db or wal
 }
 
@@ -155,6 +156,8 @@ func (s Store) volumes(ctx context.Context) (all []Volume, err error) {
 				v.Cluster = value
 			case key == "ceph.osd_fsid":
 				v.OSD = value
+			case key == "ceph.osd_id":
+				v.Number = value
 			case key == "ceph.type":
 				v.Role = value
 			}
