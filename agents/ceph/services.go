@@ -30,8 +30,10 @@ func (a *Agent) createService(ctx context.Context, action plan.Action) error {
 	if err := a.Machine.Save(filepath.Join(a.Machine.Dir(d), "keyring"), key.String()); err != nil {
 		return err
 	}
-	if d.Type == cephcluster.Mgr && a.Machine.NeedsManagerWorkaround(ctx) { // this module needs the real bcrypt
-		if err := a.run(ctx, client.Command{Prefix: "mgr module disable", Args: client.Args{"module": "restful"}}); err != nil {
+	if d.Type == cephcluster.Mgr && a.Machine.NeedsManagerWorkaround(ctx) {
+		// These modules fail as bcrypt does. The manager would load them even if they are disabled.
+		if err := a.run(ctx, client.Command{Prefix: "mgr module disable", Args: client.Args{"module": "restful"}},
+			client.Command{Prefix: "config set", Args: client.Args{"who": d.String(), "name": "mgr_disabled_modules", "value": "restful,dashboard"}}); err != nil {
 			return err
 		}
 	}

@@ -78,6 +78,16 @@ const (
 	generated    = "# Written by pveagent; see etcpve-ceph(7).\n"
 )
 
+// managerPatch takes the place of bcrypt, which the manager imports just before it defines the base
+// class of its modules. Without NOTIFY_TYPES there, each start leaves a crash report for most modules.
+const managerPatch = `import ceph_module
+
+class BaseMgrModule(ceph_module.BaseMgrModule):
+    NOTIFY_TYPES = []
+
+ceph_module.BaseMgrModule = BaseMgrModule
+`
+
 // files returns the content of each file that the daemons need besides their own directories.
 func (m *Machine) files(ctx context.Context, s Setup) map[string]string {
 	files := map[string]string{}
@@ -86,7 +96,7 @@ func (m *Machine) files(ctx context.Context, s Setup) map[string]string {
 	}
 	managerSettings := ""
 	if m.NeedsManagerWorkaround(ctx) {
-		files[m.Lib(managerPython, "bcrypt.py")] = generated
+		files[m.Lib(managerPython, "bcrypt.py")] = generated + managerPatch
 		managerSettings = "[Service]\nEnvironment=PYTHONPATH=" + m.Lib(managerPython) + "\n"
 	}
 	if !m.Systemd {
@@ -152,7 +162,9 @@ func (m *Machine) SetUp(ctx context.Context, s Setup) error {
 	if err := m.systemctl(ctx, "daemon-reload"); err != nil {
 		return err
 	}
-	_ = m.systemctl(ctx, "try-restart", "ceph-crash.service") // the collector of crash reports is optional
+	// The collector of crash reports is optional. Debian leaves its directory to root, so it would post each report again and again.
+	_ = m.Own(m.Lib("crash", "posted"))
+	_ = m.systemctl(ctx, "try-restart", "ceph-crash.service")
 	return nil
 }
 
