@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
@@ -46,8 +47,14 @@ func (s Store) Create(ctx context.Context, fsid string, o cephcluster.OSD, r Rec
 	if err != nil {
 		return err
 	}
-	if osds, err = client.Query[state.OSDMap](ctx, s.Ceph, "osd dump", nil); err != nil {
+	// A failure here discards the new OSD, so an election of the monitors must not cause one.
+	output, err := s.Ceph.Run(ctx, client.Command{Prefix: "osd dump", Timeout: time.Minute})
+	if err != nil {
 		return err
+	}
+	osds = state.OSDMap{}
+	if err := json.Unmarshal(output, &osds); err != nil {
+		return fmt.Errorf("ceph osd dump: unexpected output: %w", err)
 	}
 	created, ok := osds.OSDWithUUID(r.UUID)
 	if !ok {
