@@ -41,7 +41,7 @@ func readStorages(v *view.View) (all []plan.Storage, err error) {
 	}
 	for _, sec := range document.Sections {
 		value := func(key string) string { text, _ := sec.Get(key); return text }
-		s := plan.Storage{ID: sec.ID, Type: sec.Type, External: value("monhost") != "", DataPool: value("data-pool"), FS: value("fs-name")}
+		s := plan.Storage{ID: sec.ID, Type: sec.Type, External: value("monhost") != "", Disabled: sec.IsTrue("disable"), DataPool: value("data-pool"), FS: value("fs-name")}
 		if s.Type == "rbd" {
 			s.Pool = cmp.Or(value("pool"), "rbd")
 		}

@@ -80,8 +80,8 @@ func (p *planner) createFS(s cephcluster.FS) {
 
 func (p *planner) destroyFS(s cephcluster.FS) {
 	for _, storage := range p.Storages {
-		if storage.ID != s.Storage && p.uses(storage, fsStorage(s)) {
-			p.fail("the storage %s uses the file system; remove it first", storage.ID)
+		if storage.ID != s.Storage && !storage.Disabled && p.uses(storage, fsStorage(s)) {
+			p.fail("the storage %s uses the file system; disable or remove it first", storage.ID)
 			return
 		}
 	}

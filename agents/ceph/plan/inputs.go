@@ -28,6 +28,7 @@ type Desired struct {
 type Storage struct {
 	ID, Type       string
 	External       bool // it names its own monitors
+	Disabled       bool
 	Pool, DataPool string
 	FS             string
 	LacksKey       bool // it has the agent's user name, and its keyring is missing
