@@ -28,6 +28,8 @@ func (s Store) Erase(ctx context.Context, r Record) error {
 		if err := s.clearDir(ctx, d); err != nil {
 			return err
 		}
+	} else {
+		_ = os.Remove(s.Dir(d)) // only if it is empty, as after a boot or an interrupted attempt
 	}
 	if _, noLVM := daemon.MissingPrograms()["lvcreate"]; !noLVM {
 		if err := s.eraseVolumes(ctx, r); err != nil {
@@ -72,6 +74,16 @@ func (s Store) clearDir(ctx context.Context, d cephcluster.Daemon) error {
 		if _, err := s.Exec(ctx, "umount", dir); err != nil {
 			return err
 		}
+	}
+	// The file fsid goes last, so that the next attempt still knows whose directory this is.
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if err == nil && e.Name() != "fsid" {
+			err = os.RemoveAll(filepath.Join(dir, e.Name()))
+		}
+	}
+	if err != nil {
+		return err
 	}
 	return os.RemoveAll(dir)
 }
