@@ -74,6 +74,12 @@ func (p Plugin) Activate(ctx context.Context, c *storage.Config) error {
 	if _, err := p.Run.Run(ctx, host.Command{Argv: argv}); err != nil {
 		return err
 	}
+	// mount.fuse.ceph exits with 0 when it has failed. Directories on the local disk would then block every later mount.
+	if c.Bool("fuse") {
+		if mounted, err := p.mounted(c); !mounted {
+			return cmp.Or(err, fmt.Errorf("%w: ceph-fuse has not mounted '%s', which must be empty; see /var/log/ceph", storage.ErrOffline, c.Path()))
+		}
+	}
 	return p.Plugin.Activate(ctx, c)
 }
 

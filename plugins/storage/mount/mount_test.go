@@ -74,7 +74,14 @@ func TestMountCommands(t *testing.T) {
 			c.values["path"], c.values["content"] = path, "iso"
 			script := hosttest.New(t, strings.NewReplacer("PATH", path, "TREE", tree, "PORT", port).Replace(c.want))
 			p, s := newStorage(t, c.plugin(script), false, c.values)
-			if err := p.Activate(t.Context(), s); err != nil {
+			err := p.Activate(t.Context(), s)
+			if s.Bool("fuse") { // the script mounts nothing and succeeds, as mount.fuse.ceph can
+				if entries, _ := os.ReadDir(path); !errors.Is(err, storage.ErrOffline) || len(entries) > 0 {
+					t.Errorf("got %v and the files %v, want an offline storage and an empty mount point", err, entries)
+				}
+				return
+			}
+			if err != nil {
 				t.Fatal(err)
 			}
 			if _, err := os.Stat(filepath.Join(path, "template/iso")); err != nil {
