@@ -150,9 +150,6 @@ func (n Node) RunNow(ctx context.Context, id string, line func(string)) (failure
 	for _, j := range jobs {
 		err := n.run(ctx, s, j)
 		for ; errors.Is(err, replica.ErrBusy) && ctx.Err() == nil; err = n.run(ctx, s, j) {
-			if r, _ := replica.Read(view.Dir(n.Tree), j.VMID); r.InSync() != "" && !j.IsMirrored() { // the mirror ends for a job that is due
-				return fmt.Errorf("guest %d is mirrored by a job with mode sync; use 'pvesr schedule-now %s'", j.VMID, j.ID)
-			}
 			select {
 			case <-time.After(busyPoll):
 			case <-ctx.Done():
@@ -176,7 +173,11 @@ func (n Node) run(ctx context.Context, s Scheduler, j Job) error {
 
 // runThen runs a job, and passes the result to then before it lets others work on the guest.
 func (n Node) runThen(ctx context.Context, s Scheduler, j Job, then func(context.Context, error) error) error {
-	ctx, release, err := n.Turns.Take(ctx, j.VMID)
+	take := n.TakeTurn
+	if j.IsMirrored() {
+		take = n.Turns.Take
+	}
+	ctx, release, err := take(ctx, j.VMID)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/mirror"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -42,8 +43,8 @@ type synchronizer struct {
 
 	tap     *mirror.Tap     // nil for a stopped guest
 	tapped  context.Context // ends with the tap
-	mirror  replica.Mirror
-	volumes []*volume // in the order of the tap's disks
+	mirror  replica.Mirror  // nil if the guest has none of the volumes open
+	volumes []*volume       // in the order of the tap's disks
 	spools  []spool
 	state   string
 	work    sync.WaitGroup
@@ -66,7 +67,7 @@ func (n Node) runSynchronously(ctx context.Context, j Job) error {
 			return err
 		}
 		var cause error
-		if err == nil {
+		if err == nil && y.mirror != nil {
 			cause = y.follow(ctx)
 		}
 		if err = errors.Join(err, y.end(context.WithoutCancel(ctx))); cause != nil {
@@ -84,7 +85,7 @@ func (y *synchronizer) catchUp(ctx context.Context, j Job, now int64, say Say) (
 	for round := 0; err == nil && round < maxRounds; round++ {
 		began := time.Now()
 		done, err = y.node.sync(ctx, j, began.Unix(), say)
-		if sent += done.Sent; !running || time.Since(began) < quickRun {
+		if sent += done.Sent; !running || time.Since(began) < quickRun || round > 0 && done.Sent < smallSpool {
 			break
 		}
 	}
@@ -201,7 +202,7 @@ func (y *synchronizer) commit(ctx context.Context, s *source, c *replica.Copy) e
 
 // markInSync is done by the source, so that it cannot come after the source has marked the copy stale.
 func (y *synchronizer) markInSync(ctx context.Context) error {
-	if y.tap != nil {
+	if y.mirror != nil {
 		if err := y.tap.Promise(); err != nil {
 			return err
 		}
@@ -222,7 +223,7 @@ func (y *synchronizer) markInSync(ctx context.Context) error {
 // follow watches the mirror, and returns why it has failed; nil if it was asked to end.
 func (y *synchronizer) follow(ctx context.Context) error {
 	y.work.Go(func() {
-		for trimmed := time.Now(); y.mirror != nil; {
+		for trimmed := time.Now(); ; {
 			select {
 			case <-time.After(checkPoll):
 			case <-y.tapped.Done():
@@ -286,6 +287,28 @@ func (n Node) endMirror(ctx context.Context, guest job.Job, orphans map[string]i
 		return fmt.Errorf("cannot end the mirror of %s: %w", guest.Name(), err)
 	}
 	return n.store(guest.VMID).Remove(mirrorFile)
+}
+
+// isMirroring reports whether a guest's mirror has caught up. It then keeps the guest's turn until it is ended.
+func (n Node) isMirroring(vmid uint32) bool {
+	if !n.has(vmid, mirrorFile) {
+		return false
+	}
+	r, _ := replica.Read(view.Dir(n.Tree), vmid) // the run reports a record that cannot be read
+	return r.InSync() != ""
+}
+
+// TakeTurn begins a run as Turns.Take does, but suspends the guest's mirror for it.
+func (n Node) TakeTurn(ctx context.Context, vmid uint32) (_ context.Context, release func(), err error) {
+	if n.isMirroring(vmid) {
+		return n.Turns.Preempt(ctx, vmid)
+	}
+	return n.Turns.Take(ctx, vmid)
+}
+
+// IsBusy reports whether TakeTurn would fail now.
+func (n Node) IsBusy(vmid uint32) bool {
+	return n.Turns.IsPaused(vmid) || n.Turns.IsBusy(vmid) && !n.isMirroring(vmid)
 }
 
 // endOrphanedMirror ends a mirror that nobody answers any more. Nobody else may be replicating the guest.

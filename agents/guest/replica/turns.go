@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -69,20 +70,24 @@ func (t Turns) Pause(ctx context.Context, vmid uint32) (resume func(), err error
 	if err != nil {
 		return func() {}, err
 	}
-	resume = sync.OnceFunc(f.release)
+	return sync.OnceFunc(f.release), f.endRun(ctx)
+}
+
+// endRun asks the run of the guest to give way, and waits until it has.
+func (f turnFile) endRun(ctx context.Context) error {
 	if err := f.lock(wanted, unix.F_RDLCK); err != nil {
-		return resume, err
+		return err
 	}
 	for late := time.After(yieldWait); f.isLocked(running); {
 		select {
 		case <-time.After(turnPoll):
 		case <-late:
-			return resume, fmt.Errorf("the replication run of guest %d has not ended within %s", vmid, yieldWait)
+			return fmt.Errorf("the replication run of guest %d has not ended within %s", f.vmid, yieldWait)
 		case <-ctx.Done():
-			return resume, ctx.Err()
+			return ctx.Err()
 		}
 	}
-	return resume, nil
+	return nil
 }
 
 // Take begins a run, or fails with ErrBusy. The context ends with the cause ErrBusy when somebody
@@ -92,7 +97,26 @@ func (t Turns) Take(ctx context.Context, vmid uint32) (_ context.Context, releas
 	if err != nil {
 		return nil, nil, err
 	}
-	if f.lock(running, unix.F_WRLCK) != nil || f.isLocked(wanted) {
+	return f.beginRun(ctx)
+}
+
+// Preempt is Take for a run that first ends the one in progress, which cannot begin again in between.
+func (t Turns) Preempt(ctx context.Context, vmid uint32) (_ context.Context, release func(), err error) {
+	f, err := t.open(vmid)
+	if err != nil {
+		return nil, nil, err
+	}
+	for f.lock(running, unix.F_WRLCK) != nil {
+		if err := f.endRun(ctx); err != nil {
+			f.release()
+			return nil, nil, err
+		}
+	}
+	return f.beginRun(ctx)
+}
+
+func (f turnFile) beginRun(ctx context.Context) (_ context.Context, release func(), err error) {
+	if f.lock(running, unix.F_WRLCK) != nil || f.lock(wanted, unix.F_UNLCK) != nil || f.isLocked(wanted) {
 		f.release()
 		return nil, nil, ErrBusy
 	}
@@ -134,12 +158,16 @@ func (t Turns) Seize(ctx context.Context, vmid uint32) (release func(), err erro
 }
 
 // IsBusy reports whether Take would fail now. It creates nothing.
-func (t Turns) IsBusy(vmid uint32) bool {
+func (t Turns) IsBusy(vmid uint32) bool { return t.isLocked(vmid, wanted, running) }
+
+// IsPaused reports whether Preempt would fail now.
+func (t Turns) IsPaused(vmid uint32) bool { return t.isLocked(vmid, wanted) }
+
+func (t Turns) isLocked(vmid uint32, anyOf ...int64) bool {
 	file, err := os.Open(filepath.Join(string(t), "replication.lock"))
 	if err != nil {
 		return false
 	}
 	defer file.Close()
-	f := turnFile{file, vmid}
-	return f.isLocked(wanted) || f.isLocked(running)
+	return slices.ContainsFunc(anyOf, turnFile{file, vmid}.isLocked)
 }

@@ -159,7 +159,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 		if g.Node != n.Name {
 			continue
 		}
-		s.States[g.VMID], s.Taken[g.VMID] = g.Pair.state(n.Name), n.Turns.IsBusy(g.VMID)
+		s.States[g.VMID], s.Taken[g.VMID] = g.Pair.state(n.Name), n.IsBusy(g.VMID)
 		if g.Record.IsStandby() {
 			s.Running[g.VMID], _ = n.Guest(g.Kind, g.VMID).Guest.Running(ctx, g.VMID) // the guest's own agent reports an error
 		}

@@ -62,7 +62,7 @@ const busyWait = 10 * time.Minute
 
 func (s side) runWhenFree(ctx context.Context, j replica.RemoteJob) (failure error) {
 	_, err := pollUntil(ctx, busyWait, func() (bool, error) {
-		if failure = replica.ErrBusy; !s.node.Turns.IsBusy(s.VMID) {
+		if failure = replica.ErrBusy; !s.node.IsBusy(s.VMID) {
 			failure = s.run(ctx, j, func(line string) { s.say("%s", line) })
 		}
 		return !errors.Is(failure, replica.ErrBusy), nil

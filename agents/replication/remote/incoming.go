@@ -273,7 +273,7 @@ func (v *visit) showLatest(ctx context.Context) error {
 
 // sendRun sends the changes of the live guest, and gives way to other work on it.
 func (v *visit) sendRun(ctx context.Context) error {
-	ctx, release, err := v.node.Turns.Take(ctx, v.VMID)
+	ctx, release, err := v.node.TakeTurn(ctx, v.VMID)
 	if err != nil {
 		return err
 	}

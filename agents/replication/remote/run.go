@@ -112,7 +112,7 @@ func describeRoles(j replica.RemoteJob, own, other role) string {
 
 // takingTurn calls do with a context that ends when somebody else needs the guest.
 func (s side) takingTurn(ctx context.Context, do func(context.Context) error) error {
-	turn, release, err := s.node.Turns.Take(ctx, s.VMID)
+	turn, release, err := s.node.TakeTurn(ctx, s.VMID)
 	if err != nil {
 		return err
 	}
