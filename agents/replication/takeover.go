@@ -99,7 +99,7 @@ func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages
 			keepSources(r, own)
 			r.Keep(r.Node, slices.DeleteFunc(slices.Sorted(maps.Keys(job.VolumesOf(c))), func(v string) bool { return !holding.IsLocal(v, storages) })...)
 		}
-		k.protectNewerCopies(r, own.DataTime())
+		r.ProtectNewerCopies(k.node.Name, own.DataTime())
 		return k.checkOwner()
 	})
 	return err
@@ -111,16 +111,6 @@ func keepSources(r *replica.Record, own replica.Copy) {
 	for _, key := range slices.Sorted(maps.Keys(own.Disks)) {
 		if source := own.Disks[key].Source; source != "" && !isCloudInit(source) {
 			r.Keep(r.Node, source)
-		}
-	}
-}
-
-// protectNewerCopies keeps the next runs from overwriting the copies that are newer than a time.
-func (k *keeper) protectNewerCopies(r *replica.Record, since int64) {
-	for node, c := range r.Copies {
-		if node != k.node.Name && (c.InSync || c.Time > since) {
-			c.Diverged, c.InSync, c.Time = true, false, c.DataTime()
-			r.Copies[node] = c
 		}
 	}
 }
@@ -224,7 +214,7 @@ func (k *keeper) adopt(ctx context.Context, c *guest.Config, storages *section.D
 			since = time.Now().Unix()
 		}
 		r.Spare(k.node.Name, job.VolumesOf(c))
-		k.protectNewerCopies(r, since)
+		r.ProtectNewerCopies(k.node.Name, since)
 		r.Node, r.Departure = k.node.Name, nil
 		return k.checkOwner()
 	})

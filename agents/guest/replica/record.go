@@ -155,6 +155,16 @@ func (r *Record) Spare(node string, live map[string]bool) {
 	r.Copies[node] = Copy{Obsolete: slices.DeleteFunc(c.Obsolete, isLive)}
 }
 
+// ProtectNewerCopies keeps the runs of a guest's new node from overwriting the copies that are newer than a time.
+func (r *Record) ProtectNewerCopies(live string, since int64) {
+	for node, c := range r.Copies {
+		if node != live && (c.InSync || c.Time > since) {
+			c.Diverged, c.InSync, c.Time = true, false, c.DataTime()
+			r.Copies[node] = c
+		}
+	}
+}
+
 // IsLiveOn reports whether a guest may run with the volumes that a node has.
 func (r Record) IsLiveOn(node string) bool {
 	return r.Node == "" || r.Node == node && !r.Copies[node].IsComplete()

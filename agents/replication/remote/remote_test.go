@@ -215,6 +215,28 @@ func TestFailbackKeepsTheSettingsAndSnapshotsThatStillHold(t *testing.T) {
 	}
 }
 
+// HA may have moved the standby's file away from n2, which had fetched the other cluster's changes.
+func TestAForcedFailbackProtectsNewerCopies(t *testing.T) {
+	s := newSide(t, map[string]string{"nodes/n1/qemu-server/100.conf": "lock: migrate\n"})
+	volume, err := s.Catalog.Alloc(t.Context(), "disks", storage.Request{VMID: 100, Bytes: 1 << 20, Format: "raw"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = replica.Update(t.Context(), s.Tree, 100, func(r *replica.Record) error {
+		r.Node = replica.Remote
+		for node, age := range map[string]int64{"n1": 20, "n2": 10, "n3": 30} {
+			r.Copies[node] = replica.Copy{Job: "100-0", Time: 100 - age, Disks: map[string]replica.Disk{"scsi0": {Volume: volume.String(), Line: volume.String()}}}
+		}
+		return nil
+	})
+	if err = errors.Join(err, s.promote(t.Context(), "forced failback", true)); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := s.record(); err != nil || !r.IsLiveOn("n1") || !r.Copies["n2"].Diverged || r.Copies["n3"].Diverged {
+		t.Errorf("got %+v, %v; want the guest live on n1, and only the copy on n2 diverged", r, err)
+	}
+}
+
 // The remote of these jobs does not exist, so each question fails at once.
 func TestAStartWaitsForTheOtherCluster(t *testing.T) {
 	long := time.Now().Add(-time.Hour)

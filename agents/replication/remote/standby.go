@@ -186,6 +186,7 @@ func (s side) promote(ctx context.Context, how string, forced bool) error {
 			return err
 		}
 		if _, err := replica.Update(ctx, s.Tree, s.VMID, func(r *replica.Record) error {
+			r.ProtectNewerCopies(s.Node, own.Time)
 			r.Node, r.Copies[s.Node] = s.Node, r.Copies[s.Node].Abandoned(inUse)
 			return nil
 		}); err != nil {
