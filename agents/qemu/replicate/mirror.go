@@ -183,9 +183,25 @@ func EndMirror(ctx context.Context, j job.Job, orphans map[string]int64) error {
 		defer stop()
 	}
 	jobs := blockjob.Set{Prefix: mirrorPrefix, Talk: (&node.Line{Node: vm, VMID: j.VMID}).Command}
-	if err := jobs.Cancel(ctx); err != nil {
+	if err := endJobs(ctx, jobs); err != nil {
 		return err
 	}
 	refusals, err := jobs.Close(ctx)
 	return errors.Join(append(refusals, err)...)
+}
+
+// endJobs lets each mirror job finish the writes that are under way, and dismisses it. A forced cancel,
+// which is also any cancel before the job is ready, corrupts the heap of QEMU 7.2 if it meets such a write.
+func endJobs(ctx context.Context, jobs blockjob.Set) error {
+	asked := map[string]bool{}
+	err := jobs.Await(ctx, func(p blockjob.Progress) (bool, error) {
+		if !asked[p.ID] && (p.Status == "ready" || p.Status == "standby") {
+			asked[p.ID] = jobs.Talk(ctx, "block-job-cancel", map[string]any{"device": p.ID}, nil) == nil
+		}
+		return p.Status == "concluded", nil
+	}, nil)
+	if err != nil {
+		return err
+	}
+	return jobs.Cancel(ctx)
 }
