@@ -146,7 +146,27 @@ func (s Store) createOnDisk(ctx context.Context, fsid string, o cephcluster.OSD,
 	if err := s.Save(s.Lib("bootstrap-osd", "ceph.keyring"), key.String()); err != nil {
 		return err
 	}
-	return s.cephVolume(ctx, append([]string{"prepare", "--bluestore", "--no-systemd", "--osd-fsid", r.UUID}, argv...)...)
+	return s.prepare(ctx, r.UUID, argv)
+}
+
+// prepare runs ceph-volume. If that fails, it removes the directory that it has left, which
+// would pass for a daemon of this node when another node gets the number.
+func (s Store) prepare(ctx context.Context, uuid string, options []string) error {
+	before, err := s.List(ctx)
+	if err != nil {
+		return err
+	}
+	failure := s.cephVolume(ctx, append([]string{"prepare", "--bluestore", "--no-systemd", "--osd-fsid", uuid}, options...)...)
+	if failure == nil {
+		return nil
+	}
+	after, err := s.List(ctx)
+	for d, local := range after {
+		if _, existed := before[d]; !existed && !local.Running && d.Type == cephcluster.OSDDaemon {
+			err = errors.Join(err, s.clearDir(ctx, d))
+		}
+	}
+	return errors.Join(failure, err)
 }
 
 // safeNumber returns the number for a new OSD, or -1 if Ceph may choose it. When ceph-volume fails, it

@@ -70,7 +70,8 @@ func (s Store) clearDir(ctx context.Context, d cephcluster.Daemon) error {
 		return err
 	}
 	var own, parent unix.Stat_t
-	if unix.Stat(dir, &own) == nil && unix.Stat(filepath.Dir(dir), &parent) == nil && own.Dev != parent.Dev {
+	// Each run of ceph-volume mounts another tmpfs.
+	for unix.Stat(dir, &own) == nil && unix.Stat(filepath.Dir(dir), &parent) == nil && own.Dev != parent.Dev {
 		if _, err := s.Exec(ctx, "umount", dir); err != nil {
 			return err
 		}
