@@ -30,6 +30,8 @@ func TestEffectsOfFormsInTheBrowser(t *testing.T) {
 	v.part("daily jobs", (*visitor).doesDailyJobs)
 	v.part("backup job", (*visitor).backsUpWhatIsListed)
 	v.part("transaction", (*visitor).collectsEdits)
+	v.part("transaction of other files", (*visitor).collectsOtherFiles)
+	v.part("mapped device", (*visitor).passesMappingThrough)
 	v.part("trash", (*visitor).restoresFromTrash)
 	v.part("search", (*visitor).findsAddresses)
 	v.part("upload", (*visitor).keepsAnUpload)
@@ -146,6 +148,36 @@ func (v *visitor) collectsEdits() {
 	v.until(`/More memory[^]*\+memory: 32[^]*\+memory: 48/.test(all(".history li")[0]?.innerText)`)
 	v.does("Undo this change", "?What would happen?", "Undo this change", ".")
 	v.await("the undo", isAsBefore)
+}
+
+// collectsOtherFiles saves a section, a firewall option and a datacenter option together.
+func (v *visitor) collectsOtherFiles() {
+	edits := []formEdit{
+		{"#/highAvailability|vm:110: Edit", "max_restart=4", "ha/resources.cfg", "restart 3", "restart 4"},
+		{"#/permissions/realms|@corp", "port=636", "domains.cfg", "dc=example\n", "dc=example\n\tport 636\n"},
+		{"#/guest/110/firewall|Options: Edit", "policy_in=REJECT", "firewall/110.fw", "policy_in: DROP", "policy_in: REJECT"},
+		{"#/settings|Options: Edit", "max_workers=", "datacenter.cfg", "max_workers: 3\n", ""},
+	}
+	before := map[string]string{}
+	for _, e := range edits {
+		before[e.file] = v.read(e.file)
+		v.does(append(strings.Split(e.open, "|"), e.change, "Add to transaction", ".")...)
+		if got := v.read(e.file); got != before[e.file] || !strings.Contains(got, e.old) {
+			v.Fatalf("%s before the transaction is saved:\n%s\nwant %q in it, and no change", e.file, got, e.old)
+		}
+	}
+	v.does("Files with unsaved edits: 4", "Review and save", "?What would happen?", "Save all", ".")
+	for _, e := range edits {
+		if got, want := v.read(e.file), strings.Replace(before[e.file], e.old, e.now, 1); got != want {
+			v.Errorf("%s:\n%s\nwant:\n%s", e.file, got, want)
+		}
+	}
+}
+
+func (v *visitor) passesMappingThrough() {
+	v.does("#/mappings", "USB devices: Add", "id=stick", "map.node=n1", "map.id=1234:5678", "Add", ".")
+	v.does("#/guest/110/hardware", "Add", "USB device", "usb0.mapping=stick", "Add", ".")
+	v.saved(editedVM, "usb0: mapping=stick\n")
 }
 
 func (v *visitor) restoresFromTrash() {
