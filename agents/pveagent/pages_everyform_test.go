@@ -27,7 +27,7 @@ func TestEveryEditForm(t *testing.T) {
 	v := newVisitor(t, "lxc-start", "qemu-system-x86_64", "busybox")
 	v.visitEverything()
 	var forms []stop
-	v.explore(func(s stop) {
+	v.explore(os.Getenv("ROUTES"), func(s stop) {
 		if s.IsEdit {
 			forms = append(forms, s)
 		}

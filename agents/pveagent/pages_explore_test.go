@@ -86,9 +86,9 @@ func (v *visitor) reach(path []string) bool {
 }
 
 // explore presses every button of every view and of the dialogs that open, and calls visit at each
-// stop. Nothing is changed by that. ROUTES limits the views, as a regular expression.
-func (v *visitor) explore(visit func(stop)) {
-	wanted := regexp.MustCompile(os.Getenv("ROUTES"))
+// stop. Nothing is changed by that. A regular expression limits the views.
+func (v *visitor) explore(views string, visit func(stop)) {
+	wanted := regexp.MustCompile(views)
 	routes := slices.Concat(startRoutes[:]...)
 	for i := 0; i < len(routes); i++ {
 		isStart, path := i < len(startRoutes[0]), []string{routes[i]}

@@ -16,7 +16,9 @@ import (
 var (
 	// formless matches the methods for which the pages have no form.
 	formless = regexp.MustCompile(`^GET |/agent|proxy$|shell$|/status/(st|re|s[hu])|bulk-action|all$|/etcpve/|/ticket$|/openid/|vncticket|` +
-		`remote.migrate|mtunnel|/ha/groups|/execute$|/sendkey$|/unlink$|/upload$|/subscription$|/sdn/lock$|/sdn$|/sdn/rollback|/ceph`)
+		`remote.migrate|mtunnel|/ha/groups|/execute$|/sendkey$|/unlink$|/upload$|/subscription$|/sdn/lock$|/sdn$|/sdn/rollback`)
+	// withForm matches those of them that have one after all.
+	withForm = regexp.MustCompile(`^(POST|PUT|DELETE) /etcpve/(replication/(remotes|jobs|guests)|.*/osd/)`)
 	placeholder = regexp.MustCompile(`\{\d\}`)
 )
 
@@ -28,7 +30,7 @@ func TestLanguagesAreComplete(t *testing.T) {
 	unlabelled := map[string]bool{}
 	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
-		if !formless.MatchString(m.At) {
+		if !formless.MatchString(m.At) || withForm.MatchString(m.At) {
 			collectHelp(m.Keys, english["help"])
 			collectUnlabelled(m.Keys, english, unlabelled)
 		}

@@ -20,6 +20,16 @@ func (v *visitor) onNode(node int, command string) {
 	v.must(err)
 }
 
+// prints waits until a shell command on a node prints something that matches a pattern, and returns that output.
+func (v *visitor) prints(node int, command, pattern string) (out string) {
+	v.Helper()
+	v.await(fmt.Sprintf("%q from %s", pattern, command), func() bool {
+		out, _ = v.lab.Exec(node, command)
+		return regexp.MustCompile(pattern).MatchString(out)
+	})
+	return strings.TrimSpace(out)
+}
+
 // preparesDisk gives a loop device a partition table, and wipes it.
 func (v *visitor) preparesDisk() {
 	file := v.dir + "/disk"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -21,21 +22,29 @@ func TestTour(t *testing.T) {
 	}
 	v := newVisitor(t, "lxc-start", "qemu-system-x86_64", "busybox")
 	v.visitEverything()
-	for _, language := range []string{"en", "de", "zh"} {
-		v.part(language, func(v *visitor) { v.tours(language) })
-	}
+	v.toursInAllLanguages(os.Getenv("ROUTES"))
 }
 
-func (v *visitor) tours(language string) {
+// toursInAllLanguages checks the views that match a regular expression, and leaves the page in English.
+func (v *visitor) toursInAllLanguages(views string) {
+	dir := cmp.Or(os.Getenv("TOUR"), v.TempDir())
+	for _, language := range []string{"en", "de", "zh"} {
+		v.part(language, func(v *visitor) { v.tours(language, views, dir) })
+	}
+	v.script(`localStorage.language = "en"`)
+	v.do(browser.Reload())
+}
+
+func (v *visitor) tours(language, views, dir string) {
 	v.loadExplorer(language)
 	v.runFile("../web/vendor/axe-core/axe.min.js")
 	v.do(browser.EmulateViewport(1440, 900))
 	seen, stops := map[string]bool{}, 0
-	v.explore(func(s stop) {
+	v.explore(views, func(s stop) {
 		if !s.IsMenu && (s.Shape == "" || !seen[s.Shape]) {
 			seen[s.Shape] = true
 			stops++
-			v.inspects(s, filepath.Join(os.Getenv("TOUR"), language))
+			v.inspects(s, filepath.Join(dir, language))
 		}
 	})
 	v.Logf("%d views and dialogs", stops)

@@ -120,6 +120,12 @@ export function useStore<T>(part: (s: State) => T): T {
 
 export const isGuest = (r: Resource) => r.type === "qemu" || r.type === "lxc";
 export const nameOf = (r: Resource) => (isGuest(r) ? `${r.vmid} ${r.name ?? ""}`.trim() : (r.storage ?? r.pool ?? r.node));
+export const guestOf = (vmid: unknown) => state.resources?.find((r) => r.vmid === Number.parseInt(String(vmid), 10));
+/** The VMID with the guest's name, if the user may see that guest. */
+export function guestName(vmid: unknown): string {
+	const g = guestOf(vmid);
+	return g ? nameOf(g) : String(vmid);
+}
 export const tagsOf = (r: Resource) => r.tags?.split(/[;, ]+/).filter(Boolean) ?? [];
 export const onlineNodes = () => state.resources?.filter((r) => r.type === "node" && r.status === "online").map((r) => r.node) ?? [];
 

@@ -4,7 +4,7 @@ import { createContext } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
 import { ask, fill, type Property, type Values } from "../api";
 import { bytes } from "../numbers";
-import { isGuest, nameOf, type Resource, serviceID, useStore } from "../store";
+import { isGuest, nameOf, type Resource, serviceID, snapshot, useStore } from "../store";
 import { t, valueName, word } from "../texts";
 
 export type Choice = { value: string; text: string };
@@ -21,6 +21,8 @@ export const named = (name: string, values: string): Choice[] => values.split(" 
 export const listOf = (value = "") => value.split(/[,; ]+/).filter(Boolean);
 
 const guests = (all: Resource[], value: (g: Resource) => string) => all.filter(isGuest).map((g) => ({ value: value(g), text: nameOf(g) }));
+/** The guests that can run, by their VMID. */
+export const guestChoices = () => guests(snapshot().resources?.filter((r) => !r.template) ?? [], (g) => String(g.vmid));
 const nodes = (all: Resource[]) => all.filter((r) => r.type === "node").map((r) => choice(r.node));
 
 /** The storages that fit a subject, each once, with their free space. */

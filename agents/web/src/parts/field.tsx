@@ -36,7 +36,7 @@ export type FieldProps = {
 	isPlaced?: (name: string) => boolean;
 };
 
-export const isSecret = (name: string) => /password|secret|^(client-key|eab-hmac-key|encryption-key|keyring|token|key|data)$/.test(name);
+export const isSecret = (name: string) => /password|secret|^(client-key|eab-hmac-key|encryption-key|keyring|token|key|data|target-endpoint)$/.test(name);
 /** Fields whose description adds nothing to their label, or is about the encoded value. */
 const obvious = /^(node|vmid|newid|comments?|description|sshkeys|expire|enable|disable|firstname|lastname|email|users|groups|roles|tokens)$/;
 const isLong = (name: string) => /^(description|notes|ssh-public-keys|sshkeys|certificates|key|keyring|data|body)$/.test(name);

@@ -20,6 +20,8 @@ export type Form = {
 	title: string;
 	/** The method as its table names it: "POST /nodes/{node}/vzdump". */
 	method: string;
+	/** The manual page about it, if that is not the one of its area of the API. */
+	manual?: string;
 	/** The names in the method's path. Those that are missing come from fields. */
 	of?: Names;
 	/** The fields that show at once. The others can be unfolded, unless brief is set. */
@@ -234,7 +236,7 @@ function FormDialog({ form, rules: all, close }: { form: Form; rules: Properties
 	const wide = form.wide ?? (!form.brief || first.length > 3 || first.some((name) => Object.keys(keysOf(rules, name)).length > 1));
 	const collect = form.collect && { name: t("collect"), off: busy || diff.length === 0, act: () => attempt(async () => form.collect?.(changed)) };
 	return (
-		<Dialog title={form.title} close={close} wide={wide} manual={manuals[scope ?? ""]} filled={diff.length > 0 || undefined}>
+		<Dialog title={form.title} close={close} wide={wide} manual={form.manual ?? manuals[scope ?? ""]} filled={diff.length > 0 || undefined}>
 			<DialogForm
 				verb={form.verb ?? t("save")}
 				bad={form.bad}

@@ -20,6 +20,8 @@ const viewOfFile: [RegExp, string][] = [
 	[/^storage\.cfg$/, "storages"],
 	[/^jobs\.cfg$/, "backupJobs"],
 	[/^replication\.cfg$/, "replication"],
+	[/^remote-replication\.cfg$/, "replication/otherClusters"],
+	[/^ceph[./]/, "ceph"],
 	[/^ha\//, "highAvailability"],
 	[/^sdn\//, "sdn"],
 	[/^gitops\.cfg$/, "git"],
@@ -32,7 +34,7 @@ export function subjectOf(path: string, resources: Resource[] = []): { name: str
 	const g = vmid && resources.find((r) => r.vmid === vmid);
 	if (g) return { name: nameOf(g), href: link("guest", vmid, path.endsWith(".fw") ? "firewall" : "summary") };
 	const view = viewOfFile.find(([files]) => files.test(path))?.[1];
-	return { name: path, href: view ? link(view) : link("file", ...path.split("/")) };
+	return { name: path, href: view ? link(...view.split("/")) : link("file", ...path.split("/")) };
 }
 
 export function Complaints({ of = [], mild }: { of?: Complaint[]; mild?: boolean }) {

@@ -2,8 +2,9 @@
 
 import { ask, at } from "../api";
 import { ago, span } from "../numbers";
-import { choice } from "../parts/choices";
+import { choice, guestChoices, named } from "../parts/choices";
 import { textOf } from "../parts/codec";
+import { Radios } from "../parts/controls";
 import { showPanel } from "../parts/dialog";
 import { isOn } from "../parts/field";
 import { type Editor, Part, Setting, Settings } from "../parts/form";
@@ -11,40 +12,40 @@ import { useLoad, useResult } from "../parts/load";
 import { LogView } from "../parts/log";
 import { Register, type Row } from "../parts/register";
 import { NextRuns } from "../parts/schedule";
+import { Sections } from "../parts/sections";
 import { run } from "../parts/task";
 import { may } from "../rights";
-import { isGuest, nameOf, onlineNodes, type Resource, snapshot, useStore } from "../store";
+import { guestName, guestOf, onlineNodes, type Resource, snapshot, useStore } from "../store";
 import { labelOf, t, valueName } from "../texts";
-
-const guestOf = (vmid: unknown) => snapshot().resources?.find((r) => r.vmid === Number.parseInt(textOf(vmid), 10));
-
-function guestName(vmid: unknown): string {
-	const g = guestOf(vmid);
-	return g ? nameOf(g) : textOf(vmid);
-}
+import { RemoteReplication } from "./remote-replication";
 
 function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 	const jobs = useLoad<Row[]>(before.id ? "" : "/cluster/replication").data;
-	const guests = snapshot().resources?.filter((r) => isGuest(r) && !r.template) ?? [];
+	const isSync = values.mode === "sync";
 	const nodes = snapshot().resources?.filter((r) => r.type === "node" && r.node !== guestOf(values.id ?? vmid)?.node) ?? [];
 	const freeID = (guest: unknown) =>
 		`${guest}-${Math.max(-1, ...(jobs ?? []).filter((j) => String(j.guest) === String(guest)).map((j) => Number(j.jobnum))) + 1}`;
 	return (
 		<Part>
 			{!before.id && !vmid && (
-				<Setting
-					name="guest"
-					rule={{}}
-					required
-					choices={guests.map((g) => ({ value: String(g.vmid), text: nameOf(g) }))}
-					set={(guest) => set({ guest, id: freeID(guest), target: "" })}
-				/>
+				<Setting name="guest" rule={{}} required choices={guestChoices()} set={(guest) => set({ guest, id: freeID(guest), target: "" })} />
 			)}
 			<Setting name="target" help="" choices={nodes.map((n) => choice(n.node))} set={(target) => set({ target, id: values.id ?? freeID(vmid) })} />
+			{(isSync || guestOf(values.id ?? vmid)?.type !== "lxc") && (
+				<Setting
+					name="mode"
+					control={Radios}
+					choices={named("mode", "async sync")}
+					set={(mode) => set(mode === "sync" ? { mode, keep: "" } : { mode })}
+					help={t(isSync ? "syncHelp" : "asyncHelp")}
+					long
+				/>
+			)}
 			<div class="field">
-				<Setting name="schedule" />
+				<Setting name="schedule" help="" />
 				<NextRuns {...values} />
 			</div>
+			{!isSync && <Setting name="keep" label={t("olderStates")} />}
 			<Settings names="target-storage max-age rate comment disable" />
 		</Part>
 	);
@@ -53,12 +54,32 @@ function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 function LastRun({ state: s }: { state?: Row }) {
 	if (!s) return <span class="state warn">{t("unknown")}</span>;
 	if (s.error) return <span class="state bad">{textOf(s.error)}</span>;
+	if (s.in_sync) return <span class="state good">{t("inSync")}</span>;
 	if (s.pid) return <span class="state busy">{t("isRunning")}</span>;
-	return s.last_sync ? <span class="state good">{`${ago(Number(s.last_sync))} (${span(Math.max(1, Number(s.duration ?? 0)))})`}</span> : t("never");
+	if (!s.last_sync) return t("never");
+	if (s.in_sync === 0 && guestOf(s.guest)?.status === "running") return <span class="state warn">{t("notInSync", ago(Number(s.last_sync)))}</span>;
+	return <span class="state good">{`${ago(Number(s.last_sync))} (${span(Math.max(1, Number(s.duration ?? 0)))})`}</span>;
 }
 
-/** All jobs, those of a guest, or those from and to a node. */
-export function Replication({ of }: { of?: Resource }) {
+/** The states that one copy keeps, each with the command that makes a new guest of it. */
+const States = ({ copy }: { copy: Row }) => (
+	<>
+		<Register
+			name="keptStates"
+			at={at`/etcpve/replicas/${textOf(copy.guest)}`}
+			id="state"
+			rows={(all: Row[]) => all.filter((s) => s.node === copy.node)}
+			columns={["time", "state", "disks"]}
+			cells={{ state: (s) => (s.damaged ? <span class="state warn">{t("mayBeDamaged", textOf(s.state))}</span> : textOf(s.state)) }}
+			form={{ labels: { state: t("name") } }}
+		/>
+		<p>{t("restoreStateHelp", textOf(copy.node))}</p>
+		<code class="text">{`pvesr restore ${copy.guest} NAME NEW-VMID`}</code>
+	</>
+);
+
+/** All jobs within the cluster, those of a guest, or those from and to a node. */
+export function LocalReplication({ of }: { of?: Resource }) {
 	const vmid = of?.vmid;
 	const turn = useStore((s) => s.answered);
 	const read = (node: string) => ask<Row[]>("GET", at`/nodes/${node}/replication`, { guest: vmid }).catch(() => []); // its jobs show as unknown
@@ -66,6 +87,7 @@ export function Replication({ of }: { of?: Resource }) {
 	const stateOf = (job: Row) => states?.find((s) => s.id === job.id);
 	const fits = (guest: unknown, node: unknown) => !of || (vmid ? Number(guest) === vmid : node === of.node || guestOf(guest)?.node === of.node);
 	const describe = (job: Row) => `${guestName(job.guest)} → ${job.target}`;
+	const copyName = (c: Row) => `${guestName(c.guest)} ${t("onNode", textOf(c.node))}`;
 	const path = (job: Row) => at`/nodes/${guestOf(job.guest)?.node ?? "localhost"}/replication/${textOf(job.id)}`;
 	return (
 		<>
@@ -101,14 +123,24 @@ export function Replication({ of }: { of?: Resource }) {
 				rows={(all: Row[]) => all.filter((c) => fits(c.guest, c.node)).map((c) => ({ ...c, id: `${c.guest} ${c.node}` }))}
 				columns={["guest", "age", "state", "ha", "notes"]}
 				cells={{
-					guest: (c) => <b>{`${guestName(c.guest)} ${t("onNode", textOf(c.node))}`}</b>,
-					age: (c) => (c.age === undefined ? valueName("copy", textOf(c.state)) : span(Math.max(1, Number(c.age)))),
+					guest: (c) => <b>{copyName(c)}</b>,
+					age: (c) => (c.in_sync ? t("inSync") : c.age === undefined ? valueName("copy", textOf(c.state)) : span(Math.max(1, Number(c.age)))),
 					state: (c) => <span class={`state ${/^(live|complete)$/.test(textOf(c.state)) ? "good" : "warn"}`}>{valueName("copy", textOf(c.state))}</span>,
 					ha: (c) => c.ha !== undefined && t(c.ha ? "yes" : "no"),
 					notes: (c) => [c.takeover, c.omitted, c.kept].filter(Boolean).join("; "),
 				}}
 				form={{ labels: { ha: t("usableByHA"), age: labelOf("age") } }}
+				actions={(c) => [c.age !== undefined && { name: t("keptStates"), act: () => showPanel(copyName(c), <States copy={c} />) }]}
 			/>
 		</>
 	);
 }
+
+export const GuestReplication = ({ of }: { of: Resource }) => (
+	<>
+		<LocalReplication of={of} />
+		<RemoteReplication vmid={of.vmid} />
+	</>
+);
+
+export const Replication = () => <Sections at="replication" of={{ withinCluster: LocalReplication, otherClusters: RemoteReplication }} />;
