@@ -22,7 +22,7 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 			"enable":         schema.Integer().Min(0).Else(0).Help("Enable the firewall at this level. Nothing is filtered unless it is also enabled for the cluster."),
 			"policy_in":      policy().Else("DROP").Help("Action for incoming packets that match no rule."),
 			"policy_out":     policy().Else("ACCEPT").Help("Action for outgoing packets that match no rule."),
-			"policy_forward": schema.Choice("ACCEPT", "DROP").Help("Action for forwarded packets that match no rule."),
+			"policy_forward": schema.Choice("ACCEPT", "DROP").Else("ACCEPT").Help("Action for forwarded packets that match no rule."),
 			"log_ratelimit": schema.Nested(schema.Keys{
 				"burst":  schema.Integer().Min(0).Else(5).Help("Number of packets that are logged before the rate limit applies."),
 				"enable": schema.Bool().Else(1).Must().Bare().Help("Limit the rate of log messages."),
@@ -43,7 +43,7 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 			"nf_conntrack_tcp_timeout_established": schema.Integer().Min(7875).Else(432000).Help("Seconds after which an idle TCP connection is no longer tracked."),
 			"nf_conntrack_tcp_timeout_syn_recv":    schema.Integer().Min(30).Max(60).Else(60).Help("Seconds after which a half-open TCP connection is no longer tracked."),
 			"nftables":                             schema.Bool().Else(0).Help("Not supported: the rules are always applied with iptables."),
-			"nosmurfs":                             schema.Bool().Help("Drop packets with a broadcast or multicast source address; the default is 1."),
+			"nosmurfs":                             schema.Bool().Else(1).Help("Drop packets with a broadcast or multicast source address; the default is 1."),
 			"protection_synflood":                  schema.Bool().Else(0).Help("Limit the rate of TCP SYN packets from each source address."),
 			"protection_synflood_burst":            schema.Integer().Else(1000).Help("Number of SYN packets that a source may send before the rate limit applies."),
 			"protection_synflood_rate":             schema.Integer().Else(200).Help("Maximum SYN packets per second from each source address."),
@@ -55,7 +55,7 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 		keys = vnetOptionKeys()
 	case firewall.Guest:
 		keys = schema.Keys{
-			"dhcp":          schema.Bool().Else(0).Help("Allow the guest to use DHCP."),
+			"dhcp":          schema.Bool().Else(1).Help("Allow the guest to use DHCP."),
 			"enable":        schema.Bool().Else(0).Help("Enable the firewall at this level. Nothing is filtered unless it is also enabled for the cluster."),
 			"ipfilter":      schema.Bool().Help("Prevent IP spoofing: allow only the guest's own source addresses, as listed in its ipfilter-netN IP sets."),
 			"log_level_in":  level().Help("Log level for incoming packets that the default policy blocks; the default is nolog."),
