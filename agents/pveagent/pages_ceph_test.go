@@ -39,7 +39,7 @@ func (v *visitor) cephSays(command, pattern string) {
 }
 
 func (v *visitor) setsUpCeph() {
-	v.does("#/ceph", "Configure Ceph: Create", "network=10.77.0.0/24", "size=2", "Create", ".")
+	v.does("#/ceph", "Configure Ceph: Create", "network=\n", "network=10.77.0.0/24", "size=2", "Create", ".")
 	v.saved("ceph.conf", "10.77.0.0/24")
 	const busyMachine = "[global]\n\tmon_data_avail_warn = 1\n\tmon_data_avail_crit = 1\n\tmon_warn_on_slow_ping_time = 60000\n"
 	v.write("ceph.conf", strings.Replace(v.read("ceph.conf"), "[global]\n", busyMachine, 1))

@@ -92,7 +92,7 @@ export const powerOffers = (guests: Resource[], daily: boolean): Offers =>
 		.map((p) => ({ name: t(p.name), icon: p.name, act: () => switchPower(p, guests) }));
 
 /** Opens the form of a method below a guest's path: guestForm(g, "clone", "POST /clone", …). */
-export const guestForm = (g: Resource, name: Text, method: string, form: Omit<Form, "title" | "method">) =>
+export const guestForm = (g: Resource, name: Text, method: string, form: Omit<Partial<Form>, "method">) =>
 	openForm({
 		title: `${nameOf(g)}: ${t(name)}`,
 		method: method.replace(" ", ` ${guestMethod(g)}`),

@@ -55,7 +55,7 @@ export function PlanOf({ plan }: { plan?: Plan }) {
 	const remarks = (all: Remark[] = [], look: string, about: string) =>
 		all.map((r) => (
 			<p class={look} key={`${r.node}${r.key}${r.text}`}>
-				{[about, r.node, r.key, r.text].filter(Boolean).join(": ")}
+				{[about, r.node, !r.text.includes(`: ${r.key}: `) && r.key, r.text].filter(Boolean).join(": ")}
 			</p>
 		));
 	return (

@@ -141,9 +141,10 @@ export function One({ common, from, value, set, usual, typable }: ControlProps &
 	const [typing, setTyping] = useState(false);
 	if (typing) return <input type="text" {...common} ref={focusOnce} autocomplete="off" value={value} onInput={(e) => set(e.currentTarget.value)} />;
 	const preset = from.find((one) => one.value === usual)?.text ?? (typable ? usual : "");
+	const blank = preset ? `${t("preset")} (${preset})` : common.required ? "" : t("notSet");
 	return (
 		<select {...common} value={value} onChange={({ currentTarget: at }) => (at.value === typeOwn ? setTyping(true) : set(at.value))}>
-			{(!common.required || !value) && !from.some((one) => one.value === "") && <option value="">{preset && `${t("preset")} (${preset})`}</option>}
+			{(!common.required || !value) && !from.some((one) => one.value === "") && <option value="">{blank}</option>}
 			{value && !from.some((one) => one.value === value) && <option>{value}</option>}
 			<Options of={from} />
 			{typable && <option value={typeOwn}>{t("other")} …</option>}

@@ -38,12 +38,13 @@ export type FieldProps = {
 
 export const isSecret = (name: string) => /password|secret|^(client-key|eab-hmac-key|encryption-key|keyring|token|key|data|target-endpoint)$/.test(name);
 /** Fields whose description adds nothing to their label, or is about the encoded value. */
-const obvious = /^(node|vmid|newid|comments?|description|sshkeys|expire|enable|disable|firstname|lastname|email|users|groups|roles|tokens)$/;
+const obvious =
+	/^(id|tags|hotplug|compress|ostype|node|vmid|newid|comments?|description|sshkeys|expire|enable|disable|firstname|lastname|email|users|groups|roles|tokens)$/;
 const isLong = (name: string) => /^(description|notes|ssh-public-keys|sshkeys|certificates|key|keyring|data|body)$/.test(name);
 export const isOn = (value: unknown) => /^(1|on|yes|true)$/i.test(String(value));
 
 /** Switches whose default depends on more than the form knows. They offer the default as a third choice. */
-export const threeWay = /^(acl|enable-s[34]|localtime)$/;
+export const threeWay = /^(acl|enable-s[34]|localtime|tdf)$/;
 
 /** The value that is in effect while a parameter is not set. Some have it only in their description. */
 export function defaultOf(rule: Property = {}): string {
@@ -57,6 +58,7 @@ export function refined(name: string, rule: Property): Property {
 	const seconds = { type: "integer", minimum: 0, optional: 1 };
 	if (rule.format === "pve-startup-order")
 		return { ...rule, description: t("startupHelp"), format: { order: { ...seconds, default_key: 1, named: true }, up: seconds, down: seconds } };
+	if (name === "tdf") return { ...rule, default: undefined }; // on for Windows
 	return name === "enable" ? { ...rule, type: "boolean" } : rule;
 }
 
@@ -130,7 +132,7 @@ function Input({ field, ...control }: ControlProps & { field: FieldProps }) {
 		value: codec.read(value),
 		onInput: (e: { currentTarget: { value: string } }) => set(codec.write(e.currentTarget.value)),
 	};
-	if (isLong(name)) return <textarea {...text} rows={3} />;
+	if (isLong(name)) return <textarea {...text} rows={Math.min(16, Math.max(3, text.value.split("\n").length))} />;
 	if (name === "expire") return <input type="date" {...text} />;
 	if (rule.type === "integer" || rule.type === "number")
 		return <input type="number" {...text} step={rule.type === "number" ? "any" : undefined} min={rule.minimum} max={rule.maximum} />;
@@ -148,7 +150,8 @@ function Input({ field, ...control }: ControlProps & { field: FieldProps }) {
 }
 
 /** Keys of property strings that show without unfolding, set or not, in this order. */
-const popular = `bridge tag firewall ip gw ip6 gw6 keep-last keep-daily keep-weekly keep-monthly keep-yearly order up down host mapping cputype type path
+const popular =
+	`start-address end-address bridge tag firewall ip gw ip6 gw6 keep-last keep-daily keep-weekly keep-monthly keep-yearly order up down host mapping cputype type path
 	nesting keyctl fuse mknod`.split(/\s+/);
 
 /** Whether a key of a property string gets a field. A volume's size only reports what it is, so changing it would resize nothing. */
@@ -161,7 +164,7 @@ function isEditable(keys: Properties, key: string, value?: string): boolean {
 /** The keys of a property string, such as those of a disk, as fields of their own. */
 function Group({ name: parent, label, keys, rule, value, set, error, choices, keyed, isPlaced }: FieldProps & { keys: Properties }) {
 	const values = split(keys, value);
-	const rank = (key: string) => (!keys[key]?.optional ? -1 : popular.includes(key) ? popular.indexOf(key) : popular.length);
+	const rank = (key: string) => (popular.includes(key) ? popular.indexOf(key) : popular.length) - (keys[key]?.optional ? 0 : 2 * popular.length);
 	const all = Object.keys(keys).filter((key) => isEditable(keys, key, values[key]));
 	const names = all.filter((key) => !isPlaced?.(`${parent}.${key}`)).sort((a, b) => rank(a) - rank(b));
 	const [first] = useState(names.filter((key) => names.length <= 4 || values[key] || rank(key) < popular.length));

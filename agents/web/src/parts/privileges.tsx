@@ -1,6 +1,6 @@
 // Privileges, grouped by the area that their names begin with.
 
-import { valueName } from "../texts";
+import { t, valueName } from "../texts";
 import { type ControlProps, listOf } from "./choices";
 import { groupOf } from "./controls";
 import { Facts } from "./facts";
@@ -22,7 +22,7 @@ export const summaryOf = (privileges: string[]) =>
 
 export const Privileges = ({ of }: { of: string[] }) => (
 	<div class="register">
-		<Facts of={Object.fromEntries(byArea(of).map(([area, own]) => [area, own.map(withinArea).join(", ")]))} />
+		{of.length > 0 ? <Facts of={Object.fromEntries(byArea(of).map(([area, own]) => [area, own.map(withinArea).join(", ")]))} /> : <p>{t("noPrivileges")}</p>}
 	</div>
 );
 

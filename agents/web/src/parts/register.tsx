@@ -1,7 +1,7 @@
 // Registers: things of one kind which the API lists, adds, changes and removes. All forms come from its methods.
 
 import type { ComponentChildren } from "preact";
-import { ask, fill, type Names, type Property, type Values } from "../api";
+import { ask, fill, type Names, type Properties, type Property, type Values } from "../api";
 import { bytes, moment } from "../numbers";
 import { may } from "../rights";
 import { link } from "../router";
@@ -15,6 +15,7 @@ import { Facts } from "./facts";
 import { defaultOf, isOn, threeWay } from "./field";
 import { type Form, openForm, scopeOf, type Typed, useRules } from "./form";
 import { useLoad } from "./load";
+import { split } from "./propertystring";
 import { type Column, Table } from "./table";
 import { sure } from "./task";
 
@@ -206,10 +207,19 @@ export function Sheet({ name, at: path, of, file, fields, form, needs, buttons =
 	);
 }
 
+/** The options of a property string: a switch that is on by its label, one that is off with "no". */
+export const optionsOf = (name: string, keys: Properties, options: Typed) =>
+	Object.entries(options).map(([key, value]) => {
+		const label = labelOf(`${name}.${key}`);
+		if (keys[key]?.type === "boolean" || key === "discard") return isOn(value) ? label : `${label}: ${t("no")}`;
+		return keys[key]?.default_key && !keys[key].named ? valueName(`${name}.${key}`, value) : `${label}: ${valueName(`${name}.${key}`, value)}`;
+	});
+
 /** The value of a setting, or else its default. */
 export function SettingValue({ name, rule = {}, value }: { name: string; rule?: Property; value: unknown }) {
 	const shown = (one: unknown) => (rule.type === "boolean" ? t(isOn(one) ? "yes" : "no") : valueName(name, codecOf(name, rule).read(display(name, one))));
+	if (textOf(value) !== "" && typeof rule.format === "object") return <>{optionsOf(name, rule.format, split(rule.format, textOf(value))).join(", ")}</>;
 	if (textOf(value) !== "") return <>{shown(value)}</>;
 	const usual = defaultOf(rule) || (rule.type === "boolean" && !threeWay.test(name) ? "0" : "");
-	return <span class="quiet">{usual === "" ? t("preset") : `${t("preset")} (${shown(usual)})`}</span>;
+	return <span class="quiet">{usual === "" ? t("notSet") : `${t("preset")} (${shown(usual)})`}</span>;
 }

@@ -1,15 +1,25 @@
 // Schedules of jobs.
 
-import { moment } from "../numbers";
-import { labelOf } from "../texts";
+import { labelOf, language } from "../texts";
 import { once, useLoad } from "./load";
+
+/** A schedule is in the node's time zone, and its runs are shown in the browser's. */
+const withZone = new Intl.DateTimeFormat(language, {
+	weekday: "short",
+	day: "numeric",
+	month: "short",
+	hour: "numeric",
+	minute: "2-digit",
+	hourCycle: "h23",
+	timeZoneName: "short",
+});
 
 /** The next times of a schedule, while it is typed. */
 export function NextRuns({ schedule }: { schedule?: string }) {
 	const { data, failure } = useLoad<{ timestamp: number }[]>(schedule ? "/cluster/jobs/schedule-analyze" : "", { schedule, iterations: 2 }, once);
 	return (
 		<small>
-			{labelOf("next-run")}: {data?.map((one) => moment(one.timestamp)).join(" · ") ?? failure?.errors.schedule ?? "–"}
+			{labelOf("next-run")}: {data?.map((one) => withZone.format(one.timestamp * 1000)).join(" · ") ?? failure?.errors.schedule ?? "–"}
 		</small>
 	);
 }

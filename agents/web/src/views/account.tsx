@@ -14,7 +14,7 @@ import { isRoot } from "../rights";
 import { useStore } from "../store";
 import { type Text, t, word } from "../texts";
 import { introduce } from "../webauthn";
-import { Tokens } from "./permissions";
+import { changePassword, Tokens } from "./permissions";
 
 type Factor = { id: string; type: string; description: string; created: number };
 type Added = { id?: string; challenge?: string; recovery?: string[] };
@@ -23,9 +23,9 @@ export function Account() {
 	const me = useStore((s) => s.session?.username) ?? "";
 	const path = at`/access/tfa/${me}`;
 	const { data, again } = useLoad<Factor[]>(path);
-	const open = (title: string, fields: Field[], send: (typed: Values) => Promise<unknown>, key?: string) =>
+	const open = (title: string, fields: Field[], send: (typed: Values) => Promise<unknown>, more: Pick<Props, "code" | "text" | "bad"> = {}) =>
 		show((close) => (
-			<Own title={title} fields={isRoot() ? fields.filter((f) => f.name !== confirmation.name) : fields} send={send} code={key} then={again} close={close} />
+			<Own title={title} fields={isRoot() ? fields.filter((f) => f.name !== confirmation.name) : fields} send={send} {...more} then={again} close={close} />
 		));
 	const columns: Column<Factor>[] = [
 		{ head: t("kind"), cell: (f) => <b>{word(f.type)}</b>, sort: (f) => f.type },
@@ -36,14 +36,20 @@ export function Account() {
 			(f) => [
 				{
 					name: t("remove"),
-					act: () => open(`${t("remove")}: ${f.description || word(f.type)}`, [confirmation], (typed) => ask("DELETE", path + at`/${f.id}`, typed)),
+					act: () =>
+						open(`${t("remove")}: ${f.description || word(f.type)}`, [confirmation], (typed) => ask("DELETE", path + at`/${f.id}`, typed), {
+							text: t("sureRemoveOwnFactor"),
+							bad: true,
+						}),
 				},
 			],
 		),
 	];
 	const codes = () => {
 		const totp = newKey(me);
-		open(t("totp"), [description, { name: "value", label: "code" }, confirmation], (typed) => ask("POST", path, { ...typed, type: "totp", totp }), totp);
+		open(t("totp"), [description, { name: "value", label: "code" }, confirmation], (typed) => ask("POST", path, { ...typed, type: "totp", totp }), {
+			code: totp,
+		});
 	};
 	const key = () =>
 		open(t("webauthn"), [description, confirmation], async (typed) => {
@@ -52,20 +58,21 @@ export function Account() {
 			return ask("POST", path, { ...wish, ...(await introduce(challenge)) });
 		});
 	const recovery = () =>
-		open(t("recovery"), [confirmation], async (typed) => {
-			const { recovery = [] } = await ask<Added>("POST", path, { ...typed, type: "recovery" });
-			showText(t("recovery"), recovery.join("\n"), t("keepKeys"));
-		});
-	const password = () =>
-		open(t("changePassword"), [{ name: "new", label: "newPassword", secret: true }, confirmation], (typed) =>
-			ask("PUT", "/access/password", { userid: me, password: typed.new, "confirmation-password": typed.password }),
+		open(
+			t("recovery"),
+			[confirmation],
+			async (typed) => {
+				const { recovery = [] } = await ask<Added>("POST", path, { ...typed, type: "recovery" });
+				showText(t("recovery"), recovery.join("\n"), t("keepKeys"));
+			},
+			{ text: t("recoveryHelp") },
 		);
 	return (
 		<>
 			<header class="bar">
 				<h2>{me}</h2>
 				<span class="buttons">
-					<Buttons of={[{ name: t("changePassword"), act: password }]} />
+					<Buttons of={[{ name: t("changePassword"), act: () => changePassword(me) }]} />
 				</span>
 			</header>
 			<Section
@@ -95,16 +102,20 @@ type Props = {
 	send: (typed: Values) => Promise<unknown>;
 	/** A key for codes that is to be brought to a phone. */
 	code?: string;
+	text?: string;
+	/** Something is removed. */
+	bad?: boolean;
 	then: () => void;
 	close: () => void;
 };
 
-function Own({ title, fields, send, code, then, close }: Props) {
+function Own({ title, fields, send, code, text, bad, then, close }: Props) {
 	const [typed, setTyped] = useState<Record<string, string>>({});
 	const { busy, failure, attempt } = useAttempt(close);
 	return (
 		<Dialog title={title} close={close}>
-			<DialogForm verb={t("save")} busy={busy} failure={failure} send={() => attempt(() => send(typed).then(then))} close={close}>
+			<DialogForm verb={t(bad ? "remove" : "save")} bad={bad} busy={busy} failure={failure} send={() => attempt(() => send(typed).then(then))} close={close}>
+				{text && <p>{text}</p>}
 				{code && (
 					<>
 						<p>{t("scan")}</p>
@@ -118,7 +129,7 @@ function Own({ title, fields, send, code, then, close }: Props) {
 						<input
 							name={f.name}
 							type={(f.secret ? "password" : "text") as "text"}
-							autocomplete={f.name === "password" ? "current-password" : f.secret ? "new-password" : "off"}
+							autocomplete={f.secret ? "current-password" : "off"}
 							required
 							value={typed[f.name] ?? ""}
 							onInput={(e) => setTyped({ ...typed, [f.name]: e.currentTarget.value })}

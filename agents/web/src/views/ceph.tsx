@@ -48,7 +48,7 @@ function SetupFields() {
 	const networks = interfaces.flatMap((i) => [i.cidr, i.cidr6].flatMap((cidr) => (cidr ? [choice(networkOf(cidr), i.iface)] : [])));
 	return (
 		<Part>
-			<Setting name="network" label={t("publicNetwork")} required typable choices={networks} />
+			<Setting name="network" label={t("publicNetwork")} typable choices={networks} />
 			<Setting name="cluster-network" typable choices={networks} />
 			<Settings names="size min_size" />
 		</Part>

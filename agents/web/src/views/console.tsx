@@ -229,6 +229,7 @@ export function Monitor({ of: g }: { of: Resource }) {
 		const answer = await ask<string>("POST", `${guestPath(g)}/monitor`, { command: line }).catch(explain);
 		set((old) => `${old}# ${line}\n${answer}\n`);
 	};
+	if (g.status === "stopped") return <p class="nothing">{t("monitorNeedsVM")}</p>;
 	return (
 		<section class="whole">
 			<Output text={text} tail />

@@ -88,7 +88,9 @@ type VolumeProps = {
 /** One of the files of a kind on a node's storages. */
 export function VolumeSetting({ node, content, first = [], help = "", ...setting }: VolumeProps) {
 	const volumes = useVolumes(node, content).volumes?.filter((v) => !/\.ov[af]$/.test(v.volid));
-	return <Setting {...setting} rule={{}} choices={[...first, ...(volumes ?? []).map(volumeChoice)]} help={volumes?.length === 0 ? t("noMedium") : help} />;
+	return (
+		<Setting {...setting} rule={{}} choices={[...first, ...(volumes ?? []).map(volumeChoice)]} help={help || (volumes?.length === 0 ? t("noMedium") : "")} />
+	);
 }
 
 export const Medium = ({ name, node }: { name: string; node: string }) => (

@@ -22,7 +22,15 @@ const columns: Column<Entry>[] = [
 		cell: (e) => <span class={`state ${/^(failed|running)$/.test(e.kind) ? "bad" : "warn"}`}>{valueName("drift", e.kind)}</span>,
 		sort: (e) => e.kind,
 	},
-	{ head: t("file"), cell: (e) => <b>{subjectOf(e.path, snapshot().resources).name}</b>, sort: (e) => e.path },
+	{
+		head: t("file"),
+		cell: (e) => (
+			<>
+				<b>{subjectOf(e.path, snapshot().resources).name}</b> <small class="cramped1">{e.reason}</small>
+			</>
+		),
+		sort: (e) => e.path,
+	},
 	{ head: t("reason"), cell: (e) => e.reason || e.path, room: 1 },
 ];
 

@@ -137,6 +137,7 @@ async function addDisk(g: Resource) {
 						label={t("content")}
 						node={g.node}
 						content="import"
+						help={t("diskImageHelp")}
 						first={[{ value: "", text: t("emptyDisk") }]}
 						value={image}
 						set={importFrom}
@@ -213,7 +214,7 @@ export async function resize(g: Resource, disk: string) {
 			label={t("growBy")}
 			rule={{ type: "number", minimum: 0.001 }}
 			required
-			help={size === undefined ? "" : t("growsTo", bytes(size), bytes(size + Number(values.growth || 0) * 2 ** 30))}
+			help={size === undefined || !values.growth ? "" : t("growsTo", bytes(size), bytes(size + Number(values.growth || 0) * 2 ** 30))}
 		/>
 	);
 	await guestForm(g, "resize", "PUT /resize", {
@@ -236,7 +237,12 @@ export async function moveDisk(g: Resource, disk: string) {
 			<Setting name="delete" label={t("deleteSource")} help={t("deleteSourceHelp")} />
 		</Part>
 	);
-	await guestForm(g, "moveDisk", `POST /move_${moving(g)}`, { body, brief: true, fixed: { [moving(g)]: disk, digest: String(config.digest) } });
+	await guestForm(g, "moveDisk", `POST /move_${moving(g)}`, {
+		title: `${nameOf(g)}: ${disk}: ${t("moveDisk")}`,
+		body,
+		brief: true,
+		fixed: { [moving(g)]: disk, digest: String(config.digest) },
+	});
 }
 
 /** Gives a disk to another guest of the same kind on the node, as an unused disk or in a free slot. */
@@ -256,5 +262,10 @@ export async function reassign(g: Resource, disk: string) {
 			</Part>
 		);
 	};
-	await guestForm(g, "reassign", `POST /move_${moving(g)}`, { body, brief: true, fixed: { [moving(g)]: disk, digest: String((await readConfig(g)).digest) } });
+	await guestForm(g, "reassign", `POST /move_${moving(g)}`, {
+		title: `${nameOf(g)}: ${disk}: ${t("reassign")}`,
+		body,
+		brief: true,
+		fixed: { [moving(g)]: disk, digest: String((await readConfig(g)).digest) },
+	});
 }

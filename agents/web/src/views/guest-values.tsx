@@ -4,20 +4,12 @@ import type { Properties } from "../api";
 import { bytes, sizeOf } from "../numbers";
 import { listOf } from "../parts/choices";
 import { defaultOf, isOn } from "../parts/field";
-import { keysOf, type Typed } from "../parts/form";
+import { keysOf } from "../parts/form";
 import { split } from "../parts/propertystring";
-import { SettingValue } from "../parts/register";
+import { optionsOf, SettingValue } from "../parts/register";
 import { Tag } from "../parts/state";
 import { labelOf, t, valueName } from "../texts";
 import { isCD } from "./device-fields";
-
-/** The options of a property string: a switch that is on by its label, one that is off with "no". */
-const optionsOf = (name: string, keys: Properties, options: Typed) =>
-	Object.entries(options).map(([key, value]) => {
-		const label = labelOf(`${name}.${key}`);
-		if (keys[key]?.type === "boolean" || key === "discard") return isOn(value) ? label : `${label}: ${t("no")}`;
-		return keys[key]?.default_key && !keys[key].named ? valueName(`${name}.${key}`, value) : `${label}: ${valueName(`${name}.${key}`, value)}`;
-	});
 
 /** What matters most about a property string, and the rest. */
 function inWords(name: string, keys: Properties, text: string): [string, (string | false | undefined)[]] {

@@ -54,7 +54,7 @@ const columns: Partial<Record<Key, Column<Resource>>> = {
 	pool: { head: t("pool"), width: 7, cell: (g) => g.pool, room: 1 },
 	hastate: { head: t("highAvailability"), width: 10, cell: (g) => g.hastate, room: 1 },
 	ips: { head: t("address"), width: 9, cell: (g) => g.ips, room: 2 },
-	backup: { head: t("lastBackup"), width: 8, cell: () => "", room: 2 },
+	backup: { head: t("lastBackup"), width: 9.5, cell: () => "", room: 2 },
 	tags: { head: t("tags"), width: 10, cell: (g) => <Tags of={g} />, room: 2 },
 };
 

@@ -110,7 +110,15 @@ const RuleFields = ({ before }: Editor) => (
 
 const arm = () => sure({ to: t("highAvailability"), name: t("arm"), text: t("sureArm"), mild: true, call: ["POST", "/cluster/ha/status/arm-ha"] });
 const disarm = () =>
-	openForm({ title: t("disarm"), method: "POST /cluster/ha/status/disarm-ha", text: t("sureDisarm"), fields: ["resource-mode"], verb: t("disarm"), bad: true });
+	openForm({
+		title: t("disarm"),
+		method: "POST /cluster/ha/status/disarm-ha",
+		text: t("sureDisarm"),
+		fields: ["resource-mode"],
+		begin: { "resource-mode": "freeze" },
+		verb: t("disarm"),
+		bad: true,
+	});
 
 /** For each node, what its local resource manager reports, and whether a loss of quorum would reset it. */
 function Fencing({ parts }: { parts: Typed[] }) {

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { at, explain, pairs, type Values } from "../api";
 import { textOf } from "../parts/codec";
 import { Field } from "../parts/field";
-import type { Form } from "../parts/form";
+import { type Editor, Part, Setting, Settings } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { Register, type Row } from "../parts/register";
 import { onlineNodes } from "../store";
@@ -40,9 +40,20 @@ function DevicePicker({ bus, add }: { bus: keyof typeof entries; add: (entry: st
 	);
 }
 
+/** "0000:77:00.0 (1234:5678) on n1" for an entry of a mapping. */
+function entryInWords(entry: string): string {
+	const { node = "", path, id } = Object.fromEntries(entry.split(",").map((pair) => pair.split("=")));
+	return `${path && id ? `${path} (${id})` : (path ?? id)} ${t("onNode", node)}`;
+}
+
 function Mapping({ name, type }: { name: Text; type: "pci" | "usb" | "dir" }) {
-	const extra: Form["extra"] = ({ map }, set) => type !== "dir" && <DevicePicker bus={type} add={(entry) => set({ map: map ? `${map}\n${entry}` : entry })} />;
-	const keys = ["id", "map", "description"];
+	const body = ({ values: { map }, before, set }: Editor) => (
+		<Part>
+			{!before.id && <Setting name="id" label={t("name")} help={t("mappingNameHelp")} />}
+			{type !== "dir" && <DevicePicker bus={type} add={(entry) => set({ map: map ? `${map}\n${entry}` : entry })} />}
+			<Settings names="map description" />
+		</Part>
+	);
 	return (
 		<Register
 			name={name}
@@ -51,9 +62,9 @@ function Mapping({ name, type }: { name: Text; type: "pci" | "usb" | "dir" }) {
 			at={`/cluster/mapping/${type}`}
 			id="id"
 			needs="Mapping.Modify"
-			columns={keys}
-			fields={keys}
-			form={{ extra, labels: { id: t("name") }, rules: { id: { description: t("mappingNameHelp") } } }}
+			columns={["id", "map", "description"]}
+			cells={{ map: (m) => textOf(m.map, "\n").split("\n").map(entryInWords).join("; ") }}
+			form={{ body, wide: true, labels: { id: t("name") } }}
 		/>
 	);
 }

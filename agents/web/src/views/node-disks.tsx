@@ -44,21 +44,23 @@ function diskOffers(n: Resource, d: Row): Offers {
 	];
 }
 
-const layouts: { name: Text; type: string; columns: string[]; rows?: (answer: never) => Row[] }[] = [
-	{ name: "volumeGroups", type: "lvm", columns: ["name", "size", "free"], rows: (tree: { children?: Row[] }) => tree.children ?? [] },
+const layouts: { name: Text; noun: Text; type: string; columns: string[]; rows?: (answer: never) => Row[] }[] = [
+	{ name: "volumeGroups", noun: "volumeGroup", type: "lvm", columns: ["name", "size", "free"], rows: (tree: { children?: Row[] }) => tree.children ?? [] },
 	{
 		name: "thinPools",
+		noun: "thinPool",
 		type: "lvmthin",
 		columns: ["name", "size", "free"],
 		rows: (all: Row[]) => all.map((p) => ({ ...p, name: `${p.vg}/${p.lv}`, size: p.lv_size, free: Number(p.lv_size) - Number(p.used) })),
 	},
 	{
 		name: "directories",
+		noun: "diskDirectory",
 		type: "directory",
 		columns: ["path", "device", "type"],
 		rows: (all: Row[]) => all.map((d) => ({ ...d, name: textOf(d.path).split("/").at(-1) })),
 	},
-	{ name: "zfsPools", type: "zfs", columns: ["name", "health", "size", "free"] },
+	{ name: "zfsPools", noun: "zfsPool", type: "zfs", columns: ["name", "health", "size", "free"] },
 ];
 
 export function NodeDisks({ of: n }: { of: Resource }) {

@@ -17,6 +17,21 @@ import type { Resource } from "../store";
 import { t, valueName, word } from "../texts";
 import { GrantFields, RealmFields, UserFields } from "./access-forms";
 
+export const changePassword = (userid: string) =>
+	openForm({
+		title: `${userid}: ${t("changePassword")}`,
+		method: "PUT /access/password",
+		body: () => (
+			<>
+				<NewPassword label={t("newPassword")} />
+				{!isRoot() && <Setting name="confirmation-password" help="" required />}
+			</>
+		),
+		check: checkPassword,
+		fixed: { userid },
+		brief: true,
+	});
+
 function userOffers(user: Row): Offers {
 	const userid = textOf(user.userid);
 	const privileges = async () => {
@@ -33,23 +48,7 @@ function userOffers(user: Row): Offers {
 	return [
 		{ name: t("tokens"), act: () => showPanel(userid, <Tokens userid={userid} />) },
 		{ name: t("privileges"), act: privileges },
-		{
-			name: t("changePassword"),
-			act: () =>
-				openForm({
-					title: `${userid}: ${t("changePassword")}`,
-					method: "PUT /access/password",
-					body: () => (
-						<>
-							<NewPassword label={t("newPassword")} />
-							{!isRoot() && <Setting name="confirmation-password" help="" required />}
-						</>
-					),
-					check: checkPassword,
-					fixed: { userid },
-					brief: true,
-				}),
-		},
+		{ name: t("changePassword"), act: () => changePassword(userid) },
 		{ name: t("secondFactor"), act: () => showPanel(userid, <Factors userid={userid} />) },
 	];
 }

@@ -4,8 +4,8 @@ import { textOf } from "../parts/codec";
 import { Register, type Row } from "../parts/register";
 import { sure } from "../parts/task";
 import { go } from "../router";
-import type { Resource } from "../store";
-import { t } from "../texts";
+import { guestName, type Resource } from "../store";
+import { t, word } from "../texts";
 
 export const Pools = () => (
 	<Register
@@ -27,9 +27,10 @@ export const Pools = () => (
 
 export function PoolMembers({ of }: { of: Resource }) {
 	const poolid = of.pool;
-	const remove = ({ id, vmid, storage }: Row) =>
+	const describe = ({ vmid, storage }: Row) => (vmid ? guestName(vmid) : textOf(storage));
+	const remove = ({ vmid, storage }: Row) =>
 		sure({
-			to: `${poolid}: ${id}`,
+			to: `${poolid}: ${describe({ vmid, storage })}`,
 			name: t("remove"),
 			text: t("leavesPool"),
 			call: ["PUT", "/pools", { poolid, delete: 1, [vmid ? "vms" : "storage"]: textOf(vmid ?? storage) }],
@@ -44,9 +45,10 @@ export function PoolMembers({ of }: { of: Resource }) {
 			rows={([pool]: { members?: Row[] }[]) => pool?.members ?? []}
 			id="id"
 			needs="Pool.Allocate"
-			columns={["id", "name", "node"]}
+			columns={["name", "type", "node"]}
+			cells={{ name: (member) => <b>{describe(member)}</b>, type: (member) => word(textOf(member.type)) }}
 			fields={["vms", "storage", "allow-move"]}
-			add={{ method: "PUT /pools", fixed: { poolid }, brief: true }}
+			add={{ method: "PUT /pools", fixed: { poolid }, brief: true, wide: true }}
 			edit={false}
 			remove={remove}
 		/>

@@ -46,6 +46,9 @@ const useNetwork = () =>
 		useStore((s) => s.changes),
 	);
 
+/** The page takes no lock on the configuration. */
+const isOffered = (name: string) => name !== "lock-token";
+
 /** A list whose rows say whether they are applied. */
 const Staged = (props: RegisterProps) => (
 	<Register
@@ -60,7 +63,7 @@ const Staged = (props: RegisterProps) => (
 			...props.cells,
 			state: (row) => <span class={`state ${row.state ? "warn" : "good"}`}>{row.state ? valueName("sdn.state", textOf(row.state)) : t("applied")}</span>,
 		}}
-		form={{ offers: (name) => name !== "lock-token", ...props.form }}
+		form={{ offers: isOffered, ...props.form }}
 	/>
 );
 
@@ -298,8 +301,9 @@ const Servers = () => (
 			needs="SDN.Allocate"
 			detail
 			columns={["ipam", "type", "url"]}
-			fields={["ipam", "type"]}
+			fields={["ipam", "type", "url", "token", "section", "fingerprint"]}
 			readOnly={(i) => i.ipam === "pve"}
+			form={{ labels: { ipam: t("name") }, offers: isOffered }}
 			add={{ begin: { type: "netbox" } }}
 		/>
 		<Register
@@ -310,8 +314,8 @@ const Servers = () => (
 			needs="SDN.Allocate"
 			detail
 			columns={["dns", "type", "url"]}
-			fields={["dns", "type", "ttl"]}
-			form={{ labels: { dns: t("name") } }}
+			fields={["dns", "type", "url", "key", "ttl"]}
+			form={{ labels: { dns: t("name") }, offers: isOffered }}
 			add={{ begin: { type: "powerdns" } }}
 		/>
 	</>

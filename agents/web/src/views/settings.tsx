@@ -75,7 +75,7 @@ export const Settings = () => (
 			detail
 			columns={["id", "type", "server", "port", "disable"]}
 			fields={["id", "type", "server", "port", "disable"]}
-			add={{ method: "POST /cluster/metrics/server/{id}" }}
+			add={{ method: "POST /cluster/metrics/server/{id}", begin: { type: "influxdb" } }}
 		/>
 	</>
 );

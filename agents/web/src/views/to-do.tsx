@@ -23,6 +23,10 @@ const limits = { backup: 8, certificate: 30, links: 8 };
 const item = (level: Item["level"], text: string, links: Link[]): Item[] => (links.length > 0 ? [{ level, text, links }] : []);
 const linkTo = (r: Resource, view: string, more?: string): Link => ({ name: more ? `${nameOf(r)} (${more})` : nameOf(r), href: link(...routeOf(r), view) });
 
+/** All changes of the SDN that wait for Apply make one item. */
+const reasonOf = ({ kind, reason }: Drift["entries"][number]) =>
+	kind !== "pending" ? reason : reason.includes("pvesh set /cluster/sdn") ? t("sdnNotApplied") : `${t("notInEffect")}: ${reason}`;
+
 /** A check without an answer is a finding too, unless the user may not make it. */
 const unchecked = (what: Text, view: string, failure?: Refusal): Item[] =>
 	failure && failure.status !== 403 ? item("warn", t("notChecked", explain(failure)), [{ name: t(what), href: link(view) }]) : [];
@@ -84,9 +88,7 @@ export function ToDo({ resources }: { resources: Resource[] }) {
 	const [backups, backupsKnown] = useBackupItems(resources);
 	const ofNodes = useResult(async () => (await Promise.all(online.map(askNode))).flat(), online.length).data;
 	const reported = (kinds: RegExp, level: Item["level"]) =>
-		(drift.data?.entries ?? [])
-			.filter((e) => kinds.test(e.kind))
-			.flatMap((e) => item(level, e.kind === "pending" ? `${t("notInEffect")}: ${e.reason}` : e.reason, [subjectOf(e.path, resources)]));
+		(drift.data?.entries ?? []).filter((e) => kinds.test(e.kind)).flatMap((e) => item(level, reasonOf(e), [subjectOf(e.path, resources)]));
 	const failed = tasks.data?.filter((s) => (s.endtime ?? 0) > Date.now() / 1000 - day && !good(s.status) && !/proxy|shell/.test(s.type)) ?? [];
 	const storages = resources.filter((s) => s.type === "storage" && !s.unreachable);
 	const share = (s: Resource) => (s.disk ?? 0) / (s.maxdisk || Infinity);
