@@ -25,7 +25,7 @@ import { addPool, CephPools, FileSystems, isOwnPool } from "./ceph-pools";
 type Check = { severity: string; summary: { message: string }; detail?: { message: string }[] };
 
 /** The parts of the answer of "ceph status" that are shown. Rates are missing at rest. */
-type Status = {
+export type Status = {
 	health: { status: string; checks: Record<string, Check> };
 	quorum_names: string[];
 	monmap: { mons: unknown[] };

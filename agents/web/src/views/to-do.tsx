@@ -10,6 +10,7 @@ import { may } from "../rights";
 import { link, routeOf } from "../router";
 import { isGuest, nameOf, type Resource } from "../store";
 import { type Text, t } from "../texts";
+import type { Status as CephStatus } from "./ceph";
 import type { Drift } from "./git";
 import { titleOf } from "./tasks";
 
@@ -80,12 +81,22 @@ function useBackupItems(resources: Resource[]): [Item[], boolean] {
 	return [items, !!last && !!(uncovered.data ?? uncovered.failure)];
 }
 
+/** Ceph's failing health checks, if the cluster has Ceph. */
+function useCephItems(): [Item[], boolean] {
+	const { data, failure } = useLoad<Pick<CephStatus, "health">>("/cluster/ceph/status", {}, 30);
+	if (failure) return [/not (installed|initialized)|no monitor yet/.test(failure.message) ? [] : unchecked("ceph", "ceph", failure), true];
+	const links = [{ name: t("ceph"), href: link("ceph") }];
+	const checks = Object.values(data?.health.checks ?? {});
+	return [checks.flatMap((check) => item(check.severity === "HEALTH_ERR" ? "bad" : "warn", check.summary.message, links)), !!data];
+}
+
 export function ToDo({ resources }: { resources: Resource[] }) {
 	const nodes = resources.filter((r) => r.type === "node");
 	const online = nodes.filter((n) => !n.unreachable);
 	const drift = useLoad<Drift>("/etcpve/drift", {}, 30);
 	const tasks = useLoad<Status[]>("/cluster/tasks", {}, once);
 	const [backups, backupsKnown] = useBackupItems(resources);
+	const [ceph, cephKnown] = useCephItems();
 	const ofNodes = useResult(async () => (await Promise.all(online.map(askNode))).flat(), online.length).data;
 	const reported = (kinds: RegExp, level: Item["level"]) =>
 		(drift.data?.entries ?? []).filter((e) => kinds.test(e.kind)).flatMap((e) => item(level, reasonOf(e), [subjectOf(e.path, resources)]));
@@ -109,6 +120,7 @@ export function ToDo({ resources }: { resources: Resource[] }) {
 			t("failedTasks"),
 			failed.map((s) => ({ name: titleOf(s), href: link("node", s.node, "tasks") })),
 		),
+		...ceph,
 		...backups,
 		...reported(/^(pending|warning)$/, "warn"),
 		...item(
@@ -120,7 +132,7 @@ export function ToDo({ resources }: { resources: Resource[] }) {
 		...unchecked("state", "git", drift.failure),
 		...unchecked("tasks", "tasks", tasks.failure),
 	]);
-	const complete = backupsKnown && ofNodes && (drift.data ?? drift.failure) && (tasks.data ?? tasks.failure);
+	const complete = backupsKnown && cephKnown && ofNodes && (drift.data ?? drift.failure) && (tasks.data ?? tasks.failure);
 	return (
 		<section class="card">
 			<h2>{t("needsAttention")}</h2>
