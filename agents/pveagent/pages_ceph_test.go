@@ -115,7 +115,7 @@ func (v *visitor) addsCephFS() {
 // removesCephPool is refused while a guest has a disk there.
 func (v *visitor) removesCephPool() {
 	v.does("#/ceph/pools", "vm: Remove", "?These storages keep their data there: vm", "proof=vm", "Remove")
-	v.until(`all(".failure").length || all(".note button").some((b) => b.textContent === "Edit again" && b.click())`)
+	v.returnsToFailedForm()
 	v.prints(1, "rbd ls vm", "vm-150-disk-0")
 	v.does("proof=vm", "force=1", "Remove", ".")
 	v.cephSays("osd pool ls | grep -cx vm; true", "^0")

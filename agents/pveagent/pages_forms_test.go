@@ -110,10 +110,16 @@ func (v *visitor) keepsEntries() {
 	v.does("Close", "Discard", ".")
 
 	v.does("#/guest/110/hardware", "scsi0: More", "Resize", "growth=99999999999", "Resize")
-	v.until(`all(".failure").length || all(".note button").some((b) => b.textContent === "Edit again" && b.click())`)
+	v.returnsToFailedForm()
 	v.until(`all("[name=growth]")[0]?.value === "99999999999"`)
 	v.does("growth=1", "?From 1 MiB to 1 GiB", "Resize", ".")
 	v.saved(editedVM, "size=1025M")
+}
+
+// returnsToFailedForm waits for a task to fail. Its form is still open if that happens at once, and is otherwise opened again.
+func (v *visitor) returnsToFailedForm() {
+	v.Helper()
+	v.until(`all(".failure").length || all(".note button").some((b) => b.textContent === "Edit again" && !b.click())`)
 }
 
 // showsWhatItSends finds the devices that Windows needs in the form, and then in the file.
