@@ -10,8 +10,8 @@ import (
 // TestReplicationInTheBrowser replicates VMs from n1 to n2 of the same cluster, and to n3, which is a
 // cluster of its own. The test writes patterns to their disks, and qemu-io looks for them in the copies.
 func TestReplicationInTheBrowser(t *testing.T) {
-	if os.Getenv("REPLICATION_PAGES") == "" {
-		t.Skip("long mode: takes five minutes with REPLICATION_PAGES=1")
+	if os.Getenv("PAGES") != "long" {
+		t.Skip("long mode: takes five minutes with PAGES=long")
 	}
 	v := newVisitor(t, "qemu-system-x86_64", "qemu-io", "openssl")
 	v.visitLab(2)

@@ -39,9 +39,6 @@ func (o objects) writeKeys(update bool) schema.Keys {
 	if kind := keys["type"]; kind != nil {
 		kind.Format.Name = "pve-configid"
 	}
-	if len(o.Of.Types) > 1 {
-		return o.Of.Sorted(keys, update)
-	}
 	return keys
 }
 

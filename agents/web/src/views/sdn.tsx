@@ -1,6 +1,6 @@
 // The software-defined network: zones, VNets and subnets, whose changes wait and are applied together; and the addresses in them.
 
-import { ask, at, type Names } from "../api";
+import { ask, at, type Names, type Properties } from "../api";
 import { Buttons } from "../parts/actions";
 import { choice, named } from "../parts/choices";
 import { textOf } from "../parts/codec";
@@ -108,6 +108,19 @@ const ZoneFields = ({ before, values }: Editor) => (
 	</>
 );
 
+/** The settings that only some types of zones take, and whether those need them. */
+const zoneRules: Properties = {
+	bridge: { types: { vlan: true, qinq: true } },
+	tag: { types: { qinq: true } },
+	"vlan-protocol": { types: { qinq: false } },
+	peers: { types: { vxlan: false } },
+	fabric: { types: { vxlan: false } },
+	controller: { types: { evpn: true } },
+	"vrf-vxlan": { types: { evpn: true } },
+	exitnodes: { types: { evpn: false } },
+	"anycast-gateway": { types: { vlan: false, qinq: false, vxlan: false } },
+};
+
 const Zones = () => (
 	<Staged
 		name="zones"
@@ -117,7 +130,7 @@ const Zones = () => (
 		id="zone"
 		columns={["zone", "type", "nodes", "dhcp", "mtu"]}
 		cells={{ type: (z) => valueName("zone.type", textOf(z.type)), nodes: (z) => textOf(z.nodes) || t("all") }}
-		form={{ body: (editor) => <ZoneFields {...editor} /> }}
+		form={{ body: (editor) => <ZoneFields {...editor} />, rules: zoneRules }}
 		add={{ begin: { type: "simple" } }}
 	/>
 );
