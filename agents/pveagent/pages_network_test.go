@@ -9,7 +9,7 @@ func (v *visitor) hasLink(name string) bool {
 // appliesSDN builds a zone with a VNet and a subnet, which the node gets only when they are applied.
 func (v *visitor) appliesSDN() {
 	v.write("nodes/n1/qemu-server/140.conf", "name: routed\nmemory: 16\n")
-	v.does("#/sdn/zones", "Zones: Add", "zone=lab", "ipam=pve", "Add", ".", "VNets", "VNets: Add", "vnet=inner", "zone=lab", "Add", ".")
+	v.does("#/sdn/zones", "Zones: Add", "type=vxlan", "?Peers", "type=simple", "!Peers", "zone=lab", "ipam=pve", "Add", ".", "VNets", "VNets: Add", "vnet=inner", "zone=lab", "Add", ".")
 	v.does("inner: Subnets", "Subnets: Add", "subnet=10.98.0.0/24", "gateway=10.98.0.1", "Add", "?10.98.0.1", "Close", "?10.98.0.0/24 (new)")
 	if v.hasLink("inner") {
 		v.Error("the VNet exists before it is applied")

@@ -77,10 +77,11 @@ func (v *visitor) replicatesToOtherCluster() {
 	v.part("tour", func(v *visitor) { v.toursInAllLanguages("^#/replication") })
 
 	v.usesPattern("write", 1, 7512, 5)
-	v.does("#/replication/otherClusters", "7512: More", "Fail over", "?No data is lost", "start=0", "Fail over", ".", "!live here")
+	v.does("#/replication/otherClusters", "7512: Fail over", "?No data is lost", "start=0", "Fail over", ".", "!live here")
 	other.does("#/replication/otherClusters", "?live here")
 	v.usesPattern("read", 3, 7612, 5)
 	v.usesPattern("write", 3, 7612, 6)
-	v.does("7512: More", "Fail back", "start=0", "Fail back", ".", "?live here")
+	v.until(`all('[aria-label="Guests replicated between clusters"] [aria-label="7512: More"]').some((more) => !more.click())`)
+	v.does("Fail back", "start=0", "Fail back", ".", "?live here")
 	v.usesPattern("read", 1, 7512, 6)
 }
