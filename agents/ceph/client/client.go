@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -76,7 +77,7 @@ func Query[T any](ctx context.Context, ceph Commander, prefix string, args Args)
 }
 
 // A Client runs commands concurrently on one connection. It connects at the first command, and again
-// after a command has timed out.
+// after a command has timed out or the keyring has changed, as it does for a new cluster.
 type Client struct {
 	Conf    string // the path of ceph.conf
 	Keyring string
@@ -85,6 +86,7 @@ type Client struct {
 
 	mu      sync.Mutex
 	current *helper
+	key     []byte // the content of the keyring when current was started
 }
 
 // New returns the administrator's client for the cluster that is configured below tree.
@@ -129,8 +131,12 @@ func (c *Client) call(ctx context.Context, request Request) (Response, error) {
 
 // acquire returns a helper that stays alive until it is released.
 func (c *Client) acquire() (*helper, error) {
+	key, unreadable := os.ReadFile(c.Keyring)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.current != nil && unreadable == nil && !bytes.Equal(key, c.key) {
+		c.current.retire()
+	}
 	if c.current != nil && c.current.acquire() {
 		return c.current, nil
 	}
@@ -139,7 +145,7 @@ func (c *Client) acquire() (*helper, error) {
 		program, _ = host.Own("pverados")
 	}
 	h, err := startHelper(program, cmp.Or(c.Name, "client.admin"), c.Conf, c.Keyring)
-	c.current = h
+	c.current, c.key = h, key
 	return h, err
 }
 

@@ -94,6 +94,24 @@ func TestAHungCommandBlocksNoOtherAndItsHelperIsReplaced(t *testing.T) {
 	<-old.exited
 }
 
+func TestANewKeyGetsANewConnection(t *testing.T) {
+	c := newFake(t, "")
+	c.Keyring = t.TempDir() + "/keyring"
+	pidWith := func(key string) int {
+		if err := os.WriteFile(c.Keyring, []byte(key), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		pid, err := Query[int](t.Context(), c, "pid", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return pid
+	}
+	if first, same, next := pidWith("old"), pidWith("old"), pidWith("new"); same != first || next == first {
+		t.Errorf("the helpers are %d, %d and %d; want a new one only for the new key", first, same, next)
+	}
+}
+
 func TestAFailedStartIsExplained(t *testing.T) {
 	for conf, want := range map[string]string{
 		"no library": "ceph status: librados is not installed: run pveceph install",

@@ -3,7 +3,6 @@ package rbd
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 
 	"etcpve/agents/ceph/client"
@@ -47,26 +46,16 @@ func (p Plugin) Status(ctx context.Context, c *storage.Config) (s storage.Status
 	return s, fmt.Errorf("no such pool '%s'", name)
 }
 
-// connections maps a login to its *client.Client. An unused client closes its connection by itself.
+// connections maps an access to its *client.Client. An unused client closes its connection by itself.
 var connections sync.Map
-
-// A login includes the key, so that a storage whose key has changed does not use the old session.
-type login struct {
-	access
-	key string
-}
 
 // connection returns a lasting connection for a storage of the nodes' own Ceph cluster, and nil for
 // other storages. Usage is polled every few seconds, and each start of the command "ceph" costs
 // almost half a second of CPU time.
 func (a access) connection() *client.Client {
-	if _, installed := host.Own("pverados"); !installed || a.monitors != "" || a.conf == "" {
+	if _, installed := host.Own("pverados"); !installed || a.monitors != "" || a.conf == "" || a.keyring == "" {
 		return nil
 	}
-	key, err := os.ReadFile(a.keyring)
-	if err != nil {
-		return nil
-	}
-	known, _ := connections.LoadOrStore(login{a, string(key)}, &client.Client{Conf: a.conf, Keyring: a.keyring, Name: "client." + a.user})
+	known, _ := connections.LoadOrStore(a, &client.Client{Conf: a.conf, Keyring: a.keyring, Name: "client." + a.user})
 	return known.(*client.Client)
 }
