@@ -110,7 +110,7 @@ func (v *visitor) keepsTheConsole() {
 
 	chore{"migrate", 3, "100 second|Migrate|?Target node|Migrate|."}.costs(v)
 	v.until(`all(".heading a")[0].textContent === "n2" && !first.isConnected`)
-	v.sees(green) // so it has not booted again
+	v.sees(green)              // so it has not booted again
 	v.does("Send keys", "Tab") // whose code is that of light blue
 	v.sees(blue)
 	v.does("Clipboard", "clipboard=4", "Type it")

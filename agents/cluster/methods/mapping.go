@@ -39,7 +39,9 @@ func (d domain) mappings() []method.Method {
 }
 
 // name is what a thing with a section is called.
-func name() *schema.Property { return schema.Named("pve-configid").Must().Help("The ID of this configuration entry.") }
+func name() *schema.Property {
+	return schema.Named("pve-configid").Must().Help("The ID of this configuration entry.")
+}
 
 func required(rule *schema.Property) *schema.Property {
 	changed := *rule
