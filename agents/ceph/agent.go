@@ -28,15 +28,6 @@ import (
 	"etcpve/cfs/format/view"
 )
 
-// Paths below /etc/pve.
-const (
-	monKeyring   = "priv/ceph.mon.keyring"
-	crashKeyring = "ceph/ceph.client.crash.keyring"
-	// bootstrapFile holds the fsid from the creation of ceph.conf until the first quorum. Only
-	// while it exists may a monitor found the cluster.
-	bootstrapFile = "priv/ceph.bootstrap"
-)
-
 // maxRounds is how often a run plans anew. A new node takes about ten rounds from its first
 // file to its storages.
 const maxRounds = 50
@@ -126,8 +117,8 @@ func (a *Agent) Desired(v *view.View, _ string) (d plan.Desired, err error) {
 		return d, err
 	}
 	admin, errAdmin := v.Exists(cephconf.AdminKeyring)
-	mon, errMon := v.Exists(monKeyring)
-	bootstrap, errBootstrap := v.Text(bootstrapFile) // is created before the keyrings, and so read after them
+	mon, errMon := v.Exists(cephconf.MonKeyring)
+	bootstrap, errBootstrap := v.Text(cephconf.BootstrapFile) // is created before the keyrings, and so read after them
 	d.Bootstrap, d.HasKeyrings = strings.TrimSpace(bootstrap), admin || mon
 	d.Storages, err = readStorages(v)
 	return d, errors.Join(err, errBootstrap, errAdmin, errMon)

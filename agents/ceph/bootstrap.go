@@ -22,13 +22,13 @@ import (
 // so an interrupted attempt is completed. The fsid in cluster.cfg comes last.
 func (a *Agent) initialize(ctx context.Context, action plan.Action) error {
 	return a.guard.Locked(ctx, func(ctx context.Context) error {
-		fsid := daemon.ReadLine(a.path(bootstrapFile))
+		fsid := daemon.ReadLine(a.path(cephconf.BootstrapFile))
 		if fsid == "" {
 			if _, err := os.Stat(a.path(cephconf.AdminKeyring)); !errors.Is(err, fs.ErrNotExist) {
 				return cmp.Or(err, state.Waitf("another node has created the cluster"))
 			}
 			fsid = keyring.NewUUID()
-			if err := a.save(bootstrapFile, fsid+"\n"); err != nil {
+			if err := a.save(cephconf.BootstrapFile, fsid+"\n"); err != nil {
 				return err
 			}
 		}
@@ -53,10 +53,10 @@ func (a *Agent) createKeyrings() error {
 			return err
 		}
 	}
-	if daemon.ReadLine(a.path(monKeyring)) != "" {
+	if daemon.ReadLine(a.path(cephconf.MonKeyring)) != "" {
 		return nil
 	}
-	return a.save(monKeyring, keyring.Format("mon.", keyring.NewSecret(), []string{"mon", "allow *"})+admin)
+	return a.save(cephconf.MonKeyring, keyring.Format("mon.", keyring.NewSecret(), []string{"mon", "allow *"})+admin)
 }
 
 // newConf adds the settings of a new cluster to ceph.conf. What the operator has prepared there stays.
@@ -93,10 +93,10 @@ func (a *Agent) finishBootstrap(ctx context.Context, _ plan.Action) error {
 	if err != nil {
 		return err
 	}
-	if err := a.save(crashKeyring, key.String()); err != nil {
+	if err := a.save(cephconf.CrashKeyring, key.String()); err != nil {
 		return err
 	}
-	return os.RemoveAll(a.path(bootstrapFile))
+	return os.RemoveAll(a.path(cephconf.BootstrapFile))
 }
 
 // syncConf writes the cluster section and the current monitors into ceph.conf.

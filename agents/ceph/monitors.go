@@ -35,7 +35,7 @@ func (a *Agent) createFirstMonitor(ctx context.Context, action plan.Action) erro
 		return err
 	}
 	err = a.editConf(ctx, func(conf *cephconf.File) error {
-		if daemon.ReadLine(a.path(bootstrapFile)) == "" || conf.Get("global", "mon_host") != "" && conf.Get(d.String(), "public_addr") == "" {
+		if daemon.ReadLine(a.path(cephconf.BootstrapFile)) == "" || conf.Get("global", "mon_host") != "" && conf.Get(d.String(), "public_addr") == "" {
 			return state.Waitf("another node has created the first monitor")
 		}
 		var hosts []string
@@ -105,7 +105,7 @@ func (a *Agent) makeMonitorDir(ctx context.Context, d cephcluster.Daemon, monmap
 			return err
 		}
 	}
-	_, err := m.Exec(ctx, "ceph-mon", "--conf", m.Conf, "--mkfs", "--id", d.ID, "--mon-data", data, "--monmap", mapFile, "--keyring", a.path(monKeyring), "--log-file", "")
+	_, err := m.Exec(ctx, "ceph-mon", "--conf", m.Conf, "--mkfs", "--id", d.ID, "--mon-data", data, "--monmap", mapFile, "--keyring", a.path(cephconf.MonKeyring), "--log-file", "")
 	if err != nil {
 		return err
 	}

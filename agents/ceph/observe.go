@@ -117,7 +117,7 @@ func (a *Agent) observeMachine(ctx context.Context, d plan.Desired, o *plan.Obse
 // setup returns what the local files have to say.
 func (a *Agent) setup() daemon.Setup {
 	conf, _ := os.ReadFile(a.path(cephconf.Path)) // without these files, nothing is written from them
-	crash, _ := os.ReadFile(a.path(crashKeyring))
+	crash, _ := os.ReadFile(a.path(cephconf.CrashKeyring))
 	content, _ := os.ReadFile(a.path(cephcluster.File))
 	records, _ := a.disks.Records()
 	config := cephcluster.Parse(string(content))

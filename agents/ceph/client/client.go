@@ -64,16 +64,22 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Errno }
 
-// Query runs a command and decodes its JSON output.
-func Query[T any](ctx context.Context, ceph Commander, prefix string, args Args) (result T, err error) {
-	output, err := ceph.Run(ctx, Command{Prefix: prefix, Args: args})
+// Decode runs a command and decodes its JSON output into a variable.
+func Decode(ctx context.Context, ceph Commander, c Command, into any) error {
+	output, err := ceph.Run(ctx, c)
 	if err != nil {
-		return result, err
+		return err
 	}
-	if err := json.Unmarshal(output, &result); err != nil {
-		return result, fmt.Errorf("ceph %s: unexpected output: %w", prefix, err)
+	if err := json.Unmarshal(output, into); err != nil {
+		return fmt.Errorf("ceph %s: unexpected output: %w", c.Prefix, err)
 	}
-	return result, nil
+	return nil
+}
+
+// Query is Decode for a command with the default timeout.
+func Query[T any](ctx context.Context, ceph Commander, prefix string, args Args) (result T, err error) {
+	err = Decode(ctx, ceph, Command{Prefix: prefix, Args: args}, &result)
+	return result, err
 }
 
 // A Client runs commands concurrently on one connection. It connects at the first command, and again

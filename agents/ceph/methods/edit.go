@@ -128,9 +128,13 @@ func setValues(content, kind, name string, values map[string]string) (string, er
 	return cephcluster.Set(content, kind, name, settings...)
 }
 
+func (c change) hasSectionIn(content string) bool {
+	return cephcluster.Remove(content, c.Type, c.Name) != content
+}
+
 func (c *change) apply(content string) (string, error) {
 	old := valuesOf(content, c.Type, c.Name)
-	c.Added, c.Old = cephcluster.Remove(content, c.Type, c.Name) == content, map[string]string{}
+	c.Added, c.Old = !c.hasSectionIn(content), map[string]string{}
 	for key := range c.Set {
 		c.Old[key] = old[key]
 	}
@@ -175,8 +179,8 @@ func (d domain) undo(ctx context.Context, changes []change, status cephcluster.S
 
 // readStatus returns the file and the agents' report, which has no items unless it is about that content.
 func (d domain) readStatus() (content string, status cephcluster.Status, err error) {
-	document, e1 := d.readFile(".status/" + cephcluster.File)
-	content, e2 := d.readFile(cephcluster.File)
+	document, e1 := d.view().Text(".status/" + cephcluster.File)
+	content, e2 := d.view().Text(cephcluster.File)
 	if status = cephcluster.ParseStatus(document); status.Digest != report.Digest([]byte(content)) {
 		status.Items = nil
 	}
@@ -191,7 +195,7 @@ func (e edit) progress(content string, status cephcluster.Status) (waiting []str
 			goal = cephcluster.Destroyed
 		}
 		switch item, reported := status.Item(c.Type, c.Name); {
-		case cephcluster.Remove(content, c.Type, c.Name) == content:
+		case !c.hasSectionIn(content):
 			return nil, fmt.Errorf("%s: the section was deleted from %s", subject, cephcluster.File)
 		case !reported:
 			waiting = append(waiting, subject+": waiting for the Ceph agent")
@@ -242,9 +246,9 @@ func (d domain) follow(ctx context.Context, r task.Request, log *task.Log) error
 
 // warnOfKeptSections names the sections that a failed edit has added and could not take back.
 func (d domain) warnOfKeptSections(changes []change, log *task.Log) {
-	content, _ := d.readFile(cephcluster.File) // undo reports a file that cannot be read
+	content, _ := d.view().Text(cephcluster.File) // undo reports a file that cannot be read
 	for _, c := range changes {
-		if c.Creates && cephcluster.Remove(content, c.Type, c.Name) != content {
+		if c.Creates && c.hasSectionIn(content) {
 			log.Warnf("the section '%s: %s' stays in %s, and the agent keeps trying", c.Type, c.Name, cephcluster.File)
 		}
 	}

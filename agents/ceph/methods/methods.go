@@ -100,16 +100,8 @@ func (d domain) requireMonitors() error {
 
 // readConfig returns ceph/cluster.cfg, which is empty if the file is missing.
 func (d domain) readConfig() (*cephcluster.Config, error) {
-	content, err := d.readFile(cephcluster.File)
+	content, err := d.view().Text(cephcluster.File)
 	return cephcluster.Parse(content), err
-}
-
-func (d domain) readFile(path string) (string, error) {
-	content, err := os.ReadFile(filepath.Join(d.Tree, path))
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return string(content), err
 }
 
 // readTimeout limits a question that a client waits for.

@@ -15,8 +15,8 @@ import (
 
 // clusterFiles match the files below the tree that go with the last monitor.
 var clusterFiles = []string{
-	cephconf.Path, cephconf.AdminKeyring, "priv/ceph.mon.keyring", "priv/ceph.bootstrap", "priv/ceph.client.storage-*.keyring",
-	"ceph/ceph.client.crash.keyring", monitoring.NotifiedFile,
+	cephconf.Path, cephconf.AdminKeyring, cephconf.MonKeyring, cephconf.BootstrapFile, "priv/ceph.client.storage-*.keyring",
+	cephconf.CrashKeyring, monitoring.NotifiedFile,
 }
 
 // Purge removes what is left of Ceph on this node, and the cluster's files if no other node has a
@@ -70,7 +70,7 @@ func Purge(ctx context.Context, o Options, crashes, logs bool) error {
 // checkPurge reports whether this node has all that is left of the cluster.
 func (d domain) checkPurge(ctx context.Context) (last bool, err error) {
 	config, e1 := d.readConfig()
-	conf, e2 := d.readFile(cephconf.Path)
+	conf, e2 := d.view().Text(cephconf.Path)
 	local, e3 := d.Machine.List(ctx)
 	if err := errors.Join(e1, e2, e3); err != nil {
 		return false, err

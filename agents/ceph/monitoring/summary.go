@@ -4,7 +4,6 @@ package monitoring
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/state"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/cephconf"
 )
@@ -44,14 +44,7 @@ type summary struct {
 		Up  int64 `json:"num_up_osds"`
 		In  int64 `json:"num_in_osds"`
 	}
-	PGMap struct {
-		Used         int64 `json:"bytes_used"`
-		Total        int64 `json:"bytes_total"`
-		Degraded     int64 `json:"degraded_objects"`
-		Misplaced    int64 `json:"misplaced_objects"`
-		Unfound      int64 `json:"unfound_objects"`
-		RecoveryRate int64 `json:"recovering_bytes_per_sec"`
-	}
+	PGMap state.PGMap
 }
 
 // read returns nil if there is no Ceph cluster.
@@ -61,8 +54,7 @@ func (s Source) read(ctx context.Context) *summary {
 		return nil
 	}
 	var status summary
-	output, err := s.Ceph.Run(ctx, client.Command{Prefix: "status", Timeout: askTimeout})
-	if err != nil || json.Unmarshal(output, &status) != nil {
+	if client.Decode(ctx, s.Ceph, client.Command{Prefix: "status", Timeout: askTimeout}, &status) != nil {
 		status = summary{}
 		status.Health.Status = unknown
 	}

@@ -48,15 +48,11 @@ func (s Store) Create(ctx context.Context, fsid string, o cephcluster.OSD, r Rec
 		return err
 	}
 	// A failure here discards the new OSD, so an election of the monitors must not cause one.
-	output, err := s.Ceph.Run(ctx, client.Command{Prefix: "osd dump", Timeout: time.Minute})
-	if err != nil {
+	var after state.OSDMap
+	if err := client.Decode(ctx, s.Ceph, client.Command{Prefix: "osd dump", Timeout: time.Minute}, &after); err != nil {
 		return err
 	}
-	osds = state.OSDMap{}
-	if err := json.Unmarshal(output, &osds); err != nil {
-		return fmt.Errorf("ceph osd dump: unexpected output: %w", err)
-	}
-	created, ok := osds.OSDWithUUID(r.UUID)
+	created, ok := after.OSDWithUUID(r.UUID)
 	if !ok {
 		return errors.New("the monitors do not know the new OSD")
 	}

@@ -3,7 +3,6 @@ package state
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -50,7 +49,7 @@ func Read(ctx context.Context, ceph client.Commander) (*Cluster, error) {
 // snapshot are still current, because the monitors write each question to their audit log.
 func Refresh(ctx context.Context, ceph client.Commander, last *Cluster) (*Cluster, error) {
 	c := &Cluster{Claims: map[string]string{}, readAt: time.Now()}
-	if err := decode(ctx, ceph, client.Command{Prefix: "status", Timeout: probeTimeout}, &c.Status); err != nil {
+	if err := client.Decode(ctx, ceph, client.Command{Prefix: "status", Timeout: probeTimeout}, &c.Status); err != nil {
 		return nil, err
 	}
 	if last != nil && last.Status.versions == c.Status.versions && time.Since(last.readAt) < maxAge {
@@ -71,7 +70,7 @@ func Refresh(ctx context.Context, ceph client.Commander, last *Cluster) (*Cluste
 	errs := make([]error, len(queries))
 	var asking sync.WaitGroup
 	for i, q := range queries {
-		asking.Go(func() { errs[i] = decode(ctx, ceph, client.Command{Prefix: q.prefix, Args: q.args}, q.into) })
+		asking.Go(func() { errs[i] = client.Decode(ctx, ceph, client.Command{Prefix: q.prefix, Args: q.args}, q.into) })
 	}
 	asking.Wait()
 	for key, value := range claims {
@@ -81,17 +80,6 @@ func Refresh(ctx context.Context, ceph client.Commander, last *Cluster) (*Cluste
 		return nil, errs[i]
 	}
 	return c, nil
-}
-
-func decode(ctx context.Context, ceph client.Commander, c client.Command, into any) error {
-	output, err := ceph.Run(ctx, c)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(output, into); err != nil {
-		return fmt.Errorf("ceph %s: unexpected output: %w", c.Prefix, err)
-	}
-	return nil
 }
 
 // Claim returns the command that records a claim.
@@ -117,14 +105,17 @@ type Status struct {
 		}
 	}
 	Quorum []string `json:"quorum_names"`
-	PGMap  struct {
-		Used         int64 `json:"bytes_used"`
-		Total        int64 `json:"bytes_total"`
-		Degraded     int64 `json:"degraded_objects"`
-		Misplaced    int64 `json:"misplaced_objects"`
-		Unfound      int64 `json:"unfound_objects"`
-		RecoveryRate int64 `json:"recovering_bytes_per_sec"`
-	}
+	PGMap  PGMap
+}
+
+// A PGMap has the figures about space and recovery, in bytes and objects.
+type PGMap struct {
+	Used         int64 `json:"bytes_used"`
+	Total        int64 `json:"bytes_total"`
+	Degraded     int64 `json:"degraded_objects"`
+	Misplaced    int64 `json:"misplaced_objects"`
+	Unfound      int64 `json:"unfound_objects"`
+	RecoveryRate int64 `json:"recovering_bytes_per_sec"`
 }
 
 // versions are the parts of the status that change with the maps.

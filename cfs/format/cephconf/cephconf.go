@@ -13,6 +13,11 @@ import (
 const (
 	Path         = "ceph.conf"
 	AdminKeyring = "priv/ceph.client.admin.keyring"
+	MonKeyring   = "priv/ceph.mon.keyring"
+	CrashKeyring = "ceph/ceph.client.crash.keyring"
+	// BootstrapFile holds the fsid from the creation of ceph.conf until the first quorum. Only
+	// while it exists may a monitor found the cluster.
+	BootstrapFile = "priv/ceph.bootstrap"
 )
 
 // A File is a parsed configuration. The zero value is an empty one.
