@@ -84,7 +84,8 @@ func (n Node) scheduler(line func(string)) Scheduler {
 		Online: func(node string) bool { return node == n.Name || members.Online(node) == nil }}
 }
 
-func (n Node) notify(ctx context.Context, severity, id, title, text string) {
+// NotifyAboutJob sends a notification about the job with an ID, even if ctx has ended.
+func (n Node) NotifyAboutJob(ctx context.Context, severity, id, title, text string) {
 	if n.Notify != nil {
 		_ = n.Notify(context.WithoutCancel(ctx), notification.Event{Severity: severity, Time: time.Now(), Title: title, Text: text, // the status has it too
 			Fields: map[string]string{"type": "replication", "job-id": id, "hostname": n.Name}})
@@ -96,7 +97,7 @@ func (n Node) notifyFailure(ctx context.Context, j Job, s State) {
 	if r, _ := replica.Read(view.Dir(n.Tree), j.VMID); r.Copies[j.Target].IsComplete() {
 		last = replica.FormatTime(r.Copies[j.Target].DataTime())
 	}
-	n.notify(ctx, "error", j.ID, fmt.Sprintf("Replication Job: '%s' failed", j.ID),
+	n.NotifyAboutJob(ctx, "error", j.ID, fmt.Sprintf("Replication Job: '%s' failed", j.ID),
 		fmt.Sprintf("Replication job '%s' with target '%s' failed.\n\nLast successful sync: %s\nFailure count: %d\n\nError:\n%s\n", j.ID, j.Target, last, s.Failures, s.Error))
 }
 

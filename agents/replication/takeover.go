@@ -186,7 +186,7 @@ func (k *keeper) finishTakeover(ctx context.Context, own replica.Copy, t replica
 	if len(t.Removed) > 0 {
 		text += "\nRemoved from the configuration, because the copy lacks it: " + strings.Join(t.Removed, ", ") + "\n"
 	}
-	k.node.notify(ctx, "warning", own.Job, fmt.Sprintf("%s was recovered from a replicated copy", k.guest.Name()), text)
+	k.node.NotifyAboutJob(ctx, "warning", own.Job, fmt.Sprintf("%s was recovered from a replicated copy", k.guest.Name()), text)
 	return nil
 }
 

@@ -169,7 +169,7 @@ func (s side) failback(ctx context.Context) error {
 	}
 	switch force := s.Bool("force"); {
 	case own == standby && force && (err != nil || other == absent):
-		s.Log.Warnf("what the guest wrote in the other cluster after the last run is missing, and it may still run there")
+		s.Log.Warnf("this copy lacks all changes since the last replication run, and the guest may still be running in the other cluster")
 		return s.promoteAndStart(ctx, "forced failback", true)
 	case err != nil:
 		return err

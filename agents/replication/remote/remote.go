@@ -21,7 +21,6 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/replication"
 	"etcpve/cfs/format/guest"
@@ -165,8 +164,5 @@ func (s side) shutDown(ctx context.Context, timeout time.Duration) error {
 }
 
 func (s side) notify(ctx context.Context, severity, title, text string) {
-	if s.node.Notify != nil {
-		_ = s.node.Notify(context.WithoutCancel(ctx), notification.Event{Severity: severity, Time: time.Now(), Title: title, Text: text + "\n", // the status has it too
-			Fields: map[string]string{"type": "replication", "job-id": replica.RemoteJobID(s.VMID), "hostname": s.Node}})
-	}
+	s.node.NotifyAboutJob(ctx, severity, replica.RemoteJobID(s.VMID), title, text+"\n")
 }

@@ -86,6 +86,13 @@ func restorer(n replication.Node) func(context.Context, *cli.Call) error {
 	}
 }
 
+func ageText(r method.Record) string {
+	if r["age"] == nil {
+		return "-"
+	}
+	return (time.Duration(number(r, "age")) * time.Second).String()
+}
+
 func stateRow(r method.Record) []any {
 	return []any{r["node"], r["state"], timeText(number(r, "time")), text(r, "disks") + map[string]string{"1": " (may be damaged)"}[text(r, "damaged")]}
 }
@@ -190,15 +197,11 @@ func printCopies(c *cli.Call, answer any) error {
 	w := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "Guest\tNode\tState\tJob\tTime\tAge\tHA")
 	for _, r := range answer.([]method.Record) {
-		age := "-"
-		if r["age"] != nil {
-			age = (time.Duration(number(r, "age")) * time.Second).String()
-		}
 		if in := text(r, "in_sync"); in != "" && r["state"] == "complete" {
 			r["state"] = map[string]string{"0": "stale", "1": "in sync"}[in]
 		}
 		usable := map[string]string{"": "-", "0": "no", "1": "yes"}[text(r, "ha")]
-		fmt.Fprintf(w, "%v\t%v\t%v\t%s\t%s\t%s\t%s\n", r["guest"], r["node"], r["state"], cmp.Or(text(r, "job"), "-"), timeText(number(r, "time")), age, usable)
+		fmt.Fprintf(w, "%v\t%v\t%v\t%s\t%s\t%s\t%s\n", r["guest"], r["node"], r["state"], cmp.Or(text(r, "job"), "-"), timeText(number(r, "time")), ageText(r), usable)
 		for _, note := range [][2]string{
 			{"takeover", ""}, {"removed", "removed at the takeover: "}, {"omitted", "not in the copy on " + text(r, "node") + ": "},
 			{"kept", "kept on " + text(r, "node") + " until you delete it: "},

@@ -6,7 +6,6 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/tools"
@@ -22,11 +21,7 @@ func printRemoteStatus(c *cli.Call, answer any) error {
 	w := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "Guest\tNode\tRole\tRemote\tLastSync\tAge\tState")
 	for _, r := range answer.([]method.Record) {
-		age := "-"
-		if r["age"] != nil {
-			age = (time.Duration(number(r, "age")) * time.Second).String()
-		}
-		fmt.Fprintf(w, "%v\t%v\t%v\t%s\t%s\t%s\t%s\n", r["vmid"], r["node"], r["role"], cmp.Or(text(r, "remote"), "-"), timeText(number(r, "last_sync")), age, remoteState(r))
+		fmt.Fprintf(w, "%v\t%v\t%v\t%s\t%s\t%s\t%s\n", r["vmid"], r["node"], r["role"], cmp.Or(text(r, "remote"), "-"), timeText(number(r, "last_sync")), ageText(r), remoteState(r))
 		for _, note := range [][2]string{{"switched", ""}, {"omitted", "not in the copy: "}, {"kept", "kept from before a failover: "}} {
 			if r[note[0]] != nil {
 				fmt.Fprintf(&notes, "guest %v: %s%v\n", r["vmid"], note[1], r[note[0]])
