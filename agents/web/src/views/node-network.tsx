@@ -1,6 +1,6 @@
 // The interfaces of a node. Changes wait, are applied all at once, and are rolled back unless they are confirmed.
 
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { at, beside } from "../api";
 import { moment } from "../numbers";
 import { Buttons } from "../parts/actions";
@@ -49,7 +49,8 @@ function InterfaceFields({ node, values, before, set }: Editor & { node: string 
 			bond_mode: /bond$/i.test(now) ? "active-backup" : "",
 		});
 	};
-	useEffect(() => void (all && !iface && retype(type)), [!all]);
+	// A plain effect runs a frame later, and would overwrite a name that was typed in between.
+	useLayoutEffect(() => void (all && !iface && retype(type)), [!all]);
 	const modes =
 		type === "bond"
 			? "active-backup 802.3ad balance-rr balance-xor balance-tlb balance-alb broadcast"
