@@ -104,7 +104,7 @@ func (v *visitor) takesOSDOut() {
 	v.does("osd.2: More", "Mark in", ".", "osd.2: More", "Start", ".")
 	shows("osd.2", "running, in")
 	v.cephSays("osd dump", `osd\.2 up +in`)
-	v.does("osd.2: Details", "?2 GiB", "Close")
+	v.does("osd.2: Details", "?Disk (block)", "Close")
 }
 
 func (v *visitor) addsCephFS() {
@@ -112,16 +112,13 @@ func (v *visitor) addsCephFS() {
 	v.cephSays("mds stat", "n1=up:active")
 }
 
-// removesCephPool is refused while a guest has a disk there.
+// removesCephPool is refused while a guest has a disk there, unless it is forced. The storage stays, as the guest refers to it.
 func (v *visitor) removesCephPool() {
 	v.does("#/ceph/pools", "vm: Remove", "?These storages keep their data there: vm", "proof=vm", "Remove")
 	v.returnsToFailedForm()
 	v.prints(1, "rbd ls vm", "vm-150-disk-0")
-	v.does("proof=vm", "force=1", "Remove", ".")
+	v.does("proof=vm", "remove_storages=0", "force=1", "Remove", ".")
 	v.cephSays("osd pool ls | grep -cx vm; true", "^0")
-	if got := v.read("storage.cfg"); strings.Contains(got, "rbd: vm") {
-		v.Errorf("storage.cfg still has the pool's storage:\n%s", got)
-	}
 }
 
 // losesCephMonitor stops the only monitor, after which no health may be shown, and starts it again.
