@@ -55,6 +55,8 @@ type RemoteJob struct {
 type RemoteJobs struct {
 	ByVMID   map[uint32]RemoteJob
 	Problems []string // sections that are not run, and why
+
+	invalid map[uint32]bool // by VMID; 0 stands for a section whose guest is unknown
 }
 
 // RemoteJobID names the runs of a guest between two clusters, their log and their bitmaps.
@@ -66,11 +68,21 @@ func ReadRemoteJobs(v *view.View) (RemoteJobs, error) {
 }
 
 func parseRemoteJobs(text string) RemoteJobs {
-	jobs := RemoteJobs{ByVMID: map[uint32]RemoteJob{}}
-	for _, s := range section.Parse(definitions.RemoteReplication, RemoteFile, text, true).Sections {
+	jobs := RemoteJobs{ByVMID: map[uint32]RemoteJob{}, invalid: map[uint32]bool{}}
+	file := section.Parse(definitions.RemoteReplication, RemoteFile, text, true)
+	jobs.invalid[0] = file.StrayLines > 0 // one may be a mistyped header
+	for _, s := range file.Sections {
 		get := func(key string) string { return strings.Join(s.Values[key], "") }
+		isRejected := func(key string) bool {
+			return slices.ContainsFunc(file.Rejected, func(r section.Rejection) bool { return r.Section == s.ID && r.Key == key })
+		}
 		vmid, ok := layout.ParseVMID(s.ID)
-		if s.Broken || !ok || s.Type != "guest" {
+		if !ok {
+			vmid = 0
+		}
+		// The defaults of these two keys could let the guest start although it was failed over.
+		if s.Broken || !ok || s.Type != "guest" || isRejected("target-vmid") || isRejected("unreachable") {
+			jobs.invalid[vmid] = true
 			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: its section is invalid or lacks a remote", s.ID))
 			continue
 		}
@@ -123,6 +135,9 @@ func (c Clearances) WhyWait(v *view.View, vmid uint32) string {
 		return err.Error()
 	}
 	j, replicated := jobs.ByVMID[vmid]
+	if !replicated && (jobs.invalid[vmid] || jobs.invalid[0]) {
+		return fmt.Sprintf("cannot ask the other cluster whether it has taken the guest over: correct the errors in /etc/pve/%s", RemoteFile)
+	}
 	var given clearance
 	if !replicated || Store(c).Load(clearanceFile(vmid), &given) == nil && time.Since(given.Asked).Abs() < ClearanceTime && host.Proc.Alive(given.Process) {
 		return ""

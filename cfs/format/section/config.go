@@ -18,6 +18,8 @@ type Config struct {
 	Warnings []string
 	Rejected []Rejection
 	Digest   string // SHA-1 of the text
+
+	StrayLines int // how many lines are neither a header nor a property of a section
 }
 
 // A Parsed is one section of a Config.
@@ -52,6 +54,9 @@ func Parse(d *Definition, file, content string, allowUnknown bool) *Config {
 		cut := cutter.line(l)
 		if cut.part != nothing {
 			p.number = l.Number
+		}
+		if cut.part == strange {
+			p.c.StrayLines++
 		}
 		switch {
 		case cut.part == heading:
