@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
+	holders "etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -46,13 +47,14 @@ func (c Catalog) usageNow(ctx context.Context, volume string, act Act) (usage, e
 	if err != nil {
 		return usage{}, err
 	}
+	rigor := forUse
 	if act >= RollBack {
-		return c.settledUsage(ctx, x, volume, forDestroy)
+		rigor = forDestroy
 	}
-	return c.settledUsage(ctx, x, volume, forUse)
+	return c.awaitUsage(ctx, x, volume, rigor, func(g opener) bool { return c.isStopping(g) || act > Write && c.hasLeft(g) })
 }
 
-// A guest's status and holder record say "stopped" a moment after its stop has returned.
+// A node's status of a guest says "stopped" a moment after the guest's stop or migration has returned.
 const (
 	stopWait = 15 * time.Second
 	stopPoll = 50 * time.Millisecond
@@ -60,13 +62,27 @@ const (
 
 // settledUsage is usageOf, but waits for guests that have the volume open and are told to stop.
 func (c Catalog) settledUsage(ctx context.Context, x *inventory.Index, volume string, rigor rigor) (usage, error) {
-	isStopping := func(g opener) bool {
-		state, _ := view.Dir(c.Tree).Power(g.VMID) // if it is unreadable, nothing is waited for
-		return state == "stopped" && !g.shares && g.VMID != c.Guest
-	}
+	return c.awaitUsage(ctx, x, volume, rigor, c.isStopping)
+}
+
+// isStopping reports whether another guest has been told to stop.
+func (c Catalog) isStopping(g opener) bool {
+	state, _ := view.Dir(c.Tree).Power(g.VMID) // if it is unreadable, nothing is waited for
+	return state == "stopped" && !g.shares && g.VMID != c.Guest
+}
+
+// hasLeft reports whether the acting guest is only listed on a node that no longer holds it,
+// as the source of a migration is until it has written its status.
+func (c Catalog) hasLeft(g opener) bool {
+	record, err := holders.Read(view.Dir(c.Tree), g.VMID)
+	return err == nil && g.VMID == c.Guest && record.Node != g.Node
+}
+
+// awaitUsage repeats usageOf, for stopWait at most, until none of the guests that have the volume open is about to close it.
+func (c Catalog) awaitUsage(ctx context.Context, x *inventory.Index, volume string, rigor rigor, isClosing func(opener) bool) (usage, error) {
 	for late := time.After(stopWait); ; {
 		u, err := c.usageOf(ctx, x, volume, rigor)
-		if err != nil || !slices.ContainsFunc(u.open, isStopping) {
+		if err != nil || !slices.ContainsFunc(u.open, isClosing) {
 			return u, err
 		}
 		select {

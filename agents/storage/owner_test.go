@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
@@ -102,6 +104,27 @@ func TestWhoMayDoWhatToAVolume(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: got %s, want %s (%v)", c.name, got, c.want, reasons)
 		}
+	}
+}
+
+// TestResizeWaitsForTheSourceOfAMigration has the old node's status lag behind the holder record.
+func TestResizeWaitsForTheSourceOfAMigration(t *testing.T) {
+	const disk, status = "one:100/vm-100-disk-0.raw", ".status/nodes/n2/qemu-server/100.conf"
+	for name, sourceEnds := range map[string]bool{"the source ends": true, "the source goes on": false} {
+		c := newCluster(t, map[string]string{
+			"nodes/n1/qemu-server/100.conf": "scsi0: " + disk,
+			".holders/100":                  "node: n1\nkind: qemu\nstate: running\nvolume: " + disk + "\n",
+			".members":                      `{"nodelist": {"n1": {"online": 1}, "n2": {"online": 1}}}`,
+			status:                          "state: applied\nguest: running\n",
+		}).For(100)
+		synctest.Test(t, func(t *testing.T) {
+			if sourceEnds {
+				time.AfterFunc(time.Second, func() { _ = os.Remove(filepath.Join(c.Tree, status)) }) // else the check fails
+			}
+			if err := c.CheckOwner(t.Context(), disk, storage.Grow); errors.Is(err, storage.ErrNotOwner) == sourceEnds {
+				t.Errorf("%s: got %v, want a refusal: %t", name, err, !sourceEnds)
+			}
+		})
 	}
 }
 
