@@ -221,10 +221,11 @@ func (v *visitor) does(steps ...string) {
 }
 
 // press uses the control that a screen reader calls so; "*NAME" is one whose name ends so.
+// It waits while a form is being sent: the view behind it may show the result before the dialog closes.
 func (v *visitor) press(name string) {
 	v.Helper()
 	end, loose := strings.CutPrefix(name, "*")
-	v.until(`all("button, a, summary, [type=checkbox], [role=treeitem]").some((b) => {
+	v.until(`!all("form[aria-busy=true]").length && all("button, a, summary, [type=checkbox], [role=treeitem]").some((b) => {
 		const [name, wanted] = [b.ariaLabel ?? b.textContent.trim(), %q];
 		return (%t ? name.endsWith(wanted) : name === wanted) && !b.disabled && b.checkVisibility() && !b.click();
 	})`, end, loose)

@@ -155,6 +155,7 @@ export function DialogForm({ verb, bad, off, busy, failure, fields, label, other
 	return (
 		<form
 			ref={own}
+			aria-busy={busy}
 			onSubmit={(e) => {
 				e.preventDefault();
 				send();
