@@ -124,11 +124,14 @@ func (a *Agent) kernelHasCephFS(ctx context.Context) bool {
 	return err == nil
 }
 
-// removeStorage removes a storage and its key, unless a guest still has a volume there.
+// removeStorage removes a storage and its key. That of a file system goes first, and stays while a guest
+// has a volume there. That of a pool goes after the pool, when no volume is left to protect.
 func (a *Agent) removeStorage(ctx context.Context, action plan.Action) error {
 	s := action.Storage
-	if err := a.requireNoVolumes(s.ID); err != nil {
-		return err
+	if s.Type == "cephfs" {
+		if err := a.requireNoVolumes(s.ID); err != nil {
+			return err
+		}
 	}
 	err := draft.Edit(ctx, a.path(storageFile), 0o640, func(content string) (string, error) {
 		d := section.ParseDocument(content, "")
