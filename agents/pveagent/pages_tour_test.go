@@ -58,6 +58,11 @@ func (v *visitor) inspects(s stop, dir string) {
 	if _, err := os.Stat(filepath.Join(dir, "phone", name+".png")); err == nil {
 		return
 	}
+	unset, err := browser.Run(v.at, browser.Evaluate[[]string](
+		`[...document.querySelectorAll(".ticks:has([type=radio]):not(:has(:checked))")].map((group) => group.querySelector("input").name)`))
+	if v.must(err); len(unset) > 0 {
+		v.Errorf("%s: the radio buttons %v do not show which choice is in effect", s, unset)
+	}
 	selector := "#content"
 	if s.Depth > 0 {
 		selector = "body > div:last-of-type > dialog"

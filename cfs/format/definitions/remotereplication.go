@@ -20,7 +20,7 @@ var RemoteReplication = &section.Definition{
 		"target-storage": named("storage-pair-list").Help(
 			"Storages in the other cluster: SOURCE:TARGET pairs, or a single storage for all remaining volumes. By default the IDs stay the same."),
 		"target-vmid": integer(100, 999999999).Help("VMID of the standby in the other cluster. The default is the guest's own."),
-		"unreachable": oneOf("start wait").Help(
+		"unreachable": oneOf("start wait").Else("start").Help(
 			"Whether the guest may start while the other cluster cannot tell if it has taken over: start (the default) risks that the guest runs in both clusters, and wait keeps it stopped."),
 	},
 	Types: kinds(map[string]string{

@@ -71,12 +71,12 @@ export function Ticks({ common, from, value, set }: ControlProps) {
 	);
 }
 
-/** One of a few choices that are all in sight. */
-export const Radios = ({ common, from, value, set }: ControlProps) => (
+/** One of a few choices that are all in sight. While none is set, the default is selected. */
+export const Radios = ({ common, from, value, set, usual }: ControlProps) => (
 	<div class="ticks" {...groupOf(common)}>
 		{from.map((c) => (
 			<label key={c.value}>
-				<input type="radio" name={common.name} value={c.value} checked={value === c.value} onChange={() => set(c.value)} />
+				<input type="radio" name={common.name} value={c.value} checked={(value || usual) === c.value} onChange={() => set(c.value)} />
 				{c.text}
 			</label>
 		))}
