@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/target"
 	browser "github.com/chromedp/chromedp"
 
 	"etcpve/cfs/format/definitions"
@@ -228,9 +230,23 @@ func (v *visitor) keepsTheShell() {
 	v.shell("kept=$((6*7)); echo set$kept", "set42")
 	v.does("#/guests", "Console: n1")
 	v.shell("echo still$kept", "still42")
-	v.does("#/guests", "n1: Close", "#/window/node/n1")
-	v.shell("echo new$kept.", `new\.`)
-	v.does("!Datacenter", "#/guests", "n1: Close")
+
+	v.script(`[...document.querySelectorAll("button")].find((b) => b.textContent === "Open in a window").id = "own-window"`)
+	opened := browser.WaitNewTarget(v.at, func(*target.Info) bool { return true })
+	v.do(browser.Click("#own-window")) // only a real click may open a window
+	popup := *v
+	select {
+	case id := <-opened:
+		var closeWindow func()
+		popup.at, closeWindow = browser.NewContext(v.at, browser.WithTargetID(id))
+		defer closeWindow()
+	case <-time.After(time.Minute):
+		v.Fatal("no window has opened")
+	}
+	popup.shell("echo new$((6*7))", "new42")
+	popup.does("!Datacenter")
+	v.does("#/guests")
+	popup.shell("echo stays$((6*7))", "stays42")
 }
 
 // filtersAndBoots creates a container with the presets. It starts when its node boots, and its firewall drops a ping.
