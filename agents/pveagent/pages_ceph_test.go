@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -10,13 +11,16 @@ import (
 const cephFile = "ceph/cluster.cfg"
 
 // TestCephInTheBrowser sets up a real Ceph on one node, operates it, and asks Ceph's own tools
-// for each result. Its OSDs are files, as a lab has no disks.
+// for each result. Its first OSDs are files, and its disks are loop devices.
 func TestCephInTheBrowser(t *testing.T) {
 	if os.Getenv("CEPH") != "long" {
 		t.Skip("long mode: takes ten minutes with CEPH=long")
 	}
 	v := newVisitor(t, "ceph", "ceph-mon", "ceph-mgr", "ceph-mds", "ceph-osd", "rbd")
 	v.run("go", "build", "-o", v.dir+"/", "../ceph/pverados")
+	mapper, err := filepath.Abs("../../fixtures/lab/testdata/loopmapper")
+	v.must(err)
+	t.Setenv("PATH", mapper+":"+os.Getenv("PATH"))
 	v.visitLab(1)
 	v.enterAsRoot()
 	v.part("wizard", (*visitor).setsUpCeph)
@@ -26,6 +30,7 @@ func TestCephInTheBrowser(t *testing.T) {
 	v.part("pool for a guest", (*visitor).usesCephPool)
 	v.part("flag", (*visitor).setsCephFlag)
 	v.part("OSD", (*visitor).takesOSDOut)
+	v.part("disk", (*visitor).replacesCephDisk)
 	v.part("CephFS", (*visitor).addsCephFS)
 	v.part("tour", func(v *visitor) { v.toursInAllLanguages("^#/ceph") })
 	v.part("removal of a pool", (*visitor).removesCephPool)
@@ -107,17 +112,46 @@ func (v *visitor) takesOSDOut() {
 	v.does("osd.2: Details", "?Disk (block)", "Close")
 }
 
+// replacesCephDisk adds an OSD on a disk, moves it to another one, and removes it.
+func (v *visitor) replacesCephDisk() {
+	v.Cleanup(func() { v.onNode(1, "for disk in "+v.dir+"/*.disk; do losetup -nO NAME -j $disk | xargs -r losetup -d; done") })
+	v.onNode(1, "add-disks "+v.dir+" old new")
+	first, second := v.prints(1, "readlink /dev/disk/by-id/wwn-old", "loop"), v.prints(1, "readlink /dev/disk/by-id/wwn-new", "loop")
+	isOn := func(disk string) {
+		v.Helper()
+		v.cephSays("osd dump", `osd\.3 up +in`)
+		v.prints(1, "ceph-volume lvm list 3 2>/dev/null", `devices +`+disk+`\n`)
+	}
+	isBlank := func(disk string) { v.prints(1, "wipefs "+disk+" | wc -l", "^0") }
+
+	v.onNode(1, "ceph osd pool set $(ceph osd pool ls | head -n 1) min_size 1") // the manager's pool has two replicas, and must do without one
+	v.does("#/ceph/osds", "OSDs: Add", "dev="+first, "crush-device-class=ssd", "Add", ".")
+	isOn(first)
+	v.cephSays("osd crush get-device-class 3", "ssd")
+	v.does("osd.3: More", "Replace the disk", "dev="+second, "proof=osd.3", "Replace", ".")
+	isOn(second)
+	isBlank(first)
+	v.does("osd.3: More", "Mark out", "Mark out", ".")
+	v.cephSays("osd safe-to-destroy 3 2>&1", "are safe")
+	v.does("osd.3: More", "Stop", "Stop", ".")
+	v.until(`all("tbody tr").some(({ cells }) => cells[0]?.innerText === "osd.3" && cells[1].innerText === "down, out")`)
+	v.does("osd.3: More", "Remove", "proof=osd.3", "Remove", ".", "!osd.3")
+	v.cephSays("osd ls", `^0\n1\n2\n$`)
+	isBlank(second)
+}
+
 func (v *visitor) addsCephFS() {
 	v.does("#/ceph/cephFS", "Metadata servers: Add", "Add", ".", "?standby", "CephFS: Add", "pg_num=8", "add-storage=0", "Add", ".", "?cephfs_data", "?active (cephfs)")
 	v.cephSays("mds stat", "n1=up:active")
 }
 
-// removesCephPool is refused while a guest has a disk there, unless it is forced. The storage stays, as the guest refers to it.
+// removesCephPool is refused while a guest has a disk there, unless it is forced.
 func (v *visitor) removesCephPool() {
 	v.does("#/ceph/pools", "vm: Remove", "?These storages keep their data there: vm", "proof=vm", "Remove")
 	v.returnsToFailedForm()
 	v.prints(1, "rbd ls vm", "vm-150-disk-0")
-	v.does("proof=vm", "remove_storages=0", "force=1", "Remove", ".")
+	v.does("proof=vm", "force=1", "Remove", ".")
+	v.prints(1, "grep -c rbd: /etc/pve/storage.cfg; true", "^0")
 	v.cephSays("osd pool ls | grep -cx vm; true", "^0")
 }
 

@@ -142,7 +142,10 @@ func (g Guard) MayErase(ctx context.Context, c *state.Cluster, o state.OSD) erro
 		if err := state.Require(groups, "clean", func(pg state.Group) bool { return pg.Is("clean") && !pg.Is("inconsistent") }); err != nil {
 			return err
 		}
-		return g.MayStop(ctx, c, o.Daemon())
+		if err := g.MayStop(ctx, c, o.Daemon()); err != nil {
+			return state.Waitf("%v; if a pool has as many replicas as its min_size, set 'state out' to move the data to other OSDs first", err)
+		}
+		return nil
 	}
 	if unfound := c.Status.PGMap.Unfound; unfound > 0 {
 		return state.Waitf("%d objects are unfound, and %s may have them", unfound, o.Daemon())
