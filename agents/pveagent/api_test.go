@@ -77,7 +77,7 @@ func TestLifeOfAVMThroughTheAPI(t *testing.T) {
 
 	a.do("POST", "", url.Values{
 		"vmid": {"100"}, "name": {"first"}, "memory": {"256"}, "ostype": {"l26"}, "scsihw": {"virtio-scsi-pci"}, "scsi0": {"local:1,format=qcow2"}, "serial0": {"socket"}, "vga": {"serial0"},
-		"args": {fmt.Sprintf(`-kernel %s/kernel -initrd %s/initrd.img -append "console=ttyS0 quiet mitigations=off panic=1"`, n.guest, n.guest)},
+		"args": {fmt.Sprintf(`-kernel %s/kernel -initrd %s/initrd.img -append "console=ttyS0 quiet no_timer_check mitigations=off panic=1"`, n.guest, n.guest)},
 	}.Encode())
 	a.do("POST", "/100/status/start", "")
 	console := n.serial()

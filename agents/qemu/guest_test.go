@@ -27,7 +27,7 @@ func linux(t *testing.T) string {
 	if err != nil {
 		t.Skipf("no guest: %v: %s", err, out)
 	}
-	return "args: -kernel " + dir + "/kernel -initrd " + dir + "/initrd.img -append 'console=ttyS0 quiet'"
+	return "args: -kernel " + dir + "/kernel -initrd " + dir + "/initrd.img -append 'console=ttyS0 quiet no_timer_check'"
 }
 
 // A console is the guest's serial line.

@@ -39,7 +39,7 @@ for module in tun bridge 8021q veth ifb sch_htb sch_ingress cls_u32 act_mirred; 
   echo "PORT_TEST_KERNEL=1 /test -test.v '-test.run=^$2\$'; poweroff -f"; } >more/init
 chmod 755 more/init; (cd more; find . | cpio -o -H newc --quiet | gzip -1) >>initrd.img`, dir, self, t.Name())
 	out := sh(t, "timeout", "300", "qemu-system-x86_64", "-m", "512", "-nographic", "-nodefaults", "-serial", "stdio", "-no-reboot",
-		"-kernel", filepath.Join(dir, "kernel"), "-initrd", filepath.Join(dir, "initrd.img"), "-append", "console=ttyS0 quiet panic=-1")
+		"-kernel", filepath.Join(dir, "kernel"), "-initrd", filepath.Join(dir, "initrd.img"), "-append", "console=ttyS0 quiet no_timer_check panic=-1")
 	if !strings.Contains(out, "--- PASS: "+t.Name()) {
 		t.Error(out)
 	}

@@ -218,7 +218,7 @@ func (n *scene) linux(vmid uint32, more ...string) {
 		n.must(exec.Command("../../../contrib/guest/make-initrd", n.guest).Run())
 	}
 	lines := append([]string{
-		fmt.Sprintf(`args: -kernel %s/kernel -initrd %s/initrd.img -append "console=ttyS0 quiet mitigations=off panic=1"`, n.guest, n.guest),
+		fmt.Sprintf(`args: -kernel %s/kernel -initrd %s/initrd.img -append "console=ttyS0 quiet no_timer_check mitigations=off panic=1"`, n.guest, n.guest),
 		"memory: 256", "ostype: l26", "serial0: socket", "vga: serial0", "tablet: 0", "scsihw: virtio-scsi-pci",
 	}, more...)
 	n.must(n.Node.Write(n.Context(), n.Path(vmid), strings.Join(lines, "\n")+"\n"))

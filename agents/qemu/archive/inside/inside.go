@@ -141,7 +141,7 @@ func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opene
 	}
 	socket := filepath.Join(dir, "disks")
 	argv := []string{"qemu-system-x86_64", "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-sandbox", "on", "-accel", "tcg", "-m", "256",
-		"-kernel", kernel, "-initrd", initrd, "-append", "rdinit=/bin/files quiet panic=-1 mitigations=off",
+		"-kernel", kernel, "-initrd", initrd, "-append", "rdinit=/bin/files quiet no_timer_check panic=-1 mitigations=off",
 		"-device", "virtio-serial-pci", "-chardev", "stdio,id=port,signal=off", "-device", "virtserialport,chardev=port"}
 	server := blockserver.Server{Disks: map[string]blockserver.Disk{}}
 	for _, d := range disks {
