@@ -114,7 +114,9 @@ func (v *visitor) takesOSDOut() {
 
 // replacesCephDisk adds an OSD on a disk, moves it to another one, and removes it.
 func (v *visitor) replacesCephDisk() {
-	v.Cleanup(func() { v.onNode(1, "for disk in "+v.dir+"/*.disk; do losetup -nO NAME -j $disk | xargs -r losetup -d; done") })
+	v.Cleanup(func() {
+		v.onNode(1, "for disk in "+v.dir+"/*.disk; do losetup -nO NAME -j $disk | xargs -r losetup -d; done")
+	})
 	v.onNode(1, "add-disks "+v.dir+" old new")
 	first, second := v.prints(1, "readlink /dev/disk/by-id/wwn-old", "loop"), v.prints(1, "readlink /dev/disk/by-id/wwn-new", "loop")
 	isOn := func(disk string) {
