@@ -74,7 +74,7 @@ check:
 golden:
 	@GO="$(GO)" contrib/golden $(GOLDEN)
 
-## emulated: guests on real LVM, ZFS, Ceph, iSCSI, NFS and CIFS, in a machine of its own; takes two hours
+## emulated: guests on real LVM, ZFS, Ceph, iSCSI, NFS and CIFS, in a machine of its own; takes several hours
 emulated: build
 	EMULATED=1 $(GO) test $(ASROOT) -v -count=1 -parallel 2 -timeout 6h ./fixtures/emulated
 
