@@ -76,7 +76,7 @@ golden:
 
 ## emulated: guests on real LVM, ZFS, Ceph, iSCSI, NFS and CIFS, in a machine of its own; takes several hours
 emulated: build
-	EMULATED=1 $(GO) test $(ASROOT) -v -count=1 -parallel 2 -timeout 6h ./fixtures/emulated
+	EMULATED=1 $(GO) test $(ASROOT) -v -count=1 -timeout 6h ./fixtures/emulated
 
 ## bench: the table of a single node, then the benchmarks of the parts; BENCH=PACKAGES
 BENCH   ?= ./cfs/...

@@ -74,8 +74,11 @@ func (c Catalog) isStopping(g opener) bool {
 // hasLeft reports whether the acting guest is only listed on a node that no longer holds it,
 // as the source of a migration is until it has written its status.
 func (c Catalog) hasLeft(g opener) bool {
+	if g.VMID != c.Guest {
+		return false
+	}
 	record, err := holders.Read(view.Dir(c.Tree), g.VMID)
-	return err == nil && g.VMID == c.Guest && record.Node != g.Node
+	return err == nil && record.Node != g.Node
 }
 
 // awaitUsage repeats usageOf, for stopWait at most, until none of the guests that have the volume open is about to close it.
