@@ -151,7 +151,7 @@ func (v *visitor) usesOtherConsoles() {
 	})
 	v.does("#/guests")
 	v.chooses("tr.opens", "parrot", "Pause")
-	v.does(".")
+	v.says("paused")       // a reload would cancel a request that is not sent yet
 	v.do(browser.Reload()) // so that only the samples tell
 	v.says("paused")
 	v.chooses("tr.opens", "parrot", "Stop")
