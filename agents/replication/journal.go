@@ -141,7 +141,7 @@ func (s *session) openJournal(at *slot) (replica.SinkCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := journalWriter{blocks.NewEncoder(file), file}
+	w := journalWriter{blocks.NewEncoder(&blocks.File{File: file}), file}
 	if !begun && at.has < at.Size {
 		_ = w.ZeroAt(at.has, at.Size-at.has) // into the buffer; a grown device may have old data there
 	}

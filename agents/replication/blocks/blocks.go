@@ -113,16 +113,37 @@ func (f *File) Data(tell func(offset, length int64) error) error {
 	return err
 }
 
-// writeBack is after how many bytes the kernel is asked to begin writing, so that Close is quick.
-const writeBack = 32 << 20
+// writeBackEvery is after how many bytes the kernel is asked to begin writing. The guests on the same
+// disk then never wait behind much more than that, and Close is quick.
+const writeBackEvery = 8 << 20
+
+// writeBack counts the bytes of a write, and from time to time waits for the earlier ones. The kernel
+// reports a failed write only once, so Close would not learn of an error that appears here.
+func (f *File) writeBack(length int) error {
+	if f.unsynced += int64(length); f.unsynced <= writeBackEvery {
+		return nil
+	}
+	f.unsynced = 0
+	if err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE); err != nil {
+		return &os.PathError{Op: "write", Path: f.Name(), Err: err}
+	}
+	return nil
+}
 
 // WriteAt writes a piece.
 func (f *File) WriteAt(data []byte, offset int64) (int, error) {
-	if f.unsynced += int64(len(data)); f.unsynced > writeBack {
-		f.unsynced = 0
-		_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE) // Close reports what fails
+	if err := f.writeBack(len(data)); err != nil {
+		return 0, err
 	}
 	return f.File.WriteAt(data, offset)
+}
+
+// Write writes a piece at the file's position.
+func (f *File) Write(data []byte) (int, error) {
+	if err := f.writeBack(len(data)); err != nil {
+		return 0, err
+	}
+	return f.File.Write(data)
 }
 
 // ZeroAt makes a range read as zeros, and frees its space if the storage can.
