@@ -54,12 +54,8 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	if action.Desired.Withdrawn(a.Tree, vmid, action.Verb) {
 		return nil // the shutdown may have been cancelled
 	}
-	ctx, end := a.Volumes.Use(ctx, func() []string { return a.volumes(vmid) })
-	defer func() {
-		if err := end(); err != nil {
-			a.Log.Warn("cannot deactivate a volume", "vmid", vmid, "err", err)
-		}
-	}()
+	ctx, end := a.useVolumes(ctx, vmid)
+	defer end()
 	steps := map[power.Verb]func(context.Context, uint32, Action) error{
 		power.DoStart: a.start, power.DoShutdown: a.shutdown, power.DoKill: a.kill, power.DoCancelShutdown: a.runOn,
 		power.DoPause: a.pause, power.DoResume: a.resume, power.DoWriteOff: a.writeOff, power.DoCleanUp: a.reap,

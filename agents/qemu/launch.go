@@ -161,6 +161,16 @@ func (a *Agent) volumes(vmid uint32) (all []string) {
 	return all
 }
 
+// useVolumes begins work on a VM. Its end deactivates the shared volumes that the VM no longer has open.
+func (a *Agent) useVolumes(ctx context.Context, vmid uint32) (_ context.Context, end func()) {
+	ctx, release := a.Volumes.Use(ctx, func() []string { return a.volumes(vmid) })
+	return ctx, func() {
+		if err := release(); err != nil {
+			a.Log.Warn("cannot deactivate a volume", "vmid", vmid, "err", err)
+		}
+	}
+}
+
 // launch starts QEMU as a daemon. Its first process ends when the machine is
 // made, or with what is wrong on its error output.
 func (a *Agent) launch(ctx context.Context, vmid uint32, command *cmdline.Command, d Desired) (p host.Process, err error) {

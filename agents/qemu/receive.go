@@ -66,6 +66,8 @@ func (a *Agent) Discard(ctx context.Context, vmid uint32) error {
 		return fmt.Errorf("vm %d: %w", vmid, err)
 	}
 	defer unlock()
+	ctx, end := a.useVolumes(ctx, vmid)
+	defer end()
 	// SIGTERM lets QEMU close its disks. A killed QEMU keeps its lock on a Ceph image until the lock
 	// times out, and the guest's first write on the other node would wait 30 seconds for that.
 	if err := a.endBySignals(ctx, vmid, syscall.SIGTERM, syscall.SIGKILL); err != nil {

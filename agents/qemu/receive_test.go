@@ -1,9 +1,12 @@
 package qemu
 
 import (
+	"context"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"etcpve/agents/guest/power"
@@ -32,5 +35,39 @@ func TestDiscardLetsQEMUCloseItsDisks(t *testing.T) {
 	n.must(n.agent.Discard(t.Context(), 100))
 	if isOpenForWriting() {
 		t.Error("the image is still dirty: QEMU was killed before it had closed the image")
+	}
+}
+
+// releasing notes the volumes that a VM had at the beginning of a piece of work, and no longer at its end.
+type releasing struct {
+	Volumes
+	released *sync.Map
+}
+
+func (r releasing) Use(ctx context.Context, has func() []string) (context.Context, func() error) {
+	had := has()
+	return ctx, func() error {
+		for _, volume := range had {
+			if !slices.Contains(has(), volume) {
+				r.released.Store(volume, true)
+			}
+		}
+		return nil
+	}
+}
+
+func TestDiscardDeactivatesTheVolumes(t *testing.T) {
+	n, released := newNode(t), &sync.Map{}
+	n.volumes = func(v Volumes) Volumes { return releasing{v, released} }
+	volume := n.image("vm-100-disk-0.raw")
+	n.conf(append(small, "scsi0: "+volume)...)
+	n.power(power.Running)
+	n.begin()
+	n.awaitStatus("guest", "running")
+	n.stop() // or the agent would start the VM again
+	released.Clear()
+	n.must(n.agent.Discard(t.Context(), 100))
+	if _, ok := released.Load(volume); !ok {
+		t.Errorf("the node keeps %s active after the VM has left", volume)
 	}
 }
