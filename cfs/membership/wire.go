@@ -237,7 +237,8 @@ func (w *wire) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return own.IP, own.Port, nil
 }
 
-// WriteTo implements memberlist.Transport. It fails when no link takes the bytes.
+// WriteTo implements memberlist.Transport. It fails when no link takes the bytes. The error is
+// never wrapped: memberlist suspects a peer only after a plain *net.OpError.
 func (w *wire) WriteTo(b []byte, address string) (time.Time, error) {
 	routes, err := w.ways(address)
 	if err != nil {
@@ -247,7 +248,7 @@ func (w *wire) WriteTo(b []byte, address string) (time.Time, error) {
 	for _, r := range routes {
 		i := max(0, slices.IndexFunc(links, func(l link) bool { return l.own == r.From }))
 		if _, err := links[i].datagrams.WriteToUDPAddrPort(b, r.To); err != nil {
-			failed = errors.Join(failed, err)
+			failed = err
 			continue
 		}
 		taken = true

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -54,6 +55,35 @@ func TestOneOfTwoLinksIsEnough(t *testing.T) {
 		}
 		eventually(t, "news "+c.text, func() bool { return c.to.has("news " + c.text) })
 	}
+}
+
+// The kernel refuses datagrams to port 0, as it refuses all of them when the node's interface is down.
+func TestANodeThatCannotSendMissesItsPeers(t *testing.T) {
+	var down atomic.Bool
+	g1, err := Start(Config{
+		Node: "n1", Listen: []netip.AddrPort{seat(1)}, Key: key, Timing: LAN(), Log: slog.New(slog.DiscardHandler),
+		Allowed: func(string) bool { return true },
+		Routes: func(to netip.AddrPort) []Route {
+			if down.Load() {
+				to = netip.AddrPortFrom(to.Addr(), 0)
+			}
+			return []Route{{seat(1), to}}
+		},
+	}, &notebook{seen: map[string]bool{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = g1.list.Shutdown() }() // other tests check the shutdown
+	g2, _ := start(t, "n2", key, "n1")
+	if err := g2.Join(g1.address()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "n1 knows n2", func() bool { return g1.names() == "n1 n2" })
+	down.Store(true)
+	if err := g2.list.Shutdown(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "n1 misses n2", func() bool { return g1.names() == "n1" })
 }
 
 func TestACopyByAnotherLinkIsDropped(t *testing.T) {
