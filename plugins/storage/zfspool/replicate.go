@@ -2,8 +2,10 @@ package zfspool
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"etcpve/agents/kit/host"
@@ -31,27 +33,39 @@ func (p Plugin) SnapshotIDs(ctx context.Context, c *storage.Config, v storage.Vo
 	return all, err
 }
 
-// SendSnapshot sends a snapshot with the properties of its dataset, such as the quota.
+// SendSnapshot sends a snapshot with the properties of its dataset, such as the quota. ZFS refuses
+// that for an encrypted dataset. A VM's disk then goes without them, but a container needs its quota and ACLs.
 func (p Plugin) SendSnapshot(ctx context.Context, c *storage.Config, v storage.Volume, base, name string, to io.Writer) error {
-	argv := []string{"zfs", "send", "-p"}
+	encrypted, err := p.isEncrypted(ctx, set(c, v.File))
+	if err != nil {
+		return err
+	}
+	argv := []string{"zfs", "send"}
+	if !encrypted {
+		argv = append(argv, "-p")
+	} else if v.Format == "subvol" {
+		return errors.New("a container volume cannot be sent from an encrypted ZFS dataset")
+	}
 	if base != "" {
 		argv = append(argv, "-i", set(c, v.File)+"@"+base)
 	}
-	_, err := p.run.Run(ctx, host.Command{Argv: append(argv, set(c, v.File)+"@"+name), Output: to})
+	_, err = p.run.Run(ctx, host.Command{Argv: append(argv, set(c, v.File)+"@"+name), Output: to})
 	return err
 }
 
 // ReceiveSnapshot first deletes the snapshots that are newer than base. Without a base, ZFS refuses
 // a dataset that exists.
-func (p Plugin) ReceiveSnapshot(ctx context.Context, c *storage.Config, v storage.Volume, base, _ string, from io.Reader) error {
-	argv := []string{"zfs", "recv", "-u"}
-	if base != "" {
-		if err := p.do(ctx, "zfs", "rollback", "-r", set(c, v.File)+"@"+base); err != nil {
-			return err
-		}
-		argv = append(argv, "-F")
+func (p Plugin) ReceiveSnapshot(ctx context.Context, c *storage.Config, v storage.Volume, base, _ string, from io.Reader) (err error) {
+	var options []string
+	if base == "" {
+		options, err = p.inheritEncryption(ctx, c)
+	} else {
+		options, err = []string{"-F"}, p.Revert(ctx, c, v, base)
 	}
-	_, err := p.run.Run(ctx, host.Command{Argv: append(argv, set(c, v.File)), Input: from})
+	if err != nil {
+		return err
+	}
+	_, err = p.run.Run(ctx, host.Command{Argv: slices.Concat([]string{"zfs", "recv", "-u"}, options, []string{set(c, v.File)}), Input: from})
 	return err
 }
 

@@ -413,6 +413,7 @@ func (p Plugin) Import(ctx context.Context, c *storage.Config, v storage.Volume,
 		return err
 	}
 	exists := slices.ContainsFunc(infos, func(i storage.Info) bool { return i.Name == v.File })
+	var options []string
 	switch {
 	case exists && s.Base == "":
 		return fmt.Errorf("volume '%s' already exists", v.Name)
@@ -422,8 +423,13 @@ func (p Plugin) Import(ctx context.Context, c *storage.Config, v storage.Volume,
 		}
 	case s.Base != "":
 		return fmt.Errorf("volume '%s' does not exist: its snapshot '%s' is missing", v.Name, s.Base)
+	default:
+		if options, err = p.inheritEncryption(ctx, c); err != nil {
+			return err
+		}
 	}
-	if _, err := p.run.Run(ctx, host.Command{Argv: []string{"zfs", "recv", "-F", "--", set(c, v.File)}, Input: from}); err != nil {
+	argv := slices.Concat([]string{"zfs", "recv", "-F"}, options, []string{"--", set(c, v.File)})
+	if _, err := p.run.Run(ctx, host.Command{Argv: argv, Input: from}); err != nil {
 		if !exists {
 			err = errors.Join(err, p.destroy(context.WithoutCancel(ctx), "-r", set(c, v.File)))
 		}

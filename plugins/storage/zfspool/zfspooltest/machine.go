@@ -127,7 +127,7 @@ func (m *Machine) get(options map[string]string, rest []string) (string, error) 
 	}
 	var b strings.Builder
 	for _, property := range strings.Split(rest[0], ",") {
-		fmt.Fprintln(&b, map[string]string{"available": "1000000000", "used": "5000", "volsize": fmt.Sprint(d.Volsize),
+		fmt.Fprintln(&b, map[string]string{"available": "1000000000", "used": "5000", "encryption": "off", "volsize": fmt.Sprint(d.Volsize),
 			"refquota": fmt.Sprint(d.Refquota), "mounted": map[bool]string{true: "yes", false: "no"}[d.mounted]}[property])
 	}
 	return b.String(), nil
