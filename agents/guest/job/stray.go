@@ -19,13 +19,17 @@ func (j Job) AwaitArrival(ctx context.Context) {
 	defer cancel()
 	for arriving := false; ; arriving = true {
 		s, err := j.Standing(j.VMID)
-		if err != nil || s.Record.Runs() || s.Record.Problem != "" || !s.Elsewhere && !arriving {
+		if err != nil || s.Record.Runs() || s.Record.Problem != "" {
+			return
+		}
+		// After the hand-over, the guest stays locked for a moment, until the receiving task ends.
+		if !s.Elsewhere && !arriving && !j.IsReceiving(j.VMID) {
 			return
 		}
 		if c, err := j.Load(ctx, j.VMID); err != nil || !s.Elsewhere && c.Main.Get("lock") != guestkit.LockMigrate {
 			return
 		}
-		if !arriving {
+		if !arriving && s.Elsewhere {
 			j.Log.Printf("waiting: %s", holder.Describe(s.Record, j.VMID))
 		}
 		select {

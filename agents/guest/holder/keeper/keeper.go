@@ -26,7 +26,6 @@ import (
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/view"
@@ -272,7 +271,7 @@ func (k *Keeper) Observe(_ context.Context, _ string, d desired) (o observed, er
 	}
 	o.Busy = o.Busy || working
 	o.taskAtWork = k.files.StartDeferred(d.vmid)
-	o.abandoned = o.Alive && o.Arriving && d.record.IsElsewhere(k.files.Node) && !k.isReceiving(d.vmid)
+	o.abandoned = o.Alive && o.Arriving && d.record.IsElsewhere(k.files.Node) && !k.files.IsReceiving(d.vmid)
 	if r := d.record; r.Leaving || r.State == holding.Restart {
 		if info, err := os.Stat(filepath.Join(k.files.Tree, holding.Path(d.vmid))); err == nil {
 			age := time.Since(info.ModTime()).Abs()
@@ -281,14 +280,6 @@ func (k *Keeper) Observe(_ context.Context, _ string, d desired) (o observed, er
 	}
 	o.moving, o.due = k.attemptState(d)
 	return o, nil
-}
-
-// isReceiving reports whether this node may have an unfinished task that receives a guest.
-func (k *Keeper) isReceiving(vmid uint32) bool {
-	all, err := task.Recent(k.files.Tree, k.files.Node)
-	return err != nil || slices.ContainsFunc(all, func(f task.File) bool {
-		return f.IsUnfinished() && f.UPID.Type == guestkit.TaskType(k.files.Kind, "tunnel") && f.UPID.ID == fmt.Sprint(vmid)
-	})
 }
 
 // An action is one step about one guest.
