@@ -329,6 +329,8 @@ func (m *Mount) setSize(cancel <-chan struct{}, in *fuse.SetAttrIn, n node) erro
 	switch {
 	case n.name != "":
 		return m.resizeVirtual(n.name)
+	case n.isMoved && in.Valid&fuse.FATTR_FH == 0:
+		return errRenamed
 	case n.local != nil:
 		return m.locals.Edit(n.local, m.cfg.Now().Unix(), func(old []byte) ([]byte, error) { return content.Resize(old, size) })
 	case n.entry.Dir:

@@ -1,17 +1,17 @@
 package mount
 
 import (
+	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"etcpve/cfs/mount/local"
 
-	"fmt"
-	"os"
-	"testing"
-
+	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
@@ -173,5 +173,54 @@ func TestARenameThatIsMeantIsOne(t *testing.T) {
 			t.Errorf("%s: the cluster still has it", to)
 		}
 		eventually(t, "the end of the file", func() bool { _, ok := r.tree.Lookup(file); return !ok })
+	}
+}
+
+// TestALateWriterDoesNotChangeTheBackup: a writer has looked up a name, and another program
+// renames the file before the writer's next request. The kernel must look the name up again.
+func TestALateWriterDoesNotChangeTheBackup(t *testing.T) {
+	r := newRig(t)
+	for name, request := range map[string]func(fuse.InHeader) fuse.Status{
+		"open": func(caller fuse.InHeader) fuse.Status {
+			return r.m.Open(nil, &fuse.OpenIn{InHeader: caller, Flags: unix.O_WRONLY | unix.O_TRUNC}, &fuse.OpenOut{})
+		},
+		"truncate": func(caller fuse.InHeader) fuse.Status {
+			in := fuse.SetAttrInCommon{InHeader: caller, Valid: fuse.FATTR_SIZE}
+			return r.m.SetAttr(nil, &fuse.SetAttrIn{SetAttrInCommon: in}, &fuse.AttrOut{})
+		},
+	} {
+		var got fuse.Status
+		eventually(t, "a request within the second after a rename", func() bool {
+			r.write(name, "old\n")
+			var found unix.Stat_t
+			if err := unix.Stat(r.path(name), &found); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.Rename(r.path(name), r.path(name+"~")); err != nil {
+				t.Fatal(err)
+			}
+			got = request(fuse.InHeader{NodeId: found.Ino})
+			_, inTime := r.m.locals.Moving(found.Ino)
+			return inTime
+		})
+		if got != fuse.Status(unix.ESTALE) {
+			t.Errorf("%s after the rename: got %v, want ESTALE", name, got)
+		}
+		r.holds(name+"~", "old\n")
+	}
+}
+
+// TestABackupCanBeWrittenAtOnce: a writer that does mean the backup gets no error.
+func TestABackupCanBeWrittenAtOnce(t *testing.T) {
+	r := newRig(t)
+	for range 100 {
+		r.write("file", "old\n")
+		if err := os.Rename(r.path("file"), r.path("file~")); err != nil {
+			t.Fatal(err)
+		}
+		r.write("file~", "backup\n")
+		r.write("file", "new\n")
+		r.holds("file~", "backup\n")
+		r.holds("file", "new\n")
 	}
 }

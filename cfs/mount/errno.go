@@ -27,6 +27,7 @@ var (
 	errOwner       = errors.New("the owner and mode of a file are determined by its path and cannot be changed")
 	errProtected   = errors.New("must not be removed")
 	errName        = errors.New("name too long")
+	errRenamed     = errors.New("the file was renamed after its name was looked up")
 )
 
 // errnos says which errno a program sees for each reason.
@@ -56,6 +57,7 @@ var errnos = []struct {
 	{errOwner, unix.EPERM},
 	{errProtected, unix.EPERM},
 	{errName, unix.ENAMETOOLONG},
+	{errRenamed, unix.ESTALE}, // the kernel looks the name up again, and repeats the request
 	{users.ErrDenied, unix.EACCES},
 	{virtual.ErrNotExist, unix.ENOENT},
 	{virtual.ErrOutOfReach, unix.ENODATA},

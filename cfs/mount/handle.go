@@ -188,6 +188,8 @@ func (m *Mount) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 		err = m.openVirtual(h, n.name, in.Flags)
 	case h.writable && !m.cfg.Proposer.Quorate():
 		err = errNoQuorum
+	case h.writable && n.isMoved:
+		err = errRenamed
 	case n.local != nil:
 		err = m.openLocal(h, n.local, in.Flags)
 	case n.entry.Dir:

@@ -33,6 +33,9 @@ type node struct {
 	entry tree.Entry
 	local *local.File
 	name  string
+	// isMoved says that the id is that of a file which has just been renamed to a backup name.
+	// The caller may have asked for either name, so nothing may be changed through it.
+	isMoved bool
 }
 
 func (n node) isTree() bool { return n.local == nil && n.name == "" }
@@ -41,6 +44,7 @@ func (n node) isTree() bool { return n.local == nil && n.name == "" }
 func (m *Mount) resolve(id uint64) (node, bool) {
 	if at, ok := m.locals.Moving(id); ok {
 		if n, ok := m.at(at); ok {
+			n.isMoved = true
 			return n, true
 		}
 	}

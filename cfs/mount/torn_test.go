@@ -99,7 +99,7 @@ func TestNoReadIsTorn(t *testing.T) {
 	for range 2 {
 		wg.Go(func() {
 			defer done.Store(true)
-			for count.Add(1) < reads || round.Load() < rounds {
+			for !done.Load() && (count.Add(1) < reads || round.Load() < rounds) {
 				if err := readOnce(r.path("file")); err != nil {
 					t.Error(err)
 					return
