@@ -34,6 +34,8 @@ func TestEditorsAndToolsSave(t *testing.T) {
 		{"bash", `{ /bin/echo "name: b"; /bin/echo "cores: 1"; } > FILE`, "name: b\ncores: 1\n", 1},
 		{"bash", `exec 3> FILE; echo "name: b" >&3; /bin/echo "cores: 1" >&3; exec 3>&-`, "name: b\ncores: 1\n", 1},
 		{"bash", `: > FILE`, "", 1},
+		// A child keeps the first descriptor open after the shell has closed it.
+		{"bash", `exec 3>> FILE; sleep 60 >&- 2>&- & exec 3>&-; { /bin/echo "name: b"; echo "cores: 1"; } > FILE; kill $!`, "name: b\ncores: 1\n", 1},
 		{"bash", `echo "name: c" >> FILE`, "name: a\nname: c\n", 1},
 		{"tee", `echo "name: t" | tee FILE >/dev/null`, "name: t\n", 1},
 		{"cp", `echo "name: cp" > /tmp/cp.$$ && cp /tmp/cp.$$ FILE; rm /tmp/cp.$$`, "name: cp\n", 1},

@@ -40,6 +40,7 @@ type handle struct {
 	failed  error         // a refused write: nothing of this handle may be saved
 	lines   review.Lines  // that were written so far
 	saving  chan struct{} // closed when the save in progress has ended
+	closed  bool          // by the process that opened it; a child may still have it open
 }
 
 // A flow is read by somebody who waits for more.
@@ -118,7 +119,7 @@ func (t *handles) isWritten(inode uint64) bool {
 	return t.writers[inode] > 0
 }
 
-// others returns the threads that have opened the entry for writing besides h.
+// others returns the threads that have opened the entry for writing besides h, and not closed it.
 func (t *handles) others(inode uint64, h *handle) (openers []uint32) {
 	var open []*handle
 	t.mu.Lock()
@@ -132,7 +133,7 @@ func (t *handles) others(inode uint64, h *handle) (openers []uint32) {
 	t.mu.Unlock()
 	for _, o := range open {
 		o.mu.Lock()
-		if o.inode == inode {
+		if o.inode == inode && !o.closed {
 			openers = append(openers, o.opener)
 		}
 		o.mu.Unlock()

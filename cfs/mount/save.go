@@ -252,11 +252,19 @@ func (m *Mount) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	state, saving := h.saved, h.saving != nil
 	inode := h.inode
 	h.mu.Unlock()
-	if state == clean && !saving {
+	if state == clean && !saving && inode == 0 {
 		return fuse.OK
 	}
 	at := holder.File{Device: m.place.Device, Inode: h.node, Others: m.handles.others(inode, h)}
-	if state != clean && (m.savers.Holds(h.opener, at) || state == truncated && at.IsHeld()) {
+	isOpen := m.savers.Holds(h.opener, at)
+	if !isOpen {
+		// The kernel releases the handle some time later. If the process has opened the file
+		// again by then, its new descriptor must not be counted as this handle's.
+		h.mu.Lock()
+		h.closed = true
+		h.mu.Unlock()
+	}
+	if state != clean && (isOpen || state == truncated && at.IsHeld()) {
 		return fuse.OK
 	}
 	return m.statusOf(m.save(cancel, h, &in.InHeader))
