@@ -22,11 +22,11 @@ func (j Job) AwaitArrival(ctx context.Context) {
 		if err != nil || s.Record.Runs() || s.Record.Problem != "" {
 			return
 		}
-		// After the hand-over, the guest stays locked for a moment, until the receiving task ends.
-		if !s.Elsewhere && !arriving && !j.IsReceiving(j.VMID) {
+		if c, err := j.Load(ctx, j.VMID); err != nil || !s.Elsewhere && c.Main.Get("lock") != guestkit.LockMigrate {
 			return
 		}
-		if c, err := j.Load(ctx, j.VMID); err != nil || !s.Elsewhere && c.Main.Get("lock") != guestkit.LockMigrate {
+		// After the hand-over, the guest stays locked for a moment, until the receiving task ends.
+		if !s.Elsewhere && !arriving && !j.IsReceiving(j.VMID) {
 			return
 		}
 		if !arriving && s.Elsewhere {
