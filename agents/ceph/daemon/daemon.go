@@ -149,6 +149,11 @@ func (m *Machine) start(ctx context.Context, d cephcluster.Daemon) error {
 	if err := os.RemoveAll(m.runFile(d, ".hold")); err != nil {
 		return err
 	}
+	if d.Type == cephcluster.Mgr {
+		if err := m.saveManagerConf(); err != nil {
+			return err
+		}
+	}
 	if m.Systemd {
 		return m.startUnit(ctx, d)
 	}

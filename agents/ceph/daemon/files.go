@@ -19,17 +19,25 @@ import (
 // User is the Unix user and group of Ceph's daemons.
 const User = "ceph"
 
+func lookUpUser() (uid, gid int, err error) {
+	account, err := user.Lookup(User)
+	if err != nil {
+		return 0, 0, err
+	}
+	uid, _ = strconv.Atoi(account.Uid)
+	gid, _ = strconv.Atoi(account.Gid)
+	return uid, gid, nil
+}
+
 // Own gives a file, or a directory with all in it, to Ceph's user.
 func (m *Machine) Own(path string) error {
 	if m.Root != "" {
 		return nil
 	}
-	account, err := user.Lookup(User)
+	uid, gid, err := lookUpUser()
 	if err != nil {
 		return err
 	}
-	uid, _ := strconv.Atoi(account.Uid)
-	gid, _ := strconv.Atoi(account.Gid)
 	return filepath.WalkDir(path, func(name string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -72,6 +80,7 @@ type Setup struct {
 
 const (
 	confLink     = "/etc/ceph/ceph.conf"
+	managerConf  = "/etc/ceph/mgr/ceph.conf" // Ceph takes the name of the cluster from that of the file
 	crashConf    = "/etc/ceph/crash.conf"
 	crashKeyring = "/etc/ceph/ceph.client.crash.keyring"
 	unitDir      = "/etc/systemd/system/"
@@ -88,16 +97,45 @@ class BaseMgrModule(ceph_module.BaseMgrModule):
 ceph_module.BaseMgrModule = BaseMgrModule
 `
 
+// managerConfContent returns the content of the manager's copy of ceph.conf. After a failover or a change of
+// its modules, a manager executes itself again as Ceph's user, who may not read the cluster file system.
+func (m *Machine) managerConfContent() (string, error) {
+	content, err := os.ReadFile(m.Conf)
+	return generated + string(content), err
+}
+
+// saveManagerConf writes that copy. It stays root's file, because a manager first reads it as root.
+func (m *Machine) saveManagerConf() error {
+	content, err := m.managerConfContent()
+	if err != nil {
+		return err
+	}
+	if err := host.MakeShared(filepath.Dir(m.Root + managerConf)); err != nil {
+		return err
+	}
+	if err := host.SaveDurably(m.Root+managerConf, []byte(content), 0o640); err != nil || m.Root != "" {
+		return err
+	}
+	_, gid, err := lookUpUser()
+	if err != nil {
+		return err
+	}
+	return os.Chown(managerConf, 0, gid)
+}
+
 // files returns the content of each file that the daemons need besides their own directories.
 func (m *Machine) files(ctx context.Context, s Setup) map[string]string {
 	files := map[string]string{}
 	if !s.HasDaemons {
 		return files
 	}
-	managerSettings := ""
+	if content, err := m.managerConfContent(); err == nil { // else the last copy stays
+		files[m.Root+managerConf] = content
+	}
+	managerSettings := "[Service]\nEnvironment=CEPH_CONF=" + managerConf + "\n"
 	if m.NeedsManagerWorkaround(ctx) {
 		files[m.Lib(managerPython, "bcrypt.py")] = generated + managerPatch
-		managerSettings = "[Service]\nEnvironment=PYTHONPATH=" + m.Lib(managerPython) + "\n"
+		managerSettings += "Environment=PYTHONPATH=" + m.Lib(managerPython) + "\n"
 	}
 	if !m.Systemd {
 		return files
@@ -145,6 +183,8 @@ func (m *Machine) SetUp(ctx context.Context, s Setup) error {
 		switch {
 		case path == m.Root+confLink:
 			err = m.link(path)
+		case path == m.Root+managerConf:
+			err = m.saveManagerConf()
 		case strings.HasPrefix(path, m.Root+unitDir):
 			if err = host.MakeShared(filepath.Dir(path)); err == nil {
 				err = host.SaveDurably(path, []byte(files[path]), 0o644)
@@ -156,7 +196,7 @@ func (m *Machine) SetUp(ctx context.Context, s Setup) error {
 			return err
 		}
 	}
-	if !m.Systemd || len(files) == 0 {
+	if !m.Systemd || len(files) == 0 || slices.Equal(outdated, []string{m.Root + managerConf}) {
 		return nil
 	}
 	if err := m.systemctl(ctx, "daemon-reload"); err != nil {

@@ -67,7 +67,11 @@ func (m *Machine) startProcess(ctx context.Context, d cephcluster.Daemon) error 
 	if err := errors.Join(m.MakeDir(m.Root+"/run/ceph"), m.MakeDir(filepath.Dir(m.outputFile(d)))); err != nil {
 		return err
 	}
-	argv := []string{"ceph-" + d.Type, "-f", "--conf", m.Conf, "--id", d.ID, "--setuser", User, "--setgroup", User}
+	conf := m.Conf
+	if d.Type == cephcluster.Mgr {
+		conf = m.Root + managerConf
+	}
+	argv := []string{"ceph-" + d.Type, "-f", "--conf", conf, "--id", d.ID, "--setuser", User, "--setgroup", User}
 	if d.Type == cephcluster.Mgr && m.NeedsManagerWorkaround(ctx) {
 		argv = append([]string{"env", "PYTHONPATH=" + m.Lib(managerPython)}, argv...)
 	}
