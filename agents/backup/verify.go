@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -16,12 +15,12 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 // VerifyTask is the type of a task that tries one backup.
@@ -150,15 +149,11 @@ func (t Tried) file(vmid uint32) string {
 	return filepath.Join(string(t), fmt.Sprintf("%d.json", vmid))
 }
 
+// outcomeFormat is the number of the format of the files.
+const outcomeFormat = 1
+
 func (t Tried) note(vmid uint32, o Outcome) error {
-	text, err := json.Marshal(o)
-	if err == nil {
-		err = os.MkdirAll(string(t), 0o755)
-	}
-	if err != nil {
-		return err
-	}
-	return draft.Save(t.file(vmid), append(text, '\n'), 0o640)
+	return statefile.Save(t.file(vmid), outcomeFormat, o)
 }
 
 // lines say of each guest of a node how its last trial went.
@@ -168,8 +163,7 @@ func (t Tried) lines(node string, all []layout.Guest) (lines []reconcile.Line) {
 	}
 	for _, g := range all {
 		var o Outcome
-		text, err := os.ReadFile(t.file(g.VMID))
-		if g.Node != node || err != nil || json.Unmarshal(text, &o) != nil {
+		if g.Node != node || statefile.Load(t.file(g.VMID), outcomeFormat, &o) != nil {
 			continue // it was never tried
 		}
 		lines = append(lines, reconcile.Line{Key: fmt.Sprintf("tried %d", g.VMID), Value: o.String()})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/nic"
 	"etcpve/agents/lxc/record"
@@ -176,5 +177,5 @@ func (l *lessee) set(ctx context.Context, file string, r nic.Route) error {
 	if _, err := l.container.Do(ctx, hold.Change{First: l.first.PID, NIC: &n, Before: before}); err != nil {
 		return fmt.Errorf("set %s: %w", r.Address, err)
 	}
-	return record.Replace(file, []byte(r.Address))
+	return statefile.Write(file, []byte(r.Address), 0o600)
 }

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/mounted"
 	"etcpve/agents/lxc/nic"
@@ -283,8 +284,8 @@ func (a *Agent) write(vmid uint32, o hold.Order, out settings.Out) error {
 		return err
 	}
 	return errors.Join(
-		record.Replace(o.File(hold.Orders), text),
-		record.Replace(filepath.Join(dir, "config"), []byte(out.Text())),
-		record.Replace(filepath.Join(dir, "rules.seccomp"), []byte(out.Seccomp)),
+		statefile.Write(o.File(hold.Orders), text, 0o600),
+		statefile.Write(filepath.Join(dir, "config"), []byte(out.Text()), 0o600),
+		statefile.Write(filepath.Join(dir, "rules.seccomp"), []byte(out.Seccomp), 0o600),
 	)
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/layout"
 )
 
@@ -37,6 +38,8 @@ func (n Node) release(ctx context.Context, vmid uint32) error {
 	var h hold
 	if err := n.store(vmid).Load(holdFile, &h); errors.Is(err, fs.ErrNotExist) {
 		return nil
+	} else if errors.Is(err, statefile.ErrDamaged) { // by a power failure, which has also ended the guest
+		return n.store(vmid).Remove(holdFile)
 	} else if err != nil {
 		return err
 	}

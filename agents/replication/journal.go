@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/replication/blocks"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/render"
@@ -59,15 +60,7 @@ func (k *keeper) loadPending() (pending, error) {
 
 func (k *keeper) savePending(p pending) error {
 	p.Version = 1
-	return errors.Join(k.store().Save(pendingFile, p), syncDir(string(k.store())))
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return k.store().Save(pendingFile, p)
 }
 
 // isUntouched reports whether a volume of the copy has a state, and nobody has written to it since.
@@ -119,7 +112,7 @@ type journalWriter struct {
 }
 
 func (w journalWriter) Close() error {
-	return errors.Join(w.Flush(), w.file.Sync(), w.file.Close(), syncDir(filepath.Dir(w.file.Name())))
+	return errors.Join(w.Flush(), w.file.Sync(), w.file.Close(), statefile.SyncDir(filepath.Dir(w.file.Name())))
 }
 
 // openJournal begins or continues the journal of a volume.
@@ -229,6 +222,9 @@ func (k *keeper) settle(ctx context.Context) error {
 
 func (k *keeper) settleJournals(ctx context.Context) error {
 	p, err := k.loadPending()
+	if errors.Is(err, statefile.ErrDamaged) {
+		return k.dropDamagedPending(ctx)
+	}
 	if err != nil || p.Version == 0 {
 		return err
 	}
@@ -249,6 +245,29 @@ func (k *keeper) settleJournals(ctx context.Context) error {
 		return k.discard(p)
 	}
 	return k.apply(ctx)
+}
+
+// dropDamagedPending removes a list of journals that cannot be read. The copy stays usable if its
+// volumes are known to have the recorded state. Otherwise journals may be half applied, so the copy
+// counts as incomplete until the next run has compared it with the source.
+func (k *keeper) dropDamagedPending(ctx context.Context) error {
+	var a applied
+	isKnown := k.store().Load(appliedFile, &a) == nil
+	_, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
+		own, hasCopy := r.Copies[k.node.Name]
+		if !hasCopy {
+			return replica.ErrUnchanged
+		}
+		if !isKnown || a.State != own.State {
+			own.Time, own.State, own.InSync = 0, "", false
+			r.Copies[k.node.Name] = own
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return k.store().Remove(pendingFile)
 }
 
 func (k *keeper) discard(p pending) error {

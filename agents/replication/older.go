@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/replication/blocks"
 	"etcpve/cfs/format/view"
 )
@@ -26,7 +27,11 @@ type undoLogs struct {
 
 func (k *keeper) loadUndoLogs() (undoLogs, error) {
 	logs := undoLogs{Version: 1}
-	return logs, ignoreMissing(k.store().Load(undoFile, &logs))
+	err := k.store().Load(undoFile, &logs)
+	if errors.Is(err, statefile.ErrDamaged) { // the list serves only to delete logs that are no longer needed
+		return undoLogs{Version: 1}, nil
+	}
+	return logs, ignoreMissing(err)
 }
 
 // olderStates returns the states to keep when the copy gets the one that this run has sent, the newest

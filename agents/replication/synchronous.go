@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/mirror"
 	"etcpve/cfs/format/view"
@@ -316,7 +317,7 @@ func (n Node) endOrphanedMirror(ctx context.Context, vmid uint32) error {
 	var note mirrored
 	if err := n.store(vmid).Load(mirrorFile, &note); errors.Is(err, fs.ErrNotExist) {
 		return nil
-	} else if err != nil {
+	} else if err != nil && !errors.Is(err, statefile.ErrDamaged) {
 		return err
 	}
 	guest := n.guest(layout.QEMU, vmid)

@@ -1,22 +1,40 @@
 package storage
 
 import (
+	"bytes"
 	"encoding/json"
-	"errors"
-	"os"
-	"path/filepath"
+	"maps"
+	"slices"
+
+	"etcpve/agents/kit/statefile"
 )
+
+// activeFormat is the number of the format of the record. Format 1 is a bare list.
+const activeFormat = 2
+
+// An activeRecord lists the storages that the agent has activated since the node booted.
+type activeRecord struct {
+	Storages []*Config `json:"storages"`
+}
+
+// UnmarshalJSON reads both formats.
+func (r *activeRecord) UnmarshalJSON(text []byte) error {
+	if bytes.HasPrefix(text, []byte("[")) {
+		return json.Unmarshal(text, &r.Storages)
+	}
+	type plain activeRecord
+	return json.Unmarshal(text, (*plain)(r))
+}
 
 // readActive returns the storages that an earlier agent has activated since the node booted.
 // Without a readable record all storages are activated again, which is harmless.
-func readActive(record string) map[string]*Config {
-	var list []Config
-	if text, err := os.ReadFile(record); err != nil || json.Unmarshal(text, &list) != nil {
-		list = nil
-	}
+func readActive(path string) map[string]*Config {
+	record, _, _ := statefile.LoadOrZero[activeRecord](path, activeFormat)
 	active := map[string]*Config{}
-	for _, c := range list {
-		active[c.ID] = &c
+	for _, c := range record.Storages {
+		if c != nil {
+			active[c.ID] = c
+		}
 	}
 	return active
 }
@@ -26,16 +44,7 @@ func (a *Agent) saveActive() {
 	if a.Record == "" {
 		return
 	}
-	var list []*Config
-	for _, c := range a.active {
-		list = append(list, c)
-	}
-	text, err := json.Marshal(list)
-	err = errors.Join(err, os.MkdirAll(filepath.Dir(a.Record), 0o755), os.WriteFile(a.Record+".new", text, 0o600))
-	if err == nil {
-		err = os.Rename(a.Record+".new", a.Record)
-	}
-	if err != nil {
+	if err := statefile.Save(a.Record, activeFormat, activeRecord{slices.Collect(maps.Values(a.active))}); err != nil {
 		a.Log.Warn("cannot record the active storages", "path", a.Record, "err", err)
 	}
 }

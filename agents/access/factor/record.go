@@ -2,14 +2,16 @@ package factor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 
 	"etcpve/agents/kit/host"
-	"etcpve/cfs/layout/draft"
+	"etcpve/agents/kit/statefile"
 )
+
+// recordFormat is the number of the format of records.
+const recordFormat = 1
 
 // A record is what a node remembers of a user between two answers.
 type record struct {
@@ -33,19 +35,11 @@ func (k Keeper) open(ctx context.Context, name string) (*record, func(), error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	text, err := os.ReadFile(r.path)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := statefile.Load(r.path, recordFormat, r); err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, statefile.ErrDamaged) {
 		release()
 		return nil, nil, err
 	}
-	_ = json.Unmarshal(text, r) // what is no record, is none
 	return r, release, nil
 }
 
-func (r *record) save() error {
-	text, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return draft.Save(r.path, text, 0o600)
-}
+func (r *record) save() error { return statefile.Save(r.path, recordFormat, r) }

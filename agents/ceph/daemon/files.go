@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 )
 
 // User is the Unix user and group of Ceph's daemons.
@@ -65,7 +66,7 @@ func (m *Machine) Save(path, content string) error {
 	if err := m.MakeDir(filepath.Dir(path)); err != nil {
 		return err
 	}
-	if err := host.SaveDurably(path, []byte(content), 0o600); err != nil {
+	if err := statefile.Write(path, []byte(content), 0o600); err != nil {
 		return err
 	}
 	return m.Own(path)
@@ -113,7 +114,7 @@ func (m *Machine) saveManagerConf() error {
 	if err := host.MakeShared(filepath.Dir(m.Root + managerConf)); err != nil {
 		return err
 	}
-	if err := host.SaveDurably(m.Root+managerConf, []byte(content), 0o640); err != nil || m.Root != "" {
+	if err := statefile.Write(m.Root+managerConf, []byte(content), 0o640); err != nil || m.Root != "" {
 		return err
 	}
 	_, gid, err := lookUpUser()
@@ -187,7 +188,7 @@ func (m *Machine) SetUp(ctx context.Context, s Setup) error {
 			err = m.saveManagerConf()
 		case strings.HasPrefix(path, m.Root+unitDir):
 			if err = host.MakeShared(filepath.Dir(path)); err == nil {
-				err = host.SaveDurably(path, []byte(files[path]), 0o644)
+				err = statefile.Write(path, []byte(files[path]), 0o644)
 			}
 		default:
 			err = m.Save(path, files[path])

@@ -5,16 +5,13 @@
 package osddisk
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
-	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 )
 
 // recordFormat is the version of Record that this release writes.
@@ -23,7 +20,6 @@ const recordFormat = 1
 // A Record is this node's durable knowledge of one OSD. It is written before the UUID appears
 // anywhere else, so a UUID without a record is never taken for an order to create an OSD.
 type Record struct {
-	Format  int    `json:"format"`
 	UUID    string `json:"uuid"`
 	Section string `json:"section"`
 	Disk    string `json:"disk,omitempty"`
@@ -48,18 +44,11 @@ func (s Store) imagePath(uuid string) string  { return s.Lib("etcpve", "osd-"+uu
 func (s Store) Records() (all []Record, err error) {
 	paths, _ := filepath.Glob(s.recordPath("*")) // the pattern is valid
 	for _, path := range paths {
-		content, err := os.ReadFile(path)
-		if errors.Is(err, fs.ErrNotExist) {
+		var r Record
+		if err := statefile.Load(path, recordFormat, &r); errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err != nil {
 			return nil, err
-		}
-		var r Record
-		if err := json.Unmarshal(content, &r); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		if r.Format > recordFormat {
-			return nil, fmt.Errorf("%s has format %d, and this release knows only format %d", path, r.Format, recordFormat)
 		}
 		all = append(all, r)
 	}
@@ -68,10 +57,8 @@ func (s Store) Records() (all []Record, err error) {
 
 // Remember saves a record.
 func (s Store) Remember(r Record) error {
-	r.Format = recordFormat
-	content, err := json.Marshal(r)
-	if err != nil {
+	if err := s.MakeDir(s.Lib("etcpve")); err != nil {
 		return err
 	}
-	return errors.Join(s.MakeDir(s.Lib("etcpve")), host.SaveDurably(s.recordPath(r.UUID), append(content, '\n'), 0o600))
+	return statefile.Save(s.recordPath(r.UUID), recordFormat, r)
 }

@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"etcpve/agents/firewall"
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format/cephcluster"
 	fw "etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/text"
@@ -252,8 +253,8 @@ func (r *Reader) remember(path string, d *fw.Document) {
 	r.hold(path, d)
 	kept := r.keptAt(path)
 	r.later(func() {
-		if os.MkdirAll(filepath.Dir(kept), 0o700) == nil && os.WriteFile(kept+".new", []byte(d.String()), 0o600) == nil {
-			_ = os.Rename(kept+".new", kept)
+		if os.MkdirAll(filepath.Dir(kept), 0o700) == nil {
+			_ = statefile.Write(kept, []byte(d.String()), 0o600)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -10,11 +9,11 @@ import (
 
 	"etcpve/agents/firewall"
 	"etcpve/agents/kit/audit"
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format/clusterlog"
 	fw "etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 const fellBackMessage = "the node lost quorum with these rules and went back to the last ones that worked; " +
@@ -42,6 +41,9 @@ type Fallback struct {
 	Dir string // outlasts a boot
 }
 
+// fallbackFormat is the number of the format of fallback.json.
+const fallbackFormat = 1
+
 // trials are what a Fallback keeps.
 type trials struct {
 	Good     *version `json:"good,omitempty"`     // with which the node had quorum
@@ -56,21 +58,12 @@ type trials struct {
 func (f Fallback) path() string { return filepath.Join(f.Dir, "fallback.json") }
 
 // load returns nothing if the file cannot be read: then no good rules are known.
-func (f Fallback) load() (t trials) {
-	content, err := os.ReadFile(f.path())
-	if err != nil || json.Unmarshal(content, &t) != nil {
-		return trials{}
-	}
+func (f Fallback) load() trials {
+	t, _, _ := statefile.LoadOrZero[trials](f.path(), fallbackFormat)
 	return t
 }
 
-func (f Fallback) save(t trials) error {
-	content, err := json.Marshal(t)
-	if err = errors.Join(err, os.MkdirAll(f.Dir, 0o700)); err != nil {
-		return err
-	}
-	return draft.Save(f.path(), content, 0o600)
-}
+func (f Fallback) save(t trials) error { return statefile.Save(f.path(), fallbackFormat, t) }
 
 // Retry has the rules tried again that the node has left.
 func (f Fallback) Retry() error {

@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
@@ -119,7 +120,7 @@ func (b *Boot) first(ctx context.Context) error {
 	if err := b.writePowers(ctx); err != nil {
 		return err
 	}
-	return os.WriteFile(b.File, []byte(b.ID+"\n"), 0o600)
+	return statefile.Write(b.File, []byte(b.ID+"\n"), 0o600)
 }
 
 // bootDone reports whether an agent did this for this boot already.

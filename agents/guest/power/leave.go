@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 // leavePoll is how often a guest is looked at that has to go off, and the file that
@@ -90,7 +90,7 @@ func (b *Boot) Leave(ctx context.Context, runs Look) (err error) {
 		for _, s := range group {
 			off = append(strconv.AppendUint(off, uint64(s.Config.VMID), 10), '\n')
 		}
-		if e := draft.Save(b.leavers(), off, 0o600); e != nil {
+		if e := statefile.Write(b.leavers(), off, 0o600); e != nil {
 			return errors.Join(err, e)
 		}
 		for _, s := range group {

@@ -1,15 +1,14 @@
 package power
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"time"
 
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format"
-	"etcpve/cfs/layout/draft"
 )
 
 // A Shutdown is a "stopped" in a power file that comes with its own timeout. While it holds,
@@ -33,6 +32,9 @@ func (s *Shutdown) Abandoned(now time.Time) bool { return now.After(s.Deadline.A
 // writeWait is how long a write to a power file may take.
 const writeWait = time.Minute
 
+// shutdownFormat is the number of the format of the files.
+const shutdownFormat = 1
+
 // Shutdowns are the shutdowns under way on one node, as files VMID.shutdown in a run directory.
 type Shutdowns struct{ Tree, RunDir string }
 
@@ -43,7 +45,7 @@ func (d Shutdowns) file(vmid uint32) string {
 // Current returns the shutdown that wrote a guest's power file last, or nil.
 func (d Shutdowns) Current(vmid uint32) *Shutdown {
 	var s Shutdown
-	if text, err := os.ReadFile(d.file(vmid)); err != nil || json.Unmarshal(text, &s) != nil {
+	if statefile.Load(d.file(vmid), shutdownFormat, &s) != nil {
 		return nil
 	}
 	modified := written(Path(d.Tree, vmid))
@@ -103,11 +105,7 @@ func (d Shutdowns) Cancel(vmid uint32, s *Shutdown, forget func() error) (cancel
 }
 
 func (d Shutdowns) save(vmid uint32, s *Shutdown) error {
-	text, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	return draft.Save(d.file(vmid), text, 0o600)
+	return statefile.Save(d.file(vmid), shutdownFormat, s)
 }
 
 func (d Shutdowns) remove(vmid uint32) error {

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"etcpve/cfs/layout/draft"
+	"etcpve/agents/kit/statefile"
 )
 
 // StatePrefix begins the names of the snapshots and dirty bitmaps of all jobs.
@@ -130,25 +129,20 @@ func (s Store) SaveMarks(volume string, m Marks) error {
 	return s.Save(marksFile(volume), m)
 }
 
+// storeFormat is the number of the format of the JSON files of a store.
+const storeFormat = 1
+
 // Load reads a JSON file of the store.
 func (s Store) Load(name string, into any) error {
-	text, err := os.ReadFile(s.Path(name))
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, into)
+	return statefile.Load(s.Path(name), storeFormat, into)
 }
 
 // Save replaces a JSON file of the store.
 func (s Store) Save(name string, value any) error {
-	text, err := json.Marshal(value)
-	if err == nil {
-		err = os.MkdirAll(string(s), 0o700)
-	}
-	if err != nil {
+	if err := os.MkdirAll(string(s), 0o700); err != nil {
 		return err
 	}
-	return draft.Save(s.Path(name), append(text, '\n'), 0o600)
+	return statefile.Save(s.Path(name), storeFormat, value)
 }
 
 // Remove deletes a file of the store, if it exists.

@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -10,11 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
 )
+
+// noteFormat is the number of the format of notes.
+const noteFormat = 1
 
 // A Note is what a node remembers of a job: its schedule counts from Time on, which is
 // when it ran last, or when somebody changed the schedule.
@@ -73,16 +75,7 @@ func (n Note) of(j Job) bool { return n.Schedule == j.Get("schedule") && n.Enabl
 func (n Note) path(dir string) string { return filepath.Join(dir, n.Type+"-"+n.ID+".json") }
 
 // save writes a note whole, or leaves the old one.
-func (n Note) save(dir string) error {
-	text, err := json.Marshal(n)
-	if err == nil {
-		err = os.MkdirAll(dir, 0o755)
-	}
-	if err != nil {
-		return err
-	}
-	return draft.Save(n.path(dir), append(text, '\n'), 0o640)
-}
+func (n Note) save(dir string) error { return statefile.Save(n.path(dir), noteFormat, n) }
 
 func forget(dir string, j Job) error {
 	if err := os.Remove(Note{Type: j.Type, ID: j.ID}.path(dir)); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -91,7 +84,7 @@ func forget(dir string, j Job) error {
 	return nil
 }
 
-// readNotes reads all notes of a node. One that means nothing counts as none.
+// readNotes reads all notes of a node. A damaged one counts as none.
 func readNotes(dir string) (map[string]Note, error) {
 	notes := map[string]Note{}
 	entries, err := os.ReadDir(dir)
@@ -103,12 +96,11 @@ func readNotes(dir string) (map[string]Note, error) {
 		if !ok {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(dir, e.Name()))
+		n, found, err := statefile.LoadOrZero[Note](filepath.Join(dir, e.Name()), noteFormat)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read or write the file that records a scheduled job's last run: %w", err)
 		}
-		var n Note
-		if json.Unmarshal(text, &n) == nil && n.Type+"-"+n.ID == name {
+		if found && n.Type+"-"+n.ID == name {
 			notes[name] = n
 		}
 	}

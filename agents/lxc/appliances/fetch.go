@@ -20,6 +20,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/proxy"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/storage"
 )
 
@@ -132,7 +133,7 @@ func (s Store) update(ctx context.Context, one Source) error {
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 		return err
 	}
-	return errors.Join(os.WriteFile(to+".new", text, 0o644), os.Rename(to+".new", to))
+	return statefile.Write(to, text, 0o644)
 }
 
 // signed refuses a text that no key of a file has signed. gpgv reads what "gpg --export"

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/guest/move"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/hold"
@@ -96,7 +97,7 @@ func (n Node) Become(ctx context.Context, vmid uint32, s power.State, limit time
 // SkipLock lets the agent bring a locked container into one state, until done is called.
 func (n Node) SkipLock(vmid uint32, s power.State) (done func(), err error) {
 	file := n.records().File(vmid, record.SkipLock)
-	return func() { _ = os.Remove(file) }, record.Replace(file, []byte(s)) // the agent may have removed it
+	return func() { _ = os.Remove(file) }, statefile.Write(file, []byte(s), 0o600) // the agent may have removed it
 }
 
 // moveWait is how long a container may take to switch off for a move, unless told.

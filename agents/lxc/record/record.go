@@ -3,7 +3,6 @@
 package record
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -14,8 +13,12 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format/guest"
 )
+
+// format is the number of the format of records.
+const format = 1
 
 // A Record is what is remembered of a container that was started.
 type Record struct {
@@ -95,12 +98,9 @@ func (d Dir) VMIDs() ([]uint32, error) { return guestkit.Filed(string(d), "."+ex
 
 // Load returns the record of a container; ok is false if it has none.
 func (d Dir) Load(vmid uint32) (r Record, ok bool, err error) {
-	content, err := os.ReadFile(d.File(vmid, ext))
+	err = statefile.Load(d.File(vmid, ext), format, &r)
 	if errors.Is(err, os.ErrNotExist) {
 		return r, false, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(content, &r)
 	}
 	if err != nil {
 		return r, false, fmt.Errorf("ct %d: record: %w", vmid, err)
@@ -110,22 +110,10 @@ func (d Dir) Load(vmid uint32) (r Record, ok bool, err error) {
 
 // Save replaces the record of a container.
 func (d Dir) Save(vmid uint32, r Record) error {
-	content, err := json.MarshalIndent(r, "", "  ")
-	if err == nil {
-		err = Replace(d.File(vmid, ext), content)
-	}
-	if err != nil {
+	if err := statefile.Save(d.File(vmid, ext), format, r); err != nil {
 		return fmt.Errorf("ct %d: record: %w", vmid, err)
 	}
 	return nil
-}
-
-// Replace gives a file of the run directory new content in one step.
-func Replace(name string, content []byte) error {
-	if err := os.WriteFile(name+".tmp", content, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(name+".tmp", name)
 }
 
 // Update changes the record of a container that has one.

@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	want "etcpve/agents/guest/power"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
 	"etcpve/cfs/layout"
@@ -38,7 +39,7 @@ func (j power) start(ctx context.Context) error {
 		return job.Wording("you can't start a CT if it's a template")
 	}
 	if j.Bool("debug") {
-		if err := record.Replace(record.Dir(j.at.RunDir).File(j.VMID, record.Debug), nil); err != nil {
+		if err := statefile.Write(record.Dir(j.at.RunDir).File(j.VMID, record.Debug), nil, 0o600); err != nil {
 			return err
 		}
 	}

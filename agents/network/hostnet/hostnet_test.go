@@ -197,7 +197,7 @@ func TestStateFormats(t *testing.T) {
 	n := Node{StateDir: t.TempDir()}
 	for content, want := range map[string]string{
 		`{"Format":1,"Good":{"Text":"iface eth0\n","Pins":{"nic0":"02:00:00:00:00:01"}}}`: "&{iface eth0\n map[nic0:02:00:00:00:00:01]} <nil>",
-		`{"Format":2}`: "the format 2 is not supported",
+		`{"Format":2}`: "it has format 2, and this release reads only up to 1",
 	} {
 		if err := os.WriteFile(n.statePath(), []byte(content), 0o600); err != nil {
 			t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/report"
@@ -114,7 +115,7 @@ func (n Node) install(s *state, v Version) error {
 		if err := host.MakeShared(filepath.Dir(n.LocalFile())); err != nil {
 			return err
 		}
-		if err := host.SaveDurably(n.LocalFile(), []byte(text), mode); err != nil {
+		if err := statefile.Write(n.LocalFile(), []byte(text), mode); err != nil {
 			return err
 		}
 	}

@@ -2,10 +2,7 @@ package hostnet
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -13,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/network/links"
 	"etcpve/agents/network/reach"
 )
@@ -22,7 +20,6 @@ const stateFormat = 1
 
 // A state is what the node keeps on its own disk.
 type state struct {
-	Format   int
 	Good     *Version   `json:",omitempty"` // the last confirmed version
 	Written  string     `json:",omitempty"` // the digest of the local file as it was written for Good
 	Kept     string     `json:",omitempty"` // the last copy of a local file that was replaced
@@ -72,31 +69,17 @@ func bootID() string {
 
 func (n Node) statePath() string { return filepath.Join(n.StateDir, "state.json") }
 
-// load needs no lock, because the file is replaced atomically.
-func (n Node) load() (s state, err error) {
-	content, err := os.ReadFile(n.statePath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return s, nil
-	} else if err != nil {
-		return s, err
-	}
-	if err = json.Unmarshal(content, &s); err == nil && s.Format != stateFormat {
-		err = fmt.Errorf("the format %d is not supported by this release", s.Format)
-	}
+// load needs no lock, because the file is replaced atomically. After damage to the file, the node
+// starts again from its present network.
+func (n Node) load() (state, error) {
+	s, _, err := statefile.LoadOrZero[state](n.statePath(), stateFormat)
 	if err != nil {
-		return state{}, fmt.Errorf("%s: %w; remove the file to start again from the node's present network", n.statePath(), err)
+		return s, fmt.Errorf("%w; remove the file to start again from the node's present network", err)
 	}
 	return s, nil
 }
 
-func (n Node) save(s *state) error {
-	s.Format = stateFormat
-	content, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	return host.SaveDurably(n.statePath(), content, 0o600)
-}
+func (n Node) save(s *state) error { return statefile.Save(n.statePath(), stateFormat, s) }
 
 // withState calls do while no other goroutine or process changes the network. Do saves what it changes.
 func (n Node) withState(ctx context.Context, do func(*state) error) error {

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/network/links/plan"
 	"etcpve/agents/network/links/spec"
 )
@@ -19,7 +20,7 @@ const recordFormat = 1
 
 // A store has the file OWNER.json of each owner: one line with the record, then one line for each
 // command that has run since. The files describe the running kernel, so they need not survive a
-// power failure and are not synced.
+// power failure, and the appended lines are not synced.
 type store struct {
 	dir, owner string
 	boot       string // records of another boot or namespace are ignored
@@ -95,12 +96,11 @@ func (s *store) save(record plan.Record) error {
 	if content = append(content, '\n'); err != nil || bytes.Equal(content, s.stored) {
 		return err
 	}
-	temporary := filepath.Join(s.dir, s.owner+".tmp")
-	if err := os.WriteFile(temporary, content, 0o600); err != nil {
+	if err := statefile.Write(s.path(s.owner), content, 0o600); err != nil {
 		return err
 	}
 	s.stored = content
-	return os.Rename(temporary, s.path(s.owner))
+	return nil
 }
 
 // noteCommand appends to the owner's record that a command has run.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/network/hostnet"
 	"etcpve/cfs/format/interfaces"
@@ -143,7 +144,7 @@ func (d domain) noteBase() error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(d.base(), content, 0o600)
+	return statefile.Write(d.base(), content, 0o600)
 }
 
 // checkBase refuses staged changes that would undo a later edit of the tree's file.

@@ -13,9 +13,9 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout/draft"
 )
 
 // lockWait is how long to wait for somebody else who changes the network.
@@ -68,7 +68,7 @@ func (d domain) edit(ctx context.Context, c *method.Call, change func(*interface
 				return err
 			}
 		}
-		return draft.Save(d.staged(), []byte(text), host.SharedMode(d.current()))
+		return statefile.Write(d.staged(), []byte(text), host.SharedMode(d.current()))
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/view"
 )
@@ -127,7 +128,7 @@ func (a *Agent) Apply(ctx context.Context, name string, action Action) error {
 				return err
 			}
 		}
-		return os.WriteFile(a.record(name), []byte(action.Value), 0o600)
+		return statefile.Write(a.record(name), []byte(action.Value), 0o600)
 	})
 }
 

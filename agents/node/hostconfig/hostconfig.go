@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/layout/draft"
@@ -147,6 +148,6 @@ func (f Files) Edit(ctx context.Context, name string, change func(old string) (s
 			warn("the node is changed, but %s is not saved: %v", path, err)
 			return nil
 		}
-		return os.WriteFile(f.record(name), []byte(valueOf(name, content)), 0o600)
+		return statefile.Write(f.record(name), []byte(valueOf(name, content)), 0o600)
 	})
 }

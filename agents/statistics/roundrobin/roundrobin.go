@@ -11,6 +11,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -161,11 +163,26 @@ func (f *Files) runner() Runner {
 	return f.Runner
 }
 
+// isUnwritten reports whether a file is empty or begins with zeros, as after a power failure
+// soon after its creation. Such a file holds no statistics.
+func isUnwritten(name string) bool {
+	f, err := os.Open(name)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var cookie [4]byte
+	_, err = io.ReadFull(f, cookie[:])
+	return errors.Is(err, io.EOF) || err == nil && cookie == [4]byte{}
+}
+
 // create returns the command that makes a file, unless it is there. Proxmox VE
-// makes its files in the same places, so they are never made anew.
+// makes its files in the same places, so only an unwritten one is made anew.
 func (f *Files) create(key string, begin int64) ([]string, error) {
 	name := filepath.Join(f.dir(), key)
-	if _, err := os.Stat(name); err == nil {
+	if isUnwritten(name) {
+		slog.Warn("a round-robin file is empty and is created again", "path", name)
+	} else if _, err := os.Stat(name); err == nil {
 		return nil, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {

@@ -1,6 +1,7 @@
 package roundrobin
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -42,6 +43,21 @@ func storage(t *testing.T, f *Files, minutes int) {
 		}
 		if err := f.Flush(t.Context()); err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+func TestAFileThatAPowerFailureLeftEmptyIsCreatedAgain(t *testing.T) {
+	needRRDtool(t)
+	for _, size := range []int{0, 4096} {
+		f := &Files{Dir: t.TempDir()}
+		name := filepath.Join(f.Dir, "pve-storage-9.0/n1/local")
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, make([]byte, size), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		storage(t, f, 1)
+		if got, want := strings.TrimSpace(rrdtool(t, "last", name)), fmt.Sprint(begin+50); got != want {
+			t.Errorf("%d zeros: the last update is %s, want %s", size, got, want)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package dnsmasq
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -16,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 )
 
 // Servers are those of a node. Each has the directory dnsmasq.VNET in Dir, and outlives the agent.
@@ -52,10 +52,11 @@ func (s Servers) vnets() (names []string) {
 	return names
 }
 
-func (s Servers) stateOf(vnet string) (state State) {
-	if text, err := os.ReadFile(s.file(vnet, "state.json")); err != nil || json.Unmarshal(text, &state) != nil {
-		state = State{}
-	}
+// stateFormat is the number of the format of a server's state.json.
+const stateFormat = 1
+
+func (s Servers) stateOf(vnet string) State {
+	state, _, _ := statefile.LoadOrZero[State](s.file(vnet, "state.json"), stateFormat) // without it the server is restarted
 	_, state.IsRunning = s.process(vnet)
 	return state
 }
@@ -93,8 +94,7 @@ func (s Servers) Set(ctx context.Context, c Config) error {
 	if err != nil {
 		return err
 	}
-	text, _ := json.Marshal(want) // strings and a number
-	return os.WriteFile(s.file(c.VNet, "state.json"), text, 0o600)
+	return statefile.Save(s.file(c.VNet, "state.json"), stateFormat, want)
 }
 
 func stateFor(c Config) (State, error) {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format/report"
 )
 
@@ -67,7 +68,7 @@ func (d Driver) Load(ctx context.Context, t Table) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(d.recordFile(t), []byte(recordOf(t, after)), 0o600)
+	return statefile.Write(d.recordFile(t), []byte(recordOf(t, after)), 0o600)
 }
 
 // list returns the lines of a table that declare, fill or lead to our chains.

@@ -94,7 +94,7 @@ func (a *Agent) linksAction(o Observed) Action {
 	for _, s := range o.Links.Steps {
 		steps, step.Interrupts = append(steps, s.String()), step.Interrupts || s.Interrupts
 	}
-	digest := report.Digest(fmt.Append(encodeRecord(o.Result.Networks), o.Result.Fabrics, steps))
+	digest := report.Digest(fmt.Append(encodeNetworks(o.Result.Networks), o.Result.Fabrics, steps))
 	if len(steps) > mostShown {
 		steps = append(steps[:mostShown], fmt.Sprintf("and %d more", len(steps)-mostShown))
 	}

@@ -3,22 +3,21 @@ package node
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/cfs/format/sdn"
-	"etcpve/cfs/layout/draft"
 )
 
 // A record lists the VNets that the agent has set up since the node was booted.
 type record struct {
-	Format   int
 	Networks []generate.Network
 }
 
@@ -28,25 +27,26 @@ func (a *Agent) recordFile() string { return filepath.Join(a.RunDir, "vnets.json
 
 func (a *Agent) readRecord() (networks []generate.Network, exists bool) {
 	var r record
-	text, err := os.ReadFile(a.recordFile())
-	if err != nil || json.Unmarshal(text, &r) != nil {
-		return nil, err == nil
+	if err := statefile.Load(a.recordFile(), recordFormat, &r); err != nil {
+		return nil, errors.Is(err, statefile.ErrDamaged) || errors.Is(err, statefile.ErrNewer)
 	}
 	return r.Networks, true
 }
 
-func encodeRecord(networks []generate.Network) []byte {
-	text, _ := json.Marshal(record{recordFormat, append([]generate.Network{}, networks...)}) // all its types can be encoded
+func encodeNetworks(networks []generate.Network) []byte {
+	text, _ := json.Marshal(append([]generate.Network{}, networks...)) // all its types can be encoded
 	return text
 }
 
-func sameNetworks(a, b []generate.Network) bool { return bytes.Equal(encodeRecord(a), encodeRecord(b)) }
+func sameNetworks(a, b []generate.Network) bool {
+	return bytes.Equal(encodeNetworks(a), encodeNetworks(b))
+}
 
 func (a *Agent) writeRecord(networks []generate.Network) error {
 	if err := host.MakeShared(a.RunDir); err != nil {
 		return err
 	}
-	return draft.Save(a.recordFile(), encodeRecord(networks), 0o600)
+	return statefile.Save(a.recordFile(), recordFormat, record{networks})
 }
 
 func byName(networks []generate.Network) map[string]generate.Network {

@@ -5,18 +5,21 @@
 package record
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/qemu/machine/cmdline"
 )
 
 // Ext is the ending of the files that remember a VM.
 const Ext = ".json"
+
+// format is the number of the format of records.
+const format = 1
 
 // A Record is what is remembered of a VM that was started, in the run
 // directory and so until the node is booted.
@@ -53,12 +56,9 @@ func (d Dir) File(vmid uint32) string {
 
 // Load returns the record of a VM; ok is false if it has none.
 func (d Dir) Load(vmid uint32) (r Record, ok bool, err error) {
-	content, err := os.ReadFile(d.File(vmid))
+	err = statefile.Load(d.File(vmid), format, &r)
 	if errors.Is(err, os.ErrNotExist) {
 		return r, false, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(content, &r)
 	}
 	if err != nil {
 		return r, false, fmt.Errorf("vm %d: record: %w", vmid, err)
@@ -68,15 +68,7 @@ func (d Dir) Load(vmid uint32) (r Record, ok bool, err error) {
 
 // Save replaces the record of a VM.
 func (d Dir) Save(vmid uint32, r Record) error {
-	content, err := json.MarshalIndent(r, "", "  ")
-	if err != nil {
-		return fmt.Errorf("vm %d: record: %w", vmid, err)
-	}
-	name := d.File(vmid)
-	if err := os.WriteFile(name+".tmp", content, 0o600); err != nil {
-		return fmt.Errorf("vm %d: record: %w", vmid, err)
-	}
-	if err := os.Rename(name+".tmp", name); err != nil {
+	if err := statefile.Save(d.File(vmid), format, r); err != nil {
 		return fmt.Errorf("vm %d: record: %w", vmid, err)
 	}
 	return nil
