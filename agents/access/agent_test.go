@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"etcpve/cfs/layout/draft"
 )
 
 // newAgents returns agents of two nodes that share a tree, and who knows its callers.
@@ -119,7 +121,7 @@ func TestAnInterruptedReplacementIsDoneAgain(t *testing.T) {
 	if err := a.replace(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(a.Tree, privateKey), []byte(private), 0o600); err != nil {
+	if err := draft.Save(filepath.Join(a.Tree, privateKey), []byte(private), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	ticket, err := who.Ticket("root@pam")

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"etcpve/cfs/layout/draft"
 )
 
 // The vectors were made with a key that openssl made, by
@@ -65,7 +67,7 @@ func put(t *testing.T, a *Authenticator, name, content string) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+	if err := draft.Save(path, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Chtimes(path, a.now(), a.now()); err != nil {

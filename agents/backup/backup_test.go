@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
@@ -21,6 +20,8 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -103,7 +104,7 @@ func (s *scene) must(err error) {
 func (s *scene) put(name, text string) {
 	s.Helper()
 	s.must(os.MkdirAll(filepath.Dir(s.at(name)), 0o755))
-	s.must(os.WriteFile(s.at(name), []byte(text), 0o755))
+	s.must(draft.Save(s.at(name), []byte(text), 0o755))
 }
 
 // read returns the content of all files that match a pattern.
@@ -125,16 +126,7 @@ func (s *scene) told() string {
 // await waits until a text has all the parts.
 func (s *scene) await(text func() string, parts ...string) {
 	s.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		got := text()
-		i := slices.IndexFunc(parts, func(part string) bool { return !strings.Contains(got, part) })
-		if i < 0 {
-			return
-		}
-		if time.Now().After(end) {
-			s.Fatalf("want %q, got\n%s", parts[i], got)
-		}
-	}
+	await.Contains(s, "the text", text, parts...)
 }
 
 func (s *scene) awaitFile(pattern string, parts ...string) {

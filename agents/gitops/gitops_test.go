@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/plan"
 	"etcpve/cfs/format/definitions"
+	"etcpve/fixtures/programs"
 )
 
 // program is pvegit, built once.
@@ -30,8 +31,8 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(dir)
 	program = filepath.Join(dir, "pvegit")
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "-o", program, "./pvegit").CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("%v: %s", err, out))
+	if err := programs.Copy(dir, "pvegit"); err != nil {
+		panic(err)
 	}
 	m.Run()
 }

@@ -20,6 +20,9 @@ import (
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
+	"etcpve/fixtures/programs"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -52,20 +55,13 @@ func (l *lines) String() string {
 	return l.text.String()
 }
 
-// built is the program that enters containers, made once for all tests unless the directory BIN has it.
+// built is the program that enters containers, copied once for all tests.
 var built = sync.OnceValues(func() (string, error) {
 	dir, err := os.MkdirTemp("", "lxc-test")
 	if err != nil {
 		return "", err
 	}
-	program := filepath.Join(dir, "pvecontainer")
-	if bin := os.Getenv("BIN"); bin != "" {
-		return program, os.Symlink(filepath.Join(bin, "pvecontainer"), program)
-	}
-	if out, err := exec.Command("go", "build", "-o", program, "./pvecontainer").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w: %s", err, out)
-	}
-	return program, nil
+	return filepath.Join(dir, "pvecontainer"), programs.Copy(dir, "pvecontainer")
 })
 
 func TestMain(m *testing.M) {
@@ -127,7 +123,7 @@ func (n *node) must(err error) {
 
 func (n *node) write(path, text string) {
 	n.Helper()
-	n.must(os.WriteFile(filepath.Join(n.tree, path), []byte(text), 0o640))
+	n.must(draft.Save(filepath.Join(n.tree, path), []byte(text), 0o640))
 }
 
 func (n *node) new() *Agent {
@@ -322,11 +318,7 @@ func TestEndsOfAContainer(t *testing.T) {
 // until waits for something that no status says.
 func (n *node) until(what string, is func() bool) {
 	n.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !is(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			n.Fatalf("not seen: %s\n%s", what, n.status())
-		}
-	}
+	await.Poller{State: n.status}.True(n, what, is)
 }
 
 // TestWhyAContainerCannotStart has the reasons that an operator is told.

@@ -26,6 +26,7 @@ import (
 	"etcpve/agents/qemu/live/record"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/programs"
 )
 
 // An edit is a change of files that gives one agent work. nil content removes a file.
@@ -104,7 +105,7 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	n.must(err)
 	n.tree = filepath.Join(n.dir, "pve")
 	t.Cleanup(n.end)
-	n.must(exec.Command("go", "build", "-o", n.dir+"/pveagent", ".").Run())
+	programs.Install(t, n.dir, "pveagent")
 	n.plain()
 	for _, dir := range []string{"priv/lock", "ceph", "firewall", "ha", "sdn", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))

@@ -17,6 +17,9 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
+	"etcpve/fixtures/programs"
 )
 
 // A node is a whole node of its own: executables built from the checkout, a
@@ -48,7 +51,7 @@ func newNode(t *testing.T) *node {
 	n.tree, n.guest = filepath.Join(n.dir, "pve"), filepath.Join(n.dir, "guest")
 	t.Cleanup(n.end)
 	n.must(exec.Command("../../contrib/guest/make-initrd", n.guest).Run())
-	n.must(exec.Command("go", "build", "-o", n.dir+"/pveagent", ".").Run())
+	programs.Install(t, n.dir, "pveagent")
 	return n
 }
 
@@ -64,7 +67,7 @@ func (n *node) plain() {
 func (n *node) mounted() {
 	n.Helper()
 	n.must(os.MkdirAll(n.tree, 0o755))
-	n.must(exec.Command("go", "build", "-o", n.dir+"/pmxcfs", "../../cfs/pmxcfs").Run())
+	programs.Install(n, n.dir, "pmxcfs")
 	fs := exec.Command(n.dir+"/pmxcfs", "-f", "--mount", n.tree, "--db", n.dir+"/config.db", "--node", "n1")
 	said := &output{}
 	fs.Stdout, fs.Stderr, n.fsLog = said, said, said
@@ -118,11 +121,7 @@ const patience = 3 * time.Minute
 
 func (n *node) await(what string, ok func() bool) {
 	n.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			n.Fatalf("still waiting for %s; status:\n%s", what, n.statusText())
-		}
-	}
+	await.Poller{Timeout: patience, Interval: 20 * time.Millisecond, State: n.statusText}.True(n, what, ok)
 }
 
 // begin starts the agents of VMs and tasks in a process of their own. That of
@@ -186,7 +185,11 @@ func (n *node) example() string {
 
 func (n *node) write(path, text string) {
 	n.Helper()
-	n.must(os.WriteFile(filepath.Join(n.tree, path), []byte(text), 0o640))
+	save := draft.Save
+	if n.fsLog != nil { // on pmxcfs, a write in place is atomic
+		save = os.WriteFile
+	}
+	n.must(save(filepath.Join(n.tree, path), []byte(text), 0o640))
 }
 
 const example = "nodes/n1/qemu-server/100.conf"

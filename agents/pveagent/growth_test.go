@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/upid"
+	"etcpve/fixtures/programs"
 )
 
 // A rig is a mounted file system with the API, for measuring processor time.
@@ -35,10 +36,7 @@ func BenchmarkGrowth(b *testing.B) {
 	if os.Getuid() != 0 {
 		b.Skip("mounting needs root")
 	}
-	program := filepath.Join(b.TempDir(), "pmxcfs")
-	if out, err := exec.Command("go", "build", "-o", program, "../../cfs/pmxcfs").CombinedOutput(); err != nil {
-		b.Fatalf("%v\n%s", err, out)
-	}
+	program := programs.Path(b, "pmxcfs")
 	for _, c := range []struct {
 		name    string
 		few     int

@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"etcpve/fixtures/long"
+	"etcpve/fixtures/programs"
 )
 
 const cephFile = "ceph/cluster.cfg"
@@ -13,11 +16,9 @@ const cephFile = "ceph/cluster.cfg"
 // TestCephInTheBrowser sets up a real Ceph on one node, operates it, and asks Ceph's own tools
 // for each result. Its first OSDs are files, and its disks are loop devices.
 func TestCephInTheBrowser(t *testing.T) {
-	if os.Getenv("CEPH") != "long" {
-		t.Skip("long mode: takes ten minutes with CEPH=long")
-	}
+	long.Test(t, "ceph-api", "CEPH")
 	v := newVisitor(t, "ceph", "ceph-mon", "ceph-mgr", "ceph-mds", "ceph-osd", "rbd")
-	v.run("go", "build", "-o", v.dir+"/", "../ceph/pverados")
+	programs.Install(v, v.dir, "pverados")
 	mapper, err := filepath.Abs("../../fixtures/lab/testdata/loopmapper")
 	v.must(err)
 	t.Setenv("PATH", mapper+":"+os.Getenv("PATH"))

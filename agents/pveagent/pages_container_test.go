@@ -9,13 +9,14 @@ import (
 	browser "github.com/chromedp/chromedp"
 
 	"etcpve/agents/storage/datastore/datastoretest"
+	"etcpve/fixtures/programs"
 )
 
 // TestLifeOfAContainerInTheBrowser follows a real container from the upload of its template
 // to its removal, on a phone.
 func TestLifeOfAContainerInTheBrowser(t *testing.T) {
 	v := newVisitor(t, "lxc-start", "mkfs.btrfs")
-	v.run("go", "build", "-o", v.dir+"/", "../lxc/pvecontainer")
+	programs.Install(v, v.dir, "pvecontainer")
 	v.run("chmod", "755", v.dir, filepath.Dir(v.dir)) // a container's root looks up its own files
 	// Snapshots of raw images need reflinks.
 	v.run("sh", "-ec", `cd "$0"; truncate -s 1G disk; mkfs.btrfs disk; mkdir shared; mount -o loop disk shared`, v.dir)

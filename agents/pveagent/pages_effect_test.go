@@ -14,6 +14,7 @@ import (
 	browser "github.com/chromedp/chromedp"
 
 	"etcpve/cfs/format/definitions"
+	"etcpve/fixtures/programs"
 )
 
 // TestEffectsOfFormsInTheBrowser does an administrator's daily jobs, and looks at what they do to
@@ -45,7 +46,7 @@ func TestEffectsOfFormsInTheBrowser(t *testing.T) {
 
 // visitHost opens the pages of one node as root. It has a bridge, an ISO image and a template.
 func (v *visitor) visitHost() {
-	v.run("go", "build", "-o", v.dir+"/", "../lxc/pvecontainer")
+	programs.Install(v, v.dir, "pvecontainer")
 	v.run("chmod", "755", v.dir, filepath.Dir(v.dir)) // a container's root looks up its own files
 	v.run("sh", "-ec", `mkdir -p "$0/template/cache" "$0/template/iso"; truncate -s 2048 "$0/template/iso/empty.iso"`, v.dir+"/shared")
 	v.run("../../contrib/guest/make-template", v.dir+"/shared/template/cache/busybox-1_amd64.tar.gz")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"io/fs"
 	"maps"
 	"os"
@@ -12,6 +13,8 @@ import (
 	"testing"
 
 	browser "github.com/chromedp/chromedp"
+
+	"etcpve/fixtures/long"
 )
 
 // withoutEditForm matches the lists that may be empty: their rows have no form, or need another server.
@@ -20,10 +23,8 @@ var withoutEditForm = regexp.MustCompile(`^(Permissions|Accounts|LVM .*|Director
 // TestEveryEditForm finds all forms that edit something. It saves each without a change, and then
 // with a change in one field. FIELDS is the number of fields to change in each form.
 func TestEveryEditForm(t *testing.T) {
-	fields, _ := strconv.Atoi(os.Getenv("FIELDS"))
-	if fields == 0 {
-		t.Skip("long mode: takes ten minutes with FIELDS=1")
-	}
+	long.Test(t, "browser", "FIELDS")
+	fields, _ := strconv.Atoi(cmp.Or(os.Getenv("FIELDS"), "1"))
 	v := newVisitor(t, "lxc-start", "qemu-system-x86_64", "busybox")
 	v.visitEverything()
 	var forms []stop

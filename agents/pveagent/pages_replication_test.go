@@ -2,17 +2,16 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
+
+	"etcpve/fixtures/long"
 )
 
 // TestReplicationInTheBrowser replicates VMs from n1 to n2 of the same cluster, and to n3, which is a
 // cluster of its own. The test writes patterns to their disks, and qemu-io looks for them in the copies.
 func TestReplicationInTheBrowser(t *testing.T) {
-	if os.Getenv("PAGES") != "long" {
-		t.Skip("long mode: takes five minutes with PAGES=long")
-	}
+	long.Test(t, "browser", "PAGES")
 	v := newVisitor(t, "qemu-system-x86_64", "qemu-io", "openssl")
 	v.visitLab(2)
 	v.write("storage.cfg", ownStorage)

@@ -3,17 +3,18 @@ package main
 import (
 	"os"
 	"testing"
+
+	"etcpve/fixtures/long"
+	"etcpve/fixtures/programs"
 )
 
 // TestOtherSystemsInTheBrowser checks the views that show the work of other programs: apt-get, a
 // backup, a DHCP server and git.
 func TestOtherSystemsInTheBrowser(t *testing.T) {
-	if os.Getenv("PAGES") != "long" {
-		t.Skip("long mode: takes three minutes with PAGES=long")
-	}
+	long.Test(t, "browser", "PAGES")
 	v := newVisitor(t, "qemu-system-x86_64", "qemu-io", "dnsmasq", "git")
 	v.must(os.WriteFile(v.dir+"/apt-get", []byte(fakeApt), 0o755))
-	v.run("go", "build", "-o", v.dir+"/", "../gitops/pvegit")
+	programs.Install(v, v.dir, "pvegit")
 	v.visitLab(1)
 	v.enterAsRoot()
 	v.part("upgrade", (*visitor).returnsToUpgrade)

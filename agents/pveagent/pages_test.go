@@ -19,7 +19,9 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/web"
+	"etcpve/fixtures/await"
 	"etcpve/fixtures/lab"
+	"etcpve/fixtures/programs"
 )
 
 // A visitor sits at a browser that shows the pages of a node.
@@ -38,12 +40,15 @@ const (
 )
 
 // newVisitor skips the test unless Chromium and some other programs are there.
-func newVisitor(t testing.TB, programs ...string) *visitor {
+func newVisitor(t testing.TB, needed ...string) *visitor {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a browser")
+	}
 	if os.Getuid() != 0 {
 		t.Skip("mounts need root")
 	}
-	for _, program := range append(programs, "chromium") {
+	for _, program := range append(needed, "chromium") {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
 		}
@@ -57,7 +62,7 @@ func newVisitor(t testing.TB, programs ...string) *visitor {
 // visitLab opens the pages of the first node of a new lab, in which all agents run.
 func (v *visitor) visitLab(nodes int) {
 	v.Helper()
-	v.run("go", "build", "-o", v.dir+"/", ".", "../../cfs/pmxcfs")
+	programs.Install(v, v.dir, "pveagent", "pmxcfs")
 	v.must(os.Symlink("pmxcfs", v.dir+"/pvecm"))
 	v.must(os.MkdirAll(v.dir+"/shared", 0o755))
 	v.lab = lab.Up(v.TB, nodes, "AGENTS=yes", "BIN="+v.dir)
@@ -144,11 +149,7 @@ func (v *visitor) read(name string) string {
 
 func (v *visitor) await(what string, ok func() bool) {
 	v.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			v.Fatalf("still waiting for %s; the page says:\n%s", what, v.text())
-		}
-	}
+	await.Poller{Timeout: patience, Interval: 20 * time.Millisecond, State: v.text}.True(v, what, ok)
 }
 
 // saved waits until a file has a text, and no lock.

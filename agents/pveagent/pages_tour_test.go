@@ -11,15 +11,15 @@ import (
 
 	"github.com/chromedp/cdproto/page"
 	browser "github.com/chromedp/chromedp"
+
+	"etcpve/fixtures/long"
 )
 
 // TestTour takes pictures of every view and every kind of dialog, on a desktop and on a phone, and
 // has axe check each. TOUR is the folder for the pictures. A stop that has its pictures is not checked
 // again, so a tour can be resumed. Each language is a subtest.
 func TestTour(t *testing.T) {
-	if os.Getenv("TOUR") == "" {
-		t.Skip("long mode: takes ten minutes for each language with TOUR=DIR")
-	}
+	long.Test(t, "browser-tour", "TOUR")
 	v := newVisitor(t, "lxc-start", "qemu-system-x86_64", "busybox")
 	v.visitEverything()
 	v.toursInAllLanguages(os.Getenv("ROUTES"))

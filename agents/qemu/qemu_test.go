@@ -25,6 +25,8 @@ import (
 	"etcpve/agents/qemu/prepare/cgroup"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -153,7 +155,7 @@ func (n *node) end() {
 
 func (n *node) write(path, content string) {
 	n.Helper()
-	n.must(os.WriteFile(filepath.Join(n.tree, path), []byte(content), 0o640))
+	n.must(draft.Save(filepath.Join(n.tree, path), []byte(content), 0o640))
 }
 
 func (n *node) conf(lines ...string) {
@@ -192,12 +194,11 @@ func (n *node) status(key string) string {
 
 func (n *node) await(what string, ok func() bool) {
 	n.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			content, _ := os.ReadFile(filepath.Join(n.tree, ".status/nodes/n1/qemu-server/100.conf"))
-			n.Fatalf("still waiting for %s; status:\n%s", what, content)
-		}
+	state := func() string {
+		content, _ := os.ReadFile(filepath.Join(n.tree, ".status/nodes/n1/qemu-server/100.conf"))
+		return string(content)
 	}
+	await.Poller{Interval: 20 * time.Millisecond, State: state}.True(n, what, ok)
 }
 
 func (n *node) awaitStatus(key, value string) {

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 	"etcpve/plugins"
 )
 
@@ -64,7 +65,7 @@ func (c *cluster) must(err error) {
 
 func (c *cluster) save(name, text string) {
 	c.must(os.MkdirAll(filepath.Join(c.node.Tree, filepath.Dir(name)), 0o755))
-	c.must(os.WriteFile(filepath.Join(c.node.Tree, name), []byte(text), 0o640))
+	c.must(draft.Save(filepath.Join(c.node.Tree, name), []byte(text), 0o640))
 }
 
 func (c *cluster) putGuest(node, config string) {

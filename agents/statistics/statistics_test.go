@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/statistics/roundrobin"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/draft"
 )
 
 func write(t *testing.T, name, content string) {
@@ -20,7 +21,7 @@ func write(t *testing.T, name, content string) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(name, []byte(content), 0o644); err != nil {
+	if err := draft.Save(name, []byte(content), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

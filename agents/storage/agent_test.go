@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/draft"
 )
 
 // dead is a type of storage whose server does not answer.
@@ -37,7 +38,7 @@ func newCatalog(t *testing.T, cfg string) (storage.Catalog, *storagetest.Memory)
 
 func define(t *testing.T, c storage.Catalog, cfg string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(c.Tree, storage.File), []byte(cfg), 0o640); err != nil {
+	if err := draft.Save(filepath.Join(c.Tree, storage.File), []byte(cfg), 0o640); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -107,7 +108,7 @@ func TestPlanTouchesOnlyWhatDiffers(t *testing.T) {
 
 func TestCatalog(t *testing.T) {
 	c, _ := newCatalog(t, thin+"nfs: nas\n\tpath /mnt/pve/nas\n\tserver s\n\texport /e\n\tnodes n2\n\nfuture: odd\n\tx 1\n")
-	if err := os.WriteFile(filepath.Join(c.Tree, "nodes/n1/lxc/200.conf"), nil, 0o640); err != nil {
+	if err := draft.Save(filepath.Join(c.Tree, "nodes/n1/lxc/200.conf"), nil, 0o640); err != nil {
 		t.Fatal(err)
 	}
 	for _, vmid := range []uint32{100, 200} {

@@ -23,6 +23,7 @@ import (
 	"etcpve/cfs/membership"
 	"etcpve/cfs/status"
 	"etcpve/cfs/tree"
+	"etcpve/fixtures/await"
 	"etcpve/fixtures/loopback"
 )
 
@@ -138,11 +139,8 @@ func (m *machine) stop() {
 
 func (m *machine) eventually(what string, holds func() bool) {
 	m.t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			m.t.Fatalf("%s: never %s; %+v", m.name, what, m.order.Status())
-		}
-	}
+	state := func() string { return fmt.Sprintf("%s: %+v", m.name, m.order.Status()) }
+	await.Poller{Timeout: patience, Interval: 5 * time.Millisecond, State: state}.True(m.t, what, holds)
 }
 
 // write saves a file through this node.

@@ -3,12 +3,13 @@ package membership
 import (
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"etcpve/fixtures/long"
 )
 
 // witness is a carrier that notes when news has come.
@@ -108,9 +109,7 @@ func TestNewsReachesMoreNodesThanItsSenderTells(t *testing.T) {
 
 // TestNewsReachesACrowd measures how long news of one node takes to reach 50 and 200.
 func TestNewsReachesACrowd(t *testing.T) {
-	if os.Getenv("CROWD") == "" {
-		t.Skip("long mode: measures for a minute of a processor with CROWD=1")
-	}
+	long.Test(t, "crowd", "CROWD")
 	for _, size := range []int{3, 50, 200} {
 		synctest.Test(t, func(t *testing.T) {
 			nodes, witnesses := crowd(t, size)

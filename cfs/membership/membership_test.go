@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/fixtures/await"
 	"etcpve/fixtures/loopback"
 )
 
@@ -74,16 +75,6 @@ func (g *Gossip) address() string { return g.config.Listen[0].String() }
 
 func (g *Gossip) names() string { return strings.Join(g.Members(), " ") }
 
-// eventually waits until what holds.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 func TestNodesFindEachOtherAndMissTheDead(t *testing.T) {
 	g1, n1 := start(t, "n1", key, "n2", "n3")
 	g2, n2 := start(t, "n2", key, "n1", "n3")
@@ -94,17 +85,17 @@ func TestNodesFindEachOtherAndMissTheDead(t *testing.T) {
 		}
 	}
 	for _, g := range []*Gossip{g1, g2, g3} {
-		eventually(t, "all three are known", func() bool { return g.names() == "n1 n2 n3" })
+		await.True(t, "all three are known", func() bool { return g.names() == "n1 n2 n3" })
 	}
-	eventually(t, "a newcomer has the state", func() bool { return n3.has("state of n1") && n1.has("state of n3") })
+	await.True(t, "a newcomer has the state", func() bool { return n3.has("state of n1") && n1.has("state of n3") })
 	if err := g1.Spread("greeting", []byte("hello")); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "news reaches all", func() bool { return n2.has("news hello") && n3.has("news hello") })
+	await.True(t, "news reaches all", func() bool { return n2.has("news hello") && n3.has("news hello") })
 	if err := g3.list.Shutdown(); err != nil { // no good-bye, as in a crash
 		t.Fatal(err)
 	}
-	eventually(t, "the dead are missed", func() bool { return g1.names() == "n1 n2" && g2.names() == "n1 n2" })
+	await.True(t, "the dead are missed", func() bool { return g1.names() == "n1 n2" && g2.names() == "n1 n2" })
 	select {
 	case <-g1.Changed():
 	default:
@@ -121,7 +112,7 @@ func TestKeepJoinedRepairsAColdStart(t *testing.T) {
 		defer close(ended)
 		g2.KeepJoined(ctx, 10*time.Millisecond, func() map[string]string { return map[string]string{"n1": g1.address()} })
 	}()
-	eventually(t, "both are known", func() bool { return g1.names() == "n1 n2" })
+	await.True(t, "both are known", func() bool { return g1.names() == "n1 n2" })
 	cancel()
 	<-ended
 }

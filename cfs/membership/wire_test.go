@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"etcpve/fixtures/await"
 )
 
 // TestOneOfTwoLinksIsEnough has two nodes with two links, of which the first, by whose
@@ -44,7 +46,7 @@ func TestOneOfTwoLinksIsEnough(t *testing.T) {
 	if err := g2.Join(at["n1"][0].String()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "both are known", func() bool { return g1.names() == "n1 n2" && g2.names() == "n1 n2" })
+	await.True(t, "both are known", func() bool { return g1.names() == "n1 n2" && g2.names() == "n1 n2" })
 	for _, c := range []struct {
 		from *Gossip
 		to   *notebook
@@ -53,7 +55,7 @@ func TestOneOfTwoLinksIsEnough(t *testing.T) {
 		if err := c.from.Spread(c.text, []byte(c.text)); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "news "+c.text, func() bool { return c.to.has("news " + c.text) })
+		await.True(t, "news "+c.text, func() bool { return c.to.has("news " + c.text) })
 	}
 }
 
@@ -78,12 +80,12 @@ func TestANodeThatCannotSendMissesItsPeers(t *testing.T) {
 	if err := g2.Join(g1.address()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "n1 knows n2", func() bool { return g1.names() == "n1 n2" })
+	await.True(t, "n1 knows n2", func() bool { return g1.names() == "n1 n2" })
 	down.Store(true)
 	if err := g2.list.Shutdown(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "n1 misses n2", func() bool { return g1.names() == "n1" })
+	await.True(t, "n1 misses n2", func() bool { return g1.names() == "n1" })
 }
 
 func TestACopyByAnotherLinkIsDropped(t *testing.T) {

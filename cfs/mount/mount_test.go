@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/mount/review"
 	"etcpve/cfs/status"
 	"etcpve/cfs/tree"
+	"etcpve/fixtures/await"
 
 	"golang.org/x/sys/unix"
 )
@@ -233,11 +234,7 @@ const patience = 2 * time.Minute
 // eventually waits for a condition that another goroutine brings about.
 func eventually(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !cond(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %v", what, patience)
-		}
-	}
+	await.Poller{Timeout: patience, Interval: time.Millisecond}.True(t, what, cond)
 }
 
 func TestOneSaveIsOneCommit(t *testing.T) {

@@ -13,11 +13,12 @@ import (
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/notification"
+	"etcpve/cfs/layout/draft"
 )
 
 func write(t *testing.T, path, content string) {
 	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), draft.Save(path, []byte(content), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/firewall/firewalltest"
+	"etcpve/cfs/layout/draft"
 )
 
 // A lab is a tree with a running agent.
@@ -49,7 +50,7 @@ func (l *lab) start() {
 
 func (l *lab) write(path, content string) {
 	l.Helper()
-	if err := os.WriteFile(filepath.Join(l.tree, path), []byte(content), 0o644); err != nil {
+	if err := draft.Save(filepath.Join(l.tree, path), []byte(content), 0o644); err != nil {
 		l.Fatal(err)
 	}
 }

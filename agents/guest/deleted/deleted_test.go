@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -29,7 +29,7 @@ func add(t *testing.T, tree string, vmid uint32, days int, e trash.Entry, config
 
 func put(t *testing.T, tree, name, text string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(tree, name), []byte(text), 0o600); err != nil {
+	if err := draft.Save(filepath.Join(tree, name), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 )
 
 // agent looks after the VMs of a node n1.
@@ -67,7 +68,7 @@ func TestAWishIsAskedForOnce(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			asked = append(asked, r.ID+" scsi1="+r.Params["scsi1"])
-			return os.WriteFile(conf, []byte("scsi1: local:100/vm-100-disk-0.qcow2\n"), 0o640)
+			return draft.Save(conf, []byte("scsi1: local:100/vm-100-disk-0.qcow2\n"), 0o640)
 		},
 	}})
 	if err != nil {
@@ -84,7 +85,7 @@ func TestAWishIsAskedForOnce(t *testing.T) {
 			}
 		})
 	}
-	if err := os.WriteFile(conf, []byte("scsi1: local:32,discard=on\n"), 0o640); err != nil {
+	if err := draft.Save(conf, []byte("scsi1: local:32,discard=on\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(10 * time.Millisecond) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 )
 
 func must(t *testing.T, err error) {
@@ -36,7 +37,7 @@ func newBoot(t *testing.T, guests map[string]string) *Boot {
 // TestBootStartsInOrder lets the last boot's files be stale: what they ask for is
 // what the node was doing before.
 func writeTree(b *Boot, name, text string) error {
-	return os.WriteFile(filepath.Join(b.Tree, name), []byte(text), 0o640)
+	return draft.Save(filepath.Join(b.Tree, name), []byte(text), 0o640)
 }
 
 func TestBootStartsInOrder(t *testing.T) {

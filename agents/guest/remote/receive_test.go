@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -69,7 +70,7 @@ func must(t *testing.T, err error) {
 
 func (s *session) write(t *testing.T, path, text string) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(s.Tree, path), []byte(text), 0o640))
+	must(t, draft.Save(filepath.Join(s.Tree, path), []byte(text), 0o640))
 }
 
 // text is a file of the tree, "" if it is not there.

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 	"etcpve/plugins"
 )
 
@@ -87,7 +88,7 @@ func write(t *testing.T, path, text string) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+	if err := draft.Save(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/ha/schedule"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/sample"
+	"etcpve/cfs/layout/draft"
 )
 
 // plant writes files of a tree.
@@ -243,7 +244,7 @@ func TestReasonToLeave(t *testing.T) {
 		}
 	}
 	a := New(Options{RunDir: t.TempDir()})
-	if err := os.WriteFile(filepath.Join(a.RunDir, leaveFile), []byte("reboot\n"), 0o600); err != nil {
+	if err := draft.Save(filepath.Join(a.RunDir, leaveFile), []byte("reboot\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got := a.reason(t.Context(), answers{err: errors.New("no systemd")}); got != lrm.Reboot {

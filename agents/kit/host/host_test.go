@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/host/hosttest"
+	"etcpve/fixtures/await"
 )
 
 func TestRunTellsWhatTheCommandSaid(t *testing.T) {
@@ -100,7 +101,7 @@ func TestACommandEndsWithItsAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	pid := 0
-	until(t, "the command", func() bool {
+	await.True(t, "the command", func() bool {
 		text, _ := os.ReadFile(file)
 		n, _ := fmt.Sscanf(string(text), "%d\n", &pid)
 		return n == 1
@@ -109,20 +110,10 @@ func TestACommandEndsWithItsAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = agent.Wait() // killed
-	until(t, "the end of the command", func() bool {
+	await.True(t, "the end of the command", func() bool {
 		argv, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // empty for one that nobody has waited for
 		return len(argv) == 0
 	})
-}
-
-// until waits for what another process brings about.
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
-		}
-	}
 }
 
 func TestRunLimitsOutput(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/draft"
 )
 
 // scene is a node whose tasks are done by a real agent, and whose clock can be set.
@@ -59,7 +60,7 @@ func newScene(t *testing.T, file string) *scene {
 
 func (s *scene) put(file string) {
 	s.Helper()
-	if err := os.WriteFile(filepath.Join(s.Tree, File), []byte(file), 0o640); err != nil {
+	if err := draft.Save(filepath.Join(s.Tree, File), []byte(file), 0o640); err != nil {
 		s.Fatal(err)
 	}
 }

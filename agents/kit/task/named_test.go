@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/draft"
 )
 
 // An operator saves requests in a plain directory, and drives the agent's loop by hand.
@@ -53,7 +54,7 @@ func (o *operator) must(err error) {
 func (o *operator) save(pause time.Duration, name, text string) {
 	o.Helper()
 	o.clock = o.clock.Add(pause + 2*time.Millisecond)
-	o.must(os.WriteFile(o.agent.path(name), []byte(text), 0o640))
+	o.must(draft.Save(o.agent.path(name), []byte(text), 0o640))
 	o.must(os.Chtimes(o.agent.path(name), o.clock, o.clock))
 	known, err := Recent(o.agent.Tree, "n1")
 	o.must(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/draft"
 )
 
 const threeNodes = `{"nodename": "n1", "cluster": {"name": "x", "version": 1, "nodes": 3, "quorate": 1}, "nodelist": {
@@ -32,7 +33,7 @@ func TestTaskOfASilentNodeHasAnUnknownEnd(t *testing.T) {
 				if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 					t.Fatal(err)
 				}
-				if err := os.WriteFile(path, []byte(text), 0o640); err != nil {
+				if err := draft.Save(path, []byte(text), 0o640); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/draft"
 )
 
 // newNode runs an agent with a few handlers on a plain directory.
@@ -160,7 +161,7 @@ func TestInterruptedTaskIsNotRunAgain(t *testing.T) {
 	// One that an agent left without a trace, as after kill -9.
 	lost := upid.UPID{Node: "n1", PID: 1, PStart: 1, StartTime: 1, Type: "echo", User: "root@pam"}
 	path := filepath.Join(o.Tree, Dir("n1"), lost.String())
-	if err := os.WriteFile(path, []byte("type: echo\n"), 0o640); err != nil {
+	if err := draft.Save(path, []byte("type: echo\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	defer begin(t, o)()
@@ -270,7 +271,7 @@ func TestLostTaskIsRepaired(t *testing.T) {
 	}}
 	lost := upid.UPID{Node: "n1", PID: 1, PStart: 1, StartTime: 1, Type: "echo", User: "root@pam"}
 	path := filepath.Join(o.Tree, Dir("n1"), lost.String())
-	if err := os.WriteFile(path, []byte("type: echo\nmade: a%25\n"), 0o640); err != nil {
+	if err := draft.Save(path, []byte("type: echo\nmade: a%25\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	defer begin(t, o)()

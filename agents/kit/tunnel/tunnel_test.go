@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"etcpve/cfs/join"
+	"etcpve/cfs/layout/draft"
 )
 
 // newTree is a cluster of nodes on this machine, with certificates.
@@ -56,7 +57,7 @@ func must(t *testing.T, err error) {
 func write(t *testing.T, tree, name string, content []byte) {
 	t.Helper()
 	must(t, os.MkdirAll(filepath.Dir(filepath.Join(tree, name)), 0o755))
-	must(t, os.WriteFile(filepath.Join(tree, name), content, 0o600))
+	must(t, draft.Save(filepath.Join(tree, name), content, 0o600))
 }
 
 // serve listens for n2 on n1 and handles what comes until the test ends.

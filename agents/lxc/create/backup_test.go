@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/lxc/dump"
 	"etcpve/agents/lxc/hold"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/programs"
 	"etcpve/plugins/storage/datastore"
 )
 
@@ -36,11 +37,12 @@ find srv bin -type f -exec sha256sum {} + | sort; find srv -print0 | sort -z | x
 // TestComesBackFromADatastore as it was, whether all files were read or only what had changed.
 func TestComesBackFromADatastore(t *testing.T) {
 	s := newScene(t)
-	program := hold.Program()
-	if out, err := exec.Command("go", "build", "-o", program, "../pvecontainer").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
 	}
-	defer os.Remove(program)
+	programs.Install(t, filepath.Dir(self), "pvecontainer")
+	defer os.Remove(hold.Program())
 	s.At.Catalog.Plugins["datastore"] = datastore.New(s.At.Tree)
 	store := t.TempDir()
 	for _, dir := range []string{s.store, filepath.Dir(s.store)} {

@@ -22,6 +22,8 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/programs"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -67,7 +69,7 @@ func newPlace(t *testing.T) testNode {
 		Catalog: storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "lock"), Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}},
 	}
 	p.command("../../../contrib/guest/make-template", filepath.Join(root, "here/template/cache/box.tar.gz"))
-	p.command("go", "build", "-o", filepath.Join(root, "pvecontainer"), "../pvecontainer")
+	programs.Install(t, root, "pvecontainer")
 	p.begin()
 	return p
 }
@@ -217,7 +219,7 @@ func TestSnapshotsOfAContainerInAFile(t *testing.T) {
 	file := filepath.Join(p.Tree, "storage.cfg")
 	text, err := os.ReadFile(file)
 	if err == nil {
-		err = os.WriteFile(file, append(text, "dir: btrfs\n\tpath "+storagetest.Btrfs(t)+"\n\tcontent rootdir,images\n"...), 0o644)
+		err = draft.Save(file, append(text, "dir: btrfs\n\tpath "+storagetest.Btrfs(t)+"\n\tcontent rootdir,images\n"...), 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -259,7 +261,7 @@ func TestARootThatIsADirectoryIsNotPassedOver(t *testing.T) {
 			before, _, _ = strings.Cut(text, "\n[")
 		}
 		file := filepath.Join(p.Tree, p.Path(p.first))
-		if err := os.WriteFile(file, []byte(before), 0o640); err != nil {
+		if err := draft.Save(file, []byte(before), 0o640); err != nil {
 			t.Fatal(err)
 		}
 		if err, want := p.ask(what, 0, params), "rootfs '"+dir+"' is a path on the node"; err == nil || !strings.Contains(err.Error(), want) {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/layout/draft"
 )
 
 const isolatedVariable = "HOSTNET_TEST_ISOLATED"
@@ -77,7 +78,7 @@ func (m machine) reboot() {
 
 func (m machine) write(path, text string) {
 	m.Helper()
-	m.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)))
+	m.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), draft.Save(path, []byte(text), 0o644)))
 }
 
 func (m machine) apply(text string) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"etcpve/cfs/format/interfaces"
+	"etcpve/fixtures/await"
 	"etcpve/fixtures/debiankernel"
 )
 
@@ -195,11 +196,7 @@ func (m *machine) equal(what string, got any, want string) {
 
 func (m *machine) eventually(what string, holds func() bool) {
 	m.Helper()
-	for end := time.Now().Add(time.Minute); !holds(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			m.Fatalf("timeout: %s\n%s", what, m.state())
-		}
-	}
+	await.Poller{Interval: 50 * time.Millisecond, State: m.state}.True(m, what, holds)
 }
 
 // within calls do on a thread in a namespace, or with "" in the machine's.

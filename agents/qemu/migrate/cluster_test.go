@@ -27,6 +27,8 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/join"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -216,7 +218,7 @@ func (c *cluster) must(err error) {
 
 func (c *cluster) write(i int, path, text string) {
 	c.Helper()
-	c.must(os.WriteFile(filepath.Join(c.tree(i), path), []byte(text), 0o640))
+	c.must(draft.Save(filepath.Join(c.tree(i), path), []byte(text), 0o640))
 }
 
 // task has a task done by a node and returns its log.
@@ -266,7 +268,7 @@ func (c *cluster) refuse(want string, params ...string) {
 func (c *cluster) drop(i int, kind string, params ...string) {
 	c.Helper()
 	p := c.place(i)
-	c.must(os.WriteFile(filepath.Join(p.Tree, task.Dir(p.Node), "wish"), []byte(requestOf(kind, params).String()), 0o640))
+	c.must(draft.Save(filepath.Join(p.Tree, task.Dir(p.Node), "wish"), []byte(requestOf(kind, params).String()), 0o640))
 }
 
 // file returns the newest task of a type on a node, "" while there is none.
@@ -287,11 +289,10 @@ func (c *cluster) conf(i int) string {
 
 func (c *cluster) until(what string, ok func() bool) {
 	c.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.Fatalf("still waiting for %s; on n1:\n%s\n%s\non n2:\n%s\n%s", what, c.conf(1), c.file(1, Migrate), c.conf(2), c.file(2, Tunnel))
-		}
+	state := func() string {
+		return fmt.Sprintf("on n1:\n%s\n%s\non n2:\n%s\n%s", c.conf(1), c.file(1, Migrate), c.conf(2), c.file(2, Tunnel))
 	}
+	await.Poller{Interval: 2 * time.Millisecond, State: state}.True(c, what, ok)
 }
 
 // status waits until the VM does something on a node.

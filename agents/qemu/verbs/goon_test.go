@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"etcpve/cfs/layout/draft"
 )
 
 // TestNewVMsAreStartedThoughTheAgentDied kills the agents when a new VM is
@@ -36,7 +38,7 @@ func TestNewVMsAreStartedThoughTheAgentDied(t *testing.T) {
 				t.Fatalf("it was killed too late: power/103 says %q", text)
 			}
 			if c.said != "" {
-				n.must(os.WriteFile(filepath.Join(n.Tree, "power/103"), []byte(c.said), 0o640))
+				n.must(draft.Save(filepath.Join(n.Tree, "power/103"), []byte(c.said), 0o640))
 			}
 			n.must(held.Close())
 			n.spawn()

@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
 	"etcpve/plugins/storage/datastore"
 	"etcpve/plugins/storage/dir"
 )
@@ -136,11 +137,7 @@ func (n *scene) claimed(kind string) string {
 
 func (n *scene) until(what string, ok func() bool) {
 	n.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			n.Fatalf("still waiting for %s; configuration:\n%s", what, n.conf(100))
-		}
-	}
+	await.Poller{Interval: time.Millisecond, State: func() string { return n.conf(100) }}.True(n, what, ok)
 }
 
 // TestKilledAgentLeavesNothingHalfDone kills the agents in the middle of verbs.

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/cfs/layout/draft"
 )
 
 // filler is a boot sector that writes 32 KiB after the other to its disk.
@@ -42,7 +44,7 @@ func TestAGuestGoesOnWhenItsStorageHasRoomAgain(t *testing.T) {
 	n.status(100, "io-error")
 	n.refuse("the guest was stopped again by an I/O error: virtio0: no space left on its storage", Resume, 100)
 	grow("4m")
-	n.must(os.WriteFile(filepath.Join(n.Tree, "power/100"), []byte("running\n"), 0o640))
+	n.must(draft.Save(filepath.Join(n.Tree, "power/100"), []byte("running\n"), 0o640))
 	n.until("what the guest writes with the new room", func() bool {
 		var stat unix.Stat_t
 		return unix.Stat(path, &stat) == nil && stat.Blocks*512 > 2<<20

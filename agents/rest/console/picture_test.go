@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/rest/resttest"
+	"etcpve/fixtures/await"
 )
 
 // A viewer is remote-viewer on a desktop of its own.
@@ -45,11 +46,7 @@ func (r *rig) look(t *testing.T, file string) viewer {
 
 func (r *rig) await(what string, reached func() bool) {
 	r.Helper()
-	for end := time.Now().Add(time.Minute); !reached(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			r.Fatal("never seen: ", what)
-		}
-	}
+	await.Poller{Interval: 50 * time.Millisecond}.True(r, what, reached)
 }
 
 // shows waits for a stretch of pixels of a colour, given as blue, green and red.

@@ -25,6 +25,7 @@ import (
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/prepare/storages"
+	"etcpve/cfs/layout/draft"
 )
 
 // echo is a boot sector that sends what comes in by its serial port back, and
@@ -59,7 +60,7 @@ func newGuest(t *testing.T) Node {
 	must(t, os.WriteFile(image, append(append(echo, make([]byte, 510-len(echo))...), 0x55, 0xaa), 0o644))
 	must(t, os.Truncate(image, 1<<20))
 	conf := "memory: 32\nbootdisk: ide0\nboot: order=ide0\nide0: " + image + "\nserial0: socket\nagent: 1\ntablet: 0\nballoon: 16\n"
-	must(t, os.WriteFile(filepath.Join(p.Tree, "nodes/n1/qemu-server/300.conf"), []byte(conf), 0o644))
+	must(t, draft.Save(filepath.Join(p.Tree, "nodes/n1/qemu-server/300.conf"), []byte(conf), 0o644))
 	must(t, os.MkdirAll(filepath.Join(p.Tree, ".status"), 0o755))
 	p.beginVMs(t)
 	if got := p.qm(t, "start 300"); got != "0" {

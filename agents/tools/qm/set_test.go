@@ -17,7 +17,7 @@ func (p Node) say(t *testing.T, text, more string) {
 	t.Helper()
 	path := filepath.Join(p.Tree, ".status/nodes/n1/qemu-server/101.conf")
 	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	must(t, os.WriteFile(path, []byte("state: pending\ndigest: "+guest.Digest(text)+"\n"+more), 0o644))
+	must(t, draft.Save(path, []byte("state: pending\ndigest: "+guest.Digest(text)+"\n"+more), 0o644))
 }
 
 // TestSetFailsWithWhatTheAgentCouldNotDo waits for the agent, and passes on what
@@ -41,7 +41,7 @@ func TestWhatWaitsIsShownAndTakenBack(t *testing.T) {
 	p := newPlace(t)
 	conf := filepath.Join(p.Tree, "nodes/n1/qemu-server/101.conf")
 	const text = "cores: 2\nsata1: none,media=cdrom\n"
-	must(t, os.WriteFile(conf, []byte(text), 0o644))
+	must(t, draft.Save(conf, []byte(text), 0o644))
 	p.say(t, text, "current: cores: 1\ncurrent: machine: q35\npending: cores: needs restart\npending: machine: needs restart\npending: sata1: needs restart\n")
 	for _, c := range [][2]string{
 		{"pending 101", "cur cores: 1\nnew cores: 2\ndel machine: q35\nnew sata1: none,media=cdrom\n0"},

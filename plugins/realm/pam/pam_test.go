@@ -3,7 +3,6 @@ package pam
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"etcpve/agents/access"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/host/hosttest"
+	"etcpve/fixtures/programs"
 )
 
 var _ access.Realm = Realm{}
@@ -82,9 +82,7 @@ func TestWhoeverPAMKnowsComesIn(t *testing.T) {
 	}
 	dir := t.TempDir()
 	program := filepath.Join(dir, "pvepam")
-	if out, err := exec.Command("go", "build", "-o", program, "./pvepam").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	programs.Install(t, dir, "pvepam")
 	for name, text := range map[string]string{
 		"proxmox-ve-auth": "auth required pam_faillock.so preauth silent deny=2 dir=DIR\nauth [success=1 default=bad] pam_exec.so quiet expose_authtok DIR/ask\n" +
 			"auth [default=die] pam_faillock.so authfail deny=2 dir=DIR\nauth required pam_permit.so\naccount required pam_exec.so quiet DIR/ask\naccount required pam_faillock.so\n",

@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
 	"etcpve/plugins/dns/powerdns"
 	"etcpve/plugins/ipam/netbox"
 	"etcpve/plugins/ipam/phpipam"
@@ -81,11 +82,8 @@ func (c *cluster) runAgent(node string) {
 // await waits until a function returns the wanted text.
 func (c *cluster) await(get func() string, want string) {
 	c.Helper()
-	for deadline := time.Now().Add(time.Minute); get() != want; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.Fatalf("got  %s\nwant %s\nstatus: %s", get(), want, c.status())
-		}
-	}
+	state := func() string { return fmt.Sprintf("got: %s\nstatus: %s", get(), c.status()) }
+	await.Poller{State: state}.True(c, want, func() bool { return get() == want })
 }
 
 // addresses lists the stored addresses as IP=OWNER.

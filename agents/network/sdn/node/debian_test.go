@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/network/links"
 	"etcpve/agents/network/sdn/frr"
 	"etcpve/fixtures/debiankernel"
+	"etcpve/fixtures/long"
 )
 
 // The zone red has two subnets, DHCP and an exit node. The zone blue has none of these.
@@ -98,10 +99,8 @@ func TestEVPNRoutesBetweenNodes(t *testing.T) {
 	if name := os.Getenv("SDN_TEST_NODE"); name != "" {
 		runAgent(t, name)
 	}
-	if os.Getenv("EMULATED") == "" {
-		t.Skip("long mode: takes some minutes with EMULATED=1")
-	}
-	if !debiankernel.Enter(t, "EMULATED") {
+	long.Test(t, "sdn", "EMULATED")
+	if !debiankernel.Enter(t, "EMULATED", long.Variable) {
 		return
 	}
 	shell(t, evpnMachines)

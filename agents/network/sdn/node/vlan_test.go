@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"etcpve/fixtures/debiankernel"
+	"etcpve/fixtures/long"
 )
 
 const (
@@ -31,10 +32,8 @@ func TestVLANAndQinQZonesTagTheirFrames(t *testing.T) {
 	if name := os.Getenv("SDN_TEST_NODE"); name != "" {
 		runAgent(t, name)
 	}
-	if os.Getenv("EMULATED") == "" {
-		t.Skip("long mode: takes a minute with EMULATED=1")
-	}
-	if !debiankernel.Enter(t, "EMULATED") {
+	long.Test(t, "sdn", "EMULATED")
+	if !debiankernel.Enter(t, "EMULATED", long.Variable) {
 		return
 	}
 	shell(t, vlanMachines)
