@@ -16,7 +16,7 @@ FUZZTIME ?= 10m
 
 TOOLS   := etcpve qm qmrestore pct vzdump pvesh pvenode pveversion pvereport pvesm pvesr pveceph pveam pveum ha-manager pve-ha-simulator pve-firewall pve-network-interface-pinning
 
-.PHONY: help run go build test check golden emulated bench lab man stage writable install uninstall deb fuzz clean
+.PHONY: help run go build verdict test quick long parts check golden emulated bench lab man stage writable install uninstall deb fuzz clean
 
 ## help: this list
 help:
@@ -54,12 +54,39 @@ run: go
 	$(MAKE) --no-print-directory build
 	$(SUDO) env $(foreach v,MOUNT DB NODE GUESTDIR GUESTS,$(if $($(v)),$(v)="$($(v))")) contrib/run
 
-## test: everything that can be tested on this machine
+# Options of the test targets. Only the command line sets them, not the environment.
+PACKAGES :=
+TESTS    :=
+JOBS     :=
+BASE     :=
+PARTS    :=
+AGAIN    :=
+VERDICT   = -go "$(GO)" $(ASROOT) $(if $(JOBS),-jobs $(JOBS))
+# Tests take the programs from here instead of building them.
+BUILT    := TEST_BIN="$(abspath bin)"
+
+verdict: go
+	@$(GO) build -o bin/verdict ./fixtures/verdict
+
+## test: the checks and all tests but the long ones; or PACKAGES=./DIR TESTS=PATTERN; JOBS at once
 test: go
 	$(SUDO) contrib/setup test
-	$(MAKE) --no-print-directory build check
-	$(GO) build -o bin/verdict ./fixtures/verdict
-	$(GO) test $(ASROOT) -json -timeout 60m ./... | bin/verdict
+	$(MAKE) --no-print-directory build verdict
+	@$(BUILT) bin/verdict test $(VERDICT) -run '$(value TESTS)' $(if $(PACKAGES)$(value TESTS),,-check "$(MAKE) --no-print-directory check") $(PACKAGES)
+
+## quick: the changed packages and their importers, without labs, guests and browsers; BASE=COMMIT
+quick: verdict
+	@bin/verdict quick $(VERDICT) -base '$(BASE)'
+
+## long: the long tests that have not passed on this commit, for hours; PARTS=NAMES, AGAIN=1
+long: go
+	$(SUDO) contrib/setup test
+	$(MAKE) --no-print-directory build verdict
+	@$(BUILT) bin/verdict long $(VERDICT) $(if $(AGAIN),-again) $(PARTS)
+
+## parts: the parts of "make long", and on which commit each has passed
+parts: verdict
+	@bin/verdict long -list
 
 ## check: format, vet, staticcheck, dead code, house rules
 check:
