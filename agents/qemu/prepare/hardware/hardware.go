@@ -3,7 +3,6 @@
 package hardware
 
 import (
-	"encoding/binary"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -57,20 +56,13 @@ func Encryption() (e confidential.Encryption) {
 		return err == nil && slices.Contains([]string{"Y", "1"}, strings.TrimSpace(string(content)))
 	}
 	e.TDX = on("kvm_intel/parameters/tdx")
-	f, err := os.Open("/dev/cpu/0/cpuid")
-	if err != nil {
-		return e
-	}
-	defer f.Close()
-	registers := make([]byte, 16) // EAX, EBX, ECX, EDX
-	if _, err := f.ReadAt(registers, memoryEncryption); err != nil {
-		return e
-	}
-	ebx := binary.LittleEndian.Uint32(registers[4:])
-	e.CBit, e.ReducedBits = int(ebx&0x3f), int(ebx>>6&0x3f)
 	e.SEV = on("kvm_amd/parameters/sev")
 	e.ES = on("kvm_amd/parameters/sev_es")
 	e.SNP = on("kvm_amd/parameters/sev_snp")
+	if e.SEV { // other CPUs lack the leaf
+		ebx := cpuidEBX(memoryEncryption)
+		e.CBit, e.ReducedBits = int(ebx&0x3f), int(ebx>>6&0x3f)
+	}
 	return e
 }
 
