@@ -111,8 +111,8 @@ func (b *builder) audio() error {
 	if err != nil || o["device"] == "" {
 		return err
 	}
-	driver := o["driver"]
-	if kind, _, err := b.screen(); driver == "" || err != nil || !hasSPICE(kind) {
+	driver := cmp.Or(o["driver"], "spice")
+	if kind, _, err := b.screen(); err != nil || !hasSPICE(kind) {
 		driver = "none"
 	}
 	at, err := b.pci("audio0")
