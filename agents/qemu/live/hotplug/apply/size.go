@@ -59,7 +59,27 @@ func (m Machine) changeMemory(ctx context.Context, c hotplug.Action) (bool, erro
 		backend["size"] = d.Bytes
 		parts = append(parts, part{d.Device.Arguments(), backend})
 	}
-	return m.resize(ctx, "dimm", parts)
+	if done, err := m.resize(ctx, "dimm", parts); err != nil || !done {
+		return false, err
+	}
+	return true, m.deleteBackends(ctx, len(parts))
+}
+
+// deleteBackends frees the memory of all DIMMs from a number on. The guest may have released them
+// long after it was asked to.
+func (m Machine) deleteBackends(ctx context.Context, first int) error {
+	var objects []struct{ Name string }
+	if err := m.QMP(ctx, "qom-list", map[string]any{"path": "/objects"}, &objects); err != nil {
+		return err
+	}
+	for _, o := range objects {
+		if n, ok := cmdline.Index(o.Name, "mem-dimm"); ok && n >= first {
+			if err := m.try(ctx, "object-del", byID("%s", o.Name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // resize plugs the parts that are missing, or asks the guest to release those
