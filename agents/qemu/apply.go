@@ -197,9 +197,7 @@ func (a *Agent) reap(ctx context.Context, vmid uint32, action Action) error {
 			err = errors.Join(err, a.Ports.Unplug(ctx, bridgeport.Name(layout.QEMU, vmid, key)))
 		}
 	}
-	if !r.Config.Bool("keephugepages", false) {
-		err = errors.Join(err, releasePages(r.PageKiB, r.Pages))
-	}
+	err = errors.Join(err, a.releaseHost(ctx, vmid, r))
 	if path := cmdline.SharedMemory(vmid, r.Config); path != "" {
 		_ = os.Remove(path) // other guests that have it open keep it
 	}
@@ -210,13 +208,20 @@ func (a *Agent) reap(ctx context.Context, vmid uint32, action Action) error {
 }
 
 // blame records that QEMU is gone though nobody asked it to go.
-func (a *Agent) blame(_ context.Context, vmid uint32, action Action) error {
+func (a *Agent) blame(ctx context.Context, vmid uint32, action Action) error {
 	reason := fmt.Sprintf("QEMU (process %d) has exited", mustPID(a, vmid))
 	if said := a.lastLog(vmid); said != "" {
 		reason += ": " + said
 	}
 	a.drop(vmid)
-	return a.records().Update(vmid, func(r *record.Record) { r.Crash, r.Mark = reason, action.Desired.Mark })
+	return a.records().Update(vmid, func(r *record.Record) {
+		r.Crash, r.Mark = reason, action.Desired.Mark
+		if err := a.releaseHost(ctx, vmid, *r); err != nil { // the clean-up tries again
+			a.Log.Warn("cannot release the PCI devices or huge pages of a crashed VM", "vmid", vmid, "err", err)
+		} else {
+			r.Pages = 0
+		}
+	})
 }
 
 // halt notes by which files an I/O error stopped a guest: a later write asks for

@@ -15,15 +15,22 @@ func (a *Agent) hooks() guestkit.Hooks {
 	}}
 }
 
-// hook runs the hookscript of a VM, whose failure is about its key.
-func (a *Agent) hook(ctx context.Context, vmid uint32, c cmdline.Config, p guestkit.Phase) error {
-	if err := a.hooks().Ask(ctx, vmid, c["hookscript"], p); err != nil {
+// runPreStart runs the hookscript before anything that the VM needs is looked for: it may provide a
+// PCI device, a shared directory or a bridge, or unlock a storage.
+func (a *Agent) runPreStart(ctx context.Context, vmid uint32, c cmdline.Config) error {
+	if c["hookscript"] == "" {
+		return nil
+	}
+	for _, v := range c.Volumes() {
+		_, _ = a.guestOf(ctx, vmid, c).Volume(v.Volume) // activated for scripts that use it; tried again afterwards
+	}
+	if err := a.hooks().Ask(ctx, vmid, c["hookscript"], guestkit.PreStart); err != nil {
 		return &cmdline.KeyError{Key: "hookscript", Err: err}
 	}
 	return nil
 }
 
-// told runs it in a phase whose failure stops nothing.
+// told runs the hookscript in a phase whose failure stops nothing.
 func (a *Agent) told(ctx context.Context, vmid uint32, c cmdline.Config, p guestkit.Phase) {
 	a.hooks().Tell(ctx, vmid, c["hookscript"], p)
 }

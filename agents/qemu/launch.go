@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/confine"
@@ -42,9 +41,17 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err := checkOwner(ctx, a.Volumes, vmid, d.Config); err != nil {
 		return err
 	}
+	if err := a.reap(ctx, vmid, action); err != nil { // what a crash left behind
+		return err
+	}
+	if err := a.runPreStart(ctx, vmid, d.Config); err != nil {
+		return err
+	}
 	var marks map[string]replica.Marks
-	command, err := a.raise(ctx, vmid, action, d, from, func() error {
-		err := a.before(ctx, vmid, d, from.Waits())
+	command, err := a.raise(ctx, vmid, action, d, from, func() (err error) {
+		if !from.Waits() { // a saved state has its drives open
+			err = a.cloud(vmid).fill(ctx, d.Config)
+		}
 		marks = a.Bitmaps.For(vmid).Take(d.Config) // after the hookscript, which may write to a volume
 		return err
 	})
@@ -76,51 +83,15 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	return a.resume(ctx, vmid, action)
 }
 
-// raise starts the QEMU of a VM, with nothing in it running, and remembers it.
-func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired, from state.Resumption, before func() error) (cmdline.Command, error) {
-	if err := a.admitNICs(ctx, vmid, d); err != nil {
-		return cmdline.Command{}, err
-	}
-	command, accel, err := a.build(ctx, vmid, d, from)
-	if err != nil {
-		return command, err
-	}
-	if err := a.reap(ctx, vmid, action); err != nil { // what a crash left behind
-		return command, err
-	}
-	if err := before(); err != nil {
-		return command, err
-	}
-	rec := record.Record{Config: d.Config, Accel: accel, Warnings: command.Warnings, PageKiB: command.Pages.KiB, Confinement: describeConfinement(command)}
-	if rec.Pages, err = reservePages(ctx, command.Pages); err != nil {
-		return command, &cmdline.KeyError{Key: "hugepages", Err: err}
-	}
-	// Written first, so that whatever ends this agent now, the next one finds its VM.
-	if err := a.records().Save(vmid, rec); err != nil {
-		return command, err
-	}
-	if rec.Process, err = a.launch(ctx, vmid, &command, d); err != nil {
-		return command, a.failStart(ctx, vmid, action, err)
-	}
-	rec.Warnings = command.Warnings
-	return command, a.records().Save(vmid, rec)
-}
-
-// before does what has to be done while the VM is off.
-func (a *Agent) before(ctx context.Context, vmid uint32, d Desired, resumes bool) error {
-	if err := a.hook(ctx, vmid, d.Config, guestkit.PreStart); err != nil || resumes { // a saved state has its drives open
-		return err
-	}
-	return a.cloud(vmid).fill(ctx, d.Config)
-}
-
 // build makes the command line of a VM that boots, or goes on from a state.
-func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Resumption) (command cmdline.Command, accel string, err error) {
+func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Resumption, devices map[string]cmdline.PCIAssignment) (command cmdline.Command, accel string, err error) {
 	facts, accel, err := a.hostFor(ctx, d.Config)
 	if err != nil {
 		return command, "", err
 	}
-	command, err = cmdline.Build(a.guestOf(ctx, vmid, from.On(d.Config)), facts)
+	g := a.guestOf(ctx, vmid, from.On(d.Config))
+	g.PCI = devices
+	command, err = cmdline.Build(g, facts)
 	command.Args = from.Arguments(command.Args)
 	return command, accel, err
 }

@@ -114,7 +114,11 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine
 			return &cmdline.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
 		}
 	}
-	done, err := machine.Apply(ctx, c)
+	run := machine.Apply
+	if c.Do == hotplug.Memory {
+		run = a.withHugePages(vmid, run)
+	}
+	done, err := run(ctx, c)
 	if err != nil {
 		return &cmdline.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
 	}

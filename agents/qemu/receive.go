@@ -46,6 +46,9 @@ func (a *Agent) Receive(ctx context.Context, v Arrival) error {
 	d := Desired{VMID: v.VMID, Config: v.Config}
 	action := Action{Desired: d}
 	from := state.Resumption{Machine: v.On.Machine, CPU: v.On.CPU, HostMTU: v.On.HostMTU, Arrives: true}
+	if err := a.reap(ctx, v.VMID, action); err != nil { // what a crash left behind
+		return a.at(d, err)
+	}
 	// Its hookscript is told of a start only, and its cloud-init image came along.
 	command, err := a.raise(ctx, v.VMID, action, d, from, func() error { return nil })
 	if err != nil {

@@ -78,6 +78,9 @@ type Guest struct {
 
 	// Volume finds the image behind a volume ID or an absolute path.
 	Volume func(id string) (Volume, error)
+
+	// PCI are the devices that the node has reserved for it, by key. Without them, each key gets its first choice.
+	PCI map[string]PCIAssignment
 }
 
 // A Command is the command line with what must exist before it can run.
@@ -90,6 +93,7 @@ type Command struct {
 	Overlays []Overlay         // images to make first, anew
 	TPM      *TPM              // emulator to start first
 	Pages    Pages             // to set aside first
+	PCI      []PCIRequest      // to reserve and bind first
 	CPUs     string            // of the node that QEMU may use, as a list; "" for all
 	Warnings []string          // what this QEMU cannot do as configured: "key: reason"
 
@@ -111,7 +115,17 @@ type Share struct {
 }
 
 // Pages are huge pages of one size.
-type Pages struct{ KiB, Count int }
+type Pages struct {
+	KiB, Count int
+	Placed     []PlacedPages // the part of Count that belongs on certain NUMA nodes of the host
+}
+
+// PlacedPages are the huge pages of a guest's NUMA node with the option hostnodes.
+type PlacedPages struct {
+	Count     int
+	HostNodes []string // numbers and ranges
+	Strict    bool     // policy=bind: no other host node will do
+}
 
 // A Copy is an image that must not be blank; a template is for one that is, or
 // is not there.

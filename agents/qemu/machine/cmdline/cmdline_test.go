@@ -159,6 +159,10 @@ func TestBuild(t *testing.T) {
 			"-device usb-host,bus=ehci.0,vendorid=0x0951,productid=0x1666,id=usb0"}},
 		{name: "a card of the node comes first", config: "hostpci0: 01:00.0,x-vga=1", want: []string{"-vga none"}, never: []string{"-vnc", "id=vga"}},
 		{name: "integrated graphics", config: "hostpci0: 00:02.0,legacy-igd=1\nvga: none", want: []string{"-device vfio-pci,host=0000:00:02.0,id=hostpci0,bus=pci.0,addr=0x2"}},
+		{name: "integrated graphics with UEFI", config: "machine: pc\nbios: ovmf\nvga: none\nhostpci0: 00:02.0,legacy-igd=1,romfile=igd.rom",
+			want: []string{"-device pci-bridge,id=pci.2,chassis_nr=2,bus=pci.1,addr=0x1e", "id=hostpci0,bus=pci.0,addr=0x2,romfile=/usr/share/kvm/igd.rom"}, never: []string{"bus=pci.0,addr=0x1f"}},
+		{name: "sound goes to SPICE by default", config: "vga: qxl\naudio0: device=ich9-intel-hda", want: []string{"-audiodev spice,id=audiobackend0"}},
+		{name: "sound without SPICE", config: "audio0: device=ich9-intel-hda", want: []string{"-audiodev none,id=audiobackend0"}},
 		{name: "shared directory", config: "virtiofs1: share,cache=always", want: []string{"-object memory-backend-memfd,id=guest-memory,size=512M,share=on",
 			"-machine accel=tcg,type=pc,memory-backend=guest-memory", "-chardev socket,id=virtiofs1,path=/run/q/100.virtiofs1",
 			"-device vhost-user-fs-pci,queue-size=1024,chardev=virtiofs1,tag=share,id=virtiofs1,bus=pci.2,addr=0x1a"}},
@@ -222,6 +226,23 @@ func TestWhatCannotBeHonouredNamesItsKey(t *testing.T) {
 		if !errors.As(err, &about) || about.Key != c.key {
 			t.Errorf("%q: %v, want an error about %s", c.config, err, c.key)
 		}
+	}
+}
+
+func TestReservedPCIDevicesReplaceTheFirstChoice(t *testing.T) {
+	host, volume := plain()
+	g := cmdline.Guest{VMID: 100, Volume: volume, Config: mainSection("hostpci0: mapping=gpus,driver=keep\nhostpci1: 02:00.4,mdev=nvidia-7"), PCI: map[string]cmdline.PCIAssignment{
+		"hostpci0": {Functions: []string{"0000:01:00.5"}}, "hostpci1": {Functions: []string{"0000:02:00.4"}, NVIDIA: true},
+	}}
+	command, err := cmdline.Build(g, host)
+	for _, want := range []string{"host=0000:01:00.5,id=hostpci0", "host=0000:02:00.4,id=hostpci1", "-uuid 00000001-0000-0000-0000-000000000100"} {
+		if args := strings.Join(command.Args, " "); err != nil || !strings.Contains(args, want) {
+			t.Errorf("got %s, %v; want %s in it", args, err, want)
+		}
+	}
+	want := "[{hostpci0 [[0000:01:00.4] [0000:01:00.5]] true  } {hostpci1 [[0000:02:00.4]] false nvidia-7 00000001-0000-0000-0000-000000000100}]"
+	if got := fmt.Sprint(command.PCI); got != want {
+		t.Errorf("got the requests %s, want %s", got, want)
 	}
 }
 

@@ -1,15 +1,34 @@
 package cmdline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"etcpve/agents/qemu/machine/config"
 	"etcpve/agents/qemu/machine/qdev"
 )
+
+// A PCIRequest is what a hostpci key asks of the node.
+type PCIRequest struct {
+	Key        string
+	Choices    [][]string // the functions of each device that will do, best first
+	KeepDriver bool       // driver=keep
+	Mdev       string     // the type of a mediated device; "" for the whole device
+	UUID       string     // the name that the mediated device gets
+}
+
+// A PCIAssignment is the answer of the node to a PCIRequest.
+type PCIAssignment struct {
+	Functions []string `json:"functions"`
+	UUID      string   `json:"uuid,omitempty"` // of the mediated device that QEMU opens instead of the functions
+	// NVIDIA says that the device is a virtual GPU of that vendor, whose driver needs the VM's UUID.
+	NVIDIA bool `json:"nvidia,omitempty"`
+}
 
 // hostpci passes devices of the node through.
 func (b *builder) hostpci() error {
@@ -18,77 +37,90 @@ func (b *builder) hostpci() error {
 		if err != nil {
 			return err
 		}
-		devices, err := b.nodeDevices(key, o)
+		request, err := b.pciRequest(key, o)
 		if err != nil {
 			return &KeyError{Key: key, Err: err}
 		}
-		if err := b.passThrough(key, o, devices); err != nil {
+		b.cmd.PCI = append(b.cmd.PCI, request)
+		assigned, ok := b.PCI[key]
+		if !ok {
+			assigned = b.firstChoice(request)
+		}
+		if assigned.NVIDIA && b.once("uuid") {
+			smbios, _ := b.config.Options("smbios1", "") // it has been read before
+			b.arg("-uuid", cmp.Or(smbios["uuid"], request.UUID))
+		}
+		if err := b.passThrough(key, o, vfioDevices(assigned)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// nodeDevices are those a key stands for, one for each function.
-func (b *builder) nodeDevices(key string, o Options) ([]qdev.Device, error) {
-	if o["mapping"] != "" {
-		return b.mapped(key, o)
+// pciRequest reads a hostpci key, and looks up its mapping.
+func (b *builder) pciRequest(key string, o Options) (r PCIRequest, err error) {
+	r = PCIRequest{Key: key, KeepDriver: o["driver"] == "keep", Mdev: o["mdev"]}
+	if n, _ := Index(key, "hostpci"); r.Mdev != "" {
+		r.UUID = fmt.Sprintf("%08d-0000-0000-0000-%012d", n, b.VMID)
 	}
-	if o["host"] == "" {
-		return nil, errors.New("a passed-through device needs either 'host' or 'mapping'")
-	}
-	if o["mdev"] != "" {
-		return []qdev.Device{b.mediated(key)}, nil
-	}
-	devices := b.functions(o["host"])
-	if len(devices) == 0 {
-		return nil, fmt.Errorf("no PCI device found for %q", o["host"])
-	}
-	return devices, nil
-}
-
-func (b *builder) functions(list string) (devices []qdev.Device) {
-	for _, host := range strings.Split(list, ";") {
-		if strings.Count(host, ":") == 1 {
-			host = "0000:" + host
+	offers := []PCIDevice{{Address: o["host"]}}
+	switch {
+	case o["mapping"] != "":
+		if offers, err = b.host.PCI(o["mapping"]); err != nil {
+			return r, err
 		}
-		functions := []string{host}
-		if !strings.Contains(host, ".") {
-			functions = b.host.Functions(host)
-		}
-		for _, f := range functions {
-			devices = append(devices, qdev.New("vfio-pci", "host", f))
-		}
-	}
-	return devices
-}
-
-// mapped picks the first of the devices a mapping offers that no earlier key of
-// this guest has.
-func (b *builder) mapped(key string, o Options) ([]qdev.Device, error) {
-	offers, err := b.host.PCI(o["mapping"])
-	if err != nil {
-		return nil, err
+	case o["host"] == "":
+		return r, errors.New("a passed-through device needs either 'host' or 'mapping'")
 	}
 	for _, offer := range offers {
-		if offer.Mediated && o["mdev"] != "" {
-			return []qdev.Device{b.mediated(key)}, nil
+		if offer.Mediated && r.Mdev == "" && b.once("whole device of "+key) {
+			b.warn(key, "the mapping is for mediated devices, but without the option mdev the VM gets a whole device")
 		}
-		if !b.once("node device " + offer.Address) {
-			continue
-		}
-		if devices := b.functions(offer.Address); len(devices) > 0 {
-			return devices, nil
+		if functions := b.functions(offer.Address); len(functions) > 0 {
+			r.Choices = append(r.Choices, functions)
 		}
 	}
-	return nil, fmt.Errorf("all devices of the mapping '%s' are in use by other VMs", o["mapping"])
+	if len(r.Choices) == 0 {
+		return r, fmt.Errorf("no PCI device found for %q", cmp.Or(o["mapping"], o["host"]))
+	}
+	return r, nil
 }
 
-// mediated is the device of a card that many guests share, under the name that
-// is made up for this key of this guest.
-func (b *builder) mediated(key string) qdev.Device {
-	n, _ := Index(key, "hostpci")
-	return qdev.New("vfio-pci", "sysfsdev", fmt.Sprintf("/sys/bus/mdev/devices/%08d-0000-0000-0000-%012d", n, b.VMID))
+// functions expands a list of addresses, which may lack their domain and their function.
+func (b *builder) functions(list string) (functions []string) {
+	for address := range strings.SplitSeq(strings.ToLower(list), ";") {
+		if strings.Count(address, ":") == 1 {
+			address = "0000:" + address
+		}
+		if strings.Contains(address, ".") {
+			functions = append(functions, address)
+		} else {
+			functions = append(functions, b.host.Functions(address)...)
+		}
+	}
+	return functions
+}
+
+// firstChoice is the device of a command line that is only shown or checked: the first one that
+// no earlier key of this guest has.
+func (b *builder) firstChoice(r PCIRequest) PCIAssignment {
+	for _, functions := range r.Choices {
+		if r.Mdev == "" && b.once("node device "+functions[0]) {
+			return PCIAssignment{Functions: functions}
+		}
+	}
+	return PCIAssignment{Functions: r.Choices[0], UUID: r.UUID}
+}
+
+// vfioDevices returns one device for each function, or the mediated device.
+func vfioDevices(a PCIAssignment) (devices []qdev.Device) {
+	if a.UUID != "" {
+		return []qdev.Device{qdev.New("vfio-pci", "sysfsdev", "/sys/bus/mdev/devices/"+a.UUID)}
+	}
+	for _, function := range a.Functions {
+		devices = append(devices, qdev.New("vfio-pci", "host", function))
+	}
+	return devices
 }
 
 func (b *builder) passThrough(key string, o Options, devices []qdev.Device) error {
@@ -153,10 +185,18 @@ func (b *builder) legacyIGD(o Options, functions int) error {
 		return errors.New("legacy-igd needs the device's ROM: remove rombar=0")
 	case o.Bool("x-vga", false) || o["mdev"] != "" || functions > 1:
 		return errors.New("legacy-igd cannot be combined with x-vga, mdev or multiple functions")
-	case b.machine.Q35 || b.config["bios"] == "ovmf":
-		return errors.New("legacy-igd needs the machine type pc and bios seabios")
+	case b.machine.Q35:
+		return errors.New("legacy-igd needs the machine type pc")
 	}
 	return nil
+}
+
+// hasLegacyIGD reports whether a hostpci key has the option legacy-igd.
+func (b *builder) hasLegacyIGD() bool {
+	return slices.ContainsFunc(b.config.Indexed("hostpci"), func(key string) bool {
+		o, _ := b.config.Options(key, "host") // hostpci reports the error
+		return o.Bool("legacy-igd", false)
+	})
 }
 
 // romDir is where the ROM files of devices that are passed through are kept.

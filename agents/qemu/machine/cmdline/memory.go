@@ -137,6 +137,10 @@ func (b *builder) numa(static int, t config.Topology, huge int) error {
 		if len(n.HostNodes) > 0 {
 			mem = mem.With("policy", n.Policy)
 		}
+		if len(n.HostNodes) > 0 && huge > 0 {
+			placed := PlacedPages{Count: (n.Size + huge - 1) / huge, HostNodes: n.HostNodes, Strict: n.Policy == "bind"}
+			b.cmd.Pages.Placed = append(b.cmd.Pages.Placed, placed)
+		}
 		b.object(mem)
 		text := fmt.Sprintf("node,nodeid=%d", i)
 		for _, cpus := range n.CPUs {

@@ -37,7 +37,11 @@ func (b *builder) slotOptions(at pcibus.Slot) []any {
 
 func (b *builder) bridge(n int) (qdev.Device, error) {
 	id := pcibus.Slot{Bus: n}.String()
-	at, err := b.pci(id)
+	place := id
+	if n == 2 && b.hasLegacyIGD() { // QEMU needs 00:1f.0 for an LPC bridge
+		place = "pci.2-igd"
+	}
+	at, err := b.pci(place)
 	return qdev.New("pci-bridge", "id", id, "chassis_nr", n).With(at...), err
 }
 

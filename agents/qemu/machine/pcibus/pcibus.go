@@ -24,7 +24,7 @@ var slots = map[string]Slot{
 	"vga": {0, 0x02}, "legacy-igd": {0, 0x02}, "balloon0": {0, 0x03}, "watchdog": {0, 0x04},
 	"scsihw0": {0, 0x05}, "pci.3": {0, 0x05}, "scsihw1": {0, 0x06}, "ahci0": {0, 0x07}, "qga0": {0, 0x08}, "spice": {0, 0x09},
 	"ehci": {0, 0x1d}, "pci.1": {0, 0x1e}, "pci.2": {0, 0x1f},
-	"xhci": {1, 0x1b}, "pci.4": {1, 0x1c}, "rng0": {1, 0x1d},
+	"xhci": {1, 0x1b}, "pci.4": {1, 0x1c}, "rng0": {1, 0x1d}, "pci.2-igd": {1, 0x1e},
 	"ivshmem": {2, 0x0b}, "audio0": {2, 0x0c},
 }
 

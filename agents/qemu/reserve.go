@@ -1,0 +1,126 @@
+package qemu
+
+import (
+	"context"
+	"errors"
+	"maps"
+
+	"etcpve/agents/kit/host"
+	"etcpve/agents/qemu/live/hotplug"
+	"etcpve/agents/qemu/live/record"
+	"etcpve/agents/qemu/live/state"
+	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/prepare/hugepages"
+	"etcpve/agents/qemu/prepare/passthrough"
+)
+
+// raise prepares the node for a VM and starts its QEMU, with nothing in it running. It calls
+// checked once the configuration is known to give a command line, before it takes anything from
+// the node. What it has taken is released if the start fails.
+func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired, from state.Resumption, checked func() error) (cmdline.Command, error) {
+	if err := a.admitNICs(ctx, vmid, d); err != nil {
+		return cmdline.Command{}, err
+	}
+	command, accel, err := a.build(ctx, vmid, d, from, nil)
+	if err != nil {
+		return command, err
+	}
+	if err := checked(); err != nil {
+		return command, err
+	}
+	// Written first, so that whatever ends this agent now, the next one finds its VM.
+	rec := record.Record{Config: d.Config, Accel: accel, Warnings: command.Warnings, Confinement: describeConfinement(command)}
+	if err := a.records().Save(vmid, rec); err != nil {
+		return command, err
+	}
+	if len(command.PCI) > 0 {
+		devices, warnings, err := a.pciDevices().Acquire(ctx, vmid, command.PCI)
+		if err == nil {
+			command, _, err = a.build(ctx, vmid, d, from, devices)
+		}
+		if err != nil {
+			return command, a.failStart(ctx, vmid, action, err)
+		}
+		command.Warnings = append(command.Warnings, warnings...)
+	}
+	err = a.hugePages().Provide(ctx, vmid, command.Pages, func() (err error) {
+		rec.Process, err = a.launch(ctx, vmid, &command, d)
+		return err
+	})
+	if err != nil {
+		return command, a.failStart(ctx, vmid, action, err)
+	}
+	rec.Warnings = command.Warnings
+	return command, a.records().Save(vmid, rec)
+}
+
+// releaseHost gives back the PCI devices and huge pages of a VM whose QEMU has ended.
+func (a *Agent) releaseHost(ctx context.Context, vmid uint32, r record.Record) (err error) {
+	if len(r.Config.Indexed("hostpci")) > 0 {
+		err = a.pciDevices().Release(ctx, vmid)
+	}
+	if r.Config["hugepages"] != "" && !r.Config.Bool("keephugepages", false) {
+		err = errors.Join(err, a.hugePages().Release(ctx, vmid, cmdline.Pages{KiB: r.PageKiB, Count: r.Pages}))
+	}
+	return err
+}
+
+func (a *Agent) hugePages() hugepages.Pool {
+	return hugepages.Pool{Sys: "/sys", Dir: a.RunDir, MountDir: cmdline.HugeDir, Run: a.system.Run}
+}
+
+func (a *Agent) pciDevices() passthrough.Node {
+	return passthrough.Node{
+		Sys: "/sys", Proc: "/proc", Dir: a.RunDir, Run: a.system.Run, ActiveVMs: a.activeVMs,
+		ClusterInterfaces: func(ctx context.Context) ([]string, error) { return passthrough.ClusterInterfaces(ctx, a.Tree, a.Node) },
+	}
+}
+
+// activeVMs returns the VMs that run or are being started, each with the arguments of its QEMU if it has one.
+func (a *Agent) activeVMs() (map[uint32][]string, error) {
+	vmids, err := a.recorded()
+	active := map[uint32][]string{}
+	for _, vmid := range vmids {
+		r, ok, err := a.records().Load(vmid)
+		switch {
+		case err != nil, ok && r.Process.PID == 0: // unknown is not stopped
+			active[vmid] = nil
+		case ok && host.Proc.Alive(r.Process):
+			active[vmid], _ = host.Proc.Argv(r.Process) // none if it has just ended
+		}
+	}
+	return active, err
+}
+
+// An applyFunc carries out a hot-plug, which is not done while the guest still holds the device.
+type applyFunc = func(context.Context, hotplug.Action) (done bool, err error)
+
+// withHugePages wraps a change of a running VM's memory, so that added DIMMs find their huge pages
+// and those of removed DIMMs are given back.
+func (a *Agent) withHugePages(vmid uint32, apply applyFunc) applyFunc {
+	return func(ctx context.Context, c hotplug.Action) (done bool, err error) {
+		r, err := a.records().Must(vmid)
+		if err != nil {
+			return false, err
+		}
+		wanted := maps.Clone(r.Config)
+		wanted[c.Key] = c.Value
+		pageMiB, err1 := r.Config.HugePageMB()
+		before, err2 := r.Config.MemoryMB()
+		after, err3 := wanted.MemoryMB()
+		if errors.Join(err1, err2, err3) != nil || pageMiB == 0 {
+			return apply(ctx, c)
+		}
+		if after < before {
+			if done, err = apply(ctx, c); err != nil || !done {
+				return false, err
+			}
+			return true, a.hugePages().Shrink(ctx, vmid, cmdline.Pages{KiB: pageMiB << 10, Count: (before - after) / pageMiB})
+		}
+		err = a.hugePages().Provide(ctx, vmid, cmdline.Pages{KiB: pageMiB << 10, Count: (after - before) / pageMiB}, func() (err error) {
+			done, err = apply(ctx, c)
+			return err
+		})
+		return done, err
+	}
+}
