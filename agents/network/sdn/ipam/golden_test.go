@@ -83,32 +83,34 @@ func (c *cluster) doSubnetStep(z ipam.Zone, id string, s subnetStep) error {
 func TestGoldenSubnets(t *testing.T) {
 	cases, _ := os.ReadDir(filepath.Join(golden.Dir(t, "sdn"), "subnets"))
 	for _, dir := range cases {
-		var want struct {
-			Zone  string
-			ID    string `json:"subnet_id"`
-			Steps []subnetStep
-		}
-		readGolden(t, "subnets/"+dir.Name()+"/case.json", &want)
-		c := newCluster(t, map[string]string{sdn.DNSFile: "powerdns: broken\n"})
-		c.Plugins.DNS["powerdns"] = func(sdn.Server) ipam.NameServer { return brokenDNS{} }
-		for i, s := range want.Steps {
-			running := readGolden(t, "subnets/"+dir.Name()+"/sdn_config.json", nil)
-			if s.DNSFails {
-				running = strings.Replace(running, `"simple"`, `"simple", "dns": "broken", "dnszone": "example.test"`, 1)
+		golden.Case(t, "sdn", dir.Name(), func(t *testing.T) {
+			var want struct {
+				Zone  string
+				ID    string `json:"subnet_id"`
+				Steps []subnetStep
 			}
-			c.put(sdn.RunningFile, running)
-			zones, err := ipam.ReadZones(view.Dir(c.Tree))
-			c.must(err)
-			z := zones.Zone(want.Zone)
-			if err := c.doSubnetStep(z, want.ID, s); (err == nil) != (s.Error == "") || err != nil && !strings.Contains(err.Error(), s.Error) {
-				t.Errorf("%s, step %d: got %v, want %q", dir.Name(), i, err, s.Error)
+			readGolden(t, "subnets/"+dir.Name()+"/case.json", &want)
+			c := newCluster(t, map[string]string{sdn.DNSFile: "powerdns: broken\n"})
+			c.Plugins.DNS["powerdns"] = func(sdn.Server) ipam.NameServer { return brokenDNS{} }
+			for i, s := range want.Steps {
+				running := readGolden(t, "subnets/"+dir.Name()+"/sdn_config.json", nil)
+				if s.DNSFails {
+					running = strings.Replace(running, `"simple"`, `"simple", "dns": "broken", "dnszone": "example.test"`, 1)
+				}
+				c.put(sdn.RunningFile, running)
+				zones, err := ipam.ReadZones(view.Dir(c.Tree))
+				c.must(err)
+				z := zones.Zone(want.Zone)
+				if err := c.doSubnetStep(z, want.ID, s); (err == nil) != (s.Error == "") || err != nil && !strings.Contains(err.Error(), s.Error) {
+					t.Errorf("%s, step %d: got %v, want %q", dir.Name(), i, err, s.Error)
+				}
+				var got any
+				content, _ := os.ReadFile(filepath.Join(c.Tree, sdn.AddressesFile))
+				if _ = json.Unmarshal(content, &got); !reflect.DeepEqual(got, s.DB) {
+					t.Errorf("%s, step %d: got %v, want %v", dir.Name(), i, got, s.DB)
+				}
 			}
-			var got any
-			content, _ := os.ReadFile(filepath.Join(c.Tree, sdn.AddressesFile))
-			if _ = json.Unmarshal(content, &got); !reflect.DeepEqual(got, s.DB) {
-				t.Errorf("%s, step %d: got %v, want %v", dir.Name(), i, got, s.DB)
-			}
-		}
+		})
 	}
 }
 
@@ -147,7 +149,7 @@ func goldenServer(t *testing.T, file, id string) sdn.Server {
 }
 
 func TestGoldenIPAMs(t *testing.T) {
-	var cases []struct {
+	type ipamCase struct {
 		Name, Plugin, Operation string
 		CIDR                    netip.Prefix
 		Arguments               struct {
@@ -160,70 +162,72 @@ func TestGoldenIPAMs(t *testing.T) {
 		}
 		Want request `json:"expected_request"`
 	}
-	readGolden(t, "ipams/cases.json", &cases)
-	for _, c := range cases {
-		rec := &recorder{answer: func(r *http.Request) any {
-			if r.Method != http.MethodGet {
-				return object{"success": true, "data": "10.0.0.1", "address": "10.0.0.1/24"}
+	for _, c := range golden.Cases[ipamCase](t, "sdn", "ipams") {
+		golden.Case(t, "sdn", c.Name, func(t *testing.T) {
+			rec := &recorder{answer: func(r *http.Request) any {
+				if r.Method != http.MethodGet {
+					return object{"success": true, "data": "10.0.0.1", "address": "10.0.0.1/24"}
+				}
+				found := []object{}
+				if c.Lookups.Prefix != nil {
+					found = append(found, object{"id": c.Lookups.Prefix, "sectionId": 1})
+				}
+				return object{"success": true, "data": found, "results": found}
+			}}
+			server := goldenServer(t, "ipams/"+c.Plugin+"/ipam_config.json", c.Plugin)
+			nb, php := netbox.New(t.TempDir(), server), phpipam.New(t.TempDir(), server)
+			nb.HTTP.Transport, php.HTTP.Transport = rec, rec
+			backend, record := map[string]ipam.Backend{"netbox": nb, "phpipam": php}[c.Plugin], c.Arguments.Record
+			if record.Gateway = c.Arguments.IsGateway; c.Operation == "update_ip" {
+				record.ID = fmt.Sprint(c.Lookups.IP)
 			}
-			found := []object{}
-			if c.Lookups.Prefix != nil {
-				found = append(found, object{"id": c.Lookups.Prefix, "sectionId": 1})
+			var err error
+			if c.Operation == "add_subnet" {
+				_, err = backend.AddSubnet(t.Context(), c.CIDR)
+			} else {
+				_, err = backend.Put(t.Context(), c.CIDR, record)
 			}
-			return object{"success": true, "data": found, "results": found}
-		}}
-		server := goldenServer(t, "ipams/"+c.Plugin+"/ipam_config.json", c.Plugin)
-		nb, php := netbox.New(t.TempDir(), server), phpipam.New(t.TempDir(), server)
-		nb.HTTP.Transport, php.HTTP.Transport = rec, rec
-		backend, record := map[string]ipam.Backend{"netbox": nb, "phpipam": php}[c.Plugin], c.Arguments.Record
-		if record.Gateway = c.Arguments.IsGateway; c.Operation == "update_ip" {
-			record.ID = fmt.Sprint(c.Lookups.IP)
-		}
-		var err error
-		if c.Operation == "add_subnet" {
-			_, err = backend.AddSubnet(t.Context(), c.CIDR)
-		} else {
-			_, err = backend.Put(t.Context(), c.CIDR, record)
-		}
-		if err != nil || !reflect.DeepEqual(rec.last, c.Want) {
-			t.Errorf("%s: got %v, %v\nwant %v", c.Name, rec.last, err, c.Want)
-		}
+			if err != nil || !reflect.DeepEqual(rec.last, c.Want) {
+				t.Errorf("%s: got %v, %v\nwant %v", c.Name, rec.last, err, c.Want)
+			}
+		})
 	}
 }
 
 func TestGoldenDNS(t *testing.T) {
-	var cases []struct {
+	type dnsCase struct {
 		Name, Operation, Zone, Hostname string
 		IP                              netip.Addr
 		Existing                        []netip.Addr `json:"existing_addresses"`
 		Want                            request      `json:"expected_request"`
 	}
-	readGolden(t, "dns/cases.json", &cases)
-	for _, c := range cases {
-		name := ipam.Name{Host: c.Hostname, IP: c.IP, IsPointer: strings.Contains(c.Operation, "ptr")}
-		if !name.IsPointer {
-			name.Host += "." + c.Zone
-		}
-		rec := &recorder{answer: func(r *http.Request) any {
-			records := []object{}
-			for _, ip := range c.Existing {
-				records = append(records, object{"content": ip})
+	for _, c := range golden.Cases[dnsCase](t, "sdn", "dns") {
+		golden.Case(t, "sdn", c.Name, func(t *testing.T) {
+			name := ipam.Name{Host: c.Hostname, IP: c.IP, IsPointer: strings.Contains(c.Operation, "ptr")}
+			if !name.IsPointer {
+				name.Host += "." + c.Zone
 			}
-			return object{"rrsets": []object{{"name": name.Host + ".", "type": r.FormValue("rrset_type"), "records": records}}}
-		}}
-		server := powerdns.New(t.TempDir(), goldenServer(t, "dns/powerdns/dns_config.json", "powerdns"))
-		server.HTTP.Transport = rec
-		var err error
-		switch c.Operation[:3] {
-		case "add":
-			err = server.Add(t.Context(), c.Zone, name)
-		case "del":
-			err = server.Remove(t.Context(), c.Zone, name)
-		default:
-			err = server.CheckZone(t.Context(), c.Zone)
-		}
-		if err != nil || !reflect.DeepEqual(rec.last, c.Want) {
-			t.Errorf("%s: got %v, %v\nwant %v", c.Name, rec.last, err, c.Want)
-		}
+			rec := &recorder{answer: func(r *http.Request) any {
+				records := []object{}
+				for _, ip := range c.Existing {
+					records = append(records, object{"content": ip})
+				}
+				return object{"rrsets": []object{{"name": name.Host + ".", "type": r.FormValue("rrset_type"), "records": records}}}
+			}}
+			server := powerdns.New(t.TempDir(), goldenServer(t, "dns/powerdns/dns_config.json", "powerdns"))
+			server.HTTP.Transport = rec
+			var err error
+			switch c.Operation[:3] {
+			case "add":
+				err = server.Add(t.Context(), c.Zone, name)
+			case "del":
+				err = server.Remove(t.Context(), c.Zone, name)
+			default:
+				err = server.CheckZone(t.Context(), c.Zone)
+			}
+			if err != nil || !reflect.DeepEqual(rec.last, c.Want) {
+				t.Errorf("%s: got %v, %v\nwant %v", c.Name, rec.last, err, c.Want)
+			}
+		})
 	}
 }

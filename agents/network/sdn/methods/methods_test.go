@@ -263,44 +263,43 @@ func (a api) doVNetStep(s vnetStep) string {
 }
 
 func TestGoldenVNets(t *testing.T) {
-	content, err := os.ReadFile(filepath.Join(golden.Dir(t, "sdn"), "vnets/cases.json"))
-	var cases []struct {
+	type vnetCase struct {
 		Name      string
 		Steps     []vnetStep
 		Addresses []string         `json:"addresses_of_the_nic"`
 		Entries   []map[string]any `json:"ipam_entries"`
 		Subnets   map[string]map[string]any
 	}
-	if err != nil || json.Unmarshal(content, &cases) != nil {
-		t.Fatal("cannot read the cases: ", err)
-	}
+	cases := golden.Cases[vnetCase](t, "sdn", "vnets")
 	a := serve(t, "")
 	for _, c := range cases {
-		a.Must(os.RemoveAll(filepath.Join(a.Dir, "sdn")))
-		a.Must(os.RemoveAll(filepath.Join(a.Dir, "nodes/n1/qemu-server")))
-		mac := "none"
-		for _, s := range c.Steps {
-			if got := a.doVNetStep(s); (got == "") != (s.Error == "") || !strings.Contains(got, s.Error) {
-				t.Errorf("%s: %s: got %q, want %q", c.Name, s.Call, got, s.Error)
+		golden.Case(t, "sdn", c.Name, func(t *testing.T) {
+			a.Must(os.RemoveAll(filepath.Join(a.Dir, "sdn")))
+			a.Must(os.RemoveAll(filepath.Join(a.Dir, "nodes/n1/qemu-server")))
+			mac := "none"
+			for _, s := range c.Steps {
+				if got := a.doVNetStep(s); (got == "") != (s.Error == "") || !strings.Contains(got, s.Error) {
+					t.Errorf("%s: %s: got %q, want %q", c.Name, s.Call, got, s.Error)
+				}
+				mac = s.MAC
 			}
-			mac = s.MAC
-		}
-		entries, addresses := []map[string]any{}, []string{}
-		data, _ := a.call("GET", "/ipams/pve/status", nil)
-		for _, entry := range data.([]any) {
-			entry := entry.(map[string]any)
-			if entries = append(entries, entry); entry["gateway"] != nil {
-				entry["gateway"] = true
-			} else if strings.EqualFold(fmt.Sprint(entry["mac"]), mac) {
-				addresses = append(addresses, entry["ip"].(string))
+			entries, addresses := []map[string]any{}, []string{}
+			data, _ := a.call("GET", "/ipams/pve/status", nil)
+			for _, entry := range data.([]any) {
+				entry := entry.(map[string]any)
+				if entries = append(entries, entry); entry["gateway"] != nil {
+					entry["gateway"] = true
+				} else if strings.EqualFold(fmt.Sprint(entry["mac"]), mac) {
+					addresses = append(addresses, entry["ip"].(string))
+				}
 			}
-		}
-		if !reflect.DeepEqual(entries, c.Entries) || !reflect.DeepEqual(addresses, c.Addresses) {
-			t.Errorf("%s: got\n%v %v, want\n%v %v", c.Name, entries, addresses, c.Entries, c.Addresses)
-		}
-		if got := a.storedSubnets(); len(got)+len(c.Subnets) > 0 && !reflect.DeepEqual(got, c.Subnets) {
-			t.Errorf("%s: got\n%v, want\n%v", c.Name, got, c.Subnets)
-		}
+			if !reflect.DeepEqual(entries, c.Entries) || !reflect.DeepEqual(addresses, c.Addresses) {
+				t.Errorf("%s: got\n%v %v, want\n%v %v", c.Name, entries, addresses, c.Entries, c.Addresses)
+			}
+			if got := a.storedSubnets(); len(got)+len(c.Subnets) > 0 && !reflect.DeepEqual(got, c.Subnets) {
+				t.Errorf("%s: got\n%v, want\n%v", c.Name, got, c.Subnets)
+			}
+		})
 	}
 }
 
