@@ -23,6 +23,7 @@ import (
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/programs"
+	"etcpve/fixtures/vmids"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -85,8 +86,7 @@ func newNode(t testing.TB) *node {
 		t.Fatal(err)
 	}
 	n := &node{TB: t, tree: t.TempDir(), run: t.TempDir(), images: t.TempDir(), log: &lines{}, program: program}
-	// Control groups and links are the machine's, whatever else runs on it.
-	n.vmid = 100000 + uint32(os.Getpid())*8%800000 + uint32(taken.next())
+	n.vmid = vmids.Reserve(t)
 	for _, dir := range []string{"nodes/n1/lxc", "power", ".status"} {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
 	}
@@ -97,21 +97,6 @@ func newNode(t testing.TB) *node {
 	n.begin()
 	t.Cleanup(n.end)
 	return n
-}
-
-// A counter gives each test a container of its own.
-type counter struct {
-	mu sync.Mutex
-	n  int
-}
-
-var taken counter
-
-func (c *counter) next() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.n++
-	return c.n
 }
 
 func (n *node) must(err error) {

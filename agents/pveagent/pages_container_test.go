@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -10,6 +9,7 @@ import (
 
 	"etcpve/agents/storage/datastore/datastoretest"
 	"etcpve/fixtures/programs"
+	"etcpve/fixtures/vmids"
 )
 
 // TestLifeOfAContainerInTheBrowser follows a real container from the upload of its template
@@ -30,7 +30,7 @@ func TestLifeOfAContainerInTheBrowser(t *testing.T) {
 	v.uploads(v.dir + "/busybox-1_amd64.tar.gz")
 
 	// Control groups are the machine's, whatever else runs on it.
-	vmid := fmt.Sprint(100000 + os.Getpid()*8%800000)
+	vmid := fmt.Sprint(vmids.Reserve(t))
 	v.does("#/guests", "Create", "Create container", "vmid="+vmid, "hostname=box", "memory=64", "rootfs:size=0.05", "ostemplate=local:vztmpl/busybox-1_amd64.tar.gz", "Create", ".")
 	v.does("Resource tree", vmid+" box", "Options", "@Console mode", "cmode=shell", "Save", ".", "Console", "Start")
 	v.shell(`printf '\033[38;2;1;2;3mis %d\n' $((6*7)); hostname | tee /mark`, `is\s42\s+box`)

@@ -15,6 +15,7 @@ import (
 
 	"etcpve/cfs/format/definitions"
 	"etcpve/fixtures/programs"
+	"etcpve/fixtures/vmids"
 )
 
 // TestEffectsOfFormsInTheBrowser does an administrator's daily jobs, and looks at what they do to
@@ -252,7 +253,7 @@ func (v *visitor) keepsTheShell() {
 
 // filtersAndBoots creates a container with the presets. It starts when its node boots, and its firewall drops a ping.
 func (v *visitor) filtersAndBoots() {
-	vmid := fmt.Sprint(100001 + os.Getpid()*8%800000) // control groups are the machine's
+	vmid := fmt.Sprint(vmids.Reserve(v))
 	chore{"container", 13, "Create container|vmid=" + vmid + "|hostname=box|ostemplate=local:vztmpl/busybox-1_amd64.tar.gz|rootfs:size=0.05|net0.ip:mode=static|net0.ip=10.99.0.2/24|onboot=1|Create|."}.costs(v)
 	v.saved("nodes/n1/lxc/"+vmid+".conf", "features: nesting=1\n")
 	answers := func() bool {

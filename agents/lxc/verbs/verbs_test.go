@@ -24,6 +24,7 @@ import (
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/programs"
+	"etcpve/fixtures/vmids"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -63,7 +64,7 @@ func newPlace(t *testing.T) testNode {
 	if err := os.WriteFile(filepath.Join(tree, "storage.cfg"), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p := testNode{TB: t, root: root, first: 100000 + uint32(os.Getpid())*4%800000}
+	p := testNode{TB: t, root: root, first: vmids.Reserve(t)}
 	p.Node = node.Node{
 		Files: conf.Files{Tree: tree, Node: "n1", Kind: layout.LXC, Locks: filepath.Join(root, "lock")}, RunDir: run,
 		Catalog: storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "lock"), Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}},

@@ -44,16 +44,22 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 	})
 }
 
-// freePort finds a port of this machine that nobody has.
+// freePort finds a port of this machine that nobody has. It is below the range from which the
+// kernel gives ports to other tests, so it stays free until a server of this test listens on it.
 func freePort(t *testing.T) int {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	for range 1000 {
+		lastPort++
+		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", lastPort)); err == nil {
+			l.Close()
+			return lastPort
+		}
 	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
+	t.Fatalf("no port up to %d is free", lastPort)
+	return 0
 }
+
+var lastPort = 10_000 + os.Getpid()%1000*10
 
 const secret = "c2VjcmV0IG9mIHRoZSB0ZXN0LCBub2JvZHkncyBlbHNl"
 
