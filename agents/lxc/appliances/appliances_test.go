@@ -160,3 +160,15 @@ func TestProxmoxsIndexComesBeforeThatOfOldReleases(t *testing.T) {
 		}
 	}
 }
+
+func FuzzParse(f *testing.F) {
+	f.Add("Package: box\nVersion: 1\nType: lxc\nOS: debian-13\nLocation: system/box_1_amd64.tar.zst\nDescription: a\n b\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		all, _ := Parse(text, "source")
+		for _, a := range all {
+			if name := a.Name(); strings.Contains(name, "/") || name == ".." {
+				t.Errorf("the template %q would be saved outside of its directory", name)
+			}
+		}
+	})
+}

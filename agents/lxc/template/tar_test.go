@@ -164,3 +164,27 @@ func TestDevicesOfATemplateAreMadeForAPrivilegedContainer(t *testing.T) {
 		t.Errorf("%v, %v, %v", err, statErr, info)
 	}
 }
+
+// FuzzTarReader expects a member that is read without an error to have the size in its header.
+func FuzzTarReader(f *testing.F) {
+	for _, format := range []tar.Format{tar.FormatPAX, tar.FormatGNU} {
+		var archive bytes.Buffer
+		w := tar.NewWriter(&archive)
+		err := w.WriteHeader(&tar.Header{Name: strings.Repeat("long/", 60) + "name", Size: 1, Format: format})
+		_, writeErr := w.Write([]byte("x"))
+		if err := errors.Join(err, writeErr, w.Close()); err != nil {
+			f.Fatal(err)
+		}
+		f.Add(archive.Bytes())
+	}
+	const limit = 1 << 20 // a hole can have any size
+	f.Fuzz(func(t *testing.T, archive []byte) {
+		r := newTar(bytes.NewReader(archive))
+		for h, err := r.Next(); err == nil; h, err = r.Next() {
+			n, err := io.Copy(io.Discard, io.LimitReader(r, limit))
+			if err == nil && h.Typeflag == tar.TypeReg && n != min(h.Size, limit) {
+				t.Fatalf("%s: read %d bytes, want %d", h.Name, n, h.Size)
+			}
+		}
+	})
+}

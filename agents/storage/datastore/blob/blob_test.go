@@ -89,3 +89,25 @@ func TestKeyFiles(t *testing.T) {
 		}
 	}
 }
+
+func FuzzDecode(f *testing.F) {
+	sealing, err := NewKey([32]byte{1})
+	if err != nil {
+		f.Fatal(err)
+	}
+	keys := []*Key{nil, sealing}
+	for _, key := range keys {
+		f.Add(key.Encode([]byte("short")))
+		f.Add(key.Encode(make([]byte, 4096)))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, key := range keys {
+			if _, err := key.Decode(bytes.Clone(data)); err == nil && CheckSum(data) != nil {
+				t.Error("a blob with a wrong checksum was decoded")
+			}
+			if got, err := key.Decode(key.Encode(data)); err != nil || !bytes.Equal(got, data) {
+				t.Errorf("got %q, %v; want %q", got, err, data)
+			}
+		}
+	})
+}

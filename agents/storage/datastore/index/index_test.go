@@ -93,3 +93,30 @@ func TestMemoryDoesNotGrowWithTheDisk(t *testing.T) {
 		t.Error("a chunk is not new exactly once")
 	}
 }
+
+// FuzzRead expects the chunks of any index that Read accepts to follow each other without a gap.
+func FuzzRead(f *testing.F) {
+	stream := NewDynamic()
+	must(stream, errors.Join(stream.Append(100, numbered(0)), stream.Append(5, numbered(1))))
+	disk := NewFixed(100)
+	must(disk, disk.Set(0, numbered(0)))
+	f.Add(encode(stream))
+	f.Add(encode(disk))
+	f.Fuzz(func(t *testing.T, stored []byte) {
+		i, err := Read(bytes.NewReader(stored))
+		if err != nil {
+			return
+		}
+		var end int64
+		err = i.Each(func(c Chunk) error {
+			if c.Start != end || c.End < c.Start {
+				t.Fatalf("the chunk %+v follows one that ends at %d", c, end)
+			}
+			end = c.End
+			return nil
+		})
+		if err == nil && end != i.Size() {
+			t.Errorf("the chunks end at %d, want %d", end, i.Size())
+		}
+	})
+}

@@ -52,3 +52,20 @@ func TestAmend(t *testing.T) {
 		t.Errorf("%s: %v", text, err)
 	}
 }
+
+func FuzzParse(f *testing.F) {
+	f.Add([]byte(`{"backup-type":"vm","backup-id":"100","backup-time":1,"files":[{"filename":"a.blob","size":1}],"unprotected":{}}`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		m, err := Parse(text, nil)
+		if err != nil {
+			return
+		}
+		written, err := m.Encode(nil)
+		if err != nil {
+			return
+		}
+		if again, err := Parse(written, nil); err != nil || again.Size() != m.Size() {
+			t.Errorf("got %+v, %v; want %+v", again, err, m)
+		}
+	})
+}
