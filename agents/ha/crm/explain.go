@@ -91,6 +91,8 @@ func (r *round) against(p position, node string) string {
 	switch {
 	case !r.online(node):
 		return fmt.Sprintf("it is not online (%s)", r.status.Nodes[node])
+	case p.bound && p.place.Strict && len(p.place.Nodes) == 0:
+		return "node affinity allows it on no node" + r.by(rules.NodeAffinity, false, p.group)
 	case p.bound && p.place.Strict && !named:
 		return "node affinity allows it only on " + join(slices.Sorted(maps.Keys(p.place.Nodes))) + r.by(rules.NodeAffinity, false, p.group)
 	case r.view.Copies[p.sid][node].Obstacle != "":

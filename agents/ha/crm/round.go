@@ -239,7 +239,7 @@ func (r *round) deriveConstraints(groups []rules.Group) {
 		return
 	}
 	all = append(all, rules.FromGroups(groups, members)...)
-	findings, sound := rules.Check(all, len(now.nodes))
+	findings, sound := rules.Check(all, now.nodes)
 	r.constraints = rules.Derive(sound)
 	r.ignored = nil
 	for _, m := range mistakes {

@@ -221,7 +221,7 @@ func (d domain) editRules(ctx context.Context, change func(*section.Document) er
 	}
 	return d.edit(ctx, files.Rules, change, func(file *section.Document) (all []string) {
 		parsed, _ := rules.Parse(file.String()) // mistakes are refused already
-		findings, _ := rules.Check(parsed, len(nodes))
+		findings, _ := rules.Check(parsed, nodes)
 		for _, f := range findings {
 			all = append(all, fmt.Sprintf("rule '%s': %s", f.Rule, f.Reason))
 		}

@@ -139,8 +139,8 @@ func rule() schema.Keys {
 		"type":      ruleKind().Must().Help("Type of the HA rule."),
 		"resources": schema.Named("pve-ha-resource-id-list").Help("The HA resources that the rule applies to, separated by commas, such as vm:100,ct:101."),
 		"nodes":     nodes().Help("For node affinity: the nodes, each with an optional priority, such as n1:2,n2. Higher priorities are preferred."),
-		"strict":    schema.Bool().Help("For node affinity: run the resources only on the listed nodes."),
-		"affinity":  schema.Choice("positive", "negative").Help("For resource affinity: positive keeps the resources on the same node, negative keeps them on different nodes."),
+		"strict":    schema.Bool().Help("For node affinity: run the resources only on the listed nodes, or with negative affinity never on them."),
+		"affinity":  schema.Choice("positive", "negative").Help("For resource affinity: positive keeps the resources on the same node, negative keeps them on different nodes. For node affinity: positive, the default, keeps them on the listed nodes, negative away from them."),
 		"disable":   schema.Bool().Help("Disable the rule."),
 		"comment":   schema.Text().Long(4096).Help("A free-form comment."),
 	}

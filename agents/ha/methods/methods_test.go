@@ -27,7 +27,7 @@ func TestServicesUnderHighAvailability(t *testing.T) {
 			`{"failback":1,"id":"service:ct:101","max_relocate":3,"max_restart":1,"node":"n2","request_state":"stopped","sid":"ct:101","state":"queued","status":"ct:101 (n2, queued)","type":"service"},` +
 			`{"failback":1,"id":"service:vm:100","max_relocate":1,"max_restart":5,`, denied},
 		{"POST /cluster/ha/rules type=node-affinity&rule=rr&resources=vm:100&nodes=n1", `null}`, denied},
-		{"GET /cluster/ha/rules", `[{"digest":"5c8e5703dfba3b61663fd748b8ce9f055f7c82c1","enabled":1,"nodes":"n1","resources":"vm:100","rule":"rr","state":"in use","type":"node-affinity"}]}`, denied},
+		{"GET /cluster/ha/rules", `[{"digest":"5c8e5703dfba3b61663fd748b8ce9f055f7c82c1","enabled":1,"nodes":"n1","order":1,"resources":"vm:100","rule":"rr","state":"in use","type":"node-affinity"}]}`, denied},
 		{"GET /cluster/ha/rules/rr", `{"digest":"5c8e5703dfba3b61663fd748b8ce9f055f7c82c1","enabled":1,"nodes":"n1"`, denied},
 		{"POST /cluster/ha/resources/vm:100/migrate node=n2", `{"requested-node":"n2","sid":"vm:100"}}`, denied},
 		{"DELETE /cluster/ha/rules/rr", `null}`, denied},

@@ -74,7 +74,7 @@ func (d domain) company(sid, node string) (blocking, along []string, err error) 
 		return nil, nil, err
 	}
 	all, _ := rules.Parse(text)
-	_, sound := rules.Check(all, len(nodes))
+	_, sound := rules.Check(all, nodes)
 	constraints := rules.Derive(sound)
 	for _, other := range constraints.Apart(sid) {
 		if s := status.Services[other]; s != nil && s.Node == node && (s.Target == "" || s.Target == node) {

@@ -176,15 +176,15 @@ func (d domain) listRules(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	wrong, digest := faults(text, len(nodes)), section.Digest(text)
+	wrong, digest := faults(text, nodes), section.Digest(text)
 	kind, sid := c.Values["type"], c.Values["resource"]
 	all := []method.Record{}
-	for _, s := range section.ParseDocument(text, "").Sections {
+	for i, s := range section.ParseDocument(text, "").Sections {
 		r := record(s)
 		if kind != "" && s.Type != kind || sid != "" && !slices.Contains(schema.SplitList(fmt.Sprint(r["resources"])), sid) {
 			continue
 		}
-		r["state"], r["digest"] = "in use", digest
+		r["state"], r["digest"], r["order"] = "in use", digest, i+1
 		switch reasons := wrong[s.ID]; {
 		case r["enabled"] == 0:
 			r["state"] = "disabled"
@@ -223,7 +223,7 @@ func record(s section.Section) method.Record {
 }
 
 // faults are the reasons why rules do not hold, by rule.
-func faults(text string, nodes int) map[string][]string {
+func faults(text string, nodes []string) map[string][]string {
 	all, _ := rules.Parse(text)
 	understood := map[string]bool{}
 	for _, r := range all {

@@ -41,10 +41,16 @@ var checks = []func(bench) []Finding{
 	apartInTooSmallPlaces,
 }
 
-// Check returns all findings, ordered by rule, and the rules without any.
-func Check(all []Rule, nodes int) (findings []Finding, sound []Rule) {
+// Check returns all findings, ordered by rule, and the rules without any. Among those, a rule that
+// avoids nodes is replaced by one that names the other nodes of the cluster.
+func Check(all []Rule, nodes []string) (findings []Finding, sound []Rule) {
 	on := enabled(all)
-	b := bench{nodes: nodes}
+	for i, r := range on {
+		if r.Avoid {
+			on[i] = r.onOtherNodes(nodes)
+		}
+	}
+	b := bench{nodes: len(nodes)}
 	for _, r := range on {
 		if r.Kind == NodeAffinity {
 			b.places = append(b.places, r)

@@ -30,6 +30,7 @@ type Rule struct {
 	Services []string       // in order, each once
 	Nodes    map[string]int // node affinity: priority by node
 	Strict   bool           // node affinity: never anywhere else
+	Avoid    bool           // node affinity: Nodes are those to stay away from
 	Positive bool           // resource affinity: together, else apart
 	Disabled bool
 }
@@ -62,8 +63,9 @@ func parseRule(s section.Section) (r Rule, err error) {
 		case "strict":
 			r.Strict = schema.IsTrue(e.Value, true)
 		case "affinity":
-			r.Positive = e.Value == "positive"
-			if !r.Positive && e.Value != "negative" {
+			r.Avoid = r.Kind == NodeAffinity && e.Value == "negative"
+			r.Positive = r.Kind == ResourceAffinity && e.Value == "positive"
+			if e.Value != "positive" && e.Value != "negative" {
 				err = fmt.Errorf("affinity: expected 'positive' or 'negative', got '%s'", e.Value)
 			}
 		case "disable":
@@ -98,6 +100,18 @@ func enabled(all []Rule) []Rule {
 	on := slices.DeleteFunc(slices.Clone(all), func(r Rule) bool { return r.Disabled })
 	slices.SortStableFunc(on, func(a, b Rule) int { return strings.Compare(a.ID, b.ID) })
 	return on
+}
+
+// onOtherNodes turns a rule that avoids some nodes into one that names all other nodes of the cluster.
+func (r Rule) onOtherNodes(cluster []string) Rule {
+	others := map[string]int{}
+	for _, node := range cluster {
+		if _, avoided := r.Nodes[node]; !avoided {
+			others[node] = 0
+		}
+	}
+	r.Nodes, r.Avoid = others, false
+	return r
 }
 
 // shared returns the services two rules have in common.

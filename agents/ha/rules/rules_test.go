@@ -53,7 +53,7 @@ func TestCheckFindsContradictions(t *testing.T) {
 		if mistakes != nil {
 			t.Fatalf("%s: %v", name, mistakes)
 		}
-		findings, sound := Check(all, 3)
+		findings, sound := Check(all, []string{"n1", "n2", "n3"})
 		var got, want []string
 		dropped := map[string]bool{}
 		for _, f := range findings {
@@ -126,7 +126,7 @@ func TestGroupsBecomeRules(t *testing.T) {
 // TestListsAreReadAsTheyAreChecked reads lists in all forms that a save accepts.
 func TestListsAreReadAsTheyAreChecked(t *testing.T) {
 	all, mistakes := Parse(place("a", "vm:2, vm:1;ct:3", "n1:2; n2 n3"))
-	want := "[{a node-affinity [ct:3 vm:1 vm:2] map[n1:2 n2:0 n3:0] false false false}]"
+	want := "[{a node-affinity [ct:3 vm:1 vm:2] map[n1:2 n2:0 n3:0] false false false false}]"
 	if got := fmt.Sprint(all); got != want || mistakes != nil {
 		t.Errorf("%s, %v, want %s", got, mistakes, want)
 	}
@@ -151,13 +151,32 @@ func TestOneMistakeLeavesTheOthers(t *testing.T) {
 	}
 }
 
+func TestNegativeNodeAffinityNamesTheOtherNodes(t *testing.T) {
+	for keys, want := range map[string]Affinity{
+		"nodes n2\n\taffinity negative":                   {Nodes: map[string]int{"n1": 0, "n3": 0}},
+		"affinity negative\n\tnodes n2:5,n9\n\tstrict 1":  {Nodes: map[string]int{"n1": 0, "n3": 0}, Strict: true},
+		"nodes n1,n2,n3\n\taffinity negative\n\tstrict 1": {Nodes: map[string]int{}, Strict: true},
+		"nodes n2:5\n\taffinity positive":                 {Nodes: map[string]int{"n2": 5}},
+	} {
+		all, mistakes := Parse(rule("node-affinity", "a", "vm:1", keys))
+		findings, sound := Check(all, []string{"n1", "n2", "n3"})
+		constraints := Derive(sound)
+		if got, _ := constraints.Affinity("vm:1"); fmt.Sprint(got) != fmt.Sprint(want) || mistakes != nil || findings != nil {
+			t.Errorf("%q: got %v, %v, %v, want %v", keys, got, mistakes, findings, want)
+		}
+		if got := constraints.Named(NodeAffinity, false, "vm:1"); len(got) != 1 {
+			t.Errorf("%q: the rules of vm:1 are %v, want a", keys, got)
+		}
+	}
+}
+
 // FuzzCheck checks that no rules, however odd, stop the CRM.
 func FuzzCheck(f *testing.F) {
 	f.Add(place("a", "vm:1,vm:2", "n1:2,n2") + together("b", "vm:1,vm:3") + apart("c", "vm:3,vm:4"))
 	f.Add(apart("a", ","))
 	f.Fuzz(func(t *testing.T, text string) {
 		all, _ := Parse(text)
-		_, sound := Check(all, 3)
+		_, sound := Check(all, []string{"n1", "n2", "n3"})
 		c := Derive(sound)
 		for _, r := range sound {
 			for _, sid := range r.Services {

@@ -173,7 +173,7 @@ func TestRulesAreShownWithWhatIsWrong(t *testing.T) {
 			"0       disabled off  node-affinity     vm:100\n",
 		"rules list --noheader 1 --noborder 1 --type node-affinity": "home\noff\n",
 		"rules list --output-format json --resource vm:101": `[{"affinity":"positive","digest":"d856c888585ff02cee43283d218f8eb5d725d826","enabled":1,"errors":["rule is ineffective as there are less than two resources"],` +
-			`"resources":"vm:101","rule":"lone","state":"ignored","type":"resource-affinity"}]` + "\n",
+			`"order":2,"resources":"vm:101","rule":"lone","state":"ignored","type":"resource-affinity"}]` + "\n",
 	} {
 		if got := call(t, tr, line); got != want {
 			t.Errorf("%s\n got\n%s\nwant\n%s", line, got, want)

@@ -248,6 +248,9 @@ func TestTypesTakeTheKeysOfTheReference(t *testing.T) {
 					delete(got, "mode")
 					delete(got, "target-storage")
 				}
+				if kind == "node-affinity" {
+					delete(got, "affinity") // of Proxmox VE 9.2, which is newer than the recorded schema
+				}
 				if kind == "vzdump" {
 					delete(got, "verify") // a setting of our own
 				}

@@ -34,8 +34,12 @@ var HARules = &section.Definition{
 	Isolated: true,
 	Types: map[string]*section.Type{
 		"node-affinity": {
-			Properties: schema.Keys{"nodes": required(named("pve-ha-node-list")).Help("Nodes on which the resources should run, each with an optional priority, such as n1:2,n2:1. Higher is preferred."), "strict": boolean().Help("Run the resources only on the listed nodes, even if none of them is online.")},
-			Options:    takes("comment? disable? resources"),
+			Properties: schema.Keys{
+				"affinity": oneOf("positive negative").Help("Keep the resources on the listed nodes (positive, the default), or away from them (negative)."),
+				"nodes":    required(named("pve-ha-node-list")).Help("Nodes on which the resources should run, each with an optional priority, such as n1:2,n2:1. Higher is preferred. With negative affinity, the nodes to avoid; priorities then have no effect."),
+				"strict":   boolean().Help("Run the resources only on the nodes that the rule prefers, even if none of them is online."),
+			},
+			Options: takes("comment? disable? resources"),
 		},
 		"resource-affinity": {
 			Properties: schema.Keys{"affinity": required(oneOf("positive negative")).Help("Keep the resources on the same node (positive) or on different nodes (negative).")},

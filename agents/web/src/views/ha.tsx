@@ -97,16 +97,27 @@ const ManagedGuests = (props: ControlProps) => (
 	<GuestPicker {...props} id={serviceID} only={(g) => !!g.hastate || listOf(props.value).includes(serviceID(g))} />
 );
 
-const RuleFields = ({ before }: Editor) => (
+/** The name under which the choices of a rule's affinity are translated. */
+const affinityOf = (type?: string) => (type === "node-affinity" ? "node-affinity" : "affinity");
+
+const RuleFields = ({ before, values }: Editor) => (
 	<Part>
 		{!before.rule && <Setting name="rule" help="" />}
 		{!before.rule && <Setting name="type" help="" control={Radios} choices={named("ha.type", "node-affinity resource-affinity")} />}
 		<Setting name="resources" help={t("haGuestsHelp")} long control={ManagedGuests} />
 		<Setting name="nodes" help={t("priorityHelp")} control={NodePriorities} />
-		<Setting name="affinity" help="" control={Radios} choices={named("affinity", "positive negative")} />
+		<Setting name="affinity" help="" control={Radios} choices={named(affinityOf(values.type ?? before.type), "positive negative")} />
 		<Settings names="strict comment disable" />
 	</Part>
 );
+
+function placementOf(rule: Row) {
+	const affinity = rule.affinity ? valueName(affinityOf(textOf(rule.type)), textOf(rule.affinity)) : "";
+	const nodes = textOf(rule.nodes)
+		.replace(/:(\d+)/g, " ($1)")
+		.replaceAll(",", ", ");
+	return nodes && rule.affinity === "negative" ? `${affinity}: ${nodes}` : nodes || affinity;
+}
 
 const arm = () => sure({ to: t("highAvailability"), name: t("arm"), text: t("sureArm"), mild: true, call: ["POST", "/cluster/ha/status/arm-ha"] });
 const disarm = () =>
@@ -211,12 +222,7 @@ export function HA() {
 				columns={["rule", "resources", "nodes", "state", "comment"]}
 				cells={{
 					resources: (r) => listOf(textOf(r.resources)).map(guestName).join(", "),
-					nodes: (r) =>
-						r.affinity
-							? valueName("affinity", textOf(r.affinity))
-							: textOf(r.nodes)
-									.replace(/:(\d+)/g, " ($1)")
-									.replaceAll(",", ", "),
+					nodes: placementOf,
 					state: (r) => (
 						<span class={`state ${r.errors ? "bad" : r.state === "in use" ? "good" : ""}`}>
 							{r.errors ? textOf(r.errors, "; ") : t(r.state === "in use" ? "active" : "off")}
