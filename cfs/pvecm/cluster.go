@@ -173,12 +173,12 @@ func add(ctx context.Context, c *cli.Call) (err error) {
 		return err
 	}
 	switch {
-	case c.Bool("use_ssh"):
-		err = errors.New("use_ssh: nodes join by TLS only: give the password when asked, or use --join-info")
 	case c.Has("join-info") == c.Has("hostname"):
 		err = errors.New("either the name of a member or --join-info is needed")
 	case c.Has("join-info"):
 		e.Information, err = readInformation(c.Value("join-info"), c.In)
+	case c.Bool("use_ssh"):
+		e.Information, err = fetchInformation(ctx, c.Value("hostname"), c.Value("fingerprint"), c.Err)
 	default:
 		e.Information, e.Password, err = askOperator(ctx, c, c.Value("hostname"))
 	}

@@ -47,7 +47,7 @@ func New() *cli.Tool {
 				"join-info":   about(schema.Text(), "A file with the output of 'pvecm joininfo', or - for standard input. No password is needed with it."),
 				"mount":       about(schema.Text().Else(defaultMount), "Mount point of the cluster file system."),
 				"nodeid":      about(id(1), "The cluster node ID of this node; by default, the next free one."),
-				"use_ssh":     about(schema.Bool(), "Not supported: nodes join over TLS, with a password or join information."),
+				"use_ssh":     about(schema.Bool(), "Log in to the member as root with SSH to get the join information, instead of asking for root's password."),
 				"votes":       about(id(0), "Number of quorum votes of this node. With 0, the node does not count towards quorum."),
 			}))},
 		{Words: "addnode", Summary: "Add a node to the cluster configuration, so that it can join later with 'pvecm add --force'.", Run: addnode,

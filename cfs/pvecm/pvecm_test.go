@@ -67,7 +67,6 @@ func TestMistakesAreRefusedAsUsersKnow(t *testing.T) {
 		"create lab --ring0_addr x":           "Unknown option: ring0_addr",
 		"expected none":                       "expected: type check ('integer') failed - got 'none'",
 		"add":                                 "either the name of a member or --join-info is needed",
-		"add n1 --use_ssh":                    "use_ssh: nodes join by TLS only",
 		"add n1 --fingerprint 12:34":          "fingerprint: value does not match the regex pattern",
 		"qdevice":                             "ERROR: incomplete command 'pvecm qdevice'",
 		"qdevice setup host":                  "address: invalid format - value does not look like a valid IP address",

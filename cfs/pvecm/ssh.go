@@ -1,0 +1,32 @@
+package pvecm
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os/exec"
+	"strings"
+
+	"etcpve/cfs/join"
+)
+
+// fetchInformation gets the join information from a member over SSH. If a fingerprint is given, the
+// member's certificate must have it. SSH's own messages go to stderr.
+func fetchInformation(ctx context.Context, host, fingerprint string, stderr io.Writer) (join.Information, error) {
+	ssh := exec.CommandContext(ctx, "ssh", "-o", "ConnectTimeout=30", "-l", "root", "--", host, "pvecm", "joininfo", "--valid", "10m")
+	ssh.Stderr = stderr
+	out, err := ssh.Output()
+	if err != nil {
+		return join.Information{}, fmt.Errorf("get the join information from %s over SSH: %w", host, err)
+	}
+	// A login script may print something first.
+	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
+	information, err := join.ParseInformation(lines[len(lines)-1])
+	if err != nil {
+		return join.Information{}, fmt.Errorf("the join information from %s: %w", host, err)
+	}
+	if fingerprint != "" && !strings.EqualFold(fingerprint, information.Fingerprint) {
+		return join.Information{}, fmt.Errorf("the certificate of %s has the fingerprint %s, not %s", host, information.Fingerprint, fingerprint)
+	}
+	return information, nil
+}
