@@ -48,8 +48,7 @@ func printSettings(c *cli.Call, answer any) error {
 
 // printLines shows a text without the numbers of its lines.
 func printLines(c *cli.Call, answer any) error {
-	part, _ := answer.(method.Part) // as the method answers
-	text, err := json.Marshal(part.Data)
+	text, err := json.Marshal(answer)
 	if err != nil {
 		return err
 	}

@@ -1,10 +1,13 @@
 package pvenode
 
 import (
+	"context"
 	"slices"
+	"strings"
 	"testing"
 
 	"etcpve/agents/guest/bulk"
+	"etcpve/agents/kit/method"
 	network "etcpve/agents/network/methods"
 	"etcpve/agents/node/acme"
 	"etcpve/agents/node/methods"
@@ -17,6 +20,22 @@ func tool() *cli.Tool {
 }
 
 func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, tool()) }
+
+func TestTaskLogPrintsTheLines(t *testing.T) {
+	table := methods.Table(methods.Options{})
+	for i, m := range table {
+		if strings.HasPrefix(m.Tool, "pvenode task log") {
+			table[i].Do = func(context.Context, *method.Call) (any, error) {
+				return method.Part{Data: []method.Record{{"n": 1, "t": "starting"}, {"n": 2, "t": "TASK OK"}}, Total: 2}, nil
+			}
+		}
+	}
+	var out strings.Builder
+	code := New("n1", table).Run(t.Context(), []string{"task", "log", "UPID:n1:00000001:00000001:00000001:qmstart:100:root@pam:"}, nil, &out, &out)
+	if want := "starting\nTASK OK\n"; out.String() != want || code != 0 {
+		t.Errorf("got %q and the exit code %d, want %q", out.String(), code, want)
+	}
+}
 
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 	const asked = "the questions that the command asks can be answered before"
