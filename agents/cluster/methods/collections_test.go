@@ -1,7 +1,7 @@
 package methods
 
 import (
-	"strings"
+	"regexp"
 	"testing"
 
 	"etcpve/agents/rest/resttest"
@@ -43,7 +43,7 @@ func TestJobsThatBringUsers(t *testing.T) {
 		{"PUT /cluster/jobs/realm-sync/staff schedule=sometimes", `null,"message":"Parameter verification failed.`, ""},
 		{"GET /cluster/jobs/realm-sync", `[{"comment":"x",`, `null,"message":"Permission check failed`},
 	})
-	if _, body := s.Ask("GET", "/api2/json/cluster/jobs/realm-sync", resttest.Root, nil); !strings.Contains(body, `"enabled":0,"id":"staff","last-run":1704067200,"realm":"corp","schedule":"sat 3:00","scope":"users"`) {
+	if _, body := s.Ask("GET", "/api2/json/cluster/jobs/realm-sync", resttest.Root, nil); !regexp.MustCompile(`"enabled":0,"id":"staff","last-run":1704067200,"next-run":\d+,"realm":"corp","schedule":"sat 3:00","scope":"users"`).MatchString(body) {
 		t.Error(body)
 	}
 	s.Want([][3]string{

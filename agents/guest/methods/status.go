@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/holding"
 	files "etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // list shows the guests of a node that the caller may see. A stray is listed where it runs.
@@ -75,6 +76,19 @@ func history(ctx context.Context, a *Asked) (any, error) {
 		a.Values[sample.Since] = fmt.Sprint(l.Created.Time)
 	}
 	return a.Domain.History(ctx, fmt.Sprintf("%s/%d", sample.GuestForm, a.Guest.VMID), a.Values)
+}
+
+// historyOfEitherKind answers for a container below qemu/ too, and for a VM below lxc/. Proxmox VE
+// looks only at the VMID, and clients rely on that.
+func (d Domain) historyOfEitherKind(ctx context.Context, c *method.Call) (any, error) {
+	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
+		node := d.on(c.Values["node"])
+		node.Kind = kind
+		if g, err := node.Load(VMIDOf(c, "vmid")); err == nil {
+			return history(ctx, d.For(c, g))
+		}
+	}
+	return d.About(history)(ctx, c) // fails with the error for this kind of guest
 }
 
 // shown are the settings of a guest, or those of a snapshot.

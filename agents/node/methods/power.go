@@ -34,8 +34,9 @@ func (d domain) machines() []method.Method {
 	}
 }
 
+// subscription answers with a subscription that never ends. Monitoring plugins expect a due date in an active one.
 func subscription(context.Context, *method.Call) (any, error) {
-	return method.Record{"status": "active", "message": "no subscription is needed", "productname": "etcpve"}, nil
+	return method.Record{"status": "active", "message": "no subscription is needed", "productname": "etcpve", "nextduedate": "2099-12-31"}, nil
 }
 
 func (d domain) leave(ctx context.Context, c *method.Call) error {

@@ -167,7 +167,7 @@ func TestAnswers(t *testing.T) {
 		{"GET n1/qemu/100/feature feature=snapshot", 200, `{"data":{"hasFeature":0,"nodes":["n1"]}}`},
 		{"GET n1/qemu/100/feature feature=copy", 200, `{"data":{"hasFeature":1,"nodes":["n1"]}}`},
 		{"GET n1/qemu/100/migrate", 200, `{"data":{"allowed_nodes":["n2"],"has-dbus-vmstate":1,"local_disks":[{"cdrom":0,"drivename":"scsi0","is_unused":0,"size":1048576,`},
-		{"GET n1/qemu/100/rrddata timeframe=hour", 200, `{"data":[]}`},
+		{"GET n1/qemu/100/rrddata timeframe=hour", 200, `{"data":[{"time":`},
 		{"GET n1/qemu/100/cloudinit", 200, `{"data":[{"key":"name","pending":"web"}]}`},
 		{"GET n2/qemu/200/cloudinit", 200, `{"data":[{"key":"cipassword","pending":"**********"}]}`},
 		{"GET n1/qemu/100/cloudinit/dump type=user", 200, `{"data":"#cloud-config\nhostname: web\n`},

@@ -33,19 +33,23 @@ func (f *Files) locate(key, frame string) (string, span, error) {
 
 // Fetch reads the last hour, day, week, month, year or decade of a file: means, or with "MAX"
 // the largest values. Each row has its time; what is not known is left out. A file that
-// is not there has no rows.
+// is not there has rows with only their time, because clients divide by the number of rows.
 func (f *Files) Fetch(ctx context.Context, key, frame, how string, now time.Time) ([]map[string]any, error) {
 	name, s, err := f.locate(key, frame)
 	if err != nil {
 		return nil, err
 	}
+	end := now.Unix() / s.seconds * s.seconds
 	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
-		return []map[string]any{}, nil
+		var rows []map[string]any
+		for i := range s.rows {
+			rows = append(rows, map[string]any{"time": end - (s.rows-1-i)*s.seconds})
+		}
+		return rows, nil
 	}
 	if how == "" {
 		how = "AVERAGE"
 	}
-	end := now.Unix() / s.seconds * s.seconds
 	out, err := f.runner().Run(ctx, host.Command{Argv: []string{"rrdtool", "fetch", name, how, "-r", strconv.FormatInt(s.seconds, 10),
 		"-s", strconv.FormatInt(end-s.seconds*s.rows, 10), "-e", strconv.FormatInt(end-1, 10)}})
 	if err != nil {

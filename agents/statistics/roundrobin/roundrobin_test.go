@@ -92,8 +92,14 @@ func TestRowsAreFetched(t *testing.T) {
 	if last := rows[59]; known < 4 || last["time"] != int64(begin+300) {
 		t.Errorf("%d rows are known, the last is %v", known, last)
 	}
-	if rows, err := f.Fetch(t.Context(), "pve-vm-9.0/100", "day", "MAX", time.Now()); len(rows) != 0 || err != nil {
-		t.Errorf("%v, %v", rows, err)
+	empty, err := f.Fetch(t.Context(), "pve-vm-9.0/100", "hour", "MAX", time.Unix(begin+300, 0))
+	if len(empty) != len(rows) || err != nil {
+		t.Fatalf("without a file: got %d rows, %v, want %d", len(empty), err, len(rows))
+	}
+	for i, row := range empty {
+		if len(row) != 1 || row["time"] != rows[i]["time"] {
+			t.Errorf("without a file, row %d is %v, want only rrdtool's time %v", i, row, rows[i]["time"])
+		}
 	}
 	if _, err := f.Fetch(t.Context(), "pve-vm-9.0/../100", "day", "MAX", time.Now()); err == nil {
 		t.Error("a file elsewhere was looked for")

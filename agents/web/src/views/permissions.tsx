@@ -5,11 +5,12 @@ import type { Offers } from "../parts/actions";
 import { listOf, useChoices } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { showPanel } from "../parts/dialog";
+import { isOn } from "../parts/field";
 import { type Editor, openForm, Setting } from "../parts/form";
 import { showText } from "../parts/log";
 import { checkPassword, NewPassword } from "../parts/password";
 import { Privileges, PrivilegeTicks, summaryOf } from "../parts/privileges";
-import { Register, type Row } from "../parts/register";
+import { display, Register, type Row } from "../parts/register";
 import { Sections } from "../parts/sections";
 import { run, sure } from "../parts/task";
 import { aclPath, isRoot } from "../rights";
@@ -218,6 +219,7 @@ const Realms = () => (
 			id="id"
 			needs="User.Modify"
 			columns={["id", "realm", "schedule", "next-run", "comment"]}
+			cells={{ "next-run": (job) => isOn(job.enabled ?? 1) && display("next-run", job["next-run"]) }}
 			fields={["id", "realm", "schedule", "scope", "enabled", "comment"]}
 			add={{ method: "POST /cluster/jobs/realm-sync/{id}" }}
 		/>
