@@ -209,8 +209,7 @@ func (p Plugin) Activate(ctx context.Context, c *storage.Config) error {
 			return fmt.Errorf("configuration of the Ceph cluster: %w", err)
 		}
 	}
-	_, spec := pool(c)
-	_, err := ask[[]string](ctx, p, c, "rbd", "ls", spec)
+	_, err := p.names(ctx, c)
 	return err
 }
 
@@ -224,10 +223,35 @@ type listed struct {
 	Parent          struct{ Image, Snapshot string }
 }
 
+// names returns the names of all images, without opening any.
+func (p Plugin) names(ctx context.Context, c *storage.Config) ([]string, error) {
+	_, spec := pool(c)
+	return ask[[]string](ctx, p, c, "rbd", "ls", spec)
+}
+
 func (p Plugin) all(ctx context.Context, c *storage.Config) ([]listed, error) {
 	_, spec := pool(c)
 	all, err := ask[[]listed](ctx, p, c, "rbd", "ls", "-l", spec)
+	if err != nil && isMissing(err) { // one half-deleted image fails the whole listing
+		return p.inspectEach(ctx, c)
+	}
 	return slices.DeleteFunc(all, func(l listed) bool { return l.Snapshot != "" }), err
+}
+
+func isMissing(err error) bool { return strings.Contains(err.Error(), "(2) No such file or directory") }
+
+// inspectEach lists the images one by one, including those that cannot be opened.
+func (p Plugin) inspectEach(ctx context.Context, c *storage.Config) (all []listed, err error) {
+	names, err := p.names(ctx, c)
+	for _, name := range names {
+		l, err := ask[listed](ctx, p, c, "rbd", "info", image(c, name, ""))
+		if err != nil && !isMissing(err) {
+			return nil, err
+		}
+		l.Image = name
+		all = append(all, l)
+	}
+	return all, err
 }
 
 // List returns the images of guests.
@@ -266,13 +290,9 @@ func dataPool(c *storage.Config) []string {
 }
 
 func (p Plugin) vacant(ctx context.Context, c *storage.Config, r storage.Request) (string, error) {
-	all, err := p.all(ctx, c)
+	taken, err := p.names(ctx, c)
 	if err != nil {
 		return "", err
-	}
-	var taken []string
-	for _, l := range all {
-		taken = append(taken, l.Image)
 	}
 	return block.Name(p, r, "vm", taken)
 }
@@ -304,7 +324,7 @@ func (p Plugin) Free(ctx context.Context, c *storage.Config, v storage.Volume) e
 		}
 	}
 	states, err := p.states(ctx, c, v)
-	if err != nil {
+	if err != nil && !isMissing(err) { // a half-deleted image has no snapshots, and rbd rm finishes its deletion
 		return err
 	}
 	if err := p.unmapAll(ctx, c, v); err != nil {

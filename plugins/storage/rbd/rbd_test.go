@@ -55,8 +55,8 @@ $ rbd TO ls tank/ns --format json
 > []
 $ ceph TO df --format json
 > {"pools":[{"name":"other","stats":{"stored":1,"max_avail":2}},{"name":"tank","stats":{"stored":30,"max_avail":70}}]}
-$ rbd TO ls -l tank/ns --format json
-> [{"image":"vm-100-disk-0","size":1048576},{"image":"vm-100-disk-0","snapshot":"one","size":1048576},{"image":"other","size":1}]
+$ rbd TO ls tank/ns --format json
+> ["vm-100-disk-0","other"]
 $ rbd TO create --image-format 2 --size 2 tank/ns/vm-100-disk-1
 $ rbd TO showmapped --format json
 > []
