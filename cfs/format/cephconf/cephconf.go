@@ -80,7 +80,11 @@ func (l *line) parse(statement, section string) {
 	key, value, isOption := strings.Cut(statement, "=")
 	switch {
 	case statement == "":
-	case strings.HasPrefix(statement, "[") && strings.HasSuffix(statement, "]"):
+	case statement == "[]":
+		l.problem = "the section has no name"
+	case strings.HasPrefix(statement, "[") && !strings.HasSuffix(statement, "]"):
+		l.problem = "expected [section] alone on its line"
+	case strings.HasPrefix(statement, "["):
 		l.section, l.header = strings.TrimSpace(statement[1:len(statement)-1]), true
 	case !isOption || NormalizeKey(key) == "":
 		l.problem = "expected [section] or key = value"
@@ -108,14 +112,14 @@ func NormalizeKey(key string) string {
 	return strings.Join(strings.Fields(strings.ReplaceAll(key, "-", " ")), "_")
 }
 
-// Check returns a warning for each malformed line. Nothing is refused, as the file is Ceph's.
+// Check refuses each malformed line, because no Ceph daemon or client starts with such a file.
 func Check(content string) (refused, warnings []text.Error) {
 	for _, l := range Parse(content).lines {
 		if l.problem != "" {
-			warnings = append(warnings, text.Error{Line: l.number, Message: l.problem + "; Ceph cannot read the file"})
+			refused = append(refused, text.Error{Line: l.number, Message: l.problem + "; Ceph could not read the file"})
 		}
 	}
-	return nil, warnings
+	return refused, nil
 }
 
 // String returns the file's content.

@@ -68,10 +68,26 @@ func TestEditsChangeOnlyTheirOwnLines(t *testing.T) {
 	}
 }
 
-func TestMalformedLinesAreWarnings(t *testing.T) {
-	refused, warnings := Check("early = 1\n[global]\n\tfine = 1\n\tnonsense\n")
-	if len(refused) != 0 || len(warnings) != 2 || warnings[0].Line != 1 || warnings[1].Line != 4 {
-		t.Errorf("refused %v, warnings %v; want warnings for lines 1 and 4", refused, warnings)
+func TestWhatCephCannotReadIsRefused(t *testing.T) {
+	if _, err := exec.LookPath("ceph-conf"); err != nil {
+		t.Skip("needs ceph-conf")
+	}
+	for content, line := range map[string]int{
+		"[global]\n\tfine = 1\n\tempty =\n": 0, "early = 1\n[global]\n": 1, "[global]\n\tfine = 1\n\trbd_cache true\n": 3,
+		"[global]\n= 3\n": 2, "[global] x = 1\n": 1, "[global]\n[osd\n": 2, "[]\n": 1,
+	} {
+		got := 0
+		if refused, _ := Check(content); len(refused) > 0 {
+			got = refused[0].Line
+		}
+		path := filepath.Join(t.TempDir(), "ceph.conf")
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		err := exec.Command("ceph-conf", "-c", path, "--list-all-sections").Run()
+		if got != line || (err != nil) != (line != 0) {
+			t.Errorf("%q: refused line %d, want %d; ceph-conf: %v", content, got, line, err)
+		}
 	}
 }
 
