@@ -22,7 +22,7 @@ const progressClaim = "restarted"
 
 // harmless are the warnings that say nothing about the redundancy of the data.
 var harmless = []string{
-	"AUTH_INSECURE_GLOBAL_ID_RECLAIM", "AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED", "BLUESTORE_DISK_SIZE_MISMATCH", "BLUESTORE_SLOW_OP_ALERT",
+	"BLUESTORE_DISK_SIZE_MISMATCH", "BLUESTORE_SLOW_OP_ALERT",
 	"DAEMON_OLD_VERSION", "LARGE_OMAP_OBJECTS", "MON_CLOCK_SKEW", "OSD_FLAGS", "OSD_UPGRADE_FINISHED", "PG_NOT_DEEP_SCRUBBED", "PG_NOT_SCRUBBED", "RECENT_CRASH", "TELEMETRY_CHANGED",
 }
 
@@ -38,7 +38,9 @@ func checkHealth(c *state.Cluster, force bool) error {
 		if name == "OSDMAP_FLAGS" && !slices.ContainsFunc(cephcluster.Flags, func(flag string) bool { return c.OSDMap.HasFlag(flag) && !slices.Contains(harmlessFlags, flag) }) {
 			tolerated = true
 		}
-		if check.Severity == "HEALTH_ERR" || !tolerated {
+		// Keys of an old type are an error from Ceph 19.2.6 on, and can be replaced only after the upgrade.
+		isAboutKeys := strings.HasPrefix(name, "AUTH_INSECURE_")
+		if !isAboutKeys && (check.Severity == "HEALTH_ERR" || !tolerated) {
 			problems = append(problems, name+": "+check.Summary.Message)
 		}
 	}
