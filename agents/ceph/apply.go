@@ -12,8 +12,10 @@ import (
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/plan"
 	"etcpve/agents/ceph/state"
+	"etcpve/agents/kit/audit"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
+	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -59,7 +61,11 @@ func (a *Agent) apply(ctx context.Context, action plan.Action) error {
 }
 
 func (a *Agent) runCommands(ctx context.Context, action plan.Action) error {
-	return a.run(ctx, action.Commands...)
+	err := a.run(ctx, action.Commands...)
+	if err == nil && action.Warning != "" {
+		audit.Log(a.Tree, "ceph", clusterlog.Warning, "root@pam", cephcluster.File+": "+action.Warning)
+	}
+	return err
 }
 
 // run runs commands until one fails.

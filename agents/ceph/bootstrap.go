@@ -80,7 +80,7 @@ func newConf(content, fsid string, c cephcluster.Cluster) string {
 			conf.Set(o.Section, o.Key, o.Value)
 		}
 	}
-	return plan.SyncedConf(conf.String(), c, nil)
+	return plan.SyncedConf(conf.String(), plan.WrittenOptions(c), nil)
 }
 
 // finishBootstrap makes the settings that need a monitor, and ends the right to found the cluster.
@@ -101,6 +101,9 @@ func (a *Agent) finishBootstrap(ctx context.Context, _ plan.Action) error {
 
 // syncConf writes the cluster section and the current monitors into ceph.conf.
 func (a *Agent) syncConf(ctx context.Context, action plan.Action) error {
+	if err := a.runCommands(ctx, action); err != nil {
+		return err
+	}
 	return draft.Edit(ctx, a.path(cephconf.Path), 0o640, func(content string) (string, error) {
 		var monitors state.MonMap
 		if content == "" {
@@ -110,6 +113,6 @@ func (a *Agent) syncConf(ctx context.Context, action plan.Action) error {
 			// Without an answer, the monitors in the file stay as they are.
 			monitors, _ = client.Query[state.MonMap](ctx, a.ceph, "mon dump", nil)
 		}
-		return plan.SyncedConf(content, action.Cluster, monitors.Mons), nil
+		return plan.SyncedConf(content, action.Settings, monitors.Mons), nil
 	})
 }

@@ -32,6 +32,9 @@ func (a *Agent) Observe(ctx context.Context, _ string, d plan.Desired) (o plan.O
 	if err := a.observeMembers(&o); err != nil {
 		return o, err
 	}
+	if err := a.observeAddresses(d.Config.Cluster, &o); err != nil {
+		return o, err
+	}
 	o.NoAnswer = "there is no monitor yet"
 	if cephconf.Parse(d.Conf).Get("global", "mon_host") != "" {
 		if o.Ceph, err = a.readCeph(ctx); err != nil {

@@ -35,6 +35,7 @@ func (a *Agent) Report(_ string, d plan.Desired, o plan.Observed, err error) rec
 	if o.Ceph != nil {
 		r.Lines = append(r.Lines, reconcile.Line{Key: connectionKey(a.Node), Value: connected})
 	}
+	r.Lines = append(r.Lines, a.addressLines(o)...)
 	if o.Coordinator {
 		r.Lines = append(r.Lines, a.summary(d, o)...)
 	}

@@ -226,7 +226,8 @@ func (d domain) markOSD(wanted string) func(context.Context, *method.Call) error
 			case section.Condemned() || section.State == cephcluster.Removed:
 				return nil, fmt.Errorf("%s is being removed or replaced; see section 'osd: %s' of %s", o.Daemon(), section.Name, cephcluster.File)
 			case managed && section.State != wanted && section.State != cephcluster.Stopped:
-				return []change{{Type: cephcluster.TypeOSD, Name: section.Name, Set: map[string]string{"state": wanted}}}, nil
+				line := strings.TrimPrefix(wanted, cephcluster.In) // 'state in' would reverse a later 'ceph osd out'
+				return []change{{Type: cephcluster.TypeOSD, Name: section.Name, Set: map[string]string{"state": line}}}, nil
 			}
 			return nil, nil
 		})

@@ -18,7 +18,7 @@ const (
 	Initialize      // Cluster
 	FinishBootstrap // nothing
 	Adopt           // nothing
-	SyncConf        // Cluster
+	SyncConf        // Settings; Commands, which run first
 	SetUpNode       // nothing
 
 	CreateFirstMonitor // Daemon, Node, Cluster
@@ -48,6 +48,7 @@ type Action struct {
 	Kind Kind
 	reconcile.Step
 
+	Warning  string // for the cluster log, once the action has succeeded
 	Commands []client.Command
 	Section  [2]string // type and ID
 	Settings []cephcluster.Setting

@@ -10,7 +10,6 @@ import (
 	"etcpve/agents/ceph/state"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/cephcluster"
-	"etcpve/cfs/format/cephconf"
 )
 
 // managedClaim records that the cluster has had a cluster.cfg, so a deleted file is not written again.
@@ -72,13 +71,7 @@ func (p *planner) planCluster() {
 	case c.FSID == "" && p.Ceph != nil:
 		p.do(edit(step("record", "the fsid", "the file has none"), cephcluster.TypeCluster, cephcluster.ClusterName, "fsid", p.fsid))
 	}
-	var monitors []state.Monitor
-	if p.Ceph != nil {
-		monitors = p.Ceph.MonMap.Mons
-	}
-	if SyncedConf(p.Conf, c, monitors) != p.Conf {
-		p.do(Action{Kind: SyncConf, Cluster: c, Step: step("update", "ceph.conf", "its monitors, networks or defaults differ")})
-	}
+	p.planConf(c)
 	if p.conf.Get("global", "mon_host") == "" && len(c.Flags) == 0 || !p.answers() {
 		return
 	}
@@ -88,6 +81,7 @@ func (p *planner) planCluster() {
 	p.planFlags(c)
 	p.planOSDMemory(c)
 	p.planInternalPools()
+	p.dropStaleClaims()
 }
 
 func edit(s reconcile.Step, kind, id, key, value string) Action {
@@ -101,6 +95,9 @@ func (p *planner) planFlags(c cephcluster.Cluster) {
 		case listed && (!claimed || !p.Ceph.OSDMap.HasFlag(flag)):
 			a := commands(step("set", "flag "+flag, "the file lists it"), state.Claim(claim, "1"), command("osd set", args))
 			a.Interrupts = flag == "pause"
+			if claimed {
+				a = p.overrule(a, "'ceph osd unset "+flag+"'", "flags "+strings.Join(c.Flags, ","))
+			}
 			p.do(a)
 		case !listed && claimed:
 			p.do(commands(step("unset", "flag "+flag, "the file no longer lists it"), command("osd unset", args), state.Unclaim(claim)))
@@ -118,40 +115,4 @@ func (p *planner) planOSDMemory(c cephcluster.Cluster) {
 		p.do(commands(step("unset", option, "the file no longer sets osd-memory"),
 			command("config rm", client.Args{"who": "osd", "name": option}), state.Unclaim(claim)))
 	}
-}
-
-// SyncedConf returns ceph.conf with the settings of the cluster section and, unless that list
-// is empty, with the monitors. All other lines stay as they are.
-func SyncedConf(content string, c cephcluster.Cluster, monitors []state.Monitor) string {
-	conf := cephconf.Parse(content)
-	setList := func(key, separator string, values []string) {
-		words := func(s string) []string {
-			return slices.Sorted(strings.FieldsFuncSeq(s, func(r rune) bool { return strings.ContainsRune(" ,;", r) }))
-		}
-		if joined := strings.Join(values, separator); joined != "" && !slices.Equal(words(joined), words(conf.Get("global", key))) {
-			conf.Set("global", key, joined)
-		}
-	}
-	setList("public_network", ",", c.Networks)
-	setList("cluster_network", ",", c.ClusterNetworks)
-	if c.Size > 0 {
-		conf.Set("global", "osd_pool_default_size", strconv.Itoa(c.Size))
-	}
-	if c.MinSize > 0 {
-		conf.Set("global", "osd_pool_default_min_size", strconv.Itoa(c.MinSize))
-	}
-	var hosts, sections []string
-	for _, m := range monitors {
-		hosts, sections = append(hosts, m.Hosts()...), append(sections, "mon."+m.Name)
-		if conf.Get("mon."+m.Name, "public_addr") == "" {
-			conf.Set("mon."+m.Name, "public_addr", m.IP())
-		}
-	}
-	setList("mon_host", " ", hosts)
-	for _, name := range conf.Sections() {
-		if len(monitors) > 0 && strings.HasPrefix(name, "mon.") && !slices.Contains(sections, name) && conf.Get(name, "public_addr") != "" {
-			conf.DeleteSection(name)
-		}
-	}
-	return conf.String()
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"etcpve/agents/ceph/state"
@@ -31,7 +30,8 @@ func (d *description) add(kind, id string, pairs ...string) {
 }
 
 // Describe returns the cluster.cfg of an existing cluster: applying it moves no data and removes
-// no monitor. Metadata has that of the managers, metadata servers and OSDs, by type.
+// no monitor. It has no line for what Ceph's own commands can change, because a line would be enforced.
+// Metadata has that of the managers, metadata servers and OSDs, by type.
 func Describe(c *state.Cluster, metadata map[string][]state.Metadata, confText string, members map[string]bool) (string, error) {
 	conf, d := cephconf.Parse(confText), &description{}
 	d.add(cephcluster.TypeCluster, cephcluster.ClusterName, "fsid", c.Status.FSID)
@@ -49,11 +49,7 @@ func Describe(c *state.Cluster, metadata map[string][]state.Metadata, confText s
 		if _, member := members[node]; !member || o.IsDestroyed() {
 			continue
 		}
-		wanted := ""
-		if o.In == 0 && !slices.Contains(o.State, "autoout") {
-			wanted = cephcluster.Out
-		}
-		d.add(cephcluster.TypeOSD, node+"-"+o.Daemon().ID, "node", node, "class", c.Crush.Class(o.Number), "state", wanted, "uuid", o.UUID)
+		d.add(cephcluster.TypeOSD, node+"-"+o.Daemon().ID, "node", node, "uuid", o.UUID)
 	}
 	for _, pool := range c.OSDMap.Pools {
 		if !pool.IsInternal() {
@@ -99,13 +95,9 @@ func (d *description) addPool(c *state.Cluster, pool state.Pool) {
 			application = name
 		}
 	}
-	size, minSize, rule := strconv.Itoa(pool.Size), strconv.Itoa(pool.MinSize), c.Crush.RuleName(pool.Rule)
 	if e := c.OSDMap.Erasure(pool); e.K > 0 {
 		d.add(cephcluster.TypePool, pool.Name, "erasure-coding", fmt.Sprintf("k=%d,m=%d,profile=%s", e.K, e.M, pool.ErasureProfile), "application", application)
 		return
 	}
-	if pool.Size < 2 { // the file cannot say so
-		size, minSize = "", ""
-	}
-	d.add(cephcluster.TypePool, pool.Name, "size", size, "min_size", minSize, "crush_rule", rule, "application", application)
+	d.add(cephcluster.TypePool, pool.Name, "application", application)
 }

@@ -18,7 +18,7 @@ func FormerPoolClaim(pool int) string { return "former-fs/" + strconv.Itoa(pool)
 // DeletePool returns the commands that delete a pool.
 func DeletePool(name string) []client.Command {
 	return []client.Command{poolSet(name, "nodelete", "false"),
-		command("osd pool delete", client.Args{"pool": name, "pool2": name, "yes_i_really_really_mean_it": true})}
+		command("osd pool delete", client.Args{"pool": name, "pool2": name, "yes_i_really_really_mean_it": true}), state.Unclaim(poolPrefix + name)}
 }
 
 func (p *planner) planFS(s cephcluster.FS) {

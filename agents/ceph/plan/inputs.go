@@ -6,6 +6,8 @@
 package plan
 
 import (
+	"net/netip"
+
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/osddisk"
 	"etcpve/agents/ceph/state"
@@ -42,6 +44,7 @@ type Observed struct {
 	Online        map[string]bool // has all members
 	InMaintenance map[string]bool // by HA's node-maintenance
 	ShuttingDown  bool
+	Addresses     map[string][]netip.Addr // of the nodes that are online, in the networks of the file
 
 	Ceph     *state.Cluster // nil if it does not answer
 	NoAnswer string         // why

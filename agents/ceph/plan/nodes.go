@@ -48,24 +48,44 @@ func (p *planner) planMachine(n cephcluster.Node) {
 	}
 }
 
-func (p *planner) planLocation(n cephcluster.Node) {
-	host, exists := p.Ceph.Crush.Host(n.Name)
+func locationSetting(node string) string { return "host/" + node + "/location" }
+
+// wantedLocation returns the buckets that a node is to be in, with the root, and whether it is elsewhere now.
+func (p *planner) wantedLocation(node string) (places []string, moves bool) {
+	n, managed := p.Config.Node(node)
+	host, exists := p.Ceph.Crush.Host(node)
+	if !managed || !exists {
+		return nil, false
+	}
 	now := p.Ceph.Crush.Location(host)
-	if !exists || !slices.ContainsFunc(n.Location, func(place string) bool { return !slices.Contains(now, place) }) {
-		return
+	if len(n.Location) == 0 {
+		former, _ := p.formerValue(locationSetting(node))
+		return strings.Fields(former), former != "" && former != strings.Join(now, " ")
 	}
 	root := "root=default"
 	if len(now) > 0 && strings.HasPrefix(now[len(now)-1], "root=") {
 		root = now[len(now)-1]
 	}
+	return append(slices.Clone(n.Location), root), slices.ContainsFunc(n.Location, func(place string) bool { return !slices.Contains(now, place) })
+}
+
+func (p *planner) planLocation(n cephcluster.Node) {
+	wanted, moves := p.wantedLocation(n.Name)
+	if !moves && len(n.Location) == 0 {
+		p.forgetFormer(locationSetting(n.Name))
+	}
+	if !moves || !p.poolsStayAvailable(func(t state.Target) bool { return t.Buckets["host"] == n.Name }) {
+		return
+	}
+	host, _ := p.Ceph.Crush.Host(n.Name)
+	list := p.keepFormer(locationSetting(n.Name), strings.Join(p.Ceph.Crush.Location(host), " "))
 	// Moving the host creates missing buckets, but does not move those that exist.
-	var moves []client.Command
-	places := slices.SortedFunc(slices.Values(append([]string{"host=" + n.Name, root}, n.Location...)), func(a, b string) int { return level(a) - level(b) })
+	places := slices.SortedFunc(slices.Values(append([]string{"host=" + n.Name}, wanted...)), func(a, b string) int { return level(a) - level(b) })
 	for i, place := range places[:len(places)-1] {
 		_, name, _ := strings.Cut(place, "=")
-		moves = append(moves, command("osd crush move", client.Args{"name": name, "args": places[i+1:]}))
+		list = append(list, command("osd crush move", client.Args{"name": name, "args": places[i+1:]}))
 	}
-	p.do(commands(step("move", "host "+n.Name+" to "+strings.Join(n.Location, ","), "its location has changed; this moves data"), moves...))
+	p.do(commands(step("move", "host "+n.Name+" to "+strings.Join(places[1:], ","), "its location has changed; this moves data"), list...))
 }
 
 // level orders the types of CRUSH buckets from the smallest.

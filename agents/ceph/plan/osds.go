@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -200,20 +201,58 @@ func (p *planner) planExistingOSD(s cephcluster.OSD, o state.OSD) {
 	}
 }
 
-// planMembership plans what the monitors alone know of an OSD.
+// planMembership plans what the monitors alone know of an OSD. Without the line state, an OSD that
+// the operator has marked out stays out.
 func (p *planner) planMembership(s cephcluster.OSD, o state.OSD) {
 	name, ids := o.Daemon().String(), client.Args{"ids": []string{o.Daemon().ID}}
+	setting := name + "/state" // by number, so that it also holds for a replacement
+	_, wasSentOut := p.formerValue(setting)
+	markIn := commands(step("mark in", name, "its state is in; this moves data"), command("osd in", ids))
 	switch {
-	case o.In == 1 && goesOut(s):
-		if o.Up == 0 || p.enoughStayIn() {
-			p.do(commands(step("mark out", name, "its state is "+s.State+"; this moves data"), command("osd out", ids)))
+	case goesOut(s) && o.In == 1:
+		if o.Up == 0 || p.enoughStayIn() && p.poolsStayAvailable(isOSD(o)) {
+			p.do(commands(step("mark out", name, "its state is "+s.State+"; this moves data"), append(p.keepFormer(setting, cephcluster.In), command("osd out", ids))...))
 		}
-	case o.In == 0 && o.Up == 1 && s.State == cephcluster.In:
-		p.do(commands(step("mark in", name, "its state is in; this moves data"), command("osd in", ids)))
+	case goesOut(s):
+		if !wasSentOut && s.State == cephcluster.Out {
+			p.do(commands(step("record", "the state of "+name, "it is out, as its section says"), p.keepFormer(setting, cephcluster.In)...))
+		}
+	case o.In == 1:
+		p.forgetFormer(setting)
+	case o.Up == 0 || s.State != cephcluster.In:
+	case wasSentOut:
+		p.do(markIn)
+	case s.HasState:
+		p.do(p.overrule(markIn, "'ceph osd out "+o.Daemon().ID+"'", "state in"))
+	default:
+		p.addReason(name + " has been marked out in Ceph")
 	}
-	if s.Class != "" && o.Up == 1 && !s.Condemned() && p.Ceph.Crush.Class(o.Number) != s.Class {
-		p.do(commands(step("set the class of", name, "the section says "+s.Class+"; this may move data"),
-			command("osd crush rm-device-class", ids), command("osd crush set-device-class", client.Args{"class": s.Class, "ids": ids["ids"]})))
+	if o.Up == 1 && !s.Condemned() {
+		p.planClass(s, o)
+	}
+}
+
+func isOSD(o state.OSD) func(state.Target) bool {
+	return func(t state.Target) bool { return t.OSD.Number == o.Number }
+}
+
+func classSetting(o state.OSD) string { return "osd/" + o.UUID + "/class" }
+
+// wantedClass returns the written class of an OSD, or else the one from before that line, or else the current one.
+func (p *planner) wantedClass(s cephcluster.OSD, o state.OSD) string {
+	former, _ := p.formerValue(classSetting(o))
+	return cmp.Or(s.Class, former, p.Ceph.Crush.Class(o.Number))
+}
+
+func (p *planner) planClass(s cephcluster.OSD, o state.OSD) {
+	ids := []string{o.Daemon().ID}
+	switch current, wanted := p.Ceph.Crush.Class(o.Number), p.wantedClass(s, o); {
+	case current == wanted && s.Class == "":
+		p.forgetFormer(classSetting(o))
+	case current != wanted && p.poolsStayAvailable(isOSD(o)):
+		list := append(p.keepFormer(classSetting(o), current),
+			command("osd crush rm-device-class", client.Args{"ids": ids}), command("osd crush set-device-class", client.Args{"class": wanted, "ids": ids}))
+		p.do(commands(step("set the class of", o.Daemon().String(), "it is to be "+wanted+"; this may move data"), list...))
 	}
 }
 

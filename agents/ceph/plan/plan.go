@@ -142,6 +142,7 @@ func (p *planner) answersFor(node string) bool {
 func (p *planner) report(kind, name string, plan func()) {
 	p.item = &cephcluster.Item{Type: kind, Name: name, Node: p.Node, State: cephcluster.Applied, Number: -1}
 	plan()
+	p.reportOverruled()
 	p.Items, p.item = append(p.Items, *p.item), &cephcluster.Item{}
 }
 

@@ -10,7 +10,6 @@ import (
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
-	"etcpve/cfs/format/schema"
 )
 
 // defaultRule is Ceph's own rule, which spreads replicas over hosts.
@@ -55,6 +54,8 @@ func (p *planner) wantedRule(s cephcluster.Pool, current string) string {
 		return p.newPlacement(s).rule()
 	case !ours:
 		return current
+	case pl.domain != "host" && pl.domain != "osd" && !p.Ceph.Crush.HasType(pl.domain): // its line is gone, and it never worked
+		return p.newPlacement(s).rule()
 	case pl.domain == "osd" && p.Ceph.Crush.CountHosts(s.Class) >= 3:
 		pl.domain = "host"
 	}
@@ -101,10 +102,14 @@ func (p *planner) planPool(s cephcluster.Pool) {
 		return
 	}
 	pool, exists := p.Ceph.OSDMap.Pool(s.Name)
+	recorded, _ := p.recordedPool(s.Name)
 	switch {
 	case !exists && s.Destroy != 0:
 		p.removeOwnStorage(poolStorage(s))
 		p.markDestroyed()
+		return
+	case !exists && recorded != 0:
+		p.reportLostPool(s.Name, recorded)
 		return
 	case !exists:
 		p.createPool(s)
@@ -122,6 +127,18 @@ func (p *planner) planPool(s cephcluster.Pool) {
 		p.updatePool(s, pool)
 		p.planPoolStorage(s)
 	}
+}
+
+// reportLostPool fails a section whose pool was renamed or deleted in Ceph. An empty pool in its
+// place would hide that the disks are gone.
+func (p *planner) reportLostPool(name string, number int) {
+	for _, pool := range p.Ceph.OSDMap.Pools {
+		if pool.Number == number {
+			p.fail("the pool %d has been renamed to %s; rename the section, or run 'ceph osd pool rename %[2]s %s'", number, pool.Name, name)
+			return
+		}
+	}
+	p.fail("the pool %d has been deleted; to get a new one, delete the section and add it again", number)
 }
 
 func describeLayout(e cephcluster.Erasure) string {
@@ -153,6 +170,10 @@ func (p *planner) createPool(s cephcluster.Pool) {
 		if list, usable = p.ensureRule(rule); !usable {
 			return
 		}
+		if state.CountReplicas(p.stepsOf(rule), size, p.Ceph.Targets()) == 0 {
+			p.wait("the rule %s reaches no OSD that is up and in", rule)
+			return
+		}
 		args["pool_type"], args["rule"], args["size"] = "replicated", rule, size
 	}
 	list = append(list, command("osd pool create", args), poolSet(s.Name, "min_size", strconv.Itoa(minSize)))
@@ -162,40 +183,6 @@ func (p *planner) createPool(s cephcluster.Pool) {
 // ErasureProfile returns the name of the profile that the agent makes for a pool, as Proxmox VE names it.
 func ErasureProfile(pool string) string { return "pve_ec_" + strings.TrimSuffix(pool, "-data") }
 
-func (p *planner) updatePool(s cephcluster.Pool, pool state.Pool) {
-	var list []client.Command
-	var changed []string
-	set := func(key, value string) {
-		list, changed = append(list, poolSet(s.Name, key, value)), append(changed, key)
-	}
-	if !pool.HasFlag("nodelete") {
-		set("nodelete", "true")
-	}
-	if s.Erasure.K > 0 && !pool.HasFlag("ec_overwrites") && s.Application != "rgw" {
-		set("allow_ec_overwrites", "true")
-	}
-	if len(pool.Applications) == 0 {
-		list, changed = append(list, command("osd pool application enable", client.Args{"pool": s.Name, "app": p.application(s)})), append(changed, "application")
-	}
-	if current := p.Ceph.Crush.RuleName(pool.Rule); s.Erasure.K == 0 && p.wantedRule(s, current) != current {
-		if creation, usable := p.ensureRule(p.wantedRule(s, current)); usable {
-			list = append(list, creation...)
-			set("crush_rule", p.wantedRule(s, current))
-		}
-	}
-	for _, setting := range changedSettings(s, pool) {
-		set(setting.Key, setting.Value)
-	}
-	if len(list) == 0 {
-		return
-	}
-	reason := "these differ: " + strings.Join(changed, ", ")
-	if slices.ContainsFunc(changed, func(key string) bool { return key == "crush_rule" || key == "size" || key == "pg_num" }) {
-		reason += "; this moves data"
-	}
-	p.do(commands(step("update", "pool "+s.Name, reason), list...))
-}
-
 func (p *planner) application(s cephcluster.Pool) string {
 	for _, fs := range p.Config.FSs {
 		if slices.Contains(poolNames(fs), s.Name) {
@@ -203,32 +190,6 @@ func (p *planner) application(s cephcluster.Pool) string {
 		}
 	}
 	return cmp.Or(s.Application, "rbd")
-}
-
-// changedSettings returns the settings of a section that the pool does not have, by Ceph's names.
-func changedSettings(s cephcluster.Pool, pool state.Pool) (changed []cephcluster.Setting) {
-	numbers := map[string]float64{
-		"size": float64(pool.Size), "min_size": float64(pool.MinSize), "pg_num": float64(pool.PGs),
-		"pg_num_min": float64(pool.Options.MinPGs), "target_size_ratio": pool.Options.TargetRatio,
-	}
-	for _, key := range cephcluster.PoolSettings {
-		value, written := s.Settings[key]
-		number, _ := strconv.ParseFloat(value, 64)
-		same := number-numbers[key] < 1e-6 && numbers[key]-number < 1e-6
-		switch key {
-		case "pg_autoscale_mode":
-			same = value == pool.Autoscale
-		case "pg_num":
-			same = same || cmp.Or(s.Settings["pg_autoscale_mode"], pool.Autoscale) == "on"
-		case "target_size":
-			bytes, _ := schema.ParseSize(value)
-			key, value, same = "target_size_bytes", strconv.FormatInt(bytes, 10), bytes == pool.Options.TargetBytes
-		}
-		if written && !same {
-			changed = append(changed, cephcluster.Setting{Key: key, Value: value})
-		}
-	}
-	return changed
 }
 
 // planInternalPools keeps the manager's own pool placeable in a cluster of fewer than three nodes.

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -21,10 +22,11 @@ type world struct {
 
 // healthy returns three nodes with a monitor and an OSD each, and the pool vm, all as the file says.
 func healthy() *world {
-	c := &state.Cluster{Claims: map[string]string{managedClaim: "1"}}
+	c := &state.Cluster{Claims: map[string]string{managedClaim: "1", poolPrefix + "vm": "2"}}
 	c.Status.FSID = "f"
 	c.OSDMap.Pools = []state.Pool{{Number: 2, Name: "vm", Size: 3, MinSize: 2, FlagNames: "nodelete", Applications: map[string]any{"rbd": nil}}}
-	c.Crush.Rules = []state.Rule{{Name: defaultRule}}
+	c.Crush.Rules = []state.Rule{{Name: defaultRule, Steps: state.SimpleRule("host", "")}}
+	c.Crush.Buckets = []state.Bucket{{ID: -9, Name: "default", Type: "root", Items: []struct{ ID int }{{-1}, {-2}, {-3}}}}
 	w := &world{file: "cluster: ceph\n\tfsid f\n\npool: vm\n"}
 	w.Conf, w.HasKeyrings = "[global]\nfsid = f\nmon_host = m\n", true
 	w.Observed = Observed{
@@ -40,7 +42,7 @@ func healthy() *world {
 		w.Conf += "[mon." + node + "]\npublic_addr = m\n"
 		w.Online[node], c.Status.Quorum, c.MonMap.Mons = true, append(c.Status.Quorum, node), append(c.MonMap.Mons, state.Monitor{Name: node})
 		c.OSDMap.OSDs = append(c.OSDMap.OSDs, state.OSD{Number: i, UUID: fmt.Sprint("u", i+1), Up: 1, In: 1})
-		c.Crush.Devices = append(c.Crush.Devices, state.Device{ID: i})
+		c.Crush.Devices = append(c.Crush.Devices, state.Device{ID: i, Class: "hdd"})
 		c.Crush.Buckets = append(c.Crush.Buckets, state.Bucket{ID: -i - 1, Name: node, Type: "host", Items: []struct{ ID int }{{i}}})
 	}
 	return w
@@ -50,21 +52,37 @@ func (w *world) hasNoout(reason string) {
 	w.Ceph.OSDMap.HostFlags, w.Ceph.Claims["noout/n1"] = map[string][]string{"n1": {"noout"}}, reason
 }
 
+// usesRule gives the pool vm another rule.
+func (w *world) usesRule(name, domain, class string) {
+	w.Ceph.Crush.Rules = append(w.Ceph.Crush.Rules, state.Rule{ID: 1, Name: name, Steps: state.SimpleRule(domain, class)})
+	w.Ceph.OSDMap.Pools[0].Rule = 1
+}
+
 func TestSafetyRules(t *testing.T) {
 	const replacement = "osd n1-a disk=/dev/new destroy=u1 number=0"
 	replaced := func(w *world) {
 		w.Ceph.OSDMap.OSDs[0].UUID, w.Records[0].UUID, w.Records[0].Disk = "new", "new", "/dev/new"
 	}
+	markedOut := func(w *world) { w.Ceph.OSDMap.OSDs[0].In = 0 }
+	usesDisks := func(w *world) { w.usesRule("mine", "host", "hdd") }
+	hasAddresses := func(nodes ...string) func(*world) {
+		return func(w *world) {
+			w.Addresses = map[string][]netip.Addr{}
+			for _, node := range nodes {
+				w.Addresses[node] = []netip.Addr{netip.MustParseAddr("10.0.0." + node[1:])}
+			}
+		}
+	}
 	for _, c := range []struct {
 		name    string
 		edits   string // TYPE ID KEY=VALUE..., separated by semicolons
 		change  func(*world)
-		actions string // all of them; ! marks one that destroys
+		actions string // all of them; ! marks one that destroys, ? one that reverses a command
 		status  string // part of an item's line
 	}{
 		{name: "nothing has changed", status: "pool vm on n1: applied number=2"},
 		{"1 the file is empty", "", func(w *world) { w.file = "" }, "", "pool vm on n1: unmanaged"},
-		{"1 only the cluster section is left", "", func(w *world) { w.file = "cluster: ceph\n\tfsid f\n" }, "", "osd osd.0 on n1: unmanaged"},
+		{"1 only the cluster section is left", "", func(w *world) { w.file = "cluster: ceph\n\tfsid f\n" }, "forget old records", "osd osd.0 on n1: unmanaged"},
 		{"1 the file is invalid", replacement, func(w *world) { w.Invalid = []string{"line 1"} }, "", ""},
 		{"2 removed only drains", "osd n1-a state=removed", nil, "mark out osd.0, drain and stop osd.0", ""},
 		{"2 the consent names another OSD", "osd n1-a destroy=u2", nil, "", ""},
@@ -105,6 +123,27 @@ func TestSafetyRules(t *testing.T) {
 		{"8 only the monitors say that the OSD is back", "", func(w *world) { w.hasNoout("shutdown"); w.Serving = nil }, "", "noout is set until"},
 		{"8 the node is back and the file is empty", "", func(w *world) { w.hasNoout("shutdown"); w.file = "" }, "unset noout for n1", ""},
 		{"9 a storage lacks its key", "pool vm storage=1", func(w *world) { w.Storages = []Storage{{ID: "vm", Type: "rbd", Pool: "vm", LacksKey: true}} }, "add storage vm", ""},
+		{"8 the operator has marked an OSD out", "", markedOut, "", "osd.0 has been marked out in Ceph"},
+		{"8 a line reverses that", "osd n1-a state=in", markedOut, "mark in osd.0?", ""},
+		{"8 the line 'state out' is gone", "", func(w *world) { markedOut(w); w.Ceph.Claims["former/osd.0/state"] = "=in" }, "mark in osd.0", ""},
+		{"8 the operator has changed a setting without a line", "", func(w *world) { w.Ceph.OSDMap.Pools[0].MinSize = 1; w.usesRule("mine", "osd", "") }, "", ""},
+		{"8 a line is edited", "pool vm min_size=1", nil, "update pool vm", ""},
+		{"8 a line reverses a command", "pool vm min_size=1", func(w *world) { w.Ceph.Claims["pool/vm"] = "2;min_size 1" }, "update pool vm?", ""},
+		{"8 the line of a setting is gone", "", func(w *world) { w.Ceph.Claims["former/pool/2/size"] = "=2" }, "update pool vm", ""},
+		{"8 the line of a network is gone", "", func(w *world) {
+			w.Conf, w.Ceph.Claims["former/conf/public_network"] = w.Conf+"[global]\npublic_network = 10.0.0.0/8\n", "="
+		}, "update ceph.conf", ""},
+		{"8 a rule that never worked has lost its line", "", func(w *world) { w.usesRule("etcpve-rack", "rack", "") }, "update pool vm", ""},
+		{"8 a pool has been renamed", "", func(w *world) { w.Ceph.OSDMap.Pools[0].Name = "fast" }, "", "has been renamed to fast"},
+		{"8 a pool has been deleted", "", func(w *world) { w.Ceph.OSDMap.Pools = nil }, "", "the pool 2 has been deleted"},
+		{"10 there is no rack", "pool vm failure-domain=rack", nil, "", "could place 0 replicas"},
+		{"10 a new pool would reach no OSD", "pool new failure-domain=rack", nil, "", "reaches no OSD"},
+		{"10 one OSD has the class", "pool vm class=ssd failure-domain=host", func(w *world) { w.Ceph.Crush.Devices[0].Class = "ssd" }, "", "could place 1 replicas"},
+		{"10 min_size needs an OSD that is down", "pool vm min_size=3", func(w *world) { w.Ceph.OSDMap.OSDs[2].Up = 0 }, "", "min_size is 3"},
+		{"10 one OSD leaves the pool's class", "osd n1-a class=ssd; pool vm crush_rule=mine", usesDisks, "set the class of osd.0, record pool vm", ""},
+		{"10 two OSDs leave the pool's class", "osd n1-a class=ssd; osd n2-a class=ssd", usesDisks, "", "would stop the I/O of pool vm"},
+		{"10 a node has no address in the network", "cluster ceph network=10.0.0.0/24", hasAddresses("n1", "n3"), "", "no address in 10.0.0.0/24 is known on n2,"},
+		{"10 all nodes have one", "cluster ceph network=10.0.0.0/24", hasAddresses("n1", "n2", "n3"), "update ceph.conf", ""},
 		{"a daemon is older than its disk", "", func(w *world) { w.Daemons[state.OSDDaemon(0)] = daemon.Local{Release: 19} }, "", "Ceph 18 is older"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -126,7 +165,7 @@ func TestSafetyRules(t *testing.T) {
 			result := Make(w.Desired, w.Observed)
 			var actions, lines []string
 			for _, a := range result.Actions {
-				actions = append(actions, a.String()+map[bool]string{true: "!"}[a.Destroys])
+				actions = append(actions, a.String()+map[bool]string{true: "!"}[a.Destroys]+map[bool]string{true: "?"}[a.Warning != ""])
 			}
 			for _, item := range result.Items {
 				lines = append(lines, item.Line().Key+": "+item.Line().Value)

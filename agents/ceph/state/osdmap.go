@@ -118,8 +118,9 @@ type Bucket struct {
 
 // A Rule places the replicas of a pool.
 type Rule struct {
-	ID   int    `json:"rule_id"`
-	Name string `json:"rule_name"`
+	ID    int    `json:"rule_id"`
+	Name  string `json:"rule_name"`
+	Steps []RuleStep
 }
 
 // Class returns the device class of an OSD.
@@ -170,7 +171,18 @@ func (c Crush) RuleName(id int) string {
 	return r.Name
 }
 
+// Rule returns the rule with a name.
+func (c Crush) Rule(name string) (Rule, bool) {
+	return find(c.Rules, func(r Rule) bool { return r.Name == name })
+}
+
 // HasRule reports whether a rule exists.
 func (c Crush) HasRule(name string) bool {
-	return slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Name == name })
+	_, exists := c.Rule(name)
+	return exists
+}
+
+// HasType reports whether there is a bucket of a type, such as rack.
+func (c Crush) HasType(kind string) bool {
+	return slices.ContainsFunc(c.Buckets, func(b Bucket) bool { return b.Type == kind })
 }

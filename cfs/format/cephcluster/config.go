@@ -74,6 +74,7 @@ type OSD struct {
 	Encrypted       bool
 	PerDevice       int // at least 1
 	State           string
+	HasState        bool // the section has the line
 	UUID, Destroy   string
 	Number          int // -1 if it is not set
 	Wipe            []string
@@ -237,7 +238,7 @@ func (v values) osd() OSD {
 		Name: v.ID, Node: v.text("node"), Disk: v.text("disk"), DB: v.text("db"), WAL: v.text("wal"),
 		FileSize: v.size("file"), DBSize: v.size("db-size"), WALSize: v.size("wal-size"),
 		Class: v.text("class"), Encrypted: v.IsTrue("encrypted"), PerDevice: max(1, v.number("osds-per-device", 1)),
-		State: cmp.Or(v.text("state"), In), UUID: v.text("uuid"), Destroy: v.text("destroy"),
+		State: cmp.Or(v.text("state"), In), HasState: v.text("state") != "", UUID: v.text("uuid"), Destroy: v.text("destroy"),
 		Number: v.number("number", -1), Wipe: v.list("wipe"),
 	}
 }

@@ -76,7 +76,7 @@ var osdKeys = schema.Keys{
 	"wal-size":        schema.Named("disk-size").Needs("wal").Help("The size of the write-ahead log. The default is bluestore_block_wal_size, or 1% of the OSD."),
 	"encrypted":       schema.Bool().Else(0).Help("Encrypt the OSD with dm-crypt. The monitors keep the key."),
 	"osds-per-device": schema.Integer().Min(1).Max(16).Else(1).Help("Divide the disk among this many OSDs. The agent adds a section for each of the others."),
-	"state":           schema.Choice(In, Out, Stopped, Removed).Else(In).Help("With out, Ceph moves the data to other OSDs. With stopped, the daemon is stopped. With removed, the data is moved and the daemon is then stopped."),
+	"state":           schema.Choice(In, Out, Stopped, Removed).Else(In).Help("Without this line, 'ceph osd out' and 'ceph osd in' stand. With out, Ceph moves the data to other OSDs. With stopped, the daemon is stopped. With removed, the data is moved and the daemon is then stopped."),
 	"uuid":            schema.Matching(uuidPattern).Help("The identity of the OSD. The agent writes it before it touches the disk."),
 	"number":          schema.Integer().Min(0).Help("The OSD number that a replacement takes over. The agent writes it."),
 	"destroy":         schema.Matching(uuidPattern).Help("Erase the OSD that has this UUID. With state removed it leaves the cluster; otherwise a new OSD takes its number."),

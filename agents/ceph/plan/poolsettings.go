@@ -1,0 +1,195 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/state"
+	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/format/schema"
+)
+
+// ruleKey is Ceph's name of the setting that the keys crush_rule, class and failure-domain decide.
+const ruleKey = "crush_rule"
+
+// poolKeys are the settings of an existing pool, in the order in which they are changed.
+var poolKeys = append([]string{ruleKey}, cephcluster.PoolSettings...)
+
+// updatePool gives a pool the settings of its section, and its former ones where a line is gone.
+func (p *planner) updatePool(s cephcluster.Pool, pool state.Pool) {
+	list, changed := p.basicPoolCommands(s, pool)
+	current, written := p.currentSettings(pool), writtenLines(s)
+	wanted := p.wantedSettings(s, pool, current)
+	differing := slices.DeleteFunc(slices.Clone(poolKeys), func(key string) bool { return isSameSetting(key, wanted, current) })
+	for _, key := range poolKeys {
+		if written[key] == "" && !slices.Contains(differing, key) {
+			p.forgetFormer(poolSetting(pool, key))
+		}
+	}
+	creation, canApply := p.preparePlacement(pool, wanted, differing)
+	if !canApply {
+		differing = nil
+	}
+	list = append(list, creation...)
+	for _, key := range differing {
+		if written[key] != "" {
+			list = append(list, p.keepFormer(poolSetting(pool, key), current[key])...)
+		}
+		list = append(list, setPoolKey(s.Name, key, wanted[key]))
+	}
+	if changed = append(changed, differing...); len(changed) > 0 {
+		p.do(p.poolUpdate(s, pool, list, changed))
+	} else if canApply {
+		p.recordPool(s, pool)
+	}
+}
+
+// basicPoolCommands returns what every managed pool needs, and the names of those settings.
+func (p *planner) basicPoolCommands(s cephcluster.Pool, pool state.Pool) (list []client.Command, changed []string) {
+	if !pool.HasFlag("nodelete") {
+		list, changed = append(list, poolSet(s.Name, "nodelete", "true")), append(changed, "nodelete")
+	}
+	if s.Erasure.K > 0 && !pool.HasFlag("ec_overwrites") && s.Application != "rgw" {
+		list, changed = append(list, poolSet(s.Name, "allow_ec_overwrites", "true")), append(changed, "allow_ec_overwrites")
+	}
+	if len(pool.Applications) == 0 {
+		list, changed = append(list, command("osd pool application enable", client.Args{"pool": s.Name, "app": p.application(s)})), append(changed, "application")
+	}
+	return list, changed
+}
+
+// poolUpdate returns the action for a pool's commands. A line that was in effect and no longer is has been overridden in Ceph.
+func (p *planner) poolUpdate(s cephcluster.Pool, pool state.Pool, list []client.Command, changed []string) Action {
+	reason := "these differ: " + strings.Join(changed, ", ")
+	if slices.ContainsFunc(changed, func(key string) bool { return key == ruleKey || key == "size" || key == "pg_num" }) {
+		reason += "; this moves data"
+	}
+	a := commands(step("update", "pool "+s.Name, reason), list...)
+	number, inEffect := p.recordedPool(s.Name)
+	written := writtenLines(s)
+	isUnedited := number == pool.Number && slices.Equal(inEffect, slices.Sorted(maps.Values(written)))
+	for _, key := range changed {
+		isGrowth := key == ruleKey && s.CrushRule == "" && s.FailureDomain == "" // the default failure domain follows the cluster
+		if isUnedited && written[key] != "" && !isGrowth {
+			return p.overrule(a, "the change to "+key+" "+p.currentSettings(pool)[key], written[key])
+		}
+	}
+	return a
+}
+
+// recordPool notes the number of a pool that has a section, and that the section's lines are in effect.
+func (p *planner) recordPool(s cephcluster.Pool, pool state.Pool) {
+	record := strings.Join(append([]string{strconv.Itoa(pool.Number)}, slices.Sorted(maps.Values(writtenLines(s)))...), ";")
+	if _, managed := p.Config.Pool(s.Name); managed && p.Ceph.Claims[poolPrefix+s.Name] != record {
+		p.do(commands(step("record", "pool "+s.Name, "its settings are in effect"), state.Claim(poolPrefix+s.Name, record)))
+	}
+}
+
+// recordedPool returns what recordPool has noted. The number is 0 if it has noted nothing.
+func (p *planner) recordedPool(name string) (number int, lines []string) {
+	parts := strings.Split(p.Ceph.Claims[poolPrefix+name], ";")
+	number, _ = strconv.Atoi(parts[0])
+	return number, parts[1:]
+}
+
+func poolSetting(pool state.Pool, key string) string {
+	return fmt.Sprintf("%s%d/%s", poolPrefix, pool.Number, key)
+}
+
+// writtenLines returns the line of a section that decides each of poolKeys, if it has one.
+func writtenLines(s cephcluster.Pool) map[string]string {
+	lines := map[string]string{}
+	for key, value := range s.Settings {
+		lines[key] = key + " " + value
+	}
+	var placement []string
+	for _, o := range []cephcluster.Setting{{Key: ruleKey, Value: s.CrushRule}, {Key: "failure-domain", Value: s.FailureDomain}, {Key: "class", Value: s.Class}} {
+		if o.Value != "" && s.Erasure.K == 0 {
+			placement = append(placement, o.Key+" "+o.Value)
+		}
+	}
+	if placement != nil {
+		lines[ruleKey] = strings.Join(placement, ", ")
+	}
+	return lines
+}
+
+// currentSettings returns a pool's values of poolKeys.
+func (p *planner) currentSettings(pool state.Pool) map[string]string {
+	return map[string]string{
+		ruleKey: p.Ceph.Crush.RuleName(pool.Rule), "size": strconv.Itoa(pool.Size), "min_size": strconv.Itoa(pool.MinSize),
+		"pg_autoscale_mode": pool.Autoscale, "pg_num": strconv.Itoa(pool.PGs), "pg_num_min": strconv.Itoa(pool.Options.MinPGs),
+		"target_size": strconv.FormatInt(pool.Options.TargetBytes, 10), "target_size_ratio": strconv.FormatFloat(pool.Options.TargetRatio, 'f', -1, 64),
+	}
+}
+
+// wantedSettings returns for each of poolKeys the written value, or else the one from before its line, or else the current one.
+func (p *planner) wantedSettings(s cephcluster.Pool, pool state.Pool, current map[string]string) map[string]string {
+	wanted := map[string]string{}
+	for _, key := range poolKeys {
+		former, _ := p.formerValue(poolSetting(pool, key))
+		wanted[key] = cmp.Or(s.Settings[key], former, current[key])
+	}
+	if _, ours := placementOf(wanted[ruleKey]); !ours && !p.Ceph.Crush.HasRule(wanted[ruleKey]) {
+		wanted[ruleKey] = current[ruleKey] // the former rule has been deleted
+	}
+	if s.Erasure.K == 0 {
+		wanted[ruleKey] = p.wantedRule(s, wanted[ruleKey])
+	}
+	return wanted
+}
+
+func isSameSetting(key string, wanted, current map[string]string) bool {
+	switch key {
+	case ruleKey, "pg_autoscale_mode":
+		return wanted[key] == current[key]
+	case "target_size":
+		bytes, _ := schema.ParseSize(wanted[key])
+		return strconv.FormatInt(bytes, 10) == current[key]
+	case "pg_num":
+		if wanted["pg_autoscale_mode"] == "on" {
+			return true
+		}
+	}
+	a, _ := strconv.ParseFloat(wanted[key], 64)
+	b, _ := strconv.ParseFloat(current[key], 64)
+	return math.Abs(a-b) < 1e-6
+}
+
+func setPoolKey(pool, key, value string) client.Command {
+	if key == "target_size" {
+		bytes, _ := schema.ParseSize(value)
+		key, value = "target_size_bytes", strconv.FormatInt(bytes, 10)
+	}
+	return poolSet(pool, key, value)
+}
+
+// preparePlacement reports whether a pool accepts I/O with the wanted settings, and returns the
+// commands that create its rule.
+func (p *planner) preparePlacement(pool state.Pool, wanted map[string]string, differing []string) (creation []client.Command, ok bool) {
+	if len(differing) == 0 {
+		return nil, true
+	}
+	if slices.Contains(differing, ruleKey) {
+		if creation, ok = p.ensureRule(wanted[ruleKey]); !ok {
+			return nil, false
+		}
+	}
+	d := demand{steps: p.stepsOf(wanted[ruleKey])}
+	d.size, _ = strconv.Atoi(wanted["size"])
+	d.minSize, _ = strconv.Atoi(wanted["min_size"])
+	if d.size != pool.Size { // Ceph resets min_size with the size, and has that value until the next command
+		preset, _ := strconv.Atoi(p.conf.Get("global", "osd_pool_default_min_size"))
+		d.minSize = min(d.size, max(d.minSize, cmp.Or(preset, d.size-d.size/2)))
+	}
+	if !p.staysAvailable(pool, d, p.Ceph.Targets()) {
+		return nil, false
+	}
+	return creation, true
+}
