@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/firmware"
@@ -74,32 +75,25 @@ func (a *Agent) inspect(binary string) (cmdline.Host, error) {
 	return h, nil
 }
 
-// hostFor returns the facts for one guest, and what runs it: kvm, or tcg with
-// the reason. A guest that does not want KVM does not cost a probe.
+// hostFor returns the facts for a VM that starts now, and its accelerator.
 func (a *Agent) hostFor(ctx context.Context, c cmdline.Config) (cmdline.Host, string, error) {
+	accel := a.accelerator(ctx, c)
+	h, err := a.hostWith(accel, c)
+	return h, accel, err
+}
+
+// hostWith returns the facts for a VM that has an accelerator.
+func (a *Agent) hostWith(accel string, c cmdline.Config) (cmdline.Host, error) {
 	h, err := a.factsOf(a.binaryFor(c))
 	if err != nil && h.Binary != a.Binary && c["arch"] != "" {
 		err = &cmdline.KeyError{Key: "arch", Err: err}
 	}
 	if err != nil {
-		return h, "", err
+		return h, err
 	}
-	if h.Models, err = a.cpuModels(); err != nil {
-		return h, "", err
-	}
-	switch {
-	case !c.Bool("kvm", true):
-		return h, "tcg (kvm: 0)", nil
-	case h.Binary != a.Binary:
-		return h, "tcg (the guest's CPU architecture differs from the node's)", nil
-	case a.NoKVM:
-		return h, "tcg (KVM is disabled for this agent)", nil
-	}
-	answer := a.prober.Ask(ctx)
-	if h.KVM = answer.KVM; h.KVM {
-		return h, "kvm", nil
-	}
-	return h, "tcg (" + answer.Reason + ")", nil
+	h.KVM = accel == record.KVM
+	h.Models, err = a.cpuModels()
+	return h, err
 }
 
 // cpuModels reads the cluster's own CPU models.

@@ -86,6 +86,9 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 // build makes the command line of a VM that boots, or goes on from a state.
 func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Resumption, devices map[string]cmdline.PCIAssignment) (command cmdline.Command, accel string, err error) {
 	facts, accel, err := a.hostFor(ctx, d.Config)
+	if err == nil && !from.Arrives { // a VM that migrates here is emulated already
+		err = a.checkFallback(accel)
+	}
 	if err != nil {
 		return command, "", err
 	}

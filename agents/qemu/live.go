@@ -51,7 +51,7 @@ func (a *Agent) inEffect(ctx context.Context, vmid uint32, desired cmdline.Confi
 	if config[key] = desired[key]; config[key] == "" {
 		delete(config, key)
 	}
-	h, _, err = a.hostFor(ctx, config)
+	h, err = a.hostWith(r.Accel, config)
 	return a.guestOf(ctx, vmid, config), h, err
 }
 

@@ -58,11 +58,6 @@ type Options struct {
 	Binary string // QEMU; default qemu-system-x86_64
 	Slice  string // the control group of the VMs; default qemu.slice
 	BootID string // of the node; default the kernel's
-	Kernel string // to probe KVM with; default the newest of /boot
-
-	// KVMCache keeps what the probe of KVM found, for all agents of the machine;
-	// default /run/etcpve/kvm-probe.
-	KVMCache string
 
 	// NoKVM keeps every guest off KVM without probing it.
 	NoKVM bool
@@ -104,7 +99,6 @@ func New(o Options) (*Agent, error) {
 	defaultTo(&o.RunDir, defaultRun)
 	defaultTo(&o.Locks, "/var/lock/qemu-server")
 	defaultTo(&o.Binary, "qemu-system-x86_64")
-	defaultTo(&o.KVMCache, "/run/etcpve/kvm-probe")
 	defaultTo(&o.Slice, cgroup.Slice)
 	if o.BootID == "" {
 		id, err := host.Proc.BootID()
@@ -123,13 +117,11 @@ func New(o Options) (*Agent, error) {
 	}
 	a := &Agent{
 		Options: o,
-		prober: &probe.Prober{
-			Binary: o.Binary, Kernel: o.Kernel, Cache: o.KVMCache, BootID: o.BootID,
-		},
-		events: make(chan string),
-		boot:   o.Boot,
-		guests: map[uint32]*connection{},
-		facts:  map[string]cmdline.Host{},
+		prober:  &probe.Prober{Run: host.System{}, Binary: o.Binary, Cache: kvmBootTest, BootID: o.BootID},
+		events:  make(chan string),
+		boot:    o.Boot,
+		guests:  map[uint32]*connection{},
+		facts:   map[string]cmdline.Host{},
 	}
 	if a.boot == nil {
 		a.boot = &power.Boot{Tree: o.Tree, Node: o.Node, Kind: layout.QEMU, Kinds: []layout.Kind{layout.QEMU}, File: filepath.Join(o.RunDir, "boot-id"), Began: now(), Log: o.Log}
@@ -141,6 +133,9 @@ func New(o Options) (*Agent, error) {
 
 // defaultRun is where PVE's tools look, too.
 const defaultRun = "/run/qemu-server"
+
+// kvmBootTest keeps the result of the probe's boot test. The nodes of a lab share it, as they share KVM.
+const kvmBootTest = "/run/etcpve-kvm/boot-test"
 
 func defaultTo(field *string, value string) {
 	if *field == "" {
@@ -166,7 +161,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	aside.Go(func() { a.boot.Follow(ctx, func(vmid uint32) error { return a.wake(ctx, vmid) }) })
 	aside.Go(func() { a.meter().Run(ctx) })
 	if !a.NoKVM {
-		aside.Go(func() { a.prober.Ask(ctx) }) // takes up to 10 s, for which a first guest should not wait
+		aside.Go(func() { a.prober.Watch(ctx) })
 	}
 	aside.Go(func() { a.keeper.Run(ctx) })
 	err := a.Loop().Run(ctx)
@@ -243,14 +238,16 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 		return reconcile.Report{}
 	}
 	r.Lines = append(r.Lines, reconcile.Line{Key: "guest", Value: o.word()})
+	warnings := o.Record.Warnings
 	if o.alive() {
+		warnings = o.Record.AllWarnings()
 		r.Lines = append(r.Lines, reconcile.Line{Key: "pid", Value: strconv.Itoa(o.Record.Process.PID)},
 			reconcile.Line{Key: "accel", Value: o.Record.Accel}, reconcile.Line{Key: "confinement", Value: confinementOf(o.Record)})
 	}
 	if o.Record.Crash != "" {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "reason", Value: o.Record.Crash})
 	}
-	for _, w := range slices.Concat(d.Problems, o.Problems, o.Record.Warnings) {
+	for _, w := range slices.Concat(d.Problems, o.Problems, warnings) {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: w})
 	}
 	d.Standing.Report(&r, o.alive())

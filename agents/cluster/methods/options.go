@@ -28,6 +28,7 @@ const optionsFile = "datacenter.cfg"
 // the editor.
 func optionKeys() schema.Keys {
 	keys := maps.Clone(definitions.Datacenter)
+	delete(keys, "require-kvm")
 	delete(keys, "restore-power")
 	delete(keys, "trash-days")
 	keys["delete"] = schema.Named("pve-configid-list").Help("Names of the options to delete, separated by commas.")

@@ -32,17 +32,34 @@ func (p Node) Start(ctx context.Context, vmid uint32) error {
 
 // Become writes the power file of a VM and waits until it is as wanted.
 func (p Node) Become(ctx context.Context, vmid uint32, s power.State, limit time.Duration, wanted string) error {
+	before, _, _ := p.Record(vmid) // without one, any process is new
 	since, err := p.Begin(ctx, vmid, s)
 	if err != nil {
 		return err
 	}
-	return p.Await(ctx, vmid, since, limit, func(status string) bool {
+	err = p.Await(ctx, vmid, since, limit, func(status string) bool {
 		if status == "prelaunch" && wanted == "running" { // with "freeze: 1" that is all a start does
 			r, _, err := p.Record(vmid)
 			return err == nil && r.Config.Bool("freeze", false)
 		}
 		return status == wanted
 	})
+	if after, _, _ := p.Record(vmid); err == nil && s == power.Running && after.Process != before.Process {
+		p.LogWarnings(vmid)
+	}
+	return err
+}
+
+// LogWarnings tells the task about the warnings of a VM that it has started.
+// The task's status stays OK, because clients take any other for a failed start.
+func (p Node) LogWarnings(vmid uint32) {
+	r, _, err := p.Record(vmid)
+	if err != nil || p.taskLog == nil {
+		return
+	}
+	for _, warning := range r.AllWarnings() {
+		p.taskLog.Printf("warning: %s", warning)
+	}
 }
 
 // Freeze stops writing in a guest that has an agent, or lets it go on.

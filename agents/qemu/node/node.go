@@ -30,6 +30,8 @@ type Node struct {
 	Catalog storage.Catalog
 	Bitmaps bitmaps.Keeper // of replicated VMs
 	Log     *slog.Logger
+
+	taskLog *task.Log // of the task that this copy works for, or nil
 }
 
 // Waits.
@@ -40,7 +42,7 @@ const (
 
 // Job is a task about one of the VMs.
 func (p Node) Job(vmid uint32, params map[string]string, log *task.Log) job.Job {
-	p.Catalog = p.Catalog.For(vmid)
+	p.Catalog, p.taskLog = p.Catalog.For(vmid), log
 	return job.Job{Files: p.Files, Catalog: p.Catalog, Guest: p, VMID: vmid, Params: params, Log: log}
 }
 

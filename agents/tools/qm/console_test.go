@@ -63,7 +63,7 @@ func newGuest(t *testing.T) Node {
 	must(t, draft.Save(filepath.Join(p.Tree, "nodes/n1/qemu-server/300.conf"), []byte(conf), 0o644))
 	must(t, os.MkdirAll(filepath.Join(p.Tree, ".status"), 0o755))
 	p.beginVMs(t)
-	if got := p.qm(t, "start 300"); got != "0" {
+	if got := p.qm(t, "start 300"); got != "warning: kvm: the VM is emulated, which is very slow: KVM is disabled for this agent\n0" {
 		t.Fatalf("start: %q", got)
 	}
 	return p

@@ -54,6 +54,7 @@ var Datacenter = schema.Keys{
 		"network": named("CIDR").Help("Network for replication traffic, in CIDR notation. The default is the migration network."),
 		"type":    required(preset(oneOf("secure insecure"))).Help("Has no effect: traffic between nodes is always encrypted."),
 	}).Help("Settings for storage replication."),
+	"require-kvm":   boolean().Help("Refuse to start a VM on a node where KVM does not work, unless the VM has kvm: 0. By default, it is emulated with a warning."),
 	"restore-power": boolean().Help("When a node boots, start all guests that were running, not only those with onboot."),
 	"sdn-apply":     oneOf("manual auto").Help("When saved changes of the SDN configuration take effect: manual (the default) waits for the next apply, and auto applies every valid change."),
 	"tag-style": properties(schema.Keys{

@@ -166,7 +166,11 @@ func (d memory) Resume(ctx context.Context, vmid uint32, volume string, on guest
 	if err != nil {
 		return err
 	}
-	return d.Await(ctx, vmid, since, resumeWait, func(status string) bool { return status == "running" })
+	if err := d.Await(ctx, vmid, since, resumeWait, func(status string) bool { return status == "running" }); err != nil {
+		return err
+	}
+	d.LogWarnings(vmid)
+	return nil
 }
 
 // stateOverhead is the room, in bytes, for the state of devices.

@@ -33,12 +33,14 @@ export function GuestSummary({ of: g }: { of: Resource }) {
 	const addresses = useAddresses(g);
 	const reasons = usePlacement(!!g.hastate && may("Sys.Audit"));
 	const status = useStatus(configFile(g), 30);
+	const warnings = (status?.facts ?? []).filter((f) => f.key === "warning").map((f) => ({ reason: f.value }));
+	const notes = [...(status?.pending ?? []), ...warnings];
 	return (
 		<div class="cards">
-			{!!(status?.errors?.length || status?.pending?.length) && (
+			{!!(status?.errors?.length || notes.length) && (
 				<div class="stack across">
-					<Complaints of={status.errors} />
-					<Complaints of={status.pending} mild />
+					<Complaints of={status?.errors} />
+					<Complaints of={notes} mild />
 				</div>
 			)}
 			<section class="card">
