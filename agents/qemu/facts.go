@@ -62,7 +62,7 @@ func (a *Agent) inspect(binary string) (cmdline.Host, error) {
 	}
 	mappings := hardware.Mappings{Tree: a.Tree, Node: a.Node}
 	h := cmdline.Host{
-		Binary: binary, RunDir: a.RunDir, Scratch: a.scratch(), Firmware: firmware.Dir, OnlyLarge: firmware.OnlyLarge(firmware.Dir),
+		Binary: binary, RunDir: a.RunDir, Scratch: a.scratch(), Firmware: a.Firmware, OnlyLarge: firmware.OnlyLarge(a.Firmware),
 		Sealed: a.Sealed, Node: a.Node, Arch: hardware.Arch(), CPUVendor: hardware.CPUVendor(), AddressBits: hardware.AddressBits(), Encryption: hardware.Encryption(), Bridge: bridgeport.New().MTU,
 		Functions: hardware.Functions, USB: mappings.USB, PCI: mappings.PCI, Directory: mappings.Directory,
 	}

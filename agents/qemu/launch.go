@@ -58,7 +58,7 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(a.settle(ctx, d), a.cloud(vmid).note(ctx, d.Config), a.shareAtStart(ctx, vmid, d.Config)); err != nil {
+	if err := errors.Join(a.settle(ctx, d), a.noteLargerStore(ctx, d, command), a.cloud(vmid).note(ctx, d.Config), a.shareAtStart(ctx, vmid, d.Config)); err != nil {
 		return a.failStart(ctx, vmid, action, err)
 	}
 	for _, tap := range command.Taps {
@@ -93,7 +93,7 @@ func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Re
 		return command, "", err
 	}
 	g := a.guestOf(ctx, vmid, from.On(d.Config))
-	g.PCI = devices
+	g.PCI, g.Resumes = devices, from.Waits()
 	command, err = cmdline.Build(g, facts)
 	command.Args = from.Arguments(command.Args)
 	return command, accel, err
@@ -248,7 +248,7 @@ func (a *Agent) overlay(ctx context.Context, o cmdline.Overlay) error {
 // to the command for what is less than was asked for.
 func (a *Agent) surroundings(ctx context.Context, vmid uint32, command *cmdline.Command) error {
 	for _, c := range command.Copies {
-		warning, err := c.From.Fill(ctx, a.system, c.To, a.RunDir)
+		warning, err := c.From.Fill(ctx, a.efiDisk(vmid, c))
 		if err != nil {
 			return &cmdline.KeyError{Key: "efidisk0", Err: err}
 		}

@@ -66,6 +66,7 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 	s, e2 := a.observeProcess(ctx, vmid)
 	s.Request = request
 	s.Problems = append(a.unusableStorages(d), a.appends.Warnings(vmid, a.confPath(vmid), d.Text, d.file)...)
+	s.Problems = append(s.Problems, a.firmwareWarnings(d, s)...)
 	if e1 == nil && e2 == nil {
 		s.Findings = a.Readiness.Check(ctx, d.inputs, s.alive(), s.Record.Config, request.Power)
 	}

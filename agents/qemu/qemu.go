@@ -36,6 +36,7 @@ import (
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cgroup"
+	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/agents/qemu/prepare/probe"
 	"etcpve/cfs/layout"
 )
@@ -64,6 +65,9 @@ type Options struct {
 
 	// Sealed keeps guests from reaching anything outside of them.
 	Sealed bool
+
+	// Firmware is the directory of the UEFI builds; default /usr/share/OVMF.
+	Firmware string
 
 	Boot    *power.Boot           // of all kinds of guest; default that of VMs alone
 	Volumes Volumes               // of the storages
@@ -100,6 +104,7 @@ func New(o Options) (*Agent, error) {
 	defaultTo(&o.Locks, "/var/lock/qemu-server")
 	defaultTo(&o.Binary, "qemu-system-x86_64")
 	defaultTo(&o.Slice, cgroup.Slice)
+	defaultTo(&o.Firmware, firmware.Dir)
 	if o.BootID == "" {
 		id, err := host.Proc.BootID()
 		if err != nil {

@@ -41,6 +41,8 @@ type node struct {
 	quiet             bool // an agent's log is not kept
 
 	volumes func(real Volumes) Volumes // replaces them, if set
+
+	firmware string // replaces the node's, if set
 }
 
 // recorder takes the place of bridges.
@@ -100,7 +102,7 @@ func (n *node) options() Options {
 	}
 	return Options{
 		Tree: n.tree, Node: "n1", RunDir: n.run, Locks: filepath.Join(n.run, "lock"), Slice: n.slice(), NoKVM: true, BootID: "boot-1",
-		Volumes: volumes, Ports: n.ports, Log: slog.New(log),
+		Volumes: volumes, Ports: n.ports, Log: slog.New(log), Firmware: n.firmware,
 	}
 }
 

@@ -79,6 +79,8 @@ type Guest struct {
 	// Volume finds the image behind a volume ID or an absolute path.
 	Volume func(id string) (Volume, error)
 
+	Resumes bool // it goes on from a saved state instead of booting
+
 	// PCI are the devices that the node has reserved for it, by key. Without them, each key gets its first choice.
 	PCI map[string]PCIAssignment
 }
@@ -96,6 +98,8 @@ type Command struct {
 	PCI      []PCIRequest      // to reserve and bind first
 	CPUs     string            // of the node that QEMU may use, as a list; "" for all
 	Warnings []string          // what this QEMU cannot do as configured: "key: reason"
+
+	LargerStore bool // efidisk0 gets efitype=4m, because the node has no other firmware
 
 	Files      confine.Files // all that QEMU has to open
 	Unconfined string        // why Files may not be all; "" if they are
@@ -132,6 +136,7 @@ type PlacedPages struct {
 type Copy struct {
 	From firmware.Template
 	To   Volume
+	ID   string // of To: a volume ID or a path
 }
 
 // An Overlay is a qcow2 image that takes what is written, above a base that

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/backend"
+	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/storage"
 	"etcpve/fixtures/golden"
@@ -236,7 +237,7 @@ func (b *bench) start(config cmdline.Config) (seen []string, err error) {
 
 func (b *bench) prepare(command cmdline.Command) error {
 	for _, c := range command.Copies {
-		if _, err := c.From.Fill(b.Context(), host.System{}, c.To, b.dir); err != nil {
+		if _, err := c.From.Fill(b.Context(), firmware.Disk{Volume: c.To, Run: host.System{}, Scratch: b.dir}); err != nil {
 			return err
 		}
 	}

@@ -15,11 +15,52 @@ func (b *builder) build(o Options) (firmware.Build, error) {
 	c, err := b.confidential()
 	large := o["efitype"] == "4m"
 	if b.host.OnlyLarge && !large && !b.machine.ARM && c.Kind() == "" {
-		return firmware.Build{}, config.Errorf("efidisk0", "this node only has UEFI firmware for 4 MB variable stores, not for 2 MB: give the VM a new EFI disk with efitype=4m")
+		return firmware.ForSavedState(b.host.Firmware), err // a VM that boots has been given efitype=4m
 	}
 	return firmware.Choose(b.host.Firmware, firmware.Guest{
 		ARM: b.machine.ARM, Q35: b.machine.Q35, Large: large, Keys: o.Bool("pre-enrolled-keys", false), Confidential: c.Kind(),
 	}), err
+}
+
+// needsLargerStore reports whether an EFI disk of the 2 MB layout has to be converted before the guest can boot.
+func (b *builder) needsLargerStore(o Options) bool {
+	c, _ := b.confidential() // build reports the error
+	return b.host.OnlyLarge && isVolume(o["file"]) && o["efitype"] != "4m" && !b.machine.ARM && c.Kind() == ""
+}
+
+// whyNoSecureBoot says why the guest's firmware ignores pre-enrolled-keys, or "".
+func (b *builder) whyNoSecureBoot(o Options) string {
+	c, _ := b.confidential() // build reports the error
+	switch {
+	case !o.Bool("pre-enrolled-keys", false) || b.machine.ARM:
+	case c.Kind() != "":
+		return "Secure Boot is off: the firmware for guests with encrypted memory has no keys enrolled"
+	case o["efitype"] != "4m" && (!b.host.OnlyLarge || b.Resumes):
+		return "Secure Boot is off: pre-enrolled-keys needs a new EFI disk with efitype=4m"
+	case !b.machine.Q35:
+		return "Secure Boot needs machine: q35; on i440fx, Debian 13's firmware boots unsigned loaders"
+	}
+	return ""
+}
+
+// FirmwareWarnings says what the next start will do about a guest's EFI disk otherwise than
+// configured. Of the host it needs only Arch, Node and OnlyLarge.
+func FirmwareWarnings(c Config, h Host) []string {
+	b := &builder{config: c, host: h}
+	o, err := c.Options("efidisk0", "file")
+	if err == nil {
+		b.machine, _, err = c.MachineType(c.IsARM(h.Arch), h.Node)
+	}
+	if err != nil || c["bios"] != "ovmf" { // the start reports errors
+		return nil
+	}
+	if b.needsLargerStore(o) {
+		b.warn("efidisk0", "this node has no UEFI firmware for efitype=2m: the next boot converts the EFI disk to efitype=4m, with its boot entries")
+	}
+	if why := b.whyNoSecureBoot(o); why != "" {
+		b.warn("efidisk0", why)
+	}
+	return b.cmd.Warnings
 }
 
 // volatileVars is the ending of the file with the variables of a guest that has
@@ -43,22 +84,32 @@ func (b *builder) firmware() error {
 	if err != nil {
 		return err
 	}
-	if b.host.OnlyLarge && !isVolume(o["file"]) {
+	b.cmd.LargerStore = b.needsLargerStore(o) && !b.Resumes
+	if b.cmd.LargerStore || b.host.OnlyLarge && !isVolume(o["file"]) {
 		o["efitype"] = "4m"
 	}
 	image, err := b.build(o)
 	if err != nil {
 		return err
 	}
+	why := b.whyNoSecureBoot(o)
+	if why != "" {
+		b.warn("efidisk0", why)
+	}
 	if image.Whole != "" {
 		b.allowRead(image.Whole)
 		b.arg("-bios", image.Whole)
 		return nil
 	}
-	template := firmware.Template{Path: image.Vars}
+	template := firmware.Template{Path: image.Vars, SecureBoot: o.Bool("pre-enrolled-keys", false) && why == "", Resumes: b.Resumes}
 	if cert := o["ms-cert"]; o.Bool("pre-enrolled-keys", false) && cert != "2011" {
 		template.MSCert = cert
 	}
+	return b.flash(image, template, o)
+}
+
+// flash adds the two chips, with the firmware's code and with its variables.
+func (b *builder) flash(image firmware.Build, template firmware.Template, o Options) error {
 	if !isVolume(o["file"]) {
 		copied := b.runFile(volatileVars)
 		o["file"], o["format"] = copied, "raw"
@@ -76,12 +127,15 @@ func (b *builder) firmware() error {
 	}
 	store.Format = cmp.Or(o["format"], store.Format)
 	if !b.config.Bool("template", false) {
-		b.cmd.Copies = append(b.cmd.Copies, Copy{From: template, To: store})
+		b.cmd.Copies = append(b.cmd.Copies, Copy{From: template, To: store, ID: o["file"]})
 	}
 	b.has["pflash"] = true
 	b.allowRead(image.Code)
-	b.arg("-blockdev", qdev.JSON(map[string]any{"driver": "raw", "node-name": "pflash0", "read-only": true,
-		"file": map[string]any{"driver": "file", "filename": image.Code}}))
+	code := map[string]any{"driver": "raw", "node-name": "pflash0", "read-only": true, "file": map[string]any{"driver": "file", "filename": image.Code}}
+	if image.CodeSize > 0 {
+		code["size"] = image.CodeSize
+	}
+	b.arg("-blockdev", qdev.JSON(code))
 	b.arg("-blockdev", qdev.JSON(disk))
 	return nil
 }

@@ -3,64 +3,106 @@ package firmware
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
-	"etcpve/agents/kit/confine"
-	"etcpve/agents/kit/host"
-	"etcpve/agents/qemu/machine/blockdev"
+	"etcpve/agents/kit/statefile"
 	"etcpve/agents/qemu/prepare/firmware/mscert"
 	"etcpve/agents/qemu/prepare/firmware/varstore"
 )
 
-// A Runner runs a command of the machine.
-type Runner interface {
-	Run(ctx context.Context, c host.Command) ([]byte, error)
-}
-
 // A Template is what a variable store begins as.
 type Template struct {
-	Path   string
+	Path   string // "" if the node has none
 	MSCert string // which of Microsoft's certificates it shall have, as "ms-cert" says; "" for those it has
+
+	SecureBoot bool // the guest's file asks for it
+	Resumes    bool // a saved state has the variables, and a QEMU on another node may have the disk open
 }
 
-// Fill makes a variable store from its template where it holds nothing but
-// zeros, as a volume that was just allocated does, or is a file that is not
-// there. One that the firmware has written to is left alone. Dir is for what
-// has to be looked at in another form. The warning says what the store lacks.
-func (t Template) Fill(ctx context.Context, run Runner, store blockdev.Volume, dir string) (warning string, err error) {
-	if store.Format == "raw" && store.Protocol == nil {
-		return t.fillRaw(store)
+// Fill makes a variable store from its template where it holds nothing but zeros, as a volume that
+// was just allocated does, or is a file that is not there. One in the 2 MB layout is converted for a
+// template of 4 MB. Any other is left alone. The warning says what was converted, or what the store lacks.
+func (t Template) Fill(ctx context.Context, d Disk) (warning string, err error) {
+	if t.Path == "" {
+		return "", nil
 	}
-	work, err := os.MkdirTemp(dir, "variables-") // other VMs start at the same time
+	template, err := os.Stat(t.Path)
 	if err != nil {
 		return "", err
 	}
-	defer os.RemoveAll(work)
-	image, seen := store.Filename(), filepath.Join(work, "seen")
-	files := store.Files().With(confine.Files{Write: []string{work}})
-	if _, err := run.Run(ctx, host.Command{Argv: []string{"qemu-img", "convert", "-q", "-f", store.Format, "-O", "raw", image, seen}, Confine: files}); err != nil {
+	now, err := d.read(ctx, max(template.Size(), large))
+	if err != nil {
 		return "", err
 	}
-	now, err := os.ReadFile(seen)
-	if err != nil || !blank(now) {
+	switch size := varstore.SizeOf(now); {
+	case blank(now[:min(int64(len(now)), template.Size())]):
+		content, warning, err := t.content()
+		if err != nil {
+			return "", err
+		}
+		return warning, d.write(ctx, len(now), content)
+	case t.Resumes:
+	case size == small && template.Size() == large:
+		return t.convert(ctx, d, now)
+	case size == large && template.Size() == small:
+		return "", errors.New("the EFI disk has the 4 MB layout, which the 2 MB firmware would erase: add efitype=4m")
+	}
+	return t.checkSecureBoot(now), nil
+}
+
+// convert gives a store of the 2 MB layout that of the template, after it has saved a copy.
+func (t Template) convert(ctx context.Context, d Disk, old []byte) (warning string, err error) {
+	template, err := os.ReadFile(t.Path)
+	if err != nil {
 		return "", err
 	}
-	content, warning, err := t.content()
+	stages, err := varstore.Enlarge(old, template)
+	if err != nil {
+		return "", fmt.Errorf("cannot convert the EFI disk to efitype=4m: %w", err)
+	}
+	sum := sha256.Sum256(old[:small])
+	original := fmt.Sprintf("%s-%x.fd", d.Original, sum[:4])
+	if err = os.MkdirAll(filepath.Dir(original), 0o700); err == nil {
+		err = statefile.Write(original, old[:small], 0o600)
+	}
+	now := old
+	for _, stage := range stages {
+		if err == nil {
+			now, err = stage, d.write(ctx, len(now), stage)
+		}
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot convert the EFI disk to efitype=4m: %w", err)
+	}
+	warning = "the EFI disk was converted to efitype=4m with all its variables; the original is kept in " + original + " on this node"
+	if off := t.checkSecureBoot(now); off != "" {
+		warning += "; " + off
+	}
+	return warning, nil
+}
+
+// checkSecureBoot says why the variables switch off the Secure Boot that the guest's file asks for.
+func (t Template) checkSecureBoot(image []byte) (warning string) {
+	if !t.SecureBoot {
+		return ""
+	}
+	s, err := varstore.Open(image)
+	if err != nil {
+		return "Secure Boot may be off: " + err.Error()
+	}
+	key, _ := s.Get(varstore.Global, "PK") // Open has read all variables
+	enabled, _ := s.Get(varstore.SecureBootSetting, "SecureBootEnable")
 	switch {
-	case err != nil:
-		return "", err
-	case len(now) < len(content):
-		return "", fmt.Errorf("a volume of %d bytes is too small for %s, which needs %d bytes", len(now), t.Path, len(content))
+	case len(key) == 0:
+		return "Secure Boot is off, because the EFI disk has no keys: pre-enrolled-keys applies only to a new disk"
+	case bytes.Equal(enabled, []byte{0}):
+		return "Secure Boot is switched off in the firmware's setup menu"
 	}
-	if err := os.WriteFile(seen, content, 0o600); err != nil {
-		return "", err
-	}
-	_, err = run.Run(ctx, host.Command{Argv: []string{"qemu-img", "convert", "-q", "-n", "-f", "raw", "-O", store.Format, seen, image}, Confine: files})
-	return warning, err
+	return ""
 }
 
 // content is the template with the certificates that are wanted.
@@ -84,52 +126,6 @@ func (t Template) content() (content []byte, warning string, err error) {
 	}
 	copy(content, s.Image())
 	return content, warning, nil
-}
-
-func (t Template) fillRaw(store blockdev.Volume) (warning string, err error) {
-	template, err := os.Stat(t.Path)
-	if err != nil {
-		return "", err
-	}
-	f, err := os.OpenFile(store.Path, os.O_RDWR, 0)
-	if errors.Is(err, os.ErrNotExist) && !store.Device {
-		content, warning, err := t.content()
-		if err != nil {
-			return "", err
-		}
-		return warning, writeNew(store.Path, content)
-	}
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	now := make([]byte, template.Size())
-	n, err := io.ReadFull(f, now)
-	switch {
-	case err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):
-		return "", err
-	case !blank(now[:n]):
-		return "", nil
-	case n < len(now) && store.Device:
-		return "", fmt.Errorf("%s has %d bytes, but the UEFI variables need %d", store.Path, n, len(now))
-	}
-	content, warning, err := t.content()
-	if err != nil {
-		return "", err
-	}
-	if _, err := f.WriteAt(content, 0); err != nil {
-		return "", err
-	}
-	return warning, errors.Join(f.Sync(), f.Close())
-}
-
-// writeNew leaves either the whole file or none.
-func writeNew(path string, content []byte) error {
-	tmp := path + ".new"
-	if err := os.WriteFile(tmp, content, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
 }
 
 func blank(content []byte) bool { return len(bytes.Trim(content, "\x00")) == 0 }

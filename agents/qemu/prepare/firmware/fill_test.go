@@ -2,13 +2,16 @@ package firmware
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/blockdev"
+	"etcpve/agents/qemu/prepare/firmware/varstore"
 )
 
 func TestFillTakesTheTemplateOnlyForABlankStore(t *testing.T) {
@@ -47,7 +50,7 @@ func TestFillTakesTheTemplateOnlyForABlankStore(t *testing.T) {
 	}
 	fill := func(v blockdev.Volume) {
 		t.Helper()
-		if warning, err := (Template{Path: template}).Fill(t.Context(), host.System{}, v, dir); err != nil || warning != "" {
+		if warning, err := (Template{Path: template}).Fill(t.Context(), Disk{Volume: v, Run: host.System{}, Scratch: dir}); err != nil || warning != "" {
 			t.Fatal(warning, err)
 		}
 	}
@@ -99,7 +102,7 @@ func TestNewStoreHasTheCertificatesAskedFor(t *testing.T) {
 			if out, err := exec.Command("qemu-img", "create", "-q", "-f", format, v.Path, "528K").CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
-			warning, err := Template{Path: "/usr/share/OVMF/" + c.template, MSCert: c.cert}.Fill(t.Context(), host.System{}, v, dir)
+			warning, err := Template{Path: "/usr/share/OVMF/" + c.template, MSCert: c.cert}.Fill(t.Context(), Disk{Volume: v, Run: host.System{}, Scratch: dir})
 			if err != nil || (warning != "") != c.warns {
 				t.Errorf("%+v: warning %q, %v", c, warning, err)
 			}
@@ -108,5 +111,58 @@ func TestNewStoreHasTheCertificatesAskedFor(t *testing.T) {
 				t.Errorf("%+v: the certificate is there: %v; %v", c, !c.has, err)
 			}
 		}
+	}
+}
+
+func TestAUsedStoreIsConvertedOrChecked(t *testing.T) {
+	for _, c := range []struct {
+		disk, template string
+		resumes        bool
+		want           string // in the warning or error
+		size           int
+	}{
+		{disk: "OVMF_VARS.ms.fd", template: "OVMF_VARS_4M.fd", want: "on this node<nil>", size: large},
+		{disk: "OVMF_VARS.fd", template: "OVMF_VARS_4M.ms.fd", want: "on this node; Secure Boot is off, because the EFI disk has no keys", size: large},
+		{disk: "OVMF_VARS.ms.fd", template: "OVMF_VARS_4M.fd", resumes: true, want: "said <nil>", size: small},
+		{disk: "OVMF_VARS_4M.ms.fd", template: "OVMF_VARS_4M.ms.fd", want: "said <nil>", size: large},
+		{disk: "OVMF_VARS_4M.ms.fd", template: "OVMF_VARS.fd", want: "the 2 MB firmware would erase: add efitype=4m", size: large},
+	} {
+		dir := t.TempDir()
+		before, err := os.ReadFile(filepath.Join(Dir, c.disk))
+		if _, missing := os.Stat(filepath.Join(Dir, c.template)); err != nil || missing != nil {
+			t.Skip(err, missing)
+		}
+		d := Disk{Volume: blockdev.Volume{Path: filepath.Join(dir, "disk"), Format: "raw"}, Original: filepath.Join(dir, "kept/100")}
+		if err := os.WriteFile(d.Path, before, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		warning, err := Template{Path: filepath.Join(Dir, c.template), SecureBoot: true, Resumes: c.resumes}.Fill(t.Context(), d)
+		after, _ := os.ReadFile(d.Path)
+		if got := fmt.Sprintf("said %s%v", warning, err); !strings.Contains(got, c.want) || len(after) != c.size {
+			t.Errorf("%+v: %s, and the disk has %d bytes", c, got, len(after))
+		}
+		if kept, _ := filepath.Glob(d.Original + "-*.fd"); len(kept) > 0 {
+			after, _ = os.ReadFile(kept[0])
+		}
+		if !bytes.Equal(after, before) {
+			t.Errorf("%+v: the original is lost", c)
+		}
+	}
+}
+
+func TestSecureBootThatTheGuestSwitchedOffIsAWarning(t *testing.T) {
+	image, err := os.ReadFile(filepath.Join(Dir, "OVMF_VARS_4M.ms.fd"))
+	if err != nil {
+		t.Skip(err)
+	}
+	s, err := varstore.Open(image)
+	if err == nil {
+		err = s.Set(varstore.SecureBootSetting, "SecureBootEnable", []byte{0})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := (Template{SecureBoot: true}).checkSecureBoot(s.Image()), "Secure Boot is switched off in the firmware's setup menu"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

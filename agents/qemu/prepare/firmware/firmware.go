@@ -1,5 +1,6 @@
 // Package firmware selects the UEFI firmware build for a guest from those that Debian ships, and
-// creates its variable store. It leaves a store alone once a guest has written to it.
+// creates its variable store. A store that a guest has written to keeps its variables, also when it
+// is converted from the 2 MB layout.
 package firmware
 
 import (
@@ -26,6 +27,15 @@ const (
 	arm   = 64 << 20
 )
 
+// smallCode is the size in bytes of the code in the builds of 2 MB.
+const smallCode = 2<<20 - small
+
+// ForSavedState returns the build for a guest with variables of 2 MB that resumes on a node without
+// such firmware. A saved state contains both flash chips, so only their sizes have to be right.
+func ForSavedState(dir string) Build {
+	return Build{Code: filepath.Join(dir, "OVMF_CODE_4M.fd"), CodeSize: smallCode, Size: small}
+}
+
 // A Guest is what the choice depends on.
 type Guest struct {
 	ARM, Q35     bool
@@ -39,16 +49,17 @@ type Guest struct {
 type Build struct {
 	Code, Vars string
 	Size       int // of the variables, in bytes
+	CodeSize   int // of the part of Code that is used, in bytes; 0 for all
 	Whole      string
 }
 
-// either returns the file of Proxmox VE's firmware, where somebody has installed that,
-// or else the one of Debian's package ovmf.
-func either(proxmox, debian string) string {
-	if _, err := os.Stat(proxmox); err == nil {
-		return proxmox
+// either returns the better file, such as that of Proxmox VE's firmware, where it is installed, or
+// else the one that every release of Debian has.
+func either(better, usual string) string {
+	if _, err := os.Stat(better); err == nil {
+		return better
 	}
-	return debian
+	return usual
 }
 
 // Choose returns the build for a guest, in the directory of OVMF or the one
@@ -60,7 +71,11 @@ func Choose(dir string, g Guest) Build {
 	case g.ARM:
 		aavmf := filepath.Join(filepath.Dir(dir), "AAVMF")
 		vars := map[bool]string{true: "AAVMF_VARS.ms.fd", false: "AAVMF_VARS.fd"}[g.Keys]
-		return Build{Code: filepath.Join(aavmf, "AAVMF_CODE.fd"), Vars: filepath.Join(aavmf, vars), Size: arm}
+		code := filepath.Join(aavmf, "AAVMF_CODE.fd")
+		if g.Keys {
+			code = either(filepath.Join(aavmf, "AAVMF_CODE.secboot.fd"), code)
+		}
+		return Build{Code: code, Vars: filepath.Join(aavmf, vars), Size: arm}
 	case g.Confidential == "snp":
 		return Build{Whole: either(at("OVMF_SEV_4M.fd"), at("../ovmf/OVMF.amdsev.fd"))}
 	case g.Confidential == "tdx":
@@ -70,10 +85,13 @@ func Choose(dir string, g Guest) Build {
 			Vars: either(at("OVMF_SEV_VARS_4M.fd"), at("OVMF_VARS_4M.fd")), Size: large}
 	case !g.Large:
 		return Build{Code: at("OVMF_CODE.fd"), Vars: at("OVMF_VARS.fd"), Size: small}
-	case g.Keys && g.Q35:
-		return Build{Code: at("OVMF_CODE_4M.secboot.fd"), Vars: at("OVMF_VARS_4M.ms.fd"), Size: large}
-	case g.Keys:
-		return Build{Code: at("OVMF_CODE_4M.fd"), Vars: at("OVMF_VARS_4M.ms.fd"), Size: large}
 	}
-	return Build{Code: at("OVMF_CODE_4M.fd"), Vars: at("OVMF_VARS_4M.fd"), Size: large}
+	b := Build{Code: at("OVMF_CODE_4M.fd"), Vars: at("OVMF_VARS_4M.fd"), Size: large}
+	if g.Q35 { // also without keys: the guest may enroll its own, and Windows 11 needs the capability
+		b.Code = at("OVMF_CODE_4M.secboot.fd")
+	}
+	if g.Keys {
+		b.Vars = at("OVMF_VARS_4M.ms.fd")
+	}
+	return b
 }

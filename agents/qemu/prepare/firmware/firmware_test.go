@@ -15,6 +15,7 @@ func TestBuilds(t *testing.T) {
 		{Guest{Large: true}, Build{Code: "/s/OVMF/OVMF_CODE_4M.fd", Vars: "/s/OVMF/OVMF_VARS_4M.fd", Size: 540672}},
 		{Guest{Large: true, Keys: true}, Build{Code: "/s/OVMF/OVMF_CODE_4M.fd", Vars: "/s/OVMF/OVMF_VARS_4M.ms.fd", Size: 540672}},
 		{Guest{Large: true, Keys: true, Q35: true}, Build{Code: "/s/OVMF/OVMF_CODE_4M.secboot.fd", Vars: "/s/OVMF/OVMF_VARS_4M.ms.fd", Size: 540672}},
+		{Guest{Large: true, Q35: true}, Build{Code: "/s/OVMF/OVMF_CODE_4M.secboot.fd", Vars: "/s/OVMF/OVMF_VARS_4M.fd", Size: 540672}},
 		{Guest{ARM: true, Keys: true}, Build{Code: "/s/AAVMF/AAVMF_CODE.fd", Vars: "/s/AAVMF/AAVMF_VARS.ms.fd", Size: 67108864}},
 		{Guest{Confidential: "es", Large: true}, Build{Code: "/s/OVMF/OVMF_CODE_4M.fd", Vars: "/s/OVMF/OVMF_VARS_4M.fd", Size: 540672}},
 		{Guest{Confidential: "snp"}, Build{Whole: "/s/ovmf/OVMF.amdsev.fd"}},

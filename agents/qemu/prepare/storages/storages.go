@@ -63,6 +63,11 @@ func (r Resolver) Resolve(ctx context.Context, id string) (blockdev.Volume, erro
 	return withDependencies(v, b), nil
 }
 
+// Grow enlarges a volume of a VM.
+func (r Resolver) Grow(ctx context.Context, vmid uint32, id string, bytes int64) error {
+	return r.For(vmid).Resize(ctx, id, bytes)
+}
+
 func withDependencies(v blockdev.Volume, b storage.Blockdev) blockdev.Volume {
 	if b.Path != "" {
 		b.Node = nil // the volume has that file as its Path

@@ -16,6 +16,8 @@ import (
 const (
 	Global   = "\x61\xdf\xe4\x8b\xca\x93\xd2\x11\xaa\x0d\x00\xe0\x98\x03\x2b\x8c" // 8be4df61-93ca-11d2-aa0d-00e098032b8c
 	Security = "\xcb\xb2\x19\xd7\x3a\x3d\x96\x45\xa3\xbc\xda\xd0\x0e\x67\x65\x6f" // d719b2cb-3d3a-4596-a3bc-dad00e67656f
+
+	SecureBootSetting = "\xc7\x0b\xa3\xf0\x08\xaf\x56\x45\x99\xc4\x00\x10\x09\xc9\x3a\x44" // f0a30bc7-af08-4556-99c4-001009c93a44
 )
 
 // A firmware volume begins with its header, which the store of variables follows.
@@ -58,14 +60,26 @@ type Store struct {
 	writes  []Write // that are due before that
 }
 
+// SizeOf returns the size in bytes that the store at the start of an image says it has, or 0 if
+// the image begins with no store.
+func SizeOf(image []byte) int {
+	if len(image) < smallestVolume || string(image[offsetKind:offsetKind+16]) != volumeKind || string(image[offsetMark:offsetMark+4]) != volumeMark {
+		return 0
+	}
+	if length := binary.LittleEndian.Uint64(image[offsetLength:]); length <= MaxSize {
+		return int(length)
+	}
+	return 0
+}
+
 // Open reads a store from the start of an image.
 func Open(image []byte) (*Store, error) {
-	if len(image) < smallestVolume || string(image[offsetKind:offsetKind+16]) != volumeKind || string(image[offsetMark:offsetMark+4]) != volumeMark {
+	length := SizeOf(image)
+	if length == 0 {
 		return nil, errLayout
 	}
-	length := binary.LittleEndian.Uint64(image[offsetLength:])
 	header := int(binary.LittleEndian.Uint16(image[offsetHeader:]))
-	if length > uint64(len(image)) || length > MaxSize || header+storeHeader > int(length) {
+	if length > len(image) || header+storeHeader > length {
 		return nil, errLayout
 	}
 	s := &Store{image: bytes.Clone(image[:length]), begin: align(header + storeHeader), block: int(binary.LittleEndian.Uint32(image[offsetBlockSize:]))}
