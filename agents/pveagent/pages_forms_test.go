@@ -124,7 +124,9 @@ func (v *visitor) returnsToFailedForm() {
 
 // showsWhatItSends finds the devices that Windows needs in the form, and then in the file.
 func (v *visitor) showsWhatItSends() {
-	v.does("Create VM", "vmid=120", "?Bridge", "net0.tag=30", "scsi0:size=0.01", "ostype=win11")
+	v.does("Create VM", "vmid=120", "?Bridge", "net0.tag=30", "scsi0:size=0.01", "bios=ovmf")
+	v.until(`all('[name="machine.type"]')[0].value === "q35"`) // Secure Boot needs it
+	v.does("bios=seabios", "ostype=win11")
 	v.until(`all("[name=bios]")[0].value === "ovmf" && all('[name="sata0:bus"]').length`)
 	v.does("bios=seabios", "tpm=0", "Create", ".")
 	const file = "nodes/n1/qemu-server/120.conf"

@@ -158,7 +158,9 @@ function VM(editor: Editor) {
 	const storage = get(`${disks[0]}.file`).split(":")[0] || firstStorage("qemu", node);
 	const hasDrivers = isCD(values.ide0);
 	useLayoutEffect(() => void (source === "iso" && set({ ide2: emptyDrive, ...(hasDrivers && { ide0: "" }) })), [node]);
-	const firmware = (bios: string) => set({ bios, efidisk0: bios === "ovmf" && storage ? values.efidisk0 || efiDisk(storage) : "" });
+	// The firmware enforces Secure Boot only on q35.
+	const firmware = (bios: string) =>
+		set({ bios, efidisk0: bios === "ovmf" && storage ? values.efidisk0 || efiDisk(storage) : "", ...(bios === "ovmf" && !values.machine && { machine: "q35" }) });
 	// From version 11 on, Windows insists on UEFI and a TPM.
 	const system = (ostype: string) => {
 		const needsUEFI = ostype === "win11";
