@@ -83,7 +83,7 @@ func (g guests) Start(sid string) error {
 		return err
 	}
 	var said report
-	err = g.await(power.StartTimeout, func() bool {
+	err = g.await(power.StartTimeoutOf(g.files.Root, at), func() bool {
 		said = g.report(at)
 		// Reports have milliseconds; one of an earlier try speaks of another start.
 		return said.failed && said.time.After(asked) || said.guest == "running" && g.Running(sid)

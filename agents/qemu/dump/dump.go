@@ -233,7 +233,7 @@ func (w *work) restart(ctx context.Context) error {
 		return err
 	}
 	w.Log.Printf("starting guest")
-	return w.power().Become(ctx, state.Paused, state.StartTimeout, "prelaunch")
+	return w.power().Become(ctx, state.Paused, w.power().VM.StartTimeout(w.VMID), "prelaunch")
 }
 
 // power switches the VM in spite of the backup's lock.
@@ -258,7 +258,7 @@ func (w *work) resume(ctx context.Context) (err error) {
 		}
 	case stopped:
 		w.Log.Printf("resuming guest")
-		err = w.power().Become(ctx, state.Running, state.StartTimeout, "running")
+		err = w.power().Become(ctx, state.Running, w.power().VM.StartTimeout(w.VMID), "running")
 	default:
 		return nil
 	}

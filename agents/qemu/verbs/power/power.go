@@ -71,7 +71,7 @@ func (j Work) Start(ctx context.Context) (failure error) {
 		// A start that failed is no rule for the next one.
 		defer func() { failure = errors.Join(failure, j.VM.ForgetResume(j.VMID)) }()
 	}
-	if err := j.Become(ctx, power.Running, j.Seconds("timeout", power.StartTimeout), "running"); err != nil {
+	if err := j.Become(ctx, power.Running, j.Seconds("timeout", j.VM.StartTimeout(j.VMID)), "running"); err != nil {
 		return fmt.Errorf("start failed: %w", err)
 	}
 	return nil
@@ -139,7 +139,7 @@ func (j Work) shutDownHere(ctx context.Context) error {
 		return err
 	}
 	timeout := j.Seconds("timeout", power.DownTime(c.Main.Get("startup")))
-	err = j.skippingLock(timeout+power.StartTimeout, func() error { return j.ShutDown(ctx, j.VM, timeout, j.Bool("forceStop")) })
+	err = j.skippingLock(timeout+j.VM.StartTimeout(j.VMID), func() error { return j.ShutDown(ctx, j.VM, timeout, j.Bool("forceStop")) })
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (j Work) Reboot(ctx context.Context) error {
 	if err := j.Shutdown(ctx); err != nil {
 		return err
 	}
-	return j.Become(ctx, power.Running, power.StartTimeout, "running")
+	return j.Become(ctx, power.Running, j.VM.StartTimeout(j.VMID), "running")
 }
 
 func (j Work) Reset(ctx context.Context) error {
@@ -192,7 +192,7 @@ func (j Work) Resume(ctx context.Context) error {
 		return err
 	}
 	if !running && c.Main.Get("lock") == "suspended" {
-		return j.Become(ctx, power.Running, power.StartTimeout, "running")
+		return j.Become(ctx, power.Running, j.VM.StartTimeout(j.VMID), "running")
 	}
 	if _, err := j.Live(ctx); err != nil {
 		return err
@@ -200,7 +200,7 @@ func (j Work) Resume(ctx context.Context) error {
 	if status, err := j.VM.Status(ctx, j.VMID); err != nil || status == ioError || status == "prelaunch" && !c.Main.Has("lock") {
 		return errors.Join(err, j.retry(ctx))
 	}
-	return j.Become(ctx, power.Running, power.StartTimeout, "running")
+	return j.Become(ctx, power.Running, j.VM.StartTimeout(j.VMID), "running")
 }
 
 // leave ends what still runs here of a VM that another node has.
