@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -99,11 +100,17 @@ func (a Action) changesDisks() bool {
 }
 
 func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {
-	if r, _, err := a.records().Load(vmid); err == nil && r.Stopping.IsZero() {
+	r, _, err := a.records().Load(vmid)
+	isFirst := err == nil && r.Stopping.IsZero()
+	if isFirst {
 		a.told(ctx, vmid, r.Config, guestkit.PreStop)
 	}
-	if err := a.command(ctx, vmid, "system_powerdown", nil, nil); err != nil {
-		return err
+	// Desktops may ignore the power button or go to sleep. It is pressed if the guest agent is absent or was asked in vain.
+	asked := agentchannel.Enabled(r.Config["agent"]) && a.askGuestAgent(ctx, vmid, "guest-shutdown") == nil
+	if !asked || !isFirst {
+		if err := a.command(ctx, vmid, "system_powerdown", nil, nil); err != nil {
+			return err
+		}
 	}
 	return a.records().Update(vmid, func(r *record.Record) {
 		r.Pressed = now()
@@ -111,6 +118,10 @@ func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {
 			r.Stopping = r.Pressed
 		}
 	})
+}
+
+func (a *Agent) askGuestAgent(ctx context.Context, vmid uint32, command string) error {
+	return agentchannel.Request(ctx, cmdline.RunFile(a.RunDir, vmid, "qga"), command)
 }
 
 // runOn cancels a shutdown whose task has died.
@@ -169,8 +180,14 @@ func (a *Agent) resume(ctx context.Context, vmid uint32, action Action) error {
 	if err := a.command(ctx, vmid, "cont", nil, nil); err != nil {
 		return err
 	}
-	if err := a.records().Update(vmid, func(r *record.Record) { r.Begun = true }); err != nil {
+	trim := false
+	if err := a.records().Update(vmid, func(r *record.Record) { trim, r.Trim, r.Begun = r.Trim, false, true }); err != nil {
 		return err
+	}
+	if trim {
+		if err := a.askGuestAgent(ctx, vmid, "guest-fstrim"); err != nil {
+			a.Log.Warn("cannot trim the disks that a migration has copied", "vmid", vmid, "err", err)
+		}
 	}
 	return a.started(ctx, vmid)
 }

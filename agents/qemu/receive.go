@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -20,6 +21,8 @@ type Arrival struct {
 	Config cmdline.Config    // in effect there, with the volumes it has here
 	On     guestkit.Hardware // what its state needs
 	Accel  string            // kvm or tcg, which have to be the same
+
+	CopiesDisks bool `json:"-"` // some of its disks are mirrored to this node
 }
 
 // Receive starts a QEMU that waits for the state of a VM. The VM has no
@@ -59,7 +62,8 @@ func (a *Agent) Receive(ctx context.Context, v Arrival) error {
 			return a.at(d, a.failStart(ctx, v.VMID, action, &cmdline.KeyError{Key: tap.Key, Err: err}))
 		}
 	}
-	return errors.Join(a.shareAtStart(ctx, v.VMID, v.Config), a.records().Update(v.VMID, func(r *record.Record) { r.Hooked = true }))
+	trim := v.CopiesDisks && agentchannel.TrimsCopies(v.Config["agent"])
+	return errors.Join(a.shareAtStart(ctx, v.VMID, v.Config), a.records().Update(v.VMID, func(r *record.Record) { r.Hooked, r.Trim = true, trim }))
 }
 
 // Discard ends a QEMU in which no guest runs: the source of a finished migration, or the target of a failed one.

@@ -23,7 +23,7 @@ func (a arrivals) Start(ctx context.Context, j job.Job, q move.Request) error {
 	if err := json.Unmarshal(q.Arrival, &v); err != nil {
 		return fmt.Errorf("the source node has sent invalid parameters for the incoming VM: %w", err)
 	}
-	v.VMID = j.VMID
+	v.VMID, v.CopiesDisks = j.VMID, len(q.Disks) > 0
 	if err := a.Receive(ctx, v); err != nil {
 		return err
 	}

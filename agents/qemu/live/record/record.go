@@ -44,6 +44,7 @@ type Record struct {
 	Confinement string `json:"confinement,omitempty"` // what restricts QEMU, or why nothing does
 
 	Conntrack bool `json:"conntrack,omitempty"` // a live migration takes its tracked connections along
+	Trim      bool `json:"trim,omitempty"`      // a live migration has copied its disks, which the guest is to trim once it runs
 }
 
 // A Dir is the run directory of a node's VMs.

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/blockdev"
@@ -149,10 +150,25 @@ func (j Disks) Pivot(ctx context.Context, key string) error {
 		return err
 	}
 	// What an earlier task has put under the drive stays open until it is removed.
-	return j.VM.QMP(ctx, j.VMID, func(m *monitor.Monitor) error {
+	err = j.VM.QMP(ctx, j.VMID, func(m *monitor.Monitor) error {
 		_, err := apply.Machine{QMP: m.Run}.ClearNodes(ctx, key)
 		return err
 	})
+	if err == nil {
+		j.trim(ctx)
+	}
+	return err
+}
+
+// trim has the guest discard its unused blocks after a copy, if fstrim_cloned_disks asks for that.
+func (j Disks) trim(ctx context.Context) {
+	if r, _, err := j.VM.Record(j.VMID); err != nil || !agentchannel.TrimsCopies(r.Config["agent"]) {
+		return
+	}
+	j.Log.Printf("asking the guest agent to run fstrim")
+	if err := agentchannel.Request(ctx, cmdline.RunFile(j.VM.RunDir, j.VMID, "qga"), "guest-fstrim"); err != nil {
+		j.Log.Printf("fstrim was skipped: %s", err)
+	}
 }
 
 // conclude ends a mirror by a command that has the job's name in an argument.
