@@ -141,7 +141,7 @@ func TestEverythingStarts(t *testing.T) {
 
 // elsewhere are the keys that a command line does not show, with who heeds them.
 var elsewhere = map[string]string{
-	"allow-ksm": "nobody: QEMU 7.2 merges what the kernel lets it", "autostart": "nobody: without effect for long", "balloon": "hotplug, after the start",
+	"allow-ksm": "TestBuild", "autostart": "nobody: without effect for long", "balloon": "hotplug, after the start",
 	"bootdisk": "the legacy boot order", "cdrom": "an alias of ide2", "cicustom": "cloud-init", "cipassword": "cloud-init", "citype": "cloud-init", "ciupgrade": "cloud-init",
 	"ciuser": "cloud-init", "cpulimit": "cgroup", "cpuunits": "cgroup", "description": "people", "freeze": "the start", "hookscript": "the start",
 	"hotplug": "hotplug", "ipconfig[n]": "cloud-init", "keephugepages": "pages", "lock": "tasks", "migrate_downtime": "migration", "migrate_speed": "migration",
