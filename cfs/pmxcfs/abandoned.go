@@ -8,10 +8,10 @@ import (
 	"etcpve/cfs/status"
 )
 
-// agentsPoll is how often the agents that report on shared files are looked for.
+// agentsPoll is how often the processes of the agents are looked for.
 const agentsPoll = 2 * time.Second
 
-// watchAgents makes this node's status of a shared file unknown when the agent that has reported it
+// watchAgents makes this node's status of a file unknown when the agent that has reported it
 // has ended, until ctx ends. An agent that was killed cannot say so itself.
 func (d *daemon) watchAgents(ctx context.Context) {
 	tick := time.NewTicker(agentsPoll)
@@ -22,9 +22,10 @@ func (d *daemon) watchAgents(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
+		processes := report.Processes{}
 		for _, v := range d.status.Own(status.Document) {
-			if report.IsAbandoned(v.Data) {
-				d.status.Replace(v, report.Stopped())
+			if processes.IsAbandoned(v.Data) {
+				d.status.Replace(v, report.Stopped(v.Data))
 			}
 		}
 	}

@@ -148,14 +148,15 @@ func (s *Store) Own(kind Kind) (own []Value) {
 	return own
 }
 
-// Replace gives a value of this node other data, unless it was set again meanwhile.
+// Replace gives a value of this node other data, unless it was set again meanwhile. It keeps its time,
+// so that it does not hide what another node has said since.
 func (s *Store) Replace(old Value, data []byte) {
 	s.mu.Lock()
 	v, _ := s.get(old.topic(), s.node)
 	unchanged := v.Counter == old.Counter
 	if unchanged {
 		s.counter++
-		v.Data, v.Counter, v.Time = data, s.counter, s.now().Unix()
+		v.Data, v.Counter = data, s.counter
 		s.put(v)
 	}
 	s.mu.Unlock()

@@ -52,8 +52,14 @@ func (l *Loop) PlanFiles(ctx context.Context, files map[string][]byte) ([]KeyPla
 		slots <- struct{}{}
 		all.Go(func() {
 			defer func() { <-slots }()
-			if len(files) == 0 || slices.Contains(named, key) || l.runner.isChangedBy(key, files) {
-				plans[i] = l.runner.preview(ctx, key, files)
+			err := Recover(l.Log.With("agent", l.Name, "key", key), func() error {
+				if len(files) == 0 || slices.Contains(named, key) || l.runner.isChangedBy(key, files) {
+					plans[i] = l.runner.preview(ctx, key, files)
+				}
+				return nil
+			})
+			if err != nil {
+				plans[i] = KeyPlan{Key: key, Unknown: err.Error()}
 			}
 		})
 	}

@@ -16,6 +16,9 @@ const (
 	maxBackoff = 2 * time.Minute
 )
 
+// defaultParallel is how many keys an agent works on at the same time, not counting overdue ones.
+const defaultParallel = 8
+
 // A queue runs keys: one worker per key, at most so many at the same time.
 // Adding a key that waits or runs already makes for one more run, not for one
 // per add.
@@ -25,6 +28,9 @@ type queue struct {
 	slots  chan struct{}
 	log    *slog.Logger
 	wg     sync.WaitGroup
+	woken  chan string // keys of Wakers
+
+	keepsWorkers bool // see Options.Parallel
 
 	mu      sync.Mutex // guards workers and the failures of each
 	workers map[string]*worker
@@ -40,9 +46,12 @@ func newQueue(o Options, run func(context.Context, string) (time.Duration, error
 	return &queue{
 		run:     run,
 		settle:  o.Settle,
-		slots:   make(chan struct{}, o.Parallel),
+		slots:   make(chan struct{}, orDefault(o.Parallel, defaultParallel)),
+		woken:   make(chan string),
 		log:     o.Log.With("agent", o.Name),
 		workers: map[string]*worker{},
+
+		keepsWorkers: o.Parallel > 0,
 	}
 }
 
@@ -86,8 +95,7 @@ func (q *queue) work(ctx context.Context, key string, w *worker) {
 		case <-ctx.Done():
 			return
 		}
-		again, err := q.run(ctx, key)
-		<-q.slots
+		again, err := q.runInSlot(ctx, key)
 		if ctx.Err() != nil {
 			return
 		}
@@ -96,6 +104,17 @@ func (q *queue) work(ctx context.Context, key string, w *worker) {
 			return
 		}
 	}
+}
+
+// runInSlot runs a key in the slot that the caller has taken. It frees the slot when the run ends or is overdue.
+func (q *queue) runInSlot(ctx context.Context, key string) (again time.Duration, err error) {
+	p := &progress{waker: Waker{key, q.woken, ctx.Done()}, freeWorker: sync.OnceFunc(func() { <-q.slots })}
+	defer p.freeWorker()
+	if !q.keepsWorkers {
+		ctx = context.WithValue(ctx, progressKey{}, p)
+		defer time.AfterFunc(overdueAfter, p.markOverdue).Stop()
+	}
+	return recovering(q.log, key, func() (time.Duration, error) { return q.run(ctx, key) })
 }
 
 // await returns true when the token has come, or pause is over, and a burst of

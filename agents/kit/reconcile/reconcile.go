@@ -69,8 +69,12 @@ type Options struct {
 	// ReportEarly also publishes a report before each plan is applied, for an agent whose actions take
 	// minutes. Its Report must then list what the plan will do as pending.
 	ReportEarly bool
-	Parallel    int // keys worked on at the same time; default 8
-	Log         *slog.Logger
+
+	// Parallel is a strict limit of the keys that are worked on at the same time, for an agent whose runs
+	// are meant to be long. Without it the limit is 8, and a run that is overdue or Blocked does not count.
+	Parallel int
+
+	Log *slog.Logger
 }
 
 // A Loop runs one agent.
@@ -98,10 +102,9 @@ const inTurn = 64
 func NewLoop[D, O any, A Action](agent Agent[D, O, A], o Options) *Loop {
 	o.Resync = orDefault(o.Resync, time.Minute)
 	o.Settle = orDefault(o.Settle, 10*time.Millisecond)
-	o.Parallel = orDefault(o.Parallel, 8)
 	log := o.Log.With("agent", o.Name)
 	l := &Loop{Options: o, inputs: newInputs()}
-	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, others: map[string]others{}}
+	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, others: map[string]others{}, last: map[string]lastReport{}}
 	r := &runner[D, O, A]{agent: agent, planned: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds), early: o.ReportEarly}
 	if l.runner, r.watched = r, r.planned; o.CacheFiles {
 		l.cache = &fileCache{FS: os.DirFS(o.Tree), files: map[string]cachedFile{}}
@@ -144,6 +147,8 @@ func (l *Loop) Run(ctx context.Context) error {
 			}
 		case key := <-l.Events:
 			l.add(ctx, []string{key}, false, nil)
+		case key := <-l.queue.woken:
+			l.add(ctx, []string{key}, true, nil)
 		case <-resync.C:
 			l.resync(ctx)
 		}
@@ -203,7 +208,7 @@ func (l *Loop) ownKeys(ctx context.Context) ([]string, error) {
 	if l.Keys == nil {
 		return nil, nil
 	}
-	return l.Keys(ctx)
+	return recovering(l.Log.With("agent", l.Name), "", func() ([]string, error) { return l.Keys(ctx) })
 }
 
 // namedKeys lists the keys that files name, sorted. Directories that are not there

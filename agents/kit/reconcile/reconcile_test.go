@@ -226,7 +226,7 @@ func TestOneFailureDoesNotHideTheRest(t *testing.T) {
 			text, _ := os.ReadFile(filepath.Join(tree, ".status/power", key))
 			var kept []string
 			for line := range strings.Lines(string(text)) {
-				if name, _, _ := strings.Cut(line, ":"); !slices.Contains([]string{"digest", "node", "time"}, name) {
+				if name, _, _ := strings.Cut(line, ":"); !slices.Contains([]string{"digest", "node", "time", "process"}, name) {
 					kept = append(kept, strings.TrimSuffix(line, "\n"))
 				}
 			}

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,20 +39,42 @@ func (r *runner[D, O, A]) run(ctx context.Context, key string, w *watcher) (agai
 		return 0, err
 	}
 	defer unlock()
-	desired, observed, err := r.settle(ctx, key, w)
+	status := &runStatus{published: r.status, key: key}
+	defer status.end() // also after a panic
+	desired, observed, err := r.settle(ctx, key, w, status)
+	status.end()
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}
-	report := r.agent.Report(key, desired, observed, err)
+	var report Report
+	lost := status.lostView // a report from a zero observation would call a running guest stopped
+	if lost == nil {
+		report, lost = r.report(key, desired, observed, err)
+	}
+	if lost != nil {
+		status.fail(lost, func() Report { return r.subject(key, desired) })
+		return 0, cmp.Or(err, lost)
+	}
 	r.status.publish(key, report, err)
 	return report.Again, err
 }
 
+func (r *runner[D, O, A]) report(key string, desired D, observed O, err error) (Report, error) {
+	return recovering(r.log, key, func() (Report, error) { return r.agent.Report(key, desired, observed, err), nil })
+}
+
+// subject returns a report that serves only to tell which file a key is about.
+func (r *runner[D, O, A]) subject(key string, desired D) Report {
+	var nothing O
+	report, _ := r.report(key, desired, nothing, errors.New("not observed")) // a panic is logged, and names no file
+	return report
+}
+
 // settle plans and applies until the plan is empty.
-func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher) (desired D, observed O, err error) {
+func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher, status *runStatus) (desired D, observed O, err error) {
 	for round := 0; ; round++ {
 		var plan []A
-		desired, observed, plan, err = r.plan(ctx, key, w)
+		desired, observed, plan, err = r.plan(ctx, key, w, status)
 		if err != nil || len(plan) == 0 {
 			return desired, observed, err
 		}
@@ -59,7 +82,10 @@ func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher) (d
 			return desired, observed, fmt.Errorf("%s: steps remain after %d attempts: %s", key, r.rounds, strings.Join(texts(plan), ", "))
 		}
 		if r.early {
-			r.status.publish(key, r.agent.Report(key, desired, observed, nil), nil)
+			progressOf(ctx).onOverdue(nil) // this report says more
+			if report, e := r.report(key, desired, observed, nil); e == nil {
+				r.status.publish(key, report, nil)
+			}
 		}
 		if err = r.apply(ctx, key, plan); err != nil {
 			// What did succeed shows in the next observation, which the report needs.
@@ -71,24 +97,41 @@ func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher) (d
 	}
 }
 
-func (r *runner[D, O, A]) plan(ctx context.Context, key string, w *watcher) (desired D, observed O, plan []A, err error) {
+func (r *runner[D, O, A]) plan(ctx context.Context, key string, w *watcher, status *runStatus) (desired D, observed O, plan []A, err error) {
 	w.follow(key, r.watched, func(v *view.View) { desired, err = r.desired(v, key) })
-	if err != nil {
+	known := desired
+	progressOf(ctx).onOverdue(func(reason string) {
+		r.log.Warn("key is overdue", "key", key, "reason", reason)
+		status.amendWhileRunning(Line{Key: "pending", Value: "agent: " + reason}, func() Report { return r.subject(key, known) })
+	})
+	if errors.Is(err, errPanic) {
+		status.lostView = err
+		return desired, observed, nil, err
+	} else if err != nil {
 		// The observation is for the report; its own failure would only hide the cause.
-		observed, _ = r.agent.Observe(ctx, key, desired)
+		observed, _ = r.observeOnly(ctx, key, desired)
 		return desired, observed, nil, err
 	}
 	if observed, err = r.observe(ctx, key, desired); err != nil {
+		if errors.Is(err, errPanic) {
+			status.lostView = err
+		}
 		return desired, observed, nil, err
 	}
-	return desired, observed, r.agent.Plan(desired, observed), nil
+	plan, err = recovering(r.log, key, func() ([]A, error) { return r.agent.Plan(desired, observed), nil })
+	return desired, observed, plan, err
+}
+
+func (r *runner[D, O, A]) observeOnly(ctx context.Context, key string, desired D) (O, error) {
+	progressOf(ctx).setStep("checking the current state")
+	return recovering(r.log, key, func() (O, error) { return r.agent.Observe(ctx, key, desired) })
 }
 
 // observe is Observe in a real run.
 func (r *runner[D, O, A]) observe(ctx context.Context, key string, desired D) (O, error) {
-	observed, err := r.agent.Observe(ctx, key, desired)
+	observed, err := r.observeOnly(ctx, key, desired)
 	if tracker, ok := r.agent.(Tracker[D, O]); ok && err == nil {
-		tracker.Track(key, desired, observed)
+		err = Recover(r.log.With("key", key), func() error { tracker.Track(key, desired, observed); return nil })
 	}
 	return observed, err
 }
@@ -99,7 +142,7 @@ func (r *runner[D, O, A]) desired(v *view.View, key string) (desired D, err erro
 	if err = r.tree.present(); err != nil {
 		return desired, err
 	}
-	if desired, err = r.agent.Desired(v, key); err != nil {
+	if desired, err = recovering(r.log, key, func() (D, error) { return r.agent.Desired(v, key) }); err != nil {
 		return desired, err
 	}
 	return desired, r.tree.present()
@@ -111,7 +154,8 @@ func (r *runner[D, O, A]) apply(ctx context.Context, key string, plan []A) (err 
 			return errors.Join(err, ctx.Err())
 		}
 		r.log.Info("apply", "key", key, "action", action.String(), "step", fmt.Sprintf("%d/%d", i+1, len(plan)))
-		if e := r.agent.Apply(ctx, key, action); e != nil {
+		progressOf(ctx).setStep("'" + action.String() + "'")
+		if e := Recover(r.log.With("key", key), func() error { return r.agent.Apply(ctx, key, action) }); e != nil {
 			r.log.Error("action failed", "key", key, "action", action.String(), "err", e)
 			err = errors.Join(err, e)
 			var last *abandoned

@@ -1,13 +1,16 @@
 package reconcile
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"etcpve/cfs/format/report"
+	"etcpve/cfs/layout"
 )
 
 // statusDir holds, at the path of a file, what the agents say of it.
@@ -41,13 +44,10 @@ type Publisher struct{ Tree, Node string }
 // said each time, with its time: whoever asked for another try can tell that it
 // was made.
 func (p Publisher) Publish(r Report, err error) error {
-	if r.Path == "" {
+	if r.Path == "" || !p.hasStatusDir() {
 		return nil
 	}
 	dir := filepath.Join(p.Tree, statusDir)
-	if _, e := os.Stat(dir); e != nil {
-		return nil
-	}
 	path := filepath.Join(dir, r.Path)
 	if r.Content == nil {
 		if e := os.Remove(path); e != nil && !os.IsNotExist(e) {
@@ -64,11 +64,22 @@ func (p Publisher) Publish(r Report, err error) error {
 	if e == nil && err == nil && lasting(string(old)) == lasting(text) {
 		return nil
 	}
-	if e != nil {
-		// The file system makes the directories itself; a plain directory needs them made.
-		_ = os.MkdirAll(filepath.Dir(path), 0o755)
+	return p.writeDocument(r.Path, []byte(text))
+}
+
+func (p Publisher) hasStatusDir() bool {
+	_, err := os.Stat(filepath.Join(p.Tree, statusDir))
+	return err == nil
+}
+
+func (p Publisher) writeDocument(of string, text []byte) error {
+	path := filepath.Join(p.Tree, statusDir, of)
+	err := os.WriteFile(path, text, 0o640)
+	// The file system makes the directories itself; a plain directory needs them made.
+	if errors.Is(err, fs.ErrNotExist) && os.MkdirAll(filepath.Dir(path), 0o755) == nil {
+		err = os.WriteFile(path, text, 0o640)
 	}
-	return os.WriteFile(path, []byte(text), 0o640)
+	return err
 }
 
 func (p Publisher) document(r Report, err error, now time.Time) string {
@@ -94,6 +105,8 @@ func (p Publisher) document(r Report, err error, now time.Time) string {
 	line("time", now.UTC().Format(timeForm))
 	if r.PerNode {
 		line(report.PerNode.Key, report.PerNode.Value)
+	}
+	if !layout.IsTask(r.Path) { // the status of a task is its log, which outlasts its process
 		line(report.OwnProcess().Key, report.OwnProcess().Value)
 	}
 	for _, l := range r.Lines {

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 )
 
-// processKey names the process that keeps a document with PerNode up to date, as its ID, its start
+// processKey names the process that keeps a document up to date, as its ID, its start
 // time and its PID namespace.
 const processKey = "process"
 
@@ -39,12 +40,26 @@ func startOf(pid string) (string, error) {
 	return fields[start], nil
 }
 
+// Processes remembers which of the processes that documents name have ended, for one pass over all documents.
+type Processes map[string]bool
+
 // IsAbandoned reports whether a document of this node names a process that has ended.
-func IsAbandoned(document []byte) bool {
-	if !bytes.Contains(document, []byte("\n"+processKey+": ")) {
+func (ended Processes) IsAbandoned(document []byte) bool {
+	_, rest, found := bytes.Cut(document, []byte("\n"+processKey+": "))
+	if !found {
 		return false
 	}
-	fields := strings.Fields(parse(document).value(processKey))
+	process, _, _ := bytes.Cut(rest, []byte("\n"))
+	result, known := ended[string(process)]
+	if !known {
+		result = hasEnded(string(process))
+		ended[string(process)] = result
+	}
+	return result
+}
+
+func hasEnded(process string) bool {
+	fields := strings.Fields(process)
 	if len(fields) != 3 || fields[2] != ownNamespace() {
 		return false
 	}
@@ -52,7 +67,17 @@ func IsAbandoned(document []byte) bool {
 	return err == nil && start != fields[1]
 }
 
-// Stopped is the document of a node whose agent no longer runs.
-func Stopped() []byte {
-	return lines{{"state", string(Unknown)}, PerNode, {"reason", "its agent is stopped"}}.text()
+// Stopped returns what becomes of a document when its agent no longer runs. One that is not per
+// node keeps its lines, as the last that is known of a guest, and a failure stays one.
+func Stopped(document []byte) []byte {
+	reason := Line{"reason", "its agent is stopped"}
+	if IsPerNode(document) {
+		return lines{{"state", string(Unknown)}, PerNode, reason}.text()
+	}
+	all, state := parse(document), Unknown
+	if all.state() == Failed {
+		state = Failed
+	}
+	all = slices.DeleteFunc(all, func(l Line) bool { return l.Key == "state" || l.Key == processKey })
+	return slices.Concat(lines{{"state", string(state)}}, all, lines{reason}).text()
 }

@@ -62,6 +62,16 @@ func Amend(document []byte, more ...Line) []byte {
 	return append(lines{{"state", string(state)}}, all...).text()
 }
 
+// OfContent returns a document as the status of a file with the given content. If it says applied of
+// other content, it is pending. A merged document is never out of date.
+func OfContent(document, content []byte) []byte {
+	all := parse(document)
+	if digest := all.value("digest"); all.state() != Applied || digest == "" || digest == Digest(content) {
+		return document
+	}
+	return Amend(document, Line{"pending", "agent: it has not reported on this version of the file yet"})
+}
+
 // lines are a parsed document.
 type lines []Line
 

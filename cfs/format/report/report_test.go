@@ -77,8 +77,30 @@ func TestADocumentIsAbandonedOnceItsProcessHasEnded(t *testing.T) {
 		"4194305 1 " + own[2]:                 true,
 		"4194305 1 pid:[1]":                   false, // of another namespace
 	} {
-		if got := IsAbandoned([]byte("state: applied\nprocess: " + process + "\n")); got != want {
+		if got := (Processes{}).IsAbandoned([]byte("state: applied\nprocess: " + process + "\n")); got != want {
 			t.Errorf("%s: got %v, want %v", process, got, want)
+		}
+	}
+}
+
+func TestAStatusOfOtherContentIsNotApplied(t *testing.T) {
+	old := []byte("memory: 64\n")
+	for _, c := range []struct {
+		state, content string
+		want           State
+	}{{"applied", string(old), Applied}, {"applied", "memory: 128\n", Pending}, {"applied", "", Pending}, {"failed", "", Failed}} {
+		document := []byte("state: " + c.state + "\ndigest: " + Digest(old) + "\nguest: running\n")
+		if got := parse(OfContent(document, []byte(c.content))); got.state() != c.want || got.value("guest") != "running" {
+			t.Errorf("%s for %q: got %v, want %s", c.state, c.content, got, c.want)
+		}
+	}
+}
+
+func TestTheStatusOfAStoppedAgentKeepsWhatWasLastKnown(t *testing.T) {
+	for state, want := range map[string]string{"applied": "unknown", "pending": "unknown", "failed": "failed"} {
+		got := string(Stopped([]byte("state: " + state + "\nprocess: 1 2 3\nguest: running\n")))
+		if want := "state: " + want + "\nguest: running\nreason: its agent is stopped\n"; got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

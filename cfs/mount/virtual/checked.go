@@ -189,6 +189,8 @@ func (c *Checked) document(path string) (document []byte, time int64, ok bool) {
 			return nil, 0, false
 		}
 		document, time = c.unreported(row, path, e), e.Mtime
+	} else if exists {
+		document = report.OfContent(document, e.Data)
 	}
 	f.Warnings = append(f.Warnings, c.leftovers(path, e.Data)...)
 	return report.Amend(document, statusLines(document, f, formatWarnings)...), time, true
