@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -124,18 +122,23 @@ func (j runner) CanSnapshot(ctx context.Context, c *guest.Config) (bool, error) 
 // Freeze stops writing in the guest. That a VM could not be asked to is no reason to
 // make no snapshot: its file systems have a journal. A container's are the node's.
 func (j runner) Freeze(ctx context.Context, c *guest.Config) error {
-	if c.Kind == layout.LXC {
-		unix.Sync() // most of it, while the container goes on
-	}
+	j.syncVolumes(c) // most of it, while the container goes on
 	err := j.Guest.Freeze(ctx, c.VMID, false)
-	switch {
-	case c.Kind == layout.LXC:
-		unix.Sync()
-	case err != nil:
+	if err != nil && c.Kind != layout.LXC {
 		j.Log.Warnf("freezing the guest's file systems: %s", err)
 		return nil
 	}
+	j.syncVolumes(c)
 	return err
+}
+
+// syncVolumes flushes the file systems that the node has mounted for a guest, which a container has.
+func (j runner) syncVolumes(c *guest.Config) {
+	if driver, ok := j.Guest.(interface{ Sync(vmid uint32) error }); ok {
+		if err := driver.Sync(c.VMID); err != nil {
+			j.Log.Warnf("the snapshot may lack the latest writes: %s", err)
+		}
+	}
 }
 
 // Thaw lets the guest write again.

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"etcpve/agents/guest/job"
 	"etcpve/cfs/format/guest"
 )
@@ -72,14 +70,20 @@ func (w *work) still(ctx context.Context, do func() error) error {
 	return w.how.Interrupt(ctx, freeze, func(context.Context) error { return do() }, thaw)
 }
 
+func (w *work) syncVolumes() {
+	if err := w.at.Sync(w.VMID); err != nil {
+		w.Log.Warnf("the backup may lack the latest writes: %s", err)
+	}
+}
+
 // fromSnapshots has the storages keep the moment.
 func (w *work) fromSnapshots(ctx context.Context) error {
 	if err := w.Keep(snapshotKey, "1"); err != nil {
 		return err
 	}
-	unix.Sync() // most of it, while the container goes on
+	w.syncVolumes() // most of it, while the container goes on
 	err := w.still(ctx, func() error {
-		unix.Sync()
+		w.syncVolumes()
 		for _, v := range w.volumes {
 			w.Log.Printf("create storage snapshot '%s' of %s", snapshotName, v.Key)
 			if err := w.Catalog.Snapshot(ctx, v.Volume, snapshotName); err != nil {
