@@ -182,7 +182,7 @@ func (s *session) reserve(ctx context.Context, volume string, j journal, needed 
 	}
 	const metadata = 1 << 20 // bytes
 	needed[at.ID.Storage] += touched + touched/16 + metadata
-	status, err := at.Plugin.Status(ctx, at.Config)
+	status, err := s.guest.Catalog.Status(ctx, at.Config)
 	if err == nil && status.Available < needed[at.ID.Storage] {
 		err = fmt.Errorf("storage '%s' has %s free, and %s are needed", at.ID.Storage, render.Bytes(float64(status.Available), 1), render.Bytes(float64(needed[at.ID.Storage]), 1))
 	}

@@ -243,7 +243,7 @@ func exists(ctx context.Context, catalog storage.Catalog, volume string) (bool, 
 	if err != nil {
 		return false, err
 	}
-	all, err := at.Plugin.List(ctx, at.Config, storage.Query{Content: storage.Images, VMID: at.Volume.VMID})
+	all, err := catalog.ListImages(ctx, at.Config, at.Volume.VMID)
 	return slices.ContainsFunc(all, func(i storage.Info) bool { return filepath.Base(i.Name) == at.Volume.File }), err
 }
 

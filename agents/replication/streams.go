@@ -135,11 +135,11 @@ func (s *session) isEarlierCopy(ctx context.Context, volume, base string) bool {
 
 // freeName returns a volume ID that neither exists nor is promised to another volume, preferably same.
 func (s *session) freeName(ctx context.Context, o offer, same string) (string, error) {
-	config, plugin, err := s.storageFor(ctx, o)
+	config, _, err := s.storageFor(ctx, o)
 	if err != nil {
 		return "", err
 	}
-	all, err := plugin.List(ctx, config, storage.Query{Content: storage.Images, VMID: s.guest.VMID})
+	all, err := s.guest.Catalog.ListImages(ctx, config, s.guest.VMID)
 	var taken []string
 	for _, i := range all {
 		taken = append(taken, path.Base(i.Name))
@@ -236,7 +236,7 @@ func (k *keeper) revert(ctx context.Context, own replica.Copy) error {
 		if r == nil || !slices.Contains(d.Snapshots, own.State) {
 			continue
 		}
-		err := at.Plugin.Activate(ctx, at.Config)
+		err := at.Activate(ctx)
 		if err == nil {
 			err = r.Revert(ctx, at.Config, at.Volume, own.State)
 		}

@@ -65,11 +65,14 @@ func (a *Agent) push(ctx context.Context, content []byte) {
 			}
 			return ""
 		}
-		if get("disable") == "1" || s.Broken || !a.begin("server "+s.ID) {
+		if get("disable") == "1" || s.Broken {
+			continue
+		}
+		if _, isBusy := a.sending.LoadOrStore(s.ID, nil); isBusy {
 			continue
 		}
 		a.wg.Go(func() {
-			defer a.end("server " + s.ID)
+			defer a.sending.Delete(s.ID)
 			ctx, cancel := context.WithTimeout(ctx, time.Duration(positive(cmp.Or(get("otel-timeout"), get("timeout")), serverWait))*time.Second)
 			defer cancel()
 			if err := a.send(ctx, s, get, points); err != nil {

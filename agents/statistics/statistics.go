@@ -29,10 +29,6 @@ const Interval = 10 * time.Second
 // theirs is a minute.
 const flushEvery = 6
 
-// patience is how long a storage may take to say how full it is. The others do
-// not wait for it.
-const patience = time.Minute
-
 // Options say where an agent works. Tree, Node and Log are required.
 type Options struct {
 	Tree     string // where the cluster file system is mounted
@@ -52,15 +48,15 @@ type Agent struct {
 	rounds  int
 	trouble map[string]bool // what failed in the last round, so that it is told once
 
-	mu            sync.Mutex // guards busy and storagePoints
-	busy          map[string]bool
+	mu            sync.Mutex       // guards storagePoints
 	storagePoints map[string]point // the last of each storage, for metric servers
+	sending       sync.Map         // has the IDs of the metric servers that are being sent to
 	wg            sync.WaitGroup   // of storages that are asked
 }
 
 // New prepares an agent.
 func New(o Options) *Agent {
-	return &Agent{Options: o, busy: map[string]bool{}, trouble: map[string]bool{}, storagePoints: map[string]point{},
+	return &Agent{Options: o, trouble: map[string]bool{}, storagePoints: map[string]point{},
 		publish: func(lines []string) error { return sample.Publish(o.Tree, lines) }}
 }
 
@@ -105,7 +101,7 @@ func (a *Agent) tell(what string, err error) {
 	a.trouble[what] = err != nil
 }
 
-// askStorages asks every storage that is not being asked still.
+// askStorages asks all storages at the same time, and waits for none.
 func (a *Agent) askStorages(ctx context.Context, now time.Time) {
 	all, err := a.Storages.Configs()
 	a.tell("storages", err)
@@ -115,15 +111,11 @@ func (a *Agent) askStorages(ctx context.Context, now time.Time) {
 	})
 	a.mu.Unlock()
 	for _, c := range all {
-		plugin := a.Storages.Plugins[c.Type]
-		if plugin == nil || !a.begin(c.ID) {
+		if a.Storages.Plugins[c.Type] == nil {
 			continue
 		}
 		a.wg.Go(func() {
-			defer a.end(c.ID)
-			ctx, cancel := context.WithTimeout(ctx, patience)
-			defer cancel()
-			status, err := plugin.Status(ctx, c)
+			status, err := a.Storages.Status(ctx, c)
 			a.mu.Lock()
 			a.storagePoints[c.ID] = storagePoint(a.Node, c, status, err == nil, now)
 			a.mu.Unlock()
@@ -136,18 +128,4 @@ func (a *Agent) askStorages(ctx context.Context, now time.Time) {
 			}
 		})
 	}
-}
-
-func (a *Agent) begin(id string) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	free := !a.busy[id]
-	a.busy[id] = true
-	return free
-}
-
-func (a *Agent) end(id string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	delete(a.busy, id)
 }

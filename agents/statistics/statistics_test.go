@@ -3,6 +3,7 @@ package statistics
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -102,21 +103,19 @@ func TestStoragesAreMeasuredWhileOneHangs(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	for round := range 3 {
-		a.Round(ctx, time.Unix(int64(1000+10*round), 0))
-	}
-	for deadline := time.After(2 * time.Minute); ; {
-		var line string
-		select {
-		case line = <-said:
-		case <-deadline:
-			t.Fatal("no sample of the storage that works")
-		}
+		now := int64(1000 + 10*round)
+		a.Round(ctx, time.Unix(now, 0))
+		line := ""
 		// The storage local is there without being written down.
-		if strings.HasPrefix(line, "pve-storage") && !strings.Contains(line, "/local:") {
-			if line != "pve-storage-9.0/n1/good:1000:1000:400\n" {
-				t.Errorf("sample %q", line)
+		for deadline := time.After(2 * time.Minute); !strings.HasPrefix(line, "pve-storage") || strings.Contains(line, "/local:"); {
+			select {
+			case line = <-said:
+			case <-deadline:
+				t.Fatal("no sample of the storage that works")
 			}
-			break
+		}
+		if want := fmt.Sprintf("pve-storage-9.0/n1/good:%d:1000:400\n", now); line != want {
+			t.Errorf("got the sample %q, want %q", line, want)
 		}
 	}
 	cancel()

@@ -28,7 +28,6 @@ type Agent struct {
 	Options
 
 	loop   func() *reconcile.Loop
-	calls  Calls
 	mu     sync.Mutex // guards active and the record
 	active map[string]*Config
 }
@@ -86,9 +85,12 @@ func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 // Run works until ctx ends. Storages stay active: guests use them.
 func (a *Agent) Run(ctx context.Context) error {
-	var collecting sync.WaitGroup
-	defer collecting.Wait()
-	collecting.Go(func() { a.collect(ctx) })
+	var background sync.WaitGroup
+	defer background.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	background.Go(func() { a.collect(ctx) })
+	background.Go(func() { a.probeFileSystems(ctx) })
 	return a.Loop().Run(ctx)
 }
 
@@ -119,11 +121,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, _ Wanted) (map[string]See
 			continue
 		}
 		all.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, patience)
-			defer cancel()
-			status, err := Bounded(ctx, &a.calls, id, func(ctx context.Context) (Status, error) {
-				return a.Plugins[c.Type].Status(ctx, c)
-			})
+			status, err := a.Status(ctx, c)
 			mu.Lock()
 			defer mu.Unlock()
 			seen[id] = Seen{Config: c, Status: status, Err: err}
@@ -190,9 +188,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	if action.Activate {
 		do = func(ctx context.Context, c *Config) error { return FirstActivate(ctx, p, c) }
 	}
-	_, err := Bounded(ctx, &a.calls, c.ID, func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, do(ctx, c)
-	})
+	err := a.guardOf(c, p).run(ctx, func(ctx context.Context) error { return do(ctx, c) })
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	defer a.saveActive()

@@ -99,16 +99,18 @@ func (b Blockdev) Is(node map[string]any) bool {
 // path stands for itself.
 func (c Catalog) Blockdev(text, snapshot string) (Blockdev, error) {
 	if filepath.IsAbs(text) {
-		if inner, ok := strings.CutPrefix(formatOfName(text), "ova+"); ok {
-			return archiveBlockdev(text, inner)
-		}
-		return PathBlockdev(text, formatOfName(text))
+		return call(context.Background(), c.guardOfPath(text), func(context.Context) (Blockdev, error) {
+			if inner, ok := strings.CutPrefix(formatOfName(text), "ova+"); ok {
+				return archiveBlockdev(text, inner)
+			}
+			return PathBlockdev(text, formatOfName(text))
+		})
 	}
 	at, err := c.Locate(text)
 	if err != nil {
 		return Blockdev{}, err
 	}
-	b, err := at.blockdev(snapshot)
+	b, err := call(context.Background(), at.guarded(), func(context.Context) (Blockdev, error) { return at.blockdev(snapshot) })
 	if err != nil {
 		return b, fmt.Errorf("volume '%s': %w", at.ID, err)
 	}
@@ -226,8 +228,10 @@ func (at Located) can(ability, snapshot string) bool {
 // an absolute path has one too.
 func (c Catalog) Size(ctx context.Context, text string) (int64, error) {
 	if filepath.IsAbs(text) {
-		head, err := image.Read(text, formatOfName(text))
-		return head.Size, err
+		return call(ctx, c.guardOfPath(text), func(context.Context) (int64, error) {
+			head, err := image.Read(text, formatOfName(text))
+			return head.Size, err
+		})
 	}
 	at, err := c.Locate(text)
 	if err != nil {
@@ -237,7 +241,7 @@ func (c Catalog) Size(ctx context.Context, text string) (int64, error) {
 	if !ok {
 		return 0, at.unsupported("volume size queries")
 	}
-	bytes, err := s.Size(ctx, at.Config, at.Volume)
+	bytes, err := call(ctx, at.guarded(), func(ctx context.Context) (int64, error) { return s.Size(ctx, at.Config, at.Volume) })
 	if err != nil {
 		return 0, fmt.Errorf("volume '%s': size: %w", at.ID, err)
 	}

@@ -102,7 +102,7 @@ func (c Catalog) Activate(ctx context.Context, id string) (*Config, Plugin, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	return s, p, p.Activate(ctx, s)
+	return s, p, c.locateStorage(s, p).Activate(ctx)
 }
 
 // Alloc creates a volume and returns its ID.
@@ -160,7 +160,7 @@ var ErrNoVolume = errors.New("does not exist")
 func (c Catalog) LookUp(ctx context.Context, text string) (int64, error) {
 	at, err := c.Locate(text)
 	if err == nil {
-		err = at.Plugin.Activate(ctx, at.Config)
+		err = at.Activate(ctx)
 	}
 	if err != nil {
 		return 0, err
@@ -194,7 +194,7 @@ func (c Catalog) List(ctx context.Context, id, content string, vmid uint32) (all
 	}
 	containers := c.containers()
 	for _, content := range wanted {
-		part, err := p.List(ctx, s, Query{Content: content, VMID: vmid, Containers: containers})
+		part, err := c.locateStorage(s, p).list(ctx, Query{Content: content, VMID: vmid, Containers: containers})
 		if err != nil {
 			return nil, fmt.Errorf("storage '%s': list %s: %w", id, content, err)
 		}

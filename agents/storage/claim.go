@@ -63,7 +63,7 @@ func (c Catalog) Discard(ctx context.Context, log *task.Log, volume string, name
 		log.Printf("volume '%s' may have been left behind: %s", volume, err)
 		return nil
 	}
-	if err := at.Plugin.Activate(ctx, at.Config); err != nil {
+	if err := at.Activate(ctx); err != nil {
 		return fmt.Errorf("volume '%s' could not be deleted and is left on its storage: %w", volume, err)
 	}
 	return c.locked(ctx, at.Config, func(ctx context.Context) error {
@@ -85,7 +85,7 @@ func (c Catalog) Discard(ctx context.Context, log *task.Log, volume string, name
 
 // exists reports whether a storage has a volume, whole or not.
 func (at Located) exists(ctx context.Context) (bool, error) {
-	all, err := at.Plugin.List(ctx, at.Config, Query{Content: Images, VMID: at.Volume.VMID})
+	all, err := at.list(ctx, Query{Content: Images, VMID: at.Volume.VMID})
 	return slices.ContainsFunc(all, func(i Info) bool {
 		v, err := at.Plugin.Parse(i.Name)
 		return err == nil && same(v, at.Volume)

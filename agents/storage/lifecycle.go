@@ -36,7 +36,7 @@ func (c Catalog) ActivateVolumes(ctx context.Context, snapshot string, volumes .
 
 // reach makes the storage of a volume usable for work with it.
 func (c Catalog) reach(ctx context.Context, at Located, snapshot string) error {
-	if err := at.Plugin.Activate(ctx, at.Config); err != nil {
+	if err := at.Activate(ctx); err != nil {
 		return err
 	}
 	return c.use(ctx, at, snapshot)
@@ -184,7 +184,7 @@ func (c Catalog) InternalSnapshots(text string) ([]string, error) {
 	if b.Format != "qcow2" || b.Chain != nil || b.Path == "" || b.Device() {
 		return nil, ErrUnsupported
 	}
-	return image.Snapshots(b.Path)
+	return Inspect(context.Background(), c, text, func(context.Context) ([]string, error) { return image.Snapshots(b.Path) })
 }
 
 func (at Located) rollbackPossible(ctx context.Context, name string) error {

@@ -64,7 +64,6 @@ var resolutions struct {
 	of      string // the tree, the node and the text of storage.cfg
 	configs map[string]*Config
 	targets map[string]target
-	calls   Calls
 }
 
 // A resolver finds targets for one question.
@@ -105,24 +104,27 @@ func (r resolver) resolve(ctx context.Context, volume string, notBefore time.Tim
 		return t
 	}
 	t := target{vmid: inventory.NamedAfter(volume), disk: true}
-	place, path := filepath.Dir(volume), func() (string, error) { return volume, nil }
-	if !filepath.IsAbs(volume) {
+	var place guarded
+	var path func() (string, error)
+	if filepath.IsAbs(volume) {
+		place, path = r.guardOfPath(volume), func() (string, error) { return volume, nil }
+	} else {
 		id, name, _ := strings.Cut(volume, ":")
-		place, path, t.name = id, nil, volume
+		t.name = volume
 		if s := r.configs[id]; s != nil && r.Plugins[s.Type] != nil {
 			if v, err := r.Plugins[s.Type].Parse(name); err == nil {
 				t.name = fmt.Sprint(s.location(), " ", v.Content, " ", v.VMID, " ", v.File)
 				t.vmid, t.shared, t.base, t.disk = v.VMID, s.Shared(), v.IsBase, v.Content == Images || v.Content == Rootdir
 				if plugin := r.Plugins[s.Type]; s.OnNode(r.Node) && s.Enabled() {
-					path = func() (string, error) { return plugin.Path(s, v, "") }
+					place, path = r.guardOf(s, plugin), func() (string, error) { return plugin.Path(s, v, "") }
 				}
 			}
 		}
 	}
-	if path != nil {
+	if path != nil && !place.isLate() { // the questions of all other guests wait meanwhile
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resolveWait)
 		unseen := t
-		if found, err := Bounded(ctx, &resolutions.calls, place, func(context.Context) (target, error) { return unseen.withFile(path) }); err == nil {
+		if found, err := call(ctx, place, func(context.Context) (target, error) { return unseen.withFile(path) }); err == nil {
 			t = found
 		}
 		cancel()

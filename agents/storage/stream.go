@@ -97,7 +97,7 @@ func (c Catalog) vacant(ctx context.Context, at Located, rename bool) (Located, 
 	if at.Volume.Content != Images || at.Volume.VMID == 0 {
 		return at, errors.New("only disk images can be exported or imported as streams")
 	}
-	all, err := at.Plugin.List(ctx, at.Config, Query{Content: Images, VMID: at.Volume.VMID})
+	all, err := at.list(ctx, Query{Content: Images, VMID: at.Volume.VMID})
 	if err != nil {
 		return at, err
 	}

@@ -47,9 +47,8 @@ type Allocator struct {
 	Catalog storage.Catalog
 	Log     *slog.Logger
 
-	calls storage.Calls
-	once  sync.Once
-	loop  *reconcile.Loop
+	once sync.Once
+	loop *reconcile.Loop
 }
 
 // A Wish is one step for a guest. With neither Requests nor Grow, it updates the guest's record.
@@ -158,7 +157,7 @@ func (a *Allocator) Desired(v *view.View, key string) (w Wanted, err error) {
 }
 
 func (a *Allocator) tracker(kind layout.Kind) tracker.Tracker {
-	return tracker.Tracker{Files: conf.Files{Tree: a.Tree, Node: a.Node, Kind: kind, Locks: a.Locks, Patience: conf.Impatient}, Catalog: a.Catalog, Calls: &a.calls}
+	return tracker.Tracker{Files: conf.Files{Tree: a.Tree, Node: a.Node, Kind: kind, Locks: a.Locks, Patience: conf.Impatient}, Catalog: a.Catalog}
 }
 
 // Observe reads the guest's record.

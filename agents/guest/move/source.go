@@ -16,7 +16,6 @@ import (
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 )
 
@@ -100,7 +99,7 @@ func (j transfer) listDetached(ctx context.Context) error {
 	if err != nil || len(tracker.Detached(c, r, nil)) == 0 {
 		return err
 	}
-	t := tracker.Tracker{Files: j.Files, Catalog: j.Catalog, Calls: &storage.Calls{}}
+	t := tracker.Tracker{Files: j.Files, Catalog: j.Catalog}
 	return j.Edit(ctx, j.VMID, func(c *guest.Config) error { return t.ListDetached(ctx, c, r) })
 }
 

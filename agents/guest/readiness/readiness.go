@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"etcpve/agents/guest/edit"
@@ -29,7 +30,7 @@ type Checker struct {
 	// Devices returns what is wrong with settings that only one kind of guest has, by key. It may be nil.
 	Devices func(s *guest.Section) map[string]error
 
-	probes probes
+	found sync.Map // by volume that took a command to find: when it was there
 }
 
 // Files is what the checks need from the tree.

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/job"
@@ -78,25 +79,25 @@ func (c *Checker) checkContent(v guest.Volume) error {
 // file while it is inactive costs a command, so it is not looked for while it is open, or again soon.
 func (c *Checker) find(ctx context.Context, volume string, open bool) error {
 	if filepath.IsAbs(volume) {
-		return c.probes.run(ctx, filepath.Dir(volume), func(context.Context) error { _, err := os.Stat(volume); return err })
+		return c.inspect(ctx, volume, func(context.Context) error { _, err := os.Stat(volume); return err })
 	}
 	at, err := c.Catalog.Locate(volume)
 	if err != nil {
 		return err
 	}
 	_, activates := at.Plugin.(storage.VolumeActivator)
-	return c.probes.run(ctx, at.ID.Storage, func(ctx context.Context) error {
+	return c.inspect(ctx, volume, func(ctx context.Context) error {
 		path, err := at.Plugin.Path(at.Config, at.Volume, "")
 		isFile := err == nil && filepath.IsAbs(path)
 		if isFile {
 			_, err = os.Stat(path)
 		}
 		if !isFile || err != nil && activates {
-			if open || c.probes.foundLately(volume) {
+			if open || c.wasFoundLately(volume) {
 				return nil
 			}
 			if _, err = c.Catalog.Size(ctx, volume); err == nil || errors.Is(err, storage.ErrUnsupported) {
-				c.probes.noteFound(volume)
+				c.found.Store(volume, time.Now())
 				return nil
 			}
 		}
@@ -105,6 +106,24 @@ func (c *Checker) find(ctx context.Context, volume string, open bool) error {
 		}
 		return err
 	})
+}
+
+const (
+	inspectTimeout = 12 * time.Second // for one look at a storage
+	foundFor       = 10 * time.Minute // how long a volume that took a command to find counts as there
+)
+
+// inspect calls look, and returns its result or that the storage or path does not answer.
+func (c *Checker) inspect(ctx context.Context, volume string, look func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	_, err := storage.Inspect(ctx, c.Catalog, volume, func(ctx context.Context) (struct{}, error) { return struct{}{}, look(ctx) })
+	return err
+}
+
+func (c *Checker) wasFoundLately(volume string) bool {
+	found, ok := c.found.Load(volume)
+	return ok && time.Since(found.(time.Time)) < foundFor
 }
 
 // checkSnapshots compares the sections of snapshots with the snapshots inside of qcow2 files.
@@ -121,9 +140,8 @@ func (c *Checker) checkSnapshots(ctx context.Context, config *guest.Config, f *F
 		}
 	}
 	for _, volume := range slices.Sorted(maps.Keys(wanted)) {
-		id, _, _ := strings.Cut(volume, ":")
 		found := make(chan []string, 1)
-		if c.probes.run(ctx, id, func(context.Context) error {
+		if c.inspect(ctx, volume, func(context.Context) error {
 			names, err := c.Catalog.InternalSnapshots(volume)
 			found <- names
 			return err

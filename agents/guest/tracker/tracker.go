@@ -29,7 +29,6 @@ import (
 type Tracker struct {
 	Files   conf.Files
 	Catalog storage.Catalog
-	Calls   *storage.Calls
 }
 
 // Requests returns the lines that ask for a new volume or a MAC address, by key. A line that asks
@@ -266,9 +265,7 @@ const (
 func (t Tracker) lookUp(ctx context.Context, volume string, wait time.Duration) (bytes int64, found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	bytes, err = storage.Bounded(ctx, t.Calls, fmt.Sprint(t.Catalog.Guest, " ", volume), func(ctx context.Context) (int64, error) {
-		return t.Catalog.LookUp(ctx, volume)
-	})
+	bytes, err = t.Catalog.LookUp(ctx, volume)
 	if errors.Is(err, storage.ErrNoVolume) {
 		return 0, false, nil
 	}

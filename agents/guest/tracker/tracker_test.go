@@ -79,7 +79,7 @@ func newTracker(t *testing.T) Tracker {
 	}
 	return Tracker{
 		Files:   conf.Files{Tree: tree, Node: "n1", Kind: layout.QEMU},
-		Catalog: storage.Catalog{Tree: tree, Node: "n1", Plugins: plugins.Storage(host.System{}, tree)}, Calls: &storage.Calls{},
+		Catalog: storage.Catalog{Tree: tree, Node: "n1", Plugins: plugins.Storage(host.System{}, tree)},
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -40,7 +39,7 @@ func (j Work) CreateSystem(ctx context.Context, build Builder) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("%s: %w", c.Main.SourceKey(j.Kind), err), j.RepairSystem(context.WithoutCancel(ctx)))
 	}
-	return tracker.Tracker{Files: j.Files, Catalog: j.Catalog, Calls: new(storage.Calls)}.Update(ctx, j.VMID)
+	return tracker.Tracker{Files: j.Files, Catalog: j.Catalog}.Update(ctx, j.VMID)
 }
 
 // systemWanted returns the configuration, if it still asks for the task's system.

@@ -56,7 +56,7 @@ func (w work) source(ctx context.Context) (origin, error) {
 	if at.Volume.Content != storage.Vztmpl && at.Volume.Content != storage.Backup {
 		return nil, fmt.Errorf("%s is neither a template nor a backup", name)
 	}
-	if err := at.Plugin.Activate(ctx, at.Config); err != nil {
+	if err := at.Activate(ctx); err != nil {
 		return nil, err
 	}
 	r, err := w.Catalog.ReadBackup(ctx, name)

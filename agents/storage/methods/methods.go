@@ -24,13 +24,13 @@ import (
 // A domain is the functions of the methods.
 type domain struct {
 	storage.Catalog
-	calls *storage.Calls // that have not returned yet
+
 	index *filerestore.Index
 }
 
 // Table returns all methods. Disks may be nil: then no files are read from VMs' backups.
 func Table(c storage.Catalog, disks filerestore.Looker) []method.Method {
-	d := domain{c, new(storage.Calls), &filerestore.Index{Disks: disks}}
+	d := domain{c, &filerestore.Index{Disks: disks}}
 	return method.Table(schema.Keys{
 		"storage": id().Must(),
 		"volume":  schema.Text().Must().Help("Volume ID, in the form STORAGE:NAME."),

@@ -27,13 +27,11 @@ func (d domain) look(ctx context.Context, s *storage.Config) (method.Record, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	status, err := storage.Bounded(ctx, d.calls, s.ID, func(ctx context.Context) (storage.Status, error) {
-		_, plugin, err := d.Activate(ctx, s.ID)
-		if err != nil {
-			return storage.Status{}, err
-		}
-		return plugin.Status(ctx, s)
-	})
+	var status storage.Status
+	_, _, err := d.Activate(ctx, s.ID)
+	if err == nil {
+		status, err = d.Status(ctx, s)
+	}
 	if err == nil {
 		r["active"], r["total"], r["used"], r["avail"] = 1, status.Total, status.Used, status.Available
 	}

@@ -1,0 +1,280 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"etcpve/agents/kit/reconcile"
+)
+
+// A call that has not returned after probeAfter starts a probe of its storage. The storage is hung
+// only while a probe is overdue, so no call is too long for a storage that still answers.
+const (
+	probeAfter = time.Second
+	slowAfter  = 2 * time.Second // a call that waits longer gives up the worker of its agent
+
+	statfsLimit  = 9 * time.Second  // for the probe of a file system, which is one system call
+	commandLimit = 45 * time.Second // for the probe of other storages, whose commands a loaded machine slows down
+	probeTimeout = 2 * time.Minute  // then such a command is killed
+
+	// stuckAfter is how long a call may go on after its caller has given up, before it counts as a hang too.
+	stuckAfter = time.Minute
+)
+
+// A guard knows whether one storage answers. A system call on a file system whose server is gone
+// cannot be interrupted, so calls run in goroutines that their callers can leave behind.
+type guard struct {
+	name  string // such as "storage 'nas'"
+	path  string // "" for a storage without a file system
+	limit time.Duration
+
+	mu        sync.Mutex // guards what follows
+	probe     *probe     // nil unless one runs
+	hung      chan struct{}
+	isHung    bool                        // hung is closed
+	abandoned map[chan struct{}]time.Time // the calls that nobody waits for, and since when
+	mounts    string                      // of path when it was last in trouble
+	status    *statusCall                 // nil unless one runs
+	users     map[reconcile.Waker]bool    // keys to run again when isHung changes
+}
+
+type probe struct {
+	began time.Time
+	done  chan struct{}
+}
+
+// A guarded is a guard with the way to probe its storage.
+type guarded struct {
+	*guard
+	check func(context.Context) error
+}
+
+// guards has the guards of this process, which all its catalogs share.
+var guards = struct {
+	sync.Mutex
+	byKey map[string]*guard
+}{byKey: map[string]*guard{}}
+
+// guardFor returns the guard of a key. A file system that hangs and is then unmounted gets a new
+// one, because the calls on the old mount may never return.
+func guardFor(key, name, path string, limit time.Duration) *guard {
+	guards.Lock()
+	defer guards.Unlock()
+	g := guards.byKey[key]
+	if g == nil || g.wasRemounted() {
+		g = &guard{name: name, path: path, limit: limit, hung: make(chan struct{}), abandoned: map[chan struct{}]time.Time{}, users: map[reconcile.Waker]bool{}}
+		guards.byKey[key] = g
+	}
+	return g
+}
+
+func (g *guard) wasRemounted() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return (g.isHung || len(g.abandoned) > 0) && mountsOf(g.path) != g.mounts
+}
+
+// mountsOf returns the IDs of the mounts that a path may be on, without touching it.
+func mountsOf(path string) (ids string) {
+	if path == "" {
+		return ""
+	}
+	const id, mountPoint = 0, 4
+	table, _ := os.ReadFile("/proc/self/mountinfo") // without it an unmount is not noticed
+	for line := range strings.Lines(string(table)) {
+		fields := strings.Fields(line)
+		if len(fields) > mountPoint && strings.HasPrefix(path+"/", strings.ReplaceAll(fields[mountPoint], `\040`, " ")+"/") {
+			ids += fields[id] + " "
+		}
+	}
+	return ids
+}
+
+// A hungError says that a storage has not answered. It is ErrOffline.
+type hungError struct{ name string }
+
+func (e hungError) Error() string        { return e.name + " is not responding" }
+func (e hungError) Is(target error) bool { return target == ErrOffline }
+
+// call runs do, which must be safe to leave unfinished, and returns when it has returned, the storage
+// hangs or shortly after ctx ends. It does not begin do on a storage that is known to hang.
+func call[T any](ctx context.Context, g guarded, do func(context.Context) (T, error)) (T, error) {
+	var zero T
+	hung, err := g.admit(ctx)
+	if err != nil {
+		return zero, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var value T
+	var failure error
+	done := make(chan struct{})
+	go func() {
+		failure = reconcile.Recover(slog.Default(), func() (err error) {
+			value, err = do(ctx)
+			return err
+		})
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.abandoned, done)
+		close(done)
+	}()
+	if err = g.await(ctx, done, hung); err == nil {
+		return value, failure
+	}
+	if ctx.Err() != nil { // cleanup runs with a context that has ended, and many calls need none
+		select {
+		case <-done:
+			if failure == nil {
+				return value, nil
+			}
+		case <-hung:
+		case <-time.After(slowAfter):
+		}
+	}
+	g.abandon(done)
+	return zero, err
+}
+
+// run is call for a function without a result.
+func (g guarded) run(ctx context.Context, do func(context.Context) error) error {
+	_, err := call(ctx, g, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
+	return err
+}
+
+// admit refuses a call on a storage that hangs. While a probe is late it waits for its outcome, so
+// that calls do not pile up. The channel is closed when the storage begins to hang.
+func (g guarded) admit(ctx context.Context) (hung <-chan struct{}, err error) {
+	g.mu.Lock()
+	if waker, ok := reconcile.WakerOf(ctx); ok {
+		g.users[waker] = true
+	}
+	hung, running, isHung := g.hung, g.probe, g.isHung
+	for _, since := range g.abandoned {
+		isHung = isHung || time.Since(since) > stuckAfter
+	}
+	g.mu.Unlock()
+	switch {
+	case isHung:
+		g.startProbe()
+		return nil, hungError{g.name}
+	case running != nil && time.Since(running.began) > slowAfter:
+		defer g.reportBlocked(ctx)()
+		return hung, g.await(ctx, running.done, hung)
+	}
+	return hung, nil
+}
+
+func (g guarded) reportBlocked(ctx context.Context) (unblocked func()) {
+	return reconcile.Blocked(ctx, "waiting for "+g.name)
+}
+
+// await waits for done, and probes the storage meanwhile.
+func (g guarded) await(ctx context.Context, done, hung <-chan struct{}) error {
+	probing, slow := time.NewTimer(probeAfter), time.NewTimer(slowAfter)
+	defer probing.Stop()
+	defer slow.Stop()
+	for pause := probeAfter; ; {
+		select {
+		case <-done:
+			return nil
+		case <-hung:
+			return hungError{g.name}
+		case <-ctx.Done():
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				return fmt.Errorf("%w: %w", hungError{g.name}, ctx.Err())
+			}
+			return fmt.Errorf("%s: %w", g.name, ctx.Err())
+		case <-slow.C:
+			defer g.reportBlocked(ctx)()
+		case <-probing.C:
+			g.startProbe()
+			pause = min(2*pause, g.limit/3)
+			probing.Reset(pause)
+		}
+	}
+}
+
+func (g *guard) abandon(done chan struct{}) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	select {
+	case <-done:
+	default:
+		g.abandoned[done], g.mounts = time.Now(), mountsOf(g.path)
+	}
+}
+
+// isLate reports whether the storage hangs, or a call has outlasted the patience of its caller.
+func (g *guard) isLate() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.isHung || len(g.abandoned) > 0
+}
+
+// startProbe begins a probe unless one runs.
+func (g guarded) startProbe() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.probe == nil {
+		g.probe = &probe{time.Now(), make(chan struct{})}
+		go g.runProbe(g.probe)
+	}
+}
+
+// runProbe counts any result as an answer, also an error. It counts the time in steps of a second, so
+// that a pause of this process is not held against the storage.
+func (g guarded) runProbe(p *probe) {
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	returned := make(chan error, 1)
+	go func() { returned <- reconcile.Recover(slog.Default(), func() error { return g.check(ctx) }) }()
+	for waited := time.Duration(0); len(returned) == 0; waited += time.Second {
+		if waited >= g.limit {
+			g.setHung(true)
+			break
+		}
+		select {
+		case err := <-returned:
+			returned <- err
+		case <-time.After(time.Second):
+		}
+	}
+	if err := <-returned; err == nil || ctx.Err() == nil {
+		g.setHung(false)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.probe = nil
+	close(p.done)
+}
+
+func (g *guard) setHung(isHung bool) {
+	g.mu.Lock()
+	if g.isHung == isHung {
+		g.mu.Unlock()
+		return
+	}
+	users := g.users
+	g.isHung, g.users = isHung, map[reconcile.Waker]bool{}
+	if isHung {
+		g.mounts = mountsOf(g.path)
+		close(g.hung)
+		slog.Warn(g.name+" is not responding", "after", g.limit)
+	} else {
+		g.hung = make(chan struct{})
+		slog.Info(g.name + " responds again")
+	}
+	g.mu.Unlock()
+	go func() {
+		for waker := range users {
+			waker.Wake()
+		}
+	}()
+}

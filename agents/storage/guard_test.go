@@ -1,0 +1,168 @@
+package storage_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"etcpve/agents/storage"
+	"etcpve/agents/storage/storagetest"
+	"etcpve/cfs/format/view"
+)
+
+// stuck is a type of storage whose server is gone: a call returns once the
+// server is back, whatever its context says.
+type stuck struct {
+	*storagetest.Memory
+	back  chan struct{}
+	calls *atomic.Int32
+}
+
+func (s stuck) Status(context.Context, *storage.Config) (storage.Status, error) {
+	s.calls.Add(1)
+	<-s.back
+	return storage.Status{Total: 1}, nil
+}
+
+func TestStuckStorageHoldsNobodyUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		p := stuck{Memory: &storagetest.Memory{}, back: make(chan struct{}), calls: &calls}
+		c, _ := newCatalog(t, thin+"nfs: gone\n\tserver s\n\texport /x\n\tpath /y\n")
+		c.Plugins["nfs"] = p
+		a := storage.NewAgent(storage.Options{Catalog: c, Log: slog.New(slog.DiscardHandler)})
+		w, err := a.Desired(view.Dir(c.Tree), storage.File)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, action := range a.Plan(w, nil) {
+			if err := a.Apply(t.Context(), storage.File, action); err != nil {
+				t.Fatal(err)
+			}
+		}
+		begun := time.Now()
+		var seen map[string]storage.Seen
+		for range 2 {
+			seen, err = a.Observe(t.Context(), storage.File, w)
+		}
+		if err != nil || !errors.Is(seen["gone"].Err, storage.ErrOffline) || seen["thin"].Err != nil || seen["thin"].Status.Total == 0 {
+			t.Errorf("%+v, %v", seen, err)
+		}
+		if waited := time.Since(begun); waited > 30*time.Second || calls.Load() != 1 {
+			t.Errorf("waited %v in %d calls", waited, calls.Load())
+		}
+		close(p.back)
+		synctest.Wait()
+		seen, err = a.Observe(t.Context(), storage.File, w)
+		if err != nil || seen["gone"].Err != nil || seen["gone"].Status.Total != 1 {
+			t.Errorf("back again: %+v, %v", seen, err)
+		}
+	})
+}
+
+// sluggish is a type of storage without a file system whose calls take as long as the test says.
+type sluggish struct {
+	*storagetest.Memory
+	status, list *atomic.Int64 // nanoseconds
+	lists        *atomic.Int32
+}
+
+func sleep(ctx context.Context, nanoseconds int64) error {
+	select {
+	case <-time.After(time.Duration(nanoseconds)):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (sluggish) Activate(context.Context, *storage.Config) error { return nil }
+
+func (s sluggish) Status(ctx context.Context, _ *storage.Config) (storage.Status, error) {
+	return storage.Status{}, sleep(ctx, s.status.Load())
+}
+
+func (s sluggish) List(ctx context.Context, _ *storage.Config, q storage.Query) ([]storage.Info, error) {
+	if s.lists.Add(1); q.VMID == 666 {
+		panic("bad volume name")
+	}
+	return nil, sleep(ctx, s.list.Load())
+}
+
+func withSluggish(t *testing.T, test func(p sluggish, list func(vmid uint32) (time.Duration, error))) {
+	synctest.Test(t, func(t *testing.T) {
+		p := sluggish{&storagetest.Memory{}, new(atomic.Int64), new(atomic.Int64), new(atomic.Int32)}
+		c, _ := newCatalog(t, thin)
+		c.Plugins["lvmthin"] = p
+		test(p, func(vmid uint32) (time.Duration, error) {
+			began := time.Now()
+			_, err := c.List(t.Context(), "thin", storage.Images, vmid)
+			return time.Since(began), err
+		})
+		time.Sleep(time.Hour) // for the last probe
+	})
+}
+
+func TestALongCallOnASlowStorageIsNoHang(t *testing.T) {
+	withSluggish(t, func(p sluggish, list func(uint32) (time.Duration, error)) {
+		p.status.Store(int64(40 * time.Second))
+		p.list.Store(int64(3 * time.Hour))
+		for range 2 {
+			if took, err := list(100); err != nil || took < 3*time.Hour {
+				t.Errorf("got %v after %s, want the list after 3h", err, took)
+			}
+		}
+	})
+}
+
+func TestAHungStorageFailsAtOnceUntilItAnswers(t *testing.T) {
+	withSluggish(t, func(p sluggish, list func(uint32) (time.Duration, error)) {
+		p.status.Store(int64(24 * time.Hour))
+		p.list.Store(int64(24 * time.Hour))
+		if took, err := list(100); !errors.Is(err, storage.ErrOffline) || took > time.Minute {
+			t.Errorf("the first call: got %v after %s, want ErrOffline within a minute", err, took)
+		}
+		for range 5 {
+			time.Sleep(time.Minute)
+			if took, err := list(100); !errors.Is(err, storage.ErrOffline) || took != 0 || p.lists.Load() != 1 {
+				t.Errorf("a later call: got %v after %s and %d calls, want ErrOffline at once", err, took, p.lists.Load())
+			}
+		}
+		p.status.Store(0)
+		p.list.Store(0)
+		time.Sleep(5 * time.Minute)
+		_, _ = list(100) // starts a probe
+		synctest.Wait()
+		if _, err := list(100); err != nil {
+			t.Errorf("when it answers again: %v", err)
+		}
+	})
+}
+
+func TestAPanicOfAPluginFailsOneCall(t *testing.T) {
+	withSluggish(t, func(_ sluggish, list func(uint32) (time.Duration, error)) {
+		if _, err := list(666); err == nil || !strings.Contains(err.Error(), "bad volume name") {
+			t.Errorf("got %v, want the panic as an error", err)
+		}
+		if _, err := list(100); err != nil {
+			t.Errorf("the next call: %v", err)
+		}
+	})
+}
+
+func TestAnEndedContextDoesNotFailACallThatNeedsNone(t *testing.T) {
+	c, _ := newCatalog(t, thin)
+	c.Plugins["lvmthin"] = sluggish{Memory: &storagetest.Memory{}}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for range 50 {
+		if _, _, err := c.Activate(ctx, "thin"); err != nil {
+			t.Fatalf("got %v, want the storage activated", err)
+		}
+	}
+}
