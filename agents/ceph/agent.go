@@ -61,6 +61,7 @@ type Agent struct {
 // New returns the agent.
 func New(o Options) *Agent {
 	a := &Agent{Options: o, ceph: client.New(o.Tree)}
+	a.attempts.failed.Backoff = backoff
 	a.guard = safety.Guard{Tree: o.Tree, Ceph: a.ceph}
 	a.disks = osddisk.Store{Machine: o.Machine, Ceph: a.ceph, DiskLock: o.DiskLock}
 	a.loop = reconcile.NewLoop(a, reconcile.Options{Name: "ceph", Tree: o.Tree, Node: o.Node, Keys: reconcile.OneKey("ceph"), MaxRounds: maxRounds, ReportEarly: true, Log: o.Log})

@@ -7,6 +7,7 @@ import (
 
 	"etcpve/agents/ceph/plan"
 	"etcpve/agents/ceph/state"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/cephcluster"
 )
 
@@ -17,28 +18,31 @@ const (
 	maxFailurePause = 5 * time.Minute
 )
 
-// attempts remembers the actions that have not succeeded. Each has a back-off of its own, so that
-// one broken disk delays nothing else.
+func backoff(failed reconcile.Attempt[struct{}]) time.Duration {
+	if state.IsTemporary(failed.Err) {
+		return min(max(2*failed.Pause, firstPause), maxWaitingPause)
+	}
+	return min(max(2*failed.Pause, maxWaitingPause), maxFailurePause)
+}
+
+// attempts remembers what the agent has tried since the last edit of the file.
 type attempts struct {
-	mu      sync.Mutex
-	content []byte // of the file; an edit ends all pauses
-	failed  map[string]*attempt
-	started map[cephcluster.Daemon]time.Time
-	active  time.Time // of the last edit or successful action
+	failed reconcile.Attempts[string, struct{}] // by Action.Key
+
+	mu        sync.Mutex // guards what follows
+	content   []byte     // of the file; an edit ends all pauses
+	started   map[cephcluster.Daemon]time.Time
+	active    time.Time // of the last edit or successful action
+	lastEnded time.Time // of the last action
 }
 
-type attempt struct {
-	err   error
-	pause time.Duration
-	next  time.Time
-}
-
-// follow forgets all attempts when the file has changed.
+// follow forgets all failures when the file has changed.
 func (a *attempts) follow(content []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.failed == nil || !bytes.Equal(content, a.content) {
-		a.content, a.failed, a.active = content, map[string]*attempt{}, time.Now()
+	if a.active.IsZero() || !bytes.Equal(content, a.content) {
+		a.content, a.active = content, time.Now()
+		a.failed.Forget(func(string, reconcile.Attempt[struct{}]) bool { return true })
 	}
 }
 
@@ -47,8 +51,9 @@ func (a *attempts) setbacks(content []byte) map[string]plan.Setback {
 	defer a.mu.Unlock()
 	all := map[string]plan.Setback{}
 	if bytes.Equal(content, a.content) {
-		for key, last := range a.failed {
-			all[key] = plan.Setback{Reason: last.err.Error(), Temporary: state.IsTemporary(last.err), Due: time.Now().After(last.next)}
+		isRested := time.Since(a.lastEnded) > firstPause/2 // a run must end, however long its actions take
+		for key, last := range a.failed.All() {
+			all[key] = plan.Setback{Reason: last.Err.Error(), Temporary: state.IsTemporary(last.Err), Due: isRested && !last.Waits(time.Now())}
 		}
 	}
 	return all
@@ -58,28 +63,11 @@ func (a *attempts) setbacks(content []byte) map[string]plan.Setback {
 func (a *attempts) record(key string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	now := time.Now()
-	for _, other := range a.failed { // a run must end, however long its actions take
-		if soon := now.Add(firstPause / 2); other.next.Before(soon) {
-			other.next = soon
-		}
-	}
+	a.failed.Record(key, struct{}{}, err)
+	a.lastEnded = time.Now()
 	if err == nil {
-		delete(a.failed, key)
-		a.active = now
-		return
+		a.active = a.lastEnded
 	}
-	pause, limit := firstPause, maxFailurePause
-	if last := a.failed[key]; last != nil {
-		pause = 2 * last.pause
-	}
-	if state.IsTemporary(err) {
-		limit = maxWaitingPause
-	} else {
-		pause = max(pause, maxWaitingPause)
-	}
-	pause = min(pause, limit)
-	a.failed[key] = &attempt{err, pause, now.Add(pause)}
 }
 
 // minUptime is how long a daemon must have run for its exit not to count as a failed start.

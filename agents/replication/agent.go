@@ -26,23 +26,15 @@ import (
 
 // An Agent runs the jobs of its node's guests, receives the copies of other guests, and activates them.
 type Agent struct {
-	node   Node
-	log    *slog.Logger
-	events chan string
-	loop   func() *reconcile.Loop
-	work   sync.WaitGroup
+	node    Node
+	log     *slog.Logger
+	events  chan string
+	loop    func() *reconcile.Loop
+	serving sync.WaitGroup
+	actions reconcile.Attempts[string, Action] // on guests, by their text
 
-	mu        sync.Mutex                         // guards what follows
-	busy      map[uint32]Action                  // what is being done to each guest
-	setbacks  map[string]setback                 // by the text of an action
-	mirrors   map[uint32]context.CancelCauseFunc // end the mirror of each guest
+	mu        sync.Mutex // guards listening
 	listening *listener
-}
-
-// A setback is the last failure of an action that is tried again.
-type setback struct {
-	err   error
-	retry time.Time
 }
 
 type listener struct {
@@ -52,8 +44,8 @@ type listener struct {
 
 // NewAgent prepares the agent of a node.
 func NewAgent(n Node, log *slog.Logger) *Agent {
-	a := &Agent{node: n, log: log.With("agent", "replication"), events: make(chan string, 1), busy: map[uint32]Action{}, setbacks: map[string]setback{},
-		mirrors: map[uint32]context.CancelCauseFunc{}}
+	a := &Agent{node: n, log: log.With("agent", "replication"), events: make(chan string, 1)}
+	a.actions.Backoff, a.actions.Ended, a.actions.Log = backoff, a.ended, a.log
 	a.loop = sync.OnceValue(func() *reconcile.Loop {
 		return reconcile.NewLoop(a, reconcile.Options{Name: "replication", Tree: n.Tree, Node: n.Name, Log: log, Keys: reconcile.OneKey(replica.File),
 			Events: a.events, Settle: 50 * time.Millisecond})
@@ -66,7 +58,8 @@ func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 // Run works until ctx ends, which also ends all runs.
 func (a *Agent) Run(ctx context.Context) error {
-	defer a.work.Wait()
+	defer a.serving.Wait()
+	defer a.actions.Wait()
 	return a.Loop().Run(ctx)
 }
 
@@ -83,7 +76,7 @@ type Seen struct {
 	Leftovers []uint32        // guests with a hold or journals that no run is using
 	Stale     []uint32        // guests with a store but no record
 	Lost      map[uint32]bool // guests with kept volumes that no longer exist
-	Setbacks  map[string]setback
+	Attempts  map[string]reconcile.Attempt[Action]
 	Listening *listener
 }
 
@@ -92,8 +85,14 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 	n := a.node
 	s := Seen{Now: time.Now(), Scheduler: n.scheduler(nil), States: map[string]State{}, Taken: map[uint32]bool{}, Lost: map[uint32]bool{}}
 	a.mu.Lock()
-	s.Busy, s.Setbacks, s.Listening = maps.Clone(a.busy), maps.Clone(a.setbacks), a.listening
+	s.Listening = a.listening
 	a.mu.Unlock()
+	s.Attempts, s.Busy = a.actions.All(), map[uint32]Action{}
+	for _, attempt := range s.Attempts {
+		if attempt.Running {
+			s.Busy[attempt.Action.Guest.VMID] = attempt.Action
+		}
+	}
 	for _, id := range n.states().IDs() {
 		s.States[id] = n.states().Load(id)
 	}
@@ -154,7 +153,6 @@ type Action struct {
 	Reason string
 
 	first   bool   // the run has no complete copy to update
-	ending  bool   // the mirror has been told to end
 	network string // to listen in
 }
 
@@ -205,7 +203,7 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 	for _, action := range slices.Concat(a.planCopies(w, s), a.planJobs(w, s)) {
 		switch isRun := action.Verb == Replicate || action.Verb == Mirror; {
 		case slices.Contains([]Verb{ForgetJob, Turn, Tidy, EndMirror}, action.Verb):
-		case busy[action.Guest.VMID], s.Now.Before(s.Setbacks[action.String()].retry), isRun && room[action.first] <= 0:
+		case busy[action.Guest.VMID], s.Attempts[action.String()].Waits(s.Now), isRun && room[action.first] <= 0:
 			continue
 		case isRun:
 			room[action.first]--
@@ -304,7 +302,7 @@ func planMirrorEnds(w Wanted, s Seen, due []Job) (plan []Action) {
 		default:
 			continue
 		}
-		if !s.Busy[vmid].ending {
+		if !s.Attempts[s.Busy[vmid].String()].Cancelled {
 			plan = append(plan, end)
 		}
 	}
@@ -325,46 +323,31 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 		return a.node.turn(ctx, action.Job)
 	case Tidy:
 		return a.node.tidyRecord(ctx, action.Guest.VMID)
+	case EndMirror:
+		a.actions.Cancel(Action{Verb: Mirror, Job: action.Job}.String(), replica.ErrBusy)
+	default:
+		a.actions.Go(ctx, action.String(), action, func(ctx context.Context) error { return a.node.perform(ctx, action) })
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	vmid := action.Guest.VMID
-	if running := a.busy[vmid]; action.Verb == EndMirror {
-		if running.ending = true; running.Verb == Mirror {
-			a.busy[vmid] = running
-			a.mirrors[vmid](replica.ErrBusy)
-		}
-		return nil
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	if a.busy[vmid] = action; action.Verb == Mirror {
-		a.mirrors[vmid] = cancel
-	}
-	a.work.Go(func() {
-		defer cancel(nil)
-		a.finish(action, a.node.perform(ctx, action))
-	})
 	return nil
 }
 
-// retryWait is the pause before an action that has failed is tried again.
+// retryWait is the pause before an action that has failed is tried again. It does not grow, because
+// a guest may be waiting for its copy to be activated.
 const retryWait = 5 * time.Second
 
-func (a *Agent) finish(action Action, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	delete(a.busy, action.Guest.VMID)
-	delete(a.mirrors, action.Guest.VMID)
-	before := a.setbacks[action.String()].err
-	maps.DeleteFunc(a.setbacks, func(text string, s setback) bool { return text == action.String() || time.Since(s.retry) > time.Hour })
-	if errors.Is(err, replica.ErrBusy) {
-		a.setbacks[action.String()] = setback{nil, time.Now().Add(busyPoll)}
-	} else if err != nil {
-		a.setbacks[action.String()] = setback{err, time.Now().Add(retryWait)}
-		if before == nil || before.Error() != err.Error() {
-			a.log.Warn("cannot "+action.String(), "err", err)
-		}
+func backoff(failed reconcile.Attempt[Action]) time.Duration {
+	if errors.Is(failed.Err, replica.ErrBusy) {
+		return busyPoll
 	}
+	return retryWait
+}
+
+// ended logs a new failure of an action, and has the agent look again.
+func (a *Agent) ended(action Action, err, previous error) {
+	if err != nil && !errors.Is(err, replica.ErrBusy) && err.Error() != fmt.Sprint(previous) {
+		a.log.Warn("cannot "+action.String(), "err", err)
+	}
+	a.actions.Forget(func(_ string, old reconcile.Attempt[Action]) bool { return time.Since(old.Retry) > time.Hour })
 	select {
 	case a.events <- replica.File:
 	default:
@@ -466,7 +449,7 @@ func (a *Agent) listen(ctx context.Context, network string) error {
 		serving, stop := context.WithCancel(ctx)
 		l = &listener{network: network, address: socket.Address, stop: stop}
 		a.setListener(l)
-		a.work.Go(func() {
+		a.serving.Go(func() {
 			socket.Serve(serving, a.node.serve, func(err error) { a.log.Warn("refused a connection", "err", err) })
 		})
 	}

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -106,8 +107,9 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 		return r // nothing was observed
 	}
 	for _, action := range a.planCopies(w, s) {
-		if again(waitPoll); s.Setbacks[action.String()].err != nil {
-			r.Errors = append(r.Errors, fmt.Sprintf("cannot %s: %s", action, s.Setbacks[action.String()].err))
+		again(waitPoll)
+		if err := s.Attempts[action.String()].Err; err != nil && !errors.Is(err, replica.ErrBusy) {
+			r.Errors = append(r.Errors, fmt.Sprintf("cannot %s: %s", action, err))
 		}
 	}
 	for i, j := range w.statuses(s.Scheduler, func(id string) State { return s.States[id] }, func(vmid uint32) bool { return s.Taken[vmid] && s.Busy[vmid].Verb == "" }, s.Now) {

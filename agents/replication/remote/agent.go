@@ -23,22 +23,14 @@ const agentName = "remote-replication"
 
 // An Agent runs the remote replication jobs of its node's guests, and keeps standbys from running.
 type Agent struct {
-	node   Node
-	events chan string
-	loop   func() *reconcile.Loop
-	work   sync.WaitGroup
+	node     Node
+	events   chan string
+	loop     func() *reconcile.Loop
+	watching sync.WaitGroup
+	actions  reconcile.Attempts[uint32, Action] // by VMID
 
-	mu       sync.Mutex // guards what follows
-	busy     map[uint32]Action
-	failures map[uint32]failure
-	watches  map[uint32]watch
-}
-
-// A failure is that of the last action on a guest.
-type failure struct {
-	action Action
-	err    error
-	retry  time.Time
+	mu      sync.Mutex // guards watches
+	watches map[uint32]watch
 }
 
 type watch struct {
@@ -49,7 +41,9 @@ type watch struct {
 
 // NewAgent prepares the agent of a node.
 func NewAgent(n Node) *Agent {
-	a := &Agent{node: n, events: make(chan string, 1), busy: map[uint32]Action{}, failures: map[uint32]failure{}, watches: map[uint32]watch{}}
+	a := &Agent{node: n, events: make(chan string, 1), watches: map[uint32]watch{}}
+	a.actions.Ended, a.actions.Log = a.ended, n.Logger
+	a.actions.Backoff = func(reconcile.Attempt[Action]) time.Duration { return retryWait }
 	a.loop = sync.OnceValue(func() *reconcile.Loop {
 		return reconcile.NewLoop(a, reconcile.Options{Name: agentName, Tree: n.Tree, Node: n.Name, Log: n.Logger, Keys: reconcile.OneKey(replica.RemoteFile),
 			Events: a.events, Settle: 50 * time.Millisecond})
@@ -62,7 +56,8 @@ func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 // Run works until ctx ends, which also ends all runs.
 func (a *Agent) Run(ctx context.Context) error {
-	defer a.work.Wait()
+	defer a.watching.Wait()
+	defer a.actions.Wait()
 	return a.Loop().Run(ctx)
 }
 
@@ -140,8 +135,7 @@ type Seen struct {
 	States    map[uint32]replication.State
 	Taken     map[uint32]bool // guests on which another process or task works
 	Running   map[uint32]bool // standbys that run
-	Busy      map[uint32]Action
-	Failures  map[uint32]failure
+	Attempts  map[uint32]reconcile.Attempt[Action]
 	Watches   map[uint32]watch
 }
 
@@ -150,7 +144,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 	n := a.node
 	s := Seen{Now: time.Now(), States: map[uint32]replication.State{}, Taken: map[uint32]bool{}, Running: map[uint32]bool{}}
 	a.mu.Lock()
-	s.Busy, s.Failures, s.Watches = maps.Clone(a.busy), maps.Clone(a.failures), maps.Clone(a.watches)
+	s.Attempts, s.Watches = a.actions.All(), maps.Clone(a.watches)
 	a.mu.Unlock()
 	if len(w.Guests) > 0 {
 		s.Scheduler = n.scheduler(nil)
@@ -205,8 +199,10 @@ const maxRuns = 4
 // Plan is pure.
 func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 	watched, room := maps.Clone(s.Watches), map[bool]int{true: maxRuns, false: maxRuns}
-	for _, action := range s.Busy {
-		room[action.first]--
+	for _, attempt := range s.Attempts {
+		if attempt.Running {
+			room[attempt.Action.first]--
+		}
 	}
 	guests := slices.Clone(w.Guests)
 	slices.SortStableFunc(guests, func(a, b Guest) int { return cmp.Compare(a.Pair.State.LastTry, b.Pair.State.LastTry) })
@@ -218,7 +214,8 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 			delete(watched, g.VMID)
 		}
 		action := a.planGuest(g, s)
-		if _, busy := s.Busy[g.VMID]; busy || action.Verb == "" || s.Now.Before(s.Failures[g.VMID].retry) || action.Verb == Replicate && room[action.first] <= 0 {
+		lacksRoom := action.Verb == Replicate && room[action.first] <= 0
+		if action.Verb == "" || s.Attempts[g.VMID].Waits(s.Now) || lacksRoom {
 			continue
 		}
 		room[action.first]--
@@ -253,13 +250,12 @@ func (a *Agent) planGuest(g Guest, s Seen) Action {
 // Apply begins an action in the background.
 func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	vmid := action.Guest.VMID
-	a.mu.Lock()
-	defer a.mu.Unlock()
 	if action.Verb != Watch && action.Verb != Unwatch {
-		a.busy[vmid] = action
-		a.work.Go(func() { a.finish(action, a.node.perform(ctx, action)) })
+		a.actions.Go(ctx, vmid, action, func(ctx context.Context) error { return a.node.perform(ctx, action) })
 		return nil
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	if old, there := a.watches[vmid]; there {
 		old.stop()
 		delete(a.watches, vmid)
@@ -269,7 +265,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	}
 	ctx, stop := context.WithCancel(ctx)
 	a.watches[vmid] = watch{job: action.Job, stop: stop}
-	a.work.Go(func() {
+	a.watching.Go(func() {
 		a.node.side(action.Guest.Kind, vmid).watch(ctx, action.Job, func(c contact) { a.publish(ctx, vmid, c) })
 	})
 	return nil
@@ -296,17 +292,10 @@ func (a *Agent) wake() {
 // retryWait is the pause before an action that has failed is tried again.
 const retryWait = 5 * time.Second
 
-func (a *Agent) finish(action Action, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	vmid := action.Guest.VMID
-	before := a.failures[vmid].err
-	delete(a.busy, vmid)
-	if delete(a.failures, vmid); err != nil {
-		a.failures[vmid] = failure{action, err, time.Now().Add(retryWait)}
-		if !errors.Is(err, replica.ErrBusy) && (before == nil || before.Error() != err.Error()) {
-			a.node.Logger.Warn("cannot "+action.String(), "agent", agentName, "err", err)
-		}
+// ended logs a new failure of an action, and has the agent look again.
+func (a *Agent) ended(action Action, err, previous error) {
+	if err != nil && !errors.Is(err, replica.ErrBusy) && err.Error() != fmt.Sprint(previous) {
+		a.node.Logger.Warn("cannot "+action.String(), "agent", agentName, "err", err)
 	}
 	a.wake()
 }
@@ -348,9 +337,9 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 		if r.Again = cmp.Or(r.Again, idlePoll); g.Node != a.node.Name || s.States == nil {
 			continue
 		}
-		if f := s.Failures[g.VMID]; f.action.Verb == Secure && a.planGuest(g, s).Verb == Secure {
-			if r.Again = waitPoll; !errors.Is(f.err, replica.ErrBusy) {
-				r.Errors = append(r.Errors, fmt.Sprintf("cannot %s: %s", f.action, f.err))
+		if f := s.Attempts[g.VMID]; f.Err != nil && f.Action.Verb == Secure && a.planGuest(g, s).Verb == Secure {
+			if r.Again = waitPoll; !errors.Is(f.Err, replica.ErrBusy) {
+				r.Errors = append(r.Errors, fmt.Sprintf("cannot %s: %s", f.Action, f.Err))
 			}
 		}
 		if g.Job.ID == "" {

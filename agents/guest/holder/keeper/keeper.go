@@ -59,14 +59,13 @@ type Keeper struct {
 
 	working sync.Map // has the VMIDs that the agent works on
 
-	moves sync.WaitGroup
-	slots chan struct{} // one token for each migration under way
+	migrations reconcile.Attempts[uint32, *migration]
+	slots      chan struct{} // one token for each migration under way
 
 	straysChanged chan struct{} // holds one token
 
-	mu       sync.Mutex // guards attempts and strays
-	attempts map[uint32]*attempt
-	strays   map[uint32]bool
+	mu     sync.Mutex // guards strays
+	strays map[uint32]bool
 }
 
 // New prepares a keeper. files needs Locks.
@@ -74,8 +73,10 @@ func New(files conf.Files, guests Guests, log *slog.Logger) *Keeper {
 	files.LockWait = 10 * time.Minute // longer than a start with its hookscript
 	k := &Keeper{
 		files: files, guests: guests, log: log, events: make(chan string, 1024), slots: make(chan struct{}, maxMoves),
-		straysChanged: make(chan struct{}, 1), attempts: map[uint32]*attempt{}, strays: map[uint32]bool{},
+		straysChanged: make(chan struct{}, 1), strays: map[uint32]bool{},
 	}
+	k.migrations.Backoff, k.migrations.Log = backoff, log
+	k.migrations.Ended = func(m *migration, _, _ error) { k.Wake(m.vmid) }
 	records := holder.Watch(files.Tree, files.Node, k.isHere)
 	records.Unlisted = false // a record may outlive all traces of its guest on the node
 	k.loop = reconcile.NewLoop(k, reconcile.Options{
@@ -117,8 +118,10 @@ func (k *Keeper) Suspend(vmid uint32) (resume func()) {
 
 // Run works until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
-	defer k.moves.Wait()
-	k.moves.Go(func() { k.announce(ctx) })
+	var announcing sync.WaitGroup
+	defer announcing.Wait()
+	defer k.migrations.Wait()
+	announcing.Go(func() { k.announce(ctx) })
 	if err := k.loop.Run(ctx); err != nil {
 		k.log.Error("cannot update the holder records", "err", err)
 	}
@@ -376,11 +379,11 @@ const poll = 500 * time.Millisecond
 
 // Track notes which guests are strays, and forgets the migrations of one that is no longer displaced.
 func (k *Keeper) Track(_ string, d desired, o observed) {
+	if !d.displaced && !o.moving {
+		k.migrations.Forget(func(vmid uint32, _ reconcile.Attempt[*migration]) bool { return vmid == d.vmid })
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !d.displaced && !o.moving {
-		delete(k.attempts, d.vmid)
-	}
 	stray := o.Alive && !d.home && d.record.IsHeldBy(k.files.Node)
 	if stray == k.strays[d.vmid] {
 		return

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
@@ -25,12 +27,23 @@ var retryWaits = []time.Duration{3 * time.Second, 15 * time.Second, 75 * time.Se
 // haWait is how long HA gets to begin a migration that it was asked for.
 const haWait = 40 * time.Second
 
-// An attempt is the state of the migrations of one guest to its file.
-type attempt struct {
-	running  bool
-	version  string // of the file after the last migration
-	failures int    // with that version
-	next     time.Time
+// A migration takes a guest to its file.
+type migration struct {
+	vmid    uint32
+	managed bool   // by HA
+	version string // of the file afterwards; not to be read while the migration runs
+}
+
+// errNotArrived stands for a migration that has ended well. It counts as a failure for as long as the
+// guest is still displaced, so that the next one waits.
+var errNotArrived = errors.New("the guest has not arrived yet")
+
+func backoff(failed reconcile.Attempt[*migration]) time.Duration {
+	pause := retryWaits[min(failed.Failures, len(retryWaits))-1]
+	if failed.Action.managed {
+		return max(pause, haWait)
+	}
+	return pause
 }
 
 // versionOf tells one place and save of a guest's file from the next.
@@ -50,44 +63,33 @@ func (k *Keeper) attemptState(d desired) (moving, due bool) {
 	if d.displaced {
 		version = k.versionOf(d.file)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	a := k.attempts[d.vmid]
-	if a == nil {
+	last := k.migrations.Get(d.vmid)
+	switch {
+	case last.Running:
+		return true, false
+	case last.Action == nil || last.Action.version != version:
 		return false, true
 	}
-	return a.running, !a.running && (a.version != version || a.failures <= len(retryWaits) && time.Now().After(a.next))
+	return false, last.Failures <= len(retryWaits) && !last.Waits(time.Now())
 }
 
 // beginMove has a guest migrated in the background, and notes the result.
 func (k *Keeper) beginMove(ctx context.Context, d desired) {
 	version := k.versionOf(d.file)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	a := k.attempts[d.vmid]
-	if a == nil || a.version != version {
-		a = &attempt{}
-		k.attempts[d.vmid] = a
-	}
-	a.running = true
-	failures := a.failures
-	k.moves.Go(func() {
+	k.migrations.Forget(func(vmid uint32, last reconcile.Attempt[*migration]) bool {
+		return vmid == d.vmid && last.Action.version != version
+	})
+	m, isRepeat := &migration{vmid: d.vmid, managed: d.managed}, k.migrations.Get(d.vmid).Failures > 0
+	k.migrations.Go(ctx, d.vmid, m, func(ctx context.Context) error {
+		defer func() { m.version = k.versionOf(d.file) }()
 		err := k.move(ctx, d)
-		if err == nil && d.managed && failures > 0 {
+		if err == nil && d.managed && isRepeat {
 			err = errors.New("HA has not migrated the guest; see 'ha-manager status'")
 		}
 		if err != nil && ctx.Err() == nil {
 			k.noteProblem(ctx, d, err)
 		}
-		version := k.versionOf(d.file)
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		wait := retryWaits[min(failures, len(retryWaits)-1)]
-		if d.managed {
-			wait = max(wait, haWait)
-		}
-		*a = attempt{version: version, failures: failures + 1, next: time.Now().Add(wait)}
-		k.Wake(d.vmid)
+		return cmp.Or(err, errNotArrived)
 	})
 }
 

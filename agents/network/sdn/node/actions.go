@@ -26,16 +26,17 @@ func (a Action) String() string { return a.Verb + " " + a.Object }
 // Describe implements reconcile.Action.
 func (a Action) Describe() reconcile.Step { return a.Step }
 
-// A failure is remembered by the agent instead of being returned to the loop. The loop would delay the
-// whole key, and a kernel without VRFs must not delay the DHCP reservations of another zone.
-type failure struct {
-	digest string
-	err    error
-	delay  time.Duration
-	retry  time.Time
-}
+// An attemptKey identifies an action with its input. Failures are kept by it instead of being returned
+// to the loop: a kernel without VRFs must not delay the DHCP reservations of another zone.
+type attemptKey struct{ object, digest string }
+
+func (a Action) attemptKey() attemptKey { return attemptKey{a.Object, a.digest} }
 
 const firstDelay, longestDelay = 2 * time.Second, 2 * time.Minute
+
+func backoff(failed reconcile.Attempt[Action]) time.Duration {
+	return min(max(2*failed.Pause, firstDelay), longestDelay)
+}
 
 // linksObject is that of the action that sets all interfaces.
 const linksObject = "SDN interfaces"
@@ -43,8 +44,7 @@ const linksObject = "SDN interfaces"
 // Plan implements reconcile.Agent. It leaves out the actions that have failed and wait for their next attempt.
 func (a *Agent) Plan(_ Desired, o Observed) []Action {
 	return slices.DeleteFunc(a.dueActions(o), func(action Action) bool {
-		f, hasFailed := o.Failures[action.Object]
-		return hasFailed && f.digest == action.digest && o.Now.Before(f.retry)
+		return o.Failures[action.attemptKey()].Waits(o.Now)
 	})
 }
 
@@ -108,9 +108,10 @@ func (a *Agent) setLinks(ctx context.Context, r *generate.Result) error {
 	if err := a.writeRecord(r.Networks); err != nil {
 		return err
 	}
-	a.mu.Lock()
-	unfiltered := a.failures["ebtables nat rules"].err != nil || a.failures["ebtables filter rules"].err != nil
-	a.mu.Unlock()
+	unfiltered := false
+	for failed := range a.failures.All() {
+		unfiltered = unfiltered || failed.object == "ebtables nat rules" || failed.object == "ebtables filter rules"
+	}
 	if unfiltered {
 		r = r.WithoutAnycast()
 	}
@@ -136,17 +137,8 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if err == nil {
-		delete(a.failures, action.Object)
-		return nil
+	if delay := a.failures.Record(action.attemptKey(), action, err); err != nil {
+		a.Log.Error("action failed", "agent", "sdn", "action", action.String(), "retry", delay, "err", err)
 	}
-	delay := firstDelay
-	if last := a.failures[action.Object]; last.digest == action.digest {
-		delay = min(2*last.delay, longestDelay)
-	}
-	a.failures[action.Object] = failure{action.digest, err, delay, time.Now().Add(delay)}
-	a.Log.Error("action failed", "agent", "sdn", "action", action.String(), "retry", delay, "err", err)
 	return nil
 }

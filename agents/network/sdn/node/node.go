@@ -50,13 +50,13 @@ type Agent struct {
 
 	isInUse atomic.Bool // the node has an SDN configuration, so that changes of its network matter
 
-	mu       sync.Mutex         // guards failures
-	failures map[string]failure // by the object of the action
+	failures reconcile.Attempts[attemptKey, Action]
 }
 
 // New returns the agent of a node.
 func New(o Options) *Agent {
-	a := &Agent{Options: o, events: make(chan string), servers: dnsmasq.Servers{Dir: o.RunDir}, filter: nat.Driver{Dir: o.RunDir}, failures: map[string]failure{}}
+	a := &Agent{Options: o, events: make(chan string), servers: dnsmasq.Servers{Dir: o.RunDir}, filter: nat.Driver{Dir: o.RunDir}}
+	a.failures.Backoff = backoff
 	a.loop = reconcile.NewLoop(a, reconcile.Options{Name: "sdn", Tree: o.Tree, Node: o.Node, Keys: reconcile.OneKey(key), Events: a.events, Resync: resync, Log: o.Log})
 	return a
 }
@@ -134,11 +134,7 @@ func (a *Agent) readGuests(v *view.View, d *Desired) error {
 func (a *Agent) Track(_ string, d Desired, o Observed) {
 	a.isInUse.Store(d.Content != nil || o.Result != nil && len(o.Result.Networks) > 0)
 	due := a.dueActions(o)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for object := range a.failures {
-		if !slices.ContainsFunc(due, func(action Action) bool { return action.Object == object }) {
-			delete(a.failures, object)
-		}
-	}
+	a.failures.Forget(func(failed attemptKey, _ reconcile.Attempt[Action]) bool {
+		return !slices.ContainsFunc(due, func(action Action) bool { return action.attemptKey() == failed })
+	})
 }

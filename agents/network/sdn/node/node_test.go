@@ -64,7 +64,7 @@ func TestTheNodesOwnInterfacesAreNotTakenOver(t *testing.T) {
 
 func TestAFailedActionWaitsAlone(t *testing.T) {
 	a := New(Options{Log: slog.New(slog.DiscardHandler)})
-	o := Observed{Result: &generate.Result{FRR: "first"}, FRRDiffers: true, OldServers: []string{"lan"}, Failures: a.failures, Now: time.Now()}
+	o := Observed{Result: &generate.Result{FRR: "first"}, FRRDiffers: true, OldServers: []string{"lan"}, Now: time.Now()}
 	planned := func() (texts []string) {
 		for _, action := range a.Plan(Desired{}, o) {
 			texts = append(texts, action.String())
@@ -76,6 +76,7 @@ func TestAFailedActionWaitsAlone(t *testing.T) {
 	if err := a.Apply(t.Context(), key, failing); err != nil {
 		t.Fatal(err)
 	}
+	o.Failures = a.failures.All()
 	if got, want := planned(), []string{"stop dnsmasq of lan"}; !slices.Equal(got, want) {
 		t.Errorf("got the plan %q, want %q", got, want)
 	}

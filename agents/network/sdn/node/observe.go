@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/links"
 	"etcpve/agents/network/sdn/dnsmasq"
 	"etcpve/agents/network/sdn/frr"
@@ -34,7 +35,7 @@ type Observed struct {
 	OldServers  []string
 	FRRDiffers  bool
 
-	Failures map[string]failure
+	Failures map[attemptKey]reconcile.Attempt[Action]
 	Now      time.Time
 }
 
@@ -67,9 +68,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, d Desired) (o Observed, e
 	}
 	a.observeServers(&o, d, networks, h)
 	o.FRRDiffers = !a.FRR.IsLoaded(frrConfig(o.Result))
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	o.Failures = maps.Clone(a.failures)
+	o.Failures = a.failures.All()
 	return o, nil
 }
 

@@ -106,14 +106,14 @@ func (a *Agent) problems(o Observed) (byVNet map[string][]string, general []stri
 		}
 	}
 	for _, action := range a.dueActions(o) {
-		f, hasFailed := o.Failures[action.Object]
-		if !hasFailed || f.digest != action.digest {
+		f, hasFailed := o.Failures[action.attemptKey()]
+		if !hasFailed {
 			continue
 		}
-		if retry.IsZero() || f.retry.Before(retry) {
-			retry = f.retry
+		if retry.IsZero() || f.Retry.Before(retry) {
+			retry = f.Retry
 		}
-		for _, err := range unjoin(f.err) {
+		for _, err := range unjoin(f.Err) {
 			if p := (links.Problem{}); errors.As(err, &p) {
 				note(p.Error(), users[p.Link])
 			} else {
