@@ -10,32 +10,13 @@ import (
 	"fmt"
 	"io"
 	"net"
+
+	"etcpve/agents/kit/nbd"
 )
 
-// Numbers of the protocol.
+// Numbers of structured replies.
 const (
-	serverMagic = "NBDMAGICIHAVEOPT"
-	optionMagic = "IHAVEOPT"
-	answerMagic = 0x3e889045565a9
-
-	fixedStyle = 1
-	noZeroes   = 2
-
-	optGo         = 7
-	optStructured = 8
-	optContext    = 10
-
-	repAck     = 1
-	repInfo    = 3
-	repContext = 4
-	repError   = 1 << 31
-
-	requestMagic = 0x25609513
-	replyMagic   = 0x668e33ef
-
-	cmdRead   = 0
-	cmdEnd    = 2
-	cmdStatus = 7
+	replyMagic = 0x668e33ef
 
 	replyDone = 1 // flag of the last part of an answer
 
@@ -141,7 +122,7 @@ func (d *Disk) dial(about string) (*conn, error) {
 	}
 	c := &conn{Conn: raw, in: bufio.NewReaderSize(raw, 256<<10)}
 	c.stop = context.AfterFunc(d.ctx, func() { raw.Close() })
-	if err := c.negotiate(d.name, about); err != nil {
+	if c.size, err = nbd.Connect(c.in, raw, nbd.Options{Export: d.name, Structured: true, MetaContext: about}); err != nil {
 		c.end()
 		return nil, fmt.Errorf("disk %s: %w", d.name, err)
 	}
@@ -149,81 +130,13 @@ func (d *Disk) dial(about string) (*conn, error) {
 }
 
 func (c *conn) end() {
-	_ = c.request(cmdEnd, 0, 0) // the other side sees it anyway
+	_ = c.request(nbd.CmdDisconnect, 0, 0) // the other side sees it anyway
 	c.stop()
 	c.Close()
 }
 
-func (c *conn) negotiate(name, about string) error {
-	greeting := make([]byte, 18)
-	if _, err := io.ReadFull(c.in, greeting); err != nil {
-		return err
-	}
-	if string(greeting[:16]) != serverMagic || binary.BigEndian.Uint16(greeting[16:])&(fixedStyle|noZeroes) != fixedStyle|noZeroes {
-		return errors.New("QEMU's disk server uses an unsupported version of the NBD protocol")
-	}
-	if _, err := c.Write(binary.BigEndian.AppendUint32(nil, fixedStyle|noZeroes)); err != nil {
-		return err
-	}
-	if err := c.option(optStructured, nil, nil); err != nil {
-		return err
-	}
-	named := append(binary.BigEndian.AppendUint32(nil, uint32(len(name))), name...)
-	if about != "" {
-		query := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(named[:len(named):len(named)], 1), uint32(len(about)))
-		known := false
-		if err := c.option(optContext, append(query, about...), func(kind uint32, _ []byte) { known = known || kind == repContext }); err != nil {
-			return err
-		}
-		if !known {
-			return fmt.Errorf("the NBD server does not support %s", about)
-		}
-	}
-	return c.option(optGo, append(named, 0, 0), func(kind uint32, data []byte) {
-		if kind == repInfo && len(data) == 12 && binary.BigEndian.Uint16(data) == 0 {
-			c.size = int64(binary.BigEndian.Uint64(data[2:]))
-		}
-	})
-}
-
-// option sends an option and takes the answers until the last.
-func (c *conn) option(option uint32, data []byte, take func(kind uint32, data []byte)) error {
-	head := binary.BigEndian.AppendUint32([]byte(optionMagic), option)
-	head = binary.BigEndian.AppendUint32(head, uint32(len(data)))
-	if _, err := c.Write(append(head, data...)); err != nil {
-		return err
-	}
-	for {
-		var answer [20]byte
-		if _, err := io.ReadFull(c.in, answer[:]); err != nil {
-			return err
-		}
-		kind, size := binary.BigEndian.Uint32(answer[12:]), binary.BigEndian.Uint32(answer[16:])
-		if binary.BigEndian.Uint64(answer[:]) != answerMagic || size > 1<<16 {
-			return errors.New("QEMU's disk server uses an unsupported version of the NBD protocol")
-		}
-		text := make([]byte, size)
-		if _, err := io.ReadFull(c.in, text); err != nil {
-			return err
-		}
-		switch {
-		case kind&repError != 0:
-			return fmt.Errorf("option %d is refused: %s", option, text)
-		case kind == repAck:
-			return nil
-		case take != nil:
-			take(kind, text)
-		}
-	}
-}
-
 func (c *conn) request(command uint16, offset, size int64) error {
-	head := binary.BigEndian.AppendUint32(nil, requestMagic)
-	head = binary.BigEndian.AppendUint16(head, 0)
-	head = binary.BigEndian.AppendUint16(head, command)
-	head = binary.BigEndian.AppendUint64(head, 0)
-	head = binary.BigEndian.AppendUint64(head, uint64(offset))
-	_, err := c.Write(binary.BigEndian.AppendUint32(head, uint32(size)))
+	_, err := c.Write(nbd.Request{Command: command, Offset: offset, Length: size}.Header())
 	return err
 }
 
@@ -235,7 +148,7 @@ func (c *conn) parts(take func(kind uint16, size int) error) error {
 			return err
 		}
 		if binary.BigEndian.Uint32(head[:]) != replyMagic {
-			return errors.New("unexpected reply from the NBD server")
+			return nbd.ErrUnexpectedReply
 		}
 		if _, err := io.ReadFull(c.in, head[4:]); err != nil {
 			return err
@@ -262,7 +175,7 @@ func (c *conn) parts(take func(kind uint16, size int) error) error {
 
 // read fills p from an offset.
 func (c *conn) read(p []byte, offset int64) error {
-	if err := c.request(cmdRead, offset, int64(len(p))); err != nil {
+	if err := c.request(nbd.CmdRead, offset, int64(len(p))); err != nil {
 		return err
 	}
 	return c.parts(func(kind uint16, size int) error {
@@ -300,7 +213,7 @@ func (c *conn) read(p []byte, offset int64) error {
 
 // status returns the areas from an offset on: sizes and flags of 32 bits each.
 func (c *conn) status(offset, size int64) (areas []byte, err error) {
-	if err := c.request(cmdStatus, offset, size); err != nil {
+	if err := c.request(nbd.CmdBlockStatus, offset, size); err != nil {
 		return nil, err
 	}
 	err = c.parts(func(kind uint16, size int) error {

@@ -5,10 +5,8 @@ package blockwriter
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,21 +17,7 @@ import (
 
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
-)
-
-// Numbers of the protocol.
-const (
-	serverMagic  = "NBDMAGICIHAVEOPT"
-	optionMagic  = "IHAVEOPT"
-	noZeroes     = 2 // flags of server and client
-	fixedStyle   = 1
-	exportName   = 1 // the option that ends the negotiation
-	requestMagic = 0x25609513
-	replyMagic   = 0x67446698
-	cmdWrite     = 1
-	cmdEnd       = 2
-	cmdFlush     = 3
-	cmdZeroes    = 6
+	"etcpve/agents/kit/nbd"
 )
 
 const (
@@ -80,7 +64,7 @@ func Open(ctx context.Context, run host.System, opts string, files confine.Files
 	}()
 	err = w.connect(ctx, socket)
 	if err == nil {
-		err = w.negotiate()
+		_, err = nbd.Connect(w.in, w.conn, nbd.Options{})
 	}
 	err = errors.Join(err, os.RemoveAll(dir))
 	if err != nil {
@@ -122,26 +106,6 @@ func (w *Writer) widen() error {
 	})
 }
 
-func (w *Writer) negotiate() error {
-	greeting := make([]byte, 18)
-	if _, err := io.ReadFull(w.in, greeting); err != nil {
-		return err
-	}
-	flags := binary.BigEndian.Uint16(greeting[16:])
-	if string(greeting[:16]) != serverMagic || flags&(fixedStyle|noZeroes) != fixedStyle|noZeroes {
-		return errors.New("QEMU's disk server uses an unsupported version of the NBD protocol")
-	}
-	answer := binary.BigEndian.AppendUint32(nil, fixedStyle|noZeroes)
-	answer = append(answer, optionMagic...)
-	answer = binary.BigEndian.AppendUint32(answer, exportName)
-	answer = binary.BigEndian.AppendUint32(answer, 0) // the export without a name
-	if _, err := w.conn.Write(answer); err != nil {
-		return err
-	}
-	_, err := io.ReadFull(w.in, make([]byte, 10)) // size and flags
-	return err
-}
-
 // WriteAt writes a piece, which has to lie inside of the volume. That it could not may
 // be the error of a later call, the last of which is Close. Pieces that overlap keep their order.
 func (w *Writer) WriteAt(data []byte, offset int64) (int, error) {
@@ -160,7 +124,7 @@ func (w *Writer) ZeroAt(offset, length int64) error {
 	err := w.push()
 	for end := offset + length; offset < end && err == nil; offset += 1 << 30 {
 		if err = w.settle(atOnce - 1); err == nil {
-			err = w.send(cmdZeroes, offset, min(end-offset, 1<<30), nil, fmt.Sprintf("zero the range at %d", offset))
+			err = w.send(nbd.CmdWriteZeroes, offset, min(end-offset, 1<<30), nil, fmt.Sprintf("zero the range at %d", offset))
 		}
 	}
 	if err != nil {
@@ -179,7 +143,7 @@ func (w *Writer) push() error {
 	if err := w.settle(atOnce - 1); err != nil {
 		return err
 	}
-	return w.request(cmdWrite, w.at, piece, fmt.Sprintf("write %d bytes at %d", len(piece), w.at))
+	return w.request(nbd.CmdWrite, w.at, piece, fmt.Sprintf("write %d bytes at %d", len(piece), w.at))
 }
 
 // Flush makes what was written before anything that is written later.
@@ -196,7 +160,7 @@ func (w *Writer) flush() error {
 		err = w.settle(0)
 	}
 	if err == nil {
-		err = w.request(cmdFlush, 0, nil, "flush")
+		err = w.request(nbd.CmdFlush, 0, nil, "flush")
 	}
 	if err == nil {
 		err = w.settle(0)
@@ -218,16 +182,11 @@ func (w *Writer) send(command uint16, offset, length int64, data []byte, what st
 		}
 	}
 	w.id++
-	head := binary.BigEndian.AppendUint32(nil, requestMagic)
-	head = binary.BigEndian.AppendUint16(head, 0)
-	head = binary.BigEndian.AppendUint16(head, command)
-	head = binary.BigEndian.AppendUint64(head, w.id)
-	head = binary.BigEndian.AppendUint64(head, uint64(offset))
-	head = binary.BigEndian.AppendUint32(head, uint32(length))
+	head := nbd.Request{Command: command, Cookie: w.id, Offset: offset, Length: length}.Header()
 	if _, err := (&net.Buffers{head, data}).WriteTo(w.conn); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
-	if command != cmdEnd {
+	if command != nbd.CmdDisconnect {
 		w.onWay[w.id] = sent{what, offset, offset + length}
 	}
 	return nil
@@ -236,18 +195,17 @@ func (w *Writer) send(command uint16, offset, length int64, data []byte, what st
 // settle reads answers until no more requests than given are without one.
 func (w *Writer) settle(most int) error {
 	for len(w.onWay) > most {
-		var reply [16]byte
-		if _, err := io.ReadFull(w.in, reply[:]); err != nil {
+		reply, err := nbd.ReadReply(w.in)
+		if err != nil {
 			return err
 		}
-		id := binary.BigEndian.Uint64(reply[8:])
-		request, known := w.onWay[id]
-		if binary.BigEndian.Uint32(reply[:]) != replyMagic || !known {
-			return errors.New("unexpected reply from the NBD server")
+		request, known := w.onWay[reply.Cookie]
+		if !known {
+			return nbd.ErrUnexpectedReply
 		}
-		delete(w.onWay, id)
-		if code := binary.BigEndian.Uint32(reply[4:]); code != 0 {
-			return fmt.Errorf("%s: %w", request.what, syscall.Errno(code)) // the protocol has the numbers of Linux
+		delete(w.onWay, reply.Cookie)
+		if reply.Errno != 0 {
+			return fmt.Errorf("%s: %w", request.what, syscall.Errno(reply.Errno))
 		}
 	}
 	return nil
@@ -257,7 +215,7 @@ func (w *Writer) settle(most int) error {
 func (w *Writer) Close() error {
 	err := w.flush()
 	if err == nil {
-		err = w.request(cmdEnd, 0, nil, "end") // after which qemu-nbd ends by itself
+		err = w.request(nbd.CmdDisconnect, 0, nil, "end") // after which qemu-nbd ends by itself
 	}
 	if err != nil {
 		return fmt.Errorf("qemu-nbd: %w", errors.Join(w.abandon(), err))
