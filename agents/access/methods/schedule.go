@@ -2,16 +2,17 @@ package methods
 
 import (
 	"etcpve/agents/kit/jobs"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/kit/tunnel"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
 )
 
 // Jobs says what the jobs of jobs.cfg are that bring users. Of all nodes that answer, the
 // first does them.
 func Jobs(tree, node string) jobs.Kind {
 	return jobs.Kind{Shared: true, Request: func(j jobs.Job) (*task.Request, error) {
-		if mine, err := tunnel.First(tree, node, nil); err != nil || !mine {
+		if mine, err := reconcile.IsFirstNode(view.Dir(tree), node, nil); err != nil || !mine {
 			return nil, err
 		}
 		r := &task.Request{Type: syncTask, ID: j.Get("realm"), User: user.Root, Params: map[string]string{}}

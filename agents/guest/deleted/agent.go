@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
@@ -80,10 +79,10 @@ func (a *Agent) Desired(v *view.View, key string) (d Desired, err error) {
 		return d, err
 	}
 	m, _ := v.Members() // a plain directory has none
-	if d.Stale = bin.IsStale(d.VMID) && a.answersFor("", m); len(all) == 0 {
+	if d.Stale = bin.IsStale(d.VMID) && a.answersFor(v, "", m); len(all) == 0 {
 		return d, nil
 	}
-	d.Entries = slices.DeleteFunc(all, func(e trash.Entry) bool { return !a.answersFor(e.Node, m) })
+	d.Entries = slices.DeleteFunc(all, func(e trash.Entry) bool { return !a.answersFor(v, e.Node, m) })
 	if d.Days, err = bin.Days(); err != nil || !slices.ContainsFunc(d.Entries, isUnsettled) {
 		return d, err
 	}
@@ -104,14 +103,16 @@ func (a *Agent) Desired(v *view.View, key string) (d Desired, err error) {
 func isUnsettled(e trash.Entry) bool { return e.State != trash.Stored }
 
 // answersFor reports whether this node looks after the entries of a node: its own, and as the
-// first node that is online those of all that are not.
-func (a *Agent) answersFor(node string, m members.Members) bool {
+// first node those of all that are offline.
+func (a *Agent) answersFor(v *view.View, node string, m members.Members) bool {
 	if !m.Cluster || node == a.Node {
 		return true
 	}
-	names := slices.Sorted(maps.Keys(m.Nodes))
-	first := slices.IndexFunc(names, func(name string) bool { return m.Nodes[name].Online })
-	return m.Quorate && !m.Nodes[node].Online && first >= 0 && names[first] == a.Node
+	if !m.Quorate || m.Nodes[node].Online {
+		return false
+	}
+	isFirst, _ := reconcile.IsFirstNode(v, a.Node, nil) // the next resync asks again
+	return isFirst
 }
 
 // Observe reads the clock. One node measures the trash, without watching all its files.
@@ -119,7 +120,7 @@ func (a *Agent) Observe(ctx context.Context, key string, _ Desired) (o Observed,
 	o.Now = time.Now()
 	if key == usageKey {
 		m, _ := view.Dir(a.Tree).Members() // a plain directory has none
-		if a.answersFor("", m) {
+		if a.answersFor(view.Dir(a.Tree), "", m) {
 			o.Usage, err = Measure(trash.Dir(ctx, a.Tree))
 		}
 	}

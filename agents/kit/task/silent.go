@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/view"
 )
 
 // silentAfter is how long a node may not answer before its tasks are said to
@@ -43,7 +44,7 @@ func (a *Agent) watchNodes(ctx context.Context) {
 					delete(silent, node)
 				case !known:
 					silent[node] = now
-				case now.Sub(since) >= limit && a.speaks(online):
+				case now.Sub(since) >= limit && a.isFirstNode():
 					a.giveUpOn(node)
 				}
 			}
@@ -68,15 +69,9 @@ func (a *Agent) members() map[string]bool {
 	return online
 }
 
-// speaks reports whether this node is the first of those that answer.
-func (a *Agent) speaks(online map[string]bool) bool {
-	var up []string
-	for name, answers := range online {
-		if answers {
-			up = append(up, name)
-		}
-	}
-	return len(up) > 0 && slices.Min(up) == a.Node
+func (a *Agent) isFirstNode() bool {
+	isFirst, _ := reconcile.IsFirstNode(view.Dir(a.Tree), a.Node, nil) // the next poll tries again
+	return isFirst
 }
 
 // giveUpOn writes into the files of a silent node's tasks that their end is

@@ -1,13 +1,9 @@
 package tunnel
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"etcpve/cfs/format/members"
 )
@@ -36,24 +32,6 @@ func (m Members) Online(node string) error {
 		return fmt.Errorf("node '%s' is not online", node)
 	}
 	return nil
-}
-
-// First reports whether a node is the first of those that answer, which does what one does for
-// all. Others than those who can are left out; nil takes all.
-func First(tree, node string, can func(node string) bool) (bool, error) {
-	m, err := ReadMembers(tree)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, err
-	}
-	for _, name := range slices.Sorted(maps.Keys(m.Nodes)) {
-		if name != node && (can == nil || can(name)) && m.Online(name) == nil {
-			return false, nil
-		}
-		if name == node {
-			break
-		}
-	}
-	return can == nil || can(node), nil
 }
 
 func (m Members) address(node string) (string, error) {

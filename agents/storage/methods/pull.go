@@ -6,14 +6,15 @@ import (
 
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/pull"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
 )
 
 // pullTask is the type of task that copies backups from another datastore, as Proxmox Backup
@@ -101,7 +102,7 @@ func Jobs(c storage.Catalog) jobs.Kind {
 			}
 			return j.Get("node") == "" || j.Get("node") == node
 		}
-		if mine, err := tunnel.First(c.Tree, c.Node, may); err != nil || !mine {
+		if mine, err := reconcile.IsFirstNode(view.Dir(c.Tree), c.Node, may); err != nil || !mine {
 			return nil, err
 		}
 		r := pulling(j.Get("storage"), j.Get(keyFrom), j.Get("vmid"))
