@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/rights"
@@ -75,10 +76,8 @@ func (j *Authorizer) Run(ctx context.Context) error {
 		if err := j.serve(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			j.Log.Warn("non-root users of this node cannot access files for the moment", "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, again) != nil {
 			return nil
-		case <-time.After(again):
 		}
 	}
 }

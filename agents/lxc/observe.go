@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/record"
 )
@@ -151,9 +152,7 @@ func (a *Agent) holdOn(vmid uint32, key string) {
 	a.busy[name] = true
 	ctx := a.ended
 	a.wg.Go(func() {
-		select {
-		case <-time.After(busyAgain):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, busyAgain) != nil {
 			return
 		}
 		a.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/user"
 )
 
@@ -22,9 +23,7 @@ const (
 // collect has the garbage of datastores collected until ctx ends.
 func (a *Agent) collect(ctx context.Context) {
 	for {
-		select {
-		case <-time.After(collectLook):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, collectLook) != nil {
 			return
 		}
 		a.mu.Lock()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/wait"
 )
 
 // A call that has not returned after probeAfter starts a probe of its storage. The storage is hung
@@ -180,7 +181,7 @@ func (g guarded) await(ctx context.Context, done, hung <-chan struct{}) error {
 	probing, slow := time.NewTimer(probeAfter), time.NewTimer(slowAfter)
 	defer probing.Stop()
 	defer slow.Stop()
-	for pause := probeAfter; ; {
+	for pauses := wait.Doubling(2*probeAfter, g.limit/3); ; {
 		select {
 		case <-done:
 			return nil
@@ -195,8 +196,7 @@ func (g guarded) await(ctx context.Context, done, hung <-chan struct{}) error {
 			defer g.reportBlocked(ctx)()
 		case <-probing.C:
 			g.startProbe()
-			pause = min(2*pause, g.limit/3)
-			probing.Reset(pause)
+			probing.Reset(pauses.Next())
 		}
 	}
 }

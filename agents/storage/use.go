@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 )
 
 const (
@@ -97,9 +98,7 @@ func (c Catalog) use(ctx context.Context, at Located, snapshot string) (err erro
 	}
 	v := used{at, snapshot}
 	for err = u.lock(v, unix.F_RDLCK); errors.Is(err, unix.EAGAIN); err = u.lock(v, unix.F_RDLCK) {
-		select {
-		case <-time.After(usePoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, usePoll) != nil {
 			return fmt.Errorf("volume '%s' is being deactivated; try again: %w", at.ID, ctx.Err())
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
@@ -250,10 +251,8 @@ func (n Node) end(ctx context.Context) error {
 	for _, g := range all {
 		// Its agent finds a guest that it was starting when it died.
 		for files := (conf.Files{Tree: n.Tree, Node: n.Name, Kind: g.Kind}); files.Said(g.VMID).State == ""; {
-			select {
-			case <-time.After(endPoll):
-			case <-ctx.Done():
-				return ctx.Err()
+			if err := wait.Sleep(ctx, endPoll); err != nil {
+				return err
 			}
 		}
 		if kind := n.Guests[g.Kind]; kind != nil {

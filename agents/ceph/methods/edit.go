@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/report"
 	"etcpve/cfs/format/schema"
@@ -236,9 +237,7 @@ func (d domain) follow(ctx context.Context, r task.Request, log *task.Log) error
 				log.Printf("%s", line)
 			}
 		}
-		select {
-		case <-time.After(statusInterval):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, statusInterval) != nil {
 			return fmt.Errorf("%w: %s; the change stays in %s, and the agent keeps trying", context.Cause(ctx), waiting[0], cephcluster.File)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"etcpve/agents/ceph/client"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/cephcluster"
 )
 
@@ -306,14 +307,12 @@ func Waitf(format string, args ...any) error { return &Waiting{fmt.Sprintf(forma
 // Await calls check until it returns nil or an error that is not temporary. When the limit has
 // passed, it returns the last error.
 func Await(ctx context.Context, limit time.Duration, check func() error) error {
-	for deadline, pause := time.Now().Add(limit), 100*time.Millisecond; ; pause = min(2*pause, time.Second) {
+	for deadline, pauses := time.Now().Add(limit), wait.Doubling(100*time.Millisecond, time.Second); ; {
 		if err := check(); !IsTemporary(err) || !time.Now().Before(deadline) {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := pauses.Sleep(ctx); err != nil {
+			return err
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
@@ -117,9 +118,7 @@ func takeInvitation(ctx context.Context, name string) ([]byte, error) {
 		if invited, err := os.ReadFile(name); !errors.Is(err, os.ErrNotExist) {
 			return invited, errors.Join(err, os.Remove(name))
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 20*time.Millisecond) != nil {
 			return nil, fmt.Errorf("the cluster member did not return the information needed to join: %w", ctx.Err())
 		}
 	}

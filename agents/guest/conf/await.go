@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/layout"
 )
 
@@ -21,9 +22,7 @@ func (f Files) AwaitAgent(ctx context.Context, vmid uint32, since time.Time, lim
 		if said.State == reconcile.Failed && !said.Time.Before(since) {
 			return errors.New(strings.Join(said.Errors, "\n"))
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, poll) != nil {
 			return f.timeoutError(said, limit)
 		}
 	}

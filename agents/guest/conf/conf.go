@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
@@ -243,10 +244,8 @@ func (f Files) CatchUp(ctx context.Context, vmid uint32) {
 		if said := f.Said(vmid); err != nil || said.State == "" || said.IsOf(text) {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, catchUpPoll) != nil {
 			return
-		case <-time.After(catchUpPoll):
 		}
 	}
 }

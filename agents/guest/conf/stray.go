@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/resources"
@@ -68,9 +69,7 @@ func (f Files) AwaitRelease(ctx context.Context, vmid uint32, blocks func(holdin
 		if err != nil && f.away(err) || err == nil && (r.Node == "" || !blocks(r)) {
 			return nil // without the tree, the caller can change nothing either
 		}
-		select {
-		case <-time.After(releasePoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, releasePoll) != nil {
 			if err != nil {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -55,9 +56,7 @@ func (f Files) Patiently(ctx context.Context, do func() error) error {
 		if err == nil || !f.away(err) {
 			return err
 		}
-		select {
-		case <-time.After(patiencePoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, patiencePoll) != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/holding"
 )
 
@@ -32,9 +33,7 @@ func (j Job) AwaitArrival(ctx context.Context) {
 		if !arriving && s.Elsewhere {
 			j.Log.Printf("waiting: %s", holder.Describe(s.Record, j.VMID))
 		}
-		select {
-		case <-time.After(arrivalPoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, arrivalPoll) != nil {
 			return
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
@@ -193,7 +194,7 @@ func (t Tracked) retryIn() time.Duration {
 	if f.Reason == "" || f.Files != t.Files {
 		return 0
 	}
-	return max(0, time.Unix(f.Time, 0).Add(min(firstRetry<<min(f.Tries, 8)/2, lastRetry)).Sub(t.Now))
+	return max(0, time.Unix(f.Time, 0).Add(wait.AfterFailures(f.Tries, firstRetry, lastRetry)).Sub(t.Now))
 }
 
 // Plan is pure. The record comes first: a task creates only what the guest has not had.

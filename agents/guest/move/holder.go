@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 )
@@ -112,9 +112,7 @@ func (m *Move) checkFile(ctx context.Context) error {
 // watchFile aborts a migration as soon as checkFile fails.
 func (m *Move) watchFile(ctx context.Context, abort context.CancelCauseFunc) {
 	for {
-		select {
-		case <-time.After(settlePoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, settlePoll) != nil {
 			return
 		}
 		if err := m.checkFile(ctx); err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/wait"
 )
 
 // startWait is how long a move waits for the other node to report the start of its guest.
@@ -39,9 +40,7 @@ func (m *Move) awaitStart(ctx context.Context) {
 			m.Log.Warnf("%s failed to start: %s", m.name(), strings.Join(said.Errors, "; "))
 			return
 		}
-		select {
-		case <-time.After(lookPoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, lookPoll) != nil {
 			m.Log.Warnf("node '%s' has not reported that %s is running", m.Target, m.name())
 			return
 		}

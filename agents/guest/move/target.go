@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/conntrack"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -232,9 +233,7 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 			told = true
 			j.Log.Printf("waiting for node '%s' to finish or abort the migration of %s", node, j.name())
 		}
-		select {
-		case <-time.After(settlePoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, settlePoll) != nil {
 			return false, fmt.Errorf("it is not known whether the migration of %s will complete; the volumes created for it are kept: %w", j.name(), ctx.Err())
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/statefile"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
@@ -89,9 +90,7 @@ func (b *Boot) Run(ctx context.Context, wake func(vmid uint32) error) {
 			return
 		}
 		b.Log.Warn("some onboot guests have not been started yet", "err", err)
-		select {
-		case <-time.After(bootRetry):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, bootRetry) != nil {
 			return
 		}
 	}
@@ -130,10 +129,8 @@ func (b *Boot) bootDone() bool {
 }
 
 func (b *Boot) writePowers(ctx context.Context) error {
-	select {
-	case <-time.After(b.delay()):
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.Sleep(ctx, b.delay()); err != nil {
+		return err
 	}
 	starters, err := b.starters()
 	if err != nil {
@@ -173,10 +170,8 @@ func (b *Boot) writePowers(ctx context.Context) error {
 		}
 		if onboot {
 			b.Log.Info("guest started after boot", "vmid", s.Config.VMID)
-			select {
-			case <-time.After(s.Startup.Up):
-			case <-ctx.Done():
-				return ctx.Err()
+			if err := wait.Sleep(ctx, s.Startup.Up); err != nil {
+				return err
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/statefile"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/layout"
 )
 
@@ -112,9 +113,7 @@ func (b *Boot) await(ctx context.Context, s Step, runs Look) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for running() {
-		select {
-		case <-time.After(leavePoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, leavePoll) != nil {
 			return fmt.Errorf("guest %d: still running: %w", vmid, context.Cause(ctx))
 		}
 	}

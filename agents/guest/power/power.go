@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -77,10 +78,8 @@ func IsOn(tree string, vmid uint32) bool {
 // since: so no two writes share a second.
 func Begin(ctx context.Context, tree string, vmid uint32, write func() error) (since time.Time, err error) {
 	if info, err := os.Stat(Path(tree, vmid)); err == nil {
-		select {
-		case <-time.After(time.Until(info.ModTime().Truncate(time.Second).Add(time.Second))):
-		case <-ctx.Done():
-			return since, ctx.Err()
+		if err := wait.Sleep(ctx, time.Until(info.ModTime().Truncate(time.Second).Add(time.Second))); err != nil {
+			return since, err
 		}
 	}
 	since = time.Now().Truncate(time.Millisecond) // as the status counts

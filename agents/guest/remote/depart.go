@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -89,10 +90,8 @@ func (s *sending) awaitImport(ctx context.Context) (string, error) {
 		case r.Status != importPending:
 			return "", fmt.Errorf("disk import failed: %s", strings.TrimSpace(r.Message))
 		}
-		select {
-		case <-time.After(askAgain):
-		case <-ctx.Done():
-			return "", ctx.Err()
+		if err := wait.Sleep(ctx, askAgain); err != nil {
+			return "", err
 		}
 	}
 }

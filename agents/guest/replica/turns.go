@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/kit/wait"
 )
 
 // Turns is the directory of a node's guest locks. A replication run works on a guest only while
@@ -124,9 +126,7 @@ func (f turnFile) beginRun(ctx context.Context) (_ context.Context, release func
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for !f.isLocked(wanted) {
-			select {
-			case <-time.After(turnPoll):
-			case <-ctx.Done():
+			if wait.Sleep(ctx, turnPoll) != nil {
 				return
 			}
 		}

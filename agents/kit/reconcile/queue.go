@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"etcpve/agents/kit/wait"
 )
 
 // Back-off of a failing key: the first retry after minBackoff, each further one
@@ -126,9 +128,7 @@ func (w *worker) await(ctx context.Context, pause, settle time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
-	select {
-	case <-time.After(settle):
-	case <-ctx.Done():
+	if wait.Sleep(ctx, settle) != nil {
 		return false
 	}
 	select {
@@ -160,9 +160,6 @@ func (q *queue) next(key string, w *worker, again time.Duration, err error) (pau
 }
 
 func backoff(failures int) time.Duration {
-	d := maxBackoff
-	if shift := failures - 1; shift < 16 {
-		d = min(minBackoff<<shift, maxBackoff)
-	}
+	d := wait.AfterFailures(failures, minBackoff, maxBackoff)
 	return d - rand.N(d/5)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/layout/txdir"
 )
 
@@ -27,10 +28,8 @@ func ServePlans(ctx context.Context, tree string, plan Planner) {
 			t := &Transaction{Dir: filepath.Join(tree, txdir.Dir, name)}
 			work.Go(func() { t.answer(ctx, serial, plan) })
 		})
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, reopenDelay) != nil {
 			return
-		case <-time.After(reopenDelay):
 		}
 	}
 }

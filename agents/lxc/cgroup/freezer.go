@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"etcpve/agents/kit/wait"
 )
 
 const (
@@ -44,7 +46,7 @@ func (n Node) Freeze(ctx context.Context, v Versions, vmid uint32) error {
 	if v["freezer"] == 1 {
 		frozen = File{"freezer", "freezer.state", "FROZEN"}
 	}
-	for began, pause := time.Now(), time.Millisecond; ; pause = min(2*pause, freezePoll) {
+	for began, pauses := time.Now(), wait.Doubling(time.Millisecond, freezePoll); ; {
 		if err := n.put(v, vmid, []File{frozen}); err != nil {
 			return fmt.Errorf("freeze: %w", err)
 		}
@@ -55,9 +57,7 @@ func (n Node) Freeze(ctx context.Context, v Versions, vmid uint32) error {
 			began = time.Now()
 			_ = n.Thaw(v, vmid) // the next write has the same error
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if pauses.Sleep(ctx) != nil {
 			return errors.Join(fmt.Errorf("cannot freeze the container: a process does not stop: %w", ctx.Err()), n.Thaw(v, vmid))
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/node"
 	"etcpve/cfs/format/guest"
@@ -128,10 +129,8 @@ func (w *work) runs(ctx context.Context) (running bool, err error) {
 		if time.Now().After(late) {
 			return false, errors.New("the container has stopped, but its volumes are still in use")
 		}
-		select {
-		case <-time.After(endPoll):
-		case <-ctx.Done():
-			return false, ctx.Err()
+		if err := wait.Sleep(ctx, endPoll); err != nil {
+			return false, err
 		}
 	}
 }

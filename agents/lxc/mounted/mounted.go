@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/lxc/loop"
 	"etcpve/agents/storage"
@@ -157,9 +158,7 @@ func (t Tree) Remove(ctx context.Context) error {
 		if !is {
 			break
 		}
-		select {
-		case <-time.After(unmountPause):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, unmountPause) != nil {
 			return cmp.Or(err, ctx.Err())
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
@@ -86,9 +87,7 @@ func Sign(ctx context.Context, at node.Node, vmid uint32) (sign string, err erro
 		case word == "" && time.Since(began) >= lasts:
 			return fmt.Sprintf("it has kept running for %.0f seconds", time.Since(began).Seconds()), nil
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, poll) != nil {
 			return "", errors.New("systemd in the container did not finish booting in time")
 		}
 	}

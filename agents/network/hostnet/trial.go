@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/audit"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/network/links"
 	"etcpve/agents/network/reach"
 	"etcpve/cfs/format/clusterlog"
@@ -201,18 +202,9 @@ func (n Node) decide(ctx context.Context, onWait func(reason string)) error {
 			return err
 		}
 		onWait(reason)
-		if err := sleep(ctx, min(t.Timeout/60, 500*time.Millisecond, t.remaining())); err != nil {
+		if err := wait.Sleep(ctx, min(t.Timeout/60, 500*time.Millisecond, t.remaining())); err != nil {
 			return err
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
 	}
 }
 
@@ -228,7 +220,7 @@ func (n Node) RunGuard(ctx context.Context) error {
 			_, err := n.onTrial(ctx, t.Deadline, func(s *state) error { return n.advance(ctx, s) })
 			return err
 		}
-		if err := sleep(ctx, min(time.Second, t.remaining())); err != nil {
+		if err := wait.Sleep(ctx, min(time.Second, t.remaining())); err != nil {
 			return err
 		}
 		if s, err = n.load(); err != nil {

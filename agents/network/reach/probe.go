@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/network/netdump"
 )
 
@@ -167,11 +168,9 @@ func (h hop) answers(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	for pause := time.Millisecond; h.entry().State != netlink.NUD_REACHABLE; pause = min(2*pause, probeInterval) {
-		select {
-		case <-ctx.Done():
+	for pauses := wait.Doubling(time.Millisecond, probeInterval); h.entry().State != netlink.NUD_REACHABLE; {
+		if pauses.Sleep(ctx) != nil {
 			return false
-		case <-time.After(pause):
 		}
 	}
 	return true

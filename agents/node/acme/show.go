@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/schema"
 )
 
@@ -122,10 +123,8 @@ func (p *proof) publish(ctx context.Context) error {
 		}
 	}
 	p.log.Printf("%s: waiting %d seconds for DNS propagation", p.asked.Identifier.Value, delay)
-	select {
-	case <-time.After(time.Duration(delay) * time.Second):
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.Sleep(ctx, time.Duration(delay)*time.Second); err != nil {
+		return err
 	}
 	return p.convince(ctx)
 }

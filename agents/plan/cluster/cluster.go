@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/plan"
 	"etcpve/cfs/format/view"
 )
@@ -100,10 +101,8 @@ func (p Planner) askWhileOnline(ctx context.Context, node string, files plan.Fil
 	defer cancel(nil)
 	watching.Go(func() {
 		for {
-			select {
-			case <-ctx.Done():
+			if wait.Sleep(ctx, membersPoll) != nil {
 				return
-			case <-time.After(membersPoll):
 			}
 			if online, err := Members(view.Dir(p.Tree), p.Node); err == nil && !online[node] {
 				cancel(errOffline)

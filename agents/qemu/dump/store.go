@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/archive/blockreader"
 	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -167,10 +168,8 @@ func (w *work) pull(ctx context.Context, image *datastore.Image, d disk, socket 
 func (w *work) guard(ctx context.Context, stop context.CancelCauseFunc) {
 	check := w.watch(ctx, func(int64) error { return w.moment.Whole(ctx) })
 	for {
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, time.Second) != nil {
 			return
-		case <-time.After(time.Second):
 		}
 		if err := check(0); err != nil && ctx.Err() == nil {
 			stop(err)

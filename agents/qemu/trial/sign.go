@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
@@ -77,9 +78,7 @@ func (w *Watch) Sign(ctx context.Context) (sign string, err error) {
 		if sign != "" && !waits {
 			return sign, nil
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, poll) != nil {
 			if sign != "" {
 				return sign + ", but its guest agent does not respond", nil
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/wait"
 )
 
 // A contact is what the source knows of the other cluster.
@@ -32,9 +33,7 @@ func (s side) watch(ctx context.Context, j replica.RemoteJob, publish func(conta
 			pause = retryInterval
 		}
 		publish(last)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pause) != nil {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/cli"
@@ -105,10 +106,8 @@ func (p Node) awaitProgram(ctx context.Context, c *cli.Call, a *agentchannel.Cha
 			fmt.Fprintf(c.Err, "timeout reached, returning pid\n")
 			return show(c.Out, map[string]any{"pid": pid})
 		}
-		select {
-		case <-time.After(execPoll):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Sleep(ctx, execPoll); err != nil {
+			return err
 		}
 	}
 }

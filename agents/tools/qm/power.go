@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
 )
@@ -46,9 +47,7 @@ func (p Node) wait(ctx context.Context, c *cli.Call) error {
 		fmt.Fprintf(c.Out, "waiting until VM %d stops (PID %d)\n", v.VMID, o.Process.PID)
 	}
 	for ; o.Runs() || o.Status == view.Unknown; o = p.view().Observe(ctx, v.VMID) {
-		select {
-		case <-time.After(powerPoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, powerPoll) != nil {
 			return wording("wait failed - got timeout")
 		}
 	}
@@ -62,9 +61,7 @@ func (p Node) cleanup(ctx context.Context, c *cli.Call) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanupWait)
 	defer cancel()
 	for p.view().Observe(ctx, vmidOf(c)).Runs() {
-		select {
-		case <-time.After(powerPoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, powerPoll) != nil {
 			return errors.New("vm still running")
 		}
 	}

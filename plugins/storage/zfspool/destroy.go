@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 )
 
 // A data set is busy for a moment after somebody has closed its device: udev looks
@@ -33,9 +34,7 @@ func (p Plugin) destroy(ctx context.Context, words ...string) error {
 			}
 			return err
 		}
-		select {
-		case <-time.After(busyPause):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, busyPause) != nil {
 			return errors.Join(err, ctx.Err())
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/cfs/format/report"
 )
@@ -35,7 +36,7 @@ func (a Action) attemptKey() attemptKey { return attemptKey{a.Object, a.digest} 
 const firstDelay, longestDelay = 2 * time.Second, 2 * time.Minute
 
 func backoff(failed reconcile.Attempt[Action]) time.Duration {
-	return min(max(2*failed.Pause, firstDelay), longestDelay)
+	return wait.AfterFailures(failed.Failures, firstDelay, longestDelay)
 }
 
 // linksObject is that of the action that sets all interfaces.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/machine/cmdline"
 )
 
@@ -68,9 +69,7 @@ func Thaw(ctx context.Context, socket string, running func() bool) error {
 		if _, refused := errors.AsType[*Error](err); err == nil || refused {
 			return err
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("%w: the guest may still be frozen: run 'qm guest cmd VMID fsfreeze-thaw' when its agent answers", err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/verbs/blockjob"
 )
 
@@ -161,7 +162,7 @@ func (m Moment) copy(ctx context.Context, d Disk, socket, command string, args m
 	if err := m.Talk(ctx, command, args, nil); err != nil {
 		return err
 	}
-	for wait := 2 * time.Millisecond; ; wait = min(2*wait, poll) { // a copy of few changes ends at once
+	for pauses := wait.Doubling(2*time.Millisecond, poll); ; { // a copy of few changes ends at once
 		all, err := m.set().List(ctx)
 		if err != nil {
 			return err
@@ -186,10 +187,8 @@ func (m Moment) copy(ctx context.Context, d Disk, socket, command string, args m
 		case "concluded":
 			return m.Talk(ctx, "job-dismiss", map[string]any{"id": name}, nil)
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := pauses.Sleep(ctx); err != nil {
+			return err
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -254,10 +254,8 @@ func (e End) awaitState(ctx context.Context, wanted string, still int64) error {
 		case p.Status == "active" && p.RAM.Remaining > 0:
 			meter.Reach(p.RAM.Total-p.RAM.Remaining, p.RAM.Total)
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Sleep(ctx, poll); err != nil {
+			return err
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/machine/cmdline"
 )
 
@@ -46,10 +47,8 @@ func (e End) Loaded(ctx context.Context) error {
 		case "failed":
 			return fmt.Errorf("loading the VM state failed: %s", p.Error)
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Sleep(ctx, poll); err != nil {
+			return err
 		}
 	}
 }

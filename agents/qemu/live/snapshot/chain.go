@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/storage/image"
@@ -230,9 +231,7 @@ func (c *chainedDisk) stream(ctx context.Context, args map[string]any) error {
 			}
 			return err
 		}
-		select {
-		case <-time.After(jobPoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, jobPoll) != nil {
 			_ = c.command(context.WithoutCancel(ctx), "block-job-cancel", map[string]any{"device": id, "force": true})
 			return ctx.Err()
 		}

@@ -14,6 +14,7 @@ import (
 	"os"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/live/monitor"
 )
 
@@ -235,9 +236,7 @@ func Abort(ctx context.Context, talk Talker, run bool) error {
 		default:
 			return restart(ctx, talk, run)
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, poll) != nil {
 			return fmt.Errorf("cannot cancel saving the VM state: %w", ctx.Err())
 		}
 	}
@@ -300,10 +299,8 @@ func Load(ctx context.Context, talk Talker, socket, from string) error {
 		case p.Status == "failed":
 			return fmt.Errorf("loading the saved VM state failed: %s", p.Error)
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Sleep(ctx, poll); err != nil {
+			return err
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/progress"
+	"etcpve/agents/kit/wait"
 )
 
 // poll is how often block jobs are looked at: a guest may stand still meanwhile.
@@ -68,7 +69,7 @@ func (s Set) Await(ctx context.Context, done func(Progress) (bool, error), say f
 		if !waits {
 			return nil
 		}
-		if err := rest(ctx, poll); err != nil {
+		if err := wait.Sleep(ctx, poll); err != nil {
 			return err
 		}
 	}
@@ -81,7 +82,7 @@ func (s Set) Name(p Progress) string { return strings.TrimPrefix(p.ID, s.Prefix)
 func (s Set) Cancel(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cancelWait)
 	defer cancel()
-	for wait := time.Millisecond; ; wait = min(2*wait, poll) { // most jobs end at once
+	for pauses := wait.Doubling(time.Millisecond, poll); ; { // most jobs end at once
 		all, err := s.List(ctx)
 		if err != nil || len(all) == 0 {
 			return err
@@ -103,7 +104,7 @@ func (s Set) Cancel(ctx context.Context) error {
 		if left == 0 {
 			return nil
 		}
-		if err := rest(ctx, wait); err != nil {
+		if err := pauses.Sleep(ctx); err != nil {
 			return err
 		}
 	}
@@ -127,14 +128,4 @@ func (s Set) Close(ctx context.Context) (refusals []error, err error) {
 		}
 	}
 	return refusals, nil
-}
-
-// rest waits for the next look.
-func rest(ctx context.Context, wait time.Duration) error {
-	select {
-	case <-time.After(wait):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

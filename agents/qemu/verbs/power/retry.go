@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/wait"
 )
 
 // ioError is the status of a guest that an error of its disks stopped.
@@ -36,10 +37,8 @@ func (j Work) retry(ctx context.Context) error {
 		case status == ioError:
 			return j.unmended(ctx)
 		}
-		select {
-		case <-time.After(glance):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Sleep(ctx, glance); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -1,0 +1,33 @@
+package wait
+
+import (
+	"context"
+	"errors"
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestDelaysDoubleUpToTheLimit(t *testing.T) {
+	for failures, want := range map[int]time.Duration{0: 1, 1: 1, 2: 2, 4: 8, 5: 10, math.MaxInt: 10} {
+		if got := AfterFailures(failures, time.Second, 10*time.Second); got != want*time.Second {
+			t.Errorf("after %d failures: got %s, want %s", failures, got, want*time.Second)
+		}
+	}
+}
+
+func TestSleepEndsWithItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		began, pauses, count := time.Now(), Doubling(time.Second, time.Hour), 0
+		err := pauses.Sleep(ctx)
+		for ; err == nil; err = pauses.Sleep(ctx) {
+			count++
+		}
+		if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || took != 10*time.Second || count != 3 {
+			t.Errorf("got %v after %s and %d pauses, want the deadline after 10s and 3", err, took, count)
+		}
+	})
+}
