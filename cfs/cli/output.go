@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -44,7 +43,7 @@ func (c *Call) Structured() bool {
 // and values, or an object.
 func (c *Call) Show(r Record) error {
 	if c.Structured() {
-		return c.print(r, r.yaml(""))
+		return c.print(r)
 	}
 	var rows []Record
 	for _, name := range slices.Sorted(maps.Keys(r)) {
@@ -59,7 +58,7 @@ func (c *Call) Say(value any) error {
 	if !c.Structured() {
 		return c.write(strings.Join(cell(value), "\n") + "\n")
 	}
-	return c.print(value, "")
+	return c.print(value)
 }
 
 // Print prints records as the options of the call ask for: a table of columns,
@@ -68,27 +67,27 @@ func (c *Call) Print(columns []string, records []Record) error {
 	if records == nil {
 		records = []Record{}
 	}
-	var yaml strings.Builder
-	for _, r := range records {
-		yaml.WriteString(r.yaml("- "))
-	}
 	if !c.Structured() {
 		return c.write(c.table(columns, records))
 	}
-	return c.print(records, yaml.String())
+	return c.print(records)
 }
 
-// print prints a value as JSON, or its text in YAML.
-func (c *Call) print(value any, yaml string) error {
+// print prints a value as JSON or YAML.
+func (c *Call) print(value any) error {
 	text, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
 	switch c.Value("output-format") {
 	case "json-pretty":
 		text, err = json.MarshalIndent(value, "", "   ")
 	case "yaml":
-		if yaml == "" {
-			return c.write("--- " + string(text) + "\n")
+		document, err := yamlOf(text)
+		if err != nil {
+			return err
 		}
-		return c.write("---\n" + yaml)
+		return c.write(document)
 	}
 	if err != nil {
 		return err
@@ -102,32 +101,6 @@ func (c *Call) write(text string) error {
 	}
 	_, err := fmt.Fprint(c.Out, text)
 	return err
-}
-
-// plain is a text that means itself in YAML.
-var plain = regexp.MustCompile(`^[A-Za-z_/][A-Za-z0-9_/.-]*$`)
-
-// word is a value in YAML: JSON, but for the simplest of texts.
-func word(value any) string {
-	if s, ok := value.(string); ok && plain.MatchString(s) && !slices.Contains([]string{"true", "false", "yes", "no", "on", "off", "null", "y", "n"}, strings.ToLower(s)) {
-		return s
-	}
-	text, err := json.Marshal(value)
-	if err != nil {
-		return "null" // a Record holds nothing else that JSON cannot say
-	}
-	return string(text)
-}
-
-// yaml returns the lines of a record, the first of them behind a mark.
-func (r Record) yaml(mark string) string {
-	var b strings.Builder
-	indent := strings.Repeat(" ", len(mark))
-	for _, name := range slices.Sorted(maps.Keys(r)) {
-		fmt.Fprintf(&b, "%s%s: %s\n", mark, word(name), word(r[name]))
-		mark = indent
-	}
-	return b.String()
 }
 
 // A frame is what the lines of a table are drawn with.

@@ -41,7 +41,9 @@ enabled rule resources
 ---
 - comment: "für alle\n"
   enabled: 1
-  resources: ["vm:100","ct:101"]
+  resources:
+    - vm:100
+    - ct:101
   rule: home
 - enabled: 0
   rule: "no"
@@ -75,7 +77,7 @@ func TestShowIsAboutOneRecord(t *testing.T) {
 	record := Record{"id": "a b", "size": Quantity(7), "info": map[string]int{"on": 1}, "text": "x\ny\n"}
 	for format, want := range map[string]string{
 		"json": `{"id":"a b","info":{"on":1},"size":7,"text":"x\ny\n"}` + "\n",
-		"yaml": "---\nid: \"a b\"\ninfo: {\"on\":1}\nsize: 7\ntext: \"x\\ny\\n\"\n",
+		"yaml": "---\nid: a b\ninfo:\n  \"on\": 1\nsize: 7\ntext: \"x\\ny\\n\"\n",
 		"text": `+------+----------+
 | key  | value    |
 +======+==========+
