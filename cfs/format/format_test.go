@@ -46,7 +46,7 @@ func TestBadFilesAreRefusedWithAPlace(t *testing.T) {
 		{"firewall/cluster.fw", "[RULES]\nGROUP none\n", 2, 7, "action"},
 		{"user.cfg", "acl:1:/:root@pam\nnonsense\n", 2, 1, "nonsense"},
 		{"power/100", "started\n", 1, 1, ""},
-		{"power/100", "running", 1, 1, ""},
+		{"power/100", "runn", 1, 1, ""},
 		{"power/100", "running\nstopped\n", 2, 1, ""},
 		{"corosync.conf", "totem {\n", 1, 0, ""},
 		{"nodes/n1/qemu-server/100.conf", "cores: 2\nmemory: lots\n", 2, 0, "memory"},

@@ -31,7 +31,7 @@ type power struct {
 	problems []text.Error
 }
 
-// Line takes the only line that says something. It comes first and has to be ended.
+// Line takes the only line that says something. It comes first.
 func (p *power) Line(l text.Line) {
 	message, word := "", powerState(l)
 	switch {
@@ -41,8 +41,6 @@ func (p *power) Line(l text.Line) {
 		message = "expected a single line with the run state"
 	case !slices.Contains(PowerStates, word):
 		message = fmt.Sprintf("'%s' is not a run state; expected one of %s", l.Text, strings.Join(PowerStates, ", "))
-	case l.End == "":
-		message = "expected a line feed after the run state"
 	}
 	p.said = true
 	if message != "" {
