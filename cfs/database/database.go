@@ -31,10 +31,12 @@ type Options struct {
 	// HistoryBytes and HistoryAge bound what is kept of old versions.
 	HistoryBytes int64         // default 256 MiB
 	HistoryAge   time.Duration // default 90 days
-	FlushEvery   time.Duration // default 2 s: how long the tree's rows may lag behind the log
-	FlushBytes   int           // default 4 MiB of changed content
-	FlushEntries int           // default 512 changed entries
-	Now          func() time.Time
+	// IsConfiguration selects the files whose versions go last when HistoryBytes is exceeded. If it is nil, all count alike.
+	IsConfiguration func(path string) bool
+	FlushEvery      time.Duration // default 2 s: how long the tree's rows may lag behind the log
+	FlushBytes      int           // default 4 MiB of changed content
+	FlushEntries    int           // default 512 changed entries
+	Now             func() time.Time
 }
 
 // checkpointBytes is the size of the write-ahead log from which it is copied back.

@@ -68,6 +68,9 @@ func (d *Database) trim() error {
 	}
 	d.flushing.Lock()
 	defer d.flushing.Unlock()
+	if err := d.thin(); err != nil {
+		return d.fail("thin the history", err)
+	}
 	steps, err := d.outdated()
 	if err != nil {
 		return d.fail("measure the history", err)

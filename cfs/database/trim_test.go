@@ -60,6 +60,44 @@ func TestTheHistoryStaysWithinItsBudget(t *testing.T) {
 	}
 }
 
+func TestStateThatFillsTheBudgetLeavesTheHistoryOfConfiguration(t *testing.T) {
+	b := newBench(t, Options{HistoryBytes: 200_000, IsConfiguration: func(path string) bool { return path == "config" }})
+	quiet := b.save("quiet", "state that is never written again")
+	versions, noise := map[uint64]string{}, make([]byte, 2000)
+	for i := range 40 {
+		versions[b.save("config", fmt.Sprint("version ", i))] = fmt.Sprint("version ", i)
+		var heartbeats []command.Command
+		for range 20 {
+			for k := range noise {
+				noise[k] = byte(rand.Uint32())
+			}
+			heartbeats = append(heartbeats, command.Command{Op: command.Write, Path: "state", Data: bytes.Clone(noise)})
+		}
+		b.run(heartbeats...)
+		if i == 5 { // its content is in a row that changes no configuration
+			b.save("next", "renamed")
+			versions[b.run(command.Command{Op: command.Rename, Path: "next", To: "config"})] = "renamed"
+		}
+		b.check(b.d.trim())
+	}
+	b.reopen()
+	if stored, err := b.d.w.value("SELECT sum(length(data)) FROM log"); err != nil || stored > 200_000 || stored != b.d.logged.bytes {
+		t.Errorf("the log has %d bytes and counts %d (%v), want the same and at most 200000", stored, b.d.logged.bytes, err)
+	}
+	for index, want := range versions {
+		if got, then := b.content("config", index), b.treeAt(index)["config"]; got != want || then != want {
+			t.Errorf("version %d is %q, and %q in the tree of that time; want %q", index, got, then, want)
+		}
+	}
+	r := b.d.Recovered()
+	if entries, err := b.d.Entries(r.Base+1, r.Last+1, 1<<30); err != nil || uint64(len(entries)) != r.Last-r.Base {
+		t.Errorf("Raft's log has %d entries after %d and up to %d (%v), want no gap", len(entries), r.Base, r.Last, err)
+	}
+	if e, _ := b.tree.Lookup("state"); !bytes.Equal(e.Data, noise) || b.content("quiet", quiet) == "" {
+		t.Error("the present content of a file is lost")
+	}
+}
+
 func TestAnOldDateTrimsNothingBeforeIt(t *testing.T) {
 	b := newBench(t, Options{})
 	b.now = b.now.AddDate(5, 0, 0)

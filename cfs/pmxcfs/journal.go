@@ -5,10 +5,16 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"etcpve/cfs/database"
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/journal"
+	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
 )
@@ -43,6 +49,22 @@ func (p past) Edits(after, upTo uint64) ([]journal.Edit, error) {
 func (p past) EditContent(index uint64, seq int, after bool) ([]byte, error) {
 	content, err := p.db.EditContent(context.Background(), index, seq, after)
 	return content, journalError(err)
+}
+
+// configurationDirs hold what belongs to the history of the configuration, although it has no format.
+var configurationDirs = []string{inventoryfile.Dir, kept.Dir, layout.TrashDir, "priv/policy", "priv/realm", "priv/storage"}
+
+// isConfiguration reports whether the versions of a file are kept when the state that agents write has
+// filled the history. The tasks of guests count, because they explain the changes of guests.
+func isConfiguration(path string) bool {
+	if layout.IsTask(path) {
+		_, name := layout.Split(path)
+		id, _ := upid.Parse(name) // a request has no ID yet
+		_, isOfGuest := layout.ParseVMID(id.ID)
+		return isOfGuest
+	}
+	_, hasFormat := format.FileOf(path)
+	return hasFormat || slices.ContainsFunc(configurationDirs, func(dir string) bool { return strings.HasPrefix(path, dir+"/") })
 }
 
 func journalError(err error) error {

@@ -108,7 +108,7 @@ func (d *daemon) endLocal() error {
 // newer than what this node knows, as when all nodes get other addresses, counts from now on.
 func (d *daemon) leftAlone() (bool, error) {
 	t := tree.New()
-	db, err := database.Open(d.o.database, t, database.Options{Log: d.log})
+	db, err := database.Open(d.o.database, t, database.Options{Log: d.log, IsConfiguration: isConfiguration})
 	if err != nil {
 		return false, err
 	}
