@@ -82,8 +82,8 @@ var Replication = &section.Definition{
 		"rate":           number(1).Help("Bandwidth limit of the job, in MB/s."),
 		"remove_job":     oneOf("local full").Help("Remove the job: with full its copy is deleted, and with local the copy is kept."),
 		"schedule":       length(0, 128, named("pve-calendar-event")).Help("Schedule of the replication job, as a calendar event. The default is */15, every 15 minutes."),
-		"source":         named("pve-node").Help("Node from which the guest's volumes are replicated."),
-		"target":         named("pve-node").Help("Node to which the guest's volumes are replicated."),
+		"source":         named("pve-node").OwnedByProduct().Help("Node from which the guest's volumes are replicated."),
+		"target":         named("pve-node").OwnedByProduct().Help("Node to which the guest's volumes are replicated."),
 		"target-storage": named("pve-storage-id").Help("Storage for the copy on the target node. By default, each volume is copied to the storage with the same ID."),
 	},
 	Types: kinds(map[string]string{

@@ -14,7 +14,7 @@ var Notifications = &section.Definition{
 		"comment":        text().Help("Free-form comment."),
 		"disable":        boolean().Help("Disable this entry without deleting it. The default is 0."),
 		"from-address":   text().Help("Mail address of the sender."),
-		"header":         many(text()).Help("HTTP header of the webhook's request, as name=NAME,value=BASE64. Can be repeated."),
+		"header":         many(text()).Secret().Help("HTTP header of the webhook's request, as name=NAME,value=BASE64. Can be repeated."),
 		"invert-match":   boolean().Help("Select the events that do not match the conditions."),
 		"mailto":         many(named("email-or-username")).Help("Mail address of a recipient. Can be repeated."),
 		"mailto-user":    many(named("pve-userid")).Help("User whose mail address gets the notification. Can be repeated."),
@@ -46,9 +46,9 @@ var Notifications = &section.Definition{
 var NotificationSecrets = &section.Definition{
 	ID: named("pve-configid"),
 	Base: schema.Keys{
-		"password": text().Help("Password for the SMTP server."),
-		"secret":   many(text()).Help("A secret that the webhook's templates can use, as name=NAME,value=BASE64. Can be repeated."),
-		"token":    text().Help("Application token for the Gotify server."),
+		"password": text().Secret().Help("Password for the SMTP server."),
+		"secret":   many(text()).Secret().Help("A secret that the webhook's templates can use, as name=NAME,value=BASE64. Can be repeated."),
+		"token":    text().Secret().Help("Application token for the Gotify server."),
 	},
 	Types: kinds(map[string]string{
 		"gotify":  "token",

@@ -119,7 +119,7 @@ var IPAMs = &section.Definition{
 	Base: schema.Keys{
 		"fingerprint": matches("([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}").Help("SHA-256 fingerprint of the server's TLS certificate, if no trusted CA has signed it."),
 		"section":     integer().Help("ID of the phpIPAM section."),
-		"token":       text().Help("API token for the IPAM server."),
+		"token":       text().Secret().Help("API token for the IPAM server."),
 		"url":         text().Help("URL of the server's API."),
 	},
 	Types: kinds(map[string]string{
@@ -134,7 +134,7 @@ var DNSServers = &section.Definition{
 	ID: length(2, 64, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
 	Base: schema.Keys{
 		"fingerprint":   matches("([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}").Help("SHA-256 fingerprint of the server's TLS certificate, if no trusted CA has signed it."),
-		"key":           text().Help("API key for the PowerDNS server."),
+		"key":           text().Secret().Help("API key for the PowerDNS server."),
 		"reversemaskv6": integer().Help("Prefix length of the IPv6 reverse zones."),
 		"ttl":           integer().Help("Time to live of the DNS records, in seconds."),
 		"url":           text().Help("URL of the server's API."),

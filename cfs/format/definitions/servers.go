@@ -17,7 +17,7 @@ var MetricServers = &section.Definition{
 		"mtu":                      integer(512, 65536).Help("Maximum size of a UDP packet in bytes; the default is 1500."),
 		"organization":             text().Help("InfluxDB organization for HTTP; the default is proxmox."),
 		"otel-compression":         oneOf("none gzip").Help("Compression of OpenTelemetry requests; the default is gzip."),
-		"otel-headers":             text(1024).Help("Extra HTTP headers for OpenTelemetry, as a JSON object in base64."),
+		"otel-headers":             text(1024).Secret().Help("Extra HTTP headers for OpenTelemetry, as a JSON object in base64."),
 		"otel-max-body-size":       integer(1024).Help("Maximum size of an OpenTelemetry request in bytes; the default is 10000000."),
 		"otel-path":                text().Help("URL path of the OpenTelemetry collector; the default is /v1/metrics."),
 		"otel-protocol":            oneOf("http https").Help("Protocol for the OpenTelemetry collector; the default is https."),
@@ -29,7 +29,7 @@ var MetricServers = &section.Definition{
 		"proto":                    oneOf("udp tcp").Help("Protocol for sending metrics to Graphite; the default is udp."),
 		"server":                   required(named("address")).Help("Host name or IP address of the server."),
 		"timeout":                  integer(0).Help("Timeout for sending metrics, in seconds; the default is 5."),
-		"token":                    text().Help("InfluxDB API token. The API stores it in priv/metricserver."),
+		"token":                    text().Secret().Help("InfluxDB API token. The API stores it in priv/metricserver."),
 		"verify-certificate":       boolean().Else(1).Help("Verify the server's TLS certificate."),
 	},
 	Types: kinds(map[string]string{
@@ -61,7 +61,7 @@ var ACMEPlugins = &section.Definition{
 	ID: named("pve-configid"),
 	Base: schema.Keys{
 		"api":              matches("[a-z0-9_]+").Help("DNS provider's API through which the ACME challenge record is created."),
-		"data":             text().Help("Credentials for the DNS provider's API: lines of NAME=VALUE, in base64."),
+		"data":             text().Secret().Help("Credentials for the DNS provider's API: lines of NAME=VALUE, in base64."),
 		"disable":          boolean().Help("Disable this entry without deleting it. The default is 0."),
 		"nodes":            named("pve-node-list").Help("Nodes that use this entry, separated by commas. The default is all nodes."),
 		"validation-delay": integer(0, 172800).Help("Seconds to wait for the DNS record to spread before the CA checks it; the default is 30."),

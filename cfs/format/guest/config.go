@@ -104,6 +104,21 @@ func (c *Config) Clone() *Config {
 	return &out
 }
 
+// RemoveSnapshot removes the section of a snapshot. What was based on it is then based on its parent.
+func (c *Config) RemoveSnapshot(name string) {
+	parent := c.Snapshots[name].Get("parent")
+	delete(c.Snapshots, name)
+	for _, s := range append(slices.Collect(maps.Values(c.Snapshots)), c.Main) {
+		switch {
+		case s.Get("parent") != name:
+		case parent == "":
+			s.Delete("parent")
+		default:
+			s.Set("parent", parent)
+		}
+	}
+}
+
 // Digest returns the fingerprint of a file's text.
 func Digest(content string) string {
 	sum := sha1.Sum([]byte(content))

@@ -85,6 +85,9 @@ func (p *Property) checkLimits(value string) *Error {
 		return refuse("value '%s' does not have a value in the enumeration '%s'", value, strings.Join(p.Enum, ", "))
 	}
 	if p.Pattern != "" && !p.matches(value) {
+		if p.Expected != "" {
+			return refuse("expected %s", p.Expected)
+		}
 		return refuse("value does not match the regex pattern")
 	}
 	return nil

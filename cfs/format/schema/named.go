@@ -62,6 +62,15 @@ func (p *Property) Else(value any) *Property { p.Default = value; return p }
 // Needs names another key that must be set too.
 func (p *Property) Needs(key string) *Property { p.Requires = key; return p }
 
+// Expect says in words what the pattern accepts.
+func (p *Property) Expect(text string) *Property { p.Expected = text; return p }
+
+// Secret marks a password or another credential.
+func (p *Property) Secret() *Property { p.IsSecret = true; return p }
+
+// OwnedByProduct marks a setting that tasks and agents keep up to date.
+func (p *Property) OwnedByProduct() *Property { p.ProductOwned = true; return p }
+
 // Help describes the setting in a sentence, for people who ask what it is.
 func (p *Property) Help(text string) *Property { p.Description = text; return p }
 

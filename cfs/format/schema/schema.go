@@ -35,6 +35,14 @@ type Property struct {
 	Items      *Property `json:"items,omitempty"`
 	Properties Keys      `json:"properties,omitempty"`
 
+	// Expected says in words what Pattern accepts, for the message about a value that does not match.
+	Expected string `json:"-"`
+	// IsSecret keeps the value out of exports, diffs and git repositories; see package redact.
+	IsSecret bool `json:"-"`
+	// ProductOwned says that tasks and agents set the value, so that a save of an outdated copy of
+	// the file does not change it; see package owned. All other keys belong to the operator.
+	ProductOwned bool `json:"-"`
+
 	compiled func() *regexp.Regexp // of Pattern
 }
 

@@ -1,7 +1,8 @@
 // Package secret recognizes passwords and other credentials in settings and URLs, removes
 // them from messages, and encrypts them in task files.
 //
-// It is the one place that knows which values are secret. It never opens a file.
+// It goes by the names of keys, as it must for parameters of tasks and for misspelled lines. In files,
+// the schemas mark the secrets; see package redact. It never opens a file.
 package secret
 
 import (

@@ -1,0 +1,245 @@
+package owned
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/inventoryfile"
+	"etcpve/cfs/layout"
+)
+
+// mayLoseFacts spares most saves the parsing. It is false for settings added to the end of the file, and
+// if neither text has a snapshot, and no line with a volume or a key of the product has changed.
+func mayLoseFacts(kind layout.Kind, current, saved string) bool {
+	if added, isAppended := strings.CutPrefix(saved, current); isAppended && strings.HasSuffix(current, "\n") && !strings.Contains(added, "[") {
+		return false
+	}
+	if strings.Contains(current, "[") || strings.Contains(saved, "[") {
+		return true
+	}
+	for line := range strings.Lines(current) {
+		key, _, _ := strings.Cut(line, ":")
+		key = strings.ToLower(strings.TrimSpace(key))
+		p := guest.Keys(kind)[key]
+		isFact := p != nil && p.ProductOwned || guest.IsVolume(kind, key) || strings.HasPrefix(key, "unused")
+		if isFact && !strings.HasPrefix(saved, line) && !strings.Contains(saved, "\n"+line) {
+			return true
+		}
+	}
+	return false
+}
+
+// A guestSave puts the product's facts back into the file of a guest.
+type guestSave struct {
+	tree        Tree
+	node        string
+	file, now   *guest.Config
+	isOutdated  bool // the file is known to be an older copy
+	isTruncated bool // the file is the current one without its last lines
+	kept        []Kept
+
+	facts *inventoryfile.Facts // nil until they are needed
+}
+
+// keepFacts begins with the differences that prove a file to be outdated. Others could be deliberate,
+// and are accepted from a file that is up to date.
+func (s *guestSave) keepFacts() {
+	changesMore := !s.changesOnlyLock()
+	s.followVolumes()
+	s.keepSnapshots()
+	s.keepMarkedKeys()
+	s.dropSnapshots(s.wasDeleted)
+	if s.isOutdated = s.isOutdated || len(s.kept) > 0 || s.hasEarlierNamesake(); s.isOutdated {
+		s.keepSnapshots()
+		s.dropSnapshots(func(string) bool { return true })
+	}
+	s.keepSnapshotSettings()
+	s.keepParent()
+	s.keepLock(changesMore)
+}
+
+func (s *guestSave) record() *inventoryfile.Facts {
+	if s.facts == nil {
+		facts := inventoryfile.ParseFacts(s.tree.Record(s.now.VMID))
+		s.facts = &facts
+	}
+	return s.facts
+}
+
+// command returns a call of the guest's tool.
+func (s *guestSave) command(verb string, args ...string) string {
+	tool := map[layout.Kind]string{layout.QEMU: "qm", layout.LXC: "pct"}[s.now.Kind]
+	return "'" + strings.Join(append([]string{tool, verb, strconv.FormatUint(uint64(s.now.VMID), 10)}, args...), " ") + "'"
+}
+
+func (s *guestSave) note(key, format string, args ...any) {
+	s.kept = append(s.kept, Kept{Key: key, Text: fmt.Sprintf(format, args...)})
+}
+
+func isSame(a, b *guest.Section, key string) bool {
+	return a.Has(key) == b.Has(key) && a.Get(key) == b.Get(key)
+}
+
+func copyKey(to, from *guest.Section, key string) {
+	if to.Delete(key); from.Has(key) {
+		to.Set(key, from.Get(key))
+	}
+}
+
+// keepMarkedKeys keeps the keys of the product that the file lacks. A file that sets one knows of it.
+func (s *guestSave) keepMarkedKeys() {
+	keys := guest.Keys(s.now.Kind)
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.now.Main.Keys(), s.file.Main.Keys())))) {
+		if p := keys[key]; p == nil || !p.ProductOwned || key == "lock" || key == "parent" || isSame(s.file.Main, s.now.Main, key) {
+			continue
+		}
+		switch {
+		case key == "template":
+			if s.now.Main.Bool(s.now.Kind, key) && !s.file.Main.Has(key) {
+				copyKey(s.file.Main, s.now.Main, key)
+				s.note(key, "template: the last save lacked this line, which was kept; write 'template: 0' to change it")
+			}
+		case s.isOutdated || !s.file.Main.Has(key) && s.now.Main.Has("vmstate"):
+			copyKey(s.file.Main, s.now.Main, key)
+			s.note(key, "%s: the last save did not know of the saved memory, which was kept; %s discards it", key, s.command("set", "--delete", "vmstate"))
+		}
+	}
+}
+
+// changesOnlyLock reports whether the file says what the current one says, apart from the lock.
+func (s *guestSave) changesOnlyLock() bool {
+	if isSame(s.file.Main, s.now.Main, "lock") {
+		return false
+	}
+	if s.now.Main.Len() == 1 && len(s.now.Snapshots) == 0 { // a script has only reserved the VMID
+		return true
+	}
+	file := s.file.Clone()
+	copyKey(file.Main, s.now.Main, "lock")
+	return file.Text() == s.now.Text()
+}
+
+// keepLock lets a save remove a lock if it changes nothing else, and no task holds the lock.
+func (s *guestSave) keepLock(changesMore bool) {
+	lock, isLocked := s.now.Main.Lookup("lock")
+	isRemoved := isLocked && !s.file.Main.Has("lock")
+	switch {
+	case isSame(s.file.Main, s.now.Main, "lock"):
+	case !isLocked && s.isOutdated:
+		s.note("", "lock: the last save was an older copy, so its lock '%s' was left out", s.file.Main.Get("lock"))
+		s.file.Main.Delete("lock")
+	case isLocked && (s.isOutdated || isRemoved && changesMore || s.tree.isLockHeld(s.node, s.now.VMID, lock)):
+		s.file.Main.Set("lock", lock)
+		s.note("lock", "lock: the last save did not know of the lock '%s', which was kept; %s removes it", lock, s.command("unlock"))
+	}
+}
+
+// keepSnapshots keeps the sections that the file lacks. A file that is up to date may rename one, and
+// may remove one that a crashed task has left incomplete.
+func (s *guestSave) keepSnapshots() {
+	for _, name := range slices.Sorted(maps.Keys(s.now.Snapshots)) {
+		snapshot := s.now.Snapshots[name]
+		if s.file.Snapshots[name] != nil || isHandWritten(snapshot) {
+			continue
+		}
+		isLeftOver := snapshot.Has("snapstate") && !s.tree.isLockHeld(s.node, s.now.VMID, s.now.Main.Get("lock"))
+		if !s.isOutdated && (isLeftOver || s.isRenamed(snapshot)) {
+			continue
+		}
+		s.file.Snapshots[name] = snapshot.Clone()
+		s.kept = append(s.kept, Kept{Removal: name, Text: fmt.Sprintf("the last save lacked the snapshot '%s', which was kept; %s deletes it", name, s.command("delsnapshot", name))})
+	}
+}
+
+// isHandWritten reports whether a section lacks what every task writes into a snapshot. It is the operator's then.
+func isHandWritten(snapshot *guest.Section) bool {
+	return !snapshot.Has("snaptime") && !snapshot.Has("snapstate")
+}
+
+// isRenamed reports whether the file has a snapshot under another name.
+func (s *guestSave) isRenamed(snapshot *guest.Section) bool {
+	for name, other := range s.file.Snapshots {
+		if s.now.Snapshots[name] == nil && snapshot.Has("snaptime") && isSame(snapshot, other, "snaptime") {
+			return true
+		}
+	}
+	return false
+}
+
+// hasEarlierNamesake reports whether the file has a snapshot that was deleted and taken again.
+func (s *guestSave) hasEarlierNamesake() bool {
+	for name, saved := range s.file.Snapshots {
+		if now := s.now.Snapshots[name]; now != nil && !isSame(now, saved, "snaptime") {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *guestSave) wasDeleted(name string) bool {
+	return slices.Contains(s.record().DeletedSnapshots, inventoryfile.SnapshotID(name, s.file.Snapshots[name].Get("snaptime")))
+}
+
+// dropSnapshots removes some of the sections that the current file does not have.
+func (s *guestSave) dropSnapshots(isDropped func(name string) bool) {
+	for _, name := range slices.Sorted(maps.Keys(s.file.Snapshots)) {
+		if s.now.Snapshots[name] == nil && isDropped(name) {
+			s.file.RemoveSnapshot(name)
+			s.note("", "the last save had a section [%s], which was left out: the guest has no such snapshot", name)
+		}
+	}
+}
+
+// keepSnapshotSettings keeps what snapshots have recorded. Their descriptions are the operator's.
+func (s *guestSave) keepSnapshotSettings() {
+	for _, name := range slices.Sorted(maps.Keys(s.now.Snapshots)) {
+		was, saved := s.now.Snapshots[name], s.file.Snapshots[name]
+		if saved == nil || isHandWritten(was) {
+			continue
+		}
+		var changed []string
+		for _, key := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(was.Keys(), saved.Keys())))) {
+			if !isSame(was, saved, key) && !s.isRepair(was, saved, key) {
+				copyKey(saved, was, key)
+				changed = append(changed, key)
+			}
+		}
+		if changed != nil {
+			s.note("", "%s: the last save changed this in the snapshot '%s', which was kept as it was; the guest's own settings are above the first [section]",
+				strings.Join(changed, ", "), name)
+		}
+	}
+}
+
+// isRepair reports whether a file that is up to date may change a setting of a snapshot.
+func (s *guestSave) isRepair(was, saved *guest.Section, key string) bool {
+	switch {
+	case s.isOutdated:
+		return false
+	case key == "parent":
+		return s.file.Snapshots[was.Get(key)] == nil
+	case !saved.Has(key), s.isTruncated: // such as a line that was appended by mistake
+		return true
+	case key == "vmstate", guest.IsVolume(s.now.Kind, key): // such as after a storage was renamed
+		return true
+	}
+	// A replacement in the whole file changes the guest too, and so does moving an appended line up.
+	return !isSame(s.file.Main, s.now.Main, key)
+}
+
+// keepParent keeps the snapshot on which the guest is based, as long as that has a section.
+func (s *guestSave) keepParent() {
+	parent := s.file.Main.Get("parent")
+	isNewSection := s.file.Snapshots[parent] != nil && s.now.Snapshots[parent] == nil
+	mayChange := !s.isOutdated && (isNewSection || s.file.Snapshots[s.now.Main.Get("parent")] == nil)
+	if isSame(s.file.Main, s.now.Main, "parent") || mayChange {
+		return
+	}
+	if copyKey(s.file.Main, s.now.Main, "parent"); len(s.kept) == 0 {
+		s.note("parent", "parent: the last save changed this line, which was kept; only snapshots and rollbacks change it")
+	}
+}

@@ -1,0 +1,74 @@
+package owned
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"etcpve/cfs/format/view"
+)
+
+func TestKeep(t *testing.T) {
+	const (
+		vm       = "nodes/n1/qemu-server/100.conf"
+		snapped  = "memory: 32\nparent: one\n\n[one]\nmemory: 32\nsnaptime: 1\n"
+		moved    = "scsi0: NEW,size=1G\nunused0: OLD\n"
+		replaced = `{"replaced": {"OLD": "NEW"}}`
+		backup   = "nodes/n1/tasks/UPID:n1:00000001:00000001:6B3052D0:vzdump::root@pam:"
+		reversed = "local: 100-0\n\tsource n1\n\ttarget n2\n"
+	)
+	spell := strings.NewReplacer("OLD", "sa:100/vm-100-disk-0.raw", "NEW", "sb:100/vm-100-disk-0.raw").Replace
+	for name, c := range map[string]struct{ path, record, task, current, saved, want, note string }{
+		"a snapshot":             {current: snapped, saved: "memory: 64\n", want: "memory: 64\nparent: one\n\n[one]\nmemory: 32\nsnaptime: 1\n", note: "qm delsnapshot 100 one"},
+		"a snapshot's setting":   {current: snapped, saved: strings.Replace(snapped, "32\nsnap", "64\nsnap", 1), want: snapped, note: "memory: the last save changed this in the snapshot 'one'"},
+		"a snapshot's text":      {current: snapped, saved: strings.Replace(snapped, "]\n", "]\n#good\n", 1)},
+		"a replacement in all":   {current: snapped, saved: strings.ReplaceAll(snapped, "32", "64")},
+		"a renamed snapshot":     {current: snapped, saved: strings.ReplaceAll(snapped, "one", "two")},
+		"an incomplete snapshot": {current: "memory: 32\n\n[one]\nsnapstate: prepare\n", saved: "memory: 32\n"},
+		"a deleted snapshot":     {record: `{"deleted-snapshots": ["one 1"]}`, current: "memory: 32\n", saved: snapped, want: "memory: 32\n", note: "no such snapshot"},
+		"a section by hand":      {current: "memory: 32\n\n[one]\nmemory: 16\n", saved: "memory: 32\n"},
+		"a section put back":     {current: "memory: 32\n", saved: snapped},
+		"the parent":             {current: snapped, saved: strings.Replace(snapped, "parent: one\n", "", 1), want: snapped, note: "parent:"},
+
+		"a template":         {current: "memory: 32\ntemplate: 1\n", saved: "memory: 64\n", want: "memory: 64\ntemplate: 1\n", note: "template: 0"},
+		"no template":        {current: "template: 1\n", saved: "template: 0\n"},
+		"saved memory":       {current: "lock: suspended\nmemory: 32\nvmstate: OLD\n", saved: "memory: 32\n", want: "lock: suspended\nmemory: 32\nvmstate: OLD\n", note: "qm unlock 100"},
+		"a removed lock":     {task: "type: vzdump\nstatus: OK\n", current: "lock: backup\nmemory: 32\n", saved: "memory: 32\n"},
+		"a task's lock":      {task: "type: vzdump\n", current: "lock: backup\nmemory: 32\n", saved: "memory: 32\n", want: "lock: backup\nmemory: 32\n", note: "qm unlock 100"},
+		"a lock and a key":   {current: "lock: backup\nmemory: 32\n", saved: "memory: 64\n", want: "lock: backup\nmemory: 64\n", note: "qm unlock 100"},
+		"an old copy's lock": {current: snapped, saved: "lock: backup\nmemory: 32\n", want: snapped, note: "left out"},
+
+		"a moved disk":                     {record: replaced, current: moved, saved: "scsi0: OLD,format=raw,size=2G\n", want: "scsi0: NEW,size=2G\n", note: "qm set 100 --scsi0 OLD"},
+		"a moved disk, new key":            {record: replaced, current: moved, saved: "virtio0: OLD\n", want: "virtio0: NEW\n", note: "virtio0"},
+		"a disk moved by 27571de9":         {record: `{"made": {"scsi0 sa": "NEW"}}`, current: moved, saved: "scsi0: OLD\n", want: "scsi0: NEW\n", note: "scsi0"},
+		"the old disk on purpose":          {record: replaced, current: moved, saved: "scsi0: OLD\nunused0: NEW\n"},
+		"both disks":                       {record: replaced, current: moved, saved: "scsi0: OLD\nscsi1: NEW\n"},
+		"a disk that nothing has replaced": {current: moved, saved: "scsi0: OLD\n"},
+
+		"a reversed job": {path: replicationFile, current: reversed, saved: "local: 100-0\n\tsource n2\n\ttarget n1\n\trate 5\n", want: reversed + "\trate 5\n", note: "still replicates to n2"},
+		"another target": {path: replicationFile, current: reversed, saved: "local: 100-0\n\ttarget n3\n"},
+	} {
+		if c.path == "" {
+			c.path = vm
+		}
+		if c.want == "" {
+			c.want = c.saved
+		}
+		files := fstest.MapFS{vm: {}, "priv/inventory/100": {Data: []byte(spell(c.record))}}
+		if c.task != "" {
+			files[backup] = &fstest.MapFile{Data: []byte(c.task)}
+		}
+		tree := Tree{View: view.New(files)}
+		got, kept := tree.Keep(c.path, spell(c.current), spell(c.saved))
+		notes := ""
+		for _, k := range kept {
+			notes += k.Text + "\n"
+		}
+		if got != spell(c.want) || !strings.Contains(notes, spell(c.note)) || (notes == "") != (c.note == "") {
+			t.Errorf("%s: got %q with the notes %q, want %q with %q", name, got, notes, spell(c.want), c.note)
+		}
+		if again, kept := tree.Keep(c.path, spell(c.current), got); again != got || kept != nil {
+			t.Errorf("%s: a second pass gives %q and keeps %v, want no change", name, again, kept)
+		}
+	}
+}

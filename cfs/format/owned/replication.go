@@ -1,0 +1,48 @@
+package owned
+
+import (
+	"fmt"
+	"strings"
+
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout"
+)
+
+const replicationFile = "replication.cfg"
+
+// keepDirections keeps the source and target of each job whose guest has moved since the copy was made.
+func (t Tree) keepDirections(current, saved string) (string, []Kept) {
+	var kept []Kept
+	file := section.ParseDocument(saved, "")
+	for _, now := range section.ParseDocument(current, "").Sections {
+		job, found := file.Section(now.ID)
+		if !found || !t.isDirectionOutdated(job, now) {
+			continue
+		}
+		for _, e := range now.Entries {
+			if p, isKnown := definitions.Replication.Property(now.Type, e.Key); isKnown && p.ProductOwned {
+				_ = file.Set(now.ID, e.Key, e.Value) // the section exists, and the value was read from a line
+			}
+		}
+		target, _ := now.Get("target")
+		kept = append(kept, Kept{Text: fmt.Sprintf("job %s: the last save did not know that the guest has moved; the job still replicates to %s", now.ID, target)})
+	}
+	if kept == nil {
+		return saved, nil
+	}
+	return file.String(), kept
+}
+
+// isDirectionOutdated reports whether a saved job contradicts the node of its guest, and the current job does not.
+func (t Tree) isDirectionOutdated(saved, now section.Section) bool {
+	id, _, _ := strings.Cut(now.ID, "-")
+	vmid, _ := layout.ParseVMID(id)
+	g, found, _ := t.Locate(vmid) // without its guest, a job stays as it is saved
+	contradicts := func(job section.Section) bool {
+		source, hasSource := job.Get("source")
+		target, _ := job.Get("target")
+		return target == g.Node || hasSource && source != g.Node
+	}
+	return found && contradicts(saved) && !contradicts(now)
+}

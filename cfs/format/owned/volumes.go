@@ -1,0 +1,88 @@
+package owned
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/inventoryfile"
+	"etcpve/cfs/format/trash"
+)
+
+// attachedVolumes returns the volume of each drive and mount point, by key.
+func attachedVolumes(c *guest.Config) map[string]guest.Volume {
+	all := map[string]guest.Volume{}
+	for _, v := range guest.Volumes(c.Kind, c.Main) {
+		all[v.Key] = v
+	}
+	return all
+}
+
+// listedVolumes returns the volumes that a configuration names outside of snapshots, apart from those under some keys.
+func listedVolumes(c *guest.Config, except map[string]string) (all []string) {
+	for _, v := range guest.Volumes(c.Kind, c.Main) {
+		if except[v.Key] == "" {
+			all = append(all, v.Volume)
+		}
+	}
+	for _, v := range guest.Volumes(c.Kind, c.Pending) {
+		all = append(all, v.Volume)
+	}
+	for _, key := range c.Main.Series("unused") {
+		all = append(all, strings.TrimPrefix(c.Main.Get(key), "file="))
+	}
+	return all
+}
+
+// followVolumes attaches the successor of each volume that a disk move, a restore or another task
+// has replaced. A file that lists the successor too attaches the older volume on purpose.
+func (s *guestSave) followVolumes() {
+	now, saved, successors := attachedVolumes(s.now), attachedVolumes(s.file), map[string]string{}
+	for key, v := range saved {
+		if _, _, isRequest := guest.NewVolume(v.Volume); !isRequest && now[key].Volume != v.Volume {
+			successors[key] = s.successorOf(v, now)
+		}
+	}
+	listed := listedVolumes(s.file, successors)
+	for _, key := range slices.Sorted(maps.Keys(successors)) {
+		v, successor := saved[key], successors[key]
+		if successor == "" || slices.Contains(listed, successor) {
+			continue
+		}
+		s.note(key, "%s: the last save named '%s', which '%s' has replaced and which was not attached; %s attaches it",
+			key, v.Volume, successor, s.command("set", "--"+key, v.Volume))
+		v.Volume, listed = successor, append(listed, successor)
+		if delete(v.Options, "format"); now[key].Volume == successor && now[key].Options["format"] != "" {
+			v.Options["format"] = now[key].Options["format"]
+		}
+		s.file.Main.Set(key, v.String())
+	}
+}
+
+// successorOf returns the volume of the guest that has replaced that of a line, or "".
+func (s *guestSave) successorOf(v guest.Volume, now map[string]guest.Volume) string {
+	successor := Successor(*s.record(), s.now.VMID, v)
+	_, _, isRequested := guest.NewVolume(now[v.Key].Volume) // the agent is about to attach the successor again
+	isNameReused := slices.ContainsFunc(slices.Collect(maps.Values(now)), func(other guest.Volume) bool { return other.Volume == v.Volume })
+	if now[v.Key].Volume == successor || !isNameReused && (isRequested || slices.Contains(listedVolumes(s.now, nil), successor)) {
+		return successor
+	}
+	return ""
+}
+
+// Successor returns the volume that has replaced that of a line according to a guest's record, or "".
+func Successor(f inventoryfile.Facts, vmid uint32, v guest.Volume) string {
+	if successor := f.Replaced[v.Volume]; successor != "" {
+		return successor
+	}
+	// Agents of older releases do not note replacements. Their record still shows a disk that has
+	// gone to another storage or has become a template's.
+	storage, _, _ := v.Storage()
+	made, _, _ := strings.Cut(f.Made[inventoryfile.MadeKey(v.Key, storage)], ",")
+	isRenamed := !strings.HasPrefix(made, storage+":") || made == strings.Replace(v.Volume, "vm-", "base-", 1)
+	if !isRenamed || made == v.Volume || trash.OwnerOf(v.Volume) != vmid || slices.Contains(slices.Collect(maps.Values(f.Replaced)), made) {
+		return ""
+	}
+	return made
+}

@@ -1,0 +1,186 @@
+// Package redact removes or hides the secrets in a configuration file, and puts them back. A secret is
+// a key or option that its schema marks, or the credentials and query of a URL.
+package redact
+
+import (
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/datacenter"
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/secret"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/settings"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/user"
+)
+
+// A field is a value in a file that is not a guest's.
+type field struct {
+	line              int
+	owner, key, value string           // the owner is the section or user
+	rule              *schema.Property // nil for an unknown key
+}
+
+// keysField is the index of the second-factor keys among the fields of a user.
+const keysField = 7
+
+var userKeys = schema.Text().Secret()
+
+func fieldsOf(path, content string) (all []field) {
+	if d, isSectioned := format.Sectioned(path); isSectioned {
+		for _, s := range section.ParseDocument(content, d.Bare).Sections {
+			for _, e := range s.Entries {
+				rule, _ := d.Property(s.Type, e.Key)
+				all = append(all, field{e.Line, s.Type + ": " + s.ID, e.Key, e.Value, rule})
+			}
+		}
+	}
+	switch path {
+	case datacenter.File:
+		for _, s := range settings.Parse(content).Settings() {
+			all = append(all, field{s.Line, "", s.Key, s.Value, definitions.Datacenter[s.Key]})
+		}
+	case user.File:
+		for _, r := range user.ParseDocument(content).Records() {
+			// "x" and "x!TYPE" only say that the keys are in priv/tfa.cfg.
+			if keys := r.Field(keysField); r.Kind == "user" && keys != "x" && !strings.HasPrefix(keys, "x!") {
+				all = append(all, field{r.Line, r.Field(0), "keys", keys, userKeys})
+			}
+		}
+	}
+	return all
+}
+
+// publicHeaders are the HTTP headers of a webhook that are known to hold no credentials.
+var publicHeaders = []string{"name=accept", "name=content-type", "name=user-agent"}
+
+// item tells the values of a repeated key apart by their first option. It is "" for other keys.
+func (f field) item() string {
+	if f.rule == nil || f.rule.Type != "array" {
+		return ""
+	}
+	first, _, _ := strings.Cut(f.value, ",")
+	return strings.ToLower(first)
+}
+
+// split returns the part of a value that may be shown and the part that may not. Only a property
+// string can have both.
+func (f field) split() (public, hidden string) {
+	isMarked := f.rule != nil && f.rule.IsSecret && !slices.Contains(publicHeaders, f.item())
+	if isMarked || len(secret.Parts(f.key, f.value)) > 0 {
+		return "", f.value
+	}
+	if f.rule == nil || f.rule.Format.Keys == nil {
+		return f.value, ""
+	}
+	var shown, secrets []string
+	for option := range strings.SplitSeq(f.value, ",") {
+		if name, _, _ := strings.Cut(option, "="); f.rule.Format.Keys[name] != nil && f.rule.Format.Keys[name].IsSecret {
+			secrets = append(secrets, option)
+		} else {
+			shown = append(shown, option)
+		}
+	}
+	return strings.Join(shown, ","), strings.Join(secrets, ",")
+}
+
+// setValue gives a field another value. Without one, a key loses its line.
+func setValue(path string, l *text.Line, f field, value string) {
+	switch at := strings.LastIndex(l.Text, f.value); {
+	case path == user.File:
+		fields := strings.Split(l.Text, ":")
+		fields = append(fields, make([]string, max(0, keysField+3-len(fields)))...)
+		fields[keysField+1] = value
+		l.Text = strings.Join(fields, ":")
+	case value == "" || at < 0:
+		*l = text.Line{}
+	default:
+		l.Text = l.Text[:at] + value
+	}
+}
+
+// rewrite gives each field with a secret the value that change returns.
+func rewrite(path, content string, change func(f field, public string) string) string {
+	var lines []text.Line
+	for _, f := range fieldsOf(path, content) {
+		if public, hidden := f.split(); hidden != "" {
+			if lines == nil {
+				lines = text.Lines(content)
+			}
+			setValue(path, &lines[f.line-1], f, change(f, public))
+		}
+	}
+	if lines == nil {
+		return content
+	}
+	return text.Join(lines)
+}
+
+// Remove returns a file that is not a guest's without its secrets.
+func Remove(path, content string) string {
+	return rewrite(path, content, func(_ field, public string) string { return public })
+}
+
+// Hide returns any file with a mask in place of each secret.
+func Hide(path, content string) string {
+	return rewrite(path, guest.Hide(path, content), func(f field, public string) string {
+		if public != "" {
+			return public + "," + secret.Mask
+		}
+		masked := secret.MaskURLs(f.value)
+		isLeft := func(part string) bool { return strings.Contains(masked, part) }
+		if f.rule != nil && f.rule.IsSecret || slices.ContainsFunc(secret.Parts(f.key, f.value), isLeft) {
+			return secret.Mask
+		}
+		return masked
+	})
+}
+
+// Restore returns a file that is not a guest's with the secrets of its current version that it does not set itself.
+func Restore(path, content, current string) string {
+	for _, was := range fieldsOf(path, current) {
+		public, hidden := was.split()
+		if hidden == "" {
+			continue
+		}
+		fields := fieldsOf(path, content)
+		i := slices.IndexFunc(fields, func(f field) bool { return f.owner == was.owner && f.key == was.key && f.item() == was.item() })
+		if i < 0 {
+			if public == "" {
+				content = withField(path, content, was)
+			}
+			continue
+		}
+		f, value := fields[i], was.value
+		if _, own := f.split(); own != "" || public == "" && f.value != "" {
+			continue
+		}
+		if f.value != public {
+			value = f.value + "," + hidden
+		}
+		lines := text.Lines(content)
+		setValue(path, &lines[f.line-1], f, value)
+		content = text.Join(lines)
+	}
+	return content
+}
+
+// withField adds the line of a field, if the file has its section.
+func withField(path, content string, f field) string {
+	if path == datacenter.File {
+		return f.key + ": " + f.value + "\n" + content
+	}
+	definition, isSectioned := format.Sectioned(path)
+	if !isSectioned {
+		return content
+	}
+	d := section.ParseDocument(content, definition.Bare)
+	if i := slices.IndexFunc(d.Sections, func(s section.Section) bool { return s.Type+": "+s.ID == f.owner }); i >= 0 {
+		_ = d.SetIn(d.Sections[i], f.key, append(d.Sections[i].All(f.key), f.value)...) // the values were read from lines
+	}
+	return d.String()
+}
