@@ -186,7 +186,9 @@ func (m *Mount) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 	var err error
 	switch {
 	case n.name != "":
-		err = m.openVirtual(h, n.name, in.Flags)
+		if err = m.openVirtual(h, n.name, in.Flags); err == nil && !h.writable {
+			h.data, err = m.asSeenBy(&in.InHeader, n.name, h.data)
+		}
 	case h.writable && !m.cfg.Proposer.Quorate():
 		err = errNoQuorum
 	case h.writable && n.isMoved:

@@ -128,7 +128,7 @@ func (m *Mount) enterVirtual(name string, out *fuse.EntryOut) fuse.Status {
 		return m.statusOf(err)
 	}
 	out.NodeId = m.names.ID(name)
-	m.fillVirtual(&out.Attr, out.NodeId, info)
+	m.fillVirtual(&out.Attr, out.NodeId, name, info)
 	if info.Link != "" {
 		out.SetEntryTimeout(validity)
 		out.SetAttrTimeout(validity)
@@ -156,7 +156,7 @@ func (m *Mount) attributes(id uint64, out *fuse.AttrOut) fuse.Status {
 		if err != nil {
 			return m.statusOf(err)
 		}
-		m.fillVirtual(&out.Attr, id, info)
+		m.fillVirtual(&out.Attr, id, n.name, info)
 	case n.local != nil:
 		m.fillLocal(&out.Attr, n.local)
 	default:

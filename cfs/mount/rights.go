@@ -127,8 +127,12 @@ func (m *Mount) ask(cancel <-chan struct{}, uid uint32, q rights.Question) error
 // submit is propose for somebody who may be judged. Then the change counts only over what it
 // was judged by.
 func (m *Mount) submit(cancel <-chan struct{}, c *command.Command, own origin.Origin, isJudged bool) (tree.Result, error) {
+	propose := m.proposeSave
+	if c.Expect != 0 { // the writer has read the version that it replaces
+		propose = m.proposeWrite
+	}
 	if !isJudged {
-		return m.proposeWrite(cancel, c, own)
+		return propose(cancel, c, own)
 	}
 	var before []byte
 	e, exists := m.cfg.Tree.Lookup(c.Path)
@@ -142,7 +146,7 @@ func (m *Mount) submit(cancel <-chan struct{}, c *command.Command, own origin.Or
 	if err := m.ask(cancel, c.UID, rights.Question{Path: c.Path, Old: before, New: c.Data}); err != nil {
 		return tree.Result{}, err
 	}
-	return m.proposeWrite(cancel, c, own)
+	return propose(cancel, c, own)
 }
 
 // mayGoOn has what is known of a save judged when lines are written, as shells do not look at
@@ -187,6 +191,19 @@ func (m *Mount) seen(isJudged bool, e tree.Entry) []byte {
 	}
 	path, _ := m.cfg.Tree.Path(e.Inode)
 	return []byte(m.cfg.Veil.Hide(path, string(e.Data)))
+}
+
+// asSeenBy returns the content of a virtual file for a caller. That about a guest is for those who may read the guest's file.
+func (m *Mount) asSeenBy(in *fuse.InHeader, name string, content []byte) ([]byte, error) {
+	path, ok := guestShownBy(name)
+	if !ok {
+		return content, nil
+	}
+	isJudged, err := m.may(in, path, users.Read)
+	if err == nil && isJudged && m.cfg.Veil.Hide != nil {
+		content = []byte(m.cfg.Veil.Hide(path, string(content)))
+	}
+	return content, err
 }
 
 // concerns reports whether what users may do can be something else after a change: by a

@@ -41,6 +41,9 @@ func (m *rules) propose(cancel <-chan struct{}, c *command.Command, own origin.O
 			return tree.Result{}, err
 		}
 	}
+	if err := m.keepFactsOverRename(cancel, c); err != nil {
+		return tree.Result{}, err
+	}
 	if change := m.guestChangeOf(c); change != (guestChange{}) {
 		return m.proposeWithTrash(cancel, c, own, change)
 	}

@@ -88,7 +88,7 @@ func (m *Mount) rulesOn(stage *tree.Stage) transaction.Rules {
 	return transaction.Rules{
 		Apply: func(c *command.Command) (err error) {
 			if c.Op == command.Write {
-				_, err = r.proposeWrite(nil, c, origin.Remote)
+				_, err = r.proposeSave(nil, c, origin.Remote)
 			} else {
 				_, err = r.propose(nil, c, origin.Remote)
 			}

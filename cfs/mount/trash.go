@@ -65,6 +65,9 @@ func (m *rules) guestChangeOf(c *command.Command) (change guestChange) {
 func (m *rules) proposeWithTrash(cancel <-chan struct{}, c *command.Command, own origin.Origin, change guestChange) (tree.Result, error) {
 	t := trashing{rules: m, cancel: cancel, cause: c}
 	restored, err := t.prepare(change)
+	if err == nil && restored != nil && m.keepFactsOfTrash(cancel, c, *restored) {
+		own = origin.Collected // the kernel knows another size
+	}
 	var r tree.Result
 	if err == nil {
 		r, err = m.proposeKept(cancel, c, own)

@@ -5,8 +5,10 @@ import (
 	"etcpve/cfs/format/journal"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/mount/users"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/status"
+	"strings"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -48,7 +50,18 @@ func (m *Mount) newViews() *virtual.Root {
 	return v
 }
 
-func (m *Mount) fillVirtual(out *fuse.Attr, id uint64, info virtual.Info) {
+// guestShownBy returns the guest's file that a name in .status or .effective is about. Whoever may read
+// that file may read these.
+func guestShownBy(name string) (path string, ok bool) {
+	dir, path, _ := strings.Cut(name, "/")
+	_, isGuest := layout.GuestOf(path)
+	return path, isGuest && (dir == virtual.StatusName || dir == virtual.EffectiveName)
+}
+
+func (m *Mount) fillVirtual(out *fuse.Attr, id uint64, name string, info virtual.Info) {
+	if path, ok := guestShownBy(name); ok {
+		info.Mode |= m.users.Bits(path) & users.Read
+	}
 	t := info.Time
 	if t == 0 {
 		t = m.start.Unix()

@@ -96,6 +96,11 @@ func (c *Checker) Check(ctx context.Context, files Files, running bool, inEffect
 		return f
 	}
 	config := guestkit.AsStarted(files.Config)
+	for _, k := range files.Record.Kept {
+		if k.Key == "" || config.Main.Has(k.Key) {
+			f.warn("%s", k.Text)
+		}
+	}
 	if lock := config.Main.Get("lock"); lock != "" && lock != guestkit.LockSuspended && lock != guestkit.LockMounted {
 		c.checkLock(config, &f) // the volumes may be in the middle of a change
 		return f

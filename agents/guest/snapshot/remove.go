@@ -141,16 +141,10 @@ func moveToUnused(c *guest.Config, name, key string) error {
 // unlink takes a snapshot out of the tree: what came from it now comes from
 // its parent. Volumes that nothing names any more are listed as unused.
 func unlink(c *guest.Config, name string, volumes []string) error {
-	snap, err := snapshotOf(c, name)
-	if err != nil {
+	if _, err := snapshotOf(c, name); err != nil {
 		return err
 	}
-	parent := snap.Get("parent")
-	delete(c.Snapshots, name)
-	reparent(c.Main, name, parent)
-	for _, other := range c.Snapshots {
-		reparent(other, name, parent)
-	}
+	c.RemoveSnapshot(name)
 	c.Main.Delete("lock")
 	for _, volume := range volumes {
 		if !inUse(c, volume) {
@@ -160,14 +154,4 @@ func unlink(c *guest.Config, name string, volumes []string) error {
 		}
 	}
 	return nil
-}
-
-func reparent(s *guest.Section, from, to string) {
-	switch {
-	case s.Get("parent") != from:
-	case to == "":
-		s.Delete("parent")
-	default:
-		s.Set("parent", to)
-	}
 }

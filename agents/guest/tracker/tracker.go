@@ -65,6 +65,9 @@ func Offline(catalog storage.Catalog, r inventory.Record) map[string]bool {
 // Outdated reports whether Update has something to do.
 func Outdated(c *guest.Config, r inventory.Record, offline map[string]bool) bool {
 	now, growth := inventory.Summarize(c), Growth(c, r)
+	if hasRemovals(r) {
+		return true
+	}
 	for volume := range r.Volumes {
 		if _, named := now.Volumes[volume]; !named && !offline[volume] {
 			return true
@@ -137,6 +140,7 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 // complete gives requests what their keys had, and lists the volumes that have left as unused.
 func (t Tracker) complete(ctx context.Context, c *guest.Config, r *inventory.Record) (edited bool, err error) {
 	before := c.Text()
+	t.removeEmptySnapshots(ctx, c, r)
 	restored, err := t.restoreSystem(ctx, c, r)
 	if err != nil {
 		return false, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"
 )
 
@@ -17,6 +18,8 @@ type Summary struct {
 	Drives   map[string]string
 	Identity map[string]string
 	Pending  map[string]bool // volumes that only wait for the next start
+
+	snapshots map[string]string // inventoryfile.SnapshotID by name
 }
 
 // Summarize returns what a record has to know of a configuration.
@@ -34,7 +37,10 @@ func Summarize(c *guest.Config) Summary {
 		}
 		s.Volumes[m.Volume] = v
 	}
-	s.Pending = map[string]bool{}
+	s.Pending, s.snapshots = map[string]bool{}, map[string]string{}
+	for name, snapshot := range c.Snapshots {
+		s.snapshots[name] = inventoryfile.SnapshotID(name, snapshot.Get("snaptime"))
+	}
 	for _, m := range mentionsIn(c.Kind, c.Pending, "") {
 		s.Pending[m.Volume] = !slices.ContainsFunc(mentionsIn(c.Kind, c.Main, ""), func(other Mention) bool { return other.Volume == m.Volume })
 	}
@@ -69,6 +75,8 @@ func NoteEdit(ctx context.Context, tree string, vmid uint32, before, after Summa
 	return Update(ctx, tree, vmid, func(r *Record) {
 		r.noteDrives(vmid, before, after)
 		r.noteVolumes(vmid, before, after)
+		r.noteSnapshots(before, after)
+		r.Kept = nil // it was about an earlier state of the guest
 		for key := range before.Identity {
 			if after.Identity[key] == "" {
 				delete(r.Identity, key)
@@ -90,6 +98,7 @@ func (r *Record) noteDrives(vmid uint32, before, after Summary) {
 		if old == volume || !onStorage || NamedAfter(volume) != vmid {
 			continue
 		}
+		r.noteReplacement(old, volume, after)
 		for request, made := range r.Made { // a request follows its disk to another storage
 			if VolumeOf(made) == old && strings.HasPrefix(request, MadeKey(key, "")) {
 				r.Made[request] = value
@@ -100,6 +109,33 @@ func (r *Record) noteDrives(vmid uint32, before, after Summary) {
 		}
 		r.Drives[key], r.Made[MadeKey(key, storage)] = value, value
 	}
+}
+
+// noteReplacement makes a volume the successor of another, and of all that the other has replaced.
+func (r *Record) noteReplacement(old, volume string, after Summary) {
+	isStillAttached := slices.ContainsFunc(slices.Collect(maps.Values(after.Drives)), func(value string) bool { return VolumeOf(value) == old })
+	if old == "" || isStillAttached {
+		return
+	}
+	for earlier, successor := range r.Replaced {
+		if successor == old {
+			r.Replaced[earlier] = volume
+		}
+	}
+	r.Replaced[old] = volume
+	maps.DeleteFunc(r.Replaced, func(earlier, successor string) bool { return earlier == successor })
+}
+
+// maxDeletedSnapshots bounds the list in the record of a guest with scheduled snapshots.
+const maxDeletedSnapshots = 32
+
+func (r *Record) noteSnapshots(before, after Summary) {
+	for _, name := range slices.Sorted(maps.Keys(before.snapshots)) {
+		if after.snapshots[name] == "" {
+			r.DeletedSnapshots = append(r.DeletedSnapshots, before.snapshots[name])
+		}
+	}
+	r.DeletedSnapshots = r.DeletedSnapshots[max(0, len(r.DeletedSnapshots)-maxDeletedSnapshots):]
 }
 
 func (r *Record) noteVolumes(vmid uint32, before, after Summary) {
@@ -128,6 +164,7 @@ func (r *Record) noteVolumes(vmid uint32, before, after Summary) {
 // Drop forgets a volume.
 func (r *Record) Drop(volume string) {
 	delete(r.Volumes, volume)
+	maps.DeleteFunc(r.Replaced, func(_, successor string) bool { return successor == volume })
 	r.Unbind(volume)
 }
 

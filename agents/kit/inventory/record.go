@@ -36,8 +36,8 @@ type Record struct {
 	Volumes map[string]Volume `json:"volumes,omitempty"`
 	// Drives has the last complete value of each drive and mount point, without its size.
 	Drives map[string]string `json:"drives,omitempty"`
-	// Made has the values that requests for a new volume have led to, by MadeKey.
-	Made map[string]string `json:"made,omitempty"`
+	// Facts tell an outdated copy of the configuration from a deliberate edit.
+	inventoryfile.Facts
 	// Identity has the MAC address of each NIC, and the UUIDs of smbios1 and vmgenid.
 	Identity map[string]string `json:"identity,omitempty"`
 	// Copied has those of them that another guest had first.
@@ -105,13 +105,13 @@ func (f Failure) Concerns(c *guest.Config) bool {
 }
 
 // MadeKey names the request for a new volume on a storage under a key.
-func MadeKey(key, storage string) string { return key + " " + storage }
+func MadeKey(key, storage string) string { return inventoryfile.MadeKey(key, storage) }
 
 func parse(text []byte) (r Record) {
 	if json.Unmarshal(text, &r) != nil { // a missing or damaged record is rebuilt from the configuration
 		r = Record{}
 	}
-	for _, m := range []*map[string]string{&r.Drives, &r.Made, &r.Identity, &r.Copied} {
+	for _, m := range []*map[string]string{&r.Drives, &r.Made, &r.Replaced, &r.Identity, &r.Copied} {
 		if *m == nil {
 			*m = map[string]string{}
 		}

@@ -10,8 +10,10 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"
 
@@ -28,6 +30,8 @@ type edit struct {
 
 	Mkdir bool `json:"mkdir,omitempty"`
 	Rmdir bool `json:"rmdir,omitempty"`
+
+	written []byte // what the transaction has, if New differs from it by facts that belong to the product
 }
 
 func contentOf(e tree.Entry, exists bool) []byte {
@@ -65,7 +69,22 @@ func (t *Transaction) compare(with *tree.Tree) (edits []edit, conflicts []text.E
 			edits = append(edits, e)
 		}
 	}
-	return pairRenames(edits), conflicts
+	return withOwnedFacts(with, pairRenames(edits)), conflicts
+}
+
+// withOwnedFacts gives edits the content that the rules of a save will make of them, so that the
+// diff, the checks and the policies see what is committed.
+func withOwnedFacts(t *tree.Tree, edits []edit) []edit {
+	facts := owned.Tree{View: view.New(t.FS())}
+	for i, e := range edits {
+		if !owned.Covers(e.Path) {
+			continue
+		}
+		if content, kept := facts.Keep(e.Path, string(e.Old), string(e.New)); kept != nil {
+			edits[i].written, edits[i].New = e.New, []byte(content)
+		}
+	}
+	return edits
 }
 
 func conflictOf(base, now fingerprint) string {
@@ -196,6 +215,9 @@ func commandsOf(edits []edit) (all []command.Command) {
 		}
 		if e.Rmdir && e.New == nil {
 			all = append(all, command.Command{Op: command.Rmdir, Path: e.Path})
+		}
+		if e.written != nil { // the rules report what they keep
+			e.New = e.written
 		}
 		if e.New != nil && (e.From == "" || !isSame(e.Old, e.New)) {
 			all = append(all, command.Command{Op: command.Write, Path: e.Path, Data: e.New, Replace: true})
