@@ -12,7 +12,7 @@ import (
 	"etcpve/agents/files/actions"
 	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -44,7 +44,7 @@ func (d domain) blame(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	records := []method.Record{}
-	for i, line := range slices.Collect(strings.Lines(guest.Hide(name, text))) {
+	for i, line := range slices.Collect(strings.Lines(redact.Hide(name, text))) {
 		record := method.Record{"line": int64(i + 1), "text": strings.TrimRight(line, "\r\n")}
 		if v := origins[i]; v.Index > 0 { // else the line is older than the history
 			record["id"], record["time"], record["user"] = int64(v.Index), v.Time, actions.UserName(v.User)

@@ -1,7 +1,6 @@
 package files
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +18,8 @@ import (
 	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/redact"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -76,7 +77,7 @@ func (d domain) history(_ context.Context, c *method.Call) (any, error) {
 		}
 		r := describeVersion(v)
 		if first+i > 0 || v.Index != 0 { // how the oldest came about is not known
-			r["added"], r["removed"], r["lines"] = compare(guest.Hide(name, before), guest.Hide(name, after))
+			r["added"], r["removed"], r["lines"] = compare(redact.Hide(name, before), redact.Hide(name, after))
 		}
 		if d.mayRead(c, name, before) != nil || d.mayRead(c, name, after) != nil {
 			delete(r, "lines") // it was about more than the caller may see
@@ -154,7 +155,7 @@ func (d domain) version(c *method.Call, name string) (v history.Version, text st
 }
 
 // undo saves a file as it was in a version. A guest keeps its present lock and snapshots.
-func (d domain) undo(_ context.Context, c *method.Call) (any, error) {
+func (d domain) undo(ctx context.Context, c *method.Call) (any, error) {
 	name, err := d.named(c)
 	if err != nil {
 		return nil, err
@@ -163,14 +164,7 @@ func (d domain) undo(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var unwritable error
-	answer, err := d.replace(c, name, warnOfBroken, func(now string) string {
-		if text, unwritable = actions.KeepState(name, text, now); unwritable != nil {
-			return now
-		}
-		return text
-	})
-	return answer, cmp.Or(err, unwritable)
+	return d.replace(ctx, c, name, warnOfBroken, func(now string) string { return actions.KeepState(view.Dir(d.Tree), name, text, now) })
 }
 
 // moment shows which version each file had at a time. What nodes note all the time by

@@ -16,8 +16,8 @@ import (
 
 	"etcpve/agents/files/actions"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/journal"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/layout"
 )
 
@@ -136,7 +136,7 @@ func describeFile(from, name string, before, after []byte, withDiff bool) method
 	case !utf8.Valid(before) || !utf8.Valid(after):
 		r["binary"] = 1
 	default:
-		old, now := guest.Hide(cmp.Or(from, name), string(before)), guest.Hide(name, string(after))
+		old, now := redact.Hide(cmp.Or(from, name), string(before)), redact.Hide(name, string(after))
 		if r["added"], r["removed"], _ = compare(old, now); withDiff {
 			r["diff"] = udiff.Unified(oldName, newName, old, now)
 		}

@@ -29,7 +29,7 @@ func (d domain) plan(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	after := guest.Reveal(name, c.Values["text"], before)
+	after, _ := d.asSaved(name, before, guest.Reveal(name, c.Values["text"], before))
 	if said, err := d.checkSave(c, name, before, there, after, warnOfBroken); err != nil {
 		return said, err
 	}

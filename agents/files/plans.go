@@ -57,7 +57,8 @@ func (d domain) planFor(ctx context.Context, c *method.Call, files plan.Files) (
 			err = d.mayRead(c, from, before)
 		}
 		if err == nil && files[name] != nil {
-			files[name] = append([]byte{}, guest.Reveal(name, string(files[name]), before)...)
+			after, _ := d.asSaved(name, before, guest.Reveal(name, string(files[name]), before))
+			files[name] = append([]byte{}, after...)
 		}
 		if err == nil {
 			err = d.mayPlan(c, name, before, there, files[name])

@@ -12,9 +12,11 @@ import (
 	"strings"
 	"syscall"
 
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/quota"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/section"
@@ -56,12 +58,12 @@ func (d domain) show(_ context.Context, c *method.Call) (any, error) {
 }
 
 // save gives a file another text.
-func (d domain) save(_ context.Context, c *method.Call) (any, error) {
+func (d domain) save(ctx context.Context, c *method.Call) (any, error) {
 	name, err := d.named(c)
 	if err != nil {
 		return nil, err
 	}
-	return d.replace(c, name, refuseBroken, func(before string) string { return guest.Reveal(name, c.Values["text"], before) })
+	return d.replace(ctx, c, name, refuseBroken, func(before string) string { return guest.Reveal(name, c.Values["text"], before) })
 }
 
 // What a save does about the references that it breaks and the fixed options that it changes.
@@ -73,7 +75,7 @@ const (
 )
 
 // replace saves a file over what it said, if the caller may and the checker takes it.
-func (d domain) replace(c *method.Call, name string, strict strictness, change func(before string) string) (any, error) {
+func (d domain) replace(ctx context.Context, c *method.Call, name string, strict strictness, change func(before string) string) (any, error) {
 	before, there, err := d.read(name)
 	if err != nil {
 		return nil, err
@@ -84,7 +86,7 @@ func (d domain) replace(c *method.Call, name string, strict strictness, change f
 	if digest, given := c.Values["digest"]; given && digest != section.Digest(before) && (there || digest != "") {
 		return nil, moved(name)
 	}
-	after := change(before)
+	after, kept := d.asSaved(name, before, change(before))
 	doubts, err := d.checkSave(c, name, before, there, after, strict)
 	if err != nil {
 		return doubts, err
@@ -101,7 +103,20 @@ func (d domain) replace(c *method.Call, name string, strict strictness, change f
 	case err != nil:
 		return nil, fmt.Errorf("%s: not saved: %w", name, err)
 	}
-	return method.Record{"path": name, "digest": section.Digest(after), "warnings": doubts}, nil
+	warnings, _ := doubts.([]method.Record)
+	for _, k := range kept {
+		warnings = append(warnings, method.Record{"file": name, "reason": k.Text})
+	}
+	if g, isGuest := layout.GuestOf(name); isGuest {
+		// The file is saved whatever happens here, and the answer has the warnings too.
+		_ = inventory.Update(ctx, d.Tree, g.VMID, func(r *inventory.Record) { r.Kept = kept })
+	}
+	return method.Record{"path": name, "digest": section.Digest(after), "warnings": warnings}, nil
+}
+
+// asSaved returns a text with the facts that belong to the product, as an editor's save would keep them.
+func (d domain) asSaved(name, before, text string) (string, []owned.Kept) {
+	return owned.Tree{View: view.Dir(d.Tree)}.Keep(name, before, text)
 }
 
 // checkSave refuses a text that the checker does not take, with its words, or that the caller

@@ -44,8 +44,10 @@ type Agent struct {
 	// Only the round that is running uses these.
 	applied   gitcall.Snapshot // of the commit appliedAs, if that is set
 	appliedAs string
-	failures  int    // fetches that have failed in a row
-	conflict  string // the last local edit that a commit has replaced
+	failures  int // fetches that have failed in a row
+
+	conflicts   []string // with local edits, of the commits up to the head
+	conflictsAt string   // that head, and its branch
 
 	notices sync.WaitGroup
 }
@@ -122,6 +124,7 @@ func (f *follower) stopRound() {
 // resign ends this node's work and withdraws its status.
 func (f *follower) resign() error {
 	f.stopRound()
+	f.conflicts = nil
 	hadReport := f.report.Content != nil
 	if f.version, f.report = (version{}), (reconcile.Report{Path: definitions.GitOpsFile}); !hadReport {
 		return nil

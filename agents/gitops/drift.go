@@ -9,13 +9,13 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"etcpve/agents/gitops/gitcall"
 	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/tx"
 	"etcpve/agents/treesync"
+	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -64,20 +64,17 @@ func (r *round) findLocalChanges(files treesync.Files) ([]treesync.Change, error
 }
 
 func (r *round) isPowerUnderHA(c treesync.Change) bool {
-	vmid, isPower := layout.PowerOf(c.Path)
-	if !isPower {
+	if _, isPower := layout.PowerOf(c.Path); !isPower {
 		return false
 	}
+	g, found := r.guestOf(c.Path)
 	services, _ := view.Dir(r.Tree).HA() // without the file no guest is managed
-	return services.Managed(strconv.FormatUint(uint64(vmid), 10))
+	return found && services.Managed(resources.ID(g.Kind, g.VMID))
 }
 
 // guestOf returns the guest in the tree that a path is about.
 func (r *round) guestOf(path string) (g layout.Guest, found bool) {
-	g, _ = layout.GuestOf(path)
-	power, _ := layout.PowerOf(path)
-	rules, _ := layout.FirewallOf(path)
-	if vmid := cmp.Or(g.VMID, power, rules); vmid != 0 {
+	if vmid := vmidOf(path); vmid != 0 {
 		g, found, _ = view.Dir(r.Tree).Locate(vmid) // an unreadable tree fails the comparison too
 	}
 	return g, found

@@ -221,6 +221,7 @@ func TestSettings(t *testing.T) {
 		"signed_only: 1\n":                 "gitops.cfg:1:1: signed_only: unknown key",
 		"url: https://ann:secret@host/x\n": "gitops.cfg:1",
 		"path: ../x\n":                     "gitops.cfg:1",
+		"url: https://org@host/x\n":        "belongs in the key 'username'",
 		"path: test\n":                     "has no directory 'test'",
 	} {
 		s.configure(lines)
@@ -229,7 +230,7 @@ func TestSettings(t *testing.T) {
 	s.configure("path: prod\nmode: plan\n")
 	s.syncs("pending", "plan: create "+vm100, "a step for "+vm100)
 	s.has(vm100, "")
-	s.configure("path: prod/\n")
+	s.configure("path: ./prod/\n")
 	s.syncs("applied")
 	s.has(vm100, "memory: 32\n", vm101, "")
 
@@ -374,4 +375,69 @@ func TestAnotherNodeTakesOver(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 	}
 	s.has(vm100, "memory: 64\n")
+}
+
+func TestAgentsNeverSeeAStateThatALaterCommitTakesBack(t *testing.T) {
+	s := newSite(t)
+	s.push(vm100, "scsi1: sa:1\n")
+	s.syncs("applied")
+	s.write("pve/"+vm100, "scsi1: sa:100/vm-100-disk-0.raw,size=1G\n")
+	s.push(vm100, "scsi1: sa:100\n")
+	s.sh("git revert --no-edit HEAD")
+	s.syncs("applied", "commit: "+s.push(vm101, "memory: 32\n"))
+	s.has(vm100, "scsi1: sa:100/vm-100-disk-0.raw,size=1G\n", vm101, "memory: 32\n")
+}
+
+func TestAnotherBranchIsMergedLikeACommit(t *testing.T) {
+	s := newSite(t)
+	s.push("datacenter.cfg", "keyboard: de\n")
+	s.syncs("applied")
+	s.write("work/"+vm100, "memory: 32\n")
+	s.sh("git checkout -qb stage; git add -A; git commit -qm stage; git push -q origin stage")
+	s.write("pve/datacenter.cfg", "keyboard: de\nlanguage: fr\n")
+	for _, step := range [][2]string{{"branch: stage\n", "memory: 32\n"}, {"", ""}} {
+		s.configure(step[0])
+		s.syncs("applied", "drift: changed datacenter.cfg")
+		s.has(vm100, step[1], "datacenter.cfg", "keyboard: de\nlanguage: fr\n")
+	}
+}
+
+func TestATagIsFollowed(t *testing.T) {
+	s := newSite(t)
+	s.configure("branch: refs/tags/live\n")
+	for _, c := range [][2]string{{"memory: 32\n", ""}, {"memory: 64\n", "-a -m release"}} {
+		tagged := s.push(vm100, c[0])
+		s.sh("git tag -f " + c[1] + " live; git push -qf origin live")
+		s.push(vm100, "memory: 128\n")
+		s.syncs("applied", "commit: "+tagged)
+		s.has(vm100, c[0])
+	}
+}
+
+func TestACommitRestoresNoRevokedRight(t *testing.T) {
+	s := newSite(t)
+	s.push("user.cfg", "user:eve@pve:1:0::::::\ngroup:ops:::\n")
+	s.syncs("applied")
+	s.write("pve/user.cfg", "group:ops:::\n")
+	s.push("user.cfg", "user:eve@pve:1:0:Eve:::::\ngroup:ops::the team:\n")
+	s.syncs("applied", "drift: changed user.cfg", "was not applied to user.cfg (user 'eve@pve')")
+	s.has("user.cfg", "group:ops::the team:\n")
+	s.push()
+	if status := s.sync(); strings.Contains(status, "conflict:") {
+		t.Errorf("got the status\n%swant no conflict after the next commit", status)
+	}
+}
+
+func TestOverwriteLeavesWhatTheClusterOwns(t *testing.T) {
+	s := newSite(t)
+	s.configure("local-changes: overwrite\n")
+	s.push(vm100, "scsi0: sa:100/vm-100-disk-0.raw\n", "power/100", "stopped", "ha/resources.cfg", "vm: 100\n", "replication.cfg", "local: 100-0\n\tsource n2\n\ttarget n1\n")
+	s.syncs("applied")
+	newer := []string{vm100, "scsi0: sa:100/vm-100-disk-1.raw\n", "power/100", "running\n", "replication.cfg", "local: 100-0\n\tsource n1\n\ttarget n2\n",
+		"priv/inventory/100", `{"replaced": {"sa:100/vm-100-disk-0.raw": "sa:100/vm-100-disk-1.raw"}}`}
+	for pair := range slices.Chunk(newer, 2) {
+		s.write("pve/"+pair[0], pair[1])
+	}
+	s.syncs("applied")
+	s.has(newer...)
 }

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/merge"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/layout"
 )
@@ -79,18 +80,25 @@ func (r *round) fetch(ctx context.Context) ([]gitcall.Commit, error) {
 	known := slices.DeleteFunc([]string{r.state.Pushed, r.state.Commit}, func(hash string) bool { return hash == "" })
 	fetched, err := r.Fetch(ctx, known...)
 	if err != nil {
+		if r.isLocal() && len(r.nodes) != 1 {
+			err = fmt.Errorf("%w (node %s looks for this path; if only one node has it, name that node with 'nodes:' in %s)", err, r.Node, definitions.GitOpsFile)
+		}
 		if r.failures++; r.failures == failuresToNotify && ctx.Err() == nil {
 			r.tell(ctx, "warning", "The git repository cannot be fetched", err.Error())
 		}
 		return nil, err
 	}
-	r.failures, r.head = 0, fetched.Head
+	if r.failures, r.head = 0, fetched.Head; r.conflictsAt != r.head+r.origin() {
+		r.conflicts = nil
+	}
 	switch {
 	case fetched.Since != "" && fetched.Since == r.state.Pushed:
 		err = r.recordPushed(ctx)
 	case fetched.Since != "" && r.state.Origin != r.origin():
 		r.state.Origin = r.origin()
 		err = r.saveState(&r.state)
+	case fetched.Since == "" && r.state.Origin != r.origin() && fetched.Related:
+		fetched.Commits[0].Subject = "(another branch) " + fetched.Commits[0].Subject
 	case fetched.Since == "" && r.state.Origin != r.origin(): // another repository: its first commit removes nothing
 		r.state.Commit = ""
 	case fetched.Since == "" && r.state.Commit != "" && r.refuseForcePush:
@@ -106,6 +114,10 @@ func (r *round) fetch(ctx context.Context) ([]gitcall.Commit, error) {
 func (r *round) applyAll(ctx context.Context, commits []gitcall.Commit) error {
 	if i := slices.IndexFunc(commits, func(c gitcall.Commit) bool { return c.Hash == r.state.Refused }); i >= 0 {
 		commits = commits[min(i+1, len(commits)-1):]
+	}
+	commits, err := r.foldCommits(ctx, commits)
+	if err != nil {
+		return err
 	}
 	for _, c := range commits {
 		err := r.apply(ctx, c)
@@ -226,17 +238,30 @@ func (r *round) apply(ctx context.Context, c gitcall.Commit) error {
 		return err
 	}
 	r.Log.Info("commit applied", "agent", "gitops", "commit", short(c.Hash), "author", authorOf(c), "files", len(changes), "took", time.Since(began).Round(time.Millisecond))
-	var replaced []string
-	for _, change := range changes {
-		if change.Conflict {
-			replaced = append(replaced, change.Path)
-		}
-	}
-	if replaced != nil && r.localChanges != "overwrite" {
-		r.conflict = fmt.Sprintf("commit %s replaced local edits of %s; they are in .history", short(c.Hash), strings.Join(replaced, ", "))
-		r.tell(ctx, "warning", "A git commit replaced local changes", r.conflict)
+	if conflict := describeConflicts(c, changes); conflict != "" && r.localChanges != "overwrite" {
+		r.conflicts = append(r.conflicts, conflict)
+		r.conflictsAt = r.head + r.origin()
+		r.tell(ctx, "warning", "A git commit conflicts with local changes", conflict)
 	}
 	return nil
+}
+
+// describeConflicts names the keys that both a commit and somebody in the cluster have changed, if there are any.
+func describeConflicts(c gitcall.Commit, changes []treesync.Change) string {
+	places := map[merge.Side][]string{}
+	for _, change := range changes {
+		for _, conflict := range change.Conflicts {
+			places[conflict.Winner] = append(places[conflict.Winner], change.Path+" ("+conflict.String()+")")
+		}
+	}
+	var parts []string
+	if replaced := places[merge.Wanted]; replaced != nil {
+		parts = append(parts, fmt.Sprintf("commit %s replaced local edits of %s; they are in .history", short(c.Hash), strings.Join(limited(replaced), ", ")))
+	}
+	if kept := places[merge.Current]; kept != nil {
+		parts = append(parts, fmt.Sprintf("commit %s was not applied to %s, because a local edit grants less", short(c.Hash), strings.Join(limited(kept), ", ")))
+	}
+	return strings.Join(parts, "; ")
 }
 
 // commit makes changes and records a commit as applied, in one transaction.
@@ -292,6 +317,9 @@ func (r *round) planHead(ctx context.Context, commits []gitcall.Commit) error {
 func (r *round) describePlan(ctx context.Context, head gitcall.Commit, changes []treesync.Change) error {
 	for _, c := range changes {
 		r.plan = append(r.plan, describe(c, "create", "change", "remove"))
+		for _, conflict := range c.Conflicts {
+			r.plan = append(r.plan, fmt.Sprintf("conflict in %s: %s was also changed in the cluster", c.Path, conflict))
+		}
 	}
 	files := treesync.Batch(changes)
 	result, err := r.Plan(ctx, files)
@@ -360,7 +388,7 @@ func (r *round) report(err error) reconcile.Report {
 	}
 	add("head", r.head)
 	add("commit", r.state.Commit)
-	add("conflict", r.conflict)
+	add("conflict", r.conflicts...)
 	report.Lines = append(report.Lines, r.facts...)
 	add("plan", r.plan...)
 	add("drift", limited(r.drift)...)

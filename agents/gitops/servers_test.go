@@ -1,6 +1,7 @@
 package gitops
 
 import (
+	"bytes"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -28,24 +30,92 @@ func (s *site) fetchesAndPushes() {
 	}
 }
 
-func TestHTTPS(t *testing.T) {
-	s := newSite(t)
+// serveHTTPS serves the site's repositories on loopback, to requests that admit lets in.
+func (s *site) serveHTTPS(admit func(http.ResponseWriter, *http.Request) bool) *httptest.Server {
 	git, _ := exec.LookPath("git")
 	backend := &cgi.Handler{Path: git, Args: []string{"http-backend"}, Env: []string{"GIT_PROJECT_ROOT=" + s.dir, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=ann"}}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if name, token, _ := r.BasicAuth(); name != "ann" || token != "right" {
-			http.Error(w, "who are you", http.StatusUnauthorized)
-			return
+		if admit(w, r) {
+			backend.ServeHTTP(w, r)
 		}
-		backend.ServeHTTP(w, r)
 	}))
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
-	defer server.Close()
+	s.Cleanup(server.Close)
+	return server
+}
+
+func (s *site) trust(server *httptest.Server) {
+	s.write("pve/priv/gitops/ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+}
+
+func TestAServerThatRequiresMultiAck(t *testing.T) {
+	s := newSite(t)
+	server := s.serveHTTPS(func(w http.ResponseWriter, r *http.Request) bool {
+		body, _ := io.ReadAll(r.Body) // git fails on a part
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		isRefused := strings.HasSuffix(r.URL.Path, "/git-upload-pack") && !bytes.Contains(body, []byte("multi_ack"))
+		if isRefused {
+			http.Error(w, "clients must support multi_ack", http.StatusBadRequest)
+		}
+		return !isRefused
+	})
+	s.trust(server)
+	s.configure("url: " + server.URL + "/origin.git\nlocal-changes: push\n")
+	s.push(vm100, "memory: 32\n")
+	s.fetchesAndPushes()
+}
+
+func TestTheProxyIsTriedFirst(t *testing.T) {
+	s := newSite(t)
+	server := s.serveHTTPS(func(http.ResponseWriter, *http.Request) bool { return true })
+	var tunnels atomic.Int32
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		tunnels.Add(1)
+		client, _, err := w.(http.Hijacker).Hijack()
+		upstream, err2 := net.Dial("tcp", server.Listener.Addr().String())
+		if err != nil || err2 != nil {
+			t.Errorf("the proxy fails: %v, %v", err, err2)
+			return
+		}
+		fmt.Fprint(client, "HTTP/1.1 200 OK\r\n\r\n")
+		var copying sync.WaitGroup
+		copying.Go(func() { _, _ = io.Copy(upstream, client); upstream.Close() }) // the client reports what is lost
+		_, _ = io.Copy(client, upstream)
+		client.Close()
+		copying.Wait()
+	}))
+	defer proxy.Close()
+	s.trust(server)
+	s.write("pve/datacenter.cfg", "http_proxy: "+proxy.URL+"\n")
+	settings, err := s.parseSettings([]byte("url: https://git.invalid/origin.git\n"))
+	if err != nil || settings.Proxy != proxy.URL {
+		t.Fatalf("got the proxy %q (%v), want %q", settings.Proxy, err, proxy.URL)
+	}
+	settings.URL = server.URL + "/origin.git" // for which it would not be chosen
+	for _, when := range []string{"with the proxy", "after the proxy has gone"} {
+		head := s.push(vm100, "memory: 32\n")
+		if fetched, err := settings.Fetch(t.Context()); err != nil || fetched.Head != head || tunnels.Load() == 0 {
+			t.Errorf("%s: got %s through %d tunnels (%v), want %s", when, fetched.Head, tunnels.Load(), err, head)
+		}
+		proxy.Close()
+	}
+}
+
+func TestHTTPS(t *testing.T) {
+	s := newSite(t)
+	server := s.serveHTTPS(func(w http.ResponseWriter, r *http.Request) bool {
+		name, token, _ := r.BasicAuth()
+		isKnown := name == "ann" && token == "right"
+		if !isKnown {
+			http.Error(w, "who are you", http.StatusUnauthorized)
+		}
+		return isKnown
+	})
 	s.configure("url: " + server.URL + "/origin.git\nusername: ann\nlocal-changes: push\n")
 	s.push(vm100, "memory: 32\n")
 	s.syncs("failed", "certificate")
-	s.write("pve/priv/gitops/ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	s.trust(server)
 	s.write("pve/priv/gitops/token", "wrong\n")
 	s.syncs("failed", "authentication required")
 	s.has(vm100, "")
@@ -89,7 +159,7 @@ func TestSSH(t *testing.T) {
 	}
 	s.configure(fmt.Sprintf("url: ssh://root@127.0.0.1:%d%s/origin.git\nlocal-changes: push\n", port, s.dir))
 	s.push(vm100, "memory: 32\n")
-	s.syncs("failed", "host key has to be in")
+	s.syncs("failed", "host key has to be in", fmt.Sprintf("ssh-keyscan -p %d 127.0.0.1", port))
 	trust("other")
 	s.syncs("failed", "the host key of ")
 	trust("host-ed25519")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"etcpve/agents/gitops/gitcall"
+	"etcpve/agents/kit/proxy"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/refs"
@@ -36,7 +38,7 @@ func (a *Agent) parseSettings(content []byte) (s settings, err error) {
 	get := func(key string) string { value, _ := file.Get(key); return value }
 	s = settings{
 		Repository: gitcall.Repository{
-			URL: get("url"), Branch: cmp.Or(get("branch"), "main"), Path: strings.TrimSuffix(get("path"), "/"), Username: get("username"),
+			URL: get("url"), Branch: cmp.Or(get("branch"), "main"), Path: strings.TrimPrefix(strings.TrimSuffix(get("path"), "/"), "./"), Username: get("username"),
 			SignedOnly: schema.IsTrue(get("signed-only"), false), Secrets: filepath.Join(a.Tree, privateDir), Cache: a.Cache, Program: a.Program,
 		},
 		planOnly: get("mode") == "plan", localChanges: get("local-changes"), interval: defaultInterval, nodes: schema.SplitList(get("nodes")),
@@ -48,15 +50,35 @@ func (a *Agent) parseSettings(content []byte) (s settings, err error) {
 	if problems := slices.Concat(format.Check(definitions.GitOpsFile, content)); len(problems) > 0 {
 		return s, &refs.RefusedError{Problems: problems}
 	}
-	if s.URL == "" {
+	switch {
+	case s.URL == "":
 		err = errors.New(definitions.GitOpsFile + ": the required key 'url' is missing")
+	case s.localChanges == "push" && s.IsTag():
+		err = errors.New(definitions.GitOpsFile + ": local changes cannot be pushed to a tag")
+	case strings.HasPrefix(s.URL, "https://"):
+		s.Proxy, err = proxyFor(a.Tree, s.URL)
 	}
 	return s, err
+}
+
+// proxyFor returns the URL of the HTTP proxy for a server, or "".
+func proxyFor(tree, server string) (string, error) {
+	request, err := http.NewRequest(http.MethodGet, server, nil)
+	if err != nil {
+		return "", err
+	}
+	at, err := proxy.Transport(tree).Proxy(request)
+	if at == nil {
+		return "", err
+	}
+	return at.String(), err
 }
 
 // origin identifies the branch.
 func (s settings) origin() string { return fmt.Sprintf("%s %s", s.URL, s.Branch) }
 
-func (s settings) usesSSH() bool {
-	return !strings.HasPrefix(s.URL, "https://") && !strings.HasPrefix(s.URL, "file://") && !strings.HasPrefix(s.URL, "/")
+func (s settings) isLocal() bool {
+	return strings.HasPrefix(s.URL, "file://") || strings.HasPrefix(s.URL, "/")
 }
+
+func (s settings) usesSSH() bool { return !strings.HasPrefix(s.URL, "https://") && !s.isLocal() }

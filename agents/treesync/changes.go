@@ -9,7 +9,9 @@ import (
 	"slices"
 
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/linemerge"
+	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/owned"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -20,14 +22,15 @@ type Change struct {
 	Old  []byte // nil if the file is created
 	New  []byte // nil if the file is removed
 	From string // the current path of a guest that moves to Path
-	// Conflict says that the change replaces a local edit of the same lines. It needs Options.Base.
-	Conflict bool
+	// Conflicts lists what was changed in both the tree and the source. It needs Options.Base. The
+	// source wins, except where it would grant more in user.cfg; so Old and New may be equal.
+	Conflicts []merge.Conflict
 }
 
 // Options say what happens to the parts of the tree that the source does not have.
 type Options struct {
 	// Base is the version of the source that was applied before. If it is not nil, only the
-	// differences between it and the source are applied, so local edits of other lines stay. A file
+	// differences between it and the source are applied, so local edits of other keys stay. A file
 	// that has left the source is removed, and a guest that the source has moved is moved.
 	Base Files
 	// Prune removes all configuration files that the source lacks, except for power files of guests that stay.
@@ -77,19 +80,22 @@ func Changes(tree fs.FS, source Files, o Options) (changes []Change, err error) 
 	paths := slices.DeleteFunc(source.Paths(), func(path string) bool {
 		return !IsConfig(path) || o.Base[path] != nil && bytes.Equal(o.Base[path], source[path])
 	})
-	if err := check(source, paths); err != nil {
-		return nil, err
-	}
 	c, err := newComparison(tree, source, o.Base)
+	if err == nil {
+		err = c.check(paths)
+	}
 	if err != nil {
 		return nil, err
 	}
 	for _, path := range paths {
 		change, err := c.update(path)
+		if err == nil {
+			err = c.checkNode(change)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
-		if change.From != "" || change.Old == nil || !bytes.Equal(change.Old, change.New) {
+		if change.From != "" || change.Old == nil || !bytes.Equal(change.Old, change.New) || change.Conflicts != nil {
 			changes = append(changes, change)
 		}
 	}
@@ -140,28 +146,35 @@ func (c *comparison) update(path string) (change Change, err error) {
 	if change.Old, err = c.current(path); err != nil || change.Old == nil {
 		return change, err
 	}
-	if isSame(path, change.Old, change.New) {
+	if c.isSame(path, change.Old, change.New) {
 		change.New = change.Old
 		return change, nil
 	}
-	if base := c.base[path]; base != nil && !isSame(path, change.Old, base) {
-		merged, conflictLine := linemerge.Merge(string(base), string(withoutSecrets(path, change.Old)), string(change.New))
-		if refused, _ := format.Check(path, []byte(merged)); conflictLine == 0 && refused == nil {
-			change.New = []byte(merged)
-		} else {
-			change.Conflict = true
-		}
+	wanted := c.completed(path, change.Old, change.New)
+	if base := c.base[path]; base != nil && !c.isSame(path, change.Old, base) {
+		wanted, change.Conflicts = merge.File(path, c.completed(path, change.Old, base), string(change.Old), wanted, merge.Wanted)
 	}
-	change.New = withSecrets(path, change.New, change.Old)
+	change.New = []byte(wanted)
 	return change, nil
 }
 
+// completed returns the copy of a file that is not a guest's with what only the tree has: its
+// secrets, and the facts that belong to the product.
+func (c *comparison) completed(path string, current, copied []byte) string {
+	content, _ := owned.Tree{View: c.tree}.Keep(path, string(current), redact.Restore(path, string(copied), string(current)))
+	return content
+}
+
 // isSame reports whether a file of the tree that is not a guest's says what its copy says.
-func isSame(path string, current, copied []byte) bool {
+func (c *comparison) isSame(path string, current, copied []byte) bool {
 	if _, isPower := layout.PowerOf(path); isPower {
 		return format.PowerState(string(current)) == format.PowerState(string(copied))
 	}
-	return bytes.Equal(current, copied) || bytes.Equal(withoutSecrets(path, current), copied) || bytes.Equal(current, withSecrets(path, copied, current))
+	if bytes.Equal(current, copied) || redact.Remove(path, string(current)) == string(copied) {
+		return true
+	}
+	completed := c.completed(path, current, copied)
+	return completed == string(current) || completed != string(copied) && merge.IsSame(path, completed, string(current))
 }
 
 // LocalChanges returns the changes that bring a source to the state of a tree, sorted by path: the
@@ -179,10 +192,10 @@ func LocalChanges(tree fs.FS, source Files) (changes []Change, err error) {
 			if change.New, err = c.adoptGuest(g, files[c.inTree[g.VMID].Path()]); err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
-		} else if current := files[path]; current != nil && isSame(path, current, old) {
+		} else if current := files[path]; current != nil && c.isSame(path, current, old) {
 			continue
 		} else if current != nil {
-			change.New = withSecrets(path, withoutSecrets(path, current), old)
+			change.New = []byte(redact.Restore(path, redact.Remove(path, string(current)), string(old)))
 		}
 		if change.New == nil || !bytes.Equal(old, change.New) {
 			changes = append(changes, change)

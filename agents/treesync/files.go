@@ -18,6 +18,7 @@ import (
 	"etcpve/cfs/format/cephconf"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
@@ -113,18 +114,17 @@ func exported(path string, content []byte) []byte {
 	if g, isGuest := layout.GuestOf(path); isGuest {
 		return exportGuest(g, content)
 	}
-	return withoutSecrets(path, content)
+	return []byte(redact.Remove(path, string(content)))
 }
 
 // check refuses files that the mount would refuse, and two files for one VMID.
-func check(files Files, paths []string) error {
+func (c *comparison) check(paths []string) error {
 	var problems []text.Error
 	for _, path := range paths {
-		refused, _ := format.Check(path, files[path])
-		problems = append(problems, refused...)
+		problems = append(problems, c.problemsOf(path)...)
 	}
 	first := map[uint32]string{}
-	for _, path := range files.Paths() {
+	for _, path := range c.source.Paths() {
 		if g, isGuest := layout.GuestOf(path); isGuest {
 			if other, taken := first[g.VMID]; taken {
 				problems = append(problems, text.Error{File: path, Message: fmt.Sprintf("VMID %d is also used by %s", g.VMID, other)})
@@ -136,6 +136,35 @@ func check(files Files, paths []string) error {
 		return &refs.RefusedError{Problems: problems}
 	}
 	return nil
+}
+
+// problemsOf returns the errors in a file of the source. It may lack a required secret that the tree has.
+func (c *comparison) problemsOf(path string) []text.Error {
+	problems, _ := format.Check(path, c.source[path])
+	if problems == nil {
+		return nil
+	}
+	current, _ := c.current(path) // without it, no secret is put back
+	left, _ := format.Check(path, []byte(redact.Restore(path, string(c.source[path]), string(current))))
+	return slices.DeleteFunc(problems, func(p text.Error) bool {
+		return !slices.ContainsFunc(left, func(other text.Error) bool { return other.Key == p.Key && other.Message == p.Message })
+	})
+}
+
+// checkNode refuses to put a guest into the directory of a node that the cluster does not have.
+func (c *comparison) checkNode(change Change) error {
+	g, isGuest := layout.GuestOf(change.Path)
+	if !isGuest || change.From == "" && change.Old != nil {
+		return nil
+	}
+	if _, err := c.tree.Members(); errors.Is(err, fs.ErrNotExist) { // a plain directory has no members
+		return nil
+	}
+	exists, err := refs.Exists(c.tree, format.Object{Kind: format.Node, ID: g.Node})
+	if err == nil && !exists {
+		err = &refs.RefusedError{Problems: []text.Error{{Message: fmt.Sprintf("node '%s' is not a member of the cluster", g.Node)}}}
+	}
+	return err
 }
 
 // guestsOf returns the guests among some files, by VMID.

@@ -7,9 +7,12 @@ import (
 	"maps"
 	"slices"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/secret"
@@ -25,10 +28,16 @@ func isState(key string) bool {
 	return key == "lock" || series == "unused" || slices.Contains(tasks.KeptKeys, key)
 }
 
+// IsSecret reports whether a setting of a guest stays out of copies of the tree.
+func IsSecret(kind layout.Kind, key string) bool {
+	p := guest.Keys(kind)[key]
+	return p != nil && p.IsSecret || secret.IsKey(key)
+}
+
 // isKeptIfAbsent reports whether a key keeps its value when the source does not set it: a
 // password, or what the agent has found in a container's template.
 func isKeptIfAbsent(kind layout.Kind, key string) bool {
-	return secret.IsKey(key) || kind == layout.LXC && (key == "arch" || key == "ostype")
+	return IsSecret(kind, key) || kind == layout.LXC && (key == "arch" || key == "ostype")
 }
 
 func parseGuest(g layout.Guest, content []byte) *guest.Config {
@@ -63,11 +72,16 @@ type liveGuest struct {
 	*guest.Config
 	settings *guest.Section
 	record   inventory.Record
+	keep     func(saved []byte) []byte // adds the facts that belong to the product
 }
 
 func (c *comparison) loadGuest(g layout.Guest, content []byte) (l liveGuest, err error) {
 	l.Config = parseGuest(g, content)
 	l.settings = settingsOf(l.Config)
+	l.keep = func(saved []byte) []byte {
+		kept, _ := owned.Tree{View: c.tree}.Keep(g.Path(), string(content), string(saved))
+		return []byte(kept)
+	}
 	if l.record, err = inventory.Read(c.tree, g.VMID); errors.Is(err, fs.ErrPermission) {
 		err = nil // only root reads records; the file alone names the volumes that are in use
 	}
@@ -76,7 +90,7 @@ func (c *comparison) loadGuest(g layout.Guest, content []byte) (l liveGuest, err
 
 // completed returns the settings that the guest would have after a file was saved over its own.
 func (l liveGuest) completed(content []byte) *guest.Section {
-	file := parseGuest(layout.Guest{VMID: l.VMID, Kind: l.Kind}, content)
+	file := parseGuest(layout.Guest{VMID: l.VMID, Kind: l.Kind}, l.keep(content))
 	file.Main = settingsOf(file)
 	s := tracker.Predict(file, l.Config, l.record)
 	for _, key := range l.settings.Keys() {
@@ -141,15 +155,40 @@ func (c *comparison) updateGuest(g layout.Guest) (change Change, err error) {
 	base := l.settings
 	if was, known := c.guestsOfBase[g.VMID]; known && was.Kind == g.Kind {
 		base = l.completed(c.base[was.Path()])
+		source = withExplicitRemovals(g, c.base[was.Path()], source)
 		if was.Node != g.Node && at.Node != g.Node {
 			change.From, change.Path = at.Path(), g.Path()
 		}
 	}
-	edited, conflict := l.apply(base, l.completed(source))
-	if change.New, change.Conflict = change.Old, conflict; edited {
-		change.New, err = updateText(change.Old, l.Config)
+	edited, conflicts := l.apply(base, l.completed(source))
+	if change.New, change.Conflicts = change.Old, conflicts; edited {
+		if err = l.listSuccessors(); err == nil {
+			change.New, err = updateText(change.Old, l.Config)
+		}
 	}
 	return change, err
+}
+
+// listSuccessors lists a volume as unused if the source has attached its predecessor on purpose. The
+// mount would take the result for an outdated copy otherwise.
+func (l liveGuest) listSuccessors() error {
+	for _, v := range guest.Volumes(l.Kind, l.Main) {
+		successor := owned.Successor(l.record.Facts, l.VMID, v)
+		if successor != "" && l.record.Volumes[successor].Current && !inventory.Summarize(l.Config).Volumes[successor].Current {
+			if err := guestkit.AddUnused(l.Main, successor); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// withExplicitRemovals writes "template: 0" into a file whose base had the key: it knows of the fact that it removes.
+func withExplicitRemovals(g layout.Guest, base, source []byte) []byte {
+	if parseGuest(g, base).Main.Has("template") && !parseGuest(g, source).Main.Has("template") {
+		return append([]byte("template: 0\n"), source...)
+	}
+	return source
 }
 
 // createGuest returns the change for a guest of the source that the tree lacks. If the file describes
@@ -197,21 +236,29 @@ func (c *comparison) createGuest(g layout.Guest) (change Change, err error) {
 }
 
 // apply gives the guest the settings in which wanted differs from base.
-func (l liveGuest) apply(base, wanted *guest.Section) (edited, conflict bool) {
+func (l liveGuest) apply(base, wanted *guest.Section) (edited bool, conflicts []merge.Conflict) {
 	for _, key := range keysOf(base, wanted) {
 		if l.agree(base, wanted, key) || l.agree(l.settings, wanted, key) {
 			continue
 		}
-		edited, conflict = true, conflict || !l.agree(l.settings, base, key)
+		if edited = true; !l.agree(l.settings, base, key) {
+			conflicts = append(conflicts, merge.Conflict{Key: key, Winner: merge.Wanted})
+		}
 		copyKey(l.Main, wanted, key)
 		l.Pending.Delete(key)
 		l.Pending.DropDeletion(key)
 	}
 	if !slices.Equal(base.Raw, wanted.Raw) && !slices.Equal(l.Main.Raw, wanted.Raw) {
-		edited, conflict = true, conflict || !slices.Equal(l.Main.Raw, base.Raw)
-		l.Main.Raw = wanted.Raw
+		text := func(raw []guest.Raw) string {
+			c := guest.New(l.Kind, l.VMID)
+			c.Main.Raw = raw
+			return c.Text()
+		}
+		g := layout.Guest{VMID: l.VMID, Kind: l.Kind, Node: "any"}
+		merged, more := merge.File(g.Path(), text(base.Raw), text(l.Main.Raw), text(wanted.Raw), merge.Wanted)
+		l.Main.Raw, edited, conflicts = parseGuest(g, []byte(merged)).Main.Raw, true, append(conflicts, more...)
 	}
-	return edited, conflict
+	return edited, conflicts
 }
 
 // adoptGuest returns the source's file of a guest with the settings that were changed in the tree.
@@ -223,7 +270,7 @@ func (c *comparison) adoptGuest(g layout.Guest, current []byte) ([]byte, error) 
 	}
 	file, wanted, edited := parseGuest(g, source), l.completed(source), false
 	for _, key := range keysOf(l.settings, wanted) {
-		if !l.agree(l.settings, wanted, key) && !secret.IsKey(key) {
+		if !l.agree(l.settings, wanted, key) && !IsSecret(g.Kind, key) {
 			copyKey(file.Main, l.settings, key)
 			file.Pending.Delete(key)
 			file.Pending.DropDeletion(key)
@@ -248,6 +295,6 @@ func exportGuest(g layout.Guest, content []byte) []byte {
 	c, out := parseGuest(g, content), guest.New(g.Kind, g.VMID)
 	out.Main = settingsOf(c)
 	copyKey(out.Main, c.Main, "meta") // it selects the machine version of a VM that is created from the copy
-	out.Main.Delete(slices.DeleteFunc(out.Main.Keys(), func(key string) bool { return !secret.IsKey(key) })...)
+	out.Main.Delete(slices.DeleteFunc(out.Main.Keys(), func(key string) bool { return !IsSecret(g.Kind, key) })...)
 	return []byte(out.Text())
 }

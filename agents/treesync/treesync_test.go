@@ -63,7 +63,7 @@ func describe(changes []Change) texts {
 		}
 	}
 	for _, c := range changes {
-		if c.Conflict {
+		if c.Conflicts != nil {
 			all[c.Path] += "conflict"
 		}
 	}

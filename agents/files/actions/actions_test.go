@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/journal"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -253,8 +254,8 @@ func TestUndoOfSeveralFilesAndOfTasks(t *testing.T) {
 }
 
 func TestAnOldVersionKeepsThePresentState(t *testing.T) {
-	got, err := KeepState(vm, "lock: backup\nmemory: 16\nparent: old\n\n[old]\nmemory: 16\n", snapped)
-	if want := strings.Replace(snapped, "32", "16", 1); got != want || err != nil {
-		t.Errorf("got %q (%v), want %q", got, err, want)
+	got := KeepState(view.New(fstest.MapFS{}), vm, "lock: backup\nmemory: 16\nparent: old\n\n[old]\nmemory: 16\n", snapped)
+	if want := strings.Replace(snapped, "32", "16", 1); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

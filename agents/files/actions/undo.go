@@ -11,13 +11,14 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
-	"etcpve/cfs/format/secret"
-	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
@@ -60,7 +61,7 @@ func (a *Action) UndoneFiles() []File {
 }
 
 // Undo returns the changes that take an action out of the present tree, sorted by path. Later
-// changes of other lines stay, and so do the locks, snapshots and unused disks of guests.
+// changes of other keys stay, and so do the locks, snapshots and unused disks of guests.
 func (l *Log) Undo(a *Action) ([]treesync.Change, error) {
 	if advice, ok := insteadOfUndo[verbOf(a.Task)]; ok {
 		return nil, &UndoError{Reason: fmt.Sprintf("the task %s cannot be undone: %s", a.Task, advice)}
@@ -140,9 +141,9 @@ func (u *undoing) revert(name string, before, after []byte) error {
 	case after == nil:
 		return &UndoError{name, "the file was created again since", true}
 	default:
-		text, err := revertText(name, string(before), string(after), string(now))
-		if err != nil {
-			return &UndoError{name, err.Error(), true}
+		text, conflicts := merge.File(name, string(after), string(now), string(before), merge.Current)
+		if conflicts != nil {
+			return changedAgain(name, conflicts[0])
 		}
 		wanted = []byte(text)
 	}
@@ -150,6 +151,10 @@ func (u *undoing) revert(name string, before, after []byte) error {
 		u.changes = append(u.changes, treesync.Change{Path: name, Old: now, New: wanted})
 	}
 	return nil
+}
+
+func changedAgain(name string, c merge.Conflict) error {
+	return &UndoError{name, c.String() + " has been changed again since then; undo the later change first", true}
 }
 
 func parse(g layout.Guest, content []byte) *guest.Config {
@@ -197,10 +202,26 @@ func (u *undoing) addGuest(f File, before, after []byte) error {
 		u.removed[g.VMID] = true
 		u.before[f.Path], u.after[f.Path] = after, after
 	default:
-		u.before[f.OldPath()], u.after[f.Path] = before, after
+		u.before[f.OldPath()], u.after[f.Path] = withReplacedVolumes(g, before, after), after
 		return u.checkDetached(at, parse(g, before), parse(g, after), now)
 	}
 	return nil
+}
+
+// withReplacedVolumes returns the file before a change, with the volumes that the change has attached as
+// unused ones. So the undo does not count as an outdated copy, and attaches the earlier volumes again.
+func withReplacedVolumes(g layout.Guest, before, after []byte) []byte {
+	old := parse(g, before)
+	named := inventory.Summarize(old).Volumes
+	for _, m := range inventory.Mentions(parse(g, after)) {
+		if m.Attached && !named[m.Volume].Current && inventory.NamedAfter(m.Volume) == g.VMID {
+			_ = guestkit.AddUnused(old.Main, m.Volume) // without a free key, the present volume stays
+		}
+	}
+	if text, err := guest.Update(string(before), old); err == nil {
+		return []byte(text)
+	}
+	return before
 }
 
 // checkDetached refuses to attach a volume again that was deleted or given to another guest.
@@ -260,7 +281,9 @@ func (u *undoing) revertGuests(tree fs.FS) error {
 	edited := map[uint32]treesync.Change{}
 	for _, c := range changes {
 		vmid, _ := GuestOf(c.Path)
-		if edited[vmid] = c; c.Conflict || u.removed[vmid] {
+		if edited[vmid] = c; c.Conflicts != nil {
+			return changedAgain(c.Path, c.Conflicts[0])
+		} else if u.removed[vmid] {
 			return &UndoError{c.Path, "the same settings were changed again since", true}
 		}
 	}
@@ -292,7 +315,7 @@ func (u *undoing) revertGuests(tree fs.FS) error {
 func withoutAddedSecrets(g layout.Guest, before, after, content []byte) ([]byte, error) {
 	old, changed, c := withPending(parse(g, before)), withPending(parse(g, after)), parse(g, content)
 	added := slices.DeleteFunc(changed.Keys(), func(key string) bool {
-		return before == nil || !secret.IsKey(key) || old.Has(key) || c.Main.Get(key) != changed.Get(key)
+		return before == nil || !treesync.IsSecret(g.Kind, key) || old.Has(key) || c.Main.Get(key) != changed.Get(key)
 	})
 	if len(added) == 0 {
 		return content, nil
@@ -302,25 +325,11 @@ func withoutAddedSecrets(g layout.Guest, before, after, content []byte) ([]byte,
 	return []byte(text), err
 }
 
-// KeepState returns an older version of a file with the lock, snapshots and saved memory that its guest has now.
-func KeepState(name, version, now string) (string, error) {
-	g, isGuest := layout.GuestOf(name)
-	if !isGuest {
-		return version, nil
-	}
+// KeepState returns an older version of a file with the facts that belong to the product as they are now.
+func KeepState(tree *view.View, name, version, now string) string {
 	if now == "" {
-		return string(withoutLock(name, []byte(version))), nil
+		return string(withoutLock(name, []byte(version)))
 	}
-	old, current := parse(g, []byte(version)), parse(g, []byte(now))
-	wanted := old.Clone()
-	wanted.Snapshots = current.Snapshots
-	for _, key := range append([]string{"lock"}, tasks.KeptKeys...) {
-		if wanted.Main.Delete(key); current.Main.Has(key) {
-			wanted.Main.Set(key, current.Main.Get(key))
-		}
-	}
-	if wanted.Text() == old.Text() {
-		return version, nil
-	}
-	return guest.Update(version, wanted)
+	kept, _ := owned.Tree{View: tree}.KeepAll(name, now, version)
+	return kept
 }

@@ -35,11 +35,15 @@ type Repository struct {
 	URL, Branch string
 	Path        string // the directory in the repository that stands for the root of the tree; "" for all of it
 	Username    string // for HTTPS
+	Proxy       string // for HTTPS; it is tried before a direct connection
 	SignedOnly  bool
 	Secrets     string // the directory with credentials and trusted keys
 	Cache       string // the directory of the local copy
 	Program     string `json:"-"`
 }
+
+// IsTag reports whether Branch names a tag, as refs/tags/NAME.
+func (r Repository) IsTag() bool { return strings.HasPrefix(r.Branch, "refs/tags/") }
 
 // An Operation is what a request asks for.
 type Operation string
@@ -72,6 +76,7 @@ type Fetched struct {
 	Head    string
 	Since   string   // the first of the known commits that is in the history of Head; "" if none is
 	Commits []Commit // after Since, oldest first; only the head if Since is ""
+	Related bool     // Since is "", but a known commit and Head have a common ancestor
 }
 
 // A Snapshot is the configuration in one commit.

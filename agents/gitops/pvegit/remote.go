@@ -17,6 +17,7 @@ import (
 	"github.com/go-git/go-git/v5/config"
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
+	"github.com/go-git/go-git/v5/plumbing/protocol/packp/capability"
 	"github.com/go-git/go-git/v5/plumbing/transport"
 	githttp "github.com/go-git/go-git/v5/plumbing/transport/http"
 	gitssh "github.com/go-git/go-git/v5/plumbing/transport/ssh"
@@ -79,7 +80,11 @@ func (c clone) sshLogin(endpoint *transport.Endpoint) (transport.AuthMethod, err
 	}
 	file := filepath.Join(c.Secrets, gitcall.KnownHostsFile)
 	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("the server's host key has to be in %s; 'ssh-keyscan %s' prints it", file, endpoint.Host)
+		server := endpoint.Host
+		if endpoint.Port != 0 && endpoint.Port != gitssh.DefaultPort {
+			server = fmt.Sprintf("-p %d %s", endpoint.Port, server)
+		}
+		return nil, fmt.Errorf("the server's host key has to be in %s; 'ssh-keyscan %s' prints it", file, server)
 	}
 	hosts, err := gitssh.NewKnownHostsDb(file)
 	if err != nil {
@@ -106,8 +111,9 @@ func (c clone) fetch(known []string) (f gitcall.Fetched, err error) {
 	if _, err := c.head(); err != nil && !errors.Is(err, plumbing.ErrReferenceNotFound) {
 		return f, damaged(err)
 	}
-	spec := config.RefSpec("+" + plumbing.NewBranchReferenceName(c.Branch) + ":" + fetchedRef)
-	err = c.remote().Fetch(&git.FetchOptions{RefSpecs: []config.RefSpec{spec}, Tags: git.NoTags, Auth: auth, CABundle: authorities})
+	err = c.connect(func(proxy transport.ProxyOptions) error {
+		return c.download(git.FetchOptions{Tags: git.NoTags, Auth: auth, CABundle: authorities, ProxyOptions: proxy})
+	})
 	if errors.Is(err, git.NoMatchingRefSpecError{}) || errors.Is(err, transport.ErrEmptyRemoteRepository) {
 		return f, fmt.Errorf("the repository has no branch '%s'", c.Branch)
 	} else if err != nil && !errors.Is(err, git.NoErrAlreadyUpToDate) {
@@ -129,14 +135,62 @@ func (c clone) fetch(known []string) (f gitcall.Fetched, err error) {
 		}
 	}
 	f.Head = head.Hash.String()
+	f.Related = f.Since == "" && slices.ContainsFunc(known, func(hash string) bool { return c.isRelated(plumbing.NewHash(hash), head) })
 	f.Commits, err = c.describe(commits)
 	return f, err
+}
+
+// connect runs an operation through the proxy, if there is one. If that fails, it tries without: the
+// server may be inside the network that the proxy leads out of.
+func (c clone) connect(operation func(transport.ProxyOptions) error) error {
+	err := operation(transport.ProxyOptions{URL: c.Proxy})
+	if c.Proxy == "" || err == nil || errors.Is(err, git.NoErrAlreadyUpToDate) {
+		return err
+	}
+	direct := operation(transport.ProxyOptions{})
+	if direct == nil || errors.Is(direct, git.NoErrAlreadyUpToDate) {
+		return direct
+	}
+	return fmt.Errorf("through the proxy: %w; without it: %w", err, direct)
+}
+
+// download fetches the branch or tag.
+func (c clone) download(o git.FetchOptions) error {
+	source := plumbing.NewBranchReferenceName(c.Branch)
+	if c.IsTag() {
+		source = plumbing.ReferenceName(c.Branch)
+	}
+	o.RefSpecs = []config.RefSpec{config.RefSpec("+" + source + ":" + fetchedRef)}
+	err := c.remote().Fetch(&o)
+	if err == nil || !strings.Contains(err.Error(), "status code: 400") {
+		return err
+	}
+	// Azure DevOps refuses clients without multi_ack. go-git reads that negotiation only if it offers
+	// no commits of its own, so such a server sends the whole history.
+	transport.UnsupportedCapabilities = []capability.Capability{capability.ThinPack}
+	if err := c.objects.RemoveReference(fetchedRef); err != nil {
+		return err
+	}
+	return c.remote().Fetch(&o)
+}
+
+// isRelated reports whether the clone has a commit that shares history with the head.
+func (c clone) isRelated(hash plumbing.Hash, head *object.Commit) bool {
+	other, err := object.GetCommit(c.objects, hash)
+	if err != nil {
+		return false
+	}
+	bases, err := other.MergeBase(head)
+	return err == nil && len(bases) > 0
 }
 
 func (c clone) head() (*object.Commit, error) {
 	ref, err := c.objects.Reference(fetchedRef)
 	if err != nil {
 		return nil, err
+	}
+	if tag, err := object.GetTag(c.objects, ref.Hash()); err == nil { // an annotated one
+		return tag.Commit()
 	}
 	return object.GetCommit(c.objects, ref.Hash())
 }
@@ -199,7 +253,9 @@ func (c clone) push(commit string) error {
 		return err
 	}
 	spec := config.RefSpec(outgoingRef + ":" + plumbing.NewBranchReferenceName(c.Branch))
-	err = c.remote().Push(&git.PushOptions{RefSpecs: []config.RefSpec{spec}, Auth: auth, CABundle: authorities})
+	err = c.connect(func(proxy transport.ProxyOptions) error {
+		return c.remote().Push(&git.PushOptions{RefSpecs: []config.RefSpec{spec}, Auth: auth, CABundle: authorities, ProxyOptions: proxy})
+	})
 	if errors.Is(err, git.NoErrAlreadyUpToDate) {
 		err = nil
 	}

@@ -3,7 +3,6 @@ package tracker
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
@@ -26,7 +25,6 @@ func Predict(file, current *guest.Config, r inventory.Record) *guest.Section {
 		inherit(c.Main, inheritedSettings(c, r), now.Drives)
 		c.Main.Delete(key)
 	}
-	followMovedVolumes(c, r, now)
 	for all := job.Rebindable(c, r); len(all) > 0; all = job.Rebindable(c, r) {
 		b := all[0]
 		bytes := now.Volumes[b.Earlier.Volume].Listed
@@ -55,20 +53,6 @@ func inherit(file, inherited *guest.Section, drives map[string]string) {
 	for _, raw := range inherited.Raw {
 		if !slices.ContainsFunc(own, func(r guest.Raw) bool { return r.Key == raw.Key }) {
 			file.Raw = append(file.Raw, raw)
-		}
-	}
-}
-
-// followMovedVolumes replaces a volume that a migration, a disk move or the conversion to a
-// template has given another name.
-func followMovedVolumes(c *guest.Config, r inventory.Record, now inventory.Summary) {
-	for _, v := range guest.Volumes(c.Kind, c.Main) {
-		storage, _, _ := v.Storage()
-		successor := inventory.VolumeOf(r.Made[inventory.MadeKey(v.Key, storage)])
-		renamed := !strings.HasPrefix(successor, storage+":") || successor == strings.Replace(v.Volume, "vm-", "base-", 1)
-		if successor != "" && renamed && inventory.NamedAfter(v.Volume) == c.VMID && !now.Volumes[v.Volume].Current {
-			v.Volume = successor
-			c.Main.Set(v.Key, v.String())
 		}
 	}
 }

@@ -5,18 +5,19 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
-	"etcpve/cfs/format/linemerge"
+	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"
 )
 
 // reverse returns the edits that take committed ones back in the present tree, and what must stay
-// because it was changed again. Later changes to other lines of a file are kept.
+// because it was changed again. Later changes to other keys of a file are kept.
 func (s *Store) reverse(t *tree.Tree, committed []edit) (edits []edit, left []text.Error) {
 	for _, e := range committed {
 		path := e.Path
@@ -30,11 +31,12 @@ func (s *Store) reverse(t *tree.Tree, committed []edit) (edits []edit, left []te
 		case isSame(back.Old, e.New), e.Old == nil:
 		case back.Old == nil || e.New == nil:
 			back.New, isWhole = back.Old, isSame(back.Old, e.Old)
-		case isGuest:
-			back.New, isWhole = revertKeys(g, string(e.Old), string(e.New), string(back.Old))
 		default:
-			merged, conflictLine := linemerge.Merge(string(e.New), string(back.Old), string(e.Old))
-			back.New, isWhole = []byte(merged), conflictLine == 0
+			var conflicts []merge.Conflict
+			back.New, conflicts = revertFile(t, path, e, back.Old)
+			for _, c := range conflicts {
+				left = append(left, text.Error{File: path, Message: describeConflict(c)})
+			}
 		}
 		if isMerged := !isSame(back.New, e.Old); isMerged && s.syntaxOf(back) != nil {
 			back.New, isWhole = back.Old, false
@@ -46,7 +48,7 @@ func (s *Store) reverse(t *tree.Tree, committed []edit) (edits []edit, left []te
 			edits = append(edits, s.stopRequest(t, g)...)
 		}
 		if !isWhole {
-			left = append(left, text.Error{File: path, Message: "a later change of the same lines was kept"})
+			left = append(left, text.Error{File: path, Message: "a later change of the file was kept"})
 		}
 		if back.Mkdir || back.Rmdir || back.From != "" || !isSame(back.Old, back.New) {
 			edits = append(edits, back)
@@ -54,6 +56,23 @@ func (s *Store) reverse(t *tree.Tree, committed []edit) (edits []edit, left []te
 	}
 	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.Path, b.Path) })
 	return edits, left
+}
+
+// revertFile takes a committed edit out of a file that has been changed since.
+func revertFile(t *tree.Tree, path string, e edit, now []byte) ([]byte, []merge.Conflict) {
+	if g, isGuest := layout.GuestOf(path); isGuest {
+		merged, conflicts := revertGuest(t, g, string(e.Old), string(e.New), string(now))
+		return []byte(merged), conflicts
+	}
+	merged, conflicts := merge.File(path, string(e.New), string(now), string(e.Old), merge.Current)
+	return []byte(merged), conflicts
+}
+
+func describeConflict(c merge.Conflict) string {
+	if c.Winner == merge.Wanted {
+		return "a later change of " + c.String() + " was rolled back too, because it granted more"
+	}
+	return "a later change of " + c.String() + " was kept"
 }
 
 // holderOf returns the record of the node that runs a guest.
@@ -88,60 +107,39 @@ func (s *Store) stopRequest(t *tree.Tree, g layout.Guest) []edit {
 	}}
 }
 
-// A keyedConfig is a guest's file: the lines of its main section by key, and the other sections.
-type keyedConfig struct {
-	keys     []string
-	lines    map[string]string
-	sections string
-}
-
-func splitByKeys(config string) keyedConfig {
-	c := keyedConfig{lines: map[string]string{}}
-	for rest := config; rest != ""; {
-		line, after, _ := strings.Cut(rest, "\n")
-		if strings.HasPrefix(line, "[") {
-			c.sections = rest
-			break
-		}
-		key, _, _ := strings.Cut(strings.TrimSpace(line), ":")
-		if rest = after; strings.HasPrefix(key, "#") {
-			key = "#"
-		}
-		if c.lines[key] == "" {
-			c.keys = append(c.keys, key)
-		}
-		c.lines[key] += line + "\n"
-	}
-	return c
-}
-
-// revertKeys takes a change out of a guest's file, which agents sort and complete with MAC addresses and
-// volume names. Each key that the change has touched gets its old value again. Only a disk that was
-// replaced or resized since keeps its line, and neither the lock nor snapshots go back.
-func revertKeys(g layout.Guest, before, after, now string) (reverted []byte, isWhole bool) {
-	was, became, is := splitByKeys(before), splitByKeys(after), splitByKeys(now)
+// revertGuest takes a change out of a guest's file. What agents have filled in since is no later
+// change, and the facts that belong to the product stay as they are now.
+func revertGuest(t *tree.Tree, g layout.Guest, before, after, now string) (string, []merge.Conflict) {
 	old, _ := guest.Parse(g.Kind, g.VMID, before)
-	volumes := guest.Volumes(g.Kind, old.Main)
-	lines, isWhole := maps.Clone(is.lines), true
-	for _, key := range slices.Concat(was.keys, became.keys) {
-		isDisk := slices.ContainsFunc(volumes, func(v guest.Volume) bool { return v.Key == key && !v.IsCDROM() })
-		switch {
-		case was.lines[key] == became.lines[key], was.lines[key] == is.lines[key], key == "lock", key == "parent":
-		case isDisk && is.lines[key] != became.lines[key]:
-			isWhole = false
-		default:
-			lines[key] = was.lines[key]
+	committed, _ := guest.Parse(g.Kind, g.VMID, after)
+	current, _ := guest.Parse(g.Kind, g.VMID, now)
+	for _, key := range committed.Main.Keys() {
+		isChanged := old.Main.Get(key) != committed.Main.Get(key)
+		if isChanged && current.Main.Has(key) && isFilledIn(key, old, committed, current) {
+			committed.Main.Set(key, current.Main.Get(key))
 		}
 	}
-	reverted = []byte{}
-	blank := lines[""]
-	delete(lines, "")
-	for _, key := range slices.Concat([]string{"#"}, is.keys, was.keys) {
-		reverted = append(reverted, lines[key]...)
-		delete(lines, key)
+	if completed, err := guest.Update(after, committed); err == nil { // else these keys are conflicts
+		after = completed
 	}
-	if is.sections == became.sections {
-		is.sections = was.sections
+	merged, conflicts := merge.File(g.Path(), after, now, before, merge.Current)
+	merged, _ = owned.Tree{View: view.New(t.FS())}.KeepAll(g.Path(), now, merged)
+	return merged, conflicts
+}
+
+// generatedOptions are those that agents add to a line that lacks them.
+var generatedOptions = []string{"hwaddr", "macaddr", "type", "uuid"}
+
+// isFilledIn reports whether the current value of a key is what agents have made of the committed one.
+func isFilledIn(key string, old, committed, current *guest.Config) bool {
+	if guest.IsVolume(old.Kind, key) { // a disk that was moved or resized since keeps its line
+		was, err := guest.ParseVolume(old.Kind, key, old.Main.Get(key))
+		asked, _ := guest.ParseVolume(old.Kind, key, committed.Main.Get(key))
+		_, _, isRequest := guest.NewVolume(asked.Volume)
+		return !old.Main.Has(key) || (isRequest || asked.IsCloudInit()) && (err != nil || was.IsCDROM())
 	}
-	return append(reverted, blank+is.sections...), isWhole
+	asked, _ := committed.Main.Values(old.Kind, key) // nil unless it is a valid property string
+	got, _ := current.Main.Values(old.Kind, key)
+	maps.DeleteFunc(got, func(option, _ string) bool { return asked[option] == "" && slices.Contains(generatedOptions, option) })
+	return asked != nil && maps.Equal(asked, got) || key == "vmgenid" && committed.Main.Get(key) == "1"
 }

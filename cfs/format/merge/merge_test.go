@@ -1,0 +1,118 @@
+package merge
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"etcpve/cfs/format"
+)
+
+func TestFile(t *testing.T) {
+	const (
+		fw, nics = "firewall/cluster.fw", "nodes/n1/interfaces"
+		archive  = "vzdump: archive\n\tschedule 1:00\n"
+		scratch  = "\nvzdump: scratch\n\tschedule 2:00\n"
+		people   = "user:ann@pve:1:0::::::\nuser:eve@pve:1:0::::::\n"
+		admin    = "acl:1:/:eve@pve:Administrator:\n"
+	)
+	for name, c := range map[string]struct {
+		path, base, current, wanted string
+		winner                      Side
+		merged, conflicts           string
+	}{
+		"different lines":      {"notes", "a\nb\nc\n", "A\nb\nc\n", "a\nb\nC\n", Current, "A\nb\nC\n", ""},
+		"the same edit":        {"notes", "a\nb\nc\n", "a\nB\nc\n", "A\nB\nc\n", Current, "A\nB\nc\n", ""},
+		"two lines at the end": {"notes", "a", "a\nx", "a\ny", Current, "a\nx\ny\n", ""},
+		"a conflict and edits": {"notes", "a\nb\nc\n", "a\nB\nx\n", "A\nb\ny\n", Current, "A\nB\nx\n", "line 3"},
+		"a key of a removed job": {"jobs.cfg", archive + scratch, archive + scratch + "\tprune-backups keep-last=1\n", archive, Wanted,
+			archive + "\n", "section 'scratch'"},
+		"a key of a job that is rolled back": {"jobs.cfg", archive + scratch, archive + scratch + "\tenabled 0\n", archive, Current,
+			archive + scratch + "\tenabled 0\n", "section 'scratch'"},
+		"a conflict costs its key": {"jobs.cfg", archive, "vzdump: archive\n\tschedule 3:00\n\tall 1\n" + scratch, "# ours\nvzdump: archive\n\tschedule 4:00\n", Wanted,
+			"# ours\nvzdump: archive\n\tschedule 4:00\n\tall 1\n" + scratch, "'schedule' of section 'archive'"},
+		"the same key in two places": {"jobs.cfg", archive, "vzdump: archive\n\tzstd 1\n\tschedule 1:00\n", archive + "\tzstd 2\n", Wanted,
+			"vzdump: archive\n\tzstd 2\n\tschedule 1:00\n", "'zstd' of section 'archive'"},
+		"two jobs of one name": {"jobs.cfg", archive, archive + scratch + "\tall 1\n", archive + scratch + "\tvmid 100\n", Wanted,
+			archive + scratch + "\tvmid 100\n", "section 'scratch'"},
+		"CRLF changes nothing": {"datacenter.cfg", "keyboard: de\nlanguage: de\n", "keyboard: de\r\nlanguage: fr\r\n", "keyboard: it\nlanguage: de\n", Wanted,
+			"keyboard: it\nlanguage: fr\r\n", ""},
+		"a key goes above the snapshots": {"nodes/n1/qemu-server/100.conf", "memory: 16\n", "memory: 16\n\n[one]\nmemory: 16\n", "memory: 16\nname: a\n", Current,
+			"memory: 16\nname: a\n\n[one]\nmemory: 16\n", ""},
+		"an IP set in use": {fw, "[IPSET a]\n[IPSET b]\n", "[IPSET a]\n[IPSET b]\n10.0.0.1\n", "[IPSET a]\n", Wanted, "[IPSET a]\n", "[IPSET b]"},
+		"neighbouring rules": {fw, "[RULES]\nIN SSH(ACCEPT)\nIN Web(ACCEPT)\n", "[RULES]\n|IN Web(ACCEPT)\n", "[RULES]\nIN SSH(ACCEPT)\nIN Web(ACCEPT)\nIN DROP\n", Wanted,
+			"[RULES]\n|IN Web(ACCEPT)\nIN DROP\n", ""},
+		"a moved rule that was removed": {fw, "[RULES]\nIN SSH(ACCEPT)\nIN Web(ACCEPT)\nIN Ping(ACCEPT)\n", "[RULES]\nIN Web(ACCEPT)\nIN Ping(ACCEPT)\n",
+			"[RULES]\nIN Web(ACCEPT)\nIN Ping(ACCEPT)\nIN SSH(ACCEPT)\n", Wanted, "[RULES]\nIN Web(ACCEPT)\nIN Ping(ACCEPT)\n", ""},
+		"an option of a removed bridge": {nics, "iface a inet manual\n\niface b inet manual\n", "iface a inet manual\n\niface b inet manual\n\tmtu 9000\n", "iface a inet manual\n", Wanted,
+			"iface a inet manual\n\n", "'iface b inet'"},
+		"two new members": {"user.cfg", people + "group:ops:::\n" + admin,
+			"user:ann@pve:1:0::::::\nuser:bob@pve:1:0::::::\nuser:eve@pve:0:0::::::\ngroup:ops:bob@pve::\n", people + "group:ops:ann@pve::\n" + admin, Wanted,
+			"user:ann@pve:1:0::::::\nuser:bob@pve:1:0::::::\nuser:eve@pve:0:0::::::\ngroup:ops:bob@pve,ann@pve::\n", ""},
+		"another field of a disabled user": {"user.cfg", "user:eve@pve:1:0::::::\n", "user:eve@pve:0:0::::::\n", "user:eve@pve:1:0:::eve@example.org:::\n", Wanted,
+			"user:eve@pve:0:0:::eve@example.org:::\n", ""},
+		"another user on a removed entry": {"user.cfg", people + admin, people, people + "acl:1:/:ann@pve,eve@pve:Administrator:\n", Wanted,
+			people + "acl:1:/:ann@pve:Administrator:\n", ""},
+		"a removed user stays away": {"user.cfg", people, "user:ann@pve:1:0::::::\n", strings.Replace(people, "eve@pve:1:0:", "eve@pve:1:0:Eve", 1) + admin, Wanted,
+			"user:ann@pve:1:0::::::\n", "user 'eve@pve'; the role Administrator of eve@pve on /"},
+		"the earlier expiry": {"user.cfg", "user:eve@pve:1:50::::::\n", "user:eve@pve:1:10::::::\n", "user:eve@pve:1:0::::::\n", Wanted,
+			"user:eve@pve:1:10::::::\n", "'expire' of user 'eve@pve'"},
+		"a guest in two pools": {"user.cfg", "pool:a::::\npool:b::::\n", "pool:a::100::\npool:b::::\n", "pool:a::::\npool:b::100::\n", Wanted,
+			"pool:a::::\npool:b::100::\n", "'guest 100' of pool 'a'"},
+	} {
+		merged, conflicts := File(c.path, c.base, c.current, c.wanted, c.winner)
+		var places []string
+		for _, conflict := range conflicts {
+			places = append(places, conflict.String())
+		}
+		if got := strings.Join(places, "; "); merged != c.merged || got != c.conflicts {
+			t.Errorf("%s: got %q with the conflicts %q, want %q with %q", name, merged, got, c.merged, c.conflicts)
+		}
+	}
+}
+
+// TestEditsOfDifferentKeysMergeInEitherOrder takes each pair of neighbouring keys of each type of
+// section, and lets one side add, change or remove the first and the other side the second.
+func TestEditsOfDifferentKeysMergeInEitherOrder(t *testing.T) {
+	edits := [][2]string{{"", "new"}, {"old", "new"}, {"old", ""}}
+	for _, f := range format.Files() {
+		if f.Sections == nil {
+			continue
+		}
+		for _, kind := range f.Sections.TypeNames() {
+			keys := slices.Sorted(maps.Keys(f.Sections.Types[kind].Options))
+			for i := 1; i < len(keys); i++ {
+				text := func(first, second string) string { return sectionText(f, kind, keys[i-1], first, keys[i], second) }
+				for n := range len(edits) * len(edits) {
+					a, b := edits[n/len(edits)], edits[n%len(edits)]
+					base, one, other, want := text(a[0], b[0]), text(a[1], b[0]), text(a[0], b[1]), text(a[1], b[1])
+					for _, sides := range [][2]string{{one, other}, {other, one}} {
+						got, conflicts := File(f.Pattern, base, sides[0], sides[1], Wanted)
+						if conflicts != nil || !slices.Equal(sortedLines(got), sortedLines(want)) || !IsSame(f.Pattern, got, want) {
+							t.Fatalf("%s: %q and %q over %q: got %q with the conflicts %v, want %q", f.Pattern, sides[0], sides[1], base, got, conflicts, want)
+						}
+					}
+				}
+			}
+		}
+	}
+}
+
+// sectionText returns a file whose last section has those of some pairs of key and value that have a value.
+func sectionText(f *format.File, kind string, pairs ...string) string {
+	prefix := kind + ": "
+	if f.Sections.Bare != "" {
+		prefix = ""
+	}
+	text := fmt.Sprintf("%sfirst\n\n%[1]ssecond\n", prefix)
+	for pair := range slices.Chunk(pairs, 2) {
+		if pair[1] != "" {
+			text += "\t" + pair[0] + " " + pair[1] + "\n"
+		}
+	}
+	return text
+}
+
+func sortedLines(text string) []string { return slices.Sorted(strings.Lines(text)) }

@@ -1,0 +1,230 @@
+package merge
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/user"
+)
+
+// users is the syntax of user.cfg. Each field of a line is a key, and so is each member of a list.
+// Each role that somebody has on a path is an object.
+type users struct{}
+
+// userFields name the fields after the name, by the kind of line. Those in listFields are lists.
+var (
+	userFields = map[string][]string{
+		"user":  {"enable", "expire", "firstname", "lastname", "email", "comment", "keys"},
+		"token": {"expire", "privsep", "comment"},
+		"group": {"member", "comment"},
+		"pool":  {"comment", "guest", "storage"},
+		"role":  {"privilege"},
+	}
+	listFields = []string{"member", "guest", "storage", "privilege"}
+)
+
+// Keys that are no fields: the name, and what a newer release has written after the known fields.
+const (
+	nameKey    = "name"
+	furtherKey = "further fields"
+)
+
+func objectName(kind, name string) string { return kind + " '" + name + "'" }
+
+func plain(s string) value { return value{meaning: s} }
+
+func (users) read(content string) *document {
+	d := newDocument()
+	for _, r := range user.ParseDocument(content).Records() {
+		if r.Kind == "acl" {
+			for _, grant := range grantsOf(r) {
+				*d.add(grant) = grant
+			}
+			continue
+		}
+		name, fields := objectName(r.Kind, r.Field(0)), userFields[r.Kind]
+		if d.objects[name] != nil {
+			name += " twice" // so that a text with a duplicate never equals a merged document
+		}
+		o := d.add(object{name: name, kind: r.Kind})
+		o.set(nameKey, plain(r.Field(0)))
+		for i, field := range fields {
+			if !slices.Contains(listFields, field) {
+				o.set(field, plain(r.Field(i+1)))
+				continue
+			}
+			for _, member := range schema.SplitList(r.Field(i + 1)) {
+				o.set(field+" "+member, plain(member))
+			}
+		}
+		o.set(furtherKey, plain(strings.TrimRight(strings.Join(r.Fields[min(len(r.Fields), len(fields)+1):], ":"), ":")))
+	}
+	return d
+}
+
+// grantsOf returns an object for each pair of user and role in an acl line.
+func grantsOf(r user.Record) (grants []object) {
+	path, isValid := user.NormalizePath(r.Field(1))
+	if !isValid {
+		path = r.Field(1)
+	}
+	for _, who := range schema.SplitList(r.Field(2)) {
+		for _, role := range schema.SplitList(r.Field(3)) {
+			o := object{name: fmt.Sprintf("the role %s of %s on %s", role, who, path), kind: "acl"}
+			for i, key := range grantKeys {
+				o.set(key, plain([]string{r.Field(0), path, who, role}[i]))
+			}
+			grants = append(grants, o)
+		}
+	}
+	return grants
+}
+
+// grantKeys are the fields of an acl line.
+var grantKeys = []string{"propagate", "path", "who", "role"}
+
+func (users) merge(m *merger) *document {
+	m.grantsLess = func(key string, current, wanted value) Side {
+		switch ours, theirs := extentOf(key, current.meaning), extentOf(key, wanted.meaning); {
+		case ours < theirs:
+			return Current
+		case theirs < ours:
+			return Wanted
+		}
+		return m.winner
+	}
+	result := m.mergeObjects()
+	m.removeOrphans(result)
+	m.keepOnePool(result)
+	return result
+}
+
+// extentOf orders the values of a key by how much they allow. It is 0 for keys that allow nothing.
+func extentOf(key, value string) int64 {
+	isOn := value != "" && value != "0"
+	switch {
+	case key == "expire" && isOn:
+		seconds, _ := strconv.ParseInt(value, 10, 64) // the commit refuses a bad number
+		return seconds
+	case key == "expire", key == "privsep" && !isOn, key == "enable" && isOn, key == "propagate" && isOn:
+		return math.MaxInt64
+	}
+	return 0
+}
+
+// removeOrphans removes the tokens, memberships and roles of users, groups and roles that one side has removed.
+func (m *merger) removeOrphans(result *document) {
+	isRemoved := func(kind, name string) bool {
+		_, isBuiltin := user.Builtin(name)
+		return m.base.objects[objectName(kind, name)] != nil && result.objects[objectName(kind, name)] == nil && name != user.Root && !(kind == "role" && isBuiltin)
+	}
+	isGone := func(who string) bool {
+		owner, _, _ := user.CutToken(who)
+		group, isGroup := strings.CutPrefix(who, "@")
+		return isRemoved("user", who) || isRemoved("user", owner) || isRemoved("token", who) || isGroup && isRemoved("group", group)
+	}
+	for _, name := range slices.Clone(result.names) {
+		o := result.objects[name]
+		switch o.kind {
+		case "token", "acl":
+			if isGone(o.get(nameKey).meaning) || isGone(o.get("who").meaning) || isRemoved("role", o.get("role").meaning) {
+				result.remove(name)
+				m.noteLoss(name, "")
+			}
+		case "group":
+			for _, key := range o.keys {
+				if strings.HasPrefix(key, "member ") && isGone(o.get(key).meaning) {
+					result.removeKey(name, key)
+					m.noteLoss(name, key)
+				}
+			}
+		}
+	}
+}
+
+// keepOnePool leaves a guest that the sides have put into different pools in that of the winner.
+func (m *merger) keepOnePool(result *document) {
+	pools := map[string][]string{}
+	for _, name := range result.names {
+		for _, key := range result.objects[name].keys {
+			if strings.HasPrefix(key, "guest ") {
+				pools[key] = append(pools[key], name)
+			}
+		}
+	}
+	for _, name := range result.names {
+		for _, key := range result.objects[name].keys {
+			if len(pools[key]) > 1 && choose(m.winner, m.current, m.wanted).objects[name].get(key).meaning == "" {
+				result.removeKey(name, key)
+				m.noteLoss(name, key)
+			}
+		}
+	}
+}
+
+// removeKey leaves the values of the merged sides as they are, which the result shares.
+func (d *document) removeKey(name, key string) {
+	old := d.objects[name]
+	o := &object{name: name, kind: old.kind}
+	for _, other := range old.keys {
+		if other != key {
+			o.set(other, old.get(other))
+		}
+	}
+	d.objects[name] = o
+}
+
+// noteLoss reports a conflict if one side has added an object or key that the result cannot have.
+func (m *merger) noteLoss(name, key string) {
+	has := func(d *document) bool {
+		return d.objects[name] != nil && (key == "" || d.objects[name].get(key).meaning != "")
+	}
+	switch {
+	case has(m.base):
+	case has(m.current):
+		m.conflicts = append(m.conflicts, Conflict{Object: name, Key: key, Winner: Wanted})
+	default:
+		m.conflicts = append(m.conflicts, Conflict{Object: name, Key: key, Winner: Current})
+	}
+}
+
+func (u users) write(content string, from, to *document) string {
+	d := user.ParseDocument(content)
+	for kind := range userFields {
+		d.Remove(kind, func(r user.Record) bool { return to.objects[objectName(kind, r.Field(0))] == nil })
+	}
+	d.Remove("acl", func(r user.Record) bool {
+		return slices.ContainsFunc(grantsOf(r), func(grant object) bool { return !grant.equal(to.objects[grant.name]) })
+	})
+	left := u.read(d.String()) // an acl line may have had other grants too
+	for _, name := range to.names {
+		if o := to.objects[name]; !o.equal(left.objects[name]) {
+			d.Set(o.kind, fieldsOf(o)...)
+		}
+	}
+	return d.String()
+}
+
+// fieldsOf returns the fields of the line for an object.
+func fieldsOf(o *object) (fields []string) {
+	keys := append([]string{nameKey}, userFields[o.kind]...)
+	if o.kind == "acl" {
+		keys = grantKeys
+	} else if o.get(furtherKey).meaning != "" {
+		keys = append(keys, furtherKey)
+	}
+	for _, field := range keys {
+		var members []string
+		for _, key := range o.keys {
+			if key == field || strings.HasPrefix(key, field+" ") {
+				members = append(members, o.get(key).meaning)
+			}
+		}
+		fields = append(fields, strings.Join(members, ","))
+	}
+	return fields
+}
