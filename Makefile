@@ -64,6 +64,8 @@ AGAIN    :=
 VERDICT   = -go "$(GO)" $(ASROOT) $(if $(JOBS),-jobs $(JOBS))
 # Tests take the programs from here instead of building them.
 BUILT    := TEST_BIN="$(abspath bin)"
+# Not in the recipe: "make -n" runs every line that names MAKE.
+CHECK     = $(MAKE) --no-print-directory check
 
 verdict: go
 	@$(GO) build -o bin/verdict ./fixtures/verdict
@@ -72,7 +74,7 @@ verdict: go
 test: go
 	$(SUDO) contrib/setup test
 	$(MAKE) --no-print-directory build verdict
-	@$(BUILT) bin/verdict test $(VERDICT) -run '$(value TESTS)' $(if $(PACKAGES)$(value TESTS),,-check "$(MAKE) --no-print-directory check") $(PACKAGES)
+	@$(BUILT) bin/verdict test $(VERDICT) -run '$(value TESTS)' $(if $(PACKAGES)$(value TESTS),,-check "$(CHECK)") $(PACKAGES)
 
 ## quick: the changed packages and their importers, without labs, guests and browsers; BASE=COMMIT
 quick: verdict
