@@ -208,6 +208,9 @@ func (n *scene) image(volume string, args ...string) string {
 // linux is the configuration of a guest with a shell on its serial port.
 func (n *scene) linux(vmid uint32, more ...string) {
 	n.Helper()
+	if testing.Short() {
+		n.Skip("boots a Linux guest")
+	}
 	if n.guest == "" {
 		for _, program := range []string{"busybox", "cpio", "depmod"} {
 			if _, err := exec.LookPath(program); err != nil {
