@@ -36,7 +36,7 @@ var HARules = &section.Definition{
 		"node-affinity": {
 			Properties: schema.Keys{
 				"affinity": oneOf("positive negative").Help("Keep the resources on the listed nodes (positive, the default), or away from them (negative)."),
-				"nodes":    required(named("pve-ha-node-list")).Help("Nodes on which the resources should run, each with an optional priority, such as n1:2,n2:1. Higher is preferred. With negative affinity, the nodes to avoid; priorities then have no effect."),
+				"nodes":    required(named("pve-ha-node-list")).Help("Nodes on which the resources should run, each with an optional priority, such as n1:2,n2:1. Higher is preferred. With negative affinity, the nodes to avoid; priorities are then ignored."),
 				"strict":   boolean().Help("Run the resources only on the nodes that the rule prefers, even if none of them is online."),
 			},
 			Options: takes("comment? disable? resources"),
