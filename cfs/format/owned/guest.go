@@ -103,7 +103,7 @@ func (s *guestSave) keepMarkedKeys() {
 				copyKey(s.file.Main, s.now.Main, key)
 				s.note(key, "template: the last save lacked this line, which was kept; write 'template: 0' to change it")
 			}
-		case s.isOutdated || !s.file.Main.Has(key) && s.now.Main.Has("vmstate"):
+		case s.isOutdated || !s.file.Main.Has(key) && strings.HasPrefix(s.now.Main.Get("lock"), "suspend"):
 			copyKey(s.file.Main, s.now.Main, key)
 			s.note(key, "%s: the last save did not know of the saved memory, which was kept; %s discards it", key, s.command("set", "--delete", "vmstate"))
 		}
