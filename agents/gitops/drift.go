@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/gitops/gitcall"
 	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/tx"
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/resources"
@@ -47,13 +48,17 @@ func (r *round) handleDrift(ctx context.Context, mayAct bool) error {
 		}
 		local, err = r.findLocalChanges(r.applied.Files)
 	}
+	replaced, unreadable := treesync.ReplacedVolumes(os.DirFS(r.Tree), r.applied.Files)
+	for _, warning := range limited(replaced) {
+		r.facts = append(r.facts, reconcile.Line{Key: "warning", Value: warning})
+	}
 	for _, c := range local {
 		r.drift = append(r.drift, describe(c, "added", "changed", "removed"))
 	}
 	if errors.Is(failure, tx.ErrConflict) { // the next round sees the newer file
 		failure = nil
 	}
-	return errors.Join(failure, err)
+	return errors.Join(failure, err, unreadable)
 }
 
 // findLocalChanges returns the differences between the tree and a commit. High availability

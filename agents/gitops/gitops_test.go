@@ -438,6 +438,6 @@ func TestOverwriteLeavesWhatTheClusterOwns(t *testing.T) {
 	for pair := range slices.Chunk(newer, 2) {
 		s.write("pve/"+pair[0], pair[1])
 	}
-	s.syncs("applied")
+	s.syncs("applied", "warning: "+vm100+": scsi0: ", "'qm set 100 --scsi0 sa:100/vm-100-disk-0.raw' attaches it")
 	s.has(newer...)
 }

@@ -183,6 +183,31 @@ func (l liveGuest) listSuccessors() error {
 	return nil
 }
 
+// ReplacedVolumes returns a warning for each line of a source that names a volume which a task has replaced.
+func ReplacedVolumes(tree fs.FS, source Files) (warnings []string, err error) {
+	c, err := newComparison(tree, source, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, vmid := range slices.Sorted(maps.Keys(c.inSource)) {
+		g, at := c.inSource[vmid], c.inTree[vmid]
+		if at.VMID == 0 || at.Kind != g.Kind {
+			continue
+		}
+		current, err := c.current(at.Path())
+		if err != nil {
+			return nil, err
+		}
+		_, kept := owned.Tree{View: c.tree}.Keep(at.Path(), string(current), string(source[g.Path()]))
+		for _, k := range kept {
+			if guest.IsVolume(g.Kind, k.Key) {
+				warnings = append(warnings, g.Path()+": "+k.Text)
+			}
+		}
+	}
+	return warnings, nil
+}
+
 // withExplicitRemovals writes "template: 0" into a file whose base had the key: it knows of the fact that it removes.
 func withExplicitRemovals(g layout.Guest, base, source []byte) []byte {
 	if parseGuest(g, base).Main.Has("template") && !parseGuest(g, source).Main.Has("template") {
