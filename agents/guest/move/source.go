@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -118,7 +119,7 @@ func (j transfer) send(ctx context.Context, p *Plan) error {
 		err = m.connect(work, asked, cancel)
 	}
 	if err == nil {
-		err = m.carry(work)
+		err = m.carry(work, ctx)
 	}
 	if err == nil {
 		err = m.commit(work)
@@ -182,15 +183,19 @@ func (m *Move) findAddress(ctx context.Context, session string) (string, error) 
 	}
 }
 
-// carry brings over whatever the configuration needs there.
-func (m *Move) carry(ctx context.Context) error {
+// carry brings over whatever the configuration needs there. Only the end of the whole task cuts the
+// wait for a shutdown short: a guest that went down after the migration was undone would stay down.
+func (m *Move) carry(ctx, wholeTask context.Context) error {
 	if err := m.Replicate(ctx); err != nil {
 		return err
 	}
 	if err := m.sendAhead(ctx); err != nil {
 		return err
 	}
-	if err := m.shutdown(ctx); err != nil {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := cmp.Or(m.shutdown(wholeTask), ctx.Err()); err != nil {
 		return err
 	}
 	if m.restart {
