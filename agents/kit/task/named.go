@@ -82,6 +82,7 @@ type naming struct {
 	task    File   // the last one that it started, if its file is still there
 	log     string // of that task
 	due     bool   // this version of the request has to start a task
+	ignored bool   // it would have, but it is destructive and has run
 	gone    bool   // the request was removed, which an unmounted tree does not show
 	marked  bool   // the name has started a task on this node
 }
@@ -115,7 +116,10 @@ func (a *Agent) observeNamed(name string, desired File) (n naming, err error) {
 		return n, nil
 	}
 	n.log, _ = ReadLog(a.LogDir, n.task.UPID) // empty until the task begins
-	n.due = !a.sameRequest(f, n.task) || !f.Stop && a.savedOnPurpose(n.task, saves, all)
+	isSame := a.sameRequest(f, n.task)
+	isRepeated := isSame && !f.Stop && a.savedOnPurpose(n.task, saves, all)
+	n.ignored = isRepeated && f.Request.isDestructive()
+	n.due = !isSame || isRepeated && !n.ignored
 	return n, nil
 }
 
@@ -193,7 +197,7 @@ func (a *Agent) planNamed(f File, s State) []Action {
 		}
 	case n.due:
 		f.saved = n.version
-		return a.planRequest(f)
+		return a.planRequest(f, s)
 	case n.task.Name == "", n.task.Ended != 0 && s.Now.Sub(time.Unix(n.task.Ended, 0)) >= keepNamed:
 		step = Remove
 	case n.task.Status == "" && (f.Stop && !n.task.Stop || f.Limit != 0 && n.task.Limit == 0):
@@ -230,7 +234,7 @@ func (a *Agent) claimNamed(f File) error {
 		err = errors.Join(a.claim(f, copied), ignoreMissing(os.Remove(a.path(copied)))) // it is left after a refusal
 	}
 	if err == nil {
-		err = os.WriteFile(a.markPath(f.Name), []byte(version), 0o640)
+		err = errors.Join(a.noteRun(f), os.WriteFile(a.markPath(f.Name), []byte(version), 0o640))
 	}
 	if err != nil {
 		return fmt.Errorf("task %s: %w", f.Name, err)
@@ -286,6 +290,9 @@ func (a *Agent) reportNamed(f File, s State) reconcile.Report {
 		if !task.Fine() {
 			r.Errors = []string{task.Status}
 		}
+	}
+	if s.naming.ignored {
+		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: "the request was saved again and is not run; " + repeatHint})
 	}
 	r.Lines = append(r.Lines, lastLines(s.naming.log)...)
 	return r

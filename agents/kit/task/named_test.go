@@ -35,7 +35,7 @@ func newOperator(t *testing.T) *operator {
 		return nil
 	}
 	options := Options{Tree: t.TempDir(), Node: "n1", LogDir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
-		Handlers: map[string]Handler{"resize": record, "qmstart": record, "qmstop": record, "vzdump": record}}
+		Handlers: map[string]Handler{"resize": record, "qmstart": record, "qmstop": record, "vzdump": record, "qmrollback": record}}
 	o.must(os.MkdirAll(filepath.Join(options.Tree, Dir("n1")), 0o755))
 	var err error
 	o.agent, err = New(options)
@@ -200,4 +200,51 @@ func TestAgentChecksKeysAndResolvesAliases(t *testing.T) {
 	if f, _ := o.look("typo"); f.Status != "sise: the type resize has no such key; did you mean size?" {
 		t.Errorf("status %q", f.Status)
 	}
+}
+
+func TestADestructiveRequestRunsOnce(t *testing.T) {
+	o := newOperator(t)
+	const rollback = "type: qmrollback\nid: 100\nsnapname: before\n"
+	report := func() string {
+		f, s := o.look("back")
+		return fmt.Sprint(o.agent.Report("back", f, s, nil))
+	}
+	o.save(0, "back", rollback)
+	o.save(0, "start", "type: qmstart\nid: 100\n")
+	o.save(time.Hour, "back", rollback)
+	o.wantRan("qmrollback qmstart")
+	if got := report(); !strings.Contains(got, "saved again and is not run") {
+		t.Errorf("got %s, want a warning", got)
+	}
+
+	o.save(0, "back", rollback+"run: 2\n")
+	o.save(0, "back", rollback)
+	o.wantRan("qmrollback qmstart qmrollback")
+
+	o.must(os.RemoveAll(filepath.Join(o.agent.Tree, Dir("n1")))) // as after a week
+	o.must(os.Mkdir(filepath.Join(o.agent.Tree, Dir("n1")), 0o755))
+	o.must(o.agent.Apply(t.Context(), "back", Action{Step: Forget}))
+	o.save(time.Hour, "back", "# restored\n"+rollback)
+	o.wantRan("qmrollback qmstart qmrollback")
+	if got := report(); !strings.Contains(got, "this request ran at") {
+		t.Errorf("got %s, want a refusal", got)
+	}
+}
+
+func TestADestructiveRequestIsForTheGuestOfItsTime(t *testing.T) {
+	o := newOperator(t)
+	log := func(name, text string) {
+		dir := filepath.Join(o.agent.Tree, ".history", name)
+		o.must(errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "log"), []byte(text), 0o600)))
+	}
+	const at = " 2026-01-01T00:00:00Z n1 root "
+	log("nodes/n1/qemu-server/100.conf", "1"+at+"9\n3"+at+"removed\n4"+at+"9\n")
+	log("nodes/n1/tasks/early", "2"+at+"9\n")
+	log("nodes/n1/tasks/late", "5"+at+"9\n")
+	o.save(0, "early", "type: qmrollback\nid: 100\nsnapname: before\n")
+	if f, _ := o.look("early"); !strings.Contains(f.Status, "given to another guest") || len(o.ran) > 0 {
+		t.Errorf("the status is %q and %v ran, want a refusal", f.Status, o.ran)
+	}
+	o.save(0, "late", "type: qmrollback\nid: 100\nsnapname: before\n")
+	o.wantRan("qmrollback")
 }

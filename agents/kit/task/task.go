@@ -17,6 +17,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -176,6 +177,7 @@ type State struct {
 	Written time.Time // when its file was last written
 
 	naming   naming // of a named request
+	stale    string // why a destructive request must not run
 	outcome  File   // from the index, if the task has ended and its file does not say so
 	isResult bool   // the task is the last one of a named request, and stays with it
 }
@@ -213,7 +215,9 @@ func (a *Agent) Observe(_ context.Context, key string, f File) (State, error) {
 	}
 	id, err := upid.Parse(key)
 	if err != nil {
-		s.naming, err = a.observeNamed(key, f)
+		if s.naming, err = a.observeNamed(key, f); err == nil && (s.naming.due || !f.isNamed()) {
+			s.stale, err = a.whyStale(f)
+		}
 		return s, err
 	}
 	if !a.mine(id) {
@@ -245,11 +249,11 @@ func (a *Agent) Plan(f File, s State) []Action {
 	case f.UPID != (upid.UPID{}):
 		return a.planClaimed(f, s)
 	}
-	return a.planRequest(f)
+	return a.planRequest(f, s)
 }
 
-func (a *Agent) planRequest(f File) []Action {
-	if reason := a.refusal(f); reason != "" {
+func (a *Agent) planRequest(f File, s State) []Action {
+	if reason := cmp.Or(a.refusal(f), s.stale); reason != "" {
 		return []Action{{Step: Refuse, File: f, Reason: reason}}
 	}
 	return []Action{{Step: Claim, File: f}}

@@ -51,7 +51,7 @@ func containerCreateTypes() []Type {
 		{Name: "vzclone", Text: "Clone a container, a template or a snapshot.", UndoneBy: "vzdestroy",
 			Keys: cloneKeys(layout.LXC).With(schema.Keys{"hostname": schema.Named("dns-name").Help("Host name of the clone.")})},
 		{Name: "vztemplate", Text: "Convert a container to a template.", UndoneBy: "vzdestroy"},
-		{Name: "vzdestroy", Text: "Destroy a container and its volumes.", UndoneBy: "vzcreate vzrestore vzclone",
+		{Name: "vzdestroy", Text: "Destroy a container and its volumes.",
 			Keys: destroyKeys().With(schema.Keys{"force": schema.Bool().Else(0).Help("Stop the container first if it is running.")})},
 	}
 }

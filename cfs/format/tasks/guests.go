@@ -102,9 +102,9 @@ func snapshotTypes(prefix string, own schema.Keys) []Type {
 	return []Type{
 		{Name: prefix + "snapshot", Text: "Create a snapshot.", UndoneBy: prefix + "delsnapshot",
 			Keys: name.With(own).With(schema.Keys{"description": schema.Text().Help("A description of the snapshot.")})},
-		{Name: prefix + "delsnapshot", Text: "Delete a snapshot.", UndoneBy: prefix + "snapshot",
+		{Name: prefix + "delsnapshot", Text: "Delete a snapshot.",
 			Keys: name.With(schema.Keys{"force": schema.Bool().Help("Remove the snapshot from the configuration even if deleting a disk's snapshot fails.")})},
-		{Name: prefix + "rollback", Text: "Roll back to a snapshot.", UndoneBy: prefix + "start " + prefix + "snapshot",
+		{Name: prefix + "rollback", Text: "Roll back to a snapshot.",
 			Keys: name.With(schema.Keys{"start": schema.Bool().Help("Start the guest after the rollback.")})},
 	}
 }

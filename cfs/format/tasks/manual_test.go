@@ -36,7 +36,9 @@ func typeList(internal bool) string {
 				})
 			}
 		}
-		if t.UndoneBy != "" {
+		if IsDestructive(name, nil) {
+			b.WriteString("Destructive: an unchanged request runs only once.\n")
+		} else if t.UndoneBy != "" {
 			b.WriteString("Undone by: " + strings.ReplaceAll(t.UndoneBy, " ", ", ") + ".\n")
 		}
 		if t.ID != nil {

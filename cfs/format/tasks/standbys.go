@@ -13,9 +13,9 @@ func standbyTypes() []Type {
 	}
 	return []Type{
 		{Name: "replicate", Text: "Run the job that replicates a guest between this cluster and another one.", ID: guestID()},
-		{Name: "failover", Text: "Make the standby of a replicated guest the live guest.", ID: guestID(), UndoneBy: "failback",
+		{Name: "failover", Text: "Make the standby of a replicated guest the live guest.", ID: guestID(),
 			Keys: switchKeys("Fail over although the source cluster still reports the guest as live. The source then stops the guest, and keeps its volumes.")},
-		{Name: "failback", Text: "Bring a guest back to the cluster that has its replication job.", ID: guestID(), UndoneBy: "failover",
+		{Name: "failback", Text: "Bring a guest back to the cluster that has its replication job.", ID: guestID(),
 			Keys: switchKeys("Use this cluster's copy if the other cluster is unreachable or has lost the guest. If the guest is live in both, stop it there.")},
 		{Name: "standbytest", Text: "Start a disconnected clone of a standby.", ID: guestID(), UndoneBy: "qmdestroy vzdestroy", Keys: schema.Keys{
 			"newid":   VMID().Must().Help("VMID of the test guest."),

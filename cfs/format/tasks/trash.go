@@ -9,5 +9,5 @@ func trashTypes() []Type {
 	return append(forGuests(
 		Type{Name: "qmrenumber", Text: "Change the VMID of a stopped VM, with its volumes, firewall and memberships.", UndoneBy: "qmrenumber qmcreate qmrestore", Keys: renumber},
 		Type{Name: "vzrenumber", Text: "Change the VMID of a stopped container, with its volumes, firewall and memberships.", UndoneBy: "vzrenumber vzcreate vzrestore", Keys: renumber},
-	), Type{Name: "trashempty", Text: "Permanently delete a trash entry and its volumes.", ID: guestID(), UndoneBy: "qmdestroy vzdestroy", Keys: entry})
+	), Type{Name: "trashempty", Text: "Permanently delete a trash entry and its volumes.", ID: guestID(), Keys: entry})
 }

@@ -84,13 +84,13 @@ func vmCreateTypes() []Type {
 	}
 	return []Type{
 		{Name: "qmcreate", Text: "Create a VM.", UndoneBy: "qmdestroy", Keys: create, Extra: schema.Keys{"archive": nil, "force": nil, "unique": nil}},
-		{Name: "qmrestore", Text: "Restore a VM from a backup.", UndoneBy: "qmdestroy", Keys: restore, Extra: create.With(restore).With(internal("authorized-backup"))},
+		{Name: "qmrestore", Text: "Restore a VM from a backup.", Keys: restore, Extra: create.With(restore).With(internal("authorized-backup"))},
 		{Name: "qmclone", Text: "Clone a VM, a template or a snapshot.", UndoneBy: "qmdestroy", Keys: cloneKeys(layout.QEMU).With(schema.Keys{
 			"name":   schema.Named("dns-name").Help("Name of the clone."),
 			"format": imageFormat(),
 		})},
 		{Name: "qmtemplate", Text: "Convert a VM to a template.", UndoneBy: "qmdestroy", Keys: schema.Keys{"disk": schema.Choice(Drives(layout.QEMU)...).Help("Convert only this disk to a base image.")}},
-		{Name: "qmdestroy", Text: "Destroy a stopped VM and its volumes.", UndoneBy: "qmcreate qmrestore qmclone", Keys: destroyKeys().With(schema.Keys{"skiplock": SkipLock()})},
+		{Name: "qmdestroy", Text: "Destroy a stopped VM and its volumes.", Keys: destroyKeys().With(schema.Keys{"skiplock": SkipLock()})},
 	}
 }
 
