@@ -43,6 +43,8 @@ func newTree(t *testing.T) *resttest.Tree {
 
 func TestChangesNeedTheirPrivileges(t *testing.T) {
 	tree := newTree(t)
+	tree.Put(".trash/102/a.info", "reason: removed\ntime: 2026-01-01T00:00:00Z\nnode: n1\ntype: qemu\nvolume: local:102/vm-102-disk-0.raw\n")
+	tree.Put("priv/inventory/100", `{"volumes": {"local:100/a.raw": {"bytes": 1048576}}}`)
 	for _, c := range []struct {
 		old, change string // lines of a configuration; a key alone is removed
 		grants      string // by ';'
@@ -89,6 +91,13 @@ func TestChangesNeedTheirPrivileges(t *testing.T) {
 		{"", "scsi0: local:101/vm-101-disk-0.raw", "/vms/100 VM.Config.Disk;/storage Datastore.Audit", "missing privileges"},
 		{"", "scsi0: /dev/sda", "/ VM.Config.Disk,Datastore.Allocate", "only root can pass arbitrary filesystem paths"},
 		{"", "scsi0: local:0,import-from=local:101/vm-101-disk-0.raw", "/vms VM.Config.Disk;/storage Datastore.AllocateSpace", "(/vms/101, VM.Clone)"},
+		{"", "scsi0: local:0,import-from=local:101/vm-101-disk-0.raw", "/vms VM.Config.Disk,VM.Clone;/storage Datastore.AllocateSpace", ""},
+		{"", "scsi0: local:0,import-from=local:102/vm-102-disk-0.raw", "/vms VM.Config.Disk,VM.Clone;/storage Datastore.AllocateSpace", "missing privileges"},
+		{"", "scsi0: local:0,import-from=local:102/vm-102-disk-0.raw", "/vms VM.Config.Disk;/storage Datastore.AllocateSpace,Datastore.Allocate", ""},
+		{"scsi0: local:100/a.raw,size=1M", "scsi0: local:100/a.raw,size=5G", "/vms VM.Config.Disk", "(/storage/local, Datastore.AllocateSpace)"},
+		{"scsi0: local:100/a.raw", "scsi0: local:100/a.raw,size=5G", "/vms VM.Config.Disk", "(/storage/local, Datastore.AllocateSpace)"},
+		{"scsi0: local:100/a.raw,size=1M", "scsi0: local:100/a.raw,size=5G", "/vms VM.Config.Disk;/storage Datastore.AllocateSpace", ""},
+		{"scsi0: local:100/a.raw,size=1M", "scsi0: local:100/a.raw,size=1M,ssd=1", "/vms VM.Config.Disk", ""},
 		{"", "scsi0: local:0,import-from=/etc/shadow", "/ VM.Config.Disk,Datastore.AllocateSpace", "arbitrary filesystem paths"},
 		{"", "ide2: none,media=cdrom", "/vms VM.Config.CDROM", ""},
 		{"", "ide2: cdrom,media=cdrom", "/vms VM.Config.CDROM", "(/, Sys.Console)"},

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -34,8 +35,27 @@ func (a authorization) volumeSetting(key string, before, after *guest.Section) e
 		if value, set = a.newGrant(origin, key, before.Get(key), value); !set {
 			return nil
 		}
+	} else if err := a.growth(key, value); err != nil {
+		return err
 	}
 	return a.volumesOf(key, value, a.WorkingStorage)
+}
+
+// growth needs space on the storage if size= is larger than its volume: an agent then grows the volume.
+func (a authorization) growth(key, value string) error {
+	v, err := guest.ParseVolume(a.Kind, key, value)
+	drive, namesVolume := inventory.MentionOf(v)
+	id, _, onStorage := v.Storage()
+	if err != nil || !namesVolume || !onStorage || v.IsCDROM() || a.Before == nil {
+		return nil
+	}
+	record, _ := inventory.Load(a.Tree, a.VMID) // without it, the file alone tells the size
+	known := record.Volumes[v.Volume]
+	has := max(known.Listed, known.Bytes, inventory.Summarize(a.Before).Volumes[v.Volume].Listed)
+	if has > 0 && drive.Size > has {
+		return a.Space(id)
+	}
+	return nil
 }
 
 // newGrant returns the part of a restored, cloned or rolled back value that needs privileges.
@@ -165,6 +185,9 @@ func (j Authorizer) source(from, working string) error {
 	}
 	if at.Volume.Content != storage.Images && at.Volume.Content != storage.Import {
 		return fmt.Errorf("%s has wrong type '%s' - needs to be 'images' or 'import'", from, at.Volume.Content)
+	}
+	if at.Volume.VMID != 0 && at.ForAccess().VMID == 0 { // in the trash: rights on the VMID are meant for another guest
+		return j.Volume(from, "")
 	}
 	if at.Volume.VMID != 0 {
 		return j.use(fmt.Sprintf("/vms/%d", at.Volume.VMID), "VM.Clone")
