@@ -4,16 +4,23 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"slices"
+	"strings"
 	"time"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
-// readCopies adds to a view where the replicated guests have their local volumes.
+// readCopies adds to a view where the replicated guests have their local volumes. A guest with local
+// disks and no replication counts too once its node is lost: no other node has its data.
 func (s crmStore) readCopies(v *crm.View) error {
 	tree := cmp.Or(s.files.View, view.Dir(s.files.Root))
 	jobs, e1 := replica.ReadJobs(tree)
@@ -21,7 +28,7 @@ func (s crmStore) readCopies(v *crm.View) error {
 	if errors.Is(e2, fs.ErrPermission) { // a plan for a user other than root
 		e2 = nil
 	}
-	if err := errors.Join(e1, e2); err != nil || len(jobs.All)+len(names) == 0 {
+	if err := errors.Join(e1, e2); err != nil {
 		return err
 	}
 	replicated := map[uint32]bool{}
@@ -34,11 +41,51 @@ func (s crmStore) readCopies(v *crm.View) error {
 	}
 	v.Copies = map[string]map[string]crm.Copy{}
 	for sid, r := range v.Resources {
-		if g, err := guestOf(sid, r.Node); err == nil && replicated[g.VMID] && hasLocalVolumes(tree, g) {
+		g, err := guestOf(sid, r.Node)
+		if err != nil {
+			continue
+		}
+		if replicated[g.VMID] && hasLocalVolumes(tree, g) || hasLostNode(v, sid) && hasLocalDisks(tree, g) {
 			v.Copies[sid] = copiesOf(v, tree, g, jobs)
 		}
 	}
 	return nil
+}
+
+// hasLostNode reports whether a service is being recovered, or soon may be.
+func hasLostNode(v *crm.View, sid string) bool {
+	if s := v.Status.Services[sid]; s != nil && (s.State == ha.Fence || s.State == ha.Recovery) {
+		return true
+	}
+	return !v.Members[v.Resources[sid].Node].Connected
+}
+
+// hasLocalDisks reports whether a guest cannot start without data that only its own node has.
+func hasLocalDisks(tree *view.View, g layout.Guest) bool {
+	c, _, e1 := tree.Guest(g)
+	storages, e2 := tree.Storages()
+	return e1 == nil && e2 == nil && slices.ContainsFunc(guest.Volumes(g.Kind, c.Main), func(v guest.Volume) bool {
+		return !v.IsCDROM() && !schema.IsTrue(v.Options["shared"], false) && holding.IsLocal(v.Volume, storages)
+	})
+}
+
+// maxWarned is how many services the warning about local disks names.
+const maxWarned = 20
+
+// warnOfLocalDisks names the services that cannot be recovered because no job copies their local disks.
+func warnOfLocalDisks(tree *view.View, services []crm.Verdict) []reconcile.Line {
+	jobs, _ := replica.ReadJobs(tree) // without the file there are none
+	var sids []string
+	for _, s := range services {
+		g, err := guestOf(s.SID, s.Node)
+		if err == nil && len(sids) < maxWarned && len(jobs.Of(g.VMID, g.Node, replica.Record{})) == 0 && hasLocalDisks(tree, g) {
+			sids = append(sids, s.SID)
+		}
+	}
+	if sids == nil {
+		return nil
+	}
+	return []reconcile.Line{{Key: "warning", Value: "HA cannot recover guests with local disks and no replication job: " + strings.Join(sids, ", ")}}
 }
 
 // hasLocalVolumes also holds for a guest whose file cannot be read.

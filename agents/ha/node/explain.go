@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/ha/files"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/view"
 )
 
 // explained is how many bytes of reasons are published. What an agent may say of
@@ -26,7 +27,8 @@ func (a *Agent) explain(out crm.Outcome) {
 		return
 	}
 	report := reconcile.Report{Path: files.Resources, Content: text}
-	report.Lines = lines(out.Explain(), explained)
+	verdicts := out.Explain()
+	report.Lines = append(lines(verdicts, explained), warnOfLocalDisks(view.Dir(a.Tree), verdicts)...)
 	a.say(report)
 }
 

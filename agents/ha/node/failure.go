@@ -37,6 +37,9 @@ func PlanRecovery(tree string, failed []string) (map[string]Recovery, error) {
 		member.Connected = false
 		v.Members[node] = member
 	}
+	if err := store.readCopies(&v); err != nil {
+		return nil, err
+	}
 	v.Node = decider(v)
 	memory, _ := crm.Succeed(v.Status, v.Settings, discard).Round(v, fencingHands{store})
 	v.Now, v.Commands = v.Now+afterFencing, nil

@@ -1,0 +1,29 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+
+	"etcpve/agents/ha/crm"
+	"etcpve/agents/ha/files"
+	"etcpve/cfs/format/view"
+)
+
+func TestAGuestWithLocalDisksAndNoCopyIsNotRecovered(t *testing.T) {
+	const service = `"vm:%d":{"state":"started","node":"n1","uid":"u%[1]d","running":1}`
+	tree := plant(t, map[string]string{
+		".members":                      `{"nodename":"n2","cluster":{"quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1}}}`,
+		"nodes/n1/qemu-server/100.conf": "scsi0: local:100/vm-100-disk-0.raw\n",
+		"nodes/n1/qemu-server/101.conf": "ide2: local:101/vm-101-cloudinit.raw,media=cdrom\nunused0: local:101/vm-101-disk-0.raw\n",
+		files.Resources:                 "vm: 100\n\nvm: 101\n",
+		files.Status: `{"master_node":"n2","node_status":{"n1":"online","n2":"online"},"service_status":{` +
+			fmt.Sprintf(service, 100) + "," + fmt.Sprintf(service, 101) + "}}",
+	})
+	if all, err := PlanRecovery(tree.Root, []string{"n1"}); err != nil || all["vm:100"].Obstacle == "" || all["vm:101"].Target != "n2" {
+		t.Errorf("got %+v, %v; want only vm:101 recovered", all, err)
+	}
+	got := fmt.Sprint(warnOfLocalDisks(view.Dir(tree.Root), []crm.Verdict{{SID: "vm:100", Node: "n1"}, {SID: "vm:101", Node: "n1"}}))
+	if want := "[{warning HA cannot recover guests with local disks and no replication job: vm:100}]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
