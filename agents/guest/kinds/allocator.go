@@ -178,6 +178,11 @@ func (a *Allocator) Observe(_ context.Context, key string, w Wanted) (t Tracked,
 	}
 	t.Now = time.Now()
 	t.Record, err = inventory.Load(a.Tree, vmid)
+	if w.forecast {
+		for _, b := range job.Relocations(w.Config, t.Record) {
+			t.Unusable = append(t.Unusable, b.Wish.Key+": "+b.Refusal(vmid))
+		}
+	}
 	t.Offline = tracker.Offline(a.Catalog, t.Record)
 	return t, err
 }
@@ -222,7 +227,7 @@ func (a *Allocator) Plan(w Wanted, t Tracked) []Wish {
 			steps = append(steps, step)
 		}
 		return steps
-	default:
+	case t.Record.ID() != "": // else the update of the record gives the guest one
 		return nil
 	}
 	return []Wish{step}

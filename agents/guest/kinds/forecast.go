@@ -24,6 +24,9 @@ func (a *Allocator) Forecast(w Wanted) Wanted {
 
 // planAll returns the steps that Plan asks for in successive rounds, without mere bookkeeping.
 func planAll(c *guest.Config, t Tracked) (steps []Wish) {
+	if len(job.Relocations(c, t.Record)) > 0 {
+		return nil
+	}
 	if detached := tracker.Detached(c, t.Record, t.Offline); len(detached) > 0 {
 		steps = append(steps, Wish{Kind: c.Kind, VMID: c.VMID, Detached: detached})
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -129,7 +130,9 @@ func TestASecondKindBringsOnlyItsOwn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go func() { _ = agent.Run(t.Context()) }()
+	var running sync.WaitGroup
+	running.Go(func() { _ = agent.Run(t.Context()) })
+	t.Cleanup(running.Wait)
 	for _, r := range []task.Request{
 		{Type: "vzsnapshot", ID: "101", Params: map[string]string{"snapname": "before"}},
 		{Type: "resize", ID: "101", Params: map[string]string{"disk": "rootfs", "size": "+1M"}},

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -22,6 +23,13 @@ import (
 // agent looks after the VMs of a node n1.
 func agent(tree string, log *slog.Logger) *Allocator {
 	return &Allocator{Tree: tree, Node: "n1", Kinds: []layout.Kind{layout.QEMU}, Catalog: storage.Catalog{Tree: tree, Node: "n1"}, Log: log}
+}
+
+func TestAGuestWithoutAnIdentityGetsOne(t *testing.T) {
+	conf, _ := guest.Parse(layout.QEMU, 100, "memory: 32\n")
+	if got, want := fmt.Sprint(agent("", nil).Plan(Wanted{Config: conf}, Tracked{})), "[record the guest's volumes and addresses]"; got != want {
+		t.Errorf("plan %s, want %s", got, want)
+	}
 }
 
 func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {
@@ -42,6 +50,7 @@ func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {
 				t.Fatal(problems)
 			}
 			known := inventory.Summarize(conf)
+			known.Identity[inventoryfile.IDKey] = "some"
 			tracked := Tracked{Record: inventory.Record{Volumes: known.Volumes, Drives: known.Drives, Identity: known.Identity}}
 			if got := strings.Trim(fmt.Sprint(agent("", nil).Plan(Wanted{Config: conf}, tracked)), "[]"); got != c.want {
 				t.Errorf("plan %q, want %q", got, c.want)

@@ -1,7 +1,9 @@
 package tracker
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"etcpve/agents/guest/job"
@@ -41,6 +43,19 @@ func (t Tracker) bindVolumes(ctx context.Context, c *guest.Config, r *inventory.
 		bound = true
 	}
 	return bound, nil
+}
+
+// refuseRelocation fails if a request would put an empty disk on another storage in the place of one that exists.
+func (t Tracker) refuseRelocation(ctx context.Context, c *guest.Config, r inventory.Record) error {
+	for _, b := range job.Relocations(c, r) {
+		if _, err := t.Catalog.Locate(b.Earlier.Volume); err != nil {
+			continue // this node no longer has its storage
+		}
+		if _, found, err := t.lookUp(ctx, b.Earlier.Volume, lookUpWait); err != nil || found {
+			return fmt.Errorf("%s: %w", b.Wish.Key, cmp.Or(err, errors.New(b.Refusal(c.VMID))))
+		}
+	}
+	return nil
 }
 
 // isAttached reports whether the guest has the volume as a drive already, under another spelling.

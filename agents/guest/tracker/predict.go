@@ -16,6 +16,7 @@ func Predict(file, current *guest.Config, r inventory.Record) *guest.Section {
 	now := inventory.Summarize(current)
 	r.Made, r.Drives, r.Identity = maps.Clone(r.Made), maps.Clone(r.Drives), now.Identity
 	maps.Copy(r.Drives, now.Drives)
+	r.Volumes = withAttached(r.Volumes, now)
 	for _, values := range []map[string]string{r.Made, r.Drives} {
 		maps.DeleteFunc(values, func(_, value string) bool { return !now.Volumes[inventory.VolumeOf(value)].Current })
 	}
@@ -39,6 +40,20 @@ func Predict(file, current *guest.Config, r inventory.Record) *guest.Section {
 		c.Main.Set("vmgenid", asked) // the agent has not drawn it yet
 	}
 	return c.Main
+}
+
+// withAttached returns recorded volumes with the drives of a configuration that the record may not have seen yet.
+func withAttached(recorded map[string]inventory.Volume, now inventory.Summary) map[string]inventory.Volume {
+	all := map[string]inventory.Volume{}
+	for volume, v := range now.Volumes {
+		v.Bytes = recorded[volume].Bytes
+		all[volume] = v
+	}
+	for volume, v := range recorded {
+		v.Attached = now.Volumes[volume].Attached
+		all[volume] = v
+	}
+	return all
 }
 
 // inherit adds the settings of a guest's system that its file lacks, except for deleted disks.

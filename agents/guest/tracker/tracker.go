@@ -76,7 +76,7 @@ func Outdated(c *guest.Config, r inventory.Record, offline map[string]bool) bool
 	for volume, v := range now.Volumes {
 		known, ok := r.Volumes[volume]
 		grows := slices.ContainsFunc(growth, func(m inventory.Mention) bool { return m.Volume == volume })
-		if !ok || known.Current != v.Current || v.Listed != 0 && known.Accepting(v.Listed) != known.Listed && !grows || v.Shifted != nil && known.Shifted == nil {
+		if !ok || known.Current != v.Current || known.Attached != v.Attached || v.Listed != 0 && known.Accepting(v.Listed) != known.Listed && !grows || v.Shifted != nil && known.Shifted == nil {
 			return true
 		}
 	}
@@ -147,6 +147,9 @@ func (t Tracker) complete(ctx context.Context, c *guest.Config, r *inventory.Rec
 	}
 	bound, err := t.bindVolumes(ctx, c, r)
 	if err != nil {
+		return false, err
+	}
+	if err := t.refuseRelocation(ctx, c, *r); err != nil {
 		return false, err
 	}
 	restoreIdentity(c, *r, bound || restored)
@@ -295,7 +298,8 @@ func (t Tracker) note(ctx context.Context, c *guest.Config, r *inventory.Record)
 			}
 			known.Listed = known.Accepting(v.Listed)
 		}
-		if known.Current = v.Current; known.Shifted == nil {
+		known.Current, known.Attached = v.Current, v.Attached
+		if known.Shifted == nil {
 			known.Shifted = v.Shifted
 		}
 		r.Volumes[volume] = known

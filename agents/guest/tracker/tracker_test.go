@@ -30,7 +30,12 @@ func TestSavesAreFollowedWithoutAHistory(t *testing.T) {
 		{"a larger request", []string{"scsi1: A,size=1M", "scsi1: one:1"}, "scsi1: A,size=1G", true},
 		{"a request after an undo", []string{"scsi1: A", "memory: 32", "scsi1: one:0"}, "scsi1: A,size=1M", false},
 		{"a request beside the unused volume", []string{"scsi1: A", "memory: 32", "scsi1: one:1\nunused0: A"}, "scsi1: one:1\nunused0: A", false},
-		{"a request for another storage", []string{"scsi1: A", "scsi1: two:1"}, "scsi1: two:1\nunused0: A", false},
+		{"a request for another storage after the removal", []string{"scsi1: A", "memory: 32", "scsi1: two:1"}, "scsi1: two:1\nunused0: A", false},
+		{"a request for another storage in the place of a lost disk", []string{"scsi1: one:100/vm-100-disk-7.raw", "scsi1: two:1"}, "scsi1: two:1", false},
+		{"a request on another bus", []string{"scsi1: A,size=1M", "virtio1: one:0.0001"}, "virtio1: A,size=1M", false},
+		{"a request of the same size under another key", []string{"scsi1: A,size=1M", "virtio0: one:0.0009765625"}, "virtio0: A,size=1M", false},
+		{"a request for another disk", []string{"scsi1: A,size=1M", "scsi2: one:1"}, "scsi2: one:1\nunused0: A", false},
+		{"a request on another bus after the removal", []string{"scsi1: A", "memory: 32", "virtio1: one:1"}, "unused0: A\nvirtio1: one:1", false},
 		{"a TPM keeps its version and size", []string{"tpmstate0: A,version=v2.0", "tpmstate0: one:1"}, "tpmstate0: A,size=1M,version=v2.0", false},
 		{"identity", []string{"net0: virtio=" + mac + "\nsmbios1: uuid=" + uuid + "\nvmgenid: " + uuid, "net0: virtio\nvmgenid: 1"},
 			"net0: virtio=" + mac + "\nsmbios1: uuid=" + uuid + "\nvmgenid: " + uuid, false},
@@ -67,6 +72,29 @@ func TestSavesAreFollowedWithoutAHistory(t *testing.T) {
 				t.Errorf("%v, outdated: %v, growth %v; want growth: %v", err, outdated, growth, c.grows)
 			}
 		})
+	}
+}
+
+func TestARequestDoesNotReplaceADiskOnAnotherStorage(t *testing.T) {
+	for _, request := range []string{"scsi1: two:1\n", "virtio1: two:1\n"} {
+		tr := newTracker(t)
+		save := func(text string) error {
+			write(t, filepath.Join(tr.Files.Tree, tr.Files.Path(100)), text)
+			return tr.Update(t.Context(), 100)
+		}
+		const disk, want = "scsi1: one:100/vm-100-disk-0.raw\n", "qm disk move 100 scsi1 two"
+		if err := save(disk); err != nil {
+			t.Fatal(err)
+		}
+		err := save(request)
+		c, _ := tr.Files.Load(t.Context(), 100)
+		r, _ := inventory.Load(tr.Files.Tree, 100)
+		if err == nil || !strings.Contains(r.Failure.Reason, want) || c.Text() != request || !Outdated(c, r, nil) {
+			t.Errorf("%q: got %v, the failure %q and the file %q; want a refusal that names %q", request, err, r.Failure.Reason, c.Text(), want)
+		}
+		if err := save(disk); err != nil {
+			t.Errorf("after the line was put back: %v", err)
+		}
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 // A Summary is the part of a configuration that a record follows.
 type Summary struct {
-	Volumes  map[string]Volume // with Listed, Current and Shifted
+	Volumes  map[string]Volume // with Listed, Current, Attached and Shifted
 	Drives   map[string]string
 	Identity map[string]string
 	Pending  map[string]bool // volumes that only wait for the next start
@@ -28,6 +28,7 @@ func Summarize(c *guest.Config) Summary {
 	for _, m := range Mentions(c) {
 		v := s.Volumes[m.Volume]
 		v.Current = v.Current || m.Snapshot == "" && m.Key != "vmstate"
+		v.Attached = v.Attached || m.Attached
 		if m.Attached && v.Listed == 0 {
 			v.Listed = m.Size
 		}
@@ -154,7 +155,8 @@ func (r *Record) noteVolumes(vmid uint32, before, after Summary) {
 		if now.Listed != was.Listed && now.Listed != 0 {
 			known.Listed, known.Bytes = now.Listed, now.Listed
 		}
-		if known.Current = now.Current; now.Shifted != nil && !reflect.DeepEqual(now.Shifted, was.Shifted) {
+		known.Current, known.Attached = now.Current, now.Attached
+		if now.Shifted != nil && !reflect.DeepEqual(now.Shifted, was.Shifted) {
 			known.Shifted = now.Shifted
 		}
 		r.Volumes[volume] = known

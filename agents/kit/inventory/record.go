@@ -6,6 +6,7 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,6 +31,8 @@ func Path(vmid uint32) string { return inventoryfile.Path(vmid) }
 
 // A Record is what a guest had when its configuration was last looked at.
 type Record struct {
+	// Format is inventoryfile.Format, or 0 if an older release has written the record.
+	Format int `json:"format,omitempty"`
 	// Serial rises with each change, so that an older copy of the file is recognized.
 	Serial uint64 `json:"serial"`
 	// Volumes are all that the configuration named, by volume ID or path.
@@ -38,7 +41,7 @@ type Record struct {
 	Drives map[string]string `json:"drives,omitempty"`
 	// Facts tell an outdated copy of the configuration from a deliberate edit.
 	inventoryfile.Facts
-	// Identity has the MAC address of each NIC, and the UUIDs of smbios1 and vmgenid.
+	// Identity has the MAC address of each NIC, the UUIDs of smbios1 and vmgenid, and the guest's ID.
 	Identity map[string]string `json:"identity,omitempty"`
 	// Copied has those of them that another guest had first.
 	Copied map[string]string `json:"copied,omitempty"`
@@ -48,11 +51,15 @@ type Record struct {
 	Failure Failure `json:"failure,omitzero"`
 }
 
+// ID tells the guest from all others that have had or will have its VMID. It is "" until the first Update.
+func (r Record) ID() string { return r.Identity[inventoryfile.IDKey] }
+
 // A Volume is what is known of one volume of a guest.
 type Volume struct {
 	Listed   int64 `json:"listed,omitempty"`   // the last size= that was dealt with, in bytes
 	Bytes    int64 `json:"bytes,omitempty"`    // its true size; 0 if unknown
 	Current  bool  `json:"current,omitempty"`  // it was a drive or unused, and not only in snapshots
+	Attached bool  `json:"attached,omitempty"` // it was a drive
 	Borrowed bool  `json:"borrowed,omitempty"` // another guest had it first
 	Shifted  *bool `json:"shifted,omitempty"`  // of a container's root: its files have shifted owners
 }
@@ -155,13 +162,24 @@ func newest(tree string, vmid uint32, text []byte) (Record, error) {
 	return parse(inventoryfile.Newest(text, earlier)), err
 }
 
-// Update changes the record of a guest. It writes nothing if the record stays the same. The
-// function change may be called more than once.
+// Update changes the record of a guest, and gives the guest an ID if it has none. It writes nothing
+// if the record stays the same. The function change may be called more than once.
 func Update(ctx context.Context, tree string, vmid uint32, change func(*Record)) error {
+	return update(ctx, tree, vmid, func(r *Record) {
+		id := cmp.Or(r.ID(), inventoryfile.NewID())
+		change(r)
+		r.Format, r.Identity[inventoryfile.IDKey] = inventoryfile.Format, id
+	})
+}
+
+func update(ctx context.Context, tree string, vmid uint32, change func(*Record)) error {
 	err := draft.Edit(ctx, filepath.Join(tree, Path(vmid)), 0o600, func(old []byte) ([]byte, error) {
 		r, err := newest(tree, vmid, old)
 		if err != nil {
 			return nil, err
+		}
+		if r.Format > inventoryfile.Format {
+			return nil, fmt.Errorf("format %d is that of a newer release; upgrade this node", r.Format)
 		}
 		before := r.encode()
 		if change(&r); slices.Equal(before, r.encode()) {
@@ -195,7 +213,7 @@ func mkdir(path string) error {
 // Forget removes the record of a guest that is gone, so that the next guest with its VMID
 // inherits nothing. It empties the record first, because Load also finds deleted files.
 func Forget(ctx context.Context, tree string, vmid uint32) error {
-	if err := Update(ctx, tree, vmid, func(r *Record) { *r = Record{Serial: r.Serial} }); err != nil {
+	if err := update(ctx, tree, vmid, func(r *Record) { *r = Record{Serial: r.Serial} }); err != nil {
 		return err
 	}
 	if err := os.Remove(filepath.Join(tree, Path(vmid))); !errors.Is(err, fs.ErrNotExist) {

@@ -1,8 +1,9 @@
-// Package inventoryfile locates the record of a guest's volumes and addresses, and chooses the
-// version of it that counts. The agents write the record, and the trash reads it too.
+// Package inventoryfile locates the record of a guest's identity, volumes and addresses, and chooses
+// the version of it that counts. The agents write the record, and the trash reads it too.
 package inventoryfile
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 )
@@ -34,4 +35,23 @@ func Serial(record []byte) uint64 {
 		return 0
 	}
 	return r.Serial
+}
+
+// Format is the number of the record's format. Format 1 has no number and no identity of the guest.
+const Format = 2
+
+// IDKey is the key of the guest's identity in the record's object "identity". It stands beside the
+// MAC addresses because a release that knows only format 1 keeps that object when it rewrites the record.
+const IDKey = "guest"
+
+// NewID returns an identity for a guest. Unlike a VMID, it is never used again.
+func NewID() string { return rand.Text() }
+
+// ID returns the identity in a record, or "" if it has none yet.
+func ID(record []byte) string {
+	var r struct{ Identity map[string]string }
+	if json.Unmarshal(record, &r) != nil {
+		return ""
+	}
+	return r.Identity[IDKey]
 }

@@ -1,0 +1,60 @@
+package inventory
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// formatOne is a record as the releases before format 2 wrote it.
+const formatOne = `{"serial": 4, "volumes": {"a:100/vm-100-disk-0.raw": {"listed": 1024, "bytes": 1024, "current": true}},
+	"drives": {"scsi0": "a:100/vm-100-disk-0.raw"}, "made": {"scsi0 a": "a:100/vm-100-disk-0.raw"}, "identity": {"net0": "BC:24:11:00:00:01"}}`
+
+func TestTheIdentityOfAGuest(t *testing.T) {
+	tree := t.TempDir()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	path := filepath.Join(tree, Path(100))
+	updated := func() Record {
+		t.Helper()
+		must(Update(t.Context(), tree, 100, func(*Record) {}))
+		r, err := Load(tree, 100)
+		must(err)
+		return r
+	}
+	must(os.MkdirAll(filepath.Dir(path), 0o700))
+	must(os.WriteFile(path, []byte(formatOne), 0o600))
+	first, want := updated(), parse([]byte(formatOne))
+	want.Format, want.Serial, want.Identity["guest"] = 2, 5, first.ID()
+	if first.ID() == "" || string(first.encode()) != string(want.encode()) {
+		t.Errorf("format 1 became %s, want an ID in %s", first.encode(), want.encode())
+	}
+
+	var olderRelease struct { // it drops the keys that it does not know
+		Serial   uint64            `json:"serial"`
+		Identity map[string]string `json:"identity"`
+	}
+	must(json.Unmarshal(first.encode(), &olderRelease))
+	text, err := json.Marshal(olderRelease)
+	must(err)
+	must(os.WriteFile(path, text, 0o600))
+	if got := updated().ID(); got != first.ID() {
+		t.Errorf("after an older release has rewritten the record, the ID is %q, want %q", got, first.ID())
+	}
+
+	must(Forget(t.Context(), tree, 100))
+	if got := updated().ID(); got == "" || got == first.ID() {
+		t.Errorf("the next guest with the VMID has the ID %q, want a new one", got)
+	}
+
+	must(os.WriteFile(path, []byte(`{"format": 3, "serial": 9}`), 0o600))
+	if err := Update(t.Context(), tree, 100, func(*Record) {}); err == nil || !strings.Contains(err.Error(), "newer release") {
+		t.Errorf("a record in format 3: got %v, want a refusal", err)
+	}
+}
