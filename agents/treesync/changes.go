@@ -140,7 +140,10 @@ func (c *comparison) removals(files Files, prune bool) (changes []Change, err er
 // update returns the change for one file of the source. Old and New are equal if there is none.
 func (c *comparison) update(path string) (change Change, err error) {
 	if g, isGuest := layout.GuestOf(path); isGuest {
-		return c.updateGuest(g)
+		if change, err = c.updateGuest(g); err == nil && change.Old != nil {
+			err = checkRelocations(g, change)
+		}
+		return change, err
 	}
 	change = Change{Path: path, New: c.source[path]}
 	if change.Old, err = c.current(path); err != nil || change.Old == nil {

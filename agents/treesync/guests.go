@@ -149,6 +149,9 @@ func (c *comparison) updateGuest(g layout.Guest) (change Change, err error) {
 		return change, errors.Join(err, fmt.Errorf("cannot read %s; the guest may just have been moved", at.Path()))
 	}
 	l, err := c.loadGuest(at, change.Old)
+	if err == nil {
+		err = c.checkSameGuest(g, l, change.Old)
+	}
 	if err != nil {
 		return change, err
 	}

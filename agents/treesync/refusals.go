@@ -1,0 +1,66 @@
+package treesync
+
+import (
+	"fmt"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/inventory"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/layout"
+)
+
+// checkSameGuest refuses a file that is new in the source if its VMID belongs to another guest. Without
+// a base, or with one that only lists paths to remove, no file is known to be new: it is then an
+// edit of the guest that has the VMID.
+func (c *comparison) checkSameGuest(g layout.Guest, l liveGuest, current []byte) error {
+	if _, isKnown := c.guestsOfBase[g.VMID]; isKnown || !hasContent(c.base) {
+		return nil
+	}
+	source := c.source[g.Path()]
+	if (trash.Rewrite{Kind: g.Kind, VMID: g.VMID, Old: string(current), New: string(source), ByRoot: true}).IsSameGuest() {
+		return nil
+	}
+	nameOf := func(s *guest.Section) string { return s.Get("name") + s.Get("hostname") }
+	wanted := l.completed(source)
+	ours, theirs := inventory.Identities(l.Config)["smbios1"], inventory.Identities(parseGuest(g, source))["smbios1"]
+	if nameOf(wanted) == nameOf(l.settings) && (theirs == "" || theirs == ours) && (nameOf(wanted) != "" || l.agreesOnAll(wanted)) {
+		return nil
+	}
+	return &refs.RefusedError{Problems: []text.Error{{Message: fmt.Sprintf(
+		"VMID %d is used by another guest: choose a free VMID, or add the file that 'etcpve export' writes for that guest", g.VMID)}}}
+}
+
+func hasContent(files Files) bool {
+	for _, content := range files {
+		if len(content) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// agreesOnAll reports whether the guest has each setting of a section.
+func (l liveGuest) agreesOnAll(s *guest.Section) bool {
+	for _, key := range keysOf(s) {
+		if !l.agree(l.settings, s, key) {
+			return false
+		}
+	}
+	return true
+}
+
+// checkRelocations refuses a change that asks for an empty disk in the place of one on another storage.
+func checkRelocations(g layout.Guest, change Change) error {
+	before := inventory.Summarize(parseGuest(g, change.Old))
+	var problems []text.Error
+	for _, b := range job.Relocations(parseGuest(g, change.New), inventory.Record{Volumes: before.Volumes, Drives: before.Drives}) {
+		problems = append(problems, text.Error{Key: b.Wish.Key, Message: b.Refusal(g.VMID)})
+	}
+	if problems == nil {
+		return nil
+	}
+	return &refs.RefusedError{Problems: problems}
+}

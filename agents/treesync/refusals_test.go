@@ -1,0 +1,35 @@
+package treesync
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"etcpve/cfs/format/refs"
+)
+
+func TestAChangeThatWouldCostAGuestItsDisksIsRefused(t *testing.T) {
+	withoutGuest, withGuest := texts{"datacenter.cfg": "keyboard: de\n"}, texts{vm: vmSource}
+	for name, c := range map[string]struct {
+		base         texts
+		source, want string
+	}{
+		"another guest":              {withoutGuest, "memory: 64\nname: db\nscsi0: local:8\n", "VMID 100 is used by another guest"},
+		"a guest without a name":     {withoutGuest, "memory: 64\n", "VMID 100 is used by another guest"},
+		"the name, and another UUID": {withoutGuest, vmSource + "smbios1: uuid=00000000-7d52-4c6e-9a55-0c5f1f6c2a11\n", "VMID 100 is used by another guest"},
+		"the guest by its name":      {withoutGuest, edit(vmSource, "512", "64"), ""},
+		"the guest by its disk":      {withoutGuest, "name: db\nscsi0: local:100/vm-100-disk-0.raw\n", ""},
+		"a new name":                 {withGuest, edit(vmSource, "web", "db"), ""},
+		"another storage":            {withGuest, edit(vmSource, "local:8", "nas:8"), "qm disk move 100 scsi0 nas"},
+		"another bus and storage":    {withGuest, edit(vmSource, "scsi0: local", "virtio0: nas"), "qm disk move 100 scsi0 nas"},
+		"another bus":                {withGuest, edit(vmSource, "scsi0", "virtio0"), ""},
+	} {
+		changes, err := Changes(treeOf(texts{vm: vmLive}), filesOf(texts{vm: c.source}), Options{Base: filesOf(c.base)})
+		if c.want == "" && (err != nil || !strings.Contains(describe(changes)[vm], "0: local:100/vm-100-disk-0.raw")) {
+			t.Errorf("%s: got %v and %q, want the guest with its disk", name, err, describe(changes))
+		}
+		if _, isRefused := errors.AsType[*refs.RefusedError](err); c.want != "" && (!isRefused || !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%s: got %v, want a refusal with %q", name, err, c.want)
+		}
+	}
+}
