@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -77,13 +78,16 @@ type Seen struct {
 	Stale     []uint32        // guests with a store but no record
 	Lost      map[uint32]bool // guests with kept volumes that no longer exist
 	Attempts  map[string]reconcile.Attempt[Action]
+	Trashed   map[uint32]bool // deleted guests that may return with their copies
 	Listening *listener
 }
 
 // Observe reads the states of the jobs, and looks for what interrupted runs have left.
 func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 	n := a.node
-	s := Seen{Now: time.Now(), Scheduler: n.scheduler(nil), States: map[string]State{}, Taken: map[uint32]bool{}, Lost: map[uint32]bool{}}
+	s := Seen{Now: time.Now(), Scheduler: n.scheduler(nil), States: map[string]State{}, Taken: map[uint32]bool{}, Lost: map[uint32]bool{},
+		Trashed: map[uint32]bool{}}
+	bin := trash.Dir(ctx, n.Tree)
 	a.mu.Lock()
 	s.Listening = a.listening
 	a.mu.Unlock()
@@ -103,9 +107,10 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 	for _, e := range entries {
 		switch vmid, ok := layout.ParseVMID(e.Name()); {
 		case !ok, s.Busy[vmid].Verb == Mirror:
-		case n.has(vmid, holdFile) || n.has(vmid, mirrorFile) || n.has(vmid, pendingFile):
+		case n.has(vmid, holdFile) || n.has(vmid, mirrorFile):
 			s.Leftovers, s.Taken[vmid] = append(s.Leftovers, vmid), n.Turns.IsBusy(vmid)
-		case n.has(vmid, undoFile) && (w.Guests[vmid] == nil || len(w.Guests[vmid].Record.Copies[n.Name].Older) == 0):
+		case (w.Guests[vmid] == nil || !w.Guests[vmid].Exists) && bin.KeepsReplication(vmid):
+		case n.has(vmid, pendingFile), n.has(vmid, undoFile) && (w.Guests[vmid] == nil || len(w.Guests[vmid].Record.Copies[n.Name].Older) == 0):
 			s.Leftovers, s.Taken[vmid] = append(s.Leftovers, vmid), n.Turns.IsBusy(vmid)
 		case w.Guests[vmid] == nil:
 			s.Stale = append(s.Stale, vmid)
@@ -113,6 +118,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 	}
 	for vmid, g := range w.Guests {
 		s.Lost[vmid] = len(n.lostKept(ctx, g.Record)) > 0
+		s.Trashed[vmid] = !g.Exists && bin.KeepsReplication(vmid)
 	}
 	return s, nil
 }
@@ -235,6 +241,7 @@ func (a *Agent) planCopies(w Wanted, s Seen) (plan []Action) {
 		}
 		moved := g.IsHere && !g.Record.IsLiveOn(a.node.Name) && !g.Record.IsStandby()
 		switch {
+		case s.Trashed[vmid]:
 		case !g.Exists && g.Record.Node != "":
 			add(ForgetGuest, "the guest no longer exists; its copies stay on their storages")
 		case moved && g.Lock != guestkit.LockMigrate && own.IsComplete():
@@ -385,6 +392,8 @@ func (n Node) perform(ctx context.Context, action Action) error {
 	}
 	if _, found, err := ownerOf(view.Dir(n.Tree), vmid); err != nil {
 		return err
+	} else if !found && trash.Dir(ctx, n.Tree).KeepsReplication(vmid) {
+		return nil
 	} else if !found {
 		if err := replica.Forget(n.Tree, vmid); err != nil {
 			return err

@@ -45,6 +45,7 @@ type lastItem uint8
 const (
 	dropSection lastItem = iota
 	selectAll            // the line, and a backup job that selects nothing else gets "all 1", which exclude implied
+	dropLine
 )
 
 // A scanner collects the contents of one file.
@@ -195,7 +196,7 @@ func (s *scanner) emptied(k key, sec section.Section, whole removal) removal {
 		return whole
 	}
 	cut := s.thisLine()
-	if sec.All("all") == nil && sec.All("pool") == nil && sec.All("vmid") == nil {
+	if k.last == selectAll && sec.All("all") == nil && sec.All("pool") == nil && sec.All("vmid") == nil {
 		cut.instead = "\tall 1"
 	}
 	return cut
@@ -219,6 +220,14 @@ func (s *scanner) nodeConfig() {
 	for _, setting := range settings.Parse(s.content).Settings() {
 		if strings.HasPrefix(setting.Key, "acmedomain") {
 			s.setting(key{option: "plugin", to: ACMEPlugin, need: Optional}, s.value(setting.Line, setting.Key, setting.Value), removal{})
+		}
+	}
+}
+
+func (s *scanner) gitOps() {
+	for _, setting := range settings.Parse(s.content).Settings() {
+		if setting.Key == "nodes" {
+			s.setting(key{to: Node, need: Optional}, s.value(setting.Line, setting.Key, setting.Value), removal{})
 		}
 	}
 }

@@ -19,36 +19,43 @@ import (
 const (
 	trashedPath = "nodes/n1/qemu-server/100.conf"
 	trashedVM   = "memory: 32\nname: old\nnet0: virtio=BC:24:11:00:00:01,firewall=1\nscsi0: sh:100/vm-100-disk-0.raw,size=8M\nsmbios1: uuid=5b6f3c1e-0000-4000-8000-000000000001\n"
+	subnet      = "subnet: z-10.0.0.0-24\n\tvnet v\n\tgateway 10.0.0.1\n"
 	people      = "user:ann@pve:1:0::::::\nuser:bob@pve:1:0::::::\n"
 )
 
 // withGuest and withoutGuest are the files that refer to guest 100, with it and without.
 var (
 	withGuest = map[string]string{
-		"user.cfg":         people + "pool:web::100,200::\nacl:1:/vms/100:ann@pve:PVEVMAdmin:\nacl:0:/vms/100:bob@pve:NoAccess:\n",
-		"firewall/100.fw":  "[OPTIONS]\nenable: 1\n",
-		"power/100":        "running\n",
-		"ha/resources.cfg": "vm: 200\n\nvm: 100\n\tstate stopped\n\n",
-		"ha/rules.cfg":     "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:200\n\n",
-		"jobs.cfg":         "vzdump: both\n\tschedule daily\n\tvmid 100,200\n\nvzdump: own\n\tschedule daily\n\tvmid 100\n\n",
-		"vzdump.cron":      "0 1 * * *           root vzdump 100 200 --quiet 1\n",
-		"replication.cfg":  "local: 100-0\n\ttarget n2\n\n",
+		"user.cfg":                  people + "pool:web::100,200::\nacl:1:/vms/100:ann@pve:PVEVMAdmin:\nacl:0:/vms/100:bob@pve:NoAccess:\n",
+		"firewall/100.fw":           "[OPTIONS]\nenable: 1\n",
+		"power/100":                 "running\n",
+		"ha/resources.cfg":          "vm: 200\n\nvm: 100\n\tstate stopped\n\n",
+		"ha/rules.cfg":              "resource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:200\n\n",
+		"jobs.cfg":                  "vzdump: both\n\tschedule daily\n\tvmid 100,200\n\nvzdump: own\n\tschedule daily\n\tvmid 100\n\n",
+		"vzdump.cron":               "0 1 * * *           root vzdump 100 200 --quiet 1\n",
+		"replication.cfg":           "local: 100-0\n\ttarget n2\n\n",
+		"priv/replication/100":      `{"node": "n1", "copies": {"n2": {"disks": {"scsi0": {"volume": "own:100/vm-100-disk-0.raw"}}}}}`,
+		"priv/replication/100.pair": `{"id": "a"}`,
+		"sdn/subnets.cfg":           subnet + "\tport-forward port=80,guest=100\n\tport-forward port=81,guest=100\n",
 	}
 	withoutGuest = map[string]string{
-		"user.cfg":         people + "pool:web::200::\n",
-		"firewall/100.fw":  "",
-		"power/100":        "",
-		"ha/resources.cfg": "vm: 200\n\n",
-		"ha/rules.cfg":     "resource-affinity: apart\n\taffinity negative\n\tresources vm:200\n\n",
-		"jobs.cfg":         "vzdump: both\n\tschedule daily\n\tvmid 200\n\n",
-		"vzdump.cron":      "0 1 * * *           root vzdump 200 --quiet 1\n",
-		"replication.cfg":  "",
+		"user.cfg":                  people + "pool:web::200::\n",
+		"firewall/100.fw":           "",
+		"power/100":                 "",
+		"ha/resources.cfg":          "vm: 200\n\n",
+		"ha/rules.cfg":              "resource-affinity: apart\n\taffinity negative\n\tresources vm:200\n\n",
+		"jobs.cfg":                  "vzdump: both\n\tschedule daily\n\tvmid 200\n\n",
+		"vzdump.cron":               "0 1 * * *           root vzdump 200 --quiet 1\n",
+		"replication.cfg":           "",
+		"priv/replication/100":      "",
+		"priv/replication/100.pair": "",
+		"sdn/subnets.cfg":           subnet,
 	}
 )
 
 func newTrashRig(t *testing.T) *rig {
 	r := newRig(t)
-	r.mkdirs("ha", "firewall", "nodes/n2", "nodes/n2/qemu-server")
+	r.mkdirs("sdn", "priv/replication", "ha", "firewall", "nodes/n2", "nodes/n2/qemu-server")
 	r.write(trashedPath, trashedVM)
 	for path, text := range withGuest {
 		r.write(path, text)

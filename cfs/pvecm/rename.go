@@ -13,8 +13,7 @@ import (
 
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cluster"
-	"etcpve/cfs/format"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/txdir"
 )
@@ -153,7 +152,7 @@ func layoutGuest(path, mount string) bool {
 
 // renameReferences writes the new name of a node in all files that name it.
 func (p mountedTree) renameReferences(ctx context.Context, old string) error {
-	changed, err := refs.Rename(ctx, p.mount, format.Object{Kind: format.Node, ID: old}, p.node)
+	changed, err := attachment.RenameNode(ctx, p.mount, old, p.node)
 	for _, path := range changed {
 		p.say("changed %s", path)
 	}

@@ -167,6 +167,10 @@ func (a *Agent) Plan(d Desired, o Observed) []Action {
 	for _, e := range d.Entries {
 		expiry, expires := e.Expires(d.Days)
 		switch {
+		case e.Obsolete:
+			if e.Node == a.Node { // no other node can reach it
+				plan = append(plan, Action{empty, e, "it is the copy of a destroyed guest"})
+			}
 		case !isUnsettled(e):
 			if expires && !o.Now.Before(expiry) {
 				plan = append(plan, Action{empty, e, fmt.Sprintf("it is older than trash-days (%d)", d.Days)})

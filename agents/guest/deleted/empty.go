@@ -79,7 +79,7 @@ func (x emptying) run(ctx context.Context) error {
 		return err
 	}
 	x.log.Printf("removing trash entry %s", e.ID())
-	return x.bin.Forget(e)
+	return x.bin.Discard(e)
 }
 
 // free deletes a volume, unless a guest has it again or another entry lists it too.
@@ -96,6 +96,9 @@ func (x emptying) free(ctx context.Context, volume string) error {
 	}
 	users, e1 := x.storages.Users(ctx, volume)
 	holding, e2 := x.storages.InTrash(at)
+	if x.entry.Obsolete { // the entry of its guest is about to go
+		holding = slices.DeleteFunc(holding, func(e trash.Entry) bool { return e.Node != x.entry.Node })
+	}
 	switch err = errors.Join(err, e1, e2); {
 	case err != nil:
 		return err

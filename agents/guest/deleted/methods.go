@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -62,7 +63,11 @@ func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
 		r.Put("type", string(e.Kind))
 		r.Put("user", e.User)
 		r.Put("name", bin.NameOf(e.Entry))
-		r.Put("volumes", strings.Join(e.Volumes, ","))
+		volumes := slices.Clone(e.Volumes)
+		for _, c := range e.Copies {
+			volumes = append(volumes, fmt.Sprintf("%s (copy on %s)", c.Volume, c.Node))
+		}
+		r.Put("volumes", strings.Join(volumes, ","))
 		hasFirewall, _ := bin.View.Exists(e.FirewallPath())
 		memberships := []string{}
 		for _, m := range e.Memberships {

@@ -17,12 +17,15 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/cfs/format/attachment"
+	"etcpve/cfs/format/inventoryfile"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )
 
 // Dir holds the records, relative to the tree.
-const Dir = "priv/replication"
+const Dir = attachment.ReplicationDir
 
 // Path returns the place of a guest's record.
 func Path(vmid uint32) string { return fmt.Sprintf("%s/%d", Dir, vmid) }
@@ -39,6 +42,9 @@ type Record struct {
 	Version int    `json:"version"`
 	Serial  uint64 `json:"serial"` // rises with each write
 	Node    string `json:"node"`   // has the live volumes
+
+	// Guest is the identity of the guest. It is missing after an older release has written the record.
+	Guest string `json:"guest,omitempty"`
 
 	Copies map[string]Copy     `json:"copies,omitempty"` // by node
 	Kept   map[string][]string `json:"kept,omitempty"`   // by node: volumes that no copy uses, and that only the operator deletes
@@ -216,7 +222,27 @@ func Read(v *view.View, vmid uint32) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	return parse(vmid, text)
+	r, err := parse(vmid, text)
+	if err == nil && r.Guest != "" {
+		_, err = r.identify(v, vmid)
+	}
+	if err != nil {
+		return Record{}, err
+	}
+	return r, nil
+}
+
+// identify returns the identity of the guest that has a VMID, and refuses the record of another
+// guest, which an old copy of the tree may have brought back.
+func (r Record) identify(v *view.View, vmid uint32) (id string, err error) {
+	inventory, _ := v.Read(inventoryfile.Path(vmid)) // without it, the guest has no identity yet
+	if id = inventoryfile.ID(inventory); id != "" && id != r.Guest {
+		id = trash.Of(v).GuestID(vmid) // which also asks the history
+	}
+	if id != "" && r.Guest != "" && id != r.Guest {
+		return "", fmt.Errorf("%s is the record of an earlier guest with this VMID: remove the file, and free the volumes that it lists if you do not need them", Path(vmid))
+	}
+	return cmp.Or(id, r.Guest), nil
 }
 
 // ErrUnchanged is returned by the function given to Update to have nothing written.
@@ -228,6 +254,9 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*Record) 
 	err = draft.Edit(ctx, filepath.Join(tree, Path(vmid)), 0o600, func(old []byte) (_ []byte, err error) {
 		if r, err = parse(vmid, string(old)); len(old) == 0 {
 			r, err = Read(view.Dir(tree), vmid) // if it finds one, the save is refused and repeated
+		}
+		if err == nil {
+			r.Guest, err = r.identify(view.Dir(tree), vmid)
 		}
 		if err != nil {
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -25,7 +26,7 @@ const Remote = "@remote"
 func (r Record) IsStandby() bool { return r.Node == Remote }
 
 // PairSuffix ends the name of the file that pairs a guest with one in another cluster.
-const PairSuffix = ".pair"
+const PairSuffix = attachment.PairEnding
 
 // PairPath returns the place of that file.
 func PairPath(vmid uint32) string { return Path(vmid) + PairSuffix }

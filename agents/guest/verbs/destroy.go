@@ -101,12 +101,7 @@ func (j Work) remove(ctx context.Context, c *guest.Config) error {
 
 // removeFiles removes a guest's own files, and its name from the others.
 func (j Work) removeFiles(ctx context.Context) error {
-	if j.Bool("purge") {
-		if err := j.purge(ctx); err != nil {
-			return err
-		}
-	}
-	if err := j.forgetAccess(ctx); err != nil {
+	if err := j.removeReferences(ctx); err != nil {
 		return err
 	}
 	for _, path := range []string{layout.PowerPath(j.VMID), layout.FirewallPath(j.VMID), j.Path(j.VMID)} {

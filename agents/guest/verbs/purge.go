@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"etcpve/agents/guest/job"
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/resources"
-	"etcpve/cfs/format/user"
 )
 
 func (j Work) read(ctx context.Context, path string) (string, error) {
@@ -23,24 +22,19 @@ func (j Work) HighlyAvailable(ctx context.Context, vmid uint32) (bool, error) {
 	return resources.Parse(text).Named(resources.ID(j.Kind, vmid)), err
 }
 
-// purge takes a guest out of HA, of backup jobs and of replication.
-func (j Work) purge(ctx context.Context) (err error) {
-	for _, f := range format.Files() {
-		if f.IsShared() && f.Pattern != user.File && slices.Contains(f.Refers, format.Guest) {
-			err = errors.Join(err, j.removeReferences(ctx, f.Pattern))
+// removeReferences takes a guest out of its pool, and revokes the permissions and port forwards that
+// lead to it. With purge, it also takes the guest out of HA, of backup jobs and of replication.
+func (j Work) removeReferences(ctx context.Context) (err error) {
+	for _, file := range attachment.SharedFiles() {
+		if j.removesReferencesIn(file) {
+			err = errors.Join(err, j.revise(ctx, file, func(text string) string { return attachment.Without(file, text, j.VMID) }))
 		}
 	}
 	return err
 }
 
-// forgetAccess takes a guest out of its pool and revokes the permissions on it.
-func (j Work) forgetAccess(ctx context.Context) error { return j.removeReferences(ctx, user.File) }
-
-func (j Work) removeReferences(ctx context.Context, path string) error {
-	return j.revise(ctx, path, func(text string) string {
-		after, _ := format.Without(path, text, format.GuestObject(j.VMID))
-		return after
-	})
+func (j Work) removesReferencesIn(file string) bool {
+	return j.Bool("purge") || attachment.GrantsAccess(file)
 }
 
 // Replicated refuses to remove a guest that is replicated.

@@ -7,7 +7,6 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
-	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
 
@@ -26,9 +25,7 @@ func (j Work) moveToTrash(ctx context.Context, c *guest.Config, days int) error 
 		g := layout.Guest{VMID: j.VMID, Node: j.Node, Kind: j.Kind}
 		e, err := bin.KeepDestroyed(g, text, trash.Author{Name: j.User(), Time: time.Now()}, func(e *trash.Entry) {
 			e.Volumes = slices.Compact(slices.Sorted(slices.Values(append(e.Volumes, unreferenced...))))
-			if !j.Bool("purge") { // jobs keep the VMID, as they do without the trash
-				e.Memberships = slices.DeleteFunc(e.Memberships, func(m trash.Membership) bool { return m.File != user.File })
-			}
+			e.Memberships = slices.DeleteFunc(e.Memberships, func(m trash.Membership) bool { return !j.removesReferencesIn(m.File) })
 		})
 		if err == nil {
 			err = bin.Files.Remove(j.Path(j.VMID))

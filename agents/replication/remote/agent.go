@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/replication"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -103,6 +104,9 @@ func (n Node) read(v *view.View) (w Wanted, err error) {
 	slices.Sort(vmids)
 	for _, vmid := range slices.Compact(vmids) {
 		g, err := n.readGuest(v, vmid)
+		if err == nil && g.Node == "" && trash.Of(v).KeepsReplication(vmid) {
+			continue
+		}
 		if err != nil {
 			w.Problems = append(w.Problems, fmt.Sprintf("guest %d: %s", vmid, err))
 			continue
@@ -302,7 +306,7 @@ func (a *Agent) ended(action Action, err, previous error) {
 
 func (n Node) perform(ctx context.Context, action Action) error {
 	if action.Verb == Forget {
-		if _, found, err := view.Dir(n.Tree).Locate(action.Guest.VMID); err != nil || found {
+		if _, found, err := view.Dir(n.Tree).Locate(action.Guest.VMID); err != nil || found || trash.Dir(ctx, n.Tree).KeepsReplication(action.Guest.VMID) {
 			return err
 		}
 		return replica.ForgetPair(n.Tree, action.Guest.VMID)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
@@ -86,8 +87,16 @@ func (b Bin) Holding(volume, node string) ([]Entry, error) {
 	}
 	all, err := b.Entries(owner)
 	return slices.DeleteFunc(all, func(e Entry) bool {
-		return node != "" && e.Node != node || !slices.ContainsFunc(e.Volumes, func(v string) bool { return isSameVolume(v, volume) })
+		return !e.hasVolume(volume, node) && !slices.ContainsFunc(e.Copies, isCopy(volume, node))
 	}), err
+}
+
+func (e Entry) hasVolume(volume, node string) bool {
+	return (node == "" || e.Node == node) && slices.ContainsFunc(e.Volumes, func(v string) bool { return isSameVolume(v, volume) })
+}
+
+func isCopy(volume, node string) func(attachment.Copy) bool {
+	return func(c attachment.Copy) bool { return c.Node == node && isSameVolume(c.Volume, volume) }
 }
 
 // Borrowed returns the volumes that are named after a VMID and that deleted guests with other VMIDs
@@ -193,7 +202,7 @@ func (b Bin) Update(e Entry, change func(*Entry)) (Entry, error) {
 // Forget removes an entry's files and nothing else. The info file goes last, so that nothing
 // is left unlisted.
 func (b Bin) Forget(e Entry) error {
-	for _, ending := range []string{inventoryEnding, firewallEnding, configEnding, infoEnding} {
+	for _, ending := range append(contentEndings(), infoEnding) {
 		if exists, err := b.View.Exists(e.file(ending)); err == nil && !exists {
 			continue
 		}
@@ -221,27 +230,33 @@ func (b Bin) Release(volume, node string) error {
 			continue
 		}
 		_, failure := b.Update(e, func(e *Entry) {
-			e.Volumes = slices.DeleteFunc(e.Volumes, func(v string) bool { return isSameVolume(v, volume) })
+			if e.hasVolume(volume, node) {
+				e.Volumes = slices.DeleteFunc(e.Volumes, func(v string) bool { return isSameVolume(v, volume) })
+			}
+			e.Copies = slices.DeleteFunc(e.Copies, isCopy(volume, node))
 		})
 		err = errors.Join(err, unlessMissing(failure))
 	}
 	return err
 }
 
-// Shrink removes an entry's copies of the configuration and the firewall file. An entry without
-// volumes is removed altogether.
-func (b Bin) Shrink(e Entry) error {
-	if len(e.Volumes) == 0 {
+// Shrink removes an entry's configuration, firewall file and records. An entry without volumes is
+// removed altogether.
+func (b Bin) Shrink(e Entry) (err error) {
+	if len(e.Volumes)+len(e.Copies) == 0 {
 		return b.Forget(e)
 	}
-	return errors.Join(b.Files.Remove(e.file(inventoryEnding)), b.Files.Remove(e.FirewallPath()), b.Files.Remove(e.ConfigPath()))
+	for _, ending := range contentEndings() {
+		err = errors.Join(err, b.Files.Remove(e.file(ending)))
+	}
+	return err
 }
 
 // Size returns the bytes that an entry takes in the tree, and those that Shrink would free.
 func (b Bin) Size(e Entry) (bytes, shrinkable int) {
-	for _, ending := range []string{inventoryEnding, firewallEnding, configEnding, infoEnding} {
+	for _, ending := range append(contentEndings(), infoEnding) {
 		content, _ := b.View.Read(e.file(ending)) // a missing file takes none
-		if bytes += len(content); ending != infoEnding || len(e.Volumes) == 0 {
+		if bytes += len(content); ending != infoEnding || len(e.Volumes)+len(e.Copies) == 0 {
 			shrinkable += len(content)
 		}
 	}

@@ -15,8 +15,14 @@ import (
 
 // Dir returns the trash of the tree in a directory, such as /etc/pve.
 func Dir(ctx context.Context, tree string) Bin {
-	d := directory{ctx, tree}
-	return Bin{View: view.Dir(tree), Files: d, History: d.lastVersions}
+	b := Of(view.Dir(tree))
+	b.Files = directory{ctx, tree}
+	return b
+}
+
+// Of returns the trash in a view of the mounted tree, for reading.
+func Of(v *view.View) Bin {
+	return Bin{View: v, History: func(path string, count int) [][]byte { return lastVersions(v, path, count) }}
 }
 
 type directory struct {
@@ -25,18 +31,18 @@ type directory struct {
 }
 
 // lastVersions reads .history, in which a version is named after its index in the log.
-func (d directory) lastVersions(path string, count int) (contents [][]byte) {
-	dir := filepath.Join(d.root, ".history", path)
-	entries, _ := os.ReadDir(dir) // a plain directory has no history
+func lastVersions(v *view.View, path string, count int) (contents [][]byte) {
+	dir := ".history/" + path
+	names, _ := v.List(dir) // a plain directory has no history
 	var indexes []uint64
-	for _, e := range entries {
-		if index, err := strconv.ParseUint(e.Name(), 10, 64); err == nil {
+	for _, name := range names {
+		if index, err := strconv.ParseUint(name, 10, 64); err == nil {
 			indexes = append(indexes, index)
 		}
 	}
 	slices.Sort(indexes)
 	for _, index := range indexes[max(0, len(indexes)-count):] {
-		if content, err := os.ReadFile(filepath.Join(dir, strconv.FormatUint(index, 10))); err == nil { // else it has been trimmed
+		if content, err := v.Read(dir + "/" + strconv.FormatUint(index, 10)); err == nil { // else it has been trimmed
 			contents = append(contents, content)
 		}
 	}

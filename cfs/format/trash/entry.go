@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/layout"
 )
 
@@ -42,8 +43,16 @@ const (
 	infoEnding      = ".info"
 	configEnding    = ".conf"
 	firewallEnding  = ".fw"
-	inventoryEnding = ".inventory"
+	inventoryEnding = attachment.InventoryEnding
 )
+
+// contentEndings returns the endings of all files of an entry but its info file.
+func contentEndings() (all []string) {
+	for _, r := range attachment.GuestRecords() {
+		all = append(all, r.TrashEnding)
+	}
+	return append(all, firewallEnding, configEnding)
+}
 
 // An Entry is one deleted guest or volume.
 type Entry struct {
@@ -57,6 +66,8 @@ type Entry struct {
 	MovedTo      uint32
 	Volumes      []string // those that are named after the VMID
 	Memberships  []Membership
+	Copies       []attachment.Copy // that replication has made of the volumes
+	Obsolete     bool              // the volume is the copy of a guest that is gone for good
 }
 
 // DirOf returns the directory with the entries of a VMID.
@@ -76,6 +87,9 @@ func (e Entry) FirewallPath() string { return e.file(firewallEnding) }
 // Expires returns when the entry's volumes are freed, given trash-days. Without that
 // setting, and for a guest whose file was only deleted or renamed, they never are.
 func (e Entry) Expires(days int) (at time.Time, expires bool) {
+	if e.Obsolete {
+		return e.Time, true
+	}
 	return e.Time.Add(time.Duration(days) * 24 * time.Hour), days > 0 && (e.Reason == Destroyed || e.Reason == VolumeRemoved)
 }
 
@@ -100,8 +114,15 @@ func (e Entry) String() string {
 	for _, volume := range e.Volumes {
 		line("volume", volume)
 	}
+	if e.Obsolete {
+		line("obsolete", "1")
+	}
+	for _, c := range e.Copies {
+		line(map[bool]string{false: "copy", true: "kept-copy"}[c.Kept], c.Node+" "+c.Volume)
+	}
 	for _, m := range e.Memberships {
-		line("membership", m.encode())
+		// An older release skips unknown keys, but refuses a membership in an unknown file.
+		line(map[bool]string{false: "membership", true: "forward"}[m.Key == forwardKey], m.encode())
 	}
 	return b.String()
 }
@@ -149,7 +170,12 @@ func (e *Entry) set(key, value string) (err error) {
 		e.MovedTo = uint32(vmid)
 	case "volume":
 		e.Volumes = append(e.Volumes, value)
-	case "membership":
+	case "obsolete":
+		e.Obsolete = value == "1"
+	case "copy", "kept-copy":
+		node, volume, _ := strings.Cut(value, " ")
+		e.Copies = append(e.Copies, attachment.Copy{Node: node, Volume: volume, Kept: key == "kept-copy"})
+	case "membership", "forward":
 		var m Membership
 		m, err = decodeMembership(value)
 		e.Memberships = append(e.Memberships, m)

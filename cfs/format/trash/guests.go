@@ -47,7 +47,7 @@ func (b Bin) nodeOfVolumes(e Entry) string {
 // KeepDestroyed is Keep for a task that destroys a guest, and that may change the entry before it
 // is saved. It replaces the entry of an attempt that was interrupted.
 func (b Bin) KeepDestroyed(g layout.Guest, config []byte, by Author, change func(*Entry)) (Entry, error) {
-	if err := b.forgetInPlace(g.VMID, Destroyed); err != nil {
+	if err := b.forgetInPlace(g.VMID, Destroyed, b.Forget); err != nil {
 		return Entry{}, err
 	}
 	return b.keep(g, config, by, func(e *Entry) {
@@ -57,14 +57,14 @@ func (b Bin) KeepDestroyed(g layout.Guest, config []byte, by Author, change func
 }
 
 // ForgetRemoval takes back the entry that the file system has just added, for a task that
-// deletes a guest for good.
-func (b Bin) ForgetRemoval(vmid uint32) error { return b.forgetInPlace(vmid, Removed) }
+// deletes a guest for good. The guest's copies on other nodes are freed.
+func (b Bin) ForgetRemoval(vmid uint32) error { return b.forgetInPlace(vmid, Removed, b.Discard) }
 
-func (b Bin) forgetInPlace(vmid uint32, reason Reason) error {
+func (b Bin) forgetInPlace(vmid uint32, reason Reason, forget func(Entry) error) error {
 	all, err := b.Entries(vmid)
 	for _, e := range all {
 		if e.Reason == reason && e.State == InPlace {
-			err = errors.Join(err, b.Forget(e))
+			err = errors.Join(err, forget(e))
 		}
 	}
 	return err
@@ -78,7 +78,8 @@ func (b Bin) keep(g layout.Guest, config []byte, by Author, change func(*Entry))
 	if err := errors.Join(e1, e2, e3); err != nil {
 		return Entry{}, err
 	}
-	e := Entry{Guest: g, Time: by.Time, User: by.Name, Reason: Removed, State: InPlace, Power: strings.TrimSpace(power), Volumes: OwnVolumes(c), Memberships: memberships}
+	e := Entry{Guest: g, Time: by.Time, User: by.Name, Reason: Removed, State: InPlace, Power: strings.TrimSpace(power),
+		Volumes: OwnVolumes(c), Memberships: memberships, Copies: b.copiesOf(g.VMID)}
 	change(&e)
 	return b.Add(e, config, []byte(firewall))
 }
@@ -188,7 +189,7 @@ func (b Bin) Complete(e Entry) error {
 	return b.Forget(e)
 }
 
-// Store moves the firewall file and the memberships that an entry lists out of their places. What was
+// Store moves the firewall file, the records and the memberships of an entry out of their places. What was
 // written for the VMID after the removal stays, and so does the firewall of a guest that still runs.
 func (b Bin) Store(e Entry) error {
 	if e.State == Stored {
@@ -201,13 +202,13 @@ func (b Bin) Store(e Entry) error {
 	e, err = b.Update(e, func(e *Entry) {
 		if e.State == InPlace { // what the operator has taken back meanwhile must not return
 			e.Memberships = slices.DeleteFunc(present, func(m Membership) bool { return !slices.ContainsFunc(e.Memberships, m.isSame) })
-			e.State = Moving
+			e.State, e.Copies = Moving, b.copiesOf(e.VMID)
 		}
 	})
 	if err != nil || e.State == Stored {
 		return unlessMissing(err)
 	}
-	if err := errors.Join(b.removeMemberships(e), b.storeFirewall(e), b.storeInventory(e)); err != nil {
+	if err := errors.Join(b.removeMemberships(e), b.storeFirewall(e), b.storeRecords(e)); err != nil {
 		return err
 	}
 	returned := false
@@ -252,7 +253,7 @@ func (b Bin) putBack(e Entry, withFirewall bool) error {
 
 // restoreFiles leaves a firewall file that was written for the VMID meanwhile as it is.
 func (b Bin) restoreFiles(e Entry) error {
-	return errors.Join(b.copyIfMissing(e.FirewallPath(), layout.FirewallPath(e.VMID)), b.restoreInventory(e))
+	return errors.Join(b.copyIfMissing(e.FirewallPath(), layout.FirewallPath(e.VMID)), b.restoreRecords(e))
 }
 
 func (b Bin) copyIfMissing(from, to string) error {

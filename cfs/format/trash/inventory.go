@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -18,6 +19,55 @@ func (b Bin) inventory(vmid uint32) ([]byte, error) {
 		record = inventoryfile.Newest(record, b.History(inventoryfile.Path(vmid), inventoryfile.LookBack))
 	}
 	return record, unlessMissing(err)
+}
+
+// GuestID returns the identity of the guest that has a VMID, or "" if it has none yet.
+func (b Bin) GuestID(vmid uint32) string {
+	record, _ := b.inventory(vmid) // an unreadable record has none
+	return inventoryfile.ID(record)
+}
+
+// Identify gives the guest with a VMID an identity unless it has one, and returns the one that it has.
+func (b Bin) Identify(vmid uint32, id string) (has string, err error) {
+	if err := errors.Join(b.Files.MakeDir("priv"), b.Files.MakeDir(inventoryfile.Dir)); err != nil {
+		return "", err
+	}
+	err = b.Files.Edit(inventoryfile.Path(vmid), func(old []byte) ([]byte, error) {
+		record, err := b.inventory(vmid)
+		if has = inventoryfile.ID(record); err != nil || has != "" {
+			return old, err
+		}
+		has = id
+		return withNewSerial(withID(record, id), true), nil
+	})
+	return has, err
+}
+
+func withID(record []byte, id string) []byte {
+	var known struct{ Identity map[string]string }
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(record, &known) != nil || json.Unmarshal(record, &fields) != nil || fields == nil { // a damaged record counts as empty
+		fields = map[string]json.RawMessage{}
+	}
+	identity := map[string]string{}
+	maps.Copy(identity, known.Identity)
+	identity[inventoryfile.IDKey] = id
+	fields["identity"], _ = json.Marshal(identity) // strings always encode
+	fields["format"] = fmt.Append(nil, inventoryfile.Format)
+	text, _ := json.Marshal(fields) // of valid parts
+	return text
+}
+
+// passIdentity gives the identity of an entry's guest to its new VMID.
+func (b Bin) passIdentity(e Entry, vmid uint32) error {
+	record, err := b.View.Read(e.file(inventoryEnding))
+	if err != nil && e.State != Stored {
+		record, err = b.inventory(e.VMID)
+	}
+	if id := inventoryfile.ID(record); id != "" {
+		_, err = b.Identify(vmid, id)
+	}
+	return unlessMissing(err)
 }
 
 // recordedVolumes returns the volumes in a guest's record that are named after it. The record still

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/backupcron"
+	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -20,7 +22,7 @@ type Membership struct {
 	Key   string // aclKey, poolKey, sectionKey, or the key of the list that names the guest
 	Owner string // the user, group or token; the pool; the section; the job's line without its guests
 	Value string // the role, or the guest as the list spells it
-	Text  string // whether a role propagates, or the section that goes with the guest
+	Text  string // whether a role propagates, the section that goes with the guest, or the forwarded port
 }
 
 // Keys of memberships that are no list in a section.
@@ -72,20 +74,10 @@ func decodeMembership(text string) (m Membership, err error) {
 		*field, _ = strconv.Unquote(quoted) // it is a quoted string
 		text = text[len(quoted):]
 	}
-	if !slices.Contains(sharedFiles(), m.File) || m.Owner == "" {
-		return m, fmt.Errorf("expected a file that refers to guests (%s), a key and a name", strings.Join(sharedFiles(), ", "))
+	if !slices.Contains(attachment.SharedFiles(), m.File) || m.Owner == "" {
+		return m, fmt.Errorf("expected a file that refers to guests (%s), a key and a name", strings.Join(attachment.SharedFiles(), ", "))
 	}
 	return m, nil
-}
-
-// sharedFiles are those in the table of files that can refer to any guest.
-func sharedFiles() (paths []string) {
-	for _, f := range format.Files() {
-		if slices.Contains(f.Refers, format.Guest) && f.IsShared() {
-			paths = append(paths, f.Pattern)
-		}
-	}
-	return paths
 }
 
 // A syntax finds, removes and adds the memberships of a guest in the text of one shared file.
@@ -102,12 +94,14 @@ func syntaxOf(file string) syntax {
 		return userLines{}
 	case backupcron.File:
 		return cronLines{}
+	case sdn.SubnetsFile, sdn.RunningFile:
+		return forwardLines{file}
 	}
 	return sections{file}
 }
 
 func membershipsOf(v *view.View, vmid uint32) (all []Membership, err error) {
-	for _, file := range sharedFiles() {
+	for _, file := range attachment.SharedFiles() {
 		text, err := v.Text(file)
 		if err != nil {
 			return nil, err
@@ -121,7 +115,7 @@ func membershipsOf(v *view.View, vmid uint32) (all []Membership, err error) {
 
 // editShared applies a change for each membership, with one save of each file.
 func (b Bin) editShared(all []Membership, change func(text string, m Membership) string) error {
-	for _, file := range sharedFiles() {
+	for _, file := range attachment.SharedFiles() {
 		if !slices.ContainsFunc(all, func(m Membership) bool { return m.File == file }) {
 			continue
 		}
@@ -158,4 +152,43 @@ func (b Bin) addMemberships(e Entry, to layout.Guest) error {
 		}
 		return after
 	})
+}
+
+// ChangedMembers returns the VMIDs whose memberships differ between two texts of a file.
+func ChangedMembers(file, before, after string) (vmids []uint32) {
+	if !slices.Contains(attachment.SharedFiles(), file) {
+		return nil
+	}
+	count := map[string]int{}
+	for sign, text := range map[int]string{-1: before, 1: after} {
+		lines := strings.Split(text, "\n")
+		for _, r := range format.Scan(file, text).Refers {
+			if r.To.Kind == format.Guest && r.Line > 0 && r.Line <= len(lines) {
+				count[r.To.ID+" "+r.Owner+" "+lines[r.Line-1]] += sign
+			}
+		}
+	}
+	for key, n := range count {
+		id, _, _ := strings.Cut(key, " ")
+		if vmid, ok := layout.ParseVMID(id); ok && n != 0 {
+			vmids = append(vmids, vmid)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(vmids)))
+}
+
+// WithoutNewMemberships returns the text after a change of a shared file, without the memberships
+// that the change gives to a VMID.
+func WithoutNewMemberships(file, before, after string, vmid uint32) string {
+	if !slices.Contains(attachment.SharedFiles(), file) {
+		return after
+	}
+	s := syntaxOf(file)
+	had := s.find(before, vmid)
+	for _, m := range s.find(after, vmid) {
+		if !slices.ContainsFunc(had, m.isSame) {
+			after = s.remove(after, vmid, m)
+		}
+	}
+	return after
 }

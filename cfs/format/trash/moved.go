@@ -13,9 +13,9 @@ import (
 // movedFromOf lists the entries that a guest has left behind under its earlier VMIDs, an ID on each line.
 func movedFromOf(vmid uint32) string { return DirOf(vmid) + "/moved-from" }
 
-// Follow prepares the tree for the guest of an entry to have another VMID. It gets a copy of the
-// firewall file and of the NoAccess entries, so that the new number drops no filter. All else
-// stays with the old number until the guest is renumbered.
+// Follow prepares the tree for the guest of an entry to have another VMID. It keeps its identity, and gets
+// a copy of the firewall file and of the NoAccess entries, so that the new number drops no filter. All
+// else stays with the old number until the guest is renumbered.
 func (b Bin) Follow(e Entry, to layout.Guest) error {
 	earlier, e1 := b.LeftBehind(e.VMID)
 	present, e2 := b.LeftBehind(to.VMID)
@@ -35,6 +35,7 @@ func (b Bin) Follow(e Entry, to layout.Guest) error {
 	denials := e
 	denials.Memberships = slices.DeleteFunc(slices.Clone(e.Memberships), func(m Membership) bool { return !m.isDenial() })
 	return errors.Join(
+		b.passIdentity(e, to.VMID),
 		b.copyIfMissing(e.FirewallPath(), layout.FirewallPath(to.VMID)),
 		b.addMemberships(denials, to),
 		b.Files.MakeDir(DirOf(to.VMID)),
@@ -47,11 +48,11 @@ func (b Bin) Follow(e Entry, to layout.Guest) error {
 func (b Bin) Return(e Entry, to layout.Guest) error {
 	copied, e1 := b.View.Text(e.FirewallPath())
 	original, e2 := b.View.Text(layout.FirewallPath(to.VMID))
-	hasGained := len(e.Volumes) > 0 || copied != original || slices.ContainsFunc(e.Memberships, func(m Membership) bool { return !m.isDenial() })
+	hasGained := len(e.Volumes)+len(e.Copies) > 0 || copied != original || slices.ContainsFunc(e.Memberships, func(m Membership) bool { return !m.isDenial() })
 	if err := errors.Join(e1, e2); err != nil || hasGained {
 		return err
 	}
-	if err := errors.Join(b.removeMemberships(e), b.Files.Remove(layout.FirewallPath(e.VMID)), b.storeInventory(e)); err != nil {
+	if err := errors.Join(b.removeMemberships(e), b.Files.Remove(layout.FirewallPath(e.VMID)), b.storeRecords(e)); err != nil {
 		return err
 	}
 	return errors.Join(b.Forget(e), b.Tidy(e.VMID), b.Tidy(to.VMID))
@@ -118,7 +119,7 @@ func (b Bin) Leftovers(vmid uint32) (lines []string, err error) {
 }
 
 // Transfer gives the firewall file and the memberships of an entry to the guest under its new
-// VMID. It may be repeated.
+// VMID. Its copies on other nodes have the old VMID in their names, and go to the trash. It may be repeated.
 func (b Bin) Transfer(e Entry, to layout.Guest) error {
 	if err := b.Store(e); err != nil {
 		return err
@@ -131,7 +132,13 @@ func (b Bin) Transfer(e Entry, to layout.Guest) error {
 		err = b.Files.Remove(e.FirewallPath())
 	}
 	if err == nil {
-		_, err = b.Update(e, func(e *Entry) { e.Memberships = nil })
+		err = b.listCopies(e, false)
+	}
+	if err == nil {
+		for _, c := range e.Copies {
+			b.warnf("the copy '%s' on node %s has the old VMID and is in the trash now; replication makes a new one", c.Volume, c.Node)
+		}
+		_, err = b.Update(e, func(e *Entry) { e.Memberships, e.Copies = nil, nil })
 	}
 	return unlessMissing(err)
 }

@@ -16,7 +16,9 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // Options say where the agent works.
@@ -56,7 +58,10 @@ func NewAgent(o Options) *Agent {
 	dir, file := path.Split(sdn.AddressesFile)
 	a.loop = reconcile.NewLoop(a, reconcile.Options{
 		Name: o.Name, Tree: o.Tree, Node: o.Node, Log: o.Log, Keys: a.keys, Events: a.events, CacheFiles: true, Companion: o.Companion,
-		Watches: []reconcile.Watch{{Dir: path.Clean(dir), Unlisted: true, Key: func(name string) (string, bool) { return statusKey, name == file }}},
+		Watches: []reconcile.Watch{
+			{Dir: path.Clean(dir), Unlisted: true, Key: func(name string) (string, bool) { return statusKey, name == file }},
+			{Dir: layout.TrashDir, Unlisted: true, Key: func(string) (string, bool) { return statusKey, true }},
+		},
 	})
 	return a
 }
@@ -128,7 +133,7 @@ func (a *Agent) Observe(_ context.Context, _ string, d Desired) (Observed, error
 }
 
 func observe(tree, node string, guests map[uint32]Guest) (o Observed, err error) {
-	o = Observed{elsewhere: map[uint32]bool{}, inUse: map[uint32]string{}, expired: map[zoneIP]bool{}}
+	o = Observed{elsewhere: map[uint32]bool{}, inUse: map[uint32]string{}, expired: map[zoneIP]bool{}, trashed: map[zoneIP]bool{}}
 	v := view.Dir(tree)
 	if o.content, err = v.Read(sdn.AddressesFile); errors.Is(err, fs.ErrNotExist) {
 		return o, nil
@@ -151,6 +156,8 @@ func observe(tree, node string, guests map[uint32]Guest) (o Observed, err error)
 		case paths[vmid] == "":
 			if record, err := holding.Read(v, vmid); err != nil || record.Runs() {
 				o.inUse[vmid] = "it still runs without its file"
+			} else {
+				o.trashed[zoneIP{address.Zone, address.IP}] = trash.Of(v).MayReturnWith(vmid, address.MAC)
 			}
 		case slices.ContainsFunc(reconcile.Read(tree, paths[vmid]).Pending, isAboutNIC):
 			o.inUse[vmid] = "the change of its network device is pending"

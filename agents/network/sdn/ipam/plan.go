@@ -50,6 +50,7 @@ type Observed struct {
 	elsewhere map[uint32]bool   // guests of other nodes, whose agents look after them
 	inUse     map[uint32]string // guests that may still use an address without its device, and why
 	expired   map[zoneIP]bool   // addresses that have been unneeded for the grace period
+	trashed   map[zoneIP]bool   // addresses of deleted guests that may be restored
 }
 
 type zoneIP struct {
@@ -165,7 +166,9 @@ func (p *planner) planStored(a sdn.Address) {
 		return
 	case a.VMID != 0:
 		nic, isNeeded := p.userOf(a, n)
-		if !isNeeded {
+		if !isNeeded && p.isKeptForRestore(a, n) {
+			nic = NIC{VMID: a.VMID} // its name is free for another guest
+		} else if !isNeeded {
 			p.planRelease(a)
 			return
 		}
@@ -190,6 +193,12 @@ func (p *planner) userOf(a sdn.Address, n Network) (NIC, bool) {
 		return NIC{}, false
 	}
 	return nics[i], true
+}
+
+// isKeptForRestore reports whether an address stays with its guest in the trash. It gives way to the
+// static address of another guest.
+func (p *planner) isKeptForRestore(a sdn.Address, n Network) bool {
+	return p.trashed[zoneIP{p.Name, a.IP}] && n.VNet != "" && !slices.ContainsFunc(p.nics, func(nic NIC) bool { return slices.Contains(nic.Static, a.IP) })
 }
 
 // isSuperseded reports whether a device has a static address or a reservation instead of the assigned one.

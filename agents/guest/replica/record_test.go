@@ -1,0 +1,59 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"etcpve/agents/kit/inventory"
+	"etcpve/cfs/format/attachment"
+	"etcpve/cfs/format/view"
+)
+
+func treeWithRecord(t *testing.T) string {
+	tree := t.TempDir()
+	err := errors.Join(os.Mkdir(filepath.Join(tree, "nodes"), 0o755), inventory.Update(t.Context(), tree, 100, func(*inventory.Record) {}))
+	_, failure := Update(t.Context(), tree, 100, func(r *Record) error {
+		r.Node, r.Departure, r.Takeover = "n1", &Departure{To: "n1"}, &Takeover{From: "n1", To: "n1"}
+		r.Copies["n1"] = Copy{Diverged: true, Disks: map[string]Disk{"scsi0": {Volume: "a"}}}
+		r.Copies["n2"] = Copy{Disks: map[string]Disk{"scsi0": {Volume: "b"}}, Unfinished: map[string]string{"scsi1": "c"}, Obsolete: []string{"d"},
+			Older: []OlderState{{Disks: map[string]Disk{"scsi0": {Volume: "b"}, "scsi2": {Volume: "e"}}}}}
+		r.Keep("n1", "f")
+		return nil
+	})
+	if err := errors.Join(err, failure); err != nil {
+		t.Fatal(err)
+	}
+	return tree
+}
+
+func TestTheTrashAndARenameUnderstandTheRecord(t *testing.T) {
+	tree := treeWithRecord(t)
+	if _, err := attachment.RenameNode(t.Context(), tree, "n1", "web"); err != nil {
+		t.Fatal(err)
+	}
+	text, _ := os.ReadFile(filepath.Join(tree, Path(100)))
+	if r, err := Read(view.Dir(tree), 100); err != nil || r.Node != "web" || strings.Contains(string(text), `"n1"`) {
+		t.Errorf("after the rename of n1: %v, %s", err, text)
+	}
+	if got, want := fmt.Sprint(attachment.Copies(text)), "[{n2 b false} {n2 c false} {n2 d false} {n2 e false} {web a true} {web f true}]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestTheRecordOfAnEarlierGuestIsRefused(t *testing.T) {
+	tree := treeWithRecord(t)
+	if err := errors.Join(inventory.Forget(t.Context(), tree, 100), inventory.Update(t.Context(), tree, 100, func(*inventory.Record) {})); err != nil {
+		t.Fatal(err)
+	}
+	r, e1 := Read(view.Dir(tree), 100)
+	_, e2 := Update(t.Context(), tree, 100, func(*Record) error { return nil })
+	for _, err := range []error{e1, e2} {
+		if err == nil || !strings.Contains(err.Error(), "earlier guest") || len(r.Copies) > 0 {
+			t.Errorf("got %v and the copies %v, want a refusal", err, r.Copies)
+		}
+	}
+}
