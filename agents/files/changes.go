@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/tx"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout/txdir"
 )
@@ -51,7 +50,7 @@ func (d domain) changeMethods() []method.Method {
 				"prune": schema.Bool().Help("Also remove the configuration files that are not given. Guests go to the trash."),
 			})},
 		{At: "GET" + at + "/transactions", Tool: "etcpve pending", Text: "List the transactions that wait for confirmation.", Do: d.pending, Columns: "name user node deadline"},
-		{At: "POST" + at + "/transactions/{name}/confirm", Tool: "etcpve confirm <name>", Text: "Confirm a transaction that is waiting for confirmation, so that it is not rolled back.", Do: d.ending(tx.Confirm), Keys: pending},
-		{At: "POST" + at + "/transactions/{name}/rollback", Tool: "etcpve rollback <name>", Text: "Roll back a transaction that is waiting for confirmation.", Do: d.ending(tx.RollBack), Keys: pending},
+		{At: "POST" + at + "/transactions/{name}/confirm", Tool: "etcpve confirm <name>", Text: "Confirm a transaction that is waiting for confirmation, so that it is not rolled back.", Do: d.ending(d.confirm), Keys: pending},
+		{At: "POST" + at + "/transactions/{name}/rollback", Tool: "etcpve rollback <name>", Text: "Roll back a transaction that is waiting for confirmation.", Do: d.ending(d.rollBack), Keys: pending},
 	}
 }

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,12 @@ import (
 	"time"
 
 	"etcpve/agents/files/actions"
+	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/tx"
+	"etcpve/cfs/format/journal"
+	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/txdir"
 )
 
@@ -61,16 +67,68 @@ func (d domain) pendingRecord(c *method.Call, name string) (method.Record, error
 }
 
 // ending returns the function of the method that confirms a pending transaction, or rolls it back.
-func (d domain) ending(end func(tree, name string) error) func(context.Context, *method.Call) (any, error) {
-	return method.Silent(func(_ context.Context, c *method.Call) error {
+func (d domain) ending(end func(ctx context.Context, c *method.Call, name string) error) func(context.Context, *method.Call) (any, error) {
+	return method.Silent(func(ctx context.Context, c *method.Call) error {
 		name := c.Values["name"]
 		r, err := d.pendingRecord(c, name)
 		if r != nil {
-			err = end(d.Tree, name)
+			err = end(ctx, c, name)
 		}
 		if r == nil && err == nil || errors.Is(err, fs.ErrNotExist) {
 			return &method.Refusal{Status: http.StatusNotFound, Text: fmt.Sprintf("no transaction '%s' is waiting for your confirmation; it may have been rolled back", name)}
 		}
 		return refused(err)
 	})
+}
+
+func (d domain) confirm(_ context.Context, _ *method.Call, name string) error {
+	return tx.Confirm(d.Tree, name)
+}
+
+func (d domain) rollBack(ctx context.Context, c *method.Call, name string) error {
+	if !c.Root() && !c.Shell() && !c.Can("/", "Sys.Modify") {
+		if err := d.mayStillCommit(ctx, c, name); err != nil {
+			return err
+		}
+	}
+	return tx.RollBack(d.Tree, name)
+}
+
+// mayStillCommit refuses the author of a pending transaction who has lost the rights that it took,
+// or whose guest has been replaced.
+func (d domain) mayStillCommit(ctx context.Context, c *method.Call, name string) error {
+	records, e1 := history.Log(d.Tree, kept.PendingPrefix+name)
+	log, e2 := actions.Open(os.DirFS(d.Tree))
+	if err := errors.Join(e1, e2); err != nil || len(records) == 0 {
+		return cmp.Or(err, nobody(kept.PendingPrefix+name))
+	}
+	commit := records[len(records)-1].Index
+	files, err := log.Between(ctx, commit-1, commit, func(journal.Edit) bool { return true })
+	for _, f := range files {
+		if err == nil {
+			err = d.mayStillChange(c, log, f)
+		}
+	}
+	return err
+}
+
+func (d domain) mayStillChange(c *method.Call, log *actions.Log, f actions.File) error {
+	if vmid, ok := actions.GuestOf(f.Path); ok {
+		_, exists, e1 := view.Dir(d.Tree).Locate(vmid)
+		lifetime, e2 := history.GuestLifetime(d.Tree, vmid)
+		if err := errors.Join(e1, e2); err != nil || !exists { // the permissions on it are in the trash, and return with it
+			return err
+		}
+		if lifetime.Created.Index > f.Index() {
+			return &method.Refusal{Status: http.StatusConflict, Text: fmt.Sprintf("%s: VMID %d was given to another guest since", f.Path, vmid)}
+		}
+	}
+	before, after, err := log.Contents(f)
+	if err != nil {
+		return err
+	}
+	if before == nil {
+		return d.mayWrite(c, f.Path, nil, string(after))
+	}
+	return d.mayWrite(c, f.Path, new(string(before)), string(after))
 }

@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
 
+	"etcpve/cfs/format/trash"
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
@@ -96,6 +97,9 @@ func (m *Mount) rulesOn(stage *tree.Stage) transaction.Rules {
 				return errors.New(g.Protect(c))
 			}
 			return err
+		},
+		Trash: func(by transaction.Caller) trash.Bin {
+			return (&trashing{rules: r, cause: &command.Command{Node: by.Node, UID: by.UID}}).bin()
 		},
 		Committed: func() {
 			for _, e := range warnings {

@@ -159,6 +159,7 @@ nodes/n1/qemu-server/101.conf: conflict: somebody else has changed this file mea
 		echo destroy > .methods/m/.method; echo newer > .methods/m/notes; echo > .methods/m/.commit; same "$(cat notes)" newer`,
 
 	"confirm or roll back": `
+		mkdir priv/inventory; echo '{"serial":1,"identity":{"guest":"a"}}' > priv/inventory/101 # or the commit gives the guest an identity
 		mkdir $SCRATCH/before; cp -a * $SCRATCH/before
 		change() { mkdir .tx/a; echo $1 > .tx/a/.confirm; mkdir .tx/a/dir; echo new > .tx/a/dir/new; rm .tx/a/qemu-server/100.conf
 			mv .tx/a/qemu-server/101.conf .tx/a/nodes/n2/qemu-server; sed -i /alice/d .tx/a/user.cfg; commit a; }
@@ -167,6 +168,19 @@ nodes/n1/qemu-server/101.conf: conflict: somebody else has changed this file mea
 		mkdir .tx/b; echo 1h > .tx/b/.confirm; echo newer > .tx/b/dir/new; refused '' commit b; grep -q 'transaction a has changed' .tx/b/.errors; rmdir .tx/b
 		mv .tx/a.pending .tx/a.rollback; diff -r -x '.*' $SCRATCH/before .
 		change 1h; mv .tx/a.pending .tx/a.confirm; same "$(ls .tx)" ""; same "$(cat dir/new)" new; refused '' mv .tx/a.pending .tx/a.rollback`,
+
+	"a rollback leaves another guest with the VMID alone": `
+		pending() { mkdir .tx/a; echo 1h > .tx/a/.confirm; eval "$1"; commit a; }
+		replace() { rm qemu-server/$1.conf; echo 'lock: create' > qemu-server/$1.conf; printf 'memory: 32\nname: other\n' > qemu-server/$1.conf; echo running > power/$1; }
+		create="echo 'name: first' > .tx/a/qemu-server/102.conf; echo running > .tx/a/power/102"
+		pending "$create"; replace 102; mv .tx/a.pending .tx/a.rollback
+		same "$(cat qemu-server/102.conf power/102 | xargs)" 'memory: 32 name: other running'; grep -q 'VMID 102 was given to another guest' .clusterlog
+		pending 'sed -i s/16/32/ .tx/a/qemu-server/101.conf'; replace 101; mv .tx/a.pending .tx/a.rollback; grep -q 32 qemu-server/101.conf
+		pending "${create//102/103}"; echo 'protection: 1' >> qemu-server/103.conf; mv .tx/a.pending .tx/a.rollback; test -e qemu-server/103.conf -a -e power/103
+		pending 'sed -i s/16/32/ .tx/a/qemu-server/100.conf'; rm qemu-server/100.conf; mv .trash/100/*.conf qemu-server/100.conf
+		mv .tx/a.pending .tx/a.rollback; grep -q 'memory: 16' qemu-server/100.conf
+		pending 'sed -i /^acl/d .tx/a/user.cfg'; mv .tx/a.pending .tx/a.rollback; grep -q /vms/100 user.cfg
+		pending 'sed -i /^acl/d .tx/a/user.cfg'; replace 100; mv .tx/a.pending .tx/a.rollback; refused '' grep /vms/100 user.cfg`,
 
 	"a rollback keeps later changes": `
 		seq 9 > notes; mkdir .tx/a; echo 1h > .tx/a/.confirm; sed -i 's/1/one/; s/5/five/' .tx/a/notes

@@ -15,6 +15,9 @@ import (
 // Dir is left out of its directory's listing, so rsync, git and rm -r neither copy nor remove it.
 const Dir = "priv/.kept"
 
+// PendingPrefix and a name are the record of a transaction that waits for confirmation.
+const PendingPrefix = Dir + "/pending."
+
 // Grace is how long a file may be missing and still count as saved anew. git and rsync delete a
 // file before they write it.
 const Grace = 10 * time.Second

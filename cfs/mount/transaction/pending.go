@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -23,7 +24,7 @@ import (
 // removes the record, and so does the batch that rolls back, so exactly one of the two happens.
 // The record is a line of JSON, the header, followed by the edits as JSON in gzip.
 const (
-	pendingPrefix = kept.Dir + "/pending."
+	pendingPrefix = kept.PendingPrefix
 	recordFormat  = 1
 )
 
@@ -33,6 +34,8 @@ type header struct {
 	Author   string        `json:"author"`
 	Timeout  time.Duration `json:"timeout"`
 	Deadline time.Time     `json:"deadline"` // by the clock of Node
+
+	Guests map[uint32]string `json:"guests,omitempty"` // the identities of the guests whose files were changed, by VMID
 }
 
 func parseHeader(record []byte) (h header, rest []byte, err error) {
@@ -57,9 +60,13 @@ func parseRecord(record []byte) (h header, edits []edit, err error) {
 
 // addRecord stages the record of a transaction that has to be confirmed.
 func (s *Store) addRecord(stage *staging, name string, timeout time.Duration, edits []edit) error {
+	guests, err := stage.identifyGuests(edits)
+	if err != nil {
+		return err
+	}
 	var record bytes.Buffer
-	h := header{Format: recordFormat, Node: s.Node, Author: stage.author, Timeout: timeout, Deadline: s.Now().Add(timeout).UTC()}
-	err := json.NewEncoder(&record).Encode(h)
+	h := header{Format: recordFormat, Node: s.Node, Author: stage.author, Timeout: timeout, Deadline: s.Now().Add(timeout).UTC(), Guests: guests}
+	err = json.NewEncoder(&record).Encode(h)
 	packer := gzip.NewWriter(&record)
 	if err := errors.Join(err, json.NewEncoder(packer).Encode(withPowerBefore(s.Tree, edits)), packer.Close()); err != nil {
 		return err
@@ -154,7 +161,7 @@ func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error
 		if !ok || inode != 0 && record.Inode != inode {
 			return syscall.ENOENT
 		}
-		_, edits, err := parseRecord(record.Data)
+		h, edits, err := parseRecord(record.Data)
 		if err != nil {
 			return fmt.Errorf("%s: %w", pendingPrefix+name, err)
 		}
@@ -162,8 +169,9 @@ func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error
 		if err := stage.run(command.Command{Op: command.Remove, Path: pendingPrefix + name}); err != nil {
 			return err
 		}
+		edits, spared := stage.withoutOtherGuests(edits, h.Guests)
 		edits, left = s.reverse(stage.Tree, edits)
-		stage.message, left = message, append(left, reasonsOf(stage.apply(edits))...)
+		stage.message, left = message, slices.Concat(spared, left, reasonsOf(stage.apply(stage.withoutInheritance(edits, h.Guests))))
 		return nil
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout/txdir"
 	"etcpve/cfs/tree"
 )
@@ -35,7 +36,8 @@ type Caller struct {
 // Rules carry out commands on a stage, with all that a single save goes through.
 type Rules struct {
 	Apply     func(c *command.Command) error
-	Committed func() // publishes the warnings that Apply has collected
+	Trash     func(by Caller) trash.Bin // on the stage; it knows the identities of guests
+	Committed func()                    // publishes the warnings that Apply has collected
 }
 
 // Config is what a Store needs. Only Policy may be missing.
