@@ -34,7 +34,7 @@ var (
 		"jobs.cfg":                  "vzdump: both\n\tschedule daily\n\tvmid 100,200\n\nvzdump: own\n\tschedule daily\n\tvmid 100\n\n",
 		"vzdump.cron":               "0 1 * * *           root vzdump 100 200 --quiet 1\n",
 		"replication.cfg":           "local: 100-0\n\ttarget n2\n\n",
-		"priv/replication/100":      `{"node": "n1", "copies": {"n2": {"disks": {"scsi0": {"volume": "own:100/vm-100-disk-0.raw"}}}}}`,
+		"priv/replication/100":      `{"node": "n1", "copies": {"@remote": {"obsolete": ["own:100/vm-100-disk-1.raw"]}, "n2": {"disks": {"scsi0": {"volume": "own:100/vm-100-disk-0.raw"}}}}}`,
 		"priv/replication/100.pair": `{"id": "a"}`,
 		"sdn/subnets.cfg":           subnet + "\tport-forward port=80,guest=100\n\tport-forward port=81,guest=100\n",
 	}
@@ -112,6 +112,9 @@ func TestANewGuestInheritsNothing(t *testing.T) {
 			r := newTrashRig(t)
 			r.sh("rm " + trashedPath + "; " + script)
 			r.hasFiles(withoutGuest)
+			if all := r.trashed(100); len(all) == 1 && fmt.Sprint(all[0].Copies) != "[{n2 own:100/vm-100-disk-0.raw false}]" {
+				t.Errorf("the entry has the copies %v, want that on n2", all[0].Copies)
+			}
 			if all := r.trashed(100); len(all) != 1 || all[0].State != trash.Stored || fmt.Sprint(all[0].Volumes) != "[sh:100/vm-100-disk-0.raw]" {
 				t.Errorf("the trash has %+v, want the old guest, stored, with its volume", all)
 			}

@@ -44,7 +44,9 @@ func (b Bin) restoreRecords(e Entry) error {
 // copiesOf returns the volumes in the replication record that is in place for a VMID.
 func (b Bin) copiesOf(vmid uint32) []attachment.Copy {
 	record, _ := b.View.Read(fmt.Sprint(attachment.ReplicationDir, "/", vmid)) // without a record there are none
-	return slices.DeleteFunc(attachment.Copies(record), func(c attachment.Copy) bool { return OwnerOf(c.Volume) != vmid })
+	return slices.DeleteFunc(attachment.Copies(record), func(c attachment.Copy) bool {
+		return OwnerOf(c.Volume) != vmid || !layout.IsNodeName(c.Node) // or it is in another cluster
+	})
 }
 
 // KeepsReplication reports whether a deleted guest with a VMID may return with its replication
