@@ -141,7 +141,7 @@ func (c *comparison) removals(files Files, prune bool) (changes []Change, err er
 func (c *comparison) update(path string) (change Change, err error) {
 	if g, isGuest := layout.GuestOf(path); isGuest {
 		if change, err = c.updateGuest(g); err == nil && change.Old != nil {
-			err = checkRelocations(g, change)
+			err = c.checkRelocations(g, change)
 		}
 		return change, err
 	}

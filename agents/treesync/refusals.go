@@ -5,6 +5,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/text"
@@ -53,14 +54,24 @@ func (l liveGuest) agreesOnAll(s *guest.Section) bool {
 }
 
 // checkRelocations refuses a change that asks for an empty disk in the place of one on another storage.
-func checkRelocations(g layout.Guest, change Change) error {
+func (c *comparison) checkRelocations(g layout.Guest, change Change) error {
 	before := inventory.Summarize(parseGuest(g, change.Old))
 	var problems []text.Error
 	for _, b := range job.Relocations(parseGuest(g, change.New), inventory.Record{Volumes: before.Volumes, Drives: before.Drives}) {
-		problems = append(problems, text.Error{Key: b.Wish.Key, Message: b.Refusal(g.VMID)})
+		if c.hasStorage(b.Storage) { // else it is a broken reference, which the commit reports
+			problems = append(problems, text.Error{Key: b.Wish.Key, Message: b.Refusal(g.VMID)})
+		}
 	}
 	if problems == nil {
 		return nil
 	}
 	return &refs.RefusedError{Problems: problems}
+}
+
+// hasStorage reports whether the tree or the source defines a storage.
+func (c *comparison) hasStorage(id string) bool {
+	storage := format.Object{Kind: format.Storage, ID: id}
+	inTree, _ := refs.Exists(c.tree, storage) // the commit reports a file that cannot be read
+	inSource, _ := refs.Exists(c.tree.With(c.source), storage)
+	return inTree || inSource
 }

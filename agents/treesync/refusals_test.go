@@ -24,7 +24,7 @@ func TestAChangeThatWouldCostAGuestItsDisksIsRefused(t *testing.T) {
 		"another bus and storage":    {withGuest, edit(vmSource, "scsi0: local", "virtio0: nas"), "qm disk move 100 scsi0 nas"},
 		"another bus":                {withGuest, edit(vmSource, "scsi0", "virtio0"), ""},
 	} {
-		changes, err := Changes(treeOf(texts{vm: vmLive}), filesOf(texts{vm: c.source}), Options{Base: filesOf(c.base)})
+		changes, err := Changes(treeOf(texts{vm: vmLive, "storage.cfg": "dir: nas\n\tpath /nas\n"}), filesOf(texts{vm: c.source}), Options{Base: filesOf(c.base)})
 		if c.want == "" && (err != nil || !strings.Contains(describe(changes)[vm], "0: local:100/vm-100-disk-0.raw")) {
 			t.Errorf("%s: got %v and %q, want the guest with its disk", name, err, describe(changes))
 		}
