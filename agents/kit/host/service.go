@@ -30,8 +30,11 @@ var modest = strings.Fields(`cat ceph chattr dd ebtables ebtables-restore ebtabl
 	pvs qemu-img qemu-nbd rpcinfo rrdtool showmount smbclient ssh stat systemctl systemd-run udevadm vgs vgscan zstd`)
 
 // apart reports whether a command gets a service of its own.
-func (c Command) apart() bool {
-	if os.Getenv(Confined) == "" || c.isModest() {
+func (c Command) apart() bool { return !c.isModest() && hasServices() }
+
+// hasServices reports whether this process is confined, and can ask systemd for units.
+func hasServices() bool {
+	if os.Getenv(Confined) == "" {
 		return false
 	}
 	_, err := os.Stat(bus)
@@ -134,14 +137,14 @@ func (c Command) Terminal(ctx context.Context, terminal *os.File) (cmd *exec.Cmd
 	return cmd, release, nil
 }
 
-// attached has systemd run c with the files of this process, and end it with ctx. What
-// an agent that was killed has left running, its unit ends before the next one starts.
+// attached has systemd run c with the files of this process, and end it with ctx. The unit
+// is named after this process, for KillOrphanedServices.
 func (c Command) attached(ctx context.Context) (cmd *exec.Cmd, release func(), err error) {
 	options, release, err := c.environment()
 	if err != nil {
 		return nil, nil, err
 	}
-	argv, unit := c.service("run", append(options, "--pipe", "--wait", "--service-type=exec")...)
+	argv, unit := c.service(fmt.Sprint("run-", os.Getpid()), append(options, "--pipe", "--wait", "--service-type=exec")...)
 	cmd = c.direct(ctx, argv)
 	cmd.Cancel = func() error {
 		if unit != "" {

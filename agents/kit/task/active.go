@@ -1,6 +1,7 @@
 package task
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,7 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/upid"
 )
 
@@ -33,22 +36,30 @@ func (e entry) String() string {
 
 var activeLine = regexp.MustCompile(`^(\S+) [01](?: ([0-9A-Za-z]{8})(?: (\S.*))?)?$`)
 
-// readActive reads the ended tasks of a file "active". Those it calls running
-// were another process's.
-func readActive(dir string) (all []entry) {
-	text, _ := os.ReadFile(filepath.Join(dir, "active")) // the list begins anew where there is none
+// readActive reads the file "active", without the running tasks whose processes have died.
+func (a *Agent) readActive() (all []entry) {
+	text, _ := os.ReadFile(filepath.Join(a.LogDir, "active")) // the list begins anew where there is none
 	for line := range strings.Lines(string(text)) {
 		m := activeLine.FindStringSubmatch(strings.TrimRight(line, "\n"))
-		if m == nil || m[2] == "" {
+		if m == nil {
 			continue
 		}
 		id, err := upid.Parse(m[1])
-		end, err2 := strconv.ParseInt(m[2], 16, 64)
-		if err == nil && err2 == nil {
+		end, _ := strconv.ParseInt(m[2], 16, 64) // 0 while it runs
+		if err == nil && (end != 0 || a.hasProcess(id)) {
 			all = append(all, entry{id, end, m[3]})
 		}
 	}
 	return all
+}
+
+// hasProcess reports whether the agent that has claimed a task, or its worker, still runs.
+func (a *Agent) hasProcess(id upid.UPID) bool {
+	if a.mine(id) || host.Proc.Alive(claimant(id)) {
+		return true
+	}
+	_, isAlive := a.Workers.find(id.String())
+	return isAlive
 }
 
 // Runs reports whether a node's list of tasks says that one runs: the tree with its file may
@@ -58,32 +69,44 @@ func Runs(logs string, id upid.UPID) bool {
 	return err == nil && strings.Contains("\n"+string(text), "\n"+entry{id: id}.String()+"\n")
 }
 
+// listLockTimeout is how long another process may take to change the list.
+const listLockTimeout = 5 * time.Second
+
 // note lists a task that has begun, or ended. A full disk loses the list only.
 func (a *Agent) note(e entry) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.recent = slices.DeleteFunc(a.recent, func(other entry) bool { return other.id == e.id })
-	a.recent = append([]entry{e}, a.recent...)
-	ended := 0
-	a.recent = slices.DeleteFunc(a.recent, func(other entry) bool {
-		if other.end != 0 {
-			ended++
-		}
-		return other.end != 0 && ended > maxRecent
-	})
-	var b strings.Builder
-	for _, e := range a.recent {
-		fmt.Fprintln(&b, e)
-	}
-	name := filepath.Join(a.LogDir, "active")
-	err := os.MkdirAll(a.LogDir, 0o755)
-	if err == nil {
-		err = os.WriteFile(name+".tmp", []byte(b.String()), 0o640)
-	}
-	if err == nil {
-		err = os.Rename(name+".tmp", name)
-	}
-	if err != nil {
+	if err := a.updateActive(e); err != nil {
 		a.Log.Warn("cannot write the list of active tasks", "err", err)
 	}
+}
+
+func (a *Agent) updateActive(e entry) error {
+	a.listing.Lock()
+	defer a.listing.Unlock()
+	if err := os.MkdirAll(a.LogDir, 0o755); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), listLockTimeout)
+	defer cancel()
+	unlock, err := host.Flock(ctx, filepath.Join(a.LogDir, ".active.lock")) // workers change it too
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	var b strings.Builder
+	ended := 0
+	others := slices.DeleteFunc(a.readActive(), func(other entry) bool { return other.id == e.id })
+	for _, e := range append([]entry{e}, others...) {
+		if e.end != 0 {
+			ended++
+		}
+		if e.end == 0 || ended <= maxRecent {
+			fmt.Fprintln(&b, e)
+		}
+	}
+	// Without fsync, which every verb would wait for twice: a damaged list only begins anew.
+	name := filepath.Join(a.LogDir, "active")
+	if err := os.WriteFile(name+".tmp", []byte(b.String()), 0o640); err != nil {
+		return err
+	}
+	return os.Rename(name+".tmp", name)
 }

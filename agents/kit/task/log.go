@@ -70,6 +70,7 @@ func (l *Log) Keep(key, value string) error {
 func (a *Agent) tie(l *Log, name string) {
 	l.keep = func(pairs ...string) error { return a.keep(name, pairs...) }
 	l.read = func() (File, error) {
+		a.awaitTree()
 		text, err := os.ReadFile(a.path(name))
 		if errors.Is(err, os.ErrNotExist) && !a.present() {
 			err = errAway

@@ -13,7 +13,7 @@
 // It owns that directory's files after they were claimed, the log of each task
 // and the index of logs. It knows no type of task by itself and never runs a
 // task twice: one whose agent died is cleaned up after, and then recorded as
-// interrupted.
+// interrupted. Long tasks run in processes of their own; see Workers.
 package task
 
 import (
@@ -77,6 +77,7 @@ type Options struct {
 	// task that had not done anything yet.
 	Repairs map[string]Handler
 
+	Workers     Workers
 	SilentAfter time.Duration // for how long a node may not answer; default a minute
 	Log         *slog.Logger
 }
@@ -90,10 +91,14 @@ type Agent struct {
 	last  atomic.Uint32
 	usage usage
 
-	mu     sync.Mutex         // guards all below, and the file of active tasks
-	seen   map[string]bool    // tasks this process has begun
-	ended  map[string]outcome // those of them whose end is not recorded yet
-	recent []entry            // those that run, and those that ended last
+	isWorker bool // this process runs one task for another agent
+
+	mu        sync.Mutex         // guards all below
+	seen      map[string]bool    // tasks this process has begun
+	delegated map[string]bool    // those of them that it has given to a worker
+	ended     map[string]outcome // those of them whose end is not recorded yet
+
+	listing sync.Mutex // orders this process's changes of the file of active tasks
 }
 
 // New prepares an agent.
@@ -105,8 +110,8 @@ func New(o Options) (*Agent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("task: %w", err)
 	}
-	a := &Agent{Options: o, self: self, since: time.Now().Unix(), seen: map[string]bool{}, ended: map[string]outcome{}}
-	a.recent, a.loop = readActive(o.LogDir), sync.OnceValue(a.newLoop)
+	a := &Agent{Options: o, self: self, since: time.Now().Unix(), seen: map[string]bool{}, delegated: map[string]bool{}, ended: map[string]outcome{}}
+	a.loop = sync.OnceValue(a.newLoop)
 	return a, nil
 }
 
@@ -172,14 +177,15 @@ func (a Action) String() string {
 type State struct {
 	Begun   bool // by this process
 	Ended   bool // and has come to its end
-	Alive   bool // the agent that claimed it still runs, though it is another one
+	Alive   bool // another process still has it: the agent that claimed it, or its worker
 	Now     time.Time
 	Written time.Time // when its file was last written
 
-	naming   naming // of a named request
-	stale    string // why a destructive request must not run
-	outcome  File   // from the index, if the task has ended and its file does not say so
-	isResult bool   // the task is the last one of a named request, and stays with it
+	delegated bool   // this process has given it to a worker
+	naming    naming // of a named request
+	stale     string // why a destructive request must not run
+	outcome   File   // from the index, if the task has ended and its file does not say so
+	isResult  bool   // the task is the last one of a named request, and stays with it
 }
 
 // Desired reads the file of a task.
@@ -208,7 +214,7 @@ func (a *Agent) Track(key string, f File, _ State) {
 func (a *Agent) Observe(_ context.Context, key string, f File) (State, error) {
 	a.mu.Lock()
 	_, ended := a.ended[key]
-	s := State{Begun: a.seen[key], Ended: ended, Now: time.Now(), Written: time.Now()}
+	s := State{Begun: a.seen[key], Ended: ended, delegated: a.delegated[key], Now: time.Now(), Written: time.Now()}
 	a.mu.Unlock()
 	if info, err := os.Stat(a.path(key)); err == nil && !f.unsaved {
 		s.Written = info.ModTime()
@@ -222,6 +228,9 @@ func (a *Agent) Observe(_ context.Context, key string, f File) (State, error) {
 	}
 	if !a.mine(id) {
 		s.Alive = claimant(id) != a.self && host.Proc.Alive(claimant(id)) // an agent of the same number ended with the last boot
+	}
+	if !s.Alive && f.IsUnfinished() { // in this order; see Work
+		_, s.Alive = a.Workers.find(key)
 	}
 	if f.Name != "" && f.IsUnfinished() && !s.Ended {
 		if s.outcome, err = a.recordedOutcome(id); err != nil {
@@ -268,7 +277,7 @@ func (a *Agent) planClaimed(f File, s State) []Action {
 		return []Action{{Step: Begin, File: f}}
 	case s.Ended:
 		return []Action{{Step: Record, File: f}}
-	case !a.mine(f.UPID) && !s.Alive:
+	case !s.Alive && (s.delegated || !a.mine(f.UPID)):
 		return []Action{{Step: Interrupt, File: f}}
 	}
 	return nil
@@ -333,12 +342,18 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	case Forget:
 		return ignoreMissing(os.Remove(a.markPath(key)))
 	case Begin:
+		if a.Workers.IsLong != nil && a.Workers.IsLong(action.File.Request) {
+			return a.delegate(ctx, action.File)
+		}
 		return a.begin(ctx, action.File)
 	case Record:
 		return a.record(ctx, action.File)
 	case Interrupt:
 		return a.repair(ctx, action.File)
 	case Restore:
+		if a.isFinished(key) { // its worker has just ended
+			return nil
+		}
 		return ignoreMissing(appendTo(a.path(key), outcomeLines(action.File.Status, action.File.Ended)))
 	case Refuse:
 		return a.end(action.File, action.Reason)
@@ -350,6 +365,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.seen, key)
+	delete(a.delegated, key)
 	return nil
 }
 

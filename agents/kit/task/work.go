@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/audit"
+	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/quota"
 	"etcpve/cfs/format/tasks"
@@ -25,6 +27,7 @@ var (
 	errStopped = errors.New("stopped as asked")
 	errRemoved = errors.New("stopped: its file was removed")
 	errLimit   = errors.New("got timeout")
+	errPanic   = errors.New("internal error")
 	errAgent   = errors.New("interrupted: its agent was stopped")
 )
 
@@ -55,7 +58,7 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 		a.watch(work, f, cancel)
 	}()
 	err = a.handle(work, f.Request, log)
-	unfinished := err != nil && (!a.writable() || lost(err) || errors.Is(err, ErrUnfinished))
+	unfinished := err != nil && (!a.writable() || lost(err) || errors.Is(err, ErrUnfinished) || errors.Is(err, errPanic))
 	switch cause := context.Cause(work); {
 	case ctx.Err() != nil:
 		err = errAgent
@@ -79,7 +82,18 @@ func (a *Agent) handle(ctx context.Context, r Request, log *Log) error {
 		return err
 	}
 	r = r.normalized()
-	return draft.For(a.Tree, r.User, func() error { return a.Handlers[r.Type](quota.For(ctx, a.Tree, r.User), r, log) })
+	return draft.For(a.Tree, r.User, func() error { return a.call(quota.For(ctx, a.Tree, r.User), a.Handlers[r.Type], r, log) })
+}
+
+// call turns a panic of a handler into the failure of its task. The stack goes to the node's log.
+func (a *Agent) call(ctx context.Context, h Handler, r Request, log *Log) (err error) {
+	defer func() {
+		if fault := recover(); fault != nil {
+			err = fmt.Errorf("%w: %v", errPanic, fault)
+			a.Log.Error("panic in a task", "upid", log.UPID(), "err", log.mask(err.Error()), "stack", string(debug.Stack()))
+		}
+	}()
+	return h(ctx, r, log)
 }
 
 // An outcome is how a task has ended that is not recorded yet.
@@ -162,9 +176,17 @@ func (a *Agent) present() bool {
 	return err == nil
 }
 
-// repair cleans up after a task whose agent died.
+// repair cleans up after a task whose agent or worker died.
 func (a *Agent) repair(ctx context.Context, f File) error {
-	const status = "interrupted: its agent ended"
+	if a.isFinished(f.Name) { // its worker has ended since the file was read
+		return nil
+	}
+	status := "interrupted: its agent ended"
+	if a.Workers.IsLong != nil && a.Workers.IsLong(f.Request) {
+		status = "interrupted: its process ended"
+		host.KillOrphanedServices(ctx)
+		a.Workers.forget(f.Name)
+	}
 	if a.Repairs[f.Request.Type] == nil {
 		return a.end(f, status)
 	}
@@ -192,7 +214,7 @@ func (a *Agent) tidy(ctx context.Context, f File) error {
 		text, err = []byte(f.Request.String()), nil
 	}
 	if err == nil {
-		err = a.Repairs[f.Request.Type](ctx, parseFile(f.Name, string(text)).Request.normalized(), log)
+		err = a.call(ctx, a.Repairs[f.Request.Type], parseFile(f.Name, string(text)).Request.normalized(), log)
 	}
 	if err != nil {
 		log.Printf("cleaning up: %s", err)
@@ -208,6 +230,7 @@ func (a *Agent) keep(name string, pairs ...string) error {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		lines.WriteString(tasks.Line(pairs[i], pairs[i+1]))
 	}
+	a.awaitTree()
 	return appendTo(a.path(name), lines.String())
 }
 

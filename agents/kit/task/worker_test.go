@@ -1,0 +1,118 @@
+package task
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"etcpve/fixtures/await"
+)
+
+// TestMain is also the worker of the tests below.
+func TestMain(m *testing.M) {
+	if len(os.Args) < 3 || os.Args[1] != "work" {
+		os.Exit(m.Run())
+	}
+	name, _ := io.ReadAll(os.Stdin)
+	a, err := New(withWorkers(os.Args[2]))
+	if err == nil {
+		err = a.Work(context.Background(), string(name))
+	}
+	if err != nil {
+		os.Exit(1)
+	}
+}
+
+// withWorkers describes a node whose tasks run in workers, unless they have the parameter inline.
+func withWorkers(dir string) Options {
+	repair := func(_ context.Context, _ Request, log *Log) error { log.Printf("repaired"); return nil }
+	return Options{Tree: dir, Node: "n1", LogDir: dir + "/logs", Log: slog.New(slog.DiscardHandler),
+		Workers: Workers{Argv: []string{os.Args[0], "work", dir}, Dir: dir + "/workers", MemoryLimit: 200 << 20,
+			IsLong: func(r Request) bool { return r.Params["inline"] == "" }},
+		Repairs: map[string]Handler{"panic": repair, "crash": repair, "grow": repair, "wait": repair},
+		Handlers: map[string]Handler{
+			"panic": func(context.Context, Request, *Log) error { panic("bad archive") },
+			"crash": func(ctx context.Context, _ Request, _ *Log) error {
+				go panic("bad archive")
+				<-ctx.Done()
+				return nil
+			},
+			"grow": func(ctx context.Context, _ Request, _ *Log) error {
+				text := strings.Repeat("x", 300<<20)
+				<-ctx.Done()
+				return fmt.Errorf("had %c", text[len(text)-1])
+			},
+			"wait": func(_ context.Context, _ Request, log *Log) error {
+				log.Printf("waiting")
+				for _, err := os.Stat(dir + "/go"); err != nil; _, err = os.Stat(dir + "/go") {
+					if _, err := os.Stat(dir); err != nil {
+						return err
+					}
+					time.Sleep(10 * time.Millisecond)
+				}
+				return nil
+			},
+		}}
+}
+
+func newWorkerNode(t *testing.T) Options {
+	o := withWorkers(t.TempDir())
+	if err := os.MkdirAll(filepath.Join(o.Tree, Dir("n1")), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+func TestAFaultFailsOnlyItsTask(t *testing.T) {
+	o := newWorkerNode(t)
+	defer begin(t, o)()
+	for _, c := range []struct{ kind, inline, status, log string }{
+		{"panic", "1", "internal error: bad archive", "repaired"},
+		{"crash", "", "interrupted: its process ended", "panic: bad archive"},
+		{"grow", "", "interrupted: its process ended", "exceeded its memory limit of 200 MiB"},
+	} {
+		var log string
+		asking := Asking{Tree: o.Tree, Node: "n1", LogDir: o.LogDir, Line: func(line string) { log += line + "\n" }}
+		err := asking.Do(t.Context(), Request{Type: c.kind, Params: map[string]string{"inline": c.inline}})
+		if fmt.Sprint(err) != c.status || !strings.Contains(log, c.log) || !strings.Contains(log, "repaired") {
+			t.Errorf("%s: got %v and the log\n%s\nwant %q, and a repair after %q", c.kind, err, log, c.status, c.log)
+		}
+	}
+}
+
+func TestALongTaskOutlivesItsAgent(t *testing.T) {
+	o := newWorkerNode(t)
+	stop := begin(t, o)
+	asked := make(chan error, 1)
+	go func() { asked <- ask(t, o, Request{Type: "wait"}) }()
+	var f File
+	readLog := func() string {
+		if all, _ := Recent(o.Tree, "n1"); len(all) > 0 {
+			f = all[0]
+		}
+		log, _ := ReadLog(o.LogDir, f.UPID)
+		return log
+	}
+	await.Contains(t, "the task's log", readLog, "waiting")
+	stop()
+	await.True(t, "the next second, by which agents tell their tasks apart", func() bool { return time.Now().Unix() > f.UPID.StartTime })
+	defer begin(t, o)()
+	_ = ask(t, o, Request{Type: "panic", Params: map[string]string{"inline": "1"}}) // the next agent is at work
+	if !Runs(o.LogDir, f.UPID) {
+		t.Error("the task is not listed as running")
+	}
+	if err := os.WriteFile(o.Tree+"/go", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := <-asked
+	if log, _ := ReadLog(o.LogDir, f.UPID); err != nil || log != "waiting\nTASK OK\n" {
+		t.Errorf("got %v and the log %q, want a task that ran once to its end", err, log)
+	}
+	await.True(t, "the worker has finished", func() bool { _, isAlive := o.Workers.find(f.Name); return !isAlive })
+}
