@@ -154,7 +154,7 @@ writable:
 
 ## uninstall: remove what "install" put below PREFIX; the tree is kept
 uninstall: writable
-	@for unit in pve-guests pveagent pve-cluster pve-network; do \
+	@for unit in pve-guests pveagent pveagent-watchdog pve-cluster pve-network; do \
 		file=$$(systemctl show --property=FragmentPath --value $$unit 2>/dev/null); \
 		[ "$$file" != "$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit.service" ] || { \
 			[ ! -d /run/pve-ha ] || echo shutdown > /run/pve-ha/leave; \

@@ -71,6 +71,10 @@ func (g *Guard) Watch() bool {
 	return true
 }
 
+// Inherit tells the guard that a process before this one has left the watchdog armed. Only a renewal
+// of the lock updates it, so the node is still reset unless that succeeds in time.
+func (g *Guard) Inherit() { g.open = true }
+
 // Hold is Lock with an open watchdog.
 func (g *Guard) Hold() bool { return g.Lock() && g.Watch() }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -14,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"etcpve/agents/access"
 	accessmethods "etcpve/agents/access/methods"
@@ -25,7 +23,6 @@ import (
 	firewall "etcpve/agents/firewall/node"
 	"etcpve/agents/guest/kinds"
 	guestmethods "etcpve/agents/guest/methods"
-	"etcpve/agents/ha/fence"
 	hamethods "etcpve/agents/ha/methods"
 	ha "etcpve/agents/ha/node"
 	"etcpve/agents/kit/host"
@@ -60,6 +57,10 @@ type env struct {
 	noKVM  bool
 	dog    string // the watchdog of HA; "" for the usual one
 	speed  int    // of HA's clocks
+
+	program      string // this executable, if it can start its own processes; "" inside a test
+	isSupervised bool   // it was started as one process of several
+	taskMemory   int    // MiB that a long task may use; 0 for the default
 }
 
 // placeOf takes the place from the environment.
@@ -101,19 +102,6 @@ func (p env) haRun() string {
 		return "" // its own default
 	}
 	return filepath.Join(p.Run, "pve-ha")
-}
-
-// keeperCommand is what this program is called with to keep a watchdog quiet.
-const keeperCommand = "keep-watchdog"
-
-// keeper is this program once more, for a watchdog that cannot be switched off.
-func (p env) keeper() fence.Keeper {
-	program, err := os.Executable()
-	if err != nil {
-		return fence.Keeper{} // the agent says that nobody keeps it
-	}
-	file := filepath.Join(cmp.Or(p.haRun(), ha.DefaultRun), "watchdog.pid")
-	return fence.Keeper{Argv: []string{program, keeperCommand, file}, File: file}
 }
 
 // guestLocks is the directory of the node's own guest locks.
@@ -168,15 +156,14 @@ var others = map[string]newAgent{
 	"certificate": func(p env, log *slog.Logger) (agent, error) {
 		return acme.NewAgent(p.authorities(access.NewAuthenticator(p.Tree), log), log), nil
 	},
-	"datastores": newDatastores,
-	"firewall":   func(p env, log *slog.Logger) (agent, error) { return p.newFirewall(log), nil },
-	"gitops":     newGitOps,
-	"ha": func(p env, log *slog.Logger) (agent, error) {
-		return ha.New(ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Keeper: p.keeper(), Device: p.dog, AwaitStorage: p.awaitCeph(log), Speed: p.speed, Log: log, Notify: p.notify().Tell}), nil
-	},
+	"datastores":         newDatastores,
+	"firewall":           func(p env, log *slog.Logger) (agent, error) { return p.newFirewall(log), nil },
+	"gitops":             newGitOps,
+	"ha":                 func(p env, log *slog.Logger) (agent, error) { return ha.New(p.highAvailability(log)), nil },
 	"host":               newHost,
 	"jobs":               newJobs,
 	"network":            newNetwork,
+	"proxy":              newProxy,
 	"remote-replication": func(p env, log *slog.Logger) (agent, error) { return remote.NewAgent(p.remoteReplication(log)), nil },
 	"replication": func(p env, log *slog.Logger) (agent, error) {
 		return replication.NewAgent(p.replication(log), log), nil
@@ -185,7 +172,7 @@ var others = map[string]newAgent{
 	"sdn":         newSDN,
 	"sdn-cluster": newSDNCluster,
 	"spice": func(p env, log *slog.Logger) (agent, error) {
-		return console.Proxy{Options: p.consoles(access.NewAuthenticator(p.Tree), log)}, nil
+		return console.Proxy{Options: p.consoles(access.NewAuthenticator(p.Tree), log), Socket: p.relaySocket(spiceSocket)}, nil
 	},
 	"storage": func(p env, log *slog.Logger) (agent, error) { return p.newStorage(log), nil },
 	"statistics": func(p env, log *slog.Logger) (agent, error) {
@@ -198,9 +185,14 @@ var others = map[string]newAgent{
 	"users": func(p env, log *slog.Logger) (agent, error) {
 		return p.newUsers(files.Registered(host.System{}), log), nil
 	},
+	"watchdog": func(p env, log *slog.Logger) (agent, error) { return ha.NewWatchdog(p.highAvailability(log)), nil },
 	"wishes": func(p env, log *slog.Logger) (agent, error) {
 		return &kinds.Allocator{Tree: p.Tree, Node: p.Node, Kinds: p.kinds(log).Names(), Locks: p.guestLocks(), Catalog: p.catalog(), Log: log}, nil
 	},
+}
+
+func (p env) highAvailability(log *slog.Logger) ha.Options {
+	return ha.Options{Tree: p.Tree, Node: p.Node, RunDir: p.haRun(), Guests: p.kinds(log).Runners(), Device: p.dog, AwaitStorage: p.awaitCeph(log), Speed: p.speed, Log: log, Notify: p.notify().Tell}
 }
 
 func (p env) newFirewall(log *slog.Logger) *firewall.Agent {
@@ -292,7 +284,7 @@ func (p env) guestMethods(log *slog.Logger) guestmethods.Domain {
 // newREST makes the server of the API.
 func (p env) newREST(log *slog.Logger) *rest.Agent {
 	who := access.NewAuthenticator(p.Tree)
-	return rest.New(rest.Options{Tree: p.Tree, Node: p.Node, Who: who, Log: log, Gauges: p.cephMonitoring().Gauges, Methods: p.notingClients(p.methods(who, log), log)})
+	return rest.New(rest.Options{Tree: p.Tree, Node: p.Node, Who: who, Log: log, Socket: p.relaySocket(apiSocket), Gauges: p.gauges(), Methods: p.notingClients(p.methods(who, log), log)})
 }
 
 func newFlags(p *env) *flag.FlagSet {
@@ -304,14 +296,15 @@ func newFlags(p *env) *flag.FlagSet {
 	flags.BoolVar(&p.dryRun, "dry-run", p.dryRun, "print the planned actions and exit (dry run)")
 	flags.StringVar(&p.guests, "guests", p.guests, "what happens to the guests when the agents exit: keep them running, or stop them")
 	flags.TextVar(&p.level, "log-level", p.level, "log level: debug, info, warn or error")
-	flags.StringVar(&p.dog, "watchdog", p.dog, "watchdog device that resets the node when high availability stops responding (default /dev/watchdog)")
+	flags.StringVar(&p.dog, "watchdog", p.dog, "watchdog device that resets the node when high availability stops responding (default: a hardware watchdog, else softdog)")
 	flags.BoolVar(&p.noKVM, "no-kvm", p.noKVM, "run all guests without KVM")
+	flags.IntVar(&p.taskMemory, "task-memory", p.taskMemory, "memory limit of each backup, restore, clone or migration in MiB (default: a quarter of the node's memory, at least 2048)")
 	return flags
 }
 
 func usage() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "usage: pveagent [FLAGS] all|AGENT[,AGENT] [FLAGS]\n       pveagent [FLAGS] TOOL ARGUMENTS...\n       pveagent completion TOOL [bash|zsh]\n       pveagent guests start|stop\n       pveagent network-boot\n\n"+
+	fmt.Fprintf(&b, "usage: pveagent [FLAGS] all|AGENT[,AGENT] [FLAGS]\n       pveagent [FLAGS] process PROCESS [FLAGS]\n       pveagent [FLAGS] TOOL ARGUMENTS...\n       pveagent completion TOOL [bash|zsh]\n       pveagent guests start|stop\n       pveagent network-boot\n\n"+
 		"agents: %s\ntools:  %s pve-ha-simulator\n\n",
 		strings.Join(slices.Sorted(maps.Keys(agents())), " "), strings.Join(slices.Sorted(maps.Keys(tools)), " "))
 	var p env
@@ -329,33 +322,6 @@ func chosen(name string) []string {
 	return strings.Split(name, ",")
 }
 
-// runAgents runs agents until ctx ends.
-func runAgents(ctx context.Context, p env, name string, args []string) int {
-	flags := newFlags(&p)
-	if err := flags.Parse(args); err != nil {
-		return 2
-	}
-	unknown := slices.ContainsFunc(chosen(name), func(name string) bool { return agents()[name] == nil })
-	if unknown || flags.NArg() > 0 || p.guests != "keep" && p.guests != "stop" {
-		fmt.Fprint(os.Stderr, usage())
-		return 2
-	}
-	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: p.level, ReplaceAttr: shortTime}))
-	made, err := makeAgents(p, chosen(name), log)
-	switch {
-	case err != nil:
-	case p.dryRun:
-		err = p.printPlans(ctx, made)
-	default:
-		err = supervise(ctx, p, made, log)
-	}
-	if err != nil {
-		log.Error("agents ended", "err", err)
-		return 1
-	}
-	return 0
-}
-
 func makeAgents(p env, names []string, log *slog.Logger) (map[string]agent, error) {
 	made := map[string]agent{}
 	for _, name := range names {
@@ -368,47 +334,9 @@ func makeAgents(p env, names []string, log *slog.Logger) (map[string]agent, erro
 	return made, nil
 }
 
-// supervise runs agents until ctx ends or one of them fails, then ends them
-// all. Guests that are to be stopped are stopped while the agents still run.
-func supervise(ctx context.Context, p env, made map[string]agent, log *slog.Logger) error {
-	waiting, stop := context.WithTimeout(ctx, dyingPatience)
-	release, err := p.lockAgents(waiting, slices.Sorted(maps.Keys(made)))
-	stop()
-	if err != nil && ctx.Err() != nil {
-		return nil // it was told to end while it waited
-	} else if err != nil {
-		return err
-	}
-	defer release()
-	running, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
-	failed := make(chan error, len(made))
-	var all sync.WaitGroup
-	for name, a := range made {
-		all.Go(func() { p.servePlans(running, name, a, log) })
-		all.Go(func() {
-			if err := a.Run(running); err != nil {
-				failed <- fmt.Errorf("%s: %w", name, err)
-			}
-		})
-	}
-	log.Info("agents started", "node", p.Node, "path", p.Tree)
-	select {
-	case <-ctx.Done():
-		if p.guests == "stop" {
-			err = stopGuests(running, p, log)
-		}
-	case err = <-failed:
-	}
-	for _, a := range made {
-		if l, ok := a.(leaver); ok {
-			err = errors.Join(err, l.Leave(running))
-		}
-	}
-	end()
-	all.Wait()
-	log.Info("agents ended", "node", p.Node)
-	return err
+// logger returns the log of the agents.
+func (p env) logger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: p.level, ReplaceAttr: shortTime}))
 }
 
 // shortTime keeps the time of day: whoever collects the log knows the date.

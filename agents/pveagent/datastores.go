@@ -26,7 +26,8 @@ func newDatastores(p env, log *slog.Logger) (agent, error) {
 	enter := method.Find(p.accessMethods(log), "POST /access/ticket")
 	return serve.New(serve.Options{
 		Log:         log,
-		Certificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return endpoint.Certificate(p.Tree, p.Node, log) },
+		Socket:      p.relaySocket(datastoresSocket),
+		Certificate: func() (*tls.Certificate, error) { return endpoint.Certificate(p.Tree, p.Node, log) },
 		Rights:      func() (method.Rights, error) { return who.Rules() },
 		Who:         func(r *http.Request) (method.Caller, error) { return backupUser(who, r) },
 		CheckOwner: func(id string) error {

@@ -143,12 +143,20 @@ func (n *node) begin(flags ...string) {
 	})
 }
 
-// halt ends the agents with a signal and waits for them.
+// halt ends the agents and their tasks with a signal and waits for them.
 func (n *node) halt(signal syscall.Signal) {
 	n.Helper()
 	n.must(n.agents.Process.Signal(signal))
 	_ = n.agents.Wait() // killed on purpose, at times
 	n.agents = nil
+	workers, _ := filepath.Glob(n.run + "/workers/*") // long tasks outlive the agents
+	for _, file := range workers {
+		var p host.Process
+		text, _ := os.ReadFile(file)
+		if _, err := fmt.Sscan(string(text), &p.PID, &p.Start); err == nil && host.Proc.Signal(p, signal) == nil {
+			n.must(host.Proc.WaitExit(context.Background(), p))
+		}
+	}
 }
 
 // end kills what still runs.

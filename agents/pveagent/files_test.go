@@ -225,11 +225,10 @@ func TestPlanOfASaveThatIsNotMade(t *testing.T) {
 	d.write("storage.cfg", storages)
 	d.write(example, "memory: 256\nhookscript: first:snippets/hook\n")
 	p, log := env{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true}, slog.New(slog.DiscardHandler)
-	made, err := makeAgents(p, []string{"qemu", "storage"}, log)
-	d.must(err)
 	ctx, end := context.WithCancel(t.Context())
 	ended := make(chan error)
-	go func() { ended <- supervise(ctx, p, made, log) }()
+	made := makersOf([]string{"qemu", "storage"})
+	go func() { ended <- supervise(ctx, p, made, func() {}, log) }()
 	defer func() { end(); d.must(<-ended) }()
 	for name := range made {
 		d.awaitEmptyPlan(name, nil)

@@ -15,7 +15,6 @@ import (
 	"syscall"
 
 	"etcpve/agents/access"
-	"etcpve/agents/ha/fence"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	network "etcpve/agents/network/methods"
@@ -124,10 +123,6 @@ func run(name string, args []string) int {
 		}
 		return tool.Run(ctx, args, os.Stdin, os.Stdout, os.Stderr)
 	}
-	if name == keeperCommand {
-		fmt.Fprintln(os.Stderr, fence.Keep(os.NewFile(3, "watchdog"))) // it ends only by an error
-		return 1
-	}
 	if name == networkBootCommand || name == networkGuardCommand {
 		return runNetworkCommand(ctx, p, name)
 	}
@@ -143,6 +138,10 @@ func run(name string, args []string) int {
 			fmt.Print(text)
 			return 0
 		}
+	}
+	p.program, _ = os.Executable() // without /proc, no process can be started, and each attempt says so
+	if name == taskCommand {
+		return runTask(ctx, p)
 	}
 	return runAgents(ctx, p, name, args)
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/chromedp/cdproto/webauthn"
 	browser "github.com/chromedp/chromedp"
 	"github.com/oauth2-proxy/mockoidc"
+
+	"etcpve/agents/rest/resttest"
 )
 
 // TestWaysIntoThePages: a key, a code and recovery keys besides the password, all enrolled in
@@ -77,7 +79,7 @@ func visitLoopback(t *testing.T) *visitor {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	v.must(err)
 	done := make(chan error, 1)
-	go func() { done <- n.env().newREST(slog.New(slog.DiscardHandler)).Serve(t.Context(), l) }()
+	go func() { done <- resttest.ServeTLS(t.Context(), n.env().newREST(slog.New(slog.DiscardHandler)), l) }()
 	t.Cleanup(func() { v.must(<-done) })
 	v.tree = n.tree
 	v.addUser(visitorName, "/", "Administrator")

@@ -35,4 +35,10 @@ func TestTheManualListsEveryAgent(t *testing.T) {
 		}
 	}
 	generated.ManPart(t, "pveagent.8", "agents", want)
+	want = ""
+	groups := allProcesses()
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		want += fmt.Sprintf(".It Cm %s\n%s\n", name, strings.Join(groups[name], ", "))
+	}
+	generated.ManPart(t, "pveagent.8", "processes", want)
 }

@@ -26,7 +26,9 @@ import (
 )
 
 // newTasks makes the agent that does what is asked for once.
-func newTasks(p env, log *slog.Logger) (agent, error) {
+func newTasks(p env, log *slog.Logger) (agent, error) { return p.taskAgent(log) }
+
+func (p env) taskAgent(log *slog.Logger) (*task.Agent, error) {
 	tasks, err := p.kinds(log).Tasks(p.Tree, p.Node)
 	if err != nil {
 		return nil, err
@@ -63,6 +65,7 @@ func newTasks(p env, log *slog.Logger) (agent, error) {
 	if p.speed > 1 {
 		o.SilentAfter = time.Minute / time.Duration(p.speed)
 	}
+	o.Workers = p.taskWorkers()
 	return task.New(o)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/agents/kit/front/fronttest"
 	"etcpve/agents/rest"
 	"etcpve/agents/rest/resttest"
 )
@@ -54,7 +56,15 @@ func TestWorkMayTakeLonger(t *testing.T) {
 
 // TestConnectionsAreLimited: the next one waits until another has ended.
 func TestConnectionsAreLimited(t *testing.T) {
-	s := resttest.NewTree(t).Serve(methods(), func(o *rest.Options) { o.Conns = 1 })
+	tree := resttest.NewTree(t)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	tree.Must(err)
+	a, port := rest.New(rest.Options{Tree: tree.Dir, Node: "n1", Who: tree.Who, Log: slog.New(slog.DiscardHandler)}), rest.Port("")
+	port.MaxConns = 1
+	done := make(chan error, 1)
+	go func() { done <- fronttest.Serve(t.Context(), l, port, a.Certificate, a.Serve) }()
+	t.Cleanup(func() { tree.Must(<-done) })
+	s := &resttest.Server{Address: l.Addr().String()}
 	first, second := dial(t, s), dial(t, s)
 	served := make(chan error, 1)
 	go func() { served <- tls.Client(second, &tls.Config{InsecureSkipVerify: true}).Handshake() }()

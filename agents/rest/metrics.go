@@ -166,6 +166,9 @@ func (a *Agent) fileSystem(add func(s series, value any, labels ...string)) erro
 	return nil
 }
 
+// ProcessStatusPrefix begins the names of the status documents that are about a process, not about a file.
+const ProcessStatusPrefix = "process-"
+
 // agents tells what came of the files that concern this node, and what the agents take.
 func (a *Agent) agents(add func(s series, value any, labels ...string)) error {
 	counts := map[reconcile.State]int{}
@@ -175,6 +178,9 @@ func (a *Agent) agents(add func(s series, value any, labels ...string)) error {
 			return err
 		}
 		for _, path := range paths {
+			if strings.HasPrefix(filepath.Base(path), ProcessStatusPrefix) {
+				continue
+			}
 			state := reconcile.Read(a.Tree, path).State
 			if counts[state]++; state == reconcile.Failed {
 				add(series{"etcpve_agent_failure", "gauge", "A configuration file that its agent could not apply."}, 1, label("path", path))
@@ -186,8 +192,8 @@ func (a *Agent) agents(add func(s series, value any, labels ...string)) error {
 	}
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
-	add(series{"etcpve_agent_memory_bytes", "gauge", "Memory used by the agent process in bytes."}, memory.Sys-memory.HeapReleased)
-	add(series{"etcpve_agent_goroutines", "gauge", "Number of goroutines in the agent process."}, runtime.NumGoroutine())
+	add(series{"etcpve_agent_memory_bytes", "gauge", "Memory used by the API process in bytes."}, memory.Sys-memory.HeapReleased)
+	add(series{"etcpve_agent_goroutines", "gauge", "Number of goroutines in the API process."}, runtime.NumGoroutine())
 	return nil
 }
 

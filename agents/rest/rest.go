@@ -1,4 +1,4 @@
-// Package rest serves the Proxmox VE API over TLS.
+// Package rest serves the Proxmox VE API to the clients that the front relays.
 //
 // It authenticates callers, decodes requests and encodes responses. The methods are in the tables of
 // the domains; they read the tree or start a task. The server itself is stateless.
@@ -14,11 +14,10 @@ import (
 	"net/http"
 	"time"
 
-	"golang.org/x/net/netutil"
-
 	"etcpve/agents/access"
 	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/front"
 	"etcpve/agents/kit/method"
 )
 
@@ -32,9 +31,10 @@ const (
 	idleWait   = 2 * time.Minute
 )
 
-// What strangers may use of the node at the same time. Other agents live in this
-// process, and need memory and descriptors too.
-const maxConns = 1024
+// Port is the port of the API, for a server with this socket.
+func Port(socket string) front.Port {
+	return front.Port{Address: ":" + endpoint.Port, Socket: socket, Protocols: []string{"http/1.1", "http/1.0"}, MaxConns: 1024}
+}
 
 // Options say what an agent serves. Those behind Log have defaults.
 type Options struct {
@@ -47,8 +47,7 @@ type Options struct {
 	// Gauges adds values to /metrics; labels alternate between name and value. It may be nil.
 	Gauges func(ctx context.Context, add func(name, help string, value int64, labels ...string))
 
-	Address  string        // Port, on all addresses
-	Conns    int           // how many callers are served at the same time
+	Socket   string        // on which the front relays connections; only Run needs it
 	BodyWait time.Duration // how long the body of a request may take
 }
 
@@ -60,35 +59,21 @@ type Agent struct {
 
 // New prepares an agent.
 func New(o Options) *Agent {
-	o.Address = cmp.Or(o.Address, ":"+endpoint.Port)
-	o.Conns, o.BodyWait = cmp.Or(o.Conns, maxConns), cmp.Or(o.BodyWait, bodyWait)
+	o.BodyWait = cmp.Or(o.BodyWait, bodyWait)
 	return &Agent{Options: o}
 }
 
-// retryWait is how long the agent waits for a port that somebody else has.
-const retryWait = 10 * time.Second
-
-// Run serves until ctx ends. A port that is taken is waited for: other agents
-// would end with this one.
+// Run serves until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {
-	for said := false; ; {
-		l, err := (&net.ListenConfig{Control: endpoint.Mortal}).Listen(ctx, "tcp", a.Address)
-		if err == nil {
-			return a.Serve(ctx, l)
-		}
-		if !said && ctx.Err() == nil {
-			said = true
-			a.Log.Warn("the API is not listening yet", "err", err)
-		}
-		select {
-		case <-time.After(retryWait):
-		case <-ctx.Done():
-			return nil
-		}
+	l, err := front.Listen(a.Socket, a.Certificate)
+	if err != nil {
+		return err
 	}
+	defer l.Close()
+	return a.Serve(ctx, l)
 }
 
-// Serve answers on a listener until ctx ends, which ends all connections too.
+// Serve answers on a listener of the front until ctx ends, which ends all connections too.
 func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 	s := &http.Server{
 		Handler:           a.Handler(),
@@ -101,14 +86,13 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 	// A connection that goes on in another protocol begins as a request of HTTP/1.1.
 	s.Protocols.SetHTTP1(true)
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	a.Log.Info("API served", "address", l.Addr().String())
-	secured := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: a.certificate, NextProtos: []string{"http/1.1", "http/1.0"}}
-	if err := s.Serve(front{netutil.LimitListener(l, a.Conns), secured}); err != nil && !errors.Is(err, http.ErrServerClosed) {
+	if err := s.Serve(listener{l}); err != nil && !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
 }
 
-func (a *Agent) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+// Certificate returns the certificate of the API.
+func (a *Agent) Certificate() (*tls.Certificate, error) {
 	return endpoint.Certificate(a.Tree, a.Node, a.Log)
 }

@@ -165,7 +165,7 @@ func TestOtherNodesAreAsked(t *testing.T) {
 	other := rest.New(rest.Options{Tree: tree.Dir, Node: "n2", Who: tree.Who, Methods: list, Log: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- other.Serve(ctx, l) }()
+	go func() { done <- resttest.ServeTLS(ctx, other, l) }()
 	ask(resttest.Ann, 200, `{"data":{"node":"n2","text":"a,b"}}`)
 	ask(resttest.Ann+"0", 401, "authentication failure")
 	ask(resttest.Ann+"\nPVEDisableProxy: 1", 501, "the request reached node 'n1'")

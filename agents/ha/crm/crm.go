@@ -116,6 +116,9 @@ func (c *CRM) transit(l *look) {
 	switch c.state {
 	case Waiting, Slave:
 		switch {
+		case c.guard.Watching(): // a master before this one has crashed
+			c.enter(Lost)
+			c.transit(l)
 		case !c.able(l):
 			if c.state == Slave {
 				c.enter(Waiting)

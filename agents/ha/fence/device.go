@@ -1,185 +1,169 @@
 package fence
 
 import (
+	"cmp"
+	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/kit/host"
 )
 
-// deviceSeconds is how long a device waits for a sign of life.
+// deviceSeconds is how long a device waits to be fed.
 const deviceSeconds = 10
 
-// longest are the seconds that a device is asked to wait while no agent runs; drivers
-// take different ones.
-var longest = []int{3600, 600, 255, 60}
+// idleSeconds are the timeouts for a device that is not needed and cannot be switched off. Drivers
+// accept different ones.
+var idleSeconds = []int{3600, 600, 255, 60}
 
-// A Device is a watchdog device of the kernel. It is open, and counts down, only
-// while it is kept quiet: a node without HA services cannot be reset by it. One with
-// "nowayout" cannot be switched off, so once it was opened it is kept quiet always.
+// sysClass is where the kernel describes its watchdog devices.
+const sysClass = "/sys/class/watchdog"
+
+// FindDevice returns the path of the watchdog to use, which may not exist. The numbers of devices
+// depend on the order in which their drivers load, so it takes one that is running already, else
+// hardware before softdog, and then the first by the name of its driver.
+func FindDevice() string { return findDevice(sysClass, "/dev") }
+
+func findDevice(sys, dev string) string {
+	entries, _ := os.ReadDir(sys) // without the class there is only the usual name
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
+		_, err := os.Stat(filepath.Join(dev, e.Name()))
+		return err != nil
+	})
+	if len(entries) == 0 {
+		return filepath.Join(dev, "watchdog")
+	}
+	rank := func(e os.DirEntry) string {
+		identity := attribute(sys, e.Name(), "identity")
+		switch {
+		case attribute(sys, e.Name(), "state") == "active":
+			return "1" + identity
+		case identity != "Software Watchdog":
+			return "2" + identity
+		}
+		return "3"
+	}
+	best := slices.MinFunc(entries, func(a, b os.DirEntry) int { return cmp.Compare(rank(a), rank(b)) })
+	return filepath.Join(dev, best.Name())
+}
+
+// attribute returns what the kernel says of a device, "" if it says nothing.
+func attribute(sys, device, name string) string {
+	if device == "watchdog" {
+		device = "watchdog0" // of which that is another name
+	}
+	text, _ := os.ReadFile(filepath.Join(sys, device, name))
+	return strings.TrimSpace(string(text))
+}
+
+// A Device is a watchdog device of the kernel. It is open, and counts down, only while it is fed:
+// a node without HA services cannot be reset by it. One with "nowayout" cannot be switched off, so
+// once it was opened it is fed always.
 type Device struct {
-	Keeper Keeper // has it while no agent does
+	// OldFeeder is the PID file of the process that fed a device with nowayout in earlier releases.
+	OldFeeder string
 
 	path string
 	log  *slog.Logger
-	sys  string // directory of the kernel's words about devices
+	sys  string
 	file *os.File
 
-	forever bool // it cannot be switched off
-	over    bool // the last message was a farewell
-	looked  bool // for a device that an agent before this one has left counting
+	permanent atomic.Bool // it is open, and cannot be switched off
+	idle      bool        // the last message was a farewell
 }
 
-// NewDevice returns the device at path, /dev/watchdog by default of the kernel.
-// It is not opened yet.
+// NewDevice returns the device at path. It is not opened yet.
 func NewDevice(path string, log *slog.Logger) *Device {
-	return &Device{path: path, log: log, sys: "/sys/class/watchdog"}
+	return &Device{path: path, log: log, sys: sysClass}
 }
 
-// Write passes a sign of life on; a farewell switches the device off.
+// IsPermanent reports whether the device resets the node if nobody feeds it, even without a client.
+func (d *Device) IsPermanent() bool { return d.permanent.Load() }
+
+// Write feeds the device; a farewell switches it off.
 func (d *Device) Write(message []byte) (int, error) {
-	d.over = slices.Contains(message, farewell[0])
+	idle := slices.Contains(message, farewell[0])
+	changed := idle != d.idle || d.file == nil
+	d.idle = idle
 	if d.file == nil {
-		if d.over && (d.Keeper.there() || !d.counts()) {
+		if idle && !d.isLeftRunning() {
 			return len(message), nil
 		}
-		if err := d.open(); err != nil {
-			if d.over { // somebody else has it, and keeps it quiet
-				return len(message), nil
-			}
+		if err := d.open(); err != nil && idle { // somebody else has it, and feeds it
+			return len(message), nil
+		} else if err != nil {
 			return 0, err
 		}
 	}
 	switch {
-	case d.over && d.forever:
-		return d.file.WriteString(alive)
-	case d.over:
-		return len(message), d.end(message)
+	case idle && !d.IsPermanent():
+		_, err := d.file.Write(message)
+		return len(message), errors.Join(err, d.Close())
+	case idle && changed:
+		d.setTimeout(idleSeconds...)
+	case changed:
+		d.setTimeout(deviceSeconds)
 	}
-	return d.file.Write(message)
+	return d.file.WriteString(alive)
 }
 
-// says returns what the kernel says of the device, "" if it says nothing.
-func (d *Device) says(what string) string {
+// isLeftRunning reports whether an earlier process could not switch the device off.
+func (d *Device) isLeftRunning() bool {
 	name := filepath.Base(d.path)
-	if name == "watchdog" {
-		name = "watchdog0" // of which that is another name
-	}
-	text, _ := os.ReadFile(filepath.Join(d.sys, name, what))
-	return strings.TrimSpace(string(text))
+	return attribute(d.sys, name, "nowayout") == "1" && attribute(d.sys, name, "state") == "active"
 }
 
-// counts reports, once, whether an agent before this one has left the device
-// counting because it could not switch it off.
-func (d *Device) counts() bool {
-	looked := d.looked
-	d.looked = true
-	return !looked && d.says("nowayout") == "1" && d.says("state") == "active"
-}
-
-func (d *Device) open() error {
-	forever := d.says("nowayout") == "1"
-	if err := d.Keeper.end(); err != nil {
+func (d *Device) open() (err error) {
+	if err := d.endOldFeeder(); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(d.path, os.O_WRONLY, 0)
-	if err != nil {
+	if d.file, err = os.OpenFile(d.path, os.O_WRONLY, 0); err != nil {
 		return err
 	}
-	// Drivers that cannot change their time-out keep their own.
-	_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETTIMEOUT, deviceSeconds)
-	if d.file, d.forever = f, forever; forever {
+	if attribute(d.sys, filepath.Base(d.path), "nowayout") == "1" {
+		d.permanent.Store(true)
 		d.log.Warn("the watchdog cannot be switched off (nowayout): it will be updated permanently from now on", "device", d.path)
 	}
 	return nil
 }
 
-func (d *Device) end(message []byte) error {
-	if _, err := d.file.Write(message); err != nil {
+func (d *Device) endOldFeeder() error {
+	p, ok := host.Proc.Behind(d.OldFeeder, d.OldFeeder)
+	if !ok {
+		return nil
+	}
+	if err := host.Proc.Signal(p, syscall.SIGKILL); err != nil {
 		return err
 	}
-	return d.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	return host.Proc.WaitExit(ctx, p)
 }
 
-// Close closes the file. The kernel goes on counting unless a farewell came first; a
-// device that cannot be switched off is then given to its keeper, and as long as it takes
-// for the next agent to come should that fail.
+// setTimeout sets the first timeout that the driver accepts. One that accepts none keeps its own.
+func (d *Device) setTimeout(seconds ...int) {
+	for _, s := range seconds {
+		if unix.IoctlSetPointerInt(int(d.file.Fd()), unix.WDIOC_SETTIMEOUT, s) == nil {
+			return
+		}
+	}
+}
+
+// Close closes the file. The kernel goes on counting unless the device was switched off.
 func (d *Device) Close() error {
 	if d.file == nil {
 		return nil
 	}
 	f := d.file
 	d.file = nil
-	if d.forever && d.over {
-		seconds := deviceSeconds
-		for _, s := range longest {
-			if unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETTIMEOUT, s) == nil {
-				seconds = s
-				break
-			}
-		}
-		_, err := f.WriteString(alive)
-		if e := d.Keeper.begin(f); e != nil {
-			d.log.Warn("the watchdog cannot be switched off (nowayout): start pveagent again before it resets the node", "device", d.path, "seconds", seconds, "err", e)
-		} else {
-			d.log.Warn("the watchdog cannot be switched off (nowayout): a separate process keeps updating it", "device", d.path)
-		}
-		return errors.Join(err, f.Close())
-	}
 	return f.Close()
 }
-
-// A Substitute stands in for a device on nodes that have none: where a device
-// would reset the node, it calls a function, once. It shares the fate of its
-// process: if that is killed, nothing is fenced.
-type Substitute struct {
-	wait time.Duration
-	bite func()
-
-	mu    sync.Mutex // guards timer
-	timer *time.Timer
-	over  chan struct{} // closed after the bite
-}
-
-// NewSubstitute returns a device that bites after wait, or after as long as a
-// device would wait if that is 0.
-func NewSubstitute(wait time.Duration, bite func()) *Substitute {
-	if wait == 0 {
-		wait = deviceSeconds * time.Second
-	}
-	return &Substitute{wait: wait, bite: bite, over: make(chan struct{})}
-}
-
-// Bitten is closed when the substitute has done what a device would do.
-func (s *Substitute) Bitten() <-chan struct{} { return s.over }
-
-// Write puts the bite off; a farewell puts it off for good.
-func (s *Substitute) Write(message []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch over := slices.Contains(message, farewell[0]); {
-	case s.timer == nil && over:
-	case s.timer == nil:
-		s.timer = time.AfterFunc(s.wait, func() {
-			s.bite()
-			close(s.over)
-		})
-	case !s.timer.Stop():
-		return 0, fmt.Errorf("the software watchdog has expired, because the HA agent did not reset it in time")
-	case over:
-		s.timer = nil
-	default:
-		s.timer.Reset(s.wait)
-	}
-	return len(message), nil
-}
-
-// Close does nothing: what was not put off comes.
-func (s *Substitute) Close() error { return nil }

@@ -2,13 +2,20 @@ package fence
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"etcpve/agents/kit/host"
+	"etcpve/fixtures/await"
 )
 
 func TestDeviceIsOpenOnlyWhileItIsKept(t *testing.T) {
@@ -65,10 +72,10 @@ func TestADeviceWithoutAWayOutIsKeptQuiet(t *testing.T) {
 	if err := first.Close(); err != nil {
 		t.Error(err)
 	}
-	if content, err := os.ReadFile(path); err != nil || string(content) != alive+alive+alive {
+	if content, err := os.ReadFile(path); err != nil || string(content) != alive+alive {
 		t.Errorf("the device got %q, %v", content, err)
 	}
-	if text := said.String(); strings.Count(text, "nowayout") != 2 {
+	if text := said.String(); strings.Count(text, "nowayout") != 1 {
 		t.Errorf("the log says %q", text)
 	}
 	if err := os.WriteFile(sys+"/state", []byte("active\n"), 0o600); err != nil {
@@ -81,62 +88,45 @@ func TestADeviceWithoutAWayOutIsKeptQuiet(t *testing.T) {
 	}
 }
 
-// TestMain is a keeper, too, for the test below.
-func TestMain(m *testing.M) {
-	if len(os.Args) > 2 && os.Args[1] == "keep" {
-		_ = Keep(os.NewFile(3, "device"))
-		os.Exit(1)
+// TestTheFeederOfAnEarlierReleaseIsReplaced: a device can be open only once.
+func TestTheFeederOfAnEarlierReleaseIsReplaced(t *testing.T) {
+	dir := t.TempDir()
+	d := NewDevice(filepath.Join(dir, "watchdog"), slog.New(slog.DiscardHandler))
+	d.sys, d.OldFeeder = dir, filepath.Join(dir, "watchdog.pid")
+	feeder := exec.CommandContext(t.Context(), "tail", "-F", d.OldFeeder)
+	if err := errors.Join(feeder.Start(), os.WriteFile(d.path, nil, 0o600)); err != nil {
+		t.Fatal(err)
 	}
-	os.Exit(m.Run())
+	if err := os.WriteFile(d.OldFeeder, []byte(strconv.Itoa(feeder.Process.Pid)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	await.True(t, "the feeder runs", func() bool { _, ok := host.Proc.Behind(d.OldFeeder, d.OldFeeder); return ok })
+	if _, err := d.Write([]byte(alive)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(feeder.Wait(), d.Close()); fmt.Sprint(err) != "signal: killed" {
+		t.Errorf("the feeder ended with %v, want it killed", err)
+	}
 }
 
-// TestADeviceWithoutAWayOutHasAKeeper: a healthy node stays up after its agent has ended
-// in order, however long that is.
-func TestADeviceWithoutAWayOutHasAKeeper(t *testing.T) {
-	dir := t.TempDir()
-	path, sys := filepath.Join(dir, "watchdog"), filepath.Join(dir, "watchdog0")
-	if err := os.Mkdir(sys, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	for name, text := range map[string]string{path: "", sys + "/nowayout": "1\n", sys + "/state": "active\n"} {
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
+func TestTheChoiceOfADeviceDoesNotDependOnItsNumber(t *testing.T) {
+	for devices, want := range map[string]string{
+		"":                                       "watchdog",
+		"Software Watchdog,iTCO_wdt,i6300ESB":    "watchdog2",
+		"i6300ESB,Software Watchdog,iTCO_wdt":    "watchdog0",
+		"i6300ESB,Software Watchdog=active,ipmi": "watchdog1",
+	} {
+		root := t.TempDir()
+		for i, device := range strings.FieldsFunc(devices, func(r rune) bool { return r == ',' }) {
+			identity, state, _ := strings.Cut(device, "=")
+			dir := fmt.Sprint(root, "/watchdog", i) // it stands for the device node, too
+			if err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(dir+"/identity", []byte(identity), 0o600), os.WriteFile(dir+"/state", []byte(state), 0o600)); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	pid := filepath.Join(dir, "keeper.pid")
-	device := func() *Device {
-		d := NewDevice(path, slog.New(slog.DiscardHandler))
-		d.sys, d.Keeper = dir, Keeper{Argv: []string{os.Args[0], "keep", pid}, File: pid}
-		return d
-	}
-	said := func() int64 {
-		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
+		if got := filepath.Base(findDevice(root, root)); got != want {
+			t.Errorf("%q: got %s, want %s", devices, got, want)
 		}
-		return info.Size()
-	}
-	first := device()
-	for _, message := range []string{alive, farewell} {
-		if _, err := first.Write([]byte(message)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := first.Close(); err != nil {
-		t.Fatal(err)
-	}
-	next := device()
-	t.Cleanup(func() { _ = next.Keeper.end() })
-	for begun, deadline := said(), time.Now().Add(time.Minute); said() < begun+2; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("nobody keeps the device quiet")
-		}
-	}
-	if _, err := next.Write([]byte(farewell)); err != nil || next.file != nil || !next.Keeper.there() {
-		t.Errorf("an agent without need of it took the device: %v", err)
-	}
-	if _, err := next.Write([]byte(alive)); err != nil || next.file == nil || next.Keeper.there() {
-		t.Errorf("an agent did not get the device that it needs: %v", err)
 	}
 }
 

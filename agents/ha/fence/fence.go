@@ -1,11 +1,12 @@
-// Package fence multiplexes the node's watchdog device among several clients.
+// Package fence multiplexes the node's watchdog device between the LRM and the CRM.
 //
-// The device is fed while every client sends heartbeats. When one is silent for 60 seconds or
-// disconnects without notice, feeding stops and the device resets the node; on nodes without a
-// device a Substitute does that. The device is released only when no client is left.
+// The device is fed while every armed client sends heartbeats. When one is silent for 60 seconds,
+// feeding stops and the device resets the node; on nodes without a device a Substitute acts instead.
+// The device is released only when no client is armed. A client stays armed when its process or the
+// multiplexer ends, and the next process continues under the same deadline.
 //
-// A client connects to a Unix socket. Any byte is a heartbeat; the byte V announces an orderly exit,
-// as it does for the device.
+// A client connects to a Unix socket and sends its Name, which arms it and is acknowledged once the
+// device runs. Then any byte is a heartbeat, and the byte V disarms it, as it does the device.
 package fence
 
 import (
@@ -15,6 +16,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -22,51 +24,80 @@ import (
 const (
 	// Patience is how long a client may be silent.
 	Patience = 60 * time.Second
-	// keepEvery is how often the device is kept quiet. Devices wait 10 seconds.
-	keepEvery = time.Second
+	// feedInterval is how often the device is fed. Devices wait 10 seconds.
+	feedInterval = time.Second
 
 	alive    = "\x00"
 	farewell = "V"
 )
 
-// A Mux keeps a watchdog device quiet for its clients.
+// A Name identifies a client across restarts of its process. It is one byte long.
+type Name string
+
+// The clients.
+const (
+	LRM Name = "L"
+	CRM Name = "C"
+)
+
+var names = []Name{LRM, CRM}
+
+// errExpired says that the node is about to be reset.
+var errExpired = errors.New("a watchdog client has expired")
+
+// A Mux feeds a watchdog device for its clients.
 type Mux struct {
 	// Patience is how long a client may be silent; New sets it to that of the protocol.
 	Patience time.Duration
 
 	device io.WriteCloser
+	armed  Ledger // heard, for the next multiplexer
 	log    *slog.Logger
 
-	mu      sync.Mutex             // guards what follows
-	heard   map[net.Conn]time.Time // when a client was last heard of
-	expired bool                   // the node is about to be reset
+	mu      sync.Mutex         // guards what follows, and the device
+	heard   map[Name]time.Time // the last heartbeat of each armed client
+	conns   map[net.Conn]bool
+	expired bool // the node is about to be reset
 }
 
-// New returns a multiplexer for a device.
-func New(device io.WriteCloser, log *slog.Logger) *Mux {
-	return &Mux{Patience: Patience, device: device, log: log, heard: map[net.Conn]time.Time{}}
-}
-
-// Run serves clients until ctx ends. The device is then switched off if no
-// client is left; otherwise it goes on and resets the node.
-func (m *Mux) Run(ctx context.Context, l net.Listener) error {
-	var clients sync.WaitGroup
-	clients.Go(func() { m.accept(l, &clients) })
-	keep := time.NewTicker(keepEvery)
-	defer keep.Stop()
-	var err error
-	for err == nil && ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case now := <-keep.C:
-			err = m.keep(now)
+// New returns a multiplexer for a device. It takes over the clients that the ledger names as armed.
+func New(device io.WriteCloser, armed Ledger, log *slog.Logger) *Mux {
+	m := &Mux{Patience: Patience, device: device, armed: armed, log: log, heard: map[Name]time.Time{}, conns: map[net.Conn]bool{}}
+	for _, name := range names {
+		if at, _, found := armed.Recall(string(name)); found {
+			m.heard[name] = at
 		}
 	}
+	return m
+}
+
+// Run serves clients until ctx ends. The device is then switched off if no client is armed;
+// otherwise it resets the node, unless another multiplexer takes over in time.
+func (m *Mux) Run(ctx context.Context, l net.Listener) error {
+	var err error
+	if m.IsArmed() { // the device has been counting since the last multiplexer ended
+		err = m.feed()
+	}
+	var accepting, serving sync.WaitGroup
+	accepting.Go(func() { m.accept(l, &serving) })
+	tick := time.NewTicker(feedInterval)
+	defer tick.Stop()
+	for (err == nil || errors.Is(err, errExpired)) && ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-tick.C:
+			err = m.feed()
+		}
+	}
+	if errors.Is(err, errExpired) {
+		err = nil
+	}
 	err = errors.Join(err, l.Close())
+	accepting.Wait()
 	m.hangUp()
-	clients.Wait() // a farewell may be on its way
-	if !m.safe() {
-		m.log.Error("watchdog multiplexer ended with active clients, the node will be reset")
+	serving.Wait() // a farewell may be on its way
+	if m.IsArmed() {
+		m.log.Error("the watchdog service ends while HA is active; the node will be reset unless it is started again at once")
 		return errors.Join(err, m.device.Close())
 	}
 	_, werr := io.WriteString(m.device, farewell)
@@ -74,55 +105,96 @@ func (m *Mux) Run(ctx context.Context, l net.Listener) error {
 }
 
 // accept serves everybody who connects, until the listener is closed.
-func (m *Mux) accept(l net.Listener, clients *sync.WaitGroup) {
+func (m *Mux) accept(l net.Listener, serving *sync.WaitGroup) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
 			return
 		}
 		m.mu.Lock()
-		m.heard[conn] = time.Now()
+		m.conns[conn] = true
 		m.mu.Unlock()
-		clients.Go(func() { m.serve(conn) })
-	}
-}
-
-// serve listens to one client. Whoever is gone without a V stays in the list,
-// and expires.
-func (m *Mux) serve(conn net.Conn) {
-	defer conn.Close()
-	buf := make([]byte, 64)
-	for {
-		n, err := conn.Read(buf)
-		m.mu.Lock()
-		for _, b := range buf[:n] {
-			if string(b) == farewell {
-				delete(m.heard, conn)
-				m.mu.Unlock()
-				return
+		serving.Go(func() {
+			if err := m.serve(conn); err != nil {
+				m.log.Error("watchdog client disconnected without closing the watchdog", "err", err)
 			}
-			m.heard[conn] = time.Now()
-		}
-		m.mu.Unlock()
-		if err != nil {
-			m.log.Error("watchdog client disconnected without closing the watchdog")
-			return
-		}
+			conn.Close()
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			delete(m.conns, conn)
+		})
 	}
 }
 
-// keep keeps the device quiet if all clients are well, and off if there are none.
-func (m *Mux) keep(now time.Time) error {
+// serve listens to one client until it disarms. One that only disconnects stays armed.
+func (m *Mux) serve(conn net.Conn) error {
+	message := make([]byte, 1)
+	if _, err := conn.Read(message); err != nil || !slices.Contains(names, Name(message)) {
+		return nil // it was no client
+	}
+	name := Name(message)
+	if err := errors.Join(m.heartbeat(name), m.feed()); err != nil {
+		m.log.Error("cannot confirm that the watchdog is armed", "err", err)
+	} else {
+		_, _ = io.WriteString(conn, alive) // the next read tells if it has gone
+	}
+	for {
+		if _, err := conn.Read(message); err != nil {
+			return err
+		}
+		if string(message) == farewell {
+			m.disarm(name)
+			return nil
+		}
+		// An older time in the ledger only makes the next multiplexer stricter.
+		_ = m.heartbeat(name)
+	}
+}
+
+// heartbeat arms a client or extends its deadline, unless it is too late for that.
+func (m *Mux) heartbeat(name Name) error {
+	now := time.Now()
+	m.mu.Lock()
+	expired := m.hasExpired(now)
+	if !expired {
+		m.heard[name] = now
+	}
+	m.mu.Unlock()
+	if expired {
+		return errExpired
+	}
+	return m.armed.Note(string(name), now, 0)
+}
+
+func (m *Mux) disarm(name Name) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.hasExpired(time.Now()) {
+		return
+	}
+	delete(m.heard, name)
+	if err := m.armed.Forget(string(name)); err != nil {
+		m.log.Error("cannot record that a watchdog client is disarmed", "err", err)
+	}
+}
+
+// hasExpired reports whether a client has ever missed its deadline. The caller holds mu.
+func (m *Mux) hasExpired(now time.Time) bool {
 	for _, at := range m.heard {
 		if !m.expired && now.Sub(at) > m.Patience {
 			m.expired = true
 			m.log.Error("watchdog client expired, the node will be reset")
 		}
 	}
-	if m.expired {
-		return nil
+	return m.expired
+}
+
+// feed feeds the device if all clients are well, and switches it off if none is armed.
+func (m *Mux) feed() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.hasExpired(time.Now()) {
+		return errExpired
 	}
 	message := alive
 	if len(m.heard) == 0 {
@@ -134,64 +206,22 @@ func (m *Mux) keep(now time.Time) error {
 	return nil
 }
 
-func (m *Mux) safe() bool {
+// IsArmed reports whether any client relies on the device.
+func (m *Mux) IsArmed() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.heard) == 0 && !m.expired
+	return len(m.heard) > 0
 }
 
 // hangUp takes nothing more from the clients, but what they have said is still heard.
 func (m *Mux) hangUp() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for conn := range m.heard {
+	for conn := range m.conns {
 		if c, ok := conn.(interface{ CloseRead() error }); ok {
 			c.CloseRead()
 		} else {
 			conn.Close()
 		}
-	}
-}
-
-// A Client is one connection to a multiplexer. It is a ha.Watchdog.
-type Client struct {
-	dial func() (net.Conn, error)
-	log  *slog.Logger
-	conn net.Conn
-}
-
-// NewClient returns a client that is not connected yet.
-func NewClient(socket string, log *slog.Logger) *Client {
-	return &Client{dial: func() (net.Conn, error) { return net.Dial("unix", socket) }, log: log}
-}
-
-// Open connects. From then on the node is reset without updates.
-func (c *Client) Open() error {
-	conn, err := c.dial()
-	if err != nil {
-		return fmt.Errorf("watchdog: %w", err)
-	}
-	c.conn = conn
-	return nil
-}
-
-// Update is a sign of life.
-func (c *Client) Update() { c.send(alive) }
-
-// Close ends in order.
-func (c *Client) Close() {
-	c.send(farewell)
-	if c.conn != nil {
-		c.conn.Close()
-		c.conn = nil
-	}
-}
-
-func (c *Client) send(message string) {
-	if c.conn == nil {
-		return
-	}
-	if _, err := io.WriteString(c.conn, message); err != nil {
-		c.log.Error("watchdog update failed", "err", err)
 	}
 }

@@ -88,11 +88,16 @@ func run(t *testing.T, play func(d *device, connect func() *Client)) (ending str
 		log := slog.New(slog.NewTextHandler(io.Discard, nil))
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
-		go func() { done <- New(d, log).Run(ctx, p) }()
+		go func() { done <- New(d, Ledger(t.TempDir()), log).Run(ctx, p) }()
+		unused := names
 		play(d, func() *Client {
-			c := &Client{dial: p.dial, log: log}
+			c := &Client{name: unused[0], dial: p.dial, log: log}
+			unused = unused[1:]
 			if err := c.Open(); err != nil {
 				t.Fatal(err)
+			}
+			if d.kept() != 1 {
+				t.Error("Open returned before the device was fed")
 			}
 			return c
 		})
@@ -133,14 +138,11 @@ func TestAFarewellThatIsOnItsWayIsHeard(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		d, done := &device{}, make(chan error, 1)
-		m := New(d, log)
+		m := New(d, Ledger(t.TempDir()), log)
 		go func() { done <- m.Run(ctx, l) }()
-		c := NewClient(socket, log)
+		c := NewClient(LRM, socket, log)
 		if err := c.Open(); err != nil {
 			t.Fatal(err)
-		}
-		for m.safe() { // until it is listened to
-			time.Sleep(time.Millisecond)
 		}
 		c.Update()
 		c.Close()
@@ -148,7 +150,7 @@ func TestAFarewellThatIsOnItsWayIsHeard(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		if d.text() != farewell {
+		if !strings.HasSuffix(d.text(), farewell) {
 			t.Fatalf("round %d: ends with %q", i, d.text())
 		}
 	}
@@ -215,6 +217,43 @@ func TestAClientThatIsGoneExpires(t *testing.T) {
 	})
 }
 
+func TestAClientThatComesBackContinues(t *testing.T) {
+	run(t, func(d *device, connect func() *Client) {
+		dead := connect()
+		dead.conn.Close()
+		time.Sleep(Patience - 5*time.Second)
+		next := &Client{name: dead.name, dial: dead.dial, log: dead.log}
+		next.Update()
+		d.kept()
+		time.Sleep(30*time.Second + time.Millisecond)
+		if n := d.kept(); n < 30 {
+			t.Errorf("fed %d times in 30 seconds, want 30", n)
+		}
+	})
+}
+
+// TestTheNextMultiplexerKeepsTheDeadlines: its restart neither disarms a client nor gives it more time.
+func TestTheNextMultiplexerKeepsTheDeadlines(t *testing.T) {
+	for silence, want := range map[time.Duration]int{Patience - 10*time.Second - 500*time.Millisecond: 11, Patience + time.Second: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			ledger, log := Ledger(t.TempDir()), slog.New(slog.DiscardHandler)
+			if err := ledger.Note(string(LRM), time.Now().Add(-silence), 0); err != nil {
+				t.Fatal(err)
+			}
+			d, p := &device{}, &pipes{make(chan net.Conn), make(chan struct{})}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if err := New(d, ledger, log).Run(ctx, p); err != nil {
+				t.Error(err)
+			}
+			// The ledger counts real time, of which a busy machine may lose some seconds.
+			if text := d.text(); len(text) > want || (text == "") != (want == 0) || strings.Contains(text, farewell) {
+				t.Errorf("after a silence of %s the device got %q, want %d heartbeats", silence, text, want)
+			}
+		})
+	}
+}
+
 func TestActiveClientsKeepTheDeviceOn(t *testing.T) {
 	if ending := run(t, func(_ *device, connect func() *Client) { connect().Update() }); ending != "" {
 		t.Errorf("ends with %q", ending)
@@ -224,7 +263,7 @@ func TestActiveClientsKeepTheDeviceOn(t *testing.T) {
 func TestAFailingDeviceEndsTheMultiplexer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, p := &device{fail: errors.New("gone")}, &pipes{make(chan net.Conn), make(chan struct{})}
-		if err := New(d, slog.New(slog.DiscardHandler)).Run(t.Context(), p); !errors.Is(err, d.fail) {
+		if err := New(d, Ledger(t.TempDir()), slog.New(slog.DiscardHandler)).Run(t.Context(), p); !errors.Is(err, d.fail) {
 			t.Error(err)
 		}
 	})
@@ -239,20 +278,20 @@ func TestClientOverASocket(t *testing.T) {
 	d, log := &device{}, slog.New(slog.DiscardHandler)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
-	m := New(d, log)
+	m := New(d, Ledger(t.TempDir()), log)
 	go func() { done <- m.Run(ctx, l) }()
-	c := NewClient(socket, log)
+	c := NewClient(LRM, socket, log)
 	if err := c.Open(); err != nil {
 		t.Fatal(err)
 	}
 	c.Update()
-	for deadline := time.Now().Add(time.Minute); m.safe(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !m.IsArmed(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("client is not seen")
 		}
 	}
 	c.Close()
-	for deadline := time.Now().Add(time.Minute); !m.safe(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); m.IsArmed(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("client is still there")
 		}
@@ -261,7 +300,7 @@ func TestClientOverASocket(t *testing.T) {
 	if err := <-done; err != nil || !strings.HasSuffix(d.written.String(), farewell) {
 		t.Errorf("%v, device %q", err, d.written.String())
 	}
-	if err := NewClient(socket, log).Open(); err == nil {
+	if err := NewClient(LRM, socket, log).Open(); err == nil {
 		t.Error("connects to nobody")
 	}
 }

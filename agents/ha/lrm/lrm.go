@@ -144,6 +144,8 @@ var transitions = map[ha.LRMState]func(*LRM) ha.LRMState{
 
 func (l *LRM) fromWait() ha.LRMState {
 	switch {
+	case l.Guard.Watching(): // an LRM before this one has crashed, and its services may run
+		return l.fromLost()
 	case l.mode == ha.ModeDisarm && !l.putsOffDisarming(), l.seen.Disarm != nil && l.ending.asked:
 		// Nobody would give it anything to do, nor let it go.
 		return ha.LRMWait

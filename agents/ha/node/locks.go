@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/agents/ha"
+	"etcpve/agents/ha/fence"
 	"etcpve/cfs/layout"
 )
 
@@ -20,6 +21,10 @@ type locks struct {
 	dir  string
 	life time.Duration
 	held map[string]hold
+
+	// ledger has the holds of the manager's own lock, for the next process after a crash.
+	ledger fence.Ledger
+	own    string
 }
 
 // hold is a lock of one's own.
@@ -29,7 +34,23 @@ type hold struct {
 }
 
 func newLocks(root string, c clock) *locks {
-	return &locks{filepath.Join(root, layout.LockDir), c.of(layout.LockLifetime - lockMargin), map[string]hold{}}
+	return &locks{dir: filepath.Join(root, layout.LockDir), life: c.of(layout.LockLifetime - lockMargin), held: map[string]hold{}}
+}
+
+// resume takes over the hold that an earlier process of this node had of the manager's own lock,
+// and records that lock's holds from now on. The hold is trusted no longer than that process would have.
+func (l *locks) resume(name string, ledger fence.Ledger) {
+	l.own, l.ledger = name, ledger
+	if asked, inode, found := ledger.Recall(name); found {
+		l.held[name] = hold{inode, asked}
+	}
+}
+
+func (l *locks) remember(name string, h hold) {
+	l.held[name] = h
+	if name == l.own {
+		_ = l.ledger.Note(name, h.asked, h.inode) // without it, the next process cannot renew the lock and the node is reset
+	}
 }
 
 // Try takes or renews a lock.
@@ -40,7 +61,7 @@ func (l *locks) Try(name string) ha.Grip {
 		if err := os.Chtimes(path, now, now); err != nil {
 			return ha.Refused
 		}
-		l.held[name] = hold{h.inode, now}
+		l.remember(name, hold{h.inode, now})
 		return ha.Renewed
 	}
 	if !makeLock(path) {
@@ -50,7 +71,7 @@ func (l *locks) Try(name string) ha.Grip {
 	if !ok {
 		return ha.Refused
 	}
-	l.held[name] = hold{inode, now}
+	l.remember(name, hold{inode, now})
 	return ha.Taken
 }
 
@@ -58,6 +79,9 @@ func (l *locks) Try(name string) ha.Grip {
 func (l *locks) Release(name string) bool {
 	_, mine := l.mine(name)
 	delete(l.held, name)
+	if name == l.own && l.ledger.Forget(name) != nil {
+		return false
+	}
 	return mine && os.Remove(filepath.Join(l.dir, name)) == nil
 }
 

@@ -9,13 +9,11 @@
 package node
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -42,10 +40,6 @@ const (
 // workers is how many guests an LRM starts, stops or moves at the same time.
 const workers = 4
 
-// substituteWait is the least time the substitute of a watchdog waits, so that a
-// busy machine does not fence itself in tests.
-const substituteWait = 3 * time.Second
-
 // DefaultRun is the run directory, unless told.
 const DefaultRun = "/run/pve-ha"
 
@@ -53,11 +47,10 @@ const DefaultRun = "/run/pve-ha"
 type Options struct {
 	Tree   string // where the cluster file system is mounted
 	Node   string // the local node
-	RunDir string // for the watchdog's socket; default /run/pve-ha
-	Device string // the watchdog; default /dev/watchdog
+	RunDir string // for the watchdog's socket and what a restart needs; default /run/pve-ha
+	Device string // the watchdog; default that of fence.FindDevice
 	Speed  int    // for tests: how much faster than time the managers' clocks go
 	Guests map[layout.Kind]kinds.Runner
-	Keeper fence.Keeper // of a watchdog that cannot be switched off
 	Log    *slog.Logger
 
 	// AwaitStorage returns when the storage of a guest is ready after a boot. It may be nil.
@@ -95,87 +88,29 @@ func (t turn) end(ctx context.Context) error {
 	}
 }
 
+func (o Options) withDefaults() Options {
+	o.RunDir, o.Device = cmp.Or(o.RunDir, DefaultRun), cmp.Or(o.Device, fence.FindDevice())
+	return o
+}
+
 // New prepares an agent.
 func New(o Options) *Agent {
-	for field, value := range map[*string]string{&o.RunDir: DefaultRun, &o.Device: "/dev/watchdog"} {
-		if *field == "" {
-			*field = value
-		}
-	}
-	return &Agent{Options: o, clock: newClock(o.Speed), lrm: newTurn(), crm: newTurn(),
+	return &Agent{Options: o.withDefaults(), clock: newClock(o.Speed), lrm: newTurn(), crm: newTurn(),
 		publisher: reconcile.Publisher{Tree: o.Tree, Node: o.Node}}
 }
 
-// Run works until both managers have left, or ctx ends. An end without Leave
-// while services run leaves the watchdog to do its work.
+// Run works until ctx ends. An end without Leave while services run leaves the watchdog armed: it
+// resets the node unless another agent takes over in time.
 func (a *Agent) Run(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	var (
-		at     = cluster{a.clock, files.Tree{Root: a.Tree}, a.Node}
-		store  = &lrmStore{cluster: at}
-		guests = guests{ctx: ctx, files: at.files, node: a.Node, runners: a.Guests, awaitStorage: a.AwaitStorage, log: a.logger("lrm")}
-		all    sync.WaitGroup
-	)
 	defer a.notifying.Wait()
-	defer all.Wait()
-	defer cancel()
-	dog, bitten, err := a.watchdog(func() { guests.killAll(store.services()) })
-	if err != nil {
-		return err
-	}
-	socket := filepath.Join(a.RunDir, "watchdog.sock")
-	l, err := listen(socket)
-	if err != nil {
-		return fmt.Errorf("ha: watchdog: %w", err)
-	}
-	failed := make(chan error, 1)
-	all.Go(func() { failed <- dog.Run(ctx, l) })
+	at := cluster{a.clock, files.Tree{Root: a.Tree}, a.Node}
 	a.say(facts(a.Node, a.fencing()))
-	all.Go(func() { a.runLRM(ctx, at, store, guests, socket) })
-	all.Go(func() { a.runCRM(ctx, at, socket) })
-	select {
-	case <-bitten:
-		return errors.New("ha: this node has fenced itself: its HA guests were killed")
-	case err := <-failed:
-		if ctx.Err() != nil {
-			return nil
-		}
-		return fmt.Errorf("ha: watchdog: %w", err)
-	case <-ctx.Done():
-		return nil
-	}
-}
-
-// listen makes the socket of the watchdog anew: one that a killed agent left is
-// in the way.
-func listen(socket string) (net.Listener, error) {
-	if err := os.MkdirAll(filepath.Dir(socket), 0o755); err != nil {
-		return nil, err
-	}
-	if err := os.Remove(socket); err != nil && !os.IsNotExist(err) {
-		return nil, err
-	}
-	return net.Listen("unix", socket)
-}
-
-// watchdog returns the multiplexer of the node's watchdog. Without a device, bite
-// is called where a device would reset the node, and then bitten is closed.
-func (a *Agent) watchdog(bite func()) (dog *fence.Mux, bitten <-chan struct{}, err error) {
-	_, err = os.Stat(a.Device)
-	switch {
-	case err == nil:
-		device := fence.NewDevice(a.Device, a.Log)
-		device.Keeper = a.Keeper
-		dog = fence.New(device, a.Log)
-	case os.IsNotExist(err):
-		a.Log.Warn("no watchdog device: HA runs unfenced; a node that loses the cluster kills its HA guests itself, but cannot do so if this agent is killed or hangs", "path", a.Device)
-		s := fence.NewSubstitute(max(a.of(10*time.Second), substituteWait), bite)
-		dog, bitten = fence.New(s, a.Log), s.Bitten()
-	default:
-		return nil, nil, fmt.Errorf("ha: watchdog: %w", err)
-	}
-	dog.Patience = a.of(fence.Patience)
-	return dog, bitten, nil
+	var all sync.WaitGroup
+	all.Go(func() { a.runLRM(ctx, at) })
+	all.Go(func() { a.runCRM(ctx, at) })
+	all.Wait()
+	<-ctx.Done()
+	return nil
 }
 
 // fencing says in a word what fences this node.
@@ -186,24 +121,34 @@ func (a *Agent) fencing() string {
 	return a.Device
 }
 
-func (a *Agent) runLRM(ctx context.Context, at cluster, store *lrmStore, g guests, socket string) {
+// guard returns the guard of a manager, with the lock and the watchdog that a crashed one has left.
+func (a *Agent) guard(client fence.Name, lock string, locks *locks, log ha.Log) *ha.Guard {
+	locks.resume(lock, a.ledger())
+	guard := ha.NewGuard(lock, locks, fence.NewClient(client, a.socket(), a.Log), log)
+	if _, _, isArmed := a.ledger().Recall(string(client)); isArmed {
+		log.Notice("taking over the armed watchdog of lock '%s'", lock)
+		guard.Inherit()
+	}
+	return guard
+}
+
+func (a *Agent) runLRM(ctx context.Context, at cluster) {
 	log := a.logger("lrm")
 	announced := false
-	locks := newLocks(a.Tree, a.clock)
 	m := lrm.New(lrm.Config{
-		Node: a.Node, Cluster: at, Store: store, Guests: g, Log: log, Announced: &announced, Workers: workers,
-		Guard: ha.NewGuard(ha.AgentLock(a.Node), locks, fence.NewClient(socket, a.Log), log),
+		Node: a.Node, Cluster: at, Store: &lrmStore{cluster: at, announce: a.listGuarded}, Log: log, Announced: &announced, Workers: workers,
+		Guests: guests{ctx: ctx, files: at.files, node: a.Node, runners: a.Guests, awaitStorage: a.AwaitStorage, log: log},
+		Guard:  a.guard(fence.LRM, ha.AgentLock(a.Node), newLocks(a.Tree, a.clock), log),
 	})
 	a.rounds(ctx, a.lrm, lrmRound, m.Step, func() { m.Stop(a.reason(ctx, host.System{})) })
 	m.Wait()
 }
 
-func (a *Agent) runCRM(ctx context.Context, at cluster, socket string) {
+func (a *Agent) runCRM(ctx context.Context, at cluster) {
 	log := a.logger("crm")
 	locks := newLocks(a.Tree, a.clock)
 	store := crmStore{cluster: at, ctx: ctx, locks: locks, log: log, tell: a.explain, noted: new(notes)}
-	guard := ha.NewGuard(ha.ManagerLock, locks, fence.NewClient(socket, a.Log), log)
-	m := crm.New(a.Node, at, store, store, guard, log)
+	m := crm.New(a.Node, at, store, store, a.guard(fence.CRM, ha.ManagerLock, locks, log), log)
 	a.rounds(ctx, a.crm, crmRound, m.Step, m.Stop)
 }
 

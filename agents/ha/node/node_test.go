@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
+	"etcpve/agents/ha/fence"
 	"etcpve/agents/ha/files"
 	"etcpve/agents/ha/lrm"
 	"etcpve/agents/ha/schedule"
@@ -102,6 +103,23 @@ func TestLockIsNotTrustedUntilItsEnd(t *testing.T) {
 	l.held["x"] = h
 	if got := l.Try("x"); got != ha.Refused {
 		t.Errorf("%v", got)
+	}
+}
+
+func TestTheNextProcessRenewsTheLockOnlyInTime(t *testing.T) {
+	tree, ledger := plant(t, nil), fence.Ledger(t.TempDir())
+	restart := func() *locks {
+		l := newLocks(tree.Root, clock{speed: 1})
+		l.resume("x", ledger)
+		return l
+	}
+	if first, second := restart().Try("x"), restart().Try("x"); first != ha.Taken || second != ha.Renewed {
+		t.Fatalf("got %v and %v, want the lock taken and then renewed", first, second)
+	}
+	l := restart()
+	l.remember("x", hold{l.held["x"].inode, time.Now().Add(-l.life - time.Second)})
+	if got := restart().Try("x"); got != ha.Refused {
+		t.Errorf("got %v for a hold that is too old, want it refused", got)
 	}
 }
 
@@ -262,6 +280,14 @@ func TestAgentLeadsAndLeaves(t *testing.T) {
 	a := New(Options{Tree: tree.Root, Node: "n1", RunDir: dir, Device: filepath.Join(dir, "none"), Speed: 100, Log: slog.New(slog.DiscardHandler)})
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(t.Context()) }()
+	o := a.Options
+	o.Speed = 1
+	go func() { ended <- NewWatchdog(o).Run(t.Context()) }()
+	t.Cleanup(func() {
+		if err := errors.Join(<-ended, <-ended); err != nil {
+			t.Error(err)
+		}
+	})
 	deadline := time.Now().Add(2 * time.Minute)
 	state := func() string {
 		status, _ := tree.Status() // half written files do not exist

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"etcpve/agents/guest/conf"
@@ -257,8 +256,8 @@ type lrmStore struct {
 	last ha.LRMStatus // as published
 	at   time.Time
 
-	mu   sync.Mutex // guards mine
-	mine []string   // the services that are, or were last, this node's
+	mine     []string            // the services that are, or were last, this node's
+	announce func(mine []string) // is called when they have changed; may be nil
 }
 
 // Status reads ha/manager_status, and notes the services of this node.
@@ -273,17 +272,11 @@ func (s *lrmStore) Status() (ha.ManagerStatus, error) {
 			mine = append(mine, sid)
 		}
 	}
-	s.mu.Lock()
+	if s.announce != nil && !slices.Equal(mine, s.mine) {
+		s.announce(mine)
+	}
 	s.mine = mine
-	s.mu.Unlock()
 	return status, nil
-}
-
-// services returns the services of this node without a look at the files.
-func (s *lrmStore) services() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.mine)
 }
 
 // Resources reads what is configured. The master logs mistakes.

@@ -15,8 +15,8 @@ import (
 	"etcpve/cfs/format/schema"
 )
 
-// units are those of systemd by the names that Proxmox VE knows. What several daemons do
-// there, the agents do in one.
+// units are those of systemd by the names that Proxmox VE knows. Most of its daemons are
+// agents here, which restart together.
 var units = map[string]string{
 	"chrony": "chrony.service", "corosync": "", "cron": "cron.service", "ksmtuned": "ksmtuned.service", "lxcfs": "lxcfs.service",
 	"postfix": "postfix@-.service", "proxmox-firewall": "", "pve-cluster": "pve-cluster.service", "pve-firewall": agents, "pve-ha-crm": agents,

@@ -13,9 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/net/netutil"
-
 	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/front"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout"
@@ -26,36 +25,28 @@ const (
 	maxViewers = 500              // connections, of which a client has up to ten
 	maxHead    = 8 << 10          // bytes until the proxy has been told where to go
 	headWait   = 10 * time.Second // for that
-	retryWait  = 10 * time.Second // for a port that somebody else has
 )
 
 // A Proxy leads clients of SPICE that have a ticket to consoles of all nodes. It is asked as
 // proxies of the web are, "CONNECT TICKET:PORT", and leads nowhere else.
 type Proxy struct {
 	Options
-	Address string // default :3128
+	Socket string // on which the front relays connections
 }
 
-// Run serves until ctx ends. Where somebody else has the port, such as squid, it waits.
+// ProxyPort is the port of the proxy, for one with this socket.
+func ProxyPort(socket string) front.Port {
+	return front.Port{Address: ":" + spiceProxyPort, Socket: socket, MaxConns: maxViewers}
+}
+
+// Run serves until ctx ends.
 func (p Proxy) Run(ctx context.Context) error {
-	if p.Address == "" {
-		p.Address = ":" + spiceProxyPort
+	l, err := front.Listen(p.Socket, nil)
+	if err != nil {
+		return err
 	}
-	for said := false; ctx.Err() == nil; {
-		l, err := (&net.ListenConfig{Control: endpoint.Mortal}).Listen(ctx, "tcp", p.Address)
-		if err == nil {
-			p.serve(ctx, netutil.LimitListener(l, maxViewers))
-			return nil
-		}
-		if !said && ctx.Err() == nil {
-			said = true
-			p.Log.Warn("the SPICE proxy is not listening yet", "err", err)
-		}
-		select {
-		case <-time.After(retryWait):
-		case <-ctx.Done():
-		}
-	}
+	defer l.Close()
+	p.serve(ctx, l)
 	return nil
 }
 

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bufio"
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -19,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/agents/kit/front/fronttest"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/rest/resttest"
 )
@@ -45,9 +47,10 @@ func (r *rig) proxy() (address string) {
 	r.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	r.Must(err)
-	done := make(chan bool)
-	go func() { Proxy{Options: r.Options}.serve(r.Context(), l); close(done) }()
-	r.Cleanup(func() { <-done })
+	done := make(chan error, 1)
+	serve := func(ctx context.Context, l net.Listener) error { Proxy{Options: r.Options}.serve(ctx, l); return nil }
+	go func() { done <- fronttest.Serve(r.Context(), l, ProxyPort(""), nil, serve) }()
+	r.Cleanup(func() { r.Must(<-done) })
 	return l.Addr().String()
 }
 

@@ -23,6 +23,7 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/front/fronttest"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/rest"
 )
@@ -132,7 +133,7 @@ func (s *Tree) Serve(methods []method.Method, with ...func(*rest.Options)) *Serv
 	a := rest.New(o)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- a.Serve(ctx, l) }()
+	go func() { done <- ServeTLS(ctx, a, l) }()
 	s.Cleanup(func() {
 		cancel()
 		s.Must(<-done)
@@ -140,6 +141,11 @@ func (s *Tree) Serve(methods []method.Method, with ...func(*rest.Options)) *Serv
 	fingerprint, err := endpoint.NodeFingerprint(s.Dir, "n1")
 	s.Must(err)
 	return &Server{Address: l.Addr().String(), t: s, base: "https://" + l.Addr().String(), client: endpoint.New("127.0.0.1", "0", fingerprint).HTTP()}
+}
+
+// ServeTLS serves the clients of a TCP listener through a front, until ctx ends.
+func ServeTLS(ctx context.Context, a *rest.Agent, l net.Listener) error {
+	return fronttest.Serve(ctx, l, rest.Port(""), a.Certificate, a.Serve)
 }
 
 // Ask sends a request with headers, a line each, and returns status and body.

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"etcpve/agents/kit/front"
 )
 
 // This file accepts what Proxmox Backup Server accepts and net/http does not.
@@ -28,11 +30,16 @@ func ignoreEmptyPathParts(next http.Handler) http.Handler {
 type hostListener struct{ net.Listener }
 
 func (l hostListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
+	for {
+		conn, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		if !front.IsPlain(conn) {
+			return &hostConn{Conn: conn}, nil
+		}
+		conn.Close() // tokens and backups travel only with TLS
 	}
-	return &hostConn{Conn: conn}, nil
 }
 
 type hostConn struct {

@@ -4,23 +4,19 @@
 package serve
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
 	"net/http"
 	"time"
 
-	"golang.org/x/net/netutil"
-
-	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/front"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage/datastore"
 )
 
-// Limits of what callers may use of the node. Other agents live in this process.
+// Limits of what callers may use of the node.
 const (
 	maxConns    = 256
 	maxSessions = 32 // of backups that are made or read at the same time
@@ -31,7 +27,7 @@ const (
 	idleWait    = 2 * time.Minute
 )
 
-// Options say what is served, and to whom. All are required but Address.
+// Options say what is served, and to whom. All are required.
 type Options struct {
 	// Names are the datastores that this node serves now. While there are none, nobody
 	// listens.
@@ -48,9 +44,14 @@ type Options struct {
 	// CheckOwner returns why a user or token cannot be given a group: it is unknown or disabled.
 	CheckOwner func(id string) error
 
-	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
+	Certificate front.Certificate
 	Log         *slog.Logger
-	Address     string // port 8007, on all addresses
+	Socket      string // on which the front relays connections
+}
+
+// Port is the port of the datastores, for a server with this socket.
+func Port(socket string) front.Port {
+	return front.Port{Address: ":8007", Socket: socket, Protocols: []string{"http/1.1"}, MaxConns: maxConns}
 }
 
 // An Agent is the server of one node.
@@ -61,7 +62,6 @@ type Agent struct {
 
 // New prepares an agent.
 func New(o Options) *Agent {
-	o.Address = cmp.Or(o.Address, ":8007")
 	return &Agent{Options: o, sessions: make(chan struct{}, maxSessions)}
 }
 
@@ -103,7 +103,7 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // listen serves until end is called, which returns when nothing is left of it.
 func (a *Agent) listen(ctx context.Context) (end func(), err error) {
-	l, err := (&net.ListenConfig{Control: endpoint.Mortal}).Listen(ctx, "tcp", a.Address)
+	l, err := front.Listen(a.Socket, a.Certificate)
 	if err != nil {
 		return nil, err
 	}
@@ -111,6 +111,7 @@ func (a *Agent) listen(ctx context.Context) (end func(), err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
+		defer l.Close()
 		if err := a.Serve(ctx, l); err != nil {
 			a.Log.Error("datastores", "err", err)
 		}
@@ -118,7 +119,7 @@ func (a *Agent) listen(ctx context.Context) (end func(), err error) {
 	return func() { cancel(); <-done }, nil
 }
 
-// Serve answers on a listener until ctx ends, which ends all sessions too: backups that are
+// Serve answers on a listener of the front until ctx ends, which ends all sessions too: backups that are
 // not finished are removed.
 func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 	s := &http.Server{
@@ -131,9 +132,8 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 	s.Protocols.SetHTTP1(true) // a session begins as a request of HTTP/1.1
 	defer a.settle()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	a.Log.Info("datastores served", "address", l.Addr().String())
-	secured := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: a.Certificate, NextProtos: []string{"http/1.1"}}
-	if err := s.Serve(hostListener{tls.NewListener(netutil.LimitListener(l, maxConns), secured)}); err != nil && !errors.Is(err, http.ErrServerClosed) {
+	a.Log.Info("datastores served")
+	if err := s.Serve(hostListener{l}); err != nil && !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil

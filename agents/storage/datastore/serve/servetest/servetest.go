@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/front/fronttest"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/local"
@@ -95,7 +96,7 @@ func New(t testing.TB) *Server {
 			}
 			return nil
 		},
-		Certificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &certificate, nil },
+		Certificate: func() (*tls.Certificate, error) { return &certificate, nil },
 		Log:         slog.New(slog.DiscardHandler),
 	})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -108,7 +109,7 @@ func New(t testing.TB) *Server {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- a.Serve(ctx, l) }()
+	go func() { done <- fronttest.Serve(ctx, l, serve.Port(""), a.Certificate, a.Serve) }()
 	end := func() { cancel(); <-done; done <- nil }
 	t.Cleanup(end)
 	return &Server{dir, remote.Options{Host: host, Port: port, Fingerprint: endpoint.Fingerprint(certificate.Certificate[0]), User: "root@pam!node", Password: "right", Datastore: "backups"}, end}

@@ -1,0 +1,145 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"etcpve/agents/ha"
+	"etcpve/agents/ha/fence"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/statefile"
+)
+
+// substituteWait is the least time the substitute of a watchdog waits, so that a
+// busy machine does not fence itself in tests.
+const substituteWait = 3 * time.Second
+
+// socket is where the watchdog service listens. The agent of earlier releases removes watchdog.sock
+// when it ends, which may be after the service has started.
+func (o Options) socket() string { return filepath.Join(o.RunDir, "watchdog-mux.sock") }
+
+// ledger has the armed clients of the watchdog, and the locks that the managers hold.
+func (o Options) ledger() fence.Ledger { return fence.Ledger(filepath.Join(o.RunDir, "held")) }
+
+// guarded is what the substitute for a watchdog device kills. It cannot ask the cluster file system.
+type guarded struct {
+	LRM      host.Process `json:"lrm"`
+	Services []string     `json:"services"`
+}
+
+const guardedFormat = 1
+
+func (o Options) guardedFile() string { return filepath.Join(o.RunDir, "guarded.json") }
+
+// listGuarded tells the watchdog service which services this node has.
+func (a *Agent) listGuarded(services []string) {
+	self, err := host.Proc.Find(os.Getpid())
+	if err == nil {
+		err = statefile.Save(a.guardedFile(), guardedFormat, guarded{self, services})
+	}
+	if err != nil {
+		a.Log.Error("cannot record the HA guests of this node for fencing without a watchdog device", "err", err)
+	}
+}
+
+// A Watchdog is the service that owns the node's watchdog device. It runs in a process of its own,
+// and never waits for the cluster file system.
+type Watchdog struct {
+	Options
+	device *fence.Device
+}
+
+// NewWatchdog prepares the service.
+func NewWatchdog(o Options) *Watchdog {
+	o = o.withDefaults()
+	device := fence.NewDevice(o.Device, o.Log)
+	device.OldFeeder = filepath.Join(o.RunDir, "watchdog.pid")
+	return &Watchdog{o, device}
+}
+
+// Run feeds the device for the LRM and the CRM until ctx ends. Without a device, it kills the HA
+// guests and the HA process where a device would reset the node, and returns an error.
+func (w *Watchdog) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	mux, fenced, err := w.multiplexer()
+	if err != nil {
+		return err
+	}
+	l, err := listen(w.socket())
+	if err != nil {
+		return err
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- mux.Run(ctx, l) }()
+	select {
+	case err := <-ended:
+		return err
+	case <-fenced:
+		cancel()
+		return errors.Join(errors.New("this node has fenced itself: its HA guests were killed"), <-ended)
+	}
+}
+
+// Leave does not return while the device cannot be switched off: it would reset a healthy node.
+func (w *Watchdog) Leave(ctx context.Context) error {
+	if w.device.IsPermanent() {
+		w.Log.Warn("the watchdog cannot be switched off (nowayout): this process stays and keeps updating it", "device", w.Device)
+		<-ctx.Done()
+	}
+	return nil
+}
+
+// multiplexer returns the multiplexer of the device or of its substitute, which closes fenced when it has acted.
+func (w *Watchdog) multiplexer() (mux *fence.Mux, fenced <-chan struct{}, err error) {
+	clock := newClock(w.Speed)
+	switch _, err = os.Stat(w.Device); {
+	case err == nil:
+		mux = fence.New(w.device, w.ledger(), w.Log)
+	case errors.Is(err, fs.ErrNotExist):
+		w.Log.Warn("no watchdog device: HA runs unfenced; a node that loses the cluster kills its HA guests itself, but cannot do so if its kernel or the watchdog service hangs", "path", w.Device)
+		substitute := fence.NewSubstitute(max(clock.of(10*time.Second), substituteWait), w.killGuarded)
+		mux, fenced = fence.New(substitute, w.ledger(), w.Log), substitute.Bitten()
+		if mux.IsArmed() {
+			substitute.Start()
+		}
+	default:
+		return nil, nil, err
+	}
+	mux.Patience = clock.of(fence.Patience)
+	return mux, fenced, nil
+}
+
+// killGuarded does to high availability what a reset would.
+func (w *Watchdog) killGuarded() {
+	var g guarded
+	err := statefile.Load(w.guardedFile(), guardedFormat, &g)
+	if errors.Is(err, fs.ErrNotExist) { // the node has never had a service
+		err = nil
+	}
+	err = errors.Join(err, os.RemoveAll(string(w.ledger())))
+	_ = host.Proc.Signal(g.LRM, syscall.SIGKILL) // most often it is dead already
+	log := func(_ ha.Level, text string) { w.Log.Error(text) }
+	guests{node: w.Node, runners: w.Guests, log: log}.killAll(g.Services)
+	if err != nil {
+		w.Log.Error("fencing is incomplete", "err", err)
+	}
+}
+
+// listen makes the socket anew: one that a killed process left is in the way.
+func listen(socket string) (net.Listener, error) {
+	if err := os.MkdirAll(filepath.Dir(socket), 0o755); err != nil {
+		return nil, err
+	}
+	if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("watchdog: %w", err)
+	}
+	return net.Listen("unix", socket)
+}
