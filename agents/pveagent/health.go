@@ -11,7 +11,6 @@ import (
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/rest"
-	status "etcpve/cfs/format/report"
 )
 
 // healthInterval is how often a process checks that its status is there: a restart of pmxcfs loses it.
@@ -61,7 +60,6 @@ func (h health) publish(ctx context.Context, all []*supervised) {
 
 func (h health) report(all []*supervised) reconcile.Report {
 	r := reconcile.Report{Path: h.healthPath(h.process), Content: []byte{}}
-	r.Lines = append(r.Lines, reconcile.Line{Key: status.OwnProcess().Key, Value: status.OwnProcess().Value})
 	for _, s := range all {
 		now, state := s.state(), "running"
 		if now.current == nil {
