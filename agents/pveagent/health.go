@@ -88,7 +88,7 @@ func (p env) gauges() func(context.Context, gaugeAdder) {
 				var state string
 				var up, restarts int64
 				_, _ = fmt.Sscanf(document.Value("agent "+name), healthFormat, &state, &restarts) // no line: it is down
-				if state == "running" && document.Value("reason") == "" { // pmxcfs adds one when the process has ended
+				if state == "running" && document.Value("reason") == "" {                         // pmxcfs adds one when the process has ended
 					up = 1
 				}
 				add("etcpve_agent_up", "Whether an agent of this node is running.", up, "agent", name, "process", string(process))
