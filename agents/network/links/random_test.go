@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"etcpve/fixtures/debiankernel"
 )
 
 // A generator makes random files for a machine with the NICs eth0 to eth3.
@@ -171,6 +173,10 @@ func (m *machine) interrupt(short string, after int) bool {
 // checkRandomPairs checks that the state of a file does not depend on the state before: whether that
 // was nothing, another file, or half of one. A snapshot leads back, and an empty file leaves nothing.
 func (m *machine) checkRandomPairs(g generator, rounds int, state func() string) {
+	if !debiankernel.Running() {
+		// A bridge with both ends of a veth pair is a loop, whose broadcasts would take all CPUs from other tests.
+		m.sh("ebtables -P FORWARD DROP")
+	}
 	empty := state()
 	first, _ := strconv.Atoi(os.Getenv("LINKS_SEED"))
 	for seed := first; seed < first+rounds; seed++ {
