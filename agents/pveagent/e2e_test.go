@@ -35,6 +35,9 @@ type node struct {
 // newNode prepares a node on a plain directory.
 func newNode(t *testing.T) *node {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("boots a guest without KVM")
+	}
 	if os.Getuid() != 0 {
 		t.Skip("running guests needs root")
 	}
