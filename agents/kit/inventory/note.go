@@ -40,7 +40,9 @@ func Summarize(c *guest.Config) Summary {
 	}
 	s.Pending, s.snapshots = map[string]bool{}, map[string]string{}
 	for name, snapshot := range c.Snapshots {
-		s.snapshots[name] = inventoryfile.SnapshotID(name, snapshot.Get("snaptime"))
+		if !isBorrowed(c, name) {
+			s.snapshots[name] = inventoryfile.SnapshotID(name, snapshot.Get("snaptime"))
+		}
 	}
 	for _, m := range mentionsIn(c.Kind, c.Pending, "") {
 		s.Pending[m.Volume] = !slices.ContainsFunc(mentionsIn(c.Kind, c.Main, ""), func(other Mention) bool { return other.Volume == m.Volume })
@@ -59,6 +61,13 @@ func Summarize(c *guest.Config) Summary {
 		}
 	}
 	return s
+}
+
+// isBorrowed reports whether all disks of a snapshot are those of other guests, as in a copy of their
+// file. Deleting it leaves the data, so its section may return.
+func isBorrowed(c *guest.Config, snapshot string) bool {
+	disks := slices.DeleteFunc(mentionsIn(c.Kind, c.Snapshots[snapshot], snapshot), func(m Mention) bool { return NamedAfter(m.Volume) == 0 })
+	return len(disks) > 0 && !slices.ContainsFunc(disks, func(m Mention) bool { return NamedAfter(m.Volume) == c.VMID })
 }
 
 // VolumeOf returns the volume in a value of Record.Drives or Record.Made.
