@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"slices"
+	"strings"
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/clusterlog"
@@ -83,7 +84,7 @@ func (m *rules) keepFacts(cancel <-chan struct{}, c *command.Command, current []
 	content, kept := m.owned().Keep(c.Path, string(current), string(c.Data))
 	editor := trashing{rules: m, cancel: cancel, cause: c}
 	if g, isGuest := layout.GuestOf(c.Path); isGuest {
-		if err := m.noteKept(&editor, g.VMID, kept); err != nil {
+		if err := m.noteKept(&editor, g, string(current), content, kept); err != nil {
 			m.cfg.Log.Warn("cannot note in the guest's record what a save has kept", "path", c.Path, "err", err)
 		}
 	}
@@ -99,11 +100,21 @@ func (m *rules) keepFacts(cancel <-chan struct{}, c *command.Command, current []
 	return true
 }
 
-// noteKept replaces the list in a guest's record. Most saves keep nothing and find no list, and cost no commit here.
-func (m *rules) noteKept(editor *trashing, vmid uint32, kept []owned.Kept) error {
-	path := inventoryfile.Path(vmid)
+func lockOf(g layout.Guest, content string) string {
+	if !strings.Contains(content, "lock:") {
+		return ""
+	}
+	c, _ := guest.Parse(g.Kind, g.VMID, content) // the syntax is checked elsewhere
+	return c.Main.Get("lock")
+}
+
+// noteKept notes in a guest's record what a save has kept, and a lock that it sets. Most saves have
+// neither and find neither there, and cost no commit here.
+func (m *rules) noteKept(editor *trashing, g layout.Guest, current, saved string, kept []owned.Kept) error {
+	path, lock := inventoryfile.Path(g.VMID), lockOf(g, saved)
 	e, exists := m.cfg.Tree.Lookup(path)
-	if len(kept) == 0 && !bytes.Contains(e.Data, []byte(`"kept"`)) {
+	isNewLock := lock != "" && lock != lockOf(g, current)
+	if len(kept) == 0 && !isNewLock && !bytes.Contains(e.Data, []byte(`"kept"`)) && !bytes.Contains(e.Data, []byte(`"editors-lock"`)) {
 		return nil
 	}
 	if !exists {
@@ -113,10 +124,14 @@ func (m *rules) noteKept(editor *trashing, vmid uint32, kept []owned.Kept) error
 		}
 	}
 	return editor.Edit(path, func(old []byte) ([]byte, error) {
-		record := m.owned().Record(vmid)
-		if slices.Equal(inventoryfile.ParseFacts(record).Kept, kept) {
+		record, editorsLock := m.owned().Record(g.VMID), ""
+		facts := inventoryfile.ParseFacts(record)
+		if isNewLock || facts.EditorsLock == lock {
+			editorsLock = lock
+		}
+		if slices.Equal(facts.Kept, kept) && facts.EditorsLock == editorsLock {
 			return old, nil
 		}
-		return inventoryfile.WithKept(record, kept), nil
+		return inventoryfile.WithKept(record, kept, editorsLock), nil
 	})
 }

@@ -15,6 +15,8 @@ type Facts struct {
 	DeletedSnapshots []string `json:"deleted-snapshots,omitempty"`
 	// Kept lists what the last save of the whole file could not change.
 	Kept []Kept `json:"kept,omitempty"`
+	// EditorsLock is the guest's lock if such a save has set it. It is the operator's then.
+	EditorsLock string `json:"editors-lock,omitempty"`
 }
 
 // MadeKey names the request for a new volume on a storage under a key.
@@ -40,8 +42,8 @@ func ParseFacts(record []byte) (f Facts) {
 	return f
 }
 
-// WithKept returns the next version of a record, with another Facts.Kept. All other fields stay.
-func WithKept(record []byte, kept []Kept) []byte {
+// WithKept returns the next version of a record, with another Facts.Kept and Facts.EditorsLock. All other fields stay.
+func WithKept(record []byte, kept []Kept, editorsLock string) []byte {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(record, &fields) != nil || fields == nil {
 		fields = map[string]json.RawMessage{}
@@ -49,6 +51,9 @@ func WithKept(record []byte, kept []Kept) []byte {
 	fields["serial"] = fmt.Append(nil, Serial(record)+1)
 	if delete(fields, "kept"); len(kept) > 0 {
 		fields["kept"], _ = json.Marshal(kept) // strings always encode
+	}
+	if delete(fields, "editors-lock"); editorsLock != "" {
+		fields["editors-lock"], _ = json.Marshal(editorsLock) // a string always encodes
 	}
 	text, _ := json.MarshalIndent(fields, "", " ") // of valid parts
 	return append(text, '\n')

@@ -123,16 +123,16 @@ func (s *guestSave) changesOnlyLock() bool {
 	return file.Text() == s.now.Text()
 }
 
-// keepLock lets a save remove a lock if it changes nothing else, and no task holds the lock.
+// keepLock lets a save remove a lock that no task holds, if it changes nothing else or an editor has set the lock.
 func (s *guestSave) keepLock(changesMore bool) {
 	lock, isLocked := s.now.Main.Lookup("lock")
-	isRemoved := isLocked && !s.file.Main.Has("lock")
+	isOverlooked := isLocked && !s.file.Main.Has("lock") && changesMore && s.record().EditorsLock != lock
 	switch {
 	case isSame(s.file.Main, s.now.Main, "lock"):
 	case !isLocked && s.isOutdated:
 		s.note("", "lock: the last save was an older copy, so its lock '%s' was left out", s.file.Main.Get("lock"))
 		s.file.Main.Delete("lock")
-	case isLocked && (s.isOutdated || isRemoved && changesMore || s.tree.isLockHeld(s.node, s.now.VMID, lock)):
+	case isLocked && (s.isOutdated || isOverlooked || s.tree.isLockHeld(s.node, s.now.VMID, lock)):
 		s.file.Main.Set("lock", lock)
 		s.note("lock", "lock: the last save did not know of the lock '%s', which was kept; %s removes it", lock, s.command("unlock"))
 	}

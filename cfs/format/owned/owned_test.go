@@ -35,6 +35,7 @@ func TestKeep(t *testing.T) {
 		"saved memory":       {current: "lock: suspended\nmemory: 32\nvmstate: OLD\n", saved: "memory: 32\n", want: "lock: suspended\nmemory: 32\nvmstate: OLD\n", note: "qm unlock 100"},
 		"a removed lock":     {task: "type: vzdump\nstatus: OK\n", current: "lock: backup\nmemory: 32\n", saved: "memory: 32\n"},
 		"a task's lock":      {task: "type: vzdump\n", current: "lock: backup\nmemory: 32\n", saved: "memory: 32\n", want: "lock: backup\nmemory: 32\n", note: "qm unlock 100"},
+		"an editor's lock":   {record: `{"editors-lock": "backup"}`, current: "lock: backup\nmemory: 32\n", saved: "memory: 64\n"},
 		"a lock and a key":   {current: "lock: backup\nmemory: 32\n", saved: "memory: 64\n", want: "lock: backup\nmemory: 64\n", note: "qm unlock 100"},
 		"an old copy's lock": {current: snapped, saved: "lock: backup\nmemory: 32\n", want: snapped, note: "left out"},
 
