@@ -255,8 +255,12 @@ func (a Asking) findRequest(name, claimed string) (File, error) {
 	}
 	dir := filepath.Join(a.Tree, Dir(a.Node))
 	text, err := os.ReadFile(filepath.Join(dir, name))
+	f := parseFile(name, string(text))
+	if err == nil && f.Status != "" { // a short task may have been claimed and done between the open and the read
+		_, err = os.Stat(filepath.Join(dir, name))
+	}
 	if !errors.Is(err, os.ErrNotExist) {
-		return parseFile(name, string(text)), err
+		return f, err
 	}
 	if upid, err := os.ReadFile(filepath.Join(a.Tree, layout.ClaimedDir, name)); err == nil {
 		if f, err := Named(a.Tree, a.Node, strings.TrimSpace(string(upid))); err == nil {
