@@ -117,9 +117,10 @@ bench:
 lab: build
 	$(SUDO) contrib/lab up 3
 
-## man: read the pages as they are in the checkout
+## man: lint the man pages, and write their Markdown form into man/markdown
 man:
 	@mandoc -T lint -W warning man/*.[1-8]
+	@$(GO) test ./fixtures/house -run MarkdownManualIsCurrent -update
 
 # What is installed, below DESTDIR: the list that "uninstall" removes is made from it.
 stage:
