@@ -160,7 +160,11 @@ function VM(editor: Editor) {
 	useLayoutEffect(() => void (source === "iso" && set({ ide2: emptyDrive, ...(hasDrivers && { ide0: "" }) })), [node]);
 	// The firmware enforces Secure Boot only on q35.
 	const firmware = (bios: string) =>
-		set({ bios, efidisk0: bios === "ovmf" && storage ? values.efidisk0 || efiDisk(storage) : "", ...(bios === "ovmf" && !values.machine && { machine: "q35" }) });
+		set({
+			bios,
+			efidisk0: bios === "ovmf" && storage ? values.efidisk0 || efiDisk(storage) : "",
+			...(bios === "ovmf" && !values.machine && { machine: "q35" }),
+		});
 	// From version 11 on, Windows insists on UEFI and a TPM.
 	const system = (ostype: string) => {
 		const needsUEFI = ostype === "win11";
