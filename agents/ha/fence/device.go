@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -20,6 +21,9 @@ import (
 
 // deviceSeconds is how long a device waits to be fed.
 const deviceSeconds = 10
+
+// maxSeconds is the longest timeout that is safe: a client expires after 60 seconds, and its lock after 120.
+const maxSeconds = 50
 
 // idleSeconds are the timeouts for a device that is not needed and cannot be switched off. Drivers
 // accept different ones.
@@ -47,6 +51,8 @@ func findDevice(sys, dev string) string {
 		switch {
 		case attribute(sys, e.Name(), "state") == "active":
 			return "1" + identity
+		case identity == "iamt_wdt": // Intel AMT only raises an alarm
+			return "4"
 		case identity != "Software Watchdog":
 			return "2" + identity
 		}
@@ -111,7 +117,10 @@ func (d *Device) Write(message []byte) (int, error) {
 	case idle && changed:
 		d.setTimeout(idleSeconds...)
 	case changed:
-		d.setTimeout(deviceSeconds)
+		if err := d.setArmedTimeout(); err != nil {
+			d.idle = true // so that the next heartbeat tries again
+			return 0, err
+		}
 	}
 	return d.file.WriteString(alive)
 }
@@ -147,6 +156,15 @@ func (d *Device) endOldFeeder() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	return host.Proc.WaitExit(ctx, p)
+}
+
+// setArmedTimeout sets a short timeout. It fails if the device would reset the node only after its HA lock has expired.
+func (d *Device) setArmedTimeout() error {
+	d.setTimeout(deviceSeconds, 20, 30, maxSeconds)
+	if seconds, err := unix.IoctlGetUint32(int(d.file.Fd()), unix.WDIOC_GETTIMEOUT); err == nil && seconds > maxSeconds {
+		return fmt.Errorf("%s waits %d seconds, and fencing needs at most %d; use another device, such as that of the module softdog", d.path, seconds, maxSeconds)
+	}
+	return nil
 }
 
 // setTimeout sets the first timeout that the driver accepts. One that accepts none keeps its own.

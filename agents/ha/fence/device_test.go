@@ -114,6 +114,7 @@ func TestTheChoiceOfADeviceDoesNotDependOnItsNumber(t *testing.T) {
 		"":                                       "watchdog",
 		"Software Watchdog,iTCO_wdt,i6300ESB":    "watchdog2",
 		"i6300ESB,Software Watchdog,iTCO_wdt":    "watchdog0",
+		"iamt_wdt,Software Watchdog":             "watchdog1",
 		"i6300ESB,Software Watchdog=active,ipmi": "watchdog1",
 	} {
 		root := t.TempDir()

@@ -133,8 +133,13 @@ func (m *Mux) serve(conn net.Conn) error {
 		return nil // it was no client
 	}
 	name := Name(message)
+	wasArmed := m.isClientArmed(name)
 	if err := errors.Join(m.heartbeat(name), m.feed()); err != nil {
 		m.log.Error("cannot confirm that the watchdog is armed", "err", err)
+		if !wasArmed {
+			m.disarm(name) // else its next process would take over a watchdog that has never run
+			return nil
+		}
 	} else {
 		_, _ = io.WriteString(conn, alive) // the next read tells if it has gone
 	}
@@ -211,6 +216,13 @@ func (m *Mux) IsArmed() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.heard) > 0
+}
+
+func (m *Mux) isClientArmed(name Name) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, isArmed := m.heard[name]
+	return isArmed
 }
 
 // hangUp takes nothing more from the clients, but what they have said is still heard.

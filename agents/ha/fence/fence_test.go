@@ -269,6 +269,23 @@ func TestAFailingDeviceEndsTheMultiplexer(t *testing.T) {
 	})
 }
 
+// TestADeviceThatCannotBeOpenedArmsNobody: a restarted LRM would trust the ledger, and run guests without fencing.
+func TestADeviceThatCannotBeOpenedArmsNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, p := &device{fail: errors.New("busy")}, &pipes{make(chan net.Conn), make(chan struct{})}
+		ledger, log := Ledger(t.TempDir()), slog.New(slog.DiscardHandler)
+		done := make(chan error)
+		go func() { done <- New(d, ledger, log).Run(t.Context(), p) }()
+		if err := (&Client{name: LRM, dial: p.dial, log: log}).Open(); err == nil {
+			t.Error("Open succeeded, want an error")
+		}
+		<-done
+		if _, _, isArmed := ledger.Recall(string(LRM)); isArmed {
+			t.Error("the ledger names the LRM as armed")
+		}
+	})
+}
+
 func TestClientOverASocket(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "mux.sock")
 	l, err := net.Listen("unix", socket)
