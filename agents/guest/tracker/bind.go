@@ -38,6 +38,9 @@ func (t Tracker) bindVolumes(ctx context.Context, c *guest.Config, r *inventory.
 		known := r.Volumes[b.Earlier.Volume]
 		known.Listed, known.Bytes = bytes, bytes
 		r.Volumes[b.Earlier.Volume] = known
+		if b.Earlier.Key != b.Wish.Key { // a later request under its former key means a new disk
+			r.Unbind(b.Earlier.Volume)
+		}
 		r.Drives[b.Wish.Key] = b.Earlier.String()
 		r.Made[inventory.MadeKey(b.Wish.Key, b.Storage)] = b.Earlier.String()
 		bound = true

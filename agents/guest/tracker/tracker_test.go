@@ -33,6 +33,7 @@ func TestSavesAreFollowedWithoutAHistory(t *testing.T) {
 		{"a request for another storage after the removal", []string{"scsi1: A", "memory: 32", "scsi1: two:1"}, "scsi1: two:1\nunused0: A", false},
 		{"a request for another storage in the place of a lost disk", []string{"scsi1: one:100/vm-100-disk-7.raw", "scsi1: two:1"}, "scsi1: two:1", false},
 		{"a request on another bus", []string{"scsi1: A,size=1M", "virtio1: one:0.0001"}, "virtio1: A,size=1M", false},
+		{"a new request under the key that a disk has left", []string{"scsi1: A,size=1M", "scsi1: one:0.0001", "virtio1: one:0.0001", "scsi1: one:1\nvirtio1: one:0.0001"}, "scsi1: one:1\nvirtio1: A,size=1M", false},
 		{"a request of the same size under another key", []string{"scsi1: A,size=1M", "virtio0: one:0.0009765625"}, "virtio0: A,size=1M", false},
 		{"a request for another disk", []string{"scsi1: A,size=1M", "scsi2: one:1"}, "scsi2: one:1\nunused0: A", false},
 		{"a request on another bus after the removal", []string{"scsi1: A", "memory: 32", "virtio1: one:1"}, "unused0: A\nvirtio1: one:1", false},
