@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"etcpve/agents/ceph/plan"
@@ -15,9 +14,13 @@ import (
 
 func addressesKey(node string) string { return "addresses on " + node }
 
-// observeAddresses finds the addresses in the file's networks: this node's own, and those that the others report.
+// observeAddresses finds the addresses in Ceph's networks: this node's own, and those that the others report.
 func (a *Agent) observeAddresses(c *cephcluster.Cluster, o *plan.Observed) error {
-	if c == nil || len(c.Networks)+len(c.ClusterNetworks) == 0 {
+	if c == nil {
+		return nil
+	}
+	networks := plan.Networks(*c, o.Ceph)
+	if len(networks) == 0 {
 		return nil
 	}
 	own, err := net.InterfaceAddrs()
@@ -30,7 +33,7 @@ func (a *Agent) observeAddresses(c *cephcluster.Cluster, o *plan.Observed) error
 			o.Addresses[a.Node] = append(o.Addresses[a.Node], prefix.Addr())
 		}
 	}
-	o.Addresses[a.Node] = plan.AddressesIn(o.Addresses[a.Node], slices.Concat(c.Networks, c.ClusterNetworks))
+	o.Addresses[a.Node] = plan.AddressesIn(o.Addresses[a.Node], networks)
 	for node, online := range o.Online {
 		if node == a.Node || !online {
 			continue

@@ -32,14 +32,14 @@ func (a *Agent) Observe(ctx context.Context, _ string, d plan.Desired) (o plan.O
 	if err := a.observeMembers(&o); err != nil {
 		return o, err
 	}
-	if err := a.observeAddresses(d.Config.Cluster, &o); err != nil {
-		return o, err
-	}
 	o.NoAnswer = "there is no monitor yet"
 	if cephconf.Parse(d.Conf).Get("global", "mon_host") != "" {
 		if o.Ceph, err = a.readCeph(ctx); err != nil {
 			o.NoAnswer = err.Error()
 		}
+	}
+	if err := a.observeAddresses(d.Config.Cluster, &o); err != nil {
+		return o, err
 	}
 	o.Coordinator = a.isCoordinator(o)
 	return o, a.observeMachine(ctx, d, &o)

@@ -40,11 +40,13 @@ func (p *planner) planConf(c cephcluster.Cluster) {
 	var changes []cephcluster.Setting
 	var records []client.Command
 	for _, o := range confOptions(c) {
-		setting, current := "conf/"+o.Key, p.conf.Get("global", o.Key)
+		setting, current := confSetting(o.Key), p.conf.Get("global", o.Key)
 		former, isClaimed := p.formerValue(setting)
 		switch {
 		case o.Value == "" && isClaimed && !isSameList(former, current):
-			changes = append(changes, cephcluster.Setting{Key: o.Key, Value: former})
+			if o.Value = former; former == "" || p.nodesHaveAddressesFor(o) {
+				changes = append(changes, o)
+			}
 		case o.Value == "":
 			p.forgetFormer(setting)
 		case !isSameList(o.Value, current) && p.nodesHaveAddressesFor(o):
@@ -81,13 +83,27 @@ func (p *planner) nodesHaveAddressesFor(option cephcluster.Setting) bool {
 		}
 	}
 	lacking := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(node string) bool {
-		return len(AddressesIn(p.Addresses[node], strings.Split(option.Value, ","))) > 0
+		return len(AddressesIn(p.Addresses[node], splitList(option.Value))) > 0
 	})
 	if len(lacking) > 0 {
 		p.wait("%s is not changed: no address in %s is known on %s, so Ceph's daemons could not start there", option.Key, option.Value, strings.Join(lacking, ", "))
 	}
 	return len(lacking) == 0
 }
+
+// Networks returns those that may be written to ceph.conf: the file's, and the ones from before its lines.
+// Ceph is nil if it does not answer.
+func Networks(c cephcluster.Cluster, ceph *state.Cluster) []string {
+	networks := slices.Concat(c.Networks, c.ClusterNetworks)
+	p := planner{Observed: Observed{Ceph: ceph}}
+	for _, option := range []string{publicNetwork, clusterNetwork} {
+		former, _ := p.formerValue(confSetting(option))
+		networks = append(networks, splitList(former)...)
+	}
+	return networks
+}
+
+func confSetting(option string) string { return "conf/" + option }
 
 // AddressesIn returns the addresses that lie in one of the networks.
 func AddressesIn(addresses []netip.Addr, networks []string) []netip.Addr {
@@ -101,10 +117,12 @@ func AddressesIn(addresses []netip.Addr, networks []string) []netip.Addr {
 
 // isSameList reports whether two values have the same items, whatever their order and separators.
 func isSameList(a, b string) bool {
-	items := func(s string) []string {
-		return slices.Sorted(strings.FieldsFuncSeq(s, func(r rune) bool { return strings.ContainsRune(" ,;", r) }))
-	}
-	return slices.Equal(items(a), items(b))
+	return slices.Equal(splitList(a), splitList(b))
+}
+
+// splitList returns the sorted items of a value of ceph.conf.
+func splitList(value string) []string {
+	return slices.Sorted(strings.FieldsFuncSeq(value, func(r rune) bool { return strings.ContainsRune(" ,;", r) }))
 }
 
 // SyncedConf returns ceph.conf with options in its section global, of which an empty one is deleted,

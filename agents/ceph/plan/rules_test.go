@@ -143,6 +143,7 @@ func TestSafetyRules(t *testing.T) {
 		{"10 one OSD leaves the pool's class", "osd n1-a class=ssd; pool vm crush_rule=mine", usesDisks, "set the class of osd.0, record pool vm", ""},
 		{"10 two OSDs leave the pool's class", "osd n1-a class=ssd; osd n2-a class=ssd", usesDisks, "", "would stop the I/O of pool vm"},
 		{"10 a node has no address in the network", "cluster ceph network=10.0.0.0/24", hasAddresses("n1", "n3"), "", "no address in 10.0.0.0/24 is known on n2,"},
+		{"10 the network from before a deleted line is gone", "", func(w *world) { w.Ceph.Claims["former/conf/public_network"] = "=10.9.0.0/24" }, "", "no address in 10.9.0.0/24"},
 		{"10 all nodes have one", "cluster ceph network=10.0.0.0/24", hasAddresses("n1", "n2", "n3"), "update ceph.conf", ""},
 		{"a daemon is older than its disk", "", func(w *world) { w.Daemons[state.OSDDaemon(0)] = daemon.Local{Release: 19} }, "", "Ceph 18 is older"},
 	} {
