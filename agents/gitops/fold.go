@@ -9,13 +9,15 @@ import (
 
 	"etcpve/agents/gitops/gitcall"
 	"etcpve/agents/treesync"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
 
 // foldCommits leaves out the commits after which a guest or file would be in another state than at the
 // head. Their changes come with a later commit, so agents act only on what a plan of the head shows:
 // a disk that one commit grows and the next one reverts never grows. The other commits stay, so that
-// the history names their authors.
+// the history names their authors. So does one that frees a VMID for another guest, which must not
+// get the disks of the removed one.
 func (r *round) foldCommits(ctx context.Context, commits []gitcall.Commit) (applied []gitcall.Commit, err error) {
 	if len(commits) < 2 {
 		return commits, nil
@@ -25,13 +27,18 @@ func (r *round) foldCommits(ctx context.Context, commits []gitcall.Commit) (appl
 		return nil, err
 	}
 	changed, lastChange := make([]map[string]bool, len(commits)), map[string]int{}
+	seen, freesVMID, previous := seenGuests{}, make([]bool, len(commits)), 0
+	seen.note(nil, before)
 	for i, c := range commits {
 		s, err := r.Read(ctx, c.Hash)
 		if err != nil {
 			return nil, err
 		}
 		if len(s.Files) > 0 { // else it is refused
-			changed[i], before = changedSubjects(before, s.Files), s.Files
+			if seen.note(before, s.Files) {
+				freesVMID[previous] = true
+			}
+			changed[i], before, previous = changedSubjects(before, s.Files), s.Files, i
 		}
 		for subject := range changed[i] {
 			lastChange[subject] = i
@@ -42,7 +49,7 @@ func (r *round) foldCommits(ctx context.Context, commits []gitcall.Commit) (appl
 		for subject := range changed[i] {
 			settledAt = max(settledAt, lastChange[subject])
 		}
-		if i < settledAt {
+		if i < settledAt && !freesVMID[i] {
 			folded++
 			continue
 		}
@@ -52,6 +59,37 @@ func (r *round) foldCommits(ctx context.Context, commits []gitcall.Commit) (appl
 		applied, folded = append(applied, c), 0
 	}
 	return applied, nil
+}
+
+// seenGuests has the last file of each guest that a series of commits has had, by VMID.
+type seenGuests map[uint32]guestFile
+
+type guestFile struct {
+	kind layout.Kind
+	text string
+}
+
+// note records the guests of a commit. It reports whether one of them is new since the commit
+// before, and has the VMID of a different, removed guest.
+func (seen seenGuests) note(before, after treesync.Files) (reusesVMID bool) {
+	existed := map[uint32]bool{}
+	for path := range before {
+		if g, isGuest := layout.GuestOf(path); isGuest {
+			existed[g.VMID] = true
+		}
+	}
+	for path, content := range after {
+		g, isGuest := layout.GuestOf(path)
+		if !isGuest {
+			continue
+		}
+		if last, wasSeen := seen[g.VMID]; wasSeen && !existed[g.VMID] {
+			returns := last.kind == g.Kind && trash.Rewrite{Kind: g.Kind, VMID: g.VMID, Old: last.text, New: string(content), ByRoot: true}.IsSameGuest()
+			reusesVMID = reusesVMID || !returns
+		}
+		seen[g.VMID] = guestFile{g.Kind, string(content)}
+	}
+	return reusesVMID
 }
 
 // changedSubjects returns the VMIDs of the guests whose files differ, and the paths of other files that do.

@@ -388,6 +388,32 @@ func TestAgentsNeverSeeAStateThatALaterCommitTakesBack(t *testing.T) {
 	s.has(vm100, "scsi1: sa:100/vm-100-disk-0.raw,size=1G\n", vm101, "memory: 32\n")
 }
 
+func TestANewGuestGetsNoDiskOfOneThatTheSameFetchRemoves(t *testing.T) {
+	s := newSite(t)
+	s.push(vm100, "name: old\nscsi0: sa:8\n", vm101, "memory: 32\n")
+	s.syncs("applied")
+	s.write("pve/"+vm100, "name: old\nscsi0: sa:100/vm-100-disk-0.raw,size=8G\n")
+	s.sh("git rm -q " + vm100 + "; git commit -qm remove")
+	s.syncs("applied", "commit: "+s.push(vm100, "name: new\nscsi0: sa:8\n"))
+	s.has(vm100, "name: new\nscsi0: sa:8\n")
+}
+
+func TestACommitRemovesASecretThatTheRepositoryHad(t *testing.T) {
+	const hook = "webhook: hook\n\tmethod post\n\turl https://%s.example.org/\n"
+	const header = "\theader name=Authorization,value=c2VjcmV0\n"
+	s := newSite(t)
+	s.push("notifications.cfg", fmt.Sprintf(hook, "old")+header)
+	s.syncs("applied")
+	s.push("notifications.cfg", fmt.Sprintf(hook, "old"))
+	s.syncs("applied")
+	s.has("notifications.cfg", fmt.Sprintf(hook, "old"))
+
+	s.write("pve/notifications.cfg", fmt.Sprintf(hook, "old")+header) // one that only the cluster has stays
+	s.push("notifications.cfg", fmt.Sprintf(hook, "new"))
+	s.syncs("applied")
+	s.has("notifications.cfg", fmt.Sprintf(hook, "new")+header)
+}
+
 func TestAnotherBranchIsMergedLikeACommit(t *testing.T) {
 	s := newSite(t)
 	s.push("datacenter.cfg", "keyboard: de\n")

@@ -164,7 +164,7 @@ func (c *comparison) update(path string) (change Change, err error) {
 // completed returns the copy of a file that is not a guest's with what only the tree has: its
 // secrets, and the facts that belong to the product.
 func (c *comparison) completed(path string, current, copied []byte) string {
-	content, _ := owned.Tree{View: c.tree}.Keep(path, string(current), redact.Restore(path, string(copied), string(current)))
+	content, _ := owned.Tree{View: c.tree}.Keep(path, string(current), redact.RestoreSince(path, string(copied), string(current), string(c.base[path])))
 	return content
 }
 
@@ -173,7 +173,9 @@ func (c *comparison) isSame(path string, current, copied []byte) bool {
 	if _, isPower := layout.PowerOf(path); isPower {
 		return format.PowerState(string(current)) == format.PowerState(string(copied))
 	}
-	if bytes.Equal(current, copied) || redact.Remove(path, string(current)) == string(copied) {
+	baseHasSecrets := redact.Remove(path, string(c.base[path])) != string(c.base[path])
+	lacksOnlySecrets := !baseHasSecrets && redact.Remove(path, string(current)) == string(copied)
+	if bytes.Equal(current, copied) || lacksOnlySecrets {
 		return true
 	}
 	completed := c.completed(path, current, copied)

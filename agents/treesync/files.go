@@ -145,7 +145,7 @@ func (c *comparison) problemsOf(path string) []text.Error {
 		return nil
 	}
 	current, _ := c.current(path) // without it, no secret is put back
-	left, _ := format.Check(path, []byte(redact.Restore(path, string(c.source[path]), string(current))))
+	left, _ := format.Check(path, []byte(redact.RestoreSince(path, string(c.source[path]), string(current), string(c.base[path]))))
 	return slices.DeleteFunc(problems, func(p text.Error) bool {
 		return !slices.ContainsFunc(left, func(other text.Error) bool { return other.Key == p.Key && other.Message == p.Message })
 	})

@@ -141,14 +141,19 @@ func Hide(path, content string) string {
 }
 
 // Restore returns a file that is not a guest's with the secrets of its current version that it does not set itself.
-func Restore(path, content, current string) string {
+func Restore(path, content, current string) string { return RestoreSince(path, content, current, "") }
+
+// RestoreSince is Restore for content that was edited from base. A secret that base has was deleted on purpose.
+func RestoreSince(path, content, current, base string) string {
+	known := slices.DeleteFunc(fieldsOf(path, base), func(f field) bool { _, hidden := f.split(); return hidden == "" })
 	for _, was := range fieldsOf(path, current) {
+		isSameField := func(f field) bool { return f.owner == was.owner && f.key == was.key && f.item() == was.item() }
 		public, hidden := was.split()
-		if hidden == "" {
+		if hidden == "" || slices.ContainsFunc(known, isSameField) {
 			continue
 		}
 		fields := fieldsOf(path, content)
-		i := slices.IndexFunc(fields, func(f field) bool { return f.owner == was.owner && f.key == was.key && f.item() == was.item() })
+		i := slices.IndexFunc(fields, isSameField)
 		if i < 0 {
 			if public == "" {
 				content = withField(path, content, was)
