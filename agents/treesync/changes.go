@@ -173,9 +173,11 @@ func (c *comparison) isSame(path string, current, copied []byte) bool {
 	if _, isPower := layout.PowerOf(path); isPower {
 		return format.PowerState(string(current)) == format.PowerState(string(copied))
 	}
+	if bytes.Equal(current, copied) {
+		return true
+	}
 	baseHasSecrets := redact.Remove(path, string(c.base[path])) != string(c.base[path])
-	lacksOnlySecrets := !baseHasSecrets && redact.Remove(path, string(current)) == string(copied)
-	if bytes.Equal(current, copied) || lacksOnlySecrets {
+	if lacksOnlySecrets := !baseHasSecrets && redact.Remove(path, string(current)) == string(copied); lacksOnlySecrets {
 		return true
 	}
 	completed := c.completed(path, current, copied)
