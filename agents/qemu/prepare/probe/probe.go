@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 )
 
 // A Runner runs programs.
@@ -55,9 +56,7 @@ func (p *Prober) Ask(ctx context.Context) Answer { return p.ask(ctx, false) }
 // boot test from time to time. It returns when KVM works or ctx ends.
 func (p *Prober) Watch(ctx context.Context) {
 	for !p.ask(ctx, true).KVM {
-		select {
-		case <-time.After(retestInterval):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, retestInterval) != nil {
 			return
 		}
 	}
