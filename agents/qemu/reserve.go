@@ -14,9 +14,9 @@ import (
 	"etcpve/agents/qemu/prepare/passthrough"
 )
 
-// raise prepares the node for a VM and starts its QEMU, with nothing in it running. It calls
-// checked once the configuration is known to give a command line, before it takes anything from
-// the node. What it has taken is released if the start fails.
+// raise prepares the node for a VM and starts its QEMU, without letting the guest run yet. It calls
+// checked once the configuration is known to give a command line, and only then reserves resources
+// of the node. It releases those resources if the start fails.
 func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired, from state.Resumption, checked func() error) (cmdline.Command, error) {
 	if err := a.admitNICs(ctx, vmid, d); err != nil {
 		return cmdline.Command{}, err

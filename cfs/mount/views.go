@@ -50,8 +50,8 @@ func (m *Mount) newViews() *virtual.Root {
 	return v
 }
 
-// guestShownBy returns the guest's file that a name in .status or .effective is about. Whoever may read
-// that file may read these.
+// guestShownBy returns the path of the guest configuration that a file in .status or .effective
+// describes. A user who may read the configuration may also read those two files.
 func guestShownBy(name string) (path string, ok bool) {
 	dir, path, _ := strings.Cut(name, "/")
 	_, isGuest := layout.GuestOf(path)

@@ -1,5 +1,5 @@
 // Package nbd speaks the Network Block Device protocol: the fixed newstyle handshake of both sides,
-// and the headers of requests and simple replies. What a request does is up to its users.
+// and the headers of requests and simple replies. The caller carries out the requests.
 package nbd
 
 import (

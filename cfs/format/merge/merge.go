@@ -79,7 +79,7 @@ func IsSame(path, a, b string) bool {
 type syntax interface {
 	read(content string) *document
 	merge(m *merger) *document
-	// write edits a text that says what from says, so that it says what to says.
+	// write changes content, which parses as the document "from", so that it parses as the document "to".
 	write(content string, from, to *document) string
 }
 

@@ -23,9 +23,9 @@ type Template struct {
 	Resumes    bool // a saved state has the variables, and a QEMU on another node may have the disk open
 }
 
-// Fill makes a variable store from its template where it holds nothing but zeros, as a volume that
-// was just allocated does, or is a file that is not there. One in the 2 MB layout is converted for a
-// template of 4 MB. Any other is left alone. The warning says what was converted, or what the store lacks.
+// Fill copies the template into an EFI variable store that is missing or holds only zeros, as a newly
+// allocated volume does. It converts a store in the 2 MB layout if the template has the 4 MB layout, and
+// leaves all other stores unchanged. The warning says what was converted, or what the store lacks.
 func (t Template) Fill(ctx context.Context, d Disk) (warning string, err error) {
 	if t.Path == "" {
 		return "", nil

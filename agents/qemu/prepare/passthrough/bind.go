@@ -86,8 +86,8 @@ func (n Node) toBind(function string) []string {
 	return slices.DeleteFunc(n.group(function), func(member string) bool {
 		class, driver := attribute(n.path(member, "class")), n.driver(member)
 		isBridge := slices.ContainsFunc(bridgeClasses, func(prefix string) bool { return strings.HasPrefix(class, prefix) })
-		isParked := driver == "pci-stub" && member != function
-		return !pciAddress.MatchString(member) || isBridge || isParked || strings.Contains(driver, "vfio") // vendors have variants of vfio-pci
+		isStubbedSibling := driver == "pci-stub" && member != function
+		return !pciAddress.MatchString(member) || isBridge || isStubbedSibling || strings.Contains(driver, "vfio") // vendors have variants of vfio-pci
 	})
 }
 
