@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"etcpve/agents/kit/wait"
 )
 
 const (
@@ -118,9 +120,7 @@ func (s *supervised) keepRunning(ctx context.Context, p env, log *slog.Logger) {
 		}
 		log.Error("agent failed and is restarted", "agent", s.name, "err", err, "delay", delay)
 		s.set(nil, err)
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, delay) != nil {
 			return
 		}
 	}

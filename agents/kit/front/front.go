@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/wait"
 )
 
 // The kinds of connection.
@@ -78,9 +79,7 @@ func (p Port) Run(ctx context.Context, log *slog.Logger) {
 			}
 			warned = err != nil
 		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, interval) != nil {
 			return
 		}
 	}
@@ -161,9 +160,7 @@ func dial(ctx context.Context, socket string, deadline time.Time) (*net.UnixConn
 		if time.Now().After(deadline) || errors.Is(err, syscall.EACCES) {
 			return nil, err
 		}
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, retryInterval) != nil {
 			return nil, err
 		}
 	}

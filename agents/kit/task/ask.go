@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/quota"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -80,7 +81,7 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 		if !f.IsUnfinished() {
 			a.rest(ctx, &log)
 		}
-		wait := nextLook(time.Since(asked), time.Since(looked))
+		delay := nextLook(time.Since(asked), time.Since(looked))
 		switch {
 		case fine(f.Status):
 			return nil
@@ -90,11 +91,11 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 		case f.Name == "" && missed == maxMissed:
 			return fmt.Errorf("task %s: its file was removed", r.Type)
 		case f.Name == "":
-			missed, wait = missed+1, askPoll
+			missed, delay = missed+1, askPoll
 		case log.claimed == "" && time.Since(asked) > claimWait:
 			return fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(dir, name)))
 		}
-		if err := pause(ctx, wait); err != nil {
+		if err := wait.Sleep(ctx, delay); err != nil {
 			// Nobody may do later what was given up.
 			return fmt.Errorf("task %s: %w", r.Type, errors.Join(err, giveUp(dir, name, log.claimed)))
 		}
@@ -154,7 +155,7 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 		if claimed == "" && time.Since(asked) > claimWait {
 			return f, fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(dir, name)))
 		}
-		if err := pause(ctx, nextLook(time.Since(asked), time.Since(looked))); err != nil {
+		if err := wait.Sleep(ctx, nextLook(time.Since(asked), time.Since(looked))); err != nil {
 			return f, fmt.Errorf("task %s: %w", r.Type, errors.Join(err, giveUp(dir, name, claimed)))
 		}
 	}
@@ -174,7 +175,7 @@ func (a Asking) look(ctx context.Context, name, claimed string) (File, error) {
 		if !a.away(err) || time.Since(began) > awayWait {
 			return f, err
 		}
-		if err := pause(ctx, askPoll); err != nil {
+		if err := wait.Sleep(ctx, askPoll); err != nil {
 			return f, err
 		}
 	}
@@ -187,15 +188,6 @@ func (a Asking) away(err error) bool {
 	}
 	_, e := os.Stat(filepath.Join(a.Tree, Dir(a.Node)))
 	return lost(err) || e != nil
-}
-
-func pause(ctx context.Context, wait time.Duration) error {
-	select {
-	case <-time.After(wait):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // drop puts a request where the node finds it, and returns its name.
@@ -365,7 +357,7 @@ func (a Asking) rest(ctx context.Context, log *follower) {
 	ctx, cancel := context.WithTimeout(ctx, restWait)
 	defer cancel()
 	for !a.followTale(log) {
-		if pause(ctx, askPoll) != nil {
+		if wait.Sleep(ctx, askPoll) != nil {
 			return
 		}
 	}

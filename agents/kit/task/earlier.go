@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/upid"
 )
 
@@ -23,7 +24,7 @@ func AwaitEarlier(ctx context.Context, tree, name string) error {
 		}) {
 			return err
 		}
-		if err := pause(ctx, askPoll); err != nil {
+		if err := wait.Sleep(ctx, askPoll); err != nil {
 			return err
 		}
 	}

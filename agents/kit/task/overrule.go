@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+
+	"etcpve/agents/kit/wait"
 )
 
 // StopAll asks for the end of all tasks of a node that do the same work, waits
@@ -34,7 +36,7 @@ func stopAll(ctx context.Context, tree, node, kind string, meant func(File) bool
 			}
 			asked[name] = true
 		}
-		if err := pause(ctx, askPoll); err != nil {
+		if err := wait.Sleep(ctx, askPoll); err != nil {
 			return len(asked), fmt.Errorf("%d of %d tasks of type %s are still running: %w", len(going), len(asked), kind, err)
 		}
 	}

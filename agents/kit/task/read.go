@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/upid"
 )
 
@@ -94,7 +95,7 @@ func Await(ctx context.Context, tree string, id upid.UPID) (status string, err e
 		case f.Status != "":
 			return f.Status, nil
 		}
-		if err := pause(ctx, askPoll); err != nil {
+		if err := wait.Sleep(ctx, askPoll); err != nil {
 			return "", err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/upid"
 )
 
@@ -127,7 +128,7 @@ func (a *Agent) Work(ctx context.Context, name string) error {
 func (a *Agent) runAndRecord(ctx context.Context, f File) error {
 	err := a.begin(ctx, f)
 	for deadline, delay := time.Now().Add(keepEnded), askPoll; err != nil && time.Now().Before(deadline); delay = min(2*delay, 10*time.Second) {
-		if pause(ctx, delay) != nil || a.isFinished(f.Name) {
+		if wait.Sleep(ctx, delay) != nil || a.isFinished(f.Name) {
 			break
 		}
 		err = a.record(ctx, f)
