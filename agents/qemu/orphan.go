@@ -25,12 +25,17 @@ func awaitOrphan(ctx context.Context, pidFile string, written func() (host.Proce
 	defer cancel()
 	poll := time.NewTicker(20 * time.Millisecond)
 	defer poll.Stop()
-	for {
+	// One search is not enough: a launcher with several threads looks like a zombie while it executes QEMU.
+	for missedBefore := false; ; {
 		// Asked in this order: one that writes the file in between is found next time.
 		pid := comingUp(pidFile)
-		if p, ok := written(); ok || pid == 0 {
-			return p, ok, nil
+		if p, ok := written(); ok {
+			return p, true, nil
 		}
+		if pid == 0 && missedBefore {
+			return p, false, nil
+		}
+		missedBefore = pid == 0
 		select {
 		case <-poll.C:
 		case <-ctx.Done():

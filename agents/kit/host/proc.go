@@ -20,6 +20,9 @@ const clockTicks = 100
 // exitPoll is how often a process that is waited for is looked at.
 const exitPoll = 20 * time.Millisecond
 
+// execTimeout is how long Argv waits for a process that is executing another program.
+const execTimeout = 5 * time.Second
+
 // signalRepeat is how long a process has to exit before Terminate signals it again.
 const signalRepeat = time.Second
 
@@ -77,13 +80,39 @@ func (fs ProcFS) Alive(p Process) bool {
 	return err == nil && now == p
 }
 
-// Argv returns the arguments of p.
+// Argv returns the arguments of p. While a process executes another program, the kernel
+// shows none for a moment, so Argv reads them again. A kernel thread has none.
 func (fs ProcFS) Argv(p Process) ([]string, error) {
-	text, err := os.ReadFile(fs.path(p.PID, "cmdline"))
-	if err != nil || !fs.Alive(p) {
-		return nil, fmt.Errorf("process %d: %w", p.PID, ErrGone)
+	for deadline := time.Now().Add(execTimeout); ; time.Sleep(time.Millisecond) {
+		text, err := readInOneCall(fs.path(p.PID, "cmdline"))
+		s, statErr := fs.stat(p.PID)
+		if err != nil || statErr != nil || s.start != p.Start {
+			return nil, fmt.Errorf("process %d: %w", p.PID, ErrGone)
+		}
+		isInExec := len(text) == 0 && s.virtual > 0
+		if !isInExec || time.Now().After(deadline) {
+			return strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00"), nil
+		}
 	}
-	return strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00"), nil
+}
+
+// readInOneCall reads a file of /proc with a single system call, because its content can change between two calls.
+func readInOneCall(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	for size := 16 << 10; ; size *= 4 {
+		buffer := make([]byte, size)
+		n, err := syscall.Pread(int(f.Fd()), buffer, 0)
+		if err != nil {
+			return nil, &os.PathError{Op: "read", Path: path, Err: err}
+		}
+		if n < size {
+			return buffer[:n], nil
+		}
+	}
 }
 
 // Usage is what a process has taken.
