@@ -108,16 +108,14 @@ func awaitEnd(working *sync.WaitGroup, all []*supervised) (stuck []string) {
 }
 
 func (s *supervised) keepRunning(ctx context.Context, p env, log *slog.Logger) {
-	for delay := firstRestartDelay; ; delay = min(2*delay, maxRestartDelay) {
+	for delays := wait.Doubling(firstRestartDelay, maxRestartDelay); ; {
 		began := time.Now()
 		err := s.runOnce(ctx, p, log)
 		if ctx.Err() != nil || err == nil {
 			s.set(nil, nil)
 			return
 		}
-		if time.Since(began) > maxRestartDelay {
-			delay = firstRestartDelay
-		}
+		delay := delays.NextAfterRun(time.Since(began))
 		log.Error("agent failed and is restarted", "agent", s.name, "err", err, "delay", delay)
 		s.set(nil, err)
 		if wait.Sleep(ctx, delay) != nil {

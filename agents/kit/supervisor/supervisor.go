@@ -19,6 +19,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"etcpve/agents/kit/wait"
 )
 
 const (
@@ -94,7 +96,7 @@ func (c Child) keepRunning(stop <-chan struct{}, started func(), log *slog.Logge
 	// The kernel sends the death signal when the thread ends that has started the child.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	for delay := firstDelay; ; delay = min(2*delay, maxDelay) {
+	for delays := wait.Doubling(firstDelay, maxDelay); ; {
 		began := time.Now()
 		err := c.run(stop, started, log)
 		started()
@@ -106,9 +108,7 @@ func (c Child) keepRunning(stop <-chan struct{}, started func(), log *slog.Logge
 			return
 		default:
 		}
-		if time.Since(began) > maxDelay {
-			delay = firstDelay
-		}
+		delay := delays.NextAfterRun(time.Since(began))
 		log.Error("process ended unexpectedly and is restarted", "err", err, "delay", delay)
 		select {
 		case <-stop:

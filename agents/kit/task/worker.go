@@ -127,8 +127,9 @@ func (a *Agent) Work(ctx context.Context, name string) error {
 // runAndRecord runs a task, and keeps trying to record its result while the tree is away or its cleanup fails.
 func (a *Agent) runAndRecord(ctx context.Context, f File) error {
 	err := a.begin(ctx, f)
-	for deadline, delay := time.Now().Add(keepEnded), askPoll; err != nil && time.Now().Before(deadline); delay = min(2*delay, 10*time.Second) {
-		if wait.Sleep(ctx, delay) != nil || a.isFinished(f.Name) {
+	delays := wait.Doubling(askPoll, 10*time.Second)
+	for deadline := time.Now().Add(keepEnded); err != nil && time.Now().Before(deadline); {
+		if delays.Sleep(ctx) != nil || a.isFinished(f.Name) {
 			break
 		}
 		err = a.record(ctx, f)

@@ -31,6 +31,15 @@ func Doubling(first, limit time.Duration) *Backoff {
 // Next returns the next delay.
 func (b *Backoff) Next() time.Duration { return b.series.NextBackOff() }
 
+// NextAfterRun returns the delay before the restart of something that has failed. The series begins
+// again if it had run for longer than the limit.
+func (b *Backoff) NextAfterRun(ran time.Duration) time.Duration {
+	if ran > b.series.MaxInterval {
+		b.series.Reset()
+	}
+	return b.Next()
+}
+
 // Sleep pauses for the next delay.
 func (b *Backoff) Sleep(ctx context.Context) error { return Sleep(ctx, b.Next()) }
 

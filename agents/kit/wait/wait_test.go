@@ -17,6 +17,15 @@ func TestDelaysDoubleUpToTheLimit(t *testing.T) {
 	}
 }
 
+func TestDelaysBeginAgainAfterALongRun(t *testing.T) {
+	delays := Doubling(time.Second, 10*time.Second)
+	for i, c := range [][2]time.Duration{{0, 1}, {10, 2}, {0, 4}, {11, 1}, {0, 2}} {
+		if got := delays.NextAfterRun(c[0] * time.Second); got != c[1]*time.Second {
+			t.Errorf("restart %d: got %s, want %s", i, got, c[1]*time.Second)
+		}
+	}
+}
+
 func TestSleepEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -104,7 +104,7 @@ func (c *Config) Clone() *Config {
 	return &out
 }
 
-// RemoveSnapshot removes the section of a snapshot. What was based on it is then based on its parent.
+// RemoveSnapshot removes the section of a snapshot. Sections that name it as their parent get its own parent instead.
 func (c *Config) RemoveSnapshot(name string) {
 	parent := c.Snapshots[name].Get("parent")
 	delete(c.Snapshots, name)

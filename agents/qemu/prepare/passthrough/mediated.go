@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/machine/cmdline"
 )
 
@@ -92,8 +93,6 @@ func (n Node) awaitDriverCleanup(ctx context.Context, a cmdline.PCIAssignment) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, driverCleanupTimeout)
 	defer cancel()
-	poll := time.NewTicker(250 * time.Millisecond)
-	defer poll.Stop()
 	isGone := func() bool {
 		if a.UUID == "" {
 			return n.removeMediated(a) == nil
@@ -101,9 +100,7 @@ func (n Node) awaitDriverCleanup(ctx context.Context, a cmdline.PCIAssignment) {
 		return !isThere(n.mediatedPath(a.UUID))
 	}
 	for !isGone() {
-		select {
-		case <-poll.C:
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 250*time.Millisecond) != nil {
 			return
 		}
 	}
