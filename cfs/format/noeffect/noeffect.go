@@ -23,6 +23,8 @@ type Option struct {
 	Reason string
 	// Values are those that ask for nothing, or for what happens anyway, separated by blanks.
 	Values string
+	// Unnamed says that the part may be written without its name, as in "migration: insecure".
+	Unnamed bool
 }
 
 // Names of the files that exist once for each guest or node.
@@ -54,6 +56,9 @@ func Warnings(place, key, value string) (warnings []string) {
 		if nested {
 			parts, _ := property.Split(value) // the schema refuses what is not a property string
 			given, _ = parts.Get(part)
+			if given == "" && o.Unnamed {
+				given, _ = parts.Get("")
+			}
 			subject, asked = "option '"+part+"' has", key+"."+part
 		}
 		if given != "" && !slices.Contains(strings.Fields(o.Values), given) && o.Matches(place, asked) {
