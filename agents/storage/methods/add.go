@@ -40,6 +40,9 @@ func (d domain) add(ctx context.Context, c *method.Call) (any, error) {
 		return d.begin(ctx, c, file, id)
 	})
 	if err == nil {
+		if d.Plugins[kind] == nil {
+			c.Warnf("warning: storage '%s' was defined, but the type %s cannot be used; copy the disks to this node, and import them with 'qm import'", id, kind)
+		}
 		return d.defined(c)
 	}
 	if began {

@@ -1,7 +1,6 @@
 package methods
 
 import (
-	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha1"
@@ -21,7 +20,6 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/image"
 	"etcpve/agents/storage/transfer"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
@@ -52,8 +50,8 @@ func (d domain) arrivals() []method.Method {
 // strange are signs that names should not have.
 var strange = regexp.MustCompile(`[^-a-zA-Z0-9_.]`)
 
-// targetVolume returns the volume that a file is to become, and its path.
-func (d domain) targetVolume(ctx context.Context, c *method.Call) (id, path string, err error) {
+// targetVolume returns the volume that a call names, and where its file is to be stored.
+func (d domain) targetVolume(ctx context.Context, c *method.Call) (id string, to destination, err error) {
 	content, name := c.Values["content"], c.Values["filename"]
 	name = strange.ReplaceAllString(name[strings.LastIndexAny(name, `/\`)+1:], "_")
 	s, _, err := d.Activate(ctx, c.Values["storage"])
@@ -61,13 +59,13 @@ func (d domain) targetVolume(ctx context.Context, c *method.Call) (id, path stri
 		err = s.Keeps(content)
 	}
 	if err != nil {
-		return "", "", err
+		return "", to, err
 	}
 	id = storage.ID{Storage: s.ID, Name: content + "/" + name}.String()
-	if path, err = d.Path(id); err != nil || strings.HasPrefix(name, ".") {
-		return "", "", method.BadParameter(map[string]string{"filename": "wrong file extension"})
+	if to, err = d.destinationOf(id); err != nil || strings.HasPrefix(name, ".") {
+		return "", to, method.BadParameter(map[string]string{"filename": "wrong file extension"})
 	}
-	return id, path, os.MkdirAll(filepath.Dir(path), 0o755)
+	return id, to, os.MkdirAll(filepath.Dir(to.path), 0o755)
 }
 
 // sums are the ways to compute what a content comes to.
@@ -106,11 +104,11 @@ const (
 
 // upload keeps a file as it comes. The task gives it its name, if it is what it should be.
 func (d domain) upload(ctx context.Context, c *method.Call, file io.Reader) (any, error) {
-	id, path, err := d.targetVolume(ctx, c)
+	id, to, err := d.targetVolume(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	name, sum, err := write(file, path, c.Values[keyHow])
+	name, sum, err := write(file, to.path, c.Values[keyHow])
 	if err != nil {
 		return nil, err
 	}
@@ -133,48 +131,21 @@ func Tasks(c storage.Catalog) map[string]task.Handler {
 }
 
 // take gives a file that has come its name.
-func (d domain) take(_ context.Context, r task.Request, log *task.Log) error {
+func (d domain) take(ctx context.Context, r task.Request, log *task.Log) error {
 	from := r.Params[keyFrom]
-	path, err := d.Path(r.Params[storage.KeyVolume])
+	to, err := d.destinationOf(r.Params[storage.KeyVolume])
 	if err == nil {
 		err = compare(r.Params, r.Params[keySum], log)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(from))
 	}
-	log.Printf("target file: %s", path)
-	if err := install(from, path); err != nil {
+	path, err := to.install(ctx, from, log)
+	if err != nil {
 		return err
 	}
+	log.Printf("target file: %s", path)
 	log.Printf("finished file import successfully")
-	return nil
-}
-
-// install gives a file that has arrived its name, or removes it.
-func install(arrived, path string) error {
-	err := checkImage(arrived, filepath.Base(path))
-	if err == nil {
-		err = os.Rename(arrived, path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(arrived))
-	}
-	return nil
-}
-
-// checkImage refuses a file that is not the disk image that its name says, or that refers to another file.
-func checkImage(arrived, name string) error {
-	format := strings.TrimPrefix(filepath.Ext(name), ".")
-	if format != "qcow2" && format != "vmdk" || strings.HasSuffix(name, "-flat.vmdk") { // which is raw
-		return nil
-	}
-	info, err := image.Read(arrived, format)
-	switch {
-	case err != nil:
-		return fmt.Errorf("'%s' is not a valid %s image: %w", name, format, cmp.Or(errors.Unwrap(err), err))
-	case info.Backing != "":
-		return fmt.Errorf("'%s' has a backing file, which is not allowed for imported images", name)
-	}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -65,12 +66,14 @@ func (d domain) query(ctx context.Context, c *method.Call) (any, error) {
 
 // download has a task fetch a file.
 func (d domain) download(ctx context.Context, c *method.Call) (any, error) {
-	id, at, err := d.targetVolume(ctx, c)
+	id, to, err := d.targetVolume(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := os.Stat(at); err == nil {
-		return nil, fmt.Errorf("refusing to override existing file '%s'", path.Base(at))
+	for _, at := range to.paths() {
+		if _, err := os.Stat(at); err == nil {
+			return nil, fmt.Errorf("refusing to override existing file '%s'", path.Base(at))
+		}
 	}
 	if packed := c.Values[keyPacked]; packed != "" && !slices.Contains(compressed.Endings(), packed) {
 		return nil, method.BadParameter(map[string]string{keyPacked: "expected one of " + strings.Join(compressed.Endings(), ", ")})
@@ -84,7 +87,7 @@ func (d domain) download(ctx context.Context, c *method.Call) (any, error) {
 
 // fetch is the task that downloads a file. Its checksum is that of what travels.
 func (d domain) fetch(ctx context.Context, r task.Request, log *task.Log) error {
-	at, err := d.Path(r.Params[storage.KeyVolume])
+	to, err := d.destinationOf(r.Params[storage.KeyVolume])
 	if err != nil {
 		return err
 	}
@@ -92,52 +95,26 @@ func (d domain) fetch(ctx context.Context, r task.Request, log *task.Log) error 
 	if err != nil {
 		return errInvalidURL
 	}
-	log.Printf("downloading %s to %s", where.Redacted(), at)
+	log.Printf("downloading %s to %s", where.Redacted(), to.path)
 	answer, err := d.ask(ctx, http.MethodGet, r.Params[keyURL], r.Params[keyTrust] != "0")
 	if err != nil {
 		return err
 	}
 	defer answer.Body.Close()
-	name, sum, err := write(&told{Reader: answer.Body, all: answer.ContentLength, log: log, next: time.Now().Add(telling)}, at, r.Params[keyHow])
+	name, sum, err := write(&told{Reader: answer.Body, all: answer.ContentLength, log: log, next: time.Now().Add(telling)}, to.path, r.Params[keyHow])
 	if err != nil {
 		return err
 	}
 	if err := compare(r.Params, sum, log); err != nil {
 		return errors.Join(err, os.Remove(name))
 	}
-	if packed := r.Params[keyPacked]; packed != "" {
-		log.Printf("unpacking")
-		if name, err = unpack(ctx, name, at, packed); err != nil {
-			return err
-		}
-	}
-	if err := install(name, at); err != nil {
+	to.compression = cmp.Or(r.Params[keyPacked], to.compression)
+	at, err := to.install(ctx, name, log)
+	if err != nil {
 		return err
 	}
 	log.Printf("download of '%s' to '%s' finished", where.Redacted(), at)
 	return nil
-}
-
-// unpack replaces a file by what is packed in it.
-func unpack(ctx context.Context, name, at, packed string) (string, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	head := make([]byte, compressed.HeadSize)
-	if n, _ := f.ReadAt(head, 0); compressed.Ending(head[:n]) != packed {
-		return "", errors.Join(fmt.Errorf("the file is not compressed with %s", packed), os.Remove(name))
-	}
-	plain, stop, err := compressed.Open(ctx, f)
-	if err == nil {
-		defer stop()
-		var unpacked string
-		if unpacked, _, err = write(plain, at, ""); err == nil {
-			return unpacked, os.Remove(name)
-		}
-	}
-	return "", errors.Join(err, os.Remove(name))
 }
 
 // telling is how often the log says how far a download is.

@@ -36,13 +36,20 @@ func TestOnlyRealImagesAreUploadedOrDownloaded(t *testing.T) {
 	tree.Put("storage.cfg", "dir: one\n\tpath "+filepath.Join(tree.Dir, "one")+"\n\tcontent import\n")
 	files := t.TempDir()
 	create := exec.Command("sh", "-ec", `echo text | tee text.qcow2 text.vmdk >text.raw
+cp text.raw plain.img; gzip <text.raw >text2.qcow2.gz; cp text.raw text3.raw.xz
+qemu-img create -q -f qcow2 cloud.img 1M; xz <cloud.img >packed.img.xz; bzip2 <cloud.img >small.qcow2.bz2
+qemu-img create -q -f qcow2 -b cloud.img -F qcow2 overlay.img
 qemu-img create -q -f qcow2 good.qcow2 1M; qemu-img create -q -f qcow2 -b good.qcow2 -F qcow2 backed.qcow2`)
 	create.Dir = files
 	tree.Must(create.Run())
 	server := httptest.NewServer(http.FileServer(http.Dir(files)))
 	defer server.Close()
 	const at = "/api2/json/nodes/n1/storage/one/"
-	for name, want := range map[string]string{"good.qcow2": "OK", "text.raw": "OK", "text.qcow2": "not a valid qcow2 image", "text.vmdk": "not a valid vmdk image", "backed.qcow2": "has a backing file"} {
+	for name, want := range map[string]string{
+		"good.qcow2": "OK", "text.raw": "OK", "text.qcow2": "not a valid qcow2 image", "text.vmdk": "not a valid vmdk image", "backed.qcow2": "has a backing file",
+		"cloud.img": "OK", "plain.img": "OK", "packed.img.xz": "OK", "small.qcow2.bz2": "OK",
+		"overlay.img": "has a backing file", "text2.qcow2.gz": "not a valid qcow2 image", "text3.raw.xz": "not compressed with xz",
+	} {
 		content, err := os.ReadFile(filepath.Join(files, name))
 		tree.Must(err)
 		var b bytes.Buffer
@@ -67,7 +74,13 @@ qemu-img create -q -f qcow2 good.qcow2 1M; qemu-img create -q -f qcow2 -b good.q
 	for _, e := range entries {
 		got = append(got, e.Name())
 	}
-	if want := []string{"down-good.qcow2", "down-text.raw", "up-good.qcow2", "up-text.raw"}; !slices.Equal(got, want) {
+	var want []string
+	for _, way := range []string{"down-", "up-"} {
+		for _, name := range []string{"cloud.qcow2", "good.qcow2", "packed.qcow2", "plain.raw", "small.qcow2", "text.raw"} {
+			want = append(want, way+name)
+		}
+	}
+	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

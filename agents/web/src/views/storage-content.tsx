@@ -24,8 +24,13 @@ import { backupColumns, volumeOffers } from "./guest-backups";
 
 const base = "/nodes/{node}/storage/{storage}";
 
-/** The kind of content that a file is, by its name. */
-const contentOf = (name: string) => (/\.(iso|img)(\.\w+)?$/i.test(name) ? "iso" : /\.(ova|qcow2|vmdk|raw)$/i.test(name) ? "import" : "vztmpl");
+/** The kind of content that a file is, by its name. An .img is a disk image, where the storage takes those. */
+function contentOf(name: string, s: Resource) {
+	const plain = name.replace(/\.(gz|zst|bz2|lzo|xz)$/, "");
+	const takesImports = s.content?.split(",").includes("import");
+	if (/\.(ova|qcow2|vmdk|raw)$/i.test(plain) || (takesImports && plain.endsWith(".img"))) return "import";
+	return /\.(iso|img)$/i.test(plain) ? "iso" : "vztmpl";
+}
 
 const storageForm = (s: Resource, name: Text, method: string, form: Omit<Form, "title" | "method">) =>
 	openForm({ title: `${s.storage}: ${t(name)}`, method, of: s, verb: t("download"), ...form });
@@ -43,7 +48,7 @@ const download = (s: Resource) =>
 						.replace(/[?#].*/, "")
 						.replace(/.*\//, ""),
 				);
-			return { content: contentOf(filename), ...values, filename };
+			return { content: contentOf(filename, s), ...values, filename };
 		},
 	});
 
@@ -152,13 +157,13 @@ export function StorageContent({ of: s }: { of: Resource }) {
 				</select>
 				<Filter value={words} set={setWords} />
 				<span class="buttons">
-					{fetches("iso", "vztmpl", "import") && <Upload path={fill(`${base}/upload`, s)} />}
+					{fetches("iso", "vztmpl", "import") && <Upload of={s} />}
 					<Buttons
 						of={[
 							fetches("iso", "vztmpl", "import") && {
 								name: t("uploadChecked"),
 								roomy: true,
-								act: () => show((close) => <CheckedUpload path={fill(`${base}/upload`, s)} close={close} />),
+								act: () => show((close) => <CheckedUpload of={s} close={close} />),
 							},
 						]}
 					/>
@@ -188,12 +193,12 @@ export function StorageContent({ of: s }: { of: Resource }) {
 }
 
 /** Uploads a file that the node checks against a checksum. The algorithm follows from its length. */
-function CheckedUpload({ path, close }: { path: string; close: () => void }) {
+function CheckedUpload({ of: s, close }: { of: Resource; close: () => void }) {
 	const [file, setFile] = useState<File>();
 	const [checksum, setChecksum] = useState("");
 	const algorithm = { 32: "md5", 40: "sha1", 56: "sha224", 64: "sha256", 96: "sha384", 128: "sha512" }[/^[\da-f]*$/i.test(checksum) ? checksum.length : 0];
 	const send = () => {
-		if (file && algorithm) upload(path, file, { content: contentOf(file.name), "checksum-algorithm": algorithm, checksum });
+		if (file && algorithm) upload(fill(`${base}/upload`, s), file, { content: contentOf(file.name, s), "checksum-algorithm": algorithm, checksum });
 		close();
 	};
 	return (
@@ -209,9 +214,9 @@ function CheckedUpload({ path, close }: { path: string; close: () => void }) {
 	);
 }
 
-function Upload({ path }: { path: string }) {
+function Upload({ of: s }: { of: Resource }) {
 	const send = (input: HTMLInputElement) => {
-		for (const file of input.files ?? []) upload(path, file, { content: contentOf(file.name) });
+		for (const file of input.files ?? []) upload(fill(`${base}/upload`, s), file, { content: contentOf(file.name, s) });
 		input.value = "";
 	};
 	return (
