@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,6 +33,9 @@ func (c Catalog) Source(ctx context.Context, text string) (Blockdev, int64, erro
 		return b, bytes, err
 	}
 	format, head, err := image.Detect(path)
+	if errors.Is(err, image.ErrDescriptor) && named == "vmdk" {
+		return c.descriptorSource(ctx, path)
+	}
 	if err != nil {
 		return Blockdev{}, 0, err
 	}
@@ -43,6 +47,19 @@ func (c Catalog) Source(ctx context.Context, text string) (Blockdev, int64, erro
 		head.Size, err = c.virtualSize(ctx, b)
 	}
 	return b, head.Size, err
+}
+
+// descriptorSource opens a VMDK descriptor with its extents and the snapshots below it.
+func (c Catalog) descriptorSource(ctx context.Context, path string) (Blockdev, int64, error) {
+	b, err := fileBlockdev(path, "vmdk")
+	if err == nil {
+		b.Dependencies, err = image.DescriptorFiles(path)
+	}
+	if err != nil {
+		return Blockdev{}, 0, err
+	}
+	bytes, err := c.virtualSize(ctx, b)
+	return b, bytes, err
 }
 
 // broughtBlockdev opens an image that no guest has written to. Only a trusted one may name other files.

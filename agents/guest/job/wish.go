@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/image"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
@@ -189,6 +190,9 @@ func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID strin
 		return err
 	}
 	j.Log.Printf("importing '%s'", w.From) // without the key: scripts find the result by that
+	if newer := image.SnapshotAbove(source.Path); newer != "" {
+		j.Log.Warnf("'%s' lacks what was written after a snapshot; import '%s' to get the disk's current state", w.From, newer)
+	}
 	made, err := j.copy(ctx, source, storageID, storage.Request{VMID: vmid, Format: w.Options["format"], Bytes: bytes})
 	if err != nil {
 		return err

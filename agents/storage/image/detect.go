@@ -86,7 +86,7 @@ func detect(f file) (string, error) {
 		return "", errors.New("the image is in an old ESX format: convert it with qemu-img first")
 	}
 	if bytes.HasPrefix(head, []byte("# Disk DescriptorFile")) {
-		return "", fmt.Errorf("%w: import that file instead, usually named '…-flat.vmdk'", ErrElsewhere)
+		return "", ErrDescriptor
 	}
 	// A disk of fixed size for Hyper-V has its head at the end.
 	foot := make([]byte, 8)

@@ -138,28 +138,9 @@ func (p Node) importVM(ctx context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	params := map[string]string{}
-	maps.Copy(params, m.Settings)
-	if m.Settings["bios"] == "ovmf" {
-		params["efidisk0"] = c.Value("storage") + ":1,efitype=4m"
-	}
-	for _, d := range m.Disks {
-		name, at := o.beside(d.File)
-		if err := selfContained(at); err != nil {
-			return fmt.Errorf("%s: %w", d.Address, err)
-		}
-		params[d.Address] = c.Value("storage") + ":0,import-from=" + name
-		if c.Has("format") {
-			params[d.Address] += ",format=" + c.Value("format")
-		}
-	}
-	for _, key := range schema.SplitList(c.Value("delete")) {
-		delete(params, key)
-	}
-	for key, value := range c.Values {
-		if guest.Keys(layout.QEMU)[key] != nil {
-			params[key] = value
-		}
+	params, err := o.settings(m, c)
+	if err != nil {
+		return err
 	}
 	vmid := vmidOf(c)
 	if c.Bool("dryrun") {
@@ -174,6 +155,39 @@ func (p Node) importVM(ctx context.Context, c *cli.Call) error {
 		return fmt.Errorf("unable to create VM %d - VM %d already exists on node '%s'", vmid, vmid, g.Node)
 	}
 	return p.do(ctx, c, verbs.Create, vmid, params)
+}
+
+// settings returns the options of the command that creates the VM.
+func (o origin) settings(m ovf.Machine, c *cli.Call) (map[string]string, error) {
+	params := map[string]string{}
+	maps.Copy(params, m.Settings)
+	if m.Settings["bios"] == "ovmf" {
+		params["efidisk0"] = c.Value("storage") + ":1,efitype=4m"
+	}
+	for _, d := range m.Disks {
+		name, at := o.beside(d.File)
+		if err := selfContained(at); errors.Is(err, image.ErrDescriptor) {
+			name = at // it is accepted only by its path, and the task checks the files that it names
+		} else if err != nil {
+			return nil, fmt.Errorf("%s: %w", d.Address, err)
+		}
+		params[d.Address] = c.Value("storage") + ":0,import-from=" + name
+		if c.Has("format") {
+			params[d.Address] += ",format=" + c.Value("format")
+		}
+	}
+	for _, n := range m.Nets {
+		params[n.Key] = "model=" + n.Model
+	}
+	for _, key := range schema.SplitList(c.Value("delete")) {
+		delete(params, key)
+	}
+	for key, value := range c.Values {
+		if guest.Keys(layout.QEMU)[key] != nil {
+			params[key] = value
+		}
+	}
+	return params, nil
 }
 
 // selfContained refuses an image whose content is elsewhere: it would bring in whatever

@@ -17,6 +17,7 @@ const appliance = `<Envelope xmlns="http://schemas.dmtf.org/ovf/envelope/1"><Ref
 <Item><ResourceType>3</ResourceType><VirtualQuantity>2</VirtualQuantity></Item>
 <Item><InstanceID>7</InstanceID><ResourceType>6</ResourceType><Address>0</Address></Item>
 <Item><ResourceType>17</ResourceType><HostResource>ovf:/disk/d</HostResource><Parent>7</Parent><AddressOnParent>0</AddressOnParent></Item>
+<Item><ResourceType>10</ResourceType><ResourceSubType>VmxNet3</ResourceSubType></Item>
 </VirtualHardwareSection></VirtualSystem></Envelope>`
 
 // pack makes an archive of an appliance, whose disk is not its first file.
@@ -60,6 +61,7 @@ func TestImport(t *testing.T) {
 	must(t, os.WriteFile(raw, content, 0o644))
 	convert(t, "-f", "raw", "-O", "vmdk", "-o", "subformat=streamOptimized", raw, filepath.Join(depot, "disk.vmdk"))
 	convert(t, "-f", "raw", "-O", "qcow2", raw, filepath.Join(depot, "disk.qcow2"))
+	convert(t, "-f", "raw", "-O", "vmdk", "-o", "subformat=monolithicFlat", raw, filepath.Join(depot, "descriptor.vmdk"))
 	disk, err := os.ReadFile(filepath.Join(depot, "disk.vmdk"))
 	must(t, err)
 	pack(t, filepath.Join(depot, "box.ova"), disk)
@@ -74,6 +76,8 @@ func TestImport(t *testing.T) {
 		{filepath.Join(depot, "box.ova"), "--format qcow2 --name mine", "name: mine\n"},
 		{"depot:import/box.ovf", "--delete name,cores --memory 64", "memory: 64\n"},
 		{"depot:import/disk.qcow2", "--cores 3", "cores: 3\n"},
+		{"depot:import/box.ovf", "", "\nnet0: vmxnet3=BC:24:11:"},
+		{"depot:import/descriptor.vmdk", "", "scsi0: local:405/vm-405-disk-0.raw,size=4M\n"},
 	} {
 		vmid := 400 + i
 		if got := p.qm(t, fmt.Sprintf("import %d %s --storage local %s", vmid, c.source, c.more)); !strings.HasSuffix(got, "\n0") {

@@ -2,6 +2,7 @@ package dir_test
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/image"
 )
 
 // imageOf writes 1 MiB that begins with a text as an image in some format.
@@ -47,6 +49,45 @@ func TestImagesAreReadByTheirContent(t *testing.T) {
 		made, err := os.ReadFile(filepath.Join(root, "a/images", id.Name))
 		if err != nil || len(made) != 1<<20 || !bytes.HasPrefix(made, []byte("the guest")) {
 			t.Errorf("%s: the volume has %d bytes and begins with %q, %v", name, len(made), made[:min(9, len(made))], err)
+		}
+	}
+}
+
+// TestADescriptorIsImportedWithItsSnapshots has the files of a VMware VM with two snapshots.
+func TestADescriptorIsImportedWithItsSnapshots(t *testing.T) {
+	c, root := newCatalog(t)
+	dir := t.TempDir()
+	create := exec.Command("sh", "-ec", `qemu-img create -q -f vmdk -o subformat=monolithicFlat 'my web.vmdk' 1M
+qemu-io -c 'write -P 97 0 1M' 'my web.vmdk'
+qemu-img create -q -f vmdk -o subformat=twoGbMaxExtentSparse -b 'my web.vmdk' -F vmdk 'my web-000002.vmdk'
+qemu-io -c 'write -P 98 0 128k' 'my web-000002.vmdk'
+qemu-img create -q -f vmdk -o subformat=twoGbMaxExtentSparse -b 'my web-000002.vmdk' -F vmdk 'my web-000001.vmdk'
+qemu-io -c 'write -P 99 0 64k' 'my web-000001.vmdk'
+mkdir other
+sed 's|"my web-flat|"../my web-flat|' 'my web.vmdk' >other/outside.vmdk
+cp 'my web.vmdk' other/link.vmdk; ln -s '../my web-flat.vmdk' other/`)
+	create.Dir = dir
+	if out, err := create.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	newest := filepath.Join(dir, "my web-000001.vmdk")
+	source, size, err := c.Source(t.Context(), newest)
+	steps{t}.must("open", err)
+	id, err := c.Alloc(t.Context(), "one", storage.Request{VMID: 100, Format: "raw", Bytes: size})
+	steps{t}.must("alloc", err)
+	steps{t}.must("convert", c.Convert(t.Context(), source, id.String(), 0, nil))
+	made, err := os.ReadFile(filepath.Join(root, "a/images", id.Name))
+	if want := strings.Repeat("c", 64<<10) + strings.Repeat("b", 64<<10) + strings.Repeat("a", 896<<10); err != nil || string(made) != want {
+		t.Errorf("the volume of %d bytes lacks writes of the snapshots or of the base: %v", len(made), err)
+	}
+	for name, want := range map[string]string{"my web-flat.vmdk": newest, "my web.vmdk": newest, "my web-000002.vmdk": newest, "my web-000001.vmdk": ""} {
+		if got := image.SnapshotAbove(filepath.Join(dir, name)); got != want {
+			t.Errorf("above %s: got %q, want %q", name, got, want)
+		}
+	}
+	for _, name := range []string{"outside.vmdk", "link.vmdk"} {
+		if _, _, err := c.Source(t.Context(), filepath.Join(dir, "other", name)); !errors.Is(err, image.ErrForeign) {
+			t.Errorf("%s: got %v, want it refused for naming a file elsewhere", name, err)
 		}
 	}
 }
