@@ -15,6 +15,10 @@ import (
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 	methodtest.Check(t, Table(Options{}), map[string]string{
 		"GET /cluster/resources: type":             "the Ceph cluster is a resource too",
+		"PUT /cluster/options: firewall-rule-pos":  "a setting of our own",
+		"PUT /cluster/options: require-kvm":        "a setting of our own",
+		"PUT /cluster/options: restore-power":      "a setting of our own",
+		"PUT /cluster/options: trash-days":         "a setting of our own",
 		"PUT /cluster/options: sdn-apply":          "a setting of our own",
 		"PUT /cluster/jobs/realm-sync/{id}: needs": "judged by the realm that the job has",
 		"PUT /cluster/options: next-id":            "the file itself takes it within limits only",

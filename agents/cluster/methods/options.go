@@ -24,13 +24,9 @@ import (
 // optionsFile holds the settings of the whole cluster.
 const optionsFile = "datacenter.cfg"
 
-// optionKeys are what can be set there. Settings that Proxmox VE does not know are for
-// the editor.
+// optionKeys are the parameters that change the file.
 func optionKeys() schema.Keys {
 	keys := maps.Clone(definitions.Datacenter)
-	delete(keys, "require-kvm")
-	delete(keys, "restore-power")
-	delete(keys, "trash-days")
 	keys["delete"] = schema.Named("pve-configid-list").Help("Names of the options to delete, separated by commas.")
 	return keys
 }

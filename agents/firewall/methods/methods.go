@@ -96,6 +96,7 @@ func (s scope) rules(below string) []method.Method {
 		"moveto": schema.Integer().Min(0).Help("Move the rule in front of the rule at this position. Other parameters are ignored."),
 	})
 	keys["pos"] = schema.Integer().Min(0).Help("Position of the new rule, counted from 0. By default, the rule is inserted first.")
+	keys["moveto"] = schema.Integer().Min(0).Help("Insert the new rule in front of the rule at this position, whatever pos and firewall-rule-pos say.")
 	return []method.Method{
 		{At: "GET " + s.at + below, Text: "List the firewall rules.", Do: s.listRules, Needs: s.audit, Below: "pos", Columns: "pos type action macro iface source dest proto dport sport enable comment"},
 		{At: "POST " + s.at + below, Text: "Add a firewall rule. The rule is disabled unless enable is set.", Do: method.Silent(s.addRule), Needs: s.modify, Keys: keys},

@@ -9,7 +9,15 @@ import (
 	"etcpve/agents/rest/resttest"
 )
 
-func TestMethodsAreThoseOfProxmoxVE(t *testing.T) { methodtest.Check(t, Table(Options{}), nil) }
+func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
+	methods, known := Table(Options{}), map[string]string{}
+	for _, m := range methods {
+		if m.Verb() == "POST" && m.Keys["moveto"] != nil {
+			known[m.At+": moveto"] = "a position that no setting overrides, for the web interface"
+		}
+	}
+	methodtest.Check(t, methods, known)
+}
 
 func serve(t *testing.T) (*resttest.Tree, *resttest.Server) {
 	t.Helper()
@@ -49,6 +57,25 @@ func TestRulesHavePositions(t *testing.T) {
 		{"GET /nodes/n1/lxc/999/firewall/rules", "[]}", `null,"message":"Permission check failed`}, // there is no such guest
 		{"GET /cluster/firewall/rules", "[]}", `null,"message":"Permission check failed (/, Sys.Audit)"`},
 	})
+}
+
+// Ansible's proxmox_firewall creates each rule with its position, and then moves rule 0 there.
+func TestThePositionOfANewRuleCanBeIgnored(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put("datacenter.cfg", "firewall-rule-pos: ignore\n")
+	for rules, file := range map[string]string{
+		"/nodes/n1/qemu/100/firewall/rules": "firewall/100.fw", "/nodes/n1/firewall/rules": "nodes/n1/host.fw", "/cluster/firewall/rules": "firewall/cluster.fw",
+	} {
+		s.Want([][3]string{
+			{"POST " + rules + " type=in&action=ACCEPT&enable=1&pos=0", "null}", ""},
+			{"POST " + rules + " type=in&action=DROP&enable=1&pos=1", "null}", ""},
+			{"PUT " + rules + "/0 moveto=2", "null}", ""},
+			{"POST " + rules + " type=in&action=REJECT&enable=1&moveto=1", "null}", ""},
+		})
+		if got, want := tree.Read(file), "[RULES]\nIN ACCEPT\nIN REJECT\nIN DROP\n"; got != want {
+			t.Errorf("%s is\n%s\nwant\n%s", file, got, want)
+		}
+	}
 }
 
 func TestNamesStandAboveTheirUse(t *testing.T) {

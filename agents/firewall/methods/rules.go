@@ -8,8 +8,10 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 )
 
 func action() *schema.Property {
@@ -148,9 +150,24 @@ func (s scope) addRule(ctx context.Context, c *method.Call) error {
 		if err := fill(&u, c); err != nil {
 			return "", err
 		}
-		pos, _ := strconv.Atoi(c.Values["pos"]) // 0 if it was not given
+		pos, err := s.newRulePosition(c)
+		if err != nil {
+			return "", err
+		}
 		return insert(d, c, rules, pos, u.String())
 	})
+}
+
+// newRulePosition returns where a call wants its rule. Proxmox VE ignores pos, and some of its
+// clients rely on that: they move rule 0 afterwards.
+func (s scope) newRulePosition(c *method.Call) (int, error) {
+	options, err := view.Dir(s.Tree).Text(datacenter.File)
+	given := c.Values["pos"]
+	if c.Has("moveto") || datacenter.Parse(options).Get("firewall-rule-pos") == "ignore" {
+		given = c.Values["moveto"]
+	}
+	pos, _ := strconv.Atoi(given) // 0 if it was not given
+	return pos, err
 }
 
 func (s scope) setRule(ctx context.Context, c *method.Call) error {

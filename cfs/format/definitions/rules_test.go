@@ -59,6 +59,7 @@ var deliberate = map[string]string{
 	"datacenter trash-days":             "a setting of our own",
 	"node network-confirm":              "a setting of our own",
 	"node network-timeout":              "a setting of our own",
+	"datacenter firewall-rule-pos":      "a setting of our own",
 	"datacenter require-kvm":            "a setting of our own",
 	"datacenter restore-power":          "a setting of our own",
 }

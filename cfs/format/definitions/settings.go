@@ -20,9 +20,10 @@ var Datacenter = schema.Keys{
 		"ha-auto-rebalance-threshold":     needs("ha-auto-rebalance", number(0, 100)).Help("Load imbalance in percent that triggers a migration; the default is 30."),
 		"ha-rebalance-on-start":           boolean().Help("Choose the best node each time an HA guest is started."),
 	}).Help("Cluster resource scheduling: how HA chooses the node for a guest."),
-	"description": text(65536).Help("Free-form description."),
-	"email_from":  named("email-opt").Help("Sender address of notification mails."),
-	"fencing":     oneOf("watchdog hardware both").Help("Has no effect: a failed node is always fenced by its watchdog."),
+	"description":       text(65536).Help("Free-form description."),
+	"email_from":        named("email-opt").Help("Sender address of notification mails."),
+	"fencing":           oneOf("watchdog hardware both").Help("Has no effect: a failed node is always fenced by its watchdog."),
+	"firewall-rule-pos": oneOf("use ignore").Help("Whether the API inserts a new firewall rule at its parameter pos: use (the default), or ignore, which inserts it first as Proxmox VE does. Ansible's proxmox_firewall needs ignore."),
 	"ha": properties(schema.Keys{
 		"shutdown_policy": required(oneOf("freeze failover conditional migrate")).Help("What happens to HA guests when their node shuts down: freeze (wait for the node), failover or migrate. The default, conditional, freezes on a reboot and fails over on a shutdown."),
 	}).Help("Cluster-wide settings of high availability."),

@@ -68,7 +68,11 @@ export function Rules({ filtering = true, ...scope }: Scope & { filtering?: bool
 				source,
 			}}
 			form={{ labels: { dport: t("serviceOrPort") }, body: (editor) => <RuleFields scope={scope} {...editor} />, offers: () => false }}
-			add={{ begin: { type: scope.at.includes("/vnets/") ? "forward" : "in", action: "ACCEPT", enable: "1" } }}
+			add={{
+				begin: { type: scope.at.includes("/vnets/") ? "forward" : "in", action: "ACCEPT", enable: "1" },
+				// The datacenter may be set to ignore pos.
+				prepare: ({ pos, ...values }) => (pos ? { ...values, moveto: pos } : values),
+			}}
 			move={(rule, onto) => moveTo(rule, "moveDisk", Number(onto.pos))}
 			actions={changes ? (rule) => [step(rule, "moveUp", -1), step(rule, "moveDown", 1)] : undefined}
 		/>
