@@ -62,12 +62,7 @@ func restore(_ context.Context, c *cli.Call) error {
 	if !of(c).runs() {
 		return replaceDatabase(c, from)
 	}
-	scratch, err := os.MkdirTemp("", "pvecm-restore-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(scratch)
-	t, err := database.ReadBackup(from, filepath.Join(scratch, "config.db"))
+	t, err := readBackup(from)
 	if err != nil {
 		return err
 	}
@@ -76,6 +71,16 @@ func restore(_ context.Context, c *cli.Call) error {
 		return fmt.Errorf("%s: pmxcfs is not mounted there: %w", r.mount, err)
 	}
 	return r.bringBack(t)
+}
+
+// readBackup returns the tree in a database or a dump. It works on a temporary copy.
+func readBackup(from string) (*tree.Tree, error) {
+	scratch, err := os.MkdirTemp("", "pvecm-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(scratch)
+	return database.ReadBackup(from, filepath.Join(scratch, "config.db"))
 }
 
 func (d *daemon) runs() bool {

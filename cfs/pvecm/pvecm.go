@@ -60,7 +60,7 @@ func New() *cli.Tool {
 				"votes":       about(id(0), "Number of quorum votes of the node."),
 			}))},
 	}
-	return &cli.Tool{Name: "pvecm", Summary: "create, join and manage a cluster", Known: known, Commands: slices.Concat(commands, keeping(), upkeep())}
+	return &cli.Tool{Name: "pvecm", Summary: "create, join and manage a cluster", Known: known, Commands: slices.Concat(commands, keeping(), upkeep(), []cli.Command{checkCommand()})}
 }
 
 // known lists the nodes of the cluster, for the completion of shells.

@@ -36,6 +36,7 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 		"qdevice setup: --fingerprint is no option of Proxmox VE": "a witness is trusted by its certificate",
 		"rejoin": "corosync has no history that could be another one",
 		"updatecerts: --socket is no option of Proxmox VE": socket,
+		"check":     "lists what changes with a move from Proxmox VE",
 		"rename":    "Proxmox VE has no way for it",
 		"backup":    "Proxmox VE's manual has people copy config.db",
 		"restore":   "Proxmox VE's manual has people copy config.db",

@@ -1,0 +1,61 @@
+package pvecm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"etcpve/cfs/cli"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/pvecm/differences"
+)
+
+const (
+	exitDifferences = 2
+	debianQEMU      = "10.0" // the version in Debian 13
+)
+
+func checkCommand() cli.Command {
+	return cli.Command{Words: "check", Summary: "List what in the configuration of a Proxmox VE cluster would not work the same here. It changes nothing, and needs no running service.", Run: check,
+		Args:    []cli.Param{must("source", schema.Text(), "A config.db, a dump of it, or a copy of the directory /etc/pve.")},
+		Options: schema.Keys{"qemu": about(schema.Matching(`\d+\.\d+`).Else(debianQEMU), "The version of QEMU that will run the VMs. The default is that of Debian 13.")}}
+}
+
+func check(_ context.Context, c *cli.Call) error {
+	tree, err := openTree(c.Value("source"))
+	if err != nil {
+		return err
+	}
+	all, err := differences.List(tree, or(c, "qemu", debianQEMU))
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.Value("source"), err)
+	}
+	for _, difference := range all {
+		fmt.Fprintln(c.Out, difference.Error())
+	}
+	if len(all) > 0 {
+		return &cli.Coded{Code: exitDifferences, Err: errors.New("see etcpve-switch(7) for the differences that concern every cluster")}
+	}
+	_, err = fmt.Fprintln(c.Out, "no differences were found in these files; see etcpve-switch(7) for those that concern every cluster")
+	return err
+}
+
+// openTree reads a configuration tree from a directory or from a database, which it leaves unchanged.
+func openTree(source string) (fs.FS, error) {
+	if info, err := os.Stat(source); err != nil {
+		return nil, err
+	} else if !info.IsDir() {
+		t, err := readBackup(source)
+		if err != nil {
+			return nil, err
+		}
+		return t.FS(), nil
+	}
+	if _, err := os.Stat(filepath.Join(source, "nodes")); err != nil {
+		return nil, fmt.Errorf("%s is not a copy of /etc/pve: %w", source, err)
+	}
+	return os.DirFS(source), nil
+}

@@ -1,0 +1,124 @@
+// Package differences lists what in a configuration tree of Proxmox VE would not work the same here.
+//
+// It only reads. Syntax, unknown keys, options without effect and references are judged by the same
+// rules as a save; this package adds what no single save can show.
+package differences
+
+import (
+	"cmp"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+	"testing/fstest"
+
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/cephconf"
+	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/datacenter"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// List returns the differences, sorted by file and line. qemu is the version of QEMU that will run the VMs, such as 10.0.
+func List(tree fs.FS, qemu string) ([]text.Error, error) {
+	files, err := readFiles(tree)
+	if err != nil {
+		return nil, err
+	}
+	empty := view.New(fstest.MapFS{})
+	references, err := refs.Check(empty, empty.With(files))
+	if err != nil {
+		return nil, err
+	}
+	all := slices.Concat(references.Refused, references.Warnings, ofFirewallClients(files))
+	for path, content := range files {
+		refused, warnings := format.Check(path, content)
+		for _, e := range refused {
+			e.Message += "; the file cannot be saved until this is corrected"
+			all = append(all, e)
+		}
+		all = slices.Concat(all, warnings, ofFile(path, string(content), qemu))
+	}
+	slices.SortFunc(all, func(a, b text.Error) int {
+		return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line, strings.Compare(a.Error(), b.Error()))
+	})
+	return slices.Compact(all), nil
+}
+
+// readFiles returns the stored files, without links and without the views whose names begin with a dot.
+func readFiles(tree fs.FS) (map[string][]byte, error) {
+	files := map[string][]byte{}
+	err := fs.WalkDir(tree, ".", func(path string, e fs.DirEntry, err error) error {
+		isView := path != "." && strings.HasPrefix(path, ".")
+		switch {
+		case err != nil:
+			return err
+		case isView && e.IsDir():
+			return fs.SkipDir
+		case isView || !e.Type().IsRegular():
+			return nil
+		}
+		content, err := fs.ReadFile(tree, path)
+		files[path] = append([]byte{}, content...) // nil would mean a removed file
+		return err
+	})
+	return files, err
+}
+
+// fileNotes are the differences that every non-empty file at a path brings.
+var fileNotes = map[string]string{
+	"sdn/route-maps.cfg":   "route maps are not supported, so their routes are not filtered",
+	"sdn/prefix-lists.cfg": "prefix lists are not supported, so their routes are not filtered",
+	"priv/wg-keys.cfg":     "WireGuard fabrics are not supported",
+	cephconf.Path:          "compare the output of 'ceph versions' with the releases in etcpve-ceph(7); the nodes need Ceph packages that are at least as new as the running daemons",
+}
+
+func ofFile(path, content, qemu string) []text.Error {
+	if g, isGuest := layout.GuestOf(path); isGuest {
+		return ofGuest(g, content, qemu)
+	}
+	switch {
+	case strings.TrimSpace(content) == "":
+	case fileNotes[path] != "":
+		return []text.Error{{File: path, Message: fileNotes[path]}}
+	case path == corosync.File:
+		return ofCluster(content)
+	case path == "storage.cfg":
+		return ofStorages(path, content)
+	}
+	return nil
+}
+
+func ofCluster(content string) []text.Error {
+	root, err := corosync.Parse(content)
+	if err != nil { // the syntax check reports it
+		return nil
+	}
+	all := corosync.Ineffective(root)
+	if quorum := root.Sections["quorum"]; quorum != nil && quorum.Sections["device"] != nil && quorum.Sections["device"].Entries["nodeid"] == "" {
+		all = append(all, text.Error{File: corosync.File, Key: "quorum: device", Message: "a QDevice that runs corosync-qnetd has no vote; set up a witness with 'pvecm qdevice setup'"})
+	}
+	return all
+}
+
+func ofStorages(path, content string) (all []text.Error) {
+	for _, s := range section.ParseDocument(content, "").Sections {
+		if s.Type == "esxi" {
+			all = append(all, text.Error{File: path, Line: s.Line, Key: s.ID, Message: "a storage of the type esxi cannot be used; copy the disks to a node, and import them with 'qm import'"})
+		}
+	}
+	return all
+}
+
+// ofFirewallClients names the setting that some API clients need, if the firewall is in use.
+func ofFirewallClients(files map[string][]byte) []text.Error {
+	hasRules := slices.ContainsFunc(slices.Collect(maps.Keys(files)), func(path string) bool { return strings.HasSuffix(path, ".fw") })
+	if !hasRules || datacenter.Parse(string(files[datacenter.File])).Get("firewall-rule-pos") != "" {
+		return nil
+	}
+	return []text.Error{{File: datacenter.File, Message: "if Ansible's proxmox_firewall manages firewall rules, add 'firewall-rule-pos: ignore' after the move; otherwise it puts them in the wrong order"}}
+}
