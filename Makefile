@@ -16,7 +16,7 @@ FUZZTIME ?= 10m
 
 TOOLS   := etcpve qm qmrestore pct vzdump pvesh pvenode pveversion pvereport pvesm pvesr pveceph pveam pveum ha-manager pve-ha-simulator pve-firewall pve-network-interface-pinning
 
-.PHONY: help run go build verdict test quick long parts check golden emulated bench lab man stage writable install uninstall deb fuzz clean
+.PHONY: help run go build verdict test quick long parts check golden emulated bench lab man stage writable install uninstall deb repo fuzz clean
 
 ## help: this list
 help:
@@ -174,6 +174,11 @@ uninstall: writable
 ## deb: a Debian package below bin/deb
 deb: build
 	@MAKE="$(MAKE)" contrib/deb/build
+
+## repo: add the package to a signed APT repository in REPO; URL=WHERE_IT_IS_SERVED KEY=GNUPG_KEY
+REPO ?= bin/repo
+repo: build
+	@deb=$$(MAKE="$(MAKE)" contrib/deb/build) && contrib/deb/repository "$(REPO)" "$(URL)" "$(KEY)" "$$deb"
 
 ## fuzz: every fuzz function for FUZZTIME
 fuzz:
