@@ -10,10 +10,10 @@ import { collect } from "./parts/collect";
 import { confirm, Dialog, DialogForm, Failure, Proof, show, useAttempt } from "./parts/dialog";
 import { Field, isOn } from "./parts/field";
 import { type Editor, type Form, openForm, Part, Setting, Settings, type Typed } from "./parts/form";
-import { once, useLoad } from "./parts/load";
+import { once, useLoad, useResult } from "./parts/load";
 import { configFile } from "./parts/status";
 import { begun, run, sure } from "./parts/task";
-import { useVolumes } from "./parts/volumes";
+import { allBackups } from "./parts/volumes";
 import { isRoot, may } from "./rights";
 import { go, openWindow, routeOf } from "./router";
 import { diskContent, guestMethod, guestPath, nameOf, onlineNodes, type Resource, serviceID, snapshot } from "./store";
@@ -265,7 +265,8 @@ const destroy = (g: Resource) =>
 /** The volumes that go with a guest, and the backup that it could come back from. */
 function Losses({ of: g }: { of: Resource }) {
 	const config = useLoad<Typed>(`${guestPath(g)}/config`).data ?? {};
-	const { volumes, failure } = useVolumes(g.node, "backup", g.vmid);
+	const { data, failure } = useResult(() => allBackups(snapshot().resources ?? [], g));
+	const volumes = data?.backups;
 	const disks = Object.entries(config).filter(
 		([key, value]) => /^((scsi|sata|ide|virtio|mp|unused|efidisk|tpmstate)\d+|rootfs)$/.test(key) && /^[\w.-]+:/.test(value) && !value.includes("media=cdrom"),
 	);

@@ -29,35 +29,62 @@ type Place = { name: Text; show: (props: object) => JSX.Element; needs?: string;
 
 export const home: Place = { name: "guests", show: Guests };
 
-/** Views of the whole cluster: #/guests. */
-export const places: Place[] = [
-	{ name: "cluster", show: lazy(cluster, "Cluster"), needs: "Sys.Audit" },
-	home,
-	{ name: "nodes", show: Nodes, needs: "Sys.Audit" },
-	{ name: "storages", show: lazy(storages, "Storages"), needs: "Datastore" },
-	{ name: "ceph", show: lazy(() => import("./views/ceph"), "Ceph"), needs: "Sys.Audit", sections: ["osds", "cephFS"] },
-	{ name: "tasks", show: ClusterTasks },
-	{ name: "backupJobs", show: lazy(() => import("./views/backup-jobs"), "BackupJobs"), needs: "Sys.Audit" },
-	{ name: "replication", show: lazy(replication, "Replication"), needs: "Sys.Audit", sections: ["otherClusters"] },
-	{ name: "highAvailability", show: lazy(() => import("./views/ha"), "HA"), needs: "Sys.Audit" },
-	{ name: "sdn", show: lazy(() => import("./views/sdn"), "SDN"), needs: "SDN.Audit SDN.Allocate", sections: ["zones", "vnets", "addresses"] },
-	{ name: "firewall", show: lazy(firewall, "ClusterFirewall"), needs: "Sys.Audit" },
+/** Views of the whole cluster, in the groups of its menu: #/guests. */
+export const menu: { group: Text; places: Place[] }[] = [
 	{
-		name: "permissions",
-		show: lazy(permissions, "Permissions"),
-		needs: "Sys.Audit User Group Permissions",
-		sections: ["users", "groups", "roles", "tokens", "secondFactor", "realms"],
+		group: "groupResources",
+		places: [
+			{ name: "cluster", show: lazy(cluster, "Cluster"), needs: "Sys.Audit" },
+			home,
+			{ name: "nodes", show: Nodes, needs: "Sys.Audit" },
+			{ name: "storages", show: lazy(storages, "Storages"), needs: "Datastore" },
+			{ name: "ceph", show: lazy(() => import("./views/ceph"), "Ceph"), needs: "Sys.Audit", sections: ["osds", "cephFS"] },
+			{ name: "mappings", show: lazy(() => import("./views/mappings"), "Mappings"), needs: "Mapping" },
+			{ name: "tasks", show: ClusterTasks },
+		],
 	},
-	{ name: "pools", show: lazy(pools, "Pools"), needs: "Sys.Audit" },
-	{ name: "mappings", show: lazy(() => import("./views/mappings"), "Mappings"), needs: "Mapping" },
-	{ name: "acme", show: lazy(certificates, "ACME"), needs: "Sys.Modify" },
-	{ name: "notifications", show: lazy(() => import("./views/notifications"), "Notifications"), needs: "Mapping.Audit Mapping.Modify" },
-	{ name: "updates", show: lazy(system, "ClusterUpdates"), needs: "Sys.Modify" },
-	{ name: "settings", show: lazy(() => import("./views/settings"), "Settings"), needs: "Sys.Audit" },
-	{ name: "past", show: lazy(() => import("./views/past"), "Past"), sections: ["transaction", "refusedSaves"] },
-	{ name: "git", show: lazy(() => import("./views/git"), "Git"), needs: "Sys.Audit" },
-	{ name: "trash", show: lazy(() => import("./views/trash"), "Trash"), needs: "Sys.Audit" },
+	{
+		group: "groupProtection",
+		places: [
+			{ name: "backupJobs", show: lazy(() => import("./views/backup-jobs"), "BackupJobs"), needs: "Sys.Audit" },
+			{ name: "replication", show: lazy(replication, "Replication"), needs: "Sys.Audit", sections: ["otherClusters"] },
+			{ name: "highAvailability", show: lazy(() => import("./views/ha"), "HA"), needs: "Sys.Audit" },
+			{ name: "trash", show: lazy(() => import("./views/trash"), "Trash"), needs: "Sys.Audit" },
+		],
+	},
+	{
+		group: "network",
+		places: [
+			{ name: "sdn", show: lazy(() => import("./views/sdn"), "SDN"), needs: "SDN.Audit SDN.Allocate", sections: ["zones", "vnets", "addresses"] },
+			{ name: "firewall", show: lazy(firewall, "ClusterFirewall"), needs: "Sys.Audit" },
+			{ name: "acme", show: lazy(certificates, "ACME"), needs: "Sys.Modify" },
+		],
+	},
+	{
+		group: "groupAccess",
+		places: [
+			{
+				name: "permissions",
+				show: lazy(permissions, "Permissions"),
+				needs: "Sys.Audit User Group Permissions",
+				sections: ["users", "groups", "roles", "tokens", "secondFactor", "realms"],
+			},
+			{ name: "pools", show: lazy(pools, "Pools"), needs: "Sys.Audit" },
+		],
+	},
+	{
+		group: "groupAdministration",
+		places: [
+			{ name: "notifications", show: lazy(() => import("./views/notifications"), "Notifications"), needs: "Mapping.Audit Mapping.Modify" },
+			{ name: "updates", show: lazy(system, "ClusterUpdates"), needs: "Sys.Modify" },
+			{ name: "settings", show: lazy(() => import("./views/settings"), "Settings"), needs: "Sys.Audit" },
+			{ name: "past", show: lazy(() => import("./views/past"), "Past"), sections: ["transaction", "refusedSaves"] },
+			{ name: "git", show: lazy(() => import("./views/git"), "Git"), needs: "Sys.Audit" },
+		],
+	},
 ];
+
+export const places = menu.flatMap((group) => group.places);
 
 /** Views that other things lead to than the menu. */
 export const hidden: Place[] = [
@@ -91,7 +118,7 @@ export const kinds: Record<string, Kind> = {
 			{ name: "cloudInit", show: lazy(settings, "GuestCloudInit"), only: "qemu" },
 			{ name: "options", show: lazy(settings, "GuestOptions") },
 			{ name: "snapshots", show: lazy(() => import("./views/guest-snapshots"), "GuestSnapshots") },
-			{ name: "backups", show: lazy(() => import("./views/guest-backups"), "GuestBackups"), needs: "VM.Backup" },
+			{ name: "backups", show: lazy(() => import("./views/guest-backups"), "GuestBackups"), needs: "VM.Backup", anywhere: true },
 			{ name: "replication", show: lazy(replication, "GuestReplication"), needs: "VM.Replicate" },
 			{ name: "firewall", show: lazy(firewall, "GuestFirewall") },
 			{ name: "monitor", show: lazy(consoles, "Monitor"), needs: "Sys.Audit Sys.Modify", only: "qemu" },

@@ -9,7 +9,7 @@ import { aclPath, may } from "../rights";
 import { link, objectAt, useRoute } from "../router";
 import { isGuest, nameOf, type Resource, subscribe, useStore } from "../store";
 import { type Text, t } from "../texts";
-import { hidden, home, type Kind, kinds, places } from "../views";
+import { hidden, home, type Kind, kinds, menu, places } from "../views";
 
 export function Content() {
 	const [first = "", ...rest] = useRoute();
@@ -23,7 +23,7 @@ export function Content() {
 }
 
 function Datacenter({ view }: { view: string }) {
-	const offered = places.filter((p) => may(p.needs));
+	const groups = menu.map(({ group, places }) => ({ group, names: places.filter((p) => may(p.needs)).map((p) => p.name) }));
 	const place = [...places, ...hidden].find((p) => p.name === view) ?? home;
 	const cluster = useStore((s) => s.session)?.clustername;
 	return (
@@ -33,7 +33,7 @@ function Datacenter({ view }: { view: string }) {
 				<h1>{t("datacenter")}</h1>
 				<span class="quiet">{cluster}</span>
 			</header>
-			<Views title={cluster ?? t("datacenter")} route={[]} names={offered.map((p) => p.name)} current={place.name}>
+			<Views title={cluster ?? t("datacenter")} route={[]} groups={groups} current={place.name}>
 				<place.show />
 			</Views>
 		</>
@@ -66,7 +66,7 @@ function Opened({ kind, route, view: wanted, listed }: Props & { listed: Resourc
 		<>
 			<kind.head of={of} />
 			{view && (
-				<Views title={nameOf(of)} route={route} names={views.map((v) => v.name)} current={view.name}>
+				<Views title={nameOf(of)} route={route} groups={[{ names: views.map((v) => v.name) }]} current={view.name}>
 					{of.unreachable && !view.anywhere ? <p class="nothing">{t("onOfflineNode", of.node)}</p> : <view.show of={of} />}
 				</Views>
 			)}
@@ -74,20 +74,23 @@ function Opened({ kind, route, view: wanted, listed }: Props & { listed: Resourc
 	);
 }
 
-function Views({ title, route, names, current, children }: { title: string; route: string[]; names: Text[]; current: Text; children: ComponentChildren }) {
+type ViewsProps = { title: string; route: string[]; groups: { group?: Text; names: Text[] }[]; current: Text; children: ComponentChildren };
+
+function Views({ title, route, groups, current, children }: ViewsProps) {
 	useEffect(() => {
 		document.title = `${title} – ${t(current)} – etcpve`;
 		document.querySelector(".tabs [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
 	}, [title, current]);
+	const tab = (name: Text) => (
+		<a key={name} href={link(...route, name)} aria-current={name === current ? "page" : undefined}>
+			<Icon name={name} />
+			{t(name)}
+		</a>
+	);
 	return (
 		<>
 			<nav class="tabs" aria-label={title}>
-				{names.map((name) => (
-					<a key={name} href={link(...route, name)} aria-current={name === current ? "page" : undefined}>
-						<Icon name={name} />
-						{t(name)}
-					</a>
-				))}
+				{groups.map(({ group, names }) => [group && names.length > 0 && <h2 key={group}>{t(group)}</h2>, names.map(tab)])}
 			</nav>
 			{/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and has to by the keyboard too */}
 			<section class="view" key={current} aria-label={t(current)} tabIndex={0}>

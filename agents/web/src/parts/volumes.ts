@@ -19,13 +19,13 @@ export type Volume = {
 };
 type Place = { storage: string; type: string };
 
-/** The storages that take a kind of content, and what is on them, of one guest if it is named. Both are undefined until they are known. */
-export function useVolumes(node: string, content: string, vmid?: number) {
+/** The storages that take a kind of content, and what is on them. Both are undefined until they are known. */
+export function useVolumes(node: string, content: string) {
 	const { data: places, failure } = useLoad<Place[]>(at`/nodes/${node}/storage`, { content });
 	const [volumes, set] = useState<Volume[]>();
 	useEffect(() => {
 		let stale = false;
-		if (places) void volumesOn(node, places, content, vmid).then((all) => stale || set(all));
+		if (places) void volumesOn(node, places, content).then((all) => stale || set(all));
 		else set(undefined);
 		return () => {
 			stale = true;
@@ -35,8 +35,8 @@ export function useVolumes(node: string, content: string, vmid?: number) {
 }
 
 /** The volumes of one kind on some storages. A storage that does not answer has none. */
-async function volumesOn(node: string, places: { storage?: string }[], content: string, vmid?: number): Promise<Volume[]> {
-	const lists = places.map((s) => ask<Volume[]>("GET", at`/nodes/${node}/storage/${s.storage ?? ""}/content`, { content, vmid }).catch(() => []));
+async function volumesOn(node: string, places: { storage?: string }[], content: string): Promise<Volume[]> {
+	const lists = places.map((s) => ask<Volume[]>("GET", at`/nodes/${node}/storage/${s.storage ?? ""}/content`, { content }).catch(() => []));
 	return (await Promise.all(lists)).flat();
 }
 
@@ -47,16 +47,31 @@ export const formatOn = (storage: string) =>
 /** The setting that allocates a disk. */
 export const newDisk = (kind: string, storage: string, size: string) => `${storage}:${size}${kind === "qemu" && formatOn(storage) ? ",format=qcow2" : ""}`;
 
-/** The time of each guest's newest backup, on all storages that answer; missed has those that do not. */
-export async function lastBackups(resources: Resource[]): Promise<{ times: Map<number, number>; missed: string[] }> {
-	const storages = resources.filter((s) => s.type === "storage" && !s.unreachable && s.content?.includes("backup"));
-	const times = new Map<number, number>();
+/** A backup, and the node through which it is read. */
+export type Backup = Volume & { node: string; isShared: boolean };
+
+/**
+ * The backups on all nodes, of one guest if it is named. Missed has the storages that do not answer.
+ * A shared storage is read once, on the guest's node if that is online.
+ */
+export async function allBackups(resources: Resource[], guest?: Resource): Promise<{ backups: Backup[]; missed: string[] }> {
+	const rank = (s: Resource) => (s.unreachable ? 0 : s.node === guest?.node ? 2 : 1);
+	const storages = resources.filter((s) => s.type === "storage" && s.content?.includes("backup")).sort((a, b) => rank(a) - rank(b));
 	const missed: string[] = [];
 	const read = async (s: Resource) => {
-		for (const { vmid = 0, ctime = 0 } of await ask<Volume[]>("GET", at`/nodes/${s.node}/storage/${s.storage ?? ""}/content`, { content: "backup" }))
-			times.set(vmid, Math.max(ctime, times.get(vmid) ?? 0));
+		const path = at`/nodes/${s.node}/storage/${s.storage ?? ""}/content`;
+		const all = s.unreachable ? undefined : await ask<Volume[]>("GET", path, { content: "backup", vmid: guest?.vmid }).catch(() => undefined);
+		if (!all) missed.push(s.shared ? `${s.storage}` : `${s.storage} (${s.node})`);
+		return (all ?? []).map((b) => ({ ...b, node: s.node, isShared: !!s.shared }));
 	};
-	// A shared storage is read once.
-	await Promise.all([...new Map(storages.map((s) => [s.shared ? s.storage : s.id, s])).values()].map((s) => read(s).catch(() => missed.push(s.storage ?? ""))));
+	const lists = await Promise.all([...new Map(storages.map((s) => [s.shared ? s.storage : s.id, s])).values()].map(read));
+	return { backups: lists.flat(), missed };
+}
+
+/** The time of each guest's newest backup, on all storages that answer; missed has those that do not. */
+export async function lastBackups(resources: Resource[]): Promise<{ times: Map<number, number>; missed: string[] }> {
+	const { backups, missed } = await allBackups(resources.filter((s) => !s.unreachable));
+	const times = new Map<number, number>();
+	for (const { vmid = 0, ctime = 0 } of backups) times.set(vmid, Math.max(ctime, times.get(vmid) ?? 0));
 	return { times, missed };
 }

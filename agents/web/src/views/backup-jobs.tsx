@@ -9,7 +9,7 @@ import { textOf } from "../parts/codec";
 import { Radios } from "../parts/controls";
 import { confirm } from "../parts/dialog";
 import { isOn } from "../parts/field";
-import { type Editor, Part, Setting, Settings, type Typed, usePlaced } from "../parts/form";
+import { type Editor, type Form, openForm, Part, Setting, Settings, type Typed, usePlaced } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { showText } from "../parts/log";
 import { display, Register, type Row } from "../parts/register";
@@ -152,6 +152,18 @@ function JobFields({ values, before, set }: Editor) {
 
 const checkJob = (job: Typed) => ({ vmid: (job.selection ?? selectionOf(job)) === "these" && !job.vmid && t("chooseGuests") });
 
+const jobForm = (): Partial<Form> => ({
+	content: "backup",
+	labels: { comment: t("name"), vmid: t("guests"), result: labelOf("last_sync") },
+	body: (editor) => <JobFields {...editor} />,
+	check: checkJob,
+});
+
+/** Without a retention, a job would fill its storage. */
+const newJob = { begin: { schedule: "21:00", compress: "zstd", all: "1", "notes-template": "{{guestname}}", "prune-backups": "keep-daily=7,keep-weekly=4" } };
+
+export const addJob = () => openForm({ title: t("addBackupJob"), method: "POST /cluster/backup", verb: t("add"), ...jobForm(), ...newJob });
+
 export function BackupJobs() {
 	const facts = useStatus("jobs.cfg", 10)?.facts;
 	return (
@@ -173,13 +185,8 @@ export function BackupJobs() {
 					schedule: (job) => (isOn(job.enabled ?? 1) ? textOf(job.schedule) : t("off")),
 					"next-run": (job) => isOn(job.enabled ?? 1) && display("next-run", job["next-run"]),
 				}}
-				form={{
-					content: "backup",
-					labels: { comment: t("name"), vmid: t("guests"), result: labelOf("last_sync") },
-					body: (editor) => <JobFields {...editor} />,
-					check: checkJob,
-				}}
-				add={{ begin: { schedule: "21:00", compress: "zstd", all: "1", "notes-template": "{{guestname}}" } }}
+				form={jobForm()}
+				add={newJob}
 				actions={(job) => [may("VM.Backup") && { name: t("runNow"), act: () => runJob(job) }, { name: t("content"), act: () => showIncluded(job) }]}
 			/>
 			<Register

@@ -180,7 +180,7 @@ function VM(editor: Editor) {
 	};
 	const disk = (key: string, i: number) => (
 		<div class="fields device" key={i}>
-			<NewVolume name={key} {...where} sized={!get(`${key}.import-from`)} />
+			<NewVolume name={key} {...where} />
 			<Bus name={key} />
 			<DiskSwitches name={key} />
 		</div>
@@ -258,7 +258,7 @@ function Source({ disk, storage }: { disk?: string; storage: string }) {
 	const { values, set, get, close } = useEditor();
 	const templates = snapshot().resources?.filter((r) => r.type === "qemu" && r.template) ?? [];
 	const sources = named("source", ["iso", disk && "image", templates.length > 0 && "template"].filter(Boolean).join(" "));
-	const importFrom = (volid: string) => disk && set({ [`${disk}.file`]: `${storage}:${volid ? 0 : 32}`, [`${disk}.import-from`]: volid });
+	const importFrom = (volid: string) => disk && set({ [`${disk}.import-from`]: volid });
 	const choose = (source: string) => {
 		const cloud = source === "image";
 		importFrom("");

@@ -62,6 +62,7 @@ export function NewVolume({ name, kind, node, sized = true, label }: Where & { n
 				<Field
 					name={`${name}:size`}
 					label={labelOf("diskSize")}
+					help={get(`${name}.import-from`) ? t("imageSizeHelp") : undefined}
 					rule={{ type: "number", minimum: 0.001 }}
 					value={size}
 					set={(now) => set({ [path]: `${storage}:${now}` })}

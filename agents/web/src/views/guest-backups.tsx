@@ -1,4 +1,4 @@
-// The backups of a guest on all storages, and the actions on a backup wherever it is listed.
+// The backups of a guest on all nodes, and the actions on a backup wherever it is listed.
 
 import { ask, at, fill } from "../api";
 import { backUp, isUp, readConfig } from "../guest";
@@ -8,13 +8,14 @@ import { BackupFiles } from "../parts/backup-files";
 import { storagesFor } from "../parts/choices";
 import { show } from "../parts/dialog";
 import { openForm } from "../parts/form";
+import { useResult } from "../parts/load";
 import { showText } from "../parts/log";
 import { Section } from "../parts/register";
 import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
-import { useVolumes, type Volume } from "../parts/volumes";
+import { allBackups, type Backup, type Volume } from "../parts/volumes";
 import { may } from "../rights";
-import { diskContent, nameOf, type Resource, snapshot } from "../store";
+import { diskContent, nameOf, type Resource, snapshot, useStore } from "../store";
 import { labelOf, t } from "../texts";
 
 /** Restores a backup over a guest, or as a new one. */
@@ -41,7 +42,7 @@ async function restore(node: string, b: Volume, over?: Resource) {
 	});
 }
 
-/** The actions on a volume; a backup has more than others. */
+/** The actions on a volume; a backup has more than others. Only a guest's own node can restore over it. */
 export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers {
 	const path = "/nodes/{node}/storage/{storage}/content/{volume...}";
 	const of = { node, storage: v.volid.split(":")[0], volume: v.volid };
@@ -52,7 +53,7 @@ export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers 
 	};
 	if (v.content !== "backup") return [remove];
 	return [
-		guest && { name: t("restore"), off: isUp(guest), act: () => restore(node, v, guest) },
+		guest?.node === node && { name: t("restore"), off: isUp(guest), act: () => restore(node, v, guest) },
 		may("VM.Allocate") && { name: t(guest ? "restoreAsNew" : "restore"), act: () => restore(node, v) },
 		{ name: t("files"), act: () => show((close) => <BackupFiles node={node} volume={v.volid} close={close} />) },
 		{ name: t("configuration"), act: async () => showText(v.volid, await ask("GET", at`/nodes/${node}/vzdump/extractconfig`, { volume: v.volid })) },
@@ -82,26 +83,31 @@ export const backupColumns: Column<Volume>[] = [
 ];
 
 export function GuestBackups({ of: g }: { of: Resource }) {
-	const { places, volumes, failure } = useVolumes(g.node, "backup", g.vmid);
-	const columns: Column<Volume>[] = [
+	const resources = useStore((s) => s.resources) ?? [];
+	const changes = useStore((s) => s.changes);
+	const storages = resources.filter((s) => s.type === "storage").map((s) => [s.id, s.unreachable]);
+	const { data, failure } = useResult(() => allBackups(resources, g), `${changes} ${g.node} ${storages}`);
+	const canBackUp = !g.unreachable && storagesFor(resources, { node: g.node, content: "backup" }).length > 0;
+	const columns: Column<Backup>[] = [
 		{ head: t("created"), cell: (b) => moment(b.ctime), sort: (b) => b.ctime ?? 0, falling: true },
-		{ head: t("storage"), cell: (b) => b.volid.split(":")[0], room: 1 },
+		{ head: t("storage"), cell: (b) => b.volid.split(":")[0] + (b.isShared || b.node === g.node ? "" : ` (${b.node})`), room: 1 },
 		{ head: t("size"), cell: (b) => bytes(b.size), sort: (b) => b.size, number: true, room: 1 },
 		...backupColumns,
 		actionColumn(
 			(b) => b.volid,
-			(b) => volumeOffers(g.node, b, g),
+			(b) => volumeOffers(b.node, b, g),
 		),
 	];
 	return (
-		<Section name="backups" offers={[{ name: t("backUp"), main: true, off: !places?.length, act: () => backUp(g) }]}>
+		<Section name="backups" offers={[{ name: t("backUp"), main: true, off: !canBackUp, act: () => backUp(g) }]}>
+			{!!data?.missed.length && <p class="alert warn">{t("backupsNotListed", data.missed.join(", "))}</p>}
 			<Table
 				label={t("backups")}
-				rows={volumes}
+				rows={data?.backups}
 				failure={failure}
 				columns={columns}
-				id={(b) => b.volid}
-				none={places?.length ? undefined : t("noBackupStorage")}
+				id={(b) => `${b.node} ${b.volid}`}
+				none={canBackUp || g.unreachable ? undefined : t("noBackupStorage")}
 			/>
 		</Section>
 	);

@@ -1,6 +1,6 @@
 // Lists of guests: all of them, found by words, or those of a node or pool; and the actions on many at once.
 
-import { useMemo, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { learnAddresses } from "../addresses";
 import { creations } from "../creations";
 import { search } from "../filter";
@@ -10,10 +10,12 @@ import { Buttons, MenuButton } from "../parts/actions";
 import { csv, saveFile } from "../parts/download";
 import { Icon } from "../parts/icon";
 import { useKept } from "../parts/kept";
+import { lazy } from "../parts/lazy";
 import { useResult } from "../parts/load";
 import { Gauge, State, Tags } from "../parts/state";
 import { type Column, Table } from "../parts/table";
 import { lastBackups } from "../parts/volumes";
+import { may } from "../rights";
 import { go, routeOf } from "../router";
 import { isGuest, type Resource, snapshot, useStore } from "../store";
 import { t } from "../texts";
@@ -58,12 +60,22 @@ const columns: Partial<Record<Key, Column<Resource>>> = {
 	tags: { head: t("tags"), width: 10, cell: (g) => <Tags of={g} />, room: 2 },
 };
 
+const Setup = lazy(() => import("./setup"), "Setup");
+
 export function Guests() {
 	const resources = useStore((s) => s.resources);
 	const words = useStore((s) => s.words);
 	const all = useMemo(() => resources?.filter(isGuest), [resources]);
 	const guests = useMemo(() => all && search(all, words), [all, words]);
-	return <List guests={guests} among={all} none={words ? t("noMatch") : undefined} />;
+	// The list of first steps appears on a cluster without guests, and then stays until they are done or it is hidden.
+	const [setup, keepSetup] = useKept("setup", "");
+	useLayoutEffect(() => void (all?.length === 0 && !setup && may("Sys.Modify") && keepSetup("shown")), [all?.length]);
+	return (
+		<>
+			{setup === "shown" && !words && may("Sys.Modify") && <Setup hide={() => keepSetup("hidden")} />}
+			<List guests={guests} among={all} none={words ? t("noMatch") : undefined} />
+		</>
+	);
 }
 
 export function GuestsOf({ of }: { of: Resource }) {

@@ -114,9 +114,19 @@ export function NodeHead({ of: n }: { of: Resource }) {
 	const versions = () =>
 		showPanel(n.node, <Register name="packages" at={`${path}/apt/versions`} seconds={once} id="Package" columns={["Package", "OldVersion", "Title"]} />);
 	const audits = may("Sys.Audit", n);
+	const remove = () =>
+		sure({
+			to: n.node,
+			name: t("removeNode"),
+			text: t("sureRemoveNode", n.node),
+			proof: n.node,
+			call: ["DELETE", at`/cluster/config/nodes/${n.node}`],
+			done: () => go("nodes"),
+		});
 	return (
 		<Heading of={n}>
 			{may("Sys.PowerMgmt", n) && <Buttons of={n.unreachable ? [wake] : [powerOffer(n, "reboot"), powerOffer(n, "shutdown")]} />}
+			{n.unreachable && isRoot() && <Buttons of={[{ name: t("removeNode"), act: remove }]} />}
 			{!n.unreachable && (
 				<MenuButton
 					name={t("more")}

@@ -36,7 +36,7 @@ const storageForm = (s: Resource, name: Text, method: string, form: Omit<Form, "
 	openForm({ title: `${s.storage}: ${t(name)}`, method, of: s, verb: t("download"), ...form });
 
 /** Downloads a file, whose name and kind follow from its URL unless they are given. */
-const download = (s: Resource) =>
+export const download = (s: Resource) =>
 	storageForm(s, "fromURL", `POST ${base}/download-url`, {
 		fields: ["url", "filename", "checksum-algorithm", "checksum"],
 		rules: { filename: { optional: 1 }, content: { optional: 1 } },

@@ -1,0 +1,105 @@
+// The steps from an empty node to a guest with a network and a nightly backup. Each is done when the cluster has its result.
+
+import { ask, at, type Values } from "../api";
+import { creations } from "../creations";
+import { Buttons, type Offers } from "../parts/actions";
+import { confirm } from "../parts/dialog";
+import { useLoad } from "../parts/load";
+import { begun } from "../parts/task";
+import { useVolumes } from "../parts/volumes";
+import { go } from "../router";
+import { isGuest, onlineNodes, useStore } from "../store";
+import { type Text, t } from "../texts";
+import { addJob } from "./backup-jobs";
+import { download } from "./storage-content";
+
+const nat = { zone: "nat", vnet: "nat0", network: "10.99.0" };
+
+/** Adds an entry to a list of the SDN, unless an earlier attempt has added it. */
+async function addOnce(list: string, key: string, values: Values) {
+	const all = await ask<Record<string, unknown>[]>("GET", list);
+	if (!all.some((entry) => entry[key] === (values[key] ?? values.subnet))) await ask("POST", list, values);
+}
+
+async function createNAT() {
+	const { zone, vnet, network } = nat;
+	await addOnce("/cluster/sdn/zones", "zone", { zone, type: "simple", ipam: "pve", dhcp: "dnsmasq" });
+	await addOnce("/cluster/sdn/vnets", "vnet", { vnet, zone });
+	await addOnce(at`/cluster/sdn/vnets/${vnet}/subnets`, "cidr", {
+		type: "subnet",
+		subnet: `${network}.0/24`,
+		gateway: `${network}.1`,
+		snat: 1,
+		"dhcp-range": [`start-address=${network}.10,end-address=${network}.250`],
+	});
+	begun(t("natNetwork"), await ask("PUT", "/cluster/sdn"));
+}
+
+const offerNAT = () => confirm({ title: t("natNetwork"), text: t("sureNAT", nat.vnet, `${nat.network}.0/24`), verb: t("create"), mild: true, act: createNAT });
+
+/** A step whose state is not known yet, or could not be read, is not done. */
+type Step = { name: Text; help: Text; isDone: boolean; offers: Offers };
+
+function useSteps(node: string): Step[] {
+	const resources = useStore((s) => s.resources) ?? [];
+	const bridges = useLoad<unknown[]>(at`/nodes/${node}/network`, { type: "any_bridge" }).data;
+	const images = [useVolumes(node, "iso"), useVolumes(node, "vztmpl"), useVolumes(node, "import")];
+	const jobs = useLoad<unknown[]>("/cluster/backup").data;
+	const targets = useLoad<{ origin?: string }[]>("/cluster/notifications/targets").data;
+	const root = useLoad<{ email?: string }>("/access/users/root@pam").data;
+	const storage = resources.find((s) => s.type === "storage" && s.node === node && /iso|vztmpl|import/.test(s.content ?? ""));
+	return [
+		{
+			name: "network",
+			help: "setupNetwork",
+			isDone: !!bridges?.length,
+			offers: [
+				{ name: t("addBridge"), act: () => go("node", node, "network") },
+				{ name: t("natNetwork"), act: offerNAT },
+			],
+		},
+		{
+			name: "installMedia",
+			help: "setupImages",
+			isDone: images.some((kind) => !!kind.volumes?.length),
+			offers: storage
+				? [
+						{ name: t("download"), act: () => download(storage) },
+						{ name: t("upload"), act: () => go("storage", node, storage.storage ?? "") },
+					]
+				: [{ name: t("storages"), act: () => go("storages") }],
+		},
+		{ name: "firstGuest", help: "setupGuest", isDone: resources.some(isGuest), offers: creations(node) },
+		{ name: "backups", help: "setupBackups", isDone: !!jobs?.length, offers: [{ name: t("addBackupJob"), act: addJob }] },
+		{
+			name: "notifications",
+			help: "setupNotifications",
+			isDone: !!root?.email || !!targets?.some((target) => target.origin !== "builtin"),
+			offers: [{ name: t("addTarget"), act: () => go("notifications") }],
+		},
+	];
+}
+
+export function Setup({ hide }: { hide: () => void }) {
+	const steps = useSteps(onlineNodes()[0] ?? "localhost");
+	if (steps.every((step) => step.isDone)) return null;
+	return (
+		<section class="card">
+			<header class="bar">
+				<h2>{t("setup")}</h2>
+				<span class="buttons">
+					<Buttons of={[{ name: t("hideSetup"), act: hide }]} />
+				</span>
+			</header>
+			<ol class="setup">
+				{steps.map(({ name, help, isDone, offers }) => (
+					<li class="bar" key={name}>
+						<b class={isDone ? "state good" : "state"}>{t(name)}</b>
+						<span class="quiet">{t(isDone ? "isDone" : help)}</span>
+						<span class="buttons">{!isDone && <Buttons of={offers} about={t("setup")} />}</span>
+					</li>
+				))}
+			</ol>
+		</section>
+	);
+}
