@@ -92,8 +92,12 @@ func (f *File) Lower(name string) (all []string) {
 }
 
 func (f *File) lowerBy(name, key string) []string {
-	if i := f.Interfaces[name]; i != nil && i.Set[key] != "" {
+	switch i := f.Interfaces[name]; {
+	case i == nil:
+	case i.Set[key] != "":
 		return List(i.Set[key])
+	case i.Type == OVSInt: // a dot in its name does not make it a VLAN of its bridge
+		return nil
 	}
 	if key == "vlan-raw-device" && strings.ContainsAny(name, ".:") {
 		if c := children.FindStringSubmatch(name); c != nil {
@@ -122,32 +126,45 @@ func (f *File) port(name, key, port string) error {
 	if c := children.FindStringSubmatch(port); c != nil && !isBetween(c[3], 1, 4094) {
 		return &Error{name, key, fmt.Sprintf("the VLAN ID of %s is not between 1 and 4094", port)}
 	}
+	_, isInKernel := f.kernel[port]
 	switch {
-	case p == nil && key == "bridge_ports" && (children.MatchString(port) || slices.Contains(f.links, port)):
+	case p == nil && key == "bridge_ports" && (children.MatchString(port) || isInKernel):
 		return nil // the tools make it, or somebody else has
 	case p == nil:
 		return &Error{name, key, fmt.Sprintf("%s is not an interface of this node", port)}
 	case key == "slaves" && p.Type != Ethernet && p.Type != Bond:
 		return &Error{name, key, fmt.Sprintf("%s is of type %s, but only physical network cards can be members of a bond", port, p.Type)}
-	case key == "bridge_ports" && p.Set["address"]+p.Set["address6"] != "" && p.Type != Unknown:
+	case key == "bridge_ports" && (p.hasOwn("address") || p.hasOwn("address6")) && p.Type != Unknown:
 		return &Error{port, "address", fmt.Sprintf("an IP address on a port of the bridge %s is unreachable: assign it to %s instead", name, name)}
 	}
-	outer, inner := mtu(f.Interfaces[name]), mtu(p)
-	switch key {
-	case "bridge_ports":
-		if inner < outer && hasMTU(f.Interfaces[name]) && (p.Type != Bond || hasMTU(p)) {
-			return &Error{name, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its port %s", outer, inner, port)}
-		}
-	case "ovs_ports":
-		if outer < inner && hasMTU(p) {
-			return &Error{port, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its bridge %s", inner, outer, name)}
-		}
-	case "slaves":
-		if f.Interfaces[name].Set["mtu"] != "" && outer < inner && p.Set["mtu"] != "" {
-			return &Error{port, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its bond %s", inner, outer, name)}
+	return nil
+}
+
+// hasOwn reports whether the main file gives the interface an address or gateway.
+func (i *Interface) hasOwn(key string) bool { return i.Set[key] != "" && !i.IsSourced(key) }
+
+// mtuConflicts returns the MTUs that the kernel accepts, although frames of that size get lost.
+func (f *File) mtuConflicts() (all []Error) {
+	for _, name := range slices.Sorted(maps.Keys(f.Interfaces)) {
+		i := f.Interfaces[name]
+		for _, key := range []string{"bridge_ports", "ovs_ports", "slaves"} {
+			for _, port := range List(i.Set[key]) {
+				p := f.Interfaces[port]
+				if p == nil {
+					continue
+				}
+				switch outer, inner := mtu(i), mtu(p); {
+				case key == "bridge_ports" && inner < outer && hasMTU(i) && (p.Type != Bond || hasMTU(p)):
+					all = append(all, Error{name, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its port %s", outer, inner, port)})
+				case key == "ovs_ports" && outer < inner && hasMTU(p):
+					all = append(all, Error{port, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its bridge %s", inner, outer, name)})
+				case key == "slaves" && outer < inner && hasMTU(i) && hasMTU(p):
+					all = append(all, Error{port, "mtu", fmt.Sprintf("%d exceeds the MTU %d of its bond %s", inner, outer, name)})
+				}
+			}
 		}
 	}
-	return nil
+	return all
 }
 
 func isBetween(number string, least, most int) bool {
@@ -199,15 +216,8 @@ func (i *Interface) vxlan(name string, networks map[string]string) error {
 		return &Error{name, "vxlan-id", fmt.Sprintf("%s is already used by %s", id, other)}
 	}
 	networks[id] = name
-	said := ""
-	for _, key := range []string{"vxlan-svcnodeip", "vxlan-remoteip", "vxlan-local-tunnelip"} {
-		if i.Set[key] == "" {
-			continue
-		}
-		if said != "" {
-			return &Error{name, key, fmt.Sprintf("cannot be combined with %s", said)}
-		}
-		said = key
+	if i.Set["vxlan-svcnodeip"] != "" && i.Set["vxlan-remoteip"] != "" {
+		return &Error{name, "vxlan-remoteip", "cannot be combined with vxlan-svcnodeip"}
 	}
 	if i.Set["vxlan-svcnodeip"] != "" && i.Set["vxlan-physdev"] == "" {
 		return &Error{name, "vxlan-physdev", "is required with vxlan-svcnodeip"}

@@ -1,8 +1,9 @@
-// Package interfaces reads and writes /etc/network/interfaces as Proxmox VE does.
+// Package interfaces reads and changes /etc/network/interfaces and nodes/NODE/interfaces.
 //
-// It knows the named settings, the order of stanzas and the invalid combinations. Unknown options
-// and lines between stanzas are kept; comments between stanzas only with File.KeepLayout. The caller
-// supplies the kernel's list of interfaces. The same format is used for nodes/NODE/interfaces.
+// A File has two levels. Its Stanzas are what ifupdown executes: ordered, complete, and with those
+// of sourced files. Its Interfaces are the view that Proxmox VE's API has of them, with one value
+// for each named setting. Patch writes changes of that view back to the lines that they concern.
+// The caller supplies the kernel's list of interfaces.
 package interfaces
 
 import (
@@ -51,7 +52,13 @@ type Interface struct {
 	Exists    bool // as hardware
 	Active    bool
 	Priority  int // its place in the file, 0 for one that is new
+
+	Stanzas []*Stanza         // as they were parsed
+	origins map[string]Option // the lines of the addressing settings
 }
+
+// IsSourced reports whether an address or gateway in Set comes from a sourced file.
+func (i *Interface) IsSourced(key string) bool { return i.origins[key].file != "" }
 
 // A Line is one that belongs to no interface, such as "source interfaces.d/*".
 type Line struct {
@@ -64,13 +71,13 @@ type File struct {
 	Interfaces map[string]*Interface
 	Lines      []Line
 
-	// KeepLayout makes Encode keep the comments between stanzas and CRLF line ends, which
-	// Proxmox VE drops.
-	KeepLayout bool
+	Stanzas []*Stanza // in the order in which ifupdown reads them
+	Started []string  // the names in "auto" lines and the like, in their order
 
-	links  []string          // the kernel has, whoever made them
-	above  map[string]string // the comment lines before each interface; under "" those at the end
-	isCRLF bool
+	content string
+	sources Sources
+	starts  []statement // the "auto" and "allow-" lines
+	kernel  map[string]Link
 }
 
 // A Link is what the kernel says of a link.
@@ -85,16 +92,17 @@ func New(kind string) *Interface {
 	return &Interface{Type: kind, Families: []string{IPv4}, Set: map[string]string{"method": "manual", "method6": "manual"}}
 }
 
-// Clone returns a copy that shares nothing.
+// Clone returns a copy whose Interfaces and Lines can be changed.
 func (f *File) Clone() *File {
-	c := &File{Interfaces: map[string]*Interface{}, Lines: slices.Clone(f.Lines), KeepLayout: f.KeepLayout, links: f.links, above: f.above, isCRLF: f.isCRLF}
+	c := *f
+	c.Interfaces, c.Lines = map[string]*Interface{}, slices.Clone(f.Lines)
 	for name, i := range f.Interfaces {
 		n := *i
 		n.Families, n.Set = slices.Clone(i.Families), maps.Clone(i.Set)
 		n.Options, n.Options6 = slices.Clone(i.Options), slices.Clone(i.Options6)
 		c.Interfaces[name] = &n
 	}
-	return c
+	return &c
 }
 
 // List cuts a list of interfaces, such as bridge_ports.
@@ -120,7 +128,7 @@ func typeOf(name string, i *Interface) string {
 		return Loopback
 	case i.Set["ovs_type"] != "":
 		return i.Set["ovs_type"]
-	case child != nil && child[2] == ":":
+	case strings.Contains(name, ":"):
 		return Alias
 	case child != nil, i.Set["vlan-raw-device"] != "":
 		return VLAN

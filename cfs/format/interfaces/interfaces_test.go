@@ -2,6 +2,7 @@ package interfaces
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -25,7 +26,7 @@ auto vmbr0
 iface vmbr0 inet manual
 	bridge_ports eth2
 	bridge_ports eth3
-	bridge_vlan_aware no
+	bridge_vlan_aware on
 `
 
 // TestAsPeopleSaveIt: line ends, marks and blanks say nothing.
@@ -76,8 +77,15 @@ func FuzzParse(f *testing.F) {
 	f.Add(file)
 	f.Add("iface bond0 inet manual\n ovs_type OVSBond\n ovs_options tag=1 lacp=active bond_mode=balance-tcp\nallow-x y")
 	f.Fuzz(func(t *testing.T, text string) {
-		first, err := Parse(text, nil).Encode()
-		if err != nil {
+		f := Parse(text, nil)
+		if same, err := f.Patch(); strings.TrimSpace(text) != "" && !strings.Contains(text, "\ufeff") && (err != nil || same != text) {
+			t.Errorf("a patch without changes returned %q, %v", same, err)
+		}
+		first, err := f.Encode()
+		// Proxmox VE's form has one stanza for each family.
+		if err != nil || slices.ContainsFunc(f.Stanzas, func(s *Stanza) bool {
+			return len(f.Interfaces[s.Name].Stanzas) > 1 || s.has(Option.IsAddressing) && s.Family != IPv4
+		}) {
 			return
 		}
 		if again, err := Parse(first, nil).Encode(); err != nil || again != first {

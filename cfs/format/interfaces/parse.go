@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"etcpve/cfs/format/text"
 )
 
 // names are the settings that the API knows, by their option in the file. Underscores and
@@ -35,87 +33,38 @@ var modes = []string{"balance-rr", "active-backup", "balance-xor", "broadcast", 
 // A parser is at a line of the file.
 type parser struct {
 	*File
-	place  int        // of the stanza or line that was last
-	at     *Interface // the stanza it is in, or nil
-	family string
-	starts map[string]bool // names after "auto"
-
-	comments string // between stanzas, since the last interface
+	place      int     // of the stanza or line that was last
+	at         *Stanza // the one it is in, or nil
+	afterBlank bool    // that stanza has had an empty line
 }
 
-// A statement is a line with the lines that continue it, without blanks around it.
-type statement struct {
-	number     int // of its first line
-	text       string
-	word, rest string
-}
+// Parse reads a file without the files that it sources, and joins what the kernel has.
+func Parse(content string, links map[string]Link) *File { return Sources(nil).Parse(content, links) }
 
-func statements(content string) (all []statement) {
-	before, first := "", 0
-	end := func(line string) {
-		word, rest, _ := strings.Cut(strings.ReplaceAll(line, "\t", " "), " ")
-		all = append(all, statement{first, line, word, strings.TrimSpace(rest)})
-		before, first = "", 0
-	}
-	for _, line := range text.Lines(content) {
-		first = cmp.Or(first, line.Number)
-		words := before + strings.TrimSpace(line.Words())
-		if rest, goesOn := strings.CutSuffix(words, `\`); goesOn && !strings.HasPrefix(words, "#") {
-			before = rest
-		} else {
-			end(words)
-		}
-	}
-	end(strings.TrimSpace(before))
-	return all
-}
-
-func (s statement) isComment() bool { return strings.HasPrefix(s.text, "#") }
-
-// startsInterfaces reports whether the statement lists interfaces to bring up.
-func (s statement) startsInterfaces() bool {
-	return s.word == "auto" || strings.HasPrefix(s.word, "allow-")
-}
-
-// endsStanza reports whether the statement cannot be a part of the stanza before it.
-func (s statement) endsStanza() bool {
-	return s.text == "" || s.startsInterfaces() || slices.Contains([]string{"iface", "mapping", "source", "source-directory"}, s.word)
-}
-
-// option returns the first word in the spelling with hyphens.
-func (s statement) option() string { return strings.ReplaceAll(s.word, "_", "-") }
-
-// eachStatement calls visit with each statement and the interface whose stanza it is in, or "".
-func eachStatement(content string, visit func(name string, s statement)) {
-	name := ""
-	for _, s := range statements(content) {
-		if s.word == "iface" {
-			name, _, _ = strings.Cut(s.rest, " ")
-		} else if s.endsStanza() {
-			name = ""
-		}
-		visit(name, s)
-	}
-}
-
-// Parse reads the file, and joins what the kernel has. A line that is neither known nor an
-// option of a stanza is kept where it is.
-func Parse(content string, links map[string]Link) *File {
-	p := &parser{File: &File{Interfaces: map[string]*Interface{}, above: map[string]string{}, isCRLF: strings.Contains(content, "\r\n")}, place: 1, starts: map[string]bool{}}
-	for _, s := range statements(content) {
+// Parse reads a file with the files that it sources, and joins what the kernel has. A line that is
+// neither known nor an option of a stanza is kept where it is.
+func (sources Sources) Parse(content string, links map[string]Link) *File {
+	p := &parser{File: &File{Interfaces: map[string]*Interface{}, content: content, sources: sources, kernel: links}, place: 1}
+	for _, s := range sources.expand("", content, map[string]bool{}) {
 		p.line(s)
 	}
-	p.above[""] = p.comments
+	for _, i := range p.Interfaces {
+		i.fillFromStanzas()
+	}
 	p.join(links)
 	for _, name := range slices.Sorted(maps.Keys(p.Interfaces)) {
 		settle(name, p.Interfaces[name])
 	}
-	for name, i := range p.Interfaces {
+	for _, i := range p.Interfaces {
 		if i.Type == VLAN { // is there where its device is
 			parent := p.Interfaces[i.Set["vlan-raw-device"]]
 			i.Exists = parent != nil && parent.Exists
 		}
-		i.Autostart = p.starts[name]
+	}
+	for _, name := range p.Started {
+		if i := p.Interfaces[name]; i != nil {
+			i.Autostart = true
+		}
 	}
 	p.Lines = slices.DeleteFunc(p.Lines, p.implied)
 	if p.Interfaces["lo"] == nil {
@@ -128,38 +77,39 @@ func Parse(content string, links map[string]Link) *File {
 
 // line takes the next statement.
 func (p *parser) line(s statement) {
-	line, word, rest := s.text, s.word, s.rest
-	class, allowed := strings.CutPrefix(word, "allow-")
+	if s.startsInterfaces() {
+		p.starts = append(p.starts, s)
+	}
 	switch {
-	case line == "":
-		p.at = nil
-	case strings.HasPrefix(line, "#"):
-		if p.at != nil {
-			p.at.Set["comments"+p.second()] += strings.TrimRight(line[1:], " \t") + "\n"
-		} else if line == "#" && p.comments != "" || !strings.Contains(header, line+"\n") {
-			p.comments += line + "\n"
+	case s.text == "":
+		p.afterBlank = true
+	case s.isComment():
+		if p.at != nil && !p.afterBlank {
+			p.at.comments, p.at.blockEnd, p.at.end = append(p.at.comments, s), s.last, s.last
 		}
-	case word == "auto", allowed && slices.Contains([]string{"auto", "ovs", "hotplug"}, class):
-		p.at = nil
-		for name := range strings.FieldsSeq(rest) {
-			p.starts[name] = true
+	case s.startsAtBoot():
+		p.at, p.Started = nil, append(p.Started, strings.Fields(s.rest)...)
+	case s.word == "iface" && s.rest != "":
+		p.stanza(s)
+	case s.endsStanza() || p.at == nil:
+		if p.at = nil; s.file == "" {
+			p.foreign(s.text, s.endsStanza())
 		}
-	case word == "iface" && rest != "":
-		p.stanza(strings.Fields(rest))
-	case word == "mapping", word == "source", word == "source-directory", allowed, p.at == nil:
-		p.foreign(line, word == "mapping")
 	default:
-		p.option(word, rest, line)
+		value := strings.TrimSpace(s.text[len(s.word):])
+		p.at.Lines, p.at.end = append(p.at.Lines, Option{Key: s.option(), Value: value, statement: s}), s.last
+		if !p.afterBlank {
+			p.at.blockEnd = s.last
+		}
 	}
 }
 
 // foreign keeps a line that belongs to no interface. Those of a mapping stay together.
 func (p *parser) foreign(line string, begins bool) {
-	if n := len(p.Lines); !begins && n > 0 && strings.HasPrefix(p.Lines[n-1].Text, "mapping ") && p.Lines[n-1].Priority == p.place && !strings.HasPrefix(line, "source") {
+	if n := len(p.Lines); !begins && n > 0 && strings.HasPrefix(p.Lines[n-1].Text, "mapping ") && p.Lines[n-1].Priority == p.place {
 		p.Lines[n-1].Text += "\n\t" + line
 		return
 	}
-	p.at = nil
 	p.place++
 	p.Lines = append(p.Lines, Line{p.place, line})
 }
@@ -174,25 +124,30 @@ func (p *parser) implied(l Line) bool {
 	})
 }
 
-// stanza begins one: NAME [FAMILY METHOD].
-func (p *parser) stanza(words []string) {
-	i := p.Interfaces[words[0]]
+// stanza begins one: NAME [FAMILY METHOD [inherits TEMPLATE]].
+func (p *parser) stanza(header statement) {
+	words := append(strings.Fields(header.rest), "", "", "", "")
+	s := &Stanza{Name: words[0], Family: words[1], Method: words[2], header: header, blockEnd: header.last, end: header.last}
+	if template := p.Interfaces[words[4]]; words[3] == "inherits" && template != nil {
+		for _, inherited := range template.Stanzas {
+			for _, o := range inherited.Lines {
+				if o.isInherited = true; inherited.Family == s.Family {
+					s.Lines = append(s.Lines, o)
+				}
+			}
+		}
+	}
+	i := p.Interfaces[s.Name]
 	if i == nil {
 		p.place++
 		i = New("")
 		i.Families, i.Priority = nil, p.place
-		p.Interfaces[words[0]] = i
+		p.Interfaces[s.Name] = i
 	}
-	p.at, p.family = i, Any
-	p.above[words[0]], p.comments = p.above[words[0]]+p.comments, ""
-	if len(words) > 1 {
-		p.family = words[1]
-	}
-	if len(words) > 2 {
-		i.Set["method"+suffix(p.family)] = words[2]
-	}
-	if !slices.Contains(i.Families, p.family) {
-		i.Families = append(i.Families, p.family)
+	p.at, p.afterBlank = s, false
+	p.Stanzas, i.Stanzas = append(p.Stanzas, s), append(i.Stanzas, s)
+	if !slices.Contains(i.Families, s.Family) {
+		i.Families = append(i.Families, s.Family)
 	}
 }
 
@@ -204,37 +159,61 @@ func suffix(family string) string {
 	return ""
 }
 
-// second is the suffix of what stands once for each stanza.
-func (p *parser) second() string {
-	if len(p.at.Families) > 1 && p.family == p.at.Families[1] {
+// commentSuffix is that of the comments and options of a stanza in the API, which calls those of
+// the second family comments6 and options6.
+func (i *Interface) commentSuffix(s *Stanza) string {
+	if len(i.Families) > 1 && s.Family == i.Families[1] {
 		return "6"
 	}
 	return ""
 }
 
-// option takes one of a stanza.
-func (p *parser) option(word, value, line string) {
-	set := p.at.Set
-	name, known := names[strings.ReplaceAll(word, "_", "-")]
-	if name == "address" || name == "netmask" || name == "gateway" || name == "broadcast" {
-		family := p.family
-		if family == Any && strings.Contains(value, ":") {
-			family = IPv6
+// fillFromStanzas makes the API's view of an interface. That shows only the named settings of
+// sourced files, which may be readable by root alone.
+func (i *Interface) fillFromStanzas() {
+	i.origins = map[string]Option{}
+	i.fillAddress("")
+	i.fillAddress("6")
+	for _, s := range i.Stanzas {
+		end, options := i.commentSuffix(s), &i.Options
+		if end != "" {
+			options = &i.Options6
 		}
-		name += suffix(family)
+		for _, o := range s.Lines {
+			switch name := names[o.Key]; {
+			case o.IsSetting() && slices.Contains(lists, name):
+				if i.Set[name] += ""; o.rest != "none" {
+					i.Set[name] = strings.TrimSpace(i.Set[name] + " " + o.rest)
+				}
+			case o.IsSetting():
+				i.Set[name] = o.rest
+			case o.file == "" && i.origins[name+s.suffix(o)] != o:
+				*options = append(*options, o.text)
+			}
+		}
+		for _, comment := range s.comments {
+			if comment.file == "" {
+				i.Set["comments"+end] += strings.TrimRight(comment.text[1:], " \t") + "\n"
+			}
+		}
 	}
-	switch {
-	case known && slices.Contains(lists, name):
-		if value == "none" {
-			value = ""
+}
+
+// fillAddress takes the method, the first address and the gateway of an IP version.
+func (i *Interface) fillAddress(end string) {
+	main := i.addressStanza(end)
+	if main == nil {
+		return
+	}
+	i.Set["method"+end] = cmp.Or(main.Method, "manual")
+	for _, s := range append([]*Stanza{main}, i.Stanzas...) {
+		for _, o := range s.Lines {
+			_, isSet := i.origins[o.Key+end]
+			isShown := s == main || o.Key == "gateway" && s.canAddress(end)
+			if o.IsAddressing() && s.suffix(o) == end && isShown && !isSet {
+				i.Set[o.Key+end], i.origins[o.Key+end] = o.rest, o
+			}
 		}
-		set[name] = strings.TrimSpace(set[name] + " " + value)
-	case known && (set[name] == "" || !strings.HasPrefix(name, "address")):
-		set[name] = value
-	case p.second() != "":
-		p.at.Options6 = append(p.at.Options6, line)
-	default:
-		p.at.Options = append(p.at.Options, line)
 	}
 }
 
@@ -248,7 +227,6 @@ func (p *parser) join(links map[string]Link) {
 				at = other
 			}
 		}
-		p.links = append(p.links, name)
 		isHardware := link.Hardware || hardware.MatchString(name)
 		i := p.Interfaces[at]
 		if i == nil && isHardware {
@@ -273,8 +251,10 @@ func settle(name string, i *Interface) {
 		set["bridge_stp"] = map[bool]string{true: "on", false: "off"}[set["bridge_stp"] == "on" || set["bridge_stp"] == "yes"]
 		set["bridge_fd"] = cmp.Or(set["bridge_fd"], "0")
 		set["bridge_ports"] += ""
-		if _, aware := set["bridge_vlan_aware"]; aware {
-			set["bridge_vlan_aware"] = "1" // whatever was said: it is what the tools do
+		if value, isSet := set["bridge_vlan_aware"]; slices.Contains([]string{"no", "off", "0", "false"}, strings.ToLower(value)) {
+			delete(set, "bridge_vlan_aware")
+		} else if isSet {
+			set["bridge_vlan_aware"] = "1"
 		}
 	case Bond:
 		if n, err := strconv.Atoi(set["bond_mode"]); err == nil && n >= 0 && n < len(modes) {

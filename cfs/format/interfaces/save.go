@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"regexp"
@@ -28,8 +27,12 @@ func Check(content string) (refused, warnings []text.Error) {
 			i.Type = Ethernet
 		}
 	}
-	c.addressing(f)
+	c.gateways(f)
+	c.warnOfDoubtfulLines(f)
 	f.enlist()
+	for _, conflict := range f.mtuConflicts() {
+		c.warnings = append(c.warnings, c.problem(conflict.Interface, conflict.Key, conflict.Message))
+	}
 	if wrong, ok := errors.AsType[*Error](f.check()); ok {
 		if port, missing := strings.CutSuffix(wrong.Message, " is not an interface of this node"); missing {
 			port = strings.Trim(port, "'")
@@ -40,9 +43,9 @@ func Check(content string) (refused, warnings []text.Error) {
 	return c.refused, c.warnings
 }
 
-// IsEmpty reports whether a file has no stanza at all.
+// IsEmpty reports whether a file has no stanza and sources no file.
 func IsEmpty(content string) bool {
-	return !slices.ContainsFunc(statements(content), func(s statement) bool { return s.word == "iface" })
+	return !slices.ContainsFunc(statements(content), func(s statement) bool { return s.word == "iface" || s.isSource() })
 }
 
 // A checker collects the problems of a file.
@@ -50,9 +53,8 @@ type checker struct {
 	refused, warnings []text.Error
 
 	places    map[[2]string]statement // by interface and setting; "" is the line "iface"
-	starts    []statement
-	family    string // of the stanza that is being read
-	last      string // the interface of the previous stanza
+	family    string                  // of the stanza that is being read
+	last      string                  // the interface of the previous stanza
 	inMapping bool
 }
 
@@ -70,24 +72,19 @@ func (c *checker) problem(name, key, message string) text.Error {
 	return text.Error{Line: s.number, Key: s.word, Message: name + ": " + message}
 }
 
-// outsideStanzas are the keywords of ifupdown that the parser keeps without knowing them.
-var outsideStanzas = []string{"rename", "no-auto-down", "no-scripts"}
-
 func (c *checker) statement(name string, s statement) {
 	switch {
-	case s.text == "" || s.isComment() || slices.Contains(outsideStanzas, s.word):
+	case s.text == "" || s.isComment():
 	case s.word == "iface":
 		c.last, c.inMapping = name, false
 		c.stanza(name, s)
 	case s.endsStanza():
-		if c.inMapping = s.word == "mapping"; s.startsInterfaces() {
-			c.starts = append(c.starts, s)
-		}
+		c.inMapping = s.word == "mapping"
 	case name != "":
 		c.option(name, s)
 	case c.inMapping:
 	case c.last != "":
-		c.refuse(s, "this line is outside of a stanza; an empty line or an 'auto' line has ended that of %s", c.last)
+		c.refuse(s, "this line is outside of a stanza; a line such as 'auto' or 'source' has ended that of %s", c.last)
 	default:
 		c.refuse(s, "expected 'auto NAME' or 'iface NAME inet METHOD'")
 	}
@@ -135,9 +132,7 @@ func (c *checker) option(name string, s statement) {
 	if (key == "address" || key == "gateway") && strings.Contains(s.rest, ":") {
 		key += "6"
 	}
-	if before, repeated := c.places[[2]string{name, key}]; repeated && option == "gateway" && before.rest != s.rest {
-		c.refuse(s, "%s: line %d already sets its default gateway", name, before.number)
-	} else if key != "" {
+	if key != "" {
 		c.places[[2]string{name, key}] = s
 	}
 	if reason := c.checkValue(option, s.rest); reason != "" {
@@ -152,9 +147,9 @@ func (c *checker) checkValue(option, value string) string {
 	}
 	switch option {
 	case "address", "gateway":
-		return checkAddress(value, c.family, option == "address")
+		return checkAddress(value, option == "address")
 	case "vxlan-local-tunnelip", "vxlan-svcnodeip":
-		return checkAddress(value, Any, false)
+		return checkAddress(value, false)
 	case "netmask":
 		dotted := net.IPMask(net.ParseIP(value).To4())
 		if _, bits := dotted.Size(); bits == 0 && !isBetween(value, 0, map[bool]int{true: 32, false: 128}[c.family == IPv4]) {
@@ -184,20 +179,14 @@ func (c *checker) checkValue(option, value string) string {
 	return ""
 }
 
-func checkAddress(value, family string, mayHavePrefix bool) string {
-	address, err := netip.ParseAddr(value)
-	if prefix, e := netip.ParsePrefix(value); e == nil && mayHavePrefix {
-		address, err = prefix.Addr(), nil
+// checkAddress takes an address of either IP version in any stanza, as ifupdown2 does.
+func checkAddress(value string, mayHavePrefix bool) string {
+	_, notAddress := netip.ParseAddr(value)
+	_, notPrefix := netip.ParsePrefix(value)
+	if notAddress == nil || notPrefix == nil && mayHavePrefix {
+		return ""
 	}
-	switch {
-	case err != nil:
-		return fmt.Sprintf("'%s' is not an IP address", value)
-	case family == IPv4 && !address.Is4():
-		return fmt.Sprintf("%s is an IPv6 address, which belongs in a stanza of the family inet6", value)
-	case family == IPv6 && address.Is4():
-		return fmt.Sprintf("%s is an IPv4 address, which belongs in a stanza of the family inet", value)
-	}
-	return ""
+	return fmt.Sprintf("'%s' is not an IP address", value)
 }
 
 func checkVLANs(list string) string {
@@ -213,26 +202,45 @@ func checkVLANs(list string) string {
 	return ""
 }
 
-// HasOption reports whether an interface has an option without a name in the API that begins with a prefix.
-func (i *Interface) HasOption(prefix string) bool {
-	return slices.ContainsFunc(slices.Concat(i.Options, i.Options6), func(line string) bool { return strings.HasPrefix(line, prefix) })
+// gateways refuses a second default gateway of a family without a metric. A link and its aliases may
+// repeat the same one.
+func (c *checker) gateways(f *File) {
+	type gateway struct {
+		Option
+		name string
+	}
+	first := map[string]gateway{}
+	for _, s := range f.Stanzas {
+		link, _, _ := strings.Cut(s.Name, ":")
+		for _, o := range s.Lines {
+			if o.Key != "gateway" || s.Get("metric") != "" || f.Interfaces[s.Name].HasOption("vrf") {
+				continue
+			}
+			other, exists := first[s.suffix(o)]
+			otherLink, _, _ := strings.Cut(other.name, ":")
+			switch {
+			case !exists:
+				first[s.suffix(o)] = gateway{o, s.Name}
+			case otherLink == link && other.Value == o.Value:
+			case other.name == s.Name:
+				c.refuse(o.statement, "%s: line %d already sets its default gateway", s.Name, other.number)
+			default:
+				c.refuse(o.statement, "%s: a default gateway already exists on interface '%s'; remove one, or give it a metric", s.Name, other.name)
+			}
+		}
+	}
 }
 
-// addressing refuses a second default gateway, and warns of lines without effect.
-func (c *checker) addressing(f *File) {
+// warnOfDoubtfulLines warns of lines that have no effect, or probably not the intended one.
+func (c *checker) warnOfDoubtfulLines(f *File) {
 	warn := func(name, key, message string) { c.warnings = append(c.warnings, c.problem(name, key, message)) }
-	inFileOrder := func(a, b string) int { return f.Interfaces[a].Priority - f.Interfaces[b].Priority }
-	gateways := map[string]string{}
-	for _, name := range slices.SortedFunc(maps.Keys(f.Interfaces), inFileOrder) {
-		i := f.Interfaces[name]
-		for _, key := range []string{"gateway", "gateway6"} {
-			switch {
-			case i.Set[key] == "" || i.HasOption("metric") || i.HasOption("vrf"):
-			case gateways[key] != "":
-				c.refused = append(c.refused, c.problem(name, key, fmt.Sprintf("a default gateway already exists on interface '%s'; remove one, or give it a metric", gateways[key])))
-			default:
-				gateways[key] = name
-			}
+	for _, s := range f.Stanzas {
+		name, i := s.Name, f.Interfaces[s.Name]
+		if s.lacksNetmask() {
+			warn(name, "address", s.Get("address")+" has no netmask, so it is a /32, or with classic ifupdown gets the netmask of its class; add the prefix length")
+		}
+		if s != i.Stanzas[0] {
+			continue
 		}
 		if i.Set["bridge_stp"] == "on" && !isBetween(i.Set["bridge_fd"], 2, 30) && i.Set["bridge_fd"] != "0" {
 			warn(name, "bridge_fd", "with STP, the forward delay must be between 2 and 30 seconds")
@@ -243,7 +251,7 @@ func (c *checker) addressing(f *File) {
 			}
 		}
 	}
-	for _, s := range c.starts {
+	for _, s := range f.starts {
 		for name := range strings.FieldsSeq(s.rest) {
 			if f.Interfaces[name] == nil {
 				c.warnings = append(c.warnings, text.Error{Line: s.number, Key: s.word, Message: name + " has no stanza in this file"})
@@ -251,6 +259,3 @@ func (c *checker) addressing(f *File) {
 		}
 	}
 }
-
-// IsKnownMethod reports whether a method of a stanza can be applied without ifupdown.
-func IsKnownMethod(method string) bool { return slices.Contains(methods, method) }

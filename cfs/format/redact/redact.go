@@ -10,6 +10,8 @@ import (
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/hostfiles"
+	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/section"
@@ -28,7 +30,11 @@ type field struct {
 // keysField is the index of the second-factor keys among the fields of a user.
 const keysField = 7
 
-var userKeys = schema.Text().Secret()
+var secretText = schema.Text().Secret()
+
+func isInterfaces(path string) bool {
+	return strings.HasPrefix(path, "nodes/") && strings.HasSuffix(path, "/"+hostfiles.Interfaces)
+}
 
 func fieldsOf(path, content string) (all []field) {
 	if d, isSectioned := format.Sectioned(path); isSectioned {
@@ -37,6 +43,11 @@ func fieldsOf(path, content string) (all []field) {
 				rule, _ := d.Property(s.Type, e.Key)
 				all = append(all, field{e.Line, s.Type + ": " + s.ID, e.Key, e.Value, rule})
 			}
+		}
+	}
+	if isInterfaces(path) {
+		for _, s := range interfaces.Secrets(content) {
+			all = append(all, field{s.Line, s.Interface, s.Key, s.Value, secretText})
 		}
 	}
 	switch path {
@@ -48,7 +59,7 @@ func fieldsOf(path, content string) (all []field) {
 		for _, r := range user.ParseDocument(content).Records() {
 			// "x" and "x!TYPE" only say that the keys are in priv/tfa.cfg.
 			if keys := r.Field(keysField); r.Kind == "user" && keys != "x" && !strings.HasPrefix(keys, "x!") {
-				all = append(all, field{r.Line, r.Field(0), "keys", keys, userKeys})
+				all = append(all, field{r.Line, r.Field(0), "keys", keys, secretText})
 			}
 		}
 	}
@@ -178,6 +189,9 @@ func RestoreSince(path, content, current, base string) string {
 func withField(path, content string, f field) string {
 	if path == datacenter.File {
 		return f.key + ": " + f.value + "\n" + content
+	}
+	if isInterfaces(path) {
+		return interfaces.WithSecret(content, interfaces.Secret{Interface: f.owner, Key: f.key, Value: f.value})
 	}
 	definition, isSectioned := format.Sectioned(path)
 	if !isSectioned {
