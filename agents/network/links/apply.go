@@ -37,7 +37,7 @@ func (a *applier) apply(ctx context.Context, p plan.Plan, onlyCheck bool) (progr
 	lacking, reported := map[plan.Need]Problem{}, map[string]bool{}
 	refusedBefore := len(a.refused)
 	for n, step := range p.Steps {
-		if n == p.Built && len(a.refused) > refusedBefore && !onlyCheck {
+		if slices.Contains(p.Built, n) && len(a.refused) > refusedBefore && !onlyCheck {
 			return true, nil
 		}
 		if err := ctx.Err(); err != nil {
@@ -214,8 +214,8 @@ func (a *applier) runCommand(ctx context.Context, link string, c spec.Command) e
 		mode = "start"
 	}
 	_, err := host.System{}.Run(limited, host.Command{Argv: []string{"/bin/sh", "-c", c.Text}, Foreign: true, CleanEnv: true, Dir: "/",
-		Env: []string{"IFACE=" + link, "LOGICAL=" + link, "ADDRFAM=" + cmp.Or(c.Family, "inet"), "METHOD=" + c.Method, "MODE=" + mode, "PHASE=" + string(c.Phase),
-			"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}})
+		Env: append([]string{"IFACE=" + link, "LOGICAL=" + link, "ADDRFAM=" + cmp.Or(c.Family, "inet"), "METHOD=" + c.Method, "MODE=" + mode, "PHASE=" + string(c.Phase),
+			"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}, c.Env...)})
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
 		return fmt.Errorf("did not finish within %s, and was killed", timeout)
 	}

@@ -4,6 +4,10 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"etcpve/cfs/format/interfaces"
+	"etcpve/fixtures/await"
+	"etcpve/fixtures/long"
 )
 
 func TestTheLeaseOfDhclientMovesWithTheAddress(t *testing.T) {
@@ -13,6 +17,31 @@ func TestTheLeaseOfDhclientMovesWithTheAddress(t *testing.T) {
 func TestTheLeaseOfDhcpcdMovesWithTheAddress(t *testing.T) {
 	checkLeaseMoves(t, "dhcpcd", "/run/dhcpcd/eth0.pid", `if other=$(command -v dhclient); then mount --bind /dev/null $other; fi
 		printf '%s\n' noarp nodelay >>/etc/dhcpcd.conf; dhcpcd --waitip=4 eth0`)
+}
+
+func TestDHCPBesideOtherStanzasGetsTheDefaultRoute(t *testing.T) {
+	long.Test(t, "ifupdown")
+	m := enter(t)
+	if m == nil {
+		return
+	}
+	for short, want := range map[string]string{
+		"eth0 inet dhcp:\neth0 inet static: address 203.0.113.9/32": "eth0 10.0.0.10/24 eth0 203.0.113.9/32 via 10.0.0.254 dev eth0",
+		"eth0 inet dhcp:\nvmbr0 inet dhcp: bridge-ports eth0":       "vmbr0 10.0.0.10/24 via 10.0.0.254 dev vmbr0",
+	} {
+		m.neighbour("router", "eth0", "10.0.0.254/24")
+		m.sh(`ip netns exec router dnsmasq --conf-file=/dev/null --port=0 --no-ping --dhcp-range=10.0.0.10,10.0.0.10,1h --dhcp-authoritative \
+			--leasefile-ro --pid-file=/run/dnsmasq --log-facility=/run/dnsmasq.log >/dev/null 2>&1`)
+		c, _ := FromInterfaces(interfaces.Parse(file(short), nil))
+		if r, err := m.Set(t.Context(), c); err != nil || r.Err() != nil {
+			t.Fatal(err, r.Err())
+		}
+		await.Equal(t, "the addresses and the default route", func() string {
+			return m.sh(`{ ip -o -4 address show scope global | awk '{ print $2, $4 }' | sort; ip route show default | cut -d' ' -f2-5; } | xargs`)
+		}, want)
+		m.set("")
+		m.sh("kill $(cat /run/dnsmasq); ip link del eth0; ip netns del router")
+	}
 }
 
 // checkLeaseMoves begins with a client that a script has started as ifupdown does.

@@ -166,22 +166,26 @@ func (e *Engine) Set(ctx context.Context, c Config) (Result, error) {
 }
 
 // Adopt records that another program, such as ifupdown, has applied c since the machine started. The
-// owner then has those links and addresses, and their up commands count as run. Adopt does nothing
-// if the owner has a record.
-func (e *Engine) Adopt(ctx context.Context, c Config) error {
+// owner then has those links and addresses, and their up commands count as run. If the owner has a
+// record, Adopt only adds the links named in late that it lacks.
+func (e *Engine) Adopt(ctx context.Context, c Config, late ...string) error {
 	s, err := e.open(ctx, true)
 	if err != nil {
 		return err
 	}
 	defer s.close()
-	if s.store.stored != nil {
+	if s.store.stored != nil && len(late) == 0 {
 		return nil
 	}
 	in, err := s.observe(ctx, c)
 	if err != nil {
 		return err
 	}
-	return s.store.save(plan.Adopted(in))
+	adopted := plan.Adopted(in)
+	if s.store.stored == nil {
+		return s.store.save(adopted)
+	}
+	return s.store.save(s.record.With(adopted, late))
 }
 
 // maxPasses limits how often Set plans. A second plan has what the kernel changed as a side effect of

@@ -92,11 +92,13 @@ func TestRestoreUndoesTheFirstSetOnAMachineThatSomebodyElseConfigured(t *testing
 
 	m.set("vmbr1: bridge-ports eth1; address 10.1.0.1/24")
 	restore = m.snapshot("")
-	if got := steps(m.set("")); !strings.Contains(got, "vmbr1: delete bridge, which disconnects veth100i0 !") {
-		t.Errorf("the steps do not name the guest:\n%s", got)
-	}
+	m.equal("a bridge in use", m.try("vmbr11: bridge-ports eth1; address 10.1.0.1/24").Err(), "vmbr1: is kept until no guest uses it: it has the ports veth100i0")
+	m.equal("its ports and addresses", m.sh("ls /sys/class/net/vmbr1/brif; ip -4 -o address show vmbr1"), "veth100i0")
 	restore()
 	m.reaches("guest", "10.1.0.1")
+	m.try("")
+	m.ip("", "link del veth100i0")
+	m.equal("the steps after the last guest", steps(m.set("")), "vmbr1: delete bridge !")
 	if _, err := m.Restore(t.Context(), Snapshot{Format: 1, Boot: "another"}); !errors.Is(err, ErrOtherBoot) {
 		t.Errorf("a snapshot of another boot: %v", err)
 	}

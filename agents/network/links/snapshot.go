@@ -56,7 +56,7 @@ func liveLink(in plan.Input, managed *spec.Link) *spec.Link {
 	l := &spec.Link{Name: managed.Name, Settings: map[string]string{}}
 	have, port := in.Kernel.Links[l.Name], in.OVS.Ports[l.Name]
 	if old := in.Record.Links[l.Name]; old != nil {
-		l.Commands, l.Position, l.Implied = old.Commands, old.Position, old.Implied
+		l.Commands, l.Position, l.Order, l.Implied = old.Commands, old.Position, old.Order, old.Implied
 		for name, value := range old.Settings {
 			if have != nil && have.Settings[name] == option.Unknown {
 				l.Settings[name] = value
@@ -156,6 +156,10 @@ func (s *Snapshot) addRoutes(in plan.Input) {
 		}
 	}
 }
+
+// NotUndone returns the up commands of the configuration next whose effects Restore leaves in place,
+// each as "LINK: PHASE COMMAND".
+func (s Snapshot) NotUndone(next Config) []string { return plan.NotUndone(s.Owned, next.Links) }
 
 // Restore returns the links of a snapshot to their state, deletes those that the owner has created
 // since, and gives the owner the record that it had. It can be repeated, also after an interruption.

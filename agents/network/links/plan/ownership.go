@@ -27,6 +27,8 @@ func (p *planner) selectLinks() {
 	if p.AddsOn {
 		p.borrowExisting()
 		p.keepBridgesInUse()
+	} else if p.Final == nil {
+		p.keepBareBridgesInUse()
 	}
 	p.ports = spec.Ports(p.want)
 	oldPorts := spec.Ports(p.old)
@@ -114,9 +116,28 @@ func (p *planner) keepBridgesInUse() {
 	for _, name := range sortedKeys(p.old) {
 		if guests := p.guestsOf(name); p.Desired.Links[name] == nil && p.old[name].Kind.IsBridge() && len(guests) > 0 {
 			keep(name)
-			p.Problems = append(p.Problems, Problem{Link: name, Kept: true, Message: "is kept until no guest uses it: it has the ports " + strings.Join(guests, ", ")})
+			p.reportKept(name, guests)
 		}
 	}
+}
+
+// keepBareBridgesInUse goes on wanting a bridge of the host that guests use. It loses its cards,
+// addresses and commands, which the configuration may have given to another bridge.
+func (p *planner) keepBareBridgesInUse() {
+	for _, name := range sortedKeys(p.old) {
+		old, guests := p.old[name], p.guestsOf(name)
+		if p.want[name] == nil && old.Kind.IsBridge() && len(guests) > 0 && !p.handedOver(name) {
+			bare := old.Clone()
+			bare.Master, bare.Addresses, bare.DHCP, bare.Routes, bare.NoRoutes, bare.Commands = "", nil, nil, nil, nil, nil
+			maps.DeleteFunc(bare.Settings, func(name, value string) bool { return name == option.MTU && value == option.Auto })
+			p.want[name] = bare
+			p.reportKept(name, guests)
+		}
+	}
+}
+
+func (p *planner) reportKept(bridge string, guests []string) {
+	p.Problems = append(p.Problems, Problem{Link: bridge, Kept: true, Message: "is kept until no guest uses it: it has the ports " + strings.Join(guests, ", ")})
 }
 
 // guestsOf returns the ports of a bridge that lead to guests.
@@ -270,7 +291,7 @@ func (p *planner) sortLinks() {
 		}
 		p.order = append(p.order, name)
 	}
-	for _, name := range sortedKeys(p.want) {
+	for _, name := range spec.InOrder(p.want) {
 		visit(name)
 	}
 }

@@ -36,7 +36,7 @@ type Input struct {
 // A Plan leads from the observed state to the desired one.
 type Plan struct {
 	Steps    []Step
-	Built    int // the number of steps until all links exist; if one was refused, the rest is to be planned again
+	Built    []int // the number of steps until the links of each stage exist; if one was refused, the rest is to be planned again
 	Problems []Problem
 	Intent   Record                // is to be stored before the first step
 	Goal     map[string]*spec.Link // is what the owner has after the last step
@@ -136,16 +136,17 @@ type planner struct {
 	Input
 	Plan
 
-	old    map[string]*spec.Link   // the record's links
-	want   map[string]*spec.Link   // the desired ones that may be changed
-	ports  map[string][]string     // of wanted links
-	order  []string                // wanted links, each after those that it stands on
-	frozen map[string]bool         // links to leave as they are
-	gone   []string                // recorded links that are no longer wanted
-	doomed map[string]bool         // links to delete
-	heirs  map[string]string       // where the addresses of a link move to
-	leases map[dhcp.Client]lease   // that move to a client
-	moved  map[CarriedAddress]bool // addresses that move to another link
+	old     map[string]*spec.Link   // the record's links
+	want    map[string]*spec.Link   // the desired ones that may be changed
+	ports   map[string][]string     // of wanted links
+	order   []string                // wanted links, each after those that it stands on
+	frozen  map[string]bool         // links to leave as they are
+	started map[string]bool         // links that an early stage has brought up
+	gone    []string                // recorded links that are no longer wanted
+	doomed  map[string]bool         // links to delete
+	heirs   map[string]string       // where the addresses of a link move to
+	leases  map[dhcp.Client]lease   // that move to a client
+	moved   map[CarriedAddress]bool // addresses that move to another link
 
 	// Indexes that are built on first use.
 	ovsMembers map[string]string // the wanted Open vSwitch bond of each member
@@ -157,7 +158,7 @@ type planner struct {
 
 // New returns the plan for in, which it does not change.
 func New(in Input) Plan {
-	p := &planner{Input: in}
+	p := &planner{Input: in, started: map[string]bool{}}
 	p.simulate()
 	p.selectLinks()
 	p.findDoomed()
@@ -167,11 +168,17 @@ func New(in Input) Plan {
 	p.runDue(spec.PreDown)
 	p.stopDHCP()
 	p.deleteObstacles()
-	for _, name := range p.order {
-		p.build(p.want[name])
+	all := p.order
+	for _, stage := range p.earlyStages() {
+		p.order = stage
+		p.buildLinks()
+		p.attachBuiltPorts()
+		p.eachWanted(p.finishLink)
+		p.addWantedRoutes()
+		p.startLinks()
 	}
-	p.Built = len(p.Steps)
-	p.eachWanted(p.addAddresses)
+	p.order = all
+	p.buildLinks()
 	p.attachPorts()
 	p.eachWanted(p.finishLink)
 	p.eachWanted(p.addAddresses) // those that a link lost by leaving a bond or a VRF
@@ -181,9 +188,49 @@ func New(in Input) Plan {
 	p.removeGone()
 	p.announce()
 	p.runDue(spec.PostDown)
-	p.eachWanted(p.startDHCP)
-	p.eachWanted(func(l *spec.Link) { p.runUp(l, spec.PostUp) })
+	p.startLinks()
 	return p.Plan
+}
+
+// earlyStages returns the groups of links that are brought up completely before the others are begun.
+// ifupdown runs the up commands of an interface before the pre-up commands of the next one.
+func (p *planner) earlyStages() (stages [][]string) {
+	first, hasPostUp := 0, false
+	for n, name := range p.order {
+		if l := p.want[name]; hasPostUp && len(p.pending(l, spec.PreUp)) > 0 {
+			stages, first, hasPostUp = append(stages, p.order[first:n]), n, false
+		}
+		hasPostUp = hasPostUp || len(p.pending(p.want[name], spec.PostUp)) > 0
+	}
+	return stages
+}
+
+// buildLinks creates the links that no earlier stage has, and gives them their addresses.
+func (p *planner) buildLinks() {
+	for _, name := range p.order {
+		if !p.started[name] {
+			p.build(p.want[name])
+		}
+	}
+	p.Built = append(p.Built, len(p.Steps))
+	p.eachWanted(p.addAddresses)
+}
+
+// startLinks starts DHCP and runs the up commands of the links that no earlier stage has.
+func (p *planner) startLinks() {
+	p.eachWanted(func(l *spec.Link) {
+		if !p.started[l.Name] {
+			p.startDHCP(l)
+		}
+	})
+	p.eachWanted(func(l *spec.Link) {
+		if !p.started[l.Name] {
+			p.runUp(l, spec.PostUp)
+		}
+	})
+	for _, name := range p.order {
+		p.started[name] = true
+	}
 }
 
 // eachWanted calls do for each wanted link that exists by now.

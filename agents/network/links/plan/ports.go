@@ -43,6 +43,18 @@ func (p *planner) attachPorts() {
 	}
 }
 
+// attachBuiltPorts gives the Linux bridges and VRFs of an early stage their ports.
+func (p *planner) attachBuiltPorts() {
+	for _, name := range p.order {
+		for _, port := range p.ports[name] {
+			if l := p.want[port]; l != nil && l.Master == name && p.links[port] != nil && p.links[name] != nil && (p.started[port] || slices.Contains(p.order, port)) {
+				p.syncMaster(l)
+				p.syncPort(l)
+			}
+		}
+	}
+}
+
 // isPort reports whether a link is to pass its frames on, so that an address on it is useless.
 func (p *planner) isPort(l *spec.Link) bool {
 	if l.Master != "" {

@@ -139,6 +139,22 @@ func Adopted(in Input) Record {
 	return r
 }
 
+// With returns the record with those of some links of another one that it lacks.
+func (r Record) With(other Record, names []string) Record {
+	links, history := map[string]*spec.Link{}, map[string]*History{}
+	for _, name := range names {
+		if other.Links[name] != nil && r.Links[name] == nil {
+			if links[name] = other.Links[name]; other.History[name] != nil {
+				history[name] = other.History[name]
+			}
+		}
+	}
+	maps.Copy(links, r.Links)
+	maps.Copy(history, r.History)
+	r.Links, r.History = links, history
+	return r
+}
+
 // beginIntent sets the record for the time in which the steps are applied.
 func (p *planner) beginIntent() {
 	p.Intent.Links, p.Goal = maps.Clone(p.old), maps.Clone(p.want)
@@ -179,10 +195,11 @@ func (p *planner) nextHistory(name string, h History) *History {
 	switch {
 	case h.Index == 0 && len(h.Done) == 0:
 	case want == nil || replaced:
-		h = History{Due: slices.Concat(h.Due, downs)}
+		h = History{Due: slices.Concat(h.Due, downs, p.inverses(withoutEach(h.Done, orNone(want).Commands), downs))}
 	default:
 		if vanished := withoutEach(h.Done, want.Commands); len(vanished) > 0 {
 			undo := withoutEach(downs, want.Commands)
+			undo = append(undo, p.inverses(vanished, undo)...)
 			if h.Done, h.Due = withoutEach(h.Done, vanished), slices.Concat(h.Due, undo); len(undo) == 0 {
 				h.Dropped = slices.Concat(h.Dropped, vanished)
 			}
@@ -196,10 +213,33 @@ func (p *planner) nextHistory(name string, h History) *History {
 	return &h
 }
 
+// inverses returns the commands that a restore runs beyond the down commands of the file.
+func (p *planner) inverses(ups, downs []spec.Command) (commands []spec.Command) {
+	if p.Final != nil {
+		commands, _ = spec.Undo(ups, downs)
+	}
+	return commands
+}
+
+// NotUndone returns the up commands of next that a restore of the links before does not take back.
+func NotUndone(before, next map[string]*spec.Link) (left []string) {
+	for _, name := range spec.InOrder(next) {
+		added := withoutEach(next[name].Commands, orNone(before[name]).Commands)
+		ups := slices.DeleteFunc(slices.Clone(added), func(c spec.Command) bool { return !c.Phase.IsUp() })
+		_, commands := spec.Undo(ups, withoutEach(added, ups))
+		for _, c := range commands {
+			left = append(left, name+": "+string(c.Phase)+" "+c.Text)
+		}
+	}
+	return left
+}
+
 // runDue runs the scheduled down commands of a phase. Those of a link that is still wanted all run
 // in the first phase, before its new up commands.
 func (p *planner) runDue(phase spec.Phase) {
-	for _, name := range sortedKeys(p.Intent.History) {
+	names := sortedKeys(p.Intent.History)
+	slices.SortStableFunc(names, func(a, b string) int { return orNone(p.old[b]).Order - orNone(p.old[a]).Order }) // the last one up goes down first
+	for _, name := range names {
 		for _, of := range []spec.Phase{spec.PreDown, spec.PostDown} {
 			when := of
 			if p.want[name] != nil {
@@ -214,15 +254,18 @@ func (p *planner) runDue(phase spec.Phase) {
 	}
 }
 
-func (p *planner) runUp(l *spec.Link, phase spec.Phase) {
-	pending := l.Commands
+// pending returns the up commands of a phase that have not run yet.
+func (p *planner) pending(l *spec.Link, phase spec.Phase) []spec.Command {
+	var done []spec.Command
 	if h := p.Intent.History[l.Name]; h != nil {
-		pending = withoutEach(pending, h.Done)
+		done = h.Done
 	}
-	for _, c := range pending {
-		if c.Phase == phase && !l.Down {
-			p.run(l.Name, c)
-		}
+	return slices.DeleteFunc(withoutEach(l.Commands, done), func(c spec.Command) bool { return c.Phase != phase || l.Down })
+}
+
+func (p *planner) runUp(l *spec.Link, phase spec.Phase) {
+	for _, c := range p.pending(l, phase) {
+		p.run(l.Name, c)
 	}
 }
 

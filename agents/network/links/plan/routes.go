@@ -46,8 +46,8 @@ func (p *planner) carryRoute(r spec.Route, to string) {
 	}
 }
 
-// syncRoutes adds the wanted routes, then those that are carried, and deletes the owner's others.
-func (p *planner) syncRoutes() {
+// addWantedRoutes adds the routes of the configuration, and returns them.
+func (p *planner) addWantedRoutes() map[spec.RouteKey]spec.Route {
 	wanted := map[spec.RouteKey]spec.Route{}
 	for _, viaGateway := range []bool{false, true} { // a gateway may be reached through a route without one
 		p.eachWanted(func(l *spec.Link) {
@@ -64,6 +64,12 @@ func (p *planner) syncRoutes() {
 			}
 		})
 	}
+	return wanted
+}
+
+// syncRoutes adds the wanted routes, then those that are carried, and deletes the owner's others.
+func (p *planner) syncRoutes() {
+	wanted := p.addWantedRoutes()
 	for _, name := range slices.Concat(p.order, p.gone) {
 		unwanted := slices.Concat(orNone(p.old[name]).Routes, orNone(p.want[name]).NoRoutes)
 		for _, r := range unwanted {

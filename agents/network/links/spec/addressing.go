@@ -3,7 +3,6 @@ package spec
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -23,23 +22,12 @@ func parseAddr(s string) (netip.Addr, error) {
 // addressing adds a stanza's methods, addresses, gateways and commands to a link. The stanza is the
 // link's own, or that of an alias.
 func (c *converter) addressing(s *stanza, l *Link) {
-	for _, family := range s.Families {
-		s.applyMethod(l, family)
+	for _, from := range s.Stanzas {
+		s.applyMethod(l, from)
+		s.addAddresses(l, from)
 	}
-	for _, value := range s.all("address") {
-		if a, ok := s.address(value); ok && !slices.ContainsFunc(l.Addresses, a.Same) {
-			l.Addresses = append(l.Addresses, a)
-		}
-	}
-	for _, value := range s.all("gateway") {
-		via, err := parseAddr(value)
-		if !s.check("gateway", err) {
-			continue
-		}
-		r := Route{To: defaultDestination(FamilyOf(via)), Via: via, Link: l.Name, Table: MainTable, VRF: s.get("vrf")}
-		r.Metric = cmp.Or(s.metric(FamilyOf(via)), defaultMetric(r.To))
-		r.OnLink = !via.IsLinkLocalUnicast() && !slices.ContainsFunc(l.Addresses, func(a Address) bool { return a.Reaches(via) })
-		l.Routes = append(l.Routes, r)
+	for _, from := range s.Stanzas {
+		s.addGateways(l, from)
 	}
 	s.commands(l)
 	if !l.Kind.HasDevice() && len(l.Addresses)+len(l.DHCP) > 0 {
@@ -47,8 +35,49 @@ func (c *converter) addressing(s *stanza, l *Link) {
 	}
 }
 
-func (s *stanza) applyMethod(l *Link, family string) {
-	method := s.method(family)
+// addAddresses takes those of one stanza. Its nth netmask belongs to its nth address, and the last
+// one also to those that follow. The other options describe its first IPv4 address.
+func (s *stanza) addAddresses(l *Link, from *interfaces.Stanza) {
+	masks, isFirst := s.allIn(from, "netmask"), true
+	for n, value := range s.allIn(from, "address") {
+		if len(masks) > 0 && !strings.Contains(value, "/") {
+			value += "/" + interfaces.Length(masks[min(n, len(masks)-1)])
+		}
+		a, ok := s.address(value)
+		if ok && isFirst && a.Family() == 4 {
+			s.describeAddress(&a, from)
+			isFirst = false
+		}
+		if ok && !slices.ContainsFunc(l.Addresses, a.Same) {
+			l.Addresses = append(l.Addresses, a)
+		}
+	}
+}
+
+func (s *stanza) addGateways(l *Link, from *interfaces.Stanza) {
+	var metric uint64
+	for _, value := range s.allIn(from, "metric") {
+		var err error
+		if metric, err = strconv.ParseUint(value, 10, 32); err != nil {
+			s.failf("metric", "'%s' is not a number", value)
+		}
+	}
+	for _, value := range s.allIn(from, "gateway") {
+		via, err := parseAddr(value)
+		if !s.check("gateway", err) {
+			continue
+		}
+		r := Route{To: defaultDestination(FamilyOf(via)), Via: via, Link: l.Name, Table: MainTable, VRF: s.get("vrf")}
+		r.Metric = cmp.Or(uint32(metric), defaultMetric(r.To))
+		r.OnLink = !via.IsLinkLocalUnicast() && !slices.ContainsFunc(l.Addresses, func(a Address) bool { return a.Reaches(via) })
+		if !slices.ContainsFunc(l.Routes, func(other Route) bool { return other.Key() == r.Key() && other.Via == via }) {
+			l.Routes = append(l.Routes, r)
+		}
+	}
+}
+
+func (s *stanza) applyMethod(l *Link, from *interfaces.Stanza) {
+	family, method := from.Family, cmp.Or(from.Method, "manual")
 	switch {
 	case family != interfaces.IPv4 && family != interfaces.IPv6 && family != interfaces.Any:
 		s.failf("iface", "the address family '%s' is not supported", family)
@@ -63,15 +92,8 @@ func (s *stanza) applyMethod(l *Link, family string) {
 	}
 }
 
-// address reads one address. The options that describe an address belong to the first of its family.
+// address reads one address.
 func (s *stanza) address(value string) (a Address, ok bool) {
-	suffix := ""
-	if strings.Contains(value, ":") {
-		suffix = "6"
-	}
-	if mask := s.Set["netmask"+suffix]; mask != "" && !strings.Contains(value, "/") {
-		value += "/" + mask
-	}
 	var err error
 	if a.Prefix, err = parsePrefix(value); !s.check("address", err) {
 		return a, false
@@ -85,33 +107,22 @@ func (s *stanza) address(value string) (a Address, ok bool) {
 	if s.Type == interfaces.Alias && a.Family() == 4 && len(s.name) <= longestName {
 		a.Label = s.name
 	}
-	if value != s.Set["cidr"] {
-		return a, true
-	}
-	if peer := s.get("pointopoint"); peer != "" {
+	return a, true
+}
+
+func (s *stanza) describeAddress(a *Address, from *interfaces.Stanza) {
+	var err error
+	for _, peer := range s.allIn(from, "pointopoint") {
 		a.Peer, err = parsePrefix(peer)
 		s.check("pointopoint", err)
 		a.Prefix = netip.PrefixFrom(a.Prefix.Addr(), 32)
 	}
-	if broadcast := s.get("broadcast"); broadcast != "" && broadcast != "+" {
-		a.Broadcast, err = parseAddr(broadcast)
-		s.check("broadcast", err)
-	}
-	return a, true
-}
-
-// metric returns that of the gateway of a family, or 0.
-func (s *stanza) metric(family Family) (metric uint32) {
-	for n, l := range s.lines {
-		if l.key == "metric" && (l.family == interfaces.Any || (l.family == interfaces.IPv6) == (family == 6)) {
-			value, err := strconv.ParseUint(l.value, 10, 32)
-			if err != nil {
-				s.failf("metric", "'%s' is not a number", l.value)
-			}
-			s.lines[n].used, metric = true, uint32(value)
+	for _, broadcast := range s.allIn(from, "broadcast") {
+		if broadcast != "+" && broadcast != "-" {
+			a.Broadcast, err = parseAddr(broadcast)
+			s.check("broadcast", err)
 		}
 	}
-	return metric
 }
 
 var phases = map[string]Phase{"pre-up": PreUp, "up": PostUp, "post-up": PostUp, "pre-down": PreDown, "down": PreDown, "post-down": PostDown}
@@ -135,7 +146,40 @@ func (s *stanza) commands(l *Link) {
 				l.Routes, added = union(l.Routes, []Route{r}), append(added, r.Key())
 			case isRoute && deletes && !wantUp && slices.Contains(added, r.Key()): // it is removed with the link
 			case line.value != "":
-				l.Commands = append(l.Commands, Command{phase, line.value, line.family, s.method(line.family)})
+				l.Commands = append(l.Commands, newCommand(phase, line))
+			}
+		}
+	}
+}
+
+// newCommand gives a command the options of its stanza that it uses as variables, such as IF_ADDRESS.
+func newCommand(phase Phase, l line) Command {
+	c := Command{Phase: phase, Text: l.value, Family: l.from.Family, Method: cmp.Or(l.from.Method, "manual")}
+	for _, o := range l.from.Lines {
+		if name := "IF_" + strings.ToUpper(strings.ReplaceAll(o.Key, "-", "_")); strings.Contains(c.Text, name) {
+			value := o.Value
+			if o.Key == "address" {
+				value, _, _ = strings.Cut(value, "/")
+			}
+			c.Env = append(c.Env, name+"="+value)
+		}
+	}
+	return c
+}
+
+// dropAddressesOfPorts takes addresses, DHCP and routes away from the ports of bridges and bonds, which
+// receive no packets themselves. ifupdown2 ignores them too.
+func (c *converter) dropAddressesOfPorts() {
+	for name, ports := range Ports(c.links) {
+		for _, port := range ports {
+			l := c.links[port]
+			if master := c.links[name]; master == nil || master.Kind == VRF || l == nil || l.Kind.IsOVS() {
+				continue
+			}
+			if s := c.stanzas[port]; len(l.Addresses)+len(l.DHCP) > 0 {
+				s.skipped = append(s.skipped, &interfaces.Error{Interface: port, Key: "address", Message: "addresses and DHCP are ignored on a port of " + name})
+				l.Addresses, l.DHCP = nil, nil
+				l.Routes = slices.DeleteFunc(l.Routes, func(r Route) bool { return r.Type == "" })
 			}
 		}
 	}
@@ -149,7 +193,7 @@ func (c *converter) finishRoutes() {
 		vrf string
 	}
 	owners := map[place]Route{}
-	for _, name := range slices.Sorted(maps.Keys(c.links)) {
+	for _, name := range InOrder(c.links) {
 		l := c.links[name]
 		var routes []Route
 		for _, r := range l.Routes {

@@ -37,6 +37,7 @@ func FromInterfaces(f *interfaces.File) (Config, error) {
 			c.members[master] = append(c.members[master], name)
 		}
 	}
+	names = startOrder(f)
 	for _, name := range names {
 		if s := c.stanzas[name]; s.Autostart && s.Type != interfaces.Alias {
 			c.link(name)
@@ -48,9 +49,21 @@ func FromInterfaces(f *interfaces.File) (Config, error) {
 		}
 	}
 	c.finishPorts()
+	c.dropAddressesOfPorts()
 	c.finishRoutes()
 	c.checkLoops()
 	return c.config()
+}
+
+// startOrder returns all interfaces, those of "auto" lines first and in their order.
+func startOrder(f *interfaces.File) (names []string) {
+	seen := map[string]bool{}
+	for _, name := range slices.Concat(f.Started, slices.Sorted(maps.Keys(f.Interfaces))) {
+		if f.Interfaces[name] != nil && !seen[name] {
+			seen[name], names = true, append(names, name)
+		}
+	}
+	return names
 }
 
 // baseName returns the link of an alias such as eth0:1.
@@ -86,7 +99,7 @@ func (c *converter) link(name string) *Link {
 		s = newStanza(name, interfaces.New(interfaces.Unknown))
 		c.stanzas[name] = s
 	}
-	l := &Link{Name: name, Settings: map[string]string{}}
+	l := &Link{Name: name, Order: len(c.links), Settings: map[string]string{}}
 	c.links[name] = l
 	l.Kind, l.Implied = c.kind(s)
 	if strings.ContainsAny(name, "/:") || name == "." || name == ".." || l.Kind != Existing && l.Kind.HasDevice() && len(name) > longestName {

@@ -62,6 +62,7 @@ type Link struct {
 	Parent   string `json:",omitempty"` // the device of a VLAN or VXLAN, or the peer of a veth
 	Master   string `json:",omitempty"` // its Linux bridge, bond or VRF
 	Position int    `json:",omitempty"` // among the ports of its Master
+	Order    int    `json:",omitempty"` // in which ifupdown brings it up
 	Down     bool   `json:",omitempty"`
 
 	Settings map[string]string `json:",omitempty"` // canonical values, by the names of package option
@@ -123,8 +124,9 @@ func (p Phase) IsUp() bool { return p == PreUp || p == PostUp }
 type Command struct {
 	Phase  Phase
 	Text   string
-	Family string `json:",omitempty"` // of its stanza
-	Method string `json:",omitempty"` // of its stanza
+	Family string   `json:",omitempty"` // of its stanza
+	Method string   `json:",omitempty"` // of its stanza
+	Env    []string `json:",omitempty"` // the options that it uses, as IF_NAME=VALUE
 }
 
 // Same reports whether both are the same line of a file.
@@ -153,6 +155,13 @@ func (l *Link) Switch() string {
 		return ""
 	}
 	return l.OVS.Bridge
+}
+
+// InOrder returns the names of links in the order in which ifupdown brings them up.
+func InOrder(links map[string]*Link) []string {
+	return slices.SortedFunc(maps.Keys(links), func(a, b string) int {
+		return cmp.Or(cmp.Compare(links[a].Order, links[b].Order), cmp.Compare(a, b))
+	})
 }
 
 // Ports returns the ports and members of each link, in the order of the file.

@@ -83,6 +83,27 @@ iface vmbr0 inet manual
 	}
 }
 
+func TestAllStanzasOfAnInterfaceApply(t *testing.T) {
+	for text, want := range map[string]string{
+		"iface a inet dhcp; iface a inet static; address 10.0.0.9/32":                                                "[10.0.0.9/32] [4] [] []",
+		"iface a inet static; address 10.0.0.1; netmask 24; iface a inet static; address 10.0.0.9; netmask 32":       "[10.0.0.1/24 10.0.0.9/32] [] [] []",
+		"iface a inet dhcp; address 10.0.0.1/24; gateway 10.0.0.2; iface b inet dhcp; bridge-ports a":                "[] [] [] []",
+		"iface a inet static; address 10.0.0.1/24; gateway 10.0.0.2; iface a:1 inet static; gateway 10.0.0.2":        "[10.0.0.1/24] [] [0.0.0.0/0 via 10.0.0.2 dev a] []",
+		"iface t inet static; netmask 25; up x $IF_ADDRESS; iface a inet static inherits t; ; address 10.0.0.1":      "[10.0.0.1/25] [] [] [{post-up x $IF_ADDRESS inet static [IF_ADDRESS=10.0.0.1]}]",
+		"iface a inet static; bridge-ports none; bridge-vlan-aware no; address fd00::1/64; iface a inet6 dhcp; up x": "[fd00::1/64] [6] [] [{post-up x inet6 dhcp []}]",
+	} {
+		c, err := convert(text)
+		l := c.Links["a"]
+		var prefixes []string
+		for _, a := range l.Addresses {
+			prefixes = append(prefixes, a.Prefix.String())
+		}
+		if got := fmt.Sprint(prefixes, l.DHCP, l.Routes, l.Commands); err != nil || got != want || l.Settings["bridge-vlan-aware"] == "on" {
+			t.Errorf("%s:\ngot  %s, %v, %v\nwant %s", text, got, l.Settings, err, want)
+		}
+	}
+}
+
 func TestVLANsAreStoredAsRanges(t *testing.T) {
 	for text, want := range map[string]string{"": "", "2-4096": "2-4094", "63 64,65;128-191 5": "5,63-65,128-191", "1-63 65": "1-63,65"} {
 		var set VIDs

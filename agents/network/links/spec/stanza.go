@@ -1,7 +1,6 @@
 package spec
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,8 +11,8 @@ import (
 
 // A line is one option of an interface.
 type line struct {
-	key, value string // the key has hyphens for underscores
-	family     string // of its stanza
+	key, value string             // the key has hyphens for underscores
+	from       *interfaces.Stanza // nil for a setting of the link as a whole
 	used       bool
 }
 
@@ -27,37 +26,40 @@ type stanza struct {
 	skipped []*interfaces.Error // valid options that cannot have an effect
 }
 
-// derived are the settings of the parser that are not options, or that repeat others.
-var derived = []string{"method", "method6", "address", "address6", "netmask", "netmask6", "comments", "comments6"}
+// derived are the settings of the API's view that are not options of the link as a whole.
+var derived = []string{"method", "address", "netmask", "cidr", "gateway", "broadcast", "comments"}
 
+// newStanza joins all stanzas of an interface. The settings of the link come from the API's view,
+// which has their defaults; addresses, commands and other options from the stanzas, in their order.
 func newStanza(name string, i *interfaces.Interface) *stanza {
 	s := &stanza{Interface: i, name: name}
 	for _, key := range slices.Sorted(maps.Keys(i.Set)) {
-		if slices.Contains(derived, key) {
-			continue
-		}
 		l := line{key: strings.ReplaceAll(key, "_", "-"), value: i.Set[key]}
-		switch key {
-		case "slaves":
+		if key == "slaves" {
 			l.key = "bond-slaves"
-		case "cidr", "cidr6":
-			l.key = "address"
-		case "gateway6":
-			l.key = "gateway"
 		}
-		s.lines = append(s.lines, l)
-	}
-	for n, options := range [][]string{i.Options, i.Options6} {
-		for _, text := range options {
-			key := strings.Fields(text)[0]
-			l := line{key: strings.ReplaceAll(key, "_", "-"), value: strings.TrimSpace(strings.TrimPrefix(text, key))}
-			if n < len(i.Families) {
-				l.family = i.Families[n]
-			}
+		if !slices.Contains(derived, strings.TrimSuffix(key, "6")) {
 			s.lines = append(s.lines, l)
 		}
 	}
+	for _, from := range i.Stanzas {
+		for _, o := range from.Lines {
+			if !o.IsSetting() {
+				s.lines = append(s.lines, line{key: o.Key, value: o.Value, from: from})
+			}
+		}
+	}
 	return s
+}
+
+// allIn returns the values of an option in one stanza of the file.
+func (s *stanza) allIn(from *interfaces.Stanza, key string) (values []string) {
+	for n, l := range s.lines {
+		if l.key == key && l.from == from {
+			s.lines[n].used, values = true, append(values, l.value)
+		}
+	}
+	return values
 }
 
 // has reports whether the stanza has an option, without using it.
@@ -88,14 +90,6 @@ func (s *stanza) list(key string) []string {
 	return slices.DeleteFunc(interfaces.List(strings.Join(s.all(key), " ")), func(name string) bool { return name == "none" })
 }
 
-// method returns that of the stanza of a family.
-func (s *stanza) method(family string) string {
-	if family == interfaces.IPv6 {
-		return cmp.Or(s.Set["method6"], "manual")
-	}
-	return cmp.Or(s.Set["method"], "manual")
-}
-
 func (s *stanza) failf(key, format string, args ...any) {
 	if strings.HasPrefix(key, "ovs-") { // as files usually spell them
 		key = strings.ReplaceAll(key, "-", "_")
@@ -113,7 +107,7 @@ func (s *stanza) check(key string, err error) bool {
 
 // harmless are options that only mean something to other tools, or that waiting for a port makes
 // unnecessary.
-var harmless = []string{"bridge-maxwait", "bridge-waitport", "bridge-ports-condone-regex", "bridge-disable-mac-learning", "uplink-id", "broadcast6", "dad-interval"}
+var harmless = []string{"bridge-maxwait", "bridge-waitport", "bridge-ports-condone-regex", "bridge-disable-mac-learning", "uplink-id", "netmask", "broadcast", "dad-interval"}
 
 // unused returns the options that had no effect.
 func (s *stanza) unused() (ignored []*interfaces.Error) {
