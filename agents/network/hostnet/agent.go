@@ -120,7 +120,7 @@ const (
 func (w Wanted) isManaged() bool { return !interfaces.IsEmpty(string(w.Content)) }
 
 func (w Wanted) version(s state) Version {
-	v := s.withText(string(w.Content))
+	v := s.withPins(Version{Text: string(w.Content)})
 	if w.Names != nil {
 		v.Pins, _ = hostfiles.ParseNICNames(string(w.Names))
 	}
@@ -140,7 +140,7 @@ func (n Node) wanted(v *view.View) (w Wanted, err error) {
 	var e1, e2 error
 	w.Content, e1 = readOptional(v, n.Path())
 	w.Names, e2 = readOptional(v, hostfiles.Path(n.Name, hostfiles.NICNames))
-	if err := errors.Join(e1, e2); err != nil || !w.isManaged() {
+	if err := errors.Join(e1, e2); err != nil {
 		return w, err
 	}
 	config, e1 := v.Text("nodes/" + n.Name + "/config")
@@ -155,6 +155,9 @@ func (n Node) wanted(v *view.View) (w Wanted, err error) {
 			w.IsManual = s.Value == "manual"
 		}
 	}
+	if !w.isManaged() {
+		return w, nil
+	}
 	return w, errors.Join(e1, e2, Check(n.Path(), string(w.Content))) // an older node may have saved it unchecked
 }
 
@@ -164,7 +167,7 @@ func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) { return a.wante
 // Seen is the state of the machine.
 type Seen struct {
 	state
-	local    string
+	local    Version
 	planned  links.Result // to reach the version that is due
 	warnings []string
 }
@@ -196,6 +199,9 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (s Seen, err er
 	due := s.due(w)
 	if due == nil {
 		return s, nil
+	}
+	if !due.is(s.Good) {
+		due.Sources = a.sourcesOf(due.Text)
 	}
 	t, err := a.targetOf(*due)
 	if err != nil {
@@ -302,7 +308,7 @@ func (n Node) repair(ctx context.Context, s *state) error {
 	if err != nil {
 		return err
 	}
-	if err := n.takeOverFromIfupdown(ctx, s); err != nil {
+	if err := n.takeOverFromIfupdown(ctx, s, *s.Good); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, undoTimeout)

@@ -38,11 +38,14 @@ func (n Node) bootWith(ctx context.Context, s *state) error {
 	if err != nil {
 		n.Log.Warn("cannot read the local file", "err", err)
 	}
-	v := s.withText(local)
+	v := s.withPins(local)
 	if s.Good != nil {
-		if !s.hasDrift(local) {
+		if s.Good.Sources == nil {
+			v.Sources = nil
+		}
+		if !s.hasDrift(local) || s.rejectsSources(local.Sources) {
 			v = *s.Good
-		} else if err := Check(n.LocalFile(), local); err != nil {
+		} else if err := Check(n.LocalFile(), local.Text); err != nil {
 			n.Log.Warn("the local file has errors, so the last confirmed version is used", "err", err)
 			v = *s.Good
 		}
@@ -55,5 +58,5 @@ func (n Node) bootWith(ctx context.Context, s *state) error {
 	for _, text := range append(t.warnings, s.Problems...) {
 		n.Log.Warn(text)
 	}
-	return errors.Join(err, n.markConfigured(v.Text, &interfaces.File{}))
+	return errors.Join(err, n.markConfigured(v, &interfaces.File{}))
 }

@@ -2,17 +2,17 @@ package hostnet
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
-
-	"etcpve/cfs/format/interfaces"
 )
 
-// foreignInterfaces returns the interfaces that another program manages, each with the reason to
+// managedByOthers returns the interfaces that another network manager has, each with the reason to
 // leave it alone. The engine also leaves alone what is built on them.
-func (n Node) foreignInterfaces(f *interfaces.File, all []Link) map[string]string {
+func (n Node) managedByOthers(all []Link) map[string]string {
 	reasons := map[string]string{}
 	hasNetworkd, hasNetworkManager := n.isActive("systemd-networkd"), n.isActive("NetworkManager")
 	for _, l := range all {
@@ -24,12 +24,32 @@ func (n Node) foreignInterfaces(f *interfaces.File, all []Link) map[string]strin
 			reasons[l.Name] = "NetworkManager manages it; add it to unmanaged-devices in NetworkManager.conf"
 		}
 	}
-	for name, i := range f.Interfaces {
-		if i.HasOption("wpa-") {
-			reasons[name] = "wireless cards are left to ifupdown"
+	return reasons
+}
+
+// leaveToIfupdown makes the engine's configuration. Wireless cards and PPP are not in it, and only get
+// a warning, if there is an ifupdown to bring them up and nothing is built on them.
+func (t *target) leaveToIfupdown(isInstalled bool) {
+	t.config, t.leftToIfupdown = t.described, map[string]bool{}
+	t.config.Links, t.config.Invalid = maps.Clone(t.described.Links), maps.Clone(t.described.Invalid)
+	isLower := map[string]bool{}
+	for name := range t.described.Links {
+		for _, lower := range t.file.Lower(name) {
+			isLower[lower] = true
 		}
 	}
-	return reasons
+	for _, name := range slices.Sorted(maps.Keys(t.file.Interfaces)) {
+		reason := t.file.Interfaces[name].NeedsIfupdown()
+		if reason == "" {
+			continue
+		}
+		t.foreign[name], t.leftToIfupdown[name] = reason, isInstalled
+		if isInstalled && !isLower[name] && t.config.Links[name] != nil {
+			delete(t.config.Links, name)
+			delete(t.config.Invalid, name)
+			t.warnings = append(t.warnings, name+": "+reason)
+		}
+	}
 }
 
 // isActive reports whether a service runs. The files of both managers stay in /run when they stop.

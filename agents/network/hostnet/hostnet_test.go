@@ -14,6 +14,7 @@ import (
 
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/long"
 )
 
 const isolatedVariable = "HOSTNET_TEST_ISOLATED"
@@ -130,7 +131,7 @@ func TestTakingOverFromClassicIfupdown(t *testing.T) {
 	original := "allow-hotplug eth0\niface eth0 inet static\n\taddress 192.0.2.1/24\n" + count
 	m.write(m.machine("sbin/ifup"), "")
 	m.write(m.LocalFile(), original)
-	m.must(m.Adopt())
+	m.must(m.Adopt(t.Context()))
 	m.must(m.ApplyNow(t.Context(), original, t.Logf))
 	if m.has("count") {
 		t.Error("adopting the file has run its command again")
@@ -194,10 +195,151 @@ func TestAPinnedNameFollowsTheCard(t *testing.T) {
 	}
 }
 
+// onDebian gives the machine classic ifupdown, a router, and its card in a sourced file.
+func (m machine) onDebian() (sourced string) {
+	m.sh("ip route add default via 192.0.2.254")
+	m.write(m.machine("sbin/ifup"), "")
+	m.write(m.LocalFile(), source)
+	sourced = m.machine("etc/network/interfaces.d/eth0")
+	m.write(sourced, "auto eth0\niface eth0 inet static\n\taddress 192.0.2.1/24\n\n\tgateway 192.0.2.254\n\tup echo once >>"+m.machine("count")+"\n")
+	return sourced
+}
+
+const source = "source /etc/network/interfaces.d/*\n"
+
+func (m machine) wantError(err error, want string) {
+	m.Helper()
+	if !strings.Contains(fmt.Sprint(err), want) {
+		m.Errorf("got the error %v, want %s", err, want)
+	}
+}
+
+func (m machine) wantState(want string) {
+	m.Helper()
+	if s, err := m.Status(); err != nil || s.State != want || len(s.Problems) > 0 {
+		m.Errorf("got the status %+v, %v; want %s", s, err, want)
+	}
+}
+
+func TestSourcedFilesAreAppliedAndBoot(t *testing.T) {
+	m := newMachine(t)
+	sourced := m.onDebian()
+	m.must(m.Adopt(t.Context()))
+	m.must(m.ApplyNow(t.Context(), source, t.Logf))
+	if m.has("count") {
+		t.Error("adopting a sourced file has run its command again")
+	}
+	m.reboot()
+	m.must(m.Boot(t.Context()))
+	m.wantAddresses("eth0 192.0.2.1/24")
+	m.sh("grep eth0=eth0 " + m.machine("run/network/ifstate"))
+
+	m.sh("echo '\taddress 192.0.2.7/24' >>" + sourced)
+	m.wantState(Drift)
+	m.must(m.Adopt(t.Context()))
+	m.must(m.decide(t.Context(), func(string) {}))
+	m.wantState(Applied)
+	m.wantAddresses("eth0 192.0.2.1/24 eth0 192.0.2.7/24")
+
+	m.must(m.apply(source + bridged + "\tgateway 192.0.2.254\n"))
+	m.reboot()
+	m.must(m.Boot(t.Context()))
+	m.wantAddresses("vmbr0 192.0.2.1/24")
+}
+
+func TestAVersionThatWouldNotBootIsNotConfirmed(t *testing.T) {
+	m := newMachine(t)
+	m.onDebian()
+	m.sh("ip link add eth1 type veth peer name vethother")
+	const spare = "auto eth1\niface eth1\n\taddress 10.1.0.1/24\n"
+	for text, want := range map[string]string{
+		"auto vmbr0\niface vmbr0\n\taddress 10.9.0.1/24\n":  "it would leave the node without an address: eth0 has one now",
+		strings.ReplaceAll(bridged, "eth0", "eth9"):         "it would leave the node without an address",
+		spare + strings.ReplaceAll(bridged, "eth0", "eth9"): "after a boot the node would not have its address 192.0.2.1, because vmbr0 could not be set up",
+	} {
+		m.wantError(m.apply(text), want)
+		m.wantError(m.apply(text), "was rolled back before")
+		m.wantAddresses("eth0 192.0.2.1/24")
+		if got := m.sh("cat " + m.LocalFile()); got+"\n" != source {
+			t.Errorf("the local file has become\n%s", got)
+		}
+	}
+
+	// The gateway of a lease stays in the kernel when DHCP ends, but no boot would set it.
+	m = newMachine(t)
+	m.write(m.onDebian(), "auto eth0\niface eth0 inet dhcp\n")
+	m.wantError(m.apply(bridged), "after a boot the node would not have its default gateway 192.0.2.254")
+}
+
+// TestSourcedFilesOfAnEarlierRelease starts from a state in which ifupdown has the sourced files.
+func TestSourcedFilesOfAnEarlierRelease(t *testing.T) {
+	m := newMachine(t)
+	m.onDebian()
+	const old = source + "auto vmbr1\niface vmbr1 inet manual\n"
+	m.write(m.LocalFile(), old)
+	m.write(m.statePath(), fmt.Sprintf(`{"Format":1,"Good":{"Text":%q}}`, old))
+	repair := func() { m.must(m.withState(t.Context(), func(s *state) error { return m.repair(t.Context(), s) })) }
+	repair()
+	m.must(m.withState(t.Context(), func(s *state) error {
+		return m.begin(t.Context(), s, Version{Text: old + "\taddress 10.1.0.1/24\n"}, Wanted{Timeout: defaultTimeout})
+	}))
+	m.must(m.RollBack(t.Context(), "test"))
+	repair()
+	if m.wantAddresses("eth0 192.0.2.1/24"); m.has("count") {
+		t.Error("the command of a sourced file has run again")
+	}
+}
+
+func TestARollbackSaysWhatIsLeft(t *testing.T) {
+	long.Test(t, "ifupdown")
+	m := newMachine(t)
+	m.sh("ip link del eth0; ip link add eth0 up type veth peer name vethpeer")
+	router := exec.Command("unshare", "--net", "sh", "-c", "echo; exec sleep 600")
+	out, err := router.StdoutPipe()
+	m.must(errors.Join(err, router.Start()))
+	defer func() { _, _ = router.Process.Kill(), router.Wait() }()
+	_, err = out.Read(make([]byte, 1))
+	m.must(err)
+	m.sh(fmt.Sprintf("ip link set vethpeer netns %d; nsenter -t %[1]d -n sh -c 'ip link set vethpeer up; ip address add 192.0.2.254/24 dev vethpeer'", router.Process.Pid))
+	const good = "auto eth0\niface eth0 inet static\n\taddress 192.0.2.1/24\n\tgateway 192.0.2.254\n"
+	m.must(m.apply(good))
+	try := func(command string) (reason string) {
+		m.must(m.withState(t.Context(), func(s *state) error {
+			return m.begin(t.Context(), s, Version{Text: good + "\tpost-up " + command + "\n"}, Wanted{Timeout: defaultTimeout})
+		}))
+		m.must(m.RollBack(t.Context(), "test"))
+		s, err := m.load()
+		m.must(err)
+		return s.Rejected.Reason
+	}
+	if got := try("iptables -I INPUT 1 -i eth0 -j DROP"); got != "test" || strings.Contains(m.sh("iptables -S"), "DROP") {
+		t.Errorf("got the reason %q and the rules\n%s\nwant no rule left", got, m.sh("iptables -S"))
+	}
+	defer m.sh("iptables -P INPUT ACCEPT")
+	const want = "test; the rollback has not restored the network: the node is cut off from its neighbors: 192.0.2.254 no longer answers pings; " +
+		"these commands have no down command and were not undone: 'eth0: post-up iptables -P INPUT DROP'"
+	if got := try("iptables -P INPUT DROP"); got != want {
+		t.Errorf("got the reason\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestWhatOtherPackagesAddToIfupdown(t *testing.T) {
+	m := newMachine(t)
+	m.onDebian()
+	m.write(m.machine(resolvconfUp), "#!/bin/sh\necho $IFACE.$ADDRFAM $IF_DNS_NAMESERVERS >"+m.machine("dns"))
+	m.must(os.Chmod(m.machine(resolvconfUp), 0o755))
+	m.must(m.apply(source + "auto wlan0 vmbr1\niface wlan0 inet dhcp\n\twpa-psk secret\niface vmbr1 inet static\n\taddress 192.168.1.10\n\tdns-nameservers 192.0.2.53 192.0.2.54\n"))
+	m.wantState(Applied)
+	m.wantAddresses("eth0 192.0.2.1/24 vmbr1 192.168.1.10/24")
+	if got, want := m.sh("cd "+m.Root+"; cat dns run/network/ifstate | xargs"), "vmbr1.inet 192.0.2.53 192.0.2.54 eth0=eth0 vmbr1=vmbr1"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestStateFormats(t *testing.T) {
 	n := Node{StateDir: t.TempDir()}
 	for content, want := range map[string]string{
-		`{"Format":1,"Good":{"Text":"iface eth0\n","Pins":{"nic0":"02:00:00:00:00:01"}}}`: "&{iface eth0\n map[nic0:02:00:00:00:00:01]} <nil>",
+		`{"Format":1,"Good":{"Text":"iface eth0\n","Pins":{"nic0":"02:00:00:00:00:01"}}}`: "&{iface eth0\n map[nic0:02:00:00:00:00:01] map[]} <nil>",
 		`{"Format":2}`: "it has format 2, and this release reads only up to 1",
 	} {
 		if err := os.WriteFile(n.statePath(), []byte(content), 0o600); err != nil {

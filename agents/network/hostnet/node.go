@@ -55,8 +55,13 @@ func (n Node) reachOptions() reach.Options {
 type Version struct {
 	Text string            // of interfaces
 	Pins map[string]string `json:",omitempty"` // the MAC address of each pinned name
+
+	// Sources has the files that Text sourced when it was applied. It is nil for a version that an
+	// earlier release has confirmed, whose sourced files are left to ifupdown.
+	Sources interfaces.Sources `json:",omitzero"`
 }
 
+// is compares the files of the tree. A change of a sourced file alone is drift.
 func (v Version) is(other *Version) bool {
 	return other != nil && v.Text == other.Text && maps.Equal(v.Pins, other.Pins)
 }
@@ -64,8 +69,15 @@ func (v Version) is(other *Version) bool {
 // A target is a version as it applies to the hardware that the machine has now.
 type target struct {
 	engine   *links.Engine
-	config   links.Config
+	config   links.Config // for the engine
+	file     *interfaces.File
 	warnings []string
+
+	described       links.Config      // config, and the interfaces that are left to ifupdown
+	present         map[string]bool   // the kernel's links
+	foreign         map[string]string // why the engine leaves an interface alone
+	leftToIfupdown  map[string]bool
+	hasOtherManager bool // systemd-networkd or NetworkManager configures an interface
 }
 
 func (n Node) targetOf(v Version) (target, error) {
@@ -73,14 +85,28 @@ func (n Node) targetOf(v Version) (target, error) {
 	if err != nil {
 		return target{}, err
 	}
-	f := interfaces.Parse(interfaces.Rename(v.Text, kernelNames(v.Pins, nics)), nil)
-	t := target{warnings: missingNICs(f, v.Pins, nics)}
-	t.config, _ = links.FromInterfaces(f) // the engine reports the invalid interfaces as problems
-	for _, ignored := range t.config.Ignored {
-		t.warnings = append(t.warnings, ignored.Error())
+	names, sources := kernelNames(v.Pins, nics), interfaces.Sources{}
+	for path, content := range v.Sources {
+		sources[path] = interfaces.Rename(content, names)
 	}
-	foreign := n.foreignInterfaces(f, nics)
-	t.engine = &links.Engine{Owner: links.Host, Dir: n.LinksDir, Skip: func(name string) string { return foreign[name] }}
+	f := sources.Parse(interfaces.Rename(v.Text, names), nil)
+	if n.ifupdown() == classicIfupdown && v.Sources != nil {
+		f.UseClassicDefaults()
+	}
+	t := target{file: f, warnings: missingNICs(f, v.Pins, nics), present: map[string]bool{}, foreign: n.managedByOthers(nics)}
+	for _, l := range nics {
+		t.present[l.Name] = true
+	}
+	t.hasOtherManager = len(t.foreign) > 0
+	t.described, _ = links.FromInterfaces(f) // the engine reports the invalid interfaces as problems
+	n.addResolvconf(&t)
+	t.leaveToIfupdown(n.ifupdown() != noIfupdown)
+	for _, ignored := range t.described.Ignored {
+		if !t.leftToIfupdown[ignored.Interface] {
+			t.warnings = append(t.warnings, ignored.Error())
+		}
+	}
+	t.engine = &links.Engine{Owner: links.Host, Dir: n.LinksDir, Skip: func(name string) string { return t.foreign[name] }}
 	return t, nil
 }
 
@@ -118,19 +144,23 @@ func Check(path, text string) (err error) {
 	return err
 }
 
-// WithMissingStanzas appends a stanza for each port that the kernel has and a text lacks. ifupdown
-// needs none, but the tree does, so that a mistyped name is refused on any node.
-func WithMissingStanzas(text string, all []Link) string {
+// WithMissingStanzas appends a stanza for each port that a text lacks, and the kernel or a sourced file
+// has. ifupdown needs none, but the tree does, so that a mistyped name is refused on any node.
+func WithMissingStanzas(text string, sources interfaces.Sources, all []Link) string {
 	f := interfaces.Parse(text, nil)
-	var used []string
+	var used, known []string
 	for name := range f.Interfaces {
 		used = append(used, f.Lower(name)...)
 	}
 	for _, l := range all {
-		for _, name := range append([]string{l.Name}, l.Names...) {
-			if f.Interfaces[name] == nil && slices.Contains(used, name) {
-				text += fmt.Sprintf("\niface %s inet manual\n", name)
-			}
+		known = append(append(known, l.Name), l.Names...)
+	}
+	for _, s := range sources.Parse(text, nil).Stanzas {
+		known = append(known, s.Name)
+	}
+	for n, name := range known {
+		if f.Interfaces[name] == nil && slices.Contains(used, name) && slices.Index(known, name) == n {
+			text += fmt.Sprintf("\niface %s inet manual\n", name)
 		}
 	}
 	return text

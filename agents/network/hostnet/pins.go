@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,21 +30,30 @@ type Link struct {
 	Name  string
 	Index int
 	MAC   string // the permanent address; "" for a link that may share its address with a card
+
+	Addresses []netip.Prefix // without link-local ones
 }
 
 // ListLinks returns the kernel's interfaces in the order of their indexes.
 func ListLinks() (all []Link, err error) {
 	found, err := netdump.Retry(netdump.Tries, netlink.LinkList)
+	addresses, e2 := netdump.Retry(netdump.Tries, func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	byLink := map[int][]netip.Prefix{}
+	for _, a := range addresses {
+		if prefix, err := netip.ParsePrefix(a.IPNet.String()); err == nil && prefix.Addr().IsGlobalUnicast() {
+			byLink[a.LinkIndex] = append(byLink[a.LinkIndex], prefix)
+		}
+	}
 	for _, l := range found {
 		a := l.Attrs()
-		one := Link{Name: a.Name, Index: a.Index, Link: interfaces.Link{Hardware: l.Type() == "device" && a.EncapType == "ether", Names: a.AltNames, Active: a.Flags&net.FlagUp != 0}}
+		one := Link{Name: a.Name, Index: a.Index, Addresses: byLink[a.Index], Link: interfaces.Link{Hardware: l.Type() == "device" && a.EncapType == "ether", Names: a.AltNames, Active: a.Flags&net.FlagUp != 0}}
 		if one.Hardware || l.Type() == "veth" && !strings.HasPrefix(a.Name, "veth") && !strings.HasPrefix(a.Name, "fw") { // the card of a node in a container
 			one.MAC = cmp.Or(a.PermHWAddr.String(), a.HardwareAddr.String())
 		}
 		all = append(all, one)
 	}
 	slices.SortFunc(all, func(a, b Link) int { return a.Index - b.Index })
-	return all, err
+	return all, errors.Join(err, e2)
 }
 
 // kernelNames returns the kernel's present name for each pinned or alternative name. So a pinned
@@ -68,7 +78,7 @@ func (n Node) KnownLinks(all []Link) map[string]interfaces.Link {
 	s, _ := n.load() // the agent reports a state that cannot be read
 	known := map[string]interfaces.Link{}
 	for _, l := range all {
-		for name, mac := range s.withText("").Pins {
+		for name, mac := range s.withPins(Version{}).Pins {
 			if mac == l.MAC {
 				l.Names = append(slices.Clone(l.Names), name)
 			}
@@ -172,7 +182,7 @@ func (n Node) Pin(ctx context.Context, p Pinning) ([]Pin, error) {
 	if interfaces.IsEmpty(text) {
 		return nil, fmt.Errorf("neither %s nor %s has an interface; pinned names are applied together with them", n.Path(), n.LocalFile())
 	}
-	text = interfaces.Rename(WithMissingStanzas(text, all), renamed)
+	text = interfaces.Rename(WithMissingStanzas(text, n.sourcesOf(text), all), renamed)
 	if err := Check(n.Path(), text); err != nil {
 		return nil, err
 	}

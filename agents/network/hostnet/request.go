@@ -21,13 +21,13 @@ func (n Node) Current() (string, error) {
 	local, e2 := n.readLocal()
 	switch state := statusOf(w, s, local).State; {
 	case !w.isManaged() || state == Drift:
-		return local, errors.Join(e1, e2)
+		return local.Text, errors.Join(e1, e2)
 	case state != RolledBack:
 		return string(w.Content), e1
 	case s.Good != nil && !s.hasDrift(local):
 		return s.Good.Text, e2
 	}
-	return local, e2
+	return local.Text, e2
 }
 
 // Save checks a text from the machine or the API and saves it in the tree, completed by
@@ -37,23 +37,54 @@ func (n Node) Save(origin, text string) (saved string, err error) {
 	if err != nil {
 		return "", err
 	}
-	text = WithMissingStanzas(text, all)
+	text = WithMissingStanzas(text, n.sourcesOf(text), all)
 	if err := Check(origin, text); err != nil || n.isSaved(text) {
+		return text, err
+	}
+	if err := n.checkKeepsAddress(text); err != nil {
 		return text, err
 	}
 	return text, draft.Explain(draft.Save(filepath.Join(n.Tree, n.Path()), []byte(text), 0o640))
 }
 
-// Adopt saves the local file in the tree.
-func (n Node) Adopt() error {
+// checkKeepsAddress refuses a text that the agent would refuse because it leaves the node no address.
+func (n Node) checkKeepsAddress(text string) error {
+	s, e1 := n.load()
+	former, e2 := n.formerBoot(&s)
+	next, e3 := n.targetOf(s.withPins(Version{Text: text, Sources: n.sourcesOf(text)}))
+	if err := errors.Join(e1, e2, e3); err != nil {
+		return err
+	}
+	if reason := whyNoAddress(former, next.atBoot()); reason != "" {
+		return errors.New("the network change is refused: " + reason)
+	}
+	return nil
+}
+
+// Adopt saves the local file in the tree. If only a sourced file was edited, it begins the test of that.
+func (n Node) Adopt(ctx context.Context) error {
 	local, err := n.readLocal()
 	if err != nil {
 		return err
-	} else if interfaces.IsEmpty(local) {
+	} else if interfaces.IsEmpty(local.Text) {
 		return fmt.Errorf("%s is missing or has no interface; write %s instead", n.LocalFile(), n.Path())
 	}
-	_, err = n.Save(n.LocalFile(), local)
-	return err
+	if s, err := n.load(); err != nil {
+		return err
+	} else if s.Good == nil || !s.wrote(local) || !n.isSaved(s.Good.Text) {
+		_, err = n.Save(n.LocalFile(), local.Text)
+		return err
+	}
+	w, err := n.wanted(view.Dir(n.Tree))
+	if err != nil {
+		return err
+	}
+	return n.withState(ctx, func(s *state) error {
+		if s.Trial != nil || !s.hasDrift(local) {
+			return nil
+		}
+		return n.begin(ctx, s, w.version(*s), w)
+	})
 }
 
 // Retry has the agent try the version again that was rolled back.
@@ -70,8 +101,8 @@ func (n Node) Retry(ctx context.Context) error {
 // ErrIncomplete is in the error of an apply that is confirmed, although a part of it has failed.
 var ErrIncomplete = errors.New("a part of the configuration could not be applied")
 
-// ApplyNow applies the text that the caller has saved in the tree, even if it was rolled back before.
-// It returns when the change is confirmed or rolled back, and needs no running agent.
+// ApplyNow applies the text that the caller has saved in the tree, unless it was rolled back: a
+// client that has lost its connection repeats its request. It returns when the change is confirmed or rolled back, and needs no running agent.
 func (n Node) ApplyNow(ctx context.Context, text string, logf func(format string, a ...any)) error {
 	w, err := n.wanted(view.Dir(n.Tree))
 	if err != nil {
@@ -86,6 +117,9 @@ func (n Node) ApplyNow(ctx context.Context, text string, logf func(format string
 			v = w.version(*s)
 			if isBegun = s.Trial == nil || s.isTrying(v); s.Trial != nil {
 				return nil
+			}
+			if s.rejects(v) && changedSource(s.Rejected.Sources, n.sourcesOf(text)) == "" {
+				return fmt.Errorf("this network change was rolled back before: %s; correct it, or run 'pvenode network retry'", s.Rejected.Reason)
 			}
 			return n.begin(ctx, s, v, w)
 		})
@@ -140,7 +174,7 @@ func (n Node) AllowCommandsAgain(ctx context.Context) error {
 		if err != nil || s.Good != nil {
 			return err
 		}
-		t, err := n.targetOf(Version{Text: local})
+		t, err := n.targetOf(local)
 		if err != nil {
 			return err
 		}

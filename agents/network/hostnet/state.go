@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/statefile"
 	"etcpve/agents/network/links"
 	"etcpve/agents/network/reach"
+	"etcpve/cfs/format/interfaces"
 )
 
 // stateFormat is the number of the format of state.json.
@@ -51,6 +52,11 @@ type rejection struct {
 }
 
 func (s state) rejects(v Version) bool { return s.Rejected != nil && v.is(&s.Rejected.Version) }
+
+// rejectsSources reports whether an edit of sourced files was rolled back, and they are still like that.
+func (s state) rejectsSources(now interfaces.Sources) bool {
+	return s.Rejected != nil && s.Rejected.is(s.Good) && changedSource(s.Rejected.Sources, now) == "" && changedSource(s.Good.Sources, now) != ""
+}
 
 func (s state) isTrying(v Version) bool { return s.Trial != nil && v.is(&s.Trial.Version) }
 

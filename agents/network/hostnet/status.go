@@ -27,6 +27,7 @@ const (
 type Status struct {
 	State      string
 	IsManaged  bool
+	Timeout    time.Duration // that a change gets for its confirmation
 	Remaining  time.Duration // until the rollback, while testing
 	WaitingFor string        // while testing
 	Reason     string        // of the rollback
@@ -34,8 +35,8 @@ type Status struct {
 	Problems   []string
 }
 
-func statusOf(w Wanted, s state, local string) Status {
-	status := Status{State: Applied, IsManaged: w.isManaged(), Problems: s.Problems}
+func statusOf(w Wanted, s state, local Version) Status {
+	status := Status{State: Applied, IsManaged: w.isManaged(), Timeout: w.Timeout, Problems: s.Problems}
 	switch v := w.version(s); {
 	case s.Trial != nil:
 		status.State, status.Remaining, status.WaitingFor = Testing, s.Trial.remaining(), s.Trial.WaitingFor
@@ -84,7 +85,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, err error) reconcile.Report {
 		r.Errors = []string{fmt.Sprintf("this version was rolled back at %s: %s; correct the file, or run 'pvenode network retry' on the node",
 			status.Time.UTC().Format(time.RFC3339), status.Reason)}
 	case Drift:
-		wait("/etc/network/interfaces was edited on the node; run 'pvenode network adopt' there to keep the edit, or copy this file over it")
+		wait(s.editedFile(s.local) + " was edited on the node; run 'pvenode network adopt' there to keep the edit, or undo it")
 	}
 	for _, problem := range slices.Concat(status.Problems, problemsOf(s.planned)) {
 		if !slices.Contains(r.Errors, problem) && (err == nil || !strings.Contains(err.Error(), problem)) {
@@ -93,7 +94,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, err error) reconcile.Report {
 	}
 	if w.Names != nil {
 		names := reconcile.Report{Path: hostfiles.Path(a.Name, hostfiles.NICNames), Content: w.Names}
-		if !w.isManaged() || s.Good == nil || !w.version(s.state).is(&Version{string(w.Content), s.Good.Pins}) {
+		if !w.isManaged() || s.Good == nil || !w.version(s.state).is(&Version{Text: string(w.Content), Pins: s.Good.Pins}) {
 			names.Pending = []reconcile.Pending{{Key: "names", Reason: "they are applied together with " + a.Path()}}
 		}
 		r.Others = []reconcile.Report{names}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"etcpve/agents/kit/audit"
@@ -18,13 +19,18 @@ import (
 var ErrNoTrial = errors.New("no network change is waiting for confirmation")
 
 // begin applies a version and starts its timer. The timer is on the disk before the kernel changes.
-// A version that changes nothing in the kernel is accepted at once.
+// A version that changes nothing in the kernel is accepted at once, if it would also boot.
 func (n Node) begin(ctx context.Context, s *state, v Version, w Wanted) error {
-	t, err := n.targetOf(v)
-	if err != nil {
+	v.Sources = n.sourcesOf(v.Text)
+	t, e1 := n.targetOf(v)
+	former, e2 := n.formerBoot(s)
+	if err := errors.Join(e1, e2); err != nil {
 		return err
 	}
-	if err := n.takeOverFromIfupdown(ctx, s); err != nil {
+	if reason := whyNoAddress(former, t.atBoot()); reason != "" {
+		return n.reject(s, v, reason)
+	}
+	if err := n.takeOverFromIfupdown(ctx, s, v); err != nil {
 		return err
 	}
 	planned, err := t.engine.Plan(ctx, t.config)
@@ -32,6 +38,11 @@ func (n Node) begin(ctx context.Context, s *state, v Version, w Wanted) error {
 		return err
 	}
 	if len(planned.Steps) == 0 {
+		if reason, err := n.whyNoBoot(former, t.atBoot()); err != nil {
+			return err
+		} else if reason != "" {
+			return n.reject(s, v, strings.Join(append([]string{reason}, problemsOf(planned)...), "; "))
+		}
 		if s.Problems, err = t.set(ctx, n.Log); err != nil { // records what the file now owns
 			return err
 		}
@@ -55,6 +66,13 @@ func (n Node) begin(ctx context.Context, s *state, v Version, w Wanted) error {
 	return n.applyTrial(ctx, s, t)
 }
 
+// reject refuses a version without touching the kernel.
+func (n Node) reject(s *state, v Version, reason string) error {
+	s.Rejected = &rejection{v, reason, time.Now()}
+	n.Log.Warn("network change refused", "reason", reason)
+	return n.save(s)
+}
+
 // applyTrial changes the kernel. A command that hangs is ended at the deadline.
 func (n Node) applyTrial(ctx context.Context, s *state, t target) (err error) {
 	limited, cancel := context.WithTimeout(ctx, s.Trial.remaining())
@@ -63,6 +81,15 @@ func (n Node) applyTrial(ctx context.Context, s *state, t target) (err error) {
 		return ctx.Err() // the next agent finishes it
 	} else if err != nil || limited.Err() != nil {
 		return n.rollBack(ctx, s, fmt.Sprintf("the change could not be applied within %d s: %v", int(s.Trial.Timeout.Seconds()), cmp.Or(err, limited.Err())))
+	}
+	former, err := n.formerBoot(s)
+	if err != nil {
+		return err
+	}
+	if reason, err := n.whyNoBoot(former, t.atBoot()); err != nil {
+		return err
+	} else if reason != "" {
+		return n.rollBack(ctx, s, strings.Join(append([]string{reason}, s.Problems...), "; "))
 	}
 	s.Trial.IsApplied = true
 	return n.save(s)
@@ -81,6 +108,7 @@ func (n Node) accept(s *state, v Version) error {
 const undoTimeout = 2 * time.Minute
 
 // rollBack restores the kernel's state from before the trial. A full disk does not prevent that.
+// The reason then also says what is left of the change.
 func (n Node) rollBack(ctx context.Context, s *state, reason string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
@@ -95,14 +123,34 @@ func (n Node) rollBack(ctx context.Context, s *state, reason string) error {
 	if err != nil && !errors.Is(err, links.ErrOtherBoot) { // after a boot there is nothing to undo
 		return errors.Join(unsaved, err)
 	}
+	isSameBoot := err == nil
 	s.Trial, s.Problems, s.Rejected = nil, problemsOf(result), &rejection{undone.Version, undone.Undoing, time.Now()}
-	if local, err := n.readLocal(); err == nil && local == undone.Text && s.Good != nil { // a hand edit must not come back at boot
+	if local, err := n.readLocal(); err == nil && local.Text == undone.Text && s.Good != nil { // a hand edit must not come back at boot
 		if err := n.install(s, *s.Good); err != nil {
 			n.Log.Warn("cannot restore the local file", "path", n.LocalFile(), "err", err)
 		}
 	}
-	n.Log.Warn("network change rolled back", "reason", undone.Undoing)
+	if isSameBoot {
+		s.Rejected.Reason += n.leftovers(ctx, s, undone, t)
+	}
+	n.Log.Warn("network change rolled back", "reason", s.Rejected.Reason)
 	return n.save(s)
+}
+
+// leftovers returns what a rollback has not achieved, to be appended to its reason.
+func (n Node) leftovers(ctx context.Context, s *state, undone *trial, t target) (text string) {
+	if err := reach.Recheck(ctx, n.reachOptions(), undone.Baseline); err != nil {
+		text += "; the rollback has not restored the network: " + err.Error()
+	}
+	if commands := undone.Snapshot.NotUndone(t.config); len(commands) > 0 {
+		text += "; these commands have no down command and were not undone: '" + strings.Join(commands, "', '") + "'"
+	}
+	if s.Good != nil && s.Good.Sources != nil {
+		if path := changedSource(s.Good.Sources, n.sourcesOf(s.Good.Text)); path != "" {
+			text += "; " + path + " still has its edit"
+		}
+	}
+	return text
 }
 
 // Confirm keeps the change that is being tested.

@@ -1,0 +1,192 @@
+package hostnet
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+
+	"etcpve/agents/network/links/dhcp"
+	"etcpve/agents/network/links/spec"
+	"etcpve/agents/network/netdump"
+	"etcpve/agents/network/reach"
+)
+
+// A bootConfig tells what a version configures when the machine starts with nothing but its cards.
+type bootConfig struct {
+	target
+	ports map[string][]string
+}
+
+func (t target) atBoot() bootConfig { return bootConfig{t, spec.Ports(t.described.Links)} }
+
+// lower returns the links that a link is built on.
+func (b bootConfig) lower(l *spec.Link) []string {
+	switch {
+	case l.Kind == spec.OVSInternal:
+		return []string{l.Switch()}
+	case l.Kind == spec.VLAN, l.Kind == spec.Veth:
+		return []string{l.Parent}
+	}
+	return b.ports[l.Name]
+}
+
+// leadsToCard reports whether a link comes up at boot, and is a card of this machine or built on one.
+func (b bootConfig) leadsToCard(name string, seen ...string) bool {
+	l := b.described.Links[name]
+	switch {
+	case l == nil || name == "lo" || slices.Contains(seen, name):
+		return false
+	case b.leftToIfupdown[name]:
+		return true
+	case b.described.Invalid[name] != "":
+		return false
+	case l.Kind == spec.Existing:
+		return b.present[name] || len(l.Commands) > 0 // a command may create it
+	}
+	next := b.lower(l)
+	if l.Kind == spec.Veth {
+		next = append(next, l.Master)
+	}
+	return slices.ContainsFunc(next, func(lower string) bool { return b.leadsToCard(lower, append(seen, name)...) })
+}
+
+// mentions reports whether a command of any link contains one of some texts. What such a command
+// does is unknown, so it gets the benefit of the doubt.
+func (b bootConfig) mentions(texts ...string) bool {
+	for _, l := range b.described.Links {
+		for _, c := range l.Commands {
+			if c.Phase.IsUp() && slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(c.Text, text) }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// addressedLink returns a link that leads to a card and gets an address at boot, or "".
+func (b bootConfig) addressedLink() string {
+	for _, name := range slices.Sorted(maps.Keys(b.described.Links)) {
+		l := b.described.Links[name]
+		if (len(l.Addresses)+len(l.DHCP) > 0 || l.Settings["autoconf"] == "on" || b.leftToIfupdown[name]) && b.leadsToCard(name) {
+			return name
+		}
+	}
+	return ""
+}
+
+// staticLink returns the link that has an address in the file, or "".
+func (b bootConfig) staticLink(address netip.Addr) string {
+	for name, l := range b.described.Links {
+		if slices.ContainsFunc(l.Addresses, func(a spec.Address) bool { return a.Prefix.Addr() == address }) {
+			return name
+		}
+	}
+	return ""
+}
+
+// usesDHCP reports whether one of some links asks for an address of a family.
+func (b bootConfig) usesDHCP(names []string, family spec.Family) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		l := b.described.Links[name]
+		return l != nil && slices.Contains(l.DHCP, family)
+	})
+}
+
+// hasIPv4Gateway reports whether the boot sets a default route, or may do so.
+func (b bootConfig) hasIPv4Gateway() bool {
+	for name, l := range b.described.Links {
+		isDefault := func(r spec.Route) bool { return r.To.Bits() == 0 && r.To.Addr().Is4() }
+		if slices.ContainsFunc(l.Routes, isDefault) || slices.Contains(l.DHCP, 4) || b.leftToIfupdown[name] {
+			return true
+		}
+	}
+	return b.mentions("default", "0.0.0.0/0")
+}
+
+// formerBoot returns what the machine boots with now.
+func (n Node) formerBoot(s *state) (bootConfig, error) {
+	local, err := n.readLocal()
+	if err != nil {
+		return bootConfig{}, err
+	}
+	if s.Good == nil && n.ifupdown() == noIfupdown { // nothing applies the local file
+		local = Version{}
+	}
+	t, err := n.targetOf(s.withPins(local))
+	return t.atBoot(), err
+}
+
+// whyNoAddress returns why a version leaves the node without any address, or "". It is "" too if
+// the node gets its addresses from elsewhere than the local file.
+func whyNoAddress(former, next bootConfig) string {
+	had := former.addressedLink()
+	if had == "" || next.addressedLink() != "" || next.hasOtherManager || next.mentions("addr", "ifconfig", "dhc") {
+		return ""
+	}
+	return fmt.Sprintf("it would leave the node without an address: %s has one now, and this version gives none to a network card of this node or to an interface that is built on one", had)
+}
+
+// whyNoBoot returns why the next boot would lack an address or the gateway that the node uses at
+// this moment, or "". A test of the running network cannot tell: they may be left over from the
+// former version.
+func (n Node) whyNoBoot(former, next bootConfig) (string, error) {
+	inUse, err := reach.AddressesInUse(n.reachOptions())
+	if err != nil {
+		return "", err
+	}
+	holders, err := addressHolders()
+	if err != nil {
+		return "", err
+	}
+	for _, address := range inUse {
+		link, family := holders[address], spec.FamilyOf(address)
+		wasConfigured := former.staticLink(address) != "" || former.usesDHCP(append([]string{link}, next.ports[link]...), family)
+		if link == "" || next.foreign[link] != "" || !wasConfigured || next.mentions(address.String()) {
+			continue
+		}
+		switch static := next.staticLink(address); {
+		case static == link && next.described.Invalid[link] == "":
+		case static != "":
+			return fmt.Sprintf("after a boot the node would not have its address %s, because %s could not be set up", address, static), nil
+		case !next.usesDHCP([]string{link}, family):
+			return fmt.Sprintf("after a boot the node would not have its address %s, which this version does not configure", address), nil
+		case !(dhcp.Client{Link: link, Family: family}).IsRunning():
+			return fmt.Sprintf("after a boot the node would not have its address %s, because no DHCP client runs on %s", address, link), nil
+		}
+	}
+	if gateway, link := DefaultGateway(); link != "" && next.foreign[link] == "" && former.hasIPv4Gateway() && !next.hasIPv4Gateway() {
+		return fmt.Sprintf("after a boot the node would not have its default gateway %s, which this version does not configure", gateway), nil
+	}
+	return "", nil
+}
+
+// addressHolders returns the link of each address that the kernel has.
+func addressHolders() (map[netip.Addr]string, error) {
+	all, err := ListLinks()
+	holders := map[netip.Addr]string{}
+	for _, l := range all {
+		for _, a := range l.Addresses {
+			holders[a.Addr()] = l.Name
+		}
+	}
+	return holders, err
+}
+
+// DefaultGateway returns the kernel's first IPv4 default gateway and its link, which is "" without one.
+func DefaultGateway() (gateway netip.Addr, link string) {
+	routes, _ := netdump.Retry(netdump.Tries, func() ([]netlink.Route, error) { return netlink.RouteList(nil, netlink.FAMILY_V4) }) // then none is known
+	for _, r := range routes {
+		if r.Gw == nil || r.Dst != nil && !r.Dst.IP.IsUnspecified() {
+			continue
+		}
+		if l, err := netlink.LinkByIndex(r.LinkIndex); err == nil {
+			gateway, _ = netip.AddrFromSlice(r.Gw.To4())
+			return gateway, l.Attrs().Name
+		}
+	}
+	return gateway, ""
+}
