@@ -7,11 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/statefile"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/network/hostnet"
@@ -45,9 +44,12 @@ func (d domain) reload(ctx context.Context, log *task.Log) error {
 		return err
 	}
 	defer release()
-	var text, saved string
+	if err := d.awaitAnswer(ctx); err != nil {
+		return err
+	}
+	var saved string
 	err = d.withStaged(ctx, func() (err error) {
-		text, saved, err = d.saveInTree(ctx)
+		saved, err = d.saveInTree(ctx)
 		return err
 	})
 	if err != nil || saved == "" {
@@ -57,20 +59,44 @@ func (d domain) reload(ctx context.Context, log *task.Log) error {
 	if err != nil && !errors.Is(err, hostnet.ErrIncomplete) {
 		return err
 	}
-	return errors.Join(err, d.upSourced(ctx, saved, log), d.withStaged(ctx, func() error {
-		if staged, err := os.ReadFile(d.staged()); err != nil || string(staged) != text { // more was staged meanwhile
+	return errors.Join(err, d.withStaged(ctx, func() error {
+		if staged, err := os.ReadFile(d.staged()); err != nil || string(staged) != saved { // more was staged meanwhile
 			return nil
 		}
 		return d.unstage()
 	}))
 }
 
-// saveInTree returns the text that the API shows, and what it has saved for it: nothing, if there
-// is no configuration at all.
-func (d domain) saveInTree(ctx context.Context) (text, saved string, err error) {
+// answerTime is how long the answer to a request gets to reach its client before the network changes.
+const answerTime = time.Second
+
+// apply starts the task. A client whose connection breaks before it has the answer would repeat its
+// request, so the task waits for a lock that is held until shortly after the answer.
+func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
+	if c.Line == nil {
+		release, err := d.lockNetwork(ctx, "answer", reloadWait)
+		if err != nil {
+			return nil, err
+		}
+		defer time.AfterFunc(answerTime, release)
+	}
+	return task.Asking{Tree: d.Host.Tree, Node: d.Host.Name, LogDir: d.Logs, Line: c.Line}.Answer(ctx, task.Request{Type: Task, ID: networking, User: c.Caller.String()})
+}
+
+func (d domain) awaitAnswer(ctx context.Context) error {
+	release, err := d.lockNetwork(ctx, "answer", reloadWait)
+	if err == nil {
+		release()
+	}
+	return err
+}
+
+// saveInTree saves the text that the API shows, and returns it as it was saved: nothing, if there is
+// no configuration at all.
+func (d domain) saveInTree(ctx context.Context) (saved string, err error) {
 	text, isStaged, err := d.text()
 	if err != nil || interfaces.IsEmpty(text) {
-		return text, "", err
+		return "", err
 	}
 	origin := d.current()
 	if isStaged {
@@ -79,51 +105,24 @@ func (d domain) saveInTree(ctx context.Context) (text, saved string, err error) 
 		err = d.Host.AllowCommandsAgain(ctx)
 	}
 	if err != nil {
-		return text, "", err
+		return "", err
 	}
 	if saved, err = d.Host.Save(origin, text); err != nil || !isStaged {
-		return text, saved, err
+		return saved, err
 	}
-	return text, saved, d.noteBase()
+	return saved, errors.Join(statefile.Write(d.staged(), []byte(saved), host.SharedMode(d.current())), d.noteBase())
 }
 
-// upSourced has ifupdown2, if it is installed, apply the files that a text sources. The agent reads none of them.
-func (d domain) upSourced(ctx context.Context, text string, log *task.Log) error {
-	if !d.Host.HasIfupdown2() {
-		return nil
+// isObsolete reports whether a staged text was saved in the tree, and has been confirmed or replaced
+// there since. That happens after a rollback, when the task that would remove the file is over.
+func (d domain) isObsolete(staged string) bool {
+	base, err := os.ReadFile(d.base())
+	if err != nil || string(base) != staged {
+		return false
 	}
-	main := interfaces.Parse(text, nil)
-	var names []string
-	for _, line := range main.Lines {
-		words := strings.Fields(line.Text)
-		if len(words) != 2 || words[0] != "source" {
-			continue
-		}
-		pattern := filepath.Join(d.Host.Root, words[1])
-		if !filepath.IsAbs(words[1]) {
-			pattern = filepath.Join(filepath.Dir(d.current()), words[1])
-		}
-		files, _ := filepath.Glob(pattern) // a malformed pattern matches nothing
-		for _, file := range slices.DeleteFunc(files, func(file string) bool { return filepath.Base(file) == "sdn" }) {
-			content, _ := os.ReadFile(file) // ifup reports a file that cannot be read
-			for name, i := range interfaces.Parse(string(content), nil).Interfaces {
-				if i.Autostart && main.Interfaces[name] == nil {
-					names = append(names, name)
-				}
-			}
-		}
-	}
-	if slices.Sort(names); len(names) == 0 {
-		return nil
-	}
-	for _, dir := range []string{"run/network", "etc/iproute2/rt_tables.d"} { // ifupdown2 fails without them
-		if err := host.MakeShared(filepath.Join(d.Host.Root, dir)); err != nil {
-			return err
-		}
-	}
-	log.Printf("running ifup for the interfaces of sourced files: %s", strings.Join(names, " "))
-	_, err := d.Run.Run(ctx, host.Command{Argv: append([]string{"ifup", "--"}, names...), Foreign: true})
-	return err
+	now, e1 := d.treeText()
+	status, e2 := d.Host.Status()
+	return errors.Join(e1, e2) == nil && (string(now) != staged || status.State == hostnet.Applied || status.State == hostnet.Drift)
 }
 
 // base is a file with the tree's text from which the staged changes were made.

@@ -41,8 +41,8 @@ func (d domain) withStaged(ctx context.Context, do func() error) error {
 	return do()
 }
 
-// edit changes the network that waits to be applied.
-func (d domain) edit(ctx context.Context, c *method.Call, change func(*interfaces.File) error) error {
+// edit changes the network that waits to be applied. Change returns the file that it has changed.
+func (d domain) edit(ctx context.Context, c *method.Call, change func(*interfaces.File) (*interfaces.File, error)) error {
 	return d.withStaged(ctx, func() error {
 		before, isStaged, err := d.text()
 		if err != nil {
@@ -52,11 +52,10 @@ func (d domain) edit(ctx context.Context, c *method.Call, change func(*interface
 		if err != nil {
 			return err
 		}
-		if err := change(f); err != nil {
+		if f, err = change(f); err != nil {
 			return err
 		}
-		f.KeepLayout = true
-		text, err := f.Encode()
+		text, err := f.Patch()
 		if err != nil {
 			return refusal(err)
 		}
@@ -87,18 +86,26 @@ func checkCommands(c *method.Call) error {
 }
 
 func (d domain) create(ctx context.Context, c *method.Call) error {
-	return d.edit(ctx, c, func(f *interfaces.File) error {
-		name := c.Values["iface"]
+	return d.createWith(ctx, c, c.Values)
+}
+
+func (d domain) createWith(ctx context.Context, c *method.Call, values schema.Values) error {
+	return d.edit(ctx, c, func(f *interfaces.File) (*interfaces.File, error) {
+		name := values["iface"]
 		if f.Interfaces[name] != nil {
-			return method.BadParameter(map[string]string{"iface": "interface already exists"})
+			return nil, method.BadParameter(map[string]string{"iface": "interface already exists"})
 		}
-		i := interfaces.New(c.Values["type"])
-		f.Interfaces[name] = i
-		if err := set(f, name, c.Values); err != nil {
-			return err
+		f, values, err := d.takeOver(f, c, values)
+		if err != nil {
+			return nil, err
+		}
+		i := cmp.Or(f.Interfaces[name], interfaces.New(""))
+		f.Interfaces[name], i.Type = i, values["type"]
+		if err := set(f, name, values); err != nil {
+			return nil, err
 		}
 		join(f, name, i)
-		return nil
+		return f, nil
 	})
 }
 
@@ -114,39 +121,57 @@ func join(f *interfaces.File, name string, i *interfaces.Interface) {
 }
 
 func (d domain) update(ctx context.Context, c *method.Call) error {
-	return d.edit(ctx, c, func(f *interfaces.File) error {
+	return d.edit(ctx, c, func(f *interfaces.File) (*interfaces.File, error) {
 		name := c.Values["iface"]
-		i := f.Interfaces[name]
-		if i == nil {
-			return absent
+		if f.Interfaces[name] == nil {
+			return nil, absent
 		}
-		for _, key := range schema.SplitList(c.Values["delete"]) {
+		f, values, err := d.takeOver(f, c, c.Values)
+		if err != nil {
+			return nil, err
+		}
+		i := f.Interfaces[name]
+		for _, key := range schema.SplitList(values["delete"]) {
 			if settings()[key] == nil {
-				return method.BadParameter(map[string]string{"delete": fmt.Sprintf("unknown option '%s'", key)})
+				return nil, method.BadParameter(map[string]string{"delete": fmt.Sprintf("unknown option '%s'", key)})
 			}
-			delete(i.Set, key)
 			if key == "autostart" {
 				i.Autostart = false
+			} else if key == "dhcp" {
+				setDHCP(i, false)
 			}
+			delete(i.Set, key)
 		}
-		i.Type = c.Values["type"]
-		return set(f, name, c.Values)
+		i.Type = values["type"]
+		return f, set(f, name, values)
 	})
 }
 
+func setDHCP(i *interfaces.Interface, isOn bool) {
+	switch {
+	case isOn:
+		i.Set["method"] = "dhcp"
+	case i.Set["method"] != "dhcp":
+	case i.Set["address"] != "":
+		i.Set["method"] = "static"
+	default:
+		i.Set["method"] = "manual"
+	}
+}
+
 func (d domain) remove(ctx context.Context, c *method.Call) error {
-	return d.edit(ctx, c, func(f *interfaces.File) error {
+	return d.edit(ctx, c, func(f *interfaces.File) (*interfaces.File, error) {
 		name := c.Values["iface"]
 		i := f.Interfaces[name]
 		if i == nil {
-			return absent
+			return nil, absent
 		}
 		delete(f.Interfaces, name)
 		if bridge := f.Interfaces[i.Set["ovs_bridge"]]; bridge != nil {
 			ports := slices.DeleteFunc(interfaces.List(bridge.Set["ovs_ports"]), func(port string) bool { return port == name })
 			bridge.Set["ovs_ports"] = strings.Join(ports, " ")
 		}
-		return nil
+		return f, nil
 	})
 }
 
@@ -161,7 +186,7 @@ func set(f *interfaces.File, name string, values schema.Values) error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		switch value := values[key]; key {
-		case "node", "iface", "type", "delete", "cidr", "cidr6", "address", "address6", "netmask", "netmask6":
+		case "node", "iface", "type", "delete", "dhcp", "cidr", "cidr6", "address", "address6", "netmask", "netmask6":
 		case "autostart":
 			i.Autostart = value == "1"
 		case "bridge_vlan_aware":
@@ -171,7 +196,7 @@ func set(f *interfaces.File, name string, values schema.Values) error {
 		case "comments", "comments6":
 			i.Set[key] = strings.TrimRight(strings.ReplaceAll(value, "\r", ""), "\n") + "\n"
 		case "gateway", "gateway6":
-			if err := only(f, name, key); err != nil {
+			if err := only(f, name, key, values); err != nil {
 				return err
 			}
 			i.Set[key] = value
@@ -185,6 +210,9 @@ func set(f *interfaces.File, name string, values schema.Values) error {
 		if err != nil {
 			return err
 		}
+		if value, isSet := values["dhcp"]; isSet && family == interfaces.IPv4 {
+			setDHCP(i, value == "1")
+		}
 		if given || slices.Contains([]string{"dhcp", "auto"}, i.Set["method"+end]) {
 			families = append(families, family)
 		}
@@ -196,10 +224,15 @@ func set(f *interfaces.File, name string, values schema.Values) error {
 	return nil
 }
 
-// only refuses a second default gateway of a family.
-func only(f *interfaces.File, name, key string) error {
+// only refuses a second default gateway of a family. One that a sourced file gives to a port has no effect.
+func only(f *interfaces.File, name, key string, values schema.Values) error {
+	if f.Interfaces[name].Set[key] == values[key] {
+		return nil
+	}
 	for _, other := range slices.Sorted(maps.Keys(f.Interfaces)) {
-		if other != name && f.Interfaces[other].Set[key] != "" {
+		i := f.Interfaces[other]
+		isIgnored := i.IsSourced(key) && (isPort(f, other) || slices.Contains(portsIn(values), other))
+		if other != name && i.Set[key] != "" && !isIgnored {
 			return method.BadParameter(map[string]string{key: fmt.Sprintf("Default gateway already exists on interface '%s'.", other)})
 		}
 	}
@@ -215,6 +248,9 @@ func address(i *interfaces.Interface, end string, values schema.Values) (given b
 			return false, method.BadParameter(map[string]string{"address" + end: "address conflicts with cidr"})
 		}
 		whole = joined
+	}
+	if whole != "" && whole == i.Set["address"+end]+"/"+cmp.Or(i.Set["netmask"+end], map[string]string{"": "32", "6": "128"}[end]) { // the lines and the method stay
+		return true, nil
 	}
 	for _, key := range []string{"address", "netmask", "cidr"} {
 		delete(i.Set, key+end)

@@ -15,10 +15,10 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/task"
 	"etcpve/agents/network/hostnet"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/secret"
 )
 
 // Options say where the answers come from.
@@ -62,7 +62,7 @@ func Table(o Options) []method.Method {
 		method.Method{At: "GET /nodes/{node}/network", Text: "List the network interfaces of a node, including pending changes.", OnNode: true, Do: d.list, Below: "iface",
 			Columns: "iface type active autostart method cidr gateway bridge_ports comments",
 			Keys:    schema.Keys{"type": schema.Choice(append(slices.Clone(types), "any_bridge", "any_local_bridge", "include_sdn")...).Help("List only interfaces of this type.")}},
-		method.Method{At: "POST /nodes/{node}/network", Text: "Add a network interface to the node's configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.create),
+		method.Method{At: "POST /nodes/{node}/network", Text: "Add a network interface to the node's configuration. A bridge or bond takes over the addresses, gateways and DHCP of its ports.", OnNode: true, Needs: modify, Do: method.Silent(d.create),
 			Keys: change.With(names)},
 		method.Method{At: "PUT /nodes/{node}/network", Text: "Apply the pending changes to the node's network configuration.", OnNode: true, Needs: modify, Do: d.apply,
 			Keys: schema.Keys{"regenerate-frr": schema.Bool().Else(0).Help("Accepted for compatibility; has no effect.")}},
@@ -81,6 +81,7 @@ func settings() schema.Keys {
 	return schema.Keys{
 		"autostart": schema.Bool().Help("Bring the interface up at boot."),
 		"cidr":      schema.Named("CIDRv4").Help("IPv4 address with prefix length (CIDR notation), such as 192.0.2.10/24."),
+		"dhcp":      schema.Bool().Help("Get the IPv4 address and the gateway by DHCP."),
 		"address":   schema.Named("ipv4").Needs("netmask").Help("IPv4 address."),
 		"netmask":   schema.Named("ipv4mask").Needs("address").Help("IPv4 netmask, such as 255.255.255.0."),
 		"gateway":   schema.Named("ipv4").Help("IPv4 address of the default gateway."),
@@ -114,21 +115,24 @@ func (d domain) staged() string  { return d.current() + ".new" }
 // text returns the network as it is going to be.
 func (d domain) text() (text string, isStaged bool, err error) {
 	content, err := os.ReadFile(d.staged())
-	if !errors.Is(err, fs.ErrNotExist) {
+	if !errors.Is(err, fs.ErrNotExist) && !d.isObsolete(string(content)) {
 		return string(content), true, err
 	}
 	text, err = d.Host.Current()
 	return text, false, err
 }
 
-// parse joins a text and the kernel's interfaces.
-func (d domain) parse(text string) (*interfaces.File, error) {
-	list := d.Links
-	if list == nil {
-		list = hostnet.ListLinks
+func (d domain) links() ([]hostnet.Link, error) {
+	if d.Links == nil {
+		return hostnet.ListLinks()
 	}
-	all, err := list()
-	return interfaces.Parse(text, d.Host.KnownLinks(all)), err
+	return d.Links()
+}
+
+// parse joins a text, the files that it sources and the kernel's interfaces.
+func (d domain) parse(text string) (*interfaces.File, error) {
+	all, err := d.links()
+	return d.Host.Parse(text, all), err
 }
 
 func (d domain) read() (*interfaces.File, error) {
@@ -156,7 +160,7 @@ func (d domain) list(ctx context.Context, c *method.Call) (any, error) {
 		if name == "lo" || wanted != nil && !slices.Contains(wanted, i.Type) || bridge && !c.Can("/sdn/zones/localnetwork/"+name, "SDN.Audit", "SDN.Use") {
 			continue
 		}
-		r := record(i)
+		r := d.record(name, i)
 		r["iface"] = name
 		all = append(all, r)
 	}
@@ -173,8 +177,8 @@ func (d domain) list(ctx context.Context, c *method.Call) (any, error) {
 
 // changes is the difference between what is and what waits.
 func (d domain) changes(ctx context.Context) (string, error) {
-	if _, err := os.Stat(d.staged()); errors.Is(err, fs.ErrNotExist) {
-		return "", nil
+	if _, isStaged, err := d.text(); err != nil || !isStaged {
+		return "", err
 	}
 	text, err := d.Host.Current()
 	if err != nil {
@@ -184,7 +188,7 @@ func (d domain) changes(ctx context.Context) (string, error) {
 	if len(out) > 0 {
 		err = nil // the program calls a difference one
 	}
-	return string(out), err
+	return interfaces.HideSecrets(string(out), secret.Mask), err
 }
 
 func (d domain) one(_ context.Context, c *method.Call) (any, error) {
@@ -196,13 +200,13 @@ func (d domain) one(_ context.Context, c *method.Call) (any, error) {
 	if i == nil {
 		return nil, absent
 	}
-	return record(i), nil
+	return d.record(c.Values["iface"], i), nil
 }
 
 var absent = method.BadParameter(map[string]string{"iface": "interface does not exist"})
 
 // record is an interface as the API shows it.
-func record(i *interfaces.Interface) method.Record {
+func (d domain) record(name string, i *interfaces.Interface) method.Record {
 	r := method.Record{"type": i.Type}
 	for key, value := range i.Set {
 		r[key] = value
@@ -217,15 +221,34 @@ func record(i *interfaces.Interface) method.Record {
 	}
 	r["families"] = slices.DeleteFunc(slices.Clone(i.Families), func(f string) bool { return f == interfaces.Any })
 	for key, lines := range map[string][]string{"options": i.Options, "options6": i.Options6} {
-		if len(lines) > 0 {
-			r[key] = lines
+		var shown []string
+		for _, line := range lines {
+			shown = append(shown, interfaces.HideSecrets(line, secret.Mask))
 		}
+		if len(shown) > 0 {
+			r[key] = shown
+		}
+	}
+	if i.Set["method"] == "dhcp" {
+		r["dhcp"] = 1
+		d.addLease(r, name)
 	}
 	return r
 }
 
-func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
-	return task.Asking{Tree: d.Host.Tree, Node: d.Host.Name, LogDir: d.Logs, Line: c.Line}.Answer(ctx, task.Request{Type: Task, ID: networking, User: c.Caller.String()})
+// addLease adds the address and the gateway that an interface has from DHCP, if it has any.
+func (d domain) addLease(r method.Record, name string) {
+	all, _ := d.links() // the caller has just listed them
+	for _, l := range all {
+		for _, a := range slices.Backward(l.Addresses) {
+			if l.Name == name && a.Addr().Is4() && a.String() != r["cidr"] {
+				r["lease"] = a.String()
+			}
+		}
+	}
+	if gateway, link := hostnet.DefaultGateway(); link == name && r["lease"] != nil {
+		r["lease-gateway"] = gateway.String()
+	}
 }
 
 func (d domain) revert(ctx context.Context, _ *method.Call) error {

@@ -12,10 +12,12 @@ import (
 	"etcpve/agents/network/hostnet"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/format/secret"
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
-	methodtest.Check(t, slices.DeleteFunc(Table(Options{}), func(m method.Method) bool { return strings.HasPrefix(m.Path(), "/etcpve/") }), nil)
+	methodtest.Check(t, slices.DeleteFunc(Table(Options{}), func(m method.Method) bool { return strings.HasPrefix(m.Path(), "/etcpve/") }), map[string]string{
+		"POST /nodes/{node}/network: dhcp": "Proxmox VE can only keep DHCP", "PUT /nodes/{node}/network/{iface}: dhcp": "Proxmox VE can only keep DHCP"})
 }
 
 const before = `auto lo
@@ -88,7 +90,7 @@ func TestStagedChangesStartFromTheTree(t *testing.T) {
 	s := tree.Serve(Table(o))
 	s.Want([][3]string{
 		{"POST /nodes/n1/network iface=vmbr1&type=bridge", `null}`, ""},
-		{"GET /etcpve/nodes/n1/network", `{"managed":1,"state":"pending"}}`, `null,"message":"Permission check failed (/nodes/n1, Sys.Audit)"`},
+		{"GET /etcpve/nodes/n1/network", `{"managed":1,"state":"pending","timeout":60}}`, `null,"message":"Permission check failed (/nodes/n1, Sys.Audit)"`},
 		{"POST /etcpve/nodes/n1/network/confirm", `null,"message":"no network change is waiting for confirmation"`, `null,"message":"Permission check failed (/nodes/n1, Sys.Modify)"`},
 	})
 	if got := tree.Read("etc/network/interfaces.new"); !strings.Contains(got, "# rack 4\n") || !strings.Contains(got, "10.0.0.2/24") {
@@ -98,6 +100,50 @@ func TestStagedChangesStartFromTheTree(t *testing.T) {
 	err := Reload(o, nil)(t.Context(), task.Request{Type: Task, ID: networking}, &task.Log{})
 	if want := "nodes/n1/interfaces was changed after the pending changes were made"; err == nil || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestABridgeTakesOverItsPort(t *testing.T) {
+	const settings = "\tbridge-ports eth0\n\tbridge-stp off\n\tbridge-fd 0\n"
+	const static = "allow-hotplug eth0\niface eth0 inet static\n\taddress 10.0.0.2/24\n\tgateway 10.0.0.1\n"
+	for name, c := range map[string]struct{ file, sourced, values, want string }{
+		"DHCP": {file: "allow-hotplug eth0\niface eth0 inet dhcp\niface eth0 inet6 auto\n",
+			want: "allow-hotplug eth0\niface eth0 inet manual\n\nauto vmbr0\niface vmbr0 inet dhcp\n" + settings + "\niface vmbr0 inet6 auto\n\n"},
+		"typed address": {file: "auto eth0\niface eth0 inet dhcp\n", values: "&cidr=10.0.0.3/24&gateway=10.0.0.1",
+			want: "auto eth0\niface eth0 inet manual\n\nauto vmbr0\niface vmbr0 inet static\n\taddress 10.0.0.3/24\n\tgateway 10.0.0.1\n" + settings + "\n"},
+		"static": {file: static + "\tpre-up ethtool -K eth0 tso off\n\tup ip route add 10.5.0.0/16 dev eth0\n\nauto eth0:1\niface eth0:1 inet static\n\taddress 10.1.0.1/24\n", values: "&cidr=10.0.0.2/24&gateway=10.0.0.1",
+			want: "allow-hotplug eth0\niface eth0 inet manual\n\tpre-up ethtool -K eth0 tso off\n\nauto vmbr0\niface vmbr0 inet static\n\taddress 10.0.0.2/24\n\tgateway 10.0.0.1\n" + settings +
+				"\tup ip route add 10.5.0.0/16 dev vmbr0\n\nauto vmbr0:1\niface vmbr0:1 inet static\n\taddress 10.1.0.1/24\n\n"},
+		"sourced": {file: "source interfaces.d/*\n", sourced: static,
+			want: "source interfaces.d/*\n\nauto vmbr0\niface vmbr0 inet static\n\taddress 10.0.0.2/24\n\tgateway 10.0.0.1\n" + settings + "\n"},
+		"asked for DHCP": {file: "iface eth0 inet manual\n", values: "&dhcp=1&autostart=1", want: "iface eth0 inet manual\n\nauto vmbr0\niface vmbr0 inet dhcp\n" + settings + "\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tree := resttest.NewTree(t)
+			tree.Put("etc/network/interfaces", c.file)
+			tree.Put("etc/network/interfaces.d/eth0", c.sourced)
+			tree.Serve(Table(options(t, tree))).Want([][3]string{{"POST /nodes/n1/network iface=vmbr0&type=bridge&bridge_ports=eth0" + c.values, `null}`, ""}})
+			if got := tree.Read("etc/network/interfaces.new"); got != c.want {
+				t.Errorf("got\n%s\nwant\n%s", got, c.want)
+			}
+		})
+	}
+}
+
+func TestKeysOfWirelessCardsAreHidden(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put("etc/network/interfaces", "iface wlan0 inet manual\n\twpa-psk sesame\n")
+	tree.Serve(Table(options(t, tree))).Want([][3]string{{"GET /nodes/n1/network/wlan0", `{"families":["inet"],"method":"manual","method6":"manual","options":["wpa-psk ` + secret.Mask + `"]`, ""}})
+}
+
+// TestAnAppliedTextIsNoLongerPending covers a change that was rolled back, and then replaced in the tree.
+func TestAnAppliedTextIsNoLongerPending(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put("etc/network/interfaces.new", before)
+	tree.Put("etc/network/.interfaces.new.base", before)
+	tree.Put("nodes/n1/interfaces", before+"iface bond7 inet manual\n")
+	if text, isStaged, err := (domain{options(t, tree)}).text(); err != nil || isStaged || !strings.Contains(text, "bond7") {
+		t.Errorf("got staged = %v, %v and\n%s\nwant the tree's text", isStaged, err, text)
 	}
 }
 

@@ -32,6 +32,12 @@ func (d domain) ownMethods() []method.Method {
 			Text: "Apply the network configuration again that was rolled back."},
 		{At: "POST" + at + "/adopt", Tool: "pvenode network adopt", OnNode: true, Needs: modify, Do: method.Silent(d.adopt),
 			Text: "Copy the node's /etc/network/interfaces to nodes/NODE/interfaces in /etc/pve."},
+		{At: "POST" + at + "/bridge", Tool: "pvenode network bridge", OnNode: true, Needs: modify, Do: d.firstBridge,
+			Text: "Create a bridge on a network card, move the card's addresses, gateways and DHCP lease to it, and apply the change.",
+			Keys: schema.Keys{
+				"iface": schema.Named("pve-iface").Else("vmbr0").Help("The name of the bridge."),
+				"port":  schema.Named("pve-iface").Help("The network card. The default is the one with the default gateway, or the only one with an address."),
+			}},
 		{At: "POST" + at + "/pin", Tool: "pve-network-interface-pinning generate", OnNode: true, Needs: modify, Do: d.pin, Columns: "interface name mac",
 			Text: "Give network cards names that follow their MAC addresses, and use these names in the node's network configuration.",
 			Keys: schema.Keys{
@@ -47,7 +53,7 @@ func (d domain) status(context.Context, *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := method.Record{"state": s.State, "managed": method.Flag(s.IsManaged)}
+	r := method.Record{"state": s.State, "managed": method.Flag(s.IsManaged), "timeout": int64(s.Timeout.Seconds())}
 	switch s.State {
 	case hostnet.Testing:
 		r["remaining"], r["deadline"] = int64(math.Ceil(s.Remaining.Seconds())), time.Now().Add(s.Remaining).Unix()
@@ -76,13 +82,13 @@ func (d domain) rollBack(ctx context.Context, c *method.Call) error {
 
 func (d domain) retry(ctx context.Context, _ *method.Call) error { return d.Host.Retry(ctx) }
 
-func (d domain) adopt(context.Context, *method.Call) error { return d.Host.Adopt() }
+func (d domain) adopt(ctx context.Context, _ *method.Call) error { return d.Host.Adopt(ctx) }
 
 func (d domain) pin(ctx context.Context, c *method.Call) (any, error) {
 	if _, isStaged, err := d.text(); err != nil {
 		return nil, err
 	} else if isStaged {
-		return nil, errors.New("the node has pending network changes; apply or revert them first")
+		return nil, errStaged
 	}
 	request := hostnet.Pinning{Interface: c.Values["interface"], Name: c.Values["target-name"], Prefix: c.Values["prefix"]}
 	if request.Prefix == "" {

@@ -41,7 +41,7 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 	const asked = "the questions that the command asks can be answered before"
 	const rollback = "Proxmox VE rolls no network change back"
 	clitest.Check(t, tool(), map[string]string{
-		"network adopt": rollback, "network confirm": rollback, "network retry": rollback, "network rollback": rollback, "network status": rollback,
+		"network adopt": rollback, "network bridge": rollback, "network confirm": rollback, "network retry": rollback, "network rollback": rollback, "network status": rollback,
 		"config get": rollback, "config set: --network-confirm is no option of Proxmox VE": rollback, "config set: --network-timeout is no option of Proxmox VE": rollback,
 
 		"acme plugin add": "the list of services grows with every release of acme.sh",

@@ -38,6 +38,8 @@ function InterfaceFields({ node, values, before, set }: Editor & { node: string 
 	const others = all?.filter((i) => i.iface !== iface).sort((a, b) => textOf(a.iface).localeCompare(textOf(b.iface))) ?? [];
 	const ofType = (pattern: RegExp) => others.filter((i) => pattern.test(i.type ?? "")).map((i) => choice(i.iface ?? "", i.comments?.trim()));
 	const taken = others.filter((i) => i.type !== "vlan").flatMap(portsOf);
+	const added = listOf(values[ports ?? ""]).filter((port) => !listOf(before[ports ?? ""]).includes(port));
+	const addressed = others.filter((i) => added.includes(i.iface ?? "") && i.autostart && (i.cidr || i.cidr6 || i.dhcp) && i.type !== "OVSIntPort").map((i) => i.iface);
 	const retype = (now: string) => {
 		let n = Number(now === "vlan");
 		while (all?.some((i) => i.iface === `${types[now]?.[0]}${n}`)) n++;
@@ -70,6 +72,7 @@ function InterfaceFields({ node, values, before, set }: Editor & { node: string 
 						set={(list) => set({ [ports]: list.replaceAll(",", " ") })}
 					/>
 				)}
+				{addressed.length > 0 && <p class="alert">{t("networkTakeOver", addressed.join(", "))}</p>}
 				{type === "vlan" && <Setting name="vlan-raw-device" help="" choices={ofType(/^(eth|bond|bridge)$/)} />}
 				{/^OVS(Bond|IntPort|Port)$/.test(type) && <Setting name="ovs_bridge" help="" required choices={ofType(/^OVSBridge$/)} />}
 				{listOf(settings).map((name) => (
@@ -81,6 +84,7 @@ function InterfaceFields({ node, values, before, set }: Editor & { node: string 
 			</Part>
 			{!/^OVS(Bond|Port)$/.test(type) && (
 				<Part title="address">
+					<Setting name="dhcp" set={(dhcp) => set({ dhcp, ...(isOn(dhcp) && { cidr: "", gateway: "" }) })} />
 					<Settings names="cidr gateway cidr6 gateway6" />
 				</Part>
 			)}
@@ -105,14 +109,36 @@ function byInterface(diff: string): string[] {
 	return lines;
 }
 
-type Trial = { state: string; remaining?: number; "waiting-for"?: string; reason?: string; time?: number; errors?: string };
+/** The addresses that a diff puts in the place of others. */
+function newAddresses(diff: string): string[] {
+	const found = (sign: string) => [...diff.matchAll(/^([-+])\s*address\s+([\da-f.:]+)/gim)].filter((m) => m[1] === sign).map((m) => m[2] ?? "");
+	const [removed, added] = [found("-"), found("+")];
+	const losesOne = removed.some((address) => !added.includes(address)) || /^-iface .* dhcp/m.test(diff);
+	return losesOne ? added.filter((address) => !removed.includes(address)) : [];
+}
+
+type Trial = { state: string; timeout: number; remaining?: number; "waiting-for"?: string; reason?: string; time?: number; errors?: string };
+
+/** When this page has applied changes, in seconds by the browser's clock, and the addresses at which the node may be now. */
+type Applied = { time: number; addresses: string[] };
+
+/** The seconds without an answer after which the page assumes that the change has cut it off. */
+const silence = 5;
 
 /** What has become of the last change: being tested, rolled back, or overtaken by an edit on the node itself. */
-function NetworkState({ of: n }: { of: Resource }) {
+function NetworkState({ of: n, applied }: { of: Resource; applied?: Applied }) {
 	const path = at`/etcpve/nodes/${n.node}/network`;
 	const { data } = useLoad<Trial>(path, {}, 2);
-	// It goes on counting while the change has cut the page off.
-	const deadline = useMemo(() => Date.now() / 1000 + (data?.remaining ?? 0), [data]);
+	const answered = useMemo(() => Date.now() / 1000, [data]);
+	const [now, setNow] = useState(0);
+	useEffect(() => {
+		const timer = applied && setInterval(() => setNow(Date.now() / 1000), 1000);
+		return () => clearInterval(timer);
+	}, [applied]);
+	// The page goes on counting while the change has cut it off, even if no answer has told it of the test.
+	const isTesting = data?.state === "testing";
+	const deadline = isTesting ? answered + (data.remaining ?? 0) : (applied?.time ?? 0) + (data?.timeout ?? 0);
+	const isUnanswered = !!applied && now < deadline && (answered < applied.time || now - answered > silence);
 	const to = `${n.node}: ${t("network")}`;
 	const alert = (text: string, name: Text, about: Text, verb: string) => (
 		<p class="alert warn bar">
@@ -126,14 +152,20 @@ function NetworkState({ of: n }: { of: Resource }) {
 	);
 	return (
 		<>
-			{data?.state === "testing" && (
+			{(isTesting || isUnanswered) && (
 				<Countdown
-					what={[t("networkOnTrial"), data["waiting-for"]].filter(Boolean).join(": ")}
+					what={[t("networkOnTrial"), data?.["waiting-for"]].filter(Boolean).join(": ")}
 					deadline={deadline}
 					confirm={`${path}/confirm`}
 					rollback={`${path}/rollback`}
 				/>
 			)}
+			{(isTesting || isUnanswered) &&
+				applied?.addresses.map((address) => (
+					<p key={address} class="alert">
+						<a href={`${location.protocol}//${address.includes(":") ? `[${address}]` : address}:${location.port || 8006}/${location.hash}`}>{t("networkNewAddress", address)}</a>
+					</p>
+				))}
 			{data?.state === "rolled-back" && alert(t("networkRolledBack", moment(data.time), data.reason ?? ""), "tryAgain", "sureNetwork", "retry")}
 			{data?.state === "drift" && alert(t("networkDrift"), "adopt", "sureAdopt", "adopt")}
 			<Complaints of={data?.errors ? [{ reason: data.errors }] : []} />
@@ -145,16 +177,18 @@ export function NodeNetwork({ of: n }: { of: Resource }) {
 	const path = at`/nodes/${n.node}/network`;
 	const turn = useStore((s) => s.changes);
 	const [changes, set] = useState<string>();
+	const [applied, setApplied] = useState<Applied>();
+	const noteApplied = () => setApplied({ time: Date.now() / 1000, addresses: newAddresses(changes ?? "") });
 	useEffect(() => void beside(path, "changes").then(set, () => set(undefined)), [turn]);
 	const offer = (name: Text, verb: "PUT" | "DELETE", text: Text) =>
 		may("Sys.Modify", n) && {
 			name: t(name),
 			main: verb === "PUT",
-			act: () => sure({ to: `${n.node}: ${t("network")}`, name: t(name), text: t(text, n.node), call: [verb, path] }),
+			act: () => sure({ to: `${n.node}: ${t("network")}`, name: t(name), text: t(text, n.node), call: [verb, path], done: verb === "PUT" ? noteApplied : undefined }),
 		};
 	return (
 		<section class="stack">
-			<NetworkState of={n} />
+			<NetworkState of={n} applied={applied} />
 			{changes && (
 				<section class="card">
 					<p>{t("staged")}</p>
@@ -180,7 +214,8 @@ export function NodeNetwork({ of: n }: { of: Resource }) {
 						</b>
 					),
 					type: (i) => [valueName("network.type", textOf(i.type)), i.bond_mode, isOn(i.bridge_vlan_aware) && "VLAN"].filter(Boolean).join(", "),
-					cidr: (i) => [i.cidr ?? (i.method === "dhcp" && "DHCP"), i.cidr6].filter(Boolean).join(", "),
+					cidr: (i) => [i.dhcp && (i.lease ? `${i.lease} (DHCP)` : "DHCP"), i.cidr, i.cidr6].filter(Boolean).join(", "),
+					gateway: (i) => textOf(i.gateway ?? i["lease-gateway"]),
 					bridge_ports: (i) => portsOf(i).join(", "),
 				}}
 				form={{ body: (editor) => <InterfaceFields node={n.node} {...editor} />, brief: true, wide: true, labels: { bridge_ports: t("ports") } }}

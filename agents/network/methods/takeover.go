@@ -1,0 +1,145 @@
+package methods
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"etcpve/agents/kit/method"
+	"etcpve/agents/network/hostnet"
+	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/format/schema"
+)
+
+// portsIn returns the ports and members that the settings of an interface, or of a request, name.
+func portsIn(settings map[string]string) []string {
+	return interfaces.List(settings["bridge_ports"] + " " + settings["slaves"] + " " + settings["ovs_ports"])
+}
+
+// takeOver moves the addresses of the new ports of a bridge or bond to it. It returns the file after
+// that, and the values of the request completed so that they keep what was moved.
+func (d domain) takeOver(f *interfaces.File, c *method.Call, values schema.Values) (*interfaces.File, schema.Values, error) {
+	name, before := values["iface"], f
+	var present []string
+	if i := f.Interfaces[name]; i != nil {
+		present = portsIn(i.Set)
+	}
+	values = maps.Clone(values)
+	for _, port := range portsIn(values) {
+		p := f.Interfaces[port]
+		if p == nil || port == name || !p.Autostart || !p.HasAddress() || p.Type == interfaces.OVSInt || slices.Contains(present, port) || isPort(f, port) {
+			continue
+		}
+		text, err := f.MoveAddresses(port, name)
+		if err != nil {
+			return nil, nil, refusal(err)
+		}
+		if f, err = d.parse(text); err != nil {
+			return nil, nil, err
+		}
+		keepLeasedGateway(p, port, values)
+		warnOfFilterRules(c, f, port, name)
+	}
+	if f == before {
+		return f, values, nil
+	}
+	i := f.Interfaces[name]
+	for _, end := range []string{"", "6"} {
+		if values["cidr"+end]+values["address"+end] == "" && i.Set["cidr"+end] != "" {
+			values["cidr"+end] = i.Set["cidr"+end]
+		}
+	}
+	if values["dhcp"] != "1" {
+		delete(values, "dhcp")
+	}
+	values["autostart"] = "1"
+	values["delete"] = strings.Join(slices.DeleteFunc(schema.SplitList(values["delete"]), func(key string) bool { return key == "dhcp" || strings.HasPrefix(key, "gateway") }), ",")
+	return f, values, nil
+}
+
+// isPort reports whether a bridge or bond of a file has an interface.
+func isPort(f *interfaces.File, name string) bool {
+	for _, i := range f.Interfaces {
+		if slices.Contains(portsIn(i.Set), name) {
+			return true
+		}
+	}
+	return false
+}
+
+// keepLeasedGateway adds the gateway of a port's lease to a request that replaces DHCP with an address in its subnet.
+func keepLeasedGateway(p *interfaces.Interface, port string, values schema.Values) {
+	subnet, err := netip.ParsePrefix(cmp.Or(values["cidr"], values["address"]+"/"+interfaces.Length(values["netmask"])))
+	if err != nil || p.Set["method"] != "dhcp" || values["gateway"] != "" {
+		return
+	}
+	if gateway, link := hostnet.DefaultGateway(); link == port && subnet.Contains(gateway) {
+		values["gateway"] = gateway.String()
+	}
+}
+
+// warnOfFilterRules names the commands whose rules no longer match, because the port's packets now pass its bridge.
+func warnOfFilterRules(c *method.Call, f *interfaces.File, port, name string) {
+	for _, s := range f.Stanzas {
+		for _, o := range s.Lines {
+			isRule := o.IsCommand() && (strings.Contains(o.Value, "tables") || strings.Contains(o.Value, "nft "))
+			if isRule && slices.Contains(strings.Fields(o.Value), port) {
+				c.Warnf("a %s command of %s has a packet filter rule for %s; change it to %s", o.Key, s.Name, port, name)
+			}
+		}
+	}
+}
+
+// firstBridge puts a bridge on a card, and applies that.
+func (d domain) firstBridge(ctx context.Context, c *method.Call) (any, error) {
+	if _, isStaged, err := d.text(); err != nil {
+		return nil, err
+	} else if isStaged {
+		return nil, errStaged
+	}
+	f, err := d.read()
+	if err != nil {
+		return nil, err
+	}
+	_, uplink := hostnet.DefaultGateway()
+	port, err := chooseCard(f, c.Values["port"], uplink)
+	if err != nil {
+		return nil, err
+	}
+	values := schema.Values{"iface": cmp.Or(c.Values["iface"], "vmbr0"), "type": interfaces.Bridge, "autostart": "1", "bridge_ports": port}
+	if err := d.createWith(ctx, c, values); err != nil {
+		return nil, err
+	}
+	return d.apply(ctx, c)
+}
+
+var errStaged = errors.New("the node has pending network changes; apply or revert them first")
+
+// chooseCard returns the interface whose address a first bridge takes over: the one that was asked
+// for, or else the one with the default gateway, or the only one with an address.
+func chooseCard(f *interfaces.File, asked, uplink string) (string, error) {
+	var cards []string
+	for _, name := range slices.Sorted(maps.Keys(f.Interfaces)) {
+		i := f.Interfaces[name]
+		canBePort := slices.Contains([]string{interfaces.Ethernet, interfaces.Bond, interfaces.VLAN, interfaces.Unknown}, i.Type)
+		if canBePort && i.Autostart && i.HasAddress() && i.NeedsIfupdown() == "" && !isPort(f, name) {
+			cards = append(cards, name)
+		}
+	}
+	switch {
+	case slices.Contains(cards, cmp.Or(asked, uplink)):
+		return cmp.Or(asked, uplink), nil
+	case asked != "":
+		return "", method.BadParameter(map[string]string{"port": asked + " is not a wired network card with an address in the node's network configuration"})
+	case len(cards) == 0:
+		return "", errors.New("no wired network card has an address in the node's network configuration; the node may already have a bridge, or another program manages its network")
+	case len(cards) > 1 || uplink != "":
+		return "", method.BadParameter(map[string]string{"port": fmt.Sprintf("is required; choose one of %s", strings.Join(cards, ", "))})
+	}
+	return cards[0], nil
+}
