@@ -17,7 +17,6 @@ import (
 	"etcpve/agents/files/actions"
 	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -49,7 +48,7 @@ func (d domain) history(_ context.Context, c *method.Call) (any, error) {
 			return nil, err
 		}
 		r := describeVersion(v)
-		r["path"], r["text"] = name, guest.Hide(name, text)
+		r["path"], r["text"] = name, hideSecrets(c, name, text)
 		return r, nil
 	}
 	all, err := d.timeline(d.horizonOf(c), name)

@@ -16,8 +16,10 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
@@ -54,7 +56,16 @@ func (d domain) show(_ context.Context, c *method.Call) (any, error) {
 	if !there {
 		return nil, absent(name)
 	}
-	return method.Record{"path": name, "text": guest.Hide(name, content), "digest": section.Digest(content), "checked": method.Flag(format.Known(name))}, nil
+	return method.Record{"path": name, "text": hideSecrets(c, name, content), "digest": section.Digest(content), "checked": method.Flag(format.Known(name))}, nil
+}
+
+// hideSecrets masks the passwords of a guest, and the keys of wireless cards for a caller who cannot change the node.
+func hideSecrets(c *method.Call, name, content string) string {
+	node, isInterfaces := strings.CutSuffix(name, "/"+hostfiles.Interfaces)
+	if isInterfaces && !c.Can("/"+node, "Sys.Modify") {
+		return redact.Hide(name, content)
+	}
+	return guest.Hide(name, content)
 }
 
 // save gives a file another text.

@@ -39,7 +39,9 @@ function InterfaceFields({ node, values, before, set }: Editor & { node: string 
 	const ofType = (pattern: RegExp) => others.filter((i) => pattern.test(i.type ?? "")).map((i) => choice(i.iface ?? "", i.comments?.trim()));
 	const taken = others.filter((i) => i.type !== "vlan").flatMap(portsOf);
 	const added = listOf(values[ports ?? ""]).filter((port) => !listOf(before[ports ?? ""]).includes(port));
-	const addressed = others.filter((i) => added.includes(i.iface ?? "") && i.autostart && (i.cidr || i.cidr6 || i.dhcp) && i.type !== "OVSIntPort").map((i) => i.iface);
+	const addressed = others
+		.filter((i) => added.includes(i.iface ?? "") && i.autostart && (i.cidr || i.cidr6 || i.dhcp) && i.type !== "OVSIntPort")
+		.map((i) => i.iface);
 	const retype = (now: string) => {
 		let n = Number(now === "vlan");
 		while (all?.some((i) => i.iface === `${types[now]?.[0]}${n}`)) n++;
@@ -163,7 +165,9 @@ function NetworkState({ of: n, applied }: { of: Resource; applied?: Applied }) {
 			{(isTesting || isUnanswered) &&
 				applied?.addresses.map((address) => (
 					<p key={address} class="alert">
-						<a href={`${location.protocol}//${address.includes(":") ? `[${address}]` : address}:${location.port || 8006}/${location.hash}`}>{t("networkNewAddress", address)}</a>
+						<a href={`${location.protocol}//${address.includes(":") ? `[${address}]` : address}:${location.port || 8006}/${location.hash}`}>
+							{t("networkNewAddress", address)}
+						</a>
 					</p>
 				))}
 			{data?.state === "rolled-back" && alert(t("networkRolledBack", moment(data.time), data.reason ?? ""), "tryAgain", "sureNetwork", "retry")}
@@ -184,7 +188,8 @@ export function NodeNetwork({ of: n }: { of: Resource }) {
 		may("Sys.Modify", n) && {
 			name: t(name),
 			main: verb === "PUT",
-			act: () => sure({ to: `${n.node}: ${t("network")}`, name: t(name), text: t(text, n.node), call: [verb, path], done: verb === "PUT" ? noteApplied : undefined }),
+			act: () =>
+				sure({ to: `${n.node}: ${t("network")}`, name: t(name), text: t(text, n.node), call: [verb, path], done: verb === "PUT" ? noteApplied : undefined }),
 		};
 	return (
 		<section class="stack">
