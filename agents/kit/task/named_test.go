@@ -231,6 +231,18 @@ func TestADestructiveRequestRunsOnce(t *testing.T) {
 	}
 }
 
+func TestADestructiveRequestDoesNotRunAgainOnAnotherNode(t *testing.T) {
+	const rollback = "type: qmrollback\nid: 100\nsnapname: before\n"
+	first, second := newOperator(t), newOperator(t)
+	first.save(0, "back", rollback)
+	first.wantRan("qmrollback")
+	second.must(os.CopyFS(filepath.Join(second.agent.Tree, "priv"), os.DirFS(filepath.Join(first.agent.Tree, "priv"))))
+	second.save(0, "back", rollback)
+	if f, _ := second.look("back"); !strings.Contains(f.Status, "this request ran at") || len(second.ran) > 0 {
+		t.Errorf("the status is %q and %v ran, want a refusal", f.Status, second.ran)
+	}
+}
+
 func TestADestructiveRequestIsForTheGuestOfItsTime(t *testing.T) {
 	o := newOperator(t)
 	log := func(name, text string) {

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"etcpve/agents/kit/history"
@@ -22,24 +24,62 @@ import (
 
 func (r Request) isDestructive() bool { return tasks.IsDestructive(r.Type, r.normalized().Params) }
 
-// ranPath is the file on the node's own disk that says when a destructive named request has run.
-// It is never removed. Secrets in the request do not count.
-func (a *Agent) ranPath(f File) string {
+// A list of the destructive requests that have run has a line "DIGEST TIME" for each, oldest first.
+const (
+	ranListHeader = "format 1\n"
+	maxRanList    = 2000 // requests
+)
+
+// ranLists returns the lists for a request. The one on the node's own disk survives an older copy of
+// the tree, and the one in the tree follows a guest to another node.
+func (a *Agent) ranLists(f File) []string {
+	lists := []string{filepath.Join(a.LogDir, "requests-run.list")}
+	if _, isGuest := layout.ParseVMID(f.Request.ID); isGuest {
+		lists = append(lists, filepath.Join(a.Tree, "priv/requests-run"))
+	}
+	return lists
+}
+
+// requestDigest identifies a named request. Secrets in it do not count.
+func requestDigest(f File) string {
 	r := f.Request.normalized()
 	r.Params = maps.Clone(r.Params)
 	maps.DeleteFunc(r.Params, func(key, _ string) bool { return secret.IsKey(key) })
-	return filepath.Join(a.LogDir, "requests-run", fmt.Sprintf("%x", sha256.Sum256([]byte(f.Name+"\n"+r.String()))))
+	sum := sha256.Sum256([]byte(f.Name + "\n" + r.String()))
+	return fmt.Sprintf("%x", sum[:12])
 }
 
 // noteRun records that a named request has started its task.
-func (a *Agent) noteRun(f File) error {
+func (a *Agent) noteRun(f File) (err error) {
 	if !f.Request.isDestructive() {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(a.ranPath(f)), 0o755); err != nil {
-		return err
+	line := requestDigest(f) + " " + time.Now().UTC().Format(time.RFC3339) + "\n"
+	add := func(list string) (string, error) {
+		lines := append(slices.Collect(strings.Lines(strings.TrimPrefix(list, ranListHeader))), line)
+		return ranListHeader + strings.Join(lines[max(0, len(lines)-maxRanList):], ""), nil
 	}
-	return draft.Save(a.ranPath(f), []byte(time.Now().UTC().Format(time.RFC3339)), 0o640)
+	ctx, cancel := context.WithTimeout(context.Background(), claimWait) // the task has started, so a stop of the agent must not lose the note
+	defer cancel()
+	for _, path := range a.ranLists(f) {
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), draft.Edit(ctx, path, 0o600, add))
+	}
+	return err
+}
+
+// ranAt returns when a destructive request has run, or "".
+func (a *Agent) ranAt(f File) (string, error) {
+	for _, path := range a.ranLists(f) {
+		list, err := os.ReadFile(path)
+		if ignoreMissing(err) != nil {
+			return "", err
+		}
+		if _, rest, found := strings.Cut(string(list), "\n"+requestDigest(f)+" "); found {
+			when, _, _ := strings.Cut(rest, "\n")
+			return when, nil
+		}
+	}
+	return "", nil
 }
 
 // repeatHint tells how to run a destructive request a second time.
@@ -50,10 +90,10 @@ func (a *Agent) whyStale(f File) (reason string, err error) {
 	if f.Name == "" || !f.IsUnfinished() || !f.Request.isDestructive() {
 		return "", nil
 	}
-	if when, err := os.ReadFile(a.ranPath(f)); err == nil {
-		return fmt.Sprintf("this request ran at %s; %s", when, repeatHint), nil
-	} else if !errors.Is(err, os.ErrNotExist) {
+	if when, err := a.ranAt(f); err != nil {
 		return "", err
+	} else if when != "" {
+		return fmt.Sprintf("this request ran at %s; %s", when, repeatHint), nil
 	}
 	vmid, isGuest := layout.ParseVMID(f.Request.ID)
 	if !isGuest || f.unsaved {
