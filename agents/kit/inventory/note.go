@@ -109,6 +109,10 @@ func (r *Record) noteDrives(vmid uint32, before, after Summary) {
 			continue
 		}
 		r.noteReplacement(old, volume, after)
+		r.Reattached = slices.DeleteFunc(r.Reattached, func(other string) bool { return other == volume || other == old })
+		if was := before.Volumes[volume]; was.Current && !was.Attached && r.Replaced[old] == volume {
+			r.Reattached = append(r.Reattached, volume)
+		}
 		for request, made := range r.Made { // a request follows its disk to another storage
 			if VolumeOf(made) == old && strings.HasPrefix(request, MadeKey(key, "")) {
 				r.Made[request] = value

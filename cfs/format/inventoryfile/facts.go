@@ -11,6 +11,9 @@ type Facts struct {
 	Made map[string]string `json:"made,omitempty"`
 	// Replaced has the present successor of each volume that a tool or task has replaced.
 	Replaced map[string]string `json:"replaced,omitempty"`
+	// Reattached lists the successors that were unused volumes of the guest before, as after a rollback.
+	// An outdated copy of the file lists them too.
+	Reattached []string `json:"reattached,omitempty"`
 	// DeletedSnapshots lists the last snapshots that tasks have deleted, by SnapshotID, oldest first.
 	DeletedSnapshots []string `json:"deleted-snapshots,omitempty"`
 	// Kept lists what the last save of the whole file could not change.

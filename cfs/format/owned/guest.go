@@ -1,6 +1,7 @@
 package owned
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,12 +14,12 @@ import (
 )
 
 // mayLoseFacts spares most saves the parsing. It is false for settings added to the end of the file, and
-// if neither text has a snapshot, and no line with a volume or a key of the product has changed.
+// if neither text has a snapshot or saved memory, and no line with a volume or a key of the product has changed.
 func mayLoseFacts(kind layout.Kind, current, saved string) bool {
 	if added, isAppended := strings.CutPrefix(saved, current); isAppended && strings.HasSuffix(current, "\n") && !strings.Contains(added, "[") {
 		return false
 	}
-	if strings.Contains(current, "[") || strings.Contains(saved, "[") {
+	if strings.Contains(current, "[") || strings.Contains(saved, "[") || strings.Contains(saved, "vmstate:") {
 		return true
 	}
 	for line := range strings.Lines(current) {
@@ -49,6 +50,7 @@ type guestSave struct {
 // and are accepted from a file that is up to date.
 func (s *guestSave) keepFacts() {
 	changesMore := !s.changesOnlyLock()
+	s.isOutdated = s.isOutdated || s.hasResumedState()
 	s.followVolumes()
 	s.keepSnapshots()
 	s.keepMarkedKeys()
@@ -103,11 +105,28 @@ func (s *guestSave) keepMarkedKeys() {
 				copyKey(s.file.Main, s.now.Main, key)
 				s.note(key, "template: the last save lacked this line, which was kept; write 'template: 0' to change it")
 			}
+		case s.isOutdated && !s.now.Main.Has(key):
+			s.file.Main.Delete(key)
+			s.note("", "%s: the last save was an older copy, so this line was left out", key)
 		case s.isOutdated || !s.file.Main.Has(key) && strings.HasPrefix(s.now.Main.Get("lock"), "suspend"):
 			copyKey(s.file.Main, s.now.Main, key)
 			s.note(key, "%s: the last save did not know of the saved memory, which was kept; %s discards it", key, s.command("set", "--delete", "vmstate"))
 		}
 	}
+}
+
+// hibernationLookBack is how many versions of a guest's file are searched for its saved memory.
+const hibernationLookBack = 200
+
+// hasResumedState reports whether the file is from a hibernation that has ended: its saved memory is
+// in an earlier version of the file, and the guest no longer has that volume.
+func (s *guestSave) hasResumedState() bool {
+	state := []byte(s.file.Main.Get("vmstate"))
+	if len(state) == 0 || s.now.Main.Has("vmstate") || s.tree.History == nil || strings.Contains(s.now.Text(), string(state)) {
+		return false
+	}
+	path := layout.Guest{VMID: s.now.VMID, Node: s.node, Kind: s.now.Kind}.Path()
+	return slices.ContainsFunc(s.tree.History(path, hibernationLookBack), func(version []byte) bool { return bytes.Contains(version, state) })
 }
 
 // changesOnlyLock reports whether the file says what the current one says, apart from the lock.

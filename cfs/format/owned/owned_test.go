@@ -8,6 +8,16 @@ import (
 	"etcpve/cfs/format/view"
 )
 
+func TestACopyFromAHibernationDoesNotLockTheResumedVM(t *testing.T) {
+	const hibernated = "lock: suspended\nmemory: 32\nvmstate: sa:100/vm-100-state-suspend.raw\n"
+	for earlier, want := range map[string]string{hibernated: "memory: 32\n", "memory: 16\n": hibernated} {
+		tree := Tree{View: view.New(fstest.MapFS{}), History: func(string, int) [][]byte { return [][]byte{[]byte(earlier)} }}
+		if got, _ := tree.Keep("nodes/n1/qemu-server/100.conf", "memory: 32\n", hibernated); got != want {
+			t.Errorf("after the version %q: got %q, want %q", earlier, got, want)
+		}
+	}
+}
+
 func TestKeep(t *testing.T) {
 	const (
 		vm       = "nodes/n1/qemu-server/100.conf"
@@ -43,6 +53,7 @@ func TestKeep(t *testing.T) {
 		"a moved disk, new key":            {record: replaced, current: moved, saved: "virtio0: OLD\n", want: "virtio0: NEW\n", note: "virtio0"},
 		"a disk moved by 27571de9":         {record: `{"made": {"scsi0 sa": "NEW"}}`, current: moved, saved: "scsi0: OLD\n", want: "scsi0: NEW\n", note: "scsi0"},
 		"the old disk on purpose":          {record: replaced, current: moved, saved: "scsi0: OLD\nunused0: NEW\n"},
+		"a disk from before a rollback":    {record: `{"replaced": {"OLD": "NEW"}, "reattached": ["NEW"]}`, current: moved, saved: "scsi0: OLD\nunused0: NEW\n", want: "scsi0: NEW\n", note: "scsi0"},
 		"both disks":                       {record: replaced, current: moved, saved: "scsi0: OLD\nscsi1: NEW\n"},
 		"a disk that nothing has replaced": {current: moved, saved: "scsi0: OLD\n"},
 

@@ -36,7 +36,8 @@ func listedVolumes(c *guest.Config, except map[string]string) (all []string) {
 }
 
 // followVolumes attaches the successor of each volume that a disk move, a restore or another task
-// has replaced. A file that lists the successor too attaches the older volume on purpose.
+// has replaced. A file that lists the successor too attaches the older volume on purpose,
+// unless the successor was an unused volume when the file was current.
 func (s *guestSave) followVolumes() {
 	now, saved, successors := attachedVolumes(s.now), attachedVolumes(s.file), map[string]string{}
 	for key, v := range saved {
@@ -47,7 +48,8 @@ func (s *guestSave) followVolumes() {
 	listed := listedVolumes(s.file, successors)
 	for _, key := range slices.Sorted(maps.Keys(successors)) {
 		v, successor := saved[key], successors[key]
-		if successor == "" || slices.Contains(listed, successor) {
+		isOutdated := successor != "" && slices.Contains(s.record().Reattached, successor) && s.dropUnused(successor)
+		if successor == "" || slices.Contains(listed, successor) && !isOutdated {
 			continue
 		}
 		s.note(key, "%s: the saved file named '%s', but its successor '%s' stays attached; to use the older data, %s attaches it",
@@ -58,6 +60,17 @@ func (s *guestSave) followVolumes() {
 		}
 		s.file.Main.Set(key, v.String())
 	}
+}
+
+// dropUnused removes the line that lists a volume as unused, and reports whether there was one.
+func (s *guestSave) dropUnused(volume string) bool {
+	for _, key := range s.file.Main.Series("unused") {
+		if strings.TrimPrefix(s.file.Main.Get(key), "file=") == volume {
+			s.file.Main.Delete(key)
+			return true
+		}
+	}
+	return false
 }
 
 // successorOf returns the volume of the guest that has replaced that of a line, or "".
