@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"etcpve/cfs/format/schema"
 )
 
 // A Side is one of the two edits.
@@ -69,6 +71,19 @@ func File(path, base, current, wanted string, winner Side) (merged string, confl
 	return s.write(current, m.current, result), m.conflicts
 }
 
+// Without is File for a side that removes the whole file. It returns what others have added since the
+// base, and nil if there is nothing, or if the file has no objects.
+func Without(path, base, current string, winner Side) (left []byte, conflicts []Conflict) {
+	if syntaxOf(path) == nil {
+		return nil, nil
+	}
+	merged, conflicts := File(path, base, current, "", winner)
+	if IsSame(path, merged, "") {
+		return nil, conflicts
+	}
+	return []byte(merged), conflicts
+}
+
 // IsSame reports whether two texts of the file at path differ only in their layout and comments.
 func IsSame(path, a, b string) bool {
 	s := syntaxOf(path)
@@ -101,9 +116,10 @@ type object struct {
 
 // A value is what one key says. That of an absent key is zero.
 type value struct {
-	meaning string   // without the layout
-	lines   []string // as they were written
-	isList  bool     // each line is an item
+	meaning string           // without the layout
+	lines   []string         // as they were written
+	isList  bool             // each line is an item
+	rule    *schema.Property // of its key, if that is known
 }
 
 func newDocument() *document { return &document{objects: map[string]*object{}} }
@@ -256,8 +272,11 @@ func (m *merger) mergeValue(object, key string, base, current, wanted value) val
 	if m.grantsLess != nil {
 		winner = m.grantsLess(key, current, wanted)
 	}
-	m.conflicts = append(m.conflicts, Conflict{Object: object, Key: key, Winner: winner})
-	return choose(winner, current, wanted)
+	merged, isConflict := mergeParts(base, current, wanted, winner)
+	if isConflict {
+		m.conflicts = append(m.conflicts, Conflict{Object: object, Key: key, Winner: winner})
+	}
+	return merged
 }
 
 // withItem returns a list with one more line.

@@ -57,6 +57,16 @@ func TestFile(t *testing.T) {
 			people + "acl:1:/:ann@pve:Administrator:\n", ""},
 		"a removed user stays away": {"user.cfg", people, "user:ann@pve:1:0::::::\n", strings.Replace(people, "eve@pve:1:0:", "eve@pve:1:0:Eve", 1) + admin, Wanted,
 			"user:ann@pve:1:0::::::\n", "user 'eve@pve'; the role Administrator of eve@pve on /"},
+		"another role in a removed entry": {"user.cfg", people + admin, people, people + "acl:1:/:eve@pve:PVEAuditor:\n", Wanted,
+			people, "the role PVEAuditor of eve@pve on /"},
+		"members of a list": {"jobs.cfg", archive + "\tvmid 100,101\n", archive + "\tvmid 100,101,102\n", archive + "\tvmid 101,103\n", Wanted,
+			archive + "\tvmid 101,102,103\n", ""},
+		"a list never becomes empty": {"jobs.cfg", archive + "\tvmid 100,101\n", archive + "\tvmid 100\n", archive + "\tvmid 101\n", Wanted,
+			archive + "\tvmid 101\n", "'vmid' of section 'archive'"},
+		"options of a key": {"jobs.cfg", archive + "\tprune-backups keep-last=3,keep-monthly=1\n", archive + "\tprune-backups keep-last=3,keep-monthly=12\n",
+			archive + "\tprune-backups keep-last=5,keep-monthly=1\n", Wanted, archive + "\tprune-backups keep-last=5,keep-monthly=12\n", ""},
+		"a new user of the same name": {"user.cfg", "group:ops:::\n", "user:eve@pve:1:0::::::\ngroup:ops:::\n", "user:eve@pve:1:0::::::\ngroup:ops:eve@pve::\n" + admin, Current,
+			"user:eve@pve:1:0::::::\ngroup:ops:::\n", "'member eve@pve' of group 'ops'; the role Administrator of eve@pve on /"},
 		"the earlier expiry": {"user.cfg", "user:eve@pve:1:50::::::\n", "user:eve@pve:1:10::::::\n", "user:eve@pve:1:0::::::\n", Wanted,
 			"user:eve@pve:1:10::::::\n", "'expire' of user 'eve@pve'"},
 		"a guest in two pools": {"user.cfg", "pool:a::::\npool:b::::\n", "pool:a::100::\npool:b::::\n", "pool:a::::\npool:b::100::\n", Wanted,
@@ -69,6 +79,16 @@ func TestFile(t *testing.T) {
 		}
 		if got := strings.Join(places, "; "); merged != c.merged || got != c.conflicts {
 			t.Errorf("%s: got %q with the conflicts %q, want %q with %q", name, merged, got, c.merged, c.conflicts)
+		}
+	}
+}
+
+func TestRemovingAFileKeepsWhatOthersHaveAdded(t *testing.T) {
+	const first, second = "local: 100-0\n\ttarget n2\n", "local: 101-0\n\ttarget n2\n"
+	for current, want := range map[string]string{first + "\n" + second: second, "# a comment\n" + first: ""} {
+		left, conflicts := Without("replication.cfg", first, current, Current)
+		if strings.TrimLeft(string(left), "\n") != want || (left == nil) != (want == "") || conflicts != nil {
+			t.Errorf("%q: got %q with the conflicts %v, want %q", current, left, conflicts, want)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func sectionTagger(d *section.Definition) tagger {
 			for _, e := range s.Entries {
 				p, isKnown := d.Property(s.Type, e.Key)
 				isList := isKnown && p.Type == "array"
-				tags[e.Line-1] = tag{object: o, key: e.Key, meaning: e.Value, isList: isList}
+				tags[e.Line-1] = tag{object: o, key: e.Key, meaning: e.Value, isList: isList, rule: p}
 			}
 		}
 		return tags

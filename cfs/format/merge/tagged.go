@@ -3,6 +3,8 @@ package merge
 import (
 	"slices"
 	"strings"
+
+	"etcpve/cfs/format/schema"
 )
 
 // A tag says which object and key a line belongs to. That of a comment or a blank line is zero.
@@ -12,6 +14,7 @@ type tag struct {
 	key      string
 	meaning  string // not needed for the item of a list
 	isList   bool
+	rule     *schema.Property // of the key, if that is known
 }
 
 // A tagger is the syntax of a file in which no line sets more than one key. It returns a tag for each line.
@@ -35,7 +38,7 @@ func (t tagger) read(content string) *document {
 		if v := o.get(tag.key); tag.isList {
 			o.set(tag.key, v.withItem(lines[i]))
 		} else if tag.key != "" {
-			o.set(tag.key, value{meaning: v.meaning + tag.meaning + "\n", lines: append(v.lines, lines[i])})
+			o.set(tag.key, value{meaning: v.meaning + tag.meaning + "\n", lines: append(v.lines, lines[i]), rule: tag.rule})
 		}
 	}
 	return d

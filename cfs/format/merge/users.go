@@ -99,6 +99,8 @@ func (users) merge(m *merger) *document {
 	}
 	result := m.mergeObjects()
 	m.removeOrphans(result)
+	m.keepRevocations(result)
+	m.removeInheritance(result)
 	m.keepOnePool(result)
 	return result
 }
@@ -141,6 +143,59 @@ func (m *merger) removeOrphans(result *document) {
 					result.removeKey(name, key)
 					m.noteLoss(name, key)
 				}
+			}
+		}
+	}
+}
+
+// keepRevocations removes a role that one side has given somebody on a path in the place of another,
+// if the other side has revoked all of their roles there. NoAccess grants nothing, and stays.
+func (m *merger) keepRevocations(result *document) {
+	holder := func(o *object) string { return o.get("who").meaning + " " + o.get("path").meaning }
+	grants := func(d *document) map[string][]string {
+		all := map[string][]string{}
+		for name, o := range d.objects {
+			if o.kind == "acl" && o.get("role").meaning != "NoAccess" {
+				all[holder(o)] = append(all[holder(o)], name)
+			}
+		}
+		return all
+	}
+	base, current, wanted, merged := grants(m.base), grants(m.current), grants(m.wanted), grants(result)
+	for _, name := range slices.Clone(result.names) {
+		h := holder(result.objects[name])
+		isRevoked := base[h] != nil && (current[h] == nil || wanted[h] == nil)
+		isReplaced := slices.ContainsFunc(base[h], func(old string) bool { return m.current.objects[old] == nil && m.wanted.objects[old] == nil })
+		if isRevoked && isReplaced && slices.Contains(merged[h], name) {
+			result.remove(name)
+			m.noteLoss(name, "")
+		}
+	}
+}
+
+// removeInheritance is for a rollback or undo that would bring a deleted user or group back. If the
+// name has been given out again, its new holder does not get the old one's roles, tokens and groups.
+func (m *merger) removeInheritance(result *document) {
+	isReused := func(kind, name string) bool {
+		o := objectName(kind, name)
+		return m.winner == Current && name != user.Root && m.base.objects[o] == nil && m.current.objects[o] != nil && m.wanted.objects[o] != nil
+	}
+	isNewHolder := func(who string) bool {
+		owner, _, _ := user.CutToken(who)
+		group, isGroup := strings.CutPrefix(who, "@")
+		return isReused("user", who) || isReused("user", owner) || isGroup && isReused("group", group)
+	}
+	for _, name := range slices.Clone(result.names) {
+		o, now := result.objects[name], m.current.objects[name]
+		isGrant := o.kind == "token" || o.kind == "acl" && o.get("role").meaning != "NoAccess"
+		if isGrant && now == nil && isNewHolder(o.get(nameKey).meaning+o.get("who").meaning) {
+			result.remove(name)
+			m.noteLoss(name, "")
+		}
+		for _, key := range o.keys {
+			if strings.HasPrefix(key, "member ") && now.get(key).meaning == "" && isNewHolder(o.get(key).meaning) {
+				result.removeKey(name, key)
+				m.noteLoss(name, key)
 			}
 		}
 	}

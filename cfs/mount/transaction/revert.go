@@ -26,17 +26,19 @@ func (s *Store) reverse(t *tree.Tree, committed []edit) (edits []edit, left []te
 			path = now.Path() // it may have migrated
 		}
 		back := edit{Path: path, Old: contentOf(t.Lookup(path)), New: e.Old, Mkdir: e.Rmdir, Rmdir: e.Mkdir}
-		isWhole := true
+		_, belongsToGuest := vmidOf(path)
+		isWhole, conflicts := true, []merge.Conflict(nil)
 		switch {
-		case isSame(back.Old, e.New), e.Old == nil:
+		case isSame(back.Old, e.New), e.Old == nil && (belongsToGuest || back.Old == nil):
+		case e.Old == nil:
+			back.New, conflicts = merge.Without(path, string(e.New), string(back.Old), merge.Current)
 		case back.Old == nil || e.New == nil:
 			back.New, isWhole = back.Old, isSame(back.Old, e.Old)
 		default:
-			var conflicts []merge.Conflict
 			back.New, conflicts = revertFile(t, path, e, back.Old)
-			for _, c := range conflicts {
-				left = append(left, text.Error{File: path, Message: describeConflict(c)})
-			}
+		}
+		for _, c := range conflicts {
+			left = append(left, text.Error{File: path, Message: describeConflict(c)})
 		}
 		if isMerged := !isSame(back.New, e.Old); isMerged && s.syntaxOf(back) != nil {
 			back.New, isWhole = back.Old, false
