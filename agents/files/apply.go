@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -125,7 +126,32 @@ func (d domain) undoOf(ctx context.Context, log *actions.Log, a *actions.Action)
 			return nil, &actions.UndoError{Path: f.Path, Reason: fmt.Sprintf("VMID %d was given to another guest since", vmid), Conflict: true}
 		}
 	}
-	return log.Undo(a)
+	changes, err := log.Undo(a)
+	for _, change := range changes {
+		if err == nil {
+			err = d.checkNewMemberships(a, change)
+		}
+	}
+	return changes, err
+}
+
+// checkNewMemberships refuses an undo that would give the permissions, pool or jobs of an earlier
+// guest to the one that has its VMID now.
+func (d domain) checkNewMemberships(a *actions.Action, change treesync.Change) error {
+	before, after := string(change.Old), string(change.New)
+	for _, vmid := range trash.ChangedMembers(change.Path, before, after) {
+		if trash.WithoutNewMemberships(change.Path, before, after, vmid) == after {
+			continue
+		}
+		l, err := history.GuestLifetime(d.Tree, vmid)
+		if err != nil {
+			return err
+		}
+		if a.ID < l.Created.Index {
+			return &actions.UndoError{Path: change.Path, Reason: fmt.Sprintf("VMID %d was given to another guest since", vmid), Conflict: true}
+		}
+	}
+	return nil
 }
 
 // refused gives the reasons against a change their status: 409 for another change that is in the
