@@ -97,7 +97,7 @@ func (r *round) isBusy(c treesync.Change) bool {
 
 // overwrite puts back what the applied commit says. Files that the repository does not have stay.
 func (r *round) overwrite(ctx context.Context, files treesync.Files) error {
-	changes, err := treesync.Changes(os.DirFS(r.Tree), files, treesync.Options{})
+	changes, err := treesync.Changes(os.DirFS(r.Tree), files, treesync.Options{Skip: func(string, string) {}}) // a skipped file stays listed as drift
 	changes = slices.DeleteFunc(changes, func(c treesync.Change) bool { return r.isBusy(c) || r.isPowerUnderHA(c) })
 	if err == nil && len(changes) > 0 {
 		err = r.commit(ctx, changes, r.state.Commit, r.applied, tx.Options{Author: agentAuthor, Message: "Overwrite local changes (git " + short(r.state.Commit) + ")"})

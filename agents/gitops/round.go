@@ -33,6 +33,7 @@ type round struct {
 	facts   []reconcile.Line // before all lines of lists
 	plan    []string
 	drift   []string
+	skipped []string // the files that changesTo has last left alone, with the reasons
 	pending []reconcile.Pending
 }
 
@@ -192,7 +193,9 @@ func (r *round) changesTo(ctx context.Context, files treesync.Files) ([]treesync
 	if err != nil {
 		return nil, err
 	}
-	changes, err := treesync.Changes(os.DirFS(r.Tree), files, treesync.Options{Base: base})
+	r.skipped = nil
+	skip := func(path, reason string) { r.skipped = append(r.skipped, path+" ("+reason+")") }
+	changes, err := treesync.Changes(os.DirFS(r.Tree), files, treesync.Options{Base: base, Skip: skip})
 	if _, isBad := errors.AsType[*refs.RefusedError](err); isBad {
 		err = refusal{err}
 	}
@@ -238,7 +241,10 @@ func (r *round) apply(ctx context.Context, c gitcall.Commit) error {
 		return err
 	}
 	r.Log.Info("commit applied", "agent", "gitops", "commit", short(c.Hash), "author", authorOf(c), "files", len(changes), "took", time.Since(began).Round(time.Millisecond))
-	if conflict := describeConflicts(c, changes); conflict != "" && r.localChanges != "overwrite" {
+	if r.localChanges == "overwrite" { // local edits are meant to lose
+		changes = nil
+	}
+	if conflict := describeConflicts(c, changes, r.skipped); conflict != "" {
 		r.conflicts = append(r.conflicts, conflict)
 		r.conflictsAt = r.head + r.origin()
 		r.tell(ctx, "warning", "A git commit conflicts with local changes", conflict)
@@ -247,7 +253,7 @@ func (r *round) apply(ctx context.Context, c gitcall.Commit) error {
 }
 
 // describeConflicts names the keys that both a commit and somebody in the cluster have changed, if there are any.
-func describeConflicts(c gitcall.Commit, changes []treesync.Change) string {
+func describeConflicts(c gitcall.Commit, changes []treesync.Change, skipped []string) string {
 	places := map[merge.Side][]string{}
 	for _, change := range changes {
 		for _, conflict := range change.Conflicts {
@@ -260,6 +266,9 @@ func describeConflicts(c gitcall.Commit, changes []treesync.Change) string {
 	}
 	if kept := places[merge.Current]; kept != nil {
 		parts = append(parts, fmt.Sprintf("commit %s was not applied to %s, because a local edit grants less", short(c.Hash), strings.Join(limited(kept), ", ")))
+	}
+	if skipped != nil {
+		parts = append(parts, fmt.Sprintf("commit %s was not applied to %s", short(c.Hash), strings.Join(limited(skipped), ", ")))
 	}
 	return strings.Join(parts, "; ")
 }
@@ -302,6 +311,9 @@ func (r *round) planHead(ctx context.Context, commits []gitcall.Commit) error {
 	var changes []treesync.Change
 	if err == nil {
 		changes, err = r.changesTo(ctx, s.Files)
+	}
+	for _, file := range r.skipped {
+		r.plan = append(r.plan, "skip "+file)
 	}
 	if err == nil && len(changes) > 0 {
 		err = r.describePlan(ctx, head, changes)

@@ -12,6 +12,7 @@ import (
 	"etcpve/cfs/format/merge"
 	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/redact"
+	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -25,6 +26,8 @@ type Change struct {
 	// Conflicts lists what was changed in both the tree and the source. It needs Options.Base. The
 	// source wins, except where it would grant more in user.cfg; so Old and New may be equal.
 	Conflicts []merge.Conflict
+
+	isFromTrash bool // a guest returns
 }
 
 // Options say what happens to the parts of the tree that the source does not have.
@@ -35,6 +38,9 @@ type Options struct {
 	Base Files
 	// Prune removes all configuration files that the source lacks, except for power files of guests that stay.
 	Prune bool
+	// Skip is for a source that may be out of date. If it is set, a file is left alone whose guest has
+	// gone or is another one now, or that was removed in the tree, and Skip is told why.
+	Skip func(path, reason string)
 }
 
 // Batch returns the new content of each changed path, which is nil for a removed file.
@@ -54,6 +60,7 @@ type comparison struct {
 	tree                           *view.View
 	source, base                   Files
 	inTree, inSource, guestsOfBase map[uint32]layout.Guest
+	skip                           func(path, reason string) // may be nil
 }
 
 func newComparison(tree fs.FS, source, base Files) (*comparison, error) {
@@ -87,7 +94,13 @@ func Changes(tree fs.FS, source Files, o Options) (changes []Change, err error) 
 	if err != nil {
 		return nil, err
 	}
+	c.skip = o.Skip
 	for _, path := range paths {
+		if isSkipped, err := c.skipsUpdate(path); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		} else if isSkipped {
+			continue
+		}
 		change, err := c.update(path)
 		if err == nil {
 			err = c.checkNode(change)
@@ -130,11 +143,55 @@ func (c *comparison) removals(files Files, prune bool) (changes []Change, err er
 		if err != nil {
 			return nil, err
 		}
-		if old != nil {
-			changes = append(changes, Change{Path: path, Old: old})
+		if change := c.removal(path, old); old != nil && (change.New == nil || !bytes.Equal(old, change.New)) {
+			changes = append(changes, change)
 		}
 	}
 	return changes, nil
+}
+
+// removal returns the change for a file that has left the source. Objects that only the tree has added stay.
+func (c *comparison) removal(path string, old []byte) Change {
+	change := Change{Path: path, Old: old}
+	if g, isGuest := layout.GuestOf(path); isGuest && c.skip != nil {
+		if reason := c.whyNotRemoved(g, old); reason != "" {
+			c.skip(path, reason)
+			change.New = old
+		}
+	}
+	if base := c.base[path]; len(base) > 0 && hasNamedObjects(path) && !c.isSame(path, old, base) {
+		change.New, change.Conflicts = merge.Without(path, c.completed(path, old, base), string(old), merge.Wanted)
+	}
+	return change
+}
+
+// hasNamedObjects reports whether a file is a set of objects, so that a missing file equals an empty one.
+func hasNamedObjects(path string) bool {
+	_, isSectioned := format.Sectioned(path)
+	return isSectioned || path == user.File
+}
+
+// skipsUpdate tells Options.Skip of a file that must not be applied.
+func (c *comparison) skipsUpdate(path string) (isSkipped bool, err error) {
+	if c.skip == nil {
+		return false, nil
+	}
+	reason := ""
+	g, isGuest := layout.GuestOf(path)
+	_, isPower := layout.PowerOf(path)
+	if isGuest {
+		reason, err = c.whyNotUpdated(g)
+	} else if len(c.base[path]) > 0 && !isPower && !hasNamedObjects(path) {
+		var exists bool
+		if exists, err = c.tree.Exists(path); !exists {
+			reason = "the file was removed in the cluster"
+		}
+	}
+	if err != nil || reason == "" {
+		return false, err
+	}
+	c.skip(path, reason)
+	return true, nil
 }
 
 // update returns the change for one file of the source. Old and New are equal if there is none.
@@ -146,15 +203,22 @@ func (c *comparison) update(path string) (change Change, err error) {
 		return change, err
 	}
 	change = Change{Path: path, New: c.source[path]}
-	if change.Old, err = c.current(path); err != nil || change.Old == nil {
+	if change.Old, err = c.current(path); err != nil {
 		return change, err
 	}
-	if c.isSame(path, change.Old, change.New) {
+	base := c.base[path]
+	if base == nil && hasContent(c.base) && hasNamedObjects(path) { // the source adds a file that the tree may have already
+		base = []byte{}
+	}
+	if change.Old == nil && (len(base) == 0 || !hasNamedObjects(path)) {
+		return change, nil
+	}
+	if change.Old != nil && c.isSame(path, change.Old, change.New) {
 		change.New = change.Old
 		return change, nil
 	}
 	wanted := c.completed(path, change.Old, change.New)
-	if base := c.base[path]; base != nil && !c.isSame(path, change.Old, base) {
+	if base != nil && !c.isSame(path, change.Old, base) {
 		wanted, change.Conflicts = merge.File(path, c.completed(path, change.Old, base), string(change.Old), wanted, merge.Wanted)
 	}
 	change.New = []byte(wanted)

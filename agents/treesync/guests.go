@@ -139,6 +139,9 @@ func (c *comparison) updateGuest(g layout.Guest) (change Change, err error) {
 	source := c.source[g.Path()]
 	at, exists := c.inTree[g.VMID]
 	if !exists {
+		if err := c.checkRenumbering(g); err != nil {
+			return change, err
+		}
 		return c.createGuest(g)
 	}
 	if at.Kind != g.Kind {
@@ -250,7 +253,7 @@ func (c *comparison) createGuest(g layout.Guest) (change Change, err error) {
 		}
 		differs, _ := l.apply(l.settings, l.completed(change.New))
 		if !differs || (trash.Rewrite{Kind: g.Kind, VMID: g.VMID, Old: string(old), New: string(change.New), ByRoot: true}).IsSameGuest() {
-			change, file, edited = Change{Path: e.Path(), New: old}, l.Config, differs
+			change, file, edited = Change{Path: e.Path(), New: old, isFromTrash: true}, l.Config, differs
 		}
 	}
 	if !edited && !file.Main.Has("lock") && !file.Pending.Has("delete") {
@@ -269,10 +272,16 @@ func (l liveGuest) apply(base, wanted *guest.Section) (edited bool, conflicts []
 		if l.agree(base, wanted, key) || l.agree(l.settings, wanted, key) {
 			continue
 		}
-		if edited = true; !l.agree(l.settings, base, key) {
-			conflicts = append(conflicts, merge.Conflict{Key: key, Winner: merge.Wanted})
+		edited = true
+		if copyKey(l.Main, wanted, key); !l.agree(l.settings, base, key) {
+			merged, isConflict := merge.Parts(guest.Keys(l.Kind)[key], base.Get(key), l.settings.Get(key), wanted.Get(key), merge.Wanted)
+			if wanted.Has(key) {
+				l.Main.Set(key, merged)
+			}
+			if isConflict {
+				conflicts = append(conflicts, merge.Conflict{Key: key, Winner: merge.Wanted})
+			}
 		}
-		copyKey(l.Main, wanted, key)
 		l.Pending.Delete(key)
 		l.Pending.DropDeletion(key)
 	}

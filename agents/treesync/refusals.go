@@ -24,7 +24,6 @@ func (c *comparison) checkSameGuest(g layout.Guest, l liveGuest, current []byte)
 	if (trash.Rewrite{Kind: g.Kind, VMID: g.VMID, Old: string(current), New: string(source), ByRoot: true}).IsSameGuest() {
 		return nil
 	}
-	nameOf := func(s *guest.Section) string { return s.Get("name") + s.Get("hostname") }
 	wanted := l.completed(source)
 	ours, theirs := inventory.Identities(l.Config)["smbios1"], inventory.Identities(parseGuest(g, source))["smbios1"]
 	if nameOf(wanted) == nameOf(l.settings) && (theirs == "" || theirs == ours) && (nameOf(wanted) != "" || l.agreesOnAll(wanted)) {

@@ -8,6 +8,38 @@ import (
 	"etcpve/cfs/format/refs"
 )
 
+func TestAnOutdatedSourceLeavesOtherGuestsAlone(t *testing.T) {
+	const rules = "firewall/100.fw"
+	earlier := "memory: 64\nname: old\nscsi0: local:8\nsmbios1: uuid=00000000-7d52-4c6e-9a55-0c5f1f6c2a11\n"
+	live, edited := texts{vm: vmLive}, texts{vm: edit(earlier, "64", "128")}
+	for name, c := range map[string]struct {
+		tree, base, source texts
+		reason             string // "" if the change is applied
+	}{
+		"removing an earlier guest": {live, texts{vm: earlier}, texts{}, "so it stays"},
+		"removing this guest":       {live, texts{vm: vmSource}, texts{}, ""},
+		"editing an earlier guest":  {live, texts{vm: earlier}, edited, "belongs to another guest"},
+		"overwriting with it":       {live, nil, edited, "belongs to another guest"},
+		"editing a renamed guest":   {live, texts{vm: edit(vmSource, "web", "www")}, texts{vm: edit(vmSource, "web", "www", "512", "64")}, ""},
+		"editing a destroyed guest": {nil, texts{vm: earlier}, edited, "was destroyed or renumbered"},
+		"a new guest in its place":  {nil, texts{vm: earlier}, texts{vm: vmSource}, ""},
+		"editing removed rules":     {nil, texts{rules: "[RULES]\nIN ACCEPT\n"}, texts{rules: "[RULES]\nIN ACCEPT\nIN DROP\n"}, "was removed in the cluster"},
+	} {
+		reason := ""
+		changes, err := Changes(treeOf(c.tree), filesOf(c.source), Options{Base: filesOf(c.base), Skip: func(_, why string) { reason += why }})
+		if err != nil || !strings.Contains(reason, c.reason) || (changes == nil) != (c.reason != "") || (reason == "") != (c.reason == "") {
+			t.Errorf("%s: got %q, the reason %q and %v; want the reason %q", name, describe(changes), reason, err, c.reason)
+		}
+	}
+}
+
+func TestMovingAFileWithNewDisksToAnotherVMIDIsRefused(t *testing.T) {
+	_, err := Changes(treeOf(texts{vm: vmLive}), filesOf(texts{edit(vm, "100", "101"): vmSource}), Options{Base: filesOf(texts{vm: vmSource})})
+	if _, isRefused := errors.AsType[*refs.RefusedError](err); !isRefused || !strings.Contains(err.Error(), "qm renumber 100 101") {
+		t.Errorf("got %v, want a refusal that names qm renumber", err)
+	}
+}
+
 func TestAChangeThatWouldCostAGuestItsDisksIsRefused(t *testing.T) {
 	withoutGuest, withGuest := texts{"datacenter.cfg": "keyboard: de\n"}, texts{vm: vmSource}
 	for name, c := range map[string]struct {

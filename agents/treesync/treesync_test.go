@@ -132,6 +132,19 @@ func TestChanges(t *testing.T) {
 			source: texts{vm: edit(vmSource, "512", "64"), "storage.cfg": edit(storages, "/c", "/z")},
 			want:   texts{vm: edit(vmLive, "web", "www", "512", "64"), "storage.cfg": edit(storages, "/a", "/x", "/c", "/z")},
 		},
+		"a disk's line is merged by option": {
+			tree: texts{vm: edit(vmLive, "scsi0: local:100/vm-100-disk-0.raw", "scsi0: nas:100/vm-100-disk-7.raw,backup=0")},
+			base: texts{vm: edit(vmSource, "local:8", "local:100/vm-100-disk-1.raw,size=8G")}, source: texts{vm: edit(vmSource, "local:8", "local:100/vm-100-disk-1.raw,discard=on,size=8G")},
+			want: texts{vm: edit(vmLive, "scsi0: local:100/vm-100-disk-0.raw", "scsi0: nas:100/vm-100-disk-7.raw,backup=0,discard=on")},
+		},
+		"a new file keeps the objects of the tree": {
+			tree: texts{"ha/resources.cfg": "vm: 205\n"}, base: texts{"storage.cfg": storages}, source: texts{"storage.cfg": storages, "ha/resources.cfg": "vm: 203\n"},
+			want: texts{"ha/resources.cfg": "vm: 205\n\nvm: 203\n"},
+		},
+		"a removed file keeps them too": {
+			tree: texts{"storage.cfg": storages}, base: texts{"storage.cfg": "dir: sa\n\tpath /a\n\ndir: sb\n\tpath /b\n"}, source: texts{},
+			want: texts{"storage.cfg": "dir: sc\n\tpath /c\n"},
+		},
 		"the source wins a conflict": {
 			tree:   texts{vm: edit(vmLive, "512", "32"), "storage.cfg": edit(storages, "/a", "/x")},
 			base:   texts{vm: vmSource, "storage.cfg": storages},

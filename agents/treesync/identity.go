@@ -1,0 +1,108 @@
+package treesync
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"etcpve/agents/kit/inventory"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/text"
+	"etcpve/cfs/layout"
+)
+
+// A source knows a guest only by its VMID, which may have been given to another guest since the file was written.
+
+// otherGuestSigns counts in how many of UUID, MAC addresses and name two configurations differ,
+// where both have one. It is 0 if they share their UUID or a MAC address.
+func otherGuestSigns(a, b *guest.Config) (signs int) {
+	uuidA, uuidB := inventory.Identities(a)["smbios1"], inventory.Identities(b)["smbios1"]
+	macsA, macsB := macsOf(a), macsOf(b)
+	sharesUUID := uuidA != "" && strings.EqualFold(uuidA, uuidB)
+	if sharesUUID || slices.ContainsFunc(macsA, func(mac string) bool { return slices.Contains(macsB, mac) }) {
+		return 0
+	}
+	nameA, nameB := nameOf(settingsOf(a)), nameOf(settingsOf(b))
+	for _, differs := range []bool{uuidA != "" && uuidB != "", macsA != nil && macsB != nil, nameA != "" && nameB != "" && nameA != nameB} {
+		if differs {
+			signs++
+		}
+	}
+	return signs
+}
+
+func nameOf(s *guest.Section) string { return s.Get("name") + s.Get("hostname") }
+
+func macsOf(c *guest.Config) (all []string) {
+	for _, n := range guest.Nets(c.Kind, c.Main) {
+		if n.MAC != "" {
+			all = append(all, strings.ToUpper(n.MAC))
+		}
+	}
+	return all
+}
+
+// baseOf returns the base's file of a guest, which is empty if there is none or only its path is known.
+func (c *comparison) baseOf(g layout.Guest) []byte {
+	if was, isKnown := c.guestsOfBase[g.VMID]; isKnown && was.Kind == g.Kind {
+		return c.base[was.Path()]
+	}
+	return nil
+}
+
+// whyNotUpdated says why the source's file of a guest must not be applied, or returns "". One sign of
+// another guest is not enough: a guest may be renamed, or get a new UUID.
+func (c *comparison) whyNotUpdated(g layout.Guest) (string, error) {
+	source, base := parseGuest(g, c.source[g.Path()]), c.baseOf(g)
+	at, exists := c.inTree[g.VMID]
+	if !exists {
+		returning, err := c.createGuest(g)
+		isEdit := len(base) > 0 && otherGuestSigns(parseGuest(g, base), source) == 0
+		if err != nil || !isEdit || returning.isFromTrash {
+			return "", err
+		}
+		return "the guest was destroyed or renumbered in the cluster; remove its file, or give it another name to create a new guest", nil
+	}
+	isNew := len(base) == 0 && hasContent(c.base) // checkSameGuest refuses that
+	if at.Kind != g.Kind || isNew {
+		return "", nil
+	}
+	current, err := c.current(at.Path())
+	live := parseGuest(g, current)
+	isReplacedOnPurpose := len(base) > 0 && otherGuestSigns(parseGuest(g, base), live) < 2
+	if err != nil || isReplacedOnPurpose || otherGuestSigns(source, live) < 2 {
+		return "", err
+	}
+	return fmt.Sprintf("VMID %d belongs to another guest now; replace the file with the one that 'etcpve export' writes", g.VMID), nil
+}
+
+// whyNotRemoved says why a guest must stay although its file has left the source, or returns "".
+func (c *comparison) whyNotRemoved(g layout.Guest, current []byte) string {
+	if otherGuestSigns(parseGuest(g, c.baseOf(g)), parseGuest(g, current)) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the guest with VMID %d has another name or identity than the removed file, so it stays; destroy it by hand if it is the same", g.VMID)
+}
+
+// checkRenumbering refuses a file that the source has moved to another VMID if it asks for new disks:
+// the guest would go to the trash, and an empty one would take its place.
+func (c *comparison) checkRenumbering(g layout.Guest) error {
+	content := c.source[g.Path()]
+	asksForDisks := slices.ContainsFunc(guest.Volumes(g.Kind, parseGuest(g, content).Main), func(v guest.Volume) bool {
+		_, _, isRequest := guest.NewVolume(v.Volume)
+		return isRequest
+	})
+	if !asksForDisks || c.baseOf(g) != nil {
+		return nil
+	}
+	for vmid, was := range c.guestsOfBase {
+		hasLeftSource := c.inSource[vmid].VMID == 0 && c.inTree[vmid].VMID != 0
+		if hasLeftSource && was.Kind == g.Kind && bytes.Equal(c.base[was.Path()], content) {
+			return &refs.RefusedError{Problems: []text.Error{{Message: fmt.Sprintf(
+				"this is the file of guest %d, whose disks would not follow it; first run '%s renumber %d %d'", vmid, map[layout.Kind]string{layout.QEMU: "qm", layout.LXC: "pct"}[g.Kind], vmid, g.VMID)}}}
+		}
+	}
+	return nil
+}
