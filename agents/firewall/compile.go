@@ -142,7 +142,9 @@ func (b *builder) rules(c *Chain, p passage, doc *fw.Document, rules []fw.Rule) 
 			b.callGroup(c, p, doc, r, conditions)
 			continue
 		}
-		resolved, err := p.scope.at(doc, r.Line).telling(b.problems, r.Type).resolve(r)
+		s := p.scope.at(doc, r.Line).telling(b.problems, r.Type)
+		s.isInherited = b.in.Inherited.HasRule(doc, r)
+		resolved, err := s.resolve(r)
 		if err != nil {
 			b.problems.add(doc, r.Line, r.Type, err.Error())
 			continue

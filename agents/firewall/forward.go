@@ -1,5 +1,7 @@
 package firewall
 
+import "slices"
+
 // forward builds the chain of packets that the node passes on: on guests' own
 // bridges, through virtual networks, and from one network to another.
 func (b *builder) forward() {
@@ -26,6 +28,57 @@ func (b *builder) hostForward() {
 	p := b.hostPassage("PVEFW-HOST-FWD", "forward", func(name string) Condition { return inInterface(name) })
 	var c Chain
 	b.hostRules(&c, p)
+	b.guardPeers(&c)
 	b.policy(&c, p, option(b.in.Cluster, "policy_forward", "ACCEPT"))
 	b.chains[p.chain] = c
+}
+
+// The chains of packets that the node masquerades on their way to another member.
+const (
+	chainPeerPorts = "PVEFW-PEER-PORTS"
+	chainPeerIn    = "PVEFW-PEER-IN"
+)
+
+// guardPeers keeps guests behind source NAT from using the ports that other members open to this
+// node. The member would see only the node's address, so its cluster-wide rules are applied here.
+func (b *builder) guardPeers(c *Chain) {
+	before := len(*c)
+	for _, subnet := range b.in.Node.Masqueraded {
+		for _, ring := range b.in.Node.Rings {
+			for _, peer := range ring.Peers {
+				if b.speaks(subnet.Addr()) && b.speaks(peer) {
+					c.add(jump(chainPeerPorts), within{source, subnet}, within{dest, single(peer)})
+				}
+			}
+		}
+	}
+	if len(*c) == before {
+		return
+	}
+	var ports, in Chain
+	for _, s := range b.in.Node.memberPorts() {
+		ports.add(jump(chainPeerIn), protocol(s.Protocol), portsAt(dest, portRange{s.First, s.Last}))
+	}
+	p := b.hostPassage(chainPeerIn, "in", nil)
+	p.only, p.management = anyInterface, b.managementIn
+	b.rules(&in, p, b.in.Cluster, b.in.Cluster.Rules)
+	p.management(&in)
+	b.policy(&in, p, option(b.in.Cluster, "policy_in", "DROP"))
+	b.chains[chainPeerPorts], b.chains[chainPeerIn] = ports, in
+}
+
+// memberPorts returns the ports that nodes open to each other without a rule.
+func (n Node) memberPorts() []Service {
+	corosync := n.corosyncPorts()
+	all := append(slices.Clone(n.Services), Service{Protocol: "udp", First: corosync.first, Last: corosync.last})
+	for _, r := range managementPorts {
+		all = append(all, Service{Protocol: "tcp", First: r.first, Last: r.last})
+	}
+	for _, o := range n.Openings {
+		s := Service{Protocol: o.Protocol, First: o.Port, Last: o.Port + o.MorePorts}
+		if o.Interface == "" && o.Port != 0 && !slices.Contains(all, s) {
+			all = append(all, s)
+		}
+	}
+	return all
 }

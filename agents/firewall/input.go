@@ -5,14 +5,16 @@ import (
 	"net/netip"
 
 	fw "etcpve/cfs/format/firewall"
+	"etcpve/cfs/format/firewall/inherited"
 )
 
 // Input is all that a node's rule set follows from. Documents that do not exist
 // are nil.
 type Input struct {
 	Cluster, Host *fw.Document
-	Vanished      *fw.Document // the last definitions of what left cluster.fw and is still named
-	Guests        []Guest      // of this node
+	Vanished      *fw.Document     // the last definitions of what left cluster.fw and is still named
+	Inherited     *inherited.Lines // that are skipped if a name in them is missing
+	Guests        []Guest          // of this node
 	VNets         []VNet
 	Node          Node
 }
@@ -32,7 +34,7 @@ type NIC struct {
 	MAC       string
 	Bridge    string
 	Firewall  bool           // the firewall=1 of the guest's configuration
-	Addresses []netip.Prefix // configured ones, of containers
+	Addresses []netip.Prefix // those that a container's file sets, and those that the IPAM has for it
 }
 
 // A VNet is a virtual network with rules of its own for what passes through it.
@@ -50,6 +52,7 @@ type Node struct {
 	Services      []Service           // of the cluster itself, open between its members
 	SDN           map[string][]Member // the SDN's IP sets that rules name
 	Openings      []Opening
+	Masqueraded   []netip.Prefix // SDN subnets whose packets leave with the node's address
 }
 
 // A Ring is one network of the cluster, as one node sees it.

@@ -12,6 +12,8 @@ const vanishedPrefix = "-"
 
 const keepsLastMeaning = "; its last definition stays in force"
 
+const staysSkipped = "; the line is skipped, as before the upgrade"
+
 // A missingName is a name that no file defines.
 type missingName struct{ kind, name string }
 
@@ -52,6 +54,9 @@ func (s scope) findVanished(a fw.Address, kind string, since func(*fw.Document) 
 // is unknown, an ACCEPT matches nothing and a DROP or REJECT matches every address.
 func (s scope) closedEnd(spec, action string) (end, Family, error) {
 	e, family, err := s.end(spec)
+	if s.isInherited && errors.As(err, new(missingName)) {
+		return end{}, 0, errors.New(err.Error() + staysSkipped)
+	}
 	if action == "ACCEPT" {
 		return e, family, err
 	}
@@ -79,7 +84,7 @@ func (s scope) missingEntry(in document, name string) error {
 	}
 	set, _ := in.IPSet(name)
 	for _, e := range set.Entries {
-		if e.Address.Alias == "" {
+		if e.Address.Alias == "" || s.inherited.HasEntry(in.Document, set, e) {
 			continue
 		}
 		if _, err := s.alias(e.Address); err != nil {

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	fw "etcpve/cfs/format/firewall"
+	"etcpve/cfs/format/firewall/inherited"
 )
 
 // A scope is what the names in a piece of a rule file stand for. What stands
@@ -18,6 +19,10 @@ type scope struct {
 
 	vanished []document // last definitions of names that the files have lost, the guest's first
 
+	inherited *inherited.Lines
+	// isInherited is set for a line that is skipped if a name in it is not defined above it.
+	isInherited bool
+
 	// below is set where a name also counts that is defined below its use.
 	below bool
 
@@ -30,7 +35,7 @@ type scope struct {
 
 // clusterScope is for host.fw, the rules of networks, and cluster.fw itself.
 func clusterScope(in *Input) scope {
-	return scope{cluster: in.Cluster, node: &in.Node, vanished: []document{{in.Vanished, 0}}}
+	return scope{cluster: in.Cluster, node: &in.Node, inherited: in.Inherited, vanished: []document{{in.Vanished, 0}}}
 }
 
 func guestScope(in *Input, g Guest) scope {

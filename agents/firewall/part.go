@@ -21,7 +21,7 @@ type part struct {
 func (c *Compiler) compileParts(in *Input) (parts []part) {
 	around := *in
 	around.Guests, around.VNets = nil, nil
-	if c.parts == nil || c.around.Cluster != in.Cluster || c.around.Vanished != in.Vanished || c.around.Host != in.Host || !reflect.DeepEqual(c.around.Node, in.Node) {
+	if c.parts == nil || c.around.Cluster != in.Cluster || c.around.Vanished != in.Vanished || c.around.Inherited != in.Inherited || c.around.Host != in.Host || !reflect.DeepEqual(c.around.Node, in.Node) {
 		c.parts = nil
 	}
 	fresh := make(map[uint32]part, len(in.Guests))

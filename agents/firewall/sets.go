@@ -86,18 +86,21 @@ func filterMembers(in *Input, g Guest, n NIC) (members []Member) {
 
 // members resolves the entries of a set. Entries that name what is not there
 // are left out and, if p is not nil, reported. If such an entry is an exception,
-// the set is empty, or it would accept more than it did.
+// the set is empty, or it would accept more than it did; unless the entry is inherited.
 func (s scope) members(doc *fw.Document, set fw.IPSet, p *problems) (list []Member) {
-	s.below = true
 	for _, e := range set.Entries {
 		ranges := e.Address.Ranges
 		if e.Address.Alias != "" {
-			r, err := s.at(doc, e.Line).telling(p, set.Name).alias(e.Address)
+			isInherited := s.inherited.HasEntry(doc, set, e)
+			s.below = !isInherited
+			at := s.at(doc, e.Line).telling(p, set.Name)
+			r, err := at.alias(e.Address)
+			if err != nil && isInherited {
+				at.note(err.Error() + staysSkipped)
+				continue
+			}
 			if err != nil {
-				if p != nil {
-					p.add(doc, e.Line, set.Name, err.Error())
-				}
-				if e.Negated && set.Name != blacklist {
+				if at.note(err.Error()); e.Negated && set.Name != blacklist {
 					return nil
 				}
 				continue

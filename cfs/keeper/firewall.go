@@ -13,6 +13,9 @@ import (
 // rule may be removed and put back.
 func (k *Keeper) prepareFirewall(s save) (finish func() error, err error) {
 	scope, _ := firewall.ScopeOf(s.path)
+	if err := k.recordInherited(firewall.Parse(scope, s.path, s.after)); err != nil {
+		return nil, err
+	}
 	if scope != firewall.Cluster && scope != firewall.Guest {
 		return nothing, nil
 	}
@@ -117,6 +120,16 @@ func (k *Keeper) wordsOfRules(scope firewall.Scope, s save) map[string]bool {
 	if scope != firewall.Cluster {
 		return words
 	}
+	for _, path := range k.ruleFiles() {
+		if path != s.path && path != kept.Vanished.Path(s.path) {
+			addWords(words, k.read(path))
+		}
+	}
+	return words
+}
+
+// ruleFiles returns the paths that can have firewall rules, including those of kept definitions.
+func (k *Keeper) ruleFiles() (paths []string) {
 	for _, dir := range []string{"firewall", "sdn/firewall", "nodes", kept.Dir} {
 		parent, ok := k.Tree.Lookup(dir)
 		if !ok {
@@ -127,12 +140,12 @@ func (k *Keeper) wordsOfRules(scope firewall.Scope, s save) map[string]bool {
 			if dir == "nodes" {
 				path += "/host.fw"
 			}
-			if strings.HasSuffix(path, ".fw") && path != s.path && path != kept.Vanished.Path(s.path) {
-				addWords(words, k.read(path))
+			if strings.HasSuffix(path, ".fw") {
+				paths = append(paths, path)
 			}
 		}
 	}
-	return words
+	return paths
 }
 
 // addWords adds all that could be a name in the lines of a rule file, but for comments.

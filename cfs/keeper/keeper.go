@@ -17,6 +17,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/firewall"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
@@ -85,6 +86,11 @@ func (k *Keeper) preparationOf(path string) preparation {
 // Commit calls commit for a command, with all that has to be kept. The command is bound to the
 // version that was looked at, and commit is called again if another node was quicker.
 func (k *Keeper) Commit(c *command.Command, commit func() (tree.Result, error)) (tree.Result, error) {
+	if c.Op == command.Mkdir && c.Path == holding.Dir { // after which the tree no longer counts as an older one
+		if err := k.recordInherited(nil); err != nil {
+			return tree.Result{}, err
+		}
+	}
 	concerned := c.Op == command.Write && c.Time != tree.Claimed || c.Op == command.Remove || c.Op == command.Rename
 	if !concerned || k.preparationOf(c.Path) == nil && k.preparationOf(c.To) == nil {
 		return commit()
@@ -240,11 +246,13 @@ func (k *Keeper) Run(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
-// Sweep deals with the removed files that are due, and reports whether others are waiting.
+// Sweep records inherited firewall rules and deals with the removed files that are due. It reports
+// whether there is more to do later.
 func (k *Keeper) Sweep() (waiting bool) {
+	waiting = k.recordInherited(nil) != nil // the node may have no quorum yet
 	dir, ok := k.Tree.Lookup(kept.Dir)
 	if !ok {
-		return false
+		return waiting
 	}
 	for _, e := range k.Tree.List(dir.Inode) {
 		delay, act := k.dueOf(e.Name)

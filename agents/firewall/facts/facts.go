@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/kit/statefile"
 	"etcpve/cfs/format/cephcluster"
 	fw "etcpve/cfs/format/firewall"
+	"etcpve/cfs/format/firewall/inherited"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -43,18 +44,19 @@ type Reader struct {
 	// Interfaces returns the machine's network interfaces; nil asks the kernel.
 	Interfaces func() ([]net.Interface, error)
 
-	good     map[string]*fw.Document // last good version, by path; nil if it is to be forgotten
-	files    map[string]File         // as they were read last, by path
-	guests   map[string]parsedGuest  // likewise
-	last     []firewall.Guest        // what guests came to before
-	ruled    map[uint32]bool         // the guests of the cluster that had a rule file then
-	lost     map[string]lostNames    // by the path of their rule file
-	removed  removals
-	sdn      appliedSDN
-	names    map[[2]string]resolved // addresses of machines by name and ip_version
-	texts    Texts                  // of the last look
-	linked   map[string]bool        // the machine's interfaces at that look; nil until they are needed
-	unstored []func()               // changes in Keep that follow from it
+	good      map[string]*fw.Document // last good version, by path; nil if it is to be forgotten
+	files     map[string]File         // as they were read last, by path
+	guests    map[string]parsedGuest  // likewise
+	last      []firewall.Guest        // what guests came to before
+	ruled     map[uint32]bool         // the guests of the cluster that had a rule file then
+	lost      map[string]lostNames    // by the path of their rule file
+	removed   removals
+	inherited *inherited.Lines // nil until its file is read
+	sdn       appliedSDN
+	names     map[[2]string]resolved // addresses of machines by name and ip_version
+	texts     Texts                  // of the last look
+	linked    map[string]bool        // the machine's interfaces at that look; nil until they are needed
+	unstored  []func()               // changes in Keep that follow from it
 }
 
 // A File is a rule file as it was found.
@@ -128,6 +130,7 @@ func (r *Reader) gather() (f Facts, err error) {
 	}
 	f.Cluster = load(fw.Cluster, layout.ClusterFirewall)
 	f.Vanished = r.vanished(fw.Cluster, layout.ClusterFirewall, f.Cluster)
+	f.Inherited = r.inheritedLines()
 	f.Host = load(fw.Host, layout.HostFirewallPath(r.Node))
 	for _, name := range r.texts.VNets {
 		f.VNets = append(f.VNets, firewall.VNet{Name: strings.TrimSuffix(name, ".fw"), Rules: load(fw.VNet, "sdn/firewall/"+name)})

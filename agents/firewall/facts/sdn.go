@@ -1,7 +1,9 @@
 package facts
 
 import (
+	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 
 	"etcpve/agents/firewall"
@@ -14,6 +16,8 @@ type appliedSDN struct {
 	config             *sdn.Config
 	sets               map[string][]firewall.Member
 	openings           []firewall.Opening
+	masqueraded        []netip.Prefix
+	byMAC              map[string][]sdn.Address // in upper case
 }
 
 // parseSDN treats a damaged file as empty. Rules that name its sets then fail closed, which is
@@ -31,8 +35,36 @@ func parseSDN(running, addresses, node string) appliedSDN {
 	for _, set := range firewall.SDNSets(a.config, taken) {
 		a.sets[set.Name] = set.Members
 	}
+	a.byMAC = map[string][]sdn.Address{}
+	for _, address := range taken {
+		if mac := strings.ToUpper(address.MAC); mac != "" {
+			a.byMAC[mac] = append(a.byMAC[mac], address)
+		}
+	}
+	for _, s := range a.config.Subnets {
+		if z, _ := a.config.Zone(s.Zone); s.SNAT && s.Prefix.IsValid() && z.IsOn(node) {
+			a.masqueraded = append(a.masqueraded, s.Prefix.Masked())
+		}
+	}
 	a.openings = firewall.SDNOpenings(a.config, node)
 	return a
+}
+
+// withReserved returns a guest's NICs with the addresses that the IPAM has for them, from which
+// ipfilter lets them send. The address of another guest with the same MAC address does not count.
+func (a appliedSDN) withReserved(g firewall.Guest) []firewall.NIC {
+	nics := slices.Clone(g.NICs)
+	for i, n := range nics {
+		for _, address := range a.byMAC[n.MAC] {
+			subnet, _ := a.config.Section(sdn.SubnetsFile, sdn.SubnetID(address.Zone, address.Subnet))
+			isOwn := address.VMID == 0 || address.VMID == g.VMID
+			isListed := slices.ContainsFunc(n.Addresses, func(p netip.Prefix) bool { return p.Addr() == address.IP })
+			if isOwn && !isListed && n.Bridge != "" && subnet.Get("vnet") == n.Bridge {
+				nics[i].Addresses = append(slices.Clip(nics[i].Addresses), netip.PrefixFrom(address.IP, address.IP.BitLen()))
+			}
+		}
+	}
+	return nics
 }
 
 var sdnSetName = regexp.MustCompile(`\+sdn/([\w-]+)`)
@@ -47,7 +79,10 @@ func (r *Reader) addSDN(f *Facts) {
 	for i, v := range f.VNets {
 		_, f.VNets[i].Applied = r.sdn.config.VNet(v.Name)
 	}
-	f.Input.Node.Openings = r.sdn.openings
+	for i, g := range f.Guests {
+		f.Guests[i].NICs = r.sdn.withReserved(g)
+	}
+	f.Input.Node.Openings, f.Input.Node.Masqueraded = r.sdn.openings, r.sdn.masqueraded
 	var texts []string
 	for _, file := range f.Files {
 		texts = append(texts, file.Document.String())

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/clusterlog"
+	fw "etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 )
@@ -34,6 +35,9 @@ func (a *Agent) Report(_ string, _ facts.Texts, o Observed, err error) (cluster 
 			continue
 		}
 		r, failure := reportOf(f, o.Compiled, wrong[f.Path])
+		if reason := whyUnfiltered(f, o.Input); reason != "" {
+			r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: "this file filters nothing: " + reason})
+		}
 		if f.Path == clusterFile { // the loop adds the failures of the run
 			cluster = r
 			continue
@@ -91,6 +95,27 @@ func reportOf(f facts.File, d Compiled, wrong []text.Error) (r reconcile.Report,
 	return r, failure
 }
 
+// whyUnfiltered returns why a file that asks for filtering has no effect, or "".
+func whyUnfiltered(f facts.File, in firewall.Input) string {
+	d := f.Document
+	isEnabled := d.Enabled("enable", d.Scope == fw.Host)
+	_, isExplicit := d.Option("enable")
+	switch {
+	case !isEnabled && (isExplicit || len(d.Rules) == 0):
+		return ""
+	case !isEnabled:
+		return "it has rules, but lacks 'enable: 1' in [OPTIONS]"
+	case in.Cluster == nil || !in.Cluster.Enabled("enable", false):
+		return "the firewall of the cluster is off; set 'enable: 1' in " + clusterFile
+	}
+	for _, g := range in.Guests {
+		if g.Rules == d && !slices.ContainsFunc(g.NICs, func(n firewall.NIC) bool { return n.Firewall }) {
+			return "no network device of the guest has firewall=1"
+		}
+	}
+	return ""
+}
+
 func reasonOf(p text.Error) string {
 	if p.Key == "" {
 		return p.Message
@@ -101,7 +126,7 @@ func reasonOf(p text.Error) string {
 // same reports whether two inputs give the same rule set. Documents that did
 // not change are the same ones.
 func same(a, b firewall.Input) bool {
-	if a.Cluster != b.Cluster || a.Vanished != b.Vanished || a.Host != b.Host || len(a.Guests) != len(b.Guests) || len(a.VNets) != len(b.VNets) {
+	if a.Cluster != b.Cluster || a.Vanished != b.Vanished || a.Inherited != b.Inherited || a.Host != b.Host || len(a.Guests) != len(b.Guests) || len(a.VNets) != len(b.VNets) {
 		return false
 	}
 	for i, g := range a.Guests {

@@ -9,9 +9,10 @@ import (
 // ownSets are IP sets that exist without being written down.
 var ownSets = []string{"management", "blacklist"}
 
-// isLocalNetwork reports whether a names the alias that every cluster has,
-// written down or not.
-func isLocalNetwork(a Address) bool { return a.Alias == "local_network" && a.Where != InGuest }
+// IsBuiltin reports whether a names an alias or IP set that every cluster has, written down or not.
+func (a Address) IsBuiltin() bool {
+	return a.Where != InGuest && (a.Alias == "local_network" || contains(ownSets, a.Set))
+}
 
 // elsewhere reports whether a name with that prefix could be defined in
 // another file than this one.
@@ -57,7 +58,7 @@ func (d *Document) checkNames(u Rule, inGroup bool) {
 		name, spec, a := end.name, end.spec, *end.Address
 		if reason := d.unresolved(a, inGroup); reason != "" {
 			d.missing(u, name, reason)
-		} else if line := d.definedAt(a); line > u.Line {
+		} else if line := d.DefinedAt(a); line > u.Line {
 			d.Warnings = append(d.Warnings, text.Error{File: d.File, Line: u.Line, Column: u.column(name), Key: name,
 				Message: "'" + spec + "' is defined below this rule, which has no effect until it is defined above"})
 		}
@@ -78,9 +79,7 @@ func (d *Document) unresolved(a Address, inGroup bool) string {
 	switch {
 	case a.Where == InGuest && (d.Scope != Guest || inGroup):
 		return "only a guest's rules can refer to a guest's aliases and IP sets"
-	case d.definedAt(a) > 0 || d.elsewhere(a.Where) || a.Set != "" && contains(ownSets, a.Set):
-		return ""
-	case isLocalNetwork(a):
+	case d.DefinedAt(a) > 0, d.elsewhere(a.Where), a.IsBuiltin(), contains(ownSets, a.Set):
 		return ""
 	case a.Set != "":
 		return "no such IP set '" + strings.TrimPrefix(a.String(), "+") + "'"
@@ -88,8 +87,8 @@ func (d *Document) unresolved(a Address, inGroup bool) string {
 	return "no such alias or address '" + a.String() + "'"
 }
 
-// definedAt returns the first line on which this file defines a name, or 0.
-func (d *Document) definedAt(a Address) int {
+// DefinedAt returns the first line on which this file defines a name, or 0.
+func (d *Document) DefinedAt(a Address) int {
 	if a.Where == SDN || a.Where == Datacenter && d.Scope != Cluster {
 		return 0
 	}
