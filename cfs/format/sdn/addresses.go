@@ -20,16 +20,28 @@ type Address struct {
 	Hostname string
 	MAC      string // as it was given; compare with strings.EqualFold
 
+	// IsFormer marks an address that was taken from a running guest. DHCP no longer offers it, and
+	// no other guest gets it while this one may still use it.
+	IsFormer bool
+
 	Registered Registration
 }
 
 // A Registration says on which servers an address or a subnet was entered, so that it can be
 // removed there after the configuration has changed. Proxmox VE does not store it.
 type Registration struct {
-	IPAM    string `json:"ipam,omitempty"`    // an external one
-	Created bool   `json:"created,omitempty"` // the IPAM did not have the subnet before
-	Forward Record `json:"dns,omitzero"`
-	Reverse Record `json:"reversedns,omitzero"`
+	IPAM    string  `json:"ipam,omitempty"`    // an external one
+	Created bool    `json:"created,omitempty"` // the IPAM did not have the subnet before
+	Forward Record  `json:"dns,omitzero"`
+	Reverse Record  `json:"reversedns,omitzero"`
+	Foreign Foreign `json:"foreign,omitzero"`
+}
+
+// Foreign says which records of an address the servers had already. Those are never changed or deleted.
+type Foreign struct {
+	IPAM    bool `json:"ipam,omitempty"`
+	Forward bool `json:"dns,omitempty"`
+	Reverse bool `json:"reversedns,omitempty"`
 }
 
 // A Record is a host name in a zone of a DNS server.
@@ -39,8 +51,8 @@ type Record struct {
 	Name   string `json:"name"`           // fully qualified, without the final dot
 }
 
-// registrationFormat is the version of a stored Registration.
-const registrationFormat = 1
+// registrationFormat is the version of a stored Registration. Format 1 lacks Foreign.
+const registrationFormat = 2
 
 type storedRegistration struct {
 	Format int `json:"format"`
@@ -60,6 +72,7 @@ type entry struct {
 	Hostname   any                `json:"hostname,omitempty"`
 	MAC        string             `json:"mac,omitempty"`
 	VMID       any                `json:"vmid,omitempty"`
+	Former     bool               `json:"former,omitempty"`
 	Registered storedRegistration `json:"registered,omitzero"`
 }
 
@@ -126,7 +139,7 @@ func (a *Addresses) All() (all []Address) {
 
 func addressOf(zone string, subnet netip.Prefix, ip netip.Addr, e entry) Address {
 	vmid, _ := strconv.ParseUint(scalarText(e.VMID), 10, 32)
-	return Address{zone, subnet, ip, scalarText(e.Gateway) == "1", uint32(vmid), scalarText(e.Hostname), e.MAC, e.Registered.Registration}
+	return Address{zone, subnet, ip, scalarText(e.Gateway) == "1", uint32(vmid), scalarText(e.Hostname), e.MAC, e.Former, e.Registered.Registration}
 }
 
 // OfGuest returns the addresses of a guest.
@@ -199,7 +212,7 @@ func (a *Addresses) Find(zone string, network netip.Prefix, ip netip.Addr) (Addr
 
 // Put adds or replaces an address.
 func (a *Addresses) Put(o Address) {
-	e := entry{MAC: o.MAC, Registered: o.Registered.stored()}
+	e := entry{MAC: o.MAC, Former: o.IsFormer, Registered: o.Registered.stored()}
 	if o.Gateway {
 		e.Gateway = 1
 	}

@@ -1,5 +1,7 @@
 package sdn
 
+import "strings"
+
 // GuestSetPrefix stands before the VMID in the name of the IP set of a guest's addresses.
 const GuestSetPrefix = "guest-ipam-"
 
@@ -11,3 +13,10 @@ func ZonePath(zone string) string { return "/sdn/zones/" + zone }
 
 // VNetPath returns the path of a VNet or bridge in access control lists.
 func VNetPath(zone, vnet string) string { return ZonePath(zone) + "/" + vnet }
+
+// IsDiscoveryName reports whether clients look a host name up by themselves, to find their proxy
+// or their IPv6 router. A guest with such a name gets no DNS record.
+func IsDiscoveryName(hostname string) bool {
+	label, _, _ := strings.Cut(strings.ToLower(hostname), ".")
+	return label == "wpad" || label == "isatap"
+}

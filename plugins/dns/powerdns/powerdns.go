@@ -92,7 +92,44 @@ func (s Server) ReverseZone(ctx context.Context, ip netip.Addr) (longest string,
 	return longest, nil
 }
 
-// Add adds a record. Other addresses of the same name stay.
+// Lookup returns the records that stand where a record belongs.
+func (s Server) Lookup(ctx context.Context, zone string, n ipam.Name) (all []ipam.Name, err error) {
+	sets, err := s.sets(ctx, zone, url.Values{"rrset_name": {setOf(n).Name}})
+	for _, set := range sets {
+		for _, r := range set.Records {
+			if present, ok := parseRecord(n, set.Type, r); ok {
+				all = append(all, present)
+			}
+		}
+	}
+	return all, explain(zone, err)
+}
+
+// setOf returns the name and type of the set to which a record belongs.
+func setOf(n ipam.Name) rrset {
+	switch {
+	case n.IsPointer:
+		return rrset{Name: reverseName(n.IP), Type: "PTR"}
+	case n.IP.Is4():
+		return rrset{Name: n.Host + ".", Type: "A"}
+	}
+	return rrset{Name: n.Host + ".", Type: "AAAA"}
+}
+
+// parseRecord reads a record that has the same name as n. It is false for types such as MX and TXT.
+func parseRecord(n ipam.Name, kind string, r record) (ipam.Name, bool) {
+	switch kind {
+	case "A", "AAAA":
+		n.IP, _ = netip.ParseAddr(r.Content)
+		return n, !n.IsPointer
+	case "PTR":
+		n.Host = strings.ToLower(strings.TrimSuffix(r.Content, "."))
+		return n, n.IsPointer
+	}
+	return ipam.Name{}, kind == "CNAME"
+}
+
+// Add adds a record. Others of the same name stay.
 func (s Server) Add(ctx context.Context, zone string, n ipam.Name) error {
 	return explain(zone, s.change(ctx, zone, n, true))
 }
@@ -102,29 +139,30 @@ func (s Server) Remove(ctx context.Context, zone string, n ipam.Name) error {
 	return s.change(ctx, zone, n, false)
 }
 
-// change replaces the whole set of a name's records, which is all that the API offers.
-func (s Server) change(ctx context.Context, zone string, n ipam.Name, add bool) (err error) {
-	set, content := rrset{Name: reverseName(n.IP), Type: "PTR", TTL: s.ttl, ChangeType: "REPLACE", Records: []record{}}, n.Host+"."
-	if !n.IsPointer {
-		set.Name, set.Type, content = n.Host+".", "AAAA", n.IP.String()
-		if n.IP.Is4() {
-			set.Type = "A"
-		}
-		if set.Records, err = s.records(ctx, zone, set); err != nil {
-			return err
-		}
-		i := slices.IndexFunc(set.Records, func(r record) bool {
-			ip, _ := netip.ParseAddr(r.Content)
-			return ip == n.IP
-		})
-		if exists := i >= 0; exists == add {
-			return nil
-		} else if exists {
-			set.Records = slices.Delete(set.Records, i, i+1)
-		}
+// change replaces the whole set of a name's records, which is all that the API offers. The set keeps its TTL.
+func (s Server) change(ctx context.Context, zone string, n ipam.Name, add bool) error {
+	set := setOf(n)
+	stored, err := s.sets(ctx, zone, url.Values{"rrset_name": {set.Name}, "rrset_type": {set.Type}})
+	if err != nil {
+		return err
 	}
-	if add {
-		set.Records = append(set.Records, record{Content: content})
+	set.ChangeType, set.TTL, set.Records = "REPLACE", s.ttl, []record{}
+	if i := slices.IndexFunc(stored, func(o rrset) bool { return o.Type == set.Type && len(o.Records) > 0 }); i >= 0 {
+		set.TTL, set.Records = cmp.Or(stored[i].TTL, set.TTL), stored[i].Records
+	}
+	i := slices.IndexFunc(set.Records, func(r record) bool {
+		present, _ := parseRecord(n, set.Type, r)
+		return present == n
+	})
+	switch exists := i >= 0; {
+	case exists == add && len(set.Records) > 0:
+		return nil
+	case exists:
+		set.Records = slices.Delete(set.Records, i, i+1)
+	case add && n.IsPointer:
+		set.Records = append(set.Records, record{Content: n.Host + "."})
+	case add:
+		set.Records = append(set.Records, record{Content: n.IP.String()})
 	}
 	for i := range set.Records {
 		set.Records[i].Name, set.Records[i].Type = set.Name, set.Type
@@ -135,14 +173,9 @@ func (s Server) change(ctx context.Context, zone string, n ipam.Name, add bool) 
 	return s.Do(ctx, http.MethodPatch, zonePath(zone), map[string][]rrset{"rrsets": {set}}, nil)
 }
 
-// records returns the stored records of a set. Servers before version 4.6 ignore the filter.
-func (s Server) records(ctx context.Context, zone string, of rrset) ([]record, error) {
+// sets returns the stored sets with the name of a filter. Servers before version 4.6 ignore the filter.
+func (s Server) sets(ctx context.Context, zone string, filter url.Values) ([]rrset, error) {
 	var stored struct{ RRSets []rrset }
-	err := s.Do(ctx, http.MethodGet, zonePath(zone)+"?"+url.Values{"rrset_name": {of.Name}, "rrset_type": {of.Type}}.Encode(), nil, &stored)
-	for _, set := range stored.RRSets {
-		if strings.EqualFold(set.Name, of.Name) && set.Type == of.Type {
-			return set.Records, nil
-		}
-	}
-	return nil, err
+	err := s.Do(ctx, http.MethodGet, zonePath(zone)+"?"+filter.Encode(), nil, &stored)
+	return slices.DeleteFunc(stored.RRSets, func(set rrset) bool { return !strings.EqualFold(set.Name, filter.Get("rrset_name")) }), err
 }

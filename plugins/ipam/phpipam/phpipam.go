@@ -28,12 +28,13 @@ func New(tree string, s sdn.Server) Backend {
 
 // An object is a subnet or an address. Numbers are strings in versions before 1.6.
 type object struct {
-	ID        json.Number `json:"id"`
-	Section   json.Number `json:"sectionId"`
-	IP        netip.Addr  `json:"ip"`
-	Hostname  string      `json:"hostname"`
-	MAC       string      `json:"mac"`
-	IsGateway any         `json:"is_gateway"`
+	ID          json.Number `json:"id"`
+	Section     json.Number `json:"sectionId"`
+	IP          netip.Addr  `json:"ip"`
+	Hostname    string      `json:"hostname"`
+	MAC         string      `json:"mac"`
+	Description string      `json:"description"`
+	IsGateway   any         `json:"is_gateway"`
 }
 
 // errNothing is a search without a result, which has the status 404, or 200 in some versions.
@@ -104,7 +105,7 @@ func (b Backend) List(ctx context.Context, subnet netip.Prefix) (all []ipam.Reco
 		return nil, err
 	}
 	for _, o := range found {
-		all = append(all, ipam.Record{ID: o.ID.String(), IP: o.IP, Hostname: o.Hostname, MAC: o.MAC, Gateway: isTrue(o.IsGateway)})
+		all = append(all, ipam.Record{ID: o.ID.String(), IP: o.IP, Hostname: o.Hostname, MAC: o.MAC, Description: o.Description, Gateway: isTrue(o.IsGateway)})
 	}
 	return all, nil
 }

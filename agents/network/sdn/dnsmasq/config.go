@@ -28,11 +28,16 @@ type Config struct {
 // hostName matches what can be written into a hosts file. People can edit the IPAM's file.
 var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?$`)
 
+// leaseTime is how long an address is leased. Guests renew it, and so learn of changes, after half of that.
+const leaseTime = "1h"
+
 // Zone is what the servers of one zone share.
 type Zone struct {
 	domain    string
 	addresses []sdn.Address
 	hosts     string
+
+	Warnings []string // about names
 }
 
 // NewZone prepares the names of a zone's guests, from the subnets and addresses of all zones.
@@ -45,17 +50,39 @@ func NewZone(z sdn.Zone, subnets []sdn.Subnet, addresses []sdn.Address) Zone {
 		}
 	}
 	var hosts strings.Builder
+	owners := map[string]uint32{}
 	for _, a := range addresses {
-		if a.Zone != z.ID || a.Gateway {
+		if a.Zone != z.ID || a.Gateway || a.IsFormer {
 			continue
 		}
 		zone.addresses = append(zone.addresses, a)
-		if short, _, _ := strings.Cut(a.Hostname, "."); hostName.MatchString(short) {
-			fmt.Fprintf(&hosts, "%s %s.%s %[2]s\n", a.IP, short, cmp.Or(domains[a.Subnet], zone.domain))
+		short, _, _ := strings.Cut(a.Hostname, ".")
+		if sdn.IsDiscoveryName(short) {
+			zone.warn("the name %s of guest %d is not published, because clients would send their traffic there", short, a.VMID)
+			continue
+		}
+		if !hostName.MatchString(short) {
+			continue
+		}
+		name := short + "." + cmp.Or(domains[a.Subnet], zone.domain)
+		fmt.Fprintf(&hosts, "%s %s %s\n", a.IP, name, short)
+		if first, isTaken := owners[strings.ToLower(name)]; !isTaken {
+			owners[strings.ToLower(name)] = a.VMID
+		} else if first != a.VMID {
+			zone.warn("the guests %d and %d both have the name %s", min(first, a.VMID), max(first, a.VMID), name)
 		}
 	}
 	zone.hosts = hosts.String()
 	return zone
+}
+
+// maxWarnings keeps the many clones of one name from filling the status.
+const maxWarnings = 10
+
+func (z *Zone) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); len(z.Warnings) < maxWarnings && !slices.Contains(z.Warnings, text) {
+		z.Warnings = append(z.Warnings, text)
+	}
 }
 
 func (z Zone) domainOf(s sdn.Subnet) string {
@@ -120,7 +147,7 @@ func (z Zone) subnetOptions(s sdn.Subnet, tag string, own netip.Addr, mtu int) [
 	option := "dhcp-option=tag:" + tag + ","
 	if own.Is6() {
 		return []string{
-			fmt.Sprintf("dhcp-range=set:%s,%s,static,%d,infinite", tag, network, s.Prefix.Bits()),
+			fmt.Sprintf("dhcp-range=set:%s,%s,static,%d,%s", tag, network, s.Prefix.Bits(), leaseTime),
 			fmt.Sprintf("%soption6:dns-server,[%s]", option, resolver), option + "option6:domain-search," + z.domainOf(s),
 		}
 	}
@@ -129,7 +156,7 @@ func (z Zone) subnetOptions(s sdn.Subnet, tag string, own netip.Addr, mtu int) [
 		router += "," + s.Gateway.String()
 	}
 	return []string{
-		fmt.Sprintf("dhcp-range=set:%s,%s,static,%s,infinite", tag, network, net.IP(net.CIDRMask(s.Prefix.Bits(), 32))),
+		fmt.Sprintf("dhcp-range=set:%s,%s,static,%s,%s", tag, network, net.IP(net.CIDRMask(s.Prefix.Bits(), 32)), leaseTime),
 		router, option + "option:dns-server," + resolver.String(), option + "option:domain-name," + z.domainOf(s),
 		fmt.Sprintf("dhcp-option-force=tag:%s,option:mtu,%d", tag, cmp.Or(mtu, 1500)),
 	}

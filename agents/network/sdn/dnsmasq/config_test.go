@@ -59,3 +59,16 @@ func TestOnlyAnAddressThatChangesHandsIsRevoked(t *testing.T) {
 		t.Errorf("got %v, want fd00::1 and 10.0.0.3", got)
 	}
 }
+
+func TestDoubtfulNamesAreReported(t *testing.T) {
+	var addresses []sdn.Address
+	for i, name := range []string{"db", "DB.customer.example", "wpad", "old"} {
+		ip := netip.AddrFrom4([4]byte{10, 0, 0, byte(2 + i)})
+		addresses = append(addresses, sdn.Address{Zone: "z1", IP: ip, VMID: uint32(100 + i), Hostname: name, IsFormer: name == "old"})
+	}
+	z := NewZone(sdn.Zone{Section: sdn.Section{ID: "z1"}}, nil, addresses)
+	want := []string{"the guests 100 and 101 both have the name DB.z1.internal", "the name wpad of guest 102 is not published, because clients would send their traffic there"}
+	if !slices.Equal(z.Warnings, want) || strings.Count(z.hosts, "\n") != 2 {
+		t.Errorf("got %q and\n%s\nwant %q and two names", z.Warnings, z.hosts, want)
+	}
+}

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// A Lease is an address that a guest has taken. It never expires, and ends with its reservation.
+// A Lease is an address that a guest has taken. It ends when it expires, or with its reservation.
 type Lease struct {
 	VNet string
 	IP   netip.Addr

@@ -133,7 +133,7 @@ func (a *Agent) Observe(_ context.Context, _ string, d Desired) (Observed, error
 }
 
 func observe(tree, node string, guests map[uint32]Guest) (o Observed, err error) {
-	o = Observed{elsewhere: map[uint32]bool{}, inUse: map[uint32]string{}, expired: map[zoneIP]bool{}, trashed: map[zoneIP]bool{}}
+	o = Observed{elsewhere: map[uint32]bool{}, inUse: map[uint32]string{}, running: map[uint32]bool{}, expired: map[zoneIP]bool{}, trashed: map[zoneIP]bool{}}
 	v := view.Dir(tree)
 	if o.content, err = v.Read(sdn.AddressesFile); errors.Is(err, fs.ErrNotExist) {
 		return o, nil
@@ -152,6 +152,9 @@ func observe(tree, node string, guests map[uint32]Guest) (o Observed, err error)
 		hasMAC := func(nic NIC) bool { return strings.EqualFold(nic.MAC, address.MAC) }
 		isAboutNIC := func(p reconcile.Pending) bool { return strings.HasPrefix(p.Key, "net") }
 		switch vmid := address.VMID; {
+		case address.IsFormer && !o.elsewhere[vmid]:
+			record, err := holding.Read(v, vmid)
+			o.running[vmid] = err != nil || record.Runs()
 		case vmid == 0 || o.elsewhere[vmid] || slices.ContainsFunc(guests[vmid].NICs, hasMAC):
 		case paths[vmid] == "":
 			if record, err := holding.Read(v, vmid); err != nil || record.Runs() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"etcpve/agents/network/sdn/ipam"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
 	"etcpve/plugins/dns/powerdns"
@@ -196,4 +198,36 @@ func TestAddressesOfProxmoxVEAreKept(t *testing.T) {
 	if got, _ := os.ReadFile(filepath.Join(c.Tree, sdn.AddressesFile)); string(got) != state {
 		t.Errorf("got %s, want the file unchanged", got)
 	}
+}
+
+func TestTheAddressOfARunningGuestGoesToNoOther(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, network(""))
+	c.apply()
+	c.put("nodes/n1/lxc/100.conf", container("web", 1, ""))
+	c.put(holding.Path(100), string(holding.Record{Node: "n1", State: holding.Running}.Format(nil)))
+	c.runAgent("n1")
+	c.await(c.addresses, "10.0.0.1=gateway 10.0.0.2=100/web")
+	zones, err := ipam.ReadZones(view.Dir(c.Tree))
+	c.must(err)
+	move := func(from, to string) {
+		stored, err := c.Read()
+		c.must(err)
+		old, _ := stored.Find("z1", netip.MustParsePrefix("10.0.0.0/24"), netip.MustParseAddr(from))
+		next := old
+		next.IP = netip.MustParseAddr(to)
+		c.must(c.Replace(t.Context(), zones.Zone("z1"), ipam.Replacement{Old: old, New: next}))
+	}
+	move("10.0.0.2", "10.0.0.99")
+	c.put("nodes/n1/lxc/101.conf", container("db", 2, ""))
+	c.await(c.addresses, "10.0.0.1=gateway 10.0.0.2=100/ 10.0.0.3=101/db 10.0.0.99=100/web")
+	move("10.0.0.99", "10.0.0.2")
+	c.await(c.addresses, "10.0.0.1=gateway 10.0.0.2=100/web 10.0.0.3=101/db 10.0.0.99=100/")
+
+	// A reservation replaces the assigned address in the same way.
+	c.must(c.Add(t.Context(), zones.Zone("z1"), sdn.Address{IP: netip.MustParseAddr("10.0.0.50"), MAC: "BC:24:11:00:00:01"}))
+	c.await(c.addresses, "10.0.0.1=gateway 10.0.0.2=100/ 10.0.0.3=101/db 10.0.0.50=0/ 10.0.0.99=100/")
+	c.remove(holding.Path(100))
+	c.remove("nodes/n1/lxc/101.conf")
+	c.await(c.addresses, "10.0.0.1=gateway 10.0.0.50=0/")
 }

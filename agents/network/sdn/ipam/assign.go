@@ -82,7 +82,7 @@ func (r Registry) choose(ctx context.Context, z Zone, stored *sdn.Addresses, nic
 }
 
 // chooseExternally sets the new IP address, unless the network is full. It prefers the one that the
-// IPAM has for the MAC address, which is from Proxmox VE or from an attempt that was interrupted.
+// IPAM has for the MAC address already.
 func (c *Replacement) chooseExternally(ctx context.Context, b Backend, n Network, taken map[netip.Addr]bool) error {
 	records, err := b.List(ctx, n.Prefix)
 	if err != nil {
@@ -118,9 +118,12 @@ func (c *Replacement) chooseExternally(ctx context.Context, b Backend, n Network
 // It is invalid if there is none.
 func (n Network) firstFree(taken map[netip.Addr]bool) netip.Addr {
 	hasBroadcast := n.Prefix.Addr().Is4() && n.Prefix.Bits() < 31
+	// In IPv6, the first address is the anycast address of the subnet's routers.
+	reservesFirst := n.Prefix.Bits() < n.Prefix.Addr().BitLen()-1
 	search := func(start netip.Addr, contains func(netip.Addr) bool) netip.Addr {
 		for ip := start; contains(ip) && n.Prefix.Contains(ip); ip = ip.Next() {
-			if !taken[ip] && !(hasBroadcast && (ip == n.Prefix.Addr() || !n.Prefix.Contains(ip.Next()))) {
+			isSpecial := reservesFirst && ip == n.Prefix.Addr() || hasBroadcast && !n.Prefix.Contains(ip.Next())
+			if !taken[ip] && !isSpecial {
 				return ip
 			}
 		}

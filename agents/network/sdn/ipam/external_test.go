@@ -210,7 +210,7 @@ func TestExternalIPAMs(t *testing.T) {
 			c.put(sdn.IPAMsFile, settings("s3cret"))
 			c.await(m.String, "10.0.0.0/29 10.0.0.1=")
 
-			// Somebody else has 10.0.0.2 to 10.0.0.4, and Proxmox VE has given 10.0.0.6 to a guest.
+			// Somebody else has 10.0.0.2 to 10.0.0.4, and has entered 10.0.0.6 for a guest's MAC address.
 			m.with(func() {
 				for range 3 {
 					m.add("", object{})
@@ -221,7 +221,7 @@ func TestExternalIPAMs(t *testing.T) {
 			c.put("nodes/n1/lxc/101.conf", container("db", 2, ""))
 			c.await(c.addresses, "10.0.0.1=gateway 10.0.0.5=100/web 10.0.0.6=101/db")
 			c.put("nodes/n1/lxc/100.conf", container("www", 1, ""))
-			c.await(m.String, "10.0.0.0/29 10.0.0.1= 10.0.0.2= 10.0.0.3= 10.0.0.4= 10.0.0.5=www 10.0.0.6=db")
+			c.await(m.String, "10.0.0.0/29 10.0.0.1= 10.0.0.2= 10.0.0.3= 10.0.0.4= 10.0.0.5=www 10.0.0.6=")
 			c.put("nodes/n1/lxc/102.conf", container("late", 3, ""))
 			c.awaitStatus("assign an address to guest 102 net0 in zone z1: can't find any free ip in zone z1 for IPv4")
 
@@ -239,12 +239,71 @@ func TestExternalIPAMs(t *testing.T) {
 			c.apply()
 			c.await(c.status, "applied[] []")
 			c.put("nodes/n1/lxc/104.conf", container("ranged", 5, ""))
-			c.await(m.String, "10.0.0.0/29 10.0.0.1= 10.0.0.3=ranged 10.0.0.5=www 10.0.0.6=db")
+			c.await(m.String, "10.0.0.0/29 10.0.0.1= 10.0.0.3=ranged 10.0.0.5=www 10.0.0.6=")
 
+			m.with(func() { maps.DeleteFunc(m.addresses, func(_ int, o object) bool { return o["ip"] == "10.0.0.6" }) })
 			c.put(sdn.SubnetsFile, local)
 			c.apply()
 			c.await(c.addresses, "10.2.0.1=103/other")
 			c.await(m.String, "invalid Prefix")
 		})
 	}
+}
+
+func TestRecordsOfOthersStayInAnIPAM(t *testing.T) {
+	for kind, handler := range map[string]func(*mockIPAM) http.Handler{"netbox": (*mockIPAM).netbox, "phpipam": (*mockIPAM).phpipam} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			m := &mockIPAM{addresses: map[int]object{}, subnet: netip.MustParsePrefix("10.0.0.0/24")}
+			m.add("10.0.0.1", object{"is_gateway": 1, "description": "gateway", "hostname": "core-router", "mac": "02:00:00:00:00:01"})
+			m.add("10.0.0.9", object{"hostname": "printer", "mac": "bc:24:11:00:00:01", "description": "mac:bc:24:11:00:00:01"})
+			dump := func() (text string) {
+				m.with(func() { text = fmt.Sprint(m.subnet, m.list()) })
+				return text
+			}
+			byHand := dump()
+			server := httptest.NewServer(handler(m))
+			t.Cleanup(server.Close)
+			c := newCluster(t, network("\tipam ext\n"))
+			c.put(sdn.IPAMsFile, fmt.Sprintf("%s: ext\n\turl %s/api\n\ttoken s3cret\n\tsection 1\n", kind, server.URL))
+			c.runAgent("n1")
+			c.await(c.addresses, "10.0.0.1=gateway")
+			c.remove(sdn.SubnetsFile) // it was never applied
+			c.await(c.addresses, "")
+			c.await(dump, byHand)
+
+			c.put(sdn.SubnetsFile, network("")[sdn.SubnetsFile])
+			c.apply()
+			c.put("nodes/n1/lxc/100.conf", container("web", 1, ""))
+			c.put("nodes/n1/lxc/101.conf", container("db", 2, ""))
+			c.await(c.addresses, "10.0.0.1=gateway 10.0.0.2=101/db 10.0.0.9=100/web")
+			c.put("nodes/n1/lxc/100.conf", container("www", 1, ""))
+			c.await(c.addresses, "10.0.0.1=gateway 10.0.0.2=101/db 10.0.0.9=100/www")
+			c.await(m.String, "10.0.0.0/24 10.0.0.1=core-router 10.0.0.2=db 10.0.0.9=printer")
+			c.remove(sdn.SubnetsFile)
+			c.apply()
+			c.await(c.addresses, "")
+			c.await(dump, byHand)
+		})
+	}
+}
+
+// Format 1 does not say whose a record is. A gateway's counts as ours unless somebody has named it.
+func TestRegistrationsOfFormat1AreReleased(t *testing.T) {
+	t.Parallel()
+	m := &mockIPAM{addresses: map[int]object{}, subnet: netip.MustParsePrefix("10.0.0.0/24")}
+	m.add("10.0.0.1", object{"is_gateway": 1, "hostname": "core-router"})
+	m.add("10.0.0.2", object{"is_gateway": 1})
+	m.add("10.0.0.3", object{"hostname": "web", "mac": "bc:24:11:00:00:01", "description": "vmid:100"})
+	server := httptest.NewServer(m.phpipam())
+	t.Cleanup(server.Close)
+	const registered = `"registered":{"format":1,"ipam":"ext"}`
+	c := newCluster(t, map[string]string{
+		sdn.IPAMsFile: "phpipam: ext\n\turl " + server.URL + "/api\n\ttoken s3cret\n\tsection 1\n",
+		sdn.AddressesFile: `{"zones":{"z1":{"subnets":{"10.0.0.0/24":{` + registered + `,"ips":{"10.0.0.1":{"gateway":1,` + registered + `},"10.0.0.2":{"gateway":1,` + registered +
+			`},"10.0.0.3":{"vmid":"100","mac":"BC:24:11:00:00:01","hostname":"web",` + registered + `}}}}}}}`,
+	})
+	c.runAgent("n1")
+	c.await(c.addresses, "")
+	c.await(m.String, "10.0.0.0/24 10.0.0.1=core-router")
 }

@@ -48,8 +48,9 @@ type subnetStep struct {
 
 type brokenDNS struct{ ipam.NameServer }
 
-func (brokenDNS) Add(context.Context, string, ipam.Name) error    { return errors.New("refused") }
-func (brokenDNS) Remove(context.Context, string, ipam.Name) error { return nil }
+func (brokenDNS) Lookup(context.Context, string, ipam.Name) ([]ipam.Name, error) { return nil, nil }
+func (brokenDNS) Add(context.Context, string, ipam.Name) error                   { return errors.New("refused") }
+func (brokenDNS) Remove(context.Context, string, ipam.Name) error                { return nil }
 
 func (c *cluster) doSubnetStep(z ipam.Zone, id string, s subnetStep) error {
 	_, prefix := sdn.SplitSubnetID(id)

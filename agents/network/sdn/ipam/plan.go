@@ -49,6 +49,7 @@ type Observed struct {
 	subnets   []sdn.ManagedSubnet
 	elsewhere map[uint32]bool   // guests of other nodes, whose agents look after them
 	inUse     map[uint32]string // guests that may still use an address without its device, and why
+	running   map[uint32]bool   // guests of this node that have a former address and still run
 	expired   map[zoneIP]bool   // addresses that have been unneeded for the grace period
 	trashed   map[zoneIP]bool   // addresses of deleted guests that may be restored
 }
@@ -95,8 +96,9 @@ func planZone(z Zone, guests map[uint32]Guest, o Observed) zonePlan {
 		}
 	}
 	for _, a := range p.addresses {
-		p.byMAC[strings.ToLower(a.MAC)] = append(p.byMAC[strings.ToLower(a.MAC)], a)
-		p.byIP[a.IP] = a
+		if p.byIP[a.IP] = a; !a.IsFormer {
+			p.byMAC[strings.ToLower(a.MAC)] = append(p.byMAC[strings.ToLower(a.MAC)], a)
+		}
 	}
 	p.planNetworks()
 	for _, a := range p.addresses {
@@ -125,7 +127,7 @@ func (p *planner) replace(verb, reason string, old, next sdn.Address) {
 	} else {
 		ip = old.IP
 	}
-	if old != next {
+	if !isSame(old, next) {
 		p.add(Action{verb: verb, object: "address " + ip.String(), reason: reason, change: Replacement{Old: old, New: next}})
 	}
 }
@@ -164,6 +166,10 @@ func (p *planner) planStored(a sdn.Address) {
 		return
 	case p.elsewhere[a.VMID] || !isManaged && a.VMID == 0: // a reservation outlives its subnet
 		return
+	case a.IsFormer && p.running[a.VMID] && isManaged && !p.isStatic(a.IP):
+	case a.IsFormer:
+		p.replace(release, fmt.Sprintf("guest %d no longer uses its former address", a.VMID), a, sdn.Address{})
+		return
 	case a.VMID != 0:
 		nic, isNeeded := p.userOf(a, n)
 		if !isNeeded && p.isKeptForRestore(a, n) {
@@ -198,7 +204,12 @@ func (p *planner) userOf(a sdn.Address, n Network) (NIC, bool) {
 // isKeptForRestore reports whether an address stays with its guest in the trash. It gives way to the
 // static address of another guest.
 func (p *planner) isKeptForRestore(a sdn.Address, n Network) bool {
-	return p.trashed[zoneIP{p.Name, a.IP}] && n.VNet != "" && !slices.ContainsFunc(p.nics, func(nic NIC) bool { return slices.Contains(nic.Static, a.IP) })
+	return p.trashed[zoneIP{p.Name, a.IP}] && n.VNet != "" && !p.isStatic(a.IP)
+}
+
+// isStatic reports whether the file of one of the node's guests sets an address.
+func (p *planner) isStatic(ip netip.Addr) bool {
+	return slices.ContainsFunc(p.nics, func(nic NIC) bool { return slices.Contains(nic.Static, ip) })
 }
 
 // isSuperseded reports whether a device has a static address or a reservation instead of the assigned one.
@@ -243,6 +254,8 @@ func Holder(a sdn.Address) string {
 	switch {
 	case a.Gateway:
 		return "a gateway"
+	case a.IsFormer:
+		return fmt.Sprintf("the former address of guest %d, which may use it until it stops", a.VMID)
 	case a.VMID != 0:
 		return fmt.Sprint("the address of guest ", a.VMID)
 	}

@@ -48,7 +48,10 @@ type NameServer interface {
 	CheckZone(ctx context.Context, zone string) error
 	// ReverseZone returns the zone that holds the PTR record of an address.
 	ReverseZone(ctx context.Context, ip netip.Addr) (string, error)
-	// Add adds a record. Other addresses of the same name stay.
+	// Lookup returns the records that stand where a record belongs: all A, AAAA and CNAME records
+	// of its host, or all PTR and CNAME records of its address. A CNAME has neither Host nor IP.
+	Lookup(ctx context.Context, zone string, n Name) ([]Name, error)
+	// Add adds a record. Others of the same name stay.
 	Add(ctx context.Context, zone string, n Name) error
 	// Remove deletes a record if it exists.
 	Remove(ctx context.Context, zone string, n Name) error

@@ -34,7 +34,9 @@ func (e *TakenError) Error() string { return fmt.Sprintf("IP '%s' already exist"
 type Replacement struct {
 	Old, New sdn.Address
 
-	isCreated bool // the external IPAM did not have New before this attempt
+	isCreated  bool         // the external IPAM did not have New before this attempt
+	addedNames []sdn.Record // likewise, on DNS servers
+	conflict   error        // why a DNS record of New is left out
 }
 
 // Read returns the stored addresses.
@@ -158,22 +160,31 @@ func (r Registry) Add(ctx context.Context, z Zone, a sdn.Address) error {
 	return err
 }
 
-// Replace adds, changes or releases an address.
+// Replace adds, changes or releases an address. One that a running guest loses stays its former address.
 func (r Registry) Replace(ctx context.Context, z Zone, c Replacement) error {
 	return r.withZone(ctx, z, c.Old.Registered != sdn.Registration{}, func(ctx context.Context, stored *sdn.Addresses) error {
-		return r.commit(ctx, z, stored, []Replacement{c})
+		all, err := r.withFormer(z, stored, c)
+		if err != nil {
+			return err
+		}
+		return r.commit(ctx, z, stored, all)
 	})
 }
 
 // commit carries out all replacements on the servers and in the file. After a failure, it takes
-// the new addresses off the servers again.
+// the new addresses off the servers again. A DNS name that is taken fails only a change that has no other effect.
 func (r Registry) commit(ctx context.Context, z Zone, stored *sdn.Addresses, all []Replacement) error {
+	known := stored.All()
 	if err := store(stored, all); err != nil {
 		return err
 	}
 	var err error
 	for i := 0; i < len(all) && err == nil; i++ {
-		err = r.register(ctx, z, &all[i])
+		err = r.register(ctx, z, known, &all[i])
+		known = append(known, all[i].New)
+	}
+	if err == nil && len(all) == 1 && all[0].New == all[0].Old {
+		return all[0].conflict
 	}
 	if err == nil {
 		err = r.edit(ctx, func(stored *sdn.Addresses) error { return store(stored, all) })
@@ -191,10 +202,14 @@ func (r Registry) withdraw(ctx context.Context, z Zone, all []Replacement) {
 		if c.isCreated {
 			_ = r.unregisterAddress(ctx, z, c.New)
 		}
-		if c.New.IP.IsValid() && c.New.IP != c.Old.IP {
-			_ = r.unregisterNames(ctx, z, c.New, sdn.Address{})
-		}
+		_ = r.removeNames(ctx, z, c.New, c.addedNames)
 	}
+}
+
+// isSame compares two addresses without what the servers had of them, which a plan does not know.
+func isSame(a, b sdn.Address) bool {
+	a.Registered.Foreign = b.Registered.Foreign
+	return a == b
 }
 
 // store changes the addresses in memory. An address exists once in a zone, whatever its subnet.
@@ -207,7 +222,7 @@ func store(stored *sdn.Addresses, all []Replacement) error {
 			continue
 		}
 		for _, s := range stored.Subnets() {
-			if other, taken := stored.Find(c.New.Zone, s.Prefix, c.New.IP); taken && other == c.New {
+			if other, taken := stored.Find(c.New.Zone, s.Prefix, c.New.IP); taken && isSame(other, c.New) {
 				return errOutdated
 			} else if taken {
 				return &TakenError{c.New.IP}

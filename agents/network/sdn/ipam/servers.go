@@ -3,7 +3,6 @@ package ipam
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -33,15 +32,22 @@ func recordOf(a sdn.Address) Record {
 	return r
 }
 
-// belongsTo reports whether a record was made for an address, and not by another user of the IPAM.
+// belongsTo reports whether a record is still the one that was made for an address. Somebody may
+// have replaced it, or have named a gateway's record to keep it.
 func (r Record) belongsTo(a sdn.Address) bool {
-	return r.IP == a.IP && r.Gateway == a.Gateway && (a.Gateway || strings.EqualFold(r.MAC, a.MAC))
+	if r.IP != a.IP || r.Gateway != a.Gateway || a.Registered.Foreign.IPAM {
+		return false
+	}
+	if a.Gateway {
+		return r.Hostname == "" && r.MAC == "" && r.Description == ""
+	}
+	return strings.EqualFold(r.MAC, a.MAC)
 }
 
-// register brings the external servers from the old address to the new one.
-func (r Registry) register(ctx context.Context, z Zone, c *Replacement) error {
-	staysInIPAM := c.Old.IP == c.New.IP && c.Old.Subnet == c.New.Subnet && c.Old.Registered.IPAM == c.New.Registered.IPAM
-	if !staysInIPAM {
+// register brings the external servers from the old address to the new one, and notes in the new
+// one which of its records are somebody else's. Stored has the addresses before the change.
+func (r Registry) register(ctx context.Context, z Zone, stored []sdn.Address, c *Replacement) error {
+	if !c.staysInIPAM() {
 		if err := r.unregisterAddress(ctx, z, c.Old); err != nil {
 			return err
 		}
@@ -52,12 +58,11 @@ func (r Registry) register(ctx context.Context, z Zone, c *Replacement) error {
 	if err := r.unregisterNames(ctx, z, c.Old, c.New); err != nil {
 		return err
 	}
-	for _, record := range []sdn.Record{c.New.Registered.Forward, c.New.Registered.Reverse} {
-		if err := r.changeName(ctx, z, record, c.New, NameServer.Add); err != nil {
-			return fmt.Errorf("error add dns record %s: %w", record.Name, err)
-		}
-	}
-	return nil
+	return r.registerNames(ctx, z, stored, c)
+}
+
+func (c *Replacement) staysInIPAM() bool {
+	return c.Old.IP == c.New.IP && c.Old.Subnet == c.New.Subnet && c.Old.Registered.IPAM == c.New.Registered.IPAM
 }
 
 func putRecord(ctx context.Context, b Backend, c *Replacement) error {
@@ -67,13 +72,19 @@ func putRecord(ctx context.Context, b Backend, c *Replacement) error {
 	}
 	want := recordOf(c.New)
 	if i := slices.IndexFunc(records, func(r Record) bool { return r.IP == want.IP }); i >= 0 {
-		switch known := records[i]; {
-		case want.Gateway && known.MAC == "": // routers are often entered by hand
+		known := records[i]
+		hasSameMAC := strings.EqualFold(known.MAC, want.MAC)
+		// Proxmox VE, or an attempt that was interrupted, has described it as this guest's.
+		namesGuest := hasSameMAC && want.Description != "" && known.Description == want.Description
+		isOurs := c.isCreated || namesGuest || c.staysInIPAM() && known.belongsTo(c.Old)
+		switch {
+		case isOurs && hasSameMAC && strings.EqualFold(known.Hostname, want.Hostname):
 			return nil
-		case known.belongsTo(c.New) && strings.EqualFold(known.Hostname, want.Hostname):
-			return nil
-		case known.belongsTo(c.New) || known.belongsTo(c.Old):
+		case isOurs:
 			want.ID = known.ID
+		case hasSameMAC && !known.Gateway, want.Gateway && (known.Gateway || known.MAC == ""): // routers are often entered by hand
+			c.New.Registered.Foreign.IPAM = true
+			return nil
 		default:
 			return &TakenError{want.IP}
 		}
@@ -83,9 +94,9 @@ func putRecord(ctx context.Context, b Backend, c *Replacement) error {
 	return err
 }
 
-// unregisterAddress deletes the record of an address, unless its IPAM is no longer configured.
+// unregisterAddress deletes the record that was made for an address, unless its IPAM is no longer configured.
 func (r Registry) unregisterAddress(ctx context.Context, z Zone, a sdn.Address) error {
-	if _, isKnown := z.IPAMs[a.Registered.IPAM]; !isKnown {
+	if _, isKnown := z.IPAMs[a.Registered.IPAM]; !isKnown || a.Registered.Foreign.IPAM {
 		return nil
 	}
 	return r.withBackend(z, a.Registered.IPAM, func(b Backend) error {
@@ -95,45 +106,4 @@ func (r Registry) unregisterAddress(ctx context.Context, z Zone, a sdn.Address) 
 		}
 		return err
 	})
-}
-
-// unregisterNames deletes the DNS records of an address that its successor does not have too.
-func (r Registry) unregisterNames(ctx context.Context, z Zone, old, next sdn.Address) error {
-	for _, record := range []sdn.Record{old.Registered.Forward, old.Registered.Reverse} {
-		isKept := old.IP == next.IP && (record == next.Registered.Forward || record == next.Registered.Reverse)
-		if _, isKnown := z.DNS[record.Server]; isKept || !isKnown {
-			continue
-		}
-		if err := r.changeName(ctx, z, record, old, NameServer.Remove); err != nil && !HasStatus(err, http.StatusNotFound) {
-			return fmt.Errorf("delete DNS record %s: %w", record.Name, err)
-		}
-	}
-	return nil
-}
-
-func (r Registry) changeName(ctx context.Context, z Zone, record sdn.Record, a sdn.Address, change func(NameServer, context.Context, string, Name) error) error {
-	return r.withNameServer(z, record.Server, func(server NameServer) (err error) {
-		zone := record.Zone
-		if zone == "" {
-			if zone, err = server.ReverseZone(ctx, a.IP); err != nil {
-				return err
-			}
-		}
-		return change(server, ctx, zone, Name{Host: record.Name, IP: a.IP, IsPointer: record.Zone == ""})
-	})
-}
-
-// withNameServer uses a DNS server by its name. It does nothing for the name "".
-func (r Registry) withNameServer(z Zone, name string, use func(NameServer) error) error {
-	if name == "" {
-		return nil
-	}
-	open := r.Plugins.DNS[z.DNS[name].Type]
-	if open == nil {
-		return fmt.Errorf("DNS server '%s' does not exist", name)
-	}
-	if err := use(open(z.DNS[name])); err != nil {
-		return fmt.Errorf("DNS server '%s': %w", name, err)
-	}
-	return nil
 }

@@ -113,7 +113,7 @@ func (z Zone) Place(n Network, a sdn.Address) sdn.Address {
 		a.Hostname, a.MAC, a.VMID = "", "", 0
 	}
 	host, domain := strings.ToLower(n.hostnameOf(a)), strings.ToLower(n.Settings.DNSZone)
-	if host == "" || domain == "" {
+	if host == "" || domain == "" || sdn.IsDiscoveryName(host) {
 		return a
 	}
 	suffix := "." + strings.TrimPrefix(strings.ToLower(n.DNSZonePrefix)+"."+domain, ".")

@@ -81,7 +81,7 @@ func (c addressCall) currentAddress() (old sdn.Address) {
 		candidates = c.stored.OfGuest(vmid)
 	}
 	for _, a := range candidates {
-		if n, _ := c.zone.NetworkOf(a.IP); a.MAC != "" && a.Zone == c.zone.Name && n.VNet == c.network.VNet && a.IP.Is4() == c.address.IP.Is4() {
+		if n, _ := c.zone.NetworkOf(a.IP); a.MAC != "" && !a.IsFormer && a.Zone == c.zone.Name && n.VNet == c.network.VNet && a.IP.Is4() == c.address.IP.Is4() {
 			old = a
 		}
 	}
@@ -105,7 +105,8 @@ func (d domain) changeAddress(ctx context.Context, c addressCall) error {
 	old := c.currentAddress()
 	if !old.IP.IsValid() {
 		old, _ = c.stored.Find(c.zone.Name, c.network.Prefix, c.address.IP)
-		if old.MAC != "" || old.VMID != 0 {
+		isReturning := old.IsFormer && strings.EqualFold(old.MAC, c.address.MAC)
+		if !isReturning && (old.MAC != "" || old.VMID != 0) {
 			return &ipam.TakenError{IP: c.address.IP}
 		}
 	}
@@ -150,6 +151,9 @@ func (d domain) listAddresses(_ context.Context, c *method.Call) (any, error) {
 			continue
 		}
 		r := method.Record{"zone": a.Zone, "vnet": n.VNet, "subnet": a.Subnet.String(), "ip": a.IP.String()}
+		if a.IsFormer {
+			a.MAC = "" // clients look a device's address up by it
+		}
 		r.Put("hostname", a.Hostname)
 		if r.Put("mac", a.MAC); a.Gateway {
 			r["gateway"] = 1
