@@ -50,7 +50,7 @@ var Zones = &section.Definition{
 var VNets = &section.Definition{
 	ID: length(2, 8, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
 	Base: schema.Keys{
-		"alias":         length(0, 256, matches(`(?i)[\(\)-_.\w\d\s]{0,256}`)).Help("Descriptive name of the VNet."),
+		"alias":         length(0, 256, matches(`(?i)[\(\)-_.\w\d\s\p{L}\p{M}\p{N}]{0,256}`)).Help("Descriptive name of the VNet."),
 		"isolate-ports": boolean().Help("Prevent the VNet's guests from reaching each other."),
 		"tag":           integer(1, 16777215).Help("VLAN ID, or VXLAN ID of a VNet in a VXLAN or EVPN zone."),
 		"vlanaware":     boolean().Help("Let guests use VLAN tags inside the VNet."),

@@ -29,7 +29,8 @@ const clusterLock = "domain-sdn"
 // ErrLocked refuses a caller who lacks the token of the lock.
 var ErrLocked = errors.New("invalid lock token provided! The SDN configuration is locked; 'pvesh delete /cluster/sdn/lock --force 1' breaks the lock")
 
-// WithToken runs a change of the SDN files, unless they are locked with another token.
+// WithToken runs a change of the SDN files, unless they are locked with another token. What a
+// zone or VNet that it deletes for good has in other files is deleted too.
 func WithToken(ctx context.Context, tree, token string, change func(context.Context) error) error {
 	return lock.With(ctx, tree, clusterLock, func(ctx context.Context) error {
 		held, err := view.Dir(tree).Text(sdn.LockFile)
@@ -39,7 +40,7 @@ func WithToken(ctx context.Context, tree, token string, change func(context.Cont
 		if err := errors.Join(err, os.MkdirAll(filepath.Join(tree, "sdn"), 0o755)); err != nil {
 			return err
 		}
-		return change(ctx)
+		return removingLeftovers(ctx, tree, change)
 	})
 }
 

@@ -1,6 +1,7 @@
 package methods_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -228,6 +230,49 @@ func TestServersControllersAndFabrics(t *testing.T) {
 	})
 }
 
+func TestAZoneUsesOnlyServersThatItsAdministratorMayUse(t *testing.T) {
+	a := serve(t, "acl:1:/sdn/zones/z1:ann@pve:PVESDNAdmin:\nacl:1:/sdn/dns/open:ann@pve:PVESDNUser:\n")
+	a.Put(sdn.DNSFile, "powerdns: open\n\turl http://pd.test\n\tkey k\n\npowerdns: closed\n\turl http://pd.test\n\tkey k\n")
+	a.Put(sdn.IPAMsFile, "netbox: nb\n\turl http://nb.test\n\ttoken t\n")
+	a.Put(sdn.ZonesFile, "simple: z1\n\tdns closed\n\tdnszone a.test\n")
+	for form, isAllowed := range map[string]bool{
+		"dnszone=b.test": false, "reversedns=closed": false, "ipam=nb": false,
+		"mtu=1400": true, "reversedns=open": true, "ipam=pve": true, "dns=closed&dnszone=a.test": true,
+	} {
+		values, _ := url.ParseQuery(form)
+		_, body := a.Ask("PUT", "/api2/json/cluster/sdn/zones/z1", resttest.Ann+"\nContent-Type: application/x-www-form-urlencoded", values)
+		if isDenied := strings.Contains(body, "Permission check failed"); isDenied == isAllowed || isAllowed && !strings.HasSuffix(strings.TrimSpace(body), ok) {
+			t.Errorf("%s: got %s, want allowed: %v", form, body, isAllowed)
+		}
+	}
+}
+
+func TestPermissionsAndRulesGoWithTheirVNet(t *testing.T) {
+	const other, ofZone, ofVNet = "acl:1:/sdn/zones/z10:ann@pve:PVESDNUser:\n", "acl:1:/sdn/zones/z1:ann@pve:PVESDNUser:\n", "acl:1:/sdn/zones/z1/v1/5:ann@pve:PVESDNAdmin:\n"
+	a := serve(t, other+ofZone+ofVNet)
+	a.Put(sdn.ZonesFile, "simple: z1\n")
+	a.Put(sdn.VNetsFile, "vnet: v1\n\tzone z1\n\talias Büro 网络\n")
+	a.Put("sdn/firewall/v1.fw", "[OPTIONS]\nenable: 1\n")
+	a.commit()
+	want := func(when, acl string, hasRules bool) {
+		t.Helper()
+		_, missing := os.Stat(filepath.Join(a.Dir, "sdn/firewall/v1.fw"))
+		if got := a.Read("user.cfg"); !strings.HasSuffix(got, acl) || (missing == nil) != hasRules {
+			t.Errorf("%s: got %v and\n%s\nwant the firewall file: %v, and at the end\n%s", when, missing, got, hasRules, acl)
+		}
+	}
+	commit := func() {
+		a.Must(apply.WithToken(t.Context(), a.Dir, "", func(context.Context) error { a.commit(); return nil }))
+	}
+	a.call("DELETE", "/vnets/v1", nil)
+	want("the deletion is pending", other+ofZone+ofVNet, true)
+	commit()
+	want("it is applied", other+ofZone, false)
+	a.call("DELETE", "/zones/z1", nil)
+	commit()
+	want("the zone is deleted", other, false)
+}
+
 type vnetStep struct {
 	Call, VNet, MAC, Hostname, Error string
 	VMID                             int
@@ -282,6 +327,12 @@ func TestGoldenVNets(t *testing.T) {
 					t.Errorf("%s: %s: got %q, want %q", c.Name, s.Call, got, s.Error)
 				}
 				mac = s.MAC
+			}
+			// Proxmox VE hands out the routers' anycast address, which no guest can use. The gateway has the next one.
+			if i := slices.Index(c.Addresses, "8888::"); i >= 0 {
+				at := slices.IndexFunc(c.Entries, func(e map[string]any) bool { return e["ip"] == "8888::" })
+				c.Addresses[i], c.Entries[at]["ip"] = "8888::2", "8888::2"
+				c.Entries[at], c.Entries[at+1] = c.Entries[at+1], c.Entries[at]
 			}
 			entries, addresses := []map[string]any{}, []string{}
 			data, _ := a.call("GET", "/ipams/pve/status", nil)

@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -20,10 +21,38 @@ func (d domain) zoneMethods() []method.Method {
 	o, own := d.zones(), method.On("/sdn/zones/{zone}", allocate)
 	return []method.Method{
 		{At: "GET /cluster/sdn/zones", Text: "List the SDN zones.", Below: "zone", Keys: viewKeys().With(typeKey(o.File)), Do: o.list(visibleBelow("/sdn/zones"))},
-		{At: "POST /cluster/sdn/zones", Text: "Create an SDN zone.", Needs: method.On("/sdn/zones", allocate), Keys: o.writeKeys(false), Do: d.locked(o.create)},
+		{At: "POST /cluster/sdn/zones", Text: "Create an SDN zone.", Needs: method.On("/sdn/zones", allocate), Keys: o.writeKeys(false), Do: d.locked(d.guardServers(o.create))},
 		{At: "GET /cluster/sdn/zones/{zone}", Text: "Show an SDN zone.", Needs: own, Keys: viewKeys(), Do: o.show},
-		{At: "PUT /cluster/sdn/zones/{zone}", Text: "Change an SDN zone.", Needs: own, Keys: o.writeKeys(true), Do: d.locked(o.Set)},
+		{At: "PUT /cluster/sdn/zones/{zone}", Text: "Change an SDN zone.", Needs: own, Keys: o.writeKeys(true), Do: d.locked(d.guardServers(o.Set))},
 		{At: "DELETE /cluster/sdn/zones/{zone}", Text: "Delete an SDN zone that has no VNets.", Needs: own, Keys: tokenKey(), Do: d.locked(d.deleteZone)},
+	}
+}
+
+// guardServers requires a privilege on each DNS server and external IPAM that a change of a zone
+// newly writes to, or writes to in another domain. The zone's guests use that server's credentials.
+func (d domain) guardServers(edit change) change {
+	return func(ctx context.Context, c *method.Call) error {
+		saved, err := sdn.Saved(view.Dir(d.Tree))
+		if err != nil {
+			return err
+		}
+		old, _ := saved.Zone(c.Values["zone"])
+		isChanged := func(key string) bool { return c.Values[key] != "" && c.Values[key] != old.Get(key) }
+		var paths []string
+		if isChanged("ipam") && c.Values["ipam"] != sdn.BuiltinIPAM {
+			paths = append(paths, "/sdn/ipams/"+c.Values["ipam"])
+		}
+		for _, key := range []string{"dns", "reversedns"} {
+			if server := cmp.Or(c.Values[key], old.Get(key)); server != "" && (isChanged(key) || isChanged("dnszone")) {
+				paths = append(paths, "/sdn/dns/"+server)
+			}
+		}
+		for _, path := range paths {
+			if err := c.May(method.Need{Path: path, Privileges: []string{"SDN.Use", allocate}, Any: true}); err != nil {
+				return err
+			}
+		}
+		return edit(ctx, c)
 	}
 }
 
