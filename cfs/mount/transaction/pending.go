@@ -172,6 +172,7 @@ func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error
 		edits, spared := stage.withoutOtherGuests(edits, h.Guests)
 		edits, left = s.reverse(stage.Tree, edits)
 		stage.message, left = message, slices.Concat(spared, left, reasonsOf(stage.apply(stage.withoutInheritance(edits, h.Guests))))
+		left = append(left, reasonsOf(s.reapplySDN(stage, record))...)
 		return nil
 	})
 	if err != nil {
