@@ -40,7 +40,8 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		a.stopDHCP(vmid, action.NIC)
 		return nil
 	}
-	if action.Verb != Change && action.Verb != power.DoResume || action.Verb == Change && guest.IsVolume(layout.LXC, action.Change.Key) { // a replication run gives way
+	leavesVolumes := action.Verb == power.DoResume || action.Verb == Reconnect || action.Verb == Change && !guest.IsVolume(layout.LXC, action.Change.Key)
+	if !leavesVolumes { // a replication run gives way
 		resume, _ := a.locking().PauseReplication(ctx, vmid) // a run that hangs must not keep the guest from its change
 		defer resume()
 	}
@@ -69,6 +70,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	steps := map[power.Verb]func(context.Context, uint32, Action) error{
 		power.DoStart: a.start, power.DoShutdown: a.shutdown, power.DoKill: a.kill, power.DoCancelShutdown: a.runOn, power.DoWriteOff: a.writeOff,
 		power.DoCleanUp: a.reap, power.DoRecordCrash: a.blame, power.DoRestartLater: a.comeBack, Change: a.change, power.DoAdopt: a.adoptOrphan,
+		Reconnect: a.reconnect,
 		power.DoPause: func(ctx context.Context, vmid uint32, _ Action) error {
 			return a.groups.Freeze(ctx, a.groups.Versions(), vmid)
 		},

@@ -135,6 +135,14 @@ func (a *Agent) admit(ctx context.Context, n *nic.NIC) (err error) {
 	return n.Check()
 }
 
+// reconnect puts a NIC back into its bridge, unless the container has stopped meanwhile.
+func (a *Agent) reconnect(ctx context.Context, _ uint32, action Action) error {
+	if !action.Port.IsDetached() {
+		return nil
+	}
+	return guestport.New(a.Tree, a.Node).Plug(ctx, action.Port)
+}
+
 // card plugs, unplugs or changes a NIC.
 func (a *Agent) card(ctx context.Context, vmid uint32, r record.Record, c live.Change) error {
 	before, err := nic.Of(vmid, c.Key, r.Config[c.Key])

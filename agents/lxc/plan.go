@@ -9,13 +9,15 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/lxc/live"
 	"etcpve/agents/lxc/record"
+	"etcpve/agents/network/bridgeport"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // The steps besides those of package power.
 const (
-	Change    power.Verb = "change" // hot-plugs a setting
+	Change    power.Verb = "change"    // hot-plugs a setting
+	Reconnect power.Verb = "reconnect" // puts a NIC back into its bridge
 	StartDHCP power.Verb = "start DHCP client"
 	StopDHCP  power.Verb = "stop DHCP client"
 )
@@ -23,10 +25,11 @@ const (
 // An Action is one step of one container.
 type Action struct {
 	power.Transition
-	Desired Desired     // what it is a step towards
-	Change  live.Change // of a Change
-	NIC     string      // the key of a DHCP step
-	Reboot  bool        // a start that the container has asked for itself, at which no hookscript is run
+	Desired Desired         // what it is a step towards
+	Change  live.Change     // of a Change
+	Port    bridgeport.Port // of a Reconnect
+	NIC     string          // the key of a DHCP step
+	Reboot  bool            // a start that the container has asked for itself, at which no hookscript is run
 }
 
 // String is the action as it is printed and logged.
@@ -139,6 +142,11 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 			wait(c.Key, "waits until the container is resumed")
 		default:
 			actions = append(actions, Action{Transition: power.Transition{Verb: Change}, Desired: d, Change: c})
+		}
+	}
+	if len(actions) == 0 { // a change may move the NIC
+		for _, p := range s.Findings.Detached {
+			actions = append(actions, Action{Transition: power.Transition{Verb: Reconnect, Reason: p.Key + " has left bridge " + p.Bridge}, Desired: d, Port: p})
 		}
 	}
 	return actions, run

@@ -61,6 +61,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		power.DoStart: a.start, power.DoShutdown: a.shutdown, power.DoKill: a.kill, power.DoCancelShutdown: a.runOn,
 		power.DoPause: a.pause, power.DoResume: a.resume, power.DoWriteOff: a.writeOff, power.DoCleanUp: a.reap,
 		power.DoRecordCrash: a.blame, power.DoRecordIOError: a.halt, power.DoRetryIO: a.retry, Change: a.change, power.DoAdopt: a.adopt,
+		Reconnect: a.reconnect,
 	}
 	if err := steps[action.Verb](ctx, vmid, action); err != nil {
 		err = a.at(action.Desired, err)

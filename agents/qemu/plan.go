@@ -3,18 +3,23 @@ package qemu
 import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/network/bridgeport"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/cfs/layout"
 )
 
-// Change is the step that hot-plugs a setting. The other steps are those of power.Plan.
-const Change power.Verb = "change"
+// The steps besides those of package power.
+const (
+	Change    power.Verb = "change"    // hot-plugs a setting
+	Reconnect power.Verb = "reconnect" // puts a NIC back into its bridge
+)
 
 // An Action is one step of one VM.
 type Action struct {
 	power.Transition
-	Desired Desired        // what it is a step towards
-	Change  hotplug.Action // of a Change
+	Desired Desired         // what it is a step towards
+	Change  hotplug.Action  // of a Change
+	Port    bridgeport.Port // of a Reconnect
 }
 
 // String is the action as it is printed and logged.
@@ -56,6 +61,11 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 			actions = append(actions, Action{Transition: power.Transition{Verb: Change}, Desired: d, Change: c})
 		} else if c.Do != hotplug.Adopt {
 			run.Pending = append(run.Pending, reconcile.Pending{Key: c.Key, Reason: "VM is locked (" + lock + ")"})
+		}
+	}
+	if len(actions) == 0 { // a change may move the NIC
+		for _, p := range s.Findings.Detached {
+			actions = append(actions, Action{Transition: power.Transition{Verb: Reconnect, Reason: p.Key + " has left bridge " + p.Bridge}, Desired: d, Port: p})
 		}
 	}
 	return actions, run

@@ -23,3 +23,11 @@ func (a *Agent) admitNICs(ctx context.Context, vmid uint32, d Desired) error {
 	}
 	return nil
 }
+
+// reconnect puts a NIC back into its bridge, unless the VM has stopped meanwhile.
+func (a *Agent) reconnect(ctx context.Context, _ uint32, action Action) error {
+	if !action.Port.IsDetached() {
+		return nil
+	}
+	return a.Ports.Plug(ctx, action.Port)
+}

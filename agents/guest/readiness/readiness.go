@@ -18,6 +18,8 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/network/forwardpolicy"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
@@ -30,7 +32,8 @@ type Checker struct {
 	// Devices returns what is wrong with settings that only one kind of guest has, by key. It may be nil.
 	Devices func(s *guest.Section) map[string]error
 
-	found sync.Map // by volume that took a command to find: when it was there
+	found         sync.Map // by volume that took a command to find: when it was there
+	forwardPolicy forwardpolicy.Cache
 }
 
 // Files is what the checks need from the tree.
@@ -60,6 +63,9 @@ func Read(v *view.View, c *guest.Config) (f Files, err error) {
 
 // Findings are what a status has to say beside the agent's own report.
 type Findings struct {
+	// Detached are the ports of a running guest that have left their bridge. Its agent connects them again.
+	Detached []bridgeport.Port
+
 	pending  []reconcile.Pending
 	warnings []string
 	errors   []string
@@ -122,6 +128,8 @@ func (c *Checker) Check(ctx context.Context, files Files, running bool, inEffect
 	}
 	c.checkVolumes(ctx, config, inEffect, &f)
 	c.checkHost(ctx, config, &f)
+	c.checkPorts(ctx, config, inEffect, &f)
+	c.checkAddresses(config, &f)
 	c.checkSnapshots(ctx, config, &f)
 	return f
 }
