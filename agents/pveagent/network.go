@@ -64,7 +64,8 @@ func (p env) network(log *slog.Logger) network.Options {
 func (p env) notingClients(all []method.Method, log *slog.Logger) []method.Method {
 	clients := p.hostNetwork(log).Clients()
 	for i, m := range all {
-		if m.Do == nil || m.Verb() == "GET" || !strings.HasPrefix(m.Path(), "/etcpve/") && m.Path() != "/nodes/{node}/network" {
+		changesNetwork := strings.HasPrefix(m.Path(), "/etcpve/") || strings.HasPrefix(m.Path(), "/cluster/sdn") || m.Path() == "/nodes/{node}/network"
+		if m.Do == nil || m.Verb() == "GET" || !changesNetwork {
 			continue
 		}
 		all[i].Do = func(ctx context.Context, c *method.Call) (any, error) {

@@ -7,6 +7,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/network/links"
+	"etcpve/agents/network/reach"
 	"etcpve/agents/network/sdn/frr"
 	sdnnode "etcpve/agents/network/sdn/node"
 	"etcpve/agents/network/sdn/nodemethods"
@@ -34,7 +35,11 @@ func (p env) routingSuite() frr.Suite {
 
 func newSDN(p env, log *slog.Logger) (agent, error) {
 	engine := &links.Engine{Owner: links.SDN, Dir: p.linksDir()}
-	return sdnnode.New(sdnnode.Options{Tree: p.Tree, Node: p.Node, RunDir: p.sdnRun(), Links: engine, FRR: p.routingSuite(), Log: log}), nil
+	return sdnnode.New(sdnnode.Options{
+		Tree: p.Tree, Node: p.Node, RunDir: p.sdnRun(), StateDir: p.hostState(),
+		Reach: reach.Options{Tree: p.Tree, SSH: filepath.Join(p.machineRoot(), "etc/ssh"), API: p.hostNetwork(log).Clients()},
+		Links: engine, FRR: p.routingSuite(), Log: log,
+	}), nil
 }
 
 // sdnOnNode answers for the state of SDN on this node.

@@ -117,14 +117,22 @@ func (r *Result) WithoutAnycast() *Result {
 	c := *r
 	c.Networks = slices.Clone(r.Networks)
 	for i, n := range c.Networks {
-		c.Networks[i].Stanzas = slices.Clone(n.Stanzas)
-		for j, s := range n.Stanzas {
-			if n.IsAnycast() && s.Name == n.Name() {
-				c.Networks[i].Stanzas[j].Lines = slices.DeleteFunc(slices.Clone(s.Lines), func(line string) bool {
-					return strings.HasPrefix(line, "address ") || strings.HasPrefix(line, "hwaddress ")
-				})
-			}
+		if n.IsAnycast() {
+			c.Networks[i] = n.WithoutSubnets()
 		}
 	}
 	return &c
+}
+
+// WithoutSubnets returns a copy that only connects its guests: the node has no address or route in it.
+func (n Network) WithoutSubnets() Network {
+	n.Subnets, n.Stanzas = nil, slices.Clone(n.Stanzas)
+	for i, s := range n.Stanzas {
+		if s.Name == n.Name() {
+			n.Stanzas[i].Lines = slices.DeleteFunc(slices.Clone(s.Lines), func(line string) bool {
+				return strings.HasPrefix(line, "address ") || strings.HasPrefix(line, "hwaddress ") || strings.HasPrefix(line, "up ip route add ")
+			})
+		}
+	}
+	return n
 }

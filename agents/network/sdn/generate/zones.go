@@ -90,8 +90,16 @@ func (g *generator) vnetBridge(n *Network, mtu int) *Stanza {
 	}
 	s.addIf(n.IsAnycast() || n.Zone.Type == "evpn" && n.Zone.MAC != "", "hwaddress %s", n.GatewayMAC())
 	s.bridge(cmp.Or(n.Uplink, "none")).vlanAware(n.VNet.VLANAware).mtu(mtu)
-	s.addIf(n.VNet.Alias != "", "alias %s", strings.Join(strings.Fields(n.VNet.Alias), " "))
+	alias := linkAlias(n.VNet.Alias)
+	s.addIf(alias != "", "alias %s", alias)
 	return s.addIf(routes4, "ip-forward on").addIf(routes6, "ip6-forward on")
+}
+
+// linkAlias returns an alias as one line that the kernel takes. A final backslash would continue the line.
+func linkAlias(alias string) string {
+	const maxBytes = 255
+	alias = strings.Join(strings.Fields(alias), " ")
+	return strings.TrimRight(strings.ToValidUTF8(alias[:min(len(alias), maxBytes)], ""), `\ `)
 }
 
 func addSNAT(s *Stanza, subnet netip.Prefix, out Route) {

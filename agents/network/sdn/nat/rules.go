@@ -31,6 +31,9 @@ type Input struct {
 	Networks   []generate.Network
 	Addresses  []sdn.Address
 	GuestNodes map[uint32]string // needed only for port forwarding
+
+	// FiltersBySource has the guests whose firewall has to see the real client.
+	FiltersBySource map[uint32]bool
 }
 
 // A Wait is a setting that has no rule yet, and why.
@@ -143,7 +146,8 @@ func (b *builder) addNAT(s sdn.Subnet) {
 }
 
 // addForward passes connections to a guest. For a guest on another node it passes them to the same
-// port of that node, because the guest's replies go to the gateway there.
+// port of that node, because the guest's replies go to the gateway there. That hides the client, so
+// it is not done for a guest whose firewall asks for the source address.
 func (b *builder) addForward(s sdn.Subnet, f sdn.PortForward) {
 	target, vmid := b.targetOf(s, f)
 	if !target.IsValid() {
@@ -156,9 +160,15 @@ func (b *builder) addForward(s sdn.Subnet, f sdn.PortForward) {
 		if f.Listen.IsValid() || !relay.IsValid() || relay.Is6() != target.Is6() {
 			return
 		}
+		if b.FiltersBySource[vmid] {
+			b.waits = append(b.waits, Wait{s.ID, fmt.Sprintf("port-forward %d: only node %s forwards it, because the firewall of guest %d has to see the client's address", f.Port, node, vmid)})
+			return
+		}
 		to = netip.AddrPortFrom(relay, uint16(f.Port))
 		b.add(tool, "nat", "POSTROUTING", "-d %s -p %s --dport %d -m conntrack --ctstate DNAT -j MASQUERADE", relay, f.Protocol, f.Port)
-	} else { // a neighbor of the target would get the reply directly, from an address that it has not asked
+	} else if !b.FiltersBySource[vmid] {
+		// A neighbor of the target would get the reply directly, from an address that it has not asked.
+		// With the firewall on, bridged packets are tracked too, and the kernel corrects that address.
 		b.add(tool, "nat", "POSTROUTING", "-s %s -d %s -m conntrack --ctstate DNAT -j MASQUERADE", s.Prefix, target)
 	}
 	destination := map[string]string{"iptables": "! -d 127.0.0.0/8", "ip6tables": "! -d ::1"}[tool]
@@ -173,7 +183,8 @@ func (b *builder) addForward(s sdn.Subnet, f sdn.PortForward) {
 // targetOf returns the address to which a port is forwarded, and the guest that has it, if that is known.
 func (b *builder) targetOf(s sdn.Subnet, f sdn.PortForward) (netip.Addr, uint32) {
 	for _, a := range b.Addresses {
-		if a.Zone == s.Zone && s.Prefix.Contains(a.IP) && (a.IP == f.Address || f.Guest != 0 && a.VMID == f.Guest) {
+		isOfGuest := f.Guest != 0 && a.VMID == f.Guest && !a.IsFormer
+		if a.Zone == s.Zone && s.Prefix.Contains(a.IP) && (a.IP == f.Address || isOfGuest) {
 			return a.IP, a.VMID
 		}
 	}

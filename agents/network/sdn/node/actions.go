@@ -20,6 +20,8 @@ type Action struct {
 	vnets  []string // that do not work while it fails
 	digest string   // of its input: with another one it is tried again at once
 	do     func(context.Context) error
+
+	isTrial bool // its failure ends the plan, so that nothing is changed untested
 }
 
 func (a Action) String() string { return a.Verb + " " + a.Object }
@@ -43,18 +45,19 @@ func backoff(failed reconcile.Attempt[Action]) time.Duration {
 const linksObject = "SDN interfaces"
 
 // Plan implements reconcile.Agent. It leaves out the actions that have failed and wait for their next attempt.
-func (a *Agent) Plan(_ Desired, o Observed) []Action {
-	return slices.DeleteFunc(a.dueActions(o), func(action Action) bool {
+func (a *Agent) Plan(d Desired, o Observed) []Action {
+	return a.withTrial(d, o, slices.DeleteFunc(a.dueActions(o), func(action Action) bool {
 		return o.Failures[action.attemptKey()].Waits(o.Now)
-	})
+	}))
 }
 
 // dueActions returns an action for each difference. Rules come before interfaces, so that no frame
-// of an anycast gateway leaves the node.
+// of an anycast gateway leaves the node. So does forwarding, because a bridge that begins to forward
+// makes the kernel drop the default routes from router advertisements.
 func (a *Agent) dueActions(o Observed) (all []Action) {
 	add := func(verb, object, reason string, vnets []string, input any, do func(context.Context) error) {
 		step := reconcile.Step{Object: object, Verb: verb, Reason: reason}
-		all = append(all, Action{step, vnets, report.Digest(fmt.Append(nil, input)), do})
+		all = append(all, Action{Step: step, vnets: vnets, digest: report.Digest(fmt.Append(nil, input)), do: do})
 	}
 	for _, vnet := range o.OldServers {
 		add("stop", "dnsmasq of "+vnet, "the VNet has no DHCP on this node", nil, nil, func(ctx context.Context) error { return a.servers.Remove(ctx, vnet) })
@@ -62,11 +65,11 @@ func (a *Agent) dueActions(o Observed) (all []Action) {
 	for _, t := range o.Tables {
 		add("load", t.String()+" rules", "the rules for SNAT, port forwarding or an anycast gateway differ", t.VNets, t.Digest(), func(ctx context.Context) error { return a.filter.Load(ctx, t) })
 	}
-	if len(o.Links.Steps) > 0 || o.RecordIsOld {
-		all = append(all, a.linksAction(o))
-	}
 	for _, version := range o.Forwarding {
 		add("enable", fmt.Sprintf("IPv%d forwarding", version), "the node routes for a VNet or fabric", nil, nil, func(context.Context) error { return enableForwarding(version, o.Result.Networks) })
+	}
+	if len(o.Links.Steps) > 0 || o.RecordIsOld {
+		all = append(all, a.linksAction(o))
 	}
 	for _, c := range o.Ports {
 		add("set", "flags of port "+c.Port, "isolation or MAC learning differs from that of vnet "+c.VNet, []string{c.VNet}, c, func(context.Context) error { return c.Flags.Set(c.Port) })
@@ -137,6 +140,9 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	err := action.do(ctx)
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if action.isTrial && err != nil {
+		return reconcile.Abandon(fmt.Errorf("%s: %w", action, err))
 	}
 	if delay := a.failures.Record(action.attemptKey(), action, err); err != nil {
 		a.Log.Error("action failed", "agent", "sdn", "action", action.String(), "retry", delay, "err", err)

@@ -73,7 +73,7 @@ func waitFor(t *testing.T, script, want string) {
 // runAgent is the process of one node.
 func runAgent(t *testing.T, name string) {
 	dir := "/run/" + name
-	a := New(Options{Tree: dir + "/tree", Node: name, RunDir: dir + "/sdn", Links: &links.Engine{Owner: links.SDN, Dir: dir + "/links"},
+	a := New(Options{Tree: dir + "/tree", Node: name, RunDir: dir + "/sdn", StateDir: dir + "/state", Links: &links.Engine{Owner: links.SDN, Dir: dir + "/links"},
 		FRR: frr.Suite{Dir: dir + "/sdn/frr", Runner: host.System{}}, Log: slog.New(slog.NewTextHandler(os.Stderr, nil))})
 	t.Fatal(a.Run(context.Background()))
 }

@@ -44,34 +44,38 @@ func missingForwarding(networks []generate.Network, fabrics []generate.Stanza) (
 	return slices.DeleteFunc([]int{4, 6}, func(version int) bool { return !needs[version] || hasValue(forwardingFile(version), "1") })
 }
 
-// enableForwarding makes the node a router. An interface that has its IPv6 default route from router
-// advertisements keeps accepting them, which it would not by default.
+// enableForwarding makes the node a router, which by default ignores router advertisements.
 func enableForwarding(version int, vnets []generate.Network) error {
 	if version == 6 {
-		files, _ := filepath.Glob("/proc/sys/net/ipv6/conf/*/accept_ra") // the pattern is well formed
-		ours := byName(vnets)
-		for _, file := range files {
-			dir := filepath.Dir(file)
-			name := filepath.Base(dir)
-			isUplink := name != "all" && name != "default" && len(ours[name].Stanzas) == 0 && hasAdvertisedRoute(name)
-			if isUplink && hasValue(file, "1") {
-				if err := os.WriteFile(file, []byte("2"), 0); err != nil {
-					return err
-				}
-			}
+		if err := keepAcceptingAdvertisements(byName(vnets)); err != nil {
+			return err
 		}
 	}
 	return os.WriteFile(forwardingFile(version), []byte("1"), 0)
 }
 
-func hasAdvertisedRoute(name string) bool {
-	link, err := netlink.LinkByName(name)
-	if err != nil {
-		return false
+// keepAcceptingAdvertisements is for the interfaces that have the IPv6 default route from router
+// advertisements. A node without that route, as at boot, may still get it on any interface of its own.
+func keepAcceptingAdvertisements(vnets map[string]generate.Network) error {
+	links, e1 := netdump.Retry(netdump.Tries, netlink.LinkList)
+	defaults, e2 := netdump.Retry(netdump.Tries, func() ([]netlink.Route, error) {
+		return netlink.RouteListFiltered(netlink.FAMILY_V6, &netlink.Route{}, netlink.RT_FILTER_DST)
+	})
+	if err := errors.Join(e1, e2); err != nil {
+		return err
 	}
-	filter := &netlink.Route{LinkIndex: link.Attrs().Index, Protocol: unix.RTPROT_RA}
-	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V6, filter, netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL)
-	return err != nil || len(routes) > 0
+	for _, link := range links {
+		a := link.Attrs()
+		file := filepath.Join("/proc/sys/net/ipv6/conf", a.Name, "accept_ra")
+		isOwn := len(vnets[a.Name].Stanzas) == 0 && !bridgeport.IsGuestPort(a.Name) && !strings.HasPrefix(a.Name, "fwbr")
+		isUplink := len(defaults) == 0 || slices.ContainsFunc(defaults, func(r netlink.Route) bool { return r.Protocol == unix.RTPROT_RA && r.LinkIndex == a.Index })
+		if isOwn && isUplink && hasValue(file, "1") {
+			if err := os.WriteFile(file, []byte("2"), 0); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // A portChange gives the port of a running guest the flags of its VNet.

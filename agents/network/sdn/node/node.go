@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/network/forwardpolicy"
 	"etcpve/agents/network/links"
+	"etcpve/agents/network/reach"
 	"etcpve/agents/network/sdn/dnsmasq"
 	"etcpve/agents/network/sdn/frr"
 	"etcpve/agents/network/sdn/nat"
 	"etcpve/agents/network/sdn/probe"
-	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
 )
@@ -29,6 +29,8 @@ import (
 type Options struct {
 	Tree, Node string
 	RunDir     string // for what lasts until the node is booted; everybody must be able to enter it
+	StateDir   string // for the last good configuration, which survives a reboot
+	Reach      reach.Options
 	Links      *links.Engine
 	FRR        frr.Suite
 	Log        *slog.Logger
@@ -43,10 +45,11 @@ const resync = 15 * time.Second
 // An Agent applies the SDN configuration on one node.
 type Agent struct {
 	Options
-	loop    *reconcile.Loop
-	events  chan string
-	servers dnsmasq.Servers
-	filter  nat.Driver
+	loop          *reconcile.Loop
+	events        chan string
+	servers       dnsmasq.Servers
+	filter        nat.Driver
+	forwardPolicy forwardpolicy.Cache
 
 	isInUse atomic.Bool // the node has an SDN configuration, so that changes of its network matter
 
@@ -76,18 +79,23 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // Desired is what the files ask of the node.
 type Desired struct {
-	Content      []byte // of the applied configuration; nil before the first apply
-	Config       *sdn.Config
-	Addresses    []sdn.Address
-	AddressError string // why the addresses cannot be read; the VNets work without them
-	Members      map[string]netip.Addr
-	GuestNodes   map[uint32]string // read only if ports are forwarded
-	PortMACs     map[string]string // of the node's guests, by the name of their port; read only if a zone disables learning
+	Content         []byte // of the applied configuration; nil before the first apply
+	Config          *sdn.Config
+	Addresses       []sdn.Address
+	AddressError    string // why the addresses cannot be read; the VNets work without them
+	Members         map[string]netip.Addr
+	Timeout         time.Duration     // of a trial
+	GuestNodes      map[uint32]string // read only if ports are forwarded
+	FiltersBySource map[uint32]bool   // of the guests to which ports are forwarded
+	PortMACs        map[string]string // of the node's guests, by the name of their port; read only if a zone disables learning
 }
 
 // Desired implements reconcile.Agent.
 func (a *Agent) Desired(v *view.View, _ string) (d Desired, err error) {
 	if d.Content, err = v.Read(sdn.RunningFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return d, err
+	}
+	if d.Timeout, err = reach.ReadTimeout(v, a.Node); err != nil {
 		return d, err
 	}
 	if d.Config, err = sdn.ParseRunning(string(d.Content)); err != nil || d.Content == nil {
@@ -107,32 +115,10 @@ func (a *Agent) Desired(v *view.View, _ string) (d Desired, err error) {
 	return d, a.readGuests(v, &d)
 }
 
-func (a *Agent) readGuests(v *view.View, d *Desired) error {
-	forwards := slices.ContainsFunc(d.Config.Subnets, func(s sdn.Subnet) bool { return len(s.PortForwards) > 0 })
-	fixesMACs := slices.ContainsFunc(d.Config.Zones, func(z sdn.Zone) bool { return z.DisableMACLearning })
-	if !forwards && !fixesMACs {
-		return nil
-	}
-	guests, err := v.Guests()
-	d.GuestNodes, d.PortMACs = map[uint32]string{}, map[string]string{}
-	for _, g := range guests {
-		if d.GuestNodes[g.VMID] = g.Node; !fixesMACs || g.Node != a.Node {
-			continue
-		}
-		c, _, err := v.Guest(g)
-		if err != nil {
-			continue // it has just moved, or its own agent reports the error
-		}
-		for _, nic := range guest.Nets(g.Kind, c.Main) {
-			d.PortMACs[bridgeport.Of(g.Kind, g.VMID, nic.Key, nic.Options).OnBridge()] = nic.MAC
-		}
-	}
-	return err
-}
-
 // Track implements reconcile.Tracker.
 func (a *Agent) Track(_ string, d Desired, o Observed) {
 	a.isInUse.Store(d.Content != nil || o.Result != nil && len(o.Result.Networks) > 0)
+	a.trackVersions(d, o)
 	due := a.dueActions(o)
 	a.failures.Forget(func(failed attemptKey, _ reconcile.Attempt[Action]) bool {
 		return !slices.ContainsFunc(due, func(action Action) bool { return action.attemptKey() == failed })

@@ -3,13 +3,16 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
+	"etcpve/agents/network/reach"
 	"etcpve/agents/network/sdn/generate"
+	"etcpve/cfs/format/report"
 	"etcpve/cfs/format/sdn"
 )
 
@@ -91,5 +94,45 @@ func TestAFailedActionWaitsAlone(t *testing.T) {
 	o.Result.FRR, o.Now = "first", time.Now().Add(firstDelay)
 	if got := planned(); len(got) != 2 {
 		t.Errorf("got the plan %q after the delay, want FRR in it", got)
+	}
+}
+
+func TestASubnetThatOverlapsTheNodesNetworksIsLeftOut(t *testing.T) {
+	prefixes := func(text string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(text)} }
+	c := sdn.NewConfig(map[string][]sdn.Section{
+		sdn.ZonesFile: sdn.ParseSections(sdn.ZonesFile, "simple: z1\n\nvlan: z2\n\tbridge vmbr0\n"),
+		sdn.VNetsFile: sdn.ParseSections(sdn.VNetsFile, "vnet: lan\n\tzone z1\n\nvnet: tagged\n\tzone z2\n\ttag 5\n"),
+		sdn.SubnetsFile: sdn.ParseSections(sdn.SubnetsFile, "subnet: z1-10.77.0.128-25\n\tvnet lan\n\tgateway 10.77.0.129\n\nsubnet: z1-10.1.0.0-24\n\tvnet lan\n\tgateway 10.1.0.1\n\n"+
+			"subnet: z1-10.2.0.0-24\n\tvnet lan\n\tgateway 10.2.0.1\n\nsubnet: z2-10.77.0.0-24\n\tvnet tagged\n\tgateway 10.77.0.254\n"),
+	})
+	h := generate.Host{Node: "n1", Links: map[string]generate.Link{
+		"vmbr0": {Addresses: prefixes("10.77.0.1/24")}, "lan": {Addresses: prefixes("10.1.0.1/24")}, "deleted": {Addresses: prefixes("10.2.0.1/24")},
+	}}
+	own, _ := splitAddresses(c, []generate.Network{network("deleted", "")}, h)
+	usable, refused := withoutOverlaps(c, "n1", own, nil)
+	want := []string{"subnet 10.77.0.128/25 is not set up, because it overlaps the node's network 10.77.0.0/24 on vmbr0"}
+	if len(usable.Subnets) != 3 || len(refused) != 1 || !slices.Equal(refused["lan"], want) {
+		t.Errorf("got %d subnets and %q, want 3 and %q", len(usable.Subnets), refused, want)
+	}
+	if _, refused = withoutOverlaps(c, "n1", own, prefixes("10.77.0.128/25")); len(refused) > 0 {
+		t.Errorf("got %q for a subnet that an older release has set up, want it kept", refused)
+	}
+}
+
+func TestARebootDuringATrialLeadsBackToTheGoodVersion(t *testing.T) {
+	const subnet = `{"subnets":{"ids":{"z1-10.0.0.0-24":{"type":"subnet","port-forward":["port=81,guest=101"%s]}}},"version":%d}`
+	good, next := fmt.Sprintf(subnet, `,"port=82,guest=102"`, 1), Desired{Content: fmt.Appendf(nil, subnet, "", 2)}
+	next.Config, _ = sdn.ParseRunning(string(next.Content))
+	a := New(Options{StateDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)})
+	if err := a.saveVersions(versions{Good: good, Trial: &trial{reach.Trial{Boot: "earlier"}, report.Digest(next.Content)}}); err != nil {
+		t.Fatal(err)
+	}
+	v, e1 := a.loadVersions(next.Content, nil)
+	c, e2 := v.inForce(next)
+	if err := errors.Join(e1, e2); err != nil {
+		t.Fatal(err)
+	}
+	if c.Version != 1 || len(c.Subnets[0].PortForwards) != 1 || v.Trial != nil {
+		t.Errorf("got version %d with %v, want version 1 without the forward that was removed since", c.Version, c.Subnets[0].PortForwards)
 	}
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"etcpve/agents/network/sdn/nat"
 	"etcpve/agents/network/sdn/probe"
 	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/format/sdn"
 )
 
 // Observed is the configuration as it works out on this node, and where the node differs from it.
@@ -23,6 +25,13 @@ type Observed struct {
 	Waits  []nat.Wait
 	Unmet  map[string][]string // by VNet: settings that cannot work on this node
 	Leases []dnsmasq.Lease
+
+	Versions     versions
+	Refused      map[string][]string // by VNet: why subnets are left out
+	RolledBack   []sdn.VNet          // that are not as the applied configuration says
+	Gateways     []netip.Addr        // the node's addresses on VNets
+	Dropped      []reconcile.Pending // VNets whose traffic another program drops
+	NameWarnings []string
 
 	// The differences.
 	Links       links.Result
@@ -49,15 +58,19 @@ func (a *Agent) Observe(ctx context.Context, _ string, d Desired) (o Observed, e
 	if err != nil {
 		return o, err
 	}
-	o.Result, o.Unmet, o.Now = generate.For(d.Config, h), map[string][]string{}, time.Now()
-	refuseHostInterfaces(o.Result, before, h)
-	o.Kept = keepInUse(o.Result, before, h)
+	if o.Versions, err = a.loadVersions(d.Content, before); err != nil {
+		return o, err
+	}
+	if d.Config, err = o.generate(d, before, h); err != nil {
+		return o, err
+	}
+	o.Unmet, o.Now = map[string][]string{}, time.Now()
 	o.RecordIsOld = !sameNetworks(before, o.Result.Networks)
 	networks := slices.DeleteFunc(slices.Clone(o.Result.Networks), func(n generate.Network) bool { return n.Problem != "" && len(n.Stanzas) == 0 })
 	if o.Links, err = a.Links.Plan(ctx, linkConfig(o.Result)); err != nil {
 		return o, err
 	}
-	o.Tables, o.Waits = nat.Rules(nat.Input{Host: h, Networks: networks, Addresses: d.Addresses, GuestNodes: d.GuestNodes})
+	o.Tables, o.Waits = nat.Rules(nat.Input{Host: h, Networks: networks, Addresses: d.Addresses, GuestNodes: d.GuestNodes, FiltersBySource: d.FiltersBySource})
 	o.Tables = slices.DeleteFunc(o.Tables, func(t nat.Table) bool { return a.filter.IsLoaded(ctx, t) })
 	o.Forwarding = missingForwarding(networks, o.Result.Fabrics)
 	if o.Ports, err = portChanges(networks, h, d.PortMACs); err != nil {
@@ -68,8 +81,41 @@ func (a *Agent) Observe(ctx context.Context, _ string, d Desired) (o Observed, e
 	}
 	a.observeServers(&o, d, networks, h)
 	o.FRRDiffers = !a.FRR.IsLoaded(frrConfig(o.Result))
-	o.Failures = a.failures.All()
+	o.Failures, o.Dropped = a.failures.All(), a.droppedVNets(ctx, networks)
 	return o, nil
+}
+
+// generate finds the VNets that the node is to have, and returns the configuration that they come from.
+func (o *Observed) generate(d Desired, before []generate.Network, h generate.Host) (*sdn.Config, error) {
+	c, err := o.Versions.inForce(d)
+	if err != nil {
+		return nil, err
+	}
+	if c != d.Config {
+		o.RolledBack = rolledBackVNets(d.Config, c, h.Node)
+	}
+	var own []ownNetwork
+	own, o.Gateways = splitAddresses(c, before, h)
+	c, o.Refused = withoutOverlaps(c, h.Node, own, o.Versions.Inherited)
+	o.Result = generate.For(c, h)
+	refuseHostInterfaces(o.Result, before, h)
+	o.Kept = keepInUse(o.Result, before, h)
+	for i, n := range o.Result.Networks { // a guest that came during the trial must not keep the cause
+		if slices.Contains(o.Kept, n.Name()) && slices.ContainsFunc(o.RolledBack, func(v sdn.VNet) bool { return v.ID == n.Name() }) {
+			o.Result.Networks[i] = n.WithoutSubnets()
+		}
+	}
+	return c, nil
+}
+
+// droppedVNets returns the VNets whose traffic the forwarding policy of the node drops.
+func (a *Agent) droppedVNets(ctx context.Context, networks []generate.Network) (all []reconcile.Pending) {
+	for _, n := range networks {
+		if reason := a.forwardPolicy.Policy(ctx).Drops(n.Name(), slices.ContainsFunc(n.Subnets, n.NeedsForwarding)); reason != "" {
+			all = append(all, reconcile.Pending{Key: "vnet " + n.Name(), Reason: reason})
+		}
+	}
+	return all
 }
 
 func linkConfig(r *generate.Result) links.Config {
@@ -88,7 +134,7 @@ func (a *Agent) observeServers(o *Observed, d Desired, networks []generate.Netwo
 		zone, isKnown := zones[n.Zone.ID]
 		if !isKnown {
 			zone = dnsmasq.NewZone(n.Zone, d.Config.Subnets, d.Addresses)
-			zones[n.Zone.ID] = zone
+			zones[n.Zone.ID], o.NameWarnings = zone, append(o.NameWarnings, zone.Warnings...)
 		}
 		c, problems, ok := zone.Configure(n, h)
 		if o.Unmet[n.Name()] = problems; !ok {

@@ -39,8 +39,16 @@ func (a *Agent) Report(_ string, d Desired, o Observed, err error) reconcile.Rep
 	}
 	failedZones := map[string]bool{}
 	var vnetLines []reconcile.Line
+	if rejected := o.Versions.Rejected; o.Versions.rejects(d.Content) {
+		r.Errors = slices.Insert(r.Errors, 0, fmt.Sprintf("this version was rolled back at %s: %s; correct the files and apply them again",
+			rejected.Time.UTC().Format(time.RFC3339), rejected.Reason))
+	}
+	for _, vnet := range o.RolledBack {
+		failedZones[vnet.Zone] = true
+		vnetLines = append(vnetLines, status.State{Name: status.Error, Reason: "its change was rolled back"}.Line("vnet "+vnet.ID))
+	}
 	for _, n := range o.Result.Networks {
-		if reason := strings.Join(byVNet[n.Name()], "; "); reason != "" {
+		if reason := strings.Join(slices.Concat(o.Refused[n.Name()], byVNet[n.Name()]), "; "); reason != "" {
 			failedZones[n.Zone.ID] = true
 			vnetLines = append(vnetLines, status.State{Name: status.Error, Reason: reason}.Line("vnet "+n.Name()))
 			r.Errors = append(r.Errors, fmt.Sprintf("zone %s: vnet %s: %s", n.Zone.ID, n.Name(), reason))
@@ -55,6 +63,7 @@ func (a *Agent) Report(_ string, d Desired, o Observed, err error) reconcile.Rep
 		}
 	}
 	r.Lines = slices.Concat(r.Lines, a.fabricLines(d, o), vnetLines, warnings(o))
+	r.Pending = slices.Clone(o.Dropped)
 	for _, vnet := range o.Kept {
 		r.Pending = append(r.Pending, reconcile.Pending{Key: "vnet " + vnet, Reason: "it is kept until its guests are stopped or connected to another bridge"})
 	}
@@ -160,7 +169,7 @@ func warnings(o Observed) (lines []reconcile.Line) {
 			warn(p.Error())
 		}
 	}
-	for _, text := range o.Result.Warnings {
+	for _, text := range slices.Concat(o.Result.Warnings, o.NameWarnings) {
 		warn(text)
 	}
 	if info, err := os.Stat(proxmoxFile); err == nil && info.Size() > int64(len("#version:1000\n")) {

@@ -1,0 +1,192 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"etcpve/agents/kit/audit"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/statefile"
+	"etcpve/agents/network/reach"
+	"etcpve/agents/network/sdn/generate"
+	"etcpve/cfs/format/clusterlog"
+	"etcpve/cfs/format/report"
+	"etcpve/cfs/format/sdn"
+)
+
+// versionsFormat is the number of the format of sdn.json.
+const versionsFormat = 1
+
+// versions are what the node knows about versions of the applied configuration. They are on its own
+// disk, because a node that is cut off cannot write to the tree.
+type versions struct {
+	Good     string     // the last one that has passed its trial, or needed none
+	Trial    *trial     `json:",omitempty"`
+	Rejected *rejection `json:",omitempty"`
+
+	// Inherited are the subnets that an older release had set up. They stay even if they overlap the node's networks.
+	Inherited []netip.Prefix `json:",omitempty"`
+
+	isUnsaved bool
+}
+
+// A trial is a version that is being applied and tested.
+type trial struct {
+	reach.Trial
+	Digest string
+}
+
+// A rejection is a version that was rolled back.
+type rejection struct {
+	Digest, Reason string
+	Time           time.Time
+}
+
+func (a *Agent) versionsFile() string { return filepath.Join(a.StateDir, "sdn.json") }
+
+// loadVersions takes the content for good if the node has set up VNets without keeping versions.
+func (a *Agent) loadVersions(content []byte, setUp []generate.Network) (versions, error) {
+	v, found, err := statefile.LoadOrZero[versions](a.versionsFile(), versionsFormat)
+	if !found && len(setUp) > 0 {
+		v.Good, v.isUnsaved = string(content), true
+		for _, n := range setUp {
+			for _, s := range n.Subnets {
+				v.Inherited = append(v.Inherited, s.Prefix)
+			}
+		}
+	}
+	if v.Trial != nil && v.Trial.HasRebooted() {
+		v.Trial, v.Rejected, v.isUnsaved = nil, &rejection{v.Trial.Digest, "the node rebooted during the test", time.Now()}, true
+	}
+	return v, err
+}
+
+func (a *Agent) saveVersions(v versions) error {
+	return statefile.Save(a.versionsFile(), versionsFormat, v)
+}
+
+func (v versions) rejects(content []byte) bool {
+	return v.Rejected != nil && v.Rejected.Digest == report.Digest(content)
+}
+
+func (v versions) isUntested(content []byte) bool {
+	return v.Good != string(content) && !v.rejects(content)
+}
+
+func (v versions) accepting(content []byte) versions {
+	return versions{Good: string(content), Inherited: v.Inherited}
+}
+
+// inForce returns the configuration that the node is to have. After a rollback that is the good one,
+// without the port forwards that have been removed since: their guests may be gone.
+func (v versions) inForce(d Desired) (*sdn.Config, error) {
+	if !v.rejects(d.Content) {
+		return d.Config, nil
+	}
+	good, err := sdn.ParseRunning(v.Good)
+	if err != nil {
+		return nil, err
+	}
+	var wanted []sdn.PortForward
+	for _, s := range d.Config.Subnets {
+		wanted = append(wanted, s.PortForwards...)
+	}
+	for i, s := range good.Subnets {
+		good.Subnets[i].PortForwards = slices.DeleteFunc(s.PortForwards, func(f sdn.PortForward) bool { return !slices.Contains(wanted, f) })
+	}
+	return good, nil
+}
+
+// canCutOff reports whether the differences concern the node's own traffic.
+func (o Observed) canCutOff() bool {
+	return len(o.Links.Steps)+len(o.Tables)+len(o.Forwarding) > 0 || o.FRRDiffers
+}
+
+// trackVersions accepts a version that needs no trial.
+func (a *Agent) trackVersions(d Desired, o Observed) {
+	v := o.Versions
+	if o.Result != nil && v.Trial == nil && v.isUntested(d.Content) && !o.canCutOff() {
+		v = v.accepting(d.Content)
+	} else if !v.isUnsaved {
+		return
+	}
+	if err := a.saveVersions(v); err != nil {
+		a.Log.Warn("cannot save the last good SDN configuration", "path", a.versionsFile(), "err", err)
+	}
+}
+
+// withTrial surrounds the actions for a new version with its test, and finishes a test that an
+// earlier agent has begun. After a failed test, the next plan leads back to the good version.
+func (a *Agent) withTrial(d Desired, o Observed, actions []Action) []Action {
+	v := o.Versions
+	step := func(verb, reason string, do func(context.Context) error) Action {
+		return Action{Step: reconcile.Step{Object: "the node's connections", Verb: verb, Reason: reason}, isTrial: true, do: do}
+	}
+	if v.Trial == nil {
+		if !v.isUntested(d.Content) || !o.canCutOff() {
+			return actions
+		}
+		begin := func(ctx context.Context) error { return a.beginTrial(ctx, d, o) }
+		actions = slices.Insert(actions, 0, step("record", "the applied SDN configuration has changed", begin))
+	}
+	reason := fmt.Sprintf("a change that cuts the node off is rolled back after %d s", int(d.Timeout.Seconds()))
+	return append(actions, step("test", reason, func(ctx context.Context) error { return a.decideTrial(ctx, d.Content) }))
+}
+
+func (a *Agent) beginTrial(ctx context.Context, d Desired, o Observed) error {
+	t, err := reach.NewTrial(ctx, a.Reach, d.Timeout)
+	if err != nil {
+		return err
+	}
+	// Guests that have just talked to their gateway must not keep it from being changed.
+	t.Baseline.Neighbors = slices.DeleteFunc(t.Baseline.Neighbors, func(p reach.Path) bool { return slices.Contains(o.Gateways, p.From) })
+	v := o.Versions
+	v.Trial = &trial{t, report.Digest(d.Content)}
+	return a.saveVersions(v)
+}
+
+// decideTrial probes until the content is accepted or rejected.
+func (a *Agent) decideTrial(ctx context.Context, content []byte) error {
+	v, err := a.loadVersions(content, nil)
+	if err != nil || v.Trial == nil {
+		return err
+	}
+	probation := v.Trial.Probation(a.Reach)
+	defer probation.Close()
+	for {
+		cutOff, hasPassed := probation.Check(ctx)
+		switch isOver := v.Trial.Remaining() == 0; {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case hasPassed, isOver && cutOff == "":
+			return a.saveVersions(v.accepting(content))
+		case isOver:
+			v.Trial, v.Rejected = nil, &rejection{report.Digest(content), cutOff, time.Now()}
+			a.Log.Warn("SDN change rolled back", "reason", cutOff)
+			audit.Log(a.Tree, "pve-sdn", clusterlog.Warning, "root@pam", "a change of the SDN configuration was rolled back: "+cutOff)
+			return a.saveVersions(v)
+		}
+		if err := probation.Pause(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// rolledBackVNets returns the VNets of a node that differ between the rejected and the good configuration.
+func rolledBackVNets(rejected, good *sdn.Config, node string) (all []sdn.VNet) {
+	isSame := func(a, b sdn.Subnet) bool { return a.ID == b.ID && a.Equal(b.Section) }
+	for _, vnet := range rejected.VNets {
+		zone, _ := rejected.Zone(vnet.Zone)
+		oldVNet, _ := good.VNet(vnet.ID)
+		oldZone, _ := good.Zone(vnet.Zone)
+		isUnchanged := vnet.Equal(oldVNet.Section) && zone.Equal(oldZone.Section) && slices.EqualFunc(rejected.SubnetsOf(vnet.ID), good.SubnetsOf(vnet.ID), isSame)
+		if zone.IsOn(node) && !isUnchanged {
+			all = append(all, vnet)
+		}
+	}
+	return all
+}
