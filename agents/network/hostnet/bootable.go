@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"etcpve/agents/network/links/dhcp"
 	"etcpve/agents/network/links/spec"
@@ -78,14 +79,24 @@ func (b bootConfig) addressedLink() string {
 	return ""
 }
 
-// staticLink returns the link that has an address in the file, or "".
-func (b bootConfig) staticLink(address netip.Addr) string {
-	for name, l := range b.described.Links {
-		if slices.ContainsFunc(l.Addresses, func(a spec.Address) bool { return a.Prefix.Addr() == address }) {
-			return name
+// staticLinks returns the links that have an address in the file.
+func (b bootConfig) staticLinks(address netip.Addr) (names []string) {
+	for _, name := range spec.InOrder(b.described.Links) {
+		if slices.ContainsFunc(b.described.Links[name].Addresses, func(a spec.Address) bool { return a.Prefix.Addr() == address }) {
+			names = append(names, name)
 		}
 	}
-	return ""
+	return names
+}
+
+// hasRoutedAddress reports whether the loopback interface or a dummy has an address, which a routing daemon may announce.
+func (b bootConfig) hasRoutedAddress() bool {
+	for name, l := range b.described.Links {
+		if (name == "lo" || l.Kind == spec.Dummy) && slices.ContainsFunc(l.Addresses, func(a spec.Address) bool { return a.Prefix.Addr().IsGlobalUnicast() }) {
+			return true
+		}
+	}
+	return false
 }
 
 // usesDHCP reports whether one of some links asks for an address of a family.
@@ -124,7 +135,7 @@ func (n Node) formerBoot(s *state) (bootConfig, error) {
 // the node gets its addresses from elsewhere than the local file.
 func whyNoAddress(former, next bootConfig) string {
 	had := former.addressedLink()
-	if had == "" || next.addressedLink() != "" || next.hasOtherManager || next.mentions("addr", "ifconfig", "dhc") {
+	if had == "" || next.addressedLink() != "" || next.hasOtherManager || next.hasRoutedAddress() || next.mentions("addr", "ifconfig", "dhc") {
 		return ""
 	}
 	return fmt.Sprintf("it would leave the node without an address: %s has one now, and this version gives none to a network card of this node or to an interface that is built on one", had)
@@ -138,49 +149,56 @@ func (n Node) whyNoBoot(former, next bootConfig) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	holders, err := addressHolders()
+	all, err := ListLinks()
 	if err != nil {
 		return "", err
 	}
 	for _, address := range inUse {
-		link, family := holders[address], spec.FamilyOf(address)
-		wasConfigured := former.staticLink(address) != "" || former.usesDHCP(append([]string{link}, next.ports[link]...), family)
-		if link == "" || next.foreign[link] != "" || !wasConfigured || next.mentions(address.String()) {
-			continue
+		var reasons []string // one for each link that has the address now
+		for _, l := range all {
+			if slices.ContainsFunc(l.Addresses, func(a netip.Prefix) bool { return a.Addr() == address }) {
+				reasons = append(reasons, whyLost(address, l.Name, former, next))
+			}
 		}
-		switch static := next.staticLink(address); {
-		case static == link && next.described.Invalid[link] == "":
-		case static != "":
-			return fmt.Sprintf("after a boot the node would not have its address %s, because %s could not be set up", address, static), nil
-		case !next.usesDHCP([]string{link}, family):
-			return fmt.Sprintf("after a boot the node would not have its address %s, which this version does not configure", address), nil
-		case !(dhcp.Client{Link: link, Family: family}).IsRunning():
-			return fmt.Sprintf("after a boot the node would not have its address %s, because no DHCP client runs on %s", address, link), nil
+		if len(reasons) > 0 && !slices.Contains(reasons, "") {
+			return fmt.Sprintf("after a boot the node would not have its address %s, %s", address, reasons[0]), nil
 		}
 	}
-	if gateway, link := DefaultGateway(); link != "" && next.foreign[link] == "" && former.hasIPv4Gateway() && !next.hasIPv4Gateway() {
+	gateway, link := DefaultGateway()
+	if link != "" && next.described.Links[link] != nil && next.foreign[link] == "" && former.hasIPv4Gateway() && !next.hasIPv4Gateway() {
 		return fmt.Sprintf("after a boot the node would not have its default gateway %s, which this version does not configure", gateway), nil
 	}
 	return "", nil
 }
 
-// addressHolders returns the link of each address that the kernel has.
-func addressHolders() (map[netip.Addr]string, error) {
-	all, err := ListLinks()
-	holders := map[netip.Addr]string{}
-	for _, l := range all {
-		for _, a := range l.Addresses {
-			holders[a.Addr()] = l.Name
-		}
+// whyLost returns why a link that has an address now would not have it after a boot, or "". It is ""
+// too if the former version did not configure the address either.
+func whyLost(address netip.Addr, link string, former, next bootConfig) string {
+	family, static := spec.FamilyOf(address), next.staticLinks(address)
+	wasConfigured := len(former.staticLinks(address)) > 0 || former.usesDHCP(append([]string{link}, next.ports[link]...), family)
+	isStatic := slices.Contains(static, link)
+	switch {
+	case !wasConfigured || next.foreign[link] != "" || next.mentions(address.String()):
+		return ""
+	case !isStatic && len(static) > 0:
+		return "because " + static[0] + " could not be set up"
+	case !isStatic && !next.usesDHCP([]string{link}, family):
+		return "which this version does not configure"
+	case next.described.Invalid[link] != "" || former.leadsToCard(link) && !next.leadsToCard(link):
+		return "because " + link + " or its network card could not be set up"
+	case !isStatic && !(dhcp.Client{Link: link, Family: family}).IsRunning():
+		return "because no DHCP client runs on " + link
 	}
-	return holders, err
+	return ""
 }
 
 // DefaultGateway returns the kernel's first IPv4 default gateway and its link, which is "" without one.
+// A route of a routing daemon does not count.
 func DefaultGateway() (gateway netip.Addr, link string) {
 	routes, _ := netdump.Retry(netdump.Tries, func() ([]netlink.Route, error) { return netlink.RouteList(nil, netlink.FAMILY_V4) }) // then none is known
 	for _, r := range routes {
-		if r.Gw == nil || r.Dst != nil && !r.Dst.IP.IsUnspecified() {
+		isOfDaemon := r.Protocol > unix.RTPROT_STATIC && r.Protocol != unix.RTPROT_DHCP
+		if isOfDaemon || r.Gw == nil || r.Dst != nil && !r.Dst.IP.IsUnspecified() {
 			continue
 		}
 		if l, err := netlink.LinkByIndex(r.LinkIndex); err == nil {

@@ -241,6 +241,9 @@ func TestSourcedFilesAreAppliedAndBoot(t *testing.T) {
 	m.wantState(Applied)
 	m.wantAddresses("eth0 192.0.2.1/24 eth0 192.0.2.7/24")
 
+	_, err := m.Pin(t.Context(), Pinning{Prefix: "nic"})
+	m.wantError(err, "eth0 is configured in a sourced file")
+
 	m.must(m.apply(source + bridged + "\tgateway 192.0.2.254\n"))
 	m.reboot()
 	m.must(m.Boot(t.Context()))
@@ -264,6 +267,11 @@ func TestAVersionThatWouldNotBootIsNotConfirmed(t *testing.T) {
 			t.Errorf("the local file has become\n%s", got)
 		}
 	}
+
+	// The card stays in its bridge although its stanza is invalid, but no boot would put it there.
+	routed := spare + bridged + "\tgateway 192.0.2.254\n"
+	m.must(m.apply(routed))
+	m.wantError(m.apply(strings.Replace(routed, "manual\n", "manual\n\taccept-ra maybe\n", 1)), "because vmbr0 or its network card could not be set up")
 
 	// The gateway of a lease stays in the kernel when DHCP ends, but no boot would set it.
 	m = newMachine(t)

@@ -182,12 +182,28 @@ func (n Node) Pin(ctx context.Context, p Pinning) ([]Pin, error) {
 	if interfaces.IsEmpty(text) {
 		return nil, fmt.Errorf("neither %s nor %s has an interface; pinned names are applied together with them", n.Path(), n.LocalFile())
 	}
+	if err := n.checkSourcedNames(text, added); err != nil {
+		return nil, err
+	}
 	text = interfaces.Rename(WithMissingStanzas(text, n.sourcesOf(text), all), renamed)
 	if err := Check(n.Path(), text); err != nil {
 		return nil, err
 	}
 	_, err = tx.Commit(ctx, n.Tree, map[string][]byte{path: []byte(list), n.Path(): []byte(text)}, tx.Options{Fallback: true, Message: "Pin the names of network cards"})
 	return added, err
+}
+
+// checkSourcedNames refuses to rename a card that a sourced file starts under a name of the kernel, such
+// as eth0. Unlike a predictable name, that does not stay as an alternative one after the next boot.
+func (n Node) checkSourcedNames(text string, added []Pin) error {
+	own, all := interfaces.Parse(text, nil), n.sourcesOf(text).Parse(text, nil)
+	for _, pin := range added {
+		i := all.Interfaces[pin.From]
+		if i != nil && i.Autostart && own.Interfaces[pin.From] == nil && pin.From != pin.To && strings.HasPrefix(pin.From, "eth") {
+			return fmt.Errorf("%s is configured in a sourced file, which would not find it after the next boot; move its stanza to %s first", pin.From, n.Path())
+		}
+	}
+	return nil
 }
 
 // choose names the cards in the order of their indexes.

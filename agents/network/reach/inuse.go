@@ -39,7 +39,8 @@ func AddressesInUse(o Options) (all []netip.Addr, err error) {
 const recheckTime = 5 * time.Second
 
 // Recheck returns from whom the node is still cut off after a rollback, or nil. It does not wait for
-// quorum, which returns by itself once the other nodes can be reached.
+// quorum, which returns by itself once the other nodes can be reached, and does not read the cluster
+// file system, which may hang.
 func Recheck(ctx context.Context, o Options, before Baseline) error {
 	before.Quorate = false
 	v := Verifier{Options: o, Baseline: before}

@@ -101,6 +101,11 @@ func (o Options) members() (m members.Members, known bool) {
 	return m, err == nil
 }
 
+func (o Options) lacksQuorum() bool {
+	m, known := o.members()
+	return known && !m.Quorate
+}
+
 // working returns the paths that work, completed with what the probes have found.
 func working(ctx context.Context, paths []Path) []Path {
 	paths = slices.Clone(paths[:min(len(paths), mostPaths)])
@@ -179,7 +184,7 @@ func (v *Verifier) Check(ctx context.Context) error {
 	var reasons []string
 	if err := checkAny(ctx, v.Peers); err != nil {
 		reasons = append(reasons, "the node cannot reach its cluster: "+err.Error())
-	} else if m, known := v.members(); v.Quorate && known && !m.Quorate {
+	} else if v.Quorate && v.lacksQuorum() {
 		reasons = append(reasons, "the node has lost quorum")
 	}
 	silent := slices.DeleteFunc(slices.Clone(v.Clients), func(p Path) bool { return v.heard[p.To] })
