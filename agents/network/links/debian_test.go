@@ -129,7 +129,7 @@ func vrfsAreSeparate(m *machine) {
 	m.reaches("node", "10.255.0.1")
 	m.doesNotReach("guest3", "10.2.0.2")
 	m.doesNotReach("guest1", "10.255.0.1")
-	m.equal("an exit node", steps(sdn.set(strings.Replace(zones, "route add", "route del", 1))), "red: delete route unreachable 0.0.0.0/0 table 1002 metric 4278198272 !")
+	m.equal("an exit node", steps(sdn.set(strings.Replace(zones, "route add", "route del", 1))), "red: delete route unreachable 0.0.0.0/0 table 1001 metric 4278198272 !")
 }
 
 func randomFilesConverge(m *machine) {
