@@ -50,6 +50,8 @@ var ruledSections = map[string]string{
 	"sdn/fabrics.cfg ospf_fabric":       "ospf_fabric: abc\n\tip_prefix 192.0.2.0/24\n\tarea 0\n",
 	"sdn/fabrics.cfg openfabric_node":   "openfabric_fabric: abc\n\tip_prefix 192.0.2.0/24\n\nopenfabric_node: abc_n1\n\tip 192.0.2.1\n",
 	"sdn/fabrics.cfg ospf_node":         "ospf_fabric: abc\n\tip_prefix 192.0.2.0/24\n\tarea 0\n\nospf_node: abc_n1\n\tip 192.0.2.1\n",
+	"alerts.cfg silence":                "silence: abc\n\tuntil 2030-01-01\n",
+	"alerts.cfg heartbeat":              "heartbeat: abc\n\turl https://example.org/" + hidden + "\n",
 	"ceph/cluster.cfg osd":              "osd: abc\n\tdisk /dev/disk/by-id/abc\n",
 }
 

@@ -39,6 +39,7 @@ const (
 	ReplicationJob   Kind = "replication job"
 	RemoteJob        Kind = "remote replication job" // the ID is the VMID
 	Target           Kind = "notification target"
+	AlertEntry       Kind = "alert entry" // a rule, silence or heartbeat
 	MetricServer     Kind = "metric server"
 	ACMEPlugin       Kind = "ACME plugin"
 	Zone             Kind = "SDN zone"

@@ -118,6 +118,11 @@ var table = []*File{
 		key{name: "target", to: Target, onDelete: Refuse, need: Required},
 		key{name: "mailto-user", to: User, need: Optional}),
 	sectioned("priv/notifications.cfg", definitions.NotificationSecrets, "", key{name: sectionID, to: Target, onDelete: Remove, need: Optional}),
+	sectioned(definitions.AlertsFile, definitions.Alerts, AlertEntry,
+		key{name: "vmid", to: Guest, onDelete: Remove, need: Optional},
+		key{name: "node", to: Node, need: Optional},
+		key{name: "storage", to: Storage, need: Optional},
+		key{name: "pool", to: Pool, need: Optional}),
 	sectioned("status.cfg", definitions.MetricServers, MetricServer),
 	sectioned("priv/acme/plugins.cfg", definitions.ACMEPlugins, ACMEPlugin, key{name: "nodes", to: Node, need: Optional}),
 

@@ -102,6 +102,7 @@ cifs: win
 `,
 	"replication.cfg": "local: 100-0\n\ttarget n2\n\trate 10\n\tschedule */15\n\tsource n1\n",
 
+	"alerts.cfg":             "rule: nas\n\tcondition storage-full\n\tthreshold 95\n\nsilence: move\n\tuntil 2030-01-31 18:00\n\nheartbeat: outside\n\turl https://example.org/ping\n",
 	"remote-replication.cfg": "guest: 100\n\tremote dr\n\tschedule */5\n\ttarget-storage tank\n\tunreachable wait\n",
 	"jobs.cfg": `vzdump: backup-1a2b3c4d-5e6f
 	schedule mon..fri 02:30
@@ -189,6 +190,10 @@ func TestWhatIsRefused(t *testing.T) {
 		{"storage.cfg", "dir: ab\n\tpath /x\n\tshared maybe\n", "boolean"},
 		{"replication.cfg", "local: 100\n\ttarget n2\n", "pattern"},
 		{"jobs.cfg", "vzdump: ab\n\tall 1\n", "schedule"},
+		{"alerts.cfg", "rule: ab\n\tcondition disk-full\n", "storage-full"},
+		{"alerts.cfg", "silence: ab\n\tuntil 2030-02-30\n", "not a valid time"},
+		{"alerts.cfg", "silence: ab\n\tnode n1\n", "until"},
+		{"alerts.cfg", "heartbeat: ab\n\turl example.org\n", "http or https URL"},
 		{"ha/resources.cfg", "vm: 100\n\tstate running\n", "enumeration"},
 		{"ha/resources.cfg", "vm: web\n", "VM ID"},
 		{"ha/rules.cfg", "node-affinity: ab\n\tresources vm:100\n", "nodes"},

@@ -59,7 +59,7 @@ func TestPagesNameEveryKeyOfBackups(t *testing.T) {
 
 // withOwnPage are the section files whose keys another page describes.
 var withOwnPage = []string{"storage.cfg", "jobs.cfg", "domains.cfg", "status.cfg", "notifications.cfg", "remote-replication.cfg",
-	"mapping/pci.cfg", "mapping/usb.cfg", "mapping/directory.cfg"}
+	"alerts.cfg", "mapping/pci.cfg", "mapping/usb.cfg", "mapping/directory.cfg"}
 
 func TestManualHasTheSectionFiles(t *testing.T) {
 	for _, f := range format.Files() {

@@ -98,6 +98,7 @@ var formats = map[string]check{
 	"disk-size":          match(`\d+(\.\d+)?[KMGT]?`, "value does not look like a valid disk size: %s"),
 	"timezone":           match(`[A-Za-z0-9_+-]+(/[A-Za-z0-9_+-]+){0,2}`, "invalid time zone '%s'"),
 	"pve-ct-timezone":    either("invalid time zone '%s'", oneOf("host"), match(`[A-Za-z0-9_+-]+(/[A-Za-z0-9_+-]+){0,2}`, "")),
+	"local-time":         localTime,
 	"urlencoded":         urlEncoded,
 	"pve-day-of-week":    oneOf("mon", "tue", "wed", "thu", "fri", "sat", "sun"),
 	"pve-calendar-event": calendarEvent,
