@@ -43,6 +43,21 @@ func (s Service) receivers(t target) ([]string, error) {
 	return to, nil
 }
 
+// SystemMail is the type of the events that forward root's local mail.
+const SystemMail = "system-mail"
+
+// OwnMailHeader is in every mail that a Service sends, so that it is not forwarded again.
+const OwnMailHeader = "X-Etcpve-Notification: yes"
+
+// returnsToMailbox reports whether a target would only put a forwarded mail back where it came from.
+func (s Service) returnsToMailbox(t target, e notification.Event) bool {
+	if e.Fields["type"] != SystemMail || t.kind != "sendmail" {
+		return false
+	}
+	to, _ := s.receivers(t) // sending reports the error
+	return slices.Equal(to, []string{"root"})
+}
+
 // oneLine keeps a header's value on its line.
 func oneLine(value string) string {
 	return strings.Map(func(r rune) rune { return max(r, ' ') }, value)
@@ -57,7 +72,7 @@ func displayName(name string) string {
 func letter(t target, e notification.Event, from string, to []string) ([]byte, error) {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "From: %s <%s>\r\nTo: %s\r\nSubject: %s\r\nDate: %s\r\n", displayName(cmp.Or(t.get("author"), "etcpve")), from, strings.Join(to, ", "), mime.QEncoding.Encode("utf-8", oneLine(e.Title)), e.Time.In(host.Location()).Format(time.RFC1123Z))
-	b.WriteString("MIME-Version: 1.0\r\nAuto-Submitted: auto-generated\r\n")
+	b.WriteString(OwnMailHeader + "\r\nMIME-Version: 1.0\r\nAuto-Submitted: auto-generated\r\n")
 	if e.HTML == "" {
 		err := writePart(&b, "plain", e.Text)
 		return b.Bytes(), err

@@ -1,5 +1,5 @@
 // Package notify sends notifications by mail, Gotify and webhook to the targets that
-// notifications.cfg selects. It does not queue a message that could not be sent.
+// notifications.cfg selects. A message that could not be sent waits in the node's outbox.
 package notify
 
 import (
@@ -31,6 +31,9 @@ type Service struct {
 	Tree string
 	Node string
 	Run  Runner
+
+	// Outbox is the directory of the messages that a Courier has yet to deliver. With "", nothing is retried.
+	Outbox string
 }
 
 // A Runner runs programs, as host.System does.
@@ -102,13 +105,21 @@ func (s Service) config() (targets []target, matchers []section.Parsed, err erro
 	return targets, matchers, nil
 }
 
-// Tell sends an event to all who want to know of it. One that cannot be reached keeps it
-// from nobody else.
+// Tell sends an event to the targets that the matchers select. A target that fails does not keep it
+// from the others, and gets it later through the outbox.
 func (s Service) Tell(ctx context.Context, e notification.Event) error {
-	targets, matchers, err := s.config()
-	if err != nil {
-		return err
+	targets, err := s.targetsFor(e)
+	for _, t := range targets {
+		if failure := s.send(ctx, t, e); failure != nil {
+			err = errors.Join(err, failure, s.enqueue(t.id, e))
+		}
 	}
+	return err
+}
+
+// targetsFor returns the enabled targets of an event. An invalid matcher gives an error beside the targets of the others.
+func (s Service) targetsFor(e notification.Event) ([]target, error) {
+	targets, matchers, err := s.config()
 	wanted := map[string]bool{}
 	for _, m := range matchers {
 		ok, e2 := matches(m, e)
@@ -117,12 +128,7 @@ func (s Service) Tell(ctx context.Context, e notification.Event) error {
 			wanted[id] = wanted[id] || ok
 		}
 	}
-	for _, t := range targets {
-		if wanted[t.id] && !t.off() {
-			err = errors.Join(err, s.send(ctx, t, e))
-		}
-	}
-	return err
+	return slices.DeleteFunc(targets, func(t target) bool { return !wanted[t.id] || t.off() || s.returnsToMailbox(t, e) }), err
 }
 
 // Mail sends an event to addresses and users that somebody has named, whoever else wants

@@ -34,6 +34,20 @@ func (s Service) gotify(ctx context.Context, t target, e notification.Event) err
 	return s.post(r)
 }
 
+// A rejection is a failure that the content of one message has caused, so the target may take others.
+type rejection struct{ error }
+
+// Ping sends a GET request, and returns why it failed. The error does not show the URL.
+func (s Service) Ping(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	if err != nil {
+		return errors.New("the URL is not valid")
+	}
+	return s.post(r)
+}
+
 // post sends a request, and returns why it was refused.
 func (s Service) post(r *http.Request) error {
 	answer, err := proxy.Client(s.Tree).Do(r)
@@ -48,7 +62,12 @@ func (s Service) post(r *http.Request) error {
 		return nil
 	}
 	text, _ := io.ReadAll(io.LimitReader(answer.Body, 500)) // the status says enough without it
-	return fmt.Errorf("%s: %s", answer.Status, strings.TrimSpace(string(text)))
+	err = fmt.Errorf("%s: %s", answer.Status, strings.TrimSpace(string(text)))
+	switch answer.StatusCode {
+	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong, http.StatusUnprocessableEntity:
+		return rejection{err}
+	}
+	return err
 }
 
 // webhook fills in the templates of a request and sends it.
@@ -77,7 +96,7 @@ func (s Service) webhook(ctx context.Context, t target, e notification.Event) er
 	}
 	r, err := http.NewRequestWithContext(ctx, strings.ToUpper(t.get("method")), address, strings.NewReader(content))
 	if err != nil { // whose text would show the secrets
-		return fmt.Errorf("url: '%s' does not produce a valid URL: values may need url-encode", t.get("url"))
+		return rejection{fmt.Errorf("url: '%s' does not produce a valid URL: values may need url-encode", t.get("url"))}
 	}
 	for _, entry := range t.values["header"] {
 		name, value, err := pair(entry)
