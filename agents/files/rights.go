@@ -34,6 +34,7 @@ type object struct {
 // objects are the files about something of the whole cluster. What is not here is for
 // root alone.
 var objects = map[string]object{
+	"alerts.cfg":                    {kinds: map[string]string{"": "/etcpve/alerts/rules/{id}", "silence": "/etcpve/alerts/silences/{id}", "heartbeat": "/etcpve/alerts/heartbeats/{id}"}},
 	"ceph/cluster.cfg":              {read: method.On("/", "Sys.Audit")}, // only root writes it: an osd section can erase a disk
 	"corosync.conf":                 {at: "/cluster/config/nodes"},
 	"datacenter.cfg":                {at: "/cluster/options", read: method.On("/", "Sys.Audit")},

@@ -16,6 +16,7 @@ import (
 
 	"etcpve/agents/access"
 	accessmethods "etcpve/agents/access/methods"
+	"etcpve/agents/alerts"
 	cephmethods "etcpve/agents/ceph/methods"
 	clustermethods "etcpve/agents/cluster/methods"
 	"etcpve/agents/files"
@@ -152,7 +153,8 @@ var others = map[string]newAgent{
 	"access": func(p env, log *slog.Logger) (agent, error) {
 		return access.NewAgent(access.Options{Tree: p.Tree, Node: p.Node, Log: log}), nil
 	},
-	"ceph": newCeph,
+	"alerts": newAlerts,
+	"ceph":   newCeph,
 	"certificate": func(p env, log *slog.Logger) (agent, error) {
 		return acme.NewAgent(p.authorities(access.NewAuthenticator(p.Tree), log), log), nil
 	},
@@ -256,6 +258,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		cephmethods.Table(p.cephMethods(who, log)),
 		p.sdnClusterMethods(),
 		p.aboutFiles(who, log),
+		alerts.Table(p.Tree),
 	)
 }
 

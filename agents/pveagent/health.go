@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/alerts"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/rest"
 )
@@ -16,10 +17,12 @@ import (
 // healthInterval is how often a process checks that its status is there: a restart of pmxcfs loses it.
 const healthInterval = 5 * time.Second
 
-// healthPath is the path below .status of the document about a process.
-func (p env) healthPath(name process) string {
-	return "nodes/" + p.Node + "/" + rest.ProcessStatusPrefix + string(name)
+// processStatusPath is the path below .status of the document about a process.
+func processStatusPath(node, process string) string {
+	return "nodes/" + node + "/" + rest.ProcessStatusPrefix + process
 }
+
+func (p env) healthPath(name process) string { return processStatusPath(p.Node, string(name)) }
 
 // A health publishes how the agents of this process are.
 type health struct {
@@ -75,10 +78,11 @@ const healthFormat = "%s after %d restarts"
 
 type gaugeAdder = func(name, help string, value int64, labels ...string)
 
-// gauges returns what adds the health of Ceph and of this node's agents to /metrics.
+// gauges returns what adds the problems, and the health of Ceph and of this node's agents, to /metrics.
 func (p env) gauges() func(context.Context, gaugeAdder) {
 	ceph := p.cephMonitoring()
 	return func(ctx context.Context, add gaugeAdder) {
+		alerts.Gauges(p.Tree, add)
 		ceph.Gauges(ctx, add)
 		groups := allProcesses()
 		delete(groups, proxyProcess) // this request has come through it

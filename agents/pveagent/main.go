@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"etcpve/agents/access"
+	"etcpve/agents/alerts"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	network "etcpve/agents/network/methods"
@@ -52,7 +53,7 @@ func main() {
 // tools are the command line tools, each made for the place it works at.
 var tools = map[string]func(env) *cli.Tool{
 	"etcpve": func(p env) *cli.Tool {
-		return etcpve.New(p.Tree, p.aboutFiles(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)))
+		return etcpve.New(p.Tree, append(p.aboutFiles(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)), alerts.Table(p.Tree)...))
 	},
 	"pve-firewall": func(p env) *cli.Tool {
 		return firewall.New(firewall.Node{Tree: p.Tree, Node: p.Node, RunDir: p.firewallRun()})

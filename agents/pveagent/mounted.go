@@ -55,7 +55,7 @@ func (p env) sees(tool, words string, call *cli.Call) error {
 // doesWithout reports whether a command needs no cluster file system.
 func doesWithout(tool, words string) bool {
 	switch tool + " " + words {
-	case "pve-firewall test", "pve-firewall stop", "pvesm apiinfo", "pveceph install", "pveversion ", "pvereport ",
+	case "etcpve health", "pve-firewall test", "pve-firewall stop", "pvesm apiinfo", "pveceph install", "pveversion ", "pvereport ",
 		"pvenode network status", "pvenode network confirm", "pvenode network rollback":
 		return true
 	}

@@ -69,7 +69,7 @@ func (p env) bulk(who *access.Authenticator, log *slog.Logger) bulk.Options {
 
 // notify tells people what has happened.
 func (p env) notify() notify.Service {
-	return notify.Service{Tree: p.Tree, Node: p.Node, Run: host.System{}}
+	return notify.Service{Tree: p.Tree, Node: p.Node, Run: host.System{}, Outbox: filepath.Join(p.alertState(), "outbox")}
 }
 
 // consoles are those of this node and its guests.

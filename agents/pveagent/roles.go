@@ -32,6 +32,7 @@ type role struct {
 // roles has a row for each agent.
 var roles = map[string]role{
 	"access":             {agentsProcess, true, "Replaces the key that signs tickets (priv/authkey.key and authkey.pub) once a day, on one of the nodes. The previous key stays in authkey.pub.old.", ""},
+	"alerts":             {agentsProcess, false, "Keeps the node's part of the list of problems, sends the alerts of alerts.cfg, retries failed notifications, and forwards root's mail.", "etcpve-alerts 7"},
 	"ceph":               {agentsProcess, true, "Creates and runs the Ceph cluster that ceph/cluster.cfg describes: monitors, managers, OSDs, pools and file systems.", "etcpve-ceph 7"},
 	"ceph-health":        {agentsProcess, false, "Sends a notification when the health of the Ceph cluster changes, on one of the nodes.", "pveceph 1"},
 	"certificate":        {agentsProcess, true, "Renews the node's ACME certificate before it expires, for the domains in nodes/NODE/config.", "pvenode 1"},

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"syscall"
 
+	"etcpve/agents/alerts/problem"
 	"etcpve/agents/cluster/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
@@ -178,7 +179,7 @@ func (a *Agent) agents(add func(s series, value any, labels ...string)) error {
 			return err
 		}
 		for _, path := range paths {
-			if strings.HasPrefix(filepath.Base(path), ProcessStatusPrefix) {
+			if name := filepath.Base(path); strings.HasPrefix(name, ProcessStatusPrefix) || name == problem.EntriesName {
 				continue
 			}
 			state := reconcile.Read(a.Tree, path).State

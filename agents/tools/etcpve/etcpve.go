@@ -1,8 +1,8 @@
-// Package etcpve implements the etcpve tool, which shows the configuration history and plans,
-// applies and undoes changes.
+// Package etcpve implements the etcpve tool, which shows the cluster's problems and the
+// configuration history, and plans, applies and undoes changes.
 //
 // It formats output, sets exit codes, and reads and writes the directory that a command names. The
-// methods of agents/files do the rest.
+// methods of agents/files and agents/alerts do the rest.
 package etcpve
 
 import (
@@ -54,6 +54,7 @@ func New(tree string, methods []method.Method) *cli.Tool {
 		"log":     {Print: printing(printLog)},
 		"diff":    {Print: printDiff},
 		"blame":   {Print: printing(printBlame)},
+		"health":  {Print: printHealth},
 		"pending": {Print: printing(printPending)},
 		"undo":    {Before: func(ctx context.Context, c *cli.Call, v schema.Values) error { return showUndo(ctx, undo, c, v) }, Print: printOutcome},
 		"apply":   {Set: schema.Values{"dry-run": "0"}, Before: readDir, Print: printOutcome},
@@ -73,6 +74,9 @@ func New(tree string, methods []method.Method) *cli.Tool {
 		if c.Words == "plan" {
 			c.Options, c.Args[0].Optional = c.Options.Without("confirm", "digest", "name"), true
 			c.Run = orFailurePlan(c.Run, method.Find(methods, failurePlan))
+		}
+		if c.Words == "health" {
+			c.Run = unknownOnFailure(c.Run)
 		}
 		c.Run = withExitCodes(c.Run)
 	}

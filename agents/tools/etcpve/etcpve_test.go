@@ -5,12 +5,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"etcpve/agents/alerts"
 	"etcpve/agents/files"
 	"etcpve/cfs/cli/clitest"
 )
 
 func TestGeneratedTextsAreCurrent(t *testing.T) {
-	clitest.Generated(t, New("/etc/pve", files.Table(files.Options{})))
+	clitest.Generated(t, New("/etc/pve", append(files.Table(files.Options{}), alerts.Table("")...)))
 }
 
 func TestAnExportNeverGoesIntoTheTree(t *testing.T) {

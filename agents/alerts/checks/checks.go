@@ -1,0 +1,147 @@
+// Package checks looks for problems in the agents' statuses, in the statistics and on the machine.
+//
+// A node checks its own guests, storages and hardware, and what it can see of the whole cluster.
+// A check changes nothing and applies no rules.
+package checks
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"etcpve/agents/alerts/problem"
+	"etcpve/agents/ha"
+	hafiles "etcpve/agents/ha/files"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/reading"
+	"etcpve/agents/kit/sample"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/format/vmlist"
+	"etcpve/cfs/layout"
+)
+
+// Options say what a node's checks look at.
+type Options struct {
+	Tree, Node     string
+	Catalog        storage.Catalog
+	TaskLogs       string
+	BackupDefaults string // the path of vzdump.conf
+
+	// Processes are the names of the agents' processes that publish a status. The first runs these checks.
+	Processes []string
+	// ProcessStatus returns the path below .status of the document about a process.
+	ProcessStatus func(node, process string) string
+
+	// Get calls the API method at a path below /nodes/NODE/.
+	Get func(ctx context.Context, path string) (any, error)
+	Run func(ctx context.Context, c host.Command) ([]byte, error)
+}
+
+// A Check looks for some of the conditions. After an error its findings count, but prove no recovery.
+type Check struct {
+	Name  string        // what it looks at, as in "cannot check the disks"
+	Every time.Duration // 0 for every round
+	Delay time.Duration // from the start of the agent to the first run
+	// IsSlow says that it may block, and so runs in the background.
+	IsSlow bool
+	Look   func(context.Context, *Snapshot) ([]problem.Finding, error)
+}
+
+// All returns the checks of a node. Each must be run by one goroutine at a time.
+func All(o Options) []Check {
+	const afterBoot = 5 * time.Minute // leaves the disks and the CPU to the guests that start
+	return []Check{
+		{Name: "members", Look: o.members},
+		{Name: "agents", Look: o.agents},
+		{Name: "storages", Look: o.storages},
+		{Name: "guests", Look: (&guestCheck{Options: o}).look},
+		{Name: "HA resources", Look: o.haResources},
+		{Name: "Ceph status", Look: o.ceph},
+		{Name: "replication jobs", Every: 30 * time.Second, Look: o.replication},
+		{Name: "certificates", Every: time.Minute, Look: o.certificates},
+		{Name: "tasks", Every: time.Minute, IsSlow: true, Look: o.tasks},
+		{Name: "files", Every: 20 * time.Second, IsSlow: true, Look: (&fileCheck{Options: o}).look},
+		{Name: "cluster links", Every: 20 * time.Second, IsSlow: true, Look: o.links},
+		{Name: "cluster status", Every: time.Minute, Delay: time.Minute, IsSlow: true, Look: o.clusterStatus},
+		{Name: "backups", Every: time.Minute, IsSlow: true, Look: (&backupCheck{Options: o}).look},
+		{Name: "thin pools", Every: time.Minute, IsSlow: true, Look: o.thinPools},
+		{Name: "ZFS pools", Every: time.Minute, IsSlow: true, Look: o.zfsPools},
+		{Name: "disks", Every: 6 * time.Hour, Delay: afterBoot, IsSlow: true, Look: o.disks},
+		{Name: "packages", Every: 10 * time.Minute, Delay: afterBoot, IsSlow: true, Look: o.packages},
+	}
+}
+
+// A Snapshot is what several checks need, read once in each round. Nobody may change it.
+type Snapshot struct {
+	Now      time.Time
+	Members  members.Members
+	Guests   map[uint32]layout.Guest // of all nodes
+	Labels   map[uint32]vmlist.Labels
+	Samples  sample.Samples
+	Storages []*storage.Config // those that are enabled on this node
+
+	ha    ha.ManagerStatus
+	haErr error
+}
+
+// HasQuorum reports whether the node belongs to a majority, or to no cluster.
+func (s *Snapshot) HasQuorum() bool { return s.Members.Quorate || !s.Members.Cluster }
+
+// A Reader takes snapshots, and parses only what has changed.
+type Reader struct {
+	guests reading.Virtual[map[uint32]layout.Guest]
+	labels reading.Virtual[map[uint32]vmlist.Labels]
+}
+
+// Read takes a snapshot of a mounted tree.
+func (r *Reader) Read(o Options, now time.Time) (*Snapshot, error) {
+	s := &Snapshot{Now: now}
+	var e1, e2, e3, e4 error
+	s.Members, e1 = view.Dir(o.Tree).Members()
+	s.Guests, e2 = r.guests.Read(filepath.Join(o.Tree, vmlist.File), guestsByVMID)
+	s.Labels, e3 = r.labels.Read(filepath.Join(o.Tree, vmlist.LabelsFile), func(text []byte) (map[uint32]vmlist.Labels, error) {
+		return vmlist.ParseLabels(string(text)), nil
+	})
+	if errors.Is(e3, fs.ErrNotExist) {
+		e3 = nil
+	}
+	s.Samples, e4 = sample.Read(o.Tree)
+	s.ha, s.haErr = hafiles.Tree{Root: o.Tree}.Status()
+	configs, _, e5 := storage.ReadConfigs(o.Tree)
+	for _, c := range configs {
+		if c.Enabled() && c.OnNode(o.Node) {
+			s.Storages = append(s.Storages, c)
+		}
+	}
+	return s, errors.Join(e1, e2, e3, e4, e5)
+}
+
+func guestsByVMID(list []byte) (map[uint32]layout.Guest, error) {
+	guests, err := vmlist.Parse(list)
+	byVMID := make(map[uint32]layout.Guest, len(guests))
+	for _, g := range guests {
+		byVMID[g.VMID] = g
+	}
+	return byVMID, err
+}
+
+// records calls an API method of this node that returns a list.
+func (o Options) records(ctx context.Context, path string) ([]method.Record, error) {
+	answer, err := o.Get(ctx, path)
+	list, _ := answer.([]method.Record)
+	return list, err
+}
+
+// found returns a finding with a text.
+func found(p problem.Problem, text string) problem.Finding {
+	p.Text = text
+	return problem.Finding{Problem: p}
+}
+
+// unknown returns the finding that keeps a problem open while its object cannot be observed.
+func unknown(p problem.Problem) problem.Finding { return problem.Finding{Problem: p, Unknown: true} }

@@ -1,0 +1,157 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"etcpve/agents/alerts/problem"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/sample"
+	"etcpve/cfs/format/calendar"
+	"etcpve/cfs/layout"
+)
+
+var now = time.Date(2030, 1, 10, 12, 0, 0, 0, time.UTC)
+
+// baseFiles are node n1 of a cluster in which n3 is offline.
+var baseFiles = map[string]string{
+	".members":    `{"nodename":"n1","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1},"n3":{"online":0}}}`,
+	".vmlist":     `{"version":1,"ids":{"100":{"node":"n1","type":"qemu","version":1},"101":{"node":"n2","type":"qemu","version":1}}}`,
+	"storage.cfg": "dir: local\n\tpath /x\n\tdisable 1\n\nlvmthin: thin\n\tvgname pve\n\tthinpool data\n\nzfspool: tank\n\tpool tank\n",
+}
+
+// answers stand in for the hardware.
+var answers = map[string]any{
+	"disks/lvmthin":     []method.Record{{"vg": "pve", "lv": "data", "metadata_used": int64(81), "metadata_size": int64(100)}},
+	"disks/zfs":         []method.Record{{"name": "rpool", "health": "ONLINE"}, {"name": "tank", "health": "DEGRADED"}},
+	"disks/list":        []method.Record{{"devpath": "/dev/sda", "health": "PASSED"}, {"devpath": "/dev/sdb", "health": "FAILED!"}, {"devpath": "/dev/sdc", "health": "UNKNOWN"}},
+	"certificates/info": []method.Record{{"filename": "pve-root-ca.pem", "notafter": now.Unix() + 86400}, {"filename": "pve-ssl.pem", "notafter": now.Unix() - 86400}},
+	"apt/update":        []method.Record{{}},
+	"status":            method.Record{"boot-info": method.Record{"reboot-required": method.Flag(true)}},
+}
+
+const clusterStatus = `{"full":true,"clocks":["the clock of node n2 is 2m0s behind those of the others"],"witness":{"online":false}}`
+
+// findings runs a check, and returns each ID with its value, and with a question mark if it is unknown.
+func findings(t *testing.T, check string, files map[string]string) (all []string) {
+	tree := t.TempDir()
+	for _, set := range []map[string]string{baseFiles, files} {
+		for name, text := range set {
+			path := filepath.Join(tree, name)
+			if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	o := Options{Tree: tree, Node: "n1", Processes: []string{"agents", "ha"},
+		ProcessStatus: func(node, process string) string { return node + "-" + process },
+		Get:           func(_ context.Context, path string) (any, error) { return answers[path], nil },
+		Run:           func(context.Context, host.Command) ([]byte, error) { return []byte(clusterStatus), nil }}
+	s, err := new(Reader).Read(o, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checks := All(o)
+	list, err := checks[slices.IndexFunc(checks, func(c Check) bool { return c.Name == check })].Look(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range list {
+		all = append(all, describe(f))
+	}
+	slices.Sort(all)
+	return all
+}
+
+func describe(f problem.Finding) string {
+	text := f.ID()
+	if f.Value != 0 {
+		text += fmt.Sprint(" ", f.Value)
+	}
+	if f.Unknown {
+		text += "?"
+	}
+	if f.Silenced != "" {
+		text += " " + f.Silenced
+	}
+	return text
+}
+
+func TestChecks(t *testing.T) {
+	type files = map[string]string
+	const vm = ".status/nodes/n1/qemu-server/100.conf"
+	samples := sample.Node{Name: "n1", Time: now}.Line() + sample.Storage{Node: "n1", ID: "thin", Time: now, Total: sample.Count(200), Used: sample.Count(190)}.Line() +
+		sample.Storage{Node: "n1", ID: "tank", Time: now.Add(-time.Minute), Total: sample.Count(200), Used: sample.Count(1)}.Line()
+	for _, c := range []struct {
+		check string
+		files files
+		want  []string
+	}{
+		{"members", nil, []string{"node-offline/n3"}},
+		{"members", files{"ha/manager_status": `{"node_request":{"n3":{"maintenance":1}}}`}, []string{"node-offline/n3 maintenance"}},
+		{"members", files{".members": `{"nodename":"n1","cluster":{"quorate":0},"nodelist":{"n1":{"online":1},"n2":{}}}`}, []string{"node-offline/n2?", "quorum-lost"}},
+		{"agents", files{".status/n1-agents": "state: failed\nerror: agent qemu: panic\n", ".status/n1-ha": "state: applied\n", ".status/n2-agents": "state: unknown\nreason: its agent is stopped\n"},
+			[]string{"agent-failed/n1/agent qemu", "agent-failed/n2/process agents", "agent-failed/n3/process agents?"}},
+		{"HA resources", files{"ha/manager_status": `{"service_status":{"vm:100":{"state":"started","node":"n1"},"vm:101":{"state":"error","node":"n2"}}}`}, []string{"ha-error/101/vm:101"}},
+		{"guests", files{vm: "state: applied\nguest: stopped\n"}, nil},
+		{"guests", files{vm: "state: applied\nguest: running\naccel: tcg (kvm: 0)\n"}, nil},
+		{"guests", files{vm: "state: pending\nguest: crashed\nwarning: odd\n"}, []string{"file-warning/100", "guest-crashed/100"}},
+		{"guests", files{vm: "state: applied\nguest: io-error\naccel: tcg (no KVM)\nwarning: kvm: the VM is emulated, which is very slow: no KVM\n"}, []string{"guest-emulated/100", "guest-io-error/100"}},
+		{"guests", files{vm: "state: applied\nguest: paused\naccel: tcg (no KVM)\n", ".vmlabels": "100 lock backup\n"}, []string{"guest-crashed/100?", "guest-emulated/100?", "guest-io-error/100?"}},
+		{"guests", files{vm: "state: unknown\nguest: crashed\n"}, []string{"guest-crashed/100?", "guest-emulated/100?", "guest-io-error/100?"}},
+		{"storages", files{".rrd": samples, ".status/nodes/n1/storage.cfg": "state: applied\nstorage thin: active\nstorage tank: active\n"},
+			[]string{"storage-full/n1/tank?", "storage-full/n1/thin 95", "storage-inactive/n1/tank"}},
+		{"storages", files{".status/nodes/n1/storage.cfg": "state: failed\nstorage thin: inactive\n"},
+			[]string{"storage-full/n1/tank?", "storage-full/n1/thin?", "storage-inactive/n1/tank?", "storage-inactive/n1/thin"}},
+		{"files", files{".status/jobs.cfg": "warning: odd\n", ".drift": "changed user.cfg: by root\nfailed storage.cfg: x\nfailed firewall/100.fw: x\nfailed firewall/101.fw: x\nfailed power/100: x\n" +
+			"unknown jobs.cfg: x\npending nodes/n1/qemu-server/100.conf: x\nfailed nodes/n2/hosts: x\nrunning nodes/n1/lxc/102.conf: x\n"},
+			[]string{"file-failed/100/firewall/100.fw", "file-failed/jobs.cfg?", "file-pending/100", "file-warning/jobs.cfg", "git-drift/user.cfg", "guest-without-file/102"}},
+		{"replication jobs", files{".status/nodes/n1/replication.cfg": "state: failed\nerror: job 100-0: overdue\nerror: line 3: bad\n"},
+			[]string{"replication-failed/100/100-0", "replication-failed/n1/replication.cfg"}},
+		{"Ceph status", files{".status/ceph/cluster.cfg": "health on n2: HEALTH_WARN\ncheck OSDMAP_FLAGS on n2: noout\n"}, []string{"ceph-health/OSDMAP_FLAGS"}},
+		{"cluster status", nil, []string{"clock-skew/n2", "cluster-fault/n1/disk", "node-offline/qdevice"}},
+		{"certificates", nil, []string{"certificate-expiring/n1/pve-ssl.pem -1", "certificate-expiring/pve-root-ca.pem 1"}},
+		{"thin pools", nil, []string{"thin-metadata-full/n1/thin/pve/data 81"}},
+		{"ZFS pools", nil, []string{"pool-degraded/n1/tank"}},
+		{"disks", nil, []string{"disk-failing/n1//dev/sdb", "disk-failing/n1//dev/sdc?"}},
+		{"packages", nil, []string{"reboot-required/n1", "updates-available/n1"}},
+	} {
+		if got := findings(t, c.check, c.files); !slices.Equal(got, c.want) {
+			t.Errorf("%s with %q: got %q, want %q", c.check, c.files, got, c.want)
+		}
+	}
+}
+
+func TestABackupIsLateOnlyIfNoNewerOneCanExist(t *testing.T) {
+	daily, err := calendar.Parse("02:00 UTC")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ago := func(hours time.Duration) time.Time { return now.Add(-hours * time.Hour) }
+	s := &Snapshot{Now: now, Guests: map[uint32]layout.Guest{}}
+	for _, c := range []struct {
+		newest, firstSeen time.Time
+		isShared          bool
+		want              string
+	}{
+		{ago(10), ago(100), false, " -14"},
+		{ago(58), ago(100), false, " 34"},
+		{ago(58), ago(1), true, " 34"},
+		{ago(58), ago(1), false, " -14?"}, // it has just migrated here
+		{time.Time{}, ago(1), true, " -14?"},
+		{time.Time{}, ago(40), true, " 34?"},
+	} {
+		if got := describe(lateness(s, problem.Problem{}, daily, c.newest, c.firstSeen, c.isShared)); got != c.want {
+			t.Errorf("%+v: got %q hours", c, got)
+		}
+	}
+}

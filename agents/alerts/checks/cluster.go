@@ -1,0 +1,203 @@
+package checks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"etcpve/agents/alerts/problem"
+	"etcpve/agents/ha"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+)
+
+// ofNode returns a problem that is silenced while its node is in maintenance.
+func (s *Snapshot) ofNode(condition, node, object string) problem.Problem {
+	p := problem.Problem{Condition: condition, Node: node, Object: object}
+	if s.ha.Requests[node].Maintenance {
+		p.Silenced = problem.Maintenance
+	}
+	return p
+}
+
+// members finds offline nodes. A node without quorum cannot tell who has failed, and reports only that.
+func (o Options) members(_ context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	online := problem.OnlineNodes(s.Members)
+	var offline []string
+	for _, node := range slices.Sorted(maps.Keys(s.Members.Nodes)) {
+		if !slices.Contains(online, node) {
+			offline = append(offline, node)
+			f := found(s.ofNode(problem.NodeOffline, node, ""), "Node "+node+" is offline")
+			f.Unknown = !s.HasQuorum()
+			all = append(all, f)
+		}
+	}
+	if s.HasQuorum() {
+		return all, nil
+	}
+	text := "There is no quorum on " + strings.Join(online, ", ")
+	if offline != nil {
+		text += ", which cannot reach " + strings.Join(offline, ", ")
+	}
+	return append(all, found(problem.Problem{Condition: problem.QuorumLost}, text)), nil
+}
+
+// agents checks all processes of this node. Of other nodes it checks the one that would report the rest.
+func (o Options) agents(_ context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	for _, process := range o.Processes {
+		all = append(all, o.process(s, o.Node, process)...)
+	}
+	for node, member := range s.Members.Nodes {
+		switch {
+		case node == o.Node:
+		case member.Online:
+			all = append(all, o.process(s, node, o.Processes[0])...)
+		default:
+			all = append(all, unknown(s.ofNode(problem.AgentFailed, node, "process "+o.Processes[0])))
+		}
+	}
+	return all, nil
+}
+
+func (o Options) process(s *Snapshot, node, name string) (all []problem.Finding) {
+	document := reconcile.Read(o.Tree, o.ProcessStatus(node, name))
+	if document.State == "" || document.Value("reason") != "" { // pmxcfs adds a reason when the process has ended
+		return append(all, found(s.ofNode(problem.AgentFailed, node, "process "+name), fmt.Sprintf("The process '%s' of pveagent is not running on node %s", name, node)))
+	}
+	for _, text := range document.Errors {
+		agent, reason, _ := strings.Cut(text, ": ")
+		all = append(all, found(s.ofNode(problem.AgentFailed, node, agent), fmt.Sprintf("The %s has failed on node %s: %s", agent, node, reason)))
+	}
+	return all
+}
+
+func (o Options) haResources(_ context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	for sid, service := range s.ha.Services {
+		if service.State == ha.Failed {
+			_, number, _ := strings.Cut(sid, ":")
+			vmid, _ := layout.ParseVMID(number)
+			p := problem.Problem{Condition: problem.HAError, Node: service.Node, VMID: vmid, Object: sid}
+			all = append(all, found(p, fmt.Sprintf("The HA resource %s on node %s is in the state error", sid, service.Node)))
+		}
+	}
+	return all, s.haErr
+}
+
+// ceph reads what the Ceph agent that coordinates has published.
+func (o Options) ceph(context.Context, *Snapshot) (all []problem.Finding, _ error) {
+	severity := problem.Error
+	for _, line := range reconcile.Read(o.Tree, cephcluster.File).Lines() {
+		subject, _, _ := strings.Cut(line.Key, " on ")
+		check, isCheck := strings.CutPrefix(subject, "check ")
+		reason, isSilent := strings.CutPrefix(line.Value, "unknown: ")
+		switch {
+		case subject == "health" && isSilent:
+			all = append(all, found(problem.Problem{Condition: problem.CephHealth, Severity: problem.Error}, "Ceph does not answer: "+reason))
+		case subject == "health" && line.Value != "HEALTH_ERR":
+			severity = problem.Warning
+		case isCheck:
+			all = append(all, found(problem.Problem{Condition: problem.CephHealth, Object: check, Severity: severity}, "Ceph reports: "+line.Value))
+		}
+	}
+	return all, nil
+}
+
+const (
+	clusterPort  = "5405"
+	dialTimeout  = 3 * time.Second
+	peersPerLink = 3 // how many nodes must be out of reach for a link to count as down
+)
+
+// links tries each link of a cluster that has several, because no traffic shows that a spare one has failed.
+func (o Options) links(ctx context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	if !s.Members.Cluster {
+		return nil, nil
+	}
+	text, err := view.Dir(o.Tree).Text(corosync.File)
+	if err != nil {
+		return nil, err
+	}
+	root, err := corosync.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := corosync.Define(root)
+	if err != nil || len(cluster.Links) < 2 {
+		return nil, err
+	}
+	online := problem.OnlineNodes(s.Members)
+	own := slices.Index(online, o.Node)
+	peers := slices.Concat(online[own+1:], online[:max(own, 0)]) // each node begins with another
+	for _, link := range cluster.Links {
+		var addresses []string
+		for _, name := range peers[:min(len(peers), peersPerLink)] {
+			if n, _ := cluster.Node(name); n.Addresses[link] != "" {
+				addresses = append(addresses, n.Addresses[link])
+			}
+		}
+		if !slices.ContainsFunc(addresses, func(address string) bool { return isReachable(ctx, address) }) {
+			f := found(s.ofNode(problem.LinkDown, o.Node, fmt.Sprint("link", link)), fmt.Sprintf("Node %s reaches no other node on cluster link %d", o.Node, link))
+			f.Unknown = addresses == nil
+			all = append(all, f)
+		}
+	}
+	return all, nil
+}
+
+func isReachable(ctx context.Context, address string) bool {
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", net.JoinHostPort(address, clusterPort))
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil || errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// clusterStatus asks for what only pmxcfs knows.
+func (o Options) clusterStatus(ctx context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	if !s.Members.Cluster {
+		return nil, nil
+	}
+	out, err := o.Run(ctx, host.Command{Argv: []string{"pvecm", "status", "--output-format", "json"}})
+	if err != nil {
+		return nil, err
+	}
+	var status struct {
+		Split, Full bool
+		Estranged   string
+		Clocks      []string
+		Witness     *struct{ Online bool }
+	}
+	if err := json.Unmarshal(out, &status); err != nil {
+		return nil, fmt.Errorf("pvecm status: %w", err)
+	}
+	for _, text := range status.Clocks {
+		rest := strings.TrimPrefix(text, "the clock of node ")
+		node, _, _ := strings.Cut(rest, " ")
+		all = append(all, found(problem.Problem{Condition: problem.ClockSkew, Node: node}, "The clock of node "+rest))
+	}
+	if status.Witness != nil && !status.Witness.Online {
+		f := found(problem.Problem{Condition: problem.NodeOffline, Object: corosync.Witness}, "The quorum device is offline")
+		f.Unknown = !s.HasQuorum()
+		all = append(all, f)
+	}
+	addFault := func(holds bool, object, text string) {
+		if holds {
+			all = append(all, found(problem.Problem{Condition: problem.ClusterFault, Node: o.Node, Object: object}, "Node "+o.Node+" "+text))
+		}
+	}
+	addFault(status.Full, "disk", "has no room for the cluster's database")
+	addFault(status.Split, "history", "has another history than the majority")
+	addFault(status.Estranged != "", "membership", "takes no part in its cluster: "+status.Estranged)
+	return all, nil
+}

@@ -1,0 +1,125 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"etcpve/agents/alerts/problem"
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/qemu/live/record"
+	"etcpve/cfs/layout"
+)
+
+const (
+	// stoppedPerRound is about how many statuses of stopped guests are read in a round. A node may have thousands.
+	stoppedPerRound = 200
+	// roundsAfterStop is for how many rounds a guest that has stopped is still read each time.
+	roundsAfterStop = 6
+)
+
+// A guestCheck reads the statuses of the node's guests.
+type guestCheck struct {
+	Options
+	round uint32
+	last  map[uint32]guestResult
+}
+
+type guestResult struct {
+	findings   []problem.Finding
+	roundsLeft int // in which it is read again in any case
+}
+
+func (c *guestCheck) look(_ context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	c.round++
+	turns := uint32(len(c.last)/stoppedPerRound + 1)
+	results := map[uint32]guestResult{}
+	for vmid, g := range s.Guests {
+		if g.Node != c.Node {
+			continue
+		}
+		r, isKnown := c.last[vmid]
+		hasProblem := slices.ContainsFunc(r.findings, func(f problem.Finding) bool { return f.Condition != problem.FileWarning })
+		if !isKnown || hasProblem || s.Samples.Guests[vmid].Up() {
+			r.roundsLeft = roundsAfterStop
+		}
+		if r.roundsLeft > 0 || vmid%turns == c.round%turns {
+			r = guestResult{guestFindings(s, g, reconcile.Read(c.Tree, g.Path())), max(r.roundsLeft-1, 0)}
+		}
+		results[vmid], all = r, append(all, r.findings...)
+	}
+	c.last = results
+	return all, nil
+}
+
+// describeGuest returns a name such as "VM 100 (web) on node n1".
+func (s *Snapshot) describeGuest(g layout.Guest) string {
+	name := fmt.Sprint("VM ", g.VMID)
+	if g.Kind == layout.LXC {
+		name = fmt.Sprint("Container ", g.VMID)
+	}
+	if title := s.Samples.Guests[g.VMID].Name; title != "" && !strings.HasSuffix(title, fmt.Sprint(g.VMID)) {
+		name += " (" + title + ")"
+	}
+	return name + " on node " + g.Node
+}
+
+func guestFindings(s *Snapshot, g layout.Guest, status reconcile.Document) (all []problem.Finding) {
+	of := func(condition string) problem.Problem {
+		return problem.Problem{Condition: condition, Node: g.Node, VMID: g.VMID}
+	}
+	name, state := s.describeGuest(g), status.Value("guest")
+	isReported := state != "" && status.State != reconcile.Unknown
+	// A backup starts a stopped VM for its own purposes, which is no recovery.
+	isCertain := isReported && s.Labels[g.VMID].Lock != "backup"
+	add := func(condition string, holds bool, text string) {
+		if holds && isReported {
+			all = append(all, found(of(condition), text))
+		} else if !isCertain {
+			all = append(all, unknown(of(condition)))
+		}
+	}
+	add(problem.GuestCrashed, state == "crashed", name+" has crashed: "+status.Value("reason"))
+	add(problem.GuestIOError, state == "io-error", name+" is paused by an I/O error")
+	reason, isEmulated := record.FallbackReason(status.Value("accel"))
+	add(problem.GuestEmulated, isEmulated && isCertain, name+" is emulated, which is very slow: "+reason)
+	warnings := slices.DeleteFunc(status.Values("warning"), func(text string) bool { return isEmulated && strings.HasSuffix(text, reason) })
+	if len(warnings) > 0 {
+		all = append(all, found(of(problem.FileWarning), name+" has a warning: "+firstOf(warnings)))
+	}
+	return all
+}
+
+// firstOf returns the first text, and says how many follow.
+func firstOf(texts []string) string {
+	if len(texts) == 1 {
+		return texts[0]
+	}
+	return fmt.Sprintf("%s (and %d more)", texts[0], len(texts)-1)
+}
+
+// replicationFiles are the files whose errors are reported by job, and not as a failed file.
+var replicationFiles = []string{replica.File, replica.RemoteFile}
+
+// replication reads the errors that this node's replication agents have published.
+func (o Options) replication(context.Context, *Snapshot) (all []problem.Finding, err error) {
+	for _, file := range replicationFiles {
+		status := reconcile.Read(o.Tree, "nodes/"+o.Node+"/"+file)
+		if status.State == reconcile.Unknown {
+			err = fmt.Errorf("%s: %s", file, status.Value("reason"))
+		}
+		for _, text := range status.Errors {
+			p := problem.Problem{Condition: problem.ReplicationFailed, Node: o.Node, Object: file}
+			if rest, isOfJob := strings.CutPrefix(text, "job "); isOfJob {
+				id, _, _ := strings.Cut(rest, ":")
+				number, _, _ := strings.Cut(id, "-")
+				p.VMID, _ = layout.ParseVMID(number)
+				p.Object = id
+			}
+			all = append(all, found(p, "Replication fails on node "+o.Node+": "+text))
+		}
+	}
+	return all, err
+}

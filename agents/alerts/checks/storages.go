@@ -1,0 +1,120 @@
+package checks
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"etcpve/agents/alerts/problem"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/storage"
+)
+
+// staleSample is the age at which a sample has been missed at least twice.
+const staleSample = 35 * time.Second
+
+// storages takes the usage from the statistics, which are newer than the status of storage.cfg.
+func (o Options) storages(_ context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	status := reconcile.Read(o.Tree, "nodes/"+o.Node+"/"+storage.File)
+	isSampling := s.Now.Sub(s.Samples.Nodes[o.Node].Time) < staleSample
+	for _, c := range s.Storages {
+		usage, state := s.Samples.Storages[o.Node+"/"+c.ID], status.Value("storage "+c.ID)
+		answers := s.Now.Sub(usage.Time) < staleSample
+		inactive := problem.Problem{Condition: problem.StorageInactive, Node: o.Node, Storage: c.ID}
+		name := fmt.Sprintf("Storage '%s' on node %s", c.ID, o.Node)
+		switch {
+		case state == "inactive":
+			all = append(all, found(inactive, name+" is inactive"+reasonAbout(status, c.ID)))
+		case isSampling && !answers:
+			all = append(all, found(inactive, name+" does not answer"))
+		case !isSampling || state == "":
+			all = append(all, unknown(inactive))
+		}
+		full := problem.Problem{Condition: problem.StorageFull, Node: o.Node, Storage: c.ID}
+		if c.Shared() {
+			full.Node, name = "", fmt.Sprintf("Storage '%s'", c.ID)
+		}
+		// The directory of a storage that is not mounted has the usage of another file system.
+		if !answers || state == "inactive" {
+			all = append(all, unknown(full))
+		} else if usage.Total.Number() > 0 {
+			all = append(all, percentFull(full, name, usage.Used.Number(), usage.Total.Number()))
+		}
+	}
+	return all, nil
+}
+
+// reasonAbout returns the first error that names a storage, after a colon, or nothing.
+func reasonAbout(status reconcile.Document, id string) string {
+	for _, text := range status.Errors {
+		if strings.Contains(text, "'"+id+"'") || strings.Contains(text, "storage "+id+":") {
+			return ": " + text
+		}
+	}
+	return ""
+}
+
+func percentFull(p problem.Problem, name string, used, total float64) problem.Finding {
+	percent := 100 * used / total
+	f := found(p, fmt.Sprintf("%s is %.0f%% full", name, math.Floor(percent)))
+	f.Value = percent
+	return f
+}
+
+// thinPools runs LVM only on a node that has a storage on a thin pool.
+func (o Options) thinPools(ctx context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	storages := slices.DeleteFunc(slices.Clone(s.Storages), func(c *storage.Config) bool { return c.Type != "lvmthin" })
+	if len(storages) == 0 {
+		return nil, nil
+	}
+	pools, err := o.records(ctx, "disks/lvmthin")
+	for _, c := range storages {
+		p := problem.Problem{Condition: problem.ThinMetadataFull, Node: o.Node, Storage: c.ID, Object: c.Value("vgname") + "/" + c.Value("thinpool")}
+		var used, size int64
+		if i := slices.IndexFunc(pools, func(r method.Record) bool { return fmt.Sprint(r["vg"], "/", r["lv"]) == p.Object }); i >= 0 {
+			used, _ = pools[i]["metadata_used"].(int64)
+			size, _ = pools[i]["metadata_size"].(int64)
+		}
+		if used == 0 { // the pool is missing or not active
+			all = append(all, unknown(p))
+			continue
+		}
+		all = append(all, percentFull(p, fmt.Sprintf("The metadata of thin pool %s on node %s", p.Object, o.Node), float64(used), float64(size)))
+	}
+	return all, err
+}
+
+// zfsPools goes by the health of whole pools, so an idle spare is no fault.
+func (o Options) zfsPools(ctx context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	_, notLoaded := os.Stat("/sys/module/zfs")
+	if notLoaded != nil && !slices.ContainsFunc(s.Storages, func(c *storage.Config) bool { return c.Type == "zfspool" }) {
+		return nil, nil
+	}
+	pools, err := o.records(ctx, "disks/zfs")
+	for _, pool := range pools {
+		if pool["health"] != "ONLINE" {
+			p := problem.Problem{Condition: problem.PoolDegraded, Node: o.Node, Object: fmt.Sprint(pool["name"])}
+			all = append(all, found(p, fmt.Sprintf("ZFS pool '%s' on node %s is %s", p.Object, o.Node, pool["health"])))
+		}
+	}
+	return all, err
+}
+
+func (o Options) disks(ctx context.Context, _ *Snapshot) (all []problem.Finding, _ error) {
+	disks, err := o.records(ctx, "disks/list")
+	for _, disk := range disks {
+		p := problem.Problem{Condition: problem.DiskFailing, Node: o.Node, Object: fmt.Sprint(disk["devpath"])}
+		switch disk["health"] {
+		case "FAILED!":
+			all = append(all, found(p, fmt.Sprintf("Disk %s on node %s (serial number %v) fails its SMART health check", p.Object, o.Node, disk["serial"])))
+		case "UNKNOWN":
+			all = append(all, unknown(p))
+		}
+	}
+	return all, err
+}

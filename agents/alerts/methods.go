@@ -1,0 +1,106 @@
+package alerts
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"etcpve/agents/alerts/problem"
+	"etcpve/agents/alerts/rules"
+	"etcpve/agents/kit/collection"
+	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
+)
+
+// Table returns the methods for the list of problems and for alerts.cfg. Proxmox VE has none of them.
+func Table(tree string) []method.Method {
+	audit, modify := method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")
+	list := func(_ context.Context, c *method.Call) (any, error) { return visibleProblems(tree, c) }
+	return method.Table(schema.Keys{"id": schema.Named("pve-configid").Must().Help("The ID of this configuration entry.")}, slices.Concat(
+		[]method.Method{
+			{At: "GET /etcpve/problems", Tool: "etcpve health", Text: "List the problems of the cluster, the worst first, with what to do about each.", Do: list, Columns: "severity text advice"},
+			{At: "GET /etcpve/alerts", Text: "List the API paths for alerts.", Below: "name"},
+		},
+		sectionMethods(tree, rules.RuleType, "alert rule", "id condition action severity threshold duration", audit, rules.Defaults()),
+		sectionMethods(tree, rules.SilenceType, "silence", "id until condition comment", audit, nil),
+		sectionMethods(tree, rules.HeartbeatType, "heartbeat", "id url interval", modify, nil), // whoever knows its URL can fake it
+	)...)
+}
+
+// sectionMethods are the methods for one type of section.
+func sectionMethods(tree, kind, noun, columns string, read []method.Need, builtin []section.Parsed) []method.Method {
+	k := collection.Collection{Tree: tree, File: definitions.AlertsFile, Of: definitions.Alerts, Kind: kind, ID: "id", Noun: noun, Absent: http.StatusNotFound, Builtin: builtin}
+	at, modify := " /etcpve/alerts/"+kind+"s", method.On("/", "Sys.Modify")
+	markBuiltin := func(r method.Record) {
+		saved := k
+		saved.Builtin = nil
+		if _, err := saved.Find(r["id"].(string)); err != nil {
+			r["builtin"] = 1
+		}
+	}
+	return []method.Method{
+		{At: "GET" + at, Text: "List the " + noun + "s.", Do: method.Completed(k.List(nil), markBuiltin), Needs: read, Below: "id", Columns: columns},
+		{At: "POST" + at, Text: "Add one " + noun + ".", Do: method.Silent(k.Add), Needs: modify, Keys: k.Named(k.Keys(false))},
+		{At: "GET" + at + "/{id}", Text: "Show one " + noun + ".", Do: k.Show, Needs: read},
+		{At: "PUT" + at + "/{id}", Text: "Change one " + noun + ".", Do: method.Silent(k.Set), Needs: modify, Keys: k.Keys(true)},
+		{At: "DELETE" + at + "/{id}", Text: "Remove one " + noun + ".", Do: method.Silent(k.Remove), Needs: modify},
+	}
+}
+
+func visibleProblems(tree string, c *method.Call) ([]method.Record, error) {
+	problems, err := problem.Read(tree)
+	all := []method.Record{}
+	for _, p := range problems {
+		if !maySee(c, p) {
+			continue
+		}
+		r := method.Record{"id": p.ID(), "condition": p.Condition, "severity": p.Severity, "text": p.Text, "advice": p.Advice()}
+		r.Put("node", p.Node)
+		r.Put("storage", p.Storage)
+		r.Put("object", p.Object)
+		r.Put("silenced", p.Silenced)
+		if p.VMID != 0 {
+			r["vmid"] = int64(p.VMID)
+		}
+		if p.Since != 0 {
+			r["since"] = p.Since
+		}
+		all = append(all, r)
+	}
+	return all, err
+}
+
+// maySee asks for the privilege to audit the most specific object of a problem.
+func maySee(c *method.Call, p problem.Problem) bool {
+	switch {
+	case p.VMID != 0:
+		return c.Can(fmt.Sprint("/vms/", p.VMID), "VM.Audit")
+	case p.Storage != "":
+		return c.Can("/storage/"+p.Storage, "Datastore.Audit", "Datastore.AllocateSpace")
+	case p.Node != "":
+		return c.Can("/nodes/"+p.Node, "Sys.Audit")
+	}
+	return c.Can("/", "Sys.Audit")
+}
+
+// Gauges calls add for each value that Prometheus gets. Labels alternate between name and value.
+func Gauges(tree string, add func(name, help string, value int64, labels ...string)) {
+	problems, err := problem.Read(tree)
+	if err != nil {
+		return // a missing series is not read as "no problems"
+	}
+	counts := map[string]int64{}
+	for _, p := range problems {
+		if p.Silenced == "" {
+			counts[p.Severity]++
+		}
+		add("etcpve_problem", "An entry of the list of problems.", 1,
+			"id", p.ID(), "condition", p.Condition, "severity", p.Severity, "node", p.Node, "silenced", fmt.Sprint(method.Flag(p.Silenced != "")))
+	}
+	for _, severity := range problem.Severities {
+		add("etcpve_problems", "Number of problems that are not silenced, by severity.", counts[severity], "severity", severity)
+	}
+}

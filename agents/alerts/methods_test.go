@@ -1,0 +1,72 @@
+package alerts
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"etcpve/agents/alerts/problem"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/reconcile"
+)
+
+// onePath grants all privileges on one path.
+type onePath string
+
+func (p onePath) Check(_ method.Caller, path string, _ ...string) error {
+	if path != string(p) {
+		return errors.New("denied")
+	}
+	return nil
+}
+
+func (p onePath) CheckAny(c method.Caller, path string, _ ...string) error { return p.Check(c, path) }
+
+func TestTheListHasWhatTheCallerMayAudit(t *testing.T) {
+	tree := t.TempDir()
+	members := `{"nodename":"n1","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1},"n3":{"online":0},"n4":{"online":1}}}`
+	err := errors.Join(os.WriteFile(filepath.Join(tree, ".members"), []byte(members), 0o600), os.Mkdir(filepath.Join(tree, ".status"), 0o755))
+	entry := func(state problem.State, p problem.Problem) problem.Entry {
+		p.Severity = problem.Error
+		return problem.Entry{Problem: p, State: state}
+	}
+	shared := entry(problem.Active, usage(95).Problem)
+	for node, entries := range map[string][]problem.Entry{
+		"n1": {shared, entry(problem.Held, problem.Problem{Condition: problem.FileFailed, Object: "user.cfg"}), entry(problem.Waiting, ofGuest(problem.FileFailed, "n1", 100).Problem)},
+		"n2": {shared, entry(problem.Active, ofGuest(problem.GuestCrashed, "n2", 100).Problem), entry(problem.Ended, ofGuest(problem.GuestCrashed, "n2", 101).Problem)},
+		"n3": {entry(problem.Active, ofGuest(problem.GuestCrashed, "n3", 102).Problem)},
+	} {
+		err = errors.Join(err, reconcile.Publisher{Tree: tree, Node: node}.Publish(problem.EntriesReport(node, entries), nil))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for rights, want := range map[method.Rights][]string{
+		method.All{}:            {"file-failed/user.cfg", "storage-full/nas", "guest-crashed/100", "not-checked/n4/node"},
+		onePath("/"):            {"file-failed/user.cfg"},
+		onePath("/vms/100"):     {"guest-crashed/100"},
+		onePath("/storage/nas"): {"storage-full/nas"},
+		onePath("/nodes/n2"):    nil,
+	} {
+		records, err := visibleProblems(tree, &method.Call{Rights: rights})
+		var got []string
+		for _, r := range records {
+			got = append(got, r["id"].(string))
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("with %v: got %q, %v, want %q", rights, got, err, want)
+		}
+	}
+	var counts []string
+	Gauges(tree, func(name, _ string, value int64, labels ...string) {
+		if name == "etcpve_problems" {
+			counts = append(counts, fmt.Sprint(labels[1], " ", value))
+		}
+	})
+	if want := []string{"error 3", "warning 1", "notice 0"}; !slices.Equal(counts, want) {
+		t.Errorf("the metric has %q, want %q", counts, want)
+	}
+}

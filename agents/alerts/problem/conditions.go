@@ -1,0 +1,151 @@
+package problem
+
+// What a rule does with a problem.
+const (
+	Notify = "notify"
+	List   = "list"
+	Ignore = "ignore"
+)
+
+// A Condition is a kind of problem, with its default rule.
+type Condition struct {
+	Severity string
+	Action   string
+	Duration int // seconds for which it must hold
+
+	Unit      string // of the threshold; empty if it has none
+	Threshold float64
+	Margin    float64 // by how much the value has to recover for the problem to end
+	IsMinimum bool    // the problem is a value below the threshold
+
+	Meaning string // for alerts.cfg(5)
+	Advice  string // in which {node}, {vmid}, {storage} and {object} are replaced
+}
+
+// The names of the conditions, which alerts.cfg uses.
+const (
+	AgentFailed         = "agent-failed"
+	BackupOverdue       = "backup-overdue"
+	CephHealth          = "ceph-health"
+	CertificateExpiring = "certificate-expiring"
+	ClockSkew           = "clock-skew"
+	ClusterFault        = "cluster-fault"
+	DiskFailing         = "disk-failing"
+	FileFailed          = "file-failed"
+	FilePending         = "file-pending"
+	FileWarning         = "file-warning"
+	GitDrift            = "git-drift"
+	GuestCrashed        = "guest-crashed"
+	GuestEmulated       = "guest-emulated"
+	GuestIOError        = "guest-io-error"
+	GuestWithoutFile    = "guest-without-file"
+	HAError             = "ha-error"
+	LinkDown            = "link-down"
+	NoBackupJob         = "no-backup-job"
+	NodeOffline         = "node-offline"
+	NotChecked          = "not-checked"
+	NotificationFailed  = "notification-failed"
+	PoolDegraded        = "pool-degraded"
+	QuorumLost          = "quorum-lost"
+	RebootRequired      = "reboot-required"
+	ReplicationFailed   = "replication-failed"
+	StorageFull         = "storage-full"
+	StorageInactive     = "storage-inactive"
+	TaskFailed          = "task-failed"
+	ThinMetadataFull    = "thin-metadata-full"
+	UpdatesAvailable    = "updates-available"
+)
+
+// Conditions has a row for each condition.
+var Conditions = map[string]Condition{
+	AgentFailed: {Severity: Error, Action: Notify, Duration: 30,
+		Meaning: "An agent keeps failing, or one of the agents' processes does not run on a node that is online.",
+		Advice:  "Read the log on node {node} with: journalctl -u 'pveagent*'"},
+	BackupOverdue: {Severity: Warning, Action: Notify, Unit: "hours", Threshold: 24,
+		Meaning: "A backup job was due that long ago, and its storage has no backup of the guest since. Jobs with a dumpdir or a disabled storage are not checked.",
+		Advice:  "Read the job's last result in /etc/pve/.status/jobs.cfg, and back the guest up with: vzdump {vmid} --storage {storage}"},
+	CephHealth: {Severity: Warning, Action: List,
+		Meaning: "A health check of Ceph fails, or Ceph does not answer. It is an error unless the health is HEALTH_WARN. Ceph's health has notifications of its own.",
+		Advice:  "Find the cause with: ceph health detail"},
+	CertificateExpiring: {Severity: Warning, Action: Notify, Unit: "days", Threshold: 14, IsMinimum: true,
+		Meaning: "A certificate of a node, or that of the cluster's authority, has less time left.",
+		Advice:  "Replace it; see pvenode(1) for pveproxy-ssl.pem, and pvecm(1) for the others."},
+	ClockSkew: {Severity: Warning, Action: Notify, Duration: 90,
+		Meaning: "A node's clock differs from the others by a minute or more.",
+		Advice:  "Check the time service on node {node} with: timedatectl"},
+	ClusterFault: {Severity: Error, Action: Notify, Duration: 90,
+		Meaning: "A node has no room for the cluster's database, has another history than the majority, or takes no part in its cluster.",
+		Advice:  "Run 'pvecm status' on node {node}, and see etcpve-troubleshooting(7)."},
+	DiskFailing: {Severity: Error, Action: Notify,
+		Meaning: "A disk fails its SMART health check.",
+		Advice:  "Replace the disk. For details, run on node {node}: smartctl -a {object}"},
+	FileFailed: {Severity: Error, Action: Notify, Duration: 60,
+		Meaning: "An agent cannot apply a file, for example because a guest does not start.",
+		Advice:  "Correct the file or remove the cause; the agent tries again. The file's status in /etc/pve/.status has all errors."},
+	FilePending: {Severity: Notice, Action: List, Duration: 20,
+		Meaning: "A change of a file is not in effect yet, for example because it needs a restart of the guest.",
+		Advice:  "Do what the change waits for, or take it back. 'etcpve pending' lists the pending changes."},
+	FileWarning: {Severity: Notice, Action: List,
+		Meaning: "The status of a file has a warning.",
+		Advice:  "Correct the file. Its status in /etc/pve/.status has all warnings."},
+	GitDrift: {Severity: Notice, Action: List,
+		Meaning: "A file differs from the git repository that the cluster follows.",
+		Advice:  "Commit the change to the repository, or undo it; see etcpve-gitops(7)."},
+	GuestCrashed: {Severity: Error, Action: Notify,
+		Meaning: "The process of a guest has ended unexpectedly.",
+		Advice:  "Look for the cause in the journal of node {node}, and start guest {vmid} again."},
+	GuestEmulated: {Severity: Warning, Action: Notify, Duration: 60,
+		Meaning: "A VM runs without KVM, although its configuration does not ask for that.",
+		Advice:  "Enable virtualization in the firmware of node {node} and restart the VM, or accept it with: qm set {vmid} --kvm 0"},
+	GuestIOError: {Severity: Error, Action: Notify,
+		Meaning: "A VM is paused by an I/O error, which is usually a full storage.",
+		Advice:  "Free space on its storage or repair it, then run on node {node}: qm resume {vmid}"},
+	GuestWithoutFile: {Severity: Error, Action: Notify, Duration: 60,
+		Meaning: "A guest runs, but its configuration file is gone.",
+		Advice:  "Bring the file back (see etcpve-trash(5)), or stop the guest on node {node}."},
+	HAError: {Severity: Error, Action: Notify,
+		Meaning: "High availability has given up on a guest.",
+		Advice:  "Remove the cause, run 'ha-manager set {object} --state disabled', and then set the state to started."},
+	LinkDown: {Severity: Warning, Action: Notify, Duration: 45,
+		Meaning: "In a cluster with several links, a node reaches no other node on one of them.",
+		Advice:  "Check the cable, the switch and the interface of that link on node {node}."},
+	NoBackupJob: {Severity: Notice, Action: List,
+		Meaning: "A node has guests, other than templates, that are in no backup job.",
+		Advice:  "Add them to a job. List them with: pvesh get /cluster/backup-info/not-backed-up"},
+	NodeOffline: {Severity: Error, Action: Notify, Duration: 20,
+		Meaning: "A node or the quorum device does not answer.",
+		Advice:  "Check its power and network. If it is lost, see etcpve-troubleshooting(7)."},
+	NotChecked: {Severity: Warning, Action: List, Duration: 120,
+		Meaning: "A check fails, so there may be problems that are not listed.",
+		Advice:  "Remove the cause on node {node}. Until then the list of problems is incomplete."},
+	NotificationFailed: {Severity: Warning, Action: List,
+		Meaning: "A notification target or a heartbeat URL does not take its messages.",
+		Advice:  "Repair or disable it; see notifications.cfg(5) and alerts.cfg(5). Waiting messages are then sent or dropped."},
+	PoolDegraded: {Severity: Error, Action: Notify,
+		Meaning: "A ZFS pool is not ONLINE.",
+		Advice:  "Find the disk to replace on node {node} with: zpool status {object}"},
+	QuorumLost: {Severity: Error, Action: Notify, Duration: 20,
+		Meaning: "Some nodes have no quorum. They report this in place of the nodes that they do not reach.",
+		Advice:  "Bring back the missing nodes or the network. If they are lost, see etcpve-troubleshooting(7)."},
+	RebootRequired: {Severity: Notice, Action: List,
+		Meaning: "A node has a new kernel, or a package has asked for a reboot.",
+		Advice:  "Move the guests off node {node}, and reboot it."},
+	ReplicationFailed: {Severity: Error, Action: Notify, Duration: 60,
+		Meaning: "A replication job fails or is overdue, within the cluster or to another one.",
+		Advice:  "Run 'pvesr status' on node {node}. Until it is repaired, a takeover loses the changes since the last copy."},
+	StorageFull: {Severity: Error, Action: Notify, Unit: "percent", Threshold: 90, Margin: 5,
+		Meaning: "A storage is that full. This includes the data of a thin pool.",
+		Advice:  "Free space or enlarge the storage: guests pause when it is full. List its volumes with: pvesm list {storage}"},
+	StorageInactive: {Severity: Error, Action: Notify, Duration: 60,
+		Meaning: "A node cannot activate an enabled storage, or the storage does not answer.",
+		Advice:  "Check its server, network or disk on node {node}, or disable it with: pvesm set {storage} --disable 1"},
+	TaskFailed: {Severity: Notice, Action: List,
+		Meaning: "Tasks have failed on a node within a day.",
+		Advice:  "List them on node {node} with: pvenode task list --errors"},
+	ThinMetadataFull: {Severity: Error, Action: Notify, Unit: "percent", Threshold: 80, Margin: 5,
+		Meaning: "The metadata of the thin pool of an LVM-thin storage is that full.",
+		Advice:  "Full metadata can damage the pool. Enlarge it on node {node} with: lvextend --poolmetadatasize +1G {object}"},
+	UpdatesAvailable: {Severity: Notice, Action: List,
+		Meaning: "A node's package index has newer versions of installed packages.",
+		Advice:  "Install them on node {node} with: apt full-upgrade"},
+}

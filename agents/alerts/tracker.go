@@ -1,0 +1,169 @@
+package alerts
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"etcpve/agents/alerts/problem"
+	"etcpve/agents/alerts/rules"
+	"etcpve/agents/kit/statefile"
+)
+
+const (
+	// announceDelay lets the other nodes see an entry before its beginning is notified: one round.
+	announceDelay = interval / 2
+	// endDelay is how long a problem must be gone before its end is notified: two rounds.
+	endDelay = interval * 3 / 2
+	// handOverDelay is the endDelay after a guest has left, in which its new node finds the same problem.
+	handOverDelay = 3 * time.Minute
+
+	maxText     = 400 // bytes
+	stateFormat = 1
+)
+
+// A tracked is an entry with what only its own node needs to know.
+type tracked struct {
+	problem.Entry
+	Check string `json:"check"` // the check that has found it
+
+	notifies bool      // by its rule
+	listedAt time.Time // when this agent first published it
+	endedAt  time.Time
+}
+
+// A tracker follows the problems that one node sees from their beginning to their end. It has no clock.
+type tracker struct {
+	node    string
+	entries map[string]*tracked // by ID
+
+	file  string
+	saved string // identifies what the file has
+}
+
+type savedState struct {
+	Entries []*tracked `json:"entries"`
+}
+
+// loadTracker returns a tracker even after an error, because alerts matter more than repeating one.
+func loadTracker(node, file string) (*tracker, error) {
+	t := &tracker{node: node, entries: map[string]*tracked{}, file: file}
+	state, _, err := statefile.LoadOrZero[savedState](file, stateFormat)
+	for _, e := range state.Entries {
+		if e == nil {
+			continue
+		}
+		if e.IsOpen() {
+			e.State = problem.Held
+		}
+		t.entries[e.ID()] = e
+	}
+	_, t.saved = t.notified()
+	return t, err
+}
+
+// notified returns the entries whose beginning some node has notified, and a text that changes with them.
+func (t *tracker) notified() (entries []*tracked, identity string) {
+	var b strings.Builder
+	for _, id := range slices.Sorted(maps.Keys(t.entries)) {
+		if e := t.entries[id]; e.Sender != "" {
+			entries = append(entries, e)
+			b.WriteString(id + " " + e.Sender + "\n")
+		}
+	}
+	return entries, b.String()
+}
+
+// save writes to the disk only after a notification, or a change of its sender.
+func (t *tracker) save() error {
+	entries, identity := t.notified()
+	if identity == t.saved {
+		return nil
+	}
+	err := statefile.Save(t.file, stateFormat, savedState{entries})
+	if err == nil {
+		t.saved = identity
+	}
+	return err
+}
+
+// observe applies the rules to the results of the checks.
+func (t *tracker) observe(results map[string]result, config rules.Config, now time.Time) {
+	present, unknown := map[string]bool{}, map[string]bool{}
+	for check, r := range results {
+		for _, f := range r.findings {
+			id, rule := f.ID(), config.RuleFor(f.Problem)
+			old := t.entries[id]
+			switch {
+			case present[id]:
+			case rule.Holds(f, old != nil && old.IsOpen()):
+				present[id] = true
+				t.confirm(check, f.Problem, rule, now)
+			case f.Unknown:
+				unknown[id] = true
+			}
+		}
+	}
+	for id, e := range t.entries {
+		r, isChecked := results[e.Check]
+		isUnknown := unknown[id] || isChecked && !r.isComplete
+		rule := config.RuleFor(e.Problem)
+		e.notifies = rule.Action == problem.Notify
+		if e.Silenced != problem.Maintenance {
+			e.Silenced = config.SilenceFor(e.Problem, now)
+		}
+		hasNeverBegun := !present[id] && e.State == problem.Waiting && e.Sender != t.node
+		switch {
+		case rule.Action == problem.Ignore, hasNeverBegun:
+			delete(t.entries, id)
+		case present[id]:
+		case isUnknown && e.IsOpen():
+			e.State = problem.Held
+		case e.IsOpen() || e.endedAt.IsZero():
+			e.State, e.endedAt = problem.Ended, now
+		}
+	}
+}
+
+// confirm notes that the condition of a problem holds now.
+func (t *tracker) confirm(check string, p problem.Problem, rule rules.Rule, now time.Time) {
+	e := t.entries[p.ID()]
+	if e == nil {
+		e = &tracked{Entry: problem.Entry{Problem: problem.Problem{Since: now.Unix()}, State: problem.Waiting}, listedAt: now}
+		t.entries[p.ID()] = e
+	}
+	p.Since, p.Severity, p.Text = e.Since, rule.Severity, shorten(p.Text, maxText)
+	e.Problem, e.Check = p, check
+	hasLasted := now.Sub(e.listedAt).Abs()+interval/2 >= rule.Duration // rounds are not exactly an interval apart
+	if hasLasted || e.State != problem.Waiting {
+		e.State = problem.Active
+	}
+}
+
+// shorten returns one line of at most about so many bytes.
+func shorten(text string, limit int) string {
+	if text = strings.Join(strings.Fields(text), " "); len(text) > limit {
+		return strings.ToValidUTF8(text[:limit], "") + "…"
+	}
+	return text
+}
+
+// published returns all entries, the worst first.
+func (t *tracker) published() (all []problem.Entry) {
+	for _, e := range t.entries {
+		all = append(all, e.Entry)
+	}
+	slices.SortFunc(all, func(a, b problem.Entry) int { return problem.Compare(a.Problem, b.Problem) })
+	return all
+}
+
+// summary returns the open problems that no earlier node lists.
+func (t *tracker) summary(others peers) (all []problem.Problem) {
+	for _, e := range t.published() {
+		if first := others.first(e.ID(), func(_ string, e problem.Entry) bool { return e.IsOpen() }); e.IsOpen() && (first == "" || first > t.node) {
+			all = append(all, e.Problem)
+		}
+	}
+	return all
+}
