@@ -35,6 +35,9 @@ var things = []thing{
 	{"mappings", "CPU models", "old", "cputype=old|reported-model=kvm64", "flags=+aes", "virtual-guest/cpu-models.conf", "flags +aes"},
 	{"notifications", "Webhooks", "chat", "name=chat|url=http://127.0.0.1:1/|method=post|header.name=X|header.value=y", "comment=team", "notifications.cfg", "name=X,value=eQ=="},
 	{"notifications", "Matchers", "errors", "name=errors|target=mail-to-root", "match-severity=error", "notifications.cfg", "match-severity error"},
+	{"alerts", "Silences", "work", "id=work|until=2040-01-01 18:00|condition=node-offline", "comment=new switch", "alerts.cfg", "comment new switch"},
+	{"alerts", "Heartbeats", "outside", "id=outside|url=http://127.0.0.1:1/", "interval=300", "alerts.cfg", "interval 300"},
+	{"alerts", "Rules", "early", "id=early|condition=storage-full", "threshold=75", "alerts.cfg", "threshold 75"},
 	{"node/n1/network", "Interfaces", "vmbr7", "iface=vmbr7|cidr=10.7.0.1/24", "comments=inner", "../network/interfaces.new", "10.7.0.1/24"},
 }
 

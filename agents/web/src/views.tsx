@@ -75,6 +75,7 @@ export const menu: { group: Text; places: Place[] }[] = [
 	{
 		group: "groupAdministration",
 		places: [
+			{ name: "alerts", show: lazy(() => import("./views/alerts"), "Alerts"), needs: "Sys.Audit", sections: ["silences", "heartbeats"] },
 			{ name: "notifications", show: lazy(() => import("./views/notifications"), "Notifications"), needs: "Mapping.Audit Mapping.Modify" },
 			{ name: "updates", show: lazy(system, "ClusterUpdates"), needs: "Sys.Modify" },
 			{ name: "settings", show: lazy(() => import("./views/settings"), "Settings"), needs: "Sys.Audit" },

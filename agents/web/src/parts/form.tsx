@@ -102,6 +102,7 @@ const manuals: Record<string, string> = {
 	pools: "pveum.1",
 	storage: "storage.cfg.5",
 	ha: "etcpve-ha.7",
+	alerts: "alerts.cfg.5",
 	notifications: "notifications.cfg.5",
 	metrics: "status.cfg.5",
 	mapping: "etcpve-mapping.5",

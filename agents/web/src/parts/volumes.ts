@@ -68,10 +68,10 @@ export async function allBackups(resources: Resource[], guest?: Resource): Promi
 	return { backups: lists.flat(), missed };
 }
 
-/** The time of each guest's newest backup, on all storages that answer; missed has those that do not. */
-export async function lastBackups(resources: Resource[]): Promise<{ times: Map<number, number>; missed: string[] }> {
-	const { backups, missed } = await allBackups(resources.filter((s) => !s.unreachable));
+/** The time of each guest's newest backup, on all storages that answer. */
+export async function lastBackups(resources: Resource[]): Promise<Map<number, number>> {
+	const { backups } = await allBackups(resources.filter((s) => !s.unreachable));
 	const times = new Map<number, number>();
 	for (const { vmid = 0, ctime = 0 } of backups) times.set(vmid, Math.max(ctime, times.get(vmid) ?? 0));
-	return { times, missed };
+	return times;
 }

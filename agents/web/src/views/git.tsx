@@ -14,7 +14,7 @@ import { snapshot } from "../store";
 import { t, valueName } from "../texts";
 
 type Entry = { kind: string; path: string; reason: string };
-export type Drift = { entries: Entry[]; git?: Fact[] };
+type Drift = { entries: Entry[]; git?: Fact[] };
 
 const columns: Column<Entry>[] = [
 	{

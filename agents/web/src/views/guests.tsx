@@ -89,7 +89,7 @@ function List({ guests, among, none }: { guests?: Resource[]; among?: Resource[]
 	const wants = (key: Key) => !!guests && kept.split(" ").includes(key) && matchMedia("(min-width: 70rem)").matches;
 	useResult(wants("ips") && learnAddresses);
 	const backups = useResult(wants("backup") && (() => lastBackups(snapshot().resources ?? []))).data;
-	const value = (g: Resource, key: Key) => (key === "backup" ? backups?.times.get(g.vmid ?? 0) : g[key]);
+	const value = (g: Resource, key: Key) => (key === "backup" ? backups?.get(g.vmid ?? 0) : g[key]);
 	const backup = (g: Resource) => (value(g, "backup") ? ago(Number(value(g, "backup"))) : <span class="quiet">{backups && "–"}</span>);
 	const all = Object.entries({ ...columns, backup: { ...columns.backup, cell: backup } }) as [Key, Column<Resource>][];
 	const shown = all.filter(([key]) => kept.split(" ").includes(key));

@@ -19,7 +19,7 @@ const result = (s: Status) => (s.endtime ? (s.exitstatus ?? s.status) : undefine
 /** The names of guests by VMID, made once for each list of resources. */
 const names = new WeakMap<Resource[], Map<string, string | undefined>>();
 
-export function titleOf(s: Status): string {
+function titleOf(s: Status): string {
 	const all = snapshot().resources ?? [];
 	if (!names.has(all)) names.set(all, new Map(all.map((r) => [String(r.vmid), r.name])));
 	return [taskName(s.type), s.id, s.id && names.get(all)?.get(s.id)].filter(Boolean).join(" ");
