@@ -161,7 +161,7 @@ func (p Plugin) Path(c *storage.Config, v storage.Volume, snapshot string) (stri
 	}
 	if a.monitors != "" {
 		path += ":mon_host=" + escaped(strings.Join(a.monitorList(), ";"))
-		path += ":auth_supported=" + map[bool]string{true: "cephx", false: "none"}[a.keyring != ""]
+		path += ":auth_client_required=" + map[bool]string{true: "cephx", false: "none"}[a.keyring != ""]
 	}
 	path += ":id=" + escaped(a.user)
 	if a.keyring != "" {

@@ -140,9 +140,9 @@ func TestHowQEMUOpensAnImage(t *testing.T) {
 		t.Error("librbd does both")
 	}
 	for want, c := range map[string]*storage.Config{
-		`rbd:tank/ns/vm-100-disk-0:mon_host=10.0.0.1\;[fd00\:\:1]\:3300:auth_supported=cephx:id=pve:keyring=` + key: c,
-		"rbd:tank/vm-100-disk-0:id=admin:keyring=" + key:                                                            config(),
-		"/dev/rbd/tank/vm-100-disk-0":                                                                               config("krbd", "1"),
+		`rbd:tank/ns/vm-100-disk-0:mon_host=10.0.0.1\;[fd00\:\:1]\:3300:auth_client_required=cephx:id=pve:keyring=` + key: c,
+		"rbd:tank/vm-100-disk-0:id=admin:keyring=" + key:                                                                  config(),
+		"/dev/rbd/tank/vm-100-disk-0": config("krbd", "1"),
 	} {
 		if got, err := p.Path(c, v, ""); err != nil || got != want {
 			t.Errorf("%s, %v; want %s", got, err, want)
