@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/backend"
 	"etcpve/agents/qemu/prepare/storages"
+	"etcpve/agents/storage"
 )
 
 // start brings a VM up: QEMU with its CPUs halted, then what can only be set
@@ -117,7 +118,8 @@ func (a *Agent) guestOf(ctx context.Context, vmid uint32, c cmdline.Config) cmdl
 
 // resolveDrives finds a volume, which has to be fit for all drives that have it.
 func resolveDrives(ctx context.Context, resolve func(context.Context, string) (cmdline.Volume, error), c cmdline.Config, id string) (cmdline.Volume, error) {
-	v, err := resolve(ctx, id)
+	efi, _ := c.Options("efidisk0", "file") // what is wrong with it is said when it is built
+	v, err := resolve(storage.WithHints(ctx, storage.Hints{Windows: c.Windows() > 0, EFIDisk: id == efi["file"]}), id)
 	for _, drive := range c.Volumes() {
 		if err == nil && drive.Volume == id {
 			v, err = storages.ForDrive(v, drive)

@@ -62,7 +62,11 @@ func (p Plugin) hasNamesake(c *storage.Config) bool {
 
 // ActivateVolume maps an image if the kernel is to reach it.
 func (p Plugin) ActivateVolume(ctx context.Context, c *storage.Config, v storage.Volume, snapshot string) error {
+	hints := storage.HintsOf(ctx)
 	if !byKernel(c) {
+		if hints.EFIDisk {
+			p.preferWriteback(ctx, c, v)
+		}
 		return nil
 	}
 	own, foreign, err := p.devices(ctx, c, v)
@@ -73,7 +77,20 @@ func (p Plugin) ActivateVolume(ctx context.Context, c *storage.Config, v storage
 	if err != nil || slices.ContainsFunc(own, wanted) {
 		return err
 	}
-	return p.rbd(ctx, c, "map", image(c, v.File, snapshot))
+	words := []string{"map", image(c, v.File, snapshot)}
+	if hints.Windows { // Windows reads into pages that change meanwhile, which fails the kernel's checksums
+		words = append(words, "--options", "rxbounce")
+	}
+	return p.rbd(ctx, c, words...)
+}
+
+// preferWriteback lets librbd collect the many small writes of a firmware, which otherwise slow the
+// boot down. A policy that the image already has stays.
+func (p Plugin) preferWriteback(ctx context.Context, c *storage.Config, v storage.Volume) {
+	const key = "conf_rbd_cache_policy"
+	if err := p.rbd(ctx, c, "image-meta", "get", image(c, v.File, ""), key); err != nil && isMissing(err) {
+		_ = p.rbd(ctx, c, "image-meta", "set", image(c, v.File, ""), key, "writeback") // the VM also works without it
+	}
 }
 
 // DeactivateVolume takes the device of an image away, whoever has asked for it, unless it is open.

@@ -20,6 +20,14 @@ func TestWhoNeedsADeviceGetsOneWithoutKRBD(t *testing.T) {
 	}
 }
 
+func TestTheKernelGetsABounceBufferForWindows(t *testing.T) {
+	p := New(hosttest.New(t, "$ rbd -n client.admin showmapped --format json\n> []\n$ rbd -n client.admin map rbd/vm-100-disk-0 --options rxbounce\n"), t.TempDir())
+	ctx := storage.WithHints(t.Context(), storage.Hints{Windows: true})
+	if err := p.ActivateVolume(ctx, &storage.Config{ID: "one", Type: "rbd", Devices: true}, storage.Volume{File: "vm-100-disk-0"}, ""); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAnImageOfAnotherClusterIsNotTakenForOurs(t *testing.T) {
 	const asked = `$ rbd -n client.admin showmapped --format json
 > [{"id":"3","pool":"rbd","namespace":"","name":"vm-100-disk-0","snap":"-","device":"/dev/rbd3"}]
