@@ -102,4 +102,14 @@ func (a *attempts) idleFor() time.Duration {
 }
 
 // Track implements reconcile.Tracker.
-func (a *Agent) Track(_ string, d plan.Desired, _ plan.Observed) { a.attempts.follow(d.Content) }
+func (a *Agent) Track(_ string, d plan.Desired, o plan.Observed) {
+	a.attempts.follow(d.Content)
+	for name, local := range o.Daemons {
+		if !local.Running {
+			continue
+		}
+		if err := a.Machine.NoteRunning(name); err != nil {
+			a.Log.Warn("cannot record that a daemon runs", "daemon", name.String(), "err", err)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
 	"strconv"
 
 	"etcpve/agents/ceph/client"
@@ -32,7 +33,8 @@ func (a *Agent) initialize(ctx context.Context, action plan.Action) error {
 				return err
 			}
 		}
-		if err := a.createKeyrings(); err != nil {
+		// On a node without Ceph, this is left to the first monitor.
+		if err := a.createKeyrings(ctx); err != nil && !errors.Is(err, exec.ErrNotFound) {
 			return err
 		}
 		err := draft.Edit(ctx, a.path(cephconf.Path), 0o640, func(content string) (string, error) { return newConf(content, fsid, action.Cluster), nil })
@@ -45,18 +47,26 @@ func (a *Agent) initialize(ctx context.Context, action plan.Action) error {
 	})
 }
 
-func (a *Agent) createKeyrings() error {
-	admin := daemon.ReadLine(a.path(cephconf.AdminKeyring)) + "\n"
-	if admin == "\n" {
-		admin = keyring.Format("client.admin", keyring.NewSecret(), []string{"mds", "allow *", "mgr", "allow *", "mon", "allow *", "osd", "allow *"})
-		if err := a.save(cephconf.AdminKeyring, admin); err != nil {
-			return err
-		}
+// createKeyrings writes those of the administrator's and the monitors' keyrings that are missing.
+func (a *Agent) createKeyrings(ctx context.Context) error {
+	admin, err := a.ensureKeyring(ctx, cephconf.AdminKeyring, "client.admin", []string{"mds", "allow *", "mgr", "allow *", "mon", "allow *", "osd", "allow *"}, "")
+	if err == nil {
+		_, err = a.ensureKeyring(ctx, cephconf.MonKeyring, "mon.", []string{"mon", "allow *"}, admin)
 	}
-	if daemon.ReadLine(a.path(cephconf.MonKeyring)) != "" {
-		return nil
+	return err
+}
+
+// ensureKeyring returns the content of a keyring. A missing one gets a new key, followed by the entries in others.
+func (a *Agent) ensureKeyring(ctx context.Context, name, entity string, caps []string, others string) (string, error) {
+	if content, err := os.ReadFile(a.path(name)); len(content) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return string(content), err
 	}
-	return a.save(cephconf.MonKeyring, keyring.Format("mon.", keyring.NewSecret(), []string{"mon", "allow *"})+admin)
+	secret, err := keyring.NewSecret(ctx, a.Machine)
+	if err != nil {
+		return "", err
+	}
+	content := keyring.Format(entity, secret, caps) + others
+	return content, a.save(name, content)
 }
 
 // newConf adds the settings of a new cluster to ceph.conf. What the operator has prepared there stays.
@@ -84,7 +94,10 @@ func newConf(content, fsid string, c cephcluster.Cluster) string {
 }
 
 // finishBootstrap makes the settings that need a monitor, and ends the right to found the cluster.
-func (a *Agent) finishBootstrap(ctx context.Context, _ plan.Action) error {
+func (a *Agent) finishBootstrap(ctx context.Context, action plan.Action) error {
+	if err := a.allowKernelKeys(ctx, action.Cluster); err != nil {
+		return err
+	}
 	err := a.run(ctx, client.Command{Prefix: "config set", Args: client.Args{"who": "mon", "name": "auth_allow_insecure_global_id_reclaim", "value": "false"}})
 	if err != nil {
 		return err
@@ -109,7 +122,7 @@ func (a *Agent) syncConf(ctx context.Context, action plan.Action) error {
 		if content == "" {
 			return "", errors.New("ceph.conf is missing")
 		}
-		if cephconf.Parse(content).Get("global", "mon_host") != "" {
+		if cephconf.Parse(content).MonHost() != "" {
 			// Without an answer, the monitors in the file stay as they are.
 			monitors, _ = client.Query[state.MonMap](ctx, a.ceph, "mon dump", nil)
 		}

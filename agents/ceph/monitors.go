@@ -35,7 +35,7 @@ func (a *Agent) createFirstMonitor(ctx context.Context, action plan.Action) erro
 		return err
 	}
 	err = a.editConf(ctx, func(conf *cephconf.File) error {
-		if daemon.ReadLine(a.path(cephconf.BootstrapFile)) == "" || conf.Get("global", "mon_host") != "" && conf.Get(d.String(), "public_addr") == "" {
+		if daemon.ReadLine(a.path(cephconf.BootstrapFile)) == "" || conf.MonHost() != "" && conf.Get(d.String(), "public_addr") == "" {
 			return state.Waitf("another node has created the first monitor")
 		}
 		var hosts []string
@@ -49,6 +49,9 @@ func (a *Agent) createFirstMonitor(ctx context.Context, action plan.Action) erro
 		return nil
 	})
 	if err != nil {
+		return err
+	}
+	if err := a.guard.Locked(ctx, a.createKeyrings); err != nil {
 		return err
 	}
 	if err := a.makeMonitorDir(ctx, d, nil, "--create", "--fsid", action.Cluster.FSID, "--addv", d.ID, addressVector(addresses)); err != nil {

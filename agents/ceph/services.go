@@ -86,8 +86,8 @@ func (a *Agent) start(ctx context.Context, action plan.Action) error {
 	if d.Type == cephcluster.OSDDaemon {
 		err = a.disks.Activate(ctx, action.Record)
 	}
-	if err == nil {
-		err = a.Machine.StartUnlessHeld(ctx, d)
+	if err == nil { // without monitors a sound daemon exits too, so such a start does not count
+		err = a.Machine.StartUnlessHeld(ctx, d, a.snapshot.Load() != nil)
 	}
 	if err != nil {
 		a.attempts.forgetStart(d)

@@ -72,11 +72,11 @@ func storageCaps(s plan.Storage) []string {
 func (a *Agent) addStorage(ctx context.Context, action plan.Action) error {
 	s, entity := action.Storage, "client."+storageUser(action.Storage.ID)
 	settings := [][2]string{{"content", "backup,iso,vztmpl"}, {"fs-name", s.FS}, {"username", storageUser(s.ID)}}
+	c, err := state.Read(ctx, a.ceph)
+	if err != nil {
+		return err
+	}
 	if s.Type == "rbd" {
-		c, err := state.Read(ctx, a.ceph)
-		if err != nil {
-			return err
-		}
 		pool, _ := c.OSDMap.Pool(s.Pool)
 		if err := a.requireActive(ctx, c, pool); err != nil {
 			return err
@@ -85,7 +85,11 @@ func (a *Agent) addStorage(ctx context.Context, action plan.Action) error {
 	} else if !a.kernelHasCephFS(ctx) {
 		settings = append(settings, [2]string{"fuse", "1"})
 	}
-	key, err := keyring.Ensure(ctx, a.ceph, entity, storageCaps(s)...)
+	keyType, err := a.storageKeyType(c.MonMap)
+	if err != nil {
+		return err
+	}
+	key, err := keyring.EnsureOfType(ctx, a.ceph, entity, keyType, storageCaps(s)...)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"syscall"
 	"time"
@@ -29,6 +30,8 @@ var (
 	// ErrNoAnswer means that Ceph could not be reached or did not answer in time. A command that
 	// changes something may still have taken effect.
 	ErrNoAnswer = errors.New("no answer from Ceph")
+	// ErrKeyRefused means that the monitors answer, and do not let the client in.
+	ErrKeyRefused = errors.New("the monitors refuse the key in " + cephconf.AdminKeyring + ": it is wrong, or of a type that they do not allow")
 	// ErrNotInstalled means that this node has no librados.
 	ErrNotInstalled = errors.New("librados is not installed: run pveceph install")
 )
@@ -70,10 +73,26 @@ func Decode(ctx context.Context, ceph Commander, c Command, into any) error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(output, into); err != nil {
+	if err := Unmarshal(output, into); err != nil {
 		return fmt.Errorf("ceph %s: unexpected output: %w", c.Prefix, err)
 	}
 	return nil
+}
+
+// stringOrNonNumber matches a JSON string, or what C++ prints for a float that is no finite number.
+var stringOrNonNumber = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|-?(?:inf|nan)`)
+
+// Unmarshal decodes Ceph's JSON. Some releases of Ceph 18 print a bare inf or nan, which counts as null.
+func Unmarshal(output []byte, into any) error {
+	if !json.Valid(output) {
+		output = stringOrNonNumber.ReplaceAllFunc(output, func(token []byte) []byte {
+			if token[0] == '"' {
+				return token
+			}
+			return []byte("null")
+		})
+	}
+	return json.Unmarshal(output, into)
 }
 
 // Query is Decode for a command with the default timeout.

@@ -25,6 +25,8 @@ func playHelper(conf string) {
 	switch conf {
 	case "no library":
 		os.Exit(ExitNoLibrary)
+	case "wrong key":
+		os.Exit(ExitKeyRefused)
 	case "no monitor":
 		fmt.Fprint(os.Stderr, "noise\nconnection refused\n")
 		os.Exit(ExitNoConnection)
@@ -115,10 +117,21 @@ func TestANewKeyGetsANewConnection(t *testing.T) {
 func TestAFailedStartIsExplained(t *testing.T) {
 	for conf, want := range map[string]string{
 		"no library": "ceph status: librados is not installed: run pveceph install",
+		"wrong key":  "ceph status: " + ErrKeyRefused.Error(),
 		"no monitor": "ceph status: no answer from Ceph: connection refused",
 	} {
 		if _, err := newFake(t, conf).Run(t.Context(), Command{Prefix: "status", Timeout: time.Minute}); err == nil || err.Error() != want {
 			t.Errorf("%s: got %v, want %s", conf, err, want)
 		}
+	}
+}
+
+func TestUnmarshalTakesABareInfinity(t *testing.T) {
+	var got struct {
+		Name   string
+		Scores []float64
+	}
+	if err := Unmarshal([]byte(`{"name":"\"inf nan","scores":[inf,-nan,1.5]}`), &got); err != nil || fmt.Sprint(got) != `{"inf nan [0 0 1.5]}` {
+		t.Errorf("got %v, %v; want the name unchanged and the scores 0, 0 and 1.5", got, err)
 	}
 }

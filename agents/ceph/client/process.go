@@ -64,6 +64,8 @@ func startHelper(program string, args ...string) (*helper, error) {
 func exitReason(err error, message string) error {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == ExitNoLibrary {
 		return ErrNotInstalled
+	} else if ok && exit.ExitCode() == ExitKeyRefused {
+		return ErrKeyRefused
 	}
 	return fmt.Errorf("%w: %s", ErrNoAnswer, cmp.Or(message, fmt.Sprint("pverados ended: ", err)))
 }

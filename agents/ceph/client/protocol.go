@@ -19,4 +19,5 @@ type Response struct {
 const (
 	ExitNoConnection = 3
 	ExitNoLibrary    = 4
+	ExitKeyRefused   = 5
 )

@@ -47,17 +47,11 @@ func (m *Machine) Exec(ctx context.Context, argv ...string) ([]byte, error) {
 	return m.Runner.Run(ctx, host.Command{Argv: argv})
 }
 
-// Why a daemon is to stay stopped until the node is booted.
-const (
-	HeldByTask  = "task"
-	HeldDrained = "drained"
-)
-
 // A Local is a daemon that has a data directory on this node.
 type Local struct {
 	Running bool
-	Held    string
-	Release int // the major version that has last written its data; 0 if that is not known
+	Held    string // why the agent does not start it; "" if it does
+	Release int    // the major version that has last written its data; 0 if that is not known
 }
 
 // List returns the daemons of this node.
@@ -74,26 +68,26 @@ func (m *Machine) List(ctx context.Context) (map[cephcluster.Daemon]Local, error
 			}
 		}
 	}
-	running, err := m.running(ctx, daemons)
+	phases, err := m.phases(ctx, daemons)
 	if err != nil {
 		return nil, err
 	}
 	all := map[cephcluster.Daemon]Local{}
 	for i, d := range daemons {
-		all[d] = Local{Running: running[i], Held: ReadLine(m.runFile(d, ".hold")), Release: m.dataRelease(d)}
+		all[d] = Local{Running: phases[i] == running, Held: m.hold(d, phases[i]), Release: m.dataRelease(d)}
 	}
 	return all, nil
 }
 
-func (m *Machine) running(ctx context.Context, daemons []cephcluster.Daemon) ([]bool, error) {
+func (m *Machine) phases(ctx context.Context, daemons []cephcluster.Daemon) ([]phase, error) {
 	if m.Systemd && len(daemons) > 0 {
-		return m.activeUnits(ctx, daemons)
+		return m.unitPhases(ctx, daemons)
 	}
-	running := make([]bool, len(daemons))
+	phases := make([]phase, len(daemons))
 	for i, d := range daemons {
-		_, running[i] = m.process(d)
+		phases[i] = m.processPhase(d)
 	}
-	return running, nil
+	return phases, nil
 }
 
 // ReadLine returns the content of a small file without its line end, or "" if it cannot be read.
@@ -129,16 +123,24 @@ func (m *Machine) locked(ctx context.Context, d cephcluster.Daemon, do func() er
 
 // Start starts a daemon unless it runs, and ends its hold. It refuses a program that is older than the daemon's data.
 func (m *Machine) Start(ctx context.Context, d cephcluster.Daemon) error {
-	return m.locked(ctx, d, func() error { return m.start(ctx, d) })
+	return m.locked(ctx, d, func() error { return errors.Join(m.forgetRuns(d), m.start(ctx, d)) })
 }
 
-// StartUnlessHeld is Start for a caller whose knowledge of the hold may be outdated.
-func (m *Machine) StartUnlessHeld(ctx context.Context, d cephcluster.Daemon) error {
+// StartUnlessHeld is Start for the agent, whose knowledge of the hold may be outdated. With
+// counts, the start is one of the maxStarts that a crashing daemon gets.
+func (m *Machine) StartUnlessHeld(ctx context.Context, d cephcluster.Daemon, counts bool) error {
 	return m.locked(ctx, d, func() error {
-		if ReadLine(m.runFile(d, ".hold")) == HeldByTask {
+		phases, err := m.phases(ctx, []cephcluster.Daemon{d})
+		if err != nil {
+			return err
+		}
+		if hold := m.hold(d, phases[0]); hold != "" && hold != HeldDrained {
 			return nil
 		}
-		return m.start(ctx, d)
+		if err := m.start(ctx, d); err != nil || !counts {
+			return err
+		}
+		return m.countStart(d)
 	})
 }
 
@@ -172,8 +174,8 @@ func (m *Machine) Stop(ctx context.Context, d cephcluster.Daemon, hold string) e
 	})
 }
 
-// Restart stops a daemon, calls stopped, and starts it. The agent does not start it in between.
-func (m *Machine) Restart(ctx context.Context, d cephcluster.Daemon, stopped func()) error {
+// Restart stops a daemon, calls stopped, and starts it even if that fails. The agent does not start it in between.
+func (m *Machine) Restart(ctx context.Context, d cephcluster.Daemon, stopped func() error) error {
 	return m.locked(ctx, d, func() error {
 		if err := m.checkProgram(ctx, d); err != nil {
 			return err
@@ -181,8 +183,7 @@ func (m *Machine) Restart(ctx context.Context, d cephcluster.Daemon, stopped fun
 		if err := m.stop(ctx, d); err != nil {
 			return err
 		}
-		stopped()
-		return m.start(ctx, d)
+		return errors.Join(stopped(), m.start(ctx, d))
 	})
 }
 
@@ -196,9 +197,9 @@ func (m *Machine) checkProgram(ctx context.Context, d cephcluster.Daemon) error 
 
 func (m *Machine) stop(ctx context.Context, d cephcluster.Daemon) error {
 	if m.Systemd {
-		return m.systemctl(ctx, "stop", unit(d))
+		return errors.Join(m.systemctl(ctx, "stop", unit(d)), m.forgetRuns(d))
 	}
-	return m.stopProcess(ctx, d)
+	return errors.Join(m.stopProcess(ctx, d), m.forgetRuns(d))
 }
 
 // Retire stops a daemon for good. Its data stays.

@@ -63,7 +63,7 @@ func CheckRelease(installed, needed int) error {
 // packages are the Debian packages of the programs that the agent runs.
 var packages = map[string]string{
 	"ceph-mon": "ceph-mon", "ceph-mgr": "ceph-mgr", "ceph-mds": "ceph-mds", "ceph-osd": "ceph-osd", "ceph-fuse": "ceph-fuse",
-	"ceph-volume": "ceph-volume", "lvcreate": "lvm2", "udevadm": "udev", "cryptsetup": "cryptsetup-bin", "rbd": "ceph-common",
+	"ceph-volume": "ceph-volume", "lvcreate": "lvm2", "udevadm": "udev", "cryptsetup": "cryptsetup-bin", "rbd": "ceph-common", "crushtool": "ceph-base",
 }
 
 // MissingPrograms returns the Debian package of each program that the agent may need and that is not installed.

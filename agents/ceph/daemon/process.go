@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -79,14 +80,41 @@ func (m *Machine) startProcess(ctx context.Context, d cephcluster.Daemon) error 
 	if err != nil {
 		return err
 	}
-	go p.Wait() // reaps the daemon, and ends with it
-	return os.WriteFile(m.runFile(d, ".pid"), fmt.Appendln(nil, p.PID, p.Start), 0o600)
+	identity := fmt.Appendln(nil, p.PID, p.Start)
+	go func() { // reaps the daemon, and ends with it
+		if isCleanExit(p.Wait()) {
+			_ = os.WriteFile(m.runFile(d, exitFile), identity, 0o600) // without it, the daemon is started again
+		}
+	}()
+	return os.WriteFile(m.runFile(d, ".pid"), identity, 0o600)
+}
+
+// isCleanExit reports whether a process has ended as a stop ends it, by systemd's rule.
+func isCleanExit(err error) bool {
+	exit, failed := errors.AsType[*exec.ExitError](err)
+	if !failed {
+		return err == nil
+	}
+	signal := exit.Sys().(syscall.WaitStatus).Signal()
+	return signal == syscall.SIGTERM || signal == syscall.SIGINT
+}
+
+// processPhase knows how a detached daemon has ended only if the agents that started it were still running.
+func (m *Machine) processPhase(d cephcluster.Daemon) phase {
+	if _, runs := m.process(d); runs {
+		return running
+	}
+	if identity := ReadLine(m.runFile(d, ".pid")); identity != "" && identity == ReadLine(m.runFile(d, exitFile)) {
+		return ended
+	}
+	return absent
 }
 
 func (m *Machine) stopProcess(ctx context.Context, d cephcluster.Daemon) error {
 	p, runs := m.process(d)
-	if !runs {
-		return nil
+	// Without the record of its start, its exit does not pass for a stop by hand.
+	if err := os.RemoveAll(m.runFile(d, ".pid")); err != nil || !runs {
+		return err
 	}
 	patient, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()

@@ -15,7 +15,7 @@ func (m *Machine) systemctl(ctx context.Context, args ...string) error {
 	return err
 }
 
-func (m *Machine) activeUnits(ctx context.Context, daemons []cephcluster.Daemon) ([]bool, error) {
+func (m *Machine) unitPhases(ctx context.Context, daemons []cephcluster.Daemon) ([]phase, error) {
 	argv := []string{"systemctl", "show", "--property=ActiveState", "--value"}
 	for _, d := range daemons {
 		argv = append(argv, unit(d))
@@ -28,15 +28,22 @@ func (m *Machine) activeUnits(ctx context.Context, daemons []cephcluster.Daemon)
 	if len(states) != len(daemons) {
 		return nil, fmt.Errorf("systemctl show: got %d states for %d units", len(states), len(daemons))
 	}
-	active := make([]bool, len(states))
+	phases := make([]phase, len(states))
 	for i, s := range states {
-		active[i] = s == "active" || s == "reloading"
+		switch {
+		case s == "active" || s == "reloading":
+			phases[i] = running
+		case s == "activating" || s == "deactivating":
+			phases[i] = changing
+		case s == "inactive" && m.wasSeen(daemons[i]): // systemd forgets that an inactive unit has run
+			phases[i] = ended
+		}
 	}
-	return active, nil
+	return phases, nil
 }
 
 func (m *Machine) startUnit(ctx context.Context, d cephcluster.Daemon) error {
-	// Ceph's units allow only a few starts in 30 minutes. The command fails for a unit that is not loaded.
+	// Ceph's units allow only a few starts in 30 minutes; MaxStarts limits those of the agent. The command fails for a unit that is not loaded.
 	_ = m.systemctl(ctx, "reset-failed", unit(d))
 	// The directory of an OSD on LVM is empty at boot, and ceph-volume starts the unit once it has filled it.
 	if d.Type != cephcluster.OSDDaemon || m.isOnFile(d) {

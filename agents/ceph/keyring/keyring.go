@@ -1,24 +1,26 @@
-// Package keyring makes cephx keys and the text of keyrings, and fetches keys from the monitors.
+// Package keyring gets cephx keys from Ceph, and writes the text of keyrings.
 package keyring
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
-	"time"
 
 	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/daemon"
 )
 
 // A Key is the secret of a daemon or client.
 type Key struct {
-	Entity string
-	Secret string `json:"key"`
+	Entity  string
+	Secret  string `json:"key"`
+	Pending string `json:"pending_key"` // the secret that will replace it, if any
 }
 
 // String returns a keyring with the key.
@@ -33,39 +35,63 @@ func Format(entity, secret string, caps []string) string {
 	return text
 }
 
-// NewSecret returns a random AES key in Ceph's encoding: type, time of creation, length and key.
-func NewSecret() string {
-	const aes, length = 1, 16
-	secret := binary.LittleEndian.AppendUint16(nil, aes)
-	secret = binary.LittleEndian.AppendUint64(secret, uint64(uint32(time.Now().Unix()))) // seconds, and 0 nanoseconds
-	secret = binary.LittleEndian.AppendUint16(secret, length)
-	return base64.StdEncoding.EncodeToString(append(secret, random(length)...))
+// NewSecret has the installed Ceph make a key, of the type that its monitors allow by default.
+func NewSecret(ctx context.Context, m *daemon.Machine) (string, error) {
+	output, err := m.Exec(ctx, "ceph-authtool", "--gen-print-key")
+	return strings.TrimSpace(string(output)), err
+}
+
+// IsOld reports whether a secret has the type aes. Ceph's encoding begins with the number of the type.
+func IsOld(secret string) bool {
+	decoded, _ := base64.StdEncoding.DecodeString(secret) // what is no key has no type
+	return bytes.HasPrefix(decoded, []byte{1, 0})
 }
 
 // NewUUID returns a random UUID.
 func NewUUID() string {
-	b := random(16)
+	b := make([]byte, 16)
+	rand.Read(b)
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-func random(n int) []byte {
-	b := make([]byte, n)
-	rand.Read(b)
-	return b
-}
-
 // Ensure returns the key of an entity, and creates it with caps if it does not exist.
 func Ensure(ctx context.Context, ceph client.Commander, entity string, caps ...string) (Key, error) {
-	keys, err := client.Query[[]Key](ctx, ceph, "auth get", client.Args{"entity": entity})
-	if errors.Is(err, syscall.ENOENT) {
-		keys, err = client.Query[[]Key](ctx, ceph, "auth get-or-create", client.Args{"entity": entity, "caps": caps})
+	return EnsureOfType(ctx, ceph, entity, "", caps...)
+}
+
+// EnsureOfType is Ensure with a type for a new key. With "", the monitors choose.
+func EnsureOfType(ctx context.Context, ceph client.Commander, entity, keyType string, caps ...string) (Key, error) {
+	key, err := Get(ctx, ceph, entity)
+	if !errors.Is(err, syscall.ENOENT) {
+		return key, err
 	}
+	args := client.Args{"entity": entity, "caps": caps}
+	if keyType != "" {
+		args["key_type"] = keyType
+	}
+	return queryKey(ctx, ceph, "auth get-or-create", args)
+}
+
+// Get returns the key that the monitors have for an entity.
+func Get(ctx context.Context, ceph client.Commander, entity string) (Key, error) {
+	return queryKey(ctx, ceph, "auth get", client.Args{"entity": entity})
+}
+
+// Stage returns a second key for an entity, of the preferred type. The monitors accept both keys
+// until the second one is used.
+func Stage(ctx context.Context, ceph client.Commander, entity string) (Key, error) {
+	key, err := queryKey(ctx, ceph, "auth get-or-create-pending", client.Args{"entity": entity})
+	return Key{Entity: entity, Secret: key.Pending}, err
+}
+
+func queryKey(ctx context.Context, ceph client.Commander, prefix string, args client.Args) (Key, error) {
+	keys, err := client.Query[[]Key](ctx, ceph, prefix, args)
 	if err != nil {
 		return Key{}, err
 	}
 	if len(keys) != 1 {
-		return Key{}, fmt.Errorf("ceph auth get: got %d keys for %s", len(keys), entity)
+		return Key{}, fmt.Errorf("ceph %s: got %d keys for %s", prefix, len(keys), args["entity"])
 	}
 	return keys[0], nil
 }

@@ -50,7 +50,7 @@ type summary struct {
 // read returns nil if there is no Ceph cluster.
 func (s Source) read(ctx context.Context) *summary {
 	conf, _ := os.ReadFile(filepath.Join(s.Tree, cephconf.Path)) // most clusters have none
-	if cephconf.Parse(string(conf)).Get("global", "mon_host") == "" {
+	if cephconf.Parse(string(conf)).MonHost() == "" {
 		return nil
 	}
 	var status summary

@@ -70,7 +70,11 @@ func ReleaseCommand(number int, keepNumber bool) client.Command {
 }
 
 func (s Store) createOnFile(ctx context.Context, o cephcluster.OSD, r Record) error {
-	secret, args := keyring.NewSecret(), client.Args{"uuid": r.UUID}
+	secret, err := keyring.NewSecret(ctx, s.Machine)
+	if err != nil {
+		return err
+	}
+	args := client.Args{"uuid": r.UUID}
 	if r.Number >= 0 {
 		args["id"] = r.Number
 	}

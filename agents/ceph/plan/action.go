@@ -16,7 +16,7 @@ const (
 	EditSection             // Section, Settings
 
 	Initialize      // Cluster
-	FinishBootstrap // nothing
+	FinishBootstrap // Cluster
 	Adopt           // nothing
 	SyncConf        // Settings; Commands, which run first
 	SetUpNode       // nothing

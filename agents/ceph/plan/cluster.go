@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/ceph/state"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/format/schema"
 )
 
 // managedClaim records that the cluster has had a cluster.cfg, so a deleted file is not written again.
@@ -30,7 +31,7 @@ func (p *planner) obstacle() string {
 		return fmt.Sprintf("the file is for the cluster %s, but ceph.conf is for %s", c.FSID, p.fsid)
 	case p.Ceph != nil && p.Ceph.Status.FSID != p.fsid:
 		return fmt.Sprintf("ceph.conf is for the cluster %s, but its monitors belong to %s", p.fsid, p.Ceph.Status.FSID)
-	case p.Bootstrap == "" && p.conf.Get("global", "mon_host") == "":
+	case p.Bootstrap == "" && p.conf.MonHost() == "":
 		return "ceph.conf has no mon_host; restore it from .history, or run pveceph purge"
 	}
 	return ""
@@ -42,7 +43,7 @@ func (p *planner) traceOfCluster() string {
 		return "this file has one"
 	case p.HasKeyrings:
 		return "priv has Ceph's keyrings"
-	case p.conf.Get("global", "mon_host") != "":
+	case p.conf.MonHost() != "":
 		return "it names monitors"
 	case slices.ContainsFunc(p.Config.OSDs, func(o cephcluster.OSD) bool { return o.UUID != "" }):
 		return "an OSD has a uuid"
@@ -67,16 +68,19 @@ func (p *planner) planCluster() {
 		p.do(Action{Kind: Initialize, Cluster: c, Step: step("create", "ceph.conf and the keyrings", "there is no Ceph cluster")})
 		return
 	case p.Bootstrap != "" && p.Ceph != nil:
-		p.do(Action{Kind: FinishBootstrap, Step: step("configure", "the new cluster", "its first monitor answers")})
+		p.do(Action{Kind: FinishBootstrap, Cluster: c, Step: step("configure", "the new cluster", "its first monitor answers")})
 	case c.FSID == "" && p.Ceph != nil:
 		p.do(edit(step("record", "the fsid", "the file has none"), cephcluster.TypeCluster, cephcluster.ClusterName, "fsid", p.fsid))
 	}
 	p.planConf(c)
-	if p.conf.Get("global", "mon_host") == "" && len(c.Flags) == 0 || !p.answers() {
+	if p.conf.MonHost() == "" && len(c.Flags) == 0 || !p.answers() {
 		return
 	}
 	if p.Ceph.Claims[managedClaim] == "" {
 		p.do(commands(step("mark", "the cluster as managed", "it has a file now"), state.Claim(managedClaim, "1")))
+	}
+	if p.Ceph.Claims[state.FormatClaim] == "" {
+		p.do(commands(step("record", "the format of the agents' records", "they have no number"), state.Claim(state.FormatClaim, strconv.Itoa(state.ClaimsFormat))))
 	}
 	p.planFlags(c)
 	p.planOSDMemory(c)
@@ -109,8 +113,12 @@ func (p *planner) planOSDMemory(c cephcluster.Cluster) {
 	const claim, option = "osd-memory", "osd_memory_target"
 	switch bytes := strconv.FormatInt(c.OSDMemory, 10); {
 	case c.OSDMemory > 0 && p.Ceph.Option("osd", option) != bytes:
-		p.do(commands(step("set", option, "the file sets osd-memory"),
-			state.Claim(claim, "1"), command("config set", client.Args{"who": "osd", "name": option, "value": bytes})))
+		a := commands(step("set", option, "the file sets osd-memory"),
+			state.Claim(claim, bytes), command("config set", client.Args{"who": "osd", "name": option, "value": bytes}))
+		if p.Ceph.Claims[claim] == bytes {
+			a = p.overrule(a, "the change to "+option, "osd-memory "+schema.FormatSize(c.OSDMemory))
+		}
+		p.do(a)
 	case c.OSDMemory == 0 && p.Ceph.Claims[claim] != "":
 		p.do(commands(step("unset", option, "the file no longer sets osd-memory"),
 			command("config rm", client.Args{"who": "osd", "name": option}), state.Unclaim(claim)))

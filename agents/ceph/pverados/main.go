@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"sync"
@@ -20,7 +21,9 @@ func main() {
 	}
 	// A command on a handle that failed to connect never returns, so there is no second attempt.
 	cluster, err := connect(os.Args[1], os.Args[2], os.Args[3])
-	if err != nil {
+	if errors.Is(err, client.ErrKeyRefused) {
+		exit(client.ExitKeyRefused, err)
+	} else if err != nil {
 		exit(client.ExitNoConnection, err)
 	}
 	var writing sync.Mutex

@@ -80,10 +80,14 @@ func connect(name, conf, keyring string) (cluster, error) {
 			return c, fmt.Errorf("set %s: %w", key, syscall.Errno(-code))
 		}
 	}
-	if code := C.open_session(c.handle); code < 0 {
-		return c, fmt.Errorf("connect to the monitors of %s as %s: %w", conf, name, syscall.Errno(-code))
+	switch errno := syscall.Errno(-C.open_session(c.handle)); errno {
+	case 0:
+		return c, nil
+	case syscall.EACCES, syscall.EPERM:
+		return c, client.ErrKeyRefused
+	default:
+		return c, fmt.Errorf("connect to the monitors of %s as %s: %w", conf, name, errno)
 	}
-	return c, nil
 }
 
 func (c cluster) run(request client.Request) client.Response {

@@ -93,29 +93,33 @@ func activeLast(c *state.Cluster, t target) int {
 	return 0
 }
 
-// roll restarts the daemons of the cluster one at a time.
-func (j job) roll(ctx context.Context) error {
-	held, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	waiting, stop := context.WithTimeout(ctx, time.Second)
-	defer stop()
-	release, err := lock.Hold(waiting, j.Node.Tree, "ceph-rolling-restart", cancel)
-	if errors.Is(err, lock.ErrTimeout) {
-		return errors.New("another rolling restart is running")
-	} else if err != nil {
-		return err
+// oneAtATime returns a task that starts on a healthy cluster, and only while no other rolling restart runs.
+func oneAtATime(do func(job, context.Context, *state.Cluster) error) func(job, context.Context) error {
+	return func(j job, ctx context.Context) (err error) {
+		held, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		waiting, stop := context.WithTimeout(ctx, time.Second)
+		defer stop()
+		release, err := lock.Hold(waiting, j.Node.Tree, "ceph-rolling-restart", cancel)
+		if errors.Is(err, lock.ErrTimeout) {
+			return errors.New("another rolling restart is running")
+		} else if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, release()) }()
+		c, err := state.Read(held, j.Ceph)
+		if err != nil {
+			return err
+		}
+		if err := checkHealth(c, j.flag("force")); err != nil {
+			return fmt.Errorf("%w; force overrides warnings", err)
+		}
+		return do(j, held, c)
 	}
-	return errors.Join(j.rollLocked(held), release())
 }
 
-func (j job) rollLocked(ctx context.Context) error {
-	c, err := state.Read(ctx, j.Ceph)
-	if err != nil {
-		return err
-	}
-	if err := checkHealth(c, j.flag("force")); err != nil {
-		return fmt.Errorf("%w; force overrides warnings", err)
-	}
+// restartAll restarts the daemons that the task selects, following Ceph's procedure for an upgrade.
+func (j job) restartAll(ctx context.Context, c *state.Cluster) error {
 	targets, err := j.targets(ctx, c)
 	if err != nil {
 		return err
@@ -133,19 +137,43 @@ func (j job) rollLocked(ctx context.Context) error {
 			j.log.Printf("would restart %s on %s (%s)", t, t.node, t.version)
 			continue
 		}
+		if t.Type == cephcluster.MDS && !j.isKnownToBeCurrent(ctx, t) {
+			if err := j.reduceToOneServer(ctx); err != nil {
+				return err
+			}
+		}
 		j.log.Printf("%s on %s (%d of %d)", t, t.node, i+1, len(targets))
 		if err := j.visit(ctx, t); err != nil {
-			return fmt.Errorf("%s on %s: %w", t, t.node, err)
+			return err
 		}
 		done = append(done, t.String())
-		if _, err := j.Ceph.Run(ctx, state.Claim(progressClaim, strings.Join(done, " "))); err != nil {
+		if err := j.run(ctx, state.Claim(progressClaim, strings.Join(done, " "))); err != nil {
 			return err
 		}
 	}
-	if !j.flag("dry-run") {
-		_, err = j.Ceph.Run(ctx, state.Unclaim(progressClaim))
+	if j.flag("dry-run") {
+		return nil
 	}
-	return err
+	return errors.Join(j.run(ctx, state.Unclaim(progressClaim)), j.restoreServers(ctx), j.adviseOnUpgrade(ctx))
+}
+
+// isKnownToBeCurrent reports whether only-outdated will skip a daemon, judging by this node's packages.
+func (j job) isKnownToBeCurrent(ctx context.Context, t target) bool {
+	installed, err := j.Machine.Version(ctx, t.Type)
+	return j.flag("only-outdated") && err == nil && installed == t.version
+}
+
+// adviseOnUpgrade names the steps of an upgrade that are left to the operator.
+func (j job) adviseOnUpgrade(ctx context.Context) error {
+	return j.await(ctx, electionTimeout, func(c *state.Cluster) error {
+		if osds := c.OSDRelease(); osds > 0 && osds < c.MonMap.MinRelease {
+			j.log.Printf("once all OSDs run Ceph %d, finish the upgrade with 'ceph osd require-osd-release %s'", c.MonMap.MinRelease, state.ReleaseName(c.MonMap.MinRelease))
+		}
+		if c.MonMap.ServiceCipher.Name == cephcluster.KeyTypeAES {
+			j.log.Printf("once all daemons are upgraded, replace their insecure keys with the task cephrotatekeys")
+		}
+		return nil
+	})
 }
 
 // visit has a daemon restarted by its node, and waits until the cluster has recovered.
@@ -155,21 +183,24 @@ func (j job) visit(ctx context.Context, t target) error {
 	if j.flag("only-outdated") {
 		params["unless-version"] = t.version
 	}
-	asking := task.Asking{Tree: j.Node.Tree, Node: t.node, Line: func(line string) { j.log.Printf("  %s", line) }}
-	if err := asking.Do(ctx, task.Request{Type: "cephrestart", ID: t.String(), User: j.request.User, Params: params}); err != nil {
-		return err
+	if j.request.Type == "cephrotatekeys" {
+		params["rotate-key"] = "1"
 	}
-	return state.Await(ctx, limit, func() error {
-		c, err := state.Read(ctx, j.Ceph)
-		if err != nil {
-			return err
-		}
-		if t.Type == cephcluster.OSDDaemon { // the health lags behind
-			groups, err := c.Groups(ctx, j.Ceph)
-			if err = cmp.Or(err, state.RequireActive(groups, c.OSDMap)); err != nil {
-				return err
+	asking := task.Asking{Tree: j.Node.Tree, Node: t.node, Line: func(line string) { j.log.Printf("  %s", line) }}
+	err := asking.Do(ctx, task.Request{Type: "cephrestart", ID: t.String(), User: j.request.User, Params: params})
+	if err == nil {
+		err = j.await(ctx, limit, func(c *state.Cluster) error {
+			if t.Type == cephcluster.OSDDaemon { // the health lags behind
+				groups, err := c.Groups(ctx, j.Ceph)
+				if err = cmp.Or(err, state.RequireActive(groups, c.OSDMap)); err != nil {
+					return err
+				}
 			}
-		}
-		return checkHealth(c, j.flag("force"))
-	})
+			return checkHealth(c, j.flag("force"))
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("%s on %s: %w", t, t.node, err)
+	}
+	return nil
 }

@@ -25,8 +25,11 @@ const upTimeout = 10 * time.Minute
 // askTimeout is how long a single task waits for Ceph's consent. Reports are a few seconds old.
 const askTimeout = 15 * time.Second
 
-// order is that in which daemons are restarted, and so upgraded.
-var order = []string{cephcluster.Mgr, cephcluster.Mon, cephcluster.OSDDaemon, cephcluster.MDS}
+// electionTimeout is how long the monitors may be busy with an election.
+const electionTimeout = 30 * time.Second
+
+// order is that in which daemons are restarted. It is that of Ceph's upgrade procedure.
+var order = []string{cephcluster.Mon, cephcluster.Mgr, cephcluster.OSDDaemon, cephcluster.MDS}
 
 // A Node runs the tasks of one node.
 type Node struct {
@@ -55,7 +58,8 @@ func (n Node) Tasks() map[string]task.Handler {
 		return handler(func(j job, ctx context.Context) error { return j.forEach(ctx, do) })
 	}
 	return map[string]task.Handler{
-		"cephstart": each(job.start), "cephstop": each(job.stop), "cephrestart": each(job.restart), "cephrestartbulk": handler(job.roll),
+		"cephstart": each(job.start), "cephstop": each(job.stop), "cephrestart": each(job.restart),
+		"cephrestartbulk": handler(oneAtATime(job.restartAll)), "cephrotatekeys": handler(oneAtATime(job.rotateKeys)),
 	}
 }
 
@@ -123,28 +127,72 @@ func (j job) restart(ctx context.Context, d cephcluster.Daemon) error {
 		j.log.Printf("%s runs the installed version", d)
 		return nil
 	}
+	if j.flag("rotate-key") {
+		return j.rotateKey(ctx, d)
+	}
+	return j.restartWith(ctx, d, func(context.Context) error { return nil })
+}
+
+// restartWith restarts a daemon, and calls whileStopped in between. The daemon is started even if that fails.
+func (j job) restartWith(ctx context.Context, d cephcluster.Daemon, whileStopped func(context.Context) error) error {
 	j.log.Printf("restarting %s", d)
 	if j.flag("force") {
-		return j.Machine.Restart(ctx, d, func() {})
+		return j.Machine.Restart(ctx, d, func() error { return whileStopped(ctx) })
+	}
+	if err := j.checkUpgrade(ctx, d); err != nil {
+		return err
 	}
 	return j.whenSafe(ctx, d, func(ctx context.Context, c *state.Cluster) error {
 		if d.Type == cephcluster.OSDDaemon && j.flag("set-noout") { // the agent takes it back
-			for _, command := range safety.SetNoout(c, j.Name, cmp.Or(safety.NooutReason(c, j.Name), safety.Restart)) {
-				if _, err := j.Ceph.Run(ctx, command); err != nil {
-					return err
-				}
+			if err := j.run(ctx, safety.SetNoout(c, j.Name, cmp.Or(safety.NooutReason(c, j.Name), safety.Restart))...); err != nil {
+				return err
 			}
 		}
-		err := j.Machine.Restart(ctx, d, func() {
-			if err := j.MarkDown(ctx, d); err != nil { // the daemon must be started all the same
+		err := j.Machine.Restart(ctx, d, func() error {
+			if err := j.MarkDown(ctx, d); err != nil {
 				j.log.Warnf("%s: %v", d, err)
 			}
+			return whileStopped(ctx)
 		})
 		if err != nil {
 			return err
 		}
 		return j.AwaitUp(ctx, d, j.timeout(upTimeout))
 	})
+}
+
+// checkUpgrade refuses to stop a daemon whose installed version may not join the cluster yet.
+func (j job) checkUpgrade(ctx context.Context, d cephcluster.Daemon) error {
+	version, err := j.Machine.Version(ctx, d.Type)
+	if err != nil {
+		return err
+	}
+	return j.await(ctx, electionTimeout, func(c *state.Cluster) error { return c.CheckUpgrade(d.Type, daemon.Major(version)) })
+}
+
+// await reads the maps until check returns nil or an error that is not temporary.
+func (j job) await(ctx context.Context, limit time.Duration, check func(*state.Cluster) error) error {
+	return state.Await(ctx, limit, func() error {
+		c, err := state.Read(ctx, j.Ceph)
+		if err != nil {
+			return err
+		}
+		return check(c)
+	})
+}
+
+// run runs commands until one fails. They must be safe to repeat, because an election can swallow an answer.
+func (j job) run(ctx context.Context, commands ...client.Command) error {
+	for _, command := range commands {
+		err := state.Await(ctx, electionTimeout, func() error {
+			_, err := j.Ceph.Run(ctx, command)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // whenSafe takes a step under the cluster's lock once Ceph agrees to the daemon's stop.

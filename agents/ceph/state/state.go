@@ -16,10 +16,6 @@ import (
 	"etcpve/cfs/format/cephcluster"
 )
 
-// ClaimPrefix begins the keys in the monitors' key-value store that record which settings the
-// agents have made, so that they take back only those.
-const ClaimPrefix = "etcpve/"
-
 // probeTimeout is how long the monitors may take to answer the first question.
 const probeTimeout = 5 * time.Second
 
@@ -80,17 +76,10 @@ func Refresh(ctx context.Context, ceph client.Commander, last *Cluster) (*Cluste
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		return nil, errs[i]
 	}
+	if err := checkFormat(c.Claims); err != nil {
+		return nil, err
+	}
 	return c, nil
-}
-
-// Claim returns the command that records a claim.
-func Claim(key, value string) client.Command {
-	return client.Command{Prefix: "config-key set", Args: client.Args{"key": ClaimPrefix + key, "val": value}}
-}
-
-// Unclaim returns the command that removes a claim.
-func Unclaim(key string) client.Command {
-	return client.Command{Prefix: "config-key rm", Args: client.Args{"key": ClaimPrefix + key}}
 }
 
 // Status is the output of "ceph status". After a cold start, its figures about OSDs and
@@ -134,6 +123,19 @@ type versions struct {
 type MonMap struct {
 	MinRelease int `json:"min_mon_release"`
 	Mons       []Monitor
+
+	// The types of keys. They are empty in the releases that know only aes.
+	AllowedCiphers  []Cipher `json:"auth_allowed_ciphers"`  // with which a client or daemon may log in
+	PreferredCipher Cipher   `json:"auth_preferred_cipher"` // of new keys
+	ServiceCipher   Cipher   `json:"auth_service_cipher"`   // of the tickets for daemons
+}
+
+// A Cipher is a type of key.
+type Cipher struct{ Name string }
+
+// Allows reports whether the monitors list a type of key as allowed.
+func (m MonMap) Allows(keyType string) bool {
+	return slices.Contains(m.AllowedCiphers, Cipher{keyType})
 }
 
 // A Monitor is an entry of the MonMap.
@@ -223,11 +225,20 @@ type FileSystem struct {
 		Servers      map[string]MDS `json:"info"`
 		DataPools    []int          `json:"data_pools"`
 		MetadataPool int            `json:"metadata_pool"`
+		MaxRanks     int            `json:"max_mds"`
+		Ranks        []int          `json:"in"`
+		Flags        int
 	} `json:"mdsmap"`
 }
 
 // Pools returns the numbers of the file system's pools.
 func (f FileSystem) Pools() []int { return append([]int{f.Map.MetadataPool}, f.Map.DataPools...) }
+
+// AllowsStandbyReplay reports whether allow_standby_replay is set.
+func (f FileSystem) AllowsStandbyReplay() bool {
+	const flag = 1 << 5 // Ceph 16 shows the flags only as a number
+	return f.Map.Flags&flag != 0
+}
 
 // IsActive reports whether a metadata server serves the file system.
 func (f FileSystem) IsActive() bool {
@@ -279,21 +290,10 @@ func (c *Cluster) Option(section, name string) string {
 	return o.Value
 }
 
-// releases are the names of Ceph's releases, from version 12 on.
-var releases = []string{"luminous", "mimic", "nautilus", "octopus", "pacific", "quincy", "reef", "squid", "tentacle"}
-
-// MinRelease returns the oldest major version whose daemons may join the cluster.
-func (c *Cluster) MinRelease() int {
-	if i := slices.Index(releases, c.OSDMap.RequiredRelease); i >= 0 {
-		return max(c.MonMap.MinRelease, 12+i)
-	}
-	return c.MonMap.MinRelease
-}
-
-// IsTemporary reports whether a command has failed for a reason that passes by itself.
+// IsTemporary reports whether a command has failed for a reason that may pass by itself.
 func IsTemporary(err error) bool {
 	var waiting *Waiting
-	return errors.As(err, &waiting) || errors.Is(err, client.ErrNoAnswer)
+	return errors.As(err, &waiting) || errors.Is(err, client.ErrNoAnswer) || errors.Is(err, client.ErrKeyRefused)
 }
 
 // Waiting is the error of a step that is not possible or not safe yet.

@@ -3,6 +3,7 @@ package state
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -15,6 +16,7 @@ import (
 type monitors struct {
 	osdEpoch  int
 	health    string
+	claims    string
 	questions atomic.Int32
 }
 
@@ -22,6 +24,9 @@ func (m *monitors) Run(_ context.Context, c client.Command) ([]byte, error) {
 	m.questions.Add(1)
 	if c.Prefix == "status" {
 		return fmt.Appendf(nil, `{"fsid":"f","health":{"status":%q},"osdmap":{"epoch":%d}}`, m.health, m.osdEpoch), nil
+	}
+	if c.Prefix == "config-key dump" && m.claims != "" {
+		return []byte(m.claims), nil
 	}
 	return []byte("null"), nil
 }
@@ -51,4 +56,35 @@ func TestRefreshReadsOnlyMapsThatMayHaveChanged(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestReadTakesOnlyKnownFormatsOfClaims(t *testing.T) {
+	for format, isKnown := range map[string]bool{``: true, `"etcpve/format":"1",`: true, `"etcpve/format":"2",`: false, `"etcpve/format":"x",`: false} {
+		c, err := Read(t.Context(), &monitors{claims: `{` + format + `"etcpve/noout/n1":"shutdown"}`})
+		if (err == nil) != isKnown || isKnown && c.Claims["noout/n1"] != "shutdown" {
+			t.Errorf("with %s: got %+v, %v; want the claims: %t", format, c, err, isKnown)
+		}
+	}
+}
+
+func TestCheckUpgrade(t *testing.T) {
+	for _, c := range []struct {
+		monitors  int
+		osds      string
+		kind      string
+		installed int
+		refusal   string
+	}{
+		{18, "reef", "osd", 18, ""},
+		{18, "reef", "mon", 20, ""},
+		{20, "reef", "osd", 20, ""},
+		{18, "reef", "mgr", 20, "restart them first"},
+		{16, "pacific", "mon", 20, "upgrade to 18 first"},
+		{18, "pacific", "mon", 20, "require-osd-release"},
+	} {
+		cluster := Cluster{MonMap: MonMap{MinRelease: c.monitors}, OSDMap: OSDMap{RequiredRelease: c.osds}}
+		if err := cluster.CheckUpgrade(c.kind, c.installed); (err == nil) != (c.refusal == "") || !strings.Contains(fmt.Sprint(err), c.refusal) {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
 }

@@ -46,6 +46,7 @@ type Cluster struct {
 	OSDMemory                 int64 // in bytes; 0 if it is not set
 	Size, MinSize             int   // 0 if they are not set
 	Cephx                     bool
+	StorageKeyType            string // "" if it is not set
 	FSID                      string
 }
 
@@ -141,6 +142,12 @@ func (c *Config) Node(name string) (Node, bool) {
 	return find(c.Nodes, func(n Node) bool { return n.Name == name })
 }
 
+// HasDaemonsOn reports whether the file lists a service or an OSD for a node.
+func (c *Config) HasDaemonsOn(node string) bool {
+	n, _ := c.Node(node)
+	return len(n.Services) > 0 || slices.ContainsFunc(c.OSDs, func(o OSD) bool { return o.Node == node })
+}
+
 // OSD returns the OSD section with a name.
 func (c *Config) OSD(name string) (OSD, bool) {
 	return find(c.OSDs, func(o OSD) bool { return o.Name == name })
@@ -214,7 +221,7 @@ func (v values) cluster() *Cluster {
 	return &Cluster{
 		Networks: v.list("network"), ClusterNetworks: v.list("cluster-network"), Flags: v.list("flags"),
 		OSDMemory: v.size("osd-memory"), Size: v.number("size", 0), MinSize: v.number("min_size", 0),
-		Cephx: schema.IsTrue(v.text("cephx"), true), FSID: v.text("fsid"),
+		Cephx: schema.IsTrue(v.text("cephx"), true), StorageKeyType: v.text("storage-key-type"), FSID: v.text("fsid"),
 	}
 }
 

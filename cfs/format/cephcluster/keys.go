@@ -27,6 +27,12 @@ const ClusterName = "ceph"
 // Flags are the cluster-wide OSD flags that the key flags accepts.
 var Flags = []string{"nobackfill", "nodeep-scrub", "nodown", "noin", "noout", "norebalance", "norecover", "noscrub", "notieragent", "noup", "pause"}
 
+// The types of cephx keys.
+const (
+	KeyTypeAES     = "aes"     // known to all releases and kernels; insecure (CVE-2025-30156)
+	KeyTypeAES256K = "aes256k" // known from Ceph 19.2.6, Ceph 20.2.4 and Linux 7.0 on
+)
+
 const (
 	uuidPattern  = `[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`
 	wordPattern  = `[A-Za-z0-9_][A-Za-z0-9_.\-]*`
@@ -48,14 +54,15 @@ var Definition = &section.Definition{
 }
 
 var clusterKeys = schema.Keys{
-	"network":         schema.Named("CIDR-list").Help("The public network, on which monitors and clients communicate. Without it, each node uses its cluster address."),
-	"cluster-network": schema.Named("CIDR-list").Needs("network").Help("A separate network for replication between OSDs."),
-	"flags":           schema.Text().Help("Cluster-wide OSD flags, separated by commas, such as noscrub. A flag is unset when it is taken off this list."),
-	"osd-memory":      schema.Named("disk-size").Else("4G").Help("The memory target of each OSD, at least 896M."),
-	"size":            schema.Integer().Min(2).Max(7).Else(3).Help("The default number of replicas of new pools."),
-	"min_size":        schema.Integer().Min(1).Max(7).Else(2).Help("The default number of replicas that new pools need to accept I/O."),
-	"cephx":           schema.Bool().Else(1).Help("Authenticate daemons and clients. It counts only when the cluster is created."),
-	"fsid":            schema.Matching(uuidPattern).Help("The ID of the Ceph cluster. The agent writes it, and never creates a second cluster for a file that has one."),
+	"network":          schema.Named("CIDR-list").Help("The public network, on which monitors and clients communicate. Without it, each node uses its cluster address."),
+	"cluster-network":  schema.Named("CIDR-list").Needs("network").Help("A separate network for replication between OSDs."),
+	"flags":            schema.Text().Help("Cluster-wide OSD flags, separated by commas, such as noscrub. A flag is unset when it is taken off this list."),
+	"osd-memory":       schema.Named("disk-size").Else("4G").Help("The memory target of each OSD, at least 896M."),
+	"size":             schema.Integer().Min(2).Max(7).Else(3).Help("The default number of replicas of new pools."),
+	"min_size":         schema.Integer().Min(1).Max(7).Else(2).Help("The default number of replicas that new pools need to accept I/O."),
+	"cephx":            schema.Bool().Else(1).Help("Authenticate daemons and clients. It counts only when the cluster is created."),
+	"storage-key-type": schema.Choice(KeyTypeAES, KeyTypeAES256K).Help("The type of the Ceph keys of new storages, from Ceph 19.2.6 and 20.2.4 on. Linux before 7.0 can map images and mount CephFS only with aes. The default is the best type that the kernel of the coordinating node can use."),
+	"fsid":             schema.Matching(uuidPattern).Help("The ID of the Ceph cluster. The agent writes it, and never creates a second cluster for a file that has one."),
 }
 
 var nodeKeys = schema.Keys{

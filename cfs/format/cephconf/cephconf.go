@@ -159,6 +159,21 @@ func (f *File) Get(section, key string) string {
 	return ""
 }
 
+// MonHost returns the addresses of the monitors: mon_host, or else the mon_addr of each monitor's
+// section, as old clusters have it. It is "" if the file names no monitor.
+func (f *File) MonHost() string {
+	if hosts := f.Get("global", "mon_host"); hosts != "" {
+		return hosts
+	}
+	var addresses []string
+	for _, o := range f.Options() {
+		if o.Key == "mon_addr" && strings.HasPrefix(o.Section, "mon.") {
+			addresses = append(addresses, o.Value)
+		}
+	}
+	return strings.Join(addresses, " ")
+}
+
 func isOption(section, key string) func(line) bool {
 	key = NormalizeKey(key)
 	return func(l line) bool { return l.section == section && l.key == key }
