@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/placement"
 	"etcpve/agents/ceph/plan"
 	"etcpve/agents/ceph/safety"
 	"etcpve/agents/ceph/state"
@@ -53,6 +54,7 @@ type Agent struct {
 	disks osddisk.Store
 	loop  *reconcile.Loop
 
+	forecaster   placement.Forecaster
 	attempts     attempts
 	shuttingDown atomic.Bool
 	snapshot     atomic.Pointer[state.Cluster] // the last one observed
@@ -62,6 +64,7 @@ type Agent struct {
 func New(o Options) *Agent {
 	a := &Agent{Options: o, ceph: client.New(o.Tree)}
 	a.attempts.failed.Backoff = backoff
+	a.forecaster.Ceph, a.forecaster.Runner = a.ceph, o.Machine.Runner
 	a.guard = safety.Guard{Tree: o.Tree, Ceph: a.ceph}
 	a.disks = osddisk.Store{Machine: o.Machine, Ceph: a.ceph, DiskLock: o.DiskLock}
 	a.loop = reconcile.NewLoop(a, reconcile.Options{Name: "ceph", Tree: o.Tree, Node: o.Node, Keys: reconcile.OneKey("ceph"), MaxRounds: maxRounds, ReportEarly: true, Log: o.Log})

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/placement"
 	"etcpve/agents/ceph/plan"
 	"etcpve/agents/ceph/state"
 	hafiles "etcpve/agents/ha/files"
@@ -33,7 +34,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, d plan.Desired) (o plan.O
 		return o, err
 	}
 	o.NoAnswer = "there is no monitor yet"
-	if cephconf.Parse(d.Conf).Get("global", "mon_host") != "" {
+	if cephconf.Parse(d.Conf).MonHost() != "" {
 		if o.Ceph, err = a.readCeph(ctx); err != nil {
 			o.NoAnswer = err.Error()
 		}
@@ -42,7 +43,11 @@ func (a *Agent) Observe(ctx context.Context, _ string, d plan.Desired) (o plan.O
 		return o, err
 	}
 	o.Coordinator = a.isCoordinator(o)
-	return o, a.observeMachine(ctx, d, &o)
+	if err := a.observeMachine(ctx, d, &o); err != nil {
+		return o, err
+	}
+	plan.ObserveForecasts(d, &o, func(change placement.Change) placement.Forecast { return a.forecaster.Forecast(ctx, o.Ceph, change) })
+	return o, nil
 }
 
 // readCeph reads all maps after an edit or a step, and otherwise only when they have changed.
@@ -126,7 +131,7 @@ func (a *Agent) setup() daemon.Setup {
 	config := cephcluster.Parse(string(content))
 	_, listed := config.Node(a.Node)
 	return daemon.Setup{
-		MonHost: cephconf.Parse(string(conf)).Get("global", "mon_host"), CrashKeyring: string(crash),
+		MonHost: cephconf.Parse(string(conf)).MonHost(), CrashKeyring: string(crash),
 		HasDaemons: listed || len(records) > 0 || slices.ContainsFunc(config.OSDs, func(o cephcluster.OSD) bool { return o.Node == a.Node }),
 	}
 }

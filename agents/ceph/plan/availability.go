@@ -1,79 +1,90 @@
 package plan
 
 import (
-	"maps"
+	"fmt"
 	"slices"
-	"strings"
 
+	"etcpve/agents/ceph/placement"
 	"etcpve/agents/ceph/state"
 )
 
-// A demand is what a pool asks of the OSDs.
-type demand struct {
-	steps         []state.RuleStep
-	size, minSize int
-}
-
-func (p *planner) demandOf(pool state.Pool) demand {
-	return demand{p.stepsOf(p.Ceph.Crush.RuleName(pool.Rule)), pool.Size, pool.MinSize}
-}
-
-// stepsOf returns the steps of a rule, also of one of ours that is yet to be created.
-func (p *planner) stepsOf(rule string) []state.RuleStep {
-	if r, exists := p.Ceph.Crush.Rule(rule); exists {
-		return r.Steps
-	}
-	pl, _ := placementOf(rule)
-	return state.SimpleRule(pl.domain, pl.class)
-}
-
-// staysAvailable reports whether a pool accepts I/O with a new demand on new targets, and makes the
-// section wait if it does not. A change that brings a stopped pool no further from working is allowed.
-func (p *planner) staysAvailable(pool state.Pool, wanted demand, targets []state.Target) bool {
-	now := p.demandOf(pool)
-	lackingNow := now.minSize - state.CountReplicas(now.steps, now.size, p.Ceph.Targets())
-	replicas := state.CountReplicas(wanted.steps, wanted.size, targets)
-	if wanted.minSize-replicas <= max(0, lackingNow) {
-		return true
-	}
-	p.wait("this would stop the I/O of pool %s: its rule could place %d replicas on the OSDs that are up and in, and min_size is %d", pool.Name, replicas, wanted.minSize)
-	return false
-}
-
-// poolsStayAvailable reports whether all pools accept I/O once the OSDs that isChanged selects are
-// as the file says, and also once all are. The second check makes nodes agree that act at the same moment.
-func (p *planner) poolsStayAvailable(isChanged func(state.Target) bool) bool {
-	for _, targets := range [][]state.Target{p.plannedTargets(isChanged), p.plannedTargets(func(state.Target) bool { return true })} {
-		for _, pool := range p.Ceph.OSDMap.Pools {
-			if !pool.IsInternal() && !p.staysAvailable(pool, p.demandOf(pool), targets) {
-				return false
-			}
+// ObserveForecasts adds to o the forecasts that the plan needs. It has to plan to find out which those are.
+func ObserveForecasts(d Desired, o *Observed, forecast func(placement.Change) placement.Forecast) {
+	o.Forecasts = map[string]placement.Forecast{}
+	for questions := Make(d, *o).unanswered; len(questions) > 0; questions = Make(d, *o).unanswered {
+		for _, change := range questions {
+			o.Forecasts[change.Key()] = forecast(change)
 		}
 	}
-	return true
 }
 
-// plannedTargets returns the OSDs that take data after the selected ones have the state, class and
-// location that the file asks for.
-func (p *planner) plannedTargets(isChanged func(state.Target) bool) (targets []state.Target) {
-	for _, t := range p.Ceph.Targets() {
-		if !isChanged(t) {
-			targets = append(targets, t)
-			continue
-		}
-		if s, managed := p.Config.OSDWithUUID(t.OSD.UUID); goesOut(s) {
-			continue
-		} else if managed {
-			t.Class = p.wantedClass(s, t.OSD)
-		}
-		if places, moves := p.wantedLocation(t.Buckets["host"]); moves {
-			maps.DeleteFunc(t.Buckets, func(kind, _ string) bool { return !slices.Contains([]string{"osd", "host"}, kind) })
-			for _, place := range places {
-				kind, name, _ := strings.Cut(place, "=")
-				t.Buckets[kind] = name
-			}
-		}
-		targets = append(targets, t)
+// forecast returns the effect of a change, and notes the question if that has not been observed.
+func (p *planner) forecast(change placement.Change) placement.Forecast {
+	f, known := p.Forecasts[change.Key()]
+	if !known {
+		p.unanswered, f.Err = append(p.unanswered, change), state.Waitf("crushtool has not been asked")
 	}
-	return targets
+	return f
+}
+
+// staysAvailable reports whether all placement groups that accept I/O still do after a change, and
+// makes the section wait if they do not, or if that is not known.
+func (p *planner) staysAvailable(change placement.Change) bool {
+	if !p.canRun("crushtool") {
+		return false
+	}
+	f := p.forecast(change)
+	if f.Err != nil {
+		p.wait("it is not known whether the pools stay available: %v", f.Err)
+	}
+	for _, s := range f.Stalls {
+		p.wait("this would stop the I/O of pool %s: in %d of its %d placement groups, its rule could place %d replicas on the OSDs that are up and in, and min_size is %d",
+			s.Pool, s.Groups, s.Of, s.Replicas, s.MinSize)
+	}
+	return f.Err == nil && len(f.Stalls) == 0
+}
+
+// poolsStayAvailable is staysAvailable for a change of OSDs or nodes, alone and together with all others
+// that the file asks for. The second check makes nodes agree that act at the same moment.
+func (p *planner) poolsStayAvailable(change placement.Change) bool {
+	return p.staysAvailable(change) && p.staysAvailable(p.plannedChanges())
+}
+
+// plannedChanges returns the states, classes and locations that the file asks for and Ceph does not have yet.
+func (p *planner) plannedChanges() placement.Change {
+	all := placement.Change{Weights: map[int]float64{}, Classes: map[int]string{}}
+	for _, o := range p.Ceph.OSDMap.OSDs {
+		s, managed := p.Config.OSDWithUUID(o.UUID)
+		if goesOut(s) && o.In == 1 {
+			all.Weights[o.Number] = 0
+		}
+		if class := p.wantedClass(s, o); managed && o.Up == 1 && class != p.Ceph.Crush.Class(o.Number) {
+			all.Classes[o.Number] = class
+		}
+	}
+	for _, n := range p.Config.Nodes {
+		if places, moves := p.wantedLocation(n.Name); moves {
+			all.Moves = slices.Concat(all.Moves, movesTo(n.Name, places))
+		}
+	}
+	return all
+}
+
+func reweighting(o state.OSD, weight float64) placement.Change {
+	return placement.Change{Weights: map[int]float64{o.Number: weight}}
+}
+
+// describeMovement returns the end of an action's reason, which says how much data a change moves.
+func (p *planner) describeMovement(change placement.Change) string {
+	const mib, gib = 1 << 20, 1 << 30
+	switch f := p.forecast(change); {
+	case f.Err != nil:
+		return "; this may move data"
+	case f.MovedBytes == 0:
+		return "; this moves no data"
+	case f.MovedBytes < gib:
+		return fmt.Sprintf("; this moves about %d MiB", max(1, f.MovedBytes/mib))
+	default:
+		return fmt.Sprintf("; this moves about %.1f GiB", float64(f.MovedBytes)/gib)
+	}
 }

@@ -44,7 +44,7 @@ func (p *planner) planFS(s cephcluster.FS) {
 	default:
 		for _, pool := range p.Ceph.OSDMap.Pools {
 			if _, own := p.Config.Pool(pool.Name); !own && slices.Contains(fs.Pools(), pool.Number) && p.Ceph.OSDMap.Erasure(pool).K == 0 {
-				pl, _ := placementOf(p.Ceph.Crush.RuleName(pool.Rule))
+				pl, _ := spreadOf(p.Ceph.Crush.RuleName(pool.Rule))
 				p.updatePool(cephcluster.Pool{Name: pool.Name, Class: pl.class}, pool)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/placement"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 )
@@ -46,8 +47,9 @@ type Observed struct {
 	ShuttingDown  bool
 	Addresses     map[string][]netip.Addr // of the nodes that are online, in the networks of the file
 
-	Ceph     *state.Cluster // nil if it does not answer
-	NoAnswer string         // why
+	Ceph      *state.Cluster                // nil if it does not answer
+	NoAnswer  string                        // why
+	Forecasts map[string]placement.Forecast // by Change.Key; see ObserveForecasts
 
 	Supervised    bool              // systemd keeps daemons running
 	Missing       map[string]string // Debian's package for each program that is not installed

@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/placement"
 	"etcpve/agents/ceph/safety"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
@@ -74,18 +75,30 @@ func (p *planner) planLocation(n cephcluster.Node) {
 	if !moves && len(n.Location) == 0 {
 		p.forgetFormer(locationSetting(n.Name))
 	}
-	if !moves || !p.poolsStayAvailable(func(t state.Target) bool { return t.Buckets["host"] == n.Name }) {
+	if !moves {
+		return
+	}
+	change := placement.Change{Moves: movesTo(n.Name, wanted)}
+	if !p.poolsStayAvailable(change) {
 		return
 	}
 	host, _ := p.Ceph.Crush.Host(n.Name)
 	list := p.keepFormer(locationSetting(n.Name), strings.Join(p.Ceph.Crush.Location(host), " "))
-	// Moving the host creates missing buckets, but does not move those that exist.
-	places := slices.SortedFunc(slices.Values(append([]string{"host=" + n.Name}, wanted...)), func(a, b string) int { return level(a) - level(b) })
+	for _, move := range change.Moves {
+		list = append(list, command("osd crush move", client.Args{"name": move.Bucket, "args": move.Below}))
+	}
+	p.do(commands(step("move", "host "+n.Name+" to "+strings.Join(change.Moves[0].Below, ","), "its location has changed"+p.describeMovement(change)), list...))
+}
+
+// movesTo returns the moves that put a node into buckets. Moving the host creates the missing
+// buckets, but does not move those that exist.
+func movesTo(node string, buckets []string) (moves []placement.Move) {
+	places := slices.SortedFunc(slices.Values(append([]string{"host=" + node}, buckets...)), func(a, b string) int { return level(a) - level(b) })
 	for i, place := range places[:len(places)-1] {
 		_, name, _ := strings.Cut(place, "=")
-		list = append(list, command("osd crush move", client.Args{"name": name, "args": places[i+1:]}))
+		moves = append(moves, placement.Move{Bucket: name, Below: places[i+1:]})
 	}
-	p.do(commands(step("move", "host "+n.Name+" to "+strings.Join(places[1:], ","), "its location has changed; this moves data"), list...))
+	return moves
 }
 
 // level orders the types of CRUSH buckets from the smallest.
@@ -133,7 +146,9 @@ func (p *planner) osdsAreBack() bool {
 // cannotStart reports whether a daemon is down and will stay so.
 func (p *planner) cannotStart(d cephcluster.Daemon) bool {
 	setback, tried := p.Setbacks[start(d, osddisk.Record{}).Key()]
-	return !p.Daemons[d].Running && (p.Daemons[d].Held != "" || tried && !setback.Temporary)
+	local := p.Daemons[d]
+	isHeld, hasFailed := local.Held != "" && local.Held != daemon.HeldBySystemd, tried && !setback.Temporary
+	return !local.Running && (isHeld || hasFailed)
 }
 
 func start(d cephcluster.Daemon, r osddisk.Record) Action {
@@ -145,6 +160,12 @@ func (p *planner) keepRunning(d cephcluster.Daemon, r osddisk.Record) {
 	switch local := p.Daemons[d]; {
 	case !local.Running && local.Held == daemon.HeldByTask:
 		p.addReason(d.String() + " was stopped by a task")
+	case local.Held == daemon.HeldByHand:
+		p.addReason(d.String() + " was stopped by hand, or has shut itself down; 'pveceph start --service " + d.String() + "' starts it")
+	case local.Held == daemon.HeldCrashing:
+		p.fail("%s has crashed after each of %d starts and stays stopped; see its log, then run 'pveceph start --service %[1]s'", d, daemon.MaxStarts)
+	case local.Held == daemon.HeldBySystemd:
+		p.wait("systemd is starting or stopping %s", d)
 	case !local.Running:
 		if p.canRun("ceph-"+d.Type) && p.isNewEnough(local.Release) {
 			p.do(start(d, r))
@@ -236,7 +257,7 @@ func (p *planner) isFirstMonitor(d cephcluster.Daemon) bool {
 	if slices.ContainsFunc(p.Config.OSDs, func(o cephcluster.OSD) bool { return o.UUID != "" }) || len(p.Records) > 0 {
 		return false
 	}
-	if p.conf.Get("global", "mon_host") != "" {
+	if p.conf.MonHost() != "" {
 		return p.conf.Get(d.String(), "public_addr") != ""
 	}
 	for _, n := range p.Config.Nodes {

@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/placement"
 	"etcpve/agents/ceph/safety"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
@@ -207,12 +208,19 @@ func (p *planner) planMembership(s cephcluster.OSD, o state.OSD) {
 	name, ids := o.Daemon().String(), client.Args{"ids": []string{o.Daemon().ID}}
 	setting := name + "/state" // by number, so that it also holds for a replacement
 	_, wasSentOut := p.formerValue(setting)
-	markIn := commands(step("mark in", name, "its state is in; this moves data"), command("osd in", ids))
+	markIn := func() Action {
+		return commands(step("mark in", name, "its state is in"+p.describeMovement(reweighting(o, 1))), command("osd in", ids))
+	}
 	switch {
 	case goesOut(s) && o.In == 1:
-		if o.Up == 0 || p.enoughStayIn() && p.poolsStayAvailable(isOSD(o)) {
-			p.do(commands(step("mark out", name, "its state is "+s.State+"; this moves data"), append(p.keepFormer(setting, cephcluster.In), command("osd out", ids))...))
+		if o.Up == 1 && !(p.enoughStayIn() && p.poolsStayAvailable(reweighting(o, 0))) {
+			break
 		}
+		a := commands(step("mark out", name, "its state is "+s.State+p.describeMovement(reweighting(o, 0))), append(p.keepFormer(setting, cephcluster.In), command("osd out", ids))...)
+		if wasSentOut && s.Destroy == "" { // a replacement comes in by itself
+			a = p.overrule(a, "'ceph osd in "+o.Daemon().ID+"'", "state "+s.State)
+		}
+		p.do(a)
 	case goesOut(s):
 		if !wasSentOut && s.State == cephcluster.Out {
 			p.do(commands(step("record", "the state of "+name, "it is out, as its section says"), p.keepFormer(setting, cephcluster.In)...))
@@ -221,19 +229,15 @@ func (p *planner) planMembership(s cephcluster.OSD, o state.OSD) {
 		p.forgetFormer(setting)
 	case o.Up == 0 || s.State != cephcluster.In:
 	case wasSentOut:
-		p.do(markIn)
+		p.do(markIn())
 	case s.HasState:
-		p.do(p.overrule(markIn, "'ceph osd out "+o.Daemon().ID+"'", "state in"))
+		p.do(p.overrule(markIn(), "'ceph osd out "+o.Daemon().ID+"'", "state in"))
 	default:
 		p.addReason(name + " has been marked out in Ceph")
 	}
 	if o.Up == 1 && !s.Condemned() {
 		p.planClass(s, o)
 	}
-}
-
-func isOSD(o state.OSD) func(state.Target) bool {
-	return func(t state.Target) bool { return t.OSD.Number == o.Number }
 }
 
 func classSetting(o state.OSD) string { return "osd/" + o.UUID + "/class" }
@@ -246,13 +250,14 @@ func (p *planner) wantedClass(s cephcluster.OSD, o state.OSD) string {
 
 func (p *planner) planClass(s cephcluster.OSD, o state.OSD) {
 	ids := []string{o.Daemon().ID}
-	switch current, wanted := p.Ceph.Crush.Class(o.Number), p.wantedClass(s, o); {
+	current, wanted := p.Ceph.Crush.Class(o.Number), p.wantedClass(s, o)
+	switch change := (placement.Change{Classes: map[int]string{o.Number: wanted}}); {
 	case current == wanted && s.Class == "":
 		p.forgetFormer(classSetting(o))
-	case current != wanted && p.poolsStayAvailable(isOSD(o)):
+	case current != wanted && p.poolsStayAvailable(change):
 		list := append(p.keepFormer(classSetting(o), current),
 			command("osd crush rm-device-class", client.Args{"ids": ids}), command("osd crush set-device-class", client.Args{"class": wanted, "ids": ids}))
-		p.do(commands(step("set the class of", o.Daemon().String(), "it is to be "+wanted+"; this may move data"), list...))
+		p.do(commands(step("set the class of", o.Daemon().String(), "it is to be "+wanted+p.describeMovement(change)), list...))
 	}
 }
 

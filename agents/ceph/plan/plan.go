@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"etcpve/agents/ceph/daemon"
+	"etcpve/agents/ceph/placement"
 	"etcpve/agents/ceph/safety"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
@@ -18,6 +19,8 @@ type Result struct {
 	Actions []Action
 	Items   []cephcluster.Item
 	Missing []string // Debian packages that this node needs
+
+	unanswered []placement.Change // those without a forecast
 }
 
 // A planner builds a Result, one section after the other.

@@ -8,63 +8,69 @@ import (
 	"strings"
 
 	"etcpve/agents/ceph/client"
-	"etcpve/agents/ceph/state"
+	"etcpve/agents/ceph/placement"
 	"etcpve/cfs/format/cephcluster"
 )
 
 // defaultRule is Ceph's own rule, which spreads replicas over hosts.
 const defaultRule = "replicated_rule"
 
-// A placement says where the replicas of a pool go. Its rule is named after it.
-type placement struct{ domain, class string }
+// A spread says where the replicas of a pool go. Its rule is named after it.
+type spread struct{ domain, class string }
 
-func (pl placement) rule() string {
-	if pl == (placement{domain: "host"}) {
+func (pl spread) rule() string {
+	if pl == (spread{domain: "host"}) {
 		return defaultRule
 	}
 	return strings.TrimSuffix("etcpve-"+pl.domain+"-"+pl.class, "-")
 }
 
-// placementOf is the reverse of rule. It fails for a rule that somebody else has made.
-func placementOf(rule string) (pl placement, ok bool) {
+// spreadOf is the reverse of rule. It fails for a rule that somebody else has made.
+func spreadOf(rule string) (pl spread, ok bool) {
 	if rule == defaultRule {
-		return placement{domain: "host"}, true
+		return spread{domain: "host"}, true
 	}
 	rest, ok := strings.CutPrefix(rule, "etcpve-")
 	pl.domain, pl.class, _ = strings.Cut(rest, "-")
 	return pl, ok
 }
 
-// newPlacement returns the placement of a pool that is created now.
-func (p *planner) newPlacement(s cephcluster.Pool) placement {
+// ruleNamed describes a rule that exists, or one of ours that is yet to be created.
+func ruleNamed(name string) placement.Rule {
+	pl, _ := spreadOf(name)
+	return placement.Rule{Name: name, Domain: pl.domain, Class: pl.class}
+}
+
+// newSpread returns the spread of a pool that is created now.
+func (p *planner) newSpread(s cephcluster.Pool) spread {
 	if s.FailureDomain == "" && p.Ceph.Crush.CountHosts(s.Class) >= 3 {
-		return placement{"host", s.Class}
+		return spread{"host", s.Class}
 	}
-	return placement{p.Config.FailureDomain(s), s.Class}
+	return spread{p.Config.FailureDomain(s), s.Class}
 }
 
 // wantedRule returns the rule for an existing pool. By default the failure domain grows from
 // osd to host with the cluster, and never shrinks.
 func (p *planner) wantedRule(s cephcluster.Pool, current string) string {
-	pl, ours := placementOf(current)
+	pl, ours := spreadOf(current)
 	switch {
 	case s.CrushRule != "":
 		return s.CrushRule
 	case s.FailureDomain != "" || !ours && s.Class != "":
-		return p.newPlacement(s).rule()
+		return p.newSpread(s).rule()
 	case !ours:
 		return current
 	case pl.domain != "host" && pl.domain != "osd" && !p.Ceph.Crush.HasType(pl.domain): // its line is gone, and it never worked
-		return p.newPlacement(s).rule()
+		return p.newSpread(s).rule()
 	case pl.domain == "osd" && p.Ceph.Crush.CountHosts(s.Class) >= 3:
 		pl.domain = "host"
 	}
-	return placement{pl.domain, s.Class}.rule()
+	return spread{pl.domain, s.Class}.rule()
 }
 
 // ensureRule returns the commands that create a rule if it is missing, and whether it can be used.
 func (p *planner) ensureRule(rule string) ([]client.Command, bool) {
-	pl, ours := placementOf(rule)
+	pl, ours := spreadOf(rule)
 	switch {
 	case p.Ceph.Crush.HasRule(rule):
 		return nil, true
@@ -154,7 +160,7 @@ func (p *planner) createPool(s cephcluster.Pool) {
 	}
 	pgs, _ := strconv.Atoi(cmp.Or(s.Settings["pg_num"], "32"))
 	size, minSize := p.Config.Replication(s)
-	pl, args := p.newPlacement(s), client.Args{"pool": s.Name, "pg_num": pgs, "pgp_num": pgs}
+	pl, args := p.newSpread(s), client.Args{"pool": s.Name, "pg_num": pgs, "pgp_num": pgs}
 	if mode := s.Settings["pg_autoscale_mode"]; mode != "" {
 		args["autoscale_mode"] = mode
 	}
@@ -170,7 +176,8 @@ func (p *planner) createPool(s cephcluster.Pool) {
 		if list, usable = p.ensureRule(rule); !usable {
 			return
 		}
-		if state.CountReplicas(p.stepsOf(rule), size, p.Ceph.Targets()) == 0 {
+		// A new pool has no I/O to stop, so it needs neither a forecast nor min_size replicas.
+		if len(p.forecast(placement.Change{Pool: &placement.Pool{Name: s.Name, Rule: ruleNamed(rule), Size: size, MinSize: 1, PGs: 1}}).Stalls) > 0 {
 			p.wait("the rule %s reaches no OSD that is up and in", rule)
 			return
 		}
@@ -201,8 +208,8 @@ func (p *planner) planInternalPools() {
 		current := p.Ceph.Crush.RuleName(pool.Rule)
 		rule := p.wantedRule(cephcluster.Pool{}, current)
 		if current == defaultRule {
-			rule = p.newPlacement(cephcluster.Pool{}).rule()
-		} else if pl, _ := placementOf(current); pl.class != "" {
+			rule = p.newSpread(cephcluster.Pool{}).rule()
+		} else if pl, _ := spreadOf(current); pl.class != "" {
 			continue
 		}
 		if rule != current && p.Ceph.Crush.CountHosts("") > 0 {

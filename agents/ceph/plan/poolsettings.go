@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/placement"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/schema"
@@ -32,7 +33,7 @@ func (p *planner) updatePool(s cephcluster.Pool, pool state.Pool) {
 			p.forgetFormer(poolSetting(pool, key))
 		}
 	}
-	creation, canApply := p.preparePlacement(pool, wanted, differing)
+	creation, movement, canApply := p.preparePlacement(pool, wanted, differing)
 	if !canApply {
 		differing = nil
 	}
@@ -44,7 +45,7 @@ func (p *planner) updatePool(s cephcluster.Pool, pool state.Pool) {
 		list = append(list, setPoolKey(s.Name, key, wanted[key]))
 	}
 	if changed = append(changed, differing...); len(changed) > 0 {
-		p.do(p.poolUpdate(s, pool, list, changed))
+		p.do(p.poolUpdate(s, pool, list, changed, movement))
 	} else if canApply {
 		p.recordPool(s, pool)
 	}
@@ -65,12 +66,8 @@ func (p *planner) basicPoolCommands(s cephcluster.Pool, pool state.Pool) (list [
 }
 
 // poolUpdate returns the action for a pool's commands. A line that was in effect and no longer is has been overridden in Ceph.
-func (p *planner) poolUpdate(s cephcluster.Pool, pool state.Pool, list []client.Command, changed []string) Action {
-	reason := "these differ: " + strings.Join(changed, ", ")
-	if slices.ContainsFunc(changed, func(key string) bool { return key == ruleKey || key == "size" || key == "pg_num" }) {
-		reason += "; this moves data"
-	}
-	a := commands(step("update", "pool "+s.Name, reason), list...)
+func (p *planner) poolUpdate(s cephcluster.Pool, pool state.Pool, list []client.Command, changed []string, movement string) Action {
+	a := commands(step("update", "pool "+s.Name, "these differ: "+strings.Join(changed, ", ")+movement), list...)
 	number, inEffect := p.recordedPool(s.Name)
 	written := writtenLines(s)
 	isUnedited := number == pool.Number && slices.Equal(inEffect, slices.Sorted(maps.Values(written)))
@@ -108,22 +105,33 @@ func writtenLines(s cephcluster.Pool) map[string]string {
 	for key, value := range s.Settings {
 		lines[key] = key + " " + value
 	}
-	var placement []string
+	var ofRule []string
 	for _, o := range []cephcluster.Setting{{Key: ruleKey, Value: s.CrushRule}, {Key: "failure-domain", Value: s.FailureDomain}, {Key: "class", Value: s.Class}} {
 		if o.Value != "" && s.Erasure.K == 0 {
-			placement = append(placement, o.Key+" "+o.Value)
+			ofRule = append(ofRule, o.Key+" "+o.Value)
 		}
 	}
-	if placement != nil {
-		lines[ruleKey] = strings.Join(placement, ", ")
+	if ofRule != nil {
+		lines[ruleKey] = strings.Join(ofRule, ", ")
 	}
 	return lines
 }
 
 // currentSettings returns a pool's values of poolKeys.
 func (p *planner) currentSettings(pool state.Pool) map[string]string {
+	settings := plainSettings(pool)
+	settings[ruleKey] = p.Ceph.Crush.RuleName(pool.Rule)
+	return settings
+}
+
+// HasSetting reports whether a pool has a value, as a line would give it, for one of cephcluster.PoolSettings.
+func HasSetting(pool state.Pool, key, value string) bool {
+	return value != "" && isSameSetting(key, map[string]string{key: value}, plainSettings(pool))
+}
+
+func plainSettings(pool state.Pool) map[string]string {
 	return map[string]string{
-		ruleKey: p.Ceph.Crush.RuleName(pool.Rule), "size": strconv.Itoa(pool.Size), "min_size": strconv.Itoa(pool.MinSize),
+		"size": strconv.Itoa(pool.Size), "min_size": strconv.Itoa(pool.MinSize),
 		"pg_autoscale_mode": pool.Autoscale, "pg_num": strconv.Itoa(pool.PGs), "pg_num_min": strconv.Itoa(pool.Options.MinPGs),
 		"target_size": strconv.FormatInt(pool.Options.TargetBytes, 10), "target_size_ratio": strconv.FormatFloat(pool.Options.TargetRatio, 'f', -1, 64),
 	}
@@ -136,7 +144,7 @@ func (p *planner) wantedSettings(s cephcluster.Pool, pool state.Pool, current ma
 		former, _ := p.formerValue(poolSetting(pool, key))
 		wanted[key] = cmp.Or(s.Settings[key], former, current[key])
 	}
-	if _, ours := placementOf(wanted[ruleKey]); !ours && !p.Ceph.Crush.HasRule(wanted[ruleKey]) {
+	if _, ours := spreadOf(wanted[ruleKey]); !ours && !p.Ceph.Crush.HasRule(wanted[ruleKey]) {
 		wanted[ruleKey] = current[ruleKey] // the former rule has been deleted
 	}
 	if s.Erasure.K == 0 {
@@ -170,26 +178,30 @@ func setPoolKey(pool, key, value string) client.Command {
 	return poolSet(pool, key, value)
 }
 
-// preparePlacement reports whether a pool accepts I/O with the wanted settings, and returns the
-// commands that create its rule.
-func (p *planner) preparePlacement(pool state.Pool, wanted map[string]string, differing []string) (creation []client.Command, ok bool) {
-	if len(differing) == 0 {
-		return nil, true
+// preparePlacement reports whether a pool accepts I/O with the wanted settings. It returns the
+// commands that create its rule, and the words for the data that moves.
+func (p *planner) preparePlacement(pool state.Pool, wanted map[string]string, differing []string) (creation []client.Command, movement string, ok bool) {
+	if !slices.ContainsFunc([]string{ruleKey, "size", "min_size", "pg_num"}, func(key string) bool { return slices.Contains(differing, key) }) {
+		return nil, "", true
 	}
 	if slices.Contains(differing, ruleKey) {
 		if creation, ok = p.ensureRule(wanted[ruleKey]); !ok {
-			return nil, false
+			return nil, "", false
 		}
 	}
-	d := demand{steps: p.stepsOf(wanted[ruleKey])}
-	d.size, _ = strconv.Atoi(wanted["size"])
-	d.minSize, _ = strconv.Atoi(wanted["min_size"])
-	if d.size != pool.Size { // Ceph resets min_size with the size, and has that value until the next command
+	next := placement.Pool{Name: pool.Name, Rule: ruleNamed(wanted[ruleKey]), PGs: pool.PGs}
+	next.Size, _ = strconv.Atoi(wanted["size"])
+	next.MinSize, _ = strconv.Atoi(wanted["min_size"])
+	if slices.Contains(differing, "pg_num") {
+		next.PGs, _ = strconv.Atoi(wanted["pg_num"])
+	}
+	if next.Size != pool.Size { // Ceph resets min_size with the size, and has that value until the next command
 		preset, _ := strconv.Atoi(p.conf.Get("global", "osd_pool_default_min_size"))
-		d.minSize = min(d.size, max(d.minSize, cmp.Or(preset, d.size-d.size/2)))
+		next.MinSize = min(next.Size, max(next.MinSize, cmp.Or(preset, next.Size-next.Size/2)))
 	}
-	if !p.staysAvailable(pool, d, p.Ceph.Targets()) {
-		return nil, false
+	change := placement.Change{Pool: &next}
+	if !p.staysAvailable(change) {
+		return nil, "", false
 	}
-	return creation, true
+	return creation, p.describeMovement(change), true
 }

@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/osddisk"
+	"etcpve/agents/ceph/placement"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 )
@@ -18,16 +19,18 @@ type world struct {
 	file string
 	Desired
 	Observed
+	weightless []int            // the OSDs whose CRUSH weight is 0
+	rules      []placement.Rule // how those of the CRUSH map place
 }
 
 // healthy returns three nodes with a monitor and an OSD each, and the pool vm, all as the file says.
 func healthy() *world {
-	c := &state.Cluster{Claims: map[string]string{managedClaim: "1", poolPrefix + "vm": "2"}}
+	c := &state.Cluster{Claims: map[string]string{managedClaim: "1", state.FormatClaim: "1", poolPrefix + "vm": "2"}}
 	c.Status.FSID = "f"
-	c.OSDMap.Pools = []state.Pool{{Number: 2, Name: "vm", Size: 3, MinSize: 2, FlagNames: "nodelete", Applications: map[string]any{"rbd": nil}}}
-	c.Crush.Rules = []state.Rule{{Name: defaultRule, Steps: state.SimpleRule("host", "")}}
+	c.OSDMap.Pools = []state.Pool{{Number: 2, Name: "vm", Size: 3, MinSize: 2, PGs: 32, FlagNames: "nodelete", Applications: map[string]any{"rbd": nil}}}
+	c.Crush.Rules = []state.Rule{{Name: defaultRule}}
 	c.Crush.Buckets = []state.Bucket{{ID: -9, Name: "default", Type: "root", Items: []struct{ ID int }{{-1}, {-2}, {-3}}}}
-	w := &world{file: "cluster: ceph\n\tfsid f\n\npool: vm\n"}
+	w := &world{file: "cluster: ceph\n\tfsid f\n\npool: vm\n", rules: []placement.Rule{{Name: defaultRule, Domain: "host"}}}
 	w.Conf, w.HasKeyrings = "[global]\nfsid = f\nmon_host = m\n", true
 	w.Observed = Observed{
 		Node: "n1", Quorate: true, Coordinator: true, Online: map[string]bool{}, Ceph: c, Release: 18,
@@ -41,7 +44,7 @@ func healthy() *world {
 		w.file += fmt.Sprintf("\nnode: %s\n\tservices mon\n\nosd: %[1]s-a\n\tnode %[1]s\n\tdisk /dev/d%d\n\tuuid u%[2]d\n", node, i+1)
 		w.Conf += "[mon." + node + "]\npublic_addr = m\n"
 		w.Online[node], c.Status.Quorum, c.MonMap.Mons = true, append(c.Status.Quorum, node), append(c.MonMap.Mons, state.Monitor{Name: node})
-		c.OSDMap.OSDs = append(c.OSDMap.OSDs, state.OSD{Number: i, UUID: fmt.Sprint("u", i+1), Up: 1, In: 1})
+		c.OSDMap.OSDs = append(c.OSDMap.OSDs, state.OSD{Number: i, UUID: fmt.Sprint("u", i+1), Up: 1, In: 1, Weight: 1})
 		c.Crush.Devices = append(c.Crush.Devices, state.Device{ID: i, Class: "hdd"})
 		c.Crush.Buckets = append(c.Crush.Buckets, state.Bucket{ID: -i - 1, Name: node, Type: "host", Items: []struct{ ID int }{{i}}})
 	}
@@ -54,7 +57,8 @@ func (w *world) hasNoout(reason string) {
 
 // usesRule gives the pool vm another rule.
 func (w *world) usesRule(name, domain, class string) {
-	w.Ceph.Crush.Rules = append(w.Ceph.Crush.Rules, state.Rule{ID: 1, Name: name, Steps: state.SimpleRule(domain, class)})
+	w.Ceph.Crush.Rules = append(w.Ceph.Crush.Rules, state.Rule{ID: 1, Name: name})
+	w.rules = append(w.rules, placement.Rule{Name: name, Domain: domain, Class: class})
 	w.Ceph.OSDMap.Pools[0].Rule = 1
 }
 
@@ -63,7 +67,7 @@ func TestSafetyRules(t *testing.T) {
 	replaced := func(w *world) {
 		w.Ceph.OSDMap.OSDs[0].UUID, w.Records[0].UUID, w.Records[0].Disk = "new", "new", "/dev/new"
 	}
-	markedOut := func(w *world) { w.Ceph.OSDMap.OSDs[0].In = 0 }
+	markedOut := func(w *world) { w.Ceph.OSDMap.OSDs[0].In, w.Ceph.OSDMap.OSDs[0].Weight = 0, 0 }
 	usesDisks := func(w *world) { w.usesRule("mine", "host", "hdd") }
 	hasAddresses := func(nodes ...string) func(*world) {
 		return func(w *world) {
@@ -78,7 +82,7 @@ func TestSafetyRules(t *testing.T) {
 		edits   string // TYPE ID KEY=VALUE..., separated by semicolons
 		change  func(*world)
 		actions string // all of them; ! marks one that destroys, ? one that reverses a command
-		status  string // part of an item's line
+		status  string // part of an item's line or of an action's reason
 	}{
 		{name: "nothing has changed", status: "pool vm on n1: applied number=2"},
 		{"1 the file is empty", "", func(w *world) { w.file = "" }, "", "pool vm on n1: unmanaged"},
@@ -142,6 +146,20 @@ func TestSafetyRules(t *testing.T) {
 		{"10 min_size needs an OSD that is down", "pool vm min_size=3", func(w *world) { w.Ceph.OSDMap.OSDs[2].Up = 0 }, "", "min_size is 3"},
 		{"10 one OSD leaves the pool's class", "osd n1-a class=ssd; pool vm crush_rule=mine", usesDisks, "set the class of osd.0, record pool vm", ""},
 		{"10 two OSDs leave the pool's class", "osd n1-a class=ssd; osd n2-a class=ssd", usesDisks, "", "would stop the I/O of pool vm"},
+		{"10 a stopped pool does not hold a move up", "node n1 location=rack=a; node n2 location=rack=a; node n3 location=rack=a", func(w *world) { w.usesRule("mine", "rack", "") }, "move host n1 to rack=a,root=default", ""},
+		{"10 min_size needs an OSD without weight", "pool vm min_size=3", func(w *world) { w.weightless = []int{2} }, "", "in 32 of its 32 placement groups"},
+		{"10 crushtool is missing", "pool vm min_size=3", func(w *world) { w.Observed.Missing = map[string]string{"crushtool": "ceph-base"} }, "", "not installed on n1: ceph-base"},
+		{"10 a third replica is written", "pool vm size=3", func(w *world) { w.Ceph.OSDMap.Pools[0].Size = 2 }, "update pool vm", "this moves about 8.0 GiB"},
+		{"10 another rule has the same OSDs", "pool vm failure-domain=osd", nil, "update pool vm", "this moves no data"},
+		{"10 an OSD gets its replicas back", "osd n1-a state=in", markedOut, "mark in osd.0?", "this moves about 8.0 GiB"},
+		{"8 a line reverses 'ceph osd in'", "osd n1-a state=out", func(w *world) { w.Ceph.Claims["former/osd.0/state"] = "=in" }, "mark out osd.0?", ""},
+		{"8 a line reverses 'ceph config set'", "cluster ceph osd-memory=1G", func(w *world) { w.Ceph.Claims["osd-memory"] = "1073741824" }, "set osd_memory_target?", ""},
+		{"8 the records have no format", "", func(w *world) { delete(w.Ceph.Claims, state.FormatClaim) }, "record the format of the agents' records", ""},
+		{"8 a daemon was stopped by hand", "", func(w *world) { w.Daemons[state.OSDDaemon(0)] = daemon.Local{Held: daemon.HeldByHand} }, "", "osd.0 was stopped by hand"},
+		{"8 a daemon keeps crashing", "", func(w *world) { w.Daemons[state.OSDDaemon(0)] = daemon.Local{Held: daemon.HeldCrashing} }, "", "failed number=0 uuid=u1: osd.0 has crashed"},
+		{"ceph.conf has mon addr and no mon_host", "", func(w *world) {
+			w.Conf = strings.NewReplacer("mon_host = m\n", "", "public_addr", "mon addr = m\npublic_addr").Replace(w.Conf)
+		}, "", "cluster ceph on n1: applied"},
 		{"10 a node has no address in the network", "cluster ceph network=10.0.0.0/24", hasAddresses("n1", "n3"), "", "no address in 10.0.0.0/24 is known on n2,"},
 		{"10 the network from before a deleted line is gone", "", func(w *world) { w.Ceph.Claims["former/conf/public_network"] = "=10.9.0.0/24" }, "", "no address in 10.9.0.0/24"},
 		{"10 all nodes have one", "cluster ceph network=10.0.0.0/24", hasAddresses("n1", "n2", "n3"), "update ceph.conf", ""},
@@ -163,10 +181,12 @@ func TestSafetyRules(t *testing.T) {
 				c.change(w)
 			}
 			w.Content, w.Config = []byte(w.file), cephcluster.Parse(w.file)
+			w.observeForecasts(t)
 			result := Make(w.Desired, w.Observed)
 			var actions, lines []string
 			for _, a := range result.Actions {
 				actions = append(actions, a.String()+map[bool]string{true: "!"}[a.Destroys]+map[bool]string{true: "?"}[a.Warning != ""])
+				lines = append(lines, a.Reason)
 			}
 			for _, item := range result.Items {
 				lines = append(lines, item.Line().Key+": "+item.Line().Value)

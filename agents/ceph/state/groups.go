@@ -9,8 +9,8 @@ import (
 	"etcpve/agents/ceph/client"
 )
 
-// noOSD stands in an acting set for a missing chunk.
-const noOSD = 1<<31 - 1
+// NoOSD stands in an acting set for a missing chunk.
+const NoOSD = 1<<31 - 1
 
 // A Group is a placement group, as its primary OSD has last reported it to the manager.
 type Group struct {
@@ -38,7 +38,7 @@ func (g Group) Is(words ...string) bool {
 // OSDs, all of which are still up. Ceph's own checks trust older reports.
 func (g Group) IsCurrent(m OSDMap) bool {
 	for _, number := range g.Acting {
-		if o, _ := m.OSD(number); number != noOSD && (o.Up == 0 || o.UpFrom > int(g.Reported)) {
+		if o, _ := m.OSD(number); number != NoOSD && (o.Up == 0 || o.UpFrom > int(g.Reported)) {
 			return false
 		}
 	}

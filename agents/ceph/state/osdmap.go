@@ -10,6 +10,7 @@ import (
 
 // An OSDMap lists the OSDs and pools.
 type OSDMap struct {
+	Epoch           int
 	Flags           string
 	RequiredRelease string `json:"require_osd_release"`
 	OSDs            []OSD
@@ -23,7 +24,8 @@ type OSD struct {
 	Number int `json:"osd"`
 	UUID   string
 	Up, In int
-	UpFrom int `json:"up_from"` // the epoch of its last start
+	Weight float64 // 0 if it is out, and else 1 unless it is reweighted
+	UpFrom int     `json:"up_from"` // the epoch of its last start
 	State  []string
 }
 
@@ -118,9 +120,8 @@ type Bucket struct {
 
 // A Rule places the replicas of a pool.
 type Rule struct {
-	ID    int    `json:"rule_id"`
-	Name  string `json:"rule_name"`
-	Steps []RuleStep
+	ID   int    `json:"rule_id"`
+	Name string `json:"rule_name"`
 }
 
 // Class returns the device class of an OSD.
