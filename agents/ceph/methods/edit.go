@@ -28,6 +28,9 @@ type change struct {
 	Set        map[string]string
 	Creates    bool
 	Destroys   bool // the section is deleted once its object is gone
+	// Defaults are the keys of Set that the caller has not given. Their lines are deleted once the
+	// object exists, so that the agent does not enforce them.
+	Defaults []string `json:",omitempty"`
 
 	// What it has replaced, filled in when it is saved.
 	Old   map[string]string `json:",omitempty"`
@@ -253,7 +256,21 @@ func (d domain) warnOfKeptSections(changes []change, log *task.Log) {
 	}
 }
 
-// finish deletes the sections and storages of destroyed objects.
+// withoutDefaults deletes the lines of Defaults, except those that somebody has changed since.
+func (c change) withoutDefaults(content string) (string, error) {
+	now, deleted := valuesOf(content, c.Type, c.Name), map[string]string{}
+	for _, key := range c.Defaults {
+		if now[key] == c.Set[key] {
+			deleted[key] = ""
+		}
+	}
+	if len(deleted) == 0 {
+		return content, nil
+	}
+	return setValues(content, c.Type, c.Name, deleted)
+}
+
+// finish deletes the sections and storages of destroyed objects, and the default lines of new ones.
 func (d domain) finish(ctx context.Context, e edit, status cephcluster.Status, log *task.Log) error {
 	for _, c := range e.Changes {
 		item, _ := status.Item(c.Type, c.Name)
@@ -262,10 +279,12 @@ func (d domain) finish(ctx context.Context, e edit, status cephcluster.Status, l
 			log.Printf("%s is osd.%d", c.Name, item.Number)
 		}
 	}
-	err := d.editFile(ctx, func(content string) (string, error) {
+	err := d.editFile(ctx, func(content string) (_ string, err error) {
 		for _, c := range e.Changes {
 			if c.Destroys {
 				content = cephcluster.Remove(content, c.Type, c.Name)
+			} else if content, err = c.withoutDefaults(content); err != nil {
+				return "", err
 			}
 		}
 		return content, nil

@@ -65,20 +65,23 @@ func (d domain) listFlags(ctx context.Context, _ *method.Call) (any, error) {
 	return all, err
 }
 
-// setFlags edits the list in the file. It also tells Ceph, because the agent unsets only flags that were on that list.
+// setFlags tells Ceph, as 'ceph osd set' does. It adds no flag to the file, where the agent would enforce it
+// against 'ceph osd unset'. A flag that is unset leaves the file, because the agent would set it again.
 func (d domain) setFlags(ctx context.Context, values map[string]string) error {
 	if _, err := d.osdMap(ctx); err != nil {
 		return err
 	}
-	_, err := d.save(ctx, func(config *cephcluster.Config) ([]change, error) {
-		if config.Cluster == nil {
-			return nil, errUnmanaged
-		}
-		flags := slices.DeleteFunc(slices.Clone(cephcluster.Flags), func(name string) bool {
-			return !schema.IsTrue(values[name], slices.Contains(config.Cluster.Flags, name))
+	isUnset := func(name string) bool { return !schema.IsTrue(values[name], true) }
+	config, err := d.readConfig()
+	if err == nil && config.Cluster != nil && slices.ContainsFunc(config.Cluster.Flags, isUnset) {
+		_, err = d.save(ctx, func(config *cephcluster.Config) ([]change, error) {
+			if config.Cluster == nil {
+				return nil, nil
+			}
+			flags := slices.DeleteFunc(config.Cluster.Flags, isUnset)
+			return []change{{Type: cephcluster.TypeCluster, Name: cephcluster.ClusterName, Set: map[string]string{"flags": strings.Join(flags, ",")}}}, nil
 		})
-		return []change{{Type: cephcluster.TypeCluster, Name: cephcluster.ClusterName, Set: map[string]string{"flags": strings.Join(flags, ",")}}}, nil
-	})
+	}
 	for name, value := range values {
 		prefix := "osd unset"
 		if schema.IsTrue(value, false) {

@@ -6,7 +6,6 @@ package methods
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -92,7 +91,7 @@ func (d domain) readConf() (string, error) {
 // requireMonitors refuses a cluster that has no monitor to ask.
 func (d domain) requireMonitors() error {
 	conf, err := d.readConf()
-	if err == nil && cephconf.Parse(conf).Get("global", "mon_host") == "" {
+	if err == nil && cephconf.Parse(conf).MonHost() == "" {
 		return errors.New("the Ceph cluster has no monitor yet; run 'pveceph mon create'")
 	}
 	return err
@@ -124,7 +123,7 @@ func (d domain) ask(ctx context.Context, queries ...query) error {
 	for i, q := range queries {
 		asking.Go(func() {
 			output, err := d.Ceph.Run(ctx, client.Command{Prefix: q.prefix, Args: q.args, Timeout: readTimeout})
-			if errs[i] = err; err == nil && json.Unmarshal(output, q.into) != nil {
+			if errs[i] = err; err == nil && client.Unmarshal(output, q.into) != nil {
 				errs[i] = fmt.Errorf("ceph %s: unexpected output: %.200q", q.prefix, output)
 			}
 		})

@@ -250,8 +250,14 @@ func TestPoolsAreSections(t *testing.T) {
 	f.refuses("POST pool?name=vm", "already exists")
 	f.refuses("POST pool?name=one&size=1", "one replica")
 	f.must("POST pool?name=ec&erasure-coding=k%3D2,m%3D1,device-class%3Dssd&size=2")
-	f.expect(f.file(), "pool: ec-data class ssd erasure-coding k=2,m=1 failure-domain host pg_autoscale_mode warn pg_num 128 "+
+	f.expect(f.seen, "pool: ec-data class ssd erasure-coding k=2,m=1 failure-domain host pg_autoscale_mode warn pg_num 128 "+
 		"pool: ec-metadata data-pool ec-data pg_autoscale_mode warn pg_num 32 size 2 storage ec")
+	f.expect(f.file(), "pool: ec-data class ssd erasure-coding k=2,m=1 failure-domain host pool: ec-metadata data-pool ec-data size 2 storage ec")
+
+	f.write(f.Tree, cephcluster.File, baseFile+"\npool: vm\n")
+	f.must("POST pool?name=given&pg_num=16")
+	f.must("PUT pool/vm?size=3&min_size=1&pg_autoscale_mode=on") // as a form sends it
+	f.expect(f.file(), "pool: vm min_size 1 pool: given pg_num 16")
 
 	f.write(f.Tree, cephcluster.File, baseFile+"\npool: vm\n\tclass ssd\n\tstorage 1\n")
 	f.must("PUT pool/vm?size=2&crush_rule=replicated_rule")
@@ -306,14 +312,14 @@ func TestDaemonsAreWordsOfTheirNode(t *testing.T) {
 	f.refuses("DELETE mon/n1", "last monitor")
 	f.refuses("DELETE mgr/n9", "no such manager")
 	f.refuses("DELETE /etcpve/ceph/nodes/n1", "is online")
-	f.write(f.Tree, cephcluster.File, "cluster: ceph\n")
+	f.write(f.Tree, cephcluster.File, "cluster: ceph\n\tflags noscrub,noin\n")
 	f.must("POST mon/n1?mon-address=192.0.2.1")
 	f.must("POST mds/second")
-	f.expect(f.file(), "cluster: ceph node: n1 mon-address 192.0.2.1 services mon,mgr,mds.second")
+	f.expect(f.file(), "cluster: ceph flags noscrub,noin node: n1 mon-address 192.0.2.1 services mon,mgr,mds.second")
 	f.must("DELETE mgr/n1")
 	f.must("PUT /etcpve/ceph/nodes/n1/maintenance?enable=1")
 	f.must("PUT /cluster/ceph/flags?noout=1&noscrub=0")
-	f.expect(f.file(), "cluster: ceph flags noout node: n1 maintenance 1 mon-address 192.0.2.1 services mon,mds.second")
+	f.expect(f.file(), "cluster: ceph flags noin node: n1 maintenance 1 mon-address 192.0.2.1 services mon,mds.second")
 	if slices.Sort(f.ceph.changes); !slices.Equal(f.ceph.changes, []string{"osd set key=noout", "osd unset key=noscrub"}) {
 		t.Errorf("sent %q, want noout set and noscrub unset", f.ceph.changes)
 	}

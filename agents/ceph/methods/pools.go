@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"etcpve/agents/ceph/client"
+	"etcpve/agents/ceph/plan"
 	"etcpve/agents/ceph/state"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/cephcluster"
@@ -192,11 +193,12 @@ func poolSettings(c *method.Call) map[string]string {
 func newPools(c *method.Call) (changes []change, addsStorage bool, err error) {
 	name, set := c.Values["name"], poolSettings(c)
 	set["pg_num"], set["pg_autoscale_mode"] = cmp.Or(set["pg_num"], "128"), cmp.Or(set["pg_autoscale_mode"], "warn")
+	defaults := slices.DeleteFunc([]string{"pg_num", "pg_autoscale_mode"}, c.Has)
 	if !c.Has("erasure-coding") {
 		if addsStorage = c.Bool("add_storages"); addsStorage {
 			set["storage"] = "1"
 		}
-		return []change{{Type: cephcluster.TypePool, Name: name, Set: set, Creates: true}}, addsStorage, nil
+		return []change{{Type: cephcluster.TypePool, Name: name, Set: set, Creates: true, Defaults: defaults}}, addsStorage, nil
 	}
 	layout, err := erasureKeys.Parse(c.Values["erasure-coding"])
 	if err != nil {
@@ -212,7 +214,10 @@ func newPools(c *method.Call) (changes []change, addsStorage bool, err error) {
 	}
 	set["class"], set["failure-domain"] = layout["device-class"], cmp.Or(layout["failure-domain"], "host")
 	set["erasure-coding"] = erasureKeys.Print(layout, "device-class", "failure-domain")
-	return []change{{Type: cephcluster.TypePool, Name: name + "-data", Set: set, Creates: true}, {Type: cephcluster.TypePool, Name: name + "-metadata", Set: metadata, Creates: true}}, addsStorage, nil
+	return []change{
+		{Type: cephcluster.TypePool, Name: name + "-data", Set: set, Creates: true, Defaults: defaults},
+		{Type: cephcluster.TypePool, Name: name + "-metadata", Set: metadata, Creates: true, Defaults: append([]string{"pg_num"}, defaults...)},
+	}, addsStorage, nil
 }
 
 func (d domain) createPool(ctx context.Context, c *method.Call) (any, error) {
@@ -258,7 +263,9 @@ func (d domain) setPool(ctx context.Context, c *method.Call) (any, error) {
 		delete(set, "size")
 	}
 	changes, err := d.save(ctx, func(config *cephcluster.Config) ([]change, error) {
-		if _, managed := config.Pool(p.Name); !managed && layout.K > 0 {
+		section, managed := config.Pool(p.Name)
+		dropUnchanged(set, section, p)
+		if !managed && layout.K > 0 {
 			set["erasure-coding"] = fmt.Sprintf("k=%d,m=%d", layout.K, layout.M)
 		}
 		return []change{{Type: cephcluster.TypePool, Name: p.Name, Set: set}}, nil
@@ -270,6 +277,17 @@ func (d domain) setPool(ctx context.Context, c *method.Call) (any, error) {
 		return nil, errors.Join(err, d.undo(ctx, changes, cephcluster.Status{}))
 	}
 	return d.startFollowing(ctx, c, "cephsetpool", p.Name, edit{Changes: changes})
+}
+
+// dropUnchanged removes the settings that a form has only sent back, unless the section has their lines.
+func dropUnchanged(set map[string]string, section cephcluster.Pool, p state.Pool) {
+	isResized := set["size"] != "" && !plan.HasSetting(p, "size", set["size"])
+	for _, key := range cephcluster.PoolSettings {
+		isReset := key == "min_size" && isResized // Ceph resets it with the size
+		if section.Settings[key] == "" && !isReset && plan.HasSetting(p, key, set[key]) {
+			delete(set, key)
+		}
+	}
 }
 
 // setInitialOptions changes the settings that the agent applies only to a new pool.

@@ -75,7 +75,7 @@ func (d domain) checkPurge(ctx context.Context) (last bool, err error) {
 	if err := errors.Join(e1, e2, e3); err != nil {
 		return false, err
 	}
-	if cephconf.Parse(conf).Get("global", "mon_host") == "" {
+	if cephconf.Parse(conf).MonHost() == "" {
 		if len(local) > 0 || len(config.OSDs) > 0 || countDaemons(config, cephcluster.Mon) > 0 {
 			return false, errors.New("ceph.conf names no monitor, so Ceph cannot be asked whether the daemons still hold data")
 		}
