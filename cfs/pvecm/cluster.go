@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cluster"
 	"etcpve/cfs/control"
+	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/join"
@@ -378,5 +380,9 @@ func delnode(_ context.Context, c *cli.Call) error {
 		return err
 	}
 	fmt.Fprintf(c.Out, "node %s was removed from the cluster\n", node)
+	content, _ := os.ReadFile(filepath.Join(defaultMount, cephcluster.File)) // most clusters have no Ceph
+	if cephcluster.Parse(string(content)).HasDaemonsOn(node) {
+		fmt.Fprintf(c.Out, "Ceph still has daemons or OSDs of %s; to remove them, run 'pveceph node remove %[1]s'\n", node)
+	}
 	return nil
 }
