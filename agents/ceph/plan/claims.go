@@ -16,6 +16,7 @@ import (
 const (
 	formerPrefix    = "former/"    // the value from before a line of the file changed it
 	poolPrefix      = "pool/"      // a pool's number and the lines that were in effect, by its name
+	linePrefix      = "line/"      // the line of an OSD or node that was last in effect, by its setting
 	overruledPrefix = "overruled/" // the file's digest and a change in Ceph that a line has reversed, by section
 )
 
@@ -40,6 +41,33 @@ func (p *planner) forgetFormer(setting string) {
 	if _, known := p.formerValue(setting); known {
 		p.do(commands(step("release", setting, "the file no longer sets it"), state.Unclaim(formerPrefix+setting)))
 	}
+}
+
+// noteInEffect records the line that a setting agrees with, or with "" that it has no line.
+func (p *planner) noteInEffect(setting, line string) {
+	record := state.Claim(linePrefix+setting, line)
+	if line == "" {
+		record = state.Unclaim(linePrefix + setting)
+	}
+	if p.Ceph.Claims[linePrefix+setting] != line {
+		p.do(commands(step("record", setting, "its line has changed"), record))
+	}
+}
+
+// enforce adds the action that gives a setting the value of its line. If the line has been in effect before, it reverses a command.
+func (p *planner) enforce(a Action, setting, line, change string) {
+	if line != "" && p.Ceph.Claims[linePrefix+setting] == line {
+		a = p.overrule(a, change, line)
+	}
+	p.do(a)
+}
+
+// lineOf returns a line of the file, or "" for a key without a value.
+func lineOf(key, value string) string {
+	if value == "" {
+		return ""
+	}
+	return key + " " + value
 }
 
 // overrule marks an action as one that reverses a change which was made in Ceph. The cluster log

@@ -75,7 +75,11 @@ func (p *planner) planLocation(n cephcluster.Node) {
 	if !moves && len(n.Location) == 0 {
 		p.forgetFormer(locationSetting(n.Name))
 	}
+	line := lineOf("location", strings.Join(n.Location, ","))
 	if !moves {
+		if wanted != nil || line == "" { // a node without OSDs has no bucket to be in place
+			p.noteInEffect(locationSetting(n.Name), line)
+		}
 		return
 	}
 	change := placement.Change{Moves: movesTo(n.Name, wanted)}
@@ -87,7 +91,8 @@ func (p *planner) planLocation(n cephcluster.Node) {
 	for _, move := range change.Moves {
 		list = append(list, command("osd crush move", client.Args{"name": move.Bucket, "args": move.Below}))
 	}
-	p.do(commands(step("move", "host "+n.Name+" to "+strings.Join(change.Moves[0].Below, ","), "its location has changed"+p.describeMovement(change)), list...))
+	a := commands(step("move", "host "+n.Name+" to "+strings.Join(change.Moves[0].Below, ","), "its location has changed"+p.describeMovement(change)), list...)
+	p.enforce(a, locationSetting(n.Name), line, "the move in the CRUSH map")
 }
 
 // movesTo returns the moves that put a node into buckets. Moving the host creates the missing

@@ -251,14 +251,22 @@ func (p *planner) wantedClass(s cephcluster.OSD, o state.OSD) string {
 func (p *planner) planClass(s cephcluster.OSD, o state.OSD) {
 	ids := []string{o.Daemon().ID}
 	current, wanted := p.Ceph.Crush.Class(o.Number), p.wantedClass(s, o)
-	switch change := (placement.Change{Classes: map[int]string{o.Number: wanted}}); {
-	case current == wanted && s.Class == "":
-		p.forgetFormer(classSetting(o))
-	case current != wanted && p.poolsStayAvailable(change):
-		list := append(p.keepFormer(classSetting(o), current),
-			command("osd crush rm-device-class", client.Args{"ids": ids}), command("osd crush set-device-class", client.Args{"class": wanted, "ids": ids}))
-		p.do(commands(step("set the class of", o.Daemon().String(), "it is to be "+wanted+p.describeMovement(change)), list...))
+	line := lineOf("class", s.Class)
+	if current == wanted {
+		p.noteInEffect(classSetting(o), line)
+		if line == "" {
+			p.forgetFormer(classSetting(o))
+		}
+		return
 	}
+	change := placement.Change{Classes: map[int]string{o.Number: wanted}}
+	if !p.poolsStayAvailable(change) {
+		return
+	}
+	list := append(p.keepFormer(classSetting(o), current),
+		command("osd crush rm-device-class", client.Args{"ids": ids}), command("osd crush set-device-class", client.Args{"class": wanted, "ids": ids}))
+	a := commands(step("set the class of", o.Daemon().String(), "it is to be "+wanted+p.describeMovement(change)), list...)
+	p.enforce(a, classSetting(o), line, "the change of the device class")
 }
 
 func goesOut(s cephcluster.OSD) bool {

@@ -72,7 +72,7 @@ func (j job) targets(ctx context.Context, c *state.Cluster) (all []target, err e
 			if kind == cephcluster.OSDDaemon {
 				t.Daemon = state.OSDDaemon(m.ID)
 			}
-			if only := j.request.Params["only-node"]; c.IsUp(t.Daemon) && (only == "" || only == t.node) {
+			if only := j.request.Params["only-node"]; isRunning(c, t.Daemon) && (only == "" || only == t.node) {
 				ofKind = append(ofKind, t)
 			}
 		}
@@ -82,6 +82,15 @@ func (j job) targets(ctx context.Context, c *state.Cluster) (all []target, err e
 		all = append(all, ofKind...)
 	}
 	return all, nil
+}
+
+// isRunning also counts a metadata server that is changing its role.
+func isRunning(c *state.Cluster, d cephcluster.Daemon) bool {
+	if d.Type == cephcluster.MDS {
+		_, runs := c.MDS(d.ID)
+		return runs
+	}
+	return c.IsUp(d)
 }
 
 // activeLast sorts standbys first, so that the active role moves only once.
