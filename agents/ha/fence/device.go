@@ -83,13 +83,33 @@ type Device struct {
 	sys  string
 	file *os.File
 
+	driver    driver
 	permanent atomic.Bool // it is open, and cannot be switched off
 	idle      bool        // the last message was a farewell
 }
 
+// A driver sets and reports the timeout of an open device.
+type driver interface {
+	SetTimeout(device *os.File, seconds int) error
+	Timeout(device *os.File) (seconds int, err error)
+}
+
+type kernelDriver struct{}
+
+// SetTimeout fails if the driver does not accept the timeout.
+func (kernelDriver) SetTimeout(device *os.File, seconds int) error {
+	return unix.IoctlSetPointerInt(int(device.Fd()), unix.WDIOC_SETTIMEOUT, seconds)
+}
+
+// Timeout fails if the driver does not know its timeout.
+func (kernelDriver) Timeout(device *os.File) (int, error) {
+	seconds, err := unix.IoctlGetUint32(int(device.Fd()), unix.WDIOC_GETTIMEOUT)
+	return int(seconds), err
+}
+
 // NewDevice returns the device at path. It is not opened yet.
 func NewDevice(path string, log *slog.Logger) *Device {
-	return &Device{path: path, log: log, sys: sysClass}
+	return &Device{path: path, log: log, sys: sysClass, driver: kernelDriver{}}
 }
 
 // IsPermanent reports whether the device resets the node if nobody feeds it, even without a client.
@@ -161,7 +181,7 @@ func (d *Device) endOldFeeder() error {
 // setArmedTimeout sets a short timeout. It fails if the device would reset the node only after its HA lock has expired.
 func (d *Device) setArmedTimeout() error {
 	d.setTimeout(deviceSeconds, 20, 30, maxSeconds)
-	if seconds, err := unix.IoctlGetUint32(int(d.file.Fd()), unix.WDIOC_GETTIMEOUT); err == nil && seconds > maxSeconds {
+	if seconds, err := d.driver.Timeout(d.file); err == nil && seconds > maxSeconds {
 		return fmt.Errorf("%s waits %d seconds, and fencing needs at most %d; use another device, such as that of the module softdog", d.path, seconds, maxSeconds)
 	}
 	return nil
@@ -170,7 +190,7 @@ func (d *Device) setArmedTimeout() error {
 // setTimeout sets the first timeout that the driver accepts. One that accepts none keeps its own.
 func (d *Device) setTimeout(seconds ...int) {
 	for _, s := range seconds {
-		if unix.IoctlSetPointerInt(int(d.file.Fd()), unix.WDIOC_SETTIMEOUT, s) == nil {
+		if d.driver.SetTimeout(d.file, s) == nil {
 			return
 		}
 	}

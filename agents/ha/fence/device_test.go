@@ -109,6 +109,56 @@ func TestTheFeederOfAnEarlierReleaseIsReplaced(t *testing.T) {
 	}
 }
 
+// slowDriver accepts no timeout below its minimum, which it also starts with.
+type slowDriver struct{ minimum, timeout int }
+
+func (d *slowDriver) Timeout(*os.File) (int, error) { return max(d.minimum, d.timeout), nil }
+
+func (d *slowDriver) SetTimeout(_ *os.File, seconds int) error {
+	if seconds < d.minimum {
+		return os.ErrInvalid
+	}
+	d.timeout = seconds
+	return nil
+}
+
+// deviceWithMinimum returns a device in a file, whose driver needs a timeout of at least some seconds.
+func deviceWithMinimum(t *testing.T, seconds int) *Device {
+	d := NewDevice(filepath.Join(t.TempDir(), "watchdog"), slog.New(slog.DiscardHandler))
+	d.sys, d.driver = t.TempDir(), &slowDriver{minimum: seconds}
+	if err := os.WriteFile(d.path, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// TestASlowDeviceIsRefused: it would reset the node after others have taken its lock.
+func TestASlowDeviceIsRefused(t *testing.T) {
+	for seconds, wantArmed := range map[int]bool{1: true, 25: true, maxSeconds: true, maxSeconds + 1: false, 600: false} {
+		synctest.Test(t, func(t *testing.T) {
+			var said bytes.Buffer
+			d, ledger := deviceWithMinimum(t, seconds), Ledger(t.TempDir())
+			client, stop := serve(t, New(d, ledger, slog.New(slog.NewTextHandler(&said, nil))))
+			err := client.Open()
+			synctest.Wait()
+			_, _, isArmed := ledger.Recall(string(LRM))
+			stop()
+			if (err == nil) != wantArmed || isArmed != wantArmed {
+				t.Errorf("%d seconds: Open returned %v and armed is %t, want %t", seconds, err, isArmed, wantArmed)
+			}
+			if wantArmed {
+				return
+			}
+			if reason := fmt.Sprintf("waits %d seconds, and fencing needs at most 50", seconds); !strings.Contains(said.String(), reason) {
+				t.Errorf("the log says %q, want %q", &said, reason)
+			}
+			if written, _ := os.ReadFile(d.path); string(written) != farewell {
+				t.Errorf("%d seconds: the device got %q, want it switched off and never fed", seconds, written)
+			}
+		})
+	}
+}
+
 func TestTheChoiceOfADeviceDoesNotDependOnItsNumber(t *testing.T) {
 	for devices, want := range map[string]string{
 		"":                                       "watchdog",

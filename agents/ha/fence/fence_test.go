@@ -115,6 +115,20 @@ func run(t *testing.T, play func(d *device, connect func() *Client)) (ending str
 	return ending
 }
 
+// serve runs a multiplexer until stop is called, and returns the LRM's client.
+func serve(t *testing.T, m *Mux) (c *Client, stop func()) {
+	p := &pipes{make(chan net.Conn), make(chan struct{})}
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error)
+	go func() { done <- m.Run(ctx, p) }()
+	return &Client{name: LRM, dial: p.dial, log: slog.New(slog.DiscardHandler)}, func() {
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestWithoutClientsTheDeviceIsOff(t *testing.T) {
 	ending := run(t, func(d *device, _ func() *Client) {
 		time.Sleep(100*time.Second + time.Millisecond)
