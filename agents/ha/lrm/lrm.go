@@ -263,6 +263,11 @@ func (l *LRM) mourn() (ended bool) {
 		return true
 	}
 	l.Log.Err("got shutdown request in state 'lost_agent_lock' - detected %d running services", active)
+	if l.ending.why == Restart && !l.Cluster.Consistent() {
+		// After a crash of pmxcfs, systemd stops this process before it starts pmxcfs again.
+		l.Log.Warn("the cluster file system is gone - exiting with an armed watchdog, which the next LRM has to take over")
+		return true
+	}
 	if l.mode == ha.ModeRestart && l.Cluster.Now()-l.lostAt > giveUpAfter {
 		l.Log.Err("lost agent lock and restart request for over %d seconds - giving up!", giveUpAfter)
 		return true
@@ -305,7 +310,7 @@ func (l *LRM) finish() (ended bool) {
 
 func (l *LRM) maintain() (ended bool) {
 	if !l.look() {
-		return true
+		return l.ending.asked
 	}
 	if l.seen.ActiveOn(l.Node) == 0 {
 		if l.work.run(l.resources); l.work.done() {

@@ -302,6 +302,28 @@ func TestARestartGivesUpALostLock(t *testing.T) {
 	}
 }
 
+// TestARestartDoesNotWaitForADeadFileSystem: systemd starts pmxcfs only after the LRM has ended.
+func TestARestartDoesNotWaitForADeadFileSystem(t *testing.T) {
+	n, l := newNode(map[string]ha.Service{"vm:1": {State: ha.Started}})
+	l.Step()
+	n.quorate, n.consistent, n.grip, n.readErr = false, false, ha.Refused, errors.New("not connected")
+	l.Stop(Restart)
+	if ended := l.Step(); !ended || !slices.Equal(n.dog, []string{"open"}) {
+		t.Errorf("ended is %t and the guard did %q, want an end with an armed watchdog", ended, n.dog)
+	}
+}
+
+func TestAnLRMInMaintenanceOutlastsTheFileSystem(t *testing.T) {
+	n, l := newNode(map[string]ha.Service{"vm:1": {State: ha.Started}})
+	l.Step()
+	n.status.Requests, n.status.Services = map[string]ha.NodeRequest{"n1": {Maintenance: true}}, nil
+	l.Step()
+	n.readErr = errors.New("not connected")
+	if ended := l.Step(); ended || l.State() != ha.LRMMaintenance {
+		t.Errorf("ended is %t in the state %s, want it to stay in maintenance", ended, l.State())
+	}
+}
+
 // slow are guests that take their time to start.
 type slow struct {
 	*node

@@ -96,13 +96,17 @@ func (w *work) stopAll(services map[string]*ha.Service) {
 }
 
 // run begins jobs in the order of their services, as far as the limit allows.
-// The configuration is asked for only if there is anything to do.
+// The configuration is asked for only if there is anything to do. If it is nil, it could not be
+// read, and the jobs wait.
 func (w *work) run(configured func() map[string]ha.Resource) {
 	w.collect()
 	if len(w.queue) == 0 {
 		return
 	}
 	resources := configured()
+	if resources == nil {
+		return
+	}
 	for _, sid := range slices.Sorted(maps.Keys(w.queue)) {
 		if w.busy[sid] || w.limit > 0 && len(w.busy) >= w.limit {
 			continue

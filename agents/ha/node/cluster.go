@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 
@@ -31,7 +32,26 @@ func (c cluster) Quorate() bool {
 // Consistent reports whether the cluster file system is there.
 func (c cluster) Consistent() bool {
 	_, err := os.Stat(filepath.Join(c.files.Root, "nodes", c.node))
+	return err == nil && c.isMounted()
+}
+
+// isMounted reads a file, because the kernel answers a stat from its cache after pmxcfs has died.
+func (c cluster) isMounted() bool {
+	_, err := c.files.Members()
 	return err == nil
+}
+
+var errUnmounted = errors.New("the cluster file system is not mounted")
+
+// readMounted calls read, and fails unless the tree is mounted before and after. Without a mount
+// all files are missing, and an LRM would conclude that it has no guests to fence.
+func readMounted[T any](c cluster, read func() (T, error)) (T, error) {
+	wasMounted := c.isMounted()
+	value, err := read()
+	if err == nil && !(wasMounted && c.isMounted()) {
+		err = errUnmounted
+	}
+	return value, err
 }
 
 // ShutdownPolicy returns the policy of datacenter.cfg, or the default where it

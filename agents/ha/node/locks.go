@@ -92,7 +92,10 @@ func (l *locks) mine(name string) (hold, bool) {
 		return h, false
 	}
 	inode, found := inodeOf(filepath.Join(l.dir, name))
-	if !found || inode != h.inode || time.Since(h.asked) >= l.life {
+	if !found { // pmxcfs may be restarting, and then the lock is still there afterwards
+		return h, false
+	}
+	if inode != h.inode || time.Since(h.asked) >= l.life {
 		delete(l.held, name)
 		return h, false
 	}

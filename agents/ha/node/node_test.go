@@ -123,6 +123,32 @@ func TestTheNextProcessRenewsTheLockOnlyInTime(t *testing.T) {
 	}
 }
 
+func TestARestartOfTheFileSystemCostsNeitherLockNorGuests(t *testing.T) {
+	tree := plant(t, map[string]string{
+		".members": `{"nodename":"n1"}`, files.Status: `{"service_status":{"vm:100":{"state":"started","node":"n1"}}}`,
+	})
+	l, store := newLocks(tree.Root, clock{speed: 1}), &lrmStore{cluster: cluster{files: tree, node: "n1"}}
+	if _, err := store.Status(); err != nil || l.Try("x") != ha.Taken {
+		t.Fatalf("no status or no lock: %v", err)
+	}
+	away := filepath.Join(t.TempDir(), "away")
+	if err := errors.Join(os.Rename(tree.Root, away), os.Mkdir(tree.Root, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := store.Status(); !errors.Is(err, errUnmounted) || !slices.Equal(store.mine, []string{"vm:100"}) {
+		t.Errorf("without a mount: got %v and the services %q, want an error and vm:100", err, store.mine)
+	}
+	if got := l.Try("x"); got != ha.Refused {
+		t.Errorf("without a mount: got %v, want the lock refused", got)
+	}
+	if err := errors.Join(os.Remove(tree.Root), os.Rename(away, tree.Root)); err != nil {
+		t.Fatal(err)
+	}
+	if got := l.Try("x"); got != ha.Renewed {
+		t.Errorf("mounted again: got %v, want the lock renewed", got)
+	}
+}
+
 func TestStealMovesOneFileAndStopsTheGuestBefore(t *testing.T) {
 	tree := plant(t, map[string]string{"nodes/n1/qemu-server/100.conf": "# note\nlock: backup\nmemory: 64\n", "power/100": "running\n"})
 	s := storeOf(t, tree)

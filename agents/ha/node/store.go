@@ -262,7 +262,7 @@ type lrmStore struct {
 
 // Status reads ha/manager_status, and notes the services of this node.
 func (s *lrmStore) Status() (ha.ManagerStatus, error) {
-	status, err := s.files.Status()
+	status, err := readMounted(s.cluster, s.files.Status)
 	if err != nil {
 		return status, err
 	}
@@ -281,7 +281,7 @@ func (s *lrmStore) Status() (ha.ManagerStatus, error) {
 
 // Resources reads what is configured. The master logs mistakes.
 func (s *lrmStore) Resources() (map[string]ha.Resource, error) {
-	return aside(new(files.Mistakes), s.files.Configured)()
+	return readMounted(s.cluster, aside(new(files.Mistakes), s.files.Configured))
 }
 
 // Publish writes the node's lrm_status. One that waits for work and has nothing

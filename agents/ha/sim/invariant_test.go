@@ -23,9 +23,7 @@ var (
 // While its LRM restarts, and while HA is disarmed, a node runs services with
 // neither lock nor watchdog. The protocol does not survive a network that
 // fails just then: the lock is free, so the services are taken for dead. So a
-// schedule has either such pauses or cut networks, never both. An LRM in
-// maintenance that cannot read its decisions ends the run, so a schedule has
-// either maintenance or nodes whose files cannot be read.
+// schedule has either such pauses or cut networks, never both.
 func TestNoServiceRunsTwice(t *testing.T) {
 	n := *schedules
 	if testing.Short() {
@@ -52,9 +50,6 @@ func storm(seed uint64) (problem string, log []Record) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	w := weather{pauses: seed%2 == 0, unreadable: seed%3 == 0}
 	scenario := randomCluster(random)
-	if w.unreadable && scenario.Settings.ShutdownPolicy == "migrate" {
-		scenario.Settings.ShutdownPolicy = "failover"
-	}
 	c := New(scenario, func(r Record) { log = append(log, r) })
 	for round := range stormRounds + calmRounds {
 		switch {
@@ -81,7 +76,7 @@ func storm(seed uint64) (problem string, log []Record) {
 // weather is what may go wrong in a storm besides power and daemons.
 type weather struct {
 	pauses     bool // in HA, instead of cut networks
-	unreadable bool // files on some nodes, instead of maintenance
+	unreadable bool // files on some nodes
 }
 
 // randomCluster has 3 to 6 nodes and up to 12 services.
@@ -151,11 +146,11 @@ func disturb(c *Cluster, random *rand.Rand, w weather, begin bool) string {
 			"service " + sid + " lock",
 			"service " + sid + " unlock",
 			"service " + sid + " stop 10",
+			"crm " + node + " enable-node-maintenance",
+			"crm " + node + " disable-node-maintenance",
 		}
 		if w.unreadable {
 			choices = append(choices, "cfs "+node+" rw fail", "cfs "+node+" rw work")
-		} else {
-			choices = append(choices, "crm "+node+" enable-node-maintenance", "crm "+node+" disable-node-maintenance")
 		}
 		if w.pauses {
 			choices = append(choices, "restart-lrm "+node, "crm "+node+" disarm-ha freeze", "crm "+node+" arm-ha")

@@ -98,14 +98,18 @@ func (n *node) startCRM() {
 
 func (n *node) startLRM() {
 	e := nodeAccess{n, "lrm"}
-	n.dogs.lrm = dog{now: &n.cluster.now}
+	n.dogs.lrm.now = &n.cluster.now
 	log := n.logger("lrm")
+	guard := ha.NewGuard(ha.AgentLock(n.name), e, &n.dogs.lrm, log)
+	if n.dogs.lrm.open {
+		guard.Inherit()
+	}
 	n.lrm = lrm.New(lrm.Config{
 		Node:      n.name,
 		Cluster:   e,
 		Store:     lrmStore{e},
 		Guests:    guests{n, log},
-		Guard:     ha.NewGuard(ha.AgentLock(n.name), e, &n.dogs.lrm, log),
+		Guard:     guard,
 		Log:       log,
 		Announced: &n.cluster.announced,
 	})
