@@ -42,7 +42,7 @@ type Command struct {
 	// Path and To are relative to the mount point, cleaned, without a leading
 	// slash. To is used by Rename alone.
 	Path, To string
-	Data     []byte // Write: the whole new content
+	Data     []byte // Write: the whole new content; Touch: one byte with the seconds of a lock's lease, or none
 	// Exclusive refuses a Write whose Path exists, and a Rename whose To exists.
 	Exclusive bool
 	// Replace marks a Write whose content arrives by renaming a temporary of the

@@ -407,10 +407,30 @@ func (m *Mount) setTime(cancel <-chan struct{}, in *fuse.SetAttrIn, n node) erro
 	if _, err := m.mayOpen(&in.InHeader, n.entry, unix.O_WRONLY); err != nil {
 		return err
 	}
-	if n.entry.Dir && layout.IsLock(path) && mtime.Unix() == 0 {
+	if !n.entry.Dir || !layout.IsLock(path) {
+		return m.touch(cancel, &in.InHeader, path, mtime)
+	}
+	if mtime.Unix() == 0 {
 		return m.unlock(cancel, &in.InHeader, path)
 	}
-	return m.touch(cancel, &in.InHeader, path, mtime)
+	return m.renewLock(cancel, in, n.entry, path, mtime)
+}
+
+// renewLock renews a lock. An access time of 1 to 119 seconds after 1970 asks for a lease of that length.
+// Such a renewal is bound to the lock's version: if it were delayed, it must not shorten a later one.
+func (m *Mount) renewLock(cancel <-chan struct{}, in *fuse.SetAttrIn, lock tree.Entry, path string, mtime time.Time) error {
+	c := m.command(&in.InHeader, command.Touch, path)
+	c.Time = mtime.Unix()
+	if m.cfg.IsFounder && lock.Writer == 0 {
+		// The node that has created the cluster writes as 0 until pmxcfs restarts, so this lock is its own.
+		c.Writer = 0
+	}
+	atime, _ := in.GetATime()
+	if lease := atime.Unix(); lease > 0 && lease < int64(layout.LockLifetime/time.Second) && lease != c.Time {
+		c.Data, c.Expect = []byte{byte(lease)}, lock.Version
+	}
+	_, err := m.propose(cancel, c, origin.Own)
+	return err
 }
 
 func (m *Mount) touch(cancel <-chan struct{}, caller *fuse.InHeader, path string, mtime time.Time) error {

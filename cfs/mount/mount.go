@@ -79,6 +79,7 @@ type Config struct {
 	Dir        string // mount point
 	Node       string // this node's name
 	Writer     uint32 // this node's number; 0 on a standalone node
+	IsFounder  bool   // it has the number that a standalone node keeps when it creates a cluster
 	GID        uint32 // group of everything
 	Tree       *tree.Tree
 	Locks      Locks

@@ -297,7 +297,9 @@ func (x *Txn) touch(c *command.Command) (uint64, error) {
 	if g, ok := layout.GuestOf(at.path); ok && !e.Dir {
 		x.setGuest(g, e)
 	}
-	x.report(Touched, at, e)
+	if change := x.report(Touched, at, e); len(c.Data) == 1 {
+		change.Lease = c.Data[0]
+	}
 	return e.Inode, nil
 }
 

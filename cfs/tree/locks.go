@@ -23,6 +23,7 @@ type Locks struct {
 type sighting struct {
 	version uint64
 	since   time.Duration
+	lease   time.Duration // the default, unless this node has seen the renewal ask for less
 }
 
 // NewLocks starts to watch the locks of t; those that exist count as renewed now.
@@ -44,14 +45,27 @@ func (l *Locks) Note(changes []Change) {
 				l.note(path)
 			}
 		}
+		if c.Lease != 0 {
+			l.shorten(c)
+		}
 	}
 }
 
-// Expired reports whether the lock at path has stayed unrenewed for its lifetime,
+// shorten gives the version that a renewal has made the lease that it asked for.
+func (l *Locks) shorten(c Change) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s, known := l.seen[c.Path]; known && s.version == c.Version {
+		s.lease = min(time.Duration(c.Lease)*time.Second, layout.LockLifetime)
+		l.seen[c.Path] = s
+	}
+}
+
+// Expired reports whether the lock at path has stayed unrenewed for its lease,
 // and the version that Unlock must expect.
 func (l *Locks) Expired(path string) (version uint64, expired bool) {
 	s, ok := l.note(path)
-	return s.version, ok && l.now()-s.since >= layout.LockLifetime
+	return s.version, ok && l.now()-s.since >= s.lease
 }
 
 // note compares what is known of a lock with the tree.
@@ -65,7 +79,7 @@ func (l *Locks) note(path string) (sighting, bool) {
 	}
 	s, known := l.seen[path]
 	if !known || s.version != e.Version {
-		s = sighting{e.Version, l.now()}
+		s = sighting{e.Version, l.now(), layout.LockLifetime}
 		l.seen[path] = s
 	}
 	return s, true

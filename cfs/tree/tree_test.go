@@ -342,6 +342,44 @@ func TestLocksExpireByThisNodesClock(t *testing.T) {
 	}
 }
 
+func TestALeaseHoldsForOneRenewal(t *testing.T) {
+	const path = "priv/lock/a"
+	s := newScript(t)
+	s.must("mkdir priv", "mkdir priv/lock", "mkdir "+path)
+	now := time.Duration(0)
+	l := NewLocks(s.tree, func() time.Duration { return now })
+	renewal := func(lease ...byte) *command.Command {
+		e, _ := s.tree.Lookup(path)
+		return &command.Command{Op: command.Touch, Path: path, Data: lease, Writer: e.Writer, Time: e.Mtime, Expect: e.Version}
+	}
+	lasts := func(what string, want time.Duration, renewals ...*command.Command) {
+		t.Helper()
+		var changes []Change
+		for _, c := range renewals {
+			_, made := s.apply(c)
+			changes = append(changes, made...)
+		}
+		l.Note(changes)
+		began := now
+		for _, expired := l.Expired(path); !expired; _, expired = l.Expired(path) {
+			now += time.Second
+		}
+		if got := now - began; got != want {
+			t.Errorf("%s: the lock expired after %s, want %s", what, got, want)
+		}
+	}
+	lasts("a short lease", 25*time.Second, renewal(25))
+	lasts("the next renewal has none", 120*time.Second, renewal())
+	lasts("more than the default", 120*time.Second, renewal(200))
+	lasts("a short renewal was overtaken", 120*time.Second, renewal(), renewal(25))
+	second := renewal()
+	second.Expect = 0
+	lasts("both are noted at once", 120*time.Second, renewal(25), second)
+	s.apply(renewal(25))
+	l = NewLocks(s.tree, func() time.Duration { return now })
+	lasts("a restarted node has not seen the renewal", 120*time.Second)
+}
+
 func TestStateSurvivesEncoding(t *testing.T) {
 	s := newScript(t)
 	s.must(places...)

@@ -39,6 +39,7 @@ type Change struct {
 	UID        uint32
 	Time       int64
 	ID         uint64 // of the command
+	Lease      uint8  // Touched: seconds for which this renewal of a lock is valid; 0 = the default
 }
 
 // Result is what a command came to. A refusal is a result like any other: the
