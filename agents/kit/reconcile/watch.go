@@ -193,3 +193,21 @@ func identify(path string) (identity, bool) {
 	stat := info.Sys().(*syscall.Stat_t)
 	return identity{stat.Dev, stat.Ino}, true
 }
+
+// Notify calls changed with the key of each entry that changes in the watched directories, and with ""
+// if events may have been lost, until ctx ends. It is for an agent that has a loop of its own.
+func Notify(ctx context.Context, tree string, watches []Watch, log *slog.Logger, changed func(key string)) error {
+	w, err := newWatcher(tree, watches, newInputs(), nil, log)
+	if err != nil {
+		return err
+	}
+	go w.run(ctx)
+	for {
+		select {
+		case up := <-w.keys:
+			changed(up.key)
+		case <-w.done:
+			return nil
+		}
+	}
+}
