@@ -14,9 +14,10 @@ type Resource struct {
 // DefaultResource is a resource of which nothing but its id is configured.
 var DefaultResource = Resource{Request: WantStarted, Failback: true, MaxRestart: 1, MaxRelocate: 1}
 
-// Settings is what datacenter.cfg says of HA: its keys ha and crs.
+// Settings is what datacenter.cfg says of HA: its keys ha, ha-lease and crs.
 type Settings struct {
 	ShutdownPolicy   string // freeze, failover, migrate or conditional
+	Lease            Lease
 	Scheduler        string // basic, static or dynamic
 	RebalanceOnStart bool
 	Rebalance        Rebalance

@@ -32,6 +32,11 @@ type Service struct {
 	MaintenanceNode string       `json:"maintenance_node,omitempty"` // where it returns to
 }
 
+// AwaitsLRM reports whether the CRM is waiting for an LRM to start, stop or move the service.
+func (s *Service) AwaitsLRM() bool {
+	return s.State == RequestStop || s.State.Moving() || s.State == Started && !bool(s.Running)
+}
+
 // NodeRequest is what operators asked of a node.
 type NodeRequest struct {
 	Maintenance Flag `json:"maintenance,omitempty"`
@@ -123,6 +128,7 @@ type LRMStatus struct {
 	Mode      Mode              `json:"mode"`
 	Results   map[string]Result `json:"results"` // by UID
 	Timestamp int64             `json:"timestamp"`
+	Lease     Lease             `json:"lease,omitempty"` // of the node's lock, while that is held with a short one
 }
 
 // Result is the outcome of the job an LRM did for one UID.

@@ -3,6 +3,7 @@ package ha
 import (
 	"encoding/json"
 	"errors"
+	"slices"
 	"testing"
 )
 
@@ -67,14 +68,15 @@ type fakeDog struct {
 	fail error
 }
 
-func (d *fakeDog) Open() error { d.log = append(d.log, "open"); return d.fail }
-func (d *fakeDog) Update()     { d.log = append(d.log, "update") }
-func (d *fakeDog) Close()      { d.log = append(d.log, "close") }
+func (d *fakeDog) Open() error         { d.log = append(d.log, "open"); return d.fail }
+func (d *fakeDog) Prepare(Lease) error { return nil }
+func (d *fakeDog) Update()             { d.log = append(d.log, "update") }
+func (d *fakeDog) Close()              { d.log = append(d.log, "close") }
 
 type fakeLocks struct{ grip Grip }
 
-func (l fakeLocks) Try(string) Grip     { return l.grip }
-func (l fakeLocks) Release(string) bool { return true }
+func (l fakeLocks) Try(string, Lease) Grip { return l.grip }
+func (l fakeLocks) Release(string) bool    { return true }
 
 func TestAGuardUpdatesItsWatchdogOnlyWhileItHasTheLock(t *testing.T) {
 	var lines []string
@@ -96,9 +98,9 @@ func TestAGuardUpdatesItsWatchdogOnlyWhileItHasTheLock(t *testing.T) {
 	}
 	g.Unwatch()
 	g.Unwatch()
-	want := []string{"open", "open", "update", "close"}
-	if len(dog.log) != len(want) || dog.log[2] != "update" || dog.log[3] != "close" {
-		t.Errorf("watchdog: %v", dog.log)
+	// The first update is that of the renewal which follows the opening.
+	if want := []string{"open", "open", "update", "update", "close"}; !slices.Equal(dog.log, want) {
+		t.Errorf("watchdog: got %v, want %v", dog.log, want)
 	}
 	if len(lines) != 2 || lines[0] != "got lock 'l'" || lines[1] != "unable to open watchdog: no device" {
 		t.Errorf("%q", lines)

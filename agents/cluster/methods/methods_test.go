@@ -16,6 +16,7 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 	methodtest.Check(t, Table(Options{}), map[string]string{
 		"GET /cluster/resources: type":             "the Ceph cluster is a resource too",
 		"PUT /cluster/options: firewall-rule-pos":  "a setting of our own",
+		"PUT /cluster/options: ha-lease":           "a setting of our own",
 		"PUT /cluster/options: require-kvm":        "a setting of our own",
 		"PUT /cluster/options: restore-power":      "a setting of our own",
 		"PUT /cluster/options: trash-days":         "a setting of our own",

@@ -26,6 +26,8 @@ type Cluster interface {
 	// Consistent reports whether the cluster file system answers with what the
 	// cluster agreed on.
 	Consistent() bool
+	// Offline returns the sorted names of the members that are not connected.
+	Offline() []string
 }
 
 // Store is the way to the files under /etc/pve.
@@ -49,6 +51,7 @@ type CRM struct {
 
 	state    State
 	memory   Memory
+	outlook  outlook
 	idle     int  // rounds as a master since there was any service
 	disarmed bool // the watchdog stays closed
 	stopping bool
@@ -89,9 +92,20 @@ func (l *look) get() (*View, error) {
 }
 
 // Step does one iteration. It reports whether the CRM has ended.
-func (c *CRM) Step() (ended bool) {
-	l := &look{read: c.store.View}
+func (c *CRM) Step() (ended bool) { return c.step(false) }
+
+func (c *CRM) step(isExtra bool) (ended bool) {
+	l := &look{read: func() (View, error) { return c.read(isExtra) }}
 	c.transit(l)
+	ended = c.act(l)
+	if l.done && l.err == nil {
+		c.outlook.isWaiting = c.isWaiting(&l.view)
+	}
+	return ended
+}
+
+// act does the work of the CRM's state.
+func (c *CRM) act(l *look) (ended bool) {
 	switch c.state {
 	case Lost:
 		c.guard.Unwatch()
@@ -210,13 +224,17 @@ func (c *CRM) hold(l *look) bool {
 	return c.guard.Watch()
 }
 
+// succeed makes the CRM the master. It reads the files again, because the last master may have
+// written them between the first look and the taking of the lock.
 func (c *CRM) succeed(l *look) {
-	c.enter(Master)
+	l.done = false
 	v, err := l.get()
-	if err != nil { // can't be: only the healthy succeed
+	if err != nil {
 		c.log.Err("could not read manager status: %v", err)
+		c.enter(Lost)
 		return
 	}
+	c.enter(Master)
 	c.memory = Succeed(v.Status, v.Settings, c.log)
 }
 
@@ -240,6 +258,9 @@ func (c *CRM) lead(l *look) (ended bool) {
 		return false
 	}
 	memory, out := c.memory.Round(*v, c.hands)
+	if v.IsExtra && !out.changesDecisions(c.memory.status) {
+		return false
+	}
 	for _, line := range out.Lines {
 		c.log(line.Level, line.Text)
 	}

@@ -338,13 +338,15 @@ func TestVersionsThatKnowRules(t *testing.T) {
 // singleNode is a healthy cluster of one, with all its locks and watchdogs.
 type singleNode struct{ closed int }
 
-func (*singleNode) Quorate() bool       { return true }
-func (*singleNode) Consistent() bool    { return true }
-func (*singleNode) Try(string) ha.Grip  { return ha.Renewed }
-func (*singleNode) Release(string) bool { return true }
-func (*singleNode) Open() error         { return nil }
-func (*singleNode) Update()             {}
-func (a *singleNode) Close()            { a.closed++ }
+func (*singleNode) Quorate() bool                { return true }
+func (*singleNode) Consistent() bool             { return true }
+func (*singleNode) Try(string, ha.Lease) ha.Grip { return ha.Renewed }
+func (*singleNode) Release(string) bool          { return true }
+func (*singleNode) Open() error                  { return nil }
+func (*singleNode) Offline() []string            { return nil }
+func (*singleNode) Prepare(ha.Lease) error       { return nil }
+func (*singleNode) Update()                      {}
+func (a *singleNode) Close()                     { a.closed++ }
 
 func TestAFailedCommitIsToldAndTriedAgain(t *testing.T) {
 	var log []string

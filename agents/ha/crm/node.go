@@ -3,6 +3,7 @@ package crm
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"etcpve/agents/ha"
 )
@@ -88,7 +89,22 @@ func (r *round) setNode(node string, s ha.NodeState) {
 }
 
 // offlineLong reports whether a node is away long enough to be fenced.
-func (r *round) offlineLong(node string) bool { return r.away(node, offlineDelay) }
+// With a short lease, that is as long as its watchdog waits, and the time before this CRM became
+// the master counts too.
+func (r *round) offlineLong(node string) bool {
+	since, isOffline := r.view.OfflineSince[node]
+	lease := r.view.LRMs[node].Lease
+	hasExpired := isOffline && lease.IsShort() && time.Duration(r.view.Now-since)*time.Second > lease.WatchdogTimeout()
+	return r.away(node, offlineDelay) || hasExpired
+}
+
+// slowNodes returns the online nodes that hold their lock with the default lease, although a short one is configured.
+func (r *round) slowNodes() []string {
+	return slices.DeleteFunc(slices.Clone(r.onlineNodes), func(node string) bool {
+		lrm := r.view.LRMs[node]
+		return !r.view.Settings.Lease.IsShort() || lrm.State != ha.LRMActive || lrm.Lease.IsShort()
+	})
+}
 
 // away reports whether a node has been away for so many seconds. A master that has
 // never seen it begins to count when it asks first.

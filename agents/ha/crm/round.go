@@ -102,6 +102,7 @@ func (m Memory) Round(v View, hands Hands) (Memory, Outcome) {
 	r.status.Timestamp = v.Now
 	r.out.Status = r.status.Clone()
 	r.out.Ignored = r.ignored
+	r.out.SlowNodes = r.slowNodes()
 	r.out.Explain = r.explain
 	return r.Memory, r.out
 }
@@ -115,7 +116,7 @@ func (r *round) decide() {
 	r.deriveConstraints(groups)
 	r.obey()
 	only := r.disarm()
-	if r.status.Disarm == nil {
+	if r.status.Disarm == nil && !r.view.IsExtra { // its hold duration counts regular rounds
 		r.balance()
 	}
 	if r.status.Disarm == nil || len(only) > 0 {

@@ -27,6 +27,9 @@ type View struct {
 	Settings  ha.Settings
 	Commands  []string // lines of ha/crm_commands
 
+	IsExtra      bool             // the round runs between two regular ones
+	OfflineSince map[string]int64 // when this node first saw each node that is offline as such
+
 	// Copies has, by service and node, the local volumes of replicated guests.
 	Copies map[string]map[string]Copy
 }
@@ -60,6 +63,9 @@ type Outcome struct {
 
 	// Ignored are the rules that do not hold.
 	Ignored []Ignored
+
+	// SlowNodes are the active nodes whose locks lack the short lease that is configured.
+	SlowNodes []string
 
 	// Explain says of each service why it is where it is. It is asked for what
 	// the round decided, and only until the next round begins.

@@ -19,7 +19,8 @@ type Client struct {
 	log  *slog.Logger
 	conn net.Conn
 
-	isClosed bool // it has disarmed the watchdog, and not connected since
+	renewal  net.Conn // between Prepare and Update
+	isClosed bool     // it has disarmed the watchdog, and not connected since
 }
 
 // NewClient returns a client that is not connected yet.
@@ -42,11 +43,9 @@ func (c *Client) Open() error {
 	return fmt.Errorf("the watchdog service does not answer: %w", err)
 }
 
-// Update is a heartbeat.
-func (c *Client) Update() { c.send(alive) }
-
 // Close disarms the watchdog.
 func (c *Client) Close() {
+	c.endRenewal()
 	if !c.isClosed {
 		c.send(farewell)
 	}
@@ -60,7 +59,7 @@ func (c *Client) connect() (err error) {
 	if c.conn, err = c.dial(); err != nil {
 		return err
 	}
-	return c.write(string(c.name))
+	return write(c.conn, string(c.name))
 }
 
 func (c *Client) disconnect() {
@@ -70,23 +69,23 @@ func (c *Client) disconnect() {
 	}
 }
 
-func (c *Client) write(message string) error {
-	if err := c.conn.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
+func write(conn net.Conn, message string) error {
+	if err := conn.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
 		return err
 	}
-	_, err := io.WriteString(c.conn, message)
+	_, err := io.WriteString(conn, message)
 	return err
 }
 
 // send connects first if this process or the multiplexer has been restarted.
 func (c *Client) send(message string) {
-	if c.conn != nil && c.write(message) == nil {
+	if c.conn != nil && write(c.conn, message) == nil {
 		return
 	}
 	err := c.connect()
 	if err == nil {
 		_, err = c.conn.Read(make([]byte, 1))
-		err = errors.Join(err, c.write(message))
+		err = errors.Join(err, write(c.conn, message))
 	}
 	if err != nil {
 		c.log.Error("watchdog update failed", "err", err)

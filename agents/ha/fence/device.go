@@ -16,11 +16,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/ha"
 	"etcpve/agents/kit/host"
 )
 
 // deviceSeconds is how long a device waits to be fed.
-const deviceSeconds = 10
+const deviceSeconds = int(ha.DeviceTimeout / time.Second)
 
 // maxSeconds is the longest timeout that is safe: a client expires after 60 seconds, and its lock after 120.
 const maxSeconds = 50
@@ -114,6 +115,19 @@ func NewDevice(path string, log *slog.Logger) *Device {
 
 // IsPermanent reports whether the device resets the node if nobody feeds it, even without a client.
 func (d *Device) IsPermanent() bool { return d.permanent.Load() }
+
+// IsPrompt reports whether the device runs, and is known to reset the node within ha.DeviceTimeout.
+// A named pipe counts as such a device: the program that reads it has to act as one.
+func (d *Device) IsPrompt() bool {
+	if d.file == nil || d.idle {
+		return false
+	}
+	if seconds, err := d.driver.Timeout(d.file); err == nil {
+		return seconds > 0 && seconds <= deviceSeconds
+	}
+	info, err := d.file.Stat()
+	return err == nil && info.Mode()&os.ModeNamedPipe != 0
+}
 
 // Write feeds the device; a farewell switches it off.
 func (d *Device) Write(message []byte) (int, error) {

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"etcpve/agents/ha"
 	"etcpve/agents/kit/host"
 	"etcpve/fixtures/await"
 )
@@ -190,7 +191,7 @@ func TestSubstituteBitesWhenItIsLeftAlone(t *testing.T) {
 			if err := write(alive); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep((deviceSeconds - 1) * time.Second)
+			time.Sleep(ha.DeviceTimeout - time.Second)
 		}
 		if err := write(farewell); err != nil {
 			t.Fatal(err)

@@ -1,12 +1,13 @@
 // Package fence multiplexes the node's watchdog device between the LRM and the CRM.
 //
-// The device is fed while every armed client sends heartbeats. When one is silent for 60 seconds,
+// The device is fed while every armed client sends heartbeats. When one misses its deadline,
 // feeding stops and the device resets the node; on nodes without a device a Substitute acts instead.
 // The device is released only when no client is armed. A client stays armed when its process or the
 // multiplexer ends, and the next process continues under the same deadline.
 //
 // A client connects to a Unix socket and sends its Name, which arms it and is acknowledged once the
 // device runs. Then any byte is a heartbeat, and the byte V disarms it, as it does the device.
+// A heartbeat gives it 60 seconds. One that belongs to a renewal can give it less; see renewal.go.
 package fence
 
 import (
@@ -45,6 +46,12 @@ var names = []Name{LRM, CRM}
 // errExpired says that the node is about to be reset.
 var errExpired = errors.New("a watchdog client has expired")
 
+// A caller is one connection of a client. Connections are numbered in the order in which they were made.
+type caller struct {
+	name   Name
+	number int
+}
+
 // A Mux feeds a watchdog device for its clients.
 type Mux struct {
 	// Patience is how long a client may be silent; New sets it to that of the protocol.
@@ -56,13 +63,14 @@ type Mux struct {
 
 	mu      sync.Mutex         // guards what follows, and the device
 	heard   map[Name]time.Time // the last heartbeat of each armed client
+	newest  map[Name]int       // the number of each client's last connection
 	conns   map[net.Conn]bool
 	expired bool // the node is about to be reset
 }
 
 // New returns a multiplexer for a device. It takes over the clients that the ledger names as armed.
 func New(device io.WriteCloser, armed Ledger, log *slog.Logger) *Mux {
-	m := &Mux{Patience: Patience, device: device, armed: armed, log: log, heard: map[Name]time.Time{}, conns: map[net.Conn]bool{}}
+	m := &Mux{Patience: Patience, device: device, armed: armed, log: log, heard: map[Name]time.Time{}, newest: map[Name]int{}, conns: map[net.Conn]bool{}}
 	for _, name := range names {
 		if at, _, found := armed.Recall(string(name)); found {
 			m.heard[name] = at
@@ -106,7 +114,7 @@ func (m *Mux) Run(ctx context.Context, l net.Listener) error {
 
 // accept serves everybody who connects, until the listener is closed.
 func (m *Mux) accept(l net.Listener, serving *sync.WaitGroup) {
-	for {
+	for number := 1; ; number++ {
 		conn, err := l.Accept()
 		if err != nil {
 			return
@@ -115,7 +123,7 @@ func (m *Mux) accept(l net.Listener, serving *sync.WaitGroup) {
 		m.conns[conn] = true
 		m.mu.Unlock()
 		serving.Go(func() {
-			if err := m.serve(conn); err != nil {
+			if err := m.serve(conn, number); err != nil {
 				m.log.Error("watchdog client disconnected without closing the watchdog", "err", err)
 			}
 			conn.Close()
@@ -127,17 +135,22 @@ func (m *Mux) accept(l net.Listener, serving *sync.WaitGroup) {
 }
 
 // serve listens to one client until it disarms. One that only disconnects stays armed.
-func (m *Mux) serve(conn net.Conn) error {
+func (m *Mux) serve(conn net.Conn, number int) error {
 	message := make([]byte, 1)
-	if _, err := conn.Read(message); err != nil || !slices.Contains(names, Name(message)) {
+	_, err := conn.Read(message)
+	if err == nil && string(message) == renewal {
+		m.serveRenewal(conn, number)
+		return nil
+	}
+	if err != nil || !slices.Contains(names, Name(message)) {
 		return nil // it was no client
 	}
-	name := Name(message)
-	wasArmed := m.isClientArmed(name)
-	if err := errors.Join(m.heartbeat(name), m.feed()); err != nil {
+	from := caller{Name(message), number}
+	wasArmed := m.isClientArmed(from.name)
+	if err := errors.Join(m.heartbeat(from, time.Now()), m.feed()); err != nil {
 		m.log.Error("cannot confirm that the watchdog is armed", "err", err)
 		if !wasArmed {
-			m.disarm(name) // else its next process would take over a watchdog that has never run
+			m.disarm(from) // else its next process would take over a watchdog that has never run
 			return nil
 		}
 	} else {
@@ -145,40 +158,56 @@ func (m *Mux) serve(conn net.Conn) error {
 	}
 	for {
 		if _, err := conn.Read(message); err != nil {
-			return err
+			return m.unlessReplaced(from, err)
 		}
 		if string(message) == farewell {
-			m.disarm(name)
+			m.disarm(from)
 			return nil
 		}
 		// An older time in the ledger only makes the next multiplexer stricter.
-		_ = m.heartbeat(name)
+		_ = m.heartbeat(from, time.Now())
 	}
+}
+
+// admit reports whether a connection is the newest of its client. A late message on an older one must
+// not undo what the client has arranged since. The caller holds mu.
+func (m *Mux) admit(from caller) bool {
+	m.newest[from.name] = max(m.newest[from.name], from.number)
+	return m.newest[from.name] == from.number
+}
+
+// unlessReplaced returns the error of a connection, or nil if its client has made another since.
+func (m *Mux) unlessReplaced(from caller, err error) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.admit(from) {
+		return nil
+	}
+	return err
 }
 
 // heartbeat arms a client or extends its deadline, unless it is too late for that.
-func (m *Mux) heartbeat(name Name) error {
-	now := time.Now()
-	m.mu.Lock()
-	expired := m.hasExpired(now)
-	if !expired {
-		m.heard[name] = now
-	}
-	m.mu.Unlock()
-	if expired {
-		return errExpired
-	}
-	return m.armed.Note(string(name), now, 0)
-}
-
-func (m *Mux) disarm(name Name) {
+func (m *Mux) heartbeat(from caller, at time.Time) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.hasExpired(time.Now()) {
+		return errExpired
+	}
+	if !m.admit(from) {
+		return nil
+	}
+	m.heard[from.name] = at
+	return m.armed.Note(string(from.name), at, 0)
+}
+
+func (m *Mux) disarm(from caller) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.hasExpired(time.Now()) || !m.admit(from) {
 		return
 	}
-	delete(m.heard, name)
-	if err := m.armed.Forget(string(name)); err != nil {
+	delete(m.heard, from.name)
+	if err := m.armed.Forget(string(from.name)); err != nil {
 		m.log.Error("cannot record that a watchdog client is disarmed", "err", err)
 	}
 }

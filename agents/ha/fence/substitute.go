@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"etcpve/agents/ha"
 )
 
 // A Substitute stands in for a device on nodes that have none: where a device
@@ -23,7 +25,7 @@ type Substitute struct {
 // device would wait if that is 0.
 func NewSubstitute(wait time.Duration, bite func()) *Substitute {
 	if wait == 0 {
-		wait = deviceSeconds * time.Second
+		wait = ha.DeviceTimeout
 	}
 	return &Substitute{wait: wait, bite: bite, over: make(chan struct{})}
 }

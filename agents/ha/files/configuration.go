@@ -141,6 +141,9 @@ func (t Tree) Settings() (ha.Settings, error) {
 	}
 	var mistakes Mistakes
 	for _, line := range settings.Parse(text).Settings() {
+		if line.Key == "ha-lease" && !lease(&s.Lease, line.Value) {
+			mistakes = append(mistakes, fmt.Sprintf("datacenter.cfg: line %d: ha-lease: '%s' is not valid, using the default", line.Line, line.Value))
+		}
 		if line.Key != "ha" && line.Key != "crs" {
 			continue
 		}
@@ -173,6 +176,15 @@ var choices = map[string]func(*ha.Settings, string) bool{
 	"crs.ha-auto-rebalance-hold-duration": func(s *ha.Settings, v string) bool {
 		return number(&s.Rebalance.Hold, v, 1)
 	},
+}
+
+func lease(to *ha.Lease, value string) bool {
+	n, _ := strconv.Atoi(value) // 0 is out of range
+	if ha.Lease(n).OrDefault() != ha.Lease(n) {
+		return false
+	}
+	*to = ha.Lease(n)
+	return true
 }
 
 func word(to *string, value string, known ...string) bool {

@@ -110,6 +110,15 @@ func checkMistakes(t *testing.T, err error, want ...string) {
 	}
 }
 
+func TestAnInvalidLeaseIsTheDefault(t *testing.T) {
+	for value, want := range map[string]ha.Lease{"25": 25, "60\r": 60, "120": 120, "24": 0, "121": 0, "0": 0, "-25": 0, "281": 0, "fast": 0} {
+		s, err := treeOf(t, map[string]string{"datacenter.cfg": "ha-lease: " + value + "\n"}).Settings()
+		if s.Lease != want || (err != nil) != (want == 0) {
+			t.Errorf("%q: got %d and %v, want %d", value, s.Lease, err, want)
+		}
+	}
+}
+
 func TestSettings(t *testing.T) {
 	tree := treeOf(t, nil)
 	if s, err := tree.Settings(); err != nil || s != ha.DefaultSettings {

@@ -59,6 +59,8 @@ type Config struct {
 	// Workers is how many jobs may run beside the LRM, so that it goes on
 	// renewing its lock; 0 does each job in the middle of a step.
 	Workers int
+	// JobEnded is called by a worker after its job, so that Continue gets called. It may be nil.
+	JobEnded func()
 }
 
 // An LRM is one node's local resource manager. Its methods are called by one
@@ -68,6 +70,8 @@ type LRM struct {
 	state  ha.LRMState
 	mode   ha.Mode
 	seen   ha.ManagerStatus
+	obeyed string       // the orders at the last step
+	told   ha.LRMStatus // what it has tried to publish last
 	work   *work
 	idle   int   // rounds with the lock since there was any service here
 	lostAt int64 // when the lock was lost
@@ -77,6 +81,7 @@ type LRM struct {
 // New returns an LRM that waits for its lock.
 func New(c Config) *LRM {
 	l := &LRM{Config: c, state: ha.LRMStarting, mode: ha.ModeActive, work: newWork(c.Node, c.Guests, c.Log, c.Workers)}
+	l.work.jobEnded = c.JobEnded
 	l.enter(ha.LRMWait)
 	return l
 }
@@ -96,6 +101,7 @@ func (l *LRM) Step() (ended bool) {
 		return l.ending.asked
 	}
 	l.look()
+	l.obeyed = l.orders()
 	if next := transitions[l.state](l); next != l.state {
 		l.enter(next)
 	}
@@ -348,16 +354,17 @@ func (l *LRM) resources() map[string]ha.Resource {
 
 // publish tells the CRM what this LRM is up to.
 func (l *LRM) publish() bool {
-	if !l.Cluster.Quorate() {
-		return false
-	}
-	err := l.Store.Publish(ha.LRMStatus{
+	l.told = ha.LRMStatus{
 		State:     l.state,
 		Mode:      l.mode,
 		Results:   maps.Clone(l.work.results),
 		Timestamp: l.Cluster.Now(),
-	})
-	if err != nil {
+		Lease:     l.Guard.ShortLease(),
+	}
+	if !l.Cluster.Quorate() {
+		return false
+	}
+	if err := l.Store.Publish(l.told); err != nil {
 		l.Log.Err("unable to write lrm status file - %v", err)
 		return false
 	}

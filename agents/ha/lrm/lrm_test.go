@@ -34,9 +34,10 @@ func (n *node) Now() int64                                 { return n.now }
 func (n *node) Status() (ha.ManagerStatus, error)          { return n.status.Clone(), n.readErr }
 func (n *node) Resources() (map[string]ha.Resource, error) { return n.resources, n.readErr }
 func (n *node) Publish(s ha.LRMStatus) error               { n.published = s; return n.readErr }
-func (n *node) Try(string) ha.Grip                         { return n.grip }
+func (n *node) Try(string, ha.Lease) ha.Grip               { return n.grip }
 func (n *node) Release(string) bool                        { n.dog = append(n.dog, "release"); return true }
 func (n *node) Open() error                                { n.dog = append(n.dog, "open"); return nil }
+func (n *node) Prepare(ha.Lease) error                     { return nil }
 func (n *node) Update()                                    {}
 func (n *node) Close()                                     { n.dog = append(n.dog, "close") }
 func (n *node) Running(sid string) bool                    { return n.running[sid] }
@@ -336,6 +337,36 @@ func (s slow) Start(sid string) error {
 	s.entered <- sid
 	<-s.leave
 	return errors.New("stuck")
+}
+
+// idle are guests that all run.
+type idle struct{ Guests }
+
+func (idle) Running(string) bool { return true }
+
+// TestTheEndOfAJobBeginsTheNext: the results of many services do not wait for as many rounds.
+func TestTheEndOfAJobBeginsTheNext(t *testing.T) {
+	for _, isAwaited := range []bool{true, false} {
+		services := map[string]ha.Service{}
+		for i := range 10 {
+			services[fmt.Sprint("vm:", i)] = ha.Service{State: ha.Started, Running: ha.Flag(!isAwaited)}
+		}
+		n, first := newNode(services)
+		ended, c := make(chan struct{}, len(services)), first.Config
+		c.Guests, c.Workers, c.JobEnded = idle{}, 2, func() { ended <- struct{}{} }
+		l := New(c)
+		l.Step()
+		for range services {
+			<-ended
+			l.Continue()
+		}
+		if got := len(n.published.Results); isAwaited && got != len(services) || !isAwaited && got != 0 {
+			t.Errorf("the CRM waits: %t; %d results are published before the next round", isAwaited, got)
+		}
+		if l.Step(); len(n.published.Results) != len(services) {
+			t.Errorf("%d results are published in the next round, want %d", len(n.published.Results), len(services))
+		}
+	}
 }
 
 func TestWorkersLeaveTheLRMFree(t *testing.T) {

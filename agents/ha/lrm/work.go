@@ -37,6 +37,7 @@ type work struct {
 	queue      map[string]job
 	busy       map[string]bool // services with a job beside the LRM
 	finished   chan outcome
+	jobEnded   func()               // may be nil
 	results    map[string]ha.Result // by UID
 	tries      map[string]int       // failed starts
 	stopErrors int                  // of a shutdown
@@ -100,7 +101,7 @@ func (w *work) stopAll(services map[string]*ha.Service) {
 // read, and the jobs wait.
 func (w *work) run(configured func() map[string]ha.Resource) {
 	w.collect()
-	if len(w.queue) == 0 {
+	if isFull := w.limit > 0 && len(w.busy) >= w.limit; isFull || len(w.queue) == 0 {
 		return
 	}
 	resources := configured()
@@ -119,7 +120,12 @@ func (w *work) run(configured func() map[string]ha.Resource) {
 			continue
 		}
 		w.busy[sid] = true
-		go func() { w.finished <- outcome{sid, j, w.do(sid, j, c, found), c} }()
+		go func() {
+			w.finished <- outcome{sid, j, w.do(sid, j, c, found), c}
+			if w.jobEnded != nil {
+				w.jobEnded()
+			}
+		}()
 	}
 }
 

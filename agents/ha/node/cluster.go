@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/ha/files"
@@ -27,6 +28,18 @@ var (
 func (c cluster) Quorate() bool {
 	m, err := c.files.Members()
 	return err == nil && m.Quorate
+}
+
+// Offline returns the members that do not answer.
+func (c cluster) Offline() (nodes []string) {
+	m, _ := c.files.Members() // without the file, none is known
+	for node, isOnline := range m.Online {
+		if !isOnline {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
 }
 
 // Consistent reports whether the cluster file system is there.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/ha/files"
@@ -29,6 +30,10 @@ func (a *Agent) explain(out crm.Outcome) {
 	report := reconcile.Report{Path: files.Resources, Content: text}
 	verdicts := out.Explain()
 	report.Lines = append(lines(verdicts, explained), warnOfLocalDisks(view.Dir(a.Tree), verdicts)...)
+	if len(out.SlowNodes) > 0 {
+		report.Lines = append(report.Lines, reconcile.Line{Key: "warning", Value: "ha-lease is not in effect on " + strings.Join(out.SlowNodes, ", ") +
+			": it needs a watchdog device and this release; the node's HA log has the reason"})
+	}
 	a.say(report)
 }
 

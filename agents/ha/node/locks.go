@@ -54,11 +54,11 @@ func (l *locks) remember(name string, h hold) {
 }
 
 // Try takes or renews a lock.
-func (l *locks) Try(name string) ha.Grip {
+func (l *locks) Try(name string, lease ha.Lease) ha.Grip {
 	path := filepath.Join(l.dir, name)
 	now := time.Now()
 	if h, mine := l.mine(name); mine {
-		if err := os.Chtimes(path, now, now); err != nil {
+		if err := renewLock(path, lease); err != nil {
 			return ha.Refused
 		}
 		l.remember(name, hold{h.inode, now})
@@ -72,6 +72,9 @@ func (l *locks) Try(name string) ha.Grip {
 		return ha.Refused
 	}
 	l.remember(name, hold{inode, now})
+	if lease.IsShort() {
+		_ = renewLock(path, lease) // if that fails, it has the default
+	}
 	return ha.Taken
 }
 
@@ -100,6 +103,16 @@ func (l *locks) mine(name string) (hold, bool) {
 		return h, false
 	}
 	return h, true
+}
+
+// renewLock renews a lock. pmxcfs takes the lease from the access time; older releases ignore it and
+// use the default. It refuses a modification time that goes back, as the time of day may.
+func renewLock(path string, lease ha.Lease) error {
+	mtime := time.Now()
+	if info, err := os.Lstat(path); err == nil && info.ModTime().After(mtime) {
+		mtime = info.ModTime()
+	}
+	return os.Chtimes(path, time.Unix(int64(lease.OrDefault()), 0), mtime)
 }
 
 // makeLock makes the directory of a lock, if need be after the file system has

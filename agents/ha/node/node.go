@@ -29,13 +29,8 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// Times of a node, by its clock.
-const (
-	crmRound   = 10 * time.Second
-	lrmRound   = 5 * time.Second
-	leaveRound = time.Second      // while a manager is asked to end
-	leaveLimit = 90 * time.Second // for the CRM to end
-)
+// leaveLimit is how long the CRM may take to end.
+const leaveLimit = 90 * time.Second
 
 // workers is how many guests an LRM starts, stops or moves at the same time.
 const workers = 4
@@ -69,13 +64,16 @@ type Agent struct {
 	notifying sync.WaitGroup // no manager waits for a mail server
 }
 
-// turn is how one manager is asked to end, and when it has.
+// turn is how one manager is woken and asked to end, and when it has ended.
 type turn struct {
 	asked, ended chan struct{}
 	once         *sync.Once
+	changed      signal // a file that it acts on
 }
 
-func newTurn() turn { return turn{make(chan struct{}), make(chan struct{}), new(sync.Once)} }
+func newTurn() turn {
+	return turn{make(chan struct{}), make(chan struct{}), new(sync.Once), newSignal()}
+}
 
 // end asks the manager to end and waits for it.
 func (t turn) end(ctx context.Context) error {
@@ -106,10 +104,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	at := cluster{a.clock, files.Tree{Root: a.Tree}, a.Node}
 	a.say(facts(a.Node, a.fencing()))
 	var all sync.WaitGroup
+	all.Go(func() { a.watchFiles(ctx) })
 	all.Go(func() { a.runLRM(ctx, at) })
 	all.Go(func() { a.runCRM(ctx, at) })
-	all.Wait()
 	<-ctx.Done()
+	all.Wait()
 	return nil
 }
 
@@ -125,6 +124,10 @@ func (a *Agent) fencing() string {
 func (a *Agent) guard(client fence.Name, lock string, locks *locks, log ha.Log) *ha.Guard {
 	locks.resume(lock, a.ledger())
 	guard := ha.NewGuard(lock, locks, fence.NewClient(client, a.socket(), a.Log), log)
+	guard.WantedLease = func() ha.Lease {
+		s, _ := files.Tree{Root: a.Tree}.Settings() // what could not be read is at its default
+		return s.Lease
+	}
 	if _, _, isArmed := a.ledger().Recall(string(client)); isArmed {
 		log.Notice("taking over the armed watchdog of lock '%s'", lock)
 		guard.Inherit()
@@ -134,42 +137,24 @@ func (a *Agent) guard(client fence.Name, lock string, locks *locks, log ha.Log) 
 
 func (a *Agent) runLRM(ctx context.Context, at cluster) {
 	log := a.logger("lrm")
-	announced := false
+	announced, jobEnded := false, newSignal()
 	m := lrm.New(lrm.Config{
-		Node: a.Node, Cluster: at, Store: &lrmStore{cluster: at, announce: a.listGuarded}, Log: log, Announced: &announced, Workers: workers,
+		Node: a.Node, Cluster: at, Store: &lrmStore{cluster: at, announce: a.listGuarded}, Log: log, Announced: &announced, Workers: workers, JobEnded: jobEnded.raise,
 		Guests: guests{ctx: ctx, files: at.files, node: a.Node, runners: a.Guests, awaitStorage: a.AwaitStorage, log: log},
 		Guard:  a.guard(fence.LRM, ha.AgentLock(a.Node), newLocks(a.Tree, a.clock), log),
 	})
-	a.rounds(ctx, a.lrm, lrmRound, m.Step, func() { m.Stop(a.reason(ctx, host.System{})) })
+	stop := func() { m.Stop(a.reason(ctx, host.System{})) }
+	loop{manager: m, turn: a.lrm, interval: lrmRound, stop: stop, jobEnded: jobEnded, onJobEnded: m.Continue}.run(ctx, a.clock)
 	m.Wait()
 }
 
 func (a *Agent) runCRM(ctx context.Context, at cluster) {
 	log := a.logger("crm")
 	locks := newLocks(a.Tree, a.clock)
-	store := crmStore{cluster: at, ctx: ctx, locks: locks, log: log, tell: a.explain, noted: new(notes)}
-	m := crm.New(a.Node, at, store, store, a.guard(fence.CRM, ha.ManagerLock, locks, log), log)
-	a.rounds(ctx, a.crm, crmRound, m.Step, m.Stop)
-}
-
-// rounds lets a manager step until it has ended or ctx ends. Once it is asked to
-// end it steps faster, as others wait for that.
-func (a *Agent) rounds(ctx context.Context, t turn, every time.Duration, step func() bool, stop func()) {
-	defer close(t.ended)
-	tick := time.NewTicker(a.of(every))
-	defer tick.Stop()
-	asked := t.asked
-	for !step() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-asked:
-			asked = nil
-			tick.Reset(min(leaveRound, a.of(every)))
-			stop()
-		case <-tick.C:
-		}
-	}
+	guard := a.guard(fence.CRM, ha.ManagerLock, locks, log)
+	store := crmStore{cluster: at, ctx: ctx, locks: locks, guard: guard, log: log, tell: a.explain, noted: new(notes)}
+	m := crm.New(a.Node, at, store, store, guard, log)
+	loop{manager: m, turn: a.crm, interval: crmRound, stop: m.Stop}.run(ctx, a.clock)
 }
 
 // Leave ends the managers in order: the LRM first, which needs a CRM to see to

@@ -65,14 +65,14 @@ func TestLockBelongsToWhoMadeIt(t *testing.T) {
 		want ha.Grip
 	}{{a, ha.Taken}, {a, ha.Renewed}, {b, ha.Refused}, {a, ha.Renewed}}
 	for i, s := range steps {
-		if got := s.who.Try("x"); got != s.want {
+		if got := s.who.Try("x", ha.DefaultLease); got != s.want {
 			t.Errorf("step %d: %v, want %v", i, got, s.want)
 		}
 	}
 	if b.Release("x") {
 		t.Error("released another's lock")
 	}
-	if !a.Release("x") || b.Try("x") != ha.Taken {
+	if !a.Release("x") || b.Try("x", ha.DefaultLease) != ha.Taken {
 		t.Error("a released lock is not free")
 	}
 }
@@ -81,7 +81,7 @@ func TestLockThatWasTakenFromUsIsNotRenewed(t *testing.T) {
 	tree := plant(t, nil)
 	path := filepath.Join(tree.Root, "priv/lock/x")
 	l := newLocks(tree.Root, clock{speed: 1})
-	if l.Try("x") != ha.Taken {
+	if l.Try("x", ha.DefaultLease) != ha.Taken {
 		t.Fatal("not taken")
 	}
 	// Another directory of that name, made while the first was still there, so
@@ -89,7 +89,7 @@ func TestLockThatWasTakenFromUsIsNotRenewed(t *testing.T) {
 	if err := errors.Join(os.Mkdir(path+"2", 0o700), os.Remove(path), os.Rename(path+"2", path)); err != nil {
 		t.Fatal(err)
 	}
-	if l.Try("x") != ha.Refused || l.Release("x") {
+	if l.Try("x", ha.DefaultLease) != ha.Refused || l.Release("x") {
 		t.Error("another's lock taken for our own")
 	}
 }
@@ -97,11 +97,11 @@ func TestLockThatWasTakenFromUsIsNotRenewed(t *testing.T) {
 func TestLockIsNotTrustedUntilItsEnd(t *testing.T) {
 	tree := plant(t, nil)
 	l := newLocks(tree.Root, clock{speed: 1})
-	l.Try("x")
+	l.Try("x", ha.DefaultLease)
 	h := l.held["x"]
 	h.asked = time.Now().Add(-l.life)
 	l.held["x"] = h
-	if got := l.Try("x"); got != ha.Refused {
+	if got := l.Try("x", ha.DefaultLease); got != ha.Refused {
 		t.Errorf("%v", got)
 	}
 }
@@ -113,12 +113,12 @@ func TestTheNextProcessRenewsTheLockOnlyInTime(t *testing.T) {
 		l.resume("x", ledger)
 		return l
 	}
-	if first, second := restart().Try("x"), restart().Try("x"); first != ha.Taken || second != ha.Renewed {
+	if first, second := restart().Try("x", ha.DefaultLease), restart().Try("x", ha.DefaultLease); first != ha.Taken || second != ha.Renewed {
 		t.Fatalf("got %v and %v, want the lock taken and then renewed", first, second)
 	}
 	l := restart()
 	l.remember("x", hold{l.held["x"].inode, time.Now().Add(-l.life - time.Second)})
-	if got := restart().Try("x"); got != ha.Refused {
+	if got := restart().Try("x", ha.DefaultLease); got != ha.Refused {
 		t.Errorf("got %v for a hold that is too old, want it refused", got)
 	}
 }
@@ -128,7 +128,7 @@ func TestARestartOfTheFileSystemCostsNeitherLockNorGuests(t *testing.T) {
 		".members": `{"nodename":"n1"}`, files.Status: `{"service_status":{"vm:100":{"state":"started","node":"n1"}}}`,
 	})
 	l, store := newLocks(tree.Root, clock{speed: 1}), &lrmStore{cluster: cluster{files: tree, node: "n1"}}
-	if _, err := store.Status(); err != nil || l.Try("x") != ha.Taken {
+	if _, err := store.Status(); err != nil || l.Try("x", ha.DefaultLease) != ha.Taken {
 		t.Fatalf("no status or no lock: %v", err)
 	}
 	away := filepath.Join(t.TempDir(), "away")
@@ -138,13 +138,13 @@ func TestARestartOfTheFileSystemCostsNeitherLockNorGuests(t *testing.T) {
 	if _, err := store.Status(); !errors.Is(err, errUnmounted) || !slices.Equal(store.mine, []string{"vm:100"}) {
 		t.Errorf("without a mount: got %v and the services %q, want an error and vm:100", err, store.mine)
 	}
-	if got := l.Try("x"); got != ha.Refused {
+	if got := l.Try("x", ha.DefaultLease); got != ha.Refused {
 		t.Errorf("without a mount: got %v, want the lock refused", got)
 	}
 	if err := errors.Join(os.Remove(tree.Root), os.Rename(away, tree.Root)); err != nil {
 		t.Fatal(err)
 	}
-	if got := l.Try("x"); got != ha.Renewed {
+	if got := l.Try("x", ha.DefaultLease); got != ha.Renewed {
 		t.Errorf("mounted again: got %v, want the lock renewed", got)
 	}
 }

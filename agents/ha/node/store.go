@@ -32,6 +32,7 @@ type crmStore struct {
 	cluster
 	ctx   context.Context
 	locks *locks
+	guard *ha.Guard // of the manager lock
 	log   ha.Log
 	tell  func(crm.Outcome) // what is said of a round besides its status
 	noted *notes
@@ -70,8 +71,11 @@ var (
 	_ lrm.Store = (*lrmStore)(nil)
 )
 
-// AgentLock tries to take the lock of another node's LRM.
-func (s crmStore) AgentLock(node string) ha.Grip { return s.locks.Try(ha.AgentLock(node)) }
+// AgentLock tries to take the lock of another node's LRM. It has the lease of the manager lock,
+// because the same watchdog ends this master's use of both.
+func (s crmStore) AgentLock(node string) ha.Grip {
+	return s.locks.Try(ha.AgentLock(node), s.guard.ShortLease())
+}
 
 // GuestLock returns the kind of the configuration lock of a guest.
 func (s crmStore) GuestLock(sid string) string {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
@@ -50,6 +51,14 @@ type dog struct {
 func (d *dog) Open() error {
 	d.open = true
 	d.Update()
+	return nil
+}
+
+// Prepare accepts only the default lease: the rounds of a scenario are too coarse for another.
+func (d *dog) Prepare(lease ha.Lease) error {
+	if lease.IsShort() {
+		return errors.ErrUnsupported
+	}
 	return nil
 }
 
@@ -127,8 +136,13 @@ func (d nodeAccess) Consistent() bool       { return !d.faults.update }
 func (d nodeAccess) ShutdownPolicy() string { return d.cluster.scenario.Settings.ShutdownPolicy }
 func (d nodeAccess) Now() int64             { return d.clock.of(d.daemon) }
 
+// Offline returns the nodes that are not part of the majority.
+func (d nodeAccess) Offline() []string {
+	return slices.DeleteFunc(slices.Clone(d.cluster.names), func(name string) bool { return d.cluster.connected(d.cluster.nodes[name]) })
+}
+
 // Try takes a lock that is free, expired or the node's own.
-func (d nodeAccess) Try(name string) ha.Grip {
+func (d nodeAccess) Try(name string, _ ha.Lease) ha.Grip {
 	if !d.Quorate() {
 		return ha.Refused
 	}
@@ -156,7 +170,7 @@ func (d nodeAccess) Release(name string) bool {
 	return true
 }
 
-func (d nodeAccess) AgentLock(node string) ha.Grip { return d.Try(ha.AgentLock(node)) }
+func (d nodeAccess) AgentLock(node string) ha.Grip { return d.Try(ha.AgentLock(node), ha.DefaultLease) }
 
 func (d nodeAccess) GuestLock(sid string) string { return d.cluster.guestLocks[sid] }
 

@@ -27,6 +27,7 @@ var Datacenter = schema.Keys{
 	"ha": properties(schema.Keys{
 		"shutdown_policy": required(oneOf("freeze failover conditional migrate")).Help("What happens to HA guests when their node shuts down: freeze (wait for the node), failover or migrate. The default, conditional, freezes on a reboot and fails over on a shutdown."),
 	}).Help("Cluster-wide settings of high availability."),
+	"ha-lease":    integer(25, 120).Help("Seconds for which a node's HA locks stay valid without a renewal, and so about the time until the guests of a failed node are restarted. The default is 120. A shorter lease also resets a node after a shorter loss of quorum."),
 	"http_proxy":  matches("http://.*").Help("Proxy for downloads and other outgoing HTTP requests, as http://host:port."),
 	"keyboard":    oneOf("de de-ch da en-gb en-us es fi fr fr-be fr-ca fr-ch hu is it ja lt mk nl no pl pt pt-br sv sl tr").Help("Has no effect: set the keyboard layout for each VM."),
 	"language":    oneOf("ar ca da de en es eu fa fr hr he it ja ka kr nb nl nn pl pt_BR ru sl sv tr ukr zh_CN zh_TW").Help("Has no effect: each browser chooses its language on the login page."),

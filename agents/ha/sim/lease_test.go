@@ -1,0 +1,242 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"etcpve/agents/ha"
+	"etcpve/agents/ha/crm"
+	"etcpve/fixtures/long"
+)
+
+// maxDrift is by how much a clock may run fast or slow.
+const maxDrift = 1.0 / 12
+
+func TestNoGuestRunsTwiceWithAnyLease(t *testing.T) { checkTimedStorms(t, 60) }
+
+func TestNoGuestRunsTwiceInTenThousandRuns(t *testing.T) {
+	long.Test(t, "ha-lease")
+	checkTimedStorms(t, 10000)
+}
+
+func checkTimedStorms(t *testing.T, runs uint64) {
+	recoveries := 0
+	for seed := *firstSeed; seed < *firstSeed+runs; seed++ {
+		problem, log := timedStorm(seed, ha.DeviceTimeout)
+		if problem != "" {
+			for _, r := range log {
+				t.Log(r)
+			}
+			t.Fatalf("seed %d (run again with -seed %[1]d): %s", seed, problem)
+		}
+		recoveries += count(log, "recover service")
+	}
+	if t.Logf("%d runs with %d recoveries", runs, recoveries); recoveries < int(runs) {
+		t.Errorf("got %d recoveries in %d runs, want more than one for each", recoveries, runs)
+	}
+}
+
+// TestTheStormsNoticeASlowWatchdog breaks the timing argument, which the runs have to find.
+func TestTheStormsNoticeASlowWatchdog(t *testing.T) {
+	for seed := range uint64(200) {
+		if problem, _ := timedStorm(seed, ha.DeviceTimeout+4*time.Second); problem != "" {
+			return
+		}
+	}
+	t.Error("no guest ran twice although the devices are four seconds late")
+}
+
+func count(log []Record, prefix string) (n int) {
+	for _, r := range log {
+		if strings.HasPrefix(r.Text, prefix) {
+			n++
+		}
+	}
+	return n
+}
+
+// timedStorm runs one schedule of pauses, partitions, crashes, power cuts and changes of the lease on
+// nodes whose clocks drift, and says which guest ran twice.
+func timedStorm(seed uint64, deviceTimeout time.Duration) (problem string, log []Record) {
+	random := rand.New(rand.NewPCG(seed, 1))
+	scenario := randomCluster(random)
+	scenario.Settings.Lease = randomLease(random)
+	w := newTimedCluster(scenario, func(r Record) { log = append(log, r) })
+	for _, m := range w.machines {
+		m.rate = 1 + maxDrift*[]float64{-1, 1, 2*random.Float64() - 1}[random.IntN(3)]
+		m.deviceTimeout, m.refusesLeases, m.ignoresLeases = deviceTimeout, random.IntN(10) == 0, random.IntN(10) == 0
+		m.boot()
+		w.run(randomDuration(random, 3*time.Second))
+	}
+	for range 20 {
+		w.run(randomDuration(random, 25*time.Second))
+		w.disturb(random)
+	}
+	w.run(time.Minute)
+	return w.problem, log
+}
+
+func randomLease(random *rand.Rand) ha.Lease {
+	return []ha.Lease{ha.MinLease, ha.MinLease, ha.DefaultLease, ha.MinLease + ha.Lease(random.IntN(40))}[random.IntN(4)]
+}
+
+func randomDuration(random *rand.Rand, limit time.Duration) time.Duration {
+	return time.Duration(random.Int64N(int64(limit)))
+}
+
+// disturb repairs some nodes, and injects one fault.
+func (w *timedCluster) disturb(random *rand.Rand) {
+	for _, m := range w.machines {
+		if random.IntN(3) == 0 {
+			m.boot()
+			m.Network = true
+		}
+	}
+	m, other := w.machines[random.IntN(len(w.machines))], w.names[random.IntN(len(w.names))]
+	note := func(format string, a ...any) { w.log(ha.Info, "storm", m.name+": "+fmt.Sprintf(format, a...)) }
+	switch fault := random.IntN(10); {
+	case fault < 2:
+		w.scenario.Settings.Lease = randomLease(random)
+		note("ha-lease %d", w.scenario.Settings.Lease)
+		w.run(randomDuration(random, 6*time.Second))
+		w.pause(m, random, note)
+	case !m.Power:
+	case fault == 2:
+		note("power cut")
+		m.cutPower()
+	case fault < 5:
+		note("partition")
+		m.Network = false
+	case fault == 5:
+		delay := randomDuration(random, 15*time.Second)
+		note("the HA process crashes for %s", delay)
+		m.killProcesses()
+		m.startProcesses(delay)
+	case fault == 6:
+		services := w.Services()
+		w.commands = append(w.commands, "relocate "+services[random.IntN(len(services))].SID+" "+other)
+		w.wake("crm")
+	default:
+		w.pause(m, random, note)
+	}
+}
+
+// pause stops a process in the middle of a step. Its node may lose the network as the pause begins or
+// ends, and the reply to its next renewal may get lost.
+func (w *timedCluster) pause(m *machine, random *rand.Rand, note func(string, ...any)) {
+	if !m.Power {
+		return
+	}
+	p := m.processes[random.IntN(len(m.processes))]
+	length := randomDuration(random, []time.Duration{time.Second, 12 * time.Second, 65 * time.Second, 130 * time.Second}[random.IntN(4)])
+	cut := random.IntN(4)
+	p.losesReply, p.callsToPause = random.IntN(3) == 0, 1+random.IntN(12)
+	p.pause = func() {
+		note("the %s pauses for %s; partition as it begins: %t, as it ends: %t", p.daemon, length, cut == 0, cut == 1)
+		m.Network = m.Network && cut != 0
+		w.run(length)
+		m.Network = m.Network && cut != 1
+	}
+}
+
+// settledCluster has three nodes with one running guest each. The master is node1.
+func settledCluster(t *testing.T, lease ha.Lease) (*timedCluster, *[]Record) {
+	s := Scenario{Hardware: map[string]Hardware{}, Resources: map[string]ha.Resource{}, Settings: ha.DefaultSettings}
+	s.Settings.Lease = lease
+	for i := range 3 {
+		r := ha.DefaultResource
+		r.Node = fmt.Sprint("node", i+1)
+		s.Hardware[r.Node], s.Resources[fmt.Sprint("vm:", 101+i)] = Hardware{Version: defaultVersion}, r
+	}
+	log := new([]Record)
+	w := newTimedCluster(s, func(r Record) { *log = append(*log, r) })
+	for _, m := range w.machines {
+		m.boot()
+	}
+	if w.run(time.Minute + time.Millisecond); missing(w.Cluster) != "" || w.scenario.Status.Master != "node1" {
+		t.Fatalf("master %q: %s", w.scenario.Status.Master, missing(w.Cluster))
+	}
+	return w, log
+}
+
+func TestRecoveryTakesOneLease(t *testing.T) {
+	for _, c := range []struct {
+		lease      ha.Lease
+		victim     int
+		wantWithin time.Duration
+	}{{25, 0, 27}, {25, 1, 27}, {60, 0, 62}, {60, 1, 62}, {120, 1, 122}, {120, 0, 183}} {
+		w, _ := settledCluster(t, c.lease)
+		cut := w.now
+		w.machines[c.victim].cutPower()
+		for missing(w.Cluster) != "" && w.now-cut < 5*time.Minute {
+			w.run(100 * time.Millisecond)
+		}
+		if got := w.now - cut; got > c.wantWithin*time.Second || got < time.Duration(c.lease-1)*time.Second {
+			t.Errorf("lease %d, node%d: recovered after %s, want %d to %d seconds", c.lease, c.victim+1, got, c.lease-1, c.wantWithin)
+		}
+	}
+}
+
+func TestShortOutagesResetNoNode(t *testing.T) {
+	w, log := settledCluster(t, ha.MinLease)
+	for i := range 40 {
+		m := w.machines[i%3]
+		switch i % 4 {
+		case 0:
+			m.killProcesses()
+			m.startProcesses(9 * time.Second)
+		case 1:
+			w.scenario.Settings.Lease = ha.MinLease + ha.DefaultLease - w.scenario.Settings.Lease
+			fallthrough
+		default:
+			m.Network = false
+			w.run(8 * time.Second)
+			m.Network = true
+		}
+		w.run(12300 * time.Millisecond)
+	}
+	if resets, fences := count(*log, "reset by"), count(*log, "FENCE"); resets+fences > 0 || missing(w.Cluster) != "" {
+		t.Errorf("%d resets, %d fencings; %s", resets, fences, missing(w.Cluster))
+	}
+}
+
+// TestEventsAddNoWritesAtRest counts a renewal and a status for each round of the master and of the three LRMs.
+func TestEventsAddNoWritesAtRest(t *testing.T) {
+	w, _ := settledCluster(t, 0)
+	before := w.writes
+	w.run(10 * time.Minute)
+	if got, want := w.writes-before, 2*(60+3*120); got != want {
+		t.Errorf("got %d writes in ten minutes, want %d", got, want)
+	}
+}
+
+func TestACommandDoesNotWaitForARound(t *testing.T) {
+	w, _ := settledCluster(t, 0)
+	w.commands = append(w.commands, "relocate vm:101 node2")
+	w.wake("crm")
+	if w.run(2 * time.Second); !w.nodes["node2"].running["vm:101"] {
+		t.Errorf("after two seconds the services are %v, want vm:101 running on node2", w.Services())
+	}
+}
+
+func TestANodeThatRefusesTheLeaseKeepsTheDefault(t *testing.T) {
+	w, log := settledCluster(t, ha.MinLease)
+	slow := w.machines[1]
+	slow.refusesLeases = true
+	w.run(time.Minute)
+	v, _ := w.machines[0].processes[0].View()
+	_, out := crm.Succeed(v.Status, v.Settings, func(ha.Level, string) {}).Round(v, w.machines[0].processes[0])
+	if !slices.Equal(out.SlowNodes, []string{"node2"}) || count(*log, "lock 'ha_agent_node2_lock' cannot have a lease") != 1 {
+		t.Errorf("the master reports %q, want node2, which logs the reason once", out.SlowNodes)
+	}
+	slow.Network = false
+	w.run(50 * time.Second)
+	slow.Network = true
+	if w.run(time.Minute); !slow.running["vm:102"] || count(*log, "FENCE") > 0 {
+		t.Error("node2 was fenced after 50 seconds without quorum, want it to have the default 60")
+	}
+}
