@@ -13,10 +13,12 @@ import (
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/links"
+	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // An Agent keeps the node's network as its file says.
@@ -110,6 +112,17 @@ type Wanted struct {
 	IsManual bool
 }
 
+// timeoutWithLease returns the default timeout in a cluster with HA resources. With a short
+// ha-lease, the watchdog expires after a little more than two fifths of it.
+func timeoutWithLease(v *view.View) time.Duration {
+	text, _ := v.Text(datacenter.File) // without the file, the lease is the default
+	seconds, _ := strconv.Atoi(datacenter.Parse(text).Get("ha-lease"))
+	if lease := time.Duration(seconds) * time.Second; lease > 0 && lease < layout.LockLifetime {
+		return lease / 5
+	}
+	return timeoutWithHA
+}
+
 // The defaults of network-timeout. The watchdog of HA resets a node 60 seconds after it has lost
 // quorum, so there the rollback must come earlier.
 const (
@@ -146,7 +159,7 @@ func (n Node) wanted(v *view.View) (w Wanted, err error) {
 	config, e1 := v.Text("nodes/" + n.Name + "/config")
 	services, e2 := v.HA()
 	if w.Timeout = defaultTimeout; len(services) > 0 {
-		w.Timeout = timeoutWithHA
+		w.Timeout = timeoutWithLease(v)
 	}
 	for _, s := range settings.Parse(config).Settings() {
 		if seconds, err := strconv.Atoi(s.Value); s.Key == "network-timeout" && err == nil && seconds > 0 {
