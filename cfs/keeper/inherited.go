@@ -13,10 +13,18 @@ import (
 )
 
 // recordInherited writes the list of the firewall lines that an older version has skipped. That
-// must happen before a save adds another line with a missing name; saved is the rule file of such a
-// save, or nil. A tree without missing names gets no list.
+// must happen before a save adds another line with a missing name; saved is the rule file that is
+// being saved, or nil. A tree without missing names gets no list.
 func (k *Keeper) recordInherited(saved *firewall.Document) error {
 	if !inherited.IsOlderTree(func(path string) bool { _, exists := k.Tree.Lookup(path); return exists }) {
+		return nil
+	}
+	applied, err := sdn.ParseRunning(k.read(sdn.RunningFile))
+	if err != nil {
+		applied = sdn.NewConfig(nil) // as for the firewall
+	}
+	cluster := firewall.Parse(firewall.Cluster, layout.ClusterFirewall, k.read(layout.ClusterFirewall))
+	if saved != nil && len(inherited.Find([]*firewall.Document{saved}, cluster, applied).ByFile) == 0 {
 		return nil
 	}
 	var files []*firewall.Document
@@ -25,14 +33,8 @@ func (k *Keeper) recordInherited(saved *firewall.Document) error {
 			files = append(files, firewall.Parse(scope, path, k.read(path)))
 		}
 	}
-	applied, err := sdn.ParseRunning(k.read(sdn.RunningFile))
-	if err != nil {
-		applied = sdn.NewConfig(nil) // as for the firewall
-	}
-	cluster := firewall.Parse(firewall.Cluster, layout.ClusterFirewall, k.read(layout.ClusterFirewall))
 	lines := inherited.Find(files, cluster, applied)
-	addsMissingName := saved != nil && len(inherited.Find([]*firewall.Document{saved}, cluster, applied).ByFile) > 0
-	if len(lines.ByFile) == 0 && !addsMissingName {
+	if len(lines.ByFile) == 0 && saved == nil {
 		return nil
 	}
 	err = k.edit(inherited.File, func(old string) (string, error) {
