@@ -17,7 +17,7 @@ func (n Node) Boot(ctx context.Context) error {
 		return nil
 	}
 	return n.withState(ctx, func(s *state) error {
-		if s.Trial != nil && s.Trial.Boot == bootID() {
+		if s.Trial != nil && !s.Trial.HasRebooted() {
 			return errors.New("a network change is being tested; confirm it or roll it back first")
 		}
 		err := n.advance(ctx, s)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"etcpve/agents/network/reach"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
@@ -149,7 +150,7 @@ func (n Node) followTrial(ctx context.Context, isOwn bool, logf func(format stri
 	if s, err := n.load(); err != nil || s.Trial == nil {
 		return err
 	} else if isOwn {
-		logf("testing the change; it is rolled back in %d s unless it is confirmed", int(s.Trial.remaining().Round(time.Second).Seconds()))
+		logf("testing the change; it is rolled back in %d s unless it is confirmed", int(s.Trial.Remaining().Round(time.Second).Seconds()))
 	} else {
 		logf("waiting for an earlier change to be confirmed or rolled back")
 	}
@@ -166,7 +167,7 @@ func (n Node) followTrial(ctx context.Context, isOwn bool, logf func(format stri
 // boot, as ifreload would. It matters only before the first apply, when nothing tells which have run.
 func (n Node) AllowCommandsAgain(ctx context.Context) error {
 	info, err := os.Stat(n.LocalFile())
-	if err != nil || time.Since(info.ModTime()) > sinceBoot() {
+	if err != nil || time.Since(info.ModTime()) > reach.SinceBoot() {
 		return nil
 	}
 	return n.withState(ctx, func(s *state) error {

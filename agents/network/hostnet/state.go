@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/statefile"
 	"etcpve/agents/network/links"
@@ -32,12 +30,9 @@ type state struct {
 // A trial is a version that is applied and not confirmed yet.
 type trial struct {
 	Version
-	Boot     string        // the kernel's boot ID
-	Deadline time.Duration // since that boot, so that setting the clock changes nothing
-	Timeout  time.Duration
+	reach.Trial
 	IsManual bool // only an administrator confirms it
 	Snapshot links.Snapshot
-	Baseline reach.Baseline
 
 	IsApplied  bool   // otherwise the apply is running, or was interrupted
 	WaitingFor string `json:",omitempty"` // why the last check has failed
@@ -59,19 +54,6 @@ func (s state) rejectsSources(now interfaces.Sources) bool {
 }
 
 func (s state) isTrying(v Version) bool { return s.Trial != nil && v.is(&s.Trial.Version) }
-
-func (t *trial) remaining() time.Duration { return max(0, t.Deadline-sinceBoot()) }
-
-func sinceBoot() time.Duration {
-	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // every supported kernel has this clock
-	return time.Duration(now.Nano())
-}
-
-func bootID() string {
-	id, _ := host.Proc.BootID() // without /proc, a reboot is not noticed
-	return id
-}
 
 func (n Node) statePath() string { return filepath.Join(n.StateDir, "state.json") }
 

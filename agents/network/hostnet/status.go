@@ -39,7 +39,7 @@ func statusOf(w Wanted, s state, local Version) Status {
 	status := Status{State: Applied, IsManaged: w.isManaged(), Timeout: w.Timeout, Problems: s.Problems}
 	switch v := w.version(s); {
 	case s.Trial != nil:
-		status.State, status.Remaining, status.WaitingFor = Testing, s.Trial.remaining(), s.Trial.WaitingFor
+		status.State, status.Remaining, status.WaitingFor = Testing, s.Trial.Remaining(), s.Trial.WaitingFor
 		if s.Trial.IsManual {
 			status.WaitingFor = cmp.Or(status.WaitingFor, "network-confirm is set to manual")
 		}

@@ -48,14 +48,13 @@ func (n Node) begin(ctx context.Context, s *state, v Version, w Wanted) error {
 		}
 		return n.accept(s, v)
 	}
-	next := &trial{Version: v, Boot: bootID(), Timeout: w.Timeout, IsManual: w.IsManual}
-	if next.Baseline, err = reach.Survey(ctx, n.reachOptions()); err != nil {
+	next := &trial{Version: v, IsManual: w.IsManual}
+	if next.Trial, err = reach.NewTrial(ctx, n.reachOptions(), w.Timeout); err != nil {
 		return err
 	}
 	if next.Snapshot, err = t.engine.Snapshot(ctx, t.config); err != nil {
 		return err
 	}
-	next.Deadline = sinceBoot() + w.Timeout
 	s.Trial, s.Rejected, s.Problems = next, nil, nil
 	if err := n.save(s); err != nil {
 		return err
@@ -75,7 +74,7 @@ func (n Node) reject(s *state, v Version, reason string) error {
 
 // applyTrial changes the kernel. A command that hangs is ended at the deadline.
 func (n Node) applyTrial(ctx context.Context, s *state, t target) (err error) {
-	limited, cancel := context.WithTimeout(ctx, s.Trial.remaining())
+	limited, cancel := context.WithTimeout(ctx, s.Trial.Remaining())
 	defer cancel()
 	if s.Problems, err = t.set(limited, n.Log); ctx.Err() != nil {
 		return ctx.Err() // the next agent finishes it
@@ -183,9 +182,9 @@ func (n Node) RollBack(ctx context.Context, reason string) error {
 func (n Node) advance(ctx context.Context, s *state) error {
 	switch t := s.Trial; {
 	case t == nil:
-	case t.Boot != bootID():
+	case t.HasRebooted():
 		return n.rollBack(ctx, s, "the node rebooted before the change was confirmed")
-	case t.Undoing != "" || t.remaining() == 0:
+	case t.Undoing != "" || t.Remaining() == 0:
 		return n.rollBack(ctx, s, cmp.Or(t.WaitingFor, fmt.Sprintf("the change was not confirmed within %d s", int(t.Timeout.Seconds()))))
 	case !t.IsApplied:
 		target, err := n.targetOf(t.Version)
@@ -210,35 +209,25 @@ func (n Node) onTrial(ctx context.Context, deadline time.Duration, do func(*stat
 	return isOpen, err
 }
 
-// decide probes until the open trial, if there is one, is confirmed or rolled back. The checks must
-// pass for a twentieth of the timeout, so that a loss of quorum has time to show.
+// decide probes until the open trial, if there is one, is confirmed or rolled back.
 func (n Node) decide(ctx context.Context, onWait func(reason string)) error {
 	s, err := n.load()
 	if err != nil || s.Trial == nil {
 		return err
 	}
 	t := s.Trial
-	verifier := reach.Verifier{Options: n.reachOptions(), Baseline: t.Baseline}
-	defer verifier.Close()
-	probation := min(t.Timeout/20, 10*time.Second)
-	if t.Baseline.IsEmpty() {
-		probation = 0
-	}
-	var fineSince time.Time
+	probation := t.Probation(n.reachOptions())
+	defer probation.Close()
 	for {
 		if isOpen, err := n.onTrial(ctx, t.Deadline, func(s *state) error { return n.advance(ctx, s) }); err != nil || !isOpen {
 			return err
 		}
-		began, reason := time.Now(), ""
-		if err := verifier.Check(ctx); ctx.Err() != nil {
+		reason, hasPassed := probation.Check(ctx)
+		if ctx.Err() != nil {
 			return ctx.Err()
-		} else if err != nil {
-			fineSince, reason = time.Time{}, err.Error()
-		} else if fineSince.IsZero() {
-			fineSince = began
 		}
 		isOpen, err := n.onTrial(ctx, t.Deadline, func(s *state) error {
-			if reason == "" && !t.IsManual && s.Trial.Undoing == "" && began.Sub(fineSince) >= probation {
+			if hasPassed && !t.IsManual && s.Trial.Undoing == "" {
 				return n.accept(s, t.Version)
 			} else if s.Trial.WaitingFor == reason {
 				return nil
@@ -250,7 +239,7 @@ func (n Node) decide(ctx context.Context, onWait func(reason string)) error {
 			return err
 		}
 		onWait(reason)
-		if err := wait.Sleep(ctx, min(t.Timeout/60, 500*time.Millisecond, t.remaining())); err != nil {
+		if err := probation.Pause(ctx); err != nil {
 			return err
 		}
 	}
@@ -264,11 +253,11 @@ func (n Node) RunGuard(ctx context.Context) error {
 		return err
 	}
 	for t := s.Trial; s.Trial != nil && s.Trial.Deadline == t.Deadline; {
-		if t.remaining() == 0 {
+		if t.Remaining() == 0 {
 			_, err := n.onTrial(ctx, t.Deadline, func(s *state) error { return n.advance(ctx, s) })
 			return err
 		}
-		if err := wait.Sleep(ctx, min(time.Second, t.remaining())); err != nil {
+		if err := wait.Sleep(ctx, min(time.Second, t.Remaining())); err != nil {
 			return err
 		}
 		if s, err = n.load(); err != nil {

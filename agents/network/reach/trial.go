@@ -49,16 +49,17 @@ type Trial struct {
 // NewTrial surveys who can be reached, and starts the timer.
 func NewTrial(ctx context.Context, o Options, timeout time.Duration) (Trial, error) {
 	baseline, err := Survey(ctx, o)
-	return Trial{Boot: bootID(), Deadline: sinceBoot() + timeout, Timeout: timeout, Baseline: baseline}, err
+	return Trial{Boot: bootID(), Deadline: SinceBoot() + timeout, Timeout: timeout, Baseline: baseline}, err
 }
 
 // Remaining returns the time until the deadline, or 0.
-func (t Trial) Remaining() time.Duration { return max(0, t.Deadline-sinceBoot()) }
+func (t Trial) Remaining() time.Duration { return max(0, t.Deadline-SinceBoot()) }
 
 // HasRebooted reports whether the node was booted since the trial began.
 func (t Trial) HasRebooted() bool { return t.Boot != bootID() }
 
-func sinceBoot() time.Duration {
+// SinceBoot returns how long the node has been up.
+func SinceBoot() time.Duration {
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // every supported kernel has this clock
 	return time.Duration(now.Nano())
