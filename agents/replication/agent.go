@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
@@ -70,8 +71,8 @@ func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) { return a.node.
 // Seen is what the node shows of replication.
 type Seen struct {
 	Now       time.Time
-	Scheduler Scheduler
-	States    map[string]State
+	Scheduler schedule.Scheduler
+	States    map[string]schedule.State
 	Busy      map[uint32]Action
 	Taken     map[uint32]bool // guests on which another process or task works
 	Leftovers []uint32        // guests with a hold or journals that no run is using
@@ -85,7 +86,7 @@ type Seen struct {
 // Observe reads the states of the jobs, and looks for what interrupted runs have left.
 func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 	n := a.node
-	s := Seen{Now: time.Now(), Scheduler: n.scheduler(nil), States: map[string]State{}, Taken: map[uint32]bool{}, Lost: map[uint32]bool{},
+	s := Seen{Now: time.Now(), Scheduler: n.scheduler(nil), States: map[string]schedule.State{}, Taken: map[uint32]bool{}, Lost: map[uint32]bool{},
 		Trashed: map[uint32]bool{}}
 	bin := trash.Dir(ctx, n.Tree)
 	a.mu.Lock()
@@ -268,7 +269,7 @@ func (a *Agent) planJobs(w Wanted, s Seen) (plan []Action) {
 	for _, j := range w.Turned {
 		plan = append(plan, Action{Verb: Turn, Job: j, Reason: "its guest is now on this node, and is replicated to node " + j.Target})
 	}
-	due := s.Scheduler.Due(w.Jobs, func(id string) State { return s.States[id] }, s.Now.Unix())
+	due := s.Scheduler.Due(w.Jobs, func(id string) schedule.State { return s.States[id] }, s.Now.Unix())
 	plan = append(plan, planMirrorEnds(w, s, due)...)
 	// A mirror keeps its guest, so the guest's other jobs go first.
 	for _, j := range slices.Concat(slices.DeleteFunc(slices.Clone(due), Job.IsMirrored), slices.DeleteFunc(due, func(j Job) bool { return !j.IsMirrored() })) {

@@ -15,6 +15,8 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication"
+	"etcpve/agents/replication/drives"
+	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
@@ -67,11 +69,11 @@ type world struct {
 
 	snapshots map[string][]string
 	received  map[string]map[string]string // by node and volume
-	states    map[string]replication.State
+	states    map[string]schedule.State
 	log       []string
 	syncs     []map[string]any
 	now       int64
-	s         replication.Scheduler
+	s         schedule.Scheduler
 }
 
 // jobs returns those of the local node's guests.
@@ -101,7 +103,7 @@ func (w *world) volumesOf(vmid uint32) (ids []string, err error) {
 		fmt.Fprintf(&storages, "%s: %s\n\n", s.Type, id)
 	}
 	c, _ := guest.Parse(layout.Kind(g.Type), vmid, text.String())
-	selection, err := replication.Select(c, section.ParseDocument(storages.String(), ""), func(string) error { return nil })
+	selection, err := drives.Select(c, section.ParseDocument(storages.String(), ""), func(string) error { return nil })
 	for _, v := range selection.Drives {
 		ids = append(ids, v.Volume)
 	}
@@ -109,7 +111,7 @@ func (w *world) volumesOf(vmid uint32) (ids []string, err error) {
 }
 
 // sync runs the steps of a run on volumes in memory, unless every_sync stands in for them.
-func (w *world) sync(ctx context.Context, j replication.Job, now int64, say replication.Say) (done replication.Outcome, err error) {
+func (w *world) sync(ctx context.Context, j replication.Job, now int64, say replication.Say) (done schedule.Outcome, err error) {
 	w.syncs = append(w.syncs, map[string]any{"job": j.ID, "guest": j.VMID, "vmtype": j.Kind, "start": now, "last_sync_before": w.states[j.ID].LastSync})
 	if message, fails := strings.CutPrefix(w.EverySync, "fails with the message "); fails {
 		return done, errors.New(strings.Trim(message, `"`))
@@ -168,9 +170,9 @@ func (c *copies) Commit(_ context.Context, name string) error {
 	return nil
 }
 
-func (w *world) Load(id string) replication.State          { return w.states[id] }
-func (w *world) Save(id string, s replication.State) error { w.states[id] = s; return nil }
-func (w *world) Forget(id string) error                    { delete(w.states, id); return nil }
+func (w *world) Load(id string) schedule.State          { return w.states[id] }
+func (w *world) Save(id string, s schedule.State) error { w.states[id] = s; return nil }
+func (w *world) Forget(id string) error                 { delete(w.states, id); return nil }
 
 func (w *world) OpenLog(id string) (replication.Say, func()) {
 	return func(format string, args ...any) { w.note(id, format, args...) }, func() {}
@@ -178,12 +180,12 @@ func (w *world) OpenLog(id string) (replication.Say, func()) {
 
 // begin gives the world a scheduler without any state.
 func (w *world) begin() {
-	w.snapshots, w.received, w.states = map[string][]string{}, map[string]map[string]string{}, map[string]replication.State{}
-	w.s = replication.Scheduler{Node: w.Node, Zone: time.UTC, States: w, Sync: w.sync, Online: func(node string) bool { return slices.Contains(w.Online, node) }}
+	w.snapshots, w.received, w.states = map[string][]string{}, map[string]map[string]string{}, map[string]schedule.State{}
+	w.s = schedule.Scheduler{Node: w.Node, Zone: time.UTC, States: w, Sync: w.sync, Online: func(node string) bool { return slices.Contains(w.Online, node) }}
 }
 
 // run lets the scheduler run, and notes what has changed.
-func (w *world) run(t *testing.T, r runs, before map[string]int64, states map[string]replication.State) map[string]int64 {
+func (w *world) run(t *testing.T, r runs, before map[string]int64, states map[string]schedule.State) map[string]int64 {
 	for i := range r.Count {
 		w.now = r.First + i*r.Interval
 		if before == nil {
@@ -226,7 +228,7 @@ func (w *world) due(t *testing.T) map[string]int64 {
 	return all
 }
 
-func (w *world) compare(id string, before, after map[string]int64, old, now replication.State) {
+func (w *world) compare(id string, before, after map[string]int64, old, now schedule.State) {
 	was, ok := before[id]
 	if !ok {
 		w.note(id, "new job next_sync => %d", after[id])
@@ -291,7 +293,7 @@ func TestGoldenReplication(t *testing.T) {
 				w.Timeline = append(w.Timeline, change{Runs: w.Runs})
 			}
 			var before map[string]int64
-			states := map[string]replication.State{}
+			states := map[string]schedule.State{}
 			for _, c := range w.Timeline {
 				w.apply(c)
 				if c.Runs != nil {

@@ -1,12 +1,18 @@
+// Package replication keeps copies of guests' volumes on other nodes, and activates a copy when its
+// guest's node has failed.
+//
+// DESIGN.md explains the steps of a run, and why each crash leaves the last complete copy intact.
 package replication
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"etcpve/agents/guest/job"
@@ -16,6 +22,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/replication/blocks"
+	"etcpve/agents/replication/schedule"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/holding"
@@ -23,6 +30,19 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+)
+
+// The directories of a node for the state and the logs of replication.
+const (
+	DefaultDir  = "/var/lib/pve-manager/replication"
+	DefaultLogs = "/var/log/pve/replicate"
+)
+
+type (
+	// A Job is a section of replication.cfg whose guest is on this node.
+	Job = schedule.Job
+	// Say adds a line to a log.
+	Say = schedule.Say
 )
 
 // A Kind is what replication needs of a kind of guest. It has either Track or Freeze.
@@ -66,7 +86,18 @@ func (n Node) tunnel() tunnel.Node { return tunnel.Node{Tree: n.Tree, Name: n.Na
 
 func (n Node) store(vmid uint32) replica.Store { return replica.StoreOf(n.Dir, vmid) }
 
-func (n Node) states() stateFiles { return stateFiles{store: replica.Store(n.Dir), logs: n.Logs} }
+func (n Node) states() schedule.Files {
+	return schedule.Files{Store: replica.Store(n.Dir), Logs: n.Logs}
+}
+
+// Log returns the lines of a job's last run.
+func (n Node) Log(id string) ([]string, error) {
+	text, err := os.ReadFile(filepath.Join(n.Logs, id))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
+		return nil, nil
+	}
+	return strings.Split(strings.TrimSuffix(string(text), "\n"), "\n"), err
+}
 
 // guest returns the context for work on a guest, which reads its file wherever that was moved.
 func (n Node) guest(kind layout.Kind, vmid uint32) job.Job {
@@ -76,11 +107,11 @@ func (n Node) guest(kind layout.Kind, vmid uint32) job.Job {
 }
 
 // scheduler returns the scheduler of the node. line gets the lines of the logs too, and may be nil.
-func (n Node) scheduler(line func(string)) Scheduler {
+func (n Node) scheduler(line func(string)) schedule.Scheduler {
 	members, _ := tunnel.ReadMembers(n.Tree) // then no other node is online
 	states := n.states()
-	states.also = line
-	return Scheduler{Node: n.Name, Zone: host.Location(), States: states, Sync: n.sync, Notify: n.notifyFailure,
+	states.Also = line
+	return schedule.Scheduler{Node: n.Name, Zone: host.Location(), States: states, Sync: n.sync, Notify: n.notifyFailure,
 		Online: func(node string) bool { return node == n.Name || members.Online(node) == nil }}
 }
 
@@ -92,7 +123,7 @@ func (n Node) NotifyAboutJob(ctx context.Context, severity, id, title, text stri
 	}
 }
 
-func (n Node) notifyFailure(ctx context.Context, j Job, s State) {
+func (n Node) notifyFailure(ctx context.Context, j Job, s schedule.State) {
 	last := "never"
 	if r, _ := replica.Read(view.Dir(n.Tree), j.VMID); r.Copies[j.Target].IsComplete() {
 		last = replica.FormatTime(r.Copies[j.Target].DataTime())
@@ -165,7 +196,7 @@ func (n Node) RunNow(ctx context.Context, id string, line func(string)) (failure
 const busyPoll = 500 * time.Millisecond
 
 // run runs a job while nobody else works on its guest.
-func (n Node) run(ctx context.Context, s Scheduler, j Job) error {
+func (n Node) run(ctx context.Context, s schedule.Scheduler, j Job) error {
 	if r, err := replica.Read(view.Dir(n.Tree), j.VMID); err == nil && j.IsMirrored() && r.InSync() == j.Target {
 		return nil // it is up to date, and its mirror may have the guest for good
 	}
@@ -173,7 +204,7 @@ func (n Node) run(ctx context.Context, s Scheduler, j Job) error {
 }
 
 // runThen runs a job, and passes the result to then before it lets others work on the guest.
-func (n Node) runThen(ctx context.Context, s Scheduler, j Job, then func(context.Context, error) error) error {
+func (n Node) runThen(ctx context.Context, s schedule.Scheduler, j Job, then func(context.Context, error) error) error {
 	take := n.TakeTurn
 	if j.IsMirrored() {
 		take = n.Turns.Take
@@ -189,7 +220,7 @@ func (n Node) runThen(ctx context.Context, s Scheduler, j Job, then func(context
 		}
 	}
 	err = s.Run(ctx, j, time.Now().Unix())
-	if _, postponed := errors.AsType[postponement](err); postponed && j.Requested {
+	if schedule.IsPostponed(err) && j.Requested {
 		err = errors.Join(err, Request(n.Tree, j.ID))
 	}
 	return then(ctx, err)

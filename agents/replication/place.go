@@ -13,8 +13,8 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/blocks"
+	"etcpve/agents/replication/drives"
 	"etcpve/agents/storage"
-	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 )
 
@@ -84,14 +84,12 @@ func match(offers []offer, disks map[string]replica.Disk) map[string]replica.Dis
 		}
 	}
 	for _, o := range offers {
-		if _, found := matched[o.Key]; !found && isCloudInit(left[o.Key].Volume) == isCloudInit(o.Volume) {
+		if _, found := matched[o.Key]; !found && drives.IsCloudInit(left[o.Key].Volume) == drives.IsCloudInit(o.Volume) {
 			matched[o.Key] = left[o.Key]
 		}
 	}
 	return matched
 }
-
-func isCloudInit(volume string) bool { return guest.Volume{Volume: volume}.IsCloudInit() }
 
 // rounding is by how many bytes a block storage may make a volume larger than asked.
 const rounding = 4 << 20
@@ -197,7 +195,7 @@ func (s *session) create(ctx context.Context, at *slot) error {
 	}
 	taken, err := exists(ctx, catalog, same)
 	switch {
-	case taken && isCloudInit(same): // which has a fixed name, and holds only generated data
+	case taken && drives.IsCloudInit(same): // which has a fixed name, and holds only generated data
 		at.placement.Volume, at.has = same, at.Size
 		return s.claim(ctx, at.Key, same)
 	case err == nil && !taken:
@@ -297,7 +295,7 @@ func (s *session) keepDiverged(ctx context.Context) (replica.Copy, error) {
 // rename gives a volume a name that ends with stem, and returns its new ID; "" if there is nothing to keep.
 func (k *keeper) rename(ctx context.Context, volume, stem string) (string, error) {
 	at, err := k.guest.Catalog.Locate(volume)
-	if err != nil || isCloudInit(volume) || at.Volume.IsBase || at.Volume.VMID != k.guest.VMID {
+	if err != nil || drives.IsCloudInit(volume) || at.Volume.IsBase || at.Volume.VMID != k.guest.VMID {
 		return "", err
 	}
 	prefix := "vm-"

@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
 )
@@ -39,7 +40,7 @@ func withoutSharing(storages *section.Document) *section.Document {
 }
 
 // SendRemote runs a job whose target is replica.Remote. The caller keeps other runs away from the guest.
-func (n Node) SendRemote(ctx context.Context, j Job, to RemoteTarget, now int64, say Say) (Outcome, error) {
+func (n Node) SendRemote(ctx context.Context, j Job, to RemoteTarget, now int64, say Say) (schedule.Outcome, error) {
 	return n.replicate(ctx, j, now, say, purpose{remote: &to})
 }
 
@@ -109,7 +110,4 @@ func (n Node) Settle(ctx context.Context, g job.Job) error {
 func (n Node) Guest(kind layout.Kind, vmid uint32) job.Job { return n.guest(kind, vmid) }
 
 // Scheduler returns a scheduler that keeps the logs of its jobs on this node. line gets their lines too, and may be nil.
-func (n Node) Scheduler(line func(string)) Scheduler { return n.scheduler(line) }
-
-// Postponed marks the error of a run that could not take place, and counts as no failure.
-func Postponed(err error) error { return postponement{err} }
+func (n Node) Scheduler(line func(string)) schedule.Scheduler { return n.scheduler(line) }

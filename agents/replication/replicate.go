@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/schedule"
 )
 
 // A Source is a guest's volumes on its own node. A snapshot is whatever tells the changes since a
@@ -47,18 +48,18 @@ type Run struct {
 }
 
 // Do brings the copy up to date, or removes the job. now names the snapshots.
-func (r Run) Do(ctx context.Context, now int64) (Outcome, error) {
+func (r Run) Do(ctx context.Context, now int64) (schedule.Outcome, error) {
 	r.Say("guest => %s %d, running => %d", guestkit.Noun(r.Job.Kind), r.Job.VMID, r.PID)
 	r.Say("volumes => %s", strings.Join(r.Volumes, ","))
 	if r.Job.Remove != "" {
-		return Outcome{}, r.remove(ctx)
+		return schedule.Outcome{}, r.remove(ctx)
 	}
 	var storages []string
 	for _, volume := range r.Volumes {
 		id, _, _ := strings.Cut(volume, ":")
 		storages = append(storages, id)
 	}
-	return Outcome{Storages: slices.Compact(storages)}, r.sync(ctx, now)
+	return schedule.Outcome{Storages: slices.Compact(storages)}, r.sync(ctx, now)
 }
 
 // statePrefix begins the names of a job's snapshots.

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/blocks"
+	"etcpve/agents/replication/drives"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
@@ -57,29 +57,7 @@ func (n Node) Restore(ctx context.Context, q Restoration) error {
 	if !q.Force && (states[i].Damaged || slices.ContainsFunc(r.Copies[n.Name].Volumes(), func(volume string) bool { return k.isModified(states[0].State, volume) })) {
 		return fmt.Errorf("state '%s' may be damaged, because another program has changed or deleted a volume of the copy; use --force to restore it anyway", q.State)
 	}
-	return k.restore(ctx, q, isolatedCopy(original, q.NewID), states[:i+1])
-}
-
-// isolatedCopy returns a locked guest with the settings of another, but without its disks and host
-// devices, and with its network links down.
-func isolatedCopy(original *guest.Config, vmid uint32) *guest.Config {
-	c := guest.New(original.Kind, vmid)
-	c.Main = original.Main.Detached()
-	for _, v := range drivesOf(c, c.Main) {
-		if !v.IsCDROM() || v.IsCloudInit() {
-			c.Main.Delete(v.Key)
-		}
-	}
-	for _, series := range []string{"hostpci", "usb", "virtiofs", "dev"} {
-		c.Main.Delete(c.Main.Series(series)...)
-	}
-	for _, key := range c.Main.Series("net") {
-		options := slices.DeleteFunc(strings.Split(c.Main.Get(key), ","), func(o string) bool { return strings.HasPrefix(o, "link_down=") })
-		c.Main.Set(key, strings.Join(append(options, "link_down=1"), ","))
-	}
-	c.Main.Delete("onboot", "protection", "hookscript", "parent", "vmstate", "runningmachine", "runningcpu")
-	c.Main.Set("lock", guestkit.LockCreate)
-	return c
+	return k.restore(ctx, q, drives.IsolatedCopy(original, q.NewID), states[:i+1])
 }
 
 // restore gives a new guest the last of states, which begin with the copy's own.
@@ -92,7 +70,7 @@ func (k *keeper) restore(ctx context.Context, q Restoration, c *guest.Config, st
 	var volumes []string
 	for _, key := range slices.Sorted(maps.Keys(state.Disks)) {
 		d := state.Disks[key]
-		if id, _, _ := strings.Cut(d.Volume, ":"); isCloudInit(d.Volume) {
+		if id, _, _ := strings.Cut(d.Volume, ":"); drives.IsCloudInit(d.Volume) {
 			lines[key] = id + ":cloudinit"
 			continue
 		}

@@ -8,13 +8,14 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication"
+	"etcpve/agents/replication/schedule"
 )
 
 func TestAFailingJobWaitsLongerEachTime(t *testing.T) {
 	w := &world{Node: "n1", Online: []string{"n2"}, EverySync: `fails with the message "no way to n2"`}
 	w.begin()
 	var notified []int
-	w.s.Notify = func(_ context.Context, _ replication.Job, s replication.State) {
+	w.s.Notify = func(_ context.Context, _ replication.Job, s schedule.State) {
 		notified = append(notified, s.Failures)
 	}
 	job := replication.Job{Job: replica.Job{ID: "100-0", VMID: 100, Target: "n2"}}

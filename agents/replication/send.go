@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/blocks"
+	"etcpve/agents/replication/drives"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/format/view"
 )
@@ -44,7 +45,7 @@ func (s *source) Prepare(ctx context.Context) (received map[string]string, err e
 	if err = errors.Join(err, e); err != nil {
 		return nil, err
 	}
-	for _, name := range lostSnapshots(s.config, storages, func(volume, name string) bool {
+	for _, name := range drives.LostSnapshots(s.config, storages, func(volume, name string) bool {
 		v := s.volumes[volume]
 		return v != nil && v.placement.Volume == volume && slices.Contains(namesOf(v.snapshots), name)
 	}) {
@@ -201,7 +202,7 @@ func (s *source) Commit(ctx context.Context, state string) error {
 	s.release(ctx)
 	c := &replica.Copy{Job: s.job.ID, Time: s.moment.Unix(), State: state, Disks: map[string]replica.Disk{}, Omitted: s.omitted}
 	for name, v := range s.volumes {
-		c.Disks[v.drive.Key] = replica.Disk{Volume: v.placement.Volume, Source: name, Line: lineOf(v.drive, v.placement.Volume),
+		c.Disks[v.drive.Key] = replica.Disk{Volume: v.placement.Volume, Source: name, Line: drives.LineOf(v.drive, v.placement.Volume),
 			Snapshots: slices.DeleteFunc(namesOf(v.snapshots), func(name string) bool {
 				return v.access == streamed && name != state && strings.HasPrefix(name, statePrefix(s.job.ID))
 			})}
@@ -246,7 +247,7 @@ func (s *source) Purge(ctx context.Context) error {
 func (s *source) checkOriginals(ctx context.Context, c replica.Copy) error {
 	named := job.VolumesOf(s.config)
 	for _, d := range c.Disks {
-		if !named[d.Source] || isCloudInit(d.Source) {
+		if !named[d.Source] || drives.IsCloudInit(d.Source) {
 			continue
 		}
 		if err := mustExist(ctx, s.guest.Catalog, d.Source); err != nil {

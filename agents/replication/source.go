@@ -10,6 +10,8 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/drives"
+	"etcpve/agents/replication/schedule"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
@@ -64,7 +66,7 @@ type source struct {
 }
 
 // sync is the Sync of the node's scheduler.
-func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (Outcome, error) {
+func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (schedule.Outcome, error) {
 	done, err := n.replicate(ctx, j, now, say, purpose{})
 	return done, explainInterruption(ctx, err)
 }
@@ -72,9 +74,9 @@ func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (Outcome, err
 // explainInterruption makes a postponement of the error of a run that was told to end.
 func explainInterruption(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, replica.ErrBusy) {
-		err = postponement{cause}
+		err = schedule.Postponed(cause)
 	} else if err != nil && cause != nil {
-		err = postponement{errors.New("the run was cancelled")}
+		err = schedule.Postponed(errors.New("the run was cancelled"))
 	}
 	return err
 }
@@ -90,7 +92,7 @@ type purpose struct {
 }
 
 // replicate runs a job while nobody else works on its guest.
-func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpose) (done Outcome, err error) {
+func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpose) (done schedule.Outcome, err error) {
 	s := &source{purpose: p, node: n, job: j, guest: n.guest(j.Kind, j.VMID), kind: n.Kinds[j.Kind], store: n.store(j.VMID), say: say, volumes: map[string]*volume{}}
 	if err := n.endOrphanedMirror(ctx, j.VMID); err != nil {
 		return done, err
@@ -132,7 +134,7 @@ func (s *source) open(ctx context.Context) (names []string, err error) {
 		return nil, err
 	}
 	if lock := c.Main.Get("lock"); lock != s.lock && lock != "suspended" {
-		return nil, postponement{fmt.Errorf("%s is locked (%s)", s.guest.Name(), lock)}
+		return nil, schedule.Postponed(fmt.Errorf("%s is locked (%s)", s.guest.Name(), lock))
 	}
 	selection, err := s.choose(c)
 	if err == nil && len(selection.Drives) == 0 {
@@ -157,18 +159,18 @@ func (s *source) open(ctx context.Context) (names []string, err error) {
 }
 
 // choose returns what is replicated of the guest.
-func (s *source) choose(c *guest.Config) (Selection, error) {
+func (s *source) choose(c *guest.Config) (drives.Selection, error) {
 	storages, err := view.Dir(s.node.Tree).Storages()
 	if err == nil {
-		err = checkStorages(c, storages)
+		err = drives.CheckStorages(c, storages)
 	}
 	if err != nil {
-		return Selection{}, err
+		return drives.Selection{}, err
 	}
 	if s.remote != nil {
 		storages = withoutSharing(storages)
 	}
-	return Select(c, storages, func(volume string) error { return checkVolume(s.guest.Catalog, s.job.Job, volume) })
+	return drives.Select(c, storages, func(volume string) error { return checkVolume(s.guest.Catalog, s.job.Job, volume) })
 }
 
 // observeGuest returns the volumes that the guest has open.
@@ -351,3 +353,21 @@ func (s *source) spoolAfter(ctx context.Context, take func() error) error {
 
 // release lets go of the moment early. The end of the run tries again, and reports a failure.
 func (s *source) release(ctx context.Context) { _ = s.node.release(ctx, s.job.VMID) }
+
+// checkVolume refuses a volume that cannot be replicated by a job.
+func checkVolume(catalog storage.Catalog, j replica.Job, volume string) error {
+	at, err := catalog.Locate(volume)
+	switch {
+	case err != nil:
+		return err
+	case at.Volume.Content != storage.Images:
+		return errors.New("it is not a disk image")
+	case at.Volume.VMID != j.VMID:
+		return fmt.Errorf("it belongs to guest %d", at.Volume.VMID)
+	case at.Volume.IsBase:
+		return errors.New("it is the base volume of a template")
+	case at.Volume.Format == storage.Subvol && !isStreamed(catalog, volume, j):
+		return errors.New("a directory can only be replicated from ZFS to ZFS, or from Btrfs to Btrfs, within the cluster")
+	}
+	return nil
+}

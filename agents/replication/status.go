@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -18,7 +19,7 @@ import (
 // A Status is what is known of a job on the node of its guest.
 type Status struct {
 	Job
-	State
+	schedule.State
 	Next   int64 // when it is to run; 0 for not in the foreseeable future
 	Record replica.Record
 }
@@ -52,7 +53,7 @@ func (s Status) Problem(node string, now time.Time) string {
 	return ""
 }
 
-func (w Wanted) statuses(s Scheduler, state func(id string) State, taken func(vmid uint32) bool, now time.Time) (all []Status) {
+func (w Wanted) statuses(s schedule.Scheduler, state func(id string) schedule.State, taken func(vmid uint32) bool, now time.Time) (all []Status) {
 	for _, j := range w.Jobs {
 		g := w.Guests[j.VMID]
 		status := Status{Job: j, State: state(j.ID), Record: g.Record}
@@ -112,7 +113,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 			r.Errors = append(r.Errors, fmt.Sprintf("cannot %s: %s", action, err))
 		}
 	}
-	for i, j := range w.statuses(s.Scheduler, func(id string) State { return s.States[id] }, func(vmid uint32) bool { return s.Taken[vmid] && s.Busy[vmid].Verb == "" }, s.Now) {
+	for i, j := range w.statuses(s.Scheduler, func(id string) schedule.State { return s.States[id] }, func(vmid uint32) bool { return s.Taken[vmid] && s.Busy[vmid].Verb == "" }, s.Now) {
 		if j.Next > 0 {
 			again(max(time.Unix(j.Next, 0).Sub(s.Now), waitPoll))
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/drives"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/view"
 )
@@ -151,7 +152,7 @@ func (s *session) freeName(ctx context.Context, o offer, same string) (string, e
 	if _, name, _ := strings.Cut(same, ":"); err != nil || !slices.Contains(taken, path.Base(name)) {
 		return same, err
 	}
-	if isCloudInit(same) { // which has a fixed name, and holds only generated data
+	if drives.IsCloudInit(same) { // which has a fixed name, and holds only generated data
 		return same, s.guest.Catalog.Free(ctx, same)
 	}
 	prefix, _, _ := strings.Cut(o.File, "-")

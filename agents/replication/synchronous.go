@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/statefile"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/mirror"
+	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -80,7 +81,7 @@ func (n Node) runSynchronously(ctx context.Context, j Job) error {
 }
 
 // catchUp is the Sync of the job. Ordinary runs carry most of the data, so that little has to be spooled.
-func (y *synchronizer) catchUp(ctx context.Context, j Job, now int64, say Say) (done Outcome, err error) {
+func (y *synchronizer) catchUp(ctx context.Context, j Job, now int64, say Say) (done schedule.Outcome, err error) {
 	running, err := y.guest().Running(ctx, j.VMID)
 	sent := int64(0)
 	for round := 0; err == nil && round < maxRounds; round++ {

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/drives"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/section"
@@ -33,10 +33,10 @@ func (k *keeper) takeOver(ctx context.Context) error {
 		return err
 	}
 	own := r.Copies[k.node.Name]
-	if err := checkStorages(c, storages); err != nil {
+	if err := drives.CheckStorages(c, storages); err != nil {
 		return err
 	}
-	if running || !own.IsComplete() || len(localDisks(c, storages)) == 0 {
+	if running || !own.IsComplete() || len(drives.LocalDisks(c, storages)) == 0 {
 		return k.adopt(ctx, c, storages, running)
 	}
 	for _, d := range own.Disks {
@@ -55,7 +55,7 @@ func (k *keeper) takeOver(ctx context.Context) error {
 	}
 	t := replica.Takeover{From: r.Node, To: k.node.Name, Time: time.Now().Unix(), CopyTime: own.DataTime(), InSync: own.InSync}
 	err := k.guest.Edit(ctx, k.guest.VMID, func(c *guest.Config) error {
-		t.Removed = useCopy(c, own, storages)
+		t.Removed = drives.UseCopy(c, own, storages)
 		return nil
 	})
 	if err != nil {
@@ -78,24 +78,13 @@ func (k *keeper) checkOwner() error {
 	return err
 }
 
-// localDisks returns the volumes of a configuration that only its node has, by key.
-func localDisks(c *guest.Config, storages *section.Document) map[string]replica.Disk {
-	disks := map[string]replica.Disk{}
-	for _, v := range drivesOf(c, c.Main) {
-		if isLocal(v, storages) {
-			disks[v.Key] = replica.Disk{Volume: v.Volume, Line: c.Main.Get(v.Key)}
-		}
-	}
-	return disks
-}
-
 // recordDivergence notes all volumes that may be newer than this node's copy: those of the old node,
 // while the configuration still names them, and newer copies.
 func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages *section.Document) error {
 	_, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
 		own := r.Copies[k.node.Name]
 		if old := r.Copies[r.Node]; r.Node != "" && !old.IsComplete() {
-			r.Copies[r.Node] = replica.Copy{Job: own.Job, Time: time.Now().Unix(), Diverged: true, Disks: localDisks(c, storages), Obsolete: old.Obsolete}
+			r.Copies[r.Node] = replica.Copy{Job: own.Job, Time: time.Now().Unix(), Diverged: true, Disks: drives.LocalDisks(c, storages), Obsolete: old.Obsolete}
 			keepSources(r, own)
 			r.Keep(r.Node, slices.DeleteFunc(slices.Sorted(maps.Keys(job.VolumesOf(c))), func(v string) bool { return !holding.IsLocal(v, storages) })...)
 		}
@@ -109,59 +98,8 @@ func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages
 // taken them out of the configuration since.
 func keepSources(r *replica.Record, own replica.Copy) {
 	for _, key := range slices.Sorted(maps.Keys(own.Disks)) {
-		if source := own.Disks[key].Source; source != "" && !isCloudInit(source) {
+		if source := own.Disks[key].Source; source != "" && !drives.IsCloudInit(source) {
 			r.Keep(r.Node, source)
-		}
-	}
-}
-
-// useCopy makes a configuration name the volumes of a copy, and returns what it had to remove.
-func useCopy(c *guest.Config, own replica.Copy, storages *section.Document) (removed []string) {
-	for _, v := range drivesOf(c, c.Main) {
-		if _, copied := own.Disks[v.Key]; isLocal(v, storages) && !copied {
-			c.Main.Delete(v.Key)
-			removed = append(removed, fmt.Sprintf("%s (%s)", v.Key, v.Volume))
-		}
-	}
-	for _, v := range drivesOf(c, c.Pending) {
-		if isLocal(v, storages) {
-			c.Pending.Delete(v.Key)
-			removed = append(removed, fmt.Sprintf("pending %s (%s)", v.Key, v.Volume))
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(own.Disks)) {
-		now, err := guest.ParseVolume(c.Kind, key, c.Main.Get(key))
-		if _, _, onStorage := now.Storage(); err == nil && onStorage && !now.IsCDROM() && !holding.IsLocal(now.Volume, storages) {
-			_ = guestkit.AddUnused(c.Main, own.Disks[key].Volume) // the disk has moved to a shared storage, which has newer data
-			continue
-		}
-		c.Main.Set(key, own.Disks[key].Line)
-	}
-	for _, name := range lostSnapshots(c, storages, func(volume, name string) bool {
-		return int64(c.Snapshots[name].Int(c.Kind, "snaptime")) <= own.Time && slices.ContainsFunc(slices.Collect(maps.Values(own.Disks)), func(d replica.Disk) bool {
-			return d.Source == volume && d.Volume == volume && slices.Contains(d.Snapshots, name)
-		})
-	}) {
-		removeSnapshot(c, name)
-		removed = append(removed, "snapshot "+name)
-	}
-	if state := c.Main.Get("vmstate"); holding.IsLocal(state, storages) {
-		for _, key := range []string{"vmstate", "runningmachine", "runningcpu", "lock"} {
-			c.Main.Delete(key)
-		}
-		removed = append(removed, fmt.Sprintf("vmstate (%s)", state))
-	}
-	return removed
-}
-
-func removeSnapshot(c *guest.Config, name string) {
-	parent := c.Snapshots[name].Get("parent")
-	delete(c.Snapshots, name)
-	for _, s := range append(slices.Collect(maps.Values(c.Snapshots)), c.Main) {
-		if s.Get("parent") == name && parent == "" {
-			s.Delete("parent")
-		} else if s.Get("parent") == name {
-			s.Set("parent", parent)
 		}
 	}
 }
@@ -195,7 +133,7 @@ func (k *keeper) finishTakeover(ctx context.Context, own replica.Copy, t replica
 func (k *keeper) adopt(ctx context.Context, c *guest.Config, storages *section.Document, running bool) error {
 	r, err := replica.Read(view.Dir(k.node.Tree), k.guest.VMID)
 	if own := r.Copies[k.node.Name]; err == nil && !running && !own.Diverged && len(own.Volumes()) > 0 {
-		err = k.setAside(ctx, r, localDisks(c, storages))
+		err = k.setAside(ctx, r, drives.LocalDisks(c, storages))
 	}
 	if err == nil && !running {
 		err = k.freeObsolete(ctx)
@@ -203,7 +141,7 @@ func (k *keeper) adopt(ctx context.Context, c *guest.Config, storages *section.D
 	if err != nil {
 		return err
 	}
-	for _, d := range localDisks(c, storages) {
+	for _, d := range drives.LocalDisks(c, storages) {
 		if err := mustExist(ctx, k.guest.Catalog, d.Volume); err != nil {
 			return fmt.Errorf("%s cannot start, because this node has no complete copy of it and %w; move its file back to node %s, or restore it from a backup", k.guest.Name(), err, r.Node)
 		}

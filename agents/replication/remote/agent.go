@@ -14,7 +14,7 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/replication"
+	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -135,8 +135,8 @@ func (n Node) readGuest(v *view.View, vmid uint32) (g Guest, err error) {
 // Seen is what the node shows of remote replication.
 type Seen struct {
 	Now       time.Time
-	Scheduler replication.Scheduler
-	States    map[uint32]replication.State
+	Scheduler schedule.Scheduler
+	States    map[uint32]schedule.State
 	Taken     map[uint32]bool // guests on which another process or task works
 	Running   map[uint32]bool // standbys that run
 	Attempts  map[uint32]reconcile.Attempt[Action]
@@ -146,7 +146,7 @@ type Seen struct {
 // Observe looks for standbys that run, and for work in progress.
 func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 	n := a.node
-	s := Seen{Now: time.Now(), States: map[uint32]replication.State{}, Taken: map[uint32]bool{}, Running: map[uint32]bool{}}
+	s := Seen{Now: time.Now(), States: map[uint32]schedule.State{}, Taken: map[uint32]bool{}, Running: map[uint32]bool{}}
 	a.mu.Lock()
 	s.Attempts, s.Watches = a.actions.All(), maps.Clone(a.watches)
 	a.mu.Unlock()
@@ -371,7 +371,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 }
 
 // problem says why the job does not protect its guest; it is "" if it does.
-func (g Guest) problem(state replication.State, other contact) string {
+func (g Guest) problem(state schedule.State, other contact) string {
 	switch {
 	case g.isChained():
 		return errChained.Error()

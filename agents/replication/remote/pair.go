@@ -10,7 +10,7 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/replication"
+	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )
@@ -31,8 +31,8 @@ type pair struct {
 	Forced   bool `json:"forced,omitempty"`   // the guest was failed back without the other cluster
 	Diverged bool `json:"diverged,omitempty"` // the guest became a standby with writes that the other cluster lacks
 
-	Switched string            `json:"switched,omitempty"` // the last change of role, for people
-	State    replication.State `json:"state,omitzero"`     // of the job
+	Switched string         `json:"switched,omitempty"` // the last change of role, for people
+	State    schedule.State `json:"state,omitzero"`     // of the job
 }
 
 func parsePair(vmid uint32, text string) (p pair, err error) {
@@ -73,7 +73,7 @@ func (s side) updatePair(ctx context.Context, change func(*pair)) error {
 }
 
 // state returns the state of the job as a node sees it. A run whose process has died is a failure.
-func (p pair) state(node string) replication.State {
+func (p pair) state(node string) schedule.State {
 	s := p.State
 	if s.Process.PID != 0 && (s.LastNode != node || !s.IsRunning()) {
 		s.Process, s.Failures, s.Error = host.Process{}, s.Failures+1, "the run was interrupted by the end of its process"
@@ -83,18 +83,18 @@ func (p pair) state(node string) replication.State {
 
 // pairStates keep the state of a job in its pair file, so that it follows the guest to other nodes.
 type pairStates struct {
-	replication.States // for the log
-	ctx                context.Context
-	side               side
+	schedule.States // for the log
+	ctx             context.Context
+	side            side
 }
 
-func (f pairStates) Load(string) replication.State {
+func (f pairStates) Load(string) schedule.State {
 	p, _ := f.side.pair() // Save reports a file that cannot be read
 	return p.state(f.side.Node)
 }
 
 // Save begins a new pair at the first run of a job.
-func (f pairStates) Save(_ string, state replication.State) error {
+func (f pairStates) Save(_ string, state schedule.State) error {
 	return f.side.updatePair(f.ctx, func(p *pair) {
 		if !p.Source {
 			*p = pair{ID: rand.Text(), Source: true, Former: p.ID}

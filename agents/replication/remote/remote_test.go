@@ -23,6 +23,7 @@ import (
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/qemu/migrate"
 	"etcpve/agents/replication"
+	"etcpve/agents/replication/schedule"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
@@ -181,7 +182,7 @@ func TestAStandbyBelongsToOnePair(t *testing.T) {
 func TestTheOldSourceLearnsOfAFailoverAfterTheGuestGotANewJob(t *testing.T) {
 	s := newSide(t, map[string]string{"nodes/n1/qemu-server/100.conf": "", replica.RemoteFile: "guest: 100\n\tremote third\n",
 		replica.PairPath(100): `{"version": 1, "id": "` + somePair + `"}`})
-	if err := (pairStates{ctx: t.Context(), side: s}).Save("", replication.State{}); err != nil {
+	if err := (pairStates{ctx: t.Context(), side: s}).Save("", schedule.State{}); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := s.node.roleFor(100, somePair); got != live {

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/replication"
+	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
@@ -27,7 +28,7 @@ import (
 )
 
 // scheduler returns a scheduler that knows when jobs are due. line gets the lines of their logs too, and may be nil.
-func (n Node) scheduler(line func(string)) replication.Scheduler {
+func (n Node) scheduler(line func(string)) schedule.Scheduler {
 	s := n.Scheduler(line)
 	s.Online = func(string) bool { return true } // only a run can tell
 	return s
@@ -55,15 +56,15 @@ func (s side) run(ctx context.Context, j replica.RemoteJob, line func(string)) e
 	}
 	scheduler := s.node.scheduler(line)
 	scheduler.States = pairStates{scheduler.States, context.WithoutCancel(ctx), s}
-	scheduler.Notify = func(ctx context.Context, _ replication.Job, state replication.State) {
+	scheduler.Notify = func(ctx context.Context, _ replication.Job, state schedule.State) {
 		s.notify(ctx, "error", fmt.Sprintf("Replication Job: '%s' failed", j.ID),
 			fmt.Sprintf("The replication of %s with cluster '%s' failed.\n\nFailure count: %d\n\nError:\n%s", s.Name(), j.Cluster, state.Failures, state.Error))
 	}
-	scheduler.Sync = func(ctx context.Context, _ replication.Job, _ int64, say replication.Say) (replication.Outcome, error) {
+	scheduler.Sync = func(ctx context.Context, _ replication.Job, _ int64, say replication.Say) (schedule.Outcome, error) {
 		s.say = say
 		done, err := s.sync(ctx, j, roleOf(r))
 		if err != nil && (errors.Is(err, replica.ErrBusy) || ctx.Err() != nil) {
-			err = replication.Postponed(err)
+			err = schedule.Postponed(err)
 		}
 		return done, err
 	}
@@ -72,7 +73,7 @@ func (s side) run(ctx context.Context, j replica.RemoteJob, line func(string)) e
 
 var errChained = errors.New("the guest is the standby of another cluster, and cannot have a job of its own before a failover")
 
-func (s side) sync(ctx context.Context, j replica.RemoteJob, own role) (done replication.Outcome, err error) {
+func (s side) sync(ctx context.Context, j replica.RemoteJob, own role) (done schedule.Outcome, err error) {
 	if j.Remove != "" {
 		return done, s.removeJob(ctx, j, own)
 	}
@@ -124,7 +125,7 @@ func (s side) takingTurn(ctx context.Context, do func(context.Context) error) er
 }
 
 // push sends the guest's changes and its files. The caller keeps other runs away.
-func (s side) push(ctx context.Context, p peer) (replication.Outcome, error) {
+func (s side) push(ctx context.Context, p peer) (schedule.Outcome, error) {
 	to := replication.RemoteTarget{Name: p.host, Connect: func(ctx context.Context) (*tunnel.Conn, error) {
 		config, e1 := s.exportConfig(ctx, p.job)
 		rules, e2 := s.Read(ctx, layout.FirewallPath(s.VMID))

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/methods"
+	"etcpve/agents/replication/schedule"
 	"etcpve/agents/storage"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
@@ -113,7 +114,7 @@ func pruneSnapshots(ctx context.Context, n replication.Node, c *cli.Call) (map[s
 }
 
 func setState(n replication.Node, c *cli.Call) error {
-	var states map[string]replication.State
+	var states map[string]schedule.State
 	if err := json.Unmarshal([]byte(c.Values["state"]), &states); err != nil {
 		return fmt.Errorf("state: %w", err)
 	}

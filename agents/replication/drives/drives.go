@@ -1,4 +1,6 @@
-package replication
+// Package drives decides which drives of a guest are replicated, and rewrites the configuration of a
+// guest that runs from a copy. It touches no volume.
+package drives
 
 import (
 	"errors"
@@ -8,7 +10,6 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/replica"
-	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/schema"
@@ -36,9 +37,9 @@ func isLocal(v guest.Volume, storages *section.Document) bool {
 		!schema.IsTrue(v.Options["shared"], false)
 }
 
-// checkStorages refuses a guest with a disk on a storage that is not defined. Nothing tells whether that
+// CheckStorages refuses a guest with a disk on a storage that is not defined. Nothing tells whether that
 // disk is local, and taking it for shared would drop it from the copy.
-func checkStorages(c *guest.Config, storages *section.Document) error {
+func CheckStorages(c *guest.Config, storages *section.Document) error {
 	for _, v := range drivesOf(c, c.Main) {
 		id, _, onStorage := v.Storage()
 		if _, defined := storages.Section(id); onStorage && !defined && id != "local" && !v.IsCDROM() && schema.IsTrue(v.Options["replicate"], true) {
@@ -48,8 +49,8 @@ func checkStorages(c *guest.Config, storages *section.Document) error {
 	return nil
 }
 
-// lineOf returns the value of a drive's key with another volume.
-func lineOf(v guest.Volume, volume string) string {
+// LineOf returns the value of a drive's key with another volume.
+func LineOf(v guest.Volume, volume string) string {
 	if v.Bus == "unused" {
 		return volume
 	}
@@ -100,8 +101,8 @@ func Select(c *guest.Config, storages *section.Document, check func(volume strin
 	return s, nil
 }
 
-// lostSnapshots returns the snapshots of a guest that need something of its node which a copy lacks.
-func lostSnapshots(c *guest.Config, storages *section.Document, has func(volume, snapshot string) bool) (names []string) {
+// LostSnapshots returns the snapshots of a guest that need something of its node which a copy lacks.
+func LostSnapshots(c *guest.Config, storages *section.Document, has func(volume, snapshot string) bool) (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(c.Snapshots)) {
 		s := c.Snapshots[name]
 		if holding.IsLocal(s.Get("vmstate"), storages) || slices.ContainsFunc(drivesOf(c, s), func(v guest.Volume) bool {
@@ -113,20 +114,16 @@ func lostSnapshots(c *guest.Config, storages *section.Document, has func(volume,
 	return names
 }
 
-// checkVolume refuses a volume that cannot be replicated by a job.
-func checkVolume(catalog storage.Catalog, j replica.Job, volume string) error {
-	at, err := catalog.Locate(volume)
-	switch {
-	case err != nil:
-		return err
-	case at.Volume.Content != storage.Images:
-		return errors.New("it is not a disk image")
-	case at.Volume.VMID != j.VMID:
-		return fmt.Errorf("it belongs to guest %d", at.Volume.VMID)
-	case at.Volume.IsBase:
-		return errors.New("it is the base volume of a template")
-	case at.Volume.Format == storage.Subvol && !isStreamed(catalog, volume, j):
-		return errors.New("a directory can only be replicated from ZFS to ZFS, or from Btrfs to Btrfs, within the cluster")
+// IsCloudInit reports whether a volume is a cloud-init drive.
+func IsCloudInit(volume string) bool { return guest.Volume{Volume: volume}.IsCloudInit() }
+
+// LocalDisks returns the volumes of a configuration that only its node has, by key.
+func LocalDisks(c *guest.Config, storages *section.Document) map[string]replica.Disk {
+	disks := map[string]replica.Disk{}
+	for _, v := range drivesOf(c, c.Main) {
+		if isLocal(v, storages) {
+			disks[v.Key] = replica.Disk{Volume: v.Volume, Line: c.Main.Get(v.Key)}
+		}
 	}
-	return nil
+	return disks
 }

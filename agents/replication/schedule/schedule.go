@@ -1,8 +1,5 @@
-// Package replication keeps copies of guests' volumes on other nodes, and activates a copy when its
-// guest's node has failed.
-//
-// DESIGN.md explains the steps of a run, and why each crash leaves the last complete copy intact.
-package replication
+// Package schedule decides when the replication jobs of a node run, and records how their runs end.
+package schedule
 
 import (
 	"cmp"
@@ -68,10 +65,18 @@ type Outcome struct {
 	Sent     int64    // bytes
 }
 
-// A postponement is the error of a run that could not take place, and counts as no failure.
 type postponement struct{ error }
 
 func (p postponement) Unwrap() error { return p.error }
+
+// Postponed marks the error of a run that could not take place, and counts as no failure.
+func Postponed(err error) error { return postponement{err} }
+
+// IsPostponed reports whether Postponed has marked an error.
+func IsPostponed(err error) bool {
+	_, postponed := errors.AsType[postponement](err)
+	return postponed
+}
 
 // A Scheduler decides when the jobs of a node run, and records how they end.
 type Scheduler struct {
@@ -155,7 +160,7 @@ func (s Scheduler) Run(ctx context.Context, j Job, now int64) error {
 	if done.Storages != nil {
 		state.Storages = done.Storages
 	}
-	_, postponed := errors.AsType[postponement](err)
+	postponed := IsPostponed(err)
 	switch {
 	case err == nil && j.Remove != "":
 		say("end replication job")

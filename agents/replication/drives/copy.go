@@ -1,0 +1,87 @@
+package drives
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/replica"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/section"
+)
+
+// UseCopy makes a configuration name the volumes of a copy, and returns what it had to remove.
+func UseCopy(c *guest.Config, own replica.Copy, storages *section.Document) (removed []string) {
+	for _, v := range drivesOf(c, c.Main) {
+		if _, copied := own.Disks[v.Key]; isLocal(v, storages) && !copied {
+			c.Main.Delete(v.Key)
+			removed = append(removed, fmt.Sprintf("%s (%s)", v.Key, v.Volume))
+		}
+	}
+	for _, v := range drivesOf(c, c.Pending) {
+		if isLocal(v, storages) {
+			c.Pending.Delete(v.Key)
+			removed = append(removed, fmt.Sprintf("pending %s (%s)", v.Key, v.Volume))
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(own.Disks)) {
+		now, err := guest.ParseVolume(c.Kind, key, c.Main.Get(key))
+		if _, _, onStorage := now.Storage(); err == nil && onStorage && !now.IsCDROM() && !holding.IsLocal(now.Volume, storages) {
+			_ = guestkit.AddUnused(c.Main, own.Disks[key].Volume) // the disk has moved to a shared storage, which has newer data
+			continue
+		}
+		c.Main.Set(key, own.Disks[key].Line)
+	}
+	for _, name := range LostSnapshots(c, storages, func(volume, name string) bool {
+		return int64(c.Snapshots[name].Int(c.Kind, "snaptime")) <= own.Time && slices.ContainsFunc(slices.Collect(maps.Values(own.Disks)), func(d replica.Disk) bool {
+			return d.Source == volume && d.Volume == volume && slices.Contains(d.Snapshots, name)
+		})
+	}) {
+		removeSnapshot(c, name)
+		removed = append(removed, "snapshot "+name)
+	}
+	if state := c.Main.Get("vmstate"); holding.IsLocal(state, storages) {
+		for _, key := range []string{"vmstate", "runningmachine", "runningcpu", "lock"} {
+			c.Main.Delete(key)
+		}
+		removed = append(removed, fmt.Sprintf("vmstate (%s)", state))
+	}
+	return removed
+}
+
+func removeSnapshot(c *guest.Config, name string) {
+	parent := c.Snapshots[name].Get("parent")
+	delete(c.Snapshots, name)
+	for _, s := range append(slices.Collect(maps.Values(c.Snapshots)), c.Main) {
+		if s.Get("parent") == name && parent == "" {
+			s.Delete("parent")
+		} else if s.Get("parent") == name {
+			s.Set("parent", parent)
+		}
+	}
+}
+
+// IsolatedCopy returns a locked guest with the settings of another, but without its disks and host
+// devices, and with its network links down.
+func IsolatedCopy(original *guest.Config, vmid uint32) *guest.Config {
+	c := guest.New(original.Kind, vmid)
+	c.Main = original.Main.Detached()
+	for _, v := range drivesOf(c, c.Main) {
+		if !v.IsCDROM() || v.IsCloudInit() {
+			c.Main.Delete(v.Key)
+		}
+	}
+	for _, series := range []string{"hostpci", "usb", "virtiofs", "dev"} {
+		c.Main.Delete(c.Main.Series(series)...)
+	}
+	for _, key := range c.Main.Series("net") {
+		options := slices.DeleteFunc(strings.Split(c.Main.Get(key), ","), func(o string) bool { return strings.HasPrefix(o, "link_down=") })
+		c.Main.Set(key, strings.Join(append(options, "link_down=1"), ","))
+	}
+	c.Main.Delete("onboot", "protection", "hookscript", "parent", "vmstate", "runningmachine", "runningcpu")
+	c.Main.Set("lock", guestkit.LockCreate)
+	return c
+}
