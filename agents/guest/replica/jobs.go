@@ -1,8 +1,11 @@
 package replica
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +15,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 )
 
 // File has the jobs, relative to the tree.
@@ -29,6 +33,7 @@ type Job struct {
 	MaxAge   int64  // seconds; 0 for no limit
 	Sync     bool   // the mode is sync
 	Keep     int    // how many older states the copy keeps
+	Verify   int64  // seconds between two comparisons of the whole copy; 0 for never
 	Disabled bool
 	Remove   string // local or full: the job is to be removed
 }
@@ -42,6 +47,9 @@ type Jobs struct {
 // ReadJobs returns the jobs. The caller must not change them.
 func ReadJobs(v *view.View) (Jobs, error) { return view.Parsed(v, File, parseJobs) }
 
+// defaultVerifyDays is the verify-days of a job without mode sync.
+const defaultVerifyDays = 7
+
 func parseJobs(text string) (jobs Jobs) {
 	c := section.Parse(definitions.Replication, File, text, true)
 	slices.SortFunc(c.Sections, func(a, b section.Parsed) int { return a.Order - b.Order })
@@ -54,6 +62,11 @@ func parseJobs(text string) (jobs Jobs) {
 		keep, _ := strconv.Atoi(get("keep"))
 		j := Job{ID: s.ID, Keep: keep, VMID: vmid, Source: get("source"), Target: get("target"), Schedule: get("schedule"), Rate: get("rate"),
 			Storage: get("target-storage"), MaxAge: minutes * 60, Sync: get("mode") == "sync", Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")}
+		days, err := strconv.ParseInt(get("verify-days"), 10, 64)
+		if err != nil && !j.Sync { // a comparison suspends the mirror
+			days = defaultVerifyDays
+		}
+		j.Verify = days * 24 * 60 * 60
 		switch pair := guest + " " + j.Target; {
 		case s.Broken || !ok || s.Type != "local":
 			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: its section is invalid or lacks a target", s.ID))
@@ -68,6 +81,15 @@ func parseJobs(text string) (jobs Jobs) {
 		}
 	}
 	return jobs
+}
+
+// EditJobs changes the file of the jobs.
+func EditJobs(ctx context.Context, tree string, change func(*section.Document) error) error {
+	return draft.Edit(ctx, filepath.Join(tree, File), 0o640, func(text string) (string, error) {
+		file := section.ParseDocument(text, definitions.Replication.Bare)
+		err := change(file)
+		return file.String(), err
+	})
 }
 
 // Of returns the jobs of a guest whose live volumes are on a node, each in its present direction.
@@ -95,8 +117,8 @@ func (j Job) turned(node string, r Record) Job {
 		if other == node || c.Job != j.ID {
 			continue
 		}
-		if back = other; j.Storage != "" && len(c.Volumes()) > 0 {
-			j.Storage, _, _ = strings.Cut(c.Volumes()[0], ":")
+		if back = other; j.Storage != "" {
+			j.Storage = cmp.Or(c.firstStorage(), j.Storage)
 		}
 	}
 	if back != "" {
@@ -122,6 +144,8 @@ func WhyUnusable(r Record, jobs []Job, node string, failed int64) string {
 	switch {
 	case !c.IsComplete():
 		return "it has no complete copy of the guest's local volumes"
+	case c.Fault() != "":
+		return "its copy cannot be used: " + c.Fault()
 	case !scheduled:
 		return "no replication job keeps its copy up to date"
 	case c.InSync:
@@ -131,4 +155,20 @@ func WhyUnusable(r Record, jobs []Job, node string, failed int64) string {
 		return fmt.Sprintf("its copy of %s is older than the max-age of job %s", FormatTime(c.Time), j.ID)
 	}
 	return ""
+}
+
+// MaintainedCopy returns the volumes of a guest's copy on a node if a job or another cluster keeps
+// that copy up to date, and the ID of that job.
+func MaintainedCopy(v *view.View, vmid uint32, node string) (volumes []string, job string) {
+	r, _ := Read(v, vmid) // only root can read it, and only root can change volumes
+	c := r.Copies[node]
+	if c.IsEmpty() {
+		return nil, ""
+	}
+	jobs, _ := ReadJobs(v) // then no job runs either
+	j, scheduled := To(jobs.Of(vmid, r.Node, r), node)
+	if !scheduled && !r.IsStandby() {
+		return nil, ""
+	}
+	return c.Volumes(), cmp.Or(j.ID, c.Job)
 }

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -77,6 +78,12 @@ func StampOf(path string) Stamp {
 	}
 	s := info.Sys().(*syscall.Stat_t)
 	return Stamp(fmt.Sprintf("%d %d %d %d", s.Ino, s.Size, s.Mtim.Nano(), s.Ctim.Nano()))
+}
+
+// HasSameData reports whether two stamps differ at most by a change of the file's owner or attributes.
+func (s Stamp) HasSameData(other Stamp) bool {
+	withoutChangeTime := func(s Stamp) Stamp { return s[:strings.LastIndexByte(string(s), ' ')+1] }
+	return withoutChangeTime(s) == withoutChangeTime(other)
 }
 
 // IdentityOf tells a file from a later one of the same name. It is "" for devices, and on file systems

@@ -75,6 +75,13 @@ type Copy struct {
 	// until a takeover, or they are newer than the copy that was activated.
 	Diverged bool `json:"diverged,omitempty"`
 
+	// Damaged says how another program has changed a volume of the copy; the next run repairs that.
+	// Missing says which volume the node cannot find now. Only the node of the copy sets them.
+	Damaged string `json:"damaged,omitempty"`
+	Missing string `json:"missing,omitempty"`
+
+	Home Home `json:"home,omitzero"`
+
 	Older []OlderState `json:"older,omitempty"` // the newest first
 
 	Unfinished map[string]string `json:"unfinished,omitempty"` // by key: volumes that a run has begun to fill
@@ -125,8 +132,26 @@ func FormatTime(t int64) string { return time.Unix(t, 0).UTC().Format(time.RFC33
 // IsComplete reports whether the guest can be started from the copy.
 func (c Copy) IsComplete() bool { return c.Time != 0 }
 
-// IsEmpty reports whether the copy has no volume at all.
-func (c Copy) IsEmpty() bool { return len(c.Disks)+len(c.Older)+len(c.Unfinished)+len(c.Obsolete) == 0 }
+// Fault says what the node of a complete copy has found wrong with it; it is "" if nothing.
+func (c Copy) Fault() string {
+	if !c.IsComplete() {
+		return ""
+	}
+	return cmp.Or(c.Missing, c.Damaged)
+}
+
+// IsEmpty reports whether the copy has no volume, and nothing to remember for the guest's return.
+func (c Copy) IsEmpty() bool {
+	return len(c.Disks)+len(c.Older)+len(c.Unfinished)+len(c.Obsolete)+len(c.Home.Storages)+len(c.Home.Stranded) == 0
+}
+
+// DescribeAge says how current the data of a complete copy is.
+func (c Copy) DescribeAge() string {
+	if c.InSync {
+		return "in sync"
+	}
+	return fmt.Sprintf("of %s, %s old", FormatTime(c.Time), time.Duration(max(time.Now().Unix()-c.Time, 0))*time.Second)
+}
 
 // Volumes returns the volumes of the copy, complete or not and of any state, sorted.
 func (c Copy) Volumes() []string {
@@ -157,7 +182,8 @@ func (r *Record) Keep(node string, volumes ...string) {
 // Spare ends the copy of a node without deleting it: its volumes are kept, except for the live ones.
 func (r *Record) Spare(node string, live map[string]bool) {
 	c, isLive := r.Copies[node], func(volume string) bool { return live[volume] }
-	r.Keep(node, slices.DeleteFunc(c.Volumes(), isLive)...)
+	r.Keep(node, c.Volumes()...)
+	r.Kept[node] = slices.DeleteFunc(r.Kept[node], isLive)
 	r.Copies[node] = Copy{Obsolete: slices.DeleteFunc(c.Obsolete, isLive)}
 }
 
@@ -183,6 +209,8 @@ func (r Record) WhyNotLive(node string) string {
 		return ""
 	case r.IsStandby():
 		return "the guest is a standby copy of a guest in another cluster; see etcpve-remote-replication(7)"
+	case r.Copies[node].Fault() != "":
+		return "this node's copy of the guest cannot be used: " + r.Copies[node].Fault()
 	case r.Copies[node].IsComplete():
 		return "waiting for the replication agent to activate this node's copy of the guest; see /etc/pve/.status/replication.cfg"
 	}
@@ -244,6 +272,9 @@ func (r Record) identify(v *view.View, vmid uint32) (id string, err error) {
 	}
 	return cmp.Or(id, r.Guest), nil
 }
+
+// ErrSourceLost refuses the migration of a guest that has lost a volume of which the target has a copy.
+var ErrSourceLost = errors.New("the guest's node has lost a replicated volume")
 
 // ErrUnchanged is returned by the function given to Update to have nothing written.
 var ErrUnchanged = errors.New("the record needs no change")
