@@ -34,6 +34,22 @@ type ownerError string
 func (e ownerError) Error() string   { return string(e) }
 func (e ownerError) Is(t error) bool { return t == ErrNotOwner }
 
+// A copyError refuses a volume that is the replicated copy of another guest.
+type copyError struct{ error }
+
+func (e copyError) Unwrap() error { return e.error }
+
+// RefuseCopy fails if the guest c.Guest is to get a volume that is the replicated copy of another guest.
+func (c Catalog) RefuseCopy(ctx context.Context, volume string) error {
+	if owner := inventory.NamedAfter(volume); owner == 0 || owner == c.Guest {
+		return nil
+	}
+	if err := c.guard(ctx, volume, Write); errors.As(err, new(copyError)) {
+		return err
+	}
+	return nil // other conflicts matter only when the guest starts
+}
+
 func refuse(format string, args ...any) error { return ownerError(fmt.Sprintf(format, args...)) }
 
 // For returns the catalog that acts for a guest.
@@ -114,6 +130,9 @@ func (c Catalog) CheckOwner(ctx context.Context, volume string, act Act) error {
 }
 
 func (c Catalog) decide(u usage, act Act) error {
+	if u.replicationJob != "" && act != Read {
+		return copyError{refuse("it is the copy of guest %d that replication job %s keeps; remove the job first", u.vmid, u.replicationJob)}
+	}
 	if act == Delete {
 		return c.mayRemove(u)
 	}

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/inventory"
 	holders "etcpve/cfs/format/holding"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -27,6 +29,8 @@ type usage struct {
 	target
 	named []claimant // in the order of their VMIDs
 	open  []opener
+
+	replicationJob string // that keeps it as the copy of the guest that it is named after; "" if none
 }
 
 // An opener is a running guest that has a volume open, with the node that it runs on.
@@ -65,6 +69,18 @@ func (m matcher) matches(ctx context.Context, node, volume string) bool {
 		m.vmids[t.vmid] = true
 	}
 	return same(t)
+}
+
+// jobOfCopy returns the replication job that keeps the wanted volume as the copy of another guest, or "".
+func (m matcher) jobOfCopy(ctx context.Context, x *inventory.Index) string {
+	if m.wanted.vmid == m.Guest || x.Find(m.wanted.vmid) == nil {
+		return ""
+	}
+	copies, job := replica.MaintainedCopy(view.Dir(m.Tree), m.wanted.vmid, m.Node)
+	if !slices.ContainsFunc(copies, func(volume string) bool { return m.matches(ctx, m.Node, volume) }) {
+		return ""
+	}
+	return job
 }
 
 // A rigor says how hard usageOf looks.
@@ -114,6 +130,7 @@ func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string,
 				u.named, mayRun[g.VMID] = append(u.named, claimant{Guest: g, places: places}), true
 			}
 		}
+		u.replicationJob = m.jobOfCopy(ctx, x)
 		for i, g := range u.named {
 			u.named[i].namedAfter = m.vmids[g.VMID]
 		}

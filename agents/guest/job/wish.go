@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -132,7 +133,7 @@ func (j Job) fillOne(ctx context.Context, vmid uint32, w *Wish) error {
 		}
 		return j.Allocate(ctx, vmid, w, storageID, storage.Request{Format: w.Options["format"], Bytes: int64(gib*(1<<20)) << 10}) // in whole KiB
 	}
-	if err := j.Catalog.CheckDrive(w.Volume); err != nil {
+	if err := cmp.Or(j.Catalog.CheckDrive(w.Volume), j.Catalog.For(vmid).RefuseCopy(ctx, id)); err != nil {
 		return err
 	}
 	return j.Existing(ctx, w)
