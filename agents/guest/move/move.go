@@ -163,20 +163,6 @@ func (j transfer) where(ctx context.Context) (node string, c *guest.Config, err 
 	return "", nil, err
 }
 
-// unlock takes the lock of a migration away, wherever in the cluster the VM is.
-func (j transfer) unlock(ctx context.Context) error {
-	at, found, err := j.Find(ctx, j.VMID)
-	if err != nil || !found {
-		return err
-	}
-	return j.on(at.Node).Edit(ctx, j.VMID, func(c *guest.Config) error {
-		if c.Main.Get("lock") == guestkit.LockMigrate {
-			c.Main.Delete("lock")
-		}
-		return nil
-	})
-}
-
 // free removes the volumes of this node in a list that no configuration names
 // any more. All are tried.
 func (j transfer) free(ctx context.Context, volumes []string) (failures error) {

@@ -36,6 +36,7 @@ type Plan struct {
 	mapping     string       // the Mapping of the volumes' storages
 	replication *replica.Job // that brings the replicated cargo; nil if there is none
 	copied      replica.Copy // what its last run has left on the target
+	olderStates int          // that the target keeps
 }
 
 // A Cargo is a volume that the other node cannot see and so gets a copy of.

@@ -3,15 +3,19 @@ package move
 import (
 	"context"
 	"errors"
-
+	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 )
 
@@ -34,13 +38,40 @@ func (j transfer) findReplication(ctx context.Context, p *Plan) error {
 	if err := errors.Join(e1, e2); err != nil {
 		return err
 	}
-	p.mapping = j.Text("targetstorage")
+	if err := j.refuseLostVolumes(ctx, p, r.Copies[p.Target]); err != nil {
+		return err
+	}
+	p.mapping, p.olderStates = j.Text("targetstorage"), len(r.Copies[p.Target].Older)
 	run, found := replica.To(jobs.Of(j.VMID, j.Node, r), p.Target)
 	if !found || ctx.Value(replicatorKey{}) == nil || !r.Copies[p.Target].IsComplete() {
 		return nil
 	}
 	if p.mapping == "" || p.mapping == run.Storage || p.mapping == Same && run.Storage == "" {
 		p.replication, p.mapping, p.copied = &run, run.Storage, r.Copies[p.Target]
+	}
+	return nil
+}
+
+// refuseLostVolumes fails if this node lacks a volume of which the target has a copy. The migration
+// would take that copy for the volume, however old or incomplete it is.
+func (j transfer) refuseLostVolumes(ctx context.Context, p *Plan, c replica.Copy) error {
+	copied := c.Volumes()
+	for _, d := range c.Disks {
+		copied = append(copied, d.Source)
+	}
+	for _, u := range uses(p.Config) {
+		if p.live != nil || !u.main || !slices.Contains(copied, u.Volume.Volume) {
+			continue
+		}
+		_, err := j.Catalog.LookUp(ctx, u.Volume.Volume)
+		switch {
+		case err == nil:
+		case c.IsComplete():
+			return fmt.Errorf("%w: %s: %w; the copy on node '%s' is %s, and 'pvesr activate %d' on that node makes it live",
+				replica.ErrSourceLost, u.Key, err, p.Target, c.DescribeAge(), j.VMID)
+		default:
+			return fmt.Errorf("%w: %s: %w; the copy on node '%s' is incomplete", replica.ErrSourceLost, u.Key, err, p.Target)
+		}
 	}
 	return nil
 }
@@ -70,16 +101,44 @@ func (p *Plan) hasSnapshots(volume string) bool {
 	return false
 }
 
-// Replicate brings the copy on the target up to date, if the guest moves by it. The last call has to
-// be made while the guest stands still.
-func (m *Move) Replicate(ctx context.Context) (err error) {
+// Limits of the runs before a live migration.
+const (
+	quickRun     = 500 * time.Millisecond // after a run this short, the next has little to send
+	maxAheadRuns = 10
+)
+
+// replicateAhead brings the copy on the target up to date, if the guest moves by it. For a live
+// migration it repeats the run for as long as that gets shorter.
+func (m *Move) replicateAhead(ctx context.Context) error {
+	previous := time.Duration(math.MaxInt64)
+	for range maxAheadRuns {
+		began := time.Now()
+		err := m.runJob(ctx, m.Limit, false)
+		took := time.Since(began)
+		if err != nil || m.live == nil || took < quickRun || took > previous-previous/10 {
+			return err
+		}
+		previous = took
+	}
+	return nil
+}
+
+// Replicate is the last run, while the guest stands still. A paused VM does not wait for the bandwidth limit.
+func (m *Move) Replicate(ctx context.Context) error {
+	if m.live != nil {
+		return m.runJob(ctx, 0, true)
+	}
+	return m.runJob(ctx, m.Limit, false)
+}
+
+// runJob runs the replication job, if the guest moves by one, at a limit in bytes per second.
+func (m *Move) runJob(ctx context.Context, limit int64, inPlace bool) (err error) {
 	if m.replication == nil {
 		return nil
 	}
 	run := *m.replication
-	run.Rate = rateOf(m.Limit)
-	defer func() { m.isAwaited = m.live != nil }()
-	if m.copied, err = ctx.Value(replicatorKey{}).(Replicator)(ctx, m.Job, run, m.isAwaited); err != nil {
+	run.Rate = rateOf(limit)
+	if m.copied, err = ctx.Value(replicatorKey{}).(Replicator)(ctx, m.Job, run, inPlace); err != nil {
 		return err
 	}
 	copies := map[string]string{}
@@ -106,6 +165,9 @@ func (m *Move) noteDeparture(ctx context.Context, keepsRecords bool) error {
 	if !keepsRecords {
 		return replica.Forget(m.Tree, m.VMID)
 	}
+	if err := m.noteJobSource(ctx); err != nil {
+		return err
+	}
 	left := m.leftBehind()
 	_, err := replica.Update(ctx, m.Tree, m.VMID, func(r *replica.Record) error {
 		if r.Node != m.Node {
@@ -117,6 +179,22 @@ func (m *Move) noteDeparture(ctx context.Context, keepsRecords bool) error {
 	return err
 }
 
+// noteJobSource writes this node into a job to the target that names no source. Unless the job has made a
+// copy, nothing else would tell where it leads once the guest is on its target.
+func (m *Move) noteJobSource(ctx context.Context) error {
+	jobs, err := replica.ReadJobs(view.Dir(m.Tree))
+	j, found := replica.To(jobs.Of(m.VMID, m.Node, replica.Record{}), m.Target)
+	if err != nil || !found || j.Source != "" || m.replication != nil {
+		return err
+	}
+	return replica.EditJobs(ctx, m.Tree, func(file *section.Document) error {
+		if _, there := file.Section(j.ID); !there {
+			return nil
+		}
+		return file.Set(j.ID, "source", m.Node)
+	})
+}
+
 // leftBehind describes the replicated volumes of this node as a copy. It is incomplete if one of them
 // has snapshots that the copy lacked, and so is deleted.
 func (m *Move) leftBehind() replica.Copy {
@@ -126,9 +204,10 @@ func (m *Move) leftBehind() replica.Copy {
 	left := replica.Copy{Job: m.replication.ID, Time: time.Now().Unix(), State: m.copied.State, Omitted: m.copied.Omitted, Disks: map[string]replica.Disk{}}
 	for key, d := range m.copied.Disks {
 		if !slices.ContainsFunc(m.Cargo, func(c Cargo) bool { return c.Volume == d.Source && c.Snapshots && !c.Replicated }) {
-			left.Disks[key] = replica.Disk{Volume: d.Source, Source: m.moved[d.Source], Line: m.Config.Main.Get(key), Snapshots: d.Snapshots}
+			left.Disks[key] = replica.Disk{Volume: d.Source, Source: m.moved[d.Source], Line: m.Config.Main.Get(key), Size: d.Size, Snapshots: d.Snapshots}
 		}
 	}
+	left.Home = replica.HomeOf(left.Disks)
 	// After a live migration, a volume that came as snapshot streams is newer than its last snapshot.
 	ahead := m.live != nil && slices.ContainsFunc(m.Cargo, func(c Cargo) bool { return m.hasSnapshots(c.Volume) })
 	if ahead || len(left.Disks) < len(m.copied.Disks) {
@@ -141,9 +220,20 @@ func (m *Move) leftBehind() replica.Copy {
 	return left
 }
 
-// handOverCopies records that the guest's live volumes are on the node that it has moved to. It has
-// to happen before the guest is unlocked there.
+// handOverCopies records that the guest's live volumes are on the node that it has moved to, and
+// attaches the drives that a takeover has left there. It has to happen before the guest is unlocked there.
 func (j transfer) handOverCopies(ctx context.Context, from, to string, c *guest.Config) error {
+	r, err := replica.Read(view.Dir(j.Tree), j.VMID)
+	if stranded := r.Stranded(to); len(stranded) > 0 && r.Node == from && r.Departure != nil {
+		j.Log.Printf("attaching again what the takeover has left on node '%s': %s", to, strings.Join(slices.Sorted(maps.Keys(stranded)), ", "))
+		err = j.on(to).Edit(ctx, j.VMID, func(now *guest.Config) error {
+			c = now
+			return r.Reattach(now, to)
+		})
+	}
+	if err != nil {
+		return err
+	}
 	return replica.HandOver(ctx, j.Tree, j.VMID, from, to, Volumes(c))
 }
 

@@ -47,8 +47,6 @@ type Move struct {
 	ended  chan error // of the other node's task
 	moved  map[string]string
 	bases  map[string]string // by volume, the last snapshot that the other node has
-
-	isAwaited bool // the first replication run is over, and the other node is about to open the copies
 }
 
 // migrate sends the guest to another node.
@@ -67,6 +65,9 @@ func (j transfer) migrate(ctx context.Context) error {
 		return err
 	}
 	j.Log.Printf("starting migration of %s to node '%s'", j.name(), p.Target)
+	if p.olderStates > 0 {
+		j.Log.Warnf("the %d older states of the copy on node '%s' are deleted when the guest arrives there", p.olderStates, p.Target)
+	}
 	if err := errors.Join(j.Keep(keyFrom, p.fileNode), j.Keep(keySession, rand.Text())); err != nil {
 		return err
 	}
@@ -186,7 +187,7 @@ func (m *Move) findAddress(ctx context.Context, session string) (string, error) 
 // carry brings over whatever the configuration needs there. Only the end of the whole task cuts the
 // wait for a shutdown short: a guest that went down after the migration was undone would stay down.
 func (m *Move) carry(ctx, wholeTask context.Context) error {
-	if err := m.Replicate(ctx); err != nil {
+	if err := m.replicateAhead(ctx); err != nil {
 		return err
 	}
 	if err := m.sendAhead(ctx); err != nil {

@@ -223,7 +223,7 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 				return true, err
 			}
 			j.takeDisksIfPaused(ctx)
-			return true, j.unlock(ctx)
+			return true, j.UnlockMigrated(ctx, j.VMID)
 		case node == j.Node:
 			return true, nil
 		case j.Text(keyCommit) != "1" || !locked:

@@ -120,7 +120,7 @@ func (j transfer) leave(ctx context.Context, node string) error {
 			return err
 		}
 		if c.Main.Get("lock") == guestkit.LockMigrate {
-			if err := j.unlock(ctx); err != nil {
+			if err := j.UnlockMigrated(ctx, j.VMID); err != nil {
 				return err
 			}
 		}
