@@ -90,6 +90,9 @@ func (r *round) bundle(sid string) []string {
 }
 
 func (r *round) targets(sid, here string) []string {
+	if r.isPinned(sid) {
+		return nil
+	}
 	_, preferred := r.candidates(sid)
 	_, apart := r.company(sid)
 	return r.preferCopies(sid, keep(preferred, func(node string) bool { return !apart[node] && node != here }))

@@ -11,6 +11,14 @@ import (
 type Copy struct {
 	Time     int64  // of its data, in seconds since 1970
 	Obstacle string // why the guest cannot be recovered there; "" if it can
+	Pinned   string // of the live volumes: why the guest cannot leave them while it runs; "" if it can
+}
+
+// isPinned reports whether the live migration of a running service is known to fail. The CRM then
+// begins none by itself.
+func (r *round) isPinned(sid string) bool {
+	s := r.status.Services[sid]
+	return bool(s.Running) && r.view.Copies[sid][s.Node].Pinned != ""
 }
 
 // withCopy returns those of the nodes to which a service can be recovered.

@@ -1,6 +1,7 @@
 package crm
 
 import (
+	"slices"
 	"testing"
 
 	"etcpve/agents/ha"
@@ -36,5 +37,29 @@ func TestAReplicatedGuestIsRecoveredOnlyToTheNewestUsableCopy(t *testing.T) {
 		if s := w.outcome.Status.Services["vm:100"]; s.Node != c.want || c.want == "n4" && s.State != ha.Recovery {
 			t.Errorf("%s: the service is %s on %s, want it on %s", name, s.State, s.Node, c.want)
 		}
+	}
+}
+
+func TestMaintenanceWaitsForAGuestThatCannotMigrateLive(t *testing.T) {
+	w := newWorld(2, ha.DefaultSettings)
+	w.add("vm:100", "n1", nil)
+	w.Copies = map[string]map[string]Copy{"vm:100": {"n1": {Pinned: "a snapshot"}, "n2": {}}}
+	w.rounds(4)
+	states := func() (all []string) {
+		for range 5 {
+			lrm := w.LRMs["n1"]
+			lrm.Mode = ha.ModeMaintenance
+			w.LRMs["n1"] = lrm
+			w.round()
+			all = append(all, w.states())
+		}
+		return slices.Compact(all)
+	}
+	if got := states(); !slices.Equal(got, []string{"vm:100 started n1"}) {
+		t.Errorf("with the snapshot: got %q, want no migration", got)
+	}
+	w.Copies["vm:100"]["n1"] = Copy{}
+	if got := states(); got[len(got)-1] != "vm:100 started n2" {
+		t.Errorf("without it: got %q, want a migration to n2", got)
 	}
 }

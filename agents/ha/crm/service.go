@@ -242,7 +242,7 @@ func (r *round) evaluate(t task) {
 		}
 	}
 	node := r.choose(t, prefer)
-	if node != "" && node != s.Node {
+	if node != "" && node != s.Node && !r.isPinned(t.sid) {
 		r.leave(t, node)
 		return
 	}

@@ -9,6 +9,8 @@ import (
 	"etcpve/agents/ha/files"
 	"etcpve/agents/ha/rules"
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/view"
 )
 
 // order queues a command for the master, made of a verb and the values of parameters.
@@ -31,6 +33,23 @@ func (d domain) order(verb string, names ...string) func(context.Context, *metho
 		}
 		return d.Queue(ctx, strings.Join(words, " "))
 	}
+}
+
+// enableMaintenance warns of the VMs that will not leave the node, and queues the command.
+func (d domain) enableMaintenance(ctx context.Context, c *method.Call) error {
+	tree := view.Dir(d.Root)
+	all, _ := tree.Guests() // a failure costs only the warnings
+	services, _ := tree.HA()
+	for _, g := range all {
+		sid := resources.ID(g.Kind, g.VMID)
+		if g.Node != c.Values["node"] || !services.Managed(sid) {
+			continue
+		}
+		if why := files.WhyNoLiveMigration(tree, g); why != "" {
+			c.Warnf("%s: %s", sid, why)
+		}
+	}
+	return d.order("enable-node-maintenance", "node")(ctx, c)
 }
 
 // motion queues the motion of a service, unless a rule forbids it, and answers with what

@@ -8,9 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
+	"etcpve/agents/ha/files"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
@@ -72,20 +74,27 @@ func hasLocalDisks(tree *view.View, g layout.Guest) bool {
 // maxWarned is how many services the warning about local disks names.
 const maxWarned = 20
 
-// warnOfLocalDisks names the services that cannot be recovered because no job copies their local disks.
-func warnOfLocalDisks(tree *view.View, services []crm.Verdict) []reconcile.Line {
+// warnOfLocalDisks names the services that cannot be recovered because no job copies their local disks,
+// and those that the snapshots of such disks keep from migrating.
+func warnOfLocalDisks(tree *view.View, services []crm.Verdict) (warnings []reconcile.Line) {
 	jobs, _ := replica.ReadJobs(tree) // without the file there are none
 	var sids []string
 	for _, s := range services {
 		g, err := guestOf(s.SID, s.Node)
-		if err == nil && len(sids) < maxWarned && len(jobs.Of(g.VMID, g.Node, replica.Record{})) == 0 && hasLocalDisks(tree, g) {
+		if err != nil {
+			continue
+		}
+		if why := files.WhyNoLiveMigration(tree, g); why != "" && len(warnings) < maxWarned {
+			warnings = append(warnings, reconcile.Line{Key: "warning", Value: s.SID + ": " + why})
+		}
+		if len(sids) < maxWarned && len(jobs.Of(g.VMID, g.Node, replica.Record{})) == 0 && hasLocalDisks(tree, g) {
 			sids = append(sids, s.SID)
 		}
 	}
 	if sids == nil {
-		return nil
+		return warnings
 	}
-	return []reconcile.Line{{Key: "warning", Value: "HA cannot recover guests with local disks and no replication job: " + strings.Join(sids, ", ")}}
+	return append(warnings, reconcile.Line{Key: "warning", Value: "HA cannot recover guests with local disks and no replication job: " + strings.Join(sids, ", ")})
 }
 
 // hasLocalVolumes also holds for a guest whose file cannot be read.
@@ -107,6 +116,26 @@ func copiesOf(v *crm.View, tree *view.View, g layout.Guest, jobs replica.Jobs) m
 	for node := range v.Members {
 		copies[node] = crm.Copy{Time: r.Copies[node].DataTime(), Obstacle: replica.WhyUnusable(r, own, node, now)}
 	}
-	copies[live] = crm.Copy{Time: time.Now().Unix()}
+	copies[live] = crm.Copy{Time: time.Now().Unix(), Pinned: files.WhyNoLiveMigration(tree, g)}
 	return copies
+}
+
+// useCopyIfSourceIsLost gives a stopped guest to the node of its copy after a migration has failed because
+// this node has lost the guest's volumes. The storage may come back, so the copy has to be in sync, or
+// its job has to allow the loss by a max-age. Otherwise it returns the failure.
+func (g guests) useCopyIfSourceIsLost(at layout.Guest, target string, failure error) error {
+	if failure == nil || !strings.Contains(failure.Error(), replica.ErrSourceLost.Error()) { // a task's error is text
+		return failure
+	}
+	tree := view.Dir(g.files.Root)
+	r, e1 := replica.Read(tree, at.VMID)
+	jobs, e2 := replica.ReadJobs(tree)
+	own := jobs.Of(at.VMID, g.node, r)
+	j, _ := replica.To(own, target)
+	allowsLoss := r.Copies[target].InSync || j.MaxAge > 0
+	if e1 != nil || e2 != nil || !allowsLoss || replica.WhyUnusable(r, own, target, time.Now().Unix()) != "" {
+		return failure
+	}
+	g.log.Warn("guest %d: %s: using its copy on node '%s', which is %s", at.VMID, replica.ErrSourceLost, target, r.Copies[target].DescribeAge())
+	return conf.Files{Tree: g.files.Root, Node: g.node, Kind: at.Kind}.MoveWithoutVolumes(g.ctx, at.VMID, target, false, func() error { return nil })
 }

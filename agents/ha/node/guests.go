@@ -174,7 +174,7 @@ func (g guests) Move(sid, target string, online bool) error {
 	to := from
 	to.Node = target
 	if runner != nil && !g.hasArrived(to) {
-		err = g.migrate(from, target, online, restart)
+		err = g.useCopyIfSourceIsLost(from, target, g.migrate(from, target, online, restart))
 	} else {
 		err = moveConfig(g.files, from, to)
 	}

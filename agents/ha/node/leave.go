@@ -40,6 +40,12 @@ func NodeGoesDown(ctx context.Context, runDir string) bool {
 	return a.reason(ctx, host.System{}) != lrm.Restart
 }
 
+// NodePowersOff reports whether the node is being shut down, and not rebooted.
+func NodePowersOff(ctx context.Context, runDir string) bool {
+	a := Agent{Options: Options{RunDir: cmp.Or(runDir, DefaultRun)}}
+	return a.reason(ctx, host.System{}) == lrm.Shutdown
+}
+
 // reason tells why the agent is asked to end: with the node, or alone.
 func (a *Agent) reason(ctx context.Context, s system) lrm.Leave {
 	if text, err := os.ReadFile(filepath.Join(a.RunDir, leaveFile)); err == nil {
