@@ -34,11 +34,6 @@ func (j Work) Resize(ctx context.Context) error {
 	if err := j.CheckOwner(ctx, v.Volume, storage.Grow); err != nil {
 		return fmt.Errorf("can't resize '%s': %w", v.Volume, err)
 	}
-	for name, snap := range c.Snapshots {
-		if v.Volume == volumeIn(c.Kind, snap, v.Key) && !j.canResizeWith(v) {
-			return fmt.Errorf("can't resize volume: %s if snapshot '%s' exists", v.Volume, name)
-		}
-	}
 	before, err := j.Catalog.Size(ctx, v.Volume)
 	if err != nil {
 		return err
@@ -100,13 +95,6 @@ func (j Work) RepairResize(ctx context.Context) error {
 		return nil
 	}
 	return j.noteSize(ctx, v, bytes)
-}
-
-// canResizeWith reports whether a volume with snapshots may grow: qcow2 images
-// keep the size of each snapshot.
-func (j Work) canResizeWith(v guest.Volume) bool {
-	b, err := j.Catalog.Blockdev(v.Volume, "")
-	return err != nil || b.Format == "qcow2" || b.Path == ""
 }
 
 // grow lets a volume grow, in QEMU too if it is open there.

@@ -36,6 +36,9 @@ func (j Work) Template(ctx context.Context) error {
 	case running:
 		return fmt.Errorf("you can't convert a %s to template if %[1]s is running", guestkit.Noun(j.Kind))
 	}
+	if err := j.Replicated(ctx); err != nil { // no job can copy a base volume
+		return err
+	}
 	if err := j.CheckRootOnStorage(c.Main, "make a template of"); err != nil {
 		return err
 	}

@@ -14,7 +14,6 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/layout"
 )
 
 // Live is what a kind of guest does with the disks that its running guests have open.
@@ -69,14 +68,6 @@ func drive(c *guest.Config, key string) (guest.Volume, error) {
 		return v, fmt.Errorf("disk '%s' is a device or a path, not a volume on a storage, so this operation does not apply to it", key)
 	}
 	return v, nil
-}
-
-func volumeIn(kind layout.Kind, s *guest.Section, key string) string {
-	v, err := guest.ParseVolume(kind, key, s.Get(key))
-	if err != nil {
-		return ""
-	}
-	return v.Volume
 }
 
 // snapshotted reports whether a snapshot names a volume.
