@@ -41,7 +41,7 @@ func (p env) taskAgent(log *slog.Logger) (*task.Agent, error) {
 	for _, name := range []string{"qmigrate", "vzmigrate"} {
 		o.Handlers[name] = p.withReplication(o.Handlers[name], log)
 	}
-	task.Register(o.Handlers, autosnap.Node{Tree: p.Tree, Name: p.Node}.Handlers())
+	task.Register(o.Handlers, autosnap.Node{Tree: p.Tree, Name: p.Node, Locks: p.guestLocks(), Notify: p.notify().Tell}.Handlers())
 	task.Register(o.Handlers, p.cephDaemonTasks())
 	handlers, repairs := p.remoteReplication(log).Tasks()
 	task.Register(o.Handlers, handlers)

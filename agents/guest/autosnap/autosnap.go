@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/jobs"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -26,7 +29,12 @@ import (
 const TaskType = "snapshotjob"
 
 // A Node runs the jobs for the guests that it has.
-type Node struct{ Tree, Name string }
+type Node struct {
+	Tree, Name string
+
+	Locks  string                                          // the directory of the node's guest locks; the task needs it
+	Notify func(context.Context, notification.Event) error // may be nil
+}
 
 // Jobs returns the kind of job.
 func (n Node) Jobs() jobs.Kind {
@@ -74,10 +82,20 @@ func (n Node) Handlers() map[string]task.Handler {
 			}
 		}
 		if len(failed) > 0 {
-			return fmt.Errorf("the job failed for these guests: %s", strings.Join(failed, ", "))
+			err := fmt.Errorf("the job failed for these guests: %s", strings.Join(failed, ", "))
+			n.notifyFailure(ctx, r.ID, err)
+			return err
 		}
 		return nil
 	}}
+}
+
+func (n Node) notifyFailure(ctx context.Context, id string, failure error) {
+	if n.Notify != nil && ctx.Err() == nil {
+		_ = n.Notify(ctx, notification.Event{Severity: "error", Time: time.Now(), Title: fmt.Sprintf("Snapshot job '%s' failed", id), // the task has the error too
+			Text:   fmt.Sprintf("On node '%s', %s. The log of the task has the reasons.\n", n.Name, failure),
+			Fields: map[string]string{"type": "snapshot", "job-id": id, "hostname": n.Name}})
+	}
 }
 
 // suffix ends the names of a job's snapshots. The job's ID may be too long for a name.
@@ -85,6 +103,14 @@ func suffix(id string) string { return fmt.Sprintf("_%08x", crc32.ChecksumIEEE([
 
 // snapshot deletes nothing unless the new snapshot has succeeded.
 func (n Node) snapshot(ctx context.Context, g layout.Guest, job task.Request, keep storage.Retention, log *task.Log) error {
+	if err := os.MkdirAll(n.Locks, 0o755); err != nil {
+		return err
+	}
+	unlock, err := host.Flock(ctx, filepath.Join(n.Locks, fmt.Sprintf("snapshotjob-%d.lock", g.VMID))) // jobs that are due together take turns
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	ask := func(verb string, params map[string]string) error {
 		return task.Ask(ctx, n.Tree, n.Name, task.Request{Type: guestkit.TaskType(g.Kind, verb), ID: fmt.Sprint(g.VMID), User: job.User, Params: params})
 	}
