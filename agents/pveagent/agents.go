@@ -252,7 +252,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		p.accessMethods(log),
 		p.aboutGuests(log),
 		p.backupMethods(),
-		replicationmethods.Table(p.replication(log)),
+		replicationmethods.Table(p.remoteReplication(log)),
 		p.remoteReplication(log).Methods(),
 		p.trashMethods(),
 		cephmethods.Table(p.cephMethods(who, log)),

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/alerts"
 	"etcpve/agents/kit/reconcile"
+	replicationmethods "etcpve/agents/replication/methods"
 	"etcpve/agents/rest"
 )
 
@@ -80,10 +81,11 @@ type gaugeAdder = func(name, help string, value int64, labels ...string)
 
 // gauges returns what adds the problems, and the health of Ceph and of this node's agents, to /metrics.
 func (p env) gauges() func(context.Context, gaugeAdder) {
-	ceph := p.cephMonitoring()
+	ceph, replicas := p.cephMonitoring(), p.remoteReplication(slog.New(slog.DiscardHandler))
 	return func(ctx context.Context, add gaugeAdder) {
 		alerts.Gauges(p.Tree, add)
 		ceph.Gauges(ctx, add)
+		replicationmethods.Gauges(replicas, add)
 		groups := allProcesses()
 		delete(groups, proxyProcess) // this request has come through it
 		for _, process := range slices.Sorted(maps.Keys(groups)) {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"time"
 
 	"etcpve/agents/guest/move"
 	"etcpve/agents/guest/replica"
+	ha "etcpve/agents/ha/node"
 	"etcpve/agents/kit/task"
 	ctreplicate "etcpve/agents/lxc/replicate"
 	ctverbs "etcpve/agents/lxc/verbs"
@@ -39,11 +41,24 @@ func (p env) replication(log *slog.Logger) replication.Node {
 	dir, logs := p.replicationDirs()
 	return replication.Node{
 		Tree: p.Tree, Name: p.Node, Dir: dir, Logs: logs, Turns: replica.Turns(p.guestLocks()), Catalog: p.catalog(), Images: vmreplicate.Images{}, Notify: p.notify().Tell,
+		LastRunTime: p.lastRunTime,
 		Kinds: map[layout.Kind]replication.Kind{
 			layout.QEMU: {Job: vms{p, log}.node().Job, PID: vmreplicate.PID, Track: vmreplicate.Track, Release: vmreplicate.Release, EndMirror: vmreplicate.EndMirror},
 			layout.LXC:  {Job: containers{p, log}.node().Job, PID: ctreplicate.PID, Freeze: ctreplicate.Freeze, Release: ctreplicate.Release, Activate: ctreplicate.Activate},
 		},
 	}
+}
+
+// lastRunTime is how long the last replication runs may delay the end of the agents. The guests of a
+// node that reboots are off meanwhile, and usually return with it.
+func (p env) lastRunTime(ctx context.Context) time.Duration {
+	switch {
+	case ha.NodePowersOff(ctx, p.haRun()):
+		return 15 * time.Minute
+	case ha.NodeGoesDown(ctx, p.haRun()):
+		return time.Minute
+	}
+	return 0
 }
 
 // remoteReplication describes how this node replicates guests to and from other clusters.

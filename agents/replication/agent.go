@@ -35,8 +35,9 @@ type Agent struct {
 	serving sync.WaitGroup
 	actions reconcile.Attempts[string, Action] // on guests, by their text
 
-	mu        sync.Mutex // guards listening
+	mu        sync.Mutex // guards listening and checked
 	listening *listener
+	checked   int64 // when the last check of this node's copies began that has ended
 }
 
 type listener struct {
@@ -62,6 +63,9 @@ func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 func (a *Agent) Run(ctx context.Context) error {
 	defer a.serving.Wait()
 	defer a.actions.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	a.serving.Go(func() { a.watch(ctx) })
 	return a.Loop().Run(ctx)
 }
 
@@ -81,28 +85,25 @@ type Seen struct {
 	Attempts  map[string]reconcile.Attempt[Action]
 	Trashed   map[uint32]bool // deleted guests that may return with their copies
 	Listening *listener
+
+	Checked   map[string]int64 // by node: when it has last checked its copies; no entry for an older release
+	JobsSaved int64            // when replication.cfg was last changed
 }
 
 // Observe reads the states of the jobs, and looks for what interrupted runs have left.
 func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 	n := a.node
-	s := Seen{Now: time.Now(), Scheduler: n.scheduler(nil), States: map[string]schedule.State{}, Taken: map[uint32]bool{}, Lost: map[uint32]bool{},
-		Trashed: map[uint32]bool{}}
+	s := n.observeJobs(w)
+	s.Lost, s.Trashed = map[uint32]bool{}, map[uint32]bool{}
 	bin := trash.Dir(ctx, n.Tree)
 	a.mu.Lock()
-	s.Listening = a.listening
+	s.Listening, s.Checked[n.Name] = a.listening, a.checked
 	a.mu.Unlock()
 	s.Attempts, s.Busy = a.actions.All(), map[uint32]Action{}
 	for _, attempt := range s.Attempts {
 		if attempt.Running {
 			s.Busy[attempt.Action.Guest.VMID] = attempt.Action
 		}
-	}
-	for _, id := range n.states().IDs() {
-		s.States[id] = n.states().Load(id)
-	}
-	for _, j := range w.Jobs {
-		s.Taken[j.VMID] = n.Turns.IsBusy(j.VMID)
 	}
 	entries, _ := os.ReadDir(n.Dir) // without the directory there is nothing
 	for _, e := range entries {
@@ -111,7 +112,8 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (Seen, error) {
 		case n.has(vmid, holdFile) || n.has(vmid, mirrorFile):
 			s.Leftovers, s.Taken[vmid] = append(s.Leftovers, vmid), n.Turns.IsBusy(vmid)
 		case (w.Guests[vmid] == nil || !w.Guests[vmid].Exists) && bin.KeepsReplication(vmid):
-		case n.has(vmid, pendingFile), n.has(vmid, undoFile) && (w.Guests[vmid] == nil || len(w.Guests[vmid].Record.Copies[n.Name].Older) == 0):
+		case n.has(vmid, resumeFile) && !w.expectsRun(n.Name, vmid),
+			n.has(vmid, pendingFile), n.has(vmid, undoFile) && (w.Guests[vmid] == nil || len(w.Guests[vmid].Record.Copies[n.Name].Older) == 0):
 			s.Leftovers, s.Taken[vmid] = append(s.Leftovers, vmid), n.Turns.IsBusy(vmid)
 		case w.Guests[vmid] == nil:
 			s.Stale = append(s.Stale, vmid)
@@ -159,7 +161,7 @@ type Action struct {
 	Job    Job
 	Reason string
 
-	first   bool   // the run has no complete copy to update
+	first   bool   // the run reads whole volumes
 	network string // to listen in
 }
 
@@ -187,7 +189,7 @@ func (a Action) Describe() reconcile.Step {
 	return step
 }
 
-// How many runs a node has at once. First copies have places of their own, so they hold up no other job.
+// How many runs a node has at once. First copies and comparisons have places of their own, so they hold up no other job.
 const (
 	maxFirstCopies = 4
 	maxUpdates     = 8
@@ -278,6 +280,8 @@ func (a *Agent) planJobs(w Wanted, s Seen) (plan []Action) {
 		if action.first {
 			action.Reason = "node " + j.Target + " has no copy to update yet"
 		}
+		action.Reason = cmp.Or(j.Outdated, action.Reason)
+		action.first = action.first || schedule.IsVerifyDue(j, s.States[j.ID], s.Now.Unix())
 		if j.IsMirrored() {
 			action.Verb = Mirror
 		}
@@ -304,7 +308,8 @@ func planMirrorEnds(w Wanted, s Seen, due []Job) (plan []Action) {
 		}):
 			end.Reason = "the job has changed"
 		case slices.ContainsFunc(due, func(j Job) bool {
-			return j.VMID == vmid && (j.ID != was.ID || j.Requested) && w.Guests[vmid].Record.InSync() != "" && !w.Guests[vmid].IsLocked()
+			needsRun := j.ID != was.ID || j.Requested || j.Outdated != "" || schedule.IsVerifyDue(j, s.States[j.ID], s.Now.Unix())
+			return j.VMID == vmid && needsRun && w.Guests[vmid].Record.InSync() != "" && !w.Guests[vmid].IsLocked()
 		}):
 			end.Reason = "a run of its guest is due"
 		default:
@@ -356,6 +361,10 @@ func (a *Agent) ended(action Action, err, previous error) {
 		a.log.Warn("cannot "+action.String(), "err", err)
 	}
 	a.actions.Forget(func(_ string, old reconcile.Attempt[Action]) bool { return time.Since(old.Retry) > time.Hour })
+	a.wake()
+}
+
+func (a *Agent) wake() {
 	select {
 	case a.events <- replica.File:
 	default:
@@ -378,7 +387,7 @@ func (n Node) perform(ctx context.Context, action Action) error {
 			return err
 		}
 		defer release()
-		return k.takeOver(ctx)
+		return k.takeOver(ctx, false)
 	}
 	ctx, release, err := n.Turns.Take(ctx, vmid)
 	if err != nil {
@@ -387,7 +396,7 @@ func (n Node) perform(ctx context.Context, action Action) error {
 	defer release()
 	switch action.Verb {
 	case Repair:
-		return errors.Join(n.endOrphanedMirror(ctx, vmid), n.release(ctx, vmid), k.settle(ctx))
+		return errors.Join(n.endOrphanedMirror(ctx, vmid), n.release(ctx, vmid), k.settle(ctx), k.dropSuspended(nil))
 	case FreeCopies:
 		return k.freeObsolete(ctx)
 	}
@@ -425,7 +434,7 @@ func (n Node) tidyRecord(ctx context.Context, vmid uint32) error {
 
 // turn writes the present direction of a job into replication.cfg.
 func (n Node) turn(ctx context.Context, j Job) error {
-	return n.editJobs(ctx, func(file *section.Document) error {
+	return replica.EditJobs(ctx, n.Tree, func(file *section.Document) error {
 		if _, there := file.Section(j.ID); !there {
 			return nil
 		}

@@ -20,7 +20,7 @@ func TestATakeoverAfterDamageToTheListOfJournals(t *testing.T) {
 		c.run('a', disk0)
 		c.send('b', disk0)
 		damage(c)
-		c.must(c.keeper().takeOver(t.Context()))
+		c.must(c.keeper().takeOver(t.Context(), false))
 		if got := c.letters(disk0); got != "a" {
 			t.Errorf("the disk holds %q, want the committed state a", got)
 		}
@@ -32,7 +32,7 @@ func TestATakeoverAfterDamageToTheListOfJournals(t *testing.T) {
 		c.must(s.seal(t.Context(), next.State))
 		c.change(func(r *replica.Record) { r.Copies["n2"] = next })
 		damage(c)
-		if err := c.keeper().takeOver(t.Context()); err == nil || !strings.Contains(err.Error(), "no complete copy") {
+		if err := c.keeper().takeOver(t.Context(), false); err == nil || !strings.Contains(err.Error(), "no complete copy") {
 			t.Errorf("got %v, want the copy refused: its journal is not applied", err)
 		}
 		c.putGuest("n1", "scsi0: "+disk0+"\n")

@@ -56,7 +56,7 @@ func TestATakeoverDeletesNothing(t *testing.T) {
 		c.send('a', disk0, disk1)
 		c.putGuest("n2", "scsi0: "+disk0+"\nscsi1: "+disk1+"\n")
 		for range 2 {
-			if err := c.keeper().takeOver(t.Context()); err == nil || !strings.Contains(err.Error(), "no complete copy") {
+			if err := c.keeper().takeOver(t.Context(), false); err == nil || !strings.Contains(err.Error(), "no complete copy") {
 				t.Fatalf("got %v, want the start refused", err)
 			}
 		}
@@ -66,7 +66,7 @@ func TestATakeoverDeletesNothing(t *testing.T) {
 		c := newCluster(t)
 		c.run('a', disk0, disk1)
 		c.putGuest("n2", "memory: 64\n")
-		c.must(c.keeper().takeOver(t.Context()))
+		c.must(c.keeper().takeOver(t.Context(), false))
 		c.expectKept("aa")
 	})
 	t.Run("disk of an interrupted run", func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestATakeoverDeletesNothing(t *testing.T) {
 		c.run('a', disk0)
 		c.send('b', disk0, disk1)
 		c.putGuest("n2", "scsi0: "+disk0+"\nscsi1: "+disk1+"\n")
-		c.must(c.keeper().takeOver(t.Context()))
+		c.must(c.keeper().takeOver(t.Context(), false))
 		c.expectKept("b")
 	})
 	t.Run("storage not defined", func(t *testing.T) {
@@ -82,7 +82,7 @@ func TestATakeoverDeletesNothing(t *testing.T) {
 		c.run('a', disk0, disk1)
 		c.save("storage.cfg", "")
 		c.putGuest("n2", "scsi0: "+disk0+"\n")
-		if err := c.keeper().takeOver(t.Context()); err == nil || !c.record().Copies["n2"].IsComplete() {
+		if err := c.keeper().takeOver(t.Context(), false); err == nil || !c.record().Copies["n2"].IsComplete() {
 			t.Errorf("got %v and %+v, want an error and the copy", err, c.record())
 		}
 	})
@@ -96,7 +96,7 @@ func TestATakeoverProtectsAllThatIsNewer(t *testing.T) {
 		r.Copies["older"], r.Copies["newer"] = replica.Copy{Time: 1, Disks: disks}, replica.Copy{Time: 5000, Disks: disks}
 	})
 	c.putGuest("n2", "scsi0: "+disk0+"\n") // an editor has removed scsi1 since the run
-	c.must(c.keeper().takeOver(t.Context()))
+	c.must(c.keeper().takeOver(t.Context(), false))
 	r := c.record()
 	if !r.Copies["n1"].Diverged || !r.Copies["newer"].Diverged || r.Copies["older"].Diverged || !slices.Equal(r.Kept["n1"], []string{disk1}) {
 		t.Errorf("got %+v, want n1 and the newer copy diverged, and scsi1 kept on n1", r)

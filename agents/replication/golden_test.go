@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/schedule"
+	"etcpve/agents/replication/steps"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
@@ -126,7 +127,7 @@ func (w *world) sync(ctx context.Context, j replication.Job, now int64, say repl
 	if w.received[j.Target] == nil {
 		w.received[j.Target] = map[string]string{}
 	}
-	return replication.Run{Job: j, Volumes: volumes, Source: w, Target: &copies{w.received[j.Target], nil}, Say: say,
+	return steps.Run{Job: j, Volumes: volumes, Source: w, Target: &copies{w.received[j.Target], nil}, Say: say,
 		Drop: func() error { delete(w.Jobs, j.ID); return nil }}.Do(ctx, now)
 }
 

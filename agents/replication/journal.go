@@ -22,6 +22,7 @@ import (
 const (
 	pendingFile = "pending.json" // the journals that are not applied yet
 	appliedFile = "applied.json" // the state that the volumes have
+	resumeFile  = "resume.json"  // the journals of an interrupted run, which the next one continues
 )
 
 type pending struct {
@@ -34,13 +35,6 @@ type pending struct {
 type journal struct {
 	Path string `json:"path"`
 	Size int64  `json:"size"` // of the volume afterwards, in bytes
-}
-
-type applied struct {
-	State  string                   `json:"state"`
-	Stamps map[string]replica.Stamp `json:"stamps"` // by volume
-
-	Identities map[string]string `json:"identities,omitempty"` // by volume
 }
 
 func (k *keeper) store() replica.Store { return k.node.store(k.guest.VMID) }
@@ -61,48 +55,6 @@ func (k *keeper) loadPending() (pending, error) {
 func (k *keeper) savePending(p pending) error {
 	p.Version = 1
 	return k.store().Save(pendingFile, p)
-}
-
-// isUntouched reports whether a volume of the copy has a state, and nobody has written to it since.
-func (k *keeper) isUntouched(state, volume string) bool {
-	var a applied
-	if k.store().Load(appliedFile, &a) != nil {
-		return false
-	}
-	stamp, known := a.Stamps[volume]
-	return known && a.State == state && stamp == stampOf(k.guest.Catalog, volume)
-}
-
-// isModified reports whether somebody is known to have written to a volume since it got a state.
-func (k *keeper) isModified(state, volume string) bool {
-	var a applied
-	if k.store().Load(appliedFile, &a) != nil || a.State != state || a.Identities[volume] == "" {
-		return false
-	}
-	return a.Stamps[volume] != stampOf(k.guest.Catalog, volume)
-}
-
-// isReplaced reports whether a volume of the copy is known to be another file than the one that got a state.
-func (k *keeper) isReplaced(state, volume string) bool {
-	var a applied
-	if k.store().Load(appliedFile, &a) != nil || a.State != state || a.Identities[volume] == "" {
-		return false
-	}
-	path, _ := k.guest.Catalog.Path(volume) // no path has no identity
-	now := replica.IdentityOf(path)
-	return now != "" && now != a.Identities[volume]
-}
-
-// noteApplied remembers that the volumes now hold the state of a copy.
-func (k *keeper) noteApplied(own replica.Copy) error {
-	done := applied{State: own.State, Stamps: map[string]replica.Stamp{}, Identities: map[string]string{}}
-	for _, d := range own.Disks {
-		path, _ := k.guest.Catalog.Path(d.Volume)                                 // no path has no stamp
-		if done.Stamps[d.Volume] = replica.StampOf(path); len(d.Snapshots) == 0 { // snapshots have identities of their own
-			done.Identities[d.Volume] = replica.IdentityOf(path)
-		}
-	}
-	return k.store().Save(appliedFile, done)
 }
 
 // A journalWriter appends to a journal.
@@ -144,6 +96,13 @@ func (s *session) openJournal(at *slot) (replica.SinkCloser, error) {
 // seal makes sure that there is room to apply the journals, and gives them the name of their state.
 func (s *session) seal(ctx context.Context, state string) error {
 	p, err := s.loadPending()
+	if err != nil {
+		return err
+	}
+	r, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	if err == nil { // reserving space changes a file's stamp
+		err = s.noteWriting(r.Copies[s.node.Name].State, slices.Collect(maps.Keys(p.Journals))...)
+	}
 	if err != nil {
 		return err
 	}

@@ -21,12 +21,11 @@ import (
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/schedule"
 	"etcpve/agents/storage"
-	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/holding"
-	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -70,7 +69,7 @@ type Images interface {
 	Changes(ctx context.Context, file, bitmap string, tell func(offset, length int64) error) error
 }
 
-// A Node is replication on one node. All fields but Notify are required.
+// A Node is replication on one node. All fields but Notify and LastRunTime are required.
 type Node struct {
 	Tree, Name string
 	Dir        string // for states, saved bitmaps and temporary files
@@ -80,6 +79,9 @@ type Node struct {
 	Kinds      map[layout.Kind]Kind
 	Images     Images
 	Notify     func(context.Context, notification.Event) error
+
+	// LastRunTime returns how long the last runs may take when the agent ends; 0 unless the node goes down.
+	LastRunTime func(context.Context) time.Duration
 }
 
 func (n Node) tunnel() tunnel.Node { return tunnel.Node{Tree: n.Tree, Name: n.Name} }
@@ -155,18 +157,9 @@ func Request(tree, id string) error {
 	return draft.Save(filepath.Join(tree, requestPath(id)), []byte(replica.FormatTime(time.Now().Unix())+"\n"), 0o600)
 }
 
-// editJobs changes replication.cfg.
-func (n Node) editJobs(ctx context.Context, change func(*section.Document) error) error {
-	return draft.Edit(ctx, filepath.Join(n.Tree, replica.File), 0o640, func(text string) (string, error) {
-		file := section.ParseDocument(text, definitions.Replication.Bare)
-		err := change(file)
-		return file.String(), err
-	})
-}
-
 // RunNow runs a job in this process, or all jobs of the node that are due for the ID "". line gets
-// the lines of the logs, and may be nil.
-func (n Node) RunNow(ctx context.Context, id string, line func(string)) (failures error) {
+// the lines of the logs, and may be nil. With verify, each run compares its whole copy.
+func (n Node) RunNow(ctx context.Context, id string, verify bool, line func(string)) (failures error) {
 	w, err := n.read(view.Dir(n.Tree))
 	if err != nil {
 		return err
@@ -180,16 +173,19 @@ func (n Node) RunNow(ctx context.Context, id string, line func(string)) (failure
 		}
 	}
 	for _, j := range jobs {
-		err := n.run(ctx, s, j)
-		for ; errors.Is(err, replica.ErrBusy) && ctx.Err() == nil; err = n.run(ctx, s, j) {
-			select {
-			case <-time.After(busyPoll):
-			case <-ctx.Done():
-			}
-		}
-		failures = errors.Join(failures, err)
+		j.Verifies = verify
+		failures = errors.Join(failures, n.runWhenFree(ctx, s, j))
 	}
 	return failures
+}
+
+// runWhenFree repeats a run for as long as it has to give way to other work on its guest.
+func (n Node) runWhenFree(ctx context.Context, s schedule.Scheduler, j Job) error {
+	for {
+		if err := n.run(ctx, s, j); !errors.Is(err, replica.ErrBusy) || wait.Sleep(ctx, busyPoll) != nil {
+			return err
+		}
+	}
 }
 
 // busyPoll is how often a job is tried whose guest is busy.
@@ -197,16 +193,25 @@ const busyPoll = 500 * time.Millisecond
 
 // run runs a job while nobody else works on its guest.
 func (n Node) run(ctx context.Context, s schedule.Scheduler, j Job) error {
-	if r, err := replica.Read(view.Dir(n.Tree), j.VMID); err == nil && j.IsMirrored() && r.InSync() == j.Target {
-		return nil // it is up to date, and its mirror may have the guest for good
+	if j.IsMirrored() && !j.Verifies && n.isMirroring(j.VMID) {
+		return nil // it is up to date, and its mirror has the guest for good
 	}
-	return n.runThen(ctx, s, j, func(_ context.Context, err error) error { return err })
+	return n.runThen(ctx, s, j, func(ctx context.Context, err error) error {
+		if err != nil || !j.IsMirrored() {
+			return err
+		}
+		y := &synchronizer{node: n, job: j}
+		if running, err := y.guest().Running(ctx, j.VMID); err != nil || running {
+			return err // the agent begins the mirror
+		}
+		return y.markInSync(ctx)
+	})
 }
 
 // runThen runs a job, and passes the result to then before it lets others work on the guest.
 func (n Node) runThen(ctx context.Context, s schedule.Scheduler, j Job, then func(context.Context, error) error) error {
 	take := n.TakeTurn
-	if j.IsMirrored() {
+	if j.IsMirrored() && !j.Verifies {
 		take = n.Turns.Take
 	}
 	ctx, release, err := take(ctx, j.VMID)

@@ -45,11 +45,12 @@ func (s *session) olderStates(ctx context.Context, keep int) ([]replica.OlderSta
 	}
 	last, damaged := replica.OlderState{Time: own.Time, State: own.State, Disks: maps.Clone(own.Disks)}, false
 	for _, at := range s.slots {
+		damaged = damaged || at.modified
 		for key, d := range last.Disks {
 			if d.Volume != at.placement.Volume {
 				continue
 			}
-			damaged = damaged || at.modified || at.Streamed && len(d.Snapshots) == 0
+			damaged = damaged || at.Streamed && len(d.Snapshots) == 0
 			if j, changes := p.Journals[d.Volume]; changes {
 				var err error
 				if d.Undo, err = s.writeUndoLog(ctx, at, j); err != nil {

@@ -28,7 +28,6 @@ func (s *session) prepare(ctx context.Context, offers []offer) (map[string]place
 		return nil, err
 	}
 	disks := match(offers, own.Disks)
-	placements := map[string]placement{}
 	for _, o := range offers {
 		at := &slot{offer: o}
 		place := s.place
@@ -38,9 +37,15 @@ func (s *session) prepare(ctx context.Context, offers []offer) (map[string]place
 		if err := place(ctx, at, own, disks[o.Key]); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.Key, err)
 		}
-		s.slots[o.Key], placements[o.Key] = at, at.placement
+		s.slots[o.Key] = at
 	}
-	return placements, nil
+	s.base = own.State
+	err = s.resumeJournals()
+	placements := map[string]placement{}
+	for key, at := range s.slots {
+		placements[key] = at.placement
+	}
+	return placements, err
 }
 
 // disown takes the names out of the record that do not stand for the job's own volumes: one that was
@@ -48,6 +53,7 @@ func (s *session) prepare(ctx context.Context, offers []offer) (map[string]place
 func (s *session) disown(ctx context.Context) error {
 	r, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
 	own, foreign := r.Copies[s.node.Name], map[string]bool{}
+	var replaced []string
 	for _, volume := range own.Unfinished {
 		if there, err := exists(ctx, s.guest.Catalog, volume); err == nil && !there {
 			foreign[volume] = true
@@ -55,14 +61,15 @@ func (s *session) disown(ctx context.Context) error {
 	}
 	for _, d := range own.Disks {
 		if s.isReplaced(own.State, d.Volume) {
-			foreign[d.Volume] = true
+			foreign[d.Volume], replaced = true, append(replaced, d.Volume)
 			s.note("leaving '%s' alone: it is not the volume that the job has created", d.Volume)
 		}
 	}
 	if err != nil || len(foreign) == 0 {
 		return err
 	}
-	_, err = s.update(ctx, func(_ *replica.Record, c *replica.Copy) {
+	_, err = s.update(ctx, func(r *replica.Record, c *replica.Copy) {
+		r.Keep(s.node.Name, replaced...) // it may be the guest's own disk, on a storage that was away
 		maps.DeleteFunc(c.Unfinished, func(_, volume string) bool { return foreign[volume] })
 		for volume := range foreign {
 			c.Lose(volume)
@@ -120,9 +127,11 @@ func (s *session) place(ctx context.Context, at *slot, own replica.Copy, d repli
 	if at.has, err = s.fits(ctx, d.Volume, at.offer); err != nil {
 		return err
 	}
-	if at.has > 0 {
-		at.placement.Volume, at.complete, at.modified = d.Volume, true, s.isModified(own.State, d.Volume)
-		if d.Source == at.offer.Volume && at.has >= at.Size && s.isUntouched(own.State, d.Volume) {
+	isModified := s.isModified(own.State, d.Volume)
+	isBeyondRepair := isModified && path.Ext(d.Volume) != ".raw" // the image's own tables may be damaged
+	if at.modified = isModified || own.Damaged != ""; at.has > 0 && !isBeyondRepair {
+		at.placement.Volume, at.complete, at.stamp = d.Volume, true, stampOf(s.guest.Catalog, d.Volume)
+		if d.Source == at.offer.Volume && at.has >= at.Size && own.Fault() == "" && s.isUntouched(own.State, d.Volume) {
 			at.Base = own.State
 		}
 		return nil
@@ -288,7 +297,7 @@ func (s *session) keepDiverged(ctx context.Context) (replica.Copy, error) {
 				}
 			}
 		}
-		c.Diverged, c.Disks, c.State, c.Older = false, nil, "", nil
+		c.Diverged, c.Disks, c.State, c.Older, c.Damaged = false, nil, "", nil, ""
 	})
 }
 

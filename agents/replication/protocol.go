@@ -18,12 +18,13 @@ import (
 
 // A run is one connection. The source sends requests, and the target answers each.
 const (
-	askPrepare = "prepare" // first: which volumes the guest has
-	askHashes  = "hashes"  // the answer is followed by the hashes of a volume's blocks
-	askBlocks  = "blocks"  // a stream of changed blocks follows
-	askStream  = "stream"  // a storage's own stream of a snapshot follows
-	askCommit  = "commit"  // last: all that was sent is the new copy
-	askPurge   = "purge"   // alone: delete the copy
+	askPrepare  = "prepare"  // first: which volumes the guest has
+	askHashes   = "hashes"   // the answer is followed by the hashes of a volume's blocks
+	askReceipts = "receipts" // the answer is followed by a list of what a resumed journal has
+	askBlocks   = "blocks"   // a stream of changed blocks follows
+	askStream   = "stream"   // a storage's own stream of a snapshot follows
+	askCommit   = "commit"   // last: all that was sent is the new copy
+	askPurge    = "purge"    // alone: delete the copy
 )
 
 // protocol is the version of these messages.
@@ -35,12 +36,15 @@ type request struct {
 	Job      string  `json:",omitempty"`
 	VMID     uint32  `json:",omitempty"`
 	Offers   []offer `json:",omitempty"`
+	Resume   bool    `json:",omitempty"` // the source can continue the journals of an interrupted run
 	Key      string  `json:",omitempty"`
 
 	Base, Snapshot string `json:",omitempty"` // of a stream
 
 	Copy *replica.Copy `json:",omitempty"` // to commit
 	Keep int           `json:",omitempty"` // how many older states stay
+
+	Repaired bool `json:",omitempty"` // the previous copy differed where the guest had written nothing
 
 	// Mirror has the keys of the volumes whose writes follow the commit, as package mirror sends them.
 	Mirror []string `json:",omitempty"`
@@ -64,6 +68,8 @@ type placement struct {
 	Volume string
 	Base   string `json:",omitempty"` // the state that it is known to have
 	Empty  bool   `json:",omitempty"` // it holds only zeros
+
+	Resumed bool `json:",omitempty"` // its journal has changes from an interrupted run
 }
 
 type answer struct {

@@ -106,6 +106,16 @@ func (n Node) Settle(ctx context.Context, g job.Job) error {
 	return (&keeper{node: n, guest: g}).settle(ctx)
 }
 
+// CheckCopy refuses this node's copy of a standby if the guest cannot start from it. force accepts a damaged one.
+func (n Node) CheckCopy(ctx context.Context, g job.Job, own replica.Copy, force bool) error {
+	return (&keeper{node: n, guest: g}).checkCopy(ctx, own, force)
+}
+
+// PrepareForStart readies the volumes of a checked copy for the guest's start.
+func (n Node) PrepareForStart(ctx context.Context, g job.Job, own replica.Copy) error {
+	return (&keeper{node: n, guest: g}).prepareForStart(ctx, own)
+}
+
 // Guest returns the context for work on a guest outside of a task.
 func (n Node) Guest(kind layout.Kind, vmid uint32) job.Job { return n.guest(kind, vmid) }
 

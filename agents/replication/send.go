@@ -16,20 +16,21 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/drives"
+	"etcpve/agents/replication/steps"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/format/view"
 )
 
 // Prepare connects to the target, which makes room for each volume.
 func (s *source) Prepare(ctx context.Context) (received map[string]string, err error) {
-	q := request{Ask: askPrepare, Job: s.job.ID, VMID: s.job.VMID}
+	q := request{Ask: askPrepare, Job: s.job.ID, VMID: s.job.VMID, Resume: true}
 	for _, name := range slices.Sorted(maps.Keys(s.volumes)) {
 		at, err := s.guest.Catalog.Locate(name)
 		if err != nil {
 			return nil, err
 		}
 		v := s.volumes[name]
-		q.Offers = append(q.Offers, offer{Key: v.drive.Key, Volume: name, Storage: cmp.Or(s.job.Storage, at.ID.Storage), File: at.Volume.File, Format: at.Volume.Format, Size: v.size,
+		q.Offers = append(q.Offers, offer{Key: v.drive.Key, Volume: name, Storage: cmp.Or(s.job.ForDisk(v.drive.Key, s.copied).Storage, at.ID.Storage), File: at.Volume.File, Format: at.Volume.Format, Size: v.size,
 			Streamed: v.access == streamed, Snapshots: v.snapshots})
 	}
 	if s.link, err = s.connect(ctx); err != nil {
@@ -62,17 +63,24 @@ func (s *source) fetchHashes(v *volume) (err error) {
 	if v.hashes, err = tempFile(string(s.store)); err != nil || v.placement.Empty {
 		return err
 	}
-	if _, err := s.link.ask(request{Ask: askHashes, Key: v.drive.Key}); err != nil {
+	return s.download(request{Ask: askHashes, Key: v.drive.Key}, (v.size/replica.BlockSize+1)*blocks.HashLength, func(from io.Reader) error {
+		_, err := io.Copy(v.hashes, from)
+		return err
+	})
+}
+
+// download sends a request, and lets consume read the stream of at most limit bytes that answers it.
+func (s *source) download(q request, limit int64, consume func(io.Reader) error) error {
+	if _, err := s.link.ask(q); err != nil {
 		return err
 	}
-	from := s.link.conn.Reader((v.size/replica.BlockSize + 1) * blocks.HashLength)
-	if _, err = io.Copy(v.hashes, deadlineReader{from, s.link}); err != nil {
+	if err := consume(deadlineReader{s.link.conn.Reader(limit), s.link}); err != nil {
 		if _, refusal := s.link.hear(); refusal != nil {
 			return refusal
 		}
 		return err
 	}
-	_, err = s.link.hear()
+	_, err := s.link.hear()
 	return err
 }
 
@@ -119,7 +127,7 @@ func (s *source) sendAhead(ctx context.Context) error {
 	for _, name := range s.having(spooled) {
 		v := s.volumes[name]
 		s.say("pre-copying '%s' while the guest is running", name)
-		if err := s.upload(ctx, v, encoded(func(ctx context.Context, to replica.Sink) error { return s.compare(ctx, v, "", to) })); err != nil {
+		if err := s.upload(ctx, v, encoded(func(ctx context.Context, to replica.Sink) error { return s.compare(ctx, v, "", v.unreceived(to)) })); err != nil {
 			return fmt.Errorf("volume '%s': %w", name, err)
 		}
 	}
@@ -136,14 +144,17 @@ func (s *source) fillSpool(ctx context.Context, v *volume) (err error) {
 // Send transfers a volume as it was at the moment.
 func (s *source) Send(ctx context.Context, name, base, state string) error {
 	v, before, began := s.volumes[name], s.sent, time.Now()
-	write := encoded(func(ctx context.Context, to replica.Sink) error { return s.read(ctx, v, base, state, to) })
+	read, how := s.read, "the changed blocks"
+	if base != "" && v.hashes != nil {
+		read, how = s.readAndVerify, "the changed blocks, and all others were compared"
+	}
+	write := encoded(func(ctx context.Context, to replica.Sink) error { return read(ctx, v, base, state, v.unreceived(to)) })
 	if v.access == spooled {
 		write = func(_ context.Context, to io.Writer) error {
 			_, err := io.Copy(to, io.NewSectionReader(v.spool, 0, 1<<62))
 			return err
 		}
 	}
-	how := "the changed blocks"
 	var err error
 	if v.access == streamed {
 		how, err = "the changes between snapshots", s.sendStreams(ctx, v, base, state)
@@ -182,6 +193,16 @@ func (s *source) read(ctx context.Context, v *volume, base, state string, to rep
 	return err
 }
 
+// readAndVerify passes on all blocks that differ from the copy, and counts those that the guest has not
+// written since base.
+func (s *source) readAndVerify(ctx context.Context, v *volume, base, state string, to replica.Sink) error {
+	changed := blocks.NewChangeSet(v.size)
+	if err := s.read(ctx, v, base, state, changed); err != nil {
+		return err
+	}
+	return s.read(ctx, v, "", state, changed.CountOthers(to, &s.repaired))
+}
+
 // readSavedChanges passes on what the guest had written when it was stopped.
 func (s *source) readSavedChanges(ctx context.Context, v *volume, base string, to replica.Sink) error {
 	from, err := s.node.openReader(ctx, s.guest.Catalog, v.drive.Volume, "")
@@ -204,17 +225,22 @@ func (s *source) Commit(ctx context.Context, state string) error {
 	for name, v := range s.volumes {
 		c.Disks[v.drive.Key] = replica.Disk{Volume: v.placement.Volume, Source: name, Line: drives.LineOf(v.drive, v.placement.Volume),
 			Snapshots: slices.DeleteFunc(namesOf(v.snapshots), func(name string) bool {
-				return v.access == streamed && name != state && strings.HasPrefix(name, statePrefix(s.job.ID))
+				return v.access == streamed && name != state && strings.HasPrefix(name, steps.StatePrefix(s.job.ID))
 			})}
 	}
 	if s.synchronizer != nil && s.synchronizer.mirror != nil {
 		return s.synchronizer.commit(ctx, s, c)
 	}
-	q := request{Ask: askCommit, Copy: c}
+	q := request{Ask: askCommit, Copy: c, Repaired: s.repaired > 0}
 	if !s.job.Sync { // a mirror writes no undo logs
 		q.Keep = s.job.Keep
 	}
 	_, err := s.link.ask(q)
+	if err == nil && q.Repaired {
+		text := fmt.Sprintf("the copy on node '%s' differed in %s that the guest had not written, and has been repaired", s.job.Target, render.Bytes(float64(s.repaired), 1))
+		s.say("%s", text)
+		s.node.NotifyAboutJob(ctx, "warning", s.job.ID, fmt.Sprintf("Replication Job: '%s' has repaired its copy", s.job.ID), s.guest.Name()+": "+text+".\n\nCheck the storages of both nodes.\n")
+	}
 	return err
 }
 
@@ -237,7 +263,7 @@ func (s *source) Purge(ctx context.Context) error {
 		return err
 	}
 	if s.link, err = s.node.dial(ctx, s.job.Target, s.say); err != nil {
-		return err
+		return fmt.Errorf("%w; if that node is gone for good, remove the job with 'pvesr delete %s --force'", err, s.job.ID)
 	}
 	_, err = s.link.ask(request{Ask: askPurge, Job: s.job.ID, VMID: s.job.VMID})
 	return err

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/schedule"
+	"etcpve/agents/replication/steps"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
@@ -42,6 +43,7 @@ type volume struct {
 
 	placement placement
 	hashes    *os.File // of the copy's blocks, if the volume is compared
+	received  *os.File // the hashes of what an interrupted run has sent
 	spool     *os.File
 }
 
@@ -63,6 +65,10 @@ type source struct {
 	link    *link
 	moment  time.Time
 	sent    int64
+
+	copied   replica.Copy // on the target, before the run
+	verified bool         // the run compares all volumes that come in blocks
+	repaired int64        // bytes that differed although the guest had not written them
 }
 
 // sync is the Sync of the node's scheduler.
@@ -101,7 +107,8 @@ func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpos
 		return done, err
 	}
 	if r, err := replica.Read(view.Dir(n.Tree), j.VMID); err == nil { // no name of a state is used twice
-		now = max(now, replica.StateTime(r.Copies[j.Target].State)+1)
+		s.copied = r.Copies[j.Target]
+		now = max(now, replica.StateTime(s.copied.State)+1)
 	}
 	cancel := func() {}
 	if p.synchronizer == nil { // whose connection outlives the run
@@ -116,14 +123,14 @@ func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpos
 	if err != nil {
 		return done, err
 	}
-	run := Run{Job: j, Volumes: names, PID: s.pid, Source: s, Target: s, Say: say, Drop: func() error {
+	run := steps.Run{Job: j, Volumes: names, PID: s.pid, Source: s, Target: s, Say: say, Drop: func() error {
 		if p.remote != nil {
 			return nil // the job is in another file
 		}
-		return n.editJobs(ctx, func(file *section.Document) error { return file.Remove(j.ID) })
+		return replica.EditJobs(ctx, n.Tree, func(file *section.Document) error { return file.Remove(j.ID) })
 	}}
 	done, err = run.Do(ctx, now)
-	done.Sent = s.sent
+	done.Sent, done.Verified = s.sent, s.verified
 	return done, err
 }
 
@@ -139,6 +146,9 @@ func (s *source) open(ctx context.Context) (names []string, err error) {
 	selection, err := s.choose(c)
 	if err == nil && len(selection.Drives) == 0 {
 		err = errors.New("the guest has no volume on a local storage to replicate")
+		if drives.AwaitsAllocation(c) {
+			err = schedule.Postponed(errors.New("the guest's volumes are not allocated yet"))
+		}
 	}
 	if err != nil && s.job.Remove == "" {
 		return nil, err
@@ -198,7 +208,7 @@ func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[st
 	t, isOpen := open[drive.Volume]
 	canSnapshot, _ := s.guest.Catalog.Can("snapshot", drive.Volume, "") // LookUp reports an unknown volume
 	switch v.isOpen = isOpen; {
-	case isStreamed(s.guest.Catalog, drive.Volume, s.job.Job):
+	case isStreamed(s.guest.Catalog, drive.Volume, s.job.ForDisk(drive.Key, s.copied)):
 		v.access = streamed
 		if err = mustExist(ctx, s.guest.Catalog, drive.Volume); err == nil {
 			v.snapshots, err = SnapshotsOf(ctx, s.guest.Catalog, drive.Volume)
@@ -224,7 +234,8 @@ func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[st
 
 func (s *source) closeFiles() {
 	for _, v := range s.volumes {
-		v.hashes.Close() // either may be nil
+		v.hashes.Close() // each may be nil
+		v.received.Close()
 		v.spool.Close()
 	}
 }
@@ -294,13 +305,8 @@ func (s *source) DeleteSnapshot(ctx context.Context, name, state string) error {
 
 // Hold first does everything that needs the target, so that the guest never waits for that.
 func (s *source) Hold(ctx context.Context, bases map[string]string, take func() error) error {
-	for name, v := range s.volumes {
-		if bases[name] != "" || v.access == streamed {
-			continue
-		}
-		if err := s.fetchHashes(v); err != nil {
-			return fmt.Errorf("volume '%s': %w", name, err)
-		}
+	if err := s.learnCopy(bases); err != nil {
+		return err
 	}
 	if s.tracker == nil {
 		if err := s.sendAhead(ctx); err != nil {
@@ -336,6 +342,24 @@ func (s *source) Hold(ctx context.Context, bases map[string]string, take func() 
 	err = errors.Join(err, s.kind.Release(context.WithoutCancel(ctx), s.guest))
 	s.say("the guest's writes were blocked for at most %.2f seconds", time.Since(s.moment).Seconds())
 	return err
+}
+
+// learnCopy fetches the hashes of the volumes that are compared, and the receipts of resumed journals.
+func (s *source) learnCopy(bases map[string]string) (err error) {
+	compared := 0
+	for name, v := range s.volumes {
+		if v.access != streamed && (bases[name] == "" || s.job.Verifies) {
+			compared, err = compared+1, s.fetchHashes(v)
+		}
+		if err == nil && v.placement.Resumed {
+			err = s.fetchReceipts(v)
+		}
+		if err != nil {
+			return fmt.Errorf("volume '%s': %w", name, err)
+		}
+	}
+	s.verified = compared > 0 && compared+len(s.having(streamed)) == len(s.volumes)
+	return nil
 }
 
 // spoolAfter reads the spooled volumes right after the moment of the others is taken.

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +25,8 @@ type Status struct {
 	schedule.State
 	Next   int64 // when it is to run; 0 for not in the foreseeable future
 	Record replica.Record
+
+	lapse lapse
 }
 
 // Copy is the copy that the job keeps.
@@ -35,9 +40,64 @@ func (s Status) SyncTime() int64 {
 	return s.Copy().DataTime()
 }
 
+// A lapse is a way in which a job fails without a failed run.
+type lapse int
+
+const (
+	noLapse     lapse = iota
+	tooOld            // the copy is older than max-age
+	overdue           // the runs do not keep up with the schedule
+	unconfirmed       // the target does not check the copy
+)
+
+const (
+	confirmLimit     = 3 * int64(checkPeriod/time.Second) // seconds for which a check of the target holds
+	maxInterruptions = 3                                  // of a first copy, after which it can be overdue while it runs
+)
+
+func (s Status) findLapse(seen Seen) lapse {
+	now, copied := seen.Now.Unix(), s.SyncTime()
+	checked, checks := seen.Checked[s.Target]
+	isVerifying := s.IsRunning() && s.LastVerifyTry == s.LastTry && s.LastSync > 0
+	isHeldUp := s.Postponed != "" || s.Interruptions >= maxInterruptions
+	switch {
+	case s.MaxAge > 0 && copied > 0 && now-copied > s.MaxAge:
+		return tooOld
+	case s.Disabled || s.Remove != "":
+	case copied == 0 && isHeldUp && now > seen.JobsSaved+schedule.MinDelay:
+		return overdue
+	case copied == 0:
+	case !isVerifying && seen.Scheduler.IsOverdue(s.Job, copied, now):
+		return overdue
+	case checks && now-max(checked, s.Copy().Time) > confirmLimit:
+		return unconfirmed
+	}
+	return noLapse
+}
+
+func (s Status) describeLapse() (text string) {
+	switch {
+	case s.lapse == tooOld:
+		text = fmt.Sprintf("the copy of %s is older than max-age, so HA will not use it", replica.FormatTime(s.SyncTime()))
+	case s.lapse == unconfirmed:
+		return fmt.Sprintf("node %s has not confirmed its copy for more than %d seconds; it or its replication agent may be down", s.Target, confirmLimit)
+	case s.lapse == noLapse:
+		return ""
+	case s.SyncTime() == 0:
+		text = "the job is overdue, and has no complete copy"
+	default:
+		text = "the job is overdue, and its copy is of " + replica.FormatTime(s.SyncTime())
+	}
+	if s.Postponed != "" {
+		text += "; " + s.Postponed
+	} else if s.Interruptions > 0 {
+		text += fmt.Sprintf("; %d runs were interrupted", s.Interruptions)
+	}
+	return text
+}
+
 // Problem says why the job does not protect its guest as configured; "" if it does.
-func (s Status) Problem(node string, now time.Time) string {
-	age := now.Unix() - s.SyncTime()
+func (s Status) Problem(node string) string {
 	switch {
 	case s.Error != "":
 		return s.Error
@@ -47,25 +107,56 @@ func (s Status) Problem(node string, now time.Time) string {
 		return "mode sync works only for VMs, so this container is replicated on the schedule"
 	case s.Sync && s.Keep > 0 && s.Remove == "":
 		return "keep has no effect with mode sync"
-	case s.MaxAge > 0 && s.SyncTime() > 0 && age > s.MaxAge:
-		return fmt.Sprintf("the copy of %s is older than max-age, so HA will not use it", replica.FormatTime(s.SyncTime()))
+	case s.Copy().Fault() != "" && s.Remove == "":
+		return s.Outdated
 	}
-	return ""
+	return s.describeLapse()
 }
 
-func (w Wanted) statuses(s schedule.Scheduler, state func(id string) schedule.State, taken func(vmid uint32) bool, now time.Time) (all []Status) {
+// checkedKey is the line of a node's status that says when it has last checked its copies.
+const checkedKey = "copies checked"
+
+// observeJobs returns what the statuses of this node's jobs need.
+func (n Node) observeJobs(w Wanted) Seen {
+	s := Seen{Now: time.Now(), Scheduler: n.scheduler(nil), States: map[string]schedule.State{}, Taken: map[uint32]bool{}, Checked: map[string]int64{}}
+	for _, id := range n.states().IDs() {
+		s.States[id] = n.states().Load(id)
+	}
+	targets := map[string]bool{}
+	for _, j := range w.Jobs {
+		s.Taken[j.VMID], targets[j.Target] = n.Turns.IsBusy(j.VMID), true
+	}
+	for target := range targets {
+		said := reconcile.Read(n.Tree, path.Join("nodes", target, replica.File))
+		if at, err := time.Parse(time.RFC3339, said.Value(checkedKey)); err == nil {
+			s.Checked[target] = at.Unix()
+		} else if said.State == "" || said.State == reconcile.Unknown || !s.Scheduler.Online(target) {
+			s.Checked[target] = 0
+		}
+	}
+	if info, err := os.Stat(filepath.Join(n.Tree, replica.File)); err == nil {
+		s.JobsSaved = info.ModTime().Unix()
+	}
+	return s
+}
+
+func (w Wanted) statuses(seen Seen) (all []Status) {
 	for _, j := range w.Jobs {
 		g := w.Guests[j.VMID]
-		status := Status{Job: j, State: state(j.ID), Record: g.Record}
-		status.Next, status.Postponed = s.Next(j, status.State), ""
-		switch waits := status.Next > 0 && status.Next <= now.Unix() && !status.IsRunning(); {
+		status := Status{Job: j, State: seen.States[j.ID], Record: g.Record}
+		last := status.Postponed
+		status.Next, status.Postponed = seen.Scheduler.Next(j, status.State), ""
+		switch waits := status.Next > 0 && status.Next <= seen.Now.Unix() && !status.IsRunning(); {
 		case j.InSync && j.IsMirrored():
 			status.Next = 0
 		case waits && g.IsLocked():
 			status.Postponed = "the guest is locked (" + g.Lock + ")"
-		case waits && taken(j.VMID):
+		case waits && seen.Taken[j.VMID] && seen.Busy[j.VMID].Verb == "":
 			status.Postponed = replica.ErrBusy.Error()
+		case waits:
+			status.Postponed = last
 		}
+		status.lapse = status.findLapse(seen)
 		all = append(all, status)
 	}
 	return all
@@ -74,7 +165,7 @@ func (w Wanted) statuses(s schedule.Scheduler, state func(id string) schedule.St
 // Statuses returns the jobs of this node's guests.
 func (n Node) Statuses() ([]Status, error) {
 	w, err := n.read(view.Dir(n.Tree))
-	return w.statuses(n.scheduler(nil), n.states().Load, n.Turns.IsBusy, time.Now()), err
+	return w.statuses(n.observeJobs(w)), err
 }
 
 // Guests returns all guests of the cluster that have a job or a copy, in the order of their VMIDs.
@@ -107,17 +198,20 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 	if s.Taken == nil {
 		return r // nothing was observed
 	}
+	if w.Receives {
+		r.Lines = append(r.Lines, reconcile.Line{Key: checkedKey, Value: replica.FormatTime(s.Checked[a.node.Name])})
+	}
 	for _, action := range a.planCopies(w, s) {
 		again(waitPoll)
 		if err := s.Attempts[action.String()].Err; err != nil && !errors.Is(err, replica.ErrBusy) {
 			r.Errors = append(r.Errors, fmt.Sprintf("cannot %s: %s", action, err))
 		}
 	}
-	for i, j := range w.statuses(s.Scheduler, func(id string) schedule.State { return s.States[id] }, func(vmid uint32) bool { return s.Taken[vmid] && s.Busy[vmid].Verb == "" }, s.Now) {
+	for i, j := range w.statuses(s) {
 		if j.Next > 0 {
 			again(max(time.Unix(j.Next, 0).Sub(s.Now), waitPoll))
 		}
-		if problem := j.Problem(a.node.Name, s.Now); problem != "" && !j.Disabled {
+		if problem := j.Problem(a.node.Name); problem != "" && !j.Disabled {
 			r.Errors = append(r.Errors, "job "+j.ID+": "+problem)
 		} else if !j.Disabled && (j.SyncTime() == 0 || j.Remove != "" || j.Postponed != "" || j.IsMirrored() && !j.InSync) {
 			r.Pending = append(r.Pending, reconcile.Pending{Key: "job " + j.ID, Reason: cmp.Or(j.Postponed, j.pendingReason())})
@@ -141,7 +235,7 @@ func (s Status) pendingReason() string {
 
 func (s Status) lines() (lines []reconcile.Line) {
 	line := func(key, value string) { lines = append(lines, reconcile.Line{Key: key + " " + s.ID, Value: value}) }
-	if s.InSync {
+	if s.InSync && s.Outdated == "" {
 		line("copy", "on "+s.Target+", in sync")
 	} else if s.SyncTime() > 0 {
 		line("copy", "on "+s.Target+", of "+replica.FormatTime(s.SyncTime()))

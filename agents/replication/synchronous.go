@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/mirror"
 	"etcpve/agents/replication/schedule"
+	"etcpve/agents/replication/steps"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -83,10 +84,15 @@ func (n Node) runSynchronously(ctx context.Context, j Job) error {
 // catchUp is the Sync of the job. Ordinary runs carry most of the data, so that little has to be spooled.
 func (y *synchronizer) catchUp(ctx context.Context, j Job, now int64, say Say) (done schedule.Outcome, err error) {
 	running, err := y.guest().Running(ctx, j.VMID)
-	sent := int64(0)
+	if err == nil && j.InSync && j.Outdated != "" { // also if the run fails
+		err = replica.MarkStale(ctx, y.node.Tree, j.VMID, y.node.Name)
+	}
+	sent, verified := int64(0), false
+	defer func() { done.Verified = verified }()
 	for round := 0; err == nil && round < maxRounds; round++ {
 		began := time.Now()
 		done, err = y.node.sync(ctx, j, began.Unix(), say)
+		j.Verifies, verified = false, verified || done.Verified
 		if sent += done.Sent; !running || time.Since(began) < quickRun || round > 0 && done.Sent < smallSpool {
 			break
 		}
@@ -332,20 +338,30 @@ func (n Node) endOrphanedMirror(ctx context.Context, vmid uint32) error {
 func (s *session) receiveMirror(ctx context.Context, own replica.Copy, keys []string, a answer) (err error) {
 	var disks []mirror.Disk
 	var open []replica.SinkCloser
+	var volumes []string
+	for _, key := range keys {
+		volumes = append(volumes, own.Disks[key].Volume)
+	}
 	defer func() {
-		for _, to := range open {
+		for i, to := range open {
+			if err == nil {
+				err = disks[i].Check()
+			}
 			err = errors.Join(err, to.Close())
 		}
-		if err == nil { // the source's bitmap of that state has all that the volumes may lack
-			err = s.noteApplied(own)
-		}
+		err = errors.Join(err, s.noteMirrorEnd(own.State, volumes, err))
 	}()
-	for _, key := range keys {
-		to, err := s.node.openWriter(context.WithoutCancel(ctx), s.guest.Catalog, own.Disks[key].Volume)
+	if err := s.noteWriting(own.State, volumes...); err != nil {
+		return errors.Join(err, s.conn.Send(answer{Error: err.Error()}))
+	}
+	for i, key := range keys {
+		to, err := s.node.openWriter(context.WithoutCancel(ctx), s.guest.Catalog, volumes[i])
 		if err != nil {
 			return errors.Join(err, s.conn.Send(answer{Error: err.Error()}))
 		}
-		open, disks = append(open, to), append(disks, mirror.Disk{Volume: to.(mirror.Volume), Size: s.slots[key].Size})
+		path, _ := s.guest.Catalog.Path(volumes[i]) // no path has no stamp
+		v := &watchedVolume{Volume: to.(mirror.Volume), id: volumes[i], path: path, stamp: replica.StampOf(path)}
+		open, disks = append(open, to), append(disks, mirror.Disk{Volume: v, Size: s.slots[key].Size, Check: v.check})
 	}
 	a.Mirroring = true
 	if s.conn.Bind(ctx); s.conn.Send(a) != nil {
@@ -354,11 +370,27 @@ func (s *session) receiveMirror(ctx context.Context, own replica.Copy, keys []st
 	return mirror.Receive(s.conn, disks)
 }
 
+// noteMirrorEnd takes new stamps of the volumes after a mirror that has not failed: the source's bitmap
+// of the state has all that they may lack. After another program's write, the old stamps show the damage.
+func (s *session) noteMirrorEnd(state string, volumes []string, failure error) error {
+	_, isDamaged := errors.AsType[damageError](failure)
+	if failure != nil && !isDamaged {
+		return nil
+	}
+	return s.changeApplied(state, func(a *applied) {
+		for _, volume := range volumes {
+			if delete(a.Writing, volume); !isDamaged {
+				a.Stamps[volume] = stampOf(s.guest.Catalog, volume)
+			}
+		}
+	})
+}
+
 // deleteJobSnapshots deletes the snapshots that a job has left on a volume that is no longer sent as snapshot streams.
 func deleteJobSnapshots(ctx context.Context, guest job.Job, volume, id string) error {
 	all, err := SnapshotsOf(ctx, guest.Catalog, volume)
 	for _, name := range namesOf(all) {
-		if strings.HasPrefix(name, statePrefix(id)) {
+		if strings.HasPrefix(name, steps.StatePrefix(id)) {
 			err = errors.Join(err, guest.Catalog.DeleteSnapshot(ctx, volume, name))
 		}
 	}

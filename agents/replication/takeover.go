@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,13 +15,14 @@ import (
 	"etcpve/agents/replication/drives"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 )
 
 // takeOver makes this node's volumes the live ones of a guest whose file was moved here without a
-// migration. It may be repeated: the guest cannot start before the last step.
-func (k *keeper) takeOver(ctx context.Context) error {
+// migration. It may be repeated: the guest cannot start before the last step. force accepts a damaged copy.
+func (k *keeper) takeOver(ctx context.Context, force bool) error {
 	if err := k.settle(ctx); err != nil {
 		return err
 	}
@@ -39,13 +41,10 @@ func (k *keeper) takeOver(ctx context.Context) error {
 	if running || !own.IsComplete() || len(drives.LocalDisks(c, storages)) == 0 {
 		return k.adopt(ctx, c, storages, running)
 	}
-	for _, d := range own.Disks {
-		if err := mustExist(ctx, k.guest.Catalog, d.Volume); err != nil {
-			return fmt.Errorf("the copy is damaged: %w", err)
-		}
-		if k.isReplaced(own.State, d.Volume) {
-			return fmt.Errorf("the copy is damaged: '%s' has been replaced by another volume", d.Volume)
-		}
+	if err := k.checkCopy(ctx, own, force); errors.As(err, new(damageError)) {
+		return fmt.Errorf("%w; move the guest's file back to node %s, or use the copy anyway with 'pvesr activate %d --force'", err, r.Node, k.guest.VMID)
+	} else if err != nil {
+		return err
 	}
 	if err := k.revert(ctx, own); err != nil {
 		return err
@@ -56,17 +55,66 @@ func (k *keeper) takeOver(ctx context.Context) error {
 	t := replica.Takeover{From: r.Node, To: k.node.Name, Time: time.Now().Unix(), CopyTime: own.DataTime(), InSync: own.InSync}
 	err := k.guest.Edit(ctx, k.guest.VMID, func(c *guest.Config) error {
 		t.Removed = drives.UseCopy(c, own, storages)
-		return nil
+		return r.Reattach(c, k.node.Name)
 	})
+	if err == nil {
+		err = k.prepareForStart(ctx, own)
+	}
 	if err != nil {
 		return err
 	}
-	if activate := k.node.Kinds[k.guest.Kind].Activate; activate != nil {
-		for _, d := range own.Disks {
-			_ = activate(ctx, k.guest, d.Volume) // the start reports a volume that cannot be used
-		}
-	}
 	return k.finishTakeover(ctx, own, t)
+}
+
+// An Activation asks a node to run a guest from its copy, instead of the volumes on the guest's node.
+type Activation struct {
+	VMID   uint32
+	Force  bool // also if the copy is damaged
+	Fenced bool // the guest's node is offline, and known to be switched off
+	Say    Say
+}
+
+// Activate checks this node's copy of a stopped guest, takes the guest's file, and makes the copy live.
+func (n Node) Activate(ctx context.Context, q Activation) error {
+	v := view.Dir(n.Tree)
+	g, found, e1 := v.Locate(q.VMID)
+	r, e2 := replica.Read(v, q.VMID)
+	services, e3 := v.HA()
+	switch err, sid := errors.Join(e1, e2, e3), resources.ID(g.Kind, q.VMID); {
+	case err != nil:
+		return err
+	case !found:
+		return fmt.Errorf("guest %d does not exist", q.VMID)
+	case r.IsStandby():
+		return fmt.Errorf("guest %d is the standby of another cluster; use 'pvesr failover'", q.VMID)
+	case cmp.Or(r.Node, g.Node) == n.Name:
+		return fmt.Errorf("guest %d has its live volumes on this node; run the command on the node of its copy", q.VMID)
+	case services.Managed(sid):
+		return fmt.Errorf("HA manages guest %d; run 'ha-manager set %s --state ignored' first, and set the state back afterwards", q.VMID, sid)
+	}
+	k := &keeper{node: n, guest: n.guest(g.Kind, q.VMID)}
+	release, err := n.Turns.Seize(ctx, q.VMID)
+	if err != nil {
+		return err
+	}
+	defer release()
+	e1 = k.settle(ctx)
+	r, e2 = replica.Read(v, q.VMID)
+	if err := cmp.Or(e1, e2, k.checkCopy(ctx, r.Copies[n.Name], q.Force)); errors.As(err, new(damageError)) {
+		return fmt.Errorf("%w; --force uses it anyway", err)
+	} else if err != nil {
+		return err
+	}
+	q.Say("the copy of %s on node '%s' is %s", k.guest.Name(), n.Name, r.Copies[n.Name].DescribeAge())
+	if err := k.guest.MoveWithoutVolumes(ctx, q.VMID, n.Name, q.Fenced, func() error { return k.takeOver(ctx, q.Force) }); err != nil {
+		return err
+	}
+	old := r.Node
+	if r, err = replica.Read(v, q.VMID); r.Takeover != nil && len(r.Takeover.Removed) > 0 {
+		q.Say("removed from the configuration, because the copy lacks it: %s", strings.Join(r.Takeover.Removed, ", "))
+	}
+	q.Say("%s is live on node '%s'; its volumes on node '%s' are kept", k.guest.Name(), n.Name, old)
+	return err
 }
 
 // checkOwner refuses if the guest has moved on.
@@ -84,7 +132,8 @@ func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages
 	_, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
 		own := r.Copies[k.node.Name]
 		if old := r.Copies[r.Node]; r.Node != "" && !old.IsComplete() {
-			r.Copies[r.Node] = replica.Copy{Job: own.Job, Time: time.Now().Unix(), Diverged: true, Disks: drives.LocalDisks(c, storages), Obsolete: old.Obsolete}
+			disks, home := drives.LeftBehind(c, storages, own)
+			r.Copies[r.Node] = replica.Copy{Job: own.Job, Time: time.Now().Unix(), Diverged: true, Disks: disks, Home: home, Obsolete: old.Obsolete}
 			keepSources(r, own)
 			r.Keep(r.Node, slices.DeleteFunc(slices.Sorted(maps.Keys(job.VolumesOf(c))), func(v string) bool { return !holding.IsLocal(v, storages) })...)
 		}
@@ -109,6 +158,9 @@ func (k *keeper) finishTakeover(ctx context.Context, own replica.Copy, t replica
 	for _, d := range own.Disks {
 		live[d.Volume] = true
 	}
+	for _, d := range own.Home.Stranded {
+		live[d.Volume] = true
+	}
 	_, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
 		r.Spare(k.node.Name, live)
 		r.Node, r.Departure, r.Takeover = k.node.Name, nil, &t
@@ -123,6 +175,9 @@ func (k *keeper) finishTakeover(ctx context.Context, own replica.Copy, t replica
 	}
 	if len(t.Removed) > 0 {
 		text += "\nRemoved from the configuration, because the copy lacks it: " + strings.Join(t.Removed, ", ") + "\n"
+	}
+	if len(own.Older) > 0 {
+		text += fmt.Sprintf("\nThe %d older states of the copy are deleted.\n", len(own.Older))
 	}
 	k.node.NotifyAboutJob(ctx, "warning", own.Job, fmt.Sprintf("%s was recovered from a replicated copy", k.guest.Name()), text)
 	return nil

@@ -25,6 +25,9 @@ type session struct {
 	source string // node
 	job    string
 	slots  map[string]*slot // by key
+
+	base    string // the state of the copy before the run
+	resumes bool   // the journals are worth keeping if the run is interrupted
 }
 
 // A keeper works on this node's copy of a guest. Nobody else may do so meanwhile.
@@ -45,6 +48,8 @@ type slot struct {
 	has      int64 // its size before the run, in bytes
 	complete bool  // it belongs to the complete copy, so its changes go to a journal
 	modified bool  // another program has written to it since the last run
+
+	stamp replica.Stamp // when the run began
 }
 
 // serve answers the requests of one run.
@@ -58,7 +63,7 @@ func (n Node) receiveRun(ctx context.Context, c *tunnel.Conn, next func(*request
 	if err := errors.Join(c.SetReadDeadline(time.Now().Add(silence)), next(&q), c.SetReadDeadline(time.Time{})); err != nil {
 		return err
 	}
-	s := &session{conn: c, source: c.Peer(), job: q.Job, slots: map[string]*slot{}}
+	s := &session{conn: c, source: c.Peer(), job: q.Job, resumes: q.Resume, slots: map[string]*slot{}}
 	s.node = n
 	var turn context.Context
 	var release func()
@@ -83,6 +88,9 @@ func (n Node) receiveRun(ctx context.Context, c *tunnel.Conn, next func(*request
 			return s.receiveMirror(turn, *q.Copy, q.Mirror, a)
 		}
 		if last {
+			if q.Ask != askCommit {
+				s.suspendJournals()
+			}
 			s.tidy(turn)
 			release() // before the answer, after which the source may come again
 		}
@@ -94,6 +102,7 @@ func (n Node) receiveRun(ctx context.Context, c *tunnel.Conn, next func(*request
 		}
 		q = request{}
 		if err := next(&q); err != nil {
+			s.suspendJournals()
 			s.tidy(turn)
 			return err
 		}
@@ -173,6 +182,9 @@ func (s *session) answer(ctx context.Context, q request) (a answer, err error) {
 	if q.Ask == askHashes && at != nil {
 		return a, s.sendHashes(ctx, at)
 	}
+	if q.Ask == askReceipts && at != nil && at.Resumed {
+		return a, s.sendReceipts(ctx, at)
+	}
 	err = whileWorking(s.conn, func() (err error) {
 		switch {
 		case q.Ask == askPrepare:
@@ -182,6 +194,9 @@ func (s *session) answer(ctx context.Context, q request) (a answer, err error) {
 		case q.Ask == askStream && at != nil:
 			err = s.receiveStream(ctx, at, q.Base, q.Snapshot)
 		case q.Ask == askCommit && q.Copy != nil && !slices.ContainsFunc(q.Mirror, func(key string) bool { return s.slots[key] == nil }):
+			for _, at := range s.slots {
+				at.modified = at.modified || q.Repaired
+			}
 			err = s.commit(ctx, *q.Copy, q.Keep)
 		case q.Ask == askPurge:
 			err = s.purge(ctx)
@@ -202,12 +217,18 @@ func (s *session) sendHashes(ctx context.Context, at *slot) error {
 		return err
 	}
 	defer from.Close()
+	return s.sendStream(ctx, at, func(to io.Writer) error { return blocks.Copy(ctx, blocks.Hasher{To: to}, from, min(at.has, at.Size)) })
+}
+
+// sendStream answers a request about a volume with what produce writes.
+func (s *session) sendStream(ctx context.Context, at *slot, produce func(io.Writer) error) error {
 	if err := s.conn.Send(answer{}); err != nil {
 		return err
 	}
 	stream := s.conn.Stream(ctx, 0)
 	to := bufio.NewWriterSize(stream, hashesAtOnce*blocks.HashLength)
-	if err = blocks.Copy(ctx, blocks.Hasher{To: to}, from, min(at.has, at.Size)); err == nil {
+	err := produce(to)
+	if err == nil {
 		err = to.Flush()
 	}
 	if err != nil {
@@ -228,9 +249,13 @@ func (s *session) openSlot(ctx context.Context, at *slot) (replica.SinkCloser, e
 func (s *session) receive(ctx context.Context, at *slot) error {
 	from := s.conn.Reader(math.MaxInt64)
 	to, err := s.openSlot(ctx, at)
+	stored := err
 	if err == nil {
-		err = errors.Join(blocks.Decode(to, from, at.Size), to.Close())
+		err = blocks.Decode(to, from, at.Size)
+		stored = to.Close()
+		err = errors.Join(err, stored)
 	}
+	s.resumes = s.resumes && stored == nil
 	if err != nil {
 		return fmt.Errorf("cannot store the data for '%s': %w", at.placement.Volume, err)
 	}
@@ -243,6 +268,9 @@ func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err
 	for key, d := range next.Disks {
 		if at := s.slots[key]; at == nil || at.placement.Volume != d.Volume || at.Streamed && at.Base != next.State {
 			return fmt.Errorf("%s: '%s' is not a volume of this run", key, d.Volume)
+		}
+		if at := s.slots[key]; at.complete && !at.stamp.HasSameData(stampOf(s.guest.Catalog, d.Volume)) {
+			return fmt.Errorf("%s: another program has written to the copy '%s' during the run", key, d.Volume)
 		}
 		d.Size, d.Undo = s.slots[key].Size, ""
 		next.Disks[key] = d
@@ -261,7 +289,8 @@ func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err
 		return err
 	}
 	if _, err := s.update(ctx, func(_ *replica.Record, c *replica.Copy) {
-		next.Obsolete, next.InSync = c.Abandoned(keep).Obsolete, false
+		next.Obsolete, next.InSync, next.Home = c.Abandoned(keep).Obsolete, false, c.Home
+		next.Damaged, next.Missing = "", ""
 		*c = next
 	}); err != nil {
 		return err

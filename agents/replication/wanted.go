@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/drives"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -36,6 +37,8 @@ type Guest struct {
 	Lock         string
 	Record       replica.Record
 	Jobs         []replica.Job
+
+	uncopied string // the key of a drive that the copy lacks although it is recorded as being in sync
 }
 
 // IsLocked reports whether the guest's lock keeps its jobs from running.
@@ -101,6 +104,13 @@ func (n Node) readGuest(v *view.View, g *Guest, jobs replica.Jobs) (err error) {
 		}
 		g.Node, g.Lock = cmp.Or(held.Node, g.Node), c.Main.Get("lock")
 		g.IsHere = file.Node == n.Name && !held.IsElsewhere(n.Name)
+		if target := g.Record.InSync(); target != "" && g.IsHere {
+			storages, err := v.Storages()
+			if err != nil {
+				return err
+			}
+			g.uncopied = drives.Uncopied(c, storages, g.Record.Copies[target])
+		}
 	}
 	g.Jobs = jobs.Of(g.VMID, cmp.Or(g.Record.Node, g.Node), g.Record)
 	return nil
@@ -116,8 +126,19 @@ func (w *Wanted) add(node string, g *Guest, jobs replica.Jobs, names []string) {
 			continue
 		}
 		own := Job{Job: j, Kind: g.Kind, Requested: slices.Contains(names, j.ID+".now"), InSync: g.Record.InSync() == j.Target}
+		if fault := g.Record.Copies[j.Target].Fault(); fault != "" {
+			own.Outdated = fmt.Sprintf("the copy on node %s cannot be used: %s", j.Target, fault)
+		} else if own.InSync && g.uncopied != "" {
+			own.Outdated = fmt.Sprintf("the copy on node %s lacks %s", j.Target, g.uncopied)
+		}
 		if w.Jobs = append(w.Jobs, own); !slices.Contains(jobs.All, j) && !g.IsLocked() {
 			w.Turned = append(w.Turned, own)
 		}
 	}
+}
+
+// expectsRun reports whether a job of a guest leads to a node.
+func (w Wanted) expectsRun(node string, vmid uint32) bool {
+	g := w.Guests[vmid]
+	return g != nil && slices.ContainsFunc(g.Jobs, func(j replica.Job) bool { return j.Target == node && !j.Disabled })
 }

@@ -159,7 +159,7 @@ func (s *scanner) sections(d *section.Definition, defines Kind, keys []key) {
 }
 
 func (s *scanner) fixedOptions(t *section.Type, kind Kind, sec section.Section) {
-	if t == nil {
+	if t == nil || kind == ReplicationJob { // its agent changes the target when the guest moves
 		return
 	}
 	first := len(s.Fixed)

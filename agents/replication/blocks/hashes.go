@@ -67,6 +67,16 @@ func (f Filter) update(block int64, sum [HashLength]byte) (bool, error) {
 	return true, err
 }
 
+// Forget makes the blocks of a range count as different, whatever they hold.
+func (f Filter) Forget(offset, length int64) error {
+	for block := offset / size; block*size < offset+length; block++ {
+		if _, err := f.Hashes.WriteAt(unknown[:], block*HashLength); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // part returns how much of a range lies in its first block, and whether that is the whole block.
 func (f Filter) part(offset, length int64) (n int64, whole bool) {
 	n = min(length, size-offset%size)

@@ -85,3 +85,20 @@ func IsolatedCopy(original *guest.Config, vmid uint32) *guest.Config {
 	c.Main.Set("lock", guestkit.LockCreate)
 	return c
 }
+
+// LeftBehind describes what the old node of a guest has when another node takes over with a copy: the
+// disks that have diverged from that copy, and the drives that the copy lacks.
+func LeftBehind(c *guest.Config, storages *section.Document, own replica.Copy) (diverged map[string]replica.Disk, home replica.Home) {
+	diverged = LocalDisks(c, storages)
+	home = replica.HomeOf(diverged)
+	home.Stranded = map[string]replica.Disk{}
+	for key, d := range diverged {
+		_, hasKey := own.Disks[key]
+		isCopied := slices.ContainsFunc(slices.Collect(maps.Values(own.Disks)), func(copied replica.Disk) bool { return copied.Source == d.Volume })
+		if !hasKey && !isCopied && !IsCloudInit(d.Volume) {
+			home.Stranded[key] = d
+			delete(diverged, key)
+		}
+	}
+	return diverged, home
+}

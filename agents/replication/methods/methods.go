@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/replication"
+	"etcpve/agents/replication/remote"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -24,7 +25,7 @@ import (
 )
 
 type domain struct {
-	replication.Node
+	remote.Node
 	jobs collection.Collection
 	list func(context.Context, *method.Call) (any, error)
 }
@@ -37,11 +38,12 @@ func JobID() *schema.Property {
 }
 
 // Table returns the methods of a node.
-func Table(n replication.Node) []method.Method {
+func Table(n remote.Node) []method.Method {
 	k := collection.Collection{Tree: n.Tree, File: replica.File, Of: definitions.Replication, ID: "id", Noun: "replication job", Check: checkJob}
 	d := domain{n, k, method.Completed(k.List(func(c *method.Call, id string) bool { return c.Can("/vms/"+guestOf(id), "VM.Audit") }), numbered)}
 	const at, onNode = " /cluster/replication", " /nodes/{node}/replication"
 	id := JobID().Must()
+	anyID := schema.Matching(`[1-9][0-9]{2,8}-(\d{1,9}|remote)`).Must().Help("ID of the replication job, as in 100-0, or 100-remote for one to another cluster.")
 	add := k.Keys(false).With(schema.Keys{"id": id, "type": schema.Choice("local").Must().Help("Type of the replication job; local replicates to another node of this cluster.")})
 	see, change := onGuestOfJob("VM.Audit"), onGuestOfJob("VM.Replicate")
 	guest := schema.Keys{"guest": method.VMID().Help("List only the jobs of the guest with this VMID.")}
@@ -56,7 +58,7 @@ func Table(n replication.Node) []method.Method {
 		}},
 		{At: "GET" + onNode, Tool: "pvesr status", Text: "List the replication jobs of a node's guests with their state.", OnNode: true, Below: "id", Columns: "id target last_sync error", Do: d.statuses, Keys: guest},
 		{At: "GET" + onNode + "/{id}", Text: "List the API paths for a replication job.", Below: "name"},
-		{At: "GET" + onNode + "/{id}/status", Text: "Show the state of a replication job.", OnNode: true, Authorize: see, Do: d.status},
+		{At: "GET" + onNode + "/{id}/status", Text: "Show the state of a replication job.", OnNode: true, Authorize: see, Do: d.status, Keys: schema.Keys{"id": anyID}},
 		{At: "GET" + onNode + "/{id}/log", Tool: "pvesr log <id>", Text: "Read the log of a replication job's last run.", OnNode: true, Authorize: mayReadLog, Do: d.log, Keys: schema.Keys{
 			"start": schema.Integer().Min(0).Help("Skip this many lines."), "limit": schema.Integer().Min(0).Help("Return at most this many lines."),
 		}},
@@ -188,7 +190,8 @@ func (d domain) remove(ctx context.Context, c *method.Call) error {
 func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
 	defined, e1 := d.list(ctx, c)
 	known, e2 := d.Statuses()
-	if err := errors.Join(e1, e2); err != nil {
+	abroad, e3 := d.JobStatuses()
+	if err := errors.Join(e1, e2, e3); err != nil {
 		return nil, err
 	}
 	byID := map[any]replication.Status{}
@@ -202,18 +205,42 @@ func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
 			all = append(all, r)
 		}
 	}
+	for _, r := range abroad {
+		if vmid := fmt.Sprint(r["guest"]); c.Can("/vms/"+vmid, "VM.Audit") && (!c.Has("guest") || c.Values["guest"] == vmid) {
+			all = append(all, r)
+		}
+	}
 	return all, nil
+}
+
+// Gauges adds the metrics of the jobs of a node's guests, under the names of prometheus-pve-exporter.
+func Gauges(n remote.Node, add func(name, help string, value int64, labels ...string)) {
+	known, _ := n.Statuses() // without the tree there are no metrics at all
+	all, _ := n.JobStatuses()
+	for _, s := range known {
+		r := method.Record{"id": s.ID}
+		domain{Node: n}.describe(r, s)
+		all = append(all, r)
+	}
+	for _, r := range all {
+		id := r["id"].(string)
+		add("pve_replication_failed_syncs", "Failed runs of a replication job in a row; at least 1 if its copy is damaged, overdue or unconfirmed.", int64(r["fail_count"].(int)), "id", id)
+		add("pve_replication_last_sync_timestamp_seconds", "Time of the data in the copy of a replication job.", r["last_sync"].(int64), "id", id)
+	}
 }
 
 // describe adds the state of a job to its record.
 func (d domain) describe(r method.Record, s replication.Status) {
 	maps.Copy(r, method.Record{"source": d.Name, "target": s.Target, "vmtype": string(s.Kind), "last_sync": s.SyncTime(), "last_try": s.LastTry,
 		"next_sync": s.Next, "fail_count": s.Failures})
-	if problem := s.Problem(d.Name, time.Now()); problem != "" {
+	if problem := s.Problem(d.Name); problem != "" {
 		r["error"], r["fail_count"] = problem, max(s.Failures, 1) // monitors look at the count alone
 	}
 	if s.LastTry > 0 {
 		r["duration"], r["sent"] = s.Duration, s.Sent
+	}
+	if s.LastVerify > 0 {
+		r["last_verify"] = s.LastVerify
 	}
 	if s.IsRunning() {
 		r["pid"] = s.Process.PID
@@ -222,7 +249,7 @@ func (d domain) describe(r method.Record, s replication.Status) {
 		r["age"] = max(time.Now().Unix()-s.SyncTime(), 0)
 	}
 	if s.Sync {
-		r["in_sync"] = method.Flag(s.InSync)
+		r["in_sync"] = method.Flag(s.InSync && s.Outdated == "")
 	}
 	setText(r, "postponed", s.Postponed)
 	setText(r, "omitted", strings.Join(s.Copy().Omitted, "; "))
@@ -299,9 +326,16 @@ func (d domain) copies(_ context.Context, c *method.Call) (any, error) {
 
 func describeCopy(g replication.Guest, node string, live bool) method.Record {
 	r := method.Record{"guest": g.VMID, "vmtype": string(g.Kind), "node": node, "state": "incomplete"}
-	setText(r, "kept", strings.Join(g.Record.Kept[node], ", "))
+	kept := slices.Clone(g.Record.Kept[node])
+	var stranded []string
+	for key, d := range g.Record.Stranded(node) {
+		stranded, kept = append(stranded, fmt.Sprintf("%s (%s)", key, d.Volume)), slices.DeleteFunc(kept, func(volume string) bool { return volume == d.Volume })
+	}
+	slices.Sort(stranded)
+	setText(r, "kept", strings.Join(kept, ", "))
+	setText(r, "stranded", strings.Join(stranded, ", "))
 	if live {
-		if r["state"] = "live"; g.Record.Takeover != nil && g.Record.Takeover.To == node {
+		if r["state"] = "live"; g.Record.Takeover != nil && (g.Record.Takeover.To == node || len(g.Record.Kept) > 0) {
 			t := g.Record.Takeover
 			r["takeover"], r["takeover_time"], r["takeover_age"] = t.String(), t.Time, max(t.Time-t.CopyTime, 0)
 			setText(r, "removed", strings.Join(t.Removed, ", "))
@@ -324,6 +358,9 @@ func describeCopy(g replication.Guest, node string, live bool) method.Record {
 		"ha": method.Flag(replica.WhyUnusable(g.Record, g.Jobs, node, time.Now().Unix()) == "")})
 	if own.Diverged {
 		r["state"] = "diverged"
+	}
+	if own.Fault() != "" {
+		r["state"], r["fault"] = "damaged", own.Fault()
 	}
 	setText(r, "omitted", strings.Join(own.Omitted, "; "))
 	return r

@@ -42,7 +42,7 @@ func connect(t *testing.T) (*Tap, context.Context, *volume) {
 	near, far := net.Pipe()
 	context.AfterFunc(ctx, func() { near.Close() })
 	go func() { _ = tap.Forward(near) }()
-	go func() { _ = Receive(far, []Disk{{v, 1 << 20}}) }()
+	go func() { _ = Receive(far, []Disk{{Volume: v, Size: 1 << 20}}) }()
 	t.Cleanup(func() { tap.Abandon(); close(v.flushes) })
 	return tap, ctx, v
 }

@@ -97,6 +97,10 @@ type Volume interface {
 type Disk struct {
 	Volume
 	Size int64
+
+	// Check fails if the volume can no longer be trusted. It is called before each batch of records, also
+	// while the guest writes nothing, and may be nil.
+	Check func() error
 }
 
 // Receive stores the writes that a Tap forwards until the connection ends or falls silent, and closes
@@ -138,6 +142,14 @@ func Receive(conn net.Conn, disks []Disk) error {
 }
 
 func store(batch []record, disks []Disk) error {
+	for _, d := range disks {
+		if d.Check == nil {
+			continue
+		}
+		if err := d.Check(); err != nil {
+			return err
+		}
+	}
 	var written []uint8
 	for _, r := range batch {
 		if r.kind == pingRecord {

@@ -89,11 +89,11 @@ func (in intake) admit(sent replica.Copy) (c replica.Copy, err error) {
 	if in.config == nil {
 		return c, nil
 	}
-	config, err := in.checkConfig(c.Disks)
+	config, omitted, err := in.checkConfig(c.Disks)
 	if err != nil {
 		return c, err
 	}
-	c.Firewall = in.firewall
+	c.Firewall, c.Omitted = in.firewall, append(c.Omitted, omitted...)
 	c.Config, err = config.Encode()
 	return c, err
 }
@@ -113,8 +113,12 @@ func (in intake) driveLine(key string, d replica.Disk) (string, error) {
 	return v.String(), cmp.Or(guest.CheckValue(in.Kind, key, v.String()), in.authorizer().Disk(v))
 }
 
-// checkConfig returns the received configuration with the given disks, if the caller may create such a guest.
-func (in intake) checkConfig(disks map[string]replica.Disk) (*guest.Config, error) {
+// dispensable are the settings that need more privileges than a job's role has, and that a guest can start without.
+var dispensable = []string{"features", "startup", "tags"}
+
+// checkConfig returns the received configuration with the given disks, if the caller may create such a
+// guest. It omits the dispensable settings that the caller may not make, and names each with the reason.
+func (in intake) checkConfig(disks map[string]replica.Disk) (_ *guest.Config, omitted []string, err error) {
 	c, sent := in.config.Clone(), map[string]bool{}
 	for _, v := range slices.Concat(guest.Volumes(in.Kind, c.Main), job.Owned(in.Kind, c.Main)) {
 		if v.IsCDROM() && !v.IsCloudInit() {
@@ -130,5 +134,21 @@ func (in intake) checkConfig(disks map[string]replica.Disk) (*guest.Config, erro
 	}
 	admission := remote.Admission{Authorizer: in.authorizer(), Local: in.node.Devices[in.Kind], Sent: sent,
 		Bridge: func(name string) error { return remote.CheckBridge(in.call, in.Tree, name) }}
-	return c, cmp.Or(admission.Check(c), job.CheckText(c))
+	if admission.Check(c) == nil {
+		return c, nil, job.CheckText(c)
+	}
+	c.Main.Delete(dispensable...)
+	if err := admission.Check(c); err != nil {
+		return nil, nil, err
+	}
+	for _, key := range dispensable {
+		if value, has := in.config.Main.Lookup(key); has {
+			c.Main.Set(key, value)
+			if err := admission.Check(c); err != nil {
+				c.Main.Delete(key)
+				omitted = append(omitted, fmt.Sprintf("the setting %s: %s", key, err))
+			}
+		}
+	}
+	return c, omitted, job.CheckText(c)
 }

@@ -354,7 +354,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 		if next > 0 {
 			r.Again = min(r.Again, max(time.Unix(next, 0).Sub(s.Now), waitPoll))
 		}
-		if problem := g.problem(state, s.Watches[g.VMID].contact); problem != "" {
+		if problem := g.problem(s.Scheduler, state, s.Watches[g.VMID].contact); problem != "" {
 			r.Errors = append(r.Errors, job+": "+problem)
 		} else if g.Job.Remove != "" {
 			r.Pending = append(r.Pending, reconcile.Pending{Key: job, Reason: "the job is being removed"})
@@ -371,7 +371,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 }
 
 // problem says why the job does not protect its guest; it is "" if it does.
-func (g Guest) problem(state schedule.State, other contact) string {
+func (g Guest) problem(s schedule.Scheduler, state schedule.State, other contact) string {
 	switch {
 	case g.isChained():
 		return errChained.Error()
@@ -383,6 +383,8 @@ func (g Guest) problem(state schedule.State, other contact) string {
 		return describeRoles(g.Job, roleOf(g.Record), other.Role)
 	case g.Job.Disabled && g.Job.Remove == "":
 		return ""
+	case state.Error == "" && state.LastSync > 0 && s.IsOverdue(runOf(g.Kind, g.Job.Job), state.LastSync, time.Now().Unix()):
+		return "the job is overdue, and its last run was at " + replica.FormatTime(state.LastSync)
 	}
 	return state.Error
 }

@@ -221,7 +221,7 @@ func (v *visit) receive(ctx context.Context) error {
 		return err
 	}
 	in := intake{side: v.side, call: v.call, config: config, firewall: v.command.Firewall, storage: func(o replication.Offer) string { return storages(o.Storage) }}
-	if _, err := in.checkConfig(nil); err != nil {
+	if _, _, err := in.checkConfig(nil); err != nil {
 		return err
 	}
 	if own == absent {

@@ -240,7 +240,32 @@ func (n Node) describe(g Guest) method.Record {
 	if g.Job.ID != "" {
 		r["remote"], r["target-vmid"], r["fail_count"] = g.Job.Cluster, g.Job.TargetVMID, state.Failures
 		r["next_sync"], r["running"] = n.scheduler(nil).Next(runOf(g.Kind, g.Job.Job), state), method.Flag(state.Process.PID != 0)
-		r.Put("error", g.problem(state, contact{}))
+		r.Put("error", g.problem(n.scheduler(nil), state, contact{}))
 	}
 	return r
+}
+
+// JobStatuses describes the jobs of this node's guests in the form of those within the cluster, which monitors read.
+func (n Node) JobStatuses() (all []method.Record, err error) {
+	w, err := n.read(view.Dir(n.Tree))
+	for _, g := range w.Guests {
+		if g.Node != n.Name || g.Job.ID == "" {
+			continue
+		}
+		s, state := n.scheduler(nil), g.Pair.state(n.Name)
+		r := method.Record{"id": g.Job.ID, "type": "remote", "guest": int(g.VMID), "vmtype": string(g.Kind), "source": n.Name, "target": g.Job.Cluster,
+			"last_sync": state.LastSync, "last_try": state.LastTry, "next_sync": s.Next(runOf(g.Kind, g.Job.Job), state), "fail_count": state.Failures, "duration": state.Duration}
+		r.Put("schedule", g.Job.Schedule)
+		if problem := g.problem(s, state, contact{}); problem != "" {
+			r["error"], r["fail_count"] = problem, max(state.Failures, 1)
+		}
+		if g.Job.Disabled {
+			r["disable"] = 1
+		}
+		if state.IsRunning() {
+			r["pid"] = state.Process.PID
+		}
+		all = append(all, r)
+	}
+	return all, err
 }

@@ -132,9 +132,18 @@ func TestSettingsNeedTheirPrivileges(t *testing.T) {
 	} {
 		in := newIntake(t, config)
 		in.call.Rights = without("VM.Config.Memory")
-		if _, err := in.checkConfig(nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := in.checkConfig(nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want an error with %q", config, err, want)
 		}
+	}
+}
+
+func TestADispensableSettingIsOmittedAndNamed(t *testing.T) {
+	in := newIntake(t, "memory: 64\nstartup: order=1\n")
+	in.call.Rights = without("Sys.Modify")
+	c, omitted, err := in.checkConfig(nil)
+	if err != nil || c.Main.Has("startup") || !c.Main.Has("memory") || len(omitted) != 1 || !strings.HasPrefix(omitted[0], "the setting startup: ") {
+		t.Errorf("got %q, %v, want only startup omitted", omitted, err)
 	}
 }
 

@@ -143,19 +143,6 @@ func (s side) withCopy(ctx context.Context, do func(replica.Copy) error) error {
 	return do(r.Copies[s.Node])
 }
 
-// checkComplete refuses a copy from which the guest cannot start.
-func (s side) checkComplete(ctx context.Context, own replica.Copy) error {
-	if !own.IsComplete() {
-		return fmt.Errorf("node '%s' has no complete copy of %s; see 'pvesr copies'", s.Node, s.Name())
-	}
-	for _, d := range own.Disks {
-		if _, err := s.Catalog.LookUp(ctx, d.Volume); err != nil {
-			return fmt.Errorf("the copy is damaged: %w", err)
-		}
-	}
-	return nil
-}
-
 // prepareVolume readies a volume that was copied while it was mounted.
 func (s side) prepareVolume(ctx context.Context, vmid uint32, volume string) {
 	if activate := s.node.Kinds[s.Kind].Activate; activate != nil {
@@ -166,7 +153,7 @@ func (s side) prepareVolume(ctx context.Context, vmid uint32, volume string) {
 // promote makes a standby the live guest. It cannot start before the record is written, which is the last step.
 func (s side) promote(ctx context.Context, how string, forced bool) error {
 	return s.withCopy(ctx, func(own replica.Copy) error {
-		if err := s.checkComplete(ctx, own); err != nil {
+		if err := s.node.CheckCopy(ctx, s.Job, own, s.Bool("force")); err != nil {
 			return err
 		}
 		if !forced && own.Job != replica.RemoteJobID(s.VMID) {
@@ -175,10 +162,12 @@ func (s side) promote(ctx context.Context, how string, forced bool) error {
 		if err := s.showCopy(ctx, own, false); err != nil {
 			return err
 		}
+		if err := s.node.PrepareForStart(ctx, s.Job, own); err != nil {
+			return err
+		}
 		inUse := map[string]bool{}
 		for _, d := range own.Disks {
 			inUse[d.Volume] = true
-			s.prepareVolume(ctx, s.VMID, d.Volume)
 		}
 		now := time.Now().Unix()
 		text := fmt.Sprintf("%s at %s with the copy of %s, which was %s old", how, replica.FormatTime(now), replica.FormatTime(own.Time), time.Duration(max(now-own.Time, 0))*time.Second)

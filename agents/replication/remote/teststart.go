@@ -24,7 +24,7 @@ func (s side) startTest(ctx context.Context) error {
 		return err
 	}
 	err = s.withCopy(ctx, func(own replica.Copy) error {
-		if err := s.checkComplete(ctx, own); err != nil {
+		if err := s.node.CheckCopy(ctx, s.Job, own, false); err != nil {
 			return err
 		}
 		if err := (verbs.Work{Job: s.Job}).Reserve(ctx, newID, guestkit.LockCreate); err != nil {

@@ -21,6 +21,9 @@ type Job struct {
 	Kind      layout.Kind
 	Requested bool // somebody has asked for a run now
 	InSync    bool // its copy is recorded as being in sync
+	Verifies  bool // this run compares the whole copy
+
+	Outdated string // why its copy needs a run before the schedule has one; "" if it does not
 }
 
 // IsMirrored reports whether the job keeps its copy in sync.
@@ -43,6 +46,10 @@ type State struct {
 	Storages []string `json:"storeid_list,omitempty"`
 	Sent     int64    `json:"sent,omitempty"` // bytes
 
+	LastVerify    int64 `json:"last_verify,omitempty"`     // the start of the last run that has compared the whole copy
+	LastVerifyTry int64 `json:"last_verify_try,omitempty"` // of the last one that was to, or else of the first run
+	Interruptions int   `json:"interruptions,omitempty"`   // postponed runs since the last success
+
 	Postponed string       `json:"postponed,omitempty"` // why the job is due and does not run
 	Process   host.Process `json:"process,omitzero"`    // that runs the job now
 }
@@ -63,6 +70,7 @@ type Say func(format string, args ...any)
 type Outcome struct {
 	Storages []string // of the guest's volumes; nil if they are not known
 	Sent     int64    // bytes
+	Verified bool     // it has compared all volumes with their copies
 }
 
 type postponement struct{ error }
@@ -111,21 +119,54 @@ func (s Scheduler) Next(j Job, state State) int64 {
 		return state.LastTry + 60
 	case j.IsMirrored() && n > 0: // 5 seconds, and then twice as long each time
 		return state.LastTry + min(int64(5)<<min(n-1, 6), each)
-	case j.IsMirrored() && !j.InSync:
+	case j.IsMirrored() && !j.InSync, j.Outdated != "" && n == 0:
 		return 1
 	case n > 3:
 		return state.LastTry + most
 	case n > 0:
 		return state.LastTry + n*each
 	}
+	return s.eventAfter(j, state.LastTry)
+}
+
+// eventAfter returns the first time of a job's schedule after another; 0 if there is none.
+func (s Scheduler) eventAfter(j Job, after int64) int64 {
 	event, err := calendar.Parse(cmp.Or(j.Schedule, defaultSchedule))
 	if err != nil {
 		return 0 // the file's definition refuses such a schedule
 	}
-	if next, ok := event.Next(time.Unix(state.LastTry, 0).In(s.Zone)); ok {
+	if next, ok := event.Next(time.Unix(after, 0).In(s.Zone)); ok {
 		return next.Unix()
 	}
 	return 0
+}
+
+// How late a copy may be, in seconds.
+const (
+	MinDelay = 5 * 60
+	maxDelay = 60 * 60
+)
+
+// IsOverdue reports whether a job should long have replaced a copy with the data of a time. A job may
+// be late by one interval of its schedule, within MinDelay and maxDelay.
+func (s Scheduler) IsOverdue(j Job, copied, now int64) bool {
+	if !s.IsScheduled(j) || j.Remove != "" {
+		return false
+	}
+	if j.IsMirrored() {
+		return now > copied+MinDelay
+	}
+	due := s.eventAfter(j, copied)
+	return due > 0 && now > due+min(max(s.eventAfter(j, due)-due, MinDelay), maxDelay)
+}
+
+// verifyRetry is after how many seconds a comparison is tried again that has not finished. The runs
+// in between send only changes, so that interruptions cannot keep the copy from being updated.
+const verifyRetry = 6 * 60 * 60
+
+// IsVerifyDue reports whether the next run of a job compares the whole copy.
+func IsVerifyDue(j Job, state State, now int64) bool {
+	return j.Verify > 0 && j.Remove == "" && state.LastVerifyTry > 0 && now >= state.LastVerify+j.Verify && now >= state.LastVerifyTry+verifyRetry
 }
 
 // Due returns the jobs that are to run now, the longest due one first.
@@ -147,6 +188,9 @@ func (s Scheduler) Run(ctx context.Context, j Job, now int64) error {
 		return errors.New("unable to sync to local node")
 	}
 	before, began := s.States.Load(j.ID), time.Now()
+	if j.Verifies = j.Verifies || IsVerifyDue(j, before, now); j.Verifies || before.LastVerifyTry == 0 {
+		before.LastVerifyTry = now
+	}
 	state := before
 	state.LastNode, state.LastTry, state.Postponed, state.Process = s.Node, now, "", ownProcess()
 	if err := s.States.Save(j.ID, state); err != nil {
@@ -167,11 +211,14 @@ func (s Scheduler) Run(ctx context.Context, j Job, now int64) error {
 		return s.States.Forget(j.ID)
 	case err == nil:
 		say("end replication job")
-		state.LastSync, state.Failures, state.Error = now, 0, ""
+		state.LastSync, state.Failures, state.Error, state.Interruptions = now, 0, "", 0
+		if done.Verified {
+			state.LastVerify = now
+		}
 	case postponed:
 		say("replication job postponed: %s", err)
 		state = before
-		state.Postponed, state.Process = err.Error(), host.Process{}
+		state.Postponed, state.Process, state.Interruptions = err.Error(), host.Process{}, state.Interruptions+1
 	default:
 		say("end replication job with error: %s", err)
 		state.Failures, state.Error = state.Failures+1, err.Error()

@@ -27,7 +27,7 @@ import (
 // New returns the tool for a node.
 func New(node remote.Node) *cli.Tool {
 	n := node.Node
-	all := append(methods.Table(n), node.Methods()...)
+	all := append(methods.Table(node), node.Methods()...)
 	id := []cli.Param{{Name: "id", Rule: methods.JobID().Must()}}
 	update := func(values schema.Values) func(context.Context, *cli.Call) error {
 		return func(ctx context.Context, c *cli.Call) error {
@@ -43,11 +43,17 @@ func New(node remote.Node) *cli.Tool {
 				{Name: "state", Rule: schema.Matching(`\d{8}-\d{6}`).Must().Help("Name of the state, as the command states shows it.")},
 				{Name: "newid", Rule: method.VMID().Must().Help("VMID of the new guest.")},
 			}, Options: schema.Keys{"force": schema.Bool().Else(0).Help("Restore the state even if it may be damaged.")}},
+			{Words: "activate", Summary: "Move a stopped guest to this node, and make this node's copy its live volumes.", Run: activator(n),
+				Args: []cli.Param{{Name: "vmid", Rule: method.VMID().Must()}}, Options: schema.Keys{
+					"force":  schema.Bool().Else(0).Help("Use the copy even if another program has changed it."),
+					"fenced": schema.Bool().Else(0).Help("Confirm that the guest's node, which is offline, is switched off."),
+				}},
 			{Words: "enable", Summary: "Enable a replication job.", Args: id, Run: update(schema.Values{"delete": "disable"})},
 			{Words: "disable", Summary: "Disable a replication job. Its copy stays, and HA may still use it.", Args: id, Run: update(schema.Values{"disable": "1"})},
 			{Words: "run", Summary: "Run the jobs of this node that are due, or one job, and wait for the end.", Run: runner(n), Options: schema.Keys{
 				"id":      methods.JobID(),
 				"mail":    schema.Bool().Else(0).Help("Send a notification if a job fails."),
+				"verify":  schema.Bool().Else(0).Help("Compare the whole copy with the guest's volumes, and repair what differs."),
 				"verbose": schema.Bool().Else(0).Help("Print the log of each run."),
 			}},
 		}, internalCommands(n)...),
@@ -73,7 +79,7 @@ func runner(n replication.Node) func(context.Context, *cli.Call) error {
 		if !schema.IsTrue(c.Values["mail"], false) {
 			n.Notify = nil
 		}
-		return n.RunNow(ctx, c.Values["id"], line)
+		return n.RunNow(ctx, c.Values["id"], schema.IsTrue(c.Values["verify"], false), line)
 	}
 }
 
@@ -82,6 +88,14 @@ func restorer(n replication.Node) func(context.Context, *cli.Call) error {
 		vmid, _ := layout.ParseVMID(c.Values["vmid"]) // their rule has checked them
 		newID, _ := layout.ParseVMID(c.Values["newid"])
 		return n.Restore(ctx, replication.Restoration{VMID: vmid, NewID: newID, State: c.Values["state"], Force: schema.IsTrue(c.Values["force"], false),
+			Say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }})
+	}
+}
+
+func activator(n replication.Node) func(context.Context, *cli.Call) error {
+	return func(ctx context.Context, c *cli.Call) error {
+		vmid, _ := layout.ParseVMID(c.Values["vmid"]) // its rule has checked it
+		return n.Activate(ctx, replication.Activation{VMID: vmid, Force: schema.IsTrue(c.Values["force"], false), Fenced: schema.IsTrue(c.Values["fenced"], false),
 			Say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }})
 	}
 }
@@ -170,7 +184,7 @@ func statusRow(r method.Record) []any {
 	case text(r, "in_sync") == "0":
 		state = "not in sync"
 	}
-	return []any{r["id"], enabled(r), "local/" + text(r, "target"), timeText(number(r, "last_sync")), next, duration, text(r, "fail_count"), state}
+	return []any{r["id"], enabled(r), text(r, "type") + "/" + text(r, "target"), timeText(number(r, "last_sync")), next, duration, text(r, "fail_count"), state}
 }
 
 func printJSON(c *cli.Call, answer any) error {
@@ -204,6 +218,8 @@ func printCopies(c *cli.Call, answer any) error {
 		fmt.Fprintf(w, "%v\t%v\t%v\t%s\t%s\t%s\t%s\n", r["guest"], r["node"], r["state"], cmp.Or(text(r, "job"), "-"), timeText(number(r, "time")), ageText(r), usable)
 		for _, note := range [][2]string{
 			{"takeover", ""}, {"removed", "removed at the takeover: "}, {"omitted", "not in the copy on " + text(r, "node") + ": "},
+			{"fault", "the copy on " + text(r, "node") + " cannot be used: "},
+			{"stranded", "only on " + text(r, "node") + ", and attached again when the guest returns there: "},
 			{"kept", "kept on " + text(r, "node") + " until you delete it: "},
 		} {
 			if r[note[0]] != nil {

@@ -16,9 +16,12 @@ func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New(remot
 
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 	const older, limit, storage = "a copy can keep older states", "HA checks the age of a copy", "the storages of both nodes may differ"
+	const compared = "copies are compared with their volumes"
 	differences := map[string]string{
 		"states: is no command of Proxmox VE": older, "restore: is no command of Proxmox VE": older,
 		"create-local-job: --keep is no option of Proxmox VE": older, "update: --keep is no option of Proxmox VE": older,
+		"activate: is no command of Proxmox VE": "it has no record of the copies to check", "run: --verify is no option of Proxmox VE": compared,
+		"create-local-job: --verify-days is no option of Proxmox VE": compared, "update: --verify-days is no option of Proxmox VE": compared,
 		"copies: is no command of Proxmox VE": "the copies are recorded in the cluster", "log: is no command of Proxmox VE": "it is only a method of the API there",
 		"create-local-job: --max-age is no option of Proxmox VE": limit, "update: --max-age is no option of Proxmox VE": limit,
 		"create-local-job: --mode is no option of Proxmox VE": "it has no synchronous replication", "update: --mode is no option of Proxmox VE": "it has no synchronous replication",

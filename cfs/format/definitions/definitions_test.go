@@ -252,6 +252,7 @@ func TestTypesTakeTheKeysOfTheReference(t *testing.T) {
 					delete(got, "max-age")
 					delete(got, "mode")
 					delete(got, "target-storage")
+					delete(got, "verify-days")
 				}
 				if kind == "node-affinity" {
 					delete(got, "affinity") // of Proxmox VE 9.2, which is newer than the recorded schema

@@ -84,9 +84,10 @@ var Replication = &section.Definition{
 		"schedule":       length(0, 128, named("pve-calendar-event")).Help("Schedule of the replication job, as a calendar event. The default is */15, every 15 minutes."),
 		"source":         named("pve-node").OwnedByProduct().Help("Node from which the guest's volumes are replicated."),
 		"target":         named("pve-node").OwnedByProduct().Help("Node to which the guest's volumes are replicated."),
-		"target-storage": named("pve-storage-id").Help("Storage for the copy on the target node. By default, each volume is copied to the storage with the same ID."),
+		"target-storage": named("pve-storage-id").OwnedByProduct().Help("Storage for the copy on the target node. By default, each volume is copied to the storage with the same ID."),
+		"verify-days":    integer(0, 3650).Help("Days after which a run compares the whole copy with the guest's volumes, or 0 for never. The default is 7, and 0 with mode sync."),
 	},
 	Types: kinds(map[string]string{
-		"local": "comment? disable? keep? max-age? mode? rate? remove_job? schedule? source? target! target-storage?",
+		"local": "comment? disable? keep? max-age? mode? rate? remove_job? schedule? source? target! target-storage? verify-days?",
 	}),
 }

@@ -44,6 +44,7 @@ var deliberate = map[string]string{
 	"replication max-age":               "a setting of our own",
 	"replication mode":                  "a setting of our own",
 	"replication target-storage":        "a setting of our own",
+	"replication verify-days":           "a setting of our own",
 	"storage serve: ":                   "datastores are served",
 	"acme-plugins api":                  "the list grows with every release of acme.sh",
 	"cpu-models reported-model":         "the list grows with every release of QEMU",

@@ -149,9 +149,12 @@ func (m Moment) Push(ctx context.Context, d Disk, dirty bool, socket string, lim
 	return m.copy(ctx, d, socket, "blockdev-backup", args, tell)
 }
 
+// outputNode names the node by which QEMU writes a drive to the server of disks.
+func outputNode(key string) string { return prefix + "o-" + key }
+
 // copy runs a block job whose target is the server of disks.
 func (m Moment) copy(ctx context.Context, d Disk, socket, command string, args map[string]any, tell func(done int64) error) error {
-	name := prefix + "o-" + d.Key
+	name := outputNode(d.Key)
 	err := m.Talk(ctx, "blockdev-add", map[string]any{
 		"driver": "nbd", "node-name": name, "export": "drive-" + d.Key, "server": map[string]any{"type": "unix", "path": socket},
 	}, nil)

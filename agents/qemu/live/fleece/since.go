@@ -21,6 +21,8 @@ func (m Moment) PushSince(ctx context.Context, d Disk, bitmap string, granularit
 			return err
 		}
 		args["sync"], args["bitmap"], args["bitmap-mode"] = "bitmap", changed, "never"
+	} else { // the changes may have been pushed before
+		_ = m.Talk(ctx, "blockdev-del", map[string]any{"node-name": outputNode(d.Key)}, nil)
 	}
 	return m.copy(ctx, d, socket, "blockdev-backup", args, tell)
 }

@@ -46,7 +46,7 @@ function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 				<NextRuns {...values} />
 			</div>
 			{!isSync && <Setting name="keep" label={t("olderStates")} />}
-			<Settings names="target-storage max-age rate comment disable" />
+			<Settings names="target-storage max-age verify-days rate comment disable" />
 		</Part>
 	);
 }
@@ -127,7 +127,7 @@ export function LocalReplication({ of }: { of?: Resource }) {
 					age: (c) => (c.in_sync ? t("inSync") : c.age === undefined ? valueName("copy", textOf(c.state)) : span(Math.max(1, Number(c.age)))),
 					state: (c) => <span class={`state ${/^(live|complete)$/.test(textOf(c.state)) ? "good" : "warn"}`}>{valueName("copy", textOf(c.state))}</span>,
 					ha: (c) => c.ha !== undefined && t(c.ha ? "yes" : "no"),
-					notes: (c) => [c.takeover, c.omitted, c.kept].filter(Boolean).join("; "),
+					notes: (c) => [c.fault, c.takeover, c.omitted, c.stranded, c.kept].filter(Boolean).join("; "),
 				}}
 				form={{ labels: { ha: t("usableByHA"), age: labelOf("age") } }}
 				actions={(c) => [c.age !== undefined && { name: t("keptStates"), act: () => showPanel(copyName(c), <States copy={c} />) }]}

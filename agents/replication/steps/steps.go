@@ -1,4 +1,5 @@
-package replication
+// Package steps orders the steps of one replication run, whatever its source and target are.
+package steps
 
 import (
 	"context"
@@ -38,13 +39,13 @@ type Target interface {
 
 // A Run is one run of a job.
 type Run struct {
-	Job     Job
+	Job     schedule.Job
 	Volumes []string // sorted
 	PID     int      // of the guest, 0 if it is stopped
 	Source  Source
 	Target  Target
 	Drop    func() error // removes the job from replication.cfg
-	Say     Say
+	Say     schedule.Say
 }
 
 // Do brings the copy up to date, or removes the job. now names the snapshots.
@@ -62,8 +63,8 @@ func (r Run) Do(ctx context.Context, now int64) (schedule.Outcome, error) {
 	return schedule.Outcome{Storages: slices.Compact(storages)}, r.sync(ctx, now)
 }
 
-// statePrefix begins the names of a job's snapshots.
-func statePrefix(id string) string { return replica.StatePrefix + id + "_" }
+// StatePrefix begins the names of a job's snapshots.
+func StatePrefix(id string) string { return replica.StatePrefix + id + "_" }
 
 func (r Run) remove(ctx context.Context) error {
 	r.Say("start job removal - mode '%s'", r.Job.Remove)
@@ -94,7 +95,7 @@ func (r Run) deleteStale(ctx context.Context, volume, keep string) (kept string,
 		switch {
 		case name == keep:
 			kept = name
-		case strings.HasPrefix(name, statePrefix(r.Job.ID)):
+		case strings.HasPrefix(name, StatePrefix(r.Job.ID)):
 			r.Say("delete stale replication snapshot '%s' on %s", name, volume)
 			if err := r.Source.DeleteSnapshot(ctx, volume, name); err != nil {
 				return "", err
@@ -143,7 +144,7 @@ func (r Run) sync(ctx context.Context, now int64) error {
 // newState names the snapshots of a run. It differs from those of the copy, even within one second.
 func newState(id string, now int64, received map[string]string) string {
 	for ; ; now++ {
-		name, taken := fmt.Sprintf("%s%d__", statePrefix(id), now), false
+		name, taken := fmt.Sprintf("%s%d__", StatePrefix(id), now), false
 		for _, other := range received {
 			taken = taken || other == name
 		}
@@ -175,7 +176,7 @@ func (r Run) send(ctx context.Context, bases map[string]string, name string) err
 // deletePrevious deletes the job's snapshot that is named for each volume.
 func (r Run) deletePrevious(ctx context.Context, names map[string]string) (err error) {
 	for _, volume := range r.Volumes {
-		if name := names[volume]; strings.HasPrefix(name, statePrefix(r.Job.ID)) {
+		if name := names[volume]; strings.HasPrefix(name, StatePrefix(r.Job.ID)) {
 			r.Say("delete previous replication snapshot '%s' on %s", name, volume)
 			err = errors.Join(err, r.Source.DeleteSnapshot(ctx, volume, name))
 		}

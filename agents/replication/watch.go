@@ -1,0 +1,197 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/wait"
+	"etcpve/agents/replication/schedule"
+	"etcpve/cfs/format/view"
+)
+
+const (
+	checkPeriod = 30 * time.Second
+	secondLook  = time.Second // after which a fault is believed: a run may have been changing the copy
+	lapseChecks = 3           // in which a job has to show the same lapse before it notifies
+)
+
+// watch does what no change of a file asks for: it checks this node's copies and the stopped guests
+// whose copies are in sync, and notifies of jobs that fail without a failed run.
+func (a *Agent) watch(ctx context.Context) {
+	lapses := map[string]int{}
+	for {
+		began := time.Now()
+		err := reconcile.Recover(a.log, func() error {
+			w, err := a.node.read(view.Dir(a.node.Tree))
+			if err != nil {
+				return err
+			}
+			if err = a.node.checkCopies(ctx, w); err == nil {
+				a.mu.Lock()
+				a.checked = began.Unix()
+				a.mu.Unlock()
+			}
+			if w.Receives {
+				a.wake()
+			}
+			lapses = a.node.notifyOfLapses(ctx, w, lapses)
+			return errors.Join(err, a.node.checkStoppedGuests(ctx, w))
+		})
+		if err != nil && ctx.Err() == nil {
+			a.log.Debug("cannot check the copies", "err", err) // the jobs report that they are not confirmed
+		}
+		if wait.Sleep(ctx, max(checkPeriod-time.Since(began), secondLook)) != nil {
+			return
+		}
+	}
+}
+
+// checkCopies inspects the complete copies of this node, and records what has changed about them.
+func (n Node) checkCopies(ctx context.Context, w Wanted) (err error) {
+	var changed []*Guest
+	for _, g := range w.Guests {
+		own := g.Record.Copies[n.Name]
+		if !g.Exists || !own.IsComplete() {
+			continue
+		}
+		k := &keeper{node: n, guest: n.guest(g.Kind, g.VMID)}
+		if damaged, missing := k.inspect(ctx, own); damaged != own.Damaged || missing != own.Missing {
+			changed = append(changed, g)
+		}
+	}
+	if len(changed) > 0 {
+		err = wait.Sleep(ctx, secondLook)
+	}
+	for _, g := range changed {
+		err = errors.Join(err, n.recordFault(ctx, g))
+	}
+	return err
+}
+
+// recordFault inspects a copy again, and writes the result into the record unless that changes meanwhile.
+func (n Node) recordFault(ctx context.Context, g *Guest) error {
+	k := &keeper{node: n, guest: n.guest(g.Kind, g.VMID)}
+	c, _, err := view.Dir(n.Tree).Guest(g.Guest)
+	isArriving := err == nil && c.Main.Get("lock") == guestkit.LockMigrate && !g.Record.IsStandby()
+	isNew := false
+	r, err := replica.Update(ctx, n.Tree, g.VMID, func(r *replica.Record) error {
+		own := r.Copies[n.Name]
+		before := k.loadApplied(own.State)
+		damaged, missing := k.inspect(ctx, own)
+		if isArriving || !reflect.DeepEqual(before, k.loadApplied(own.State)) { // the product itself may have written
+			damaged = own.Damaged
+		}
+		if isNew = false; !own.IsComplete() || damaged == own.Damaged && missing == own.Missing {
+			return replica.ErrUnchanged
+		}
+		isNew, own.Damaged, own.Missing = own.Fault() == "", damaged, missing
+		r.Copies[n.Name] = own
+		return ctx.Err()
+	})
+	if _, scheduled := replica.To(g.Jobs, n.Name); err == nil && isNew && (scheduled || r.IsStandby()) {
+		own := r.Copies[n.Name]
+		n.NotifyAboutJob(ctx, "error", own.Job, fmt.Sprintf("The copy of %s on node '%s' cannot be used", k.guest.Name(), n.Name),
+			own.Fault()+"\n\nThe guest cannot be recovered from this copy until the volume is back or a run has repaired it.\n")
+	}
+	return err
+}
+
+// checkStoppedGuests marks a copy stale if another program has written to a volume of its stopped guest.
+func (n Node) checkStoppedGuests(ctx context.Context, w Wanted) (failures error) {
+	for _, j := range w.Jobs {
+		if !j.InSync || n.Turns.IsBusy(j.VMID) || !n.hasChangedSinceRun(ctx, j) {
+			continue
+		}
+		ctx, release, err := n.Turns.Take(ctx, j.VMID)
+		if err != nil {
+			continue // whoever has the guest marks the copy stale or updates it
+		}
+		if n.hasChangedSinceRun(ctx, j) { // a run may have ended meanwhile
+			failures = errors.Join(failures, replica.MarkStale(ctx, n.Tree, j.VMID, n.Name))
+		}
+		release()
+	}
+	return failures
+}
+
+// hasChangedSinceRun reports whether the file of a volume is not known to be as it was at a job's last run.
+// A lost volume does not count, because the copy then has the last data that there is.
+func (n Node) hasChangedSinceRun(ctx context.Context, j Job) bool {
+	r, _ := replica.Read(view.Dir(n.Tree), j.VMID) // the status reports a record that cannot be read
+	guest, copied := n.guest(j.Kind, j.VMID), r.Copies[j.Target]
+	for _, d := range copied.Disks {
+		if _, err := guest.Catalog.LookUp(ctx, d.Source); err != nil {
+			continue
+		}
+		stamp := stampOf(guest.Catalog, d.Source)
+		if stamp != "" && !slices.Contains(n.store(guest.VMID).Marks(d.Source, stamp).Clean, copied.State) {
+			return true
+		}
+	}
+	return false
+}
+
+// notifyOfLapses notifies once of each lapse that has lasted. It takes and returns for how many checks each has.
+func (n Node) notifyOfLapses(ctx context.Context, w Wanted, before map[string]int) map[string]int {
+	now := map[string]int{}
+	for _, s := range w.statuses(n.observeJobs(w)) {
+		if s.lapse == noLapse || s.Disabled || s.Error != "" && s.lapse != tooOld { // a failed run has notified
+			continue
+		}
+		key := fmt.Sprint(s.ID, " ", s.lapse)
+		if now[key] = before[key] + 1; now[key] == lapseChecks {
+			n.NotifyAboutJob(ctx, "error", s.ID, fmt.Sprintf("Replication Job: '%s' does not protect its guest", s.ID),
+				fmt.Sprintf("Replication job '%s' with target '%s': %s.\n", s.ID, s.Target, s.describeLapse()))
+		}
+	}
+	return now
+}
+
+// Leave runs the jobs a last time if the node goes down, so that a recovery loses nothing of the guests
+// that have been shut down. A run that fails now counts as postponed: its target may be going down too.
+func (a *Agent) Leave(ctx context.Context) error {
+	n := a.node
+	w, err := n.read(view.Dir(n.Tree))
+	if err != nil || len(w.Jobs) == 0 || n.LastRunTime == nil {
+		return nil // without the tree, no run can be recorded
+	}
+	limit := n.LastRunTime(ctx)
+	if limit == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	s := n.scheduler(nil)
+	s.Sync = func(ctx context.Context, j Job, now int64, say Say) (done schedule.Outcome, err error) {
+		j.Verifies, j.Rate = false, ""
+		if done, err = n.sync(ctx, j, now, say); err != nil {
+			err = schedule.Postponed(err)
+		}
+		return done, err
+	}
+	var running sync.WaitGroup
+	slots := make(chan struct{}, maxUpdates)
+	for _, j := range w.Jobs {
+		isCurrent := j.InSync && j.Outdated == "" && !n.Turns.IsBusy(j.VMID) && !n.hasChangedSinceRun(ctx, j)
+		if isCurrent || !s.IsScheduled(j) || j.Remove != "" || !s.Online(j.Target) || !w.Guests[j.VMID].Record.Copies[j.Target].IsComplete() {
+			continue
+		}
+		running.Go(func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			if err := n.runWhenFree(ctx, s, j); err != nil {
+				a.log.Warn("the last run before the shutdown has failed", "job", j.ID, "err", err)
+			}
+		})
+	}
+	running.Wait()
+	return nil
+}
