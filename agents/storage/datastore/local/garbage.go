@@ -17,6 +17,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/backend"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
 )
@@ -28,28 +29,9 @@ const (
 	skew  = 5 * time.Minute // between clocks, and between a mark and its time
 )
 
-// statusFile has the result of the last collection, with the words of a backup server.
-const statusFile = ".gc-status"
-
-// A Garbage is what a collection has found.
-type Garbage struct {
-	Indexes       int   `json:"index-file-count"`
-	IndexedBytes  int64 `json:"index-data-bytes"` // of content, however often it is shared
-	Chunks        int   `json:"disk-chunks"`
-	Bytes         int64 `json:"disk-bytes"`
-	Removed       int   `json:"removed-chunks"`
-	RemovedBytes  int64 `json:"removed-bytes"`
-	Pending       int   `json:"pending-chunks"` // that nobody needs, and are safe for a while
-	PendingBytes  int64 `json:"pending-bytes"`
-	RemovedBroken int   `json:"removed-bad"`
-	Broken        int   `json:"still-bad"`
-
-	missing map[datastore.Digest]string // chunks that an index has, and the store has not
-}
-
 // Collected returns when garbage was collected last.
 func (s Store) Collected() time.Time {
-	info, err := os.Stat(filepath.Join(s.dir, statusFile))
+	info, err := os.Stat(filepath.Join(s.dir, backend.StatusFile))
 	if err != nil {
 		return time.Time{}
 	}
@@ -81,14 +63,12 @@ func (s Store) Collect(ctx context.Context, say func(format string, args ...any)
 	if err := c.sweep(began, c.oldest.Add(-skew)); err != nil {
 		return err
 	}
-	say("Removed garbage: %d chunks, %d bytes", c.Removed, c.RemovedBytes)
-	say("Pending removals: %d chunks, %d bytes", c.Pending, c.PendingBytes)
-	say("On-Disk chunks: %d, %d bytes, for %d bytes of backups", c.Chunks, c.Bytes, c.IndexedBytes)
+	c.Print(say)
 	text, err := json.Marshal(c.Garbage)
 	if err != nil {
 		return err
 	}
-	return write(filepath.Join(s.dir, statusFile), text)
+	return write(filepath.Join(s.dir, backend.StatusFile), text)
 }
 
 // marks proves that the file system keeps the times that are set: else every chunk would
@@ -126,7 +106,9 @@ func usedAt(path string) (time.Time, error) {
 
 // A collection is one run.
 type collection struct {
-	Garbage
+	backend.Garbage
+	missing map[datastore.Digest]string // chunks that an index has, and the store has not
+
 	store  Store
 	ctx    context.Context
 	oldest time.Time // use of a chunk that may belong to a backup that is being written

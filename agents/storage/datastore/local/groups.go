@@ -12,13 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/backend"
 	"etcpve/cfs/format/user"
 )
 
 var _ datastore.GroupManager = Store{}
-
-// ownerFile names the user or token that owns a group.
-const ownerFile = "owner"
 
 // groupDir returns the directory of a snapshot's group.
 func (s Store) groupDir(n datastore.Snapshot) (string, error) {
@@ -62,7 +60,7 @@ func (s Store) makeGroup(group string) error {
 }
 
 // claimGroup checks that the user may add to a group, whose lock the caller holds. A new group
-// becomes the user's. Users own the groups of their tokens, but not the other way round.
+// becomes the user's.
 func (s Store) claimGroup(group string) error {
 	of, err := ownerOf(group)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -75,10 +73,7 @@ func (s Store) claimGroup(group string) error {
 	if err != nil {
 		return err
 	}
-	if holder, _, token := strings.Cut(of, "!"); of == s.user || token && holder == s.user {
-		return nil
-	}
-	return fmt.Errorf("the backup group is owned by %s, not by %s: %w", of, s.user, fs.ErrPermission)
+	return backend.CheckOwner(of, s.user)
 }
 
 func snapshotDirs(group string) ([]string, error) {
@@ -102,12 +97,12 @@ func (s Store) Owner(_ context.Context, n datastore.Snapshot) (string, error) {
 }
 
 func ownerOf(group string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(group, ownerFile))
+	text, err := os.ReadFile(filepath.Join(group, backend.OwnerFile))
 	return strings.TrimSpace(string(text)), err
 }
 
 func writeOwner(group, owner string) error {
-	return write(filepath.Join(group, ownerFile), []byte(owner+"\n"))
+	return write(filepath.Join(group, backend.OwnerFile), []byte(owner+"\n"))
 }
 
 // withGroupLock calls change while no backup is added to a group.

@@ -9,11 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/backend"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/index"
 )
@@ -25,8 +25,8 @@ type indexFiles struct {
 }
 
 func (o *indexFiles) open(dir, name string) (*index.Index, error) {
-	if !datastore.ValidFile(name, ".fidx", ".didx") {
-		return nil, fmt.Errorf("%q is not a valid name for a backup's disk or archive index", name)
+	if err := backend.CheckIndexName(name); err != nil {
+		return nil, err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -53,44 +53,18 @@ func (o *indexFiles) close() {
 
 // An indexing writes an index.
 type indexing struct {
+	*backend.Builder
 	session *session
 	name    string
-	grows   bool // an image of unknown size
-
-	mu    sync.Mutex // guards index
-	index *index.Index
 }
 
 // Index begins an index.
 func (w *session) Index(ctx context.Context, name string, size int64, reuse *datastore.Digest) (datastore.Index, error) {
-	i := &indexing{session: w, name: name, index: index.NewDynamic()}
-	switch {
-	case datastore.ValidFile(name, ".didx"):
-		return i, nil
-	case !datastore.ValidFile(name, ".fidx"):
-		return nil, fmt.Errorf("%q is not a valid name for a backup's disk or archive index", name)
-	case size == datastore.UnknownSize && reuse == nil:
-		i.grows, size = true, 0
-	case size < 0:
-		return nil, fmt.Errorf("%s: the backup client announced the invalid size of %d bytes", name, size)
-	}
-	i.index = index.NewFixed(size)
-	if reuse == nil {
-		return i, nil
-	}
-	before, err := w.PreviousIndex(ctx, name)
-	if err != nil {
-		return nil, fmt.Errorf("%s: index of the previous snapshot: %w", name, err)
-	}
-	sum, err := before.Sum()
+	b, err := backend.NewBuilder(ctx, w, name, size, reuse)
 	if err != nil {
 		return nil, err
 	}
-	if sum != *reuse || before.Size() != size {
-		return nil, fmt.Errorf("%s: cannot back up incrementally: the previous backup has another size, %d bytes", name, before.Size())
-	}
-	i.index, err = before.Clone()
-	return i, err
+	return &indexing{b, w, name}, nil
 }
 
 // Chunk stores a chunk unless it is there.
@@ -98,46 +72,13 @@ func (i *indexing) Chunk(_ context.Context, digest datastore.Digest, _ int, enco
 	return i.session.store.insert(digest, encoded)
 }
 
-// Add fills in chunks.
-func (i *indexing) Add(_ context.Context, entries []datastore.Entry) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	for _, e := range entries {
-		if !i.index.Fixed() {
-			if e.Offset != i.index.Size() || e.Size <= 0 || e.Size > blob.MaxSize {
-				return fmt.Errorf("%s: cannot add %d bytes at offset %d, the index ends at offset %d", i.name, e.Size, e.Offset, i.index.Size())
-			}
-			if err := i.index.Append(e.Size, e.Digest); err != nil {
-				return err
-			}
-			continue
-		}
-		if i.grows && e.Offset%i.index.ChunkSize() == 0 {
-			i.index.Grow(e.Offset + int64(e.Size))
-		}
-		n := int(e.Offset / i.index.ChunkSize())
-		if e.Offset < 0 || n >= i.index.Len() || i.index.Bounds(n).Start != e.Offset || i.index.Bounds(n).Size() != e.Size {
-			return fmt.Errorf("%s: there is no chunk of %d bytes at offset %d", i.name, e.Size, e.Offset)
-		}
-		if err := i.index.Set(n, e.Digest); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // Close writes the index.
 func (i *indexing) Close(_ context.Context, size int64, checksum datastore.Digest) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	sum, err := i.index.Seal(time.Now())
+	sealed, err := i.Seal(size, checksum)
 	if err != nil {
 		return err
 	}
-	if size != i.index.Size() || checksum != sum {
-		return fmt.Errorf("%s: received %d bytes with the checksum %s, but the client announced %d bytes with %s", i.name, i.index.Size(), sum, size, checksum)
-	}
-	return writeFrom(filepath.Join(i.session.dir, i.name), i.index.Stored())
+	return writeFrom(filepath.Join(i.session.dir, i.name), sealed.Stored())
 }
 
 // insert keeps a chunk. One that is there is marked as used; if it was damaged by a crash,

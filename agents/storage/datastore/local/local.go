@@ -19,11 +19,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/backend"
 )
 
 // A Store is a datastore in a directory.
@@ -45,7 +45,7 @@ const (
 	fileMode = 0o640
 )
 
-const chunks = ".chunks"
+const chunks = backend.ChunkDir
 
 // Open returns the datastore in a directory, for a user.
 func Open(dir, user string) (Store, error) {
@@ -144,27 +144,16 @@ func (s Store) Space(context.Context) (total, used, available int64, err error) 
 
 // chunk returns the path of a chunk.
 func (s Store) chunk(d datastore.Digest) string {
-	name := d.String()
-	return filepath.Join(s.dir, chunks, name[:4], name)
+	return filepath.Join(s.dir, backend.ChunkPath(d))
 }
 
 // namespace returns the directory of a namespace.
 func (s Store) namespace(name string) (string, error) {
-	if name == "" {
-		return s.dir, nil
+	dir, err := backend.NamespacePath(name)
+	if err != nil {
+		return "", err
 	}
-	parts := strings.Split(name, "/")
-	if len(parts) > 7 || len(name) > 256 {
-		return "", fmt.Errorf("namespace %q is too deep or too long", name)
-	}
-	dir := s.dir
-	for _, part := range parts {
-		if !datastore.ValidID(part) {
-			return "", fmt.Errorf("%q is not a valid namespace name", name)
-		}
-		dir = filepath.Join(dir, "ns", part)
-	}
-	return dir, nil
+	return filepath.Join(s.dir, dir), nil
 }
 
 // Path returns the directory of a snapshot in the datastore at dir.

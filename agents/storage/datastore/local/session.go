@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/storage/datastore"
-	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/datastore/backend"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
 )
@@ -57,11 +57,11 @@ func (w *session) begin(n datastore.Snapshot) error {
 	if err != nil {
 		return err
 	}
-	if last != "" && last >= filepath.Base(w.dir) {
-		return fmt.Errorf("the backup group already has a newer backup, %s; check the client's clock", last)
+	if err := backend.CheckNewest(filepath.Base(w.dir), last); err != nil {
+		return err
 	}
 	if last != "" {
-		if err := w.base(n, filepath.Join(group, last)); err != nil {
+		if err := w.base(filepath.Join(group, last)); err != nil {
 			return err
 		}
 	}
@@ -92,16 +92,10 @@ func (w *session) release() {
 	w.locks = nil
 }
 
-// base keeps the last snapshot, as the new one may share its chunks. One that was found
-// damaged is none to build on: all is written again, and heals it.
-func (w *session) base(n datastore.Snapshot, dir string) error {
-	text, err := readManifest(dir)
-	if err != nil {
+// base keeps the last snapshot from being removed, if the new one may share its chunks.
+func (w *session) base(dir string) error {
+	if encoded, err := readFile(dir, manifest.Name); err != nil || !backend.IsUsableBase(encoded) {
 		return nil // then nothing is shared
-	}
-	m, err := manifest.Parse(text, nil)
-	if err != nil || m.Unprotected.Verify != nil && m.Unprotected.Verify.State == datastore.Failed {
-		return nil
 	}
 	w.previous = dir
 	return w.lock(dir, unix.LOCK_SH)
@@ -160,11 +154,8 @@ func (w *session) PreviousIndex(_ context.Context, name string) (*index.Index, e
 
 // Blob stores a small file. The manifest comes last, whenever it is given.
 func (w *session) Blob(_ context.Context, name string, encoded []byte) error {
-	if !datastore.ValidFile(name, ".blob") {
-		return fmt.Errorf("%q is not a valid name for a file in a backup", name)
-	}
-	if len(encoded) > blob.MaxEncoded {
-		return fmt.Errorf("a small file of the backup, such as its configuration or log, has %d bytes and exceeds the size limit", len(encoded))
+	if err := backend.CheckBlob(name, len(encoded)); err != nil {
+		return err
 	}
 	if name == manifest.Name {
 		w.manifest = encoded

@@ -15,14 +15,9 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage/datastore"
-	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/datastore/backend"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
-)
-
-const (
-	protection = ".protected"
-	logName    = "client.log.blob"
 )
 
 // Snapshots returns the finished ones of a namespace.
@@ -65,30 +60,16 @@ func quote(path string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(path)
 }
 
-// describe fills in what a snapshot says of itself. One whose manifest is damaged is listed
-// all the same, as somebody has to remove it; one without a manifest is not.
+// describe fills in what a snapshot says of itself, and reports whether it has a manifest.
 func describe(dir string, info *datastore.Info) bool {
 	info.Protected = isProtected(dir)
-	text, err := readManifest(dir)
-	if err != nil {
-		info.Verified = datastore.Failed
-		return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENOTDIR)
-	}
-	m, err := manifest.Parse(text, nil)
-	if err != nil {
-		info.Verified = datastore.Failed
-		return true
-	}
-	info.Size, info.Notes, info.Fingerprint = m.Size(), m.Unprotected.Notes, m.Unprotected.Fingerprint
-	if m.Unprotected.Verify != nil {
-		info.Verified, info.VerifiedBy = m.Unprotected.Verify.State, m.Unprotected.Verify.UPID
-	}
-	info.Files = m.Files
-	return true
+	encoded, err := readFile(dir, manifest.Name)
+	backend.Describe(info, encoded)
+	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENOTDIR)
 }
 
 func isProtected(dir string) bool {
-	_, err := os.Lstat(filepath.Join(dir, protection))
+	_, err := os.Lstat(filepath.Join(dir, backend.ProtectedFile))
 	return err == nil
 }
 
@@ -97,16 +78,6 @@ func readFile(dir, name string) ([]byte, error) {
 		return nil, fmt.Errorf("%q is not a valid file name in a snapshot", name)
 	}
 	return os.ReadFile(filepath.Join(dir, name))
-}
-
-// readManifest returns the text of a manifest.
-func readManifest(dir string) ([]byte, error) {
-	encoded, err := readFile(dir, manifest.Name)
-	if err != nil {
-		return nil, err
-	}
-	var everybody *blob.Key
-	return everybody.Decode(encoded)
 }
 
 // finished returns the directory of a snapshot that is listed.
@@ -143,9 +114,9 @@ func (s Store) Protect(_ context.Context, n datastore.Snapshot, protected bool) 
 		return err
 	}
 	if protected {
-		return write(filepath.Join(dir, protection), nil)
+		return write(filepath.Join(dir, backend.ProtectedFile), nil)
 	}
-	if err := os.Remove(filepath.Join(dir, protection)); !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(filepath.Join(dir, backend.ProtectedFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -175,15 +146,14 @@ func (s Store) amend(ctx context.Context, n datastore.Snapshot, key string, valu
 		return err
 	}
 	defer release()
-	text, err := readManifest(dir)
+	encoded, err := readFile(dir, manifest.Name)
 	if err == nil {
-		text, err = manifest.Amend(text, key, value)
+		encoded, err = backend.AmendManifest(encoded, key, value)
 	}
 	if err != nil {
 		return fmt.Errorf("snapshot %s: %w", n, err)
 	}
-	var everybody *blob.Key
-	return write(filepath.Join(dir, manifest.Name), everybody.Encode(text), (*os.File).Sync)
+	return write(filepath.Join(dir, manifest.Name), encoded, (*os.File).Sync)
 }
 
 // Log adds the log of a snapshot, once.
@@ -192,10 +162,10 @@ func (s Store) Log(_ context.Context, n datastore.Snapshot, encoded []byte) erro
 	if err != nil {
 		return err
 	}
-	if _, err := os.Lstat(filepath.Join(dir, logName)); err == nil {
+	if _, err := os.Lstat(filepath.Join(dir, backend.LogFile)); err == nil {
 		return fmt.Errorf("backup %s already has a log, which cannot be replaced", n)
 	}
-	return write(filepath.Join(dir, logName), encoded)
+	return write(filepath.Join(dir, backend.LogFile), encoded)
 }
 
 // A source reads a snapshot, which stays as long as it is open.
