@@ -68,9 +68,14 @@ type Store interface {
 
 // Further abilities, which not every store has: whoever needs one looks for it.
 type (
-	// A Namespacer knows its namespaces. The root, "", is always there.
-	Namespacer interface {
+	// A NamespaceLister knows its namespaces. The root, "", is always there.
+	NamespaceLister interface {
 		Namespaces(ctx context.Context) ([]string, error)
+	}
+
+	// A Namespacer also creates and removes them.
+	Namespacer interface {
+		NamespaceLister
 		MakeNamespace(ctx context.Context, name string) error
 		RemoveNamespace(ctx context.Context, name string) error // an empty one
 	}
