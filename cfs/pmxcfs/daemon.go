@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,6 +90,9 @@ func run(ctx context.Context, o options, log *slog.Logger, level *slog.LevelVar,
 	err = errors.Join(err, d.stop(stop))
 	if errors.Is(err, errRejoin) {
 		return errors.Join(setAside(o.database, time.Now()), errRejoin)
+	}
+	if errors.Is(err, errRestored) {
+		return cmp.Or(d.putInPlace(d.staged(), time.Now()), errRestored)
 	}
 	return err
 }

@@ -155,7 +155,7 @@ func foreground(o options) error {
 	mounted := false
 	ready := sync.OnceFunc(func() { mounted = true; parent.ready() })
 	err := run(ctx, o, log, level, ready)
-	for (errors.Is(err, errRejoin) || errors.Is(err, errAlone)) && ctx.Err() == nil {
+	for (errors.Is(err, errRejoin) || errors.Is(err, errAlone) || errors.Is(err, errRestored)) && ctx.Err() == nil {
 		log.Info("restarting", "node", o.node, "err", err)
 		o.singleNode = errors.Is(err, errAlone)
 		err = run(ctx, o, log, level, ready)

@@ -106,7 +106,9 @@ func (d *daemon) startCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.spawn("control", func() error { return control.Serve(ctx, socket, d.cluster.Verbs(), d.log) })
+	verbs := d.cluster.Verbs()
+	verbs["replace"] = d.replaceTree
+	d.spawn("control", func() error { return control.Serve(ctx, socket, verbs, d.log) })
 	if !d.o.local {
 		d.spawn("cluster", func() error { return d.cluster.Run(ctx) })
 	}

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"etcpve/cfs/database"
+	"etcpve/cfs/layout"
 )
 
 // recoverDatabase replaces a database that is damaged by what is whole of it, and says
@@ -76,17 +79,51 @@ func restoreDatabase(d *daemon, now time.Time, out io.Writer) error {
 	if !d.isAlone() {
 		return errors.New("this node is a member of a cluster: start pmxcfs first, then run 'pvecm restore'")
 	}
-	read, fresh := d.o.database+".read", d.o.database+".restored"
-	t, err := database.ReadBackup(d.o.restore, read)
-	if err != nil {
+	if err := d.stageBackup(d.o.restore); err != nil {
 		return err
 	}
-	if err := errors.Join(database.Create(fresh, t.State()), os.Remove(read)); err != nil {
-		return err
-	}
-	if err := d.putInPlace(fresh, now); err != nil {
+	if err := d.putInPlace(d.staged(), now); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "The backup %s was restored. The previous database is kept as %s. Start pmxcfs now.\n", d.o.restore, asideName(d.o.database, now))
 	return nil
+}
+
+// staged is where a restored database waits until it replaces the node's.
+func (d *daemon) staged() string { return d.o.database + ".restored" }
+
+// stageBackup makes a database with the tree of a backup.
+func (d *daemon) stageBackup(backup string) error {
+	read := d.o.database + ".read"
+	t, err := database.ReadBackup(backup, read)
+	if err != nil {
+		return err
+	}
+	return errors.Join(database.Create(d.staged(), t.State()), os.Remove(read))
+}
+
+// errRestored ends a run after which the daemon starts again with the staged database.
+var errRestored = errors.New("continue with the restored database")
+
+// replaceTree is the control verb that restores a backup on a running node, whose argument is the
+// path of the backup. It is for a new installation, which has nothing to lose.
+func (d *daemon) replaceTree(_ context.Context, in json.RawMessage) (any, error) {
+	var backup string
+	if err := json.Unmarshal(in, &backup); err != nil {
+		return nil, err
+	}
+	if _, _, err := d.home().Definition(); !errors.Is(err, fs.ErrNotExist) {
+		return nil, errors.New("this node is a member of a cluster, so its configuration cannot be replaced as a whole")
+	}
+	for _, e := range d.tree.State().Entries {
+		path, _ := d.tree.Path(e.Inode)
+		if g, isGuest := layout.GuestOf(path); isGuest {
+			return nil, fmt.Errorf("this node has guests, such as %d, so its configuration cannot be replaced as a whole", g.VMID)
+		}
+	}
+	if err := d.stageBackup(backup); err != nil {
+		return nil, err
+	}
+	d.failed(errRestored)
+	return nil, nil
 }

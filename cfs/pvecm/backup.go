@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/cli"
+	"etcpve/cfs/cluster"
 	"etcpve/cfs/database"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/holding"
@@ -34,6 +36,7 @@ func keeping() []cli.Command {
 	}
 	restored := at()
 	restored["mount"] = about(schema.Text().Else(defaultMount), "Mount point of the cluster file system.")
+	restored["replace"] = about(schema.Bool(), "Replace the whole database although pmxcfs is running. The node must have no guests and be in no cluster.")
 	return []cli.Command{
 		{Words: "backup", Summary: "Back up the cluster file system to a file, whether or not pmxcfs is running. The file is a copy of config.db including the history; if its name ends in .gz, it is a compressed dump like the one that Proxmox VE's tools write.", Run: backup,
 			Args: []cli.Param{must("filename", schema.Text(), "The backup file to write. An existing file is overwritten.")}, Options: at()},
@@ -61,6 +64,9 @@ func restore(_ context.Context, c *cli.Call) error {
 	}
 	if !of(c).runs() {
 		return replaceDatabase(c, from)
+	}
+	if c.Bool("replace") {
+		return of(c).replaceTree(from, or(c, "mount", defaultMount), c.Out)
 	}
 	t, err := readBackup(from)
 	if err != nil {
@@ -90,6 +96,21 @@ func (d *daemon) runs() bool {
 	}
 	conn.Close()
 	return true
+}
+
+// replaceTree has the running pmxcfs start again with the tree of a backup, and waits for its mount.
+func (d *daemon) replaceTree(from, mount string, out io.Writer) error {
+	var before cluster.Report
+	if err := d.ask("status", nil, &before); err != nil {
+		return err
+	}
+	if err := d.ask("replace", from, nil); err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	return d.await(out, func(r cluster.Report) bool {
+		_, err := os.Stat(filepath.Join(mount, ".version"))
+		return r.Began != before.Began && r.Quorate && err == nil
+	})
 }
 
 // replaceDatabase has pmxcfs, which is this very program, do what only it may.
