@@ -17,6 +17,7 @@ import (
 	"etcpve/plugins/storage/mount"
 	"etcpve/plugins/storage/pbs"
 	"etcpve/plugins/storage/rbd"
+	"etcpve/plugins/storage/s3"
 	"etcpve/plugins/storage/zfs"
 	"etcpve/plugins/storage/zfspool"
 )
@@ -44,6 +45,7 @@ func Storage(run storage.Runner, tree string) map[string]storage.Plugin {
 		"nfs":         mount.NFS(run),
 		"pbs":         pbs.New(tree),
 		"rbd":         rbd.New(run, tree),
+		"s3":          s3.New(tree),
 		"zfs":         zfs.New(run, tree, zfs.Active),
 		"zfspool":     zfspool.New(run),
 	}

@@ -21,7 +21,7 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// backs adds the tasks that back up guests, of the kinds that can be.
+// backs adds the tasks that back up guests and the cluster.
 func (p env) backs(o *task.Options, log *slog.Logger) {
 	b := p.backups(log)
 	task.Register(o.Handlers, b.Handlers())
@@ -71,9 +71,11 @@ func newJobs(p env, log *slog.Logger) (agent, error) {
 		dir = filepath.Join(p.Run, "jobs")
 	}
 	return jobs.New(jobs.Options{Tree: p.Tree, Node: p.Node, Dir: dir, Logs: p.taskLogs(), Log: log, Kinds: map[string]jobs.Kind{
-		"pull":       storagemethods.Jobs(p.catalog()),
+		"prune":      storagemethods.PruneJobs(p.catalog()),
+		"pull":       storagemethods.PullJobs(p.catalog()),
 		"realm-sync": accessmethods.Jobs(p.Tree, p.Node),
 		"snapshot":   autosnap.Node{Tree: p.Tree, Name: p.Node}.Jobs(),
+		"verify":     storagemethods.VerifyJobs(p.catalog()),
 		"vzdump":     p.backups(log).Jobs(),
 	}}), nil
 }

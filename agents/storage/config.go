@@ -113,7 +113,7 @@ func (c *Config) Fit(format string, bytes int64) int64 {
 
 // defaultContent is what types keep that do not say; all others keep images.
 var defaultContent = map[string]string{
-	"datastore": Backup, "pbs": Backup, "esxi": Import, "cephfs": Backup,
+	"datastore": Backup, "pbs": Backup, "s3": Backup, "esxi": Import, "cephfs": Backup,
 	"dir": "images,rootdir", "btrfs": "images,rootdir", "lvmthin": "images,rootdir", "zfspool": "images,rootdir",
 }
 

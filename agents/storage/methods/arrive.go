@@ -171,7 +171,7 @@ func (d domain) identity(_ context.Context, c *method.Call) (any, error) {
 	id := d.Node + ":" + s.ID
 	if s.Shared() {
 		id = s.Type
-		for _, key := range []string{"server", "portal", "monhost", "export", "share", "pool", "datastore", "target", "path"} {
+		for _, key := range []string{"server", "endpoint", "bucket", "portal", "monhost", "export", "share", "pool", "datastore", "target", "path"} {
 			if value := s.Value(key); value != "" {
 				id += ":" + value
 			}

@@ -4,14 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/manifest"
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/user"
 )
@@ -19,7 +24,10 @@ import (
 // verifyTask is the type of task that reads backups, as Proxmox Backup Server calls it.
 const verifyTask = "verify"
 
-const keyVolume = "volume"
+const (
+	keyVolume        = "volume"
+	keyOutdatedAfter = "outdated-after"
+)
 
 // keeps are the methods that keep datastores in order.
 func (d domain) keeps() []method.Method {
@@ -32,7 +40,10 @@ func (d domain) keeps() []method.Method {
 		{At: at + "check", Tool: "pvesm check <storage>", OnNode: true, Needs: needs,
 			Text: "Verify the backups in a datastore by reading them, to detect corruption.",
 			Do:   func(ctx context.Context, c *method.Call) (any, error) { return d.order(ctx, c, verifyTask) },
-			Keys: schema.Keys{keyVolume: schema.Text().Help("Verify only this backup, given as STORAGE:NAME or NAME.")}},
+			Keys: schema.Keys{
+				keyVolume:        schema.Text().Help("Verify only this backup, given as STORAGE:NAME or NAME."),
+				keyOutdatedAfter: definitions.Jobs.Base[keyOutdatedAfter],
+			}},
 	}
 }
 
@@ -41,7 +52,7 @@ func (d domain) order(ctx context.Context, c *method.Call, kind string) (any, er
 	if _, err := d.Keeper(ctx, c.Values["storage"]); err != nil {
 		return nil, err
 	}
-	r := task.Request{Type: kind, ID: c.Values["storage"], User: c.Caller.String(), Params: map[string]string{"storage": c.Values["storage"]}}
+	r := storageTask(kind, c.Caller.String(), func(key string) string { return c.Values[key] }, []string{keyOutdatedAfter})
 	if volume := c.Values[keyVolume]; volume != "" {
 		r.Params[keyVolume] = strings.TrimPrefix(volume, r.ID+":")
 	}
@@ -69,14 +80,24 @@ func (d domain) runVerify(ctx context.Context, r task.Request, log *task.Log) er
 	if err != nil {
 		return err
 	}
+	if days, _ := strconv.Atoi(r.Params[keyOutdatedAfter]); days > 0 {
+		listed, since := len(all), time.Now().AddDate(0, 0, -days)
+		all = slices.DeleteFunc(all, func(i datastore.Info) bool {
+			return i.Verified == datastore.Sound && manifest.StartOf(i.VerifiedBy).After(since)
+		})
+		log.Printf("skipping %d backups that were verified within %d days", listed-len(all), days)
+	}
 	proof, read, failed := store.Proof(log.Printf), 0, 0
 	for _, s := range all {
 		name := path.Join(s.Namespace, s.String())
 		log.Printf("verify %s", name)
-		sound, err := proof.Snapshot(ctx, s, log.UPID())
+		sound, err := proof.Snapshot(ctx, s.Snapshot, log.UPID())
 		switch {
 		case errors.Is(err, datastore.ErrBusy):
 			log.Printf("%s is in use: skipped", name)
+			continue
+		case errors.Is(err, fs.ErrNotExist) && r.Params[keyVolume] == "":
+			log.Printf("%s was removed meanwhile: skipped", name)
 			continue
 		case err != nil:
 			return err
@@ -94,14 +115,14 @@ func (d domain) runVerify(ctx context.Context, r task.Request, log *task.Log) er
 
 // allSnapshots returns the snapshots of a storage, the newest first: also those of hosts and, if
 // the storage names no namespace, of all namespaces. With a volume it returns only that one.
-func (d domain) allSnapshots(ctx context.Context, id, volume string) (all []datastore.Snapshot, err error) {
+func (d domain) allSnapshots(ctx context.Context, id, volume string) (all []datastore.Info, err error) {
 	if volume != "" {
 		at, err := d.Locate(id + ":" + volume)
 		if err != nil {
 			return nil, err
 		}
 		s, err := at.Config.Snapshot(at.Volume)
-		return []datastore.Snapshot{s}, err
+		return []datastore.Info{{Snapshot: s}}, err
 	}
 	c, _, err := d.Find(id)
 	if err != nil {
@@ -112,7 +133,7 @@ func (d domain) allSnapshots(ctx context.Context, id, volume string) (all []data
 		return nil, err
 	}
 	namespaces := []string{c.Value("namespace")}
-	if spaces, ok := store.(datastore.Namespacer); ok && namespaces[0] == "" {
+	if spaces, ok := store.(datastore.NamespaceLister); ok && namespaces[0] == "" {
 		if namespaces, err = spaces.Namespaces(ctx); err != nil {
 			return nil, err
 		}
@@ -122,10 +143,8 @@ func (d domain) allSnapshots(ctx context.Context, id, volume string) (all []data
 		if err != nil {
 			return nil, err
 		}
-		for _, info := range found {
-			all = append(all, info.Snapshot)
-		}
+		all = append(all, found...)
 	}
-	slices.SortStableFunc(all, func(a, b datastore.Snapshot) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(all, func(a, b datastore.Info) int { return b.Time.Compare(a.Time) })
 	return all, nil
 }

@@ -21,7 +21,7 @@ import (
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
-	methodtest.Check(t, Table(storage.Catalog{}, nil), map[string]string{
+	own := map[string]string{
 		"POST /etcpve/nodes/{node}/storage/{storage}/collect": "datastores have no server that does it",
 		"POST /etcpve/nodes/{node}/storage/{storage}/check":   "datastores have no server that does it",
 
@@ -37,7 +37,13 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 		"POST /storage: serve":                             "datastores are served",
 		"PUT /storage/{storage}: serve":                    "datastores are served",
 		"POST /etcpve/nodes/{node}/storage/{storage}/pull": "datastores are copied",
-	})
+
+		"POST /storage: bucket": "of s3",
+	}
+	for key := range strings.FieldsSeq("access-key as-of endpoint object-lock path-style region secret-key") {
+		own["POST /storage: "+key], own["PUT /storage/{storage}: "+key] = "of s3", "of s3"
+	}
+	methodtest.Check(t, Table(storage.Catalog{}, nil), own)
 }
 
 // serve serves a node with the storage one, whose tasks are done.

@@ -33,7 +33,7 @@ func TestOneNodeCopies(t *testing.T) {
 		node, named string
 		does        bool
 	}{{"n1", "", false}, {"n2", "", true}, {"n3", "", false}, {"n3", "n3", true}, {"n2", "n3", false}, {"n1", "n1", false}} {
-		r, err := Jobs(storage.Catalog{Tree: tree, Node: c.node}).Request(job(c.named))
+		r, err := PullJobs(storage.Catalog{Tree: tree, Node: c.node}).Request(job(c.named))
 		if err != nil || (r != nil) != c.does || r != nil && (r.ID != "usb" || r.Params["from"] != "away" || r.Params["vmid"] != "100,101") {
 			t.Errorf("%+v: %+v, %v", c, r, err)
 		}

@@ -31,8 +31,9 @@ func secrets() []secret {
 	return []secret{
 		{key: "password", types: []string{"cifs"}, dir: "priv/storage", end: ".pw", form: credentials},
 		{key: "password", types: []string{"pbs", "esxi"}, dir: "priv/storage", end: ".pw", form: line},
-		{key: "encryption-key", types: []string{"datastore", "pbs"}, dir: "priv/storage", end: ".enc", form: encryptionKey},
-		{key: "master-pubkey", types: []string{"datastore", "pbs"}, dir: "priv/storage", end: ".master.pem", form: publicKey},
+		{key: "secret-key", types: []string{"s3"}, dir: "priv/storage", end: ".pw", form: line},
+		{key: "encryption-key", types: []string{"datastore", "pbs", "s3"}, dir: "priv/storage", end: ".enc", form: encryptionKey},
+		{key: "master-pubkey", types: []string{"datastore", "pbs", "s3"}, dir: "priv/storage", end: ".master.pem", form: publicKey},
 		{key: "keyring", types: []string{"rbd"}, dir: "priv/ceph", end: ".keyring", form: keyring},
 		{key: "keyring", types: []string{"cephfs"}, dir: "priv/ceph", end: ".secret", form: cephKey},
 	}

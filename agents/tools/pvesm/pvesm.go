@@ -32,12 +32,12 @@ const (
 
 // New returns the tool for a place.
 func New(p Node) *cli.Tool {
-	password := []string{"password"}
+	password, credentials := []string{"password"}, []string{"password", "secret-key"}
 	face := tools.Face{Name: "pvesm", Summary: "manage storages and volumes", Node: p.Node, Methods: slices.Concat(methods.Table(p.Catalog, nil), p.Backups, p.Trash), Own: p.own(),
 		Aliases: map[string]string{},
 		Ways: map[string]tools.Way{
-			"add":      {Prompt: password, Before: secrets("create")},
-			"set":      {Prompt: password, Before: secrets("update")},
+			"add":      {Prompt: credentials, Before: secrets("create")},
+			"set":      {Prompt: credentials, Before: secrets("update")},
 			"status":   {Print: printStatus},
 			"list":     {Print: printVolumes},
 			"alloc":    {Print: said("successfully created '%s'\n")},
@@ -126,6 +126,13 @@ func secrets(what string) func(context.Context, *cli.Call, schema.Values) error 
 				}
 				v[key] = string(text)
 			}
+		}
+		if c.Has("secret-key") {
+			key, err := c.Secret("secret-key", "Enter the secret key")
+			if err != nil {
+				return err
+			}
+			v["secret-key"] = key
 		}
 		return givenPassword(ctx, c, v)
 	}

@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/storage/storagetest"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/format/definitions"
 	"etcpve/plugins/storage/lvm"
 )
 
@@ -397,7 +398,7 @@ func TestGeneratedTextsAreCurrent(t *testing.T) {
 // TestGoldenCommands checks that the commands that exist here take the arguments
 // of Proxmox VE's, and which of its commands are missing.
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
-	clitest.Check(t, New(newPlace(t, "")), map[string]string{
+	own := map[string]string{
 		"add: --serve is no option of Proxmox VE":     "datastores are served",
 		"set: --serve is no option of Proxmox VE":     "datastores are served",
 		"add: --server2 is no option of Proxmox VE":   "of glusterfs",
@@ -413,7 +414,16 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 		"pull":                 "datastores are copied",
 		"collect":              "datastores have no server that does it",
 		"check":                "datastores have no server that does it",
-		`add: <type> accepts string ["btrfs" "cephfs" "cifs" "datastore" "dir" "esxi" "glusterfs" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "zfs" "zfspool"]; ` +
-			`want string ["btrfs" "cephfs" "cifs" "dir" "esxi" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "zfs" "zfspool"]`: "datastore is a type of our own, and Proxmox VE 9 has dropped glusterfs",
-	})
+		`add: <type> accepts string ["btrfs" "cephfs" "cifs" "datastore" "dir" "esxi" "glusterfs" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "s3" "zfs" "zfspool"]; ` +
+			`want string ["btrfs" "cephfs" "cifs" "dir" "esxi" "iscsi" "iscsidirect" "lvm" "lvmthin" "nfs" "pbs" "rbd" "zfs" "zfspool"]`: "datastore and s3 are types of our own, and Proxmox VE 9 has dropped glusterfs",
+	}
+	for key, option := range definitions.Storage.Types["s3"].Options {
+		if _, isCommon := definitions.Storage.Types["pbs"].Options[key]; !isCommon {
+			own["add: --"+key+" is no option of Proxmox VE"] = "of s3"
+			if !option.Fixed {
+				own["set: --"+key+" is no option of Proxmox VE"] = "of s3"
+			}
+		}
+	}
+	clitest.Check(t, New(newPlace(t, "")), own)
 }

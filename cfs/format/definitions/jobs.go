@@ -5,7 +5,7 @@ import (
 	"etcpve/cfs/format/section"
 )
 
-// Jobs is jobs.cfg: backups, snapshots and realm synchronisations on a schedule.
+// Jobs is jobs.cfg: backups and their upkeep, snapshots and realm synchronisations on a schedule.
 var Jobs = &section.Definition{
 	ID: length(0, 64, named("pve-configid")),
 	Base: schema.Keys{
@@ -31,6 +31,7 @@ var Jobs = &section.Definition{
 		"node":                      named("pve-node").Help("Run only on this node."),
 		"notes-template":            needs("storage", text(1024)).Help("Template for the backup's notes. It may use the variables {{cluster}}, {{guestname}}, {{node}} and {{vmid}}."),
 		"notification-mode":         oneOf("auto legacy-sendmail notification-system").Help("Send the report to mailto (legacy-sendmail) or through notifications.cfg (notification-system). With auto, mailto is used if it is set."),
+		"outdated-after":            integer(0).Help("Skip backups that were verified as intact within this many days. By default all backups are read."),
 		"pbs-change-detection-mode": oneOf("legacy data metadata").Help("How a container backup to a datastore finds changed files. With metadata, files with unchanged metadata are not read again."),
 		"performance": properties(schema.Keys{
 			"max-workers":     integer(1, 256).Help("Maximum number of parallel I/O workers in a VM backup; the default is 16."),
@@ -63,9 +64,11 @@ var Jobs = &section.Definition{
 		"zstd": integer().Help("Number of zstd compression threads; 0 uses half of the CPUs."),
 	},
 	Types: kinds(map[string]string{
-		"pull":       "comment? enabled? from node? repeat-missed? schedule storage vmid?",
+		"prune":      "comment? enabled? node? prune-backups? repeat-missed? schedule storage",
+		"pull":       "bwlimit? comment? enabled? from node? repeat-missed? schedule storage vmid?",
 		"realm-sync": "comment? enable-new? enabled? realm! remove-vanished? schedule scope",
 		"snapshot":   "comment? enabled? prune-snapshots? repeat-missed? schedule vmid",
+		"verify":     "comment? enabled? node? outdated-after? repeat-missed? schedule storage",
 		"vzdump":     "all? bwlimit? comment? compress? dumpdir? enabled? exclude? exclude-path? fleecing? ionice? lockwait? mailnotification? mailto? mode? node? notes-template? notification-mode? pbs-change-detection-mode? performance? pigz? pool? protected? prune-backups? quiet? remove? repeat-missed? schedule script? stdexcludes? stop? stopwait? storage? tmpdir? verify? vmid? zstd?",
 	}),
 }

@@ -3,7 +3,7 @@ package definitions
 import "slices"
 
 // networked are the types of storage that every node reaches under the same name.
-var networked = []string{"nfs", "cifs", "cephfs", "glusterfs", "rbd", "iscsi", "iscsidirect", "pbs", "esxi", "zfs"}
+var networked = []string{"nfs", "cifs", "cephfs", "glusterfs", "rbd", "iscsi", "iscsidirect", "pbs", "s3", "esxi", "zfs"}
 
 // IsSharedStorage reports whether all nodes see the same volumes on a storage, given its type and its option "shared".
 func IsSharedStorage(storageType string, flagged bool) bool {

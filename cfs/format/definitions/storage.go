@@ -11,8 +11,11 @@ import (
 var Storage = &section.Definition{
 	ID: named("pve-storage-id"),
 	Base: schema.Keys{
+		"access-key":               matches(`\S+`).Help("Access key ID for the S3 bucket."),
+		"as-of":                    matches(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d)`).Help("Show the S3 datastore read-only as it was at this time, such as 2026-01-02T03:00:00Z. The bucket must keep object versions."),
 		"base":                     named("pve-volume-id").Help("Volume on which the storage is built, such as an iSCSI LUN, as STORAGE:NAME."),
 		"blocksize":                named("pve-storage-zfs-blocksize").Help("Block size of new ZFS volumes, such as 16k."),
+		"bucket":                   matches(`[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]`).Help("Name of the S3 bucket, which must exist."),
 		"bwlimit":                  properties(bandwidth).Help("Bandwidth limits for each kind of operation, in KiB/s. The default is no limit."),
 		"comstar_hg":               text().Help("Has no effect: only LIO is supported as the iSCSI provider."),
 		"comstar_tg":               text().Help("Has no effect: only LIO is supported as the iSCSI provider."),
@@ -25,6 +28,7 @@ var Storage = &section.Definition{
 		"disable":                  boolean().Help("Disable this entry without deleting it. The default is 0."),
 		"domain":                   text(256).Help("Windows domain of the CIFS user."),
 		"encryption-key":           text().Secret().Help("Key that encrypts the backups; autogen generates one. It is stored in priv/storage."),
+		"endpoint":                 matches(`https?://[A-Za-z0-9.:\[\]-]+/?`).Help("URL of the S3 server without the bucket, such as https://s3.example.org."),
 		"export":                   named("pve-storage-path").Help("Path of the NFS export on the server."),
 		"fingerprint":              matches("([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}").Help("SHA-256 fingerprint of the server's TLS certificate, if no trusted CA has signed it."),
 		"format":                   oneOf("raw qcow2 subvol vmdk").Help("Default format of new disk images."),
@@ -44,17 +48,21 @@ var Storage = &section.Definition{
 		"nocow":                    boolean().Help("Disable Btrfs copy-on-write, and with it checksums, for new images."),
 		"nodes":                    named("pve-node-list").Help("Nodes that use this entry, separated by commas. The default is all nodes."),
 		"nowritecache":             boolean().Help("Has no effect: only LIO is supported as the iSCSI provider."),
+		"object-lock":              properties(objectLock).Help("Lock new backups in the S3 bucket against deletion for a number of days, such as 30 or 30,mode=governance."),
 		"options":                  named("pve-storage-options").Help("Mount options, separated by commas."),
 		"password":                 text(256).Secret().Help("Password or token secret for the server. The tools store it in priv/storage."),
 		"path":                     named("pve-storage-path").Help("The storage's directory or mount point on each node. It cannot be changed later."),
+		"path-style":               boolean().Help("Name the S3 bucket in the path of URLs instead of in the host name. The default depends on the endpoint."),
 		"pool":                     text().Help("Name of the Ceph pool, or of the ZFS pool or dataset."),
 		"port":                     integer(1, 65535).Help("Port of the server; the default for a backup server is 8007."),
 		"portal":                   named("pve-storage-portal-dns").Help("Address of the iSCSI portal, optionally with a port."),
 		"preallocation":            oneOf("off metadata falloc full").Help("Preallocation mode of new raw and qcow2 images; the default is metadata."),
 		"prune-backups":            properties(pruneBackups).Help("Which backups to keep on this storage, such as keep-daily=7,keep-weekly=4. By default all are kept."),
+		"region":                   matches(`[A-Za-z0-9_-]+`).Help("Region of the S3 bucket. The default is us-east-1, or the region in an Amazon endpoint."),
 		"saferemove":               boolean().Help("Overwrite a logical volume with zeros when it is removed."),
 		"saferemove-stepsize":      {Type: "integer", Enum: []string{"1", "2", "4", "8", "16", "32"}, Optional: true, Description: "Amount of data that saferemove zeroes in one step, in MiB."},
 		"saferemove_throughput":    text().Help("Speed limit for saferemove, in bytes per second."),
+		"secret-key":               text(256).Secret().Help("Secret access key for the S3 bucket. The tools store it in priv/storage."),
 		"serve":                    boolean().Help("Serve the datastore on port 8007 to other clusters and backup clients."),
 		"server":                   named("pve-storage-server").Help("Host name or IP address of the server."),
 		"share":                    text().Help("Name of the CIFS share."),
@@ -99,6 +107,8 @@ var Storage = &section.Definition{
 			"content? datastore! disable? encryption-key? fingerprint? master-pubkey? max-protected-backups? namespace? nodes? password? port? prune-backups? server! username?"),
 		"rbd": storage("images rootdir",
 			"bwlimit? content? data-pool? disable? keyring? krbd? monhost? namespace? nodes? pool? username?"),
+		"s3": storage("backup none",
+			"access-key as-of? bucket! content? datastore?! disable? encryption-key? endpoint fingerprint? master-pubkey? max-protected-backups? namespace? nodes? object-lock? path-style? prune-backups? region? secret-key?"),
 		"zfs": storage("images",
 			"blocksize! bwlimit? comstar_hg? comstar_tg? content? disable? iscsiprovider! lio_tpg? nodes? nowritecache? pool! portal! sparse? target! zfs-base-path?"),
 		"zfspool": storage("images rootdir",
@@ -121,6 +131,12 @@ func glusterfs() *section.Type {
 		"volume":    text().Help("Name of the Gluster volume."),
 	}
 	return kind
+}
+
+// objectLock is how backups in a bucket are locked.
+var objectLock = schema.Keys{
+	"days": required(preset(integer(1, 3650))).Help("Minimum number of days for which each new backup is locked."),
+	"mode": oneOf("compliance governance").Help("Nobody can lift a lock in compliance mode, the default. In governance mode, specially privileged users of the bucket can."),
 }
 
 // pruneBackups is how many backups are kept.

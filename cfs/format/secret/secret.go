@@ -15,7 +15,7 @@ import (
 const Mask = "***"
 
 // keys are the settings whose whole value is secret, besides all that end in "password".
-var keys = []string{"apitoken", "client-key", "encryption-key", "keyring", "target-endpoint", "token"}
+var keys = []string{"apitoken", "client-key", "encryption-key", "keyring", "secret-key", "target-endpoint", "token"}
 
 // IsKey reports whether the value of a setting is a secret.
 func IsKey(key string) bool {

@@ -88,10 +88,14 @@ func backupTypes() []Type {
 			}},
 		{Name: "garbage_collection", Text: "Delete the chunks of a datastore that no backup uses.", Extra: store, Aliases: byID},
 		{Name: "verify", Text: "Verify the chunks of a datastore.", Aliases: byID,
-			Extra: store.With(schema.Keys{"volume": schema.Text().Help("Verify only this backup, given without the storage name.")})},
+			Extra: store.With(schema.Keys{
+				"volume":         schema.Text().Help("Verify only this backup, given without the storage name."),
+				"outdated-after": definitions.Jobs.Base["outdated-after"],
+			})},
 		{Name: "syncjob", Text: "Copy backups from another datastore.", Aliases: byID, Extra: store.With(schema.Keys{
-			"from": schema.Text().Must().Help("The storage to copy from."),
-			"vmid": schema.Text().Help("Pull only the backups of these VMIDs."),
+			"bwlimit": definitions.Jobs.Base["bwlimit"],
+			"from":    schema.Text().Must().Help("The storage to copy from."),
+			"vmid":    schema.Text().Help("Pull only the backups of these VMIDs."),
 		})},
 	}
 }

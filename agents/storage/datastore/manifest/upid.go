@@ -3,6 +3,9 @@ package manifest
 import (
 	"fmt"
 	"regexp"
+	"strconv"
+	"strings"
+	"time"
 
 	"etcpve/cfs/format/upid"
 )
@@ -23,4 +26,13 @@ func ServerUPID(text string) string {
 		u = upid.UPID{Node: "unknown", Type: "verify", User: "root@pam"}
 	}
 	return fmt.Sprintf("UPID:%s:%08X:%08X:00000000:%08X:%s:%s:%s:", u.Node, u.PID, u.PStart, u.StartTime, u.Type, u.ID, u.User)
+}
+
+// StartOf returns when the task of a Result began, or the zero time if its ID is not valid.
+func StartOf(id string) time.Time {
+	if !serverUPID.MatchString(id) {
+		return time.Time{}
+	}
+	seconds, _ := strconv.ParseInt(strings.Split(id, ":")[5], 16, 64) // the pattern has checked it
+	return time.Unix(seconds, 0)
 }

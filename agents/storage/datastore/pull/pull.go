@@ -8,14 +8,18 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/backend"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
@@ -26,6 +30,9 @@ type Options struct {
 	From, To string                        // namespaces
 	Wants    func(datastore.Snapshot) bool // nil for all
 	Say      func(format string, a ...any) // what becomes of each snapshot
+
+	Limit         int64 // bytes per second that are fetched on average; 0 for no limit
+	EncryptedOnly bool  // a snapshot that is not encrypted is an error
 }
 
 // A Count says what was copied: bytes of content, and those that had to be fetched.
@@ -35,8 +42,8 @@ type Count struct {
 }
 
 // Run copies the snapshots that are newer than the last one of their group at the target. One
-// that fails holds up the later ones of its group until the next run, unless it is damaged: that
-// would be for ever.
+// that fails holds up the later ones of its group until the next run, unless it is damaged or not
+// encrypted: that would be for ever.
 func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count, err error) {
 	there, err := from.Snapshots(ctx, o.From, "")
 	if err != nil {
@@ -64,10 +71,10 @@ func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count,
 		if failed[group] || !i.Time.After(last[group]) || o.Wants != nil && !o.Wants(i.Snapshot) {
 			continue
 		}
-		c := &copying{from: from, to: to, target: i.Snapshot}
+		c := &copying{from: from, to: to, target: i.Snapshot, encryptedOnly: o.EncryptedOnly, pace: tunnel.Paced(ctx, io.Discard, o.Limit)}
 		c.target.Namespace = o.To
 		if e := c.run(ctx, i.Snapshot); e != nil {
-			failed[group] = !datastore.Lost(e) && !errors.Is(e, index.ErrDamaged)
+			failed[group] = !datastore.Lost(e) && !errors.Is(e, index.ErrDamaged) && !errors.Is(e, errNotEncrypted)
 			o.Say("%s: %s", i, e)
 			err = errors.Join(err, fmt.Errorf("%s: %w", i, e))
 			continue
@@ -88,10 +95,21 @@ type copying struct {
 	session  datastore.Session
 	known    index.Known // chunks that the target has
 	count    Count
+
+	encryptedOnly bool
+	paceMu        sync.Mutex // guards pace
+	pace          io.Writer  // a write waits for the bandwidth limit
 }
 
-// logName is the file that comes after the end of a snapshot.
-const logName = "client.log.blob"
+var errNotEncrypted = errors.New("the backup is not encrypted, and a copy would not be either; give the source storage an encryption-key")
+
+// isEncrypted reports whether all files of a snapshot are, except for the copy of its key that
+// only the master key opens.
+func isEncrypted(m *manifest.Manifest) bool {
+	return !slices.ContainsFunc(m.Files, func(f manifest.File) bool {
+		return f.Crypt != manifest.Encrypt && f.Name != "rsa-encrypted.key.blob"
+	})
+}
 
 func (c *copying) run(ctx context.Context, s datastore.Snapshot) (err error) {
 	if c.source, err = c.from.Open(ctx, s); err != nil {
@@ -110,6 +128,9 @@ func (c *copying) run(ctx context.Context, s datastore.Snapshot) (err error) {
 	m, err := manifest.Parse(text, nil)
 	if err != nil {
 		return err
+	}
+	if c.encryptedOnly && !isEncrypted(m) {
+		return errNotEncrypted
 	}
 	if c.session, err = c.to.Begin(ctx, c.target); err != nil {
 		return fmt.Errorf("target: %w", err)
@@ -130,7 +151,7 @@ func (c *copying) run(ctx context.Context, s datastore.Snapshot) (err error) {
 	if err := c.session.Finish(ctx); err != nil {
 		return err
 	}
-	if said, err := c.source.File(ctx, logName); err == nil { // it may have none
+	if said, err := c.source.File(ctx, backend.LogFile); err == nil { // it may have none
 		return c.to.Log(ctx, c.target, said)
 	}
 	return nil
@@ -221,5 +242,11 @@ func (c *copying) chunk(ctx context.Context, to datastore.Index, part index.Chun
 		return fmt.Errorf("%d bytes at %d: %w", part.Size(), part.Start, err)
 	}
 	atomic.AddInt64(&c.count.Fetched, int64(len(encoded)))
+	c.paceMu.Lock()
+	_, err = c.pace.Write(encoded)
+	c.paceMu.Unlock()
+	if err != nil {
+		return err
+	}
 	return to.Chunk(ctx, part.Digest, part.Size(), encoded)
 }

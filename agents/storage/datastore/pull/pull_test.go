@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"etcpve/agents/storage/datastore"
@@ -162,5 +163,36 @@ func TestDamageHoldsUpNoLaterSnapshot(t *testing.T) {
 		if !errors.Is(err, cause) || count.Snapshots != want {
 			t.Errorf("%v: %+v, %v", cause, count, err)
 		}
+	}
+}
+
+func TestTheBandwidthLimitHolds(t *testing.T) {
+	from, to := newStore(t), newStore(t)
+	keep(t, from, "100", 1, datastoretest.Random(1, 1<<20))
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		_, err := pull.Run(t.Context(), from, to, pull.Options{Say: t.Logf, Limit: 1 << 10})
+		if got := time.Since(began).Truncate(time.Second); err != nil || got != 1024*time.Second {
+			t.Errorf("1 MiB at 1 KiB/s took %s of virtual time, want 1024 s; error: %v", got, err)
+		}
+	})
+}
+
+func TestAPlainBackupIsRefusedAndHoldsUpNoLaterOne(t *testing.T) {
+	from, to := newStore(t), newStore(t)
+	b, err := datastore.Create(t.Context(), from, datastore.Snapshot{Type: "ct", ID: "100", Time: time.Unix(1, 0)}, nil)
+	if err == nil {
+		err = errors.Join(b.Blob(t.Context(), "pct.conf", []byte("cores: 1\n")), b.Finish(t.Context(), ""))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	encrypted := keep(t, from, "100", 1, []byte("files"))
+	_, err = pull.Run(t.Context(), from, to, pull.Options{Say: t.Logf, EncryptedOnly: true})
+	if err == nil || !strings.Contains(err.Error(), "is not encrypted") {
+		t.Errorf("got the error %v, want one about encryption", err)
+	}
+	if all, err := to.Snapshots(t.Context(), "", ""); err != nil || len(all) != 1 || all[0].String() != encrypted.String() {
+		t.Errorf("got the copies %v, %v; want only %s", all, err, encrypted)
 	}
 }

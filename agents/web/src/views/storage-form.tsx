@@ -20,6 +20,7 @@ const types: Record<string, [fields: string, content: string, usual: string]> = 
 	zfspool: ["pool sparse", disks, disks],
 	btrfs: ["path", files, disks],
 	pbs: ["server datastore username password fingerprint namespace", "backup", "backup"],
+	s3: ["endpoint bucket datastore region access-key secret-key object-lock", "backup", "backup"],
 	datastore: ["path shared serve", "backup", "backup"],
 	rbd: ["pool monhost username krbd keyring", disks, "images"],
 	cephfs: ["monhost fs-name username subdir keyring", "iso vztmpl backup snippets import", "backup"],

@@ -1,0 +1,55 @@
+package methods
+
+import (
+	"etcpve/agents/kit/jobs"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
+)
+
+// PullJobs returns the kind of job that copies backups between datastores.
+func PullJobs(c storage.Catalog) jobs.Kind { return storageJobs(c, pullTask, pullKeys) }
+
+// VerifyJobs returns the kind of job that verifies a datastore.
+func VerifyJobs(c storage.Catalog) jobs.Kind {
+	return storageJobs(c, verifyTask, []string{keyOutdatedAfter})
+}
+
+// PruneJobs returns the kind of job that prunes the backups on a storage.
+func PruneJobs(c storage.Catalog) jobs.Kind { return storageJobs(c, pruneTask, []string{keyKeep}) }
+
+// storageJobs returns a kind of job that passes some of its keys to a task. One node runs it: the one
+// that the job names, or else the first online node that has the job's storages.
+func storageJobs(c storage.Catalog, taskType string, keys []string) jobs.Kind {
+	return jobs.Kind{Shared: true, Request: func(j jobs.Job) (*task.Request, error) {
+		all, _, err := storage.ReadConfigs(c.Tree)
+		if err != nil {
+			return nil, err
+		}
+		may := func(node string) bool {
+			for _, s := range all {
+				if (s.ID == j.Get("storage") || s.ID == j.Get(keyFrom)) && !s.OnNode(node) {
+					return false
+				}
+			}
+			return j.Get("node") == "" || j.Get("node") == node
+		}
+		if mine, err := reconcile.IsFirstNode(view.Dir(c.Tree), c.Node, may); err != nil || !mine {
+			return nil, err
+		}
+		return new(storageTask(taskType, user.Root, j.Get, keys)), nil
+	}}
+}
+
+// storageTask returns the request for a task on the storage that get names, with the keys that get has.
+func storageTask(taskType, user string, get func(key string) string, keys []string) task.Request {
+	r := task.Request{Type: taskType, ID: get("storage"), User: user, Params: map[string]string{"storage": get("storage")}}
+	for _, key := range keys {
+		if value := get(key); value != "" {
+			r.Params[key] = value
+		}
+	}
+	return r
+}
