@@ -8,8 +8,10 @@ import (
 
 	accessmethods "etcpve/agents/access/methods"
 	"etcpve/agents/backup"
+	"etcpve/agents/backup/clusterbackup"
 	"etcpve/agents/backup/methods"
 	"etcpve/agents/guest/autosnap"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/notification"
@@ -26,6 +28,12 @@ func (p env) backs(o *task.Options, log *slog.Logger) {
 	b := p.backups(log)
 	task.Register(o.Handlers, b.Handlers())
 	task.Register(o.Repairs, b.Repairs())
+	task.Register(o.Handlers, p.clusterBackups().Handlers())
+}
+
+// clusterBackups describes how this node backs up itself and the cluster's configuration.
+func (p env) clusterBackups() clusterbackup.Node {
+	return clusterbackup.Node{Catalog: p.catalog(), Runner: host.System{}, Root: "/"}
 }
 
 // backups describes how this node backs up its guests.
@@ -71,11 +79,12 @@ func newJobs(p env, log *slog.Logger) (agent, error) {
 		dir = filepath.Join(p.Run, "jobs")
 	}
 	return jobs.New(jobs.Options{Tree: p.Tree, Node: p.Node, Dir: dir, Logs: p.taskLogs(), Log: log, Kinds: map[string]jobs.Kind{
-		"prune":      storagemethods.PruneJobs(p.catalog()),
-		"pull":       storagemethods.PullJobs(p.catalog()),
-		"realm-sync": accessmethods.Jobs(p.Tree, p.Node),
-		"snapshot":   autosnap.Node{Tree: p.Tree, Name: p.Node}.Jobs(),
-		"verify":     storagemethods.VerifyJobs(p.catalog()),
-		"vzdump":     p.backups(log).Jobs(),
+		"cluster-backup": p.clusterBackups().Jobs(),
+		"prune":          storagemethods.PruneJobs(p.catalog()),
+		"pull":           storagemethods.PullJobs(p.catalog()),
+		"realm-sync":     accessmethods.Jobs(p.Tree, p.Node),
+		"snapshot":       autosnap.Node{Tree: p.Tree, Name: p.Node}.Jobs(),
+		"verify":         storagemethods.VerifyJobs(p.catalog()),
+		"vzdump":         p.backups(log).Jobs(),
 	}}), nil
 }

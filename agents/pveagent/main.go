@@ -70,7 +70,7 @@ var tools = map[string]func(env) *cli.Tool{
 		return pvesh.New(pvesh.Node{Tree: p.Tree, Node: p.Node, Who: who, Methods: p.methods(who, slog.New(slog.DiscardHandler))})
 	},
 	"pvenode": func(p env) *cli.Tool {
-		return pvenode.New(p.Node, p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)))
+		return pvenode.New(p.Node, p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)), p.clusterBackups())
 	},
 	"pvesr": func(p env) *cli.Tool { return pvesr.New(p.remoteReplication(slog.New(slog.DiscardHandler))) },
 	pinning.Name: func(p env) *cli.Tool {

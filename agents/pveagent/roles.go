@@ -41,7 +41,7 @@ var roles = map[string]role{
 	"gitops":             {agentsProcess, false, "Applies the commits of the git repository that gitops.cfg names, on one of the nodes, and reports local changes.", "etcpve-gitops 7"},
 	"ha":                 {haProcess, true, "Runs the CRM and the LRM of high availability for the resources in ha/.", "ha-manager 1"},
 	"host":               {agentsProcess, true, "Applies resolv.conf, hosts and timezone in nodes/NODE/ to the machine.", "etcpve-interfaces 5"},
-	"jobs":               {agentsProcess, true, "Starts the backup, pull and realm sync jobs of jobs.cfg and vzdump.cron when they are due.", "jobs.cfg 5"},
+	"jobs":               {agentsProcess, true, "Starts the jobs of jobs.cfg and vzdump.cron when they are due.", "jobs.cfg 5"},
 	"lxc":                {agentsProcess, true, "Starts, stops and changes containers according to nodes/NODE/lxc/ and power/.", "pct.conf 5"},
 	"network":            {agentsProcess, true, "Applies nodes/NODE/interfaces and nic-names to the node's network, and rolls back a change that cuts the node off.", "etcpve-interfaces 5"},
 	"proxy":              {proxyProcess, false, "Accepts the connections to the ports 8006, 8007 and 3128 as the user www-data, decrypts them, and relays them to the agents rest, datastores and spice.", "etcpve-security 7"},

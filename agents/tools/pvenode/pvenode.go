@@ -9,15 +9,16 @@ import (
 	"maps"
 	"slices"
 
+	"etcpve/agents/backup/clusterbackup"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
 )
 
-// New returns the tool for a node and its methods.
-func New(node string, methods []method.Method) *cli.Tool {
-	return tools.Face{Name: "pvenode", Summary: "manage a node", Node: node, Methods: methods, Ways: map[string]tools.Way{
+// New returns the tool for a node, its methods and its backups.
+func New(node string, methods []method.Method, backedUp clusterbackup.Node) *cli.Tool {
+	return tools.Face{Name: "pvenode", Summary: "manage a node", Node: node, Methods: methods, Own: backups{backedUp}.commands(), Ways: map[string]tools.Way{
 		"acme account info":     {Print: printAccount},
 		"acme account list":     {Print: printNames},
 		"acme account register": {Before: agree(methods)},

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/agents/backup/clusterbackup"
 	"etcpve/agents/guest/bulk"
 	"etcpve/agents/kit/method"
 	network "etcpve/agents/network/methods"
@@ -16,7 +17,7 @@ import (
 )
 
 func tool() *cli.Tool {
-	return New("n1", slices.Concat(methods.Table(methods.Options{}), bulk.Table(bulk.Options{}), acme.Table(acme.Options{}), network.Table(network.Options{})))
+	return New("n1", slices.Concat(methods.Table(methods.Options{}), bulk.Table(bulk.Options{}), acme.Table(acme.Options{}), network.Table(network.Options{})), clusterbackup.Node{})
 }
 
 func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, tool()) }
@@ -31,7 +32,7 @@ func TestTaskLogPrintsTheLines(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	code := New("n1", table).Run(t.Context(), []string{"task", "log", "UPID:n1:00000001:00000001:00000001:qmstart:100:root@pam:"}, nil, &out, &out)
+	code := New("n1", table, clusterbackup.Node{}).Run(t.Context(), []string{"task", "log", "UPID:n1:00000001:00000001:00000001:qmstart:100:root@pam:"}, nil, &out, &out)
 	if want := "starting\nTASK OK\n"; out.String() != want || code != 0 {
 		t.Errorf("got %q and the exit code %d, want %q", out.String(), code, want)
 	}
@@ -40,7 +41,10 @@ func TestTaskLogPrintsTheLines(t *testing.T) {
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 	const asked = "the questions that the command asks can be answered before"
 	const rollback = "Proxmox VE rolls no network change back"
+	const own = "Proxmox VE does not back up its configuration"
 	clitest.Check(t, tool(), map[string]string{
+		"backup create": own, "backup list": own, "restore cluster": own, "restore files": own, "restore member": own,
+
 		"network adopt": rollback, "network bridge": rollback, "network confirm": rollback, "network retry": rollback, "network rollback": rollback, "network status": rollback,
 		"config get": rollback, "config set: --network-confirm is no option of Proxmox VE": rollback, "config set: --network-timeout is no option of Proxmox VE": rollback,
 

@@ -64,12 +64,13 @@ var Jobs = &section.Definition{
 		"zstd": integer().Help("Number of zstd compression threads; 0 uses half of the CPUs."),
 	},
 	Types: kinds(map[string]string{
-		"prune":      "comment? enabled? node? prune-backups? repeat-missed? schedule storage",
-		"pull":       "bwlimit? comment? enabled? from node? repeat-missed? schedule storage vmid?",
-		"realm-sync": "comment? enable-new? enabled? realm! remove-vanished? schedule scope",
-		"snapshot":   "comment? enabled? prune-snapshots? repeat-missed? schedule vmid",
-		"verify":     "comment? enabled? node? outdated-after? repeat-missed? schedule storage",
-		"vzdump":     "all? bwlimit? comment? compress? dumpdir? enabled? exclude? exclude-path? fleecing? ionice? lockwait? mailnotification? mailto? mode? node? notes-template? notification-mode? pbs-change-detection-mode? performance? pigz? pool? protected? prune-backups? quiet? remove? repeat-missed? schedule script? stdexcludes? stop? stopwait? storage? tmpdir? verify? vmid? zstd?",
+		"cluster-backup": "comment? enabled? prune-backups? repeat-missed? schedule storage",
+		"prune":          "comment? enabled? node? prune-backups? repeat-missed? schedule storage",
+		"pull":           "bwlimit? comment? enabled? from node? repeat-missed? schedule storage vmid?",
+		"realm-sync":     "comment? enable-new? enabled? realm! remove-vanished? schedule scope",
+		"snapshot":       "comment? enabled? prune-snapshots? repeat-missed? schedule vmid",
+		"verify":         "comment? enabled? node? outdated-after? repeat-missed? schedule storage",
+		"vzdump":         "all? bwlimit? comment? compress? dumpdir? enabled? exclude? exclude-path? fleecing? ionice? lockwait? mailnotification? mailto? mode? node? notes-template? notification-mode? pbs-change-detection-mode? performance? pigz? pool? protected? prune-backups? quiet? remove? repeat-missed? schedule script? stdexcludes? stop? stopwait? storage? tmpdir? verify? vmid? zstd?",
 	}),
 }
 

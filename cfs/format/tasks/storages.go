@@ -86,6 +86,8 @@ func backupTypes() []Type {
 			ID: schema.Named("pve-configid").Must().Help("ID of the snapshot job."), Extra: schema.Keys{
 				"vmid": schema.Named("pve-vmid-list").Must().Help("The guests; those on other nodes are skipped."), "prune-snapshots": definitions.Jobs.Base["prune-snapshots"],
 			}},
+		{Name: "clusterbackup", Text: "Back up the cluster's configuration and the node's own files, and prune the node's older backups of them.", Aliases: byID,
+			Extra: store.With(schema.Keys{"prune-backups": definitions.Jobs.Base["prune-backups"]})},
 		{Name: "garbage_collection", Text: "Delete the chunks of a datastore that no backup uses.", Extra: store, Aliases: byID},
 		{Name: "verify", Text: "Verify the chunks of a datastore.", Aliases: byID,
 			Extra: store.With(schema.Keys{
