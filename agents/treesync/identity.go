@@ -71,11 +71,23 @@ func (c *comparison) whyNotUpdated(g layout.Guest) (string, error) {
 	}
 	current, err := c.current(at.Path())
 	live := parseGuest(g, current)
-	isReplacedOnPurpose := len(base) > 0 && otherGuestSigns(parseGuest(g, base), live) < 2
-	if err != nil || isReplacedOnPurpose || otherGuestSigns(source, live) < 2 {
+	isBaseLive := len(base) > 0 && otherGuestSigns(parseGuest(g, base), live) < 2
+	switch {
+	case err != nil || otherGuestSigns(source, live) < 2:
 		return "", err
+	case !isBaseLive:
+		return fmt.Sprintf("VMID %d belongs to another guest now; replace the file with the one that 'etcpve export' writes", g.VMID), nil
+	case asksForDisks(source):
+		return "the file now describes another guest, which would get the disks of the present one; remove the file in one commit, and add it in the next", nil
 	}
-	return fmt.Sprintf("VMID %d belongs to another guest now; replace the file with the one that 'etcpve export' writes", g.VMID), nil
+	return "", nil
+}
+
+func asksForDisks(c *guest.Config) bool {
+	return slices.ContainsFunc(guest.Volumes(c.Kind, c.Main), func(v guest.Volume) bool {
+		_, _, isRequest := guest.NewVolume(v.Volume)
+		return isRequest
+	})
 }
 
 // whyNotRemoved says why a guest must stay although its file has left the source, or returns "".
@@ -90,11 +102,7 @@ func (c *comparison) whyNotRemoved(g layout.Guest, current []byte) string {
 // the guest would go to the trash, and an empty one would take its place.
 func (c *comparison) checkRenumbering(g layout.Guest) error {
 	content := c.source[g.Path()]
-	asksForDisks := slices.ContainsFunc(guest.Volumes(g.Kind, parseGuest(g, content).Main), func(v guest.Volume) bool {
-		_, _, isRequest := guest.NewVolume(v.Volume)
-		return isRequest
-	})
-	if !asksForDisks || c.baseOf(g) != nil {
+	if !asksForDisks(parseGuest(g, content)) || c.baseOf(g) != nil {
 		return nil
 	}
 	for vmid, was := range c.guestsOfBase {

@@ -19,6 +19,7 @@ func TestAnOutdatedSourceLeavesOtherGuestsAlone(t *testing.T) {
 		"removing an earlier guest": {live, texts{vm: earlier}, texts{}, "so it stays"},
 		"removing this guest":       {live, texts{vm: vmSource}, texts{}, ""},
 		"editing an earlier guest":  {live, texts{vm: earlier}, edited, "belongs to another guest"},
+		"replacing this guest":      {live, texts{vm: vmSource}, edited, "would get the disks"},
 		"overwriting with it":       {live, nil, edited, "belongs to another guest"},
 		"editing a renamed guest":   {live, texts{vm: edit(vmSource, "web", "www")}, texts{vm: edit(vmSource, "web", "www", "512", "64")}, ""},
 		"editing a destroyed guest": {nil, texts{vm: earlier}, edited, "was destroyed or renumbered"},
