@@ -160,6 +160,9 @@ func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config)
 		if updated, refusal = guest.Update(string(content), c); refusal == nil {
 			refusal = f.refused(vmid, updated)
 		}
+		if refusal == nil {
+			_ = inventory.AnnounceEdit(ctx, f.Tree, vmid, before, after) // NoteEdit records the same below
+		}
 		return []byte(updated), refusal
 	})
 	if err != nil && refusal == nil {

@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
@@ -45,14 +46,18 @@ func (j Work) Renumber(ctx context.Context) error {
 	if err := j.Edit(ctx, j.VMID, func(c *guest.Config) error { c.Main.Set("lock", renumberLock); return nil }); err != nil {
 		return err
 	}
+	var earlier *inventory.Record
 	if to.VMID != j.VMID {
+		if record, err := inventory.Load(j.Tree, j.VMID); err == nil { // else the agent makes a record from the file
+			earlier = &record
+		}
 		j.Log.Printf("renaming %s to %s", j.Path(j.VMID), j.Path(to.VMID))
 		err := unix.Renameat2(unix.AT_FDCWD, filepath.Join(j.Tree, j.Path(j.VMID)), unix.AT_FDCWD, filepath.Join(j.Tree, j.Path(to.VMID)), unix.RENAME_NOREPLACE)
 		if err != nil {
 			return errors.Join(fmt.Errorf("rename %s: %w", j.Path(j.VMID), err), j.RepairRenumber(context.WithoutCancel(ctx)))
 		}
 	}
-	return to.completeRenumber(context.WithoutCancel(ctx))
+	return to.completeRenumber(context.WithoutCancel(ctx), earlier)
 }
 
 // renumbered returns the task as one about the guest with its new VMID.
@@ -135,7 +140,8 @@ func (j Work) volumesToRename(ctx context.Context, c *guest.Config, newID uint32
 
 // completeRenumber moves memberships and volumes to the guest's present VMID. It may be repeated. The
 // lock goes even after a failure, as the configuration names each volume by its present name.
-func (j Work) completeRenumber(ctx context.Context) error {
+// earlier is the record that the guest had under its old VMID, or nil.
+func (j Work) completeRenumber(ctx context.Context, earlier *inventory.Record) error {
 	bin := trash.Dir(ctx, j.Tree)
 	bin.Warn = func(text string) { j.Log.Warnf("%s", text) }
 	var left []trash.Entry
@@ -150,12 +156,27 @@ func (j Work) completeRenumber(ctx context.Context) error {
 	if err == nil {
 		err = j.renameVolumes(ctx)
 	}
+	if err == nil && earlier != nil {
+		err = j.Patiently(ctx, func() error { return j.inheritRecord(ctx, *earlier) })
+	}
 	if err == nil {
 		err = j.Patiently(ctx, func() error { return bin.ForgetLeftBehind(j.VMID) })
 	} else {
 		err = fmt.Errorf("%w; the guest is %s now: renumber it again without a new VMID to finish", err, j.Name())
 	}
 	return errors.Join(err, j.unlockRenumber(ctx))
+}
+
+func (j Work) inheritRecord(ctx context.Context, earlier inventory.Record) error {
+	claims, err := j.Log.Claims()
+	if err != nil {
+		return err
+	}
+	renamed := map[string]string{}
+	for now, old := range claims {
+		renamed[old] = now
+	}
+	return inventory.Update(ctx, j.Tree, j.VMID, func(r *inventory.Record) { r.Inherit(earlier, renamed) })
 }
 
 func (j Work) unlockRenumber(ctx context.Context) error {
@@ -246,7 +267,7 @@ func (j Work) RepairRenumber(ctx context.Context) error {
 	old, _ := j.Load(ctx, j.VMID)
 	isRenamed := to.VMID == j.VMID || old == nil || old.Main.Get("lock") != renumberLock && len(left) > 0
 	if c != nil && c.Main.Get("lock") == renumberLock && isRenamed {
-		return to.completeRenumber(ctx)
+		return to.completeRenumber(ctx, nil)
 	}
 	return job.Gone(j.unlockRenumber(ctx))
 }

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"reflect"
@@ -86,6 +87,7 @@ func NoteEdit(ctx context.Context, tree string, vmid uint32, before, after Summa
 		r.noteDrives(vmid, before, after)
 		r.noteVolumes(vmid, before, after)
 		r.noteSnapshots(before, after)
+		r.noteVMGenID(before.Identity["vmgenid"], after.Identity["vmgenid"])
 		r.Kept = nil // it was about an earlier state of the guest
 		for key := range before.Identity {
 			if after.Identity[key] == "" {
@@ -108,11 +110,7 @@ func (r *Record) noteDrives(vmid uint32, before, after Summary) {
 		if old == volume || !onStorage || NamedAfter(volume) != vmid {
 			continue
 		}
-		r.noteReplacement(old, volume, after)
-		r.Reattached = slices.DeleteFunc(r.Reattached, func(other string) bool { return other == volume || other == old })
-		if was := before.Volumes[volume]; was.Current && !was.Attached && r.Replaced[old] == volume {
-			r.Reattached = append(r.Reattached, volume)
-		}
+		r.noteReplacement(old, volume, before, after)
 		for request, made := range r.Made { // a request follows its disk to another storage
 			if VolumeOf(made) == old && strings.HasPrefix(request, MadeKey(key, "")) {
 				r.Made[request] = value
@@ -126,7 +124,7 @@ func (r *Record) noteDrives(vmid uint32, before, after Summary) {
 }
 
 // noteReplacement makes a volume the successor of another, and of all that the other has replaced.
-func (r *Record) noteReplacement(old, volume string, after Summary) {
+func (r *Record) noteReplacement(old, volume string, before, after Summary) {
 	isStillAttached := slices.ContainsFunc(slices.Collect(maps.Values(after.Drives)), func(value string) bool { return VolumeOf(value) == old })
 	if old == "" || isStillAttached {
 		return
@@ -138,10 +136,59 @@ func (r *Record) noteReplacement(old, volume string, after Summary) {
 	}
 	r.Replaced[old] = volume
 	maps.DeleteFunc(r.Replaced, func(earlier, successor string) bool { return earlier == successor })
+	r.Reattached = slices.DeleteFunc(r.Reattached, func(other string) bool { return other == volume || other == old })
+	if was := before.Volumes[volume]; was.Current && !was.Attached {
+		r.Reattached = append(r.Reattached, volume)
+	}
 }
 
-// maxDeletedSnapshots bounds the list in the record of a guest with scheduled snapshots.
-const maxDeletedSnapshots = 32
+// AnnounceEdit records the volumes that a tool or task is about to replace. An outdated copy that is
+// saved right after the configuration, before NoteEdit, would attach the old ones otherwise.
+func AnnounceEdit(ctx context.Context, tree string, vmid uint32, before, after Summary) error {
+	successors := map[string]string{}
+	for key, value := range after.Drives {
+		if old, volume := VolumeOf(before.Drives[key]), VolumeOf(value); NamedAfter(old) == vmid && NamedAfter(volume) == vmid && old != volume {
+			successors[old] = volume
+		}
+	}
+	if len(successors) == 0 {
+		return nil
+	}
+	return Update(ctx, tree, vmid, func(r *Record) {
+		for old, volume := range successors {
+			r.noteReplacement(old, volume, before, after)
+		}
+	})
+}
+
+// Inherit takes over what the record of a guest's earlier VMID knew about requests and outdated copies.
+// renamed has the new name of each volume by its old one.
+func (r *Record) Inherit(earlier Record, renamed map[string]string) {
+	now := func(value string) string {
+		volume := VolumeOf(value)
+		return cmp.Or(renamed[volume], volume) + value[len(volume):]
+	}
+	for request, made := range earlier.Made {
+		r.Made[request] = now(made)
+	}
+	for old, successor := range earlier.Replaced {
+		r.Replaced[now(old)] = now(successor)
+	}
+	for _, volume := range earlier.Reattached {
+		r.Reattached = append(r.Reattached, now(volume))
+	}
+	r.DeletedSnapshots, r.EarlierVMGenIDs, r.System = earlier.DeletedSnapshots, earlier.EarlierVMGenIDs, earlier.System
+}
+
+// maxRemembered bounds the lists in the record of a guest with scheduled snapshots or rollbacks.
+const maxRemembered = 32
+
+func (r *Record) noteVMGenID(old, now string) {
+	if old != "" && now != "" && old != now {
+		all := append(slices.DeleteFunc(r.EarlierVMGenIDs, func(id string) bool { return id == now }), old)
+		r.EarlierVMGenIDs = all[max(0, len(all)-maxRemembered):]
+	}
+}
 
 func (r *Record) noteSnapshots(before, after Summary) {
 	for _, name := range slices.Sorted(maps.Keys(before.snapshots)) {
@@ -149,7 +196,7 @@ func (r *Record) noteSnapshots(before, after Summary) {
 			r.DeletedSnapshots = append(r.DeletedSnapshots, before.snapshots[name])
 		}
 	}
-	r.DeletedSnapshots = r.DeletedSnapshots[max(0, len(r.DeletedSnapshots)-maxDeletedSnapshots):]
+	r.DeletedSnapshots = r.DeletedSnapshots[max(0, len(r.DeletedSnapshots)-maxRemembered):]
 }
 
 func (r *Record) noteVolumes(vmid uint32, before, after Summary) {

@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // formatOne is a record as the releases before format 2 wrote it.
@@ -56,5 +59,26 @@ func TestTheIdentityOfAGuest(t *testing.T) {
 	must(os.WriteFile(path, []byte(`{"format": 3, "serial": 9}`), 0o600))
 	if err := Update(t.Context(), tree, 100, func(*Record) {}); err == nil || !strings.Contains(err.Error(), "newer release") {
 		t.Errorf("a record in format 3: got %v, want a refusal", err)
+	}
+}
+
+func TestAReplacementIsKnownBeforeTheSaveAndAfterRenumbering(t *testing.T) {
+	const old, moved = "sa:100/vm-100-disk-0.raw", "sb:100/vm-100-disk-0.raw"
+	summary := func(text string) Summary {
+		c, _ := guest.Parse(layout.QEMU, 100, text)
+		return Summarize(c)
+	}
+	tree := t.TempDir()
+	if err := AnnounceEdit(t.Context(), tree, 100, summary("scsi0: "+old+"\n"), summary("scsi0: "+moved+"\nunused0: "+old+"\n")); err != nil {
+		t.Fatal(err)
+	}
+	earlier, err := Load(tree, 100)
+	if err != nil || earlier.Replaced[old] != moved || earlier.Reattached != nil {
+		t.Fatalf("got %+v and %v, want %s as the successor", earlier.Facts, err, moved)
+	}
+	r := parse(nil)
+	r.Inherit(earlier, map[string]string{old: "sa:101/vm-101-disk-0.raw", moved: "sb:101/vm-101-disk-0.raw"})
+	if got := r.Replaced["sa:101/vm-101-disk-0.raw"]; got != "sb:101/vm-101-disk-0.raw" {
+		t.Errorf("got the successor %q after renumbering, want the renamed volume", got)
 	}
 }

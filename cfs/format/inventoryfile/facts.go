@@ -16,6 +16,8 @@ type Facts struct {
 	Reattached []string `json:"reattached,omitempty"`
 	// DeletedSnapshots lists the last snapshots that tasks have deleted, by SnapshotID, oldest first.
 	DeletedSnapshots []string `json:"deleted-snapshots,omitempty"`
+	// EarlierVMGenIDs lists the last values of vmgenid that tasks have replaced, oldest first.
+	EarlierVMGenIDs []string `json:"earlier-vmgenids,omitempty"`
 	// Kept lists what the last save of the whole file could not change.
 	Kept []Kept `json:"kept,omitempty"`
 	// EditorsLock is the guest's lock if such a save has set it. It is the operator's then.

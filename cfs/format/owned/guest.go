@@ -26,7 +26,7 @@ func mayLoseFacts(kind layout.Kind, current, saved string) bool {
 		key, _, _ := strings.Cut(line, ":")
 		key = strings.ToLower(strings.TrimSpace(key))
 		p := guest.Keys(kind)[key]
-		isFact := p != nil && p.ProductOwned || guest.IsVolume(kind, key) || strings.HasPrefix(key, "unused")
+		isFact := p != nil && p.ProductOwned || guest.IsVolume(kind, key) || strings.HasPrefix(key, "unused") || key == "vmgenid"
 		if isFact && !strings.HasPrefix(saved, line) && !strings.Contains(saved, "\n"+line) {
 			return true
 		}
@@ -62,6 +62,15 @@ func (s *guestSave) keepFacts() {
 	s.keepSnapshotSettings()
 	s.keepParent()
 	s.keepLock(changesMore)
+	s.keepVMGenID()
+}
+
+// keepVMGenID keeps the ID by which a VM learns that it was rolled back or restored.
+func (s *guestSave) keepVMGenID() {
+	if !isSame(s.file.Main, s.now.Main, "vmgenid") && s.now.Main.Has("vmgenid") && slices.Contains(s.record().EarlierVMGenIDs, s.file.Main.Get("vmgenid")) {
+		copyKey(s.file.Main, s.now.Main, "vmgenid")
+		s.note("vmgenid", "vmgenid: the last save had the value from before a rollback or restore, so the newer one was kept")
+	}
 }
 
 func (s *guestSave) record() *inventoryfile.Facts {

@@ -25,6 +25,8 @@ func TestKeep(t *testing.T) {
 		moved    = "scsi0: NEW,size=1G\nunused0: OLD\n"
 		replaced = `{"replaced": {"OLD": "NEW"}}`
 		backup   = "nodes/n1/tasks/UPID:n1:00000001:00000001:6B3052D0:vzdump::root@pam:"
+		oldID    = "00000000-7d52-4c6e-9a55-0c5f1f6c2a11"
+		newID    = "11111111-7d52-4c6e-9a55-0c5f1f6c2a11"
 		reversed = "local: 100-0\n\tsource n1\n\ttarget n2\n"
 	)
 	spell := strings.NewReplacer("OLD", "sa:100/vm-100-disk-0.raw", "NEW", "sb:100/vm-100-disk-0.raw").Replace
@@ -54,6 +56,8 @@ func TestKeep(t *testing.T) {
 		"a disk moved by 27571de9":         {record: `{"made": {"scsi0 sa": "NEW"}}`, current: moved, saved: "scsi0: OLD\n", want: "scsi0: NEW\n", note: "scsi0"},
 		"the old disk on purpose":          {record: replaced, current: moved, saved: "scsi0: OLD\nunused0: NEW\n"},
 		"a disk from before a rollback":    {record: `{"replaced": {"OLD": "NEW"}, "reattached": ["NEW"]}`, current: moved, saved: "scsi0: OLD\nunused0: NEW\n", want: "scsi0: NEW\n", note: "scsi0"},
+		"an earlier vmgenid":               {record: `{"earlier-vmgenids": ["` + oldID + `"]}`, current: "vmgenid: " + newID + "\n", saved: "vmgenid: " + oldID + "\n", want: "vmgenid: " + newID + "\n", note: "rollback"},
+		"another vmgenid":                  {current: "vmgenid: " + newID + "\n", saved: "vmgenid: " + oldID + "\n"},
 		"both disks":                       {record: replaced, current: moved, saved: "scsi0: OLD\nscsi1: NEW\n"},
 		"a disk that nothing has replaced": {current: moved, saved: "scsi0: OLD\n"},
 
