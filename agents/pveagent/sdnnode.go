@@ -7,7 +7,6 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/network/links"
-	"etcpve/agents/network/reach"
 	"etcpve/agents/network/sdn/frr"
 	sdnnode "etcpve/agents/network/sdn/node"
 	"etcpve/agents/network/sdn/nodemethods"
@@ -37,7 +36,7 @@ func newSDN(p env, log *slog.Logger) (agent, error) {
 	engine := &links.Engine{Owner: links.SDN, Dir: p.linksDir()}
 	return sdnnode.New(sdnnode.Options{
 		Tree: p.Tree, Node: p.Node, RunDir: p.sdnRun(), StateDir: p.hostState(),
-		Reach: reach.Options{Tree: p.Tree, SSH: filepath.Join(p.machineRoot(), "etc/ssh"), API: p.hostNetwork(log).Clients()},
+		Reach: p.hostNetwork(log).ReachOptions(),
 		Links: engine, FRR: p.routingSuite(), Log: log,
 	}), nil
 }

@@ -7,18 +7,16 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/links"
-	"etcpve/cfs/format/datacenter"
+	"etcpve/agents/network/reach"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout"
 )
 
 // An Agent keeps the node's network as its file says.
@@ -112,24 +110,6 @@ type Wanted struct {
 	IsManual bool
 }
 
-// timeoutWithLease returns the default timeout in a cluster with HA resources. With a short
-// ha-lease, the watchdog expires after a little more than two fifths of it.
-func timeoutWithLease(v *view.View) time.Duration {
-	text, _ := v.Text(datacenter.File) // without the file, the lease is the default
-	seconds, _ := strconv.Atoi(datacenter.Parse(text).Get("ha-lease"))
-	if lease := time.Duration(seconds) * time.Second; lease > 0 && lease < layout.LockLifetime {
-		return lease / 5
-	}
-	return timeoutWithHA
-}
-
-// The defaults of network-timeout. The watchdog of HA resets a node 60 seconds after it has lost
-// quorum, so there the rollback must come earlier.
-const (
-	defaultTimeout = 60 * time.Second
-	timeoutWithHA  = 30 * time.Second
-)
-
 func (w Wanted) isManaged() bool { return !interfaces.IsEmpty(string(w.Content)) }
 
 func (w Wanted) version(s state) Version {
@@ -157,14 +137,9 @@ func (n Node) wanted(v *view.View) (w Wanted, err error) {
 		return w, err
 	}
 	config, e1 := v.Text("nodes/" + n.Name + "/config")
-	services, e2 := v.HA()
-	if w.Timeout = defaultTimeout; len(services) > 0 {
-		w.Timeout = timeoutWithLease(v)
-	}
+	w.Timeout, e2 = reach.ReadTimeout(v, n.Name)
 	for _, s := range settings.Parse(config).Settings() {
-		if seconds, err := strconv.Atoi(s.Value); s.Key == "network-timeout" && err == nil && seconds > 0 {
-			w.Timeout = time.Duration(seconds) * time.Second
-		} else if s.Key == "network-confirm" {
+		if s.Key == "network-confirm" {
 			w.IsManual = s.Value == "manual"
 		}
 	}

@@ -145,7 +145,7 @@ func whyNoAddress(former, next bootConfig) string {
 // this moment, or "". A test of the running network cannot tell: they may be left over from the
 // former version.
 func (n Node) whyNoBoot(former, next bootConfig) (string, error) {
-	inUse, err := reach.AddressesInUse(n.reachOptions())
+	inUse, err := reach.AddressesInUse(n.ReachOptions())
 	if err != nil {
 		return "", err
 	}

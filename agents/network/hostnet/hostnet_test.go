@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/layout/draft"
@@ -102,7 +103,7 @@ func TestARebootRollsAnUnconfirmedChangeBack(t *testing.T) {
 	next := strings.Replace(bridged, "192.0.2.1", "192.0.2.9", 1)
 	m.write(filepath.Join(m.Tree, m.Path()), next)
 	m.must(m.withState(t.Context(), func(s *state) error {
-		return m.begin(t.Context(), s, Version{Text: next}, Wanted{Timeout: defaultTimeout})
+		return m.begin(t.Context(), s, Version{Text: next}, Wanted{Timeout: time.Minute})
 	}))
 	m.wantAddresses("vmbr0 192.0.2.9/24")
 	m.reboot()
@@ -289,7 +290,7 @@ func TestSourcedFilesOfAnEarlierRelease(t *testing.T) {
 	repair := func() { m.must(m.withState(t.Context(), func(s *state) error { return m.repair(t.Context(), s) })) }
 	repair()
 	m.must(m.withState(t.Context(), func(s *state) error {
-		return m.begin(t.Context(), s, Version{Text: old + "\taddress 10.1.0.1/24\n"}, Wanted{Timeout: defaultTimeout})
+		return m.begin(t.Context(), s, Version{Text: old + "\taddress 10.1.0.1/24\n"}, Wanted{Timeout: time.Minute})
 	}))
 	m.must(m.RollBack(t.Context(), "test"))
 	repair()
@@ -313,7 +314,7 @@ func TestARollbackSaysWhatIsLeft(t *testing.T) {
 	m.must(m.apply(good))
 	try := func(command string) (reason string) {
 		m.must(m.withState(t.Context(), func(s *state) error {
-			return m.begin(t.Context(), s, Version{Text: good + "\tpost-up " + command + "\n"}, Wanted{Timeout: defaultTimeout})
+			return m.begin(t.Context(), s, Version{Text: good + "\tpost-up " + command + "\n"}, Wanted{Timeout: time.Minute})
 		}))
 		m.must(m.RollBack(t.Context(), "test"))
 		s, err := m.load()

@@ -47,7 +47,8 @@ func (n Node) machine(path string) string { return filepath.Join(n.Root, path) }
 // Clients returns where the API notes who has requested a change.
 func (n Node) Clients() reach.Clients { return reach.Clients(filepath.Join(n.RunDir, "clients")) }
 
-func (n Node) reachOptions() reach.Options {
+// ReachOptions say where a trial finds out who talks to the node.
+func (n Node) ReachOptions() reach.Options {
 	return reach.Options{Tree: n.Tree, SSH: n.machine("etc/ssh"), API: n.Clients()}
 }
 

@@ -49,7 +49,7 @@ func (n Node) begin(ctx context.Context, s *state, v Version, w Wanted) error {
 		return n.accept(s, v)
 	}
 	next := &trial{Version: v, IsManual: w.IsManual}
-	if next.Trial, err = reach.NewTrial(ctx, n.reachOptions(), w.Timeout); err != nil {
+	if next.Trial, err = reach.NewTrial(ctx, n.ReachOptions(), w.Timeout); err != nil {
 		return err
 	}
 	if next.Snapshot, err = t.engine.Snapshot(ctx, t.config); err != nil {
@@ -138,7 +138,7 @@ func (n Node) rollBack(ctx context.Context, s *state, reason string) error {
 
 // leftovers returns what a rollback has not achieved, to be appended to its reason.
 func (n Node) leftovers(ctx context.Context, s *state, undone *trial, t target) (text string) {
-	if err := reach.Recheck(ctx, n.reachOptions(), undone.Baseline); err != nil {
+	if err := reach.Recheck(ctx, n.ReachOptions(), undone.Baseline); err != nil {
 		text += "; the rollback has not restored the network: " + err.Error()
 	}
 	if commands := undone.Snapshot.NotUndone(t.config); len(commands) > 0 {
@@ -216,7 +216,7 @@ func (n Node) decide(ctx context.Context, onWait func(reason string)) error {
 		return err
 	}
 	t := s.Trial
-	probation := t.Probation(n.reachOptions())
+	probation := t.Probation(n.ReachOptions())
 	defer probation.Close()
 	for {
 		if isOpen, err := n.onTrial(ctx, t.Deadline, func(s *state) error { return n.advance(ctx, s) }); err != nil || !isOpen {

@@ -10,8 +10,10 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/wait"
+	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // The defaults of network-timeout. The watchdog of HA resets a node 60 seconds after it has lost
@@ -21,13 +23,24 @@ const (
 	timeoutWithHA  = 30 * time.Second
 )
 
+// timeoutWithLease returns the default timeout in a cluster with HA resources. With a short
+// ha-lease, the watchdog expires after a little more than two fifths of it.
+func timeoutWithLease(v *view.View) time.Duration {
+	text, _ := v.Text(datacenter.File) // without the file, the lease is the default
+	seconds, _ := strconv.Atoi(datacenter.Parse(text).Get("ha-lease"))
+	if lease := time.Duration(seconds) * time.Second; lease > 0 && lease < layout.LockLifetime {
+		return lease / 5
+	}
+	return timeoutWithHA
+}
+
 // ReadTimeout returns how long a change may cut a node off before it is rolled back.
 func ReadTimeout(v *view.View, node string) (time.Duration, error) {
 	config, e1 := v.Text("nodes/" + node + "/config")
 	services, e2 := v.HA()
 	timeout := defaultTimeout
 	if len(services) > 0 {
-		timeout = timeoutWithHA
+		timeout = timeoutWithLease(v)
 	}
 	for _, s := range settings.Parse(config).Settings() {
 		if seconds, err := strconv.Atoi(s.Value); s.Key == "network-timeout" && err == nil && seconds > 0 {
