@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -17,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/storage/datastore"
 )
 
@@ -40,6 +43,22 @@ func TestOnlyTheConfiguredKeysAreUsed(t *testing.T) {
 	if len(requests) != 1 || !strings.HasPrefix(requests[0], "/bucket/store/.gc-status AWS4-HMAC-SHA256 Credential=configured/") {
 		t.Errorf("got the requests %q, want one with the configured key", requests)
 	}
+}
+
+func TestTheServersCertificateIsChecked(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler()) // an empty bucket
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	space := func(fingerprint string) error {
+		store, err := New(Options{Endpoint: server.URL, Bucket: "bucket", Datastore: "store", AccessKey: "a", SecretKey: "b", Tree: t.TempDir(), Fingerprint: fingerprint})
+		check(t, err)
+		_, _, _, err = store.Space(t.Context())
+		return err
+	}
+	wantError(t, "no fingerprint", space(""), "unknown authority")
+	wantError(t, "another fingerprint", space(endpoint.Fingerprint(nil)), "fingerprint does not match")
+	check(t, space(endpoint.Fingerprint(server.Certificate().Raw)))
 }
 
 func TestLocksLastAtLeastTheirDays(t *testing.T) {

@@ -36,6 +36,7 @@ func TestWithARealServer(t *testing.T) {
 		"reuse-during-sweep":   testReuseDuringSweep,
 		"cut-connections":      testCutConnections,
 		"failures":             testFailuresDeleteNothing,
+		"locked-long-listing":  testLongListing,
 		"verification":         testVerification,
 		"foreign":              testForeignDatastore,
 		"locked-deletion":      testLockedBackupsSurvive,
@@ -373,6 +374,27 @@ func testFailuresDeleteNothing(t *testing.T, s *site) {
 	store.bucket.attempts = 2
 	_, err := store.Snapshots(ctx, "", "")
 	wantError(t, "Snapshots", err, "the listing is incomplete")
+}
+
+// testLongListing: a listing that breaks on its second page resumes, with and without versions.
+func testLongListing(t *testing.T, s *site) {
+	const count = 1020
+	for n := range count {
+		s.write(t, fmt.Sprintf("many/%04d", n), "")
+	}
+	asOf := time.Now()
+	for _, change := range []func(*Options){nil, func(o *Options) { o.AsOf = asOf }} {
+		var requests atomic.Int64
+		s.set(func(w http.ResponseWriter, r *http.Request, pass http.Handler) {
+			if requests.Add(1) == 2 {
+				w = cutWriter{w}
+			}
+			pass.ServeHTTP(w, r)
+		})
+		if all, err := s.open(t, change).bucket.list(t.Context(), "many/"); err != nil || len(all) != count || requests.Load() != 3 {
+			t.Errorf("got %d objects and %v in %d requests, want %d in 3", len(all), err, requests.Load(), count)
+		}
+	}
 }
 
 func testVerification(t *testing.T, s *site) {
