@@ -66,3 +66,15 @@ func TestAChangeThatWouldCostAGuestItsDisksIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestRevertingARemovalReturnsTheDisksOfAGuestThatWasEditedLocally(t *testing.T) {
+	const entry = ".trash/100/20200101-000000"
+	tree := texts{
+		entry + ".info": "reason: removed\ntime: 2020-01-01T00:00:00Z\nnode: n1\ntype: qemu\nstate: stored\n",
+		entry + ".conf": edit(vmLive, "512", "48", "lock: backup\n", ""),
+	}
+	changes, err := Changes(treeOf(tree), filesOf(texts{vm: vmSource}), Options{Skip: func(string, string) {}})
+	if got := describe(changes)[vm]; err != nil || !strings.Contains(got, "scsi0: local:100/vm-100-disk-0.raw") {
+		t.Errorf("got %q and %v, want the guest with its disk", got, err)
+	}
+}
