@@ -467,3 +467,21 @@ func TestOverwriteLeavesWhatTheClusterOwns(t *testing.T) {
 	s.syncs("applied", "warning: "+vm100+": scsi0: ", "'qm set 100 --scsi0 sa:100/vm-100-disk-0.raw' attaches it")
 	s.has(newer...)
 }
+
+func TestACommitWaitsForTheTaskThatHasLockedItsGuest(t *testing.T) {
+	const task = "pve/nodes/n1/tasks/UPID:n1:00000001:00000001:6B3052D0:qmmove:100:root@pam:"
+	s := newSite(t)
+	s.push(vm100, "memory: 32\n")
+	s.configure("")
+	s.syncs("applied")
+	s.write("pve/"+vm100, "lock: disk\nmemory: 32\n")
+	s.write(task, "type: qmmove\n")
+	head := s.push(vm100, "memory: 64\n")
+	s.syncs("pending", "a task has locked the guest 100 (disk)")
+	s.has(vm100, "lock: disk\nmemory: 32\n")
+
+	s.write("pve/"+vm100, "memory: 32\n")
+	s.write(task, "type: qmmove\nstatus: OK\n")
+	s.syncs("applied", "commit: "+head)
+	s.has(vm100, "memory: 64\n")
+}

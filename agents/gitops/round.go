@@ -122,6 +122,10 @@ func (r *round) applyAll(ctx context.Context, commits []gitcall.Commit) error {
 	}
 	for _, c := range commits {
 		err := r.apply(ctx, c)
+		if errors.Is(err, errLocked) {
+			r.pending = append(r.pending, reconcile.Pending{Key: "commit", Reason: fmt.Sprintf("%s is not applied yet: %v", short(c.Hash), err)})
+			return nil
+		}
 		if _, isRefused := errors.AsType[refusal](err); isRefused && r.state.Refused != c.Hash {
 			r.state.Refused = c.Hash
 			if err := r.saveState(&r.state); err != nil {
@@ -229,6 +233,9 @@ func (r *round) apply(ctx context.Context, c gitcall.Commit) error {
 	var changes []treesync.Change
 	for range maxAttempts {
 		if changes, err = r.changesTo(ctx, s.Files); err != nil {
+			return err
+		}
+		if err := r.checkLocks(changes); err != nil {
 			return err
 		}
 		if err = r.commit(ctx, changes, c.Hash, s, tx.Options{Author: authorOf(c), Message: messageOf(c)}); !errors.Is(err, tx.ErrConflict) {

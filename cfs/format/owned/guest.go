@@ -160,7 +160,7 @@ func (s *guestSave) keepLock(changesMore bool) {
 	case !isLocked && s.isOutdated:
 		s.note("", "lock: the last save was an older copy, so its lock '%s' was left out", s.file.Main.Get("lock"))
 		s.file.Main.Delete("lock")
-	case isLocked && (s.isOutdated || isOverlooked || s.tree.isLockHeld(s.node, s.now.VMID, lock)):
+	case isLocked && (s.isOutdated || isOverlooked || s.tree.IsLockHeld(s.node, s.now.VMID, lock)):
 		s.file.Main.Set("lock", lock)
 		s.note("lock", "lock: the last save did not know of the lock '%s', which was kept; %s removes it", lock, s.command("unlock"))
 	}
@@ -174,7 +174,7 @@ func (s *guestSave) keepSnapshots() {
 		if s.file.Snapshots[name] != nil || isHandWritten(snapshot) {
 			continue
 		}
-		isLeftOver := snapshot.Has("snapstate") && !s.tree.isLockHeld(s.node, s.now.VMID, s.now.Main.Get("lock"))
+		isLeftOver := snapshot.Has("snapstate") && !s.tree.IsLockHeld(s.node, s.now.VMID, s.now.Main.Get("lock"))
 		if !s.isOutdated && (isLeftOver || s.isRenamed(snapshot)) {
 			continue
 		}

@@ -83,8 +83,8 @@ func (t Tree) Record(vmid uint32) []byte {
 // consoleTasks run for as long as somebody looks at a guest, and never lock it.
 var consoleTasks = []string{"spiceproxy", "termproxy", "vncproxy"}
 
-// isLockHeld reports whether a task that may have set a guest's lock is running on its node.
-func (t Tree) isLockHeld(node string, vmid uint32, lock string) bool {
+// IsLockHeld reports whether a task that may have set a guest's lock is running on its node.
+func (t Tree) IsLockHeld(node string, vmid uint32, lock string) bool {
 	dir := "nodes/" + node + "/tasks"
 	names, _ := t.List(dir) // a node without tasks has no directory
 	return slices.ContainsFunc(names, func(name string) bool {
