@@ -224,7 +224,7 @@ func (s Service) listTargets(context.Context, *method.Call) (any, error) {
 func (s Service) values(context.Context, *method.Call) (any, error) {
 	nodes, err := readNodes(s.Tree)
 	all := []method.Record{}
-	for _, kind := range []string{"acme", "alert", "ceph", "fencing", "package-updates", "replication", SystemMail, "test", "vzdump"} {
+	for _, kind := range []string{"acme", "alert", "ceph", "fencing", "package-updates", "replication", "snapshot", SystemMail, "test", "vzdump"} {
 		all = append(all, method.Record{"field": "type", "value": kind})
 	}
 	for _, node := range nodes {
