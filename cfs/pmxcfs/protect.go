@@ -3,11 +3,13 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"etcpve/cfs/command"
+	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
@@ -29,10 +31,10 @@ func (d protector) protect(c *command.Command) string {
 	case strings.HasPrefix(c.Path, holding.Dir+"/"), strings.HasPrefix(c.To, holding.Dir+"/"):
 		return d.protectHolder(c)
 	case c.Op == command.Write:
-		return cmp.Or(d.protectStray(c.Path), d.protectGuest(c.Path, c.Data))
+		return cmp.Or(d.protectStray(c.Path), d.protectGuest(c.Path, c.Data), d.protectReplicas(c.Path, c.Data, c.Expect))
 	case c.Op == command.Rename:
 		if e, ok := d.tree.Lookup(c.Path); ok && !e.Dir && c.Path != corosync.File {
-			return cmp.Or(d.protectStray(c.To), d.protectGuest(c.To, e.Data))
+			return cmp.Or(d.protectStray(c.To), d.protectGuest(c.To, e.Data), d.protectReplicas(c.To, e.Data, 0))
 		}
 		return d.protectCluster(c.Path)
 	case c.Op == command.Remove, c.Op == command.Rmdir:
@@ -75,6 +77,25 @@ func (d protector) protectGuest(path string, content []byte) string {
 		}
 	}
 	return ""
+}
+
+// protectReplicas refuses an older version of a guest's replication record, which would name the wrong
+// volumes as the live ones. A writer that expects another version of the file gets a conflict instead.
+func (d protector) protectReplicas(path string, content []byte, expected uint64) string {
+	name, inDir := strings.CutPrefix(path, attachment.ReplicationDir+"/")
+	if _, isRecord := layout.ParseVMID(name); !inDir || !isRecord {
+		return ""
+	}
+	serialOf := func(record []byte) uint64 {
+		var r struct{ Serial uint64 }
+		_ = json.Unmarshal(record, &r) // a damaged record has the serial 0
+		return r.Serial
+	}
+	e, _ := d.tree.Lookup(path)
+	if expected != 0 && expected != e.Version || serialOf(content) >= serialOf(e.Data) {
+		return ""
+	}
+	return "this replication record is older than the present one; only the agents write it, see pvesr(1)"
 }
 
 // protectStray refuses a container's file under the VMID of a VM that runs without its file, and the

@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cluster"
 	"etcpve/cfs/database"
+	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/kept"
@@ -173,6 +174,9 @@ func (r restoration) bringBack(t *tree.Tree) (err error) {
 		if e2 == nil && (bytes.Equal(now, e.Data) || isIdentity(path)) || strings.HasPrefix(path, "priv/lock/") {
 			same++
 			continue
+		}
+		if _, isRecord := layout.ParseVMID(strings.TrimPrefix(path, attachment.ReplicationDir+"/")); e2 == nil && isRecord {
+			continue // it says where a guest's live volumes are now
 		}
 		if e := draft.Save(full, e.Data, 0o640); e != nil {
 			err = errors.Join(err, fmt.Errorf("%s was not restored: %w", path, e))
