@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -165,6 +166,27 @@ func TestATakeoverRemembersWhatOnlyTheOldNodeHas(t *testing.T) {
 		config, _ := guest.Parse(layout.QEMU, 100, before)
 		if err := errors.Join(r.Reattach(config, "n1"), r.Reattach(config, "n1")); err != nil || config.Main.Get(want[0]) != want[1] || config.Main.Has("unused1") {
 			t.Errorf("%q: got %v and %s: %q, want %q", before, err, want[0], config.Main.Get(want[0]), want[1])
+		}
+	}
+}
+
+func TestOnlyTheJournalOfTheSameDriveIsResumed(t *testing.T) {
+	for _, test := range []struct {
+		interrupted, key string
+		want             bool
+	}{{disk0, "scsi0", true}, {disk1, "scsi0", false}, {disk0, "scsi1", false}} {
+		interrupted, key, want := test.interrupted, test.key, test.want
+		c := newCluster(t)
+		c.run('a', disk0)
+		s, _ := c.send('b', interrupted)
+		s.resumes = true
+		s.suspendJournals()
+		s = c.session()
+		s.resumes = true
+		placed, err := s.prepare(t.Context(), []offer{{Key: key, Volume: disk0, Storage: "disks", Format: "raw", Size: diskSize}})
+		journals, _ := filepath.Glob(c.disks + "/replication/100/*.journal")
+		if err != nil || placed[key].Resumed != want || (len(journals) == 1) != want {
+			t.Errorf("after a run of %s: got %+v, %v and the journals %q, want resumed: %t", interrupted, placed, err, journals, want)
 		}
 	}
 }

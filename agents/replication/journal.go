@@ -35,6 +35,8 @@ type pending struct {
 type journal struct {
 	Path string `json:"path"`
 	Size int64  `json:"size"` // of the volume afterwards, in bytes
+
+	Source string `json:"source,omitempty"` // the volume whose changes it has
 }
 
 func (k *keeper) store() replica.Store { return k.node.store(k.guest.VMID) }
@@ -67,6 +69,9 @@ func (w journalWriter) Close() error {
 	return errors.Join(w.Flush(), w.file.Sync(), w.file.Close(), statefile.SyncDir(filepath.Dir(w.file.Name())))
 }
 
+// journalName is the name of the file with the changes of a slot.
+func (at *slot) journalName() string { return at.Key + ".journal" }
+
 // openJournal begins or continues the journal of a volume.
 func (s *session) openJournal(at *slot) (replica.SinkCloser, error) {
 	p, err := s.loadPending()
@@ -76,7 +81,7 @@ func (s *session) openJournal(at *slot) (replica.SinkCloser, error) {
 	volume, flags := at.placement.Volume, os.O_WRONLY|os.O_APPEND
 	j, begun := p.Journals[volume]
 	if !begun {
-		j = journal{Path: filepath.Join(s.node.scratchDir(s.guest.VMID, volume), at.Key+".journal"), Size: at.Size}
+		j = journal{Path: filepath.Join(s.node.scratchDir(s.guest.VMID, volume), at.journalName()), Size: at.Size, Source: at.offer.Volume}
 		p.Journals[volume], flags = j, flags|os.O_CREATE|os.O_TRUNC
 		if err := errors.Join(os.MkdirAll(filepath.Dir(j.Path), 0o700), s.savePending(p)); err != nil {
 			return nil, err

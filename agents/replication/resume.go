@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"path/filepath"
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/blocks"
@@ -31,8 +32,9 @@ func (s *session) resumeJournals() error {
 	for _, at := range s.slots {
 		j := old.Journals[at.placement.Volume]
 		info, err := os.Stat(j.Path)
-		// A journal grows with each interruption, and ends when it is twice as large as its volume.
-		if err == nil && s.resumes && at.complete && old.State == s.base && j.Size == at.Size && info.Size() <= 2*at.Size {
+		isSameDrive := j.Source == at.offer.Volume && filepath.Base(j.Path) == at.journalName() // else another slot may use the file
+		fits := isSameDrive && at.complete && old.State == s.base && j.Size == at.Size
+		if err == nil && s.resumes && fits && info.Size() <= 2*at.Size { // it grows with each interruption
 			resumed[at.placement.Volume], at.Resumed = j, true
 		}
 	}
