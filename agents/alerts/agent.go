@@ -149,11 +149,11 @@ func (a *Agent) undelivered(context.Context, *checks.Snapshot) (all []problem.Fi
 		all = append(all, problem.Finding{Problem: problem.Problem{Condition: problem.NotificationFailed, Node: a.Node, Object: object, Text: text}})
 	}
 	for target, err := range a.courier.Failures() {
-		add(target, fmt.Sprintf("Notifications are waiting on node %s: %s", a.Node, err))
+		add(target, fmt.Sprintf("Notifications are waiting on node %s for target '%s': %s", a.Node, target, notify.PublicReason(err)))
 	}
 	for id, attempt := range a.heartbeats.attempts.All() {
 		if attempt.Err != nil {
-			add("heartbeat "+id, fmt.Sprintf("Node %s cannot send the heartbeat '%s': %s", a.Node, id, attempt.Err))
+			add("heartbeat "+id, fmt.Sprintf("Node %s cannot send the heartbeat '%s': %s", a.Node, id, notify.PublicReason(attempt.Err)))
 		}
 	}
 	return all, nil

@@ -19,7 +19,12 @@ type heartbeats struct {
 
 func newHeartbeats(ping func(context.Context, string) error, log *slog.Logger) *heartbeats {
 	h := &heartbeats{ping: ping, sent: map[string]time.Time{}}
-	h.attempts.Log, h.attempts.Ended = log, func(string, error, error) {}
+	h.attempts.Log = log
+	h.attempts.Ended = func(id string, err, previous error) {
+		if err != nil && previous == nil {
+			log.Warn("cannot send the heartbeat", "id", id, "err", err)
+		}
+	}
 	h.attempts.Backoff = func(reconcile.Attempt[string]) time.Duration { return 0 } // the interval is the pause
 	return h
 }

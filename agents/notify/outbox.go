@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net"
+	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -112,6 +115,21 @@ func (c *Courier) Failures() map[string]error {
 		}
 	}
 	return failures
+}
+
+// PublicReason says why a delivery has failed without quoting the error, in which a server may have
+// repeated a secret from the request.
+func PublicReason(err error) string {
+	if status, ok := errors.AsType[statusError](err); ok {
+		return strings.TrimSpace(fmt.Sprint("the server answers ", status.code, " ", http.StatusText(status.code)))
+	}
+	if errors.Is(err, exec.ErrNotFound) {
+		return "sendmail is not installed"
+	}
+	if _, ok := errors.AsType[*net.OpError](err); ok || errors.Is(err, context.DeadlineExceeded) {
+		return "the server cannot be reached"
+	}
+	return "the reason is in the journal of pveagent"
 }
 
 // Wait returns when the deliveries that have begun are over.

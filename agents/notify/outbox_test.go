@@ -112,3 +112,17 @@ func TestAMessageIsSentThoughTheOutboxCannotBeWritten(t *testing.T) {
 	c.Wait()
 	o.expect("good", "disk full")
 }
+
+func TestThePublicReasonQuotesNothingOfTheRequest(t *testing.T) {
+	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, "Cannot GET "+r.URL.Path, http.StatusBadRequest)
+	}))
+	defer echo.Close()
+	s := Service{Tree: t.TempDir()}
+	if got, want := PublicReason(s.Ping(t.Context(), echo.URL+"/SECRET")), "the server answers 400 Bad Request"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got, want := PublicReason(s.Ping(t.Context(), "http://%/SECRET")), "the reason is in the journal of pveagent"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -37,7 +37,15 @@ func (s Service) gotify(ctx context.Context, t target, e notification.Event) err
 // A rejection is a failure that the content of one message has caused, so the target may take others.
 type rejection struct{ error }
 
-// Ping sends a GET request, and returns why it failed. The error does not show the URL.
+func (r rejection) Unwrap() error { return r.error }
+
+// A statusError is an HTTP response other than a success.
+type statusError struct {
+	error
+	code int
+}
+
+// Ping sends a GET request, and returns why it failed.
 func (s Service) Ping(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -62,7 +70,7 @@ func (s Service) post(r *http.Request) error {
 		return nil
 	}
 	text, _ := io.ReadAll(io.LimitReader(answer.Body, 500)) // the status says enough without it
-	err = fmt.Errorf("%s: %s", answer.Status, strings.TrimSpace(string(text)))
+	err = statusError{fmt.Errorf("%s: %s", answer.Status, strings.TrimSpace(string(text))), answer.StatusCode}
 	switch answer.StatusCode {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong, http.StatusUnprocessableEntity:
 		return rejection{err}
