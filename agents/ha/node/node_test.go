@@ -165,6 +165,35 @@ func TestStealMovesOneFileAndStopsTheGuestBefore(t *testing.T) {
 	}
 }
 
+// countingDog is a watchdog that accepts every lease.
+type countingDog struct{ updates int }
+
+func (*countingDog) Open() error            { return nil }
+func (*countingDog) Prepare(ha.Lease) error { return nil }
+func (d *countingDog) Update()              { d.updates++ }
+func (*countingDog) Close()                 {}
+
+// TestALongRecoveryRenewsItsLocks: the watchdog would reset the master, or the fenced node would get its lock back.
+func TestALongRecoveryRenewsItsLocks(t *testing.T) {
+	for _, lost := range []string{"", ha.ManagerLock, ha.AgentLock("n1")} {
+		tree := plant(t, map[string]string{"nodes/n1/qemu-server/100.conf": "memory: 64\n"})
+		s, dog := storeOf(t, tree), &countingDog{}
+		s.guard = ha.NewGuard(ha.ManagerLock, s.locks, dog, s.log)
+		s.guard.WantedLease = func() ha.Lease { return ha.MinLease }
+		if !s.guard.Hold() || !s.AgentLock("n1").Held() {
+			t.Fatal("the locks are not free")
+		}
+		delete(s.locks.held, lost) // so the directory is another node's
+		before := dog.updates
+		s.noted.renewed = time.Now().Add(-tickInterval)
+		err := s.Commit(crm.Outcome{Changes: []crm.Change{crm.Steal{SID: "vm:100", From: "n1", To: "n2", Fenced: "n1"}}})
+		isMoved := read(t, tree, "nodes/n2/qemu-server/100.conf") != ""
+		if want := lost == ""; (err == nil) != want || isMoved != want || want && dog.updates != before+1 {
+			t.Errorf("lost lock %q: got %v, moved is %t, %d heartbeats", lost, err, isMoved, dog.updates-before)
+		}
+	}
+}
+
 func TestChangesOfFiles(t *testing.T) {
 	tree := plant(t, map[string]string{
 		files.Resources: "vm: 100\n\tgroup old\n\tstate started\n\n", files.Groups: "group: old\n\tnodes n1\n",

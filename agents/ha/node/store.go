@@ -43,6 +43,9 @@ type notes struct {
 	known  files.Mistakes // that were logged, so that each is logged once
 	queued []string       // commands the round has seen, first those of obeyed
 	obeyed []string       // commands that were carried out and could not be removed yet
+
+	renewed time.Time // when the round began, or last renewed its locks
+	fenced  []string  // the nodes whose locks the round has got
 }
 
 // pass returns the commands that are still to be carried out. If others have
@@ -74,7 +77,29 @@ var (
 // AgentLock tries to take the lock of another node's LRM. It has the lease of the manager lock,
 // because the same watchdog ends this master's use of both.
 func (s crmStore) AgentLock(node string) ha.Grip {
-	return s.locks.Try(ha.AgentLock(node), s.guard.ShortLease())
+	grip := s.locks.Try(ha.AgentLock(node), s.guard.ShortLease())
+	if grip.Held() && !slices.Contains(s.noted.fenced, node) {
+		s.noted.fenced = append(s.noted.fenced, node)
+	}
+	return grip
+}
+
+// keepLocks renews the round's locks once a second, because moving many guests can take longer than
+// a short lease allows. The locks of fenced nodes come last: they have to outlast the master's watchdog.
+func (s crmStore) keepLocks() error {
+	if time.Since(s.noted.renewed) < s.of(tickInterval) {
+		return nil
+	}
+	s.noted.renewed = time.Now()
+	if !s.guard.Renew() {
+		return errors.New("cannot renew the manager lock")
+	}
+	for _, node := range s.noted.fenced {
+		if s.AgentLock(node) != ha.Renewed {
+			return fmt.Errorf("lost the lock of the fenced node '%s'", node)
+		}
+	}
+	return nil
 }
 
 // GuestLock returns the kind of the configuration lock of a guest.
@@ -101,6 +126,7 @@ func (s crmStore) NewUID() string { return rand.Text() }
 // View reads everything a round may know.
 func (s crmStore) View() (v crm.View, err error) {
 	v = crm.View{Node: s.node, Now: s.Now(), Members: map[string]crm.Member{}, LRMs: map[string]ha.LRMStatus{}}
+	s.noted.renewed, s.noted.fenced = time.Now(), nil
 	members, err := s.files.Members()
 	var found files.Mistakes
 	for _, name := range slices.Sorted(maps.Keys(members.Online)) {
@@ -151,6 +177,9 @@ func and[T any](read func() (T, error)) func(error) (T, error) {
 // commands it has read.
 func (s crmStore) Commit(out crm.Outcome) error {
 	for _, change := range out.Changes {
+		if err := s.keepLocks(); err != nil {
+			return err
+		}
 		if err := s.change(change); err != nil {
 			return fmt.Errorf("%s: %w", change, err)
 		}
