@@ -77,7 +77,7 @@ var readIndirectly = map[string][2]string{
 	`consent-text`:         {"agents/web/src/views/login.tsx", `consent`},
 	`link0|address|priority|votes|apiversion|new_node_ip`: {"agents/cluster/methods/membership.go", `"--"+name+"="+value`},
 	`timeframe|cf|ds`: {"agents/statistics/roundrobin/graph.go", `"timeframe"`},
-	`replicate`:       {"agents/replication/volumes.go", `"replicate"`},
+	`replicate`:       {"agents/replication/drives/drives.go", `"replicate"`},
 	`trash-days`:      {"cfs/format/trash/bin.go", `c.Get("trash-days")`},
 }
 

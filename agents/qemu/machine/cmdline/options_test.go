@@ -69,7 +69,7 @@ var actsElsewhere = map[string]string{
 	"ipconfig0":                 "agents/qemu/prepare/cloudinit/network.go",
 	"net0.link_down":            "agents/qemu/live/hotplug/apply/nic.go",
 	"*.backup":                  "cfs/format/guest/backup.go",
-	"*.replicate":               "agents/replication/volumes.go",
+	"*.replicate":               "agents/replication/drives/drives.go",
 	"*.shared":                  "agents/guest/move/plan.go",
 	"*.size":                    "agents/guest/tracker/bind.go",
 }
