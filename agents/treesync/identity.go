@@ -10,6 +10,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
 
@@ -19,7 +20,7 @@ import (
 // where both have one. It is 0 if they share their UUID or a MAC address.
 func otherGuestSigns(a, b *guest.Config) (signs int) {
 	uuidA, uuidB := inventory.Identities(a)["smbios1"], inventory.Identities(b)["smbios1"]
-	macsA, macsB := macsOf(a), macsOf(b)
+	macsA, macsB := trash.MACsOf(a), trash.MACsOf(b)
 	sharesUUID := uuidA != "" && strings.EqualFold(uuidA, uuidB)
 	if sharesUUID || slices.ContainsFunc(macsA, func(mac string) bool { return slices.Contains(macsB, mac) }) {
 		return 0
@@ -35,15 +36,6 @@ func otherGuestSigns(a, b *guest.Config) (signs int) {
 
 func nameOf(s *guest.Section) string { return s.Get("name") + s.Get("hostname") }
 
-func macsOf(c *guest.Config) (all []string) {
-	for _, n := range guest.Nets(c.Kind, c.Main) {
-		if n.MAC != "" {
-			all = append(all, strings.ToUpper(n.MAC))
-		}
-	}
-	return all
-}
-
 // baseOf returns the base's file of a guest, which is empty if there is none or only its path is known.
 func (c *comparison) baseOf(g layout.Guest) []byte {
 	if was, isKnown := c.guestsOfBase[g.VMID]; isKnown && was.Kind == g.Kind {
@@ -58,9 +50,10 @@ func (c *comparison) whyNotUpdated(g layout.Guest) (string, error) {
 	source, base := parseGuest(g, c.source[g.Path()]), c.baseOf(g)
 	at, exists := c.inTree[g.VMID]
 	if !exists {
-		returning, err := c.createGuest(g)
-		isEdit := len(base) > 0 && otherGuestSigns(parseGuest(g, base), source) == 0
-		if err != nil || !isEdit || returning.isFromTrash {
+		if isEdit := len(base) > 0 && otherGuestSigns(parseGuest(g, base), source) == 0; !isEdit {
+			return "", nil
+		}
+		if returning, err := c.createGuest(g); err != nil || returning.isFromTrash {
 			return "", err
 		}
 		return "the guest was destroyed or renumbered in the cluster; remove its file, or give it another name to create a new guest", nil

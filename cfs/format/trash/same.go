@@ -41,7 +41,7 @@ func (r Rewrite) IsSameGuest() bool {
 		return true
 	case !r.AtOnce && !r.ByRoot: // anybody can copy a UUID or a MAC address
 		return false
-	case oldUUID != "" && oldUUID == newUUID, overlap(OwnVolumes(was), OwnVolumes(is)), overlap(macsOf(was), macsOf(is)):
+	case oldUUID != "" && oldUUID == newUUID, overlap(OwnVolumes(was), OwnVolumes(is)), overlap(MACsOf(was), MACsOf(is)):
 		return true
 	case r.Destroyed, oldUUID != newUUID, nameOf(was) != nameOf(is), !asksForSameVolumes(was, is):
 		return false
@@ -65,7 +65,8 @@ func uuidOf(c *guest.Config) string {
 
 func nameOf(c *guest.Config) string { return c.Main.Get("name") + c.Main.Get("hostname") }
 
-func macsOf(c *guest.Config) (all []string) {
+// MACsOf returns the MAC addresses of a guest's network cards, in upper case.
+func MACsOf(c *guest.Config) (all []string) {
 	for _, n := range guest.Nets(c.Kind, c.Main) {
 		if n.MAC != "" {
 			all = append(all, strings.ToUpper(n.MAC))
