@@ -129,7 +129,8 @@ type Rule struct {
 	threshold, clear float64
 }
 
-// RuleFor returns the first rule whose selectors fit, else the first one without selectors. What it does not set is the default.
+// RuleFor returns the first rule whose selectors match the problem, or else the first matching rule
+// without selectors. Settings that the rule omits get the defaults of the problem's condition.
 func (c Config) RuleFor(p problem.Problem) Rule {
 	var s section.Parsed
 	i := slices.IndexFunc(c.rules, func(s section.Parsed) bool { return hasSelector(s) && c.selects(s, p) })

@@ -55,8 +55,8 @@ func (b bootConfig) leadsToCard(name string, seen ...string) bool {
 	return slices.ContainsFunc(next, func(lower string) bool { return b.leadsToCard(lower, append(seen, name)...) })
 }
 
-// mentions reports whether a command of any link contains one of some texts. What such a command
-// does is unknown, so it gets the benefit of the doubt.
+// mentions reports whether one of the texts occurs in a command of any interface. The effect of such
+// a command is unknown, so the boot check assumes that it works.
 func (b bootConfig) mentions(texts ...string) bool {
 	for _, l := range b.described.Links {
 		for _, c := range l.Commands {
