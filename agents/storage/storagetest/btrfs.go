@@ -1,6 +1,7 @@
 package storagetest
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,7 +35,10 @@ func Btrfs(t testing.TB) (path string) {
 		t.Fatalf("mkfs.btrfs: %v: %s", err, out)
 	}
 	if out, err := exec.Command("mount", "-o", "loop", file, path).CombinedOutput(); err != nil {
-		t.Skipf("Btrfs is not on this machine: %s", out)
+		if known, _ := os.ReadFile("/proc/filesystems"); !bytes.Contains(known, []byte("btrfs")) {
+			t.Skipf("Btrfs is not on this machine: %s", out)
+		}
+		t.Fatalf("mount: %v: %s", err, out)
 	}
 	t.Cleanup(func() {
 		if out, err := exec.Command("umount", path).CombinedOutput(); err != nil {
