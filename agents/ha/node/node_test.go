@@ -325,14 +325,16 @@ func TestReasonToLeave(t *testing.T) {
 	}
 }
 
-// TestAgentLeadsAndLeaves runs the agent of a lone node, with clocks that run fast.
+// TestAgentLeadsAndLeaves runs the agent of a lone node, with clocks that run fast. They must not
+// run much faster: a lock that is not renewed for 100 of their seconds is lost, and a plain directory
+// never frees it.
 func TestAgentLeadsAndLeaves(t *testing.T) {
 	tree := plant(t, map[string]string{
 		".members": `{"nodename":"n1","version":1}`, files.Resources: "vm: 100\n\tstate stopped\n",
 		"nodes/n1/qemu-server/100.conf": "memory: 64\n",
 	})
 	dir := t.TempDir()
-	a := New(Options{Tree: tree.Root, Node: "n1", RunDir: dir, Device: filepath.Join(dir, "none"), Speed: 100, Log: slog.New(slog.DiscardHandler)})
+	a := New(Options{Tree: tree.Root, Node: "n1", RunDir: dir, Device: filepath.Join(dir, "none"), Speed: 5, Log: slog.New(slog.DiscardHandler)})
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(t.Context()) }()
 	o := a.Options
