@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"etcpve/agents/guest/conf"
@@ -104,6 +105,9 @@ func (s *scene) must(err error) {
 func (s *scene) put(name, text string) {
 	s.Helper()
 	s.must(os.MkdirAll(filepath.Dir(s.at(name)), 0o755))
+	// A child of a parallel test would inherit the open file, and a script could not run ("text file busy").
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	s.must(draft.Save(s.at(name), []byte(text), 0o755))
 }
 
