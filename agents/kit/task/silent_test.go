@@ -11,6 +11,7 @@ import (
 
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
 )
 
 const threeNodes = `{"nodename": "n1", "cluster": {"name": "x", "version": 1, "nodes": 3, "quorate": 1}, "nodelist": {
@@ -84,14 +85,12 @@ func TestEndWaitsForTheTree(t *testing.T) {
 	for kind, want := range map[string]string{"cut": "", "torn": os.ErrPermission.Error()} {
 		asked := make(chan error, 1)
 		go func() { asked <- ask(t, o, Request{Type: kind}) }()
-		for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-			if info, err := os.Stat(dir); err == nil && info.Mode().Perm() == 0o555 {
-				break
-			}
-			if time.Now().After(deadline) {
-				t.Fatal("never begun")
-			}
-		}
+		// The agent looks at the tree after the handler has returned, and before it ends the log.
+		await.Contains(t, "the end of the log", func() string {
+			logs, _ := filepath.Glob(filepath.Join(o.LogDir, "*", "*:"+kind+":*")) // the pattern is valid
+			text, _ := os.ReadFile(strings.Join(logs, ""))                         // "" until the task begins
+			return string(text)
+		}, "TASK ")
 		select {
 		case err := <-asked:
 			t.Fatalf("%s: ended early: %v", kind, err)
@@ -118,10 +117,8 @@ func TestOtherNodesFollowTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.Handlers["talk"] = func(_ context.Context, _ Request, log *Log) error {
-		for range 1000 {
-			log.Printf("%s", strings.Repeat("word ", 10))
-		}
-		log.Printf("last")
+		// In one write: the agent also shows the log while the task runs, and the follower would get more.
+		log.Printf("%slast", strings.Repeat(strings.Repeat("word ", 10)+"\n", 1000))
 		return nil
 	}
 	defer begin(t, o)()
