@@ -5,6 +5,7 @@ import (
 	"crypto/sha1"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -341,6 +342,28 @@ func TestStatusIsWrittenOnlyWhenItChanges(t *testing.T) {
 	}
 	if _, err := os.Stat(path); !os.IsNotExist(err) {
 		t.Errorf("the status of a file that has gone: %v", err)
+	}
+}
+
+func TestAReaderInAPlainDirectoryGetsAWholeStatus(t *testing.T) {
+	p := Publisher{Tree: newTree(t, ".status"), Node: "n1"}
+	r := Report{Path: "power/100", Content: []byte("on")}
+	if err := p.Publish(r, errors.New("first")); err != nil {
+		t.Fatal(err)
+	}
+	reader, err := os.Open(filepath.Join(p.Tree, ".status/power/100"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	if err := p.Publish(r, errors.New("second")); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := io.ReadAll(reader); err != nil || !strings.HasSuffix(string(text), "error: first\n") {
+		t.Errorf("the open file has %q, %v; want the first document unchanged", text, err)
+	}
+	if got := Read(p.Tree, r.Path).Errors; !slices.Equal(got, []string{"second"}) {
+		t.Errorf("the next reader gets the errors %q, want the second", got)
 	}
 }
 

@@ -9,8 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"etcpve/cfs/format/report"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 )
 
 // statusDir holds, at the path of a file, what the agents say of it.
@@ -72,12 +75,18 @@ func (p Publisher) hasStatusDir() bool {
 	return err == nil
 }
 
+// writeDocument replaces a document in one step. The cluster file system does that when the file is
+// closed; in a plain directory it takes a rename, or readers would see an empty document.
 func (p Publisher) writeDocument(of string, text []byte) error {
-	path := filepath.Join(p.Tree, statusDir, of)
-	err := os.WriteFile(path, text, 0o640)
+	path, write := filepath.Join(p.Tree, statusDir, of), os.WriteFile
+	var system unix.Statfs_t
+	if unix.Statfs(p.Tree, &system) == nil && system.Type != unix.FUSE_SUPER_MAGIC {
+		write = draft.Save
+	}
+	err := write(path, text, 0o640)
 	// The file system makes the directories itself; a plain directory needs them made.
 	if errors.Is(err, fs.ErrNotExist) && os.MkdirAll(filepath.Dir(path), 0o755) == nil {
-		err = os.WriteFile(path, text, 0o640)
+		err = write(path, text, 0o640)
 	}
 	return err
 }
