@@ -462,7 +462,10 @@ func TestFailingKeyBacksOff(t *testing.T) {
 				t.Errorf("retry %d after %v, want up to %v", i, gap, full)
 			}
 		}
-		n := len(at)
+		n := len(at) + 1
+		for waited := time.Duration(0); len(at) < n && waited <= maxBackoff; waited += time.Second {
+			pass(time.Second) // retries come at random times, but none right after another
+		}
 		q.add(ctx, "1", false)
 		pass(100 * time.Millisecond)
 		if len(at) != n {
