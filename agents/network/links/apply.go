@@ -180,27 +180,33 @@ func (a *applier) runOVS(ctx context.Context, args []string) error {
 // services may need. The client goes on trying after that.
 const leaseWait = 20 * time.Second
 
+// stopTimeout is how long a DHCP client and its script have to exit.
+const stopTimeout = 30 * time.Second
+
 func (a *applier) changeDHCP(ctx context.Context, s Step) error {
-	ctx, cancel := context.WithTimeout(ctx, leaseWait)
-	defer cancel()
 	client := dhcp.Client{Link: s.Link, Family: s.Family}
 	if s.Action == plan.StopDHCP {
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+		defer cancel()
 		return client.Stop(ctx)
 	}
 	if err := client.Start(ctx, s.Value, s.IP, filepath.Join(a.Dir, "dhcp.log")); err != nil {
 		return err
 	}
-	for tick := time.Tick(50 * time.Millisecond); !client.IsRunning() || !a.conn.HasAddress(s.Link, s.Family); {
+	ctx, cancel := context.WithTimeout(ctx, leaseWait)
+	defer cancel()
+	for tick := time.Tick(50 * time.Millisecond); !a.conn.HasAddress(s.Link, s.Family); {
 		select {
 		case <-tick:
 		case <-ctx.Done():
 			if !client.IsRunning() {
-				return errors.New("the DHCP client has exited; see the system log")
+				return dhcp.ErrExited
 			}
 			a.failedOnce = append(a.failedOnce, Problem{Link: s.Link, Message: fmt.Sprintf("no DHCP server has answered within %s; the client keeps trying", leaseWait)})
 			return nil
 		}
 	}
+	client.WaitForScript(ctx)
 	return nil
 }
 

@@ -23,10 +23,11 @@ import (
 	"etcpve/fixtures/debiankernel"
 )
 
-// privateMachine runs before a test in its namespaces. It hides what DHCP clients write, too.
+// privateMachine runs before a test in its namespaces. It hides what DHCP clients write, too,
+// and the hooks with which other packages, such as Samba, would reload their services.
 const privateMachine = `mount -t sysfs sysfs /sys; mount -t tmpfs run /run; mkdir /run/etc /run/work
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work etc /etc
-for dir in /var/lib/dhcp /var/lib/dhcpcd /var/lib/misc; do if [ -d $dir ]; then mount -t tmpfs state $dir; fi; done
+for dir in /var/lib/dhcp /var/lib/dhcpcd /var/lib/misc /etc/dhcp/dhclient-enter-hooks.d; do if [ -d $dir ]; then mount -t tmpfs state $dir; fi; done
 ip link set lo up; exec "$@"`
 
 // rerun runs the test binary in new namespaces, whose processes all end with it.

@@ -14,13 +14,23 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/network/links/spec"
 )
 
 // Package is the Debian package to install on a machine without a client.
 const Package = "isc-dhcp-client"
+
+const (
+	startTimeout = 30 * time.Second // until a new client has written its process ID file
+	pollInterval = 20 * time.Millisecond
+)
+
+// ErrExited says that a client was started and does not run.
+var ErrExited = errors.New("the DHCP client has exited; see the system log")
 
 // ErrNoClient says that the machine has no DHCP client.
 var ErrNoClient = errors.New("no DHCP client is installed")
@@ -75,18 +85,26 @@ func Running(exists func(link string) bool) map[Client]bool {
 	return running
 }
 
-// Stop ends the client. Its address stays on the link.
+// Stop ends the client and its script. The address stays on the link.
 func (c Client) Stop(ctx context.Context) error {
 	p, runs := c.process()
 	if !runs {
 		return nil
 	}
-	return host.Proc.Terminate(ctx, p)
+	if err := host.Proc.Terminate(ctx, p); err != nil {
+		return err
+	}
+	return endScript(ctx, p)
 }
 
 // Start starts the client in the background, with its messages in the file log. If the lease comes
 // from another link, from names it, and the client asks for the same address.
+//
+// Start returns when the client has written its process ID file, even if ctx ends before that.
+// Otherwise the rollback that follows would not find the client, and would leave it running.
 func (c Client) Start(ctx context.Context, from string, address netip.Addr, log string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startTimeout)
+	defer cancel()
 	argv, err := c.command(from, address)
 	if err != nil {
 		return err
@@ -99,8 +117,14 @@ func (c Client) Start(ctx context.Context, from string, address netip.Addr, log 
 	}
 	defer context.AfterFunc(ctx, func() { _ = host.Proc.Signal(started.Process, syscall.SIGKILL) })()
 	if err := started.Wait(); err != nil {
+		_ = killSession(ctx, started.Process) // the failed start is the error to report
 		said, _ := os.ReadFile(log)
 		return fmt.Errorf("%s: %w: %s", argv[0], err, strings.TrimSpace(string(said)))
+	}
+	for !c.IsRunning() { // dhclient and udhcpc write the file after their first process has exited
+		if wait.Sleep(ctx, pollInterval) != nil {
+			return ErrExited
+		}
 	}
 	return nil
 }
