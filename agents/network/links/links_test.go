@@ -167,6 +167,7 @@ func TestCommandsRunOnceAndAreUndone(t *testing.T) {
 		m.equal("a restore repeats only what was undone", m.sh("cat %s", log), c[1])
 	}
 
+	m.set(stanza()) // so that no down command has to finish within the short timeout
 	m.CommandTimeout = time.Second
 	m.equal("a command that hangs", m.try("vmbr0: up sleep 600").Err(), "vmbr0: run post-up sleep 600: did not finish within 1s, and was killed")
 	m.CommandTimeout = 0
