@@ -169,8 +169,8 @@ func (h hop) answers(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
 	for pauses := wait.Doubling(time.Millisecond, probeInterval); h.entry().State != netlink.NUD_REACHABLE; {
-		if pauses.Sleep(ctx) != nil {
-			return false
+		if pauses.Sleep(ctx) != nil { // on a busy node, one pause can take all the time
+			return h.entry().State == netlink.NUD_REACHABLE
 		}
 	}
 	return true
