@@ -132,10 +132,10 @@ func TestAddressesFollowTheGuests(t *testing.T) {
 	c.awaitStatus("pending[{guest 100 net0 subnet 10.0.0.0/24 is not applied yet}] []")
 	c.await(c.addresses, "10.0.0.1=gateway")
 
-	c.put("datacenter.cfg", "sdn-apply: auto\n")
-	c.await(c.addresses, "10.0.0.1=gateway 10.0.0.2=100/web")
+	// The guests are there before the apply, so that one plan has the static address and both dynamic ones.
 	c.put("nodes/n1/qemu-server/101.conf", "net0: virtio=BC:24:11:00:00:02,bridge=v1\nipconfig0: ip=10.0.0.3/24\n")
 	c.put("nodes/n1/lxc/102.conf", container("db", 3, ""))
+	c.put("datacenter.cfg", "sdn-apply: auto\n")
 	c.await(c.addresses, "10.0.0.1=gateway 10.0.0.2=100/web 10.0.0.3=101/vm101 10.0.0.4=102/db")
 
 	c.put("nodes/n1/lxc/103.conf", container("copy", 1, ""))

@@ -230,16 +230,19 @@ func TestExternalIPAMs(t *testing.T) {
 			c.awaitStatus("IPAM 'ext': the server is unreachable")
 			c.await(c.addresses, "10.0.0.1=gateway 10.0.0.5=100/www 10.0.0.6=101/db 10.2.0.1=103/other")
 
+			c.remove("nodes/n1/lxc/102.conf") // first, or it would take an address that becomes free
 			m.with(func() {
 				m.isDown = false
 				maps.DeleteFunc(m.addresses, func(id int, _ object) bool { return 2 <= id && id <= 4 })
 			})
 			c.put(sdn.SubnetsFile, local+"subnet: z1-10.0.0.0-29\n\tvnet v1\n\tgateway 10.0.0.1\n\tdhcp-range start-address=10.0.0.3,end-address=10.0.0.6\n")
-			c.remove("nodes/n1/lxc/102.conf")
 			c.apply()
+			// When the server has the new name, no plan from before the range is left that could see the next guest.
+			c.put("nodes/n1/lxc/100.conf", container("shop", 1, ""))
+			c.await(m.String, "10.0.0.0/29 10.0.0.1= 10.0.0.5=shop 10.0.0.6=")
 			c.await(c.status, "applied[] []")
 			c.put("nodes/n1/lxc/104.conf", container("ranged", 5, ""))
-			c.await(m.String, "10.0.0.0/29 10.0.0.1= 10.0.0.3=ranged 10.0.0.5=www 10.0.0.6=")
+			c.await(m.String, "10.0.0.0/29 10.0.0.1= 10.0.0.3=ranged 10.0.0.5=shop 10.0.0.6=")
 
 			m.with(func() { maps.DeleteFunc(m.addresses, func(_ int, o object) bool { return o["ip"] == "10.0.0.6" }) })
 			c.put(sdn.SubnetsFile, local)
