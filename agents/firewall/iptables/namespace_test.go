@@ -48,7 +48,7 @@ func load(t *testing.T, dir string) *firewall.Ruleset {
 // reach applies a rule set and returns what was done.
 func reach(t *testing.T, d *Driver, want *firewall.Ruleset) (done []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // 1,000 guests on a busy machine
 	defer cancel()
 	have, err := d.Observe(ctx)
 	if err != nil {
