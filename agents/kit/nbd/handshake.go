@@ -86,6 +86,9 @@ func Connect(in io.Reader, out io.Writer, o Options) (size int64, err error) {
 			size = int64(binary.BigEndian.Uint64(data[2:]))
 		}
 	})
+	if size < 0 {
+		return 0, fmt.Errorf("the NBD server reports an invalid disk size of %d bytes", uint64(size))
+	}
 	return size, err
 }
 
