@@ -194,7 +194,7 @@ func incoming(r *bufio.Reader) (string, error) {
 		return "", err
 	}
 	name := string(text[head:])
-	if name != filepath.Base(name) || name == "." || name == ".." {
+	if name == "" || name == "." || name == ".." || strings.Contains(name, "/") {
 		return "", fmt.Errorf("the stream has the invalid subvolume name '%s'", name)
 	}
 	return name, nil
