@@ -37,6 +37,7 @@ func Edit(content string, change func(*Config) error) (string, error) {
 			return "", err
 		}
 	}
+	d.dropIgnoredTokens(before, changed)
 	d.set(changed)
 	if len(old) > 0 {
 		d.lines = slices.DeleteFunc(d.lines, func(l text.Line) bool {
@@ -49,6 +50,23 @@ func Edit(content string, change func(*Config) error) (string, error) {
 		return "", err
 	}
 	return d.String(), nil
+}
+
+// dropIgnoredTokens removes the lines of tokens that had no effect for lack of a user, if that user or
+// that token is being created. A new user would inherit such a token, and a new token would take its place
+// before the user's line.
+func (d *Document) dropIgnoredTokens(before *Config, changed []entry) {
+	d.lines = slices.DeleteFunc(d.lines, func(l text.Line) bool {
+		r, ok := record(l)
+		if !ok || r.Kind != "token" {
+			return false
+		}
+		owner, name, _ := CutToken(r.Field(0))
+		u := before.Users[owner]
+		return (u == nil || u.Tokens[name] == nil) && slices.ContainsFunc(changed, func(e entry) bool {
+			return e.id() == "token:"+r.Field(0) || u == nil && e.id() == "user:"+owner
+		})
+	})
 }
 
 // check returns a *text.ValueError for a field that would be read back as several fields or lines.

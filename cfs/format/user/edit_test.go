@@ -1,6 +1,7 @@
 package user
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"testing"
@@ -84,6 +85,22 @@ func TestNewLinesStandBehindWhatTheyName(t *testing.T) {
 		})
 		if err != nil || got != want {
 			t.Errorf("%v, %q; want %q", err, got, want)
+		}
+	}
+}
+
+func TestATokenWithoutAUserIsNeitherInheritedNorInTheWay(t *testing.T) {
+	for content, want := range map[string]string{
+		"user:b@pve:\ntoken:a@pve!old:\ntoken:c@pve!other:\n": "user:b@pve:\ntoken:c@pve!other:\nuser:a@pve:1:0::::::\ntoken:a@pve!new:0:0::\n",
+		"token:a@pve!new:\nuser:a@pve:1:\n":                   "user:a@pve:1:\ntoken:a@pve!new:0:0::\n",
+	} {
+		got, err := Edit(content, func(c *Config) error {
+			c.Users["a@pve"] = cmp.Or(c.Users["a@pve"], newUser(true))
+			c.Users["a@pve"].Tokens["new"] = &Token{}
+			return nil
+		})
+		if err != nil || got != want {
+			t.Errorf("%q: got %q, %v; want %q", content, got, err, want)
 		}
 	}
 }

@@ -82,7 +82,9 @@ func (d *Document) places() places {
 		case "user":
 			p.owned[name] = i + 1
 		case "token":
-			p.owned[name[:max(strings.LastIndex(name, "!"), 0)]] = i + 1
+			if owner, _, _ := CutToken(name); p.owned[owner] > 0 { // a token before its user has no effect
+				p.owned[owner] = i + 1
+			}
 		}
 		rank := ranks[r.Kind]
 		p.last[rank], p.first[rank] = i+1, min(p.first[rank], i)
