@@ -180,7 +180,7 @@ func (f *File) Patch() (string, error) {
 	}
 	for _, name := range now.order() {
 		was, is := old.Interfaces[name], now.Interfaces[name]
-		if err := is.checkWritable(name); err != nil {
+		if err := is.checkWritable(name); err != nil && (was == nil || !maps.Equal(was.Set, is.Set)) {
 			return "", err
 		}
 		switch {

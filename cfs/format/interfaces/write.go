@@ -31,6 +31,11 @@ func (f *File) Encode() (string, error) {
 	if err := f.checkChange(&File{}); err != nil {
 		return "", err
 	}
+	for _, l := range f.Lines {
+		if first := statements(l.Text); len(first) > 0 && !first[0].endsStanza() { // it would become an option of the stanza before it
+			return "", fmt.Errorf("the line %q belongs to no interface", l.Text)
+		}
+	}
 	var b strings.Builder
 	b.WriteString(header)
 	lines := f.Lines
