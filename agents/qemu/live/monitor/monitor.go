@@ -180,6 +180,11 @@ func (m *Monitor) run(ctx context.Context, command string, args, result any, fil
 		m.conn.Close() // half a line may have gone out
 		return fmt.Errorf("%s: %w: %w", command, ErrClosed, err)
 	}
+	return m.awaitReply(ctx, command, result)
+}
+
+// awaitReply waits for the reply to the command that was sent last.
+func (m *Monitor) awaitReply(ctx context.Context, command string, result any) error {
 	for {
 		select {
 		case r := <-m.replies:
@@ -187,7 +192,9 @@ func (m *Monitor) run(ctx context.Context, command string, args, result any, fil
 				return r.decode(command, result)
 			}
 		case <-m.done:
-			return fmt.Errorf("%s: %w", command, ErrClosed)
+			if len(m.replies) == 0 { // QEMU may have replied before it exited, as it does to quit
+				return fmt.Errorf("%s: %w", command, ErrClosed)
+			}
 		case <-ctx.Done():
 			m.conn.Close()
 			return fmt.Errorf("%s: %w", command, ctx.Err())

@@ -98,6 +98,18 @@ func TestEndOfQEMUEndsTheMonitor(t *testing.T) {
 	}
 }
 
+// The caller is so late that the reply and the end of the connection have both arrived.
+func TestTheLastReplyCountsAfterQEMUHasExited(t *testing.T) {
+	m := &Monitor{replies: make(chan reply, 1), done: make(chan struct{})}
+	close(m.done)
+	for range 100 { // select chooses at random
+		m.replies <- reply{}
+		if err := m.awaitReply(t.Context(), "quit", nil); err != nil {
+			t.Fatalf("got %v, want the reply", err)
+		}
+	}
+}
+
 func TestSecondClientIsRefused(t *testing.T) {
 	socket := qemu(t)
 	dial(t, socket)
