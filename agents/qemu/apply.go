@@ -79,7 +79,7 @@ func (a *Agent) command(ctx context.Context, vmid uint32, name string, args, res
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeoutOf(name))
 	defer cancel()
 	return m.Run(ctx, name, args, result)
 }

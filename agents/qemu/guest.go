@@ -2,6 +2,7 @@ package qemu
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -13,6 +14,18 @@ import (
 // commandTimeout is how long a QEMU may take to answer; one that takes longer
 // counts as unresponsive.
 const commandTimeout = 5 * time.Second
+
+// slowCommands allocate memory, or open or flush disks, which takes long on a busy node. QEMU
+// completes a command that has timed out, so the agent would undo a change that has worked.
+var slowCommands = []string{"object-add", "object-del", "device_add", "device_del", "blockdev-add", "blockdev-del", "stop", "cont"}
+
+// timeoutOf returns how long QEMU may take to carry out a command.
+func timeoutOf(command string) time.Duration {
+	if slices.Contains(slowCommands, command) {
+		return time.Minute
+	}
+	return commandTimeout
+}
 
 // A connection is the monitor connection to one running VM, and the events that it has reported.
 type connection struct {

@@ -75,7 +75,10 @@ func TestHotPluggedMemoryGetsHugePages(t *testing.T) {
 	n.begin()
 	n.awaitStatus("guest", "paused")
 	n.conf(conf + "memory: 1536")
-	n.await("the DIMM", func() bool { return n.devices()["dimm0"] })
+	n.settled() // QEMU's monitors do not answer while it allocates the memory
+	if devices := n.devices(); !devices["dimm0"] {
+		t.Errorf("got the devices %v, want dimm0", devices)
+	}
 	awaitGrowth(768)
 	n.power(power.Stopped)
 	awaitGrowth(0)
