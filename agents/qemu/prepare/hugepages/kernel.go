@@ -35,11 +35,16 @@ func (c counters) read(name string) (int, error) {
 }
 
 // persistent is the size of the pool without surplus pages, which the kernel frees by itself once
-// they are unused.
+// they are unused. While a QEMU exits both counters fall, so they are read until they fit together.
 func (c counters) persistent() (int, error) {
-	total, err1 := c.read("nr")
-	surplus, err2 := c.read("surplus")
-	return total - surplus, errors.Join(err1, err2)
+	for {
+		before, err1 := c.read("surplus")
+		total, err2 := c.read("nr")
+		surplus, err3 := c.read("surplus")
+		if err := errors.Join(err1, err2, err3); err != nil || surplus == before {
+			return total - surplus, err
+		}
+	}
 }
 
 // available is the number of free pages that no mapping has reserved. The kernel counts
