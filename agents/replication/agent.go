@@ -400,11 +400,16 @@ func (n Node) perform(ctx context.Context, action Action) error {
 	case FreeCopies:
 		return k.freeObsolete(ctx)
 	}
-	if _, found, err := ownerOf(view.Dir(n.Tree), vmid); err != nil {
+	// A restore or a deletion may be under way, so the trash is asked before and after the tree.
+	isInTrash := func() bool { return trash.Dir(ctx, n.Tree).KeepsReplication(vmid) }
+	wasInTrash, tree := isInTrash(), view.Dir(n.Tree)
+	_, found, e1 := ownerOf(tree, vmid)
+	hasRecord, e2 := tree.Exists(replica.Path(vmid))
+	isReplicated := found && hasRecord
+	if err := errors.Join(e1, e2); err != nil || wasInTrash || isReplicated || isInTrash() {
 		return err
-	} else if !found && trash.Dir(ctx, n.Tree).KeepsReplication(vmid) {
-		return nil
-	} else if !found {
+	}
+	if !found {
 		if err := replica.Forget(n.Tree, vmid); err != nil {
 			return err
 		}

@@ -50,6 +50,24 @@ func TestAMigrationDeletesOnlyACopyThatAJobKeptUpToDate(t *testing.T) {
 	}
 }
 
+// The agent may have planned to forget the guest while that was in the trash.
+func TestOnlyAGuestThatIsStillGoneIsForgotten(t *testing.T) {
+	c := newCluster(t)
+	c.run('a', disk0)
+	forget := func() (hasRecord, hasStore bool) {
+		c.must(c.node.perform(t.Context(), Action{Verb: ForgetGuest, Guest: layout.Guest{VMID: 100}}))
+		_, err := os.Stat(string(c.node.store(100)))
+		return c.record().Node != "", err == nil
+	}
+	if hasRecord, hasStore := forget(); !hasRecord || !hasStore {
+		t.Errorf("a guest that exists has its record: %t, its store: %t; want both", hasRecord, hasStore)
+	}
+	c.must(os.Remove(filepath.Join(c.node.Tree, "nodes/n1/qemu-server/100.conf")))
+	if hasRecord, hasStore := forget(); hasRecord || hasStore {
+		t.Errorf("a deleted guest has its record: %t, its store: %t; want neither", hasRecord, hasStore)
+	}
+}
+
 func TestATakeoverDeletesNothing(t *testing.T) {
 	t.Run("incomplete copy", func(t *testing.T) {
 		c := newCluster(t)
