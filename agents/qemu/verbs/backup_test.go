@@ -58,7 +58,7 @@ func TestBackupHasOneMomentOfAGuestThatWrites(t *testing.T) {
 	n.do(Start, 100)
 	// Linux names SCSI disks in the order in which they answer, so sda may be scsi0 or scsi2.
 	const scsi0 = "$(ls /sys/bus/scsi/devices/*:0:0:0/block 2>/dev/null)"
-	n.shell(100, "[ -b /dev/vda ] && [ -b /dev/"+scsi0+" ] && echo re''ady", "ready")
+	n.shell(100, "[ -b /dev/vda ] && [ -b /dev/"+scsi0+" ] && echo pre''pared", "prepared")
 
 	n.drop(backup.Task, 100, "vmid", "100", "storage", "local", "compress", "zstd", "bwlimit", "4096", "notes-template", "{{guestname}} of {{node}}")
 	n.until("the moment", func() bool { return strings.Contains(n.logged(backup.Task), "started backup task") })
@@ -189,10 +189,10 @@ func TestFullScratchEndsTheBackupAlone(t *testing.T) {
 	n.must(os.WriteFile(path, bytes.Repeat([]byte("before"), 64<<20/6+1)[:64<<20], 0o600))
 	n.linux(100, "scsi0: "+disk+",size=64M")
 	n.do(Start, 100)
-	n.shell(100, "[ -b /dev/sda ] && echo re''ady", "ready")
-	n.drop(backup.Task, 100, "vmid", "100", "bwlimit", "1024", "tmpdir", scratch)
+	n.shell(100, "[ -b /dev/sda ] && echo pre''pared", "prepared")
+	n.drop(backup.Task, 100, "vmid", "100", "bwlimit", "64", "tmpdir", scratch) // so slow that the guest overtakes it on any machine
 	n.until("the moment", func() bool { return strings.Contains(n.logged(backup.Task), "started backup task") })
-	n.shell(100, "[ -e /w ] || { touch /w; (tr '\\0' x </dev/zero | head -c 16777216 >/dev/sda; sync) & }; echo beg''un", "begun")
+	n.shell(100, "(tr '\\0' x </dev/zero | head -c 16777216 >/dev/sda; sync) & echo beg''un", "begun")
 	n.until("the end", func() bool { return strings.Contains(n.claimed(backup.Task), "\nstatus: ") })
 	if log := n.logged(backup.Task); !strings.Contains(log, "set a tmpdir with more free space") {
 		t.Errorf("the log does not say what to do:\n%s", log)

@@ -33,7 +33,7 @@ func TestGuestAgentFreezesAndThaws(t *testing.T) {
 	r := race{n, "a/images/100/vm-100-disk-0.raw"}
 	r.sh(agentDisk)
 	n.do(Start, 100)
-	n.shell(100, "[ -b /dev/vda ] && mkdir /a && modprobe -a crc32c_generic ext4 && mount /dev/vda /a && sh /a/start && echo unsynced >/a/note && echo re''ady", "ready")
+	n.shell(100, "[ -b /dev/vda ] && mkdir /a && modprobe -a crc32c_generic ext4 && mount /dev/vda /a && sh /a/start && echo unsynced >/a/note && echo pre''pared", "prepared")
 	n.awaitFreeze("thawed")
 
 	// The script holds a backup while the guest is frozen, and then ends with the status in its gate.

@@ -65,6 +65,7 @@ func TestTheGuestAgentTrimsCopiedDisksAndShutsDown(t *testing.T) {
 
 	n.must(power.Write(n.Tree, 100, power.Paused))
 	n.status(100, "paused")
+	n.until("the agent, which writes the record too", func() bool { return n.Said(100).Value("guest") == "paused" })
 	n.must(record.Dir(n.RunDir).Update(100, func(r *record.Record) { r.Trim = true })) // as on the target of a migration
 	n.must(power.Write(n.Tree, 100, power.Running))
 	await("guest-fstrim guest-fstrim")

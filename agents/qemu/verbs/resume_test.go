@@ -42,6 +42,8 @@ func TestAGuestGoesOnWhenItsStorageHasRoomAgain(t *testing.T) {
 
 	n.do(Start, 100)
 	n.status(100, "io-error")
+	// Only a save that comes after the agent has seen the error asks for another try.
+	n.until("the agent to see the error", func() bool { return strings.Contains(n.said(100), "an I/O error") })
 	n.refuse("the guest was stopped again by an I/O error: virtio0: no space left on its storage", Resume, 100)
 	grow("4m")
 	n.must(draft.Save(filepath.Join(n.Tree, "power/100"), []byte("running\n"), 0o640))

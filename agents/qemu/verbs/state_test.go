@@ -21,7 +21,7 @@ func TestSnapshotKeepsDiskAndMemory(t *testing.T) {
 	n.linux(100, "scsi0: "+disk+",size=64M")
 	n.do(Start, 100)
 	n.sda(100)
-	n.shell(100, "WORD=first; echo one >/dev/sda; sync; echo re''ady", "ready")
+	n.shell(100, "WORD=first; echo one >/dev/sda; sync; echo pre''pared", "prepared")
 	log := n.do(Snapshot, 100, "snapname", "live", "vmstate", "1", "description", "with 100%\nof memory")
 	if !strings.Contains(log, "snapshotting 'drive-scsi0' ("+disk+")\n") || !strings.Contains(log, "completed saving the VM state\n") {
 		t.Errorf("log %q", log)
@@ -34,7 +34,7 @@ func TestSnapshotKeepsDiskAndMemory(t *testing.T) {
 	if list := n.image(disk, "snapshot", "-l"); !strings.Contains(list, "live") || !strings.Contains(list, "cold") {
 		t.Errorf("snapshots in the image:\n%s", list)
 	}
-	n.shell(100, "WORD=second; echo two >/dev/sda; sync; echo re''ady", "ready")
+	n.shell(100, "WORD=second; echo two >/dev/sda; sync; echo pre''pared", "prepared")
 	n.do(Rollback, 100, "snapname", "live")
 	n.status(100, "running")
 	n.shell(100, "echo $WORD-again", "first-again")
@@ -203,7 +203,7 @@ func TestSuspendToDiskAndBack(t *testing.T) {
 	n := newNode(t)
 	n.linux(100, "scsi0: "+n.disk(100, "raw")+",size=64M")
 	n.do(Start, 100)
-	n.shell(100, "WORD=asleep; echo re''ady", "ready")
+	n.shell(100, "WORD=asleep; echo pre''pared", "prepared")
 	n.do(Suspend, 100, "todisk", "1")
 	n.status(100, "stopped")
 	n.has(100, "lock: suspended", "vmstate: local:100/vm-100-state-suspend-", "runningmachine: pc-")

@@ -1,7 +1,6 @@
 package verbs
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -227,32 +226,52 @@ func (n *scene) linux(vmid uint32, more ...string) {
 	n.must(n.Node.Write(n.Context(), n.Path(vmid), strings.Join(lines, "\n")+"\n"))
 }
 
-// shell types a line into a guest's console and returns what comes back up to
-// the wanted text.
-func (n *scene) shell(vmid uint32, line, want string) string {
+// shell types a line into a guest's console until the wanted text comes back. It types the line only
+// when a shell has answered a probe, and again only when the shell has finished it. A guest that
+// boots drops input, and so does QEMU when the connection closes: half a line with an open quote
+// would swallow all later ones, while half a probe does no harm. An empty line needs no shell.
+// The text must be none that the guest prints by itself, as it does "guest ready".
+func (n *scene) shell(vmid uint32, line, want string) {
 	n.Helper()
 	conn, err := net.Dial("unix", fmt.Sprintf("%s/%d.serial0", n.RunDir, vmid))
 	n.must(err)
 	defer conn.Close()
-	var seen bytes.Buffer
-	buffer := make([]byte, 4096)
-	for deadline := time.Now().Add(3 * time.Minute); time.Now().Before(deadline); {
-		n.must(conn.SetDeadline(time.Now().Add(2 * time.Second)))
-		_, err := conn.Write([]byte(line + "\n"))
-		n.must(err)
-		for {
-			count, err := conn.Read(buffer)
-			seen.Write(buffer[:count])
-			if strings.Contains(seen.String(), want) {
-				return seen.String()
-			}
-			if err != nil {
-				break
-			}
+	var seen strings.Builder
+	deadline := time.Now().Add(10 * time.Minute) // an emulated guest can take minutes to boot on a busy machine
+	// shows reads for up to two seconds, until the wanted text or another one has come.
+	shows := func(text string) bool {
+		n.Helper()
+		if time.Now().After(deadline) {
+			n.Fatalf("guest %d: %q gave %q, want %q", vmid, line, seen.String(), want)
 		}
+		n.must(conn.SetReadDeadline(time.Now().Add(2 * time.Second)))
+		for buffer := make([]byte, 4096); !strings.Contains(seen.String(), text) && !strings.Contains(seen.String(), want); {
+			count, err := conn.Read(buffer)
+			if seen.Write(buffer[:count]); errors.Is(err, os.ErrDeadlineExceeded) {
+				return false
+			}
+			n.must(err)
+		}
+		return true
 	}
-	n.Fatalf("guest %d: %q gave %q, want %q", vmid, line, seen.String(), want)
-	return ""
+	send := func(text string) {
+		_, err := fmt.Fprintln(conn, text)
+		n.must(err)
+	}
+	probe := `echo shell\-answers` // the backslash keeps the echo of the input from matching
+	if line == "" {
+		probe = ""
+	}
+	for send(probe); !shows("shell-answers"); {
+		send(probe)
+	}
+	for !strings.Contains(seen.String(), want) {
+		seen.Reset()
+		send(line + `; echo line\-finished`)
+		for !shows("line-finished") {
+		}
+		shows(want) // a pause before the next time
+	}
 }
 
 func (n *scene) status(vmid uint32, want string) {
