@@ -59,7 +59,7 @@ func (n *node) console() *console {
 // awaitLine reads the console up to a line with text.
 func (n *node) awaitLine(c *console, text string) {
 	n.Helper()
-	late := time.After(3 * time.Minute)
+	late := time.After(10 * time.Minute) // an emulated guest can take minutes to boot on a busy machine
 	for {
 		select {
 		case line, ok := <-c.lines:

@@ -28,6 +28,8 @@ func TestHookscriptIsToldEveryPhaseAndCanRefuse(t *testing.T) {
 	if n.status("guest") != "stopped" {
 		t.Errorf("the guest is %s", n.status("guest"))
 	}
+	n.power(power.Stopped) // or another attempt may write to the log while that is removed
+	n.settled()
 	n.must(os.Remove(script + ".pre-start"))
 	n.must(os.Remove(log))
 	n.power(power.Running)

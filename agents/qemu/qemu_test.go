@@ -182,11 +182,16 @@ func (n *node) image(name string) string {
 	return "local:100/" + name
 }
 
+// document returns the status of the VM, "" while it has none.
+func (n *node) document() string {
+	content, _ := os.ReadFile(filepath.Join(n.tree, ".status/nodes/n1/qemu-server/100.conf"))
+	return string(content)
+}
+
 // status returns the lines of the status document that begin with key.
 func (n *node) status(key string) string {
-	content, _ := os.ReadFile(filepath.Join(n.tree, ".status/nodes/n1/qemu-server/100.conf"))
 	var found []string
-	for line := range strings.Lines(string(content)) {
+	for line := range strings.Lines(n.document()) {
 		if value, ok := strings.CutPrefix(strings.TrimSpace(line), key+": "); ok {
 			found = append(found, value)
 		}
@@ -196,11 +201,7 @@ func (n *node) status(key string) string {
 
 func (n *node) await(what string, ok func() bool) {
 	n.Helper()
-	state := func() string {
-		content, _ := os.ReadFile(filepath.Join(n.tree, ".status/nodes/n1/qemu-server/100.conf"))
-		return string(content)
-	}
-	await.Poller{Interval: 20 * time.Millisecond, State: state}.True(n, what, ok)
+	await.Poller{Interval: 20 * time.Millisecond, State: n.document}.True(n, what, ok)
 }
 
 func (n *node) awaitStatus(key, value string) {
@@ -214,7 +215,7 @@ func (n *node) settled() {
 	n.Helper()
 	n.await("in force", func() bool {
 		conf, err := os.ReadFile(filepath.Join(n.tree, "nodes/n1/qemu-server/100.conf"))
-		return err == nil && n.status("state") == "applied" && n.status("digest") == fmt.Sprintf("%x", sha1.Sum(conf))
+		return err == nil && strings.HasPrefix(n.document(), fmt.Sprintf("state: applied\ndigest: %x\n", sha1.Sum(conf)))
 	})
 }
 

@@ -6,7 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
+
+	"etcpve/fixtures/await"
 )
 
 // TestDiskOfQEMU reads what a real server exports, with a hole in the middle.
@@ -31,18 +32,11 @@ func TestDiskOfQEMU(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _, _ = server.Process.Kill(), server.Wait() }()
-	for late := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		if _, err := os.Stat(socket); err == nil {
-			break
-		}
-		if time.Now().After(late) {
-			t.Fatal("qemu-nbd does not begin")
-		}
-	}
-	d, err := Open(t.Context(), socket, "disk", 3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	var d *Disk
+	await.Until(t, "qemu-nbd to listen", func() (err error) { // its socket exists a moment earlier
+		d, err = Open(t.Context(), socket, "disk", 3)
+		return err
+	})
 	defer d.Close()
 	got := bytes.Repeat([]byte{1}, len(content))
 	if _, err := d.ReadAt(got, 0); err != nil || !bytes.Equal(got, content) || d.Size != int64(len(content)) {
