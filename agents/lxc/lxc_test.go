@@ -236,6 +236,13 @@ func (n *node) in(argv ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
+// halt runs reboot or poweroff in the container. Init then sends SIGTERM to all processes, which
+// may reach the command before it has exited.
+func (n *node) halt(command string) {
+	n.Helper()
+	n.in("sh", "-c", "trap '' TERM; exec "+command)
+}
+
 func TestLifeOfAContainer(t *testing.T) {
 	n := newNode(t)
 	root := n.busybox("box", true)
@@ -280,7 +287,7 @@ func TestEndsOfAContainer(t *testing.T) {
 
 	n.conf(conf + "memory: 64\ntty: 1\n")
 	n.await("pending: tty: waits for a restart")
-	n.in("reboot")
+	n.halt("reboot")
 	n.until("it boots again", changed)
 	if status := n.await("state: applied"); !strings.Contains(status, "guest: running") {
 		t.Error(status)
@@ -293,7 +300,7 @@ func TestEndsOfAContainer(t *testing.T) {
 	n.until("it starts after a crash", changed)
 	n.await("guest: running")
 
-	n.in("poweroff")
+	n.halt("poweroff")
 	n.await("guest: stopped")
 	if text, err := os.ReadFile(power.Path(n.tree, n.vmid)); err != nil || string(text) != "stopped\n" {
 		t.Errorf("power: %q, %v", text, err)

@@ -80,7 +80,7 @@ func TestThePreStartHookComesFirstAndNotAtAReboot(t *testing.T) {
 	n.await("guest: running")
 	n.until("it has booted", func() bool { return n.in("ls", "/run") == "booted" })
 	first := n.record().Init
-	n.in("reboot")
+	n.halt("reboot")
 	n.until("it has booted again", func() bool { r := n.record(); return r.Begun && r.Init != first })
 	n.await(fmt.Sprint("pid: ", n.record().Init.PID))
 	if got, want := strings.Join(guestkit.HookOutput(filepath.Join(n.run, "run")).Take(n.vmid), " "), "pre-start error post-start error"; got != want {
