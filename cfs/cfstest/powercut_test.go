@@ -2,12 +2,14 @@ package cfstest
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -88,7 +90,8 @@ func (m model) next(random *rand.Rand) *command.Command {
 func TestAPowerCutLosesNoAcknowledgedSave(t *testing.T) {
 	rec := &recorder{}
 	dir := rec.mount(t)
-	seed := uint64(time.Now().UnixNano())
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64)
+	must(t, err)
 	random := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 	models := record(t, rec, dir, random)
