@@ -53,6 +53,9 @@ func settingsOf(c *guest.Config) *guest.Section {
 		s.Set(key, c.Pending.Get(key))
 	}
 	s.Delete(slices.DeleteFunc(s.Keys(), func(key string) bool { return key != "delete" && !isState(key) })...)
+	if guest.HasSecretURL(s.Get(guest.OSTemplate)) { // an earlier release has accepted that
+		s.Delete(guest.OSTemplate)
+	}
 	return s
 }
 

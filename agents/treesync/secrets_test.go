@@ -87,6 +87,8 @@ func TestEachTypeOfSectionIsExportedWithoutSecrets(t *testing.T) {
 		{"datacenter.cfg": "keyboard: de\nhttp_proxy: http://ann:" + hidden + "@proxy\n"},
 		{"notifications.cfg": "webhook: hook\n\turl https://example.org/?key=" + hidden + "\n\theader name=Authorization,value=" + hidden + "\n\theader name=Accept,value=YQ==\n\tmethod post\n"},
 		{vm: "cipassword: " + hidden + "\nmemory: 32\n"},
+		{ct: "memory: 32\nostemplate: https://ann:" + hidden + "@example.org/a.tar.zst\n"},
+		{ct: "memory: 32\nostemplate: https://example.org/a.tar.zst?signature=" + hidden + "\n"},
 	}
 	for _, f := range format.Files() {
 		if f.Sections != nil && IsConfig(f.Pattern) {

@@ -3,6 +3,7 @@ package guest
 import (
 	"errors"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -75,6 +76,12 @@ func IsURL(source string) bool {
 	return strings.HasPrefix(source, "http://") || strings.HasPrefix(source, "https://")
 }
 
+// secretURL does not match the @ before the digest of an image, as in docker://alpine@sha256:HEX.
+var secretURL = regexp.MustCompile(`://([^/\s]*@\S*/|\S*\?)`)
+
+// HasSecretURL reports whether a value has a URL with credentials or a query.
+func HasSecretURL(value string) bool { return secretURL.MatchString(value) }
+
 // CheckDownload refuses a URL without a checksum or with a password, and a checksum without a URL.
 func CheckDownload(source, checksum string) error {
 	if !IsURL(source) {
@@ -102,6 +109,8 @@ func checkSource(kind layout.Kind, in sectionName, parsed parsedLine, seen map[s
 		err = errors.New("must be in the main section, above the first [section]")
 	case IsSource(kind, parsed.key) && kind == layout.LXC && seen[CloneFrom] > 0 && seen[OSTemplate] > 0:
 		err = errors.New("ostemplate and clone-from exclude each other")
+	case IsSource(kind, parsed.key) && HasSecretURL(parsed.value):
+		err = errors.New("the URL must not contain a user, a password or a query, because others can read the configuration")
 	case strings.Contains(parsed.value, "import-from=") || strings.Contains(parsed.value, "checksum="):
 		v, notDrive := ParseVolume(kind, parsed.key, parsed.value)
 		if notDrive != nil {

@@ -18,6 +18,7 @@ import (
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout"
 )
 
 // A field is a value in a file that is not a guest's.
@@ -138,7 +139,10 @@ func Remove(path, content string) string {
 
 // Hide returns any file with a mask in place of each secret.
 func Hide(path, content string) string {
-	return rewrite(path, guest.Hide(path, content), func(f field, public string) string {
+	if _, isGuest := layout.GuestOf(path); isGuest {
+		return maskGuestURLs(guest.Hide(path, content))
+	}
+	return rewrite(path, content, func(f field, public string) string {
 		if public != "" {
 			return public + "," + secret.Mask
 		}
@@ -149,6 +153,17 @@ func Hide(path, content string) string {
 		}
 		return masked
 	})
+}
+
+// maskGuestURLs masks the credentials and queries of the URLs in a guest's settings. Its description stays.
+func maskGuestURLs(content string) string {
+	lines := text.Lines(content)
+	for i, l := range lines {
+		if !strings.HasPrefix(l.Text, "#") && guest.HasSecretURL(l.Text) {
+			lines[i].Text = secret.MaskURLs(l.Text)
+		}
+	}
+	return text.Join(lines)
 }
 
 // Restore returns a file that is not a guest's with the secrets of its current version that it does not set itself.
