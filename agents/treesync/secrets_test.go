@@ -86,6 +86,7 @@ func TestEachTypeOfSectionIsExportedWithoutSecrets(t *testing.T) {
 		{"user.cfg": "user:ann@pve:1:0:::::" + hidden + ":\nuser:bob@pve:1:0:::::x:\n"},
 		{"datacenter.cfg": "keyboard: de\nhttp_proxy: http://ann:" + hidden + "@proxy\n"},
 		{"notifications.cfg": "webhook: hook\n\turl https://example.org/?key=" + hidden + "\n\theader name=Authorization,value=" + hidden + "\n\theader name=Accept,value=YQ==\n\tmethod post\n"},
+		{"notifications.cfg": "webhook: chat\n\tmethod post\n\turl https://example.org/services/" + hidden + "\n"},
 		{vm: "cipassword: " + hidden + "\nmemory: 32\n"},
 		{ct: "memory: 32\nostemplate: https://ann:" + hidden + "@example.org/a.tar.zst\n"},
 		{ct: "memory: 32\nostemplate: https://example.org/a.tar.zst?signature=" + hidden + "\n"},
@@ -107,6 +108,20 @@ func TestEachTypeOfSectionIsExportedWithoutSecrets(t *testing.T) {
 	for _, path := range []string{"domains.cfg", "notifications.cfg", "sdn/dns.cfg", "sdn/ipams.cfg", "status.cfg", "storage.cfg"} {
 		if !withSecrets[path] {
 			t.Errorf("%s: no key is marked as secret", path)
+		}
+	}
+}
+
+func TestURLsWithoutSecretsAreExported(t *testing.T) {
+	for _, lines := range []string{
+		"\turl https://example.org/\n",
+		"\turl https://example.org/services/{{ secrets.token }}\n",
+		"\turl https://example.org\n\tcomment see https://example.org/browse?id=7\n",
+	} {
+		want := "webhook: chat\n\tmethod post\n" + lines
+		exported, err := Export(treeOf(texts{"notifications.cfg": want}))
+		if got := string(exported["notifications.cfg"]); err != nil || got != want {
+			t.Errorf("got %q and %v, want %q", got, err, want)
 		}
 	}
 }

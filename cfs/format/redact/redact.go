@@ -1,8 +1,9 @@
 // Package redact removes or hides the secrets in a configuration file, and puts them back. A secret is
-// a key or option that its schema marks, or the credentials and query of a URL.
+// a key or option that its schema marks, the credentials and query of a URL, or the path of a webhook.
 package redact
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -37,11 +38,25 @@ func isInterfaces(path string) bool {
 	return strings.HasPrefix(path, "nodes/") && strings.HasSuffix(path, "/"+hostfiles.Interfaces)
 }
 
+var (
+	urlWithPath    = regexp.MustCompile(`://[^/]*/.`)
+	secretTemplate = regexp.MustCompile(`{{[^}]*\bsecrets\.`)
+)
+
+// mayHaveTokenInPath reports whether the URL of a webhook has a path, in which most chat services
+// expect their token. A URL that uses a template for a secret has its token elsewhere.
+func mayHaveTokenInPath(url string) bool {
+	return urlWithPath.MatchString(url) && !secretTemplate.MatchString(url)
+}
+
 func fieldsOf(path, content string) (all []field) {
 	if d, isSectioned := format.Sectioned(path); isSectioned {
 		for _, s := range section.ParseDocument(content, d.Bare).Sections {
 			for _, e := range s.Entries {
 				rule, _ := d.Property(s.Type, e.Key)
+				if s.Type == "webhook" && e.Key == "url" && mayHaveTokenInPath(e.Value) {
+					rule = secretText
+				}
 				all = append(all, field{e.Line, s.Type + ": " + s.ID, e.Key, e.Value, rule})
 			}
 		}
@@ -83,7 +98,11 @@ func (f field) item() string {
 // string can have both.
 func (f field) split() (public, hidden string) {
 	isMarked := f.rule != nil && f.rule.IsSecret && !slices.Contains(publicHeaders, f.item())
-	if isMarked || len(secret.Parts(f.key, f.value)) > 0 {
+	searched := f.value
+	if f.key == "comment" { // the query of a link to a ticket is no secret
+		searched = strings.ReplaceAll(searched, "?", " ")
+	}
+	if isMarked || len(secret.Parts(f.key, searched)) > 0 {
 		return "", f.value
 	}
 	if f.rule == nil || f.rule.Format.Keys == nil {
