@@ -201,7 +201,7 @@ type merger struct {
 	conflicts             []Conflict
 
 	// grantsLess is set for files with rights. It returns the side that wins a conflict about a key.
-	grantsLess func(key string, current, wanted value) Side
+	grantsLess func(object, key string, current, wanted value) Side
 }
 
 func choose[T any](side Side, current, wanted T) T {
@@ -270,7 +270,7 @@ func (m *merger) mergeValue(object, key string, base, current, wanted value) val
 	}
 	winner := m.winner
 	if m.grantsLess != nil {
-		winner = m.grantsLess(key, current, wanted)
+		winner = m.grantsLess(object, key, current, wanted)
 	}
 	merged, isConflict := mergeParts(base, current, wanted, winner)
 	if isConflict {

@@ -67,6 +67,8 @@ func TestFile(t *testing.T) {
 			archive + "\tprune-backups keep-last=5,keep-monthly=1\n", Wanted, archive + "\tprune-backups keep-last=5,keep-monthly=12\n", ""},
 		"a new user of the same name": {"user.cfg", "group:ops:::\n", "user:eve@pve:1:0::::::\ngroup:ops:::\n", "user:eve@pve:1:0::::::\ngroup:ops:eve@pve::\n" + admin, Current,
 			"user:eve@pve:1:0::::::\ngroup:ops:::\n", "'member eve@pve' of group 'ops'; the role Administrator of eve@pve on /"},
+		"the wider NoAccess": {"user.cfg", people, people + "acl:1:/nodes:eve@pve:NoAccess:\n", people + "acl:0:/nodes:eve@pve:NoAccess:\n", Wanted,
+			people + "acl:1:/nodes:eve@pve:NoAccess:\n", "'propagate' of the role NoAccess of eve@pve on /nodes"},
 		"the earlier expiry": {"user.cfg", "user:eve@pve:1:50::::::\n", "user:eve@pve:1:10::::::\n", "user:eve@pve:1:0::::::\n", Wanted,
 			"user:eve@pve:1:10::::::\n", "'expire' of user 'eve@pve'"},
 		"a guest in two pools": {"user.cfg", "pool:a::::\npool:b::::\n", "pool:a::100::\npool:b::::\n", "pool:a::::\npool:b::100::\n", Wanted,

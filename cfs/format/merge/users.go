@@ -88,8 +88,12 @@ func grantsOf(r user.Record) (grants []object) {
 var grantKeys = []string{"propagate", "path", "who", "role"}
 
 func (users) merge(m *merger) *document {
-	m.grantsLess = func(key string, current, wanted value) Side {
-		switch ours, theirs := extentOf(key, current.meaning), extentOf(key, wanted.meaning); {
+	m.grantsLess = func(object, key string, current, wanted value) Side {
+		ours, theirs := extentOf(key, current.meaning), extentOf(key, wanted.meaning)
+		if m.current.objects[object].get("role").meaning == "NoAccess" { // the further it reaches, the less is allowed
+			ours, theirs = theirs, ours
+		}
+		switch {
 		case ours < theirs:
 			return Current
 		case theirs < ours:
