@@ -96,9 +96,14 @@ func mostSimilar(line string, candidates []string) (best int) {
 
 func isSameLine(a, b string) bool { return (a == "") == (b == "") && withoutEnd(a) == withoutEnd(b) }
 
-// mergeLines merges lists whose order counts. It also returns the numbers of the lines of the base
-// that the sides have changed in different ways.
-func mergeLines(base, current, wanted []string, winner Side) (merged []string, conflictLines []int) {
+// A lineJudge returns the side that wins a line which both have changed. A removed line is "".
+type lineJudge func(base, current, wanted string) Side
+
+func always(winner Side) lineJudge { return func(_, _, _ string) Side { return winner } }
+
+// mergeLines merges lists whose order counts. Its conflicts are the lines of the base that the sides
+// have changed in different ways.
+func mergeLines(base, current, wanted []string, judge lineJudge) (merged []string, conflicts []Conflict) {
 	ours, theirs, inBase := diffLines(base, current), diffLines(base, wanted), map[string]bool{}
 	for _, line := range base {
 		inBase[withoutEnd(line)] = true
@@ -121,11 +126,12 @@ func mergeLines(base, current, wanted []string, winner Side) (merged []string, c
 		case isSameLine(ours.becomes[i], base[i]):
 			add(theirs.becomes[i])
 		default:
+			winner := judge(base[i], ours.becomes[i], theirs.becomes[i])
 			add(choose(winner, ours.becomes[i], theirs.becomes[i]))
-			conflictLines = append(conflictLines, i+1)
+			conflicts = append(conflicts, Conflict{Line: i + 1, Winner: winner})
 		}
 	}
-	return merged, conflictLines
+	return merged, conflicts
 }
 
 // mergeInsertions returns the lines that both sides have inserted at one place, the current ones first.

@@ -53,13 +53,10 @@ func File(path, base, current, wanted string, winner Side) (merged string, confl
 	case wanted == base, wanted == current:
 		return current, nil
 	}
-	lines, conflictLines := mergeLines(splitLines(base), splitLines(current), splitLines(wanted), winner)
+	lines, conflicts := mergeLines(splitLines(base), splitLines(current), splitLines(wanted), always(winner))
 	byLines := strings.Join(lines, "")
 	s := syntaxOf(path)
 	if s == nil {
-		for _, line := range conflictLines {
-			conflicts = append(conflicts, Conflict{Line: line, Winner: winner})
-		}
 		return byLines, conflicts
 	}
 	m := &merger{base: s.read(base), current: s.read(current), wanted: s.read(wanted), winner: winner}
@@ -258,9 +255,16 @@ func (m *merger) mergeValue(object, key string, base, current, wanted value) val
 	case current.meaning == base.meaning:
 		return wanted
 	case current.isList || wanted.isList:
-		lines, conflictLines := mergeLines(base.lines, current.lines, wanted.lines, m.winner)
-		if conflictLines != nil {
-			m.conflicts = append(m.conflicts, Conflict{Object: object, Key: key, Winner: m.winner})
+		judge := always(m.winner)
+		if key == rulesKey {
+			judge = m.judgeRule
+		}
+		lines, conflicts := mergeLines(base.lines, current.lines, wanted.lines, judge)
+		for _, c := range conflicts {
+			c.Object, c.Key, c.Line = object, key, 0
+			if !slices.Contains(m.conflicts, c) {
+				m.conflicts = append(m.conflicts, c)
+			}
 		}
 		var list value
 		for _, line := range lines {

@@ -98,7 +98,7 @@ func tagFirewall(lines []string) []tag {
 				tags[i].key, tags[i].meaning = "comment", comment
 			}
 		case o.kind == "rules" || o.kind == "group":
-			tags[i] = tag{object: o, key: "rules", isList: true}
+			tags[i] = tag{object: o, key: rulesKey, isList: true}
 		case o.kind == "options":
 			key, value, _ := strings.Cut(line, ":")
 			tags[i] = tag{object: o, key: strings.ToLower(key), meaning: strings.TrimSpace(value)}

@@ -1,0 +1,27 @@
+package merge
+
+import (
+	"regexp"
+	"strings"
+)
+
+// rulesKey is the list of firewall rules in a section of a firewall file.
+const rulesKey = "rules"
+
+// blockingRule matches an enabled rule that drops or rejects, with or without a macro.
+var blockingRule = regexp.MustCompile(`(?i)^\s*\w+\s+(\S+\()?(DROP|REJECT)\b`)
+
+// judgeRule decides about a firewall rule that both sides have changed. A new comment does not bring
+// back a rule that was changed or removed. Other edits bring a removed rule back only if it blocks traffic.
+func (m *merger) judgeRule(base, current, wanted string) Side {
+	rule := func(line string) string {
+		withoutComment, _, _ := strings.Cut(line, "#")
+		return normalize(withoutComment)
+	}
+	isOnlyNewComment := rule(wanted) == rule(base) && rule(current) != rule(base)
+	wouldAllowAgain := current == "" && !blockingRule.MatchString(wanted)
+	if isOnlyNewComment || wouldAllowAgain {
+		return Current
+	}
+	return m.winner
+}
