@@ -104,6 +104,7 @@ func (users) merge(m *merger) *document {
 	result := m.mergeObjects()
 	m.removeOrphans(result)
 	m.keepRevocations(result)
+	m.keepNamesakes(result)
 	m.removeInheritance(result)
 	m.keepOnePool(result)
 	return result
@@ -177,12 +178,39 @@ func (m *merger) keepRevocations(result *document) {
 	}
 }
 
-// removeInheritance is for a rollback or undo that would bring a deleted user or group back. If the
-// name has been given out again, its new holder does not get the old one's roles, tokens and groups.
+// personalFields describe who a user is.
+var personalFields = []string{"firstname", "lastname", "email", "comment"}
+
+// areNamesakes reports whether both sides have added a user of one name, and describe different people.
+func (m *merger) areNamesakes(name string) bool {
+	current, wanted := m.current.objects[name], m.wanted.objects[name]
+	if m.base.objects[name] != nil || current == nil || current.kind != "user" || current.get(nameKey).meaning == user.Root {
+		return false
+	}
+	return slices.ContainsFunc(personalFields, func(field string) bool {
+		ours, theirs := current.get(field).meaning, wanted.get(field).meaning
+		return ours != "" && theirs != "" && ours != theirs
+	})
+}
+
+// keepNamesakes leaves such a user as the file has it now: the password belongs to that person.
+func (m *merger) keepNamesakes(result *document) {
+	for _, name := range result.names {
+		if m.areNamesakes(name) {
+			result.objects[name] = m.current.objects[name]
+			m.conflicts = slices.DeleteFunc(m.conflicts, func(c Conflict) bool { return c.Object == name })
+			m.conflicts = append(m.conflicts, Conflict{Object: name, Winner: Current})
+		}
+	}
+}
+
+// removeInheritance keeps the present holder of a name from getting the roles, tokens and groups of
+// another: of a namesake, or of a deleted user or group that a rollback or undo would bring back.
 func (m *merger) removeInheritance(result *document) {
 	isReused := func(kind, name string) bool {
 		o := objectName(kind, name)
-		return m.winner == Current && name != user.Root && m.base.objects[o] == nil && m.current.objects[o] != nil && m.wanted.objects[o] != nil
+		isAddedByBoth := name != user.Root && m.base.objects[o] == nil && m.current.objects[o] != nil && m.wanted.objects[o] != nil
+		return isAddedByBoth && (m.winner == Current || m.areNamesakes(o))
 	}
 	isNewHolder := func(who string) bool {
 		owner, _, _ := user.CutToken(who)
