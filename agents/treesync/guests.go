@@ -255,7 +255,7 @@ func (c *comparison) createGuest(g layout.Guest) (change Change, err error) {
 			return change, err
 		}
 		differs, _ := l.apply(l.settings, l.completed(change.New))
-		isNamesake := c.skip != nil && nameOf(l.settings) != "" && nameOf(l.settings) == nameOf(file.Main) && otherGuestSigns(file, parseGuest(g, old)) == 0
+		isNamesake := c.skip != nil && trash.NameOf(l.settings) != "" && trash.NameOf(l.settings) == trash.NameOf(file.Main) && trash.OtherGuestSigns(file, parseGuest(g, old)) == 0
 		if !differs || isNamesake || (trash.Rewrite{Kind: g.Kind, VMID: g.VMID, Old: string(old), New: string(change.New), ByRoot: true}).IsSameGuest() {
 			change, file, edited = Change{Path: e.Path(), New: old, isFromTrash: true}, l.Config, differs
 		}

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strings"
 
-	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/text"
@@ -16,26 +14,6 @@ import (
 
 // A source knows a guest only by its VMID, which may have been given to another guest since the file was written.
 
-// otherGuestSigns counts in how many of UUID, MAC addresses and name two configurations differ,
-// where both have one. It is 0 if they share their UUID or a MAC address.
-func otherGuestSigns(a, b *guest.Config) (signs int) {
-	uuidA, uuidB := inventory.Identities(a)["smbios1"], inventory.Identities(b)["smbios1"]
-	macsA, macsB := trash.MACsOf(a), trash.MACsOf(b)
-	sharesUUID := uuidA != "" && strings.EqualFold(uuidA, uuidB)
-	if sharesUUID || slices.ContainsFunc(macsA, func(mac string) bool { return slices.Contains(macsB, mac) }) {
-		return 0
-	}
-	nameA, nameB := nameOf(settingsOf(a)), nameOf(settingsOf(b))
-	for _, differs := range []bool{uuidA != "" && uuidB != "", macsA != nil && macsB != nil, nameA != "" && nameB != "" && nameA != nameB} {
-		if differs {
-			signs++
-		}
-	}
-	return signs
-}
-
-func nameOf(s *guest.Section) string { return s.Get("name") + s.Get("hostname") }
-
 // baseOf returns the base's file of a guest, which is empty if there is none or only its path is known.
 func (c *comparison) baseOf(g layout.Guest) []byte {
 	if was, isKnown := c.guestsOfBase[g.VMID]; isKnown && was.Kind == g.Kind {
@@ -44,13 +22,12 @@ func (c *comparison) baseOf(g layout.Guest) []byte {
 	return nil
 }
 
-// whyNotUpdated says why the source's file of a guest must not be applied, or returns "". One sign of
-// another guest is not enough: a guest may be renamed, or get a new UUID.
+// whyNotUpdated says why the source's file of a guest must not be applied, or returns "".
 func (c *comparison) whyNotUpdated(g layout.Guest) (string, error) {
 	source, base := parseGuest(g, c.source[g.Path()]), c.baseOf(g)
 	at, exists := c.inTree[g.VMID]
 	if !exists {
-		if isEdit := len(base) > 0 && otherGuestSigns(parseGuest(g, base), source) == 0; !isEdit {
+		if isEdit := len(base) > 0 && trash.OtherGuestSigns(parseGuest(g, base), source) == 0; !isEdit {
 			return "", nil
 		}
 		if returning, err := c.createGuest(g); err != nil || returning.isFromTrash {
@@ -64,9 +41,9 @@ func (c *comparison) whyNotUpdated(g layout.Guest) (string, error) {
 	}
 	current, err := c.current(at.Path())
 	live := parseGuest(g, current)
-	isBaseLive := len(base) > 0 && otherGuestSigns(parseGuest(g, base), live) < 2
+	isBaseLive := len(base) > 0 && !trash.AreOtherGuests(parseGuest(g, base), live)
 	switch {
-	case err != nil || otherGuestSigns(source, live) < 2:
+	case err != nil || !trash.AreOtherGuests(source, live):
 		return "", err
 	case !isBaseLive:
 		return fmt.Sprintf("VMID %d belongs to another guest now; replace the file with the one that 'etcpve export' writes", g.VMID), nil
@@ -85,7 +62,7 @@ func asksForDisks(c *guest.Config) bool {
 
 // whyNotRemoved says why a guest must stay although its file has left the source, or returns "".
 func (c *comparison) whyNotRemoved(g layout.Guest, current []byte) string {
-	if otherGuestSigns(parseGuest(g, c.baseOf(g)), parseGuest(g, current)) == 0 {
+	if trash.OtherGuestSigns(parseGuest(g, c.baseOf(g)), parseGuest(g, current)) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("the guest with VMID %d has another name or identity than the removed file, so it stays; destroy it by hand if it is the same", g.VMID)

@@ -26,7 +26,7 @@ func (c *comparison) checkSameGuest(g layout.Guest, l liveGuest, current []byte)
 	}
 	wanted := l.completed(source)
 	ours, theirs := inventory.Identities(l.Config)["smbios1"], inventory.Identities(parseGuest(g, source))["smbios1"]
-	if nameOf(wanted) == nameOf(l.settings) && (theirs == "" || theirs == ours) && (nameOf(wanted) != "" || l.agreesOnAll(wanted)) {
+	if trash.NameOf(wanted) == trash.NameOf(l.settings) && (theirs == "" || theirs == ours) && (trash.NameOf(wanted) != "" || l.agreesOnAll(wanted)) {
 		return nil
 	}
 	return &refs.RefusedError{Problems: []text.Error{{Message: fmt.Sprintf(

@@ -270,7 +270,7 @@ func (b Bin) NameOf(e Entry) string {
 		return ""
 	}
 	c, _ := guest.Parse(e.Kind, e.VMID, text)
-	return nameOf(c)
+	return NameOf(c.Main)
 }
 
 // Days returns trash-days of datacenter.cfg, or 0.

@@ -65,7 +65,7 @@ func (b Bin) MayReturnWith(vmid uint32, mac string) bool {
 	return slices.ContainsFunc(all, func(e Entry) bool {
 		text, _ := b.View.Text(e.ConfigPath())
 		c, _ := guest.Parse(e.Kind, vmid, text)
-		return text != "" && e.Reason != Moved && slices.Contains(MACsOf(c), strings.ToUpper(mac))
+		return text != "" && e.Reason != Moved && slices.Contains(macsOf(c), strings.ToUpper(mac))
 	})
 }
 

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -41,13 +42,33 @@ func (r Rewrite) IsSameGuest() bool {
 		return true
 	case !r.AtOnce && !r.ByRoot: // anybody can copy a UUID or a MAC address
 		return false
-	case oldUUID != "" && oldUUID == newUUID, overlap(OwnVolumes(was), OwnVolumes(is)), overlap(MACsOf(was), MACsOf(is)):
+	case oldUUID != "" && oldUUID == newUUID, overlap(OwnVolumes(was), OwnVolumes(is)), overlap(macsOf(was), macsOf(is)):
 		return true
-	case r.Destroyed, oldUUID != newUUID, nameOf(was) != nameOf(is), !asksForSameVolumes(was, is):
+	case r.Destroyed, oldUUID != newUUID, NameOf(was.Main) != NameOf(is.Main), !asksForSameVolumes(was, is):
 		return false
 	}
 	return r.AtOnce || repeatsSettings(was, is)
 }
+
+// OtherGuestSigns counts in how many of UUID, MAC addresses and name two configurations differ,
+// where both have one. It is 0 if they share their UUID or a MAC address.
+func OtherGuestSigns(a, b *guest.Config) (signs int) {
+	uuidA, uuidB, macsA, macsB := uuidOf(a), uuidOf(b), macsOf(a), macsOf(b)
+	if sharesUUID := uuidA != "" && uuidA == uuidB; sharesUUID || overlap(macsA, macsB) {
+		return 0
+	}
+	nameA, nameB := cmp.Or(NameOf(a.Pending), NameOf(a.Main)), cmp.Or(NameOf(b.Pending), NameOf(b.Main))
+	for _, differs := range []bool{uuidA != "" && uuidB != "", macsA != nil && macsB != nil, nameA != "" && nameB != "" && nameA != nameB} {
+		if differs {
+			signs++
+		}
+	}
+	return signs
+}
+
+// AreOtherGuests reports whether two configurations describe different guests. One sign is not
+// enough: a guest may be renamed, or get a new UUID.
+func AreOtherGuests(a, b *guest.Config) bool { return OtherGuestSigns(a, b) >= 2 }
 
 // isPlaceholder reports whether a configuration only reserves its VMID: it is empty, or has
 // nothing but the lock of the task that is creating the guest.
@@ -63,10 +84,11 @@ func uuidOf(c *guest.Config) string {
 	return strings.ToLower(values["uuid"])
 }
 
-func nameOf(c *guest.Config) string { return c.Main.Get("name") + c.Main.Get("hostname") }
+// NameOf returns the name of a VM or the host name of a container.
+func NameOf(s *guest.Section) string { return s.Get("name") + s.Get("hostname") }
 
-// MACsOf returns the MAC addresses of a guest's network cards, in upper case.
-func MACsOf(c *guest.Config) (all []string) {
+// macsOf returns the MAC addresses of a guest's network cards, in upper case.
+func macsOf(c *guest.Config) (all []string) {
 	for _, n := range guest.Nets(c.Kind, c.Main) {
 		if n.MAC != "" {
 			all = append(all, strings.ToUpper(n.MAC))
