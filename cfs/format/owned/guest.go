@@ -10,11 +10,15 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
 
+// identifyingKeys tell a guest from another one, and from itself before a rollback.
+var identifyingKeys = []string{"hostname", "name", "smbios1", "vmgenid"}
+
 // mayLoseFacts spares most saves the parsing. It is false for settings added to the end of the file, and
-// if neither text has a snapshot or saved memory, and no line with a volume or a key of the product has changed.
+// if neither text has a snapshot or saved memory, and no line with a volume, a key of the product or an identifying key has changed.
 func mayLoseFacts(kind layout.Kind, current, saved string) bool {
 	if added, isAppended := strings.CutPrefix(saved, current); isAppended && strings.HasSuffix(current, "\n") && !strings.Contains(added, "[") {
 		return false
@@ -26,7 +30,7 @@ func mayLoseFacts(kind layout.Kind, current, saved string) bool {
 		key, _, _ := strings.Cut(line, ":")
 		key = strings.ToLower(strings.TrimSpace(key))
 		p := guest.Keys(kind)[key]
-		isFact := p != nil && p.ProductOwned || guest.IsVolume(kind, key) || strings.HasPrefix(key, "unused") || key == "vmgenid"
+		isFact := p != nil && p.ProductOwned || guest.IsVolume(kind, key) || strings.HasPrefix(key, "unused") || slices.Contains(identifyingKeys, key)
 		if isFact && !strings.HasPrefix(saved, line) && !strings.Contains(saved, "\n"+line) {
 			return true
 		}
@@ -63,6 +67,15 @@ func (s *guestSave) keepFacts() {
 	s.keepParent()
 	s.keepLock(changesMore)
 	s.keepVMGenID()
+	s.warnOfOtherGuest()
+}
+
+// warnOfOtherGuest keeps nothing, because an operator may give a guest a new name and address at once.
+func (s *guestSave) warnOfOtherGuest() {
+	if trash.AreOtherGuests(s.file, s.now) {
+		s.note("", "the last save changed at least two of the name, the UUID and the MAC addresses; "+
+			"if it was the file of another guest, 'etcpve log %d' shows the change to undo", s.now.VMID)
+	}
 }
 
 // keepVMGenID keeps the ID by which a VM learns that it was rolled back or restored.

@@ -18,6 +18,20 @@ func TestACopyFromAHibernationDoesNotLockTheResumedVM(t *testing.T) {
 	}
 }
 
+func TestTheFileOfAnotherGuestIsSavedWithAWarning(t *testing.T) {
+	const current = "name: new\nsmbios1: uuid=11111111-7d52-4c6e-9a55-0c5f1f6c2a11\n"
+	for saved, warnings := range map[string]int{
+		"name: old\nsmbios1: uuid=00000000-7d52-4c6e-9a55-0c5f1f6c2a11\n": 1,
+		"name: old\nsmbios1: uuid=11111111-7d52-4c6e-9a55-0c5f1f6c2a11\n": 0,
+		"name: new\nsmbios1: uuid=00000000-7d52-4c6e-9a55-0c5f1f6c2a11\n": 0,
+	} {
+		got, kept := Tree{View: view.New(fstest.MapFS{})}.Keep("nodes/n1/qemu-server/100.conf", current, saved)
+		if got != saved || len(kept) != warnings {
+			t.Errorf("%q: got %q with the notes %v, want it unchanged with %d", saved, got, kept, warnings)
+		}
+	}
+}
+
 func TestKeep(t *testing.T) {
 	const (
 		vm       = "nodes/n1/qemu-server/100.conf"
