@@ -182,6 +182,11 @@ nodes/n1/qemu-server/101.conf: conflict: somebody else has changed this file mea
 		pending 'sed -i /^acl/d .tx/a/user.cfg'; mv .tx/a.pending .tx/a.rollback; grep -q /vms/100 user.cfg
 		pending 'sed -i /^acl/d .tx/a/user.cfg'; replace 100; mv .tx/a.pending .tx/a.rollback; refused '' grep /vms/100 user.cfg`,
 
+	"a rollback gives no right to a new user of the same name": `
+		mkdir .tx/a; echo 1h > .tx/a/.confirm; sed -i /^acl/d .tx/a/user.cfg; commit a
+		echo 'user:bob@pve:1:0::::::' > user.cfg; echo 'user:alice@pve:1:0:Other:::::' >> user.cfg
+		mv .tx/a.pending .tx/a.rollback; refused '' grep /vms/100 user.cfg; await grep -q 'was given to another user' .clusterlog`,
+
 	"a rollback keeps later changes": `
 		seq 9 > notes; mkdir .tx/a; echo 1h > .tx/a/.confirm; sed -i 's/1/one/; s/5/five/' .tx/a/notes
 		printf 'cores: 2\nmemory: 16\nnet0: virtio\nscsi0: data:100/vm-100-disk-0.raw,ssd=1\n' > .tx/a/qemu-server/100.conf; commit a

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/journal"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -250,6 +251,24 @@ func TestUndoOfSeveralFilesAndOfTasks(t *testing.T) {
 	}
 	if _, err := Open(fstest.MapFS{}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a tree without a journal gives %v", err)
+	}
+}
+
+func TestUndoGivesNoRightToANewUserOfTheSameName(t *testing.T) {
+	const account, admin = "user:max@pve:1:0::::::\n", "acl:1:/:max@pve:Administrator:\n"
+	const revokedAt = 100
+	for replacedAt, isRefused := range map[int]bool{revokedAt - 1: false, revokedAt + 1: true} {
+		m := newMount()
+		m.save("ann@pve", "user.cfg", account+admin)
+		revoked := m.save("bob@pve", "user.cfg", account)
+		m.edits[len(m.edits)-1].Time = revokedAt
+		m.MapFS[kept.AccessFile] = &fstest.MapFile{Data: fmt.Appendf(nil, `{"records":[{"object":"user:max@pve","deleted":%d,"replaced":%[1]d}]}`, replacedAt)}
+		got, err := m.undo(t, revoked)
+		if isRefused && (err == nil || !strings.Contains(err.Error(), "'max@pve' was given to another user")) {
+			t.Errorf("with a newer user, got %q and %v, want a refusal", got, err)
+		} else if !isRefused && got["user.cfg"] != account+admin {
+			t.Errorf("with the same user, got %q and %v, want the permission", got, err)
+		}
 	}
 }
 

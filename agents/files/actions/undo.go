@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/merge"
 	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/trash"
@@ -87,6 +88,9 @@ func (l *Log) Undo(a *Action) ([]treesync.Change, error) {
 	if err := u.revertGuests(l.tree); err != nil {
 		return nil, err
 	}
+	if err := u.checkInheritance(a); err != nil {
+		return nil, err
+	}
 	slices.SortFunc(u.changes, func(a, b treesync.Change) int { return cmp.Compare(a.Path, b.Path) })
 	return u.changes, nil
 }
@@ -151,6 +155,25 @@ func (u *undoing) revert(name string, before, after []byte) error {
 		u.changes = append(u.changes, treesync.Change{Path: name, Old: now, New: wanted})
 	}
 	return nil
+}
+
+// checkInheritance refuses to give the rights of a deleted user, group or role to a new one of its name.
+func (u *undoing) checkInheritance(a *Action) error {
+	i := slices.IndexFunc(u.changes, func(c treesync.Change) bool { return c.Path == user.File })
+	if i < 0 {
+		return nil
+	}
+	content, e1 := u.tree.Text(kept.AccessFile)
+	records, e2 := kept.ParseRecords([]byte(content))
+	if err := errors.Join(e1, e2); err != nil {
+		return err
+	}
+	inherited := records.Inherited(string(u.changes[i].Old), string(u.changes[i].New), a.Time)
+	if len(inherited) == 0 {
+		return nil
+	}
+	o := slices.Min(slices.Collect(maps.Values(inherited)))
+	return &UndoError{user.File, fmt.Sprintf("the name '%s' was given to another %s since", o.Name(), o.Type()), true}
 }
 
 func changedAgain(name string, c merge.Conflict) error {
@@ -330,6 +353,6 @@ func KeepState(tree *view.View, name, version, now string) string {
 	if now == "" {
 		return string(withoutLock(name, []byte(version)))
 	}
-	kept, _ := owned.Tree{View: tree}.KeepAll(name, now, version)
-	return kept
+	content, _ := owned.Tree{View: tree}.KeepAll(name, now, version)
+	return content
 }

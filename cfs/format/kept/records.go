@@ -77,6 +77,28 @@ func (r *Records) Open() map[Object]*Record {
 	return open
 }
 
+// IsReplacedSince reports whether a new object has taken the name of a deleted one at or after a Unix time.
+func (r *Records) IsReplacedSince(o Object, since int64) bool {
+	return slices.ContainsFunc(r.List, func(one *Record) bool { return one.Object == o && one.Replaced != 0 && one.Replaced >= since })
+}
+
+// Inherited returns the entries that an edit of user.cfg would bring back from a Unix time for an object
+// that has been replaced since, with that object. NoAccess grants nothing, and may come back.
+func (r *Records) Inherited(before, after string, since int64) map[Entry]Object {
+	present, inherited := Entries(before), map[Entry]Object{}
+	for e := range Entries(after) {
+		if present[e] != 0 || e.IsNoAccess() {
+			continue
+		}
+		for _, o := range e.Objects() {
+			if r.IsReplacedSince(o, since) {
+				inherited[e] = o
+			}
+		}
+	}
+	return inherited
+}
+
 // Confirm lets entries count for the objects that have their names now.
 func (r *Records) Confirm(entries map[Entry]bool) {
 	for _, one := range r.List {

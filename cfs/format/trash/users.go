@@ -109,9 +109,7 @@ func (b Bin) checkSurvivors(text string, e Entry, m Membership) error {
 	}
 	now := format.Scan(user.File, text)
 	for _, o := range objects {
-		isReplaced := slices.ContainsFunc(records.List, func(r *kept.Record) bool {
-			return r.Object == kept.Type(o.Kind).Named(o.ID) && r.Replaced >= e.Time.Unix()
-		})
+		isReplaced := records.IsReplacedSince(kept.Type(o.Kind).Named(o.ID), e.Time.Unix())
 		exists := slices.ContainsFunc(now.Defines, func(d format.Definition) bool { return d.Object == o })
 		if !o.IsBuiltin() && (!exists || isReplaced) {
 			return fmt.Errorf("%s was deleted", o)

@@ -170,8 +170,9 @@ func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error
 			return err
 		}
 		edits, spared := stage.withoutOtherGuests(edits, h.Guests)
-		edits, left = s.reverse(stage.Tree, edits)
-		stage.message, left = message, slices.Concat(spared, left, reasonsOf(stage.apply(stage.withoutInheritance(edits, h.Guests))))
+		edits, changed := s.reverse(stage.Tree, edits)
+		edits, withheld := stage.withoutInheritedRights(stage.withoutInheritance(edits, h.Guests), h.Deadline.Add(-h.Timeout).Unix())
+		stage.message, left = message, slices.Concat(spared, changed, withheld, reasonsOf(stage.apply(edits)))
 		left = append(left, reasonsOf(s.reapplySDN(stage, record))...)
 		return nil
 	})
