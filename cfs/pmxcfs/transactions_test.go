@@ -182,6 +182,13 @@ nodes/n1/qemu-server/101.conf: conflict: somebody else has changed this file mea
 		pending 'sed -i /^acl/d .tx/a/user.cfg'; mv .tx/a.pending .tx/a.rollback; grep -q /vms/100 user.cfg
 		pending 'sed -i /^acl/d .tx/a/user.cfg'; replace 100; mv .tx/a.pending .tx/a.rollback; refused '' grep /vms/100 user.cfg`,
 
+	"a rollback returns the secrets of a user although others were added": `
+		echo '{"users":{"alice@pve":{"totp":[{"id":"phone"}]}}}' > priv/tfa.cfg
+		mkdir .tx/a; echo 1h > .tx/a/.confirm; sed -i /alice/d .tx/a/user.cfg; commit a; refused '' grep alice priv/shadow.cfg priv/tfa.cfg
+		echo 'user:bob@pve:1:0::::::' >> user.cfg; echo 'bob:$5$salt$other:' >> priv/shadow.cfg
+		mv .tx/a.pending .tx/a.rollback; grep -q bob user.cfg; grep -q /vms/100:alice user.cfg; grep -q phone priv/tfa.cfg
+		same "$(sort priv/shadow.cfg | xargs)" 'alice:$5$salt$hash: bob:$5$salt$other:'`,
+
 	"a rollback gives no right to a new user of the same name": `
 		mkdir .tx/a; echo 1h > .tx/a/.confirm; sed -i /^acl/d .tx/a/user.cfg; commit a
 		echo 'user:bob@pve:1:0::::::' > user.cfg; echo 'user:alice@pve:1:0:Other:::::' >> user.cfg

@@ -161,7 +161,7 @@ func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error
 		if !ok || inode != 0 && record.Inode != inode {
 			return syscall.ENOENT
 		}
-		h, edits, err := parseRecord(record.Data)
+		h, committed, err := parseRecord(record.Data)
 		if err != nil {
 			return fmt.Errorf("%s: %w", pendingPrefix+name, err)
 		}
@@ -169,10 +169,10 @@ func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error
 		if err := stage.run(command.Command{Op: command.Remove, Path: pendingPrefix + name}); err != nil {
 			return err
 		}
-		edits, spared := stage.withoutOtherGuests(edits, h.Guests)
+		edits, spared := stage.withoutOtherGuests(committed, h.Guests)
 		edits, changed := s.reverse(stage.Tree, edits)
 		edits, withheld := stage.withoutInheritedRights(stage.withoutInheritance(edits, h.Guests), h.Deadline.Add(-h.Timeout).Unix())
-		stage.message, left = message, slices.Concat(spared, changed, withheld, reasonsOf(stage.apply(edits)))
+		stage.message, left = message, slices.Concat(spared, changed, withheld, reasonsOf(stage.apply(stage.withUndoneDeletions(committed, edits))))
 		left = append(left, reasonsOf(s.reapplySDN(stage, record))...)
 		return nil
 	})

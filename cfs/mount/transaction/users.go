@@ -34,3 +34,29 @@ func (s *staging) withoutInheritedRights(edits []edit, committedAt int64) (_ []e
 	edits[i].New = []byte(kept.Without(string(edits[i].New), dropped))
 	return edits, left
 }
+
+// withUndoneDeletions adds to the edits of a rollback one that returns their passwords and second factors
+// to the users whom the commit has deleted. The keeper knows an undo by the digest of the whole
+// file, which is another one if the rollback keeps later changes.
+func (s *staging) withUndoneDeletions(committed, edits []edit) []edit {
+	i, j := indexOfUsers(committed), indexOfUsers(edits)
+	if i < 0 || j < 0 || isSame(committed[i].Old, edits[j].New) {
+		return edits
+	}
+	content := contentOf(s.Lookup(kept.AccessFile))
+	records, err := kept.ParseRecords(content)
+	if err != nil {
+		return edits // the keeper refuses the save for the same reason
+	}
+	before, after, isChanged := kept.Digest(string(committed[i].Old)), string(edits[j].New), false
+	returning := kept.Defined(user.File, after)
+	for o, r := range records.Open() {
+		if _, returns := returning[o]; returns && r.Version == before {
+			r.Version, isChanged = kept.Digest(after), true
+		}
+	}
+	if !isChanged {
+		return edits
+	}
+	return append(edits, edit{Path: kept.AccessFile, Old: content, New: records.Bytes()})
+}
