@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
+	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
@@ -50,7 +52,8 @@ func (s *staging) identifyGuests(edits []edit) (ids map[uint32]string, err error
 
 // withoutOtherGuests returns the committed edits that a rollback may take back, and why it must
 // leave the others. ids are those of identifyGuests; a record of an older release has none.
-func (s *staging) withoutOtherGuests(committed []edit, ids map[uint32]string) (edits []edit, left []text.Error) {
+// isUnattended says that nobody has asked for the rollback.
+func (s *staging) withoutOtherGuests(committed []edit, ids map[uint32]string, isUnattended bool) (edits []edit, left []text.Error) {
 	reasons := map[uint32]string{}
 	for _, e := range committed {
 		for _, vmid := range vmidsOf(e) {
@@ -59,6 +62,8 @@ func (s *staging) withoutOtherGuests(committed []edit, ids map[uint32]string) (e
 				reasons[vmid] = fmt.Sprintf("VMID %d was given to another guest since", vmid)
 			case s.isProtectedSince(e):
 				reasons[vmid] = fmt.Sprintf("guest %d has been protected since", vmid)
+			case isUnattended && s.isTakenIntoUse(e, committed):
+				reasons[vmid] = fmt.Sprintf("guest %d has been changed or started since", vmid)
 			}
 		}
 	}
@@ -108,4 +113,45 @@ func (s *staging) isProtectedSince(e edit) bool {
 		return c.Main.Bool(now.Kind, "protection")
 	}
 	return !isProtected(e.New) && isProtected(contentOf(s.Lookup(now.Path())))
+}
+
+// isTakenIntoUse reports whether an edit has created a guest that somebody has changed or started since.
+func (s *staging) isTakenIntoUse(e edit, committed []edit) bool {
+	g, isGuest := layout.GuestOf(e.Path)
+	now, exists := s.Guest(g.VMID)
+	if !isGuest || !exists || e.Old != nil {
+		return false
+	}
+	startsGuest := func(other edit) bool {
+		isPower := other.Path == layout.PowerPath(g.VMID) && other.New != nil && format.PowerState(string(other.New)) != "stopped"
+		isHA := other.Path == resources.File && slices.Contains(trash.ChangedMembers(other.Path, string(other.Old), string(other.New)), g.VMID)
+		return isPower || isHA
+	}
+	if holderOf(s.Tree, g.VMID).Runs() && !slices.ContainsFunc(committed, startsGuest) {
+		return true
+	}
+	created, _ := guest.Parse(g.Kind, g.VMID, string(e.New))
+	current, _ := guest.Parse(now.Kind, now.VMID, string(contentOf(s.Lookup(now.Path()))))
+	return isEditedSince(created, current)
+}
+
+// generatedKeys are those that agents add to the file of a new guest.
+var generatedKeys = []string{"arch", "lock", "meta", "ostype", "smbios1", "vmgenid"}
+
+// isEditedSince reports whether the file of a new guest has more changes than agents make. It cannot
+// tell the keys that somebody has added from those of a template.
+func isEditedSince(created, current *guest.Config) bool {
+	if len(current.Snapshots) != len(created.Snapshots) || current.Pending.Len() > created.Pending.Len() {
+		return true
+	}
+	source, nothing := created.Main.SourceKey(created.Kind), guest.New(created.Kind, created.VMID)
+	return slices.ContainsFunc(slices.Concat(created.Main.Keys(), current.Main.Keys()), func(key string) bool {
+		switch {
+		case key == source, created.Main.Get(key) == current.Main.Get(key):
+			return false
+		case !created.Main.Has(key):
+			return source == "" && !slices.Contains(generatedKeys, key)
+		}
+		return !current.Main.Has(key) || !isFilledIn(key, nothing, created, current)
+	})
 }

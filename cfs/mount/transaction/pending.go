@@ -58,27 +58,33 @@ func parseRecord(record []byte) (h header, edits []edit, err error) {
 	return h, edits, err
 }
 
+func encodeRecord(h header, edits []edit) ([]byte, error) {
+	var record bytes.Buffer
+	err := json.NewEncoder(&record).Encode(h)
+	packer := gzip.NewWriter(&record)
+	err = errors.Join(err, json.NewEncoder(packer).Encode(edits), packer.Close())
+	return record.Bytes(), err
+}
+
 // addRecord stages the record of a transaction that has to be confirmed.
 func (s *Store) addRecord(stage *staging, name string, timeout time.Duration, edits []edit) error {
 	guests, err := stage.identifyGuests(edits)
 	if err != nil {
 		return err
 	}
-	var record bytes.Buffer
 	h := header{Format: recordFormat, Node: s.Node, Author: stage.author, Timeout: timeout, Deadline: s.Now().Add(timeout).UTC(), Guests: guests}
-	err = json.NewEncoder(&record).Encode(h)
-	packer := gzip.NewWriter(&record)
-	if err := errors.Join(err, json.NewEncoder(packer).Encode(withPowerBefore(s.Tree, edits)), packer.Close()); err != nil {
+	record, err := encodeRecord(h, withPowerBefore(s.Tree, edits))
+	if err != nil {
 		return err
 	}
 	problems := obstaclesToRollback(stage.Tree, name, filesOf(edits))
-	if record.Len() > layout.MaxFile {
+	if len(record) > layout.MaxFile {
 		problems = append(problems, text.Error{File: txdir.Timeout, Message: "the old and new contents exceed 1 MiB after compression; split the transaction"})
 	}
 	if problems != nil {
 		return refuse(syscall.EPERM, problems...)
 	}
-	return stage.apply([]edit{{Path: pendingPrefix + name, New: record.Bytes()}})
+	return stage.apply([]edit{{Path: pendingPrefix + name, New: record}})
 }
 
 // obstaclesToRollback returns why a change of files could not be rolled back reliably.
@@ -151,8 +157,8 @@ func (s *Store) Confirm(name string, by Caller) error {
 // RollBack reverts a pending transaction now.
 func (s *Store) RollBack(name string, by Caller) error { return s.rollBack(name, 0, by, "on request") }
 
-// rollBack reverts a pending transaction; if inode is not 0, only the one with that record. A file
-// that cannot be reverted is reported, and does not keep the others from it.
+// rollBack reverts a pending transaction. A timer gives the inode of the record that is due, and a
+// request 0. A file that cannot be reverted is reported, and does not keep the others from it.
 func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error {
 	var left []text.Error
 	message := "transaction " + name + " was rolled back " + why
@@ -169,7 +175,7 @@ func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error
 		if err := stage.run(command.Command{Op: command.Remove, Path: pendingPrefix + name}); err != nil {
 			return err
 		}
-		edits, spared := stage.withoutOtherGuests(committed, h.Guests)
+		edits, spared := stage.withoutOtherGuests(committed, h.Guests, inode != 0)
 		edits, changed := s.reverse(stage.Tree, edits)
 		edits, withheld := stage.withoutInheritedRights(stage.withoutInheritance(edits, h.Guests), h.Deadline.Add(-h.Timeout).Unix())
 		stage.message, left = message, slices.Concat(spared, changed, withheld, reasonsOf(stage.apply(stage.withUndoneDeletions(committed, edits))))
