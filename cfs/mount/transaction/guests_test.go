@@ -110,3 +110,14 @@ func TestTheDeadlineSparesANewGuestThatIsInUse(t *testing.T) {
 		}
 	}
 }
+
+func TestARollbackNamesTheGuestThatLosesItsStorage(t *testing.T) {
+	const storages = "dir: sa\n\tpath /a\n\tcontent images\n"
+	c := newCluster(t)
+	c.save(files{"storage.cfg": storages, vm: "scsi0: sa:100/vm-100-disk-0.raw\n"})
+	c.saveUnconfirmed(files{"storage.cfg": storages + "\ndir: sb\n\tpath /b\n\tcontent images\n"})
+	c.save(files{vm: "scsi0: sb:100/vm-100-disk-0.raw\n"})
+	if log, want := c.passDeadline(), "has broken a reference: "+vm+":1: scsi0: storage 'sb'"; !strings.Contains(log, want) {
+		t.Errorf("the log has %q, want %q", log, want)
+	}
+}

@@ -160,7 +160,7 @@ func (s *Store) RollBack(name string, by Caller) error { return s.rollBack(name,
 // rollBack reverts a pending transaction. A timer gives the inode of the record that is due, and a
 // request 0. A file that cannot be reverted is reported, and does not keep the others from it.
 func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error {
-	var left []text.Error
+	var left, broken []text.Error
 	message := "transaction " + name + " was rolled back " + why
 	_, err := s.propose(by, func(stage *staging) error {
 		record, ok := stage.Lookup(pendingPrefix + name)
@@ -178,6 +178,7 @@ func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error
 		edits, spared := stage.withoutOtherGuests(committed, h.Guests, inode != 0)
 		edits, changed := s.reverse(stage.Tree, edits)
 		edits, withheld := stage.withoutInheritedRights(stage.withoutInheritance(edits, h.Guests), h.Deadline.Add(-h.Timeout).Unix())
+		broken = brokenReferencesOfGuests(s.Tree, edits)
 		stage.message, left = message, slices.Concat(spared, changed, withheld, reasonsOf(stage.apply(stage.withUndoneDeletions(committed, edits))))
 		left = append(left, reasonsOf(s.reapplySDN(stage, record))...)
 		return nil
@@ -188,6 +189,9 @@ func (s *Store) rollBack(name string, inode uint64, by Caller, why string) error
 	s.Warn(message)
 	for _, reason := range left[:min(len(left), maxReasons)] {
 		s.Warn("transaction " + name + " was not fully rolled back: " + reason.Error())
+	}
+	for _, reference := range broken[:min(len(broken), maxReasons)] {
+		s.Warn("the rollback of transaction " + name + " has broken a reference: " + reference.Error())
 	}
 	return nil
 }

@@ -70,6 +70,15 @@ func revertFile(t *tree.Tree, path string, e edit, now []byte) ([]byte, []merge.
 	return []byte(merged), conflicts
 }
 
+// brokenReferencesOfGuests returns the settings of guests that name a storage or another object which edits remove.
+func brokenReferencesOfGuests(t *tree.Tree, edits []edit) []text.Error {
+	found, _ := checkReferences(t, edits) // a file that cannot be read must not stop a rollback
+	return slices.DeleteFunc(slices.Concat(found.Refused, found.Warnings), func(problem text.Error) bool {
+		_, isGuest := layout.GuestOf(problem.File)
+		return !isGuest
+	})
+}
+
 func describeConflict(c merge.Conflict) string {
 	if c.Winner == merge.Wanted {
 		return "a later change of " + c.String() + " was rolled back too, because it granted more"
