@@ -121,3 +121,16 @@ func TestARollbackNamesTheGuestThatLosesItsStorage(t *testing.T) {
 		t.Errorf("the log has %q, want %q", log, want)
 	}
 }
+
+func TestARollbackDoesNotAttachADiskTwice(t *testing.T) {
+	const disk, moved = "sa:100/vm-100-disk-0.raw", "sb:100/vm-100-disk-0.raw"
+	for _, later := range []string{"memory: 32\nvirtio0: " + disk + "\n", "memory: 32\nunused0: " + disk + "\nvirtio0: " + moved + "\n"} {
+		c := newCluster(t)
+		c.save(files{vm: "memory: 32\nscsi0: " + disk + "\n"})
+		c.saveUnconfirmed(files{vm: "memory: 32\n"})
+		c.save(files{vm: later, "priv/inventory/100": `{"identity":{"guest":"first"},"replaced":{"` + disk + `":"` + moved + `"}}`})
+		if log := c.passDeadline(); c.read(vm) != later || !strings.Contains(log, "a later change of 'scsi0' was kept") {
+			t.Errorf("got %q and the log %q, want %q and a line about scsi0", c.read(vm), log, later)
+		}
+	}
+}

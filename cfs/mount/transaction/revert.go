@@ -8,9 +8,11 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/merge"
 	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"
@@ -135,7 +137,35 @@ func revertGuest(t *tree.Tree, g layout.Guest, before, after, now string) (strin
 	}
 	merged, conflicts := merge.File(g.Path(), after, now, before, merge.Current)
 	merged, _ = owned.Tree{View: view.New(t.FS())}.KeepAll(g.Path(), now, merged)
-	return merged, conflicts
+	merged, reattached := withoutSecondAttachments(t, current, merged)
+	return merged, append(conflicts, reattached...)
+}
+
+// withoutSecondAttachments leaves out a line that returns if its volume, or the successor of that, has
+// been attached under another key since.
+func withoutSecondAttachments(t *tree.Tree, current *guest.Config, content string) (_ string, conflicts []merge.Conflict) {
+	c, _ := guest.Parse(current.Kind, current.VMID, content)
+	volumes := guest.Volumes(c.Kind, c.Main)
+	for _, v := range volumes {
+		if current.Main.Has(v.Key) || trash.OwnerOf(v.Volume) != c.VMID {
+			continue
+		}
+		successor := owned.Successor(inventoryfile.ParseFacts(contentOf(t.Lookup(inventoryfile.Path(c.VMID)))), c.VMID, v)
+		if slices.ContainsFunc(volumes, func(other guest.Volume) bool {
+			return current.Main.Has(other.Key) && (other.Volume == v.Volume || other.Volume == successor)
+		}) {
+			c.Main.Delete(v.Key)
+			conflicts = append(conflicts, merge.Conflict{Key: v.Key, Winner: merge.Current})
+		}
+	}
+	if conflicts == nil {
+		return content, nil
+	}
+	updated, err := guest.Update(content, c)
+	if err != nil { // the file stays as it is now
+		return current.Text(), conflicts
+	}
+	return updated, conflicts
 }
 
 // generatedOptions are those that agents add to a line that lacks them.
