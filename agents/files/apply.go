@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/kit/tx"
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/quota"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
@@ -44,7 +45,7 @@ func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	changes, err := treesync.Changes(os.DirFS(d.Tree), source, treesync.Options{Prune: c.Bool("prune")})
+	changes, err := treesync.Changes(os.DirFS(d.Tree), source, treesync.Options{Prune: c.Bool("prune"), ByUser: quota.Applies(c.Caller.User)})
 	if err != nil {
 		return nil, refused(err)
 	}

@@ -41,6 +41,8 @@ type Options struct {
 	// Skip is for a source that may be out of date. If it is set, a file is left alone whose guest has
 	// gone or is another one now, or that was removed in the tree, and Skip is told why.
 	Skip func(path, reason string)
+	// ByUser says that the source is not root's. Its files then take no guest out of the trash.
+	ByUser bool
 }
 
 // Batch returns the new content of each changed path, which is nil for a removed file.
@@ -61,6 +63,7 @@ type comparison struct {
 	source, base                   Files
 	inTree, inSource, guestsOfBase map[uint32]layout.Guest
 	skip                           func(path, reason string) // may be nil
+	isByUser                       bool
 }
 
 func newComparison(tree fs.FS, source, base Files) (*comparison, error) {
@@ -94,7 +97,7 @@ func Changes(tree fs.FS, source Files, o Options) (changes []Change, err error) 
 	if err != nil {
 		return nil, err
 	}
-	c.skip = o.Skip
+	c.skip, c.isByUser = o.Skip, o.ByUser
 	for _, path := range paths {
 		if isSkipped, err := c.skipsUpdate(path); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)

@@ -234,7 +234,8 @@ func (c *comparison) createGuest(g layout.Guest) (change Change, err error) {
 	if err != nil && !errors.Is(err, fs.ErrPermission) {
 		return change, err
 	}
-	entries = slices.DeleteFunc(entries, func(e trash.Entry) bool { return e.Reason == trash.VolumeRemoved })
+	// Whether a user's file brings a guest back is for the mount to decide, which asks for the same text.
+	entries = slices.DeleteFunc(entries, func(e trash.Entry) bool { return c.isByUser || e.Reason == trash.VolumeRemoved })
 	edited := false
 	if last := len(entries) - 1; last >= 0 && entries[last].Reason == trash.Removed && entries[last].Kind == g.Kind {
 		e := entries[last]

@@ -78,3 +78,17 @@ func TestRevertingARemovalReturnsTheDisksOfAGuestThatWasEditedLocally(t *testing
 		t.Errorf("got %q and %v, want the guest with its disk", got, err)
 	}
 }
+
+func TestAUsersFileTakesNoGuestOutOfTheTrash(t *testing.T) {
+	const entry = ".trash/100/20200101-000000"
+	tree := treeOf(texts{
+		entry + ".info": "reason: removed\ntime: 2020-01-01T00:00:00Z\nnode: n1\ntype: qemu\nstate: stored\n",
+		entry + ".conf": vmLive,
+	})
+	for byUser, want := range map[bool]string{false: "scsi0: local:100/vm-100-disk-0.raw", true: "scsi0: local:8"} {
+		changes, err := Changes(tree, filesOf(texts{vm: vmSource}), Options{ByUser: byUser})
+		if got := describe(changes)[vm]; err != nil || !strings.Contains(got, want) {
+			t.Errorf("by a user: %t: got %q and %v, want %q", byUser, got, err, want)
+		}
+	}
+}
