@@ -119,12 +119,8 @@ func (d domain) undoOf(ctx context.Context, log *actions.Log, a *actions.Action)
 			continue
 		}
 		delete(unsure, vmid)
-		l, err := history.GuestLifetime(d.Tree, vmid)
-		if err != nil {
+		if err := d.checkSameGuestSince(a.ID, vmid, f.Path); err != nil {
 			return nil, err
-		}
-		if a.ID < l.Created.Index {
-			return nil, &actions.UndoError{Path: f.Path, Reason: fmt.Sprintf("VMID %d was given to another guest since", vmid), Conflict: true}
 		}
 	}
 	changes, err := log.Undo(a)
@@ -144,15 +140,20 @@ func (d domain) checkNewMemberships(a *actions.Action, change treesync.Change) e
 		if trash.WithoutNewMemberships(change.Path, before, after, vmid) == after {
 			continue
 		}
-		l, err := history.GuestLifetime(d.Tree, vmid)
-		if err != nil {
+		if err := d.checkSameGuestSince(a.ID, vmid, change.Path); err != nil {
 			return err
-		}
-		if a.ID < l.Created.Index {
-			return &actions.UndoError{Path: change.Path, Reason: fmt.Sprintf("VMID %d was given to another guest since", vmid), Conflict: true}
 		}
 	}
 	return nil
+}
+
+// checkSameGuestSince refuses to take back a change of a file if a VMID has got another guest since that commit.
+func (d domain) checkSameGuestSince(commit uint64, vmid uint32, path string) error {
+	l, err := history.GuestLifetime(d.Tree, vmid)
+	if err != nil || commit >= l.Created.Index {
+		return err
+	}
+	return &actions.UndoError{Path: path, Reason: fmt.Sprintf("VMID %d was given to another guest since", vmid), Conflict: true}
 }
 
 // refused gives the reasons against a change their status: 409 for another change that is in the

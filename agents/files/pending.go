@@ -114,13 +114,12 @@ func (d domain) mayStillCommit(ctx context.Context, c *method.Call, name string)
 
 func (d domain) mayStillChange(c *method.Call, log *actions.Log, f actions.File) error {
 	if vmid, ok := actions.GuestOf(f.Path); ok {
-		_, exists, e1 := view.Dir(d.Tree).Locate(vmid)
-		lifetime, e2 := history.GuestLifetime(d.Tree, vmid)
-		if err := errors.Join(e1, e2); err != nil || !exists { // the permissions on it are in the trash, and return with it
+		_, exists, err := view.Dir(d.Tree).Locate(vmid)
+		if err != nil || !exists { // the permissions on it are in the trash, and return with it
 			return err
 		}
-		if lifetime.Created.Index > f.Index() {
-			return &method.Refusal{Status: http.StatusConflict, Text: fmt.Sprintf("%s: VMID %d was given to another guest since", f.Path, vmid)}
+		if err := d.checkSameGuestSince(f.Index(), vmid, f.Path); err != nil {
+			return refused(err)
 		}
 	}
 	before, after, err := log.Contents(f)
