@@ -161,6 +161,22 @@ func AnnounceEdit(ctx context.Context, tree string, vmid uint32, before, after S
 	})
 }
 
+// AnnounceRestore records which volumes of a restored guest replace those that its backup names. A new
+// guest's volumes are numbered afresh, so a copy of the earlier file could name the wrong ones.
+func AnnounceRestore(ctx context.Context, tree string, archived []guest.Volume, restored *guest.Config) error {
+	drives, successors := Summarize(restored).Drives, map[string]string{}
+	for _, old := range archived {
+		volume := VolumeOf(drives[old.Key])
+		if NamedAfter(old.Volume) == restored.VMID && NamedAfter(volume) == restored.VMID && old.Volume != volume {
+			successors[old.Volume] = volume
+		}
+	}
+	if len(successors) == 0 {
+		return nil
+	}
+	return Update(ctx, tree, restored.VMID, func(r *Record) { maps.Copy(r.Replaced, successors) })
+}
+
 // Inherit takes over what the record of a guest's earlier VMID knew about requests and outdated copies.
 // renamed has the new name of each volume by its old one.
 func (r *Record) Inherit(earlier Record, renamed map[string]string) {

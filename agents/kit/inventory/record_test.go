@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/owned"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -80,5 +82,24 @@ func TestAReplacementIsKnownBeforeTheSaveAndAfterRenumbering(t *testing.T) {
 	r.Inherit(earlier, map[string]string{old: "sa:101/vm-101-disk-0.raw", moved: "sb:101/vm-101-disk-0.raw"})
 	if got := r.Replaced["sa:101/vm-101-disk-0.raw"]; got != "sb:101/vm-101-disk-0.raw" {
 		t.Errorf("got the successor %q after renumbering, want the renamed volume", got)
+	}
+}
+
+func TestACopyFromBeforeARestoreSwapsNoDisks(t *testing.T) {
+	const before = "sata0: sa:100/vm-100-disk-0.raw\nscsi0: sa:100/vm-100-disk-1.raw\n"
+	for _, after := range []string{
+		"sata0: sa:100/vm-100-disk-1.raw\nscsi0: sa:100/vm-100-disk-0.raw\n",
+		"sata0: sa:100/vm-100-disk-1.raw\nscsi0: sa:100/vm-100-disk-2.raw\n",
+		"sata0: sb:100/vm-100-disk-1.raw\nscsi0: sb:100/vm-100-disk-0.raw\n",
+	} {
+		tree := t.TempDir()
+		archived, _ := guest.Parse(layout.QEMU, 100, before)
+		restored, _ := guest.Parse(layout.QEMU, 100, after)
+		if err := AnnounceRestore(t.Context(), tree, guest.Volumes(layout.QEMU, archived.Main), restored); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := (owned.Tree{View: view.Dir(tree)}).Keep("nodes/n1/qemu-server/100.conf", after, before); got != after {
+			t.Errorf("the copy is saved as %q, want %q", got, after)
+		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/setup"
@@ -121,6 +122,9 @@ func (w work) create(ctx context.Context) error {
 func (w work) complete(ctx context.Context, c *guest.Config, contained []guest.Volume) error {
 	if w.Replaces() {
 		return w.ReplaceBy(ctx, c, contained)
+	}
+	if err := inventory.AnnounceRestore(ctx, w.Tree, contained, c); err != nil {
+		return err
 	}
 	if err := w.Completing(); err != nil {
 		return err

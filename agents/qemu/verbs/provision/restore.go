@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/qemu/archive/blockwriter"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/qemu/node"
@@ -95,6 +96,12 @@ func (j Work) putIntoEffect(ctx context.Context, text, firewall string, volumes 
 	}
 	if firewall != "" {
 		if err := j.Write(ctx, layout.FirewallPath(j.VMID), firewall); err != nil {
+			return err
+		}
+	}
+	if !j.Replaces() { // else the edit notes which volumes it replaces
+		archived, _ := guest.Parse(layout.QEMU, j.VMID, text)
+		if err := inventory.AnnounceRestore(ctx, j.Tree, guest.Volumes(layout.QEMU, archived.Main), c); err != nil {
 			return err
 		}
 	}
