@@ -40,8 +40,10 @@ func (j transfer) persist(ctx context.Context) error {
 func (j transfer) repairMigrate(ctx context.Context) error {
 	node, c, err := j.where(ctx)
 	switch {
-	case err != nil || c == nil || j.Text(keySession) == "": // without one, nothing was begun
+	case err != nil || j.Text(keySession) == "": // without one, nothing was begun
 		return err
+	case c == nil:
+		return j.stayWithoutFile(ctx)
 	case node == j.Text("target"):
 		return j.leave(ctx, node)
 	case node != j.Node:
@@ -50,6 +52,28 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 		return nil
 	}
 	return j.stay(ctx)
+}
+
+// stayWithoutFile lets a guest go on whose file was removed during its live migration. Only the
+// holder's record can then tell that the other node has not got it.
+func (j transfer) stayWithoutFile(ctx context.Context) error {
+	ran := j.Text(keyRan)
+	if ran == "" || Restarts(j.Job) || j.Text(keyByFile) == "1" {
+		return nil
+	}
+	running, err := j.Running(ctx, j.VMID)
+	if err != nil || !running {
+		return err
+	}
+	held, err := holding.Read(view.Dir(j.Tree), j.VMID)
+	if err != nil || held.Node != j.Node || held.RunsAs != 0 {
+		return err
+	}
+	// The write proves that no hand-over is still on its way through the log.
+	if err := j.updateHolder(ctx, func(*holding.Record) {}); err != nil {
+		return err
+	}
+	return j.guests.Stay(ctx, j.Job, ran == "1")
 }
 
 // stay lets the guest go on here as before.
