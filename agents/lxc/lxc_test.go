@@ -78,6 +78,9 @@ func newNode(t testing.TB) *node {
 	if os.Geteuid() != 0 {
 		t.Skip("containers need root")
 	}
+	if testing.Short() {
+		t.Skip("-short starts no containers")
+	}
 	if _, err := exec.LookPath("lxc-start"); err != nil {
 		t.Skip(err)
 	}

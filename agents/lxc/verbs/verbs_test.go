@@ -41,6 +41,9 @@ func newPlace(t *testing.T) testNode {
 	if os.Getuid() != 0 {
 		t.Skip("containers need root")
 	}
+	if testing.Short() {
+		t.Skip("-short starts no containers")
+	}
 	for _, program := range []string{"lxc-start", "mkfs.ext4", "qemu-img", "busybox"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
