@@ -68,6 +68,10 @@ type Keeper struct {
 	strays map[uint32]bool
 }
 
+// MaxRounds is how often the loops of guests plan anew in one run. It is more than the default because a
+// run goes on when the guest is stopped and started meanwhile, and each of those takes two rounds.
+const MaxRounds = 20
+
 // New prepares a keeper. files needs Locks.
 func New(files conf.Files, guests Guests, log *slog.Logger) *Keeper {
 	files.LockWait = 10 * time.Minute // longer than a start with its hookscript
@@ -81,7 +85,7 @@ func New(files conf.Files, guests Guests, log *slog.Logger) *Keeper {
 	records.Unlisted = false // a record may outlive all traces of its guest on the node
 	k.loop = reconcile.NewLoop(k, reconcile.Options{
 		Name: "holder-" + string(files.Kind), Tree: files.Tree, Node: files.Node, Log: log, Events: k.events, Keys: k.keys, Parallel: 64,
-		Watches: []reconcile.Watch{records},
+		Watches: []reconcile.Watch{records}, MaxRounds: MaxRounds,
 	})
 	return k
 }
