@@ -67,7 +67,9 @@ func (j transfer) take(ctx context.Context) error {
 	defer cancel()
 	s.cancel, s.held = cancel, make(chan struct{})
 	var watching sync.WaitGroup
-	watching.Go(func() { s.watch(work) })
+	reader := j
+	reader.Params = maps.Clone(j.Params) // requests change the original meanwhile
+	watching.Go(func() { s.watch(work, reader) })
 	defer watching.Wait()
 	l.Serve(work, s.serve, func(err error) { j.Log.Printf("connection refused: %s", err) })
 	cancel()
@@ -103,7 +105,7 @@ func (j transfer) session(ctx context.Context) (*session, error) {
 
 // watch ends a session that the other node has given up before it came, or does
 // not come to.
-func (s *session) watch(ctx context.Context) {
+func (s *session) watch(ctx context.Context, reader transfer) {
 	for late := time.Now().Add(holdWait); time.Now().Before(late); {
 		select {
 		case <-s.held:
@@ -112,7 +114,7 @@ func (s *session) watch(ctx context.Context) {
 			return
 		case <-time.After(settlePoll):
 		}
-		if node, c, err := s.where(ctx); err == nil && (node != s.source || c.Main.Get("lock") != guestkit.LockMigrate) {
+		if node, c, err := reader.where(ctx); err == nil && (node != s.source || c.Main.Get("lock") != guestkit.LockMigrate) {
 			break
 		}
 	}
