@@ -82,6 +82,7 @@ func must(t *testing.T, p btrfs.Plugin, name string, err error) storage.Volume {
 	return v
 }
 
+// The target has the same snapshots already under the volume's own name, as the node of a replicated copy does.
 func TestStatesTravelOneAfterTheOther(t *testing.T) {
 	p, from := newStorage(t, "from")
 	_, to := newStorage(t, "to")
@@ -96,34 +97,36 @@ func TestStatesTravelOneAfterTheOther(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	send := func(s storage.Stream) error {
-		var text bytes.Buffer
-		if err := p.Export(t.Context(), from, v, s, &text); err != nil {
-			t.Fatal(err)
+	second := must(t, p, "100/vm-100-disk-1.raw", nil)
+	for i, s := range []storage.Stream{{Format: "btrfs", Snapshot: "one"}, {Format: "btrfs", Snapshot: "two", Base: "one"}, {Format: "btrfs", Base: "two"}} {
+		if write(t, path, byte(i+1)); s.Snapshot != "" {
+			if err := p.Snapshot(t.Context(), from, v, s.Snapshot); err != nil {
+				t.Fatal(err)
+			}
 		}
-		return p.Import(t.Context(), to, v, s, &text)
+		for _, target := range []storage.Volume{v, second} {
+			var stream bytes.Buffer
+			if err := p.Export(t.Context(), from, v, s, &stream); err != nil {
+				t.Fatal(err)
+			}
+			if err := p.Import(t.Context(), to, target, s, &stream); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
-	for i, s := range []storage.Stream{{Format: "btrfs", Snapshot: "one"}, {Format: "btrfs", Snapshot: "two", Base: "one"}} {
-		write(t, path, byte(i+1))
-		if err := p.Snapshot(t.Context(), from, v, s.Snapshot); err != nil {
-			t.Fatal(err)
-		}
-		if err := send(s); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for snapshot, want := range map[string]byte{"": 2, "one": 1, "two": 2} {
-		path, err := p.Path(to, v, snapshot)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := read(t, path); got != want {
-			t.Errorf("state %q has %d; want %d", snapshot, got, want)
+	for _, target := range []storage.Volume{v, second} {
+		for snapshot, want := range map[string]byte{"": 3, "one": 1, "two": 2} {
+			if path, err = p.Path(to, target, snapshot); err != nil {
+				t.Fatal(err)
+			}
+			if got := read(t, path); got != want {
+				t.Errorf("state %q of %s has %d; want %d", snapshot, target.Name, got, want)
+			}
 		}
 	}
 	entries, err := os.ReadDir(filepath.Dir(filepath.Dir(path)))
-	if err != nil || len(entries) != 3 {
-		t.Errorf("%v, %v", entries, err)
+	if err != nil || len(entries) != 6 {
+		t.Errorf("the target has %v (%v), want two volumes with two snapshots each", entries, err)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -104,7 +103,7 @@ func (p Plugin) Import(ctx context.Context, c *storage.Config, v storage.Volume,
 	case !exists && s.Base != "":
 		return fmt.Errorf("volume '%s' does not exist: its snapshot '%s' is missing", v.Name, s.Base)
 	}
-	return p.receive(ctx, path, s, from)
+	return p.receive(ctx, c, v, s, from)
 }
 
 // importPlain takes a stream that plugins/storage/dir understands. A directory
@@ -130,37 +129,16 @@ func (p Plugin) importPlain(ctx context.Context, c *storage.Config, v storage.Vo
 	return err
 }
 
-// receive creates the subvolume at path from a stream, and keeps the state that
-// came if the stream has a name for it. A state that came cannot be written, so
-// it can have another name but not another directory.
-func (p Plugin) receive(ctx context.Context, path string, s storage.Stream, from io.Reader) error {
-	buffered := bufio.NewReaderSize(from, peeked)
-	name, err := incoming(buffered)
-	if err != nil {
-		return err
+// receive creates or continues a volume from a stream. A stream without a snapshot's name
+// leaves no snapshot.
+func (p Plugin) receive(ctx context.Context, c *storage.Config, v storage.Volume, s storage.Stream, from io.Reader) error {
+	name := cmp.Or(s.Snapshot, travel)
+	err := p.ReceiveSnapshot(ctx, c, v, s.Base, name, from)
+	if err == nil && s.Base != "" {
+		err = p.Revert(ctx, c, v, name)
 	}
-	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	came := filepath.Join(dir, name)
-	if _, err := os.Lstat(came); err == nil {
-		volume, _, _ := strings.Cut(name, "@")
-		if _, err := os.Lstat(filepath.Join(dir, volume)); err == nil {
-			return fmt.Errorf("'%s' already exists", came)
-		}
-		// A state without its volume is what a killed transfer has left.
-		if err := p.btrfs(ctx, "subvolume", "delete", came); err != nil {
-			return err
-		}
-	}
-	_, err = p.Run.Run(ctx, host.Command{Argv: []string{"btrfs", "-q", "receive", "-e", dir}, Input: buffered})
-	kept := false
-	if err == nil {
-		kept, err = p.settle(ctx, came, path, s)
-	}
-	if _, e := os.Lstat(came); e == nil && !kept {
-		err = errors.Join(err, p.btrfs(context.WithoutCancel(ctx), "subvolume", "delete", came))
+	if s.Snapshot == "" {
+		err = errors.Join(err, p.DeleteSnapshot(context.WithoutCancel(ctx), c, v, travel))
 	}
 	return err
 }
@@ -198,27 +176,4 @@ func incoming(r *bufio.Reader) (string, error) {
 		return "", fmt.Errorf("the stream has the invalid subvolume name '%s'", name)
 	}
 	return name, nil
-}
-
-// settle makes a state that came the present one of the volume at path, and
-// reports whether it stays itself.
-func (p Plugin) settle(ctx context.Context, came, path string, s storage.Stream) (kept bool, err error) {
-	if s.Snapshot != "" {
-		// To Btrfs, a subvolume cannot take its own name.
-		if to := path + "@" + s.Snapshot; came != to {
-			if err := os.Rename(came, to); err != nil {
-				return false, err
-			}
-		}
-		came, kept = path+"@"+s.Snapshot, true
-	}
-	if _, err := os.Lstat(path); err != nil {
-		return kept, p.btrfs(ctx, "subvolume", "snapshot", came, path)
-	}
-	return kept, p.staged(ctx, path, func(stage string) error {
-		if err := p.btrfs(ctx, "subvolume", "snapshot", came, stage); err != nil {
-			return err
-		}
-		return exchange(stage, path)
-	})
 }
