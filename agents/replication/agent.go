@@ -397,8 +397,7 @@ func (n Node) perform(ctx context.Context, action Action) error {
 			return err
 		}
 		defer release()
-		k.isRecovery = true
-		return k.takeOver(ctx, false)
+		return k.recoverGuest(ctx)
 	}
 	ctx, release, err := n.Turns.Take(ctx, vmid)
 	if err != nil {

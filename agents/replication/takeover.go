@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/volumes"
+	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/resources"
@@ -69,6 +70,19 @@ func (k *keeper) takeOver(ctx context.Context, force bool) error {
 		return err
 	}
 	return k.finishTakeover(ctx, own, t)
+}
+
+// recoverGuest is the takeover for HA and mv. It records at once why it refuses a copy, so that HA looks for another.
+func (k *keeper) recoverGuest(ctx context.Context) error {
+	k.isRecovery = true
+	err := k.takeOver(ctx, false)
+	if err == nil {
+		return nil
+	}
+	if w, _ := wanted.Read(view.Dir(k.node.Tree), k.node.Name); w.Guests[k.guest.VMID] != nil {
+		_ = k.node.recordFault(ctx, w.Guests[k.guest.VMID]) // the periodic check does that too
+	}
+	return err
 }
 
 // An Activation asks a node to run a guest from its copy, instead of the volumes on the guest's node.

@@ -126,20 +126,18 @@ func (n Node) checkStoppedGuests(ctx context.Context, w wanted.State) (failures 
 }
 
 // hasChangedSinceRun reports whether the file of a volume is not known to be as it was at a job's last run.
-// A lost volume does not count, because the copy then has the last data that there is.
+// It is false if a volume is lost, because the copy then has the last complete state of the guest.
 func (n Node) hasChangedSinceRun(ctx context.Context, j Job) bool {
 	r, _ := replica.Read(view.Dir(n.Tree), j.VMID) // the status reports a record that cannot be read
-	guest, copied := n.guest(j.Kind, j.VMID), r.Copies[j.Target]
+	guest, copied, hasChanged := n.guest(j.Kind, j.VMID), r.Copies[j.Target], false
 	for _, d := range copied.Disks {
 		if _, err := guest.Catalog.LookUp(ctx, d.Source); err != nil {
-			continue
+			return false
 		}
 		stamp := volumes.Stamp(guest.Catalog, d.Source)
-		if stamp != "" && !slices.Contains(n.store(guest.VMID).Marks(d.Source, stamp).Clean, copied.State) {
-			return true
-		}
+		hasChanged = hasChanged || stamp != "" && !slices.Contains(n.store(guest.VMID).Marks(d.Source, stamp).Clean, copied.State)
 	}
-	return false
+	return hasChanged
 }
 
 // notifyOfLapses notifies once of each lapse that has lasted. It takes and returns for how many checks each has.

@@ -40,8 +40,10 @@ func (j transfer) findReplication(ctx context.Context, p *Plan) error {
 	if err := errors.Join(e1, e2); err != nil {
 		return err
 	}
-	if err := j.refuseLostVolumes(ctx, p, r.Copies[p.Target]); err != nil {
-		return err
+	if p.live == nil {
+		if err := j.refuseLostVolumes(ctx, p.Config, p.Target, r.Copies[p.Target]); err != nil {
+			return err
+		}
 	}
 	p.mapping = j.Text("targetstorage")
 	run, found := replica.To(jobs.Of(j.VMID, j.Node, r), p.Target)
@@ -56,13 +58,13 @@ func (j transfer) findReplication(ctx context.Context, p *Plan) error {
 
 // refuseLostVolumes fails if this node lacks a volume of which the target has a copy. The migration
 // would take that copy for the volume, however old or incomplete it is.
-func (j transfer) refuseLostVolumes(ctx context.Context, p *Plan, c replica.Copy) error {
+func (j transfer) refuseLostVolumes(ctx context.Context, config *guest.Config, target string, c replica.Copy) error {
 	copied := c.Volumes()
 	for _, d := range c.Disks {
 		copied = append(copied, d.Source)
 	}
-	for _, u := range uses(p.Config) {
-		if p.live != nil || !u.main || !slices.Contains(copied, u.Volume.Volume) {
+	for _, u := range uses(config) {
+		if !u.main || !slices.Contains(copied, u.Volume.Volume) {
 			continue
 		}
 		_, err := j.Catalog.LookUp(ctx, u.Volume.Volume)
@@ -70,12 +72,28 @@ func (j transfer) refuseLostVolumes(ctx context.Context, p *Plan, c replica.Copy
 		case err == nil:
 		case c.IsComplete():
 			return fmt.Errorf("%w: %s: %w; the copy on node '%s' is %s, and 'pvesr activate %d' on that node makes it live",
-				replica.ErrSourceLost, u.Key, err, p.Target, c.DescribeAge(), j.VMID)
+				replica.ErrSourceLost, u.Key, err, target, c.DescribeAge(), j.VMID)
 		default:
-			return fmt.Errorf("%w: %s: %w; the copy on node '%s' is incomplete", replica.ErrSourceLost, u.Key, err, p.Target)
+			return fmt.Errorf("%w: %s: %w; the copy on node '%s' is incomplete", replica.ErrSourceLost, u.Key, err, target)
 		}
 	}
 	return nil
+}
+
+// spareCopyInSync refuses a stopped guest with lost volumes before its migration marks the copy stale. No run
+// could bring that copy in sync again, and HA would not use it.
+func (j transfer) spareCopyInSync(ctx context.Context) error {
+	r, _ := replica.Read(view.Dir(j.Tree), j.VMID) // the plan reports what cannot be read
+	target := j.Text("target")
+	if !r.IsLiveOn(j.Node) || !r.Copies[target].InSync {
+		return nil
+	}
+	c, e1 := j.Load(ctx, j.VMID)
+	running, e2 := j.Running(ctx, j.VMID)
+	if e1 != nil || e2 != nil || running {
+		return nil
+	}
+	return j.refuseLostVolumes(ctx, c, target, r.Copies[target])
 }
 
 // markReplicated finds the volumes that travel by a replication run. A running TPM brings its state itself.
@@ -172,8 +190,9 @@ func (m *Move) converge(ctx context.Context, limit int64, pass replica.Pass) (in
 	}
 }
 
-// KeepReplicating catches up with a running guest, and then runs the job whenever the guest has written more
-// than a little, until stop is called. These runs ignore the bandwidth limit: what they left would be sent in the pause.
+// KeepReplicating keeps the copy close to a running guest while its memory is sent, so that the last run is
+// short. Until stop is called, it runs the job whenever more than smallRemainder is unsent. These runs ignore
+// the bandwidth limit, because any backlog would have to be sent while the guest is paused.
 func (m *Move) KeepReplicating(ctx context.Context) (stop func(), err error) {
 	left, err := m.converge(ctx, 0, replica.Pass{InPlace: true})
 	if err != nil || m.replication == nil {

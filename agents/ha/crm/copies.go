@@ -11,6 +11,7 @@ import (
 type Copy struct {
 	Time     int64  // of its data, in seconds since 1970
 	Obstacle string // why the guest cannot be recovered there; "" if it can
+	Damaged  bool   // its node refuses to activate it
 	Pinned   string // why the guest cannot migrate there while it runs; on its own node, why it cannot leave at all
 }
 
@@ -53,4 +54,20 @@ func (r *round) preferCopies(sid string, nodes []string) []string {
 	}
 	newest := slices.MaxFunc(having, func(a, b string) int { return cmp.Compare(copies[a].Time, copies[b].Time) })
 	return keep(having, func(node string) bool { return copies[node].Time == copies[newest].Time })
+}
+
+// leaveDamagedCopy handles a service that was recovered to a copy whose damage showed only then. It moves to
+// the newest usable data, and without any it keeps trying until its former node is back.
+func (r *round) leaveDamagedCopy(t task) {
+	copies := r.view.Copies[t.sid]
+	allowed, _ := r.candidates(t.sid)
+	usable := r.withCopy(t.sid, allowed)
+	if t.s.Running = false; len(usable) == 0 {
+		r.log.Err("service '%s' cannot start on node '%s', and no other node has its data: %s", t.sid, t.s.Node, copies[t.s.Node].Obstacle)
+		t.s.UID = r.hands.NewUID()
+		return
+	}
+	node := slices.MaxFunc(usable, func(a, b string) int { return cmp.Compare(copies[a].Time, copies[b].Time) })
+	r.log.Warn("relocate service '%s' to node '%s', because its copy on node '%s' is damaged", t.sid, node, t.s.Node)
+	r.enter(t.sid, ha.Relocate, values{node: t.s.Node, target: node})
 }

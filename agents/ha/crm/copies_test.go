@@ -81,3 +81,24 @@ func TestMaintenanceWaitsForAGuestThatCannotMigrateLive(t *testing.T) {
 		t.Errorf("without it: got %q, want a migration to n2", got)
 	}
 }
+
+func TestAServiceLeavesADamagedCopyOrWaitsForItsData(t *testing.T) {
+	w := newWorld(3, ha.DefaultSettings)
+	w.add("vm:100", "n2", nil)
+	w.rounds(4)
+	w.Copies = map[string]map[string]Copy{"vm:100": {"n1": {Obstacle: "no copy"}, "n2": {Obstacle: "damaged", Damaged: true}, "n3": {Obstacle: "no copy"}}}
+	failStart := func() {
+		w.LRMs["n2"].Results[w.outcome.Status.Services["vm:100"].UID] = ha.Result{SID: "vm:100", State: ha.Started, Code: ha.Error}
+		w.round()
+	}
+	for range 5 {
+		if failStart(); w.states() != "vm:100 started n2" {
+			t.Fatalf("without other data: got %q, want the service to keep trying on n2", w.states())
+		}
+	}
+	w.Copies["vm:100"]["n1"], w.Copies["vm:100"]["n3"] = Copy{Time: 4}, Copy{Time: 5}
+	failStart()
+	if w.round(); w.states() != "vm:100 started n3" {
+		t.Errorf("got %q, want the service on n3, which has the newest data", w.states())
+	}
+}

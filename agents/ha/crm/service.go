@@ -213,6 +213,10 @@ func (r *round) execute(t task, c ha.Command) {
 func (r *round) evaluate(t task) {
 	s := t.s
 	result, done := r.results[s.UID]
+	if done && result.Code == ha.Error && r.view.Copies[t.sid][s.Node].Damaged {
+		r.leaveDamagedCopy(t)
+		return
+	}
 	prefer := stay
 	if done {
 		switch result.Code {

@@ -116,7 +116,8 @@ func copiesOf(v *crm.View, tree *view.View, g layout.Guest, jobs replica.Jobs) m
 	own := jobs.Of(g.VMID, live, r)
 	copies := map[string]crm.Copy{}
 	for node := range v.Members {
-		copies[node] = crm.Copy{Time: r.Copies[node].DataTime(), Obstacle: replica.WhyUnusable(r, own, node, now), Pinned: files.WhyNoLiveMigration(tree, g, node)}
+		copies[node] = crm.Copy{Time: r.Copies[node].DataTime(), Obstacle: replica.WhyUnusable(r, own, node, now),
+			Damaged: r.Copies[node].Fault() != "", Pinned: files.WhyNoLiveMigration(tree, g, node)}
 	}
 	copies[live] = crm.Copy{Time: time.Now().Unix(), Pinned: files.WhyNoLiveMigration(tree, g, "")}
 	return copies
@@ -139,5 +140,26 @@ func (g guests) useCopyIfSourceIsLost(at layout.Guest, target string, failure er
 		return failure
 	}
 	g.log.Warn("guest %d: %s: using its copy on node '%s', which is %s", at.VMID, replica.ErrSourceLost, target, r.Copies[target].DescribeAge())
+	return g.moveWithoutVolumes(at, target)
+}
+
+func (g guests) moveWithoutVolumes(at layout.Guest, target string) error {
 	return conf.Files{Tree: g.files.Root, Node: g.node, Kind: at.Kind}.MoveWithoutVolumes(g.ctx, at.VMID, target, false, func() error { return nil })
+}
+
+// checkOwnCopy fails for a guest that was recovered to this node, whose copy of it cannot be activated.
+func (g guests) checkOwnCopy(at layout.Guest) error {
+	r, _ := replica.Read(view.Dir(g.files.Root), at.VMID) // the start reports a record that cannot be read
+	if r.Copies[g.node].Fault() == "" || r.IsStandby() {
+		return nil
+	}
+	return errors.New(r.WhyNotLive(g.node))
+}
+
+// leavesDamagedCopy reports whether a guest that cannot start from this node's copy goes to a node that has its data.
+func (g guests) leavesDamagedCopy(at layout.Guest, target string) bool {
+	r, _ := replica.Read(view.Dir(g.files.Root), at.VMID) // then the migration fails
+	there := r.Copies[target]
+	isUsable := there.IsComplete() && there.Fault() == ""
+	return g.checkOwnCopy(at) != nil && (target == r.Node || isUsable)
 }

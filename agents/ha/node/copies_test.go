@@ -2,8 +2,10 @@ package node
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/ha/files"
 	"etcpve/cfs/format/view"
@@ -25,5 +27,20 @@ func TestAGuestWithLocalDisksAndNoCopyIsNotRecovered(t *testing.T) {
 	got := fmt.Sprint(warnOfLocalDisks(view.Dir(tree.Root), []crm.Verdict{{SID: "vm:100", Node: "n1"}, {SID: "vm:101", Node: "n1"}}))
 	if want := "[{warning HA cannot recover guests with local disks and no replication job: vm:100}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestMaintenanceKnowsOfAnUnreplicatedVMWithSnapshots(t *testing.T) {
+	const disk = "scsi0: local:100/vm-100-disk-0.qcow2\n"
+	for config, isPinned := range map[string]bool{disk: false, disk + "\n[one]\n" + disk: true} {
+		tree := plant(t, map[string]string{"nodes/n1/qemu-server/100.conf": config})
+		v := crm.View{Members: map[string]crm.Member{"n1": {Connected: true}, "n2": {Connected: true}},
+			Resources: map[string]ha.Resource{"vm:100": {Node: "n1"}}, LRMs: map[string]ha.LRMStatus{"n1": {Mode: ha.ModeMaintenance}}}
+		if err := storeOf(t, tree).readCopies(&v); err != nil {
+			t.Fatal(err)
+		}
+		if why := v.Copies["vm:100"]["n1"].Pinned; strings.Contains(why, "has the snapshot 'one'") != isPinned {
+			t.Errorf("%q: got the obstacle %q, want one: %t", config, why, isPinned)
+		}
 	}
 }

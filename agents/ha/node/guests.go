@@ -84,6 +84,10 @@ func (g guests) Start(sid string) error {
 	}
 	var said report
 	err = g.await(power.StartTimeoutOf(g.files.Root, at), func() bool {
+		if err := g.checkOwnCopy(at); err != nil {
+			said = report{failed: true, reason: err.Error()}
+			return true
+		}
 		said = g.report(at)
 		// Reports have milliseconds; one of an earlier try speaks of another start.
 		return said.failed && said.time.After(asked) || said.guest == "running" && g.Running(sid)
@@ -173,10 +177,13 @@ func (g guests) Move(sid, target string, online bool) error {
 	}
 	to := from
 	to.Node = target
-	if runner != nil && !g.hasArrived(to) {
-		err = g.useCopyIfSourceIsLost(from, target, g.migrate(from, target, online, restart))
-	} else {
+	switch {
+	case runner == nil || g.hasArrived(to):
 		err = moveConfig(g.files, from, to)
+	case g.leavesDamagedCopy(from, target):
+		err = g.moveWithoutVolumes(from, target)
+	default:
+		err = g.useCopyIfSourceIsLost(from, target, g.migrate(from, target, online, restart))
 	}
 	if err != nil {
 		g.log.Err("service '%s': move: %v", sid, err)
