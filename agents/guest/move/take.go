@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/guest"
 )
 
 // volume makes a volume out of the stream that follows.
@@ -19,6 +20,8 @@ func (s *session) volume(ctx context.Context, c *tunnel.Conn, q Request) (answer
 	id, form, err := s.Catalog.Receivable(q.Storage, s.VMID, q.offer())
 	if err == nil && q.Base != "" {
 		id, err = q.Onto, s.owns(q.Onto)
+	} else if err == nil {
+		err = s.freeOldCloudInit(ctx, id)
 	}
 	if err != nil {
 		return answer{}, err
@@ -47,6 +50,18 @@ func (s *session) volume(ctx context.Context, c *tunnel.Conn, q Request) (answer
 	}
 	s.Log.Printf("volume '%s' received", made)
 	return answer{Volume: made.String()}, nil
+}
+
+// freeOldCloudInit deletes the cloud-init volume that a copy or a takeover has left on this node. The one
+// that arrives needs its name, and both hold only generated data.
+func (s *session) freeOldCloudInit(ctx context.Context, volume string) error {
+	if !(guest.Volume{Volume: volume}).IsCloudInit() || s.Catalog.IsInTrash(volume) {
+		return nil
+	}
+	if _, err := s.Catalog.LookUp(ctx, volume); err != nil {
+		return nil // the import reports a storage that fails
+	}
+	return s.Catalog.Free(ctx, volume)
 }
 
 // owns refuses a volume that this task has not made.
