@@ -33,7 +33,11 @@ func UseCopy(c *guest.Config, own replica.Copy, storages *section.Document) (rem
 			_ = guestkit.AddUnused(c.Main, own.Disks[key].Volume) // the disk has moved to a shared storage, which has newer data
 			continue
 		}
-		c.Main.Set(key, own.Disks[key].Line)
+		line := own.Disks[key].Line
+		if err == nil && now.Volume == own.Disks[key].Source {
+			line = withOptionsOf(now, own.Disks[key])
+		}
+		c.Main.Set(key, line)
 	}
 	for _, name := range LostSnapshots(c, storages, func(volume, name string) bool {
 		d, taken := own.DiskOf(volume), int64(c.Snapshots[name].Int(c.Kind, "snaptime"))
@@ -44,13 +48,33 @@ func UseCopy(c *guest.Config, own replica.Copy, storages *section.Document) (rem
 		removeSnapshot(c, name)
 		removed = append(removed, "snapshot "+name)
 	}
-	if state := c.Main.Get("vmstate"); holding.IsLocal(state, storages) {
-		for _, key := range []string{"vmstate", "runningmachine", "runningcpu", "lock"} {
-			c.Main.Delete(key)
-		}
-		removed = append(removed, fmt.Sprintf("vmstate (%s)", state))
+	state := c.Main.Get("vmstate")
+	if state == "" || own.InSync && !holding.IsLocal(state, storages) {
+		return removed
 	}
-	return removed
+	if !holding.IsLocal(state, storages) { // a guest that resumed with older disks would corrupt its file systems
+		_ = guestkit.AddUnused(c.Main, state) // without a free key, the volume stays on its storage
+	}
+	c.Main.Delete("vmstate", "runningmachine", "runningcpu")
+	if c.Main.Get("lock") != guestkit.LockMigrate {
+		c.Main.Delete("lock")
+	}
+	return append(removed, fmt.Sprintf("vmstate (%s)", state))
+}
+
+// withOptionsOf returns the line of a copy's disk with the options that its drive has now, except for the size.
+func withOptionsOf(now guest.Volume, d replica.Disk) string {
+	then, err := guest.ParseVolume(now.Kind, now.Key, d.Line)
+	if err != nil || strings.HasPrefix(now.Key, "unused") {
+		return d.Line
+	}
+	now.Volume, now.Options = d.Volume, maps.Clone(now.Options)
+	for _, option := range []string{"size", "format"} {
+		if delete(now.Options, option); then.Options[option] != "" {
+			now.Options[option] = then.Options[option]
+		}
+	}
+	return now.String()
 }
 
 func removeSnapshot(c *guest.Config, name string) {
