@@ -135,7 +135,7 @@ func TestActivateWaitsForTheReleaseOfAStoppedGuest(t *testing.T) {
 		c.save(holding.Path(100), string(holding.Record{Node: "n1", Kind: layout.QEMU, State: holding.Running}.Format(nil)))
 		activated := make(chan error)
 		go func() { activated <- c.node.Activate(t.Context(), Activation{VMID: 100, Say: t.Logf}) }()
-		time.Sleep(time.Second)
+		synctest.Wait() // until Activate has found the record, and waits for its release
 		c.must(errors.Join(holder.Release(t.Context(), c.node.Tree, 100, "n1"), <-activated))
 	})
 }

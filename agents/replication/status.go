@@ -169,6 +169,28 @@ func (n Node) Statuses() ([]Status, error) {
 	return statuses(w, n.observeJobs(w)), err
 }
 
+// WhyNotRun says why a job that Statuses lacks does not run, although its guest belongs to this node. It is ""
+// for the jobs of other nodes, of standbys, and of guests that are being handed over.
+func (n Node) WhyNotRun(id string, vmid uint32) (layout.Kind, string) {
+	v := view.Dir(n.Tree)
+	g, found, _ := ownerOf(v, vmid) // a guest that cannot be found belongs to no node
+	if !found || g.Node != n.Name {
+		return "", ""
+	}
+	jobs, e1 := replica.ReadJobs(v)
+	r, e2 := replica.Read(v, vmid)
+	i := slices.IndexFunc(jobs.Problems, func(problem string) bool { return strings.HasPrefix(problem, "job "+id+" ") })
+	switch err := cmp.Or(e1, e2); {
+	case err != nil:
+		return g.Kind, err.Error()
+	case i >= 0:
+		return g.Kind, jobs.Problems[i]
+	case r.IsStandby() || r.Departure != nil && r.Departure.To == n.Name:
+		return "", ""
+	}
+	return g.Kind, r.WhyNotLive(n.Name)
+}
+
 // Guests returns all guests of the cluster that have a job or a copy, in the order of their VMIDs.
 func (n Node) Guests() (all []wanted.Guest, err error) {
 	w, err := wanted.Read(view.Dir(n.Tree), n.Name)

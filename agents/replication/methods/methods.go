@@ -195,14 +195,9 @@ func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
 	if err := errors.Join(e1, e2, e3); err != nil {
 		return nil, err
 	}
-	byID := map[any]replication.Status{}
-	for _, s := range known {
-		byID[s.ID] = s
-	}
 	all := []method.Record{}
 	for _, r := range defined.([]method.Record) {
-		if s, here := byID[r["id"]]; here && (!c.Has("guest") || c.Values["guest"] == guestOf(s.ID)) {
-			d.describe(r, s)
+		if isAskedFor := !c.Has("guest") || c.Values["guest"] == guestOf(r["id"].(string)); isAskedFor && d.addState(r, known) {
 			all = append(all, r)
 		}
 	}
@@ -218,10 +213,11 @@ func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
 func Gauges(n remote.Node, add func(name, help string, value int64, labels ...string)) {
 	known, _ := n.Statuses() // without the tree there are no metrics at all
 	all, _ := n.JobStatuses()
-	for _, s := range known {
-		r := method.Record{"id": s.ID}
-		domain{Node: n}.describe(r, s)
-		all = append(all, r)
+	jobs, _ := replica.ReadJobs(view.Dir(n.Tree))
+	for _, j := range jobs.All {
+		if r := (method.Record{"id": j.ID}); (domain{Node: n}).addState(r, known) {
+			all = append(all, r)
+		}
 	}
 	for _, r := range all {
 		id := r["id"].(string)
@@ -230,7 +226,21 @@ func Gauges(n remote.Node, add func(name, help string, value int64, labels ...st
 	}
 }
 
-// describe adds the state of a job to its record.
+// addState adds the state of a job to its record, and reports whether the job is this node's. One that
+// cannot run counts as failed, because no monitor would miss it.
+func (d domain) addState(r method.Record, known []replication.Status) bool {
+	id := r["id"].(string)
+	if i := slices.IndexFunc(known, func(s replication.Status) bool { return s.ID == id }); i >= 0 {
+		d.describe(r, known[i])
+		return true
+	}
+	vmid, _ := layout.ParseVMID(guestOf(id)) // 0, which no guest has
+	kind, why := d.WhyNotRun(id, vmid)
+	maps.Copy(r, method.Record{"source": d.Name, "vmtype": string(kind), "last_sync": int64(0), "last_try": int64(0), "next_sync": int64(0), "fail_count": 1, "error": why})
+	return why != ""
+}
+
+// describe adds the state of a job that runs on this node to its record.
 func (d domain) describe(r method.Record, s replication.Status) {
 	maps.Copy(r, method.Record{"source": d.Name, "target": s.Target, "vmtype": string(s.Kind), "last_sync": s.SyncTime(), "last_try": s.LastTry,
 		"next_sync": s.Next, "fail_count": s.Failures})

@@ -21,6 +21,7 @@ type Job struct {
 	Kind      layout.Kind
 	Requested bool // somebody has asked for a run now
 	InSync    bool // its copy is recorded as being in sync
+	LacksCopy bool // the record has no complete copy on its target
 	Verifies  bool // this run compares the whole copy
 
 	Outdated string // why its copy needs a run before the schedule has one; "" if it does not
@@ -125,6 +126,9 @@ func (s Scheduler) Next(j Job, state State) int64 {
 		return state.LastTry + most
 	case n > 0:
 		return state.LastTry + n*each
+	case j.LacksCopy && state.LastSync > 0: // it was lost, unless the record of the last run is still on its way
+		soon := state.LastTry + int64(state.Duration) + 60
+		return min(soon, cmp.Or(s.eventAfter(j, state.LastTry), soon))
 	}
 	return s.eventAfter(j, state.LastTry)
 }

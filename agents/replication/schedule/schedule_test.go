@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"etcpve/agents/guest/replica"
 )
@@ -27,5 +28,27 @@ func TestCopiesAreComparedOnScheduleAndInterruptionsDoNotHoldUpUpdates(t *testin
 	}
 	if want := []int64{48, 54, 78}; !slices.Equal(compared, want) {
 		t.Errorf("compared in the hours %v, want %v", compared, want)
+	}
+}
+
+func TestAJobDoesNotWaitForItsSchedule(t *testing.T) {
+	now := time.Now().Unix()
+	for name, test := range map[string]struct {
+		lastRun          int64
+		lacksCopy, isDue bool
+	}{
+		"with a copy":                  {now - 100, false, false},
+		"after its copy was lost":      {now - 100, true, true},
+		"before the record is updated": {now - 1, true, false},
+		"after the clock was set back": {now + 86400, false, true},
+	} {
+		s := Scheduler{Node: "n1", Zone: time.UTC, States: Files{Store: replica.Store(t.TempDir())}}
+		j := Job{Job: replica.Job{ID: "100-0", Target: "n2", Schedule: time.Unix(now+12*3600, 0).UTC().Format("15:04")}, LacksCopy: test.lacksCopy}
+		if err := s.States.Save(j.ID, State{LastTry: test.lastRun, LastSync: test.lastRun}); err != nil {
+			t.Fatal(err)
+		}
+		if isDue := len(s.Due([]Job{j}, s.States.Load, now)) > 0; isDue != test.isDue {
+			t.Errorf("%s: due is %t, want %t", name, isDue, test.isDue)
+		}
 	}
 }

@@ -32,6 +32,9 @@ func (f Files) Load(id string) (s State) {
 	if f.Store.Load(id+".json", &s) != nil {
 		return State{}
 	}
+	if now := time.Now().Unix(); s.LastTry > now+MinDelay { // the clock was set back, and the job must not wait for it
+		s.LastTry, s.LastVerify, s.LastVerifyTry = 0, min(s.LastVerify, now), min(s.LastVerifyTry, now)
+	}
 	if s.Process.PID != 0 && !s.IsRunning() {
 		s.Process, s.Failures, s.Error = host.Process{}, s.Failures+1, "the run was interrupted by the end of its process"
 	}

@@ -128,7 +128,8 @@ func (w *State) add(node string, g *Guest, jobs replica.Jobs, names []string) {
 			w.Receives = w.Receives || j.Target == node
 			continue
 		}
-		own := schedule.Job{Job: j, Kind: g.Kind, Requested: slices.Contains(names, j.ID+".now"), InSync: g.Record.InSync() == j.Target}
+		own := schedule.Job{Job: j, Kind: g.Kind, Requested: slices.Contains(names, j.ID+".now"), InSync: g.Record.InSync() == j.Target,
+			LacksCopy: !g.Record.Copies[j.Target].IsComplete()}
 		if fault := g.Record.Copies[j.Target].Fault(); fault != "" {
 			own.Outdated = fmt.Sprintf("the copy on node %s cannot be used: %s", j.Target, fault)
 		} else if own.InSync && g.uncopied != "" {

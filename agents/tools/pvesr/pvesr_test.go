@@ -87,6 +87,10 @@ func TestCommandsEditTheFile(t *testing.T) {
 	expect("copies", "s no |")
 	expect("states 100", "Node State Time Disks n2 19700102-000000 1970-01-0")
 	expect("restore 100 19700102-000000 200", "node 'n1' has no complete copy of guest 100")
+	if _, err := replica.Update(t.Context(), n.Tree, 100, func(r *replica.Record) error { r.Node = "n3"; return nil }); err != nil {
+		t.Fatal(err)
+	}
+	expect("status", "100-0 Yes local/n2 - - - 1 the guest's volumes are on node n3")
 	expect("delete 100-0 --keep", "remove_job local")
 	expect("delete 100-0", "remove_job full")
 	expect("delete 100-0 --force", "| |")
