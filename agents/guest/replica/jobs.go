@@ -96,33 +96,44 @@ func EditJobs(ctx context.Context, tree string, change func(*section.Document) e
 func (jobs Jobs) Of(vmid uint32, node string, r Record) (own []Job) {
 	for _, j := range jobs.All {
 		if j.VMID == vmid {
-			own = append(own, j.turned(node, r))
+			own = append(own, j.turned(node, r, func(other string) bool { return jobs.leadTo(vmid, other) }))
 		}
 	}
 	return own
 }
 
+// leadTo reports whether the file has a job of a guest with a target.
+func (jobs Jobs) leadTo(vmid uint32, node string) bool {
+	return slices.ContainsFunc(jobs.All, func(j Job) bool { return j.VMID == vmid && j.Target == node })
+}
+
 // turned returns a job with node as its source. If that was its target, it now leads back to the
-// node that the guest came from.
-func (j Job) turned(node string, r Record) Job {
+// node that the guest came from. If another job leads there, it takes a copy that has no job.
+func (j Job) turned(node string, r Record, hasJob func(node string) bool) Job {
 	if j.Target != node {
 		if j.Source != "" {
 			j.Source = node
 		}
 		return j
 	}
+	others := slices.Sorted(maps.Keys(r.Copies))
 	back := j.Source
-	for _, other := range slices.Sorted(maps.Keys(r.Copies)) {
-		c := r.Copies[other]
-		if other == node || c.Job != j.ID {
-			continue
-		}
-		if back = other; j.Storage != "" {
-			j.Storage = cmp.Or(c.firstStorage(), j.Storage)
+	for _, other := range others {
+		if other != node && r.Copies[other].Job == j.ID {
+			back = other
 		}
 	}
-	if back != "" {
-		j.Source, j.Target = node, back
+	if back != node && hasJob(back) {
+		back = ""
+		if i := slices.IndexFunc(others, func(other string) bool { return !hasJob(other) }); i >= 0 {
+			back = others[i]
+		}
+	}
+	if back == "" {
+		return j
+	}
+	if j.Source, j.Target = node, back; j.Storage != "" && back != node {
+		j.Storage = cmp.Or(r.Copies[back].firstStorage(), j.Storage)
 	}
 	return j
 }

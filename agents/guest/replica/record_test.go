@@ -59,3 +59,11 @@ func TestTheRecordOfAnEarlierGuestIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAReversedJobNeverDuplicatesAnother(t *testing.T) {
+	jobs := parseJobs("local: 100-0\n\ttarget n2\n\nlocal: 100-1\n\ttarget n3\n")
+	r := Record{Node: "n3", Copies: map[string]Copy{"n1": {Job: "100-0"}, "n2": {Job: "100-1"}}}
+	if own := jobs.Of(100, "n3", r); own[0].Target != "n2" || own[1].Target != "n1" {
+		t.Errorf("got %+v, want jobs to n2 and n1", own)
+	}
+}

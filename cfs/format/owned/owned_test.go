@@ -109,6 +109,8 @@ func TestKeep(t *testing.T) {
 		"another EFI disk":              {current: "efidisk0: NEW,efitype=4m\n", saved: "efidisk0: OLD\n"},
 
 		"a reversed job": {path: replicationFile, current: reversed, saved: "local: 100-0\n\tsource n2\n\ttarget n1\n\trate 5\n", want: reversed + "\trate 5\n", note: "still replicates to n2"},
+		"two jobs that have exchanged their targets": {path: replicationFile, current: "local: 100-0\n\ttarget n3\n\nlocal: 100-1\n\ttarget n2\n",
+			saved: "local: 100-0\n\ttarget n2\n\nlocal: 100-1\n\ttarget n1\n", want: "local: 100-0\n\ttarget n3\n\nlocal: 100-1\n\ttarget n2\n", note: "still replicates to n3"},
 		"another target": {path: replicationFile, current: reversed, saved: "local: 100-0\n\ttarget n3\n"},
 	} {
 		if c.path == "" {
