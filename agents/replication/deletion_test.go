@@ -211,3 +211,19 @@ func TestARestartOfTheFileSystemLosesNothing(t *testing.T) {
 		t.Errorf("the copy holds %q with %d undo logs, want c with 1", got, c.undoLogs())
 	}
 }
+
+func TestATruncatedDiskDoesNotReplaceItsCopy(t *testing.T) {
+	for options, isRefused := range map[string]bool{"": true, ",size=256K": true, ",size=64K": false} {
+		c := newCluster(t)
+		c.run('a', disk0)
+		c.change(func(r *replica.Record) { delete(r.Copies, "n2") })
+		s := c.source("100-0")
+		s.job.Remove, s.copied = "", replica.Copy{Disks: map[string]replica.Disk{"scsi0": {Source: disk0, Size: diskSize}}}
+		c.putGuest("n2", "scsi0: "+disk0+options+"\n")
+		s.volumes = map[string]*volume{}
+		c.must(os.Truncate(c.path(disk0), replica.BlockSize))
+		if _, err := s.open(t.Context()); (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), "has shrunk") {
+			t.Errorf("with the options %q: got %v, want a refusal: %t", options, err, isRefused)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/mirror"
@@ -123,6 +124,9 @@ func (k *keeper) inspect(ctx context.Context, own replica.Copy) (damaged, missin
 		if err == nil && size == 0 {
 			err = volumes.MustExist(ctx, k.guest.Catalog, d.Volume)
 		}
+		if err == nil {
+			err = k.checkContent(d.Volume)
+		}
 		isStreamed := slices.Contains(d.Snapshots, own.State)
 		var snapshots []storage.SnapshotID
 		if err == nil && isStreamed {
@@ -143,6 +147,15 @@ func (k *keeper) inspect(ctx context.Context, own replica.Copy) (damaged, missin
 		}
 	}
 	return cmp.Or(own.Damaged, damaged), missing
+}
+
+// checkContent refuses a volume whose storage no longer allows the disks of this kind of guest.
+func (k *keeper) checkContent(volume string) error {
+	at, err := k.guest.Catalog.Locate(volume)
+	if err != nil {
+		return err
+	}
+	return at.Config.Keeps(job.Content(k.guest.Kind))
 }
 
 // checkCopy is the check of all ways in which a copy becomes live. force accepts a damaged copy, but

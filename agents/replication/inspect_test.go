@@ -104,6 +104,27 @@ func TestAnIntactCopyIsNotTakenForDamaged(t *testing.T) {
 	}
 }
 
+func TestACopyOnAStorageWithoutImagesIsNotUsed(t *testing.T) {
+	c := newCluster(t)
+	c.run('a', disk0)
+	c.save("storage.cfg", "dir: disks\n\tpath "+c.disks+"\n\tcontent iso\n")
+	if c.checkCopies(); !strings.Contains(c.record().Copies["n2"].Fault(), "images") {
+		t.Errorf("got the fault %q, want the missing content type", c.record().Copies["n2"].Fault())
+	}
+}
+
+func TestTheVolumesThatAMigrationLeavesAreChecked(t *testing.T) {
+	c := newCluster(t)
+	c.run('a', disk0)
+	c.must(c.keeper().store().Remove(appliedFile))
+	c.must(c.node.NoteDeparture(t.Context(), layout.QEMU, 100))
+	c.overwrite(disk0)
+	c.must(c.node.NoteDeparture(t.Context(), layout.QEMU, 100)) // the repair of its task
+	if c.checkCopies(); !strings.Contains(c.record().Copies["n2"].Fault(), "another program has written") {
+		t.Errorf("got the fault %q, want the write noticed", c.record().Copies["n2"].Fault())
+	}
+}
+
 func TestAWriteDuringARunFailsIt(t *testing.T) {
 	c := newCluster(t)
 	c.run('a', disk0)

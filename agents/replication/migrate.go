@@ -8,6 +8,8 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // SyncForMigration runs the job that replicates a guest to a node, for the task that has locked the
@@ -20,4 +22,20 @@ func (n Node) SyncForMigration(ctx context.Context, j job.Job, run replica.Job, 
 	// The target has written the record, and this node may not have seen that yet.
 	r, err := replica.Update(ctx, n.Tree, j.VMID, func(*replica.Record) error { return nil })
 	return r.Copies[run.Target], err
+}
+
+// NoteDeparture takes the stamps of the volumes that a guest has just left here as its copy, so that the checks
+// notice writes to them before the first run.
+func (n Node) NoteDeparture(ctx context.Context, kind layout.Kind, vmid uint32) error {
+	_, release, err := n.Turns.Take(ctx, vmid)
+	if err != nil {
+		return nil // a run has begun, which compares the volumes
+	}
+	defer release()
+	r, err := replica.Read(view.Dir(n.Tree), vmid)
+	k, own := &keeper{node: n, guest: n.guest(kind, vmid)}, r.Copies[n.Name]
+	if err != nil || !own.IsComplete() || own.Diverged || n.has(vmid, pendingFile) || len(k.loadApplied(own.State).Stamps) > 0 {
+		return err
+	}
+	return k.noteApplied(own)
 }

@@ -40,6 +40,9 @@ func (s *session) prepare(ctx context.Context, offers []protocol.Offer, pin bool
 	}
 	disks := match(offers, own.Disks)
 	for _, o := range offers {
+		if _, _, err := s.storageFor(ctx, o); err != nil {
+			return nil, fmt.Errorf("%s: %w", o.Key, err)
+		}
 		at := &slot{Offer: o}
 		place := s.place
 		if o.Streamed {

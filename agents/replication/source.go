@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 )
@@ -167,6 +169,9 @@ func (s *source) open(ctx context.Context) (names []string, err error) {
 	s.config, s.omitted = c, selection.Omitted
 	for _, drive := range selection.Drives {
 		v, err := s.openVolume(ctx, drive, open)
+		if err == nil {
+			err = s.refuseTruncated(ctx, v)
+		}
 		if err != nil && s.job.Remove == "" {
 			return nil, fmt.Errorf("%s: %w", drive.Key, err)
 		}
@@ -237,6 +242,29 @@ func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[st
 	}
 	v.stamp = volumes.Stamp(s.guest.Catalog, drive.Volume)
 	return v, err
+}
+
+// refuseTruncated fails for a raw volume that has become smaller than its copy, unless the guest's file agrees,
+// as after a rollback. The run would replace the last good data. It also notes the size of a streamed volume.
+func (s *source) refuseTruncated(ctx context.Context, v *volume) error {
+	at, err := s.guest.Catalog.Locate(v.drive.Volume)
+	if err != nil || at.Volume.Format != "raw" || v.drive.IsCloudInit() {
+		return err
+	}
+	size := v.size
+	if v.access == tracked || v.access == streamed { // QEMU has the size at which it has opened the volume
+		if size, err = s.guest.Catalog.LookUp(ctx, v.drive.Volume); err != nil {
+			return nil // a running guest still has the data
+		}
+		v.size = cmp.Or(v.size, size)
+	}
+	listed, isListed := schema.ParseSize(v.drive.Options["size"])
+	copied := s.copied.DiskOf(v.drive.Volume).Size
+	if size >= copied || isListed && listed <= size || v.drive.Bus == "unused" {
+		return nil
+	}
+	return fmt.Errorf("volume '%s' has shrunk from %d to %d bytes, so its copy is not updated; if that is intended, set size=%s in the guest's file",
+		v.drive.Volume, copied, size, schema.FormatSize(size))
 }
 
 func (s *source) closeFiles() {

@@ -51,12 +51,13 @@ func (k *keeper) takeOver(ctx context.Context, force bool) error {
 	if err := k.revert(ctx, own); err != nil {
 		return err
 	}
-	if err := k.recordDivergence(ctx, c, storages); err != nil {
+	own, err := k.recordDivergence(ctx, c, storages)
+	if err != nil {
 		return err
 	}
 	k.pinForTakeover(ctx, own)
 	t := replica.Takeover{From: r.Node, To: k.node.Name, Time: time.Now().Unix(), CopyTime: own.DataTime(), InSync: own.InSync}
-	err := k.guest.Edit(ctx, k.guest.VMID, func(now *guest.Config) error {
+	err = k.guest.Edit(ctx, k.guest.VMID, func(now *guest.Config) error {
 		c, t.Removed = now, drives.UseCopy(now, own, storages)
 		return r.Reattach(c, k.node.Name)
 	})
@@ -149,11 +150,14 @@ func (k *keeper) checkOwner() error {
 }
 
 // recordDivergence notes all volumes that may be newer than this node's copy: those of the old node,
-// while the configuration still names them, and newer copies.
-func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages *section.Document) error {
-	_, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
+// while the configuration still names them, and newer copies. It returns this node's copy, whose disks then
+// have the keys and options of that configuration.
+func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages *section.Document) (replica.Copy, error) {
+	r, err := replica.Update(ctx, k.node.Tree, k.guest.VMID, func(r *replica.Record) error {
 		own := r.Copies[k.node.Name]
 		if old := r.Copies[r.Node]; r.Node != "" && !old.IsComplete() {
+			own.Disks = drives.FollowEdits(c, own.Disks)
+			r.Copies[k.node.Name] = own
 			disks, home := drives.LeftBehind(c, storages, own)
 			r.Copies[r.Node] = replica.Copy{Job: own.Job, Time: time.Now().Unix(), Diverged: true, Disks: disks, Home: home, Obsolete: old.Obsolete}
 			keepSources(r, own)
@@ -162,7 +166,7 @@ func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages
 		r.ProtectNewerCopies(k.node.Name, own.DataTime())
 		return k.checkOwner()
 	})
-	return err
+	return r.Copies[k.node.Name], err
 }
 
 // keepSources lists as kept the volumes of the old node that a copy was made from. An edit may have

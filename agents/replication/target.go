@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/volumes"
@@ -142,8 +143,16 @@ func (s *session) begin(ctx context.Context, q protocol.Request) (context.Contex
 	if resume(); err != nil {
 		return nil, nil, err
 	}
-	return s.node.Turns.Take(ctx, q.VMID)
+	for late := time.Now().Add(turnWait); ; {
+		turn, release, err := s.node.Turns.Take(ctx, q.VMID)
+		if !errors.Is(err, replica.ErrBusy) || time.Now().After(late) || wait.Sleep(ctx, busyPoll) != nil {
+			return turn, release, err
+		}
+	}
 }
+
+// turnWait is how long a run waits for other work on the target, such as the end of the task that has sent the guest away.
+const turnWait = 15 * time.Second
 
 // checkSource refuses a node that does not have the guest's live volumes.
 func (s *session) checkSource(r replica.Record) error {

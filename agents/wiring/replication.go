@@ -69,9 +69,16 @@ func (p env) remoteReplication(log *slog.Logger) remote.Node {
 }
 
 // withReplication lets a task migrate a guest by way of its copy.
-func (p env) withReplication(h task.Handler, log *slog.Logger) task.Handler {
-	sync := p.replication(log).SyncForMigration
+func (p env) withReplication(h task.Handler, kind layout.Kind, log *slog.Logger) task.Handler {
+	n := p.replication(log)
 	return func(ctx context.Context, r task.Request, log *task.Log) error {
-		return h(move.WithReplication(ctx, sync), r, log)
+		if err := h(move.WithReplication(ctx, n.SyncForMigration), r, log); err != nil {
+			return err
+		}
+		vmid, _ := layout.ParseVMID(r.ID) // the migration has checked it
+		if err := n.NoteDeparture(ctx, kind, vmid); err != nil {
+			log.Warnf("the copy on this node is not checked for writes until its next run: %s", err)
+		}
+		return nil
 	}
 }

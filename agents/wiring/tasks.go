@@ -40,8 +40,8 @@ func (p env) taskAgent(log *slog.Logger) (*task.Agent, error) {
 	delete(o.Handlers, vmverbs.ImportDisk)
 	task.Register(o.Handlers, hamethods.Tasks(p.Tree))
 	task.Register(o.Handlers, apply.Tasks(p.Tree))
-	for _, name := range []string{"qmigrate", "vzmigrate"} {
-		o.Handlers[name] = p.withReplication(o.Handlers[name], log)
+	for name, kind := range map[string]layout.Kind{"qmigrate": layout.QEMU, "vzmigrate": layout.LXC} {
+		o.Handlers[name], o.Repairs[name] = p.withReplication(o.Handlers[name], kind, log), p.withReplication(o.Repairs[name], kind, log)
 	}
 	task.Register(o.Handlers, autosnap.Node{Tree: p.Tree, Name: p.Node, Locks: p.guestLocks(), Notify: p.notify().Tell}.Handlers())
 	task.Register(o.Handlers, p.cephDaemonTasks())

@@ -33,11 +33,7 @@ func UseCopy(c *guest.Config, own replica.Copy, storages *section.Document) (rem
 			_ = guestkit.AddUnused(c.Main, own.Disks[key].Volume) // the disk has moved to a shared storage, which has newer data
 			continue
 		}
-		line := own.Disks[key].Line
-		if err == nil && now.Volume == own.Disks[key].Source {
-			line = withOptionsOf(now, own.Disks[key])
-		}
-		c.Main.Set(key, line)
+		c.Main.Set(key, own.Disks[key].Line)
 	}
 	for _, name := range LostSnapshots(c, storages, func(volume, name string) bool {
 		d, taken := own.DiskOf(volume), int64(c.Snapshots[name].Int(c.Kind, "snaptime"))
@@ -62,12 +58,40 @@ func UseCopy(c *guest.Config, own replica.Copy, storages *section.Document) (rem
 	return append(removed, fmt.Sprintf("vmstate (%s)", state))
 }
 
-// withOptionsOf returns the line of a copy's disk with the options that its drive has now, except for the size.
-func withOptionsOf(now guest.Volume, d replica.Disk) string {
-	then, err := guest.ParseVolume(now.Kind, now.Key, d.Line)
-	if err != nil || strings.HasPrefix(now.Key, "unused") {
-		return d.Line
+// FollowEdits returns the disks of a copy with the keys and options that the guest has given their sources
+// since. A disk whose source is no longer attached returns to its key only in place of a volume that the copy
+// lacks, as after a disk move, or if its source has left the configuration.
+func FollowEdits(c *guest.Config, copied map[string]replica.Disk) map[string]replica.Disk {
+	present := map[string]guest.Volume{} // by volume
+	for _, v := range slices.Backward(drivesOf(c, c.Main)) {
+		present[v.Volume] = v
 	}
+	disks, rest := map[string]replica.Disk{}, maps.Clone(copied)
+	for key, d := range copied {
+		if now, isNamed := present[d.Source]; isNamed && (now.Bus != "unused" || now.Key == key || !c.Main.Has(key)) {
+			d.Line = lineWithOptionsOf(now, key, d)
+			disks[now.Key] = d
+			delete(rest, key)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(rest)) {
+		d := rest[key]
+		for i := 0; disks[key].Volume != ""; i++ { // another disk has taken its place
+			if unused := fmt.Sprint("unused", i); !c.Main.Has(unused) && rest[unused].Volume == "" {
+				key, d.Line = unused, d.Volume
+			}
+		}
+		disks[key] = d
+	}
+	return disks
+}
+
+// lineWithOptionsOf returns the line of a copy's disk with the options of a drive, except for size and format.
+func lineWithOptionsOf(now guest.Volume, key string, d replica.Disk) string {
+	if now.Bus == "unused" {
+		return d.Volume
+	}
+	then, _ := guest.ParseVolume(now.Kind, key, d.Line) // an unused volume has no options
 	now.Volume, now.Options = d.Volume, maps.Clone(now.Options)
 	for _, option := range []string{"size", "format"} {
 		if delete(now.Options, option); then.Options[option] != "" {

@@ -17,12 +17,28 @@ func newCopy() replica.Copy {
 	return replica.Copy{Time: 1, Disks: map[string]replica.Disk{"scsi0": {Volume: copied, Source: live, Line: copied + ",cache=unsafe,size=1G"}}}
 }
 
-func TestATakeoverKeepsThePresentOptionsOfADrive(t *testing.T) {
-	c := guest.New(layout.QEMU, 100)
-	c.Main.Set("scsi0", live+",backup=0,size=2G")
-	UseCopy(c, newCopy(), storages)
-	if got, want := c.Main.Get("scsi0"), copied+",backup=0,size=1G"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+func TestATakeoverFollowsTheEditsSinceTheRun(t *testing.T) {
+	const other, fresh = "own:100/vm-100-disk-5.raw", "own:100/vm-100-disk-9.raw"
+	const unchanged, second = "scsi0: " + copied + ",cache=unsafe,size=1G\n", "scsi1: " + other + "\n"
+	for name, test := range map[string]struct{ config, want string }{
+		"other options":     {"scsi0: " + live + ",backup=0,size=2G\n" + second, "scsi0: " + copied + ",backup=0,size=1G\n" + second},
+		"another bus":       {second + "virtio0: " + live + "\n", second + "virtio0: " + copied + ",size=1G\n"},
+		"swapped":           {"scsi0: " + other + "\nscsi1: " + live + "\n", "scsi0: " + other + "\nscsi1: " + copied + ",size=1G\n"},
+		"detached":          {second + "unused0: " + live + "\n", second + "unused0: " + copied + "\n"},
+		"moved":             {"scsi0: " + fresh + "\n" + second + "unused0: " + live + "\n", unchanged + second},
+		"deleted":           {second, unchanged + second},
+		"deleted, replaced": {"scsi0: " + other + "\n", "scsi0: " + other + "\nunused0: " + copied + "\n"},
+	} {
+		c, _ := guest.Parse(layout.QEMU, 100, test.config)
+		own := newCopy()
+		own.Disks["scsi1"] = replica.Disk{Volume: other, Source: other, Line: other}
+		own.Disks = FollowEdits(c, own.Disks)
+		for range 2 { // a takeover may be repeated
+			UseCopy(c, own, storages)
+			if got, err := c.Encode(); err != nil || got != test.want {
+				t.Errorf("%s: got %q and %v, want %q", name, got, err, test.want)
+			}
+		}
 	}
 }
 
@@ -35,16 +51,6 @@ func TestSavedMemoryIsNotResumedWithOlderDisks(t *testing.T) {
 		own.InSync = isInSync
 		if UseCopy(c, own, storages); c.Main.Get(key) != state || c.Main.Has("vmstate") != isInSync {
 			t.Errorf("in sync %t: vmstate is %q and unused0 is %q, want the memory only in %s", isInSync, c.Main.Get("vmstate"), c.Main.Get("unused0"), key)
-		}
-	}
-}
-
-func TestACopyInSyncLacksADriveThatHasAnotherKey(t *testing.T) {
-	for key, want := range map[string]string{"scsi0": "", "virtio0": "virtio0", "unused0": "unused0"} {
-		c := guest.New(layout.QEMU, 100)
-		c.Main.Set(key, live)
-		if got := Uncopied(c, storages, newCopy()); got != want {
-			t.Errorf("as %s: got %q, want %q", key, got, want)
 		}
 	}
 }

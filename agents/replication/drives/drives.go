@@ -128,11 +128,11 @@ func LocalDisks(c *guest.Config, storages *section.Document) map[string]replica.
 	return disks
 }
 
-// Uncopied returns the key of a drive that a run would copy and that a copy lacks or has under another key; "" if there is none.
+// Uncopied returns the key of a drive that a run would copy and that a copy knows nothing of; "" if there is none.
 func Uncopied(c *guest.Config, storages *section.Document, own replica.Copy) string {
 	s, _ := Select(c, storages, func(string) error { return nil }) // a run reports the error
 	for _, v := range s.Drives {
-		isCopied := own.Disks[v.Key].Source == v.Volume
+		isCopied := own.DiskOf(v.Volume).Source == v.Volume
 		isOmitted := slices.ContainsFunc(own.Omitted, func(text string) bool { return strings.Contains(text, "("+v.Volume+")") })
 		if !isCopied && !isOmitted {
 			return v.Key
