@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/replication/steps"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/image"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -248,6 +249,9 @@ func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[st
 // as after a rollback. The run would replace the last good data. It also notes the size of a streamed volume.
 func (s *source) refuseTruncated(ctx context.Context, v *volume) error {
 	at, err := s.guest.Catalog.Locate(v.drive.Volume)
+	if err == nil && at.Volume.Format == "qcow2" {
+		return s.refuseTruncatedImage(v)
+	}
 	if err != nil || at.Volume.Format != "raw" || v.drive.IsCloudInit() {
 		return err
 	}
@@ -265,6 +269,19 @@ func (s *source) refuseTruncated(ctx context.Context, v *volume) error {
 	}
 	return fmt.Errorf("volume '%s' has shrunk from %d to %d bytes, so its copy is not updated; if that is intended, set size=%s in the guest's file",
 		v.drive.Volume, copied, size, schema.FormatSize(size))
+}
+
+// refuseTruncatedImage checks a qcow2 file whose changes are not known, so that another program may have made them.
+func (s *source) refuseTruncatedImage(v *volume) error {
+	marks := s.store.Marks(v.drive.Volume, v.stamp)
+	path, _ := s.guest.Catalog.Path(v.drive.Volume) // no path has no stamp
+	if len(v.marks)+len(marks.Clean)+len(marks.Dirty) > 0 || replica.StampOf(path) == "" {
+		return nil
+	}
+	if isTruncated, _ := image.IsTruncated(path); isTruncated { // reading the volume reports other faults
+		return fmt.Errorf("the file of volume '%s' has lost its end, so its copy is not updated; see 'qemu-img check'", v.drive.Volume)
+	}
+	return nil
 }
 
 func (s *source) closeFiles() {
