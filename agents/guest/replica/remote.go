@@ -89,8 +89,9 @@ func parseRemoteJobs(text string) RemoteJobs {
 		}
 		target, _ := layout.ParseVMID(cmp.Or(get("target-vmid"), s.ID)) // the definition has checked both
 		wait, _ := strconv.Atoi(cmp.Or(get("start-wait"), "30"))
+		days, _ := strconv.ParseInt(cmp.Or(get("verify-days"), strconv.Itoa(defaultVerifyDays)), 10, 64)
 		jobs.ByVMID[vmid] = RemoteJob{
-			Job: Job{ID: RemoteJobID(vmid), VMID: vmid, Target: Remote, Schedule: get("schedule"), Rate: get("rate"),
+			Job: Job{ID: RemoteJobID(vmid), VMID: vmid, Target: Remote, Schedule: get("schedule"), Rate: get("rate"), Verify: days * 24 * 60 * 60,
 				Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")},
 			Cluster: get("remote"), TargetVMID: target, Storages: get("target-storage"), Bridges: get("target-bridge"),
 			StartWait: time.Duration(wait) * time.Second, WaitsForever: get("unreachable") == "wait",

@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/replication"
 	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
@@ -234,7 +235,7 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 // planGuest returns an action without a verb if there is nothing to do.
 func (a *Agent) planGuest(g Guest, s Seen) Action {
 	action, state := Action{Guest: g.Guest, Job: g.Job}, s.States[g.VMID]
-	next := s.Scheduler.Next(runOf(g.Kind, g.Job.Job), state)
+	next := s.Scheduler.Next(g.run(), state)
 	switch isStandby := g.Record.IsStandby(); {
 	case g.Node == "" && g.Pair.ID != "":
 		action.Verb, action.Reason = Forget, "the guest no longer exists"
@@ -350,7 +351,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, _ error) reconcile.Report {
 			continue
 		}
 		state, job := s.States[g.VMID], fmt.Sprint("job ", g.VMID)
-		next := s.Scheduler.Next(runOf(g.Kind, g.Job.Job), state)
+		next := s.Scheduler.Next(g.run(), state)
 		if next > 0 {
 			r.Again = min(r.Again, max(time.Unix(next, 0).Sub(s.Now), waitPoll))
 		}
@@ -383,8 +384,26 @@ func (g Guest) problem(s schedule.Scheduler, state schedule.State, other contact
 		return describeRoles(g.Job, roleOf(g.Record), other.Role)
 	case g.Job.Disabled && g.Job.Remove == "":
 		return ""
-	case state.Error == "" && state.LastSync > 0 && s.IsOverdue(runOf(g.Kind, g.Job.Job), state.LastSync, time.Now().Unix()):
-		return "the job is overdue, and its last run was at " + replica.FormatTime(state.LastSync)
 	}
-	return state.Error
+	return cmp.Or(state.Error, g.run().Outdated, g.Pair.describeLapse(g.Job), describeDelay(s, g.run(), state))
+}
+
+// run returns the job as the scheduler needs it. A damaged standby, in either cluster, is repaired at once.
+func (g Guest) run() replication.Job {
+	j := runOf(g.Kind, g.Job.Job)
+	if fault := g.Record.Copies[g.Node].Fault(); fault != "" && g.Record.IsStandby() {
+		j.Outdated = "the copy in this cluster cannot be used: " + fault
+	} else if g.Pair.Fault != "" && !g.Record.IsStandby() {
+		j.Outdated = g.Pair.describeLapse(g.Job)
+	}
+	return j
+}
+
+// describeDelay is "" unless a job is overdue without a failed run. A comparison may take its time.
+func describeDelay(s schedule.Scheduler, j replication.Job, state schedule.State) string {
+	isVerifying := state.IsRunning() && state.LastVerifyTry == state.LastTry
+	if state.Error != "" || state.LastSync == 0 || isVerifying || !s.IsOverdue(j, state.LastSync, time.Now().Unix()) {
+		return ""
+	}
+	return "the job is overdue, and its last run was at " + replica.FormatTime(state.LastSync)
 }

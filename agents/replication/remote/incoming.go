@@ -82,7 +82,22 @@ func (n Node) tellRole(_ context.Context, c *method.Call) (any, error) {
 	} else {
 		_ = os.Remove(path) // if there is one
 	}
-	return method.Record{"role": string(own)}, err
+	answer := method.Record{"role": string(own)}
+	if own == standby {
+		answer.Put("fault", n.faultOfStandby(vmidOf(c)))
+	}
+	return answer, err
+}
+
+// faultOfStandby says why a standby of this cluster could not be started; "" if it could, or has no copy yet.
+func (n Node) faultOfStandby(vmid uint32) string {
+	v := view.Dir(n.Tree)
+	g, _, _ := v.Locate(vmid) // roleFor has read these
+	r, _ := replica.Read(v, vmid)
+	if g.Node != n.Name { // it would have answered
+		return fmt.Sprintf("its node %s is offline", g.Node)
+	}
+	return r.Copies[g.Node].Fault()
 }
 
 // serveTunnel carries out one command of the source cluster.
@@ -287,7 +302,9 @@ func (v *visit) send(ctx context.Context) error {
 		v.conn.Bind(ctx)
 		return v.conn, v.reply(nil)
 	}}
-	_, err := v.node.SendRemote(ctx, runOf(v.Kind, replica.Job{VMID: v.VMID, Rate: v.command.Rate}), to, time.Now().Unix(), func(string, ...any) {})
+	run := runOf(v.Kind, replica.Job{VMID: v.VMID, Rate: v.command.Rate})
+	run.Verifies = v.command.Verify
+	_, err := v.node.SendRemote(ctx, run, to, time.Now().Unix(), func(string, ...any) {})
 	return err
 }
 

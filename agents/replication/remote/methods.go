@@ -244,7 +244,7 @@ func (n Node) describe(g Guest) method.Record {
 	r.Put("kept", strings.Join(g.Record.Kept[g.Node], ", "))
 	if g.Job.ID != "" {
 		r["remote"], r["target-vmid"], r["fail_count"] = g.Job.Cluster, g.Job.TargetVMID, state.Failures
-		r["next_sync"], r["running"] = n.scheduler(nil).Next(runOf(g.Kind, g.Job.Job), state), method.Flag(state.Process.PID != 0)
+		r["next_sync"], r["running"] = n.scheduler(nil).Next(g.run(), state), method.Flag(state.Process.PID != 0)
 		r.Put("error", g.problem(n.scheduler(nil), state, contact{}))
 	}
 	return r
@@ -259,7 +259,7 @@ func (n Node) JobStatuses() (all []method.Record, err error) {
 		}
 		s, state := n.scheduler(nil), g.Pair.state(n.Name)
 		r := method.Record{"id": g.Job.ID, "type": "remote", "guest": int(g.VMID), "vmtype": string(g.Kind), "source": n.Name, "target": g.Job.Cluster,
-			"last_sync": state.LastSync, "last_try": state.LastTry, "next_sync": s.Next(runOf(g.Kind, g.Job.Job), state), "fail_count": state.Failures, "duration": state.Duration}
+			"last_sync": state.LastSync, "last_try": state.LastTry, "next_sync": s.Next(g.run(), state), "fail_count": state.Failures, "duration": state.Duration}
 		r.Put("schedule", g.Job.Schedule)
 		if problem := g.problem(s, state, contact{}); problem != "" {
 			r["error"], r["fail_count"] = problem, max(state.Failures, 1)

@@ -31,6 +31,9 @@ type pair struct {
 	Forced   bool `json:"forced,omitempty"`   // the guest was failed back without the other cluster
 	Diverged bool `json:"diverged,omitempty"` // the guest became a standby with writes that the other cluster lacks
 
+	Fault  string `json:"fault,omitempty"`  // why the other cluster cannot use its standby
+	Silent bool   `json:"silent,omitempty"` // it has not answered for silenceLimit
+
 	Switched string         `json:"switched,omitempty"` // the last change of role, for people
 	State    schedule.State `json:"state,omitzero"`     // of the job
 }
@@ -98,6 +101,9 @@ func (f pairStates) Save(_ string, state schedule.State) error {
 	return f.side.updatePair(f.ctx, func(p *pair) {
 		if !p.Source {
 			*p = pair{ID: rand.Text(), Source: true, Former: p.ID}
+		}
+		if state.LastSync != p.State.LastSync {
+			p.Fault, p.Silent = "", false
 		}
 		p.State = state
 	})

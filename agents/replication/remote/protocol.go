@@ -58,6 +58,7 @@ type command struct {
 	Config, Firewall, Storages string `json:",omitempty"` // push
 
 	Rate    string `json:",omitempty"` // pull: MB/s
+	Verify  bool   `json:",omitempty"` // pull: compare all blocks
 	Start   bool   `json:",omitempty"` // promote
 	Timeout int    `json:",omitempty"` // release: seconds for the shutdown
 }
@@ -103,6 +104,8 @@ type peer struct {
 	host string
 	pair string
 	kind layout.Kind
+
+	verifies bool // a push compares all blocks
 }
 
 // peer returns the other cluster of a job. The caller closes it.
@@ -115,7 +118,7 @@ func (s side) peer(j replica.RemoteJob) (peer, error) {
 	if !p.Source {
 		return peer{}, fmt.Errorf("the remote replication job of %s has not run yet", s.Name())
 	}
-	return peer{remote.NewClient(at), j, at["host"], p.ID, s.Kind}, nil
+	return peer{Client: remote.NewClient(at), job: j, host: at["host"], pair: p.ID, kind: s.Kind}, nil
 }
 
 func (p peer) path(end string) string {
@@ -137,14 +140,25 @@ const askWait = 10 * time.Second
 
 // askRole tells the other cluster this one's role, and returns that cluster's.
 func (p peer) askRole(ctx context.Context, own role) (role, error) {
+	answer, err := p.askState(ctx, own)
+	return answer.Role, err
+}
+
+// A peerState is what the other cluster says of its side of a pair.
+type peerState struct {
+	Role  role
+	Fault string // why its standby could not be started; an older release names none
+}
+
+func (p peer) askState(ctx context.Context, own role) (answer peerState, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
-	var answer struct{ Role role }
 	err := p.Ask(ctx, http.MethodGet, p.path("role")+"?"+url.Values{"pair": {p.pair}, "role": {string(own)}}.Encode(), nil, &answer)
 	if err == nil && answer.Role != absent && answer.Role != standby && answer.Role != live {
 		err = fmt.Errorf("it reports the unknown role '%.20s'", answer.Role)
 	}
-	return answer.Role, p.wrapError(err)
+	answer.Fault = fmt.Sprintf("%.200s", strings.Join(strings.Fields(answer.Fault), " "))
+	return answer, p.wrapError(err)
 }
 
 // replyWait is how long the other cluster may work on a command, besides a shutdown.

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"log/slog"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/qemu/migrate"
@@ -319,5 +321,37 @@ func TestRemotesAreListedWithoutTheirSecrets(t *testing.T) {
 		{"name": "c", "error": "priv/replication/c.remote:1: expected host=HOST,apitoken=PVEAPIToken=USER@REALM!NAME=SECRET, and optionally fingerprint and port"}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %v, %v\nwant %v", got, err, want)
+	}
+}
+
+func TestTheSourceReportsADamagedOrSilentStandby(t *testing.T) {
+	s := newSide(t, map[string]string{"nodes/n1/qemu-server/100.conf": "", replica.RemoteFile: "guest: 100\n\tremote dr\n\tschedule 2099-01-01\n",
+		"priv/replication/100.pair": `{"id": "A", "source": true, "state": {"last_try": 5, "last_sync": 5}}`})
+	notified := 0
+	s.node.Notify = func(context.Context, notification.Event) error { notified++; return nil }
+	j, err := s.job()
+	for _, step := range []struct {
+		heard    contact
+		want     string
+		isDue    bool
+		notified int
+	}{
+		{contact{Role: standby}, "", false, 0},
+		{contact{Role: standby, fault: "scsi0 is gone"}, "cannot be used: scsi0 is gone", true, 1},
+		{contact{Since: time.Now()}, "cannot be used: scsi0 is gone", true, 1},
+		{contact{Role: standby}, "", false, 1},
+		{contact{Since: time.Now().Add(-2 * silenceLimit)}, "has not answered", false, 2},
+		{contact{Role: absent}, "it no longer exists", true, 2},
+	} {
+		e1 := s.recordLapse(t.Context(), j, step.heard)
+		all, e2 := s.node.JobStatuses()
+		if err := errors.Join(err, e1, e2); err != nil {
+			t.Fatal(err)
+		}
+		problem, _ := all[0]["error"].(string)
+		isReported := strings.Contains(problem, step.want) && (all[0]["fail_count"] == 0) == (step.want == "")
+		if !isReported || (all[0]["next_sync"] == int64(1)) != step.isDue || notified != step.notified {
+			t.Errorf("got %v after %d notifications, want %+v", all[0], notified, step)
+		}
 	}
 }

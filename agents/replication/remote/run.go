@@ -61,9 +61,9 @@ func (s side) run(ctx context.Context, j replica.RemoteJob, line func(string)) e
 		s.notify(ctx, "error", fmt.Sprintf("Replication Job: '%s' failed", j.ID),
 			fmt.Sprintf("The replication of %s with cluster '%s' failed.\n\nFailure count: %d\n\nError:\n%s", s.Name(), j.Cluster, state.Failures, state.Error))
 	}
-	scheduler.Sync = func(ctx context.Context, _ replication.Job, _ int64, say replication.Say) (schedule.Outcome, error) {
+	scheduler.Sync = func(ctx context.Context, run replication.Job, _ int64, say replication.Say) (schedule.Outcome, error) {
 		s.say = say
-		done, err := s.sync(ctx, j, roleOf(r))
+		done, err := s.sync(ctx, j, roleOf(r), run.Verifies)
 		if err != nil && (errors.Is(err, replica.ErrBusy) || ctx.Err() != nil) {
 			err = schedule.Postponed(err)
 		}
@@ -74,7 +74,7 @@ func (s side) run(ctx context.Context, j replica.RemoteJob, line func(string)) e
 
 var errChained = errors.New("the guest is the standby of another cluster, and cannot have a job of its own before a failover")
 
-func (s side) sync(ctx context.Context, j replica.RemoteJob, own role) (done schedule.Outcome, err error) {
+func (s side) sync(ctx context.Context, j replica.RemoteJob, own role, verifies bool) (done schedule.Outcome, err error) {
 	if j.Remove != "" {
 		return done, s.removeJob(ctx, j, own)
 	}
@@ -83,12 +83,13 @@ func (s side) sync(ctx context.Context, j replica.RemoteJob, own role) (done sch
 		return done, err
 	}
 	defer p.Close()
+	p.verifies = verifies
 	other, err := p.askRole(ctx, own)
 	switch {
 	case err != nil:
 		return done, err
 	case own == standby && other == live:
-		return done, s.pull(ctx, p, command{Name: cmdPull, Rate: j.Rate})
+		return schedule.Outcome{Verified: verifies}, s.pull(ctx, p, command{Name: cmdPull, Rate: j.Rate, Verify: verifies})
 	case own == standby || other == live:
 		return done, errors.New(describeRoles(j, own, other))
 	}
@@ -135,7 +136,9 @@ func (s side) push(ctx context.Context, p peer) (schedule.Outcome, error) {
 		}
 		return p.open(ctx, command{Name: cmdPush, Config: config, Firewall: string(rules), Storages: p.job.Storages})
 	}}
-	return s.node.SendRemote(ctx, runOf(s.Kind, p.job.Job), to, time.Now().Unix(), s.say)
+	run := runOf(s.Kind, p.job.Job)
+	run.Verifies = p.verifies
+	return s.node.SendRemote(ctx, run, to, time.Now().Unix(), s.say)
 }
 
 // exportConfig returns the guest's configuration with the bridges of the other cluster.

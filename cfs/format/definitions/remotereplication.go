@@ -22,8 +22,9 @@ var RemoteReplication = &section.Definition{
 		"target-vmid": integer(100, 999999999).Help("VMID of the standby in the other cluster. The default is the guest's own."),
 		"unreachable": oneOf("start wait").Else("start").Help(
 			"Whether the guest may start while the other cluster cannot tell if it has taken over: start (the default) risks that the guest runs in both clusters, and wait keeps it stopped."),
+		"verify-days": integer(0, 3650).Help("Days after which a run compares the whole standby with the guest's volumes, or 0 for never. The default is 7."),
 	},
 	Types: kinds(map[string]string{
-		"guest": "comment? disable? rate? remote remove_job? schedule? start-wait? target-bridge? target-storage? target-vmid? unreachable?",
+		"guest": "comment? disable? rate? remote remove_job? schedule? start-wait? target-bridge? target-storage? target-vmid? unreachable? verify-days?",
 	}),
 }
