@@ -286,7 +286,7 @@ func (a *Agent) planJobs(w wanted.State, s Seen) (plan []Action) {
 	// A mirror keeps its guest, so the guest's other jobs go first.
 	for _, j := range slices.Concat(slices.DeleteFunc(slices.Clone(due), Job.IsMirrored), slices.DeleteFunc(due, func(j Job) bool { return !j.IsMirrored() })) {
 		g := w.Guests[j.VMID]
-		action := Action{Verb: Replicate, Guest: g.Guest, Job: j, Reason: "the job is due", first: g.Record.Copies[j.Target].State == ""}
+		action := Action{Verb: Replicate, Guest: g.Guest, Job: j, Reason: "the job is due", first: g.Record.Copies[j.Target].State == "" || g.Record.Copies[j.Target].Diverged}
 		if action.first {
 			action.Reason = "node " + j.Target + " has no copy to update yet"
 		}

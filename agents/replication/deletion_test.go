@@ -176,6 +176,21 @@ func TestARemovalDeletesNeitherAnotherJobsCopyNorTheLastOne(t *testing.T) {
 	}
 }
 
+func TestAStrandedDriveOutlivesTheJob(t *testing.T) {
+	c := newCluster(t)
+	c.run('a', disk0)
+	c.change(func(r *replica.Record) {
+		own := r.Copies["n2"]
+		own.Home.Stranded = map[string]replica.Disk{"scsi1": {Volume: disk1, Line: disk1 + ",replicate=0"}}
+		r.Copies["n2"] = own
+		r.Keep("n2", disk1)
+	})
+	c.must(c.session().purge(t.Context()))
+	if got := c.record().Stranded("n2"); got["scsi1"].Volume != disk1 || c.letters(disk0) != "-" {
+		t.Errorf("got the stranded drives %v and the copy %q, want scsi1 and no copy", got, c.letters(disk0))
+	}
+}
+
 func TestADiskOnAnUndefinedStorageFailsTheRun(t *testing.T) {
 	s := newCluster(t).source("100-0")
 	config := &guest.Config{Kind: layout.QEMU, Main: s.config.Main}

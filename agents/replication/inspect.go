@@ -35,6 +35,8 @@ func (k *keeper) loadApplied(state string) (a applied) {
 	return a
 }
 
+func (k *keeper) hasStamps(own replica.Copy) bool { return len(k.loadApplied(own.State).Stamps) > 0 }
+
 func (k *keeper) stampOf(volume string) replica.Stamp {
 	path, _ := k.guest.Catalog.Path(volume) // no path shows no writes
 	return volumes.CopyStamp(path)

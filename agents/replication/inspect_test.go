@@ -125,6 +125,20 @@ func TestTheVolumesThatAMigrationLeavesAreChecked(t *testing.T) {
 	}
 }
 
+func TestTheVolumesThatATakeoverLeavesAreChecked(t *testing.T) {
+	c := newCluster(t)
+	c.run('a', disk0)
+	c.change(func(r *replica.Record) {
+		r.Copies["n2"] = replica.Copy{Time: 5, State: "diverged-1", Diverged: true, Disks: r.Copies["n2"].Disks}
+	})
+	w, err := wanted.Read(view.Dir(c.node.Tree), "n2")
+	c.must(errors.Join(err, c.node.checkCopies(t.Context(), w)))
+	c.overwrite(disk0)
+	if c.checkCopies(); !strings.Contains(c.record().Copies["n2"].Fault(), "another program has written") {
+		t.Errorf("got the fault %q, want the write noticed", c.record().Copies["n2"].Fault())
+	}
+}
+
 func TestAWriteDuringARunFailsIt(t *testing.T) {
 	c := newCluster(t)
 	c.run('a', disk0)

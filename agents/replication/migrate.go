@@ -24,8 +24,8 @@ func (n Node) SyncForMigration(ctx context.Context, j job.Job, run replica.Job, 
 	return r.Copies[run.Target], err
 }
 
-// NoteDeparture takes the stamps of the volumes that a guest has just left here as its copy, so that the checks
-// notice writes to them before the first run.
+// NoteDeparture takes the stamps of the volumes that a guest has left here by a migration or a takeover, so that
+// the checks notice writes to them before the first run.
 func (n Node) NoteDeparture(ctx context.Context, kind layout.Kind, vmid uint32) error {
 	_, release, err := n.Turns.Take(ctx, vmid)
 	if err != nil {
@@ -34,7 +34,11 @@ func (n Node) NoteDeparture(ctx context.Context, kind layout.Kind, vmid uint32) 
 	defer release()
 	r, err := replica.Read(view.Dir(n.Tree), vmid)
 	k, own := &keeper{node: n, guest: n.guest(kind, vmid)}, r.Copies[n.Name]
-	if err != nil || !own.IsComplete() || own.Diverged || n.has(vmid, pendingFile) || len(k.loadApplied(own.State).Stamps) > 0 {
+	if err != nil || !own.IsComplete() || own.State == "" || n.has(vmid, pendingFile) || k.hasStamps(own) {
+		return err
+	}
+	_, missing := k.inspect(ctx, own)
+	if running, err := k.guest.Guest.Running(ctx, vmid); err != nil || running || missing != "" {
 		return err
 	}
 	return k.noteApplied(own)

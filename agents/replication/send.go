@@ -53,7 +53,7 @@ func (s *source) Prepare(ctx context.Context) (received map[string]string, err e
 	}
 	for _, name := range drives.LostSnapshots(s.config, storages, func(volume, name string) bool {
 		v := s.volumes[volume]
-		return v != nil && v.placement.Volume == volume && slices.Contains(slices.Concat(volumes.Names(v.snapshots), v.carrying, slices.Collect(maps.Keys(v.placement.Carried))), name)
+		return v != nil && slices.Contains(slices.Concat(volumes.Names(v.snapshots), v.carrying, slices.Collect(maps.Keys(v.placement.Carried))), name)
 	}) {
 		s.omitted = append(s.omitted, "snapshot "+name+": the copy has only the current state")
 	}

@@ -179,12 +179,11 @@ func (n Node) WhyNotRun(id string, vmid uint32) (layout.Kind, string) {
 	}
 	jobs, e1 := replica.ReadJobs(v)
 	r, e2 := replica.Read(v, vmid)
-	i := slices.IndexFunc(jobs.Problems, func(problem string) bool { return strings.HasPrefix(problem, "job "+id+" ") })
 	switch err := cmp.Or(e1, e2); {
 	case err != nil:
 		return g.Kind, err.Error()
-	case i >= 0:
-		return g.Kind, jobs.Problems[i]
+	case jobs.Problems[id] != "":
+		return g.Kind, jobs.Problems[id]
 	case r.IsStandby() || r.Departure != nil && r.Departure.To == n.Name:
 		return "", ""
 	}

@@ -223,6 +223,9 @@ func (y *synchronizer) markInSync(ctx context.Context) error {
 		}
 		c.InSync = true
 		r.Copies[y.job.Target] = c
+		if y.mirror == nil {
+			return errors.Join(y.node.noteSourceDevices(y.guest(), c), ctx.Err())
+		}
 		return ctx.Err()
 	})
 	return err

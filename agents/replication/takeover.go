@@ -159,7 +159,8 @@ func (k *keeper) recordDivergence(ctx context.Context, c *guest.Config, storages
 			own.Disks = drives.FollowEdits(c, own.Disks)
 			r.Copies[k.node.Name] = own
 			disks, home := drives.LeftBehind(c, storages, own)
-			r.Copies[r.Node] = replica.Copy{Job: own.Job, Time: time.Now().Unix(), Diverged: true, Disks: disks, Home: home, Obsolete: old.Obsolete}
+			r.Copies[r.Node] = replica.Copy{Job: own.Job, Time: time.Now().Unix(), State: fmt.Sprint("diverged-", r.Serial), Diverged: true,
+				Disks: disks, Home: home, Obsolete: old.Obsolete}
 			keepSources(r, own)
 			r.Keep(r.Node, slices.DeleteFunc(slices.Sorted(maps.Keys(job.VolumesOf(c))), func(v string) bool { return !holding.IsLocal(v, storages) })...)
 		}

@@ -329,7 +329,9 @@ func (s *session) purge(ctx context.Context) error {
 		return err
 	}
 	if _, err := s.update(ctx, func(r *replica.Record, c *replica.Copy) {
+		stranded := r.Stranded(s.node.Name) // they wait for the guest, with or without a job
 		*c = c.Abandoned(nil)
+		c.Home.Stranded = stranded
 		r.TrimPinned(s.job, 0)
 	}); err != nil {
 		return err

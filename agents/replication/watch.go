@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/wait"
@@ -66,6 +67,9 @@ func (n Node) checkCopies(ctx context.Context, w wanted.State) (err error) {
 		k := &keeper{node: n, guest: n.guest(g.Kind, g.VMID)}
 		if err = errors.Join(err, k.checkPinned(ctx, g.Record)); !own.IsComplete() {
 			continue
+		}
+		if own.Diverged && !k.hasStamps(own) {
+			_ = n.NoteDeparture(ctx, g.Kind, g.VMID) // the next check tries again
 		}
 		if damaged, missing := k.inspect(ctx, own); damaged != own.Damaged || missing != own.Missing {
 			changed = append(changed, g)
@@ -125,7 +129,7 @@ func (n Node) checkStoppedGuests(ctx context.Context, w wanted.State) (failures 
 	return failures
 }
 
-// hasChangedSinceRun reports whether the file of a volume is not known to be as it was at a job's last run.
+// hasChangedSinceRun reports whether a volume may have been written since a job's last run.
 // It is false if a volume is lost, because the copy then has the last complete state of the guest.
 func (n Node) hasChangedSinceRun(ctx context.Context, j Job) bool {
 	r, _ := replica.Read(view.Dir(n.Tree), j.VMID) // the status reports a record that cannot be read
@@ -137,7 +141,37 @@ func (n Node) hasChangedSinceRun(ctx context.Context, j Job) bool {
 		stamp := volumes.Stamp(guest.Catalog, d.Source)
 		hasChanged = hasChanged || stamp != "" && !slices.Contains(n.store(guest.VMID).Marks(d.Source, stamp).Clean, copied.State)
 	}
+	var noted applied
+	if n.store(j.VMID).Load(devicesFile, &noted) != nil || noted.State != copied.State {
+		return hasChanged
+	}
+	for volume, now := range stampsOfDevices(guest, copied) {
+		hasChanged = hasChanged || !volumes.HasSameData(noted.Stamps[volume], now)
+	}
 	return hasChanged
+}
+
+// devicesFile has, in the store of a stopped guest, the stamps of its block devices when its copy got in sync.
+const devicesFile = "devices.json"
+
+func (n Node) noteSourceDevices(guest job.Job, copied replica.Copy) error {
+	stamps := stampsOfDevices(guest, copied)
+	if len(stamps) == 0 {
+		return n.store(guest.VMID).Remove(devicesFile)
+	}
+	return n.store(guest.VMID).Save(devicesFile, applied{State: copied.State, Stamps: stamps})
+}
+
+// stampsOfDevices returns, by volume, the stamps of those sources of a copy that are no files.
+func stampsOfDevices(guest job.Job, copied replica.Copy) map[string]replica.Stamp {
+	stamps := map[string]replica.Stamp{}
+	for _, d := range copied.Disks {
+		path, _ := guest.Catalog.Path(d.Source) // no path shows no writes
+		if stamp := volumes.CopyStamp(path); volumes.IsOfDevice(stamp) {
+			stamps[d.Source] = stamp
+		}
+	}
+	return stamps
 }
 
 // notifyOfLapses notifies once of each lapse that has lasted. It takes and returns for how many checks each has.

@@ -40,8 +40,8 @@ type Job struct {
 
 // Jobs are the content of replication.cfg.
 type Jobs struct {
-	All      []Job    // in the order of the file
-	Problems []string // sections that are not run, and why
+	All      []Job             // in the order of the file
+	Problems map[string]string // why a section is not run, by its ID
 }
 
 // ReadJobs returns the jobs. The caller must not change them.
@@ -54,6 +54,7 @@ func parseJobs(text string) (jobs Jobs) {
 	c := section.Parse(definitions.Replication, File, text, true)
 	slices.SortFunc(c.Sections, func(a, b section.Parsed) int { return a.Order - b.Order })
 	first := map[string]string{}
+	jobs.Problems = map[string]string{}
 	for _, s := range c.Sections {
 		get := func(key string) string { return strings.Join(s.Values[key], "") }
 		guest, _, _ := strings.Cut(s.ID, "-")
@@ -69,11 +70,11 @@ func parseJobs(text string) (jobs Jobs) {
 		j.Verify = days * 24 * 60 * 60
 		switch pair := guest + " " + j.Target; {
 		case s.Broken || !ok || s.Type != "local":
-			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: its section is invalid or lacks a target", s.ID))
+			jobs.Problems[s.ID] = fmt.Sprintf("job %s is not run: its section is invalid or lacks a target", s.ID)
 		case first[pair] != "":
-			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: job %s already replicates guest %s to node %s", s.ID, first[pair], guest, j.Target))
+			jobs.Problems[s.ID] = fmt.Sprintf("job %s is not run: job %s already replicates guest %s to node %s", s.ID, first[pair], guest, j.Target)
 		case j.Sync && first[guest] != "":
-			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: guest %s can have only one job with mode sync, and has job %s", s.ID, guest, first[guest]))
+			jobs.Problems[s.ID] = fmt.Sprintf("job %s is not run: guest %s can have only one job with mode sync, and has job %s", s.ID, guest, first[guest])
 		default:
 			if first[pair], jobs.All = s.ID, append(jobs.All, j); j.Sync {
 				first[guest] = s.ID

@@ -15,6 +15,7 @@ import (
 
 // UseCopy makes a configuration name the volumes of a copy, and returns what it had to remove.
 func UseCopy(c *guest.Config, own replica.Copy, storages *section.Document) (removed []string) {
+	copyOf := copiesByName(c, own)
 	for _, v := range drivesOf(c, c.Main) {
 		if _, copied := own.Disks[v.Key]; isLocal(v, storages) && !copied {
 			c.Main.Delete(v.Key)
@@ -36,17 +37,43 @@ func UseCopy(c *guest.Config, own replica.Copy, storages *section.Document) (rem
 		c.Main.Set(key, own.Disks[key].Line)
 	}
 	for _, name := range LostSnapshots(c, storages, func(volume, name string) bool {
-		d, taken := own.DiskOf(volume), int64(c.Snapshots[name].Int(c.Kind, "snaptime"))
+		d, taken := copyOf[volume], int64(c.Snapshots[name].Int(c.Kind, "snaptime"))
 		carried, isCarried := d.Carried[name]
 		isStreamed := taken <= own.Time && slices.Contains(d.Snapshots, name)
-		return d.Volume == volume && (isStreamed || isCarried && carried == taken)
+		return isStreamed || isCarried && carried == taken
 	}) {
 		removeSnapshot(c, name)
 		removed = append(removed, "snapshot "+name)
 	}
+	for _, s := range c.Snapshots {
+		for _, v := range drivesOf(c, s) {
+			if d, isCopied := copyOf[v.Volume]; isCopied && d.Volume != v.Volume {
+				s.Set(v.Key, LineOf(v, d.Volume))
+			}
+		}
+	}
+	return append(removed, dropSavedMemory(c, own, storages)...)
+}
+
+// copiesByName returns the disks of a copy by the volumes for which they stand in a configuration: their
+// sources, or their own names if an interrupted takeover has rewritten it already.
+func copiesByName(c *guest.Config, own replica.Copy) map[string]replica.Disk {
+	bySource, byVolume, isRewritten := map[string]replica.Disk{}, map[string]replica.Disk{}, true
+	for key, d := range own.Disks {
+		bySource[d.Source], byVolume[d.Volume] = d, d
+		isRewritten = isRewritten && c.Main.Get(key) == d.Line
+	}
+	if isRewritten {
+		return byVolume
+	}
+	return bySource
+}
+
+// dropSavedMemory lets a hibernated VM boot, unless this node has its memory and the disks that belong to it.
+func dropSavedMemory(c *guest.Config, own replica.Copy, storages *section.Document) (removed []string) {
 	state := c.Main.Get("vmstate")
 	if state == "" || own.InSync && !holding.IsLocal(state, storages) {
-		return removed
+		return nil
 	}
 	if !holding.IsLocal(state, storages) { // a guest that resumed with older disks would corrupt its file systems
 		_ = guestkit.AddUnused(c.Main, state) // without a free key, the volume stays on its storage
@@ -55,7 +82,7 @@ func UseCopy(c *guest.Config, own replica.Copy, storages *section.Document) (rem
 	if c.Main.Get("lock") != guestkit.LockMigrate {
 		c.Main.Delete("lock")
 	}
-	return append(removed, fmt.Sprintf("vmstate (%s)", state))
+	return []string{fmt.Sprintf("vmstate (%s)", state)}
 }
 
 // FollowEdits returns the disks of a copy with the keys and options that the guest has given their sources

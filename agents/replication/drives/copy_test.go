@@ -54,3 +54,14 @@ func TestSavedMemoryIsNotResumedWithOlderDisks(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapshotsFollowACopyWithAnotherName(t *testing.T) {
+	c, _ := guest.Parse(layout.QEMU, 100, "scsi0: "+live+"\n\n[one]\nscsi0: "+live+"\nsnaptime: 1\n\n[two]\nscsi0: "+live+"\nsnaptime: 2\n")
+	own := replica.Copy{Time: 1, Disks: map[string]replica.Disk{"scsi0": {Volume: copied, Source: live, Line: copied, Carried: map[string]int64{"one": 1}}}}
+	for range 2 { // a takeover may be repeated
+		UseCopy(c, own, storages)
+		if got, _ := c.Encode(); got != "scsi0: "+copied+"\n\n[one]\nscsi0: "+copied+"\nsnaptime: 1\n" {
+			t.Errorf("got %q, want only the snapshot one, with the volume of the copy", got)
+		}
+	}
+}

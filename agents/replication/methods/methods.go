@@ -214,8 +214,12 @@ func Gauges(n remote.Node, add func(name, help string, value int64, labels ...st
 	known, _ := n.Statuses() // without the tree there are no metrics at all
 	all, _ := n.JobStatuses()
 	jobs, _ := replica.ReadJobs(view.Dir(n.Tree))
+	ids := slices.Sorted(maps.Keys(jobs.Problems))
 	for _, j := range jobs.All {
-		if r := (method.Record{"id": j.ID}); (domain{Node: n}).addState(r, known) {
+		ids = append(ids, j.ID)
+	}
+	for _, id := range ids {
+		if r := (method.Record{"id": id}); (domain{Node: n}).addState(r, known) {
 			all = append(all, r)
 		}
 	}

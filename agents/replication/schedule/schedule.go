@@ -51,6 +51,8 @@ type State struct {
 	LastVerifyTry int64 `json:"last_verify_try,omitempty"` // of the last one that was to, or else of the first run
 	Interruptions int   `json:"interruptions,omitempty"`   // postponed runs since the last success
 
+	WasOutdated bool `json:"was_outdated,omitempty"` // the last run has failed to repair a fault of the copy
+
 	Postponed string       `json:"postponed,omitempty"` // why the job is due and does not run
 	Process   host.Process `json:"process,omitzero"`    // that runs the job now
 }
@@ -121,6 +123,8 @@ func (s Scheduler) Next(j Job, state State) int64 {
 	case j.IsMirrored() && n > 0: // 5 seconds, and then twice as long each time
 		return state.LastTry + min(int64(5)<<min(n-1, 6), each)
 	case j.IsMirrored() && !j.InSync, j.Outdated != "" && n == 0:
+		return 1
+	case state.WasOutdated && j.Outdated == "": // the fault has gone, as when the copy's storage is back
 		return 1
 	case n > 3:
 		return state.LastTry + most
@@ -209,6 +213,7 @@ func (s Scheduler) Run(ctx context.Context, j Job, now int64) error {
 		state.Storages = done.Storages
 	}
 	postponed := IsPostponed(err)
+	state.WasOutdated = err != nil && j.Outdated != ""
 	switch {
 	case err == nil && j.Remove != "":
 		say("end replication job")

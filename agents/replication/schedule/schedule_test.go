@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -51,4 +52,22 @@ func TestAJobDoesNotWaitForItsSchedule(t *testing.T) {
 			t.Errorf("%s: due is %t, want %t", name, isDue, test.isDue)
 		}
 	}
+}
+
+func TestAJobRunsWhenItsCopyIsBack(t *testing.T) {
+	s := Scheduler{Node: "n1", Online: func(string) bool { return true }, States: Files{Store: replica.Store(t.TempDir()), Logs: t.TempDir()}}
+	s.Sync = func(context.Context, Job, int64, Say) (Outcome, error) { return Outcome{}, errors.New("no storage") }
+	j := Job{Job: replica.Job{ID: "100-0", Target: "n2"}, Outdated: "its volume is missing"}
+	expectNext := func(when string, want int64) {
+		t.Helper()
+		if got := s.Next(j, s.States.Load(j.ID)); got != want {
+			t.Errorf("%s: due at %d, want %d", when, got, want)
+		}
+	}
+	_ = s.Run(t.Context(), j, 1000)
+	expectNext("while the copy is missing", 1300)
+	j.Outdated = ""
+	expectNext("when it is back", 1)
+	_ = s.Run(t.Context(), j, 1100)
+	expectNext("after another failure", 1700)
 }

@@ -57,7 +57,7 @@ func Read(v *view.View, node string) (w State, err error) {
 	if err := errors.Join(e1, e2); err != nil {
 		return w, err
 	}
-	w.Problems, w.Guests = slices.Clone(jobs.Problems), map[uint32]*Guest{}
+	w.Problems, w.Guests = slices.Sorted(maps.Values(jobs.Problems)), map[uint32]*Guest{}
 	for _, j := range jobs.All {
 		w.Guests[j.VMID] = &Guest{}
 	}

@@ -94,4 +94,9 @@ func TestCommandsEditTheFile(t *testing.T) {
 	expect("delete 100-0 --keep", "remove_job local")
 	expect("delete 100-0", "remove_job full")
 	expect("delete 100-0 --force", "| |")
+
+	if err := os.WriteFile(filepath.Join(n.Tree, replica.File), []byte("local: 100-0\n\ttarget n2\n\nlocal: 100-1\n\ttarget n2\n"), 0o640); err != nil {
+		t.Fatal(err)
+	}
+	expect("status", "100-1 Yes local/n2 - - - 1 job 100-1 is not run")
 }
