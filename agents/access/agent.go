@@ -10,7 +10,6 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Options say where an agent works. All are required.
@@ -116,7 +116,7 @@ func unlessMissing(err error) error {
 
 // Observe returns the age of the key, 0 if there is none.
 func (a *Agent) Observe(context.Context, string, Pair) (time.Duration, error) {
-	info, err := os.Stat(filepath.Join(a.Tree, publicKey))
+	info, err := treefile.Stat(filepath.Join(a.Tree, publicKey))
 	if err != nil {
 		return 0, unlessMissing(err)
 	}

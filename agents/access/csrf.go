@@ -6,11 +6,12 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // CSRFToken returns what a browser has to show beside the user's ticket when it
@@ -37,7 +38,7 @@ func (a *Authenticator) VerifyCSRFToken(name, token string) error {
 
 // csrf returns the token of a user for a time.
 func (a *Authenticator) csrf(name, stamp string) (string, error) {
-	key, err := os.ReadFile(filepath.Join(a.tree, formKey))
+	key, err := treefile.ReadFile(filepath.Join(a.tree, formKey))
 	if err != nil {
 		return "", err
 	}

@@ -5,9 +5,10 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // The files of the key that signs tickets, and of the one that protects forms.
@@ -21,11 +22,11 @@ const (
 // readPublicKey returns a key and when its file was written.
 func readPublicKey(tree, name string) (key *rsa.PublicKey, written time.Time, err error) {
 	path := filepath.Join(tree, name)
-	info, err := os.Stat(path)
+	info, err := treefile.Stat(path)
 	if err != nil {
 		return nil, written, err
 	}
-	text, err := os.ReadFile(path)
+	text, err := treefile.ReadFile(path)
 	if err != nil {
 		return nil, written, err
 	}
@@ -50,7 +51,7 @@ func parsePublicKey(name string, text []byte) (*rsa.PublicKey, error) {
 }
 
 func readPrivateKey(tree string) (*rsa.PrivateKey, error) {
-	text, err := os.ReadFile(filepath.Join(tree, privateKey))
+	text, err := treefile.ReadFile(filepath.Join(tree, privateKey))
 	if err != nil {
 		return nil, err
 	}

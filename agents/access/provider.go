@@ -7,11 +7,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Provider is a realm whose users show who they are on pages of somebody else's.
@@ -89,7 +90,7 @@ func (a *Authenticator) visit(state, token, redirect string) (Visit, error) {
 
 // derive returns a secret that only nodes of the cluster know, for some words.
 func (a *Authenticator) derive(words ...string) (string, error) {
-	key, err := os.ReadFile(filepath.Join(a.tree, formKey))
+	key, err := treefile.ReadFile(filepath.Join(a.tree, formKey))
 	if err != nil {
 		return "", err
 	}

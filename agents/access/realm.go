@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Realm knows the passwords of its users. Their names come without the realm.
@@ -68,7 +68,7 @@ type RealmConfig struct {
 // ReadRealms returns the realms of a tree, sorted. The realms pam and pve are
 // always there.
 func ReadRealms(tree string) ([]RealmConfig, error) {
-	content, err := os.ReadFile(filepath.Join(tree, RealmFile))
+	content, err := treefile.ReadFile(filepath.Join(tree, RealmFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

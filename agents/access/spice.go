@@ -4,12 +4,13 @@ import (
 	"crypto/hmac"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // spicePrefix begins the tickets by which SPICE clients reach a VM. They stand where
@@ -57,7 +58,7 @@ func (a *Authenticator) VerifySpiceTicket(ticket string) (SpiceServer, error) {
 
 // spiceMark is what only nodes of the cluster can write behind a ticket.
 func (a *Authenticator) spiceMark(text string) (string, error) {
-	key, err := os.ReadFile(filepath.Join(a.tree, formKey))
+	key, err := treefile.ReadFile(filepath.Join(a.tree, formKey))
 	if err != nil {
 		return "", err
 	}

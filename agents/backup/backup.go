@@ -381,8 +381,9 @@ func (e stillLocked) Unwrap() error { return e.error }
 // roomPoll is how often an unlock is tried while the tree is full.
 const roomPoll = 2 * time.Second
 
-// unlockWhenThereIsRoom repeats an unlock that has failed on a full disk. It comes after the backup has
-// removed what it wrote, which may be what fills the disk. The task could not record its end either.
+// unlockWhenThereIsRoom retries the unlock of a guest if that has failed because the node's root file system is full.
+// Call it after the unfinished archive was deleted, since the archive may be what filled the disk.
+// It has no timeout: while the disk is full, the task could not record its result anyway.
 func (b Backups) unlockWhenThereIsRoom(ctx context.Context, j job.Job, failure error) {
 	locked, isLocked := errors.AsType[stillLocked](failure)
 	if !isLocked || !task.IsTreeFull(b.Tree, locked) {

@@ -16,6 +16,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Cluster is what jobs choose their guests from.
@@ -26,7 +27,7 @@ type Cluster struct {
 
 // Look reads the guests and pools of the cluster whose file system is at tree.
 func Look(tree string) (c Cluster, err error) {
-	text, err := os.ReadFile(filepath.Join(tree, user.File))
+	text, err := treefile.ReadFile(filepath.Join(tree, user.File))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return c, err
 	}

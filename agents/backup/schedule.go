@@ -19,6 +19,7 @@ import (
 	"etcpve/cfs/format/backupcron"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Jobs describes the backup jobs of jobs.cfg and vzdump.cron to the scheduler.
@@ -117,7 +118,7 @@ func (b Backups) jobProblems(all []jobs.Job) map[string]error {
 // checkJob activates nothing and does not look into a dumpdir, which may hang or be mounted only for the run.
 func (b Backups) checkJob(cluster Cluster, job map[string]string) error {
 	if node := job["node"]; node != "" && node != b.Node {
-		if _, err := os.Stat(filepath.Join(b.Tree, "nodes", node)); errors.Is(err, os.ErrNotExist) {
+		if _, err := treefile.Stat(filepath.Join(b.Tree, "nodes", node)); errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("node '%s' does not exist", node)
 		}
 		return nil

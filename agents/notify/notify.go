@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/treefile"
 )
 
 // The files, relative to the cluster file system. What root alone may read is in the second.
@@ -60,7 +60,7 @@ func (t target) get(key string) string {
 func (t target) off() bool { return t.get("disable") == "1" }
 
 func read(tree, name string, of *section.Definition) ([]section.Parsed, error) {
-	text, err := os.ReadFile(filepath.Join(tree, name))
+	text, err := treefile.ReadFile(filepath.Join(tree, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -184,7 +184,7 @@ func (s Service) send(ctx context.Context, t target, e notification.Event) error
 }
 
 func readNodes(tree string) (names []string, err error) {
-	entries, err := os.ReadDir(filepath.Join(tree, "nodes"))
+	entries, err := treefile.ReadDir(filepath.Join(tree, "nodes"))
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/notify/handlebars"
+	"etcpve/cfs/layout/treefile"
 )
 
 // templates is the directory of the cluster's own wordings, as in Proxmox VE.
@@ -23,7 +23,7 @@ func (s Service) worded(e notification.Event) notification.Event {
 	data, mistakes := s.variables(e), ""
 	word := func(part string, format handlebars.Format, builtin string) string {
 		name := filepath.Join(templates, e.Fields["type"]+"-"+part+".hbs")
-		source, err := os.ReadFile(filepath.Join(s.Tree, name))
+		source, err := treefile.ReadFile(filepath.Join(s.Tree, name))
 		if err == nil {
 			var text string
 			if text, err = format.Render(string(source), data); err == nil {

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/agents/qemu/prepare/hardware"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout/treefile"
 )
 
 // scratch is where drives with snapshot=1 are written to: not into memory,
@@ -98,7 +99,7 @@ func (a *Agent) hostWith(accel string, c cmdline.Config) (cmdline.Host, error) {
 
 // cpuModels reads the cluster's own CPU models.
 func (a *Agent) cpuModels() (map[string]cmdline.Options, error) {
-	content, err := os.ReadFile(filepath.Join(a.Tree, "virtual-guest/cpu-models.conf"))
+	content, err := treefile.ReadFile(filepath.Join(a.Tree, "virtual-guest/cpu-models.conf"))
 	if missing(err) {
 		return nil, nil
 	}

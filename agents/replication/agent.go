@@ -28,6 +28,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // An Agent runs the jobs of its node's guests, receives the copies of other guests, and activates them.
@@ -339,7 +340,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 		return a.listen(ctx, action.network)
 	case Unlisten:
 		a.setListener(nil)
-		return ignoreMissing(os.Remove(filepath.Join(a.node.Tree, protocol.AddressPath(a.node.Name))))
+		return ignoreMissing(treefile.Remove(filepath.Join(a.node.Tree, protocol.AddressPath(a.node.Name))))
 	case ForgetJob:
 		return a.node.states().Forget(action.Job.ID)
 	case Turn:

@@ -30,6 +30,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // The directories of a node for the state and the logs of replication.
@@ -215,7 +216,7 @@ func (n Node) runThen(ctx context.Context, s schedule.Scheduler, j Job, then fun
 	}
 	defer release()
 	if j.Requested {
-		if err := os.Remove(filepath.Join(n.Tree, requestPath(j.ID))); err != nil && !os.IsNotExist(err) {
+		if err := treefile.Remove(filepath.Join(n.Tree, requestPath(j.ID))); err != nil && !os.IsNotExist(err) {
 			return err
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Status is what is known of a job on the node of its guest.
@@ -135,7 +135,7 @@ func (n Node) observeJobs(w wanted.State) Seen {
 			s.Checked[target] = 0
 		}
 	}
-	if info, err := os.Stat(filepath.Join(n.Tree, replica.File)); err == nil {
+	if info, err := treefile.Stat(filepath.Join(n.Tree, replica.File)); err == nil {
 		s.JobsSaved = info.ModTime().Unix()
 	}
 	return s

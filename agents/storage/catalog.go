@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Catalog answers for the storages of one node.
@@ -206,7 +208,7 @@ func (c Catalog) List(ctx context.Context, id, content string, vmid uint32) (all
 
 // containers tells which guests of the cluster are containers.
 func (c Catalog) containers() func(vmid uint32) bool {
-	confs, _ := filepath.Glob(filepath.Join(c.Tree, "nodes", "*", "lxc", "*.conf")) // the pattern is well-formed
+	confs, _ := treefile.Glob(filepath.Join(c.Tree, "nodes", "*", "lxc", "*.conf")) // the pattern is well-formed
 	guests := map[string]bool{}
 	for _, path := range confs {
 		guests[strings.TrimSuffix(filepath.Base(path), ".conf")] = true

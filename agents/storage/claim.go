@@ -8,6 +8,7 @@ import (
 
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/trash"
+	"etcpve/cfs/layout/treefile"
 )
 
 // release returns what a plugin calls with the name of a volume that it is about to
@@ -48,7 +49,7 @@ func (c Catalog) nodesOf(s *Config) []string {
 		return []string{c.Node}
 	}
 	var nodes []string
-	dirs, _ := filepath.Glob(filepath.Join(c.Tree, "nodes", "*")) // the pattern is well-formed
+	dirs, _ := treefile.Glob(filepath.Join(c.Tree, "nodes", "*")) // the pattern is well-formed
 	for _, dir := range dirs {
 		nodes = append(nodes, filepath.Base(dir))
 	}

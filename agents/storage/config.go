@@ -5,15 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
-	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout/treefile"
 )
 
 // File is the file that defines storages, relative to the tree.
@@ -67,7 +68,7 @@ func ParseConfigs(content string) (all []*Config, warnings []string) {
 
 // ReadConfigs reads the storage.cfg of a tree.
 func ReadConfigs(tree string) ([]*Config, []string, error) {
-	text, err := wait.ReadTreeFile(tree, File)
+	text, err := treefile.ReadFile(filepath.Join(tree, File))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, err
 	}

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Depot returns where a storage keeps deduplicated backups, for a user or token, and the key
@@ -53,7 +53,7 @@ func FirstActivate(ctx context.Context, p Plugin, c *Config) error {
 // Key returns the key by which a storage encrypts backups, nil if it does not. It is below
 // the tree.
 func (c *Config) Key(tree string) (*blob.Key, error) {
-	text, err := os.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".enc"))
+	text, err := treefile.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".enc"))
 	if errors.Is(err, fs.ErrNotExist) && c.Value("encryption-key") == "" {
 		return nil, nil
 	}
@@ -73,7 +73,7 @@ func (c *Config) MasterKey(tree string) (*rsa.PublicKey, error) {
 	if c.Value("master-pubkey") == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".master.pem"))
+	text, err := treefile.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".master.pem"))
 	if err != nil {
 		return nil, fmt.Errorf("storage '%s': master-pubkey: %w", c.ID, err)
 	}

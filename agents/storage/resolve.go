@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/inventory"
-	"etcpve/agents/kit/wait"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A target is what a volume ID or a path resolves to on this node.
@@ -76,7 +76,7 @@ type resolver struct {
 
 // resolving calls f with a resolver. Questions of one process are answered one at a time.
 func (c Catalog) resolving(f func(resolver)) error {
-	text, err := wait.ReadTreeFile(c.Tree, File)
+	text, err := treefile.ReadFile(filepath.Join(c.Tree, File))
 	if err != nil && !os.IsNotExist(err) {
 		return err
 	}

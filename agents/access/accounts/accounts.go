@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 
@@ -17,6 +16,7 @@ import (
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Accounts are those of a tree.
@@ -82,7 +82,7 @@ func (a Accounts) editOrRevoke(ctx context.Context, what string, revokes bool, c
 // written if change says that it did something.
 func (a Accounts) factors(ctx context.Context, change func(user.Factors) bool) error {
 	path := filepath.Join(a.Tree, user.FactorFile)
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+	if _, err := treefile.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return draft.Edit(ctx, path, 0o600, func(text string) (string, error) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // save changes user.cfg or domains.cfg. The file system takes an old version of either for an
@@ -62,7 +62,7 @@ func staleEntries(r *kept.Records, content string) map[kept.Entry]bool {
 
 // declareNew makes sure that no object which a change adds is taken for a deleted one.
 func (a Accounts) declareNew(ctx context.Context, file, before, after string) error {
-	if _, err := os.Stat(filepath.Join(a.Tree, kept.Removed.Path(file))); err == nil && before == "" {
+	if _, err := treefile.Stat(filepath.Join(a.Tree, kept.Removed.Path(file))); err == nil && before == "" {
 		// The file was removed a moment ago. An empty one confirms that its objects are gone.
 		if err := draft.SaveOver(filepath.Join(a.Tree, file), nil, nil, 0o640); err != nil && !errors.Is(err, draft.ErrChanged) {
 			return err
@@ -126,7 +126,7 @@ func (a Accounts) releaseRealmPassword(ctx context.Context, id, password string)
 }
 
 func (a Accounts) records() (*kept.Records, error) {
-	content, err := os.ReadFile(filepath.Join(a.Tree, kept.AccessFile))
+	content, err := treefile.ReadFile(filepath.Join(a.Tree, kept.AccessFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/treefile"
 )
 
 // AddPool adds a pool. One that is nested needs the one around it.
@@ -95,7 +95,7 @@ func (a Accounts) DeletePool(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	text, err := os.ReadFile(filepath.Join(a.Tree, "storage.cfg"))
+	text, err := treefile.ReadFile(filepath.Join(a.Tree, "storage.cfg"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/layout/treefile"
 )
 
 // always are the realms that exist without being written down, each of the type
@@ -143,12 +144,12 @@ func (a Accounts) configure(d *section.Document, id string, s Settings) error {
 func (a Accounts) keepRealmPassword(id, password string) error {
 	path := filepath.Join(a.Tree, "priv/realm", id+".pw")
 	if password == "" {
-		if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
+		if err := treefile.Remove(path); err != nil && !os.IsNotExist(err) {
 			return err
 		}
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	return os.WriteFile(path, []byte(password+"\n"), 0o600)

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/access"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // RunDir is where a node keeps how often somebody failed, until it is started again.
@@ -46,7 +47,7 @@ var ErrMissing = errors.New("missing required 2nd keys")
 var errWrong = errors.New("failed 2nd factor")
 
 func (k Keeper) read() (user.Factors, error) {
-	text, err := os.ReadFile(filepath.Join(k.Tree, user.FactorFile))
+	text, err := treefile.ReadFile(filepath.Join(k.Tree, user.FactorFile))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return user.Factors{}, err
 	}

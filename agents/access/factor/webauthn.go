@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/treefile"
 )
 
 // pendingLife is how long a key may take to answer.
@@ -60,7 +61,7 @@ func keysOf(name string, factors []user.Factor) holder {
 
 // party is this cluster as keys know it: by the setting webauthn of datacenter.cfg.
 func (k Keeper) party(site string) (map[string]string, error) {
-	text, err := os.ReadFile(filepath.Join(k.Tree, "datacenter.cfg"))
+	text, err := treefile.ReadFile(filepath.Join(k.Tree, "datacenter.cfg"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/treefile"
 )
 
 // ticket makes a ticket for who knows a password and has the second factor, or has a ticket
@@ -84,7 +85,7 @@ func (d domain) describe(r method.Record, who access.Caller) error {
 	if rules.Check(who, "/", "Sys.Audit") != nil {
 		return nil
 	}
-	text, err := os.ReadFile(filepath.Join(d.Tree, ".members"))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, ".members"))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/treefile"
 )
 
 func sorted[T any](set map[string]T) []string { return slices.Sorted(maps.Keys(set)) }
@@ -275,7 +275,7 @@ func (d domain) listRealms(context.Context, *method.Call) (any, error) {
 
 // oneRealm tells how a realm is defined.
 func (d domain) oneRealm(_ context.Context, c *method.Call) (any, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, access.RealmFile))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, access.RealmFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

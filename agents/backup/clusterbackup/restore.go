@@ -16,6 +16,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // portableFiles are the files below /etc that identify a node or hold its own settings, and fit
@@ -66,7 +67,7 @@ func (n Node) installFile(ctx context.Context, dir, name string) error {
 // CheckNoGuests refuses a node whose tree has guests: it is no new installation, and a forced join
 // would take their files away.
 func (n Node) CheckNoGuests() error {
-	found, err := fs.Glob(os.DirFS(n.Tree), "nodes/*/*/[0-9]*.conf")
+	found, err := fs.Glob(treefile.DirFS(n.Tree), "nodes/*/*/[0-9]*.conf")
 	if err == nil && len(found) > 0 {
 		err = fmt.Errorf("this node is no new installation: its configuration has guests, such as %s", found[0])
 	}
@@ -99,7 +100,7 @@ func (n Node) readSecrets(id string) (map[string][]byte, error) {
 	secrets := map[string][]byte{}
 	for _, ending := range []string{".pw", ".enc"} {
 		path := filepath.Join(n.Tree, "priv/storage", id+ending)
-		switch text, err := os.ReadFile(path); {
+		switch text, err := treefile.ReadFile(path); {
 		case err == nil:
 			secrets[path] = text
 		case !errors.Is(err, fs.ErrNotExist):
@@ -148,7 +149,7 @@ var errOtherStorage = errors.New("the restored cluster has another storage with 
 
 // recreateCluster gives a node whose tree has a corosync.conf a cluster of the same name.
 func (n Node) recreateCluster(ctx context.Context, links []string) error {
-	text, err := os.ReadFile(filepath.Join(n.Tree, corosync.File))
+	text, err := treefile.ReadFile(filepath.Join(n.Tree, corosync.File))
 	if errors.Is(err, fs.ErrNotExist) { // the node was standalone
 		return nil
 	}

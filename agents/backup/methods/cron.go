@@ -18,10 +18,11 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 func (d domain) cronJobs() ([]cron.Job, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, backupcron.File))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, backupcron.File))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}

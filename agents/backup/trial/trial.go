@@ -22,6 +22,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Kind is what a kind of guest knows of being tried.
@@ -124,7 +125,7 @@ func (t Trials) found(scratch, archive string) (n Node, err error) {
 		dirs = append(dirs, filepath.Join("nodes", n.Name, kind.Dir()))
 	}
 	for _, dir := range dirs {
-		if err := os.MkdirAll(filepath.Join(n.Tree, dir), 0o755); err != nil {
+		if err := treefile.MkdirAll(filepath.Join(n.Tree, dir), 0o755); err != nil {
 			return n, err
 		}
 	}
@@ -149,7 +150,7 @@ func (t Trials) found(scratch, archive string) (n Node, err error) {
 
 // storage is the section of one storage.
 func (t Trials) storage(id string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(t.Tree, "storage.cfg"))
+	text, err := treefile.ReadFile(filepath.Join(t.Tree, "storage.cfg"))
 	if err != nil {
 		return "", err
 	}
@@ -212,7 +213,7 @@ func (t Trials) clear(ctx context.Context, scratch string) error {
 		n, err := t.Node(t.Dir)
 		status := filepath.Join(n.Tree, ".status")
 		if err == nil { // what is there from now on was said by the agents that begin
-			err = errors.Join(os.RemoveAll(status), os.MkdirAll(status, 0o755))
+			err = errors.Join(os.RemoveAll(status), treefile.MkdirAll(status, 0o755))
 		}
 		if err == nil {
 			err = n.during(ctx, n.end)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // An Inventory is what there is at a moment.
@@ -42,7 +42,7 @@ type Reader struct {
 
 // Look reads the inventory of a tree, which shares what is unchanged with the one before.
 func (r *Reader) Look(tree string) (i Inventory, err error) {
-	text, err := os.ReadFile(filepath.Join(tree, ".members"))
+	text, err := treefile.ReadFile(filepath.Join(tree, ".members"))
 	if err != nil {
 		return i, err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -15,6 +14,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout/treefile"
 )
 
 // joinVersion is what is spoken when a node joins, as 'pvecm apiver' says.
@@ -38,7 +38,7 @@ func (d domain) definition() []method.Method {
 
 // corosync reads the definition; nil for a node of its own.
 func (d domain) corosync() (*corosync.Section, string, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, corosync.File))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, corosync.File))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, "", nil
 	}

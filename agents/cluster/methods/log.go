@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/quota"
+	"etcpve/cfs/layout/treefile"
 )
 
 // log lists the newest entries of the cluster log: all of them, or those of the caller.
@@ -40,7 +40,7 @@ func (d domain) log(_ context.Context, c *method.Call) (any, error) {
 
 // readLog returns the cluster log, newest first.
 func (d domain) readLog() (all []clusterlog.Entry, err error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, clusterlog.File))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, clusterlog.File))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // an older pmxcfs, or a tool without root
 		return d.readShortLog()
 	}
@@ -55,7 +55,7 @@ func (d domain) readLog() (all []clusterlog.Entry, err error) {
 }
 
 func (d domain) readShortLog() ([]clusterlog.Entry, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, ".clusterlog"))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, ".clusterlog"))
 	if err != nil {
 		return nil, err
 	}

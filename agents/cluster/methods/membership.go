@@ -23,6 +23,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Tasks that change to which cluster this node belongs, as Proxmox VE calls them.
@@ -167,6 +168,6 @@ func (d domain) enter(ctx context.Context, c *method.Call) (any, error) {
 	if _, err := d.Run.Run(ctx, host.Command{Argv: append([]string{"pvecm", "addnode", c.Values["node"]}, options(c.Values)...)}); err != nil {
 		return nil, err
 	}
-	text, err := os.ReadFile(filepath.Join(d.Tree, corosync.File))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, corosync.File))
 	return method.Record{"corosync_conf": string(text), "corosync_authkey": "", "warnings": []string{}}, err
 }

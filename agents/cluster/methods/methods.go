@@ -5,7 +5,6 @@ package methods
 import (
 	"context"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -18,6 +17,7 @@ import (
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/vmlist"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Options say where the answers come from.
@@ -92,7 +92,7 @@ func flag(truth bool) *int {
 // status is what .members and corosync.conf say. A node of its own is a
 // cluster without a name.
 func (d domain) status(context.Context, *method.Call) (any, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, ".members"))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, ".members"))
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (d domain) status(context.Context, *method.Call) (any, error) {
 	if !m.Cluster {
 		return []member{{Type: "node", ID: "node/" + d.Node, Name: d.Node, NodeID: new(uint32), IP: ownAddress(), Online: flag(true), Local: flag(true), Level: new(string)}}, nil
 	}
-	text, err = os.ReadFile(filepath.Join(d.Tree, corosync.File))
+	text, err = treefile.ReadFile(filepath.Join(d.Tree, corosync.File))
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,6 +18,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // optionsFile holds the settings of the whole cluster.
@@ -32,7 +32,7 @@ func optionKeys() schema.Keys {
 }
 
 func (d domain) readOptions() (*settings.Document, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, optionsFile))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, optionsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
@@ -108,7 +108,7 @@ func (d domain) tags(file *settings.Document, c *method.Call) ([]string, error) 
 			if !privileged && !c.Can(fmt.Sprintf("/vms/%d", g.VMID), "VM.Audit") {
 				continue
 			}
-			if text, err := os.ReadFile(filepath.Join(d.Tree, g.Path())); err == nil { // else it moves
+			if text, err := treefile.ReadFile(filepath.Join(d.Tree, g.Path())); err == nil { // else it moves
 				parsed, _ := guest.Parse(g.Kind, g.VMID, string(text))
 				add(parsed.Main.Tags())
 			}

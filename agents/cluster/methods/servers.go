@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -17,6 +16,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // servers are who gets what is measured.
@@ -52,7 +52,7 @@ func (d domain) dropToken(do func(context.Context, *method.Call) error) func(con
 		if err := do(ctx, c); err != nil {
 			return err
 		}
-		if err := os.Remove(d.tokenFile(c)); !errors.Is(err, fs.ErrNotExist) {
+		if err := treefile.Remove(d.tokenFile(c)); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil
@@ -71,7 +71,7 @@ func (d domain) hideToken(do func(context.Context, *method.Call) error) func(con
 			return err
 		}
 		name := d.tokenFile(c)
-		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+		if err := treefile.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 			return err
 		}
 		return draft.Save(name, []byte(token+"\n"), 0o600)

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -25,6 +24,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Options say where guests are.
@@ -211,7 +211,7 @@ func (o Options) chosen(a action, params map[string]string) ([]power.Step, error
 		if g.Node != o.Node || len(named) > 0 && !slices.Contains(named, strconv.FormatUint(uint64(g.VMID), 10)) {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(o.Tree, g.Path()))
+		text, err := treefile.ReadFile(filepath.Join(o.Tree, g.Path()))
 		if errors.Is(err, fs.ErrNotExist) { // it moves
 			continue
 		}
@@ -239,7 +239,7 @@ func (o Options) chosen(a action, params map[string]string) ([]power.Step, error
 
 // runs reports whether a guest is meant to run.
 func (o Options) runs(g layout.Guest) bool {
-	text, err := os.ReadFile(power.Path(o.Tree, g.VMID))
+	text, err := treefile.ReadFile(power.Path(o.Tree, g.VMID))
 	return err == nil && power.State(trim(text)) != power.Stopped
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/treefile"
 )
 
 // DeferStart waits for a start of the guest that is under way, and keeps its agent from beginning
@@ -100,7 +101,7 @@ func (f Files) MayStart(vmid uint32, planned []byte) bool {
 	if f.StartDeferred(vmid) || f.whyNotLive(vmid) != "" || f.hasCopyInSync(vmid) { // first: a task changes the file before it allows the start
 		return false
 	}
-	now, err := os.ReadFile(filepath.Join(f.Tree, f.CurrentPath(vmid)))
+	now, err := treefile.ReadFile(filepath.Join(f.Tree, f.CurrentPath(vmid)))
 	return err == nil && bytes.Equal(now, planned)
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"etcpve/agents/guest/guestkit"
@@ -14,6 +13,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // MoveWithoutVolumes gives the file of a stopped guest to another node without a migration, so that
@@ -71,7 +71,7 @@ func (f Files) moveAndRelease(ctx context.Context, g layout.Guest, to string, re
 		return err
 	}
 	if there := (layout.Guest{VMID: g.VMID, Node: to, Kind: g.Kind}); there != g {
-		if err := os.Rename(filepath.Join(f.Tree, g.Path()), filepath.Join(f.Tree, there.Path())); err != nil {
+		if err := treefile.Rename(filepath.Join(f.Tree, g.Path()), filepath.Join(f.Tree, there.Path())); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // patience is how long work waits, if its place says nothing else, for a tree whose
@@ -30,17 +31,17 @@ const (
 // ended, nothing is mounted, or it takes no changes because it has no quorum,
 // which it shows by modes without a write bit.
 func (f Files) away(err error) bool {
-	if errors.Is(err, syscall.ENOTCONN) || errors.Is(err, syscall.ECONNABORTED) {
+	if treefile.IsDisconnected(err) {
 		return true
 	}
-	info, e := os.Stat(filepath.Join(f.Tree, "nodes", f.Node))
+	info, e := treefile.StatNow(filepath.Join(f.Tree, "nodes", f.Node))
 	return e != nil || errors.Is(err, syscall.EACCES) && info.Mode().Perm()&0o222 == 0
 }
 
 // present refuses to conclude anything from a file that is not there while the
 // whole tree is not.
 func (f Files) present() error {
-	if _, err := os.Stat(filepath.Join(f.Tree, "nodes", f.Node)); err != nil {
+	if _, err := treefile.StatNow(filepath.Join(f.Tree, "nodes", f.Node)); err != nil {
 		return fmt.Errorf("%s: no cluster file system with node %s is mounted here: %w", f.Tree, f.Node, syscall.ENOTCONN)
 	}
 	return nil
@@ -65,7 +66,7 @@ func (f Files) Patiently(ctx context.Context, do func() error) error {
 // Read returns a file of the tree.
 func (f Files) Read(ctx context.Context, path string) (content []byte, err error) {
 	err = f.Patiently(ctx, func() error {
-		content, err = os.ReadFile(filepath.Join(f.Tree, path))
+		content, err = treefile.ReadFile(filepath.Join(f.Tree, path))
 		if errors.Is(err, os.ErrNotExist) {
 			return errors.Join(err, f.present())
 		}
@@ -83,7 +84,7 @@ func (f Files) Write(ctx context.Context, path, content string) error {
 // Remove removes a file of the tree, if it is there. A guest's file does not stay in the trash.
 func (f Files) Remove(ctx context.Context, path string) error {
 	return f.Patiently(ctx, func() error {
-		err := os.Remove(filepath.Join(f.Tree, path))
+		err := treefile.Remove(filepath.Join(f.Tree, path))
 		if errors.Is(err, os.ErrNotExist) {
 			return f.present()
 		}
@@ -101,7 +102,7 @@ func (f Files) make(ctx context.Context, path, content string) error {
 	mine := false
 	return f.Patiently(ctx, func() error {
 		mode := os.O_CREATE | os.O_WRONLY | os.O_EXCL
-		if info, err := os.Stat(path); mine && err == nil && (info.Size() == 0 || info.Size() == int64(len(content))) {
+		if info, err := treefile.Stat(path); mine && err == nil && (info.Size() == 0 || info.Size() == int64(len(content))) {
 			mode = os.O_WRONLY | os.O_TRUNC
 		}
 		f, err := os.OpenFile(path, mode, 0o640)
@@ -109,7 +110,7 @@ func (f Files) make(ctx context.Context, path, content string) error {
 			_, err = f.WriteString(content)
 			err = errors.Join(err, f.Close())
 		}
-		mine = mine || errors.Is(err, syscall.ENOTCONN) || errors.Is(err, syscall.ECONNABORTED)
+		mine = mine || treefile.IsDisconnected(err)
 		return err
 	})
 }

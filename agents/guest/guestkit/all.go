@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,13 +11,14 @@ import (
 
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // All returns the guests of the cluster whose file system is at tree, each where it is
 // at one moment. Who looks into the directories of the nodes one after the other may
 // see a guest that moves meanwhile nowhere, and would take it for deleted.
 func All(tree string) ([]layout.Guest, error) {
-	text, err := os.ReadFile(filepath.Join(tree, vmlist.File))
+	text, err := treefile.ReadFile(filepath.Join(tree, vmlist.File))
 	if errors.Is(err, fs.ErrNotExist) {
 		return scanned(tree)
 	}
@@ -60,14 +60,14 @@ func scanned(tree string) ([]layout.Guest, error) {
 }
 
 func scan(tree string) (all []layout.Guest, err error) {
-	nodes, err := os.ReadDir(filepath.Join(tree, "nodes"))
+	nodes, err := treefile.ReadDir(filepath.Join(tree, "nodes"))
 	if err != nil {
 		return nil, err
 	}
 	for _, node := range nodes {
 		for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
 			dir := "nodes/" + node.Name() + "/" + kind.Dir()
-			entries, err := os.ReadDir(filepath.Join(tree, dir))
+			entries, err := treefile.ReadDir(filepath.Join(tree, dir))
 			if err != nil && !errors.Is(err, fs.ErrNotExist) { // a node may have had no such guest yet
 				return nil, err
 			}
@@ -83,7 +83,7 @@ func scan(tree string) (all []layout.Guest, err error) {
 
 // Filed returns the VMIDs for which a directory has a file with an ending; none if it is missing.
 func Filed(dir, ending string) (vmids []uint32, err error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := treefile.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Update changes the record of a guest if change returns true, and reports whether it did. change
@@ -24,7 +25,7 @@ import (
 func Update(ctx context.Context, tree string, vmid uint32, change func(*holding.Record) bool) (changed bool, err error) {
 	path := filepath.Join(tree, holding.Path(vmid))
 	for ctx.Err() == nil {
-		before, err := os.ReadFile(path)
+		before, err := treefile.ReadFile(path)
 		if errors.Is(err, os.ErrNotExist) {
 			err = makeDir(tree)
 		}
@@ -37,11 +38,11 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*holding.
 		}
 		if err = draft.SaveOver(path, before, r.Format(before), 0o640); err == nil {
 			if r.Node == "" {
-				_ = os.Remove(path) // the file system refuses if another node has claimed it meanwhile
+				_ = treefile.Remove(path) // the file system refuses if another node has claimed it meanwhile
 			}
 			return true, nil
 		}
-		if now, _ := os.ReadFile(path); !errors.Is(err, draft.ErrChanged) && (now == nil || bytes.Equal(now, before)) {
+		if now, _ := treefile.ReadFile(path); !errors.Is(err, draft.ErrChanged) && (now == nil || bytes.Equal(now, before)) {
 			return false, fmt.Errorf("cannot read or write the record in .holders that says which node runs the guest: %w", err)
 		}
 	}
@@ -51,13 +52,13 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*holding.
 // makeDir creates the directory of the records, but not on a bare mount point.
 func makeDir(tree string) error {
 	dir := filepath.Join(tree, holding.Dir)
-	if _, err := os.Stat(dir); err == nil {
+	if _, err := treefile.Stat(dir); err == nil {
 		return nil
 	}
-	if _, err := os.Stat(filepath.Join(tree, "nodes")); err != nil {
+	if _, err := treefile.Stat(filepath.Join(tree, "nodes")); err != nil {
 		return err
 	}
-	if err := os.Mkdir(dir, 0o755); !errors.Is(err, os.ErrExist) {
+	if err := treefile.Mkdir(dir, 0o755); !errors.Is(err, os.ErrExist) {
 		return err
 	}
 	return nil
@@ -93,7 +94,7 @@ func Announce(tree, node string, kind layout.Kind, strays []uint32) error {
 		text = fmt.Appendln(text, vmid)
 	}
 	path := filepath.Join(tree, holding.MarkerPath(node, kind))
-	if now, err := os.ReadFile(path); err == nil && bytes.Equal(now, text) {
+	if now, err := treefile.ReadFile(path); err == nil && bytes.Equal(now, text) {
 		return nil
 	}
 	if err := makeDir(tree); err != nil {

@@ -2,13 +2,13 @@ package holder
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Standing is what a guest's record means for one node.
@@ -102,7 +102,7 @@ func Watch(tree, node string, concerns func(vmid uint32) bool) reconcile.Watch {
 		if !ok || concerns(vmid) {
 			return name, ok
 		}
-		text, _ := os.ReadFile(filepath.Join(tree, holding.Path(vmid))) // a record that is gone names no node
+		text, _ := treefile.ReadFile(filepath.Join(tree, holding.Path(vmid))) // a record that is gone names no node
 		return name, holding.Parse(text).Node == node
 	}}
 }

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -29,6 +28,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // user is in whose name the tasks are: who may write the file may have its disks.
@@ -169,7 +169,7 @@ func (a *Allocator) Observe(_ context.Context, key string, w Wanted) (t Tracked,
 		paths = append(paths, layout.Guest{VMID: vmid, Node: a.Node, Kind: kind}.Path())
 	}
 	for _, path := range paths {
-		if info, err := os.Stat(filepath.Join(a.Tree, path)); err == nil && !w.Unsaved {
+		if info, err := treefile.Stat(filepath.Join(a.Tree, path)); err == nil && !w.Unsaved {
 			t.Files += fmt.Sprint(info.ModTime().UnixNano(), "/", info.Size(), " ")
 		}
 	}

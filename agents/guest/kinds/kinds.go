@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Kind is a kind of guest on one node. To make one costs nothing and touches nothing.
@@ -130,7 +131,7 @@ func (k byKind) of(tree, node, id string) (layout.Kind, error) {
 	}
 	vmid, _ := layout.ParseVMID(id) // the task says that it is none
 	for _, kind := range names {
-		_, err := os.Stat(filepath.Join(tree, layout.Guest{VMID: vmid, Node: node, Kind: kind}.Path()))
+		_, err := treefile.Stat(filepath.Join(tree, layout.Guest{VMID: vmid, Node: node, Kind: kind}.Path()))
 		if err == nil {
 			return kind, nil
 		}

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // An Asked is a call about a guest that there is.
@@ -103,7 +104,7 @@ func (a *Asked) ByRunState(refusal error) error { return cmp.Or(a.Domain.passOn(
 
 // services are what HA looks after.
 func (a *Asked) services() (resources.Services, error) {
-	text, err := os.ReadFile(filepath.Join(a.Domain.Tree, resources.File))
+	text, err := treefile.ReadFile(filepath.Join(a.Domain.Tree, resources.File))
 	if os.IsNotExist(err) {
 		err = nil
 	}

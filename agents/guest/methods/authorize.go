@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/treefile"
 )
 
 // authorizeChange authorizes the configuration that a change of settings would leave.
@@ -104,7 +105,7 @@ func (a *Asked) MayCreate(ctx context.Context, restores bool) (j privilege.Autho
 
 // inPool reports whether the guest is a member of a pool.
 func (a *Asked) inPool(name string) bool {
-	text, _ := os.ReadFile(filepath.Join(a.Domain.Tree, user.File)) // without it there are no pools
+	text, _ := treefile.ReadFile(filepath.Join(a.Domain.Tree, user.File)) // without it there are no pools
 	return slices.Contains(guestkit.PoolMembers(string(text), name), a.Guest.VMID)
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -16,6 +15,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // moves are the methods that move guests to other nodes.
@@ -31,7 +31,7 @@ func (d Domain) moves() []method.Method {
 
 // nodes are the names of all nodes, in order.
 func (d Domain) nodes() (names []string, err error) {
-	entries, err := os.ReadDir(filepath.Join(d.Tree, "nodes"))
+	entries, err := treefile.ReadDir(filepath.Join(d.Tree, "nodes"))
 	for _, e := range entries {
 		if e.IsDir() {
 			names = append(names, e.Name())

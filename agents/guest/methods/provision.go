@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // provisioning are the methods that copy guests, change what they are made of, and remove
@@ -61,7 +61,7 @@ func (a *Asked) HasPool() error {
 	if name == "" {
 		return nil
 	}
-	text, err := os.ReadFile(filepath.Join(a.Domain.Tree, user.File))
+	text, err := treefile.ReadFile(filepath.Join(a.Domain.Tree, user.File))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

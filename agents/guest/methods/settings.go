@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // changers are the privileges of which one lets a caller change settings at all.
@@ -133,7 +133,7 @@ func (ch change) concernsNode(kind layout.Kind) bool {
 
 // save changes a configuration, if that is allowed at that moment.
 func (a *Asked) save(ctx context.Context, ch change) error {
-	text, _ := os.ReadFile(filepath.Join(a.Domain.Tree, datacenter.File)) // without it the defaults hold
+	text, _ := treefile.ReadFile(filepath.Join(a.Domain.Tree, datacenter.File)) // without it the defaults hold
 	ch.Complete(datacenter.Parse(string(text)))
 	var warnings []string
 	err := a.Files().Edit(ctx, a.Guest.VMID, func(now *guest.Config) (err error) {

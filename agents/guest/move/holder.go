@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/treefile"
 )
 
 // owner returns the node to which a guest belongs whose file is on a node: its holder, if it has one.
@@ -85,7 +86,7 @@ func (j transfer) bringFile(ctx context.Context, from, to string) error {
 		return ignoreMissing(err)
 	}
 	return j.Patiently(ctx, func() error {
-		return ignoreMissing(os.Rename(filepath.Join(j.Tree, old.Path(j.VMID)), filepath.Join(j.Tree, j.on(to).Path(j.VMID))))
+		return ignoreMissing(treefile.Rename(filepath.Join(j.Tree, old.Path(j.VMID)), filepath.Join(j.Tree, j.on(to).Path(j.VMID))))
 	})
 }
 
@@ -99,7 +100,7 @@ func ignoreMissing(err error) error {
 // checkFile fails if the guest's file was moved to a node that has no part in the migration, or back.
 func (m *Move) checkFile(ctx context.Context) error {
 	for _, node := range []string{m.fileNode, m.Target} {
-		if _, err := os.Stat(filepath.Join(m.Tree, m.on(node).Path(m.VMID))); !errors.Is(err, os.ErrNotExist) {
+		if _, err := treefile.Stat(filepath.Join(m.Tree, m.on(node).Path(m.VMID))); !errors.Is(err, os.ErrNotExist) {
 			return nil
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Plan is what one migration has to do, all checks made.
@@ -242,7 +243,7 @@ const Same = "1"
 
 // speeds reads over which network and how fast it may go.
 func (j transfer) speeds(p *Plan) error {
-	text, err := os.ReadFile(filepath.Join(j.Tree, datacenter.File))
+	text, err := treefile.ReadFile(filepath.Join(j.Tree, datacenter.File))
 	if err != nil && !os.IsNotExist(err) {
 		return err
 	}

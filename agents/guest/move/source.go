@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout/treefile"
 )
 
 // What a task notes in its file.
@@ -297,7 +297,7 @@ func (m *Move) rewrite(ctx context.Context) error {
 // give moves the configuration to a node that keeps no holder records. That it failed is not believed without a look: an
 // answer may have been lost.
 func (m *Move) give(ctx context.Context) error {
-	err := os.Rename(filepath.Join(m.Tree, m.Path(m.VMID)), filepath.Join(m.Tree, m.on(m.Target).Path(m.VMID)))
+	err := treefile.Rename(filepath.Join(m.Tree, m.Path(m.VMID)), filepath.Join(m.Tree, m.on(m.Target).Path(m.VMID)))
 	if err == nil {
 		return nil
 	}

@@ -26,6 +26,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/statefile"
+	"etcpve/cfs/layout/treefile"
 )
 
 // bootRetry is how long to wait before power files are written again that
@@ -148,7 +149,7 @@ func (b *Boot) writePowers(ctx context.Context) error {
 	}
 	if b.restorePower() {
 		for _, s := range starters {
-			if content, _ := os.ReadFile(Path(b.Tree, s.Config.VMID)); format.PowerState(string(content)) == string(Running) {
+			if content, _ := treefile.ReadFile(Path(b.Tree, s.Config.VMID)); format.PowerState(string(content)) == string(Running) {
 				b.awaitStorage(ctx, s.Config.VMID)
 			}
 		}
@@ -161,7 +162,7 @@ func (b *Boot) writePowers(ctx context.Context) error {
 				return ctx.Err()
 			}
 		}
-		content, err := os.ReadFile(path)
+		content, err := treefile.ReadFile(path)
 		switch {
 		case err == nil && !b.stale(path):
 			continue // somebody said what is wanted since the boot
@@ -196,7 +197,7 @@ func (b *Boot) awaitStorage(ctx context.Context, vmid uint32) {
 
 // delay is what is left of the node's startall-onboot-delay.
 func (b *Boot) delay() time.Duration {
-	content, _ := os.ReadFile(filepath.Join(b.Tree, "nodes", b.Node, "config")) // without it, nothing is set
+	content, _ := treefile.ReadFile(filepath.Join(b.Tree, "nodes", b.Node, "config")) // without it, nothing is set
 	value, _ := settings.Parse(string(content)).Get("startall-onboot-delay")
 	seconds, err := strconv.Atoi(value)
 	if err != nil {
@@ -221,7 +222,7 @@ func (b *Boot) starters() ([]Step, error) {
 		if managed.Managed(resources.ID(g.Kind, g.VMID)) {
 			continue
 		}
-		content, err := os.ReadFile(filepath.Join(b.Tree, g.Path()))
+		content, err := treefile.ReadFile(filepath.Join(b.Tree, g.Path()))
 		if err != nil {
 			return nil, err
 		}
@@ -237,7 +238,7 @@ func (b *Boot) guests() (all []layout.Guest, err error) {
 	there := false
 	for _, kind := range b.Kinds {
 		dir := "nodes/" + b.Node + "/" + kind.Dir()
-		entries, e := os.ReadDir(filepath.Join(b.Tree, dir))
+		entries, e := treefile.ReadDir(filepath.Join(b.Tree, dir))
 		if e != nil && !missing(e) {
 			return nil, e
 		}
@@ -256,7 +257,7 @@ func (b *Boot) guests() (all []layout.Guest, err error) {
 
 // managed are the services of HA.
 func (b *Boot) managed() (resources.Services, error) {
-	content, err := os.ReadFile(filepath.Join(b.Tree, resources.File))
+	content, err := treefile.ReadFile(filepath.Join(b.Tree, resources.File))
 	if err != nil && !missing(err) {
 		return nil, err
 	}
@@ -268,7 +269,7 @@ func (b *Boot) restorePower() bool {
 	if maintenance.IsDraining(view.Dir(b.Tree), b.Node) {
 		return true
 	}
-	content, err := os.ReadFile(filepath.Join(b.Tree, datacenter.File))
+	content, err := treefile.ReadFile(filepath.Join(b.Tree, datacenter.File))
 	return err == nil && datacenter.Parse(string(content)).IsTrue("restore-power")
 }
 
@@ -278,7 +279,7 @@ func (b *Boot) Asks(vmid uint32) (State, error) {
 		return Stopped, nil
 	}
 	path := Path(b.Tree, vmid)
-	content, err := os.ReadFile(path)
+	content, err := treefile.ReadFile(path)
 	if missing(err) {
 		return Unsaid, nil
 	}

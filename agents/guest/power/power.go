@@ -22,6 +22,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A State is what a guest shall do.
@@ -68,7 +69,7 @@ func WriteIfConfigured(tree string, vmid uint32, s State) error {
 // IsOn reports whether a guest's power file asks for it to run. One that could not be started
 // is tried again for as long as it does.
 func IsOn(tree string, vmid uint32) bool {
-	text, _ := os.ReadFile(Path(tree, vmid)) // what is not there asks for nothing
+	text, _ := treefile.ReadFile(Path(tree, vmid)) // what is not there asks for nothing
 	s := State(format.PowerState(string(text)))
 	return s == Running || s == Paused
 }
@@ -77,7 +78,7 @@ func IsOn(tree string, vmid uint32) bool {
 // and a guest that crashed is started again only by a power file that was written
 // since: so no two writes share a second.
 func Begin(ctx context.Context, tree string, vmid uint32, write func() error) (since time.Time, err error) {
-	if info, err := os.Stat(Path(tree, vmid)); err == nil {
+	if info, err := treefile.Stat(Path(tree, vmid)); err == nil {
 		if err := wait.Sleep(ctx, time.Until(info.ModTime().Truncate(time.Second).Add(time.Second))); err != nil {
 			return since, err
 		}
@@ -94,7 +95,7 @@ func Mark(tree string, g layout.Guest, text []byte) string {
 
 func written(path string) int64 {
 	var when time.Time
-	if info, err := os.Stat(path); err == nil {
+	if info, err := treefile.Stat(path); err == nil {
 		when = info.ModTime()
 	}
 	return when.UnixNano()

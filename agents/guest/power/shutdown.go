@@ -9,6 +9,7 @@ import (
 
 	"etcpve/cfs/format"
 	"etcpve/cfs/layout/statefile"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Shutdown is a "stopped" in a power file that comes with its own timeout. While it holds,
@@ -57,7 +58,7 @@ func (d Shutdowns) Current(vmid uint32) *Shutdown {
 
 // Begin writes "stopped" into a guest's power file, with a timeout.
 func (d Shutdowns) Begin(vmid uint32, timeout time.Duration, force bool) (*Shutdown, error) {
-	text, err := os.ReadFile(Path(d.Tree, vmid))
+	text, err := treefile.ReadFile(Path(d.Tree, vmid))
 	if err != nil && !missing(err) {
 		return nil, fmt.Errorf("guest %d: power: %w", vmid, err)
 	}
@@ -94,7 +95,7 @@ func (d Shutdowns) Cancel(vmid uint32, s *Shutdown, forget func() error) (cancel
 		return false, err
 	}
 	if s.Before == Unsaid {
-		err = os.Remove(Path(d.Tree, vmid))
+		err = treefile.Remove(Path(d.Tree, vmid))
 	} else {
 		err = Write(d.Tree, vmid, s.Before)
 	}

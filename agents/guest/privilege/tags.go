@@ -12,6 +12,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/treefile"
 )
 
 // tags authorizes the tags that a guest gains or loses. Which ones users may give is up to
@@ -20,7 +21,7 @@ func (j Authorizer) tags(before, after string) error {
 	if j.use("/", "Sys.Modify") == nil {
 		return nil
 	}
-	text, err := os.ReadFile(filepath.Join(j.Tree, datacenter.File))
+	text, err := treefile.ReadFile(filepath.Join(j.Tree, datacenter.File))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -67,7 +68,7 @@ func (j Authorizer) existing() (tags []string) {
 		if j.use(fmt.Sprintf("/vms/%d", g.VMID), "VM.Audit") != nil {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(j.Tree, g.Path()))
+		text, err := treefile.ReadFile(filepath.Join(j.Tree, g.Path()))
 		if err != nil {
 			continue // removed meanwhile
 		}

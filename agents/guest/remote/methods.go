@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"etcpve/agents/guest/guestkit"
@@ -12,6 +11,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // pathOf is where a guest of a kind is in the API.
@@ -49,7 +49,7 @@ func sendAway(ctx context.Context, a *guests.Asked) (answer any, failure error) 
 	delete(a.Params, "target-endpoint")
 	a.Task, a.Params[KeyEndpoint] = guestkit.TaskType(a.Domain.Kind, "migrate"), name
 	if answer, err = a.Hand(ctx); err != nil { // the task may have read the file
-		if e := os.Remove(filepath.Join(a.Domain.Tree, name)); !errors.Is(e, fs.ErrNotExist) {
+		if e := treefile.Remove(filepath.Join(a.Domain.Tree, name)); !errors.Is(e, fs.ErrNotExist) {
 			err = errors.Join(err, e)
 		}
 	}

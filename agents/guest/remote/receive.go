@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/guest/verbs"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // What the task notes in its file.
@@ -80,7 +81,7 @@ func (s *session) socket(ending string) string {
 
 // listen waits for one connection at a time; a ticket is to be had for the socket.
 func (s *session) listen(path string) (net.Listener, error) {
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := treefile.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	l, err := net.Listen("unix", path)

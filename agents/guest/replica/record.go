@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Dir holds the records, relative to the tree.
@@ -326,10 +326,10 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*Record) 
 // MakeDir creates the directory of the records, but never the tree itself.
 func MakeDir(tree string) error {
 	for _, dir := range []string{filepath.Dir(Dir), Dir} {
-		if _, err := os.Stat(filepath.Join(tree, dir)); err == nil {
+		if _, err := treefile.Stat(filepath.Join(tree, dir)); err == nil {
 			continue
 		}
-		if err := os.Mkdir(filepath.Join(tree, dir), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := treefile.Mkdir(filepath.Join(tree, dir), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
@@ -339,10 +339,10 @@ func MakeDir(tree string) error {
 // Forget removes the record of a guest that is gone, so that the next guest with its VMID inherits no copy.
 func Forget(tree string, vmid uint32) error {
 	path := filepath.Join(tree, Path(vmid))
-	if _, err := os.Stat(path); err != nil {
+	if _, err := treefile.Stat(path); err != nil {
 		return nil // there is none, or only root could tell
 	}
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+	if err := treefile.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Remote stands for another cluster where a record or a job names a node. No node can have this name.
@@ -33,7 +34,7 @@ func PairPath(vmid uint32) string { return Path(vmid) + PairSuffix }
 
 // ForgetPair ends the pairing of a guest, so that the next guest with its VMID does not inherit it.
 func ForgetPair(tree string, vmid uint32) error {
-	if _, err := os.Stat(filepath.Join(tree, PairPath(vmid))); err != nil {
+	if _, err := treefile.Stat(filepath.Join(tree, PairPath(vmid))); err != nil {
 		return nil // there is none, or only root could tell
 	}
 	return Store(tree).Remove(PairPath(vmid))

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Copy is one disk that is copied.
@@ -95,7 +96,7 @@ func (k *cloning) sharedWith(node string) error {
 	if node == "" || node == k.Node {
 		return nil
 	}
-	if _, err := os.Stat(filepath.Join(k.Tree, "nodes", node)); err != nil {
+	if _, err := treefile.Stat(filepath.Join(k.Tree, "nodes", node)); err != nil {
 		return fmt.Errorf("no such cluster node '%s'", node)
 	}
 	k.target = node
@@ -167,7 +168,7 @@ func (j Work) Clone(ctx context.Context) error {
 		err = j.JoinPool(ctx, j.Text("pool"), k.newID)
 	}
 	if err == nil && k.target != "" {
-		err = os.Rename(filepath.Join(j.Tree, j.Path(k.newID)), filepath.Join(j.Tree, layout.Guest{VMID: k.newID, Node: k.target, Kind: k.Kind}.Path()))
+		err = treefile.Rename(filepath.Join(j.Tree, j.Path(k.newID)), filepath.Join(j.Tree, layout.Guest{VMID: k.newID, Node: k.target, Kind: k.Kind}.Path()))
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("clone failed: %w", err), j.UndoNew(context.WithoutCancel(ctx), k.newID, j.cloneLock()))

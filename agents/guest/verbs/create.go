@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 
@@ -14,6 +13,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Shaper is what a kind of guest knows of its settings.
@@ -144,7 +144,7 @@ func (j Work) Completing() error { return j.Keep(completeKey, j.powerSaid()) }
 
 // powerSaid tells one write of the guest's power file from the next.
 func (j Work) powerSaid() string {
-	info, err := os.Stat(filepath.Join(j.Tree, layout.PowerDir, strconv.FormatUint(uint64(j.VMID), 10)))
+	info, err := treefile.Stat(filepath.Join(j.Tree, layout.PowerDir, strconv.FormatUint(uint64(j.VMID), 10)))
 	if err != nil {
 		return "0"
 	}

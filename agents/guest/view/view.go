@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -16,6 +15,7 @@ import (
 	"etcpve/cfs/format/schema"
 	tree "etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Node is one whose guests of a kind are looked at.
@@ -49,7 +49,7 @@ func (n Node) Load(vmid uint32) (Guest, error) {
 // VMIDs lists the guests of the node in order.
 func (n Node) VMIDs() (vmids []uint32, err error) {
 	dir := "nodes/" + n.Name + "/" + n.Kind.Dir()
-	entries, err := os.ReadDir(filepath.Join(n.Tree, dir))
+	entries, err := treefile.ReadDir(filepath.Join(n.Tree, dir))
 	for _, e := range entries {
 		if g, ok := layout.GuestOf(dir + "/" + e.Name()); ok {
 			vmids = append(vmids, g.VMID)

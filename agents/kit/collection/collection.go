@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"maps"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -19,6 +18,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Collection is a file in which each thing has a section.
@@ -67,7 +67,7 @@ func (k Collection) path() string { return filepath.Join(k.Tree, k.File) }
 
 // Read returns the sections that are meant, and the digest of the file.
 func (k Collection) Read() ([]section.Parsed, string, error) {
-	text, err := os.ReadFile(k.path())
+	text, err := treefile.ReadFile(k.path())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, "", err
 	}
@@ -169,7 +169,7 @@ func (k Collection) Show(_ context.Context, c *method.Call) (any, error) {
 // edit changes the file as a whole, or leaves it.
 func (k Collection) edit(ctx context.Context, c *method.Call, change func(*section.Document) error) error {
 	if dir := filepath.Dir(k.path()); dir != k.Tree {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
+		if err := treefile.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"etcpve/cfs/format/members"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Port is where the API is served, as by Proxmox VE.
@@ -44,7 +45,7 @@ var ErrUnknown = errors.New("no such cluster node")
 // Node returns a client of another node of the cluster, which is known by the certificate
 // in the tree, and its address with port.
 func Node(tree, node string) (c *Client, host string, err error) {
-	text, err := os.ReadFile(filepath.Join(tree, ".members"))
+	text, err := treefile.ReadFile(filepath.Join(tree, ".members"))
 	if err != nil {
 		return nil, "", err
 	}
@@ -88,7 +89,7 @@ func NodeAs(tree, node, user string, signer Signer) (*Client, error) {
 // NodeFingerprint is that of the certificate with which a node serves its API.
 func NodeFingerprint(tree, node string) (string, error) {
 	for _, name := range Certificates {
-		text, err := os.ReadFile(filepath.Join(tree, "nodes", node, name+".pem"))
+		text, err := treefile.ReadFile(filepath.Join(tree, "nodes", node, name+".pem"))
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}

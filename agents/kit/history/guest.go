@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Lifetime tells the latest guest with a VMID from earlier ones.
@@ -70,7 +70,7 @@ func GuestID(tree string, vmid uint32, commit uint64, isNew bool) (string, error
 
 // guestVersions returns the versions of all configurations with a VMID, oldest first.
 func guestVersions(tree string, vmid uint32) (all []Version, err error) {
-	nodes, err := os.ReadDir(filepath.Join(tree, Dir, "nodes"))
+	nodes, err := treefile.ReadDir(filepath.Join(tree, Dir, "nodes"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func guestVersions(tree string, vmid uint32) (all []Version, err error) {
 // wasRestored reports whether the file system took the version after a removal for the same guest:
 // then the trash entry of that removal was still in place when it ended.
 func wasRestored(tree string, vmid uint32, before, removal, after Version) bool {
-	files, _ := os.ReadDir(filepath.Join(tree, Dir, trash.DirOf(vmid))) // without them, it was a new guest
+	files, _ := treefile.ReadDir(filepath.Join(tree, Dir, trash.DirOf(vmid))) // without them, it was a new guest
 	return slices.ContainsFunc(files, func(f fs.DirEntry) bool {
 		log, _ := Log(tree, layout.Join(trash.DirOf(vmid), f.Name()))
 		first := slices.IndexFunc(log, func(v Version) bool { return v.Index > before.Index && !v.Removed })

@@ -7,12 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // Dir is the virtual directory with the earlier versions of all files.
@@ -30,7 +31,7 @@ type Version struct {
 
 // Log returns the versions of a file, oldest first. There may be none.
 func Log(tree, name string) (all []Version, err error) {
-	text, err := os.ReadFile(filepath.Join(tree, Dir, name, "log"))
+	text, err := treefile.ReadFile(filepath.Join(tree, Dir, name, "log"))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
 	}
@@ -55,6 +56,6 @@ func Content(tree string, v Version) (string, error) {
 	if v.Removed {
 		return "", nil
 	}
-	text, err := os.ReadFile(filepath.Join(tree, Dir, v.File, strconv.FormatUint(v.Index, 10)))
+	text, err := treefile.ReadFile(filepath.Join(tree, Dir, v.File, strconv.FormatUint(v.Index, 10)))
 	return string(text), err
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Guest is what one configuration names.
@@ -118,7 +118,7 @@ var errMoved = errors.New("guest configurations kept moving while they were bein
 func readIndex(tree string, last *Index) (*Index, error) {
 	x := &Index{tree: tree, started: daemonStart(tree), read: time.Now()}
 	var err error
-	if x.list, err = os.ReadFile(filepath.Join(tree, vmlist.File)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if x.list, err = treefile.ReadFile(filepath.Join(tree, vmlist.File)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	if last == nil || last.tree != tree || last.started != x.started || x.started == 0 {
@@ -135,7 +135,7 @@ func readIndex(tree string, last *Index) (*Index, error) {
 	for _, g := range slices.SortedFunc(maps.Keys(versions), func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) }) {
 		known := last.Find(g.VMID)
 		if known == nil || known.Guest != g || known.version == 0 || known.version != versions[g] {
-			text, err := os.ReadFile(filepath.Join(tree, g.Path()))
+			text, err := treefile.ReadFile(filepath.Join(tree, g.Path()))
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil, errMoved
 			} else if err != nil {
@@ -175,7 +175,7 @@ func (x *Index) readDeleted() error {
 	x.Deleted = map[uint32][]string{}
 	for _, name := range names {
 		if vmid, ok := layout.ParseVMID(name); ok && x.Find(vmid) == nil {
-			text, err := os.ReadFile(filepath.Join(x.tree, Path(vmid)))
+			text, err := treefile.ReadFile(filepath.Join(x.tree, Path(vmid)))
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("%s: %w", Path(vmid), err)
 			}
@@ -200,7 +200,7 @@ func Holders(tree string, notBefore time.Time) (map[uint32]holding.Record, error
 	defer holders.Unlock()
 	if holders.tree != tree || holders.read.Before(notBefore) {
 		now := time.Now()
-		all, err := holding.All(os.DirFS(tree))
+		all, err := holding.All(treefile.DirFS(tree))
 		if err != nil {
 			return nil, err
 		}
@@ -212,7 +212,7 @@ func Holders(tree string, notBefore time.Time) (map[uint32]holding.Record, error
 // daemonStart returns when the daemon of a mount was started, and 0 for a plain directory.
 func daemonStart(tree string) int64 {
 	var version struct{ StartTime int64 }
-	if text, err := os.ReadFile(filepath.Join(tree, ".version")); err != nil || json.Unmarshal(text, &version) != nil {
+	if text, err := treefile.ReadFile(filepath.Join(tree, ".version")); err != nil || json.Unmarshal(text, &version) != nil {
 		return 0
 	}
 	return version.StartTime

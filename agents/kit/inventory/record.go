@@ -12,17 +12,16 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"etcpve/agents/kit/history"
-	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Dir holds the records, relative to the tree.
@@ -154,7 +153,7 @@ func (r Record) encode() []byte {
 // Load returns the record of a guest; it is empty if there is none. If an older copy of the tree
 // has replaced or deleted the file, the newer record is taken from the history.
 func Load(tree string, vmid uint32) (Record, error) {
-	text, err := wait.ReadTreeFile(tree, Path(vmid))
+	text, err := treefile.ReadFile(filepath.Join(tree, Path(vmid)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return parse(nil), err
 	}
@@ -193,11 +192,6 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*Record))
 }
 
 func update(ctx context.Context, tree string, vmid uint32, change func(*Record)) error {
-	_, err := wait.ForTree(tree, func() (any, error) { return nil, updateOnce(ctx, tree, vmid, change) })
-	return err
-}
-
-func updateOnce(ctx context.Context, tree string, vmid uint32, change func(*Record)) error {
 	err := draft.Edit(ctx, filepath.Join(tree, Path(vmid)), 0o600, func(old []byte) ([]byte, error) {
 		r, err := newest(tree, vmid, old)
 		if err != nil {
@@ -225,9 +219,9 @@ func updateOnce(ctx context.Context, tree string, vmid uint32, change func(*Reco
 }
 
 func mkdir(path string) error {
-	_, err := os.Stat(path)
+	_, err := treefile.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = os.Mkdir(path, 0o700)
+		err = treefile.Mkdir(path, 0o700)
 	}
 	if errors.Is(err, fs.ErrExist) {
 		return nil
@@ -241,7 +235,7 @@ func Forget(ctx context.Context, tree string, vmid uint32) error {
 	if err := update(ctx, tree, vmid, func(r *Record) { *r = Record{Serial: r.Serial} }); err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(tree, Path(vmid))); !errors.Is(err, fs.ErrNotExist) {
+	if err := treefile.Remove(filepath.Join(tree, Path(vmid))); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

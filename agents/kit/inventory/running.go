@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Run is a guest that runs on a node, which need not be the node of its configuration.
@@ -94,7 +94,7 @@ func (x *Index) run(g layout.Guest, status reconcile.Document) Run {
 			}
 		}
 	}
-	if text, err := os.ReadFile(filepath.Join(x.tree, g.Path())); err == nil && status.IsOf(text) && !waits("power") {
+	if text, err := treefile.ReadFile(filepath.Join(x.tree, g.Path())); err == nil && status.IsOf(text) && !waits("power") {
 		return run
 	}
 	r, _ := Load(x.tree, g.VMID) // then Unknown says so

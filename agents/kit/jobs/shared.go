@@ -8,6 +8,7 @@ import (
 
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // sharedDir has notes of the jobs that one node does for all, relative to the tree. They
@@ -30,7 +31,7 @@ func (a *Agent) share(j Job, task string) error {
 		return err
 	}
 	path := sharedPath(a.Tree, j)
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	return draft.Save(path, text, 0o600)
@@ -38,7 +39,7 @@ func (a *Agent) share(j Job, task string) error {
 
 // unshare removes the note of a job that is no more.
 func (a *Agent) unshare(j Job) error {
-	if err := os.Remove(sharedPath(a.Tree, j)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := treefile.Remove(sharedPath(a.Tree, j)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -46,7 +47,7 @@ func (a *Agent) unshare(j Job) error {
 
 // LastRun returns when some node did a job for all, in seconds since 1970; 0 is never.
 func LastRun(tree, kind, id string) int64 {
-	text, err := os.ReadFile(sharedPath(tree, Job{Type: kind, ID: id}))
+	text, err := treefile.ReadFile(sharedPath(tree, Job{Type: kind, ID: id}))
 	var n shared
 	if err != nil || json.Unmarshal(text, &n) != nil {
 		return 0

@@ -16,6 +16,7 @@ import (
 
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Times of the protocol.
@@ -91,7 +92,7 @@ func renew(path string, stop <-chan struct{}) error {
 }
 
 func release(path string) error {
-	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
+	if err := treefile.Remove(path); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("lock '%s': release: %w", filepath.Base(path), err)
 	}
 	return nil
@@ -101,9 +102,9 @@ func release(path string) error {
 func acquire(ctx context.Context, path string) error {
 	for {
 		// A new tree may have no place for locks yet.
-		err := os.MkdirAll(filepath.Dir(path), 0o700)
+		err := treefile.MkdirAll(filepath.Dir(path), 0o700)
 		if err == nil {
-			err = os.Mkdir(path, 0o700)
+			err = treefile.Mkdir(path, 0o700)
 		}
 		if err == nil || !os.IsExist(err) {
 			return err

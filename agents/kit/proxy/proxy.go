@@ -8,13 +8,13 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
 
 	"etcpve/cfs/format/datacenter"
+	"etcpve/cfs/layout/treefile"
 )
 
 // patience is how long a server may take for each step until its answer begins.
@@ -57,7 +57,7 @@ func Environment(tree string) ([]string, error) {
 
 // setting is what datacenter.cfg says.
 func setting(tree string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(tree, datacenter.File))
+	text, err := treefile.ReadFile(filepath.Join(tree, datacenter.File))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}

@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync"
 	"syscall"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // Files are files of one form, and what each comes to. They can be read by several at
@@ -36,7 +38,7 @@ type stamp struct {
 }
 
 func stampOf(path string) (stamp, error) {
-	info, err := os.Stat(path)
+	info, err := treefile.Stat(path)
 	if err != nil {
 		return stamp{}, err
 	}
@@ -59,7 +61,7 @@ func (f *Files[T]) Read(path string) (value T, err error) {
 		return k.value, nil
 	}
 	f.mu.Unlock()
-	content, err := os.ReadFile(path)
+	content, err := treefile.ReadFile(path)
 	if err != nil {
 		return value, err
 	}

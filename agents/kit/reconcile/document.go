@@ -1,12 +1,12 @@
 package reconcile
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"etcpve/cfs/format/report"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Document is what agents say of a file, as it is read again.
@@ -20,7 +20,7 @@ type Document struct {
 
 // Read returns what is said of the file at path; it is empty where there is nothing.
 func Read(tree, path string) Document {
-	text, err := os.ReadFile(filepath.Join(tree, statusDir, path))
+	text, err := treefile.ReadFile(filepath.Join(tree, statusDir, path))
 	if err != nil {
 		return Document{}
 	}

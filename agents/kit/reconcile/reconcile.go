@@ -18,6 +18,7 @@ import (
 
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Watch names a directory whose entries are keys, such as the guests of a node. Other
@@ -107,7 +108,7 @@ func NewLoop[D, O any, A Action](agent Agent[D, O, A], o Options) *Loop {
 	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, others: map[string]others{}, last: map[string]lastReport{}}
 	r := &runner[D, O, A]{agent: agent, planned: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds), early: o.ReportEarly}
 	if l.runner, r.watched = r, r.planned; o.CacheFiles {
-		l.cache = &fileCache{FS: os.DirFS(o.Tree), files: map[string]cachedFile{}}
+		l.cache = &fileCache{FS: treefile.DirFS(o.Tree), files: map[string]cachedFile{}}
 		r.watched, r.planned = view.New(l.cache), view.New(cachePeeker{l.cache})
 	}
 	return l
@@ -218,7 +219,7 @@ func (l *Loop) namedKeys() (keys []string, err error) {
 		if w.Unlisted {
 			continue
 		}
-		entries, e := os.ReadDir(filepath.Join(l.Tree, w.Dir))
+		entries, e := treefile.ReadDir(filepath.Join(l.Tree, w.Dir))
 		if e != nil && !os.IsNotExist(e) {
 			err = e
 		}

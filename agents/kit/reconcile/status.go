@@ -14,6 +14,7 @@ import (
 	"etcpve/cfs/format/report"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // statusDir holds, at the path of a file, what the agents say of it.
@@ -53,7 +54,7 @@ func (p Publisher) Publish(r Report, err error) error {
 	dir := filepath.Join(p.Tree, statusDir)
 	path := filepath.Join(dir, r.Path)
 	if r.Content == nil {
-		if e := os.Remove(path); e != nil && !os.IsNotExist(e) {
+		if e := treefile.Remove(path); e != nil && !os.IsNotExist(e) {
 			return e
 		}
 		return nil
@@ -63,7 +64,7 @@ func (p Publisher) Publish(r Report, err error) error {
 	if r.PerNode { // reading path would give the merge of all nodes
 		own = filepath.Join(dir, "nodes", p.Node, r.Path)
 	}
-	old, e := os.ReadFile(own)
+	old, e := treefile.ReadFile(own)
 	if e == nil && err == nil && lasting(string(old)) == lasting(text) {
 		return nil
 	}
@@ -71,7 +72,7 @@ func (p Publisher) Publish(r Report, err error) error {
 }
 
 func (p Publisher) hasStatusDir() bool {
-	_, err := os.Stat(filepath.Join(p.Tree, statusDir))
+	_, err := treefile.Stat(filepath.Join(p.Tree, statusDir))
 	return err == nil
 }
 
@@ -85,7 +86,7 @@ func (p Publisher) writeDocument(of string, text []byte) error {
 	}
 	err := write(path, text, 0o640)
 	// The file system makes the directories itself; a plain directory needs them made.
-	if errors.Is(err, fs.ErrNotExist) && os.MkdirAll(filepath.Dir(path), 0o755) == nil {
+	if errors.Is(err, fs.ErrNotExist) && treefile.MkdirAll(filepath.Dir(path), 0o755) == nil {
 		err = write(path, text, 0o640)
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Samples are the last ones of everything.
@@ -20,7 +21,7 @@ type Samples struct {
 
 // Read reads the file of the tree. A tree without one has no samples.
 func Read(tree string) (Samples, error) {
-	text, err := os.ReadFile(filepath.Join(tree, File))
+	text, err := treefile.ReadFile(filepath.Join(tree, File))
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil
 	}

@@ -16,6 +16,7 @@ import (
 	"etcpve/cfs/format/quota"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Times between two looks at the file of a task that is waited for.
@@ -64,7 +65,7 @@ func Ask(ctx context.Context, tree, node string, r Request) error {
 // Do has the task done and waits for its end. When ctx ends first, a request
 // that nobody has claimed is withdrawn, and a task that runs is stopped.
 func (a Asking) Do(ctx context.Context, r Request) error {
-	name, err := wait.ForTree(a.Tree, func() (string, error) { return a.drop(ctx, r) })
+	name, err := a.drop(ctx, r)
 	if err != nil {
 		return fmt.Errorf("task %s: %w", r.Type, err)
 	}
@@ -134,7 +135,7 @@ func (a Asking) Answer(ctx context.Context, r Request) (any, error) {
 
 // begin has the task begun, and returns its file when it is as wanted.
 func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, error)) (File, error) {
-	name, err := wait.ForTree(a.Tree, func() (string, error) { return a.drop(ctx, r) })
+	name, err := a.drop(ctx, r)
 	if err != nil {
 		return File{}, fmt.Errorf("task %s: %w", r.Type, err)
 	}
@@ -189,8 +190,8 @@ func (a Asking) away(err error) bool {
 	if err == nil {
 		return false
 	}
-	_, e := os.Stat(filepath.Join(a.Tree, Dir(a.Node)))
-	return lost(err) || e != nil
+	_, e := treefile.StatNow(filepath.Join(a.Tree, Dir(a.Node)))
+	return treefile.IsDisconnected(err) || e != nil
 }
 
 // drop puts a request where the node finds it, and returns its name.
@@ -229,7 +230,7 @@ func giveUp(dir, name, claimed string) error {
 }
 
 func withdraw(dir, name string) error {
-	if err := os.Remove(filepath.Join(dir, name)); err != nil && !os.IsNotExist(err) {
+	if err := treefile.Remove(filepath.Join(dir, name)); err != nil && !os.IsNotExist(err) {
 		return err
 	}
 	return nil
@@ -249,15 +250,15 @@ func (a Asking) findRequest(name, claimed string) (File, error) {
 		return Named(a.Tree, a.Node, claimed)
 	}
 	dir := filepath.Join(a.Tree, Dir(a.Node))
-	text, err := os.ReadFile(filepath.Join(dir, name))
+	text, err := treefile.ReadFile(filepath.Join(dir, name))
 	f := parseFile(name, string(text))
 	if err == nil && f.Status != "" { // a short task may have been claimed and done between the open and the read
-		_, err = os.Stat(filepath.Join(dir, name))
+		_, err = treefile.Stat(filepath.Join(dir, name))
 	}
 	if !errors.Is(err, os.ErrNotExist) {
 		return f, err
 	}
-	if upid, err := os.ReadFile(filepath.Join(a.Tree, layout.ClaimedDir, name)); err == nil {
+	if upid, err := treefile.ReadFile(filepath.Join(a.Tree, layout.ClaimedDir, name)); err == nil {
 		if f, err := Named(a.Tree, a.Node, strings.TrimSpace(string(upid))); err == nil {
 			return f, nil
 		}
@@ -283,7 +284,7 @@ func Find(tree, node, key, value string) (File, error) {
 
 // Named returns the file of a task of a node by its UPID.
 func Named(tree, node, upid string) (File, error) {
-	text, err := os.ReadFile(filepath.Join(tree, Dir(node), upid))
+	text, err := treefile.ReadFile(filepath.Join(tree, Dir(node), upid))
 	if os.IsNotExist(err) {
 		err = errors.New("its file was removed")
 	}

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/progress"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Log is the log of one task.
@@ -75,8 +76,7 @@ func (l *Log) Keep(key, value string) error {
 func (a *Agent) tie(l *Log, name string) {
 	l.keep = func(pairs ...string) error { return a.keep(name, pairs...) }
 	l.read = func() (File, error) {
-		a.awaitTree()
-		text, err := os.ReadFile(a.path(name))
+		text, err := treefile.ReadFile(a.path(name))
 		if errors.Is(err, os.ErrNotExist) && !a.present() {
 			err = errAway
 		}

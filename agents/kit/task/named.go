@@ -19,6 +19,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A named request is one that an operator saved under a name of their own. The agent leaves that
@@ -53,8 +54,8 @@ type save struct {
 // saves returns the versions of a file in the directory of tasks, oldest first. A tree without a
 // history knows only the last one.
 func (a *Agent) saves(name string) (all []save, err error) {
-	if _, err := os.Stat(filepath.Join(a.Tree, history.Dir)); err != nil {
-		info, err := os.Stat(a.path(name))
+	if _, err := treefile.Stat(filepath.Join(a.Tree, history.Dir)); err != nil {
+		info, err := treefile.Stat(a.path(name))
 		if err != nil {
 			return nil, ignoreMissing(err)
 		}
@@ -92,7 +93,7 @@ type naming struct {
 func (a *Agent) observeNamed(name string, desired File) (n naming, err error) {
 	started, err := os.ReadFile(a.markPath(name))
 	n.marked = err == nil
-	text, err := os.ReadFile(a.path(name))
+	text, err := treefile.ReadFile(a.path(name))
 	if desired.unsaved {
 		text, err = []byte(desired.text), nil
 	}
@@ -235,7 +236,7 @@ func (a *Agent) claimNamed(ctx context.Context, f File) error {
 		err = draft.Save(a.path(copied), []byte(text), 0o640)
 	}
 	if err == nil {
-		err = errors.Join(a.claim(f, copied), ignoreMissing(os.Remove(a.path(copied)))) // it is left after a refusal
+		err = errors.Join(a.claim(f, copied), ignoreMissing(treefile.Remove(a.path(copied)))) // it is left after a refusal
 	}
 	if err == nil {
 		err = errors.Join(a.noteRun(f), os.WriteFile(a.markPath(f.Name), []byte(version), 0o640))
@@ -254,7 +255,7 @@ func (a *Agent) trimNamed() error {
 	slices.SortFunc(ended, func(a, b File) int { return cmp.Compare(last[a.Name].Ended, last[b.Name].Ended) })
 	for _, f := range ended[:max(0, len(ended)-maxNamed)] {
 		if a.sameRequest(f, last[f.Name]) { // else it is about to run
-			err = errors.Join(err, ignoreMissing(os.Remove(a.path(f.Name))))
+			err = errors.Join(err, ignoreMissing(treefile.Remove(a.path(f.Name))))
 		}
 	}
 	return err
@@ -266,7 +267,7 @@ func (a *Agent) isResult(name string) bool {
 	if err != nil || f.named == "" || f.Status == "" {
 		return false
 	}
-	if _, err := os.Stat(a.path(f.named)); errors.Is(err, os.ErrNotExist) {
+	if _, err := treefile.Stat(a.path(f.named)); errors.Is(err, os.ErrNotExist) {
 		return false
 	}
 	all, err := scan(filepath.Join(a.Tree, Dir(a.Node)))

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A destructive request runs at most once. Copies of the tree hold old requests, so saving one again
@@ -70,7 +70,7 @@ func (a *Agent) addToList(name string, f File, value string) (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), claimWait) // the task has started, so a stop of the agent must not lose the note
 	defer cancel()
 	for _, path := range a.listPaths(name, f) {
-		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), draft.Edit(ctx, path, 0o600, add))
+		err = errors.Join(err, treefile.MkdirAll(filepath.Dir(path), 0o700), draft.Edit(ctx, path, 0o600, add))
 	}
 	return err
 }
@@ -78,7 +78,7 @@ func (a *Agent) addToList(name string, f File, value string) (err error) {
 // findInList returns the value of a request's line in a list, or "".
 func (a *Agent) findInList(name string, f File) (string, error) {
 	for _, path := range a.listPaths(name, f) {
-		list, err := os.ReadFile(path)
+		list, err := treefile.ReadFile(path)
 		if ignoreMissing(err) != nil {
 			return "", err
 		}

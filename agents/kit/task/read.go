@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Recent returns the tasks of a node that its directory tells of: those that run, and
@@ -58,7 +59,7 @@ func History(logs string) (all []File, err error) {
 
 // Load returns the file of a task; it has no name if there is none any more.
 func Load(tree string, id upid.UPID) (File, error) {
-	text, err := os.ReadFile(filepath.Join(tree, Dir(id.Node), id.String()))
+	text, err := treefile.ReadFile(filepath.Join(tree, Dir(id.Node), id.String()))
 	if errors.Is(err, fs.ErrNotExist) {
 		return File{}, nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // finished caches the files of ended tasks, by directory and name. They do not change any
@@ -20,7 +21,7 @@ var finished struct {
 // scan returns the requests and tasks in a directory, ordered by name. It reads the file of an
 // ended task only once. The callers share the parameters and must not change them.
 func scan(dir string) ([]File, error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := treefile.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +35,7 @@ func scan(dir string) ([]File, error) {
 			if e.IsDir() || layout.IsTemporary(e.Name()) || tasks.IsIgnored(e.Name()) {
 				continue
 			}
-			text, err := os.ReadFile(filepath.Join(dir, e.Name()))
+			text, err := treefile.ReadFile(filepath.Join(dir, e.Name()))
 			if errors.Is(err, os.ErrNotExist) {
 				continue // renamed or removed meanwhile
 			}

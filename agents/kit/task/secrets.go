@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // seal encrypts the secrets in the text of a request.
@@ -19,13 +20,13 @@ func seal(tree, text string) (string, error) {
 		return text, nil
 	}
 	path := filepath.Join(tree, secret.KeyFile)
-	key, err := os.ReadFile(path)
+	key, err := treefile.ReadFile(path)
 	if len(key) == 0 && (err == nil || errors.Is(err, os.ErrNotExist)) {
-		if err = os.MkdirAll(filepath.Dir(path), 0o700); err == nil {
+		if err = treefile.MkdirAll(filepath.Dir(path), 0o700); err == nil {
 			err = draft.SaveOver(path, nil, secret.NewKey(), 0o600)
 		}
 		if err == nil || errors.Is(err, draft.ErrChanged) { // another request created it first
-			key, err = os.ReadFile(path)
+			key, err = treefile.ReadFile(path)
 		}
 	}
 	if err != nil {
@@ -47,7 +48,7 @@ func unseal(tree string, r Request, log *Log) (Request, error) {
 		if strings.HasPrefix(key, "#") {
 			continue // a comment
 		}
-		keyFile, err := os.ReadFile(filepath.Join(tree, secret.KeyFile))
+		keyFile, err := treefile.ReadFile(filepath.Join(tree, secret.KeyFile))
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", key, err)
 		}

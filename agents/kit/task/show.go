@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/layout/treefile"
 )
 
 // maxShown is how much of a log other nodes are shown, in bytes: the end of it.
@@ -24,7 +25,7 @@ func (a *Agent) show(f File, s *shown, status string) {
 		return
 	}
 	s.size = int64(len(log))
-	content, err := os.ReadFile(a.path(f.Name))
+	content, err := treefile.ReadFile(a.path(f.Name))
 	if err != nil {
 		return // away, or removed
 	}
@@ -80,7 +81,7 @@ type tale struct {
 
 // readTale reads what another node shows of a task.
 func readTale(tree, node, name string) (t tale, err error) {
-	text, err := os.ReadFile(filepath.Join(tree, ".status", Dir(node), name))
+	text, err := treefile.ReadFile(filepath.Join(tree, ".status", Dir(node), name))
 	for line := range strings.Lines(string(text)) {
 		key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
 		switch key {

@@ -3,7 +3,6 @@ package task
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/treefile"
 )
 
 // silentAfter is how long a node may not answer before its tasks are said to
@@ -54,7 +54,7 @@ func (a *Agent) watchNodes(ctx context.Context) {
 
 // members tells which nodes answer; none, if this is not a cluster with quorum.
 func (a *Agent) members() map[string]bool {
-	text, err := os.ReadFile(filepath.Join(a.Tree, ".members"))
+	text, err := treefile.ReadFile(filepath.Join(a.Tree, ".members"))
 	if err != nil {
 		return nil
 	}
@@ -78,10 +78,10 @@ func (a *Agent) isFirstNode() bool {
 // unknown. Requests that it has not claimed wait for it.
 func (a *Agent) giveUpOn(node string) {
 	dir := filepath.Join(a.Tree, Dir(node))
-	entries, _ := os.ReadDir(dir) // gone, or tried again
+	entries, _ := treefile.ReadDir(dir) // gone, or tried again
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		text, err := os.ReadFile(path)
+		text, err := treefile.ReadFile(path)
 		f := parseFile(e.Name(), string(text))
 		if err != nil || f.UPID.Type == "" || f.Status != "" || strings.Contains(e.Name(), ".tmp.") {
 			continue

@@ -38,6 +38,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/treefile"
 )
 
 // keepEnded is how long the file of a finished task stays, so that whoever
@@ -94,8 +95,6 @@ type Agent struct {
 	since int64 // when this agent was made
 	last  atomic.Uint32
 	usage usage
-
-	isWorker bool // this process runs one task for another agent
 
 	mu        sync.Mutex         // guards all below
 	seen      map[string]bool    // tasks this process has begun
@@ -220,7 +219,7 @@ func (a *Agent) Observe(_ context.Context, key string, f File) (State, error) {
 	_, ended := a.ended[key]
 	s := State{Begun: a.seen[key], Ended: ended, delegated: a.delegated[key], Now: time.Now(), Written: time.Now()}
 	a.mu.Unlock()
-	if info, err := os.Stat(a.path(key)); err == nil && !f.unsaved {
+	if info, err := treefile.Stat(a.path(key)); err == nil && !f.unsaved {
 		s.Written = info.ModTime()
 	}
 	id, err := upid.Parse(key)
@@ -362,7 +361,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	case Refuse:
 		return a.end(action.File, action.Reason)
 	}
-	if err := os.Remove(a.path(key)); err != nil && !os.IsNotExist(err) {
+	if err := treefile.Remove(a.path(key)); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("task %s: %w", key, err)
 	}
 	a.hide(key)

@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Why a task ends before its work is done.
@@ -61,7 +62,7 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 	if err = log.CheckPrivileges(); err == nil {
 		err = a.handle(work, f.Request, log)
 	}
-	unfinished := err != nil && (!a.writable() || lost(err) || IsTreeFull(a.Tree, err) || errors.Is(err, ErrUnfinished) || errors.Is(err, errPanic))
+	unfinished := err != nil && (!a.writable() || treefile.IsDisconnected(err) || IsTreeFull(a.Tree, err) || errors.Is(err, ErrUnfinished) || errors.Is(err, errPanic))
 	switch cause := context.Cause(work); {
 	case ctx.Err() != nil:
 		err = errAgent
@@ -134,11 +135,6 @@ func (a *Agent) record(ctx context.Context, f File) error {
 // errAway says why a task's end is not recorded yet.
 var errAway = errors.New("the cluster file system is unavailable or has no quorum")
 
-// lost reports whether a failure is that of a file system whose daemon ended.
-func lost(err error) bool {
-	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)
-}
-
 // IsTreeFull reports whether a failure is that of a save for which the cluster file system had no room.
 func IsTreeFull(tree string, err error) bool {
 	return errors.Is(err, unix.ENOSPC) && strings.Contains(err.Error(), tree+"/")
@@ -147,7 +143,7 @@ func IsTreeFull(tree string, err error) bool {
 // writable reports whether the tree is there and takes changes. Without quorum
 // it shows no write bits.
 func (a *Agent) writable() bool {
-	info, err := os.Stat(filepath.Join(a.Tree, Dir(a.Node)))
+	info, err := treefile.StatNow(filepath.Join(a.Tree, Dir(a.Node)))
 	return err == nil && info.Mode().Perm()&0o222 != 0
 }
 
@@ -164,7 +160,7 @@ func (a *Agent) watch(ctx context.Context, f File, end context.CancelCauseFunc) 
 		case <-poll.C:
 		}
 		a.show(f, &said, "")
-		text, err := os.ReadFile(a.path(f.Name))
+		text, err := treefile.ReadFile(a.path(f.Name))
 		now := parseFile(f.Name, string(text))
 		switch {
 		case os.IsNotExist(err) && a.present():
@@ -180,7 +176,7 @@ func (a *Agent) watch(ctx context.Context, f File, end context.CancelCauseFunc) 
 
 // present reports whether the directory of tasks can be seen.
 func (a *Agent) present() bool {
-	_, err := os.Stat(filepath.Join(a.Tree, Dir(a.Node)))
+	_, err := treefile.StatNow(filepath.Join(a.Tree, Dir(a.Node)))
 	return err == nil
 }
 
@@ -217,7 +213,7 @@ func (a *Agent) tidy(ctx context.Context, f File) error {
 	defer log.file.Close()
 	a.tie(log, f.Name)
 	// What the task noted of its work is in its file.
-	text, err := os.ReadFile(a.path(f.Name))
+	text, err := treefile.ReadFile(a.path(f.Name))
 	if errors.Is(err, os.ErrNotExist) && a.present() { // removed to stop it
 		text, err = []byte(f.Request.String()), nil
 	}
@@ -238,14 +234,13 @@ func (a *Agent) keep(name string, pairs ...string) error {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		lines.WriteString(tasks.Line(pairs[i], pairs[i+1]))
 	}
-	a.awaitTree()
-	return appendTo(a.path(name), lines.String())
+	return treefile.Do(a.Tree, func() error { return appendTo(a.path(name), lines.String()) }) // a line may be there twice
 }
 
 // appendTo adds lines to the file of a task. Others may do so at the same time,
 // on other nodes too: so the file is never written anew.
 func appendTo(path, lines string) error {
-	text, err := os.ReadFile(path)
+	text, err := treefile.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("task %s: %w", filepath.Base(path), err)
 	}

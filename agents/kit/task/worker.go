@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Workers describe the processes in which long tasks run. Such a task goes on while the agent is
@@ -107,8 +108,7 @@ func (a *Agent) Work(ctx context.Context, name string) error {
 		_ = debug.SetCrashOutput(log.file, debug.CrashOptions{}) // else the stack is only in the node's log
 		log.file.Close()
 	}
-	a.isWorker = true
-	wait.OutlastRestartsOf(ctx, a.Tree)
+	treefile.OutlastRestarts(ctx, a.Tree)
 	done := make(chan error, 1)
 	go func() { done <- a.runAndRecord(ctx, f) }()
 	for poll := time.Tick(stopPoll); ; {
@@ -145,13 +145,6 @@ func (a *Agent) runAndRecord(ctx context.Context, f File) error {
 func (a *Agent) isFinished(name string) bool {
 	f, err := Named(a.Tree, a.Node, name)
 	return err == nil && !f.IsUnfinished()
-}
-
-// awaitTree lets a worker wait for a restart of pmxcfs before it uses its task's file.
-func (a *Agent) awaitTree() {
-	for deadline := time.Now().Add(awayWait); a.isWorker && !a.present() && time.Now().Before(deadline); {
-		time.Sleep(askPoll)
-	}
 }
 
 // Leave stops the workers if the node goes down, while they can still clean up. Otherwise they go on.

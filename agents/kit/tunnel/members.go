@@ -2,9 +2,10 @@ package tunnel
 
 import (
 	"fmt"
+	"path/filepath"
 
-	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/members"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Members are the nodes of the cluster as this one sees them.
@@ -12,7 +13,7 @@ type Members struct{ members.Members }
 
 // ReadMembers reads .members of a tree.
 func ReadMembers(tree string) (m Members, err error) {
-	text, err := wait.ReadTreeFile(tree, ".members")
+	text, err := treefile.ReadFile(filepath.Join(tree, ".members"))
 	if err == nil {
 		m.Members, err = members.Parse(text)
 	}

@@ -15,13 +15,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
-	"etcpve/agents/kit/wait"
+	"etcpve/cfs/layout/treefile"
 )
 
 // The ports of migrations, which a firewall between nodes lets pass.
@@ -43,11 +42,7 @@ func (n Node) certificate(name string) string {
 
 // config is the handshake of a node that expects a certain other one.
 func (n Node) config(peer string) (*tls.Config, error) {
-	return wait.ForTree(n.Tree, func() (*tls.Config, error) { return n.readConfig(peer) })
-}
-
-func (n Node) readConfig(peer string) (*tls.Config, error) {
-	authority, err := os.ReadFile(filepath.Join(n.Tree, "pve-root-ca.pem"))
+	authority, err := treefile.ReadFile(filepath.Join(n.Tree, "pve-root-ca.pem"))
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +50,11 @@ func (n Node) readConfig(peer string) (*tls.Config, error) {
 	if !pool.AppendCertsFromPEM(authority) {
 		return nil, errors.New("pve-root-ca.pem: the file contains no PEM-encoded certificate")
 	}
-	own, err := tls.LoadX509KeyPair(n.certificate(n.Name), filepath.Join(n.Tree, "nodes", n.Name, "pve-ssl.key"))
+	var own tls.Certificate
+	err = treefile.Do(n.Tree, func() (err error) {
+		own, err = tls.LoadX509KeyPair(n.certificate(n.Name), filepath.Join(n.Tree, "nodes", n.Name, "pve-ssl.key"))
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +81,7 @@ func (n Node) expect(peer string, s tls.ConnectionState) error {
 	if name := nodeOf(s); name != peer {
 		return fmt.Errorf("the peer presented the certificate of node '%s', expected node '%s'", name, peer)
 	}
-	text, err := wait.ForTree(n.Tree, func() ([]byte, error) { return os.ReadFile(n.certificate(peer)) })
+	text, err := treefile.ReadFile(n.certificate(peer))
 	if err != nil {
 		return err
 	}

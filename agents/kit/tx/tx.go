@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 	"etcpve/cfs/layout/txdir"
 )
 
@@ -141,7 +142,7 @@ func RollBack(tree, name string) error { return endPending(tree, name, txdir.Rol
 func endPending(tree, name, ending string) error {
 	err := error(fs.ErrNotExist)
 	if path := filepath.Join(tree, txdir.Dir, name); txdir.IsName(name) {
-		err = os.Rename(path+txdir.PendingEnding, path+ending)
+		err = treefile.Rename(path+txdir.PendingEnding, path+ending)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return &txdir.Error{Reasons: fmt.Sprintf("no transaction '%s' is waiting for confirmation", name), Causes: []error{err}}

@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // An Appliance is a template that can be downloaded.
@@ -110,7 +112,7 @@ type Source struct {
 
 // Sources reads the list: a line each, with the file of the keys behind the place.
 func (s Store) Sources() (all []Source, err error) {
-	text, err := os.ReadFile(filepath.Join(s.Tree, File))
+	text, err := treefile.ReadFile(filepath.Join(s.Tree, File))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}

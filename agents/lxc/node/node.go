@@ -28,6 +28,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/statefile"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Node is one node's containers. All fields but Patience and Program are required.
@@ -150,7 +151,7 @@ func (n Node) await(ctx context.Context, vmid uint32, since time.Time, limit tim
 
 // over reports whether a container that was started has ended already, as it had little to do.
 func (n Node) over(vmid uint32) bool {
-	text, err := os.ReadFile(power.Path(n.Tree, vmid))
+	text, err := treefile.ReadFile(power.Path(n.Tree, vmid))
 	return n.Returns(vmid) || err == nil && format.PowerState(string(text)) == string(power.Stopped)
 }
 

@@ -8,13 +8,14 @@ import (
 	"io/fs"
 	"net/netip"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"oras.land/oras-go/v2/registry"
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/credentials"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // Scheme begins the name of an image that a registry has: docker://HOST/NAME:TAG.
@@ -51,7 +52,7 @@ func parseReference(name string) (registry.Reference, error) {
 
 // readMirrors returns the mirrors of a registry. A line of the file has a registry, then its mirrors.
 func readMirrors(tree, host string) (mirrors []*url.URL, err error) {
-	text, err := os.ReadFile(filepath.Join(tree, mirrorsFile))
+	text, err := treefile.ReadFile(filepath.Join(tree, mirrorsFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -21,6 +21,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 func (n Node) jobs() collection.Collection {
@@ -168,7 +169,7 @@ func (n Node) removeRemote(_ context.Context, c *method.Call) error {
 		}
 	}
 	if err == nil {
-		err = os.Remove(filepath.Join(n.Tree, endpointPath(name)))
+		err = treefile.Remove(filepath.Join(n.Tree, endpointPath(name)))
 	}
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remote '%s' does not exist", name)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A domain is the functions of the methods.
@@ -148,7 +148,7 @@ func (d domain) config(id string) (*storage.Config, string, error) {
 
 // configs returns all storages, and the digest of the file that defines them.
 func (d domain) configs() ([]*storage.Config, string, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, storage.File))
+	text, err := treefile.ReadFile(filepath.Join(d.Tree, storage.File))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, "", err
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A secret is a setting of some types that goes to a file only root can read.
@@ -63,7 +64,7 @@ func (d domain) keep(ctx context.Context, s secret, id, value string) (shown str
 		return "", fmt.Errorf("%s: %w", s.key, err)
 	}
 	path := filepath.Join(d.Tree, s.filePath(id))
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}
 	if err := s.retire(path); err != nil {
@@ -75,7 +76,7 @@ func (d domain) keep(ctx context.Context, s secret, id, value string) (shown str
 // retire keeps a copy of an encryption key that is about to go, named by its fingerprint: the
 // backups that were made with it outlive the setting.
 func (s secret) retire(path string) error {
-	text, err := os.ReadFile(path)
+	text, err := treefile.ReadFile(path)
 	if s.key != "encryption-key" || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -99,7 +100,7 @@ func (d domain) forget(kind, id, key string) error {
 		if err := s.retire(path); err != nil {
 			return err
 		}
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := treefile.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

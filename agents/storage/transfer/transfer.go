@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"etcpve/agents/kit/sparse"
@@ -17,6 +16,7 @@ import (
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/datacenter"
+	"etcpve/cfs/layout/treefile"
 )
 
 // An offer is the first message of the sender.
@@ -75,7 +75,7 @@ func connect(ctx context.Context, from storage.Catalog, node string) (*tunnel.Co
 	if err := members.Online(node); err != nil {
 		return nil, err
 	}
-	text, err := os.ReadFile(filepath.Join(from.Tree, datacenter.File))
+	text, err := treefile.ReadFile(filepath.Join(from.Tree, datacenter.File))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // FormerNamesFile has the present name of each node that was renamed, so that older copies of the tree can be read.
@@ -62,7 +62,7 @@ func FormerNames(v *view.View) (map[string]string, error) {
 
 func noteFormerName(ctx context.Context, tree, old, name string) error {
 	path := filepath.Join(tree, FormerNamesFile)
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	return draft.Edit(ctx, path, 0o600, func(before string) (string, error) {

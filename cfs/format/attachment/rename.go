@@ -14,6 +14,7 @@ import (
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // RenameNode writes a node's new name into all files that name it, in the tree in a directory. It
@@ -27,7 +28,7 @@ func RenameNode(ctx context.Context, tree, old, name string) (changed []string, 
 		if r.renameNode == nil {
 			continue
 		}
-		paths, _ := fs.Glob(os.DirFS(tree), r.Pattern) // the patterns are well formed
+		paths, _ := fs.Glob(treefile.DirFS(tree), r.Pattern) // the patterns are well formed
 		for _, path := range paths {
 			if !r.matches(path) {
 				continue

@@ -12,6 +12,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Remove deletes the references to an object whose rule is format.Remove, in the tree in a
@@ -68,12 +69,12 @@ func rewriteFile(ctx context.Context, tree, path string, edit editor) (changed b
 	case err != nil || newPath == path:
 		return changed, err
 	case newPath == "":
-		err = os.Remove(from)
+		err = treefile.Remove(from)
 	default:
 		if _, err := os.Lstat(to); err == nil {
 			return false, fmt.Errorf("cannot move %s: %s already exists", path, newPath)
 		}
-		return true, os.Rename(from, to)
+		return true, treefile.Rename(from, to)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil

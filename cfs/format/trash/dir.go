@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Dir returns the trash of the tree in a directory, such as /etc/pve.
@@ -56,10 +56,10 @@ func (d directory) Edit(path string, change func(old []byte) ([]byte, error)) er
 
 // MakeDir makes a directory unless it exists.
 func (d directory) MakeDir(path string) error {
-	if _, err := os.Stat(filepath.Join(d.root, path)); err == nil {
+	if _, err := treefile.Stat(filepath.Join(d.root, path)); err == nil {
 		return nil
 	}
-	if err := os.Mkdir(filepath.Join(d.root, path), 0o700); !errors.Is(err, fs.ErrExist) {
+	if err := treefile.Mkdir(filepath.Join(d.root, path), 0o700); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil
@@ -67,5 +67,5 @@ func (d directory) MakeDir(path string) error {
 
 // Remove removes a file or an empty directory, if there is one.
 func (d directory) Remove(path string) error {
-	return unlessMissing(os.Remove(filepath.Join(d.root, path)))
+	return unlessMissing(treefile.Remove(filepath.Join(d.root, path)))
 }

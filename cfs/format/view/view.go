@@ -11,12 +11,12 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
 
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A View is a read-only tree. It is safe for concurrent use. Every call reads the
@@ -32,7 +32,7 @@ type View struct {
 func New(files fs.FS) *View { return &View{files: files, parsed: &cache{}} }
 
 // Dir returns a view of the tree in a directory, such as /etc/pve.
-func Dir(root string) *View { return New(os.DirFS(root)) }
+func Dir(root string) *View { return New(treefile.DirFS(root)) }
 
 // With returns the same tree with some files replaced, added or, where the content is
 // nil, removed. An empty file is []byte{}.

@@ -14,6 +14,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // ErrChanged says that a file is not what its writer has read: somebody else has
@@ -24,7 +26,7 @@ var ErrChanged = errors.New("the file was changed by somebody else in the meanti
 // happens meanwhile, it has the old or the new one. On the cluster file system mode
 // counts for nothing; there it follows from the path.
 func Save(path string, content []byte, mode os.FileMode) error {
-	return save(path, path+".tmp."+rand.Text(), content, mode) // several may write one file
+	return treefile.Do(path, func() error { return save(path, path+".tmp."+rand.Text(), content, mode) }) // several may write one file
 }
 
 // SaveOver gives a file new content in one step if it still has the content that
@@ -33,6 +35,20 @@ func Save(path string, content []byte, mode os.FileMode) error {
 // compares at the moment of the change, whichever node the others write on; on any
 // other one this function does, while no other call of it writes into the directory.
 func SaveOver(path string, read, content []byte, mode os.FileMode) error {
+	wasUnanswered := false
+	return treefile.Do(path, func() error {
+		if wasUnanswered { // pmxcfs may have committed it before it ended
+			if now, err := os.ReadFile(path); err == nil && bytes.Equal(now, content) {
+				return nil
+			}
+		}
+		err := compareAndSave(path, read, content, mode)
+		wasUnanswered = wasUnanswered || treefile.IsDisconnected(err)
+		return err
+	})
+}
+
+func compareAndSave(path string, read, content []byte, mode os.FileMode) error {
 	release, err := lockDir(filepath.Dir(path))
 	if err != nil {
 		return err
@@ -59,7 +75,7 @@ func SaveOver(path string, read, content []byte, mode os.FileMode) error {
 // as it is, is not written.
 func Edit[Text ~string | ~[]byte](ctx context.Context, path string, mode os.FileMode, change func(old Text) (Text, error)) error {
 	for {
-		old, err := os.ReadFile(path)
+		old, err := treefile.ReadFile(path)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // The causes of a failure that callers act on.
@@ -46,7 +47,7 @@ func Begin(tree, name string, settings map[string]string) (dir string, err error
 		parent = Methods
 	}
 	dir = filepath.Join(tree, parent, name)
-	switch err := os.Mkdir(dir, 0o755); {
+	switch err := treefile.Mkdir(dir, 0o755); {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("%w: %s has no directory %s", ErrUnsupported, tree, parent)
 	case errors.Is(err, syscall.EOPNOTSUPP):

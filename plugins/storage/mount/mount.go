@@ -12,13 +12,13 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/treefile"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -223,7 +223,7 @@ func (p Plugin) cifsUser(c *storage.Config) []string {
 // secret returns the path of a file below priv, if it is there.
 func (p Plugin) secret(name string) (string, bool) {
 	path := filepath.Join(p.tree, "priv", name)
-	_, err := os.Stat(path)
+	_, err := treefile.Stat(path)
 	return path, !errors.Is(err, fs.ErrNotExist)
 }
 

@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/remote"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/treefile"
 	"etcpve/plugins/storage/depot"
 )
 
@@ -41,7 +42,7 @@ var _ interface {
 // open returns the datastore of a storage. Its server knows by the login whose backups new
 // ones are.
 func open(tree string, c *storage.Config) (*remote.Store, error) {
-	password, err := os.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".pw"))
+	password, err := treefile.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".pw"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("storage '%s': password: %w", c.ID, err)
 	}

@@ -19,6 +19,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/treefile"
 	"etcpve/plugins/storage/block"
 )
 
@@ -91,7 +92,7 @@ func (p Plugin) access(c *storage.Config) access {
 	}
 	exists := func(name string) string {
 		path := filepath.Join(p.tree, name)
-		if _, err := os.Stat(path); err != nil {
+		if _, err := treefile.Stat(path); err != nil {
 			return ""
 		}
 		return path

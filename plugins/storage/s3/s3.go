@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"strconv"
@@ -22,6 +21,7 @@ import (
 	"etcpve/agents/storage/datastore/s3"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/treefile"
 	"etcpve/plugins/storage/depot"
 )
 
@@ -53,7 +53,7 @@ func options(tree string, c *storage.Config, user string) (s3.Options, error) {
 		AccessKey: c.Value("access-key"), Fingerprint: c.Value("fingerprint"), Tree: tree, User: user,
 	}
 	file := filepath.Join("priv/storage", c.ID+".pw")
-	secret, err := os.ReadFile(filepath.Join(tree, file))
+	secret, err := treefile.ReadFile(filepath.Join(tree, file))
 	if errors.Is(err, fs.ErrNotExist) {
 		return o, fmt.Errorf("storage '%s' has no secret key: write it to %s, or run 'pvesm set %[1]s --secret-key'", c.ID, file)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/treefile"
 	"etcpve/plugins/storage/target"
 	"etcpve/plugins/storage/zfspool"
 )
@@ -97,7 +98,7 @@ func (p Plugin) lun(c *storage.Config, v storage.Volume, snapshot string) (strin
 	if snapshot != "" {
 		return "", fmt.Errorf("using a snapshot as a disk is %w", storage.ErrUnsupported)
 	}
-	text, err := os.ReadFile(p.lunFile(c, v))
+	text, err := treefile.ReadFile(p.lunFile(c, v))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("volume '%s' is not active", v.Name)
 	}

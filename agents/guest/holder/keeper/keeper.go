@@ -30,6 +30,7 @@ import (
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Local is what a node has of a guest.
@@ -96,7 +97,7 @@ func (k *Keeper) isHere(vmid uint32) bool {
 	if l, _ := k.guests.Local(vmid); l.Alive {
 		return true
 	}
-	_, err := os.Stat(filepath.Join(k.files.Tree, k.files.Guest(vmid).Path()))
+	_, err := treefile.Stat(filepath.Join(k.files.Tree, k.files.Guest(vmid).Path()))
 	return err == nil
 }
 
@@ -280,7 +281,7 @@ func (k *Keeper) Observe(_ context.Context, _ string, d desired) (o observed, er
 	o.taskAtWork = k.files.StartDeferred(d.vmid)
 	o.abandoned = o.Alive && o.Arriving && d.record.IsElsewhere(k.files.Node) && !k.files.IsReceiving(d.vmid)
 	if r := d.record; r.Leaving || r.State == holding.Restart {
-		if info, err := os.Stat(filepath.Join(k.files.Tree, holding.Path(d.vmid))); err == nil {
+		if info, err := treefile.Stat(filepath.Join(k.files.Tree, holding.Path(d.vmid))); err == nil {
 			age := time.Since(info.ModTime()).Abs()
 			o.renaming, o.restarting = r.Leaving && age < renameWait, r.State == holding.Restart && age < restartWait
 		}
@@ -345,7 +346,7 @@ func (k *Keeper) Apply(ctx context.Context, _ string, a action) error {
 	}
 	// The write also proves that this node's copy of the tree is up to date.
 	changed, err := holder.Update(ctx, k.files.Tree, d.vmid, func(r *holding.Record) bool {
-		now, _ := os.ReadFile(filepath.Join(k.files.Tree, holding.Path(d.vmid)))
+		now, _ := treefile.ReadFile(filepath.Join(k.files.Tree, holding.Path(d.vmid)))
 		k.change(r, a)
 		return string(now) == d.text
 	})

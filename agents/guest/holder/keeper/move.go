@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // maxMoves is how many guests of a kind follow their files at the same time.
@@ -49,8 +49,8 @@ func backoff(failed reconcile.Attempt[*migration]) time.Duration {
 // versionOf tells one place and save of a guest's file from the next.
 func (k *Keeper) versionOf(file layout.Guest) string {
 	path := filepath.Join(k.files.Tree, file.Path())
-	text, e1 := os.ReadFile(path)
-	info, e2 := os.Stat(path)
+	text, e1 := treefile.ReadFile(path)
+	info, e2 := treefile.Stat(path)
 	if e1 != nil || e2 != nil {
 		return ""
 	}

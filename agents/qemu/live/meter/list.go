@@ -3,13 +3,13 @@ package meter
 import (
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // list returns the VMs of this round as they are configured. Where one runs, its
@@ -30,7 +30,7 @@ func (m *Meter) list() (vms []VM, err error) {
 		config, err := m.configs.Read(path)
 		if config["use"] != "" { // its profile may have changed
 			var content []byte
-			content, err = os.ReadFile(path)
+			content, err = treefile.ReadFile(path)
 			config = m.Parse(vmid, string(content))
 		}
 		if err != nil {

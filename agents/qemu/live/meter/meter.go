@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Interval is how often every VM is measured.
@@ -163,7 +164,7 @@ func (m *Meter) goal() (int64, error) {
 // target reads how full the node's memory is to be, from the node's own
 // configuration.
 func (m *Meter) target() int64 {
-	text, err := os.ReadFile(filepath.Join(m.Tree, "nodes", m.Node, "config"))
+	text, err := treefile.ReadFile(filepath.Join(m.Tree, "nodes", m.Node, "config"))
 	if err != nil {
 		return target
 	}

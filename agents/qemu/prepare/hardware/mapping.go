@@ -14,6 +14,7 @@ import (
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Mappings are the names that the cluster has for devices and directories of
@@ -29,7 +30,7 @@ type entry map[string]string
 // lookup returns the entries of a name on this node, and its other properties.
 func (m Mappings) lookup(kind, id string) (here []entry, props map[string]string, err error) {
 	name := "mapping/" + kind + ".cfg"
-	content, err := os.ReadFile(filepath.Join(m.Tree, name))
+	content, err := treefile.ReadFile(filepath.Join(m.Tree, name))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, err
 	}

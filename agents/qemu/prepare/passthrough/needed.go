@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/layout/treefile"
 )
 
 // neededDevices returns the PCI devices that the node cannot give away, each with what it holds: a
@@ -200,7 +201,7 @@ func (n Node) openVolumes(ctx context.Context) (disks []usedDisk, err error) {
 // in corosync.conf, or the address of its name.
 func ClusterInterfaces(ctx context.Context, tree, node string) (found []string, err error) {
 	hosts := []string{node}
-	content, err := os.ReadFile(filepath.Join(tree, corosync.File))
+	content, err := treefile.ReadFile(filepath.Join(tree, corosync.File))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/node"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Work is one task.
@@ -206,7 +207,7 @@ func (j Work) Resume(ctx context.Context) error {
 // leave ends what still runs here of a VM that another node has.
 func (j Work) leave(ctx context.Context, node string) error {
 	path := layout.Guest{VMID: j.VMID, Node: node, Kind: layout.QEMU}.Path()
-	if _, err := os.Stat(filepath.Join(j.Tree, path)); err != nil {
+	if _, err := treefile.Stat(filepath.Join(j.Tree, path)); err != nil {
 		return job.Wording("Configuration file '" + path + "' does not exist")
 	}
 	if err := j.VM.EndHere(ctx, j.VMID, j.Log.Printf); err != nil {
