@@ -30,10 +30,14 @@ import (
 // unfinished ends the names of archives that are being written. No list shows them.
 const unfinished = ".dat"
 
+// sampleArchive stands for any archive: storages know only the paths of volumes.
+const sampleArchive = "vzdump-qemu-100-2000_01_01-00_00_00.vma"
+
 // target makes the directory of archives ready.
 func (b Backups) target(ctx context.Context, o options) error {
 	if o.storage == "" {
-		info, err := os.Stat(o.dumpDir)
+		dir, _ := filepath.Abs(o.dumpDir) // else it would be read as a volume ID
+		info, err := storage.Inspect(ctx, b.Catalog, dir, func(context.Context) (os.FileInfo, error) { return os.Stat(o.dumpDir) })
 		if err != nil {
 			return fmt.Errorf("dumpdir: %w", err)
 		}
@@ -46,7 +50,13 @@ func (b Backups) target(ctx context.Context, o options) error {
 	if err != nil {
 		return fmt.Errorf("could not activate storage '%s': %w", o.storage, err)
 	}
-	return s.Keeps(storage.Backup)
+	if err := s.Keeps(storage.Backup); err != nil {
+		return err
+	}
+	if err := b.Catalog.CheckResponds(ctx, o.storage+":backup/"+sampleArchive); errors.Is(err, storage.ErrOffline) {
+		return err
+	}
+	return nil
 }
 
 // aside returns the directory for what VMs overwrite while they are read: that of the

@@ -6,6 +6,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,7 +56,7 @@ type Kind struct {
 	Store func(ctx context.Context, j job.Job, how job.Backup, to *datastore.Backup) error
 }
 
-// Backups are those of a node. All is required but Defaults, Logs and Tell; Trials and Tried are
+// Backups are those of a node. All is required but Defaults, Logs, Hung and Tell; Trials and Tried are
 // for backups that are to be tried.
 type Backups struct {
 	Tree, Node string
@@ -64,6 +65,9 @@ type Backups struct {
 	Defaults   string // file with the node's own settings, as /etc/vzdump.conf
 	Logs       string // directory with the log of each guest's last backup, as /var/log/vzdump
 	Lock       string // file that lets one run do its work at a time
+
+	// Hung names a storage that this run has used and that does not answer, without waiting. It may be nil.
+	Hung func() error
 
 	// Tell says how a run has ended: by mail, or to whoever wants to know. It may be nil.
 	Tell func(ctx context.Context, to []string, n News) error
@@ -122,7 +126,7 @@ func (b Backups) backUpAll(ctx context.Context, r task.Request, said *report, lo
 			return err
 		}
 	}
-	return b.withBackupLock(ctx, &o, log, func() { b.each(ctx, o, guests, r.Params, said, log) })
+	return b.withBackupLock(ctx, &o, log, func(lock *nodeLock) error { return b.each(ctx, o, lock, guests, r.Params, said, log) })
 }
 
 // stopEarlierRuns asks the other runs of this node to end. Of two runs that would stop each
@@ -139,21 +143,14 @@ func (b Backups) stopEarlierRuns(log *task.Log) error {
 	return err
 }
 
-const lockNoticeAfter = 5 * time.Second
-
 // withBackupLock makes the target ready and calls work, between the hooks of a job, while no other run does.
-func (b Backups) withBackupLock(ctx context.Context, o *options, log *task.Log, work func()) (err error) {
-	locking, cancel := context.WithTimeout(ctx, o.lockWait)
-	notice := time.AfterFunc(lockNoticeAfter, func() {
-		log.Printf("waiting for another backup on this node to end, for up to %s", o.lockWait)
-	})
-	unlock, err := host.Flock(locking, b.Lock)
-	notice.Stop()
-	cancel()
-	if err != nil {
-		return fmt.Errorf("another backup is running on this node: %w", err)
+func (b Backups) withBackupLock(ctx context.Context, o *options, log *task.Log, work func(*nodeLock) error) (err error) {
+	lock := &nodeLock{path: b.Lock, timeout: o.lockWait, log: log}
+	if err := lock.acquire(ctx); err != nil {
+		return err
 	}
-	defer unlock()
+	defer lock.release()
+	defer lock.releaseWhileHung(b.Hung)()
 	if err := log.CheckPrivileges(); err != nil {
 		return err
 	}
@@ -161,7 +158,9 @@ func (b Backups) withBackupLock(ctx context.Context, o *options, log *task.Log, 
 		if err != nil {
 			o.finalHook(ctx, log, "job-abort")
 		}
+		o.noteHooks(log, "")
 	}()
+	o.noteHooks(log, jobHooks)
 	if err := o.hook(ctx, log, "job-init"); err != nil {
 		return err
 	}
@@ -177,8 +176,8 @@ func (b Backups) withBackupLock(ctx context.Context, o *options, log *task.Log, 
 	if err := o.hook(ctx, log, "job-start"); err != nil {
 		return err
 	}
-	if work(); ctx.Err() != nil {
-		return ctx.Err()
+	if err := cmp.Or(work(lock), ctx.Err()); err != nil {
+		return err
 	}
 	return o.hook(ctx, log, "job-end")
 }
@@ -194,21 +193,25 @@ func (b Backups) activate(ctx context.Context, o *options) (err error) {
 	if o.depot, err = b.depot(ctx, *o); err != nil || o.depot != nil {
 		return err
 	}
-	sample, err := b.path(*o, "vzdump-qemu-100-2000_01_01-00_00_00.vma") // storages know the paths of volumes only
-	o.dumpDir = filepath.Dir(sample)
+	o.dumpDir, err = b.archiveDir(*o)
 	return err
 }
 
+func (b Backups) archiveDir(o options) (string, error) {
+	sample, err := b.path(o, sampleArchive)
+	return filepath.Dir(sample), err
+}
+
 // each backs up guests, one after the other.
-func (b Backups) each(ctx context.Context, o options, guests []layout.Guest, params map[string]string, said *report, log *task.Log) {
+func (b Backups) each(ctx context.Context, o options, lock *nodeLock, guests []layout.Guest, params map[string]string, said *report, log *task.Log) error {
 	// Backups are named by the second. The lock file has the time of the last one, which may have
 	// been of the same guest.
 	if last, err := os.Stat(b.Lock); err == nil {
 		wait.Pause(ctx, min(time.Until(last.ModTime().Truncate(time.Second).Add(time.Second)), time.Second))
 	}
 	for _, g := range guests {
-		if ctx.Err() != nil {
-			return
+		if err := cmp.Or(ctx.Err(), lock.acquire(ctx)); err != nil { // a hang may have released it
+			return err
 		}
 		said.began(g)
 		err := b.one(ctx, o, g, params, log)
@@ -216,6 +219,7 @@ func (b Backups) each(ctx context.Context, o options, guests []layout.Guest, par
 			_ = log.Keep(failedKey, strings.Join(said.failed, " ")) // the task fails with or without this detail
 		}
 	}
+	return nil
 }
 
 // chosen returns the guests of this node that are to be backed up, by their VMIDs. One
@@ -249,6 +253,7 @@ const (
 	archiveKey  = "archive"  // the file that is being written
 	failedKey   = "failed"   // the VMIDs whose backups have failed
 	notifiedKey = "notified" // the notification was sent
+	hooksKey    = "hooks"    // the hook script is owed the end of the job, or also that of a guest; see noteHooks
 )
 
 // stopOthersKey carries the option stop in a task's file, where "stop" would end the task itself.
@@ -292,6 +297,7 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 	}
 	o.uploadLog(ctx, log)
 	o.finalHook(ctx, log, "log-end")
+	o.noteHooks(log, jobHooks)
 	return err
 }
 
@@ -339,6 +345,7 @@ func (o options) phases(ctx context.Context, j job.Job, write func(options) erro
 		o.Hook = hook
 	}
 	err := locked(ctx, j, func() error {
+		o.noteHooks(j.Log, o.guest.mode)
 		if err := hook(ctx, "backup-start"); err != nil {
 			return err
 		}
@@ -424,6 +431,9 @@ func (b Backups) repair(ctx context.Context, r task.Request, log *task.Log) erro
 		} else if !errors.Is(e, os.ErrNotExist) {
 			err = errors.Join(err, e)
 		}
+	}
+	if err == nil {
+		b.runAbortHooks(ctx, r.Params, log)
 	}
 	if r.Params[notifiedKey] == "" {
 		b.reportInterruption(ctx, r.Params, name, number, log)

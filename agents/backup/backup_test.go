@@ -270,3 +270,35 @@ func TestStopEndsTheOtherRunAndThenBacksUp(t *testing.T) {
 	}
 	s.awaitFile("log/lxc-100.log", "Finished Backup of VM 100")
 }
+
+func TestARunWhoseStorageHangsLetsOthersRun(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.Hung = func() error { _, err := os.Stat(s.at("answers")); return err }
+	s.put("answers", "")
+	s.start()
+	go func() { _ = s.backUp("vmid", "102") }()
+	s.awaitFile("log/lxc-102.log", "creating vzdump archive")
+	if err := s.backUp("vmid", "100", "lockwait", "0"); err == nil {
+		t.Fatal("two runs worked at the same time")
+	}
+	s.must(os.Remove(s.at("answers")))
+	s.must(s.backUp("vmid", "100", "lockwait", "1"))
+}
+
+func TestTheRepairOfARunCallsTheAbortHooks(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.put("hook", "#!/bin/sh\necho \"$* $VMTYPE $DUMPDIR\" >>$0.calls\n")
+	s.start()
+	go func() { _ = s.backUp("vmid", "102", "script", s.at("hook")) }()
+	s.awaitFile("log/lxc-102.log", "creating vzdump archive")
+	running := s.read("tree/nodes/n1/tasks/UPID*")
+	s.must(os.Remove(s.at("hook.calls")))
+	s.put("tree/nodes/n1/tasks/UPID:n1:00000001:00000001:60000000:vzdump:102:root@pam:", running) // as if its process had died
+	s.await(s.told, "backup failed: interrupted")
+	dir := s.at("local/dump")
+	if got, want := s.read("hook.calls"), "backup-abort suspend 102 lxc "+dir+"\njob-abort  "+dir+"\n"; got != want {
+		t.Errorf("the script was called with %q, want %q", got, want)
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"time"
 
 	"etcpve/agents/kit/host"
@@ -33,6 +35,9 @@ func (o options) hook(ctx context.Context, log *task.Log, phase string) error {
 	}
 	if !filepath.IsAbs(o.script) {
 		return fmt.Errorf("script: '%s' is not an absolute path", o.script)
+	}
+	if _, err := o.catalog.ReadableProgram(ctx, o.script); err != nil {
+		return fmt.Errorf("%s: %w", phase, err)
 	}
 	output := &lineWriter{log: log}
 	c := host.Command{Argv: []string{o.script, phase}, Foreign: true, CleanEnv: true, Output: output, MergeStderr: true}
@@ -72,6 +77,43 @@ func (o options) finalHook(ctx context.Context, log *task.Log, phase string) {
 	if err := o.hook(context.WithoutCancel(ctx), log, phase); err != nil {
 		log.Warnf("%s", err)
 	}
+}
+
+// jobHooks is the value of hooksKey between two guests. During a guest's backup it is the mode in use.
+const jobHooks = "job"
+
+// noteHooks records what the hook script is owed if this process dies: "" for nothing.
+func (o options) noteHooks(log *task.Log, owed string) {
+	if o.script != "" {
+		_ = log.Keep(hooksKey, owed) // at worst the repair omits or repeats a phase
+	}
+}
+
+// runAbortHooks tells the hook script that the process of its run has died, so that it undoes what job-start has done.
+func (b Backups) runAbortHooks(ctx context.Context, params map[string]string, log *task.Log) {
+	owed := params[hooksKey]
+	if owed == "" {
+		return
+	}
+	o, err := b.options(params)
+	if err != nil {
+		log.Warnf("the hook script is not told of the abort: %s", err)
+		return
+	}
+	stopped := make(chan struct{})
+	close(stopped) // each phase gets cleanupGrace
+	o.stopped, log = stopped, log.Beside("INFO: ", nil)
+	o.noteHooks(log, "")
+	if dir, err := b.archiveDir(o); err == nil && o.pipe == "" && !b.isDatastore(o.storage) {
+		o.dumpDir = dir
+	}
+	kind, number, _ := strings.Cut(params[guestKey], " ")
+	if vmid, err := strconv.ParseUint(number, 10, 32); err == nil && owed != jobHooks {
+		inGuest := o
+		inGuest.guest = &guestRun{mode: owed, vmid: uint32(vmid), env: []string{"VMTYPE=" + kind}}
+		inGuest.finalHook(ctx, log, "backup-abort")
+	}
+	o.finalHook(ctx, log, "job-abort")
 }
 
 // maxLine is the length in bytes at which a line of a script's output is broken.

@@ -44,8 +44,9 @@ type options struct {
 	protected   bool
 	notes       string
 	script      string
-	warnings    []error  // about settings that are passed over
-	ineffective []string // what is asked for and changes nothing
+	catalog     storage.Catalog // reads the script
+	warnings    []error         // about settings that are passed over
+	ineffective []string        // what is asked for and changes nothing
 
 	asked, defaults map[string]string // the task's parameters, and the node's own settings
 	privileged      bool              // may protect any number of backups
@@ -69,7 +70,7 @@ func (b Backups) options(params map[string]string) (o options, err error) {
 		delete(params, "dumpdir")
 		passed = append(passed, errors.New("dumpdir: has no effect, because a storage is given too"))
 	}
-	o.asked, o.defaults, o.warnings = params, defaults, passed
+	o.asked, o.defaults, o.warnings, o.catalog = params, defaults, passed, b.Catalog
 	o.storage, o.dumpDir = Target(params, defaults)
 	all, err := jobs.Choose(params, "", defaults)
 	if err != nil {

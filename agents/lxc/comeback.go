@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/record"
 )
@@ -31,8 +32,8 @@ func (a *Agent) comeBack(ctx context.Context, vmid uint32, action Action) error 
 	if err := a.clean(ctx, vmid); err != nil {
 		return err
 	}
-	wait := min(firstWait<<min(r.Returns, 10), longWait) + time.Second // up to which the agent's time is cut off
+	delay := wait.AfterFailures(r.Returns+1, firstWait, longWait) + time.Second // because Again is rounded down
 	return a.records().Save(vmid, record.Record{
-		Config: r.Config, Crash: action.Reason, Mark: action.Desired.Mark, Again: time.Now().Add(wait).Truncate(time.Second), Returns: r.Returns + 1,
+		Config: r.Config, Crash: action.Reason, Mark: action.Desired.Mark, Again: time.Now().Add(delay).Truncate(time.Second), Returns: r.Returns + 1,
 	})
 }

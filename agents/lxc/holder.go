@@ -2,8 +2,10 @@ package lxc
 
 import (
 	"context"
+	"errors"
 	"slices"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder/keeper"
 	"etcpve/agents/kit/host"
 	ctnode "etcpve/agents/lxc/node"
@@ -18,6 +20,9 @@ func (h held) Recorded() ([]uint32, error) { return h.records().VMIDs() }
 
 func (h held) Local(vmid uint32) (keeper.Local, error) {
 	r, known, err := h.records().Load(vmid)
+	if errors.Is(err, guestkit.ErrUnrecorded) {
+		return keeper.Unrecorded, nil
+	}
 	return keeper.Local{
 		Alive: r.Holder.PID != 0 && host.Proc.Alive(r.Holder), Busy: known && (r.Crash == "" || !r.Again.IsZero()), Volumes: volumesOf(r.Section()),
 	}, err

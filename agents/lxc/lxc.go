@@ -128,7 +128,7 @@ func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 func (a *Agent) newLoop() *reconcile.Loop {
 	return reconcile.NewLoop(a, reconcile.Options{
 		Name: "lxc", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log, Companion: a.keeper.Loop(), MaxRounds: keeper.MaxRounds,
-		Watches: []reconcile.Watch{a.files().Watch(), a.files().HolderWatch(func(vmid uint32) bool { _, known, _ := a.records().Load(vmid); return known })},
+		Watches: []reconcile.Watch{a.files().Watch(), a.files().HolderWatch(func(vmid uint32) bool { _, known, err := a.records().Load(vmid); return known || err != nil })},
 		Settle:  time.Nanosecond, // a save is one event, and a look at a container is cheap
 	})
 }

@@ -69,7 +69,7 @@ func (a *Agent) sample(ctx context.Context, rota *sample.Rota, before map[uint32
 			VMID: vmid, Name: g.Title(), Status: "stopped", Template: g.Main.Bool(layout.LXC, "template"), Time: now, Uptime: sample.Count(0),
 			CPUs: sample.Count(cmp.Or(g.CPUs(), runtime.NumCPU())), Memory: sample.Count(int64(g.Memory()) << 20), Disk: sample.Count(g.BootDisk()), DiskUsed: sample.Count(0),
 		}
-		if r, _, err := a.records().Load(vmid); err == nil && r.Holder.PID != 0 && host.Proc.Alive(r.Holder) {
+		if r, _, _ := a.records().Load(vmid); r.Holder.PID != 0 && host.Proc.Alive(r.Holder) {
 			a.takes(ctx, v, &s, r.Init, before, cmp.Or(g.CPUs(), runtime.NumCPU()))
 		} else {
 			delete(before, vmid)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/wait"
@@ -62,7 +63,9 @@ func (a *Agent) observeRequest(d Desired) (r power.Request, err error) {
 func (a *Agent) observeProcess(vmid uint32) (s State, err error) {
 	s.Now = time.Now().Truncate(time.Second)
 	if s.Record, s.Known, err = a.records().Load(vmid); err != nil || !s.Known {
-		s.DHCP = a.observeDHCP(vmid, s.Record, false)
+		if s.Alive = errors.Is(err, guestkit.ErrUnrecorded); !s.Alive {
+			s.DHCP = a.observeDHCP(vmid, s.Record, false)
+		}
 		return s, err
 	}
 	if s.Record.Holder.PID == 0 { // an agent ended between the start and its next step

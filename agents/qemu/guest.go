@@ -91,6 +91,9 @@ func (g *connection) connect(ctx context.Context) (*monitor.Monitor, error) {
 	if err != nil {
 		return nil, err
 	}
+	if checker := g.agent.Readiness; checker != nil {
+		m.CheckDisks = func(ctx context.Context) error { return g.agent.records().CheckStorages(ctx, checker.Catalog, g.vmid) }
+	}
 	heard := make(chan struct{})
 	g.mu.Lock()
 	g.mon, g.heard = m, heard

@@ -2,9 +2,11 @@ package qemu
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"syscall"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder/keeper"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -13,10 +15,13 @@ import (
 // held is an agent as the keeper of its VMs' holder records sees it.
 type held struct{ *Agent }
 
-func (h held) Recorded() ([]uint32, error) { return h.recorded() }
+func (h held) Recorded() ([]uint32, error) { return h.records().VMIDs() }
 
 func (h held) Local(vmid uint32) (keeper.Local, error) {
 	r, known, err := h.records().Load(vmid)
+	if errors.Is(err, guestkit.ErrUnrecorded) {
+		return keeper.Unrecorded, nil
+	}
 	return keeper.Local{
 		Alive: r.Process.PID != 0 && host.Proc.Alive(r.Process), Busy: known && r.Crash == "", Arriving: !r.Begun, Volumes: disksOf(r.Config),
 	}, err

@@ -18,7 +18,7 @@ var _ meter.VMs = metered{}
 
 func (a *Agent) meter() *meter.Meter {
 	return &meter.Meter{VMs: metered{a}, Tree: a.Tree, Dir: a.confDir(), Node: a.Node, Log: a.Log,
-		Rota: sample.Rota{Tree: a.Tree, Node: a.Node, Kind: layout.QEMU, Started: a.recorded}}
+		Rota: sample.Rota{Tree: a.Tree, Node: a.Node, Kind: layout.QEMU, Started: a.records().VMIDs}}
 }
 
 func (m metered) Parse(vmid uint32, content string) cmdline.Config {
@@ -27,11 +27,7 @@ func (m metered) Parse(vmid uint32, content string) cmdline.Config {
 }
 
 func (m metered) Running(vmid uint32) (host.Process, cmdline.Config, bool) {
-	r, ok, err := m.records().Load(vmid)
-	if err != nil || !ok {
-		p, runs := m.byPIDFile(vmid)
-		return p, nil, runs
-	}
+	r, _, _ := m.records().Load(vmid) // the agent reports a record that cannot be read
 	return r.Process, r.Config, r.Process.PID != 0 && host.Proc.Alive(r.Process)
 }
 

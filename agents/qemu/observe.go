@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/host"
@@ -102,13 +103,8 @@ func (a *Agent) observeRequest(d Desired) (r power.Request, err error) {
 
 func (a *Agent) observeProcess(ctx context.Context, vmid uint32) (s State, err error) {
 	s.Now = now()
-	if s.Record, s.Known, err = a.records().Load(vmid); err != nil {
-		return s, err
-	}
-	if !s.Known {
-		err = a.foreign(vmid)
-		s.Foreign = err != nil
-		return s, err
+	if s.Record, s.Known, err = a.records().Load(vmid); !s.Known {
+		return State{Now: s.Now, Foreign: errors.Is(err, guestkit.ErrUnrecorded)}, err
 	}
 	if s.Record.Process.PID == 0 {
 		// An agent ended between the start of QEMU and its own next step.
@@ -150,7 +146,7 @@ func (a *Agent) adopt(_ context.Context, vmid uint32, _ Action) error {
 // foreign refuses to touch a VM that something else started here.
 func (a *Agent) foreign(vmid uint32) error {
 	if p, ok := a.byPIDFile(vmid); ok {
-		return fmt.Errorf("vm %d: runs as process %d without a record of how it was started; stop and start it", vmid, p.PID)
+		return fmt.Errorf("vm %d: %w", vmid, guestkit.Unrecorded(p.PID))
 	}
 	return nil
 }

@@ -33,7 +33,6 @@ import (
 	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/hotplug/apply"
-	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cgroup"
 	"etcpve/agents/qemu/prepare/firmware"
@@ -154,7 +153,7 @@ func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 func (a *Agent) newLoop() *reconcile.Loop {
 	return reconcile.NewLoop(a, reconcile.Options{
 		Name: "qemu", Tree: a.Tree, Node: a.Node, Events: a.events, Keys: a.running, Log: a.Log, Companion: a.keeper.Loop(), MaxRounds: keeper.MaxRounds,
-		Watches: []reconcile.Watch{a.files().Watch(), a.files().HolderWatch(func(vmid uint32) bool { _, known, _ := a.records().Load(vmid); return known })},
+		Watches: []reconcile.Watch{a.files().Watch(), a.files().HolderWatch(func(vmid uint32) bool { _, known, err := a.records().Load(vmid); return known || err != nil })},
 	})
 }
 
@@ -217,15 +216,12 @@ func (a *Agent) confPath(vmid uint32) string { return a.files().Path(vmid) }
 
 // running names the VMs that have a record here, configured or not.
 func (a *Agent) running(context.Context) (keys []string, err error) {
-	vmids, err := a.recorded()
+	vmids, err := a.records().VMIDs()
 	for _, vmid := range vmids {
 		keys = append(keys, fmt.Sprint(vmid))
 	}
 	return keys, err
 }
-
-// recorded returns the VMs that have a record.
-func (a *Agent) recorded() ([]uint32, error) { return guestkit.Filed(a.RunDir, record.Ext) }
 
 // vmidOf reads a key, which is a VMID.
 func vmidOf(key string) (uint32, error) {

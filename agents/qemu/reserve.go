@@ -82,7 +82,7 @@ func (a *Agent) pciDevices() passthrough.Node {
 
 // activeVMs returns the VMs that run or are being started, each with the arguments of its QEMU if it has one.
 func (a *Agent) activeVMs() (map[uint32][]string, error) {
-	vmids, err := a.recorded()
+	vmids, err := a.records().VMIDs()
 	active := map[uint32][]string{}
 	for _, vmid := range vmids {
 		r, ok, err := a.records().Load(vmid)

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -60,6 +61,8 @@ type Seen struct {
 	Config *Config // as it was activated; nil if it was not
 	Status Status
 	Err    error // why there is no status
+
+	HungDirectories []string // an error text for each
 }
 
 // An Action is one step for one storage.
@@ -122,9 +125,13 @@ func (a *Agent) Observe(ctx context.Context, _ string, _ Wanted) (map[string]See
 		}
 		all.Go(func() {
 			status, err := a.Status(ctx, c)
+			s := Seen{Config: c, Status: status, Err: err}
+			if err == nil {
+				s.HungDirectories = a.hungDirectories(ctx, c)
+			}
 			mu.Lock()
 			defer mu.Unlock()
-			seen[id] = Seen{Config: c, Status: status, Err: err}
+			seen[id] = s
 		})
 	}
 	all.Wait()
@@ -195,6 +202,9 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	switch {
 	case err != nil && action.Activate:
 		delete(a.active, c.ID)
+		if _, isNamed := errors.AsType[hungError](err); isNamed {
+			return err
+		}
 		return fmt.Errorf("storage '%s': %w", c.ID, err)
 	case action.Activate:
 		a.active[c.ID] = c
@@ -217,6 +227,7 @@ func (a *Agent) Report(_ string, w Wanted, seen map[string]Seen, _ error) reconc
 			value = fmt.Sprintf("active, total %d, used %d, available %d", s.Status.Total, s.Status.Used, s.Status.Available)
 		}
 		r.Lines = append(r.Lines, reconcile.Line{Key: "storage " + id, Value: value})
+		r.Errors = append(r.Errors, seen[id].HungDirectories...)
 	}
 	for _, warning := range w.Warnings {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: warning})

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -43,6 +45,9 @@ type guard struct {
 	mounts    string                      // of path when it was last in trouble
 	status    *statusCall                 // nil unless one runs
 	users     map[reconcile.Waker]bool    // keys to run again when isHung changes
+	hasHung   bool                        // isHung has ever been set
+	probed    time.Time                   // when the last probe began
+	latest    guarded                     // with the way to probe it that was used last
 }
 
 type probe struct {
@@ -54,6 +59,9 @@ type probe struct {
 type guarded struct {
 	*guard
 	check func(context.Context) error
+
+	// isReportedHung asks the node's storage agent. It is nil for a path that is no storage.
+	isReportedHung func() bool
 }
 
 // guards has the guards of this process, which all its catalogs share.
@@ -111,7 +119,9 @@ func call[T any](ctx context.Context, g guarded, do func(context.Context) (T, er
 	if err != nil {
 		return zero, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	returned := make(chan struct{})
+	defer close(returned)
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, callerKey{}, returned))
 	defer cancel()
 	var value T
 	var failure error
@@ -143,6 +153,21 @@ func call[T any](ctx context.Context, g guarded, do func(context.Context) (T, er
 	return zero, err
 }
 
+// callerKey has the channel that is closed when the caller of a guarded call has returned.
+type callerKey struct{}
+
+// CheckAbandoned returns ErrOffline to a plugin whose call was given up while it waited for the storage.
+// The plugin must then create nothing: the file system may have been unmounted since.
+func CheckAbandoned(ctx context.Context) error {
+	returned, _ := ctx.Value(callerKey{}).(chan struct{})
+	select {
+	case <-returned:
+		return ErrOffline
+	default:
+		return nil
+	}
+}
+
 // run is call for a function without a result.
 func (g guarded) run(ctx context.Context, do func(context.Context) error) error {
 	_, err := call(ctx, g, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
@@ -156,6 +181,7 @@ func (g guarded) admit(ctx context.Context) (hung <-chan struct{}, err error) {
 	if waker, ok := reconcile.WakerOf(ctx); ok {
 		g.users[waker] = true
 	}
+	g.latest = g
 	hung, running, isHung := g.hung, g.probe, g.isHung
 	for _, since := range g.abandoned {
 		isHung = isHung || time.Since(since) > stuckAfter
@@ -223,7 +249,8 @@ func (g guarded) startProbe() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.probe == nil {
-		g.probe = &probe{time.Now(), make(chan struct{})}
+		g.probed = time.Now()
+		g.probe = &probe{g.probed, make(chan struct{})}
 		go g.runProbe(g.probe)
 	}
 }
@@ -236,7 +263,7 @@ func (g guarded) runProbe(p *probe) {
 	returned := make(chan error, 1)
 	go func() { returned <- reconcile.Recover(slog.Default(), func() error { return g.check(ctx) }) }()
 	for waited := time.Duration(0); len(returned) == 0; waited += time.Second {
-		if waited >= g.limit {
+		if waited >= g.limit || waited == time.Second && g.isKnownElsewhere() {
 			g.setHung(true)
 			break
 		}
@@ -255,6 +282,50 @@ func (g guarded) runProbe(p *probe) {
 	close(p.done)
 }
 
+// isKnownElsewhere spares a process that meets a hang for the first time the wait that the storage agent
+// has behind it. Later probes get their full time, or the agent would believe its own report for ever.
+func (g guarded) isKnownElsewhere() bool {
+	g.mu.Lock()
+	isFirst := !g.hasHung
+	g.mu.Unlock()
+	return isFirst && g.isReportedHung != nil && g.isReportedHung()
+}
+
+// probeGuardsBelow starts a probe for each guard whose key begins with another one.
+func probeGuardsBelow(key string) {
+	guards.Lock()
+	defer guards.Unlock()
+	for below, g := range guards.byKey {
+		g.mu.Lock()
+		latest := g.latest
+		g.mu.Unlock()
+		if below != key && strings.HasPrefix(below, key) && latest.guard != nil {
+			latest.startProbe()
+		}
+	}
+}
+
+// Hung returns an error that names a storage which this process has used and which does not answer, or nil.
+// It does not wait: it starts probes, so call it every few seconds. It is for the process of a long task,
+// whose reads and writes of volumes pass through no guard.
+func Hung() (err error) {
+	guards.Lock()
+	defer guards.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(guards.byKey)) {
+		g := guards.byKey[key]
+		g.mu.Lock()
+		latest, isHung, isDue := g.latest, g.isHung, time.Since(g.probed) > g.limit/3
+		g.mu.Unlock()
+		if isDue && latest.guard != nil {
+			latest.startProbe()
+		}
+		if isHung && err == nil {
+			err = hungError{g.name}
+		}
+	}
+	return err
+}
+
 func (g *guard) setHung(isHung bool) {
 	g.mu.Lock()
 	if g.isHung == isHung {
@@ -264,9 +335,9 @@ func (g *guard) setHung(isHung bool) {
 	users := g.users
 	g.isHung, g.users = isHung, map[reconcile.Waker]bool{}
 	if isHung {
-		g.mounts = mountsOf(g.path)
+		g.hasHung, g.mounts = true, mountsOf(g.path)
 		close(g.hung)
-		slog.Warn(g.name+" is not responding", "after", g.limit)
+		slog.Warn(hungError{g.name}.Error())
 	} else {
 		g.hung = make(chan struct{})
 		slog.Info(g.name + " responds again")

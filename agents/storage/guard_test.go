@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
 	"etcpve/cfs/format/view"
+	"etcpve/plugins/storage/dir"
 )
 
 // stuck is a type of storage whose server is gone: a call returns once the
@@ -165,4 +168,54 @@ func TestAnEndedContextDoesNotFailACallThatNeedsNone(t *testing.T) {
 			t.Fatalf("got %v, want the storage activated", err)
 		}
 	}
+}
+
+func TestAHangThatTheAgentReportsIsNotWaitedForAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := sluggish{&storagetest.Memory{}, new(atomic.Int64), new(atomic.Int64), new(atomic.Int32)}
+		c, _ := newCatalog(t, thin)
+		c.Plugins["lvmthin"] = p
+		dir := filepath.Join(c.Tree, ".status/nodes", c.Node)
+		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(dir+"/storage.cfg", []byte("error: storage 'thin' is not responding\n"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		p.status.Store(int64(30 * time.Second))
+		p.list.Store(int64(30 * time.Second))
+		began := time.Now()
+		if _, err := c.List(t.Context(), "thin", storage.Images, 100); !errors.Is(err, storage.ErrOffline) || time.Since(began) > 2*time.Second {
+			t.Errorf("got %v after %s of simulated time, want ErrOffline after 2s", err, time.Since(began))
+		}
+		time.Sleep(time.Minute)
+		if _, err := c.List(t.Context(), "thin", storage.Images, 100); err != nil {
+			t.Errorf("a storage that is only slow, with an old report: %v", err)
+		}
+		time.Sleep(time.Hour) // for the last probe
+	})
+}
+
+// lateDir is a directory storage whose activation goes on when the test says so.
+type lateDir struct {
+	dir.Plugin
+	thawed chan struct{}
+}
+
+func (p lateDir) Activate(ctx context.Context, c *storage.Config) error {
+	<-p.thawed
+	return p.Plugin.Activate(ctx, c)
+}
+
+func TestAnAbandonedActivationCreatesNoDirectories(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mountPoint, p := t.TempDir(), lateDir{thawed: make(chan struct{})}
+		c, _ := newCatalog(t, "dir: nas\n\tpath "+mountPoint+"\n\tcontent images,backup,iso\n")
+		c.Plugins["dir"] = p
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, _, err := c.Activate(ctx, "nas")
+		close(p.thawed)
+		synctest.Wait()
+		if made, _ := os.ReadDir(mountPoint); !errors.Is(err, storage.ErrOffline) || len(made) > 0 {
+			t.Errorf("got %v and the directories %v, want ErrOffline and none", err, made)
+		}
+	})
 }

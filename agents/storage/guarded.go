@@ -1,27 +1,66 @@
 package storage
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/layout/treefile"
 )
 
 // guardOf returns the guard of a storage. Other settings for the connection make it another storage.
 func (c Catalog) guardOf(s *Config, p Plugin) guarded {
-	key, name := fmt.Sprintln(c.Tree, s.ID, s.location(), s.Path()), "storage '"+s.ID+"'"
-	if path := s.Path(); path != "" {
-		return guardOfFileSystem(key, name, path)
-	}
-	return guarded{guardFor(key, name, "", commandLimit), func(ctx context.Context) error {
+	key, name := c.guardKey(s), "storage '"+s.ID+"'"
+	g := guarded{check: func(ctx context.Context) error {
 		_, err := p.Status(ctx, s)
 		return err
 	}}
+	if path := s.Path(); path != "" {
+		g = guardOfFileSystem(key, name, path)
+		g.check = func(context.Context) error { return probeDirectories(s) }
+	} else {
+		g.guard = guardFor(key, name, "", commandLimit)
+	}
+	return c.askingTheAgent(g)
+}
+
+// guardKey is the key of a storage's guard. Those of its directories on other file systems begin with it.
+func (c Catalog) guardKey(s *Config) string {
+	return fmt.Sprintln(c.Tree, s.ID, s.location(), s.Path())
+}
+
+func (c Catalog) askingTheAgent(g guarded) guarded {
+	text := hungError{g.name}.Error()
+	g.isReportedHung = func() bool {
+		status, _ := treefile.ReadFile(filepath.Join(c.Tree, ".status/nodes", c.Node, File)) // without it nothing is known
+		return strings.Contains(string(status), ": "+text)
+	}
+	return g
+}
+
+// probeDirectories asks the file systems of all directories that the activation of a storage touches.
+func probeDirectories(s *Config) error {
+	err := statfs(s.Path())
+	for _, content := range s.Content() {
+		dir, _ := s.Subdir(content) // statfs fails at once without it
+		if content != Images && content != Rootdir {
+			dir = filepath.Dir(dir) // see callFor
+		}
+		if dir != filepath.Clean(s.Path()) {
+			_ = statfs(dir) // it need not exist
+		}
+	}
+	return err
 }
 
 // guardOfPath returns the guard of a file or directory that is named by its absolute path.
@@ -31,8 +70,10 @@ func (c Catalog) guardOfPath(path string) guarded {
 
 // guardOfFileSystem probes with statfs(2), which network file systems do not answer from a cache.
 func guardOfFileSystem(key, name, path string) guarded {
-	return guarded{guardFor(key, name, path, statfsLimit), func(context.Context) error { return unix.Statfs(path, &unix.Statfs_t{}) }}
+	return guarded{guard: guardFor(key, name, path, statfsLimit), check: func(context.Context) error { return statfs(path) }}
 }
+
+func statfs(path string) error { return unix.Statfs(path, &unix.Statfs_t{}) }
 
 func (at Located) guarded() guarded {
 	if at.catalog == nil {
@@ -45,19 +86,116 @@ func (at Located) guarded() guarded {
 // ErrOffline instead of waiting for a storage that hangs.
 func Inspect[T any](ctx context.Context, c Catalog, volume string, read func(context.Context) (T, error)) (value T, err error) {
 	if filepath.IsAbs(volume) {
-		return call(ctx, c.guardOfPath(volume), read)
+		return inspectPath(ctx, c, volume, read)
 	}
 	at, err := c.Locate(volume)
 	if err != nil {
 		return value, err
 	}
-	return call(ctx, at.guarded(), read)
+	return callFor(ctx, at, at.Volume.Content, read)
+}
+
+// inspectPath also passes the guard of the storage that a path lies in, because the agent probes that all the time.
+func inspectPath[T any](ctx context.Context, c Catalog, path string, read func(context.Context) (T, error)) (T, error) {
+	own := func(ctx context.Context) (T, error) { return call(ctx, c.guardOfPath(path), read) }
+	all, _ := c.Configs() // without them, the path has only its own guard
+	for _, s := range all {
+		if s.Path() != "" && strings.HasPrefix(path+"/", filepath.Clean(s.Path())+"/") {
+			return call(ctx, c.guardOf(s, c.Plugins[s.Type]), own)
+		}
+	}
+	return own(ctx)
+}
+
+// hungDirectories returns an error for each directory of an active storage that is on another file system which hangs.
+func (c Catalog) hungDirectories(ctx context.Context, s *Config) (hung []string) {
+	for _, content := range s.Content() {
+		dir, err := s.Subdir(content)
+		if err != nil {
+			continue
+		}
+		_, err = callFor(ctx, c.locateStorage(s, c.Plugins[s.Type]), content, func(context.Context) (any, error) { return nil, statfs(dir) })
+		if errors.Is(err, ErrOffline) {
+			hung = append(hung, err.Error())
+		}
+	}
+	return slices.Compact(hung)
+}
+
+// CheckResponds returns ErrOffline if the file system of a volume ID or an absolute path hangs.
+// A storage without a file system is not asked, because that takes a command.
+func (c Catalog) CheckResponds(ctx context.Context, volume string) error {
+	path := volume
+	if !filepath.IsAbs(volume) {
+		at, err := c.Locate(volume)
+		if err != nil || at.Config.Path() == "" {
+			return err
+		}
+		path, _ = at.Config.Subdir(at.Volume.Content) // statfs fails at once without it
+	}
+	_, err := Inspect(ctx, c, volume, func(context.Context) (any, error) {
+		_ = statfs(path) // an error is an answer too
+		return nil, nil
+	})
+	return err
+}
+
+// callFor is call for one type of content. If its directory is on another file system, as an NFS mount
+// on /var/lib/vz/dump is, that gets a guard of its own: a hang there leaves the disks of the storage usable.
+func callFor[T any](ctx context.Context, at Located, content string, do func(context.Context) (T, error)) (T, error) {
+	dir, err := at.Config.Subdir(content)
+	if err != nil || content == Images || content == Rootdir {
+		return call(ctx, at.guarded(), do)
+	}
+	return call(ctx, at.guarded(), func(ctx context.Context) (T, error) {
+		target, isElsewhere := at.Config.Elsewhere(dir)
+		if !isElsewhere {
+			return do(ctx)
+		}
+		name := fmt.Sprintf("the directory '%s' of storage '%s'", dir, at.Config.ID)
+		c := cmp.Or(at.catalog, &Catalog{})
+		return call(ctx, c.askingTheAgent(guardOfFileSystem(c.guardKey(at.Config)+target, name, target)), do)
+	})
+}
+
+// Elsewhere reports whether a directory of a storage is a symbolic link or a mount point, and returns
+// where it leads. It does not touch the other file system.
+func (c *Config) Elsewhere(dir string) (target string, is bool) {
+	dir = filepath.Clean(dir)
+	if mountsOf(dir) != mountsOf(filepath.Dir(dir)) {
+		return dir, true
+	}
+	target, err := os.Readlink(dir)
+	if err == nil && !filepath.IsAbs(target) {
+		target = filepath.Join(filepath.Dir(dir), target)
+	}
+	return target, err == nil
+}
+
+// ReadableProgram returns the path of a script, given as a volume ID or a path, once its storage has answered a read.
+// If exec(2) had to wait for that, it would block the thread that has forked, and Go's next garbage collection the whole process.
+func (c Catalog) ReadableProgram(ctx context.Context, volume string) (string, error) {
+	return Inspect(ctx, c, volume, func(context.Context) (string, error) {
+		path, err := c.Path(volume)
+		if err != nil {
+			return "", err
+		}
+		if f, err := os.Open(path); err == nil { // the attempt to run it says what is wrong
+			_, _ = f.Read(make([]byte, 1))
+			f.Close()
+		}
+		return path, nil
+	})
 }
 
 // Activate makes the storage of a volume usable. Every change of a volume begins with it, so none
 // begins on a storage that is known to hang.
 func (at Located) Activate(ctx context.Context) error {
-	return at.guarded().run(ctx, func(ctx context.Context) error { return at.Plugin.Activate(ctx, at.Config) })
+	err := at.guarded().run(ctx, func(ctx context.Context) error { return at.Plugin.Activate(ctx, at.Config) })
+	if content := at.Volume.Content; err != nil || at.catalog == nil || content == "" || content == Images || content == Rootdir {
+		return err
+	}
+	return at.catalog.CheckResponds(ctx, at.ID.String())
 }
 
 // ListImages returns the images of a guest on an active storage.
@@ -71,7 +209,7 @@ func (c Catalog) locateStorage(s *Config, p Plugin) Located {
 }
 
 func (at Located) list(ctx context.Context, q Query) ([]Info, error) {
-	return call(ctx, at.guarded(), func(ctx context.Context) ([]Info, error) { return at.Plugin.List(ctx, at.Config, q) })
+	return callFor(ctx, at, q.Content, func(ctx context.Context) ([]Info, error) { return at.Plugin.List(ctx, at.Config, q) })
 }
 
 // statusTimeout is how long a storage may take to say how full it is.
@@ -146,6 +284,7 @@ func (a *Agent) probeFileSystems(ctx context.Context) {
 		for _, s := range a.active {
 			if s.Path() != "" {
 				a.guardOf(s, a.Plugins[s.Type]).startProbe()
+				probeGuardsBelow(a.guardKey(s))
 			}
 		}
 		a.mu.Unlock()

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/kit/task"
 	ctdump "etcpve/agents/lxc/dump"
 	"etcpve/agents/qemu/dump"
+	"etcpve/agents/storage"
 	storagemethods "etcpve/agents/storage/methods"
 	"etcpve/agents/tools/pvesm"
 	"etcpve/cfs/layout"
@@ -44,7 +45,7 @@ func (p env) backups(log *slog.Logger) backup.Backups {
 	}
 	return backup.Backups{
 		Tree: p.Tree, Node: p.Node, Catalog: p.catalog(), Defaults: backup.DefaultsFile, Logs: logs, Lock: filepath.Join(p.guestLocks(), "vzdump.lock"),
-		Tell: p.tellOfBackups, Trials: p.trials(), Tried: p.tried(),
+		Hung: storage.Hung, Tell: p.tellOfBackups, Trials: p.trials(), Tried: p.tried(),
 		Kinds: map[layout.Kind]backup.Kind{
 			layout.QEMU: {Job: vms{p, log}.node().Job, Form: "vma", Write: dump.Write, Store: dump.Store, Repair: dump.Repair},
 			layout.LXC:  {Job: containers{p, log}.node().Job, Form: "tar", Write: ctdump.Write, Store: ctdump.Store, Repair: ctdump.Repair, CanSnapshot: ctdump.CanSnapshot},

@@ -104,6 +104,7 @@ func Run(name string, args []string, umask int) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	if make, ok := tools[name]; ok {
+		slog.SetDefault(slog.New(toolWarnings{os.Stderr}))
 		tool := mounted(make(p), p)
 		if tool.Known == nil {
 			tool.Known = known.Cluster{Catalog: p.catalog()}.Values

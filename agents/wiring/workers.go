@@ -11,6 +11,7 @@ import (
 	ha "etcpve/agents/ha/node"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
 )
 
 // taskCommand runs one task, whose UPID it reads from standard input.
@@ -45,7 +46,7 @@ func (p env) taskWorkers() task.Workers {
 		memory, _ := host.Proc.Memory()
 		limit = max(memory.Total/4, minTaskMemory)
 	}
-	return task.Workers{Argv: p.command(taskCommand), Dir: filepath.Join(p.ownRun(), "workers"), IsLong: isLongTask, MemoryLimit: limit,
+	return task.Workers{Argv: p.command(taskCommand), Dir: filepath.Join(p.ownRun(), "workers"), IsLong: isLongTask, MemoryLimit: limit, Hung: storage.Hung,
 		NodeGoesDown: func(ctx context.Context) bool { return ha.NodeGoesDown(ctx, p.haRun()) }}
 }
 

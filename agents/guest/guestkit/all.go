@@ -81,17 +81,19 @@ func scan(tree string) (all []layout.Guest, err error) {
 	return all, nil
 }
 
-// Filed returns the VMIDs for which a directory has a file with an ending; none if it is missing.
-func Filed(dir, ending string) (vmids []uint32, err error) {
+// Filed returns the VMIDs for which a directory has a file with one of the endings; none if it is missing.
+func Filed(dir string, endings ...string) (vmids []uint32, err error) {
 	entries, err := treefile.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	for _, e := range entries {
-		stem, ends := strings.CutSuffix(e.Name(), ending)
-		if vmid, ok := layout.ParseVMID(stem); ends && ok {
-			vmids = append(vmids, vmid)
+		for _, ending := range endings {
+			stem, ends := strings.CutSuffix(e.Name(), ending)
+			if vmid, ok := layout.ParseVMID(stem); ends && ok {
+				vmids = append(vmids, vmid)
+			}
 		}
 	}
-	return vmids, err
+	return slices.Compact(vmids), err // the entries are sorted
 }

@@ -31,23 +31,7 @@ func (j Job) WithHookOutput(ctx context.Context, output guestkit.HookOutput, do 
 
 // Hooks runs the hookscripts on a node's storages.
 func Hooks(c storage.Catalog, runDir string, log *slog.Logger) guestkit.Hooks {
-	return guestkit.Hooks{Run: host.System{}.Run, Log: log, Output: guestkit.HookOutput(runDir), Path: func(ctx context.Context, volume string) (string, error) {
-		return storage.Inspect(ctx, c, volume, func(context.Context) (string, error) { return readablePath(c, volume) })
-	}}
-}
-
-// readablePath returns the path of a script once its storage has answered a read. If exec(2) had to wait
-// for that, it would hold the thread that has forked, and Go's next garbage collection the whole process.
-func readablePath(c storage.Catalog, volume string) (string, error) {
-	path, err := c.Path(volume)
-	if err != nil {
-		return "", err
-	}
-	if f, err := os.Open(path); err == nil { // the attempt to run it says what is wrong
-		_, _ = f.Read(make([]byte, 1))
-		f.Close()
-	}
-	return path, nil
+	return guestkit.Hooks{Run: host.System{}.Run, Log: log, Output: guestkit.HookOutput(runDir), Path: c.ReadableProgram}
 }
 
 // RunPreStop runs the hookscript of a guest that a task is about to kill. A failure is only logged.

@@ -45,6 +45,8 @@ type Agent interface {
 type Runner interface {
 	// Alive reports whether a guest uses its disks, whatever its agent says.
 	Alive(vmid uint32) bool
+	// Started returns the guests that may run.
+	Started() ([]uint32, error)
 	// Kill ends a guest at once.
 	Kill(vmid uint32) error
 	// Travels reports whether guests can move to another node while they run.

@@ -127,7 +127,9 @@ func TestARestartOfTheFileSystemCostsNeitherLockNorGuests(t *testing.T) {
 	tree := plant(t, map[string]string{
 		".members": `{"nodename":"n1"}`, files.Status: `{"service_status":{"vm:100":{"state":"started","node":"n1"}}}`,
 	})
-	l, store := newLocks(tree.Root, clock{speed: 1}), &lrmStore{cluster: cluster{files: tree, node: "n1"}}
+	var announced []string
+	store := &lrmStore{cluster: cluster{files: tree, node: "n1"}, announce: func(mine []string) { announced = mine }}
+	l := newLocks(tree.Root, clock{speed: 1})
 	if _, err := store.Status(); err != nil || l.Try("x", ha.DefaultLease) != ha.Taken {
 		t.Fatalf("no status or no lock: %v", err)
 	}
@@ -135,8 +137,8 @@ func TestARestartOfTheFileSystemCostsNeitherLockNorGuests(t *testing.T) {
 	if err := errors.Join(os.Rename(tree.Root, away), os.Mkdir(tree.Root, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := store.Status(); !errors.Is(err, errUnmounted) || !slices.Equal(store.mine, []string{"vm:100"}) {
-		t.Errorf("without a mount: got %v and the services %q, want an error and vm:100", err, store.mine)
+	if _, err := store.Status(); !errors.Is(err, errUnmounted) || !slices.Equal(announced, []string{"vm:100"}) {
+		t.Errorf("without a mount: got %v and the services %q, want an error and vm:100", err, announced)
 	}
 	if got := l.Try("x", ha.DefaultLease); got != ha.Refused {
 		t.Errorf("without a mount: got %v, want the lock refused", got)

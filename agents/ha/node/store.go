@@ -289,8 +289,7 @@ type lrmStore struct {
 	last ha.LRMStatus // as published
 	at   time.Time
 
-	mine     []string            // the services that are, or were last, this node's
-	announce func(mine []string) // is called when they have changed; may be nil
+	announce func(mine []string) // gets this node's services whenever they were read; may be nil
 }
 
 // Status reads ha/manager_status, and notes the services of this node.
@@ -305,10 +304,9 @@ func (s *lrmStore) Status() (ha.ManagerStatus, error) {
 			mine = append(mine, sid)
 		}
 	}
-	if s.announce != nil && !slices.Equal(mine, s.mine) {
+	if s.announce != nil {
 		s.announce(mine)
 	}
-	s.mine = mine
 	return status, nil
 }
 

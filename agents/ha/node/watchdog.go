@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -38,9 +39,14 @@ const guardedFormat = 1
 
 func (o Options) guardedFile() string { return filepath.Join(o.RunDir, "guarded.json") }
 
-// listGuarded tells the watchdog service which services this node has.
+// listGuarded tells the watchdog service which services this node has. It is called in every round, and so
+// also replaces a file that is missing or damaged.
 func (a *Agent) listGuarded(services []string) {
+	var saved guarded
 	self, err := host.Proc.Find(os.Getpid())
+	if statefile.Load(a.guardedFile(), guardedFormat, &saved) == nil && saved.LRM == self && slices.Equal(saved.Services, services) {
+		return
+	}
 	if err == nil {
 		err = statefile.Save(a.guardedFile(), guardedFormat, guarded{self, services})
 	}
@@ -123,6 +129,9 @@ func (w *Watchdog) killGuarded() {
 	err := statefile.Load(w.guardedFile(), guardedFormat, &g)
 	if errors.Is(err, fs.ErrNotExist) { // the node has never had a service
 		err = nil
+	} else if err != nil {
+		w.Log.Error("the list of HA guests cannot be read, so all guests are killed, as by a reset", "err", err)
+		g.Services, err = w.allGuests()
 	}
 	err = errors.Join(err, os.RemoveAll(string(w.ledger())))
 	_ = host.Proc.Signal(g.LRM, syscall.SIGKILL) // most often it is dead already
@@ -131,6 +140,24 @@ func (w *Watchdog) killGuarded() {
 	if err != nil {
 		w.Log.Error("fencing is incomplete", "err", err)
 	}
+}
+
+// allGuests returns the guests that run on the node, as services.
+func (w *Watchdog) allGuests() (services []string, err error) {
+	for stack, kind := range stacks {
+		runner := w.Guests[kind]
+		if runner == nil {
+			continue
+		}
+		vmids, e := runner.Started()
+		err = errors.Join(err, e)
+		for _, vmid := range vmids {
+			if runner.Alive(vmid) {
+				services = append(services, fmt.Sprint(stack, ":", vmid))
+			}
+		}
+	}
+	return services, err
 }
 
 // listen makes the socket anew: one that a killed process left is in the way.

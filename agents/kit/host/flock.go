@@ -28,7 +28,10 @@ func Flock(ctx context.Context, path string) (release func(), err error) {
 		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		switch {
 		case err == nil:
-			return func() { f.Close() }, nil
+			return func() {
+				_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // a child that hangs between fork and exec has the file open too
+				f.Close()
+			}, nil
 		case errors.Is(err, syscall.EINTR):
 			continue
 		case !errors.Is(err, syscall.EWOULDBLOCK):

@@ -176,8 +176,11 @@ func (a Asking) look(ctx context.Context, name, claimed string) (File, error) {
 		if err == nil && f.Name == name && strings.HasPrefix(f.Status, tooMany) {
 			return File{}, errors.Join(&quota.Error{Text: f.Status, Retry: true}, withdraw(filepath.Join(a.Tree, Dir(a.Node)), name))
 		}
-		if !a.away(err) || time.Since(began) > awayWait {
+		if !a.away(err) {
 			return f, err
+		}
+		if time.Since(began) > awayWait {
+			return f, fmt.Errorf("%w; the task is not cancelled, and may still run: see 'pvenode task list' once pmxcfs is back", errAway)
 		}
 		if err := wait.Sleep(ctx, askPoll); err != nil {
 			return f, err

@@ -96,6 +96,8 @@ type Agent struct {
 	last  atomic.Uint32
 	usage usage
 
+	stoppedAt atomic.Pointer[time.Time] // for a worker: since when its handler should have ended, while that still runs
+
 	mu        sync.Mutex         // guards all below
 	seen      map[string]bool    // tasks this process has begun
 	delegated map[string]bool    // those of them that it has given to a worker

@@ -60,7 +60,9 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 	}()
 	log.checkPrivileges = func() error { return a.checkPrivileges(f) }
 	if err = log.CheckPrivileges(); err == nil {
+		returned := a.noteStop(work)
 		err = a.handle(work, f.Request, log)
+		returned()
 	}
 	unfinished := err != nil && (!a.writable() || treefile.IsDisconnected(err) || IsTreeFull(a.Tree, err) || errors.Is(err, ErrUnfinished) || errors.Is(err, errPanic))
 	switch cause := context.Cause(work); {
@@ -77,6 +79,23 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 	a.ended[f.Name] = outcome{status: status, unfinished: unfinished && a.Repairs[f.Request.Type] != nil}
 	a.mu.Unlock()
 	return a.record(ctx, f)
+}
+
+// noteStop sets stoppedAt from the end of work until the returned function is called.
+func (a *Agent) noteStop(work context.Context) (returned func()) {
+	noted := make(chan struct{})
+	cancel := context.AfterFunc(work, func() {
+		defer close(noted)
+		if now := time.Now(); !errors.Is(context.Cause(work), errRemoved) { // no agent repairs a task without a file
+			a.stoppedAt.Store(&now)
+		}
+	})
+	return func() {
+		if !cancel() {
+			<-noted
+			a.stoppedAt.Store(nil)
+		}
+	}
 }
 
 // handle runs the handler of a request in the name of its user, and within that user's limits.
@@ -188,6 +207,9 @@ func (a *Agent) repair(ctx context.Context, f File) error {
 	status := "interrupted: its agent ended"
 	if a.Workers.IsLong != nil && a.Workers.IsLong(f.Request) {
 		status = "interrupted: its process ended"
+		if f.Stop {
+			status = errStopped.Error()
+		}
 		host.KillOrphanedServices(ctx)
 		a.Workers.forget(f.Name)
 	}

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/statefile"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -25,6 +26,9 @@ type Workers struct {
 	IsLong      func(Request) bool
 	MemoryLimit uint64 // bytes
 
+	// Hung names a storage that the calling worker has used and that does not answer, without waiting. It may be nil.
+	Hung func() error
+
 	// NodeGoesDown reports whether the agent is stopped for a shutdown or a reboot.
 	NodeGoesDown func(context.Context) bool
 }
@@ -32,14 +36,27 @@ type Workers struct {
 // workerStopTimeout is how long workers may clean up when the node goes down.
 const workerStopTimeout = time.Minute
 
+// hungStopTimeout is how long a stopped task may take to end while one of its storages hangs.
+const hungStopTimeout = 5 * time.Second
+
+// workerFormat is the number of the format of a worker's file.
+const workerFormat = 1
+
+// register writes the file of a worker, unless it is intact.
+func (w Workers) register(name string, self host.Process) error {
+	if p, _ := w.find(name); p == self {
+		return nil
+	}
+	return statefile.Save(filepath.Join(w.Dir, name), workerFormat, self)
+}
+
 // find returns the running process of a task.
 func (w Workers) find(name string) (p host.Process, isAlive bool) {
 	if w.Dir == "" {
 		return p, false
 	}
-	text, _ := os.ReadFile(filepath.Join(w.Dir, name)) // most tasks have none
-	_, err := fmt.Sscan(string(text), &p.PID, &p.Start)
-	return p, err == nil && host.Proc.Alive(p)
+	err := statefile.Load(filepath.Join(w.Dir, name), workerFormat, &p) // most tasks have none
+	return p, err == nil && host.Proc.Alive(p) && !host.Proc.IsDying(p)
 }
 
 // forget removes the file of a worker that has ended.
@@ -61,24 +78,40 @@ func (a *Agent) delegate(ctx context.Context, f File) error {
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- worker.Wait() }() // it may outlast the agent
-	select {
-	case err = <-exited:
-	case <-ctx.Done():
-	}
-	if err == nil {
+	if err = a.Workers.awaitExit(ctx, f.Name, exited); err == nil {
 		return nil
 	}
 	a.Log.Warn("the process of a task has failed", "upid", f.Name, "err", err)
 	if now, _ := Named(a.Tree, a.Node, f.Name); now.IsUnfinished() {
-		a.logLine(f.UPID, "the task's process has ended: "+err.Error())
+		a.logLine(f.UPID, "ERROR: the task's process has ended: "+err.Error())
 	}
 	return nil
 }
 
-// logLine adds an error to the log of a task, if that can be written.
+// awaitExit returns how a worker has ended, or nil when ctx ends first. One that cannot finish its exit counts as ended.
+func (w Workers) awaitExit(ctx context.Context, name string, exited <-chan error) error {
+	poll := time.NewTicker(time.Second)
+	defer poll.Stop()
+	for wasDead := false; ; {
+		select {
+		case err := <-exited:
+			return err
+		case <-ctx.Done():
+			return nil
+		case <-poll.C:
+		}
+		if wasDead {
+			return errors.New("it remains in the process table until its storage responds")
+		}
+		p, isAlive := w.find(name)
+		wasDead = p.PID != 0 && !isAlive
+	}
+}
+
+// logLine adds a line to the log of a task, if that can be written.
 func (a *Agent) logLine(id upid.UPID, text string) {
 	if log, err := openLog(a.LogDir, id); err == nil {
-		log.Errorf("%s", text)
+		log.Printf("%s", text)
 		log.file.Close()
 	}
 }
@@ -87,10 +120,7 @@ func (a *Agent) logLine(id upid.UPID, text string) {
 func (a *Agent) Work(ctx context.Context, name string) error {
 	id, err := upid.Parse(name)
 	if err == nil {
-		err = os.MkdirAll(a.Workers.Dir, 0o755)
-	}
-	if err == nil {
-		err = os.WriteFile(filepath.Join(a.Workers.Dir, name), []byte(a.self.String()+"\n"), 0o600)
+		err = a.Workers.register(name, a.self)
 	}
 	if err != nil {
 		return err
@@ -111,11 +141,31 @@ func (a *Agent) Work(ctx context.Context, name string) error {
 	treefile.OutlastRestarts(ctx, a.Tree)
 	done := make(chan error, 1)
 	go func() { done <- a.runAndRecord(ctx, f) }()
+	if err = a.superviseSelf(id, done); err != nil {
+		host.ReleaseBeforeExit()
+		return err
+	}
+	a.Workers.forget(name)
+	return nil
+}
+
+// superviseSelf waits for the task of this worker. It returns early, and leaves the task to its repair, if the task
+// uses too much memory, or was stopped and waits for a hung storage: no context interrupts such a system call.
+func (a *Agent) superviseSelf(id upid.UPID, done <-chan error) error {
+	var hung error
 	for poll := time.Tick(stopPoll); ; {
+		_ = a.Workers.register(id.String(), a.self) // without the file, the next agent would undo the running task
+		var fatal error
 		if used, err := host.Proc.Usage(a.self); err == nil && used.RSS > a.Workers.MemoryLimit {
-			err := fmt.Errorf("the task has exceeded its memory limit of %d MiB", a.Workers.MemoryLimit>>20)
-			a.logLine(id, err.Error())
-			return err
+			fatal = fmt.Errorf("the task has exceeded its memory limit of %d MiB", a.Workers.MemoryLimit>>20)
+		}
+		hung = a.logHang(id, hung)
+		if stopped := a.stoppedAt.Load(); hung != nil && stopped != nil && time.Since(*stopped) > hungStopTimeout {
+			fatal = fmt.Errorf("the task is abandoned: %w", hung)
+		}
+		if fatal != nil {
+			a.logLine(id, "ERROR: "+fatal.Error())
+			return fatal
 		}
 		select {
 		case err := <-done:
@@ -123,6 +173,20 @@ func (a *Agent) Work(ctx context.Context, name string) error {
 		case <-poll:
 		}
 	}
+}
+
+// logHang returns which storage of this worker hangs, and logs it if that has changed.
+func (a *Agent) logHang(id upid.UPID, before error) (now error) {
+	if a.Workers.Hung != nil {
+		now = a.Workers.Hung()
+	}
+	switch {
+	case now != nil && before == nil:
+		a.logLine(id, now.Error()+"; the task waits for it, unless you stop the task")
+	case now == nil && before != nil:
+		a.logLine(id, "the storage responds again")
+	}
+	return now
 }
 
 // runAndRecord runs a task, and keeps trying to record its result while the tree is away or its cleanup fails.
@@ -134,9 +198,6 @@ func (a *Agent) runAndRecord(ctx context.Context, f File) error {
 			break
 		}
 		err = a.record(ctx, f)
-	}
-	if err == nil {
-		a.Workers.forget(f.Name)
 	}
 	return err
 }

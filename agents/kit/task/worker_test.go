@@ -2,6 +2,7 @@ package task
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -34,6 +35,12 @@ func withWorkers(dir string) Options {
 	repair := func(_ context.Context, _ Request, log *Log) error { log.Printf("repaired"); return nil }
 	return Options{Tree: dir, Node: "n1", LogDir: dir + "/logs", Log: slog.New(slog.DiscardHandler),
 		Workers: Workers{Argv: []string{os.Args[0], "work", dir}, Dir: dir + "/workers", MemoryLimit: 200 << 20,
+			Hung: func() error {
+				if _, err := os.Stat(dir + "/hung"); err == nil {
+					return errors.New("nas is not responding")
+				}
+				return nil
+			},
 			IsLong: func(r Request) bool { return r.Params["inline"] == "" }},
 		Repairs: map[string]Handler{"panic": repair, "crash": repair, "grow": repair, "wait": repair},
 		Handlers: map[string]Handler{
@@ -100,6 +107,10 @@ func TestALongTaskOutlivesItsAgent(t *testing.T) {
 		return log
 	}
 	await.Contains(t, "the task's log", readLog, "waiting")
+	if err := os.WriteFile(filepath.Join(o.Workers.Dir, f.Name), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	await.True(t, "the worker has replaced its damaged file", func() bool { _, isAlive := o.Workers.find(f.Name); return isAlive })
 	stop()
 	await.True(t, "the next second, by which agents tell their tasks apart", func() bool { return time.Now().Unix() > f.UPID.StartTime })
 	defer begin(t, o)()
@@ -115,4 +126,24 @@ func TestALongTaskOutlivesItsAgent(t *testing.T) {
 		t.Errorf("got %v and the log %q, want a task that ran once to its end", err, log)
 	}
 	await.True(t, "the worker has finished", func() bool { _, isAlive := o.Workers.find(f.Name); return !isAlive })
+}
+
+func TestAStopAbandonsATaskWhoseStorageHangs(t *testing.T) {
+	t.Parallel()
+	o := newWorkerNode(t)
+	defer begin(t, o)()
+	var log string
+	asking := Asking{Tree: o.Tree, Node: "n1", LogDir: o.LogDir, Line: func(line string) {
+		log += line + "\n"
+		if line == "waiting" {
+			_ = os.WriteFile(o.Tree+"/hung", nil, 0o600)
+		}
+		if all, _ := Recent(o.Tree, "n1"); strings.HasPrefix(line, "nas is not responding; the task waits") {
+			_ = Stop(o.Tree, all[0].UPID)
+		}
+	}}
+	err := asking.Do(t.Context(), Request{Type: "wait"}) // which ignores its context
+	if fmt.Sprint(err) != "stopped as asked" || !strings.Contains(log, "abandoned: nas is not responding") || !strings.HasSuffix(log, "repaired\n") {
+		t.Errorf("got %v and the log\n%s\nwant a task that was abandoned, repaired and recorded as stopped", err, log)
+	}
 }

@@ -71,8 +71,8 @@ func (d driver) process(node string, vmid uint32) (record.Record, bool) {
 	if node != d.Node {
 		return record.Record{}, false
 	}
-	r, ok, err := record.Dir(d.run).Load(vmid)
-	return r, err == nil && ok && r.Holder.PID != 0 && host.Proc.Alive(r.Holder)
+	r, _, _ := record.Dir(d.run).Load(vmid) // the agent reports a record that cannot be read
+	return r, r.Holder.PID != 0 && host.Proc.Alive(r.Holder)
 }
 
 func (d driver) Observe(_ context.Context, node string, vmid uint32) (status string, runs bool) {

@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"syscall"
 	"time"
 
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/move"
@@ -59,8 +59,8 @@ func (n Node) records() record.Dir { return record.Dir(n.RunDir) }
 func (n Node) Running(_ context.Context, vmid uint32) (bool, error) {
 	r, ok, err := n.records().Load(vmid)
 	if !ok {
-		_, runs := n.holder(vmid)
-		return runs, err
+		_, runs := n.records().FromPIDFile(vmid)
+		return runs, guestkit.UnlessUnrecorded(err)
 	}
 	return r.Holder.PID != 0 && (host.Proc.Alive(r.Holder) || mounted.Held(n.Catalog, r.Section())), err
 }
@@ -162,7 +162,7 @@ const endWait = 10 * time.Second
 // agent sees an end that was wanted.
 func (n Node) Stop(ctx context.Context, vmid uint32, say func(format string, args ...any)) error {
 	r, _, err := n.records().Load(vmid)
-	if err != nil {
+	if err = guestkit.UnlessUnrecorded(err); err != nil {
 		return err
 	}
 	alive := r.Holder.PID != 0 && host.Proc.Alive(r.Holder)
@@ -241,13 +241,25 @@ func (n Node) Adopt(vmid uint32, key string, change func(inEffect string) string
 
 // Alive reports whether something holds a container, whatever its agent says.
 func (n Node) Alive(vmid uint32) bool {
-	_, alive := n.holder(vmid)
+	_, alive := n.anyHolder(vmid)
 	return alive
+}
+
+// Started returns the containers that may run.
+func (n Node) Started() ([]uint32, error) { return n.records().VMIDs() }
+
+// anyHolder asks the pid file and the record, because either may be damaged.
+func (n Node) anyHolder(vmid uint32) (host.Process, bool) {
+	if p, runs := n.records().FromPIDFile(vmid); runs {
+		return p, true
+	}
+	r, _, _ := n.records().Load(vmid) // one that cannot be read names none
+	return r.Holder, r.Holder.PID != 0 && host.Proc.Alive(r.Holder)
 }
 
 // Kill ends that, and the container with it.
 func (n Node) Kill(vmid uint32) error {
-	p, alive := n.holder(vmid)
+	p, alive := n.anyHolder(vmid)
 	if !alive {
 		return nil
 	}
@@ -259,8 +271,3 @@ func (n Node) Kill(vmid uint32) error {
 
 // Travels is false: containers move while they are off.
 func (Node) Travels() bool { return false }
-
-func (n Node) holder(vmid uint32) (host.Process, bool) {
-	file := n.records().File(vmid, hold.Holder)
-	return host.Proc.Behind(file, strings.TrimSuffix(file, hold.Holder)+hold.Log)
-}

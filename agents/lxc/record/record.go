@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/lxc/hold"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout/statefile"
 )
@@ -93,14 +94,40 @@ const Debug = "debug"
 // ext is the ending of records.
 const ext = "json"
 
-// VMIDs are the containers that have a record.
-func (d Dir) VMIDs() ([]uint32, error) { return guestkit.Filed(string(d), "."+ext) }
+// VMIDs are the containers that have a record or a pid file.
+func (d Dir) VMIDs() ([]uint32, error) { return guestkit.Filed(string(d), "."+ext, "."+hold.Holder) }
 
-// Load returns the record of a container; ok is false if it has none.
+// Load returns the record of a container; ok is false if it has none. A damaged record is logged and counts as
+// none. If the container runs nevertheless, the error is guestkit.ErrUnrecorded, and the record has only its processes.
 func (d Dir) Load(vmid uint32) (r Record, ok bool, err error) {
-	err = statefile.Load(d.File(vmid, ext), format, &r)
-	if errors.Is(err, os.ErrNotExist) {
+	if r, ok, err = d.read(vmid); ok || err != nil {
+		return r, ok, err
+	}
+	holder, runs := d.FromPIDFile(vmid)
+	if !runs {
 		return r, false, nil
+	}
+	if r, ok, err = d.read(vmid); ok || err != nil { // it has been started since
+		return r, ok, err
+	}
+	began, _ := os.ReadFile(d.File(vmid, hold.Began)) // without it, a stop kills the holder
+	pid, _ := strconv.Atoi(string(began))
+	if first, err := host.Proc.Find(pid); err == nil {
+		r.Init = first
+	}
+	r.Holder, r.Begun = holder, true
+	return r, false, fmt.Errorf("ct %d: %w", vmid, guestkit.Unrecorded(holder.PID))
+}
+
+// FromPIDFile finds the process that holds a container, with or without a record.
+func (d Dir) FromPIDFile(vmid uint32) (host.Process, bool) {
+	return host.Proc.Behind(d.File(vmid, hold.Holder), d.File(vmid, hold.Log))
+}
+
+func (d Dir) read(vmid uint32) (r Record, ok bool, err error) {
+	err = statefile.Load(d.File(vmid, ext), format, &r)
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, statefile.ErrDamaged) {
+		return Record{}, false, nil
 	}
 	if err != nil {
 		return r, false, fmt.Errorf("ct %d: record: %w", vmid, err)
@@ -118,7 +145,7 @@ func (d Dir) Save(vmid uint32, r Record) error {
 
 // Update changes the record of a container that has one.
 func (d Dir) Update(vmid uint32, change func(*Record)) error {
-	r, ok, err := d.Load(vmid)
+	r, ok, err := d.read(vmid)
 	if err != nil || !ok {
 		return err
 	}

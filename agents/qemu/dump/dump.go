@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/live/monitor"
+	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
@@ -70,6 +71,9 @@ func Write(ctx context.Context, j job.Job, o job.Backup, to io.Writer) (err erro
 // do keeps a moment of the disks while write copies them. Prepare may be nil: it sees the
 // disks before.
 func (w *work) do(ctx context.Context, prepare func(*disk), write func(context.Context, *guest.Config) error) (err error) {
+	if err := record.Dir(w.vm.RunDir).CheckStorages(ctx, w.Catalog, w.VMID); err != nil { // before the guest is halted
+		return err
+	}
 	resume, err := w.PauseReplication(ctx, w.VMID)
 	defer resume()
 	if err != nil {

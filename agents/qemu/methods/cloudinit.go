@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/figures"
+	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/format/schema"
 )
@@ -36,7 +37,7 @@ func (d domain) cloudInit() []method.Method {
 
 // dump shows a part of what the drive holds from its next making on.
 func (d domain) dump(ctx context.Context, a *guests.Asked) (any, error) {
-	reader, err := qemu.New(qemu.Options{Tree: d.Tree, Node: a.Node, RunDir: d.run, Locks: d.run, Log: slog.New(slog.DiscardHandler)})
+	reader, err := qemu.New(qemu.Options{Tree: d.Tree, Node: a.Node, RunDir: d.run, Locks: d.run, Volumes: storages.Resolver{Catalog: d.Storages}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}

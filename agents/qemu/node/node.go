@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
@@ -99,8 +100,8 @@ func without(keys []string, key string) []string {
 
 // note changes what is remembered of a VM, if anything is.
 func (p Node) note(vmid uint32, change func(*record.Record)) error {
-	if _, ok, err := p.Record(vmid); err != nil || !ok {
-		return err
+	if _, ok, err := p.Record(vmid); !ok {
+		return guestkit.UnlessUnrecorded(err)
 	}
 	return record.Dir(p.RunDir).Update(vmid, change)
 }
@@ -141,6 +142,7 @@ func (p Node) dial(ctx context.Context, vmid uint32) (*monitor.Monitor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("vm %d: %w", vmid, err)
 	}
+	m.CheckDisks = func(ctx context.Context) error { return record.Dir(p.RunDir).CheckStorages(ctx, p.Catalog, vmid) }
 	return m, nil
 }
 

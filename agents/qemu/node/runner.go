@@ -11,15 +11,15 @@ import (
 
 var _ kinds.Runner = Node{}
 
-// Alive reports whether a QEMU runs that wrote the pid file of a VM.
+// Alive reports whether the pid file or the record of a VM names a QEMU that runs.
 func (p Node) Alive(vmid uint32) bool {
-	_, alive := p.written(vmid)
+	_, alive := p.anyProcess(vmid)
 	return alive
 }
 
 // Kill ends that QEMU.
 func (p Node) Kill(vmid uint32) error {
-	process, alive := p.written(vmid)
+	process, alive := p.anyProcess(vmid)
 	if !alive {
 		return nil
 	}
@@ -32,6 +32,14 @@ func (p Node) Kill(vmid uint32) error {
 // Travels is true: VMs move as they run.
 func (Node) Travels() bool { return true }
 
-func (p Node) written(vmid uint32) (host.Process, bool) {
-	return record.Dir(p.RunDir).FromPIDFile(vmid)
+// Started returns the VMs that may run.
+func (p Node) Started() ([]uint32, error) { return record.Dir(p.RunDir).VMIDs() }
+
+// anyProcess asks both files, because either may be damaged, and a QEMU that is starting is not in the record yet.
+func (p Node) anyProcess(vmid uint32) (host.Process, bool) {
+	if process, runs := record.Dir(p.RunDir).FromPIDFile(vmid); runs {
+		return process, true
+	}
+	process, runs, _ := p.Process(vmid) // a record that cannot be read names none
+	return process, runs
 }

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
@@ -71,10 +72,31 @@ func (d domain) targetVolume(ctx context.Context, c *method.Call) (id string, to
 // sums are the ways to compute what a content comes to.
 var sums = map[string]func() hash.Hash{"md5": md5.New, "sha1": sha1.New, "sha224": sha256.New224, "sha256": sha256.New, "sha384": sha512.New384, "sha512": sha512.New}
 
+// A file that is being uploaded or downloaded has a hidden name. One that nobody has written for abandonedAfter
+// was left by a process that has died.
+const (
+	arrivingPrefix = ".arriving-"
+	abandonedAfter = time.Hour
+)
+
+// removeAbandoned removes such files from a directory, as far as it can.
+func removeAbandoned(dir string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), arrivingPrefix) {
+			continue
+		}
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
+}
+
 // write puts what comes into a new file beside the one that it is to become, and returns
 // its name and what it comes to. Whatever fails, nothing of it is left.
 func write(from io.Reader, path, algorithm string) (name, sum string, err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), ".arriving-*")
+	removeAbandoned(filepath.Dir(path))
+	f, err := os.CreateTemp(filepath.Dir(path), arrivingPrefix+"*")
 	if err != nil {
 		return "", "", err
 	}

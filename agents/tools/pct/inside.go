@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/host"
@@ -69,8 +70,8 @@ func (p Node) process(c *cli.Call) (r record.Record, runs bool, err error) {
 	if node != p.Node {
 		return r, false, fmt.Errorf("container %d is on node '%s': run this command there", n, node)
 	}
-	r, ok, err := record.Dir(p.RunDir).Load(n)
-	return r, ok && host.Proc.Alive(r.Holder), err
+	r, _, err = record.Dir(p.RunDir).Load(n)
+	return r, r.Holder.PID != 0 && host.Proc.Alive(r.Holder), guestkit.UnlessUnrecorded(err)
 }
 
 // status shows a container of any node.

@@ -92,7 +92,7 @@ func imageDir(images string, vmid uint32) string {
 }
 
 // Activate creates the directories of the content types.
-func (Plugin) Activate(_ context.Context, c *storage.Config) error {
+func (Plugin) Activate(ctx context.Context, c *storage.Config) error {
 	path := c.Path()
 	if path == "" {
 		return errors.New("storage definition has no path")
@@ -102,41 +102,65 @@ func (Plugin) Activate(_ context.Context, c *storage.Config) error {
 		return err
 	}
 	if create("create-base-path") {
-		if err := storage.Directory(path); err != nil {
+		if err := ensureDir(ctx, path, storage.Directory); err != nil {
 			return err
 		}
 	}
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return fmt.Errorf("unable to activate storage '%s' - directory '%s' does not exist or is unreachable", c.ID, path)
 	}
-	return subdirs(c, create("create-subdirs"))
+	return subdirs(ctx, c, create("create-subdirs"))
+}
+
+// ensureDir creates a missing directory, unless the look for it has hung. After "umount -l" of a
+// hung storage the directory would appear below the mount point, on the node's own disk.
+func ensureDir(ctx context.Context, path string, mkdir func(string) error) error {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		return nil
+	}
+	if err := storage.CheckAbandoned(ctx); err != nil {
+		return err
+	}
+	return mkdir(path)
 }
 
 // subdirs refuses one directory for two types of content, where nobody could
 // tell a file's type, and creates those that are missing.
-func subdirs(c *storage.Config, create bool) error {
+func subdirs(ctx context.Context, c *storage.Config, create bool) error {
 	taken := map[string]string{}
 	for _, content := range c.Content() {
 		if content == storage.Rootdir {
 			content = storage.Images // root directories are images too
 		}
 		dir, err := c.Subdir(content)
-		if err == nil && create && slices.Contains([]string{storage.ISO, storage.Vztmpl, storage.Import}, content) {
-			err = storage.Directory(dir)
-		} else if err == nil && create {
-			err = os.MkdirAll(dir, 0o750) // disks, backups and snippets hold secrets of guests
-		}
 		if err != nil {
 			return err
 		}
-		if real, err := filepath.EvalSymlinks(dir); err == nil {
-			if before := taken[real]; before != "" && before != content {
-				return fmt.Errorf("storage '%s' uses directory %s for multiple content types", c.ID, real)
+		real, isElsewhere := c.Elsewhere(dir)
+		if !isElsewhere || content == storage.Images { // another file system may hang while this one works
+			if real, err = prepareSubdir(ctx, dir, content, create); err != nil {
+				return err
 			}
-			taken[real] = content
 		}
+		if before := taken[real]; real != "" && before != "" && before != content {
+			return fmt.Errorf("storage '%s' uses directory %s for multiple content types", c.ID, real)
+		}
+		taken[real] = content
 	}
 	return nil
+}
+
+// prepareSubdir returns the real path of the directory for a type of content, or "" if there is none.
+func prepareSubdir(ctx context.Context, dir, content string, create bool) (real string, err error) {
+	switch {
+	case !create:
+	case slices.Contains([]string{storage.ISO, storage.Vztmpl, storage.Import}, content):
+		err = ensureDir(ctx, dir, storage.Directory)
+	default: // disks, backups and snippets hold secrets of guests
+		err = ensureDir(ctx, dir, func(dir string) error { return os.MkdirAll(dir, 0o750) })
+	}
+	real, _ = filepath.EvalSymlinks(dir)
+	return real, err
 }
 
 // off reports whether a setting that is on by default is switched off.

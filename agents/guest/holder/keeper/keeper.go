@@ -39,7 +39,12 @@ type Local struct {
 	Busy     bool     // its agent starts it, has not cleaned up after it yet, or will restart it
 	Arriving bool     // its CPUs have never run on this node, as during an incoming migration
 	Volumes  []string // that it has open, sorted
+
+	isUnrecorded bool // so Volumes is unknown
 }
+
+// Unrecorded is a guest that runs without a record of how it was started.
+var Unrecorded = Local{Alive: true, Busy: true, isUnrecorded: true}
 
 // Guests are a node's guests of one kind.
 type Guests interface {
@@ -276,6 +281,9 @@ func (k *Keeper) Observe(_ context.Context, _ string, d desired) (o observed, er
 	_, working := k.working.Load(d.vmid)
 	if o.Local, err = k.guests.Local(d.vmid); err != nil {
 		return o, err
+	}
+	if o.isUnrecorded {
+		o.Volumes = d.record.Volumes
 	}
 	o.Busy = o.Busy || working
 	o.taskAtWork = k.files.StartDeferred(d.vmid)

@@ -56,6 +56,10 @@ func (e *Error) Error() string { return e.Command + ": " + e.Desc }
 type Monitor struct {
 	Version Version
 
+	// CheckDisks is asked before a command for which QEMU touches the files of all disks and CDs. QEMU does that in its
+	// main thread, so one file on a hung storage would freeze the whole VM. It may be nil.
+	CheckDisks func(context.Context) error
+
 	conn    net.Conn
 	socket  string
 	turn    chan struct{} // holds one token: the right to send a command
@@ -152,8 +156,15 @@ func (m *Monitor) Run(ctx context.Context, command string, args, result any) err
 	return err
 }
 
+var touchAllDisks = []string{"query-named-block-nodes", "query-block", "migrate"}
+
 // run executes a command, and sends a file along if there is one.
 func (m *Monitor) run(ctx context.Context, command string, args, result any, file *os.File) error {
+	if m.CheckDisks != nil && slices.Contains(touchAllDisks, command) {
+		if err := m.CheckDisks(ctx); err != nil {
+			return err
+		}
+	}
 	select {
 	case <-m.turn:
 		defer func() { m.turn <- struct{}{} }()

@@ -5,13 +5,16 @@
 package record
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/storage"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -56,8 +59,22 @@ func (d Dir) File(vmid uint32) string {
 }
 
 // Load returns the record of a VM; ok is false if it has none. A damaged record is logged and counts as
-// none: it says nothing about a VM that runs, and must not keep a stopped one from starting.
+// none. If the VM runs nevertheless, the error is guestkit.ErrUnrecorded, and the record has only its process.
 func (d Dir) Load(vmid uint32) (r Record, ok bool, err error) {
+	if r, ok, err = d.read(vmid); ok || err != nil {
+		return r, ok, err
+	}
+	p, runs := d.FromPIDFile(vmid)
+	if !runs {
+		return r, false, nil
+	}
+	if r, ok, err = d.read(vmid); ok || err != nil { // it has been started since
+		return r, ok, err
+	}
+	return Record{Process: p}, false, fmt.Errorf("vm %d: %w", vmid, guestkit.Unrecorded(p.PID))
+}
+
+func (d Dir) read(vmid uint32) (r Record, ok bool, err error) {
 	err = statefile.Load(d.File(vmid), format, &r)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, statefile.ErrDamaged) {
 		return Record{}, false, nil
@@ -76,13 +93,16 @@ func (d Dir) FromPIDFile(vmid uint32) (host.Process, bool) {
 
 // Process returns the QEMU of a VM, and whether it runs. Without a record, the pid file decides.
 func (d Dir) Process(vmid uint32) (p host.Process, runs bool, err error) {
-	r, known, err := d.Load(vmid)
+	r, known, err := d.read(vmid)
 	if !known {
 		p, runs = d.FromPIDFile(vmid)
 		return p, runs, err
 	}
 	return r.Process, r.Process.PID != 0 && host.Proc.Alive(r.Process), nil
 }
+
+// VMIDs are the VMs that have a record or a pid file.
+func (d Dir) VMIDs() ([]uint32, error) { return guestkit.Filed(string(d), Ext, ".pid") }
 
 // Save replaces the record of a VM.
 func (d Dir) Save(vmid uint32, r Record) error {
@@ -113,3 +133,14 @@ func (d Dir) Must(vmid uint32) (Record, error) {
 
 // ForgetStopping removes the note that the guest was asked to switch off.
 func (r *Record) ForgetStopping() { r.Stopping, r.Pressed = time.Time{}, time.Time{} }
+
+// CheckStorages returns an error if a volume that a VM has open is on a file system that hangs.
+func (d Dir) CheckStorages(ctx context.Context, c storage.Catalog, vmid uint32) error {
+	r, _, _ := d.read(vmid) // without a record no volume is known
+	for _, v := range r.Config.Volumes() {
+		if err := c.CheckResponds(ctx, v.Volume); errors.Is(err, storage.ErrOffline) {
+			return fmt.Errorf("%s: %w", v.Key, err)
+		}
+	}
+	return nil
+}

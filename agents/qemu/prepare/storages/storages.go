@@ -23,6 +23,9 @@ type Resolver struct{ storage.Catalog }
 // Resolve returns how QEMU opens a volume. It is activated first, even if it has a
 // device: another node may have moved or replaced what that leads to.
 func (r Resolver) Resolve(ctx context.Context, id string) (blockdev.Volume, error) {
+	if err := r.CheckResponds(ctx, id); errors.Is(err, storage.ErrOffline) {
+		return blockdev.Volume{}, err
+	}
 	if filepath.IsAbs(id) {
 		return volumeAt(id)
 	}
