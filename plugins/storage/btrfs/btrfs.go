@@ -347,11 +347,11 @@ func (p Plugin) Rename(ctx context.Context, c *storage.Config, v storage.Volume,
 	if err != nil {
 		return "", err
 	}
-	return renamed.Name, p.move(ctx, c, v, to)
+	return renamed.Name, p.move(c, v, to)
 }
 
 // move gives the subvolume of a volume another path, and its snapshots too.
-func (p Plugin) move(ctx context.Context, c *storage.Config, v storage.Volume, to string) error {
+func (p Plugin) move(c *storage.Config, v storage.Volume, to string) error {
 	from, err := p.subvolume(c, v, "")
 	if err != nil {
 		return err
@@ -361,7 +361,7 @@ func (p Plugin) move(ctx context.Context, c *storage.Config, v storage.Volume, t
 		return err
 	}
 	for _, name := range states {
-		if err := p.moveSnapshot(ctx, from+"@"+name, to+"@"+name); err != nil {
+		if err := moveSnapshot(from+"@"+name, to+"@"+name); err != nil {
 			return err
 		}
 	}
@@ -373,19 +373,20 @@ func (p Plugin) move(ctx context.Context, c *storage.Config, v storage.Volume, t
 }
 
 // moveSnapshot renames a read-only subvolume, which can change its directory only while it is writable.
-// One that was received loses its Received UUID by that, and so is no longer a base for a stream.
-func (p Plugin) moveSnapshot(ctx context.Context, from, to string) error {
+// Unlike "btrfs property set", the ioctl leaves it its Received UUID, by which it is the base for a stream.
+func moveSnapshot(from, to string) error {
 	if filepath.Dir(from) == filepath.Dir(to) {
 		return os.Rename(from, to)
 	}
-	if err := p.btrfs(ctx, "property", "set", "-f", "-t", "subvol", from, "ro", "false"); err != nil {
+	f, err := os.Open(from)
+	if err != nil {
 		return err
 	}
-	err := os.Rename(from, to)
-	if err != nil {
-		to = from
+	defer f.Close()
+	if err := ioctl(f, setFlags, new(uint64)); err != nil {
+		return err
 	}
-	return errors.Join(err, p.btrfs(ctx, "property", "set", "-t", "subvol", to, "ro", "true"))
+	return errors.Join(os.Rename(from, to), ioctl(f, setFlags, new(uint64(readOnly))))
 }
 
 // exchange swaps what is at two paths, with no moment in which one is missing.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"etcpve/agents/kit/host"
@@ -127,6 +128,35 @@ func TestStatesTravelOneAfterTheOther(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Dir(filepath.Dir(path)))
 	if err != nil || len(entries) != 6 {
 		t.Errorf("the target has %v (%v), want two volumes with two snapshots each", entries, err)
+	}
+}
+
+func TestARenamedCopyStillTakesChanges(t *testing.T) {
+	p, from := newStorage(t, "from")
+	_, to := newStorage(t, "to")
+	name, err := p.Alloc(t.Context(), from, storage.Request{VMID: 100, Format: "raw", Bytes: 1 << 20})
+	v := must(t, p, name, err)
+	send := func(base, snapshot string) {
+		t.Helper()
+		var stream bytes.Buffer
+		if err := errors.Join(p.Snapshot(t.Context(), from, v, snapshot), p.SendSnapshot(t.Context(), from, v, base, snapshot, &stream),
+			p.ReceiveSnapshot(t.Context(), to, v, base, snapshot, &stream)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	send("", "one")
+	old := v
+	for _, c := range []*storage.Config{from, to} {
+		name, err = p.Rename(t.Context(), c, old, storage.Request{VMID: 101})
+		v = must(t, p, name, err)
+	}
+	path, _ := p.Path(from, v, "")
+	write(t, path, 2)
+	send("one", "two")
+	want, e1 := p.SnapshotIDs(t.Context(), from, v)
+	got, e2 := p.SnapshotIDs(t.Context(), to, v)
+	if path, _ = p.Path(to, v, "two"); errors.Join(e1, e2) != nil || !slices.Equal(got, want) || read(t, path) != 2 {
+		t.Errorf("got the snapshots %v (%v, %v) and the byte %d, want %v and 2", got, e1, e2, read(t, path), want)
 	}
 }
 

@@ -111,7 +111,7 @@ func (p Plugin) CreateBase(ctx context.Context, c *storage.Config, v storage.Vol
 	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("'%s' already exists", to)
 	}
-	if err := p.move(ctx, c, v, to); err != nil {
+	if err := p.move(c, v, to); err != nil {
 		return "", err
 	}
 	return base.Name, p.btrfs(ctx, "property", "set", "-t", "subvol", to, "ro", "true")
