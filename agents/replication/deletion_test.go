@@ -130,7 +130,7 @@ func TestAVolumeThatTheJobHasNotCreatedIsLeftAlone(t *testing.T) {
 		t.Run(name+" after the copy was replaced", func(t *testing.T) {
 			c := newCluster(t)
 			c.run('a', disk0, disk1)
-			if volumes.Identity(c.node.Catalog, disk0) == "" {
+			if volumes.Identity(t.Context(), c.node.Catalog, disk0) == "" {
 				t.Skip("the file system does not record when a file was created")
 			}
 			c.must(os.WriteFile(c.path(disk0)+".new", []byte(strings.Repeat("x", diskSize)), 0o600))

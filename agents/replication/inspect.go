@@ -60,17 +60,17 @@ func (k *keeper) isModified(state, volume string) bool {
 }
 
 // isReplaced reports whether a volume of the copy is known to be another one than the one that got a state.
-func (k *keeper) isReplaced(state, volume string) bool {
-	was, now := k.loadApplied(state).Identities[volume], volumes.Identity(k.guest.Catalog, volume)
+func (k *keeper) isReplaced(ctx context.Context, state, volume string) bool {
+	was, now := k.loadApplied(state).Identities[volume], volumes.Identity(ctx, k.guest.Catalog, volume)
 	return was != "" && now != "" && now != was
 }
 
 // noteApplied remembers that the volumes now hold the state of a copy.
-func (k *keeper) noteApplied(own replica.Copy) error {
+func (k *keeper) noteApplied(ctx context.Context, own replica.Copy) error {
 	done := applied{State: own.State, Stamps: map[string]replica.Stamp{}, Identities: map[string]string{}}
 	for _, d := range own.Disks {
 		if done.Stamps[d.Volume] = k.stampOf(d.Volume); len(d.Snapshots) == 0 { // snapshots have identities of their own
-			done.Identities[d.Volume] = volumes.Identity(k.guest.Catalog, d.Volume)
+			done.Identities[d.Volume] = volumes.Identity(ctx, k.guest.Catalog, d.Volume)
 		}
 	}
 	return k.store().Save(appliedFile, done)
@@ -140,7 +140,7 @@ func (k *keeper) inspect(ctx context.Context, own replica.Copy) (damaged, missin
 		case isStreamed && !slices.Contains(volumes.Names(snapshots), own.State):
 			missing = cmp.Or(missing, fmt.Sprintf("%s: '%s' has lost its snapshot '%s'", key, d.Volume, own.State))
 		case damaged != "", isStreamed, isBeingUpdated, drives.IsCloudInit(d.Volume): // which a start writes anew
-		case k.isReplaced(own.State, d.Volume):
+		case k.isReplaced(ctx, own.State, d.Volume):
 			damaged = fmt.Sprintf("%s: '%s' has been replaced by another volume", key, d.Volume)
 		case size < d.Size:
 			damaged = fmt.Sprintf("%s: '%s' has only %d of its %d bytes", key, d.Volume, size, d.Size)

@@ -292,7 +292,7 @@ func (k *keeper) apply(ctx context.Context) error {
 	if err := k.revert(ctx, own); err != nil {
 		return err
 	}
-	if err := k.noteApplied(own); err != nil {
+	if err := k.noteApplied(ctx, own); err != nil {
 		return err
 	}
 	return k.discard(p)

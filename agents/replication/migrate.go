@@ -41,5 +41,5 @@ func (n Node) NoteDeparture(ctx context.Context, kind layout.Kind, vmid uint32) 
 	if running, err := k.guest.Guest.Running(ctx, vmid); err != nil || running || missing != "" {
 		return err
 	}
-	return k.noteApplied(own)
+	return k.noteApplied(ctx, own)
 }

@@ -52,7 +52,7 @@ func (s *session) prepare(ctx context.Context, offers []protocol.Offer, pin bool
 			return nil, fmt.Errorf("%s: %w", o.Key, err)
 		}
 		if !o.Streamed {
-			at.identity = volumes.Identity(s.guest.Catalog, at.Placement.Volume)
+			at.identity = volumes.Identity(ctx, s.guest.Catalog, at.Placement.Volume)
 		}
 		s.placeSnapshots(at, disks[o.Key])
 		s.slots[o.Key] = at
@@ -83,7 +83,7 @@ func (s *session) disown(ctx context.Context) error {
 		}
 	}
 	for _, d := range own.Disks {
-		if s.isReplaced(own.State, d.Volume) {
+		if s.isReplaced(ctx, own.State, d.Volume) {
 			foreign[d.Volume], replaced = true, append(replaced, d.Volume)
 			s.note("leaving '%s' alone: it is not the volume that the job has created", d.Volume)
 		}

@@ -282,7 +282,7 @@ func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err
 		if at := s.slots[key]; at == nil || at.Placement.Volume != d.Volume || at.Streamed && at.Base != next.State {
 			return fmt.Errorf("%s: '%s' is not a volume of this run", key, d.Volume)
 		}
-		switch at, identity := s.slots[key], volumes.Identity(s.guest.Catalog, d.Volume); {
+		switch at, identity := s.slots[key], volumes.Identity(ctx, s.guest.Catalog, d.Volume); {
 		case at.identity != "" && identity != "" && identity != at.identity:
 			return fmt.Errorf("%s: the copy '%s' was replaced during the run, or its storage was mounted or unmounted", key, d.Volume)
 		case at.complete && !volumes.HasSameData(at.stamp, s.stampOf(d.Volume)):

@@ -31,6 +31,11 @@ type Replicator interface {
 	IsLinear() bool
 }
 
+// An Identifier tells a volume from a later one of the same name, where its file or device does not.
+type Identifier interface {
+	Identity(ctx context.Context, c *Config, v Volume) (string, error)
+}
+
 // Replicator returns a volume with the Replicator of its storage, or nil if it has none.
 func (c Catalog) Replicator(text string) (Located, Replicator) {
 	at, err := c.Locate(text)

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -53,9 +54,14 @@ func deviceAttribute(path, name string) string {
 	return strings.TrimSpace(string(text))
 }
 
-// Identity tells a file or an active logical volume from a later one of the same name. It is "" for
-// other volumes, and on file systems that do not record when a file was created.
-func Identity(catalog storage.Catalog, volume string) string {
+// Identity tells a file, a ZFS volume or an active logical volume from a later one of the same name. It is
+// "" for other volumes, and on file systems that do not record when a file was created.
+func Identity(ctx context.Context, catalog storage.Catalog, volume string) string {
+	at, _ := catalog.Locate(volume) // which leaves no plugin
+	if p, ok := at.Plugin.(storage.Identifier); ok {
+		id, _ := storage.Inspect(ctx, catalog, volume, func(ctx context.Context) (string, error) { return p.Identity(ctx, at.Config, at.Volume) })
+		return id // a volume that cannot be asked has none
+	}
 	path, _ := catalog.Path(volume) // no path has no identity
 	var s unix.Statx_t
 	switch err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BTIME, &s); {

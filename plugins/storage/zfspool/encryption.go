@@ -2,18 +2,14 @@ package zfspool
 
 import (
 	"context"
-	"fmt"
 
 	"etcpve/agents/storage"
 )
 
 // isEncrypted reports whether a dataset uses ZFS's native encryption.
 func (p Plugin) isEncrypted(ctx context.Context, dataset string) (bool, error) {
-	rows, err := p.ask(ctx, "zfs", "get", "-Hp", "-o", "value", "encryption", dataset)
-	if err == nil && len(rows) != 1 {
-		err = fmt.Errorf("cannot understand this output of 'zfs get': %q", rows)
-	}
-	return err == nil && rows[0][0] != "off", err
+	encryption, err := p.property(ctx, dataset, "encryption")
+	return err == nil && encryption != "off", err
 }
 
 // inheritEncryption returns the options with which "zfs recv" creates a volume. Without them, a stream

@@ -12,13 +12,21 @@ import (
 	"etcpve/agents/storage"
 )
 
-var _ storage.Replicator = Plugin{}
+var (
+	_ storage.Replicator = Plugin{}
+	_ storage.Identifier = Plugin{}
+)
 
 // Replicates holds for all volumes of guests.
 func (Plugin) Replicates(v storage.Volume) bool { return v.Content == storage.Images }
 
 // IsLinear holds, because a dataset has one line of snapshots.
 func (Plugin) IsLinear() bool { return true }
+
+// Identity returns the GUID of a volume's dataset.
+func (p Plugin) Identity(ctx context.Context, c *storage.Config, v storage.Volume) (string, error) {
+	return p.property(ctx, set(c, v.File), "guid")
+}
 
 // SnapshotIDs returns the snapshots of a volume with their GUIDs.
 func (p Plugin) SnapshotIDs(ctx context.Context, c *storage.Config, v storage.Volume) (all []storage.SnapshotID, err error) {

@@ -92,6 +92,18 @@ func (p Plugin) ask(ctx context.Context, argv ...string) (rows [][]string, err e
 	return rows, err
 }
 
+// property returns one property of a dataset.
+func (p Plugin) property(ctx context.Context, dataset, name string) (string, error) {
+	rows, err := p.ask(ctx, "zfs", "get", "-Hp", "-o", "value", name, dataset)
+	if err != nil {
+		return "", err
+	}
+	if len(rows) != 1 {
+		return "", fmt.Errorf("cannot understand this output of 'zfs get': %q", rows)
+	}
+	return rows[0][0], nil
+}
+
 // pool is the pool that a data set is in.
 func pool(c *storage.Config) string {
 	name, _, _ := strings.Cut(c.Value("pool"), "/")
@@ -268,14 +280,8 @@ func limit(v storage.Volume) string {
 
 // Size returns the size of a volume in bytes, 0 for a directory without limit.
 func (p Plugin) Size(ctx context.Context, c *storage.Config, v storage.Volume) (int64, error) {
-	rows, err := p.ask(ctx, "zfs", "get", "-Hp", "-o", "value", limit(v), set(c, v.File))
-	if err != nil {
-		return 0, err
-	}
-	if len(rows) != 1 {
-		return 0, fmt.Errorf("cannot understand this output of 'zfs get': %q", rows)
-	}
-	return number(rows[0][0]), nil
+	size, err := p.property(ctx, set(c, v.File), limit(v))
+	return number(size), err
 }
 
 // Resize grows a volume.
