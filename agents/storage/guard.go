@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,8 +38,9 @@ type guard struct {
 	path  string // "" for a storage without a file system
 	limit time.Duration
 
-	mu        sync.Mutex // guards what follows
-	probe     *probe     // nil unless one runs
+	mu        sync.Mutex    // guards what follows
+	probe     chan struct{} // nil unless one runs, and closed at its end
+	probed    time.Time     // when the last probe began
 	hung      chan struct{}
 	isHung    bool                        // hung is closed
 	abandoned map[chan struct{}]time.Time // the calls that nobody waits for, and since when
@@ -46,13 +48,7 @@ type guard struct {
 	status    *statusCall                 // nil unless one runs
 	users     map[reconcile.Waker]bool    // keys to run again when isHung changes
 	hasHung   bool                        // isHung has ever been set
-	probed    time.Time                   // when the last probe began
 	latest    guarded                     // with the way to probe it that was used last
-}
-
-type probe struct {
-	began time.Time
-	done  chan struct{}
 }
 
 // A guarded is a guard with the way to probe its storage.
@@ -177,12 +173,13 @@ func (g guarded) run(ctx context.Context, do func(context.Context) error) error 
 // admit refuses a call on a storage that hangs. While a probe is late it waits for its outcome, so
 // that calls do not pile up. The channel is closed when the storage begins to hang.
 func (g guarded) admit(ctx context.Context) (hung <-chan struct{}, err error) {
+	reconcile.DependsOn(ctx, g.name, g.fault)
 	g.mu.Lock()
 	if waker, ok := reconcile.WakerOf(ctx); ok {
 		g.users[waker] = true
 	}
 	g.latest = g
-	hung, running, isHung := g.hung, g.probe, g.isHung
+	hung, running, probed, isHung := g.hung, g.probe, g.probed, g.isHung
 	for _, since := range g.abandoned {
 		isHung = isHung || time.Since(since) > stuckAfter
 	}
@@ -191,11 +188,26 @@ func (g guarded) admit(ctx context.Context) (hung <-chan struct{}, err error) {
 	case isHung:
 		g.startProbe()
 		return nil, hungError{g.name}
-	case running != nil && time.Since(running.began) > slowAfter:
+	case running != nil && time.Since(probed) > slowAfter:
 		defer g.reportBlocked(ctx)()
-		return hung, g.await(ctx, running.done, hung)
+		return hung, g.await(ctx, running, hung)
 	}
 	return hung, nil
+}
+
+// fault returns an error while the storage hangs. It is for those who wait for the storage outside
+// of a call, and keeps the storage probed for as long as they ask.
+func (g guarded) fault() error {
+	g.mu.Lock()
+	isHung, isDue := g.isHung, time.Since(g.probed) >= g.limit/3
+	g.mu.Unlock()
+	if isDue {
+		g.startProbe()
+	}
+	if isHung {
+		return hungError{g.name}
+	}
+	return nil
 }
 
 func (g guarded) reportBlocked(ctx context.Context) (unblocked func()) {
@@ -250,14 +262,14 @@ func (g guarded) startProbe() {
 	defer g.mu.Unlock()
 	if g.probe == nil {
 		g.probed = time.Now()
-		g.probe = &probe{g.probed, make(chan struct{})}
+		g.probe = make(chan struct{})
 		go g.runProbe(g.probe)
 	}
 }
 
 // runProbe counts any result as an answer, also an error. It counts the time in steps of a second, so
 // that a pause of this process is not held against the storage.
-func (g guarded) runProbe(p *probe) {
+func (g guarded) runProbe(done chan struct{}) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	returned := make(chan error, 1)
@@ -279,7 +291,7 @@ func (g guarded) runProbe(p *probe) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.probe = nil
-	close(p.done)
+	close(done)
 }
 
 // isKnownElsewhere spares a process that meets a hang for the first time the wait that the storage agent
@@ -314,13 +326,10 @@ func Hung() (err error) {
 	for _, key := range slices.Sorted(maps.Keys(guards.byKey)) {
 		g := guards.byKey[key]
 		g.mu.Lock()
-		latest, isHung, isDue := g.latest, g.isHung, time.Since(g.probed) > g.limit/3
+		latest := g.latest
 		g.mu.Unlock()
-		if isDue && latest.guard != nil {
-			latest.startProbe()
-		}
-		if isHung && err == nil {
-			err = hungError{g.name}
+		if latest.guard != nil {
+			err = cmp.Or(err, latest.fault())
 		}
 	}
 	return err

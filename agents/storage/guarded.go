@@ -82,6 +82,20 @@ func (at Located) guarded() guarded {
 	return at.catalog.guardOf(at.Config, at.Plugin)
 }
 
+// dependOn has the status of an overdue run name the storage of a volume ID or path, if that hangs.
+func (c Catalog) dependOn(ctx context.Context, volume string) {
+	reconcile.DependsOn(ctx, volume, func() error {
+		if filepath.IsAbs(volume) {
+			return c.guardOfPath(volume).fault()
+		}
+		at, err := c.Locate(volume)
+		if err != nil {
+			return nil // its storage has gone
+		}
+		return at.guarded().fault()
+	})
+}
+
 // Inspect calls read, which looks at a volume ID or an absolute path and changes nothing. It returns
 // ErrOffline instead of waiting for a storage that hangs.
 func Inspect[T any](ctx context.Context, c Catalog, volume string, read func(context.Context) (T, error)) (value T, err error) {

@@ -46,6 +46,9 @@ func (c Catalog) Use(ctx context.Context, has func() []string) (_ context.Contex
 		has = func() []string { return nil }
 	}
 	u, had := &use{}, has()
+	for _, volume := range had {
+		c.dependOn(ctx, volume)
+	}
 	ctx = context.WithValue(ctx, useKey{}, u)
 	return ctx, func() (err error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseWait)

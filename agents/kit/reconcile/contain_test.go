@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -130,10 +131,17 @@ func TestOverdueKeysFreeTheirWorkers(t *testing.T) {
 type hanging struct {
 	*lamp
 	answer chan struct{}
+	isHung *atomic.Bool
 }
 
 func (a hanging) Apply(ctx context.Context, key string, action light) error {
 	if action.text == "slow" {
+		DependsOn(ctx, "nas", func() error {
+			if a.isHung.Load() {
+				return errors.New("storage 'nas' is not responding")
+			}
+			return nil
+		})
 		defer Blocked(ctx, "waiting for storage 'nas'")()
 		<-a.answer
 	}
@@ -149,7 +157,7 @@ func TestAnOverdueKeySaysSo(t *testing.T) {
 	}
 	defer w.notify.Close()
 	synctest.Test(t, func(t *testing.T) {
-		a := hanging{lamp, make(chan struct{})}
+		a := hanging{lamp, make(chan struct{}), new(atomic.Bool)}
 		loop := NewLoop(a, o)
 		ctx, cancel := context.WithCancel(t.Context())
 		q := newQueue(loop.Options, func(ctx context.Context, key string) (time.Duration, error) { return loop.runner.run(ctx, key, w) })
@@ -165,6 +173,14 @@ func TestAnOverdueKeySaysSo(t *testing.T) {
 		for key, lit := range map[string]string{"1": "on", "2": ""} {
 			if d := Read(tree, "power/"+key); d.State != Deferred || fmt.Sprint(d.Pending) != want || d.IsOf([]byte("slow")) || d.Value("lit") != lit {
 				t.Errorf("key %s: got %+v, want pending %s", key, d, want)
+			}
+		}
+		for _, isHung := range []bool{true, false} {
+			a.isHung.Store(isHung)
+			pass(2 * causeInterval)
+			pending := Read(tree, "power/1").Pending
+			if len(pending) != 1 || strings.HasSuffix(pending[0].Reason, ": storage 'nas' is not responding") != isHung {
+				t.Errorf("the storage hangs: %t, but the status has pending %v", isHung, pending)
 			}
 		}
 		close(a.answer)

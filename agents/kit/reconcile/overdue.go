@@ -4,6 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -11,6 +15,9 @@ import (
 // overdueAfter is how long a run keeps its worker. A longer one goes on, but no longer counts
 // against the keys that are worked on at the same time, and its status says what it is doing.
 const overdueAfter = 10 * time.Second
+
+// causeInterval is how often an overdue run looks for the cause of its delay.
+const causeInterval = time.Second
 
 // progress is the state of one run, which its context carries. A nil progress ignores all calls.
 type progress struct {
@@ -21,6 +28,8 @@ type progress struct {
 	step     string     // what the run does now
 	blocker  string     // what that step waits for, if it has said so
 	announce func(reason string)
+
+	dependencies map[string]func() error // see DependsOn
 }
 
 type progressKey struct{}
@@ -45,17 +54,64 @@ func (p *progress) onOverdue(announce func(reason string)) {
 	p.update(func() { p.announce = announce })
 }
 
-func (p *progress) markOverdue() {
+// watch announces that the run is overdue, and again whenever the cause changes, until ended is closed.
+func (p *progress) watch(ended <-chan struct{}) {
 	p.freeWorker()
+	cause := p.cause()
+	p.announceOverdue(cause)
+	tick := time.NewTicker(causeInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ended:
+			return
+		case <-tick.C:
+		}
+		if now := p.cause(); now != cause {
+			cause = now
+			p.announceOverdue(cause)
+		}
+	}
+}
+
+// cause returns the faults of what the run depends on, or else what it has said that it waits for.
+func (p *progress) cause() string {
+	p.mu.Lock()
+	blocker, checks := p.blocker, slices.Collect(maps.Values(p.dependencies))
+	p.mu.Unlock()
+	var faults []string
+	for _, check := range checks {
+		if err := Recover(slog.Default(), check); err != nil {
+			faults = append(faults, err.Error())
+		}
+	}
+	slices.Sort(faults)
+	return cmp.Or(strings.Join(slices.Compact(faults), ", "), blocker)
+}
+
+func (p *progress) announceOverdue(cause string) {
 	p.mu.Lock()
 	announce, reason := p.announce, fmt.Sprintf("%s has not finished after %s", cmp.Or(p.step, "reading the files"), overdueAfter)
-	if p.blocker != "" {
-		reason += ": " + p.blocker
-	}
 	p.mu.Unlock()
+	if cause != "" {
+		reason += ": " + cause
+	}
 	if announce != nil {
 		announce(reason)
 	}
+}
+
+// DependsOn tells the loop that the rest of the run of ctx may hang on something, for example in a
+// child process. While the run is overdue, another goroutine calls check every second, and the
+// status shows its error. A later call with the same name replaces check. Outside of a run it does nothing.
+func DependsOn(ctx context.Context, name string, check func() error) {
+	p := progressOf(ctx)
+	p.update(func() {
+		if p.dependencies == nil {
+			p.dependencies = map[string]func() error{}
+		}
+		p.dependencies[name] = check
+	})
 }
 
 // Blocked tells the loop that the run of ctx waits for something outside of the agent, until the

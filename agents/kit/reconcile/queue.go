@@ -114,7 +114,9 @@ func (q *queue) runInSlot(ctx context.Context, key string) (again time.Duration,
 	defer p.freeWorker()
 	if !q.keepsWorkers {
 		ctx = context.WithValue(ctx, progressKey{}, p)
-		defer time.AfterFunc(overdueAfter, p.markOverdue).Stop()
+		ended := make(chan struct{})
+		defer close(ended)
+		defer time.AfterFunc(overdueAfter, func() { p.watch(ended) }).Stop()
 	}
 	return recovering(q.log, key, func() (time.Duration, error) { return q.run(ctx, key) })
 }
