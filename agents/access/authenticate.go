@@ -3,6 +3,7 @@ package access
 import (
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -28,6 +29,8 @@ type Authenticator struct {
 
 	users   userFiles
 	secrets reading.Files[string] // of tokens
+
+	publicKeys reading.Files[parsedKey]
 }
 
 // NewAuthenticator returns an authenticator for a tree.
@@ -35,6 +38,10 @@ func NewAuthenticator(tree string) *Authenticator {
 	a := &Authenticator{tree: tree, now: time.Now}
 	a.users.files.Parse = func(_ string, text []byte) *string { content := string(text); return &content }
 	a.secrets.Parse = func(_ string, text []byte) string { return string(text) }
+	a.publicKeys.Parse = func(path string, text []byte) parsedKey {
+		key, err := parsePublicKey(filepath.Base(path), text)
+		return parsedKey{key, err}
+	}
 	return a
 }
 
@@ -168,7 +175,7 @@ var ErrNoKey = errors.New("the key that signs login tickets (priv/authkey.key) c
 func (a *Authenticator) open(prefix, text, bound string, life, skew time.Duration) (ticket, error) {
 	now, failure := a.now(), ErrNoKey
 	for _, name := range []string{publicKey, oldPublicKey} {
-		key, replaced, err := readPublicKey(a.tree, name)
+		key, replaced, err := a.readPublicKey(name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

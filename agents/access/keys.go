@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
@@ -19,19 +20,24 @@ const (
 	formKey      = "pve-www.key"
 )
 
-// readPublicKey returns a key and when its file was written.
-func readPublicKey(tree, name string) (key *rsa.PublicKey, written time.Time, err error) {
-	path := filepath.Join(tree, name)
-	info, err := treefile.Stat(path)
-	if err != nil {
-		return nil, written, err
+// A parsedKey is what the file of a public key comes to.
+type parsedKey struct {
+	key *rsa.PublicKey
+	err error
+}
+
+// readPublicKey returns a key and, for the old one, when it was replaced.
+func (a *Authenticator) readPublicKey(name string) (key *rsa.PublicKey, replaced time.Time, err error) {
+	path := filepath.Join(a.tree, name)
+	if name == oldPublicKey {
+		info, err := treefile.Stat(path)
+		if err != nil {
+			return nil, replaced, err
+		}
+		replaced = info.ModTime()
 	}
-	text, err := treefile.ReadFile(path)
-	if err != nil {
-		return nil, written, err
-	}
-	key, err = parsePublicKey(name, text)
-	return key, info.ModTime(), err
+	parsed, err := a.publicKeys.Read(path)
+	return parsed.key, replaced, cmp.Or(err, parsed.err)
 }
 
 func parsePublicKey(name string, text []byte) (*rsa.PublicKey, error) {

@@ -88,7 +88,11 @@ func (a *Authenticator) Rules() (Rules, error) {
 	if err != nil {
 		return Rules{Now: a.now()}, err
 	}
-	return Rules{Config: now.Config, Now: a.now(), limit: now.Limit, deletedPools: now.LimitPools}, nil
+	return a.rulesOf(now.Effective), nil
+}
+
+func (a *Authenticator) rulesOf(e kept.Effective) Rules {
+	return Rules{Config: e.Config, Now: a.now(), limit: e.Limit, deletedPools: e.LimitPools}
 }
 
 // RightsOf returns the present rules, and an error if they let a caller do nothing at all.
@@ -106,8 +110,7 @@ func (a *Authenticator) RightsIn(c Caller, users string, deleted []byte) (method
 	if err != nil {
 		return nil, err
 	}
-	e := records.Apply(users)
-	rules := Rules{Config: e.Config, Now: a.now(), limit: e.Limit, deletedPools: e.LimitPools}
+	rules := a.rulesOf(records.Apply(users))
 	return rules, rules.Active(c)
 }
 
@@ -124,11 +127,10 @@ func (a *Authenticator) signFor(name string, t ticket) (string, error) {
 
 // admitHolder is admit for the holder of a ticket, which must not be older than the user.
 func (a *Authenticator) admitHolder(c Caller, t ticket) (Caller, error) {
-	c, err := a.admit(c)
-	if err != nil {
-		return Caller{}, err
-	}
 	now, err := a.users.read(a.tree)
+	if err == nil {
+		err = a.rulesOf(now.Effective).Active(c)
+	}
 	if err != nil {
 		return Caller{}, err
 	}

@@ -7,7 +7,6 @@ package rest
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -54,13 +53,15 @@ type Options struct {
 // An Agent is the server of one node.
 type Agent struct {
 	Options
+	Certificate front.Certificate // of the API
+
 	failures audit.Failures // of tokens
 }
 
 // New prepares an agent.
 func New(o Options) *Agent {
 	o.BodyWait = cmp.Or(o.BodyWait, bodyWait)
-	return &Agent{Options: o}
+	return &Agent{Options: o, Certificate: endpoint.CertificateOf(o.Tree, o.Node, o.Log)}
 }
 
 // Run serves until ctx ends.
@@ -90,9 +91,4 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 		return err
 	}
 	return nil
-}
-
-// Certificate returns the certificate of the API.
-func (a *Agent) Certificate() (*tls.Certificate, error) {
-	return endpoint.Certificate(a.Tree, a.Node, a.Log)
 }

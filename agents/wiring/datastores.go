@@ -2,7 +2,6 @@ package wiring
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -27,7 +26,7 @@ func newDatastores(p env, log *slog.Logger) (agent, error) {
 	return serve.New(serve.Options{
 		Log:         log,
 		Socket:      p.relaySocket(datastoresSocket),
-		Certificate: func() (*tls.Certificate, error) { return endpoint.Certificate(p.Tree, p.Node, log) },
+		Certificate: endpoint.CertificateOf(p.Tree, p.Node, log),
 		Rights:      func() (method.Rights, error) { return who.Rules() },
 		Who:         func(r *http.Request) (method.Caller, error) { return backupUser(who, r) },
 		CheckOwner: func(id string) error {

@@ -2,11 +2,9 @@ package endpoint
 
 import (
 	"cmp"
-	"crypto/tls"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/url"
 	"os"
@@ -22,22 +20,6 @@ const Port = "8006"
 // Certificates are those of a node, below its directory. The first that is there
 // counts: one of its administrator, or that of the cluster.
 var Certificates = []string{"pveproxy-ssl", "pve-ssl"}
-
-// Certificate reads that of a node, which may be renewed at any time. One that cannot be
-// used is said, and the next counts.
-func Certificate(tree, node string, log *slog.Logger) (*tls.Certificate, error) {
-	dir := filepath.Join(tree, "nodes", node)
-	for _, name := range Certificates {
-		c, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key"))
-		if err == nil {
-			return &c, nil
-		}
-		if !errors.Is(err, os.ErrNotExist) {
-			log.Warn("certificate of the node", "path", name+".pem", "err", err)
-		}
-	}
-	return nil, errors.New("the node has no certificate: see 'pvecm updatecerts'")
-}
 
 // ErrUnknown is in the error for a name that no node of the cluster has.
 var ErrUnknown = errors.New("no such cluster node")

@@ -1,0 +1,53 @@
+package endpoint
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"log/slog"
+	"math/big"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"etcpve/cfs/layout/draft"
+)
+
+// savePair saves a new certificate and its key as stem.pem and stem.key.
+func savePair(t *testing.T, stem string, serial int64) {
+	public, private, e1 := ed25519.GenerateKey(nil)
+	template := &x509.Certificate{SerialNumber: big.NewInt(serial)}
+	certificate, e2 := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	key, e3 := x509.MarshalPKCS8PrivateKey(private)
+	if err := errors.Join(e1, e2, e3, os.MkdirAll(filepath.Dir(stem), 0o700),
+		draft.Save(stem+".pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o600),
+		draft.Save(stem+".key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTheCertificateFollowsItsFiles(t *testing.T) {
+	tree := t.TempDir()
+	dir := filepath.Join(tree, "nodes", "n1")
+	present := CertificateOf(tree, "n1", slog.New(slog.DiscardHandler))
+	expect := func(when string, serial int64) {
+		t.Helper()
+		if c, err := present(); err != nil {
+			t.Errorf("%s: %v", when, err)
+		} else if got := c.Leaf.SerialNumber.Int64(); got != serial {
+			t.Errorf("%s: got certificate %d, want %d", when, got, serial)
+		}
+	}
+	savePair(t, dir+"/pve-ssl", 1)
+	expect("at first", 1)
+	savePair(t, dir+"/pve-ssl", 2)
+	expect("after a renewal", 2)
+	savePair(t, dir+"/pveproxy-ssl", 3)
+	expect("with one of the administrator", 3)
+	if err := draft.Save(dir+"/pveproxy-ssl.key", []byte("damaged"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expect("when its key is damaged", 2)
+}
