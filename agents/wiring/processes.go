@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,9 @@ const processCommand = "process"
 
 // externalVariable lists the processes that have systemd units of their own, so that the supervisor leaves them out.
 const externalVariable = "PVEAGENT_EXTERNAL"
+
+// smallHeapGCPercent is GOGC for keepHeapSmall.
+const smallHeapGCPercent = 25
 
 // runAgents runs the agents that a command line names until ctx ends, and returns the exit code.
 func runAgents(ctx context.Context, p env, name string, args []string) int {
@@ -76,7 +80,11 @@ func (p env) run(ctx context.Context, names []string, log *slog.Logger) error {
 	heartbeats.Go(func() { parent.SendHeartbeats(alive) })
 	if p.isSupervised {
 		p.guests = "keep" // the supervisor stops them
+		if name := roles[names[0]].process; name == watchdogProcess || name == haProcess {
+			keepHeapSmall()
+		}
 	} else if len(byProcess(names)) > 1 {
+		keepHeapSmall()
 		return p.superviseProcesses(ctx, names, parent.Ready, log)
 	}
 	return supervise(ctx, p, makersOf(names), func() {
@@ -85,6 +93,15 @@ func (p env) run(ctx context.Context, names []string, log *slog.Logger) error {
 		}
 		parent.Ready()
 	}, log)
+}
+
+// keepHeapSmall has garbage collected early, and returns that of the program's start to the kernel.
+// It is for processes that allocate little: by default, most of their heap would be garbage.
+func keepHeapSmall() {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(smallHeapGCPercent)
+	}
+	debug.FreeOSMemory()
 }
 
 // superviseProcesses keeps the processes of some agents running until ctx ends.

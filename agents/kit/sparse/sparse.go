@@ -15,7 +15,7 @@ import (
 const block = 4096
 
 // zeros is only read.
-var zeros = make([]byte, 256<<10)
+var zeros [256 << 10]byte
 
 // A ZeroWriter can take a run of zeros without being handed its bytes.
 type ZeroWriter interface {

@@ -20,8 +20,8 @@ const (
 	piece = 16 * size // read at once
 )
 
-// zeros is only read.
-var zeros = make([]byte, piece)
+// zeros is only read. On the heap it would raise the collector's goal in every process.
+var zeros [piece]byte
 
 func isZero(data []byte) bool { return bytes.Equal(data, zeros[:len(data)]) }
 
