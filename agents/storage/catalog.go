@@ -128,6 +128,7 @@ func (c Catalog) Alloc(ctx context.Context, id string, r Request) (made ID, err 
 	})
 	if err == nil {
 		c.useNew(ctx, made)
+		err = c.syncMade(made)
 	}
 	return made, err
 }
@@ -147,11 +148,18 @@ func (c Catalog) Free(ctx context.Context, text string) error {
 				return err
 			}
 		}
-		if err := at.Plugin.Free(ctx, at.Config, at.Volume); err != nil {
+		if err := at.free(ctx); err != nil {
 			return err
 		}
 		return c.ReleaseFromTrash(ctx, text)
 	})
+}
+
+func (at Located) free(ctx context.Context) error {
+	if err := at.Plugin.Free(ctx, at.Config, at.Volume); err != nil {
+		return err
+	}
+	return at.sync()
 }
 
 // ErrNoVolume says that a storage answers and does not have a volume.

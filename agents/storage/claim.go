@@ -80,7 +80,7 @@ func (c Catalog) Discard(ctx context.Context, log *task.Log, volume string, name
 			return err
 		}
 		log.Printf("removing volume '%s'", volume)
-		return at.Plugin.Free(ctx, at.Config, at.Volume)
+		return at.free(ctx)
 	})
 }
 

@@ -103,7 +103,7 @@ func with[Ability any](ctx context.Context, c Catalog, text, what string, f func
 		if err := f(ctx, at, able); err != nil {
 			return fmt.Errorf("volume '%s': %w", at.ID, err)
 		}
-		return nil
+		return at.sync()
 	})
 }
 
@@ -218,6 +218,9 @@ func (c Catalog) CreateBase(ctx context.Context, text string) (made ID, err erro
 		made = ID{at.ID.Storage, name}
 		return err
 	})
+	if err == nil {
+		err = c.syncMade(made)
+	}
 	return made, err
 }
 
@@ -247,6 +250,9 @@ func (c Catalog) Clone(ctx context.Context, text string, r Request, snapshot str
 		made = ID{at.ID.Storage, name}
 		return err
 	})
+	if err == nil {
+		err = c.syncMade(made)
+	}
 	return made, err
 }
 
@@ -267,6 +273,7 @@ func (c Catalog) Rename(ctx context.Context, text string, r Request) (made ID, e
 	})
 	if err == nil {
 		c.useNew(ctx, made)
+		err = c.syncMade(made)
 	}
 	return made, err
 }

@@ -61,7 +61,7 @@ func (c Catalog) Import(ctx context.Context, text string, s Stream, rename bool,
 		return ID{}, fmt.Errorf("volume '%s': import: %w", at.ID, err)
 	}
 	c.useNew(ctx, at.ID)
-	return at.ID, nil
+	return at.ID, at.sync()
 }
 
 // Streams returns the forms in which a volume can be written, and read, given

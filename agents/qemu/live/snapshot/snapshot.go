@@ -151,6 +151,13 @@ func (d memory) Remove(ctx context.Context, vmid uint32, volume string) error {
 		d.Say("the saved state is kept: %s", err)
 		return nil
 	}
+	if err != nil {
+		// An interrupted task may have removed it already, or not yet have made it.
+		if _, e := d.Catalog.LookUp(ctx, volume); errors.Is(e, storage.ErrNoVolume) {
+			d.Say("the saved state '%s' does not exist", volume)
+			return nil
+		}
+	}
 	return err
 }
 
