@@ -35,6 +35,9 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if nameless(d.Main) {
 		return a.address(ctx, vmid) // which has the container looked at again
 	}
+	for _, v := range guest.Volumes(layout.LXC, d.Main) { // a bind mount passes through no storage
+		a.Storages.DependOn(ctx, v.Volume)
+	}
 	if err := a.checkOwner(ctx, vmid, d.Config); err != nil {
 		return err
 	}

@@ -82,8 +82,8 @@ func (at Located) guarded() guarded {
 	return at.catalog.guardOf(at.Config, at.Plugin)
 }
 
-// dependOn has the status of an overdue run name the storage of a volume ID or path, if that hangs.
-func (c Catalog) dependOn(ctx context.Context, volume string) {
+// DependOn has the status of an overdue run name the storage of a volume ID or path, if that hangs.
+func (c Catalog) DependOn(ctx context.Context, volume string) {
 	reconcile.DependsOn(ctx, volume, func() error {
 		if filepath.IsAbs(volume) {
 			return c.guardOfPath(volume).fault()

@@ -47,7 +47,7 @@ func (c Catalog) Use(ctx context.Context, has func() []string) (_ context.Contex
 	}
 	u, had := &use{}, has()
 	for _, volume := range had {
-		c.dependOn(ctx, volume)
+		c.DependOn(ctx, volume)
 	}
 	ctx = context.WithValue(ctx, useKey{}, u)
 	return ctx, func() (err error) {
