@@ -129,6 +129,8 @@ type LRMStatus struct {
 	Results   map[string]Result `json:"results"` // by UID
 	Timestamp int64             `json:"timestamp"`
 	Lease     Lease             `json:"lease,omitempty"` // of the node's lock, while that is held with a short one
+
+	GoesDown Flag `json:"goes_down,omitempty"` // the node shuts down or reboots once its services have left
 }
 
 // Result is the outcome of the job an LRM did for one UID.

@@ -102,3 +102,21 @@ func TestAServiceLeavesADamagedCopyOrWaitsForItsData(t *testing.T) {
 		t.Errorf("got %q, want the service on n3, which has the newest data", w.states())
 	}
 }
+
+func TestAGuestThatCannotMigrateLiveIsRelocatedWhenItsNodeGoesDown(t *testing.T) {
+	w := newWorld(2, ha.DefaultSettings)
+	w.add("vm:100", "n2", nil)
+	w.Copies = map[string]map[string]Copy{"vm:100": {"n1": {}, "n2": {Pinned: "a snapshot"}}}
+	w.rounds(4)
+	var states []string
+	for range 4 {
+		lrm := w.LRMs["n2"]
+		lrm.Mode, lrm.GoesDown = ha.ModeMaintenance, true
+		w.LRMs["n2"] = lrm
+		w.round()
+		states = append(states, w.states())
+	}
+	if !slices.Contains(states, "vm:100 relocate n2") || w.states() != "vm:100 started n1" {
+		t.Errorf("got %q, want a relocation to n1", states)
+	}
+}

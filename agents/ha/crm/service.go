@@ -246,7 +246,8 @@ func (r *round) evaluate(t task) {
 		}
 	}
 	node := r.choose(t, prefer)
-	if node != "" && node != s.Node && !r.isPinned(t.sid, node) {
+	canLeave := !r.isPinned(t.sid, node) || bool(r.view.LRMs[s.Node].GoesDown) // else it would hold up the shutdown for ever
+	if node != "" && node != s.Node && canLeave {
 		r.leave(t, node)
 		return
 	}
@@ -277,6 +278,9 @@ func (r *round) leave(t task, node string) {
 		s.MaintenanceNode = ""
 	}
 	motion := ha.MotionOf(t.sid)
+	if r.isPinned(t.sid, node) {
+		motion = ha.Relocate
+	}
 	if motion == ha.Migrate {
 		r.log.Info("migrate service '%s' to node '%s' (running)", t.sid, node)
 	} else {

@@ -360,6 +360,7 @@ func (l *LRM) publish() bool {
 		Results:   maps.Clone(l.work.results),
 		Timestamp: l.Cluster.Now(),
 		Lease:     l.Guard.ShortLease(),
+		GoesDown:  ha.Flag(l.ending.asked && l.ending.why != Restart && l.mode == ha.ModeMaintenance),
 	}
 	if !l.Cluster.Quorate() {
 		return false
