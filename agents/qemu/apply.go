@@ -12,7 +12,6 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
-	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/bridgeport"
@@ -22,7 +21,6 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cgroup"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -37,12 +35,11 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	if err != nil {
 		return err
 	}
-	switch lost := a.findLostMirroredVolume(ctx, vmid, action); {
-	case lost != nil && action.Verb == power.DoStart:
-		return reconcile.Abandon(a.at(action.Desired, lost))
-	case lost == nil && action.changesDisks(): // a replication run gives way
+	if action.changesDisks() { // a replication run gives way
+		restore := a.keepLastCopyInSync(ctx, vmid, action)
 		resume, _ := a.locking().PauseReplication(ctx, vmid) // a run that hangs must not keep the guest from its change
 		defer resume()
+		defer restore()
 	}
 	unlock, err := a.locking().Lock(ctx, vmid)
 	if err != nil {
@@ -103,30 +100,6 @@ func (a *Agent) talker(vmid uint32) bitmaps.Talk {
 func (a Action) changesDisks() bool {
 	return slices.Contains([]power.Verb{power.DoStart, power.DoKill, power.DoCleanUp, power.DoPause}, a.Verb) ||
 		a.Verb == Change && guest.IsVolume(layout.QEMU, a.Change.Key)
-}
-
-// findLostMirroredVolume returns why a VM that does not run cannot open a volume of which a copy is in sync.
-// That copy has the last data, so neither a hopeless start nor the clean-up after a crash may mark it stale.
-func (a *Agent) findLostMirroredVolume(ctx context.Context, vmid uint32, action Action) error {
-	isPlainStart := action.Verb == power.DoStart && action.Desired.Config["hookscript"] == "" // a script may provide the volume
-	if !isPlainStart && action.Verb != power.DoCleanUp {
-		return nil
-	}
-	r, _ := replica.Read(view.Dir(a.Tree), vmid) // the start reports a record that cannot be read
-	if r.InSync() == "" || !r.IsLiveOn(a.Node) {
-		return nil
-	}
-	ctx, end := a.useVolumes(ctx, vmid)
-	defer end()
-	for _, v := range action.Desired.Config.Volumes() {
-		if r.Copies[r.InSync()].DiskOf(v.Volume).Volume == "" {
-			continue
-		}
-		if _, err := a.Volumes.Resolve(ctx, v.Volume); err != nil {
-			return &cmdline.KeyError{Key: v.Key, Err: err}
-		}
-	}
-	return nil
 }
 
 func (a *Agent) shutdown(ctx context.Context, vmid uint32, _ Action) error {

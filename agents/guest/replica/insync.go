@@ -58,3 +58,17 @@ func MarkStale(ctx context.Context, tree string, vmid uint32, node string) error
 	})
 	return err
 }
+
+// RestoreInSync takes MarkStale back for a guest that has written nothing since. state is that of the copy on target.
+func RestoreInSync(ctx context.Context, tree string, vmid uint32, node, target, state string) error {
+	_, err := Update(ctx, tree, vmid, func(r *Record) error {
+		c := r.Copies[target]
+		if r.Node != node || c.State != state || !c.IsComplete() || c.Diverged {
+			return ErrUnchanged
+		}
+		c.InSync = true
+		r.Copies[target] = c
+		return nil
+	})
+	return err
+}
