@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/volumes"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -229,15 +230,15 @@ func TestARestartOfTheFileSystemLosesNothing(t *testing.T) {
 
 func TestATruncatedDiskDoesNotReplaceItsCopy(t *testing.T) {
 	for options, isRefused := range map[string]bool{"": true, ",size=256K": true, ",size=64K": false} {
-		c := newCluster(t)
-		c.run('a', disk0)
-		c.change(func(r *replica.Record) { delete(r.Copies, "n2") })
-		s := c.source("100-0")
-		s.job.Remove, s.copied = "", replica.Copy{Disks: map[string]replica.Disk{"scsi0": {Source: disk0, Size: diskSize}}}
-		c.putGuest("n2", "scsi0: "+disk0+options+"\n")
-		s.volumes = map[string]*volume{}
-		c.must(os.Truncate(c.path(disk0), replica.BlockSize))
-		if _, err := s.open(t.Context()); (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), "has shrunk") {
+		from, to := newCluster(t), newCluster(t)
+		from.send('a', disk0) // which only creates the volume
+		to.run('a', disk0)
+		from.must(os.Truncate(from.path(disk0), replica.BlockSize))
+		drive, err := guest.ParseVolume(layout.QEMU, "scsi0", disk0+options)
+		v := &volume{drive: drive, size: replica.BlockSize}
+		from.must(errors.Join(err, (&source{guest: from.keeper().guest}).checkSize(t.Context(), v)))
+		offer := protocol.Offer{Key: "scsi0", Volume: disk0, Storage: "disks", File: "vm-100-disk-0.raw", Format: "raw", Size: v.size, UnexplainedSize: v.unexplainedSize}
+		if _, err := to.session().prepare(t.Context(), []protocol.Offer{offer}, false); (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), "has shrunk") {
 			t.Errorf("with the options %q: got %v, want a refusal: %t", options, err, isRefused)
 		}
 	}

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"etcpve/agents/replication/renumber"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 )
 
@@ -40,7 +42,8 @@ func (s *session) prepare(ctx context.Context, offers []protocol.Offer, pin bool
 	}
 	disks := match(offers, own.Disks)
 	for _, o := range offers {
-		if _, _, err := s.storageFor(ctx, o); err != nil {
+		_, _, err := s.storageFor(ctx, o)
+		if err = cmp.Or(err, refuseShrunken(o, disks[o.Key])); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.Key, err)
 		}
 		at := &slot{Offer: o}
@@ -64,6 +67,17 @@ func (s *session) prepare(ctx context.Context, offers []protocol.Offer, pin bool
 		placements[key] = at.Placement
 	}
 	return placements, err
+}
+
+// refuseShrunken keeps a truncated volume from replacing the last good data. After a rollback to a smaller
+// size, the guest's file explains that size.
+func refuseShrunken(o protocol.Offer, d replica.Disk) error {
+	size := o.UnexplainedSize
+	if size == nil || d.Source != o.Volume || *size >= d.Size {
+		return nil
+	}
+	return fmt.Errorf("volume '%s' has shrunk from %d to %d bytes, so its copy is not updated; if that is intended, set size=%s in the guest's file",
+		o.Volume, d.Size, *size, schema.FormatSize(*size))
 }
 
 // followRenumbering gives what this node has under the guest's former VMID the present one.

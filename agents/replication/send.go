@@ -34,7 +34,7 @@ func (s *source) Prepare(ctx context.Context) (received map[string]string, err e
 		}
 		v := s.volumes[name]
 		q.Offers = append(q.Offers, protocol.Offer{Key: v.drive.Key, Volume: name, Storage: cmp.Or(s.job.ForDisk(v.drive.Key, s.copied).Storage, at.ID.Storage), File: at.Volume.File, Format: at.Volume.Format, Size: v.size,
-			Streamed: v.access == streamed, Snapshots: v.snapshots, GuestSnapshots: replica.SnapshotsOf(s.config, name)})
+			UnexplainedSize: v.unexplainedSize, Streamed: v.access == streamed, Snapshots: v.snapshots, GuestSnapshots: replica.SnapshotsOf(s.config, name)})
 	}
 	if s.link, err = s.connect(ctx); err != nil {
 		return nil, err

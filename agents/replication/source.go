@@ -43,6 +43,8 @@ type volume struct {
 	marks  []string      // of a tracked volume
 	stamp  replica.Stamp // of a closed volume, when the run began
 
+	unexplainedSize *int64 // as in its offer
+
 	isOpen    bool                 // by the running guest
 	snapshots []storage.SnapshotID // of a streamed volume
 	carrying  []string             // the guest's snapshots that the run gives the copy of any other volume
@@ -171,7 +173,7 @@ func (s *source) open(ctx context.Context) (names []string, err error) {
 	for _, drive := range selection.Drives {
 		v, err := s.openVolume(ctx, drive, open)
 		if err == nil {
-			err = s.refuseTruncated(ctx, v)
+			err = s.checkSize(ctx, v)
 		}
 		if err != nil && s.job.Remove == "" {
 			return nil, fmt.Errorf("%s: %w", drive.Key, err)
@@ -245,9 +247,8 @@ func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[st
 	return v, err
 }
 
-// refuseTruncated fails for a raw volume that has become smaller than its copy, unless the guest's file agrees,
-// as after a rollback. The run would replace the last good data. It also notes the size of a streamed volume.
-func (s *source) refuseTruncated(ctx context.Context, v *volume) error {
+// checkSize notes whether a raw volume is smaller than the guest's file says, and refuses a truncated image.
+func (s *source) checkSize(ctx context.Context, v *volume) error {
 	at, err := s.guest.Catalog.Locate(v.drive.Volume)
 	if err == nil && at.Volume.Format == "qcow2" {
 		return s.refuseTruncatedImage(v)
@@ -263,12 +264,10 @@ func (s *source) refuseTruncated(ctx context.Context, v *volume) error {
 		v.size = cmp.Or(v.size, size)
 	}
 	listed, isListed := schema.ParseSize(v.drive.Options["size"])
-	copied := s.copied.DiskOf(v.drive.Volume).Size
-	if size >= copied || isListed && listed <= size || v.drive.Bus == "unused" {
-		return nil
+	if v.drive.Bus != "unused" && (!isListed || size < listed) {
+		v.unexplainedSize = &size
 	}
-	return fmt.Errorf("volume '%s' has shrunk from %d to %d bytes, so its copy is not updated; if that is intended, set size=%s in the guest's file",
-		v.drive.Volume, copied, size, schema.FormatSize(size))
+	return nil
 }
 
 // refuseTruncatedImage checks a qcow2 file whose changes are not known, so that another program may have made them.

@@ -65,6 +65,9 @@ type Offer struct {
 	Format  string
 	Size    int64 // bytes
 
+	// UnexplainedSize is the size of a raw volume on its storage, if the guest's file lists a larger one or none.
+	UnexplainedSize *int64 `json:",omitempty"`
+
 	Streamed  bool                 `json:",omitempty"`
 	Snapshots []storage.SnapshotID `json:",omitempty"` // of a streamed volume
 

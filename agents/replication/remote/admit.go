@@ -56,7 +56,7 @@ func (in intake) place(o protocol.Offer) (protocol.Offer, error) {
 	if o.Size <= 0 || len(o.Volume) > 256 {
 		return o, errors.New("the size or the name of the volume is invalid")
 	}
-	placed := protocol.Offer{Key: o.Key, Volume: o.Volume, Size: o.Size, Storage: in.storage(o), Format: "raw"}
+	placed := protocol.Offer{Key: o.Key, Volume: o.Volume, Size: o.Size, UnexplainedSize: o.UnexplainedSize, Storage: in.storage(o), Format: "raw"}
 	if in.Kind == layout.QEMU && o.Format == "qcow2" {
 		placed.Format = o.Format
 	}
