@@ -80,22 +80,6 @@ func (j transfer) refuseLostVolumes(ctx context.Context, config *guest.Config, t
 	return nil
 }
 
-// spareCopyInSync refuses a stopped guest with lost volumes before its migration marks the copy stale. No run
-// could bring that copy in sync again, and HA would not use it.
-func (j transfer) spareCopyInSync(ctx context.Context) error {
-	r, _ := replica.Read(view.Dir(j.Tree), j.VMID) // the plan reports what cannot be read
-	target := j.Text("target")
-	if !r.IsLiveOn(j.Node) || !r.Copies[target].InSync {
-		return nil
-	}
-	c, e1 := j.Load(ctx, j.VMID)
-	running, e2 := j.Running(ctx, j.VMID)
-	if e1 != nil || e2 != nil || running {
-		return nil
-	}
-	return j.refuseLostVolumes(ctx, c, target, r.Copies[target])
-}
-
 // markReplicated finds the volumes that travel by a replication run. A running TPM brings its state itself.
 func (p *Plan) markReplicated() {
 	for _, u := range uses(p.Config) {

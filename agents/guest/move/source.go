@@ -51,9 +51,6 @@ type Move struct {
 
 // migrate sends the guest to another node.
 func (j transfer) migrate(ctx context.Context) error {
-	if err := j.spareCopyInSync(ctx); err != nil {
-		return err
-	}
 	allow, err := j.DeferStart(ctx, j.VMID)
 	if err != nil {
 		return err

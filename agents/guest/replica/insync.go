@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"etcpve/cfs/format/view"
 )
 
 // ErrGuestEnded is the end of a mirror whose guest no longer runs.
@@ -59,16 +61,27 @@ func MarkStale(ctx context.Context, tree string, vmid uint32, node string) error
 	return err
 }
 
-// RestoreInSync takes MarkStale back for a guest that has written nothing since. state is that of the copy on target.
-func RestoreInSync(ctx context.Context, tree string, vmid uint32, node, target, state string) error {
-	_, err := Update(ctx, tree, vmid, func(r *Record) error {
-		c := r.Copies[target]
-		if r.Node != node || c.State != state || !c.IsComplete() || c.Diverged {
-			return ErrUnchanged
+// KeepLastCopyInSync covers work on a stopped guest that has lost a replicated volume. That work marks a
+// synchronous copy stale although it is bound to fail, and no run could bring the copy in sync again.
+// restore takes the mark back if hasLostVolume still holds, so that HA may use the copy.
+func KeepLastCopyInSync(ctx context.Context, tree string, vmid uint32, node string, hasLostVolume func(Copy) bool) (restore func()) {
+	before, _ := Read(view.Dir(tree), vmid) // whoever needs the record reports that it cannot be read
+	target := before.InSync()
+	if target == "" || !before.IsLiveOn(node) || !hasLostVolume(before.Copies[target]) {
+		return func() {}
+	}
+	return func() {
+		if !hasLostVolume(before.Copies[target]) { // a hookscript or a restore may have provided it
+			return
 		}
-		c.InSync = true
-		r.Copies[target] = c
-		return nil
-	})
-	return err
+		_, _ = Update(ctx, tree, vmid, func(r *Record) error { // a stale copy can still be activated by hand
+			c := r.Copies[target]
+			if r.Node != node || c.State != before.Copies[target].State || !c.IsComplete() || c.Diverged {
+				return ErrUnchanged
+			}
+			c.InSync = true
+			r.Copies[target] = c
+			return nil
+		})
+	}
 }
