@@ -61,11 +61,11 @@ func TestADamagedCopyIsRecordedRefusedAndRepaired(t *testing.T) {
 				t.Errorf("two checks have notified of %q and %q, want one notification", first, second)
 			}
 			jobs := []replica.Job{{ID: "100-0", Target: "n2"}}
-			if why := replica.WhyUnusable(c.record(), jobs, "n2", 0); !strings.Contains(why, want) {
+			if why := replica.WhyUnusable(c.record(), layout.QEMU, jobs, "n2", 0); !strings.Contains(why, want) {
 				t.Errorf("HA sees %q, want the damage", why)
 			}
 			c.run('b', disk0, disk1)
-			if titles, why := c.checkCopies(), replica.WhyUnusable(c.record(), jobs, "n2", 0); len(titles) > 0 || why != "" || c.letters(disk0, disk1) != "bb" {
+			if titles, why := c.checkCopies(), replica.WhyUnusable(c.record(), layout.QEMU, jobs, "n2", 0); len(titles) > 0 || why != "" || c.letters(disk0, disk1) != "bb" {
 				t.Errorf("after a run the copy holds %q, with %q and %q, want it repaired", c.letters(disk0, disk1), titles, why)
 			}
 		})
@@ -251,6 +251,31 @@ func TestOnlyTheJournalOfTheSameDriveIsResumed(t *testing.T) {
 		journals, _ := filepath.Glob(c.disks + "/replication/100/*.journal")
 		if err != nil || placed[key].Resumed != want || (len(journals) == 1) != want {
 			t.Errorf("after a run of %s: got %+v, %v and the journals %q, want resumed: %t", interrupted, placed, err, journals, want)
+		}
+	}
+}
+
+func TestWorkOnAGuestWithALostVolumeLeavesItsCopyInSync(t *testing.T) {
+	for name, test := range map[string]struct{ isLostBefore, isLostAfter, want bool }{
+		"lost all the time": {true, true, true}, "lost meanwhile": {false, true, false}, "restored": {true, false, false},
+	} {
+		c := newCluster(t)
+		c.send('a', disk0) // which only creates the volume
+		c.putGuest("n2", "scsi0: "+disk0+"\n")
+		c.change(func(r *replica.Record) {
+			r.Node, r.Copies = "n2", map[string]replica.Copy{"n3": {Time: 1, InSync: true, Disks: map[string]replica.Disk{"scsi0": {Volume: disk0, Source: disk0}}}}
+		})
+		setLost := func(isLost bool) {
+			if c.must(os.WriteFile(c.path(disk0), make([]byte, diskSize), 0o600)); isLost {
+				c.must(os.Remove(c.path(disk0)))
+			}
+		}
+		setLost(test.isLostBefore)
+		resume, err := c.keeper().guest.PauseReplication(t.Context(), 100)
+		c.must(err)
+		setLost(test.isLostAfter)
+		if resume(); c.record().Copies["n3"].InSync != test.want {
+			t.Errorf("%s: the copy is in sync: %t, want %t", name, !test.want, test.want)
 		}
 	}
 }

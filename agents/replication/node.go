@@ -207,7 +207,9 @@ func (n Node) run(ctx context.Context, s schedule.Scheduler, j Job) error {
 // runThen runs a job, and passes the result to then before it lets others work on the guest.
 func (n Node) runThen(ctx context.Context, s schedule.Scheduler, j Job, then func(context.Context, error) error) error {
 	take := n.TakeTurn
-	if j.IsMirrored() && !j.Verifies {
+	if j.IsLast {
+		take = n.Turns.Preempt
+	} else if j.IsMirrored() && !j.Verifies {
 		take = n.Turns.Take
 	}
 	ctx, release, err := take(ctx, j.VMID)

@@ -76,7 +76,7 @@ func refuseShrunken(o protocol.Offer, d replica.Disk) error {
 	if size == nil || d.Source != o.Volume || *size >= d.Size {
 		return nil
 	}
-	return fmt.Errorf("volume '%s' has shrunk from %d to %d bytes, so its copy is not updated; if that is intended, set size=%s in the guest's file",
+	return fmt.Errorf("volume '%s' has shrunk from %d to %d bytes, so its copy is not updated; if that is intended, attach it with size=%s, or delete it",
 		o.Volume, d.Size, *size, schema.FormatSize(*size))
 }
 

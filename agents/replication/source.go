@@ -264,7 +264,7 @@ func (s *source) checkSize(ctx context.Context, v *volume) error {
 		v.size = cmp.Or(v.size, size)
 	}
 	listed, isListed := schema.ParseSize(v.drive.Options["size"])
-	if v.drive.Bus != "unused" && (!isListed || size < listed) {
+	if !isListed || size < listed {
 		v.unexplainedSize = &size
 	}
 	return nil

@@ -212,18 +212,25 @@ func (a *Agent) Leave(ctx context.Context) error {
 		}
 		return done, err
 	}
-	var running sync.WaitGroup
-	slots := make(chan struct{}, maxUpdates)
+	byGuest := map[uint32][]Job{}
 	for _, j := range w.Jobs {
 		isCurrent := j.InSync && j.Outdated == "" && !n.Turns.IsBusy(j.VMID) && !n.hasChangedSinceRun(ctx, j)
-		if isCurrent || !s.IsScheduled(j) || j.Remove != "" || !s.Online(j.Target) || !w.Guests[j.VMID].Record.Copies[j.Target].IsComplete() {
+		if isCurrent || !s.IsScheduled(j) || j.Remove != "" || !s.Online(j.Target) || j.LacksCopy {
 			continue
 		}
+		j.IsLast = true // the run in progress may have a rate, or be comparing the whole copy
+		byGuest[j.VMID] = append(byGuest[j.VMID], j)
+	}
+	var running sync.WaitGroup
+	slots := make(chan struct{}, maxUpdates)
+	for _, jobs := range byGuest {
 		running.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			if err := n.runWhenFree(ctx, s, j); err != nil {
-				a.log.Warn("the last run before the shutdown has failed", "job", j.ID, "err", err)
+			for _, j := range jobs {
+				if err := n.runWhenFree(ctx, s, j); err != nil {
+					a.log.Warn("the last run before the shutdown has failed", "job", j.ID, "err", err)
+				}
 			}
 		})
 	}

@@ -149,8 +149,8 @@ func To(jobs []Job, node string) (Job, bool) {
 }
 
 // WhyUnusable says why HA may not recover a guest to a node after the guest's own node has failed at
-// a time; it is "" if HA may. jobs are the guest's.
-func WhyUnusable(r Record, jobs []Job, node string, failed int64) string {
+// a time; it is "" if HA may. kind and jobs are the guest's.
+func WhyUnusable(r Record, kind layout.Kind, jobs []Job, node string, failed int64) string {
 	c := r.Copies[node]
 	j, scheduled := To(jobs, node)
 	switch {
@@ -161,7 +161,7 @@ func WhyUnusable(r Record, jobs []Job, node string, failed int64) string {
 	case !scheduled:
 		return "no replication job keeps its copy up to date"
 	case c.InSync:
-	case j.MaxAge == 0 && slices.ContainsFunc(jobs, func(j Job) bool { return j.Sync && j.Remove == "" }):
+	case kind == layout.QEMU && j.MaxAge == 0 && slices.ContainsFunc(jobs, func(j Job) bool { return j.Sync && j.Remove == "" }):
 		return fmt.Sprintf("its copy of %s is not in sync, and job %s has no max-age that allows a loss", FormatTime(c.Time), j.ID)
 	case j.MaxAge > 0 && failed-c.Time > j.MaxAge:
 		return fmt.Sprintf("its copy of %s is older than the max-age of job %s", FormatTime(c.Time), j.ID)

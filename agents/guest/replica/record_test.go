@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 func treeWithRecord(t *testing.T) string {
@@ -65,5 +66,12 @@ func TestAReversedJobNeverDuplicatesAnother(t *testing.T) {
 	r := Record{Node: "n3", Copies: map[string]Copy{"n1": {Job: "100-0"}, "n2": {Job: "100-1"}}}
 	if own := jobs.Of(100, "n3", r); own[0].Target != "n2" || own[1].Target != "n1" {
 		t.Errorf("got %+v, want jobs to n2 and n1", own)
+	}
+}
+
+func TestOnlyTheCopyOfAVMHasToBeInSync(t *testing.T) {
+	r, jobs := Record{Node: "n1", Copies: map[string]Copy{"n2": {Time: 5}}}, []Job{{ID: "100-0", Target: "n2", Sync: true}}
+	if vm, container := WhyUnusable(r, layout.QEMU, jobs, "n2", 9), WhyUnusable(r, layout.LXC, jobs, "n2", 9); vm == "" || container != "" {
+		t.Errorf("got %q for a VM and %q for a container, want only the VM's stale copy refused", vm, container)
 	}
 }

@@ -116,7 +116,7 @@ func copiesOf(v *crm.View, tree *view.View, g layout.Guest, jobs replica.Jobs) m
 	own := jobs.Of(g.VMID, live, r)
 	copies := map[string]crm.Copy{}
 	for node := range v.Members {
-		copies[node] = crm.Copy{Time: r.Copies[node].DataTime(), Obstacle: replica.WhyUnusable(r, own, node, now),
+		copies[node] = crm.Copy{Time: r.Copies[node].DataTime(), Obstacle: replica.WhyUnusable(r, g.Kind, own, node, now),
 			Damaged: r.Copies[node].Fault() != "", Pinned: files.WhyNoLiveMigration(tree, g, node)}
 	}
 	copies[live] = crm.Copy{Time: time.Now().Unix(), Pinned: files.WhyNoLiveMigration(tree, g, "")}
@@ -136,7 +136,7 @@ func (g guests) useCopyIfSourceIsLost(at layout.Guest, target string, failure er
 	own := jobs.Of(at.VMID, g.node, r)
 	j, _ := replica.To(own, target)
 	allowsLoss := r.Copies[target].InSync || j.MaxAge > 0
-	if e1 != nil || e2 != nil || !allowsLoss || replica.WhyUnusable(r, own, target, time.Now().Unix()) != "" {
+	if e1 != nil || e2 != nil || !allowsLoss || replica.WhyUnusable(r, at.Kind, own, target, time.Now().Unix()) != "" {
 		return failure
 	}
 	g.log.Warn("guest %d: %s: using its copy on node '%s', which is %s", at.VMID, replica.ErrSourceLost, target, r.Copies[target].DescribeAge())

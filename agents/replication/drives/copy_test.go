@@ -65,3 +65,21 @@ func TestSnapshotsFollowACopyWithAnotherName(t *testing.T) {
 		}
 	}
 }
+
+func TestACopyLacksADriveThatIsNoLongerExcluded(t *testing.T) {
+	const second = "own:100/vm-100-disk-5.raw"
+	for _, test := range []struct{ line, omitted, want string }{
+		{"scsi1: " + second + ",replicate=0", "scsi1 (" + second + "): replicate=0", ""},
+		{"scsi1: " + second, "scsi1 (" + second + "): replicate=0", "scsi1"},
+		{"unused0: " + second, "scsi1 (" + second + "): replicate=0", "unused0"},
+		{"scsi1: " + second, "scsi1 (" + second + "): it is a pending change", "scsi1"},
+		{"unused0: " + second, "unused0 (" + second + "): it belongs to another guest", ""},
+	} {
+		c, _ := guest.Parse(layout.QEMU, 100, "scsi0: "+live+"\n"+test.line+"\n")
+		own := newCopy()
+		own.Omitted = []string{test.omitted}
+		if got := Uncopied(c, storages, own); got != test.want {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}

@@ -128,13 +128,13 @@ func LocalDisks(c *guest.Config, storages *section.Document) map[string]replica.
 	return disks
 }
 
-// Uncopied returns the key of a drive that a run would copy and that a copy knows nothing of; "" if there is none.
+// Uncopied returns the key of a drive that a run would copy and that a copy lacks; "" if there is none.
 func Uncopied(c *guest.Config, storages *section.Document, own replica.Copy) string {
 	s, _ := Select(c, storages, func(string) error { return nil }) // a run reports the error
 	for _, v := range s.Drives {
 		isCopied := own.DiskOf(v.Volume).Source == v.Volume
-		isOmitted := slices.ContainsFunc(own.Omitted, func(text string) bool { return strings.Contains(text, "("+v.Volume+")") })
-		if !isCopied && !isOmitted {
+		wasRefused := v.Bus == "unused" && slices.ContainsFunc(own.Omitted, func(text string) bool { return strings.HasPrefix(text, v.Key+" ("+v.Volume+"): ") })
+		if !isCopied && !wasRefused {
 			return v.Key
 		}
 	}

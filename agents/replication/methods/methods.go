@@ -365,12 +365,12 @@ func describeCopy(g wanted.Guest, node string, live bool) method.Record {
 	if !own.IsComplete() {
 		return r
 	}
-	if j.Sync {
+	if j.Sync && g.Kind == layout.QEMU {
 		r["in_sync"] = method.Flag(own.InSync)
 	}
 	age := max(time.Now().Unix()-own.DataTime(), 0)
 	maps.Copy(r, method.Record{"state": "complete", "time": own.DataTime(), "age": age, "volumes": strings.Join(own.Volumes(), ", "),
-		"ha": method.Flag(replica.WhyUnusable(g.Record, g.Jobs, node, time.Now().Unix()) == "")})
+		"ha": method.Flag(replica.WhyUnusable(g.Record, g.Kind, g.Jobs, node, time.Now().Unix()) == "")})
 	if own.Diverged {
 		r["state"] = "diverged"
 	}

@@ -22,6 +22,7 @@ type Job struct {
 	Requested bool // somebody has asked for a run now
 	InSync    bool // its copy is recorded as being in sync
 	LacksCopy bool // the record has no complete copy on its target
+	IsLast    bool // this run precedes a shutdown, and ends the one in progress
 	Verifies  bool // this run compares the whole copy
 
 	Outdated string // why its copy needs a run before the schedule has one; "" if it does not
@@ -120,11 +121,11 @@ func (s Scheduler) Next(j Job, state State) int64 {
 		return 0
 	case j.Remove != "":
 		return state.LastTry + 60
+	case state.WasOutdated && j.Outdated == "": // the fault has gone, as when the copy's storage is back
+		return 1
 	case j.IsMirrored() && n > 0: // 5 seconds, and then twice as long each time
 		return state.LastTry + min(int64(5)<<min(n-1, 6), each)
 	case j.IsMirrored() && !j.InSync, j.Outdated != "" && n == 0:
-		return 1
-	case state.WasOutdated && j.Outdated == "": // the fault has gone, as when the copy's storage is back
 		return 1
 	case n > 3:
 		return state.LastTry + most
