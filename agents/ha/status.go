@@ -128,7 +128,7 @@ type LRMStatus struct {
 	Mode      Mode              `json:"mode"`
 	Results   map[string]Result `json:"results"` // by UID
 	Timestamp int64             `json:"timestamp"`
-	Lease     Lease             `json:"lease,omitempty"` // of the node's lock, while that is held with a short one
+	Lease     Lease             `json:"lease,omitempty"` // of the node's lock, while that is held with a short one, and after a shutdown
 
 	GoesDown Flag `json:"goes_down,omitempty"` // the node shuts down or reboots once its services have left
 }

@@ -63,5 +63,5 @@ func (l *LRM) hasNews() bool {
 			return true
 		}
 	}
-	return l.told.Lease != l.Guard.ShortLease()
+	return l.told.Lease != l.lease()
 }

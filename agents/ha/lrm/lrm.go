@@ -6,6 +6,7 @@
 package lrm
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -352,6 +353,15 @@ func (l *LRM) resources() map[string]ha.Resource {
 	return resources
 }
 
+// lease is the short lease to publish, or 0. A node that powers off keeps it after it has released its
+// lock, so that its services are recovered as soon as after a power cut.
+func (l *LRM) lease() ha.Lease {
+	if l.mode == ha.ModeShutdown {
+		return cmp.Or(l.Guard.ShortLease(), l.told.Lease)
+	}
+	return l.Guard.ShortLease()
+}
+
 // publish tells the CRM what this LRM is up to.
 func (l *LRM) publish() bool {
 	l.told = ha.LRMStatus{
@@ -359,7 +369,7 @@ func (l *LRM) publish() bool {
 		Mode:      l.mode,
 		Results:   maps.Clone(l.work.results),
 		Timestamp: l.Cluster.Now(),
-		Lease:     l.Guard.ShortLease(),
+		Lease:     l.lease(),
 		GoesDown:  ha.Flag(l.ending.asked && l.ending.why != Restart && l.mode == ha.ModeMaintenance),
 	}
 	if !l.Cluster.Quorate() {

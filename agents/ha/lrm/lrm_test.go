@@ -399,3 +399,17 @@ func TestWorkersLeaveTheLRMFree(t *testing.T) {
 		t.Errorf("watchdog and lock %v, tries %v", n.dog, l.work.tries)
 	}
 }
+
+func TestANodeThatPowersOffKeepsItsShortLeaseInItsStatus(t *testing.T) {
+	n, l := newNode(map[string]ha.Service{"vm:1": {State: ha.Started}})
+	l.Guard.WantedLease = func() ha.Lease { return 25 }
+	l.Step()
+	l.Stop(Shutdown)
+	for range 3 {
+		l.Step()
+	}
+	l.publish()
+	if n.published.Lease != 25 || l.Guard.Watching() {
+		t.Errorf("got the lease %d after the watchdog calls %v, want 25 and a closed watchdog", n.published.Lease, n.dog)
+	}
+}
