@@ -243,3 +243,13 @@ func TestATruncatedDiskDoesNotReplaceItsCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCopyOfADiskThatHasShrunkIsKept(t *testing.T) {
+	c := newCluster(t)
+	c.run('a', disk0)
+	s := c.session()
+	placed, err := s.prepare(t.Context(), []protocol.Offer{{Key: "scsi0", Volume: disk0, Storage: "disks", File: "vm-100-disk-0.raw", Format: "raw", Size: replica.BlockSize}}, false)
+	c.must(err)
+	c.must(s.commit(t.Context(), replica.Copy{Time: 2000, State: "next", Disks: map[string]replica.Disk{"scsi0": {Volume: placed["scsi0"].Volume, Source: disk0}}}, 0))
+	c.expectKept("a")
+}

@@ -196,7 +196,7 @@ func (k *keeper) finishTakeover(ctx context.Context, own replica.Copy, t replica
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("%s: %s.\n\nWhat the guest wrote after that is missing. It stays on node %s, and 'pvesr copies' lists the volumes once that node is back.\n", k.guest.Name(), t, t.From)
+	text := fmt.Sprintf("%s: %s.\n\nIf the guest wrote anything after that, it is missing. It stays on node %s, and 'pvesr copies' lists the volumes once that node is back.\n", k.guest.Name(), t, t.From)
 	if t.InSync {
 		text = fmt.Sprintf("%s: %s.\n\nNo acknowledged write is missing.\n", k.guest.Name(), t)
 	}

@@ -297,10 +297,6 @@ func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err
 	if next.Older, err = s.olderStates(ctx, older); err != nil {
 		return err
 	}
-	keep := map[string]bool{}
-	for _, volume := range next.Volumes() {
-		keep[volume] = true
-	}
 	if err := s.seal(ctx, next.State); err != nil {
 		return err
 	}
@@ -308,6 +304,11 @@ func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err
 		if !s.isMigration {
 			r.TrimPinned(s.job, older-len(next.Older))
 		}
+		keep, larger := map[string]bool{}, s.findLargerCopies(*c)
+		for _, volume := range slices.Concat(next.Volumes(), larger) {
+			keep[volume] = true
+		}
+		r.Keep(s.node.Name, larger...)
 		next.Obsolete, next.InSync, next.Home = c.Abandoned(keep).Obsolete, false, c.Home
 		next.Damaged, next.Missing = "", ""
 		*c = next
@@ -318,6 +319,18 @@ func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err
 		return err
 	}
 	return s.freeObsolete(ctx)
+}
+
+// findLargerCopies returns the volumes of the previous copy that this run replaces because their sources have
+// shrunk. They may have the last good data, unless a rollback to a snapshot can explain the size.
+func (s *session) findLargerCopies(previous replica.Copy) (larger []string) {
+	for _, at := range s.slots {
+		isExplained := len(at.GuestSnapshots) > 0 || at.Key == "efidisk0" // of which QEMU may open only a part
+		if d := previous.DiskOf(at.Offer.Volume); d.Size > at.Size && d.Volume != at.Placement.Volume && !isExplained {
+			larger = append(larger, d.Volume)
+		}
+	}
+	return larger
 }
 
 // purge deletes the copy. Volumes that may have writes of their own are kept.
