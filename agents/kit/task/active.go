@@ -56,7 +56,7 @@ func (a *Agent) readActive() (all []entry) {
 
 // hasProcess reports whether the agent that has claimed a task, or its worker, still runs.
 func (a *Agent) hasProcess(id upid.UPID) bool {
-	if a.mine(id) || host.Proc.Alive(claimant(id)) {
+	if a.mine(id) || isClaimantAlive(id) {
 		return true
 	}
 	_, isAlive := a.Workers.find(id.String())

@@ -232,7 +232,7 @@ func (a *Agent) Observe(_ context.Context, key string, f File) (State, error) {
 		return s, err
 	}
 	if !a.mine(id) {
-		s.Alive = claimant(id) != a.self && host.Proc.Alive(claimant(id)) // an agent of the same number ended with the last boot
+		s.Alive = claimant(id) != a.self && isClaimantAlive(id) // this process may have had an earlier agent
 	}
 	if !s.Alive && f.IsUnfinished() { // in this order; see Work
 		_, s.Alive = a.Workers.find(key)
@@ -303,6 +303,14 @@ const (
 // claimant is the agent that has claimed a task.
 func claimant(id upid.UPID) host.Process {
 	return host.Process{PID: int(id.PID % (1 << pidBits)), Start: id.PStart}
+}
+
+// isClaimantAlive reports whether the agent that has claimed a task still runs. One boot is so like the
+// last that another process may now have that agent's PID and start time.
+func isClaimantAlive(id upid.UPID) bool {
+	uptime, err := host.Proc.Uptime()
+	isOfEarlierBoot := err == nil && id.StartTime < time.Now().Add(-uptime).Unix()
+	return !isOfEarlierBoot && host.Proc.Alive(claimant(id))
 }
 
 // number is that of the next task.
