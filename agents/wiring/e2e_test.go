@@ -3,6 +3,7 @@ package wiring
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"os"
@@ -156,7 +157,7 @@ func (n *node) halt(signal syscall.Signal) {
 	for _, file := range workers {
 		var p host.Process
 		text, _ := os.ReadFile(file)
-		if _, err := fmt.Sscan(string(text), &p.PID, &p.Start); err == nil && host.Proc.Signal(p, signal) == nil {
+		if json.Unmarshal(text, &p) == nil && host.Proc.Signal(p, signal) == nil {
 			n.must(host.Proc.WaitExit(context.Background(), p))
 		}
 	}
