@@ -37,13 +37,13 @@ func Save(path string, content []byte, mode os.FileMode) error {
 func SaveOver(path string, read, content []byte, mode os.FileMode) error {
 	wasUnanswered := false
 	return treefile.Do(path, func() error {
-		if wasUnanswered { // pmxcfs may have committed it before it ended
-			if now, err := os.ReadFile(path); err == nil && bytes.Equal(now, content) {
-				return nil
+		err := compareAndSave(path, read, content, mode)
+		if wasUnanswered && errors.Is(err, ErrChanged) { // the earlier attempt may be what has changed it
+			if now, e := os.ReadFile(path); e != nil || bytes.Equal(now, content) {
+				return e
 			}
 		}
-		err := compareAndSave(path, read, content, mode)
-		wasUnanswered = wasUnanswered || treefile.IsDisconnected(err)
+		wasUnanswered = wasUnanswered || treefile.IsUnanswered(err)
 		return err
 	})
 }

@@ -1,6 +1,7 @@
 package treefile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -15,7 +16,9 @@ import (
 )
 
 const (
-	restartTimeout = time.Minute // for pmxcfs to come back, and then again for its quorum
+	// restartTimeout is how long pmxcfs may take to come back, and then again to have quorum. In a cluster
+	// of two, a restart on the other node costs the quorum too.
+	restartTimeout = time.Minute
 	pollInterval   = 100 * time.Millisecond
 )
 
@@ -24,20 +27,16 @@ type awaitedTree struct {
 	ctx  context.Context
 	path string
 
-	mu        sync.Mutex // guards what follows
-	mount     uint64     // the ID of the mount that was seen last
-	awaySince time.Time  // zero while it is mounted
-	backSince time.Time  // zero until pmxcfs has restarted
+	mu            sync.Mutex // guards what follows
+	awaySince     time.Time  // zero while it is mounted
+	readOnlySince time.Time  // zero while it has quorum, or is away
 }
 
 var awaited atomic.Pointer[awaitedTree]
 
 // OutlastRestarts makes this package wait for a tree until ctx ends. The process must do one long task and nothing else.
 func OutlastRestarts(ctx context.Context, tree string) {
-	t := &awaitedTree{ctx: ctx, path: filepath.Clean(tree)}
-	t.look()
-	t.backSince = time.Time{} // the first sight of the mount is no restart
-	awaited.Store(t)
+	awaited.Store(&awaitedTree{ctx: ctx, path: filepath.Clean(tree)})
 }
 
 // Do calls access, which uses the file at path and must be safe to repeat. It repeats a call that has met a
@@ -68,9 +67,9 @@ func Do(path string, access func() error) error {
 // A treeState is what one look at the tree has shown.
 type treeState struct {
 	isMounted   bool
-	mount       uint64
-	isRejoining bool // pmxcfs has just restarted, and has no quorum yet
-	isOverdue   bool // it has been away for restartTimeout
+	mount       uint64 // the ID of the mount
+	isRejoining bool   // it has had no quorum for less than restartTimeout
+	isOverdue   bool   // it has been away for restartTimeout
 }
 
 func (t *awaitedTree) look() treeState {
@@ -82,16 +81,16 @@ func (t *awaitedTree) look() treeState {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil {
-		if t.awaySince.IsZero() {
-			t.awaySince = time.Now()
-		}
+		t.awaySince, t.readOnlySince = cmp.Or(t.awaySince, time.Now()), time.Time{}
 		return treeState{isOverdue: time.Since(t.awaySince) > restartTimeout}
 	}
-	if nodes.Mnt_id != t.mount || !t.awaySince.IsZero() {
-		t.mount, t.awaySince, t.backSince = nodes.Mnt_id, time.Time{}, time.Now()
+	t.awaySince = time.Time{}
+	if nodes.Mode&0o222 != 0 { // without quorum, the tree shows no write bits
+		t.readOnlySince = time.Time{}
+		return treeState{isMounted: true, mount: nodes.Mnt_id}
 	}
-	isReadOnly := nodes.Mode&0o222 == 0
-	return treeState{isMounted: true, mount: t.mount, isRejoining: isReadOnly && time.Since(t.backSince) < restartTimeout}
+	t.readOnlySince = cmp.Or(t.readOnlySince, time.Now())
+	return treeState{isMounted: true, mount: nodes.Mnt_id, isRejoining: time.Since(t.readOnlySince) < restartTimeout}
 }
 
 // isDueToRestart reports whether a failure says nothing about its file.
@@ -100,11 +99,14 @@ func (t *awaitedTree) isDueToRestart(err error, before treeState) bool {
 		return false
 	}
 	after := t.look()
-	if IsDisconnected(err) || !after.isMounted || after.mount != before.mount {
+	if IsUnanswered(err) || !after.isMounted || after.mount != before.mount {
 		return true
 	}
 	return errors.Is(err, unix.EACCES) && (before.isRejoining || after.isRejoining)
 }
+
+// IsUnanswered reports whether a change may or may not have been made: pmxcfs has exited, or lost its quorum, before it knew.
+func IsUnanswered(err error) bool { return IsDisconnected(err) || errors.Is(err, unix.EINPROGRESS) }
 
 // IsDisconnected reports whether err means that the daemon of a mount has exited.
 func IsDisconnected(err error) bool {

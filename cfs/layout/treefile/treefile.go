@@ -53,7 +53,7 @@ func Rename(from, to string) error {
 		if wasUnanswered && errors.Is(err, fs.ErrNotExist) {
 			_, err = os.Lstat(to) // the earlier attempt has moved it
 		}
-		wasUnanswered = wasUnanswered || IsDisconnected(err)
+		wasUnanswered = wasUnanswered || IsUnanswered(err)
 		return err
 	})
 }

@@ -92,3 +92,29 @@ func TestOnlyAnAbsentTreeIsWaitedForAndOnlyOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestASaveWaitsForAQuorumThatIsLostForAMoment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tree, _ := awaitedDir(t)
+		t.Cleanup(func() { _ = os.Chmod(tree+"/nodes", 0o755) })
+		for outage, want := range map[time.Duration]error{restartTimeout / 2: nil, 2 * restartTimeout: syscall.EACCES} {
+			var lost time.Time
+			err := Do(tree, func() error {
+				switch {
+				case lost.IsZero():
+					lost = time.Now()
+					return errors.Join(syscall.EINPROGRESS, os.Chmod(tree+"/nodes", 0o555))
+				case time.Since(lost) < outage:
+					return syscall.EACCES
+				}
+				return nil
+			})
+			if !errors.Is(err, want) {
+				t.Errorf("after an outage of %s: got %v, want %v", outage, err, want)
+			}
+			if err := os.Chmod(tree+"/nodes", 0o755); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
