@@ -28,7 +28,9 @@ const (
 	probeTimeout = 2 * time.Minute  // then such a command is killed
 
 	// stuckAfter is how long a call may go on after its caller has given up, before it counts as a hang too.
+	// A file system that answers its probe needs maxStuck such calls: a link may have led one of them to another file system.
 	stuckAfter = time.Minute
+	maxStuck   = 100
 )
 
 // A guard knows whether one storage answers. A system call on a file system whose server is gone
@@ -86,12 +88,16 @@ func (g *guard) wasRemounted() bool {
 }
 
 // mountsOf returns the IDs of the mounts that a path may be on, without touching it.
-func mountsOf(path string) (ids string) {
+func mountsOf(path string) string {
 	if path == "" {
 		return ""
 	}
-	const id, mountPoint = 0, 4
 	table, _ := os.ReadFile("/proc/self/mountinfo") // without it an unmount is not noticed
+	return mountsIn(table, path)
+}
+
+func mountsIn(table []byte, path string) (ids string) {
+	const id, mountPoint = 0, 4
 	for line := range strings.Lines(string(table)) {
 		fields := strings.Fields(line)
 		if len(fields) > mountPoint && strings.HasPrefix(path+"/", strings.ReplaceAll(fields[mountPoint], `\040`, " ")+"/") {
@@ -180,12 +186,15 @@ func (g guarded) admit(ctx context.Context) (hung <-chan struct{}, err error) {
 	}
 	g.latest = g
 	hung, running, probed, isHung := g.hung, g.probe, g.probed, g.isHung
+	stuck := 0
 	for _, since := range g.abandoned {
-		isHung = isHung || time.Since(since) > stuckAfter
+		if time.Since(since) > stuckAfter {
+			stuck++
+		}
 	}
 	g.mu.Unlock()
 	switch {
-	case isHung:
+	case isHung, stuck >= maxStuck, stuck > 0 && g.path == "":
 		g.startProbe()
 		return nil, hungError{g.name}
 	case running != nil && time.Since(probed) > slowAfter:

@@ -219,3 +219,22 @@ func TestAnAbandonedActivationCreatesNoDirectories(t *testing.T) {
 		}
 	})
 }
+
+func TestExitFindsTheFirstLinkOnTheWayToAVolume(t *testing.T) {
+	root := t.TempDir()
+	c, _ := newCatalog(t, "dir: own\n\tpath "+root+"\n")
+	c.Plugins["dir"] = dir.Plugin{}
+	s, _, err := c.Find("own")
+	if err = errors.Join(err, os.MkdirAll(root+"/images/100", 0o755), os.Symlink("/nas/101", root+"/images/101"), os.Symlink("../nas", root+"/template")); err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string][2]string{
+		"/images/100/disk.raw": {},
+		"/images/101/disk.raw": {root + "/images/101", "/nas/101"},
+		"/template/iso/a.iso":  {root + "/template", filepath.Dir(root) + "/nas"},
+	} {
+		if exit, target := s.Exit(root + path); [2]string{exit, target} != want {
+			t.Errorf("Exit(%s) = %q, %q, want %q", path, exit, target, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -51,14 +52,9 @@ func (c Catalog) askingTheAgent(g guarded) guarded {
 // probeDirectories asks the file systems of all directories that the activation of a storage touches.
 func probeDirectories(s *Config) error {
 	err := statfs(s.Path())
-	for _, content := range s.Content() {
-		dir, _ := s.Subdir(content) // statfs fails at once without it
-		if content != Images && content != Rootdir {
-			dir = filepath.Dir(dir) // see callFor
-		}
-		if dir != filepath.Clean(s.Path()) {
-			_ = statfs(dir) // it need not exist
-		}
+	if content := s.Content(); slices.Contains(content, Images) || slices.Contains(content, Rootdir) {
+		images, _ := s.Subdir(Images) // the storage has a path
+		_ = statfs(images)            // it need not exist
 	}
 	return err
 }
@@ -106,7 +102,7 @@ func Inspect[T any](ctx context.Context, c Catalog, volume string, read func(con
 	if err != nil {
 		return value, err
 	}
-	return callFor(ctx, at, at.Volume.Content, read)
+	return callFor(ctx, at, at.fileOrDir(), read)
 }
 
 // inspectPath also passes the guard of the storage that a path lies in, because the agent probes that all the time.
@@ -128,7 +124,7 @@ func (c Catalog) hungDirectories(ctx context.Context, s *Config) (hung []string)
 		if err != nil {
 			continue
 		}
-		_, err = callFor(ctx, c.locateStorage(s, c.Plugins[s.Type]), content, func(context.Context) (any, error) { return nil, statfs(dir) })
+		_, err = callFor(ctx, c.locateStorage(s, c.Plugins[s.Type]), dir, func(context.Context) (any, error) { return nil, statfs(dir) })
 		if errors.Is(err, ErrOffline) {
 			hung = append(hung, err.Error())
 		}
@@ -145,45 +141,63 @@ func (c Catalog) CheckResponds(ctx context.Context, volume string) error {
 		if err != nil || at.Config.Path() == "" {
 			return err
 		}
-		path, _ = at.Config.Subdir(at.Volume.Content) // statfs fails at once without it
+		path = at.fileOrDir()
 	}
 	_, err := Inspect(ctx, c, volume, func(context.Context) (any, error) {
-		_ = statfs(path) // an error is an answer too
+		_, _ = statfs(filepath.Dir(path)), statfs(path) // an error is an answer too, but may come from the kernel's cache
 		return nil, nil
 	})
 	return err
 }
 
-// callFor is call for one type of content. If its directory is on another file system, as an NFS mount
-// on /var/lib/vz/dump is, that gets a guard of its own: a hang there leaves the disks of the storage usable.
-func callFor[T any](ctx context.Context, at Located, content string, do func(context.Context) (T, error)) (T, error) {
-	dir, err := at.Config.Subdir(content)
-	if err != nil || content == Images || content == Rootdir {
-		return call(ctx, at.guarded(), do)
+// fileOrDir returns the path of a volume on a storage with a file system, or else that of its directory, or "".
+func (at Located) fileOrDir() string {
+	dir, err := at.Config.Subdir(at.Volume.Content)
+	if err != nil || at.Plugin == nil {
+		return ""
 	}
+	if path, err := at.Plugin.Path(at.Config, at.Volume, ""); err == nil && filepath.IsAbs(path) {
+		return path
+	}
+	return dir
+}
+
+// callFor is call for a path in a storage, which may be "". If that leads to another file system, as an NFS mount
+// on /var/lib/vz/dump or a linked ISO image does, it gets a guard of its own: a hang there leaves the rest usable.
+func callFor[T any](ctx context.Context, at Located, path string, do func(context.Context) (T, error)) (T, error) {
 	return call(ctx, at.guarded(), func(ctx context.Context) (T, error) {
-		target, isElsewhere := at.Config.Elsewhere(dir)
-		if !isElsewhere {
+		exit, target := at.Config.Exit(path)
+		if exit == "" {
 			return do(ctx)
 		}
-		name := fmt.Sprintf("the directory '%s' of storage '%s'", dir, at.Config.ID)
+		name := fmt.Sprintf("'%s' of storage '%s'", exit, at.Config.ID)
 		c := cmp.Or(at.catalog, &Catalog{})
-		return call(ctx, c.askingTheAgent(guardOfFileSystem(c.guardKey(at.Config)+target, name, target)), do)
+		return call(ctx, c.askingTheAgent(guardOfFileSystem(c.guardKey(at.Config)+exit+target, name, target)), do)
 	})
 }
 
-// Elsewhere reports whether a directory of a storage is a symbolic link or a mount point, and returns
-// where it leads. It does not touch the other file system.
-func (c *Config) Elsewhere(dir string) (target string, is bool) {
-	dir = filepath.Clean(dir)
-	if mountsOf(dir) != mountsOf(filepath.Dir(dir)) {
-		return dir, true
+// Exit returns the first symbolic link or mount point on the way from the directory of a storage to
+// a path in it, and where that leads, or "" if there is none. It touches only the storage's own file system.
+func (c *Config) Exit(path string) (exit, target string) {
+	at := filepath.Clean(c.Path())
+	below, isInside := strings.CutPrefix(filepath.Clean(path), at+"/")
+	if !isInside {
+		return "", ""
 	}
-	target, err := os.Readlink(dir)
-	if err == nil && !filepath.IsAbs(target) {
-		target = filepath.Join(filepath.Dir(dir), target)
+	mounts, _ := os.ReadFile("/proc/self/mountinfo") // without it only links are noticed
+	for name := range strings.SplitSeq(below, "/") {
+		at += "/" + name
+		isListed := bytes.Contains(mounts, []byte(strings.ReplaceAll(at, " ", `\040`)+" ")) // spares the parsing, as a rule
+		if isListed && mountsIn(mounts, at) != mountsIn(mounts, filepath.Dir(at)) {
+			return at, at
+		}
+		if target, err := os.Readlink(at); err == nil && filepath.IsAbs(target) {
+			return at, filepath.Clean(target)
+		} else if err == nil {
+			return at, filepath.Join(filepath.Dir(at), target)
+		}
 	}
-	return target, err == nil
+	return "", ""
 }
 
 // ReadableProgram returns the path of a script, given as a volume ID or a path, once its storage has answered a read.
@@ -223,7 +237,41 @@ func (c Catalog) locateStorage(s *Config, p Plugin) Located {
 }
 
 func (at Located) list(ctx context.Context, q Query) ([]Info, error) {
-	return callFor(ctx, at, q.Content, func(ctx context.Context) ([]Info, error) { return at.Plugin.List(ctx, at.Config, q) })
+	dir, _ := at.Config.Subdir(q.Content) // "" for a storage without a file system
+	return callFor(ctx, at, dir, func(ctx context.Context) ([]Info, error) {
+		if err := at.checkLinks(ctx, dir, q); err != nil {
+			return nil, err
+		}
+		return at.Plugin.List(ctx, at.Config, q)
+	})
+}
+
+// checkLinks returns ErrOffline if a listing of a directory would follow a link to a file system that hangs.
+func (at Located) checkLinks(ctx context.Context, dir string, q Query) error {
+	if isImages := q.Content == Images || q.Content == Rootdir; isImages && q.VMID != 0 {
+		return at.checkLink(ctx, filepath.Join(dir, fmt.Sprint(q.VMID)))
+	}
+	entries, _ := os.ReadDir(dir) // the listing reports an error
+	for _, e := range entries {
+		if e.Type()&os.ModeSymlink == 0 {
+			continue
+		}
+		if err := at.checkLink(ctx, filepath.Join(dir, e.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (at Located) checkLink(ctx context.Context, path string) error {
+	if exit, _ := at.Config.Exit(path); exit == "" {
+		return nil
+	}
+	_, err := callFor(ctx, at, path, func(context.Context) (any, error) {
+		_ = statfs(path) // an error is an answer too
+		return nil, nil
+	})
+	return err
 }
 
 // statusTimeout is how long a storage may take to say how full it is.

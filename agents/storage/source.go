@@ -17,6 +17,9 @@ import (
 // whatever its name says; a guest's disk has that of its storage, whatever the guest
 // has written to it.
 func (c Catalog) Source(ctx context.Context, text string) (Blockdev, int64, error) {
+	if err := c.CheckResponds(ctx, text); errors.Is(err, ErrOffline) {
+		return Blockdev{}, 0, err
+	}
 	path, named, err := c.brought(text)
 	if err != nil {
 		return Blockdev{}, 0, err

@@ -94,6 +94,8 @@ func (j Work) relocate(ctx context.Context) error {
 	if err != nil {
 		moved, e := j.settle(context.WithoutCancel(ctx), v.Key)
 		switch err = errors.Join(err, e); {
+		case !moved && errors.Is(e, errSwitchUnknown):
+			return fmt.Errorf("storage migration failed: %w: %w", task.ErrUnfinished, err)
 		case !moved:
 			return fmt.Errorf("storage migration failed: %w", err)
 		case e != nil:

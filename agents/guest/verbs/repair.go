@@ -3,6 +3,7 @@ package verbs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 
 	"etcpve/agents/guest/guestkit"
@@ -25,6 +26,9 @@ func (j Work) RepairMove(ctx context.Context) error {
 	return errors.Join(err, e)
 }
 
+// errSwitchUnknown leaves a failed move to its repair, which asks again.
+var errSwitchUnknown = errors.New("cannot tell whether the guest uses the copy")
+
 // settle removes what a move made and nothing uses. If the guest has switched over, the
 // disk is moved, and the configuration is made to say so.
 func (j Work) settle(ctx context.Context, key string) (moved bool, err error) {
@@ -37,11 +41,11 @@ func (j Work) settle(ctx context.Context, key string) (moved bool, err error) {
 	}
 	if len(made) == 1 && j.Mirror != nil {
 		moved, err := j.Mirror.Moved(ctx, key, made[0])
-		if err == nil && moved {
-			err = errors.Join(j.catchUp(ctx, key, made[0]), j.Mirror.Cancel(ctx, key))
+		if err != nil && j.Text(job.BegunKey) != "" { // else it was never told to switch
+			return false, fmt.Errorf("%w: %w", errSwitchUnknown, err)
 		}
-		if err != nil || moved {
-			return moved, err
+		if moved {
+			return true, errors.Join(j.catchUp(ctx, key, made[0]), j.Mirror.Cancel(ctx, key))
 		}
 	}
 	if j.Mirror != nil {

@@ -64,7 +64,7 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 		err = a.handle(work, f.Request, log)
 		returned()
 	}
-	unfinished := err != nil && (!a.writable() || treefile.IsDisconnected(err) || IsTreeFull(a.Tree, err) || errors.Is(err, ErrUnfinished) || errors.Is(err, errPanic))
+	unfinished := err != nil && a.needsRepair(f.Request, err)
 	switch cause := context.Cause(work); {
 	case ctx.Err() != nil:
 		err = errAgent
@@ -79,6 +79,17 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 	a.ended[f.Name] = outcome{status: status, unfinished: unfinished && a.Repairs[f.Request.Type] != nil}
 	a.mu.Unlock()
 	return a.record(ctx, f)
+}
+
+// needsRepair reports whether a task that has failed may not have been able to clean up.
+func (a *Agent) needsRepair(r Request, err error) bool {
+	if !a.writable() || treefile.IsDisconnected(err) || IsTreeFull(a.Tree, err) || errors.Is(err, ErrUnfinished) || errors.Is(err, errPanic) {
+		return true
+	}
+	if w := a.Workers; w.Hung != nil && w.IsLong(r) {
+		return errors.Is(err, w.Hung())
+	}
+	return false
 }
 
 // noteStop sets stoppedAt from the end of work until the returned function is called.

@@ -182,7 +182,7 @@ func (a *Agent) logHang(id upid.UPID, before error) (now error) {
 	}
 	switch {
 	case now != nil && before == nil:
-		a.logLine(id, now.Error()+"; the task waits for it, unless you stop the task")
+		a.logLine(id, now.Error()+"; if this task cannot go on without it, it waits until you stop it")
 	case now == nil && before != nil:
 		a.logLine(id, "the storage responds again")
 	}

@@ -30,6 +30,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
+var errHung = errors.New("nas is not responding")
+
 // withWorkers describes a node whose tasks run in workers, unless they have the parameter inline.
 func withWorkers(dir string) Options {
 	repair := func(_ context.Context, _ Request, log *Log) error { log.Printf("repaired"); return nil }
@@ -37,14 +39,17 @@ func withWorkers(dir string) Options {
 		Workers: Workers{Argv: []string{os.Args[0], "work", dir}, Dir: dir + "/workers", MemoryLimit: 200 << 20,
 			Hung: func() error {
 				if _, err := os.Stat(dir + "/hung"); err == nil {
-					return errors.New("nas is not responding")
+					return errHung
 				}
 				return nil
 			},
 			IsLong: func(r Request) bool { return r.Params["inline"] == "" }},
-		Repairs: map[string]Handler{"panic": repair, "crash": repair, "grow": repair, "wait": repair},
+		Repairs: map[string]Handler{"panic": repair, "crash": repair, "grow": repair, "wait": repair, "hang": repair},
 		Handlers: map[string]Handler{
 			"panic": func(context.Context, Request, *Log) error { panic("bad archive") },
+			"hang": func(context.Context, Request, *Log) error {
+				return errors.Join(os.WriteFile(dir+"/hung", nil, 0o600), fmt.Errorf("remove the copy: %w", errHung))
+			},
 			"crash": func(ctx context.Context, _ Request, _ *Log) error {
 				go panic("bad archive")
 				<-ctx.Done()
@@ -83,6 +88,7 @@ func TestAFaultFailsOnlyItsTask(t *testing.T) {
 		{"panic", "1", "internal error: bad archive", "repaired"},
 		{"crash", "", "interrupted: its process ended", "panic: bad archive"},
 		{"grow", "", "interrupted: its process ended", "exceeded its memory limit of 200 MiB"},
+		{"hang", "", "remove the copy: nas is not responding", "repaired"},
 	} {
 		var log string
 		asking := Asking{Tree: o.Tree, Node: "n1", LogDir: o.LogDir, Line: func(line string) { log += line + "\n" }}
@@ -138,7 +144,7 @@ func TestAStopAbandonsATaskWhoseStorageHangs(t *testing.T) {
 		if line == "waiting" {
 			_ = os.WriteFile(o.Tree+"/hung", nil, 0o600)
 		}
-		if all, _ := Recent(o.Tree, "n1"); strings.HasPrefix(line, "nas is not responding; the task waits") {
+		if all, _ := Recent(o.Tree, "n1"); strings.HasPrefix(line, "nas is not responding; ") {
 			_ = Stop(o.Tree, all[0].UPID)
 		}
 	}}

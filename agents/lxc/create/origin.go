@@ -47,6 +47,9 @@ func (w work) source(ctx context.Context) (origin, error) {
 		}
 		return file{image, fmt.Sprintf("/proc/self/fd/%d", image.Fd()), name}, nil
 	case filepath.IsAbs(name):
+		if err := w.Catalog.CheckResponds(ctx, name); err != nil {
+			return nil, err
+		}
 		return openFile(ctx, name)
 	}
 	at, err := w.Catalog.Locate(name)

@@ -276,6 +276,9 @@ func (w *work) prepare(ctx context.Context, c *guest.Config) ([]*fleece.Disk, er
 	if err != nil {
 		return nil, err
 	}
+	if err := w.moment.End(ctx); err != nil { // an earlier backup may not have been able to clean up
+		return nil, err
+	}
 	has := running.Config.Volumes()
 	w.warnOfGone(c, has)
 	if err := w.open(ctx, w.unseen(has)); err != nil {

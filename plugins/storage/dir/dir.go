@@ -136,8 +136,9 @@ func subdirs(ctx context.Context, c *storage.Config, create bool) error {
 		if err != nil {
 			return err
 		}
-		real, isElsewhere := c.Elsewhere(dir)
-		if !isElsewhere || content == storage.Images { // another file system may hang while this one works
+		exit, target := c.Exit(dir)
+		real := target + strings.TrimPrefix(filepath.Clean(dir), exit)
+		if exit == "" || content == storage.Images { // another file system may hang while this one works
 			if real, err = prepareSubdir(ctx, dir, content, create); err != nil {
 				return err
 			}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"etcpve/agents/storage"
 )
 
 // Dirty bitmaps remember what the guest has written, as long as its QEMU runs. Each that
@@ -94,6 +96,13 @@ func (m Moment) Remember(ctx context.Context, d Disk, backup string) error {
 // unmark forgets what belongs to one backup alone.
 func (m Moment) unmark(ctx context.Context) error {
 	all, err := m.bitmaps(ctx)
+	if errors.Is(err, storage.ErrOffline) { // the bitmaps cannot be listed, so each node is tried
+		nodes, err := m.set().NodeNames(ctx)
+		for _, node := range nodes {
+			_, _ = m.remove(ctx, node, changed), m.remove(ctx, node, next) // most have neither
+		}
+		return err
+	}
 	for node, names := range all {
 		for _, name := range names {
 			if name == changed || name == next {

@@ -2,11 +2,13 @@ package blockjob
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
 	"etcpve/agents/kit/progress"
 	"etcpve/agents/kit/wait"
+	"etcpve/agents/storage"
 )
 
 // poll is how often block jobs are looked at: a guest may stand still meanwhile.
@@ -113,19 +115,39 @@ func (s Set) Cancel(ctx context.Context) error {
 // Close lets go of the nodes that jobs wrote to, and returns what QEMU refuses: a
 // node that a disk uses now stays.
 func (s Set) Close(ctx context.Context) (refusals []error, err error) {
-	var nodes []struct {
-		Name string `json:"node-name"`
-	}
-	if err := s.Talk(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
+	names, err := s.NodeNames(ctx)
+	if err != nil {
 		return nil, err
 	}
-	for _, n := range nodes {
-		if !strings.HasPrefix(n.Name, s.Prefix) {
+	for _, name := range names {
+		if !strings.HasPrefix(name, s.Prefix) {
 			continue
 		}
-		if err := s.Talk(ctx, "blockdev-del", map[string]any{"node-name": n.Name}, nil); err != nil {
+		if err := s.Talk(ctx, "blockdev-del", map[string]any{"node-name": name}, nil); err != nil {
 			refusals = append(refusals, err)
 		}
 	}
 	return refusals, nil
+}
+
+// NodeNames returns the names of all block nodes, also while a file of the VM is on a hung storage. The usual
+// command is refused then. The other one touches no file, but QEMU does not promise to keep it.
+func (s Set) NodeNames(ctx context.Context) (names []string, err error) {
+	var nodes []struct {
+		Name string `json:"node-name"`
+	}
+	err = s.Talk(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes)
+	for _, n := range nodes {
+		names = append(names, n.Name)
+	}
+	var graph struct{ Nodes []struct{ Type, Name string } }
+	if !errors.Is(err, storage.ErrOffline) || s.Talk(ctx, "x-debug-query-block-graph", nil, &graph) != nil {
+		return names, err
+	}
+	for _, n := range graph.Nodes {
+		if n.Type == "block-driver" {
+			names = append(names, n.Name)
+		}
+	}
+	return names, nil
 }

@@ -154,10 +154,11 @@ func (j Disks) Pivot(ctx context.Context, key string) error {
 		_, err := apply.Machine{QMP: m.Run}.ClearNodes(ctx, key)
 		return err
 	})
-	if err == nil {
-		j.trim(ctx)
+	if err != nil { // no failure: the guest writes to the copy now, so the configuration must name it
+		j.Log.Warnf("the VM keeps the old volume of %s open until it stops: %s", key, err)
 	}
-	return err
+	j.trim(ctx)
+	return nil
 }
 
 // trim has the guest discard its unused blocks after a copy, if fstrim_cloned_disks asks for that.

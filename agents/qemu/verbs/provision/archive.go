@@ -89,6 +89,9 @@ func (j Work) restoreLimit(ctx context.Context, text string) int64 {
 
 func (j Work) archivePath() (string, error) {
 	id := j.Text("archive")
+	if err := j.Catalog.CheckResponds(context.Background(), id); errors.Is(err, storage.ErrOffline) { // it has its own limit
+		return "", err
+	}
 	if filepath.IsAbs(id) {
 		return id, nil
 	}
