@@ -92,17 +92,25 @@ func (j Work) relocate(ctx context.Context) error {
 		err = j.moveTo(ctx, v, made, bytes)
 	}
 	if err != nil {
-		moved, e := j.settle(context.WithoutCancel(ctx), v.Key)
-		switch err = errors.Join(err, e); {
-		case !moved && errors.Is(e, errSwitchUnknown):
-			return fmt.Errorf("storage migration failed: %w: %w", task.ErrUnfinished, err)
-		case !moved:
-			return fmt.Errorf("storage migration failed: %w", err)
-		case e != nil:
-			return fmt.Errorf("%s was moved to '%s', but the configuration could not be changed: %w: %w", v.Key, made, task.ErrUnfinished, err)
+		if err := j.settleFailure(context.WithoutCancel(ctx), v.Key, made, err); err != nil {
+			return err
 		}
 	}
 	return j.leave(ctx, v.Volume)
+}
+
+// settleFailure cleans up after a copy or a switch that has failed. It returns nil if the disk was moved all the same.
+func (j Work) settleFailure(ctx context.Context, key, made string, failure error) error {
+	moved, err := j.settle(ctx, key)
+	switch failure = errors.Join(failure, err); {
+	case errors.Is(err, errSwitchUnknown):
+		return fmt.Errorf("storage migration failed: %w: %w", task.ErrUnfinished, failure)
+	case !moved:
+		return fmt.Errorf("storage migration failed: %w", failure)
+	case err != nil:
+		return fmt.Errorf("%s was moved to '%s', but the configuration could not be changed: %w: %w", key, made, task.ErrUnfinished, failure)
+	}
+	return nil
 }
 
 // free refuses the state of a TPM while its VM runs: the emulator would go on writing
