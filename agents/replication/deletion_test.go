@@ -11,7 +11,9 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/volumes"
+	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -252,4 +254,53 @@ func TestTheCopyOfADiskThatHasShrunkIsKept(t *testing.T) {
 	c.must(err)
 	c.must(s.commit(t.Context(), replica.Copy{Time: 2000, State: "next", Disks: map[string]replica.Disk{"scsi0": {Volume: placed["scsi0"].Volume, Source: disk0}}}, 0))
 	c.expectKept("a")
+}
+
+// The node n2 of one cluster plays the source, and its record goes to the other.
+func TestTheLastCopyOfALostOrTruncatedDiskIsKept(t *testing.T) {
+	for name, test := range map[string]struct {
+		damage func(*cluster)
+		then   []string // the volumes of the next run
+		want   string
+	}{
+		"intact, deleted":      {func(*cluster) {}, []string{disk0}, ""},
+		"lost, deleted":        {func(c *cluster) { c.must(os.Remove(c.path(disk1))) }, []string{disk0}, "a"},
+		"lost, made anew":      {func(c *cluster) { c.must(os.Remove(c.path(disk1))) }, []string{disk0, disk1}, "a"},
+		"truncated, and grown": {func(c *cluster) { c.must(os.Truncate(c.path(disk1), 4096)) }, []string{disk0, disk1}, "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			from, to := newCluster(t), newCluster(t)
+			from.send('a', disk0, disk1) // which only creates the volumes
+			to.run('a', disk0, disk1)
+			from.putGuest("n2", "scsi0: "+disk0+"\nscsi1: "+disk1+"\n")
+			from.save(replica.File, "local: 100-0\n\ttarget n3\n")
+			from.change(func(r *replica.Record) {
+				r.Node, r.Copies = "n2", map[string]replica.Copy{"n3": to.record().Copies["n2"]}
+			})
+			test.damage(from)
+			from.checkSources()
+			to.change(func(r *replica.Record) { r.Copies["n2"] = from.record().Copies["n3"] })
+			to.run('b', test.then...)
+			to.expectKept(test.want)
+		})
+	}
+}
+
+func (c *cluster) checkSources() {
+	w, err := wanted.Read(view.Dir(c.node.Tree), "n2")
+	c.must(errors.Join(err, c.node.checkSources(c.Context(), w)))
+}
+
+func TestACopyWithoutAJobIsNotInSync(t *testing.T) {
+	for jobs, want := range map[string]string{"local: 100-0\n\ttarget n3\n\tmode sync\n": "n3", "": ""} {
+		c := newCluster(t)
+		c.source("100-0")
+		c.save(replica.File, jobs)
+		c.change(func(r *replica.Record) {
+			r.Copies["n3"] = replica.Copy{Time: 1, InSync: true, Disks: r.Copies["n3"].Disks}
+		})
+		if c.checkSources(); c.record().InSync() != want {
+			t.Errorf("with the jobs %q: the copy in sync is on %q, want %q", jobs, c.record().InSync(), want)
+		}
+	}
 }

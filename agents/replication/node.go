@@ -237,15 +237,3 @@ func (n Node) scratchDir(vmid uint32, volume string) string {
 	}
 	return string(n.store(vmid))
 }
-
-// tempFile returns a file without a name in a directory.
-func tempFile(dir string) (*os.File, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	f, err := os.CreateTemp(dir, "temp-")
-	if err != nil {
-		return nil, err
-	}
-	return f, os.Remove(f.Name())
-}

@@ -17,9 +17,9 @@ import (
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/renumber"
+	"etcpve/agents/replication/sources"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"
-	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 )
 
@@ -40,11 +40,14 @@ func (s *session) prepare(ctx context.Context, offers []protocol.Offer, pin bool
 			s.note("%s", err)
 		}
 	}
-	disks := match(offers, own.Disks)
+	disks := sources.Match(offers, own.Disks)
 	for _, o := range offers {
 		_, _, err := s.storageFor(ctx, o)
-		if err = cmp.Or(err, refuseShrunken(o, disks[o.Key])); err != nil {
+		if err = cmp.Or(err, sources.RefuseShrunken(o, disks[o.Key])); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.Key, err)
+		}
+		if disks[o.Key].SourceFault != "" {
+			delete(disks, o.Key)
 		}
 		at := &slot{Offer: o}
 		place := s.place
@@ -67,17 +70,6 @@ func (s *session) prepare(ctx context.Context, offers []protocol.Offer, pin bool
 		placements[key] = at.Placement
 	}
 	return placements, err
-}
-
-// refuseShrunken keeps a truncated volume from replacing the last good data. After a rollback to a smaller
-// size, the guest's file explains that size.
-func refuseShrunken(o protocol.Offer, d replica.Disk) error {
-	size := o.UnexplainedSize
-	if size == nil || d.Source != o.Volume || *size >= d.Size {
-		return nil
-	}
-	return fmt.Errorf("volume '%s' has shrunk from %d to %d bytes, so its copy is not updated; if that is intended, attach it with size=%s, or delete it",
-		o.Volume, d.Size, *size, schema.FormatSize(*size))
 }
 
 // followRenumbering gives what this node has under the guest's former VMID the present one.
@@ -113,26 +105,6 @@ func (s *session) disown(ctx context.Context) error {
 		}
 	})
 	return err
-}
-
-// match returns, by the key of each offer, the disk of the copy that was made from the same volume,
-// or else the one that had its key.
-func match(offers []protocol.Offer, disks map[string]replica.Disk) map[string]replica.Disk {
-	matched, left := map[string]replica.Disk{}, maps.Clone(disks)
-	for _, o := range offers {
-		for key, d := range left {
-			if d.Source == o.Volume {
-				matched[o.Key] = d
-				delete(left, key)
-			}
-		}
-	}
-	for _, o := range offers {
-		if _, found := matched[o.Key]; !found && drives.IsCloudInit(left[o.Key].Volume) == drives.IsCloudInit(o.Volume) {
-			matched[o.Key] = left[o.Key]
-		}
-	}
-	return matched
 }
 
 // rounding is by how many bytes a block storage may make a volume larger than asked.

@@ -10,7 +10,6 @@ import (
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"
-	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
 )
 
@@ -29,15 +28,6 @@ func (s *source) connect(ctx context.Context) (*protocol.Link, error) {
 	}
 	conn, err := s.remote.Connect(ctx)
 	return &protocol.Link{Conn: conn, Node: s.remote.Name, Say: s.say}, err
-}
-
-// withoutSharing returns the storages as if all were local: another cluster has none of them.
-func withoutSharing(storages *section.Document) *section.Document {
-	local := &section.Document{}
-	for _, s := range storages.Sections {
-		local.Sections = append(local.Sections, section.Section{Type: "dir", ID: s.ID})
-	}
-	return local
 }
 
 // SendRemote runs a job whose target is replica.Remote. The caller keeps other runs away from the guest.

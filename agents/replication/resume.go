@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/protocol"
+	"etcpve/agents/replication/volumes"
 )
 
 // suspendJournals keeps the journals of a run that the source has broken off, for its next run.
@@ -76,7 +77,7 @@ func (s *session) sendReceipts(ctx context.Context, at *slot) error {
 // fetchReceipts learns what the target has from an interrupted run. The hashes of the copy do not
 // include that, so those blocks count as different.
 func (s *source) fetchReceipts(v *volume) (err error) {
-	if v.received, err = tempFile(string(s.store)); err != nil {
+	if v.received, err = volumes.TempFile(string(s.store)); err != nil {
 		return err
 	}
 	s.say("resuming the interrupted transfer of '%s'", v.drive.Volume)

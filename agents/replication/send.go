@@ -65,7 +65,7 @@ func (s *source) Prepare(ctx context.Context) (received map[string]string, err e
 
 // fetchHashes gets the hashes of the copy's blocks.
 func (s *source) fetchHashes(v *volume) (err error) {
-	if v.hashes, err = tempFile(string(s.store)); err != nil || v.placement.Empty {
+	if v.hashes, err = volumes.TempFile(string(s.store)); err != nil || v.placement.Empty {
 		return err
 	}
 	return s.link.Download(protocol.Request{Ask: protocol.AskHashes, Key: v.drive.Key}, (v.size/replica.BlockSize+1)*blocks.HashLength, func(from io.Reader) error {
@@ -125,7 +125,7 @@ func (s *source) sendAhead(ctx context.Context) error {
 }
 
 func (s *source) fillSpool(ctx context.Context, v *volume) (err error) {
-	if v.spool, err = tempFile(s.node.scratchDir(s.job.VMID, v.drive.Volume)); err != nil {
+	if v.spool, err = volumes.TempFile(s.node.scratchDir(s.job.VMID, v.drive.Volume)); err != nil {
 		return err
 	}
 	return encoded(func(ctx context.Context, to replica.Sink) error { return s.compare(ctx, v, "", to) })(ctx, v.spool)

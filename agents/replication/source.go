@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"
+	"etcpve/agents/replication/sources"
 	"etcpve/agents/replication/steps"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"
@@ -83,6 +84,9 @@ type source struct {
 // sync is the Sync of the node's scheduler.
 func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (schedule.Outcome, error) {
 	done, err := n.replicate(ctx, j, now, say, purpose{})
+	if err != nil && ctx.Err() == nil {
+		_ = sources.RecordFaults(ctx, n.guest(j.Kind, j.VMID), n.findSourceFaults(ctx, j)) // the periodic check does that too
+	}
 	return done, explainInterruption(ctx, err)
 }
 
@@ -180,7 +184,21 @@ func (s *source) open(ctx context.Context) (names []string, err error) {
 		}
 		s.volumes[drive.Volume], names = v, append(names, drive.Volume)
 	}
-	return names, nil
+	return names, s.noteReturnedVolumes(ctx)
+}
+
+// noteReturnedVolumes clears the fault of the lost volumes that are back with their data, as after a late mount.
+func (s *source) noteReturnedVolumes(ctx context.Context) error {
+	returned := map[string]replica.SourceFault{}
+	for name := range s.volumes {
+		if s.copied.DiskOf(name).SourceFault != replica.Lost {
+			continue
+		}
+		if states, _ := s.Snapshots(ctx, name); slices.Contains(states, s.copied.State) {
+			returned[name] = ""
+		}
+	}
+	return sources.RecordFaults(ctx, s.guest, returned)
 }
 
 // choose returns what is replicated of the guest.
@@ -193,7 +211,7 @@ func (s *source) choose(c *guest.Config) (drives.Selection, error) {
 		return drives.Selection{}, err
 	}
 	if s.remote != nil {
-		storages = withoutSharing(storages)
+		storages = drives.WithoutSharing(storages)
 	}
 	return drives.Select(c, storages, func(volume string) error { return checkVolume(s.guest.Catalog, s.job.Job, volume) })
 }
@@ -251,7 +269,7 @@ func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[st
 func (s *source) checkSize(ctx context.Context, v *volume) error {
 	at, err := s.guest.Catalog.Locate(v.drive.Volume)
 	if err == nil && at.Volume.Format == "qcow2" {
-		return s.refuseTruncatedImage(v)
+		return s.refuseTruncatedImage(ctx, v)
 	}
 	if err != nil || at.Volume.Format != "raw" || v.drive.IsCloudInit() {
 		return err
@@ -270,17 +288,19 @@ func (s *source) checkSize(ctx context.Context, v *volume) error {
 	return nil
 }
 
-// refuseTruncatedImage checks a qcow2 file whose changes are not known, so that another program may have made them.
-func (s *source) refuseTruncatedImage(v *volume) error {
+// refuseTruncatedImage checks a qcow2 file of which the run may read more than the guest's own writes.
+func (s *source) refuseTruncatedImage(ctx context.Context, v *volume) error {
 	marks := s.store.Marks(v.drive.Volume, v.stamp)
+	isIncremental := len(v.marks)+len(marks.Clean)+len(marks.Dirty) > 0 && !s.job.Verifies && s.copied.Fault() == ""
 	path, _ := s.guest.Catalog.Path(v.drive.Volume) // no path has no stamp
-	if len(v.marks)+len(marks.Clean)+len(marks.Dirty) > 0 || replica.StampOf(path) == "" {
+	if isIncremental || replica.StampOf(path) == "" {
 		return nil
 	}
-	if isTruncated, _ := image.IsTruncated(path); isTruncated { // reading the volume reports other faults
-		return fmt.Errorf("the file of volume '%s' has lost its end, so its copy is not updated; see 'qemu-img check'", v.drive.Volume)
+	if isTruncated, _ := image.IsTruncated(path); !isTruncated { // reading the volume reports other faults
+		return nil
 	}
-	return nil
+	return errors.Join(fmt.Errorf("the file of volume '%s' has lost its end, so its copy is not updated; see 'qemu-img check'", v.drive.Volume),
+		sources.RecordFaults(ctx, s.guest, map[string]replica.SourceFault{v.drive.Volume: replica.Truncated}))
 }
 
 func (s *source) closeFiles() {

@@ -8,11 +8,11 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/replication/health"
 	"etcpve/agents/replication/schedule"
 	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/view"
@@ -21,98 +21,7 @@ import (
 )
 
 // A Status is what is known of a job on the node of its guest.
-type Status struct {
-	Job
-	schedule.State
-	Next   int64 // when it is to run; 0 for not in the foreseeable future
-	Record replica.Record
-
-	lapse lapse
-}
-
-// Copy is the copy that the job keeps.
-func (s Status) Copy() replica.Copy { return s.Record.Copies[s.Target] }
-
-// SyncTime is the time of the data that the job has brought to its target; 0 if it has none.
-func (s Status) SyncTime() int64 {
-	if s.Copy().Diverged {
-		return 0
-	}
-	return s.Copy().DataTime()
-}
-
-// A lapse is a way in which a job fails without a failed run.
-type lapse int
-
-const (
-	noLapse     lapse = iota
-	tooOld            // the copy is older than max-age
-	overdue           // the runs do not keep up with the schedule
-	unconfirmed       // the target does not check the copy
-)
-
-const (
-	confirmLimit     = 3 * int64(checkPeriod/time.Second) // seconds for which a check of the target holds
-	maxInterruptions = 3                                  // of a first copy, after which it can be overdue while it runs
-)
-
-func (s Status) findLapse(seen Seen) lapse {
-	now, copied := seen.Now.Unix(), s.SyncTime()
-	checked, checks := seen.Checked[s.Target]
-	isVerifying := s.IsRunning() && s.LastVerifyTry == s.LastTry && s.LastSync > 0
-	isHeldUp := s.Postponed != "" || s.Interruptions >= maxInterruptions
-	switch {
-	case s.MaxAge > 0 && copied > 0 && now-copied > s.MaxAge:
-		return tooOld
-	case s.Disabled || s.Remove != "":
-	case copied == 0 && isHeldUp && now > seen.JobsSaved+schedule.MinDelay:
-		return overdue
-	case copied == 0:
-	case !isVerifying && seen.Scheduler.IsOverdue(s.Job, copied, now):
-		return overdue
-	case checks && now-max(checked, s.Copy().Time) > confirmLimit:
-		return unconfirmed
-	}
-	return noLapse
-}
-
-func (s Status) describeLapse() (text string) {
-	switch {
-	case s.lapse == tooOld:
-		text = fmt.Sprintf("the copy of %s is older than max-age, so HA will not use it", replica.FormatTime(s.SyncTime()))
-	case s.lapse == unconfirmed:
-		return fmt.Sprintf("node %s has not confirmed its copy for more than %d seconds; it or its replication agent may be down", s.Target, confirmLimit)
-	case s.lapse == noLapse:
-		return ""
-	case s.SyncTime() == 0:
-		text = "the job is overdue, and has no complete copy"
-	default:
-		text = "the job is overdue, and its copy is of " + replica.FormatTime(s.SyncTime())
-	}
-	if s.Postponed != "" {
-		text += "; " + s.Postponed
-	} else if s.Interruptions > 0 {
-		text += fmt.Sprintf("; %d runs were interrupted", s.Interruptions)
-	}
-	return text
-}
-
-// Problem says why the job does not protect its guest as configured; "" if it does.
-func (s Status) Problem(node string) string {
-	switch {
-	case s.Error != "":
-		return s.Error
-	case s.Target == node && s.Remove == "":
-		return "unable to sync to local node"
-	case s.Sync && s.Kind != layout.QEMU && s.Remove == "":
-		return "mode sync works only for VMs, so this container is replicated on the schedule"
-	case s.Sync && s.Keep > 0 && s.Remove == "":
-		return "keep has no effect with mode sync"
-	case s.Copy().Fault() != "" && s.Remove == "":
-		return s.Outdated
-	}
-	return s.describeLapse()
-}
+type Status = health.Status
 
 // checkedKey is the line of a node's status that says when it has last checked its copies.
 const checkedKey = "copies checked"
@@ -157,7 +66,7 @@ func statuses(w wanted.State, seen Seen) (all []Status) {
 		case waits:
 			status.Postponed = last
 		}
-		status.lapse = status.findLapse(seen)
+		status.Lapse = status.FindLapse(health.Facts{Now: seen.Now, Scheduler: seen.Scheduler, Checked: seen.Checked, JobsSaved: seen.JobsSaved})
 		all = append(all, status)
 	}
 	return all
@@ -236,40 +145,11 @@ func (a *Agent) Report(_ string, w wanted.State, s Seen, _ error) reconcile.Repo
 		if problem := j.Problem(a.node.Name); problem != "" && !j.Disabled {
 			r.Errors = append(r.Errors, "job "+j.ID+": "+problem)
 		} else if !j.Disabled && (j.SyncTime() == 0 || j.Remove != "" || j.Postponed != "" || j.IsMirrored() && !j.InSync) {
-			r.Pending = append(r.Pending, reconcile.Pending{Key: "job " + j.ID, Reason: cmp.Or(j.Postponed, j.pendingReason())})
+			r.Pending = append(r.Pending, reconcile.Pending{Key: "job " + j.ID, Reason: cmp.Or(j.Postponed, j.PendingReason())})
 		}
 		if i < maxJobLines {
-			r.Lines = append(r.Lines, j.lines()...)
+			r.Lines = append(r.Lines, j.Lines()...)
 		}
 	}
 	return r
-}
-
-func (s Status) pendingReason() string {
-	if s.Remove != "" {
-		return "the job is being removed"
-	}
-	if s.SyncTime() > 0 {
-		return "the copy on node " + s.Target + " is not in sync"
-	}
-	return "node " + s.Target + " has no complete copy yet"
-}
-
-func (s Status) lines() (lines []reconcile.Line) {
-	line := func(key, value string) { lines = append(lines, reconcile.Line{Key: key + " " + s.ID, Value: value}) }
-	if s.InSync && s.Outdated == "" {
-		line("copy", "on "+s.Target+", in sync")
-	} else if s.SyncTime() > 0 {
-		line("copy", "on "+s.Target+", of "+replica.FormatTime(s.SyncTime()))
-	}
-	if omitted := s.Copy().Omitted; len(omitted) > 0 {
-		line("omitted", strings.Join(omitted, "; "))
-	}
-	if t := s.Record.Takeover; t != nil {
-		line("takeover", t.String())
-	}
-	if kept := s.Record.Kept[s.Target]; len(kept) > 0 {
-		line("kept", "on "+s.Target+": "+strings.Join(kept, ", "))
-	}
-	return lines
 }

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/replication/mirror"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"
+	"etcpve/agents/replication/sources"
 	"etcpve/agents/replication/volumes"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -144,7 +145,7 @@ func (y *synchronizer) swapSpools(hold bool) (full []spool, err error) {
 	var next []spool
 	var sinks []replica.Sink
 	for i := 0; i < len(y.volumes) && !hold; i++ {
-		file, err := tempFile(y.node.scratchDir(y.job.VMID, y.volumes[i].drive.Volume))
+		file, err := volumes.TempFile(y.node.scratchDir(y.job.VMID, y.volumes[i].drive.Volume))
 		if err != nil {
 			closeSpools(next)
 			return nil, err
@@ -224,7 +225,7 @@ func (y *synchronizer) markInSync(ctx context.Context) error {
 		c.InSync = true
 		r.Copies[y.job.Target] = c
 		if y.mirror == nil {
-			return errors.Join(y.node.noteSourceDevices(y.guest(), c), ctx.Err())
+			return errors.Join(sources.NoteDevices(y.guest(), y.node.store(y.job.VMID), c), ctx.Err())
 		}
 		return ctx.Err()
 	})

@@ -288,7 +288,7 @@ func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err
 		case at.complete && !volumes.HasSameData(at.stamp, s.stampOf(d.Volume)):
 			return fmt.Errorf("%s: another program has written to the copy '%s' during the run", key, d.Volume)
 		}
-		d.Size, d.Carried, d.Undo, d.Base, d.Image = s.slots[key].Size, s.slots[key].Carried, "", "", ""
+		d.Size, d.Carried, d.Undo, d.Base, d.Image, d.SourceFault = s.slots[key].Size, s.slots[key].Carried, "", "", "", ""
 		next.Disks[key] = d
 	}
 	if len(next.Disks) != len(s.slots) || next.State == "" || !next.IsComplete() {
@@ -304,11 +304,11 @@ func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err
 		if !s.isMigration {
 			r.TrimPinned(s.job, older-len(next.Older))
 		}
-		keep, larger := map[string]bool{}, s.findLargerCopies(*c)
-		for _, volume := range slices.Concat(next.Volumes(), larger) {
+		keep, last := map[string]bool{}, s.findLastCopies(*c)
+		for _, volume := range slices.Concat(next.Volumes(), last) {
 			keep[volume] = true
 		}
-		r.Keep(s.node.Name, larger...)
+		r.Keep(s.node.Name, last...)
 		next.Obsolete, next.InSync, next.Home = c.Abandoned(keep).Obsolete, false, c.Home
 		next.Damaged, next.Missing = "", ""
 		*c = next
@@ -321,16 +321,17 @@ func (s *session) commit(ctx context.Context, next replica.Copy, older int) (err
 	return s.freeObsolete(ctx)
 }
 
-// findLargerCopies returns the volumes of the previous copy that this run replaces because their sources have
-// shrunk. They may have the last good data, unless a rollback to a snapshot can explain the size.
-func (s *session) findLargerCopies(previous replica.Copy) (larger []string) {
-	for _, at := range s.slots {
-		isExplained := len(at.GuestSnapshots) > 0 || at.Key == "efidisk0" // of which QEMU may open only a part
-		if d := previous.DiskOf(at.Offer.Volume); d.Size > at.Size && d.Volume != at.Placement.Volume && !isExplained {
-			larger = append(larger, d.Volume)
+// findLastCopies returns the volumes of the previous copy that may have the last good data of their sources:
+// those were lost, or have shrunk without a snapshot to which they could have been rolled back.
+func (s *session) findLastCopies(previous replica.Copy) (last []string) {
+	for key, d := range previous.Disks {
+		at := s.slots[key]
+		hasShrunk := at != nil && d.Size > at.Size && d.Volume != at.Placement.Volume && len(at.GuestSnapshots) == 0
+		if d.SourceFault != "" || hasShrunk && key != "efidisk0" { // of which QEMU may open only a part
+			last = append(last, d.Volume)
 		}
 	}
-	return larger
+	return last
 }
 
 // purge deletes the copy. Volumes that may have writes of their own are kept.

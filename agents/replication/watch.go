@@ -5,22 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"sync"
 	"time"
 
-	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/wait"
+	"etcpve/agents/replication/health"
 	"etcpve/agents/replication/schedule"
-	"etcpve/agents/replication/volumes"
+	"etcpve/agents/replication/sources"
 	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/view"
 )
 
 const (
-	checkPeriod = 30 * time.Second
 	secondLook  = time.Second // after which a fault is believed: a run may have been changing the copy
 	lapseChecks = 3           // in which a job has to show the same lapse before it notifies
 )
@@ -45,12 +43,12 @@ func (a *Agent) watch(ctx context.Context) {
 				a.wake()
 			}
 			lapses = a.node.notifyOfLapses(ctx, w, lapses)
-			return errors.Join(err, a.node.checkStoppedGuests(ctx, w))
+			return errors.Join(err, a.node.checkStoppedGuests(ctx, w), a.node.checkSources(ctx, w))
 		})
 		if err != nil && ctx.Err() == nil {
 			a.log.Debug("cannot check the copies", "err", err) // the jobs report that they are not confirmed
 		}
-		if wait.Sleep(ctx, max(checkPeriod-time.Since(began), secondLook)) != nil {
+		if wait.Sleep(ctx, max(health.CheckPeriod-time.Since(began), secondLook)) != nil {
 			return
 		}
 	}
@@ -130,61 +128,54 @@ func (n Node) checkStoppedGuests(ctx context.Context, w wanted.State) (failures 
 }
 
 // hasChangedSinceRun reports whether a volume may have been written since a job's last run.
-// It is false if a volume is lost, because the copy then has the last complete state of the guest.
 func (n Node) hasChangedSinceRun(ctx context.Context, j Job) bool {
 	r, _ := replica.Read(view.Dir(n.Tree), j.VMID) // the status reports a record that cannot be read
-	guest, copied, hasChanged := n.guest(j.Kind, j.VMID), r.Copies[j.Target], false
-	for _, d := range copied.Disks {
-		if _, err := guest.Catalog.LookUp(ctx, d.Source); err != nil {
-			return false
-		}
-		stamp := volumes.Stamp(guest.Catalog, d.Source)
-		hasChanged = hasChanged || stamp != "" && !slices.Contains(n.store(guest.VMID).Marks(d.Source, stamp).Clean, copied.State)
-	}
-	var noted applied
-	if n.store(j.VMID).Load(devicesFile, &noted) != nil || noted.State != copied.State {
-		return hasChanged
-	}
-	for volume, now := range stampsOfDevices(guest, copied) {
-		hasChanged = hasChanged || !volumes.HasSameData(noted.Stamps[volume], now)
-	}
-	return hasChanged
+	return sources.HaveChanged(ctx, n.guest(j.Kind, j.VMID), n.store(j.VMID), r.Copies[j.Target])
 }
 
-// devicesFile has, in the store of a stopped guest, the stamps of its block devices when its copy got in sync.
-const devicesFile = "devices.json"
-
-func (n Node) noteSourceDevices(guest job.Job, copied replica.Copy) error {
-	stamps := stampsOfDevices(guest, copied)
-	if len(stamps) == 0 {
-		return n.store(guest.VMID).Remove(devicesFile)
-	}
-	return n.store(guest.VMID).Save(devicesFile, applied{State: copied.State, Stamps: stamps})
-}
-
-// stampsOfDevices returns, by volume, the stamps of those sources of a copy that are no files.
-func stampsOfDevices(guest job.Job, copied replica.Copy) map[string]replica.Stamp {
-	stamps := map[string]replica.Stamp{}
-	for _, d := range copied.Disks {
-		path, _ := guest.Catalog.Path(d.Source) // no path shows no writes
-		if stamp := volumes.CopyStamp(path); volumes.IsOfDevice(stamp) {
-			stamps[d.Source] = stamp
+// checkSources records which replicated volumes this node's stopped guests have lost, so that no run deletes
+// their last copy. A copy that has lost its job no longer counts as in sync, because nothing would check that.
+func (n Node) checkSources(ctx context.Context, w wanted.State) (failures error) {
+	for _, j := range w.Jobs {
+		if len(n.findSourceFaults(ctx, j)) == 0 {
+			continue
+		}
+		if ctx, release, err := n.Turns.Take(ctx, j.VMID); err == nil { // else a task is changing the volumes
+			failures = errors.Join(failures, sources.RecordFaults(ctx, n.guest(j.Kind, j.VMID), n.findSourceFaults(ctx, j)))
+			release()
 		}
 	}
-	return stamps
+	for vmid, g := range w.Guests {
+		target := g.Record.InSync()
+		if _, hasJob := replica.To(g.Jobs, target); target != "" && !hasJob && g.IsHere && g.Record.IsLiveOn(n.Name) {
+			failures = errors.Join(failures, replica.MarkStale(ctx, n.Tree, vmid, n.Name))
+		}
+	}
+	return failures
+}
+
+func (n Node) findSourceFaults(ctx context.Context, j Job) map[string]replica.SourceFault {
+	guest := n.guest(j.Kind, j.VMID)
+	r, e1 := replica.Read(view.Dir(n.Tree), j.VMID)
+	c, e2 := guest.Load(ctx, j.VMID)
+	running, e3 := guest.Guest.Running(ctx, j.VMID)
+	if errors.Join(e1, e2, e3) != nil || running || c.Main.Has("lock") {
+		return nil
+	}
+	return sources.FindFaults(ctx, guest, c, r.Copies[j.Target])
 }
 
 // notifyOfLapses notifies once of each lapse that has lasted. It takes and returns for how many checks each has.
 func (n Node) notifyOfLapses(ctx context.Context, w wanted.State, before map[string]int) map[string]int {
 	now := map[string]int{}
 	for _, s := range statuses(w, n.observeJobs(w)) {
-		if s.lapse == noLapse || s.Disabled || s.Error != "" && s.lapse != tooOld { // a failed run has notified
+		if s.Lapse == health.NoLapse || s.Disabled || s.Error != "" && s.Lapse != health.TooOld { // a failed run has notified
 			continue
 		}
-		key := fmt.Sprint(s.ID, " ", s.lapse)
+		key := fmt.Sprint(s.ID, " ", s.Lapse)
 		if now[key] = before[key] + 1; now[key] == lapseChecks {
 			n.NotifyAboutJob(ctx, "error", s.ID, fmt.Sprintf("Replication Job: '%s' does not protect its guest", s.ID),
-				fmt.Sprintf("Replication job '%s' with target '%s': %s.\n", s.ID, s.Target, s.describeLapse()))
+				fmt.Sprintf("Replication job '%s' with target '%s': %s.\n", s.ID, s.Target, s.DescribeLapse()))
 		}
 	}
 	return now

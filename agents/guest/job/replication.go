@@ -2,10 +2,10 @@ package job
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/cfs/format/guest"
 )
 
 // PauseReplication is that of conf.Files, but leaves the last copy of a lost volume in sync.
@@ -32,11 +32,11 @@ func (j Job) keepLastCopyInSync(ctx context.Context, vmid uint32) (restore func(
 		if e1 != nil || e2 != nil || running {
 			return false
 		}
-		return slices.ContainsFunc(slices.Collect(maps.Keys(VolumesIn(c.Kind, c.Main))), func(volume string) bool {
-			if own.DiskOf(volume).Volume == "" {
+		return slices.ContainsFunc(guest.Volumes(c.Kind, c.Main), func(v guest.Volume) bool {
+			if own.DiskOf(v.Volume).Volume == "" || v.Bus == "unused" || v.IsCloudInit() { // it can run without these
 				return false
 			}
-			_, err := j.Catalog.LookUp(ctx, volume)
+			_, err := j.Catalog.LookUp(ctx, v.Volume)
 			return err != nil
 		})
 	})

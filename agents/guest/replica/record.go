@@ -101,6 +101,9 @@ type Disk struct {
 	Size int64  `json:"size,omitempty"` // bytes
 	Undo string `json:"undo,omitempty"` // of an older state: the file with the changes that lead back to it from the next one
 
+	// SourceFault says that this may be the last good data of its source. The next run makes a new copy, and keeps this one.
+	SourceFault SourceFault `json:"source-fault,omitempty"`
+
 	// The undo logs of a pinned state begin at a snapshot of the volume, or else at a file with all its blocks.
 	Base  string `json:"base,omitempty"`
 	Image string `json:"image,omitempty"`
@@ -113,6 +116,15 @@ type Disk struct {
 	Carried        map[string]int64 `json:"carried,omitempty"`
 	TakesSnapshots bool             `json:"takes-snapshots,omitempty"`
 }
+
+// A SourceFault is what the node of a guest has found wrong with one of its volumes.
+type SourceFault string
+
+// The faults.
+const (
+	Lost      SourceFault = "lost"
+	Truncated SourceFault = "truncated"
+)
 
 // A Departure is a migration that is about to hand the guest over.
 type Departure struct {

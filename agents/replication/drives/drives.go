@@ -148,3 +148,12 @@ func AwaitsAllocation(c *guest.Config) bool {
 		return isNew
 	})
 }
+
+// WithoutSharing returns the storages as if all were local: another cluster has none of them.
+func WithoutSharing(storages *section.Document) *section.Document {
+	local := &section.Document{}
+	for _, s := range storages.Sections {
+		local.Sections = append(local.Sections, section.Section{Type: "dir", ID: s.ID})
+	}
+	return local
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -188,4 +189,16 @@ func LacksSnapshot(ctx context.Context, catalog storage.Catalog, volume, name st
 	}
 	names, err := image.Snapshots(b.Path)
 	return err == nil && !slices.Contains(names, name)
+}
+
+// TempFile returns a file without a name in a directory.
+func TempFile(dir string) (*os.File, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	f, err := os.CreateTemp(dir, "temp-")
+	if err != nil {
+		return nil, err
+	}
+	return f, os.Remove(f.Name())
 }
