@@ -33,6 +33,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/lastboot"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/tasks"
@@ -305,13 +306,7 @@ func claimant(id upid.UPID) host.Process {
 	return host.Process{PID: int(id.PID % (1 << pidBits)), Start: id.PStart}
 }
 
-// isClaimantAlive reports whether the agent that has claimed a task still runs. One boot is so like the
-// last that another process may now have that agent's PID and start time.
-func isClaimantAlive(id upid.UPID) bool {
-	uptime, err := host.Proc.Uptime()
-	isOfEarlierBoot := err == nil && id.StartTime < time.Now().Add(-uptime).Unix()
-	return !isOfEarlierBoot && host.Proc.Alive(claimant(id))
-}
+func isClaimantAlive(id upid.UPID) bool { return lastboot.StillRuns(claimant(id), id.StartTime) }
 
 // number is that of the next task.
 func (a *Agent) number() uint32 {

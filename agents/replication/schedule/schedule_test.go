@@ -71,3 +71,11 @@ func TestAJobRunsWhenItsCopyIsBack(t *testing.T) {
 	_ = s.Run(t.Context(), j, 1100)
 	expectNext("after another failure", 1700)
 }
+
+func TestARunOfTheLastBootDoesNotCountAsRunning(t *testing.T) {
+	for began, want := range map[int64]bool{time.Now().Unix(): true, time.Now().AddDate(-20, 0, 0).Unix(): false} {
+		if got := (State{Process: ownProcess(), LastTry: began}).IsRunning(); got != want {
+			t.Errorf("a run that began at %s: IsRunning is %t, want %t", time.Unix(began, 0), got, want)
+		}
+	}
+}

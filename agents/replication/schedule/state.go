@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/lastboot"
 )
 
 func ownProcess() host.Process {
@@ -18,7 +19,7 @@ func ownProcess() host.Process {
 }
 
 // IsRunning reports whether a process runs the job now.
-func (s State) IsRunning() bool { return s.Process.PID != 0 && host.Proc.Alive(s.Process) }
+func (s State) IsRunning() bool { return s.Process.PID != 0 && lastboot.StillRuns(s.Process, s.LastTry) }
 
 // Files keep each job's state and log in a file.
 type Files struct {

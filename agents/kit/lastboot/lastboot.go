@@ -1,0 +1,19 @@
+// Package lastboot tells the processes of an earlier boot from those of this one.
+//
+// One boot is so like the last that a daemon may get the PID and the start tick of one before it.
+// So a record of a process that outlasts a reboot does not identify the process by itself.
+package lastboot
+
+import (
+	"time"
+
+	"etcpve/agents/kit/host"
+)
+
+// StillRuns reports whether a process that was at work at a time, in Unix seconds, is alive.
+// With the time 0 only the process counts.
+func StillRuns(p host.Process, seen int64) bool {
+	uptime, err := host.Proc.Uptime()
+	isOfEarlierBoot := err == nil && seen != 0 && seen < time.Now().Add(-uptime).Unix()
+	return !isOfEarlierBoot && host.Proc.Alive(p)
+}
