@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/replication/wanted"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -267,6 +268,17 @@ func TestTheLastCopyOfALostOrTruncatedDiskIsKept(t *testing.T) {
 		"lost, deleted":        {func(c *cluster) { c.must(os.Remove(c.path(disk1))) }, []string{disk0}, "a"},
 		"lost, made anew":      {func(c *cluster) { c.must(os.Remove(c.path(disk1))) }, []string{disk0, disk1}, "a"},
 		"truncated, and grown": {func(c *cluster) { c.must(os.Truncate(c.path(disk1), 4096)) }, []string{disk0, disk1}, "a"},
+		"lost, and its name used before a check": {func(c *cluster) {
+			c.must(os.Remove(c.path(disk1)))
+			_, err := c.node.Catalog.Alloc(c.Context(), "disks", storage.Request{VMID: 100, Format: "raw", Bytes: diskSize})
+			c.must(err)
+		}, []string{disk0, disk1}, "a"},
+		"truncated, and grown by a task before a check": {func(c *cluster) {
+			c.must(os.Truncate(c.path(disk1), 4096))
+			allow, err := c.keeper().guest.DeferStart(c.Context(), 100)
+			c.must(errors.Join(err, os.Truncate(c.path(disk1), diskSize)))
+			allow()
+		}, []string{disk0, disk1}, "a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			from, to := newCluster(t), newCluster(t)

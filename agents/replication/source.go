@@ -14,7 +14,6 @@ import (
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"
-	"etcpve/agents/replication/sources"
 	"etcpve/agents/replication/steps"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"
@@ -84,8 +83,8 @@ type source struct {
 // sync is the Sync of the node's scheduler.
 func (n Node) sync(ctx context.Context, j Job, now int64, say Say) (schedule.Outcome, error) {
 	done, err := n.replicate(ctx, j, now, say, purpose{})
-	if err != nil && ctx.Err() == nil {
-		_ = sources.RecordFaults(ctx, n.guest(j.Kind, j.VMID), n.findSourceFaults(ctx, j)) // the periodic check does that too
+	if guest := n.guest(j.Kind, j.VMID); err != nil && ctx.Err() == nil {
+		_ = guest.RecordVolumeFaults(ctx, guest.FindVolumeFaults(ctx)) // the periodic check does that too
 	}
 	return done, explainInterruption(ctx, err)
 }
@@ -198,7 +197,7 @@ func (s *source) noteReturnedVolumes(ctx context.Context) error {
 			returned[name] = ""
 		}
 	}
-	return sources.RecordFaults(ctx, s.guest, returned)
+	return s.guest.RecordVolumeFaults(ctx, returned)
 }
 
 // choose returns what is replicated of the guest.
@@ -271,6 +270,12 @@ func (s *source) checkSize(ctx context.Context, v *volume) error {
 	if err == nil && at.Volume.Format == "qcow2" {
 		return s.refuseTruncatedImage(ctx, v)
 	}
+	copied := s.copied.DiskOf(v.drive.Volume)
+	isUnprotected := copied.Volume != "" && copied.SourceFault == ""
+	if err == nil && at.Volume.Format == "vmdk" && isUnprotected && s.store.HasShrunk(v.drive.Volume, volumes.Stamp(s.guest.Catalog, v.drive.Volume)) {
+		return errors.Join(fmt.Errorf("the file of volume '%s' has shrunk; the next run keeps its present copy, and makes a new one", v.drive.Volume),
+			s.guest.RecordVolumeFaults(ctx, map[string]replica.SourceFault{v.drive.Volume: replica.Truncated}))
+	}
 	if err != nil || at.Volume.Format != "raw" || v.drive.IsCloudInit() {
 		return err
 	}
@@ -300,7 +305,7 @@ func (s *source) refuseTruncatedImage(ctx context.Context, v *volume) error {
 		return nil
 	}
 	return errors.Join(fmt.Errorf("the file of volume '%s' has lost its end, so its copy is not updated; see 'qemu-img check'", v.drive.Volume),
-		sources.RecordFaults(ctx, s.guest, map[string]replica.SourceFault{v.drive.Volume: replica.Truncated}))
+		s.guest.RecordVolumeFaults(ctx, map[string]replica.SourceFault{v.drive.Volume: replica.Truncated}))
 }
 
 func (s *source) closeFiles() {

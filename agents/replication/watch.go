@@ -137,11 +137,12 @@ func (n Node) hasChangedSinceRun(ctx context.Context, j Job) bool {
 // their last copy. A copy that has lost its job no longer counts as in sync, because nothing would check that.
 func (n Node) checkSources(ctx context.Context, w wanted.State) (failures error) {
 	for _, j := range w.Jobs {
-		if len(n.findSourceFaults(ctx, j)) == 0 {
+		guest := n.guest(j.Kind, j.VMID)
+		if len(guest.FindVolumeFaults(ctx)) == 0 {
 			continue
 		}
 		if ctx, release, err := n.Turns.Take(ctx, j.VMID); err == nil { // else a task is changing the volumes
-			failures = errors.Join(failures, sources.RecordFaults(ctx, n.guest(j.Kind, j.VMID), n.findSourceFaults(ctx, j)))
+			failures = errors.Join(failures, guest.RecordVolumeFaults(ctx, guest.FindVolumeFaults(ctx)))
 			release()
 		}
 	}
@@ -152,17 +153,6 @@ func (n Node) checkSources(ctx context.Context, w wanted.State) (failures error)
 		}
 	}
 	return failures
-}
-
-func (n Node) findSourceFaults(ctx context.Context, j Job) map[string]replica.SourceFault {
-	guest := n.guest(j.Kind, j.VMID)
-	r, e1 := replica.Read(view.Dir(n.Tree), j.VMID)
-	c, e2 := guest.Load(ctx, j.VMID)
-	running, e3 := guest.Guest.Running(ctx, j.VMID)
-	if errors.Join(e1, e2, e3) != nil || running || c.Main.Has("lock") {
-		return nil
-	}
-	return sources.FindFaults(ctx, guest, c, r.Copies[j.Target])
 }
 
 // notifyOfLapses notifies once of each lapse that has lasted. It takes and returns for how many checks each has.

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout/treefile"
@@ -31,6 +32,9 @@ func (c Catalog) release(s *Config, p Plugin, chosen func(name string) error) fu
 		})
 		if err == nil {
 			err = trash.Dir(context.Background(), c.Tree).Release(ID{s.ID, name}.String(), c.trashNode(s))
+		}
+		if err == nil {
+			err = replica.NoteNewVolume(context.Background(), c.Tree, v.VMID, c.Node, ID{s.ID, name}.String())
 		}
 		if err != nil || chosen == nil {
 			return err

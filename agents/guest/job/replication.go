@@ -1,11 +1,16 @@
 package job
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 )
 
 // PauseReplication is that of conf.Files, but leaves the last copy of a lost volume in sync.
@@ -15,21 +20,29 @@ func (j Job) PauseReplication(ctx context.Context, vmid uint32) (resume func(), 
 	return func() { restore(); release() }, err
 }
 
-// DeferStart is that of conf.Files, but leaves the last copy of a lost volume in sync.
+// DeferStart is that of conf.Files, but leaves the last copy of a lost volume in sync, and protects it from the next run.
 func (j Job) DeferStart(ctx context.Context, vmid uint32) (allow func(), err error) {
 	restore := j.keepLastCopyInSync(ctx, vmid)
 	release, err := j.Files.DeferStart(ctx, vmid)
 	if err != nil {
 		return nil, err
 	}
+	if err := j.RecordVolumeFaults(ctx, j.FindVolumeFaults(ctx)); err != nil { // before a resize or a move hides them
+		release()
+		return nil, err
+	}
 	return func() { restore(); release() }, nil
 }
 
 func (j Job) keepLastCopyInSync(ctx context.Context, vmid uint32) (restore func()) {
+	digest := ""
 	return replica.KeepLastCopyInSync(ctx, j.Tree, vmid, j.Node, func(own replica.Copy) bool {
 		c, e1 := j.Load(ctx, vmid)
 		running, e2 := j.Guest.Running(ctx, vmid)
 		if e1 != nil || e2 != nil || running {
+			return false
+		}
+		if digest = cmp.Or(digest, c.Digest); digest != c.Digest { // the work has had an effect after all
 			return false
 		}
 		return slices.ContainsFunc(guest.Volumes(c.Kind, c.Main), func(v guest.Volume) bool {
@@ -40,4 +53,53 @@ func (j Job) keepLastCopyInSync(ctx context.Context, vmid uint32) (restore func(
 			return err != nil
 		})
 	})
+}
+
+// FindVolumeFaults returns, by volume, the replicated volumes of a stopped and unlocked guest that are gone
+// or have shrunk, unless the record says so already. It reads no data.
+func (j Job) FindVolumeFaults(ctx context.Context) map[string]replica.SourceFault {
+	r, _ := replica.Read(view.Dir(j.Tree), j.VMID) // a record that cannot be read stops all runs
+	if len(r.Copies) == 0 || !r.IsLiveOn(j.Node) {
+		return nil
+	}
+	c, e1 := j.Load(ctx, j.VMID)
+	running, e2 := j.Guest.Running(ctx, j.VMID)
+	if e1 != nil || e2 != nil || running || c.Main.Has("lock") {
+		return nil
+	}
+	faults := map[string]replica.SourceFault{}
+	for _, copied := range r.Copies {
+		for key, d := range copied.Disks {
+			if fault := j.findVolumeFault(ctx, c, key, d); fault != "" && fault != d.SourceFault && d.SourceFault != replica.Truncated {
+				faults[d.Source] = fault
+			}
+		}
+	}
+	return faults
+}
+
+func (j Job) findVolumeFault(ctx context.Context, c *guest.Config, key string, d replica.Disk) replica.SourceFault {
+	if d.Source == "" || !VolumesIn(c.Kind, c.Main)[d.Source] || (guest.Volume{Volume: d.Source}).IsCloudInit() {
+		return ""
+	}
+	size, err := j.Catalog.LookUp(ctx, d.Source)
+	format, _ := j.Catalog.Format(d.Source)
+	drive, _ := guest.ParseVolume(c.Kind, key, c.Main.Get(key)) // then nothing explains a smaller size
+	listed, isListed := schema.ParseSize(drive.Options["size"])
+	isExplained := isListed && drive.Volume == d.Source && listed <= size // as after a rollback
+	switch {
+	case errors.Is(err, storage.ErrNoVolume):
+		return replica.Lost
+	case err == nil && format == "raw" && size < d.Size && !isExplained:
+		return replica.Truncated
+	}
+	return ""
+}
+
+// RecordVolumeFaults is replica.RecordSourceFaults for this guest.
+func (j Job) RecordVolumeFaults(ctx context.Context, faults map[string]replica.SourceFault) error {
+	if len(faults) == 0 {
+		return nil
+	}
+	return replica.RecordSourceFaults(ctx, j.Tree, j.VMID, j.Node, faults)
 }

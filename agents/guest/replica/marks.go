@@ -121,6 +121,16 @@ func (s Store) Marks(volume string, now Stamp) (m Marks) {
 	return m
 }
 
+// HasShrunk reports whether the file of a volume is smaller now than when its marks were saved.
+func (s Store) HasShrunk(volume string, now Stamp) bool {
+	var m Marks
+	var inodes, sizes [2]int64
+	_ = s.Load(marksFile(volume), &m) // without marks there is no stamp
+	_, e1 := fmt.Sscan(string(m.Stamp), &inodes[0], &sizes[0])
+	_, e2 := fmt.Sscan(string(now), &inodes[1], &sizes[1])
+	return e1 == nil && e2 == nil && inodes[0] == inodes[1] && sizes[1] < sizes[0]
+}
+
 // SaveMarks replaces the marks of a volume.
 func (s Store) SaveMarks(volume string, m Marks) error {
 	if m.Stamp == "" || len(m.Clean)+len(m.Dirty) == 0 {

@@ -117,15 +117,6 @@ type Disk struct {
 	TakesSnapshots bool             `json:"takes-snapshots,omitempty"`
 }
 
-// A SourceFault is what the node of a guest has found wrong with one of its volumes.
-type SourceFault string
-
-// The faults.
-const (
-	Lost      SourceFault = "lost"
-	Truncated SourceFault = "truncated"
-)
-
 // A Departure is a migration that is about to hand the guest over.
 type Departure struct {
 	To   string `json:"to"`

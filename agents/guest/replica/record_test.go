@@ -75,3 +75,15 @@ func TestOnlyTheCopyOfAVMHasToBeInSync(t *testing.T) {
 		t.Errorf("got %q for a VM and %q for a container, want only the VM's stale copy refused", vm, container)
 	}
 }
+
+func TestAFileThatHasShrunkIsRecognized(t *testing.T) {
+	s := Store(t.TempDir())
+	if err := s.SaveMarks("a:b", Marks{Stamp: "7 500 1 1", Clean: []string{"state"}}); err != nil {
+		t.Fatal(err)
+	}
+	for now, want := range map[Stamp]bool{"7 100 2 2": true, "7 500 2 2": false, "8 100 2 2": false, "": false} {
+		if got := s.HasShrunk("a:b", now); got != want {
+			t.Errorf("with the stamp %q: got %t, want %t", now, got, want)
+		}
+	}
+}

@@ -3,17 +3,12 @@ package sources
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
-	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/volumes"
-	"etcpve/agents/storage"
-	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/schema"
 )
 
 // HaveChanged reports whether a volume may have been written since the run that made a copy. It is false
@@ -62,47 +57,4 @@ func stampsOfDevices(g job.Job, copied replica.Copy) map[string]replica.Stamp {
 		}
 	}
 	return stamps
-}
-
-// FindFaults returns, by volume, the sources of a copy that a configuration still names, and that are
-// gone or have shrunk. It reads no data.
-func FindFaults(ctx context.Context, g job.Job, c *guest.Config, copied replica.Copy) map[string]replica.SourceFault {
-	named, faults := job.VolumesIn(c.Kind, c.Main), map[string]replica.SourceFault{}
-	for key, d := range copied.Disks {
-		if !named[d.Source] || drives.IsCloudInit(d.Source) || d.SourceFault == replica.Truncated {
-			continue
-		}
-		size, err := g.Catalog.LookUp(ctx, d.Source)
-		format, _ := g.Catalog.Format(d.Source)
-		drive, _ := guest.ParseVolume(c.Kind, key, c.Main.Get(key)) // then nothing explains a smaller size
-		listed, isListed := schema.ParseSize(drive.Options["size"])
-		isExplained := isListed && drive.Volume == d.Source && listed <= size // as after a rollback
-		switch {
-		case errors.Is(err, storage.ErrNoVolume) && d.SourceFault == "":
-			faults[d.Source] = replica.Lost
-		case err == nil && format == "raw" && size < d.Size && !isExplained:
-			faults[d.Source] = replica.Truncated
-		}
-	}
-	return faults
-}
-
-// RecordFaults notes faults of a guest's volumes with each of their copies. The fault "" says that a lost volume is back.
-func RecordFaults(ctx context.Context, g job.Job, faults map[string]replica.SourceFault) error {
-	if len(faults) == 0 {
-		return nil
-	}
-	_, err := replica.Update(ctx, g.Tree, g.VMID, func(r *replica.Record) error {
-		result := replica.ErrUnchanged
-		for _, c := range r.Copies {
-			for key, d := range c.Disks {
-				if fault, isKnown := faults[d.Source]; isKnown && r.Node == g.Node && d.SourceFault != fault && d.SourceFault != replica.Truncated {
-					d.SourceFault, result = fault, nil
-					c.Disks[key] = d
-				}
-			}
-		}
-		return result
-	})
-	return err
 }

@@ -1,0 +1,56 @@
+package replica
+
+import (
+	"context"
+
+	"etcpve/cfs/format/view"
+)
+
+// A SourceFault is what the node of a guest has found wrong with one of its volumes.
+type SourceFault string
+
+// The faults.
+const (
+	Lost      SourceFault = "lost"
+	Truncated SourceFault = "truncated"
+)
+
+// RecordSourceFaults notes faults of a guest's volumes on a node with each of their copies. The fault ""
+// says that a lost volume is back.
+func RecordSourceFaults(ctx context.Context, tree string, vmid uint32, node string, faults map[string]SourceFault) error {
+	change := func(r *Record) error {
+		result := ErrUnchanged
+		for _, c := range r.Copies {
+			for key, d := range c.Disks {
+				if fault, isKnown := faults[d.Source]; isKnown && r.Node == node && d.SourceFault != fault && d.SourceFault != Truncated {
+					d.SourceFault, result = fault, nil
+					c.Disks[key] = d
+				}
+			}
+		}
+		return result
+	}
+	if r, err := Read(view.Dir(tree), vmid); err != nil || change(&r) != nil {
+		return nil // a record that cannot be read stops all runs
+	}
+	_, err := Update(ctx, tree, vmid, change)
+	return err
+}
+
+// NoteNewVolume is called before a node creates a volume. If the guest still uses that name, its volume was
+// lost, and the next run must not overwrite the copies. A restore, which locks the guest, may reuse names.
+func NoteNewVolume(ctx context.Context, tree string, vmid uint32, node, volume string) error {
+	v := view.Dir(tree)
+	if r, _ := Read(v, vmid); r.Node != node || len(r.Copies) == 0 { // a record that cannot be read stops all runs
+		return nil
+	}
+	g, _, _ := v.Locate(vmid) // a guest that cannot be read uses no name
+	c, _, err := v.Guest(g)
+	if err != nil || c.Main.Has("lock") {
+		return nil
+	}
+	if _, isInUse := driveOf(c, c.Main, volume); !isInUse {
+		return nil
+	}
+	return RecordSourceFaults(ctx, tree, vmid, node, map[string]SourceFault{volume: Lost})
+}
