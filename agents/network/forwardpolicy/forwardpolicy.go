@@ -108,11 +108,11 @@ func read(ctx context.Context, tool string) Table {
 	if !drops("FORWARD") && !drops("INPUT") { // the whole table can be long
 		return Table{}
 	}
-	return Parse(list(), SeesBridged(tool))
+	return Parse(list(), seesBridged(tool))
 }
 
-// SeesBridged reports whether bridges pass their packets through iptables or ip6tables.
-func SeesBridged(tool string) bool {
+// seesBridged reports whether bridges pass their packets through iptables or ip6tables.
+func seesBridged(tool string) bool {
 	setting, _ := os.ReadFile("/proc/sys/net/bridge/bridge-nf-call-" + tool) // it is missing without br_netfilter
 	return strings.TrimSpace(string(setting)) == "1"
 }

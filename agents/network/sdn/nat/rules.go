@@ -26,9 +26,10 @@ type Table struct {
 
 // A Forward is a port of the node, and the guest or other node to which its connections go.
 type Forward struct {
-	Subnet, Protocol string
-	Port             int
-	To               netip.AddrPort
+	VNet, Subnet, Protocol string
+	Port                   int
+	To                     netip.AddrPort
+	IsRelayed              bool // To is another node
 }
 
 func (t Table) String() string { return t.Tool + " " + t.Name }
@@ -44,8 +45,7 @@ type Input struct {
 	// FiltersBySource has the guests whose real clients the firewall has to see.
 	FiltersBySource map[uint32]bool
 
-	NodeAddresses []netip.Addr    // on which other nodes forward ports
-	SeesBridged   map[string]bool // the tools through which bridges pass their packets
+	NodeAddresses []netip.Addr // on which other nodes forward ports
 }
 
 // A Wait is a setting that has no rule yet, and why.
@@ -202,7 +202,6 @@ func (b *builder) addForward(s sdn.Subnet, f sdn.PortForward) {
 			b.waits = append(b.waits, Wait{s.ID, fmt.Sprintf("port-forward %d: only node %s forwards it, because the firewall of guest %d has to see the client's address", f.Port, node, vmid)})
 			return
 		}
-		b.checkRelay(s, f, node)
 		to = netip.AddrPortFrom(relay, uint16(f.Port))
 		b.add(tool, "nat", "POSTROUTING", "-d %s -p %s --dport %d -m conntrack --ctstate DNAT -j MASQUERADE", relay, f.Protocol, f.Port)
 	} else if !b.FiltersBySource[vmid] {
@@ -220,19 +219,7 @@ func (b *builder) addForward(s sdn.Subnet, f sdn.PortForward) {
 	b.add(tool, "nat", "PREROUTING", "! -i fwbr+ %s", rule) // a guest's packet has to pass its firewall first
 	b.add(tool, "nat", "OUTPUT", "%s", rule)
 	t := b.table(tool, "nat")
-	t.Forwards = append(t.Forwards, Forward{s.ID, f.Protocol, f.Port, to})
-}
-
-// checkRelay warns if the way to the guest's node is a bridge that calls iptables. Such a bridge does
-// not route a packet whose new destination is behind it, and cannot send it back out of its uplink.
-func (b *builder) checkRelay(s sdn.Subnet, f sdn.PortForward, node string) {
-	relay := b.Host.Members[node]
-	for _, name := range b.Host.Route(relay).Interfaces {
-		if b.Host.Links[name].Bridge && b.SeesBridged[toolFor(relay)] {
-			const reason = "port-forward %d: clients on %s must connect to node %s, because a bridge cannot pass them on while the firewall or br_netfilter is on"
-			b.waits = append(b.waits, Wait{s.ID, fmt.Sprintf(reason, f.Port, name, node)})
-		}
-	}
+	t.Forwards = append(t.Forwards, Forward{b.network.Name(), s.ID, f.Protocol, f.Port, to, to.Addr() != target})
 }
 
 // guestServicePorts are those of DNS, DHCP and DHCPv6.

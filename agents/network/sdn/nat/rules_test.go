@@ -54,13 +54,3 @@ func TestAForwardOfPort53LeavesTheGuestsTheirNameServer(t *testing.T) {
 		t.Errorf("got %q, want %q before the forward", got, want)
 	}
 }
-
-func TestARelayThatABridgeDropsIsReported(t *testing.T) {
-	for _, c := range []struct{ isBridge, seesBridged bool }{{true, true}, {true, false}, {false, true}} {
-		in := forwarding("tcp", 8080)
-		in.Host.Links, in.SeesBridged = map[string]generate.Link{"eth0": {Bridge: c.isBridge}}, map[string]bool{"iptables": c.seesBridged}
-		if _, waits := Rules(in); (len(waits) == 1) != (c.isBridge && c.seesBridged) {
-			t.Errorf("%+v: got %q", c, waits)
-		}
-	}
-}

@@ -15,16 +15,12 @@ import (
 )
 
 // droppedVNets returns the VNets whose traffic the policy of the node's packet filter drops.
-func (a *Agent) droppedVNets(ctx context.Context, networks []generate.Network, tables []nat.Table, h generate.Host) (all []reconcile.Pending) {
+func (a *Agent) droppedVNets(ctx context.Context, networks []generate.Network, forwards []nat.Forward, h generate.Host) (all []reconcile.Pending) {
 	var routed []string
 	for _, n := range networks {
 		if slices.ContainsFunc(n.Subnets, n.NeedsForwarding) {
 			routed = append(routed, n.Name())
 		}
-	}
-	var forwards []nat.Forward
-	for _, t := range tables {
-		forwards = append(forwards, t.Forwards...)
 	}
 	for _, n := range networks {
 		needs := []forwardpolicy.Need{forwardpolicy.Bridged(n.Name(), false)}

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/network/forwardpolicy"
 	"etcpve/agents/network/links"
 	"etcpve/agents/network/sdn/dnsmasq"
 	"etcpve/agents/network/sdn/frr"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/agents/network/sdn/nat"
 	"etcpve/agents/network/sdn/probe"
+	"etcpve/agents/network/sdn/relay"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/sdn"
 )
@@ -39,6 +39,7 @@ type Observed struct {
 	Links       links.Result
 	RecordIsOld bool
 	Tables      []nat.Table
+	Relays      []relay.Change
 	Forwarding  []int // IP versions
 	Ports       []portChange
 	Neighbors   []neighborChange
@@ -76,9 +77,15 @@ func (a *Agent) Observe(ctx context.Context, _ string, d Desired) (o Observed, e
 	o.Tables, o.Waits = nat.Rules(nat.Input{
 		Host: h, Networks: networks, Subnets: d.Config.Subnets, Addresses: d.Addresses, GuestNodes: d.GuestNodes, FiltersBySource: d.FiltersBySource,
 		NodeAddresses: d.addressesOfNodes(),
-		SeesBridged:   map[string]bool{"iptables": forwardpolicy.SeesBridged("iptables"), "ip6tables": forwardpolicy.SeesBridged("ip6tables")},
 	})
-	o.Dropped = a.droppedVNets(ctx, networks, o.Tables, h)
+	var forwards []nat.Forward
+	for _, t := range o.Tables {
+		forwards = append(forwards, t.Forwards...)
+	}
+	o.Dropped = a.droppedVNets(ctx, networks, forwards, h)
+	if o.Relays, err = relay.Changes(h, forwards); err != nil {
+		return o, err
+	}
 	o.Tables = slices.DeleteFunc(o.Tables, func(t nat.Table) bool { return a.filter.IsLoaded(ctx, t) })
 	o.Forwarding = missingForwarding(networks, o.Result.Fabrics)
 	if o.Ports, err = portChanges(networks, h, d.PortMACs); err != nil {
