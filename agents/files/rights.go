@@ -43,7 +43,7 @@ var objects = map[string]object{
 	"ha/groups.cfg":                 {kinds: map[string]string{"": "/cluster/ha/groups/{group}"}},
 	"ha/resources.cfg":              {kinds: map[string]string{"": "/cluster/ha/resources/{sid}"}},
 	"ha/rules.cfg":                  {kinds: map[string]string{"": "/cluster/ha/rules/{rule}"}},
-	"jobs.cfg":                      {kinds: map[string]string{"vzdump": "/cluster/backup/{id}", "realm-sync": "/cluster/jobs/realm-sync/{id}"}, read: method.On("/", "Sys.Audit")},
+	"jobs.cfg":                      {kinds: jobMethods, read: method.On("/", "Sys.Audit")},
 	"maintenance.cfg":               {read: method.On("/", "Sys.Audit"), write: method.On("/", "Sys.Modify", "Sys.PowerMgmt")},
 	"mapping/directory.cfg":         {kinds: map[string]string{"": "/cluster/mapping/dir/{id}"}},
 	"mapping/pci.cfg":               {kinds: map[string]string{"": "/cluster/mapping/pci/{id}"}},
@@ -55,6 +55,13 @@ var objects = map[string]object{
 	"storage.cfg":                   {kinds: map[string]string{"": "/storage/{storage}"}, read: method.OneOn("/storage/{storage}", "Datastore.Audit", "Datastore.AllocateSpace")},
 	"user.cfg":                      {read: method.On("/access", "Sys.Audit"), write: method.On("/", "Permissions.Modify")},
 	"virtual-guest/cpu-models.conf": {kinds: map[string]string{"": "/cluster/qemu/custom-cpu-models/{cputype}"}},
+}
+
+// jobMethods has no entry for all types, so a section of an unknown type is for root alone.
+var jobMethods = map[string]string{
+	"vzdump": "/cluster/backup/{id}", "realm-sync": "/cluster/jobs/realm-sync/{id}",
+	"pull": "/etcpve/jobs/pull/{id}", "verify": "/etcpve/jobs/verify/{id}", "prune": "/etcpve/jobs/prune/{id}",
+	"snapshot": "/etcpve/jobs/snapshot/{id}", "cluster-backup": "/etcpve/jobs/cluster-backup/{id}",
 }
 
 // objectOf returns what a file is about, if that is not a guest's configuration.

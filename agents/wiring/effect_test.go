@@ -210,7 +210,7 @@ func keysOfFile(name string) schema.Keys {
 // filesOfMethods says which methods only store their parameters as the keys of a file.
 var filesOfMethods = map[string]string{
 	`/qemu(/\{vmid\}/config)?$`: noeffect.VM, `/lxc(/\{vmid\}/config)?$`: noeffect.Container, `/nodes/\{node\}/config$`: noeffect.Node,
-	`/cluster/ha/resources`: "ha/resources.cfg", `/cluster/options`: "datacenter.cfg", ` /storage`: "storage.cfg", `/cluster/(backup|jobs)`: "jobs.cfg", `/cluster/replication`: "replication.cfg",
+	`/cluster/ha/resources`: "ha/resources.cfg", `/cluster/options`: "datacenter.cfg", ` /storage`: "storage.cfg", `/cluster/(backup|jobs)|/etcpve/jobs`: "jobs.cfg", `/cluster/replication`: "replication.cfg",
 	`/access/domains(/\{realm\})?$`: "domains.cfg", `/cluster/metrics/server`: "status.cfg", `/cluster/mapping/pci`: "mapping/pci.cfg",
 	`/cluster/mapping/usb`: "mapping/usb.cfg", `/cluster/mapping/dir`: "mapping/directory.cfg", `/cluster/notifications`: "notifications.cfg",
 	`/etcpve/alerts`: "alerts.cfg", `/etcpve/maintenance/(policies|update$)`: "maintenance.cfg", `/custom-cpu-models`: "virtual-guest/cpu-models.conf", `/cluster/acme/plugins`: "priv/acme/plugins.cfg", `/etcpve/replication/jobs(/\{vmid\})?$`: "remote-replication.cfg",

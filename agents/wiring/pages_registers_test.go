@@ -29,6 +29,7 @@ var things = []thing{
 	{"firewall", "Security groups", "web", "group=web", "comment=sites", "firewall/cluster.fw", "[group web] # sites"},
 	{"guest/100/firewall", "Aliases", "office", "name=office|cidr=10.1.0.0/16", "comment=desks", "firewall/100.fw", "office 10.1.0.0/16 # desks"},
 	{"backupJobs", "Backup jobs", "nightly", "schedule=2099-01-01|storage=local|selection=these|Select 100|All settings|id=nightly", "comment=sleep well", "jobs.cfg", "comment sleep well"},
+	{"otherJobs", "Scheduled snapshots", "daily", "id=daily|schedule=2099-01-01|Select 100", "schedule=2098-01-01", "jobs.cfg", "schedule 2098-01-01"},
 	{"pools", "Pools", "web", "poolid=web", "comment=sites", "user.cfg", "pool:web:sites:"},
 	{"settings", "Metric servers", "graph", "id=graph|type=graphite|server=127.0.0.1|port=2003|disable=1", "port=2004", "status.cfg", "port 2004"},
 	{"mappings", "USB devices", "stick", "id=stick|map.node=n1|map.id=1234:5678", "map.id=1234:9999", "mapping/usb.cfg", "id=1234:9999"},

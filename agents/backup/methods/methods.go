@@ -35,7 +35,7 @@ type domain struct{ Options }
 // Table returns all methods.
 func Table(o Options) []method.Method {
 	d := domain{o}
-	return method.Table(nil, slices.Concat(d.jobs(), []method.Method{
+	return method.Table(nil, slices.Concat(d.jobs(), d.otherJobs(), []method.Method{
 		{At: "POST /nodes/{node}/vzdump", Tool: "vzdump <vmid...>", Text: "Back up guests of a node.", OnNode: true, Authorize: d.judge, Do: d.start, Keys: tasks.Parameters(backup.Task)},
 		{At: "GET /nodes/{node}/vzdump/defaults", Text: "Show the default backup options of a node.", OnNode: true, Authorize: d.seesStorage, Do: d.defaults,
 			Keys: schema.Keys{"storage": schema.Named("pve-storage-id").Help("Show the defaults for backups to this storage.")}},

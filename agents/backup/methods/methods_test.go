@@ -8,11 +8,15 @@ import (
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 	const tried = "backups can be tried here"
-	methodtest.Check(t, Table(Options{}), map[string]string{
+	differences := map[string]string{
 		"POST /cluster/backup: verify is no parameter of Proxmox VE":      tried,
 		"PUT /cluster/backup/{id}: verify is no parameter of Proxmox VE":  tried,
 		"POST /nodes/{node}/vzdump: verify is no parameter of Proxmox VE": tried,
 		"PUT /cluster/backup/{id}: digest is no parameter of Proxmox VE":  "GET answers with it, and clients send back what they have read",
 		"POST /nodes/{node}/vzdump/verify: not a method of Proxmox VE":    tried,
-	})
+	}
+	for _, m := range (domain{}).otherJobs() {
+		differences[m.At+": not a method of Proxmox VE"] = "it has no jobs of these types"
+	}
+	methodtest.Check(t, Table(Options{}), differences)
 }

@@ -47,6 +47,12 @@ export const menu: { group: Text; places: Place[] }[] = [
 		group: "groupProtection",
 		places: [
 			{ name: "backupJobs", show: lazy(() => import("./views/backup-jobs"), "BackupJobs"), needs: "Sys.Audit" },
+			{
+				name: "otherJobs",
+				show: lazy(() => import("./views/other-jobs"), "OtherJobs"),
+				needs: "Sys.Audit",
+				sections: ["clusterBackupJobs", "pullJobs", "verifyJobs", "pruneJobs", "snapshotJobs"],
+			},
 			{ name: "replication", show: lazy(replication, "Replication"), needs: "Sys.Audit", sections: ["otherClusters"] },
 			{ name: "highAvailability", show: lazy(() => import("./views/ha"), "HA"), needs: "Sys.Audit" },
 			{ name: "trash", show: lazy(() => import("./views/trash"), "Trash"), needs: "Sys.Audit" },

@@ -103,6 +103,7 @@ const manuals: Record<string, string> = {
 	storage: "storage.cfg.5",
 	ha: "etcpve-ha.7",
 	alerts: "alerts.cfg.5",
+	jobs: "jobs.cfg.5",
 	maintenance: "etcpve-maintenance.7",
 	notifications: "notifications.cfg.5",
 	metrics: "status.cfg.5",

@@ -2,7 +2,6 @@
 
 import { useLayoutEffect } from "preact/hooks";
 import { ask, at, fill, schema } from "../api";
-import { ago, span } from "../numbers";
 import { many } from "../parts/bulk";
 import { choice, listOf, named, storagesFor } from "../parts/choices";
 import { textOf } from "../parts/codec";
@@ -10,13 +9,13 @@ import { Radios } from "../parts/controls";
 import { confirm } from "../parts/dialog";
 import { isOn } from "../parts/field";
 import { type Editor, type Form, openForm, Part, Setting, Settings, type Typed, usePlaced } from "../parts/form";
-import { once, useLoad } from "../parts/load";
+import { jobCells, jobName } from "../parts/job";
+import { useLoad } from "../parts/load";
 import { showText } from "../parts/log";
-import { display, Register, type Row } from "../parts/register";
+import { Register, type Row } from "../parts/register";
 import { Retention } from "../parts/retention";
 import { NextRuns } from "../parts/schedule";
-import { type Fact, useStatus } from "../parts/status";
-import { good, type Status, showLog } from "../parts/task";
+import { useStatus } from "../parts/status";
 import { may } from "../rights";
 import { onlineNodes, snapshot } from "../store";
 import { labelOf, t } from "../texts";
@@ -62,8 +61,6 @@ async function showIncluded(job: Row) {
 	showText(`${jobName(job)}: ${t("content")}`, lines.join("\n"));
 }
 
-const jobName = (job: Row) => textOf(job.comment ?? job.id);
-
 /** How a job selects its guests. As on the nodes, a pool counts more than a list, and a list more than all. */
 const selectionOf = (job: Row) => (job.pool ? "pool" : job.vmid ? "these" : !isOn(job.all ?? Number(!!job.exclude)) ? "these" : job.exclude ? "except" : "all");
 
@@ -77,32 +74,6 @@ function Covered({ job }: { job: Row }) {
 			{text} {!!job.node && t("onNode", textOf(job.node))} {data && <small>{t("inTotal", data.children.length)}</small>}
 		</>
 	);
-}
-
-/** The last run of a job on one node. */
-function Run({ upid, result }: { upid: string; result: string }) {
-	const [, node = "", , , begin = ""] = upid.split(":");
-	const time = Number.parseInt(begin, 16);
-	const end = useLoad<Status[]>(result === "running" ? "" : at`/nodes/${node}/tasks`, { typefilter: "vzdump", since: time, until: time }, once).data?.find(
-		(s) => s.upid === upid,
-	)?.endtime;
-	return (
-		<button type="button" class="plain" title={result} onClick={() => showLog(node, upid, t("backup"))}>
-			<span class={`state ${result === "running" ? "busy" : good(result) ? "good" : "bad"}`}>
-				{result === "running" ? t("isRunning") : good(result) ? ago(time) : t("failed")} {end && <small>({span(Math.max(1, end - time))})</small>}
-			</span>
-		</button>
-	);
-}
-
-/** The last run of a job; of several nodes, the one with the worst result. */
-function LastRun({ job, facts = [] }: { job: Row; facts?: Fact[] }) {
-	const runs = facts
-		.filter((f) => f.key.startsWith(`last ${job.id} on `))
-		.map((f) => ({ upid: f.value, result: facts.find((r) => r.key === f.key.replace("last", "result"))?.value ?? "" }));
-	const blocked = facts.find((f) => f.key.startsWith(`cannot run ${job.id} on `));
-	const worst = runs.find((r) => !good(r.result)) ?? runs[0];
-	return blocked ? <span class="state bad">{blocked.value}</span> : worst ? <Run {...worst} /> : "–";
 }
 
 function JobFields({ values, before, set }: Editor) {
@@ -178,13 +149,7 @@ export function BackupJobs() {
 				id="id"
 				needs="Sys.Modify"
 				columns={["comment", "vmid", "result", "schedule", "storage", "next-run"]}
-				cells={{
-					comment: (job) => <b>{jobName(job)}</b>,
-					vmid: (job) => <Covered job={job} />,
-					result: (job) => <LastRun job={job} facts={facts} />,
-					schedule: (job) => (isOn(job.enabled ?? 1) ? textOf(job.schedule) : t("off")),
-					"next-run": (job) => isOn(job.enabled ?? 1) && display("next-run", job["next-run"]),
-				}}
+				cells={{ ...jobCells(facts), vmid: (job) => <Covered job={job} /> }}
 				form={jobForm()}
 				add={newJob}
 				actions={(job) => [may("VM.Backup") && { name: t("runNow"), act: () => runJob(job) }, { name: t("content"), act: () => showIncluded(job) }]}

@@ -17,6 +17,7 @@ import { allBackups, type Backup, type Volume } from "../parts/volumes";
 import { may } from "../rights";
 import { diskContent, nameOf, type Resource, snapshot, useStore } from "../store";
 import { labelOf, t } from "../texts";
+import { verifyOffer } from "./datastore";
 
 /** Restores a backup over a guest, or as a new one. */
 async function restore(node: string, b: Volume, over?: Resource) {
@@ -57,6 +58,7 @@ export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers 
 		may("VM.Allocate") && { name: t(guest ? "restoreAsNew" : "restore"), act: () => restore(node, v) },
 		{ name: t("files"), act: () => show((close) => <BackupFiles node={node} volume={v.volid} close={close} />) },
 		{ name: t("configuration"), act: async () => showText(v.volid, await ask("GET", at`/nodes/${node}/vzdump/extractconfig`, { volume: v.volid })) },
+		verifyOffer(node, v.volid),
 		{
 			name: t("notesAndProtection"),
 			act: () => openForm({ title: v.volid, method: `PUT ${path}`, of, fields: ["notes", "protected"], values: v, brief: true }),

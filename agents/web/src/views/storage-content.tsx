@@ -20,6 +20,7 @@ import type { Volume } from "../parts/volumes";
 import { may } from "../rights";
 import { type Resource, snapshot } from "../store";
 import { type Text, t, word } from "../texts";
+import { datastoreOffers } from "./datastore";
 import { backupColumns, volumeOffers } from "./guest-backups";
 
 const base = "/nodes/{node}/storage/{storage}";
@@ -178,7 +179,7 @@ export function StorageContent({ of: s }: { of: Resource }) {
 							},
 						]}
 					/>
-					<Buttons of={[takes.includes("backup") && may("Datastore.Allocate", s) && { name: t("prune"), act: () => prune(s) }]} />
+					<Buttons of={[takes.includes("backup") && may("Datastore.Allocate", s) && { name: t("prune"), act: () => prune(s) }, ...datastoreOffers(s)]} />
 				</span>
 			</div>
 			<Table
