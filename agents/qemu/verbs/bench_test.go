@@ -18,6 +18,7 @@ import (
 
 	"etcpve/agents/backup"
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/datastore/s3/s3test"
 	"etcpve/cfs/format/schema"
 )
 
@@ -33,6 +34,8 @@ var scripts = map[string]struct{ debian, create, backUp, restore string }{
 	"restic": {"restic", "restic -q init", `restic -q backup "$0"`, "restic -q restore latest --target out"},
 	"borg":   {"borgbackup", "borg init -e repokey-blake2", `borg create --sparse --chunker-params fixed,4194304 -C zstd,1 ::$round "$0"`, "(cd out; borg extract --sparse ::second)"},
 }
+
+const restored = "b/images/101/vm-101-disk-0.raw"
 
 // A cost is what one step of a benchmark took.
 type cost struct {
@@ -144,7 +147,6 @@ func installedPeers(b *testing.B) []string {
 func BenchmarkBackup(b *testing.B) {
 	others := installedPeers(b)
 	r := newRace(b)
-	const restored = "b/images/101/vm-101-disk-0.raw"
 	restore := func(step, archive string) {
 		r.row(step, restored, r.ours(Restore, 101, "archive", archive, "storage", "other"))
 		r.sh(`cmp "$0" ` + restored)
@@ -179,6 +181,32 @@ func BenchmarkBackup(b *testing.B) {
 	b.ReportMetric(archive.wall.Seconds()/fastest, "archive/fastest")
 	b.ReportMetric(first.Seconds()/fastest, "datastore/fastest")
 	b.ReportMetric(slices.Sorted(slices.Values(gains))[len(gains)/2], "read/second")
+}
+
+// BenchmarkS3 compares a first backup and its restore with restic, in one bucket of a server on this machine.
+func BenchmarkS3(b *testing.B) {
+	if _, err := exec.LookPath("restic"); err != nil {
+		b.Fatal("restic is not installed: run 'apt-get install restic'")
+	}
+	server := s3test.Start(b)
+	server.MakeBucket(b, "backups", false)
+	r := newRace(b)
+	r.sh(fmt.Sprintf(`cd %s; printf '\ns3: bucket\n\tendpoint %s\n\tbucket backups\n\taccess-key %s\n' >>storage.cfg
+echo %s >priv/storage/bucket.pw; cp priv/storage/vault.enc priv/storage/bucket.enc`, r.Tree, server.URL, s3test.AccessKey, s3test.SecretKey))
+	inBucket := fmt.Sprintf("export RESTIC_REPOSITORY=s3:%s/backups/restic AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s; ", server.URL, s3test.AccessKey, s3test.SecretKey)
+	restic := scripts["restic"]
+	r.sh(inBucket + restic.create)
+
+	first := r.row("first: s3", r.image, r.ours(backup.Task, 100, "vmid", "100", "storage", "bucket"))
+	resticFirst := r.row("first: restic", r.image, r.peer(inBucket+restic.backUp))
+	all, err := r.Catalog.List(r.Context(), "bucket", "backup", 100)
+	r.must(err)
+	restore := r.row("restore: s3", restored, r.ours(Restore, 101, "archive", "bucket:"+all[0].Name, "storage", "other"))
+	r.sh(`cmp "$0" ` + restored)
+	resticRestore := r.row("restore: restic", "out", r.peer("mkdir out; "+inBucket+restic.restore+"; sync -f out"))
+	b.ReportMetric(first.wall.Seconds()/resticFirst.wall.Seconds(), "backup/restic")
+	b.ReportMetric(restore.wall.Seconds()/resticRestore.wall.Seconds(), "restore/restic")
+	b.ReportMetric(float64(max(first.peak, restore.peak)>>10), "MiB")
 }
 
 // BenchmarkLargeDisk has the memory that backups of a large sparse disk take.

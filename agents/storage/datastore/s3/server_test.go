@@ -101,7 +101,8 @@ func (s *site) keys(t *testing.T, prefix string) (keys []string) {
 
 func (s *site) write(t *testing.T, key, content string) {
 	t.Helper()
-	_, err := s.Client.PutObject(t.Context(), s.bucket, "store/"+key, strings.NewReader(content), int64(len(content)), minio.PutObjectOptions{})
+	options := minio.PutObjectOptions{DisableContentSha256: true} // Ceph 16 refuses a streaming signature of no data
+	_, err := s.Client.PutObject(t.Context(), s.bucket, "store/"+key, strings.NewReader(content), int64(len(content)), options)
 	check(t, err)
 }
 

@@ -1,20 +1,14 @@
-// Package s3test starts a real S3 server for a test: MinIO, on the loopback interface.
+// Package s3test starts a real S3 server for a test, on the loopback interface.
 package s3test
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"runtime"
-	"syscall"
 	"testing"
 	"time"
 
@@ -30,54 +24,31 @@ const (
 	SecretKey = "test-secret-key"
 )
 
-// A Server is a running MinIO.
+// A Server is a running S3 server.
 type Server struct {
 	URL    *url.URL
 	Client *minio.Client
 }
 
-// Start runs the program that the variable MINIO names, or "minio" on PATH, until the test ends.
+// Start runs Ceph's RADOS gateway until the test ends, or the MinIO that the variable MINIO names.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	program, err := exec.LookPath(cmp.Or(os.Getenv("MINIO"), "minio"))
-	if err != nil {
-		t.Fatalf("this test needs MinIO, such as conda-forge's package minio-server, on PATH or in the variable MINIO: %v", err)
+	p, address := processes{t, t.TempDir()}, freeAddress(t)
+	if program := os.Getenv("MINIO"); program != "" {
+		p.startMinIO(program, address)
+	} else {
+		p.startGateway(address)
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	client, err := minio.New(address, &minio.Options{Creds: credentials.NewStaticV4(AccessKey, SecretKey, ""), Region: "us-east-1"})
 	must(t, err)
-	address, dir := free.Addr().String(), t.TempDir()
-	must(t, free.Close())
-	output, err := os.Create(filepath.Join(dir, "log"))
-	must(t, err)
-	defer output.Close()
-	cmd := exec.Command(program, "server", "--quiet", "--address", address, filepath.Join(dir, "data"))
-	cmd.Env = []string{"HOME=" + dir, "MINIO_ROOT_USER=" + AccessKey, "MINIO_ROOT_PASSWORD=" + SecretKey, "MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CI_CD=on"}
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = output, output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	started, ended := make(chan error), make(chan struct{})
-	go func() {
-		defer close(ended)
-		runtime.LockOSThread() // Pdeathsig comes when this thread ends
-		defer runtime.UnlockOSThread()
-		started <- cmd.Start()
-		_ = cmd.Wait() // it reports the signal
-	}()
-	must(t, <-started)
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		<-ended
-	})
-	s := &Server{URL: &url.URL{Scheme: "http", Host: address}}
-	s.Client, err = minio.New(address, &minio.Options{Creds: credentials.NewStaticV4(AccessKey, SecretKey, ""), Region: "us-east-1"})
-	must(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for {
-		if _, err = s.Client.ListBuckets(ctx); err == nil {
-			return s
+		if _, err = client.ListBuckets(ctx); err == nil {
+			return &Server{URL: &url.URL{Scheme: "http", Host: address}, Client: client}
 		}
 		if wait.Sleep(ctx, 100*time.Millisecond) != nil {
-			said, _ := os.ReadFile(output.Name())
-			t.Fatalf("MinIO does not answer: %v\n%s", err, said)
+			t.Fatalf("the S3 server does not answer: %v\n%s", err, p.output())
 		}
 	}
 }
